@@ -62,6 +62,10 @@ func (s *session) succession(group ident.GroupID) []ident.NodeID {
 	return p.ReplicaNodes()
 }
 
+// placedBatches is the largest number of batches that reach raftlog.write_once_bytes together. The raftlog gets
+// smaller ones whole, because it would need more than a quarter of their bytes anyway.
+const placedBatches = 4
+
 // openFunc returns the function that opens a replica's state machine.
 func (s *session) openFunc(spec raftgroup.Spec) raftgroup.OpenFunc {
 	switch spec.Kind {
@@ -69,12 +73,14 @@ func (s *session) openFunc(spec raftgroup.Spec) raftgroup.OpenFunc {
 		return metadata.Open(s.meta)
 	case ident.KindPartition:
 		return partition.Opener{
-			Handles:  s.handles,
-			Crowded:  s.disk.Tight,
-			Wall:     s.b.opt.Wall,
-			Older:    s.olderProducers(),
-			Upgraded: s.upgraded,
-			Compacts: func() bool { return s.compacts(spec.Topic) },
+			Handles:   s.handles,
+			Crowded:   s.disk.Tight,
+			Wall:      s.b.opt.Wall,
+			Older:     s.olderProducers(),
+			Upgraded:  s.upgraded,
+			Compacts:  func() bool { return s.compacts(spec.Topic) },
+			Log:       s.rlog.Replica(spec.Replica),
+			PlaceFrom: int(s.cfg.Raftlog.WriteOnceBytes+placedBatches-1) / placedBatches,
 		}.Open
 	case ident.KindOffsets:
 		return group.Open

@@ -81,7 +81,8 @@ func (s *session) makeHost() error {
 		Workers: runtime.GOMAXPROCS(0), MaxInflightBytes: int64(s.cfg.Raft.MaxInflightBytes),
 		NeverQuiesce: !s.cfg.Raft.Quiesce, Compression: codec, Checksum: checksum, Verify: verifyStaged,
 		DiskReserve: s.disk.Reserve(), DiskFull: s.disk.Refuse(s.rlog), RefusesRecords: s.disk.StaysFull,
-		MinReplicas: s.minReplicas,
+		ShortOfSpace: s.disk.Short,
+		MinReplicas:  s.minReplicas,
 		Archive: func(ctx context.Context, g ident.GroupID, size int64) (transfer.ChunkSource, error) {
 			return s.backup.Chunks(ctx, g, size)
 		},

@@ -55,6 +55,7 @@ func (s *session) openLog(maxBytes int64) (*raftlog.Log, error) {
 	opts := raftlog.Options{
 		FS: s.b.fs, Dir: s.logDir(), Store: s.store.ID(), Create: s.store.Blank(),
 		MaxBytes: maxBytes, FileBytes: int64(s.cfg.Raftlog.FileBytes), UseReserve: s.disk.MoveBallast, Logger: s.log,
+		WriteOnceBytes: int64(s.cfg.Raftlog.WriteOnceBytes), Convert: true, Crowded: s.disk.Tight,
 	}
 	l, err := raftlog.Open(opts)
 	if errors.Is(err, raftlog.ErrMissing) || errors.Is(err, raftlog.ErrForeign) {
@@ -74,6 +75,9 @@ func (s *session) openLog(maxBytes int64) (*raftlog.Log, error) {
 	}
 	rec := l.Recovery()
 	s.log.Info("opened raftlog", "files", rec.Files, "scanned", rec.Scanned, "lsn", rec.LastLSN, "took", rec.Took)
+	if rec.Converted {
+		s.log.Info("converted the raftlog to version 1, because raftlog.write_once_bytes is 0")
+	}
 	return l, nil
 }
 

@@ -133,8 +133,9 @@ type ObjectStore struct {
 
 // Raftlog is the section raftlog.
 type Raftlog struct {
-	MaxBytes  Size
-	FileBytes Size
+	MaxBytes       Size
+	FileBytes      Size
+	WriteOnceBytes Size
 }
 
 // Group is the section group.

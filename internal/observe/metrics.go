@@ -58,6 +58,12 @@ func (v *View) collectLog(ch chan<- prometheus.Metric) {
 	metric.Counter(ch, "chronik_raftlog_fsyncs_total", "Successful fdatasyncs of the raftlog.", st.Batches)
 	metric.Counter(ch, "chronik_raftlog_frames_total", "Frames appended to the raftlog.", st.Frames)
 	metric.Counter(ch, "chronik_raftlog_entries_total", "Entries appended to the raftlog.", st.Entries)
+	metric.Counter(ch, "chronik_raftlog_placed_bytes_total",
+		"Bytes of large batches that were written to their segments instead of the raftlog.", st.PlacedBytes)
+	metric.Counter(ch, "chronik_raftlog_placed_fsyncs_total", "Successful fdatasyncs of segments for these bytes.",
+		st.PlacedSyncs)
+	metric.Counter(ch, "chronik_raftlog_misplaced_bytes_total",
+		"Placed bytes that were written again, because a batch before them was refused.", st.MisplacedBytes)
 	t := metric.Times{Sum: st.FsyncTotal.Seconds(), Buckets: map[float64]uint64{}}
 	for i, n := range st.FsyncBuckets {
 		t.Count += n

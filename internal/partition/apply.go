@@ -10,6 +10,7 @@ import (
 	"chronik/internal/invariant"
 	"chronik/internal/raftgroup"
 	"chronik/internal/record"
+	"chronik/internal/segment"
 	"chronik/internal/ticket"
 )
 
@@ -44,11 +45,17 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 	results := make([]raftgroup.Result, len(entries))
 	var add tally
 	start := s.log.StartOffset()
+	places := s.placesOf(entries)
 	var err error
 	for k := range entries {
 		o := &outcomes[k]
 		o.baseOffset = -1
-		if err = s.applyEntry(&entries[k], o, &start, &add); err != nil {
+		var placed segment.Blocks
+		if len(places) > 0 && places[0].Index == entries[k].Index {
+			placed = segment.Blocks{File: places[0].File, At: places[0].At, Size: int64(places[0].Size)}
+			places = places[1:]
+		}
+		if err = s.applyEntry(&entries[k], placed, o, &start, &add); err != nil {
 			err = fmt.Errorf("entry %d: %w", entries[k].Index, err)
 			break
 		}
@@ -72,6 +79,9 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 	}
 	s.producers.commit(s.maxTime)
 	s.count(&add)
+	if n := len(entries); n > 0 {
+		s.index = entries[n-1].Index
+	}
 	s.publish()
 	return results, nil
 }
@@ -89,7 +99,9 @@ func (s *StateMachine) count(t *tally) {
 }
 
 // applyEntry applies one entry to the staged state. start is the log start as of the entry.
-func (s *StateMachine) applyEntry(e *raftgroup.Entry, o *outcome, start *int64, add *tally) error {
+func (s *StateMachine) applyEntry(
+	e *raftgroup.Entry, placed segment.Blocks, o *outcome, start *int64, add *tally,
+) error {
 	d, err := decodeEntry(e.Data)
 	if err != nil {
 		return err
@@ -104,6 +116,7 @@ func (s *StateMachine) applyEntry(e *raftgroup.Entry, o *outcome, start *int64, 
 		if err != nil {
 			return err
 		}
+		b.placed = placed
 		return s.applyBatch(b, epochOf(e.Term), o, add)
 	case KindMarkers:
 		// also if the disk is crowded: without markers, no partition's last stable offset moves (rule T17)
@@ -183,6 +196,9 @@ func (s *StateMachine) applyBatch(b entryBatch, epoch int32, o *outcome, add *ta
 	}
 	if idempotent {
 		dup, err := s.producers.check(h, b.of, b.resumed, s.maxTime)
+		if err != nil && b.placed.Size > 0 {
+			return raftgroup.ErrMisplaced // the next batch belongs where the blocks of this one are (rule O2)
+		}
 		if err != nil {
 			o.err = err
 			switch {
@@ -197,7 +213,11 @@ func (s *StateMachine) applyBatch(b entryBatch, epoch int32, o *outcome, add *ta
 			return nil
 		}
 	}
-	o.baseOffset = s.stage(b.bytes, h, epoch, add)
+	// If b begins a segment, the one before keeps the last stable offset as of the earlier entries (rule T23).
+	if o.baseOffset, err = s.log.StagePlaced(b.bytes, epoch, s.lastStable(), b.placed); err != nil {
+		return raftgroup.ErrMisplaced
+	}
+	s.staged(h, o.baseOffset, epoch, add)
 	if idempotent {
 		s.producers.add(h, b.of, o.baseOffset, s.maxTime)
 		s.arrivals.remove(h.ProducerID())
@@ -227,7 +247,7 @@ func (s *StateMachine) applyMarker(m ticket.Marker, date int64, epoch int32, add
 		})
 		h, err := record.Header(b)
 		invariant.Check(err == nil, "marker %+v: %v", m, err)
-		s.stage(b, h, epoch, add)
+		s.staged(h, s.log.Stage(b, epoch, s.lastStable()), epoch, add)
 	}
 	s.producers.change(m.ProducerID, p.end(m, s.maxTime))
 	s.arrivals.remove(m.ProducerID)
@@ -235,13 +255,10 @@ func (s *StateMachine) applyMarker(m ticket.Marker, date int64, epoch int32, add
 	s.transactional = true
 }
 
-// stage appends a batch and returns its offset.
-func (s *StateMachine) stage(b []byte, h record.Batch, epoch int32, add *tally) int64 {
-	// If b begins a segment, the one before keeps the last stable offset as of the earlier entries (rule T23).
-	base := s.log.Stage(b, epoch, s.lastStable())
+// staged notes a batch that was appended at the offset base.
+func (s *StateMachine) staged(h record.Batch, base int64, epoch int32, add *tally) {
 	s.epochs = s.epochs.assign(epoch, base)
 	add.batches++
 	add.records += uint64(h.NumRecords())
-	add.bytes += uint64(len(b))
-	return base
+	add.bytes += uint64(h.Size())
 }

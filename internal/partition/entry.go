@@ -86,6 +86,8 @@ type entryBatch struct {
 	bytes   []byte
 	resumed bool          // an unknown producer may begin at any sequence
 	of      ticket.Ticket // zero: the batch belongs to no transaction
+	// placed are its blocks that the raftlog has written to a segment. They are not part of the entry's format.
+	placed segment.Blocks
 }
 
 func encodeBatch(ms int64, b entryBatch) []byte {
@@ -110,19 +112,25 @@ func decodeBatch(kind Kind, payload []byte) (entryBatch, error) {
 // Checksum returns how many bytes at the end of an entry the checksum of its batch covers, and the checksum. Without a
 // batch they are 0.
 func Checksum(data []byte) (size, sum uint32) {
+	h, ok := lastBatch(data)
+	if !ok {
+		return 0, 0
+	}
+	return uint32(h.Covered()), h.CRC()
+}
+
+// lastBatch returns the batch at the end of an entry. ok is false if it has none, or a damaged one.
+func lastBatch(data []byte) (h record.Batch, ok bool) {
 	e, err := decodeEntry(data)
 	if err != nil || !e.kind.hasBatch() {
-		return 0, 0
+		return h, false
 	}
 	b, err := decodeBatch(e.kind, e.payload)
 	if err != nil {
-		return 0, 0
+		return h, false
 	}
-	h, err := record.Header(b.bytes)
-	if err != nil || h.Size() != len(b.bytes) {
-		return 0, 0 // apply refuses it
-	}
-	return uint32(h.Covered()), h.CRC()
+	h, err = record.Header(b.bytes)
+	return h, err == nil && h.Size() == len(b.bytes)
 }
 
 // Config has the settings that apply uses. It changes only by entries,

@@ -36,6 +36,10 @@ type Opener struct {
 	Upgraded func() bool
 	// Compacts reports whether the topic is compacted; nil: no. Apply does not use it.
 	Compacts func() bool
+	// Log is the replica's raftlog. It is required to open the files to which that log may refer; nil: there is none.
+	Log Log
+	// PlaceFrom is the size of the smallest entry that gets a place, if there is a Log; 0: none does.
+	PlaceFrom int
 }
 
 // Open is a raftgroup.OpenFunc.
@@ -50,6 +54,10 @@ func (o Opener) Open(
 		older:    o.Older,
 		upgraded: o.Upgraded,
 		compacts: o.Compacts,
+		raftLog:  o.Log,
+	}
+	if o.Log != nil {
+		s.planner.least = o.PlaceFrom
 	}
 	if s.handles == nil {
 		s.handles = segment.NewHandles(0)
@@ -102,7 +110,7 @@ func sameFiles(infos []segment.Info, files []raftgroup.CaptureFile) error {
 }
 
 // StateMachine is the replicated state of a topic partition: the batches, and the tables of
-// producers and epochs. It implements raftgroup.StateMachine and RoleWatcher.
+// producers and epochs. It implements raftgroup.StateMachine, RoleWatcher and Placer.
 type StateMachine struct {
 	fs       vfs.FS
 	handles  *segment.Handles
@@ -111,11 +119,14 @@ type StateMachine struct {
 	older    func() int64
 	upgraded func() bool
 	compacts func() bool
+	raftLog  Log // nil: none
+	planner  planner
 
 	// Only the apply goroutine uses these fields. They depend only on the applied entries
 	// (correctness rule 1).
 	log     *segment.Log
-	dir     string // of the segments
+	dir     string      // of the segments
+	index   ident.Index // of the last entry that Apply got
 	cfg     Config
 	maxTime int64 // the largest leader time of all entries, ms; the only clock of apply
 	epochs  epochTable
@@ -153,6 +164,9 @@ type view struct {
 	// producers is the size of the producer table, and open the number of open transactions.
 	producers, open int
 	transactional   bool
+	// end is that of the log after the entries up to index, and after later ones that Apply does not get.
+	end   segment.End
+	index ident.Index
 }
 
 // role is the last known leader.
@@ -184,6 +198,7 @@ func (s *StateMachine) load(dir string, st *state) error {
 	log, err := segment.Open(segment.Options{
 		FS: s.fs, Dir: dir, Segments: st.segments, StartOffset: st.start, NextOffset: st.next,
 		SegmentBytes: st.cfg.SegmentBytes, SegmentMs: st.cfg.SegmentMs, Sealed: st.sealed, Handles: s.handles,
+		Referred: s.isReferred,
 	})
 	if err != nil {
 		return err
@@ -235,6 +250,8 @@ func (s *StateMachine) publish() {
 		producers:     s.table.Len(),
 		open:          s.open.Len(),
 		transactional: s.transactional,
+		end:           s.log.End(),
+		index:         s.index,
 	})
 	s.watchers.notify()
 }

@@ -50,7 +50,8 @@ type StateMachine interface {
 	// Apply applies committed entries in order and returns one Result each. An error that wraps vfs ENOSPC means that
 	// the state is unchanged. Apply is then called again with the first entry alone, then the second, and so on. If
 	// an entry finds no space, the group waits, and it and the entries after it come again. An error that wraps a
-	// *MissingFile has the same meaning, until the file is here. Any other error halts the replica.
+	// *MissingFile has the same meaning, until the file is here, and so has ErrMisplaced. Any other error halts the
+	// replica.
 	Apply(entries []Entry) ([]Result, error)
 	// Capture pins the state at this moment. O(1): no I/O, no encoding.
 	Capture() (Capture, error)
@@ -73,6 +74,21 @@ type PreparedFile struct {
 // its own, and a checkpoint follows at once.
 type Separator interface {
 	Alone(data []byte) bool
+}
+
+// Placer is an optional interface of state machines that append the data of entries to their files. The raftlog then
+// writes most of a large entry only to its place in such a file. Apply finds it there (raftlog.View.Places). If it lies
+// at a wrong place, Apply returns ErrMisplaced, and gets the entry again when the log has it whole.
+type Placer interface {
+	// Plan returns places for some of the entries that the replica appends to its log. The state has at least the
+	// entries up to applied. Plan and Forget are called on the raft worker, concurrently with Apply.
+	Plan(entries []raftlog.Entry, applied ident.Index) []raftlog.Place
+	// Forget is called if the log changes without Plan. There are no places until all its entries are applied.
+	Forget()
+	// KeptFiles returns the paths of the files that stay only because the log refers to them. RemoveKeptFiles removes
+	// those to which it no longer does. Any goroutine may call the two.
+	KeptFiles() []string
+	RemoveKeptFiles()
 }
 
 // MissingFile is an error of StateMachine.Apply: the entry needs a file that is not in the prepared directory. Apply of
@@ -328,6 +344,8 @@ type Options struct {
 	// RefusesRecords, if set, reports whether this node refuses clients' records because its disk is full, and will do
 	// so for a while. Its leaderships then go to nodes that have room. Raft workers call it often.
 	RefusesRecords func() bool
+	// ShortOfSpace, if set, reports whether the node should free the disk space that it does not need.
+	ShortOfSpace func() bool
 	// Succession, if set, returns the nodes of a group's voters in the order in which they shall lead it. Elections and
 	// hand-overs follow it where that costs no time. Without it, the order of the membership counts.
 	Succession func(group ident.GroupID) []ident.NodeID

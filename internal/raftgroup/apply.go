@@ -33,14 +33,20 @@ func (a *applySide) pass() {
 			items[i] = applyItem{}
 			continue
 		}
-		// The disk is full or a file is missing: the rest stays in the queue, and only this replica waits.
+		// The rest stays in the queue, and only this replica waits.
+		a.reportPart(&items[i])
 		waiting := a.toApply.pause(items[i:])
-		if missing := a.missing; missing != nil {
-			a.needFile(missing.File)
-		} else {
+		switch {
+		case a.misplaced:
+			a.misplaced = false
+			a.onRaftWorker(func(r *raftSide, _ *outbox) { r.makeWhole() })
+		case a.missing != nil:
+			a.needFile(a.missing.File)
+			a.checkpointForSpace()
+		default:
 			a.freeAhead(waiting)
+			a.checkpointForSpace()
 		}
-		a.checkpointForSpace()
 		a.h.timers.after(spaceRetry, a.toApply.resume)
 		return
 	}
@@ -102,7 +108,7 @@ func joined(items []applyItem) []applyItem {
 	return items[:n]
 }
 
-// applyOne does one item. It returns false if the disk has no space or a file is missing: the item must be repeated.
+// applyOne does one item. It returns false if the item must be repeated: see mustWait.
 func (a *applySide) applyOne(it *applyItem) (done bool) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -219,10 +225,12 @@ func (a *applySide) applyRun(es []*pb.Entry) bool {
 	return true
 }
 
-// mustWait reports whether err means that the entry at index comes again: the disk is full, or a file is missing.
+// mustWait reports whether err means that the entry at index comes again: the disk is full, a file is missing, or
+// the blocks of an entry lie at a wrong place.
 func (a *applySide) mustWait(index ident.Index, err error) bool {
-	if err == nil && a.missing == nil {
-		return false
+	a.misplaced = errors.Is(err, ErrMisplaced)
+	if a.misplaced || err == nil && a.missing == nil {
+		return a.misplaced
 	}
 	if !errors.As(err, &a.missing) {
 		a.missing = nil

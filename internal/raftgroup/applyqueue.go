@@ -3,6 +3,7 @@ package raftgroup
 import (
 	"math"
 	"slices"
+	"sort"
 	"sync"
 	"sync/atomic"
 
@@ -20,6 +21,8 @@ type applySide struct {
 	waitsAt ident.Index
 	// missing is the file for which the first entry in the queue waits; nil: none.
 	missing *MissingFile
+	// misplaced: the first entry in the queue waits until the log has it whole.
+	misplaced bool
 
 	// open: the state machine is not closed yet.
 	open bool
@@ -158,6 +161,29 @@ func (a *applySide) reportApplied(it *applyItem) {
 		return
 	}
 	a.toRaft.leave(ev)
+}
+
+// reportPart reports the applied entries of an item whose other entries must wait. Otherwise the log could not be
+// trimmed up to them, and would keep their files on a full disk (rule O14).
+func (a *applySide) reportPart(it *applyItem) {
+	var part, rest []*pb.Message
+	for _, m := range it.responses {
+		es := m.GetEntries()
+		n := sort.Search(len(es), func(i int) bool { return ident.Index(es[i].GetIndex()) > a.index })
+		with := func(es []*pb.Entry) *pb.Message {
+			return &pb.Message{Type: m.Type, To: m.To, From: m.From, Term: m.Term, Entries: es}
+		}
+		if n > 0 {
+			part = append(part, with(es[:n]))
+		}
+		if n < len(es) {
+			rest = append(rest, with(es[n:]))
+		}
+	}
+	if len(part) > 0 {
+		it.responses = rest
+		a.toRaft.post(localEvent{responses: part})
+	}
 }
 
 // applyDelay is how long a follower has left committed entries unapplied.

@@ -293,14 +293,16 @@ func (r *shared) raiseSnapIndex(index ident.Index) {
 // adoptCheckpoint makes a checkpoint the replica's, if it is above the one it has
 // (rule 13), and trims the log behind it.
 func (r *raftCore) adoptCheckpoint(c *checkpointInfo) {
-	if r.ended() || c.gen != r.gen || r.ckpt != nil && c.index <= r.ckpt.index {
+	if r.ended() || c.gen != r.gen {
 		return
 	}
-	r.ckpt = c
-	r.raiseSnapIndex(c.index)
-	r.unpublished.status = true
-	r.scheduleCheckpoint()
-	r.trim()
+	if r.ckpt == nil || c.index > r.ckpt.index {
+		r.ckpt = c
+		r.raiseSnapIndex(c.index)
+		r.unpublished.status = true
+		r.scheduleCheckpoint()
+	}
+	r.trim() // also one at the same index may have dropped files
 }
 
 // checkpointFor takes a checkpoint for a follower unless one at or above need is there or being written: raft asks

@@ -25,6 +25,10 @@ type directory struct {
 	// made is the value of directories.made when this directory was made. anchored: see anchor.
 	made     uint64
 	anchored atomic.Bool
+	// sharesFiles: the node has another replica of the group. A transfer may have linked a file of one for the other.
+	sharesFiles atomic.Bool
+	// earlier are the replicas of the group that the node had when it opened this one.
+	earlier []*shared
 }
 
 func (h *engine) baseOf(s Spec) string { return path.Join(h.opt.Dir, dirName(s)) }

@@ -24,6 +24,7 @@
 //	patience                         a table of the work that may wait for other work
 //	outbox, inbox, reads, ticking,   the queues to the two workers and to the peers
 //	applyqueue
+//	places                           entries whose blocks lie in the state machine's files
 //	status, leadership, trim,        the work of a replica on its own state
 //	checkpoint, noticed, damage
 //	sources, offer                   snapshots for followers

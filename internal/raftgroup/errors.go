@@ -31,6 +31,8 @@ var (
 	ErrConfChangeRefused = errors.New("membership change refused")
 	// ErrBadFrame: a frame does not decode.
 	ErrBadFrame = errors.New("bad raft frame")
+	// ErrMisplaced is an error of a Placer's Apply: the blocks of an entry lie where they do not belong.
+	ErrMisplaced = errors.New("an entry lies at a wrong place")
 	// ErrCorrupt: a replica's files do not fit its log, or each other.
 	ErrCorrupt = errors.New("replica state is corrupt")
 )

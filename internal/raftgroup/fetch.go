@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,6 +36,12 @@ func (r *shared) stage(ctx context.Context, offer transfer.Offer, gen uint64, vo
 	started := time.Now()
 	if err := r.anchor(); err != nil {
 		return nil, err
+	}
+	// The transfer may link files of these replicas. They give no places meanwhile, but blocks may be on their way.
+	for _, owner := range append(slices.Clone(r.earlier), r) {
+		if err := owner.awaitLog(ctx); err != nil { // rule O13
+			return nil, err
+		}
 	}
 	donors, err := checkpoint.Donors(h.opt.FS, h.opt.Dir, r.spec.Key, r.spec.Replica)
 	if err != nil {

@@ -2,6 +2,7 @@ package raftgroup
 
 import (
 	"fmt"
+	"slices"
 	"sort"
 	"sync"
 	"sync/atomic"
@@ -85,7 +86,13 @@ func (h *Host) insert(r *Replica) error {
 	}
 	h.byReplica[r.ID()] = r
 	h.changes.Add(1)
-	if old := h.byGroup[r.Group()]; old == nil || old.ID() < r.ID() {
+	old := h.byGroup[r.Group()]
+	if old != nil { // any third replica of the group shares with old already
+		old.sharesFiles.Store(true)
+		r.sharesFiles.Store(true)
+		r.earlier = append(slices.Clone(old.earlier), &old.shared)
+	}
+	if old == nil || old.ID() < r.ID() {
 		h.byGroup[r.Group()] = r
 	}
 	return nil
@@ -95,13 +102,15 @@ func (h *Host) insert(r *Replica) error {
 func (h *Host) forget(gone []*Replica) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	left := map[ident.GroupID]bool{}
+	left := map[ident.GroupID][]*Replica{} // of the groups that had several
 	for _, r := range gone {
 		h.ticking.remove(&r.toRaft)
 		delete(h.byReplica, r.ID())
 		if h.byGroup[r.Group()] == r {
 			delete(h.byGroup, r.Group())
-			left[r.Group()] = true
+		}
+		if r.sharesFiles.Load() {
+			left[r.Group()] = nil
 		}
 	}
 	h.changes.Add(1)
@@ -109,8 +118,16 @@ func (h *Host) forget(gone []*Replica) {
 		return
 	}
 	for _, o := range h.byReplica {
-		if cur := h.byGroup[o.Group()]; left[o.Group()] && (cur == nil || cur.ID() < o.ID()) {
-			h.byGroup[o.Group()] = o
+		if others, ok := left[o.Group()]; ok {
+			left[o.Group()] = append(others, o)
+		}
+	}
+	for group, rs := range left {
+		for _, o := range rs {
+			o.sharesFiles.Store(len(rs) > 1)
+			if cur := h.byGroup[group]; cur == nil || cur.ID() < o.ID() {
+				h.byGroup[group] = o
+			}
 		}
 	}
 }

@@ -238,6 +238,7 @@ func (r *Replica) openState(c raftlog.Creation) error {
 		return fmt.Errorf("open state machine in %s: %w", a.dir, err)
 	}
 	r.sm, a.open = sm, true
+	r.placer, _ = sm.(Placer)
 	if r.separator, _ = sm.(Separator); r.separator != nil {
 		rs.files.named = rs.last // a learner's log may have such entries
 	}

@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"chronik/internal/checkpoint"
 	"chronik/internal/ident"
 	"chronik/internal/invariant"
 	"chronik/internal/raftlog"
@@ -64,6 +65,7 @@ func (r *raftDriver) softState(ss *raft.SoftState) {
 	}
 	r.newLeader = r.lead != raft.None && r.role == raft.StateFollower
 	r.files.reported = false
+	r.pausePlaces()
 }
 
 func (r *raftDriver) leadershipLost() {
@@ -108,6 +110,7 @@ func (r *raftDriver) storageAppend(m *pb.Message) {
 			r.h.unstored.Add(sent)
 		}
 	}
+	r.plan(a)
 	responses := m.GetResponses()
 	hs := r.hs
 	a.Done = func(err error) {
@@ -125,6 +128,30 @@ func (r *raftDriver) storageAppend(m *pb.Message) {
 	r.logged = hs
 	invariant.Point("raftgroup.append.submit")
 	r.h.opt.Log.Append(a)
+}
+
+// plan gives an append the places of its entries.
+func (r *raftCore) plan(a *raftlog.Append) {
+	switch {
+	case r.placer == nil:
+		return
+	case a.Install != nil || r.recv.installing() || r.sharesFiles.Load() || r.dying.Load(): // rule O13
+		r.placer.Forget()
+		return
+	case len(a.Entries) == 0:
+		return
+	}
+	places := r.placer.Plan(a.Entries, ident.Index(r.applied.Load()))
+	if len(places) == 0 || time.Now().Before(r.placesFrom) {
+		return
+	}
+	gen := r.gen
+	a.Places = places
+	a.SyncFailed = func(err error) {
+		// The replica's successor on this node would link its files.
+		r.h.opt.Receiver.MarkUnsynced(checkpoint.GenDir(r.base, gen))
+		r.failApply(fmt.Errorf("blocks of entries from %d: %w", a.Entries[0].Index, err))
+	}
 }
 
 // acceptSnapshot is called when raft hands the staged snapshot back for storage. It returns the install

@@ -30,9 +30,10 @@ type shared struct {
 	h    *engine
 	spec Spec
 	log  *slog.Logger
-	// sm is the state machine, nil if it could not be opened. separator is sm, if it is one.
+	// sm is the state machine, nil if it could not be opened. separator and placer are sm, if it is one.
 	sm        StateMachine
 	separator Separator
+	placer    Placer
 
 	toRaft  mailbox
 	toApply applyQueue
@@ -115,6 +116,8 @@ type raftCore struct {
 	replayEndKnown bool
 	// now is the time of the last tick.
 	now time.Time
+	// placesFrom is the end of a pause in which no entry gets a place.
+	placesFrom time.Time
 
 	answers     followerContacts
 	recv        receiving

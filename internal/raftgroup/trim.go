@@ -1,6 +1,7 @@
 package raftgroup
 
 import (
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -24,10 +25,23 @@ const pressureLasts = 10 * time.Second
 func (p *logPressure) active() bool { return !time.Now().After(p.until) }
 
 // trim deletes the log behind the checkpoint, but no entry that raft does not know as applied (correctness rule 10).
+// Then it removes the files that only these entries kept.
 func (r *raftCore) trim() {
-	if r.ended() || r.ckpt == nil || r.ckpt.index < r.st.first {
+	if r.ended() || r.ckpt == nil {
 		return
 	}
+	kept := r.keptFiles()
+	if r.ckpt.index >= r.st.first {
+		r.trimEntries(slices.Max(append(kept, 0)))
+	}
+	if slices.ContainsFunc(kept, func(last ident.Index) bool { return last < r.st.first }) {
+		r.removeKeptFiles()
+	}
+}
+
+// trimEntries is the first part of trim. The entries up to keptFor keep a dropped file, so they stay only for a
+// follower or a transfer that needs them.
+func (r *raftCore) trimEntries(keptFor ident.Index) {
 	in := trimInput{
 		Checkpoint: r.ckpt.index, Applied: ident.Index(r.rn.BasicStatus().Applied), First: r.st.first,
 		KeepEntries: uint64(r.h.opt.Policy.KeepEntries), KeepBytes: keepBytes,
@@ -35,11 +49,15 @@ func (r *raftCore) trim() {
 	}
 	pressed := r.pressure.active()
 	urgent := pressed && r.pressure.urgent
+	if short := r.h.opt.ShortOfSpace; keptFor > 0 && short != nil && short() {
+		pressed, urgent = true, true // rule O14
+	}
+	in.Yield = keptFor
 	switch {
 	case urgent:
 		in.KeepEntries = 0
 	case pressed:
-		in.Yield = r.pressure.upTo
+		in.Yield = max(in.Yield, r.pressure.upTo)
 	}
 	if r.role == raft.StateLeader && !urgent {
 		for _, f := range r.followers() {

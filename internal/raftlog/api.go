@@ -10,7 +10,7 @@ type Entry struct {
 	Type  uint8
 	Data  []byte
 	// Sum is the expected CRC-32C of the last Summed bytes of Data. If they have another one, Append quarantines the
-	// replica. The two fields are not stored.
+	// replica. The log stores the two fields only in references.
 	Summed uint32
 	Sum    uint32
 }
@@ -40,7 +40,14 @@ type Append struct {
 	// Entries are contiguous. If they overlap with entries of the log, the conflicting
 	// suffix is truncated first. A gap is a broken invariant.
 	Entries []Entry
-	// Own: the entries' Data share no memory with anything, so the tail cache need not copy small ones.
+	// Places are those of some of the entries, ordered by index. The log may write the blocks there and store only the
+	// rest. View.Places returns the places that it has used.
+	Places []Place
+	// SyncFailed is required with Places. It is called if a sync of their file fails, before Done, and must not block.
+	// The log stores this append and all later ones of the replica whole.
+	SyncFailed func(error)
+	// Own: the replica leads. The entries' Data share no memory with anything, so the tail cache need not copy small
+	// ones. Their blocks go through the page cache, because consumers will read them.
 	Own     bool
 	Install *Install
 	// Patient: no caller waits for this append. It is written with the next batch, or by Nudge.
@@ -48,10 +55,13 @@ type Append struct {
 	// Done runs once, after the frame is durable (nil) or when it can never be. After an
 	// ErrFailed the log accepts nothing more and the node must stop; with
 	// ErrUnknownReplica, ErrQuarantined or ErrTooLarge only this record was
-	// refused. It runs on the log's sync goroutine, in submission order, and
+	// refused. It runs on the log's sync goroutine, in the order of the replica's appends, and
 	// must not block.
 	Done func(error)
 }
+
+// entry returns one of the Entries.
+func (a *Append) entry(i ident.Index) *Entry { return &a.Entries[i-a.Entries[0].Index] }
 
 // Creation is the durable birth of a replica, and all that is needed to open it
 // again. It is a live record until Remove.

@@ -94,22 +94,25 @@ func (l *Log) rebase(r *replica, f *logFile, base ident.Index, term ident.Term) 
 
 func (l *Log) applyEntries(r *replica, f *logFile, fr *frame) {
 	last := fr.first + ident.Index(fr.n) - 1
-	places := make([]entryRef, 0, maxFooterSpans)
+	refs := make([]entryRef, 0, maxFooterSpans)
 	if fr.kind == kindAppend {
 		r.truncate(fr.first)
-		places = r.refs
+		refs = r.refs
+	}
+	if fr.kind == kindRelocate || len(fr.refs) > 0 {
+		r.places = r.places.replace(fr.first, last, fr.refs, l.opts.root())
 	}
 	for _, s := range fr.spans {
-		places = append(places, r.addRef(entryRef{
+		refs = append(refs, r.addRef(entryRef{
 			first: s.first, term: s.term, file: f, off: uint32(fr.off), size: uint32(fr.size), n: s.n, bytes: s.bytes,
 		}))
 	}
 	if fr.kind == kindRelocate { // spans are empty if the entries are lost
-		r.replace(fr.first, last, places)
+		r.replace(fr.first, last, refs)
 		r.dropTo(r.loggedBase)
 		return
 	}
-	r.refs = places
+	r.refs = refs
 	if len(fr.entries) > 0 {
 		l.w.cache.add(r, fr.entries, fr.own)
 	}

@@ -31,8 +31,8 @@ func (f *logFile) dump(w io.Writer) error {
 		return errors.Join(f.corrupt(0, err.Error()), p.err)
 	}
 	data = data[:min(int64(len(data)), f.size)]
-	p.f("file %d store %s epoch %016x size %d first-lsn %d previous-lsn %d\n",
-		f.number, f.store, f.epoch, f.size, f.firstLSN, f.prevLast)
+	p.f("file %d store %s epoch %016x size %d first-lsn %d previous-lsn %d version %d\n",
+		f.number, f.store, f.epoch, f.size, f.firstLSN, f.prevLast, f.version)
 	res := scan(data, &f.fileHeader)
 	durable := max(res.durable, f.prevLast)
 	s, sealed := seal{}, false
@@ -126,6 +126,9 @@ func (p *printer) frame(fr *frame, dropped bool) {
 		for _, s := range fr.spans {
 			p.f(" %dx%d", s.n, s.term)
 		}
+	}
+	for _, r := range fr.refs {
+		p.f(" blocks of entry %d: %d bytes at %d of %q", r.Index, r.Size, r.At, r.File)
 	}
 	if dropped {
 		p.f(" DROPPED")

@@ -31,7 +31,10 @@ type logFile struct {
 	direct *vfs.Direct
 	// end is where the next frame goes. dataOffset <= end <= size.
 	end int64
-	// written is up to where the blocks have been written once: size in a reused
+	// outside is the size of the blocks to which the frames of the active file refer. They count against its size, so
+	// that the size of the log still bounds what a restart applies again (rule O10).
+	outside int64
+	// written is up to where the blocks have been written once, also in an earlier use of the
 	// file. Behind it they are only allocated, and the first write to one changes
 	// the file system's own records (see zeroAhead). Not kept: it only costs speed.
 	written int64
@@ -190,8 +193,8 @@ func makeFile(fs vfs.FS, dir string, h fileHeader, spare string) (*logFile, erro
 	}
 	lf := newLogFile(path, f, h)
 	lf.direct = vfs.OpenDirect(fs, path)
-	if spare != "" {
-		lf.written = h.size
+	if st, err := f.Stat(); err == nil && spare != "" {
+		lf.written = st.Size()
 	}
 	return lf, nil
 }

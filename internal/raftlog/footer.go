@@ -9,8 +9,8 @@ import (
 )
 
 // A footer has one record per frame, in the file's order, LSNs consecutive and
-// frames adjacent. The record of an append is complete. The other kinds are rare, and their
-// records have only place and owner: open reads those frames.
+// frames adjacent. The record of an append without references is complete. The other records
+// have only position and owner: open reads those frames.
 //
 //	tag      1 byte, bits below
 //	replica  uvarint: number of the replica within the footer, in order of appearance
@@ -70,7 +70,7 @@ func (w *footer) add(f *frame) {
 		w.replicas = append(w.replicas, footReplica{replica: f.replica, group: f.group})
 	}
 	r := &w.replicas[i]
-	compact := f.kind == kindAppend && f.install == nil && len(f.spans) <= maxFooterSpans
+	compact := f.kind == kindAppend && f.install == nil && len(f.refs) == 0 && len(f.spans) <= maxFooterSpans
 	if compact {
 		tag |= footAppend
 		if f.hs.Term == r.hs.Term && f.hs.Vote == r.hs.Vote {

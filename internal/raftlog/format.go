@@ -15,7 +15,8 @@ import (
 const (
 	fileMagic       = "CHRAFTLG"
 	sealMagic       = "CHSEALED"
-	formatVersion   = 1
+	formatVersion   = 2
+	wholeVersion    = 1 // the last one without references
 	fileHeaderBytes = 76
 	sealBytes       = 48
 	sealOffset      = 4096 // a block of its own: sealing does not rewrite the header's
@@ -51,8 +52,9 @@ const (
 	hasCreation
 	hasBase
 	hasBlob
-	hasDamage  // the entries counted in the header are lost: the body has none
-	knownFlags = hasHardState | hasInstall | hasCreation | hasBase | hasBlob | hasDamage
+	hasDamage // the entries counted in the header are lost: the body has none
+	hasReferences
+	knownFlags = hasHardState | hasInstall | hasCreation | hasBase | hasBlob | hasDamage | hasReferences
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -63,8 +65,9 @@ var errFormat = errors.New("malformed")
 
 // fileHeader is the first block of a file.
 type fileHeader struct {
-	store  ident.StoreID
-	number uint64
+	version uint32
+	store   ident.StoreID
+	number  uint64
 	// epoch is random for each use of a file and repeated in each of its frames.
 	epoch uint64
 	// size is the file's largest size, footer included.
@@ -77,7 +80,7 @@ type fileHeader struct {
 func (h *fileHeader) encode() []byte {
 	b := make([]byte, 0, fileHeaderBytes)
 	b = append(b, fileMagic...)
-	b = binary.BigEndian.AppendUint32(b, formatVersion)
+	b = binary.BigEndian.AppendUint32(b, h.version)
 	b = binary.BigEndian.AppendUint32(b, 0)
 	b = append(b, h.store[:]...)
 	b = binary.BigEndian.AppendUint64(b, h.number)
@@ -97,7 +100,8 @@ func decodeFileHeader(b []byte) (fileHeader, error) {
 	if checksum(b[:sum]) != binary.BigEndian.Uint32(b[sum:]) {
 		return h, fmt.Errorf("%w: file header checksum", errFormat)
 	}
-	if err := codec.CheckVersion(int(binary.BigEndian.Uint32(b[8:])), formatVersion); err != nil {
+	h.version = binary.BigEndian.Uint32(b[8:])
+	if err := codec.CheckVersion(int(h.version), formatVersion); err != nil && h.version != wholeVersion {
 		return h, fmt.Errorf("%w: file format %w", errFormat, err)
 	}
 	copy(h.store[:], b[16:32])
@@ -150,7 +154,7 @@ func decodeSeal(b []byte, h *fileHeader) (seal, bool) {
 	return s, fits && s.epoch == h.epoch && s.lastLSN+1 >= h.firstLSN
 }
 
-// span is a run of entries of one term within a frame. bytes is its share of the frame.
+// span is a run of entries of one term within a frame. bytes is their whole size, with blocks outside the log.
 type span struct {
 	first ident.Index
 	term  ident.Term
@@ -182,6 +186,48 @@ type frame struct {
 	spans    []span
 	entries  []Entry // only where the caller asked for them
 	own      bool    // as Append.Own
+	// refs are those of the entries, ordered by index. stored: the Data of such an entry lacks its blocks.
+	refs   []reference
+	stored bool
+}
+
+// refer sets the references of the frame.
+func (f *frame) refer(refs []reference) {
+	f.refs = refs
+	f.flags &^= hasReferences
+	if len(refs) > 0 {
+		f.flags |= hasReferences
+	}
+}
+
+// each yields the entries, each with its reference or nil.
+func (f *frame) each(yield func(*Entry, *reference) bool) {
+	refs := f.refs
+	for i := range f.entries {
+		var ref *reference
+		if len(refs) > 0 && refs[0].Index == f.entries[i].Index {
+			ref, refs = &refs[0], refs[1:]
+		}
+		if !yield(&f.entries[i], ref) {
+			return
+		}
+	}
+}
+
+// storedParts returns the bytes of an entry that the frame has: those before its blocks, and those behind them.
+func (f *frame) storedParts(e *Entry, ref *reference) (head, tail []byte) {
+	if ref == nil || f.stored {
+		return e.Data, nil
+	}
+	return e.Data[:ref.From], e.Data[ref.From+ref.Size:]
+}
+
+// wholeBytes is entryBytes of an entry with its blocks.
+func (f *frame) wholeBytes(e *Entry, ref *reference) int64 {
+	if ref != nil && f.stored {
+		return entryBytes(e) + int64(ref.Size)
+	}
+	return entryBytes(e)
 }
 
 func (f *frame) end() int64 { return f.off + f.size }
@@ -207,8 +253,15 @@ func (f *frame) bodyBytes() int64 {
 	if f.flags&hasDamage != 0 {
 		n += 4 + int64(len(f.damage))
 	}
-	for i := range f.entries {
-		n += entryHeaderBytes + int64(len(f.entries[i].Data))
+	if f.flags&hasReferences != 0 {
+		n += 4
+	}
+	for e, ref := range f.each {
+		head, tail := f.storedParts(e, ref)
+		n += entryHeaderBytes + int64(len(head)+len(tail))
+		if ref != nil {
+			n += referenceBytes + int64(len(ref.File))
+		}
 	}
 	return n
 }
@@ -239,13 +292,13 @@ func appendFrame(dst []byte, f *frame, epoch uint64) []byte {
 	dst = appendSections(dst, f)
 	sum := checksum(dst[start : start+76])
 	from := start + frameHeaderBytes // dst[from:] is not in sum
-	for i := range f.entries {
-		e := &f.entries[i]
-		dst = be.AppendUint32(dst, uint32(len(e.Data)))
+	for e, ref := range f.each {
+		head, tail := f.storedParts(e, ref)
+		dst = be.AppendUint32(dst, uint32(len(head)+len(tail)))
 		dst = append(dst, e.Type)
 		dst = be.AppendUint64(dst, uint64(e.Term))
-		dst = append(dst, e.Data...)
-		if e.Summed > 0 {
+		dst = append(append(dst, head...), tail...)
+		if e.Summed > 0 && ref == nil {
 			sum = crc32.Update(sum, castagnoli, dst[from:len(dst)-int(e.Summed)])
 			sum, from = joinSums(sum, e.Sum, e.Summed), len(dst)
 		}
@@ -286,6 +339,9 @@ func appendSections(dst []byte, f *frame) []byte {
 	}
 	if f.flags&hasDamage != 0 {
 		dst = append(be.AppendUint32(dst, uint32(len(f.damage))), f.damage...)
+	}
+	if f.flags&hasReferences != 0 {
+		dst = appendReferences(dst, f.refs)
 	}
 	return dst
 }
@@ -384,8 +440,12 @@ func (f *frame) decodeBody(r *codec.Reader, entries bool) error {
 	return f.checkKind()
 }
 
-// decodeEntries fills spans, and entries if asked.
+// decodeEntries fills refs and spans, and entries if asked.
 func (f *frame) decodeEntries(r *codec.Reader, entries bool) {
+	if f.flags&hasReferences != 0 {
+		f.refs, f.stored = decodeReferences(r), true
+	}
+	refs := f.refs
 	if int64(f.n)*entryHeaderBytes > int64(r.Len()) {
 		r.Fail(r.Offset(), "%d entries in %d bytes", f.n, r.Len())
 		return
@@ -401,20 +461,27 @@ func (f *frame) decodeEntries(r *codec.Reader, entries bool) {
 		if r.Failed() {
 			return
 		}
-		f.spans = addSpan(f.spans, 0, &e)
+		whole := entryBytes(&e)
+		if len(refs) > 0 && refs[0].Index == e.Index && refs[0].isValid(int64(size)+int64(refs[0].Size)) {
+			whole, refs = whole+int64(refs[0].Size), refs[1:]
+		}
+		f.spans = addSpan(f.spans, 0, &e, whole)
 		if entries {
 			f.entries = append(f.entries, e)
 		}
+	}
+	if len(refs) > 0 || blockBytes(f.refs) > maxFrameBytes {
+		r.Fail(r.Offset(), "references that do not fit the entries")
 	}
 	if f.n > 0 && f.spans[len(f.spans)-1].term != f.lastTerm {
 		r.Fail(r.Offset(), "last entry's term %d, the header has %d", f.spans[len(f.spans)-1].term, f.lastTerm)
 	}
 }
 
-// addSpan adds e to the last of spans, or begins a new one. Those before start
+// addSpan adds e, which counts so many bytes, to the last of spans, or begins a new one. Those before start
 // belong to other frames.
-func addSpan(spans []span, start int, e *Entry) []span {
-	size := uint32(entryHeaderBytes + len(e.Data))
+func addSpan(spans []span, start int, e *Entry, bytes int64) []span {
+	size := uint32(bytes)
 	if len(spans) > start {
 		if s := &spans[len(spans)-1]; s.term == e.Term {
 			s.n++
@@ -430,17 +497,18 @@ func (f *frame) checkKind() error {
 	must, may := uint8(0), uint8(0)
 	switch f.kind {
 	case kindAppend:
-		must, may = hasHardState, hasInstall
+		must, may = hasHardState, hasInstall|hasReferences
 	case kindCreate:
 		must = hasCreation
 	case kindTrim:
 		must = hasBase
 	case kindRelocate:
-		may = hasHardState | hasInstall | hasCreation | hasBase | hasDamage
+		may = hasHardState | hasInstall | hasCreation | hasBase | hasDamage | hasReferences
 	case kindNode:
 		must = hasBlob
 	}
 	ok := f.flags&must == must && f.flags&^(must|may) == 0
+	ok = ok && (f.flags&hasReferences != 0) == (len(f.refs) > 0)
 	ok = ok && (f.n == 0 || f.kind == kindAppend || f.kind == kindRelocate)
 	ok = ok && (f.kind == kindNode) == (f.replica == 0)
 	ok = ok && (f.n == 0) == (f.first == 0) && uint64(f.first)+uint64(f.n) >= uint64(f.first)

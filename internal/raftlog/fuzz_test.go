@@ -47,7 +47,7 @@ func allKinds() []frame {
 		if n := len(f.entries); n > 0 {
 			f.first, f.n, f.lastTerm = f.entries[0].Index, uint32(n), f.entries[n-1].Term
 			for k := range f.entries {
-				f.spans = addSpan(f.spans, 0, &f.entries[k])
+				f.spans = addSpan(f.spans, 0, &f.entries[k], entryBytes(&f.entries[k]))
 			}
 		}
 		f.size = frameSize(f.bodyBytes())

@@ -31,7 +31,7 @@ type Log struct {
 	failed   chan struct{}
 	stopped  chan struct{} // closed when the sync loop has ended
 
-	// mu guards the queues of the sync loop. It is held for moments only.
+	// mu guards the queues of the two loops. It is held for moments only.
 	mu       sync.Mutex
 	cond     sync.Cond
 	waiting  []op
@@ -50,7 +50,8 @@ type Log struct {
 	statsMu sync.Mutex
 	stats   Stats
 
-	w writer
+	data dataLoop
+	w    writer
 }
 
 // opKind is the kind of an op.
@@ -61,6 +62,7 @@ const (
 	opCreate
 	opRemove
 	opNode
+	opWhole
 )
 
 // op waits for the sync loop.
@@ -68,12 +70,22 @@ type op struct {
 	kind    opKind
 	app     *Append
 	cs      []Creation
-	replica ident.ReplicaID
+	replica ident.ReplicaID // 0 for opCreate and opNode
 	blob    []byte
+	from    ident.Index // of opWhole
 	done    func(error)
+
+	// The data loop sets these for an append. checked: its entries have their checksums. refs refer to durable blocks,
+	// and count in the flight of placer.
+	checked bool
+	refs    []reference
+	placer  *replica
 }
 
 func (o *op) finish(err error) {
+	if o.placer != nil {
+		o.placer.landed()
+	}
 	switch {
 	case o.kind == opAppend && o.app.Done != nil:
 		o.app.Done(err)
@@ -82,7 +94,7 @@ func (o *op) finish(err error) {
 	}
 }
 
-// enqueue hands o to the sync loop, or finishes it here if that has been closed.
+// enqueue hands o to one of the loops, or finishes it here if the log has been closed.
 func (l *Log) enqueue(o op) {
 	l.mu.Lock()
 	if l.closing {
@@ -90,12 +102,19 @@ func (l *Log) enqueue(o op) {
 		o.finish(ErrClosed)
 		return
 	}
-	l.waiting = append(l.waiting, o)
+	if !l.data.takes(&o) {
+		l.queue(&o)
+	}
+	l.mu.Unlock()
+}
+
+// queue hands o to the sync loop. mu is held.
+func (l *Log) queue(o *op) {
+	l.waiting = append(l.waiting, *o)
 	if o.kind != opAppend || !o.app.Patient {
 		l.wake = true
 		l.cond.Signal()
 	}
-	l.mu.Unlock()
 }
 
 // Nudge has the log write the patient appends. It returns before they are written.
@@ -122,7 +141,7 @@ func (l *Log) Append(a *Append) {
 		invariant.Check(a.Entries[0].Index == a.Install.Index+1,
 			"raftlog: replica %d: entry %d follows the install of %d", a.Replica, a.Entries[0].Index, a.Install.Index)
 	}
-	l.enqueue(op{kind: opAppend, app: a})
+	l.enqueue(op{kind: opAppend, app: a, replica: a.Replica})
 }
 
 // await runs o and waits for it.
@@ -338,7 +357,7 @@ func (l *Log) fail(what string, err error) {
 func (l *Log) Close() error {
 	l.mu.Lock()
 	l.closing = true
-	l.cond.Signal()
+	l.data.cond.Signal()
 	l.mu.Unlock()
 	<-l.stopped
 	return l.Err()

@@ -46,10 +46,7 @@ func (l *Log) measure() {
 	defer l.statsMu.Unlock()
 	s := &l.stats
 	s.LiveBytes, s.TotalBytes = w.live(), w.total()+int64(len(w.spare))*l.opts.FileBytes
-	s.ActiveLeft = 0
-	if w.active != nil {
-		s.ActiveLeft = w.active.size - w.active.end - int64(len(w.foot.buf)) - 2*maxFooterRecord
-	}
+	s.ActiveLeft = max(0, w.room()-2*maxFooterRecord)
 	s.Files, s.Spare, s.Replicas = len(w.files), len(w.spare), len(l.replicas)
 	s.CacheBytes = w.cache.bytes
 }
@@ -289,7 +286,7 @@ func (l *Log) moveReplica(r *replica, f *logFile, budget int64) (done bool, used
 		if err := l.put(&fr); err != nil {
 			return false, used, err
 		}
-		used += fr.size
+		used += fr.size + blockBytes(fr.refs)
 		i += n
 	}
 	return true, used, nil
@@ -338,7 +335,8 @@ func (r *replica) record() *frame {
 }
 
 // gather fills f with the entries behind base of the first refs, adjacent ones up to budget
-// bytes, and returns how many refs that were. An error concerns the first ref.
+// bytes, and returns how many refs that were. Entries keep their places, if new files may have references. An error
+// concerns the first ref.
 func gather(f *frame, r *replica, base ident.Index, refs []entryRef, budget int64) (int, error) {
 	var fr frame
 	for i := range refs {
@@ -346,26 +344,40 @@ func gather(f *frame, r *replica, base ident.Index, refs []entryRef, budget int6
 		if i > 0 && (budget <= 0 || e.first != refs[i-1].last()+1) {
 			return i, nil
 		}
+		var err error
 		if fr.off != int64(e.off) {
-			var err error
 			fr, err = e.file.readFrame(int64(e.off), int64(e.size), true)
-			if err == nil {
-				err = checkOwner(&fr, r, e)
-			}
-			if err != nil && i > 0 {
-				return i, nil
-			}
-			if err != nil {
-				return 0, err
-			}
 		}
-		lo := max(e.first, base+1)
-		f.entries = append(f.entries, fr.entries[lo-fr.first:e.last()+1-fr.first]...)
+		if err == nil {
+			err = checkOwner(&fr, r, e)
+		}
+		if err == nil {
+			err = f.take(&fr, max(e.first, base+1), e.last(), &r.view.l.opts)
+		}
+		if err != nil && i > 0 {
+			return i, nil
+		}
+		if err != nil {
+			return 0, err
+		}
 		f.first, f.n = f.entries[0].Index, uint32(len(f.entries))
 		f.lastTerm = e.term
-		budget -= int64(e.size)
+		budget -= int64(e.size) + blockBytes(fr.refs)
 	}
 	return len(refs), nil
+}
+
+// take adds the entries lo <= index <= hi of a frame that was read to the relocation f.
+func (f *frame) take(from *frame, lo, hi ident.Index, o *Options) error {
+	entries, refs := from.entries[lo-from.first:hi+1-from.first], between(from.refs, lo, hi)
+	for ; o.version() == wholeVersion && len(refs) > 0; refs = refs[1:] {
+		if err := refs[0].fill(o, &entries[refs[0].Index-lo]); err != nil {
+			return err
+		}
+	}
+	f.entries, f.stored = append(f.entries, entries...), true
+	f.refer(append(f.refs, refs...))
+	return nil
 }
 
 // checkOwner holds the index against the frame it points to.

@@ -89,8 +89,28 @@ type Options struct {
 	// allocated to path, or returns false if there is none. The log uses the file itself, because another program
 	// could take any space that is freed. It is called on the sync loop.
 	UseReserve func(path string) bool
-	Logger     *slog.Logger
+	// WriteOnceBytes is the size that a replica's waiting entries with places must have, so that their blocks are
+	// written to these places. 0: the log stores all new entries whole, in files of version 1.
+	WriteOnceBytes int64
+	// Convert makes Open rewrite the log until it has only files of version 1, if WriteOnceBytes is 0.
+	Convert bool
+	// Crowded, if set, reports whether only the log's reserve is left on the disk. Then no entry gets its place.
+	Crowded func() bool
+	Logger  *slog.Logger
 }
+
+// version is that of new files.
+func (o *Options) version() uint32 {
+	if o.WriteOnceBytes > 0 {
+		return formatVersion
+	}
+	return wholeVersion
+}
+
+// frameBytes bounds the entries of a frame that has more than one. Reading an entry reads its whole frame, so a
+// follower that receives a large append in parts would cost the whole frame each time. A frame takes at most a quarter
+// of a file, so that little of a file stays empty.
+func (o *Options) frameBytes() int64 { return min(maxRead, o.FileBytes/4) }
 
 func (o Options) withDefaults() Options {
 	if o.FS == nil {
@@ -105,6 +125,9 @@ func (o Options) withDefaults() Options {
 	o.FileBytes = FileBytes(o.MaxBytes, o.FileBytes)
 	if o.CacheBytes <= 0 {
 		o.CacheBytes = defaultCacheBytes
+	}
+	if o.Crowded == nil {
+		o.Crowded = func() bool { return false }
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -122,6 +145,8 @@ func FileBytes(maxBytes, fileBytes int64) int64 {
 type Recovery struct {
 	// Created: the log is new.
 	Created bool
+	// Converted: Open has rewritten files of version 2 (Options.Convert).
+	Converted bool
 	// Files is how many files the log had, Scanned how many of them had to be read frame by frame.
 	Files, Scanned int
 	// LastLSN is the last frame kept.
@@ -167,8 +192,11 @@ type Stats struct {
 	Rolls, Recycled uint64
 	// RelocatedFrames counts the frames rewritten to free old files.
 	RelocatedFrames uint64
-	CacheBytes      int64
-	DurableLSN      uint64
+	// PlacedBytes counts the blocks that were written to their places, and PlacedSyncs the syncs of their files.
+	// MisplacedBytes counts those of them that MakeWhole has written again.
+	PlacedBytes, PlacedSyncs, MisplacedBytes uint64
+	CacheBytes                               int64
+	DurableLSN                               uint64
 }
 
 // FsyncBucketBound returns the upper bound of bucket i of Stats.FsyncBuckets; 0 for the last: none.

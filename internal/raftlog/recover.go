@@ -25,7 +25,8 @@ func Open(opts Options) (*Log, error) {
 		failed: make(chan struct{}), stopped: make(chan struct{}),
 		replicas: make(map[ident.ReplicaID]*replica),
 	}
-	l.cond.L = &l.mu
+	l.cond.L, l.data.cond.L = &l.mu, &l.mu
+	l.data.l, l.data.held = l, make(map[ident.ReplicaID]int)
 	l.w.cache.limit = opts.CacheBytes
 	l.w.foot.reset()
 	numbers, err := l.list()
@@ -45,12 +46,16 @@ func Open(opts Options) (*Log, error) {
 		}
 		return nil, err
 	}
-	l.recovery.Took = time.Since(start)
 	l.recovery.LastLSN = l.durable.Load()
+	if opts.Convert && opts.version() == wholeVersion {
+		convert(l)
+	}
+	l.recovery.Took = time.Since(start)
 	l.maintain()
 	if l.w.err != nil {
 		return nil, l.w.err
 	}
+	go l.data.run()
 	go l.syncLoop()
 	return l, nil
 }

@@ -20,7 +20,7 @@ const (
 	items
 )
 
-// entryRef is the place of a run of entries of one term. Several may refer to one
+// entryRef is the position in the log of a run of entries of one term. Several may refer to one
 // frame, and one to a part of a frame.
 type entryRef struct {
 	first ident.Index
@@ -49,6 +49,8 @@ type replica struct {
 	baseTerm ident.Term
 	// refs, by index, without a gap from loggedBase+1 on (while replaying there may be gaps).
 	refs    []entryRef
+	places  places // of the entries from loggedBase+1 on
+	flight  flight
 	bytes   int64
 	hs      HardState
 	install *Install
@@ -61,6 +63,9 @@ type replica struct {
 	// top is the last index at the time when damage was found in the open log. Lost entries must not
 	// lower the last index while the replica is in use. After a restart it is as replayed.
 	top ident.Index
+
+	// placing belongs to the data loop alone.
+	placing placing
 
 	// The rest belongs to the sync loop alone.
 
@@ -115,6 +120,7 @@ func (r *replica) addRef(e entryRef) entryRef {
 
 // truncate drops all entries from i on.
 func (r *replica) truncate(i ident.Index) {
+	r.places = r.places[:r.places.from(i)]
 	k := len(r.refs)
 	for k > 0 && r.refs[k-1].first >= i {
 		k--
@@ -129,6 +135,7 @@ func (r *replica) truncate(i ident.Index) {
 
 // dropTo drops the refs that end at or before base.
 func (r *replica) dropTo(base ident.Index) {
+	r.places = r.places[r.places.from(base+1):]
 	k := 0
 	for k < len(r.refs) && r.refs[k].last() <= base {
 		r.dropRef(&r.refs[k])
@@ -138,9 +145,9 @@ func (r *replica) dropTo(base ident.Index) {
 	r.refs = r.refs[k:]
 }
 
-// replace gives entries lo..hi new places without touching the others.
-func (r *replica) replace(lo, hi ident.Index, places []entryRef) {
-	out := make([]entryRef, 0, len(r.refs)+len(places)+1)
+// replace gives entries lo..hi new refs without touching the others.
+func (r *replica) replace(lo, hi ident.Index, fresh []entryRef) {
+	out := make([]entryRef, 0, len(r.refs)+len(fresh)+1)
 	i := 0
 	for ; i < len(r.refs) && r.refs[i].first < lo; i++ {
 		e := r.refs[i]
@@ -152,14 +159,14 @@ func (r *replica) replace(lo, hi ident.Index, places []entryRef) {
 			tail := e
 			tail.first, tail.n, tail.bytes = hi+1, uint32(e.last()-hi), 0
 			e.n = uint32(lo - e.first)
-			out = append(append(append(out, e), places...), r.addRef(tail))
+			out = append(append(append(out, e), fresh...), r.addRef(tail))
 			r.refs = append(out, r.refs[i+1:]...)
 			return
 		}
 		e.n = uint32(lo - e.first)
 		out = append(out, e)
 	}
-	out = append(out, places...)
+	out = append(out, fresh...)
 	for ; i < len(r.refs) && r.refs[i].first <= hi; i++ {
 		e := r.refs[i]
 		if e.last() <= hi {

@@ -107,7 +107,7 @@ func (v *View) Entries(lo, hi ident.Index, maxBytes int64) ([]Entry, error) {
 		for i := range refs {
 			err = errors.Join(err, refs[i].file.release())
 		}
-		if err != nil {
+		if err != nil && !errors.Is(err, errMoved) {
 			return nil, fmt.Errorf("raftlog: read replica %d from entry %d: %w", v.r.id, out.next, err)
 		}
 	}
@@ -124,25 +124,21 @@ type selection struct {
 
 func (s *selection) full() bool { return s.over || s.next >= s.hi }
 
-// add takes entries, which begin with next.
-func (s *selection) add(entries []Entry) {
-	for i := range entries {
-		if s.next >= s.hi {
-			return
-		}
-		cost := entryBytes(&entries[i])
-		if cost > s.left && len(s.entries) > 0 {
-			s.over = true
-			return
-		}
-		s.entries = append(s.entries, entries[i])
-		s.left -= cost
-		s.next++
-	}
+// wants reports whether the next entry, of so many bytes, belongs to the answer.
+func (s *selection) wants(bytes int64) bool {
+	s.over = s.over || bytes > s.left && len(s.entries) > 0
+	return !s.full()
+}
+
+// add takes the next entry.
+func (s *selection) add(e *Entry) {
+	s.entries = append(s.entries, *e)
+	s.left -= entryBytes(e)
+	s.next++
 }
 
 // locate takes entries from the cache. If the next entry is not there, it returns
-// the places of the following ones, with their files acquired.
+// the refs of the following ones, with their files acquired.
 func (v *View) locate(s *selection) ([]entryRef, error) {
 	r := v.r
 	r.mu.Lock()
@@ -156,7 +152,10 @@ func (v *View) locate(s *selection) ([]entryRef, error) {
 		return nil, ErrUnavailable
 	}
 	if len(r.cache) > 0 && s.next >= r.cache[0].Index {
-		s.add(r.cache[s.next-r.cache[0].Index:])
+		for cached := r.cache[s.next-r.cache[0].Index:]; len(cached) > 0 && s.wants(entryBytes(&cached[0])); {
+			s.add(&cached[0])
+			cached = cached[1:]
+		}
 		return nil, nil
 	}
 	end := s.hi
@@ -239,7 +238,48 @@ func (v *View) pick(s *selection, refs []entryRef, b []byte, off int64) error {
 		if err := checkOwner(&fr, v.r, e); err != nil {
 			return err
 		}
-		s.add(fr.entries[s.next-fr.first : e.last()+1-fr.first])
+		if err := v.pickEntries(s, &fr, e); err != nil {
+			return err
+		}
 	}
 	return nil
+}
+
+// errMoved means that an entry has left the frame from which it was read. The reader looks for it again.
+var errMoved = errors.New("the entry has moved")
+
+// pickEntries takes the entries of at out of their frame, and makes them whole.
+func (v *View) pickEntries(s *selection, fr *frame, at *entryRef) error {
+	for e, ref := range fr.each {
+		if e.Index < s.next {
+			continue
+		}
+		if e.Index > at.last() || !s.wants(fr.wholeBytes(e, ref)) {
+			return nil
+		}
+		if ref != nil {
+			err := ref.fill(&v.l.opts, e)
+			if err != nil && !v.isAt(e.Index, at) {
+				return errMoved // its old place may have been overwritten or deleted since (rule O12)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		s.add(e)
+	}
+	return nil
+}
+
+// isAt reports whether the index still has entry i in the frame of at.
+func (v *View) isAt(i ident.Index, at *entryRef) bool {
+	r := v.r
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	k := r.find(i)
+	if i <= r.base || k == len(r.refs) {
+		return false
+	}
+	now := &r.refs[k]
+	return now.first <= i && now.file == at.file && now.off == at.off
 }

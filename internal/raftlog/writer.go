@@ -68,13 +68,13 @@ func (l *Log) syncLoop() {
 func (l *Log) collect(ops []op, trims []*replica) ([]op, []*replica, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for !l.wake && !l.closing && l.w.move == nil {
+	for !l.wake && !l.data.ended && l.w.move == nil {
 		l.cond.Wait()
 	}
 	l.wake = false
 	ops, l.waiting = l.waiting, ops[:0]
 	trims, l.trims = l.trims, trims[:0]
-	return ops, trims, !l.closing
+	return ops, trims, !l.data.ended
 }
 
 // shutdown seals the active file, so that the next Open need not scan it, and closes all.
@@ -101,18 +101,21 @@ func (l *Log) encode(o *op) {
 	var err error
 	switch o.kind {
 	case opAppend:
-		err = l.encodeAppend(o.app)
+		err = l.encodeAppend(o)
 	case opCreate:
 		err = l.encodeCreate(o.cs)
 	case opRemove:
 		err = l.encodeRemove(o.replica)
 	case opNode:
 		err = l.put(&frame{kind: kindNode, flags: hasBlob, blob: o.blob})
+	case opWhole:
+		err = l.encodeWhole(o.replica, o.from)
 	}
 	l.w.dones = append(l.w.dones, completion{*o, err})
 }
 
-func (l *Log) encodeAppend(a *Append) error {
+func (l *Log) encodeAppend(o *op) error {
+	a := o.app
 	r := l.replicas[a.Replica]
 	switch {
 	case r == nil || r.gone:
@@ -120,9 +123,11 @@ func (l *Log) encodeAppend(a *Append) error {
 	case r.damage != nil:
 		return fmt.Errorf("append to replica %d: %w: %w", a.Replica, ErrQuarantined, r.damage)
 	}
-	if err := checkSums(a.Entries); err != nil {
-		l.foundDamage(r, a.Entries[0].Index, err)
-		return err
+	if !o.checked {
+		if err := checkSums(a.Entries); err != nil {
+			l.foundDamage(r, a.Entries[0].Index, err)
+			return err
+		}
 	}
 	f := frame{kind: kindAppend, flags: hasHardState, group: r.group, replica: r.id, install: a.Install, own: a.Own}
 	base, last := r.loggedBase, r.encLast
@@ -143,11 +148,12 @@ func (l *Log) encodeAppend(a *Append) error {
 	invariant.Check(a.HardState.Commit <= last, "raftlog: replica %d: commit %d with last index %d", r.id,
 		a.HardState.Commit, last)
 	for from := 0; ; {
-		to := from + l.entriesPerFrame(a.Entries[from:])
+		to := from + entriesPerFrame(a.Entries[from:], l.opts.frameBytes())
 		f.hs, f.entries, f.n = a.HardState, a.Entries[from:to], uint32(to-from)
 		if to > from {
 			last = a.Entries[to-1].Index
 			f.first, f.lastTerm, f.hs.Commit = a.Entries[from].Index, a.Entries[to-1].Term, min(f.hs.Commit, last)
+			f.refer(between(o.refs, f.first, last))
 		}
 		if err := l.put(&f); err != nil {
 			return err
@@ -160,11 +166,9 @@ func (l *Log) encodeAppend(a *Append) error {
 	}
 }
 
-// entriesPerFrame returns how many of entries, at least one, go into one frame. Reading an entry reads its whole
-// frame, so a follower that receives a large append in parts would cost the whole frame each time. A frame takes
-// at most a quarter of a file, so that little of a file stays empty.
-func (l *Log) entriesPerFrame(entries []Entry) int {
-	size, most := int64(0), min(maxRead, l.opts.FileBytes/4)
+// entriesPerFrame returns how many of entries, at least one, go into a frame for most bytes of them.
+func entriesPerFrame(entries []Entry, most int64) int {
+	size := int64(0)
 	for i := range entries {
 		size += entryBytes(&entries[i])
 		if size > most && i > 0 {
@@ -228,12 +232,14 @@ func (l *Log) put(f *frame) error {
 	w := &l.w
 	body := f.bodyBytes()
 	f.size = frameSize(body)
-	if f.size > maxFrameBytes {
-		return fmt.Errorf("frame of %d bytes for replica %d: %w", f.size, f.replica, ErrTooLarge)
+	outside := blockBytes(f.refs)
+	whole := f.size + outside // rule O10
+	if whole > maxFrameBytes {
+		return fmt.Errorf("frame of %d bytes for replica %d: %w", whole, f.replica, ErrTooLarge)
 	}
-	if w.err == nil && !w.room(f.size) {
+	if w.err == nil && whole > w.room()-maxFooterRecord {
 		l.flush()
-		l.roll(f.size)
+		l.roll(whole)
 	} else if w.batch.frames() > 0 && w.batch.frames()+f.size > maxBatchBytes {
 		l.flush()
 	}
@@ -243,10 +249,11 @@ func (l *Log) put(f *frame) error {
 	w.lsn++
 	f.lsn, f.durable = w.lsn, l.durable.Load()
 	f.off = w.active.end + w.batch.frames()
+	w.active.outside += outside
 	start := len(w.spans)
 	if f.flags&hasDamage == 0 {
-		for i := range f.entries {
-			w.spans = addSpan(w.spans, start, &f.entries[i])
+		for e, ref := range f.each {
+			w.spans = addSpan(w.spans, start, e, f.wholeBytes(e, ref))
 		}
 		f.spans = w.spans[start:len(w.spans):len(w.spans)]
 	}
@@ -257,10 +264,13 @@ func (l *Log) put(f *frame) error {
 	return nil
 }
 
-// room reports whether a frame of size fits behind the batch, with the footer.
-func (w *writer) room(size int64) bool {
-	return w.active != nil &&
-		w.active.end+w.batch.frames()+size+int64(len(w.foot.buf))+maxFooterRecord <= w.active.size
+// room returns the bytes that the active file has left behind the batch and the footer.
+func (w *writer) room() int64 {
+	f := w.active
+	if f == nil {
+		return 0
+	}
+	return f.size - f.end - f.outside - w.batch.frames() - int64(len(w.foot.buf))
 }
 
 // flush makes the batch durable: one write, one sync; then the index moves, then
@@ -381,7 +391,7 @@ func (l *Log) roll(size int64) {
 		}
 	}
 	h := fileHeader{
-		store: l.opts.Store, number: 1, epoch: newEpoch(), size: l.opts.FileBytes,
+		version: l.opts.version(), store: l.opts.Store, number: 1, epoch: newEpoch(), size: l.opts.FileBytes,
 		firstLSN: w.lsn + 1, prevLast: l.durable.Load(),
 	}
 	if n := len(w.files); n > 0 {

@@ -63,7 +63,7 @@ func transactions(t testing.TB, n int, seed uint64) (batches []txnBatch, aborted
 func logOf(t testing.TB, o Options, batches []txnBatch, most int) *Log {
 	t.Helper()
 	l := mustOpen(t, o)
-	l.maxAborted = 20
+	l.limits.aborted = 20
 	for k, b := range batches {
 		l.Stage(b.b, 1, b.stable)
 		if k%most == most-1 || k == len(batches)-1 {
@@ -187,14 +187,14 @@ func TestAbortedTransactionsRoll(t *testing.T) {
 	for _, reopen := range []bool{false, true} {
 		o := memOptions()
 		l := mustOpen(t, o)
-		l.maxAborted = 4
+		l.limits.aborted = 4
 		for k := range int64(20) {
 			mustAppend(t, l, record.EndMarker(record.Marker{ProducerID: 1, Commit: k%2 == 0}), 1)
 			if reopen && k%3 == 0 {
 				o = checkpoint(t, l, o)
 				closeLog(t, l)
 				l = mustOpen(t, o)
-				l.maxAborted = 4
+				l.limits.aborted = 4
 			}
 		}
 		var starts []int64

@@ -31,6 +31,7 @@ type staging struct {
 	buf    *[]byte
 	mark   int
 	pieces []piece
+	writes []write
 	// start is the start of the log once flushed, if larger than the current one.
 	start int64
 	// roll: everything staged so far lies before start, so the next batch begins a segment.
@@ -41,9 +42,16 @@ type staging struct {
 type piece struct {
 	seg   *segment
 	isNew bool
-	from  int   // in vec; the piece ends where the next one starts
-	at    int64 // in the file
-	view  indexer
+	// placed: it has a batch whose blocks are in the file already.
+	placed bool
+	view   indexer
+}
+
+// write is a run of neighbouring bytes of a file. It ends where a piece does, and before blocks that are in place.
+type write struct {
+	seg  *segment
+	from int   // in vec; the write ends where the next one starts
+	at   int64 // in the file
 }
 
 // copyBelow is the size below which a batch is copied beside its neighbours. A
@@ -58,17 +66,40 @@ const copyBelow = 4 << 10
 // stable is the last stable offset as of the entries before b. If b begins a segment, the one before keeps it. Replicas
 // stage different numbers of batches at once, so any later value would differ between them.
 func (l *Log) Stage(b []byte, leaderEpoch int32, stable int64) (baseOffset int64) {
+	baseOffset, _ = l.StagePlaced(b, leaderEpoch, stable, Blocks{}) // without blocks there is no error
+	return baseOffset
+}
+
+// StagePlaced is Stage for a batch whose blocks were written before. Flush writes only the rest. If they are not those
+// of the batch's file and position, the error is ErrMisplaced, and the caller must Discard (rule O8).
+func (l *Log) StagePlaced(b []byte, leaderEpoch int32, stable int64, placed Blocks) (baseOffset int64, err error) {
 	h, err := record.Header(b)
 	invariant.Check(err == nil && h.Size() == len(b), "segment %s: stage %d bytes that are no batch: %v", l.dir, len(b),
 		err)
-	p := l.pieceFor(h, int64(len(b)), stable)
+	p := l.pieceFor(h, stable)
 	base := p.view.next
 	if l.stage.buf == nil {
 		l.stage.buf = buffers.Get().(*[]byte)
 	}
-	l.stage.add(b, base, leaderEpoch)
+	switch at := p.view.size; placed {
+	case Blocks{}:
+		l.stage.add(b, base, leaderEpoch)
+	case BlocksOf(p.seg.path, at, int64(len(b))):
+		l.stage.add(b[:placed.At-at], base, leaderEpoch)
+		l.stage.beginWrite(p.seg, placed.At+placed.Size)
+		*l.stage.buf = append(*l.stage.buf, b[placed.At+placed.Size-at:]...)
+		p.placed = true
+	default:
+		return 0, ErrMisplaced
+	}
 	p.view.add(h, base)
-	return base
+	return base, nil
+}
+
+// beginWrite makes the following bytes go to byte at of a segment.
+func (st *staging) beginWrite(seg *segment, at int64) {
+	st.cut()
+	st.writes = append(st.writes, write{seg: seg, from: len(st.vec), at: at})
 }
 
 func (st *staging) add(b []byte, base int64, leaderEpoch int32) {
@@ -126,10 +157,10 @@ func (l *Log) Seal(stable int64) {
 }
 
 // pieceFor returns the piece the batch goes into, rolling first if it is due.
-func (l *Log) pieceFor(h record.Batch, size, stable int64) *piece {
+func (l *Log) pieceFor(h record.Batch, stable int64) *piece {
 	st := &l.stage
 	p := l.lastPiece()
-	if !st.roll && !l.rollDue(&p.view.published, p.seg.base, h, size) {
+	if !st.roll && !l.rollDue(p.view.fill(p.seg.base), GrowthOf(h)) {
 		return p
 	}
 	st.roll = false
@@ -145,7 +176,8 @@ func (l *Log) lastPiece() *piece {
 	if len(st.pieces) == 0 {
 		seg := l.active()
 		view := indexer{*seg.pub.Load()}
-		st.pieces = append(st.pieces, piece{seg: seg, isNew: false, at: view.size, view: view})
+		st.pieces = append(st.pieces, piece{seg: seg, view: view})
+		st.beginWrite(seg, view.size)
 	}
 	return &st.pieces[len(st.pieces)-1]
 }
@@ -156,30 +188,45 @@ func (l *Log) nextPiece(stable int64) *piece {
 	p := &st.pieces[len(st.pieces)-1]
 	p.view.stable = stable
 	seg := l.emptySegment(p.view.next).segment
-	st.cut()
-	st.pieces = append(st.pieces, piece{seg: seg, isNew: true, from: len(st.vec), view: indexer{*seg.pub.Load()}})
+	st.beginWrite(seg, 0)
+	st.pieces = append(st.pieces, piece{seg: seg, isNew: true, view: indexer{*seg.pub.Load()}})
 	return &st.pieces[len(st.pieces)-1]
 }
 
 // rollDue reports whether the batch starts a new segment. It depends only on
 // the log's own batches and limits, so every replica decides alike.
-func (l *Log) rollDue(p *published, base int64, h record.Batch, size int64) bool {
-	switch {
-	case p.size == 0:
-		return false
-	case p.size+size > MaxSegmentBytes:
-		return true
-	case p.next+int64(h.LastOffsetDelta())-base > math.MaxInt32:
-		return true
-	case l.hasMaxSegments():
-		return false
-	case p.size+size > l.limitBytes || len(p.index.aborted) >= l.maxAborted:
-		return true
-	default:
-		// The difference of two timestamps a producer chose may overflow.
-		age := h.MaxTimestamp() - p.firstTime
-		return h.MaxTimestamp() > p.firstTime && (age > l.limitMs || age < 0)
-	}
+func (l *Log) rollDue(f fill, g Growth) bool {
+	return f.size > 0 && (f.overflows(g) || l.limits.reached(f, g) && !l.hasMaxSegments())
+}
+
+// fill is the part of a segment's state that decides when it ends.
+type fill struct {
+	size, offsets int64
+	firstTime     int64
+	aborted       int
+}
+
+func (p *published) fill(base int64) fill {
+	return fill{size: p.size, offsets: p.next - base, firstTime: p.firstTime, aborted: len(p.index.aborted)}
+}
+
+// overflows reports whether the segment would grow beyond what its index can describe.
+func (f fill) overflows(g Growth) bool {
+	return f.size+g.Bytes > MaxSegmentBytes || f.offsets+g.Offsets-1 > math.MaxInt32
+}
+
+// limits are those of SetLimits, and MaxAborted but for tests.
+type limits struct {
+	bytes, ms int64
+	aborted   int
+}
+
+// reached reports whether a segment would grow beyond one of the limits.
+func (l limits) reached(f fill, g Growth) bool {
+	// The difference of two timestamps a producer chose may overflow.
+	age := g.MaxTimestamp - f.firstTime
+	tooOld := g.MaxTimestamp > f.firstTime && (age > l.ms || age < 0)
+	return tooOld || f.size+g.Bytes > l.bytes || f.aborted >= l.aborted
 }
 
 // hasMaxSegments reports whether the log, with the staged batches, has as many segments as the limits may make. It does
@@ -200,16 +247,16 @@ func (l *Log) hasMaxSegments() bool {
 	return n >= l.maxSegments
 }
 
-// Flush writes the staged batches, one write for each segment, and
-// makes them readable. It syncs nothing. On error nothing is appended: the log is
+// Flush writes the staged batches, one write for each segment and one more for each batch whose
+// blocks are in place, and makes them readable. It syncs nothing. On error nothing is appended: the log is
 // as it was before the first Stage, and any bytes that reached the files lie behind their
 // lengths.
 func (l *Log) Flush() error {
 	st := &l.stage
 	defer l.Discard()
 	st.cut()
-	for k := range st.pieces {
-		if err := l.writePiece(k); err != nil {
+	for k := range st.writes {
+		if err := l.write(k); err != nil {
 			return err
 		}
 	}
@@ -225,7 +272,11 @@ func (l *Log) Flush() error {
 		}
 	}
 	for k := range st.pieces {
-		l.startWriteBack(st.pieces[k].seg)
+		p := &st.pieces[k]
+		if p.placed {
+			p.seg.started = p.view.size // the syncs of the next blocks write the few bytes between them
+		}
+		l.startWriteBack(p.seg)
 	}
 	l.DropBefore(st.start)
 	return nil
@@ -242,6 +293,8 @@ func (l *Log) Discard() {
 		st.buf = nil
 	}
 	clear(st.pieces)
+	clear(st.writes)
+	st.writes = st.writes[:0]
 	clear(st.vec)
 	st.vec = st.vec[:0]
 	st.mark = 0
@@ -256,15 +309,15 @@ func (l *Log) Append(b []byte, leaderEpoch int32) (baseOffset int64, err error) 
 	return baseOffset, l.Flush()
 }
 
-func (l *Log) writePiece(k int) error {
+func (l *Log) write(k int) error {
 	st := &l.stage
-	p := &st.pieces[k]
+	p := &st.writes[k]
 	data := st.vec[p.from:]
-	if k+1 < len(st.pieces) {
-		data = st.vec[p.from:st.pieces[k+1].from]
+	if k+1 < len(st.writes) {
+		data = st.vec[p.from:st.writes[k+1].from]
 	}
 	if len(data) == 0 {
-		return nil // the first batch began a new segment, so the active one got no batch
+		return nil // the first batch began a new segment, or the last one ends with its blocks
 	}
 	w, err := l.writer(p.seg)
 	if err != nil {

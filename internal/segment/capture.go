@@ -67,12 +67,12 @@ func (l *Log) DropSealed(offset int64) bool {
 	return true
 }
 
-// HasDropped reports whether files of dropped segments wait for the next published capture.
+// HasDropped reports whether files of dropped segments wait for the next published capture, or for the Raft log.
 func (l *Log) HasDropped() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := len(l.drops)
-	return n > 0 && l.drops[n-1].dropSeq > l.publishes
+	return len(l.kept) > 0 || n > 0 && l.drops[n-1].dropSeq > l.publishes
 }
 
 // Pin is the log at one moment: its files stay, at least as long as they were
@@ -227,8 +227,8 @@ func (p *Pin) Release() {
 }
 
 // unlinkable takes out of drops the segments whose drop a published capture
-// followed and no pin preceded. mu is held.
-func (l *Log) unlinkable() []*segment {
+// followed and no pin preceded. It keeps those to which the Raft log refers (rule O2). mu is held.
+func (l *Log) unlinkable() (gone []*segment) {
 	if l.closing.Load() {
 		return nil
 	}
@@ -240,8 +240,15 @@ func (l *Log) unlinkable() []*segment {
 	for n < len(l.drops) && l.drops[n].dropSeq <= upTo {
 		n++
 	}
-	gone := l.drops[:n:n]
-	l.drops = l.drops[n:]
+	free := slices.Concat(l.kept, l.drops[:n])
+	l.drops, l.kept = l.drops[n:], nil
+	for _, s := range free {
+		if l.referred(s.path) {
+			l.kept = append(l.kept, s)
+		} else {
+			gone = append(gone, s)
+		}
+	}
 	return gone
 }
 

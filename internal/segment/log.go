@@ -60,6 +60,9 @@ type Options struct {
 	Sealed bool
 	// Handles is the node's cache of open files; nil = an own one.
 	Handles *Handles
+	// Referred reports whether the Raft log refers to blocks in the file with this path; nil: it refers to none. Such a
+	// file is not removed. It may be called from any goroutine, and does no I/O.
+	Referred func(path string) bool
 }
 
 // Log is one partition's applied batches. Stage, StageStart, Flush, Discard,
@@ -67,19 +70,19 @@ type Options struct {
 // applier. All other methods may be called from any goroutine at any time and hold no
 // lock across I/O.
 type Log struct {
-	fs      vfs.FS
-	dir     string
-	handles *Handles
+	fs       vfs.FS
+	dir      string
+	handles  *Handles
+	referred func(path string) bool
 
 	// list is never empty; its last segment is the active one, which may be empty
 	// and then has no file. The applier replaces the list, never changes one.
 	list  atomic.Pointer[[]listed]
 	start atomic.Int64 // first readable offset
 
-	maxSegments         int     // MaxSegments, but for tests
-	maxAborted          int     // MaxAborted, but for tests
-	limitBytes, limitMs int64   // the applier's
-	stage               staging // the applier's
+	maxSegments int     // MaxSegments, but for tests
+	limits      limits  // the applier's
+	stage       staging // the applier's
 
 	created   atomic.Uint64 // files created here so far
 	writeBack atomic.Bool   // a write-back goroutine runs
@@ -95,24 +98,29 @@ type Log struct {
 	seq       uint64     // counts captures and drops
 	publishes uint64     // highest seq of a published capture
 	pins      map[*Pin]struct{}
-	drops     []*segment // dropped and not yet unlinked
+	drops     []*segment // dropped, and a checkpoint or a pin may still name them
+	kept      []*segment // dropped, and the Raft log may still refer to them
 }
 
 // Open opens the log of a checkpoint. Bytes behind a segment's length, and
 // segment files that the checkpoint does not name, are remains of a crash: the bytes
-// are overwritten, the files removed. A missing or short file, or a bad
+// are overwritten, the files removed unless the Raft log refers to them. A missing or short file, or a bad
 // batch at the end of the last one, is ErrCorrupt and changes nothing on disk.
 func Open(o Options) (*Log, error) {
 	if o.Handles == nil {
 		o.Handles = NewHandles(0)
 	}
+	if o.Referred == nil {
+		o.Referred = func(string) bool { return false }
+	}
 	l := &Log{
+		referred:    o.Referred,
 		fs:          o.FS,
 		dir:         o.Dir,
 		handles:     o.Handles,
 		pins:        make(map[*Pin]struct{}),
 		maxSegments: MaxSegments,
-		maxAborted:  MaxAborted,
+		limits:      limits{aborted: MaxAborted},
 	}
 	l.SetLimits(o.SegmentBytes, o.SegmentMs)
 	if err := checkInfos(&o); err != nil {
@@ -137,7 +145,7 @@ func Open(o Options) (*Log, error) {
 	if len(list) == 0 || o.Sealed {
 		list = append(list, l.emptySegment(o.NextOffset))
 	}
-	if err := l.removeUnknown(list); err != nil {
+	if err := l.removeUnknown(list, o.NextOffset); err != nil {
 		return nil, fmt.Errorf("segments in %s: %w", o.Dir, err)
 	}
 	l.start.Store(o.StartOffset)
@@ -298,7 +306,7 @@ func verifyBatch(f vfs.File, path string, pos, end int64) error {
 
 // removeUnknown removes the files that the checkpoint does not name. The removals need no
 // directory sync: after a crash they are made again.
-func (l *Log) removeUnknown(list []listed) error {
+func (l *Log) removeUnknown(list []listed, next int64) error {
 	names, err := vfs.List(l.fs, l.dir)
 	if err != nil {
 		return err
@@ -312,7 +320,7 @@ func (l *Log) removeUnknown(list []listed) error {
 	for _, name := range names {
 		ours := strings.HasSuffix(name, segSuffix) || strings.HasSuffix(name, idxSuffix) ||
 			strings.HasSuffix(name, idxSuffix+tmpSuffix)
-		if ours && !known[name] {
+		if ours && !known[name] && !l.keepReferred(name, next) {
 			if err := vfs.RemoveLarge(l.fs, l.fs.PathJoin(l.dir, name)); err != nil && !isNotExist(err) {
 				return err
 			}
@@ -334,7 +342,7 @@ func (l *Log) SetLimits(segmentBytes, segmentMs int64) {
 	if segmentMs <= 0 {
 		segmentMs = DefaultSegmentMs
 	}
-	l.limitBytes, l.limitMs = min(segmentBytes, MaxSegmentBytes), segmentMs
+	l.limits.bytes, l.limits.ms = min(segmentBytes, MaxSegmentBytes), segmentMs
 }
 
 // emptySegment returns a new active segment, whose first batch will have the offset base.
@@ -392,11 +400,11 @@ func (l *Log) Close() error {
 	l.closing.Store(true)
 	l.wg.Wait()
 	l.mu.Lock()
-	all := slices.Clone(l.drops)
+	all := slices.Concat(l.drops, l.kept)
 	for _, s := range *l.list.Load() {
 		all = append(all, s.segment)
 	}
-	l.drops = nil
+	l.drops, l.kept = nil, nil
 	l.mu.Unlock()
 	for _, s := range all {
 		if w := s.w.Swap(nil); w != nil {

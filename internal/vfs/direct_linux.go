@@ -48,3 +48,11 @@ func readBlocks(f *os.File, b []byte, off int64) (n int, err error) {
 		}
 	}
 }
+
+// ordersWrites reports whether the file system of f lets no write through the page cache run during a direct write to
+// the same file. This is known of ext4 and XFS. Elsewhere, cached pages could keep old bytes.
+func ordersWrites(f File) bool {
+	var st unix.Statfs_t
+	err := unix.Fstatfs(int(f.Fd()), &st)
+	return err == nil && (st.Type == unix.EXT4_SUPER_MAGIC || st.Type == unix.XFS_SUPER_MAGIC)
+}

@@ -129,12 +129,19 @@ func readReplica(
 	for _, f := range ck.Files {
 		files = append(files, raftgroup.CaptureFile{Name: f.Name, Size: f.Size})
 	}
+	// All entries must be readable, also those before the checkpoint. The Opener knows no log, so it removes the files
+	// to which they refer.
+	entries, err := v.Entries(first, last+1, math.MaxInt64)
+	if err != nil {
+		return err
+	}
+	entries = entries[min(int(at+1-first), len(entries)):]
 	sm, err := partition.Opener{Handles: segment.NewHandles(0)}.Open(mem, dir, blob, files)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = sm.Close() }() // the disk is a clone
-	if err := applyRest(sm, v, at, last, namePart(mem, path.Dir(dir))); err != nil {
+	if err := applyRest(sm, entries, namePart(mem, path.Dir(dir))); err != nil {
 		return err
 	}
 	return readFiles(mem, dir, sm, spec.Partition, into)
@@ -146,14 +153,7 @@ const normalEntry = 0
 // applyRest applies the log from the checkpoint to its end. Acknowledged entries come
 // before all others, so their offsets are right. An entry whose file is not on the disk is left out: no record depends
 // on it. find looks for the file under another name.
-func applyRest(sm raftgroup.StateMachine, v *raftlog.View, at, last ident.Index, find func(name string) bool) error {
-	if last <= at {
-		return nil
-	}
-	entries, err := v.Entries(at+1, last+1, math.MaxInt64)
-	if err != nil {
-		return err
-	}
+func applyRest(sm raftgroup.StateMachine, entries []raftlog.Entry, find func(name string) bool) error {
 	var apply []raftgroup.Entry
 	for _, e := range entries {
 		if e.Type == normalEntry && len(e.Data) > 0 {

@@ -12,8 +12,8 @@ import (
 // calibrate measures the maximum rate of each other server, once a run. The rates of the parts are shares of
 // it, so that no server is asked for more than it can do.
 func calibrate(ctx context.Context, b *bench) error {
-	for _, p := range b.peers {
-		if p.name() == "chronik" || b.most[p.name()] > 0 {
+	for _, p := range b.references() {
+		if b.most[p.name()] > 0 {
 			continue
 		}
 		err := b.with(ctx, p, 3, func(c *cluster) error {
@@ -34,6 +34,25 @@ func calibrate(ctx context.Context, b *bench) error {
 	return nil
 }
 
+// references are the peers whose maximum gives the fixed rates: the other servers, or else the further builds.
+func (b *bench) references() []peer {
+	servers := slices.DeleteFunc(slices.Clone(b.peers), isChronik)
+	if len(servers) > 0 {
+		return servers
+	}
+	return slices.DeleteFunc(slices.Clone(b.peers), func(p peer) bool { return p.name() == "chronik" })
+}
+
+// ratesOf returns the references at whose rates p is measured: each for a build of Chronik, else only p itself.
+func (b *bench) ratesOf(p peer) []peer {
+	return slices.DeleteFunc(b.references(), func(other peer) bool {
+		return b.most[other.name()] == 0 || p != other && !isChronik(p)
+	})
+}
+
+// percents are the fixed rates, as shares of a maximum.
+var percents = []int{10, 50, 80}
+
 func latencyWorkload(percent int, of string) string {
 	return fmt.Sprintf("%d %% of %s's maximum", percent, of)
 }
@@ -41,13 +60,9 @@ func latencyWorkload(percent int, of string) string {
 // latency sends at fixed rates: each other server at shares of its own maximum, and
 // Chronik at each of those.
 func latency(ctx context.Context, b *bench, p peer) error {
-	for _, other := range b.peers {
-		most := b.most[other.name()]
-		if most == 0 || p != other && p.name() != "chronik" {
-			continue
-		}
+	for _, other := range b.ratesOf(p) {
 		var chosen []int
-		for _, percent := range []int{10, 50, 80} {
+		for _, percent := range percents {
 			if b.wants(latencyWorkload(percent, other.name())) {
 				chosen = append(chosen, percent)
 			}
@@ -60,8 +75,9 @@ func latency(ctx context.Context, b *bench, p peer) error {
 				return err
 			}
 			for _, percent := range chosen {
-				if err := b.atRate(ctx, c, latencyWorkload(percent, other.name()),
-					most*float64(percent)/100); err != nil {
+				l := b.full(c, 1<<10, "bench")
+				l.Rate = b.most[other.name()] * float64(percent) / 100
+				if err := b.atRate(ctx, c, latencyWorkload(percent, other.name()), l); err != nil {
 					return err
 				}
 			}
@@ -76,9 +92,8 @@ func latency(ctx context.Context, b *bench, p peer) error {
 
 // atRate measures producing, and for Kafka's protocol at the same time a consumer
 // that follows: both count from the moment at which a record should have been sent.
-func (b *bench) atRate(ctx context.Context, c *cluster, workload string, rate float64) error {
-	l := b.full(c, 1<<10, "bench")
-	l.Rate, l.Linger = rate, 0
+func (b *bench) atRate(ctx context.Context, c *cluster, workload string, l load) error {
+	l.Linger = 0
 	var r *readers
 	if c.peer.name() != "nats" {
 		var err error
@@ -93,7 +108,7 @@ func (b *bench) atRate(ctx context.Context, c *cluster, workload string, rate fl
 	if err != nil {
 		return fmt.Errorf("%s: %w", workload, err)
 	}
-	b.note(c.peer, workload, "rate asked for", "1/s", rate)
+	b.note(c.peer, workload, "rate asked for", "1/s", l.Rate)
 	b.note(c.peer, workload, "rate served", "1/s", got.Records)
 	b.note(c.peer, workload, "produce p50", "ms", got.P50)
 	b.note(c.peer, workload, "produce p99", "ms", got.P99)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -29,8 +30,31 @@ type load struct {
 	Linger      time.Duration `json:"linger"`
 	// Slice: the warm-up takes a new topic after so much time, and deletes the old one. 0: it uses the measured topic.
 	Slice time.Duration `json:"-"`
+	// Batch is the largest batch of a partition in bytes; 0: batchBytes.
+	Batch int `json:"-"`
+	// Consumers is the number of consumers that together read the topic while it is written.
+	Consumers int `json:"-"`
+	// beginning is called before the first record to the measured topics.
+	beginning func() error
 	// measuring is called when the warm-up ends, measured when the measured time does.
 	measuring, measured func()
+}
+
+// around adds functions that are called when the measured time begins and when it ends.
+func (l *load) around(start, stop func()) {
+	before, after := l.measuring, l.measured
+	l.measuring = func() {
+		if before != nil {
+			before()
+		}
+		start()
+	}
+	l.measured = func() {
+		stop()
+		if after != nil {
+			after()
+		}
+	}
 }
 
 // loaded is the result of a load in the measured time.
@@ -41,10 +65,13 @@ type loaded struct {
 	P90     float64 `json:"p90_ms"`
 	P99     float64 `json:"p99_ms"`
 	P999    float64 `json:"p999_ms"`
+	// consumed is nil for a load without consumers.
+	consumed *consumed
 }
 
 const (
-	batchBytes    = 256 << 10 // largest batch of a partition
+	batchBytes    = 256 << 10 // largest batch of a partition, unless a flag chooses another
+	batchHeaders  = 512       // room for the headers of a batch with one record
 	bufferBytes   = 32 << 20  // outstanding, of all producers: the default of Kafka's own client
 	bufferRecords = 256 << 10
 	lingerTime    = 5 * time.Millisecond
@@ -89,8 +116,9 @@ func (v *values) stamped(n int, intended time.Time) []byte {
 }
 
 func (l *load) options() ([]kgo.Opt, error) {
+	batch := max(cmp.Or(l.Batch, batchBytes), l.Size+batchHeaders) // a larger record goes alone
 	opts := []kgo.Opt{
-		kgo.ProducerLinger(l.Linger), kgo.ProducerBatchMaxBytes(batchBytes),
+		kgo.ProducerLinger(l.Linger), kgo.ProducerBatchMaxBytes(int32(batch)),
 		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()),
 		kgo.MaxBufferedBytes(bufferBytes / l.Producers), kgo.MaxBufferedRecords(max(64, bufferRecords/l.Producers)),
 	}
@@ -116,6 +144,7 @@ type run struct {
 	load
 	began   time.Time
 	acks    atomic.Int64 // records acknowledged while it was measured
+	total   atomic.Int64 // records acknowledged at any time
 	open    atomic.Bool
 	over    atomic.Bool // errors are those of giving up
 	late    histogram
@@ -128,10 +157,15 @@ func (p kafkaPeer) produce(ctx context.Context, c *cluster, l load) (*loaded, er
 		l.Producers = 1
 	}
 	for n := 0; l.Slice > 0 && l.Warm > l.Slice; n++ {
-		if err := p.slice(ctx, c, l, fmt.Sprint("warm-up-", n)); err != nil {
+		if err := p.slice(ctx, c, l, fmt.Sprint(l.Topics[0], "-warm-up-", n)); err != nil {
 			return nil, fmt.Errorf("warm-up: %w", err)
 		}
 		l.Warm -= l.Slice
+	}
+	if l.beginning != nil {
+		if err := l.beginning(); err != nil {
+			return nil, err
+		}
 	}
 	return l.produce(ctx)
 }
@@ -149,7 +183,11 @@ func (kafkaPeer) slice(ctx context.Context, c *cluster, l load, topic string) er
 	if _, err := l.produce(ctx); err != nil {
 		return err
 	}
-	cl, err := client(l.Seeds)
+	return deleteTopic(ctx, l.Seeds, topic)
+}
+
+func deleteTopic(ctx context.Context, seeds []string, topic string) error {
+	cl, err := client(seeds)
 	if err != nil {
 		return err
 	}
@@ -181,6 +219,9 @@ func (l load) produce(ctx context.Context) (*loaded, error) {
 			&kgo.Record{Topic: l.Topics[i%len(l.Topics)], Value: r.values.at(i)}).FirstErr(); err != nil {
 			return nil, fmt.Errorf("first record: %w", err)
 		}
+	}
+	if l.Consumers > 0 {
+		return r.withConsumers(ctx, clients)
 	}
 	return r.all(ctx, clients)
 }
@@ -244,6 +285,7 @@ func (r *run) acked(err error) bool {
 		}
 		return false
 	}
+	r.total.Add(1)
 	if r.open.Load() {
 		r.acks.Add(1)
 		return true

@@ -9,6 +9,7 @@
 // tables show the median of the rounds' ratios.
 //
 //	go run ./test/bench/peers [-part throughput,latency] [-only REGEXP] [-rounds 5] [-seconds 5]
+//	go run ./test/bench/peers -part overview -peers chronik -build old=PROGRAM    # beside another build
 //	go run ./test/bench/peers -render    # measure nothing, print the tables
 package main
 
@@ -44,6 +45,9 @@ type bench struct {
 	slice   time.Duration // load.Slice
 	fill    int64         // bytes of the restart and cold parts
 	profile string        // CPU profiles of Chronik's nodes go here
+	batch   int           // load.Batch
+	device  string        // the file with the counters of the data's disk; empty: it has none
+	builds  builds
 	only    *regexp.Regexp
 	peers   []peer
 	part    *part
@@ -68,10 +72,14 @@ func main() {
 	for _, p := range parts {
 		names = append(names, p.name)
 	}
-	b := &bench{}
+	b := &bench{builds: builds{{}}}
 	which := flag.String("part", "all", "which workloads, separated by commas: all, "+strings.Join(names, ", "))
 	only := flag.String("only", "", "of those, only workloads that match this regular expression")
 	who := flag.String("peers", "chronik,kafka,kafka-flush,nats", "which servers, in the order of a round")
+	flag.Func("build", "one more Chronik as a peer: NAME=PROGRAM, or NAME for the tree's program; repeatable",
+		b.builds.add)
+	flag.Func("set", "a setting of chronik or of an earlier -build: NAME:KEY=VALUE; repeatable", b.builds.set)
+	flag.IntVar(&b.batch, "batch", batchBytes, "the producer's largest batch in bytes; Kafka's own client has 16384")
 	flag.IntVar(&b.rounds, "rounds", 5, "interleaved rounds")
 	seconds := flag.Float64("seconds", 5, "seconds of each measurement")
 	warm := flag.Float64("warm", steady, "seconds of the same load before the first measurement of a cluster")
@@ -92,6 +100,9 @@ func main() {
 		var err error
 		if b.only, err = regexp.Compile(*only); err != nil {
 			return err
+		}
+		if b.batch <= 0 {
+			return errors.New("-batch must be above 0")
 		}
 		if !*render {
 			err = b.run(ctx, *which, *who, *data, *results)
@@ -122,6 +133,9 @@ func (b *bench) run(ctx context.Context, which, who, data, kept string) (err err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(b.dir)) }()
 	if b.dir, err = filepath.Abs(b.dir); err != nil {
+		return err
+	}
+	if b.device, err = deviceFile(b.dir); err != nil {
 		return err
 	}
 	machine, err := describeMachine(data)
@@ -184,6 +198,7 @@ func (b *bench) bareLoop(ctx context.Context) (bytesPerSecond float64, err error
 		fmt.Fprintf(os.Stderr,
 			"disk: three processes write and fdatasync %.0f MB/s each, and write the same again without\n",
 			bytesPerSecond/1e6)
+		break
 	}
 	return bytesPerSecond, nil
 }
@@ -239,12 +254,15 @@ func (b *bench) assemble(ctx context.Context, who string) (skipped []string, err
 	}
 	cache = filepath.Join(cache, "chronik-bench")
 	all := []peer{
-		&chronikPeer{dir: b.dir},
 		&apacheKafka{cache: cache, dir: b.dir},
 		&apacheKafka{cache: cache, dir: b.dir, flush: true},
 		&natsPeer{dir: b.dir},
 	}
-	for name := range strings.SplitSeq(who, ",") {
+	for _, p := range b.builds {
+		p.dir = b.dir
+		all = append(all, p)
+	}
+	for _, name := range b.builds.order(who) {
 		at := slices.IndexFunc(all, func(p peer) bool { return p.name() == name })
 		if at < 0 {
 			return nil, fmt.Errorf("no peer %q", name)

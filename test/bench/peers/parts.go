@@ -13,6 +13,13 @@ import (
 // parts in the order of a whole run and of the document.
 var parts = []*part{
 	{
+		name: "overview",
+		title: "the main workloads one after the other on one cluster; acks=all; 1 KiB records and 12 partitions " +
+			"unless a row says otherwise",
+		once:  calibrateChosen,
+		round: overview,
+	},
+	{
 		name:  "throughput",
 		title: "producing at full load, by record size and compression; 12 partitions, acks=all",
 		round: throughput,
@@ -91,40 +98,42 @@ var sizes = []sized{{100, "100 B"}, {1 << 10, "1 KiB"}, {10 << 10, "10 KiB"}, {1
 func (b *bench) full(c *cluster, size int, topics ...string) load {
 	return load{
 		Seeds: c.seeds(), Topics: topics, Partitions: 12, Size: size, Producers: 1, Acks: "all", Compression: "none",
-		Linger: lingerTime, Warm: b.warm, For: b.length, Slice: b.slice,
+		Linger: lingerTime, Warm: b.warm, For: b.length, Slice: b.slice, Batch: b.batch,
 	}
 }
 
 // load runs one load and notes its results.
 func (b *bench) load(ctx context.Context, c *cluster, workload string, l load) (*loaded, error) {
 	var cost meter
-	before, after := l.measuring, l.measured
-	l.measuring = func() {
-		if before != nil {
-			before()
-		}
+	l.around(func() {
 		cost.start(c)
 		if b.profile != "" && c.nodes[0].admin != "" && b.round == b.rounds-1 {
 			go b.profiles(ctx, c, workload)
 		}
-	}
-	l.measured = func() {
-		cost.stop(c)
-		if after != nil {
-			after()
-		}
-	}
-	got, err := c.peer.produce(ctx, c, l)
+	}, func() { cost.stop(c) })
+	got, err := b.produce(ctx, c, workload, l)
 	if err = errors.Join(err, cost.failure); err != nil {
 		return nil, fmt.Errorf("%s: %w", workload, err)
 	}
-	b.note(c.peer, workload, "throughput", "MB/s", got.Bytes/1e6)
-	b.note(c.peer, workload, "records", "1/s", got.Records)
-	b.note(c.peer, workload, "p99 at full load", "ms", got.P99)
-	if n := got.Records * l.For.Seconds(); cost.used > 0 && n > 0 {
-		b.note(c.peer, workload, "processor time of the nodes, a record", "µs", float64(cost.used.Microseconds())/n)
-	}
+	b.noteLoad(c.peer, workload, got, cost.used)
 	return got, nil
+}
+
+// noteLoad notes the results of a load. If its consumers have not kept up, the producers' figures do not count.
+func (b *bench) noteLoad(p peer, workload string, got *loaded, used time.Duration) {
+	if got.consumed != nil {
+		b.noteConsumed(p, workload, got)
+	}
+	if !got.keptUp() {
+		return
+	}
+	b.note(p, workload, "throughput", "MB/s", got.Bytes/1e6)
+	b.note(p, workload, "records", "1/s", got.Records)
+	b.note(p, workload, "p99 at full load", "ms", got.P99)
+	n := got.Records * b.length.Seconds()
+	if used > 0 && n > 0 {
+		b.note(p, workload, "processor time of the nodes, a record", "µs", float64(used.Microseconds())/n)
+	}
 }
 
 // meter is the processor time of all nodes of a cluster while it is measured: other
@@ -261,8 +270,8 @@ func (b *bench) profiles(ctx context.Context, c *cluster, workload string) {
 	for _, n := range c.nodes {
 		go func() {
 			url := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%.0f", n.admin, max(1, b.length.Seconds()-1))
-			done <- fetch(ctx, url,
-				filepath.Join(b.profile, fmt.Sprintf("%s-%s-node-%d.pprof", b.part.name, fileName(workload), n.id)))
+			file := fmt.Sprintf("%s-%s-%s-node-%d.pprof", c.peer.name(), b.part.name, fileName(workload), n.id)
+			done <- fetch(ctx, url, filepath.Join(b.profile, file))
 		}()
 	}
 	for range c.nodes {

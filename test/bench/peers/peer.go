@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -197,23 +198,37 @@ func inSync(md kadm.Metadata, topics []string, partitions, replicas int) bool {
 	return true
 }
 
-// chronikPeer is this repository's server, built from the tree.
+// chronikPeer is this repository's server, built from the tree unless a program is given.
 type chronikPeer struct {
 	kafkaPeer
-	dir string
-	exe string
-	at  string // the commit that was built
+	dir      string
+	exe      string
+	at       string // the commit that was built, or the checksum of the given program
+	label    string // the name of a further build
+	program  string
+	settings []string // KEY=VALUE
 }
 
-func (*chronikPeer) name() string { return "chronik" }
+func (p *chronikPeer) name() string { return cmp.Or(p.label, "chronik") }
 
 func (p *chronikPeer) about() string {
-	return "Chronik of commit " + p.at + ", every setting the default (every write fdatasynced on a majority before " +
+	program := "Chronik of commit " + p.at
+	if p.program != "" {
+		program = "Chronik from the file " + filepath.Base(p.program) + " with SHA-256 " + p.at
+	}
+	if len(p.settings) > 0 {
+		return program + ", " + strings.Join(p.settings, ", ") + ", otherwise its defaults"
+	}
+	return program + ", every setting the default (every write fdatasynced on a majority before " +
 		"it is acknowledged, min.insync.replicas 2)"
 }
 
-func (p *chronikPeer) prepare(ctx context.Context) error {
-	p.exe = filepath.Join(p.dir, "chronik")
+func (p *chronikPeer) prepare(ctx context.Context) (err error) {
+	p.exe = filepath.Join(p.dir, p.name())
+	if p.program != "" {
+		p.at, err = copyProgram(p.program, p.exe)
+		return err
+	}
 	if out, err := exec.CommandContext(ctx, "go", "build", "-o", p.exe,
 		"chronik/cmd/chronik").CombinedOutput(); err != nil {
 		return fmt.Errorf("build chronik: %w: %s", err, out)
@@ -252,6 +267,9 @@ func (p *chronikPeer) layout(_ context.Context, dir string, nodes, port int) ([]
 		n.argv = []string{
 			p.exe, "start", "--node-id", fmt.Sprint(n.id), "--data-dir", n.dir, "--kafka-addr", n.addr,
 			"--raft-addr", fmt.Sprintf("127.0.0.1:%d", port+100+i), "--admin-addr", n.admin,
+		}
+		for _, setting := range p.settings {
+			n.argv = append(n.argv, "--set", setting)
 		}
 		if nodes > 1 {
 			n.argv = append(n.argv, "--peers", strings.Join(peers, ","))

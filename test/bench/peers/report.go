@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -11,8 +12,11 @@ import (
 // tablesFile is the name of the file that -docs asks for.
 const tablesFile = "bench-peers.md"
 
-// others are the peers that Chronik is compared with, in the order of the columns.
+// others are the servers that Chronik is compared with.
 var others = []string{"kafka", "kafka-flush", "nats"}
+
+// headings are the names of the other servers above their columns.
+var headings = map[string]string{"kafka": "Kafka", "kafka-flush": "Kafka flush", "nats": "NATS"}
 
 // tables are the results in the directory kept, as Markdown: first the targets, then a table for each part.
 func tables(kept string) (string, error) {
@@ -184,12 +188,13 @@ func (r *results) write(w *strings.Builder) {
 		}
 	}
 	fmt.Fprintf(w, "### %s: %s\n\n", r.Part, title)
+	columns := r.columns()
 	for _, s := range r.sessions() {
-		fmt.Fprintf(w, "%s\n\n| workload | metric | Chronik | Kafka | Kafka flush | NATS | ÷ Kafka | ÷ Kafka flush | "+
-			"÷ NATS |\n|---|---|---:|---:|---:|---:|---:|---:|---:|\n", s)
+		fmt.Fprintf(w, "%s\n\n", s)
+		writeHead(w, columns)
 		for _, row := range r.Rows {
 			if row.Session.When.Equal(s.When) {
-				row.write(w)
+				row.write(w, columns)
 			}
 		}
 		fmt.Fprintln(w)
@@ -200,6 +205,41 @@ func (r *results) write(w *strings.Builder) {
 	if len(r.Skipped) > 0 {
 		fmt.Fprintln(w)
 	}
+}
+
+// columns are the peers beside Chronik that have a value in the part.
+func (r *results) columns() []string {
+	measured := map[string]bool{}
+	for _, row := range r.Rows {
+		for name := range row.Values {
+			measured[name] = true
+		}
+	}
+	return besideChronik(measured)
+}
+
+// besideChronik returns the keys other than chronik: first the other servers, then the further builds.
+func besideChronik[V any](peers map[string]V) []string {
+	var servers, further []string
+	for _, name := range slices.Sorted(maps.Keys(peers)) {
+		switch {
+		case slices.Contains(others, name):
+			servers = append(servers, name)
+		case name != "chronik":
+			further = append(further, name)
+		}
+	}
+	return append(servers, further...)
+}
+
+func writeHead(w *strings.Builder, columns []string) {
+	w.WriteString("| workload | metric | Chronik |")
+	for _, sign := range []string{"", "÷ "} {
+		for _, name := range columns {
+			fmt.Fprintf(w, " %s%s |", sign, cmp.Or(headings[name], name))
+		}
+	}
+	fmt.Fprintf(w, "\n|---|---|---:|%s\n", strings.Repeat("---:|", 2*len(columns)))
 }
 
 // sessions in the order of the rows. Each has a table of its own: machines and their disks differ.
@@ -228,6 +268,9 @@ func (s *session) String() string {
 	}
 	line += fmt.Sprintf(": %s, %g s each after %g s of warm-up, load average at the start %s", inRounds(s.Rounds),
 		s.Seconds, s.Warm, s.Load)
+	if s.Batch != 0 && s.Batch != batchBytes {
+		line += ", batches of at most " + thousands(int64(s.Batch)) + " bytes"
+	}
 	if s.Others != nil {
 		line += fmt.Sprintf(", other work took %.0f %% of the machine", *s.Others)
 	}
@@ -240,13 +283,13 @@ func (s *session) String() string {
 	return line + "."
 }
 
-func (w *row) write(to *strings.Builder) {
+func (w *row) write(to *strings.Builder, columns []string) {
 	fmt.Fprintf(to, "| %s | %s, %s | %s |", w.Workload, w.Metric, w.Unit,
 		cell(w.Values["chronik"], w.median("chronik")))
-	for _, o := range others {
+	for _, o := range columns {
 		fmt.Fprintf(to, " %s |", cell(w.Values[o], w.median(o)))
 	}
-	for _, o := range others {
+	for _, o := range columns {
 		rs := w.ratios(o)
 		fmt.Fprintf(to, " %s |", cell(rs, median(rs)))
 	}
@@ -276,17 +319,19 @@ func writeSettings(w *strings.Builder, all []*results) {
 	for _, m := range slices.Sorted(maps.Keys(machines)) {
 		fmt.Fprintf(w, "- %s; every server and the client share it; loopback.\n", m)
 	}
-	for _, name := range append([]string{"chronik"}, others...) {
+	for _, name := range append([]string{"chronik"}, besideChronik(about)...) {
 		if about[name] != "" {
 			fmt.Fprintf(w, "- %s: %s.\n", name, about[name])
 		}
 	}
 	fmt.Fprintf(w, "- Client: franz-go, idempotent with acks=all, linger %v (0 at fixed rates), batches of at most "+
-		"%d KiB, %d requests in flight to a broker, %d MiB outstanding in all, records to partitions in turn.\n",
+		"%d KiB unless a table says otherwise, %d requests in flight to a broker, %d MiB outstanding in all, "+
+		"records to partitions in turn.\n",
 		lingerTime, batchBytes>>10, inFlight, bufferBytes>>20)
 	fmt.Fprintf(w, "- Records are windows into random bytes; with a codec half of each is text. Each cluster starts "+
 		"on an empty directory, one at a time;\n"+
-		"  where it carries several workloads, each but the first has %v of warm-up at most.\n", again)
+		"  where it carries several workloads, each but the first has %v of warm-up at most "+
+		"(1,000 partitions in the overview: half of the first one's).\n", again)
 }
 
 // number shows three digits that mean something.

@@ -47,6 +47,8 @@ type session struct {
 	Warm    float64           `json:"warm_seconds"`
 	Bytes   int64             `json:"fill_bytes"`
 	Peers   map[string]string `json:"peers"`
+	// Batch is the producer's largest batch in bytes; 0: batchBytes, as in results from before it was recorded.
+	Batch int `json:"batch_bytes,omitempty"`
 	// Disk is the rate of each of three processes that did nothing but write and fdatasync before the run, in bytes
 	// a second; 0: not known.
 	Disk float64 `json:"disk_bytes_per_second,omitempty"`
@@ -83,6 +85,7 @@ func (r *results) begin(machine string, b *bench, skipped []string) {
 	r.now = &session{
 		When: time.Now().UTC().Truncate(time.Minute), Machine: machine, Rounds: b.rounds,
 		Seconds: b.length.Seconds(), Warm: b.warm.Seconds(), Bytes: b.fill, Peers: map[string]string{}, Disk: b.disk,
+		Batch: b.batch,
 	}
 	r.now.began = usageNow()
 	if text, err := os.ReadFile("/proc/loadavg"); err == nil {

@@ -9,8 +9,8 @@ import (
 	"chronik/internal/codec"
 	"chronik/internal/invariant"
 	"chronik/internal/raftgroup"
+	"chronik/internal/raftlog"
 	"chronik/internal/record"
-	"chronik/internal/segment"
 	"chronik/internal/ticket"
 )
 
@@ -50,12 +50,11 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 	for k := range entries {
 		o := &outcomes[k]
 		o.baseOffset = -1
-		var placed segment.Blocks
+		var place *raftlog.Place
 		if len(places) > 0 && places[0].Index == entries[k].Index {
-			placed = segment.Blocks{File: places[0].File, At: places[0].At, Size: int64(places[0].Size)}
-			places = places[1:]
+			place, places = &places[0], places[1:]
 		}
-		if err = s.applyEntry(&entries[k], placed, o, &start, &add); err != nil {
+		if err = s.applyEntry(&entries[k], place, o, &start, &add); err != nil {
 			err = fmt.Errorf("entry %d: %w", entries[k].Index, err)
 			break
 		}
@@ -100,7 +99,7 @@ func (s *StateMachine) count(t *tally) {
 
 // applyEntry applies one entry to the staged state. start is the log start as of the entry.
 func (s *StateMachine) applyEntry(
-	e *raftgroup.Entry, placed segment.Blocks, o *outcome, start *int64, add *tally,
+	e *raftgroup.Entry, place *raftlog.Place, o *outcome, start *int64, add *tally,
 ) error {
 	d, err := decodeEntry(e.Data)
 	if err != nil {
@@ -116,7 +115,7 @@ func (s *StateMachine) applyEntry(
 		if err != nil {
 			return err
 		}
-		b.placed = placed
+		b.placed = blocksOf(place, e.Data, b.bytes)
 		return s.applyBatch(b, epochOf(e.Term), o, add)
 	case KindMarkers:
 		// also if the disk is crowded: without markers, no partition's last stable offset moves (rule T17)

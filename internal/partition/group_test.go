@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"chronik/internal/ident"
 	"chronik/internal/raftgroup"
 	"chronik/internal/raftlog"
+	"chronik/internal/testkit"
 	"chronik/internal/transfer"
 	"chronik/internal/transport"
 	"chronik/internal/transport/transporttest"
@@ -31,6 +33,20 @@ type node struct {
 	srv   *transfer.Server
 	host  *raftgroup.Host
 	ready chan struct{}
+
+	// before, if set, sees what the raftlog does with files.
+	before atomic.Pointer[func(testkit.Op) error]
+	// short: the disk is short of space. crowded: only the raftlog's reserve is left.
+	short, crowded atomic.Bool
+	// mayHalt: the test expects that the replica's files fail.
+	mayHalt atomic.Bool
+}
+
+func (n *node) see(op testkit.Op) error {
+	if before := n.before.Load(); before != nil {
+		return (*before)(op)
+	}
+	return nil
 }
 
 func must(t testing.TB, err error) {
@@ -50,13 +66,14 @@ func boot(t *testing.T, net *transporttest.Network, id ident.NodeID, fs *vfs.Mem
 	must(t, vfs.MkdirAllSync(fs, "/data"))
 	var err error
 	n.log, err = raftlog.Open(raftlog.Options{
-		FS:        fs,
-		Dir:       "/data/raftlog",
-		Store:     storeOf(id),
-		Create:    true,
-		FileBytes: 1 << 20,
-		MaxBytes:  8 << 20,
-		Logger:    logger,
+		FS:             testkit.Watched{FS: fs, Before: n.see},
+		WriteOnceBytes: placeFrom,
+		Dir:            "/data/raftlog",
+		Store:          storeOf(id),
+		Create:         true,
+		FileBytes:      1 << 20,
+		MaxBytes:       8 << 20,
+		Logger:         logger,
 	})
 	must(t, err)
 	n.srv = transfer.NewServer(transfer.ServerOptions{FS: fs, Logger: logger})
@@ -65,11 +82,14 @@ func boot(t *testing.T, net *transporttest.Network, id ident.NodeID, fs *vfs.Mem
 		Node: id, Store: storeOf(id), FS: fs, Dir: "/data/replicas", Log: n.log, Sender: n.end, Server: n.srv,
 		Receiver: transfer.NewReceiver(transfer.ReceiverOptions{FS: fs, Logger: logger}), Events: n, Logger: logger,
 		ElectionTimeout: time.Second, HeartbeatInterval: 100 * time.Millisecond, Workers: 2,
-		Policy: raftgroup.Policy{ThresholdEntries: 50, KeepEntries: -1},
+		Policy: raftgroup.Policy{ThresholdEntries: 50, KeepEntries: 10}, ShortOfSpace: n.short.Load,
+		Checksum: func(_ ident.GroupKind, data []byte) (size, sum uint32) { return Checksum(data) },
 	})
 	must(t, err)
 	close(n.ready)
-	must(t, n.host.OpenAll(func(raftgroup.Spec) raftgroup.OpenFunc { return Opener{}.Open }))
+	must(t, n.host.OpenAll(func(s raftgroup.Spec) raftgroup.OpenFunc {
+		return Opener{Log: n.log.Replica(s.Replica), PlaceFrom: placeFrom, Crowded: n.crowded.Load}.Open
+	}))
 	if members != nil {
 		must(t, n.host.Create([]raftgroup.Spec{{
 			Group: orders, Replica: members[id-1].Replica, Name: "orders-0", Key: "aa-0", Topic: "orders",
@@ -146,7 +166,9 @@ func (n *node) Fatal(err error) {
 }
 
 func (n *node) Quarantined(_ ident.GroupID, _ ident.ReplicaID, err error) {
-	n.t.Errorf("node %d: quarantined: %v", n.id, err)
+	if !n.mayHalt.Load() {
+		n.t.Errorf("node %d: quarantined: %v", n.id, err)
+	}
 }
 
 // eventually waits on the bubble's clock.

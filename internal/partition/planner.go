@@ -75,7 +75,7 @@ func (s *StateMachine) Plan(entries []raftlog.Entry, applied ident.Index) []raft
 			continue
 		}
 		if b := segment.BlocksOf(file, at, int64(batch)); b.Size > 0 {
-			from := len(e.Data) - batch + int(b.At-at)
+			from := len(e.Data) - batch + int(b.From)
 			places = append(places,
 				raftlog.Place{Index: e.Index, File: b.File, At: b.At, From: uint32(from), Size: uint32(b.Size)})
 		}
@@ -138,6 +138,15 @@ func (s *StateMachine) placesOf(entries []raftgroup.Entry) []raftlog.Place {
 		return nil
 	}
 	return s.raftLog.Places(entries[0].Index, entries[len(entries)-1].Index+1)
+}
+
+// blocksOf returns the blocks of the batch b at the end of an entry. place is nil if the entry has none.
+func blocksOf(place *raftlog.Place, entry, b []byte) segment.Blocks {
+	if place == nil {
+		return segment.Blocks{}
+	}
+	from := int64(place.From) - int64(len(entry)-len(b))
+	return segment.Blocks{File: place.File, At: place.At, From: from, Size: int64(place.Size)}
 }
 
 // isReferred reports whether the raftlog has entries with blocks in a file.

@@ -37,6 +37,10 @@ func allKinds() []frame {
 		},
 		{kind: kindRelocate, flags: hasDamage, damage: "lost", first: 7, n: 3},
 		{kind: kindNode, flags: hasBlob, blob: []byte("node")},
+		{
+			kind: kindAppend, flags: hasHardState | hasReferences, hs: hs, entries: es, stored: true,
+			refs: []reference{{Place{Index: 8, File: "a/0.seg", At: 8192, From: 9, Size: 4096}, 4110, 77}},
+		},
 	}
 	for i := range fs {
 		f := &fs[i]
@@ -46,8 +50,8 @@ func allKinds() []frame {
 		}
 		if n := len(f.entries); n > 0 {
 			f.first, f.n, f.lastTerm = f.entries[0].Index, uint32(n), f.entries[n-1].Term
-			for k := range f.entries {
-				f.spans = addSpan(f.spans, 0, &f.entries[k], entryBytes(&f.entries[k]))
+			for e, ref := range f.each {
+				f.spans = addSpan(f.spans, 0, e, f.wholeBytes(e, ref))
 			}
 		}
 		f.size = frameSize(f.bodyBytes())
@@ -192,7 +196,7 @@ func TestFooterRoundTrip(t *testing.T) {
 		if !samePlace || got.replica != want.replica || got.group != want.group {
 			t.Fatalf("frame %d: %+v, want %+v", i, got, want)
 		}
-		if got.read != (want.kind != kindAppend || want.install != nil) {
+		if got.read != (want.kind != kindAppend || want.install != nil || want.refs != nil) {
 			t.Fatalf("frame %d: read %v", i, got.read)
 		}
 		sameLog := got.hs == want.hs && got.first == want.first && got.n == want.n && got.lastTerm == want.lastTerm

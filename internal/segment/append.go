@@ -81,13 +81,13 @@ func (l *Log) StagePlaced(b []byte, leaderEpoch int32, stable int64, placed Bloc
 	if l.stage.buf == nil {
 		l.stage.buf = buffers.Get().(*[]byte)
 	}
-	switch at := p.view.size; placed {
+	switch placed {
 	case Blocks{}:
 		l.stage.add(b, base, leaderEpoch)
-	case BlocksOf(p.seg.path, at, int64(len(b))):
-		l.stage.add(b[:placed.At-at], base, leaderEpoch)
+	case BlocksOf(p.seg.path, p.view.size, int64(len(b))):
+		l.stage.add(b[:placed.From], base, leaderEpoch)
 		l.stage.beginWrite(p.seg, placed.At+placed.Size)
-		*l.stage.buf = append(*l.stage.buf, b[placed.At+placed.Size-at:]...)
+		*l.stage.buf = append(*l.stage.buf, b[placed.From+placed.Size:]...)
 		p.placed = true
 	default:
 		return 0, ErrMisplaced

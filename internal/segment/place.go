@@ -8,11 +8,11 @@ import (
 	"chronik/internal/vfs"
 )
 
-// Blocks are the bytes from At to At+Size of a segment file. They are whole blocks of one batch, behind its header.
-// The zero value means none.
+// Blocks are the bytes from At to At+Size of a segment file. They are whole blocks with the bytes of one batch, from
+// its byte From on, which lies behind its header. The zero value means none.
 type Blocks struct {
-	File     string // the path
-	At, Size int64
+	File           string // the path
+	At, From, Size int64
 }
 
 // BlocksOf returns the blocks of a batch of size bytes that begins at byte at of a file. They do not have the header,
@@ -24,7 +24,7 @@ func BlocksOf(file string, at, size int64) Blocks {
 	if to <= from {
 		return Blocks{}
 	}
-	return Blocks{File: file, At: from, Size: to - from}
+	return Blocks{File: file, At: from, From: from - at, Size: to - from}
 }
 
 // ErrMisplaced means that blocks of a batch lie elsewhere than where the batch belongs.

@@ -20,6 +20,9 @@
 // replica, and every replay after a crash, appends the same bytes to the same files, finds the same
 // duplicates, and forgets the same producers.
 //
+// The raftlog writes most of a large batch to the segment before the commit, at a place that planner.go forecasts. This
+// changes the writer of the bytes, never the bytes (rules O1 to O14 in package raftlog).
+//
 // # Transactions
 //
 // A transaction has a number, which its coordinator gives (package ticket). Each of its batches

@@ -34,7 +34,7 @@ type node struct {
 	host  *raftgroup.Host
 	ready chan struct{}
 
-	// before, if set, sees what the raftlog does with files.
+	// before, if set, sees the calls of the raftlog to its files.
 	before atomic.Pointer[func(testkit.Op) error]
 	// short: the disk is short of space. crowded: only the raftlog's reserve is left.
 	short, crowded atomic.Bool

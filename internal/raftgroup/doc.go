@@ -83,6 +83,8 @@
 //   - A checkpoint's files are synced before it is written. It is durable before
 //     the log is trimmed (rule 10), and files that it does not name are deleted after
 //     that (rule 12). After a crash in between, the same entries are applied again.
+//   - The log may refer to blocks in the state machine's files (places.go). Such a file is deleted after the trim of
+//     these entries is durable.
 //   - An install is one record in the raftlog: before it the old generation's
 //     directory is valid, after it the new one. The other is removed at start.
 //   - A replica that remembers less than its leader knows of it stops permanently

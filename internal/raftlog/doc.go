@@ -28,7 +28,7 @@
 //
 // # Ownership
 //
-// One goroutine, the sync loop, writes. It takes all waiting operations, encodes
+// One goroutine, the sync loop, writes the log's files. It takes all waiting operations, encodes
 // them into one buffer, writes and syncs it once, updates the index and runs the
 // Done callbacks. During a sync the next batch collects. The write has whole blocks and
 // bypasses the page cache if the file system allows it (batch.go), because recent entries
@@ -74,6 +74,59 @@
 // Assumptions: fdatasync returning nil means durable; a rename followed by a
 // directory sync is atomic and durable; an fdatasync'd byte does not change when
 // its neighbour in the same sector is written.
+//
+// # Large entries are written once
+//
+// A partition appends the batch of an entry to a segment. If the caller knows where (Append.Places), the log writes the
+// whole blocks of the batch only there. Its frame has the rest of the entry and a reference (place.go):
+//
+//	entry     | time | header | ... |      whole blocks      | ... |
+//	frame     | time | header | ... |       reference        | ... |
+//	segment          |    apply     |       data loop        |apply|
+//
+// The data loop (dataloop.go) stands in front of the sync loop, and works while that one does. The durable steps are:
+//
+//  1. The data loop checks the entries, writes their blocks, and syncs all files in parallel (filewrite.go).
+//  2. The sync loop writes and syncs the frames. The index learns the places, and Done runs.
+//  3. After the commit, apply finds the blocks in place, and writes the header and the two ends.
+//  4. A checkpoint syncs these, and the log is trimmed.
+//  5. Files are deleted to which neither the checkpoint nor the log refers.
+//
+// Until step 2 an entry can still go into the log whole: if too few bytes wait, its place is taken, the disk is full,
+// or the file fails. After a crash before step 2, the blocks are remains behind the end of the segment.
+//
+// The places come from a forecast (partition/planner.go), which is too high behind a batch that apply refuses. Apply
+// stops at the first entry whose place it does not use, until MakeWhole has stored this entry and all later ones whole.
+// So every applied entry is whole or at its place, and apply never writes over blocks to which the log refers.
+//
+// Code and tests of all packages name these rules "rule O3". Each has the failure that it prevents.
+//
+//   - O1: A frame is written when the blocks to which it refers are durable. Otherwise a power loss takes an
+//     acknowledged record.
+//   - O2: Blocks to which the index refers are not overwritten or deleted. First the log durably has the entry whole,
+//     or no longer has it. Otherwise a follower or a restart reads other bytes, and a healthy replica is quarantined.
+//   - O3: A place lies behind all blocks to which the log or an append in flight refers. The forecast may be too
+//     high, never too low. Otherwise blocks overwrite those of a truncated entry, or a marker that apply has written.
+//   - O4: A block has one writer: the data loop for the whole blocks of one batch, apply for all others. Otherwise an
+//     old copy of a block overwrites the end of the batch before.
+//   - O5: The data loop opens each file itself, keeps it open until the sync has returned, and creates none. Linux
+//     reports a failed write-back once to each open file, so a shared handle could lose the error to a checkpoint.
+//   - O6: The name of a file and all directories above it are durable before a frame refers to it. A new replica has
+//     no durable directory before its first checkpoint.
+//   - O7: segment.Open removes no file to which the log refers. Otherwise it takes a segment that began after the
+//     checkpoint for remains of a crash.
+//   - O8: Apply accepts blocks only if file and position of their batch are exactly right. A forecast that is a few
+//     bytes too high gives the same blocks, with other bytes.
+//   - O9: The records of a replica keep their order, also appends without entries. Otherwise a small append
+//     acknowledges an entry whose predecessor is not durable.
+//   - O10: An entry counts whole in all limits. Otherwise 512 MiB of log could refer to 25 GB that a restart applies.
+//   - O11: Entries leave the log only whole, because Raft sends the entries that it reads to followers.
+//   - O12: A reader that finds wrong blocks or no file asks the index again. The entry may have been made whole or
+//     trimmed meanwhile. Only the same frame twice means damage.
+//   - O13: A transfer hashes local files only when no blocks are on their way to them. A replica gives no places while
+//     it receives a snapshot, or while its node has another replica of the group: the two may share a linked file.
+//   - O14: While the disk is short of space, no follower and no pin holds entries that keep a dropped file. Otherwise
+//     the disk stays full.
 //
 // # Not here
 //

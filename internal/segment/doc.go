@@ -9,10 +9,9 @@
 //	00000000000000000187.seg   | batch | batch |~~~~~~~~~~~~~~~|   active
 //	                                           ^ length          ^ end of file
 //
-// A file's content ends at its length, which is kept in memory and in the
-// replica's checkpoint. Bytes behind it are remains of a crash or of a failed
-// write, and are overwritten. A file is never cut, and its bytes below the
-// length never change.
+// A file's content ends at its length, which is kept in memory and in the replica's checkpoint. Bytes behind it are
+// remains of a crash or of a failed write, and are overwritten, or they are blocks of later batches that the Raft log
+// has written to their places (place.go). A file is never cut, and its bytes below the length never change.
 //
 // # Ownership
 //
@@ -26,24 +25,21 @@
 //
 // # Why a crash loses nothing
 //
-// The Raft log keeps every entry until a checkpoint covers it, so a segment needs
-// no sync of its own. Pin.Sync makes a checkpoint's bytes durable (file data, then
-// the directory if it gained files) before the checkpoint names them. After a
-// crash Open goes back to the lengths of the last durable checkpoint, removes
-// segment files it does not name, and the entries that follow are applied again.
-// The end of a segment depends only on batches and limits, both of which
-// come from the log, so they land at the same bytes (correctness rules 1 to 3).
-// Dropped files stay until a durable checkpoint no longer names them and no pin
-// holds them (rule 12). A file that is shorter than its checkpoint requires, or bytes
-// that fail their CRC, are ErrCorrupt: nothing is repaired or removed here.
+// The Raft log keeps every entry until a checkpoint covers it, so a segment needs no sync of its own. Pin.Sync makes a
+// checkpoint's bytes durable (file data, then the directory if it gained files) before the checkpoint names them. After
+// a crash Open goes back to the lengths of the last durable checkpoint, removes segment files that neither it nor the
+// Raft log names, and the entries that follow are applied again. The end of a segment depends only on batches and
+// limits, both of which come from the log, so they land at the same bytes (correctness rules 1 to 3). Dropped files
+// stay until a durable checkpoint no longer names them, no pin holds them, and the Raft log does not refer to them
+// (rule 12). A file that is shorter than its checkpoint requires, or bytes that fail their CRC, are ErrCorrupt: nothing
+// is repaired or removed here.
 //
 // An index file is only a shortcut. It is written without sync, is not part of a
 // snapshot, and is built again from the batches when it is missing, torn, or
 // contradicts them.
 //
-// Segments are written through the page cache, because the answer to a client waits for the
-// write and not for a sync. Only the raftlog and the outputs of compaction bypass the page cache. Two other ways were
-// measured:
+// Flush writes through the page cache, because the answer to a client waits for the write and not for a sync. Two other
+// ways were measured:
 //
 //   - Large writes past the page cache: apply then waits for the disk, beside the raftlog's fdatasync. At a
 //     fixed rate the p99 was 81 to 238 ms instead of 34 to 60 ms, and the throughput did not rise.
@@ -66,6 +62,6 @@
 //
 // # Non-goals
 //
-// No cache of batches beside the page cache, no uncommitted data, no retention policy: the partition decides when to
-// drop batches, and which records are superseded.
+// No cache of batches beside the page cache, no uncommitted data for readers, no retention policy: the partition
+// decides when to drop batches, and which records are superseded.
 package segment

@@ -69,7 +69,8 @@ func parse(args []string, stderr io.Writer) (*options, error) {
 	f.Uint64Var(&o.seed, "seed", 0, "run this seed alone")
 	f.Uint64Var(&o.from, "from", 1, "first seed of a sweep")
 	f.IntVar(&o.n, "n", 100, "seeds of a sweep")
-	f.IntVar(&o.least, "least", 0, "a sweep of which fewer seeds were run to their end has failed")
+	f.IntVar(&o.least, "least", 0,
+		"a sweep has failed if fewer seeds were run to their end, or if a counter is 0 in all of them")
 	f.IntVar(&o.steps, "steps", 200, "steps of each run")
 	skip := f.String("skip", "", "indexes of the planned faults that do not happen: 0,2,5")
 	f.BoolVar(&o.verbose, "v", false, "print the guest's log")

@@ -98,6 +98,24 @@ func TestNightlyTooFewSeeds(t *testing.T) {
 	}
 }
 
+// TestCounterStaysZero checks that a sweep with -least fails if a counter is 0 in all seeds.
+func TestCounterStaysZero(t *testing.T) {
+	for seeds, want := range map[string]error{"2": errTooFew, "3": nil} {
+		o, err := parse([]string{"-n", seeds, "-least", seeds}, os.Stderr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var out bytes.Buffer
+		s := &sim{options: o, out: &out, exec: func(_ context.Context, a machine.Args) (machine.Result, error) {
+			return machine.Result{Seed: a.Seed, Counts: map[string]int64{"placed bytes": int64(a.Seed / 3)}}, nil
+		}}
+		err = s.sweep(t.Context())
+		if !errors.Is(err, want) || strings.Contains(out.String(), "none had any placed bytes") != (want != nil) {
+			t.Error(seeds, err, out.String())
+		}
+	}
+}
+
 // TestNightlyViolationIsReduced has a guest that fails with at least 37 steps and the faults 1 and 6.
 func TestNightlyViolationIsReduced(t *testing.T) {
 	harness.Nightly(t)

@@ -102,8 +102,17 @@ func (s *sim) sweep(ctx context.Context) error {
 	case c.all.seeds < s.least:
 		fmt.Fprintf(s.out, "sim: TOO FEW SEEDS: %d were run to their end, -least asks for %d\n", c.all.seeds, s.least)
 		return errTooFew
+	case s.least > 0 && len(c.all.zeros()) > 0:
+		fmt.Fprintf(s.out, "sim: TOO FEW SEEDS: none had any %s\n", strings.Join(c.all.zeros(), ", "))
+		return errTooFew
 	}
 	return nil
+}
+
+// zeros returns the counters that the guest reports, and that are 0 in all runs.
+func (t *sums) zeros() []string {
+	names := slices.Sorted(maps.Keys(t.counts))
+	return slices.DeleteFunc(names, func(name string) bool { return t.counts[name] != 0 })
 }
 
 // conclude prints the violations. The lowest seed comes last and is reduced;

@@ -111,6 +111,9 @@ func concerns(lost error, partition int32) bool {
 // read checks one record that a consumer has read: the record at an offset never changes.
 func (c *checker) read(at place, v string) {
 	c.w.count("read", 1)
+	if strings.HasPrefix(v, strayName) {
+		c.w.fail("a wrong sequence is refused", "%v is %.40s", at, v)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if was, ok := c.seen[at]; ok && was != v {
@@ -131,6 +134,7 @@ func (c *checker) step() {
 			continue
 		}
 		r.look()
+		r.countPlaces(c.w)
 		src := r.b.Source()
 		if c.steps%imageEvery == 0 {
 			c.image(n, src.Cluster())
@@ -299,7 +303,8 @@ func (c *checker) end() {
 			c.w.fail("a record never changes", "%v was acknowledged as %.40s, is %.40s", at, v, got)
 		}
 	}
-	c.order(final)
+	c.order(final, "idempotent")
+	c.order(final, rawName)
 	for at, v := range c.seen {
 		if got, ok := final[at]; at.offset >= l.deleted[at.partition] && (!ok || got != v) {
 			c.w.fail("what was read stays", "%v was read as %.40s, is %.40s", at, v, got)
@@ -457,8 +462,8 @@ func (c *checker) readAll() map[place]string {
 	return final
 }
 
-// order checks the records of each producer: those of an idempotent producer appear once, in order.
-func (c *checker) order(final map[place]string) {
+// order checks that the records of an idempotent producer appear once, in order.
+func (c *checker) order(final map[place]string, producer string) {
 	for p := range int32(partitions) {
 		next := map[string]int{}
 		seen := map[string]int64{}
@@ -474,10 +479,10 @@ func (c *checker) order(final map[place]string) {
 				continue // deleted, or in the same batch as the last deleted record
 			}
 			parts := strings.SplitN(v, "/", 4)
-			if parts[0] != "idempotent" {
+			if parts[0] != producer {
 				continue
 			}
-			n, _ := strconv.Atoi(parts[2]) // produce made this value
+			n, _ := strconv.Atoi(parts[2]) // the producer made this value
 			if was, ok := seen[parts[2]]; ok {
 				c.w.fail("an idempotent producer's records stand once", "partition %d: %s at %d and %d", p, parts[2],
 					was, off)

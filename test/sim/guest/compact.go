@@ -135,6 +135,7 @@ func (c *compaction) record(rng *rand.Rand, n, i int) *kgo.Record {
 	r := &kgo.Record{Key: fmt.Appendf(nil, "key-%d", rng.IntN(1+rng.IntN(keyCount)))}
 	if rng.IntN(6) > 0 {
 		r.Value = fmt.Appendf(nil, "%d.%d/%s", n, i, strings.Repeat("chronik ", 1+rng.IntN(10)))
+		c.w.large.pad(r, rng, 15)
 	}
 	return r
 }

@@ -37,6 +37,8 @@ type disk struct {
 	rotten bool
 	// flipped: a bit of the disk was flipped, and the disk has not been replaced since.
 	flipped bool
+	// harmed: the disk has a flipped bit, has failed a sync or is an older copy, and has not been replaced since.
+	harmed bool
 }
 
 // mount is the disk as seen by one run of the node.
@@ -44,6 +46,8 @@ type mount struct {
 	*vfs.MemFS
 	d    *disk
 	dead bool // under d.mu
+	// removes is called before a file is removed.
+	removes func(name string)
 }
 
 // op numbers the operations of a disk for the trace.
@@ -124,13 +128,19 @@ func (d *disk) wipe() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.serial++
-	d.flipped = false
+	d.flipped, d.harmed = false, false
 }
 
 func (d *disk) flip() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.flipped = true
+	d.flipped, d.harmed = true, true
+}
+
+func (d *disk) harm() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.harmed = true
 }
 
 func (d *disk) isFlipped() bool {
@@ -264,7 +274,10 @@ func (m *mount) Link(old, name string) error {
 }
 
 func (m *mount) Remove(name string) error {
-	return m.name(func() error { return m.MemFS.Remove(name) })
+	return m.name(func() error {
+		m.removes(name)
+		return m.MemFS.Remove(name)
+	})
 }
 
 func (m *mount) RemoveAll(name string) error {
@@ -362,6 +375,7 @@ func (f *file) sync() error {
 	}
 	if f.m.d.fails() {
 		f.failed.Store(true)
+		f.m.d.harm()
 		f.m.d.w.count("syncs failed", 1)
 		return &os.PathError{Op: "sync", Path: f.name, Err: syscall.EIO}
 	}

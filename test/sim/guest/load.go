@@ -107,6 +107,7 @@ func (l *load) create(topic string, partitions int32, settings map[string]string
 	for name, v := range settings {
 		configs[name] = &v
 	}
+	l.w.large.configureTopic(configs)
 	err := l.w.await("the topic "+topic+" is made", convergence, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
@@ -120,6 +121,9 @@ func (l *load) create(topic string, partitions int32, settings map[string]string
 }
 
 func (l *load) start() {
+	if l.w.large != nil {
+		l.w.large.start(l.ctx)
+	}
 	for i := range producers {
 		cl := l.producer(i)
 		for p := range int32(partitions) {
@@ -174,10 +178,11 @@ func (l *load) produce(cl *kgo.Client, i int, p int32) {
 		case free <- struct{}{}:
 		}
 		v := fmt.Sprintf("%s/%d/%d/%s", producers[i].name, p, n, strings.Repeat("chronik ", 4+rng.IntN(40)))
+		v += l.w.large.sometimes(rng, 25)
 		cl.Produce(context.Background(), &kgo.Record{Partition: p, Value: []byte(v)}, func(r *kgo.Record, err error) {
 			defer func() { <-free }()
 			if err == nil {
-				l.ack(i, r, v)
+				l.ack(producers[i].name, place{r.Partition, r.Offset}, v)
 				return
 			}
 			l.w.count("not acknowledged", 1)
@@ -191,15 +196,14 @@ func (l *load) produce(cl *kgo.Client, i int, p int32) {
 	}
 }
 
-func (l *load) ack(i int, r *kgo.Record, v string) {
+func (l *load) ack(producer string, at place, v string) {
 	w := l.w
-	w.trace.acked(int(r.Partition), r.Offset)
+	w.trace.acked(int(at.partition), at.offset)
 	w.count("acked", 1)
-	at := place{r.Partition, r.Offset}
 	l.mu.Lock()
 	was, twice := l.acked[at]
 	l.acked[at] = v
-	l.since[producers[i].name]++
+	l.since[producer]++
 	n := len(l.acked)
 	l.mu.Unlock()
 	if twice {
@@ -223,6 +227,9 @@ func (l *load) served() error {
 		if l.since[p.name] < 2*window {
 			return fmt.Errorf("producer %s has %d acknowledgements since", p.name, l.since[p.name])
 		}
+	}
+	if l.w.large != nil && l.since[rawName] == 0 {
+		return errors.New("no large batch was acknowledged since")
 	}
 	return nil
 }
@@ -254,24 +261,24 @@ func (l *load) finish() {
 	})
 }
 
-// deleteRecords deletes the first half of the existing records.
-func (l *load) deleteRecords(ctx context.Context, p int32) {
+// deleteRecords deletes the records before an offset, which upTo computes from the last acknowledged one.
+func (l *load) deleteRecords(ctx context.Context, p int32, upTo func(last int64) int64) {
 	cl := l.w.client()
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	l.mu.Lock()
-	half := int64(0)
+	to := int64(0)
 	for at := range l.acked {
 		if at.partition == p {
-			half = max(half, at.offset/2)
+			to = max(to, upTo(at.offset))
 		}
 	}
 	// The records below may be deleted, even if the request fails.
-	l.deleted[p] = max(l.deleted[p], half)
+	l.deleted[p] = max(l.deleted[p], to)
 	l.mu.Unlock()
 	var offs kadm.Offsets
-	offs.Add(kadm.Offset{Topic: topic, Partition: p, At: half})
+	offs.Add(kadm.Offset{Topic: topic, Partition: p, At: to})
 	_, _ = kadm.NewClient(cl).DeleteRecords(ctx, offs) // it may fail while other faults are active
 }
 

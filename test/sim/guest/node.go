@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"strings"
 	"sync"
@@ -30,6 +31,8 @@ type node struct {
 	mu   sync.Mutex
 	run  *run // nil: it does not run
 	held int  // number of faults that keep it stopped
+	// starts counts the attempts to start it.
+	starts int
 	// spoiled: a fault damages its raftlog, so the node may refuse to start.
 	spoiled bool
 	// removed: a fault removes the node from the cluster. It then ends, and joins again with an empty disk.
@@ -44,6 +47,9 @@ type run struct {
 	b      *broker.Broker // set under mu; readers that got the run from its node need no lock
 	frames *frames
 	disk   *mount
+	// counted is the raftlog whose stats the world has counted. Only the checks after a step use them.
+	counted *raftlog.Log
+	stats   raftlog.Stats
 
 	mu   sync.Mutex
 	said *promises     // logs of the current session
@@ -81,7 +87,7 @@ func (r *run) groups() (*raftgroup.Host, *raftlog.Log) {
 	return b.Groups()
 }
 
-// look records the node's quarantined replicas.
+// look checks the node's halted and quarantined replicas.
 func (r *run) look() {
 	r.mu.Lock()
 	said := r.said
@@ -129,6 +135,10 @@ func (n *node) start() {
 		return
 	}
 	r := &run{done: make(chan struct{}), disk: n.disk.mount()}
+	cfg := n.w.large.configure(n.cfg, n.starts)
+	n.starts++
+	r.disk.removes = func(name string) { r.removes(n, name) }
+	log := slog.New(halts{n.w.opt.log.With("at", n.id).Handler(), n, r.disk})
 	dead := func() error {
 		if r.ended() {
 			return &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ENETDOWN}
@@ -136,7 +146,7 @@ func (n *node) start() {
 		return nil
 	}
 	b, err := broker.Start(context.Background(), broker.Options{
-		Config: n.cfg, Log: n.w.opt.log.With("at", n.id), FS: r.disk, Version: "sim", Wall: n.wall,
+		Config: cfg, Log: log, FS: r.disk, Version: "sim", Wall: n.wall,
 		Net: broker.Net{
 			Listen: func(addr string) (net.Listener, error) {
 				if err := dead(); err != nil {

@@ -176,7 +176,7 @@ func (f *fault) injectMore(n *node) {
 	case "transfer":
 		f.transfer()
 	case "delete-records":
-		w.load.deleteRecords(f.ctx, int32(f.n%partitions))
+		w.load.deleteRecords(f.ctx, int32(f.n%partitions), func(last int64) int64 { return last / 2 })
 	case "wipe":
 		f.lose(n, n.disk.wipe)
 	case "restore":
@@ -318,7 +318,10 @@ func (f *fault) restore(n *node) {
 	}
 	old := n.disk.durable()
 	f.last()
-	f.lose(n, func() { n.disk.put(old) })
+	f.lose(n, func() {
+		n.disk.put(old)
+		n.disk.harm()
+	})
 }
 
 // awaitWhole waits until no replica is lost or behind.

@@ -55,12 +55,15 @@ func (p *promises) Send(to ident.NodeID, class transport.Class, bufs ...[]byte) 
 	return p.Sender.Send(to, class, bufs...)
 }
 
-// look records which replicas are quarantined.
+// look records which replicas are quarantined, and checks why they are, or are halted.
 func (p *promises) look(host *raftgroup.Host) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, r := range host.Replicas() {
 		p.see(r)
+		if st := r.Status(); st.State == raftgroup.StateHalted || st.State == raftgroup.StateQuarantined {
+			p.n.lostReplica(p.r.disk, st.Name+": "+st.Reason)
+		}
 	}
 }
 
@@ -109,7 +112,7 @@ func (p *promises) acked(log *raftlog.Log, frame []byte, m raftmsg.Message) {
 	if n%ackEvery != 0 {
 		return
 	}
-	mem := p.r.disk.durable()
+	mem, flipped := p.r.disk.durable(), p.n.disk.isFlipped()
 	if mem == nil {
 		return
 	}
@@ -128,6 +131,7 @@ func (p *promises) acked(log *raftlog.Log, frame []byte, m raftmsg.Message) {
 	}
 	p.w.count("acked indexes looked for on disks", 1)
 	p.durable("disk", left, m)
+	p.n.readEntries(left, flipped)
 	_ = left.Close() // a clone's
 }
 

@@ -112,7 +112,8 @@ func (t *transactions) produce(ctx context.Context, rng *rand.Rand, id string, v
 		txn, size := t.name(id), 2+rng.IntN(4)
 		records := make([]*kgo.Record, size)
 		for i := range records {
-			records[i] = record(txn, i, size, fmt.Sprintf("%s.%d", txn, i), int32(i%partitions))
+			records[i] = txnRecord(txn, i, size, fmt.Sprintf("%s.%d", txn, i), int32(i%partitions))
+			t.w.large.pad(records[i], rng, 8)
 		}
 		if err := cl.ProduceSync(ctx, records...).FirstErr(); err != nil {
 			return fmt.Errorf("produce: %w", err) // the next instance aborts this transaction
@@ -149,7 +150,7 @@ func (t *transactions) copy(ctx context.Context, rng *rand.Rand) error {
 		}
 		txn := t.name(copier)
 		for i, r := range inputs {
-			s.Produce(ctx, record(txn, i, len(inputs), fmt.Sprintf("%s-%d@%d", topic, r.Partition, r.Offset),
+			s.Produce(ctx, txnRecord(txn, i, len(inputs), fmt.Sprintf("%s-%d@%d", topic, r.Partition, r.Offset),
 				r.Partition), nil)
 		}
 		committed, err := s.End(ctx, kgo.TransactionEndTry(rng.IntN(4) > 0))
@@ -161,11 +162,11 @@ func (t *transactions) copy(ctx context.Context, rng *rand.Rand) error {
 	return nil
 }
 
-func record(txn string, i, size int, input string, partition int32) *kgo.Record {
+func txnRecord(txn string, i, size int, input string, partition int32) *kgo.Record {
 	return &kgo.Record{Partition: partition, Value: fmt.Appendf(nil, "%s/%d/%d/%s", txn, i, size, input)}
 }
 
-// parse reverses record.
+// parse reverses txnRecord.
 func parse(r *kgo.Record) check.Copy {
 	parts := strings.SplitN(string(r.Value), "/", 4)
 	i, _ := strconv.Atoi(parts[1])

@@ -38,6 +38,8 @@ type world struct {
 	plan  []*fault
 	// access is the load of users and ACLs; nil: the run has none.
 	access *access
+	// large describes the large batches; nil: the run has none.
+	large *large
 
 	mu        sync.Mutex
 	streams   map[string]*rand.Rand
@@ -70,7 +72,7 @@ func newWorld(opt options) *world {
 		log:     opt.log.With("at", 0),
 		trace:   newTrace(),
 		streams: map[string]*rand.Rand{},
-		counts:  map[string]int64{},
+		counts:  map[string]int64{placedBytes: 0, misplacedBytes: 0},
 	}
 	w.net = newNetwork(w)
 	w.check = newChecker(w)
@@ -81,7 +83,7 @@ func newWorld(opt options) *world {
 			n = 4
 		}
 	}
-	w.access = newAccess(w)
+	w.access, w.large = newAccess(w), newLarge(w)
 	for i := range n {
 		w.nodes = append(w.nodes, newNode(w, i+1, n))
 	}

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+)
+
+// halts reads the log of one run of a node, and checks that a fault explains each replica that halts or is quarantined.
+// A look after each step would miss those that are replaced at once.
+type halts struct {
+	slog.Handler
+	n    *node
+	disk *mount
+}
+
+// Handle implements slog.Handler.
+func (h halts) Handle(ctx context.Context, r slog.Record) error {
+	err := h.Handler.Handle(ctx, r)
+	if strings.HasPrefix(r.Message, "halted replica") || strings.HasPrefix(r.Message, "quarantined replica") {
+		reason := r.Message
+		for a := range r.Attrs {
+			reason += ", " + a.String()
+		}
+		h.n.lostReplica(h.disk, reason)
+	}
+	return err
+}
+
+// WithAttrs implements slog.Handler.
+func (h halts) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return halts{h.Handler.WithAttrs(attrs), h.n, h.disk}
+}
+
+// WithGroup implements slog.Handler.
+func (h halts) WithGroup(name string) slog.Handler {
+	return halts{h.Handler.WithGroup(name), h.n, h.disk}
+}
+
+// lostReplica checks why a replica is halted or quarantined.
+func (n *node) lostReplica(m *mount, reason string) {
+	n.disk.mu.Lock()
+	dead, harmed := m.dead, n.disk.harmed
+	n.disk.mu.Unlock()
+	switch {
+	case dead || harmed:
+	case strings.Contains(reason, "apply waits for a file that was replaced"):
+		// A replica that was away for two passes of compaction needs a snapshot, and halts to get one.
+		n.w.count("replicas seen halted behind compaction", 1)
+	default:
+		n.w.fail("no replica halts without a cause", "node %d: %s", n.id, reason)
+	}
+}

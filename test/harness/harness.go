@@ -406,6 +406,18 @@ func (c *Cluster) Set(id int, settings ...string) {
 	})
 }
 
+// Unset takes a setting of Set back.
+func (c *Cluster) Unset(id int, setting string) {
+	c.TB.Helper()
+	c.change(id, func(n *Node) {
+		i := slices.Index(n.Argv, setting)
+		if i < 1 {
+			c.TB.Fatalf("node %d does not start with %s", id, setting)
+		}
+		n.Argv = slices.Delete(n.Argv, i-1, i+1)
+	})
+}
+
 // change changes the description of node id in dev.json.
 func (c *Cluster) change(id int, f func(*Node)) {
 	c.TB.Helper()

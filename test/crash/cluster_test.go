@@ -27,6 +27,7 @@ import (
 	"chronik/internal/broker"
 	"chronik/internal/config"
 	"chronik/internal/ident"
+	"chronik/internal/segment"
 	"chronik/internal/testkit"
 	"chronik/internal/vfs"
 )
@@ -308,12 +309,22 @@ func (c *cluster) client(opts ...kgo.Opt) *kgo.Client {
 // createTopic creates the topic, with small segments if they should roll.
 func (c *cluster) createTopic(roll bool) {
 	c.t.Helper()
+	if roll {
+		c.createTopicWith(smallBytes)
+	} else {
+		c.createTopicWith(0)
+	}
+}
+
+// createTopicWith creates the topic with a size of its segments; 0: the default.
+func (c *cluster) createTopicWith(segmentBytes int) {
+	c.t.Helper()
 	cl := c.client()
 	defer cl.Close()
 	settings := map[string]*string{}
 	least := uint64(2) // the index that a new partition has applied when its leader serves
-	if roll {
-		size := fmt.Sprint(smallBytes)
+	if segmentBytes > 0 {
+		size := fmt.Sprint(segmentBytes)
 		settings["segment.bytes"] = &size
 		least++ // the settings, which the leader proposes at its next check
 	}
@@ -344,14 +355,20 @@ func (c *cluster) createTopic(roll bool) {
 }
 
 // segments counts the topic's segment files on node i's disk.
-func (c *cluster) segments(i int) (n int) {
+func (c *cluster) segments(i int) int { return c.countFiles(i, ".seg") }
+
+// firstSegments counts those that begin at offset 0.
+func (c *cluster) firstSegments(i int) int { return c.countFiles(i, segment.FileName(0)) }
+
+// countFiles counts the files of node i's replicas whose names have a suffix.
+func (c *cluster) countFiles(i int, suffix string) (n int) {
 	c.t.Helper()
 	mem := c.disks[i].mem
 	root := dataDir + "/replicas"
 	for _, dir := range c.list(mem, root) {
 		for _, gen := range c.list(mem, path.Join(root, dir)) {
 			for _, name := range c.list(mem, path.Join(root, dir, gen)) {
-				if strings.HasSuffix(name, ".seg") {
+				if strings.HasSuffix(name, suffix) {
 					n++
 				}
 			}

@@ -87,6 +87,8 @@ type disk struct {
 	judge func(d *disk, name string, dir bool) verdict
 	// omit decides about a sync by its places in the code; nil: all are done.
 	omit func(places []string) bool
+	// fail returns the error of a sync, by its path and its places in the code; it may be nil.
+	fail atomic.Pointer[func(name string, places []string) error]
 	// watch is called before and after every change, and in the middle of writes; it may be nil.
 	watch atomic.Pointer[func(step)]
 	// lag is the longest time of a raftlog sync. Without it an acknowledgement
@@ -318,8 +320,14 @@ func (f *file) sync() error {
 	if d.judge != nil {
 		v = d.judge(d, f.name, f.dir)
 	}
-	if here := d.places.here(); d.omit != nil && d.omit(here) {
+	here := d.places.here()
+	if d.omit != nil && d.omit(here) {
 		v = syncNot
+	}
+	if fail := d.fail.Load(); fail != nil {
+		if err := (*fail)(f.name, here); err != nil {
+			return err
+		}
 	}
 	if v != syncNow {
 		d.dropped.Add(1)

@@ -257,10 +257,10 @@ func (f *life) powerLoss() {
 
 // again starts a node on the disk of a cut, and checks that it is ready, has everything that
 // was acknowledged, takes records, and logs no errors.
-func again(t *testing.T, s shot) {
+func again(t *testing.T, s shot, tune func(*cluster)) {
 	t.Helper()
 	c := newClusterOf(t, 1, nil)
-	tuneLife(c)
+	tune(c)
 	c.replace(s.left)
 	c.startAll()
 	c.createTopic(true)

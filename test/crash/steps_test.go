@@ -26,6 +26,7 @@ var stories = map[string]func(*testing.T, func(*disk)) *walk{
 	"life":       lifeStory,
 	"rejoin":     rejoinStory,
 	"compaction": compactionStory,
+	"placed":     placedStory,
 }
 
 // walked returns the walk through a scenario, which runs only once. Tests must not run in parallel, because points
@@ -67,7 +68,7 @@ func TestLongEveryStepOfALife(t *testing.T) {
 		for _, s := range w.kept {
 			t.Run(s.String(), func(t *testing.T) {
 				t.Parallel()
-				again(t, s)
+				again(t, s, tuneLife)
 			})
 		}
 	})

@@ -28,6 +28,7 @@ var notWalked = map[string]string{
 		"wait for",
 	"identity/recover.go":                     "recovery: TestLongRecoverCrash",
 	"raftgroup/life.go quarantinePermanently": "unmarked damage is found again",
+	"raftgroup/places.go awaitLog":            "it syncs no file, and only waits for the raftlog's loops",
 	"raftgroup/salvage":                       "recovery: TestLongRecoverCrash",
 	"segment/log.go Open":                     "raftgroup creates a replica's directories before",
 	"transfer/fetch.go run":                   "as segment/log.go",
@@ -114,19 +115,22 @@ func syncSites(t *testing.T) (sites []site) {
 }
 
 // TestEverySyncIsNeeded leaves out the syncs of one line of the sources at a time during the life of a
-// node. The walk must notice it.
+// node, or while it places large batches. The walk must notice it.
 func TestEverySyncIsNeeded(t *testing.T) {
 	if !long {
 		t.Skip("takes long: make crash")
 	}
-	passed := walked(t, "life").places.all()
+	names := []string{"life", "placed"}
 	for _, s := range syncSites(t) {
 		line := s.line
-		if !slices.Contains(passed, line) {
+		first := slices.IndexFunc(names, func(name string) bool {
+			return slices.Contains(walked(t, name).places.all(), line)
+		})
+		if first < 0 {
 			continue
 		}
 		t.Run(s.fn, func(t *testing.T) {
-			w := lifeStory(t, func(d *disk) {
+			w := stories[names[first]](t, func(d *disk) {
 				d.omit = func(lines []string) bool { return slices.Contains(lines, line) }
 			})
 			switch why := redundant[s.fn]; {

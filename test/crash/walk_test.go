@@ -206,6 +206,16 @@ func (w *walk) take(kind, what string) {
 	}
 }
 
+// countAnew lets the walk cut at the next moments of each kind, and keep them, as if they were the first.
+func (w *walk) countAnew() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for kind := range w.kinds {
+		w.kinds[kind] = 0
+	}
+	clear(w.keptKind)
+}
+
 // isNew reports whether these disks were not seen with this promise before.
 func (w *walk) isNew(s shot) bool {
 	h := sum(s.left) + uint64(s.version)*0x9e3779b97f4a7c15

@@ -28,12 +28,13 @@ func TestNewerIsRefused(t *testing.T) {
 		t.Fatalf("no fixtures: %v", err)
 	}
 	for name, c := range map[string]struct {
-		file string
-		bump func(b []byte)
+		file  string
+		known int // the newest version of the file
+		bump  func(b []byte)
 	}{
-		"store": {"store.id", func(b []byte) { b[len("chronik-store ")]++ }},
-		"log": {"raftlog/*.log", func(b []byte) { // docs/formats/raftlog.md: file header
-			b[11]++
+		"store": {"store.id", 1, func(b []byte) { b[len("chronik-store ")]++ }},
+		"log": {"raftlog/*.log", 2, func(b []byte) { // docs/formats/raftlog.md: file header
+			b[11] = 3
 			binary.BigEndian.PutUint32(b[72:], crc32.Checksum(b[:72], crc32.MakeTable(crc32.Castagnoli)))
 		}},
 	} {
@@ -69,7 +70,8 @@ func TestNewerIsRefused(t *testing.T) {
 					said = append(said, line)
 				}
 			}
-			if len(said) != 1 || !strings.Contains(said[0], "version 2, this release knows 1") ||
+			versions := fmt.Sprintf("version %d, this release knows %d", c.known+1, c.known)
+			if len(said) != 1 || !strings.Contains(said[0], versions) ||
 				!strings.Contains(said[0], "run that release") {
 				t.Errorf("said:\n%s", out)
 			}

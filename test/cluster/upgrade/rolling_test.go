@@ -23,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/testkit"
 	"chronik/test/harness"
 )
 
@@ -47,6 +48,9 @@ func rollingUpgrade(t *testing.T, from release) {
 	w := startWork(t, c)
 	for round, exe := range []string{newer, older, newer} {
 		for id := 1; id <= 3; id++ {
+			if exe == older {
+				convertLog(c, id)
+			}
 			c.Stop(id)
 			c.Swap(id, exe)
 			c.Restart(id)
@@ -90,6 +94,18 @@ func rollingUpgrade(t *testing.T, from release) {
 			t.Errorf("a node's log: %s", line)
 		}
 	}
+}
+
+// convertLog prepares a node that has placed blocks for an older release: it starts once with the setting that
+// converts its raftlog. Older releases do not know the setting.
+func convertLog(c *harness.Cluster, id int) {
+	c.TB.Helper()
+	c.Eventually(30*time.Second, "blocks are placed", func() error { return c.HavePlaced(id) })
+	c.Stop(id)
+	c.Set(id, writeTwice)
+	c.Restart(id)
+	c.Eventually(60*time.Second, "the node has converted its raftlog", func() error { return c.Ready(id) })
+	c.Unset(id, writeTwice)
 }
 
 // reassign changes the order of the replicas of the topic's first partition, through node 1. Nodes of the previous
@@ -243,9 +259,12 @@ type release struct {
 	knowsTransactions bool // and moves of replicas and users
 }
 
+// lastWithoutPlaces is the commit of the last release whose raftlog has all entries whole.
+const lastWithoutPlaces = "1b9de09e"
+
 var releases = []release{
 	{version: "0.4.0", commit: "cbd0f86"},
-	{version: "0.5.0", commit: "1b9de09e", knowsTransactions: true},
+	{version: "0.5.0", commit: lastWithoutPlaces, knowsTransactions: true},
 }
 
 // build builds the binary of another commit. The sources stay in the same place, so that the go command finds the
@@ -339,7 +358,14 @@ func startWork(t *testing.T, c *harness.Cluster) *work {
 	return w
 }
 
-func content(p, n int) string { return fmt.Sprintf("%d:%d", p, n) }
+// content returns record n of partition p. Some are so large that their blocks are placed.
+func content(p, n int) string {
+	name := fmt.Sprintf("%d:%d", p, n)
+	if n%500 != 100*p {
+		return name
+	}
+	return name + string(testkit.Noise(uint64(n), 70_000))
+}
 
 // produce keeps twenty records outstanding, about a thousand per second.
 func (w *work) produce(ctx context.Context, p int) {
@@ -398,7 +424,7 @@ func (w *work) consume(ctx context.Context) {
 				*next++
 			}
 			if want := content(int(r.Partition), int(r.Offset)); string(r.Value) != want {
-				w.t.Errorf("partition %d offset %d holds %q, want %q", r.Partition, r.Offset, r.Value, want)
+				w.t.Errorf("partition %d offset %d holds %.30q, want %.30q", r.Partition, r.Offset, r.Value, want)
 			}
 			w.lastRead[r.Partition] = time.Now()
 		})

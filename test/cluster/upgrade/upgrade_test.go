@@ -44,6 +44,7 @@ var settings = []string{
 type process struct {
 	cmd   *exec.Cmd
 	kafka string
+	admin string
 	log   lockedLog
 }
 
@@ -67,13 +68,22 @@ func (l *lockedLog) String() string {
 
 func start(t *testing.T, dir string, more ...string) *process {
 	t.Helper()
+	return startBuild(t, harness.Binary(t), dir, more...)
+}
+
+// startArgs returns the arguments that start a single node.
+func startArgs(t *testing.T, dir, kafka, admin string, more []string) []string {
+	return slices.Concat([]string{
+		"start", "--data-dir", dir, "--kafka-addr", kafka, "--raft-addr", testkit.Addr(t), "--admin-addr", admin,
+	}, settings, more)
+}
+
+// startBuild starts a node with the program exe, and waits until it listens.
+func startBuild(t *testing.T, exe, dir string, more ...string) *process {
+	t.Helper()
 	harness.Slot(t)
-	p := &process{kafka: testkit.Addr(t)}
-	args := append([]string{
-		"start", "--data-dir", dir, "--kafka-addr", p.kafka, "--raft-addr", testkit.Addr(t),
-		"--admin-addr", testkit.Addr(t),
-	}, slices.Concat(settings, more)...)
-	p.cmd = exec.Command(harness.Binary(t), args...)
+	p := &process{kafka: testkit.Addr(t), admin: testkit.Addr(t)}
+	p.cmd = exec.Command(exe, startArgs(t, dir, p.kafka, p.admin, more)...)
 	p.cmd.Stderr = &p.log
 	if err := p.cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -115,8 +115,8 @@ func move(t *testing.T, from, to string) {
 }
 
 // TestLongTwoOfThreeDisksLost starts two nodes with empty disks. The third reports the missing nodes
-// and waits. It becomes a new cluster with all its data, and the others join. A disk
-// of the old cluster that comes back later is refused.
+// and waits. It becomes a new cluster with all its data, also the blocks that it has placed behind a checkpoint,
+// and the others join. A disk of the old cluster that comes back later is refused.
 func TestLongTwoOfThreeDisksLost(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
@@ -130,6 +130,7 @@ func TestLongTwoOfThreeDisksLost(t *testing.T) {
 	os := kadm.Offsets{}
 	os.AddOffset("orders", 0, 77, -1)
 	noErr(t, must(adm.CommitOffsets(t.Context(), "g", os)).Error())
+	large := newLargeTopic(t, c)
 	for id := 1; id <= 3; id++ {
 		c.Kill(id)
 	}
@@ -149,7 +150,7 @@ func TestLongTwoOfThreeDisksLost(t *testing.T) {
 		!strings.Contains(out, "another disk") {
 		t.Errorf("status:\n%s", out)
 	}
-	if text := metrics(t, c, 1); !strings.Contains(text, `chronik_broker_groups_without_quorum{lost="true"} 11`) {
+	if text := metrics(t, c, 1); !strings.Contains(text, `chronik_broker_groups_without_quorum{lost="true"} 12`) {
 		t.Errorf("metrics:\n%s", text)
 	}
 	if _, err := c.CLI("cluster", "recover", "--data-dir", c.Node(1).Dir); err == nil ||
@@ -162,7 +163,9 @@ func TestLongTwoOfThreeDisksLost(t *testing.T) {
 		len(g.Others) != 2 {
 		t.Errorf("%+v", g)
 	}
+	large.checkDryRun(dry)
 	made := report(t, c)
+	large.checkKept(made)
 	if made.Count(recovery.Kept) != len(dry.Groups) || made.NewCluster == dry.OldCluster ||
 		row(t, made, "orders-1").NextOffset != 20 {
 		t.Errorf("%+v", made)
@@ -178,6 +181,7 @@ func TestLongTwoOfThreeDisksLost(t *testing.T) {
 	if o, ok := must(adm.FetchOffsets(t.Context(), "g")).Lookup("orders", 0); !ok || o.At != 77 {
 		t.Errorf("committed offset %+v", o)
 	}
+	large.checkRecords()
 	oldDiskIsRefused(t, c, oldDisk)
 	c.Kill(1) // the new cluster works without any single node, including the survivor
 	c.Eventually(20*time.Second, "nodes 2 and 3 go on", func() error { return errors.Join(c.Ready(2), c.Ready(3)) })

@@ -11,11 +11,11 @@ import (
 	"chronik/test/harness"
 )
 
-// underLoad starts a cluster with a load of 3,000 records a second.
+// underLoad starts a cluster with a load of 3,000 records a second, of which 15 are large.
 func underLoad(t *testing.T, threshold int) *env {
 	t.Helper()
 	e := &env{t: t, rng: seed(t), c: harness.Start(t, harness.Options{Threshold: threshold})}
-	e.l = startLoad(t, e.c, loadOptions{size: 20, rate: 2 * time.Millisecond})
+	e.l = startLoad(t, e.c, loadOptions{size: 20, rate: 2 * time.Millisecond, largeEvery: 200})
 	return e
 }
 
@@ -24,8 +24,11 @@ func TestKillRounds(t *testing.T) {
 	t.Parallel()
 	e := underLoad(t, 500)
 	for i := range rounds(t, 5) {
-		e.between(0, 400*time.Millisecond)
 		id := e.anyNode()
+		if i%2 == 0 { // in the other rounds, the node may have just started
+			e.placing(id)
+		}
+		e.between(0, 400*time.Millisecond)
 		e.kill(id)
 		e.between(0, 600*time.Millisecond)
 		e.c.Restart(id)
@@ -43,7 +46,10 @@ func TestKillAll(t *testing.T) {
 	t.Parallel()
 	e := underLoad(t, 1000)
 	var took []time.Duration
-	for range rounds(t, 3) {
+	for i := range rounds(t, 3) {
+		if i%2 == 0 { // in the other rounds, the nodes have just started
+			e.placing(1, 2, 3)
+		}
 		e.between(0, 500*time.Millisecond)
 		killAll(e)
 		began := time.Now()

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -28,6 +29,7 @@ type loadOptions struct {
 	rate       time.Duration // pause between two records of a partition; 0: as fast as they are acknowledged
 	plain      bool          // no compression: some clients lack Snappy
 	first      int           // records of a partition that are sent before rate applies
+	largeEvery int           // one of so many records has 64 to 256 KiB, so that its blocks are placed; 0: none
 }
 
 // load keeps records outstanding on every partition until it is finished, reads all partitions at the same time,
@@ -104,11 +106,25 @@ func startLoad(t *testing.T, c *harness.Cluster, o loadOptions) *load {
 func (l *load) value(p, n int) []byte {
 	v := fmt.Appendf(nil, "%d:%d:", p, n)
 	x := uint64(p)<<32 | uint64(n)
-	for len(v) < l.o.size {
+	for size := l.sizeOf(p, n); len(v) < size; {
 		x = x*6364136223846793005 + 1442695040888963407
 		v = append(v, byte(x>>56))
 	}
 	return v
+}
+
+// largeRun is the number of large records that follow each other. A replica has no forecast for the first one while
+// earlier entries wait to be applied, as they mostly do on a follower.
+const largeRun = 4
+
+// sizeOf returns the size of record n of partition p. The partitions take turns with their runs of large records.
+func (l *load) sizeOf(p, n int) int {
+	period := largeRun * l.o.largeEvery
+	if period == 0 || (n+p*period/l.o.partitions)%period >= largeRun {
+		return l.o.size
+	}
+	const least, most = 64 << 10, 256 << 10
+	return least + rand.New(rand.NewPCG(uint64(p), uint64(n))).IntN(most-least)
 }
 
 func (l *load) produce(ctx context.Context, p int) {

@@ -118,6 +118,12 @@ func (e *env) healed(what string) time.Duration {
 	})
 }
 
+// placing waits until the nodes have placed blocks of large batches since their start.
+func (e *env) placing(ids ...int) {
+	e.t.Helper()
+	e.c.Eventually(20*time.Second, "blocks are placed", func() error { return e.c.HavePlaced(ids...) })
+}
+
 // A nemesis breaks something, repairs it, and logs both.
 type nemesis struct {
 	name string

@@ -153,7 +153,8 @@ func (st *storm) run(namespaces bool) {
 	}
 	began := time.Now() // only now, because other tests may have kept the machine busy
 	defer func() { st.ta.stormed += time.Since(began) }()
-	st.l = startLoad(st.t, st.c, loadOptions{size: 100, rate: 4 * time.Millisecond})
+	// The large records of an episode take at most 48 MiB of each disk.
+	st.l = startLoad(st.t, st.c, loadOptions{size: 100, rate: 4 * time.Millisecond, largeEvery: 500})
 	acks1 := startLoad(st.t, st.c,
 		loadOptions{topic: "acks1", partitions: 2, size: 50, rate: 5 * time.Millisecond, acks1: true})
 	compacted := startChanges(st.env)
@@ -162,9 +163,11 @@ func (st *storm) run(namespaces bool) {
 	asked := st.askOffsets(group)
 	meta := startMetaLoad(st.t, st.c, st.rng.Uint64(), 150*time.Millisecond)
 	st.healed("whole at the beginning")
+	st.placing(1, 2, 3)
 	for round := 0; time.Since(began) < st.limit && !st.t.Failed(); round++ {
 		st.round(round, st.deck.next(st.env, all))
 	}
+	st.placing(1, 2, 3)
 	compacted.finish()
 	calls, undecided, found := meta.finish()
 	st.ta.MetaCalls += calls

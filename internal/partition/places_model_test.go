@@ -445,6 +445,7 @@ func TestRuleO3ForecastIsExact(t *testing.T) {
 		"large, clock jumps, large, large!, large, large!": {3, 6, 7},
 		"small segments, large!, large, large, large!":     {5, 6},
 		"small segments!, large, large, large, large!":     {4, 5, 6},
+		"large!, small, large!":                            {3, 5},
 		"retention, large!, large!":                        {5},
 		"large, large, new leader, large!, large!":         {4, 5},
 		"large, large, kill, large!, large!":               {3, 4, 6},

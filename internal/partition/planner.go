@@ -20,7 +20,7 @@ type Log interface {
 var _ raftgroup.Placer = (*StateMachine)(nil)
 
 const (
-	// maxPlanned bounds the entries that a forecast passes.
+	// maxPlanned bounds the entries that a forecast passes, and the small ones after which the planner rests.
 	maxPlanned = 4096
 	// maxAhead bounds how far a place lies behind the applied end, in bytes. After a wrong forecast the raftlog writes
 	// that much again.
@@ -51,8 +51,8 @@ func (s *StateMachine) Plan(entries []raftlog.Entry, applied ident.Index) []raft
 			p.lastLarge = entries[i].Index
 		}
 	}
-	if p.lastLarge <= applied || len(p.known) > maxPlanned {
-		s.Forget() // small batches cost nothing
+	if p.lastLarge == 0 || p.lastLarge+maxPlanned < applied || len(p.known) > maxPlanned {
+		s.Forget() // a partition with only small batches needs no forecast
 		return nil
 	}
 	if next := entries[0].Index; next != p.first+ident.Index(len(p.known)) {

@@ -62,10 +62,6 @@ func (s *session) succession(group ident.GroupID) []ident.NodeID {
 	return p.ReplicaNodes()
 }
 
-// placedBatches is the largest number of batches that reach raftlog.write_once_bytes together. The raftlog gets
-// smaller ones whole, because it would need more than a quarter of their bytes anyway.
-const placedBatches = 4
-
 // openFunc returns the function that opens a replica's state machine.
 func (s *session) openFunc(spec raftgroup.Spec) raftgroup.OpenFunc {
 	switch spec.Kind {
@@ -80,7 +76,7 @@ func (s *session) openFunc(spec raftgroup.Spec) raftgroup.OpenFunc {
 			Upgraded:  s.upgraded,
 			Compacts:  func() bool { return s.compacts(spec.Topic) },
 			Log:       s.rlog.Replica(spec.Replica),
-			PlaceFrom: int(s.cfg.Raftlog.WriteOnceBytes+placedBatches-1) / placedBatches,
+			PlaceFrom: int(s.cfg.Raftlog.WriteOnceBytes),
 		}.Open
 	case ident.KindOffsets:
 		return group.Open

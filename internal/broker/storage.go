@@ -55,7 +55,7 @@ func (s *session) openLog(maxBytes int64) (*raftlog.Log, error) {
 	opts := raftlog.Options{
 		FS: s.b.fs, Dir: s.logDir(), Store: s.store.ID(), Create: s.store.Blank(),
 		MaxBytes: maxBytes, FileBytes: int64(s.cfg.Raftlog.FileBytes), UseReserve: s.disk.MoveBallast, Logger: s.log,
-		WriteOnceBytes: int64(s.cfg.Raftlog.WriteOnceBytes), Convert: true, Crowded: s.disk.Tight,
+		WriteOnce: s.cfg.Raftlog.WriteOnceBytes > 0, Convert: true, Crowded: s.disk.Tight,
 	}
 	l, err := raftlog.Open(opts)
 	if errors.Is(err, raftlog.ErrMissing) || errors.Is(err, raftlog.ErrForeign) {

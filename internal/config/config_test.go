@@ -73,7 +73,7 @@ func TestDefaults(t *testing.T) {
 			RetentionCount:      3,
 		},
 		ObjectStore: ObjectStore{UploadInterval: time.Minute, Grace: time.Hour},
-		Raftlog:     Raftlog{MaxBytes: 512 << 20, FileBytes: 64 << 20, WriteOnceBytes: 64 << 10},
+		Raftlog:     Raftlog{MaxBytes: 512 << 20, FileBytes: 64 << 20, WriteOnceBytes: 96 << 10},
 		Group:       Group{Partitions: 8, OffsetsRetention: 7 * 24 * time.Hour},
 		Txn:         Txn{Partitions: 8, MaxTimeout: 15 * time.Minute, IDRetention: 7 * 24 * time.Hour},
 		Topic: Topic{

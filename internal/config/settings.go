@@ -198,10 +198,9 @@ var settings = []setting{
 	sizeSetting("raftlog.file_bytes", "64MiB", 64<<10, 2<<30, "The size of one file of the Raft log. At most half of "+
 		"`raftlog.max_bytes`; if it is more than a quarter, the node uses a quarter.",
 		func(c *Config) *Size { return &c.Raftlog.FileBytes }),
-	sizeSetting("raftlog.write_once_bytes", "64KiB", 0, 1<<30, "The size from which the waiting batches of a "+
-		"partition are written once, to their segment, and not also to the Raft log. Only batches of at least a "+
-		"quarter of this size count. With 0, all are written twice, and a start converts the Raft log to the format "+
-		"of release 0.5.",
+	sizeSetting("raftlog.write_once_bytes", "96KiB", 0, 1<<30, "The size from which a batch is written only to its "+
+		"segment, and not also to the Raft log. A lower value writes fewer bytes, in more operations. With 0, all "+
+		"batches are written twice, and a start converts the Raft log to the format of release 0.5.",
 		func(c *Config) *Size { return &c.Raftlog.WriteOnceBytes }),
 
 	intSetting("group.partitions", "8", 1, 1000, "The number of internal partitions for the offsets of consumer "+

@@ -66,14 +66,14 @@ func boot(t *testing.T, net *transporttest.Network, id ident.NodeID, fs *vfs.Mem
 	must(t, vfs.MkdirAllSync(fs, "/data"))
 	var err error
 	n.log, err = raftlog.Open(raftlog.Options{
-		FS:             testkit.Watched{FS: fs, Before: n.see},
-		WriteOnceBytes: placeFrom,
-		Dir:            "/data/raftlog",
-		Store:          storeOf(id),
-		Create:         true,
-		FileBytes:      1 << 20,
-		MaxBytes:       8 << 20,
-		Logger:         logger,
+		FS:        testkit.Watched{FS: fs, Before: n.see},
+		WriteOnce: true,
+		Dir:       "/data/raftlog",
+		Store:     storeOf(id),
+		Create:    true,
+		FileBytes: 1 << 20,
+		MaxBytes:  8 << 20,
+		Logger:    logger,
 	})
 	must(t, err)
 	n.srv = transfer.NewServer(transfer.ServerOptions{FS: fs, Logger: logger})

@@ -85,7 +85,7 @@ func newLife(t *testing.T, left map[string]int) *life {
 func (h *life) open(logFS, fs vfs.FS) (*raftlog.Log, *StateMachine) {
 	log, err := raftlog.Open(raftlog.Options{
 		FS: logFS, Dir: "/raftlog", Store: storeOf(1), Create: true, FileBytes: 64 << 10, MaxBytes: 1 << 20,
-		CacheBytes: 1, WriteOnceBytes: placeFrom,
+		CacheBytes: 1, WriteOnce: true,
 	})
 	h.must(err)
 	if log.Replica(1) == nil {

@@ -65,7 +65,9 @@ func (r *raftDriver) softState(ss *raft.SoftState) {
 	}
 	r.newLeader = r.lead != raft.None && r.role == raft.StateFollower
 	r.files.reported = false
-	r.pausePlaces()
+	if r.last > initialVoterIndex { // before the first leader, no client has sent a batch
+		r.pausePlaces()
+	}
 }
 
 func (r *raftDriver) leadershipLost() {

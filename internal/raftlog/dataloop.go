@@ -27,7 +27,7 @@ type dataLoop struct {
 
 // takes queues o if it must pass this loop. Log.mu is held.
 func (d *dataLoop) takes(o *op) bool {
-	placed := o.kind == opAppend && len(o.app.Places) > 0 && d.l.opts.WriteOnceBytes > 0
+	placed := o.kind == opAppend && len(o.app.Places) > 0 && d.l.opts.WriteOnce
 	if !placed && d.held[o.replica] == 0 {
 		return false
 	}
@@ -76,8 +76,8 @@ func (d *dataLoop) collect() []op {
 	return ops
 }
 
-// choose divides the ops by replica. Those of a replica with too few bytes for a sync of its own are the others: the
-// log gets their entries whole.
+// choose divides the ops by replica. Those of a replica that does not take part in the round are the others: the log
+// gets their entries whole.
 func (d *dataLoop) choose(ops []op) (writes []*fileWrite, others []op) {
 	of := make(map[ident.ReplicaID]*fileWrite)
 	for _, o := range ops {
@@ -92,7 +92,7 @@ func (d *dataLoop) choose(ops []op) (writes []*fileWrite, others []op) {
 	slices.SortStableFunc(writes, func(a, b *fileWrite) int { return cmp.Compare(b.bytes, a.bytes) })
 	n := 0
 	if d.l.Err() == nil && !d.l.opts.Crowded() {
-		for n < min(len(writes), maxRoundFiles) && writes[n].bytes >= d.l.opts.WriteOnceBytes {
+		for n < min(len(writes), maxRoundFiles) && writes[n].bytes > 0 {
 			n++
 		}
 	}

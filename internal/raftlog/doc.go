@@ -92,7 +92,7 @@
 //  4. A checkpoint syncs these, and the log is trimmed.
 //  5. Files are deleted to which neither the checkpoint nor the log refers.
 //
-// Until step 2 an entry can still go into the log whole: if too few bytes wait, its place is taken, the disk is full,
+// Until step 2 an entry can still go into the log whole: if the round is full, its place is taken, the disk is full,
 // or the file fails. After a crash before step 2, the blocks are remains behind the end of the segment.
 //
 // The places come from a forecast (partition/planner.go), which is too high behind a batch that apply refuses. Apply

@@ -10,9 +10,8 @@ import (
 
 // placing is what the data loop remembers of a replica.
 type placing struct {
-	// file is the last one that got blocks. Its name is durable, and its blocks up to allocated are reserved.
-	file      string
-	allocated int64
+	// file is the last one that got blocks. Its name is durable.
+	file string
 	// failed: a sync has failed, so no file of the replica is synced again.
 	failed bool
 }
@@ -56,11 +55,11 @@ func (w *fileWrite) add(o op) {
 // write writes the blocks of all places that may be used. After an error the log gets all entries whole, and the bytes
 // in the file are remains to which nothing refers.
 func (w *fileWrite) write() {
-	first, ok := w.accept()
-	if !ok {
+	if !w.accept() {
 		return
 	}
-	err := w.open(first)
+	var err error
+	w.file, err = vfs.OpenBlockFile(w.opts.FS, w.last.File, w.cached) // rule O5
 	for i := 0; i < len(w.ops) && err == nil; i++ {
 		err = w.writeBlocks(&w.ops[i])
 	}
@@ -71,20 +70,16 @@ func (w *fileWrite) write() {
 }
 
 // accept gives the ops a reference for each place that lies behind all bytes to which the log refers or will refer
-// (rule O3). It returns the position of the first one.
-func (w *fileWrite) accept() (first int64, ok bool) {
+// (rule O3). It reports whether there are any.
+func (w *fileWrite) accept() (some bool) {
 	for i := range w.ops {
 		o := &w.ops[i]
-		if o.kind != opAppend || len(o.app.Places) == 0 {
+		if o.kind != opAppend {
 			continue
 		}
-		if checkSums(o.app.Entries) != nil {
-			break // the sync loop quarantines the replica
-		}
-		o.checked = true
 		for _, p := range o.app.Places {
 			if w.name == "" && !w.begin(p.File) {
-				return 0, false
+				return false
 			}
 			if p.File != w.last.File || p.At < w.last.end() {
 				continue
@@ -94,13 +89,10 @@ func (w *fileWrite) accept() (first int64, ok bool) {
 			ref.File = w.name
 			invariant.Check(ref.isValid(int64(len(e.Data))), "raftlog: replica %d: place %+v of an entry of %d bytes",
 				w.r.id, p, len(e.Data))
-			if !ok {
-				first, ok = p.At, true
-			}
-			o.refs, w.last = append(o.refs, ref), p
+			o.refs, w.last, some = append(o.refs, ref), p, true
 		}
 	}
-	return first, ok
+	return some
 }
 
 // begin chooses the file of this round, and finds the last place in it. It returns false if the file gets no blocks.
@@ -122,37 +114,22 @@ func (w *fileWrite) begin(file string) bool {
 	return r.damage == nil && w.last.File == file
 }
 
-// open opens the file (rule O5), and reserves the blocks from the byte at first on.
-func (w *fileWrite) open(first int64) (err error) {
-	path, p := w.last.File, &w.r.placing
-	if w.file, err = vfs.OpenBlockFile(w.opts.FS, path, w.cached); err != nil {
-		return err
-	}
-	if p.file != path {
-		p.allocated = first
-	}
-	if end := w.last.end(); end > p.allocated {
-		// The ends of the batches are written later. With reserved blocks they lie beside their neighbours on the disk.
-		from, to := max(p.allocated, first-vfs.BlockBytes), end+min(max(minAhead, end/16), maxAhead)
-		if err := w.file.Preallocate(from, to-from); vfs.IsNoSpace(err) {
-			return err
-		}
-		p.allocated = to
-	}
-	return nil
-}
-
-// minAhead and maxAhead bound the blocks that are reserved behind the end of a file: a sixteenth of its size.
-const minAhead, maxAhead = 1 << 20, 16 << 20
-
+// writeBlocks checks each entry of an op right before it writes its blocks, so the bytes are in the processor's cache.
+// If a checksum is wrong, the sync loop finds that, too, and quarantines the replica.
 func (w *fileWrite) writeBlocks(o *op) error {
-	for i := range o.refs {
-		ref := &o.refs[i]
-		data := o.app.entry(ref.Index).Data
-		if err := w.file.WriteBlocks(data[ref.From:ref.From+ref.Size], ref.At); err != nil {
+	if len(o.refs) == 0 {
+		return nil
+	}
+	for e, ref := range (&frame{entries: o.app.Entries, refs: o.refs}).each {
+		err := e.checkSum()
+		if err == nil && ref != nil {
+			err = w.file.WriteBlocks(e.Data[ref.From:ref.From+ref.Size], ref.At)
+		}
+		if err != nil {
 			return err
 		}
 	}
+	o.checked = true
 	return nil
 }
 

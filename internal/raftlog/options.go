@@ -89,10 +89,9 @@ type Options struct {
 	// allocated to path, or returns false if there is none. The log uses the file itself, because another program
 	// could take any space that is freed. It is called on the sync loop.
 	UseReserve func(path string) bool
-	// WriteOnceBytes is the size that a replica's waiting entries with places must have, so that their blocks are
-	// written to these places. 0: the log stores all new entries whole, in files of version 1.
-	WriteOnceBytes int64
-	// Convert makes Open rewrite the log until it has only files of version 1, if WriteOnceBytes is 0.
+	// WriteOnce lets the log use Append.Places. Without it, all new entries are stored whole, in files of version 1.
+	WriteOnce bool
+	// Convert makes Open rewrite the log until it has only files of version 1, unless WriteOnce is set.
 	Convert bool
 	// Crowded, if set, reports whether only the log's reserve is left on the disk. Then no entry gets its place.
 	Crowded func() bool
@@ -101,7 +100,7 @@ type Options struct {
 
 // version is that of new files.
 func (o *Options) version() uint32 {
-	if o.WriteOnceBytes > 0 {
+	if o.WriteOnce {
 		return formatVersion
 	}
 	return wholeVersion

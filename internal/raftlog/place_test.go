@@ -39,7 +39,7 @@ func fileOf(id ident.ReplicaID) string { return fmt.Sprintf("/replicas/%d/g1/0.s
 
 func placeOptions(fs vfs.FS) Options {
 	o := testOptions(fs)
-	o.WriteOnceBytes, o.CacheBytes = largeBytes, 1
+	o.WriteOnce, o.CacheBytes = true, 1
 	return o
 }
 
@@ -233,7 +233,7 @@ func TestRuleO5OwnHandle(t *testing.T) {
 		for _, op := range p.ops {
 			kinds = append(kinds, op.Kind)
 		}
-		if want := []string{"open", "allocate", "write", "sync", "close"}; !slices.Equal(kinds, want) {
+		if want := []string{"open", "write", "sync", "close"}; !slices.Equal(kinds, want) {
 			p.t.Errorf("the file got %v, want %v", kinds, want)
 		}
 		check(p.t, p.mem.Remove(fileOf(2)))
@@ -356,7 +356,7 @@ func TestWrongSumIsNotPlaced(t *testing.T) {
 		e := large(2, 2)
 		e.Data[block]++
 		testkit.WantErr(p.t, <-p.start(1, e, 1), ErrCorrupt)
-		if len(p.ops) > 0 {
+		if slices.ContainsFunc(p.ops, func(op testkit.Op) bool { return op.Kind == "write" }) {
 			p.t.Errorf("the file got %v", p.ops)
 		}
 	})
@@ -364,7 +364,7 @@ func TestWrongSumIsNotPlaced(t *testing.T) {
 
 // TestFailedWriteOfBlocks: the log gets the entry whole, and the next one gets its place again.
 func TestFailedWriteOfBlocks(t *testing.T) {
-	for kind, err := range map[string]error{"open": syscall.EMFILE, "allocate": syscall.ENOSPC, "write": syscall.EIO} {
+	for kind, err := range map[string]error{"open": syscall.EMFILE, "write": syscall.ENOSPC} {
 		withPlacer(t, nil, func(p *placer) {
 			p.on(kind, ".seg", func() error { return err })
 			es := p.place(2)
@@ -384,7 +384,7 @@ func TestFailedSyncOfBlocks(t *testing.T) {
 		es := p.place(3)
 		p.wantPlaced(1)
 		p.wantDurable(1, es...)
-		if len(p.failed) != 1 || !errors.Is(p.failed[0], syscall.EIO) || len(p.ops) != 5 {
+		if len(p.failed) != 1 || !errors.Is(p.failed[0], syscall.EIO) || len(p.ops) != 4 {
 			p.t.Errorf("failures %v, the file got %v", p.failed, p.ops)
 		}
 		check(p.t, <-p.start(2, large(2, 2), 1))
@@ -409,10 +409,6 @@ func TestCrowdedDisk(t *testing.T) {
 
 // TestRoundTakesTheLargest: entries that wait for the same round count together, and few files are synced.
 func TestRoundTakesTheLargest(t *testing.T) {
-	withPlacer(t, func(o *Options) { o.WriteOnceBytes = 2 * largeBytes }, func(p *placer) {
-		p.place(1)
-		p.wantPlaced(1)
-	})
 	withPlacer(t, nil, func(p *placer) {
 		release := p.hold("sync", ".seg")
 		p.start(1, large(2, 2), 1)

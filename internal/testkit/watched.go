@@ -6,9 +6,9 @@ import (
 	"chronik/internal/vfs"
 )
 
-// Op is a call of a Watched file system. At and Size are those of a read, a write or an allocation.
+// Op is a call of a Watched file system. At and Size are those of a read or a write.
 type Op struct {
-	Kind     string // "open", "close", "read", "write", "allocate" or "sync"
+	Kind     string // "open", "close", "read", "write" or "sync"
 	Path     string
 	At, Size int64
 }
@@ -59,13 +59,6 @@ func (f *watchedFile) WriteAt(b []byte, off int64) (int, error) {
 		return 0, err
 	}
 	return f.File.WriteAt(b, off)
-}
-
-func (f *watchedFile) Preallocate(off, n int64) error {
-	if err := f.before(Op{"allocate", f.path, off, n}); err != nil {
-		return err
-	}
-	return f.File.Preallocate(off, n)
 }
 
 func (f *watchedFile) SyncData() error {

@@ -29,7 +29,7 @@ type loadOptions struct {
 	rate       time.Duration // pause between two records of a partition; 0: as fast as they are acknowledged
 	plain      bool          // no compression: some clients lack Snappy
 	first      int           // records of a partition that are sent before rate applies
-	largeEvery int           // one of so many records has 64 to 256 KiB, so that its blocks are placed; 0: none
+	largeEvery int           // one of so many records has 96 to 256 KiB, so that its blocks are placed; 0: none
 }
 
 // load keeps records outstanding on every partition until it is finished, reads all partitions at the same time,
@@ -113,8 +113,7 @@ func (l *load) value(p, n int) []byte {
 	return v
 }
 
-// largeRun is the number of large records that follow each other. A replica has no forecast for the first one while
-// earlier entries wait to be applied, as they mostly do on a follower.
+// largeRun is the number of large records that follow each other, so that some are in flight together.
 const largeRun = 4
 
 // sizeOf returns the size of record n of partition p. The partitions take turns with their runs of large records.
@@ -123,7 +122,7 @@ func (l *load) sizeOf(p, n int) int {
 	if period == 0 || (n+p*period/l.o.partitions)%period >= largeRun {
 		return l.o.size
 	}
-	const least, most = 64 << 10, 256 << 10
+	const least, most = 96 << 10, 256 << 10
 	return least + rand.New(rand.NewPCG(uint64(p), uint64(n))).IntN(most-least)
 }
 

@@ -24,7 +24,7 @@ type largeTopic struct {
 	end int
 }
 
-func largeValue(n int) string { return string(testkit.Noise(uint64(n), 70_000)) }
+func largeValue(n int) string { return string(testkit.Noise(uint64(n), 100_000)) }
 
 // newLargeTopic creates the topic. Node 1 places blocks before a checkpoint and behind it.
 func newLargeTopic(t *testing.T, c *harness.Cluster) *largeTopic {

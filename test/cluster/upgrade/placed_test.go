@@ -105,7 +105,7 @@ func TestLongBackAfterPlacedBatches(t *testing.T) {
 // segment that the checkpoint does not name.
 func writePlaced(t *testing.T, dir string) {
 	t.Helper()
-	p := start(t, dir, roomyLog...)
+	p := start(t, dir, append([]string{"--set", "raftlog.write_once_bytes=64KiB"}, roomyLog...)...)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	cl := p.client(t, kgo.DefaultProduceTopic(placedTopic), kgo.ProducerLinger(0),

@@ -364,7 +364,7 @@ func content(p, n int) string {
 	if n%500 != 100*p {
 		return name
 	}
-	return name + string(testkit.Noise(uint64(n), 70_000))
+	return name + string(testkit.Noise(uint64(n), 100_000))
 }
 
 // produce keeps twenty records outstanding, about a thousand per second.

@@ -41,7 +41,7 @@ func newLarge(w *world) *large {
 	return &large{
 		w:            w,
 		segmentBytes: 64 << 10 << rng.IntN(3),
-		from:         []config.Size{4 << 10, 8 << 10, 24 << 10}[rng.IntN(3)],
+		from:         []config.Size{4 << 10, 8 << 10, 12 << 10}[rng.IntN(3)],
 		switches:     rng.IntN(3) == 0,
 		deletes:      rng.IntN(2) == 0,
 		letters:      string(letters),

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -334,15 +336,11 @@ func (h *life) state() string {
 	return b.String()
 }
 
-// search tries all histories that begin with steps, and returns how many states they have.
+// search tries all histories that begin with steps, and notes their states in seen.
 func search(t *testing.T, budget map[string]int, steps []string, seen map[string]bool) {
 	var next []string
 	synctest.Test(t, func(t *testing.T) {
-		left := map[string]int{}
-		for s, n := range budget {
-			left[s] = n
-		}
-		h := newLife(t, left)
+		h := newLife(t, maps.Clone(budget))
 		defer h.close()
 		for _, s := range steps {
 			h.do(s)
@@ -374,6 +372,20 @@ func TestAllShortHistories(t *testing.T) {
 		map[string]int{"large": 1, "marker": 1},
 		map[string]int{"large": 1, "new leader": 1},
 		map[string]int{"large": 1, "checkpoint": 1, "power loss": 1},
+	)
+}
+
+// TestNightlyAllHistories is TestAllShortHistories with more steps.
+func TestNightlyAllHistories(t *testing.T) {
+	if os.Getenv("CHRONIK_TEST_NIGHTLY") == "" {
+		t.Skip("set CHRONIK_TEST_NIGHTLY=1, or run make nightly")
+	}
+	searchAll(t,
+		map[string]int{"large": 2, "marker": 1},
+		map[string]int{"large": 1, "marker": 2},
+		map[string]int{"large": 2, "refused": 1},
+		map[string]int{"large": 1, "refused": 1, "new leader": 1},
+		map[string]int{"large": 1, "refused": 1, "checkpoint": 1, "kill": 1, "power loss": 1},
 	)
 }
 

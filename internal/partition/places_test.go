@@ -206,6 +206,33 @@ func TestRuleO14FullDiskHoldsNoLog(t *testing.T) {
 	})
 }
 
+// TestFullDiskAfterTheForecast: the blocks find no room, and then apply finds none. The replica is not damaged.
+func TestFullDiskAfterTheForecast(t *testing.T) {
+	inTrio(t, func(g *trio) {
+		g.write(10)
+		n := g.nodes[3]
+		n.crowded.Store(true)
+		n.before.Store(new(func(op testkit.Op) error {
+			if op.Kind == "write" && strings.HasSuffix(op.Path, ".seg") {
+				return syscall.ENOSPC
+			}
+			return nil
+		}))
+		if g.places(3) || n.partition().HighWatermark() > int64(g.sent)-20 {
+			g.t.Fatal("the full disk has taken batches")
+		}
+		n.before.Store(nil)
+		if !g.places(3) {
+			g.t.Error("no places behind the entries that wait")
+		}
+		n.crowded.Store(false)
+		g.agree()
+		g.restartAll()
+		g.write(1)
+		g.agree()
+	})
+}
+
 // TestRuleO13TransferWaitsForBlocks: a follower hashes its files only when no blocks are on their way to them.
 func TestRuleO13TransferWaitsForBlocks(t *testing.T) {
 	inTrio(t, func(g *trio) {

@@ -115,6 +115,36 @@ func TestRule31EntriesThatFreeRoomAreApplied(t *testing.T) {
 	})
 }
 
+// TestRuleO14LogIsTrimmedWhileApplyWaits: the applied entries of a run that found no room leave the log, because they
+// may keep a dropped file.
+func TestRuleO14LogIsTrimmedWhileApplyWaits(t *testing.T) {
+	sm := &fullForSome{}
+	inCluster(t, 1, func(c *cluster) {
+		c.tune = func(o *Options) { o.Policy.KeepEntries = -1 }
+		c.open = func(fs vfs.FS, dir string, blob []byte, files []CaptureFile) (StateMachine, error) {
+			var err error
+			sm.StateMachine, err = OpenMemory(fs, dir, blob, files)
+			return sm, err
+		}
+	}, func(c *cluster) {
+		c.create(1)
+		r := c.leader().replica()
+		sm.full.Store(true)
+		free, take := make(waiter, 1), make(waiter, 1)
+		r.onRaftWorker(func(*raftSide, *outbox) { // so that one pass has both
+			r.Propose([]byte("free=1"), ProposeOptions{}, free)
+			r.Propose([]byte("take=1"), ProposeOptions{}, take)
+		})
+		applied := (<-free).index
+		time.Sleep(5 * time.Second)
+		if first := r.Status().FirstIndex; first != applied+1 || sm.refused.Load() != 2 {
+			c.t.Errorf("the log begins at %d, applied is %d, the run had %d entries", first, applied, sm.refused.Load())
+		}
+		sm.full.Store(false)
+		must(c.t, (<-take).err)
+	})
+}
+
 // tardyCaptures' checkpoints take a second. The first ones (fails) find no space.
 type tardyCaptures struct {
 	*fullForSome

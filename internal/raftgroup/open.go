@@ -24,8 +24,6 @@ import (
 
 const (
 	firstGeneration    = 1
-	initialVoterIndex  = 1
-	initialVoterTerm   = 1
 	maxSpecMembers     = 1 << 10
 	fallbackKeyPattern = "unreadable-%d"
 )

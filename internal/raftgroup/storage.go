@@ -12,6 +12,9 @@ import (
 	"chronik/internal/raftlog"
 )
 
+// The log of a founder begins after this point.
+const initialVoterIndex, initialVoterTerm = 1, 1
+
 // logView is the part of raftlog.View that a group reads.
 type logView interface {
 	FirstIndex() ident.Index

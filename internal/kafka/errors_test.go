@@ -33,6 +33,7 @@ var unmapped = map[string]string{
 	"raftgroup.ErrStaleGeneration":   "the broker changes memberships, not a request",
 	"raftgroup.ErrConfChangeRefused": "the broker changes memberships, not a request",
 	"raftgroup.ErrBadFrame":          "a bad message of another node; the engine drops it",
+	"raftgroup.ErrMisplaced":         "the engine applies the entry again when the raftlog has it whole",
 }
 
 // TestEverySentinelIsMapped reads the sources of the packages below. An exported

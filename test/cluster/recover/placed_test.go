@@ -73,7 +73,7 @@ func (l *largeTopic) checkDryRun(dry *recovery.Report) {
 	for _, m := range reference.FindAllStringSubmatch(dump.String(), -1) {
 		last = max(last, must(strconv.ParseUint(m[1], 10, 64)))
 	}
-	if g.FromIndex == 0 || last <= uint64(g.FromIndex) {
+	if g.FromIndex == 0 || last <= g.FromIndex {
 		l.t.Errorf("the checkpoint is at entry %d, the last reference at %d", g.FromIndex, last)
 	}
 }

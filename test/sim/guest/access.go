@@ -31,6 +31,9 @@ type access struct {
 	admins       []*kgo.Client // one for each node, over its local socket
 	salted, salt []byte        // of the password that all users have
 
+	// abandoned: a request for another ACL mode got no answer, so a node may still carry it out.
+	abandoned bool
+
 	mu    sync.Mutex
 	users []*user // those that got their right
 }
@@ -241,7 +244,8 @@ func (a *access) changeModes(ctx context.Context) {
 			case <-time.After(wait):
 			case <-ctx.Done():
 			}
-			a.change(context.Background(), rng, setting("acl.mode", mode))
+			_, once := a.change(context.Background(), rng, setting("acl.mode", mode))
+			a.abandoned = a.abandoned || !once
 		}
 	}
 }
@@ -265,6 +269,9 @@ func (a *access) change(ctx context.Context, rng *rand.Rand, req kmsg.Request) (
 
 // end checks that every node has the same users and rights, and acts accordingly.
 func (a *access) end() {
+	if a.abandoned {
+		time.Sleep(10 * time.Second) // or that request could come after the following one
+	}
 	a.change(context.Background(), a.w.rand("ACL modes"), setting("acl.mode", "on"))
 	a.w.await("users and rights are the same everywhere", convergence, func() error {
 		first := ""

@@ -2,6 +2,7 @@ package crash
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -72,6 +73,10 @@ func newLife(t *testing.T, tune func(*disk)) *life {
 func lifeHolds(s shot) error {
 	if err := bucketHolds(s); err != nil {
 		return err
+	}
+	// A node uploads nothing while it cannot read which store it has used.
+	if b, err := vfs.ReadFile(s.left[0], dataDir+"/object-store.json", 1<<20); err == nil && !json.Valid(b) {
+		return fmt.Errorf("object-store.json has %q", b)
 	}
 	return readable(s)
 }

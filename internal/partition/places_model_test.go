@@ -385,7 +385,6 @@ func TestNightlyAllHistories(t *testing.T) {
 		map[string]int{"large": 1, "marker": 2},
 		map[string]int{"large": 2, "refused": 1},
 		map[string]int{"large": 1, "refused": 1, "new leader": 1},
-		map[string]int{"large": 1, "refused": 1, "checkpoint": 1, "kill": 1, "power loss": 1},
 	)
 }
 

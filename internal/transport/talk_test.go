@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -61,6 +62,13 @@ func TestShortBesideLong(t *testing.T) {
 	pairOf(t, a, b)
 	if _, err := a.t.peer(2).await(t.Context(), bulk); err != nil {
 		t.Fatal(err)
+	}
+	// b counts the stream as open a moment after a has its answer. Until then it would send chunks on the other one.
+	for p, end := b.t.peer(1), time.Now().Add(patience); p.outlet(&inStream{live: true}, 4<<20) == nil; {
+		if time.Now().After(end) {
+			t.Fatal("b has no stream for long answers")
+		}
+		runtime.Gosched()
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	var chunks sync.WaitGroup

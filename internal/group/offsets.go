@@ -199,9 +199,8 @@ func (c *offsetRequests) DeleteOffsets(
 	resp := req.ResponseKind().(*kmsg.OffsetDeleteResponse)
 	c.shard.Do(func() {
 		code, subscribed := c.live.mayDeleteOffsets(req.Group)
-		n, size := 0, 0
+		size := 0
 		for i := range req.Topics {
-			n += len(req.Topics[i].Partitions)
 			size += len(req.Topics[i].Partitions) * (len(req.Group) + len(req.Topics[i].Topic) + maxDeleted)
 		}
 		if code == 0 && size > raftgroup.MaxEntry { // each offset repeats the names of its consumer group and topic
@@ -212,7 +211,8 @@ func (c *offsetRequests) DeleteOffsets(
 			c.shard.Later(func() { reply(resp) })
 			return
 		}
-		ds := make([]deleted, 0, n)
+		var ds []deleted
+		listed := map[offsetKey]bool{} // a request may name a partition many times
 		resp.Topics = make([]kmsg.OffsetDeleteResponseTopic, 0, len(req.Topics))
 		for _, t := range req.Topics {
 			rt := kmsg.NewOffsetDeleteResponseTopic()
@@ -221,10 +221,11 @@ func (c *offsetRequests) DeleteOffsets(
 			for _, p := range t.Partitions {
 				rp := kmsg.NewOffsetDeleteResponseTopicPartition()
 				rp.Partition = p.Partition
-				if subscribed[t.Topic] {
+				if key := (offsetKey{req.Group, t.Topic, p.Partition}); subscribed[t.Topic] {
 					rp.ErrorCode = errSubscribed
-				} else if len(t.Topic) <= maxString {
-					ds = append(ds, deleted{offsetKey{req.Group, t.Topic, p.Partition}, -1})
+				} else if len(t.Topic) <= maxString && !listed[key] {
+					listed[key] = true
+					ds = append(ds, deleted{key, -1})
 				}
 				rt.Partitions = append(rt.Partitions, rp)
 			}

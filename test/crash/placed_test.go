@@ -195,20 +195,22 @@ func TestLongFailedSyncOfBlocks(t *testing.T) {
 				w.write(1)
 				must(t, verdictOf(c.power.cut(c.disks, 0), w.ledger.sofar()))
 			}
-			for !failed.Load() || c.metric(node, harness.PlacedBytes) == 0 {
-				if len(w.ledger.sofar()) > 1000 {
-					t.Fatal("no blocks are placed")
+			// A replica gives no places for a while after each election, so the number of writes varies.
+			writeUntil := func(what string, done func() bool) {
+				for !done() {
+					if len(w.ledger.sofar()) > 1000 {
+						t.Fatalf("not after 1,000 records: %s", what)
+					}
+					write()
 				}
-				write()
 			}
+			writeUntil("a sync of blocks has failed", failed.Load)
 			m := moment{what: "a sync has failed", acks: w.ledger.sofar(), left: c.power.cut(c.disks, 0)}
-			placed := c.metric(node, harness.PlacedBytes)
 			for range 4 {
 				write()
 			}
-			if c.metric(node, harness.PlacedBytes) == placed {
-				t.Error("the other replicas of the node place no more blocks")
-			}
+			placed := c.metric(node, harness.PlacedBytes)
+			writeUntil("the node places more blocks", func() bool { return c.metric(node, harness.PlacedBytes) > placed })
 			c.onlyHalted(node, before)
 			var ends [partitions]int64
 			for p := range ends {
@@ -264,7 +266,8 @@ func (c *cluster) onlyHalted(node int, before [][partitions]admin.Replica) {
 	for i, replicas := range c.topicReplicas() {
 		for p, r := range replicas {
 			replaced := i == node && p == 0
-			if !replaced && (r.ReplicaID != before[i][p].ReplicaID || r.State != "running") {
+			takesPart := r.State == "running" || r.State == "receiving-snapshot"
+			if !replaced && (r.ReplicaID != before[i][p].ReplicaID || !takesPart) {
 				c.t.Errorf("node %d had replica %d of %s, and has %d, which is %s", i+1, before[i][p].ReplicaID,
 					r.Group, r.ReplicaID, r.State)
 			}

@@ -95,10 +95,15 @@ func (s story) run(t *testing.T) (*harness.Cluster, admin.Replica) {
 		return c.DigestsEqual("orders", 0, int64(s.first+s.away))
 	})
 	t.Logf("%s disk, %d byte records: equal after %v", s.disk, s.size, took)
-	after, err := c.Replica(3, group)
-	if err != nil {
-		t.Fatal(err)
-	}
+	// The records are readable a moment before the install ends.
+	var after admin.Replica
+	c.Eventually(limit, "node 3 runs", func() error {
+		after, err = c.Replica(3, group)
+		if err == nil && after.State != "running" {
+			err = fmt.Errorf("its state is %s", after.State)
+		}
+		return err
+	})
 	t.Logf("installed=%d received=%d reused=%d replayed=%d", after.SnapshotsInstalled, after.SnapshotBytesReceived,
 		after.SnapshotBytesReused, after.EntriesReplayed)
 	s.check(t, c, before, after)
@@ -112,9 +117,6 @@ func (s story) check(t *testing.T, c *harness.Cluster, before, after admin.Repli
 	}
 	if after.EntriesReplayed > 110 {
 		t.Errorf("entries_replayed = %d, want at most 110", after.EntriesReplayed)
-	}
-	if after.State != "running" {
-		t.Errorf("state %s", after.State)
 	}
 	if s.disk == "intact" {
 		if after.SnapshotBytesReused == 0 {

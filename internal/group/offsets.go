@@ -221,7 +221,8 @@ func (c *offsetRequests) DeleteOffsets(
 			for _, p := range t.Partitions {
 				rp := kmsg.NewOffsetDeleteResponseTopicPartition()
 				rp.Partition = p.Partition
-				if key := (offsetKey{req.Group, t.Topic, p.Partition}); subscribed[t.Topic] {
+				key := offsetKey{req.Group, t.Topic, p.Partition}
+				if subscribed[t.Topic] {
 					rp.ErrorCode = errSubscribed
 				} else if len(t.Topic) <= maxString && !listed[key] {
 					listed[key] = true

@@ -210,7 +210,7 @@ func TestLongFailedSyncOfBlocks(t *testing.T) {
 				write()
 			}
 			placed := c.metric(node, harness.PlacedBytes)
-			writeUntil("the node places more blocks", func() bool { return c.metric(node, harness.PlacedBytes) > placed })
+			writeUntil("more blocks are placed", func() bool { return c.metric(node, harness.PlacedBytes) > placed })
 			c.onlyHalted(node, before)
 			var ends [partitions]int64
 			for p := range ends {

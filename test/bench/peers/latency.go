@@ -94,6 +94,7 @@ func latency(ctx context.Context, b *bench, p peer) error {
 // that follows: both count from the moment at which a record should have been sent.
 func (b *bench) atRate(ctx context.Context, c *cluster, workload string, l load) error {
 	l.Linger = 0
+	l.around(func() { go b.profiles(ctx, c, workload, "trace") }, func() {})
 	var r *readers
 	if c.peer.name() != "nats" {
 		var err error

@@ -107,9 +107,7 @@ func (b *bench) load(ctx context.Context, c *cluster, workload string, l load) (
 	var cost meter
 	l.around(func() {
 		cost.start(c)
-		if b.profile != "" && c.nodes[0].admin != "" && b.round == b.rounds-1 {
-			go b.profiles(ctx, c, workload)
-		}
+		go b.profiles(ctx, c, workload, "profile")
 	}, func() { cost.stop(c) })
 	got, err := b.produce(ctx, c, workload, l)
 	if err = errors.Join(err, cost.failure); err != nil {
@@ -260,8 +258,12 @@ func partitions(ctx context.Context, b *bench, p peer) error {
 	return nil
 }
 
-// profiles takes a CPU profile of each node while it is measured.
-func (b *bench) profiles(ctx context.Context, c *cluster, workload string) {
+// profiles takes a profile of each of Chronik's nodes while its last round is measured. The kind is "profile" for the
+// processor time, or "trace" for the waits.
+func (b *bench) profiles(ctx context.Context, c *cluster, workload, kind string) {
+	if b.profile == "" || c.nodes[0].admin == "" || b.round != b.rounds-1 {
+		return
+	}
 	if err := os.MkdirAll(b.profile, 0o755); err != nil {
 		fmt.Fprintln(os.Stderr, "profile:", err)
 		return
@@ -269,8 +271,8 @@ func (b *bench) profiles(ctx context.Context, c *cluster, workload string) {
 	done := make(chan error)
 	for _, n := range c.nodes {
 		go func() {
-			url := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%.0f", n.admin, max(1, b.length.Seconds()-1))
-			file := fmt.Sprintf("%s-%s-%s-node-%d.pprof", c.peer.name(), b.part.name, fileName(workload), n.id)
+			url := fmt.Sprintf("http://%s/debug/pprof/%s?seconds=%.0f", n.admin, kind, max(1, b.length.Seconds()-1))
+			file := fmt.Sprintf("%s-%s-%s-node-%d.%s", c.peer.name(), b.part.name, fileName(workload), n.id, kind)
 			done <- fetch(ctx, url, filepath.Join(b.profile, file))
 		}()
 	}

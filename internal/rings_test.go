@@ -13,7 +13,7 @@ import (
 // rings gives each package its place between the innermost ring and the outermost. Imports go strictly inward
 // (docs/architecture.md, "Packages"). Every package may import those of ring -1.
 var rings = map[string]int{
-	"bytepool": -1, "codec": -1, "hint": -1, "ident": -1, "invariant": -1,
+	"bytepool": -1, "codec": -1, "crc": -1, "hint": -1, "ident": -1, "invariant": -1,
 	"metric": -1, "task": -1, "testkit": -1, "textfile": -1,
 	"vfs": -2, // testkit uses it
 	"acl": 0, "certs": 0, "sasl": 0, "record": 0, "topicconfig": 0, "wire": 0, "transport": 0, "config": 0, "bucket": 0,

@@ -3,11 +3,11 @@ package checkpoint
 import (
 	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"strings"
 	"time"
 
 	"chronik/internal/codec"
+	"chronik/internal/crc"
 	"chronik/internal/ident"
 )
 
@@ -56,8 +56,6 @@ const (
 	MaxFileBytes      = 1 << 50
 	maxHeadBytes      = headMinBytes + MaxConfStateBytes + MaxMembersBytes + MaxFiles*(1+MaxNameBytes+8)
 )
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Point is a position in a group's log with the membership there. ConfState and Members have the owner's
 // encoding and are opaque here.
@@ -195,7 +193,7 @@ func appendHeader(dst []byte, c *Checkpoint, comp Compression) []byte {
 		dst = AppendFile(dst, f.Name, f.Size)
 	}
 	be.PutUint32(dst[start+12:], uint32(len(dst)-start+4))
-	return be.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli))
+	return be.AppendUint32(dst, crc.Sum(dst[start:]))
 }
 
 // headerLength checks the fixed start of a header and returns H.
@@ -222,9 +220,9 @@ func decodeHeader(b []byte) (Checkpoint, Compression, error) {
 	if n != len(b) {
 		return c, 0, fmt.Errorf("%w at byte 12: header length %d is not %d", ErrCorrupt, n, len(b))
 	}
-	crc := binary.BigEndian.Uint32(b[n-4:])
-	if got := crc32.Checksum(b[:n-4], castagnoli); got != crc {
-		return c, 0, fmt.Errorf("%w at byte %d: header CRC %08x, computed %08x", ErrCorrupt, n-4, crc, got)
+	sum := binary.BigEndian.Uint32(b[n-4:])
+	if got := crc.Sum(b[:n-4]); got != sum {
+		return c, 0, fmt.Errorf("%w at byte %d: header CRC %08x, computed %08x", ErrCorrupt, n-4, sum, got)
 	}
 	r := codec.NewReader(b[:n-4], ErrCorrupt)
 	r.Bytes(8, "magic")
@@ -270,7 +268,7 @@ func appendFooter(dst []byte, f footer, headCRC uint32) []byte {
 func footerCRC(b []byte, headCRC uint32) uint32 {
 	var h [4]byte
 	binary.BigEndian.PutUint32(h[:], headCRC)
-	return crc32.Update(crc32.Checksum(h[:], castagnoli), castagnoli, b)
+	return crc.Update(crc.Sum(h[:]), b)
 }
 
 // decodeFooter reads the 32 bytes; room is how many bytes the file has for the blob.
@@ -279,12 +277,12 @@ func decodeFooter(b []byte, headCRC uint32, room int64) (footer, error) {
 	r.Magic(footMagic)
 	stored, raw := r.U64("stored length"), r.U64("raw length")
 	f := footer{stored: int64(stored), raw: int64(raw), crc: r.U32("blob CRC")}
-	crc := r.U32("footer CRC")
+	sum := r.U32("footer CRC")
 	if err := r.End(); err != nil {
 		return footer{}, err
 	}
-	if got := footerCRC(b[:footBytes-4], headCRC); got != crc {
-		r.Fail(footBytes-4, "footer CRC %08x, computed %08x", crc, got)
+	if got := footerCRC(b[:footBytes-4], headCRC); got != sum {
+		r.Fail(footBytes-4, "footer CRC %08x, computed %08x", sum, got)
 	}
 	if f.stored != room {
 		r.Fail(8, "stored length %d, the file has %d", stored, room)

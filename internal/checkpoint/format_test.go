@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
-	"hash/crc32"
 	"io"
 	"math/rand/v2"
 	"path"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"chronik/internal/codec"
+	"chronik/internal/crc"
 	"chronik/internal/invariant"
 	"chronik/internal/testkit"
 	"chronik/internal/vfs"
@@ -321,7 +321,7 @@ func TestNewerVersionIsReported(t *testing.T) {
 	if errors.Is(err, codec.ErrNewer) {
 		t.Errorf("a damaged header is taken for a newer one: %v", err)
 	}
-	binary.BigEndian.PutUint32(b[len(b)-4:], crc32.Checksum(b[:len(b)-4], castagnoli))
+	binary.BigEndian.PutUint32(b[len(b)-4:], crc.Sum(b[:len(b)-4]))
 	_, _, err = decodeHeader(b)
 	testkit.WantErr(t, err, codec.ErrNewer)
 	testkit.WantErr(t, err, ErrCorrupt)

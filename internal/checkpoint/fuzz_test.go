@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
-	"hash/crc32"
 	"testing"
 
+	"chronik/internal/crc"
 	"chronik/internal/testkit"
 	"chronik/internal/vfs"
 )
@@ -73,7 +73,7 @@ func FuzzReadCheckpoint(f *testing.F) {
 	})
 }
 
-func crcOf(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
+func crcOf(b []byte) uint32 { return crc.Sum(b) }
 
 func fileOf(comp Compression, blob []byte) []byte {
 	fs := vfs.NewCrashableMem()

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"os"
 	"path"
@@ -13,6 +12,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 
+	"chronik/internal/crc"
 	"chronik/internal/vfs"
 )
 
@@ -128,13 +128,13 @@ func (f *File) decode(emit func([]byte)) error {
 	defer func() { _ = dec.Close() }() // frees memory only
 	buf := make([]byte, writeBlock)
 	var n int64
-	var crc uint32
+	var sum uint32
 	for {
 		k, err := dec.Read(buf)
 		if n+int64(k) > f.foot.raw {
 			return f.blobError(n, fmt.Errorf("more than the declared %d raw bytes", f.foot.raw))
 		}
-		crc = crc32.Update(crc, castagnoli, buf[:k])
+		sum = crc.Update(sum, buf[:k])
 		n += int64(k)
 		emit(buf[:k])
 		if errors.Is(err, io.EOF) {
@@ -147,8 +147,8 @@ func (f *File) decode(emit func([]byte)) error {
 	if n != f.foot.raw {
 		return f.blobError(n, fmt.Errorf("declared raw length is %d", f.foot.raw))
 	}
-	if crc != f.foot.crc {
-		return f.blobError(n, fmt.Errorf("blob CRC %08x, computed %08x", f.foot.crc, crc))
+	if sum != f.foot.crc {
+		return f.blobError(n, fmt.Errorf("blob CRC %08x, computed %08x", f.foot.crc, sum))
 	}
 	return nil
 }

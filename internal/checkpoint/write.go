@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"path"
 	"sync"
@@ -13,6 +12,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 
+	"chronik/internal/crc"
 	"chronik/internal/invariant"
 	"chronik/internal/vfs"
 )
@@ -177,7 +177,7 @@ func (t *rawWriter) Write(p []byte) (int, error) {
 		return 0, fmt.Errorf("%w: blob above %d bytes", ErrTooLarge, int64(MaxBlobBytes))
 	}
 	n, err := t.w.Write(p)
-	t.crc = crc32.Update(t.crc, castagnoli, p[:n])
+	t.crc = crc.Update(t.crc, p[:n])
 	t.n += int64(n)
 	t.pace.rest(t.n)
 	return n, err

@@ -6,13 +6,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"io/fs"
 	"path"
 	"sync"
 
 	"chronik/internal/codec"
+	"chronik/internal/crc"
 	"chronik/internal/ident"
 	"chronik/internal/invariant"
 	"chronik/internal/vfs"
@@ -96,8 +96,6 @@ const (
 	maxFile  = 1 << 20
 )
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 // lockDirectory returns ErrInUse only if another process has the lock, and not if its file cannot be written.
 func lockDirectory(fsys vfs.FS, dir string) (io.Closer, error) {
 	lock, err := fsys.Lock(path.Join(dir, lockName))
@@ -176,7 +174,7 @@ func encode(c content) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return fmt.Appendf(nil, "chronik-store 1 %08x\n%s\n", crc32.Checksum(body, castagnoli), body), nil
+	return fmt.Appendf(nil, "chronik-store 1 %08x\n%s\n", crc.Sum(body), body), nil
 }
 
 func decode(b []byte) (*content, error) {
@@ -193,7 +191,7 @@ func decode(b []byte) (*content, error) {
 		return nil, fmt.Errorf("format %w", err)
 	}
 	body = bytes.TrimSuffix(body, []byte("\n"))
-	if got := crc32.Checksum(body, castagnoli); got != sum {
+	if got := crc.Sum(body); got != sum {
 		return nil, fmt.Errorf("byte %d: checksum %08x, want %08x", len(head)+1, got, sum)
 	}
 	c := &content{}

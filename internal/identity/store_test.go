@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"chronik/internal/codec"
+	"chronik/internal/crc"
 	"chronik/internal/ident"
 	"chronik/internal/invariant"
 	"chronik/internal/testkit"
@@ -390,7 +390,7 @@ func FuzzDecodeStore(f *testing.F) {
 		defer testkit.Bound(t, len(b))()
 		if honest { // the checksum would hide all other errors
 			body := bytes.TrimSuffix(b, []byte("\n"))
-			b = fmt.Appendf(nil, "chronik-store 1 %08x\n%s\n", crc32.Checksum(body, castagnoli), body)
+			b = fmt.Appendf(nil, "chronik-store 1 %08x\n%s\n", crc.Sum(body), body)
 		}
 		c, err := decode(b)
 		if err != nil {

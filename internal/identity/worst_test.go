@@ -2,10 +2,10 @@ package identity
 
 import (
 	"fmt"
-	"hash/crc32"
 	"testing"
 
 	"chronik/internal/codec"
+	"chronik/internal/crc"
 	"chronik/internal/testkit"
 )
 
@@ -26,7 +26,7 @@ func TestWorstInputs(t *testing.T) {
 		func(b []byte) { _ = codec.UnmarshalJSON(b, &Genesis{}) },
 		func(b []byte) { _ = NewWitness().Decode(b) },
 		func(b []byte) {
-			_, _ = decode(fmt.Appendf(nil, "chronik-store 1 %08x\n%s", crc32.Checksum(b, castagnoli), b))
+			_, _ = decode(fmt.Appendf(nil, "chronik-store 1 %08x\n%s", crc.Sum(b), b))
 		},
 	)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"chronik/internal/crc"
 	"chronik/internal/vfs"
 )
 
@@ -144,7 +145,7 @@ func (p *printer) footer(f *logFile, data []byte, s *seal) error {
 	b := data[s.footerOff : s.footerOff+s.footerLen]
 	n := 0
 	_, err := decodeFooter(b, f.firstLSN, s.footerOff, func(*footFrame) error { n++; return nil })
-	if err == nil && checksum(b) != s.footerCRC {
+	if err == nil && crc.Sum(b) != s.footerCRC {
 		err = fmt.Errorf("%w: footer checksum", errFormat)
 	}
 	if err != nil {

@@ -5,9 +5,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 
 	"chronik/internal/codec"
+	"chronik/internal/crc"
 	"chronik/internal/ident"
 )
 
@@ -57,10 +57,6 @@ const (
 	knownFlags = hasHardState | hasInstall | hasCreation | hasBase | hasBlob | hasDamage | hasReferences
 )
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
-func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
-
 var errFormat = errors.New("malformed")
 
 // fileHeader is the first block of a file.
@@ -88,7 +84,7 @@ func (h *fileHeader) encode() []byte {
 	b = binary.BigEndian.AppendUint64(b, uint64(h.size))
 	b = binary.BigEndian.AppendUint64(b, h.firstLSN)
 	b = binary.BigEndian.AppendUint64(b, h.prevLast)
-	return binary.BigEndian.AppendUint32(b, checksum(b))
+	return binary.BigEndian.AppendUint32(b, crc.Sum(b))
 }
 
 func decodeFileHeader(b []byte) (fileHeader, error) {
@@ -97,7 +93,7 @@ func decodeFileHeader(b []byte) (fileHeader, error) {
 		return h, fmt.Errorf("%w: not a raftlog file header", errFormat)
 	}
 	const sum = 72
-	if checksum(b[:sum]) != binary.BigEndian.Uint32(b[sum:]) {
+	if crc.Sum(b[:sum]) != binary.BigEndian.Uint32(b[sum:]) {
 		return h, fmt.Errorf("%w: file header checksum", errFormat)
 	}
 	h.version = binary.BigEndian.Uint32(b[8:])
@@ -133,7 +129,7 @@ func (s *seal) encode() []byte {
 	b = binary.BigEndian.AppendUint64(b, uint64(s.footerLen))
 	b = binary.BigEndian.AppendUint64(b, s.lastLSN)
 	b = binary.BigEndian.AppendUint32(b, s.footerCRC)
-	return binary.BigEndian.AppendUint32(b, checksum(b))
+	return binary.BigEndian.AppendUint32(b, crc.Sum(b))
 }
 
 // decodeSeal returns false for anything that is not a seal of a file with this
@@ -142,7 +138,7 @@ func decodeSeal(b []byte, h *fileHeader) (seal, bool) {
 	var s seal
 	const sum = sealBytes - 4
 	if len(b) < sealBytes || string(b[:8]) != sealMagic ||
-		checksum(b[:sum]) != binary.BigEndian.Uint32(b[sum:]) {
+		crc.Sum(b[:sum]) != binary.BigEndian.Uint32(b[sum:]) {
 		return s, false
 	}
 	s.epoch = binary.BigEndian.Uint64(b[8:])
@@ -287,10 +283,10 @@ func appendFrame(dst []byte, f *frame, epoch uint64) []byte {
 	dst = be.AppendUint64(dst, uint64(f.replica))
 	dst = be.AppendUint64(dst, uint64(f.first))
 	dst = be.AppendUint64(dst, uint64(f.lastTerm))
-	dst = be.AppendUint32(dst, checksum(dst[start:]))
+	dst = be.AppendUint32(dst, crc.Sum(dst[start:]))
 	dst = be.AppendUint32(dst, 0) // the frame's checksum, below
 	dst = appendSections(dst, f)
-	sum := checksum(dst[start : start+76])
+	sum := crc.Sum(dst[start : start+76])
 	from := start + frameHeaderBytes // dst[from:] is not in sum
 	for e, ref := range f.each {
 		head, tail := f.storedParts(e, ref)
@@ -299,11 +295,11 @@ func appendFrame(dst []byte, f *frame, epoch uint64) []byte {
 		dst = be.AppendUint64(dst, uint64(e.Term))
 		dst = append(append(dst, head...), tail...)
 		if e.Summed > 0 && ref == nil {
-			sum = crc32.Update(sum, castagnoli, dst[from:len(dst)-int(e.Summed)])
-			sum, from = joinSums(sum, e.Sum, e.Summed), len(dst)
+			sum = crc.Update(sum, dst[from:len(dst)-int(e.Summed)])
+			sum, from = crc.Join(sum, e.Sum, e.Summed), len(dst)
 		}
 	}
-	sum = crc32.Update(sum, castagnoli, dst[from:])
+	sum = crc.Update(sum, dst[from:])
 	be.PutUint32(dst[start+76:], sum)
 	for int64(len(dst)-start) < f.size {
 		dst = append(dst, 0)
@@ -357,7 +353,7 @@ func decodeFrameHeader(b []byte, epoch uint64) (f frame, body int64, err error) 
 	if len(b) < frameHeaderBytes || be.Uint32(b) != frameMagic || be.Uint64(b[32:]) != epoch {
 		return f, 0, fmt.Errorf("%w: no frame of this file", errFormat)
 	}
-	if checksum(b[:72]) != be.Uint32(b[72:]) {
+	if crc.Sum(b[:72]) != be.Uint32(b[72:]) {
 		return f, 0, fmt.Errorf("%w: frame header checksum", errFormat)
 	}
 	body = int64(be.Uint32(b[4:]))
@@ -386,8 +382,8 @@ func decodeFrame(b []byte, epoch uint64, entries bool) (frame, error) {
 	if int64(len(b)) < frameHeaderBytes+body {
 		return f, fmt.Errorf("%w: frame cut short", errFormat)
 	}
-	sum := checksum(b[:76])
-	sum = crc32.Update(sum, castagnoli, b[frameHeaderBytes:frameHeaderBytes+body])
+	sum := crc.Sum(b[:76])
+	sum = crc.Update(sum, b[frameHeaderBytes:frameHeaderBytes+body])
 	if sum != binary.BigEndian.Uint32(b[76:]) {
 		return f, fmt.Errorf("%w: frame checksum", errFormat)
 	}

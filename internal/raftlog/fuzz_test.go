@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"chronik/internal/crc"
 	"chronik/internal/ident"
 	"chronik/internal/testkit"
 	"chronik/internal/vfs"
@@ -101,8 +102,8 @@ func resum(b []byte) {
 	be.PutUint32(b, frameMagic)
 	be.PutUint64(b[32:], fuzzEpoch)
 	be.PutUint32(b[4:], uint32(body))
-	be.PutUint32(b[72:], checksum(b[:72]))
-	be.PutUint32(b[76:], checksum(slices.Concat(b[:76], b[80:80+body])))
+	be.PutUint32(b[72:], crc.Sum(b[:72]))
+	be.PutUint32(b[76:], crc.Sum(slices.Concat(b[:76], b[80:80+body])))
 }
 
 func FuzzDecodeFrame(f *testing.F) {

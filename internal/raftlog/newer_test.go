@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"chronik/internal/codec"
+	"chronik/internal/crc"
 	"chronik/internal/vfs"
 )
 
@@ -29,7 +30,7 @@ func TestNewerFileIsNoDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	binary.BigEndian.PutUint32(b[8:], formatVersion+1)
-	binary.BigEndian.PutUint32(b[72:], checksum(b[:72]))
+	binary.BigEndian.PutUint32(b[72:], crc.Sum(b[:72]))
 	if _, err := f.WriteAt(b, 0); err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"sort"
 
 	"chronik/internal/codec"
+	"chronik/internal/crc"
 	"chronik/internal/ident"
 	"chronik/internal/vfs"
 )
@@ -126,7 +127,7 @@ func (r *reference) fill(o *Options, e *Entry) error {
 		return bad("the file ends")
 	case err != nil:
 		return fmt.Errorf("raftlog: %s: %w", path, err)
-	case checksum(data[len(data)-int(r.summed):]) != r.sum:
+	case crc.Sum(data[len(data)-int(r.summed):]) != r.sum:
 		return bad("wrong checksum")
 	}
 	e.Data = data

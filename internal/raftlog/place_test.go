@@ -12,6 +12,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"chronik/internal/crc"
 	"chronik/internal/ident"
 	"chronik/internal/testkit"
 	"chronik/internal/vfs"
@@ -98,7 +99,7 @@ func (p *placer) hold(kind, suffix string) (release func()) {
 
 func large(index ident.Index, term ident.Term) Entry {
 	data := testkit.Noise(uint64(index)<<8+uint64(term), largeBytes)
-	return Entry{Index: index, Term: term, Data: data, Summed: largeBytes - 50, Sum: checksum(data[50:])}
+	return Entry{Index: index, Term: term, Data: data, Summed: largeBytes - 50, Sum: crc.Sum(data[50:])}
 }
 
 // start appends a large entry whose place is at a block of the replica's file.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"chronik/internal/crc"
 	"chronik/internal/ident"
 	"chronik/internal/vfs"
 )
@@ -224,7 +225,7 @@ func (l *Log) replayFooter(f *logFile, s *seal) error {
 		}
 		return err
 	}
-	if checksum(b) != s.footerCRC {
+	if crc.Sum(b) != s.footerCRC {
 		return fmt.Errorf("%w: footer checksum", errFormat)
 	}
 	var frames []footFrame

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"chronik/internal/crc"
 	"chronik/internal/ident"
 	"chronik/internal/invariant"
 	"chronik/internal/testkit"
@@ -198,10 +199,10 @@ func TestDroppedStaysDropped(t *testing.T) {
 // setDurable changes durable_upto of the frame at the start of b.
 func setDurable(b []byte, lsn uint64) {
 	binary.BigEndian.PutUint64(b[24:], lsn)
-	binary.BigEndian.PutUint32(b[72:], checksum(b[:72]))
+	binary.BigEndian.PutUint32(b[72:], crc.Sum(b[:72]))
 	body := binary.BigEndian.Uint32(b[4:])
 	whole := slices.Concat(b[:76], b[80:80+body])
-	binary.BigEndian.PutUint32(b[76:], checksum(whole))
+	binary.BigEndian.PutUint32(b[76:], crc.Sum(whole))
 }
 
 // damagedLog is an unsealed file with appends of two replicas in separate batches.

@@ -3,33 +3,20 @@ package raftlog
 import (
 	"bytes"
 	"errors"
-	"math/rand/v2"
 	"strings"
 	"testing"
 
+	"chronik/internal/crc"
 	"chronik/internal/ident"
 	"chronik/internal/vfs"
 )
-
-func TestJoinSums(t *testing.T) {
-	b := make([]byte, 300_000)
-	_, _ = rand.NewChaCha8([32]byte{7}).Read(b)
-	for _, at := range []int{0, 1, 9, 4095, 65536, len(b) - 1, len(b)} {
-		for _, end := range []int{at, at + 1, at + 255, at + 65536, len(b)} {
-			end = min(end, len(b))
-			if joinSums(checksum(b[:at]), checksum(b[at:end]), uint32(end-at)) != checksum(b[:end]) {
-				t.Errorf("%d and %d bytes", at, end-at)
-			}
-		}
-	}
-}
 
 // summed makes entries whose last bytes have a checksum, except the first bytes of each.
 func summed(id ident.ReplicaID, first ident.Index, n, size int) []Entry {
 	es := run(id, first, n, 1, size)
 	for i := range es {
 		tail := es[i].Data[i%size:]
-		es[i].Summed, es[i].Sum = uint32(len(tail)), checksum(tail)
+		es[i].Summed, es[i].Sum = uint32(len(tail)), crc.Sum(tail)
 	}
 	return es
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"chronik/internal/crc"
 	"chronik/internal/ident"
 	"chronik/internal/invariant"
 	"chronik/internal/vfs"
@@ -452,7 +453,7 @@ func (l *Log) seal() error {
 	f := l.w.active
 	s := seal{
 		epoch: f.epoch, footerOff: f.end, footerLen: int64(len(l.w.foot.buf)),
-		lastLSN: l.durable.Load(), footerCRC: checksum(l.w.foot.buf),
+		lastLSN: l.durable.Load(), footerCRC: crc.Sum(l.w.foot.buf),
 	}
 	if len(l.w.foot.buf) > 0 {
 		if _, err := f.f.WriteAt(l.w.foot.buf, f.end); err != nil {

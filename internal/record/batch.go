@@ -4,8 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"math"
+
+	"chronik/internal/crc"
 )
 
 // Byte positions of the fields of a RecordBatch v2 (doc.go draws them).
@@ -67,8 +68,6 @@ var (
 	ErrTimestampType = errors.New("producer set the timestamp type to LogAppendTime")
 )
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 // TimestampType is the source of a batch's timestamps: the producer's clock or the broker's.
 type TimestampType int8
 
@@ -106,7 +105,7 @@ func intact(b []byte) (Batch, int, error) {
 	if n > len(b) {
 		return Batch{}, 0, fmt.Errorf("%w: %d of %d bytes", ErrShort, len(b), n)
 	}
-	if got, want := crc32.Checksum(b[offAttributes:n], castagnoli), h.CRC(); got != want {
+	if got, want := crc.Sum(b[offAttributes:n]), h.CRC(); got != want {
 		return Batch{}, 0, fmt.Errorf("%w: byte %d: CRC-32C is %08x, of the bytes %08x", ErrCorrupt, offCRC, want, got)
 	}
 	return h, n, nil
@@ -273,5 +272,5 @@ func setMaxTimestamp(b []byte, ms int64) {
 
 // putCRC computes the checksum of the one batch in b.
 func putCRC(b []byte) {
-	binary.BigEndian.PutUint32(b[offCRC:], crc32.Checksum(b[offAttributes:], castagnoli))
+	binary.BigEndian.PutUint32(b[offCRC:], crc.Sum(b[offAttributes:]))
 }

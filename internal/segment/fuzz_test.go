@@ -2,17 +2,17 @@ package segment
 
 import (
 	"errors"
-	"hash/crc32"
 	"io"
 	"math"
 	"testing"
 
+	"chronik/internal/crc"
 	"chronik/internal/record"
 	"chronik/internal/testkit"
 	"chronik/internal/vfs"
 )
 
-func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
+func checksum(b []byte) uint32 { return crc.Sum(b) }
 
 // FuzzIndex decodes any bytes, with a correct CRC. Decoding never panics, and an accepted
 // index encodes to the same bytes.

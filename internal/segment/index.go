@@ -4,10 +4,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"math"
 	"sort"
 
+	"chronik/internal/crc"
 	"chronik/internal/record"
 	"chronik/internal/vfs"
 )
@@ -30,8 +30,6 @@ const (
 // indexInterval is how many bytes of batches lie between two index entries, at
 // least. A read starts at an entry, so it reads at most this much (and one batch) in vain.
 const indexInterval = 4 << 10
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // errIndex: an index file is not usable; it is rebuilt.
 var errIndex = errors.New("unusable index")
@@ -101,7 +99,7 @@ func encodeIndex(base int64, p *published) []byte {
 		b = binary.BigEndian.AppendUint64(b, uint64(a.First))
 		b = binary.BigEndian.AppendUint64(b, uint64(a.Marker))
 	}
-	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+	return binary.BigEndian.AppendUint32(b, crc.Sum(b))
 }
 
 // decodeIndex is the inverse of encodeIndex.
@@ -110,7 +108,7 @@ func decodeIndex(b []byte, base int64) (x savedIndex, err error) {
 		return x, fmt.Errorf("%w: no header", errIndex)
 	}
 	body := b[:len(b)-idxCRCSize]
-	if crc32.Checksum(body, castagnoli) != binary.BigEndian.Uint32(b[len(body):]) {
+	if crc.Sum(body) != binary.BigEndian.Uint32(b[len(body):]) {
 		return x, fmt.Errorf("%w: CRC", errIndex)
 	}
 	u64 := func(at int) int64 { return int64(binary.BigEndian.Uint64(body[at:])) }

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"os"
 	"path"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"chronik/internal/checkpoint"
+	"chronik/internal/crc"
 	"chronik/internal/invariant"
 	"chronik/internal/vfs"
 )
@@ -502,9 +502,6 @@ type chunkSum struct {
 	known bool
 }
 
-// chunkCRC is the polynomial of chunkSum.
-var chunkCRC = crc32.MakeTable(crc32.Castagnoli)
-
 // namesSyncEvery is after how many bytes of complete files their names become durable. A power loss costs a
 // transfer at most that much, besides its unfinished files.
 const namesSyncEvery = 8 << 20
@@ -518,7 +515,7 @@ const partSyncEvery = 32 << 20
 func (t *fetch) write(sf *stagedFile, chunk int, b []byte) error {
 	n := int64(len(b))
 	off, _ := sf.mf.Range(chunk)
-	sf.sums[chunk] = chunkSum{crc32.Checksum(b, chunkCRC), true} // before WriteAt, which may change b
+	sf.sums[chunk] = chunkSum{crc.Sum(b), true} // before WriteAt, which may change b
 	sf.writing.Lock()
 	_, err := sf.f.WriteAt(b, off)
 	sf.writing.Unlock()
@@ -650,7 +647,7 @@ func (t *fetch) readBack(sf *stagedFile, buf []byte) error {
 // checksum in sums and are hashed (correctness rule 13).
 func (sf *stagedFile) holdsChunk(i int, b []byte) bool {
 	if s := sf.sums[i]; s.known {
-		return crc32.Checksum(b, chunkCRC) == s.crc
+		return crc.Sum(b) == s.crc
 	}
 	sum := sha256.Sum256(b)
 	return slices.Equal(sum[:], sf.mf.Hash(i))

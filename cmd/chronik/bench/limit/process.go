@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"net"
 	"os"
@@ -16,6 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
+
+	"chronik/internal/crc"
 )
 
 // shortPart limits the parts that do not use the disk, because their figures are stable after a second.
@@ -48,7 +49,7 @@ func ProcessCommand() *cobra.Command {
 				found = rate("loopback_tcp", m)
 			case "crc":
 				found = rate("crc32c",
-					ofMemory(size, min(d, shortPart), func(_, b []byte) { crc32.Checksum(b, castagnoli) }))
+					ofMemory(size, min(d, shortPart), func(_, b []byte) { crc.Sum(b) }))
 			case "copy":
 				found = rate("memory_copy", ofMemory(size, min(d, shortPart), func(dst, b []byte) { copy(dst, b) }))
 			default:
@@ -180,8 +181,6 @@ func loopbackTCP(ctx context.Context, size int, d time.Duration) (measured, erro
 		}
 	}
 }
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // ofMemory measures calls of do with size bytes each. The memory is larger than the processor's caches.
 func ofMemory(size int, d time.Duration, do func(dst, b []byte)) measured {

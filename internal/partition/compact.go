@@ -130,16 +130,18 @@ func latest(minLag time.Duration) int64 {
 
 // findLast finds the record before the last stable offset, if the plan has it. Applications wait until they have read
 // up to this offset, or to the end of the log, which is the same without an open transaction (rule S12). The batch of a
-// marker or of a transaction stays whole.
+// marker or of a committed transaction stays whole. Aborted records go: an open transaction follows them, and readers go
+// on when it ends.
 func (c *pass) findLast(ctx context.Context, pin *segment.Pin, todo plan, stable int64) error {
 	c.last, c.whole = -1, -1
 	if len(todo.segments) == 0 || todo.to < stable {
 		return nil
 	}
 	return pin.EachBatch(ctx, todo.to-1, todo.to, nil, func(b record.Batch, committed bool) error {
-		if committed && !b.IsTransactional() {
+		switch {
+		case committed && !b.IsTransactional():
 			c.last = todo.to - 1
-		} else {
+		case committed || b.IsControl():
 			c.whole = b.BaseOffset()
 		}
 		return nil

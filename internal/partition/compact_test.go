@@ -247,6 +247,28 @@ func TestCompactTransactions(t *testing.T) {
 	wantRecords(t, p, map[int64]string{5: "b=2", 7: "c=2", 8: "a=3", 9: "x=1"})
 }
 
+// TestAbortedRecordBeforeAnOpenTransaction: the last record before the last stable offset is aborted, and its marker is
+// behind an open transaction. The record does not stay as a committed one (rule S9).
+func TestAbortedRecordBeforeAnOpenTransaction(t *testing.T) {
+	p, _ := newPartition(t)
+	write := func(id int64, r string) {
+		opt := AppendOptions{Acks: -1, Ticket: txnOf(ident.Index(id))}
+		must(t, appendTo(t, p, txnBatchOf(t, id, r), opt).Err)
+	}
+	end := func(id int64, commit bool) {
+		p.Mark([]ticket.Marker{{Ticket: txnOf(ident.Index(id)), ProducerID: id, Commit: commit}},
+			func(err error) { must(t, err) })
+	}
+	mustAppend(t, p, batchOf(t, "a=1", "a=2"))
+	write(5, "a=aborted")
+	must(t, p.Seal(t.Context()))
+	write(6, "b=1")
+	end(5, false)
+	compact(t, p, CompactOptions{})
+	end(6, true)
+	wantRecords(t, p, map[int64]string{1: "a=2", 3: "b=1"})
+}
+
 // TestFullTableOfKeys: a pass with too little memory for all keys covers a part. The next ones go on from there.
 func TestFullTableOfKeys(t *testing.T) {
 	p, _ := newPartition(t)

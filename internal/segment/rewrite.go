@@ -22,8 +22,8 @@ type Rewrite struct {
 	// Keep decides whether a record stays. It is called for records with a key in committed data, in order of offset.
 	// The record has no headers and is valid during the call. Records without a key always stay.
 	Keep func(record.Record) bool
-	// Whole is the base offset of a batch that stays as it is, even if it is a marker: the last one of the log, because
-	// applications wait until they have read up to its end. -1: there is none.
+	// Whole is the base offset of a marker or a committed batch that keeps all its records: the last one of the log,
+	// because applications wait until they have read up to its end. -1: there is none.
 	Whole int64
 	// Limit limits the rate of reads and writes; nil: no limit.
 	Limit Limit
@@ -107,7 +107,7 @@ func (p *Pin) known(k int) int64 {
 func (p *Pin) rewrite(ctx context.Context, r Rewrite, known int64, j *record.Joiner, to int64) error {
 	err := p.each(ctx, r.Inputs[0].BaseOffset, to, r.Limit, func(b record.Batch, committed bool) error {
 		switch m, marker := b.Marker(); {
-		case b.BaseOffset() == r.Whole || marker && m.First < known:
+		case b.BaseOffset() == r.Whole && (committed || marker), marker && m.First < known:
 			return j.Copy(b)
 		case !committed:
 			return j.Skip(b)

@@ -226,12 +226,15 @@ func (b Batch) ProducerEpoch() int16 { return be16(b.b, offProducerEpoch) }
 func (b Batch) BaseSequence() int32 { return be32(b.b, offBaseSequence) }
 
 // LastSequence is the last record's sequence number, or NoSequence. 0 follows 2^31-1.
-func (b Batch) LastSequence() int32 {
+func (b Batch) LastSequence() int32 { return b.sequenceAt(b.LastOffset()) }
+
+// sequenceAt returns the sequence number that belongs to an offset of the batch, or NoSequence.
+func (b Batch) sequenceAt(offset int64) int32 {
 	base := b.BaseSequence()
 	if base < 0 {
 		return NoSequence
 	}
-	return int32((int64(base) + int64(b.LastOffsetDelta())) & math.MaxInt32)
+	return int32((int64(base) + offset - b.BaseOffset()) & math.MaxInt32)
 }
 
 // NumRecords is the number of records, at most LastOffsetDelta+1.

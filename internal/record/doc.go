@@ -33,7 +33,7 @@
 //
 // A stored batch of a compacted topic may lack records: the offset deltas of the others stay, and the records count is
 // smaller than the last offset delta + 1. A batch never ends with a missing record, but for an empty batch, which only
-// package segment sees. Joiner writes such batches.
+// package segment sees. Joiner writes such batches, and AppendCopy gives those of another cluster this form.
 //
 // # Ownership
 //

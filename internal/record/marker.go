@@ -47,16 +47,22 @@ func EndMarker(m Marker) []byte {
 
 var errNoMarker = errors.New("no marker")
 
-// Marker returns the marker in a control batch; false if the batch is anything else.
-func (b Batch) Marker() (m Marker, ok bool) {
+// Marker returns the marker in a control batch that Chronik has written; false if the batch is anything else.
+func (b Batch) Marker() (Marker, bool) {
+	m, ok := b.ForeignMarker()
+	if !ok || m.First < 0 {
+		return Marker{}, false
+	}
+	return m, true
+}
+
+// ForeignMarker is Marker for a batch of any cluster. First is -1 if the marker lacks it, as those of Kafka do.
+func (b Batch) ForeignMarker() (m Marker, ok bool) {
 	if !b.IsControl() || b.NumRecords() != 1 {
 		return m, false
 	}
 	err := b.ForEach(func(r Record) error {
-		if len(r.Key) != 4 || len(r.Value) != 6 || len(r.Headers) != 1 {
-			return errNoMarker
-		}
-		if r.Headers[0].Key != firstHeader || len(r.Headers[0].Value) != 8 {
+		if len(r.Key) != 4 || len(r.Value) != 6 {
 			return errNoMarker
 		}
 		outcome := be32(r.Key, 0) // with the version, which is 0
@@ -65,7 +71,10 @@ func (b Batch) Marker() (m Marker, ok bool) {
 		}
 		m = Marker{
 			ProducerID: b.ProducerID(), Epoch: b.ProducerEpoch(), Commit: outcome == 1, Coordinator: be32(r.Value, 2),
-			First: be64(r.Headers[0].Value, 0), Timestamp: r.Timestamp,
+			First: -1, Timestamp: r.Timestamp,
+		}
+		if len(r.Headers) == 1 && r.Headers[0].Key == firstHeader && len(r.Headers[0].Value) == 8 {
+			m.First = be64(r.Headers[0].Value, 0)
 		}
 		return nil
 	})

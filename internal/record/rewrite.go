@@ -205,11 +205,7 @@ func (j *Joiner) join(b Batch, body []byte) {
 			p.first, p.maxTime = r.Timestamp, r.Timestamp
 		}
 		p.maxTime, p.last = max(p.maxTime, r.Timestamp), r.Offset
-		var deltas [1 + binary.MaxVarintLen64 + binary.MaxVarintLen32]byte // the first byte has the attributes
-		n := 1 + binary.PutVarint(deltas[1:], r.Timestamp-p.first)
-		n += binary.PutVarint(deltas[n:], r.Offset-j.next)
-		p.buf = binary.AppendVarint(p.buf, int64(n+len(rest)))
-		p.buf = append(append(p.buf, deltas[:n]...), rest...)
+		p.buf = appendRecord(p.buf, r.Timestamp-p.first, r.Offset-j.next, rest)
 		p.n++
 	}
 }
@@ -267,23 +263,12 @@ func (j *Joiner) copy(b Batch) error {
 	return j.write(b)
 }
 
-// cover writes an empty batch for the offsets up to to, if there are any. epoch is that of the last one. The timestamps
-// are older than those of all records.
+// cover writes an empty batch for the offsets up to to, if there are any. epoch is that of the last one.
 func (j *Joiner) cover(to int64, epoch int32) error {
 	if to == j.next {
 		return nil
 	}
-	out := make([]byte, HeaderSize)
-	header{
-		baseOffset:      j.next,
-		leaderEpoch:     epoch,
-		lastOffsetDelta: int32(to - j.next - 1),
-		firstTime:       math.MinInt64,
-		maxTime:         math.MinInt64,
-		producerID:      NoProducerID,
-		producerEpoch:   NoProducerEpoch,
-		baseSequence:    NoSequence,
-	}.put(out)
+	out := emptyHeader(j.next, to, epoch).append(nil, nil)
 	j.next = to
 	return j.write(Batch{out})
 }

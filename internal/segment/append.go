@@ -36,6 +36,8 @@ type staging struct {
 	start int64
 	// roll: everything staged so far lies before start, so the next batch begins a segment.
 	roll bool
+	// jump: the first piece replaces all segments.
+	jump bool
 }
 
 // piece is the part of a staging that goes into one segment.
@@ -147,6 +149,16 @@ func (l *Log) StageStart(offset int64) {
 	l.stage.roll = offset == next
 }
 
+// StageJump makes the log go on at an offset beyond its end, from the next Flush on. All earlier batches are dropped,
+// also the staged ones.
+func (l *Log) StageJump(offset int64) {
+	next := l.StagedOffset()
+	invariant.Check(offset > next, "segment %s: jump to %d from the end %d", l.dir, offset, next)
+	l.Discard()
+	l.stage.start, l.stage.jump = offset, true
+	l.beginSegment(offset)
+}
+
 // Seal makes the next staged batch begin a new segment, and its segment exists from the next Flush on, without a file.
 // So the last batches of a quiet topic can be compacted. stable is that of Stage. Seal does nothing if the active
 // segment is empty, or if the log has MaxSegments segments.
@@ -184,10 +196,15 @@ func (l *Log) lastPiece() *piece {
 
 // nextPiece begins a new segment. The one before keeps stable.
 func (l *Log) nextPiece(stable int64) *piece {
-	st := &l.stage
-	p := &st.pieces[len(st.pieces)-1]
+	p := &l.stage.pieces[len(l.stage.pieces)-1]
 	p.view.stable = stable
-	seg := l.emptySegment(p.view.next).segment
+	return l.beginSegment(p.view.next)
+}
+
+// beginSegment adds the piece of a new segment, whose first batch has the offset base.
+func (l *Log) beginSegment(base int64) *piece {
+	st := &l.stage
+	seg := l.emptySegment(base).segment
 	st.beginWrite(seg, 0)
 	st.pieces = append(st.pieces, piece{seg: seg, isNew: true, view: indexer{*seg.pub.Load()}})
 	return &st.pieces[len(st.pieces)-1]
@@ -264,8 +281,11 @@ func (l *Log) Flush() error {
 		p := &st.pieces[k]
 		view := p.view.published
 		p.seg.pub.Store(&view)
-		if p.isNew {
-			old := *l.list.Load()
+		switch old := *l.list.Load(); {
+		case k == 0 && st.jump:
+			l.start.Store(p.seg.base) // first, so that no reader looks for an older offset in the new list
+			l.exchange([]listed{{segment: p.seg}}, old)
+		case p.isNew:
 			// A fresh array: readers and pins hold the old one.
 			list := append(old[:len(old):len(old)], listed{segment: p.seg})
 			l.list.Store(&list)
@@ -300,7 +320,7 @@ func (l *Log) Discard() {
 	st.mark = 0
 	st.pieces = st.pieces[:0]
 	st.start = 0
-	st.roll = false
+	st.roll, st.jump = false, false
 }
 
 // Append is Stage and Flush of one batch without a transaction.

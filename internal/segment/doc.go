@@ -60,6 +60,11 @@
 // takes the new list and looks again. Offsets stay dense: a batch begins where the one before ended, also where records
 // are missing.
 //
+// # Mirrors
+//
+// The copy of another cluster's partition begins at any offset, and StageJump empties it when it has fallen behind the
+// source's start. So a log has no holes here either.
+//
 // # Non-goals
 //
 // No cache of batches beside the page cache, no uncommitted data for readers, no retention policy: the partition

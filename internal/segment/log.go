@@ -65,7 +65,7 @@ type Options struct {
 	Referred func(path string) bool
 }
 
-// Log is one partition's applied batches. Stage, StageStart, Flush, Discard,
+// Log is one partition's applied batches. Stage, StageStart, StageJump, Flush, Discard,
 // SetLimits, DropBefore, Capture and Close belong to one goroutine, the
 // applier. All other methods may be called from any goroutine at any time and hold no
 // lock across I/O.

@@ -14,7 +14,7 @@ var errStop = errors.New("stop")
 
 // Read returns whole batches from the one that holds offset from: as many as fit
 // into maxBytes, at least one, none that reaches beyond limit (exclusive), all of
-// one segment. It returns nil if there is no batch before limit. The bytes are the caller's.
+// one segment, and no empty one. It returns nil if there is no batch before limit. The bytes are the caller's.
 // Every CRC is checked. Errors: ErrOutOfRange, ErrCorrupt, ErrClosed.
 func (l *Log) Read(from int64, maxBytes int, limit int64) ([]byte, error) {
 	b, err := l.ReadBuffer(from, maxBytes, limit)
@@ -236,7 +236,7 @@ type span struct {
 }
 
 // findSpan finds the batches to return in buf, which holds those from e on: from the one of
-// offset from, as many as fit, up to an empty one. The end is beyond buf if the first does not lie in it. The CRC of a
+// offset from, as many as fit. The end is beyond buf if the first does not lie in it. The CRC of a
 // hidden one must be right nevertheless: damage could hide records.
 func findSpan(
 	s *segment, p *published, e entry, buf []byte, from int64, maxBytes int, limit int64,
@@ -264,7 +264,7 @@ func findSpan(
 			return r, err
 		}
 		end := r.end + b.Size()
-		if b.NextOffset() > limit || b.NumRecords() == 0 || end > len(buf) || end-start > maxBytes {
+		if b.NextOffset() > limit || end > len(buf) || end-start > maxBytes {
 			break
 		}
 		r.end, r.next = end, b.NextOffset()
@@ -272,16 +272,24 @@ func findSpan(
 	return r, nil
 }
 
-// checked verifies the CRC of each batch in b, which lies at pos, and returns b.
+// checked verifies the CRC of each batch in b, which lies at pos. It returns the batches that have records, moved
+// together in b.
 func checked(s *segment, pos int64, b []byte) ([]byte, error) {
+	kept := 0
 	for at := 0; at < len(b); {
-		_, n, err := record.ParseBatch(b[at:])
+		h, n, err := record.ParseBatch(b[at:])
 		if err != nil {
 			return nil, corrupt(s.path, pos+int64(at), err)
 		}
+		if h.NumRecords() > 0 {
+			if kept < at {
+				copy(b[kept:], h.Bytes())
+			}
+			kept += n
+		}
 		at += n
 	}
-	return b, nil
+	return b[:kept:kept], nil
 }
 
 // readAt returns n bytes of a segment in a buffer of their own.

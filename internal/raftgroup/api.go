@@ -191,6 +191,8 @@ type Spec struct {
 	// Members are the initial voters and learners. Empty: the replica joins a
 	// group that runs and waits for its leader's snapshot.
 	Members []Member
+	// FirstTerm is the term in which a group with Members begins; 0 means 1. Its first leader has a higher one.
+	FirstTerm ident.Term `json:",omitempty"`
 	// CreatedAt is the metadata index that named the replica (0 for genesis).
 	CreatedAt ident.Index
 	// Kind is the group's; OpenFunc is chosen by it.

@@ -39,7 +39,7 @@ func (s Spec) Creation() (raftlog.Creation, error) {
 	}
 	c := raftlog.Creation{Replica: s.Replica, Group: s.Group, CreatedAt: s.CreatedAt, Info: info}
 	if len(s.Members) > 0 {
-		c.First, c.FirstTerm = initialVoterIndex, initialVoterTerm
+		c.First, c.FirstTerm = initialVoterIndex, max(s.FirstTerm, initialVoterTerm)
 	}
 	return c, nil
 }

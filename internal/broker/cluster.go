@@ -187,10 +187,11 @@ func (c cluster) NextProducerID(ctx context.Context) (int64, error) {
 	if !ok || block.Count < 1 {
 		return 0, fmt.Errorf("metadata answered %s with %v", cmd.Kind(), res)
 	}
+	first := c.s.ownProducers().From + block.First
 	b.Lock()
 	defer b.Unlock()
 	if b.next >= b.end {
-		b.next, b.end = block.First+1, block.First+int64(block.Count)
+		b.next, b.end = first+1, first+int64(block.Count)
 	}
-	return block.First, nil
+	return first, nil
 }

@@ -72,6 +72,7 @@ func (s *session) openFunc(spec raftgroup.Spec) raftgroup.OpenFunc {
 			Handles:   s.handles,
 			Crowded:   s.disk.Tight,
 			Wall:      s.b.opt.Wall,
+			Own:       s.ownProducers(),
 			Older:     s.olderProducers(),
 			Upgraded:  s.upgraded,
 			Compacts:  func() bool { return s.compacts(spec.Topic) },
@@ -175,8 +176,14 @@ func (s *session) compacts(topic string) bool {
 // olderProducers returns the partition.Opener.Older of a replica that is opened now. While a node starts, its Image may
 // be old. Therefore the producers that exist when the node begins to serve clients count as older, too.
 func (s *session) olderProducers() func() int64 {
-	opened := s.meta.Image().NextProducerID
-	return func() int64 { return max(opened, s.producersAtStart.Load()) }
+	first, opened := s.ownProducers().From, s.meta.Image().NextProducerID
+	return func() int64 { return first + max(opened, s.producersAtStart.Load()) }
+}
+
+// ownProducers returns the producer ids of this cluster.
+func (s *session) ownProducers() (ids partition.IDRange) {
+	ids.From, ids.To = metadata.ProducerRange(s.store.ClusterID())
+	return ids
 }
 
 // startProducers records the producers that exist when the node begins to serve clients.

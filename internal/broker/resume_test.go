@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"chronik/internal/metadata"
 	"chronik/internal/record"
 	"chronik/internal/vfs"
 )
@@ -105,4 +106,32 @@ func TestRestartedNodeTakesOlderProducers(t *testing.T) {
 		}
 		return err
 	})
+}
+
+// TestClustersHaveTheirOwnProducers: no two clusters give out the same producer ids (rule M13 in package partition). A
+// new producer begins at sequence 0, and one of another cluster goes on at any.
+func TestClustersHaveTheirOwnProducers(t *testing.T) {
+	cfg := testConfig(t, nil)
+	standalone(t, cfg, vfs.NewCrashableMem())
+	cl := client(t, cfg, kgo.MaxVersions(kversion.V3_9_0())) // topics by name
+	adm := kadm.NewClient(cl)
+	_, err := adm.CreateTopic(t.Context(), 1, 1, nil, "t")
+	cluster, metaErr := adm.Metadata(t.Context())
+	if err = errors.Join(err, metaErr); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "a producer of Kafka goes on", func() error { _, err := produceAs(t, cl, "t", 7, 40); return err })
+	from, to := metadata.ProducerRange(cluster.Cluster)
+	for range 2 { // the first id of a block, and another one
+		init, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(t.Context(), cl)
+		if err != nil || init.ProducerID < from || init.ProducerID >= to {
+			t.Fatalf("%+v, the cluster has the ids from %d to %d: %v", init, from, to, err)
+		}
+		if _, err := produceAs(t, cl, "t", init.ProducerID, 1); !errors.Is(err, kerr.OutOfOrderSequenceNumber) {
+			t.Errorf("the second batch of a new producer comes first: %v", err)
+		}
+	}
+	if _, err := produceAs(t, cl, "t", to, 40); err != nil {
+		t.Errorf("a producer of a higher range: %v", err)
+	}
 }

@@ -38,6 +38,7 @@ var errorTable = []struct {
 	{partition.ErrInvalidProducerEpoch, kerr.InvalidProducerEpoch},
 	{partition.ErrInvalidTxnState, kerr.InvalidTxnState},
 	{partition.ErrLateBatch, kerr.InvalidTxnState},
+	{partition.ErrMirror, kerr.PolicyViolation},
 	{partition.ErrConcurrentTransactions, kerr.NotEnoughReplicas}, // as after ErrBusy
 	{partition.ErrNotEnoughReplicasAfterAppend, kerr.NotEnoughReplicasAfterAppend},
 	{partition.ErrNotEnoughReplicas, kerr.NotEnoughReplicas},

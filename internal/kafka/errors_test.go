@@ -33,6 +33,9 @@ var unmapped = map[string]string{
 	"raftgroup.ErrStaleGeneration":   "the broker changes memberships, not a request",
 	"raftgroup.ErrConfChangeRefused": "the broker changes memberships, not a request",
 	"raftgroup.ErrBadFrame":          "a bad message of another node; the engine drops it",
+	"partition.ErrNoMirror":          "only a mirror proposes the entries that get it",
+	"partition.ErrMirrorEnd":         "only a mirror proposes the entries that get it",
+	"partition.ErrSourceEpoch":       "only a mirror proposes the entries that get it",
 	"raftgroup.ErrMisplaced":         "the engine applies the entry again when the raftlog has it whole",
 }
 

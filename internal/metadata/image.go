@@ -72,7 +72,7 @@ type Image struct {
 	NextGroup ident.GroupID
 	// NextReplica is the lowest replica id never given. Only rises.
 	NextReplica ident.ReplicaID
-	// NextProducerID is the first producer id not handed out. Only rises.
+	// NextProducerID is the first producer id not handed out, counted from the start of the ProducerRange. Only rises.
 	NextProducerID int64
 }
 

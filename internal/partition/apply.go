@@ -37,7 +37,8 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 		epochs        epochTable
 		transactional bool
 		marks         cleanMarks
-	}{s.cfg, s.maxTime, s.epochs, s.transactional, s.marks}
+		origin        origin
+	}{s.cfg, s.maxTime, s.epochs, s.transactional, s.marks, s.origin}
 	invariant.Check(len(entries) == 1 ||
 		!slices.ContainsFunc(entries, func(e raftgroup.Entry) bool { return s.Alone(e.Data) }),
 		"partition in %s: an entry that replaces segments came with others", s.dir)
@@ -72,6 +73,7 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 		s.epochs = before.epochs
 		s.transactional = before.transactional
 		s.marks = before.marks
+		s.origin = before.origin
 		s.log.SetLimits(s.cfg.SegmentBytes, s.cfg.SegmentMs)
 		s.producers.restoreMaxAge(s.cfg.ProducerMaxAgeMs)
 		return nil, err
@@ -160,8 +162,16 @@ func (s *StateMachine) applyEntry(
 		if err != nil {
 			return err
 		}
+		if s.origin == mirroring {
+			o.err = ErrMirror // only the source removes records
+			return nil
+		}
 		s.applyLogStart(offset, o, start)
 		return nil
+	case KindMirrored:
+		return s.applyMirrored(d.payload, epochOf(e.Term), o, start, add)
+	case KindMirror:
+		return s.applyMirrorChange(d.payload, epochOf(e.Term), o, add)
 	default:
 		return fmt.Errorf("%w: entry of kind %d: %w", ErrCorrupt, d.kind, codec.ErrNewer)
 	}
@@ -193,24 +203,22 @@ func (s *StateMachine) applyBatch(b entryBatch, epoch int32, o *outcome, add *ta
 	if !b.of.IsZero() && !(idempotent && h.ProducerEpoch() >= 0 && h.IsTransactional() && !h.IsControl()) {
 		return fmt.Errorf("%w: a ticket for a batch that belongs to no transaction", ErrCorrupt)
 	}
-	if idempotent {
-		dup, err := s.producers.check(h, b.of, b.resumed, s.maxTime)
-		if err != nil && b.placed.Size > 0 {
-			return raftgroup.ErrMisplaced // the next batch belongs where the blocks of this one are (rule O2)
+	dup, err := s.admitBatch(h, b)
+	if err != nil && b.placed.Size > 0 {
+		return raftgroup.ErrMisplaced // the next batch belongs where the blocks of this one are (rule O2)
+	}
+	if err != nil {
+		o.err = err
+		switch {
+		case errors.Is(err, ErrDuplicateSequence):
+			o.baseOffset = dup.baseOffset
+			add.duplicates++
+		case errors.Is(err, ErrOutOfOrderSequence):
+			add.outOfOrder++
+		case errors.Is(err, ErrInvalidProducerEpoch):
+			add.staleEpoch++
 		}
-		if err != nil {
-			o.err = err
-			switch {
-			case errors.Is(err, ErrDuplicateSequence):
-				o.baseOffset = dup.baseOffset
-				add.duplicates++
-			case errors.Is(err, ErrOutOfOrderSequence):
-				add.outOfOrder++
-			case errors.Is(err, ErrInvalidProducerEpoch):
-				add.staleEpoch++
-			}
-			return nil
-		}
+		return nil
 	}
 	// If b begins a segment, the one before keeps the last stable offset as of the earlier entries (rule T23).
 	if o.baseOffset, err = s.log.StagePlaced(b.bytes, epoch, s.lastStable(), b.placed); err != nil {
@@ -228,11 +236,23 @@ func (s *StateMachine) applyBatch(b entryBatch, epoch int32, o *outcome, add *ta
 	return nil
 }
 
-// applyMarker ends a transaction. It has no effect if the transaction has ended before (rule T6).
+// admitBatch returns why a client's batch is not appended. With ErrDuplicateSequence it returns the original batch.
+func (s *StateMachine) admitBatch(h record.Batch, b entryBatch) (batchRef, error) {
+	switch {
+	case s.origin == mirroring:
+		return batchRef{}, ErrMirror
+	case h.ProducerID() < 0:
+		return batchRef{}, nil
+	}
+	return s.producers.check(h, b.of, b.resumed, s.maxTime)
+}
+
+// applyMarker ends a transaction. It has no effect if the transaction has ended before (rule T6), or is one of a
+// mirror's source.
 func (s *StateMachine) applyMarker(m ticket.Marker, date int64, epoch int32, add *tally) {
 	p := s.producers.get(m.ProducerID, s.maxTime)
 	txn := p.transactions()
-	if !m.After(txn.ended) || txn.open.After(m.Number) {
+	if !m.After(txn.ended) || txn.open.After(m.Number) || txn.open == ofSource {
 		return
 	}
 	// Without records here, the marker gets none either. A client would take it for that of a later transaction (rule
@@ -240,18 +260,23 @@ func (s *StateMachine) applyMarker(m ticket.Marker, date int64, epoch int32, add
 	if txn.isOpen() {
 		// An older transaction is only open if this partition is older than its coordinator, after a recovery.
 		commit := m.Commit && txn.open == m.Ticket
-		b := record.EndMarker(record.Marker{
+		s.stageMarker(record.Marker{
 			ProducerID: m.ProducerID, Epoch: m.Epoch, Commit: commit, Coordinator: m.Coordinator, Timestamp: date,
 			First: txn.first, // of this state, not of the leader's when it proposed (rule T11)
-		})
-		h, err := record.Header(b)
-		invariant.Check(err == nil, "marker %+v: %v", m, err)
-		s.staged(h, s.log.Stage(b, epoch, s.lastStable()), epoch, add)
+		}, epoch, add)
 	}
 	s.producers.change(m.ProducerID, p.end(m, s.maxTime))
 	s.arrivals.remove(m.ProducerID)
 	s.tickets.remove(m.ProducerID)
 	s.transactional = true
+}
+
+// stageMarker appends the control batch of m.
+func (s *StateMachine) stageMarker(m record.Marker, epoch int32, add *tally) {
+	b := record.EndMarker(m)
+	h, err := record.Header(b)
+	invariant.Check(err == nil, "marker %+v: %v", m, err)
+	s.staged(h, s.log.Stage(b, epoch, s.lastStable()), epoch, add)
 }
 
 // staged notes a batch that was appended at the offset base.

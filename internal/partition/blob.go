@@ -21,12 +21,14 @@ const (
 	blobPlain         = 1
 	blobTransactional = 2
 	blobCompacted     = 3
+	blobMirror        = 4
 )
 
-// The flags of version 3.
+// The flags of version 3 and later.
 const (
 	flagTransactional = 1 << iota
 	flagSealed
+	flagMirroring // only in version 4. Without it, the mirror has ended
 )
 
 const (
@@ -61,12 +63,15 @@ type state struct {
 	// sealed: the last segment takes no more batches.
 	sealed bool
 	marks  cleanMarks
+	origin origin
 }
 
 // version returns the lowest version of a blob that can hold the state.
 func (s *state) version() byte {
 	passed := func(i segment.Info) bool { return i.Term != 0 || i.Count != 0 || i.Clean != 0 }
 	switch {
+	case s.origin != ownRecords:
+		return blobMirror
 	case s.sealed || len(s.marks) > 0 || slices.ContainsFunc(s.segments, passed):
 		return blobCompacted
 	case s.transactional:
@@ -106,7 +111,7 @@ func (s *state) writeTo(w io.Writer) (int64, error) {
 	for _, v := range []int64{s.start, s.next, s.maxTime, s.cfg.SegmentBytes, s.cfg.SegmentMs, s.cfg.ProducerMaxAgeMs} {
 		u64(v)
 	}
-	if version == blobCompacted {
+	if version >= blobCompacted {
 		b = s.appendMarks(b)
 	}
 	u32(len(s.segments))
@@ -165,7 +170,7 @@ func segmentFields(i segment.Info, version byte) []int64 {
 	return all
 }
 
-// appendMarks appends the fields that only version 3 has, beside those of each segment.
+// appendMarks appends the fields that version 3 has added, beside those of each segment.
 func (s *state) appendMarks(b []byte) []byte {
 	var flags byte
 	if s.transactional {
@@ -173,6 +178,9 @@ func (s *state) appendMarks(b []byte) []byte {
 	}
 	if s.sealed {
 		flags |= flagSealed
+	}
+	if s.origin == mirroring {
+		flags |= flagMirroring
 	}
 	b = binary.BigEndian.AppendUint32(append(b, flags), uint32(len(s.marks)))
 	for _, m := range s.marks {
@@ -183,9 +191,17 @@ func (s *state) appendMarks(b []byte) []byte {
 }
 
 // decodeMarks is the inverse of appendMarks.
-func (s *state) decodeMarks(r *blobReader) error {
+func (s *state) decodeMarks(r *blobReader, version int) error {
 	at, flags := r.at, r.u8()
-	if flags > flagTransactional|flagSealed {
+	known := flagTransactional | flagSealed
+	if version == blobMirror {
+		known |= flagMirroring
+		s.origin = formerMirror
+	}
+	if flags&flagMirroring != 0 {
+		s.origin = mirroring
+	}
+	if flags > known {
 		return fmt.Errorf("%w: blob: byte %d: flags %x: %w", ErrCorrupt, at, flags, codec.ErrNewer)
 	}
 	s.transactional, s.sealed = flags&flagTransactional != 0, flags&flagSealed != 0
@@ -240,8 +256,8 @@ func (r *blobReader) count(size int) int {
 func decodeState(b []byte) (*state, error) {
 	r := &blobReader{b: b}
 	version := r.u8()
-	if version < blobPlain || version > blobCompacted {
-		if err := codec.CheckVersion(version, blobCompacted); err != nil {
+	if version < blobPlain || version > blobMirror {
+		if err := codec.CheckVersion(version, blobMirror); err != nil {
 			return nil, fmt.Errorf("%w: blob, byte 0: %w", ErrCorrupt, err)
 		}
 	}
@@ -252,8 +268,8 @@ func decodeState(b []byte) (*state, error) {
 	if s.start < 0 || s.next < s.start || s.cfg != s.cfg.complete() {
 		return nil, fmt.Errorf("%w: blob: offsets [%d,%d), %+v", ErrCorrupt, s.start, s.next, s.cfg)
 	}
-	if version == blobCompacted {
-		if err := s.decodeMarks(r); err != nil {
+	if version >= blobCompacted {
+		if err := s.decodeMarks(r, version); err != nil {
 			return nil, err
 		}
 	}
@@ -295,7 +311,7 @@ func (s *state) decodeSegments(r *blobReader, version int) error {
 		case k < segments-1:
 			i.LastStable = i.NextOffset
 		}
-		if version == blobCompacted {
+		if version >= blobCompacted {
 			i.Term, i.Count, i.Clean = r.i64(), r.i64(), r.i64()
 			if i.Term < 0 || i.Count < 0 || i.Clean < 0 || i.Clean > s.next {
 				return fmt.Errorf("%w: blob: byte %d: segment %+v", ErrCorrupt, r.at, i)
@@ -317,7 +333,7 @@ func Offsets(blob []byte) (start, next int64, err error) {
 }
 
 // Dense reports whether each offset of a captured state has a record that every consumer gets. A partition that had
-// transactions also has markers, and may have aborted records.
+// transactions also has markers, and may have aborted records. Compaction and the source of a mirror leave gaps.
 func Dense(blob []byte) bool { return len(blob) > 0 && blob[0] == blobPlain }
 
 func (s *state) decodeProducers(r *blobReader) error {

@@ -130,8 +130,8 @@ func latest(minLag time.Duration) int64 {
 
 // findLast finds the record before the last stable offset, if the plan has it. Applications wait until they have read
 // up to this offset, or to the end of the log, which is the same without an open transaction (rule S12). The batch of a
-// marker or of a committed transaction stays whole. Aborted records go: an open transaction follows them, and readers go
-// on when it ends.
+// marker or of a committed transaction stays whole. Aborted records go: an open transaction follows them, and readers
+// go on when it ends.
 func (c *pass) findLast(ctx context.Context, pin *segment.Pin, todo plan, stable int64) error {
 	c.last, c.whole = -1, -1
 	if len(todo.segments) == 0 || todo.to < stable {

@@ -13,6 +13,8 @@
 //	  7: the result of a pass of compaction
 //	  8: the active segment is sealed
 //	  9: the tombstones below an offset are gone
+//	 10: batches of a mirror's source, and its log start
+//	 11: a mirror begins or ends
 //
 // Apply appends the batches of committed entries to the segments that consumers read. It uses only
 // the entry and its own state (correctness rules 1 to 3): the time is the largest leader time of
@@ -40,6 +42,13 @@
 //
 // Tombstones stay until all older values are gone, and then for delete.retention.ms. The state has time marks for this
 // (marks.go), and knows which tombstones are gone. So a new leader does not read the partition again to look for them.
+//
+// # Mirrors
+//
+// A mirror is the copy of another cluster's partition, with the same offsets (ADR 37). Its leader turns each answer of
+// the source into an entry (source.go). Apply appends the batches with the source's epochs, and follows its log start
+// and its transactions (mirror.go). The log alone decides how far the copy reaches, and whether the partition still is
+// a mirror. Until then, clients can neither add nor remove records.
 //
 // # Ownership
 //
@@ -103,4 +112,20 @@
 //     /v1/replicas.
 //   - S17: 'chronik cluster recover' skips the entry of an output that is not on the disk. The sole replica
 //     compacts again.
+//
+// # Rules of mirrors
+//
+// Code and tests name these rules "rule M3". The missing numbers are kept for the connection to the source.
+//
+//   - M1: Apply accepts batches of the source only where the log ends. Otherwise a lost entry would look like a gap
+//     of compaction.
+//   - M2: The group's term is above all epochs of the source. Clients ignore a leader whose epoch goes back.
+//   - M3: The epochs in a log never go down, and those of the source count from 0. Otherwise a consumer that was ahead
+//     of the copy would skip records after a failover.
+//   - M9: An answer may begin before the offset that was asked for. The leader removes the records that the log has.
+//   - M13: Each cluster gives out producer ids of its own range. Otherwise the first batch of one producer could look
+//     like a repeated batch of another.
+//   - M14: An unknown producer of another range counts as forgotten, and has no effect on the ids of this cluster.
+//   - M20: Until the copy is in step, it remembers only producers with young records or an open transaction. A year of
+//     records may have millions.
 package partition

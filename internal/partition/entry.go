@@ -18,15 +18,17 @@ type Kind uint8
 
 // The kinds of entries.
 const (
-	KindBatch    Kind = 1 // one record batch v2, base offset 0 and leader epoch -1
-	KindConfig   Kind = 2 // a Config as JSON
-	KindLogStart Kind = 3 // the new log start offset, 8 bytes
-	KindResumed  Kind = 4 // like KindBatch; an unknown producer may begin at any sequence
-	KindTxnBatch Kind = 5 // flags, a ticket, and one record batch of its transaction
-	KindMarkers  Kind = 6 // a date and markers
-	KindCleaned  Kind = 7 // a pass of compaction has replaced segments, or found nothing to remove
-	KindSealed   Kind = 8 // the active segment takes no more batches
-	KindSwept    Kind = 9 // an offset, 8 bytes: a pass has removed the tombstones below it
+	KindBatch    Kind = 1  // one record batch v2, base offset 0 and leader epoch -1
+	KindConfig   Kind = 2  // a Config as JSON
+	KindLogStart Kind = 3  // the new log start offset, 8 bytes
+	KindResumed  Kind = 4  // like KindBatch; an unknown producer may begin at any sequence
+	KindTxnBatch Kind = 5  // flags, a ticket, and one record batch of its transaction
+	KindMarkers  Kind = 6  // a date and markers
+	KindCleaned  Kind = 7  // a pass of compaction has replaced segments, or found nothing to remove
+	KindSealed   Kind = 8  // the active segment takes no more batches
+	KindSwept    Kind = 9  // an offset, 8 bytes: a pass has removed the tombstones below it
+	KindMirrored Kind = 10 // batches of the source, and its log start
+	KindMirror   Kind = 11 // the partition becomes a mirror, or an ordinary one
 )
 
 // entryHeader is the size of the kind and the leader's time before each payload.
@@ -109,9 +111,13 @@ func decodeBatch(kind Kind, payload []byte) (entryBatch, error) {
 	return entryBatch{bytes: payload, resumed: kind == KindResumed}, nil
 }
 
-// Checksum returns how many bytes at the end of an entry the checksum of its batch covers, and the checksum. Without a
-// batch they are 0.
+// Checksum returns how many bytes at the end of an entry the checksum of its batches covers, and the checksum. Without
+// a batch they are 0.
 func Checksum(data []byte) (size, sum uint32) {
+	if len(data) > entryHeader && Kind(data[0]) == KindMirrored {
+		m, _ := decodeMirrored(data[entryHeader:]) // apply reports the error
+		return uint32(len(m.batches)), m.sum
+	}
 	h, ok := lastBatch(data)
 	if !ok {
 		return 0, 0

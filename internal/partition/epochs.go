@@ -8,8 +8,8 @@ import (
 	"chronik/internal/segment"
 )
 
-// FirstEpoch is the lowest leader epoch of any partition. Kafka's is 0. Some clients commit or seek with 0 or 1 when
-// they know no epoch, so a lower epoch has no meaning.
+// FirstEpoch is the lowest epoch of any leader. Kafka's is 0. Some clients commit or seek with 0 or 1 when they know no
+// epoch, so a lower epoch has a meaning only in a log with such records of a mirror's source.
 const FirstEpoch = 2
 
 // epochStart is a leader epoch and its first offset.
@@ -33,6 +33,14 @@ func (t epochTable) assign(epoch int32, offset int64) epochTable {
 		t = append(epochTable(nil), t[:n-1]...)
 	}
 	return append(t, epochStart{epoch, offset})
+}
+
+// last returns the newest epoch; -1 if there is none.
+func (t epochTable) last() int32 {
+	if len(t) == 0 {
+		return -1
+	}
+	return t[len(t)-1].epoch
 }
 
 // from returns the table of a log that starts at start. The epoch that wrote the record at
@@ -84,13 +92,14 @@ func (t epochTable) checkBatches(b []byte) error {
 
 // end returns the largest epoch at or below asked, and the offset at which it ended,
 // as Kafka's leaders do (KIP-101, KIP-279). current is the epoch of the
-// leader, whose next batch is at next. It returns (-1, -1) if asked is in the future. An epoch below FirstEpoch ends
+// leader, whose next batch is at next. It returns (-1, -1) if asked is in the future. An epoch without a meaning ends
 // with the log: clients go back to the end of their epoch, and (-1, -1) would make some of them skip records.
 func (t epochTable) end(asked, current int32, next int64) (epoch int32, offset int64) {
 	if asked < 0 || asked > current {
 		return -1, -1
 	}
-	if asked == current || asked < FirstEpoch {
+	meaningless := asked < FirstEpoch && (len(t) == 0 || t[0].epoch >= FirstEpoch) // rule M3
+	if asked == current || meaningless {
 		return asked, next
 	}
 	k := sort.Search(len(t), func(i int) bool { return t[i].epoch > asked })

@@ -39,6 +39,14 @@ var (
 	ErrLateBatch = errors.New("the batch's transaction has ended")
 	// ErrConcurrentTransactions: another transaction of the producer is open here. The client repeats the request.
 	ErrConcurrentTransactions = errors.New("another transaction of the producer is open")
+	// ErrMirror: a client cannot write to a mirror, or remove its records.
+	ErrMirror = errors.New("the partition is a mirror")
+	// ErrNoMirror: the partition is not a mirror, or its mirror has ended.
+	ErrNoMirror = errors.New("the partition is not a mirror")
+	// ErrMirrorEnd: the log of a mirror does not end where an entry requires it.
+	ErrMirrorEnd = errors.New("the log ends at another offset")
+	// ErrSourceEpoch: a leader epoch of a mirror's source has reached the term of the partition's group.
+	ErrSourceEpoch = errors.New("the source's leader epoch is too high")
 	// ErrNotEnoughReplicas: too few voters are alive; nothing was appended (rule 27).
 	ErrNotEnoughReplicas = errors.New("fewer in-sync replicas than required")
 	// ErrNotEnoughReplicasAfterAppend: appended, but not on enough voters in time.

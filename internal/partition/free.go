@@ -24,10 +24,10 @@ func (s *StateMachine) FreeBefore(offset int64) bool {
 }
 
 // FreeAhead implements raftgroup.SpaceFreer. An entry with a log start beyond the current end may be refused when its
-// turn comes, so it frees nothing ahead.
+// turn comes, so it frees nothing ahead. Neither does one in a mirror.
 func (s *StateMachine) FreeAhead(e raftgroup.Entry) bool {
 	d, err := decodeEntry(e.Data)
-	if err != nil || d.kind != KindLogStart {
+	if err != nil || d.kind != KindLogStart || s.origin == mirroring {
 		return false
 	}
 	offset, err := decodeOffset(d.payload)

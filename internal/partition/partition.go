@@ -114,7 +114,7 @@ func (w *appendWaiter) Applied(_ ident.Index, _ ident.Term, res raftgroup.Result
 // (ErrLeadershipLost), ErrBusy, ErrTimeout, ErrNotEnoughReplicas,
 // ErrNotEnoughReplicasAfterAppend, ErrDuplicateSequence (with the offset),
 // ErrOutOfOrderSequence, ErrInvalidProducerEpoch, ErrInvalidTxnState, ErrLateBatch, ErrConcurrentTransactions,
-// ErrStorage, and record's ErrCorrupt for bytes that are not exactly one batch and ErrTooLarge above MaxBatch.
+// ErrMirror, ErrStorage, record's ErrCorrupt for bytes that are not exactly one batch, and ErrTooLarge above MaxBatch.
 // Append does not check the batch's checksum: the raftlog of each replica does, before it stores the entry (Checksum).
 func (p *Partition) Append(batch []byte, opt AppendOptions, done func(AppendResult)) {
 	w := &appendWaiter{p: p, time: -1, done: done}
@@ -346,9 +346,7 @@ func (p *Partition) lookUp(fn func(*view) (segment.RecordAt, bool, error)) (Reco
 func (p *Partition) EpochEndOffset(epoch int32) (foundEpoch int32, endOffset int64) {
 	v := p.sm.view.Load()
 	_, current := p.Leader()
-	if n := len(v.epochs); n > 0 { // apply may know a new leader earlier than the role
-		current = max(current, v.epochs[n-1].epoch)
-	}
+	current = max(current, v.epochs.last()) // apply may know a new leader earlier than the role
 	return v.epochs.end(epoch, current, v.next)
 }
 
@@ -395,20 +393,21 @@ func (f waiterFunc) Applied(_ ident.Index, _ ident.Term, res raftgroup.Result, e
 // command proposes an entry without a batch and waits until it is applied.
 func (p *Partition) command(ctx context.Context, kind Kind, payload []byte) error {
 	done := make(chan error, 1)
-	p.propose(ctx, kind, payload, func(res raftgroup.Result, err error) {
-		if o, ok := res.(*outcome); ok && err == nil {
-			err = o.err
-			done <- err
-			return
-		}
-		done <- fromEngine(err)
-	})
+	p.propose(ctx, kind, payload, func(res raftgroup.Result, err error) { done <- resultError(res, err) })
 	select {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
 		return fromEngine(ctx.Err())
 	}
+}
+
+// resultError returns the error of a proposal: that of the engine, or why apply has refused the entry.
+func resultError(res raftgroup.Result, err error) error {
+	if o, ok := res.(*outcome); ok && err == nil {
+		return o.err
+	}
+	return fromEngine(err)
 }
 
 func (p *Partition) propose(ctx context.Context, kind Kind, payload []byte, w waiterFunc) {

@@ -61,8 +61,9 @@ type producers struct {
 	open *btree.Map[int64, int64]
 	// maxAge is how long a producer without new batches is remembered, in ms of leader time.
 	maxAge int64
-	// forgottenBelow is above the ids of all producers that were removed. Replicas may differ in it.
+	// forgottenBelow is above the ids of all own producers that were removed. Replicas may differ in it.
 	forgottenBelow int64
+	own            IDRange
 	// purged is the time at which expired producers were last removed.
 	purged int64
 	// undo has the old states of the producers that changed since the last commit.
@@ -215,7 +216,9 @@ func (t *producers) purge(now int64) {
 	defer t.mu.Unlock()
 	for _, u := range t.undo[first:] {
 		t.table.Delete(u.id)
-		t.forgottenBelow = max(t.forgottenBelow, u.id+1)
+		if t.own.has(u.id) { // rule M14
+			t.forgottenBelow = max(t.forgottenBelow, u.id+1)
+		}
 	}
 }
 

@@ -419,6 +419,7 @@ func FuzzBlob(f *testing.F) {
 	blob, _ := takeCheckpoint(f, p.sm)
 	f.Add(blob)
 	f.Add([]byte{blobPlain})
+	f.Add(mirrorBlob(f))
 	for k, s := range []step{
 		{id: 1, txn: 1, n: 1, epoch: 1},
 		{id: 9, txn: 2, n: 1},
@@ -469,6 +470,8 @@ func FuzzApply(f *testing.F) {
 	f.Add(step{id: 4, txn: 1, end: "abort"}.entry(f, 7))
 	f.Add(encodeEntry(KindSealed, 7, nil))
 	f.Add(sweptEntry(7, 1))
+	f.Add(beginEntry(7))
+	f.Add(mirroredEntry(f, answer(0, 3, foreign{base: 2, next: 5, producer: 1, txn: true}, marker(7, 1, "abort"))))
 	f.Add(cleanedEntry(7, cleaned{clean: 1, inputs: []segment.Info{{}}}))
 	f.Add(cleanedEntry(7, cleaned{clean: 1, inputs: []segment.Info{{}}, out: &segment.Output{
 		Info: segment.Info{Term: 1, Count: 1, NextOffset: 2, Size: 90}, Chunks: make([][32]byte, 1),
@@ -477,7 +480,11 @@ func FuzzApply(f *testing.F) {
 		defer testkit.Bound(t, len(data))()
 		p := newPeer(t)
 		defer func() { _ = p.sm.Close() }()
-		for range 2 {
+		entries := [][]byte{data, data}
+		if len(data) > 0 && Kind(data[0]) == KindMirrored {
+			entries = [][]byte{beginEntry(7), data, data}
+		}
+		for _, data := range entries {
 			if _, err := p.sm.Apply([]raftgroup.Entry{{Index: 2, Term: 1, Data: data}}); err != nil &&
 				!errors.Is(err, ErrCorrupt) {
 				t.Fatal(err)

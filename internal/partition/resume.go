@@ -13,6 +13,12 @@ import (
 // sequence. Apply cannot distinguish them. The leader can, and marks the batches of forgotten producers, so
 // that all replicas decide alike (ADR 32).
 
+// IDRange has the producer ids from From up to To. A producer outside of the cluster's range got its id from the source
+// of a mirror, from the cluster before a recovery, or from an older release.
+type IDRange struct{ From, To int64 }
+
+func (r IDRange) has(id int64) bool { return id >= r.From && id < r.To }
+
 // expiryMargin is how long before its time a producer counts as expired for the leader. It may expire between the
 // proposal and apply.
 const expiryMargin = int64(10 * time.Second / time.Millisecond)
@@ -37,7 +43,7 @@ func (s *StateMachine) recall(id, now int64) (known, forgotten bool) {
 		known = p.next != anySequence && !s.expired(p, now)
 		return known, !known
 	}
-	return false, id < max(s.forgottenBelow, s.older())
+	return false, !s.own.has(id) || id < max(s.forgottenBelow, s.older())
 }
 
 // maxNotes bounds the memory for producers that do not repeat a refused batch. At the limit, all are removed.

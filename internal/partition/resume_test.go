@@ -135,3 +135,26 @@ func TestResumeWaitsForTheLastUpgrade(t *testing.T) {
 	upgraded = true
 	must(t, send(41))
 }
+
+// TestForeignProducers: an unknown producer of another cluster may go on at any sequence. That one was forgotten, or is
+// in a checkpoint, has no effect on the producers of this cluster (rule M14).
+func TestForeignProducers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := Opener{Own: IDRange{1000, 2000}, Older: func() int64 { return 1000 }}
+		p, r := leading(t, o)
+		must(t, errors.Join(sends(t, p, 7)(40), sends(t, p, 5000)(40)))
+		blob, files := takeCheckpoint(t, r.sm)
+		sm, err := o.Open(r.sm.fs, "p", blob, files)
+		must(t, err)
+		if _, forgotten := sm.(*StateMachine).recall(1500, 0); forgotten {
+			t.Error("after a restart, a new producer counts as forgotten")
+		}
+		must(t, sm.Close())
+		time.Sleep(3 * 24 * time.Hour)
+		must(t, sends(t, p, 1001)(0)) // it removes the others
+		if err := sends(t, p, 1500)(1); !errors.Is(err, ErrOutOfOrderSequence) {
+			t.Errorf("the second batch of a new producer comes first: %v", err)
+		}
+		must(t, sends(t, p, 5000)(41))
+	})
+}

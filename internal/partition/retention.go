@@ -19,9 +19,9 @@ type Retention struct {
 
 // Retain removes the segments beyond the limits of r on all replicas. Only a serving leader
 // proposes it, and apply does it (correctness rule 1 and invariant 9). Retain returns at once;
-// proposed reports whether there was a segment to remove.
+// proposed reports whether there was a segment to remove. A mirror follows its source instead.
 func (p *Partition) Retain(now time.Time, r Retention) (start int64, proposed bool) {
-	if ok, _ := p.Leader(); !ok {
+	if ok, _ := p.Leader(); !ok || p.IsMirror() {
 		return p.LogStartOffset(), false
 	}
 	v := p.sm.view.Load()

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,8 +30,10 @@ type Opener struct {
 	// Wall returns the date at which the time of a new partition begins; nil: time.Now. Apply does
 	// not use it (correctness rule 1).
 	Wall func() time.Time
-	// Older returns an id above those of all producers that may be older than the replica; nil: 0. The leader asks it,
-	// apply does not.
+	// Own has the producer ids that this cluster gives out; zero: all. Apply decides nothing by it.
+	Own IDRange
+	// Older returns an id above those of all own producers that may be older than the replica; nil: 0. The leader asks
+	// it, apply does not.
 	Older func() int64
 	// Upgraded reports whether all nodes know KindResumed; nil: yes.
 	Upgraded func() bool
@@ -56,6 +59,7 @@ func (o Opener) Open(
 		compacts: o.Compacts,
 		raftLog:  o.Log,
 	}
+	s.own = cmp.Or(o.Own, IDRange{To: math.MaxInt64})
 	if o.Log != nil {
 		s.planner.least = o.PlaceFrom
 	}
@@ -135,6 +139,7 @@ type StateMachine struct {
 	// transactional is true from the first transaction on, forever.
 	transactional bool
 	marks         cleanMarks
+	origin        origin
 
 	arrivals arrivals
 	tickets  tickets
@@ -164,6 +169,7 @@ type view struct {
 	// producers is the size of the producer table, and open the number of open transactions.
 	producers, open int
 	transactional   bool
+	mirror          bool
 	// end is that of the log after the entries up to index, and after later ones that Apply does not get.
 	end   segment.End
 	index ident.Index
@@ -210,6 +216,7 @@ func (s *StateMachine) load(dir string, st *state) error {
 	s.epochs = st.epochs
 	s.transactional = st.transactional
 	s.marks = st.marks
+	s.origin = st.origin
 	s.loadProducers(st)
 	s.publish()
 	return nil
@@ -221,14 +228,16 @@ func (s *StateMachine) loadProducers(st *state) {
 	s.producersMu.Lock()
 	defer s.producersMu.Unlock()
 	forgottenBelow := s.producers.forgottenBelow
-	if id, _, ok := st.producers.Max(); ok {
+	st.producers.Descend(s.own.To-1, func(id int64, _ *producer) bool {
 		forgottenBelow = max(forgottenBelow, id+1)
-	}
+		return false
+	})
 	s.producers = producers{
 		mu:             &s.producersMu,
 		table:          st.producers,
 		open:           st.open,
 		maxAge:         st.cfg.ProducerMaxAgeMs,
+		own:            s.own,
 		forgottenBelow: forgottenBelow,
 		purged:         st.maxTime,
 	}
@@ -250,6 +259,7 @@ func (s *StateMachine) publish() {
 		producers:     s.table.Len(),
 		open:          s.open.Len(),
 		transactional: s.transactional,
+		mirror:        s.origin == mirroring,
 		end:           s.log.End(),
 		index:         s.index,
 	})
@@ -309,6 +319,7 @@ func (s *StateMachine) Capture() (raftgroup.Capture, error) {
 		transactional: s.transactional,
 		sealed:        pin.Sealed,
 		marks:         s.marks,
+		origin:        s.origin,
 	}}, nil
 }
 

@@ -69,14 +69,16 @@ type OpenTxn struct {
 	Age         time.Duration
 }
 
-// Open returns the transactions that have been open for at least age, the oldest first.
+// Open returns the transactions of this cluster that have been open for at least age, the oldest first.
 func (p *Partition) Open(age time.Duration) []OpenTxn {
 	var open []OpenTxn
 	p.eachOpen(func(t OpenTxn) bool {
 		if t.Age < age {
 			return false // the later ones are younger
 		}
-		open = append(open, t)
+		if t.Ticket != ofSource {
+			open = append(open, t)
+		}
 		return true
 	})
 	return open

@@ -160,6 +160,12 @@ func absolute(path string) string {
 	return path
 }
 
+// ownProducers returns the producer ids of this cluster.
+func (s *session) ownProducers() (ids partition.IDRange) {
+	ids.From, ids.To = metadata.ProducerRange(s.store.ClusterID())
+	return ids
+}
+
 // producerIDs has the rest of this node's block of producer ids.
 type producerIDs struct {
 	sync.Mutex

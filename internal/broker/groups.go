@@ -180,11 +180,5 @@ func (s *session) olderProducers() func() int64 {
 	return func() int64 { return first + max(opened, s.producersAtStart.Load()) }
 }
 
-// ownProducers returns the producer ids of this cluster.
-func (s *session) ownProducers() (ids partition.IDRange) {
-	ids.From, ids.To = metadata.ProducerRange(s.store.ClusterID())
-	return ids
-}
-
 // startProducers records the producers that exist when the node begins to serve clients.
 func (s *session) startProducers() { s.producersAtStart.Store(s.meta.Image().NextProducerID) }

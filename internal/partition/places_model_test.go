@@ -343,6 +343,12 @@ func search(t *testing.T, budget map[string]int, steps []string, seen map[string
 		h := newLife(t, maps.Clone(budget))
 		defer h.close()
 		for _, s := range steps {
+			// If the data loop hands on two appends, the sync loop may take them together. The scheduler decides that.
+			if !slices.Contains(h.possible(), s) {
+				t.Logf("%q cannot follow %q this time", s, h.steps)
+				h.check(0, 50, 100)
+				return
+			}
 			h.do(s)
 		}
 		if state := h.state(); !seen[state] {

@@ -48,7 +48,7 @@
 // A mirror is the copy of another cluster's partition, with the same offsets (ADR 37). Its leader turns each answer of
 // the source into an entry (source.go). Apply appends the batches with the source's epochs, and follows its log start
 // and its transactions (mirror.go). The log alone decides how far the copy reaches, and whether the partition still is
-// a mirror. Until then, clients can neither add nor remove records.
+// a mirror. Clients can neither add records to a mirror nor remove them.
 //
 // # Ownership
 //

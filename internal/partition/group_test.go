@@ -58,8 +58,35 @@ func must(t testing.TB, err error) {
 
 func storeOf(id ident.NodeID) ident.StoreID { return ident.StoreID{byte(id), 1} }
 
-// boot starts a node on a disk; a blank one gets its replica of members.
-func boot(t *testing.T, net *transporttest.Network, id ident.NodeID, fs *vfs.MemFS, members []raftgroup.Member) *node {
+// startGroup starts three nodes with a new group. stop stops those that are in nodes then.
+func startGroup(
+	t *testing.T, firstTerm ident.Term,
+) (net *transporttest.Network, nodes map[ident.NodeID]*node, stop func()) {
+	t.Helper()
+	net, nodes = transporttest.NewNetwork(1), map[ident.NodeID]*node{}
+	var members []raftgroup.Member
+	for id := ident.NodeID(1); id <= 3; id++ {
+		members = append(members, raftgroup.Member{Replica: ident.ReplicaID(10 + id), Node: id, Store: storeOf(id)})
+	}
+	for _, m := range members {
+		n := boot(t, net, m.Node, vfs.NewCrashableMem())
+		must(t, n.host.Create([]raftgroup.Spec{{
+			Group: orders, Replica: m.Replica, Name: "orders-0", Key: "aa-0", Topic: "orders", Members: members,
+			FirstTerm: firstTerm,
+		}}))
+		n.host.Start(orders)
+		nodes[m.Node] = n
+	}
+	return net, nodes, func() {
+		for _, n := range nodes {
+			n.stop(context.Background())
+		}
+		net.Close()
+	}
+}
+
+// boot starts a node with the replicas on its disk.
+func boot(t *testing.T, net *transporttest.Network, id ident.NodeID, fs *vfs.MemFS) *node {
 	t.Helper()
 	n := &node{t: t, id: id, fs: fs, ready: make(chan struct{})}
 	logger := slog.New(slog.DiscardHandler)
@@ -90,12 +117,6 @@ func boot(t *testing.T, net *transporttest.Network, id ident.NodeID, fs *vfs.Mem
 	must(t, n.host.OpenAll(func(s raftgroup.Spec) raftgroup.OpenFunc {
 		return Opener{Log: n.log.Replica(s.Replica), PlaceFrom: placeFrom, Crowded: n.crowded.Load}.Open
 	}))
-	if members != nil {
-		must(t, n.host.Create([]raftgroup.Spec{{
-			Group: orders, Replica: members[id-1].Replica, Name: "orders-0", Key: "aa-0", Topic: "orders",
-			Members: members,
-		}}))
-	}
 	for _, r := range n.host.Replicas() {
 		n.host.Start(r.Group())
 	}
@@ -221,21 +242,8 @@ func agree(t *testing.T, nodes map[ident.NodeID]*node, to int64) bool {
 // has the same bytes and producers as the others, and can lead them.
 func TestRejoin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := transporttest.NewNetwork(1)
-		defer net.Close()
-		var members []raftgroup.Member
-		for id := ident.NodeID(1); id <= 3; id++ {
-			members = append(members, raftgroup.Member{Replica: ident.ReplicaID(10 + id), Node: id, Store: storeOf(id)})
-		}
-		nodes := make(map[ident.NodeID]*node)
-		for id := ident.NodeID(1); id <= 3; id++ {
-			nodes[id] = boot(t, net, id, vfs.NewCrashableMem(), members)
-		}
-		defer func() {
-			for _, n := range nodes {
-				n.stop(context.Background())
-			}
-		}()
+		net, nodes, stop := startGroup(t, 0)
+		defer stop()
 		sent := int32(0)
 		var last []byte
 		write := func(n int) {
@@ -256,7 +264,7 @@ func TestRejoin(t *testing.T) {
 				return n.host.Replica(orders).Status().FirstIndex > 200
 			})
 		}
-		nodes[3] = boot(t, net, 3, disk, nil)
+		nodes[3] = boot(t, net, 3, disk)
 		same := func() bool { return agree(t, nodes, int64(sent)) }
 		eventually(t, "node 3 has the same bytes", same)
 		if s := nodes[3].host.Replica(orders).Status(); s.SnapshotsInstalled != 1 {

@@ -13,7 +13,7 @@ import (
 
 // This file applies the entries of a mirror. source.go proposes them, and doc.go has the rules.
 
-// origin is the source of a partition's records. It only rises.
+// origin is where a partition's records come from. It changes only to the next value.
 type origin uint8
 
 const (
@@ -120,7 +120,8 @@ func (s *StateMachine) applyMirrored(payload []byte, term int32, o *outcome, sta
 	if err != nil {
 		return err
 	}
-	if o.err = s.admitMirrored(m.from, batches, term); o.err != nil {
+	o.err = s.admitMirrored(m.from, batches, term)
+	if o.err != nil {
 		return nil
 	}
 	if len(batches) > 0 && s.crowded != nil && s.crowded() {
@@ -159,8 +160,8 @@ func (s *StateMachine) admitMirrored(from int64, batches []record.Batch, term in
 	return nil
 }
 
-// jump empties the log and lets it go on at offset. The records in between are gone, with the markers and the last
-// sequences of unknown producers. So all producers are forgotten.
+// jump empties the log and lets it go on at offset. It forgets all producers, because the records in between may
+// have had their markers or later sequences.
 func (s *StateMachine) jump(offset int64) {
 	s.log.StageJump(offset)
 	s.epochs = nil

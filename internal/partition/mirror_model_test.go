@@ -84,7 +84,8 @@ func (s *sourceLog) fetch(t *rapid.T, from int64) (f Fetched, records map[int64]
 		if b.next <= max(from, s.start) {
 			continue
 		}
-		if f.Batches = append(f.Batches, b.bytes()...); len(f.Batches) > room {
+		f.Batches = append(f.Batches, b.bytes()...)
+		if len(f.Batches) > room {
 			f.Batches = f.Batches[:room]
 			break
 		}

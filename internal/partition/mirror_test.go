@@ -2,7 +2,6 @@ package partition
 
 import (
 	"bytes"
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -15,12 +14,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/crc"
-	"chronik/internal/ident"
 	"chronik/internal/raftgroup"
 	"chronik/internal/record"
 	"chronik/internal/testkit"
 	"chronik/internal/ticket"
-	"chronik/internal/transport/transporttest"
 	"chronik/internal/vfs"
 )
 
@@ -396,27 +393,8 @@ func TestFailedApplyOfMirror(t *testing.T) {
 // snapshot. After the switch all have the same records, and the leader's epoch is above those of the source.
 func TestMirrorInAGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := transporttest.NewNetwork(1)
-		defer net.Close()
-		var members []raftgroup.Member
-		for id := ident.NodeID(1); id <= 3; id++ {
-			members = append(members, raftgroup.Member{Replica: ident.ReplicaID(10 + id), Node: id, Store: storeOf(id)})
-		}
-		nodes := make(map[ident.NodeID]*node)
-		for _, m := range members {
-			n := boot(t, net, m.Node, vfs.NewCrashableMem(), nil)
-			must(t, n.host.Create([]raftgroup.Spec{{
-				Group: orders, Replica: m.Replica, Name: "orders-0", Key: "aa-0", Members: members,
-				FirstTerm: mirrorTerm,
-			}}))
-			n.host.Start(orders)
-			nodes[m.Node] = n
-		}
-		defer func() {
-			for _, n := range nodes {
-				n.stop(context.Background())
-			}
-		}()
+		net, nodes, stop := startGroup(t, mirrorTerm)
+		defer stop()
 		leader := func() (found *node) {
 			eventually(t, "a leader", func() bool {
 				for _, found = range nodes {
@@ -441,7 +419,7 @@ func TestMirrorInAGroup(t *testing.T) {
 		disk := away.kill(net)
 		delete(nodes, away.id)
 		follow(1000, 1600)
-		nodes[away.id] = boot(t, net, away.id, disk, nil)
+		nodes[away.id] = boot(t, net, away.id, disk)
 		eventually(t, "the node is back", func() bool { return nodes[away.id].partition().HighWatermark() == 1600 })
 		if st := nodes[away.id].host.Replica(orders).Status(); st.SnapshotsInstalled == 0 {
 			t.Errorf("it has not received a snapshot: %+v", st)
@@ -477,12 +455,12 @@ func FuzzMirror(f *testing.F) {
 			b = b[h.Size():]
 		}
 		p, r := newMirror(t)
-		next, err := p.Mirror(Fetched{Start: start, Batches: batches}, func(err error) {
-			if errors.Is(err, ErrSourceEpoch) {
-				t.Skip(err)
-			}
-			must(t, err)
-		})
+		var applied error
+		next, err := p.Mirror(Fetched{Start: start, Batches: batches}, func(err error) { applied = err })
+		if errors.Is(applied, ErrSourceEpoch) {
+			next, applied = 0, nil // the entry has no effect
+		}
+		must(t, applied)
 		if err == nil && next != p.HighWatermark() {
 			t.Fatalf("the next offset is %d, the log ends at %d", next, p.HighWatermark())
 		}

@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"context"
 	"errors"
 	"path"
 	"strings"
@@ -45,20 +44,9 @@ type trio struct {
 func inTrio(t *testing.T, test func(g *trio)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		g := &trio{t: t, net: transporttest.NewNetwork(1), nodes: map[ident.NodeID]*node{}}
-		defer g.net.Close()
-		var members []raftgroup.Member
-		for id := ident.NodeID(1); id <= 3; id++ {
-			members = append(members, raftgroup.Member{Replica: ident.ReplicaID(10 + id), Node: id, Store: storeOf(id)})
-		}
-		for id := ident.NodeID(1); id <= 3; id++ {
-			g.nodes[id] = boot(t, g.net, id, vfs.NewCrashableMem(), members)
-		}
-		defer func() {
-			for _, n := range g.nodes {
-				n.stop(context.Background())
-			}
-		}()
+		net, nodes, stop := startGroup(t, 0)
+		defer stop()
+		g := &trio{t: t, net: net, nodes: nodes}
 		eventually(t, "node 1 leads", func() bool {
 			for _, n := range g.nodes {
 				n.host.Replica(orders).TransferLeadership(11)
@@ -103,7 +91,7 @@ func (g *trio) restartAll() {
 		disks[id] = n.kill(g.net)
 	}
 	for id, disk := range disks {
-		g.nodes[id] = boot(g.t, g.net, id, disk, nil)
+		g.nodes[id] = boot(g.t, g.net, id, disk)
 	}
 }
 

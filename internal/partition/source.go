@@ -58,7 +58,7 @@ func (p *Partition) EndMirror(ctx context.Context, end int64) error {
 // that cannot be copied.
 //
 // Otherwise done is called exactly once, perhaps before Mirror returns, and must not block. Its errors are those of
-// Append, ErrNoMirror, ErrMirrorEnd and ErrSourceEpoch. After one of them, the later answers fail, too.
+// Append, ErrNoMirror, ErrMirrorEnd and ErrSourceEpoch. The caller then asks for the high watermark again.
 func (p *Partition) Mirror(f Fetched, done func(error)) (next int64, err error) {
 	lead := p.leading()
 	if lead == nil {

@@ -195,7 +195,7 @@ func cleanAll(ctx context.Context, t *testing.T, adm *kadm.Client, cl *kgo.Clien
 	}, topic)
 	must(t, err)
 	for string(fetchFrom(t, cl, 0, 0).RecordBatches) == first {
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // segment.ms: the next record begins a segment, and Kafka may clean those before
 		must(t, cl.ProduceSync(ctx, kgo.KeyStringRecord("roll", "now")).FirstErr())
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"chronik/cmd/chronik/clientfile"
+	"chronik/internal/clientfile"
 	"chronik/internal/hint"
 )
 

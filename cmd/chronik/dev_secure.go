@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/cmd/chronik/clientfile"
 	"chronik/cmd/chronik/devcluster"
+	"chronik/internal/clientfile"
 	"chronik/internal/operate"
 )
 

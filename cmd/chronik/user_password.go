@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"chronik/cmd/chronik/clientfile"
+	"chronik/internal/clientfile"
 	"chronik/internal/operate"
 	"chronik/internal/sasl"
 	"chronik/internal/textfile"

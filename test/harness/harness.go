@@ -24,8 +24,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/cmd/chronik/clientfile"
 	"chronik/internal/admin"
+	"chronik/internal/clientfile"
 )
 
 // Node is a node as dev.json names it.

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"path/filepath"
 
-	"chronik/cmd/chronik/clientfile"
+	"chronik/internal/clientfile"
 )
 
 // ClientFile returns the path of the administrator's client file of a cluster with Options.Secure.

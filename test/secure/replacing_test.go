@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/cmd/chronik/clientfile"
+	"chronik/internal/clientfile"
 	"chronik/test/harness"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/cmd/chronik/clientfile"
+	"chronik/internal/clientfile"
 	"chronik/test/harness"
 )
 

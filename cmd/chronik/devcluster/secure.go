@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"chronik/cmd/chronik/clientfile"
 	"chronik/internal/certs"
+	"chronik/internal/clientfile"
 	"chronik/internal/ident"
 )
 

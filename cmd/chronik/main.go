@@ -181,7 +181,7 @@ func newRoot() *cobra.Command {
 		newCompletion(),
 		newCert(),
 	)
-	root.AddCommand(newUser(), newSecurity())
+	root.AddCommand(newUser(), newSecurity(), newMirror())
 	addExamples(root)
 	completeAll(root)
 	wrapUsage(root)

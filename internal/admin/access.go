@@ -50,6 +50,7 @@ const (
 	readTopic             // Describe Cluster, and Read on the topic that the parameter topic names
 	alter                 // Alter Cluster
 	superuser
+	administrator // a superuser; without logins at this address, a client that needs none for Kafka requests either
 )
 
 // guard refuses requests without the right.
@@ -64,7 +65,7 @@ type guard struct {
 // allows reports whether the sender of a request has a right, and returns the sender. Otherwise it returns the status
 // and the text of the answer.
 func (g *guard) allows(r *http.Request, n need) (c *wire.Client, code int, reason string) {
-	if g.access == nil && n == anyUser {
+	if g.access == nil && (n == anyUser || n == administrator) {
 		return g.anonymous(r)
 	}
 	if g.access == nil || n == anybody {

@@ -31,6 +31,7 @@ func (f *fake) Cluster() Cluster               { return Cluster{} }
 func (f *fake) Replicas() Replicas             { return Replicas{} }
 func (f *fake) Health(context.Context) Health  { return Health{} }
 
+func (f *fake) Mirrors() (Mirrors, error)         { return nil, ErrUnavailable }
 func (f *fake) Overview(context.Context) Overview { return Overview{} }
 
 func (f *fake) History(_ context.Context, since int64) History {

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"net/netip"
+	"slices"
 	"strconv"
 	"time"
 
@@ -107,6 +108,8 @@ type Source interface {
 	// Compact starts to compact the partitions of the topic that this node leads, or one of them (-1: all). With wait
 	// it returns after the passes.
 	Compact(ctx context.Context, topic string, partition int32, wait bool) (Compactions, error)
+	// Mirrors returns the cluster's mirrors, or an error while the node starts.
+	Mirrors() (Mirrors, error)
 }
 
 // Server serves a Source over HTTP.
@@ -204,7 +207,7 @@ func NewServer(opt Options) *Server {
 		operating: make(chan struct{}, maxOperating),
 	}
 	mux := http.NewServeMux()
-	for _, r := range append(s.routes(), s.operatorRoutes()...) {
+	for _, r := range slices.Concat(s.routes(), s.operatorRoutes(), s.mirrorRoutes()) {
 		mux.HandleFunc(r.pattern, s.guard.protect(r.needs, r.serve))
 	}
 	s.http = &http.Server{

@@ -120,6 +120,9 @@ func (c cluster) Enlist(ctx context.Context, e txn.Enlist) (ticket.Ticket, error
 	return c.s.txns.Enlist(ctx, e)
 }
 
+// Mirrors implements kafka.Cluster.
+func (c cluster) Mirrors() kafka.Mirrors { return c.s.mirrors }
+
 func (c cluster) DiskBytes() (total, free int64) { return c.s.disk.Size() }
 
 func (c cluster) Full() bool { return c.s.disk.Full() }

@@ -34,6 +34,10 @@ func (c controlled) Led() []controller.Led {
 	return out
 }
 
+func (c controlled) CutOff(group ident.GroupID, node ident.NodeID) bool {
+	return c.s.mirrors.CutOff(group, node)
+}
+
 func (c controlled) Registration() (*metadata.RegisterBroker, error) {
 	return c.s.member.Registration()
 }

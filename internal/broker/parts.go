@@ -13,6 +13,7 @@ import (
 	"chronik/internal/gossip"
 	"chronik/internal/ident"
 	"chronik/internal/membership"
+	"chronik/internal/mirror"
 	"chronik/internal/observe"
 	"chronik/internal/peers"
 	"chronik/internal/raftgroup"
@@ -34,6 +35,7 @@ func (s *session) openGroups() error {
 	if err := s.makeHost(); err != nil {
 		return err
 	}
+	s.makeMirrors()
 	s.makeRooms()
 	s.makeMethods()
 	return s.host.OpenAll(s.openFunc)
@@ -100,6 +102,22 @@ func (s *session) makeHost() error {
 	return nil
 }
 
+func (s *session) makeMirrors() {
+	s.mirrors = mirror.New(mirror.Options{
+		Node: s.node, Log: s.log, Wall: s.b.opt.Wall, Clients: s.cfg.Mirror.Clients, Dial: s.b.opt.Net.Dial,
+		Metadata: s.meta, Leaders: s.leaders, Serving: s.registry, Host: s.host, Peers: s.peers,
+		Submit: cluster{s}.Submit, ReadMetadata: cluster{s}.ReadMetadata, Alive: cluster{s}.Alive,
+		Replication: int16(s.cfg.Cluster.ReplicationFactor), OffsetsRetention: s.cfg.Group.OffsetsRetention,
+		HeldBytes: requestMemory / 8, DiskFull: s.disk.Full, Settle: s.settle, Life: s.life,
+		Settings: func(own map[string]string) topicconfig.Values {
+			return topicconfig.Effective(s.topicSettings, s.meta.Image().TopicDefaults(), own)
+		},
+		Yield: func() *transfer.Yield {
+			return transfer.NewYield(s.b.traffic.Waits(), int64(s.cfg.Snapshot.YieldBytesPerSecond))
+		},
+	})
+}
+
 // makeRooms makes the parts that work with the groups.
 func (s *session) makeRooms() {
 	s.controller = controller.New(controller.Options{
@@ -158,5 +176,6 @@ func (s *session) makeRooms() {
 		Host: s.host, Serving: s.registry, Transport: s.tr, Peers: s.peers, Server: s.server, Receiver: s.receiver,
 		Controller: s.controller, Audit: s.audit, Certificates: s.b.certs, Member: s.member, Disk: s.disk,
 		Damage: s.b.damage, Cleaner: s.upkeep.Cleaner, Backup: s.backup, Txns: s.txns, Lag: s.lag, Starting: s.starting,
+		Mirrors: s.mirrors,
 	})
 }

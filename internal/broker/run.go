@@ -19,9 +19,6 @@ import (
 	"chronik/internal/wire"
 )
 
-// requestMemory bounds the bytes of Kafka requests in flight.
-const requestMemory = 256 << 20
-
 // responseMemory bounds the bytes of records on their way to Kafka clients.
 const responseMemory = 128 << 20
 
@@ -149,6 +146,7 @@ func (s *session) start(ctx context.Context) error {
 	s.member.PublishListeners(ctx, furtherListeners(s.cfg))
 	s.tasks.Go(func() { s.upkeep.Run(ctx) })
 	s.tasks.Go(func() { s.txns.Run(ctx) })
+	s.tasks.Go(func() { s.mirrors.Run(ctx) })
 	s.tasks.Go(func() { s.member.WatchSuccessor(ctx) })
 	if err := s.backup.Open(); err != nil {
 		return err

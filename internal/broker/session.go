@@ -22,6 +22,7 @@ import (
 	"chronik/internal/leaders"
 	"chronik/internal/membership"
 	"chronik/internal/metadata"
+	"chronik/internal/mirror"
 	"chronik/internal/observe"
 	"chronik/internal/peers"
 	"chronik/internal/raftgroup"
@@ -36,6 +37,9 @@ import (
 	"chronik/internal/upkeep"
 	"chronik/internal/wire"
 )
+
+// requestMemory bounds the bytes of Kafka requests in flight.
+const requestMemory = 256 << 20
 
 // storage has the parts of a session that use the node's disk.
 type storage struct {
@@ -89,6 +93,7 @@ type session struct {
 	txns       *txnlink.Link
 	backup     *backup.Backup
 	upkeep     *upkeep.Upkeep
+	mirrors    *mirror.Mirrors
 	space      *diskguard.Space
 	lag        *consumerlag.Lag
 	history    *traffic.History

@@ -79,6 +79,13 @@ func (v view) Compact(ctx context.Context, topic string, partition int32, wait b
 // errStarting is the answer to requests that only a node that serves clients can carry out.
 var errStarting = fmt.Errorf("the node is starting: %w", admin.ErrUnavailable)
 
+func (v view) Mirrors() (admin.Mirrors, error) {
+	if s := v.b.session(); s.serving.Load() {
+		return s.mirrors, nil
+	}
+	return nil, errStarting
+}
+
 func (v view) Security() admin.Security { return v.b.session().clients.Security() }
 
 func (v view) Disconnect(ctx context.Context, user string) (admin.Disconnected, error) {

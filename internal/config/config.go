@@ -23,6 +23,7 @@ type Config struct {
 	Group       Group
 	Txn         Txn
 	Topic       Topic
+	Mirror      Mirror
 	Log         Log
 
 	// origins has the origin of each value that is not the default, by the name of the setting.
@@ -142,6 +143,11 @@ type Raftlog struct {
 type Group struct {
 	Partitions       int
 	OffsetsRetention time.Duration
+}
+
+// Mirror is the section mirror.
+type Mirror struct {
+	Clients string
 }
 
 // Txn is the section txn.

@@ -241,6 +241,10 @@ var settings = []setting{
 		"producer compressed it. `message.max.bytes` and `max.message.bytes` take precedence."+sameOnEveryNode,
 		func(c *Config) *Size { return &c.Topic.MaxMessageBytes }),
 
+	textSetting("mirror.clients", "", "A directory with the client file of each mirror whose source needs TLS or a "+
+		"login: `NAME.properties` for the mirror NAME. The node reads a file for each new connection.",
+		func(c *Config) *string { return &c.Mirror.Clients }),
+
 	enumSetting("log.level", "info", "The lowest level of log messages.",
 		func(c *Config) *string { return &c.Log.Level }, "debug", "info", "warn", "error"),
 	enumSetting("log.format", "text", "The format of log messages: `key=value`, or one JSON object per line.",

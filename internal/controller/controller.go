@@ -39,6 +39,8 @@ type Broker interface {
 	Serving() bool
 	// Led lists the partitions whose groups this node leads.
 	Led() []Led
+	// CutOff reports whether a node does not reach the source of the mirror to which a group belongs.
+	CutOff(group ident.GroupID, node ident.NodeID) bool
 	// Registration returns the command that registers this node in the metadata.
 	Registration() (*metadata.RegisterBroker, error)
 
@@ -113,7 +115,7 @@ func New(opt Options) *Controller {
 	v.away.set(opt.Node, true) // no connection leads to the node itself
 	w := &work{wake: make(chan struct{}, 1)}
 	c := &Controller{view: v, work: w, opt: opt, inSync: newSyncState(), dialed: map[ident.NodeID]string{}}
-	c.leaderships = &leaderships{view: v, peers: c, balance: opt.BalanceLeaders}
+	c.leaderships = &leaderships{view: v, peers: c, balance: opt.BalanceLeaders, cutOff: opt.Broker.CutOff}
 	c.replicas = &replicas{
 		view: v, work: w, commands: c, broker: opt.Broker, store: opt.Store, raftlog: opt.Log, host: opt.Host,
 		current: opt.Current,

@@ -43,7 +43,8 @@ type handOver struct {
 type leaderships struct {
 	*view
 	peers
-	balance bool // Options.BalanceLeaders
+	balance bool                                   // Options.BalanceLeaders
+	cutOff  func(ident.GroupID, ident.NodeID) bool // Broker.CutOff
 }
 
 // peers asks other nodes.
@@ -57,7 +58,8 @@ type peers interface {
 // this node drains, all leaderships go to the next voters that can lead.
 //
 // Leadership does not go back and forth with watchReach: the preferred leader must reach every member that this node
-// reaches. Nor does it with a full disk: a node that refuses records gets no leadership.
+// reaches. Nor does it with a full disk: a node that refuses records gets no leadership. Nor with a
+// node that does not reach the source of a mirror.
 func (l *leaderships) followPreferred(ctx context.Context) {
 	tried := map[ident.GroupID]handOvers{}
 	var returned time.Time // when leaderships returned last
@@ -118,7 +120,10 @@ func (l *leaderships) misplaced(ctx context.Context, img *metadata.Image, leave 
 		st := r.Status()
 		to := nextLeader(img.Partition(r.Group()), l.node, leave, l.gone, func(id ident.ReplicaID) bool {
 			f := followerOf(st, id)
-			return f != nil && (leave || l.away.connectedFor(f.Node) >= settleAfter) && check.unfit(st, *f) == ""
+			if f == nil || !leave && (l.away.connectedFor(f.Node) < settleAfter || l.cutOff(r.Group(), f.Node)) {
+				return false
+			}
+			return check.unfit(st, *f) == ""
 		})
 		if to != 0 && st.Role == raftgroup.RoleLeader {
 			due = append(due, handOver{replica: r, term: st.Term, to: *followerOf(st, to)})

@@ -69,6 +69,7 @@ type Coordinator struct {
 	txnRequests
 	adminRequests
 	sweeper
+	following
 	sm *StateMachine
 }
 
@@ -93,6 +94,7 @@ func New(r shard.Replica, sm *StateMachine, opt Options) *Coordinator {
 		offsetRequests: offsetRequests{commits, sm, live},
 		txnRequests:    txnRequests{committer: commits, sm: sm, live: live},
 		adminRequests:  adminRequests{lead, sm, live},
+		following:      following{lead, sm, live},
 		sweeper: sweeper{
 			leadership: lead, sm: sm, live: live, retention: opt.OffsetsRetention, interval: opt.RetentionInterval,
 			turn: make(chan struct{}, 1),

@@ -26,6 +26,7 @@
 //	offsetRequests  committed offsets, and txnRequests those of transactions
 //	adminRequests   answers for operators
 //	sweeper         deletes what has expired, and the offsets of deleted topics
+//	following       the offsets that a consumer group has in the source of a mirror
 //
 // # What survives a change of leader
 //

@@ -21,6 +21,8 @@ const (
 	kindMarkers     entryKind = 6 // ends of transactions
 	kindDropOffsets entryKind = 7 // offsets of deleted topics that have pending offsets
 	kindForget      entryKind = 8 // producers without an open transaction
+	// kindFollow is written only if all nodes know it (metadata.MirrorEntries).
+	kindFollow entryKind = 9 // offsets of one consumer group in the source of a mirror
 )
 
 // Offset is a committed offset.

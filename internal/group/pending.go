@@ -154,6 +154,7 @@ func (s *state) count(group string, offsets, pending int) {
 	}
 	g.offsets += offsets
 	g.pending += pending
+	g.followed = g.followed && g.offsets > 0 && g.pending == 0
 	if g == (groupState{}) {
 		s.groups.Delete(group)
 		return

@@ -24,9 +24,14 @@ import (
 //	uvarint producers, uvarint pending offsets
 //	each producer, by id: id, time, last ended number, whether a transaction is open, its ticket, the producer's epoch
 //	each pending offset, by group, topic, partition and age: as above, then its producer
+//
+// A shard with followed offsets has version 3. It has the part of version 2, perhaps without producers, and then these:
+//
+//	uvarint consumer groups that follow the source of a mirror
+//	the id of each, in order
 const (
 	stateMagic   = "CHRKGRP" // the version follows as a digit
-	stateVersion = 2
+	stateVersion = 3
 	stateEnd     = "END"
 )
 
@@ -40,14 +45,21 @@ func (s *state) WriteTo(w io.Writer) (int64, error) {
 		return err == nil
 	}
 	metas := 0
-	s.groups.Scan(func(_ string, g *groupState) bool {
+	var followed []string
+	s.groups.Scan(func(id string, g *groupState) bool {
 		if g.meta != nil {
 			metas++
+		}
+		if g.followed {
+			followed = append(followed, id)
 		}
 		return true
 	})
 	version := byte('1')
-	if s.producers.Len() > 0 {
+	switch {
+	case len(followed) > 0:
+		version = '3'
+	case s.producers.Len() > 0:
 		version = '2'
 	}
 	b := binary.AppendVarint(append([]byte(stateMagic), version), s.nowMs)
@@ -60,8 +72,14 @@ func (s *state) WriteTo(w io.Writer) (int64, error) {
 		b = appendOffset(b[:0], key, o)
 		return put(b)
 	})
-	if version == '2' {
+	if version >= '2' {
 		s.writeTransactions(put)
+	}
+	if version == '3' {
+		put(binary.AppendUvarint(b[:0], uint64(len(followed))))
+		for _, id := range followed {
+			put(codec.AppendBytes(b[:0], id))
+		}
 	}
 	put([]byte(stateEnd))
 	return total, bw.Flush()
@@ -110,7 +128,7 @@ func readState(blob []byte) (*state, error) {
 	r.Magic(stateMagic)
 	at := r.Offset()
 	version := r.U8("version")
-	if version != '1' && !r.Failed() {
+	if version != '1' && version != '2' && !r.Failed() {
 		if err := codec.CheckVersion(int(version)-'0', stateVersion); err != nil {
 			r.Fail(at, "%w", err)
 		}
@@ -143,8 +161,11 @@ func readState(blob []byte) (*state, error) {
 		s.count(k.group, 1, 0)
 		last = k
 	}
-	if version == '2' {
-		s.readTransactions(&r)
+	if version >= '2' {
+		s.readTransactions(&r, version)
+	}
+	if version == '3' {
+		s.readFollowed(&r)
 	}
 	r.Magic(stateEnd)
 	if err := r.End(); err != nil {
@@ -170,10 +191,10 @@ func readOffset(r *reader, last offsetKey) (offsetKey, *Offset) {
 }
 
 // readTransactions reads the part of version 2.
-func (s *state) readTransactions(r *reader) {
+func (s *state) readTransactions(r *reader, version byte) {
 	at := r.Offset()
 	producers, pending := r.Uvarint("number of producers"), r.Uvarint("number of pending offsets")
-	if producers == 0 {
+	if producers == 0 && version == '2' {
 		r.Fail(at, "version 2 without producers")
 	}
 	last := int64(-1)
@@ -215,5 +236,22 @@ func (s *state) readTransactions(r *reader) {
 			s.count(k.group, 0, 1)
 		}
 		before = k
+	}
+}
+
+// readFollowed reads the part of version 3.
+func (s *state) readFollowed(r *reader) {
+	at, last := r.Offset(), ""
+	n := r.CountUvarint(1, "number of followed groups")
+	if n == 0 {
+		r.Fail(at, "version 3 without followed groups")
+	}
+	for i := range n {
+		at = r.Offset()
+		id := r.str("followed group")
+		if i > 0 && id <= last || !s.markFollowed(id) {
+			r.Fail(at, "the followed group %q is out of order, or has no offsets", id)
+		}
+		last = id
 	}
 }

@@ -32,6 +32,8 @@ type state struct {
 type groupState struct {
 	meta             *Group // nil: it never had members
 	offsets, pending int
+	// followed: it has offsets, and they are those of a mirror's source.
+	followed bool
 }
 
 func (g *groupState) protocolType() string {
@@ -124,6 +126,7 @@ func (s *state) commit(group string, cs []committed) {
 	if old != nil {
 		g = *old
 	}
+	g.followed = false
 	for i := range cs {
 		o := cs[i].offset
 		k := offsetKey{group, cs[i].topic, cs[i].partition}
@@ -151,7 +154,7 @@ func (s *state) put(meta *Group) {
 		}
 		g = *old
 	}
-	g.meta = meta
+	g.meta, g.followed = meta, g.followed && len(meta.Members) == 0
 	s.groups.Set(meta.ID, &g)
 }
 
@@ -200,10 +203,10 @@ func (s *state) deleteCommitted(k offsetKey, match func(*Offset) bool) {
 }
 
 // apply applies one entry. An entry that does not decode changes nothing. One that the state does not allow
-// changes only the time and returns errKept, errEnded, errOtherOpen or errOldGeneration.
+// changes only the time and returns errKept, errEnded, errOtherOpen, errOldGeneration or ErrHere.
 func (s *state) apply(data []byte) error {
 	r := newReader(data)
-	kind, nowMs := shard.ReadHeader(&r.Reader, kindForget)
+	kind, nowMs := shard.ReadHeader(&r.Reader, kindFollow)
 	err := r.Err()
 	if err != nil {
 		return err
@@ -255,6 +258,12 @@ func (s *state) apply(data []byte) error {
 			for _, f := range fs {
 				s.forget(f.producer, f.ended)
 			}
+		}
+	case kindFollow:
+		giveBack := r.Flag("give back")
+		group, cs := readCommits(&r, nowMs)
+		if err = r.End(); err == nil {
+			refused = s.follow(group, cs, giveBack)
 		}
 	}
 	if err != nil {

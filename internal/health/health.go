@@ -34,6 +34,8 @@ const (
 	Moving             = "moving"              // partitions whose replicas move
 	Stalled            = "stalled"             // partitions whose replicas should move and cannot
 	CompactionFails    = "compaction_fails"    // partitions that are not compacted because of errors
+	MirrorStopped      = "mirror_stopped"      // topics whose copy needs an operator
+	MirrorWaits        = "mirror_waits"        // partitions that get nothing from their source
 	DifferentVersions  = "different_version"   // nodes with different versions
 	AdminAddress       = "admin_address"       // admin addresses that are only reached on the node's own machine
 )
@@ -61,6 +63,7 @@ func judge(v *View, answers []Answer) admin.Health {
 	add(v.moveProblems()...)
 	add(v.fewReplicas()...)
 	add(v.compactionProblems()...)
+	add(v.mirrorProblems()...)
 	add(v.storeProblems(answers)...)
 	add(damageNotes(answers)...)
 	add(versionNote(h.Nodes)...)

@@ -48,6 +48,8 @@ type produce struct {
 	reply replyFunc
 	// forbidden: the client may not use the transactional id.
 	forbidden error
+	// parked: a batch waits for a mirror, which has a copy of it.
+	parked bool
 	// pending is 1 for the request itself plus 1 for each batch in progress.
 	// The goroutine that decrements it to 0 replies.
 	pending atomic.Int64
@@ -81,6 +83,9 @@ func produceRecords(
 	c.appendTxn()
 	c.forgetRecords()
 	r.Release() // Append has copied the batches
+	if c.parked {
+		r.Park()
+	}
 	c.done()
 }
 
@@ -152,6 +157,9 @@ func (c *produce) partition(
 	}
 	if batch.Bytes() == nil { // an old client's empty message set
 		return
+	}
+	if mp.FirstTerm != 0 {
+		p = gated{p, mp, c}
 	}
 	opt := partition.AppendOptions{
 		Acks:    c.req.Acks,

@@ -329,11 +329,14 @@ func (f *fetch) readPart(ctx context.Context, fp *fetchPart) error {
 	if end == fp.seen {
 		return nil
 	}
-	if fp.ask.lastEpoch >= partition.FirstEpoch && f.req.Version >= 12 && f.diverges(fp) {
+	if f.req.Version >= 12 && f.diverges(fp) {
 		return nil
 	}
 	offset := fp.ask.offset
 	if offset > fp.p.HighWatermark() {
+		if waits, err := f.isAhead(fp); waits || err != nil {
+			return err
+		}
 		if err := f.confirmHigh(ctx, fp); err != nil {
 			return err
 		}
@@ -348,6 +351,20 @@ func (f *fetch) readPart(ctx context.Context, fp *fetchPart) error {
 		return nil
 	}
 	return f.take(fp)
+}
+
+// isCopy reports whether a source still decides about the records of the partition.
+func (f *fetch) isCopy(fp *fetchPart) bool {
+	return fp.mp.FirstTerm != 0 && isCopy(f.img.Topic(fp.mp.Topic), fp.p)
+}
+
+// isAhead reports whether the client waits at an offset that the copy has not reached yet (rule M8).
+func (f *fetch) isAhead(fp *fetchPart) (bool, error) {
+	if !f.isCopy(fp) {
+		return false, nil
+	}
+	fp.marks()
+	return f.h.cluster.Mirrors().Ahead(fp.mp, fp.ask.offset)
 }
 
 // take reads as many batches as fit into the response, in the format of the request's version. The first batch of the
@@ -431,7 +448,14 @@ func (fp *fetchPart) marks() {
 // diverges reports whether the client's last epoch ended before its offset. The answer
 // then has the end of the epoch, from which the client must read again.
 func (f *fetch) diverges(fp *fetchPart) bool {
-	epoch, end := fp.p.EpochEndOffset(fp.ask.lastEpoch)
+	last := fp.ask.lastEpoch
+	if last < 0 || last < partition.FirstEpoch && fp.mp.FirstTerm == 0 { // rule M3
+		return false
+	}
+	if f.isCopy(fp) && last >= fp.p.LastEpoch() {
+		return false // the epoch may go on in the source (rule M8)
+	}
+	epoch, end := fp.p.EpochEndOffset(last)
 	if epoch < 0 || end < 0 {
 		return false // older than anything kept: the offset decides
 	}

@@ -226,7 +226,7 @@ func (h *topicRequests) autoCreate(
 			continue
 		}
 		cmd.Topics = append(cmd.Topics, metadata.NewTopic{
-			Name: *name, ID: newTopicID(),
+			Name: *name, ID: metadata.NewTopicID(),
 			Partitions: c.DefaultPartitions, ReplicationFactor: c.ReplicationFactor, ClampReplication: true,
 		})
 	}
@@ -235,6 +235,9 @@ func (h *topicRequests) autoCreate(
 	}
 	ctx, cancel := context.WithTimeout(ctx, autoCreateWait)
 	defer cancel()
+	if h.leaveToMirrors(ctx, img, cmd, refused); len(cmd.Topics) == 0 {
+		return refused
+	}
 	created, err := submit[metadata.CreateTopicsResult](ctx, h.commands, r.Client(), cmd)
 	if err != nil {
 		h.log.Warn("topics not created on demand", "topics", len(cmd.Topics), "err", err)
@@ -257,6 +260,26 @@ func (h *topicRequests) autoCreate(
 	}
 	h.awaitLeaders(ctx, names)
 	return refused
+}
+
+// leaveToMirrors removes the topics that the source of a mirror has from a command (rule M21).
+func (h *topicRequests) leaveToMirrors(
+	ctx context.Context, img *metadata.Image, cmd *metadata.CreateTopics, refused map[string]error,
+) {
+	if len(img.Mirrors()) == 0 {
+		return
+	}
+	defer waits(ctx)()
+	ctx, cancel := context.WithTimeout(ctx, autoCreateWait*2/3)
+	defer cancel()
+	var names []string
+	for i := range cmd.Topics {
+		names = append(names, cmd.Topics[i].Name)
+	}
+	for _, name := range h.cluster.Mirrors().Claims(ctx, names) {
+		refused[name] = kerr.LeaderNotAvailable // the client asks again
+	}
+	cmd.Topics = slices.DeleteFunc(cmd.Topics, func(t metadata.NewTopic) bool { return refused[t.Name] != nil })
 }
 
 // showReassignment puts the replicas of a reassignment into a partition of Metadata. Those that are added are not in

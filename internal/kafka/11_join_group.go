@@ -18,10 +18,17 @@ import (
 //	v8  the reason to join
 //	v9  SkipAssignment for the leader
 //
-// The answer comes at the end of the rebalance, from the coordinator.
+// The answer comes at the end of the rebalance, from the coordinator. The first member of a consumer group may
+// wait before that, until its consumer group has left the source of a mirror.
 
 func joinGroup(h *groupRequests, ctx context.Context, r *wire.Request, req *kmsg.JoinGroupRequest, reply replyFunc) {
 	c, err := h.coordinator(r, req.Group)
+	if err == nil && req.MemberID == "" && len(h.cluster.Image().Mirrors()) > 0 {
+		r.GiveBack()
+		done := waits(ctx)
+		err = h.cluster.Mirrors().AwaitArrival(ctx, req)
+		done()
+	}
 	if err != nil {
 		resp := req.ResponseKind().(*kmsg.JoinGroupResponse)
 		resp.ErrorCode, resp.Generation, resp.MemberID = h.code(r.Key, err), -1, req.MemberID

@@ -90,7 +90,7 @@ func (h *topicRequests) createFailed(key int16, wt *kmsg.CreateTopicsResponseTop
 
 // newTopic checks one topic of the request and fills in the defaults.
 func (h *topicRequests) newTopic(rt *kmsg.CreateTopicsRequestTopic) (metadata.NewTopic, error) {
-	nt := metadata.NewTopic{Name: rt.Topic, ID: newTopicID()}
+	nt := metadata.NewTopic{Name: rt.Topic, ID: metadata.NewTopicID()}
 	if err := checkNewTopicName(rt.Topic); err != nil {
 		return nt, err
 	}

@@ -67,6 +67,10 @@ func (h *offsetRequests) deleteBefore(
 	if err != nil {
 		return -1, err
 	}
+	if t.Copy.Live() && !p.MirrorEnded() {
+		defer waits(ctx)()
+		return h.cluster.Mirrors().DeleteRecords(ctx, t, req.Partition, req.Offset)
+	}
 	offset, high := req.Offset, p.HighWatermark()
 	if offset == upToHighWatermark {
 		offset = high

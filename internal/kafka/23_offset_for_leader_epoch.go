@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/metadata"
+	"chronik/internal/partition"
 	"chronik/internal/wire"
 )
 
@@ -17,44 +18,58 @@ import (
 //	v4  flexible
 
 func offsetForLeaderEpoch(
-	h *offsetRequests, _ context.Context, r *wire.Request, req *kmsg.OffsetForLeaderEpochRequest,
+	h *offsetRequests, ctx context.Context, r *wire.Request, req *kmsg.OffsetForLeaderEpochRequest,
 ) kmsg.Response {
-	resp := req.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)
 	img := h.cluster.Image()
+	var all, ofSources []*partition.EpochEnd
 	for i := range req.Topics {
 		rt := &req.Topics[i]
-		wt := kmsg.NewOffsetForLeaderEpochResponseTopic()
-		wt.Topic = rt.Topic
 		t, err := h.topic(r, img, rt.Topic, metadata.TopicID{}, false)
 		for j := range rt.Partitions {
+			e := &partition.EpochEnd{Asked: rt.Partitions[j].LeaderEpoch, Err: err}
+			if err == nil && !h.epochEnd(t, &rt.Partitions[j], e) {
+				ofSources = append(ofSources, e)
+			}
+			all = append(all, e)
+		}
+	}
+	if len(ofSources) > 0 {
+		done := waits(ctx)
+		h.cluster.Mirrors().EpochEnds(ctx, ofSources)
+		done()
+	}
+	resp := req.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)
+	for i := range req.Topics {
+		wt := kmsg.NewOffsetForLeaderEpochResponseTopic()
+		wt.Topic = req.Topics[i].Topic
+		for _, rp := range req.Topics[i].Partitions {
 			wp := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
-			wp.Partition = rt.Partitions[j].Partition
-			perr := err
-			if perr == nil {
-				perr = h.epochEnd(t, &rt.Partitions[j], &wp)
+			wp.Partition, wp.LeaderEpoch, wp.EndOffset = rp.Partition, all[0].Epoch, all[0].End
+			if err := all[0].Err; err != nil {
+				wp.ErrorCode, wp.LeaderEpoch, wp.EndOffset = h.code(r.Key, err), -1, -1
 			}
-			if perr != nil {
-				wp.ErrorCode = h.code(r.Key, perr)
-				wp.LeaderEpoch, wp.EndOffset = -1, -1
-			}
-			wt.Partitions = append(wt.Partitions, wp)
+			wt.Partitions, all = append(wt.Partitions, wp), all[1:]
 		}
 		resp.Topics = append(resp.Topics, wt)
 	}
 	return resp
 }
 
+// epochEnd answers for one partition. It returns false if the source of a mirror has the answer (rule M8).
 func (h *offsetRequests) epochEnd(
-	t *metadata.Topic, req *kmsg.OffsetForLeaderEpochRequestTopicPartition,
-	resp *kmsg.OffsetForLeaderEpochResponseTopicPartition,
-) error {
-	_, p, err := h.leader(t, req.Partition)
-	if err != nil {
-		return err
+	t *metadata.Topic, req *kmsg.OffsetForLeaderEpochRequestTopicPartition, e *partition.EpochEnd,
+) bool {
+	mp, p, err := h.leader(t, req.Partition)
+	if err == nil {
+		err = checkEpoch(p, req.CurrentLeaderEpoch)
 	}
-	if err := checkEpoch(p, req.CurrentLeaderEpoch); err != nil {
-		return err
+	if e.Err = err; err != nil {
+		return true
 	}
-	resp.LeaderEpoch, resp.EndOffset = p.EpochEndOffset(req.LeaderEpoch)
-	return nil
+	if mp.FirstTerm != 0 && isCopy(t, p) && e.Asked >= max(p.LastEpoch(), 0) {
+		e.Group = mp.Group
+		return false
+	}
+	e.Epoch, e.End = p.EpochEndOffset(e.Asked)
+	return true
 }

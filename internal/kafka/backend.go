@@ -21,6 +21,7 @@ type Cluster interface {
 	Transactions
 	Disk
 	Admin
+	Mirroring
 	// Config returns the node's settings. They do not change; NewHandler calls it once.
 	Config() Config
 }
@@ -92,6 +93,19 @@ type Admin interface {
 	ElectPreferred(ctx context.Context, groups []ident.GroupID) map[ident.GroupID]*metadata.Error
 }
 
+// Mirroring has the mirrors of the node.
+type Mirroring interface{ Mirrors() Mirrors }
+
+// Mirrors answers for topics that are copied from another cluster. Package mirror documents the methods.
+type Mirrors interface {
+	Append(mp *metadata.Partition, batch []byte, opt partition.AppendOptions, done func(partition.AppendResult)) bool
+	DeleteRecords(ctx context.Context, t *metadata.Topic, partition int32, before int64) (int64, error)
+	Ahead(mp *metadata.Partition, offset int64) (bool, error)
+	EpochEnds(ctx context.Context, all []*partition.EpochEnd)
+	AwaitArrival(ctx context.Context, req *kmsg.JoinGroupRequest) error
+	Claims(ctx context.Context, topics []string) []string
+}
+
 // Disk is the disk of this node.
 type Disk interface {
 	// DiskBytes returns the size of the data directory's file system and its free bytes; -1 if they are unknown.
@@ -142,6 +156,9 @@ type Partition interface {
 	MaxTimestamp() (partition.RecordAt, error)
 	EpochEndOffset(epoch int32) (foundEpoch int32, endOffset int64)
 	Producers() []partition.Producer
+	IsMirror() bool
+	MirrorEnded() bool
+	LastEpoch() int32
 	ReadIndex(ctx context.Context) error
 	// Size returns the size of the replica's segments in bytes.
 	Size() int64

@@ -300,6 +300,9 @@ func (f *fakeCluster) mark(g ident.GroupID, ms []ticket.Marker, done func(error)
 
 func (f *fakeCluster) DiskBytes() (total, free int64) { return 1 << 40, 1 << 39 }
 
+// Mirrors is never called: test/mirror has the topics of mirrors.
+func (f *fakeCluster) Mirrors() Mirrors { return nil }
+
 func (f *fakeCluster) Full() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -309,7 +312,7 @@ func (f *fakeCluster) Full() bool {
 // topic creates a topic and returns its partitions in memory.
 func (f *fakeCluster) topic(name string, partitions int32, configs map[string]string) []*fakePartition {
 	f.t.Helper()
-	return f.topicWithID(newTopicID(), name, partitions, configs)
+	return f.topicWithID(metadata.NewTopicID(), name, partitions, configs)
 }
 
 func (f *fakeCluster) topicWithID(
@@ -647,6 +650,10 @@ func (p *fakePartition) wake() {
 }
 
 func (p *fakePartition) Size() int64 { return p.HighWatermark() }
+
+func (p *fakePartition) IsMirror() bool    { return false }
+func (p *fakePartition) MirrorEnded() bool { return false }
+func (p *fakePartition) LastEpoch() int32  { return -1 }
 
 func (p *fakePartition) SetLogStart(_ context.Context, offset int64) error {
 	p.mu.Lock()

@@ -41,7 +41,7 @@ func placed(f *fakeCluster, name string) ident.GroupID {
 		})
 	}
 	f.apply(&metadata.CreateTopics{
-		Topics: []metadata.NewTopic{{Name: name, ID: newTopicID(), Assignments: [][]ident.NodeID{{1, 2, 3}}}},
+		Topics: []metadata.NewTopic{{Name: name, ID: metadata.NewTopicID(), Assignments: [][]ident.NodeID{{1, 2, 3}}}},
 	})
 	return f.Image().TopicPartition(name, 0).Group
 }

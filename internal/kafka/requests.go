@@ -17,6 +17,7 @@ type produceRequests struct {
 		Replicas
 		Transactions
 		Disk
+		Mirroring
 	}
 	wall func() time.Time
 	// recompressions limits the batches that are compressed anew at the same time, and so their memory.
@@ -33,6 +34,7 @@ type fetchRequests struct {
 	cluster interface {
 		Metadata
 		Leaders
+		Mirroring
 	}
 	sessions *fetchSessions
 	// reads limits the reads of records that run at the same time. Otherwise some hundred simultaneous fetches would be
@@ -46,7 +48,10 @@ type offsetRequests struct {
 	*errorCodes
 	*nodes
 	*topicSettings
-	cluster Metadata
+	cluster interface {
+		Metadata
+		Mirroring
+	}
 }
 
 // topicRequests answers questions about topics, creates, extends and deletes them.
@@ -60,6 +65,7 @@ type topicRequests struct {
 	cluster interface {
 		Metadata
 		Leaders
+		Mirroring
 	}
 	config *Config
 }
@@ -74,6 +80,7 @@ type groupRequests struct {
 	cluster interface {
 		Metadata
 		Replicas
+		Mirroring
 	}
 }
 

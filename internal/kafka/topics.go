@@ -1,8 +1,6 @@
 package kafka
 
 import (
-	"crypto/rand"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/ident"
@@ -91,16 +89,6 @@ func claimPartitions(left *int, n, total int) error {
 	}
 	*left -= max(0, n)
 	return nil
-}
-
-func newTopicID() metadata.TopicID {
-	var id metadata.TopicID
-	for {
-		_, _ = rand.Read(id[:]) // never fails
-		if !id.IsZero() && id != (metadata.TopicID{15: 1}) {
-			return id // Kafka keeps ids 0 and 1 for itself
-		}
-	}
 }
 
 func toNodes(ids []int32) []ident.NodeID {

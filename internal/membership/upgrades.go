@@ -21,7 +21,8 @@ import (
 //	4  users, ACLs, quotas and the addresses of further listeners: metadata.SecurityEntries
 //	5  compaction: partition.KindCleaned, partition.KindSealed and partition.KindSwept
 //	6  transactions that begin before the last one of their id is settled, in the transaction coordinators
-const KnownEntries = 6
+//	7  mirrors, in all groups: metadata.MirrorEntries. The first of them creates a mirror
+const KnownEntries = 7
 
 // upgrades remembers the nodes of older releases.
 //

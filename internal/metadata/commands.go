@@ -32,6 +32,10 @@ var commands = table(
 	silent((*work).setACLMode, SecurityEntries, givesRights),
 	silent((*work).revokeCertificates, SecurityEntries, givesRights),
 	each((*work).alterQuotas, SecurityEntries, configuresCluster),
+
+	silent((*work).putMirror, MirrorEntries, onlyNodes),
+	silent((*work).deleteMirror, MirrorEntries, onlyNodes),
+	silent((*work).mirrorTopics, MirrorEntries, onlyNodes),
 )
 
 // row describes one command.
@@ -92,6 +96,8 @@ const (
 	MoveEntries     = 2 // moves, their throttles and the removal of nodes forever
 	TxnEntries      = 3 // the entries of transactions in all groups
 	SecurityEntries = 4 // users, ACLs, quotas and the addresses of further listeners
+	// MirrorEntries are those of mirrors in all groups. Commands for topics have their fields only after PutMirror.
+	MirrorEntries = 7
 )
 
 // Entries returns the generation of entries to which c belongs: all nodes must know it before c is written (ADR 32).

@@ -130,6 +130,9 @@ func (w *work) alterTopic(r *AlterResource) *Error {
 	if err := checkTopicConfigs(configs); err != nil {
 		return err
 	}
+	if err := old.mirrored(); err != nil && !old.SameSettings(configs) {
+		return err
+	}
 	t := w.ownTopic(old)
 	t.Configs = configs
 	return nil

@@ -81,6 +81,9 @@ var (
 	ErrSuperuserExists = sentinel("superuser_exists", kerr.InvalidRequest) // AlterUsers.First with a superuser
 	ErrLastSuperuser   = sentinel("last_superuser", kerr.InvalidRequest)
 	ErrTooMany         = sentinel("too_many", kerr.PolicyViolation)
+	ErrUnknownMirror   = sentinel("unknown_mirror", kerr.ResourceNotFound)
+	ErrMirrorExists    = sentinel("mirror_exists", kerr.DuplicateResource)
+	ErrMirrored        = sentinel("mirrored", kerr.PolicyViolation) // only the source may change the topic
 	ErrProducerIDs     = sentinel("producer_ids_exhausted", kerr.UnknownServerError)
 )
 

@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"crypto/rand"
 	"encoding/base64"
 	"fmt"
 
@@ -10,6 +11,17 @@ import (
 
 // TopicID is Kafka's topic uuid.
 type TopicID [16]byte
+
+// NewTopicID returns a random id.
+func NewTopicID() TopicID {
+	var id TopicID
+	for {
+		_, _ = rand.Read(id[:]) // never fails
+		if !id.IsZero() && id != (TopicID{15: 1}) {
+			return id // Kafka keeps ids 0 and 1 for itself
+		}
+	}
+}
 
 // String returns the id as Kafka prints it: 22 characters of URL-safe base64.
 func (t TopicID) String() string { return base64.RawURLEncoding.EncodeToString(t[:]) }
@@ -109,6 +121,8 @@ type Topic struct {
 	Partitions []*Partition
 	// Configs has the settings of the topic by Kafka's name, without defaults.
 	Configs map[string]string
+	// Copy is nil unless a mirror has created the topic. It never changes: a new one takes its place.
+	Copy *Copy
 	// CreatedAt is the metadata index that created the topic.
 	CreatedAt ident.Index
 }
@@ -136,6 +150,9 @@ type Partition struct {
 	// starts at (1,1) with exactly these, however late its node creates it. All other
 	// replicas are created empty. The list never changes.
 	Founders []Founder
+	// FirstTerm is the term in which the group of a mirror's partition begins; 0 for all others. All epochs of the
+	// source are lower.
+	FirstTerm ident.Term
 	// CreatedAt is the metadata index that created the group (0 for genesis).
 	CreatedAt ident.Index
 }

@@ -121,7 +121,7 @@ func (p *Placement) placeTopics(img *Image, c *CreateTopics, coming [][]ident.No
 	out := &CreateTopics{Avoid: c.Avoid}
 	for _, t := range c.Topics {
 		placed := false
-		if len(t.Assignments) == 0 && img.Topic(t.Name) == nil {
+		if len(t.Assignments) == 0 && (img.Topic(t.Name) == nil || t.Replaces != 0) {
 			t.Assignments = p.choose(spreader, int(t.Partitions), int(t.ReplicationFactor), t.ClampReplication)
 			placed = len(t.Assignments) > 0
 		}

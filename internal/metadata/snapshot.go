@@ -23,12 +23,16 @@ import (
 //	{"user":{…}}                                   by name
 //	{"acl":{…}}                                    by resource, name and the other fields
 //	{"quota":{…}}                                  by entity
+//	{"mirror":{…}}                                 by name
 //	{"topic":{…}}                                  by name
 //	{"group":{…}}                                  by group id
 //	{"end":N}                                      N = the lines between
 const (
 	imageFormat  = "chronik-metadata"
-	imageVersion = 4
+	imageVersion = 5
+	// securityVersion is the version of an Image with users, ACLs, quotas or addresses of further listeners, but without
+	// mirrors and their partitions.
+	securityVersion = 4
 	// txnVersion is the version of an Image with transaction coordinators, but without users, ACLs, quotas and
 	// addresses of further listeners.
 	txnVersion = 3
@@ -72,6 +76,7 @@ type topicLine struct {
 	Internal  bool              `json:"internal,omitempty"`
 	Count     int               `json:"partitions"`
 	Configs   map[string]string `json:"configs,omitempty"`
+	Copy      *Copy             `json:"copy,omitempty"`
 	CreatedAt ident.Index       `json:"created_at"`
 }
 
@@ -86,6 +91,7 @@ type groupLine struct {
 	Removing   []ident.ReplicaID `json:"removing,omitempty"`
 	Move       *Move             `json:"move,omitempty"`
 	Founders   []Founder         `json:"founders"`
+	FirstTerm  ident.Term        `json:"first_term,omitempty"`
 	CreatedAt  ident.Index       `json:"created_at,omitempty"`
 }
 
@@ -97,6 +103,7 @@ type imageLine struct {
 	User    *User        `json:"user,omitempty"`
 	ACL     *acl.ACL     `json:"acl,omitempty"`
 	Quota   *Quota       `json:"quota,omitempty"`
+	Mirror  *Mirror      `json:"mirror,omitempty"`
 	Topic   *topicLine   `json:"topic,omitempty"`
 	Group   *groupLine   `json:"group,omitempty"`
 	End     *int         `json:"end,omitempty"`
@@ -116,12 +123,20 @@ func (i *Image) WriteTo(w io.Writer) (int64, error) {
 }
 
 func (i *Image) version() int {
-	if !i.Security().isEmpty() {
+	if i.tree.mirrors.m.Len() > 0 {
 		return imageVersion
+	}
+	for p := range i.Groups() {
+		if p.FirstTerm != 0 {
+			return imageVersion
+		}
+	}
+	if !i.Security().isEmpty() {
+		return securityVersion
 	}
 	for _, b := range i.tree.brokers.all() {
 		if len(b.Listeners) > 0 {
-			return imageVersion
+			return securityVersion
 		}
 	}
 	if len(i.TxnCoordinators) > 0 {
@@ -173,9 +188,12 @@ func (i *Image) encode(enc *json.Encoder) error {
 		i.Security().encode(line)
 	}
 	if err == nil {
+		i.tree.mirrors.m.Scan(func(_ string, m *Mirror) bool { return line(imageLine{Mirror: m}) })
+	}
+	if err == nil {
 		i.tree.topics.m.Scan(func(_ string, t *Topic) bool {
 			return line(imageLine{
-				Topic: &topicLine{t.ID, t.Name, t.Internal, len(t.Partitions), t.Configs, t.CreatedAt},
+				Topic: &topicLine{t.ID, t.Name, t.Internal, len(t.Partitions), t.Configs, t.Copy, t.CreatedAt},
 			})
 		})
 	}
@@ -183,7 +201,7 @@ func (i *Image) encode(enc *json.Encoder) error {
 		i.tree.groups.m.Scan(func(_ ident.GroupID, p *Partition) bool {
 			return line(imageLine{Group: &groupLine{
 				p.Group, p.Kind == ident.KindTxn, p.TopicID, p.Partition, p.Generation, p.Replicas, p.Removing, p.Move,
-				p.Founders, p.CreatedAt,
+				p.Founders, p.FirstTerm, p.CreatedAt,
 			}})
 		})
 	}
@@ -266,6 +284,11 @@ func (d *imageReader) line(n int, b []byte) error {
 		return d.security.acl(l.ACL)
 	case l.Quota != nil:
 		return d.security.quota(l.Quota)
+	case l.Mirror != nil:
+		if checkMirrorName(l.Mirror.Name) != nil || d.work.img.Mirror(l.Mirror.Name) != nil {
+			return fmt.Errorf("mirror %q", l.Mirror.Name)
+		}
+		d.work.img.tree.mirrors.m.Set(l.Mirror.Name, l.Mirror)
 	case l.Topic != nil:
 		return d.topic(l.Topic)
 	case l.Group != nil:
@@ -307,8 +330,13 @@ func (d *imageReader) topic(l *topicLine) error {
 	if l.ID.IsZero() || d.work.img.Topic(l.Name) != nil || d.work.img.TopicByID(l.ID) != nil {
 		return fmt.Errorf("topic %q named twice or without an id", l.Name)
 	}
+	if l.Copy != nil && d.work.img.Mirror(l.Copy.Mirror) == nil {
+		return fmt.Errorf("topic %q belongs to the unknown mirror %q", l.Name, l.Copy.Mirror)
+	}
 	d.counts[l.ID] = l.Count
-	d.work.putTopic(&Topic{ID: l.ID, Name: l.Name, Internal: l.Internal, Configs: l.Configs, CreatedAt: l.CreatedAt})
+	d.work.putTopic(&Topic{
+		ID: l.ID, Name: l.Name, Internal: l.Internal, Configs: l.Configs, Copy: l.Copy, CreatedAt: l.CreatedAt,
+	})
 	d.work.img.tree.normalized.m.Set(normalize(l.Name), strings.Clone(l.Name))
 	return nil
 }
@@ -331,7 +359,8 @@ func (l *groupLine) kind() ident.GroupKind {
 func (d *imageReader) group(l *groupLine) error {
 	p := &Partition{
 		Group: l.Group, Kind: l.kind(), TopicID: l.TopicID, Partition: l.Partition, Generation: l.Generation,
-		Replicas: l.Replicas, Removing: l.Removing, Move: l.Move, Founders: l.Founders, CreatedAt: l.CreatedAt,
+		Replicas: l.Replicas, Removing: l.Removing, Move: l.Move, Founders: l.Founders, FirstTerm: l.FirstTerm,
+		CreatedAt: l.CreatedAt,
 	}
 	img := d.work.img
 	if p.Group == 0 || p.Group >= img.NextGroup || img.Partition(p.Group) != nil {

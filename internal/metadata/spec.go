@@ -17,6 +17,7 @@ func (p *Partition) Spec(r Replica) raftgroup.Spec {
 func (w Wanted) Spec() raftgroup.Spec {
 	spec := w.Partition.Spec(w.Replica)
 	if w.Founder {
+		spec.FirstTerm = w.Partition.FirstTerm
 		for _, f := range w.Partition.Founders {
 			spec.Members = append(spec.Members, raftgroup.Member{Replica: f.Replica, Node: f.Node, Store: f.Store})
 		}

@@ -65,6 +65,11 @@ type NewTopic struct {
 	Assignments [][]ident.NodeID  `json:"assignments,omitempty"`
 	Configs     map[string]string `json:"configs,omitempty"`
 	Internal    bool              `json:"internal,omitempty"`
+	// Copy and FirstTerm are set if a mirror creates the topic. It may take the place of the topic of the same name,
+	// if Replaces is the Revision of that one.
+	Copy      *Copy       `json:"copy,omitempty"`
+	FirstTerm ident.Term  `json:"first_term,omitempty"`
+	Replaces  ident.Index `json:"replaces,omitempty"`
 }
 
 // CreateTopicsResult answers CreateTopics, in the command's order.
@@ -122,11 +127,14 @@ func (l *lazyPlacer) get() *placer {
 }
 
 func (w *work) createTopic(n *NewTopic, pl *lazyPlacer) (*Topic, *Error) {
-	if err := w.checkNewTopic(n); err != nil {
+	old, err := w.checkCopy(n)
+	if err == nil {
+		err = w.checkNewTopic(n, old)
+	}
+	if err != nil {
 		return nil, err
 	}
 	var all [][]*placeNode
-	var err *Error
 	if len(n.Assignments) > 0 {
 		all, err = checkAssignments(w.img, n.Assignments, 0)
 	} else {
@@ -137,31 +145,39 @@ func (w *work) createTopic(n *NewTopic, pl *lazyPlacer) (*Topic, *Error) {
 	}
 	t := &Topic{ID: n.ID, Name: n.Name, Internal: n.Internal, Configs: maps.Clone(n.Configs), CreatedAt: w.img.Index}
 	t.Partitions = make([]*Partition, 0, len(all))
+	if n.Copy != nil {
+		c := *n.Copy
+		c.ChangedAt, t.Copy = w.img.Index, &c
+	}
+	if old != nil {
+		w.deleteTopic(old)
+	}
 	w.putTopic(t)
 	w.img.tree.normalized.m.Set(normalize(n.Name), n.Name)
 	for i, nodes := range all {
-		w.newGroup(t.newPartition(int32(i)), nodes) // at most MaxPartitions
+		w.newGroup(t.newPartition(int32(i), n.FirstTerm), nodes) // at most MaxPartitions
 	}
 	return t, nil
 }
 
 // newPartition returns a partition that newGroup has yet to complete.
-func (t *Topic) newPartition(partition int32) Partition {
-	return Partition{Kind: ident.KindPartition, Topic: t.Name, TopicID: t.ID, Partition: partition}
+func (t *Topic) newPartition(partition int32, first ident.Term) Partition {
+	return Partition{Kind: ident.KindPartition, Topic: t.Name, TopicID: t.ID, Partition: partition, FirstTerm: first}
 }
 
-func (w *work) checkNewTopic(n *NewTopic) *Error {
+// checkNewTopic returns why a topic cannot be created. old is the topic that it replaces, or nil.
+func (w *work) checkNewTopic(n *NewTopic, old *Topic) *Error {
 	if err := checkTopicName(n.Name); err != nil {
 		return err
 	}
-	if w.img.Topic(n.Name) != nil || n.Name == OffsetsTopic || n.Name == MetaTopic {
+	if w.img.Topic(n.Name) != old || n.Name == OffsetsTopic || n.Name == MetaTopic {
 		return ErrTopicExists.with("topic %s already exists", n.Name)
 	}
-	if other := w.img.tree.normalized.get(normalize(n.Name)); other != "" {
+	if other := w.img.tree.normalized.get(normalize(n.Name)); other != "" && old == nil {
 		return ErrInvalidTopic.with("the name %s collides with that of an existing topic: '.' and '_' count as equal",
 			n.Name)
 	}
-	if n.ID.IsZero() || w.img.TopicByID(n.ID) != nil {
+	if same := w.img.TopicByID(n.ID); n.ID.IsZero() || same != nil && same != old {
 		return ErrBadCommand.with("topic %s: the id %s is not fresh", n.Name, n.ID)
 	}
 	count := int(n.Partitions)
@@ -190,6 +206,9 @@ type MorePartitions struct {
 	Count int32 `json:"count"`
 	// Assignments, if given, are the nodes of the added partitions.
 	Assignments [][]ident.NodeID `json:"assignments,omitempty"`
+	// FirstTerm is set if a mirror adds the partitions. Revision must be that of the topic then.
+	FirstTerm ident.Term  `json:"first_term,omitempty"`
+	Revision  ident.Index `json:"revision,omitempty"`
 }
 
 // CreatePartitionsResult answers CreatePartitions, in the command's order.
@@ -233,6 +252,10 @@ func (w *work) morePartitions(m *MorePartitions, pl *lazyPlacer) *Error {
 	}
 	have := int32(len(t.Partitions)) // at most MaxPartitions
 	switch {
+	case m.FirstTerm == 0 && t.Copy.Live():
+		return t.mirrored()
+	case m.FirstTerm != 0 && m.Revision != t.Revision():
+		return ErrStaleGeneration.with("topic %s has changed meanwhile", m.Name)
 	case m.Count <= have:
 		return ErrInvalidPartitions.with("topic %s has %d partitions already; they can only become more", m.Name, have)
 	case m.Count > MaxPartitions:
@@ -255,7 +278,7 @@ func (w *work) morePartitions(m *MorePartitions, pl *lazyPlacer) *Error {
 		return err
 	}
 	for i, nodes := range all {
-		w.newGroup(t.newPartition(have+int32(i)), nodes)
+		w.newGroup(t.newPartition(have+int32(i), m.FirstTerm), nodes)
 	}
 	return nil
 }
@@ -301,8 +324,13 @@ func (w *work) deleteTopics(c *DeleteTopics) *DeleteTopicsResult {
 			t = w.img.TopicByID(ref.ID)
 		}
 		switch {
+		case t != nil && t.Copy.Live():
+			out.Name, out.ID = t.Name, t.ID
+			out.Err = ErrMirrored.with("%s is a mirror of %s; 'chronik mirror failover' ends the copy", t.Name,
+				t.Copy.Mirror)
 		case t != nil:
 			out.Name, out.ID = t.Name, t.ID
+			w.exclude(t)
 			w.deleteTopic(t)
 		case ref.Name == "":
 			out.Err = ErrUnknownTopicID.with("no topic has the id %s", ref.ID)

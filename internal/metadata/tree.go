@@ -42,6 +42,7 @@ type imageTree struct {
 	normalized tree[string, string]            // name with '.' as '_' → name, for collisions
 	groups     tree[ident.GroupID, *Partition] // every group: topics, coordinators, meta
 	byNode     tree[string, ident.GroupID]     // nodeKey(node, replica) → group
+	mirrors    tree[string, *Mirror]           // by name
 	// configs has the settings for the whole cluster, under the key allNodes, and those of single nodes.
 	configs tree[ident.NodeID, map[string]string]
 }
@@ -55,6 +56,7 @@ func (t *imageTree) clone() imageTree {
 		normalized: t.normalized.clone(),
 		groups:     t.groups.clone(),
 		byNode:     t.byNode.clone(),
+		mirrors:    t.mirrors.clone(),
 		configs:    t.configs.clone(),
 	}
 }

@@ -76,7 +76,7 @@ func isOrdinary(r *admin.Replica) bool {
 	if r.State != "running" || !votes || r.Transfer != nil || r.OldestTransaction != nil {
 		return false
 	}
-	if r.Compaction != nil && r.Compaction.State == admin.CompactionFailed {
+	if r.MirrorWaits != "" || r.Compaction != nil && r.Compaction.State == admin.CompactionFailed {
 		return false
 	}
 	return !slices.ContainsFunc(r.Followers, func(f admin.Follower) bool {

@@ -24,6 +24,7 @@ import (
 	"chronik/internal/leaders"
 	"chronik/internal/membership"
 	"chronik/internal/metadata"
+	"chronik/internal/mirror"
 	"chronik/internal/peers"
 	"chronik/internal/raftgroup"
 	"chronik/internal/raftlog"
@@ -62,6 +63,7 @@ type Options struct {
 	Backup       *backup.Backup
 	Txns         *txnlink.Link
 	Lag          *consumerlag.Lag
+	Mirrors      *mirror.Mirrors
 	// Starting returns the step of the start that the node waits for, "" if it serves clients.
 	Starting func() string
 }

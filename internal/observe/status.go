@@ -84,6 +84,9 @@ func (v *View) Cluster() admin.Cluster {
 	}
 	for t := range img.Topics() {
 		at := admin.Topic{Topic: t.Name, ID: t.ID.String(), Partitions: []admin.Partition{}}
+		if t.Copy != nil {
+			at.Copy = &admin.TopicCopy{Mirror: t.Copy.Mirror, Live: t.Copy.Live(), Stopped: t.Copy.Stopped.Text}
+		}
 		for _, p := range t.Partitions {
 			at.Partitions = append(at.Partitions, v.partitionView(p))
 		}
@@ -165,6 +168,7 @@ func (v *View) eachRow(use func(row *admin.Replica, retired bool)) {
 			row.SizeBytes = of.Bytes
 			row.OldestTransaction = oldestTxn(p)
 			row.Compaction = v.opt.Cleaner.View(st.Group)
+			row.MirrorWaits = v.opt.Mirrors.Waiting(st.Group)
 		}
 		row.Transfer = transfers[st.Group]
 		use(&row, img.ClusterID != "" && img.Retired(st.Group, st.Replica))

@@ -115,7 +115,7 @@
 //
 // # Rules of mirrors
 //
-// Code and tests name these rules "rule M3". The missing numbers are kept for the connection to the source.
+// Code and tests name these rules "rule M3". Package mirror has the others.
 //
 //   - M1: Apply accepts batches of the source only where the log ends. Otherwise a lost entry would look like a gap
 //     of compaction.

@@ -175,6 +175,7 @@ func (s *StateMachine) noteSourceProducer(h record.Batch, inStep bool) {
 	if !hasProducer(h) {
 		return
 	}
+	s.arrivals.remove(h.ProducerID())
 	p := s.producers.get(h.ProducerID(), s.maxTime)
 	fresh := inStep || h.MaxTimestamp() > s.maxTime-s.cfg.ProducerMaxAgeMs // rule M20
 	switch {

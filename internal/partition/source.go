@@ -7,7 +7,9 @@ import (
 	"math"
 	"time"
 
+	"chronik/internal/bytepool"
 	"chronik/internal/crc"
+	"chronik/internal/ident"
 	"chronik/internal/raftgroup"
 	"chronik/internal/record"
 )
@@ -17,8 +19,8 @@ import (
 const (
 	// AnyEnd lets EndMirror end a mirror wherever its log ends.
 	AnyEnd = -1
-	// mirroredBytes is the size from which an entry takes no more batches.
-	mirroredBytes = 1 << 20
+	// MirroredBytes is the size from which an entry takes no more batches.
+	MirroredBytes = 1 << 20
 	// maxGap bounds the missing offsets between two batches. No checksum covers a batch's offset, and each 2^31 offsets
 	// need a segment.
 	maxGap = 1 << 40
@@ -34,12 +36,31 @@ type Fetched struct {
 	Start int64
 	// Batches are the source's bytes. The first batch may begin before From, and the last one may be incomplete.
 	Batches []byte
+	// GapTo is an offset below which the source has no further records. It counts only without Batches.
+	GapTo int64
 	// InStep is true if the copy has reached the source's end a moment ago.
 	InStep bool
 }
 
 // IsMirror reports whether the partition takes only the records of a source.
-func (p *Partition) IsMirror() bool { return p.sm.view.Load().mirror }
+func (p *Partition) IsMirror() bool { return p.sm.view.Load().origin == mirroring }
+
+// MirrorEnded reports whether the partition was a mirror, and takes the records of clients now.
+func (p *Partition) MirrorEnded() bool { return p.sm.view.Load().origin == formerMirror }
+
+// Copied returns the offset after the records of the source. first is the term in which the group has begun.
+func (p *Partition) Copied(first ident.Term) int64 {
+	v := p.sm.view.Load()
+	for _, e := range v.epochs {
+		if e.epoch >= epochOf(first) {
+			return e.offset
+		}
+	}
+	return v.next
+}
+
+// LastEpoch returns the leader epoch of the last batch; -1 if there is none.
+func (p *Partition) LastEpoch() int32 { return p.sm.view.Load().epochs.last() }
 
 // BeginMirror makes a partition without records a mirror, on all replicas. Errors: those of Append; ErrMirrorEnd if it
 // has had records; ErrNoMirror if its mirror has ended.
@@ -51,6 +72,31 @@ func (p *Partition) BeginMirror(ctx context.Context) error {
 // source. Errors: those of Append, ErrMirrorEnd, ErrNoMirror.
 func (p *Partition) EndMirror(ctx context.Context, end int64) error {
 	return p.command(ctx, KindMirror, mirrorChange{to: formerMirror, end: end, date: p.sm.wall().UnixMilli()}.encode())
+}
+
+// AbandonMirror is EndMirror wherever the log ends, if this replica still leads in the term.
+func (p *Partition) AbandonMirror(ctx context.Context, term int32) error {
+	if lead := p.leading(); lead == nil || lead.epoch != term {
+		return ErrNotLeader
+	}
+	return p.EndMirror(ctx, AnyEnd)
+}
+
+// HasRecords reports whether the log has a record or a marker from an offset on. It does if it cannot be read.
+func (p *Partition) HasRecords(from int64) bool {
+	res, err := p.Read(from, 1)
+	bytepool.Put(res.Buffer)
+	return err != nil || len(res.Data) > 0
+}
+
+// EpochEnd is a consumer's question for the end of an epoch of the source, with its answer.
+type EpochEnd struct {
+	Group ident.GroupID
+	Asked int32
+	// Epoch is the newest one up to Asked, and End the offset after it.
+	Epoch int32
+	End   int64
+	Err   error
 }
 
 // Mirror proposes an answer of the source, and returns the offset to ask for next. It does not wait, and f.Batches may
@@ -81,13 +127,17 @@ func (p *Partition) Mirror(f Fetched, done func(error)) (next int64, err error) 
 
 // encode returns the entry, and the offset at which the log ends after it.
 func (f *Fetched) encode(ms int64) (data []byte, next int64, err error) {
-	if f.Start > maxOffset {
-		return nil, 0, fmt.Errorf("%w: the source's log starts at %d", record.ErrCorrupt, f.Start)
+	if f.Start > maxOffset || f.GapTo > max(f.From, f.Start)+maxGap {
+		return nil, 0, fmt.Errorf("%w: the source's log starts at %d, its gap ends at %d", record.ErrCorrupt, f.Start,
+			f.GapTo)
 	}
 	const header = entryHeader + mirroredHeader
 	data = newEntry(KindMirrored, ms, mirroredHeader+len(f.Batches))[:header]
 	next = max(f.From, f.Start)
-	for b := f.Batches; len(b) > 0 && len(data) < mirroredBytes; {
+	if len(f.Batches) == 0 {
+		data, next = record.AppendGap(data, next, f.GapTo, -1), max(next, f.GapTo)
+	}
+	for b := f.Batches; len(b) > 0 && len(data) < MirroredBytes; {
 		h, size, err := record.ParseBatch(b)
 		if errors.Is(err, record.ErrShort) {
 			break

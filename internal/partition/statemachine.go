@@ -169,7 +169,7 @@ type view struct {
 	// producers is the size of the producer table, and open the number of open transactions.
 	producers, open int
 	transactional   bool
-	mirror          bool
+	origin          origin
 	// end is that of the log after the entries up to index, and after later ones that Apply does not get.
 	end   segment.End
 	index ident.Index
@@ -259,7 +259,7 @@ func (s *StateMachine) publish() {
 		producers:     s.table.Len(),
 		open:          s.open.Len(),
 		transactional: s.transactional,
-		mirror:        s.origin == mirroring,
+		origin:        s.origin,
 		end:           s.log.End(),
 		index:         s.index,
 	})

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/ident"
 )
@@ -96,6 +97,21 @@ func (t *handover) refuseHeld(err error) {
 // node. Nothing happens if this replica does not lead, or hands over to another one already.
 func (r *Replica) TransferLeadership(to ident.ReplicaID) {
 	r.onRaftWorker(func(r *raftSide, _ *outbox) { r.handover.transfer(to) })
+}
+
+// NextTerm makes the leader stand for election again, so that clients see a new leader epoch. Nothing happens if this
+// replica does not lead.
+func (r *Replica) NextTerm() {
+	r.onRaftWorker(func(r *raftSide, _ *outbox) {
+		if r.state != StateRunning || r.role != raft.StateLeader {
+			return
+		}
+		// The higher term ends the leadership. With this type, the voters do not wait for their lease to end.
+		self := uint64(r.spec.Replica)
+		_ = r.rn.Step(&raftpb.Message{ // never fails for a message of a voter
+			Type: raftpb.MsgTimeoutNow.Enum(), From: &self, To: &self, Term: new(r.rn.BasicStatus().GetTerm() + 1),
+		})
+	})
 }
 
 func (t *handover) transfer(to ident.ReplicaID) {

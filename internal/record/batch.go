@@ -259,8 +259,8 @@ func SetLogAppendTime(b []byte, ms int64) {
 	setMaxTimestamp(b, ms)
 }
 
-// setCreateTime marks the timestamps as the producer's. ms is the largest one.
-func setCreateTime(b []byte, ms int64) {
+// SetCreateTime marks the timestamps as the producer's. ms is the largest one.
+func SetCreateTime(b []byte, ms int64) {
 	attr := be16(b, offAttributes) &^ attrLogAppendTime
 	binary.BigEndian.PutUint16(b[offAttributes:], uint16(attr))
 	setMaxTimestamp(b, ms)

@@ -55,7 +55,7 @@ func Validate(b []byte, opt ValidateOptions) (Batch, error) {
 		return Batch{}, err
 	}
 	if maxTime != h.MaxTimestamp() || h.TimestampType() == LogAppendTime {
-		setCreateTime(b, maxTime)
+		SetCreateTime(b, maxTime)
 	}
 	return h, nil
 }

@@ -148,6 +148,7 @@ func (b *builder) describe(p *metadata.Partition) *Group {
 
 // fresh makes an empty replica of a group that is lost.
 func (b *builder) fresh(spec raftgroup.Spec, g *Group, term ident.Term) error {
+	term = max(term, b.img.Partition(spec.Group).FirstTerm) // rule M2
 	l, err := salvage.Fresh(spec.Group, term, b.target.options(spec))
 	if err != nil {
 		return err

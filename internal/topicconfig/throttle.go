@@ -18,6 +18,9 @@ const (
 	receiveReplicas = "follower.replication.throttled.replicas"
 )
 
+// Throttles are the settings of a topic that name the replicas to which a rate applies.
+var Throttles = []string{sendReplicas, receiveReplicas}
+
 // NodeTable has the settings of single nodes that clients can alter, in order of name. They have no default.
 var NodeTable = []Setting{
 	{

@@ -68,6 +68,15 @@ func (r *Request) GiveBack() {
 	}
 }
 
+// Park is GiveBack for a Produce request that waits for something else than the disks. It also leaves the Backlog, so
+// that other producers do not wait behind it.
+func (r *Request) Park() {
+	r.GiveBack()
+	if r.p != nil {
+		r.p.c.srv.opt.Backlog.drop(r.p.work)
+	}
+}
+
 // readFrame reads the next frame. The body aliases the frame's buffer, which no other frame
 // uses before the request is released.
 func (c *Conn) readFrame() (f frame, err error) {

@@ -1,0 +1,333 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/admin"
+	"chronik/internal/config"
+	"chronik/internal/hint"
+)
+
+const mirrorLong = "Copy the topics of a running Kafka or Chronik cluster with the same offsets, and take them over.\n\n" +
+	"A mirror is a named connection to that cluster, the source. Consumers can move at any time. `promote` moves the " +
+	"producers of a topic without a loss, and `failover` does so if the source is lost. docs/migrating.md has the steps."
+
+func newMirror() *cobra.Command {
+	var b bootstrap
+	c := &cobra.Command{
+		Use: "mirror", Short: "copy another cluster, and take it over", Long: mirrorLong, Args: cobra.NoArgs,
+	}
+	b.register(c)
+	c.AddCommand(
+		newMirrorCreate(&b), newMirrorStatus(&b), newMirrorVerify(&b), newMirrorPromote(&b), newMirrorFailover(&b),
+		newMirrorForward(&b), newMirrorPause(&b), newMirrorResume(&b), newMirrorRecopy(&b), newMirrorAlter(&b),
+		newMirrorDelete(&b),
+	)
+	return c
+}
+
+// mirrorOf sends the requests about one mirror.
+type mirrorOf struct {
+	cl   *admin.Cluster
+	name string
+}
+
+func (b *bootstrap) mirror(ctx context.Context, name string) (*mirrorOf, error) {
+	cl, err := b.cluster(ctx)
+	return &mirrorOf{cl, name}, err
+}
+
+func (m *mirrorOf) path(action string, q url.Values) string {
+	return strings.TrimSuffix("/v1/mirrors/"+url.PathEscape(m.name)+"/"+action, "/") + "?" + q.Encode()
+}
+
+// mirrorTimeout limits a request. That of a new mirror reads from every topic of the source.
+const mirrorTimeout = 10 * time.Minute
+
+// ask sends a request to the node that has answered first, or to another one if that one is away.
+func (m *mirrorOf) ask(ctx context.Context, method, path string, into any) (err error) {
+	timeout := mirrorTimeout
+	if method == http.MethodGet {
+		timeout = connectTimeout
+	}
+	for _, n := range readyFirst(m.cl) {
+		asking, cancel := context.WithTimeout(ctx, timeout)
+		err = askJSON(asking, method, n, path, into)
+		cancel()
+		refusal, answered := errors.AsType[*statusError](err)
+		switch dial, _ := errors.AsType[*net.OpError](err); {
+		case answered && refusal.text == "404 page not found":
+			return hint.With(fmt.Errorf("node %d has no mirrors", n.ID), upgradeHint)
+		case answered && refusal.code == http.StatusServiceUnavailable && method == http.MethodGet:
+		case err == nil || answered || method != http.MethodGet && (dial == nil || dial.Op != "dial"):
+			m.cl.Node = n.ID
+			return err // a change that may have had its effect is not repeated
+		}
+	}
+	return err
+}
+
+func (m *mirrorOf) post(ctx context.Context, action string, q url.Values, into any) error {
+	return m.ask(ctx, http.MethodPost, m.path(action, q), into)
+}
+
+// status returns the mirror with the named topics, or with all.
+func (m *mirrorOf) status(ctx context.Context, topics []string, details bool) (status admin.Mirror, err error) {
+	q := url.Values{"details": {strconv.FormatBool(details)}}
+	if len(topics) == 1 {
+		q["topic"] = topics
+	}
+	err = m.ask(ctx, http.MethodGet, m.path("", q), &status)
+	status.Topics = slices.DeleteFunc(status.Topics, func(t admin.MirrorTopic) bool {
+		return len(topics) > 0 && !slices.Contains(topics, t.Topic)
+	})
+	return status, err
+}
+
+func warn(w io.Writer, warnings []string) {
+	for _, text := range warnings {
+		fmt.Fprintf(w, "chronik: warning: %s\n", text)
+	}
+}
+
+// counted returns a number with its noun: "1 topic", "2 topics".
+func counted[N int | int64](n N, noun string) string {
+	return fmt.Sprintf("%d %s%s", n, noun, either(n == 1, "", "s"))
+}
+
+// someOf returns the first names, for a message.
+func someOf(names []string) string {
+	const shown = 8
+	if more := len(names) - shown; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), more)
+	}
+	return strings.Join(names, ", ")
+}
+
+// topicsAction is a command that changes topics of a mirror.
+type topicsAction struct {
+	b   *bootstrap
+	all bool
+	out result
+}
+
+// command returns the command. run gets the topics as parameters of a request.
+func (a *topicsAction) command(
+	use, short, long string, run func(*cobra.Command, *mirrorOf, url.Values) error,
+) *cobra.Command {
+	c := &cobra.Command{
+		Use: use + " MIRROR [TOPIC...]", Short: short, Long: long, Args: cobra.MinimumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			if a.all == (len(args) > 1) {
+				return usagef("want either the names of topics or --all")
+			}
+			m, err := a.b.mirror(c.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return run(c, m, url.Values{"topic": args[1:], "all": {strconv.FormatBool(a.all)}})
+		},
+	}
+	c.Flags().BoolVar(&a.all, "all", false, "all topics of the mirror for which this is possible")
+	a.out.register(c)
+	return c
+}
+
+// simple returns the function of an action that has had its effect when the node answers.
+func (a *topicsAction) simple(action, done string) func(*cobra.Command, *mirrorOf, url.Values) error {
+	return func(c *cobra.Command, m *mirrorOf, q url.Values) error {
+		var changed admin.MirrorChanged
+		if err := m.post(c.Context(), action, q, &changed); err != nil {
+			return err
+		}
+		warn(c.ErrOrStderr(), changed.Warnings)
+		return a.out.print(c.OutOrStdout(), changed, "%s %s%s", done, counted(len(changed.Topics), "topic"),
+			either(len(changed.Topics) > 0, ": "+someOf(changed.Topics), ""))
+	}
+}
+
+func newMirrorPause(b *bootstrap) *cobra.Command {
+	a := &topicsAction{b: b}
+	return a.command("pause", "stop copying topics for a while",
+		"Stop copying topics until `chronik mirror resume`. Consumers read the records that are here.\n\nThe copy of a "+
+			"compacted topic may not go on after a pause that is longer than its delete.retention.ms.",
+		a.simple("pause", "paused"))
+}
+
+func newMirrorResume(b *bootstrap) *cobra.Command {
+	a := &topicsAction{b: b}
+	return a.command("resume", "go on with paused or stopped topics, or cancel a promotion",
+		"Go on copying paused and stopped topics. A topic stops again if the cause is still there. A topic that is too "+
+			"old goes on if it is named: then keys that the source has deleted may stay here.\n\nThe command also cancels "+
+			"a promotion that still waits.",
+		a.simple("resume", "resumed"))
+}
+
+func newMirrorRecopy(b *bootstrap) *cobra.Command {
+	a, yes := &topicsAction{b: b}, false
+	c := a.command("recopy", "delete the copies of topics, and copy them again",
+		"Delete the records of topics here, and copy them from the source again. `--all` means all stopped topics.\n\n"+
+			"Records that only this cluster has are lost. At a terminal the command asks first.",
+		func(c *cobra.Command, m *mirrorOf, q url.Values) error {
+			if !yes && isTerminalInput(c.InOrStdin()) {
+				fmt.Fprintf(c.ErrOrStderr(), "the copies of %s are replaced\n",
+					either(a.all, "all stopped topics", strings.Join(q["topic"], ", ")))
+				if err := confirm(c.Context(), c.InOrStdin(), c.ErrOrStderr()); err != nil {
+					return err
+				}
+			}
+			return a.simple("recopy", "copying again")(c, m, q)
+		})
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	return c
+}
+
+func newMirrorDelete(b *bootstrap) *cobra.Command {
+	var out result
+	c := &cobra.Command{
+		Use: "delete MIRROR", Short: "delete a mirror; its topics stay", Args: cobra.ExactArgs(1),
+		Long: "Delete a mirror. Its topics stay, with the records that they have. Those that were not promoted take " +
+			"writes from now on, as after `chronik mirror failover`.",
+		RunE: func(c *cobra.Command, args []string) error {
+			m, err := b.mirror(c.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			var changed admin.MirrorChanged
+			if err := m.post(c.Context(), "delete", nil, &changed); err != nil {
+				return err
+			}
+			if len(changed.Topics) > 0 {
+				warn(c.ErrOrStderr(), []string{"these topics were not promoted, and are ordinary ones now: " +
+					someOf(changed.Topics) + "; 'chronik topic delete' removes them"})
+			}
+			return out.print(c.OutOrStdout(), changed, "deleted mirror %s", m.name)
+		},
+	}
+	out.register(c)
+	return c
+}
+
+const forwardLong = "Let producers write to this cluster before their topic is promoted.\n\n" +
+	"The leader sends each batch to the source, and answers when the copy has it. So producers can move one by one. " +
+	"Transactions are not forwarded. The mirror's user needs the right to write in the source."
+
+func newMirrorForward(b *bootstrap) *cobra.Command {
+	var out result
+	c := &cobra.Command{
+		Use: "forward MIRROR on|off", Short: "send the writes of producers to the source", Long: forwardLong,
+		Args: cobra.ExactArgs(2),
+		RunE: func(c *cobra.Command, args []string) error {
+			if args[1] != "on" && args[1] != "off" {
+				return usagef("%q: want on or off", args[1])
+			}
+			q := url.Values{"forward": {strconv.FormatBool(args[1] == "on")}}
+			return alterMirror(c, b, &out, args[0], q, "forwarding of mirror "+args[0]+" is "+args[1])
+		},
+	}
+	out.register(c)
+	return c
+}
+
+func newMirrorAlter(b *bootstrap) *cobra.Command {
+	var f mirrorFlags
+	var out result
+	c := &cobra.Command{
+		Use: "alter MIRROR", Short: "change the settings of a mirror", Args: cobra.ExactArgs(1),
+		Long: "Change the settings of a mirror. A list replaces the one before, and '' empties it.\n\nEvery node tries " +
+			"new addresses first. The patterns select new topics only: a topic that is copied already goes on.",
+		RunE: func(c *cobra.Command, args []string) error {
+			q, err := f.parameters(c)
+			if err != nil {
+				return err
+			}
+			if len(q) == 0 {
+				return usagef("no setting is given")
+			}
+			return alterMirror(c, b, &out, args[0], q, "changed mirror "+args[0])
+		},
+	}
+	f.register(c)
+	out.register(c)
+	return c
+}
+
+func alterMirror(c *cobra.Command, b *bootstrap, out *result, name string, q url.Values, done string) error {
+	m, err := b.mirror(c.Context(), name)
+	if err != nil {
+		return err
+	}
+	var plan admin.MirrorPlan
+	if err := m.post(c.Context(), "alter", q, &plan); err != nil {
+		return err
+	}
+	warn(c.ErrOrStderr(), plan.Warnings)
+	if !plan.Done {
+		done = attemptsText(&plan)
+	}
+	return firstErr(out.print(c.OutOrStdout(), plan, "%s", done), planError(&plan))
+}
+
+// mirrorFlags are the settings of a mirror.
+type mirrorFlags struct {
+	rate string
+	wait time.Duration
+}
+
+// mirrorLists are the flags with lists. The parameters of a request have the same names.
+var mirrorLists = []struct{ name, usage string }{
+	{"from", "addresses of brokers of the source, host:port,host:port"},
+	{"topics", "patterns of the topics to copy, such as 'orders,logs-*'; a new mirror has '*'"},
+	{"exclude", "patterns of topics to leave out"},
+	{"groups", "patterns of the consumer groups whose offsets follow; a new mirror has '*'"},
+	{"resolve", "NAME=HOST: the nodes connect to HOST for a broker of the source with this host name"},
+}
+
+func (f *mirrorFlags) register(c *cobra.Command) {
+	for _, l := range mirrorLists {
+		c.Flags().StringArray(l.name, nil, l.usage)
+	}
+	c.Flags().StringVar(&f.rate, "max-rate", "100MB",
+		"bytes a second for topics that are copied for the first time, all nodes together; 0: no limit")
+	durationVar(c.Flags(), &f.wait, "group-wait", 5*time.Minute,
+		"how long consumers that join here wait while their consumer group has members in the source")
+}
+
+// parameters returns the settings that the command line has.
+func (f *mirrorFlags) parameters(c *cobra.Command) (url.Values, error) {
+	q := url.Values{}
+	for _, l := range mirrorLists {
+		values, _ := c.Flags().GetStringArray(l.name) // register has defined it
+		if c.Flags().Changed(l.name) {
+			q[l.name] = append(config.List(strings.Join(values, ",")), "")
+		}
+	}
+	if c.Flags().Changed("max-rate") {
+		rate, err := config.ParseSize(strings.TrimSuffix(strings.TrimSpace(f.rate), "/s"))
+		if err != nil {
+			return nil, usagef("--max-rate: %w", err)
+		}
+		q.Set("max_rate", fmt.Sprint(int64(rate)))
+	}
+	if c.Flags().Changed("group-wait") {
+		q.Set("group_wait_seconds", wholeSeconds(f.wait))
+	}
+	return q, nil
+}
+
+// wholeSeconds rounds a duration up.
+func wholeSeconds(d time.Duration) string {
+	return fmt.Sprint(int64((d + time.Second - 1) / time.Second))
+}

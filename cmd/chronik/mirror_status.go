@@ -1,0 +1,255 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/admin"
+)
+
+const mirrorStatusLong = "Show how far the copies are, where the consumer groups work, and which topics cannot be " +
+	"copied. With a topic, show its partitions. `-o wide` lists all topics and consumer groups."
+
+func newMirrorStatus(b *bootstrap) *cobra.Command {
+	var l listing
+	c := &cobra.Command{
+		Use: "status [MIRROR [TOPIC]]", Short: "show the lag, the consumer groups and the problems of mirrors",
+		Long: mirrorStatusLong, Args: cobra.MaximumNArgs(2),
+		RunE: func(c *cobra.Command, args []string) error {
+			m, err := b.mirror(c.Context(), "")
+			if err != nil {
+				return err
+			}
+			if len(args) == 0 {
+				return listMirrors(c, m, &l)
+			}
+			m.name = args[0]
+			status, err := m.status(c.Context(), args[1:], len(args) > 1)
+			if err != nil {
+				return err
+			}
+			if l.asJSON() {
+				return l.print(c.OutOrStdout(), status, nil, nil)
+			}
+			if len(args) > 1 {
+				return printMirrorTopic(c.OutOrStdout(), &status, &status.Topics[0])
+			}
+			return printMirror(c.OutOrStdout(), &status, l.wide())
+		},
+	}
+	l.register(c)
+	return c
+}
+
+func listMirrors(c *cobra.Command, m *mirrorOf, l *listing) error {
+	var all struct {
+		Mirrors []admin.Mirror `json:"mirrors"`
+	}
+	w := c.OutOrStdout()
+	if err := m.ask(c.Context(), http.MethodGet, "/v1/mirrors", &all); err != nil {
+		return err
+	}
+	if l.asJSON() {
+		return l.print(w, all, nil, nil)
+	}
+	if len(all.Mirrors) == 0 {
+		fmt.Fprintln(w, "there is no mirror; 'chronik mirror create' makes one")
+	}
+	for i := range all.Mirrors {
+		fmt.Fprint(w, either(i > 0, "\n", ""))
+		if err := printMirror(w, &all.Mirrors[i], l.wide()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// copyStates are the states of topics in the order of the summary.
+var copyStates = []string{
+	admin.CopyMirroring, admin.CopyCopying, admin.CopyPaused, admin.CopyStopped, admin.CopyPromoting, admin.CopyPromoted,
+	admin.CopyFailedOver,
+}
+
+// linesOfState is the number of topics of one state that the summary names.
+const linesOfState = 10
+
+func printMirror(w io.Writer, m *admin.Mirror, wide bool) error {
+	partitions := 0
+	for i := range m.Topics {
+		partitions += m.Topics[i].Partitions
+	}
+	fmt.Fprintf(w, "%s  %s  %s  %s, %s  %s/s%s\n", m.Name, strings.Join(m.From, ","), orDash(m.Software),
+		counted(len(m.Topics), "topic"), counted(partitions, "partition"), size(int64(m.BytesPerSecond)),
+		either(m.Forward, "  forwarding", ""))
+	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	for _, state := range copyStates {
+		topics := slices.DeleteFunc(slices.Clone(m.Topics), func(t admin.MirrorTopic) bool { return t.State != state })
+		if len(topics) > 0 {
+			fmt.Fprintf(tw, "%5d %s\t%s\n", len(topics), state, strings.Join(stateLines(m, topics), "\n\t"))
+		}
+	}
+	if err := tw.Flush(); err != nil {
+		return err
+	}
+	printSkipped(w, m.Skipped)
+	for _, text := range m.Problems {
+		fmt.Fprintln(w, "problem:", text)
+	}
+	if wide {
+		return printMirrorTables(w, m)
+	}
+	printGroupsOfMirror(w, m.Groups)
+	return nil
+}
+
+// stateLines describes the topics of one state: together, and those that need a look one by one.
+func stateLines(m *admin.Mirror, topics []admin.MirrorTopic) (lines []string) {
+	lag, plain := 0.0, []string{}
+	for i := range topics {
+		t := &topics[i]
+		if lag = max(lag, t.LagSeconds); topicNote(m, t) == "" {
+			plain = append(plain, t.Topic)
+		} else {
+			lines = append(lines, t.Topic+": "+topicNote(m, t))
+		}
+	}
+	if more := len(lines) - linesOfState; more > 0 {
+		lines = append(lines[:linesOfState], fmt.Sprintf("and %d more; -o wide lists all", more))
+	}
+	switch {
+	case topics[0].State == admin.CopyMirroring:
+		return slices.Insert(lines, 0, fmt.Sprintf("lag %.1f s at most", lag))
+	case len(plain) > 0:
+		return slices.Insert(lines, 0, someOf(plain))
+	}
+	return lines
+}
+
+// stopAdvice has the commands that go on after a stop, by its reason.
+var stopAdvice = map[string]string{
+	"deleted": "'mirror failover' keeps the copy as a topic of this cluster",
+	"refused": "give the rights in the source; then 'mirror resume' goes on",
+	"damaged": "'mirror resume' goes on when the source has repaired or removed the batch",
+}
+
+// topicNote returns the facts about a topic that its state does not show.
+func topicNote(m *admin.Mirror, t *admin.MirrorTopic) string {
+	var notes []string
+	if t.State == admin.CopyCopying {
+		notes = append(notes, fmt.Sprintf("%.0f %%", t.Percent)+
+			either(t.SecondsLeft >= 1, ", "+shortTime(t.SecondsLeft)+" left", ""))
+	}
+	if t.Problem != "" {
+		notes = append(notes, t.Problem)
+	}
+	if advice, ok := stopAdvice[t.Reason]; t.Reason != "" {
+		notes = append(notes, either(ok, advice, "'mirror recopy' or 'mirror failover' go on"))
+	}
+	if t.Failure != "" {
+		notes = append(notes, "the last promotion gave up, because "+t.Failure)
+	}
+	if t.LateRecords > 0 {
+		notes = append(notes, fmt.Sprintf("%s only in the source; 'mirror status %s %s' shows where",
+			counted(t.LateRecords, "late record"), m.Name, t.Topic))
+	}
+	return strings.Join(append(notes, t.Obstacles...), "; ")
+}
+
+func printGroupsOfMirror(w io.Writer, groups []admin.MirrorGroup) {
+	here := 0
+	var notes []string
+	for i := range groups {
+		if groups[i].Here {
+			here++
+		}
+		if note := groupNote(&groups[i]); note != "" {
+			notes = append(notes, fmt.Sprintf("  %s: %s\n", shellWord(groups[i].Group), note))
+		}
+	}
+	fmt.Fprintf(w, "groups: %d here, %d in the source\n%s", here, len(groups)-here, strings.Join(notes, ""))
+}
+
+func groupNote(g *admin.MirrorGroup) string {
+	switch {
+	case g.Waiting != "":
+		return fmt.Sprintf("consumers wait here, because %s%s", g.Waiting,
+			either(g.MembersThere > 0, fmt.Sprintf(" (%d)", g.MembersThere), ""))
+	case g.MembersHere > 0 && g.MembersThere > 0:
+		return fmt.Sprintf("both sides work, and get the same records: %s here, %d in the source",
+			counted(g.MembersHere, "member"), g.MembersThere)
+	}
+	return g.Problem
+}
+
+func printMirrorTables(w io.Writer, m *admin.Mirror) error {
+	fmt.Fprintf(w, "topics: %s  exclude: %s  groups: %s  max rate: %s  group wait: %s\n\n",
+		orDash(strings.Join(m.Include, ",")), orDash(strings.Join(m.Exclude, ",")),
+		orDash(strings.Join(m.IncludeGroups, ",")), either(m.MaxRate > 0, size(m.MaxRate)+"/s", "none"),
+		shortTime(m.GroupWaitSeconds))
+	var rows [][]string
+	for i := range m.Topics {
+		t := &m.Topics[i]
+		rows = append(rows, []string{
+			t.Topic, t.State, fmt.Sprint(t.Partitions), fmt.Sprint(t.LagRecords), orDash(topicNote(m, t)),
+		})
+	}
+	err := table(w, []string{"TOPIC", "STATE", "PARTITIONS", "LAG", "NOTE"}, rows)
+	fmt.Fprintln(w)
+	return firstErr(err, printGroupTable(w, m.Groups))
+}
+
+func printGroupTable(w io.Writer, groups []admin.MirrorGroup) error {
+	var rows [][]string
+	for i := range groups {
+		g := &groups[i]
+		rows = append(rows, []string{
+			shellWord(g.Group), either(g.Here, "here", "source"), fmt.Sprint(g.MembersHere), fmt.Sprint(g.MembersThere),
+			orDash(groupNote(g)),
+		})
+	}
+	return table(w, []string{"GROUP", "SIDE", "MEMBERS HERE", "IN THE SOURCE", "NOTE"}, rows)
+}
+
+// sourceEndOf returns the source's last known end of a partition, and the age of that knowledge.
+func sourceEndOf(p *admin.MirrorPartition) (end, age string) {
+	if p.SourceEnd < 0 {
+		return "unknown", "-"
+	}
+	return fmt.Sprint(p.SourceEnd), either(p.HeardSeconds < 0, "-", fmt.Sprintf("%.1f s ago", p.HeardSeconds))
+}
+
+func printMirrorTopic(w io.Writer, m *admin.Mirror, t *admin.MirrorTopic) error {
+	note := topicNote(m, t)
+	fmt.Fprintf(w, "%s  %s%s\n\n", t.Topic, t.State, either(note != "", "  "+note, ""))
+	var rows [][]string
+	var late []string
+	for i := range t.Details {
+		p := &t.Details[i]
+		end, age := sourceEndOf(p)
+		rows = append(rows, []string{
+			fmt.Sprint(p.Partition), either(p.Node > 0, fmt.Sprint(p.Node), "-"), fmt.Sprint(p.End), end,
+			either(p.Switched, "-", age), fmt.Sprint(p.Lag()),
+			either(p.Switched, "switched", either(p.OpenTransaction, "open transaction", orDash(p.Problem))),
+		})
+		if t.LateRecords > 0 && p.SourceEnd > p.End {
+			late = append(late, fmt.Sprintf("  chronik consume %s --bootstrap %s --partition %d --offset %d --exit-at-end\n",
+				t.Topic, shellWord(m.From[0]), p.Partition, p.End))
+		}
+	}
+	err := table(w, []string{"PARTITION", "LEADER", "COPIED TO", "SOURCE END", "SEEN", "LAG", "NOTE"}, rows)
+	if len(late) > 0 {
+		fmt.Fprintf(w, "\nThese commands read the late records from the source:\n%s", strings.Join(late, ""))
+	}
+	groups := slices.DeleteFunc(m.Groups, func(g admin.MirrorGroup) bool { return !slices.Contains(g.Topics, t.Topic) })
+	if len(groups) == 0 {
+		return err
+	}
+	fmt.Fprintln(w)
+	return firstErr(err, printGroupTable(w, groups))
+}

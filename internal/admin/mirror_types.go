@@ -1,0 +1,208 @@
+package admin
+
+import (
+	"time"
+
+	"chronik/internal/operate"
+)
+
+// States of a mirror's topic.
+const (
+	CopyCopying    = "copying" // not in step
+	CopyMirroring  = "mirroring"
+	CopyPaused     = "paused"
+	CopyStopped    = "stopped" // it needs an operator
+	CopyPromoting  = "promoting"
+	CopyPromoted   = "promoted"
+	CopyFailedOver = "failed over"
+)
+
+// MirrorSettings are the settings of a mirror that a request names. The others are nil.
+type MirrorSettings struct {
+	From, Topics, Exclude, Groups []string
+	// Resolve has pairs such as "kafka1=10.0.0.5".
+	Resolve   []string
+	MaxRate   *int64
+	GroupWait *time.Duration
+	Forward   *bool
+}
+
+// NewMirror is a request to create a mirror.
+type NewMirror struct {
+	MirrorSettings
+	// Open: the copies may be read by all clients, although the source has a login.
+	Open bool
+	// Replace: topics of the same names here are deleted.
+	Replace bool
+	DryRun  bool
+}
+
+// MirrorPlan is the answer to a request that creates or alters a mirror.
+type MirrorPlan struct {
+	Mirror string `json:"mirror"`
+	// Done is false after a dry run, and if there are Errors.
+	Done   bool     `json:"done"`
+	Errors []string `json:"errors,omitempty"`
+	// Nodes has the result of each node's attempt to connect.
+	Nodes    []MirrorAttempt `json:"nodes"`
+	Cluster  string          `json:"cluster,omitempty"`
+	Software string          `json:"software,omitempty"`
+	Topics   []PlannedTopic  `json:"topics"`
+	Skipped  []SkippedTopic  `json:"skipped,omitempty"`
+	Warnings []string        `json:"warnings,omitempty"`
+	// Grants are commands for the source. They give the mirror's user the rights that it lacks.
+	Grants []string `json:"grants,omitempty"`
+	// ACLs and Quotas are those of the source. Only a dry run has them.
+	ACLs   []operate.ACL   `json:"acls,omitempty"`
+	Quotas []operate.Quota `json:"quotas,omitempty"`
+}
+
+// MirrorAttempt is the result of a node's attempt to connect to all brokers of a source.
+type MirrorAttempt struct {
+	Node    int32  `json:"node"`
+	Error   string `json:"error,omitempty"`
+	Cluster string `json:"cluster,omitempty"`
+	Brokers int    `json:"brokers"`
+	// Login is true if the node has a client file for the mirror.
+	Login bool `json:"login"`
+}
+
+// PlannedTopic is a topic that a mirror begins to copy.
+type PlannedTopic struct {
+	Topic      string `json:"topic"`
+	Partitions int    `json:"partitions"`
+	// Bytes is 0 if the source does not name the size.
+	Bytes int64 `json:"bytes,omitempty"`
+	// Replaces is true if a topic of this name is deleted here.
+	Replaces bool `json:"replaces,omitempty"`
+}
+
+// SkippedTopic is a topic of the source that a mirror cannot copy.
+type SkippedTopic struct {
+	Topic  string `json:"topic"`
+	Reason string `json:"reason"`
+}
+
+// Mirror is the answer of /v1/mirrors/M.
+type Mirror struct {
+	Name             string            `json:"name"`
+	From             []string          `json:"from"`
+	Cluster          string            `json:"cluster"`
+	Software         string            `json:"software,omitempty"`
+	Include          []string          `json:"include"`
+	Exclude          []string          `json:"exclude"`
+	IncludeGroups    []string          `json:"include_groups"`
+	Resolve          map[string]string `json:"resolve,omitempty"`
+	MaxRate          int64             `json:"max_rate"`
+	GroupWaitSeconds float64           `json:"group_wait_seconds"`
+	Forward          bool              `json:"forward"`
+	// Problems are those of the whole mirror, such as a source that does not answer.
+	Problems       []string       `json:"problems,omitempty"`
+	BytesPerSecond float64        `json:"bytes_per_second"`
+	Topics         []MirrorTopic  `json:"topics"`
+	Skipped        []SkippedTopic `json:"skipped,omitempty"`
+	Groups         []MirrorGroup  `json:"groups"`
+}
+
+// MirrorTopic is a topic of a mirror.
+type MirrorTopic struct {
+	Topic string `json:"topic"`
+	State string `json:"state"`
+	// Reason is one word for why the copy has stopped. Problem is the text for that, or for why the copy waits.
+	Reason     string `json:"reason,omitempty"`
+	Problem    string `json:"problem,omitempty"`
+	Partitions int    `json:"partitions"`
+	// LagRecords counts the offsets that are known to be missing here. LagSeconds is the longest time since a partition
+	// had all records of the source; it counts from the last change of its leader at most.
+	LagRecords int64   `json:"lag_records"`
+	LagSeconds float64 `json:"lag_seconds"`
+	// Percent and SecondsLeft are estimates for the state "copying". SecondsLeft is 0 if it is unknown.
+	Percent     float64 `json:"percent"`
+	SecondsLeft float64 `json:"seconds_left,omitempty"`
+	// Obstacles are the events for which a promotion waits. Failure is why the last one has given up.
+	Obstacles []string `json:"obstacles,omitempty"`
+	Failure   string   `json:"failure,omitempty"`
+	// Switched is true when all partitions take the writes of clients. Closing: the source's topic still takes them, too.
+	Switched bool `json:"switched"`
+	Closing  bool `json:"closing,omitempty"`
+	// LateRecords counts the source's offsets after the switch.
+	LateRecords int64 `json:"late_records"`
+	// Details has each partition, if the request asks for them.
+	Details []MirrorPartition `json:"details,omitempty"`
+}
+
+// MirrorPartition is a partition of a mirror as its leader sees it.
+type MirrorPartition struct {
+	Partition int32 `json:"partition"`
+	Node      int32 `json:"node"` // 0: no leader has answered
+	// End is the offset after the last record of the source that is here.
+	End int64 `json:"end"`
+	// SourceStart and SourceEnd are those of the source's log, as of HeardSeconds ago; -1 if they are unknown.
+	SourceStart  int64   `json:"source_start"`
+	SourceEnd    int64   `json:"source_end"`
+	HeardSeconds float64 `json:"heard_seconds"`
+	InStep       bool    `json:"in_step"`
+	LagSeconds   float64 `json:"lag_seconds"`
+	// Rate is the number of offsets that are copied in a second.
+	Rate float64 `json:"rate,omitempty"`
+	// QuietSeconds is for how long the source is known to have had no writes, except forwarded ones. Writer is the
+	// producer id of the last one; -1 if it had none.
+	QuietSeconds    float64 `json:"quiet_seconds"`
+	Writer          int64   `json:"writer"`
+	OpenTransaction bool    `json:"open_transaction,omitempty"`
+	Switched        bool    `json:"switched,omitempty"`
+	Problem         string  `json:"problem,omitempty"`
+}
+
+// Lag returns the number of the source's offsets that are known to be missing here.
+func (p *MirrorPartition) Lag() int64 { return max(0, p.SourceEnd-max(p.End, p.SourceStart)) }
+
+// MirrorGroup is a consumer group with offsets of a mirror's topics.
+type MirrorGroup struct {
+	Group string `json:"group"`
+	// Here is true if it belongs to this cluster, and false if it follows the source.
+	Here         bool `json:"here"`
+	MembersHere  int  `json:"members_here"`
+	MembersThere int  `json:"members_there"`
+	// Waiting is the reason why consumers that want to join here are held.
+	Waiting string   `json:"waiting,omitempty"`
+	Problem string   `json:"problem,omitempty"`
+	Topics  []string `json:"topics"`
+}
+
+// MirrorAction is a request that changes topics of a mirror.
+type MirrorAction struct {
+	// Topics are the named ones. With All, they are those of the mirror for which the action is possible.
+	Topics []string
+	All    bool
+	// These are for a promotion.
+	Timeout                time.Duration
+	AbortOpen, CloseSource bool
+}
+
+// MirrorChanged is the answer to a MirrorAction, and to the deletion of a mirror.
+type MirrorChanged struct {
+	Topics   []string `json:"topics"`
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// Verified is the comparison of a partition with that of the source.
+type Verified struct {
+	Partition int32 `json:"partition"`
+	// From and To are the compared offsets, and Records the number of records that both sides have there.
+	From    int64 `json:"from"`
+	To      int64 `json:"to"`
+	Records int64 `json:"records"`
+	// Difference describes the first one. Error is why the comparison has not ended.
+	Difference string `json:"difference,omitempty"`
+	Error      string `json:"error,omitempty"`
+}
+
+// TopicCopy is the part of a Topic that a mirror has created.
+type TopicCopy struct {
+	Mirror string `json:"mirror"`
+	// Live is true while the source owns the topic.
+	Live bool `json:"live"`
+	// Stopped is the reason why the copy needs an operator.
+	Stopped string `json:"stopped,omitempty"`
+}

@@ -1,0 +1,157 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"chronik/internal/wire"
+)
+
+// Mirrors are the mirrors of a cluster. Package mirror documents the methods.
+type Mirrors interface {
+	// Allows returns an error unless the client may create and change mirrors.
+	Allows(c *wire.Client) error
+	List(ctx context.Context) []Mirror
+	Status(ctx context.Context, name string, topics []string, details bool) (Mirror, error)
+	Create(ctx context.Context, name string, req NewMirror) (MirrorPlan, error)
+	Alter(ctx context.Context, name string, set MirrorSettings) (MirrorPlan, error)
+	Delete(ctx context.Context, name string) (MirrorChanged, error)
+	Pause(ctx context.Context, name string, a MirrorAction) (MirrorChanged, error)
+	Resume(ctx context.Context, name string, a MirrorAction) (MirrorChanged, error)
+	Promote(ctx context.Context, name string, a MirrorAction) (MirrorChanged, error)
+	Failover(ctx context.Context, name string, a MirrorAction) (MirrorChanged, error)
+	Recopy(ctx context.Context, name string, a MirrorAction) (MirrorChanged, error)
+	Verify(ctx context.Context, name, topic string) ([]Verified, error)
+}
+
+// mirrorRoutes are the routes below /v1/mirrors.
+func (s *Server) mirrorRoutes() []route {
+	with := func(answer func(*http.Request, Mirrors) (any, error)) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			m, err := s.opt.Source.Mirrors()
+			if err == nil && r.Method == http.MethodPost {
+				if err := m.Allows(userOf(r.Context())); err != nil {
+					http.Error(w, err.Error(), http.StatusForbidden)
+					return
+				}
+			}
+			var got any
+			if err == nil {
+				got, err = answer(r, m)
+			}
+			if err != nil {
+				writeError(w, err)
+				return
+			}
+			writeJSON(w, got)
+		}
+	}
+	return []route{
+		{"GET /v1/mirrors", describe, with(func(r *http.Request, m Mirrors) (any, error) {
+			return map[string]any{"mirrors": m.List(r.Context())}, nil
+		})},
+		{"GET /v1/mirrors/{mirror}", describe, with(mirrorStatus)},
+		{"POST /v1/mirrors/{mirror}", administrator, with(createMirror)},
+		{"POST /v1/mirrors/{mirror}/alter", administrator, with(alterMirror)},
+		{"POST /v1/mirrors/{mirror}/delete", administrator, with(func(r *http.Request, m Mirrors) (any, error) {
+			return m.Delete(r.Context(), r.PathValue("mirror"))
+		})},
+		{"POST /v1/mirrors/{mirror}/pause", administrator, with(onTopics(Mirrors.Pause))},
+		{"POST /v1/mirrors/{mirror}/resume", administrator, with(onTopics(Mirrors.Resume))},
+		{"POST /v1/mirrors/{mirror}/promote", administrator, with(onTopics(Mirrors.Promote))},
+		{"POST /v1/mirrors/{mirror}/failover", administrator, with(onTopics(Mirrors.Failover))},
+		{"POST /v1/mirrors/{mirror}/recopy", administrator, with(onTopics(Mirrors.Recopy))},
+		{"POST /v1/mirrors/{mirror}/verify", administrator, with(func(r *http.Request, m Mirrors) (any, error) {
+			all, err := m.Verify(r.Context(), r.PathValue("mirror"), r.URL.Query().Get("topic"))
+			return map[string]any{"partitions": all}, err
+		})},
+	}
+}
+
+func mirrorStatus(r *http.Request, m Mirrors) (any, error) {
+	details, err := boolParam(r, "details")
+	if err != nil {
+		return nil, err
+	}
+	return m.Status(r.Context(), r.PathValue("mirror"), r.URL.Query()["topic"], details)
+}
+
+func createMirror(r *http.Request, m Mirrors) (any, error) {
+	var req NewMirror
+	var errs [4]error
+	req.MirrorSettings, errs[0] = mirrorSettings(r)
+	req.Open, errs[1] = boolParam(r, "open")
+	req.Replace, errs[2] = boolParam(r, "replace")
+	req.DryRun, errs[3] = boolParam(r, "dry_run")
+	if err := errors.Join(errs[:]...); err != nil {
+		return nil, err
+	}
+	return m.Create(r.Context(), r.PathValue("mirror"), req)
+}
+
+func alterMirror(r *http.Request, m Mirrors) (any, error) {
+	set, err := mirrorSettings(r)
+	if err != nil {
+		return nil, err
+	}
+	return m.Alter(r.Context(), r.PathValue("mirror"), set)
+}
+
+// maxSeconds bounds the times of mirrors: a year.
+const maxSeconds = 365 * 24 * 60 * 60
+
+func mirrorSettings(r *http.Request) (MirrorSettings, error) {
+	q := r.URL.Query()
+	set := MirrorSettings{
+		From: listParam(q, "from"), Topics: listParam(q, "topics"), Exclude: listParam(q, "exclude"),
+		Groups: listParam(q, "groups"), Resolve: listParam(q, "resolve"),
+	}
+	rate, err1 := intParam(r, "max_rate", -1, 0, maxInt64)
+	wait, err2 := intParam(r, "group_wait_seconds", -1, 0, maxSeconds)
+	forward, err3 := boolParam(r, "forward")
+	if rate >= 0 {
+		set.MaxRate = &rate
+	}
+	if wait >= 0 {
+		set.GroupWait = new(time.Duration(wait) * time.Second)
+	}
+	if q.Get("forward") != "" {
+		set.Forward = &forward
+	}
+	return set, errors.Join(err1, err2, err3)
+}
+
+// listParam returns the values of a repeated parameter; nil if it is absent. An empty value stands for an empty list.
+func listParam(q url.Values, name string) []string {
+	if !q.Has(name) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(q[name]), func(v string) bool { return v == "" })
+}
+
+// onTopics returns the handler of an action on topics of a mirror.
+func onTopics(
+	act func(Mirrors, context.Context, string, MirrorAction) (MirrorChanged, error),
+) func(*http.Request, Mirrors) (any, error) {
+	return func(r *http.Request, m Mirrors) (any, error) {
+		a := MirrorAction{Topics: r.URL.Query()["topic"]}
+		var errs [4]error
+		var seconds int64
+		a.All, errs[0] = boolParam(r, "all")
+		a.AbortOpen, errs[1] = boolParam(r, "abort_open")
+		a.CloseSource, errs[2] = boolParam(r, "close_source")
+		seconds, errs[3] = intParam(r, "timeout_seconds", 300, 1, maxSeconds)
+		a.Timeout = time.Duration(seconds) * time.Second
+		if err := errors.Join(errs[:]...); err != nil {
+			return nil, err
+		}
+		if a.All == (len(a.Topics) > 0) {
+			return nil, wrong("want either topic=NAME or all=true")
+		}
+		return act(m, r.Context(), r.PathValue("mirror"), a)
+	}
+}

@@ -1,0 +1,253 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"chronik/internal/admin"
+	"chronik/internal/hint"
+	"chronik/internal/ident"
+	"chronik/internal/metadata"
+	"chronik/internal/peers"
+	"chronik/internal/transport"
+	"chronik/internal/wire"
+)
+
+// operator answers the requests of operators. It implements admin.Mirrors.
+type operator struct {
+	opt  *Options
+	link func(name string) *link
+}
+
+var _ admin.Mirrors = (*operator)(nil)
+
+func notFound(err error, advice string) error {
+	return admin.Mark(hint.With(err, advice), admin.ErrNotFound)
+}
+
+func conflict(advice, format string, args ...any) error {
+	return admin.Mark(hint.With(fmt.Errorf(format, args...), advice), admin.ErrRefused)
+}
+
+// Allows returns an error unless the client may change mirrors (rule M18). Without logins at the admin address, all may
+// do so as long as ACLs have no effect.
+func (o *operator) Allows(c *wire.Client) error {
+	security := o.opt.Metadata.Image().Security()
+	if security.Superuser(c.Principal()) || c.User == "" && security.Mode != metadata.ACLOn {
+		return nil
+	}
+	if c.User == "" {
+		return errors.New("only superusers may change mirrors, and this address has no login: set admin.security to users")
+	}
+	return fmt.Errorf("%s is no superuser", c.Principal())
+}
+
+// action is a change of topics.
+type action struct {
+	verb string
+	// possible reports whether the action suits a Copy, also if it has had its effect already.
+	possible func(*metadata.Copy) bool
+	edit     func(*metadata.Copy)
+}
+
+// choose returns the topics of an action. If it does not suit a named one, the error is for all.
+func (o *operator) choose(ctx context.Context, name string, req admin.MirrorAction, a action) ([]string, error) {
+	if err := o.opt.ReadMetadata(ctx); err != nil {
+		return nil, forOperator(err)
+	}
+	_, _, topics, err := o.find(name, req.Topics)
+	if err != nil {
+		return nil, err
+	}
+	names := []string{}
+	for _, t := range topics {
+		switch {
+		case a.possible(t.Copy):
+			names = append(names, t.Name)
+		case !req.All:
+			return nil, conflict("'chronik mirror status "+name+" "+t.Name+"' shows its state", "cannot %s topic %s: it is %s",
+				a.verb, t.Name, stateOf(t.Copy, true))
+		}
+	}
+	return names, nil
+}
+
+func (o *operator) act(ctx context.Context, name string, req admin.MirrorAction, a action) (admin.MirrorChanged, error) {
+	names, err := o.choose(ctx, name, req, a)
+	if err != nil {
+		return admin.MirrorChanged{}, err
+	}
+	changed, err := o.opt.change(ctx, name, names, func(t *metadata.Topic, c *metadata.CopyChange) bool {
+		a.edit(&c.Copy)
+		return a.possible(t.Copy)
+	})
+	if len(changed) > 0 {
+		o.opt.Log.Info("mirror changed", "mirror", name, "action", a.verb, "topics", list(changed))
+	}
+	return admin.MirrorChanged{Topics: orEmpty(changed)}, forOperator(err)
+}
+
+// beforeSwitch reports whether no partition of the topic can have taken writes of clients.
+func beforeSwitch(c *metadata.Copy) bool { return c.Live() && c.State != metadata.Switching }
+
+// Pause stops the copy of topics until Resume.
+func (o *operator) Pause(ctx context.Context, name string, req admin.MirrorAction) (admin.MirrorChanged, error) {
+	return o.act(ctx, name, req, action{"pause", beforeSwitch, func(c *metadata.Copy) {
+		c.State, c.Promotion = metadata.Paused, metadata.Promotion{}
+	}})
+}
+
+// Resume lets paused and stopped topics go on, and cancels promotions that have not switched a partition yet.
+func (o *operator) Resume(ctx context.Context, name string, req admin.MirrorAction) (admin.MirrorChanged, error) {
+	var warnings []string
+	done, err := o.act(ctx, name, req, action{"resume", (*metadata.Copy).Live, func(c *metadata.Copy) {
+		if c.Stopped.Reason == tooOld && !req.All { // the operator has accepted the risk for this topic
+			c.InStepAt = o.opt.Wall().UnixMilli()
+			warnings = []string{"keys that the source has deleted meanwhile may stay here; 'chronik mirror verify' finds them"}
+		}
+		if c.Stopped = (metadata.Stop{}); c.State != metadata.Switching {
+			c.State, c.Promotion = metadata.Following, metadata.Promotion{}
+		}
+	}})
+	done.Warnings = warnings
+	return done, err
+}
+
+// Promote begins the switch of topics. The steward does the rest.
+func (o *operator) Promote(ctx context.Context, name string, req admin.MirrorAction) (admin.MirrorChanged, error) {
+	possible := func(c *metadata.Copy) bool { return copies(c) || c.State == metadata.Promoted }
+	done, err := o.act(ctx, name, req, action{"promote", possible, func(c *metadata.Copy) {
+		if c.State == metadata.Following {
+			c.State = metadata.Promoting
+		}
+		c.Promotion = metadata.Promotion{
+			Until: o.opt.Wall().Add(req.Timeout).UnixMilli(), AbortOpen: req.AbortOpen, CloseSource: req.CloseSource,
+		}
+	}})
+	if err != nil {
+		return done, err
+	}
+	done.Warnings = o.oldProducers(ctx)
+	status, err := o.Status(ctx, name, nil, false)
+	var left []string
+	for _, t := range status.Topics {
+		if req.All && (t.State == admin.CopyPaused || t.State == admin.CopyStopped) {
+			left = append(left, t.Topic)
+		}
+	}
+	if len(left) > 0 {
+		done.Warnings = append(done.Warnings, "these topics are paused or stopped, and are not promoted: "+list(left))
+	}
+	for _, g := range status.Groups {
+		reads := slices.ContainsFunc(g.Topics, func(topic string) bool { return slices.Contains(done.Topics, topic) })
+		if reads && g.MembersThere > 0 {
+			done.Warnings = append(done.Warnings, fmt.Sprintf(
+				"the consumer group %s still reads from the source, and gets no new records there", g.Group))
+		}
+	}
+	return done, err
+}
+
+// Failover makes topics ordinary ones at once, with the records that they have.
+func (o *operator) Failover(ctx context.Context, name string, req admin.MirrorAction) (admin.MirrorChanged, error) {
+	possible := func(c *metadata.Copy) bool { return c.State != metadata.Promoted }
+	done, err := o.act(ctx, name, req, action{"fail over", possible, func(c *metadata.Copy) {
+		c.State, c.Promotion, c.Stopped = metadata.FailedOver, metadata.Promotion{}, metadata.Stop{}
+	}})
+	if err == nil {
+		done.Warnings = o.oldProducers(ctx)
+	}
+	return done, err
+}
+
+// Recopy deletes the copies of topics and begins new ones. With All, these are the stopped topics.
+func (o *operator) Recopy(ctx context.Context, name string, req admin.MirrorAction) (admin.MirrorChanged, error) {
+	names, err := o.choose(ctx, name, req, action{verb: "recopy", possible: func(c *metadata.Copy) bool {
+		return beforeSwitch(c) && (!req.All || c.Stopped.Reason != "")
+	}})
+	if err != nil || len(names) == 0 {
+		return admin.MirrorChanged{Topics: names}, err
+	}
+	img, l := o.opt.Metadata.Image(), o.link(name)
+	if l == nil {
+		return admin.MirrorChanged{}, forOperator(errors.New("the mirror is starting"))
+	}
+	s := &survey{opt: o.opt, src: l.src, mirror: l.settings(), img: img, replaces: func(t *metadata.Topic) bool {
+		return beforeSwitch(t.Copy) && t.Copy.Mirror == name
+	}}
+	layout, err := l.src.Layout(ctx, names)
+	if err == nil {
+		err = s.look(ctx, layout)
+	}
+	var created []string
+	if err == nil && (req.All || len(s.skipped) == 0) {
+		created, err = s.submit(ctx)
+	}
+	done := admin.MirrorChanged{Topics: orEmpty(created)}
+	for _, skipped := range s.skipped {
+		if !req.All {
+			return done, conflict("'chronik mirror failover' keeps the records that are here",
+				"cannot recopy topic %s: %s", skipped.Topic, skipped.Reason)
+		}
+		done.Warnings = append(done.Warnings, fmt.Sprintf("%s stays as it is: %s", skipped.Topic, skipped.Reason))
+	}
+	return done, forOperator(err)
+}
+
+// Delete deletes a mirror. The result has the topics that have not switched before: they do so now, as in a failover.
+func (o *operator) Delete(ctx context.Context, name string) (admin.MirrorChanged, error) {
+	live, err := o.choose(ctx, name, admin.MirrorAction{All: true}, action{possible: (*metadata.Copy).Live})
+	if err != nil {
+		return admin.MirrorChanged{}, err
+	}
+	if _, err := o.opt.Submit(ctx, &metadata.DeleteMirror{Name: name}); err != nil {
+		return admin.MirrorChanged{}, forOperator(err)
+	}
+	o.opt.Log.Info("mirror deleted", "mirror", name)
+	return admin.MirrorChanged{Topics: live}, nil
+}
+
+// methodOldProducers asks a node for the topics to which producers with the ids of a release before 0.6 write.
+const methodOldProducers transport.Method[struct{}, []string] = "mirror.old_producers"
+
+// activeWithin is the time within which a producer that still runs has probably written.
+const activeWithin = time.Hour
+
+func (o *operator) serveOldProducers(context.Context, transport.PeerInfo, struct{}) (topics []string, _ error) {
+	img := o.opt.Metadata.Image()
+	for _, p := range o.opt.Serving.Led() {
+		mp := img.Partition(p.Group)
+		if mp == nil || mp.FirstTerm != 0 {
+			continue
+		}
+		for _, producer := range p.Producers() {
+			if producer.ID < img.NextProducerID && producer.Idle < activeWithin {
+				topics = append(topics, mp.Topic)
+				break
+			}
+		}
+	}
+	return topics, nil
+}
+
+// oldProducers returns a warning if producers may have the same ids as those of a source (rule M13).
+func (o *operator) oldProducers(ctx context.Context) []string {
+	topics := slices.Concat(peers.Each(peers.Nodes(o.opt.Metadata.Image(), o.opt.Node), func(node ident.NodeID) []string {
+		var topics []string
+		if node == o.opt.Node {
+			topics, _ = o.serveOldProducers(ctx, transport.PeerInfo{}, struct{}{})
+		} else { // a node that does not answer leads nothing
+			topics, _ = methodOldProducers.Call(ctx, o.opt.Peers.Within(reportTimeout), node, struct{}{})
+		}
+		return topics
+	})...)
+	if len(topics) == 0 {
+		return nil
+	}
+	slices.Sort(topics)
+	return []string{"producers of these topics have ids from before release 0.6, which the source may have given out, " +
+		"too: " + list(slices.Compact(topics)) + ". Restart them before they write to a topic of the mirror"}
+}

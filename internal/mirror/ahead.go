@@ -1,0 +1,184 @@
+package mirror
+
+import (
+	"context"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/ident"
+	"chronik/internal/metadata"
+	"chronik/internal/mirror/source"
+	"chronik/internal/partition"
+	"chronik/internal/peers"
+)
+
+// This file answers consumers that come from the source, and may be ahead of the copy (rule M8).
+
+// promises has the leaderships in which a consumer was allowed to stay ahead of the copy.
+type promises struct {
+	mu sync.Mutex
+	of map[ident.GroupID]promise
+}
+
+type promise struct {
+	term         int32
+	made, closed bool
+}
+
+// update changes the entry of a leadership and returns it.
+func (p *promises) update(group ident.GroupID, term int32, change func(*promise)) promise {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	one := p.of[group]
+	if one.term > term {
+		return promise{made: true, closed: true} // the leadership is over
+	}
+	if one.term < term {
+		one = promise{term: term}
+	}
+	change(&one)
+	if p.of == nil {
+		p.of = map[ident.GroupID]promise{}
+	}
+	p.of[group] = one
+	return one
+}
+
+// make notes a promise. It returns false if the mirror is about to end.
+func (p *promises) make(group ident.GroupID, term int32) bool {
+	return !p.update(group, term, func(one *promise) { one.made = one.made || !one.closed }).closed
+}
+
+// close allows no further promise in a leadership. It reports whether one was made.
+func (p *promises) close(group ident.GroupID, term int32) bool {
+	return p.update(group, term, func(one *promise) { one.closed = true }).made
+}
+
+// keepOnly forgets the groups that do not exist any more.
+func (p *promises) keepOnly(img *metadata.Image) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for group := range p.of {
+		if img.Partition(group) == nil && group < img.NextGroup {
+			delete(p.of, group)
+		}
+	}
+}
+
+// promise reports whether a consumer of a partition may stay ahead of the copy, and returns the mirror's link.
+func (m *Mirrors) promise(mp *metadata.Partition) (*link, bool) {
+	t, p := m.opt.Metadata.Image().Topic(mp.Topic), m.opt.Serving.Partitions.Get(mp.Group)
+	if t == nil || p == nil || !t.Copy.Live() {
+		return nil, false
+	}
+	_, term := p.Leader()
+	return m.link(t.Copy.Mirror), m.promises.make(mp.Group, term)
+}
+
+// maxDoubts bounds the offsets of a partition about which the source is asked.
+const maxDoubts = 64
+
+// doubts has the offsets beyond the source's known end that consumers ask for.
+type doubts struct {
+	// since has the time of the first question for each offset. open is true if one is newer than the last answer.
+	since map[int64]time.Time
+	open  bool
+	// end is the source's end, as of a moment after at.
+	end int64
+	at  time.Time
+}
+
+// refuted reports whether the source has ended below the offset at a time after the first question for it.
+func (d *doubts) refuted(offset int64) bool {
+	since, ok := d.since[offset]
+	if ok && !d.at.Before(since) {
+		delete(d.since, offset)
+		return offset > d.end
+	}
+	if d.since == nil || len(d.since) >= maxDoubts {
+		d.since = map[int64]time.Time{}
+	}
+	if !ok {
+		d.since[offset] = time.Now()
+	}
+	d.open = true
+	return false
+}
+
+func (d *doubts) decide(end int64, at time.Time) { d.end, d.at, d.open = end, at, false }
+
+// Ahead reports whether a consumer may wait at an offset beyond the copy. It may, until the source has answered that
+// its own log ends before. Ahead does not wait for that answer: the consumer asks again.
+func (m *Mirrors) Ahead(mp *metadata.Partition, offset int64) (bool, error) {
+	l, ok := m.promise(mp)
+	if !ok {
+		return false, partition.ErrNotLeader // the mirror ends in a moment
+	}
+	if l == nil {
+		return true, nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f := l.followers[mp.Group]
+	return f == nil || offset <= f.end || !f.ahead.refuted(offset), nil
+}
+
+const (
+	// epochTimeout limits the time for which a consumer waits for the source's answer about an epoch.
+	epochTimeout = 2 * time.Second
+	// notEnded is the end of an epoch about which the source cannot be asked. No consumer goes back because of it.
+	notEnded = math.MaxInt64 / 2
+)
+
+// EpochEnds replaces the ends of epochs that have not ended in the copy by those in the source.
+func (m *Mirrors) EpochEnds(ctx context.Context, all []*partition.EpochEnd) {
+	byLink := map[*link][]*partition.EpochEnd{}
+	var links []*link
+	for _, e := range all {
+		mp := m.opt.Metadata.Image().Partition(e.Group)
+		if e.Err = kerr.NotLeaderForPartition; mp == nil {
+			continue
+		}
+		l, ok := m.promise(mp)
+		if ok {
+			e.Err, e.Epoch, e.End = nil, e.Asked, notEnded
+		}
+		if ok && l != nil {
+			if byLink[l] = append(byLink[l], e); len(byLink[l]) == 1 {
+				links = append(links, l)
+			}
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, epochTimeout)
+	defer cancel()
+	peers.Each(links, func(l *link) struct{} {
+		l.askEpochs(ctx, byLink[l])
+		return struct{}{}
+	})
+}
+
+// askEpochs asks the source about those partitions whose copy gets answers from it.
+func (l *link) askEpochs(ctx context.Context, all []*partition.EpochEnd) {
+	var asks []source.Ask
+	var epochs []int32
+	var of []*partition.EpochEnd
+	l.mu.Lock()
+	for _, e := range all {
+		if f := l.followers[e.Group]; f != nil && f.lane != nil && f.lane.failure.err == nil && f.sameLog {
+			asks, epochs, of = append(asks, f.ask()), append(epochs, e.Asked), append(of, e)
+		}
+	}
+	l.mu.Unlock()
+	if len(asks) == 0 {
+		return
+	}
+	ends, _ := source.EpochEnds(ctx, l.src, asks, epochs) // each partition has its error
+	for i, end := range ends {
+		if end.Err == nil && end.Epoch >= 0 && end.Offset >= 0 {
+			of[i].Epoch, of[i].End = end.Epoch, end.Offset
+		}
+	}
+}

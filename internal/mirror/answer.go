@@ -1,0 +1,296 @@
+package mirror
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/mirror/source"
+	"chronik/internal/partition"
+	"chronik/internal/record"
+)
+
+// This file checks the source's answers for a partition, and proposes them.
+
+// marks has the ends of the source's log, and the times at which the copy has reached them.
+type marks struct {
+	start, end int64 // -1: unknown
+	heardAt    time.Time
+	// outOfRange: the source has refused the offset of the last fetch.
+	outOfRange bool
+	// reachedAt is the last time whose records are all proposed. goal is the source's end at the later time goalAt.
+	reachedAt, goalAt time.Time
+	goal              int64
+	// emptyAt is the last time at which the copy had no records.
+	emptyAt time.Time
+	rate    meter // of offsets
+}
+
+func (m *marks) inStep(now time.Time) bool {
+	return !m.reachedAt.IsZero() && now.Sub(m.reachedAt) <= inStepWithin
+}
+
+// reach notes that all offsets before next are proposed.
+func (m *marks) reach(next int64) {
+	switch {
+	case next >= m.end:
+		m.reachedAt, m.goal, m.goalAt = m.heardAt, m.end, m.heardAt
+	case m.goalAt.IsZero():
+		m.goal, m.goalAt = m.end, m.heardAt
+	case next >= m.goal:
+		m.reachedAt, m.goal, m.goalAt = m.goalAt, m.end, m.heardAt
+	}
+}
+
+// heard describes the fetch to which an answer belongs.
+type heard struct {
+	asked time.Time
+	// roomLeft: the response could have had more records.
+	roomLeft bool
+	chronik  bool // the source is a cluster of Chronik
+	full     bool // this node refuses records
+}
+
+// proposal is an answer on its way to the partition.
+type proposal struct {
+	f *follower
+	partition.Fetched
+}
+
+// answered checks an answer. If it returns a proposal, the caller must propose it, without the lock.
+func (f *follower) answered(a *source.Answer, h heard) (proposal, bool) {
+	switch {
+	case errors.Is(a.Err, kerr.OffsetOutOfRange):
+		f.outOfRange = true
+	case a.Err != nil:
+		f.fail(a.Err)
+	}
+	if !a.Known {
+		return proposal{}, false
+	}
+	f.noteWrites(a, h.asked)
+	f.start, f.end, f.heardAt = max(f.start, a.Start), a.High, h.asked
+	if f.pending == 0 && f.p.LogStartOffset() >= f.next {
+		f.emptyAt = h.asked
+	}
+	p := proposal{f, partition.Fetched{From: f.next, Start: f.start, Batches: a.Batches}}
+	p.InStep = f.inStep(h.asked) || f.topic.Copy.Complete
+	switch from := f.ask().Offset; {
+	case h.full && len(a.Batches) > 0: // the source's log start may free space
+		p.Batches = nil
+		f.wait(errors.New("the disk of the leader is full"))
+		f.notBefore = time.Now().Add(time.Second)
+	case len(a.Batches) == 0 && from < a.High:
+		p.GapTo = f.gap.stalled(h, f.set.Compact)
+	default:
+		f.gap = gapSearch{}
+		if len(a.Batches) == 0 {
+			f.trouble = trouble{}
+		}
+	}
+	if f.set.Compact && (p.GapTo > 0 || hasGap(p.Batches, f.ask().Offset)) && !f.mayCrossGap(h) {
+		return proposal{}, false
+	}
+	if len(p.Batches) == 0 && p.GapTo == 0 && p.Start <= f.p.LogStartOffset() {
+		f.advance(f.next)
+		return proposal{}, false
+	}
+	f.pending++ // until propose has set next
+	return p, true
+}
+
+// advance notes that the log will end at next.
+func (f *follower) advance(next int64) {
+	f.rate.add(max(0, next-max(f.next, f.start)))
+	f.next = next
+	was := f.lane != nil && !f.lane.behind
+	f.reach(next)
+	if was != f.inStep(time.Now()) {
+		f.steer()
+	}
+}
+
+// hasGap reports whether compaction has removed records from these batches, which follow the offset from.
+func hasGap(batches []byte, from int64) bool {
+	for h := range wholeBatches(batches) {
+		if h.BaseOffset() > from || h.NumRecords() <= h.LastOffsetDelta() {
+			return true
+		}
+		from = h.NextOffset()
+	}
+	return false
+}
+
+// wholeBatches iterates over the batches up to the first one that is incomplete or has no valid header.
+func wholeBatches(b []byte) func(yield func(record.Batch) bool) {
+	return func(yield func(record.Batch) bool) {
+		for {
+			h, err := record.Header(b)
+			if err != nil || h.Size() > len(b) || !yield(h) {
+				return
+			}
+			b = b[h.Size():]
+		}
+	}
+}
+
+// shortestRetention is the least time for which a source is assumed to keep tombstones. Its cleaner needs two passes.
+const shortestRetention = time.Minute
+
+// tombstoneTime returns how long the source keeps tombstones.
+func tombstoneTime(retentionMs int64) time.Duration {
+	return max(time.Duration(min(retentionMs, 1<<40))*time.Millisecond, shortestRetention)
+}
+
+// mayCrossGap reports whether the records that the source has removed can have been of no use here (rule M6).
+func (f *follower) mayCrossGap(h heard) bool {
+	behind := f.link.opt.Wall().Sub(time.UnixMilli(f.topic.Copy.InStepAt))
+	if safe := latest(f.reachedAt, f.emptyAt); !safe.IsZero() {
+		behind = min(behind, time.Since(safe))
+	}
+	if kept := tombstoneTime(f.set.DeleteRetentionMs); behind > kept {
+		f.halt(tooOld, fmt.Sprintf("partition %d was not in step for %v, and the source keeps tombstones for %v: deleted "+
+			"keys could stay here", f.key.Partition, behind.Round(time.Second), kept))
+		return false
+	}
+	switch {
+	case !h.chronik:
+	case f.pending > 0 && f.sawTransactions:
+		f.restart() // the partition knows the open transactions after these entries
+		return false
+	case f.openTransaction():
+		f.halt(tooOld, fmt.Sprintf("the source has compacted partition %d beyond offset %d, and may have removed the "+
+			"end of a transaction that is open here", f.key.Partition, f.next))
+		return false
+	}
+	return true
+}
+
+// propose proposes the answer, in entries of about 1 MiB.
+func (p *proposal) propose() {
+	f, l := p.f, p.f.link
+	var err error
+	for first := true; err == nil && (first || len(p.Batches) > 0); first = false {
+		from := p.From
+		if p.From, err = p.proposePart(); p.From == from {
+			break
+		}
+		for h := range wholeBatches(p.Batches) {
+			if h.NextOffset() > p.From {
+				break
+			}
+			p.Batches = p.Batches[h.Size():]
+		}
+		if !hasWholeBatch(p.Batches) {
+			break
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case err == nil && p.From > f.next:
+		f.trouble = trouble{}
+	case err != nil && !errors.Is(err, partition.ErrNotLeader):
+		f.suspect(damaged, fmt.Sprintf("partition %d cannot be copied: %v", f.key.Partition, err))
+	}
+	f.advance(p.From)
+	f.settle(nil)
+}
+
+func hasWholeBatch(b []byte) bool {
+	for range wholeBatches(b) {
+		return true
+	}
+	return false
+}
+
+// proposePart proposes the first batches. It returns the offset at which the log ends after them.
+func (p *proposal) proposePart() (next int64, err error) {
+	f, l := p.f, p.f.link
+	bytes := int64(0)
+	for h := range wholeBatches(p.Batches) {
+		if bytes += int64(h.Size()); bytes >= partition.MirroredBytes {
+			break
+		}
+	}
+	done := func(err error) {
+		l.inFlight.release(bytes)
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		f.settle(err)
+		l.progress.Notify()
+	}
+	l.inFlight.bytes.Add(bytes)
+	l.mu.Lock()
+	f.pending++
+	l.mu.Unlock()
+	if next, err = f.p.Mirror(p.Fetched, done); err != nil {
+		done(nil)
+	}
+	return next, err
+}
+
+// settle takes the result of a proposal.
+func (f *follower) settle(err error) {
+	f.pending--
+	switch {
+	case errors.Is(err, partition.ErrSourceEpoch):
+		f.halt(diverged, fmt.Sprintf("partition %d cannot be copied: %v", f.key.Partition, err))
+		f.restart()
+	case err != nil:
+		f.wait(err)
+		f.sameLog = false
+		f.restart()
+	}
+	if f.pending == 0 {
+		f.lane.nudge()
+	}
+}
+
+const (
+	// probeEvery is the time between two probes of a partition, and gapAfter how long all must be empty (rule M7).
+	probeEvery = 5 * time.Second
+	gapAfter   = time.Minute
+	// maxProbes is the number of probes between two fetches of a lane.
+	maxProbes = 8
+)
+
+// gapSearch finds out whether a log ends with a gap: the source has a higher end, and sends no records (rule M7).
+type gapSearch struct {
+	// probeAt is the time of the next probe; zero: none is wanted.
+	probeAt time.Time
+	// emptySince is the time of the first of the empty probes, and end the source's end then.
+	emptySince time.Time
+	end        int64
+	certain    bool
+}
+
+// stalled notes a fetch without the missing records. It returns the end of the gap if that is certain, else 0.
+func (g *gapSearch) stalled(h heard, compacted bool) int64 {
+	if g.certain {
+		end := g.end
+		*g = gapSearch{}
+		return end
+	}
+	if compacted && h.roomLeft && g.probeAt.IsZero() {
+		g.probeAt = h.asked.Add(probeEvery)
+	}
+	return 0
+}
+
+func (g *gapSearch) due(now time.Time) bool { return !g.probeAt.IsZero() && !now.Before(g.probeAt) }
+
+// probed takes the answer of a fetch for this partition alone.
+func (f *follower) probed(a *source.Answer, throttled bool) {
+	g, now := &f.gap, time.Now()
+	if !a.Known || throttled || len(a.Batches) > 0 || a.High <= f.ask().Offset {
+		*g = gapSearch{}
+		return
+	}
+	if g.emptySince.IsZero() {
+		g.emptySince, g.end = now, a.High
+	}
+	g.probeAt, g.certain = now.Add(probeEvery), now.Sub(g.emptySince) >= gapAfter
+}

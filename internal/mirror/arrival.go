@@ -1,0 +1,192 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/group"
+	"chronik/internal/metadata"
+	"chronik/internal/mirror/source"
+	"chronik/internal/task"
+)
+
+// This file holds the first consumers of a consumer group that join here, until it has left the source (rule M15).
+
+const (
+	// joinHold is how long an answer to JoinGroup is held. Some clients give up after five refusals.
+	joinHold = 20 * time.Second
+	// arrivalPause is the time between two looks at the source, and arrivalTimeout limits one.
+	arrivalPause   = 500 * time.Millisecond
+	arrivalTimeout = 2 * time.Second
+	// arrivalOver is the time without a consumer after which the next one begins a new wait.
+	arrivalOver = time.Minute
+)
+
+// arrival is the wait of a consumer group's members.
+type arrival struct {
+	// looking is held during a look at the source, so that all members share it. It also guards lookedAt.
+	looking  turn
+	lookedAt time.Time
+
+	// The lock of groups guards these: the first and the last look, and the reason to wait. That is empty if there is
+	// none.
+	since, last time.Time
+	reason      string
+}
+
+func (a *arrival) recent() bool { return !a.last.IsZero() && time.Since(a.last) < arrivalOver }
+
+// turn is a lock that may be held during requests.
+type turn struct {
+	once  sync.Once
+	taken chan struct{}
+}
+
+// Lock implements sync.Locker.
+func (t *turn) Lock() {
+	t.once.Do(func() { t.taken = make(chan struct{}, 1) })
+	t.taken <- struct{}{}
+}
+
+// Unlock implements sync.Locker.
+func (t *turn) Unlock() { <-t.taken }
+
+// AwaitArrival returns when a consumer may join its consumer group here. If it must wait longer, the error has a code
+// after which the client asks again.
+func (m *Mirrors) AwaitArrival(ctx context.Context, req *kmsg.JoinGroupRequest) error {
+	mirrors := m.opt.Metadata.Image().Mirrors()
+	if len(mirrors) == 0 || req.MemberID != "" {
+		return nil
+	}
+	hold := joinHold
+	if req.Version >= 1 && req.RebalanceTimeoutMillis > 0 { // clients wait a little longer than this for the answer
+		hold = min(hold, time.Duration(req.RebalanceTimeoutMillis)*time.Millisecond/2)
+	}
+	until, topics := time.Now().Add(hold), group.Subscribed(req)
+	for _, mirror := range mirrors {
+		for mirror.SelectsGroup(req.Group) && !m.mayJoin(ctx, mirror, req.Group, topics) {
+			if time.Now().After(until) || !task.Sleep(ctx, arrivalPause) {
+				return kerr.CoordinatorLoadInProgress
+			}
+		}
+	}
+	return nil
+}
+
+func (m *Mirrors) mayJoin(ctx context.Context, mirror *metadata.Mirror, id string, topics []string) bool {
+	if l := m.link(mirror.Name); l != nil {
+		return l.groups.mayJoin(ctx, id, topics)
+	}
+	return m.opt.Metadata.Image().Mirror(mirror.Name) == nil // else its link starts in a moment
+}
+
+// mayJoin reports whether a consumer with this subscription may join now. It stores the source's last offsets first.
+func (g *groups) mayJoin(ctx context.Context, id string, subscribed []string) bool {
+	img := g.link.opt.Metadata.Image()
+	p, ok := g.position(img, id)
+	if len(subscribed) == 0 && !p.Here { // a consumer with a pattern may name its topics later
+		for _, o := range p.Offsets {
+			subscribed = append(subscribed, o.Topic)
+		}
+	}
+	subscribed = slices.DeleteFunc(slices.Clone(subscribed), func(topic string) bool {
+		c := g.copyOf(img, topic)
+		return c == nil || c.State == metadata.FailedOver
+	})
+	switch {
+	case len(subscribed) == 0 || p.Members > 0:
+		return true
+	case p.c == nil || !ok: // the coordinator refuses the request, unless it has just loaded its state
+		return g.link.opt.coordinator(img, id) == nil
+	}
+	var a *arrival
+	g.notes(id, func(n *groupNotes) {
+		if a = &n.arrival; !a.recent() || a.reason == "" && time.Since(a.last) > arrivalPause {
+			a.since = time.Now()
+		}
+		a.last = time.Now()
+	})
+	a.looking.Lock()
+	defer a.looking.Unlock()
+	if time.Since(a.lookedAt) >= arrivalPause {
+		reason := g.arrive(ctx, id, subscribed)
+		a.lookedAt = time.Now()
+		g.notes(id, func(n *groupNotes) { n.reason, n.last = reason, time.Now() })
+	}
+	may := false
+	g.notes(id, func(n *groupNotes) { may = n.reason == "" })
+	return may
+}
+
+// arrive asks the source about a consumer group, and takes its offsets. It returns the reason to wait, or "".
+func (g *groups) arrive(ctx context.Context, id string, subscribed []string) string {
+	l := g.link
+	asking, cancel := context.WithTimeout(ctx, arrivalTimeout)
+	defer cancel()
+	there := l.src.Describe(asking, []string{id})[id]
+	img := l.opt.Metadata.Image()
+	p, ok := g.position(img, id)
+	var overdue bool
+	g.notes(id, func(n *groupNotes) {
+		overdue = time.Since(n.since).Milliseconds() >= l.settings().GroupWaitMs
+		if n.problem = there.Err; there.Err == nil {
+			n.membersThere = there.Members
+		}
+	})
+	live := slices.ContainsFunc(subscribed, func(topic string) bool { return g.copyOf(img, topic).Live() })
+	switch {
+	case !ok || ctx.Err() != nil:
+		return "its coordinator changes"
+	case there.Err != nil && (p.Here || !live || overdue || forbidden(there.Err)):
+		return "" // the old cluster may be switched off
+	case there.Err != nil:
+		return fmt.Sprintf("the source does not answer: %v", there.Err)
+	case there.Members > 0 && !overdue:
+		return "it has members in the source"
+	case p.Here:
+		return ""
+	}
+	return g.takeOffsets(ctx, p, there, subscribed)
+}
+
+// takeOffsets stores the source's offsets when the copy has reached them. It returns the reason to wait, or "".
+func (g *groups) takeOffsets(ctx context.Context, p local, there *source.Group, subscribed []string) string {
+	ends := g.operator.ends(ctx, g.link.name)
+	img := g.link.opt.Metadata.Image()
+	for key, c := range there.Offsets {
+		mp := img.TopicPartition(key.Topic, key.Partition)
+		if mp == nil || !slices.Contains(subscribed, key.Topic) {
+			continue
+		}
+		end, known := ends[key]
+		if !known {
+			return fmt.Sprintf("%s has no leader", mp.Name())
+		}
+		if copies(g.copyOf(img, key.Topic)) && c.Offset > end && !g.beyondSource(ctx, key, c.Offset) {
+			return fmt.Sprintf("the copy of %s has not reached its offset %d", mp.Name(), c.Offset)
+		}
+	}
+	if changes := g.changes(img, p, there, ends); len(changes) > 0 {
+		if err := p.c.Follow(ctx, p.id, changes, false); err != nil && !errors.Is(err, group.ErrHere) {
+			return fmt.Sprintf("its offsets are not stored yet: %v", err)
+		}
+	}
+	p, _ = g.position(img, p.id)
+	g.notes(p.id, func(n *groupNotes) { n.written = max(n.written, newestCommit(p.Offsets)) })
+	return ""
+}
+
+// beyondSource reports whether the source's log ends before an offset. The copy would never reach such a one.
+func (g *groups) beyondSource(ctx context.Context, key source.Key, offset int64) bool {
+	ctx, cancel := context.WithTimeout(ctx, arrivalTimeout)
+	defer cancel()
+	ends, _ := source.Offsets(ctx, g.link.src, []source.Ask{{Key: key, Epoch: -1}}, source.Latest) // it has the error
+	return ends[0].Err == nil && ends[0].Offset < offset
+}

@@ -1,0 +1,309 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"chronik/internal/admin"
+	"chronik/internal/ident"
+	"chronik/internal/metadata"
+	"chronik/internal/mirror/source"
+	"chronik/internal/operate"
+	"chronik/internal/peers"
+	"chronik/internal/transport"
+)
+
+// Defaults of a new mirror.
+const (
+	defaultRate      = 100_000_000
+	defaultGroupWait = 5 * time.Minute
+)
+
+// Create tries the source from every node and surveys it. Unless that finds an error or is a dry run, it creates the
+// mirror and its first topics.
+func (o *operator) Create(ctx context.Context, name string, req admin.NewMirror) (admin.MirrorPlan, error) {
+	m := metadata.Mirror{
+		Name: name, Topics: []string{"*"}, Groups: []string{"*"}, MaxRate: defaultRate,
+		GroupWaitMs: defaultGroupWait.Milliseconds(),
+	}
+	if err := metadata.CheckMirrorName(name); err != nil {
+		return admin.MirrorPlan{}, operate.Errorf(operate.ErrInput, "%v", forOperator(err))
+	}
+	if err := apply(&m, req.MirrorSettings); err != nil {
+		return admin.MirrorPlan{}, err
+	}
+	if err := o.opt.ReadMetadata(ctx); err != nil {
+		return admin.MirrorPlan{}, forOperator(err)
+	}
+	if o.opt.Metadata.Image().Mirror(name) != nil {
+		return admin.MirrorPlan{}, conflict("'chronik mirror alter' changes it", "the mirror %s already exists", name)
+	}
+	plan := admin.MirrorPlan{Mirror: name, Topics: []admin.PlannedTopic{}}
+	if o.tryAll(ctx, &m, &plan); len(plan.Errors) > 0 {
+		return plan, nil
+	}
+	o.checkOpen(&m, req.Open, &plan)
+	return o.carryOut(ctx, &m, req, plan)
+}
+
+// checkOpen refuses copies that all clients could read, although the source needs a login (rule M18).
+func (o *operator) checkOpen(m *metadata.Mirror, open bool, plan *admin.MirrorPlan) {
+	if m.Login && !open && o.opt.Metadata.Image().Security().Mode != metadata.ACLOn {
+		plan.Errors = append(plan.Errors, "the source has a login, and here every client could read the copies: run "+
+			"'chronik acl mode on' first, or accept this with --open")
+	}
+}
+
+// Alter changes the settings of a mirror. New addresses are tried first.
+func (o *operator) Alter(ctx context.Context, name string, set admin.MirrorSettings) (admin.MirrorPlan, error) {
+	if err := o.opt.ReadMetadata(ctx); err != nil {
+		return admin.MirrorPlan{}, forOperator(err)
+	}
+	_, old, topics, err := o.find(name, nil)
+	if err != nil {
+		return admin.MirrorPlan{}, err
+	}
+	m, plan := *old, admin.MirrorPlan{Mirror: name, Topics: []admin.PlannedTopic{}, Nodes: []admin.MirrorAttempt{}}
+	if err := apply(&m, set); err != nil {
+		return plan, err
+	}
+	if set.From != nil || set.Resolve != nil {
+		m.Login = false
+		if o.tryAll(ctx, &m, &plan); !old.Login {
+			o.checkOpen(&m, false, &plan)
+		}
+	}
+	if len(plan.Errors) > 0 {
+		return plan, nil
+	}
+	var left []string
+	for _, t := range topics {
+		if t.Copy.Live() && !m.Selects(t.Name) {
+			left = append(left, t.Name)
+		}
+	}
+	if len(left) > 0 {
+		plan.Warnings = append(plan.Warnings, "the patterns do not name these topics any more, but they are still "+
+			"copied: "+list(left)+". 'chronik mirror failover' ends a copy")
+	}
+	if m.Forward && !old.Forward {
+		plan.Warnings = append(plan.Warnings, o.oldProducers(ctx)...)
+	}
+	return plan, o.put(ctx, &m, &plan)
+}
+
+func (o *operator) put(ctx context.Context, m *metadata.Mirror, plan *admin.MirrorPlan) error {
+	if _, err := o.opt.Submit(ctx, &metadata.PutMirror{Mirror: *m}); err != nil {
+		return forOperator(err)
+	}
+	o.opt.Log.Info("mirror stored", "mirror", m.Name, "from", strings.Join(m.From, ","), "cluster", m.Cluster,
+		"forward", m.Forward)
+	plan.Done = true
+	return nil
+}
+
+// apply checks the settings of a request and puts them into a mirror.
+func apply(m *metadata.Mirror, set admin.MirrorSettings) (err error) {
+	for _, l := range []struct{ to, from *[]string }{
+		{&m.From, &set.From}, {&m.Topics, &set.Topics}, {&m.Exclude, &set.Exclude}, {&m.Groups, &set.Groups},
+	} {
+		if *l.from != nil {
+			*l.to = *l.from
+		}
+	}
+	if set.MaxRate != nil {
+		m.MaxRate = *set.MaxRate
+	}
+	if set.GroupWait != nil {
+		m.GroupWaitMs = set.GroupWait.Milliseconds()
+	}
+	if set.Forward != nil {
+		m.Forward = *set.Forward
+	}
+	if set.Resolve != nil {
+		if m.Resolve, err = resolved(set.Resolve); err != nil {
+			return err
+		}
+	}
+	for _, pattern := range slices.Concat(m.Topics, m.Exclude) {
+		if metadata.CheckTopicName("x"+strings.ReplaceAll(pattern[:min(len(pattern), 248)], "*", "")) != nil {
+			return operate.Errorf(operate.ErrInput, "the pattern %q can name no topic: want letters, digits, '.', '_', "+
+				"'-', and '*' for any characters", pattern)
+		}
+	}
+	return checkAddrs(m.From)
+}
+
+func checkAddrs(addrs []string) error {
+	if len(addrs) == 0 {
+		return operate.Errorf(operate.ErrInput, "the addresses of the source are missing: want host:port")
+	}
+	for _, addr := range addrs {
+		host, port, err := net.SplitHostPort(addr)
+		if n, bad := strconv.ParseUint(port, 10, 16); err != nil || bad != nil || n == 0 || host == "" {
+			return operate.Errorf(operate.ErrInput, "the address %q of the source: want host:port", addr)
+		}
+	}
+	return nil
+}
+
+func resolved(pairs []string) (map[string]string, error) {
+	all := map[string]string{}
+	for _, pair := range pairs {
+		name, to, _ := strings.Cut(pair, "=")
+		name, to = strings.ToLower(strings.TrimSpace(name)), strings.Trim(strings.TrimSpace(to), "[]")
+		if name == "" || to == "" || strings.Contains(to, ":") && net.ParseIP(to) == nil {
+			return nil, operate.Errorf(operate.ErrInput, "resolve %q: want NAME=HOST without ports, such as kafka1=10.0.0.5",
+				pair)
+		}
+		all[name] = to
+	}
+	return all, nil
+}
+
+// methodTry asks a node to connect to all brokers of a source.
+const methodTry transport.Method[metadata.Mirror, admin.MirrorAttempt] = "mirror.try"
+
+func (o *operator) serveTry(ctx context.Context, _ transport.PeerInfo, m metadata.Mirror) (admin.MirrorAttempt, error) {
+	a := admin.MirrorAttempt{Node: int32(o.opt.Node)}
+	if err := o.try(ctx, &m, &a); err != nil {
+		a.Error = err.Error()
+	}
+	return a, nil
+}
+
+func (o *operator) try(ctx context.Context, m *metadata.Mirror, a *admin.MirrorAttempt) error {
+	if err := metadata.CheckMirrorName(m.Name); err != nil {
+		return err
+	}
+	login, err := o.opt.login(m.Name)
+	if a.Login = login != nil; err != nil {
+		return err
+	}
+	src, err := o.opt.connect(m)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	if err := dialAll(ctx, src, m.From, false, a); err != nil {
+		return err
+	}
+	layout, err := src.Layout(ctx, []string{})
+	if err != nil {
+		return err
+	}
+	a.Brokers = len(layout.Brokers)
+	if err := dialAll(ctx, src, slices.Sorted(maps.Values(layout.Brokers)), true, a); err != nil {
+		return fmt.Errorf("a broker that the source names: %w", err)
+	}
+	return nil
+}
+
+// dialAll connects to the addresses and notes their cluster id. Unless each is needed, one that answers is enough.
+func dialAll(ctx context.Context, src *source.Client, addrs []string, each bool, a *admin.MirrorAttempt) (first error) {
+	type result struct {
+		cluster       string
+		err, unusable error
+	}
+	answered := false
+	for i, r := range peers.Each(addrs, func(addr string) result {
+		conn, err := src.Dial(ctx, addr)
+		if err != nil {
+			return result{err: err}
+		}
+		defer func() { _ = conn.Close() }()
+		return result{cluster: conn.Cluster, unusable: conn.Usable()}
+	}) {
+		first, answered = cmp.Or(first, r.err), answered || r.err == nil
+		a.Cluster = cmp.Or(a.Cluster, r.cluster)
+		switch {
+		case r.unusable != nil:
+			return r.unusable
+		case r.err == nil && r.cluster != a.Cluster:
+			return fmt.Errorf("%s has the cluster id %s, other addresses have %s", addrs[i], r.cluster, a.Cluster)
+		}
+	}
+	if answered && !each {
+		return nil
+	}
+	return first
+}
+
+// tryAll tries the source from every node that runs. It fills in the mirror's cluster id and whether it has a login.
+func (o *operator) tryAll(ctx context.Context, m *metadata.Mirror, plan *admin.MirrorPlan) {
+	img := o.opt.Metadata.Image()
+	absent := o.opt.absent(img)
+	nodes := slices.DeleteFunc(peers.Nodes(img, o.opt.Node), func(n ident.NodeID) bool { return slices.Contains(absent, n) })
+	if len(absent) > 0 {
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf("the nodes %v are away, and have not tried the source", absent))
+	}
+	plan.Nodes = peers.Each(nodes, func(node ident.NodeID) (a admin.MirrorAttempt) {
+		var err error
+		if node == o.opt.Node {
+			a, err = o.serveTry(ctx, transport.PeerInfo{}, *m)
+		} else {
+			a, err = methodTry.Call(ctx, o.opt.Peers.Within(askTimeout), node, *m)
+		}
+		if err != nil {
+			return admin.MirrorAttempt{Node: int32(node), Error: err.Error()}
+		}
+		return a
+	})
+	first := plan.Nodes[0]
+	some := func(cond func(admin.MirrorAttempt) bool) bool { return slices.ContainsFunc(plan.Nodes, cond) }
+	switch {
+	case some(func(a admin.MirrorAttempt) bool { return a.Error != "" }):
+		plan.Errors = append(plan.Errors, "not every node can use the source")
+	case some(func(a admin.MirrorAttempt) bool { return a.Login != first.Login }):
+		plan.Errors = append(plan.Errors, "only some nodes have the file "+m.Name+".properties in mirror.clients")
+	case some(func(a admin.MirrorAttempt) bool { return a.Cluster != first.Cluster }):
+		plan.Errors = append(plan.Errors, "the addresses lead the nodes to different clusters")
+	case first.Cluster == img.ClusterID:
+		plan.Errors = append(plan.Errors, "the addresses lead to this cluster itself")
+	}
+	m.Cluster, m.Login, plan.Cluster = first.Cluster, first.Login, first.Cluster
+}
+
+// carryOut surveys the source of a new mirror, and creates the mirror if it may.
+func (o *operator) carryOut(
+	ctx context.Context, m *metadata.Mirror, req admin.NewMirror, plan admin.MirrorPlan,
+) (admin.MirrorPlan, error) {
+	src, err := o.opt.connect(m)
+	if err != nil {
+		return plan, err
+	}
+	defer src.Close()
+	s := &survey{opt: o.opt, src: src, mirror: m, img: o.opt.Metadata.Image()}
+	if req.Replace {
+		s.replaces = func(t *metadata.Topic) bool { return !t.Copy.Live() }
+	}
+	layout, err := src.Layout(ctx, nil)
+	if err == nil {
+		err = s.look(ctx, layout)
+	}
+	if err != nil {
+		plan.Errors = append(plan.Errors, err.Error())
+		return plan, nil
+	}
+	plan.Software = src.Software()
+	s.describe(ctx, layout, &plan)
+	if req.DryRun {
+		readRights(ctx, src, &plan)
+	}
+	if req.DryRun || len(plan.Errors) > 0 {
+		return plan, nil
+	}
+	if err := o.put(ctx, m, &plan); err != nil {
+		return plan, err
+	}
+	_, err = s.submit(ctx)
+	plan.Skipped = s.skipped
+	return plan, forOperator(err)
+}

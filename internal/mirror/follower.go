@@ -1,0 +1,327 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/ident"
+	"chronik/internal/metadata"
+	"chronik/internal/mirror/source"
+	"chronik/internal/partition"
+	"chronik/internal/topicconfig"
+)
+
+const (
+	// inStepWithin is the time within which a copy that is in step has had all records of the source.
+	inStepWithin = 10 * time.Second
+	// patience is how long the cause of a stop must last. A single broker may have old metadata.
+	patience = 15 * time.Second
+)
+
+// follower copies one partition during one leadership. The link's lock guards all fields that change.
+type follower struct {
+	link      *link
+	p         *partition.Partition
+	mp        *metadata.Partition
+	key       source.Key
+	term      int32
+	createdAt ident.Index // of the topic
+	began     time.Time
+
+	topic *metadata.Topic
+	set   topicconfig.Values
+	lane  *lane // nil: it does not fetch
+	// gone: the leadership has ended. busy: an entry that begins or ends the mirror is on its way.
+	gone, busy bool
+	turn       int
+	notBefore  time.Time
+	trouble    trouble
+
+	// next is the end of the log after all proposals, and pending the number of those without a result. If unsure, next
+	// is taken from the partition when none is pending.
+	next    int64
+	pending int
+	unsure  bool
+	// leader is that of the source. sameLog is true if the logs were compared in its epoch.
+	leader  source.Leader
+	sameLog bool
+
+	marks
+	gap   gapSearch
+	ahead doubts
+	ends  switchPoint
+	direct
+}
+
+// trouble is the reason why a follower makes no progress. With a Reason, it stops the copy if it lasts.
+type trouble struct {
+	metadata.Stop
+	since time.Time
+}
+
+// switchPoint has the source's end for the switch. It counts only if it was asked for after wanted.
+type switchPoint struct {
+	wanted time.Time
+	known  bool
+	offset int64
+}
+
+func newFollower(l *link, p ledPartition, term int32) *follower {
+	return &follower{
+		link: l, p: p.p, mp: p.mp, key: source.Key{Topic: p.mp.Topic, Partition: p.mp.Partition}, term: term,
+		createdAt: p.topic.CreatedAt, began: time.Now(), unsure: true, marks: marks{start: -1, end: -1},
+		direct: direct{writer: -1},
+	}
+}
+
+func (f *follower) setTopic(t *metadata.Topic) {
+	if f.topic != t {
+		f.topic, f.set = t, f.link.opt.Settings(t.Configs)
+	}
+}
+
+// active reports whether the partition shall be copied now.
+func (f *follower) active() bool { return !f.gone && copies(f.topic.Copy) && !f.p.MirrorEnded() }
+
+// firstCopy reports whether the mirror's MaxRate holds for the partition.
+func (f *follower) firstCopy() bool { return !f.topic.Copy.Complete && f.reachedAt.IsZero() }
+
+// steer puts the follower into the lane that suits its state, or into none.
+func (f *follower) steer() {
+	var to *lane
+	switch {
+	case f.busy:
+	case !f.active():
+		f.leader, f.trouble = source.Leader{}, trouble{}
+	case !f.p.IsMirror():
+		f.command(f.p.BeginMirror)
+	case f.leader.Addr == "":
+		f.link.wantLayout()
+	default:
+		to = f.link.laneFor(laneKey{f.leader.Addr, !f.inStep(time.Now())})
+	}
+	if to == f.lane {
+		return
+	}
+	if f.lane != nil {
+		f.lane.remove(f)
+	}
+	f.lane = to
+	f.restart()
+	if to != nil {
+		to.followers = append(to.followers, f)
+		to.nudge()
+	}
+}
+
+// restart makes the answers on their way useless.
+func (f *follower) restart() {
+	f.turn++
+	f.unsure = true
+}
+
+// command proposes the beginning or the end of the mirror. Meanwhile the follower fetches nothing.
+func (f *follower) command(propose func(context.Context) error) {
+	l := f.link
+	f.busy = true
+	f.restart()
+	l.start(func() {
+		ctx, cancel := context.WithTimeout(l.ctx, proposeTimeout)
+		defer cancel()
+		err := propose(ctx)
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		f.busy = false
+		if err != nil {
+			f.wait(err) // the next pass repeats it
+			return
+		}
+		f.steer()
+	})
+}
+
+// locate takes the source's topic from the newest layout. t is nil if the answer lacks it.
+func (f *follower) locate(t *source.Topic) {
+	if !f.active() {
+		return
+	}
+	var leader source.Leader
+	switch id := f.topic.Copy.SourceID; {
+	case t == nil:
+	case errors.Is(t.Err, kerr.UnknownTopicOrPartition):
+		f.suspect(deleted, "the topic was deleted in the source")
+	case t.Err != nil:
+		f.fail(t.Err)
+	case !id.IsZero() && t.ID != [16]byte{} && t.ID != id, int(f.key.Partition) >= len(t.Leaders):
+		f.suspect(replaced, "the topic was deleted in the source and created anew")
+	case t.Leaders[f.key.Partition].Addr == "" || t.Leaders[f.key.Partition].Epoch < 0:
+		f.wait(errors.New("the partition has no leader in the source"))
+	case t.Leaders[f.key.Partition].Epoch < f.p.LastEpoch():
+		f.suspect(replaced, fmt.Sprintf("partition %d has the leader epoch %d in the source, and records of epoch %d here",
+			f.key.Partition, t.Leaders[f.key.Partition].Epoch, f.p.LastEpoch()))
+	default:
+		leader = t.Leaders[f.key.Partition]
+	}
+	if leader != f.leader {
+		f.leader, f.sameLog, f.gap = leader, false, gapSearch{}
+		f.restart()
+		f.steer()
+	}
+}
+
+// wait notes an error that passes by itself, and pauses.
+func (f *follower) wait(err error) {
+	if f.trouble.Reason != "" || f.trouble.since.IsZero() {
+		f.trouble.since = time.Now()
+	}
+	f.trouble.Stop, f.notBefore = metadata.Stop{Text: err.Error()}, time.Now().Add(layoutSoon)
+}
+
+// suspect notes a cause that stops the copy if it lasts, and pauses.
+func (f *follower) suspect(reason, text string) {
+	if f.trouble.Reason != reason {
+		f.trouble.since = time.Now()
+	}
+	f.trouble.Stop, f.notBefore = metadata.Stop{Reason: reason, Text: text}, time.Now().Add(time.Second)
+	if time.Since(f.trouble.since) >= patience {
+		f.link.stop(f, f.trouble.Stop)
+	}
+}
+
+// halt stops the copy for a cause that is certain.
+func (f *follower) halt(reason, text string) {
+	f.suspect(reason, text)
+	f.link.stop(f, f.trouble.Stop)
+}
+
+// fail handles an error of the source for this partition.
+func (f *follower) fail(err error) {
+	switch {
+	case forbidden(err):
+		f.suspect(refused, fmt.Sprintf("the source refuses the mirror's user: %v", err))
+	case errors.Is(err, kerr.CorruptMessage):
+		f.suspect(damaged, fmt.Sprintf("the source cannot read partition %d at offset %d: %v", f.key.Partition, f.next, err))
+	default:
+		f.wait(fmt.Errorf("the source answers: %w", err))
+		f.sameLog = false // a topic without an id may be another one, with the same epoch
+		f.restart()
+		f.link.wantLayout()
+	}
+}
+
+func (f *follower) ask() source.Ask {
+	return source.Ask{Key: f.key, ID: f.topic.Copy.SourceID, Offset: max(f.next, f.start), Epoch: f.leader.Epoch}
+}
+
+// plan adds the follower's next requests to a round of its lane.
+func (f *follower) plan(r *round, now time.Time) {
+	if f.busy || now.Before(f.notBefore) || f.unsure && f.pending > 0 {
+		return
+	}
+	if f.unsure {
+		f.next, f.unsure = f.p.HighWatermark(), false
+	}
+	if !f.sameLog && f.p.LogStartOffset() < f.next {
+		r.compare.add(f)
+		r.wait = 0
+		return
+	}
+	f.sameLog = true
+	switching := f.topic.Copy.State == metadata.Switching
+	if switching {
+		r.wait = min(r.wait, switchWait)
+		if done := f.planSwitch(now); done {
+			return
+		}
+	}
+	if f.outOfRange || f.ahead.open || switching && !f.ends.known && !f.ends.wanted.IsZero() {
+		r.bounds.add(f)
+		r.wait = 0
+	}
+	if f.outOfRange || f.firstCopy() && now.Before(f.link.resumeAt) {
+		return
+	}
+	if f.gap.due(now) && len(r.probe.of) < maxProbes {
+		r.probe.add(f)
+	}
+	if f.heardAt.IsZero() {
+		r.wait = 0 // the answer decides about its lane
+	}
+	r.fetch.add(f)
+}
+
+// planSwitch ends the mirror when it has all records of the source. It reports whether no further fetch is needed.
+func (f *follower) planSwitch(now time.Time) (done bool) {
+	if f.ends.wanted.IsZero() && len(f.flights) == 0 {
+		f.ends.wanted = now
+	}
+	if !f.ends.known || f.next < f.ends.offset {
+		return false
+	}
+	if f.pending > 0 {
+		return true
+	}
+	if f.openTransaction() && !f.topic.Copy.Promotion.AbortOpen {
+		return false
+	}
+	end := f.next
+	f.command(func(ctx context.Context) error { return f.p.EndMirror(ctx, end) })
+	return true
+}
+
+func (f *follower) openTransaction() bool { return f.p.Stats().OpenTxns > 0 }
+
+// divergence returns the first offset at which the copy has a record that the source lacks; -1 if there is none. end is
+// the source's answer for the last epoch of the copy.
+func divergence(p *partition.Partition, end source.Offset) int64 {
+	if end.Err != nil || end.Offset < 0 {
+		return -1
+	}
+	_, own := p.EpochEndOffset(end.Epoch)
+	from := max(min(end.Offset, own), p.LogStartOffset())
+	if from >= p.HighWatermark() || !p.HasRecords(from) { // a gap has no epoch of its own
+		return -1
+	}
+	return from
+}
+
+// compared takes the result of a comparison of the logs (rule M4). last is the epoch of the copy's last batch.
+func (f *follower) compared(last int32, end source.Offset, divergedAt int64) {
+	switch {
+	case end.Err != nil:
+		f.fail(end.Err)
+	case end.Offset < 0:
+		f.suspect(diverged, fmt.Sprintf("the source does not know the leader epoch %d of partition %d", last,
+			f.key.Partition))
+	case divergedAt >= 0:
+		f.halt(diverged, fmt.Sprintf("the source has lost or replaced the records of partition %d from offset %d on, "+
+			"up to leader epoch %d; only this cluster has them", f.key.Partition, divergedAt, last))
+	default:
+		f.sameLog = true
+	}
+}
+
+// bounded takes the ends of the source's log, as of a moment after asked.
+func (f *follower) bounded(start, end source.Offset, asked time.Time) {
+	if err := errors.Join(start.Err, end.Err); err != nil {
+		f.fail(err)
+		return
+	}
+	if f.outOfRange && end.Offset < f.next {
+		f.suspect(diverged, fmt.Sprintf("partition %d ends at offset %d in the source, and at %d here", f.key.Partition,
+			end.Offset, f.next))
+		return
+	}
+	if f.outOfRange && start.Offset <= f.ask().Offset {
+		f.wait(fmt.Errorf("the source refuses the offset %d of its log", f.ask().Offset))
+	}
+	f.start, f.end, f.outOfRange = start.Offset, end.Offset, false
+	f.ahead.decide(end.Offset, asked)
+	if !f.ends.known && !f.ends.wanted.IsZero() && !asked.Before(f.ends.wanted) {
+		f.ends.known, f.ends.offset = true, end.Offset
+	}
+}

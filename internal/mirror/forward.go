@@ -1,0 +1,350 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/metadata"
+	"chronik/internal/mirror/source"
+	"chronik/internal/partition"
+	"chronik/internal/record"
+	"chronik/internal/task"
+)
+
+// This file sends the writes of clients to the source, and answers them when the copy has them (rule M10).
+
+const (
+	// sendersPerBroker is the number of connections for writes to one broker. It handles the requests of each one after
+	// another.
+	sendersPerBroker = 8
+	// forwardBytes is the size from which a request takes no more batches.
+	forwardBytes = 4 << 20
+)
+
+// flight is a write between its client and the copy.
+type flight struct {
+	*write
+	f     *follower
+	began time.Time
+	// before is the end of the copy when the write came.
+	before int64
+	// The source has stored it at base, and answered at storedAt. That is zero until then.
+	base, stamp int64
+	storedAt    time.Time
+}
+
+type senderKey struct {
+	addr   string
+	number uint64
+}
+
+// sender has the writes for one connection, in their order.
+type sender struct {
+	senderKey
+	link  *link
+	queue []*flight // the link's lock guards it
+	wake  chan struct{}
+	conn  *source.Conn
+}
+
+// forward sends a write to the source. It returns false if the write must wait for the switch instead.
+func (l *link) forward(w *write) bool {
+	l.mu.Lock()
+	f := l.followers[w.mp.Group]
+	if f != nil && f.topic.Copy.State == metadata.Switching {
+		l.mu.Unlock()
+		return false
+	}
+	sent := f != nil && f.lane != nil && f.inStep(time.Now()) && l.enqueue(f, w)
+	l.mu.Unlock()
+	if !sent {
+		w.fail(repeat("the copy of %s is not in step with its source", w.mp.Name()))
+	}
+	return true
+}
+
+// enqueue hands a write to the sender of its producer (rule M12). The lock is held.
+func (l *link) enqueue(f *follower, w *write) bool {
+	key := senderKey{f.leader.Addr, uint64(f.mp.Group) % sendersPerBroker}
+	if id := w.batch.ProducerID(); id >= 0 {
+		key.number = uint64(id) % sendersPerBroker
+	}
+	s := l.senders[key]
+	if s == nil {
+		s = &sender{senderKey: key, link: l, wake: make(chan struct{}, 1)}
+		if !l.start(s.run) {
+			return false
+		}
+		l.senders[key] = s
+	}
+	if w.batch.TimestampType() == record.LogAppendTime { // the source sets its own time
+		record.SetCreateTime(w.batch.Bytes(), w.batch.FirstTimestamp())
+	}
+	fl := &flight{write: w, f: f, began: time.Now(), before: f.next}
+	f.flights, s.queue = append(f.flights, fl), append(s.queue, fl)
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+	return true
+}
+
+// run sends requests until the sender has had no write for a while.
+func (s *sender) run() {
+	l := s.link
+	for idle := false; ; {
+		some, ended := s.take(idle || l.ctx.Err() != nil)
+		if ended {
+			break
+		}
+		if idle = false; len(some) > 0 {
+			s.send(some)
+			continue
+		}
+		select {
+		case <-s.wake:
+		case <-l.ctx.Done():
+		case <-time.After(laneLife):
+			idle = true
+		}
+	}
+	if s.conn != nil {
+		_ = s.conn.Close() // nothing is on its way
+	}
+}
+
+// take removes the writes of the next request from the queue: the first one of each partition. If there are none and
+// mayEnd is set, the sender ends.
+func (s *sender) take(mayEnd bool) (some []*flight, ended bool) {
+	s.link.mu.Lock()
+	defer s.link.mu.Unlock()
+	if len(s.queue) == 0 && mayEnd {
+		delete(s.link.senders, s.senderKey)
+		return nil, true
+	}
+	size, has := 0, map[source.Key]bool{}
+	s.queue = slices.DeleteFunc(s.queue, func(fl *flight) bool {
+		if has[fl.f.key] || size >= forwardBytes {
+			return false
+		}
+		some, size, has[fl.f.key] = append(some, fl), size+fl.batch.Size(), true
+		return true
+	})
+	return some, false
+}
+
+func (s *sender) send(some []*flight) {
+	l := s.link
+	written, throttle := s.produce(some)
+	var stored, failed []*flight
+	var errs []error
+	l.mu.Lock()
+	for i, fl := range some {
+		if written[i].Err == nil {
+			fl.base, fl.stamp, fl.storedAt = written[i].Base, written[i].Time, time.Now()
+			fl.f.explain(fl.base)
+			stored = append(stored, fl)
+			continue
+		}
+		failed, errs = append(failed, fl), append(errs, l.forClient(written[i].Err))
+		s.queue = slices.DeleteFunc(s.queue, func(later *flight) bool { // it must not overtake the failed one
+			behind := later.f == fl.f && later.batch.ProducerID() == fl.batch.ProducerID()
+			if behind {
+				failed, errs = append(failed, later), append(errs, repeat("the source has not taken the batch before"))
+			}
+			return behind
+		})
+	}
+	for _, fl := range failed {
+		fl.f.land(fl)
+	}
+	l.mu.Unlock()
+	for i, fl := range failed {
+		fl.fail(errs[i])
+	}
+	if len(stored) > 0 {
+		l.tasks.Go(func() { l.awaitCopies(stored) }) // the sender is a task, so the link still waits
+	}
+	if throttle > 0 {
+		task.Sleep(l.ctx, min(throttle, maxThrottle))
+	}
+}
+
+// produce sends the writes whose clients still wait. Each write has its result.
+func (s *sender) produce(some []*flight) (all []source.Written, throttle time.Duration) {
+	ctx := s.link.ctx
+	if s.conn != nil && s.conn.Worn() {
+		_ = s.conn.Close()
+		s.conn = nil
+	}
+	var err error
+	if s.conn == nil {
+		s.conn, err = s.link.src.Dial(ctx, s.addr)
+	}
+	all = make([]source.Written, len(some))
+	var writes []source.Write
+	var at []int
+	for i, fl := range some {
+		switch {
+		case err != nil:
+			all[i].Err = repeat("the source does not answer: %v", err)
+		case time.Now().After(fl.until):
+			all[i].Err = repeat("the source is too slow")
+		default:
+			writes, at = append(writes, source.Write{Key: fl.f.key, Batch: fl.batch.Bytes()}), append(at, i)
+		}
+	}
+	if len(writes) == 0 {
+		return all, 0
+	}
+	written, throttle, err := source.Produce(ctx, s.conn, writes)
+	for k, i := range at {
+		if err != nil {
+			s.conn, all[i].Err = nil, fmt.Errorf("the source does not answer: %s: %w", err.Error(), partition.ErrTimeout)
+		} else {
+			all[i] = written[k]
+		}
+	}
+	return all, throttle
+}
+
+// forClient returns the error that a client gets for one of the source. The client knows only the leaders here.
+func (l *link) forClient(err error) error {
+	k, ok := errors.AsType[*kerr.Error](err)
+	switch {
+	case !ok:
+		return err
+	case forbidden(err):
+		return fmt.Errorf("the source refuses the writes of the mirror %s: %s: %w", l.name, k.Message, kerr.PolicyViolation)
+	case k == kerr.RequestTimedOut || k == kerr.NotEnoughReplicasAfterAppend || k == kerr.CorruptMessage:
+		return err
+	case k.Retriable:
+		l.wantLayout()
+		return repeat("the source answers %s", k.Message)
+	}
+	return err
+}
+
+// awaitCopies answers writes that the source has stored, each when the copy has it (rule M10).
+func (l *link) awaitCopies(stored []*flight) {
+	over := time.NewTimer(holdFor)
+	defer over.Stop()
+	for late := false; ; {
+		progress := l.progress.Wait()
+		var answers []func()
+		l.mu.Lock()
+		stored = slices.DeleteFunc(stored, func(fl *flight) bool {
+			answer := fl.outcome(late)
+			if answer != nil {
+				fl.f.land(fl)
+				answers = append(answers, answer)
+			}
+			return answer != nil
+		})
+		l.mu.Unlock()
+		for _, answer := range answers {
+			answer()
+		}
+		if len(stored) == 0 {
+			return
+		}
+		select {
+		case <-progress:
+		case <-over.C:
+			late = true
+		case <-l.ctx.Done():
+			late = true
+		}
+	}
+}
+
+// outcome returns the function that answers a stored write; nil if the write must wait. The lock is held.
+func (fl *flight) outcome(late bool) func() {
+	f := fl.f
+	// The copy may have had these offsets before: the batch is a repeated one, or the logs have diverged.
+	same := fl.base >= fl.before || !f.heardAt.Before(fl.storedAt)
+	switch end := fl.base + int64(fl.batch.NumRecords()); {
+	case fl.base >= 0 && same && f.p.Copied(f.mp.FirstTerm) >= end:
+		return func() {
+			fl.done(partition.AppendResult{
+				BaseOffset: fl.base, LogAppendTimeMs: fl.stamp, LogStartOffset: f.p.LogStartOffset(),
+			})
+		}
+	case f.gone || f.p.MirrorEnded():
+		return func() { fl.fail(partition.ErrLeadershipLost) }
+	case late:
+		return func() { fl.fail(partition.ErrTimeout) }
+	}
+	return nil
+}
+
+// direct finds out whether clients still write to the source themselves.
+type direct struct {
+	// flights are the forwarded writes without an answer.
+	flights []*flight
+	// unclear has batches of the source that may be those of flights whose offsets are unknown yet.
+	unclear []sighting
+	// writtenAt is the time of the last direct write, or of the first answer. writer is its producer id.
+	writtenAt time.Time
+	writer    int64
+	// sawTransactions: an answer had a batch of a transaction.
+	sawTransactions bool
+}
+
+type sighting struct {
+	base, producer int64
+	at             time.Time
+}
+
+// noteWrites looks for direct writes in an answer. The follower still has the marks of the answer before.
+func (f *follower) noteWrites(a *source.Answer, at time.Time) {
+	now := time.Now()
+	forwards := f.link.mirror.Forward || len(f.flights) > 0
+	if f.heardAt.IsZero() || a.High > f.end && !(forwards && f.inStep(at)) {
+		f.writtenAt = now
+	}
+	for h := range wholeBatches(a.Batches) {
+		f.sawTransactions = f.sawTransactions || h.IsTransactional()
+		stored := func(fl *flight) bool { return !fl.storedAt.IsZero() && fl.base == h.BaseOffset() }
+		if f.inStep(at) && !slices.ContainsFunc(f.flights, stored) {
+			f.unclear = append(f.unclear, sighting{h.BaseOffset(), h.ProducerID(), now})
+		}
+	}
+	f.explain(-1)
+}
+
+// explain notes the offset of a forwarded batch. The sightings before all other flights were direct writes.
+func (d *direct) explain(base int64) {
+	open := slices.IndexFunc(d.flights, func(fl *flight) bool { return fl.storedAt.IsZero() })
+	d.unclear = slices.DeleteFunc(d.unclear, func(s sighting) bool {
+		if s.base != base && (open < 0 || s.at.Before(d.flights[open].began)) {
+			d.writtenAt, d.writer = latest(d.writtenAt, s.at), s.producer
+			return true
+		}
+		return s.base == base
+	})
+}
+
+// land ends a flight.
+func (f *follower) land(fl *flight) {
+	f.flights = slices.DeleteFunc(f.flights, func(other *flight) bool { return other == fl })
+	f.explain(-1)
+}
+
+// DeleteRecords removes records of a mirror in its source, if the mirror forwards writes. The copy follows by itself.
+func (m *Mirrors) DeleteRecords(ctx context.Context, t *metadata.Topic, number int32, before int64) (int64, error) {
+	l := m.link(t.Copy.Mirror)
+	if l == nil || !l.settings().Forward {
+		return -1, t.Mirrored()
+	}
+	start, err := l.src.DeleteRecords(ctx, source.Key{Topic: t.Name, Partition: number}, before)
+	if _, ok := errors.AsType[*kerr.Error](err); err != nil && !ok {
+		err = fmt.Errorf("the source does not answer: %s: %w", err.Error(), partition.ErrTimeout)
+	}
+	return start, l.forClient(err)
+}

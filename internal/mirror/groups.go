@@ -1,0 +1,381 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/admin"
+	"chronik/internal/group"
+	"chronik/internal/metadata"
+	"chronik/internal/mirror/source"
+	"chronik/internal/task"
+)
+
+const (
+	// followEvery is the time between two looks at the source's consumer groups.
+	followEvery = 30 * time.Second
+	// writeBackEvery is the time between two looks at the offsets that were committed here.
+	writeBackEvery = 5 * time.Second
+	// giveBackAfter is how long a consumer group must work only in the source until it belongs there again (rule M15).
+	giveBackAfter = 5 * time.Minute
+	// groupsAtOnce is the number of consumer groups in one request to the source.
+	groupsAtOnce = 200
+)
+
+// groups follows the consumer groups of the shards that this node leads.
+type groups struct {
+	link     *link
+	operator *operator
+
+	mu      sync.Mutex
+	of      map[string]*groupNotes
+	listing failure
+}
+
+// groupNotes are the observations about a consumer group. A new coordinator begins without any.
+type groupNotes struct {
+	membersThere int
+	// onlyThereSince is the first of the looks in a row that have found members only in the source.
+	onlyThereSince time.Time
+	// written is the time of the newest commit here that need not be written back, ms.
+	written int64
+	// problem is the error of the last look at it, and writeFailure that of the last commit in the source.
+	problem, writeFailure error
+	arrival
+}
+
+func newGroups(l *link, o *operator) *groups {
+	return &groups{link: l, operator: o, of: map[string]*groupNotes{}}
+}
+
+// notes calls f with the notes about a consumer group, under the lock.
+func (g *groups) notes(id string, f func(*groupNotes)) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	n := g.of[id]
+	if n == nil {
+		// An older commit was written back by the coordinator before, and the source may have moved on since.
+		n = &groupNotes{written: g.link.opt.Wall().Add(-giveBackAfter).UnixMilli()}
+		g.of[id] = n
+	}
+	f(n)
+}
+
+// coordinator returns the coordinator of a consumer group if it serves on this node, else nil.
+func (o *Options) coordinator(img *metadata.Image, id string) *group.Coordinator {
+	if len(img.Coordinators) == 0 {
+		return nil
+	}
+	c := o.Serving.Coordinators.Get(img.Coordinators[metadata.ShardOf(id, int32(len(img.Coordinators)))].Group)
+	if c == nil || !c.Ready() {
+		return nil
+	}
+	return c
+}
+
+// local is a consumer group of this node that has offsets of the mirror's topics. It has only these.
+type local struct {
+	id string
+	c  *group.Coordinator
+	group.Position
+}
+
+// position returns a consumer group with its offsets of the mirror's topics. ok is false if this node does not
+// coordinate it.
+func (g *groups) position(img *metadata.Image, id string) (p local, ok bool) {
+	p = local{id: id, c: g.link.opt.coordinator(img, id)}
+	if p.c == nil {
+		return p, false
+	}
+	p.Position, ok = p.c.Position(id)
+	p.Offsets = slices.DeleteFunc(p.Offsets, func(o group.PartitionOffset) bool { return g.copyOf(img, o.Topic) == nil })
+	return p, ok
+}
+
+// copyOf returns the Copy of a topic of this mirror; nil for other topics.
+func (g *groups) copyOf(img *metadata.Image, topic string) *metadata.Copy {
+	if t := img.Topic(topic); t != nil && t.Copy != nil && t.Copy.Mirror == g.link.name {
+		return t.Copy
+	}
+	return nil
+}
+
+// stored returns the consumer groups of this node that the mirror selects and that have offsets of its topics.
+func (g *groups) stored(img *metadata.Image) (all []local) {
+	mirror := g.link.settings()
+	for _, c := range g.link.opt.Serving.Coordinators.All() {
+		if !c.Ready() {
+			continue
+		}
+		for _, id := range c.Stored() {
+			if !mirror.SelectsGroup(id) {
+				continue
+			}
+			if p, ok := g.position(img, id); ok && len(p.Offsets) > 0 {
+				all = append(all, p)
+			}
+		}
+	}
+	return all
+}
+
+func (g *groups) run(ctx context.Context) {
+	var followed time.Time
+	for range task.Every(ctx, writeBackEvery) {
+		img := g.link.opt.Metadata.Image()
+		stored := g.stored(img)
+		g.writeBack(ctx, img, stored)
+		if time.Since(followed) >= followEvery {
+			g.keepAlive(ctx, img, stored)
+			if g.followAll(ctx, stored) {
+				followed = time.Now()
+			}
+		}
+	}
+}
+
+// keepAlive stores followed offsets again before they expire here (rule M16).
+func (g *groups) keepAlive(ctx context.Context, img *metadata.Image, stored []local) {
+	opt := g.link.opt
+	before := opt.Wall().Add(-min(opt.OffsetsRetention/4, 24*time.Hour)).UnixMilli()
+	for _, p := range stored {
+		old := slices.DeleteFunc(slices.Clone(p.Offsets), func(o group.PartitionOffset) bool {
+			return o.CommitMs > before || !g.copyOf(img, o.Topic).Live()
+		})
+		if !p.Here && len(old) > 0 {
+			g.store(ctx, p, old, false, time.Now())
+		}
+	}
+}
+
+// store proposes followed offsets that the source has had at the time seen, unless an arrival has stored newer ones.
+func (g *groups) store(ctx context.Context, p local, offsets []group.PartitionOffset, giveBack bool, seen time.Time) {
+	var a *arrival
+	g.notes(p.id, func(n *groupNotes) { a = &n.arrival })
+	a.looking.Lock()
+	defer a.looking.Unlock()
+	if a.lookedAt.After(seen.Add(-arrivalPause)) {
+		return
+	}
+	if err := p.c.Follow(ctx, p.id, offsets, giveBack); err != nil && !errors.Is(err, group.ErrHere) {
+		g.notes(p.id, func(n *groupNotes) { n.problem = err })
+	}
+}
+
+// followAll looks at all consumer groups of the source. It returns false if the next look should come soon.
+func (g *groups) followAll(ctx context.Context, stored []local) bool {
+	l, img := g.link, g.link.opt.Metadata.Image()
+	mirror := l.settings()
+	if len(mirror.Groups) == 0 || !slices.ContainsFunc(img.Copies(l.name), followsOffsets) {
+		return false
+	}
+	ids, err := g.list(ctx, mirror)
+	g.mu.Lock()
+	l.note(&g.listing, "the source does not list its consumer groups", err)
+	g.mu.Unlock()
+	if len(ids) == 0 && err != nil {
+		return true
+	}
+	for _, p := range stored { // those that the source has deleted lose their offsets
+		ids[p.id] = true
+	}
+	img = l.opt.Metadata.Image()
+	maps.DeleteFunc(ids, func(id string, _ bool) bool { return l.opt.coordinator(img, id) == nil })
+	g.forgetOthers(ids)
+	for some := range slices.Chunk(slices.Sorted(maps.Keys(ids)), groupsAtOnce) {
+		asking, cancel := context.WithTimeout(ctx, askTimeout)
+		seen := time.Now()
+		there := l.src.Describe(asking, some)
+		ends := g.operator.ends(asking, l.name)
+		cancel()
+		for _, id := range some {
+			g.follow(ctx, id, there[id], ends, seen)
+		}
+	}
+	return !slices.ContainsFunc(img.Coordinators, func(p *metadata.Partition) bool {
+		return l.opt.Leaders.Get(p.Group).Node == 0
+	})
+}
+
+// followsOffsets reports whether the source's offsets of a topic still have a meaning here.
+func followsOffsets(t *metadata.Topic) bool { return t.Copy.State != metadata.FailedOver }
+
+// list returns the source's consumer groups that the mirror selects. It creates the coordinators for the first one.
+func (g *groups) list(ctx context.Context, mirror *metadata.Mirror) (map[string]bool, error) {
+	opt := g.link.opt
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	types, err := g.link.src.Groups(ctx)
+	ids := map[string]bool{}
+	for id, typ := range types {
+		if mirror.SelectsGroup(id) && typ != "share" {
+			ids[id] = true
+		}
+	}
+	if img := opt.Metadata.Image(); len(ids) > 0 && len(img.Coordinators) == 0 {
+		_, err = opt.Submit(ctx, &metadata.CreateCoordinators{ReplicationFactor: opt.Replication, Avoid: opt.absent(img)})
+	}
+	return ids, err
+}
+
+// forgetOthers drops the notes about consumer groups that are gone, or have another coordinator.
+func (g *groups) forgetOthers(ids map[string]bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	maps.DeleteFunc(g.of, func(id string, n *groupNotes) bool { return !ids[id] && !n.recent() })
+}
+
+// follow stores the source's offsets of a consumer group, if it belongs there (rule M15).
+func (g *groups) follow(ctx context.Context, id string, there *source.Group, ends map[source.Key]int64, seen time.Time) {
+	img := g.link.opt.Metadata.Image()
+	p, ok := g.position(img, id)
+	if !ok {
+		return
+	}
+	usedHere := p.Members > 0 || newestCommit(p.Offsets) > g.link.opt.Wall().Add(-giveBackAfter).UnixMilli()
+	giveBack := false
+	g.notes(id, func(n *groupNotes) {
+		if n.problem = there.Err; there.Err != nil {
+			return
+		}
+		n.membersThere = there.Members
+		switch {
+		case there.Members == 0 || p.Members > 0:
+			n.onlyThereSince = time.Time{}
+		case n.onlyThereSince.IsZero():
+			n.onlyThereSince = seen
+		default:
+			giveBack = p.Here && !usedHere && seen.Sub(n.onlyThereSince) >= giveBackAfter
+		}
+	})
+	if there.Err != nil || p.Here && !giveBack {
+		return
+	}
+	if changes := g.changes(img, p, there, ends); len(changes) > 0 || giveBack {
+		g.store(ctx, p, changes, giveBack, seen)
+	}
+}
+
+func newestCommit(offsets []group.PartitionOffset) (ms int64) {
+	for i := range offsets {
+		ms = max(ms, offsets[i].CommitMs)
+	}
+	return ms
+}
+
+// changes returns the offsets that differ between both sides. None is beyond the copy (rule M16), whose ends are in
+// ends.
+func (g *groups) changes(
+	img *metadata.Image, p local, there *source.Group, ends map[source.Key]int64,
+) (all []group.PartitionOffset) {
+	follows := func(topic string) bool {
+		c := g.copyOf(img, topic)
+		return c != nil && c.State != metadata.FailedOver && c.Stopped.Reason != deleted && c.Stopped.Reason != replaced
+	}
+	here := map[source.Key]group.Offset{}
+	for _, o := range p.Offsets {
+		key := source.Key{Topic: o.Topic, Partition: o.Partition}
+		here[key] = o.Offset
+		if _, ok := there.Offsets[key]; !ok && follows(o.Topic) && g.copyOf(img, o.Topic).Live() && !p.Here {
+			o.Offset.Offset = -1
+			all = append(all, o)
+		}
+	}
+	for key, c := range there.Offsets {
+		end, known := ends[key]
+		if !known || !follows(key.Topic) {
+			continue
+		}
+		o := group.Offset{Offset: c.Offset, LeaderEpoch: c.Epoch, Metadata: c.Metadata}
+		if o.Offset > end {
+			o.Offset, o.LeaderEpoch = end, -1
+		}
+		old, ok := here[key]
+		if old.CommitMs = 0; !ok || old != o {
+			all = append(all, group.PartitionOffset{Topic: key.Topic, Partition: key.Partition, Offset: o})
+		}
+	}
+	return all
+}
+
+// writeBack commits the new offsets of this cluster's consumer groups in the source, so that their teams can return.
+func (g *groups) writeBack(ctx context.Context, img *metadata.Image, stored []local) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	for _, p := range stored {
+		if !p.Here {
+			continue
+		}
+		var written int64
+		g.notes(p.id, func(n *groupNotes) { written = n.written })
+		// Entries of the same millisecond may still come, so the newest one is written again.
+		newest, offsets := min(newestCommit(p.Offsets), g.link.opt.Wall().UnixMilli()-1), map[source.Key]source.Committed{}
+		for _, o := range p.Offsets {
+			if c := g.copyOf(img, o.Topic); o.CommitMs > written && c.Live() && c.Stopped.Reason == "" {
+				offsets[source.Key{Topic: o.Topic, Partition: o.Partition}] = source.Committed{
+					Offset: o.Offset.Offset, Metadata: o.Metadata,
+				}
+			}
+		}
+		if len(offsets) == 0 {
+			continue
+		}
+		err := g.link.src.Commit(ctx, p.id, offsets)
+		hasMembers := errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.IllegalGeneration) ||
+			errors.Is(err, kerr.RebalanceInProgress)
+		g.notes(p.id, func(n *groupNotes) {
+			if n.writeFailure = err; err == nil || hasMembers { // the members there have newer offsets
+				n.written, n.writeFailure = max(n.written, newest), nil
+			}
+		})
+	}
+}
+
+// report describes the consumer groups of this node, and the problem of their list if there is one.
+func (g *groups) report(img *metadata.Image) (all []admin.MirrorGroup, problem error) {
+	seen := map[string]bool{}
+	add := func(p local) {
+		row := admin.MirrorGroup{Group: p.id, Here: p.Here, MembersHere: p.Members, Topics: []string{}}
+		for _, o := range p.Offsets {
+			row.Topics = append(row.Topics, o.Topic)
+		}
+		row.Topics = slices.Compact(row.Topics)
+		g.notes(p.id, func(n *groupNotes) {
+			row.MembersThere = n.membersThere
+			if n.recent() {
+				row.Waiting = n.reason
+			}
+			switch {
+			case n.writeFailure != nil:
+				row.Problem = "its offsets are not written back: " + n.writeFailure.Error()
+			case n.problem != nil:
+				row.Problem = n.problem.Error()
+			}
+		})
+		all, seen[p.id] = append(all, row), true
+	}
+	for _, p := range g.stored(img) {
+		add(p)
+	}
+	g.mu.Lock()
+	problem = g.listing.err
+	var waiting []string
+	for id, n := range g.of {
+		if n.recent() && n.reason != "" && !seen[id] {
+			waiting = append(waiting, id)
+		}
+	}
+	g.mu.Unlock()
+	for _, id := range waiting {
+		if p, ok := g.position(img, id); ok {
+			add(p)
+		}
+	}
+	return all, problem
+}

@@ -1,0 +1,363 @@
+package mirror
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"chronik/internal/metadata"
+	"chronik/internal/mirror/source"
+	"chronik/internal/task"
+)
+
+const (
+	// fetchWait is how long the source holds a fetch without records. It is switchWait while partitions switch.
+	fetchWait  = 500 * time.Millisecond
+	switchWait = 20 * time.Millisecond
+	// fetchBytes and partitionBytes limit an answer. The source sends its first batch even if that is larger.
+	fetchBytes     = 8 << 20
+	partitionBytes = 2 << 20
+	// maxInFlight bounds the bytes of a node that are proposed and not applied. Copies that catch up get half of it.
+	maxInFlight = 64 << 20
+	// retryAfter is the pause after an error, and maxThrottle the longest one that a source can demand.
+	retryAfter  = 500 * time.Millisecond
+	maxThrottle = 30 * time.Second
+)
+
+// inFlight counts the bytes of all mirrors of a node that are proposed and not applied.
+type inFlight struct {
+	bytes atomic.Int64
+	freed task.Signal
+}
+
+func (n *inFlight) release(bytes int64) {
+	n.bytes.Add(-bytes)
+	n.freed.Notify()
+}
+
+// room waits until there are fewer bytes than limit, for a second at most. It reports whether there are.
+func (n *inFlight) room(ctx context.Context, limit int64) bool {
+	if n.bytes.Load() < limit {
+		return true
+	}
+	for over := time.After(time.Second); ; {
+		freed := n.freed.Wait()
+		if n.bytes.Load() < limit {
+			return true
+		}
+		select {
+		case <-freed:
+		case <-over:
+			return false
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// laneKey names a lane. Partitions that catch up have lanes of their own, so they do not delay those in step.
+type laneKey struct {
+	addr   string
+	behind bool
+}
+
+// lane fetches partitions from one broker of the source.
+type lane struct {
+	laneKey
+	link *link
+	wake chan struct{}
+
+	// The link's lock guards these.
+	followers []*follower
+	failure   failure
+	idle      bool // it waits for wake
+
+	// Only the lane's goroutine uses these.
+	conn    *source.Conn
+	session source.Session
+	round   round
+}
+
+// laneFor returns a lane, and starts it if it is new. The lock is held.
+func (l *link) laneFor(key laneKey) *lane {
+	ln := l.lanes[key]
+	if ln == nil {
+		ln = &lane{laneKey: key, link: l, wake: make(chan struct{}, 1)}
+		l.lanes[key] = ln
+		l.start(ln.run)
+	}
+	return ln
+}
+
+// nudge ends the wait of an idle lane. The lock is held.
+func (ln *lane) nudge() {
+	if ln != nil && ln.idle {
+		ln.idle = false
+		ln.wake <- struct{}{}
+	}
+}
+
+func (ln *lane) remove(f *follower) {
+	ln.followers = slices.DeleteFunc(ln.followers, func(other *follower) bool { return other == f })
+}
+
+// job is a follower's part in a request. The answer is useless if the follower has another turn by then.
+type job struct {
+	*follower
+	turnThen int
+}
+
+// jobs are the followers of one request, and their asks.
+type jobs struct {
+	of   []job
+	asks []source.Ask
+}
+
+func (j *jobs) add(f *follower) {
+	j.of, j.asks = append(j.of, job{f, f.turn}), append(j.asks, f.ask())
+}
+
+// round has the requests that a lane sends next, in this order.
+type round struct {
+	compare, bounds, probe, fetch jobs
+	wait                          time.Duration // of the fetch
+}
+
+func (r *round) reset() {
+	r.wait = fetchWait
+	for _, j := range []*jobs{&r.compare, &r.bounds, &r.probe, &r.fetch} {
+		clear(j.of)
+		j.of, j.asks = j.of[:0], j.asks[:0]
+	}
+}
+
+func (r *round) empty() bool {
+	return len(r.compare.of)+len(r.bounds.of)+len(r.probe.of)+len(r.fetch.of) == 0
+}
+
+// run works until the lane has had no followers for a while.
+func (ln *lane) run() {
+	l := ln.link
+	defer ln.disconnect()
+	for l.ctx.Err() == nil && ln.plan() {
+		if ln.round.empty() {
+			continue
+		}
+		err := ln.ask(l.ctx)
+		l.mu.Lock()
+		l.note(&ln.failure, "the source's broker "+ln.addr+" does not answer", err)
+		l.mu.Unlock()
+		if err != nil {
+			ln.disconnect()
+			l.wantLayout()
+			task.Sleep(l.ctx, retryAfter)
+		}
+	}
+}
+
+func (ln *lane) disconnect() {
+	if ln.conn != nil {
+		_ = ln.conn.Close() // nothing is on its way
+	}
+	ln.conn = nil
+}
+
+// laneLife is how long a lane without followers keeps its connection.
+const laneLife = 30 * time.Second
+
+// plan collects the next round. If there is nothing to ask, it waits a while. It returns false if the lane has ended.
+func (ln *lane) plan() bool {
+	l := ln.link
+	l.mu.Lock()
+	ln.round.reset()
+	now := time.Now()
+	for _, f := range ln.followers {
+		f.plan(&ln.round, now)
+	}
+	wait, empty := layoutSoon, len(ln.followers) == 0
+	if empty {
+		wait, ln.failure = laneLife, failure{}
+	}
+	if left := l.resumeAt.Sub(now); left > 0 && ln.behind && !empty {
+		wait = min(wait, left)
+	}
+	ln.idle = ln.round.empty()
+	l.mu.Unlock()
+	if !ln.round.empty() {
+		return true
+	}
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	select {
+	case <-ln.wake:
+		return true
+	case <-l.ctx.Done():
+	case <-timer.C:
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !ln.idle {
+		<-ln.wake
+	}
+	ln.idle = false
+	if empty && len(ln.followers) == 0 {
+		delete(l.lanes, ln.laneKey)
+		return false
+	}
+	return true
+}
+
+// ask sends the requests of the round.
+func (ln *lane) ask(ctx context.Context) (err error) {
+	if ln.conn != nil && ln.conn.Worn() {
+		ln.disconnect()
+	}
+	if ln.conn == nil {
+		if ln.conn, err = ln.link.src.Dial(ctx, ln.addr); err != nil {
+			return err
+		}
+	}
+	for _, step := range []func(context.Context) error{ln.compare, ln.bounds, ln.probe, ln.fetch} {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// each calls f under the lock for the jobs whose answers still count.
+func (ln *lane) each(j *jobs, f func(i int, of *follower)) {
+	ln.link.mu.Lock()
+	defer ln.link.mu.Unlock()
+	for i, job := range j.of {
+		if job.turn == job.turnThen {
+			f(i, job.follower)
+		}
+	}
+}
+
+// compare asks where the last epoch of each copy ends in the source (rule M4).
+func (ln *lane) compare(ctx context.Context) error {
+	j := &ln.round.compare
+	if len(j.of) == 0 {
+		return nil
+	}
+	last := make([]int32, len(j.of))
+	for i, job := range j.of {
+		last[i] = job.p.LastEpoch()
+	}
+	ends, err := source.EpochEnds(ctx, ln.conn, j.asks, last)
+	if err != nil {
+		return err
+	}
+	from := make([]int64, len(j.of))
+	for i, job := range j.of {
+		from[i] = divergence(job.p, ends[i])
+	}
+	ln.each(j, func(i int, f *follower) { f.compared(last[i], ends[i], from[i]) })
+	return nil
+}
+
+// bounds asks for both ends of the source's logs.
+func (ln *lane) bounds(ctx context.Context) error {
+	j, asked := &ln.round.bounds, time.Now()
+	if len(j.of) == 0 {
+		return nil
+	}
+	starts, err := source.Offsets(ctx, ln.conn, j.asks, source.Earliest)
+	if err != nil {
+		return err
+	}
+	ends, err := source.Offsets(ctx, ln.conn, j.asks, source.Latest)
+	if err != nil {
+		return err
+	}
+	ln.each(j, func(i int, f *follower) { f.bounded(starts[i], ends[i], asked) })
+	return nil
+}
+
+// probe fetches single partitions that lack records and get none (rule M7).
+func (ln *lane) probe(ctx context.Context) error {
+	j := &ln.round.probe
+	for i, job := range j.of {
+		got, err := source.FetchOne(ctx, ln.conn, j.asks[i], source.Limits{Bytes: 1, PartitionBytes: 1})
+		if err != nil {
+			return err
+		}
+		ln.link.mu.Lock()
+		if job.turn == job.turnThen {
+			job.probed(&got.Answers[0], got.Throttle > 0)
+		}
+		ln.link.mu.Unlock()
+	}
+	return nil
+}
+
+func (ln *lane) fetch(ctx context.Context) error {
+	l, j := ln.link, &ln.round.fetch
+	limit := int64(maxInFlight)
+	if ln.behind {
+		limit /= 2
+	}
+	if len(j.of) == 0 || !l.inFlight.room(ctx, limit) {
+		return nil
+	}
+	lim := source.Limits{Wait: ln.round.wait, Bytes: fetchBytes, PartitionBytes: partitionBytes}
+	rate := l.firstCopyRate()
+	if rate > 0 && ln.behind {
+		lim.Bytes = int32(min(max(rate/4, 1), fetchBytes))
+	}
+	asked := time.Now()
+	got, err := ln.session.Fetch(ctx, ln.conn, j.asks, lim)
+	if err != nil {
+		return err
+	}
+	ln.take(&got, heard{asked: asked, roomLeft: got.Bytes < int(lim.Bytes)/2, chronik: ln.conn.IsChronik()}, rate)
+	if ln.behind && got.Bytes > 0 {
+		_ = l.yield.Wait(ctx, got.Bytes) // fails only at the end of the link
+	}
+	if got.Throttle > 0 {
+		task.Sleep(ctx, min(got.Throttle, maxThrottle))
+	}
+	return nil
+}
+
+// take hands the answers of a fetch to their followers. rate is that of first copies; 0: no limit.
+func (ln *lane) take(got *source.Fetched, h heard, rate int64) {
+	l := ln.link
+	var all []proposal
+	h.full = l.opt.DiskFull()
+	ln.each(&ln.round.fetch, func(i int, f *follower) {
+		bytes := int64(len(got.Answers[i].Batches))
+		l.rate.add(bytes)
+		if rate > 0 && f.firstCopy() {
+			l.resumeAt = latest(l.resumeAt, h.asked).Add(time.Duration(bytes) * time.Second / time.Duration(rate))
+		}
+		if p, ok := f.answered(&got.Answers[i], h); ok {
+			all = append(all, p)
+		}
+	})
+	for i := range all {
+		all[i].propose()
+	}
+	l.progress.Notify()
+}
+
+// firstCopyRate returns this node's share of the mirror's MaxRate; 0: no limit.
+func (l *link) firstCopyRate() int64 {
+	rate := l.settings().MaxRate
+	if rate == 0 {
+		return 0
+	}
+	return max(1, rate/int64(max(1, countAlive(l.opt, l.opt.Metadata.Image()))))
+}
+
+func countAlive(o *Options, img *metadata.Image) int { return len(img.Brokers()) - len(o.absent(img)) }
+
+func latest(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

@@ -1,0 +1,281 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/ident"
+	"chronik/internal/metadata"
+	"chronik/internal/mirror/source"
+	"chronik/internal/partition"
+	"chronik/internal/task"
+	"chronik/internal/transfer"
+)
+
+const (
+	// layoutEvery is the time between two questions for the source's leaders. After an error, it is layoutSoon.
+	layoutEvery = 30 * time.Second
+	layoutSoon  = 250 * time.Millisecond
+	// askTimeout limits a request to the source that is no fetch.
+	askTimeout = 30 * time.Second
+)
+
+// link is the part of a node in one mirror.
+type link struct {
+	name     string
+	opt      *Options
+	log      *slog.Logger
+	src      *source.Client
+	inFlight *inFlight
+	yield    *transfer.Yield
+	groups   *groups
+	steward  *steward
+	// ctx ends when the mirror is deleted or gets other addresses, and when the node stops.
+	ctx    context.Context
+	cancel context.CancelFunc
+	tasks  sync.WaitGroup
+	// stale has a token if a follower needs the source's layout.
+	stale chan struct{}
+	// progress is notified when the source has answered a fetch, and when a partition has applied an answer.
+	progress task.Signal
+
+	mu        sync.Mutex
+	mirror    *metadata.Mirror
+	followers map[ident.GroupID]*follower
+	lanes     map[laneKey]*lane
+	senders   map[senderKey]*sender
+	// stopping has the topics whose stop is on its way to the metadata.
+	stopping map[string]bool
+	// layout is the failure of the last question for the layout.
+	layout failure
+	// resumeAt is the time from which first copies may fetch again, because of the mirror's MaxRate.
+	resumeAt time.Time
+	rate     meter
+	// cutOff has the nodes that do not reach the source, with the time of their last question.
+	cutOff map[ident.NodeID]time.Time
+}
+
+// ledPartition is a partition of a mirror that this node leads.
+type ledPartition struct {
+	p     *partition.Partition
+	mp    *metadata.Partition
+	topic *metadata.Topic
+}
+
+func newLink(ctx context.Context, m *Mirrors, mirror *metadata.Mirror) (*link, error) {
+	src, err := m.opt.connect(mirror)
+	if err != nil {
+		return nil, err
+	}
+	l := &link{
+		name: mirror.Name, opt: &m.opt, log: m.opt.Log.With("mirror", mirror.Name), src: src, inFlight: &m.inFlight,
+		yield: m.opt.Yield(), stale: make(chan struct{}, 1), mirror: mirror, followers: map[ident.GroupID]*follower{},
+		lanes: map[laneKey]*lane{}, senders: map[senderKey]*sender{}, stopping: map[string]bool{},
+		cutOff: map[ident.NodeID]time.Time{},
+	}
+	l.ctx, l.cancel = context.WithCancel(ctx)
+	l.groups = newGroups(l, m.operator)
+	l.steward = &steward{link: l, operator: m.operator}
+	return l, nil
+}
+
+// run works until the link is cancelled.
+func (l *link) run() {
+	task.Run(l.ctx, l.followLayout, l.watchReach, l.groups.run, l.steward.run)
+	l.mu.Lock() // a start that has seen the living context is over after this
+	clear(l.followers)
+	l.mu.Unlock()
+	l.tasks.Wait()
+	l.src.Close()
+}
+
+// start runs f on a goroutine, unless the link has ended. The lock is held.
+func (l *link) start(f func()) bool {
+	if l.ctx.Err() != nil {
+		return false
+	}
+	l.tasks.Go(f)
+	return true
+}
+
+func (l *link) settings() *metadata.Mirror {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mirror
+}
+
+// lead takes the newest settings, and the partitions that this node leads now.
+func (l *link) lead(mirror *metadata.Mirror, led []ledPartition) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mirror = mirror
+	kept := make(map[ident.GroupID]*follower, len(led))
+	for _, p := range led {
+		f := l.followers[p.mp.Group]
+		if _, term := p.p.Leader(); f == nil || f.p != p.p || f.term != term {
+			f = newFollower(l, p, term)
+		}
+		f.setTopic(p.topic)
+		kept[p.mp.Group] = f
+	}
+	for group, f := range l.followers {
+		if kept[group] != f {
+			f.gone = true
+			f.steer()
+		}
+	}
+	l.followers = kept
+	for _, f := range kept {
+		f.steer()
+	}
+}
+
+// wantLayout makes the link ask for the source's leaders soon.
+func (l *link) wantLayout() {
+	select {
+	case l.stale <- struct{}{}:
+	default: // it is wanted already
+	}
+}
+
+// followLayout keeps the source's leader of each follower up to date.
+func (l *link) followLayout(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-l.stale:
+		case <-time.After(layoutEvery):
+		}
+		pause := layoutSoon
+		if !l.locate(ctx) {
+			pause = time.Second
+		}
+		task.Sleep(ctx, pause)
+	}
+}
+
+// locate asks for the leaders of the topics that are copied. It reports whether all followers have one now.
+func (l *link) locate(ctx context.Context) bool {
+	var asked []*follower
+	topics := map[string]bool{}
+	l.mu.Lock()
+	for _, f := range l.followers {
+		if f.active() {
+			asked, topics[f.key.Topic] = append(asked, f), true
+		}
+	}
+	if len(asked) == 0 {
+		l.layout = failure{}
+	}
+	l.mu.Unlock()
+	if len(asked) == 0 {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	layout, err := l.src.Layout(ctx, slices.Sorted(maps.Keys(topics)))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.note(&l.layout, "the source does not name its leaders", err)
+	if err != nil {
+		return false
+	}
+	all := true
+	for _, f := range asked {
+		f.locate(layout.Topics[f.key.Topic])
+		all = all && f.leader.Addr != ""
+	}
+	return all
+}
+
+// failure is an error that repeats, and the time of the first one.
+type failure struct {
+	err   error
+	since time.Time
+}
+
+// lasts reports whether the error has repeated for this long.
+func (f *failure) lasts(d time.Duration) bool { return f.err != nil && time.Since(f.since) >= d }
+
+// note records the result of an attempt. It logs the first error of a row, and its end.
+func (l *link) note(f *failure, text string, err error) {
+	switch {
+	case l.ctx.Err() != nil:
+	case err != nil && f.err == nil:
+		l.log.Warn("mirror waits", "reason", text, "err", err)
+		f.since = time.Now()
+	case err == nil && f.err != nil:
+		l.log.Info("mirror goes on", "after", text, "waited", time.Since(f.since).Round(time.Millisecond))
+	}
+	f.err = err
+}
+
+// Reasons why a copy stops.
+const (
+	diverged = "diverged"
+	deleted  = "deleted"
+	replaced = "replaced"
+	tooOld   = "too old"
+	refused  = "refused"
+	damaged  = "damaged"
+)
+
+// forbidden reports whether the source refuses the mirror's user.
+func forbidden(err error) bool {
+	return errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed) ||
+		errors.Is(err, kerr.GroupAuthorizationFailed)
+}
+
+// stop commits that the copy of a follower's topic needs an operator (rule M5). The lock is held. If the command
+// fails, the follower finds the cause again.
+func (l *link) stop(f *follower, stop metadata.Stop) {
+	topic := f.key.Topic
+	if l.stopping[topic] {
+		return
+	}
+	l.stopping[topic] = true
+	l.start(func() {
+		changed, err := l.opt.change(l.ctx, l.name, []string{topic}, func(t *metadata.Topic, c *metadata.CopyChange) bool {
+			c.Copy.Stopped = stop
+			return copies(t.Copy) && t.CreatedAt == f.createdAt
+		})
+		switch {
+		case len(changed) > 0:
+			l.log.Error("mirror stopped", "topic", topic, "reason", stop.Reason, "cause", stop.Text)
+		case err != nil && l.ctx.Err() == nil:
+			l.log.Warn("mirror not stopped yet", "topic", topic, "cause", stop.Text, "err", err)
+		}
+		task.Sleep(l.ctx, passEvery) // until the followers have the new state
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		delete(l.stopping, topic)
+	})
+}
+
+// meter measures a rate over the last seconds.
+type meter struct {
+	since      time.Time
+	sum, ended float64
+}
+
+const meterStep = 3 * time.Second
+
+func (m *meter) add(n int64) {
+	m.perSecond()
+	m.sum += float64(n)
+}
+
+func (m *meter) perSecond() float64 {
+	if took := time.Since(m.since); took >= meterStep {
+		*m = meter{since: time.Now(), ended: m.sum / took.Seconds()}
+	}
+	return m.ended
+}

@@ -1,0 +1,302 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"chronik/internal/clientfile"
+	"chronik/internal/ident"
+	"chronik/internal/leaders"
+	"chronik/internal/metadata"
+	"chronik/internal/mirror/source"
+	"chronik/internal/peers"
+	"chronik/internal/raftgroup"
+	"chronik/internal/serving"
+	"chronik/internal/topicconfig"
+	"chronik/internal/transfer"
+	"chronik/internal/transport"
+)
+
+// Options of Mirrors. All but Dial and Clients are needed.
+type Options struct {
+	Node ident.NodeID
+	Log  *slog.Logger
+	Wall func() time.Time
+	// Clients is the directory with the client file of each mirror.
+	Clients string
+	// Dial connects to a broker of a source; nil: TCP.
+	Dial     func(ctx context.Context, addr string) (net.Conn, error)
+	Metadata *metadata.Store
+	Leaders  *leaders.Table
+	Serving  *serving.Registry
+	Host     *raftgroup.Host
+	Peers    peers.Peers
+	// Submit applies a command, and returns when the Image has its effect. After ReadMetadata, the Image is current.
+	Submit       func(ctx context.Context, cmd metadata.Command) (any, error)
+	ReadMetadata func(ctx context.Context) error
+	Alive        func(ident.NodeID) bool
+	// Settings returns the values that hold for a topic with these settings of its own.
+	Settings func(own map[string]string) topicconfig.Values
+	// Replication is the number of replicas of a new topic.
+	Replication int16
+	// OffsetsRetention is the time after which unused offsets of consumer groups expire.
+	OffsetsRetention time.Duration
+	// HeldBytes bounds the writes that wait for a switch or for a source.
+	HeldBytes int64
+	// DiskFull reports whether the node refuses records.
+	DiskFull func() bool
+	// Yield returns a new limit for copies that catch up, which gives way to producers.
+	Yield func() *transfer.Yield
+	// Settle waits after an event, so that changes that come together are handled in one pass.
+	Settle func(context.Context)
+	// Life ends when the node stops.
+	Life context.Context
+}
+
+// Mirrors does the work of all mirrors on one node.
+type Mirrors struct {
+	opt Options
+	*operator
+	*gates
+	promises *promises
+	inFlight inFlight
+
+	mu    sync.Mutex
+	links map[string]*link
+	// ending has the groups for which abandon runs.
+	ending map[ident.GroupID]bool
+	tasks  sync.WaitGroup
+}
+
+// New returns Mirrors that copy nothing before Run.
+func New(opt Options) *Mirrors {
+	m := &Mirrors{opt: opt, links: map[string]*link{}, ending: map[ident.GroupID]bool{}, promises: &promises{}}
+	m.operator = &operator{opt: &m.opt, link: m.link}
+	m.gates = &gates{opt: &m.opt, link: m.link, of: map[ident.GroupID]*gate{}}
+	return m
+}
+
+// AddMethods adds the methods that other nodes call.
+func (m *Mirrors) AddMethods(methods transport.Methods) {
+	methodReport.Handle(methods, m.serveReport)
+	methodTry.Handle(methods, m.serveTry)
+	methodOldProducers.Handle(methods, m.serveOldProducers)
+	methodReach.Handle(methods, m.serveReach)
+}
+
+// link returns this node's part of a mirror; nil if it has none at present.
+func (m *Mirrors) link(name string) *link {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.links[name]
+}
+
+func (m *Mirrors) allLinks() []*link {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Collect(maps.Values(m.links))
+}
+
+// Intervals between two passes without an event.
+const (
+	passEvery     = time.Second
+	idlePassEvery = 30 * time.Second // if there is no mirror
+)
+
+// Run works until ctx ends.
+func (m *Mirrors) Run(ctx context.Context) {
+	defer m.tasks.Wait()
+	for {
+		image, led := m.opt.Metadata.Changed(), m.opt.Leaders.Changed()
+		wait := idlePassEvery
+		if busy := m.pass(ctx, m.opt.Metadata.Image()); busy {
+			wait = passEvery
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(wait):
+		case <-image:
+			m.opt.Settle(ctx)
+		case <-led:
+			m.opt.Settle(ctx)
+		}
+	}
+}
+
+// pass gives each link the partitions that this node leads. It reports whether there is any work.
+func (m *Mirrors) pass(ctx context.Context, img *metadata.Image) (busy bool) {
+	m.keepLinks(ctx, img)
+	led := map[string][]ledPartition{}
+	for _, p := range m.opt.Serving.Led() {
+		mp := img.Partition(p.Group)
+		if mp == nil || mp.FirstTerm == 0 {
+			continue
+		}
+		t := img.Topic(mp.Topic)
+		if p.IsMirror() && !t.Copy.Live() {
+			m.abandon(ctx, p)
+			busy = true
+		}
+		if t.Copy != nil {
+			led[t.Copy.Mirror] = append(led[t.Copy.Mirror], ledPartition{p.Partition, mp, t})
+		}
+	}
+	for _, l := range m.allLinks() {
+		l.lead(img.Mirror(l.name), led[l.name])
+		busy = true
+	}
+	m.promises.keepOnly(img)
+	return busy
+}
+
+// keepLinks starts and stops links, so that each mirror has one with its present addresses.
+func (m *Mirrors) keepLinks(ctx context.Context, img *metadata.Image) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for name, l := range m.links {
+		if now := img.Mirror(name); now == nil || !sameSource(now, l.settings()) {
+			l.cancel()
+			delete(m.links, name)
+		}
+	}
+	for _, mirror := range img.Mirrors() {
+		if m.links[mirror.Name] != nil {
+			continue
+		}
+		l, err := newLink(ctx, m, mirror)
+		if err != nil {
+			m.opt.Log.Error("mirror not started", "mirror", mirror.Name, "err", err)
+			continue
+		}
+		m.links[mirror.Name] = l
+		m.tasks.Go(l.run)
+	}
+}
+
+func sameSource(a, b *metadata.Mirror) bool {
+	return a.Cluster == b.Cluster && a.Login == b.Login && slices.Equal(a.From, b.From) &&
+		maps.Equal(a.Resolve, b.Resolve)
+}
+
+// proposeTimeout limits the wait for an entry that begins or ends a mirror.
+const proposeTimeout = 10 * time.Second
+
+// abandon ends the mirror of a partition without asking the source. If a consumer may be ahead of the copy, a new term
+// comes first: then clients compare their positions again (rule M8).
+func (m *Mirrors) abandon(ctx context.Context, p serving.LedPartition) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, term := p.Leader()
+	if m.ending[p.Group] {
+		return
+	}
+	if m.promises.close(p.Group, term) {
+		if r := m.opt.Host.Replica(p.Group); r != nil {
+			r.NextTerm()
+		}
+		return
+	}
+	m.ending[p.Group] = true
+	m.tasks.Go(func() {
+		ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+		defer cancel()
+		if err := p.AbandonMirror(ctx, term); err != nil && ctx.Err() == nil {
+			m.opt.Log.Debug("mirror not ended yet", "group", uint64(p.Group), "err", err) // the next pass repeats it
+		}
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		delete(m.ending, p.Group)
+	})
+}
+
+// connect returns a client of a mirror's source.
+func (o *Options) connect(m *metadata.Mirror) (*source.Client, error) {
+	return source.New(source.Options{
+		Name: m.Name, Seeds: m.From, Cluster: m.Cluster, Resolve: m.Resolve, Dial: o.Dial,
+		Login: func() (*clientfile.File, error) {
+			f, err := o.login(m.Name)
+			if f == nil && err == nil && m.Login {
+				err = fmt.Errorf("node %d has no file %s.properties in the directory of mirror.clients", o.Node, m.Name)
+			}
+			return f, err
+		},
+	})
+}
+
+// login reads the client file of a mirror. It returns nil if there is none.
+func (o *Options) login(mirror string) (*clientfile.File, error) {
+	if o.Clients == "" {
+		return nil, nil
+	}
+	path := filepath.Join(o.Clients, mirror+".properties")
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return clientfile.Read(path)
+}
+
+// absent returns the nodes that cannot be reached. New replicas go to others.
+func (o *Options) absent(img *metadata.Image) []ident.NodeID {
+	return slices.DeleteFunc(peers.Nodes(img, o.Node), func(n ident.NodeID) bool { return n == o.Node || o.Alive(n) })
+}
+
+// changesAtOnce is the number of topics in one command.
+const changesAtOnce = 500
+
+// change lets edit change the Copy of each named topic, and commits the changes. edit returns false to leave a topic as
+// it is. It is called again if another change came first. The result has the changed topics.
+func (o *Options) change(
+	ctx context.Context, mirror string, topics []string, edit func(*metadata.Topic, *metadata.CopyChange) bool,
+) (changed []string, err error) {
+	for some := range slices.Chunk(topics, changesAtOnce) {
+		cmd := o.edited(mirror, some, edit)
+		for len(cmd.Topics) > 0 {
+			if _, err = o.Submit(ctx, cmd); !errors.Is(err, metadata.ErrStaleGeneration) {
+				break
+			}
+			if err = o.ReadMetadata(ctx); err != nil {
+				break
+			}
+			cmd = o.edited(mirror, some, edit)
+		}
+		if err != nil {
+			return changed, err
+		}
+		for i := range cmd.Topics {
+			changed = append(changed, cmd.Topics[i].Name)
+		}
+	}
+	return changed, nil
+}
+
+func (o *Options) edited(
+	mirror string, topics []string, edit func(*metadata.Topic, *metadata.CopyChange) bool,
+) *metadata.MirrorTopics {
+	img, cmd := o.Metadata.Image(), &metadata.MirrorTopics{}
+	for _, name := range topics {
+		t := img.Topic(name)
+		if t == nil || t.Copy == nil || t.Copy.Mirror != mirror {
+			continue
+		}
+		if c := (metadata.CopyChange{Name: name, Copy: *t.Copy}); edit(t, &c) {
+			cmd.Topics = append(cmd.Topics, c)
+		}
+	}
+	return cmd
+}
+
+// copies reports whether the leaders of a topic fetch from the source.
+func copies(c *metadata.Copy) bool {
+	return c.Live() && c.State != metadata.Paused && c.Stopped == metadata.Stop{}
+}

@@ -1,0 +1,164 @@
+package source
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Groups returns the type of each consumer group, by its id: "classic", or that of a newer protocol. With an error,
+// those of some brokers are missing.
+func (c *Client) Groups(ctx context.Context) (map[string]string, error) {
+	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, c)
+	if resp == nil {
+		return nil, err
+	}
+	all := map[string]string{}
+	for _, g := range resp.Groups {
+		all[g.Group] = cmp.Or(g.GroupType, "classic")
+	}
+	return all, cmp.Or(err, kerr.ErrorForCode(resp.ErrorCode))
+}
+
+// Group is a consumer group of the source.
+type Group struct {
+	Err     error
+	Members int
+	Offsets map[Key]Committed
+}
+
+// Committed is a committed offset.
+type Committed struct {
+	Offset   int64
+	Epoch    int32
+	Metadata string
+}
+
+// Describe returns the members and the offsets of consumer groups, by their ids. It asks for the members first: so the
+// offsets of a consumer group without members are its last ones.
+func (c *Client) Describe(ctx context.Context, ids []string) map[string]*Group {
+	all := make(map[string]*Group, len(ids))
+	for _, id := range ids {
+		all[id] = &Group{}
+	}
+	if len(ids) == 0 {
+		return all
+	}
+	if unknown := c.countClassic(ctx, ids, all); len(unknown) > 0 && c.Serves(kmsg.ConsumerGroupDescribe) {
+		c.countNew(ctx, unknown, all) // rule M17
+	}
+	c.readOffsets(ctx, ids, all)
+	return all
+}
+
+// expect gives an error to those of the consumer groups that are not in answered.
+func expect(ids []string, answered map[string]bool, all map[string]*Group, err error) {
+	for _, id := range ids {
+		if g := all[id]; !answered[id] && g.Err == nil {
+			g.Err = cmp.Or(err, fmt.Errorf("the source has not answered for the consumer group %s", id))
+		}
+	}
+}
+
+// countClassic counts the members of the classic protocol. It returns the consumer groups that this one does not know.
+func (c *Client) countClassic(ctx context.Context, ids []string, all map[string]*Group) (unknown []string) {
+	resp, err := (&kmsg.DescribeGroupsRequest{Groups: ids}).RequestWith(ctx, c)
+	answered := map[string]bool{}
+	defer expect(ids, answered, all, err)
+	if resp == nil {
+		return nil
+	}
+	for _, d := range resp.Groups {
+		g := all[d.Group]
+		answered[d.Group] = true
+		switch {
+		case g == nil:
+		case d.ErrorCode == kerr.GroupIDNotFound.Code || d.ErrorCode == 0 && d.State == "Dead":
+			unknown = append(unknown, d.Group)
+		default:
+			g.Err, g.Members = kerr.ErrorForCode(d.ErrorCode), len(d.Members)
+		}
+	}
+	return unknown
+}
+
+// countNew counts the members of the protocol of KIP-848.
+func (c *Client) countNew(ctx context.Context, ids []string, all map[string]*Group) {
+	resp, err := (&kmsg.ConsumerGroupDescribeRequest{Groups: ids}).RequestWith(ctx, c)
+	answered := map[string]bool{}
+	defer expect(ids, answered, all, err)
+	if resp == nil {
+		return
+	}
+	for _, d := range resp.Groups {
+		answered[d.Group] = true
+		absent := d.ErrorCode == kerr.GroupIDNotFound.Code || d.ErrorCode == kerr.UnsupportedVersion.Code
+		if g := all[d.Group]; g != nil && !absent {
+			g.Err, g.Members = kerr.ErrorForCode(d.ErrorCode), len(d.Members)
+		}
+	}
+}
+
+func (c *Client) readOffsets(ctx context.Context, ids []string, all map[string]*Group) {
+	req := kmsg.NewPtrOffsetFetchRequest()
+	for _, id := range ids {
+		g := kmsg.NewOffsetFetchRequestGroup()
+		g.Group = id
+		req.Groups = append(req.Groups, g)
+	}
+	resp, err := req.RequestWith(ctx, c)
+	answered := map[string]bool{}
+	defer expect(ids, answered, all, err)
+	if resp == nil {
+		return
+	}
+	for _, from := range resp.Groups {
+		g := all[from.Group]
+		if g == nil {
+			continue
+		}
+		answered[from.Group], g.Offsets = true, map[Key]Committed{}
+		if from.ErrorCode != kerr.GroupIDNotFound.Code {
+			g.Err = cmp.Or(g.Err, kerr.ErrorForCode(from.ErrorCode))
+		}
+		for _, t := range from.Topics {
+			for _, p := range t.Partitions {
+				g.Err = cmp.Or(g.Err, kerr.ErrorForCode(p.ErrorCode))
+				if p.Offset >= 0 {
+					g.Offsets[Key{t.Topic, p.Partition}] = Committed{p.Offset, p.LeaderEpoch, *cmp.Or(p.Metadata, new(""))}
+				}
+			}
+		}
+	}
+}
+
+// Commit stores offsets of a consumer group without members. They have no leader epoch there (rule M23).
+func (c *Client) Commit(ctx context.Context, id string, offsets map[Key]Committed) error {
+	req := kmsg.NewPtrOffsetCommitRequest()
+	req.Group = id
+	topics := map[string]int{}
+	for key, o := range offsets {
+		at, ok := topics[key.Topic]
+		if !ok {
+			at, topics[key.Topic] = len(req.Topics), len(req.Topics)
+			req.Topics = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: key.Topic})
+		}
+		p := kmsg.NewOffsetCommitRequestTopicPartition()
+		p.Partition, p.Offset = key.Partition, o.Offset
+		p.LeaderEpoch, p.Metadata = -1, &o.Metadata
+		req.Topics[at].Partitions = append(req.Topics[at].Partitions, p)
+	}
+	resp, err := req.RequestWith(ctx, c)
+	if err != nil {
+		return err
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			err = cmp.Or(err, kerr.ErrorForCode(p.ErrorCode))
+		}
+	}
+	return err
+}

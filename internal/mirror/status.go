@@ -1,0 +1,362 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"chronik/internal/admin"
+	"chronik/internal/ident"
+	"chronik/internal/metadata"
+	"chronik/internal/metric"
+	"chronik/internal/mirror/source"
+	"chronik/internal/peers"
+	"chronik/internal/transport"
+)
+
+// methodReport asks a node for its part of a mirror.
+const methodReport transport.Method[reportRequest, report] = "mirror.report"
+
+type reportRequest struct {
+	Mirror string `json:"mirror"`
+	// Whole asks for the consumer groups and the steward's part, too.
+	Whole bool `json:"whole,omitempty"`
+}
+
+// reportTimeout is the time that another node has for its report.
+const reportTimeout = 2 * time.Second
+
+// report is a node's part of a mirror.
+type report struct {
+	Partitions     []partitionReport   `json:"partitions,omitempty"`
+	Groups         []admin.MirrorGroup `json:"groups,omitempty"`
+	Steward        *stewardReport      `json:"steward,omitempty"`
+	Problems       []string            `json:"problems,omitempty"`
+	BytesPerSecond float64             `json:"bytes_per_second"`
+}
+
+type partitionReport struct {
+	Group ident.GroupID `json:"group"`
+	Term  int32         `json:"term"`
+	admin.MirrorPartition
+}
+
+func (m *Mirrors) serveReport(_ context.Context, _ transport.PeerInfo, req reportRequest) (report, error) {
+	return m.ownReport(req), nil
+}
+
+func (o *operator) ownReport(req reportRequest) (r report) {
+	l := o.link(req.Mirror)
+	if l == nil {
+		return r
+	}
+	l.mu.Lock()
+	for group, f := range l.followers {
+		r.Partitions = append(r.Partitions, partitionReport{group, f.term, f.describe(time.Now())})
+	}
+	r.BytesPerSecond = l.rate.perSecond()
+	l.mu.Unlock()
+	if req.Whole {
+		img := o.opt.Metadata.Image()
+		var err error
+		if r.Groups, err = l.groups.report(img); err != nil {
+			r.Problems = append(r.Problems, "consumer groups do not follow: "+err.Error())
+		}
+		r.Steward = l.steward.report(img)
+	}
+	return r
+}
+
+func (f *follower) describe(now time.Time) admin.MirrorPartition {
+	p := admin.MirrorPartition{
+		Partition: f.key.Partition, Node: int32(f.link.opt.Node), SourceStart: f.start, SourceEnd: f.end, HeardSeconds: -1,
+		Writer: f.writer, Switched: f.p.MirrorEnded() || !f.topic.Copy.Live() && !f.p.IsMirror(),
+	}
+	p.End = f.p.Copied(f.mp.FirstTerm) // after Switched, so that it is final then
+	if !f.heardAt.IsZero() {
+		p.HeardSeconds, p.QuietSeconds = now.Sub(f.heardAt).Seconds(), max(0, f.heardAt.Sub(f.writtenAt).Seconds())
+	}
+	if p.Switched {
+		return p
+	}
+	p.InStep, p.OpenTransaction, p.Rate = f.active() && f.inStep(now), f.openTransaction(), f.rate.perSecond()
+	if !p.InStep || p.Lag() > 0 {
+		p.LagSeconds = now.Sub(latest(f.reachedAt, f.began)).Seconds()
+	}
+	switch {
+	case !f.active():
+	case f.lane != nil && f.lane.failure.err != nil:
+		p.Problem = f.lane.failure.err.Error()
+	case f.lane == nil && f.link.layout.err != nil:
+		p.Problem = f.link.layout.err.Error()
+	default:
+		p.Problem = f.trouble.Text
+	}
+	return p
+}
+
+// reports has the reports of all nodes that have answered.
+type reports struct {
+	all     []report
+	byGroup map[ident.GroupID]*partitionReport
+}
+
+// gather asks all nodes for their reports.
+func (o *operator) gather(ctx context.Context, mirror string, whole bool) reports {
+	req := reportRequest{mirror, whole}
+	got := reports{byGroup: map[ident.GroupID]*partitionReport{}}
+	got.all = peers.Each(peers.Nodes(o.opt.Metadata.Image(), o.opt.Node), func(node ident.NodeID) report {
+		if node == o.opt.Node {
+			return o.ownReport(req)
+		}
+		r, _ := methodReport.Call(ctx, o.opt.Peers.Within(reportTimeout), node, req) // its partitions have no leader then
+		return r
+	})
+	for _, r := range got.all {
+		for i := range r.Partitions {
+			if p, old := &r.Partitions[i], got.byGroup[r.Partitions[i].Group]; old == nil || old.Term < p.Term {
+				got.byGroup[p.Group] = p
+			}
+		}
+	}
+	return got
+}
+
+// partitions returns the partitions of a topic that the mirror has created.
+func (r *reports) partitions(t *metadata.Topic) (all []admin.MirrorPartition) {
+	for i, mp := range t.Partitions {
+		if mp.FirstTerm == 0 {
+			break // it was added after the switch
+		}
+		p := admin.MirrorPartition{Partition: mp.Partition, SourceStart: -1, SourceEnd: -1, HeardSeconds: -1, Writer: -1}
+		if got := r.byGroup[mp.Group]; got != nil {
+			p = got.MirrorPartition
+		} else if t.Copy.Live() {
+			p.Problem = "it has no leader here"
+		}
+		if i < len(t.Copy.Ends) {
+			p.End, p.Switched = t.Copy.Ends[i], true
+		}
+		all = append(all, p)
+	}
+	return all
+}
+
+// ends returns the offset after the source's records for each partition whose leader answers.
+func (o *operator) ends(ctx context.Context, mirror string) map[source.Key]int64 {
+	all, ends := o.gather(ctx, mirror, false), map[source.Key]int64{}
+	for _, t := range o.opt.Metadata.Image().Copies(mirror) {
+		for _, p := range all.partitions(t) {
+			if p.Node != 0 || p.Switched {
+				ends[source.Key{Topic: t.Name, Partition: p.Partition}] = p.End
+			}
+		}
+	}
+	return ends
+}
+
+// List returns all mirrors.
+func (o *operator) List(ctx context.Context) []admin.Mirror {
+	all := []admin.Mirror{}
+	for _, m := range o.opt.Metadata.Image().Mirrors() {
+		if status, err := o.Status(ctx, m.Name, nil, false); err == nil { // else it was deleted meanwhile
+			all = append(all, status)
+		}
+	}
+	return all
+}
+
+// Status describes a mirror with the named topics, or with all. With details, the topics have their partitions.
+func (o *operator) Status(ctx context.Context, name string, topics []string, details bool) (admin.Mirror, error) {
+	img, m, chosen, err := o.find(name, topics)
+	if err != nil {
+		return admin.Mirror{}, err
+	}
+	all := o.gather(ctx, name, true)
+	status := admin.Mirror{
+		Name: m.Name, From: m.From, Cluster: m.Cluster, Include: orEmpty(m.Topics), Exclude: orEmpty(m.Exclude),
+		IncludeGroups: orEmpty(m.Groups), Resolve: m.Resolve, MaxRate: m.MaxRate, Forward: m.Forward,
+		GroupWaitSeconds: float64(m.GroupWaitMs) / 1000, Topics: []admin.MirrorTopic{}, Groups: []admin.MirrorGroup{},
+	}
+	steward := &stewardReport{}
+	for _, r := range all.all {
+		status.BytesPerSecond += r.BytesPerSecond
+		status.Groups, status.Problems = append(status.Groups, r.Groups...), append(status.Problems, r.Problems...)
+		steward = cmp.Or(r.Steward, steward)
+	}
+	status.Software = steward.Software
+	status.Skipped = slices.DeleteFunc(steward.Skipped, func(s admin.SkippedTopic) bool {
+		t := img.Topic(s.Topic)
+		return t != nil && t.Copy != nil && t.Copy.Mirror == name
+	})
+	if steward.Problem != "" {
+		status.Problems = append(status.Problems, steward.Problem)
+	}
+	status.Problems = slices.Compact(slices.Sorted(slices.Values(status.Problems)))
+	slices.SortFunc(status.Groups, func(a, b admin.MirrorGroup) int { return strings.Compare(a.Group, b.Group) })
+	for _, t := range chosen {
+		row := describeTopic(t, all.partitions(t), steward)
+		if !details {
+			row.Details = nil
+		}
+		status.Topics = append(status.Topics, row)
+	}
+	return status, nil
+}
+
+func orEmpty(list []string) []string { return append([]string{}, list...) }
+
+// find returns a mirror with the named topics, or with all.
+func (o *operator) find(name string, topics []string) (*metadata.Image, *metadata.Mirror, []*metadata.Topic, error) {
+	img := o.opt.Metadata.Image()
+	m := img.Mirror(name)
+	if m == nil {
+		return nil, nil, nil, notFound(fmt.Errorf("there is no mirror %q", name), "'chronik mirror status' lists them")
+	}
+	if len(topics) == 0 {
+		return img, m, img.Copies(name), nil
+	}
+	var chosen []*metadata.Topic
+	for _, topic := range slices.Compact(slices.Sorted(slices.Values(topics))) {
+		t := img.Topic(topic)
+		if t == nil || t.Copy == nil || t.Copy.Mirror != name {
+			return nil, nil, nil, notFound(fmt.Errorf("the mirror %s has no topic %q", name, topic),
+				"'chronik mirror status "+name+"' shows its topics, and those that it cannot copy")
+		}
+		chosen = append(chosen, t)
+	}
+	return img, m, chosen, nil
+}
+
+func describeTopic(t *metadata.Topic, parts []admin.MirrorPartition, steward *stewardReport) admin.MirrorTopic {
+	c := t.Copy
+	row := admin.MirrorTopic{
+		Topic: t.Name, Partitions: len(parts), Reason: c.Stopped.Reason, Problem: c.Stopped.Text, Percent: 100,
+		Failure: c.Promotion.Failure, Switched: len(c.Ends) > 0, Details: parts,
+		Closing: c.State == metadata.Promoted && c.Promotion.CloseSource,
+	}
+	if text := steward.Closing[t.Name]; text != "" {
+		row.Problem = "the source still takes writes: " + text
+	}
+	var all int64
+	inStep := true
+	for i := range parts {
+		p := &parts[i]
+		if ends := steward.SourceEnds[t.Name]; i < len(ends) {
+			p.SourceEnd = ends[i]
+			row.LateRecords += ends[i] - p.End
+		}
+		if p.Switched {
+			continue
+		}
+		inStep, all = inStep && p.InStep, all+max(0, p.SourceEnd-p.SourceStart)
+		row.LagRecords, row.LagSeconds = row.LagRecords+p.Lag(), max(row.LagSeconds, p.LagSeconds)
+		if p.Rate > 0 {
+			row.SecondsLeft = max(row.SecondsLeft, float64(p.Lag())/p.Rate)
+		}
+		if row.Problem == "" && p.Problem != "" {
+			row.Problem = fmt.Sprintf("partition %d waits: %s", p.Partition, p.Problem)
+		}
+	}
+	if !inStep {
+		row.Percent = 100 * float64(all-row.LagRecords) / float64(max(all, 1))
+	}
+	if row.State = stateOf(c, inStep); row.State == admin.CopyPromoting {
+		row.Obstacles = obstacles(t, parts)
+	}
+	return row
+}
+
+func stateOf(c *metadata.Copy, inStep bool) string {
+	switch {
+	case c.State == metadata.Promoted:
+		return admin.CopyPromoted
+	case c.State == metadata.FailedOver:
+		return admin.CopyFailedOver
+	case c.Stopped.Reason != "":
+		return admin.CopyStopped
+	case c.State == metadata.Paused:
+		return admin.CopyPaused
+	case c.State != metadata.Following:
+		return admin.CopyPromoting
+	case inStep:
+		return admin.CopyMirroring
+	}
+	return admin.CopyCopying
+}
+
+// Waiting returns why the copy of a partition that this node leads has not been in step for a while; "" if it has.
+func (m *Mirrors) Waiting(group ident.GroupID) string {
+	for _, l := range m.allLinks() {
+		l.mu.Lock()
+		var p admin.MirrorPartition
+		if f := l.followers[group]; f != nil {
+			p = f.describe(time.Now())
+		}
+		l.mu.Unlock()
+		if p.Problem != "" && p.LagSeconds > 2*patience.Seconds() {
+			return p.Problem
+		}
+	}
+	return ""
+}
+
+// Collect writes the metrics of the partitions that this node leads, and those of the steward.
+func (m *Mirrors) Collect(ch chan<- prometheus.Metric) {
+	img := m.opt.Metadata.Image()
+	for _, l := range m.allLinks() {
+		lag, stopped := 0.0, map[string]int{diverged: 0, deleted: 0, replaced: 0, tooOld: 0, refused: 0, damaged: 0}
+		for _, p := range m.ownReport(reportRequest{Mirror: l.name}).Partitions {
+			mp := img.Partition(p.Group)
+			if mp == nil || p.Switched || img.Topic(mp.Topic).Copy == nil {
+				continue
+			}
+			metric.Gauge(ch, "chronik_mirror_lag_records{mirror,topic,partition}",
+				"Offsets of the source that are known to be missing in a partition that this node leads.", p.Lag(), l.name,
+				mp.Topic, metric.Label(mp.Partition))
+			lag = max(lag, p.LagSeconds)
+			if reason := img.Topic(mp.Topic).Copy.Stopped.Reason; reason != "" {
+				stopped[reason]++
+			}
+		}
+		metric.Gauge(ch, "chronik_mirror_lag_seconds{mirror}",
+			"The longest time since a partition that this node leads had all records of the source.", lag, l.name)
+		for reason, n := range stopped {
+			metric.Gauge(ch, "chronik_mirror_stopped_partitions{mirror,reason}",
+				"Partitions that this node leads, and whose copy needs an operator.", n, l.name, reason)
+		}
+		metric.Counter(ch, "chronik_mirror_late_records_total{mirror}",
+			"Offsets that the source got after the switch. Only the node that leads the metadata counts them.",
+			lateRecords(img, l.steward.report(img)), l.name)
+	}
+}
+
+func lateRecords(img *metadata.Image, r *stewardReport) (n int64) {
+	if r == nil {
+		return 0
+	}
+	for topic, ends := range r.SourceEnds {
+		for i, end := range ends {
+			n += end - img.Topic(topic).Copy.Ends[i]
+		}
+	}
+	return n
+}
+
+// forOperator marks an error of the metadata for the admin address.
+func forOperator(err error) error {
+	refusal, ok := errors.AsType[*metadata.Error](err)
+	switch {
+	case err == nil:
+		return nil
+	case ok:
+		return admin.Mark(errors.New(cmp.Or(refusal.Message, refusal.Name)), admin.ErrRefused)
+	}
+	return admin.Mark(err, admin.ErrUnavailable)
+}

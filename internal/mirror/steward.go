@@ -1,0 +1,237 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"chronik/internal/admin"
+	"chronik/internal/ident"
+	"chronik/internal/metadata"
+	"chronik/internal/mirror/source"
+	"chronik/internal/task"
+)
+
+// Intervals of the steward's questions to the source.
+const (
+	topicsEvery   = 30 * time.Second
+	settingsEvery = 5 * time.Minute
+	lateEvery     = 10 * time.Second
+)
+
+// steward does the work of a mirror that concerns the whole cluster, while this node leads the metadata. Its commands
+// name the state that they have seen, so a steward that has lost the leadership does no harm.
+type steward struct {
+	link     *link
+	operator *operator
+
+	mu      sync.Mutex
+	skipped []admin.SkippedTopic
+	failure failure
+	// sourceEnds has the source's ends of the partitions that have switched (rule M22).
+	sourceEnds map[source.Key]int64
+	// closing has the errors of the attempts to close topics in the source.
+	closing map[string]error
+}
+
+func (s *steward) leads() bool {
+	return s.link.opt.Leaders.Get(ident.MetaGroup).Node == s.link.opt.Node
+}
+
+// run asks the source on one goroutine and switches on another, because a failover must not wait for the source.
+func (s *steward) run(ctx context.Context) { task.Run(ctx, s.watchSource, s.watchSwitches) }
+
+func (s *steward) watchSource(ctx context.Context) {
+	var topics, settings, late time.Time // of the last questions
+	var seen *metadata.Mirror
+	due := func(last *time.Time, every time.Duration) bool {
+		if time.Since(*last) < every {
+			return false
+		}
+		*last = time.Now()
+		return true
+	}
+	for range task.Every(ctx, passEvery) {
+		if !s.leads() {
+			continue
+		}
+		if mirror := s.link.settings(); due(&topics, topicsEvery) || mirror != seen {
+			seen = mirror
+			err := s.followTopics(ctx, nil)
+			if err == nil && due(&settings, settingsEvery) {
+				err = s.followSettings(ctx)
+			}
+			s.mu.Lock()
+			s.link.note(&s.failure, "new topics and settings do not follow", err)
+			s.mu.Unlock()
+		}
+		if due(&late, lateEvery) {
+			s.watchLate(ctx)
+		}
+	}
+}
+
+// followTopics creates the topics and partitions that are new in the source. With names, it looks only at these.
+func (s *steward) followTopics(ctx context.Context, names []string) error {
+	ctx, cancel := context.WithTimeout(ctx, 4*askTimeout)
+	defer cancel()
+	l := s.link
+	layout, err := l.src.Layout(ctx, names)
+	if err != nil {
+		return err
+	}
+	img := l.opt.Metadata.Image()
+	sv := &survey{opt: l.opt, src: l.src, mirror: img.Mirror(l.name), img: img}
+	if sv.mirror == nil {
+		return nil
+	}
+	if err := sv.look(ctx, layout); err != nil {
+		return err
+	}
+	_, err = sv.submit(ctx)
+	if names == nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.skipped = sv.skipped
+	}
+	return err
+}
+
+// topics returns the names of the mirror's topics whose Copy meets a condition.
+func (s *steward) topics(cond func(*metadata.Copy) bool) (names []string) {
+	for _, t := range s.link.opt.Metadata.Image().Copies(s.link.name) {
+		if cond(t.Copy) {
+			names = append(names, t.Name)
+		}
+	}
+	return names
+}
+
+func (s *steward) followSettings(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	names := s.topics(copies)
+	configs, _, err := s.readSettings(ctx, names)
+	if err != nil {
+		return err
+	}
+	_, err = s.link.opt.change(ctx, s.link.name, names, func(t *metadata.Topic, c *metadata.CopyChange) bool {
+		c.Configs = configs[t.Name]
+		return c.Configs != nil && copies(t.Copy) && !t.SameSettings(c.Configs)
+	})
+	return err
+}
+
+// readSettings returns the settings that the copies should have, and the source's layout. Topics that the source has
+// deleted or replaced have no settings.
+func (s *steward) readSettings(
+	ctx context.Context, names []string,
+) (configs map[string]map[string]string, layout source.Layout, err error) {
+	if len(names) == 0 {
+		return nil, layout, nil
+	}
+	l := s.link
+	all, err := l.src.Settings(ctx, names)
+	if err != nil {
+		return nil, layout, err
+	}
+	if layout, err = l.src.Layout(ctx, names); err != nil {
+		return nil, layout, err
+	}
+	img, configs := l.opt.Metadata.Image(), map[string]map[string]string{}
+	for name, settings := range all {
+		if t := img.Topic(name); t != nil && t.Copy != nil && sameTopic(t.Copy, layout.Topics[name]) && settings.Err == nil {
+			configs[name] = l.opt.configs(settings)
+		}
+	}
+	return configs, layout, nil
+}
+
+// watchLate asks for the source's ends of the topics that have switched (rule M22).
+func (s *steward) watchLate(ctx context.Context) {
+	var asks []source.Ask
+	for _, t := range s.link.opt.Metadata.Image().Copies(s.link.name) {
+		for i := range t.Copy.Ends {
+			asks = append(asks, source.Ask{Key: source.Key{Topic: t.Name, Partition: int32(i)}, Epoch: -1})
+		}
+	}
+	if len(asks) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	ends, _ := source.Offsets(ctx, s.link.src, asks, source.Latest) // the old cluster may be switched off
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	known := make(map[source.Key]int64, len(asks))
+	for i, ask := range asks {
+		known[ask.Key] = s.sourceEnds[ask.Key]
+		if ends[i].Err == nil {
+			known[ask.Key] = ends[i].Offset
+		}
+	}
+	s.sourceEnds = known
+}
+
+// stewardReport is the part of a report that only the steward has.
+type stewardReport struct {
+	Software string               `json:"software,omitempty"`
+	Problem  string               `json:"problem,omitempty"`
+	Skipped  []admin.SkippedTopic `json:"skipped,omitempty"`
+	// SourceEnds has the source's ends of the topics with late writes. Closing has the errors of topics that stay open.
+	SourceEnds map[string][]int64 `json:"source_ends,omitempty"`
+	Closing    map[string]string  `json:"closing,omitempty"`
+}
+
+// report returns nil unless this node is the steward.
+func (s *steward) report(img *metadata.Image) *stewardReport {
+	if !s.leads() {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := &stewardReport{
+		Software: s.link.src.Software(), SourceEnds: map[string][]int64{}, Closing: map[string]string{},
+		Skipped: slices.Clone(s.skipped),
+	}
+	if err := s.failure.err; err != nil {
+		r.Problem = "new topics and settings do not follow: " + err.Error()
+	}
+	for _, t := range img.Copies(s.link.name) {
+		ends := slices.Clone(t.Copy.Ends)
+		for i := range ends {
+			ends[i] = max(ends[i], s.sourceEnds[source.Key{Topic: t.Name, Partition: int32(i)}])
+		}
+		if !slices.Equal(ends, t.Copy.Ends) {
+			r.SourceEnds[t.Name] = ends
+		}
+		if err := s.closing[t.Name]; err != nil && t.Copy.Promotion.CloseSource {
+			r.Closing[t.Name] = err.Error()
+		}
+	}
+	return r
+}
+
+// closeSources makes the source refuse writes to the promoted topics for which the operator has asked for it.
+func (s *steward) closeSources(ctx context.Context) {
+	names := s.topics(func(c *metadata.Copy) bool { return c.State == metadata.Promoted && c.Promotion.CloseSource })
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	errs := map[string]error{}
+	for _, name := range names {
+		errs[name] = s.link.src.Set(ctx, name, "max.message.bytes", "1")
+	}
+	_, err := s.link.opt.change(ctx, s.link.name, names, func(t *metadata.Topic, c *metadata.CopyChange) bool {
+		c.Copy.Promotion.CloseSource = false
+		return errs[t.Name] == nil
+	})
+	for name := range maps.Keys(errs) {
+		errs[name] = cmp.Or(errs[name], err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closing = errs
+}

@@ -1,0 +1,382 @@
+package mirror
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/admin"
+	"chronik/internal/bytepool"
+	"chronik/internal/metadata"
+	"chronik/internal/metric"
+	"chronik/internal/mirror/source"
+	"chronik/internal/operate"
+	"chronik/internal/partition"
+	"chronik/internal/record"
+	"chronik/internal/segment"
+	"chronik/internal/task"
+)
+
+// Verify compares the partitions of a topic that this node leads with those of the source.
+func (o *operator) Verify(ctx context.Context, name, topic string) ([]admin.Verified, error) {
+	if topic == "" {
+		return nil, operate.Errorf(operate.ErrInput, "the parameter topic is missing")
+	}
+	_, m, topics, err := o.find(name, []string{topic})
+	if err != nil {
+		return nil, err
+	}
+	src, err := o.opt.connect(m)
+	if err != nil {
+		return nil, err
+	}
+	defer src.Close()
+	t, all := topics[0], []admin.Verified{}
+	for _, mp := range t.Partitions {
+		p := o.opt.Serving.Partitions.Get(mp.Group)
+		if p == nil || mp.FirstTerm == 0 {
+			continue
+		}
+		if leads, _ := p.Leader(); !leads {
+			continue
+		}
+		there := &sourceLog{src: src, copy: t.Copy, key: source.Key{Topic: t.Name, Partition: mp.Partition}}
+		c := comparison{
+			result: admin.Verified{Partition: mp.Partition}, compacted: o.opt.Settings(t.Configs).Compact,
+			sides: [2]*cursor{{name: "here", read: readHere(p)}, {name: "in the source", read: there.read}},
+		}
+		if err := c.run(ctx, p.Copied(mp.FirstTerm)); err != nil {
+			c.result.Error = err.Error()
+		}
+		there.close()
+		all = append(all, c.result)
+	}
+	return all, nil
+}
+
+// verifyBytes is the size of one read.
+const verifyBytes = 4 << 20
+
+// piece is the result of a read with read_committed. If the offset lies before the log start, it has no batches.
+type piece struct {
+	batches       []byte
+	aborted       []segment.Aborted
+	start, stable int64
+}
+
+func readHere(p *partition.Partition) func(context.Context, int64) (piece, error) {
+	return func(_ context.Context, offset int64) (piece, error) {
+		res, err := p.ReadCommitted(offset, verifyBytes)
+		defer bytepool.Put(res.Buffer)
+		if errors.Is(err, partition.ErrOffsetOutOfRange) {
+			err = nil
+		}
+		return piece{bytes.Clone(res.Data), res.Aborted, res.LogStartOffset, res.LastStableOffset}, err
+	}
+}
+
+// sourceLog reads a partition of the source.
+type sourceLog struct {
+	src  *source.Client
+	copy *metadata.Copy
+	key  source.Key
+	conn *source.Conn
+}
+
+func (s *sourceLog) close() {
+	if s.conn != nil {
+		_ = s.conn.Close() // nothing is on its way
+	}
+	s.conn = nil
+}
+
+var errReplaced = errors.New("the source has deleted the topic")
+
+// read goes on after errors for a while, because the source's leaders may change.
+func (s *sourceLog) read(ctx context.Context, offset int64) (piece, error) {
+	for until := time.Now().Add(askTimeout); ; {
+		got, err := s.fetch(ctx, offset)
+		if err == nil || errors.Is(err, errReplaced) || forbidden(err) || time.Now().After(until) {
+			return got, err
+		}
+		if s.close(); !task.Sleep(ctx, retryAfter) {
+			return got, err
+		}
+	}
+}
+
+func (s *sourceLog) connect(ctx context.Context) error {
+	layout, err := s.src.Layout(ctx, []string{s.key.Topic})
+	t := layout.Topics[s.key.Topic]
+	switch {
+	case err != nil:
+		return err
+	case t != nil && t.Err != nil && !errors.Is(t.Err, kerr.UnknownTopicOrPartition):
+		return t.Err
+	case !sameTopic(s.copy, t) || int(s.key.Partition) >= len(t.Leaders):
+		return errReplaced
+	case t.Leaders[s.key.Partition].Addr == "":
+		return kerr.LeaderNotAvailable
+	}
+	s.conn, err = s.src.Dial(ctx, t.Leaders[s.key.Partition].Addr)
+	return err
+}
+
+func (s *sourceLog) fetch(ctx context.Context, offset int64) (piece, error) {
+	if s.conn == nil {
+		if err := s.connect(ctx); err != nil {
+			return piece{}, err
+		}
+	}
+	ask := source.Ask{Key: s.key, ID: s.copy.SourceID, Offset: offset, Epoch: -1}
+	lim := source.Limits{Wait: fetchWait, Bytes: verifyBytes, PartitionBytes: verifyBytes, Committed: true}
+	got, err := source.FetchOne(ctx, s.conn, ask, lim)
+	for err == nil && got.Throttle > 0 && len(got.Answers[0].Batches) == 0 {
+		task.Sleep(ctx, min(got.Throttle, maxThrottle))
+		got, err = source.FetchOne(ctx, s.conn, ask, lim)
+	}
+	if err != nil {
+		return piece{}, err
+	}
+	a := got.Answers[0]
+	if errors.Is(a.Err, kerr.OffsetOutOfRange) {
+		starts, _ := source.Offsets(ctx, s.conn, []source.Ask{ask}, source.Earliest) // each has its error
+		ends, _ := source.Offsets(ctx, s.conn, []source.Ask{ask}, source.Latest)
+		return piece{start: starts[0].Offset, stable: ends[0].Offset}, cmp.Or(starts[0].Err, ends[0].Err)
+	}
+	if !a.Known {
+		return piece{}, cmp.Or[error](a.Err, errors.New("the source has not answered for the partition"))
+	}
+	p := piece{batches: a.Batches, start: a.Start, stable: a.Stable}
+	for _, t := range a.Aborted {
+		p.aborted = append(p.aborted, segment.Aborted{ProducerID: t.ProducerID, First: t.FirstOffset})
+	}
+	return p, nil
+}
+
+// seen is a record as a consumer gets it. Its bytes are hashes.
+type seen struct {
+	offset, time       int64
+	epoch              int32
+	key, rest          uint64
+	tombstone, aborted bool
+}
+
+var seed = maphash.MakeSeed()
+
+func see(r record.Record) seen {
+	var h maphash.Hash
+	h.SetSeed(seed)
+	add := func(b []byte) {
+		maphash.WriteComparable(&h, [2]int{len(b), metric.Bool(b == nil)})
+		_, _ = h.Write(b) // never fails
+	}
+	add(r.Key)
+	s := seen{offset: r.Offset, time: r.Timestamp, key: h.Sum64(), tombstone: r.Value == nil}
+	add(r.Value)
+	for _, field := range r.Headers {
+		add([]byte(field.Key))
+		add(field.Value)
+	}
+	s.rest = h.Sum64()
+	return s
+}
+
+// cursor walks through the records of one side.
+type cursor struct {
+	name string
+	read func(ctx context.Context, offset int64) (piece, error)
+	// next is the offset of the next read, and start the log start as of the last one.
+	next, start int64
+	// end is the last stable offset as of the last read.
+	end     int64
+	records []seen
+	epoch   int32
+	// missing has the keys of the records that only the other side has, with the offset of one of these.
+	missing map[uint64]int64
+}
+
+// peek returns the next record if it lies before limit.
+func (c *cursor) peek(ctx context.Context, limit int64) (*seen, error) {
+	for len(c.records) == 0 && c.next < min(limit, c.end) {
+		if err := c.fill(ctx); err != nil {
+			return nil, fmt.Errorf("offset %d %s: %w", c.next, c.name, err)
+		}
+	}
+	if len(c.records) == 0 || c.records[0].offset >= limit {
+		return nil, nil
+	}
+	return &c.records[0], nil
+}
+
+// fill reads the next records.
+func (c *cursor) fill(ctx context.Context) error {
+	p, err := c.read(ctx, c.next)
+	if err != nil {
+		return err
+	}
+	from := c.next
+	c.start, c.end, c.next = p.start, p.stable, max(c.next, p.start)
+	aborting := map[int64]bool{}
+	slices.SortFunc(p.aborted, func(a, b segment.Aborted) int { return cmp.Compare(a.First, b.First) })
+	for h := range wholeBatches(p.batches) {
+		if _, _, err := record.ParseBatch(h.Bytes()); err != nil {
+			return err
+		}
+		for ; len(p.aborted) > 0 && p.aborted[0].First <= h.LastOffset(); p.aborted = p.aborted[1:] {
+			aborting[p.aborted[0].ProducerID] = true
+		}
+		if err := c.add(h, h.IsTransactional() && aborting[h.ProducerID()]); err != nil {
+			return err
+		}
+		if h.IsControl() {
+			delete(aborting, h.ProducerID())
+		}
+	}
+	if c.next == from && len(p.batches) > 0 {
+		return errors.New("the batch cannot be read")
+	}
+	if c.next == from {
+		c.next = max(c.next, c.end) // the log ends with a gap
+	}
+	return nil
+}
+
+func (c *cursor) add(h record.Batch, aborted bool) error {
+	from := c.next
+	c.next, c.epoch = max(c.next, h.NextOffset()), max(c.epoch, h.PartitionLeaderEpoch()) // rule M3
+	if h.IsControl() || h.NumRecords() == 0 {
+		return nil
+	}
+	return h.ForEach(func(r record.Record) error {
+		if s := see(r); r.Offset >= from {
+			s.epoch, s.aborted = c.epoch, aborted
+			c.records = append(c.records, s)
+		}
+		return nil
+	})
+}
+
+// comparison compares both sides of a partition.
+type comparison struct {
+	result    admin.Verified
+	compacted bool
+	sides     [2]*cursor // here, and the source
+}
+
+// run compares the offsets that both sides have, below copied.
+func (c *comparison) run(ctx context.Context, copied int64) error {
+	r := &c.result
+	r.To = copied
+	for _, side := range c.sides {
+		side.missing = map[uint64]int64{}
+		p, err := side.read(ctx, 0)
+		if err != nil {
+			return fmt.Errorf("%s: %w", side.name, err)
+		}
+		side.end, r.From, r.To = p.stable, max(r.From, p.start), min(r.To, p.stable)
+	}
+	r.To = max(r.From, r.To)
+	c.sides[0].next, c.sides[1].next = r.From, r.From
+	for r.Difference == "" {
+		here, err1 := c.sides[0].peek(ctx, r.To)
+		there, err2 := c.sides[1].peek(ctx, r.To)
+		if err := cmp.Or(err1, err2); err != nil {
+			return err
+		}
+		if here == nil && there == nil {
+			return c.findSuccessors(ctx)
+		}
+		c.step(here, there)
+	}
+	return nil
+}
+
+// step takes the record with the lower offset, or both.
+func (c *comparison) step(here, there *seen) {
+	switch {
+	case there == nil || here != nil && here.offset < there.offset:
+		c.onlyOn(c.sides[0], c.sides[1])
+	case here == nil || there.offset < here.offset:
+		c.onlyOn(c.sides[1], c.sides[0])
+	case *here != *there:
+		c.result.Difference = fmt.Sprintf("the record at offset %d differs in its %s", here.offset, differs(here, there))
+	default:
+		c.result.Records++
+		for _, side := range c.sides {
+			side.supersede()
+		}
+	}
+}
+
+// supersede takes the next record. Older ones of its key may be missing on this side.
+func (c *cursor) supersede() {
+	if r := &c.records[0]; !r.aborted {
+		delete(c.missing, r.key)
+	}
+	c.records = c.records[1:]
+}
+
+// onlyOn takes a record that the other side lacks.
+func (c *comparison) onlyOn(has, lacks *cursor) {
+	r := has.records[0]
+	has.supersede()
+	switch {
+	case r.offset < lacks.start: // retention has removed it meanwhile
+	case !c.compacted:
+		c.result.Difference = fmt.Sprintf("the record at offset %d is missing %s", r.offset, lacks.name)
+	case r.aborted:
+	case r.tombstone:
+		delete(lacks.missing, r.key)
+	default:
+		lacks.missing[r.key] = r.offset
+	}
+}
+
+// findSuccessors looks behind the compared offsets for newer records of the keys that one side lacks.
+func (c *comparison) findSuccessors(ctx context.Context) error {
+	for _, side := range c.sides {
+		for limit := side.end; len(side.missing) > 0; side.supersede() {
+			r, err := side.peek(ctx, limit)
+			if err != nil {
+				return err
+			}
+			if r == nil {
+				break
+			}
+		}
+		first := int64(math.MaxInt64)
+		for _, offset := range side.missing {
+			if offset >= side.start {
+				first = min(first, offset)
+			}
+		}
+		if first < math.MaxInt64 {
+			c.result.Difference = fmt.Sprintf("the record at offset %d is missing %s, and no newer one of its key follows",
+				first, side.name)
+		}
+	}
+	return nil
+}
+
+func differs(a, b *seen) string {
+	switch {
+	case a.key != b.key:
+		return "key"
+	case a.rest != b.rest:
+		return "value or headers"
+	case a.time != b.time:
+		return fmt.Sprintf("timestamp: %d here, %d in the source", a.time, b.time)
+	case a.epoch != b.epoch:
+		return fmt.Sprintf("leader epoch: %d here, %d in the source", a.epoch, b.epoch)
+	}
+	return "transaction: only one side has aborted it"
+}

@@ -22,9 +22,15 @@ const (
 	ScramSHA256 = "SCRAM-SHA-256"
 	ScramSHA512 = "SCRAM-SHA-512"
 	OAuthBearer = "OAUTHBEARER"
+	AWSMSKIAM   = "AWS_MSK_IAM"
 )
 
-var mechanisms = []string{ScramSHA512, ScramSHA256, Plain, OAuthBearer}
+var mechanisms = []string{ScramSHA512, ScramSHA256, Plain, OAuthBearer, AWSMSKIAM}
+
+// mechanismOfModule has the classes of sasl.jaas.config that belong to only one mechanism.
+var mechanismOfModule = map[string]string{
+	"PlainLoginModule": Plain, "OAuthBearerLoginModule": OAuthBearer, "IAMLoginModule": AWSMSKIAM,
+}
 
 // File has the settings of a client.
 type File struct {
@@ -41,6 +47,8 @@ type File struct {
 	Password  string
 	// TokenFile has the token for OAuthBearer. It is read at each login, because tokens end soon.
 	TokenFile string
+	// AWSProfile names the keys for AWSMSKIAM in the shared credentials file. It may be empty.
+	AWSProfile string
 
 	once sync.Once
 	http *http.Client
@@ -149,7 +157,7 @@ func (r *reader) readLogin() error {
 	}
 	mechanism = strings.ToUpper(mechanism)
 	if mechanism == "" {
-		mechanism = map[string]string{"PlainLoginModule": Plain, "OAuthBearerLoginModule": OAuthBearer}[l.module]
+		mechanism = mechanismOfModule[l.module]
 	}
 	if mechanism == "" {
 		mechanism = ScramSHA512
@@ -158,10 +166,11 @@ func (r *reader) readLogin() error {
 		return r.errorf(name, "", "%s: want one of %s", mechanism, strings.Join(mechanisms, ", "))
 	}
 	r.f.Mechanism = mechanism
-	if mechanism == OAuthBearer {
-		return r.readToken()
-	}
 	switch {
+	case mechanism == OAuthBearer:
+		return r.readToken()
+	case mechanism == AWSMSKIAM:
+		return r.readMSK(l)
 	case r.f.User == "":
 		return r.errorf("sasl.jaas.config",
 			`it is org.apache.kafka.common.security.scram.ScramLoginModule required username="…" password="…"; or set sasl.username and sasl.password`,

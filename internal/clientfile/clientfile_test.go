@@ -236,10 +236,12 @@ func TestReadErrors(t *testing.T) {
 	}
 }
 
-// FuzzRead reads a client file with any content.
+// FuzzRead reads a client file, and a shared credentials file of AWS, with any content.
 func FuzzRead(f *testing.F) {
 	f.Add([]byte(java))
 	f.Add([]byte(librdkafka))
+	f.Add([]byte(msk))
+	f.Add([]byte(profiles))
 	f.Add([]byte("a\\\n\\u00e4:\\"))
 	path := filepath.Join(f.TempDir(), "client.properties")
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -247,8 +249,11 @@ func FuzzRead(f *testing.F) {
 		if err := os.WriteFile(path, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := Read(path); err == nil && got.Mechanism != "" && got.Mechanism != OAuthBearer &&
-			got.Password == "" {
+		if keys, err := parseProfile(b, "default"); err == nil && keys.SecretKey == "" {
+			t.Fatalf("a profile without a secret key: %+v", keys)
+		}
+		got, err := Read(path)
+		if err == nil && got.Password == "" && !slices.Contains([]string{"", OAuthBearer, AWSMSKIAM}, got.Mechanism) {
 			t.Fatalf("a login without a password: %+v", got)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/aws"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
@@ -25,13 +26,17 @@ func (f *File) Options() []kgo.Opt {
 	if f.TLS != nil {
 		opts = append(opts, kgo.DialTLSConfig(f.TLS))
 	}
-	if m := f.mechanism(); m != nil {
+	if m := f.SASL(); m != nil {
 		opts = append(opts, kgo.SASL(m))
 	}
 	return opts
 }
 
-func (f *File) mechanism() sasl.Mechanism {
+// SASL returns the mechanism with which a client logs in. It is nil without a login or without a file.
+func (f *File) SASL() sasl.Mechanism {
+	if f == nil {
+		return nil
+	}
 	switch f.Mechanism {
 	case Plain:
 		return plain.Auth{User: f.User, Pass: f.Password}.AsMechanism()
@@ -44,6 +49,8 @@ func (f *File) mechanism() sasl.Mechanism {
 			token, err := f.token()
 			return oauth.Auth{Token: token}, err
 		})
+	case AWSMSKIAM:
+		return aws.ManagedStreamingIAM(f.awsKeys)
 	}
 	return nil
 }
@@ -79,6 +86,8 @@ func (f *File) Authorize(r *http.Request) error {
 		token, err := f.token()
 		r.Header.Set("Authorization", "Bearer "+token)
 		return err
+	case AWSMSKIAM:
+		return fmt.Errorf("%s: %s is a login for Amazon MSK, not for an admin address", f.Path, AWSMSKIAM)
 	}
 	r.SetBasicAuth(f.User, f.Password)
 	return nil

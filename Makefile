@@ -105,7 +105,7 @@ compat: ## clients in several languages (python3, java, mvn, npm; skips what is 
 	@test/compat/run.sh
 
 txn-peers: ## the same requests to Apache Kafka get the same answers (java, mvn)
-	CHRONIK_TEST_KAFKA=1 go test -count=1 -timeout 30m -v ./test/compat/peers
+	CHRONIK_TEST_KAFKA=1 go test -count=1 -p 1 -timeout 30m -v ./test/compat/peers ./test/harness/apache
 
 s3: ## snapshots in a real S3 server program, versitygw
 	@bin=$$(mktemp -d); trap 'rm -rf "$$bin"' EXIT; GOBIN=$$bin go install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW) && \

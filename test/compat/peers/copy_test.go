@@ -19,6 +19,7 @@ import (
 	"chronik/internal/raftgroup"
 	"chronik/internal/record"
 	"chronik/internal/vfs"
+	"chronik/test/harness/apache"
 )
 
 // sole is a group of one replica, which applies each proposal at once.
@@ -145,7 +146,7 @@ func copyAll(t *testing.T, cl *kgo.Client) (p *partition.Partition, cutShort int
 // TestCopyOfKafka gives a mirrored partition the answers of Apache Kafka, before and after its cleaner has run. A
 // read_committed consumer gets the same records from both.
 func TestCopyOfKafka(t *testing.T) {
-	addr := startKafkaWith(t, "log.cleaner.backoff.ms=100\n")
+	addr := startKafkaWith(t, apache.Options{})
 	cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.MaxVersions(kversion.V2_8_0()), kgo.DefaultProduceTopic(topic))
 	must(t, err)
 	defer cl.Close()

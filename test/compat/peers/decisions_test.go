@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"chronik/internal/acl"
+	"chronik/test/harness/apache"
 )
 
 // Random decisions: rounds of new ACLs with questions about them.
@@ -36,8 +37,8 @@ func TestDecisions(t *testing.T) {
 	for range decisionRounds {
 		q.round()
 	}
-	cmd := exec.CommandContext(t.Context(), "java", "-XX:TieredStopAtLevel=1", "-cp", filepath.Join(jars(t), "*"),
-		filepath.Join("testdata", "Decisions.java"))
+	cmd := exec.CommandContext(t.Context(), "java", "-XX:TieredStopAtLevel=1", "-cp",
+		apache.ClassPath(t, apache.Newest), filepath.Join("testdata", "Decisions.java"))
 	cmd.Stdin, cmd.Stderr = &q.input, os.Stderr
 	out, err := cmd.Output()
 	must(t, err)

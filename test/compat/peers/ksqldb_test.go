@@ -3,12 +3,12 @@ package peers
 import (
 	"fmt"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"chronik/test/harness"
+	"chronik/test/harness/apache"
 )
 
 // TestKsqlDB writes the command topic of ksqlDB while a node is away, which then returns through a snapshot. ksqlDB's
@@ -20,7 +20,7 @@ func TestKsqlDB(t *testing.T) {
 	write := func(first, count int) {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), "java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp",
-			filepath.Join(jars(t), "*"),
+			apache.ClassPath(t, apache.Newest),
 			"../java/src/main/java/CommandTopic.java", strings.Join(c.Bootstrap(), ","), fmt.Sprint(first),
 			fmt.Sprint(count))
 		if out, err := cmd.CombinedOutput(); err != nil {

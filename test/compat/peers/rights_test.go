@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/record"
+	"chronik/test/harness/apache"
 )
 
 // keptRefusals has the errors that Apache Kafka returns to a client without rights. 'make txn-peers' compares them with
@@ -253,19 +254,7 @@ func refusals(t *testing.T, addr string) string {
 
 // TestKafkaRefuses compares the kept errors with those of a running Apache Kafka with its StandardAuthorizer.
 func TestKafkaRefuses(t *testing.T) {
-	login := `org.apache.kafka.common.security.plain.PlainLoginModule required username="broker" password="broker" user_broker="broker";`
-	got := refusals(t, startKafkaWith(t, `listeners=PLAINTEXT://%[1]s,CONTROLLER://%[2]s,INTERNAL://127.0.0.1:0
-advertised.listeners=PLAINTEXT://%[1]s,INTERNAL://127.0.0.1:0
-listener.security.protocol.map=PLAINTEXT:PLAINTEXT,INTERNAL:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT
-inter.broker.listener.name=INTERNAL
-sasl.enabled.mechanisms=PLAIN
-sasl.mechanism.inter.broker.protocol=PLAIN
-sasl.mechanism.controller.protocol=PLAIN
-listener.name.internal.plain.sasl.jaas.config=`+login+`
-listener.name.controller.plain.sasl.jaas.config=`+login+`
-authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
-super.users=User:broker
-`))
+	got := refusals(t, startKafkaWith(t, apache.Options{Anonymous: true}))
 	if os.Getenv("CHRONIK_TEST_UPDATE") != "" {
 		must(t, os.WriteFile(keptRefusals, []byte(got), 0o644))
 		return

@@ -14,6 +14,8 @@ import (
 // noLeakTest are packages with goroutines but without tests of their own, and the package whose tests run them.
 var noLeakTest = map[string]string{
 	"internal/bucket/buckettest":      "internal/bucket",
+	"internal/mirror":                 "test/mirror",
+	"internal/mirror/source":          "test/mirror",
 	"test/sim/guest":                  "none: a program, which ends",
 	"test/sim/machine/testdata/guest": "none: a program, which ends",
 	"test/bench":                      "none: a program, which ends",

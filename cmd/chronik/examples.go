@@ -87,8 +87,8 @@ var examples = []struct{ command, text string }{
 	{"config check", "chronik config check --data-dir data/new"},
 	{"config reference", "chronik config reference"},
 	{
-		"mirror create", "chronik mirror create old --from kafka1:9092,kafka2:9092 --exclude 'tmp-*' --dry-run\nchronik " +
-			"mirror create old --from kafka1:9092,kafka2:9092 --exclude 'tmp-*'",
+		"mirror create", "chronik mirror create old --from kafka1:9092,kafka2:9092 --exclude 'tmp-*' --dry-run\n" +
+			"chronik mirror create old --from kafka1:9092,kafka2:9092 --exclude 'tmp-*'",
 	},
 	{"mirror status", "chronik mirror status old\nchronik mirror status old orders"},
 	{"mirror verify", "chronik mirror verify old orders"},

@@ -122,7 +122,7 @@ type MirrorTopic struct {
 	// Obstacles are the events for which a promotion waits. Failure is why the last one has given up.
 	Obstacles []string `json:"obstacles,omitempty"`
 	Failure   string   `json:"failure,omitempty"`
-	// Switched is true when all partitions take the writes of clients. Closing: the source's topic still takes them, too.
+	// Switched is true when all partitions take the writes of clients. Closing: the source still takes them, too.
 	Switched bool `json:"switched"`
 	Closing  bool `json:"closing,omitempty"`
 	// LateRecords counts the source's offsets after the switch.

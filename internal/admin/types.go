@@ -238,7 +238,7 @@ type Replica struct {
 	// OldestTransaction is open and holds the last stable offset. Only the leader has it.
 	OldestTransaction *OpenTransaction `json:"oldest_transaction,omitempty"`
 	Compaction        *Compaction      `json:"compaction,omitempty"`
-	// MirrorWaits is the reason why the leader of a mirror's partition has not been in step with the source for a while.
+	// MirrorWaits is the reason why the copy of a mirror's partition has not been in step for a while.
 	MirrorWaits string `json:"mirror_waits,omitempty"`
 	// Progress is the progress of the replica in the view of its leader. A node has it only for
 	// groups that it leads.

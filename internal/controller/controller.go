@@ -115,7 +115,7 @@ func New(opt Options) *Controller {
 	v.away.set(opt.Node, true) // no connection leads to the node itself
 	w := &work{wake: make(chan struct{}, 1)}
 	c := &Controller{view: v, work: w, opt: opt, inSync: newSyncState(), dialed: map[ident.NodeID]string{}}
-	c.leaderships = &leaderships{view: v, peers: c, balance: opt.BalanceLeaders, cutOff: opt.Broker.CutOff}
+	c.leaderships = &leaderships{view: v, peers: c, balance: opt.BalanceLeaders, sources: opt.Broker}
 	c.replicas = &replicas{
 		view: v, work: w, commands: c, broker: opt.Broker, store: opt.Store, raftlog: opt.Log, host: opt.Host,
 		current: opt.Current,

@@ -43,8 +43,10 @@ type handOver struct {
 type leaderships struct {
 	*view
 	peers
-	balance bool                                   // Options.BalanceLeaders
-	cutOff  func(ident.GroupID, ident.NodeID) bool // Broker.CutOff
+	balance bool // Options.BalanceLeaders
+	sources interface {
+		CutOff(ident.GroupID, ident.NodeID) bool
+	}
 }
 
 // peers asks other nodes.
@@ -120,7 +122,7 @@ func (l *leaderships) misplaced(ctx context.Context, img *metadata.Image, leave 
 		st := r.Status()
 		to := nextLeader(img.Partition(r.Group()), l.node, leave, l.gone, func(id ident.ReplicaID) bool {
 			f := followerOf(st, id)
-			if f == nil || !leave && (l.away.connectedFor(f.Node) < settleAfter || l.cutOff(r.Group(), f.Node)) {
+			if f == nil || !leave && (l.away.connectedFor(f.Node) < settleAfter || l.sources.CutOff(r.Group(), f.Node)) {
 				return false
 			}
 			return check.unfit(st, *f) == ""

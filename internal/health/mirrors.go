@@ -30,7 +30,8 @@ func (v *View) mirrorProblems() (all []admin.Problem) {
 			waiting, reasons[r.Group] = append(waiting, r.Group), r.MirrorWaits
 		}
 	}
-	if slices.Sort(waiting); len(waiting) > 0 {
+	slices.Sort(waiting)
+	if len(waiting) > 0 {
 		all = append(all, admin.Problem{
 			Kind: MirrorWaits, Level: admin.LevelWarning, Groups: waiting,
 			Text:   fmt.Sprintf("the copy of %s waits: %s", names(waiting), reasons[waiting[0]]),

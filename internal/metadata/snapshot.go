@@ -30,8 +30,8 @@ import (
 const (
 	imageFormat  = "chronik-metadata"
 	imageVersion = 5
-	// securityVersion is the version of an Image with users, ACLs, quotas or addresses of further listeners, but without
-	// mirrors and their partitions.
+	// securityVersion is the version of an Image with users, ACLs, quotas or addresses of further listeners, but
+	// without mirrors and their partitions.
 	securityVersion = 4
 	// txnVersion is the version of an Image with transaction coordinators, but without users, ACLs, quotas and
 	// addresses of further listeners.

@@ -40,7 +40,8 @@ func (o *operator) Allows(c *wire.Client) error {
 		return nil
 	}
 	if c.User == "" {
-		return errors.New("only superusers may change mirrors, and this address has no login: set admin.security to users")
+		return errors.New("only superusers may change mirrors, and this address has no login: set admin.security " +
+			"to users")
 	}
 	return fmt.Errorf("%s is no superuser", c.Principal())
 }
@@ -58,7 +59,7 @@ func (o *operator) choose(ctx context.Context, name string, req admin.MirrorActi
 	if err := o.opt.ReadMetadata(ctx); err != nil {
 		return nil, forOperator(err)
 	}
-	_, _, topics, err := o.find(name, req.Topics)
+	_, topics, err := o.find(name, req.Topics)
 	if err != nil {
 		return nil, err
 	}
@@ -68,14 +69,16 @@ func (o *operator) choose(ctx context.Context, name string, req admin.MirrorActi
 		case a.possible(t.Copy):
 			names = append(names, t.Name)
 		case !req.All:
-			return nil, conflict("'chronik mirror status "+name+" "+t.Name+"' shows its state", "cannot %s topic %s: it is %s",
-				a.verb, t.Name, stateOf(t.Copy, true))
+			return nil, conflict("'chronik mirror status "+name+" "+t.Name+"' shows its state",
+				"cannot %s topic %s: it is %s", a.verb, t.Name, stateOf(t.Copy, true))
 		}
 	}
 	return names, nil
 }
 
-func (o *operator) act(ctx context.Context, name string, req admin.MirrorAction, a action) (admin.MirrorChanged, error) {
+func (o *operator) act(
+	ctx context.Context, name string, req admin.MirrorAction, a action,
+) (admin.MirrorChanged, error) {
 	names, err := o.choose(ctx, name, req, a)
 	if err != nil {
 		return admin.MirrorChanged{}, err
@@ -106,9 +109,10 @@ func (o *operator) Resume(ctx context.Context, name string, req admin.MirrorActi
 	done, err := o.act(ctx, name, req, action{"resume", (*metadata.Copy).Live, func(c *metadata.Copy) {
 		if c.Stopped.Reason == tooOld && !req.All { // the operator has accepted the risk for this topic
 			c.InStepAt = o.opt.Wall().UnixMilli()
-			warnings = []string{"keys that the source has deleted meanwhile may stay here; 'chronik mirror verify' finds them"}
+			warnings = []string{"keys that the source has deleted may stay here; 'chronik mirror verify' finds them"}
 		}
-		if c.Stopped = (metadata.Stop{}); c.State != metadata.Switching {
+		c.Stopped = metadata.Stop{}
+		if c.State != metadata.Switching {
 			c.State, c.Promotion = metadata.Following, metadata.Promotion{}
 		}
 	}})
@@ -235,7 +239,8 @@ func (o *operator) serveOldProducers(context.Context, transport.PeerInfo, struct
 
 // oldProducers returns a warning if producers may have the same ids as those of a source (rule M13).
 func (o *operator) oldProducers(ctx context.Context) []string {
-	topics := slices.Concat(peers.Each(peers.Nodes(o.opt.Metadata.Image(), o.opt.Node), func(node ident.NodeID) []string {
+	nodes := peers.Nodes(o.opt.Metadata.Image(), o.opt.Node)
+	topics := slices.Concat(peers.Each(nodes, func(node ident.NodeID) []string {
 		var topics []string
 		if node == o.opt.Node {
 			topics, _ = o.serveOldProducers(ctx, transport.PeerInfo{}, struct{}{})
@@ -248,6 +253,6 @@ func (o *operator) oldProducers(ctx context.Context) []string {
 		return nil
 	}
 	slices.Sort(topics)
-	return []string{"producers of these topics have ids from before release 0.6, which the source may have given out, " +
-		"too: " + list(slices.Compact(topics)) + ". Restart them before they write to a topic of the mirror"}
+	return []string{"producers of these topics have ids from before release 0.6, which the source may have given " +
+		"out, too: " + list(slices.Compact(topics)) + ". Restart them before they write to a topic of the mirror"}
 }

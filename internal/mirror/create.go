@@ -46,7 +46,8 @@ func (o *operator) Create(ctx context.Context, name string, req admin.NewMirror)
 		return admin.MirrorPlan{}, conflict("'chronik mirror alter' changes it", "the mirror %s already exists", name)
 	}
 	plan := admin.MirrorPlan{Mirror: name, Topics: []admin.PlannedTopic{}}
-	if o.tryAll(ctx, &m, &plan); len(plan.Errors) > 0 {
+	o.tryAll(ctx, &m, &plan)
+	if len(plan.Errors) > 0 {
 		return plan, nil
 	}
 	o.checkOpen(&m, req.Open, &plan)
@@ -66,7 +67,7 @@ func (o *operator) Alter(ctx context.Context, name string, set admin.MirrorSetti
 	if err := o.opt.ReadMetadata(ctx); err != nil {
 		return admin.MirrorPlan{}, forOperator(err)
 	}
-	_, old, topics, err := o.find(name, nil)
+	old, topics, err := o.find(name, nil)
 	if err != nil {
 		return admin.MirrorPlan{}, err
 	}
@@ -76,7 +77,8 @@ func (o *operator) Alter(ctx context.Context, name string, set admin.MirrorSetti
 	}
 	if set.From != nil || set.Resolve != nil {
 		m.Login = false
-		if o.tryAll(ctx, &m, &plan); !old.Login {
+		o.tryAll(ctx, &m, &plan)
+		if !old.Login {
 			o.checkOpen(&m, false, &plan)
 		}
 	}
@@ -134,8 +136,8 @@ func apply(m *metadata.Mirror, set admin.MirrorSettings) (err error) {
 	}
 	for _, pattern := range slices.Concat(m.Topics, m.Exclude) {
 		if metadata.CheckTopicName("x"+strings.ReplaceAll(pattern[:min(len(pattern), 248)], "*", "")) != nil {
-			return operate.Errorf(operate.ErrInput, "the pattern %q can name no topic: want letters, digits, '.', '_', "+
-				"'-', and '*' for any characters", pattern)
+			return operate.Errorf(operate.ErrInput, "the pattern %q can name no topic: want letters, digits, "+
+				"'.', '_', '-', and '*' for any characters", pattern)
 		}
 	}
 	return checkAddrs(m.From)
@@ -160,8 +162,8 @@ func resolved(pairs []string) (map[string]string, error) {
 		name, to, _ := strings.Cut(pair, "=")
 		name, to = strings.ToLower(strings.TrimSpace(name)), strings.Trim(strings.TrimSpace(to), "[]")
 		if name == "" || to == "" || strings.Contains(to, ":") && net.ParseIP(to) == nil {
-			return nil, operate.Errorf(operate.ErrInput, "resolve %q: want NAME=HOST without ports, such as kafka1=10.0.0.5",
-				pair)
+			return nil, operate.Errorf(operate.ErrInput,
+				"resolve %q: want NAME=HOST without ports, such as kafka1=10.0.0.5", pair)
 		}
 		all[name] = to
 	}
@@ -184,7 +186,8 @@ func (o *operator) try(ctx context.Context, m *metadata.Mirror, a *admin.MirrorA
 		return err
 	}
 	login, err := o.opt.login(m.Name)
-	if a.Login = login != nil; err != nil {
+	a.Login = login != nil
+	if err != nil {
 		return err
 	}
 	src, err := o.opt.connect(m)
@@ -240,9 +243,11 @@ func dialAll(ctx context.Context, src *source.Client, addrs []string, each bool,
 func (o *operator) tryAll(ctx context.Context, m *metadata.Mirror, plan *admin.MirrorPlan) {
 	img := o.opt.Metadata.Image()
 	absent := o.opt.absent(img)
-	nodes := slices.DeleteFunc(peers.Nodes(img, o.opt.Node), func(n ident.NodeID) bool { return slices.Contains(absent, n) })
+	nodes := slices.DeleteFunc(peers.Nodes(img, o.opt.Node), func(n ident.NodeID) bool {
+		return slices.Contains(absent, n)
+	})
 	if len(absent) > 0 {
-		plan.Warnings = append(plan.Warnings, fmt.Sprintf("the nodes %v are away, and have not tried the source", absent))
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf("the nodes %v are away, and have not tried it", absent))
 	}
 	plan.Nodes = peers.Each(nodes, func(node ident.NodeID) (a admin.MirrorAttempt) {
 		var err error

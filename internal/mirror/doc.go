@@ -22,7 +22,7 @@
 // # Ownership
 //
 // One lock of a link guards its followers and lanes. No request and no proposal is made under it. A lane is one
-// goroutine. A follower belongs to one lane at a time; its turn changes whenever an answer on its way has become useless.
+// goroutine. A follower belongs to one lane at a time. Its turn changes when an answer on its way has become useless.
 //
 // # The switch
 //

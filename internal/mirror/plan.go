@@ -59,10 +59,11 @@ func (s *survey) warnOfTombstones(plan *admin.MirrorPlan) {
 	takes := time.Duration(min(bytes/rate, 1<<30)) * time.Second
 	for _, t := range s.create {
 		if set := s.opt.Settings(t.Configs); set.Compact && 2*takes > tombstoneTime(set.DeleteRetentionMs) {
-			plan.Warnings = append(plan.Warnings, fmt.Sprintf("the first copy takes about %v, and the source keeps the "+
-				"tombstones of %s for %v, so its copy may stop. Run first: kafka-configs.sh --bootstrap-server %s --alter "+
-				"--topic %s --add-config delete.retention.ms=%d", takes, t.Name,
-				time.Duration(set.DeleteRetentionMs)*time.Millisecond, s.mirror.From[0], t.Name, 4*takes.Milliseconds()))
+			raise := fmt.Sprintf("kafka-configs.sh --bootstrap-server %s --alter --topic %s --add-config "+
+				"delete.retention.ms=%d", s.mirror.From[0], t.Name, 4*max(takes, shortestRetention).Milliseconds())
+			plan.Warnings = append(plan.Warnings, fmt.Sprintf("the first copy takes about %v, and the source keeps "+
+				"the tombstones of %s for %v, so its copy may stop. Run first: %s", takes, t.Name,
+				time.Duration(set.DeleteRetentionMs)*time.Millisecond, raise))
 		}
 	}
 }
@@ -96,7 +97,7 @@ func (s *survey) grant(plan *admin.MirrorPlan) {
 	if len(s.unreadable) == 0 {
 		return
 	}
-	plan.Errors = append(plan.Errors, "the mirror's user lacks rights in the source for these topics: "+list(s.unreadable))
+	plan.Errors = append(plan.Errors, "the mirror's user lacks rights in the source for "+list(s.unreadable))
 	user := "NAME"
 	switch login, _ := s.opt.login(s.mirror.Name); { // the connection has read it before
 	case login == nil:

@@ -75,8 +75,8 @@ func (o *operator) ownReport(req reportRequest) (r report) {
 
 func (f *follower) describe(now time.Time) admin.MirrorPartition {
 	p := admin.MirrorPartition{
-		Partition: f.key.Partition, Node: int32(f.link.opt.Node), SourceStart: f.start, SourceEnd: f.end, HeardSeconds: -1,
-		Writer: f.writer, Switched: f.p.MirrorEnded() || !f.topic.Copy.Live() && !f.p.IsMirror(),
+		Partition: f.key.Partition, Node: int32(f.link.opt.Node), SourceStart: f.start, SourceEnd: f.end,
+		HeardSeconds: -1, Writer: f.writer, Switched: f.p.MirrorEnded() || !f.topic.Copy.Live() && !f.p.IsMirror(),
 	}
 	p.End = f.p.Copied(f.mp.FirstTerm) // after Switched, so that it is final then
 	if !f.heardAt.IsZero() {
@@ -115,7 +115,8 @@ func (o *operator) gather(ctx context.Context, mirror string, whole bool) report
 		if node == o.opt.Node {
 			return o.ownReport(req)
 		}
-		r, _ := methodReport.Call(ctx, o.opt.Peers.Within(reportTimeout), node, req) // its partitions have no leader then
+		// The partitions of a node that does not answer count as without a leader.
+		r, _ := methodReport.Call(ctx, o.opt.Peers.Within(reportTimeout), node, req)
 		return r
 	})
 	for _, r := range got.all {
@@ -134,7 +135,9 @@ func (r *reports) partitions(t *metadata.Topic) (all []admin.MirrorPartition) {
 		if mp.FirstTerm == 0 {
 			break // it was added after the switch
 		}
-		p := admin.MirrorPartition{Partition: mp.Partition, SourceStart: -1, SourceEnd: -1, HeardSeconds: -1, Writer: -1}
+		p := admin.MirrorPartition{
+			Partition: mp.Partition, SourceStart: -1, SourceEnd: -1, HeardSeconds: -1, Writer: -1,
+		}
 		if got := r.byGroup[mp.Group]; got != nil {
 			p = got.MirrorPartition
 		} else if t.Copy.Live() {
@@ -174,7 +177,8 @@ func (o *operator) List(ctx context.Context) []admin.Mirror {
 
 // Status describes a mirror with the named topics, or with all. With details, the topics have their partitions.
 func (o *operator) Status(ctx context.Context, name string, topics []string, details bool) (admin.Mirror, error) {
-	img, m, chosen, err := o.find(name, topics)
+	img := o.opt.Metadata.Image()
+	m, chosen, err := o.find(name, topics)
 	if err != nil {
 		return admin.Mirror{}, err
 	}
@@ -213,25 +217,25 @@ func (o *operator) Status(ctx context.Context, name string, topics []string, det
 func orEmpty(list []string) []string { return append([]string{}, list...) }
 
 // find returns a mirror with the named topics, or with all.
-func (o *operator) find(name string, topics []string) (*metadata.Image, *metadata.Mirror, []*metadata.Topic, error) {
+func (o *operator) find(name string, topics []string) (*metadata.Mirror, []*metadata.Topic, error) {
 	img := o.opt.Metadata.Image()
 	m := img.Mirror(name)
 	if m == nil {
-		return nil, nil, nil, notFound(fmt.Errorf("there is no mirror %q", name), "'chronik mirror status' lists them")
+		return nil, nil, notFound(fmt.Errorf("there is no mirror %q", name), "'chronik mirror status' lists them")
 	}
 	if len(topics) == 0 {
-		return img, m, img.Copies(name), nil
+		return m, img.Copies(name), nil
 	}
 	var chosen []*metadata.Topic
 	for _, topic := range slices.Compact(slices.Sorted(slices.Values(topics))) {
 		t := img.Topic(topic)
 		if t == nil || t.Copy == nil || t.Copy.Mirror != name {
-			return nil, nil, nil, notFound(fmt.Errorf("the mirror %s has no topic %q", name, topic),
+			return nil, nil, notFound(fmt.Errorf("the mirror %s has no topic %q", name, topic),
 				"'chronik mirror status "+name+"' shows its topics, and those that it cannot copy")
 		}
 		chosen = append(chosen, t)
 	}
-	return img, m, chosen, nil
+	return m, chosen, nil
 }
 
 func describeTopic(t *metadata.Topic, parts []admin.MirrorPartition, steward *stewardReport) admin.MirrorTopic {
@@ -318,8 +322,8 @@ func (m *Mirrors) Collect(ch chan<- prometheus.Metric) {
 				continue
 			}
 			metric.Gauge(ch, "chronik_mirror_lag_records{mirror,topic,partition}",
-				"Offsets of the source that are known to be missing in a partition that this node leads.", p.Lag(), l.name,
-				mp.Topic, metric.Label(mp.Partition))
+				"Offsets of the source that are known to be missing in a partition that this node leads.", p.Lag(),
+				l.name, mp.Topic, metric.Label(mp.Partition))
 			lag = max(lag, p.LagSeconds)
 			if reason := img.Topic(mp.Topic).Copy.Stopped.Reason; reason != "" {
 				stopped[reason]++

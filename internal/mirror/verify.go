@@ -30,7 +30,7 @@ func (o *operator) Verify(ctx context.Context, name, topic string) ([]admin.Veri
 	if topic == "" {
 		return nil, operate.Errorf(operate.ErrInput, "the parameter topic is missing")
 	}
-	_, m, topics, err := o.find(name, []string{topic})
+	m, topics, err := o.find(name, []string{topic})
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,8 @@ func (s *sourceLog) read(ctx context.Context, offset int64) (piece, error) {
 		if err == nil || errors.Is(err, errReplaced) || forbidden(err) || time.Now().After(until) {
 			return got, err
 		}
-		if s.close(); !task.Sleep(ctx, retryAfter) {
+		s.close()
+		if !task.Sleep(ctx, retryAfter) {
 			return got, err
 		}
 	}
@@ -257,7 +258,8 @@ func (c *cursor) add(h record.Batch, aborted bool) error {
 		return nil
 	}
 	return h.ForEach(func(r record.Record) error {
-		if s := see(r); r.Offset >= from {
+		if r.Offset >= from {
+			s := see(r)
 			s.epoch, s.aborted = c.epoch, aborted
 			c.records = append(c.records, s)
 		}
@@ -308,7 +310,8 @@ func (c *comparison) step(here, there *seen) {
 	case here == nil || there.offset < here.offset:
 		c.onlyOn(c.sides[1], c.sides[0])
 	case *here != *there:
-		c.result.Difference = fmt.Sprintf("the record at offset %d differs in its %s", here.offset, differs(here, there))
+		c.result.Difference = fmt.Sprintf("the record at offset %d differs in its %s", here.offset,
+			differs(here, there))
 	default:
 		c.result.Records++
 		for _, side := range c.sides {
@@ -360,8 +363,8 @@ func (c *comparison) findSuccessors(ctx context.Context) error {
 			}
 		}
 		if first < math.MaxInt64 {
-			c.result.Difference = fmt.Sprintf("the record at offset %d is missing %s, and no newer one of its key follows",
-				first, side.name)
+			c.result.Difference = fmt.Sprintf("the record at offset %d is missing %s, and no newer one of its key "+
+				"follows", first, side.name)
 		}
 	}
 	return nil

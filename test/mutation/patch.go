@@ -259,7 +259,10 @@ func (m *mutation) packages() []string {
 		ps = append(ps, "./"+path.Dir(m.files[i].path))
 	}
 	for _, t := range m.tests {
-		ps = append(ps, "./internal/"+t)
+		if !strings.HasPrefix(t, "test/") {
+			t = "internal/" + t
+		}
+		ps = append(ps, "./"+t)
 	}
 	slices.Sort(ps)
 	return slices.Compact(ps)

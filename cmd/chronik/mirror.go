@@ -20,9 +20,11 @@ import (
 	"chronik/internal/hint"
 )
 
-const mirrorLong = "Copy the topics of a running Kafka or Chronik cluster with the same offsets, and take them over.\n\n" +
+const mirrorLong = "Copy the topics of a running Kafka or Chronik cluster with the same offsets, and take them " +
+	"over.\n\n" +
 	"A mirror is a named connection to that cluster, the source. Consumers can move at any time. `promote` moves the " +
-	"producers of a topic without a loss, and `failover` does so if the source is lost. docs/migrating.md has the steps."
+	"producers of a topic without a loss, and `failover` does so if the source is lost. " +
+	"docs/migrating.md has the steps."
 
 func newMirror() *cobra.Command {
 	var b bootstrap
@@ -67,16 +69,22 @@ func (m *mirrorOf) ask(ctx context.Context, method, path string, into any) (err 
 		err = askJSON(asking, method, n, path, into)
 		cancel()
 		refusal, answered := errors.AsType[*statusError](err)
-		switch dial, _ := errors.AsType[*net.OpError](err); {
+		switch {
 		case answered && refusal.text == "404 page not found":
 			return hint.With(fmt.Errorf("node %d has no mirrors", n.ID), upgradeHint)
 		case answered && refusal.code == http.StatusServiceUnavailable && method == http.MethodGet:
-		case err == nil || answered || method != http.MethodGet && (dial == nil || dial.Op != "dial"):
+		case err == nil || answered || method != http.MethodGet && !neverSent(err):
 			m.cl.Node = n.ID
 			return err // a change that may have had its effect is not repeated
 		}
 	}
 	return err
+}
+
+// neverSent reports whether a request has failed before it had a connection.
+func neverSent(err error) bool {
+	failure, ok := errors.AsType[*net.OpError](err)
+	return ok && failure.Op == "dial"
 }
 
 func (m *mirrorOf) post(ctx context.Context, action string, q url.Values, into any) error {
@@ -161,17 +169,17 @@ func (a *topicsAction) simple(action, done string) func(*cobra.Command, *mirrorO
 func newMirrorPause(b *bootstrap) *cobra.Command {
 	a := &topicsAction{b: b}
 	return a.command("pause", "stop copying topics for a while",
-		"Stop copying topics until `chronik mirror resume`. Consumers read the records that are here.\n\nThe copy of a "+
-			"compacted topic may not go on after a pause that is longer than its delete.retention.ms.",
+		"Stop copying topics until `chronik mirror resume`. Consumers read the records that are here.\n\n"+
+			"The copy of a compacted topic may not go on after a pause that is longer than its delete.retention.ms.",
 		a.simple("pause", "paused"))
 }
 
 func newMirrorResume(b *bootstrap) *cobra.Command {
 	a := &topicsAction{b: b}
 	return a.command("resume", "go on with paused or stopped topics, or cancel a promotion",
-		"Go on copying paused and stopped topics. A topic stops again if the cause is still there. A topic that is too "+
-			"old goes on if it is named: then keys that the source has deleted may stay here.\n\nThe command also cancels "+
-			"a promotion that still waits.",
+		"Go on copying paused and stopped topics. A topic stops again if the cause is still there. A topic that is "+
+			"too old goes on if it is named: then keys that the source has deleted may stay here.\n\n"+
+			"The command also cancels a promotion that still waits.",
 		a.simple("resume", "resumed"))
 }
 
@@ -246,8 +254,9 @@ func newMirrorAlter(b *bootstrap) *cobra.Command {
 	var out result
 	c := &cobra.Command{
 		Use: "alter MIRROR", Short: "change the settings of a mirror", Args: cobra.ExactArgs(1),
-		Long: "Change the settings of a mirror. A list replaces the one before, and '' empties it.\n\nEvery node tries " +
-			"new addresses first. The patterns select new topics only: a topic that is copied already goes on.",
+		Long: "Change the settings of a mirror. A list replaces the one before, and '' empties it.\n\n" +
+			"Every node tries new addresses first. The patterns select new topics only: a topic that is copied " +
+			"already goes on.",
 		RunE: func(c *cobra.Command, args []string) error {
 			q, err := f.parameters(c)
 			if err != nil {

@@ -163,8 +163,9 @@ func printRights(w io.Writer, plan *admin.MirrorPlan) {
 				users[shellWord(name)] = true
 			}
 		}
-		fmt.Fprintln(w, "\n# The ACLs of the source. Those for '*' and for prefixes also hold for the other topics here.")
-		fmt.Fprintf(w, "# Their users need 'chronik user create': %s\n", strings.Join(slices.Sorted(maps.Keys(users)), " "))
+		names := strings.Join(slices.Sorted(maps.Keys(users)), " ")
+		fmt.Fprintln(w, "\n# The ACLs of the source. Those for '*' and for prefixes also hold for other topics here.")
+		fmt.Fprintf(w, "# Their users need 'chronik user create': %s\n", orDash(names))
 	}
 	for _, a := range plan.ACLs {
 		fmt.Fprintln(w, aclCommand(a))
@@ -180,13 +181,16 @@ func printRights(w io.Writer, plan *admin.MirrorPlan) {
 // aclCommand returns the command that adds an ACL, or a comment if Chronik has no such ACL.
 func aclCommand(a operate.ACL) string {
 	resource := map[string]string{
-		acl.Topic.String(): " --topic ", acl.Group.String(): " --group ", acl.TransactionalID.String(): " --transactional-id ",
+		acl.Topic.String():           " --topic ",
+		acl.Group.String():           " --group ",
+		acl.TransactionalID.String(): " --transactional-id ",
 	}[a.Resource]
 	user, isUser := strings.CutPrefix(a.Principal, acl.UserPrefix)
 	text := "chronik acl add --user " + shellWord(user) + " --operation " + shellWord(a.Operation)
 	switch {
 	case !isUser || resource == "" && a.Resource != acl.Cluster.String():
-		return fmt.Sprintf("# not possible here: %+q", []string{a.Permission, a.Principal, a.Operation, a.Resource, a.Name})
+		words := []string{a.Permission, a.Principal, a.Operation, a.Resource, a.Name}
+		return fmt.Sprintf("# not possible here: %+q", words)
 	case resource == "":
 		text += " --cluster"
 	default:

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -72,8 +73,8 @@ func listMirrors(c *cobra.Command, m *mirrorOf, l *listing) error {
 
 // copyStates are the states of topics in the order of the summary.
 var copyStates = []string{
-	admin.CopyMirroring, admin.CopyCopying, admin.CopyPaused, admin.CopyStopped, admin.CopyPromoting, admin.CopyPromoted,
-	admin.CopyFailedOver,
+	admin.CopyMirroring, admin.CopyCopying, admin.CopyPaused, admin.CopyStopped,
+	admin.CopyPromoting, admin.CopyPromoted, admin.CopyFailedOver,
 }
 
 // linesOfState is the number of topics of one state that the summary names.
@@ -113,7 +114,8 @@ func stateLines(m *admin.Mirror, topics []admin.MirrorTopic) (lines []string) {
 	lag, plain := 0.0, []string{}
 	for i := range topics {
 		t := &topics[i]
-		if lag = max(lag, t.LagSeconds); topicNote(m, t) == "" {
+		lag = max(lag, t.LagSeconds)
+		if topicNote(m, t) == "" {
 			plain = append(plain, t.Topic)
 		} else {
 			lines = append(lines, t.Topic+": "+topicNote(m, t))
@@ -148,8 +150,8 @@ func topicNote(m *admin.Mirror, t *admin.MirrorTopic) string {
 	if t.Problem != "" {
 		notes = append(notes, t.Problem)
 	}
-	if advice, ok := stopAdvice[t.Reason]; t.Reason != "" {
-		notes = append(notes, either(ok, advice, "'mirror recopy' or 'mirror failover' go on"))
+	if t.Reason != "" {
+		notes = append(notes, cmp.Or(stopAdvice[t.Reason], "'mirror recopy' or 'mirror failover' go on"))
 	}
 	if t.Failure != "" {
 		notes = append(notes, "the last promotion gave up, because "+t.Failure)
@@ -238,8 +240,8 @@ func printMirrorTopic(w io.Writer, m *admin.Mirror, t *admin.MirrorTopic) error 
 			either(p.Switched, "switched", either(p.OpenTransaction, "open transaction", orDash(p.Problem))),
 		})
 		if t.LateRecords > 0 && p.SourceEnd > p.End {
-			late = append(late, fmt.Sprintf("  chronik consume %s --bootstrap %s --partition %d --offset %d --exit-at-end\n",
-				t.Topic, shellWord(m.From[0]), p.Partition, p.End))
+			const command = "  chronik consume %s --bootstrap %s --partition %d --offset %d --exit-at-end\n"
+			late = append(late, fmt.Sprintf(command, t.Topic, shellWord(m.From[0]), p.Partition, p.End))
 		}
 	}
 	err := table(w, []string{"PARTITION", "LEADER", "COPIED TO", "SOURCE END", "SEEN", "LAG", "NOTE"}, rows)

@@ -19,9 +19,10 @@ import (
 )
 
 const promoteLong = "Make this cluster the owner of topics, without a loss.\n\n" +
-	"From now on, writes to them wait here instead of being refused: restart their producers with the new address. The " +
-	"topics switch when the copy has all records, no transaction is open, and the source has had no write for 10 s. " +
-	"Then the waiting writes are appended. If that does not happen within `--timeout`, the topics stay mirrors.\n\n" +
+	"From now on, writes to them wait here instead of being refused: restart their producers with the new address. " +
+	"The topics switch when the copy has all records, no transaction is open, and the source has had no write for " +
+	"10 s. Then the waiting writes are appended. If that does not happen within `--timeout`, the topics stay " +
+	"mirrors.\n\n" +
 	"The cluster goes on if the command is interrupted. `chronik mirror resume` cancels a promotion that still waits."
 
 func newMirrorPromote(b *bootstrap) *cobra.Command {
@@ -79,7 +80,8 @@ func (m *mirrorOf) switchTopics(
 		}
 		line.show("waiting: " + text)
 		if pause(c.Context(), switchPoll) != nil {
-			return nil, hint.With(errInterrupted, "the cluster goes on; 'chronik mirror status "+m.name+"' shows how far it is")
+			return nil, hint.With(errInterrupted,
+				"the cluster goes on; 'chronik mirror status "+m.name+"' shows how far it is")
 		}
 	}
 	return topics, firstErr(err, context.DeadlineExceeded)
@@ -127,14 +129,14 @@ func promotionError(mirror string, topics []admin.MirrorTopic) error {
 	if len(errs) == 0 {
 		return nil
 	}
-	return hint.With(operate.JoinErrors(errs), "'chronik mirror status "+mirror+"' shows more; the same command goes on; "+
-		"--abort-open ends a transaction that hangs in the source")
+	return hint.With(operate.JoinErrors(errs), "'chronik mirror status "+mirror+"' shows more; "+
+		"the same command goes on; --abort-open ends a transaction that hangs in the source")
 }
 
 const failoverLong = "Make this cluster the owner of topics at once, without asking the source.\n\n" +
-	"Records that were not copied yet are missing here. Open transactions are aborted, so the last ones may be here in " +
-	"part. The command prints the source's last known end of each partition. Use `chronik mirror promote` while the " +
-	"source runs."
+	"Records that were not copied yet are missing here. Open transactions are aborted, so the last ones may be here " +
+	"in part. The command prints the source's last known end of each partition. Use `chronik mirror promote` while " +
+	"the source runs."
 
 func newMirrorFailover(b *bootstrap) *cobra.Command {
 	a := &topicsAction{b: b}
@@ -172,10 +174,10 @@ func printFailover(w io.Writer, topics []admin.MirrorTopic) {
 		counted(switched, "topic"), either(missing == 1, "1 offset is", fmt.Sprint(missing, " offsets are")))
 }
 
-const mirrorVerifyLong = "Read topics in both clusters and compare each record: offset, key, value, headers, timestamp, " +
-	"leader epoch, and whether its transaction was aborted. Without topics, compare all.\n\n" +
-	"The command compares the offsets that both sides have. In a compacted topic, a record may be missing on one side " +
-	"if a newer one of its key follows. The exit code is 1 if there is a difference."
+const mirrorVerifyLong = "Read topics in both clusters and compare each record: offset, key, value, headers, " +
+	"timestamp, leader epoch, and whether its transaction was aborted. Without topics, compare all.\n\n" +
+	"The command compares the offsets that both sides have. In a compacted topic, a record may be missing on one " +
+	"side if a newer one of its key follows. The exit code is 1 if there is a difference."
 
 func newMirrorVerify(b *bootstrap) *cobra.Command {
 	var l listing

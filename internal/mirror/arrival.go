@@ -108,7 +108,8 @@ func (g *groups) mayJoin(ctx context.Context, id string, subscribed []string) bo
 	}
 	var a *arrival
 	g.notes(id, func(n *groupNotes) {
-		if a = &n.arrival; !a.recent() || a.reason == "" && time.Since(a.last) > arrivalPause {
+		a = &n.arrival
+		if !a.recent() || a.reason == "" && time.Since(a.last) > arrivalPause {
 			a.since = time.Now()
 		}
 		a.last = time.Now()
@@ -136,15 +137,17 @@ func (g *groups) arrive(ctx context.Context, id string, subscribed []string) str
 	var overdue bool
 	g.notes(id, func(n *groupNotes) {
 		overdue = time.Since(n.since).Milliseconds() >= l.settings().GroupWaitMs
-		if n.problem = there.Err; there.Err == nil {
+		n.problem = there.Err
+		if there.Err == nil {
 			n.membersThere = there.Members
 		}
 	})
 	live := slices.ContainsFunc(subscribed, func(topic string) bool { return g.copyOf(img, topic).Live() })
+	needsAnswer := live && !p.Here && !overdue
 	switch {
 	case !ok || ctx.Err() != nil:
 		return "its coordinator changes"
-	case there.Err != nil && (p.Here || !live || overdue || forbidden(there.Err)):
+	case there.Err != nil && (!needsAnswer || forbidden(there.Err)):
 		return "" // the old cluster may be switched off
 	case there.Err != nil:
 		return fmt.Sprintf("the source does not answer: %v", there.Err)

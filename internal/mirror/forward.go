@@ -102,7 +102,8 @@ func (s *sender) run() {
 		if ended {
 			break
 		}
-		if idle = false; len(some) > 0 {
+		idle = false
+		if len(some) > 0 {
 			s.send(some)
 			continue
 		}
@@ -205,12 +206,17 @@ func (s *sender) produce(some []*flight) (all []source.Written, throttle time.Du
 	written, throttle, err := source.Produce(ctx, s.conn, writes)
 	for k, i := range at {
 		if err != nil {
-			s.conn, all[i].Err = nil, fmt.Errorf("the source does not answer: %s: %w", err.Error(), partition.ErrTimeout)
+			s.conn, all[i].Err = nil, unanswered(err)
 		} else {
 			all[i] = written[k]
 		}
 	}
 	return all, throttle
+}
+
+// unanswered returns the error for a request that the source may have carried out.
+func unanswered(err error) error {
+	return fmt.Errorf("the source does not answer: %s: %w", err.Error(), partition.ErrTimeout)
 }
 
 // forClient returns the error that a client gets for one of the source. The client knows only the leaders here.
@@ -220,7 +226,7 @@ func (l *link) forClient(err error) error {
 	case !ok:
 		return err
 	case forbidden(err):
-		return fmt.Errorf("the source refuses the writes of the mirror %s: %s: %w", l.name, k.Message, kerr.PolicyViolation)
+		return fmt.Errorf("the source refuses the mirror %s: %s: %w", l.name, k.Message, kerr.PolicyViolation)
 	case k == kerr.RequestTimedOut || k == kerr.NotEnoughReplicasAfterAppend || k == kerr.CorruptMessage:
 		return err
 	case k.Retriable:
@@ -344,7 +350,7 @@ func (m *Mirrors) DeleteRecords(ctx context.Context, t *metadata.Topic, number i
 	}
 	start, err := l.src.DeleteRecords(ctx, source.Key{Topic: t.Name, Partition: number}, before)
 	if _, ok := errors.AsType[*kerr.Error](err); err != nil && !ok {
-		err = fmt.Errorf("the source does not answer: %s: %w", err.Error(), partition.ErrTimeout)
+		err = unanswered(err)
 	}
 	return start, l.forClient(err)
 }

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"chronik/internal/admin"
 	"chronik/internal/group"
 	"chronik/internal/metadata"
@@ -20,8 +18,6 @@ import (
 const (
 	// followEvery is the time between two looks at the source's consumer groups.
 	followEvery = 30 * time.Second
-	// writeBackEvery is the time between two looks at the offsets that were committed here.
-	writeBackEvery = 5 * time.Second
 	// giveBackAfter is how long a consumer group must work only in the source until it belongs there again (rule M15).
 	giveBackAfter = 5 * time.Minute
 	// groupsAtOnce is the number of consumer groups in one request to the source.
@@ -94,7 +90,9 @@ func (g *groups) position(img *metadata.Image, id string) (p local, ok bool) {
 		return p, false
 	}
 	p.Position, ok = p.c.Position(id)
-	p.Offsets = slices.DeleteFunc(p.Offsets, func(o group.PartitionOffset) bool { return g.copyOf(img, o.Topic) == nil })
+	p.Offsets = slices.DeleteFunc(p.Offsets, func(o group.PartitionOffset) bool {
+		return g.copyOf(img, o.Topic) == nil
+	})
 	return p, ok
 }
 
@@ -219,7 +217,8 @@ func (g *groups) list(ctx context.Context, mirror *metadata.Mirror) (map[string]
 		}
 	}
 	if img := opt.Metadata.Image(); len(ids) > 0 && len(img.Coordinators) == 0 {
-		_, err = opt.Submit(ctx, &metadata.CreateCoordinators{ReplicationFactor: opt.Replication, Avoid: opt.absent(img)})
+		create := &metadata.CreateCoordinators{ReplicationFactor: opt.Replication, Avoid: opt.absent(img)}
+		_, err = opt.Submit(ctx, create)
 	}
 	return ids, err
 }
@@ -232,7 +231,9 @@ func (g *groups) forgetOthers(ids map[string]bool) {
 }
 
 // follow stores the source's offsets of a consumer group, if it belongs there (rule M15).
-func (g *groups) follow(ctx context.Context, id string, there *source.Group, ends map[source.Key]int64, seen time.Time) {
+func (g *groups) follow(
+	ctx context.Context, id string, there *source.Group, ends map[source.Key]int64, seen time.Time,
+) {
 	img := g.link.opt.Metadata.Image()
 	p, ok := g.position(img, id)
 	if !ok {
@@ -241,7 +242,8 @@ func (g *groups) follow(ctx context.Context, id string, there *source.Group, end
 	usedHere := p.Members > 0 || newestCommit(p.Offsets) > g.link.opt.Wall().Add(-giveBackAfter).UnixMilli()
 	giveBack := false
 	g.notes(id, func(n *groupNotes) {
-		if n.problem = there.Err; there.Err != nil {
+		n.problem = there.Err
+		if there.Err != nil {
 			return
 		}
 		n.membersThere = there.Members
@@ -297,44 +299,12 @@ func (g *groups) changes(
 			o.Offset, o.LeaderEpoch = end, -1
 		}
 		old, ok := here[key]
-		if old.CommitMs = 0; !ok || old != o {
+		old.CommitMs = 0
+		if !ok || old != o {
 			all = append(all, group.PartitionOffset{Topic: key.Topic, Partition: key.Partition, Offset: o})
 		}
 	}
 	return all
-}
-
-// writeBack commits the new offsets of this cluster's consumer groups in the source, so that their teams can return.
-func (g *groups) writeBack(ctx context.Context, img *metadata.Image, stored []local) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	for _, p := range stored {
-		if !p.Here {
-			continue
-		}
-		var written int64
-		g.notes(p.id, func(n *groupNotes) { written = n.written })
-		// Entries of the same millisecond may still come, so the newest one is written again.
-		newest, offsets := min(newestCommit(p.Offsets), g.link.opt.Wall().UnixMilli()-1), map[source.Key]source.Committed{}
-		for _, o := range p.Offsets {
-			if c := g.copyOf(img, o.Topic); o.CommitMs > written && c.Live() && c.Stopped.Reason == "" {
-				offsets[source.Key{Topic: o.Topic, Partition: o.Partition}] = source.Committed{
-					Offset: o.Offset.Offset, Metadata: o.Metadata,
-				}
-			}
-		}
-		if len(offsets) == 0 {
-			continue
-		}
-		err := g.link.src.Commit(ctx, p.id, offsets)
-		hasMembers := errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.IllegalGeneration) ||
-			errors.Is(err, kerr.RebalanceInProgress)
-		g.notes(p.id, func(n *groupNotes) {
-			if n.writeFailure = err; err == nil || hasMembers { // the members there have newer offsets
-				n.written, n.writeFailure = max(n.written, newest), nil
-			}
-		})
-	}
 }
 
 // report describes the consumer groups of this node, and the problem of their list if there is one.

@@ -144,7 +144,8 @@ func complete(c *metadata.Copy, parts []admin.MirrorPartition) bool {
 		}
 		c.Ends = append(c.Ends, parts[i].End)
 	}
-	if c.Stopped = (metadata.Stop{}); c.State == metadata.Switching {
+	c.Stopped = metadata.Stop{}
+	if c.State == metadata.Switching {
 		c.State = metadata.Promoted
 	}
 	return true
@@ -177,7 +178,8 @@ func obstacles(t *metadata.Topic, parts []admin.MirrorPartition) (all []string) 
 		case p.OpenTransaction && !t.Copy.Promotion.AbortOpen:
 			open = append(open, fmt.Sprint(p.Partition))
 		}
-		if quiet = min(quiet, p.QuietSeconds); p.QuietSeconds < quietFor.Seconds() && p.Writer >= 0 {
+		quiet = min(quiet, p.QuietSeconds)
+		if p.QuietSeconds < quietFor.Seconds() && p.Writer >= 0 {
 			writers = append(writers, fmt.Sprint(p.Writer))
 		}
 	}
@@ -189,7 +191,8 @@ func obstacles(t *metadata.Topic, parts []admin.MirrorPartition) (all []string) 
 	}
 	if quiet < quietFor.Seconds() && t.Copy.State == metadata.Promoting {
 		text := fmt.Sprintf("the source has not been without writes for %v", quietFor)
-		if slices.Sort(writers); len(writers) > 0 {
+		slices.Sort(writers)
+		if len(writers) > 0 {
 			text += "; the last ones came from the producer ids " + list(slices.Compact(writers))
 		}
 		all = append(all, text)

@@ -143,7 +143,8 @@ func (s *steward) readSettings(
 	}
 	img, configs := l.opt.Metadata.Image(), map[string]map[string]string{}
 	for name, settings := range all {
-		if t := img.Topic(name); t != nil && t.Copy != nil && sameTopic(t.Copy, layout.Topics[name]) && settings.Err == nil {
+		t := img.Topic(name)
+		if t != nil && t.Copy != nil && sameTopic(t.Copy, layout.Topics[name]) && settings.Err == nil {
 			configs[name] = l.opt.configs(settings)
 		}
 	}

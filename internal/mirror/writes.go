@@ -31,7 +31,11 @@ type write struct {
 // fail answers a write that is not in the log of this cluster.
 func (w *write) fail(err error) {
 	w.p.Refused(w.batch.Bytes()) // the producer's later batches must not overtake it
-	w.done(partition.AppendResult{BaseOffset: -1, LogAppendTimeMs: -1, LogStartOffset: w.p.LogStartOffset(), Err: err})
+	w.done(failed(err, w.p.LogStartOffset()))
+}
+
+func failed(err error, logStart int64) partition.AppendResult {
+	return partition.AppendResult{BaseOffset: -1, LogAppendTimeMs: -1, LogStartOffset: logStart, Err: err}
 }
 
 // repeat returns an error after which every client sends the batch again.
@@ -91,7 +95,7 @@ func (g *gates) Append(
 	w := &write{mp: mp, p: g.opt.Serving.Partitions.Get(mp.Group), opt: opt, done: done}
 	var err error
 	if w.batch, err = record.Header(batch); err != nil || w.p == nil {
-		done(partition.AppendResult{BaseOffset: -1, LogAppendTimeMs: -1, LogStartOffset: -1, Err: partition.ErrNotLeader})
+		done(failed(partition.ErrNotLeader, -1))
 		return false
 	}
 	if way, t := g.wayOf(w); (way == appendHere || way == refuse) && !g.hasQueue(mp.Group) {

@@ -128,7 +128,8 @@ func (c *Client) readOffsets(ctx context.Context, ids []string, all map[string]*
 			for _, p := range t.Partitions {
 				g.Err = cmp.Or(g.Err, kerr.ErrorForCode(p.ErrorCode))
 				if p.Offset >= 0 {
-					g.Offsets[Key{t.Topic, p.Partition}] = Committed{p.Offset, p.LeaderEpoch, *cmp.Or(p.Metadata, new(""))}
+					text := *cmp.Or(p.Metadata, new(""))
+					g.Offsets[Key{t.Topic, p.Partition}] = Committed{p.Offset, p.LeaderEpoch, text}
 				}
 			}
 		}

@@ -126,9 +126,8 @@ const changeTimeout = 10 * time.Second
 func (c *Client) DeleteRecords(ctx context.Context, key Key, before int64) (int64, error) {
 	req := kmsg.NewPtrDeleteRecordsRequest()
 	req.TimeoutMillis = int32(changeTimeout.Milliseconds())
-	req.Topics = []kmsg.DeleteRecordsRequestTopic{{
-		Topic: key.Topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: key.Partition, Offset: before}},
-	}}
+	partitions := []kmsg.DeleteRecordsRequestTopicPartition{{Partition: key.Partition, Offset: before}}
+	req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: key.Topic, Partitions: partitions}}
 	resp, err := req.RequestWith(ctx, c)
 	if err != nil {
 		return -1, err

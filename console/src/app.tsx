@@ -4,6 +4,8 @@ import { type ApiError, type Loaded, useLoaded } from "./api";
 import { Cluster } from "./cluster";
 import { clock, visible, zone } from "./format";
 import { GroupPage, GroupsPage } from "./pages/groups";
+import { MirrorTopicPage } from "./pages/mirror-topic";
+import { MirrorsPage } from "./pages/mirrors";
 import { OverviewPage } from "./pages/overview";
 import { SecurityPage } from "./pages/security";
 import { SnapshotsPage } from "./pages/snapshots";
@@ -23,6 +25,11 @@ const pages: Page[] = [
   { name: "", title: "Overview", show: (_, overview) => <OverviewPage overview={overview} /> },
   { name: "topics", title: "Topics", show: ([topic, view = ""]) => (topic ? <TopicPage key={topic} topic={topic} view={view} /> : <TopicsPage />) },
   { name: "groups", title: "Groups", show: ([group]) => (group ? <GroupPage key={group} group={group} /> : <GroupsPage />) },
+  {
+    name: "mirrors",
+    title: "Mirrors",
+    show: ([mirror, topic]) => (mirror && topic ? <MirrorTopicPage key={`${mirror}/${topic}`} mirror={mirror} topic={topic} /> : <MirrorsPage />),
+  },
   { name: "transfers", title: "Transfers", show: () => <TransfersPage /> },
   { name: "snapshots", title: "Snapshots", show: () => <SnapshotsPage /> },
   { name: "transactions", title: "Transactions", show: () => <TransactionsPage /> },

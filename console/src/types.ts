@@ -12,6 +12,8 @@ export const permissions = ["Deny", "Allow"] as const;
 export const patterns = ["Literal", "Prefixed"] as const;
 export const aclModes = ["off", "audit", "on", "unknown"] as const;
 export const adminSecurities = ["open", "users"] as const;
+// The states that need a look come first.
+export const copyStates = ["stopped", "promoting", "copying", "paused", "mirroring", "failed over", "promoted"] as const;
 
 type One<List extends readonly string[]> = List[number];
 
@@ -300,4 +302,79 @@ export interface Acls {
 
 export interface Quotas {
   quotas: { user?: string; client_id?: string; ip?: string; limits: Record<string, number> }[];
+}
+
+export type CopyState = One<typeof copyStates>;
+
+export interface Mirror {
+  name: string;
+  from: string[];
+  cluster: string;
+  software?: string;
+  include: string[];
+  exclude: string[];
+  max_rate: number;
+  forward: boolean;
+  problems?: string[];
+  bytes_per_second: number;
+  topics: MirrorTopic[];
+  skipped?: SkippedTopic[];
+  groups: MirrorGroup[];
+}
+
+export interface SkippedTopic {
+  topic: string;
+  reason: string;
+}
+
+export interface MirrorTopic {
+  topic: string;
+  state: CopyState;
+  reason?: string;
+  problem?: string;
+  partitions: number;
+  lag_records: number;
+  lag_seconds: number;
+  percent: number;
+  seconds_left?: number;
+  obstacles?: string[];
+  failure?: string;
+  switched: boolean;
+  closing?: boolean;
+  late_records: number;
+  details?: MirrorPartition[];
+}
+
+/** Node is 0 if no leader has answered. The facts about the source are -1 if they are unknown. */
+export interface MirrorPartition {
+  partition: number;
+  node: number;
+  end: number;
+  source_start: number;
+  source_end: number;
+  heard_seconds: number;
+  in_step: boolean;
+  open_transaction?: boolean;
+  switched?: boolean;
+  problem?: string;
+}
+
+export interface MirrorGroup {
+  group: string;
+  here: boolean;
+  members_here: number;
+  members_there: number;
+  waiting?: string;
+  problem?: string;
+  topics: string[];
+}
+
+export interface MirrorChanged {
+  topics: string[];
+  warnings?: string[];
+}
+
+/** The part of /v1/cluster that names the mirror of a topic. */
+export interface Copies {
+  topics: { topic: string; copy?: { mirror: string } }[];
 }

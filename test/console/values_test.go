@@ -32,6 +32,10 @@ func TestValues(t *testing.T) {
 		"patterns":          {acl.Literal.String(), acl.Prefixed.String()},
 		"aclModes":          {"unknown", "off", string(metadata.ACLAudit), string(metadata.ACLOn)},
 		"adminSecurities":   strings.Split(securities[1], "`, `"),
+		"copyStates": {
+			admin.CopyCopying, admin.CopyMirroring, admin.CopyPaused, admin.CopyStopped, admin.CopyPromoting,
+			admin.CopyPromoted, admin.CopyFailedOver,
+		},
 	}
 	source, err := os.ReadFile("../../console/src/types.ts")
 	if err != nil {

@@ -3,6 +3,7 @@ import { useCommand } from "../cluster";
 import { bytes, count, counted, visible } from "../format";
 import { Badge, type Column, Command, Failure, Pending, Section, Table } from "../parts";
 import type { Partition, Topic, TopicSummary } from "../types";
+import { MirrorNote } from "./mirror-parts";
 import { RecordsView } from "./records";
 import { SettingsView } from "./settings";
 import { TakeSnapshots } from "./snapshots";
@@ -78,6 +79,7 @@ export function TopicPage(props: { topic: string; view: string }) {
         <a href="#/topics">All topics</a>
       </p>
       <h1>{visible(props.topic)}</h1>
+      {data?.configs.some((c) => c.name === "mirror.source") && <MirrorNote topic={props.topic} />}
       <nav aria-label="Views of the topic" class="tabs">
         {views.map(([name, title]) => (
           <a key={name} href={topicLink(props.topic) + (name && `/${name}`)} aria-current={props.view === name ? "page" : undefined}>

@@ -1,0 +1,126 @@
+import { Question } from "../action";
+import { withQuery } from "../api";
+import { useCommand } from "../cluster";
+import { counted, visible } from "../format";
+import type { CopyState, Mirror, MirrorChanged, MirrorTopic } from "../types";
+
+export const mirrorPath = (mirror: string): string => `/v1/mirrors/${encodeURIComponent(mirror)}`;
+
+interface Kind {
+  /** The last word of the route and of the command. */
+  verb: "pause" | "resume" | "promote";
+  label: string;
+  /** The beginning of the question, before the name of the topic. */
+  question: string;
+  text: string;
+  /** The states of the topics that get a button. */
+  states: CopyState[];
+  done: (topics: string) => string;
+}
+
+const pause: Kind = {
+  verb: "pause",
+  label: "Pause",
+  question: "Pause",
+  text:
+    "No more records are copied until you resume, and a promotion that still waits is called off. Consumers read the records that are here. " +
+    "The copy of a compacted topic may not go on after a pause that is longer than its delete.retention.ms.",
+  states: ["copying", "mirroring"],
+  done: (topics) => `Paused ${topics}.`,
+};
+
+const resume: Kind = {
+  verb: "resume",
+  label: "Resume",
+  question: "Resume",
+  text: "Paused and stopped copies go on, and a promotion that still waits is called off. A copy stops again if the cause is still there.",
+  states: ["paused", "stopped"],
+  done: (topics) => `Resumed ${topics}.`,
+};
+
+const resumeTooOld: Kind = {
+  ...resume,
+  text: "The copy goes on, although it was behind for too long. Keys that the source has deleted meanwhile may stay here. 'chronik mirror verify' finds them.",
+};
+
+const callOff: Kind = {
+  verb: "resume",
+  label: "Call off",
+  question: "Call off the promotion of",
+  text: "The topic stays a mirror of the source. If its partitions have begun to switch, it is too late, and the promotion goes on.",
+  states: ["promoting"],
+  done: () => "The promotion is called off, unless the switch had begun.",
+};
+
+const promote: Kind = {
+  verb: "promote",
+  label: "Promote",
+  question: "Promote",
+  text:
+    "This cluster becomes the owner, and no record is lost. Writes wait here instead of being refused, so restart the producers with this cluster's address now. " +
+    "A topic switches when the copy has all records, no transaction is open, and the source has had no write for 10 s. If that does not happen within 5 minutes, it stays a mirror. " +
+    "The switch cannot be undone: later writes to the source are not copied, and consumers that still read there get nothing new.",
+  states: ["copying", "mirroring", "promoting"],
+  done: (topics) => `The promotion of ${topics} has begun.`,
+};
+
+/** An action that waits for its confirmation. Without a topic, it is for all topics of the mirror. */
+export interface Wish {
+  kind: Kind;
+  mirror: string;
+  topic?: string;
+}
+
+export type Choose = (wish: Wish) => void;
+
+/** The buttons of a topic. The first one changes its meaning with the state, so that it keeps the focus. */
+export function TopicButtons(props: { mirror: string; topic: MirrorTopic; choose: Choose }) {
+  const { topic, state, reason } = props.topic;
+  const first = [pause, reason === "too old" ? resumeTooOld : resume, callOff].find((kind) => kind.states.includes(state));
+  if (!first) return null;
+  return (
+    <div class="row">
+      {[first, promote].map((kind, place) => (
+        <button key={place} aria-label={`${kind.question} ${visible(topic)}`} disabled={!kind.states.includes(state)} onClick={() => props.choose({ kind, mirror: props.mirror, topic })}>
+          {kind.label}
+        </button>
+      ))}
+    </div>
+  );
+}
+
+export function MirrorButtons(props: { mirror: Mirror; choose: Choose }) {
+  const { name, topics } = props.mirror;
+  const live = topics.some((t) => !t.switched);
+  return (
+    <div class="row">
+      {[pause, resume, promote].map((kind) => (
+        <button key={kind.verb} aria-label={`${kind.label} all topics of ${visible(name)}`} disabled={!live} onClick={() => props.choose({ kind, mirror: name })}>
+          {kind.label} all
+        </button>
+      ))}
+    </div>
+  );
+}
+
+export function MirrorQuestion(props: { wish: Wish; close: () => void; onDone: () => void }) {
+  const { kind, mirror, topic } = props.wish;
+  const command = useCommand();
+  const outcome = (changed: MirrorChanged): string => {
+    const n = changed.topics.length;
+    const warnings = (changed.warnings ?? []).map((text) => `Warning: ${visible(text)}.`);
+    return [n > 0 ? kind.done(counted(n, "topic")) : "No topic has changed.", ...warnings].join(" ");
+  };
+  return (
+    <Question<MirrorChanged>
+      label={kind.label}
+      title={`${kind.question} ${topic ? visible(topic) : `all topics of ${visible(mirror)}`}?`}
+      text={kind.text}
+      path={withQuery(`${mirrorPath(mirror)}/${kind.verb}`, topic ? { topic } : { all: true })}
+      command={topic ? command(["mirror", kind.verb], [mirror, topic]) : command(["mirror", kind.verb], [mirror], ["--all"])}
+      done={outcome}
+      close={props.close}
+      onDone={props.onDone}
+    />
+  );
+}

@@ -1,0 +1,93 @@
+import { useState } from "preact/hooks";
+import { useLoaded, withQuery } from "../api";
+import { command, count, counted, duration, visible } from "../format";
+import { Badge, type Column, Command, Failure, Pending, Section, Table } from "../parts";
+import type { Mirror, MirrorPartition, MirrorTopic } from "../types";
+import { type Choose, mirrorPath, MirrorQuestion, TopicButtons, type Wish } from "./mirror-actions";
+import { behind, Groups, Notes, Problems, State, Ways } from "./mirror-parts";
+import { topicLink } from "./topics";
+
+export function MirrorTopicPage(props: { mirror: string; topic: string }) {
+  const { data, error, reload } = useLoaded<Mirror>(withQuery(mirrorPath(props.mirror), { topic: props.topic, details: true }), 5);
+  const [wish, choose] = useState<Wish>();
+  const topic = data?.topics[0];
+  return (
+    <>
+      <p>
+        <a href="#/mirrors">All mirrors</a>
+      </p>
+      <h1>
+        {visible(props.topic)} in the mirror {visible(props.mirror)}
+      </h1>
+      {data ? <Failure error={error} /> : <Pending error={error} />}
+      {data && topic && <TopicView mirror={data} topic={topic} choose={choose} />}
+      {wish && <MirrorQuestion wish={wish} close={() => choose(undefined)} onDone={reload} />}
+    </>
+  );
+}
+
+/** The offsets of the source that are known to be missing here. */
+const lag = (p: MirrorPartition): number => Math.max(0, p.source_end - Math.max(p.end, p.source_start));
+
+function PartitionNote({ partition: p }: { partition: MirrorPartition }) {
+  const state = p.switched ? "switched" : p.in_step ? "in step" : "not in step";
+  return (
+    <div>
+      <Badge tone={p.switched || p.in_step ? "good" : "warning"}>{state}</Badge> {p.open_transaction && <Badge tone="plain">open transaction</Badge>} {visible(p.problem ?? "")}
+    </div>
+  );
+}
+
+const partitionColumns: Column<MirrorPartition>[] = [
+  { title: "Partition", cell: (p) => p.partition, order: (p) => p.partition },
+  { title: "Leader", cell: (p) => (p.node > 0 ? `node ${p.node}` : "–"), order: (p) => p.node },
+  { title: "Copied to", cell: (p) => (p.node > 0 || p.switched ? count(p.end) : "unknown"), order: (p) => p.end, number: true },
+  { title: "End in the source", cell: (p) => (p.source_end < 0 ? "unknown" : count(p.source_end)), order: (p) => p.source_end, number: true },
+  { title: "Seen", cell: (p) => (p.switched || p.heard_seconds < 0 ? "–" : `${duration(p.heard_seconds)} ago`), order: (p) => p.heard_seconds, number: true },
+  { title: "Lag", cell: (p) => (p.switched || p.source_end < 0 ? "–" : count(lag(p))), order: lag, number: true },
+  { title: "State", cell: (p) => <PartitionNote partition={p} />, order: (p) => Number(!!p.switched || p.in_step), width: "name" },
+];
+
+function TopicView({ mirror, topic: t, choose }: { mirror: Mirror; topic: MirrorTopic; choose: Choose }) {
+  const live = t.state !== "promoted" && t.state !== "failed over";
+  return (
+    <div class="mirror">
+      <Problems mirror={mirror} />
+      <Section title="Copy" aside={<TopicButtons mirror={mirror.name} topic={t} choose={choose} />}>
+        <p class="facts">
+          <State state={t.state} /> {live && `The lag is ${counted(t.lag_records, "record")} and ${behind(t)}. `}
+          <a href={topicLink(t.topic)}>Show the records</a>
+        </p>
+        <Notes mirror={mirror.name} topic={t} />
+        {live && !t.reason && (
+          <details>
+            <summary>Commands that fail over or copy again</summary>
+            <Ways mirror={mirror.name} topic={t.topic} ways={["failover", "recopy"]} />
+          </details>
+        )}
+      </Section>
+      {t.late_records > 0 && <LateRecords source={mirror.from[0] ?? ""} topic={t} />}
+      <Section title="Partitions">
+        <Table label="Partitions" columns={partitionColumns} rows={t.details ?? []} rowKey={(p) => p.partition} empty="There are no partitions." />
+      </Section>
+      <Section title="Consumer groups">
+        <Groups label="Consumer groups" groups={mirror.groups.filter((g) => g.topics.includes(t.topic))} />
+      </Section>
+    </div>
+  );
+}
+
+function LateRecords({ source, topic: t }: { source: string; topic: MirrorTopic }) {
+  const read = (p: MirrorPartition): string => command(["consume"], [t.topic], ["--bootstrap", source, "--partition", String(p.partition), "--offset", String(p.end), "--exit-at-end"]);
+  const columns: Column<MirrorPartition>[] = [
+    { title: "Partition", cell: (p) => p.partition },
+    { title: "Records", cell: (p) => count(p.source_end - p.end), number: true },
+    { title: "Command", cell: (p) => <Command line={read(p)} />, width: "rest" },
+  ];
+  return (
+    <Section title="Late records">
+      <p>The source has these records beyond the switch. They are never copied. The commands read them there.</p>
+      <Table label="Late records" columns={columns} rows={(t.details ?? []).filter((p) => p.source_end > p.end)} rowKey={(p) => p.partition} empty="" />
+    </Section>
+  );
+}

@@ -235,7 +235,8 @@ func (h *topicRequests) autoCreate(
 	}
 	ctx, cancel := context.WithTimeout(ctx, autoCreateWait)
 	defer cancel()
-	if h.leaveToMirrors(ctx, img, cmd, refused); len(cmd.Topics) == 0 {
+	h.leaveToMirrors(ctx, img, cmd, refused)
+	if len(cmd.Topics) == 0 {
 		return refused
 	}
 	created, err := submit[metadata.CreateTopicsResult](ctx, h.commands, r.Client(), cmd)

@@ -63,7 +63,8 @@ func (h *offsetRequests) epochEnd(
 	if err == nil {
 		err = checkEpoch(p, req.CurrentLeaderEpoch)
 	}
-	if e.Err = err; err != nil {
+	if err != nil {
+		e.Err = err
 		return true
 	}
 	if mp.FirstTerm != 0 && isCopy(t, p) && e.Asked >= max(p.LastEpoch(), 0) {

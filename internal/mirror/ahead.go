@@ -2,7 +2,9 @@ package mirror
 
 import (
 	"context"
+	"maps"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -70,6 +72,9 @@ func (p *promises) keepOnly(img *metadata.Image) {
 
 // promise reports whether a consumer of a partition may stay ahead of the copy, and returns the mirror's link.
 func (m *Mirrors) promise(mp *metadata.Partition) (*link, bool) {
+	if mp == nil {
+		return nil, false
+	}
 	t, p := m.opt.Metadata.Image().Topic(mp.Topic), m.opt.Serving.Partitions.Get(mp.Group)
 	if t == nil || p == nil || !t.Copy.Live() {
 		return nil, false
@@ -136,25 +141,20 @@ const (
 // EpochEnds replaces the ends of epochs that have not ended in the copy by those in the source.
 func (m *Mirrors) EpochEnds(ctx context.Context, all []*partition.EpochEnd) {
 	byLink := map[*link][]*partition.EpochEnd{}
-	var links []*link
 	for _, e := range all {
-		mp := m.opt.Metadata.Image().Partition(e.Group)
-		if e.Err = kerr.NotLeaderForPartition; mp == nil {
+		l, ok := m.promise(m.opt.Metadata.Image().Partition(e.Group))
+		if !ok {
+			e.Err = kerr.NotLeaderForPartition
 			continue
 		}
-		l, ok := m.promise(mp)
-		if ok {
-			e.Err, e.Epoch, e.End = nil, e.Asked, notEnded
-		}
-		if ok && l != nil {
-			if byLink[l] = append(byLink[l], e); len(byLink[l]) == 1 {
-				links = append(links, l)
-			}
+		e.Epoch, e.End = e.Asked, notEnded
+		if l != nil {
+			byLink[l] = append(byLink[l], e)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, epochTimeout)
 	defer cancel()
-	peers.Each(links, func(l *link) struct{} {
+	peers.Each(slices.Collect(maps.Keys(byLink)), func(l *link) struct{} {
 		l.askEpochs(ctx, byLink[l])
 		return struct{}{}
 	})

@@ -3,6 +3,7 @@ package mirror
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -124,7 +125,7 @@ func hasGap(batches []byte, from int64) bool {
 }
 
 // wholeBatches iterates over the batches up to the first one that is incomplete or has no valid header.
-func wholeBatches(b []byte) func(yield func(record.Batch) bool) {
+func wholeBatches(b []byte) iter.Seq[record.Batch] {
 	return func(yield func(record.Batch) bool) {
 		for {
 			h, err := record.Header(b)
@@ -151,8 +152,8 @@ func (f *follower) mayCrossGap(h heard) bool {
 		behind = min(behind, time.Since(safe))
 	}
 	if kept := tombstoneTime(f.set.DeleteRetentionMs); behind > kept {
-		f.halt(tooOld, fmt.Sprintf("partition %d was not in step for %v, and the source keeps tombstones for %v: deleted "+
-			"keys could stay here", f.key.Partition, behind.Round(time.Second), kept))
+		f.halt(tooOld, fmt.Sprintf("partition %d was not in step for %v, and the source keeps tombstones for %v: "+
+			"deleted keys could stay here", f.key.Partition, behind.Round(time.Second), kept))
 		return false
 	}
 	switch {
@@ -171,21 +172,9 @@ func (f *follower) mayCrossGap(h heard) bool {
 // propose proposes the answer, in entries of about 1 MiB.
 func (p *proposal) propose() {
 	f, l := p.f, p.f.link
-	var err error
-	for first := true; err == nil && (first || len(p.Batches) > 0); first = false {
-		from := p.From
-		if p.From, err = p.proposePart(); p.From == from {
-			break
-		}
-		for h := range wholeBatches(p.Batches) {
-			if h.NextOffset() > p.From {
-				break
-			}
-			p.Batches = p.Batches[h.Size():]
-		}
-		if !hasWholeBatch(p.Batches) {
-			break
-		}
+	next, err := p.proposePart()
+	for err == nil && p.moveTo(next) {
+		next, err = p.proposePart()
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -199,9 +188,15 @@ func (p *proposal) propose() {
 	f.settle(nil)
 }
 
-func hasWholeBatch(b []byte) bool {
-	for range wholeBatches(b) {
-		return true
+// moveTo drops the batches before next, which are proposed. It reports whether a further entry is needed.
+func (p *proposal) moveTo(next int64) bool {
+	moved := next > p.From
+	p.From = next
+	for h := range wholeBatches(p.Batches) {
+		if h.NextOffset() > next {
+			return moved
+		}
+		p.Batches = p.Batches[h.Size():]
 	}
 	return false
 }

@@ -70,6 +70,9 @@ type switchPoint struct {
 	offset int64
 }
 
+// open reports whether the source's end is wanted and not known.
+func (s *switchPoint) open() bool { return !s.known && !s.wanted.IsZero() }
+
 func newFollower(l *link, p ledPartition, term int32) *follower {
 	return &follower{
 		link: l, p: p.p, mp: p.mp, key: source.Key{Topic: p.mp.Topic, Partition: p.mp.Partition}, term: term,
@@ -161,8 +164,8 @@ func (f *follower) locate(t *source.Topic) {
 	case t.Leaders[f.key.Partition].Addr == "" || t.Leaders[f.key.Partition].Epoch < 0:
 		f.wait(errors.New("the partition has no leader in the source"))
 	case t.Leaders[f.key.Partition].Epoch < f.p.LastEpoch():
-		f.suspect(replaced, fmt.Sprintf("partition %d has the leader epoch %d in the source, and records of epoch %d here",
-			f.key.Partition, t.Leaders[f.key.Partition].Epoch, f.p.LastEpoch()))
+		f.suspect(replaced, fmt.Sprintf("partition %d has the leader epoch %d in the source, and records of epoch %d "+
+			"here", f.key.Partition, t.Leaders[f.key.Partition].Epoch, f.p.LastEpoch()))
 	default:
 		leader = t.Leaders[f.key.Partition]
 	}
@@ -204,7 +207,8 @@ func (f *follower) fail(err error) {
 	case forbidden(err):
 		f.suspect(refused, fmt.Sprintf("the source refuses the mirror's user: %v", err))
 	case errors.Is(err, kerr.CorruptMessage):
-		f.suspect(damaged, fmt.Sprintf("the source cannot read partition %d at offset %d: %v", f.key.Partition, f.next, err))
+		f.suspect(damaged, fmt.Sprintf("the source cannot read partition %d at offset %d: %v", f.key.Partition, f.next,
+			err))
 	default:
 		f.wait(fmt.Errorf("the source answers: %w", err))
 		f.sameLog = false // a topic without an id may be another one, with the same epoch
@@ -231,14 +235,13 @@ func (f *follower) plan(r *round, now time.Time) {
 		return
 	}
 	f.sameLog = true
-	switching := f.topic.Copy.State == metadata.Switching
-	if switching {
+	if f.topic.Copy.State == metadata.Switching {
 		r.wait = min(r.wait, switchWait)
 		if done := f.planSwitch(now); done {
 			return
 		}
 	}
-	if f.outOfRange || f.ahead.open || switching && !f.ends.known && !f.ends.wanted.IsZero() {
+	if f.outOfRange || f.ahead.open || f.ends.open() {
 		r.bounds.add(f)
 		r.wait = 0
 	}
@@ -321,7 +324,7 @@ func (f *follower) bounded(start, end source.Offset, asked time.Time) {
 	}
 	f.start, f.end, f.outOfRange = start.Offset, end.Offset, false
 	f.ahead.decide(end.Offset, asked)
-	if !f.ends.known && !f.ends.wanted.IsZero() && !asked.Before(f.ends.wanted) {
+	if f.ends.open() && !asked.Before(f.ends.wanted) {
 		f.ends.known, f.ends.offset = true, end.Offset
 	}
 }

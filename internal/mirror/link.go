@@ -242,11 +242,12 @@ func (l *link) stop(f *follower, stop metadata.Stop) {
 		return
 	}
 	l.stopping[topic] = true
+	edit := func(t *metadata.Topic, c *metadata.CopyChange) bool {
+		c.Copy.Stopped = stop
+		return copies(t.Copy) && t.CreatedAt == f.createdAt
+	}
 	l.start(func() {
-		changed, err := l.opt.change(l.ctx, l.name, []string{topic}, func(t *metadata.Topic, c *metadata.CopyChange) bool {
-			c.Copy.Stopped = stop
-			return copies(t.Copy) && t.CreatedAt == f.createdAt
-		})
+		changed, err := l.opt.change(l.ctx, l.name, []string{topic}, edit)
 		switch {
 		case len(changed) > 0:
 			l.log.Error("mirror stopped", "topic", topic, "reason", stop.Reason, "cause", stop.Text)

@@ -37,9 +37,10 @@ type survey struct {
 	create  []metadata.NewTopic
 	grow    []metadata.MorePartitions
 	skipped []admin.SkippedTopic
-	// unreadable are the topics for which the mirror's user lacks rights. noEpochs: it lacks that for OffsetForLeaderEpoch.
+	// unreadable are the topics for which the mirror's user lacks rights.
 	unreadable []string
-	noEpochs   bool
+	// noEpochs is true if the user lacks the right for OffsetForLeaderEpoch.
+	noEpochs bool
 }
 
 func (s *survey) skip(topic, format string, args ...any) {
@@ -152,7 +153,8 @@ func (s *survey) plan(t *source.Topic, settings source.Settings) {
 		Name: t.Name, ID: t.ID, Partitions: int32(len(t.Leaders)), ReplicationFactor: s.opt.Replication,
 		ClampReplication: true, Configs: s.opt.configs(settings), FirstTerm: firstTerm(t, here),
 		Copy: &metadata.Copy{
-			Mirror: s.mirror.Name, SourceID: t.ID, Via: via, State: metadata.Following, InStepAt: s.opt.Wall().UnixMilli(),
+			Mirror: s.mirror.Name, SourceID: t.ID, Via: via, State: metadata.Following,
+			InStepAt: s.opt.Wall().UnixMilli(),
 		},
 	}
 	if n.ID.IsZero() {
@@ -231,7 +233,8 @@ func sampleAt(ctx context.Context, src *source.Client, addr string, asks []sourc
 		case errors.Is(err, record.ErrUnsupportedMagic):
 			errs[ask.Topic] = errors.New("it has messages in the format of Kafka before 0.11")
 		case err == nil && h.Size() > partition.MaxBatch:
-			errs[ask.Topic] = fmt.Errorf("it has a batch of %d bytes, at most %d are possible", h.Size(), partition.MaxBatch)
+			errs[ask.Topic] = fmt.Errorf("it has a batch of %d bytes, at most %d are possible", h.Size(),
+				partition.MaxBatch)
 		}
 	}
 	return errs

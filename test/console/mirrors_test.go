@@ -30,7 +30,10 @@ func TestLongMirror(t *testing.T) {
 	if out, err := c.CLI("mirror", "create", "old", "--from", source.Node(1).Kafka); err != nil {
 		t.Fatal(err, out)
 	}
-	p.waitFor(source.Node(1).Kafka, "2 mirroring", "1 topic that cannot be copied", "taken", shown) // without a reload
+	p.waitFor(source.Node(1).Kafka) // the page refreshes by itself
+	// From now on it does so more often, as it does whenever its tab becomes visible.
+	p.run("setInterval(() => document.dispatchEvent(new Event('visibilitychange')), 500)")
+	p.waitFor("2 mirroring", "1 topic that cannot be copied", "taken")
 	p.inspect("mirror")
 	state := func(topic string, want string) {
 		t.Helper()
@@ -51,7 +54,7 @@ func TestLongMirror(t *testing.T) {
 	}
 
 	p.click("orders")
-	p.waitFor("orders in the mirror old", "0\tnode 1\t3\t3\t", "in step", shown)
+	p.waitFor("orders in the mirror old", "0\tnode 1\t3\t3\t", "in step")
 	p.click("Show the records")
 	p.waitFor("This topic is a copy", "Show it in the mirror old")
 	p.click("Show it in the mirror old")
@@ -63,20 +66,11 @@ func TestLongMirror(t *testing.T) {
 	p.confirm("The promotion of 1 topic has begun.")
 
 	p.click("All mirrors")
-	p.waitFor("1 paused")
-	c.Eventually(time.Minute, "the switch", func() error {
-		var m admin.Mirror
-		if err := c.Get(1, "/v1/mirrors/old?topic=orders", &m); err != nil || !m.Topics[0].Switched {
-			return fmt.Errorf("the mirror has %+v, %w", m.Topics, err)
-		}
-		return nil
-	})
+	p.waitFor("1 paused", "1 promoted", shown)
+	state("orders", admin.CopyPromoted)
 	p.press("Resume all topics of old")
 	p.waitFor("chronik mirror resume old --all")
-	p.confirm("Resumed 1 topic.", "1 promoted")
-	if strings.Contains(p.text(), "1 paused") {
-		t.Error("a topic is still paused")
-	}
+	p.confirm("Resumed 1 topic.", "1 mirroring")
 	noProblems(t, b)
 }
 

@@ -60,7 +60,8 @@ const promote: Kind = {
     "This cluster becomes the owner, and no record is lost. Writes wait here instead of being refused, so restart the producers with this cluster's address now. " +
     "A topic switches when the copy has all records, no transaction is open, and the source has had no write for 10 s. If that does not happen within 5 minutes, it stays a mirror. " +
     "The switch cannot be undone: later writes to the source are not copied, and consumers that still read there get nothing new.",
-  states: ["copying", "mirroring", "promoting"],
+  // A second promotion would replace the flags of the first one, such as --close-source.
+  states: ["copying", "mirroring"],
   done: (topics) => `The promotion of ${topics} has begun.`,
 };
 

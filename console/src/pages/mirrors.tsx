@@ -89,7 +89,7 @@ const topicColumns = (mirror: string, choose: Choose): Column<MirrorTopic>[] => 
   { title: "Partitions", cell: (t) => count(t.partitions), order: (t) => t.partitions, number: true },
   { title: "Lag", cell: (t) => (t.switched ? "–" : count(t.lag_records)), order: (t) => t.lag_records, number: true },
   { title: "Behind", cell: (t) => (t.switched ? "–" : behind(t)), order: (t) => t.lag_seconds, number: true },
-  { title: "Note", cell: (t) => <Notes mirror={mirror} topic={t} />, width: "rest" },
+  { title: "Note", cell: (t) => <Notes mirror={mirror} topic={t} />, width: "name" },
   { title: "Actions", cell: (t) => <TopicButtons mirror={mirror} topic={t} choose={choose} /> },
 ];
 

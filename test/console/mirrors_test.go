@@ -144,7 +144,7 @@ func troubledMirror() admin.Mirror {
 		m.Groups = append(m.Groups, admin.MirrorGroup{Group: name, Topics: []string{name}})
 	}
 	m.Topics = append(m.Topics, []admin.MirrorTopic{
-		{Topic: "clicks", State: admin.CopyCopying, LagRecords: 1234567, LagSeconds: 95, Percent: 61.7, SecondsLeft: 7200},
+		{Topic: "clicks", State: admin.CopyCopying, LagRecords: 1234567, Percent: 61.7, SecondsLeft: 7200},
 		{Topic: "carts", State: admin.CopyStopped, Reason: "deleted", Problem: "it is gone " + markup},
 		{Topic: "stock", State: admin.CopyStopped, Reason: "diverged", Problem: "the logs differ at offset 7"},
 		{Topic: "wages", State: admin.CopyStopped, Reason: "refused", Problem: "the source refuses to read"},

@@ -16,6 +16,7 @@ var noLeakTest = map[string]string{
 	"internal/bucket/buckettest":      "internal/bucket",
 	"internal/mirror":                 "test/mirror",
 	"internal/mirror/source":          "test/mirror",
+	"cmd/chronik/bench/mirror":        "none: a command, which ends",
 	"test/sim/guest":                  "none: a program, which ends",
 	"test/sim/machine/testdata/guest": "none: a program, which ends",
 	"test/bench":                      "none: a program, which ends",

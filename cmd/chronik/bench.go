@@ -15,6 +15,6 @@ func newBench() *cobra.Command {
 	var b bootstrap
 	load := produce.Command(b.client, &retryReason{})
 	b.register(load)
-	c.AddCommand(limit.Command(), load, limit.ProcessCommand(), compact.Command(), snapshot.Command())
+	c.AddCommand(limit.Command(), load, limit.ProcessCommand(), compact.Command(), snapshot.Command(), newBenchMirror())
 	return c
 }

@@ -46,6 +46,10 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 		},
 		{"kafka.request", "\x00\x0f" + `{"user":"anna"}` + versions, "\x00\x00"},
 		{"snapshot.done", "", "error: "},
+		{"mirror.report", `{"mirror":"old","whole":true}`, `{"bytes_per_second":0}`},
+		{"mirror.try", `{"name":"..","from":["a:1"],"cluster":""}`, `{"node":1,"error":"`},
+		{"mirror.reach", `{"mirror":"old","addr":"a:1"}`, "error: the mirror has not started"},
+		{"mirror.old_producers", "", "null"},
 		{"new", "", `error: unknown method "new"`},
 	} {
 		answer, err := peerHandler{s}.Call(t.Context(), from, m.method, []byte(m.request))

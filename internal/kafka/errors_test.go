@@ -36,6 +36,7 @@ var unmapped = map[string]string{
 	"partition.ErrNoMirror":          "only a mirror proposes the entries that get it",
 	"partition.ErrMirrorEnd":         "only a mirror proposes the entries that get it",
 	"partition.ErrSourceEpoch":       "only a mirror proposes the entries that get it",
+	"group.ErrHere":                  "only a mirror proposes the entries that get it",
 	"raftgroup.ErrMisplaced":         "the engine applies the entry again when the raftlog has it whole",
 }
 

@@ -1,6 +1,10 @@
 package metadata
 
-import "chronik/internal/acl"
+import (
+	"slices"
+
+	"chronik/internal/acl"
+)
 
 // commands has a row for each command, by its Kind: how it is applied, the generation of its entries, and the rights
 // that a client needs for it. The only other command is ForClient, which contains one of these.
@@ -96,8 +100,7 @@ const (
 	MoveEntries     = 2 // moves, their throttles and the removal of nodes forever
 	TxnEntries      = 3 // the entries of transactions in all groups
 	SecurityEntries = 4 // users, ACLs, quotas and the addresses of further listeners
-	// MirrorEntries are those of mirrors in all groups. Commands for topics have their fields only after PutMirror.
-	MirrorEntries = 7
+	MirrorEntries   = 7 // the entries of mirrors in all groups
 )
 
 // Entries returns the generation of entries to which c belongs: all nodes must know it before c is written (ADR 32).
@@ -108,6 +111,14 @@ func Entries(c Command) int {
 	case *RetireBroker:
 		if c.Forever {
 			return MoveEntries
+		}
+	case *CreateTopics:
+		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.Copy != nil }) {
+			return MirrorEntries
+		}
+	case *CreatePartitions:
+		if slices.ContainsFunc(c.Topics, func(t MorePartitions) bool { return t.FirstTerm != 0 }) {
+			return MirrorEntries
 		}
 	}
 	return commands[c.Kind()].entries

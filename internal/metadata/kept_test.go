@@ -94,7 +94,7 @@ func TestKeptCommands(t *testing.T) {
 }
 
 // fullImage returns an Image with a move under way, one that waits, a cancelled one, a removed node, a node's settings,
-// users, ACLs, a quota and a further listener.
+// users, ACLs, a quota, a further listener and a mirror.
 func fullImage(t *testing.T) *Image {
 	m := cluster(t, 5)
 	m.must(&CreateCoordinators{ReplicationFactor: 1})
@@ -128,5 +128,18 @@ func fullImage(t *testing.T) *Image {
 	})
 	m.must(&RevokeCertificates{Serials: []string{"ff", "1a"}, At: 10})
 	m.must(&SetListeners{Node: 2, Listeners: []Listener{{"outside", "kafka-2.example.com", 9094}}})
+	m.must(&PutMirror{Mirror{
+		Name: "old", From: []string{"kafka1:9092"}, Cluster: "source", Login: true, Topics: []string{"*"},
+		Resolve: map[string]string{"kafka1": "10.0.0.5"}, Exclude: []string{"tmp-*"}, Groups: []string{"*"}, MaxRate: 11,
+		GroupWaitMs: 12, Forward: true,
+	}})
+	if err := m.copy("orders", 0); err != nil {
+		t.Fatal(err)
+	}
+	full := m.change("orders", Switching)
+	c := &full.Topics[0].Copy
+	c.SourceID, c.Stopped, c.Ends = topicID(13), Stop{"refused", "a text"}, []int64{14, 15}
+	c.Complete, c.InStepAt, c.Promotion = true, 16, Promotion{17, "a failure", true, true}
+	m.must(full)
 	return m.img()
 }

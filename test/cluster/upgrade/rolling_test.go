@@ -67,6 +67,9 @@ func rollingUpgrade(t *testing.T, from release) {
 				return errors.Join(w.movedSince(began), caughtUp(c))
 			})
 			last := round == 2 && id == 3
+			if round == 2 && id > 1 { // after the first mirror, no node can go back
+				createMirror(t, c, last)
+			}
 			if from.knowsTransactions {
 				if last {
 					reassign(t, c, true)

@@ -84,10 +84,29 @@ func Command(connect Connect, retries Retries) *cobra.Command {
 	c.Flags().IntVar(&f.size, "bytes", 1024, "size of a record")
 	c.Flags().BoolVar(&f.single, "single", false, "send one record at a time")
 	c.Flags().StringVar(&f.acks, "acks", "all", "all or 1")
-	c.Flags().DurationVar(&f.linger, "linger", 5*time.Millisecond, "how long a batch waits for more records")
-	c.Flags().Int32Var(&f.batch, "batch-bytes", 256<<10, "size of the largest batch")
+	c.Flags().DurationVar(&f.linger, "linger", defaultLinger, "how long a batch waits for more records")
+	c.Flags().Int32Var(&f.batch, "batch-bytes", defaultBatch, "size of the largest batch")
 	c.Flags().BoolVar(&f.asJSON, "json", false, "print JSON")
 	return c
+}
+
+const (
+	defaultLinger = 5 * time.Millisecond
+	defaultBatch  = 256 << 10
+)
+
+// Throughput returns the bytes a second that the command reaches with its defaults, for records of this size.
+func Throughput(
+	ctx context.Context, connect Connect, retries Retries, topic string, seconds, size int,
+) (float64, error) {
+	f := flags{seconds: seconds, size: size, linger: defaultLinger, batch: defaultBatch}
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(seconds)*time.Second+3*grace)
+	defer cancel()
+	r, err := f.run(ctx, connect, topic, &progress{out: io.Discard, retries: retries})
+	if err != nil {
+		return 0, err
+	}
+	return r.BytesPerSecond, nil
 }
 
 func (f *flags) run(ctx context.Context, connect Connect, topic string, p *progress) (*result, error) {

@@ -1,0 +1,117 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/task"
+)
+
+// delays pairs the acknowledgement of each record with its arrival here. Either may come first.
+type delays struct {
+	mu     sync.Mutex
+	open   map[[2]int64]time.Time // by partition and offset
+	all    []time.Duration
+	failed error
+}
+
+func (d *delays) note(r *kgo.Record, acknowledged bool, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	key := [2]int64{int64(r.Partition), r.Offset}
+	first, ok := d.open[key]
+	switch {
+	case err != nil:
+		d.failed = cmp.Or(d.failed, err)
+	case !ok:
+		d.open[key] = time.Now()
+	case acknowledged: // the copy was faster than the answer
+		d.all = append(d.all, 0)
+		delete(d.open, key)
+	default:
+		d.all = append(d.all, time.Since(first))
+		delete(d.open, key)
+	}
+}
+
+func (d *delays) count() (int, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.all), d.failed
+}
+
+// measureDelay writes to the source at a fixed rate, and reads here.
+func (b *Bench) measureDelay(ctx context.Context, r *Result) error {
+	producer, err := b.Source(ctx, kgo.DefaultProduceTopic(b.Name), kgo.ProducerLinger(5*time.Millisecond),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+	if err != nil {
+		return err
+	}
+	defer producer.Close()
+	ends, err := kadm.NewClient(producer).ListEndOffsets(ctx, b.Name)
+	if err = errors.Join(err, ends.Error()); err != nil {
+		return err
+	}
+	consumer, err := b.Here(ctx, kgo.ConsumePartitions(ends.KOffsets()))
+	if err != nil {
+		return err
+	}
+	d := &delays{open: map[[2]int64]time.Time{}}
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	defer consumer.Close()
+	reading.Go(func() {
+		for closed := false; !closed && ctx.Err() == nil; {
+			got := consumer.PollFetches(ctx)
+			closed = got.IsClientClosed()
+			got.EachRecord(func(r *kgo.Record) { d.note(r, false, nil) })
+		}
+	})
+	task.Sleep(ctx, time.Second) // the consumer and the copy begin their fetch sessions
+	began := time.Now()
+	sent := b.load(ctx, producer, d, cmp.Or(float64(b.Load), min(r.Source, r.Copy)/2))
+	r.Load = float64(sent) * float64(b.Bytes) / time.Since(began).Seconds()
+	if err := d.await(ctx, sent); err != nil {
+		return err
+	}
+	slices.Sort(d.all)
+	at := func(q float64) float64 { return float64(d.all[int(q*float64(len(d.all)-1))].Microseconds()) / 1e3 }
+	r.P50Millis, r.P99Millis = at(0.5), at(0.99)
+	return nil
+}
+
+// load sends records at a rate of bytes a second, at least one. It returns their number.
+func (b *Bench) load(ctx context.Context, cl *kgo.Client, d *delays, rate float64) (sent int) {
+	value := make([]byte, b.Bytes)
+	_, _ = rand.Read(value) // never fails
+	done := func(r *kgo.Record, err error) { d.note(r, true, err) }
+	began := time.Now()
+	for time.Since(began) < time.Duration(b.Seconds)*time.Second && task.Sleep(ctx, time.Millisecond) {
+		for due := 1 + int(time.Since(began).Seconds()*rate/float64(b.Bytes)); sent < due; sent++ {
+			cl.Produce(ctx, &kgo.Record{Value: value}, done)
+		}
+	}
+	return sent
+}
+
+// await returns when all records have arrived.
+func (d *delays) await(ctx context.Context, sent int) error {
+	for until := time.Now().Add(stall); task.Sleep(ctx, 10*time.Millisecond); {
+		switch n, err := d.count(); {
+		case err != nil || n >= sent:
+			return err
+		case time.Now().After(until):
+			return fmt.Errorf("only %d of %d records have arrived here", n, sent)
+		}
+	}
+	return ctx.Err()
+}

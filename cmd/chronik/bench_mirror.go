@@ -1,0 +1,80 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"net/url"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/cmd/chronik/bench/mirror"
+	"chronik/internal/admin"
+	"chronik/internal/clientfile"
+	"chronik/internal/config"
+)
+
+const benchMirrorLong = "Measure a mirror: the speed of a first copy beside that of `chronik bench produce` with the " +
+	"same batches, and the time from the source's acknowledgement until a consumer has the record here.\n\n" +
+	"The command creates a topic in both clusters and fills it at full speed, so do not use a source in production. It " +
+	"deletes the topics and its mirror at the end. The source must need neither TLS nor a login."
+
+func newBenchMirror() *cobra.Command {
+	var here, source bootstrap
+	var out result
+	var load string
+	b := &mirror.Bench{Here: here.client, Retries: &retryReason{}}
+	b.Source = func(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
+		return source.client(context.WithValue(ctx, clientFileKey{}, (*clientfile.File)(nil)), opts...)
+	}
+	c := &cobra.Command{
+		Use: "mirror --from HOST:PORT", Short: "measure the speed and the delay of a mirror", Long: benchMirrorLong,
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			rate, err := config.ParseSize(strings.TrimSuffix(load, "/s"))
+			switch {
+			case err != nil:
+				return usagef("--load: %w", err)
+			case source.addrs == "":
+				return usagef("--from is missing: want addresses of the source's brokers")
+			case b.Seconds < 1 || b.Partitions < 1 || b.Bytes < 1 || b.Bytes > 128<<10:
+				return usagef("want --seconds and --partitions from 1 on, and --bytes from 1 to 131072")
+			}
+			b.Name, b.Load, b.Progress = "bench-mirror-"+strings.ToLower(rand.Text()[:8]), int64(rate), c.ErrOrStderr()
+			m, err := here.mirror(c.Context(), b.Name)
+			if err != nil {
+				return err
+			}
+			b.Create = func(ctx context.Context) error { return createForBench(ctx, m, source.addrs) }
+			b.Delete = func(ctx context.Context) error { return m.post(ctx, "delete", nil, &admin.MirrorChanged{}) }
+			r, err := b.Run(c.Context())
+			if err != nil {
+				return err
+			}
+			return out.print(c.OutOrStdout(), r, "produce here %.1f MB/s, first copy %.1f MB/s: %.2f times\n"+
+				"delay at %.1f MB/s: p50 %.2f ms, p99 %.2f ms", r.Produce/1e6, r.Copy/1e6, r.Ratio, r.Load/1e6,
+				r.P50Millis, r.P99Millis)
+		},
+	}
+	here.register(c)
+	out.register(c)
+	c.Flags().StringVar(&source.addrs, "from", "", "addresses of brokers of the source, host:port,host:port")
+	c.Flags().Int32Var(&b.Partitions, "partitions", 100, "partitions of the topic")
+	c.Flags().IntVar(&b.Seconds, "seconds", 10, "duration of each load")
+	c.Flags().IntVar(&b.Bytes, "bytes", 1024, "size of a record")
+	c.Flags().StringVar(&load, "load", "0",
+		"bytes a second while the delay is measured, such as 20MB; 0: half of the slower cluster's speed")
+	return c
+}
+
+// createForBench creates a mirror of the topic that has the mirror's name.
+func createForBench(ctx context.Context, m *mirrorOf, from string) error {
+	var plan admin.MirrorPlan
+	q := url.Values{"from": config.List(from), "topics": {m.name}, "groups": {""}, "max_rate": {"0"}}
+	if err := m.post(ctx, "", q, &plan); err != nil || plan.Done {
+		return err
+	}
+	return errors.Join(planError(&plan), errors.New(attemptsText(&plan)))
+}

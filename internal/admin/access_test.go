@@ -62,18 +62,20 @@ func TestRights(t *testing.T) {
 	}
 	s := NewServer(opt)
 	allowed := map[need]string{
-		anybody:   "none describe reader alter root",
-		describe:  "describe reader",
-		readTopic: "reader",
-		alter:     "alter",
-		superuser: "root",
+		anybody:       "none describe reader alter root",
+		describe:      "describe reader",
+		readTopic:     "reader",
+		alter:         "alter",
+		superuser:     "root",
+		administrator: "root", // rule M18
 	}
-	for _, route := range s.routes() {
+	for _, route := range append(s.routes(), s.mirrorRoutes()...) {
 		method, path, _ := strings.Cut(route.pattern, " ")
 		if strings.HasPrefix(path, "/debug/pprof/") {
 			path = "/debug/pprof/" // the others take their time
 		}
-		path = strings.NewReplacer("{node}", "3", "{user}", "u", "{topic}", "orders").Replace(path) + "?topic=orders"
+		path = strings.NewReplacer("{node}", "3", "{user}", "u", "{topic}", "orders", "{mirror}", "m").Replace(path)
+		path += "?topic=orders"
 		ask := func(user string, encrypted bool) int {
 			r := httptest.NewRequest(method, path, nil)
 			r.TLS = nil

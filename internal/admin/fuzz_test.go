@@ -32,6 +32,7 @@ func (f *fake) Replicas() Replicas             { return Replicas{} }
 func (f *fake) Health(context.Context) Health  { return Health{} }
 
 func (f *fake) Mirrors() (Mirrors, error)         { return nil, ErrUnavailable }
+func (f *fake) Audit(*wire.Client, string)        {}
 func (f *fake) Overview(context.Context) Overview { return Overview{} }
 
 func (f *fake) History(_ context.Context, since int64) History {

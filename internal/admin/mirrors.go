@@ -28,28 +28,36 @@ type Mirrors interface {
 	Verify(ctx context.Context, name, topic string) ([]Verified, error)
 }
 
-// mirrorRoutes are the routes below /v1/mirrors.
-func (s *Server) mirrorRoutes() []route {
-	with := func(answer func(*http.Request, Mirrors) (any, error)) http.HandlerFunc {
-		return func(w http.ResponseWriter, r *http.Request) {
-			m, err := s.opt.Source.Mirrors()
-			if err == nil && r.Method == http.MethodPost {
-				if err := m.Allows(userOf(r.Context())); err != nil {
-					http.Error(w, err.Error(), http.StatusForbidden)
-					return
-				}
-			}
-			var got any
-			if err == nil {
-				got, err = answer(r, m)
-			}
-			if err != nil {
-				writeError(w, err)
+// withMirrors returns a handler for a route below /v1/mirrors. It records changes in the audit log.
+func (s *Server) withMirrors(answer func(*http.Request, Mirrors) (any, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		m, err := s.opt.Source.Mirrors()
+		if err != nil {
+			writeError(w, err)
+			return
+		}
+		if r.Method == http.MethodPost {
+			if err := m.Allows(userOf(r.Context())); err != nil {
+				http.Error(w, err.Error(), http.StatusForbidden)
 				return
 			}
-			writeJSON(w, got)
 		}
+		got, err := answer(r, m)
+		if err != nil {
+			writeError(w, err)
+			return
+		}
+		_, changed := got.(MirrorChanged)
+		if plan, _ := got.(MirrorPlan); changed || plan.Done {
+			s.opt.Source.Audit(userOf(r.Context()), "POST "+r.URL.RequestURI())
+		}
+		writeJSON(w, got)
 	}
+}
+
+// mirrorRoutes are the routes below /v1/mirrors.
+func (s *Server) mirrorRoutes() []route {
+	with := s.withMirrors
 	return []route{
 		{"GET /v1/mirrors", describe, with(func(r *http.Request, m Mirrors) (any, error) {
 			return map[string]any{"mirrors": m.List(r.Context())}, nil

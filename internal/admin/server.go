@@ -110,6 +110,8 @@ type Source interface {
 	Compact(ctx context.Context, topic string, partition int32, wait bool) (Compactions, error)
 	// Mirrors returns the cluster's mirrors, or an error while the node starts.
 	Mirrors() (Mirrors, error)
+	// Audit records a request with which a client has changed something.
+	Audit(c *wire.Client, request string)
 }
 
 // Server serves a Source over HTTP.

@@ -86,6 +86,8 @@ func (v view) Mirrors() (admin.Mirrors, error) {
 	return nil, errStarting
 }
 
+func (v view) Audit(c *wire.Client, request string) { v.b.session().audit.Changed(c, request) }
+
 func (v view) Security() admin.Security { return v.b.session().clients.Security() }
 
 func (v view) Disconnect(ctx context.Context, user string) (admin.Disconnected, error) {

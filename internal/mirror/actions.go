@@ -127,8 +127,9 @@ func (o *operator) Promote(ctx context.Context, name string, req admin.MirrorAct
 		if c.State == metadata.Following {
 			c.State = metadata.Promoting
 		}
-		c.Promotion = metadata.Promotion{
-			Until: o.opt.Wall().Add(req.Timeout).UnixMilli(), AbortOpen: req.AbortOpen, CloseSource: req.CloseSource,
+		c.Promotion = metadata.Promotion{ // the wishes of an earlier command stay until they are carried out
+			Until:     o.opt.Wall().Add(req.Timeout).UnixMilli(),
+			AbortOpen: req.AbortOpen || c.Promotion.AbortOpen, CloseSource: req.CloseSource || c.Promotion.CloseSource,
 		}
 	}})
 	if err != nil {

@@ -218,6 +218,9 @@ func dialAll(ctx context.Context, src *source.Client, addrs []string, each bool,
 	answered := false
 	for i, r := range peers.Each(addrs, func(addr string) result {
 		conn, err := src.Dial(ctx, addr)
+		if err != nil && !strings.Contains(err.Error(), addr) {
+			err = fmt.Errorf("%s: %w", addr, err)
+		}
 		if err != nil {
 			return result{err: err}
 		}

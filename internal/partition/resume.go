@@ -35,6 +35,12 @@ func (s *StateMachine) resumes(h record.Batch, now int64) bool {
 	return h.BaseSequence() > 0 && forgotten && s.upgraded()
 }
 
+// Overtakes reports whether a batch is of an unknown producer, and another batch of it has come first.
+func (p *Partition) Overtakes(h record.Batch) bool {
+	known, _ := p.sm.recall(h.ProducerID(), p.sm.view.Load().maxTime)
+	return h.ProducerID() >= 0 && !known && !p.sm.arrivals.isFirst(h)
+}
+
 // recall reports whether a producer is known at now, and if not, whether it may have been forgotten.
 func (s *StateMachine) recall(id, now int64) (known, forgotten bool) {
 	s.producersMu.RLock()

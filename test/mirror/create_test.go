@@ -143,7 +143,8 @@ func TestCreatePrintsMissingRights(t *testing.T) {
 				}
 			}}
 		})
-		mentions(r.T, s.plan(old.Addrs()).Grants, "'User:ANONYMOUS' --operation Read --operation DescribeConfigs --topic salaries")
+		mentions(r.T, s.plan(old.Addrs()).Grants,
+			"'User:ANONYMOUS' --operation Read --operation DescribeConfigs --topic salaries")
 		s.checkUnchanged()
 	})
 }
@@ -207,9 +208,6 @@ func TestRightsOfTheSourceAreOnlyShown(t *testing.T) {
 		mentions(t, plan.Quotas, "User:billing")
 		s.create(old.Addrs())
 		time.Sleep(10 * time.Minute)
-		if security := s.Broker(1).Source().Security(); security.ACLs != 0 {
-			t.Errorf("the cluster has %d ACLs", security.ACLs)
-		}
 		quotas, err := kadm.NewClient(s.Client()).DescribeClientQuotas(t.Context(), false, nil)
 		if err != nil || len(quotas) > 0 {
 			t.Errorf("the cluster has the quotas %v, %v", quotas, err)

@@ -87,7 +87,7 @@ func writeMirror(t *testing.T, dir string) {
 			testkit.NoErr(t, inTxn.BeginTransaction())
 			testkit.NoErr(t, inTxn.ProduceSync(ctx, &kgo.Record{Topic: "copied", Value: []byte("open")}).FirstErr())
 		}
-		source.do(t, "group", "reset", group, "--topic", "copied", "--to", "1")
+		source.do(t, "group", "reset", group, "--topic", "copied", "--to", "1", "--create")
 		p.awaitOutput(t, fmt.Sprintf("0 here, %d in the source", i+1), "mirror", "status", "old")
 		if i == 0 {
 			p.do(t, "snapshot", "create")

@@ -1,0 +1,90 @@
+package secure
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"chronik/test/harness"
+)
+
+// TestMirrorOfASecuredCluster copies a cluster that needs TLS and a password (rules M18 and M19).
+func TestMirrorOfASecuredCluster(t *testing.T) {
+	t.Parallel()
+	logins := t.TempDir()
+	source := harness.Start(t, harness.Options{Nodes: 1, Secure: true})
+	c := harness.Start(t, harness.Options{Nodes: 1, Secure: true, Set: []string{"mirror.clients=" + logins}})
+	there, here, from := source.ClientFile(), c.ClientFile(), source.Bootstrap()[0]
+	must(t, source, there, "", "topic", "create", "salaries")
+	must(t, source, there, "1000\n", "produce", "salaries")
+	must(t, source, there, "", "acl", "add", "--user", "it's me", "--operation", "Read", "--topic", "sal", "--prefix")
+	create := []string{"mirror", "create", "old", "--from", from}
+	refused(t, c, "does it want TLS?", here, "", create...)
+
+	login, err := os.ReadFile(there)
+	if err != nil {
+		t.Fatal(err)
+	}
+	save := func(text string) {
+		if err := os.WriteFile(filepath.Join(logins, "old.properties"), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	save(strings.Replace(string(login), `password="`, `password="wrong`, 1))
+	refused(t, c, "the login of "+logins, here, "", create...)
+	save(string(login))
+
+	operator := filepath.Join(t.TempDir(), "operator.properties")
+	file := must(t, c, here, "", "user", "create", "operator", "--print", "java")
+	if err := os.WriteFile(operator, []byte(file), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	must(t, c, here, "", "acl", "add", "--user", "operator", "--operation", "All", "--cluster")
+	refused(t, c, "is no superuser", operator, "", create...)
+
+	const command = `chronik acl add --user 'it'\''s me' --operation Read --topic sal --prefix`
+	if out := must(t, c, here, "", append(create, "--dry-run")...); !strings.Contains(out, command) {
+		t.Errorf("the dry run lacks the source's ACL:\n%s", out)
+	}
+	must(t, c, here, "", create...)
+	c.Eventually(time.Minute, "the copy", func() error {
+		out, err := as(t, c, here, "", "consume", "salaries", "--from-beginning", "--exit-at-end")
+		if out != "1000\n" {
+			return fmt.Errorf("%q, %w", out, err)
+		}
+		return nil
+	})
+	if out := must(t, c, here, "", "acl", "list"); strings.Contains(out, "it's me") {
+		t.Errorf("the source's ACL holds here:\n%s", out)
+	}
+	must(t, c, operator, "", "mirror", "status", "old")
+	if log := c.Logs(); !strings.Contains(log, `principal=User:admin`) || !strings.Contains(log, "POST /v1/mirrors/old?") {
+		t.Errorf("the audit log lacks the new mirror:\n%s", log)
+	}
+}
+
+// Without logins at the admin address, a cluster with ACLs takes no mirror (rule M18).
+func TestMirrorNeedsASuperuser(t *testing.T) {
+	t.Parallel()
+	for accepts, text := range map[string]string{
+		"sasl_ssl": "Kafka clients need a login here", "plaintext+sasl_ssl": "only superusers may change mirrors",
+	} {
+		c := harness.Start(t, harness.Options{
+			Nodes: 1, Secure: true, Set: []string{"admin.security=none", "kafka.security=" + accepts},
+		})
+		resp, err := http.Post("http://"+c.Node(1).Admin+"/v1/mirrors/old?from="+c.Node(1).Kafka, "", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, err := io.ReadAll(resp.Body)
+		_ = resp.Body.Close()
+		if resp.StatusCode != http.StatusForbidden || !strings.Contains(string(body), text) {
+			t.Errorf("with %s: %s: %s, %v", accepts, resp.Status, body, err)
+		}
+	}
+}

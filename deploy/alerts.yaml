@@ -168,3 +168,26 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uploads nothing: the nodes do not use the same object store"
           action: "Set the same object_store.url on all nodes, see docs/operating.md#snapshots-in-an-object-store"
+
+      - alert: ChronikMirrorStopped
+        expr: chronik_mirror_stopped_partitions > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror {{ $labels.mirror }} has stopped copying partitions: {{ $labels.reason }}"
+          action: "'chronik mirror status' shows the topics, and the commands that go on."
+
+      - alert: ChronikMirrorBehind
+        expr: chronik_mirror_lag_seconds > 300
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has partitions of the mirror {{ $labels.mirror }} that are not in step"
+          action: "'chronik mirror status' shows the reason. A first copy and a pause cause this, too."
+
+      - alert: ChronikMirrorLateWrites
+        expr: max by (mirror) (chronik_mirror_late_records_total) > max by (mirror) (chronik_mirror_late_records_total offset 10m)
+        labels: {severity: warning}
+        annotations:
+          summary: "The source of the mirror {{ $labels.mirror }} gets writes for topics that have switched"
+          action: "Move that producer. 'chronik mirror status' shows how to read its records."

@@ -122,16 +122,18 @@ func (l *leaderships) misplaced(ctx context.Context, img *metadata.Image, leave 
 		st := r.Status()
 		to := nextLeader(img.Partition(r.Group()), l.node, leave, l.gone, func(id ident.ReplicaID) bool {
 			f := followerOf(st, id)
-			if f == nil || !leave && (l.away.connectedFor(f.Node) < settleAfter || l.sources.CutOff(r.Group(), f.Node)) {
-				return false
-			}
-			return check.unfit(st, *f) == ""
+			return f != nil && (leave || l.mayReturn(r.Group(), f.Node)) && check.unfit(st, *f) == ""
 		})
 		if to != 0 && st.Role == raftgroup.RoleLeader {
 			due = append(due, handOver{replica: r, term: st.Term, to: *followerOf(st, to)})
 		}
 	}
 	return due
+}
+
+// mayReturn reports whether a node may get the leadership of a group back.
+func (l *leaderships) mayReturn(group ident.GroupID, node ident.NodeID) bool {
+	return l.away.connectedFor(node) >= settleAfter && !l.sources.CutOff(group, node)
 }
 
 // preferredLeader returns the node that should lead the group.

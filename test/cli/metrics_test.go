@@ -51,7 +51,7 @@ func value(t *testing.T, c *harness.Cluster, series string) (float64, bool) {
 }
 
 // name matches chronik_<package>_<quantity>.
-var name = regexp.MustCompile(`^chronik_(auth|compaction|raftlog|raftgroup|broker|partition|snapshot|wire|group|transport|kafka|archive|txn|build)_[a-z0-9_]+$`)
+var name = regexp.MustCompile(`^chronik_(auth|compaction|raftlog|raftgroup|broker|partition|snapshot|wire|group|transport|kafka|archive|txn|build|mirror)_[a-z0-9_]+$`)
 
 // metrics checks the names of all metrics, the number of series, the values of the lags, and that docs/metrics.md is up
 // to date.
@@ -82,6 +82,7 @@ func metrics(t *testing.T, c *harness.Cluster) {
 		t.Fatal(err)
 	}
 	useCertificate(t, c, 3)
+	defer useMirror(t, c)()
 	all := ""
 	for id := 1; id <= 3; id++ {
 		text := scrape(t, c, id)
@@ -89,6 +90,24 @@ func metrics(t *testing.T, c *harness.Cluster) {
 		all += text // some series exist only on a coordinator or a leader
 	}
 	document(t, all)
+}
+
+// useMirror creates a mirror, because only nodes with one have its metrics. It returns the function that removes it.
+func useMirror(t *testing.T, c *harness.Cluster) func() {
+	t.Helper()
+	source := harness.Start(t, harness.Options{Nodes: 1})
+	source.CreateTopic("copied", 1)
+	must(t, c, "", "mirror", "create", "old", "--from", source.Bootstrap()[0], "--topics", "copied")
+	c.Eventually(30*time.Second, "the lag of the copy is reported", func() error {
+		if v, ok := value(t, c, `chronik_mirror_lag_records{mirror="old",partition="0",topic="copied"}`); !ok || v != 0 {
+			return fmt.Errorf("%v, %t; want 0", v, ok)
+		}
+		return nil
+	})
+	return func() {
+		must(t, c, "", "mirror", "delete", "old")
+		must(t, c, "", "topic", "delete", "copied")
+	}
 }
 
 // useCertificate restarts a node with a certificate, because only such nodes have metrics of certificates.

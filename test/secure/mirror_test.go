@@ -71,12 +71,14 @@ func TestMirrorOfASecuredCluster(t *testing.T) {
 // Without logins at the admin address, a cluster with ACLs takes no mirror (rule M18).
 func TestMirrorNeedsASuperuser(t *testing.T) {
 	t.Parallel()
+	c := harness.Start(t, harness.Options{Nodes: 1, Secure: true})
 	for accepts, text := range map[string]string{
 		"sasl_ssl": "Kafka clients need a login here", "plaintext+sasl_ssl": "only superusers may change mirrors",
 	} {
-		c := harness.Start(t, harness.Options{
-			Nodes: 1, Secure: true, Set: []string{"admin.security=none", "kafka.security=" + accepts},
-		})
+		c.Stop(1)
+		c.Set(1, "admin.security=open", "kafka.security="+accepts)
+		c.Restart(1)
+		c.Eventually(time.Minute, "the node is ready", func() error { return c.Ready(1) })
 		resp, err := http.Post("http://"+c.Node(1).Admin+"/v1/mirrors/old?from="+c.Node(1).Kafka, "", nil)
 		if err != nil {
 			t.Fatal(err)

@@ -221,7 +221,8 @@ func (p *proposal) proposePart() (next int64, err error) {
 	l.mu.Lock()
 	f.pending++
 	l.mu.Unlock()
-	if next, err = f.p.Mirror(p.Fetched, done); err != nil {
+	next, err = f.p.Mirror(p.Fetched, done)
+	if err != nil {
 		done(nil)
 	}
 	return next, err

@@ -186,7 +186,7 @@ groups:
           action: "'chronik mirror status' shows the reason. A first copy and a pause cause this, too."
 
       - alert: ChronikMirrorLateWrites
-        expr: max by (mirror) (chronik_mirror_late_records_total) > max by (mirror) (chronik_mirror_late_records_total offset 10m)
+        expr: increase(chronik_mirror_late_records_total[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "The source of the mirror {{ $labels.mirror }} gets writes for topics that have switched"

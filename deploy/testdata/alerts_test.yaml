@@ -151,3 +151,32 @@ tests:
             exp_annotations:
               summary: "The consumer group stuck lacks 16.1k records of t and does not catch up"
               action: "'chronik group describe stuck' shows its members. Start more consumers, or delete a group that is not used."
+
+  - name: a mirror that lags for a moment, one that has stopped, and a forgotten producer
+    interval: 1m
+    input_series:
+      - {series: 'chronik_mirror_lag_seconds{job="x",instance="a:1",mirror="old"}', values: 0x5 400 0x54}
+      - {series: 'chronik_mirror_stopped_partitions{job="x",instance="a:1",mirror="old",reason="deleted"}', values: 0x10 3x50}
+      - {series: 'chronik_mirror_stopped_partitions{job="x",instance="a:1",mirror="old",reason="damaged"}', values: 0x60}
+      - {series: 'chronik_mirror_late_records_total{job="x",instance="a:1",mirror="old"}', values: 0x20 7x40}
+    alert_rule_test:
+      - eval_time: 25m
+        alertname: ChronikMirrorBehind
+        exp_alerts: []
+      - eval_time: 25m
+        alertname: ChronikMirrorStopped
+        exp_alerts:
+          - exp_labels: {severity: warning, job: x, instance: "a:1", mirror: old, reason: deleted}
+            exp_annotations:
+              summary: "The mirror old has stopped copying partitions: deleted"
+              action: "'chronik mirror status' shows the topics, and the commands that go on."
+      - eval_time: 25m
+        alertname: ChronikMirrorLateWrites
+        exp_alerts:
+          - exp_labels: {severity: warning, job: x, instance: "a:1", mirror: old}
+            exp_annotations:
+              summary: "The source of the mirror old gets writes for topics that have switched"
+              action: "Move that producer. 'chronik mirror status' shows how to read its records."
+      - eval_time: 45m
+        alertname: ChronikMirrorLateWrites
+        exp_alerts: []

@@ -151,6 +151,14 @@ func (c *Cluster) node(id int) *node {
 // Addr returns the address of a broker for clients.
 func (c *Cluster) Addr(id int) string { c.tb.Helper(); return c.node(id).client }
 
+// ZooKeeper returns the address of ZooKeeper, for the tools of an old release. It is empty for the other releases.
+func (c *Cluster) ZooKeeper() string {
+	if !c.opts.Version.hasZooKeeper() {
+		return ""
+	}
+	return c.node(Controller).control
+}
+
 // Bootstrap returns the addresses of all brokers for clients, in the order of their ids.
 func (c *Cluster) Bootstrap() []string {
 	var addrs []string

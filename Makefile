@@ -47,7 +47,7 @@ docs: ## write the references of settings, commands and metrics anew
 	CHRONIK_TEST_UPDATE=1 CHRONIK_TEST_LONG=1 go test -count=1 -run TestLongCommands ./test/cli
 
 # The quickest come first.
-full: lint test console race long compat txn-peers kill crash sim chaos chaos-rounds txn limits balance transfer \
+full: lint test console race long compat txn-peers mirror kill crash sim chaos chaos-rounds txn limits balance transfer \
 	mutation demo-input start-time bench-guard nightly
 full: ## everything; takes hours
 
@@ -106,6 +106,13 @@ compat: ## clients in several languages (python3, java, mvn, npm; skips what is 
 
 txn-peers: ## the same requests to Apache Kafka get the same answers (java, mvn)
 	CHRONIK_TEST_KAFKA=1 go test -count=1 -p 1 -timeout 30m -v ./test/compat/peers ./test/harness/apache
+
+mirror: ## take over Apache Kafka 2.2, 3.9 and 4.4 and Chronik under load, with many clients (java, mvn, python3)
+	test/compat/run.sh --install java kafka-python confluent-kafka
+	CHRONIK_TEST_KAFKA=1 CHRONIK_TEST_LONG=1 go test -count=1 -timeout 60m -v ./test/mirror/takeover
+
+mirror-short: ## the commands of docs/migrating.md against Apache Kafka (java, mvn; skipped without them)
+	CHRONIK_TEST_KAFKA=1 go test -count=1 -timeout 20m -v -run '^TestManual$$' ./test/mirror/takeover
 
 s3: ## snapshots in a real S3 server program, versitygw
 	@bin=$$(mktemp -d); trap 'rm -rf "$$bin"' EXIT; GOBIN=$$bin go install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW) && \
@@ -170,5 +177,5 @@ release: ## static builds for linux on amd64 and arm64 with checksums, into dist
 	@deploy/release.sh
 
 .PHONY: build test lint fmt race long docs full kill chaos chaos-short chaos-rounds txn balance limits transfer \
-	demo-input start-time crash sim sim-ci sim-new compat txn-peers s3 console fuzz fuzz-logins fuzz-long fuzz-corpus \
+	demo-input start-time crash sim sim-ci sim-new compat txn-peers mirror mirror-short s3 console fuzz fuzz-logins fuzz-long fuzz-corpus \
 	mutation bench bench-guard bench-peers bench-txn bench-secure bench-snapshot scale help nightly release

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # The client matrix: each client produces and consumes numbered records against three
 # nodes. Installs the clients it needs; says plainly what it skips. Args: client names.
+# With --install before the names, it only installs them, for test/mirror/takeover.
 set -uo pipefail
 cd "$(dirname "$0")"
 here=$PWD
@@ -154,6 +155,10 @@ prepare kafkajs npm eval '[ -d node_modules/kafkajs ] || npm install --silent --
 prepare java mvn classes java dependency:copy@old
 prepare connect mvn classes connect
 prepare flink mvn classes flink
+if [ "${1:-}" = --install ]; then
+  for name in "${@:2}"; do prepared "$name"; done
+  exit 0
+fi
 (cd "$root" && go build -o bin/chronik ./cmd/chronik) || exit 1
 cluster clients "$base" --set topic.default_partitions=4 --set log.cleaner.backoff.ms=500 || exit 1
 

@@ -30,21 +30,26 @@ func Versions() []Version { return []Version{V2, V3, V4} }
 func (v Version) hasZooKeeper() bool { return v == V2 }
 
 // pom returns the Maven project whose dependencies are the class path. Kafka's own POM has no backend for its log.
-func (v Version) pom() string {
+func (v Version) pom(tools bool) string {
 	const log4j = "2.24.3"
 	var list strings.Builder
 	add := func(group, artifact, version, more string) {
 		fmt.Fprintf(&list, "<dependency><groupId>%s</groupId><artifactId>%s</artifactId>", group, artifact)
 		fmt.Fprintf(&list, "<version>%s</version>%s</dependency>\n", version, more)
 	}
-	if v.hasZooKeeper() {
+	switch {
+	case tools:
+		const withoutConnect = "<exclusions><exclusion><groupId>org.apache.kafka</groupId>" +
+			"<artifactId>connect-runtime</artifactId></exclusion></exclusions>"
+		add("org.apache.kafka", "kafka-tools", string(v), withoutConnect)
+	case v.hasZooKeeper():
 		add("org.apache.kafka", "kafka_2.12", string(v), "")
 		// Kafka names ZooKeeper 3.4.13, whose client cannot resolve addresses in Java 17. The dependencies of the
 		// newer one would add a second backend for the log.
 		const alone = "<exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>"
 		add("org.apache.zookeeper", "zookeeper", "3.5.9", alone)
 		add("org.apache.zookeeper", "zookeeper-jute", "3.5.9", alone)
-	} else {
+	default:
 		add("org.apache.kafka", "kafka_2.13", string(v), "")
 	}
 	for _, artifact := range []string{"log4j-core", "log4j-slf4j-impl", "log4j-1.2-api"} {
@@ -60,18 +65,30 @@ func (v Version) pom() string {
 // ClassPath returns the jars of a broker, for java -cp. It skips the test if java or mvn is missing.
 func ClassPath(tb testing.TB, v Version) string {
 	tb.Helper()
+	return fetch(tb, "kafka-"+string(v), v.pom(false))
+}
+
+// ToolsClassPath is ClassPath for the newest commands of operators, such as org.apache.kafka.tools.AclCommand.
+func ToolsClassPath(tb testing.TB) string {
+	tb.Helper()
+	return fetch(tb, "kafka-tools-"+string(Newest), Newest.pom(true))
+}
+
+// fetch returns the dependencies of a Maven project, which the cache has under a name.
+func fetch(tb testing.TB, name, project string) string {
+	tb.Helper()
 	for _, program := range []string{"java", "mvn"} {
 		if _, err := exec.LookPath(program); err != nil {
 			tb.Skipf("Apache Kafka needs java (17 or later) and mvn: %v", err)
 		}
 	}
-	dir := cached(tb, "kafka-"+string(v), func(part string) {
+	dir := cached(tb, name, func(part string) {
 		pom := filepath.Join(tb.TempDir(), "pom.xml")
-		testkit.NoErr(tb, os.WriteFile(pom, []byte(v.pom()), 0o644))
+		testkit.NoErr(tb, os.WriteFile(pom, []byte(project), 0o644))
 		out, err := command(tb.Context(), "mvn", "-q", "-B", "-f", pom, "dependency:copy-dependencies",
 			"-DincludeScope=runtime", "-DoutputDirectory="+part).CombinedOutput()
 		if err != nil {
-			tb.Fatalf("mvn cannot fetch Apache Kafka %s: %v: %s", v, err, out)
+			tb.Fatalf("mvn cannot fetch %s: %v: %s", name, err, out)
 		}
 	})
 	jars, err := filepath.Glob(filepath.Join(dir, "*.jar")) // sorted, because an archive of classes needs one order

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	saslplain "github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"chronik/internal/testkit"
 	"chronik/test/harness"
@@ -29,7 +30,11 @@ func startKafka(t *testing.T, o apache.Options) *kafka {
 	harness.Slot(t) // so that Kafka does not run while the test waits for its turn
 	o.Settings = map[string]string{"auto.create.topics.enable": "false"}
 	c := apache.Start(t, o)
-	return &kafka{newSite(t, c.Bootstrap()), c}
+	var login []kgo.Opt
+	if o.Users != nil {
+		login = append(login, kgo.SASL(saslplain.Auth{User: apache.Admin, Pass: apache.AdminPassword}.AsMechanism()))
+	}
+	return &kafka{newSite(t, c.Bootstrap(), login...), c}
 }
 
 func eachVersion(t *testing.T, f func(*testing.T, apache.Version)) {
@@ -120,8 +125,8 @@ func (k *kafka) electUncleanly(s *scene) {
 	testkit.NoErr(k.t, k.write("unclean", "old-", 30))
 	k.awaitInSync("unclean", 1, 2)
 	k.Kill(2)
-	k.awaitInSync("unclean", 1)
 	testkit.NoErr(k.t, k.write("unclean", "old-and-lost-", 30))
+	k.awaitInSync("unclean", 1)
 	s.catchUp("unclean")
 	s.progress()
 	k.Kill(1)
@@ -178,9 +183,14 @@ func (k *kafka) setQuota(clientID string, rate int) {
 		testkit.NoErr(k.t, err)
 		return
 	}
+	k.alterQuota("client-id", clientID, "consumer_byte_rate", float64(rate))
+}
+
+func (k *kafka) alterQuota(entity, name, limit string, value float64) {
+	k.t.Helper()
 	altered, err := k.admin.AlterClientQuotas(k.t.Context(), []kadm.AlterClientQuotaEntry{{
-		Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: &clientID}},
-		Ops:    []kadm.AlterClientQuotaOp{{Key: "consumer_byte_rate", Value: float64(rate)}},
+		Entity: kadm.ClientQuotaEntity{{Type: entity, Name: &name}},
+		Ops:    []kadm.AlterClientQuotaOp{{Key: limit, Value: value}},
 	}})
 	for _, a := range altered {
 		err = errors.Join(err, a.Err)

@@ -52,6 +52,8 @@ type Options struct {
 	// SeparateController runs one controller in its own process, so that leaders are elected however many brokers are
 	// dead. With ZooKeeper that is always so.
 	SeparateController bool
+	// Advertised is the host that the brokers name to clients, with their own ports. The test must lead it to them.
+	Advertised string
 }
 
 func (o Options) secure() bool { return o.Users != nil || o.Anonymous }

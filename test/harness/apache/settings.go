@@ -99,6 +99,10 @@ func (c *Cluster) addListeners(s map[string]string, n *node) {
 	if n.client != "" {
 		listeners = []string{"CLIENT://" + n.client, "INTERNAL://" + n.internal}
 		s["advertised.listeners"] = strings.Join(listeners, ",")
+		if host := c.opts.Advertised; host != "" {
+			_, port, _ := strings.Cut(n.client, ":")
+			s["advertised.listeners"] = "CLIENT://" + host + ":" + port + "," + listeners[1]
+		}
 	}
 	if n.control != "" {
 		listeners = append(listeners, "CONTROLLER://"+n.control)

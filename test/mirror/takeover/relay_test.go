@@ -1,6 +1,7 @@
 package takeover
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"sync"
@@ -10,13 +11,16 @@ import (
 )
 
 // throughRelay is the flag with which a mirror connects to a relay instead of the brokers.
-const throughRelay = "--resolve=127.0.0.1=127.0.0.2"
+const throughRelay = "--resolve=127.0.0.1=" + relayHost
 
-// relay stands between a mirror and its source. It has the brokers' ports at another loopback address.
+const relayHost = "127.0.0.2"
+
+// relay stands before a cluster. It has the brokers' ports at another loopback address.
 type relay struct {
-	mu   sync.Mutex
-	open context.Context // ends with the next cut
-	end  context.CancelFunc
+	mu      sync.Mutex
+	open    context.Context // ends with the next cut
+	end     context.CancelFunc
+	instead string // the address to which all ports lead; empty: the brokers
 }
 
 func startRelay(t *testing.T, addrs []string) *relay {
@@ -30,7 +34,7 @@ func startRelay(t *testing.T, addrs []string) *relay {
 	for _, addr := range addrs {
 		_, port, err := net.SplitHostPort(addr)
 		testkit.NoErr(t, err)
-		l, err := net.Listen("tcp", "127.0.0.2:"+port)
+		l, err := net.Listen("tcp", relayHost+":"+port)
 		testkit.NoErr(t, err)
 		t.Cleanup(func() { _ = l.Close() })
 		tasks.Go(func() {
@@ -46,6 +50,7 @@ func (r *relay) serve(client net.Conn, addr string) {
 	defer func() { _ = client.Close() }()
 	r.mu.Lock()
 	ctx, cancel := context.WithCancel(r.open)
+	addr = cmp.Or(r.instead, addr)
 	r.mu.Unlock()
 	defer cancel()
 	broker, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
@@ -68,6 +73,15 @@ func (r *relay) cut() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.end()
+}
+
+// redirect ends all connections, and leads new ones to another address.
+func (r *relay) redirect(addr string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.end()
+	r.instead = addr
+	r.open, r.end = context.WithCancel(context.Background())
 }
 
 func (r *relay) mend() {

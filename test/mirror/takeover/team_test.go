@@ -16,7 +16,9 @@ type team struct {
 	t      *testing.T
 	group  string
 	topics []string
-	stop   func()
+	// program consumes instead of franz-go, if it is not nil.
+	program program
+	stop    func()
 
 	mu   sync.Mutex
 	seen map[string]bool // values, because a failover gives offsets out again
@@ -36,6 +38,10 @@ func (m *team) start(at *site) {
 	m.commits = 0
 	floor := m.offsets()
 	m.stop = background(m.t, func(stopping context.Context) {
+		if m.program != nil {
+			m.runProgram(stopping, at, floor)
+			return
+		}
 		cl := at.client(kgo.ConsumerGroup(m.group), kgo.ConsumeTopics(m.topics...), kgo.DisableAutoCommit(),
 			kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.SessionTimeout(10*time.Second),
 			kgo.HeartbeatInterval(time.Second), kgo.RetryTimeout(5*time.Second))

@@ -43,6 +43,8 @@ type writer struct {
 	name  string
 	topic string
 	kind  kind
+	// program produces instead of franz-go, if it is not nil.
+	program program
 	// stop waits for all answers, and crash does not.
 	stop, crash func()
 
@@ -67,9 +69,12 @@ func (w *writer) start(at *site) {
 	alive, kill := context.WithCancel(w.t.Context())
 	w.stop = background(w.t, func(stopping context.Context) {
 		defer kill()
-		if w.kind == transactional {
+		switch {
+		case w.program != nil:
+			w.runProgram(stopping, at)
+		case w.kind == transactional:
 			w.transactUntil(stopping, alive, at)
-		} else {
+		default:
 			w.produceUntil(stopping, alive, at)
 		}
 	})
@@ -89,12 +94,17 @@ func move(to *site, writers ...*writer) {
 
 func (w *writer) value(number int) string { return fmt.Sprintf("%s %d", w.name, number) }
 
+// next adds a record to the ledger, and returns its number.
+func (w *writer) next() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.ledger = append(w.ledger, entry{offset: -1})
+	return len(w.ledger) - 1
+}
+
 // send produces the next record. Its entry gets the fate if the cluster answers it.
 func (w *writer) send(ctx context.Context, cl *kgo.Client, answered fate) {
-	w.mu.Lock()
-	number := len(w.ledger)
-	w.ledger = append(w.ledger, entry{offset: -1})
-	w.mu.Unlock()
+	number := w.next()
 	r := &kgo.Record{Topic: w.topic, Value: []byte(w.value(number))}
 	if w.kind == keyed {
 		r.Key = fmt.Append(nil, "key-", number*number%23)

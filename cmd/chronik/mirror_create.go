@@ -134,7 +134,8 @@ func planText(plan *admin.MirrorPlan, dry bool) string {
 	}
 	printSkipped(&w, plan.Skipped)
 	if len(plan.Grants) > 0 {
-		fmt.Fprintf(&w, "\n# Rights that the mirror's user lacks in the source\n%s\n", strings.Join(plan.Grants, "\n"))
+		w.WriteString("\n# The mirror's user lacks these rights in the source. For a login, add --command-config.\n")
+		fmt.Fprintln(&w, strings.Join(plan.Grants, "\n"))
 	}
 	printRights(&w, plan)
 	what := fmt.Sprintf("%s with %s from %s", counted(len(plan.Topics), "topic"), counted(partitions, "partition"),
@@ -142,6 +143,7 @@ func planText(plan *admin.MirrorPlan, dry bool) string {
 	switch {
 	case plan.Done:
 		fmt.Fprintf(&w, "created mirror %s: it copies %s\n", plan.Mirror, what)
+		fmt.Fprintf(&w, "'chronik mirror status %s' shows how far it is\n", plan.Mirror)
 	case len(plan.Errors) == 0:
 		fmt.Fprintf(&w, "\nmirror %s would copy %s\n", plan.Mirror, what)
 	}
@@ -167,9 +169,12 @@ func printRights(w io.Writer, plan *admin.MirrorPlan) {
 		fmt.Fprintln(w, "\n# The ACLs of the source. Those for '*' and for prefixes also hold for other topics here.")
 		fmt.Fprintf(w, "# Their users need 'chronik user create': %s\n", orDash(names))
 	}
+	var commands []string
 	for _, a := range plan.ACLs {
-		fmt.Fprintln(w, aclCommand(a))
+		commands = append(commands, aclCommand(a)+"\n")
 	}
+	slices.Sort(commands) // those of one user stand together
+	fmt.Fprint(w, strings.Join(commands, ""))
 	if len(plan.Quotas) > 0 {
 		fmt.Fprintln(w, "\n# The quotas of the source")
 	}

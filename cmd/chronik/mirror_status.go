@@ -85,7 +85,7 @@ func printMirror(w io.Writer, m *admin.Mirror, wide bool) error {
 	for i := range m.Topics {
 		partitions += m.Topics[i].Partitions
 	}
-	fmt.Fprintf(w, "%s  %s  %s  %s, %s  %s/s%s\n", m.Name, strings.Join(m.From, ","), orDash(m.Software),
+	fmt.Fprintf(w, "%s  %s  %s, %s  %s/s%s\n", m.Name, strings.TrimSpace(strings.Join(m.From, ",")+"  "+m.Software),
 		counted(len(m.Topics), "topic"), counted(partitions, "partition"), size(int64(m.BytesPerSecond)),
 		either(m.Forward, "  forwarding", ""))
 	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
@@ -148,7 +148,7 @@ func topicNote(m *admin.Mirror, t *admin.MirrorTopic) string {
 			either(t.SecondsLeft >= 1, ", "+shortTime(t.SecondsLeft)+" left", ""))
 	}
 	if t.Problem != "" {
-		notes = append(notes, t.Problem)
+		notes = append(notes, either(t.Reason != "", t.Reason+": ", "")+t.Problem)
 	}
 	if t.Reason != "" {
 		notes = append(notes, cmp.Or(stopAdvice[t.Reason], "'mirror recopy' or 'mirror failover' go on"))

@@ -43,6 +43,7 @@ func TestManual(t *testing.T) {
 	m.next("1. Let Chronik log in")
 	m.grantAsPrinted(old, k)
 	m.next("1. Let Chronik log in")
+	old.awaitPlan(k, "chronik quota set")
 	if plan := m.next("2. Look", "would copy 2 topics"); strings.Contains(plan, "warning") {
 		t.Error("the rights of the manual are not enough")
 	}
@@ -109,8 +110,17 @@ func (m *manual) grantAsPrinted(old *mirror, k *kafka) {
 		m.t.Fatalf("the plan of a user without rights: %v\n%s", err, out)
 	}
 	m.run(grant + " --command-config kafka-admin.properties")
-	eventually(m.t, "the printed rights are enough", func() error { // Kafka applies ACLs after its answer
-		_, err := old.try("create", "--from", k.bootstrap(), "--dry-run")
+	old.awaitPlan(k, "would copy 1 topic")
+}
+
+// awaitPlan waits until new rights show in a plan. Kafka's brokers learn ACLs only after the answer.
+func (m *mirror) awaitPlan(k *kafka, want string) {
+	m.t.Helper()
+	eventually(m.t, "the plan has "+want, func() error {
+		out, err := m.try("create", "--from", k.bootstrap(), "--dry-run")
+		if err == nil && !strings.Contains(out, want) {
+			return errors.New(out)
+		}
 		return err
 	})
 }

@@ -101,11 +101,8 @@ func encodeFollow(nowMs int64, group string, cs []committed, giveBack bool) []by
 
 // follow applies an entry of kindFollow.
 func (s *state) follow(group string, cs []committed, giveBack bool) error {
-	if g := s.group(group); g != nil {
-		inUse := g.pending > 0 || g.meta != nil && len(g.meta.Members) > 0
-		if inUse || !g.followed && !giveBack {
-			return ErrHere
-		}
+	if g := s.group(group); g != nil && (g.inUse() || !g.followed && !giveBack) {
+		return ErrHere
 	}
 	for i := range cs {
 		if cs[i].offset.Offset < 0 {
@@ -117,10 +114,10 @@ func (s *state) follow(group string, cs []committed, giveBack bool) error {
 	return nil
 }
 
-// markFollowed notes that the offsets of a consumer group are those of the source. It reports whether there are any.
+// markFollowed notes that the offsets of a consumer group are the source's. It reports whether that is possible.
 func (s *state) markFollowed(group string) bool {
 	old := s.group(group)
-	if old == nil || old.offsets == 0 {
+	if old == nil || old.offsets == 0 || old.inUse() {
 		return false
 	}
 	g := *old

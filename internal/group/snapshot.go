@@ -250,7 +250,7 @@ func (s *state) readFollowed(r *reader) {
 		at = r.Offset()
 		id := r.str("followed group")
 		if i > 0 && id <= last || !s.markFollowed(id) {
-			r.Fail(at, "the followed group %q is out of order, or has no offsets", id)
+			r.Fail(at, "the followed group %q is out of order, has no offsets, or is in use", id)
 		}
 		last = id
 	}

@@ -36,6 +36,9 @@ type groupState struct {
 	followed bool
 }
 
+// inUse reports whether the consumer group has members or an open transaction.
+func (g *groupState) inUse() bool { return g.pending > 0 || g.meta != nil && len(g.meta.Members) > 0 }
+
 func (g *groupState) protocolType() string {
 	if g.meta == nil {
 		return ""

@@ -40,15 +40,15 @@ func drawOffsets(t *rapid.T) []committed {
 
 // refused reports whether the entry was decoded, but the state did not allow it.
 func refused(err error) bool {
-	return errors.Is(err, errKept) || errors.Is(err, errEnded) || errors.Is(err, errOtherOpen) ||
-		errors.Is(err, errOldGeneration)
+	return slices.ContainsFunc([]error{errKept, errEnded, errOtherOpen, errOldGeneration, ErrHere},
+		func(refusal error) bool { return errors.Is(err, refusal) })
 }
 
 func drawEntry(t *rapid.T, version uint64) []byte {
 	now := rapid.Int64Range(0, 1000).Draw(t, "now")
 	group := rapid.SampledFrom([]string{"", "g", "gg", "h\x00"}).Draw(t, "group")
 	topic := rapid.SampledFrom([]string{"", "t", "tt"})
-	switch rapid.IntRange(0, 9).Draw(t, "kind") {
+	switch rapid.IntRange(0, 11).Draw(t, "kind") {
 	case 0, 1:
 		return encodeCommit(now, group, drawOffsets(t))
 	case 2:
@@ -97,9 +97,11 @@ func drawEntry(t *rapid.T, version uint64) []byte {
 		return encodeMarkers(now, ms)
 	case 8:
 		return encodeForget(now, []forgotten{{rapid.Int64Range(0, 2).Draw(t, "producer"), drawTicket(t).Number}})
+	case 9, 10:
+		return encodeFollow(now, group, drawOffsets(t), rapid.Bool().Draw(t, "give back"))
 	default:
 		// a newer one halts the replica
-		head := []byte{shard.EntryVersion, rapid.ByteRange(0, byte(kindForget)).Draw(t, "noise's kind")}
+		head := []byte{shard.EntryVersion, rapid.ByteRange(0, byte(kindFollow)).Draw(t, "noise's kind")}
 		return append(head, rapid.SliceOfN(rapid.Byte(), 0, 20).Draw(t, "noise")...)
 	}
 }
@@ -165,6 +167,9 @@ func checkState(t interface{ Fatalf(string, ...any) }, st *state) {
 		if counts[id] != g.offsets || pending[id] != g.pending || g.offsets+g.pending == 0 && g.meta == nil {
 			t.Fatalf("group %q counts %d offsets and %d pending ones, has %d and %d, metadata %v", id, g.offsets,
 				g.pending, counts[id], pending[id], g.meta)
+		}
+		if g.followed && (g.offsets == 0 || g.inUse()) {
+			t.Fatalf("group %q follows a source: %+v", id, g)
 		}
 		delete(counts, id)
 		delete(pending, id)
@@ -322,6 +327,7 @@ func FuzzReadState(f *testing.F) {
 	f.Add(stateBytes(f, st))
 	f.Add(stateBytes(f, newState()))
 	f.Add(stateBytes(f, withTransactions(f)))
+	f.Add([]byte(keptFollowedState))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()
 		st, err := readState(b)
@@ -343,6 +349,8 @@ func FuzzApply(f *testing.F) {
 	f.Add(encodePutGroup(1, &Group{ID: "g", Version: 1, Members: []Member{{ID: "m", InstanceID: str("i")}}}))
 	f.Add(encodeCommit(1, "g", []committed{{topic: "t"}, {topic: "t", partition: 1}}))
 	f.Add(encodeDeleteGroup(1, "g", true))
+	f.Add([]byte(keptFollowEntry))
+	f.Add(encodeFollow(1, "g", []committed{{topic: "t", offset: Offset{Offset: -1}}}, true))
 	for _, b := range txnEntries() {
 		f.Add(b)
 	}

@@ -72,6 +72,9 @@ func (m *Mirrors) AwaitArrival(ctx context.Context, req *kmsg.JoinGroupRequest) 
 	until, topics := time.Now().Add(hold), group.Subscribed(req)
 	for _, mirror := range mirrors {
 		for mirror.SelectsGroup(req.Group) && !m.mayJoin(ctx, mirror, req.Group, topics) {
+			if m.opt.coordinator(m.opt.Metadata.Image(), req.Group) == nil {
+				return kerr.NotCoordinator
+			}
 			if time.Now().After(until) || !task.Sleep(ctx, arrivalPause) {
 				return kerr.CoordinatorLoadInProgress
 			}
@@ -84,7 +87,8 @@ func (m *Mirrors) mayJoin(ctx context.Context, mirror *metadata.Mirror, id strin
 	if l := m.link(mirror.Name); l != nil {
 		return l.groups.mayJoin(ctx, id, topics)
 	}
-	return m.opt.Metadata.Image().Mirror(mirror.Name) == nil // else its link starts in a moment
+	copied := func(t *metadata.Topic) bool { return slices.Contains(topics, t.Name) }
+	return !slices.ContainsFunc(m.opt.Metadata.Image().Copies(mirror.Name), copied) // its link starts in a moment
 }
 
 // mayJoin reports whether a consumer with this subscription may join now. It stores the source's last offsets first.
@@ -98,13 +102,13 @@ func (g *groups) mayJoin(ctx context.Context, id string, subscribed []string) bo
 	}
 	subscribed = slices.DeleteFunc(slices.Clone(subscribed), func(topic string) bool {
 		c := g.copyOf(img, topic)
-		return c == nil || c.State == metadata.FailedOver
+		return c == nil || c.State == metadata.FailedOver || p.Here && !c.Live()
 	})
 	switch {
 	case len(subscribed) == 0 || p.Members > 0:
 		return true
-	case p.c == nil || !ok: // the coordinator refuses the request, unless it has just loaded its state
-		return g.link.opt.coordinator(img, id) == nil
+	case !ok:
+		return false
 	}
 	var a *arrival
 	g.notes(id, func(n *groupNotes) {
@@ -181,8 +185,7 @@ func (g *groups) takeOffsets(ctx context.Context, p local, there *source.Group, 
 			return fmt.Sprintf("its offsets are not stored yet: %v", err)
 		}
 	}
-	p, _ = g.position(img, p.id)
-	g.notes(p.id, func(n *groupNotes) { n.written = max(n.written, newestCommit(p.Offsets)) })
+	g.noteFollowed(img, p.id)
 	return ""
 }
 

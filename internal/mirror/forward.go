@@ -30,6 +30,7 @@ const (
 type flight struct {
 	*write
 	f     *follower
+	by    senderKey
 	began time.Time
 	// before is the end of the copy when the write came.
 	before int64
@@ -60,38 +61,64 @@ func (l *link) forward(w *write) bool {
 		l.mu.Unlock()
 		return false
 	}
-	sent := f != nil && f.lane != nil && f.inStep(time.Now()) && l.enqueue(f, w)
+	err := l.enqueue(f, w)
 	l.mu.Unlock()
-	if !sent {
-		w.fail(repeat("the copy of %s is not in step with its source", w.mp.Name()))
+	if err != nil {
+		w.fail(err)
 	}
 	return true
 }
 
-// enqueue hands a write to the sender of its producer (rule M12). The lock is held.
-func (l *link) enqueue(f *follower, w *write) bool {
+// enqueue hands a write to the sender of its producer (rule M12). f may be nil. The lock is held.
+func (l *link) enqueue(f *follower, w *write) error {
+	if f == nil || f.lane == nil || !f.inStep(time.Now()) {
+		return repeat("the copy of %s is not in step with its source", w.mp.Name())
+	}
 	key := senderKey{f.leader.Addr, uint64(f.mp.Group) % sendersPerBroker}
 	if id := w.batch.ProducerID(); id >= 0 {
 		key.number = uint64(id) % sendersPerBroker
+	}
+	if err := f.checkOrder(w, key); err != nil {
+		return err
 	}
 	s := l.senders[key]
 	if s == nil {
 		s = &sender{senderKey: key, link: l, wake: make(chan struct{}, 1)}
 		if !l.start(s.run) {
-			return false
+			return repeat("the mirror %s is stopping", l.name)
 		}
 		l.senders[key] = s
 	}
 	if w.batch.TimestampType() == record.LogAppendTime { // the source sets its own time
 		record.SetCreateTime(w.batch.Bytes(), w.batch.FirstTimestamp())
 	}
-	fl := &flight{write: w, f: f, began: time.Now(), before: f.next}
+	fl := &flight{write: w, f: f, by: key, began: time.Now(), before: f.next}
 	f.flights, s.queue = append(f.flights, fl), append(s.queue, fl)
 	select {
 	case s.wake <- struct{}{}:
 	default:
 	}
-	return true
+	return nil
+}
+
+// checkOrder returns an error if a write could overtake an earlier one of its producer. The source would not notice
+// that: it takes any sequence from a producer that it does not know.
+func (f *follower) checkOrder(w *write, by senderKey) error {
+	id := w.batch.ProducerID()
+	overtakes := w.p.Overtakes(w.batch) && w.batch.BaseSequence() > 0
+	for _, earlier := range f.flights {
+		if id < 0 || earlier.batch.ProducerID() != id {
+			continue
+		}
+		if earlier.by != by && earlier.storedAt.IsZero() {
+			return repeat("the batch before is on its way to another broker of the source")
+		}
+		overtakes = false // the write fails if the earlier one does
+	}
+	if overtakes {
+		return fmt.Errorf("%w: the source has not taken the producer's first batch", partition.ErrOutOfOrderSequence)
+	}
+	return nil
 }
 
 // run sends requests until the sender has had no write for a while.
@@ -261,6 +288,7 @@ func (l *link) awaitCopies(stored []*flight) {
 		}
 		select {
 		case <-progress:
+		case <-time.After(passEvery): // the end of a leadership is no progress
 		case <-over.C:
 			late = true
 		case <-l.ctx.Done():
@@ -345,7 +373,10 @@ func (f *follower) land(fl *flight) {
 // DeleteRecords removes records of a mirror in its source, if the mirror forwards writes. The copy follows by itself.
 func (m *Mirrors) DeleteRecords(ctx context.Context, t *metadata.Topic, number int32, before int64) (int64, error) {
 	l := m.link(t.Copy.Mirror)
-	if l == nil || !l.settings().Forward {
+	switch {
+	case t.Copy.State == metadata.Switching: // the copy might not follow any more
+		return -1, repeat("the switch of %s is under way", t.Name)
+	case l == nil || !l.settings().Forward || !copies(t.Copy):
 		return -1, t.Mirrored()
 	}
 	start, err := l.src.DeleteRecords(ctx, source.Key{Topic: t.Name, Partition: number}, before)

@@ -41,6 +41,8 @@ type groupNotes struct {
 	onlyThereSince time.Time
 	// written is the time of the newest commit here that need not be written back, ms.
 	written int64
+	// shared has the last offset of each partition that both sides have had. A higher one there is newer.
+	shared map[source.Key]int64
 	// problem is the error of the last look at it, and writeFailure that of the last commit in the source.
 	problem, writeFailure error
 	arrival
@@ -57,7 +59,7 @@ func (g *groups) notes(id string, f func(*groupNotes)) {
 	n := g.of[id]
 	if n == nil {
 		// An older commit was written back by the coordinator before, and the source may have moved on since.
-		n = &groupNotes{written: g.link.opt.Wall().Add(-giveBackAfter).UnixMilli()}
+		n = &groupNotes{written: g.link.opt.Wall().Add(-giveBackAfter).UnixMilli(), shared: map[source.Key]int64{}}
 		g.of[id] = n
 	}
 	f(n)
@@ -127,11 +129,10 @@ func (g *groups) run(ctx context.Context) {
 	var followed time.Time
 	for range task.Every(ctx, writeBackEvery) {
 		img := g.link.opt.Metadata.Image()
-		stored := g.stored(img)
-		g.writeBack(ctx, img, stored)
+		g.writeBack(ctx, img)
 		if time.Since(followed) >= followEvery {
-			g.keepAlive(ctx, img, stored)
-			if g.followAll(ctx, stored) {
+			g.keepAlive(ctx, img)
+			if g.followAll(ctx) {
 				followed = time.Now()
 			}
 		}
@@ -139,15 +140,15 @@ func (g *groups) run(ctx context.Context) {
 }
 
 // keepAlive stores followed offsets again before they expire here (rule M16).
-func (g *groups) keepAlive(ctx context.Context, img *metadata.Image, stored []local) {
-	opt := g.link.opt
+func (g *groups) keepAlive(ctx context.Context, img *metadata.Image) {
+	opt, seen := g.link.opt, time.Now()
 	before := opt.Wall().Add(-min(opt.OffsetsRetention/4, 24*time.Hour)).UnixMilli()
-	for _, p := range stored {
+	for _, p := range g.stored(img) {
 		old := slices.DeleteFunc(slices.Clone(p.Offsets), func(o group.PartitionOffset) bool {
 			return o.CommitMs > before || !g.copyOf(img, o.Topic).Live()
 		})
 		if !p.Here && len(old) > 0 {
-			g.store(ctx, p, old, false, time.Now())
+			g.store(ctx, p, old, false, seen)
 		}
 	}
 }
@@ -167,7 +168,7 @@ func (g *groups) store(ctx context.Context, p local, offsets []group.PartitionOf
 }
 
 // followAll looks at all consumer groups of the source. It returns false if the next look should come soon.
-func (g *groups) followAll(ctx context.Context, stored []local) bool {
+func (g *groups) followAll(ctx context.Context) bool {
 	l, img := g.link, g.link.opt.Metadata.Image()
 	mirror := l.settings()
 	if len(mirror.Groups) == 0 || !slices.ContainsFunc(img.Copies(l.name), followsOffsets) {
@@ -180,7 +181,7 @@ func (g *groups) followAll(ctx context.Context, stored []local) bool {
 	if len(ids) == 0 && err != nil {
 		return true
 	}
-	for _, p := range stored { // those that the source has deleted lose their offsets
+	for _, p := range g.stored(img) { // those that the source has deleted lose their offsets
 		ids[p.id] = true
 	}
 	img = l.opt.Metadata.Image()
@@ -262,6 +263,7 @@ func (g *groups) follow(
 	if changes := g.changes(img, p, there, ends); len(changes) > 0 || giveBack {
 		g.store(ctx, p, changes, giveBack, seen)
 	}
+	g.noteFollowed(img, id)
 }
 
 func newestCommit(offsets []group.PartitionOffset) (ms int64) {

@@ -24,25 +24,13 @@ const (
 	recordEvery = 5 * time.Second
 )
 
-// watchSwitches takes the topics through their states.
-func (s *steward) watchSwitches(ctx context.Context) {
-	var looked, closed time.Time
+// poll calls step while this node is the steward: often if step reports work, and after changes of the metadata.
+func (s *steward) poll(ctx context.Context, step func() (busy bool)) {
 	for {
 		changed := s.link.opt.Metadata.Changed()
 		pause := passEvery
-		if s.leads() {
-			switching := len(s.topics(underWay)) > 0
-			if switching || time.Since(looked) >= recordEvery && s.dueToRecord() {
-				looked = time.Now()
-				s.advance(ctx)
-			}
-			if switching {
-				pause, closed = switchEvery, time.Time{}
-			}
-			if time.Since(closed) >= lateEvery {
-				closed = time.Now()
-				s.closeSources(ctx)
-			}
+		if s.leads() && step() {
+			pause = switchEvery
 		}
 		select {
 		case <-ctx.Done():
@@ -54,10 +42,33 @@ func (s *steward) watchSwitches(ctx context.Context) {
 	}
 }
 
-// underWay reports whether a switch has begun and is not complete.
-func underWay(c *metadata.Copy) bool {
-	return c.State == metadata.Promoting || c.State == metadata.Switching ||
-		c.State == metadata.FailedOver && len(c.Ends) == 0
+// watchPromotions lets topics switch when they are ready.
+func (s *steward) watchPromotions(ctx context.Context) {
+	s.poll(ctx, func() bool {
+		names := s.topics(func(c *metadata.Copy) bool { return c.State == metadata.Promoting })
+		if len(names) > 0 {
+			s.decide(ctx, names)
+		}
+		return len(names) > 0
+	})
+}
+
+// watchCopies records the progress of the partitions. It never asks the source, so a failover does not wait for it.
+func (s *steward) watchCopies(ctx context.Context) {
+	var looked time.Time
+	s.poll(ctx, func() bool {
+		busy := len(s.topics(ending)) > 0
+		if busy || time.Since(looked) >= recordEvery && s.dueToRecord() {
+			looked = time.Now()
+			s.record(ctx)
+		}
+		return busy
+	})
+}
+
+// ending reports whether the leaders end their mirrors, and the metadata does not know yet that all have.
+func ending(c *metadata.Copy) bool {
+	return c.State == metadata.Switching || c.State == metadata.FailedOver && len(c.Ends) == 0
 }
 
 // dueToRecord reports whether the metadata should learn that a topic is in step.
@@ -75,40 +86,54 @@ func (s *steward) staleInStep(t *metadata.Topic) bool {
 	return !t.Copy.Complete || set.Compact && age > tombstoneTime(set.DeleteRetentionMs)/4
 }
 
-// advance commits the next state of each topic that has reached one.
-func (s *steward) advance(ctx context.Context) {
+// commit changes those of the named topics that still are as in img. The reports about the others are too old.
+func (s *steward) commit(
+	ctx context.Context, img *metadata.Image, names []string, edit func(*metadata.Topic, *metadata.CopyChange) bool,
+) {
 	l := s.link
-	img, now := l.opt.Metadata.Image(), l.opt.Wall()
-	all := s.operator.gather(ctx, l.name, false)
-	var names, ready []string
-	for _, t := range img.Copies(l.name) {
-		names = append(names, t.Name)
-		if t.Copy.State == metadata.Promoting && len(obstacles(t, all.partitions(t))) == 0 {
-			ready = append(ready, t.Name)
-		}
-	}
-	configs, hindrance := s.lastLook(ctx, ready)
 	_, err := l.opt.change(ctx, l.name, names, func(t *metadata.Topic, c *metadata.CopyChange) bool {
-		if old := img.Topic(t.Name); old == nil || old.Revision() != t.Revision() {
-			return false // the reports are older than this state
-		}
-		parts := all.partitions(t)
-		switch {
-		case t.Copy.State == metadata.Promoting && configs[t.Name] != nil:
-			c.Copy.State, c.Configs = metadata.Switching, configs[t.Name]
-		case t.Copy.State == metadata.Promoting && now.UnixMilli() >= t.Copy.Promotion.Until:
-			why := append(obstacles(t, parts), hindrance[t.Name]...)
-			c.Copy.State, c.Copy.Promotion = metadata.Following, metadata.Promotion{Failure: strings.Join(why, "; ")}
-		case t.Copy.State != metadata.Promoting && underWay(t.Copy):
-			return complete(&c.Copy, parts)
-		default:
-			return s.staleInStep(t) && recordInStep(&c.Copy, parts, now)
-		}
-		return true
+		old := img.Topic(t.Name)
+		return old != nil && old.Revision() == t.Revision() && edit(t, c)
 	})
 	if err != nil && ctx.Err() == nil {
 		l.log.Warn("states of mirrored topics not committed yet", "err", err)
 	}
+}
+
+// decide commits Switching for the topics that are ready, and Following for those whose time is over.
+func (s *steward) decide(ctx context.Context, names []string) {
+	img, now := s.link.opt.Metadata.Image(), s.link.opt.Wall()
+	all := s.operator.gather(ctx, s.link.name, false)
+	ready := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		t := img.Topic(name)
+		return t == nil || t.Copy == nil || len(obstacles(t, all.partitions(t))) > 0
+	})
+	configs, hindrance := s.lastLook(ctx, ready)
+	s.commit(ctx, img, names, func(t *metadata.Topic, c *metadata.CopyChange) bool {
+		switch {
+		case t.Copy.State != metadata.Promoting:
+			return false
+		case configs[t.Name] != nil:
+			c.Copy.State, c.Configs = metadata.Switching, configs[t.Name]
+			return true
+		}
+		why := append(obstacles(t, all.partitions(t)), hindrance[t.Name]...)
+		c.Copy.State, c.Copy.Promotion = metadata.Following, metadata.Promotion{Failure: strings.Join(why, "; ")}
+		return now.UnixMilli() >= t.Copy.Promotion.Until
+	})
+}
+
+// record commits which topics have switched, and which are in step.
+func (s *steward) record(ctx context.Context) {
+	img, now := s.link.opt.Metadata.Image(), s.link.opt.Wall()
+	all := s.operator.gather(ctx, s.link.name, false)
+	names := s.topics(func(c *metadata.Copy) bool { return ending(c) || copies(c) })
+	s.commit(ctx, img, names, func(t *metadata.Topic, c *metadata.CopyChange) bool {
+		if ending(t.Copy) {
+			return complete(&c.Copy, all.partitions(t))
+		}
+		return s.staleInStep(t) && recordInStep(&c.Copy, all.partitions(t), now)
+	})
 }
 
 // lastLook takes the source's last changes of topics that are ready to switch. It returns the settings of those that

@@ -41,8 +41,10 @@ func (s *steward) leads() bool {
 	return s.link.opt.Leaders.Get(ident.MetaGroup).Node == s.link.opt.Node
 }
 
-// run asks the source on one goroutine and switches on another, because a failover must not wait for the source.
-func (s *steward) run(ctx context.Context) { task.Run(ctx, s.watchSource, s.watchSwitches) }
+// run has a goroutine for each kind of work, so that a slow answer of the source delays no other kind.
+func (s *steward) run(ctx context.Context) {
+	task.Run(ctx, s.watchSource, s.watchPromotions, s.watchCopies, s.watchClosing)
+}
 
 func (s *steward) watchSource(ctx context.Context) {
 	var topics, settings, late time.Time // of the last questions
@@ -216,14 +218,29 @@ func (s *steward) report(img *metadata.Image) *stewardReport {
 	return r
 }
 
-// closeSources makes the source refuse writes to the promoted topics for which the operator has asked for it.
-func (s *steward) closeSources(ctx context.Context) {
-	names := s.topics(func(c *metadata.Copy) bool { return c.State == metadata.Promoted && c.Promotion.CloseSource })
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// watchClosing closes promoted topics in the source, if the operator has asked for it.
+func (s *steward) watchClosing(ctx context.Context) {
+	var tried []string
+	var triedAt time.Time
+	s.poll(ctx, func() bool {
+		names := s.topics(func(c *metadata.Copy) bool {
+			return c.State == metadata.Promoted && c.Promotion.CloseSource
+		})
+		if !slices.Equal(names, tried) || time.Since(triedAt) >= lateEvery {
+			tried, triedAt = names, time.Now()
+			s.closeSources(ctx, names)
+		}
+		return false
+	})
+}
+
+// closeSources makes the source refuse writes to topics.
+func (s *steward) closeSources(ctx context.Context, names []string) {
+	asking, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	errs := map[string]error{}
 	for _, name := range names {
-		errs[name] = s.link.src.Set(ctx, name, "max.message.bytes", "1")
+		errs[name] = s.link.src.Set(asking, name, "max.message.bytes", "1")
 	}
 	_, err := s.link.opt.change(ctx, s.link.name, names, func(t *metadata.Topic, c *metadata.CopyChange) bool {
 		c.Copy.Promotion.CloseSource = false

@@ -3,6 +3,8 @@ package mirror
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -17,27 +19,70 @@ import (
 const writeBackEvery = 5 * time.Second
 
 // writeBack commits the new offsets of this cluster's consumer groups in the source.
-func (g *groups) writeBack(ctx context.Context, img *metadata.Image, stored []local) {
+func (g *groups) writeBack(ctx context.Context, img *metadata.Image) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	for _, p := range stored {
-		offsets := g.unwritten(img, p)
-		if len(offsets) == 0 {
-			continue
+	read := g.link.opt.Wall()
+	due := slices.DeleteFunc(g.stored(img), func(p local) bool { return len(g.unwritten(img, p)) == 0 })
+	for some := range slices.Chunk(due, groupsAtOnce) {
+		var ids []string
+		for _, p := range some {
+			ids = append(ids, p.id)
 		}
-		// Entries of the same millisecond may still come, so the newest one is written again.
-		newest := min(newestCommit(p.Offsets), g.link.opt.Wall().UnixMilli()-1)
-		err := g.link.src.Commit(ctx, p.id, offsets)
-		if hasMembers(err) { // they have newer offsets
-			err = nil
+		there := g.link.src.Describe(ctx, ids)
+		for _, p := range some {
+			err := g.commitThere(ctx, p.id, g.unwritten(img, p), there[p.id])
+			g.notes(p.id, func(n *groupNotes) {
+				n.writeFailure = err
+				if err == nil { // entries of the same millisecond may still come, so these count as unwritten
+					n.written = max(n.written, min(newestCommit(p.Offsets), read.UnixMilli()-1))
+				}
+			})
 		}
-		g.notes(p.id, func(n *groupNotes) {
-			n.writeFailure = err
-			if err == nil {
-				n.written = max(n.written, newest)
-			}
-		})
 	}
+}
+
+// commitThere commits offsets in the source. It leaves out those that a team that has returned has passed there.
+func (g *groups) commitThere(
+	ctx context.Context, id string, offsets map[source.Key]source.Committed, there *source.Group,
+) error {
+	if there.Err != nil || there.Members > 0 {
+		return there.Err
+	}
+	g.notes(id, func(n *groupNotes) {
+		maps.DeleteFunc(offsets, func(key source.Key, ours source.Committed) bool {
+			theirs, has := there.Offsets[key]
+			return has && theirs.Offset > ours.Offset && theirs.Offset != n.shared[key]
+		})
+	})
+	if len(offsets) == 0 {
+		return nil
+	}
+	switch err := g.link.src.Commit(ctx, id, offsets); {
+	case hasMembers(err): // they have just come
+		return nil
+	case err != nil:
+		return err
+	}
+	g.notes(id, func(n *groupNotes) {
+		for key, o := range offsets {
+			n.shared[key] = o.Offset
+		}
+	})
+	return nil
+}
+
+// noteFollowed notes that the offsets of a consumer group are those of the source, unless it belongs here.
+func (g *groups) noteFollowed(img *metadata.Image, id string) {
+	p, ok := g.position(img, id)
+	if !ok || p.Here {
+		return
+	}
+	g.notes(id, func(n *groupNotes) {
+		for _, o := range p.Offsets {
+			n.shared[source.Key{Topic: o.Topic, Partition: o.Partition}] = o.Offset.Offset
+		}
+	})
 }
 
 // unwritten returns the offsets that were committed here, and that the source has not got yet.

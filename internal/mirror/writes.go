@@ -51,6 +51,7 @@ const (
 	hold
 	forward
 	refuse
+	redirect
 )
 
 // gates decides about the writes of clients, and has those that wait for a switch.
@@ -73,7 +74,9 @@ func (g *gates) wayOf(w *write) (way, *metadata.Topic) {
 	t := img.Topic(w.mp.Topic)
 	leads, _ := w.p.Leader()
 	switch {
-	case t == nil || !leads || w.p.MirrorEnded(): // the partition answers
+	case t == nil || !leads:
+		return redirect, t
+	case w.p.MirrorEnded():
 		return appendHere, t
 	case !t.Copy.Live() && !w.p.IsMirror():
 		return appendHere, t
@@ -98,7 +101,7 @@ func (g *gates) Append(
 		done(failed(partition.ErrNotLeader, -1))
 		return false
 	}
-	if way, t := g.wayOf(w); (way == appendHere || way == refuse) && !g.hasQueue(mp.Group) {
+	if way, t := g.wayOf(w); way != hold && way != forward && !g.hasQueue(mp.Group) {
 		g.pass(w, way, t)
 		return false
 	}
@@ -152,6 +155,8 @@ func (g *gates) pass(w *write, way way, t *metadata.Topic) bool {
 		w.p.Append(w.batch.Bytes(), w.opt, w.done)
 	case refuse:
 		w.fail(t.Mirrored())
+	case redirect:
+		w.fail(partition.ErrNotLeader)
 	case forward:
 		if l := g.link(t.Copy.Mirror); l != nil {
 			return l.forward(w)

@@ -170,8 +170,8 @@ func printFailover(w io.Writer, topics []admin.MirrorTopic) {
 		}
 	}
 	_ = table(w, []string{"TOPIC", "PARTITION", "COPIED TO", "SOURCE END", "SEEN", "MISSING"}, rows) // w is in memory
-	fmt.Fprintf(w, "failed over %s; %s known to be missing, and all that the source got after it was last seen\n",
-		counted(switched, "topic"), either(missing == 1, "1 offset is", fmt.Sprint(missing, " offsets are")))
+	fmt.Fprintf(w, "failed over %s; known to be missing: %s\n", counted(switched, "topic"), counted(missing, "offset"))
+	fmt.Fprintln(w, "records that the source got after it was last seen are missing, too")
 }
 
 const mirrorVerifyLong = "Read topics in both clusters and compare each record: offset, key, value, headers, " +

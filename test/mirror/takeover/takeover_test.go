@@ -28,6 +28,8 @@ type scene struct {
 	early, late []*writer
 	// The scouts move before the promotion, and the settlers after it.
 	scouts, settlers *team
+	// firstOffsets are those of the settlers before the mirror existed.
+	firstOffsets map[part]int64
 }
 
 // loaded are the topics of the writers.
@@ -63,6 +65,7 @@ func newScene(t *testing.T, source *site) *scene {
 		}
 		return errors.New("it has no gap")
 	})
+	s.firstOffsets = s.settlers.offsets()
 	s.run("create", "--from", source.bootstrap(), throughRelay)
 	s.await(admin.CopyMirroring)
 	return s
@@ -229,8 +232,7 @@ func (s *scene) takeOver() {
 func (s *scene) failOver(killSource func()) map[part]int64 {
 	s.t.Helper()
 	s.scouts.move(s.site)
-	followed := s.settlers.offsets()
-	s.settlers.awaitOffsets(s.site, followed)
+	s.settlers.awaitOffsets(s.site, s.firstOffsets)
 	s.relay.cut()
 	s.progress()
 	killSource()
@@ -240,7 +242,7 @@ func (s *scene) failOver(killSource func()) map[part]int64 {
 	}
 	s.settlers.stop()
 	var result struct{ Topics []admin.MirrorTopic }
-	out, err := s.try("failover", "--all", "-o", "json")
+	out, err := s.try("failover", "--all", "--json")
 	testkit.NoErr(s.t, errors.Join(err, json.Unmarshal([]byte(out), &result)))
 	ends := map[part]int64{}
 	for _, topic := range result.Topics {
@@ -255,7 +257,7 @@ func (s *scene) failOver(killSource func()) map[part]int64 {
 		w.start(s.site)
 	}
 	s.progress()
-	s.settlers.floor = followed
+	s.settlers.floor = s.firstOffsets
 	s.settlers.move(s.site)
 	return ends
 }

@@ -128,7 +128,11 @@ func (m *Mirrors) Ahead(mp *metadata.Partition, offset int64) (bool, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f := l.followers[mp.Group]
-	return f == nil || offset <= f.end || !f.ahead.refuted(offset), nil
+	if f == nil || offset <= f.end {
+		return true, nil
+	}
+	// An old answer of the source was one for another consumer.
+	return !f.ahead.refuted(offset) || time.Since(latest(f.heardAt, f.ahead.at)) > inStepWithin, nil
 }
 
 const (

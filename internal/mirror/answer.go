@@ -24,7 +24,7 @@ type marks struct {
 	// reachedAt is the last time whose records are all proposed. goal is the source's end at the later time goalAt.
 	reachedAt, goalAt time.Time
 	goal              int64
-	// emptyAt is the last time at which the copy had no records.
+	// emptyAt is the last time at which the copy had no records from the source's log start on.
 	emptyAt time.Time
 	rate    meter // of offsets
 }
@@ -64,7 +64,7 @@ type proposal struct {
 func (f *follower) answered(a *source.Answer, h heard) (proposal, bool) {
 	switch {
 	case errors.Is(a.Err, kerr.OffsetOutOfRange):
-		f.outOfRange = true
+		f.outOfRange, f.sameLog = true, false // a topic without an id may be another one, and grow past this offset
 	case a.Err != nil:
 		f.fail(a.Err)
 	}
@@ -73,25 +73,26 @@ func (f *follower) answered(a *source.Answer, h heard) (proposal, bool) {
 	}
 	f.noteWrites(a, h.asked)
 	f.start, f.end, f.heardAt = max(f.start, a.Start), a.High, h.asked
-	if f.pending == 0 && f.p.LogStartOffset() >= f.next {
+	if f.empty() {
 		f.emptyAt = h.asked
 	}
 	p := proposal{f, partition.Fetched{From: f.next, Start: f.start, Batches: a.Batches}}
 	p.InStep = f.inStep(h.asked) || f.topic.Copy.Complete
+	metAt := h.asked
 	switch from := f.ask().Offset; {
 	case h.full && len(a.Batches) > 0: // the source's log start may free space
 		p.Batches = nil
 		f.wait(errors.New("the disk of the leader is full"))
 		f.notBefore = time.Now().Add(time.Second)
 	case len(a.Batches) == 0 && from < a.High:
-		p.GapTo = f.gap.stalled(h, f.set.Compact)
+		p.GapTo, metAt = f.gap.stalled(h, f.set.Compact)
 	default:
 		f.gap = gapSearch{}
 		if len(a.Batches) == 0 {
 			f.trouble = trouble{}
 		}
 	}
-	if f.set.Compact && (p.GapTo > 0 || hasGap(p.Batches, f.ask().Offset)) && !f.mayCrossGap(h) {
+	if f.set.Compact && (p.GapTo > 0 || hasGap(p.Batches, f.ask().Offset)) && !f.mayCrossGap(h, metAt) {
 		return proposal{}, false
 	}
 	if len(p.Batches) == 0 && p.GapTo == 0 && p.Start <= f.p.LogStartOffset() {
@@ -101,6 +102,9 @@ func (f *follower) answered(a *source.Answer, h heard) (proposal, bool) {
 	f.pending++ // until propose has set next
 	return p, true
 }
+
+// empty reports whether the copy has no records, or will lose them all when it follows the source's log start.
+func (f *follower) empty() bool { return max(f.p.LogStartOffset(), f.start) >= f.next }
 
 // advance notes that the log will end at next.
 func (f *follower) advance(next int64) {
@@ -145,12 +149,17 @@ func tombstoneTime(retentionMs int64) time.Duration {
 	return max(time.Duration(min(retentionMs, 1<<40))*time.Millisecond, shortestRetention)
 }
 
-// mayCrossGap reports whether the records that the source has removed can have been of no use here (rule M6).
-func (f *follower) mayCrossGap(h heard) bool {
+// mayCrossGap reports whether the records that the source has removed can have been of no use here (rule M6). They were
+// missing at the time metAt.
+func (f *follower) mayCrossGap(h heard, metAt time.Time) bool {
+	if f.empty() {
+		return true // no key and no open transaction of the copy stays
+	}
 	behind := f.link.opt.Wall().Sub(time.UnixMilli(f.topic.Copy.InStepAt))
 	if safe := latest(f.reachedAt, f.emptyAt); !safe.IsZero() {
 		behind = min(behind, time.Since(safe))
 	}
+	behind -= time.Since(metAt)
 	if kept := tombstoneTime(f.set.DeleteRetentionMs); behind > kept {
 		f.halt(tooOld, fmt.Sprintf("partition %d was not in step for %v, and the source keeps tombstones for %v: "+
 			"deleted keys could stay here", f.key.Partition, behind.Round(time.Second), kept))
@@ -206,7 +215,8 @@ func (p *proposal) proposePart() (next int64, err error) {
 	f, l := p.f, p.f.link
 	bytes := int64(0)
 	for h := range wholeBatches(p.Batches) {
-		if bytes += int64(h.Size()); bytes >= partition.MirroredBytes {
+		bytes += int64(h.Size())
+		if bytes >= partition.MirroredBytes {
 			break
 		}
 	}
@@ -264,16 +274,17 @@ type gapSearch struct {
 }
 
 // stalled notes a fetch without the missing records. It returns the end of the gap if that is certain, else 0.
-func (g *gapSearch) stalled(h heard, compacted bool) int64 {
+// metAt is the time from which the records were missing.
+func (g *gapSearch) stalled(h heard, compacted bool) (end int64, metAt time.Time) {
 	if g.certain {
-		end := g.end
+		end, metAt = g.end, g.emptySince
 		*g = gapSearch{}
-		return end
+		return end, metAt
 	}
 	if compacted && h.roomLeft && g.probeAt.IsZero() {
 		g.probeAt = h.asked.Add(probeEvery)
 	}
-	return 0
+	return 0, h.asked
 }
 
 func (g *gapSearch) due(now time.Time) bool { return !g.probeAt.IsZero() && !now.Before(g.probeAt) }

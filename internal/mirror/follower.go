@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -168,6 +169,9 @@ func (f *follower) locate(t *source.Topic) {
 			"here", f.key.Partition, t.Leaders[f.key.Partition].Epoch, f.p.LastEpoch()))
 	default:
 		leader = t.Leaders[f.key.Partition]
+		if f.trouble.Reason == deleted || f.trouble.Reason == replaced {
+			f.trouble = trouble{} // another broker had old metadata
+		}
 	}
 	if leader != f.leader {
 		f.leader, f.sameLog, f.gap = leader, false, gapSearch{}
@@ -255,6 +259,7 @@ func (f *follower) plan(r *round, now time.Time) {
 		r.wait = 0 // the answer decides about its lane
 	}
 	r.fetch.add(f)
+	r.firstCopies = r.firstCopies || f.firstCopy()
 }
 
 // planSwitch ends the mirror when it has all records of the source. It reports whether no further fetch is needed.
@@ -278,18 +283,37 @@ func (f *follower) planSwitch(now time.Time) (done bool) {
 
 func (f *follower) openTransaction() bool { return f.p.Stats().OpenTxns > 0 }
 
-// divergence returns the first offset at which the copy has a record that the source lacks; -1 if there is none. end is
-// the source's answer for the last epoch of the copy.
-func divergence(p *partition.Partition, end source.Offset) int64 {
+// divergence returns the first offset at which the copy and the source differ; -1 if there is none. end is the source's
+// answer for the last epoch of the copy. It gets the error if a further question fails.
+func divergence(ctx context.Context, c *source.Conn, p *partition.Partition, ask source.Ask, end *source.Offset) int64 {
 	if end.Err != nil || end.Offset < 0 {
 		return -1
 	}
 	_, own := p.EpochEndOffset(end.Epoch)
 	from := max(min(end.Offset, own), p.LogStartOffset())
-	if from >= p.HighWatermark() || !p.HasRecords(from) { // a gap has no epoch of its own
+	if from >= p.HighWatermark() {
 		return -1
 	}
-	return from
+	if p.HasRecords(from) {
+		return from
+	}
+	// The copy ends with a gap, which has no epoch of its own. The source must not have records there.
+	ask.Offset = from
+	got, err := source.FetchOne(ctx, c, ask, source.Limits{Bytes: 1, PartitionBytes: 1})
+	if err != nil {
+		end.Err = err
+		return -1
+	}
+	a := &got.Answers[0]
+	if !a.Known {
+		end.Err = cmp.Or(a.Err, errors.New("the mirror's user is above its quota"))
+	}
+	for h := range wholeBatches(a.Batches) {
+		if h.NumRecords() > 0 && h.BaseOffset() >= from && h.BaseOffset() < p.HighWatermark() {
+			return from
+		}
+	}
+	return -1
 }
 
 // compared takes the result of a comparison of the logs (rule M4). last is the epoch of the copy's last batch.

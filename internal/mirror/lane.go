@@ -122,10 +122,11 @@ func (j *jobs) add(f *follower) {
 type round struct {
 	compare, bounds, probe, fetch jobs
 	wait                          time.Duration // of the fetch
+	firstCopies                   bool          // the fetch has some
 }
 
 func (r *round) reset() {
-	r.wait = fetchWait
+	r.wait, r.firstCopies = fetchWait, false
 	for _, j := range []*jobs{&r.compare, &r.bounds, &r.probe, &r.fetch} {
 		clear(j.of)
 		j.of, j.asks = j.of[:0], j.asks[:0]
@@ -253,7 +254,7 @@ func (ln *lane) compare(ctx context.Context) error {
 	}
 	from := make([]int64, len(j.of))
 	for i, job := range j.of {
-		from[i] = divergence(job.p, ends[i])
+		from[i] = divergence(ctx, ln.conn, job.p, j.asks[i], &ends[i])
 	}
 	ln.each(j, func(i int, f *follower) { f.compared(last[i], ends[i], from[i]) })
 	return nil
@@ -305,7 +306,7 @@ func (ln *lane) fetch(ctx context.Context) error {
 	}
 	lim := source.Limits{Wait: ln.round.wait, Bytes: fetchBytes, PartitionBytes: partitionBytes}
 	rate := l.firstCopyRate()
-	if rate > 0 && ln.behind {
+	if rate > 0 && ln.round.firstCopies {
 		lim.Bytes = int32(min(max(rate/4, 1), fetchBytes))
 	}
 	asked := time.Now()

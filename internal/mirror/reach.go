@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"chronik/internal/ident"
@@ -17,8 +18,8 @@ import (
 const (
 	// cutOffAfter is how long a node fails to reach a broker before it asks the others.
 	cutOffAfter = 15 * time.Second
-	// cutOffFor is how long such a node does not get the leaderships back.
-	cutOffFor = 5 * time.Minute
+	// cutOffFor is how long such a node does not get the leaderships back after its last question.
+	cutOffFor = 2 * time.Minute
 )
 
 // methodReach asks a node whether it reaches the source. The asking node does not.
@@ -70,11 +71,23 @@ func (m *Mirrors) CutOff(group ident.GroupID, node ident.NodeID) bool {
 	return false
 }
 
-// watchReach hands over the partitions whose source this node has not reached for a while.
+// watchReach hands over the partitions whose source this node has not reached for a while. It goes on asking the
+// other nodes until it reaches the source again, so that the leaderships stay away.
 func (l *link) watchReach(ctx context.Context) {
+	onlyOthers := map[string]bool{} // the addresses that other nodes reach, and this one does not
 	for range task.Every(ctx, cutOffAfter/3) {
-		for addr, groups := range l.unreached() {
-			l.handOver(ctx, addr, groups)
+		all := l.unreached()
+		for addr := range onlyOthers {
+			if _, leads := all[addr]; !leads && l.reach(ctx, addr) != nil {
+				all[addr] = nil
+			}
+		}
+		clear(onlyOthers)
+		for addr, groups := range all {
+			if reaching := l.nodesThatReach(ctx, addr); len(reaching) > 0 {
+				onlyOthers[addr] = true
+				l.handOver(addr, groups, reaching)
+			}
 		}
 	}
 }
@@ -95,22 +108,28 @@ func (l *link) unreached() map[string][]ident.GroupID {
 	return all
 }
 
-func (l *link) handOver(ctx context.Context, addr string, groups []ident.GroupID) {
-	img := l.opt.Metadata.Image()
-	nodes := peers.Nodes(img, l.opt.Node)
-	reaches := map[ident.NodeID]bool{}
-	for i, ok := range peers.Each(nodes, func(node ident.NodeID) bool {
-		if node == l.opt.Node {
-			return false
-		}
+// nodesThatReach asks the other nodes to connect to an address, and returns those that can.
+func (l *link) nodesThatReach(ctx context.Context, addr string) (reaching []ident.NodeID) {
+	others := slices.DeleteFunc(peers.Nodes(l.opt.Metadata.Image(), l.opt.Node), func(node ident.NodeID) bool {
+		return node == l.opt.Node
+	})
+	errs := peers.Each(others, func(node ident.NodeID) error {
 		_, err := methodReach.Call(ctx, l.opt.Peers.Within(askTimeout), node, reachRequest{l.name, addr})
-		return err == nil
-	}) {
-		reaches[nodes[i]] = ok
+		return err
+	})
+	for i, err := range errs {
+		if err == nil {
+			reaching = append(reaching, others[i])
+		}
 	}
+	return reaching
+}
+
+func (l *link) handOver(addr string, groups []ident.GroupID, reaching []ident.NodeID) {
+	img := l.opt.Metadata.Image()
 	moved := 0
 	for _, group := range groups {
-		if r, to := l.opt.Host.Replica(group), voterOn(img.Partition(group), reaches); r != nil && to != 0 {
+		if r, to := l.opt.Host.Replica(group), voterOn(img.Partition(group), reaching); r != nil && to != 0 {
 			r.TransferLeadership(to)
 			moved++
 		}
@@ -121,12 +140,12 @@ func (l *link) handOver(ctx context.Context, addr string, groups []ident.GroupID
 }
 
 // voterOn returns the first voter of a group on one of the nodes; 0 if there is none.
-func voterOn(mp *metadata.Partition, nodes map[ident.NodeID]bool) ident.ReplicaID {
+func voterOn(mp *metadata.Partition, nodes []ident.NodeID) ident.ReplicaID {
 	if mp == nil {
 		return 0
 	}
 	for _, r := range mp.Replicas {
-		if r.Voter() && !r.Lost && nodes[r.Node] {
+		if r.Voter() && !r.Lost && slices.Contains(nodes, r.Node) {
 			return r.ID
 		}
 	}

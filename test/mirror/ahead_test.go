@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,26 +21,27 @@ import (
 // fetchAt fetches three times, as a consumer does that gets no records, and returns the first error.
 func (x *pair) fetchAt(offset int64) error {
 	x.t.Helper()
+	return cmp.Or(x.fetchOnce(offset, 1000), x.fetchOnce(offset, 1000), x.fetchOnce(offset, 1000))
+}
+
+func (x *pair) fetchOnce(offset int64, waitMs int32) error {
+	x.t.Helper()
 	asked := kmsg.NewFetchRequestTopicPartition()
 	asked.FetchOffset, asked.PartitionMaxBytes = offset, 1<<20
-	for range 3 {
-		resp, err := x.Request(x.leaderNode(), &kmsg.FetchRequest{
-			Version: 12, ReplicaID: -1, MaxWaitMillis: 1000, MinBytes: 1, MaxBytes: 1 << 20, SessionEpoch: -1,
-			Topics: []kmsg.FetchRequestTopic{{Topic: "orders", Partitions: []kmsg.FetchRequestTopicPartition{asked}}},
-		})
-		must(x.t, err)
-		if code := resp.(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode; code != 0 {
-			return kerr.ErrorForCode(code)
-		}
-	}
-	return nil
+	resp, err := x.Request(x.leaderNode(), &kmsg.FetchRequest{
+		Version: 12, ReplicaID: -1, MaxWaitMillis: waitMs, MinBytes: 1, MaxBytes: 1 << 20, SessionEpoch: -1,
+		Topics: []kmsg.FetchRequestTopic{{Topic: "orders", Partitions: []kmsg.FetchRequestTopicPartition{asked}}},
+	})
+	must(x.t, err)
+	return kerr.ErrorForCode(resp.(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode)
 }
 
 func (x *pair) epochEnd(epoch int32) int64 {
 	x.t.Helper()
 	asked := []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: -1, LeaderEpoch: epoch}}
 	resp, err := x.Request(x.leaderNode(), &kmsg.OffsetForLeaderEpochRequest{
-		Version: 3, ReplicaID: -1, Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: "orders", Partitions: asked}},
+		Version: 3, ReplicaID: -1,
+		Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: "orders", Partitions: asked}},
 	})
 	must(x.t, err)
 	answer := resp.(*kmsg.OffsetForLeaderEpochResponse).Topics[0].Partitions[0]
@@ -55,8 +57,13 @@ func TestSourceDecidesAboutOffsetsBeyondTheCopy(t *testing.T) {
 		if err := x.fetchAt(6); !errors.Is(err, kerr.OffsetOutOfRange) {
 			x.t.Fatalf("a fetch beyond the source: %v", err)
 		}
+		time.Sleep(time.Second)
+		must(x.t, x.fetchOnce(50, 0)) // this consumer does not come back for the answer
+		time.Sleep(2 * time.Second)
 		x.r.Net.Cut(x.Host(1), x.old.Addrs()...)
 		must(x.t, x.fetchAt(100))
+		time.Sleep(time.Minute)
+		must(x.t, x.fetchAt(50))
 		x.endsAt(3)
 	})
 }
@@ -83,7 +90,9 @@ func TestSourceDecidesWhereTheLastEpochsEnd(t *testing.T) {
 
 func TestConsumerThatWasAheadSkipsNothingAfterAFailover(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
-		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) { pairOptions{nodes: nodes}.run(t, failOverBehindAConsumer) })
+		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
+			pairOptions{nodes: nodes}.run(t, failOverBehindAConsumer)
+		})
 	}
 }
 

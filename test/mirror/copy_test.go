@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -97,9 +98,10 @@ func TestNewTopicsAndSettingsFollow(t *testing.T) {
 		}
 		x.old.Topic("orders").Set("max.message.bytes", "5000")
 		time.Sleep(6 * time.Minute)
-		resp, err := x.Request(1, &kmsg.DescribeConfigsRequest{Version: 2, Resources: []kmsg.DescribeConfigsRequestResource{
+		asked := []kmsg.DescribeConfigsRequestResource{
 			{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "orders"},
-		}})
+		}
+		resp, err := x.Request(1, &kmsg.DescribeConfigsRequest{Version: 2, Resources: asked})
 		must(x.t, err)
 		want := map[string]string{
 			"retention.ms": "1234567", "max.message.bytes": "5000", "leader.replication.throttled.replicas": "",
@@ -168,6 +170,19 @@ func TestCopyNeedsNoFetchSession(t *testing.T) {
 	})
 }
 
+// lastIndexes returns the last index of each Raft log of orders on node 1.
+func (x *pair) lastIndexes() (all []uint64) {
+	var got admin.Replicas
+	must(x.t, x.Get(1, "/v1/replicas", &got))
+	for _, r := range got.Replicas {
+		if r.Topic == "orders" {
+			all = append(all, r.LastIndex)
+		}
+	}
+	slices.Sort(all)
+	return all
+}
+
 func TestQuietPartitionsCostLittle(t *testing.T) {
 	pairOptions{before: func(x *pair) { x.old.Topic("orders").AddPartitions(19) }}.run(t, func(x *pair) {
 		time.Sleep(15 * time.Second)
@@ -179,7 +194,11 @@ func TestQuietPartitionsCostLittle(t *testing.T) {
 			}
 			return model.Action{}
 		})
+		before := x.lastIndexes()
 		time.Sleep(time.Minute)
+		if after := x.lastIndexes(); len(before) < 20 || !slices.Equal(before, after) {
+			x.t.Fatalf("the logs of the groups ended at %v, and end at %v", before, after)
+		}
 		if fetches.Load() == 0 || fetches.Load() > 125 || named.Load() > 0 {
 			x.t.Fatalf("%d fetches in a minute have named %d topics", fetches.Load(), named.Load())
 		}

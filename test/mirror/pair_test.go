@@ -147,6 +147,7 @@ func (x *pair) waitsFor(problem string) {
 // eachFlavour runs a test with and without topic ids.
 func eachFlavour(t *testing.T, test func(x *pair)) {
 	for name, flavour := range map[string]model.Flavour{"Kafka 4": model.Kafka4, "Kafka 2.2": model.Kafka22} {
-		t.Run(name, func(t *testing.T) { pairOptions{source: model.Options{Brokers: 3, Flavour: flavour}}.run(t, test) })
+		o := pairOptions{source: model.Options{Brokers: 3, Flavour: flavour}}
+		t.Run(name, func(t *testing.T) { o.run(t, test) })
 	}
 }

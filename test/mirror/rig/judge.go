@@ -217,12 +217,17 @@ func Compare(source, copied Log, lenient ...Leniency) error {
 		switch {
 		case !inCopy && !(compacted && got.mayLack(w, want)):
 			return fmt.Errorf("offset %d is missing in the copy: %s", offset, describe(w))
+		case !inSource && compacted && g.Transactional && offset >= copied.Stable:
+			continue // the abort of its transaction may not have arrived yet
 		case !inSource && !(compacted && want.mayLack(g, got)):
 			return fmt.Errorf("offset %d is only in the copy: %s", offset, describe(g))
 		case !inCopy || !inSource:
 			continue
 		case compacted:
 			g.Producer = w.Producer
+			if w.Marker && w.Aborted && g.Marker { // an abort without records is stored as a commit
+				g.Key, g.Aborted = w.Key, true
+			}
 		}
 		if decided := offset < min(source.Stable, copied.Stable); !same(w, g) || decided && w.Aborted != g.Aborted {
 			return fmt.Errorf("offset %d differs: the source has %s, the copy has %s", offset, describe(w), describe(g))

@@ -112,7 +112,7 @@ mirror: ## take over Apache Kafka 2.2, 3.9 and 4.4 and Chronik under load, with 
 	CHRONIK_TEST_KAFKA=1 CHRONIK_TEST_LONG=1 go test -count=1 -timeout 60m -v ./test/mirror/takeover
 
 mirror-short: ## the commands of docs/migrating.md against Apache Kafka (java, mvn; skipped without them)
-	CHRONIK_TEST_KAFKA=1 go test -count=1 -timeout 20m -v -run '^TestManual$$' ./test/mirror/takeover
+	CHRONIK_TEST_KAFKA=1 go test -count=1 -timeout 20m -v -run '^TestManual' ./test/mirror/takeover
 
 s3: ## snapshots in a real S3 server program, versitygw
 	@bin=$$(mktemp -d); trap 'rm -rf "$$bin"' EXIT; GOBIN=$$bin go install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW) && \

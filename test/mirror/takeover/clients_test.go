@@ -29,7 +29,7 @@ import (
 func TestClients(t *testing.T) {
 	needKafka(t)
 	k := startKafka(t, apache.Options{Nodes: 1})
-	writers, teams := startApplications(k.site)
+	writers, teams := startApplications(k.site, t.Error)
 	old := &mirror{startChronik(t, harness.Options{}), "old"}
 	old.run("create", "--from", k.bootstrap())
 	old.await(admin.CopyMirroring)
@@ -56,7 +56,7 @@ func TestSameAddresses(t *testing.T) {
 	k := startKafka(t, apache.Options{Nodes: 1, Advertised: relayHost})
 	names := startRelay(t, k.addrs)
 	public := newSite(t, []string{strings.Replace(k.addrs[0], "127.0.0.1", relayHost, 1)})
-	writers, teams := startApplications(public)
+	writers, teams := startApplications(public, t.Log) // consumers lose their connections and sessions
 	old := &mirror{startChronik(t, harness.Options{}), "old"}
 	// The groups have members in Kafka until their sessions end, but these get no records.
 	old.run("create", "--from", public.bootstrap(), "--resolve", relayHost+"=127.0.0.1", "--group-wait", "1s")
@@ -69,8 +69,9 @@ func TestSameAddresses(t *testing.T) {
 	judge(old.site, writers, teams)
 }
 
-// startApplications starts a producer and a consumer with each client, on a topic of their own.
-func startApplications(at *site) ([]*writer, []*team) {
+// startApplications starts a producer and a consumer with each client, on a topic of their own. report gets the
+// errors after which a consumer goes on.
+func startApplications(at *site, report func(...any)) ([]*writer, []*team) {
 	t := at.t
 	t.Helper()
 	at.create("franz-go", 2)
@@ -80,7 +81,7 @@ func startApplications(at *site) ([]*writer, []*team) {
 		at.create(l.name, 2)
 		w := &writer{t: t, name: l.name, topic: l.name, kind: l.kind, program: l.program}
 		m := &team{
-			t: t, group: l.name, topics: []string{l.name}, program: l.program,
+			t: t, group: l.name, topics: []string{l.name}, program: l.program, report: report,
 			seen: map[string]bool{}, floor: map[part]int64{},
 		}
 		w.start(at)
@@ -131,9 +132,11 @@ func external(dir string, command []string) program {
 	}
 }
 
-// drive runs a program until stopping ends. It calls feed at intervals, and got for each record of the output.
+// drive runs a program until stopping ends. It calls feed at intervals, got for each record of the output, and
+// report for each error there.
 func (p program) drive(
 	stopping context.Context, t *testing.T, args []string, feed func(io.Writer), got func(*kgo.Record),
+	report func(...any),
 ) {
 	in, input := io.Pipe()
 	output, out := io.Pipe()
@@ -149,7 +152,7 @@ func (p program) drive(
 		for lines := bufio.NewScanner(output); lines.Scan(); {
 			r := &kgo.Record{Topic: args[1]}
 			if _, err := fmt.Sscanf(lines.Text(), "%d %d", &r.Partition, &r.Offset); err != nil {
-				t.Errorf("%v: %s", args, lines.Text())
+				report(args, lines.Text())
 				continue
 			}
 			r.Value = []byte(strings.SplitN(lines.Text(), " ", 3)[2])
@@ -170,7 +173,7 @@ func (w *writer) runProgram(stopping context.Context, at *site) {
 		defer w.mu.Unlock()
 		w.ledger[number] = entry{fate: stored, part: partOf(r), offset: r.Offset}
 		w.stored++
-	})
+	}, w.t.Error)
 	if w.t.Context().Err() == nil && w.count() != len(w.ledger) {
 		w.t.Errorf("%s has answers for %d of %d records", w.name, w.count(), len(w.ledger))
 	}
@@ -182,7 +185,7 @@ func (m *team) runProgram(stopping context.Context, at *site, floor map[part]int
 	m.program.drive(stopping, m.t, args, func(io.Writer) {}, func(r *kgo.Record) {
 		m.note([]*kgo.Record{r}, floor)
 		m.noteCommit([]*kgo.Record{r})
-	})
+	}, m.report)
 }
 
 func withSarama(ctx context.Context, args []string, in io.Reader, out io.Writer) error {

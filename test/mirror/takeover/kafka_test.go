@@ -28,7 +28,7 @@ func startKafka(t *testing.T, o apache.Options) *kafka {
 	t.Helper()
 	harness.Binary(t)
 	harness.Slot(t) // so that Kafka does not run while the test waits for its turn
-	o.Settings = map[string]string{"auto.create.topics.enable": "false"}
+	o.Settings = map[string]string{"auto.create.topics.enable": "false", "log.cleaner.backoff.ms": "2000"}
 	c := apache.Start(t, o)
 	var login []kgo.Opt
 	if o.Users != nil {

@@ -25,6 +25,7 @@ const secondSite = "A second site"
 // TestManual runs the numbered steps of docs/migrating.md word for word, against Kafka with logins and ACLs.
 func TestManual(t *testing.T) {
 	needKafka(t)
+	t.Parallel()
 	tools := apache.ToolsClassPath(t)
 	m := newManual(t, func(section string) bool { return section != secondSite })
 	k := startKafka(t, apache.Options{Nodes: 1, Users: map[string]string{"mirror": "secret", "billing": "old"}})
@@ -125,9 +126,11 @@ func (m *mirror) awaitPlan(k *kafka, want string) {
 	})
 }
 
-// TestLongManualOfSecondSite runs the commands for a second site word for word.
-func TestLongManualOfSecondSite(t *testing.T) {
-	harness.Long(t)
+// TestManualOfSecondSite runs the commands for a second site word for word.
+func TestManualOfSecondSite(t *testing.T) {
+	if os.Getenv("CHRONIK_TEST_KAFKA") == "" {
+		t.Skip("runs with the rest of the manual: make mirror-short")
+	}
 	t.Parallel()
 	m := newManual(t, func(section string) bool { return section == secondSite })
 	east, west := startChronik(t, harness.Options{Nodes: 1}), startChronik(t, harness.Options{Nodes: 1})

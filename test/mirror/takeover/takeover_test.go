@@ -217,9 +217,12 @@ func (s *scene) takeOver() {
 	s.promote(func() { move(s.site, s.late...) }, "--close-source")
 	s.progress()
 	s.settlers.move(s.site)
-	if err := s.source.write("orders", "forgotten", 1); !errors.Is(err, kerr.MessageTooLarge) {
-		s.t.Errorf("a write to the closed source: %v", err)
-	}
+	eventually(s.t, "the source refuses writes", func() error { // Kafka's brokers learn settings after the answer
+		if err := s.source.write("trimmed", "forgotten", 1); !errors.Is(err, kerr.MessageTooLarge) {
+			return fmt.Errorf("the result of a write is %v", err)
+		}
+		return nil
+	})
 	s.judge(s.site)
 	_, ends := s.source.bounds("orders", "payments")
 	sameRecords(s.source, s.site, ends, "orders", "payments")

@@ -16,8 +16,9 @@ type team struct {
 	t      *testing.T
 	group  string
 	topics []string
-	// program consumes instead of franz-go, if it is not nil.
+	// program consumes instead of franz-go, if it is not nil. report gets the errors that it prints.
 	program program
+	report  func(...any)
 	stop    func()
 
 	mu   sync.Mutex

@@ -147,7 +147,7 @@ func (g *groups) arrive(ctx context.Context, id string, subscribed []string) str
 		}
 	})
 	live := slices.ContainsFunc(subscribed, func(topic string) bool { return g.copyOf(img, topic).Live() })
-	needsAnswer := live && !p.Here && !overdue
+	needsAnswer := live && !p.Here && !p.stranger && !overdue
 	switch {
 	case !ok || ctx.Err() != nil:
 		return "its coordinator changes"
@@ -160,7 +160,22 @@ func (g *groups) arrive(ctx context.Context, id string, subscribed []string) str
 	case p.Here:
 		return ""
 	}
+	if key, lacks := g.lacking(img, there, subscribed); lacks && !overdue {
+		_ = l.steward.followTopics(ctx, []string{key.Topic}) // the next look repeats it
+		return fmt.Sprintf("the copy of %s lacks partition %d", key.Topic, key.Partition)
+	}
 	return g.takeOffsets(ctx, p, there, subscribed)
+}
+
+// lacking returns a partition that has an offset in the source, and is so new that the copy does not have it.
+func (g *groups) lacking(img *metadata.Image, there *source.Group, subscribed []string) (source.Key, bool) {
+	for key := range there.Offsets {
+		copied := slices.Contains(subscribed, key.Topic) && copies(g.copyOf(img, key.Topic))
+		if copied && img.TopicPartition(key.Topic, key.Partition) == nil {
+			return key, true
+		}
+	}
+	return source.Key{}, false
 }
 
 // takeOffsets stores the source's offsets when the copy has reached them. It returns the reason to wait, or "".
@@ -181,7 +196,7 @@ func (g *groups) takeOffsets(ctx context.Context, p local, there *source.Group, 
 		}
 	}
 	if changes := g.changes(img, p, there, ends); len(changes) > 0 {
-		if err := p.c.Follow(ctx, p.id, changes, false); err != nil && !errors.Is(err, group.ErrHere) {
+		if err := p.c.Follow(ctx, p.id, changes, p.stranger); err != nil && !errors.Is(err, group.ErrHere) {
 			return fmt.Sprintf("its offsets are not stored yet: %v", err)
 		}
 	}

@@ -82,6 +82,8 @@ type local struct {
 	id string
 	c  *group.Coordinator
 	group.Position
+	// stranger: it was used here, but has no offset of these topics. Then Here is false, so it gets the source's.
+	stranger bool
 }
 
 // position returns a consumer group with its offsets of the mirror's topics. ok is false if this node does not
@@ -95,6 +97,9 @@ func (g *groups) position(img *metadata.Image, id string) (p local, ok bool) {
 	p.Offsets = slices.DeleteFunc(p.Offsets, func(o group.PartitionOffset) bool {
 		return g.copyOf(img, o.Topic) == nil
 	})
+	if p.Here && p.Members == 0 && len(p.Offsets) == 0 {
+		p.Here, p.stranger = false, true
+	}
 	return p, ok
 }
 
@@ -162,7 +167,8 @@ func (g *groups) store(ctx context.Context, p local, offsets []group.PartitionOf
 	if a.lookedAt.After(seen.Add(-arrivalPause)) {
 		return
 	}
-	if err := p.c.Follow(ctx, p.id, offsets, giveBack); err != nil && !errors.Is(err, group.ErrHere) {
+	err := p.c.Follow(ctx, p.id, offsets, giveBack || p.stranger)
+	if err != nil && !errors.Is(err, group.ErrHere) {
 		g.notes(p.id, func(n *groupNotes) { n.problem = err })
 	}
 }

@@ -391,6 +391,32 @@ func TestConsumersDoNotWaitForTheSourceAfterTheSwitch(t *testing.T) {
 	})
 }
 
+func TestConsumerGroupKeepsItsOffsetOfANewPartition(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		x.orders.AddPartitions(1)
+		x.orders.Partition(1).Append("old", "new")
+		x.commitThere(2)
+		x.old.SetOffset("billing", "orders", 1, model.Offset{At: 1, Epoch: -1})
+		x.expectAdmitted("billing", "orders", 5*time.Second)
+		x.consume("new")
+	})
+}
+
+func TestConsumerGroupOfAnotherTopicGetsTheOffsetsOfTheSource(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		x.createOwn("own")
+		resp, err := x.Request(x.coordinator(), &kmsg.OffsetCommitRequest{
+			Version: 6, Group: "billing", Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{{
+				Topic: "own", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{}},
+			}},
+		})
+		must(x.t, err)
+		must(x.t, kerr.ErrorForCode(resp.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode))
+		x.commitThere(1)
+		x.consume("b")
+	})
+}
+
 func TestOtherConsumerGroupsNeverWait(t *testing.T) {
 	takeoverOptions{params: []string{"groups=shop-*"}}.run(t, func(x *takeover) {
 		x.createOwn("own")

@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/hint"
@@ -155,7 +156,7 @@ func (p *producing) produceLine(ctx context.Context, n int64, line []byte) error
 	began := time.Now()
 	p.cl.Produce(ctx, rec, func(rec *kgo.Record, err error) {
 		if err != nil {
-			p.fail(fmt.Errorf("produce to %s: line %d: %w", p.topic, n, err))
+			p.fail(explainRefusal(fmt.Errorf("produce to %s: line %d: %w", p.topic, n, err)))
 			return
 		}
 		p.acked.Add(1)
@@ -170,6 +171,14 @@ func (p *producing) produceLine(ctx context.Context, n int64, line []byte) error
 		return p.cl.Flush(ctx)
 	}
 	return nil
+}
+
+// explainRefusal adds the usual cause to an error of which the client has dropped the broker's message.
+func explainRefusal(err error) error {
+	if errors.Is(err, kerr.PolicyViolation) {
+		return hint.With(err, "a topic that a mirror copies takes no writes: 'chronik mirror status' shows these topics")
+	}
+	return err
 }
 
 // inspect notes signs that the input was misunderstood. Binary data has control characters.

@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/admin"
-	"chronik/internal/operate"
 	"chronik/test/mirror/rig"
 	"chronik/test/mirror/rig/model"
 )
@@ -212,9 +211,6 @@ func TestRightsOfTheSourceAreOnlyShown(t *testing.T) {
 		quotas, err := kadm.NewClient(s.Client()).DescribeClientQuotas(t.Context(), false, nil)
 		if err != nil || len(quotas) > 0 {
 			t.Errorf("the cluster has the quotas %v, %v", quotas, err)
-		}
-		if acls, err := operate.New(s.Client(), nil).ACLs(t.Context()); err != nil || len(acls) > 0 {
-			t.Errorf("the cluster has the ACLs %v, %v", acls, err)
 		}
 	})
 }

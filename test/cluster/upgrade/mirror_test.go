@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -117,8 +118,10 @@ func (p *process) checkMirror(t *testing.T) {
 	check("taken", "read_committed", value(0), value(1), "own")
 	check("copied", "read_uncommitted", value(0), "open", value(1))
 	check("copied", "read_committed", value(0))
-	if err := p.client(t).ProduceSync(t.Context(), &kgo.Record{Topic: "copied"}).FirstErr(); err == nil {
-		t.Error("the mirror has taken a write")
+	produce := exec.Command(harness.Binary(t), "produce", "copied", "--bootstrap", p.kafka)
+	produce.Stdin = strings.NewReader("refused\n")
+	if out, err := produce.CombinedOutput(); err == nil || !strings.Contains(string(out), "a mirror copies") {
+		t.Errorf("a write to the mirror: %v\n%s", err, out)
 	}
 	p.do(t, "mirror", "failover", "old", "copied")
 	check("copied", "read_committed", value(0), value(1))

@@ -142,6 +142,15 @@ func TestCopyReplacesATopic(t *testing.T) {
 	if term := (Wanted{Partition: p, Replica: p.Replicas[0], Founder: true}).Spec().FirstTerm; term != firstTermOfCopies {
 		t.Errorf("a founder begins in term %d", term) // rule M2
 	}
+
+	m.must(m.change("orders", FailedOver))
+	before = m.img()
+	if err := m.copy("orders", int(before.Topic("orders").Revision())); err != nil {
+		t.Fatal(err)
+	}
+	if names := DeletedTopics(before, m.img()); len(names) != 1 {
+		t.Errorf("the consumer groups would keep their offsets of a topic that had its own records: %v", names)
+	}
 }
 
 // An older release would ignore the first term of a partition, so the Image keeps its version.

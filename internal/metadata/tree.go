@@ -197,6 +197,9 @@ func (i *Image) Retired(group ident.GroupID, replica ident.ReplicaID) bool {
 // DeletedTopics returns the names of the topics that an earlier Image, old, contains and
 // cur does not. These were certainly deleted, also if a new topic has the same name. One
 // Image alone does not show this, because it may be older than the topic.
+//
+// A copy has the id of its source's topic. If it replaces an ordinary topic with that id, the old one counts as
+// deleted. If a mirror only begins its copy again, the topic stays, because its offsets keep their meaning.
 func DeletedTopics(old, cur *Image) []string {
 	var names []string
 	// a new topic takes group ids
@@ -204,7 +207,7 @@ func DeletedTopics(old, cur *Image) []string {
 		return nil
 	}
 	for t := range old.Topics() {
-		if cur.TopicByID(t.ID) == nil {
+		if now := cur.TopicByID(t.ID); now == nil || now.CreatedAt != t.CreatedAt && !t.Copy.Live() {
 			names = append(names, t.Name)
 		}
 	}

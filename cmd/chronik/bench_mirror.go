@@ -18,8 +18,8 @@ import (
 
 const benchMirrorLong = "Measure a mirror: the speed of a first copy beside that of `chronik bench produce` with the " +
 	"same batches, and the time from the source's acknowledgement until a consumer has the record here.\n\n" +
-	"The command creates a topic in both clusters and fills it at full speed, so do not use a source in production. It " +
-	"deletes the topics and its mirror at the end. The source must need neither TLS nor a login."
+	"The command creates a topic in both clusters and fills it at full speed, so do not use a source in production. " +
+	"It deletes the topics and its mirror at the end. The source must need neither TLS nor a login."
 
 func newBenchMirror() *cobra.Command {
 	var here, source bootstrap

@@ -176,7 +176,7 @@ func (p *producing) produceLine(ctx context.Context, n int64, line []byte) error
 // explainRefusal adds the usual cause to an error of which the client has dropped the broker's message.
 func explainRefusal(err error) error {
 	if errors.Is(err, kerr.PolicyViolation) {
-		return hint.With(err, "a topic that a mirror copies takes no writes: 'chronik mirror status' shows these topics")
+		return hint.With(err, "a topic that a mirror copies takes no writes: 'chronik mirror status' lists these")
 	}
 	return err
 }

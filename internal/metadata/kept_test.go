@@ -130,7 +130,8 @@ func fullImage(t *testing.T) *Image {
 	m.must(&SetListeners{Node: 2, Listeners: []Listener{{"outside", "kafka-2.example.com", 9094}}})
 	m.must(&PutMirror{Mirror{
 		Name: "old", From: []string{"kafka1:9092"}, Cluster: "source", Login: true, Topics: []string{"*"},
-		Resolve: map[string]string{"kafka1": "10.0.0.5"}, Exclude: []string{"tmp-*"}, Groups: []string{"*"}, MaxRate: 11,
+		Resolve: map[string]string{"kafka1": "10.0.0.5"}, Exclude: []string{"tmp-*"}, Groups: []string{"*"},
+		MaxRate:     11,
 		GroupWaitMs: 12, Forward: true,
 	}})
 	if err := m.copy("orders", 0); err != nil {

@@ -13,7 +13,7 @@
 //	follower   one partition: it checks each answer and proposes it
 //	ahead      answers for consumers that are ahead of the copy
 //	writes     writes of clients: refused, held until the switch, or forwarded (forward)
-//	groups     consumer groups: their offsets follow, and members that join here wait (arrival)
+//	groups     consumer groups: offsets follow, members that join here wait (arrival), and offsets go back (writeback)
 //	steward    the work of the node that leads the metadata: new topics (survey), settings, and the switch (promote)
 //	create, actions, status, verify   the requests of operators
 //

@@ -111,7 +111,8 @@ func TestVerifyKnowsCompaction(t *testing.T) {
 				s := copied(r, old)
 				p.Append("a=2", "f=1") // the copy lacks the record that supersedes the first one
 				p.Compact(model.Cleaning{Tombstones: true})
-				if s.checkVerified("t", map[string]int64{"compact": 3}[policy], want); want != "" {
+				s.checkVerified("t", map[string]int64{"compact": 3}[policy], want)
+				if want != "" {
 					return
 				}
 				p.Append("c=", "g=1")

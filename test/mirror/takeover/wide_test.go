@@ -13,8 +13,8 @@ import (
 	"chronik/test/harness"
 )
 
-// TestNightlyPromoteOfManyPartitions measures how long 1,000 partitions take no writes: from the last write to the source
-// to the first one in each partition here.
+// TestNightlyPromoteOfManyPartitions measures how long 1,000 partitions take no writes: from the last write to the
+// source to the first one in each partition here.
 func TestNightlyPromoteOfManyPartitions(t *testing.T) {
 	harness.Nightly(t)
 	const partitions = 1000

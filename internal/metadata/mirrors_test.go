@@ -139,7 +139,8 @@ func TestCopyReplacesATopic(t *testing.T) {
 		t.Errorf("the consumer groups would lose their offsets of %v", names)
 	}
 	p := now.Partitions[1]
-	if term := (Wanted{Partition: p, Replica: p.Replicas[0], Founder: true}).Spec().FirstTerm; term != firstTermOfCopies {
+	founder := Wanted{Partition: p, Replica: p.Replicas[0], Founder: true}
+	if term := founder.Spec().FirstTerm; term != firstTermOfCopies {
 		t.Errorf("a founder begins in term %d", term) // rule M2
 	}
 

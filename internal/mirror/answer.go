@@ -178,7 +178,7 @@ func (f *follower) mayCrossGap(h heard, metAt time.Time) bool {
 	return true
 }
 
-// propose proposes the answer, in entries of about 1 MiB.
+// propose proposes the answer, in as many entries as the partition wants.
 func (p *proposal) propose() {
 	f, l := p.f, p.f.link
 	next, err := p.proposePart()
@@ -205,7 +205,7 @@ func (p *proposal) moveTo(next int64) bool {
 		if h.NextOffset() > next {
 			return moved
 		}
-		p.Batches = p.Batches[h.Size():]
+		p.Batches, moved = p.Batches[h.Size():], true
 	}
 	return false
 }
@@ -213,13 +213,9 @@ func (p *proposal) moveTo(next int64) bool {
 // proposePart proposes the first batches. It returns the offset at which the log ends after them.
 func (p *proposal) proposePart() (next int64, err error) {
 	f, l := p.f, p.f.link
-	bytes := int64(0)
-	for h := range wholeBatches(p.Batches) {
-		bytes += int64(h.Size())
-		if bytes >= partition.MirroredBytes {
-			break
-		}
-	}
+	part := p.Fetched
+	part.Batches = f.p.NextEntry(p.Batches)
+	bytes := int64(len(part.Batches))
 	done := func(err error) {
 		l.inFlight.release(bytes)
 		l.mu.Lock()
@@ -231,7 +227,7 @@ func (p *proposal) proposePart() (next int64, err error) {
 	l.mu.Lock()
 	f.pending++
 	l.mu.Unlock()
-	next, err = f.p.Mirror(p.Fetched, done)
+	next, err = f.p.Mirror(part, done)
 	if err != nil {
 		done(nil)
 	}

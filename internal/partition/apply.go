@@ -169,7 +169,7 @@ func (s *StateMachine) applyEntry(
 		s.applyLogStart(offset, o, start)
 		return nil
 	case KindMirrored:
-		return s.applyMirrored(d.payload, epochOf(e.Term), o, start, add)
+		return s.applyMirrored(e, place, o, start, add)
 	case KindMirror:
 		return s.applyMirrorChange(d.payload, epochOf(e.Term), o, add)
 	default:

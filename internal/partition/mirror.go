@@ -7,7 +7,10 @@ import (
 
 	"chronik/internal/codec"
 	"chronik/internal/invariant"
+	"chronik/internal/raftgroup"
+	"chronik/internal/raftlog"
 	"chronik/internal/record"
+	"chronik/internal/segment"
 	"chronik/internal/ticket"
 )
 
@@ -109,10 +112,12 @@ func checkCopy(h record.Batch) error {
 
 func hasProducer(h record.Batch) bool { return h.ProducerID() >= 0 && h.ProducerEpoch() >= 0 }
 
-// applyMirrored appends batches of the source with their offsets, and moves the log start to that of the source. term
-// is the entry's.
-func (s *StateMachine) applyMirrored(payload []byte, term int32, o *outcome, start *int64, add *tally) error {
-	m, err := decodeMirrored(payload)
+// applyMirrored appends batches of the source with their offsets, and moves the log start to that of the source. Only
+// the last batch may have a place.
+func (s *StateMachine) applyMirrored(
+	e *raftgroup.Entry, place *raftlog.Place, o *outcome, start *int64, add *tally,
+) error {
+	m, err := decodeMirrored(e.Data[entryHeader:])
 	if err != nil {
 		return err
 	}
@@ -120,7 +125,10 @@ func (s *StateMachine) applyMirrored(payload []byte, term int32, o *outcome, sta
 	if err != nil {
 		return err
 	}
-	o.err = s.admitMirrored(m.from, batches, term)
+	o.err = s.admitMirrored(m.from, batches, epochOf(e.Term))
+	if o.err != nil && place != nil {
+		return raftgroup.ErrMisplaced // the next batch belongs where the blocks of this one are (rule O2)
+	}
 	if o.err != nil {
 		return nil
 	}
@@ -131,13 +139,21 @@ func (s *StateMachine) applyMirrored(payload []byte, term int32, o *outcome, sta
 		s.jump(begin)
 		*start = begin
 	}
-	for _, h := range batches {
+	for i, h := range batches {
 		epoch := max(h.PartitionLeaderEpoch(), s.epochs.last(), 0) // rule M3
 		if marker, ok := h.ForeignMarker(); ok {
 			s.endSourceTransaction(marker, epoch, add)
 			continue
 		}
-		s.staged(h, s.log.Stage(h.Bytes(), epoch, s.lastStable()), epoch, add)
+		var placed segment.Blocks
+		if i == len(batches)-1 {
+			placed = blocksOf(place, e.Data, h.Bytes())
+		}
+		base, err := s.log.StagePlaced(h.Bytes(), epoch, s.lastStable(), placed)
+		if err != nil {
+			return raftgroup.ErrMisplaced
+		}
+		s.staged(h, base, epoch, add)
 		s.noteSourceProducer(h, m.inStep)
 	}
 	s.applyLogStart(m.start, o, start)

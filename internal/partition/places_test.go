@@ -47,15 +47,19 @@ func inTrio(t *testing.T, test func(g *trio)) {
 		net, nodes, stop := startGroup(t, 0)
 		defer stop()
 		g := &trio{t: t, net: net, nodes: nodes}
-		eventually(t, "node 1 leads", func() bool {
-			for _, n := range g.nodes {
-				n.host.Replica(orders).TransferLeadership(11)
-			}
-			return g.nodes[1].host.Replica(orders).IsLeader()
-		})
+		g.leadAtNode1()
 		g.write(1)
 		time.Sleep(2 * time.Second) // a new leadership begins without places
 		test(g)
+	})
+}
+
+func (g *trio) leadAtNode1() {
+	eventually(g.t, "node 1 leads", func() bool {
+		for _, n := range g.nodes {
+			n.host.Replica(orders).TransferLeadership(11)
+		}
+		return g.nodes[1].host.Replica(orders).IsLeader()
 	})
 }
 
@@ -287,5 +291,51 @@ func TestFailedSyncOfBlocksHalts(t *testing.T) {
 		g.restartAll()
 		g.write(1)
 		g.agree()
+	})
+}
+
+// The batches of a source get places, too: behind gaps and markers, and after an entry that apply refuses.
+func TestPlacesInAMirror(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net, nodes, stop := startGroup(t, mirrorTerm)
+		defer stop()
+		g := &trio{t: t, net: net, nodes: nodes}
+		g.leadAtNode1()
+		p := nodes[1].partition()
+		must(t, p.BeginMirror(t.Context()))
+		large := func(from int64) Fetched {
+			aborted := foreign{base: from + 1, next: from + 2, producer: 7, txn: true}
+			f := answer(from, 0, aborted, marker(from+2, 7, "abort"))
+			b := largeBatch(uint64(from), time.Now().UnixMilli(), -1, 0, false)
+			record.Stamp(b, from+3, 0)
+			f.Batches = append(f.Batches, b...)
+			return f
+		}
+		follow := func(n int) {
+			for range n {
+				must(t, copyOf(p, large(int64(g.sent))))
+				g.sent += 5
+				synctest.Wait()
+			}
+		}
+		follow(1)
+		time.Sleep(2 * time.Second)
+		follow(10)
+		for id, n := range nodes {
+			if s := n.log.Stats(); s.PlacedBytes == 0 || s.MisplacedBytes > 0 {
+				t.Errorf("node %d: %d of %d placed bytes were written again", id, s.MisplacedBytes, s.PlacedBytes)
+			}
+		}
+		wantErr(t, "an entry behind a lost one", copyOf(p, large(int64(g.sent+5))), ErrMirrorEnd)
+		if nodes[1].log.Stats().MisplacedBytes == 0 {
+			t.Error("the refused batch keeps its place") // rule O2
+		}
+		follow(3)
+		want := testkit.Must(p.Digest(-1, -1))
+		g.restartAll()
+		for _, n := range nodes {
+			eventually(t, "equal records", func() bool { d, _ := n.partition().Digest(-1, -1); return d == want })
+			must(t, n.partition().Scrub(t.Context(), nil))
+		}
 	})
 }

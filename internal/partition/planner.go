@@ -63,7 +63,7 @@ func (s *StateMachine) Plan(entries []raftlog.Entry, applied ident.Index) []raft
 	var places []raftlog.Place
 	for i := range entries {
 		e := &entries[i]
-		g, batch, ok := growthOf(e)
+		g, batch, ok := growthOf(e, v.start)
 		if !ok {
 			p.first, p.known, forecast = e.Index+1, p.known[:0], segment.Forecast{}
 			continue
@@ -74,7 +74,7 @@ func (s *StateMachine) Plan(entries []raftlog.Entry, applied ident.Index) []raft
 		if !ok || batch == 0 || !p.isLarge(e) || ahead > maxAhead {
 			continue
 		}
-		if b := segment.BlocksOf(file, at, int64(batch)); b.Size > 0 {
+		if b := segment.BlocksOf(file, at+g.Bytes-int64(batch), int64(batch)); b.Size > 0 {
 			from := len(e.Data) - batch + int(b.From)
 			places = append(places,
 				raftlog.Place{Index: e.Index, File: b.File, At: b.At, From: uint32(from), Size: uint32(b.Size)})
@@ -105,8 +105,8 @@ func (p *planner) forecast(v *view, applied ident.Index) (f segment.Forecast, ah
 }
 
 // growthOf returns the most that an entry adds to the active segment, and the size of the batch at its end, if it has
-// one. ok is false if the entry may change the segments in another way.
-func growthOf(e *raftlog.Entry) (g segment.Growth, batch int, ok bool) {
+// one. ok is false if the entry may change the segments in another way. start is an earlier log start.
+func growthOf(e *raftlog.Entry, start int64) (g segment.Growth, batch int, ok bool) {
 	g.MaxTimestamp = math.MinInt64
 	if len(e.Data) == 0 || raftgroup.IsMembershipChange(e) {
 		return g, 0, true
@@ -115,12 +115,39 @@ func growthOf(e *raftlog.Entry) (g segment.Growth, batch int, ok bool) {
 		return segment.GrowthOf(h), h.Size(), !h.IsControl()
 	}
 	d, err := decodeEntry(e.Data)
+	if err == nil && d.kind == KindMirrored {
+		return growthOfMirrored(d.payload, start)
+	}
 	if err != nil || d.kind != KindMarkers {
 		return g, 0, false
 	}
 	date, ms, err := decodeMarkers(d.payload)
 	n := int64(len(ms))
 	return segment.Growth{Bytes: n * markerBytes, Offsets: n, MaxTimestamp: date, Markers: len(ms)}, 0, err == nil
+}
+
+// growthOfMirrored is growthOf for batches of a source. The last one counts as the entry's batch if it is most of it.
+func growthOfMirrored(payload []byte, start int64) (g segment.Growth, batch int, ok bool) {
+	g.MaxTimestamp = math.MinInt64
+	m, err := decodeMirrored(payload)
+	if err != nil || m.start > start {
+		return g, 0, false
+	}
+	batches, _, err := m.split()
+	for _, h := range batches {
+		one := segment.GrowthOf(h)
+		batch = h.Size()
+		if h.IsControl() {
+			one.Bytes, batch = markerBytes, 0
+			g.Markers++
+		}
+		g.Bytes, g.Offsets = g.Bytes+one.Bytes, g.Offsets+one.Offsets
+		g.MaxTimestamp = max(g.MaxTimestamp, one.MaxTimestamp)
+	}
+	if batch < len(m.batches)/2 {
+		batch = 0
+	}
+	return g, batch, err == nil
 }
 
 // Forget implements raftgroup.Placer.

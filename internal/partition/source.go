@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,8 +20,8 @@ import (
 const (
 	// AnyEnd lets EndMirror end a mirror wherever its log ends.
 	AnyEnd = -1
-	// MirroredBytes is the size from which an entry takes no more batches.
-	MirroredBytes = 1 << 20
+	// mirroredBytes is the size from which an entry takes no more batches.
+	mirroredBytes = 1 << 20
 	// maxGap bounds the missing offsets between two batches. No checksum covers a batch's offset, and each 2^31 offsets
 	// need a segment.
 	maxGap = 1 << 40
@@ -99,6 +100,23 @@ type EpochEnd struct {
 	Err   error
 }
 
+// NextEntry returns the first of the source's batches, as many as Mirror should get at once. They end with a large
+// one, because only the last batch of an entry is written once. It returns all bytes if the first batch has a fault.
+func (p *Partition) NextEntry(batches []byte) []byte {
+	size, least := 0, p.sm.planner.least
+	for size < mirroredBytes {
+		h, err := record.Header(batches[size:])
+		if err != nil || h.Size() > len(batches)-size {
+			break
+		}
+		size += h.Size()
+		if least > 0 && h.Size() >= least {
+			break
+		}
+	}
+	return batches[:cmp.Or(size, len(batches))]
+}
+
 // Mirror proposes an answer of the source, and returns the offset to ask for next. It does not wait, and f.Batches may
 // be reused when it returns. After an error nothing was proposed: ErrNotLeader, or one of package record for a batch
 // that cannot be copied.
@@ -137,7 +155,7 @@ func (f *Fetched) encode(ms int64) (data []byte, next int64, err error) {
 	if len(f.Batches) == 0 {
 		data, next = record.AppendGap(data, next, f.GapTo, -1), max(next, f.GapTo)
 	}
-	for b := f.Batches; len(b) > 0 && len(data) < MirroredBytes; {
+	for b := f.Batches; len(b) > 0 && len(data) < mirroredBytes; {
 		h, size, err := record.ParseBatch(b)
 		if errors.Is(err, record.ErrShort) {
 			break

@@ -2,7 +2,6 @@ package takeover
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/admin"
 	"chronik/internal/testkit"
@@ -37,9 +35,7 @@ func TestManual(t *testing.T) {
 	m.env = []string{"CHRONIK_CLIENT=" + c.ClientFile()}
 	m.program("kafka-acls.sh", "java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp '"+tools+
 		"' org.apache.kafka.tools.AclCommand")
-	m.write("kafka-admin.properties", fmt.Sprintf("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n"+
-		"sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=%q password=%q;\n",
-		apache.Admin, apache.AdminPassword))
+	m.write("kafka-admin.properties", clientFile(apache.Admin, apache.AdminPassword))
 
 	m.next("1. Let Chronik log in")
 	m.grantAsPrinted(old, k)
@@ -79,25 +75,16 @@ func fillSource(k *kafka) {
 		offsets := kadm.Offsets{"orders": {0: {Topic: "orders", At: 3, LeaderEpoch: -1}}}
 		return k.admin.CommitAllOffsets(t.Context(), "billing", offsets)
 	})
-	const literal, prefixed = kadm.ACLPatternLiteral, kadm.ACLPatternPrefixed
-	allow := func(user string, pattern kadm.ACLPattern, ops ...kmsg.ACLOperation) *kadm.ACLBuilder {
-		return kadm.NewACLs().Allow("User:" + user).ResourcePatternType(pattern).Operations(ops...)
-	}
-	for _, acls := range []*kadm.ACLBuilder{
-		allow("billing", literal, kadm.OpRead, kadm.OpWrite).Topics("orders"),
-		allow("billing", prefixed, kadm.OpRead).Groups("bill"),
-		allow("billing", literal, kadm.OpWrite).TransactionalIDs("billing's own").AllowHosts("127.0.0.1"),
-		allow("billing", literal, kadm.OpIdempotentWrite).Clusters(),
-		allow("*", prefixed, kadm.OpAll).Topics("public-"),
-		kadm.NewACLs().Deny("User:billing").ResourcePatternType(literal).Operations(kadm.OpDelete).Topics("*"),
-		allow("mirror", literal, kadm.OpDescribe).Topics("salaries"),
-	} {
-		created, err := k.admin.CreateACLs(t.Context(), acls)
-		for _, c := range created {
-			err = errors.Join(err, c.Err)
-		}
-		testkit.NoErr(t, err)
-	}
+	k.createACLs(
+		allow("billing", kadm.OpRead, kadm.OpWrite).Topics("orders"),
+		allow("billing", kadm.OpRead).Groups("bill").ResourcePatternType(kadm.ACLPatternPrefixed),
+		allow("billing", kadm.OpWrite).TransactionalIDs("billing's own").AllowHosts("127.0.0.1"),
+		allow("billing", kadm.OpIdempotentWrite).Clusters(),
+		allow("*", kadm.OpAll).Topics("public-").ResourcePatternType(kadm.ACLPatternPrefixed),
+		kadm.NewACLs().Deny("User:billing").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpDelete).
+			Topics("*"),
+		allow("mirror", kadm.OpDescribe).Topics("salaries"),
+	)
 	k.alterQuota("user", "billing", "producer_byte_rate", 5_000_000)
 	k.alterQuota("client-id", "reports", "request_percentage", 50)
 }
@@ -115,10 +102,10 @@ func (m *manual) grantAsPrinted(old *mirror, k *kafka) {
 }
 
 // awaitPlan waits until new rights show in a plan. Kafka's brokers learn ACLs only after the answer.
-func (m *mirror) awaitPlan(k *kafka, want string) {
+func (m *mirror) awaitPlan(k *kafka, want string, flags ...string) {
 	m.t.Helper()
 	eventually(m.t, "the plan has "+want, func() error {
-		out, err := m.try("create", "--from", k.bootstrap(), "--dry-run")
+		out, err := m.try("create", append(flags, "--from", k.bootstrap(), "--dry-run")...)
 		if err == nil && !strings.Contains(out, want) {
 			return errors.New(out)
 		}

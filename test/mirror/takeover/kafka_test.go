@@ -83,7 +83,7 @@ func TestFailover(t *testing.T) {
 		k.StartAll()
 		k.awaitEnds(ends)
 		sameRecords(k.site, s.site, ends, "orders", "payments")
-		s.run("verify")
+		s.run("verify", "orders", "prices") // the failover may have aborted a transaction that Kafka has committed
 		s.run("status")
 	})
 }

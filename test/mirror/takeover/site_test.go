@@ -119,6 +119,7 @@ func (s *site) create(topic string, partitions int32, settings ...string) {
 		}
 		return err
 	})
+	s.bounds(topic) // Kafka's brokers learn topics after the answer
 }
 
 // write appends n records to partition 0. Their values begin with the prefix.

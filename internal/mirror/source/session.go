@@ -101,13 +101,13 @@ func (s *Session) fetch(ctx context.Context, c *Conn, asks []Ask, lim Limits, ke
 	}
 	resp := raw.(*kmsg.FetchResponse)
 	got := Fetched{Answers: make([]Answer, len(asks)), Throttle: time.Duration(resp.ThrottleMillis) * time.Millisecond}
-	switch err := kerr.ErrorForCode(resp.ErrorCode); err {
-	case nil:
-	case kerr.FetchSessionIDNotFound, kerr.InvalidFetchSessionEpoch, kerr.FetchSessionTopicIDError:
+	switch resp.ErrorCode {
+	case 0:
+	case kerr.FetchSessionIDNotFound.Code, kerr.InvalidFetchSessionEpoch.Code, kerr.FetchSessionTopicIDError.Code:
 		s.id = 0
 		return got, nil
 	default:
-		return Fetched{}, err
+		return Fetched{}, kerr.ErrorForCode(resp.ErrorCode)
 	}
 	s.id, s.epoch = resp.SessionID, s.epoch%math.MaxInt32+1
 	if got.Throttle > 0 && len(resp.Topics) == 0 {

@@ -109,7 +109,7 @@ txn-peers: ## the same requests to Apache Kafka get the same answers (java, mvn)
 
 mirror: ## take over Apache Kafka 2.2, 3.9 and 4.4 and Chronik under load, with many clients (java, mvn, python3)
 	test/compat/run.sh --install java kafka-python confluent-kafka
-	CHRONIK_TEST_KAFKA=1 CHRONIK_TEST_LONG=1 go test -count=1 -timeout 60m -v ./test/mirror/takeover
+	CHRONIK_TEST_KAFKA=1 CHRONIK_TEST_LONG=1 CHRONIK_TEST_NIGHTLY=1 go test -count=1 -timeout 60m -v ./test/mirror/takeover
 
 mirror-short: ## the commands of docs/migrating.md against Apache Kafka (java, mvn; skipped without them)
 	CHRONIK_TEST_KAFKA=1 go test -count=1 -timeout 20m -v -run '^TestManual' ./test/mirror/takeover

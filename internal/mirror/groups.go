@@ -320,8 +320,10 @@ func (g *groups) report(img *metadata.Image) (all []admin.MirrorGroup, problem e
 	seen := map[string]bool{}
 	add := func(p local) {
 		row := admin.MirrorGroup{Group: p.id, Here: p.Here, MembersHere: p.Members, Topics: []string{}}
+		writesBack := false
 		for _, o := range p.Offsets {
 			row.Topics = append(row.Topics, o.Topic)
+			writesBack = writesBack || g.copyOf(img, o.Topic).Live()
 		}
 		row.Topics = slices.Compact(row.Topics)
 		g.notes(p.id, func(n *groupNotes) {
@@ -330,7 +332,7 @@ func (g *groups) report(img *metadata.Image) (all []admin.MirrorGroup, problem e
 				row.Waiting = n.reason
 			}
 			switch {
-			case n.writeFailure != nil:
+			case writesBack && n.writeFailure != nil:
 				row.Problem = "its offsets are not written back: " + n.writeFailure.Error()
 			case n.problem != nil:
 				row.Problem = n.problem.Error()

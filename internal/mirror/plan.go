@@ -111,7 +111,7 @@ func (s *survey) grant(plan *admin.MirrorPlan) {
 		plan.Grants = append(plan.Grants,
 			command+" --operation Read --operation DescribeConfigs --topic "+strings.Join(some, " --topic "))
 	}
-	if s.noEpochs { // Kafka 2.2 answers OffsetForLeaderEpoch only for brokers
+	if s.noEpochs { // the source answers OffsetForLeaderEpoch only for brokers
 		plan.Grants = append(plan.Grants, command+" --operation ClusterAction --cluster")
 	}
 }

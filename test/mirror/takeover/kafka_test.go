@@ -95,7 +95,7 @@ func (k *kafka) awaitEnds(ends map[part]int64) {
 		got, err := byPart(k.admin.ListEndOffsets(k.t.Context(), loaded...))
 		for p, end := range ends {
 			if got[p] < end {
-				return fmt.Errorf("%v ends at %d, want %d (%v)", p, got[p], end, err)
+				return errors.Join(err, fmt.Errorf("%v ends at %d, want %d", p, got[p], end))
 			}
 		}
 		return nil

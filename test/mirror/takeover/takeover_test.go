@@ -92,7 +92,7 @@ func (s *scene) catchUp(topics ...string) {
 		for p, end := range ends {
 			if got[p] < end {
 				status, _ := s.try("status", p.topic)
-				return fmt.Errorf("%v ends at %d, want %d (%v)\n%s", p, got[p], end, err, status)
+				return errors.Join(err, fmt.Errorf("%v ends at %d, want %d\n%s", p, got[p], end, status))
 			}
 		}
 		return nil
@@ -159,7 +159,7 @@ func (s *scene) trim() {
 		eventually(s.t, "the log start follows", func() error {
 			got, err := byPart(s.admin.ListStartOffsets(s.t.Context(), "trimmed"))
 			if !maps.Equal(got, want) {
-				return fmt.Errorf("it is %v, want %v (%v)", got, want, err)
+				return errors.Join(err, fmt.Errorf("it is %v, want %v", got, want))
 			}
 			return nil
 		})
@@ -219,7 +219,7 @@ func (s *scene) takeOver() {
 	s.settlers.move(s.site)
 	eventually(s.t, "the source refuses writes", func() error { // Kafka's brokers learn settings after the answer
 		if err := s.source.write("trimmed", "forgotten", 1); !errors.Is(err, kerr.MessageTooLarge) {
-			return fmt.Errorf("the result of a write is %v", err)
+			return errors.Join(errors.New("a write is not refused as too large"), err)
 		}
 		return nil
 	})

@@ -2,6 +2,7 @@ package takeover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"sync"
@@ -111,7 +112,7 @@ func (m *team) awaitOffsets(at *site, least map[part]int64) {
 		got, err := at.committed(m.group)
 		for p, offset := range least {
 			if got[p] < offset {
-				return fmt.Errorf("%v is at %d, want %d (%v)", p, got[p], offset, err)
+				return errors.Join(err, fmt.Errorf("%v is at %d, want %d", p, got[p], offset))
 			}
 		}
 		return nil

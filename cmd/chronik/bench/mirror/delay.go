@@ -52,7 +52,7 @@ func (d *delays) count() (int, error) {
 // measureDelay writes to the source at a fixed rate, and reads here.
 func (b *Bench) measureDelay(ctx context.Context, r *Result) error {
 	producer, err := b.Source(ctx, kgo.DefaultProduceTopic(b.Name), kgo.ProducerLinger(5*time.Millisecond),
-		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+		kgo.ProducerBatchCompression(kgo.NoCompression()))
 	if err != nil {
 		return err
 	}

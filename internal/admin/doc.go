@@ -35,11 +35,13 @@
 //	POST /v1/cluster/nodes/N/remove  remove a node without replicas from the cluster
 //	POST /v1/users/U/disconnect  close the user's connections on all nodes
 //	POST /v1/topics/T/replication?factor=N[&dry_run=true]  change the number of replicas of each partition
-//	GET /v1/mirrors, /v1/mirrors/M[?topic=T][&details=true]  mirrors with their topics and consumer groups; details has the partitions
-//	POST /v1/mirrors/M?from=ADDR[&topics=P&exclude=P&groups=P&resolve=NAME=HOST&max_rate=N&group_wait_seconds=N][&open=true][&replace=true][&dry_run=true]  create a mirror
+//	GET /v1/mirrors  the mirrors with their topics and consumer groups
+//	GET /v1/mirrors/M[?topic=T][&details=true]  one mirror; details adds the partitions
+//	POST /v1/mirrors/M?from=ADDR[&open=true][&replace=true][&dry_run=true]  create a mirror; its further settings are
+//	    topics=P, exclude=P, groups=P, resolve=NAME=HOST, max_rate=N and group_wait_seconds=N
 //	POST /v1/mirrors/M/alter  change the same settings, or forward=true|false
 //	POST /v1/mirrors/M/delete  delete the mirror; its topics stay
-//	POST /v1/mirrors/M/pause, /resume, /failover, /recopy, each ?topic=T or ?all=true  change topics; topic may be repeated
+//	POST /v1/mirrors/M/pause, /resume, /failover, /recopy, each ?topic=T&topic=U or ?all=true  change topics
 //	POST /v1/mirrors/M/promote?topic=T[&timeout_seconds=N][&abort_open=true][&close_source=true]  begin the switch
 //	POST /v1/mirrors/M/verify?topic=T  compare the partitions that this node leads with the source
 //

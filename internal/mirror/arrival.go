@@ -43,7 +43,7 @@ type arrival struct {
 
 func (a *arrival) recent() bool { return !a.last.IsZero() && time.Since(a.last) < arrivalOver }
 
-// turn is a lock that may be held during requests.
+// turn is a lock that may be held during requests. A wait for a sync.Mutex would stop the virtual time of tests.
 type turn struct {
 	once  sync.Once
 	taken chan struct{}

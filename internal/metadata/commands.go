@@ -101,6 +101,7 @@ const (
 	TxnEntries      = 3 // the entries of transactions in all groups
 	SecurityEntries = 4 // users, ACLs, quotas and the addresses of further listeners
 	MirrorEntries   = 7 // the entries of mirrors in all groups
+	GroupEntries    = 8 // consumer groups of KIP-848, share groups and the settings of groups
 )
 
 // Entries returns the generation of entries to which c belongs: all nodes must know it before c is written (ADR 32).

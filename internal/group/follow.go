@@ -29,6 +29,8 @@ type Position struct {
 	// Here is false if the consumer group is unknown, or has only followed offsets.
 	Here    bool
 	Members int
+	// Silent is true if members are stored, and none of them has sent a request to this Coordinator.
+	Silent  bool
 	Offsets []PartitionOffset
 }
 
@@ -41,16 +43,21 @@ type following struct {
 
 // Position returns a consumer group's side, members and offsets. ok is false unless the Coordinator serves.
 func (c *following) Position(group string) (p Position, ok bool) {
+	heard := false
 	c.shard.Do(func() {
 		ok = c.shard.Err() == nil
 		if g := c.live.groups[group]; g != nil {
 			p.Members = len(g.members)
+			for _, m := range g.members {
+				heard = heard || m.heard
+			}
 		}
 	})
 	c.sm.mu.RLock()
 	defer c.sm.mu.RUnlock()
 	g := c.sm.st.group(group)
 	p.Here = p.Members > 0 || g != nil && !g.followed
+	p.Silent = !heard && g != nil && g.meta != nil && len(g.meta.Members) > 0
 	for k, o := range ofGroup(c.sm.st.offsets, group) {
 		p.Offsets = append(p.Offsets, PartitionOffset{k.topic, k.partition, *o})
 	}

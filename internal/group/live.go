@@ -73,6 +73,7 @@ type member struct {
 	join     func(joinResult) // answers its JoinGroup; nil: it does not wait
 	sync     func(syncResult) // answers its SyncGroup; nil: it does not wait
 	synced   bool             // it has asked for its assignment in this generation
+	heard    bool             // it has sent a request to this coordinator
 }
 
 type protocol struct {
@@ -112,7 +113,8 @@ func restore(meta *Group, shared *rebalancing, now time.Time) *liveGroup {
 			synced:       true,
 		}
 		g.add(m)
-		g.restartSession(m, now)
+		m.deadline = now.Add(m.session)
+		g.setSessionTimer(m)
 		g.state = Stable
 	}
 	return g

@@ -47,7 +47,7 @@ func (g *liveGroup) setSyncTimer(at time.Time) {
 // restartSession restarts a member's session. A member has one timer: when it comes up it finds
 // the new deadline. Only an earlier deadline needs another timer.
 func (g *liveGroup) restartSession(m *member, now time.Time) {
-	m.deadline = now.Add(m.session)
+	m.deadline, m.heard = now.Add(m.session), true
 	if m.checkAt.IsZero() || m.deadline.Before(m.checkAt) {
 		g.setSessionTimer(m)
 	}

@@ -102,8 +102,14 @@ func (g *groups) mayJoin(ctx context.Context, id string, subscribed []string) bo
 	}
 	subscribed = slices.DeleteFunc(slices.Clone(subscribed), func(topic string) bool {
 		c := g.copyOf(img, topic)
-		return c == nil || c.State == metadata.FailedOver || p.Here && !c.Live()
+		return c == nil || c.State == metadata.FailedOver
 	})
+	if len(subscribed) > 0 && p.Silent && len(p.Offsets) == 0 {
+		return false // its stored members may be lost. It gets the source's offsets when they are removed
+	}
+	if p.Here {
+		subscribed = slices.DeleteFunc(subscribed, func(topic string) bool { return !g.copyOf(img, topic).Live() })
+	}
 	switch {
 	case len(subscribed) == 0 || p.Members > 0:
 		return true
@@ -147,7 +153,8 @@ func (g *groups) arrive(ctx context.Context, id string, subscribed []string) str
 		}
 	})
 	live := slices.ContainsFunc(subscribed, func(topic string) bool { return g.copyOf(img, topic).Live() })
-	needsAnswer := live && !p.Here && !p.stranger && !overdue
+	sourceRuns := live && !p.stranger || kerr.IsRetriable(there.Err) // such an error comes from one of its brokers
+	needsAnswer := sourceRuns && !p.Here && !overdue
 	switch {
 	case !ok || ctx.Err() != nil:
 		return "its coordinator changes"

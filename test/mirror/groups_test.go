@@ -417,6 +417,48 @@ func TestConsumerGroupOfAnotherTopicGetsTheOffsetsOfTheSource(t *testing.T) {
 	})
 }
 
+// A cluster that was lost still has the members of that time. Copies replace its topics, so it has no offsets.
+func TestConsumerWaitsUntilLostMembersAreRemoved(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		x.createOwn("own")
+		id, subscription := x.coordinator(), kmsg.ConsumerMemberMetadata{Topics: []string{"own"}}
+		resp, err := x.Request(id, &kmsg.JoinGroupRequest{
+			Version: 3, Group: "billing", SessionTimeoutMillis: 30_000, RebalanceTimeoutMillis: 60_000,
+			ProtocolType: "consumer",
+			Protocols: []kmsg.JoinGroupRequestProtocol{
+				{Name: "cooperative-sticky", Metadata: subscription.AppendTo(nil)},
+			},
+		})
+		must(x.t, err)
+		lost := resp.(*kmsg.JoinGroupResponse)
+		resp, err = x.Request(id, &kmsg.SyncGroupRequest{
+			Group: "billing", MemberID: lost.MemberID, Generation: lost.Generation,
+		})
+		must(x.t, err)
+		must(x.t, kerr.ErrorForCode(resp.(*kmsg.SyncGroupResponse).ErrorCode))
+		x.Stop(id)
+		x.Start(id)
+		x.commitThere(1)
+		x.consume("b")
+	})
+}
+
+func TestConsumerWaitsForACoordinatorOfTheSourceAfterTheSwitch(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		x.promote()
+		x.commitThere(1)
+		loaded := time.Now().Add(10 * time.Second)
+		x.onRequest(kmsg.DescribeGroups, func(model.Call) model.Action {
+			return model.Action{Edit: func(resp kmsg.Response) {
+				if time.Now().Before(loaded) {
+					resp.(*kmsg.DescribeGroupsResponse).Groups[0].ErrorCode = kerr.CoordinatorLoadInProgress.Code
+				}
+			}}
+		})
+		x.consume("b")
+	})
+}
+
 func TestOtherConsumerGroupsNeverWait(t *testing.T) {
 	takeoverOptions{params: []string{"groups=shop-*"}}.run(t, func(x *takeover) {
 		x.createOwn("own")

@@ -44,6 +44,7 @@ func TestLongWayBack(t *testing.T) {
 		}
 	})
 	first.revive(1, 2, 3)
+	first.awaitCoordinators("scouts", "settlers") // only one that serves deletes the offsets of replaced topics
 	sameRecords(first.site, s.site, ends, "orders", "payments")
 	s.run("delete")
 

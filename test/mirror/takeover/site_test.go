@@ -193,6 +193,16 @@ func (s *site) committed(group string) (map[part]int64, error) {
 	return all, errors.Join(err, offsets.Error())
 }
 
+func (s *site) awaitCoordinators(groups ...string) {
+	s.t.Helper()
+	for _, group := range groups {
+		eventually(s.t, "the coordinator of "+group+" serves", func() error {
+			_, err := s.committed(group)
+			return err
+		})
+	}
+}
+
 // chronik is a cluster of Chronik.
 type chronik struct {
 	*site

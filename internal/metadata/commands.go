@@ -20,6 +20,7 @@ var commands = table(
 	each((*work).deleteTopics, anyRelease, changes((*DeleteTopics).needs)),
 	each((*work).alterConfigs, anyRelease, changes((*AlterConfigs).needs)),
 	each((*work).alterNodeConfigs, MoveEntries, configuresCluster),
+	each((*work).alterGroupConfigs, GroupEntries, changes((*AlterGroupConfigs).needs)),
 
 	command((*work).allocateProducerIDs, anyRelease, onlyNodes),
 	command((*work).createCoordinators, anyRelease, onlyNodes),

@@ -73,6 +73,7 @@ var (
 	ErrInvalidVerifier    = sentinel("invalid_verifier", kerr.UnacceptableCredential)
 	ErrInvalidACL         = sentinel("invalid_acl", kerr.InvalidRequest)
 	ErrTopicForbidden     = sentinel("topic_forbidden", kerr.TopicAuthorizationFailed)
+	ErrGroupForbidden     = sentinel("group_forbidden", kerr.GroupAuthorizationFailed)
 	ErrClusterForbidden   = sentinel("cluster_forbidden", kerr.ClusterAuthorizationFailed)
 	ErrSecurityDisabled   = sentinel("security_disabled", kerr.SecurityDisabled) // ACLs have no effect yet
 	// or a password that the user does not have

@@ -99,10 +99,14 @@ func (s *Security) allowsOne(c *ForClient, alternatives []access) bool {
 }
 
 func forbidden(typ acl.Resource) *Error {
-	if typ == acl.Topic {
+	switch typ {
+	case acl.Topic:
 		return ErrTopicForbidden
+	case acl.Group:
+		return ErrGroupForbidden
+	default:
+		return ErrClusterForbidden
 	}
-	return ErrClusterForbidden
 }
 
 // changesSuperusers reports whether the command changes superusers or makes new ones.

@@ -100,6 +100,10 @@ func TestRightsOfCommands(t *testing.T) {
 			&AlterNodeConfigs{Resources: []AlterResource{{Type: ResourceBroker, Name: "1"}}}, ErrClusterForbidden,
 			[]acl.ACL{cluster0(acl.AlterConfigs)},
 		},
+		{
+			&AlterGroupConfigs{Resources: []AlterResource{{Type: ResourceGroup, Name: "x"}}}, ErrGroupForbidden,
+			[]acl.ACL{right(acl.AlterConfigs, acl.Group, "x")},
+		},
 		{&AlterQuotas{Quotas: []QuotaChange{{}}}, ErrClusterForbidden, []acl.ACL{cluster0(acl.AlterConfigs)}},
 		{
 			&AlterUsers{Users: []UserChange{{Name: "x", Delete: true}}}, ErrClusterForbidden,

@@ -94,7 +94,7 @@ func TestKeptCommands(t *testing.T) {
 }
 
 // fullImage returns an Image with a move under way, one that waits, a cancelled one, a removed node, a node's settings,
-// users, ACLs, a quota, a further listener and a mirror.
+// users, ACLs, a quota, a further listener, a mirror and settings of a consumer group.
 func fullImage(t *testing.T) *Image {
 	m := cluster(t, 5)
 	m.must(&CreateCoordinators{ReplicationFactor: 1})
@@ -142,5 +142,6 @@ func fullImage(t *testing.T) *Image {
 	c.SourceID, c.Stopped, c.Ends = topicID(13), Stop{"refused", "a text"}, []int64{14, 15}
 	c.Complete, c.InStepAt, c.Promotion = true, 16, Promotion{17, "a failure", true, true}
 	m.must(full)
+	m.configure("billing \"ä\"", op("share.auto.offset.reset", OpSet, "earliest"), op("of.a.later.release", OpSet, "1"))
 	return m.img()
 }

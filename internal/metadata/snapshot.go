@@ -19,6 +19,7 @@ import (
 //	{"broker":{…}}                                 by node id
 //	{"removed":{"store":"…","node":3}}             by store
 //	{"configs":{"node":0,"values":{…}}}            by node id, 0 = all brokers
+//	{"settings":{"id":"…","values":{…}}}           by the id of the consumer group or share group
 //	{"auth":{…}}                                   ACL mode, revoked certificates, secret
 //	{"user":{…}}                                   by name
 //	{"acl":{…}}                                    by resource, name and the other fields
@@ -29,7 +30,9 @@ import (
 //	{"end":N}                                      N = the lines between
 const (
 	imageFormat  = "chronik-metadata"
-	imageVersion = 5
+	imageVersion = 6
+	// mirrorVersion is the version of an Image with mirrors or their partitions, but without settings of groups.
+	mirrorVersion = 5
 	// securityVersion is the version of an Image with users, ACLs, quotas or addresses of further listeners, but
 	// without mirrors and their partitions.
 	securityVersion = 4
@@ -70,6 +73,11 @@ type configLine struct {
 	Values map[string]string `json:"values"`
 }
 
+type settingsLine struct {
+	ID     string            `json:"id"`
+	Values map[string]string `json:"values"`
+}
+
 type topicLine struct {
 	ID        TopicID           `json:"id"`
 	Name      string            `json:"name"`
@@ -96,17 +104,18 @@ type groupLine struct {
 }
 
 type imageLine struct {
-	Broker  *Broker      `json:"broker,omitempty"`
-	Removed *removedLine `json:"removed,omitempty"`
-	Configs *configLine  `json:"configs,omitempty"`
-	Auth    *authLine    `json:"auth,omitempty"`
-	User    *User        `json:"user,omitempty"`
-	ACL     *acl.ACL     `json:"acl,omitempty"`
-	Quota   *Quota       `json:"quota,omitempty"`
-	Mirror  *Mirror      `json:"mirror,omitempty"`
-	Topic   *topicLine   `json:"topic,omitempty"`
-	Group   *groupLine   `json:"group,omitempty"`
-	End     *int         `json:"end,omitempty"`
+	Broker   *Broker       `json:"broker,omitempty"`
+	Removed  *removedLine  `json:"removed,omitempty"`
+	Configs  *configLine   `json:"configs,omitempty"`
+	Settings *settingsLine `json:"settings,omitempty"`
+	Auth     *authLine     `json:"auth,omitempty"`
+	User     *User         `json:"user,omitempty"`
+	ACL      *acl.ACL      `json:"acl,omitempty"`
+	Quota    *Quota        `json:"quota,omitempty"`
+	Mirror   *Mirror       `json:"mirror,omitempty"`
+	Topic    *topicLine    `json:"topic,omitempty"`
+	Group    *groupLine    `json:"group,omitempty"`
+	End      *int          `json:"end,omitempty"`
 }
 
 // WriteTo writes the Image's encoding. Equal Images have equal bytes.
@@ -123,12 +132,15 @@ func (i *Image) WriteTo(w io.Writer) (int64, error) {
 }
 
 func (i *Image) version() int {
-	if i.tree.mirrors.m.Len() > 0 {
+	if i.tree.groupConfigs.m.Len() > 0 {
 		return imageVersion
+	}
+	if i.tree.mirrors.m.Len() > 0 {
+		return mirrorVersion
 	}
 	for p := range i.Groups() {
 		if p.FirstTerm != 0 {
-			return imageVersion
+			return mirrorVersion
 		}
 	}
 	if !i.Security().isEmpty() {
@@ -182,6 +194,11 @@ func (i *Image) encode(enc *json.Encoder) error {
 	if err == nil {
 		i.tree.configs.m.Scan(func(n ident.NodeID, c map[string]string) bool {
 			return line(imageLine{Configs: &configLine{n, c}})
+		})
+	}
+	if err == nil {
+		i.tree.groupConfigs.m.Scan(func(id string, c *groupConfigs) bool {
+			return line(imageLine{Settings: &settingsLine{id, c.own}})
 		})
 	}
 	if err == nil {
@@ -276,6 +293,11 @@ func (d *imageReader) line(n int, b []byte) error {
 		d.work.img.tree.removed.m.Set(string(l.Removed.Store[:]), l.Removed.Node)
 	case l.Configs != nil:
 		d.work.img.tree.configs.m.Set(l.Configs.Node, l.Configs.Values)
+	case l.Settings != nil:
+		if len(l.Settings.Values) == 0 || d.work.img.GroupConfigs(l.Settings.ID) != nil {
+			return fmt.Errorf("settings of the group %q", l.Settings.ID)
+		}
+		d.work.setGroupConfigs(l.Settings.ID, l.Settings.Values)
 	case l.Auth != nil:
 		return d.security.auth(l.Auth)
 	case l.User != nil:

@@ -45,6 +45,8 @@ type imageTree struct {
 	mirrors    tree[string, *Mirror]           // by name
 	// configs has the settings for the whole cluster, under the key allNodes, and those of single nodes.
 	configs tree[ident.NodeID, map[string]string]
+	// groupConfigs has the settings of consumer groups and share groups, by their ids.
+	groupConfigs tree[string, *groupConfigs]
 }
 
 func (t *imageTree) clone() imageTree {
@@ -58,6 +60,8 @@ func (t *imageTree) clone() imageTree {
 		byNode:     t.byNode.clone(),
 		mirrors:    t.mirrors.clone(),
 		configs:    t.configs.clone(),
+
+		groupConfigs: t.groupConfigs.clone(),
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"chronik/internal/hint"
 	"chronik/internal/ident"
 	"chronik/internal/kafka"
+	"chronik/internal/leaders"
 	"chronik/internal/metadata"
 	"chronik/internal/partition"
 	"chronik/internal/ticket"
@@ -88,6 +89,11 @@ func (c cluster) Disconnect(ctx context.Context, user string) (int, []ident.Node
 
 func (c cluster) ElectPreferred(ctx context.Context, groups []ident.GroupID) map[ident.GroupID]*metadata.Error {
 	return c.s.controller.ElectPreferred(ctx, groups)
+}
+
+// MetaQuorum implements kafka.Cluster.
+func (c cluster) MetaQuorum(ctx context.Context, leader ident.NodeID) (leaders.Quorum, error) {
+	return c.s.observe.MetaQuorum(ctx, leader)
 }
 
 func (c cluster) Partition(g ident.GroupID) kafka.Partition {

@@ -39,6 +39,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 		{"security.disconnect", `{"user":"anna"}`, `{"closed":0}`},
 		{"admin.state", "", `{"replicas":{"node":1,"version":"test",`},
 		{"admin.brief", "", `{"state":{"replicas":{"node":1,"version":"test",`},
+		{"admin.quorum", "", `{"term":`},
 		{"admin.snapshot", `{"topic":"none","partition":-1,"upload":false}`, `{"snapshots":null}`},
 		{
 			"admin.history", "\x00\x00\x00\x00\x00\x00\x00\x07\x00\x00\x00\x00\x00\x00\x00\x08",

@@ -16,7 +16,7 @@ import (
 //	v3  types and documentation
 //	v4  flexible
 //
-// Topics have the settings of topicconfig.Table. A node's settings are shown under
+// Topics have the settings of topicconfig.Table, groups those of groupconfig.Table. A node's settings are shown under
 // Kafka's names where there is one; they are read only, except the throttles that clients have set
 // (topicconfig.NodeTable). Without a node's id, the response has the settings for the whole cluster, which can be
 // altered. Each described value can be written back (configs_unchanged.go).

@@ -9,7 +9,7 @@ import (
 	"chronik/internal/wire"
 )
 
-// AlterConfigs: versions 0 to 2. A topic gets exactly the settings of the
+// AlterConfigs: versions 0 to 2. A topic or group gets exactly the settings of the
 // request; all others go back to their default. The ACL mode, the superusers and revoked certificates stay.
 //
 //	v2  flexible

@@ -12,8 +12,8 @@ import (
 	"chronik/internal/wire"
 )
 
-// ListConfigResources: versions 0 and 1. It lists the topics and the nodes. Consumer groups and the metrics of clients
-// have no settings here, so none are listed.
+// ListConfigResources: versions 0 and 1. It lists the topics, the nodes, and the groups with settings of their own.
+// Metrics of clients have no settings here, so none are listed.
 //
 //	v0  metrics of clients only
 //	v1  the types of resources; without any, all
@@ -21,6 +21,7 @@ import (
 // configResources are the types of resources that have settings.
 var configResources = []int8{
 	int8(kmsg.ConfigResourceTypeTopic), int8(kmsg.ConfigResourceTypeBroker), int8(kmsg.ConfigResourceTypeBrokerLogger),
+	int8(kmsg.ConfigResourceTypeGroupConfig),
 }
 
 func listConfigResources(
@@ -40,7 +41,8 @@ func listConfigResources(
 	for _, typ := range types {
 		names, err := h.resourcesOf(r.Client(), img, kmsg.ConfigResourceType(typ))
 		if err != nil {
-			resp.ErrorCode = h.code(r.Key, err)
+			resp.ErrorCode, resp.ConfigResources = h.code(r.Key, err), resp.ConfigResources[:0]
+			break
 		}
 		for _, name := range names {
 			resp.ConfigResources = append(resp.ConfigResources,
@@ -65,7 +67,13 @@ func (h *configRequests) resourcesOf(
 		for _, b := range img.Brokers() {
 			names = append(names, b.Node.String())
 		}
-	case kmsg.ConfigResourceTypeGroupConfig, kmsg.ConfigResourceTypeClientMetrics:
+	case kmsg.ConfigResourceTypeGroupConfig:
+		for id := range img.ConfiguredGroups() {
+			if h.sees(c, acl.Describe, acl.Cluster, acl.ClusterName) || h.sees(c, acl.Describe, acl.Group, id) {
+				names = append(names, id) // the same rights as for ListGroups
+			}
+		}
+	case kmsg.ConfigResourceTypeClientMetrics:
 	default:
 		err = kerr.UnsupportedVersion
 	}

@@ -40,7 +40,7 @@ func (h *configRequests) alter(ctx context.Context, r *wire.Request, all []alter
 	for i := range all {
 		times[named{all[i].typ, all[i].name}]++
 	}
-	var nodes, others checked
+	var nodes, groups, others checked
 	for i := range all {
 		a := &all[i]
 		if a.done {
@@ -61,6 +61,8 @@ func (h *configRequests) alter(ctx context.Context, r *wire.Request, all []alter
 		to := &others
 		if res.node {
 			to = &nodes
+		} else if res.typ == metadata.ResourceGroup {
+			to = &groups
 		}
 		to.resources = append(to.resources, metadata.AlterResource{
 			Type: res.typ, Name: strings.Clone(a.name), Replace: a.replace, Ops: a.ops,
@@ -70,6 +72,8 @@ func (h *configRequests) alter(ctx context.Context, r *wire.Request, all []alter
 	h.submitAlterations(ctx, r.Client(), &metadata.AlterConfigs{Resources: others.resources}, others.slots,
 		validateOnly)
 	h.submitAlterations(ctx, r.Client(), &metadata.AlterNodeConfigs{Resources: nodes.resources}, nodes.slots,
+		validateOnly)
+	h.submitAlterations(ctx, r.Client(), &metadata.AlterGroupConfigs{Resources: groups.resources}, groups.slots,
 		validateOnly)
 }
 
@@ -108,6 +112,8 @@ func (a *alteration) text() string {
 	switch {
 	case a.typ == kmsg.ConfigResourceTypeTopic:
 		b.WriteString("settings of topic " + a.name)
+	case a.typ == kmsg.ConfigResourceTypeGroupConfig:
+		b.WriteString("settings of group " + a.name)
 	case a.name == "":
 		b.WriteString("settings of the cluster")
 	default:
@@ -134,7 +140,7 @@ func (a *alteration) text() string {
 	return b.String()
 }
 
-// resource is a topic, a node, or the whole cluster. An alteration changes its settings.
+// resource is a topic, a node, a group, or the whole cluster. An alteration changes its settings.
 type resource struct {
 	typ  metadata.ResourceType // 0: it has no settings that can be altered
 	node bool                  // a single node
@@ -193,7 +199,6 @@ func (h *configRequests) findResource(img *metadata.Image, a *alteration) (*reso
 var fixedResources = map[kmsg.ConfigResourceType]string{
 	kmsg.ConfigResourceTypeBrokerLogger:  "the level of a node's log is log.level in its configuration",
 	kmsg.ConfigResourceTypeClientMetrics: "metrics of clients are not collected",
-	kmsg.ConfigResourceTypeGroupConfig:   "consumer groups have no settings here, because each member brings its own",
 }
 
 // checkFixed returns an error for a name that no resource of such a type can have.
@@ -211,18 +216,22 @@ func checkFixed(img *metadata.Image, typ kmsg.ConfigResourceType, name string) e
 // checkAlteration returns why a resource cannot be altered so, or nil. It puts the values into the form
 // in which they are stored, and removes operations that change nothing.
 func (h *configRequests) checkAlteration(img *metadata.Image, a *alteration) (*resource, error) {
-	r, err := h.findResource(img, a)
-	if err != nil {
-		return nil, err
-	}
 	named := map[string]bool{}
-	for i := range a.ops {
-		op := &a.ops[i]
+	for _, op := range a.ops {
 		if named[op.Name] {
 			return nil, failf(kerr.InvalidRequest, "%s is altered more than once", op.Name)
 		}
 		named[op.Name] = true
-		if err := r.checkOp(op); err != nil {
+	}
+	if a.typ == kmsg.ConfigResourceTypeGroupConfig {
+		return &resource{typ: metadata.ResourceGroup}, checkGroupAlteration(a)
+	}
+	r, err := h.findResource(img, a)
+	if err != nil {
+		return nil, err
+	}
+	for i := range a.ops {
+		if err := r.checkOp(&a.ops[i]); err != nil {
 			return nil, err
 		}
 	}

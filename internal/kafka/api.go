@@ -68,6 +68,7 @@ func init() {
 		answer(alterClientQuotas, 1, needs{cluster: acl.AlterConfigs}),
 		answer(describeUserSCRAMCredentials, 0, needs{cluster: acl.Describe}),
 		answer(alterUserSCRAMCredentials, 0, needs{cluster: acl.Alter}),
+		answer(describeQuorum, 2, needs{cluster: acl.Describe}),
 		answer(describeCluster, 2, needs{nothing: true}),
 		answer(describeProducers, 0, needs{topic: acl.Read}),
 		answer(unregisterBroker, 0, needs{cluster: acl.Alter}),
@@ -75,6 +76,7 @@ func init() {
 		answer(listTransactions, 2, needs{txn: acl.Describe}),
 		answer(consumerGroupHeartbeat, 1, needs{group: acl.Read}),
 		answer(listConfigResources, 1, needs{cluster: acl.DescribeConfigs, topic: acl.Describe}),
+		answer(describeTopicPartitions, 0, needs{topic: acl.Describe}),
 		answer(shareGroupHeartbeat, 1, needs{group: acl.Read}),
 	})
 	for i := range apis {

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/ident"
+	"chronik/internal/leaders"
 	"chronik/internal/metadata"
 	"chronik/internal/partition"
 	"chronik/internal/ticket"
@@ -80,7 +81,7 @@ type Transactions interface {
 	NextProducerID(ctx context.Context) (int64, error)
 }
 
-// Admin changes other nodes for an administrator.
+// Admin asks and changes other nodes for an administrator.
 type Admin interface {
 	// RemoveNode removes a node from the cluster for good, with the command RetireBroker. While the node has replicas,
 	// the error is one of Refused.
@@ -91,6 +92,8 @@ type Admin interface {
 	// ElectPreferred hands the leadership of each group to its preferred leader, and waits until these lead or ctx
 	// ends. The result has an error for each group whose leader did not change.
 	ElectPreferred(ctx context.Context, groups []ident.GroupID) map[ident.GroupID]*metadata.Error
+	// MetaQuorum asks a node for the replication of the metadata group. The answer is empty unless this node leads it.
+	MetaQuorum(ctx context.Context, leader ident.NodeID) (leaders.Quorum, error)
 }
 
 // Mirroring has the mirrors of the node.

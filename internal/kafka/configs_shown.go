@@ -16,7 +16,7 @@ import (
 	"chronik/internal/wire"
 )
 
-// shownConfig is one setting of a topic or a node with all its values.
+// shownConfig is one setting of a topic, a node or a group with all its values.
 type shownConfig struct {
 	name     string
 	typ      kmsg.ConfigType
@@ -61,7 +61,9 @@ func (h *configRequests) shownConfigs(
 		return h.shownNode(img, node), nil
 	case kmsg.ConfigResourceTypeBrokerLogger:
 		return []shownConfig{h.shownLogger()}, checkFixed(img, typ, name)
-	case kmsg.ConfigResourceTypeGroupConfig, kmsg.ConfigResourceTypeClientMetrics:
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return shownGroup(img, name)
+	case kmsg.ConfigResourceTypeClientMetrics:
 		return nil, checkFixed(img, typ, name) // they have no settings
 	default:
 		return nil, failf(kerr.InvalidRequest, "settings of resource type %d are not served", typ)

@@ -3,6 +3,8 @@ package kafka
 import (
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"chronik/internal/metadata"
 	"chronik/internal/wire"
 )
@@ -14,6 +16,9 @@ func (h *configRequests) dropUnchanged(c *wire.Client, all []alteration) {
 	img := h.cluster.Image()
 	for i := range all {
 		a := &all[i]
+		if a.typ == kmsg.ConfigResourceTypeGroupConfig {
+			continue // all its settings can be altered
+		}
 		r, err := h.findResource(img, a)
 		if err != nil || !slices.ContainsFunc(a.ops,
 			func(op metadata.ConfigAlterOp) bool { return r.find(op.Name) == nil }) {

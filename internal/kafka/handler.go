@@ -86,7 +86,7 @@ func NewHandler(opt Options) *Handler {
 		txns:       txnRequests{rights, codes, shards, late, cluster, wall},
 		configs:    configRequests{rights, codes, settings, sender, cluster, &config, wall},
 		security:   securityRequests{rights, codes, sender, cluster, wall},
-		admin:      clusterRequests{rights, codes, view, sender, cluster, &config},
+		admin:      clusterRequests{rights, codes, view, sender, cluster, &config, wall},
 		connection: connectionRequests{codes, cluster},
 	}
 }

@@ -138,6 +138,7 @@ type clusterRequests struct {
 		Admin
 	}
 	config *Config
+	wall   func() time.Time
 }
 
 // connectionRequests is for the versions of the APIs and for logins.

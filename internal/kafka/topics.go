@@ -61,7 +61,7 @@ var reserved = map[string]bool{
 	metadata.MetaTopic:    true,
 	metadata.OffsetsTopic: true,
 	metadata.TxnTopic:     true,
-	"__cluster_metadata":  true, // Kafka's
+	quorumTopic:           true,
 }
 
 // checkNewTopicName returns why a client cannot create a topic of that name, or nil.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chronik/internal/ident"
+	"chronik/internal/leaders"
 	"chronik/internal/metadata"
 	"chronik/internal/ticket"
 	"chronik/internal/txn"
@@ -62,6 +63,11 @@ func (c waitingCluster) Disconnect(ctx context.Context, user string) (int, []ide
 func (c waitingCluster) ElectPreferred(ctx context.Context, groups []ident.GroupID) map[ident.GroupID]*metadata.Error {
 	defer waits(ctx)()
 	return c.Cluster.ElectPreferred(ctx, groups)
+}
+
+func (c waitingCluster) MetaQuorum(ctx context.Context, leader ident.NodeID) (leaders.Quorum, error) {
+	defer waits(ctx)()
+	return c.Cluster.MetaQuorum(ctx, leader)
 }
 
 func (c waitingCluster) Enlist(ctx context.Context, e txn.Enlist) (ticket.Ticket, error) {

@@ -34,6 +34,9 @@ func (v *View) AddMethods(m transport.Methods) {
 		return state(v.ownState()), nil
 	})
 	methodBrief.Handle(m, v.serveBrief)
+	methodQuorum.Handle(m, func(context.Context, transport.PeerInfo, struct{}) (leaders.Quorum, error) {
+		return v.ownQuorum(), nil
+	})
 }
 
 // StateOf implements admin.Source.

@@ -1,7 +1,7 @@
 // Package observe shows a node and its cluster to operators.
 //
 //	status.go    this node: its replicas, their partitions and transfers
-//	quorum.go    groups without a majority, and the reasons
+//	quorum.go    groups without a majority, and the reasons; metaquorum.go has the replicas of the metadata
 //	metrics.go   the metrics of the replicas, the raftlog and the connections with other nodes
 //	health.go    the state of all nodes; package health has the verdict
 //	overview.go  the same in few bytes, for the web console; brief.go has the messages between the nodes

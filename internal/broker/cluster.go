@@ -64,6 +64,11 @@ func (c cluster) AliveLately(node ident.NodeID) bool { return c.s.member.Reached
 // Lags implements kafka.Cluster.
 func (c cluster) Lags(g ident.GroupID, node ident.NodeID) bool { return c.s.observe.Lags(g, node) }
 
+// Applies implements kafka.Cluster.
+func (c cluster) Applies(node ident.NodeID, entries int) bool {
+	return c.s.member.Applies(node, entries)
+}
+
 func (c cluster) Changed() (image, leaders <-chan struct{}) {
 	return c.s.changed.Wait(), c.s.leaders.Changed()
 }

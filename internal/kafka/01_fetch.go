@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/acl"
 	"chronik/internal/bytepool"
+	"chronik/internal/ident"
 	"chronik/internal/metadata"
 	"chronik/internal/partition"
 	"chronik/internal/quota"
@@ -30,7 +31,7 @@ import (
 //	v7     sessions (fetch_session.go)
 //	v9     CurrentLeaderEpoch
 //	v10    zstd topics: older clients may not know the codec. They get the zstd batches of other topics
-//	v11    rack: reads are the leader's, no other replica is named
+//	v11    rack: a replica in the client's rack serves it (fetch_nearby.go)
 //	v12    flexible; LastFetchedEpoch and DivergingEpoch; CurrentLeader
 //	v13    topic ids in place of names
 //	v15    ReplicaState in place of ReplicaID: all clients that fetch are consumers here
@@ -55,6 +56,9 @@ type fetch struct {
 	session *fetchSession
 	topics  []fetchTopic // of a request without a session
 	parts   []fetchPart
+
+	// racks: the client may be sent to other replicas. near: this node is in its rack.
+	racks, near bool
 
 	committed bool // the isolation level is read_committed
 	maxBytes  int  // limit of the records in the response
@@ -85,7 +89,10 @@ type fetchPart struct {
 	topic *fetchTopic
 	ask   fetchAsk
 	mp    *metadata.Partition
-	p     Partition // nil if the answer is an error
+	p     Partition // nil if the answer is an error or another replica
+	// follows: p is a follower. nearest is the replica at which the client shall fetch; 0: this one.
+	follows bool
+	nearest ident.NodeID
 	// watched is p while the request waits for its changes.
 	watched Partition
 	// seen is the end of the readable records at the last read; -1 before the first.
@@ -113,6 +120,8 @@ func fetchRecords(h *fetchRequests, ctx context.Context, r *wire.Request, req *k
 	f.resp = resp
 	f.img = h.cluster.Image()
 	f.committed = req.IsolationLevel == readCommitted
+	f.racks = f.usesRacks()
+	f.near = f.racks && f.inRack(h.cluster.Self())
 	f.maxBytes = min(max(int(req.MaxBytes), 0), maxFetchBytes)
 	f.minBytes = min(int(req.MinBytes), f.maxBytes)
 	if err := f.open(); err != nil {
@@ -128,6 +137,7 @@ func fetchRecords(h *fetchRequests, ctx context.Context, r *wire.Request, req *k
 		}
 	}
 	f.nameLeaders(ctx)
+	f.referToLeaders()
 	f.finish(ctx)
 	return resp
 }
@@ -207,7 +217,7 @@ func askOf(rp *kmsg.FetchRequestTopicPartition) fetchAsk {
 	}
 }
 
-// find looks up the partitions. Those that this node does not lead get an error.
+// find looks up the partitions. Those that this node does not serve get an error.
 func (f *fetch) find() {
 	var topic *fetchTopic
 	var t *metadata.Topic
@@ -227,8 +237,7 @@ func (f *fetch) find() {
 			f.fail(fp, err)
 			continue
 		}
-		var missing error
-		if fp.mp, fp.p, missing = f.h.leader(t, fp.ask.partition); missing != nil {
+		if missing := f.replica(fp, t); missing != nil {
 			f.fail(fp, missing)
 		}
 	}
@@ -250,8 +259,12 @@ func (f *fetch) fail(fp *fetchPart, err error) {
 	f.total -= len(fp.data)
 	f.replace(fp, partition.ReadResult{})
 	fp.p, fp.diverged = nil, false
-	fp.code = f.h.code(f.req.Key(), err)
 	fp.high, fp.stable, fp.low = -1, -1, -1
+	if f.racks && lookupError(err) == kerr.NotLeaderForPartition {
+		fp.code = kerr.NotLeaderForPartition.Code // referToLeaders counts it, if it stays
+		return
+	}
+	fp.code = f.h.code(f.req.Key(), err)
 }
 
 // nameLeaders adds the leaders of the partitions whose leadership has moved, so that the client needs no new metadata.
@@ -322,29 +335,42 @@ func (f *fetch) authorizeAgain() {
 }
 
 func (f *fetch) readPart(ctx context.Context, fp *fetchPart) error {
-	if err := checkEpoch(fp.p, fp.ask.epoch); err != nil {
+	if err := f.checkRole(fp); err != nil {
 		return err
+	}
+	if fp.follows {
+		return f.readFollower(ctx, fp)
 	}
 	end := f.end(fp.p)
 	if end == fp.seen {
 		return nil
 	}
+	isCopy := f.isCopy(fp)
+	if !isCopy {
+		if err := f.catchUp(ctx, fp); err != nil {
+			return err
+		}
+	}
 	if f.req.Version >= 12 && f.diverges(fp) {
 		return nil
 	}
 	offset := fp.ask.offset
-	if offset > fp.p.HighWatermark() {
-		if waits, err := f.isAhead(fp); waits || err != nil {
+	if isCopy && offset > fp.p.HighWatermark() {
+		fp.marks()
+		if waits, err := f.h.cluster.Mirrors().Ahead(fp.mp, offset); waits || err != nil { // rule M8
 			return err
 		}
 		if err := f.confirmHigh(ctx, fp); err != nil {
 			return err
 		}
-		end = f.end(fp.p)
 	}
+	end = f.end(fp.p)
 	fp.marks()
 	if offset < fp.low || offset > fp.high {
 		return fmt.Errorf("offset %d is not in %d to %d: %w", offset, fp.low, fp.high, kerr.OffsetOutOfRange)
+	}
+	if f.referToFollower(fp) {
+		return nil
 	}
 	if offset >= end {
 		fp.seen = end
@@ -356,15 +382,6 @@ func (f *fetch) readPart(ctx context.Context, fp *fetchPart) error {
 // isCopy reports whether a source still decides about the records of the partition.
 func (f *fetch) isCopy(fp *fetchPart) bool {
 	return fp.mp.FirstTerm != 0 && isCopy(f.img.Topic(fp.mp.Topic), fp.p)
-}
-
-// isAhead reports whether the client waits at an offset that the copy has not reached yet (rule M8).
-func (f *fetch) isAhead(fp *fetchPart) (bool, error) {
-	if !f.isCopy(fp) {
-		return false, nil
-	}
-	fp.marks()
-	return f.h.cluster.Mirrors().Ahead(fp.mp, fp.ask.offset)
 }
 
 // take reads as many batches as fit into the response, in the format of the request's version. The first batch of the
@@ -410,12 +427,8 @@ func (f *fetch) take(fp *fetchPart) error {
 
 // readFor reads batches and converts them to the format of the request's version.
 func (f *fetch) readFor(fp *fetchPart, limit int) (partition.ReadResult, error) {
-	read := fp.p.Read
-	if f.committed {
-		read = fp.p.ReadCommitted
-	}
 	for offset := fp.ask.offset; ; {
-		res, err := read(offset, limit)
+		res, err := f.readAt(fp, offset, limit)
 		if err != nil || len(res.Data) == 0 {
 			return res, err
 		}
@@ -430,6 +443,16 @@ func (f *fetch) readFor(fp *fetchPart, limit int) (partition.ReadResult, error) 
 		}
 		offset = next // only markers, which the client does not know: it would stop in front of them
 	}
+}
+
+func (f *fetch) readAt(fp *fetchPart, offset int64, limit int) (partition.ReadResult, error) {
+	switch {
+	case fp.follows:
+		return fp.p.ReadApplied(offset, limit, f.committed)
+	case f.committed:
+		return fp.p.ReadCommitted(offset, limit)
+	}
+	return fp.p.Read(offset, limit)
 }
 
 // replace replaces a partition's records. The old ones were not sent, so their buffer is free.
@@ -518,121 +541,34 @@ func (f *fetch) wait(ctx context.Context) {
 	}()
 	timer := time.NewTimer(min(time.Duration(f.req.MaxWaitMillis)*time.Millisecond, maxFetchWait))
 	defer timer.Stop()
+	recheck, stop := f.recheckFollowers()
+	defer stop()
 	for {
 		// Read after Watch: this read sees earlier changes, and moved reports later ones.
 		f.read(ctx)
 		if f.enough() {
 			return
 		}
-		if !f.awaitChange(ctx, moved, timer.C) {
+		if !f.awaitChange(ctx, moved, recheck, timer.C) {
 			return
 		}
 	}
 }
 
 // awaitChange returns true at the next change of a partition, and false if the time is up or the connection ends.
-func (f *fetch) awaitChange(ctx context.Context, moved <-chan struct{}, over <-chan time.Time) bool {
+func (f *fetch) awaitChange(ctx context.Context, moved <-chan struct{}, recheck, over <-chan time.Time) bool {
 	defer waits(ctx)()
 	began := time.Now()
 	defer func() { f.room.Waited += time.Since(began) }()
 	select {
 	case <-moved:
 		return true
+	case <-recheck:
+		return true
 	case <-over:
 	case <-ctx.Done():
 	}
 	return false
-}
-
-// finish fills in the response: with every partition of the request, or with the changed partitions of the session.
-func (f *fetch) finish(ctx context.Context) {
-	answers, topics, last := 0, 0, -1
-	var topic *fetchTopic
-	for i := range f.parts {
-		fp := &f.parts[i]
-		if len(fp.data) > 0 {
-			last = i
-			f.room.Hold(fp.buf)
-		}
-		if !f.session.changed(i, fp) {
-			fp.topic = nil // not in the response
-			continue
-		}
-		answers++
-		if fp.topic != topic {
-			topic = fp.topic
-			topics++
-		}
-	}
-	f.fillTopics(topics, answers)
-	switch {
-	case f.session != nil:
-		f.session.rotate(last + 1)
-	case f.req.Version >= 7 && f.req.SessionEpoch == 0:
-		f.resp.SessionID = f.h.sessions.begin(ctx, f)
-	}
-	if f.req.Version >= 16 {
-		f.resp.Brokers = f.newLeaders()
-	}
-}
-
-// fillTopics fills in the topics of the response. answers is the number of partitions in it. Neighbouring partitions of
-// the same topic share one entry, and topics is the number of these entries.
-func (f *fetch) fillTopics(topics, answers int) {
-	if answers == 0 {
-		return
-	}
-	f.resp.Topics = make([]kmsg.FetchResponseTopic, 0, topics)
-	parts := make([]kmsg.FetchResponseTopicPartition, answers)
-	var topic *fetchTopic
-	begin, end := 0, 0 // of the topic's partitions in parts
-	for i := range f.parts {
-		fp := &f.parts[i]
-		if fp.topic == nil {
-			continue
-		}
-		if fp.topic != topic {
-			topic, begin = fp.topic, end
-			f.resp.Topics = append(f.resp.Topics, kmsg.FetchResponseTopic{Topic: topic.name, TopicID: topic.id})
-		}
-		fp.answer(&parts[end])
-		end++
-		f.resp.Topics[len(f.resp.Topics)-1].Partitions = parts[begin:end:end]
-	}
-}
-
-// answer fills in a partition of the response.
-func (fp *fetchPart) answer(rp *kmsg.FetchResponseTopicPartition) {
-	rp.Default()
-	rp.Partition, rp.ErrorCode = fp.ask.partition, fp.code
-	rp.HighWatermark, rp.LastStableOffset, rp.LogStartOffset = fp.high, fp.stable, fp.low
-	for _, a := range fp.aborted {
-		rp.AbortedTransactions = append(rp.AbortedTransactions,
-			kmsg.FetchResponseTopicPartitionAbortedTransaction{ProducerID: a.ProducerID, FirstOffset: a.First})
-	}
-	rp.CurrentLeader.LeaderID, rp.CurrentLeader.LeaderEpoch = fp.leaderNode, fp.leaderEpoch
-	if fp.diverged {
-		rp.DivergingEpoch.Epoch, rp.DivergingEpoch.EndOffset = fp.divergeEpoch, fp.divergeEnd
-	}
-	rp.PreferredReadReplica = -1
-	rp.RecordBatches = fp.data
-	if rp.RecordBatches == nil {
-		rp.RecordBatches = []byte{} // empty, not null
-	}
-}
-
-// newLeaders returns the addresses of the leaders in the response.
-func (f *fetch) newLeaders() (brokers []kmsg.FetchResponseBroker) {
-	var ids []int32
-	for i := range f.parts {
-		if id := f.parts[i].leaderNode; id >= 0 {
-			ids = append(ids, id)
-		}
-	}
-	for _, b := range endpointsOf(f.img, f.room.Client(), ids) {
-		brokers = append(brokers, kmsg.FetchResponseBroker{NodeID: b.node, Host: b.host, Port: b.port, Rack: b.rack})
-	}
-	return brokers
 }
 
 // watermarks answers a fetch without records, because the client is above its quota.
@@ -642,10 +578,13 @@ func (f *fetch) watermarks() {
 		if fp.p == nil {
 			continue
 		}
-		if err := checkEpoch(fp.p, fp.ask.epoch); err != nil {
+		if err := f.checkRole(fp); err != nil {
 			f.fail(fp, err)
 			continue
 		}
 		fp.marks()
+		if fp.follows && fp.high < fp.ask.offset {
+			fp.high, fp.stable = -1, -1 // unknown: the client has seen a higher one
+		}
 	}
 }

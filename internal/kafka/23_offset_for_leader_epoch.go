@@ -2,7 +2,9 @@ package kafka
 
 import (
 	"context"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/metadata"
@@ -22,17 +24,19 @@ func offsetForLeaderEpoch(
 ) kmsg.Response {
 	img := h.cluster.Image()
 	var all, ofSources []*partition.EpochEnd
+	confirm := confirmations{ctx: ctx, by: time.Now().Add(confirmTimeout)}
 	for i := range req.Topics {
 		rt := &req.Topics[i]
 		t, err := h.topic(r, img, rt.Topic, metadata.TopicID{}, false)
 		for j := range rt.Partitions {
 			e := &partition.EpochEnd{Asked: rt.Partitions[j].LeaderEpoch, Err: err}
-			if err == nil && !h.epochEnd(t, &rt.Partitions[j], e) {
+			if err == nil && !h.epochEnd(t, &rt.Partitions[j], e, &confirm) {
 				ofSources = append(ofSources, e)
 			}
 			all = append(all, e)
 		}
 	}
+	confirm.run()
 	if len(ofSources) > 0 {
 		done := waits(ctx)
 		h.cluster.Mirrors().EpochEnds(ctx, ofSources)
@@ -57,7 +61,7 @@ func offsetForLeaderEpoch(
 
 // epochEnd answers for one partition. It returns false if the source of a mirror has the answer (rule M8).
 func (h *offsetRequests) epochEnd(
-	t *metadata.Topic, req *kmsg.OffsetForLeaderEpochRequestTopicPartition, e *partition.EpochEnd,
+	t *metadata.Topic, req *kmsg.OffsetForLeaderEpochRequestTopicPartition, e *partition.EpochEnd, c *confirmations,
 ) bool {
 	mp, p, err := h.leader(t, req.Partition)
 	if err == nil {
@@ -72,5 +76,35 @@ func (h *offsetRequests) epochEnd(
 		return false
 	}
 	e.Epoch, e.End = p.EpochEndOffset(e.Asked)
+	if _, current := p.Leader(); e.Asked == current {
+		c.add(p, e)
+	}
 	return true
+}
+
+// confirmations are the answers about a leader's own epoch, which ends with the log. They need a ReadIndex (rule R5).
+type confirmations struct {
+	ctx  context.Context
+	by   time.Time
+	work []func()
+}
+
+// maxConfirmations is the number of ReadIndex calls that a request has under way.
+const maxConfirmations = 64
+
+func (c *confirmations) add(p Partition, e *partition.EpochEnd) {
+	c.work = append(c.work, func() {
+		ctx, cancel := context.WithDeadline(c.ctx, c.by)
+		defer cancel()
+		if p.ReadIndex(ctx) != nil {
+			e.Err = kerr.NotLeaderForPartition // all clients ask again after this error
+			return
+		}
+		e.Epoch, e.End = p.EpochEndOffset(e.Asked)
+	})
+}
+
+func (c *confirmations) run() {
+	defer waits(c.ctx)()
+	parallel(c.work, maxConfirmations)
 }

@@ -54,6 +54,8 @@ type Leaders interface {
 	AliveLately(node ident.NodeID) bool
 	// Lags reports whether a group's voter on a node that can be reached is not in sync.
 	Lags(g ident.GroupID, node ident.NodeID) bool
+	// Applies reports whether the release of a connected node knows a generation of entries.
+	Applies(node ident.NodeID, entries int) bool
 	// Changed returns channels that are closed at the next change of Image and of Leader. A
 	// caller must get the channels before it calls Image or Leader, so that it misses no change.
 	Changed() (image, leaders <-chan struct{})
@@ -149,6 +151,9 @@ type Partition interface {
 	Refused(batch []byte)
 	Read(offset int64, maxBytes int) (partition.ReadResult, error)
 	ReadCommitted(offset int64, maxBytes int) (partition.ReadResult, error)
+	ReadApplied(offset int64, maxBytes int, committed bool) (partition.ReadResult, error)
+	ServeReaders() bool
+	SentReaders(to ident.NodeID)
 	Watch(w *partition.Watcher)
 	Unwatch(w *partition.Watcher)
 	Leader() (ok bool, epoch int32)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chronik/internal/bytepool"
+	"chronik/internal/ident"
 	"chronik/internal/partition"
 	"chronik/internal/record"
 	"chronik/internal/segment"
@@ -44,6 +45,11 @@ type fakePartition struct {
 	over bool
 	// reads counts calls of Read, refused those of Refused.
 	reads, refused int
+	// behind: as a follower it may not serve. sentTo has the nodes of SentReaders.
+	behind bool
+	sentTo []ident.NodeID
+	// replicates: as a follower it takes appends, as if they came from the leader.
+	replicates bool
 }
 
 func newFakePartition() *fakePartition {
@@ -93,7 +99,7 @@ func (p *fakePartition) apply(batch []byte) partition.AppendResult {
 		return *p.appendResult
 	case p.appendErr != nil:
 		return partition.AppendResult{BaseOffset: -1, LogAppendTimeMs: -1, LogStartOffset: -1, Err: p.appendErr}
-	case !p.leading:
+	case !p.leading && !p.replicates:
 		return partition.AppendResult{
 			BaseOffset: -1, LogAppendTimeMs: -1, LogStartOffset: -1, Err: partition.ErrNotLeader,
 		}
@@ -163,6 +169,25 @@ func (p *fakePartition) ReadCommitted(offset int64, maxBytes int) (partition.Rea
 	}
 	slices.SortFunc(res.Aborted, func(a, b segment.Aborted) int { return cmp.Compare(a.First, b.First) })
 	return res, err
+}
+
+func (p *fakePartition) ReadApplied(offset int64, maxBytes int, committed bool) (partition.ReadResult, error) {
+	if committed {
+		return p.ReadCommitted(offset, maxBytes)
+	}
+	return p.Read(offset, maxBytes)
+}
+
+func (p *fakePartition) ServeReaders() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.leading && !p.behind
+}
+
+func (p *fakePartition) SentReaders(to ident.NodeID) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.sentTo = append(p.sentTo, to)
 }
 
 // read reads batches that end at or before the given end. p.mu is held.

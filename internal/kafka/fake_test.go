@@ -40,6 +40,7 @@ type fakeCluster struct {
 	down                   map[ident.NodeID]bool
 	lately                 map[ident.NodeID]bool // nodes in down that were reached a short time ago
 	lags                   map[ident.NodeID]bool
+	older                  map[ident.NodeID]bool // nodes of an older release
 	full                   bool
 	goOn                   bool // the transactions of producer 7
 	// gap is how long a group counts as one whose leadership is being handed over.
@@ -179,6 +180,8 @@ func (f *fakeCluster) ElectPreferred(_ context.Context, groups []ident.GroupID) 
 }
 
 func (f *fakeCluster) Lags(_ ident.GroupID, node ident.NodeID) bool { return f.lags[node] }
+
+func (f *fakeCluster) Applies(node ident.NodeID, _ int) bool { return !f.older[node] }
 
 func (f *fakeCluster) Changing(g ident.GroupID) bool { return f.leaders.Changing(g, f.gap) }
 

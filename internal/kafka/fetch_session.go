@@ -28,7 +28,7 @@ import (
 // A full request ends the session that it names. After each of these errors a client sends a
 // full request, so a session may be dropped at any time.
 //
-// A partition has changed if it has records, an error, a diverging epoch, or
+// A partition has changed if it has records, an error, a diverging epoch, a nearer replica, or
 // other watermarks than the last ones sent. After an error, the next answer always counts as changed.
 //
 // Memory is limited (fetch_limits.go): a session ends with the connection that began it, and a connection has one
@@ -375,7 +375,8 @@ func (s *fetchSession) changed(i int, fp *fetchPart) bool {
 	sp := s.at(i)
 	moved := fp.high != sp.high || fp.low != sp.low
 	s.markSent(sp, fp)
-	return moved || len(fp.data) > 0 || fp.code != 0 || fp.diverged
+	final := fp.code != 0 || fp.diverged || fp.nearest != 0 // rule R7
+	return moved || len(fp.data) > 0 || final
 }
 
 // markSent stores the watermarks that a response contains.

@@ -79,7 +79,7 @@ func NewHandler(opt Options) *Handler {
 		quotas:  limits,
 
 		produce:    produceRequests{rights, codes, view, settings, cluster, wall, recompressions},
-		fetch:      fetchRequests{rights, codes, view, settings, limits, cluster, sessions, reads},
+		fetch:      fetchRequests{rights, codes, view, settings, limits, cluster, sessions, opt.Metrics, reads},
 		offsets:    offsetRequests{rights, codes, view, settings, cluster},
 		topics:     topicRequests{rights, codes, view, settings, limits, sender, cluster, &config},
 		groups:     groupRequests{rights, codes, view, sender, shards, cluster},

@@ -150,7 +150,7 @@ func TestMetricsCountRequestsAndErrors(t *testing.T) {
 	req.Topics = append(req.Topics, topic)
 	roundTrip[*kmsg.MetadataResponse](t, h, req)
 	families, err := reg.Gather()
-	if err != nil || len(families) != 4 {
+	if err != nil || len(families) != 6 {
 		t.Fatalf("gathered %v, %v", families, err)
 	}
 	for _, f := range families {

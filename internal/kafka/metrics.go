@@ -14,6 +14,9 @@ type Metrics struct {
 	// sessions and evicted are about fetch sessions.
 	sessions prometheus.Gauge
 	evicted  prometheus.Counter
+	// followerBytes and referrals are about reads from the nearest replica.
+	followerBytes prometheus.Counter
+	referrals     *prometheus.CounterVec
 	// bySlot has the histograms in the order of apis, so that a request needs no lookup by label.
 	bySlot []prometheus.Observer
 }
@@ -37,8 +40,18 @@ func NewMetrics(reg prometheus.Registerer) (*Metrics, error) {
 			Name: "chronik_kafka_fetch_sessions_evicted_total",
 			Help: "Fetch sessions removed to make room, after two minutes without use.",
 		}),
+		followerBytes: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "chronik_kafka_follower_fetch_bytes_total",
+			Help: "Bytes of records that followers on this node have sent to consumers in their rack.",
+		}),
+		referrals: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "chronik_kafka_fetch_referrals_total",
+			Help: "Answers that sent a consumer to another replica: to a follower in its rack, or back to the leader.",
+		}, []string{"to"}),
 	}
-	for _, c := range []prometheus.Collector{m.seconds, m.errors, m.sessions, m.evicted} {
+	m.referrals.WithLabelValues("follower")
+	m.referrals.WithLabelValues("leader")
+	for _, c := range []prometheus.Collector{m.seconds, m.errors, m.sessions, m.evicted, m.followerBytes, m.referrals} {
 		if err := reg.Register(c); err != nil {
 			return nil, err
 		}
@@ -63,6 +76,18 @@ func (m *Metrics) failed(key int16, k *kerr.Error) {
 func (m *Metrics) sessionsAre(n int) {
 	if m != nil {
 		m.sessions.Set(float64(n))
+	}
+}
+
+func (m *Metrics) servedByFollower(bytes int) {
+	if m != nil {
+		m.followerBytes.Add(float64(bytes))
+	}
+}
+
+func (m *Metrics) referred(to string) {
+	if m != nil {
+		m.referrals.WithLabelValues(to).Inc()
 	}
 }
 

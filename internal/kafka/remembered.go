@@ -8,6 +8,25 @@ import (
 	"chronik/internal/wire"
 )
 
+// connMemory is what the handlers remember about a connection. Only its reading goroutine uses it.
+type connMemory struct {
+	rights    remembered
+	referrals referrals
+}
+
+// memoryOf returns the memory of a request's connection, and an empty one for a request without a connection.
+func memoryOf(r *wire.Request) *connMemory {
+	if r.Conn == nil {
+		return new(connMemory)
+	}
+	m, _ := r.Conn.Memory.(*connMemory)
+	if m == nil {
+		m = new(connMemory)
+		r.Conn.Memory = m
+	}
+	return m
+}
+
 // remembered has the operations on topics that the ACLs allow to the client of a connection, so that Produce and Fetch
 // need not look them up each time. It is valid for one login and as long as users and ACLs do not change. Refusals are
 // not remembered, because each one is recorded.
@@ -29,10 +48,9 @@ func (a *access) authorizeTopic(r *wire.Request, t *metadata.Topic) error {
 	if s.Mode != metadata.ACLOn || r.Conn == nil {
 		return a.authorize(r, acl.Topic, t.Name)
 	}
-	m, _ := r.Conn.Memory.(*remembered)
-	if m == nil || m.client != r.Client() || m.security != s {
-		m = &remembered{client: r.Client(), security: s, allowed: map[metadata.TopicID]uint16{}}
-		r.Conn.Memory = m
+	m := &memoryOf(r).rights
+	if m.client != r.Client() || m.security != s {
+		*m = remembered{client: r.Client(), security: s, allowed: map[metadata.TopicID]uint16{}}
 	}
 	bit, known := uint16(1)<<lookup(kmsg.Key(r.Key)).needs.topic, m.allowed[t.ID]
 	if known&bit != 0 {

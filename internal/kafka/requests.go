@@ -37,6 +37,7 @@ type fetchRequests struct {
 		Mirroring
 	}
 	sessions *fetchSessions
+	metrics  *Metrics
 	// reads limits the reads of records that run at the same time. Otherwise some hundred simultaneous fetches would be
 	// as many running goroutines, and a raft worker could wait for the processor for longer than an election timeout.
 	reads chan struct{}

@@ -33,9 +33,14 @@ func findPartition(t *metadata.Topic, n int32) (*metadata.Partition, error) {
 // checkEpoch compares the leader epoch of a client's request (below FirstEpoch: none) with that of the local leader.
 func checkEpoch(p Partition, claimed int32) error {
 	ok, epoch := p.Leader()
-	switch {
-	case !ok:
+	if !ok {
 		return kerr.NotLeaderForPartition
+	}
+	return compareEpochs(claimed, epoch)
+}
+
+func compareEpochs(claimed, epoch int32) error {
+	switch {
 	case claimed < partition.FirstEpoch || claimed == epoch:
 		return nil
 	case claimed < epoch:

@@ -70,9 +70,9 @@
 // # Guarantees for clients
 //
 // The high watermark is the offset after the last applied entry, which is
-// committed, so it is on the disks of a majority. Only a leader that has applied
-// its own term's first entry serves (rule 25). acks=0 and 1 are answered at apply,
-// acks=all when min.insync.replicas voters have the batch (rule 27). Retention and
+// committed, so it is on the disks of a majority. A leader serves when it has applied
+// its own term's first entry (rule 25). Followers serve only reads (nearby.go). acks=0 and 1 are answered at
+// apply, acks=all when min.insync.replicas voters have the batch (rule 27). Retention and
 // DeleteRecords move the log start by entries, in the same way on all replicas.
 //
 // # Non-goals

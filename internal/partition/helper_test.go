@@ -123,6 +123,10 @@ func (r *fakeReplica) Prepare(_ context.Context, f raftgroup.PreparedFile) error
 	return r.prepare(f)
 }
 
+func (r *fakeReplica) ServeReaders() bool { return true }
+
+func (r *fakeReplica) SentReaders(ident.NodeID) {}
+
 func (r *fakeReplica) ReleasePrepared(name string) { r.released = append(r.released, name) }
 
 func (r *fakeReplica) IsLeader() bool {

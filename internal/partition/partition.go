@@ -27,6 +27,10 @@ type Replica interface {
 	ReadIndex(deadline time.Time, done func(ident.Index, error))
 	// IsLeader reports whether this replica leads and may serve (correctness rule 25).
 	IsLeader() bool
+	// ServeReaders reports whether this replica follows and may serve clients.
+	ServeReaders() bool
+	// SentReaders records that this leader has sent clients to another node.
+	SentReaders(to ident.NodeID)
 	// Alive is the number of voters on connected nodes.
 	Alive() int
 	// Damaged reports stored data that is damaged.
@@ -239,21 +243,22 @@ type ReadResult struct {
 // Errors: ErrNotLeader; ErrOffsetOutOfRange, which the caller must confirm by ReadIndex if offset
 // is above the high watermark (correctness rule 26); ErrStorage.
 func (p *Partition) Read(offset int64, maxBytes int) (ReadResult, error) {
-	return p.readRecords(offset, maxBytes, false)
+	leads, epoch := p.Leader()
+	return p.readRecords(offset, maxBytes, false, leads, epoch)
 }
 
 // ReadCommitted is Read up to the last stable offset. The data also has the records of aborted transactions, which are
 // in Aborted.
 func (p *Partition) ReadCommitted(offset int64, maxBytes int) (ReadResult, error) {
-	return p.readRecords(offset, maxBytes, true)
+	leads, epoch := p.Leader()
+	return p.readRecords(offset, maxBytes, true, leads, epoch)
 }
 
-func (p *Partition) readRecords(offset int64, maxBytes int, committed bool) (ReadResult, error) {
-	ok, epoch := p.Leader()
+func (p *Partition) readRecords(offset int64, maxBytes int, committed, serves bool, epoch int32) (ReadResult, error) {
 	var res ReadResult
 	err := p.read(func(v *view) error {
 		res = ReadResult{HighWatermark: v.next, LastStableOffset: v.stable, LogStartOffset: v.start, LeaderEpoch: epoch}
-		if !ok {
+		if !serves {
 			return ErrNotLeader
 		}
 		if offset < v.start || offset > v.next {

@@ -29,6 +29,7 @@ func (r *raftSide) stepClock(o *outbox, in *inbox) {
 	if quiesce && r.idling.quiesce(o) {
 		return
 	}
+	r.recallReaders()
 	r.applyDelayed(in.ticks)
 	r.unpublished.status = r.unpublished.status || r.unpublished.followers
 	r.waiters.expire(in.now)

@@ -20,7 +20,7 @@
 //	timing, waiter, contact, policy
 //	engine                           the part that all replicas of a node share
 //	replica, directory, idle,        the state of a replica, by subject
-//	followers
+//	followers, readers
 //	patience                         a table of the work that may wait for other work
 //	outbox, inbox, reads, ticking,   the queues to the two workers and to the peers
 //	applyqueue
@@ -32,6 +32,7 @@
 //	steps                            the steps of an install, without I/O
 //	prepare                          files that a majority must have before the log names them
 //	ready                            raft's results: entries to store, to apply and to send
+//	confirm                          what follower and leader do while clients read from the follower
 //	install                          snapshots from a leader
 //	campaign, quiesce, life,         steps that need raft's answer at once: elections, idling, and the end
 //	pressure, archive                of a replica

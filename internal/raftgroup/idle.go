@@ -15,7 +15,8 @@ import (
 //   - every entry is committed and applied;
 //   - every member on a connected node holds the whole log, is in contact and has answered since the last
 //     activity. Those members are a majority;
-//   - no membership change, leadership transfer, read, snapshot or pin is under way.
+//   - no membership change, leadership transfer, read, snapshot or pin is under way;
+//   - no node to which the leader has sent clients is away (recallReaders).
 //
 // The leader sends them a last heartbeat, which carries the commit index, and behind it the request to quiesce. It
 // becomes idle without waiting for their answer. A follower becomes idle after it has applied everything, if the

@@ -101,16 +101,16 @@ func (r *Replica) TransferLeadership(to ident.ReplicaID) {
 
 // NextTerm makes the leader stand for election again, so that clients see a new leader epoch. Nothing happens if this
 // replica does not lead.
-func (r *Replica) NextTerm() {
-	r.onRaftWorker(func(r *raftSide, _ *outbox) {
-		if r.state != StateRunning || r.role != raft.StateLeader {
-			return
-		}
-		// The higher term ends the leadership. With this type, the voters do not wait for their lease to end.
-		self := uint64(r.spec.Replica)
-		_ = r.rn.Step(&raftpb.Message{ // never fails for a message of a voter
-			Type: raftpb.MsgTimeoutNow.Enum(), From: &self, To: &self, Term: new(r.rn.BasicStatus().GetTerm() + 1),
-		})
+func (r *Replica) NextTerm() { r.onRaftWorker(func(r *raftSide, _ *outbox) { r.nextTerm() }) }
+
+func (r *raftCore) nextTerm() {
+	if r.state != StateRunning || r.role != raft.StateLeader {
+		return
+	}
+	// The higher term ends the leadership. With this type, the voters do not wait for their lease to end.
+	self := uint64(r.spec.Replica)
+	_ = r.rn.Step(&raftpb.Message{ // never fails for a message of a voter
+		Type: raftpb.MsgTimeoutNow.Enum(), From: &self, To: &self, Term: new(r.rn.BasicStatus().GetTerm() + 1),
 	})
 }
 

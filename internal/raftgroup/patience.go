@@ -16,12 +16,14 @@ import (
 //	raft's response to applied entries       reportApplied     a read or a new leader waits for it, it has a membership
 //	                                                           change, or raft would hold entries back (maxUnreported)
 //	applying entries on a follower           postEntries       the group has Priority, a checkpoint is due, there are
-//	                                         applyDelayed      more than maxUnapplied bytes, or some ticks have passed
+//	                                         applyDelayed      more than maxUnapplied bytes, some ticks have passed,
+//	                                                           or clients read from the follower (readers.go)
 //	acknowledgement of committed entries     canDelay          the leader has more to send, or a proposal waits for more
 //	                                                           voters than a majority
 //	commit index alone, to the raftlog       isCommitOnly      the term or the vote changed too
-//	commit index alone, to a follower        canSkip           it is urgent (urgentCommit), the group has Priority, or
-//	                                                           the follower may have lost entries (probe)
+//	commit index alone, to a follower        canSkip           it is urgent (urgentCommit), the group has Priority,
+//	                                                           the follower may have lost entries (probe), or clients
+//	                                                           read from it and no entry follows
 //	heartbeat                                needHeartbeats    a follower has not acknowledged entries within the last
 //	                                                           ticks, or was not sent everything
 //
@@ -31,8 +33,7 @@ import (
 //
 // Without this, a proposal in a group of three took 6.2 passes of Raft workers and 6.3 messages. Now it takes four
 // passes and 3.2 messages, and the throughput with many small batches is a third higher. The price is that followers'
-// commit and applied indexes are up to 0.8 s old. Reads with ReadIndex are not affected, but reads from followers
-// without it would be.
+// commit and applied indexes are up to 0.8 s old. Reads with ReadIndex are not affected.
 //
 // This is safe, because Raft allows late messages and answers, and their order stays. No entry is acknowledged earlier.
 // The answer to a heartbeat still shows a lost append. The commit index on disk only decides where a restart begins to
@@ -68,6 +69,9 @@ func (r *raftDriver) canSkip(m *pb.Message, last ident.Index) bool {
 	if urgent || r.answers.probe || r.role != raft.StateLeader {
 		return false
 	}
+	if ident.Index(m.GetCommit()) == last && r.hasReaders(m.GetTo()) {
+		return false
+	}
 	replicates := false
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		replicates = replicates || id == m.GetTo() && pr.State == tracker.StateReplicate && !pr.IsLearner
@@ -75,15 +79,17 @@ func (r *raftDriver) canSkip(m *pb.Message, last ident.Index) bool {
 	return replicates
 }
 
-// isCommitOnly reports whether an append carries only a commit index, and no reply depends on it.
+// isCommitOnly reports whether an append carries only a commit index, and no reply depends on it. A follower with
+// clients gets each commit index in a message of its own. Its answer concerns committed entries, and is worth no sync.
 func (r *raftDriver) isCommitOnly(a *raftlog.Append, responses []*pb.Message) bool {
 	if len(a.Entries) > 0 || a.Install != nil || a.HardState.Term != r.logged.Term ||
 		a.HardState.Vote != r.logged.Vote {
 		return false
 	}
 	for _, m := range responses {
+		repeats := m.GetType() == pb.MsgAppResp && !m.GetReject() && ident.Index(m.GetIndex()) <= r.hs.Commit
 		// A MsgStorageAppendResp repeats the one of an earlier append.
-		if m.GetType() != pb.MsgStorageAppendResp {
+		if m.GetType() != pb.MsgStorageAppendResp && (!repeats || !r.ownReaders.present) {
 			return false
 		}
 	}

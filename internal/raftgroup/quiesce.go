@@ -179,7 +179,7 @@ func (r *idling) mayQuiesce() bool {
 	if r.h.opt.NeverQuiesce || r.spec.Priority || r.state != StateRunning {
 		return false
 	}
-	if !r.serving.Load() || !r.nothingPending() {
+	if !r.serving.Load() || !r.nothingPending() || r.namedIsAway() {
 		return false
 	}
 	st := r.rn.BasicStatus()

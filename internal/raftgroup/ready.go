@@ -39,7 +39,8 @@ func (r *raftDriver) handleReady(o *outbox) {
 				r.files.expect(o, m.GetEntries())
 			case raft.LocalApplyThread:
 				it := applyItem{entries: m.GetEntries(), responses: m.GetResponses()}
-				r.toApply.postEntries(it, r.role != raft.StateLeader && !r.spec.Priority, r.snapIndex.Load())
+				patient := r.role != raft.StateLeader && !r.spec.Priority && !r.ownReaders.present
+				r.toApply.postEntries(it, patient, r.snapIndex.Load())
 			default:
 				if r.canSkip(m, last) {
 					continue
@@ -73,6 +74,7 @@ func (r *raftDriver) softState(ss *raft.SoftState) {
 func (r *raftDriver) leadershipLost() {
 	r.termStart, r.urgentCommit, r.idle.answered = 0, 0, nil
 	r.answers.reset()
+	r.theirReaders = followerReaders{}
 	r.deposed = true
 	r.serving.Store(false)
 	r.waiters.fail(r.hs.Commit, ErrLeadershipLost)

@@ -42,6 +42,7 @@ type shared struct {
 	directory
 	lifecycle
 	waiters waiters
+	signs   readerSigns
 	// allSent: this replica leads, its followers keep up, and everything was sent to them. The raft worker sets it.
 	allSent atomic.Bool
 	count   counters
@@ -125,6 +126,9 @@ type raftCore struct {
 	damage      ownDamage
 	pressure    logPressure
 	unpublished unpublished
+
+	ownReaders   ownReaders
+	theirReaders followerReaders
 }
 
 // logState is the replica's log as raft and the raftlog see it.

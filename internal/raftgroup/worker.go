@@ -73,6 +73,7 @@ func (r *raftSide) pass(o *outbox) {
 	if in.flags != 0 || in.ticks > 0 {
 		r.stepClock(o, in)
 	}
+	r.confirmForReaders()
 	r.handleReady(o)
 	r.finishPass(o, in)
 }
@@ -193,6 +194,7 @@ func (r *raftSide) stepMessage(o *outbox, m *pb.Message) {
 		if r.hs.Commit < r.termStart && len(r.mem.voters()) == 1 {
 			return // as in reads.answered; the learner asks again
 		}
+		r.noteReadIndex(m.GetFrom())
 	case pb.MsgHeartbeatResp, pb.MsgAppResp:
 		r.noteAnswer(m)
 	case pb.MsgApp:

@@ -168,6 +168,7 @@ func TestMetricsCountRequestsAndErrors(t *testing.T) {
 			if len(m) != len(apis) || count != 1 {
 				t.Errorf("%d histograms with %d requests", len(m), count)
 			}
+		case "chronik_kafka_fetch_referrals_total", "chronik_kafka_follower_fetch_bytes_total":
 		default:
 			t.Errorf("metric %s", f.GetName())
 		}

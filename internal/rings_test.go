@@ -18,7 +18,7 @@ var rings = map[string]int{
 	"vfs": -2, // testkit uses it
 	"acl": 0, "certs": 0, "sasl": 0, "record": 0, "topicconfig": 0, "wire": 0, "transport": 0, "config": 0, "bucket": 0,
 	"checkpoint": 0, "leaders": 0, "ticket": 0, "console": 0, "groupconfig": 0, "assign": 0,
-	"audit": 1, "clientfile": 1, "quota": 1, "raftlog": 1, "segment": 1, "transfer": 1, "identity": 1,
+	"members": 1, "audit": 1, "clientfile": 1, "quota": 1, "raftlog": 1, "segment": 1, "transfer": 1, "identity": 1,
 	"raftgroup": 2, "archive": 2,
 	"partition": 3, "metadata": 3, "operate": 3, "shard": 3,
 	"group": 4, "peers": 4, "txn": 4, "rebalance": 4, "admin": 4,

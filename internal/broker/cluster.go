@@ -27,6 +27,19 @@ var _ kafka.Cluster = cluster{}
 
 func (c cluster) Image() *metadata.Image { return c.s.meta.Image() }
 
+// Current implements group.Cluster.
+func (c cluster) Current() bool {
+	select {
+	case <-c.s.metaCurrent:
+		return true
+	default:
+		return false
+	}
+}
+
+// Upgraded implements group.Cluster.
+func (c cluster) Upgraded() bool { return len(c.s.member.Older(metadata.GroupEntries)) == 0 }
+
 // ReadMetadata implements kafka.Cluster.
 func (c cluster) ReadMetadata(ctx context.Context) error {
 	return partition.HideEngine(c.s.controller.ReadMetadata(ctx))

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"chronik/internal/access"
@@ -38,8 +39,11 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 		metaCurrent: make(chan struct{}),
 	}
 	s.registry = &serving.Registry{
-		GroupOptions: group.Options{Wall: b.opt.Wall, OffsetsRetention: cfg.Group.OffsetsRetention},
-		TxnOptions:   s.txnOptions,
+		GroupOptions: group.Options{
+			Wall: b.opt.Wall, OffsetsRetention: cfg.Group.OffsetsRetention,
+			Cluster: cluster{s}, NodeMembers: new(atomic.Int64),
+		},
+		TxnOptions: s.txnOptions,
 	}
 	s.topicSettings = topicSettings(cfg)
 	s.life, s.cancel = context.WithCancel(context.Background())

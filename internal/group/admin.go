@@ -27,43 +27,44 @@ func (c *adminRequests) list(states, types []string) ([]kmsg.ListGroupsResponseG
 	if code := c.refuse(); code != 0 {
 		return nil, code
 	}
-	if len(types) > 0 && !containsFold(types, "classic") {
-		return nil, 0
-	}
 	out := []kmsg.ListGroupsResponseGroup{}
-	put := func(id, protocolType string, state State) {
-		if len(states) > 0 && !containsFold(states, string(state)) {
-			return
-		}
+	put := func(id string, stored *groupState) {
 		g := kmsg.NewListGroupsResponseGroup()
-		g.Group, g.ProtocolType = id, protocolType
-		g.GroupState, g.GroupType = string(state), "classic"
-		out = append(out, g)
+		g.Group, g.GroupType = id, "classic"
+		switch modern, live := c.live.modernOf(id, stored), c.live.groups[id]; {
+		case modern != nil:
+			g.GroupType, g.ProtocolType, g.GroupState = modern.Kind.String(), modern.Kind.String(), modern.State()
+		case live != nil:
+			g.ProtocolType, g.GroupState = live.protocolType, string(live.state)
+		default:
+			g.ProtocolType, g.GroupState = stored.protocolType(), string(Empty)
+		}
+		if chooses(states, g.GroupState) && chooses(types, g.GroupType) {
+			out = append(out, g)
+		}
 	}
 	c.sm.mu.RLock()
 	defer c.sm.mu.RUnlock()
 	c.sm.st.groups.Scan(func(id string, g *groupState) bool {
-		if c.live.groups[id] == nil {
-			put(id, g.protocolType(), Empty)
-		}
+		put(id, g)
 		return true
 	})
 	for id, g := range c.live.groups {
-		if len(g.members) > 0 || c.sm.st.group(id) != nil {
-			put(id, g.protocolType, g.state)
+		if len(g.members) > 0 && c.sm.st.group(id) == nil {
+			put(id, nil)
 		}
 	}
 	slices.SortFunc(out, func(a, b kmsg.ListGroupsResponseGroup) int { return cmp.Compare(a.Group, b.Group) })
 	return out, 0
 }
 
-// containsFold reports whether a list has a name, in capital or small letters.
-func containsFold(names []string, name string) bool {
-	return slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, name) })
+// chooses reports whether a filter is empty, or has a name in capital or small letters.
+func chooses(names []string, name string) bool {
+	return len(names) == 0 || slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, name) })
 }
 
 // Describe answers for one consumer group of a DescribeGroups request. One that does
-// not exist is Dead, without an error.
+// not exist or is a modern group is Dead, without an error.
 func (c *adminRequests) Describe(group string) kmsg.DescribeGroupsResponseGroup {
 	d := kmsg.NewDescribeGroupsResponseGroup()
 	d.Group = group
@@ -75,13 +76,13 @@ func (c *adminRequests) describe(group string, d *kmsg.DescribeGroupsResponseGro
 	if d.ErrorCode = c.refuse(); d.ErrorCode != 0 {
 		return
 	}
-	if g := c.live.groups[group]; g != nil && (len(g.members) > 0 || c.sm.group(group) != nil) {
-		g.describe(d)
-		return
-	}
 	d.State = string(Dead)
-	if g := c.sm.group(group); g != nil {
-		d.State, d.ProtocolType = string(Empty), g.protocolType()
+	switch g, stored := c.live.groups[group], c.sm.group(group); {
+	case c.live.modernOf(group, stored) != nil:
+	case g != nil && (len(g.members) > 0 || stored != nil):
+		g.describe(d)
+	case stored != nil:
+		d.State, d.ProtocolType = string(Empty), stored.protocolType()
 	}
 }
 
@@ -111,7 +112,7 @@ func (c *adminRequests) Delete(_ context.Context, group string, reply func(code 
 		code := c.refuse()
 		switch {
 		case code != 0:
-		case g != nil && len(g.members) > 0:
+		case g != nil && len(g.members) > 0 || c.live.modern[group] != nil:
 			code = errNonEmpty
 		case c.sm.group(group) == nil:
 			code = errGroupNotFound

@@ -2,6 +2,7 @@ package group
 
 import (
 	"log/slog"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -30,6 +31,10 @@ type Options struct {
 	// Wall returns the date for commits and their expiry; nil: time.Now. Sessions do not use it.
 	Wall   func() time.Time
 	Logger *slog.Logger
+	// Cluster has the topics and the settings of modern groups. Only these need it.
+	Cluster Cluster
+	// NodeMembers counts the members of modern groups in all coordinators of a node; nil: only in this one.
+	NodeMembers *atomic.Int64
 }
 
 func (o Options) withDefaults() Options {
@@ -53,6 +58,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.NodeMembers == nil {
+		o.NodeMembers = new(atomic.Int64)
 	}
 	return o
 }
@@ -87,6 +95,10 @@ func New(r shard.Replica, sm *StateMachine, opt Options) *Coordinator {
 	live := &liveGroups{
 		rebalancing: rebalancing{leadership: lead, initialDelay: opt.InitialDelay, maxMembers: opt.MaxMembers},
 		sm:          sm, minSession: opt.MinSession, maxSession: opt.MaxSession, groups: map[string]*liveGroup{},
+		modernGroups: modernGroups{
+			cluster: opt.Cluster, modern: map[string]*modernGroup{}, nodeMembers: opt.NodeMembers,
+			planTurn: make(chan struct{}, 1),
+		},
 	}
 	commits := committer{lead, opt.MaxMetadata}
 	c := &Coordinator{
@@ -116,14 +128,17 @@ func (c *Coordinator) load(term ident.Term) {
 	st := c.sm.view()
 	now := time.Now()
 	st.groups.Scan(func(id string, g *groupState) bool {
-		if g.meta != nil {
-			c.version = max(c.version, g.meta.Version)
-			if len(g.meta.Members) > 0 {
-				c.groups[id] = restore(g.meta, &c.rebalancing, now)
-			}
+		c.version = max(c.version, g.version())
+		switch {
+		case !g.hasMembers():
+		case g.modern != nil:
+			c.openModern(id, g.modern.Kind).updateSessions(g.modern.Whole())
+		default:
+			c.groups[id] = restore(g.meta, &c.rebalancing, now)
 		}
 		return true
 	})
+	c.confirmedAt = now
 	c.scheduleRetention(now)
 	c.log.Info("loaded coordinator", "term", uint64(term), "groups", st.groups.Len(), "members", c.memberCount(),
 		"offsets", st.offsets.Len())
@@ -139,6 +154,12 @@ func (c *Coordinator) unload() {
 		g.state = Dead
 	}
 	clear(c.groups)
+	for _, g := range c.modern {
+		g.fail(errNotCoordinator)
+	}
+	clear(c.modern)
+	c.countMembers(0)
+	c.ticking = false
 	c.openFrom = nil
 }
 

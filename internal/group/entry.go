@@ -2,6 +2,7 @@ package group
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"chronik/internal/codec"
 	"chronik/internal/shard"
@@ -23,6 +24,10 @@ const (
 	kindForget      entryKind = 8 // producers without an open transaction
 	// kindFollow is written only if all nodes know it (metadata.MirrorEntries).
 	kindFollow entryKind = 9 // offsets of one consumer group in the source of a mirror
+	// The kinds of modern groups are written only if all nodes know them (metadata.GroupEntries).
+	kindChange       entryKind = 10 // a change of a modern group
+	kindMemberCommit entryKind = 11 // offsets of a member of a modern group
+	lastKind                   = kindMemberCommit
 )
 
 // Offset is a committed offset.
@@ -61,6 +66,10 @@ type Group struct {
 	Members      []Member
 	// EmptySinceMs is the leader's time at which the consumer group became empty; 0 while it has members.
 	EmptySinceMs int64
+}
+
+func (g *Group) has(member string) bool {
+	return slices.ContainsFunc(g.Members, func(m Member) bool { return m.ID == member })
 }
 
 // Member is a member of a generation.

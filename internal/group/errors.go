@@ -50,9 +50,12 @@ var (
 // errUnknown also covers a consumer group that is too large for an entry, as in Kafka one
 // that is too large for a batch, and an entry that does not decode.
 func codeOf(err error) int16 {
+	var refused *kerr.Error
 	switch {
 	case err == nil:
 		return 0
+	case errors.As(err, &refused):
+		return refused.Code
 	case errors.Is(err, shard.ErrLoading):
 		return errLoadInProgress
 	case errors.Is(err, raftgroup.ErrNotLeader), errors.Is(err, raftgroup.ErrLeadershipLost),

@@ -20,43 +20,37 @@ func (c *sweeper) scheduleRetention(now time.Time) {
 //   - None expires while an open transaction has an offset of the same partition.
 func (c *sweeper) expired() verdict {
 	nowMs, keepMs := c.nowMs(), c.retention.Milliseconds()
-	var subscribed subscriptions
+	var last *groupState
+	var subscribed func(topic string) bool
 	return func(st *state, k offsetKey, o *Offset) bool {
-		meta, since := st.meta(k.group), o.CommitMs
-		if meta != nil {
-			since = max(since, meta.EmptySinceMs)
-		}
-		end := since + keepMs
+		g := st.group(k.group)
+		end := max(o.CommitMs, g.emptySinceMs()) + keepMs
 		if o.ExpireMs > 0 {
 			end = o.ExpireMs
 		}
 		if nowMs < end || st.isPending(k) {
 			return false
 		}
-		return meta == nil || len(meta.Members) == 0 || !subscribed.contain(meta, k.topic)
-	}
-}
-
-// subscriptions are the topics to which the members of the consumer group subscribe that was
-// asked for last. The offsets of a consumer group follow each other, so they are read once.
-type subscriptions struct {
-	of     *Group
-	topics map[string]bool
-	known  bool // false: the members are not consumers
-}
-
-// contain reports whether a member may subscribe to the topic.
-func (s *subscriptions) contain(g *Group, topic string) bool {
-	if s.of != g {
-		s.of, s.known = g, false
-		if g.ProtocolType == consumerProtocol {
-			metadata := make([][]byte, len(g.Members))
-			for i := range g.Members {
-				metadata[i] = g.Members[i].Subscription
-			}
-			topics, err := topicsOf(metadata)
-			s.topics, s.known = topics, err == nil
+		if !g.hasMembers() {
+			return true
 		}
+		if g != last { // the offsets of a consumer group follow each other
+			last, subscribed = g, g.subscribed()
+		}
+		return !subscribed(k.topic)
 	}
-	return !s.known || s.topics[topic]
+}
+
+// subscribed returns a function that reports whether a member may subscribe to a topic.
+func (g *groupState) subscribed() func(topic string) bool {
+	if g.modern != nil {
+		return g.modern.Subscribed()
+	}
+	metadata := make([][]byte, len(g.meta.Members))
+	for i := range g.meta.Members {
+		metadata[i] = g.meta.Members[i].Subscription
+	}
+	topics, err := topicsOf(metadata)
+	known := g.meta.ProtocolType == consumerProtocol && err == nil // else the members are not consumers
+	return func(topic string) bool { return !known || topics[topic] }
 }

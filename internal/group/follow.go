@@ -52,12 +52,18 @@ func (c *following) Position(group string) (p Position, ok bool) {
 				heard = heard || m.heard
 			}
 		}
+		if g := c.live.modern[group]; g != nil {
+			p.Members = len(g.sessions)
+			for _, s := range g.sessions {
+				heard = heard || s.heard
+			}
+		}
 	})
 	c.sm.mu.RLock()
 	defer c.sm.mu.RUnlock()
 	g := c.sm.st.group(group)
 	p.Here = p.Members > 0 || g != nil && !g.followed
-	p.Silent = !heard && g != nil && g.meta != nil && len(g.meta.Members) > 0
+	p.Silent = !heard && g.hasMembers()
 	for k, o := range ofGroup(c.sm.st.offsets, group) {
 		p.Offsets = append(p.Offsets, PartitionOffset{k.topic, k.partition, *o})
 	}
@@ -84,7 +90,7 @@ func (c *following) Follow(ctx context.Context, group string, offsets []Partitio
 			done <- c.shard.Err()
 		case len(group) > maxString:
 			done <- raftgroup.ErrTooLarge
-		case g != nil && len(g.members) > 0:
+		case g != nil && len(g.members) > 0 || c.live.modern[group] != nil:
 			done <- ErrHere
 		default:
 			c.propose(encodeFollow(c.nowMs(), group, cs, giveBack), func(err error) { done <- err })

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,13 +13,33 @@ type liveGroups struct {
 	rebalancing
 	sm                     *StateMachine
 	minSession, maxSession time.Duration
-	groups                 map[string]*liveGroup // by consumer group id
+	// groups are the classic ones, by id. No id is also in modern.
+	groups map[string]*liveGroup
+	modernGroups
+}
+
+// modernGroups are the modern groups in memory, and their common parts.
+type modernGroups struct {
+	cluster  Cluster
+	modern   map[string]*modernGroup // by id
+	planTurn chan struct{}           // has one place: for the assignor that runs
+	ticking  bool                    // a timer is set
+	// counted is the part of nodeMembers that belongs to this shard.
+	nodeMembers *atomic.Int64
+	counted     int
+	// confirmedAt is the last time at which this coordinator has led for sure.
+	confirmedAt time.Time
+	confirming  bool
+	connections connections // they outlast a leadership
 }
 
 func (c *liveGroups) memberCount() int {
 	n := 0
 	for _, g := range c.groups {
 		n += len(g.members)
+	}
+	for _, g := range c.modern {
+		n += len(g.sessions)
 	}
 	return n
 }
@@ -27,8 +48,8 @@ func (c *liveGroups) memberCount() int {
 // one.
 func (c *liveGroups) openEmpty(id string) *liveGroup {
 	g := newLiveGroup(id, &c.rebalancing)
-	if stored := c.sm.group(id); stored != nil && stored.meta != nil {
-		g.generation, g.protocolType = stored.meta.Generation, stored.meta.ProtocolType
+	if stored := c.sm.group(id); stored != nil {
+		g.generation, g.protocolType = stored.generation(), stored.protocolType()
 	}
 	c.groups[id] = g
 	return g
@@ -63,6 +84,9 @@ func (c *liveGroups) delete(id string, ifBare bool, done func(code int16)) {
 
 // unchanged reports whether a consumer group has the same members as in an earlier state, and none joins or leaves.
 func (c *liveGroups) unchanged(id string, st *state) bool {
+	if modern := c.modern[id]; modern != nil {
+		return len(modern.busy) == 0 && st.group(id).hasMembers() && modern.stored() == st.modern(id)
+	}
 	g, meta := c.groups[id], st.meta(id)
 	if meta == nil || len(meta.Members) == 0 {
 		return g == nil || len(g.members)+len(g.pending) == 0
@@ -99,6 +123,12 @@ func (c *liveGroups) mayCommit(req *kmsg.OffsetCommitRequest) int16 {
 	}
 	if code := c.refuse(); code != 0 {
 		return code
+	}
+	if modern := c.modern[req.Group]; modern != nil {
+		return modern.mayCommit(req.MemberID, req.Version >= 9)
+	}
+	if c.sm.group(req.Group).isShare() {
+		return errGroupNotFound
 	}
 	g := c.groups[req.Group]
 	if req.Generation < 0 && (g == nil || len(g.members) == 0) {
@@ -144,26 +174,35 @@ func (c *liveGroups) mayTxnCommit(req *kmsg.TxnOffsetCommitRequest) int16 {
 	if code := c.refuse(); code != 0 {
 		return code
 	}
-	g := c.groups[req.Group]
-	empty := g == nil || len(g.members) == 0
-	if req.Generation < 0 && (empty || req.MemberID == "" && req.InstanceID == nil) {
+	g, modern := c.groups[req.Group], c.modern[req.Group]
+	empty := modern == nil && (g == nil || len(g.members) == 0)
+	switch {
+	case c.sm.group(req.Group).isShare():
+		return errGroupNotFound
+	case req.Generation < 0 && (empty || req.MemberID == "" && req.InstanceID == nil):
 		return 0
+	case modern != nil:
+		return modern.mayCommit(req.MemberID, true)
 	}
 	return c.memberMayCommit(req.Group, req.MemberID, req.InstanceID, req.Generation)
 }
 
-// mayDeleteOffsets returns the topics to which the members subscribe, or the code of the
-// reason why no offset can be deleted.
-func (c *liveGroups) mayDeleteOffsets(group string) (code int16, subscribed map[string]bool) {
+// mayDeleteOffsets returns a function that reports whether a member subscribes to a topic, or the code of the reason
+// why no offset can be deleted.
+func (c *liveGroups) mayDeleteOffsets(group string) (code int16, subscribed func(topic string) bool) {
 	if code := c.refuse(); code != 0 {
 		return code, nil
 	}
-	g := c.groups[group]
-	switch {
-	case g == nil && c.sm.group(group) == nil:
+	g, stored := c.groups[group], c.sm.group(group)
+	switch modern := c.modernOf(group, stored); {
+	case stored.isShare():
+		return errGroupNotFound, nil
+	case modern != nil:
+		return 0, modern.Subscribed()
+	case g == nil && stored == nil:
 		return errGroupNotFound, nil
 	case g == nil || len(g.members) == 0:
-		return 0, nil
+		return 0, func(string) bool { return false }
 	case g.protocolType != consumerProtocol:
 		return errNonEmpty, nil // the topics that its members use are unknown
 	}
@@ -173,9 +212,9 @@ func (c *liveGroups) mayDeleteOffsets(group string) (code int16, subscribed map[
 			subscriptions = append(subscriptions, p.metadata)
 		}
 	}
-	subscribed, err := topicsOf(subscriptions)
+	topics, err := topicsOf(subscriptions)
 	if err != nil {
 		return errNonEmpty, nil // not in the form that consumers use
 	}
-	return 0, subscribed
+	return 0, func(topic string) bool { return topics[topic] }
 }

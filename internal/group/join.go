@@ -77,10 +77,14 @@ func (c *liveGroups) join(req *kmsg.JoinGroupRequest, clientID, clientHost strin
 		n.rebalance = min(time.Duration(req.RebalanceTimeoutMillis)*time.Millisecond, maxRebalance)
 	}
 	g := c.groups[req.Group]
-	if g == nil {
-		if req.MemberID != "" {
-			return errUnknownMember
-		}
+	switch modern := c.modern[req.Group]; {
+	case modern != nil:
+		return modern.join(n, req.Version)
+	case c.sm.group(req.Group).isShare():
+		return errInconsistentProtocol
+	case g == nil && req.MemberID != "":
+		return errUnknownMember
+	case g == nil:
 		g = c.openEmpty(req.Group)
 	}
 	self := n.id

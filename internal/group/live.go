@@ -65,7 +65,7 @@ type member struct {
 	rebalance    time.Duration
 	protocolType string
 	protocols    []protocol // in the member's order of preference
-	assignment   []byte
+	assignment   []byte     // the last one that was stored
 	order        uint64
 
 	deadline time.Time        // the end of its session
@@ -116,6 +116,9 @@ func restore(meta *Group, shared *rebalancing, now time.Time) *liveGroup {
 		m.deadline = now.Add(m.session)
 		g.setSessionTimer(m)
 		g.state = Stable
+	}
+	if g.state == Stable && g.leader == "" {
+		g.prepareRebalance("the group was a modern one")
 	}
 	return g
 }

@@ -4,13 +4,24 @@ import (
 	"context"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/members"
 )
 
 // Heartbeat answers a Heartbeat request.
 func (c *liveGroups) Heartbeat(_ context.Context, req *kmsg.HeartbeatRequest, reply func(*kmsg.HeartbeatResponse)) {
 	resp := req.ResponseKind().(*kmsg.HeartbeatResponse)
+	answer := func(code int16) {
+		resp.ErrorCode = code
+		reply(resp)
+	}
 	c.shard.Do(func() {
+		if modern := c.modern[req.Group]; modern != nil {
+			modern.heartbeat(req, answer)
+			return
+		}
 		g, m, code := c.findMember(req.Group, req.MemberID, req.InstanceID, req.Generation)
 		if code == 0 {
 			g.restartSession(m, time.Now())
@@ -18,32 +29,45 @@ func (c *liveGroups) Heartbeat(_ context.Context, req *kmsg.HeartbeatRequest, re
 				code = errRebalance
 			}
 		}
-		resp.ErrorCode = code
+		c.shard.Later(func() { answer(code) })
 	})
-	reply(resp)
 }
 
 // Leave answers a LeaveGroup request: one member, or from version 3 any number.
 func (c *liveGroups) Leave(_ context.Context, req *kmsg.LeaveGroupRequest, reply func(*kmsg.LeaveGroupResponse)) {
-	resp := req.ResponseKind().(*kmsg.LeaveGroupResponse)
+	resp, leaving := req.ResponseKind().(*kmsg.LeaveGroupResponse), req.Members
+	if req.Version < 3 {
+		leaving = []kmsg.LeaveGroupRequestMember{{MemberID: req.MemberID}}
+	}
+	answer := func(codes []int16) {
+		for i, code := range codes {
+			m := kmsg.NewLeaveGroupResponseMember()
+			m.MemberID, m.InstanceID, m.ErrorCode = leaving[i].MemberID, leaving[i].InstanceID, code
+			if resp.Version < 3 || kerr.IsRetriable(kerr.ErrorForCode(code)) { // the coordinator has failed
+				resp.ErrorCode, resp.Members = code, nil
+				break
+			}
+			resp.Members = append(resp.Members, m)
+		}
+		reply(resp)
+	}
 	c.shard.Do(func() {
-		switch code := c.refuse(); {
+		var codes []int16
+		switch modern := c.modern[req.Group]; {
 		case req.Group == "":
 			resp.ErrorCode = errInvalidGroup
-		case code != 0:
-			resp.ErrorCode = code
-		case req.Version < 3:
-			resp.ErrorCode = c.leave(req.Group, req.MemberID, nil)
+		case c.refuse() != 0:
+			resp.ErrorCode = c.refuse()
+		case modern != nil && modern.kind == members.Consumer && len(leaving) > 0:
+			modern.leave(leaving, answer)
+			return
 		default:
-			for _, l := range req.Members {
-				m := kmsg.NewLeaveGroupResponseMember()
-				m.MemberID, m.InstanceID = l.MemberID, l.InstanceID
-				m.ErrorCode = c.leave(req.Group, l.MemberID, l.InstanceID)
-				resp.Members = append(resp.Members, m)
+			for _, l := range leaving {
+				codes = append(codes, c.leave(req.Group, l.MemberID, l.InstanceID))
 			}
 		}
+		c.shard.Later(func() { answer(codes) })
 	})
-	reply(resp)
 }
 
 func (c *liveGroups) leave(group, id string, instance *string) int16 {

@@ -14,7 +14,7 @@ import (
 func TestNewerEntryStopsTheReplica(t *testing.T) {
 	version, kind := encodeDeleteGroup(1, "g", false), encodeDeleteGroup(1, "g", false)
 	version[0] = shard.EntryVersion + 1
-	kind[1] = byte(kindFollow) + 1
+	kind[1] = byte(lastKind) + 1
 	for _, b := range [][]byte{version, kind} {
 		m := &StateMachine{st: newState()}
 		if _, err := m.Apply([]raftgroup.Entry{{Index: 7, Data: b}}); !errors.Is(err, codec.ErrNewer) ||
@@ -22,7 +22,7 @@ func TestNewerEntryStopsTheReplica(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 	}
-	if _, err := readState([]byte("CHRKGRP4 and more")); !errors.Is(err, codec.ErrNewer) ||
+	if _, err := readState([]byte("CHRKGRP5 and more")); !errors.Is(err, codec.ErrNewer) ||
 		!errors.Is(err, ErrCorrupt) {
 		t.Errorf("%v", err)
 	}

@@ -37,7 +37,8 @@ func (c *offsetRequests) Commit(
 		if code == 0 {
 			accepted, code = c.toCommit(req)
 		}
-		encode := func() []byte { return encodeCommit(c.nowMs(), req.Group, accepted) }
+		e := &txnCommit{generation: req.Generation, group: req.Group, offsets: accepted}
+		encode := func() []byte { return c.live.commitEntry(req.MemberID, e) }
 		c.commit(code, accepted, encode, func(code int16) { reply(c.commitResponse(req, code)) })
 	})
 }
@@ -222,7 +223,7 @@ func (c *offsetRequests) DeleteOffsets(
 				rp := kmsg.NewOffsetDeleteResponseTopicPartition()
 				rp.Partition = p.Partition
 				key := offsetKey{req.Group, t.Topic, p.Partition}
-				if subscribed[t.Topic] {
+				if subscribed(t.Topic) {
 					rp.ErrorCode = errSubscribed
 				} else if len(t.Topic) <= maxString && !listed[key] {
 					listed[key] = true

@@ -181,7 +181,11 @@ type txnCommit struct {
 }
 
 func encodeTxnCommit(nowMs int64, e *txnCommit) []byte {
-	b := e.ticket.Append(shard.NewEntry(kindPending, nowMs))
+	return appendTxnCommit(shard.NewEntry(kindPending, nowMs), e)
+}
+
+func appendTxnCommit(b []byte, e *txnCommit) []byte {
+	b = e.ticket.Append(b)
 	b = binary.BigEndian.AppendUint64(b, uint64(e.producer))
 	b = binary.BigEndian.AppendUint16(b, uint16(e.epoch))
 	b = binary.AppendVarint(b, int64(e.generation))

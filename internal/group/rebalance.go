@@ -11,7 +11,6 @@ func (g *liveGroup) prepareRebalance(why string) {
 		return
 	case CompletingRebalance:
 		for _, m := range g.members {
-			m.assignment = nil
 			g.answerSync(m, syncResult{code: errRebalance})
 		}
 	default:
@@ -87,7 +86,7 @@ func (g *liveGroup) completeJoin() {
 	g.state = CompletingRebalance
 	now := time.Now()
 	for _, m := range g.members {
-		m.synced, m.assignment = false, nil
+		m.synced = false
 		if m.join != nil {
 			g.restartSession(m, now)
 			g.answerJoin(m, g.joinAnswer(m, m.id == g.leader))

@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"chronik/internal/codec"
+	"chronik/internal/members"
 	"chronik/internal/ticket"
 )
 
@@ -29,9 +30,14 @@ import (
 //
 //	uvarint consumer groups that follow the source of a mirror
 //	the id of each, in order
+//
+// A shard with modern groups has version 4. It has the part of version 3, perhaps without groups, and then these:
+//
+//	uvarint modern groups
+//	each, by id: as in an entry with the whole group
 const (
 	stateMagic   = "CHRKGRP" // the version follows as a digit
-	stateVersion = 3
+	stateVersion = 4
 	stateEnd     = "END"
 )
 
@@ -46,6 +52,7 @@ func (s *state) WriteTo(w io.Writer) (int64, error) {
 	}
 	metas := 0
 	var followed []string
+	var modern []*members.Group
 	s.groups.Scan(func(id string, g *groupState) bool {
 		if g.meta != nil {
 			metas++
@@ -53,10 +60,15 @@ func (s *state) WriteTo(w io.Writer) (int64, error) {
 		if g.followed {
 			followed = append(followed, id)
 		}
+		if g.modern != nil {
+			modern = append(modern, g.modern)
+		}
 		return true
 	})
 	version := byte('1')
 	switch {
+	case len(modern) > 0:
+		version = '4'
 	case len(followed) > 0:
 		version = '3'
 	case s.producers.Len() > 0:
@@ -75,10 +87,16 @@ func (s *state) WriteTo(w io.Writer) (int64, error) {
 	if version >= '2' {
 		s.writeTransactions(put)
 	}
-	if version == '3' {
+	if version >= '3' {
 		put(binary.AppendUvarint(b[:0], uint64(len(followed))))
 		for _, id := range followed {
 			put(codec.AppendBytes(b[:0], id))
+		}
+	}
+	if version >= '4' {
+		put(binary.AppendUvarint(b[:0], uint64(len(modern))))
+		for _, g := range modern {
+			put(g.Whole().Append(b[:0]))
 		}
 	}
 	put([]byte(stateEnd))
@@ -128,7 +146,7 @@ func readState(blob []byte) (*state, error) {
 	r.Magic(stateMagic)
 	at := r.Offset()
 	version := r.U8("version")
-	if version != '1' && version != '2' && !r.Failed() {
+	if (version < '1' || version > '0'+stateVersion) && !r.Failed() {
 		if err := codec.CheckVersion(int(version)-'0', stateVersion); err != nil {
 			r.Fail(at, "%w", err)
 		}
@@ -164,8 +182,11 @@ func readState(blob []byte) (*state, error) {
 	if version >= '2' {
 		s.readTransactions(&r, version)
 	}
-	if version == '3' {
-		s.readFollowed(&r)
+	if version >= '3' {
+		s.readFollowed(&r, version)
+	}
+	if version >= '4' {
+		s.readModern(&r)
 	}
 	r.Magic(stateEnd)
 	if err := r.End(); err != nil {
@@ -240,10 +261,10 @@ func (s *state) readTransactions(r *reader, version byte) {
 }
 
 // readFollowed reads the part of version 3.
-func (s *state) readFollowed(r *reader) {
+func (s *state) readFollowed(r *reader, version byte) {
 	at, last := r.Offset(), ""
 	n := r.CountUvarint(1, "number of followed groups")
-	if n == 0 {
+	if n == 0 && version == '3' {
 		r.Fail(at, "version 3 without followed groups")
 	}
 	for i := range n {

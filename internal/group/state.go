@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"chronik/internal/members"
 	"chronik/internal/shard"
 	"chronik/internal/ticket"
 )
@@ -30,14 +31,57 @@ type state struct {
 // groupState is a consumer group: its metadata, if it ever had members, and the numbers of
 // its partitions with a committed and with a pending offset.
 type groupState struct {
-	meta             *Group // nil: it never had members
+	// It has meta if it is classic, and modern if it is a modern group. Both are nil if it never had members.
+	meta             *Group
+	modern           *members.Group
 	offsets, pending int
 	// followed: it has offsets, and they are those of a mirror's source.
 	followed bool
 }
 
 // inUse reports whether the consumer group has members or an open transaction.
-func (g *groupState) inUse() bool { return g.pending > 0 || g.meta != nil && len(g.meta.Members) > 0 }
+func (g *groupState) inUse() bool { return g.pending > 0 || g.hasMembers() }
+
+// hasMembers reports whether the group has members of any kind (rule C10). g may be nil.
+func (g *groupState) hasMembers() bool {
+	if g != nil && g.modern != nil {
+		return len(g.modern.Members) > 0
+	}
+	return g != nil && g.meta != nil && len(g.meta.Members) > 0
+}
+
+// version returns the version of a classic or a modern group, or 0 (rule C9). g may be nil.
+func (g *groupState) version() uint64 {
+	switch {
+	case g != nil && g.modern != nil:
+		return g.modern.Version
+	case g != nil && g.meta != nil:
+		return g.meta.Version
+	}
+	return 0
+}
+
+// generation returns the generation of a classic group, the epoch of a modern one, or 0. g may be nil.
+func (g *groupState) generation() int32 {
+	switch {
+	case g != nil && g.modern != nil:
+		return g.modern.Epoch
+	case g != nil && g.meta != nil:
+		return g.meta.Generation
+	}
+	return 0
+}
+
+// emptySinceMs returns the time at which the last member has left, or 0.
+func (g *groupState) emptySinceMs() int64 {
+	switch {
+	case g.modern != nil:
+		return g.modern.EmptySinceMs
+	case g.meta != nil:
+		return g.meta.EmptySinceMs
+	}
+	return 0
+}
 
 func (g *groupState) protocolType() string {
 	if g.meta == nil {
@@ -152,12 +196,13 @@ func (s *state) commit(group string, cs []committed) {
 func (s *state) put(meta *Group) {
 	g := groupState{}
 	if old := s.group(meta.ID); old != nil {
-		if old.meta != nil && old.meta.Version >= meta.Version {
+		if old.isShare() || old.version() >= max(meta.Version, 1) {
 			return
 		}
 		g = *old
 	}
-	g.meta, g.followed = meta, g.followed && len(meta.Members) == 0
+	g.meta, g.modern = meta, nil
+	g.followed = g.followed && !g.hasMembers()
 	s.groups.Set(meta.ID, &g)
 }
 
@@ -168,7 +213,7 @@ func (s *state) deleteGroup(id string, ifBare bool) bool {
 	switch {
 	case g == nil:
 		return true
-	case g.meta != nil && len(g.meta.Members) > 0 || ifBare && g.offsets+g.pending > 0:
+	case g.hasMembers() || ifBare && g.offsets+g.pending > 0:
 		return false
 	}
 	old := s.clone()
@@ -206,10 +251,11 @@ func (s *state) deleteCommitted(k offsetKey, match func(*Offset) bool) {
 }
 
 // apply applies one entry. An entry that does not decode changes nothing. One that the state does not allow
-// changes only the time and returns errKept, errEnded, errOtherOpen, errOldGeneration or ErrHere.
+// changes only the time and returns errKept, errEnded, errOtherOpen, errOldGeneration, ErrHere,
+// members.ErrConflict or the error of a refused commit.
 func (s *state) apply(data []byte) error {
 	r := newReader(data)
-	kind, nowMs := shard.ReadHeader(&r.Reader, kindFollow)
+	kind, nowMs := shard.ReadHeader(&r.Reader, lastKind)
 	err := r.Err()
 	if err != nil {
 		return err
@@ -267,6 +313,16 @@ func (s *state) apply(data []byte) error {
 		group, cs := readCommits(&r, nowMs)
 		if err = r.End(); err == nil {
 			refused = s.follow(group, cs, giveBack)
+		}
+	case kindChange:
+		c := members.DecodeChange(&r.Reader)
+		if err = r.End(); err == nil {
+			refused = s.change(c)
+		}
+	case kindMemberCommit:
+		e := decodeMemberCommit(&r, nowMs)
+		if err = r.End(); err == nil {
+			refused = s.commitOfMember(e, nowMs)
 		}
 	}
 	if err != nil {

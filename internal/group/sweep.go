@@ -162,7 +162,7 @@ func (c *sweeper) forgetProducers(st *state) {
 func (c *sweeper) sweepGroups(st *state) int {
 	n := 0
 	st.groups.Scan(func(id string, g *groupState) bool {
-		if g.meta == nil || len(g.meta.Members) > 0 || g.offsets+g.pending > 0 {
+		if g.hasMembers() || g.offsets+g.pending > 0 {
 			return true
 		}
 		c.shard.Do(func() {

@@ -51,7 +51,7 @@ func (c *txnRequests) TxnCommit(
 		if code == 0 {
 			e.offsets, code = c.toTxnCommit(req)
 		}
-		encode := func() []byte { return encodeTxnCommit(c.nowMs(), e) }
+		encode := func() []byte { return c.live.commitEntry(req.MemberID, e) }
 		c.commit(code, e.offsets, encode, func(code int16) { reply(c.txnCommitResponse(req, code)) })
 	})
 }

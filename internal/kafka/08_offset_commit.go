@@ -17,6 +17,7 @@ import (
 //	v6   leader epochs
 //	v7   static members
 //	v8   flexible
+//	v9   the generation may be the epoch of a member with the protocol of KIP-848
 //	v10  topic ids in place of names
 //
 // Offsets are stored by topic name; those of partitions that do not exist are refused.

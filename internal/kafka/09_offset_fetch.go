@@ -19,7 +19,7 @@ import (
 //	v6   flexible
 //	v7   RequireStable: an error for offsets that a transaction is about to change
 //	v8   several groups
-//	v9   a member's id and epoch, for the new group protocol: ignored
+//	v9   a member's id and epoch, for the protocol of KIP-848
 //	v10  topic ids in place of names
 
 func offsetFetch(h *groupRequests, ctx context.Context, r *wire.Request, req *kmsg.OffsetFetchRequest) kmsg.Response {
@@ -92,6 +92,9 @@ func (h *groupRequests) fetchOffsets(
 	ctx context.Context, r *wire.Request, all *kmsg.OffsetFetchRequest, req *kmsg.OffsetFetchRequestGroup,
 ) kmsg.OffsetFetchResponseGroup {
 	c, err := h.coordinator(r, req.Group)
+	if err == nil && r.Version >= 9 && (orEmpty(req.MemberID) != "" || req.MemberEpoch > 0) {
+		err = kerr.ErrorForCode(c.MayFetch(req.Group, orEmpty(req.MemberID), req.MemberEpoch))
+	}
 	if err != nil {
 		if errors.Is(err, kerr.CoordinatorNotAvailable) {
 			err = kerr.CoordinatorLoadInProgress // old Java consumers fail on the other code

@@ -2,9 +2,11 @@ package kafka
 
 import (
 	"context"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/group"
 	"chronik/internal/wire"
 )
 
@@ -26,7 +28,7 @@ func joinGroup(h *groupRequests, ctx context.Context, r *wire.Request, req *kmsg
 	if err == nil && req.MemberID == "" && len(h.cluster.Image().Mirrors()) > 0 {
 		r.GiveBack()
 		done := waits(ctx)
-		err = h.cluster.Mirrors().AwaitArrival(ctx, req)
+		err = h.cluster.Mirrors().AwaitArrival(ctx, req.Group, group.Subscribed(req), joinHold(req))
 		done()
 	}
 	if err != nil {
@@ -43,4 +45,13 @@ func joinGroup(h *groupRequests, ctx context.Context, r *wire.Request, req *kmsg
 		reply(resp)
 	})
 	r.GiveBack() // the coordinator has copied the fields that it keeps, and the answer may take a whole rebalance
+}
+
+// joinHold returns how long the answer is held for a mirror. Some clients give up after five refusals.
+func joinHold(req *kmsg.JoinGroupRequest) time.Duration {
+	const longest = 20 * time.Second
+	if req.Version >= 1 && req.RebalanceTimeoutMillis > 0 { // clients wait a little longer than this for the answer
+		return min(longest, time.Duration(req.RebalanceTimeoutMillis)*time.Millisecond/2)
+	}
+	return longest
 }

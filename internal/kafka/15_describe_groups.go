@@ -33,7 +33,7 @@ func describeGroups(
 			h.counted(r.Key, g.ErrorCode)
 		}
 		if err == nil && g.ErrorCode == 0 && g.State == dead && req.Version >= 6 {
-			err = failf(kerr.GroupIDNotFound, "group %s does not exist", id)
+			err = failf(kerr.GroupIDNotFound, "there is no classic group %s", id)
 		}
 		switch {
 		case err != nil:

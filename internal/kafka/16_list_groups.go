@@ -15,7 +15,7 @@ import (
 //
 //	v3  flexible
 //	v4  states, to choose by and in the response
-//	v5  types, likewise: all groups are classic
+//	v5  types, likewise: classic, consumer or share
 //
 // A client that may not describe the cluster gets only the groups that it may describe.
 

@@ -74,10 +74,12 @@ func init() {
 		answer(unregisterBroker, 0, needs{cluster: acl.Alter}),
 		answer(describeTransactions, 0, needs{txn: acl.Describe, topic: acl.Describe}),
 		answer(listTransactions, 2, needs{txn: acl.Describe}),
-		answer(consumerGroupHeartbeat, 1, needs{group: acl.Read}),
+		later(consumerGroupHeartbeat, 1, needs{group: acl.Read, topic: acl.Describe}),
+		answer(consumerGroupDescribe, 1, needs{group: acl.Describe, topic: acl.Describe}),
 		answer(listConfigResources, 1, needs{cluster: acl.DescribeConfigs, topic: acl.Describe}),
 		answer(describeTopicPartitions, 0, needs{topic: acl.Describe}),
-		answer(shareGroupHeartbeat, 1, needs{group: acl.Read}),
+		later(shareGroupHeartbeat, 1, needs{group: acl.Read, topic: acl.Describe}),
+		answer(shareGroupDescribe, 1, needs{group: acl.Describe, topic: acl.Describe}),
 	})
 	for i := range apis {
 		apis[i].slot = i

@@ -2,11 +2,14 @@ package kafka
 
 import (
 	"context"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/group"
 	"chronik/internal/ident"
 	"chronik/internal/leaders"
+	"chronik/internal/members"
 	"chronik/internal/metadata"
 	"chronik/internal/partition"
 	"chronik/internal/ticket"
@@ -107,7 +110,7 @@ type Mirrors interface {
 	DeleteRecords(ctx context.Context, t *metadata.Topic, partition int32, before int64) (int64, error)
 	Ahead(mp *metadata.Partition, offset int64) (bool, error)
 	EpochEnds(ctx context.Context, all []*partition.EpochEnd)
-	AwaitArrival(ctx context.Context, req *kmsg.JoinGroupRequest) error
+	AwaitArrival(ctx context.Context, group string, topics []string, hold time.Duration) error
 	Claims(ctx context.Context, topics []string) []string
 }
 
@@ -181,6 +184,9 @@ type Coordinator interface {
 	Sync(ctx context.Context, req *kmsg.SyncGroupRequest, reply func(*kmsg.SyncGroupResponse))
 	Heartbeat(ctx context.Context, req *kmsg.HeartbeatRequest, reply func(*kmsg.HeartbeatResponse))
 	Leave(ctx context.Context, req *kmsg.LeaveGroupRequest, reply func(*kmsg.LeaveGroupResponse))
+	Beat(ctx context.Context, b *group.Beat, reply func(group.BeatAnswer))
+	Modern(group string) (*members.Group, int16)
+	MayFetch(group, member string, epoch int32) int16
 	Commit(ctx context.Context, req *kmsg.OffsetCommitRequest, reply func(*kmsg.OffsetCommitResponse))
 	Fetch(ctx context.Context, group string, topics []kmsg.OffsetFetchRequestGroupTopic,
 		requireStable bool) kmsg.OffsetFetchResponseGroup

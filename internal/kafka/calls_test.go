@@ -653,12 +653,4 @@ func init() {
 		func(t *testing.T, _ int16, resp *kmsg.SASLAuthenticateResponse) {
 			refused(t, resp.ErrorCode, kerr.IllegalSaslState, resp.ErrorMessage)
 		})
-	on(func(int16) kmsg.Request { return kmsg.NewPtrConsumerGroupHeartbeatRequest() },
-		func(t *testing.T, _ int16, resp *kmsg.ConsumerGroupHeartbeatResponse) {
-			refused(t, resp.ErrorCode, kerr.UnsupportedVersion, resp.ErrorMessage)
-		})
-	on(func(int16) kmsg.Request { return kmsg.NewPtrShareGroupHeartbeatRequest() },
-		func(t *testing.T, _ int16, resp *kmsg.ShareGroupHeartbeatResponse) {
-			refused(t, resp.ErrorCode, kerr.UnsupportedVersion, resp.ErrorMessage)
-		})
 }

@@ -128,10 +128,6 @@ func Refused(err error, advice string) error {
 var (
 	errACLsOff      = failf(kerr.SecurityDisabled, "the ACL mode is off: only superusers can list users and ACLs")
 	errNotSuperuser = failf(kerr.SecurityDisabled, "only superusers can change users and ACLs until the ACL mode is on")
-	// errNoConsumerProtocol is for the protocol of KIP-848.
-	errNoConsumerProtocol = failf(kerr.UnsupportedVersion,
-		"the new consumer group protocol is not served: set group.protocol=classic")
-	errNoShareGroups = failf(kerr.UnsupportedVersion, "share groups are not served")
 	// errUnknownTimestamp: a negative ListOffsets timestamp without a meaning.
 	errUnknownTimestamp = failf(kerr.UnsupportedVersion, "no such special timestamp")
 )

@@ -152,7 +152,7 @@ func (f *fakeCluster) Submit(_ context.Context, cmd metadata.Command) (any, erro
 // host makes this node the leader of a group it does not know yet. f.mu is held.
 func (f *fakeCluster) host(g *metadata.Partition) {
 	if g.Topic == metadata.OffsetsTopic && f.coords[g.Group] == nil {
-		f.coords[g.Group] = newShard(f.t)
+		f.coords[g.Group] = newShard(f.t, f)
 		f.leaders.Set(g.Group, 1, true)
 		return
 	}

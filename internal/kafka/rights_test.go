@@ -216,8 +216,6 @@ var requirements = []tested{
 	{key: kmsg.UnregisterBroker, needs: []need{needOf(noCluster, acl.Alter, acl.Cluster)}},
 	{key: kmsg.DescribeTransactions, needs: []need{needOf(noTxn, acl.Describe, acl.TransactionalID)}},
 	{key: kmsg.ListTransactions, needs: []need{needOf(nil, acl.Describe, acl.TransactionalID)}},
-	{key: kmsg.ConsumerGroupHeartbeat, needs: []need{needOf(noGroup, acl.Read, acl.Group)}},
-	{key: kmsg.ShareGroupHeartbeat, needs: []need{needOf(noGroup, acl.Read, acl.Group)}},
 }
 
 // askWith sends a request of a client with some rights to a prepared cluster.

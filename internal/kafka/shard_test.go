@@ -21,7 +21,7 @@ type shard struct {
 }
 
 // newShard returns a real coordinator that leads.
-func newShard(t testing.TB) *group.Coordinator {
+func newShard(t testing.TB, cluster group.Cluster) *group.Coordinator {
 	t.Helper()
 	sm, err := group.Open(nil, "", nil, nil)
 	if err != nil {
@@ -29,7 +29,7 @@ func newShard(t testing.TB) *group.Coordinator {
 	}
 	gsm := sm.(*group.StateMachine)
 	loaded := make(loadedLog, 1)
-	c := group.New(&shard{sm: sm}, gsm, group.Options{InitialDelay: -1, Logger: slog.New(loaded)})
+	c := group.New(&shard{sm: sm}, gsm, group.Options{InitialDelay: -1, Logger: slog.New(loaded), Cluster: cluster})
 	t.Cleanup(c.Close)
 	gsm.RoleChanged(fakeSelf, 1, true)
 	<-loaded
@@ -87,3 +87,9 @@ func (s *shard) Propose(data []byte, _ raftgroup.ProposeOptions, w raftgroup.Wai
 
 // ReadIndex implements shard.Replica.
 func (s *shard) ReadIndex(_ time.Time, done func(ident.Index, error)) { done(s.index, nil) }
+
+// Current implements group.Cluster.
+func (*fakeCluster) Current() bool { return true }
+
+// Upgraded implements group.Cluster.
+func (*fakeCluster) Upgraded() bool { return true }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/group"
 	"chronik/internal/metadata"
@@ -20,8 +19,6 @@ import (
 // This file holds the first consumers of a consumer group that join here, until it has left the source (rule M15).
 
 const (
-	// joinHold is how long an answer to JoinGroup is held. Some clients give up after five refusals.
-	joinHold = 20 * time.Second
 	// arrivalPause is the time between two looks at the source, and arrivalTimeout limits one.
 	arrivalPause   = 500 * time.Millisecond
 	arrivalTimeout = 2 * time.Second
@@ -58,21 +55,13 @@ func (t *turn) Lock() {
 // Unlock implements sync.Locker.
 func (t *turn) Unlock() { <-t.taken }
 
-// AwaitArrival returns when a consumer may join its consumer group here. If it must wait longer, the error has a code
-// after which the client asks again.
-func (m *Mirrors) AwaitArrival(ctx context.Context, req *kmsg.JoinGroupRequest) error {
-	mirrors := m.opt.Metadata.Image().Mirrors()
-	if len(mirrors) == 0 || req.MemberID != "" {
-		return nil
-	}
-	hold := joinHold
-	if req.Version >= 1 && req.RebalanceTimeoutMillis > 0 { // clients wait a little longer than this for the answer
-		hold = min(hold, time.Duration(req.RebalanceTimeoutMillis)*time.Millisecond/2)
-	}
-	until, topics := time.Now().Add(hold), group.Subscribed(req)
-	for _, mirror := range mirrors {
-		for mirror.SelectsGroup(req.Group) && !m.mayJoin(ctx, mirror, req.Group, topics) {
-			if m.opt.coordinator(m.opt.Metadata.Image(), req.Group) == nil {
+// AwaitArrival returns when a new consumer of topics may join its consumer group here. If it must wait for longer than
+// hold, the error has a code after which the client asks again.
+func (m *Mirrors) AwaitArrival(ctx context.Context, id string, topics []string, hold time.Duration) error {
+	until := time.Now().Add(hold)
+	for _, mirror := range m.opt.Metadata.Image().Mirrors() {
+		for mirror.SelectsGroup(id) && !m.mayJoin(ctx, mirror, id, topics) {
+			if m.opt.coordinator(m.opt.Metadata.Image(), id) == nil {
 				return kerr.NotCoordinator
 			}
 			if time.Now().After(until) || !task.Sleep(ctx, arrivalPause) {

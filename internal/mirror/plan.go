@@ -83,8 +83,8 @@ func (s *survey) warnOfGroups(ctx context.Context, plan *admin.MirrorPlan) {
 			byType[strings.ToLower(types[id])] = append(byType[strings.ToLower(types[id])], id)
 		}
 	}
-	if ids := slices.Concat(byType["consumer"], byType["streams"]); len(ids) > 0 {
-		plan.Warnings = append(plan.Warnings, "these consumer groups use a new protocol, and their clients need "+
+	if ids := byType["streams"]; len(ids) > 0 {
+		plan.Warnings = append(plan.Warnings, "these groups use the protocol of Kafka Streams, and their clients need "+
 			"group.protocol=classic here: "+list(ids))
 	}
 	if ids := byType["share"]; len(ids) > 0 {

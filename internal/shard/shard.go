@@ -172,6 +172,16 @@ func (s *Shard) Confirm(ctx context.Context) error {
 	}
 }
 
+// ConfirmLater asks a majority whether this replica still leads, after the lock is released. done is called once, with
+// the lock held.
+func (s *Shard) ConfirmLater(done func(error)) {
+	s.Later(func() {
+		s.replica.ReadIndex(time.Now().Add(s.opt.Timeout), func(_ ident.Index, err error) {
+			s.Do(func() { done(err) })
+		})
+	})
+}
+
 // roleChanged ends the old leadership and starts the new one. It runs on a raft
 // worker and must not block. Two calls may overtake each other, so each one uses
 // the role that is current when it holds the lock.

@@ -154,10 +154,10 @@ func TestCreateWarnsOfALongFirstCopy(t *testing.T) {
 		s, old := newSite(r, 1, nil), r.Kafka("old", model.Options{})
 		p := old.CreateTopic("prices", 1, "cleanup.policy=compact", "delete.retention.ms=60000").Partition(0)
 		p.Append("a=" + strings.Repeat("x", 100_000))
-		old.SetMembers("modern", model.Consumer, model.Member{ID: "m"})
+		old.SetMembers("modern", model.Consumer, model.Member{ID: "m"}) // it needs no warning
 		slow, fast := s.plan(old.Addrs(), "max_rate=1000", "dry_run=true"), s.plan(old.Addrs(), "dry_run=true")
 		mentions(r.T, slow.Warnings, "--topic prices --add-config delete.retention.ms=400000")
-		if len(fast.Warnings) != 1 || !strings.Contains(fast.Warnings[0], "group.protocol=classic here: modern") {
+		if len(fast.Warnings) != 0 {
 			r.T.Errorf("at full speed: %q", fast.Warnings)
 		}
 		s.checkUnchanged()

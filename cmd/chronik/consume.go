@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chronik/internal/hint"
+	"chronik/internal/operate"
 )
 
 type consumeFlags struct {
@@ -29,6 +30,8 @@ type consumeFlags struct {
 	format        string
 	json          bool
 	max           int64
+
+	kind string // of the group; empty if it is not known
 }
 
 func newConsume() *cobra.Command {
@@ -41,7 +44,8 @@ Without other flags, the command prints new records only, until Ctrl-C. If no br
 
 With --group, the offset of a record is committed after the record was printed. After a failure, the records of the last second may be
 printed again. A group without committed offsets starts at the first readable record. With --exit-at-end, a member of a group stops when
-the whole group has read to the end.`,
+the whole group has read to the end. The command uses the protocol that the group has, and the classic one for a new group. It
+refuses share groups.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := f.check(c); err != nil {
 				return err
@@ -159,6 +163,9 @@ func (f *consumeFlags) options(topic string, all, left map[int32]span) []kgo.Opt
 	if f.partition >= 0 {
 		exact = all
 	}
+	if f.kind == operate.KindConsumer {
+		opts = append(opts, kgo.ServerSideBalancer())
+	}
 	switch {
 	case f.group != "":
 		return append(opts, kgo.ConsumerGroup(f.group), kgo.ConsumeTopics(topic), kgo.AutoCommitMarks(),
@@ -221,6 +228,13 @@ func (f *consumeFlags) plan(c *cobra.Command, topic string) (*plan, error) {
 	}
 	if int(f.partition) >= n {
 		return nil, fmt.Errorf("topic %s has no partition %d: it has %d", topic, f.partition, n)
+	}
+	if f.group != "" {
+		f.kind = kindOf(c.Context(), operate.New(cl, nil), f.group)
+	}
+	if f.kind == operate.KindShare {
+		return nil, hint.With(fmt.Errorf("group %s is a share group, which this command cannot join", f.group),
+			"without --group, --partition P --offset N reads from a start offset of 'chronik group describe'")
 	}
 	p := &plan{}
 	if !f.exitAtEnd && f.partition < 0 {

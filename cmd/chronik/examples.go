@@ -42,12 +42,14 @@ var examples = []struct{ command, text string }{
 	{"status", "chronik status\nchronik status -o wide"},
 	{"health", "chronik health --wait 1m"},
 	{"group list", "chronik group list"},
-	{"group describe", "chronik group describe billing"},
+	{"group describe", "chronik group describe billing\nchronik group describe billing --members"},
 	{
 		"group reset", "chronik group reset billing --topic orders --to 2h --dry-run\nchronik group reset billing " +
 			"--topic orders --shift-by -1",
 	},
 	{"group delete", "chronik group delete billing"},
+	{"group alter", "chronik group alter jobs --config share.auto.offset.reset=earliest"},
+	{"group settings", "chronik group settings jobs"},
 	{"txn list", "chronik txn list"},
 	{"txn describe", "chronik txn describe payments"},
 	{"txn abort", "chronik txn abort payments"},

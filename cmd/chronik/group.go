@@ -3,7 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -12,61 +12,32 @@ import (
 
 func newGroup() *cobra.Command {
 	var b bootstrap
-	c := &cobra.Command{Use: "group", Short: "list, describe, reset and delete consumer groups", Args: cobra.NoArgs}
+	c := &cobra.Command{
+		Use: "group", Short: "show and change consumer groups and share groups", Args: cobra.NoArgs,
+		Long: `Show and change consumer groups and share groups. There are three kinds:
+
+- classic: a member assigns the partitions
+- consumer: the cluster assigns them (group.protocol=consumer)
+- share: the members share the partitions, and acknowledge each record`,
+	}
 	b.register(c)
-	c.AddCommand(newGroupList(&b), newGroupDescribe(&b), newGroupReset(&b), newGroupDelete(&b))
+	c.AddCommand(newGroupList(&b), newGroupDescribe(&b), newGroupReset(&b), newGroupDelete(&b),
+		newGroupSettings(&b), newGroupAlter(&b))
 	return c
 }
 
 func newGroupList(b *bootstrap) *cobra.Command {
 	return (&listCommand[operate.Group]{
-		short: "list consumer groups",
+		short: "list the groups of all kinds",
 		ask: func(cl *operate.Cluster, ctx context.Context) ([]operate.Group, error) {
 			return cl.Groups(ctx, false)
 		},
-		header: []string{"GROUP", "STATE", "COORDINATOR"},
+		header: []string{"GROUP", "STATE", "COORDINATOR", "KIND"},
 		extra:  []string{"TYPE"},
 		row: func(g *operate.Group) []string {
-			return []string{g.Group, g.State, fmt.Sprint(g.Coordinator), orDash(g.Protocol)}
+			return []string{g.Group, g.State, fmt.Sprint(g.Coordinator), g.Kind, orDash(g.Protocol)}
 		},
 	}).command(b)
-}
-
-func newGroupDescribe(b *bootstrap) *cobra.Command {
-	var l listing
-	c := &cobra.Command{
-		Use: "describe GROUP", Short: "show a group's members, committed offsets and lag", Args: cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			return b.operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				g, missing := cl.Group(ctx, args[0])
-				if g == nil {
-					return missing
-				}
-				return firstErr(describeGroup(c.OutOrStdout(), &l, g), missing)
-			})
-		},
-	}
-	l.register(c)
-	return c
-}
-
-func describeGroup(w io.Writer, l *listing, g *operate.GroupDetail) error {
-	var rows [][]string
-	for _, p := range g.Partitions {
-		rows = append(rows, []string{
-			p.Topic, fmt.Sprint(p.Partition), offsetText(p.Committed), offsetText(p.End), offsetText(p.Lag),
-			orDash(p.Member), orDash(p.ClientID), orDash(p.Host),
-		})
-	}
-	if !l.asJSON() {
-		fmt.Fprintf(w, "group %s: %s, %d members, coordinator %d\n", g.Group, g.State, len(g.Members), g.Coordinator)
-	}
-	value := map[string]any{
-		"group": g.Group, "state": g.State, "members": len(g.Members), "coordinator": g.Coordinator,
-		"partitions": g.Partitions,
-	}
-	return l.printWide(w, value, []string{"TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"},
-		[]string{"CLIENT", "HOST"}, rows)
 }
 
 func newGroupDelete(b *bootstrap) *cobra.Command {
@@ -85,4 +56,15 @@ func newGroupDelete(b *bootstrap) *cobra.Command {
 	}
 	r.register(c)
 	return c
+}
+
+// kindTimeout limits the question for the kind of a group.
+const kindTimeout = 5 * time.Second
+
+// kindOf returns the kind of a group; "" if it does not exist, or if the cluster does not answer soon.
+func kindOf(ctx context.Context, cl *operate.Cluster, group string) string {
+	ctx, cancel := context.WithTimeout(ctx, kindTimeout)
+	defer cancel()
+	kind, _ := cl.GroupKind(ctx, group) // the callers work without the kind, too
+	return kind
 }

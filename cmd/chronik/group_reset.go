@@ -37,7 +37,9 @@ The group must exist and have no members. --to accepts:
 - a time: the first record since then. 2026-12-24T18:00:00Z, or in local time 2026-12-24T18:00 and 2026-12-24
 - a duration: the records of the last 30m, 2h or 7d
 
-An offset whose record was deleted becomes that of the first readable record.`,
+An offset whose record was deleted becomes that of the first readable record.
+
+A share group gets new start offsets. It delivers all records from there on again, also those that it has finished.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			f.Group = args[0]
 			if err := f.check(c); err != nil {
@@ -60,6 +62,7 @@ An offset whose record was deleted becomes that of the first readable record.`,
 	c.Flags().StringVar(&f.partitions, "partition", "", "only these partitions: 0,3")
 	c.Flags().BoolVar(&f.DryRun, "dry-run", false, "print the new offsets and change nothing")
 	c.Flags().BoolVar(&f.Create, "create", false, "create the group if it does not exist")
+	c.Flags().BoolVar(&f.Share, "share", false, "with --create: a new group is a share group")
 	return c
 }
 

@@ -150,7 +150,7 @@ func hintOf(err error) string {
 			return h.hint
 		}
 	}
-	if strings.Contains(err.Error(), "broker is too old") { // the client does not export this error
+	if operate.TooOld(err) {
 		return upgradeHint
 	}
 	return ""

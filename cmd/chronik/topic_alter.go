@@ -8,7 +8,6 @@ import (
 	"strconv"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chronik/internal/admin"
 	"chronik/internal/operate"
@@ -63,19 +62,12 @@ func (f *topicChange) check(c *cobra.Command) error {
 }
 
 func (f *topicChange) run(c *cobra.Command, b *bootstrap, topic string) error {
-	kv, err := parseConfigs(f.set)
+	changes, err := configChanges(f.set, f.del)
 	if err == nil {
 		err = f.check(c)
 	}
 	if err != nil {
 		return err
-	}
-	var changes []kadm.AlterConfig
-	for k, v := range kv {
-		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: k, Value: v})
-	}
-	for _, k := range f.del {
-		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: k})
 	}
 	if len(changes) > 0 || f.partitions > 0 {
 		err = b.operate(c, func(ctx context.Context, cl *operate.Cluster) error {

@@ -5,9 +5,10 @@
 export const levels = ["error", "warning", "note"] as const;
 export const diskStates = ["ok", "nearly-full", "full"] as const;
 export const nodeStates = ["up", "starting", "unreachable", "unknown"] as const;
-export const groupStates = ["Empty", "PreparingRebalance", "CompletingRebalance", "Stable", "Dead"] as const;
+export const groupStates = ["Empty", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling", "Stable", "Dead"] as const;
+export const groupKinds = ["classic", "consumer", "share"] as const;
 export const transactionStates = ["open", "committing", "aborting", "idle", "committed", "aborted"] as const;
-export const configSources = ["topic", "cluster", "node", "default"] as const;
+export const configSources = ["topic", "group", "cluster", "node", "default"] as const;
 export const permissions = ["Deny", "Allow"] as const;
 export const patterns = ["Literal", "Prefixed"] as const;
 export const aclModes = ["off", "audit", "on", "unknown"] as const;
@@ -141,7 +142,7 @@ export interface Config {
   doc?: string;
 }
 
-/** The change of settings of a topic. */
+/** The change of settings of a topic or a group. */
 export interface Altered {
   configs: { name: string; before: string; after: string }[];
 }
@@ -176,6 +177,7 @@ export interface Records {
 
 export interface GroupSummary {
   group: string;
+  kind: One<typeof groupKinds>;
   state: One<typeof groupStates>;
   protocol_type: string;
   coordinator: number;
@@ -186,20 +188,39 @@ export interface GroupSummary {
 export interface GroupPartition {
   topic: string;
   partition: number;
+  /** In a share group, this is the start offset. */
   committed: number;
   high_watermark: number;
   lag: number;
+  members: number;
   client_id?: string;
   host?: string;
 }
 
+/** The numbers of partitions by their topics. */
+export type Assignment = Record<string, number[]>;
+
+export interface GroupMember {
+  member: string;
+  client_id: string;
+  host: string;
+  instance_id?: string;
+  partitions: number;
+  assignment: Assignment;
+  target?: Assignment;
+  epoch?: number;
+  classic?: boolean;
+}
+
 export interface Group {
   group: string;
+  kind: One<typeof groupKinds>;
+  epochs?: { group: number; target: number };
   state: One<typeof groupStates>;
   coordinator: number;
   protocol?: string;
   lag: number;
-  members: { member: string; client_id: string; host: string; instance_id?: string; partitions: number }[];
+  members: GroupMember[];
   partitions: GroupPartition[];
 }
 

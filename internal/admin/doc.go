@@ -19,9 +19,11 @@
 //	GET /v1/topics/T  the partitions and settings of a topic
 //	GET /v1/topics/T/records[?partition=P][&from=POSITION][&key=K][&limit=N][&max_bytes=N][&next=N]  records of all leaders
 //	POST /v1/topics/T/settings?config=NAME=VALUE&delete_config=NAME[&dry_run=true]  change settings, or return them to the default
-//	GET /v1/groups[?lag=true]  the consumer groups, and the lag of each
-//	GET /v1/groups/describe?group=G  the members and the lag of a consumer group
-//	POST /v1/groups/reset?group=G&topic=T&to=POSITION[&partitions=0,3][&dry_run=true]  set the committed offsets
+//	GET /v1/groups[?lag=true]  the consumer groups and share groups, and the lag of each
+//	GET /v1/groups/describe?group=G  the members and the lag of a group
+//	POST /v1/groups/reset?group=G&topic=T&to=POSITION[&partitions=0,3][&dry_run=true]  set the committed offsets, or start offsets
+//	GET /v1/groups/settings?group=G  the settings of a group
+//	POST /v1/groups/settings?group=G&config=NAME=VALUE&delete_config=NAME[&dry_run=true]  change them
 //	GET /v1/transactions[?all=true], /v1/users, /v1/acls, /v1/quotas  the same as the list commands
 //	POST /v1/transactions/abort?transactional_id=ID[&since=TIME]  abort the open transaction, or only the one that began at that time
 //	GET /v1/pending-groups?producer_id=N  the consumer groups with offsets in the producer's open transaction

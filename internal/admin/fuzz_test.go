@@ -142,6 +142,7 @@ func FuzzRequest(f *testing.F) {
 		"GET /v1/topics/a/records?from=3", "POST /v1/groups/reset?group=g", "GET /v1/history?since=-3",
 		"GET /v1/state?node=2", "GET /v1/state?node=0", "GET /v1/snapshots?archived=false",
 		"POST /v1/topics/a/settings?config=retention.ms=1&delete_config=b",
+		"GET /v1/groups/settings?group=g", "POST /v1/groups/settings?group=g&config=a=1&dry_run=true",
 		"POST /v1/transactions/abort?transactional_id=a&since=2026-12-24T18:00:00Z",
 		"GET /v1/digest?topic=a&partition=1&from=0&to=10", "GET /v1/digest?partition=-1&from=x",
 		"POST /v1/snapshots?topic=a&partition=0&upload=true", "POST /v1/snapshots?nodes=all",

@@ -87,6 +87,11 @@ func (s *Server) operatorRoutes() []route {
 			return usable(c.Group(r.Context(), r.URL.Query().Get("group")))
 		})},
 		{"POST /v1/groups/reset", anyUser, s.operate(resetGroup)},
+		{"GET /v1/groups/settings", anyUser, s.operate(func(c *cluster, r *http.Request) (any, error) {
+			list, err := c.GroupSettings(r.Context(), r.URL.Query().Get("group"))
+			return listed("configs", list, err)
+		})},
+		{"POST /v1/groups/settings", anyUser, s.operate(alterGroup)},
 		{"GET /v1/transactions", anyUser, s.operate(transactions)},
 		{"POST /v1/transactions/abort", anyUser, s.operate(abort)},
 		{"GET /v1/users", anyUser, s.operate(lists("users", (*cluster).Users))},
@@ -151,6 +156,20 @@ func alterTopic(c *operate.Cluster, r *http.Request) (any, error) {
 		return nil, err
 	}
 	return map[string]any{"topic": topic, "dry_run": dry, "configs": done}, nil
+}
+
+func alterGroup(c *operate.Cluster, r *http.Request) (any, error) {
+	changes, err1 := changesOf(r)
+	dry, err2 := boolParam(r, "dry_run")
+	if err := errors.Join(err1, err2); err != nil {
+		return nil, err
+	}
+	group := r.URL.Query().Get("group")
+	done, err := c.AlterGroup(r.Context(), group, changes, dry)
+	if err != nil {
+		return nil, err
+	}
+	return map[string]any{"group": group, "dry_run": dry, "configs": done}, nil
 }
 
 func groups(c *operate.Cluster, r *http.Request) (any, error) {

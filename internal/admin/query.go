@@ -83,7 +83,7 @@ func resetOf(r *http.Request, now time.Time) (*operate.Reset, error) {
 	return out, errors.Join(err1, err2)
 }
 
-// changesOf reads the settings to change in POST /v1/topics/T/settings.
+// changesOf reads the settings to change in POST /v1/topics/T/settings and /v1/groups/settings.
 func changesOf(r *http.Request) ([]kadm.AlterConfig, error) {
 	var changes []kadm.AlterConfig
 	v := r.URL.Query()

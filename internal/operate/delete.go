@@ -18,7 +18,7 @@ type Deleted struct {
 	Err  error
 }
 
-// DeleteGroups deletes consumer groups without members, and their offsets.
+// DeleteGroups deletes groups without members, and their offsets. Their settings stay.
 func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) ([]Deleted, error) {
 	answers, err := c.adm.DeleteGroups(ctx, names...)
 	var list []Deleted

@@ -1,17 +1,28 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Group is a row of the list of consumer groups.
+// The kinds of groups. Kafka calls them types.
+const (
+	KindClassic  = "classic"  // a member assigns the partitions
+	KindConsumer = "consumer" // the coordinator assigns them (KIP-848)
+	KindShare    = "share"    // the members share them, and acknowledge each record (KIP-932)
+)
+
+// Group is a row of the list of groups.
 type Group struct {
 	Group       string `json:"group"`
+	Kind        string `json:"kind"`
 	State       string `json:"state"`
 	Protocol    string `json:"protocol_type"`
 	Coordinator int32  `json:"coordinator"`
@@ -19,18 +30,16 @@ type Group struct {
 	Lag *int64 `json:"lag,omitempty"`
 }
 
-// Groups lists the consumer groups that the user may describe, with their lag if that is wanted.
+// Groups lists the groups that the user may describe, with their lag if that is wanted.
 func (c *Cluster) Groups(ctx context.Context, withLag bool) ([]Group, error) {
-	short, cancel := context.WithTimeout(ctx, listTimeout)
-	defer cancel()
-	all, err := c.adm.ListGroups(short)
+	all, err := c.listGroups(ctx)
 	missing, err := missingParts(err, true)
 	if err != nil {
 		return nil, err
 	}
 	list := []Group{}
-	for _, g := range all.Sorted() {
-		list = append(list, Group{Group: g.Group, State: g.State, Protocol: g.ProtocolType, Coordinator: g.Coordinator})
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		list = append(list, all[name])
 	}
 	if withLag && len(list) > 0 {
 		c.addLag(ctx, list)
@@ -38,154 +47,227 @@ func (c *Cluster) Groups(ctx context.Context, withLag bool) ([]Group, error) {
 	return list, missing
 }
 
+// listGroups asks all nodes. It has the errors of kadm, whose list lacks the kinds.
+func (c *Cluster) listGroups(ctx context.Context) (map[string]Group, error) {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	all, failed := map[string]Group{}, &kadm.ShardErrors{Name: kmsg.ListGroups.Name(), AllFailed: true}
+	for _, shard := range c.client.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest()) {
+		resp, _ := shard.Resp.(*kmsg.ListGroupsResponse)
+		err := shard.Err
+		if err == nil {
+			err = kerr.ErrorForCode(resp.ErrorCode)
+		}
+		if err != nil {
+			failed.Errs = append(failed.Errs, kadm.ShardError{Req: shard.Req, Err: err, Broker: shard.Meta})
+			continue
+		}
+		failed.AllFailed = false
+		for _, g := range resp.Groups {
+			all[g.Group] = Group{
+				Group: g.Group, Kind: cmp.Or(g.GroupType, KindClassic), State: g.GroupState, Protocol: g.ProtocolType,
+				Coordinator: shard.Meta.NodeID,
+			}
+		}
+	}
+	if len(failed.Errs) > 0 {
+		return all, failed
+	}
+	return all, nil
+}
+
 // addLag adds the lag of the groups whose coordinator answers.
 func (c *Cluster) addLag(ctx context.Context, groups []Group) {
-	names := make([]string, len(groups))
-	for i := range groups {
-		names[i] = groups[i].Group
-	}
 	topics, err := c.adm.ListTopics(ctx)
 	if err != nil {
 		return
 	}
-	described, _ := c.adm.DescribeGroups(ctx, names...) // each group has its own error, too
-	commits := c.adm.FetchManyOffsets(ctx, names...)
-	starts, ends, _ := c.ends(ctx, topics) // without those of silent leaders
+	byKind := map[string][]string{}
 	for i := range groups {
-		g, known := described[groups[i].Group]
-		of, committed := commits[groups[i].Group]
-		if !known || !committed || firstError(g.Err, of.Err) != nil {
+		byKind[groups[i].Kind] = append(byKind[groups[i].Kind], groups[i].Group)
+	}
+	sizes, _ := c.sizesOf(ctx, topics.Names()...) // without those of silent leaders
+	lags := map[string]*int64{}
+	for _, kind := range kinds {
+		names := byKind[kind.name]
+		if len(names) == 0 {
 			continue
 		}
-		lag := kadm.CalculateGroupLagWithStartOffsets(g, of.Fetched, starts, ends)
-		parts := lag.Sorted()
-		if len(parts) == 0 || slices.ContainsFunc(parts, func(p kadm.GroupMemberLag) bool { return p.Err == nil }) {
-			sum := lag.Total() // of the partitions whose lag is known
-			groups[i].Lag = &sum
+		described, progress := kind.describe(c, ctx, names), kind.progress(c, ctx, names)
+		for _, name := range names {
+			g, at := described[name], progress[name]
+			if g.value == nil || at.value == nil {
+				continue
+			}
+			g.value.addPartitions(at.value, topics, sizes)
+			rows := g.value.Partitions
+			if len(rows) == 0 || slices.ContainsFunc(rows, func(p Committed) bool { return p.Lag >= 0 }) {
+				lags[name] = &g.value.Lag
+			}
 		}
+	}
+	for i := range groups {
+		groups[i].Lag = lags[groups[i].Group]
 	}
 }
 
-// GroupDetail describes a consumer group.
+// GroupDetail describes a group.
 type GroupDetail struct {
-	Group       string      `json:"group"`
-	State       string      `json:"state"`
-	Protocol    string      `json:"protocol"`
-	Coordinator int32       `json:"coordinator"`
-	Lag         int64       `json:"lag"` // of all partitions whose lag is known
-	Members     []Member    `json:"members"`
-	Partitions  []Committed `json:"partitions"`
+	Group string `json:"group"`
+	Kind  string `json:"kind"`
+	State string `json:"state"`
+	// Protocol is the assignor.
+	Protocol    string `json:"protocol"`
+	Coordinator int32  `json:"coordinator"`
+	// Epochs is nil for a classic group.
+	Epochs     *Epochs     `json:"epochs,omitempty"`
+	Lag        int64       `json:"lag"` // of all partitions whose lag is known
+	Members    []Member    `json:"members"`
+	Partitions []Committed `json:"partitions"`
 }
 
-// Member is a member of a consumer group.
+// Epochs count the changes of a group.
+type Epochs struct {
+	// Group rises when members, subscriptions or topics change.
+	Group int32 `json:"group"`
+	// Target is the epoch of the group for which the members' targets were computed.
+	Target int32 `json:"target"`
+}
+
+// Member is a member of a group.
 type Member struct {
 	Member     string `json:"member"`
 	ClientID   string `json:"client_id"`
 	Host       string `json:"host"`
 	Instance   string `json:"instance_id,omitempty"`
-	Partitions int    `json:"partitions"`
+	Rack       string `json:"rack,omitempty"`
+	Partitions int    `json:"partitions"` // the number of those in Assignment
+	// Topics and Pattern are its subscription.
+	Topics     []string   `json:"topics,omitempty"`
+	Pattern    string     `json:"pattern,omitempty"`
+	Assignment Assignment `json:"assignment"`
+	// Epoch is nil in a classic group.
+	Epoch *int32 `json:"epoch,omitempty"`
+	// Target has the partitions that it shall have. Only groups of the kind consumer have targets.
+	Target Assignment `json:"target,omitzero"`
+	// Classic: it uses the classic protocol in a group of the kind consumer.
+	Classic bool `json:"classic,omitempty"`
 }
 
-// Committed is the progress of a consumer group in a partition.
+// Assignment has the sorted numbers of partitions by their topics.
+type Assignment map[string][]int32
+
+func (a Assignment) add(topic string, partitions []int32) {
+	if len(partitions) > 0 {
+		a[topic] = slices.Sorted(slices.Values(slices.Concat(a[topic], partitions)))
+	}
+}
+
+// Committed is the progress of a group in a partition.
 type Committed struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	Committed int64  `json:"committed"`      // -1: no offset is committed
-	End       int64  `json:"high_watermark"` // -1: the leader does not answer
-	Lag       int64  `json:"lag"`            // -1: unknown
-	Member    string `json:"member"`
-	ClientID  string `json:"client_id"`
-	Host      string `json:"host"`
+	// Committed is -1 if no offset is committed. For a share group it is the start offset: that of the first record
+	// that is not finished.
+	Committed int64 `json:"committed"`
+	End       int64 `json:"high_watermark"` // -1: the leader does not answer
+	Lag       int64 `json:"lag"`            // -1: unknown
+	// Members is the number of members that have the partition. The other fields are empty unless it is 1.
+	Members  int    `json:"members"`
+	Member   string `json:"member"`
+	ClientID string `json:"client_id"`
+	Host     string `json:"host"`
 }
 
-// describe returns a group that exists.
-func (c *Cluster) describe(ctx context.Context, group string) (*kadm.DescribedGroup, error) {
-	all, err := c.adm.DescribeGroups(ctx, group)
-	g := all[group]
-	err = firstError(err, g.Err)
-	if err == nil && g.State == "Dead" {
-		err = kerr.GroupIDNotFound
-	}
-	if err != nil {
-		return nil, fmt.Errorf("group %s: %w", group, err)
-	}
-	return &g, nil
-}
-
-// Group describes a consumer group.
+// Group describes a group of any kind.
 func (c *Cluster) Group(ctx context.Context, group string) (*GroupDetail, error) {
-	g, err := c.describe(ctx, group)
+	g, kind, err := c.describe(ctx, group)
 	if err != nil {
 		return nil, err
 	}
-	commits, err := c.adm.FetchOffsets(ctx, group)
+	at, err := kind.progressOf(c, ctx, group)
 	if err != nil {
-		return nil, fmt.Errorf("group %s: %w", group, err)
+		return nil, err
 	}
-	out := &GroupDetail{
-		Group:       g.Group,
-		State:       g.State,
-		Protocol:    g.Protocol,
-		Coordinator: g.Coordinator.NodeID,
-		Members:     []Member{},
-		Partitions:  []Committed{},
+	var topics kadm.TopicDetails
+	var sizes Sizes
+	if names := g.topics(at); len(names) > 0 {
+		topics, err = c.adm.ListTopics(ctx, names...)
 	}
-	for _, m := range g.Members {
-		row := Member{Member: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost, Instance: valueOf(m.InstanceID)}
-		if assigned, ok := m.Assigned.AsConsumer(); ok {
-			for _, t := range assigned.Topics {
-				row.Partitions += len(t.Partitions)
-			}
-		}
-		out.Members = append(out.Members, row)
+	if err == nil && len(topics) > 0 {
+		sizes, err = c.sizesOf(ctx, topics.Names()...)
 	}
-	starts, ends, missing := c.offsetsOf(ctx, g, commits)
-	for _, l := range kadm.CalculateGroupLagWithStartOffsets(*g, commits, starts, ends).Sorted() {
-		row := Committed{Topic: l.Topic, Partition: l.Partition, Committed: l.Commit.At, End: -1, Lag: -1}
-		if l.Err == nil {
-			row.End = l.End.Offset
-			row.Lag = min(l.Lag, l.End.Offset-l.Start.Offset) // removed records do not count
-			out.Lag += row.Lag
-		}
-		if l.Member != nil {
-			row.Member, row.ClientID, row.Host = l.Member.MemberID, l.Member.ClientID, l.Member.ClientHost
-		}
-		out.Partitions = append(out.Partitions, row)
-	}
-	return out, missing
+	g.addPartitions(at, topics, sizes)
+	return g, err
 }
 
-// offsetsOf returns the first and last offsets of the group's topics, of those that the user may describe.
-func (c *Cluster) offsetsOf(
-	ctx context.Context, g *kadm.DescribedGroup, commits kadm.OffsetResponses,
-) (starts, ends kadm.ListedOffsets, missing error) {
-	names := slices.Concat(g.AssignedPartitions().Topics(), g.JoinTopics())
-	for topic := range commits {
-		names = append(names, topic)
+// topics returns the topics that the group reads or has read, sorted.
+func (g *GroupDetail) topics(at progress) []string {
+	names := map[string]bool{}
+	for p := range at {
+		names[p.topic] = true
 	}
-	if len(names) == 0 {
-		return nil, nil, nil
+	for i := range g.Members {
+		for _, topic := range slices.AppendSeq(slices.Clone(g.Members[i].Topics), maps.Keys(g.Members[i].Assignment)) {
+			names[topic] = true
+		}
 	}
-	slices.Sort(names)
-	topics, err := c.adm.ListTopics(ctx, slices.Compact(names)...)
-	if err != nil {
-		return nil, nil, err
-	}
-	return c.ends(ctx, topics)
+	return slices.Sorted(maps.Keys(names))
 }
 
-// ends returns the first and last offsets of the topics. missing names the leaders that do not answer.
-func (c *Cluster) ends(ctx context.Context, topics kadm.TopicDetails) (starts, ends kadm.ListedOffsets, missing error) {
-	starts, ends = kadm.ListedOffsets{}, kadm.ListedOffsets{}
-	sizes, missing := c.sizesOf(ctx, topics.Names()...)
-	for _, t := range topics {
-		starts[t.Topic], ends[t.Topic] = map[int32]kadm.ListedOffset{}, map[int32]kadm.ListedOffset{}
-		for p := range t.Partitions {
-			if s, ok := sizes.of(t.Topic, p); ok {
-				starts[t.Topic][p] = kadm.ListedOffset{Topic: t.Topic, Partition: p, Offset: s.Start}
-				ends[t.Topic][p] = kadm.ListedOffset{Topic: t.Topic, Partition: p, Offset: s.End}
+// addPartitions adds the partitions of the group's topics, and the sum of their lag.
+func (g *GroupDetail) addPartitions(at progress, topics kadm.TopicDetails, sizes Sizes) {
+	owners := map[topicPartition][]*Member{}
+	for p := range at {
+		owners[p] = nil
+	}
+	for _, topic := range g.topics(at) {
+		for number := range topics[topic].Partitions {
+			owners[topicPartition{topic, number}] = nil
+		}
+	}
+	for i := range g.Members {
+		for topic, numbers := range g.Members[i].Assignment {
+			for _, number := range numbers {
+				p := topicPartition{topic, number}
+				owners[p] = append(owners[p], &g.Members[i])
 			}
 		}
 	}
-	return starts, ends, missing
+	g.Partitions = []Committed{}
+	for _, p := range slices.SortedFunc(maps.Keys(owners), topicPartition.compare) {
+		row := g.partition(p, at, sizes)
+		row.Members = len(owners[p])
+		if row.Members == 1 {
+			m := owners[p][0]
+			row.Member, row.ClientID, row.Host = m.Member, m.ClientID, m.Host
+		}
+		g.Lag += max(row.Lag, 0)
+		g.Partitions = append(g.Partitions, row)
+	}
 }
+
+// partition returns the offsets and the lag of a partition.
+func (g *GroupDetail) partition(p topicPartition, at progress, sizes Sizes) Committed {
+	place := at.in(p)
+	row := Committed{Topic: p.topic, Partition: p.number, Committed: place.offset, End: -1, Lag: place.lag}
+	size, ok := sizes.of(p.topic, p.number)
+	if ok {
+		row.End = size.End
+	}
+	if ok && g.Kind != KindShare && place.err == nil {
+		row.Lag = max(size.End-max(place.offset, size.Start), 0) // removed records do not count
+	}
+	return row
+}
+
+// GroupKind returns the kind of a group that exists.
+func (c *Cluster) GroupKind(ctx context.Context, group string) (string, error) {
+	_, kind, err := c.describe(ctx, group)
+	if err != nil {
+		return "", err
+	}
+	return kind.name, nil
+}
+
+func groupError(group string, err error) error { return fmt.Errorf("group %s: %w", group, err) }

@@ -1,6 +1,6 @@
-// Package operate has the actions of an operator over the Kafka protocol: on topics, records, consumer groups,
-// transactions, users, ACLs and quotas. The commands and the web console both use it, so an action behaves in the same
-// way in both.
+// Package operate has the actions of an operator over the Kafka protocol: on topics, records, consumer groups, share
+// groups, transactions, users, ACLs and quotas. The commands and the web console both use it, so an action behaves in
+// the same way in both.
 //
 //	flags, or parameters of HTTP ──▶ Cluster ──Kafka requests──▶ answer ──▶ table or JSON
 //

@@ -14,7 +14,7 @@ import (
 	"chronik/internal/hint"
 )
 
-// Reset sets the committed offsets of a consumer group on a topic.
+// Reset sets the committed offsets of a consumer group on a topic, or the start offsets of a share group.
 type Reset struct {
 	Group, Topic string
 	To           Position
@@ -24,11 +24,14 @@ type Reset struct {
 	DryRun     bool
 	// Create allows an unknown group.
 	Create bool
+	// Share: the group must be a share group, or is created as one.
+	Share bool
 }
 
 // ResetResult has the offsets before and after a reset.
 type ResetResult struct {
 	Group      string        `json:"group"`
+	Kind       string        `json:"kind"`
 	DryRun     bool          `json:"dry_run"`
 	Partitions []ResetOffset `json:"partitions"`
 }
@@ -44,21 +47,27 @@ type ResetOffset struct {
 
 // Reset carries out r. The group must have no members.
 func (c *Cluster) Reset(ctx context.Context, r *Reset) (*ResetResult, error) {
-	g, err := c.describe(ctx, r.Group)
+	g, kind, err := c.describe(ctx, r.Group)
 	switch unknown := errors.Is(err, kerr.GroupIDNotFound); {
 	case unknown && !r.Create:
 		return nil, hint.With(Errorf(err, "there is no group %s", r.Group),
 			"'chronik group list' shows the groups; --create makes a new one")
 	case err != nil && !unknown:
 		return nil, err
-	case err == nil && len(g.Members) > 0:
+	case unknown && r.Share:
+		kind = shareKind
+	case unknown:
+		kind = classicKind
+	case r.Share && kind != shareKind:
+		return nil, Errorf(ErrConflict, "group %s is not a share group: its kind is %s", r.Group, kind.name)
+	case len(g.Members) > 0:
 		return nil, fmt.Errorf("reset group %s: it has %d members: %w", r.Group, len(g.Members), kerr.NonEmptyGroup)
 	}
-	list, err := c.planReset(ctx, r)
+	list, err := c.planReset(ctx, r, kind)
 	if err != nil {
 		return nil, err
 	}
-	out := &ResetResult{Group: r.Group, DryRun: r.DryRun, Partitions: list}
+	out := &ResetResult{Group: r.Group, Kind: kind.name, DryRun: r.DryRun, Partitions: list}
 	if r.DryRun {
 		return out, nil
 	}
@@ -66,15 +75,14 @@ func (c *Cluster) Reset(ctx context.Context, r *Reset) (*ResetResult, error) {
 	for _, p := range list {
 		offsets.Add(kadm.Offset{Topic: p.Topic, Partition: p.Partition, At: p.After, LeaderEpoch: -1})
 	}
-	done, err := c.adm.CommitOffsets(ctx, r.Group, offsets)
-	if err := firstError(err, done.Error()); err != nil {
+	if err := kind.reset(c, ctx, r.Group, offsets); err != nil {
 		return nil, fmt.Errorf("reset group %s: %w", r.Group, err)
 	}
 	return out, nil
 }
 
 // planReset returns the new offset of each partition.
-func (c *Cluster) planReset(ctx context.Context, r *Reset) ([]ResetOffset, error) {
+func (c *Cluster) planReset(ctx context.Context, r *Reset, kind *kind) ([]ResetOffset, error) {
 	starts, err1 := c.adm.ListStartOffsets(ctx, r.Topic)
 	ends, err2 := c.adm.ListEndOffsets(ctx, r.Topic)
 	err := firstError(err1, err2, starts.Error(), ends.Error())
@@ -86,9 +94,9 @@ func (c *Cluster) planReset(ctx context.Context, r *Reset) ([]ResetOffset, error
 	if err != nil {
 		return nil, fmt.Errorf("topic %s: %w", r.Topic, err)
 	}
-	committed, err := c.adm.FetchOffsets(ctx, r.Group)
-	if err := firstError(err, committed.Error()); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-		return nil, fmt.Errorf("group %s: %w", r.Group, err)
+	committed, err := kind.progressOf(c, ctx, r.Group)
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, err
 	}
 	for _, p := range r.Partitions {
 		if _, ok := ends.Lookup(r.Topic, p); !ok {
@@ -103,10 +111,11 @@ func (c *Cluster) planReset(ctx context.Context, r *Reset) ([]ResetOffset, error
 		if len(r.Partitions) > 0 && !slices.Contains(r.Partitions, end.Partition) {
 			continue
 		}
-		row := ResetOffset{Topic: r.Topic, Partition: end.Partition, Before: -1, End: end.Offset}
-		if commit, ok := committed.Lookup(r.Topic, end.Partition); ok {
-			row.Before = commit.At
+		before := committed.in(topicPartition{r.Topic, end.Partition})
+		if before.err != nil {
+			return nil, groupError(r.Group, before.err)
 		}
+		row := ResetOffset{Topic: r.Topic, Partition: end.Partition, Before: before.offset, End: end.Offset}
 		if r.Shift != nil && row.Before < 0 {
 			continue // there is nothing to move
 		}

@@ -108,11 +108,11 @@ type Partition struct {
 	OpenTransaction *OpenTransaction `json:"open_transaction,omitempty"`
 }
 
-// Config is a setting of a topic with its value.
+// Config is a setting of a topic or a group with its value.
 type Config struct {
 	Name  string `json:"name"`
 	Value string `json:"value"`
-	// Source is the place of the value: topic, cluster, node or default.
+	// Source is the place of the value: topic, group, cluster, node or default.
 	Source string `json:"source"`
 	Doc    string `json:"doc,omitempty"` // the meaning of the setting
 }
@@ -120,6 +120,7 @@ type Config struct {
 // ConfigSources are the places of a setting by their names in Kafka.
 var ConfigSources = map[kmsg.ConfigSource]string{
 	kmsg.ConfigSourceDynamicTopicConfig:         "topic",
+	kmsg.ConfigSourceGroupConfig:                "group",
 	kmsg.ConfigSourceDynamicDefaultBrokerConfig: "cluster",
 	kmsg.ConfigSourceDynamicBrokerConfig:        "node",
 	kmsg.ConfigSourceStaticBrokerConfig:         "node",

@@ -4,7 +4,8 @@ import { useLoaded, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { count, counted, position, visible } from "../format";
 import { Badge, type Column, Failure, Pending, PositionHelp, Section, Table, type Tone } from "../parts";
-import type { Group, GroupPartition, GroupSummary, Reset } from "../types";
+import type { Assignment, Group, GroupMember, GroupPartition, GroupSummary, Reset } from "../types";
+import { GroupSettings } from "./settings";
 import { topicLink } from "./topics";
 
 export const groupLink = (group: string) => `#/groups/${encodeURIComponent(group)}`;
@@ -14,6 +15,8 @@ const tones: Record<Group["state"], Tone> = {
   Empty: "plain",
   PreparingRebalance: "warning",
   CompletingRebalance: "warning",
+  Assigning: "warning",
+  Reconciling: "warning",
   Dead: "bad",
 };
 
@@ -23,7 +26,8 @@ const groupColumns: Column<GroupSummary>[] = [
   { title: "Group", cell: (g) => <a href={groupLink(g.group)}>{visible(g.group) || "(empty name)"}</a>, order: (g) => g.group, width: "name" },
   { title: "State", cell: (g) => <State state={g.state} />, order: (g) => g.state },
   { title: "Lag", cell: (g) => (g.lag === undefined ? "unknown" : count(g.lag)), order: (g) => g.lag ?? -1, number: true },
-  { title: "Kind", cell: (g) => visible(g.protocol_type) || "–", order: (g) => g.protocol_type, width: "name" },
+  { title: "Kind", cell: (g) => g.kind, order: (g) => g.kind },
+  { title: "Type", cell: (g) => visible(g.protocol_type) || "–", order: (g) => g.protocol_type, width: "name" },
   { title: "Coordinator", cell: (g) => `node ${g.coordinator}`, order: (g) => g.coordinator },
 ];
 
@@ -42,21 +46,65 @@ export function GroupsPage() {
   );
 }
 
-const memberColumns: Column<Group["members"][number]>[] = [
-  { title: "Client", cell: (m) => visible(m.client_id) || "–", width: "name" },
-  { title: "Address", cell: (m) => visible(m.host), width: "name" },
-  { title: "Partitions", cell: (m) => count(m.partitions), number: true },
-  { title: "Member", cell: (m) => <span class="quiet">{visible(m.instance_id || m.member)}</span>, width: "name" },
-];
+/** Returns sorted numbers as ranges: "0–3, 7". */
+function ranges(numbers: number[]): string {
+  const firsts = numbers.filter((n, i) => numbers[i - 1] !== n - 1);
+  const lasts = numbers.filter((n, i) => numbers[i + 1] !== n + 1);
+  return firsts.map((first, i) => (first === lasts[i] ? first : `${first}–${lasts[i]}`)).join(", ");
+}
 
-const partitionColumns: Column<GroupPartition>[] = [
+const shownTopics = 5;
+
+function Partitions(props: { of?: Assignment }) {
+  const topics = Object.entries(props.of ?? {});
+  if (topics.length === 0) return <>–</>;
+  return (
+    <div>
+      {topics.slice(0, shownTopics).map(([topic, numbers]) => (
+        <div key={topic}>
+          {visible(topic)}: {ranges(numbers)}
+        </div>
+      ))}
+      {topics.length > shownTopics && <div class="quiet">and {counted(topics.length - shownTopics, "more topic")}</div>}
+    </div>
+  );
+}
+
+const Target = ({ of }: { of: GroupMember }) =>
+  JSON.stringify(of.target) === JSON.stringify(of.assignment) ? <span class="quiet">reached</span> : <Partitions of={of.target} />;
+
+function memberColumns(kind: Group["kind"]): Column<GroupMember>[] {
+  const columns: Column<GroupMember>[] = [
+    { title: "Client", cell: (m) => `${visible(m.client_id) || "–"}${m.classic ? " (classic protocol)" : ""}`, width: "name" },
+    { title: "Address", cell: (m) => visible(m.host), width: "name" },
+    { title: "Partitions", cell: (m) => count(m.partitions), number: true },
+    { title: "Assignment", cell: (m) => <Partitions of={m.assignment} />, width: "name" },
+  ];
+  if (kind === "consumer") columns.push({ title: "Target", cell: (m) => <Target of={m} />, width: "name" });
+  if (kind !== "classic") columns.push({ title: "Epoch", cell: (m) => (m.epoch === awayEpoch ? "away" : m.epoch), number: true });
+  columns.push({ title: "Member", cell: (m) => <span class="quiet">{visible(m.instance_id || m.member)}</span>, width: "name" });
+  return columns;
+}
+
+/** The epoch of a static member that has stopped and may return. */
+const awayEpoch = -2;
+
+const partitionColumns = (shared: boolean): Column<GroupPartition>[] => [
   { title: "Topic", cell: (p) => <a href={topicLink(p.topic)}>{visible(p.topic)}</a>, order: (p) => p.topic, width: "name" },
   { title: "Partition", cell: (p) => p.partition, order: (p) => p.partition },
-  { title: "Committed", cell: (p) => offset(p.committed), order: (p) => p.committed, number: true },
+  { title: shared ? "Start" : "Committed", cell: (p) => offset(p.committed), order: (p) => p.committed, number: true },
   { title: "End", cell: (p) => offset(p.high_watermark), order: (p) => p.high_watermark, number: true },
   { title: "Lag", cell: (p) => offset(p.lag), order: (p) => p.lag, number: true },
-  { title: "Client", cell: (p) => visible(p.client_id ?? "") || "–", width: "name" },
+  shared
+    ? { title: "Members", cell: (p) => count(p.members), order: (p) => p.members, number: true }
+    : { title: "Client", cell: (p) => visible(p.client_id ?? "") || "–", width: "name" },
 ];
+
+const kindTexts: Record<Group["kind"], string> = {
+  classic: "A classic group: a member assigns the partitions.",
+  consumer: "A group of the kind consumer: the cluster assigns the partitions.",
+  share: "A share group: all records before a start offset are finished. The lag counts those that are not finished.",
+};
 
 const offset = (n: number) => (n < 0 ? "none" : count(n));
 
@@ -74,13 +122,18 @@ export function GroupPage(props: { group: string }) {
           <p class="facts">
             <State state={data.state} /> {counted(data.members.length, "member")}, lag {offset(data.lag)}, coordinator: node {data.coordinator}
           </p>
+          <p class="quiet">
+            {kindTexts[data.kind]} {data.protocol && `Assignor: ${visible(data.protocol)}.`}{" "}
+            {data.epochs && `Group epoch: ${data.epochs.group}. Target epoch: ${data.epochs.target}.`}
+          </p>
           <Section title="Partitions">
-            <Table label="Partitions" columns={partitionColumns} rows={data.partitions} rowKey={(p) => `${p.topic}/${p.partition}`} search={(p) => p.topic} empty="The group has no committed offsets." />
+            <Table label="Partitions" columns={partitionColumns(data.kind === "share")} rows={data.partitions} rowKey={(p) => `${p.topic}/${p.partition}`} search={(p) => p.topic} empty={`The group has no ${data.kind === "share" ? "start" : "committed"} offsets.`} />
           </Section>
           <Section title="Members">
-            <Table label="Members" columns={memberColumns} rows={data.members} rowKey={(m) => m.member} empty="No consumer is connected." />
+            <Table label="Members" columns={memberColumns(data.kind)} rows={data.members} rowKey={(m) => m.member} empty="No consumer is connected." />
           </Section>
           <ResetForm group={data} onDone={reload} />
+          {data.kind !== "classic" && <GroupSettings group={data.group} kind={data.kind} />}
         </>
       )}
     </>
@@ -88,7 +141,7 @@ export function GroupPage(props: { group: string }) {
 }
 
 function ResetForm(props: { group: Group; onDone: () => void }) {
-  const { group, partitions, members } = props.group;
+  const { group, kind, partitions, members } = props.group;
   const topics = [...new Set(partitions.map((p) => p.topic))];
   const [chosen, setTopic] = useState("");
   const [typed, setTo] = useState("earliest");
@@ -121,7 +174,7 @@ function ResetForm(props: { group: Group; onDone: () => void }) {
           label="Reset"
           disabled={members.length > 0 || !topic || !to}
           title={`Reset ${visible(group)} on ${visible(topic)}?`}
-          text="The consumers of the group will continue at the new offsets."
+          text={kind === "share" ? "The group will deliver all records from the new offsets on, also those that it has finished." : "The consumers of the group will continue at the new offsets."}
           path={withQuery("/v1/groups/reset", { group, topic, to })}
           command={command(["group", "reset"], [group], ["--topic", topic, "--to", to])}
           preview={(plan) => <Preview plan={plan} />}

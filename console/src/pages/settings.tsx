@@ -1,9 +1,9 @@
 import { useRef, useState } from "preact/hooks";
 import { Action } from "../action";
-import { withQuery } from "../api";
+import { useLoaded, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { bytes, duration, visible } from "../format";
-import { Badge, type Column, Section, Table } from "../parts";
+import { Badge, type Column, Pending, Section, Table } from "../parts";
 import type { Altered, Config, Topic } from "../types";
 
 /** The value of a setting. Long numbers are also shown in larger units. */
@@ -18,6 +18,8 @@ function Value(props: { name: string; value: string }) {
   );
 }
 
+const isOwn = (c: Config) => c.source === "topic" || c.source === "group";
+
 const columns = (choose: (name: string) => void): Column<Config>[] => [
   {
     title: "Setting",
@@ -29,20 +31,46 @@ const columns = (choose: (name: string) => void): Column<Config>[] => [
     order: (c) => c.name,
   },
   { title: "Value", cell: (c) => <Value name={c.name} value={c.value} />, width: "name" },
-  { title: "Comes from", cell: (c) => (c.source === "topic" ? <Badge tone="good">this topic</Badge> : c.source), order: (c) => c.source },
+  { title: "Comes from", cell: (c) => (isOwn(c) ? <Badge tone="good">this {c.source}</Badge> : c.source), order: (c) => c.source },
 ];
+
+/** A topic or a group that has settings. */
+interface Owner {
+  kind: "topic" | "group";
+  name: string;
+}
 
 export function SettingsView(props: { topic: Topic; onDone: () => void }) {
   const { topic, configs, config_error } = props.topic;
-  const own = configs.filter((c) => c.source === "topic");
-  const others = configs.filter((c) => c.source !== "topic");
-  const [chosen, choose] = useState("retention.ms");
+  return (
+    <>
+      {config_error && <p class="failure">{visible(config_error)}</p>}
+      <Settings owner={{ kind: "topic", name: topic }} configs={configs} first="retention.ms" onDone={props.onDone} />
+    </>
+  );
+}
+
+/** The settings that hold for a group of this kind. */
+export function GroupSettings(props: { group: string; kind: "consumer" | "share" }) {
+  const { data, error, reload } = useLoaded<{ configs: Config[] }>(withQuery("/v1/groups/settings", { group: props.group }), 15);
+  if (!data) {
+    return <Section title="Settings">{error?.status === 403 ? <p class="quiet">{error.message}</p> : <Pending error={error} />}</Section>;
+  }
+  const configs = data.configs.filter((c) => c.name.startsWith(`${props.kind}.`));
+  const first = props.kind === "share" ? "share.auto.offset.reset" : "consumer.session.timeout.ms";
+  return <Settings owner={{ kind: "group", name: props.group }} configs={configs} first={first} onDone={reload} />;
+}
+
+function Settings(props: { owner: Owner; configs: Config[]; first: string; onDone: () => void }) {
+  const { owner, configs } = props;
+  const own = configs.filter(isOwn);
+  const others = configs.filter((c) => !isOwn(c));
+  const [chosen, choose] = useState(props.first);
   const field = useRef<HTMLInputElement>(null);
   const config = configs.find((c) => c.name === chosen) ?? configs[0];
   return (
     <>
-      {config_error && <p class="failure">{visible(config_error)}</p>}
-      {config && <ChangeForm topic={topic} config={config} configs={configs} choose={choose} field={field} onDone={props.onDone} />}
+      {config && <ChangeForm owner={owner} config={config} configs={configs} choose={choose} field={field} onDone={props.onDone} />}
       <Section title="Settings">
         <Table
           label="Settings"
@@ -58,7 +86,7 @@ export function SettingsView(props: { topic: Topic; onDone: () => void }) {
 }
 
 interface ChangeFormProps {
-  topic: string;
+  owner: Owner;
   config: Config;
   configs: Config[];
   choose: (name: string) => void;
@@ -67,12 +95,14 @@ interface ChangeFormProps {
 }
 
 function ChangeForm(props: ChangeFormProps) {
-  const { topic, config, configs } = props;
+  const { owner, config, configs } = props;
   const { name } = config;
   const [typed, type] = useState<{ name: string; value: string }>();
   const command = useCommand();
   const value = typed?.name === name ? typed.value : config.value;
-  const path = `/v1/topics/${encodeURIComponent(topic)}/settings`;
+  const ofTopic = owner.kind === "topic";
+  const path = (query: Record<string, string>) =>
+    ofTopic ? withQuery(`/v1/topics/${encodeURIComponent(owner.name)}/settings`, query) : withQuery("/v1/groups/settings", { group: owner.name, ...query });
   const done = () => {
     type(undefined);
     props.onDone();
@@ -96,21 +126,21 @@ function ChangeForm(props: ChangeFormProps) {
         <Action<Altered>
           label="Change"
           disabled={value === config.value}
-          title={`Change ${name} of ${visible(topic)}?`}
-          text="The new value holds at once, for all partitions of the topic."
-          path={withQuery(path, { config: `${name}=${value}` })}
-          command={command(["topic", "alter"], [topic], ["--config", `${name}=${value}`])}
+          title={`Change ${name} of ${visible(owner.name)}?`}
+          text={ofTopic ? "The new value holds at once, for all partitions of the topic." : "The new value holds for all members of the group."}
+          path={path({ config: `${name}=${value}` })}
+          command={command([owner.kind, "alter"], [owner.name], ["--config", `${name}=${value}`])}
           preview={preview}
           done="The setting is changed."
           onDone={done}
         />
         <Action<Altered>
           label="Back to the default"
-          disabled={config.source !== "topic"}
-          title={`Return ${name} of ${visible(topic)} to the default?`}
-          text="The topic then has no value of its own. It follows the default of the cluster, also when that changes."
-          path={withQuery(path, { delete_config: name })}
-          command={command(["topic", "alter"], [topic], ["--delete-config", name])}
+          disabled={!isOwn(config)}
+          title={`Return ${name} of ${visible(owner.name)} to the default?`}
+          text={`The ${owner.kind} then has no value of its own.${ofTopic ? " It follows the default of the cluster, also when that changes." : ""}`}
+          path={path({ delete_config: name })}
+          command={command([owner.kind, "alter"], [owner.name], ["--delete-config", name])}
           preview={preview}
           done="The setting has its default."
           onDone={done}

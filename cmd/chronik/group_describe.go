@@ -1,0 +1,118 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/operate"
+)
+
+func newGroupDescribe(b *bootstrap) *cobra.Command {
+	var l listing
+	var members bool
+	c := &cobra.Command{
+		Use: "describe GROUP", Short: "show a group's members, committed offsets and lag", Args: cobra.ExactArgs(1),
+		Long: "Show a group's members, committed offsets and lag.\n\n" +
+			"A share group has start offsets instead: all records before them are finished. Its lag counts the " +
+			"records that are not finished. In a group of the kind consumer, a member's target has the partitions " +
+			"that it shall have.",
+		RunE: func(c *cobra.Command, args []string) error {
+			return b.operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				g, missing := cl.Group(ctx, args[0])
+				if g == nil {
+					return missing
+				}
+				if !l.asJSON() {
+					introduceGroup(c.OutOrStdout(), g)
+				}
+				if members {
+					return describeMembers(c.OutOrStdout(), &l, g)
+				}
+				return firstErr(describeGroup(c.OutOrStdout(), &l, g), missing)
+			})
+		},
+	}
+	l.register(c)
+	c.Flags().BoolVar(&members, "members", false, "list the members with their partitions, and not the offsets")
+	return c
+}
+
+func introduceGroup(w io.Writer, g *operate.GroupDetail) {
+	fmt.Fprintf(w, "group %s: %s, %d members, coordinator %d\n", g.Group, g.State, len(g.Members), g.Coordinator)
+	if g.Epochs != nil {
+		fmt.Fprintf(w, "kind %s, assignor %s, group epoch %d, target epoch %d\n", g.Kind, orDash(g.Protocol),
+			g.Epochs.Group, g.Epochs.Target)
+	}
+}
+
+func describeGroup(w io.Writer, l *listing, g *operate.GroupDetail) error {
+	header, extra := []string{"TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"}, []string{"CLIENT", "HOST"}
+	if g.Kind == operate.KindShare {
+		header, extra = []string{"TOPIC", "PARTITION", "START", "END", "LAG", "MEMBERS"}, nil
+	}
+	var rows [][]string
+	for _, p := range g.Partitions {
+		row := []string{p.Topic, fmt.Sprint(p.Partition), offsetText(p.Committed), offsetText(p.End), offsetText(p.Lag)}
+		if g.Kind == operate.KindShare {
+			rows = append(rows, append(row, fmt.Sprint(p.Members)))
+		} else {
+			rows = append(rows, append(row, orDash(p.Member), orDash(p.ClientID), orDash(p.Host)))
+		}
+	}
+	value := map[string]any{
+		"group": g.Group, "kind": g.Kind, "state": g.State, "members": len(g.Members), "coordinator": g.Coordinator,
+		"protocol": g.Protocol, "partitions": g.Partitions,
+	}
+	if g.Epochs != nil {
+		value["epochs"] = g.Epochs
+	}
+	return l.printWide(w, value, header, extra, rows)
+}
+
+func describeMembers(w io.Writer, l *listing, g *operate.GroupDetail) error {
+	header := []string{"MEMBER", "CLIENT", "EPOCH", "PARTITIONS"}
+	if g.Kind == operate.KindConsumer {
+		header = append(header, "TARGET")
+	}
+	var rows [][]string
+	for _, m := range g.Members {
+		row := []string{m.Member, orDash(m.ClientID), "-", assignmentText(m.Assignment)}
+		if m.Epoch != nil {
+			row[2] = fmt.Sprint(*m.Epoch)
+		}
+		if g.Kind == operate.KindConsumer {
+			row = append(row, assignmentText(m.Target))
+		}
+		topics := m.Topics
+		if m.Pattern != "" {
+			topics = append(slices.Clone(topics), "/"+m.Pattern+"/")
+		}
+		rows = append(rows, append(row, either(m.Classic, operate.KindClassic, g.Kind), orDash(m.Host),
+			orDash(m.Instance), orDash(m.Rack), orDash(strings.Join(topics, ","))))
+	}
+	return l.printWide(w, g.Members, header, []string{"PROTOCOL", "HOST", "INSTANCE", "RACK", "SUBSCRIPTION"}, rows)
+}
+
+// assignmentText returns partitions in one word, such as "orders:0-3,7;stock:1".
+func assignmentText(a operate.Assignment) string {
+	var topics []string
+	for _, topic := range slices.Sorted(maps.Keys(a)) {
+		var ranges []string
+		for rest := a[topic]; len(rest) > 0; {
+			n := 1
+			for n < len(rest) && rest[n] == rest[n-1]+1 {
+				n++
+			}
+			ranges = append(ranges, either(n == 1, fmt.Sprint(rest[0]), fmt.Sprintf("%d-%d", rest[0], rest[n-1])))
+			rest = rest[n:]
+		}
+		topics = append(topics, topic+":"+strings.Join(ranges, ","))
+	}
+	return orDash(strings.Join(topics, ";"))
+}

@@ -1,0 +1,192 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// kind has the requests for one kind of groups.
+type kind struct {
+	name string
+	// describe returns groups without their partitions. A group of another kind has the error GroupIDNotFound.
+	describe func(*Cluster, context.Context, []string) answers[*GroupDetail]
+	progress func(*Cluster, context.Context, []string) answers[progress]
+	// reset sets the offsets of a group without members.
+	reset func(*Cluster, context.Context, string, kadm.Offsets) error
+}
+
+var (
+	classicKind  = &kind{KindClassic, (*Cluster).describeClassic, (*Cluster).commits, (*Cluster).commit}
+	consumerKind = &kind{KindConsumer, (*Cluster).describeConsumers, (*Cluster).commits, (*Cluster).commit}
+	shareKind    = &kind{KindShare, (*Cluster).describeSharers, (*Cluster).startOffsets, (*Cluster).setStartOffsets}
+	kinds        = []*kind{classicKind, consumerKind, shareKind}
+)
+
+// answers has a value or an error for each group of a request.
+type answers[T any] map[string]answer[T]
+
+type answer[T any] struct {
+	value T
+	err   error
+}
+
+// set stores a value, unless there is an error.
+func (a answers[T]) set(group string, value T, err error) {
+	if err != nil {
+		a[group] = answer[T]{err: err}
+	} else {
+		a[group] = answer[T]{value: value}
+	}
+}
+
+// complete gives err to the groups that have no answer.
+func (a answers[T]) complete(groups []string, err error) answers[T] {
+	for _, group := range groups {
+		if _, ok := a[group]; !ok {
+			a[group] = answer[T]{err: firstError(err, kerr.GroupIDNotFound)}
+		}
+	}
+	return a
+}
+
+// describe returns a group that exists, without its partitions. Kafka has no request for groups of any kind.
+func (c *Cluster) describe(ctx context.Context, group string) (*GroupDetail, *kind, error) {
+	// The classic kind comes twice, because a group can return to it between two requests.
+	for _, k := range []*kind{classicKind, consumerKind, shareKind, classicKind} {
+		switch a := k.describe(c, ctx, []string{group})[group]; {
+		case a.err == nil:
+			return a.value, k, nil
+		case !errors.Is(a.err, kerr.GroupIDNotFound) && !TooOld(a.err):
+			return nil, nil, groupError(group, a.err)
+		}
+	}
+	return nil, nil, groupError(group, kerr.GroupIDNotFound)
+}
+
+// TooOld reports whether the broker does not know a request. The client does not export this error.
+func TooOld(err error) bool { return strings.Contains(err.Error(), "broker is too old") }
+
+// askCoordinators sends a request to the coordinators of its groups, and calls use for each response. It returns the
+// first error of those that do not answer.
+func askCoordinators[R kmsg.Response](
+	ctx context.Context, c *Cluster, req kmsg.Request, use func(node int32, resp R),
+) (err error) {
+	for _, shard := range c.client.RequestSharded(ctx, req) {
+		if resp, ok := shard.Resp.(R); ok && shard.Err == nil {
+			use(shard.Meta.NodeID, resp)
+		}
+		err = firstError(err, shard.Err)
+	}
+	return err
+}
+
+// withMembers sorts the members, counts their partitions, and adds them to the group.
+func (g *GroupDetail) withMembers(members []Member) *GroupDetail {
+	for i := range members {
+		for _, partitions := range members[i].Assignment {
+			members[i].Partitions += len(partitions)
+		}
+	}
+	slices.SortFunc(members, func(a, b Member) int {
+		return strings.Compare(cmp.Or(a.Instance, a.Member), cmp.Or(b.Instance, b.Member))
+	})
+	g.Members = append([]Member{}, members...)
+	return g
+}
+
+func (c *Cluster) describeClassic(ctx context.Context, groups []string) answers[*GroupDetail] {
+	all := answers[*GroupDetail]{}
+	described, err := c.adm.DescribeGroups(ctx, groups...)
+	for name, g := range described {
+		if g.Err == nil && g.State == "Dead" {
+			g.Err = kerr.GroupIDNotFound
+		}
+		var members []Member
+		for _, m := range g.Members {
+			row := Member{
+				Member: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost, Instance: valueOf(m.InstanceID),
+				Assignment: Assignment{},
+			}
+			if join, ok := m.Join.AsConsumer(); ok {
+				row.Topics, row.Rack = join.Topics, valueOf(join.Rack)
+			}
+			if assigned, ok := m.Assigned.AsConsumer(); ok {
+				for _, t := range assigned.Topics {
+					row.Assignment.add(t.Topic, t.Partitions)
+				}
+			}
+			members = append(members, row)
+		}
+		detail := &GroupDetail{
+			Group: name, Kind: KindClassic, State: g.State, Protocol: g.Protocol, Coordinator: g.Coordinator.NodeID,
+		}
+		all.set(name, detail.withMembers(members), g.Err)
+	}
+	return all.complete(groups, err)
+}
+
+// classicMember is Kafka's type of a member that uses the classic protocol.
+const classicMember = 0
+
+func (c *Cluster) describeConsumers(ctx context.Context, groups []string) answers[*GroupDetail] {
+	all, req := answers[*GroupDetail]{}, &kmsg.ConsumerGroupDescribeRequest{Groups: groups}
+	err := askCoordinators(ctx, c, req, func(node int32, resp *kmsg.ConsumerGroupDescribeResponse) {
+		for _, g := range resp.Groups {
+			var members []Member
+			for _, m := range g.Members {
+				members = append(members, Member{
+					Member: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost, Instance: valueOf(m.InstanceID),
+					Rack: valueOf(m.RackID), Topics: m.SubscribedTopics, Pattern: valueOf(m.SubscribedTopicRegex),
+					Assignment: assignmentOf(m.Assignment), Target: assignmentOf(m.TargetAssignment),
+					Epoch: &m.MemberEpoch, Classic: m.MemberType == classicMember,
+				})
+			}
+			detail := &GroupDetail{
+				Group: g.Group, Kind: KindConsumer, State: g.State, Protocol: g.AssignorName, Coordinator: node,
+				Epochs: &Epochs{g.Epoch, g.AssignmentEpoch},
+			}
+			all.set(g.Group, detail.withMembers(members), kerr.ErrorForCode(g.ErrorCode))
+		}
+	})
+	return all.complete(groups, err)
+}
+
+func assignmentOf(from kmsg.Assignment) Assignment {
+	a := Assignment{}
+	for _, t := range from.TopicPartitions {
+		a.add(t.Topic, t.Partitions)
+	}
+	return a
+}
+
+func (c *Cluster) describeSharers(ctx context.Context, groups []string) answers[*GroupDetail] {
+	all, req := answers[*GroupDetail]{}, &kmsg.ShareGroupDescribeRequest{GroupIDs: groups}
+	err := askCoordinators(ctx, c, req, func(node int32, resp *kmsg.ShareGroupDescribeResponse) {
+		for _, g := range resp.Groups {
+			var members []Member
+			for _, m := range g.Members {
+				row := Member{
+					Member: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost, Rack: valueOf(m.RackID),
+					Topics: m.SubscribedTopicNames, Assignment: Assignment{}, Epoch: &m.MemberEpoch,
+				}
+				for _, t := range m.Assignment.TopicPartitions {
+					row.Assignment.add(t.Topic, t.Partitions)
+				}
+				members = append(members, row)
+			}
+			detail := &GroupDetail{
+				Group: g.GroupID, Kind: KindShare, State: g.GroupState, Protocol: g.Assignor, Coordinator: node,
+				Epochs: &Epochs{g.GroupEpoch, g.AssignmentEpoch},
+			}
+			all.set(g.GroupID, detail.withMembers(members), kerr.ErrorForCode(g.ErrorCode))
+		}
+	})
+	return all.complete(groups, err)
+}

@@ -1,0 +1,90 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+type topicPartition struct {
+	topic  string
+	number int32
+}
+
+func (a topicPartition) compare(b topicPartition) int {
+	return cmp.Or(strings.Compare(a.topic, b.topic), cmp.Compare(a.number, b.number))
+}
+
+// progress has the committed offsets of a consumer group, or the start offsets of a share group.
+type progress map[topicPartition]place
+
+// place is the progress of a group in a partition. -1 is an unknown number.
+type place struct {
+	offset int64
+	// lag is known for share groups only. Finished records after the start offset do not count.
+	lag int64
+	// err is the coordinator's error about this partition.
+	err error
+}
+
+func (at progress) in(p topicPartition) place {
+	if found, ok := at[p]; ok {
+		return found
+	}
+	return place{offset: -1, lag: -1}
+}
+
+// progressOf returns the progress of one group.
+func (k *kind) progressOf(c *Cluster, ctx context.Context, group string) (progress, error) {
+	a := k.progress(c, ctx, []string{group})[group]
+	if a.err != nil {
+		return nil, groupError(group, a.err)
+	}
+	return a.value, nil
+}
+
+func (c *Cluster) commits(ctx context.Context, groups []string) answers[progress] {
+	all := answers[progress]{}
+	for name, g := range c.adm.FetchManyOffsets(ctx, groups...) {
+		at := progress{}
+		for _, o := range g.Fetched.Sorted() {
+			at[topicPartition{o.Topic, o.Partition}] = place{o.At, -1, o.Err}
+		}
+		all.set(name, at, g.Err)
+	}
+	return all.complete(groups, nil)
+}
+
+func (c *Cluster) commit(ctx context.Context, group string, offsets kadm.Offsets) error {
+	done, err := c.adm.CommitOffsets(ctx, group, offsets)
+	return firstError(err, done.Error())
+}
+
+func (c *Cluster) startOffsets(ctx context.Context, groups []string) answers[progress] {
+	all, req := answers[progress]{}, kmsg.NewPtrDescribeShareGroupOffsetsRequest()
+	for _, group := range groups {
+		req.Groups = append(req.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: group}) // all its topics
+	}
+	err := askCoordinators(ctx, c, req, func(_ int32, resp *kmsg.DescribeShareGroupOffsetsResponse) {
+		for _, g := range resp.Groups {
+			at := progress{}
+			for _, t := range g.Topics {
+				for _, p := range t.Partitions {
+					found := place{p.StartOffset, p.Lag, kerr.ErrorForCode(p.ErrorCode)}
+					at[topicPartition{t.Topic, p.Partition}] = found
+				}
+			}
+			all.set(g.GroupID, at, kerr.ErrorForCode(g.ErrorCode))
+		}
+	})
+	return all.complete(groups, err)
+}
+
+func (c *Cluster) setStartOffsets(ctx context.Context, group string, offsets kadm.Offsets) error {
+	done, err := c.adm.AlterShareGroupOffsets(ctx, group, offsets)
+	return firstError(err, done.Error())
+}

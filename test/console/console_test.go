@@ -112,6 +112,19 @@ var pages = map[string][]string{
 	"nowhere":                  {"This page does not exist"},
 }
 
+// checkPage takes a picture of the page. It must fit the window, and a screen reader must find names for its controls.
+func (p *page) checkPage(path, state string) {
+	p.tb.Helper()
+	if bad := p.nameless(); len(bad) > 0 {
+		p.tb.Errorf("%s: controls without a name: %q", path, bad)
+	}
+	p.picture(state + "-" + strings.ReplaceAll(path, "/", "-"))
+	var width int
+	if err := p.eval("document.documentElement.scrollWidth - innerWidth", &width); err != nil || width > 0 {
+		p.tb.Errorf("%s, %s: the page is %d pixels wider than the window, %v", path, state, width, err)
+	}
+}
+
 // TestLongPages opens each page on a notebook and on a phone, while all nodes run and while one is away.
 func TestLongPages(t *testing.T) {
 	harness.Long(t)
@@ -124,14 +137,7 @@ func TestLongPages(t *testing.T) {
 		for path, texts := range pages {
 			p.goTo(path)
 			p.waitFor(texts...)
-			if bad := p.nameless(); len(bad) > 0 {
-				t.Errorf("%s: controls without a name: %q", path, bad)
-			}
-			p.picture(state + "-" + strings.ReplaceAll(path, "/", "-"))
-			var width int
-			if err := p.eval("document.documentElement.scrollWidth - innerWidth", &width); err != nil || width > 0 {
-				t.Errorf("%s, %s: the page is %d pixels wider than the window, %v", path, state, width, err)
-			}
+			p.checkPage(path, state)
 		}
 	}
 	visitAll("notebook")

@@ -260,9 +260,9 @@ func heartbeat(c *Coordinator, id string, generation int32) int16 {
 	r.Group = "g"
 	r.MemberID = id
 	r.Generation = generation
-	code := int16(-99)
-	c.Heartbeat(context.Background(), r, func(resp *kmsg.HeartbeatResponse) { code = resp.ErrorCode })
-	return code
+	code := make(chan int16, 1)
+	c.Heartbeat(context.Background(), r, func(resp *kmsg.HeartbeatResponse) { code <- resp.ErrorCode })
+	return <-code
 }
 
 func leave(c *Coordinator, id string, instance *string) int16 {
@@ -271,14 +271,13 @@ func leave(c *Coordinator, id string, instance *string) int16 {
 	m := kmsg.NewLeaveGroupRequestMember()
 	m.MemberID, m.InstanceID = id, instance
 	r.Members = append(r.Members, m)
-	code := int16(-99)
-	c.Leave(context.Background(), r, func(resp *kmsg.LeaveGroupResponse) {
-		code = resp.ErrorCode
-		if code == 0 {
-			code = resp.Members[0].ErrorCode
-		}
-	})
-	return code
+	answered := make(chan *kmsg.LeaveGroupResponse, 1)
+	c.Leave(context.Background(), r, func(resp *kmsg.LeaveGroupResponse) { answered <- resp })
+	resp := <-answered
+	if resp.ErrorCode != 0 {
+		return resp.ErrorCode
+	}
+	return resp.Members[0].ErrorCode
 }
 
 type tp struct {

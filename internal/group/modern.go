@@ -164,7 +164,7 @@ func (g *modernGroup) proposeQueue(base *members.Group) {
 	for i, w := range g.sent {
 		requests[i] = w.Request
 		if w.Op == members.Join {
-			w.Replaces = g.disconnected(base, w.Instance)
+			w.Replaces = g.replaced(base, w)
 			g.noteJoin(base)
 		}
 	}

@@ -35,21 +35,30 @@ func (g *modernGroup) updateSessions(c *members.Change) {
 	}
 }
 
-// disconnected returns the id of the member with an instance id, if the connection of its last heartbeat has ended.
-func (g *modernGroup) disconnected(base *members.Group, instance string) string {
-	if instance == "" {
+// replaced returns the id of the member whose instance a join may take over, or "". The connection of that member's
+// last heartbeat has ended, or has brought the join.
+func (g *modernGroup) replaced(base *members.Group, join *waiting) string {
+	if join.Instance == "" {
 		return ""
 	}
-	i := slices.IndexFunc(base.Members, func(m *members.Member) bool { return m.Instance == instance })
-	if i < 0 || g.sessions[base.Members[i].ID] == nil {
+	i := slices.IndexFunc(base.Members, func(m *members.Member) bool { return m.Instance == join.Instance })
+	if i < 0 {
+		return ""
+	}
+	id := base.Members[i].ID
+	s := g.sessions[id]
+	if s == nil || s.connection == nil {
 		return ""
 	}
 	select {
-	case <-g.sessions[base.Members[i].ID].connection:
-		return base.Members[i].ID
+	case <-s.connection:
+		return id
 	default:
-		return ""
 	}
+	if s.connection == join.connection {
+		return id
+	}
+	return ""
 }
 
 // tickEvery is the time between two looks at the sessions and the topics of all modern groups.

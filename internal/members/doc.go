@@ -39,7 +39,7 @@
 //   - C7: A commit is checked when it is applied. The member must have had the partition since the commit's epoch
 //     (KIP-1251). With its current epoch, it may also commit for a partition that no member has.
 //   - C8: A heartbeat with the previous epoch is accepted if it lists only assigned partitions. Its member has missed
-//     an answer.
+//     an answer. It takes no further step with this heartbeat, so it is never two epochs behind.
 //   - C9: The entries of both protocols share one counter of versions, so a late one of the other protocol is ignored.
 //   - C10: Expiry and deletion respect the members of both protocols.
 //   - C11: A member of an unknown group is an unknown member, and joins again. Kafka's GROUP_ID_NOT_FOUND would end the

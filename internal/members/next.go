@@ -38,7 +38,7 @@ type Request struct {
 	Owned []Partition
 	// Classic is not nil for JoinGroup.
 	Classic *Classic
-	// Replaces is the id of a static member whose connection has ended. A Join may take over its instance.
+	// Replaces is the id of a static member whose process is gone or sends this Join, which takes over its instance.
 	Replaces string
 }
 
@@ -190,7 +190,7 @@ func (d *draft) handle(r *Request) Answer {
 		return Answer{Err: kerr.IllegalGeneration}
 	case r.Op == Verify:
 		return Answer{Member: old}
-	case !d.knowsEpoch(old, r):
+	case !r.knowsEpoch(old):
 		return Answer{Err: kerr.FencedMemberEpoch}
 	}
 	return d.update(old, r)
@@ -212,18 +212,15 @@ func (d *draft) identify(r *Request) (*Member, *kerr.Error) {
 }
 
 // knowsEpoch reports whether a heartbeat has the member's epoch, or has only missed the answer with it (rule C8).
-func (d *draft) knowsEpoch(m *Member, r *Request) bool {
+func (r *Request) knowsEpoch(m *Member) bool {
 	if m.Away || r.Epoch != m.Epoch && r.Epoch != m.Previous {
 		return false
-	}
-	if r.Epoch == m.Epoch || d.g.Kind == Share {
-		return true
 	}
 	unassigned := func(p Partition) bool {
 		_, ok := find(m.Assigned, p)
 		return !ok
 	}
-	return r.Owned != nil && !slices.ContainsFunc(r.Owned, unassigned)
+	return r.Epoch == m.Epoch || !slices.ContainsFunc(r.Owned, unassigned)
 }
 
 // join adds a member, or lets one begin again. A static member goes on with the partitions of its instance.
@@ -263,7 +260,9 @@ func (d *draft) update(old *Member, r *Request) Answer {
 			m.Target = stillWanted(m.Target, d.g.Topics, &old.Subscription, &m.Subscription)
 		}
 	}
-	d.g.reconcile(&m, r)
+	if r.Op == Join || r.Epoch == m.Epoch { // else it first gets the answer that it has missed (rule C8)
+		d.g.reconcile(&m, r)
+	}
 	switch {
 	case old != nil && old.ID != m.ID:
 		d.set(old.ID, nil)

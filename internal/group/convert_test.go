@@ -13,7 +13,7 @@ import (
 	"chronik/internal/members"
 )
 
-// classicConsumer is a member with the classic protocol and a cooperative assignor. As a leader it takes all partitions.
+// classicConsumer is a member with the classic protocol and a cooperative assignor. As a leader it takes everything.
 type classicConsumer struct {
 	s          *scene
 	id         string
@@ -101,7 +101,7 @@ func TestGroupChangesItsProtocolAndBack(t *testing.T) {
 		modern.leave()
 		s.expect("classic PreparingRebalance")
 		s.failOver()
-		s.expect("classic PreparingRebalance") // else nobody would get the partition of the member that has left
+		s.expect("classic PreparingRebalance") // else one partition would have no owner
 		s.wantCode(commitCode(s.commit(old.id, old.generation, 0)), nil)
 		work(aRebalance, old)
 		s.expect("classic Stable")
@@ -219,19 +219,4 @@ func modernEntries() [][]byte {
 	plain := encodeMemberCommit(1, e)
 	e.ticket = txn{1, 1}.ticket()
 	return [][]byte{encodeChange(1, c), plain, encodeMemberCommit(1, e)}
-}
-
-func FuzzClassicMetadata(f *testing.F) {
-	f.Add(subscription(1, "t"))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		s, _ := readSubscription(b)
-		assigned, _ := readAssignment(b)
-		n := len(s.topics)
-		for _, list := range slices.Concat(s.owned, assigned) {
-			n += 1 + len(list.partitions)
-		}
-		if n > len(b)+4 {
-			t.Fatalf("%d items from %d bytes", n, len(b))
-		}
-	})
 }

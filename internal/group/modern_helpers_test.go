@@ -146,7 +146,8 @@ func (m *consumer) try() *kerr.Error {
 	m.s.t.Helper()
 	a := m.send().get()
 	if a.Member != nil {
-		m.Op, m.Epoch, m.interval, m.Topics = members.Beat, a.Member.Epoch, a.Interval, nil
+		m.Op, m.Topics = members.Beat, nil
+		m.Epoch, m.interval = a.Member.Epoch, a.Interval
 	}
 	if a.Assign {
 		m.Owned = members.Partitions(a.Member.Assigned)

@@ -85,7 +85,7 @@ func TestTimeBetweenHeartbeats(t *testing.T) {
 		expect(5 * time.Second)
 		s.cluster.apply(&metadata.AlterGroupConfigs{Resources: []metadata.AlterResource{{
 			Type: metadata.ResourceGroup, Name: "g",
-			Ops: []metadata.AlterOp{{Name: "consumer.heartbeat.interval.ms", Value: new("9000")}},
+			Ops: []metadata.ConfigAlterOp{{Name: "consumer.heartbeat.interval.ms", Value: new("9000")}},
 		}}})
 		expect(9 * time.Second)
 		b.leave()

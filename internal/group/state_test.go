@@ -9,10 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"pgregory.net/rapid"
 
 	"chronik/internal/ident"
+	"chronik/internal/members"
 	"chronik/internal/raftgroup"
 	"chronik/internal/shard"
 	"chronik/internal/testkit"
@@ -40,8 +42,11 @@ func drawOffsets(t *rapid.T) []committed {
 
 // refused reports whether the entry was decoded, but the state did not allow it.
 func refused(err error) bool {
-	return slices.ContainsFunc([]error{errKept, errEnded, errOtherOpen, errOldGeneration, ErrHere},
-		func(refusal error) bool { return errors.Is(err, refusal) })
+	refusals := []error{
+		errKept, errEnded, errOtherOpen, errOldGeneration, ErrHere,
+		members.ErrConflict, kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.StaleMemberEpoch,
+	}
+	return slices.ContainsFunc(refusals, func(refusal error) bool { return errors.Is(err, refusal) })
 }
 
 func drawEntry(t *rapid.T, version uint64) []byte {
@@ -351,7 +356,7 @@ func FuzzApply(f *testing.F) {
 	f.Add(encodeDeleteGroup(1, "g", true))
 	f.Add([]byte(keptFollowEntry))
 	f.Add(encodeFollow(1, "g", []committed{{topic: "t", offset: Offset{Offset: -1}}}, true))
-	for _, b := range txnEntries() {
+	for _, b := range slices.Concat(txnEntries(), modernEntries()) {
 		f.Add(b)
 	}
 	f.Add(encodeDeleteOffsets(kindDropOffsets, 1, []deleted{{offsetKey{"g", "t", 0}, 1}}))
@@ -387,6 +392,8 @@ func FuzzSubscription(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		topics, err := func() ([]string, error) {
 			defer testkit.Bound(t, len(b))()
+			_, _ = readSubscription(b)
+			readAssignment(b)
 			return subscribedTopics(b)
 		}()
 		if err != nil && !errors.Is(err, ErrCorrupt) {

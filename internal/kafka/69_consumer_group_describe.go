@@ -51,7 +51,7 @@ func describedConsumer(img *metadata.Image, m *members.Member) kmsg.ConsumerGrou
 		MemberID: m.ID, InstanceID: orNil(m.Instance), RackID: orNil(m.Rack), MemberEpoch: m.Epoch,
 		ClientID: m.Client.ID, ClientHost: m.Client.Host,
 		SubscribedTopics: m.Topics, SubscribedTopicRegex: &m.Expression,
-		Assignment: assignmentOf(img, members.Partitions(m.Assigned)), TargetAssignment: assignmentOf(img, m.Target),
+		Assignment: assignmentOf(img, m.Held()), TargetAssignment: assignmentOf(img, m.Target),
 	}
 	if m.Classic == nil {
 		d.MemberType = 1

@@ -134,7 +134,7 @@ func (h *groupRequests) modern(r *wire.Request, id string, kind members.Kind) (*
 	}
 	img, checked := h.cluster.Image(), map[members.TopicID]bool{}
 	for _, m := range g.Members {
-		for _, p := range slices.Concat(m.Target, members.Partitions(m.Assigned)) {
+		for _, p := range slices.Concat(m.Target, m.Held()) {
 			if !checked[p.Topic] && img.TopicByID(p.Topic) != nil {
 				err = cmp.Or(err, h.authorize(r, acl.Topic, img.TopicByID(p.Topic).Name))
 			}

@@ -179,6 +179,13 @@ func (m *Member) equal(o *Member) bool {
 	return names && wishes && epochs && partitions
 }
 
+// Held returns the partitions that are assigned to the member, and those that it must give back.
+func (m *Member) Held() []Partition {
+	all := Partitions(slices.Concat(m.Assigned, m.Revoking))
+	slices.SortFunc(all, Compare)
+	return all
+}
+
 // holds returns a partition that is assigned to the member, or that it must give back.
 func (m *Member) holds(p Partition) (Owned, bool) {
 	if o, ok := find(m.Assigned, p); ok {

@@ -210,7 +210,8 @@ func TestStaticMemberKeepsItsPartitions(t *testing.T) {
 	join("b", "")
 	join("c", "b")
 	s.expect(t, "Stable", "c: t0; z: t1")
-	if a := s.ask(Request{Member: "b", Instance: "i", Epoch: epoch}); a.Err != kerr.FencedInstanceID || s.Epoch != epoch {
+	a := s.ask(Request{Member: "b", Instance: "i", Epoch: epoch})
+	if a.Err != kerr.FencedInstanceID || s.Epoch != epoch {
 		t.Errorf("the old member gets %v, and the epoch went from %d to %d", a.Err, epoch, s.Epoch)
 	}
 	if a := s.ask(Request{Op: Pause, Member: "z"}); a.Err != kerr.InvalidRequest {

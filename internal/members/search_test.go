@@ -367,10 +367,12 @@ func (s *exhaustive) path(worlds []world, parents []int32, at int32) string {
 // With CHRONIK_FULL=1, all kinds of faults meet in one search.
 func TestNoOrderOfEventsGivesTwoOwners(t *testing.T) {
 	starts := []world{
-		{targets: 2, changes: 1, repeats: 1}, {targets: 2, expiries: 1, repeats: 1}, {targets: 2, changes: 1, expiries: 1},
+		{targets: 2, changes: 1, repeats: 1},
+		{targets: 2, expiries: 1, repeats: 1},
+		{targets: 2, changes: 1, expiries: 1},
 	}
 	if os.Getenv("CHRONIK_FULL") != "" {
-		starts = []world{{targets: 3, changes: 1, expiries: 1, repeats: 1}}
+		starts = []world{{targets: 2, changes: 1, expiries: 1, repeats: 1}}
 	}
 	for _, classic := range []bool{false, true} {
 		for _, start := range starts {

@@ -459,6 +459,31 @@ func TestConsumerWaitsForACoordinatorOfTheSourceAfterTheSwitch(t *testing.T) {
 	})
 }
 
+func TestConsumerWithTheNewProtocolWaitsAndGetsTheOffsets(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		x.joinThere(model.Consumer)
+		x.commitThere(1)
+		join := func() error {
+			resp, err := x.Request(x.coordinator(), &kmsg.ConsumerGroupHeartbeatRequest{
+				Version: 1, Group: "billing", MemberID: "a", SubscribedTopicRegex: new("ord.*"),
+				Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{},
+			})
+			must(x.t, err)
+			return kerr.ErrorForCode(resp.(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode)
+		}
+		if err := join(); !errors.Is(err, kerr.CoordinatorLoadInProgress) {
+			x.t.Fatalf("while the source has members: %v", err)
+		}
+		x.commitThere(2)
+		x.leaveThere()
+		must(x.t, join())
+		x.expectOffset(2)
+		if got := x.billing(); !got.Here || got.MembersHere != 1 {
+			x.t.Fatalf("%+v", got)
+		}
+	})
+}
+
 func TestOtherConsumerGroupsNeverWait(t *testing.T) {
 	takeoverOptions{params: []string{"groups=shop-*"}}.run(t, func(x *takeover) {
 		x.createOwn("own")

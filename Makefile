@@ -47,7 +47,7 @@ docs: ## write the references of settings, commands and metrics anew
 	CHRONIK_TEST_UPDATE=1 CHRONIK_TEST_LONG=1 go test -count=1 -run TestLongCommands ./test/cli
 
 # The quickest come first.
-full: lint test console race long compat txn-peers mirror kill crash sim chaos chaos-rounds txn limits balance transfer \
+full: lint test console race long compat txn-peers mirror kill crash sim chaos chaos-rounds txn shares limits balance transfer \
 	mutation demo-input start-time bench-guard nightly
 full: ## everything; takes hours
 
@@ -69,6 +69,9 @@ chaos-rounds: ## each named chaos test, 20 rounds
 txn: compat ## also Kafka Connect and Flink; then transactions for MINUTES while nodes and clients die
 	test/compat/run.sh connect flink
 	CHRONIK_TEST_MINUTES=$(MINUTES) go test -count=1 -timeout 12h -v -run '^TestTransactions$$' ./test/chaos
+
+shares: ## a million records through a share group of ten members while nodes and members die
+	CHRONIK_TEST_NIGHTLY=1 go test -count=1 -timeout 30m -v -run '^TestNightly' ./test/cluster/shares
 
 balance: ## hundreds of partitions move while nodes come, go and restart; fails if clients wait too long
 	CHRONIK_FULL=1 CHRONIK_TEST_LONG=1 CHRONIK_TEST_NIGHTLY=1 go test -count=1 -parallel 1 -timeout 60m -v -run '^TestLong' ./test/cluster/balance
@@ -176,6 +179,6 @@ nightly: ## fuzzing, new simulation seeds, release builds, limits, S3 and the te
 release: ## static builds for linux on amd64 and arm64 with checksums, into dist
 	@deploy/release.sh
 
-.PHONY: build test lint fmt race long docs full kill chaos chaos-short chaos-rounds txn balance limits transfer \
+.PHONY: build test lint fmt race long docs full kill chaos chaos-short chaos-rounds txn shares balance limits transfer \
 	demo-input start-time crash sim sim-ci sim-new compat txn-peers mirror mirror-short s3 console fuzz fuzz-logins fuzz-long fuzz-corpus \
 	mutation bench bench-guard bench-peers bench-txn bench-secure bench-snapshot scale help nightly release

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chronik/internal/controller"
+	"chronik/internal/delivery"
 	"chronik/internal/hint"
 	"chronik/internal/ident"
 	"chronik/internal/kafka"
@@ -146,6 +147,14 @@ func (c cluster) Enlist(ctx context.Context, e txn.Enlist) (ticket.Ticket, error
 
 // Mirrors implements kafka.Cluster.
 func (c cluster) Mirrors() kafka.Mirrors { return c.s.mirrors }
+
+// Shares implements kafka.Cluster.
+func (c cluster) Shares() *delivery.Queues { return c.s.shares }
+
+// Spans implements kafka.Cluster.
+func (c cluster) Spans(ctx context.Context, partitions []ident.GroupID) map[ident.GroupID][2]int64 {
+	return c.s.lag.Spans(ctx, partitions)
+}
 
 func (c cluster) DiskBytes() (total, free int64) { return c.s.disk.Size() }
 

@@ -53,6 +53,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	s.backup.Collect(ch)
 	s.lag.Collect(ch)
 	s.txns.Collect(ch)
+	s.shares.Collect(ch)
 	s.mirrors.Collect(ch)
 	s.upkeep.Cleaner.Collect(ch)
 	if s.serving.Load() {

@@ -9,6 +9,7 @@ import (
 	"chronik/internal/checkpoint"
 	"chronik/internal/consumerlag"
 	"chronik/internal/controller"
+	"chronik/internal/delivery"
 	"chronik/internal/diskguard"
 	"chronik/internal/gossip"
 	"chronik/internal/ident"
@@ -17,6 +18,7 @@ import (
 	"chronik/internal/observe"
 	"chronik/internal/peers"
 	"chronik/internal/raftgroup"
+	"chronik/internal/sharelink"
 	"chronik/internal/topicconfig"
 	"chronik/internal/traffic"
 	"chronik/internal/transfer"
@@ -36,6 +38,7 @@ func (s *session) openGroups() error {
 		return err
 	}
 	s.makeMirrors()
+	s.makeShares()
 	s.makeRooms()
 	s.makeMethods()
 	return s.host.OpenAll(s.openFunc)
@@ -116,6 +119,14 @@ func (s *session) makeMirrors() {
 			return transfer.NewYield(s.b.traffic.Waits(), int64(s.cfg.Snapshot.YieldBytesPerSecond))
 		},
 	})
+}
+
+// makeShares makes the parts that deliver the records of share groups.
+func (s *session) makeShares() {
+	s.shareLink = sharelink.New(sharelink.Options{
+		Metadata: s.meta, Leaders: s.leaders, Serving: s.registry, Peers: s.peers,
+	})
+	s.shares = delivery.New(delivery.Options{Send: s.shareLink.Send, Wall: s.b.opt.Wall, Log: s.log})
 }
 
 // makeRooms makes the parts that work with the groups.

@@ -72,6 +72,7 @@ func (s *session) makeMethods() {
 	s.observe.AddMethods(m)
 	s.history.AddMethods(m)
 	s.lag.AddMethods(m)
+	s.shareLink.AddMethods(m)
 	s.mirrors.AddMethods(m)
 	methodKafka.Handle(m, s.serveAsked)
 	s.methods = m

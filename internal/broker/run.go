@@ -150,6 +150,7 @@ func (s *session) start(ctx context.Context) error {
 	s.member.PublishListeners(ctx, furtherListeners(s.cfg))
 	s.tasks.Go(func() { s.upkeep.Run(ctx) })
 	s.tasks.Go(func() { s.txns.Run(ctx) })
+	s.tasks.Go(func() { s.shareLink.Run(ctx) })
 	s.tasks.Go(func() { s.mirrors.Run(ctx) })
 	s.tasks.Go(func() { s.member.WatchSuccessor(ctx) })
 	if err := s.backup.Open(); err != nil {
@@ -188,6 +189,7 @@ func (s *session) stop(ctx context.Context) {
 	_ = s.wire.Close(short) // connections that do not end in time are cut
 	cancel()
 	closeAll(s.ls.kafka)
+	s.shares.Close()
 	if err := s.host.Stop(ctx); err != nil {
 		s.log.Warn("groups stopped", "err", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"chronik/internal/config"
 	"chronik/internal/consumerlag"
 	"chronik/internal/controller"
+	"chronik/internal/delivery"
 	"chronik/internal/diskguard"
 	"chronik/internal/gossip"
 	"chronik/internal/ident"
@@ -29,6 +30,7 @@ import (
 	"chronik/internal/raftlog"
 	"chronik/internal/segment"
 	"chronik/internal/serving"
+	"chronik/internal/sharelink"
 	"chronik/internal/task"
 	"chronik/internal/traffic"
 	"chronik/internal/transfer"
@@ -59,6 +61,7 @@ type clientSide struct {
 	logins  *access.Logins
 	clients *access.Clients
 	kafka   *kafka.Handler
+	shares  *delivery.Queues
 	audit   *audit.Log
 }
 
@@ -91,6 +94,7 @@ type session struct {
 	member     *membership.Member
 	gossip     *gossip.Gossip
 	txns       *txnlink.Link
+	shareLink  *sharelink.Link
 	backup     *backup.Backup
 	upkeep     *upkeep.Upkeep
 	mirrors    *mirror.Mirrors

@@ -46,13 +46,24 @@ type Lag struct {
 func New(opt Options) *Lag { return &Lag{opt: opt} }
 
 // committed yields the committed offsets of the consumer groups that this node coordinates, with the Raft group of
-// their partition.
+// their partition. For a share group, the offset is where it would be if it had finished its records in order.
 func (l *Lag) committed() iter.Seq2[group.CommittedOffset, ident.GroupID] {
 	return func(yield func(group.CommittedOffset, ident.GroupID) bool) {
 		img, coords := l.opt.Metadata.Image(), l.opt.Serving.Coordinators.All()
 		for _, id := range slices.Sorted(maps.Keys(coords)) { // always in the same order, for maxLagSeries
 			for _, o := range coords[id].Committed() {
 				if p := img.TopicPartition(o.Topic, o.Partition); p != nil && !yield(o, p.Group) {
+					return
+				}
+			}
+			for name, pp := range coords[id].AllProgress() {
+				p := img.Partition(pp.Partition)
+				if p == nil {
+					continue
+				}
+				o := group.CommittedOffset{Group: name, Topic: p.Topic, Partition: p.Partition, Offset: pp.End()}
+				o.Offset -= pp.Lag(0, pp.End())
+				if !yield(o, p.Group) {
 					return
 				}
 			}

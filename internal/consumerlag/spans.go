@@ -70,17 +70,35 @@ func (l *Lag) span(g ident.GroupID) (of span, ok bool) {
 
 // askSpans asks the leaders, all at the same time. If one does not answer, the last known spans of its partitions stay.
 func (l *Lag) askSpans(ctx context.Context) {
-	set, asked := map[ident.GroupID]struct{}{}, map[ident.NodeID][]ident.GroupID{}
+	set, all := map[ident.GroupID]struct{}{}, []ident.GroupID{}
 	for _, g := range l.committed() {
-		if _, ok := set[g]; ok {
-			continue
+		if _, ok := set[g]; !ok {
+			set[g], all = struct{}{}, append(all, g)
 		}
-		set[g] = struct{}{}
+	}
+	l.spans.keep(set)
+	l.ask(ctx, all)
+}
+
+// Spans asks the leaders of partitions now, and returns the start and the end of those that are known.
+func (l *Lag) Spans(ctx context.Context, partitions []ident.GroupID) map[ident.GroupID][2]int64 {
+	l.ask(ctx, partitions)
+	all := make(map[ident.GroupID][2]int64, len(partitions))
+	for _, g := range partitions {
+		if of, ok := l.span(g); ok {
+			all[g] = [2]int64{of.start, of.end}
+		}
+	}
+	return all
+}
+
+func (l *Lag) ask(ctx context.Context, partitions []ident.GroupID) {
+	asked := map[ident.NodeID][]ident.GroupID{}
+	for _, g := range partitions {
 		if leader := l.opt.Leaders.Get(g).Node; leader != 0 && leader != l.opt.Node {
 			asked[leader] = append(asked[leader], g)
 		}
 	}
-	l.spans.keep(set)
 	var wg sync.WaitGroup
 	for node, gs := range asked {
 		wg.Go(func() {

@@ -78,6 +78,7 @@ type Coordinator struct {
 	adminRequests
 	sweeper
 	following
+	progressRequests
 	sm *StateMachine
 }
 
@@ -103,10 +104,11 @@ func New(r shard.Replica, sm *StateMachine, opt Options) *Coordinator {
 	commits := committer{lead, opt.MaxMetadata}
 	c := &Coordinator{
 		leadership: lead, liveGroups: live, sm: sm,
-		offsetRequests: offsetRequests{commits, sm, live},
-		txnRequests:    txnRequests{committer: commits, sm: sm, live: live},
-		adminRequests:  adminRequests{lead, sm, live},
-		following:      following{lead, sm, live},
+		offsetRequests:   offsetRequests{commits, sm, live},
+		txnRequests:      txnRequests{committer: commits, sm: sm, live: live},
+		adminRequests:    adminRequests{lead, sm, live},
+		following:        following{lead, sm, live},
+		progressRequests: progressRequests{lead, sm, live},
 		sweeper: sweeper{
 			leadership: lead, sm: sm, live: live, retention: opt.OffsetsRetention, interval: opt.RetentionInterval,
 			turn: make(chan struct{}, 1),

@@ -27,7 +27,8 @@ const (
 	// The kinds of modern groups are written only if all nodes know them (metadata.GroupEntries).
 	kindChange       entryKind = 10 // a change of a modern group
 	kindMemberCommit entryKind = 11 // offsets of a member of a modern group
-	lastKind                   = kindMemberCommit
+	kindProgress     entryKind = 12 // progress of share groups
+	lastKind                   = kindProgress
 )
 
 // Offset is a committed offset.

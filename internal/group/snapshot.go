@@ -35,6 +35,8 @@ import (
 //
 //	uvarint modern groups
 //	each, by id: as in an entry with the whole group
+//	uvarint partitions with progress of share groups
+//	each, by group and partition: group, partition, progress
 const (
 	stateMagic   = "CHRKGRP" // the version follows as a digit
 	stateVersion = 4
@@ -98,6 +100,7 @@ func (s *state) WriteTo(w io.Writer) (int64, error) {
 		for _, g := range modern {
 			put(g.Whole().Append(b[:0]))
 		}
+		s.writeProgress(put)
 	}
 	put([]byte(stateEnd))
 	return total, bw.Flush()
@@ -187,6 +190,7 @@ func readState(blob []byte) (*state, error) {
 	}
 	if version >= '4' {
 		s.readModern(&r)
+		s.readProgress(&r)
 	}
 	r.Magic(stateEnd)
 	if err := r.End(); err != nil {

@@ -8,8 +8,10 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"chronik/internal/ident"
 	"chronik/internal/members"
 	"chronik/internal/shard"
+	"chronik/internal/sharing"
 	"chronik/internal/ticket"
 )
 
@@ -24,6 +26,10 @@ type state struct {
 	// is empty. pendingOf has the same by producerKey.
 	pending   *btree.Map[string, []pendingOffset]
 	pendingOf *btree.Set[string]
+	// progress is that of share groups, by progressKey.
+	progress *btree.Map[string, *sharing.Progress]
+	// index is that of the entry that is being applied. It is not part of a checkpoint.
+	index ident.Index
 	// nowMs is the highest leader's time of any entry: time never goes back.
 	nowMs int64
 }
@@ -97,12 +103,13 @@ func newState() *state {
 		producers: btree.NewMap[int64, *producer](0),
 		pending:   btree.NewMap[string, []pendingOffset](0),
 		pendingOf: &btree.Set[string]{},
+		progress:  btree.NewMap[string, *sharing.Progress](0),
 	}
 }
 
 func (s *state) clone() *state {
 	return &state{
-		groups: s.groups.Copy(), offsets: s.offsets.Copy(),
+		groups: s.groups.Copy(), offsets: s.offsets.Copy(), progress: s.progress.Copy(),
 		producers: s.producers.Copy(), pending: s.pending.Copy(), pendingOf: s.pendingOf.Copy(), nowMs: s.nowMs,
 	}
 }
@@ -213,7 +220,7 @@ func (s *state) deleteGroup(id string, ifBare bool) bool {
 	switch {
 	case g == nil:
 		return true
-	case g.hasMembers() || ifBare && g.offsets+g.pending > 0:
+	case g.hasMembers() || ifBare && (g.offsets+g.pending > 0 || s.hasProgress(id)):
 		return false
 	}
 	old := s.clone()
@@ -223,6 +230,7 @@ func (s *state) deleteGroup(id string, ifBare bool) bool {
 	for k := range ofGroup(old.pending, id) {
 		s.dropPending(k, math.MaxInt64)
 	}
+	s.deleteProgress(id)
 	s.groups.Delete(id)
 	return true
 }
@@ -314,20 +322,36 @@ func (s *state) apply(data []byte) error {
 		if err = r.End(); err == nil {
 			refused = s.follow(group, cs, giveBack)
 		}
-	case kindChange:
-		c := members.DecodeChange(&r.Reader)
-		if err = r.End(); err == nil {
-			refused = s.change(c)
-		}
-	case kindMemberCommit:
-		e := decodeMemberCommit(&r, nowMs)
-		if err = r.End(); err == nil {
-			refused = s.commitOfMember(e, nowMs)
-		}
+	case kindChange, kindMemberCommit, kindProgress:
+		refused = s.applyModern(kind, &r, nowMs)
+		err = r.Err()
 	}
 	if err != nil {
 		return err
 	}
 	s.nowMs = nowMs
 	return refused
+}
+
+// applyModern applies an entry of a modern group, and returns the reason why it is refused. If it does not decode, r
+// has the error.
+func (s *state) applyModern(kind entryKind, r *reader, nowMs int64) error {
+	switch kind { //nolint:exhaustive // apply has the others
+	case kindChange:
+		c := members.DecodeChange(&r.Reader)
+		if r.End() == nil {
+			return s.change(c)
+		}
+	case kindMemberCommit:
+		e := decodeMemberCommit(r, nowMs)
+		if r.End() == nil {
+			return s.commitOfMember(e, nowMs)
+		}
+	case kindProgress:
+		e := decodeProgress(r)
+		if r.End() == nil {
+			return s.order(e, nowMs)
+		}
+	}
+	return nil
 }

@@ -43,6 +43,7 @@ func (m *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for i, e := range entries {
+		m.st.index = e.Index
 		err := m.st.apply(e.Data)
 		if errors.Is(err, codec.ErrNewer) {
 			return nil, fmt.Errorf("entry %d: %w", e.Index, err)

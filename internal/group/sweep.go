@@ -162,7 +162,7 @@ func (c *sweeper) forgetProducers(st *state) {
 func (c *sweeper) sweepGroups(st *state) int {
 	n := 0
 	st.groups.Scan(func(id string, g *groupState) bool {
-		if g.hasMembers() || g.offsets+g.pending > 0 {
+		if g.hasMembers() || g.offsets+g.pending > 0 || st.hasProgress(id) {
 			return true
 		}
 		c.shard.Do(func() {

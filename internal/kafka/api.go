@@ -80,6 +80,11 @@ func init() {
 		answer(describeTopicPartitions, 0, needs{topic: acl.Describe}),
 		later(shareGroupHeartbeat, 1, needs{group: acl.Read, topic: acl.Describe}),
 		answer(shareGroupDescribe, 1, needs{group: acl.Describe, topic: acl.Describe}),
+		later(shareFetch, 1, needs{group: acl.Read, topic: acl.Read}),
+		later(shareAcknowledge, 1, needs{group: acl.Read, topic: acl.Read}),
+		answer(describeShareGroupOffsets, 1, needs{group: acl.Describe, topic: acl.Describe}),
+		answer(alterShareGroupOffsets, 0, needs{group: acl.Read, topic: acl.Read}),
+		answer(deleteShareGroupOffsets, 0, needs{group: acl.Delete, topic: acl.Read}),
 	})
 	for i := range apis {
 		apis[i].slot = i

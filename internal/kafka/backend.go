@@ -26,6 +26,7 @@ type Cluster interface {
 	Disk
 	Admin
 	Mirroring
+	Sharing
 	// Config returns the node's settings. They do not change; NewHandler calls it once.
 	Config() Config
 }
@@ -179,6 +180,7 @@ type Partition interface {
 // Coordinator is the local replica of a coordinator shard. It has the methods of
 // *group.Coordinator that the handlers use. It answers NOT_COORDINATOR unless it leads.
 type Coordinator interface {
+	ShareProgress
 	Join(ctx context.Context, req *kmsg.JoinGroupRequest, clientID, clientHost string,
 		reply func(*kmsg.JoinGroupResponse))
 	Sync(ctx context.Context, req *kmsg.SyncGroupRequest, reply func(*kmsg.SyncGroupResponse))

@@ -3,6 +3,7 @@ package kafka
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -338,9 +339,12 @@ func (p *fakePartition) Unwatch(w *partition.Watcher) {
 	delete(p.watchers, w)
 }
 
-// wake notifies the watchers. p.mu is held.
+// wake notifies the watchers. p.mu is held, and released meanwhile: a watcher may read the partition.
 func (p *fakePartition) wake() {
-	for w := range p.watchers {
+	watchers := maps.Clone(p.watchers)
+	p.mu.Unlock()
+	defer p.mu.Lock()
+	for w := range watchers {
 		w.Notify()
 	}
 }

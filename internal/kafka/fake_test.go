@@ -61,6 +61,7 @@ type fakeCluster struct {
 	// onRead is called by ReadMetadata, whose error is readErr.
 	onRead  func()
 	readErr error
+	shares  fakeShares
 }
 
 const fakeSelf ident.NodeID = 1

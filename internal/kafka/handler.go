@@ -41,6 +41,7 @@ type Handler struct {
 	offsets    offsetRequests
 	topics     topicRequests
 	groups     groupRequests
+	shares     shareRequests
 	txns       txnRequests
 	configs    configRequests
 	security   securityRequests
@@ -70,6 +71,7 @@ func NewHandler(opt Options) *Handler {
 	shards := &coordinators{rights, view, sender, cluster, &config, log}
 	late := &latecomers{log: log}
 	sessions := newFetchSessions(config.MaxFetchSessions, opt.Metrics)
+	shared := &shareSessions{all: map[shareMember]*shareSession{}}
 	recompressions, reads := make(chan struct{}, maxRecompressions), make(chan struct{}, maxReads)
 	return &Handler{
 		cluster: cluster,
@@ -83,6 +85,7 @@ func NewHandler(opt Options) *Handler {
 		offsets:    offsetRequests{rights, codes, view, settings, cluster},
 		topics:     topicRequests{rights, codes, view, settings, limits, sender, cluster, &config},
 		groups:     groupRequests{rights, codes, view, sender, shards, cluster},
+		shares:     shareRequests{rights, codes, view, limits, shards, cluster, shared, reads},
 		txns:       txnRequests{rights, codes, shards, late, cluster, wall},
 		configs:    configRequests{rights, codes, settings, sender, cluster, &config, wall},
 		security:   securityRequests{rights, codes, sender, cluster, wall},

@@ -99,6 +99,8 @@ func (m *meter) limited(reply replyFunc) func(kmsg.Response) {
 		switch resp := resp.(type) {
 		case *kmsg.FetchResponse:
 			m.take(quota.ConsumerBytes, float64(recordBytes(resp)))
+		case *kmsg.ShareFetchResponse:
+			m.take(quota.ConsumerBytes, float64(sharedBytes(resp)))
 		case *kmsg.CreateTopicsResponse, *kmsg.CreatePartitionsResponse, *kmsg.DeleteTopicsResponse:
 			m.take(quota.Mutations, 0)
 		}

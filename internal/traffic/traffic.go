@@ -48,7 +48,7 @@ func (m measured) Serve(ctx context.Context, req *wire.Request, reply func(kmsg.
 			}
 			reply(resp)
 		})
-	case *kmsg.FetchRequest:
+	case *kmsg.FetchRequest, *kmsg.ShareFetchRequest:
 		m.Handler.Serve(ctx, req, func(resp kmsg.Response) {
 			if bytes, records := returned(resp); bytes > 0 {
 				m.t.bytesOut.Add(bytes)
@@ -92,6 +92,9 @@ func hasErrors(resp kmsg.Response) bool {
 
 // returned returns the size and the number of the records in a response.
 func returned(resp kmsg.Response) (bytes, records int64) {
+	if shared, ok := resp.(*kmsg.ShareFetchResponse); ok {
+		return locked(shared)
+	}
 	r, ok := resp.(*kmsg.FetchResponse)
 	if !ok {
 		return 0, 0
@@ -101,6 +104,20 @@ func returned(resp kmsg.Response) (bytes, records int64) {
 			b := r.Topics[i].Partitions[j].RecordBatches
 			bytes += int64(len(b))
 			records += countRecords(b)
+		}
+	}
+	return bytes, records
+}
+
+// locked is returned for a share group, which gets only the locked records of the batches.
+func locked(r *kmsg.ShareFetchResponse) (bytes, records int64) {
+	for i := range r.Topics {
+		for j := range r.Topics[i].Partitions {
+			p := &r.Topics[i].Partitions[j]
+			bytes += int64(len(p.Records))
+			for _, a := range p.AcquiredRecords {
+				records += a.LastOffset - a.FirstOffset + 1
+			}
 		}
 	}
 	return bytes, records

@@ -217,9 +217,12 @@ func (g *gather) response(p *pending) {
 	if resp.IsFlexible() && p.key != keyAPIVersions {
 		g.uvarint(0) // no tags
 	}
-	if f, ok := resp.(*kmsg.FetchResponse); ok {
-		g.fetch(f)
-	} else {
+	switch resp := resp.(type) {
+	case *kmsg.FetchResponse:
+		g.fetch(resp)
+	case *kmsg.ShareFetchResponse:
+		g.shareFetch(resp)
+	default:
 		g.out = resp.AppendTo(g.out)
 	}
 	binary.BigEndian.PutUint32(g.out[at:], uint32(g.size()-before-4))

@@ -9,8 +9,17 @@ import "time"
 // with records gets 0 instead, because two responses that both hold room could wait for each other.
 //
 // short reports that little room is left: the response should be sent now and not wait for more records. Settle must
-// follow with the bytes that were used. Only the goroutine that runs Serve may call Room and Settle.
+// follow with the bytes that were used. Only one goroutine may call Room, Settle and Hold, before the reply.
 func (r *Request) Room(want int) (n int, short bool) {
+	if r.p == nil {
+		return want, false
+	}
+	return r.RoomUntil(want, r.p.c.ctx.Done())
+}
+
+// RoomUntil is Room for a handler that goes on after Serve has returned. It waits until stop is closed, which must
+// happen in time: the responses to later requests of its connection may hold the room.
+func (r *Request) RoomUntil(want int, stop <-chan struct{}) (n int, short bool) {
 	if r.p == nil || want <= 0 || r.p.c.srv.opt.Responses == nil {
 		return want, false
 	}
@@ -21,7 +30,7 @@ func (r *Request) Room(want int) (n int, short bool) {
 	}
 	if got == 0 && r.p.room == 0 {
 		least := int64(min(want, minRoom))
-		if s.opt.Responses.acquireNudging(least, r.p.c.ctx.Done(), func() { s.closeStalledReceivers(time.Now()) }) {
+		if s.opt.Responses.acquireNudging(least, stop, func() { s.closeStalledReceivers(time.Now()) }) {
 			got = least
 		}
 	}
@@ -46,7 +55,7 @@ func (r *Request) Settle(given, used int) {
 
 // Hold passes on b, a buffer of package bytepool that contains records of the response. It goes
 // back to the pool after the response is written. The garbage collector gets the buffer of a
-// response that is never written. Only the goroutine that runs Serve may call Hold.
+// response that is never written.
 func (r *Request) Hold(b []byte) {
 	if r.p != nil && b != nil {
 		r.p.buffers = append(r.p.buffers, b)

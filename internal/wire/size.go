@@ -19,6 +19,8 @@ func sizeHint(resp kmsg.Response) int {
 	switch r := resp.(type) {
 	case *kmsg.FetchResponse:
 		return sizeOfRest + fetchSize(r)
+	case *kmsg.ShareFetchResponse:
+		return sizeOfRest + shareFetchSize(r)
 	case *kmsg.ProduceResponse:
 		return sizeOfRest + produceSize(r)
 	case *kmsg.MetadataResponse:

@@ -1,0 +1,225 @@
+package delivery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"chronik/internal/groupconfig"
+	"chronik/internal/sharing"
+)
+
+// Errors beside those of the packages partition and sharing.
+var (
+	ErrNoShareGroup = errors.New("the group is no share group")
+	ErrReset        = fmt.Errorf("the progress of the group was reset: %w", sharing.ErrNotLocked)
+)
+
+// askAgainAfter is the age at which a Reader renews the shard's answer.
+const askAgainAfter = 10 * time.Second
+
+// Reader is a share session in a partition. It holds the locks. One goroutine at a time may call its methods.
+type Reader struct {
+	q      *queue
+	holder sharing.Holder
+	member string
+	wake   func()
+	closed atomic.Bool
+
+	// The other fields are under the queue's lock.
+	waits  bool // it is in the queue's line
+	called bool // it was woken as the first in line, and has not read since
+	asking bool // a question is on its way to the shard
+	// standing is the shard's last answer, from the time answeredAt.
+	standing   standing
+	answeredAt int64
+}
+
+type standing uint8
+
+const (
+	unknown standing = iota
+	isMember
+	noMember
+	noShareGroup
+)
+
+// Leads reports whether the leadership for which the Reader was opened lasts.
+func (r *Reader) Leads() bool { return r.q.leads() }
+
+// Begin begins a request for records, with the present settings of the group. Rest must follow.
+func (r *Reader) Begin(settings groupconfig.Settings) {
+	r.q.mu.Lock()
+	defer r.q.mu.Unlock()
+	r.q.settings = settings
+	switch {
+	case r.standing != isMember:
+		r.standing = unknown
+	case !r.asking && r.q.state != nil && r.q.all.now()-r.answeredAt > int64(askAgainAfter):
+		r.ask(sharing.Open, r.q.state.Number(), -1)
+	}
+}
+
+// Rest ends a request for records. The next Reader in line gets the records that this one was woken for.
+func (r *Reader) Rest() {
+	r.q.mu.Lock()
+	defer r.q.mu.Unlock()
+	r.q.leaveLine(r)
+	if r.called {
+		r.called = false
+		r.q.wakeNext()
+	}
+}
+
+// Pause is for a partition that the session does not fetch any more. The locks stay. It reports whether there are any.
+func (r *Reader) Pause() (holds bool) {
+	r.q.mu.Lock()
+	defer r.q.mu.Unlock()
+	r.standing = unknown // the client may leave the group meanwhile
+	return r.q.state != nil && r.q.state.Holds(r.holder)
+}
+
+// Close releases the records of the Reader. After the end of the leadership this counts no try.
+func (r *Reader) Close() {
+	q, leads := r.q, r.q.leads()
+	r.closed.Store(true)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if leads && q.state != nil {
+		q.state.Leave(r.holder, q.limits())
+		q.flush()
+	}
+	q.readers.Add(-1)
+}
+
+// ask sends a question to the shard. The lock is held.
+func (r *Reader) ask(kind sharing.Kind, number uint64, offset int64) {
+	r.asking = true
+	r.q.outbox.add(item{q: r.q, reader: r, order: sharing.Order{
+		Kind: kind, Group: r.q.group, Partition: r.q.partition, Member: r.member, Number: number, Offset: offset,
+	}})
+}
+
+// answered takes the shard's answer to a question.
+func (r *Reader) answered(a sharing.Answer) {
+	q := r.q
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	r.asking, r.standing, r.answeredAt = false, isMember, q.all.now()
+	switch a.Code {
+	case sharing.Same:
+	case sharing.Other:
+		if a.Progress == nil || q.state == nil || q.state.Number() != a.Progress.Number {
+			q.replace(a.Progress)
+		}
+	case sharing.NoMember:
+		r.standing = noMember
+	case sharing.NoShareGroup:
+		r.standing = noShareGroup
+	}
+	if r.standing != isMember {
+		q.leaveLine(r)
+		q.wakeNext()
+	}
+	r.wake()
+}
+
+// open asks the shard for the membership and the progress. Without progress here, it proposes a beginning (rule Q4).
+func (r *Reader) open() error {
+	q := r.q
+	q.mu.Lock()
+	reset, known := q.settings.Reset, q.state != nil
+	if known {
+		r.ask(sharing.Open, q.state.Number(), -1)
+	}
+	q.mu.Unlock()
+	if known {
+		return nil
+	}
+	offset, err := q.beginning(reset)
+	if err != nil {
+		return err
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	r.ask(sharing.Open, 0, offset)
+	return nil
+}
+
+// beginning returns the offset at which a group without progress begins.
+func (q *queue) beginning(reset groupconfig.Reset) (int64, error) {
+	end := q.replica.HighWatermark()
+	switch reset.To {
+	case groupconfig.Earliest:
+		return q.replica.LogStartOffset(), nil
+	case groupconfig.ByDuration:
+		found, err := q.replica.OffsetForTimestamp(max(0, q.all.opt.Wall().Add(-reset.Ago).UnixMilli()))
+		if err != nil || found.Offset >= 0 {
+			return found.Offset, err
+		}
+	case groupconfig.Latest:
+	}
+	return end, nil
+}
+
+// restart makes progress begin anew if it reaches beyond the end of the log (rule Q8).
+func (r *Reader) restart(ctx context.Context, state *sharing.Queue) error {
+	q := r.q
+	if err := q.replica.ReadIndex(ctx); err != nil {
+		return err
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if end := q.replica.HighWatermark(); q.state == state && state.End() > end {
+		r.ask(sharing.Restart, state.Number(), min(state.Start(), end))
+		q.replace(nil)
+	}
+	return nil
+}
+
+// Receipt stands for acknowledgements on their way to the shard.
+type Receipt struct {
+	q     *queue
+	state *sharing.Queue
+	mark  uint64
+}
+
+// Acknowledge ends locks, as sharing.Queue.Acknowledge describes, and sends the change to the shard at once (rule Q2).
+func (r *Reader) Acknowledge(ranges []sharing.Range) (Receipt, error) {
+	q := r.q
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.state == nil {
+		return Receipt{}, sharing.ErrNotLocked
+	}
+	if err := q.state.Acknowledge(r.holder, ranges, q.limits()); err != nil {
+		return Receipt{}, err
+	}
+	q.flush()
+	return Receipt{q, q.state, q.state.Mark()}, nil
+}
+
+// Wait returns nil once the acknowledgements are stored; at once for the zero Receipt. After the error of ctx they may
+// still be stored.
+func (c Receipt) Wait(ctx context.Context) error {
+	for c.q != nil {
+		c.q.mu.Lock()
+		stored, dropped := c.state.IsStored(c.mark), c.q.state != c.state
+		answered := c.q.answered.Wait()
+		c.q.mu.Unlock()
+		switch {
+		case stored:
+			return nil
+		case dropped:
+			return ErrReset
+		}
+		select {
+		case <-answered:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}

@@ -1,0 +1,168 @@
+package group
+
+import (
+	"context"
+	"iter"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/ident"
+	"chronik/internal/raftgroup"
+	"chronik/internal/sharing"
+)
+
+// progressRequests serves the progress of share groups to the leaders of partitions and to operators. Its methods
+// block, for Options.ProposeTimeout at most.
+type progressRequests struct {
+	*leadership
+	sm   *StateMachine
+	live *liveGroups
+}
+
+// store proposes the entry that entry returns under the lock, and waits until it is applied.
+func (c *progressRequests) store(ctx context.Context, entry func() (progressEntry, error)) error {
+	done := make(chan error, 1)
+	c.shard.Do(func() {
+		var e progressEntry
+		err := c.shard.Err()
+		if err == nil {
+			e, err = entry()
+		}
+		if err != nil || len(e.orders) == 0 {
+			done <- err
+			return
+		}
+		c.propose(encodeProgress(c.nowMs(), e), func(err error) { done <- err })
+	})
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return raftgroup.ErrTimeout
+	}
+}
+
+// Order answers the orders of a node that leads partitions. They share one entry. If none of them changes anything, a
+// read index takes its place. After an error the orders may still be applied.
+func (c *progressRequests) Order(ctx context.Context, orders []sharing.Order) ([]sharing.Answer, error) {
+	var e progressEntry
+	c.sm.mu.RLock()
+	for i := range orders {
+		// A deposed leader may not know the progress of a Store yet, so only apply can judge it.
+		o, st := &orders[i], c.sm.st
+		if o.Kind == sharing.Store || st.refusal(o) == sharing.Same && st.progressFor(o).Allows(o) {
+			e.orders = append(e.orders, *o)
+		}
+	}
+	c.sm.mu.RUnlock()
+	var err error
+	if len(e.orders) > 0 {
+		err = c.store(ctx, func() (progressEntry, error) { return e, nil })
+	} else {
+		err = c.shard.Confirm(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	answers := make([]sharing.Answer, len(orders))
+	c.sm.mu.RLock()
+	defer c.sm.mu.RUnlock()
+	for i := range orders {
+		o := &orders[i]
+		if answers[i].Code = c.sm.st.refusal(o); answers[i].Code == sharing.Same {
+			answers[i] = c.sm.st.progressFor(o).Answer(o)
+		}
+	}
+	return answers, nil
+}
+
+// Progress returns the progress of a share group, with all changes before the call, or Kafka's code. Other groups have
+// none.
+func (c *progressRequests) Progress(ctx context.Context, id string) ([]PartitionProgress, int16) {
+	if len(id) > maxString {
+		return nil, errInvalidGroup
+	}
+	if err := c.shard.Confirm(ctx); err != nil {
+		return nil, codeOf(err)
+	}
+	c.sm.mu.RLock()
+	defer c.sm.mu.RUnlock()
+	return c.sm.st.progressOf(id), 0
+}
+
+// AllProgress iterates over the progress of all share groups at the moment of the call, with their ids. It yields none
+// unless the Coordinator serves.
+func (c *progressRequests) AllProgress() iter.Seq2[string, PartitionProgress] {
+	if !c.Ready() {
+		return func(func(string, PartitionProgress) bool) {}
+	}
+	return c.sm.view().progressFrom("")
+}
+
+// StartOffset is the offset at which a share group begins anew in a partition. It is not negative.
+type StartOffset struct {
+	Partition ident.GroupID
+	Offset    int64
+}
+
+// ResetProgress makes a share group without members begin anew at these offsets. It creates the group if there is none.
+// It returns 0 or Kafka's code.
+func (c *progressRequests) ResetProgress(ctx context.Context, id string, starts []StartOffset) int16 {
+	orders := make([]sharing.Order, len(starts))
+	for i, s := range starts {
+		orders[i] = sharing.Order{Kind: sharing.Reset, Group: id, Partition: s.Partition, Offset: s.Offset}
+	}
+	return c.operate(ctx, id, orders, true)
+}
+
+// DeleteProgress deletes progress of a share group without members. It returns 0 or Kafka's code.
+func (c *progressRequests) DeleteProgress(ctx context.Context, id string, partitions []ident.GroupID) int16 {
+	orders := make([]sharing.Order, len(partitions))
+	for i, p := range partitions {
+		orders[i] = sharing.Order{Kind: sharing.Delete, Group: id, Partition: p}
+	}
+	return c.operate(ctx, id, orders, false)
+}
+
+// operate stores the orders of an operator, which all have the same size. Apply checks the group again.
+func (c *progressRequests) operate(ctx context.Context, id string, orders []sharing.Order, creates bool) int16 {
+	return codeOf(c.store(ctx, func() (e progressEntry, err error) {
+		stored, classic := c.sm.group(id), c.live.groups[id]
+		switch joining := c.live.modern[id] != nil || classic != nil && len(classic.members) > 0; {
+		case id == "" || len(id) > maxString:
+			return e, kerr.InvalidGroupID
+		case len(orders) > 0 && len(orders) > raftgroup.MaxEntry/orders[0].Size():
+			return e, kerr.InvalidRequest
+		case stored != nil && !stored.isShare(), stored == nil && (!creates || joining):
+			return e, kerr.GroupIDNotFound
+		case stored.hasMembers():
+			return e, errKept
+		case stored == nil && !c.live.cluster.Upgraded():
+			return e, kerr.UnsupportedVersion
+		}
+		c.live.version++
+		return progressEntry{c.live.version, orders}, nil
+	}))
+}
+
+// DropProgress deletes the progress of all share groups in partitions that are gone. After an error the rest stays for
+// the next call.
+func (c *progressRequests) DropProgress(ctx context.Context, gone func(ident.GroupID) bool) {
+	var e progressEntry
+	size := 0
+	flush := func() error {
+		defer func() { e.orders, size = nil, 0 }()
+		return c.store(ctx, func() (progressEntry, error) { return e, nil })
+	}
+	for id, p := range c.AllProgress() {
+		if !gone(p.Partition) {
+			continue
+		}
+		o := sharing.Order{Kind: sharing.Delete, Group: id, Partition: p.Partition}
+		e.orders, size = append(e.orders, o), size+o.Size()
+		if size > sweepBytes && flush() != nil {
+			return
+		}
+	}
+	_ = flush()
+}

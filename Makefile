@@ -90,8 +90,8 @@ start-time: ## exec to first acknowledged record with 5 GB after kill -9
 
 ##@ power cuts and simulation
 
-crash: ## cut the power at every step, leave out every sync in turn
-	CHRONIK_FULL=1 CHRONIK_TEST_LONG=1 go test -count=1 -timeout 30m -v ./test/crash ./internal/recovery
+crash: ## cut the power at every step, leave out every sync in turn; all orders of events in a group
+	CHRONIK_FULL=1 CHRONIK_TEST_LONG=1 go test -count=1 -timeout 30m -v ./test/crash ./internal/recovery ./internal/members
 
 sim: ## deterministic simulation: make sim SEED=17 STEPS=340, or make sim N=1000
 	go run ./test/sim -steps $(STEPS) $(if $(SEED),-seed $(SEED) -v,-n $(N)) $(SIMFLAGS)

@@ -7,10 +7,13 @@
 //	                            sessions,               │            offsets, generations,
 //	                            rebalances  ◀─applied───┘            assignments
 //
-// The coordinator speaks the classic protocol: it collects the members' subscriptions,
-// lets the member that it chose as leader assign partitions, and hands out the
-// assignments. Subscription and assignment bytes pass through unchanged, so eager and
-// cooperative assignors both work.
+// In a classic group, the coordinator collects the members' subscriptions, lets the member that it chose as leader
+// assign partitions, and hands out the assignments. Subscription and assignment bytes pass through unchanged, so eager
+// and cooperative assignors both work.
+//
+// In a modern group (KIP-848, and share groups), the coordinator assigns the partitions. Package members decides, and
+// has the rules C1 to C11. The files modern*.go bring its changes into the log. A consumer group changes between both
+// protocols while it works (convert.go).
 //
 // # Ownership
 //
@@ -22,6 +25,7 @@
 //
 //	leadership      the lock, the timers and the log, for all parts
 //	liveGroup       the rebalances of one consumer group: it reaches no other one and no replicated state
+//	modernGroup     the waiting requests, the sessions and the entry on its way of one modern group
 //	liveGroups      the requests of members; it decides what members allow the parts below
 //	offsetRequests  committed offsets, and txnRequests those of transactions
 //	adminRequests   answers for operators
@@ -32,7 +36,7 @@
 //
 // Committed offsets, and each generation with its members and assignments. They are replicated before a client receives
 // them. The next leader gives every member a full session timeout: members continue in their generation and notice only
-// NOT_COORDINATOR and another node. A rebalance that was in progress starts again.
+// NOT_COORDINATOR and another node. A classic rebalance that was in progress starts again, and a modern one goes on.
 //
 // # Transactions
 //
@@ -56,6 +60,5 @@
 //
 // # Not here
 //
-// Routing, authorization and the existence of topics (kafka), the consumer protocol of
-// KIP-848, the outcome of transactions (txn).
+// Routing, authorization and the existence of topics (kafka), the outcome of transactions (txn).
 package group

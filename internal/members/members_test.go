@@ -247,6 +247,19 @@ func TestTargetsFollowTopics(t *testing.T) {
 	s.expect(t, "Assigning", "a: w0") // it does not wait for the next target
 }
 
+func TestExpressions(t *testing.T) {
+	for expression, want := range map[string]bool{"ab|abc": true, `\Qabc`: true, "(^a.*)|(^x)": true, "b": false} {
+		if matches, err := Matcher(expression); err != nil || matches("abc") != want {
+			t.Errorf("%s: %v, want %v", expression, err, want)
+		}
+	}
+	for _, expression := range []string{"a)(b", "(?!x)a", strings.Repeat("a{1000}", 100)} {
+		if _, err := Matcher(expression); err == nil {
+			t.Errorf("%.20s is accepted", expression)
+		}
+	}
+}
+
 func TestMembersChooseTheAssignor(t *testing.T) {
 	s := newStored(Consumer, topics{"t": 3, "u": 3})
 	s.ask(Request{Op: Join, Member: "a", Topics: []string{"t", "u"}, Assignor: new(Range)})

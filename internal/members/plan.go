@@ -5,7 +5,6 @@ import (
 	"hash/crc32"
 	"iter"
 	"maps"
-	"regexp"
 	"slices"
 
 	"chronik/internal/assign"
@@ -27,19 +26,6 @@ type Catalog interface {
 	Topic(name string) (Topic, bool)
 	// Topics iterates over the topics that a client may describe, by name.
 	Topics(c Client) iter.Seq[Topic]
-}
-
-// Matcher returns a function that reports whether a regular expression matches a whole name.
-func Matcher(expression string) (func(name string) bool, error) {
-	re, err := regexp.Compile(expression)
-	if err != nil {
-		return nil, err
-	}
-	re.Longest()
-	return func(name string) bool {
-		at := re.FindStringIndex(name)
-		return at != nil && at[0] == 0 && at[1] == len(name)
-	}, nil
 }
 
 // Plan is a target that is not stored yet.

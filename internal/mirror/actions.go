@@ -120,7 +120,7 @@ func (o *operator) Resume(ctx context.Context, name string, req admin.MirrorActi
 	return done, err
 }
 
-// Promote begins the switch of topics. The steward does the rest.
+// Promote begins the switch of topics. The manager does the rest.
 func (o *operator) Promote(ctx context.Context, name string, req admin.MirrorAction) (admin.MirrorChanged, error) {
 	possible := func(c *metadata.Copy) bool { return copies(c) || c.State == metadata.Promoted }
 	done, err := o.act(ctx, name, req, action{"promote", possible, func(c *metadata.Copy) {

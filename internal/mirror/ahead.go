@@ -171,7 +171,7 @@ func (l *link) askEpochs(ctx context.Context, all []*partition.EpochEnd) {
 	var of []*partition.EpochEnd
 	l.mu.Lock()
 	for _, e := range all {
-		if f := l.followers[e.Group]; f != nil && f.lane != nil && f.lane.failure.err == nil && f.sameLog {
+		if f := l.followers[e.Group]; f != nil && f.fetcher != nil && f.fetcher.failure.err == nil && f.sameLog {
 			asks, epochs, of = append(asks, f.ask()), append(epochs, e.Asked), append(of, e)
 		}
 	}

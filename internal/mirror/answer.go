@@ -110,7 +110,7 @@ func (f *follower) empty() bool { return max(f.p.LogStartOffset(), f.start) >= f
 func (f *follower) advance(next int64) {
 	f.rate.add(max(0, next-max(f.next, f.start)))
 	f.next = next
-	was := f.lane != nil && !f.lane.behind
+	was := f.fetcher != nil && !f.fetcher.behind
 	f.reach(next)
 	if was != f.inStep(time.Now()) {
 		f.steer()
@@ -247,7 +247,7 @@ func (f *follower) settle(err error) {
 		f.restart()
 	}
 	if f.pending == 0 {
-		f.lane.nudge()
+		f.fetcher.nudge()
 	}
 }
 
@@ -255,7 +255,7 @@ const (
 	// probeEvery is the time between two probes of a partition, and gapAfter how long all must be empty (rule M7).
 	probeEvery = 5 * time.Second
 	gapAfter   = time.Minute
-	// maxProbes is the number of probes between two fetches of a lane.
+	// maxProbes is the number of probes between two fetches of a fetcher.
 	maxProbes = 8
 )
 

@@ -157,7 +157,7 @@ func (g *groups) arrive(ctx context.Context, id string, subscribed []string) str
 		return ""
 	}
 	if key, lacks := g.lacking(img, there, subscribed); lacks && !overdue {
-		_ = l.steward.followTopics(ctx, []string{key.Topic}) // the next look repeats it
+		_ = l.manager.followTopics(ctx, []string{key.Topic}) // the next look repeats it
 		return fmt.Sprintf("the copy of %s lacks partition %d", key.Topic, key.Partition)
 	}
 	return g.takeOffsets(ctx, p, there, subscribed)

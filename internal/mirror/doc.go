@@ -1,6 +1,6 @@
 // Package mirror copies the topics of another cluster, the source, and takes them over (ADR 37 and 38).
 //
-//	producer ──▶ source ──fetch──▶ lane ──▶ follower ──entry──▶ partition ──▶ consumer
+//	producer ──▶ source ──fetch──▶ fetcher ──▶ follower ──entry──▶ partition ──▶ consumer
 //
 // The metadata has the wanted state of each topic (metadata.Copy). The log of each partition has the real one: how far
 // the copy reaches, and whether it has ended. Nothing else is stored, so every node goes on after any crash.
@@ -9,29 +9,30 @@
 //
 //	mirrors    the work of a node: one link for each mirror, and the end of mirrors without a source
 //	link       a node's part of one mirror: the partitions that it leads, and their leaders in the source
-//	lane       one connection to a broker of the source, with its fetch session
+//	fetcher    one connection to a broker of the source, with its fetch session
 //	follower   one partition: it checks each answer and proposes it
 //	ahead      answers for consumers that are ahead of the copy
 //	writes     writes of clients: refused, held until the switch, or forwarded (forward)
 //	groups     consumer groups: offsets follow, members that join here wait (arrival), and offsets go back (writeback)
-//	steward    the work of the node that leads the metadata: new topics (survey), settings, and the switch (promote)
+//	manager    the work of the node that leads the metadata: new topics (survey), settings, and the switch (promote)
 //	create, actions, status, verify   the requests of operators
 //
 // Package source has the connections.
 //
 // # Ownership
 //
-// One lock of a link guards its followers and lanes. No request and no proposal is made under it. A lane is one
-// goroutine. A follower belongs to one lane at a time. Its turn changes when an answer on its way has become useless.
+// One lock of a link guards its followers and fetchers. No request and no proposal is made under it. A fetcher is one
+// goroutine. A follower belongs to one fetcher at a time. Its turn changes when an answer on its way has become
+// useless.
 //
 // # The switch
 //
 //  1. Promoting is committed. Writes wait from now on, unless they are forwarded.
-//  2. The steward sees all partitions in step, without open transactions and without direct writes for 10 s. It takes
+//  2. The manager sees all partitions in step, without open transactions and without direct writes for 10 s. It takes
 //     the source's settings and commits Switching. If that does not happen in time, it commits Following again.
 //  3. Each leader waits for its forwarded writes, asks for the source's end, copies up to it, and ends its mirror with
 //     an entry that names the end of the log. The waiting writes are appended.
-//  4. The steward commits Promoted, with the offset at which each partition has switched.
+//  4. The manager commits Promoted, with the offset at which each partition has switched.
 //
 // A failover commits FailedOver, and each leader ends its mirror wherever the log ends.
 //

@@ -33,9 +33,9 @@ type follower struct {
 	createdAt ident.Index // of the topic
 	began     time.Time
 
-	topic *metadata.Topic
-	set   topicconfig.Values
-	lane  *lane // nil: it does not fetch
+	topic   *metadata.Topic
+	set     topicconfig.Values
+	fetcher *fetcher // nil: it does not fetch
 	// gone: the leadership has ended. busy: an entry that begins or ends the mirror is on its way.
 	gone, busy bool
 	turn       int
@@ -94,9 +94,9 @@ func (f *follower) active() bool { return !f.gone && copies(f.topic.Copy) && !f.
 // firstCopy reports whether the mirror's MaxRate holds for the partition.
 func (f *follower) firstCopy() bool { return !f.topic.Copy.Complete && f.reachedAt.IsZero() }
 
-// steer puts the follower into the lane that suits its state, or into none.
+// steer puts the follower into the fetcher that suits its state, or into none.
 func (f *follower) steer() {
-	var to *lane
+	var to *fetcher
 	switch {
 	case f.busy:
 	case !f.active():
@@ -106,15 +106,15 @@ func (f *follower) steer() {
 	case f.leader.Addr == "":
 		f.link.wantLayout()
 	default:
-		to = f.link.laneFor(laneKey{f.leader.Addr, !f.inStep(time.Now())})
+		to = f.link.fetcherFor(fetcherKey{f.leader.Addr, !f.inStep(time.Now())})
 	}
-	if to == f.lane {
+	if to == f.fetcher {
 		return
 	}
-	if f.lane != nil {
-		f.lane.remove(f)
+	if f.fetcher != nil {
+		f.fetcher.remove(f)
 	}
-	f.lane = to
+	f.fetcher = to
 	f.restart()
 	if to != nil {
 		to.followers = append(to.followers, f)
@@ -225,7 +225,7 @@ func (f *follower) ask() source.Ask {
 	return source.Ask{Key: f.key, ID: f.topic.Copy.SourceID, Offset: max(f.next, f.start), Epoch: f.leader.Epoch}
 }
 
-// plan adds the follower's next requests to a round of its lane.
+// plan adds the follower's next requests to a round of its fetcher.
 func (f *follower) plan(r *round, now time.Time) {
 	if f.busy || now.Before(f.notBefore) || f.unsure && f.pending > 0 {
 		return
@@ -256,7 +256,7 @@ func (f *follower) plan(r *round, now time.Time) {
 		r.probe.add(f)
 	}
 	if f.heardAt.IsZero() {
-		r.wait = 0 // the answer decides about its lane
+		r.wait = 0 // the answer decides about its fetcher
 	}
 	r.fetch.add(f)
 	r.firstCopies = r.firstCopies || f.firstCopy()
@@ -264,7 +264,7 @@ func (f *follower) plan(r *round, now time.Time) {
 
 // planSwitch ends the mirror when it has all records of the source. It reports whether no further fetch is needed.
 func (f *follower) planSwitch(now time.Time) (done bool) {
-	if f.ends.wanted.IsZero() && len(f.flights) == 0 {
+	if f.ends.wanted.IsZero() && len(f.forwarded) == 0 {
 		f.ends.wanted = now
 	}
 	if !f.ends.known || f.next < f.ends.offset {

@@ -26,8 +26,8 @@ const (
 	forwardBytes = 4 << 20
 )
 
-// flight is a write between its client and the copy.
-type flight struct {
+// forwardedWrite is a write between its client and the copy.
+type forwardedWrite struct {
 	*write
 	f     *follower
 	by    senderKey
@@ -48,7 +48,7 @@ type senderKey struct {
 type sender struct {
 	senderKey
 	link  *link
-	queue []*flight // the link's lock guards it
+	queue []*forwardedWrite // the link's lock guards it
 	wake  chan struct{}
 	conn  *source.Conn
 }
@@ -71,7 +71,7 @@ func (l *link) forward(w *write) bool {
 
 // enqueue hands a write to the sender of its producer (rule M12). f may be nil. The lock is held.
 func (l *link) enqueue(f *follower, w *write) error {
-	if f == nil || f.lane == nil || !f.inStep(time.Now()) {
+	if f == nil || f.fetcher == nil || !f.inStep(time.Now()) {
 		return repeat("the copy of %s is not in step with its source", w.mp.Name())
 	}
 	key := senderKey{f.leader.Addr, uint64(f.mp.Group) % sendersPerBroker}
@@ -92,8 +92,8 @@ func (l *link) enqueue(f *follower, w *write) error {
 	if w.batch.TimestampType() == record.LogAppendTime { // the source sets its own time
 		record.SetCreateTime(w.batch.Bytes(), w.batch.FirstTimestamp())
 	}
-	fl := &flight{write: w, f: f, by: key, began: time.Now(), before: f.next}
-	f.flights, s.queue = append(f.flights, fl), append(s.queue, fl)
+	fw := &forwardedWrite{write: w, f: f, by: key, began: time.Now(), before: f.next}
+	f.forwarded, s.queue = append(f.forwarded, fw), append(s.queue, fw)
 	select {
 	case s.wake <- struct{}{}:
 	default:
@@ -106,7 +106,7 @@ func (l *link) enqueue(f *follower, w *write) error {
 func (f *follower) checkOrder(w *write, by senderKey) error {
 	id := w.batch.ProducerID()
 	overtakes := w.p.Overtakes(w.batch) && w.batch.BaseSequence() > 0
-	for _, earlier := range f.flights {
+	for _, earlier := range f.forwarded {
 		if id < 0 || earlier.batch.ProducerID() != id {
 			continue
 		}
@@ -137,7 +137,7 @@ func (s *sender) run() {
 		select {
 		case <-s.wake:
 		case <-l.ctx.Done():
-		case <-time.After(laneLife):
+		case <-time.After(fetcherLife):
 			idle = true
 		}
 	}
@@ -148,7 +148,7 @@ func (s *sender) run() {
 
 // take removes the writes of the next request from the queue: the first one of each partition. If there are none and
 // mayEnd is set, the sender ends.
-func (s *sender) take(mayEnd bool) (some []*flight, ended bool) {
+func (s *sender) take(mayEnd bool) (some []*forwardedWrite, ended bool) {
 	s.link.mu.Lock()
 	defer s.link.mu.Unlock()
 	if len(s.queue) == 0 && mayEnd {
@@ -156,44 +156,44 @@ func (s *sender) take(mayEnd bool) (some []*flight, ended bool) {
 		return nil, true
 	}
 	size, has := 0, map[source.Key]bool{}
-	s.queue = slices.DeleteFunc(s.queue, func(fl *flight) bool {
-		if has[fl.f.key] || size >= forwardBytes {
+	s.queue = slices.DeleteFunc(s.queue, func(fw *forwardedWrite) bool {
+		if has[fw.f.key] || size >= forwardBytes {
 			return false
 		}
-		some, size, has[fl.f.key] = append(some, fl), size+fl.batch.Size(), true
+		some, size, has[fw.f.key] = append(some, fw), size+fw.batch.Size(), true
 		return true
 	})
 	return some, false
 }
 
-func (s *sender) send(some []*flight) {
+func (s *sender) send(some []*forwardedWrite) {
 	l := s.link
 	written, throttle := s.produce(some)
-	var stored, failed []*flight
+	var stored, failed []*forwardedWrite
 	var errs []error
 	l.mu.Lock()
-	for i, fl := range some {
+	for i, fw := range some {
 		if written[i].Err == nil {
-			fl.base, fl.stamp, fl.storedAt = written[i].Base, written[i].Time, time.Now()
-			fl.f.explain(fl.base)
-			stored = append(stored, fl)
+			fw.base, fw.stamp, fw.storedAt = written[i].Base, written[i].Time, time.Now()
+			fw.f.explain(fw.base)
+			stored = append(stored, fw)
 			continue
 		}
-		failed, errs = append(failed, fl), append(errs, l.forClient(written[i].Err))
-		s.queue = slices.DeleteFunc(s.queue, func(later *flight) bool { // it must not overtake the failed one
-			behind := later.f == fl.f && later.batch.ProducerID() == fl.batch.ProducerID()
+		failed, errs = append(failed, fw), append(errs, l.forClient(written[i].Err))
+		s.queue = slices.DeleteFunc(s.queue, func(later *forwardedWrite) bool { // it must not overtake the failed one
+			behind := later.f == fw.f && later.batch.ProducerID() == fw.batch.ProducerID()
 			if behind {
 				failed, errs = append(failed, later), append(errs, repeat("the source has not taken the batch before"))
 			}
 			return behind
 		})
 	}
-	for _, fl := range failed {
-		fl.f.land(fl)
+	for _, fw := range failed {
+		fw.f.finish(fw)
 	}
 	l.mu.Unlock()
-	for i, fl := range failed {
-		fl.fail(errs[i])
+	for i, fw := range failed {
+		fw.fail(errs[i])
 	}
 	if len(stored) > 0 {
 		l.tasks.Go(func() { l.awaitCopies(stored) }) // the sender is a task, so the link still waits
@@ -204,7 +204,7 @@ func (s *sender) send(some []*flight) {
 }
 
 // produce sends the writes whose clients still wait. Each write has its result.
-func (s *sender) produce(some []*flight) (all []source.Written, throttle time.Duration) {
+func (s *sender) produce(some []*forwardedWrite) (all []source.Written, throttle time.Duration) {
 	ctx := s.link.ctx
 	if s.conn != nil && s.conn.Worn() {
 		_ = s.conn.Close()
@@ -217,14 +217,14 @@ func (s *sender) produce(some []*flight) (all []source.Written, throttle time.Du
 	all = make([]source.Written, len(some))
 	var writes []source.Write
 	var at []int
-	for i, fl := range some {
+	for i, fw := range some {
 		switch {
 		case err != nil:
 			all[i].Err = repeat("the source does not answer: %v", err)
-		case time.Now().After(fl.until):
+		case time.Now().After(fw.until):
 			all[i].Err = repeat("the source is too slow")
 		default:
-			writes, at = append(writes, source.Write{Key: fl.f.key, Batch: fl.batch.Bytes()}), append(at, i)
+			writes, at = append(writes, source.Write{Key: fw.f.key, Batch: fw.batch.Bytes()}), append(at, i)
 		}
 	}
 	if len(writes) == 0 {
@@ -264,17 +264,17 @@ func (l *link) forClient(err error) error {
 }
 
 // awaitCopies answers writes that the source has stored, each when the copy has it (rule M10).
-func (l *link) awaitCopies(stored []*flight) {
+func (l *link) awaitCopies(stored []*forwardedWrite) {
 	over := time.NewTimer(holdFor)
 	defer over.Stop()
 	for late := false; ; {
 		progress := l.progress.Wait()
 		var answers []func()
 		l.mu.Lock()
-		stored = slices.DeleteFunc(stored, func(fl *flight) bool {
-			answer := fl.outcome(late)
+		stored = slices.DeleteFunc(stored, func(fw *forwardedWrite) bool {
+			answer := fw.outcome(late)
 			if answer != nil {
-				fl.f.land(fl)
+				fw.f.finish(fw)
 				answers = append(answers, answer)
 			}
 			return answer != nil
@@ -298,31 +298,31 @@ func (l *link) awaitCopies(stored []*flight) {
 }
 
 // outcome returns the function that answers a stored write; nil if the write must wait. The lock is held.
-func (fl *flight) outcome(late bool) func() {
-	f := fl.f
+func (fw *forwardedWrite) outcome(late bool) func() {
+	f := fw.f
 	// The copy may have had these offsets before: the batch is a repeated one, or the logs have diverged.
-	same := fl.base >= fl.before || !f.heardAt.Before(fl.storedAt)
-	switch end := fl.base + int64(fl.batch.NumRecords()); {
-	case fl.base >= 0 && same && f.p.Copied(f.mp.FirstTerm) >= end:
+	same := fw.base >= fw.before || !f.heardAt.Before(fw.storedAt)
+	switch end := fw.base + int64(fw.batch.NumRecords()); {
+	case fw.base >= 0 && same && f.p.Copied(f.mp.FirstTerm) >= end:
 		return func() {
-			fl.done(partition.AppendResult{
-				BaseOffset: fl.base, LogAppendTimeMs: fl.stamp, LogStartOffset: f.p.LogStartOffset(),
+			fw.done(partition.AppendResult{
+				BaseOffset: fw.base, LogAppendTimeMs: fw.stamp, LogStartOffset: f.p.LogStartOffset(),
 			})
 		}
 	case f.gone || f.p.MirrorEnded():
-		return func() { fl.fail(partition.ErrLeadershipLost) }
+		return func() { fw.fail(partition.ErrLeadershipLost) }
 	case late:
-		return func() { fl.fail(partition.ErrTimeout) }
+		return func() { fw.fail(partition.ErrTimeout) }
 	}
 	return nil
 }
 
 // direct finds out whether clients still write to the source themselves.
 type direct struct {
-	// flights are the forwarded writes without an answer.
-	flights []*flight
-	// unclear has batches of the source that may be those of flights whose offsets are unknown yet.
-	unclear []sighting
+	// forwarded are the writes that have no answer yet.
+	forwarded []*forwardedWrite
+	// unclear has batches of the source that may be those of forwarded writes whose offsets are unknown yet.
+	unclear []seenBatch
 	// writtenAt is the time of the last direct write, or of the first answer. writer is its producer id.
 	writtenAt time.Time
 	writer    int64
@@ -330,7 +330,7 @@ type direct struct {
 	sawTransactions bool
 }
 
-type sighting struct {
+type seenBatch struct {
 	base, producer int64
 	at             time.Time
 }
@@ -338,25 +338,25 @@ type sighting struct {
 // noteWrites looks for direct writes in an answer. The follower still has the marks of the answer before.
 func (f *follower) noteWrites(a *source.Answer, at time.Time) {
 	now := time.Now()
-	forwards := f.link.mirror.Forward || len(f.flights) > 0
+	forwards := f.link.mirror.Forward || len(f.forwarded) > 0
 	if f.heardAt.IsZero() || a.High > f.end && !(forwards && f.inStep(at)) {
 		f.writtenAt = now
 	}
 	for h := range wholeBatches(a.Batches) {
 		f.sawTransactions = f.sawTransactions || h.IsTransactional()
-		stored := func(fl *flight) bool { return !fl.storedAt.IsZero() && fl.base == h.BaseOffset() }
-		if f.inStep(at) && !slices.ContainsFunc(f.flights, stored) {
-			f.unclear = append(f.unclear, sighting{h.BaseOffset(), h.ProducerID(), now})
+		stored := func(fw *forwardedWrite) bool { return !fw.storedAt.IsZero() && fw.base == h.BaseOffset() }
+		if f.inStep(at) && !slices.ContainsFunc(f.forwarded, stored) {
+			f.unclear = append(f.unclear, seenBatch{h.BaseOffset(), h.ProducerID(), now})
 		}
 	}
 	f.explain(-1)
 }
 
-// explain notes the offset of a forwarded batch. The sightings before all other flights were direct writes.
+// explain notes the offset of a forwarded batch. The batches before all other forwarded ones were direct writes.
 func (d *direct) explain(base int64) {
-	open := slices.IndexFunc(d.flights, func(fl *flight) bool { return fl.storedAt.IsZero() })
-	d.unclear = slices.DeleteFunc(d.unclear, func(s sighting) bool {
-		if s.base != base && (open < 0 || s.at.Before(d.flights[open].began)) {
+	open := slices.IndexFunc(d.forwarded, func(fw *forwardedWrite) bool { return fw.storedAt.IsZero() })
+	d.unclear = slices.DeleteFunc(d.unclear, func(s seenBatch) bool {
+		if s.base != base && (open < 0 || s.at.Before(d.forwarded[open].began)) {
 			d.writtenAt, d.writer = latest(d.writtenAt, s.at), s.producer
 			return true
 		}
@@ -364,9 +364,9 @@ func (d *direct) explain(base int64) {
 	})
 }
 
-// land ends a flight.
-func (f *follower) land(fl *flight) {
-	f.flights = slices.DeleteFunc(f.flights, func(other *flight) bool { return other == fl })
+// finish ends a forwarded write.
+func (f *follower) finish(fw *forwardedWrite) {
+	f.forwarded = slices.DeleteFunc(f.forwarded, func(other *forwardedWrite) bool { return other == fw })
 	f.explain(-1)
 }
 

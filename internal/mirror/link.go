@@ -36,7 +36,7 @@ type link struct {
 	inFlight *inFlight
 	yield    *transfer.Yield
 	groups   *groups
-	steward  *steward
+	manager  *manager
 	// ctx ends when the mirror is deleted or gets other addresses, and when the node stops.
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -49,7 +49,7 @@ type link struct {
 	mu        sync.Mutex
 	mirror    *metadata.Mirror
 	followers map[ident.GroupID]*follower
-	lanes     map[laneKey]*lane
+	fetchers  map[fetcherKey]*fetcher
 	senders   map[senderKey]*sender
 	// stopping has the topics whose stop is on its way to the metadata.
 	stopping map[string]bool
@@ -77,18 +77,18 @@ func newLink(ctx context.Context, m *Mirrors, mirror *metadata.Mirror) (*link, e
 	l := &link{
 		name: mirror.Name, opt: &m.opt, log: m.opt.Log.With("mirror", mirror.Name), src: src, inFlight: &m.inFlight,
 		yield: m.opt.Yield(), stale: make(chan struct{}, 1), mirror: mirror, followers: map[ident.GroupID]*follower{},
-		lanes: map[laneKey]*lane{}, senders: map[senderKey]*sender{}, stopping: map[string]bool{},
+		fetchers: map[fetcherKey]*fetcher{}, senders: map[senderKey]*sender{}, stopping: map[string]bool{},
 		cutOff: map[ident.NodeID]time.Time{},
 	}
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	l.groups = newGroups(l, m.operator)
-	l.steward = &steward{link: l, operator: m.operator}
+	l.manager = &manager{link: l, operator: m.operator}
 	return l, nil
 }
 
 // run works until the link is cancelled.
 func (l *link) run() {
-	task.Run(l.ctx, l.followLayout, l.watchReach, l.groups.run, l.steward.run)
+	task.Run(l.ctx, l.followLayout, l.watchReach, l.groups.run, l.manager.run)
 	l.mu.Lock() // a start that has seen the living context is over after this
 	clear(l.followers)
 	l.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"chronik/internal/task"
 )
 
-// This file has the steward's part of the switch. doc.go has the order of its steps.
+// This file has the manager's part of the switch. doc.go has the order of its steps.
 
 const (
 	// quietFor is how long the source must have had no direct write before a topic switches.
@@ -24,8 +24,8 @@ const (
 	recordEvery = 5 * time.Second
 )
 
-// poll calls step while this node is the steward: often if step reports work, and after changes of the metadata.
-func (s *steward) poll(ctx context.Context, step func() (busy bool)) {
+// poll calls step while this node is the manager: often if step reports work, and after changes of the metadata.
+func (s *manager) poll(ctx context.Context, step func() (busy bool)) {
 	for {
 		changed := s.link.opt.Metadata.Changed()
 		pause := passEvery
@@ -43,7 +43,7 @@ func (s *steward) poll(ctx context.Context, step func() (busy bool)) {
 }
 
 // watchPromotions lets topics switch when they are ready.
-func (s *steward) watchPromotions(ctx context.Context) {
+func (s *manager) watchPromotions(ctx context.Context) {
 	s.poll(ctx, func() bool {
 		names := s.topics(func(c *metadata.Copy) bool { return c.State == metadata.Promoting })
 		if len(names) > 0 {
@@ -54,7 +54,7 @@ func (s *steward) watchPromotions(ctx context.Context) {
 }
 
 // watchCopies records the progress of the partitions. It never asks the source, so a failover does not wait for it.
-func (s *steward) watchCopies(ctx context.Context) {
+func (s *manager) watchCopies(ctx context.Context) {
 	var looked time.Time
 	s.poll(ctx, func() bool {
 		busy := len(s.topics(ending)) > 0
@@ -72,12 +72,12 @@ func ending(c *metadata.Copy) bool {
 }
 
 // dueToRecord reports whether the metadata should learn that a topic is in step.
-func (s *steward) dueToRecord() bool {
+func (s *manager) dueToRecord() bool {
 	return slices.ContainsFunc(s.link.opt.Metadata.Image().Copies(s.link.name), s.staleInStep)
 }
 
 // staleInStep reports whether a new leader would need a newer InStepAt: for its rate, and for rule M6.
-func (s *steward) staleInStep(t *metadata.Topic) bool {
+func (s *manager) staleInStep(t *metadata.Topic) bool {
 	if !copies(t.Copy) {
 		return false
 	}
@@ -87,7 +87,7 @@ func (s *steward) staleInStep(t *metadata.Topic) bool {
 }
 
 // commit changes those of the named topics that still are as in img. The reports about the others are too old.
-func (s *steward) commit(
+func (s *manager) commit(
 	ctx context.Context, img *metadata.Image, names []string, edit func(*metadata.Topic, *metadata.CopyChange) bool,
 ) {
 	l := s.link
@@ -101,7 +101,7 @@ func (s *steward) commit(
 }
 
 // decide commits Switching for the topics that are ready, and Following for those whose time is over.
-func (s *steward) decide(ctx context.Context, names []string) {
+func (s *manager) decide(ctx context.Context, names []string) {
 	img, now := s.link.opt.Metadata.Image(), s.link.opt.Wall()
 	all := s.operator.gather(ctx, s.link.name, false)
 	ready := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
@@ -124,7 +124,7 @@ func (s *steward) decide(ctx context.Context, names []string) {
 }
 
 // record commits which topics have switched, and which are in step.
-func (s *steward) record(ctx context.Context) {
+func (s *manager) record(ctx context.Context) {
 	img, now := s.link.opt.Metadata.Image(), s.link.opt.Wall()
 	all := s.operator.gather(ctx, s.link.name, false)
 	names := s.topics(func(c *metadata.Copy) bool { return ending(c) || copies(c) })
@@ -138,7 +138,7 @@ func (s *steward) record(ctx context.Context) {
 
 // lastLook takes the source's last changes of topics that are ready to switch. It returns the settings of those that
 // may switch now, and the reasons of the others.
-func (s *steward) lastLook(
+func (s *manager) lastLook(
 	ctx context.Context, ready []string,
 ) (configs map[string]map[string]string, hindrance map[string][]string) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)

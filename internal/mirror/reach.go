@@ -99,9 +99,9 @@ func (l *link) unreached() map[string][]ident.GroupID {
 	all := map[string][]ident.GroupID{}
 	for group, f := range l.followers {
 		switch {
-		case f.lane != nil && f.lane.failure.lasts(cutOffAfter):
-			all[f.lane.addr] = append(all[f.lane.addr], group)
-		case f.lane == nil && f.active() && l.layout.lasts(cutOffAfter):
+		case f.fetcher != nil && f.fetcher.failure.lasts(cutOffAfter):
+			all[f.fetcher.addr] = append(all[f.fetcher.addr], group)
+		case f.fetcher == nil && f.active() && l.layout.lasts(cutOffAfter):
 			all[""] = append(all[""], group)
 		}
 	}

@@ -25,7 +25,7 @@ const methodReport transport.Method[reportRequest, report] = "mirror.report"
 
 type reportRequest struct {
 	Mirror string `json:"mirror"`
-	// Whole asks for the consumer groups and the steward's part, too.
+	// Whole asks for the consumer groups and the manager's part, too.
 	Whole bool `json:"whole,omitempty"`
 }
 
@@ -36,7 +36,7 @@ const reportTimeout = 2 * time.Second
 type report struct {
 	Partitions     []partitionReport   `json:"partitions,omitempty"`
 	Groups         []admin.MirrorGroup `json:"groups,omitempty"`
-	Steward        *stewardReport      `json:"steward,omitempty"`
+	Manager        *managerReport      `json:"manager,omitempty"`
 	Problems       []string            `json:"problems,omitempty"`
 	BytesPerSecond float64             `json:"bytes_per_second"`
 }
@@ -68,7 +68,7 @@ func (o *operator) ownReport(req reportRequest) (r report) {
 		if r.Groups, err = l.groups.report(img); err != nil {
 			r.Problems = append(r.Problems, "consumer groups do not follow: "+err.Error())
 		}
-		r.Steward = l.steward.report(img)
+		r.Manager = l.manager.report(img)
 	}
 	return r
 }
@@ -91,9 +91,9 @@ func (f *follower) describe(now time.Time) admin.MirrorPartition {
 	}
 	switch {
 	case !f.active():
-	case f.lane != nil && f.lane.failure.err != nil:
-		p.Problem = f.lane.failure.err.Error()
-	case f.lane == nil && f.link.layout.err != nil:
+	case f.fetcher != nil && f.fetcher.failure.err != nil:
+		p.Problem = f.fetcher.failure.err.Error()
+	case f.fetcher == nil && f.link.layout.err != nil:
 		p.Problem = f.link.layout.err.Error()
 	default:
 		p.Problem = f.trouble.Text
@@ -188,24 +188,24 @@ func (o *operator) Status(ctx context.Context, name string, topics []string, det
 		IncludeGroups: orEmpty(m.Groups), Resolve: m.Resolve, MaxRate: m.MaxRate, Forward: m.Forward,
 		GroupWaitSeconds: float64(m.GroupWaitMs) / 1000, Topics: []admin.MirrorTopic{}, Groups: []admin.MirrorGroup{},
 	}
-	steward := &stewardReport{}
+	manager := &managerReport{}
 	for _, r := range all.all {
 		status.BytesPerSecond += r.BytesPerSecond
 		status.Groups, status.Problems = append(status.Groups, r.Groups...), append(status.Problems, r.Problems...)
-		steward = cmp.Or(r.Steward, steward)
+		manager = cmp.Or(r.Manager, manager)
 	}
-	status.Software = steward.Software
-	status.Skipped = slices.DeleteFunc(steward.Skipped, func(s admin.SkippedTopic) bool {
+	status.Software = manager.Software
+	status.Skipped = slices.DeleteFunc(manager.Skipped, func(s admin.SkippedTopic) bool {
 		t := img.Topic(s.Topic)
 		return t != nil && t.Copy != nil && t.Copy.Mirror == name
 	})
-	if steward.Problem != "" {
-		status.Problems = append(status.Problems, steward.Problem)
+	if manager.Problem != "" {
+		status.Problems = append(status.Problems, manager.Problem)
 	}
 	status.Problems = slices.Compact(slices.Sorted(slices.Values(status.Problems)))
 	slices.SortFunc(status.Groups, func(a, b admin.MirrorGroup) int { return strings.Compare(a.Group, b.Group) })
 	for _, t := range chosen {
-		row := describeTopic(t, all.partitions(t), steward)
+		row := describeTopic(t, all.partitions(t), manager)
 		if !details {
 			row.Details = nil
 		}
@@ -238,21 +238,21 @@ func (o *operator) find(name string, topics []string) (*metadata.Mirror, []*meta
 	return m, chosen, nil
 }
 
-func describeTopic(t *metadata.Topic, parts []admin.MirrorPartition, steward *stewardReport) admin.MirrorTopic {
+func describeTopic(t *metadata.Topic, parts []admin.MirrorPartition, manager *managerReport) admin.MirrorTopic {
 	c := t.Copy
 	row := admin.MirrorTopic{
 		Topic: t.Name, Partitions: len(parts), Reason: c.Stopped.Reason, Problem: c.Stopped.Text, Percent: 100,
 		Failure: c.Promotion.Failure, Switched: len(c.Ends) > 0, Details: parts,
 		Closing: c.State == metadata.Promoted && c.Promotion.CloseSource,
 	}
-	if text := steward.Closing[t.Name]; text != "" {
+	if text := manager.Closing[t.Name]; text != "" {
 		row.Problem = "the source still takes writes: " + text
 	}
 	var all int64
 	inStep := true
 	for i := range parts {
 		p := &parts[i]
-		if ends := steward.SourceEnds[t.Name]; i < len(ends) {
+		if ends := manager.SourceEnds[t.Name]; i < len(ends) {
 			p.SourceEnd = ends[i]
 			row.LateRecords += ends[i] - p.End
 		}
@@ -311,7 +311,7 @@ func (m *Mirrors) Waiting(group ident.GroupID) string {
 	return ""
 }
 
-// Collect writes the metrics of the partitions that this node leads, and those of the steward.
+// Collect writes the metrics of the partitions that this node leads, and those of the manager.
 func (m *Mirrors) Collect(ch chan<- prometheus.Metric) {
 	img := m.opt.Metadata.Image()
 	for _, l := range m.allLinks() {
@@ -337,11 +337,11 @@ func (m *Mirrors) Collect(ch chan<- prometheus.Metric) {
 		}
 		metric.Counter(ch, "chronik_mirror_late_records_total{mirror}",
 			"Offsets that the source got after the switch. Only the node that leads the metadata counts them.",
-			lateRecords(img, l.steward.report(img)), l.name)
+			lateRecords(img, l.manager.report(img)), l.name)
 	}
 }
 
-func lateRecords(img *metadata.Image, r *stewardReport) (n int64) {
+func lateRecords(img *metadata.Image, r *managerReport) (n int64) {
 	if r == nil {
 		return 0
 	}

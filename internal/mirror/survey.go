@@ -308,7 +308,7 @@ func (m *Mirrors) Claims(ctx context.Context, topics []string) (claimed []string
 		claimed = slices.AppendSeq(claimed, maps.Keys(layout.Topics))
 		s := &survey{opt: &m.opt, src: l.src, mirror: mirror, img: img}
 		if s.look(ctx, layout) == nil {
-			_, _ = s.submit(ctx) // the steward repeats it
+			_, _ = s.submit(ctx) // the manager repeats it
 		}
 	}
 	return claimed

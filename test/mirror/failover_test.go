@@ -78,7 +78,7 @@ func TestFailoverOfAHalfSwitchedTopic(t *testing.T) {
 	})
 }
 
-// The source goes away during the steward's last look at it.
+// The source goes away during the manager's last look at it.
 func TestFailoverDoesNotWaitForAPromotion(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		time.Sleep(12 * time.Second)

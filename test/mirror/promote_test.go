@@ -166,7 +166,7 @@ func TestClosingDelaysNoOtherSwitch(t *testing.T) {
 	})
 }
 
-// The source stores a record after the steward's last look, and the fetches are slow to bring it.
+// The source stores a record after the manager's last look, and the fetches are slow to bring it.
 func TestSwitchCopiesUpToTheEndOfTheSource(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.holdSwitch(0)
@@ -303,7 +303,7 @@ func TestSwitchSurvivesCrashes(t *testing.T) {
 	}
 	victims := map[string]func(x *takeover) []int{
 		"leader":  func(x *takeover) []int { return []int{x.leader("orders", 0)} },
-		"steward": func(x *takeover) []int { return []int{x.steward()} },
+		"manager": func(x *takeover) []int { return []int{x.manager()} },
 		"all":     func(x *takeover) []int { return x.Running() },
 	}
 	for _, step := range steps {
@@ -351,8 +351,8 @@ func (x *takeover) awaitRequest(key kmsg.Key) {
 	}
 }
 
-// steward returns the node that leads the metadata.
-func (x *takeover) steward() int {
+// manager returns the node that leads the metadata.
+func (x *takeover) manager() int {
 	x.t.Helper()
 	for _, id := range x.Running() {
 		if host, _ := x.Broker(id).Groups(); host.Replica(ident.MetaGroup).IsLeader() {

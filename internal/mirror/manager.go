@@ -15,16 +15,16 @@ import (
 	"chronik/internal/task"
 )
 
-// Intervals of the steward's questions to the source.
+// Intervals of the manager's questions to the source.
 const (
 	topicsEvery   = 30 * time.Second
 	settingsEvery = 5 * time.Minute
 	lateEvery     = 10 * time.Second
 )
 
-// steward does the work of a mirror that concerns the whole cluster, while this node leads the metadata. Its commands
-// name the state that they have seen, so a steward that has lost the leadership does no harm.
-type steward struct {
+// manager does the work of a mirror that concerns the whole cluster, while this node leads the metadata. Its commands
+// name the state that they have seen, so a manager that has lost the leadership does no harm.
+type manager struct {
 	link     *link
 	operator *operator
 
@@ -37,16 +37,16 @@ type steward struct {
 	closing map[string]error
 }
 
-func (s *steward) leads() bool {
+func (s *manager) leads() bool {
 	return s.link.opt.Leaders.Get(ident.MetaGroup).Node == s.link.opt.Node
 }
 
 // run has a goroutine for each kind of work, so that a slow answer of the source delays no other kind.
-func (s *steward) run(ctx context.Context) {
+func (s *manager) run(ctx context.Context) {
 	task.Run(ctx, s.watchSource, s.watchPromotions, s.watchCopies, s.watchClosing)
 }
 
-func (s *steward) watchSource(ctx context.Context) {
+func (s *manager) watchSource(ctx context.Context) {
 	var topics, settings, late time.Time // of the last questions
 	var seen *metadata.Mirror
 	due := func(last *time.Time, every time.Duration) bool {
@@ -77,7 +77,7 @@ func (s *steward) watchSource(ctx context.Context) {
 }
 
 // followTopics creates the topics and partitions that are new in the source. With names, it looks only at these.
-func (s *steward) followTopics(ctx context.Context, names []string) error {
+func (s *manager) followTopics(ctx context.Context, names []string) error {
 	ctx, cancel := context.WithTimeout(ctx, 4*askTimeout)
 	defer cancel()
 	l := s.link
@@ -103,7 +103,7 @@ func (s *steward) followTopics(ctx context.Context, names []string) error {
 }
 
 // topics returns the names of the mirror's topics whose Copy meets a condition.
-func (s *steward) topics(cond func(*metadata.Copy) bool) (names []string) {
+func (s *manager) topics(cond func(*metadata.Copy) bool) (names []string) {
 	for _, t := range s.link.opt.Metadata.Image().Copies(s.link.name) {
 		if cond(t.Copy) {
 			names = append(names, t.Name)
@@ -112,7 +112,7 @@ func (s *steward) topics(cond func(*metadata.Copy) bool) (names []string) {
 	return names
 }
 
-func (s *steward) followSettings(ctx context.Context) error {
+func (s *manager) followSettings(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	names := s.topics(copies)
@@ -129,7 +129,7 @@ func (s *steward) followSettings(ctx context.Context) error {
 
 // readSettings returns the settings that the copies should have, and the source's layout. Topics that the source has
 // deleted or replaced have no settings.
-func (s *steward) readSettings(
+func (s *manager) readSettings(
 	ctx context.Context, names []string,
 ) (configs map[string]map[string]string, layout source.Layout, err error) {
 	if len(names) == 0 {
@@ -154,7 +154,7 @@ func (s *steward) readSettings(
 }
 
 // watchLate asks for the source's ends of the topics that have switched (rule M22).
-func (s *steward) watchLate(ctx context.Context) {
+func (s *manager) watchLate(ctx context.Context) {
 	var asks []source.Ask
 	for _, t := range s.link.opt.Metadata.Image().Copies(s.link.name) {
 		for i := range t.Copy.Ends {
@@ -179,8 +179,8 @@ func (s *steward) watchLate(ctx context.Context) {
 	s.sourceEnds = known
 }
 
-// stewardReport is the part of a report that only the steward has.
-type stewardReport struct {
+// managerReport is the part of a report that only the manager has.
+type managerReport struct {
 	Software string               `json:"software,omitempty"`
 	Problem  string               `json:"problem,omitempty"`
 	Skipped  []admin.SkippedTopic `json:"skipped,omitempty"`
@@ -189,14 +189,14 @@ type stewardReport struct {
 	Closing    map[string]string  `json:"closing,omitempty"`
 }
 
-// report returns nil unless this node is the steward.
-func (s *steward) report(img *metadata.Image) *stewardReport {
+// report returns nil unless this node is the manager.
+func (s *manager) report(img *metadata.Image) *managerReport {
 	if !s.leads() {
 		return nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := &stewardReport{
+	r := &managerReport{
 		Software: s.link.src.Software(), SourceEnds: map[string][]int64{}, Closing: map[string]string{},
 		Skipped: slices.Clone(s.skipped),
 	}
@@ -219,7 +219,7 @@ func (s *steward) report(img *metadata.Image) *stewardReport {
 }
 
 // watchClosing closes promoted topics in the source, if the operator has asked for it.
-func (s *steward) watchClosing(ctx context.Context) {
+func (s *manager) watchClosing(ctx context.Context) {
 	var tried []string
 	var triedAt time.Time
 	s.poll(ctx, func() bool {
@@ -235,7 +235,7 @@ func (s *steward) watchClosing(ctx context.Context) {
 }
 
 // closeSources makes the source refuse writes to topics.
-func (s *steward) closeSources(ctx context.Context, names []string) {
+func (s *manager) closeSources(ctx context.Context, names []string) {
 	asking, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	errs := map[string]error{}

@@ -56,15 +56,15 @@ func (n *inFlight) room(ctx context.Context, limit int64) bool {
 	}
 }
 
-// laneKey names a lane. Partitions that catch up have lanes of their own, so they do not delay those in step.
-type laneKey struct {
+// fetcherKey names a fetcher. Partitions that catch up have fetchers of their own, so they do not delay those in step.
+type fetcherKey struct {
 	addr   string
 	behind bool
 }
 
-// lane fetches partitions from one broker of the source.
-type lane struct {
-	laneKey
+// fetcher fetches partitions from one broker of the source.
+type fetcher struct {
+	fetcherKey
 	link *link
 	wake chan struct{}
 
@@ -73,32 +73,32 @@ type lane struct {
 	failure   failure
 	idle      bool // it waits for wake
 
-	// Only the lane's goroutine uses these.
+	// Only the fetcher's goroutine uses these.
 	conn    *source.Conn
 	session source.Session
 	round   round
 }
 
-// laneFor returns a lane, and starts it if it is new. The lock is held.
-func (l *link) laneFor(key laneKey) *lane {
-	ln := l.lanes[key]
+// fetcherFor returns a fetcher, and starts it if it is new. The lock is held.
+func (l *link) fetcherFor(key fetcherKey) *fetcher {
+	ln := l.fetchers[key]
 	if ln == nil {
-		ln = &lane{laneKey: key, link: l, wake: make(chan struct{}, 1)}
-		l.lanes[key] = ln
+		ln = &fetcher{fetcherKey: key, link: l, wake: make(chan struct{}, 1)}
+		l.fetchers[key] = ln
 		l.start(ln.run)
 	}
 	return ln
 }
 
-// nudge ends the wait of an idle lane. The lock is held.
-func (ln *lane) nudge() {
+// nudge ends the wait of an idle fetcher. The lock is held.
+func (ln *fetcher) nudge() {
 	if ln != nil && ln.idle {
 		ln.idle = false
 		ln.wake <- struct{}{}
 	}
 }
 
-func (ln *lane) remove(f *follower) {
+func (ln *fetcher) remove(f *follower) {
 	ln.followers = slices.DeleteFunc(ln.followers, func(other *follower) bool { return other == f })
 }
 
@@ -118,7 +118,7 @@ func (j *jobs) add(f *follower) {
 	j.of, j.asks = append(j.of, job{f, f.turn}), append(j.asks, f.ask())
 }
 
-// round has the requests that a lane sends next, in this order.
+// round has the requests that a fetcher sends next, in this order.
 type round struct {
 	compare, bounds, probe, fetch jobs
 	wait                          time.Duration // of the fetch
@@ -137,8 +137,8 @@ func (r *round) empty() bool {
 	return len(r.compare.of)+len(r.bounds.of)+len(r.probe.of)+len(r.fetch.of) == 0
 }
 
-// run works until the lane has had no followers for a while.
-func (ln *lane) run() {
+// run works until the fetcher has had no followers for a while.
+func (ln *fetcher) run() {
 	l := ln.link
 	defer ln.disconnect()
 	for l.ctx.Err() == nil && ln.plan() {
@@ -157,18 +157,18 @@ func (ln *lane) run() {
 	}
 }
 
-func (ln *lane) disconnect() {
+func (ln *fetcher) disconnect() {
 	if ln.conn != nil {
 		_ = ln.conn.Close() // nothing is on its way
 	}
 	ln.conn = nil
 }
 
-// laneLife is how long a lane without followers keeps its connection.
-const laneLife = 30 * time.Second
+// fetcherLife is how long a fetcher without followers keeps its connection.
+const fetcherLife = 30 * time.Second
 
-// plan collects the next round. If there is nothing to ask, it waits a while. It returns false if the lane has ended.
-func (ln *lane) plan() bool {
+// plan collects the next round. If there is nothing to ask, it waits a while. It returns false at the end.
+func (ln *fetcher) plan() bool {
 	l := ln.link
 	l.mu.Lock()
 	ln.round.reset()
@@ -178,7 +178,7 @@ func (ln *lane) plan() bool {
 	}
 	wait, empty := layoutSoon, len(ln.followers) == 0
 	if empty {
-		wait, ln.failure = laneLife, failure{}
+		wait, ln.failure = fetcherLife, failure{}
 	}
 	if left := l.resumeAt.Sub(now); left > 0 && ln.behind && !empty {
 		wait = min(wait, left)
@@ -203,14 +203,14 @@ func (ln *lane) plan() bool {
 	}
 	ln.idle = false
 	if empty && len(ln.followers) == 0 {
-		delete(l.lanes, ln.laneKey)
+		delete(l.fetchers, ln.fetcherKey)
 		return false
 	}
 	return true
 }
 
 // ask sends the requests of the round.
-func (ln *lane) ask(ctx context.Context) (err error) {
+func (ln *fetcher) ask(ctx context.Context) (err error) {
 	if ln.conn != nil && ln.conn.Worn() {
 		ln.disconnect()
 	}
@@ -228,7 +228,7 @@ func (ln *lane) ask(ctx context.Context) (err error) {
 }
 
 // each calls f under the lock for the jobs whose answers still count.
-func (ln *lane) each(j *jobs, f func(i int, of *follower)) {
+func (ln *fetcher) each(j *jobs, f func(i int, of *follower)) {
 	ln.link.mu.Lock()
 	defer ln.link.mu.Unlock()
 	for i, job := range j.of {
@@ -239,7 +239,7 @@ func (ln *lane) each(j *jobs, f func(i int, of *follower)) {
 }
 
 // compare asks where the last epoch of each copy ends in the source (rule M4).
-func (ln *lane) compare(ctx context.Context) error {
+func (ln *fetcher) compare(ctx context.Context) error {
 	j := &ln.round.compare
 	if len(j.of) == 0 {
 		return nil
@@ -261,7 +261,7 @@ func (ln *lane) compare(ctx context.Context) error {
 }
 
 // bounds asks for both ends of the source's logs.
-func (ln *lane) bounds(ctx context.Context) error {
+func (ln *fetcher) bounds(ctx context.Context) error {
 	j, asked := &ln.round.bounds, time.Now()
 	if len(j.of) == 0 {
 		return nil
@@ -279,7 +279,7 @@ func (ln *lane) bounds(ctx context.Context) error {
 }
 
 // probe fetches single partitions that lack records and get none (rule M7).
-func (ln *lane) probe(ctx context.Context) error {
+func (ln *fetcher) probe(ctx context.Context) error {
 	j := &ln.round.probe
 	for i, job := range j.of {
 		got, err := source.FetchOne(ctx, ln.conn, j.asks[i], source.Limits{Bytes: 1, PartitionBytes: 1})
@@ -295,7 +295,7 @@ func (ln *lane) probe(ctx context.Context) error {
 	return nil
 }
 
-func (ln *lane) fetch(ctx context.Context) error {
+func (ln *fetcher) fetch(ctx context.Context) error {
 	l, j := ln.link, &ln.round.fetch
 	limit := int64(maxInFlight)
 	if ln.behind {
@@ -325,7 +325,7 @@ func (ln *lane) fetch(ctx context.Context) error {
 }
 
 // take hands the answers of a fetch to their followers. rate is that of first copies; 0: no limit.
-func (ln *lane) take(got *source.Fetched, h heard, rate int64) {
+func (ln *fetcher) take(got *source.Fetched, h heard, rate int64) {
 	l := ln.link
 	var all []proposal
 	h.full = l.opt.DiskFull()

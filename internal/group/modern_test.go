@@ -326,7 +326,7 @@ func TestShareGroupHasItsIDForItself(t *testing.T) {
 				kerr.InconsistentGroupProtocol)
 			s.wantCode(commitCode(s.commit("", -1, 0)), kerr.GroupIDNotFound)
 			sharer.Op = members.Leave
-			sharer.try()
+			sharer.send().get()
 		}
 		s.c.Delete(context.Background(), "g", func(int16) {})
 		s.expect("none")

@@ -195,14 +195,14 @@ func TestWhichCommitsAreAccepted(t *testing.T) {
 
 func TestStaticMemberKeepsItsPartitions(t *testing.T) {
 	s := newStored(Consumer, topics{"t": 2})
-	join := func(id, replaces string) *kerr.Error {
-		return s.ask(Request{Op: Join, Member: id, Instance: "i", Topics: []string{"t"}, Replaces: replaces}).Err
+	join := func(id, replaces string) Answer {
+		return s.ask(Request{Op: Join, Member: id, Instance: "i", Topics: []string{"t"}, Replaces: replaces})
 	}
 	join("a", "")
 	s.join("z", "t")
 	s.settle()
 	epoch := s.Epoch
-	if err := join("b", ""); err != kerr.UnreleasedInstanceID {
+	if err := join("b", "").Err; err != kerr.UnreleasedInstanceID {
 		t.Fatalf("the instance is in use: %v", err)
 	}
 	s.ask(Request{Op: Pause, Member: "a"})

@@ -195,7 +195,8 @@ func (l *Lag) Collect(ch chan<- prometheus.Metric) {
 			return
 		}
 		metric.Gauge(ch, "chronik_group_consumer_lag_records{group,topic,partition}",
-			"Records that a consumer group can still read and has not committed yet, as its coordinator sees it. A "+
-				"node has at most 5000 of these series.", lag, o.Group, o.Topic, metric.Label(o.Partition))
+			"Records that a consumer group can still read and has not committed yet, or that a share group has not "+
+				"finished, as its coordinator sees it. A node has at most 5000 of these series.",
+			lag, o.Group, o.Topic, metric.Label(o.Partition))
 	}
 }

@@ -38,6 +38,11 @@
 // them. The next leader gives every member a full session timeout: members continue in their generation and notice only
 // NOT_COORDINATOR and another node. A classic rebalance that was in progress starts again, and a modern one goes on.
 //
+// # Share groups
+//
+// The shard also stores the progress of share groups (progress.go). The leaders of the partitions have the locks, and
+// send their changes as orders. Package sharing has the rules.
+//
 // # Transactions
 //
 // The offsets of a transaction are pending until its marker. They come with the transaction's ticket, and apply refuses

@@ -113,6 +113,7 @@ func (ss *shareSessions) open(conn context.Context, of shareMember, interrupt co
 // end ends a session whose turn the caller does not have.
 func (ss *shareSessions) end(s *shareSession) {
 	ss.mu.Lock()
+	ss.remove(s) // no further request finds it, and takes the turn for a long wait
 	s.interrupt()
 	ss.mu.Unlock()
 	s.turn <- struct{}{}
@@ -120,12 +121,17 @@ func (ss *shareSessions) end(s *shareSession) {
 	<-s.turn
 }
 
-// close ends a session and releases its records. The caller has its turn.
-func (ss *shareSessions) close(s *shareSession) {
-	ss.mu.Lock()
+// remove removes a session, unless a newer one has taken its place. ss.mu is held.
+func (ss *shareSessions) remove(s *shareSession) {
 	if ss.all[s.shareMember] == s {
 		delete(ss.all, s.shareMember)
 	}
+}
+
+// close ends a session and releases its records. The caller has its turn.
+func (ss *shareSessions) close(s *shareSession) {
+	ss.mu.Lock()
+	ss.remove(s)
 	ss.bytes -= s.bytes
 	s.bytes = 0
 	s.unwatch()

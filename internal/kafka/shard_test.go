@@ -86,7 +86,12 @@ func (s *shard) Propose(data []byte, _ raftgroup.ProposeOptions, w raftgroup.Wai
 }
 
 // ReadIndex implements shard.Replica.
-func (s *shard) ReadIndex(_ time.Time, done func(ident.Index, error)) { done(s.index, nil) }
+func (s *shard) ReadIndex(_ time.Time, done func(ident.Index, error)) {
+	s.mu.Lock()
+	index := s.index
+	s.mu.Unlock()
+	done(index, nil)
+}
 
 // Current implements group.Cluster.
 func (*fakeCluster) Current() bool { return true }

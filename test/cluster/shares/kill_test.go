@@ -227,6 +227,7 @@ func TestLongLeaderIsKilled(t *testing.T) {
 	q.await(records)
 	q.c.Eventually(time.Minute, "all records are finished", q.finished)
 
+	stop() // a member may still have records of the dead leader
 	repeated := q.repeated()
 	for node := 1; node <= 3; node++ {
 		if node != coordinator {
@@ -236,6 +237,7 @@ func TestLongLeaderIsKilled(t *testing.T) {
 	for node := 1; node <= 3; node++ {
 		q.c.Restart(node)
 	}
+	stop = q.start(3)
 	q.produce(6)
 	q.await(records + 6)
 	q.c.Eventually(time.Minute, "the last records are finished", q.finished)

@@ -63,13 +63,13 @@ func (p *Progress) Allows(o *Order) bool {
 type Code uint8
 
 const (
-	// Same: the progress has the order's number. The runs of Store are stored.
+	// Same means that the progress has the order's number. The runs of Store are stored.
 	Same Code = iota
-	// Other: the progress has another number, or there is none. The answer to Open and Restart has the progress.
+	// Other means that the progress has another number, or there is none. The answer to Open and Restart has it.
 	Other
-	// NoMember: the group does not exist, or the client is no member of it.
+	// NoMember means that the group does not exist, or the client is no member of it.
 	NoMember
-	// NoShareGroup: the group is of another kind.
+	// NoShareGroup means that the group is of another kind.
 	NoShareGroup
 )
 

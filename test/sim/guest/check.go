@@ -128,6 +128,7 @@ const imageEvery = 4
 // step checks every node after each step.
 func (c *checker) step() {
 	c.steps++
+	c.w.racks.step()
 	for _, n := range c.w.nodes {
 		r := n.current()
 		if r == nil {
@@ -309,6 +310,9 @@ func (c *checker) end() {
 		if got, ok := final[at]; at.offset >= l.deleted[at.partition] && (!ok || got != v) {
 			c.w.fail("what was read stays", "%v was read as %.40s, is %.40s", at, v, got)
 		}
+	}
+	if c.w.racks != nil {
+		c.w.racks.end()
 	}
 	if l.txns != nil {
 		l.txns.end()

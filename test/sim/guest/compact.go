@@ -204,7 +204,7 @@ func (c *compaction) read(ctx context.Context, pause time.Duration) map[string]i
 	ctx, cancel := context.WithTimeout(ctx, tombstonesStay*3/4) // the leaders' clocks may differ a little
 	defer cancel()
 	cl := c.w.client(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{keys: {0: kgo.NewOffset().AtStart()}}),
-		kgo.FetchMaxWait(time.Second), kgo.FetchMaxBytes(4<<10),
+		kgo.FetchMaxWait(time.Second), kgo.FetchMaxBytes(4<<10), c.w.racks.option(),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords()) // the last record may be a marker
 	defer cl.Close()
 	end, _, err := ends(ctx, cl)

@@ -47,6 +47,8 @@ type load struct {
 	acked map[place]string
 	// deleted is the offset up to which each partition's records were deleted.
 	deleted [partitions]int64
+	// ends are the offsets after the last acknowledged records.
+	ends [partitions]int64
 	// since counts acknowledgements of each producer since the mark.
 	since  map[string]int
 	groups *committer
@@ -137,6 +139,9 @@ func (l *load) start() {
 	go l.read()
 	l.groups = newCommitter(l.w)
 	go l.groups.run(l.ctx)
+	if l.w.racks != nil {
+		l.w.racks.start()
+	}
 	if l.txns != nil {
 		l.txns.start(l.ctx)
 	}
@@ -203,6 +208,7 @@ func (l *load) ack(producer string, at place, v string) {
 	l.mu.Lock()
 	was, twice := l.acked[at]
 	l.acked[at] = v
+	l.ends[at.partition] = max(l.ends[at.partition], at.offset+1)
 	l.since[producer]++
 	n := len(l.acked)
 	l.mu.Unlock()
@@ -286,6 +292,16 @@ func (l *load) deletedTo(p int32) int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.deleted[p]
+}
+
+// endOf returns the offset after a partition's last acknowledged record, 0 if all of them may be deleted.
+func (l *load) endOf(p int32) int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.ends[p] <= l.deleted[p] {
+		return 0
+	}
+	return l.ends[p]
 }
 
 // read reads the log as a consumer does, repeatedly from its beginning.

@@ -20,7 +20,9 @@ func main() {
 	flag.IntVar(&opt.steps, "steps", defaultSteps, "steps of virtual time before everything is mended")
 	flag.IntVar(&opt.nodes, "nodes", 0, "nodes; 0: as the seed says")
 	skip := flag.String("skip", "", "numbers of faults to leave out, with commas between")
+	always := flag.String("always", "", "optional parts that every seed has, with commas between: racks, outage")
 	flag.Parse()
+	opt.always = strings.Split(*always, ",")
 	opt.skip = map[int]bool{}
 	for _, s := range strings.Split(*skip, ",") {
 		if n, err := strconv.Atoi(s); err == nil {

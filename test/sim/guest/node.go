@@ -106,6 +106,7 @@ func newNode(w *world, id, of int) *node {
 			config.Peer{ID: ident.NodeID(i + 1), Addr: fmt.Sprintf("127.0.0.1:%d", 9101+i)})
 	}
 	cfg.Node.ID, cfg.Node.DataDir, cfg.Node.ScrubInterval = ident.NodeID(id), "data", 10*time.Second
+	cfg.Node.Rack = w.racks.ofNode(id)
 	cfg.Raft.Listen = cfg.Cluster.Peers[id-1].Addr
 	cfg.Kafka.Listen, cfg.Admin.Listen = kafkaAddr(id), fmt.Sprintf("127.0.0.1:%d", 9200+id)
 	cfg.Kafka.Advertised = cfg.Kafka.Listen

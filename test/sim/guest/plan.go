@@ -90,6 +90,7 @@ func (f *fault) inject() {
 	w, n := f.w, f.w.nodes[f.node-1]
 	w.say("fault "+f.String(), "fault", f.kind)
 	w.count("fault "+f.kind, 1)
+	w.racks.excuse()
 	defer func() { w.say("end of fault " + f.String()) }()
 	switch f.kind {
 	case "kill":

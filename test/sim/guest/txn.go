@@ -135,7 +135,7 @@ func (t *transactions) copy(ctx context.Context, rng *rand.Rand) error {
 		kgo.HeartbeatInterval(500*time.Millisecond),
 		kgo.Balancers(kgo.RangeBalancer()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		kgo.FetchMaxWait(time.Second))...)...)
+		kgo.FetchMaxWait(time.Second), t.w.racks.option())...)...)
 	if err != nil {
 		return err
 	}
@@ -194,7 +194,7 @@ func (t *transactions) read(ctx context.Context) {
 
 func (t *transactions) reader(opts ...kgo.Opt) *kgo.Client {
 	return t.w.client(append(opts, kgo.ConsumeTopics(copies), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(time.Second))...)
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(time.Second), t.w.racks.option())...)
 }
 
 // stable returns the ends of the partitions once no transaction is open there.

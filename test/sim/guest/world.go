@@ -5,6 +5,7 @@ import (
 	"hash/fnv"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 )
@@ -23,7 +24,9 @@ type options struct {
 	steps int
 	nodes int
 	skip  map[int]bool
-	log   *slog.Logger
+	// always names the optional parts that the run has, whatever its seed.
+	always []string
+	log    *slog.Logger
 }
 
 // world holds everything in a run.
@@ -40,6 +43,8 @@ type world struct {
 	access *access
 	// large describes the large batches; nil: the run has none.
 	large *large
+	// racks is the consumer with a rack; nil: the run has no racks.
+	racks *racks
 
 	mu        sync.Mutex
 	streams   map[string]*rand.Rand
@@ -83,7 +88,7 @@ func newWorld(opt options) *world {
 			n = 4
 		}
 	}
-	w.access, w.large = newAccess(w), newLarge(w)
+	w.access, w.large, w.racks = newAccess(w), newLarge(w), newRacks(w)
 	for i := range n {
 		w.nodes = append(w.nodes, newNode(w, i+1, n))
 	}
@@ -105,6 +110,11 @@ func (w *world) rand(purpose string) *rand.Rand {
 		w.streams[purpose] = r
 	}
 	return r
+}
+
+// has reports whether the run has an optional part, which one of so many seeds has. Call it once for each part.
+func (w *world) has(part string, every int) bool {
+	return w.rand(part).IntN(every) == 0 || slices.Contains(w.opt.always, part)
 }
 
 func (w *world) chances() chances {
@@ -164,6 +174,7 @@ func (w *world) run() {
 	w.mend()
 	w.load.mark()
 	if w.await("the mended cluster is well", convergence, w.well) {
+		w.racks.outage()
 		w.load.finish()
 	}
 	if !w.failed() {

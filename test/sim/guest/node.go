@@ -323,6 +323,16 @@ func (n *node) current() *run {
 	return n.run
 }
 
+// replicas returns the replicas of the running node.
+func (n *node) replicas() []*raftgroup.Replica {
+	if r := n.current(); r != nil {
+		if host, _ := r.groups(); host != nil {
+			return host.Replicas()
+		}
+	}
+	return nil
+}
+
 // readBack reads everything that the node has of the topic. Damage that no read finds is never repaired,
 // so the next fault may come only after this one is found and repaired.
 func (n *node) readBack() {

@@ -136,15 +136,7 @@ func (r *racks) step() {
 // leaderOf returns a node that leads a partition of the load, 0 if there is none.
 func (w *world) leaderOf(p int32) int {
 	for _, n := range w.nodes {
-		run := n.current()
-		if run == nil {
-			continue
-		}
-		host, _ := run.groups()
-		if host == nil {
-			continue
-		}
-		for _, r := range host.Replicas() {
+		for _, r := range n.replicas() {
 			if spec := r.Spec(); spec.Topic == topic && spec.Partition == p && r.IsLeader() {
 				return n.id
 			}

@@ -17,6 +17,7 @@ import (
 	"chronik/internal/delivery"
 	"chronik/internal/diskguard"
 	"chronik/internal/gossip"
+	"chronik/internal/group"
 	"chronik/internal/ident"
 	"chronik/internal/identity"
 	"chronik/internal/kafka"
@@ -164,6 +165,11 @@ func (b *Broker) Groups() (*raftgroup.Host, *raftlog.Log) {
 		s := b.session()
 		return s.host, s.rlog
 	}
+}
+
+// Coordinator returns the node's replica of a shard of the consumer groups, or nil. A simulation checks its state.
+func (b *Broker) Coordinator(g ident.GroupID) *group.Coordinator {
+	return b.session().registry.Coordinators.Get(g)
 }
 
 // session returns the running session, or the last one.

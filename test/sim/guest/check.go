@@ -129,6 +129,7 @@ const imageEvery = 4
 func (c *checker) step() {
 	c.steps++
 	c.w.racks.step()
+	c.w.load.consumers.step()
 	for _, n := range c.w.nodes {
 		r := n.current()
 		if r == nil {
@@ -310,6 +311,9 @@ func (c *checker) end() {
 		if got, ok := final[at]; at.offset >= l.deleted[at.partition] && (!ok || got != v) {
 			c.w.fail("what was read stays", "%v was read as %.40s, is %.40s", at, v, got)
 		}
+	}
+	if l.consumers != nil {
+		l.consumers.end()
 	}
 	if c.w.racks != nil {
 		c.w.racks.end()

@@ -11,13 +11,23 @@ import (
 
 // committer is a consumer group with one member after another, and a reader of its committed offsets.
 type committer struct {
-	w *world
+	w     *world
+	group string
 
 	mu        sync.Mutex
 	committed map[int32]int64 // acknowledged
 }
 
-func newCommitter(w *world) *committer { return &committer{w: w, committed: map[int32]int64{}} }
+func newCommitter(w *world, group string) *committer {
+	return &committer{w: w, group: group, committed: map[int32]int64{}}
+}
+
+// at returns the highest offset whose commit was acknowledged.
+func (c *committer) at(p int32) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.committed[p]
+}
 
 func (c *committer) run(ctx context.Context) {
 	go c.watch(ctx)
@@ -25,7 +35,7 @@ func (c *committer) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		life, cancel := context.WithTimeout(ctx, time.Duration(1000+rng.IntN(5000))*time.Millisecond)
 		cl := c.w.client(
-			kgo.ConsumerGroup(groupName), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit(),
+			kgo.ConsumerGroup(c.group), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit(),
 			kgo.SessionTimeout(6*time.Second),
 			kgo.HeartbeatInterval(500*time.Millisecond), kgo.FetchMaxWait(time.Second),
 			kgo.Balancers(kgo.RangeBalancer()),
@@ -39,6 +49,7 @@ func (c *committer) run(ctx context.Context) {
 
 func (c *committer) consume(ctx context.Context, cl *kgo.Client) {
 	for ctx.Err() == nil {
+		cl.AllowRebalance()
 		fs := cl.PollFetches(ctx)
 		at := map[int32]int64{}
 		fs.EachRecord(func(r *kgo.Record) {
@@ -48,7 +59,9 @@ func (c *committer) consume(ctx context.Context, cl *kgo.Client) {
 		if len(at) == 0 {
 			continue
 		}
-		if err := cl.CommitRecords(ctx, fs.Records()...); err != nil {
+		err := cl.CommitRecords(ctx, fs.Records()...)
+		cl.AllowRebalance()
+		if err != nil {
 			c.w.count("commits not acknowledged", 1)
 			continue
 		}
@@ -76,7 +89,7 @@ func (c *committer) watch(ctx context.Context) {
 		}
 		c.mu.Unlock()
 		ask, cancel := context.WithTimeout(ctx, 3*time.Second)
-		got, err := adm.FetchOffsets(ask, groupName)
+		got, err := adm.FetchOffsets(ask, c.group)
 		cancel()
 		if err != nil || got.Error() != nil {
 			continue

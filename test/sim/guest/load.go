@@ -54,11 +54,14 @@ type load struct {
 	groups *committer
 	txns   *transactions // nil: the run has none
 	keys   *compaction   // nil: the run has none
+	// consumers is a group with the protocol of KIP-848; nil: the run has none.
+	consumers *consumers
 }
 
 func newLoad(w *world) *load {
 	l := &load{
 		w: w, acked: map[place]string{}, since: map[string]int{}, txns: newTransactions(w), keys: newCompaction(w),
+		consumers: newConsumers(w),
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
@@ -137,8 +140,11 @@ func (l *load) start() {
 		}()
 	}
 	go l.read()
-	l.groups = newCommitter(l.w)
+	l.groups = newCommitter(l.w, groupName)
 	go l.groups.run(l.ctx)
+	if l.consumers != nil {
+		l.consumers.start()
+	}
 	if l.w.racks != nil {
 		l.w.racks.start()
 	}

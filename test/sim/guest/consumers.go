@@ -43,7 +43,8 @@ func newConsumers(w *world) *consumers {
 		return nil
 	}
 	return &consumers{
-		crew: newCrew(w), offsets: newCommitter(w, consumersGroup), mixed: w.has("classic", 2), owners: map[int32]owner{},
+		crew: newCrew(w), offsets: newCommitter(w, consumersGroup), mixed: w.has("classic", 2),
+		owners: map[int32]owner{},
 	}
 }
 
@@ -136,7 +137,7 @@ func (c *consumers) checkOwners(s shard, g *members.Group) {
 	for _, m := range g.Members {
 		for _, p := range append(members.Partitions(m.Assigned), members.Partitions(m.Revoking)...) {
 			if other := owners[p]; other != nil {
-				c.w.fail("a partition has one owner", "node %d: partition %d has %+v and %+v", s.node, p.Number, other, m)
+				c.w.fail("a partition has one owner", "node %d: %+v and %+v", s.node, other, m)
 			}
 			owners[p] = m
 		}

@@ -24,7 +24,7 @@ type options struct {
 	steps int
 	nodes int
 	skip  map[int]bool
-	// always names the optional parts that the run has, whatever its seed.
+	// always names the optional parts that the run has with any seed.
 	always []string
 	log    *slog.Logger
 }

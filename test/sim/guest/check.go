@@ -130,6 +130,7 @@ func (c *checker) step() {
 	c.steps++
 	c.w.racks.step()
 	c.w.load.consumers.step()
+	c.w.load.shares.step()
 	for _, n := range c.w.nodes {
 		r := n.current()
 		if r == nil {
@@ -311,6 +312,9 @@ func (c *checker) end() {
 		if got, ok := final[at]; at.offset >= l.deleted[at.partition] && (!ok || got != v) {
 			c.w.fail("what was read stays", "%v was read as %.40s, is %.40s", at, v, got)
 		}
+	}
+	if l.shares != nil {
+		l.shares.end()
 	}
 	if l.consumers != nil {
 		l.consumers.end()

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	consumersEvery = 6 // seeds
+	consumersEvery = 8 // seeds
 	consumersGroup = "consumers"
 	// session is the session timeout of all members.
 	session = 45 * time.Second

@@ -56,12 +56,13 @@ type load struct {
 	keys   *compaction   // nil: the run has none
 	// consumers is a group with the protocol of KIP-848; nil: the run has none.
 	consumers *consumers
+	shares    *shares // nil: the run has no share group
 }
 
 func newLoad(w *world) *load {
 	l := &load{
 		w: w, acked: map[place]string{}, since: map[string]int{}, txns: newTransactions(w), keys: newCompaction(w),
-		consumers: newConsumers(w),
+		consumers: newConsumers(w), shares: newShares(w),
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
@@ -96,6 +97,9 @@ func (l *load) prepare() bool {
 		return false
 	}
 	if !l.create(topic, partitions, nil) {
+		return false
+	}
+	if l.shares != nil && !l.shares.prepare() {
 		return false
 	}
 	if l.txns != nil && !l.create(copies, partitions, nil) {
@@ -142,6 +146,9 @@ func (l *load) start() {
 	go l.read()
 	l.groups = newCommitter(l.w, groupName)
 	go l.groups.run(l.ctx)
+	if l.shares != nil {
+		l.shares.start()
+	}
 	if l.consumers != nil {
 		l.consumers.start()
 	}

@@ -44,7 +44,9 @@ type Options struct {
 	Nodes     int // 3 when 0
 	Threshold int // snapshot.threshold_entries
 	Set       []string
-	Exe       string // the build to start with; if empty, a build of this source tree
+	// SetFor returns further settings of one node, such as its rack.
+	SetFor func(id int) []string
+	Exe    string // the build to start with; if empty, a build of this source tree
 	// Namespaces gives each node a network namespace, so that Cluster.Net can cut connections. Needs root.
 	Namespaces bool
 	// Proxied puts a proxy between any two nodes, so that Cluster.Proxy can disturb them. Not with Namespaces.
@@ -170,7 +172,7 @@ func Start(tb testing.TB, o Options) *Cluster {
 		o.Nodes = 3
 	}
 	c := &Cluster{TB: tb, Dir: tb.TempDir(), Exe: exe, base: FreeBase(tb, o.Nodes+2)} // room for two more nodes
-	if o.Namespaces || o.Proxied || o.DiskBytes > 0 {
+	if o.Namespaces || o.Proxied || o.DiskBytes > 0 || o.SetFor != nil {
 		c.startOwn(tb, o)
 		return c
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -83,7 +84,11 @@ func (c *Cluster) describe(o Options) []Node {
 		if o.Threshold > 0 {
 			n.Argv = append(n.Argv, "--set", "snapshot.threshold_entries="+strconv.Itoa(o.Threshold))
 		}
-		for _, s := range o.Set {
+		settings := o.Set
+		if o.SetFor != nil {
+			settings = slices.Concat(settings, o.SetFor(id))
+		}
+		for _, s := range settings {
 			n.Argv = append(n.Argv, "--set", s)
 		}
 		nodes = append(nodes, n)

@@ -54,6 +54,8 @@ type Options struct {
 	SeparateController bool
 	// Advertised is the host that the brokers name to clients, with their own ports. The test must lead it to them.
 	Advertised string
+	// Racks puts broker N into "rack-N", and lets consumers with a rack read from its replica.
+	Racks bool
 }
 
 func (o Options) secure() bool { return o.Users != nil || o.Anonymous }

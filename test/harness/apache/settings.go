@@ -57,6 +57,15 @@ func (c *Cluster) settings(n *node) map[string]string {
 
 		"transaction.abort.timed.out.transaction.cleanup.interval.ms": "200",
 	}
+	if c.opts.Version == V4 {
+		s["share.coordinator.state.topic.replication.factor"] = replicas
+		s["share.coordinator.state.topic.min.isr"] = inSync
+		s["share.coordinator.state.topic.num.partitions"] = replicas
+	}
+	if c.opts.Racks {
+		s["broker.rack"] = fmt.Sprint("rack-", n.id)
+		s["replica.selector.class"] = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
+	}
 	if c.opts.Version.hasZooKeeper() {
 		s["broker.id"] = strconv.Itoa(n.id)
 		s["zookeeper.connect"] = c.node(Controller).control

@@ -45,3 +45,27 @@ func (d difference) matches(q question, kafka, chronik string) bool {
 	}
 	return d.kafka == kafka && d.chronik == chronik
 }
+
+// storyDifferences are the steps of stories that Chronik answers in another way than Kafka.
+var storyDifferences = map[string]struct{ chronik, reason string }{
+	"malformed, heartbeat in an unknown group": {
+		"UNKNOWN_MEMBER_ID", "consumers join again after it; after Kafka's answer they end (rule C11)",
+	},
+	"malformed, leave of an unknown group":   {"UNKNOWN_MEMBER_ID", "as above"},
+	"sharers, heartbeat in an unknown group": {"UNKNOWN_MEMBER_ID", "as above"},
+	"sharers, leave of an unknown group":     {"UNKNOWN_MEMBER_ID", "as above"},
+	"malformed, epoch -2 without an instance id": {
+		"UNKNOWN_MEMBER_ID", "a static member of franz-go leaves in this way, so the member id decides",
+	},
+	"commits, right epoch, the partition of another member": {
+		"STALE_MEMBER_EPOCH", "a delayed commit would set the other member's offset back (rule C7)",
+	},
+	"rebalance, previous epoch without a list": {
+		"done", "librdkafka gives up an answer after one interval of heartbeats, and these are short",
+	},
+	"kinds, ShareFetch": {"done partition GROUP_ID_NOT_FOUND", "the client learns the reason"},
+	"acks, at the end": {
+		"done [{acks-0 done, start 6, lag 0}]", "Kafka shows a start offset without the last acknowledgement",
+	},
+	"progress, the lag is without finished records": {"done [{progress-0 done, start 2, lag 2}]", "as above"},
+}

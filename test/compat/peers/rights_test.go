@@ -214,7 +214,36 @@ func forbidden() []kmsg.Request {
 	add(0, &kmsg.UnregisterBrokerRequest{BrokerID: 9})
 	add(0, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"x"}})
 	add(0, kmsg.NewPtrListTransactionsRequest())
+	forbiddenOfNewGroups(add)
 	return all
+}
+
+func forbiddenOfNewGroups(add func(version int16, req kmsg.Request)) {
+	group, member, topics := "g", "m", []string{"t"}
+	add(1, &heartbeat{
+		Group: group, MemberID: member, RebalanceTimeoutMillis: 1000, SubscribedTopicNames: topics,
+		Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{},
+	})
+	add(1, &kmsg.ConsumerGroupDescribeRequest{Groups: []string{group}})
+	add(1, &shareHeartbeat{GroupID: group, MemberID: member, SubscribedTopicNames: topics})
+	add(1, &kmsg.ShareGroupDescribeRequest{GroupIDs: []string{group}})
+	add(1, &shareFetch{GroupID: &group, MemberID: &member})
+	add(1, &kmsg.ShareAcknowledgeRequest{GroupID: &group, MemberID: &member, ShareSessionEpoch: 1})
+	add(1,
+		&kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}})
+	add(0, &kmsg.AlterShareGroupOffsetsRequest{GroupID: group})
+	add(0, &kmsg.DeleteShareGroupOffsetsRequest{GroupID: group})
+	add(2, &kmsg.DescribeQuorumRequest{})
+	add(1, &kmsg.ListConfigResourcesRequest{})
+	add(0, &kmsg.DescribeTopicPartitionsRequest{
+		Topics: []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "t"}}, ResponsePartitionLimit: 10,
+	})
+	add(4, &kmsg.DescribeConfigsRequest{
+		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: groupResource, ResourceName: group}},
+	})
+	add(1, &kmsg.IncrementalAlterConfigsRequest{
+		Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: groupResource, ResourceName: group}},
+	})
 }
 
 // errorsIn returns the names of all errors in a response.

@@ -47,7 +47,7 @@ docs: ## write the references of settings, commands and metrics anew
 	CHRONIK_TEST_UPDATE=1 CHRONIK_TEST_LONG=1 go test -count=1 -run TestLongCommands ./test/cli
 
 # The quickest come first.
-full: lint test console race long compat txn-peers mirror kill crash sim chaos chaos-rounds txn shares limits balance transfer \
+full: lint test console race long compat compat-long txn-peers mirror kill crash sim chaos chaos-rounds txn shares limits balance transfer \
 	mutation demo-input start-time bench-guard nightly
 full: ## everything; takes hours
 
@@ -106,6 +106,10 @@ sim-new: ## simulated seeds that depend on the date, for MINUTES
 
 compat: ## clients in several languages (python3, java, mvn, npm; skips what is missing)
 	@test/compat/run.sh
+
+compat-long: ## racks and new groups: more kills, the same on Apache Kafka, a million shared records (java, mvn, python3)
+	test/compat/run.sh --install confluent-kafka aiokafka
+	CHRONIK_FULL=1 CHRONIK_TEST_CLIENTS='java confluent-kafka aiokafka franz-go sarama' go test -count=1 -timeout 60m -v ./test/compat/groups
 
 txn-peers: ## the same requests to Apache Kafka get the same answers (java, mvn)
 	CHRONIK_TEST_KAFKA=1 go test -count=1 -p 1 -timeout 30m -v ./test/compat/peers ./test/harness/apache
@@ -180,5 +184,5 @@ release: ## static builds for linux on amd64 and arm64 with checksums, into dist
 	@deploy/release.sh
 
 .PHONY: build test lint fmt race long docs full kill chaos chaos-short chaos-rounds txn shares balance limits transfer \
-	demo-input start-time crash sim sim-ci sim-new compat txn-peers mirror mirror-short s3 console fuzz fuzz-logins fuzz-long fuzz-corpus \
+	demo-input start-time crash sim sim-ci sim-new compat compat-long txn-peers mirror mirror-short s3 console fuzz fuzz-logins fuzz-long fuzz-corpus \
 	mutation bench bench-guard bench-peers bench-txn bench-secure bench-snapshot scale help nightly release

@@ -5,7 +5,7 @@ import sys
 import time
 
 import confluent_kafka
-from confluent_kafka import Consumer, KafkaError, KafkaException, ShareConsumer
+from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, AdminClient, ResourcePatternType, ResourceType
 
 SOON = 10  # seconds
@@ -48,19 +48,6 @@ def connect(bootstrap, **security):
         raise KafkaException(errors[0])
 
 
-def consume(c):
-    c.subscribe(["confluent"])
-    end = time.time() + SOON
-    try:
-        while time.time() < end:
-            got = c.poll(0.1) or []
-            for m in got if isinstance(got, list) else [got]:
-                if m.error():
-                    raise KafkaException(m.error())
-    finally:
-        c.close()
-
-
 def main():
     bootstrap = sys.argv[1]
     fails("ACLs", KafkaError.SECURITY_DISABLED, "only superusers can change users", lambda: acls(bootstrap))
@@ -68,9 +55,6 @@ def main():
     fails("SASL", KafkaError._AUTHENTICATION, "SASL PLAIN mechanism handshake failed", lambda: connect(
         bootstrap, **{"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN", "sasl.username": "u", "sasl.password": "p"}))
     fails("TLS", None, "handshake failure", lambda: connect(bootstrap, **{"security.protocol": "SSL"}))
-    fails("group.protocol=consumer", KafkaError._FATAL, "",
-          lambda: consume(Consumer({"bootstrap.servers": bootstrap, "group.id": "new", "group.protocol": "consumer"})))
-    fails("share groups", KafkaError.UNSUPPORTED_VERSION, "not supported", lambda: consume(ShareConsumer({"bootstrap.servers": bootstrap, "group.id": "shared"})))
     print(f"missing features (librdkafka {confluent_kafka.libversion()[0]}): ok")
 
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The client matrix: each client produces and consumes numbered records against three
 # nodes. Installs the clients it needs; says plainly what it skips. Args: client names.
-# With --install before the names, it only installs them, for test/mirror/takeover.
+# With --install before the names, it only installs them, for test/mirror/takeover and test/compat/groups.
 set -uo pipefail
 cd "$(dirname "$0")"
 here=$PWD
@@ -45,7 +45,7 @@ prepared() { # prepared NAME: waits until it is installed
 check() { # check NAME COMMAND...
   local name=$1
   shift
-  if timeout 240 "$@"; then
+  if timeout "${limit:-240}" "$@"; then
     passed=$((passed + 1))
   else
     echo "FAIL $name"
@@ -75,7 +75,7 @@ skip() { echo "SKIP $1: $2"; skipped=$((skipped + 1)); }
 
 data=$(mktemp -d)
 base=${BASE_PORT:-$((21000 + RANDOM % 11000))} # the system gives ports from 32768 on to outgoing connections
-clusters=() beside=() chosen=("$@")
+clusters=() beside=() libraries=() chosen=("$@")
 declare -A preparing
 trap 'kill -INT "${clusters[@]}" 2>/dev/null; wait "${clusters[@]}" 2>/dev/null; rm -rf "$data"' EXIT
 
@@ -151,6 +151,7 @@ compacted() { # compacted NAME COMMAND...: a client reads topics that were compa
 prepare kafka-python-2.0.2 python3 venv kafka-python-2.0.2 kafka-python==2.0.2 six==1.16.0
 prepare kafka-python python3 venv kafka-python kafka-python
 prepare confluent-kafka python3 venv confluent-kafka confluent-kafka
+prepare aiokafka python3 venv aiokafka aiokafka
 prepare kafkajs npm eval '[ -d node_modules/kafkajs ] || npm install --silent --no-save --no-package-lock --prefix . kafkajs@2.2.4'
 prepare java mvn classes java dependency:copy@old
 prepare connect mvn classes connect
@@ -185,7 +186,10 @@ if prepared confluent-kafka; then
   later confluent-kafka-transactions "$py" confluent_txn.py "$boot" confluent-txn
   compacted confluent-kafka "$py" compacted.py confluent-kafka
   security confluent-kafka "$py" security_confluent.py
+  libraries+=(confluent-kafka)
 fi
+! prepared aiokafka || libraries+=(aiokafka)
+! want go || libraries+=(franz-go sarama)
 if command -v python3 >/dev/null; then # security.py and printed.py need it
   if want go && (cd "$root" && go build -o "$data/security_go" ./test/compat/security_go); then
     security franz-go "$data/security_go" franz-go
@@ -217,18 +221,22 @@ if prepared java; then
   security java "${quick[@]}" Security
   check java java -Xmx256m -cp "$classes" Compat "$boot" java "$n"
   later acl-decisions env CHRONIK_TEST_KAFKA=1 go -C "$root" test -count=1 -run '^TestDecisions$' ./test/compat/peers
-  check java-missing java -Xmx256m -cp "$classes" Missing "$boot" java
+  check java-missing java -Xmx256m -cp "$classes" Missing "$boot"
   check java-statics java -Xmx256m -cp "$classes" Statics "$boot" statics
   check java-transactions "${quick[@]}" Transactions "$boot" java-txn
   later java-2.8-transactions "${old[@]}" Transactions "$boot" java-old-txn
   check java-settings java -Xmx256m -cp "$classes" Settings "$boot" java
   cluster tools "$((base + 10))" --nodes 4 --snapshot-threshold 20 || exit 1
   check java-tools "${quick[@]}" Tools "$boot" "$root/bin/chronik"
+  libraries+=(java)
 fi
 ! prepared connect || check connect python3 connect.py "$(cat connect/target/classpath)"
 ! prepared flink || check flink java -Xmx512m -XX:TieredStopAtLevel=1 --add-opens=java.base/java.util=ALL-UNNAMED \
   -cp "flink/target/classes:$(cat flink/target/classpath)" Sink "$boot" flink
 ended
+if [ ${#libraries[@]} -gt 0 ]; then # alone, because on a machine that is too busy the heartbeats of librdkafka time out
+  limit=600 check groups env CHRONIK_TEST_CLIENTS="${libraries[*]}" go -C "$root" test -count=1 -vet=off -run '^TestOneKill$' ./test/compat/groups
+fi
 for bad in 'panic:' 'fatal error:' 'invariant broken'; do
   if grep -q "$bad" "$data"/*/node-*.log; then echo "FAIL a node's log shows $bad"; failed=$((failed + 1)); fi
 done

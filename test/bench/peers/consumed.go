@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"time"
@@ -56,15 +57,25 @@ func (s sequence) check(rec *kgo.Record) error {
 }
 
 // share starts consumers that divide the partitions of the load's topic among them and read each from its beginning.
+// At a fixed rate, they count the time from a record's stamp once the warm-up is over.
 func share(ctx context.Context, l load) (*readers, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	r := &readers{cancel: cancel}
+	counts := time.Now().Add(l.Warm)
+	if l.consumer == nil {
+		l.consumer = l.inTurn
+	}
 	for i := range l.Consumers {
-		own := map[int32]kgo.Offset{}
-		for p := i; p < l.Partitions; p += l.Consumers {
-			own[int32(p)] = kgo.NewOffset().AtStart()
+		partitions, opts := l.consumer(i)
+		if len(partitions) == 0 {
+			continue
 		}
-		cl, err := client(l.Seeds, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{l.Topics[0]: own}))
+		own := map[int32]kgo.Offset{}
+		for _, p := range partitions {
+			own[p] = kgo.NewOffset().AtStart()
+		}
+		cl, err := client(l.Seeds,
+			append(opts, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{l.Topics[0]: own}))...)
 		if err != nil {
 			return nil, errors.Join(err, r.stop())
 		}
@@ -75,10 +86,25 @@ func share(ctx context.Context, l load) (*readers, error) {
 				if err := next.check(rec); err != nil {
 					r.fail(err)
 				}
+				if l.Rate > 0 && rec.Timestamp.After(counts) {
+					r.late.add(age(rec))
+				}
 			})
 		})
 	}
 	return r, nil
+}
+
+func (l load) inTurn(consumer int) (partitions []int32, _ []kgo.Opt) {
+	for p := consumer; p < l.Partitions; p += l.Consumers {
+		partitions = append(partitions, int32(p))
+	}
+	return partitions, nil
+}
+
+// age is the time since a stamped record should have been sent.
+func age(rec *kgo.Record) time.Duration {
+	return time.Since(time.Unix(0, int64(binary.BigEndian.Uint64(rec.Value))))
 }
 
 // fail keeps the first error.

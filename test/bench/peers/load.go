@@ -34,6 +34,8 @@ type load struct {
 	Batch int `json:"-"`
 	// Consumers is the number of consumers that together read the topic while it is written.
 	Consumers int `json:"-"`
+	// consumer returns the partitions and the options of one of them. If it is nil, they get the partitions in turn.
+	consumer func(i int) ([]int32, []kgo.Opt)
 	// beginning is called before the first record to the measured topics.
 	beginning func() error
 	// measuring is called when the warm-up ends, measured when the measured time does.

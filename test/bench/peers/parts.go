@@ -78,6 +78,13 @@ var parts = []*part{
 		round: firstRecord,
 	},
 	{name: "idle", title: "a cluster of three nodes that nobody uses", round: idle},
+	{
+		name:  "racks",
+		title: "three nodes in three racks; each consumer is in the rack of a follower; 1 KiB records, acks=all",
+		round: racks,
+	},
+	{name: "groups", title: "consumer groups with the new protocol", round: groups},
+	{name: "shares", title: "a share group of 10 members; 12 partitions, 1 KiB records", round: shares},
 }
 
 // Workloads that the table of targets refers to.

@@ -43,18 +43,26 @@ const startTimeout = 3 * time.Minute
 // with starts a fresh cluster, lets f measure it, stops it and removes its data.
 func (b *bench) with(ctx context.Context, p peer, nodes int, f func(c *cluster) error) error {
 	return b.fresh(ctx, p, nodes, func(c *cluster) error {
-		for _, n := range c.nodes {
-			if err := n.start(); err != nil {
-				return err
-			}
-		}
-		up, cancel := context.WithTimeout(ctx, startTimeout)
-		defer cancel()
-		if err := p.ready(up, c); err != nil {
-			return fmt.Errorf("not ready: %w", err)
+		if err := c.start(ctx); err != nil {
+			return err
 		}
 		return f(c)
 	})
+}
+
+// start starts all nodes and waits until they serve.
+func (c *cluster) start(ctx context.Context) error {
+	for _, n := range c.nodes {
+		if err := n.start(); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	if err := c.peer.ready(ctx, c); err != nil {
+		return fmt.Errorf("not ready: %w", err)
+	}
+	return nil
 }
 
 // fresh is like with, but f starts the nodes itself.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"sync"
@@ -47,8 +46,8 @@ func follow(ctx context.Context, l load, n int) (*readers, error) {
 		r.wg.Go(func() {
 			defer cl.Close()
 			r.read(ctx, cl, func(rec *kgo.Record) {
-				if now := time.Now(); l.Rate > 0 && now.After(counts) && len(rec.Value) >= 8 {
-					r.late.add(now.Sub(time.Unix(0, int64(binary.BigEndian.Uint64(rec.Value)))))
+				if l.Rate > 0 && time.Now().After(counts) && len(rec.Value) >= 8 {
+					r.late.add(age(rec))
 				}
 			})
 		})

@@ -84,6 +84,21 @@ var targets = []target{
 	{"the same: RSS of a node", "idle", idleWorkload(300), "RSS of a node", "", false, 143, 0}, // 150 MB
 	{"3,000 idle partitions: of a core, a node", "idle", idleWorkload(3000), "of a core, a node", "", false, 6, 0},
 	{"the same: memory of a replica", "idle", idleWorkload(3000), perReplica, "", false, 20, 0},
+	{"record bytes that cross racks", "racks", racksFull, crossing, "", false, 1, 0},
+	{"producers' throughput with client.rack ÷ without", "racks", racksFull, keptThroughput, "", true, 0.95, 0},
+	{"p50 from a follower above the leader's, 1,000 records/s", "racks", racksBusy, laterBy, "", false, 5, 0},
+	{"the same, one record a second", "racks", racksQuiet, laterBy, "", false, 5, 0},
+	{"100 members join, against the new protocol", "groups", rebalanceNew, allJoin, "kafka", false, 0.5, 0},
+	{"one more joins", "groups", rebalanceNew, oneJoins, "kafka", false, 0.5, 0},
+	{"one leaves", "groups", rebalanceNew, oneLeaves, "kafka", false, 0.5, 0},
+	{"100 members join, against the classic protocol", "groups", rebalanceClassic, allJoin, "kafka", false, 1.5, 0},
+	{"one more joins", "groups", rebalanceClassic, oneJoins, "kafka", false, 1.5, 0},
+	{"one leaves", "groups", rebalanceClassic, oneLeaves, "kafka", false, 1.5, 0},
+	{"1,000 groups at rest: of a core, the busiest node", "groups", manyGroups, busiest, "", false, 10, 0},
+	{"their coordinator is killed: to the last member's answer", "groups", manyGroups, lastAnswer, "", false, 3, 0},
+	{"memory of a group of 1,000 members", "groups", largeGroup, heapOfGroup, "", false, 2, 0},
+	{"share group: throughput", "shares", sharesFull, "accepted", "kafka", true, 1, 0},
+	{"share group: p99 from send to accept", "shares", sharesPaced, "send to accept p99", "kafka", false, 1, 0},
 }
 
 // find is the row of a part; without a workload, of the largest fill.

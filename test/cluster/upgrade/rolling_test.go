@@ -40,12 +40,18 @@ func TestLongRollingUpgrade(t *testing.T) {
 }
 
 // rollingUpgrade also uses transactions, users and moves. Nodes of 0.4 do not know them, so they are refused until the
-// last upgrade.
+// last upgrade. From 0.5 on, it has consumers with racks and groups of the new kinds, too.
 func rollingUpgrade(t *testing.T, from release) {
 	older, newer := build(t, from.commit), harness.Binary(t)
-	c := harness.Start(t, harness.Options{Exe: older, Threshold: 500})
+	c := harness.Start(t, harness.Options{
+		Exe: older, Threshold: 500, SetFor: func(id int) []string { return []string{"node.rack=" + rack(id)} },
+	})
 	c.CreateTopic(rolled, rolledPartitions)
 	w := startWork(t, c)
+	var added *newcomers
+	if from.knowsTransactions {
+		added = startNewcomers(t, c)
+	}
 	for round, exe := range []string{newer, older, newer} {
 		for id := 1; id <= 3; id++ {
 			if exe == older {
@@ -71,6 +77,7 @@ func rollingUpgrade(t *testing.T, from release) {
 				createMirror(t, c, last)
 			}
 			if from.knowsTransactions {
+				added.step(round, id)
 				if last {
 					reassign(t, c, true)
 					createUser(t, c, true)

@@ -15,6 +15,8 @@ import (
 const (
 	consumersEvery = 8 // seeds
 	consumersGroup = "consumers"
+	// emptyTopic adds partitions, so that each new member takes some from the others.
+	emptyTopic, emptyPartitions = "empty", 3
 	// session is the session timeout of all members.
 	session = 45 * time.Second
 )
@@ -27,7 +29,21 @@ type consumers struct {
 	mixed   bool
 
 	mu     sync.Mutex
-	owners map[int32]owner
+	owners map[assigned]owner
+}
+
+type assigned struct {
+	topic     string
+	partition int32
+}
+
+func listOf(byTopic map[string][]int32) (all []assigned) {
+	for name, numbers := range byTopic {
+		for _, p := range numbers {
+			all = append(all, assigned{name, p})
+		}
+	}
+	return all
 }
 
 // owner is a member that believes to have a partition.
@@ -44,7 +60,7 @@ func newConsumers(w *world) *consumers {
 	}
 	return &consumers{
 		crew: newCrew(w), offsets: newCommitter(w, consumersGroup), mixed: w.has("classic", 2),
-		owners: map[int32]owner{},
+		owners: map[assigned]owner{},
 	}
 }
 
@@ -69,20 +85,21 @@ func (c *consumers) start() {
 
 func (c *consumers) options(p *program, name string) []kgo.Opt {
 	type partitions = map[string][]int32
-	gone := func(_ context.Context, _ *kgo.Client, all partitions) { c.release(p, all[topic]) }
+	gone := func(_ context.Context, _ *kgo.Client, all partitions) { c.release(p, listOf(all)) }
 	return []kgo.Opt{
-		kgo.ClientID(name), kgo.ConsumerGroup(consumersGroup), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit(),
+		kgo.ClientID(name), kgo.ConsumerGroup(consumersGroup), kgo.ConsumeTopics(topic, emptyTopic),
+		kgo.DisableAutoCommit(),
 		kgo.SessionTimeout(session), kgo.HeartbeatInterval(500 * time.Millisecond), kgo.BlockRebalanceOnPoll(),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(time.Second), c.w.racks.option(),
 		kgo.OnPartitionsRevoked(gone), kgo.OnPartitionsLost(gone),
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, all partitions) {
-			c.take(owner{p, name, time.Now()}, all[topic])
+			c.take(owner{p, name, time.Now()}, listOf(all))
 		}),
 	}
 }
 
 // take checks that no other member whose session lives has these partitions.
-func (c *consumers) take(o owner, all []int32) {
+func (c *consumers) take(o owner, all []assigned) {
 	if o.hasCrashed() {
 		return
 	}
@@ -91,7 +108,7 @@ func (c *consumers) take(o owner, all []int32) {
 	for _, p := range all {
 		was, ok := c.owners[p]
 		if ok && was.program != o.program && !was.hasCrashed() && time.Since(was.since) < session {
-			c.w.fail("one member reads a partition", "%s gets partition %d, which %s has had for %v", o.name, p,
+			c.w.fail("one member reads a partition", "%s gets %v, which %s has had for %v", o.name, p,
 				was.name, time.Since(was.since))
 		}
 		c.owners[p] = o
@@ -99,7 +116,7 @@ func (c *consumers) take(o owner, all []int32) {
 	}
 }
 
-func (c *consumers) release(from *program, all []int32) {
+func (c *consumers) release(from *program, all []assigned) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range all {

@@ -102,6 +102,9 @@ func (l *load) prepare() bool {
 	if l.shares != nil && !l.shares.prepare() {
 		return false
 	}
+	if l.consumers != nil && !l.create(emptyTopic, emptyPartitions, nil) {
+		return false
+	}
 	if l.txns != nil && !l.create(copies, partitions, nil) {
 		return false
 	}

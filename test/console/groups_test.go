@@ -1,0 +1,88 @@
+package console
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/test/harness"
+)
+
+// TestLongGroups shows a group of the kind consumer and a share group. It changes a setting, and resets the share
+// group.
+func TestLongGroups(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	b := start(t)
+	c := cluster(t)
+	cli := func(line string) string {
+		t.Helper()
+		out, err := c.CLI(strings.Fields(line)...)
+		if err != nil {
+			t.Fatalf("chronik %s: %v\n%s", line, err, out)
+		}
+		return strings.Join(strings.Fields(out), " ")
+	}
+	cli("group reset jobs --topic orders --create --share --to earliest")
+	member := func(opts ...kgo.Opt) *kgo.Client {
+		return c.Client(append(opts, kgo.ClientID(markup), kgo.FetchMaxWait(100*time.Millisecond))...)
+	}
+	member(kgo.ConsumeTopics("orders"), kgo.ConsumerGroup("billing"), kgo.ServerSideBalancer())
+	worker := member(kgo.ConsumeTopics("empty"), kgo.ShareGroup("jobs"))
+	p := b.open("about:blank")
+	visit := func(path string, texts ...string) {
+		t.Helper()
+		p.goTo(path)
+		p.waitFor(texts...)
+		p.checkPage(path, "kinds")
+		p.size(390, 800)
+		p.colors("dark")
+		p.checkPage(path, "kinds-phone")
+		p.size(1280, 900)
+		p.colors("light")
+	}
+	for _, group := range []string{"billing", "jobs"} { // the pages ask again only after seconds
+		c.Eventually(time.Minute, group+" has a member with partitions", func() error {
+			out, err := c.CLI("group", "describe", group, "--members", "--json")
+			if err == nil && (!strings.Contains(out, `"assignment"`) || strings.Contains(out, `"assignment": {}`)) {
+				err = errors.New(out)
+			}
+			return err
+		})
+	}
+	p.visit("http://" + c.Node(1).Admin + "/")
+	visit("groups", "billing", "jobs", "classic", "consumer", "share")
+	visit("groups/billing", "Assignor: uniform", "Target epoch", "orders: 0–2", "reached", shown,
+		"consumer.session.timeout.ms")
+	visit("groups/jobs", "A share group", "Start", "lag 4", "empty: 0", "Stop its consumers", "share.isolation.level")
+
+	p.fill("Value", "earliest")
+	p.click("Change")
+	p.waitFor("chronik group alter jobs --config share.auto.offset.reset=earliest", "Now")
+	p.pictures("group-setting")
+	p.click("Change")
+	p.waitFor("The setting is changed.", "this group")
+	p.click("Close")
+	if out := cli("group settings jobs"); !strings.Contains(out, "share.auto.offset.reset earliest group") {
+		t.Errorf("after the change: %s", out)
+	}
+
+	worker.Close()
+	p.goTo("groups")
+	p.goTo("groups/jobs")
+	p.waitFor("No consumer is connected")
+	p.fill("Topic", "orders")
+	p.fill("To", "latest")
+	p.click("Reset")
+	p.waitFor("chronik group reset jobs --topic orders --to latest", "also those that it has finished",
+		"Records to read")
+	p.click("Reset")
+	p.waitFor("The offsets are reset.")
+	if out := cli("group describe jobs"); !strings.Contains(out, "orders 0 4 4 0") {
+		t.Errorf("after the reset: %s", out)
+	}
+	noProblems(t, b)
+}

@@ -161,8 +161,17 @@ func (g group) bestScore() [2]int {
 
 func TestUniformIsTheBestAssignment(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
+	// The first group is a rare one: a member without a path that meets its bound is still cheaper than the next.
+	groups := []group{{[]int32{1, 3, 3, 3}, []Member{
+		{[]int32{1, 3}, []Partition{{1, 2}, {3, 1}}},
+		{[]int32{0, 1, 2, 3}, []Partition{{0, 0}, {2, 0}, {2, 2}, {3, 0}}},
+		{[]int32{3}, nil},
+		{[]int32{2}, []Partition{{2, 1}}},
+	}}}
 	for range 3000 {
-		g := randomGroup(r, 6, 3, 5)
+		groups = append(groups, randomGroup(r, 6, 3, 5))
+	}
+	for _, g := range groups {
 		result, owners := g.assign(t, Uniform)
 		if got, best := g.score(owners), g.bestScore(); got != best {
 			t.Fatalf("%v: %v has the squared loads and moves %v, the best are %v", g, result, got, best)

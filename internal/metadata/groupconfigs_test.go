@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"chronik/internal/acl"
 	"chronik/internal/groupconfig"
 )
 
@@ -69,6 +70,19 @@ func TestGroupSettingsSurvive(t *testing.T) {
 		if got := img.GroupSettings("a").DeliveryLimit; got != 4 {
 			t.Errorf("after a %s, the limit is %d", name, got)
 		}
+	}
+}
+
+func TestReadersCannotAlterGroupConfigs(t *testing.T) {
+	m := cluster(t, 1)
+	m.superuser("admin")
+	m.must(&SetACLMode{Mode: ACLOn})
+	reads := allow("a", "g")
+	reads.Resource, reads.Operation = acl.Group, acl.DescribeConfigs
+	m.must(&AlterACLs{Create: []acl.ACL{reads}})
+	cmd := &AlterGroupConfigs{[]AlterResource{{ResourceGroup, "g", false, []ConfigAlterOp{op("x", OpSet, "1")}}}}
+	if r := m.do(forClient(t, "a", cmd)); !errors.Is(r.Err, ErrGroupForbidden) || m.img().GroupConfigs("g") != nil {
+		t.Errorf("%v; the group has %v", r.Err, m.img().GroupConfigs("g"))
 	}
 }
 

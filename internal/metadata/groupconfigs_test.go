@@ -16,7 +16,14 @@ import (
 const limitSetting = "share.delivery.count.limit"
 
 // configure changes settings of a consumer group or share group.
-func (m *meta) configure(id string, ops ...ConfigAlterOp) *Error {
+func (m *meta) configure(id string, ops ...ConfigAlterOp) {
+	m.t.Helper()
+	if err := m.tryOps(id, ops...); err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+func (m *meta) tryOps(id string, ops ...ConfigAlterOp) *Error {
 	m.t.Helper()
 	return m.alterGroup(AlterResource{Type: ResourceGroup, Name: id, Ops: ops})
 }
@@ -40,7 +47,10 @@ func TestAlterGroupConfigs(t *testing.T) {
 	if before.GroupSettings("b") != groupconfig.Default() || m.img().GroupSettings("c") != groupconfig.Default() {
 		t.Error("an older Image or another group has the settings, too")
 	}
-	m.alterGroup(AlterResource{ResourceGroup, "b", true, []ConfigAlterOp{op(limitSetting, OpSet, "6")}})
+	replace := AlterResource{ResourceGroup, "b", true, []ConfigAlterOp{op(limitSetting, OpSet, "6")}}
+	if err := m.alterGroup(replace); err != nil {
+		t.Fatal(err)
+	}
 	if got := m.img().GroupConfigs("b"); !maps.Equal(got, map[string]string{limitSetting: "6"}) {
 		t.Errorf("after all were replaced, b has %v", got)
 	}
@@ -94,13 +104,13 @@ func TestRefusedGroupConfigs(t *testing.T) {
 		many = append(many, op(strconv.Itoa(i), OpSet, "1"))
 	}
 	for name, tc := range map[string]struct{ got, want *Error }{
-		"no id":    {m.configure("", good), ErrInvalidRequest},
-		"long id":  {m.configure(strings.Repeat("a", maxGroupID+1), good), ErrInvalidRequest},
+		"no id":    {m.tryOps("", good), ErrInvalidRequest},
+		"long id":  {m.tryOps(strings.Repeat("a", maxGroupID+1), good), ErrInvalidRequest},
 		"a topic":  {m.alterGroup(AlterResource{ResourceTopic, "a", false, many[:1]}), ErrInvalidRequest},
-		"append":   {m.configure("a", good, op("x", OpAppend, "1")), ErrInvalidRequest},
-		"no value": {m.configure("a", good, ConfigAlterOp{Name: "x"}), ErrInvalidRequest},
-		"long":     {m.configure("a", good, op("x", OpSet, strings.Repeat("1", maxGroupConfig))), ErrInvalidConfig},
-		"many":     {m.configure("a", many...), ErrInvalidConfig},
+		"append":   {m.tryOps("a", good, op("x", OpAppend, "1")), ErrInvalidRequest},
+		"no value": {m.tryOps("a", good, ConfigAlterOp{Name: "x"}), ErrInvalidRequest},
+		"long":     {m.tryOps("a", good, op("x", OpSet, strings.Repeat("1", maxGroupConfig))), ErrInvalidConfig},
+		"many":     {m.tryOps("a", many...), ErrInvalidConfig},
 	} {
 		if tc.got == nil || !errors.Is(tc.got, tc.want) {
 			t.Errorf("%s: got %v, want %v", name, tc.got, tc.want)

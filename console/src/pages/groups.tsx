@@ -122,7 +122,7 @@ export function GroupPage(props: { group: string }) {
           <p class="facts">
             <State state={data.state} /> {counted(data.members.length, "member")}, lag {offset(data.lag)}, coordinator: node {data.coordinator}
           </p>
-          <p class="quiet">
+          <p class="facts quiet">
             {kindTexts[data.kind]} {data.protocol && `Assignor: ${visible(data.protocol)}.`}{" "}
             {data.epochs && `Group epoch: ${data.epochs.group}. Target epoch: ${data.epochs.target}.`}
           </p>

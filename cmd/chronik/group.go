@@ -32,10 +32,10 @@ func newGroupList(b *bootstrap) *cobra.Command {
 		ask: func(cl *operate.Cluster, ctx context.Context) ([]operate.Group, error) {
 			return cl.Groups(ctx, false)
 		},
-		header: []string{"GROUP", "STATE", "COORDINATOR", "KIND"},
-		extra:  []string{"TYPE"},
+		header: []string{"GROUP", "STATE", "COORDINATOR"},
+		extra:  []string{"TYPE", "KIND"},
 		row: func(g *operate.Group) []string {
-			return []string{g.Group, g.State, fmt.Sprint(g.Coordinator), g.Kind, orDash(g.Protocol)}
+			return []string{g.Group, g.State, fmt.Sprint(g.Coordinator), orDash(g.Protocol), g.Kind}
 		},
 	}).command(b)
 }

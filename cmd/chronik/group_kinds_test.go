@@ -94,7 +94,7 @@ func TestGroupOfTheKindConsumer(t *testing.T) {
 	o.shows("group describe billing --members -o wide", " - orders:1 consumer ", " orders\n")
 	o.shows("group describe billing", "group billing: Reconciling, 2 members",
 		"kind consumer, assignor range, group epoch", "orders 0 - 5 5 a\n", "orders 1 - 0 0 a\n")
-	o.shows("group list", "billing Reconciling 1 consumer")
+	o.shows("group list -o wide", "billing Reconciling 1 consumer consumer")
 	var g operate.GroupDetail
 	o.get("/v1/groups/describe?group=billing", &g)
 	if a := g.Members[0]; *a.Epoch != epoch || a.Partitions != 2 || g.Epochs.Target <= epoch || g.Lag != 5 {
@@ -119,7 +119,7 @@ func TestGroupOfTheKindConsumer(t *testing.T) {
 func TestShareGroup(t *testing.T) {
 	o := newOperator(t)
 	o.shows("group reset jobs --topic orders --create --share", "orders 0 - 0 5")
-	o.shows("group list", "jobs Empty 1 share")
+	o.shows("group list -o wide", "jobs Empty 1 share share")
 	o.refuses("consume orders --group jobs", "jobs is a share group")
 
 	cl := o.client(kgo.ShareGroup("jobs"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(100*time.Millisecond))

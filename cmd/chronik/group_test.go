@@ -122,7 +122,7 @@ func TestGroupSettings(t *testing.T) {
 
 	o.shows("group reset old --topic orders --create")
 	o.shows("group alter old --config "+lock+"=1m", "has no effect while old is of the kind classic")
-	o.shows("group list", "old Empty 1 classic")
+	o.shows("group list -o wide", "old Empty 1 - classic")
 	o.refuses("group reset old --topic orders --share", "is not a share group")
 }
 

@@ -48,6 +48,6 @@
 //   - R6: While clients read from a follower, it applies at once, and the leader sends it each commit index at once if
 //     no entry follows. Otherwise records would come up to 0.8 s late.
 //   - R7: In a fetch session, an answer that names a replica counts as a change.
-//   - R8: The leader begins a new term when a node that it has named is away for 2 s. franz-go leaves a follower that
-//     does not answer only when the leader epoch changes, or after 30 minutes.
+//   - R8: The leader begins a new term 2 s after it has lost a node that it has named. franz-go leaves a follower that
+//     does not serve only when the leader epoch changes, or after 30 minutes.
 package kafka

@@ -42,14 +42,15 @@ func (r *Replica) SentReaders(to ident.NodeID) {
 	})
 }
 
-// recallReaders begins a new term, at a tick, if a node to which clients were sent has been away for namedAway.
+// recallReaders begins a new term, at a tick, namedAway after a node has gone to which clients were sent. It does so
+// even if the node is back: it may have an older release now, which refuses these clients.
 func (r *raftDriver) recallReaders() {
 	q := &r.theirReaders
 	switch {
-	case !r.namedIsAway():
-		q.awaySince = time.Time{}
 	case q.awaySince.IsZero():
-		q.awaySince = r.now
+		if r.namedIsAway() {
+			q.awaySince = r.now
+		}
 	case r.now.Sub(q.awaySince) >= namedAway && !r.handover.underWay():
 		r.log.Debug("beginning a new term: consumers were sent to a node that is away", "term", uint64(r.hs.Term))
 		r.nextTerm()

@@ -22,7 +22,7 @@ const (
 	confirmWithin = 5 * time.Second
 	// readersStay is how long after a confirmation follower and leader assume that clients read.
 	readersStay = time.Minute
-	// namedAway is how long a node to which clients were sent may be away before the leader begins a new term.
+	// namedAway is the time from the loss of a node to which clients were sent until the leader begins a new term.
 	namedAway = 2 * time.Second
 )
 
@@ -48,7 +48,7 @@ type ownReaders struct {
 type followerReaders struct {
 	// asked has the time of each follower's last ReadIndex.
 	asked map[uint64]time.Time
-	// named are the nodes to which clients were sent. awaySince is the time since which one is away; zero: none is.
+	// named are the nodes to which clients were sent. awaySince is when the first one was lost; zero: none was.
 	named     []ident.NodeID
 	awaySince time.Time
 }
@@ -70,8 +70,11 @@ func (r *raftCore) hasReaders(follower uint64) bool {
 	return ok && r.now.Sub(asked) < readersStay
 }
 
-// namedIsAway reports whether this leader has sent clients to a node that cannot be reached.
+// namedIsAway reports whether this leader has sent clients to a node that is away, or was.
 func (r *raftCore) namedIsAway() bool {
+	if !r.theirReaders.awaySince.IsZero() {
+		return true
+	}
 	return slices.ContainsFunc(r.theirReaders.named, func(node ident.NodeID) bool {
 		return !r.h.reachable(node) || r.h.contacts.isSilent(node)
 	})

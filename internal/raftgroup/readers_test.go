@@ -128,8 +128,9 @@ func TestRuleR6CommitsAreNotSynced(t *testing.T) {
 
 // Rule R8: the leader stands for election once when a follower fails to which it has sent readers, and only then.
 func TestRuleR8NewTermRecallsReaders(t *testing.T) {
-	for name, tc := range map[string]struct{ named, silent bool }{
+	for name, tc := range map[string]struct{ named, silent, returns bool }{
 		"killed": {named: true}, "silent": {named: true, silent: true}, "not named": {},
+		"restarted": {named: true, returns: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFollower(t, func(c *cluster, f *node) {
@@ -143,6 +144,10 @@ func TestRuleR8NewTermRecallsReaders(t *testing.T) {
 				if tc.silent {
 					l.setFilter(func(from transport.PeerInfo, _ item) bool { return from.Node == f.id })
 					f.setFilter(func(transport.PeerInfo, item) bool { return true })
+				} else if tc.returns {
+					disk := f.kill(100)
+					time.Sleep(namedAway / 4)
+					c.boot(f.id, f.store, disk)
 				} else {
 					f.kill(100)
 				}

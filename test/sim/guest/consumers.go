@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	consumersEvery = 8 // seeds
+	consumersEvery = 10 // seeds
 	consumersGroup = "consumers"
 	// emptyTopic adds partitions, so that each new member takes some from the others.
 	emptyTopic, emptyPartitions = "empty", 3

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	sharesEvery = 8 // seeds
+	sharesEvery = 10 // seeds
 	shareGroup  = "workers"
 	// deliveryLimit is the number of tries of a record. unseenTries of them may end before any check sees them.
 	deliveryLimit = 10

@@ -104,9 +104,7 @@ type newcomers struct {
 func startNewcomers(t *testing.T, c *harness.Cluster) *newcomers {
 	n := &newcomers{t: t, c: c, admin: kadm.NewClient(c.Client())}
 	for id := 1; id <= 3; id++ {
-		// franz-go stays so long with a follower that has gone back to 0.5, by default for 30 minutes.
-		recheck := kgo.RecheckPreferredReplicaInterval(5 * time.Second)
-		n.working = append(n.working, newExact(t, rack(id)).start(c, kgo.Rack(rack(id)), recheck))
+		n.working = append(n.working, newExact(t, rack(id)).start(c, kgo.Rack(rack(id))))
 	}
 	return n
 }

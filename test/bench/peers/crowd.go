@@ -95,6 +95,7 @@ type beater struct {
 	has       []kmsg.ConsumerGroupHeartbeatRequestTopic
 	confirmed bool // the coordinator knows the member's partitions
 
+	failure  atomic.Value // the text of its last error
 	count    atomic.Int32 // of its partitions
 	changes  atomic.Int32 // of its partitions, and removals from the group
 	answered atomic.Int64 // the time of the first answer over its present connection
@@ -105,10 +106,8 @@ func (m *beater) beat(l *link, addr string) (time.Duration, error) {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	req.Version, req.Group = 1, m.group
 	req.MemberID, req.MemberEpoch = m.id, m.epoch
-	if m.epoch == 0 {
+	if !m.confirmed { // the answer to a request with all fields has the assignment, in case an earlier one was lost
 		req.RebalanceTimeoutMillis, req.SubscribedTopicNames = 300_000, m.topics
-	}
-	if !m.confirmed {
 		req.Topics = append([]kmsg.ConsumerGroupHeartbeatRequestTopic{}, m.has...)
 	}
 	m.confirmed = false
@@ -129,7 +128,7 @@ func (m *beater) beat(l *link, addr string) (time.Duration, error) {
 	if resp.Assignment != nil && m.assign(resp.Assignment.Topics) {
 		return 0, nil
 	}
-	m.confirmed = true
+	m.confirmed = len(m.has) > 0 // Kafka may have sent the assignment over a connection that the member has given up
 	return time.Duration(resp.HeartbeatIntervalMillis) * time.Millisecond, nil
 }
 
@@ -184,6 +183,7 @@ func (m *beater) run(ctx context.Context, seeds []string, n int) {
 			}
 		}
 		if err != nil && pause(ctx, backoff) == nil {
+			m.failure.Store(err.Error())
 			backoff = min(2*backoff, time.Second)
 		}
 	}
@@ -191,10 +191,13 @@ func (m *beater) run(ctx context.Context, seeds []string, n int) {
 
 // allHave returns nil if each member has n partitions.
 func allHave(members []*beater, n int32) error {
-	if i := slices.IndexFunc(members, func(m *beater) bool { return m.count.Load() != n }); i >= 0 {
-		return fmt.Errorf("a member of %s has %d partitions", members[i].group, members[i].count.Load())
+	others := slices.DeleteFunc(slices.Clone(members), func(m *beater) bool { return m.count.Load() == n })
+	if len(others) == 0 {
+		return nil
 	}
-	return nil
+	m := others[0]
+	return fmt.Errorf("%d members are not settled; one of %s has %d partitions, and its last error is %v", len(others),
+		m.group, m.count.Load(), m.failure.Load())
 }
 
 // crowd measures many groups at rest, and then kills a node. It leaves the cluster without running nodes.

@@ -1,7 +1,7 @@
 // Package groups runs the consumers of five libraries on one cluster, while a producer writes and a node is killed:
 // consumers with a rack, groups with the new protocol, groups that change their protocol, and share groups. Kafka's
 // tools show and change these groups. Each library has a small program that only follows commands and reports events,
-// so one judge checks all. The same run against Apache Kafka shows that the judge demands nothing else than Kafka does.
+// so one judge checks all. TestKafka does the same with Apache Kafka, as a check of the judge.
 //
 // CHRONIK_TEST_CLIENTS names the libraries. 'make compat' installs them and kills one node. 'make compat-long' kills
 // each node twice, cuts a replica off, and sends a million records through a share group.

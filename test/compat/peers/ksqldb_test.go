@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"chronik/test/harness"
 	"chronik/test/harness/apache"
 )
@@ -31,6 +33,14 @@ func TestKsqlDB(t *testing.T) {
 	node, _, err := c.Leader(group)
 	must(t, err)
 	c.Kill(node)
+	admin := kadm.NewClient(c.Client())
+	c.Eventually(time.Minute, "the node has left the list of brokers", func() error { // the program asks any of them
+		brokers, err := admin.ListBrokers(t.Context())
+		if err == nil && len(brokers) != 2 {
+			err = fmt.Errorf("the list is %v", brokers.NodeIDs())
+		}
+		return err
+	})
 	write(200, 100)
 	c.Restart(node)
 	c.Eventually(time.Minute, "the node returns through a snapshot", func() error {

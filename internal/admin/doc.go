@@ -21,7 +21,8 @@
 //	POST /v1/topics/T/settings?config=NAME=VALUE&delete_config=NAME[&dry_run=true]  change settings, or return them to the default
 //	GET /v1/groups[?lag=true]  the consumer groups and share groups, and the lag of each
 //	GET /v1/groups/describe?group=G  the members and the lag of a group
-//	POST /v1/groups/reset?group=G&topic=T&to=POSITION[&partitions=0,3][&dry_run=true]  set the committed offsets, or start offsets
+//	POST /v1/groups/reset?group=G&topic=T&to=POSITION[&partitions=0,3][&dry_run=true]  set the committed offsets, or
+//	    the start offsets of a share group
 //	GET /v1/groups/settings?group=G  the settings of a group
 //	POST /v1/groups/settings?group=G&config=NAME=VALUE&delete_config=NAME[&dry_run=true]  change them
 //	GET /v1/transactions[?all=true], /v1/users, /v1/acls, /v1/quotas  the same as the list commands

@@ -22,5 +22,6 @@
 //
 // # Crash argument
 //
-// Nothing here is durable. The next leader reads the progress from the shard, and delivers the records in work again.
+// The package writes no files. The next leader reads the progress from the shard, and delivers the unfinished records
+// again.
 package delivery

@@ -141,7 +141,7 @@ func (f *sharedFetch) fetch(resp *kmsg.ShareFetchResponse) {
 func (f *sharedFetch) isFull() bool { return f.left.Records <= 0 || f.left.Bytes <= 0 }
 
 // wait reads until the response has records or an error, or the client's time is up. Then it still waits for the shard.
-// Nothing is locked after the end of the connection (rule Q6).
+// It locks no record after the end of the connection (rule Q6).
 func (f *sharedFetch) wait(reading []*shareAnswer) {
 	timer := time.NewTimer(f.maxWait)
 	defer timer.Stop()

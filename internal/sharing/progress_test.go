@@ -84,7 +84,8 @@ func TestProgressBeginsOnceForEachNumber(t *testing.T) {
 		{Order{Kind: Store, Number: 8, Offset: 70}, &Progress{Number: 9}},
 		{Order{Kind: Delete}, nil},
 	} {
-		if p = p.Apply(7, &step.order); !reflect.DeepEqual(p, step.want) {
+		p = p.Apply(7, &step.order)
+		if !reflect.DeepEqual(p, step.want) {
 			t.Fatalf("step %d: %+v, want %+v", i, p, step.want)
 		}
 	}

@@ -89,7 +89,10 @@ func TestTimeBetweenHeartbeats(t *testing.T) {
 		}}})
 		expect(9 * time.Second)
 		b.leave()
-		expect(500 * time.Millisecond)
+		work(aRebalance, a)
+		expect(9 * time.Second)
+		s.consumer("c").beat()
+		expect(500 * time.Millisecond) // a waits for the next target, or has to give a partition back
 	})
 }
 

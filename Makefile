@@ -4,7 +4,7 @@ GOFUMPT := mvdan.cc/gofumpt@v0.12.0
 LINT := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 VERSITYGW := v1.8.0
 # These packages start no goroutines of their own, or run offline: the race detector has nothing to find there.
-SEQUENTIAL := members|sharing|assign|groupconfig|recovery|rebalance|acl|record|config|topicconfig|checkpoint|codec|crc|ident|identity|hint|vfs|invariant|bytepool|testkit
+SEQUENTIAL := schema|members|sharing|assign|groupconfig|recovery|rebalance|acl|record|config|topicconfig|checkpoint|codec|crc|ident|identity|hint|vfs|invariant|bytepool|testkit
 # These take longest under the race detector, so they begin first: at the end of the run no processor waits for one of them.
 SLOWEST = $(addprefix ./internal/,transfer raftgroup broker)
 # The longest come first, so that no other test waits for them at the end.

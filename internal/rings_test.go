@@ -18,13 +18,14 @@ var rings = map[string]int{
 	"vfs": -2, // testkit uses it
 	"acl": 0, "certs": 0, "sasl": 0, "record": 0, "topicconfig": 0, "wire": 0, "transport": 0, "config": 0, "bucket": 0,
 	"checkpoint": 0, "leaders": 0, "ticket": 0, "console": 0, "groupconfig": 0, "assign": 0, "sharing": 0,
+	"schema": 0, "schemaclient": 1,
 	"members": 1, "audit": 1, "clientfile": 1, "quota": 1, "raftlog": 1, "segment": 1, "transfer": 1, "identity": 1,
 	"raftgroup": 2, "archive": 2,
 	"partition": 3, "metadata": 3, "operate": 3, "shard": 3,
-	"delivery": 4, "group": 4, "peers": 4, "txn": 4, "rebalance": 4, "admin": 4,
+	"delivery": 4, "group": 4, "peers": 4, "txn": 4, "rebalance": 4, "admin": 4, "schemaregistry": 4,
 	"controller": 5, "kafka": 5, "health": 5, "serving": 5,
 	"access": 6, "backup": 6, "consumerlag": 6, "diskguard": 6, "gossip": 6, "membership": 6,
-	"mirror": 6, "sharelink": 6, "traffic": 6, "txnlink": 6, "upkeep": 6,
+	"mirror": 6, "sharelink": 6, "traffic": 6, "txnlink": 6, "upkeep": 6, "schemalink": 6,
 	"observe": 7, "recovery": 8,
 	"broker": 8,
 }
@@ -34,6 +35,10 @@ var soleImporters = map[string]string{
 	"go.etcd.io/raft/":    "raftgroup",
 	"github.com/minio/":   "bucket",
 	"github.com/go-jose/": "sasl",
+
+	"github.com/twmb/avro":        "schema",
+	"github.com/santhosh-tekuri/": "schema",
+	"github.com/bufbuild/":        "schema",
 }
 
 // TestRings parses the imports in this process: the test cache would hide a new violation from a test that runs

@@ -1,0 +1,86 @@
+package schema
+
+import (
+	"encoding/binary"
+	"fmt"
+)
+
+// Format is the language of a schema, with the name that it has in a registry.
+type Format string
+
+// The formats.
+const (
+	Avro     Format = "AVRO"
+	JSON     Format = "JSON"
+	Protobuf Format = "PROTOBUF"
+)
+
+// Formats lists all formats.
+var Formats = []Format{JSON, Protobuf, Avro}
+
+// Limits of a schema and of a comparison (rule G14).
+const (
+	MaxDepth = 1000
+	maxPairs = 100_000
+)
+
+// Source is the text of a schema with the schemas that it imports. Imports have no cycles. A Source that is imported
+// several times is parsed once.
+type Source struct {
+	Format  Format
+	Text    string
+	Imports []Import
+}
+
+// Import is a schema that another one refers to by this name.
+type Import struct {
+	Name string
+	*Source
+}
+
+// Schema is a parsed schema. Several goroutines may use it at the same time.
+type Schema interface {
+	// Text returns the canonical text, which clients get.
+	Text() string
+	// Normalized returns the canonical text with a fixed order of everything whose order has no meaning.
+	Normalized() string
+	// Reads returns the reasons why this schema cannot read data that another one of its format has written. Each
+	// reason names its place. With lenient, an open object of JSON Schema may get new optional properties.
+	Reads(writer Schema, lenient bool) []string
+	// Decode returns a value as one line of JSON. payload is what Split returns.
+	Decode(payload []byte) ([]byte, error)
+}
+
+// Expander is a schema whose imports can be written out: that of Avro.
+type Expander interface {
+	// Expanded returns the canonical text of the same schema without imports.
+	Expanded() string
+}
+
+// Serializer is a schema with a binary form: that of Protobuf. Parse accepts this form, too.
+type Serializer interface {
+	// Serialized returns the FileDescriptorProto in base64.
+	Serialized() string
+}
+
+// Parse parses a schema. It reads only src, never a file or a connection (rule G13).
+func Parse(src *Source) (Schema, error) {
+	switch src.Format {
+	case Avro:
+		return parseAvro(src)
+	case JSON:
+		return parseJSON(src)
+	case Protobuf:
+		return parseProto(src)
+	}
+	return nil, fmt.Errorf("unknown schema type %q: want AVRO, JSON or PROTOBUF", src.Format)
+}
+
+// Split returns the id of the schema with which a key or value was written, and the bytes behind it. ok is false if the
+// value does not begin like those of the serializers: with a zero and four bytes of the id.
+func Split(value []byte) (id int32, payload []byte, ok bool) {
+	if len(value) < 5 || value[0] != 0 {
+		return 0, nil, false
+	}
+	return int32(binary.BigEndian.Uint32(value[1:])), value[5:], true
+}

@@ -13,6 +13,7 @@ type Config struct {
 	Kafka       Kafka
 	Raft        Raft
 	Admin       Admin
+	Registry    Registry
 	TLS         TLS
 	Auth        Auth
 	OAuth       OAuth
@@ -93,6 +94,11 @@ type Admin struct {
 	Listen     string
 	Advertised string // empty: Listen
 	Security   string // "open" or "users"
+}
+
+// Registry is the section registry.
+type Registry struct {
+	Listen string // empty: the node has no address for schemas
 }
 
 // Cluster is the section cluster.

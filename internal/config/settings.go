@@ -102,6 +102,10 @@ var settings = []setting{
 		"Who may use the admin address. `users`: only over TLS, and with a user's password, token or certificate.",
 		func(c *Config) *string { return &c.Admin.Security }, "open", "users"),
 
+	addrSetting("registry.listen", "",
+		"The address of the [schema registry](schemas.md), usually `0.0.0.0:8081`. Empty means that this node has none.",
+		func(c *Config) *string { return &c.Registry.Listen }),
+
 	fileSetting("tls.cert", "A PEM file with the certificate of this node and those between it and the CA. The node "+
 		"reads a changed file within 10 s.",
 		func(c *Config) *string { return &c.TLS.Cert }),

@@ -39,6 +39,9 @@ func (c *Config) checkAddresses() error {
 	for _, l := range c.Kafka.Listeners {
 		ls = append(ls, listener{"kafka.listeners", l.Listen})
 	}
+	if c.Registry.Listen != "" {
+		ls = append(ls, listener{"registry.listen", c.Registry.Listen})
+	}
 	for i, l := range ls {
 		if err := checkAddr(l.addr); err != nil {
 			return c.errorf(find(l.name).advice(), "%s: %v", c.at(l.name), err)

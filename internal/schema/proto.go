@@ -1,5 +1,139 @@
 package schema
 
-import "errors"
+// Protobuf has two forms: the text of a .proto file, and base64 of its FileDescriptorProto. Both become the same
+// descriptors (proto_load.go), from which the canonical text is printed (proto_text.go). So the text does not depend on
+// comments, on the spelling of type names or on the order of options.
+//
+// A record names its message by positions: the second message in the first one is [0, 1]. Therefore no message ever
+// changes its position, not even the hidden one that holds the entries of a map.
 
-func parseProto(*Source) (Schema, error) { return nil, errors.New("this format can only be read") }
+import (
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/dynamicpb"
+)
+
+// protoRootName is the name of the file in Serialized, as in Confluent's registry.
+const protoRootName = "default"
+
+type protoSchema struct {
+	*protoFile
+	files    *protoregistry.Files // the file and all of its imports
+	types    *dynamicpb.Types
+	packages map[protoreflect.FullName]bool // the packages of files, and their parents
+	text     string
+}
+
+func parseProto(src *Source) (_ Schema, err error) {
+	defer protoRecover(&err)
+	if strings.TrimSpace(src.Text) == "" {
+		return nil, errors.New("the schema is empty")
+	}
+	l := newProtoLoader(src)
+	text := src.Text
+	if binary, ok := protoBinary(text); ok {
+		// The parser of texts checks more rules than a descriptor has to pass, and clients must be able to parse the
+		// text. So the descriptor is only used to print it.
+		file, err := l.describe(protoRootName, binary)
+		if err != nil {
+			return nil, err
+		}
+		s, err := l.schema(file)
+		if err != nil {
+			return nil, err
+		}
+		text = s.text
+	}
+	file, err := l.compile(protoRootName, text)
+	if err != nil {
+		return nil, err
+	}
+	s, err := l.schema(file)
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// schema prints the canonical text of a file whose imports are loaded.
+func (l *protoLoader) schema(root *protoFile) (*protoSchema, error) {
+	s := &protoSchema{protoFile: root, files: new(protoregistry.Files), packages: map[protoreflect.FullName]bool{}}
+	s.types = dynamicpb.NewTypes(s.files)
+	for _, file := range append(l.order, root) {
+		if err := s.files.RegisterFile(file.desc); err != nil {
+			return nil, protoError(err)
+		}
+		for name := file.desc.Package(); name != ""; name = name.Parent() {
+			s.packages[name] = true
+		}
+	}
+	p := protoPrinter{protoSchema: s}
+	p.file()
+	if p.err != nil {
+		return nil, p.err
+	}
+	s.text = p.out.String()
+
+	// The registry stores the canonical text and parses it again, so it has to keep the limits, too.
+	_, names, err := protoScan(s.text)
+	if err != nil {
+		return nil, err
+	}
+	_, err = l.searchSteps(root.proto, names)
+	return s, err
+}
+
+func (s *protoSchema) Text() string { return s.text }
+
+func (s *protoSchema) Normalized() string {
+	p := protoPrinter{protoSchema: s, normalize: true}
+	p.file()
+	return p.out.String()
+}
+
+func (s *protoSchema) Serialized() string {
+	// Parse has already marshaled the options, and no other part of a descriptor can fail.
+	binary, _ := proto.MarshalOptions{Deterministic: true, AllowPartial: true}.Marshal(s.proto)
+	return base64.StdEncoding.EncodeToString(binary)
+}
+
+// recordFile returns the file whose messages are in records. A file without types that only has one public import
+// stands for that import, as in the serializer for Java.
+func (s *protoSchema) recordFile() protoreflect.FileDescriptor {
+	imports := s.desc.Imports()
+	if s.desc.Messages().Len()+s.desc.Enums().Len() == 0 && imports.Len() == 1 && imports.Get(0).IsPublic {
+		return imports.Get(0).FileDescriptor
+	}
+	return s.desc
+}
+
+// protoRecover turns a panic of the libraries into an error, so that no schema and no value stops a node.
+func protoRecover(err *error) {
+	if cause := recover(); cause != nil {
+		*err = fmt.Errorf("the Protobuf library cannot handle this input: %v", cause)
+	}
+}
+
+// protoError removes the prefix from an error of the Protobuf runtime. Its space differs between builds.
+func protoError(err error) error {
+	return errors.New(strings.NewReplacer("proto: ", "", "proto:\u00a0", "").Replace(err.Error()))
+}
+
+// protoAll returns the elements of one of the lists of protoreflect.
+func protoAll[T any](list interface {
+	Len() int
+	Get(int) T
+},
+) []T {
+	all := make([]T, list.Len())
+	for i := range all {
+		all[i] = list.Get(i)
+	}
+	return all
+}

@@ -1,0 +1,476 @@
+package schema
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// protoPrinter prints a file in the layout of Confluent's registry. It leaves this layout only where a message would
+// change its position.
+type protoPrinter struct {
+	*protoSchema
+	normalize bool
+
+	out    strings.Builder
+	indent int
+	inLine bool
+	saved  int // bytes by which the type names are shorter than in the normalized text
+	err    error
+}
+
+// write appends to the current line.
+func (p *protoPrinter) write(parts ...string) {
+	if !p.normalize && p.out.Len()+p.saved > protoMaxText {
+		p.err = fmt.Errorf("the canonical text of the schema has more than %d MiB", protoMaxText>>20)
+		return
+	}
+	if !p.inLine {
+		for range p.indent {
+			p.out.WriteString("  ")
+		}
+	}
+	p.inLine = true
+	for _, part := range parts {
+		p.out.WriteString(part)
+	}
+}
+
+// line appends to the current line and ends it.
+func (p *protoPrinter) line(parts ...string) {
+	p.write(parts...)
+	p.newline()
+}
+
+func (p *protoPrinter) newline() {
+	p.out.WriteByte('\n')
+	p.inLine = false
+}
+
+// section begins a part with n elements. It ends the line of an opening brace, and otherwise makes an empty line.
+func (p *protoPrinter) section(n int) {
+	if n > 0 {
+		p.newline()
+	}
+}
+
+// block prints braces around body. An empty block stays on its line.
+func (p *protoPrinter) block(body func()) {
+	p.write(" {")
+	p.indent++
+	body()
+	p.indent--
+	p.write("}")
+}
+
+func (p *protoPrinter) file() {
+	if p.desc.Syntax() == protoreflect.Editions {
+		p.line(`edition = "2023";`)
+	} else {
+		p.line(`syntax = "`, p.desc.Syntax().String(), `";`)
+	}
+	if pkg := p.desc.Package(); pkg != "" {
+		p.line("package ", string(pkg), ";")
+	}
+	p.section(len(p.proto.Dependency))
+	imports := map[string][]string{}
+	for i, name := range p.proto.Dependency {
+		kind := protoImportKind(p.proto, i)
+		imports[kind] = append(imports[kind], name)
+	}
+	for _, kind := range []string{"", "public ", "weak "} {
+		if p.normalize {
+			slices.Sort(imports[kind])
+		}
+		for _, name := range imports[kind] {
+			p.line("import ", kind, protoQuote(name), ";")
+		}
+	}
+	p.optionSection(p.desc)
+	nested := p.nested(p.desc.Messages(), nil, p.desc.Extensions())
+	p.lastTypes(nested, p.desc.Enums())
+	p.extends(p.desc.Extensions())
+	p.section(p.desc.Services().Len())
+	for _, service := range protoAll(p.desc.Services()) {
+		p.service(service)
+	}
+}
+
+// protoNested prints the messages of a scope so that each keeps its position. A map and a group declare a message at
+// the place of their field, so the messages before that one have to be printed before the field.
+type protoNested struct {
+	messages []protoreflect.MessageDescriptor
+	owners   map[int]protoreflect.FieldDescriptor // the field that declares the message with this index
+	next     int                                  // the position that the next declared message gets
+	groups   bool                                 // a field is a group
+	entries  bool                                 // maps are printed as repeated fields with a message
+}
+
+func (p *protoPrinter) nested(messages protoreflect.MessageDescriptors, fields []protoreflect.FieldDescriptor,
+	extensions protoreflect.ExtensionDescriptors,
+) *protoNested {
+	n := &protoNested{messages: protoAll(messages), owners: map[int]protoreflect.FieldDescriptor{}}
+	// The deserializer for Java counts only the messages that it sees in the text. If the producer has counted an entry
+	// before another message, the entry has to stay visible. With normalization, Java's producers do not count entries.
+	if p.entries && !p.normalize {
+		first := slices.IndexFunc(n.messages, protoreflect.MessageDescriptor.IsMapEntry)
+		n.entries = first >= 0 && slices.ContainsFunc(n.messages[first:], func(m protoreflect.MessageDescriptor) bool {
+			return !m.IsMapEntry()
+		})
+	}
+	for _, f := range slices.Concat(fields, protoAll(extensions)) {
+		if protoIsGroup(f) || f.IsMap() && !n.entries {
+			n.owners[f.Message().Index()] = f
+			n.groups = n.groups || protoIsGroup(f)
+		}
+	}
+	return n
+}
+
+// protoIsGroup reports whether a field is declared with "group". Editions have only an option for the same encoding.
+func protoIsGroup(f protoreflect.FieldDescriptor) bool {
+	return f.Kind() == protoreflect.GroupKind && f.Syntax() == protoreflect.Proto2
+}
+
+// due reports whether the next position belongs to a message that no field of the scope declares.
+func (n *protoNested) due() bool {
+	owner := n.owners[n.next]
+	return n.next < len(n.messages) && (owner == nil || owner.IsExtension())
+}
+
+// dueMessages prints the messages up to the next one that a field declares.
+func (p *protoPrinter) dueMessages(n *protoNested) {
+	for ; n.due(); n.next++ {
+		if owner := n.owners[n.next]; owner != nil {
+			p.extend([]protoreflect.FieldDescriptor{owner})
+			continue
+		}
+		p.write("message ", string(n.messages[n.next].Name()))
+		p.message(n.messages[n.next])
+	}
+}
+
+// lastTypes prints the messages that are left, and the enums.
+func (p *protoPrinter) lastTypes(n *protoNested, enums protoreflect.EnumDescriptors) {
+	p.section(len(n.messages) - n.next + enums.Len())
+	p.dueMessages(n)
+	for _, enum := range protoAll(enums) {
+		p.enum(enum)
+	}
+}
+
+// message prints the body of a message or group.
+func (p *protoPrinter) message(m protoreflect.MessageDescriptor) {
+	p.block(func() {
+		var reserved [][2]int32
+		for _, r := range protoAll(m.ReservedRanges()) {
+			reserved = append(reserved, [2]int32{int32(r[0]), int32(r[1]) - 1})
+		}
+		p.reserved(reserved, int32(protowire.MaxValidNumber), m.ReservedNames())
+		p.optionSection(m)
+		fields := protoAll(m.Fields())
+		n := p.nested(m.Messages(), fields, m.Extensions())
+		if n.due() && slices.ContainsFunc(fields, n.declares) {
+			p.newline()
+			p.dueMessages(n)
+		}
+		p.fields(n, fields)
+		p.extensionRanges(m)
+		p.extends(m.Extensions())
+		p.lastTypes(n, m.Enums())
+	})
+	p.newline()
+}
+
+// declares reports whether a field declares its own message.
+func (n *protoNested) declares(f protoreflect.FieldDescriptor) bool {
+	return protoIsGroup(f) || f.IsMap() && !n.entries
+}
+
+// fields prints the plain fields and then the oneofs. With groups, the order stays, because it is that of messages.
+func (p *protoPrinter) fields(n *protoNested, fields []protoreflect.FieldDescriptor) {
+	if p.normalize && !n.groups {
+		slices.SortFunc(fields, protoByNumber)
+	}
+	var plain, oneofs [][]protoreflect.FieldDescriptor
+	last := &oneofs
+	if n.groups {
+		last = &plain
+	}
+	index := map[protoreflect.OneofDescriptor]int{}
+	for i, f := range fields {
+		oneof := protoOneof(f)
+		if at, known := index[oneof]; known {
+			(*last)[at] = append((*last)[at], f)
+		} else if oneof != nil {
+			index[oneof] = len(*last)
+			*last = append(*last, []protoreflect.FieldDescriptor{f})
+		} else {
+			plain = append(plain, fields[i:i+1])
+		}
+	}
+	for _, part := range [][][]protoreflect.FieldDescriptor{plain, oneofs} {
+		p.section(len(part))
+		for _, members := range part {
+			p.members(n, members)
+		}
+	}
+}
+
+// members prints a plain field, or the fields of a oneof.
+func (p *protoPrinter) members(n *protoNested, members []protoreflect.FieldDescriptor) {
+	if slices.ContainsFunc(members, n.declares) {
+		p.dueMessages(n)
+	}
+	body := func() {
+		for _, f := range members {
+			if n.declares(f) && n.due() || protoIsGroup(f) && f.Message().Index() != n.next {
+				p.err = fmt.Errorf("no .proto file has the group %s at its position", f.FullName())
+			}
+			if n.declares(f) {
+				n.next++
+			}
+			p.field(f, n.entries)
+		}
+	}
+	oneof := protoOneof(members[0])
+	if oneof == nil {
+		body()
+		return
+	}
+	p.write("oneof ", string(oneof.Name()))
+	p.block(func() {
+		p.optionSection(oneof)
+		p.newline()
+		body()
+	})
+	p.newline()
+}
+
+// protoOneof returns the oneof of a field, but not the hidden one of an optional field.
+func protoOneof(f protoreflect.FieldDescriptor) protoreflect.OneofDescriptor {
+	if oneof := f.ContainingOneof(); oneof != nil && !oneof.IsSynthetic() {
+		return oneof
+	}
+	return nil
+}
+
+func protoByNumber(a, b protoreflect.FieldDescriptor) int {
+	return cmp.Compare(a.Number(), b.Number())
+}
+
+func (p *protoPrinter) field(f protoreflect.FieldDescriptor, entries bool) {
+	scope, name := f.FullName().Parent(), f.Name()
+	switch {
+	case f.IsMap() && !entries:
+		p.write("map<", f.MapKey().Kind().String(), ", ", p.fieldType(f.MapValue(), scope), ">")
+	case protoIsGroup(f):
+		p.write(protoLabel(f), "group")
+		name = f.Message().Name()
+	default:
+		p.write(protoLabel(f), p.fieldType(f, scope))
+	}
+	p.write(" ", string(name), " = ", strconv.Itoa(int(f.Number())))
+	p.compactOptions(p.fieldOptions(f))
+	if protoIsGroup(f) {
+		p.message(f.Message())
+	} else {
+		p.line(";")
+	}
+}
+
+func protoLabel(f protoreflect.FieldDescriptor) string {
+	switch {
+	case f.Cardinality() == protoreflect.Repeated:
+		return "repeated "
+	case f.Syntax() == protoreflect.Editions || protoOneof(f) != nil:
+		return ""
+	case f.Syntax() == protoreflect.Proto2 || f.HasOptionalKeyword():
+		return f.Cardinality().String() + " "
+	}
+	return ""
+}
+
+func (p *protoPrinter) fieldType(f protoreflect.FieldDescriptor, scope protoreflect.FullName) string {
+	switch {
+	case f.Message() != nil:
+		return p.typeName(f.Message(), scope)
+	case f.Enum() != nil:
+		return p.typeName(f.Enum(), scope)
+	}
+	return f.Kind().String()
+}
+
+// protoKeywords are the words that have another meaning where a type is expected.
+var protoKeywords = strings.Fields(`bool bytes double enum export extend extensions fixed32 fixed64 float group int32
+	int64 local map message oneof option optional repeated required reserved sfixed32 sfixed64 sint32 sint64 stream
+	string uint32 uint64`)
+
+func (p *protoPrinter) typeName(d protoreflect.Descriptor, scope protoreflect.FullName) string {
+	name := "." + string(d.FullName())
+	if p.normalize {
+		return name
+	}
+	short := p.shortName(d, scope)
+	if first, _, _ := strings.Cut(short, "."); slices.Contains(protoKeywords, first) {
+		return name
+	}
+	p.saved += len(name) - len(short)
+	return short
+}
+
+// shortName returns a name as people write it: without the scope that it shares with its user, but with the whole name
+// of another package. If an inner scope hides this name, the result is the full name with a leading dot.
+func (p *protoPrinter) shortName(d protoreflect.Descriptor, scope protoreflect.FullName) string {
+	name := string(d.FullName())
+	var shared protoreflect.FullName
+	if d.ParentFile().Package() == p.desc.Package() {
+		shared = scope
+		for shared != "" && !strings.HasPrefix(name, string(shared)+".") {
+			shared = shared.Parent()
+		}
+		name = strings.TrimPrefix(name, string(shared)+".")
+	}
+	first, _, _ := strings.Cut(name, ".")
+	for ; scope != shared; scope = scope.Parent() {
+		inner := scope.Append(protoreflect.Name(first))
+		if _, err := p.files.FindDescriptorByName(inner); err == nil || p.packages[inner] {
+			return "." + string(d.FullName())
+		}
+	}
+	return name
+}
+
+// reserved prints ranges that include their ends, and names.
+func (p *protoPrinter) reserved(ranges [][2]int32, highest int32, names protoreflect.Names) {
+	p.section(len(ranges) + names.Len())
+	words := protoAll(names)
+	if p.normalize {
+		slices.SortFunc(ranges, func(a, b [2]int32) int { return cmp.Compare(a[0], b[0]) })
+		slices.Sort(words)
+	}
+	for _, r := range ranges {
+		p.line("reserved ", protoRange(r[0], r[1], highest), ";")
+	}
+	for _, word := range words {
+		if p.desc.Syntax() == protoreflect.Editions && word.IsValid() {
+			p.line("reserved ", string(word), ";")
+		} else {
+			p.line("reserved ", protoQuote(string(word)), ";")
+		}
+	}
+}
+
+func protoRange(first, last, highest int32) string {
+	switch last {
+	case first:
+		return fmt.Sprint(first)
+	case highest:
+		return fmt.Sprint(first, " to max")
+	}
+	return fmt.Sprint(first, " to ", last)
+}
+
+func (p *protoPrinter) extensionRanges(m protoreflect.MessageDescriptor) {
+	ranges := m.ExtensionRanges()
+	order := make([]int, ranges.Len())
+	for i := range order {
+		order[i] = i
+	}
+	if p.normalize {
+		slices.SortFunc(order, func(a, b int) int { return cmp.Compare(ranges.Get(a)[0], ranges.Get(b)[0]) })
+	}
+	p.section(len(order))
+	for _, i := range order {
+		r := ranges.Get(i)
+		p.write("extensions ", protoRange(int32(r[0]), int32(r[1])-1, int32(protowire.MaxValidNumber)))
+		p.compactOptions(p.options(m.ExtensionRangeOptions(i), m.FullName()))
+		p.line(";")
+	}
+}
+
+// extends prints a block for each run of extensions of one message. Groups are printed with the messages.
+func (p *protoPrinter) extends(extensions protoreflect.ExtensionDescriptors) {
+	fields := slices.DeleteFunc(protoAll(extensions), protoIsGroup)
+	if p.normalize {
+		slices.SortFunc(fields, func(a, b protoreflect.FieldDescriptor) int {
+			byMessage := cmp.Compare(a.ContainingMessage().FullName(), b.ContainingMessage().FullName())
+			return cmp.Or(byMessage, protoByNumber(a, b))
+		})
+	}
+	p.section(len(fields))
+	for len(fields) > 0 {
+		n := 1
+		for n < len(fields) && fields[n].ContainingMessage() == fields[0].ContainingMessage() {
+			n++
+		}
+		p.extend(fields[:n])
+		fields = fields[n:]
+	}
+}
+
+func (p *protoPrinter) extend(fields []protoreflect.FieldDescriptor) {
+	p.write("extend ", p.typeName(fields[0].ContainingMessage(), fields[0].FullName().Parent()))
+	p.block(func() {
+		p.newline()
+		for _, f := range fields {
+			p.field(f, false)
+		}
+	})
+	p.newline()
+}
+
+func (p *protoPrinter) enum(e protoreflect.EnumDescriptor) {
+	p.write("enum ", string(e.Name()))
+	p.block(func() {
+		var reserved [][2]int32
+		for _, r := range protoAll(e.ReservedRanges()) {
+			reserved = append(reserved, [2]int32{int32(r[0]), int32(r[1])})
+		}
+		p.reserved(reserved, math.MaxInt32, e.ReservedNames())
+		if p.inLine {
+			p.newline()
+		}
+		p.optionLines(p.options(e.Options(), e.FullName()))
+		values := protoAll(e.Values())
+		if p.normalize {
+			// The first value is the default, and the first of several names for a number is its name in JSON.
+			slices.SortStableFunc(values[1:], func(a, b protoreflect.EnumValueDescriptor) int {
+				return cmp.Compare(a.Number(), b.Number())
+			})
+		}
+		for _, v := range values {
+			p.write(string(v.Name()), " = ", strconv.Itoa(int(v.Number())))
+			p.compactOptions(p.options(v.Options(), v.FullName()))
+			p.line(";")
+		}
+	})
+	p.newline()
+}
+
+func (p *protoPrinter) service(s protoreflect.ServiceDescriptor) {
+	stream := map[bool]string{true: "stream "}
+	p.write("service ", string(s.Name()))
+	p.block(func() {
+		p.optionSection(s)
+		p.section(s.Methods().Len())
+		for _, m := range protoAll(s.Methods()) {
+			p.write("rpc ", string(m.Name()), " (", stream[m.IsStreamingClient()], p.typeName(m.Input(), s.FullName()),
+				") returns (", stream[m.IsStreamingServer()], p.typeName(m.Output(), s.FullName()), ")")
+			if options := p.options(m.Options(), m.FullName()); len(options) > 0 {
+				p.block(func() {
+					p.newline()
+					p.optionLines(options)
+				})
+			}
+			p.line(";")
+		}
+	})
+	p.newline()
+}

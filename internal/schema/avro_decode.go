@@ -1,0 +1,323 @@
+package schema
+
+// Decode prints a value for people, not in Avro's own JSON encoding:
+//
+//	record               an object with the fields in the order of the schema
+//	union                the value, without the name of its type
+//	bytes, fixed         base64, as in the JSON of Protobuf
+//	float, double        a number, or "NaN", "Infinity", "-Infinity"
+//	decimal              a number with all digits of its scale: 12.30
+//	date, time           "2026-03-01", "14:30:00.250"
+//	timestamp            "2026-03-01T14:30:00.250Z"; a local timestamp has no Z
+//	uuid                 "123e4567-e89b-12d3-a456-426614174000"
+//	duration             {"months":1,"days":2,"milliseconds":3}
+//
+// A value outside the range of its logical type is printed like its underlying type.
+
+import (
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"math/big"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Limits of the JSON for one value. Nulls and empty records take no bytes in the payload, so a few bytes can claim any
+// number of them. Each value adds to the JSON, so these limits also bound the time.
+const (
+	avroOutputBase    = 1 << 20
+	avroOutputPerByte = 256
+	maxAvroOutput     = 64 << 20
+	// maxAvroDecimal bounds the bytes and the scale of a decimal, because its conversion takes more than linear time.
+	maxAvroDecimal = 1000
+)
+
+var errAvroShort = errors.New("the value ends too early")
+
+type avroDecoder struct {
+	in    []byte
+	out   []byte
+	limit int
+	way   []string // the fields around the current value; it stays as it is after an error
+}
+
+func (s *avroSchema) Decode(payload []byte) ([]byte, error) {
+	d := avroDecoder{in: payload, out: make([]byte, 0, 64+min(2*len(payload), avroOutputBase))}
+	d.limit = min(maxAvroOutput, avroOutputBase+avroOutputPerByte*len(payload))
+	var err error
+	if s.root.kind == avroBytes { // Confluent's serializers write such a value without its length.
+		err = d.binary(s.root, int64(len(payload)))
+	} else {
+		err = d.value(s.root, 0)
+	}
+	if err == nil {
+		err = d.checkSize()
+	}
+	if err != nil {
+		at := s.place()
+		for _, name := range d.way {
+			at = at.to(".", name)
+		}
+		return nil, at.errorf("%w", err)
+	}
+	if len(d.in) > 0 {
+		return nil, fmt.Errorf("the value ends after %d of %d bytes", len(payload)-len(d.in), len(payload))
+	}
+	return d.out, nil
+}
+
+func (d *avroDecoder) checkSize() error {
+	if len(d.out) > d.limit {
+		return fmt.Errorf("the value needs more than %d bytes as JSON", d.limit)
+	}
+	return nil
+}
+
+func (d *avroDecoder) long() (int64, error) {
+	n, size := binary.Varint(d.in)
+	switch {
+	case size == 0:
+		return 0, errAvroShort
+	case size < 0:
+		return 0, errors.New("a number has more than 64 bits")
+	}
+	d.in = d.in[size:]
+	return n, nil
+}
+
+func (d *avroDecoder) take(n int64) ([]byte, error) {
+	if n < 0 {
+		return nil, fmt.Errorf("the length %d is negative", n)
+	}
+	if n > int64(len(d.in)) {
+		return nil, errAvroShort
+	}
+	b := d.in[:n]
+	d.in = d.in[n:]
+	return b, nil
+}
+
+func (d *avroDecoder) value(t *avroType, depth int) error {
+	if depth > MaxDepth {
+		return fmt.Errorf("the value has more than %d levels", MaxDepth)
+	}
+	if err := d.checkSize(); err != nil {
+		return err
+	}
+	switch t.kind {
+	case avroNull:
+		d.out = append(d.out, "null"...)
+		return nil
+	case avroBoolean:
+		return d.boolean()
+	case avroFloat:
+		return d.float(32)
+	case avroDouble:
+		return d.float(64)
+	case avroString:
+		return d.text()
+	case avroFixed:
+		return d.binary(t, int64(t.size))
+	case avroRecord:
+		return d.record(t, depth)
+	case avroArray:
+		return d.blocks(t, "[]", depth)
+	case avroMap:
+		return d.blocks(t, "{}", depth)
+	default:
+		return d.numbered(t, depth)
+	}
+}
+
+// numbered decodes the types that begin with a number.
+func (d *avroDecoder) numbered(t *avroType, depth int) error {
+	n, err := d.long()
+	switch {
+	case err != nil:
+		return err
+	case t.kind == avroBytes:
+		return d.binary(t, n)
+	case t.kind == avroUnion:
+		if n < 0 || n >= int64(len(t.branches)) {
+			return fmt.Errorf("the union has no type with the index %d", n)
+		}
+		return d.value(t.branches[n], depth)
+	case t.kind == avroEnum:
+		if n < 0 || n >= int64(len(t.symbols)) {
+			return fmt.Errorf("%s has no symbol with the index %d", t, n)
+		}
+		d.out = appendJSONString(d.out, t.symbols[n].text)
+	case t.kind == avroInt && n != int64(int32(n)):
+		return fmt.Errorf("%d does not fit into an int", n)
+	default:
+		d.out = appendAvroInteger(d.out, t, n)
+	}
+	return nil
+}
+
+func (d *avroDecoder) boolean() error {
+	b, err := d.take(1)
+	if err != nil {
+		return err
+	}
+	if b[0] > 1 {
+		return fmt.Errorf("the byte %d is not a boolean", b[0])
+	}
+	d.out = strconv.AppendBool(d.out, b[0] == 1)
+	return nil
+}
+
+func (d *avroDecoder) float(bits int) error {
+	b, err := d.take(int64(bits / 8))
+	if err != nil {
+		return err
+	}
+	f := float64(math.Float32frombits(binary.LittleEndian.Uint32(b)))
+	if bits == 64 {
+		f = math.Float64frombits(binary.LittleEndian.Uint64(b))
+	}
+	switch size := math.Abs(f); {
+	case math.IsNaN(f):
+		d.out = append(d.out, `"NaN"`...)
+	case math.IsInf(f, 1):
+		d.out = append(d.out, `"Infinity"`...)
+	case math.IsInf(f, -1):
+		d.out = append(d.out, `"-Infinity"`...)
+	case size != 0 && (size < 1e-6 || size >= 1e21):
+		d.out = strconv.AppendFloat(d.out, f, 'e', -1, bits)
+	default:
+		d.out = strconv.AppendFloat(d.out, f, 'f', -1, bits)
+	}
+	return nil
+}
+
+func (d *avroDecoder) text() error {
+	n, err := d.long()
+	if err != nil {
+		return err
+	}
+	b, err := d.take(n)
+	d.out = appendJSONString(d.out, string(b))
+	return err
+}
+
+// binary decodes n bytes of the type bytes or fixed.
+func (d *avroDecoder) binary(t *avroType, n int64) error {
+	b, err := d.take(n)
+	switch {
+	case err != nil:
+		return err
+	case t.logical == "decimal" && n > 0 && max(len(b), t.scale) <= maxAvroDecimal:
+		d.out = appendAvroDecimal(d.out, b, t.scale)
+	case t.logical == "uuid" && t.kind == avroFixed && n == 16:
+		d.out = fmt.Appendf(d.out, `"%x-%x-%x-%x-%x"`, b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+	case t.logical == "duration" && t.kind == avroFixed && n == 12:
+		part := binary.LittleEndian.Uint32
+		d.out = fmt.Appendf(d.out, `{"months":%d,"days":%d,"milliseconds":%d}`, part(b), part(b[4:]), part(b[8:]))
+	default:
+		d.out = append(base64.StdEncoding.AppendEncode(append(d.out, '"'), b), '"')
+	}
+	return nil
+}
+
+func (d *avroDecoder) record(t *avroType, depth int) error {
+	d.out = append(d.out, '{')
+	for i := range t.fields {
+		f := &t.fields[i]
+		d.out = appendJSONKey(d.out, f.name)
+		d.way = append(d.way, f.name)
+		if err := d.value(f.typ, depth+1); err != nil {
+			return err
+		}
+		d.way = d.way[:len(d.way)-1]
+	}
+	d.out = append(d.out, '}')
+	return nil
+}
+
+// blocks decodes an array or a map.
+func (d *avroDecoder) blocks(t *avroType, brackets string, depth int) error {
+	d.out = append(d.out, brackets[0])
+	for {
+		count, err := d.long()
+		if count < 0 { // The size of the block follows, for readers that skip it.
+			count = -max(count, -math.MaxInt64)
+			_, err = d.long()
+		}
+		if err != nil || count == 0 {
+			d.out = append(d.out, brackets[1])
+			return err
+		}
+		for range count {
+			if err := d.item(t, depth); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+func (d *avroDecoder) item(t *avroType, depth int) error {
+	d.out = appendComma(d.out)
+	if t.kind == avroMap {
+		if err := d.text(); err != nil {
+			return err
+		}
+		d.out = append(d.out, ':')
+	}
+	return d.value(t.element, depth+1)
+}
+
+// appendAvroDecimal prints a big-endian number in two's complement with scale digits behind the point.
+func appendAvroDecimal(out, b []byte, scale int) []byte {
+	n := new(big.Int).SetBytes(b)
+	if b[0] >= 0x80 {
+		n.Sub(new(big.Int).Lsh(big.NewInt(1), uint(8*len(b))), n)
+		out = append(out, '-')
+	}
+	digits := n.String()
+	if scale == 0 {
+		return append(out, digits...)
+	}
+	digits = strings.Repeat("0", max(0, scale+1-len(digits))) + digits
+	return fmt.Appendf(out, "%s.%s", digits[:len(digits)-scale], digits[len(digits)-scale:])
+}
+
+// avroTimes describes the logical types for dates and times.
+var avroTimes = map[string]struct {
+	kind   avroKind
+	unit   time.Duration
+	layout string
+}{
+	"date":                   {avroInt, 24 * time.Hour, `"2006-01-02"`},
+	"time-millis":            {avroInt, time.Millisecond, `"15:04:05.000"`},
+	"time-micros":            {avroLong, time.Microsecond, `"15:04:05.000000"`},
+	"timestamp-millis":       {avroLong, time.Millisecond, `"2006-01-02T15:04:05.000Z"`},
+	"timestamp-micros":       {avroLong, time.Microsecond, `"2006-01-02T15:04:05.000000Z"`},
+	"timestamp-nanos":        {avroLong, time.Nanosecond, `"2006-01-02T15:04:05.000000000Z"`},
+	"local-timestamp-millis": {avroLong, time.Millisecond, `"2006-01-02T15:04:05.000"`},
+	"local-timestamp-micros": {avroLong, time.Microsecond, `"2006-01-02T15:04:05.000000"`},
+	"local-timestamp-nanos":  {avroLong, time.Nanosecond, `"2006-01-02T15:04:05.000000000"`},
+}
+
+func appendAvroInteger(out []byte, t *avroType, n int64) []byte {
+	form, ok := avroTimes[t.logical]
+	if !ok || form.kind != t.kind {
+		return strconv.AppendInt(out, n, 10)
+	}
+	when := time.Unix(n*int64(form.unit/time.Second), 0).UTC()
+	if perSecond := int64(time.Second / form.unit); perSecond > 0 {
+		when = time.Unix(n/perSecond, n%perSecond*int64(form.unit)).UTC()
+	}
+	valid := when.Year() >= 1 && when.Year() <= 9999
+	if strings.HasPrefix(t.logical, "time-") {
+		valid = n >= 0 && n < int64(24*time.Hour/form.unit)
+	}
+	if !valid {
+		return strconv.AppendInt(out, n, 10)
+	}
+	return when.AppendFormat(out, form.layout)
+}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,15 +25,16 @@ type devFlags struct {
 }
 
 func newDev() *cobra.Command {
-	var f devFlags
+	f := devFlags{Options: devcluster.Options{Registry: true}}
 	c := &cobra.Command{
 		Use: "dev", Short: "run a local cluster; Ctrl-C stops it", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return f.run(c.Context(), c.OutOrStdout()) },
 	}
 	c.PersistentFlags().StringVar(&f.Dir, "data-dir", "data/dev", "directory for the data of the nodes")
 	c.Flags().IntVar(&f.Nodes, "nodes", 3, "number of nodes")
-	c.Flags().IntVar(&f.BasePort, "base-port", 9092,
-		"first port; node i uses this port +i-1 for Kafka, +99+i for Raft, +199+i for admin")
+	c.Flags().IntVar(&f.BasePort, "base-port", devcluster.DefaultBasePort,
+		"first port; node i uses this port +i-1 for Kafka, +99+i for Raft, +199+i for admin, and +299+i for the "+
+			"schema registry (8080+i with the default)")
 	c.Flags().IntVar(&f.SnapshotThreshold, "snapshot-threshold", 0,
 		"value of snapshot.threshold_entries (0: the default)")
 	c.Flags().BoolVar(&f.ephemeral, "ephemeral", false, "remove the data at the end")
@@ -82,6 +84,9 @@ func (f *devFlags) run(ctx context.Context, out io.Writer) error {
 	if err := dc.CheckPorts(); err != nil {
 		return err
 	}
+	for _, reason := range dc.DropBlockedRegistries() {
+		fmt.Fprintln(out, reason)
+	}
 	f.secure = f.secure || dc.Secure()
 	if f.secure {
 		if err := dc.MakeSecure(); err != nil {
@@ -109,9 +114,17 @@ func (f *devFlags) run(ctx context.Context, out io.Writer) error {
 			fmt.Fprintf(out, "The ACLs may be off: %s\n", operate.Text(err))
 		}
 	}
-	fmt.Fprintf(out,
-		"ready after %.1fs\n\nbootstrap servers: %s\nadmin:             %s://%s\ndata and logs:     %s\n\n",
-		time.Since(began).Seconds(), dc.Bootstrap(), dc.AdminScheme(), dc.Nodes[0].Admin, dc.Dir())
+	f.writeReady(out, dc, time.Since(began))
+	<-ctx.Done()
+	fmt.Fprintln(out, "\nstopping")
+	return dc.StopAll()
+}
+
+// writeReady prints the addresses of the cluster and the first commands.
+func (f *devFlags) writeReady(out io.Writer, dc *devcluster.Cluster, took time.Duration) {
+	fmt.Fprintf(out, "ready after %.1fs\n\nbootstrap servers: %s\nadmin:             %s://%s\n"+
+		"schema registry:   %s\ndata and logs:     %s\n\n", took.Seconds(), dc.Bootstrap(),
+		dc.AdminScheme(), dc.Nodes[0].Admin, cmp.Or(dc.RegistryURLs(), "none"), dc.Dir())
 	if f.secure {
 		writeSecureSteps(out, programName(os.Args[0]), dc.ClientFile())
 	} else {
@@ -123,9 +136,6 @@ func (f *devFlags) run(ctx context.Context, out io.Writer) error {
 			shortPath(dc.ClientFile()))
 	}
 	fmt.Fprint(out, "\nCtrl-C stops the cluster.\n")
-	<-ctx.Done()
-	fmt.Fprintln(out, "\nstopping")
-	return dc.StopAll()
 }
 
 // writeFirstSteps prints commands that send and read a first message.
@@ -203,6 +213,9 @@ func newDevRestart(f *devFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if started.Notice != nil {
+				fmt.Fprintln(c.ErrOrStderr(), "chronik:", started.Notice)
+			}
 			state := devcluster.ErrNotReady.Error()
 			if wait > 0 {
 				err = dc.WaitNode(c.Context(), &started, wait)
@@ -276,10 +289,11 @@ func newDevPs(f *devFlags) *cobra.Command {
 				}
 				rows = append(rows, []string{
 					strconv.Itoa(n.ID), strconv.Itoa(n.PID), state, n.Kafka, n.Raft, n.Admin, n.Dir, dc.LogPath(n.ID),
+					orDash(n.Registry),
 				})
 			}
 			return l.printWide(c.OutOrStdout(), list, []string{"NODE", "PID", "STATE", "KAFKA", "RAFT", "ADMIN"},
-				[]string{"DIR", "LOG"}, rows)
+				[]string{"DIR", "LOG", "REGISTRY"}, rows)
 		},
 	}
 	l.register(ps)

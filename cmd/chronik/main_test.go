@@ -264,7 +264,9 @@ func TestGenerated(t *testing.T) {
 // TestDevArguments checks the ports, and that the nodes of a dev cluster are started with a valid command line.
 func TestDevArguments(t *testing.T) {
 	dir := t.TempDir()
-	dc, err := devcluster.New(devcluster.Options{Dir: dir, Nodes: 3, BasePort: 9092, SnapshotThreshold: 5})
+	dc, err := devcluster.New(devcluster.Options{
+		Dir: dir, Nodes: 3, BasePort: 9092, SnapshotThreshold: 5, Registry: true,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -275,7 +277,7 @@ func TestDevArguments(t *testing.T) {
 		t.Errorf("%+v", n)
 	}
 	if code, out, errs := chronik(t, append([]string{"config", "print"}, n.Argv[2:]...)...); code != 0 ||
-		!strings.Contains(out, "threshold_entries = 5 ") {
+		!strings.Contains(out, "threshold_entries = 5 ") || !strings.Contains(out, `"127.0.0.1:8083"`) {
 		t.Errorf("exit code %d, %s%s", code, out, errs)
 	}
 	b, err := json.Marshal(dc)

@@ -37,7 +37,11 @@ type Node struct {
 	Admin string   `json:"admin"`
 	Dir   string   `json:"dir"`
 	Argv  []string `json:"argv"`
+	// Registry is host:port of the schema registry. It is empty for a node that has started with an earlier release.
+	Registry string `json:"registry,omitempty"`
 }
+
+const registrySetting = "registry.listen="
 
 // Options of a cluster.
 type Options struct {
@@ -225,11 +229,12 @@ func Start(tb testing.TB, o Options) *Cluster {
 func FreeBase(tb testing.TB, nodes int) int {
 	tb.Helper()
 	const first, all = 10_000, 22_000
+	const block = 400 // the ports of a cluster: 100 each for Kafka, Raft, admin and the schema registry
 	slot.Lock()
 	defer slot.Unlock()
 	for range 500 {
-		base := first + slot.index*all/slots + rand.IntN(all/slots-400)
-		if slices.ContainsFunc(slot.bases, func(other int) bool { return max(base-other, other-base) < 300 }) ||
+		base := first + slot.index*all/slots + rand.IntN(all/slots-block)
+		if slices.ContainsFunc(slot.bases, func(other int) bool { return max(base-other, other-base) < block }) ||
 			!allFree(base, nodes) {
 			continue
 		}
@@ -247,7 +252,7 @@ func FreeBase(tb testing.TB, nodes int) int {
 
 func allFree(base, nodes int) bool {
 	for i := range nodes {
-		for _, p := range []int{base + i, base + 100 + i, base + 200 + i} {
+		for _, p := range []int{base + i, base + 100 + i, base + 200 + i, base + 300 + i} {
 			l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", p))
 			if err != nil {
 				return false
@@ -457,6 +462,10 @@ func (c *Cluster) Join() Node {
 	own := map[string]string{
 		fmt.Sprint(last.ID): fmt.Sprint(n.ID), last.Kafka: n.Kafka, last.Raft: n.Raft, last.Admin: n.Admin,
 		last.Dir: n.Dir,
+	}
+	if last.Registry != "" {
+		n.Registry = fmt.Sprintf("127.0.0.1:%d", c.base+300+i)
+		own[registrySetting+last.Registry] = registrySetting + n.Registry
 	}
 	for _, arg := range last.Argv {
 		if a, ok := own[arg]; ok {

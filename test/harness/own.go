@@ -70,17 +70,23 @@ func (c *Cluster) describe(o Options) []Node {
 			Raft:  fmt.Sprintf("127.0.0.1:%d", c.base+99+id),
 			Admin: fmt.Sprintf("127.0.0.1:%d", c.base+199+id),
 		}
+		registry := fmt.Sprintf("127.0.0.1:%d", c.base+299+id)
 		if o.DiskBytes > 0 { // below the mount point, so that a wipe can remove it
 			n.Dir = filepath.Join(c.Dir, fmt.Sprintf("disk-%d", id), "node")
 		}
 		if c.Net != nil {
 			addr := c.Net.Addr(id)
 			n.Kafka, n.Raft, n.Admin = addr+":9092", addr+":9192", addr+":9292"
+			registry = addr + ":8081"
 			n.Argv = append(n.Argv, c.Net.within(id)...)
 		}
 		n.Argv = append(n.Argv, c.Exe, "start", "--node-id", strconv.Itoa(id), "--data-dir", n.Dir, "--kafka-addr",
 			n.Kafka,
 			"--raft-addr", n.Raft, "--admin-addr", n.Admin)
+		if o.Exe == "" { // earlier releases refuse the setting
+			n.Registry = registry
+			n.Argv = append(n.Argv, "--set", registrySetting+registry)
+		}
 		if o.Threshold > 0 {
 			n.Argv = append(n.Argv, "--set", "snapshot.threshold_entries="+strconv.Itoa(o.Threshold))
 		}

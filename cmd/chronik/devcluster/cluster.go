@@ -27,6 +27,11 @@ type Node struct {
 	Admin string   `json:"admin"`
 	Dir   string   `json:"dir"`
 	Argv  []string `json:"argv"`
+	// Registry is the address of the schema registry. It is empty if the node has none.
+	Registry string `json:"registry,omitempty"`
+
+	// Notice is the reason why Restart has started the node without its registry.
+	Notice error `json:"-"`
 
 	logFrom int64 // size of the log file when this process was started
 }
@@ -44,6 +49,8 @@ type Options struct {
 	// BasePort determines all ports: node i serves Kafka clients on BasePort+i-1, other nodes
 	// on BasePort+99+i, and administrators on BasePort+199+i.
 	BasePort int
+	// Registry gives node i a schema registry on BasePort+299+i, or on 8080+i with DefaultBasePort.
+	Registry bool
 	// SnapshotThreshold is snapshot.threshold_entries of the nodes; 0 means the default.
 	SnapshotThreshold int
 	// Set holds further settings as key=value.
@@ -85,6 +92,9 @@ func New(o Options) (*Cluster, error) {
 		if o.SnapshotThreshold > 0 {
 			n.Argv = append(n.Argv, "--set", "snapshot.threshold_entries="+strconv.Itoa(o.SnapshotThreshold))
 		}
+		if o.Registry {
+			n.addRegistry(o)
+		}
 		for _, s := range o.Set {
 			n.Argv = append(n.Argv, "--set", s)
 		}
@@ -122,22 +132,27 @@ func (c *Cluster) CheckPorts() error {
 	return nil
 }
 
-// checkPorts returns an error if another program uses a port of the node. A node in another network namespace has
-// addresses that this process does not have: then the node itself reports a port in use.
+// checkPorts returns an error if another program uses a port that the node needs.
 func (n *Node) checkPorts() error {
 	for _, addr := range []string{n.Kafka, n.Raft, n.Admin} {
-		l, err := net.Listen("tcp", addr)
-		if errors.Is(err, syscall.EADDRNOTAVAIL) {
-			continue
-		}
-		if err != nil {
+		if err := checkPort(addr); err != nil {
 			return fmt.Errorf("node %d cannot listen on %s: %w", n.ID, addr, err)
-		}
-		if err := l.Close(); err != nil {
-			return err
 		}
 	}
 	return nil
+}
+
+// checkPort returns an error if another program uses the address. A node in another network namespace has addresses
+// that this process does not have: then the node itself reports a port in use.
+func checkPort(addr string) error {
+	l, err := net.Listen("tcp", addr)
+	if errors.Is(err, syscall.EADDRNOTAVAIL) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return l.Close()
 }
 
 // Load reads the dev.json of dir.

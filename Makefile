@@ -47,7 +47,7 @@ docs: ## write the references of settings, commands and metrics anew
 	CHRONIK_TEST_UPDATE=1 CHRONIK_TEST_LONG=1 go test -count=1 -run TestLongCommands ./test/cli
 
 # The quickest come first.
-full: lint test console race long compat compat-long txn-peers mirror kill crash sim chaos chaos-rounds txn shares limits balance transfer \
+full: lint test console race long compat compat-long compat-schemas txn-peers mirror kill crash sim chaos chaos-rounds txn shares limits balance transfer \
 	mutation demo-input start-time bench-guard nightly
 full: ## everything; takes hours
 
@@ -111,6 +111,13 @@ compat-long: ## racks and new groups: more kills, the same on Apache Kafka, a mi
 	test/compat/run.sh --install confluent-kafka aiokafka
 	CHRONIK_FULL=1 CHRONIK_TEST_CLIENTS='java confluent-kafka aiokafka franz-go sarama' go test -count=1 -timeout 60m -v ./test/compat/groups
 
+compat-schemas: ## the serializers of five libraries while the registry's leader is killed (python3, npm, java, mvn, cc)
+	test/compat/run.sh --install schemas-python schemas-kafkajs schemas-java schemas-go
+	CHRONIK_TEST_CLIENTS='python kafkajs java go franz-go' go test -count=1 -v -run '^TestClients$$' ./test/compat/schemas
+
+compare-schemas: ## where another schema registry, which must be empty, answers differently (REGISTRY=http://HOST:PORT)
+	CHRONIK_TEST_REGISTRY='$(or $(REGISTRY),$(error name an empty registry: REGISTRY=http://HOST:PORT))' go test -count=1 -v -run '^TestOtherRegistry$$' ./test/compat/schemas
+
 txn-peers: ## the same requests to Apache Kafka get the same answers (java, mvn)
 	CHRONIK_TEST_KAFKA=1 go test -count=1 -p 1 -timeout 30m -v ./test/compat/peers ./test/harness/apache
 
@@ -162,6 +169,9 @@ bench-txn: ## the cost of transactions (BOOTSTRAP=ADDRESS measures any cluster, 
 bench-secure: ## the cost of ACLs and of TLS for clients
 	go run ./test/bench/secure
 
+bench-schemas: ## the schema registry: reads, registrations, a change of its leader, memory
+	CHRONIK_TEST_BENCH=1 go test -count=1 -v ./test/bench/schemas
+
 bench-snapshot: ## what snapshots cost, and which threshold to choose
 	go build -o bin/chronik ./cmd/chronik
 	bin/chronik bench snapshot
@@ -169,10 +179,14 @@ bench-snapshot: ## what snapshots cost, and which threshold to choose
 scale: ## what idle partitions cost three nodes (PARTITIONS=10,100,300,1000,3000)
 	go run ./test/bench/scale -partitions $${PARTITIONS:-10,100,300,1000,3000}
 
+size: ## the size of the stripped binary of a release
+	@CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o bin/chronik-stripped ./cmd/chronik
+	@wc -c <bin/chronik-stripped | awk '{printf "%.1f MiB\n", $$1 / 1048576}'
+
 ##@ other
 
 help: ## print the targets
-	@awk -F ':.*## ' '/^##@/ {print (n++ ? "\n" : "") substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
+	@awk -F ':.*## ' '/^##@/ {print (n++ ? "\n" : "") substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' Makefile
 
 nightly: ## fuzzing, new simulation seeds, release builds, limits, S3 and the tests of the test tools
 	CHRONIK_TEST_NIGHTLY=1 go test -count=1 -timeout 60m -v -run '^TestNightly' $(addprefix ./,$(NIGHTLY))
@@ -184,5 +198,5 @@ release: ## static builds for linux on amd64 and arm64 with checksums, into dist
 	@deploy/release.sh
 
 .PHONY: build test lint fmt race long docs full kill chaos chaos-short chaos-rounds txn shares balance limits transfer \
-	demo-input start-time crash sim sim-ci sim-new compat compat-long txn-peers mirror mirror-short s3 console fuzz fuzz-logins fuzz-long fuzz-corpus \
-	mutation bench bench-guard bench-peers bench-txn bench-secure bench-snapshot scale help nightly release
+	demo-input start-time crash sim sim-ci sim-new compat compat-long compat-schemas compare-schemas txn-peers mirror mirror-short s3 console fuzz fuzz-logins fuzz-long fuzz-corpus \
+	mutation bench bench-guard bench-peers bench-txn bench-secure bench-schemas bench-snapshot scale size help nightly release

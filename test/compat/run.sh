@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The client matrix: each client produces and consumes numbered records against three
 # nodes. Installs the clients it needs; says plainly what it skips. Args: client names.
-# With --install before the names, it only installs them, for test/mirror/takeover and test/compat/groups.
+# With --install before the names, it only installs them, for test/mirror/takeover, groups and schemas.
 set -uo pipefail
 cd "$(dirname "$0")"
 here=$PWD
@@ -23,8 +23,8 @@ classes() { # classes DIRECTORY GOAL...: fetches the libraries of its pom.xml an
   fi
 }
 
-want() { # connect and flink take long: they run only by name
-  [[ " ${chosen[*]} " == *" $1 "* ]] || { [ ${#chosen[@]} -eq 0 ] && [ "$1" != connect ] && [ "$1" != flink ]; }
+want() { # these four take long: they run only by name
+  [[ " ${chosen[*]} " == *" $1 "* ]] || { [ ${#chosen[@]} -eq 0 ] && [[ " connect flink schemas-java schemas-go " != *" $1 "* ]]; }
 }
 
 prepare() { # prepare NAME TOOL COMMAND...: installs what the checks of a client need, beside the checks before them
@@ -156,6 +156,10 @@ prepare kafkajs npm eval '[ -d node_modules/kafkajs ] || npm install --silent --
 prepare java mvn classes java dependency:copy@old
 prepare connect mvn classes connect
 prepare flink mvn classes flink
+prepare schemas-python python3 venv schemas --no-compile --no-deps -r schemas/python/requirements.txt
+prepare schemas-kafkajs npm eval '[ -d schemas/kafkajs/node_modules/avsc ] || npm install --silent --no-audit --no-package-lock --prefix schemas/kafkajs'
+prepare schemas-java mvn classes schemas/java
+prepare schemas-go cc go -C schemas/confluent-go build -o client .
 if [ "${1:-}" = --install ]; then
   for name in "${@:2}"; do prepared "$name"; done
   exit 0
@@ -236,6 +240,14 @@ fi
 ended
 if [ ${#libraries[@]} -gt 0 ]; then # alone, because on a machine that is too busy the heartbeats of librdkafka time out
   limit=600 check groups env CHRONIK_TEST_CLIENTS="${libraries[*]}" go -C "$root" test -count=1 -vet=off -run '^TestOneKill$' ./test/compat/groups
+fi
+serializers=()
+! want go || serializers+=(franz-go)
+for name in python kafkajs java go; do
+  ! prepared "schemas-$name" || serializers+=("$name")
+done
+if [ ${#serializers[@]} -gt 0 ]; then
+  check schemas env CHRONIK_TEST_CLIENTS="${serializers[*]}" go -C "$root" test -count=1 -vet=off -run '^TestClients$' ./test/compat/schemas
 fi
 for bad in 'panic:' 'fatal error:' 'invariant broken'; do
   if grep -q "$bad" "$data"/*/node-*.log; then echo "FAIL a node's log shows $bad"; failed=$((failed + 1)); fi

@@ -87,7 +87,7 @@ func main() {
 		"the warm-up begins a new topic after so much time and deletes the old one; so the data has room in memory")
 	data := flag.String("data", ".", "a directory on the disk to measure")
 	flag.Int64Var(&b.fill, "bytes", 1_000_000_000, "bytes of data for cold reads and restarts")
-	flag.IntVar(&b.port, "base-port", 28092, "ports from here to 300 above are used")
+	flag.IntVar(&b.port, "base-port", 28092, "ports from here to 310 above are used")
 	flag.StringVar(&b.profile, "profile", "", "write CPU profiles of Chronik's nodes here, and traces at fixed rates")
 	results := flag.String("results", "tmp/bench-peers", "where results are kept")
 	docs := flag.String("docs", "", "also write the tables to "+tablesFile+" in this directory")

@@ -149,7 +149,7 @@ func (g *guard) protect(n need, h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		c, code, reason := g.allows(r, n)
 		if code == http.StatusUnauthorized {
-			w.Header().Set("WWW-Authenticate", `Basic realm="chronik", charset="UTF-8"`)
+			askForLogin(w)
 		}
 		if code != http.StatusOK {
 			http.Error(w, reason, code)
@@ -157,6 +157,10 @@ func (g *guard) protect(n need, h http.HandlerFunc) http.HandlerFunc {
 		}
 		h(w, r.WithContext(context.WithValue(r.Context(), userKey{}, c)))
 	}
+}
+
+func askForLogin(w http.ResponseWriter) {
+	w.Header().Set("WWW-Authenticate", `Basic realm="chronik", charset="UTF-8"`)
 }
 
 type userKey struct{}
@@ -177,19 +181,26 @@ func fromBrowser(r *http.Request) bool {
 // page can give its own host name the address of this node. Then its origin looks right, so the name must also be one
 // of the node's. Requests of other programs pass.
 func sameOrigin(names []string, h http.Handler) http.Handler {
-	var origin http.CrossOriginProtection
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		safe := r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions
-		if !safe && origin.Check(r) != nil {
-			http.Error(w, "a web page of another origin may change nothing here", http.StatusForbidden)
-			return
-		}
-		if !safe && fromBrowser(r) && !ownHost(names, r.Host) {
-			http.Error(w, notOurName(r.Host), http.StatusForbidden)
+		if reason := otherOrigin(names, r); reason != "" {
+			http.Error(w, reason, http.StatusForbidden)
 			return
 		}
 		h.ServeHTTP(w, r)
 	})
+}
+
+// otherOrigin returns the reason why sameOrigin refuses a request, or "".
+func otherOrigin(names []string, r *http.Request) string {
+	var origin http.CrossOriginProtection
+	safe := r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions
+	if !safe && origin.Check(r) != nil {
+		return "a web page of another origin may change nothing here"
+	}
+	if !safe && fromBrowser(r) && !ownHost(names, r.Host) {
+		return notOurName(r.Host)
+	}
+	return ""
 }
 
 func notOurName(host string) string {

@@ -119,6 +119,8 @@ type Server struct {
 	opt   Options
 	guard guard
 	http  *http.Server
+	// connections is the limit of open connections.
+	connections int
 	// operating has a token for each request that package operate answers.
 	operating chan struct{}
 	caughtUp  caughtUp
@@ -203,23 +205,26 @@ func (s *Server) routes() []route {
 
 // NewServer returns a server that does nothing before Serve.
 func NewServer(opt Options) *Server {
-	s := &Server{
-		opt:       opt,
-		guard:     guard{opt.Access, opt.User, opt.Stranger, opt.Names},
-		operating: make(chan struct{}, maxOperating),
-	}
+	s := newServer(opt, maxConnections)
+	s.operating = make(chan struct{}, maxOperating)
 	mux := http.NewServeMux()
 	for _, r := range slices.Concat(s.routes(), s.operatorRoutes(), s.mirrorRoutes()) {
 		mux.HandleFunc(r.pattern, s.guard.protect(r.needs, r.serve))
 	}
-	s.http = &http.Server{
-		Handler:           patient(addressed(opt.Source.Node(), sameOrigin(opt.Names, mux))),
-		ReadHeaderTimeout: 5 * time.Second,
-		MaxHeaderBytes:    64 << 10,
-		IdleTimeout:       time.Minute,
-		ErrorLog:          slog.NewLogLogger(opt.Log.Handler(), slog.LevelDebug),
-	}
+	s.http.Handler = patient(addressed(opt.Source.Node(), sameOrigin(opt.Names, mux)))
 	return s
+}
+
+func newServer(opt Options, connections int) *Server {
+	return &Server{
+		opt: opt, guard: guard{opt.Access, opt.User, opt.Stranger, opt.Names}, connections: connections,
+		http: &http.Server{
+			ReadHeaderTimeout: 5 * time.Second,
+			MaxHeaderBytes:    64 << 10,
+			IdleTimeout:       time.Minute,
+			ErrorLog:          slog.NewLogLogger(opt.Log.Handler(), slog.LevelDebug),
+		},
+	}
 }
 
 // NodeHeader is a header of requests and answers. An answer has the id of the node. A request may have the id of the
@@ -271,7 +276,7 @@ const maxConnections = 256
 
 // Serve answers on l until Close.
 func (s *Server) Serve(l net.Listener) error {
-	limited := netutil.LimitListener(l, maxConnections)
+	limited := netutil.LimitListener(l, s.connections)
 	if s.opt.TLS != nil {
 		limited = newBoth(limited, s.opt.TLS)
 	}

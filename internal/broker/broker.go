@@ -83,7 +83,9 @@ type Broker struct {
 	fs    vfs.FS
 	certs *access.Certificates
 	admin *admin.Server
-	reg   *prometheus.Registry
+	// schemas serves registry.listen.
+	schemas *admin.Server
+	reg     *prometheus.Registry
 	metrics
 	traffic traffic.Traffic
 	// clients describes the addresses for Kafka clients, in the order of config.AllListeners.

@@ -54,6 +54,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	s.lag.Collect(ch)
 	s.txns.Collect(ch)
 	s.shares.Collect(ch)
+	s.schemas.Collect(ch)
 	s.mirrors.Collect(ch)
 	s.upkeep.Cleaner.Collect(ch)
 	if s.serving.Load() {

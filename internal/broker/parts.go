@@ -18,6 +18,7 @@ import (
 	"chronik/internal/observe"
 	"chronik/internal/peers"
 	"chronik/internal/raftgroup"
+	"chronik/internal/schemalink"
 	"chronik/internal/sharelink"
 	"chronik/internal/topicconfig"
 	"chronik/internal/traffic"
@@ -40,6 +41,7 @@ func (s *session) openGroups() error {
 	s.makeMirrors()
 	s.makeShares()
 	s.makeRooms()
+	s.makeSchemas()
 	s.makeMethods()
 	return s.host.OpenAll(s.openFunc)
 }
@@ -127,6 +129,17 @@ func (s *session) makeShares() {
 		Metadata: s.meta, Leaders: s.leaders, Serving: s.registry, Peers: s.peers,
 	})
 	s.shares = delivery.New(delivery.Options{Send: s.shareLink.Send, Wall: s.b.opt.Wall, Log: s.log})
+}
+
+// makeSchemas connects the schema registry with the node.
+func (s *session) makeSchemas() {
+	s.schemas = schemalink.New(schemalink.Options{
+		Metadata: s.meta, Leaders: s.leaders, Serving: s.registry, Peers: s.peers, Rights: s.kafka, Audit: s.audit,
+		Submit: cluster{s}.Submit, ReadMetadata: cluster{s}.ReadMetadata, Alive: cluster{s}.Alive,
+		Upgraded: cluster{s}.Upgraded, Settings: s.settingsOf, Ready: s.serving.Load, Claims: s.mirrors.Claims,
+		Replication: int16(s.cfg.Cluster.ReplicationFactor), Version: s.b.opt.Version, Wall: s.b.opt.Wall, Log: s.log,
+	})
+	s.registry.SchemaOptions = s.schemas.RegistryOptions()
 }
 
 // makeRooms makes the parts that work with the groups.

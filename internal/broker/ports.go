@@ -21,6 +21,7 @@ import (
 type listeners struct {
 	kafka       []kafkaListener // in the order of config.AllListeners
 	raft, admin net.Listener
+	registry    net.Listener // nil without registry.listen
 }
 
 // kafkaListener is an address for Kafka clients.
@@ -100,10 +101,17 @@ func (b *Broker) listen() (*listeners, error) {
 		ls.close()
 		return nil, listenError("admin.listen", addr, err)
 	}
+	if addr = b.opt.Config.Registry.Listen; addr == "" {
+		return ls, nil
+	}
+	if ls.registry, err = b.opt.Net.listen(addr); err != nil {
+		ls.close()
+		return nil, listenError("registry.listen", addr, err)
+	}
 	return ls, nil
 }
 
-// listenAgain opens the ports that a session has closed. The admin port stays open.
+// listenAgain opens the ports that a session has closed. The HTTP ports stay open.
 func (b *Broker) listenAgain() (*listeners, error) {
 	ls := &listeners{}
 	var err error
@@ -128,7 +136,7 @@ func listenError(setting, addr string, err error) error {
 
 func (ls *listeners) close() {
 	closeAll(ls.kafka)
-	for _, l := range []net.Listener{ls.raft, ls.admin} {
+	for _, l := range []net.Listener{ls.raft, ls.admin, ls.registry} {
 		if l != nil {
 			_ = l.Close() // no connection was accepted yet
 		}

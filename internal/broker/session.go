@@ -29,6 +29,7 @@ import (
 	"chronik/internal/peers"
 	"chronik/internal/raftgroup"
 	"chronik/internal/raftlog"
+	"chronik/internal/schemalink"
 	"chronik/internal/segment"
 	"chronik/internal/serving"
 	"chronik/internal/sharelink"
@@ -96,6 +97,7 @@ type session struct {
 	gossip     *gossip.Gossip
 	txns       *txnlink.Link
 	shareLink  *sharelink.Link
+	schemas    *schemalink.Link
 	backup     *backup.Backup
 	upkeep     *upkeep.Upkeep
 	mirrors    *mirror.Mirrors

@@ -33,16 +33,25 @@ func Start(ctx context.Context, opt Options) (*Broker, error) {
 		return nil, err
 	}
 	b.cur.Store(s)
-	b.admin = admin.NewServer(b.adminOptions())
+	b.admin, b.schemas = admin.NewServer(b.adminOptions()), b.newRegistryServer()
 	ctx, b.cancel = context.WithCancel(ctx)
 	b.wg.Go(func() { b.certs.Keeper.Run(ctx) })
-	b.wg.Go(func() {
-		if err := b.admin.Serve(ls.admin); err != nil {
-			b.log.Error("admin address stopped", "err", err)
-		}
-	})
+	b.serveHTTP("admin", b.admin, ls.admin)
+	b.serveHTTP("registry", b.schemas, ls.registry)
 	b.wg.Go(func() { b.supervise(ctx, s) })
 	return b, nil
+}
+
+// serveHTTP serves an address, unless it is nil.
+func (b *Broker) serveHTTP(name string, server *admin.Server, l net.Listener) {
+	if l == nil {
+		return
+	}
+	b.wg.Go(func() {
+		if err := server.Serve(l); err != nil {
+			b.log.Error(name+" address stopped", "err", err)
+		}
+	})
 }
 
 // stopTimeout bounds a clean stop: leaderships are handed over within it.
@@ -92,6 +101,7 @@ func (b *Broker) supervise(ctx context.Context, s *session) {
 	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
 	_ = b.admin.Close(stopCtx) // the process ends
+	_ = b.schemas.Close(stopCtx)
 }
 
 // renew gives the store of an ended session a new identity and opens it again.
@@ -121,6 +131,13 @@ func (b *Broker) adminOptions() admin.Options {
 		opt.Access = view{b}
 	}
 	return opt
+}
+
+// newRegistryServer returns the server of registry.listen. It accepts logins whether the admin port does or not.
+func (b *Broker) newRegistryServer() *admin.Server {
+	opt := b.adminOptions()
+	opt.Access = view{b}
+	return admin.NewRegistryServer(opt, func() admin.Registry { return b.session().schemas })
 }
 
 func hostOf(addr string) string {

@@ -12,6 +12,7 @@ import (
 	"chronik/internal/acl"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
+	"chronik/internal/schemaregistry"
 	"chronik/internal/wire"
 )
 
@@ -225,10 +226,7 @@ func (h *topicRequests) autoCreate(
 			refused[*name] = kerr.LeaderNotAvailable // the client asks again
 			continue
 		}
-		cmd.Topics = append(cmd.Topics, metadata.NewTopic{
-			Name: *name, ID: metadata.NewTopicID(),
-			Partitions: c.DefaultPartitions, ReplicationFactor: c.ReplicationFactor, ClampReplication: true,
-		})
+		cmd.Topics = append(cmd.Topics, topicOnDemand(*name, c))
 	}
 	if len(cmd.Topics) == 0 {
 		return refused
@@ -261,6 +259,17 @@ func (h *topicRequests) autoCreate(
 	}
 	h.awaitLeaders(ctx, names)
 	return refused
+}
+
+// topicOnDemand returns a topic with the node's defaults, or that of the schema registry (rule G16).
+func topicOnDemand(name string, c *Config) metadata.NewTopic {
+	if name == schemaregistry.Topic {
+		return schemaregistry.NewTopic(c.ReplicationFactor)
+	}
+	return metadata.NewTopic{
+		Name: name, ID: metadata.NewTopicID(),
+		Partitions: c.DefaultPartitions, ReplicationFactor: c.ReplicationFactor, ClampReplication: true,
+	}
 }
 
 // leaveToMirrors removes the topics that the source of a mirror has from a command (rule M21).

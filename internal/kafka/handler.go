@@ -109,6 +109,11 @@ func (h *Handler) May(c *wire.Client, op acl.Operation, typ acl.Resource, name s
 	return h.access.may(c, op, typ, name)
 }
 
+// Sees is May for an item of a list: a refusal is not recorded.
+func (h *Handler) Sees(c *wire.Client, op acl.Operation, typ acl.Resource, name string) bool {
+	return h.access.sees(c, op, typ, name)
+}
+
 // Admit returns how long a new connection from an address has to wait. It charges the address unless that is longer
 // than wire.MaxPause: such a connection is refused.
 func (h *Handler) Admit(addr netip.Addr) time.Duration { return h.quotas.admit(addr) }

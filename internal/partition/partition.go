@@ -54,6 +54,7 @@ type Partition struct {
 	replica Replica
 	sm      *StateMachine
 	traffic atomic.Uint64
+	gate    Gate // nil: all batches pass
 
 	compacting atomic.Bool
 	// covered is the end of the log that the last pass has covered completely.
@@ -120,7 +121,17 @@ func (w *appendWaiter) Applied(_ ident.Index, _ ident.Term, res raftgroup.Result
 // ErrOutOfOrderSequence, ErrInvalidProducerEpoch, ErrInvalidTxnState, ErrLateBatch, ErrConcurrentTransactions,
 // ErrMirror, ErrStorage, record's ErrCorrupt for bytes that are not exactly one batch, and ErrTooLarge above MaxBatch.
 // Append does not check the batch's checksum: the raftlog of each replica does, before it stores the entry (Checksum).
+// A partition with a Gate also has the errors of the Gate.
 func (p *Partition) Append(batch []byte, opt AppendOptions, done func(AppendResult)) {
+	if p.gate != nil {
+		p.appendThroughGate(batch, opt, done)
+		return
+	}
+	p.append(batch, opt, 0, done)
+}
+
+// append is Append without the Gate. If epoch is not 0, the batch is appended only in this leader epoch.
+func (p *Partition) append(batch []byte, opt AppendOptions, epoch int32, done func(AppendResult)) {
 	w := &appendWaiter{p: p, time: -1, done: done}
 	fail := func(err error) {
 		done(AppendResult{BaseOffset: -1, LogAppendTimeMs: -1, LogStartOffset: p.LogStartOffset(), Err: err})
@@ -156,7 +167,7 @@ func (p *Partition) Append(batch []byte, opt AppendOptions, done func(AppendResu
 	}
 	resumed := p.sm.resumes(h, ms) && (opt.Ticket.IsZero() || opt.AnySequence)
 	b := entryBatch{bytes: batch, resumed: resumed, of: opt.Ticket}
-	po := raftgroup.ProposeOptions{Release: releaseEntry}
+	po := raftgroup.ProposeOptions{Term: ident.Term(epoch), Release: releaseEntry}
 	if opt.Timeout > 0 {
 		po.Deadline = now.Add(opt.Timeout)
 	}

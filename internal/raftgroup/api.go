@@ -170,6 +170,8 @@ type ProposeOptions struct {
 	// Deadline bounds the wait: ErrTimeout while the entry is not applied, ErrNotEnoughReplicasAfterAppend when only
 	// MinReplicas is not reached. Its grain is one heartbeat interval. Zero: no deadline.
 	Deadline time.Time
+	// Term, if set, is the only term in which the entry may be appended. In another one the waiter gets ErrNotLeader.
+	Term ident.Term
 	// Release, if set, is called on the raft worker after raft has copied the data: the proposer may use its bytes
 	// again. It is not called if the data was refused or the replica fails.
 	Release func(data []byte)

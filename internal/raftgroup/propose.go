@@ -53,7 +53,7 @@ func (r *raftSide) stepProposals(props []proposal) {
 	for from := 0; from < len(props); {
 		to, size := from, 0
 		for to < len(props) {
-			if to > from && (size+len(props[to].data) > maxPropBytes || props[to].conf || props[from].conf) {
+			if to > from && (size+len(props[to].data) > maxPropBytes || props[to].alone() || props[from].alone()) {
 				break
 			}
 			size += len(props[to].data)
@@ -63,6 +63,9 @@ func (r *raftSide) stepProposals(props []proposal) {
 		from = to
 	}
 }
+
+// alone reports whether a proposal needs a run of its own.
+func (p *proposal) alone() bool { return p.conf || p.opt.Term != 0 }
 
 // refuseRun answers proposals that were not appended. Each waiter is removed first, so that none is called twice
 // after a panic.
@@ -75,6 +78,10 @@ func refuseRun(run []proposal, err error) {
 }
 
 func (r *raftSide) stepRun(run []proposal) {
+	if term := run[0].opt.Term; term != 0 && term != r.hs.Term {
+		refuseRun(run, ErrNotLeader)
+		return
+	}
 	bufs := make([]entryBuf, len(run))
 	es := make([]*pb.Entry, len(run))
 	for i, p := range run {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"chronik/internal/group"
@@ -14,6 +15,7 @@ import (
 	"chronik/internal/metadata"
 	"chronik/internal/partition"
 	"chronik/internal/raftgroup"
+	"chronik/internal/schemaregistry"
 	"chronik/internal/txn"
 )
 
@@ -23,10 +25,14 @@ type Registry struct {
 	// GroupOptions and TxnOptions are the options of new coordinators.
 	GroupOptions group.Options
 	TxnOptions   func(shard int32) txn.Options
+	// SchemaOptions are those of the schema registry.
+	SchemaOptions schemaregistry.Options
 
 	Partitions      Sides[*partition.Partition]
 	Coordinators    Sides[*group.Coordinator]
 	TxnCoordinators Sides[*txn.Coordinator]
+	// Schemas has the registry of the partition _schemas-0, which is in Partitions too.
+	Schemas Sides[*schemaregistry.Registry]
 }
 
 // Sides has the serving sides of one kind of groups.
@@ -48,13 +54,16 @@ func (s *Sides[T]) Get(id ident.GroupID) T {
 	return s.of[id].Serves
 }
 
-func (s *Sides[T]) put(r *raftgroup.Replica, side T) {
+// put returns the serving side that the new one replaces, nil if there is none.
+func (s *Sides[T]) put(r *raftgroup.Replica, side T) (old T) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.of == nil {
 		s.of = map[ident.GroupID]Side[T]{}
 	}
+	old = s.of[r.Group()].Serves
 	s.of[r.Group()] = Side[T]{r.ID(), side}
+	return old
 }
 
 // take removes the serving side of a replica and returns it, if it is there.
@@ -104,7 +113,9 @@ func (g *Registry) Adopt(r *raftgroup.Replica, log *slog.Logger) error {
 	}
 	switch sm := sm.(type) {
 	case *partition.StateMachine:
-		g.Partitions.put(r, partition.New(r, sm))
+		p := partition.New(r, sm)
+		g.adoptSchemas(r, p)
+		g.Partitions.put(r, p)
 	case *group.StateMachine:
 		opt := g.GroupOptions
 		opt.Logger = log
@@ -118,6 +129,19 @@ func (g *Registry) Adopt(r *raftgroup.Replica, log *slog.Logger) error {
 	return nil
 }
 
+// adoptSchemas starts the schema registry if p is its partition. This must happen before producers can find p.
+func (g *Registry) adoptSchemas(r *raftgroup.Replica, p *partition.Partition) {
+	spec := r.Spec()
+	if spec.Topic != schemaregistry.Topic || spec.Partition != 0 {
+		return
+	}
+	schemas := schemaregistry.New(p, strings.TrimSuffix(spec.Key, "-0"), g.SchemaOptions)
+	p.SetGate(schemas.Gate)
+	if old := g.Schemas.put(r, schemas); old != nil {
+		old.Close()
+	}
+}
+
 // Forget removes the serving side of a replica that is removed or quarantined. Close waits for goroutines that may look
 // for participants here, so no lock is held.
 func (g *Registry) Forget(id ident.GroupID, replica ident.ReplicaID) {
@@ -127,6 +151,9 @@ func (g *Registry) Forget(id ident.GroupID, replica ident.ReplicaID) {
 	}
 	if c, ok := g.TxnCoordinators.take(id, replica); ok {
 		c.Close()
+	}
+	if schemas, ok := g.Schemas.take(id, replica); ok {
+		schemas.Close()
 	}
 }
 
@@ -149,8 +176,11 @@ func (g *Registry) Led() []LedPartition {
 	return led
 }
 
-// Close ends all coordinators.
+// Close ends all coordinators and the schema registry.
 func (g *Registry) Close() {
+	for _, schemas := range g.Schemas.All() {
+		schemas.Close()
+	}
 	for _, c := range g.TxnCoordinators.All() {
 		c.Close()
 	}

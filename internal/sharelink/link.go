@@ -48,8 +48,7 @@ var (
 	errNotHere  = errors.New("the coordinator shard is not on this node")
 )
 
-// Send is the delivery.Options.Send of this node. It gives up as soon as the shard has another leader, because a node
-// that has died may not have closed its connections.
+// Send is the delivery.Options.Send of this node. It gives up as soon as the shard has another leader.
 func (l *Link) Send(ctx context.Context, shard ident.GroupID, orders []sharing.Order) ([]sharing.Answer, error) {
 	leader := l.opt.Leaders.Get(shard).Node
 	switch leader {
@@ -58,18 +57,8 @@ func (l *Link) Send(ctx context.Context, shard ident.GroupID, orders []sharing.O
 	case l.opt.Peers.Self:
 		return l.orderHere(ctx, shard, orders)
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := l.opt.Leaders.While(ctx, shard, leader)
 	defer cancel()
-	go func() {
-		defer cancel()
-		for changed := l.opt.Leaders.Changed(); ctx.Err() == nil && l.opt.Leaders.Get(shard).Node == leader; {
-			select {
-			case <-changed:
-				changed = l.opt.Leaders.Changed()
-			case <-ctx.Done():
-			}
-		}
-	}()
 	b, err := methodOrders.Call(ctx, l.opt.Peers.Within(answerWait), leader, encodeOrders(shard, orders))
 	if err != nil {
 		return nil, err

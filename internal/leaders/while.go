@@ -1,0 +1,24 @@
+package leaders
+
+import (
+	"context"
+
+	"chronik/internal/ident"
+)
+
+// While returns a context that ends as soon as the group has another leader. A call to the leader needs it, because a
+// node that has died may not have closed its connections.
+func (t *Table) While(ctx context.Context, g ident.GroupID, leader ident.NodeID) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer cancel()
+		for changed := t.Changed(); ctx.Err() == nil && t.Get(g).Node == leader; {
+			select {
+			case <-changed:
+				changed = t.Changed()
+			case <-ctx.Done():
+			}
+		}
+	}()
+	return ctx, cancel
+}

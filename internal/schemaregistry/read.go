@@ -1,0 +1,343 @@
+package schemaregistry
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strconv"
+	"strings"
+
+	"chronik/internal/acl"
+	"chronik/internal/schema"
+)
+
+// This file answers the requests for schemas and their lists.
+
+// shown returns a version as the client asks for it.
+func (c *call) shown(v *version) (*registered, error) {
+	d, err := c.definitionOf(v)
+	if err != nil {
+		return nil, err
+	}
+	r := &registered{v.subject, v.number, v.id, *d}
+	if v.format != schema.Protobuf || !strings.EqualFold(c.query.Get("format"), "serialized") {
+		return r, nil
+	}
+	parsed, err := c.parseVersion(v)
+	if err != nil {
+		return nil, err
+	}
+	return r, c.working.do(c.ctx, func() { r.Schema = parsed.(schema.Serializer).Serialized() })
+}
+
+// usersOfID returns the versions with the id in the path, in the order of the log. The parameter subject selects the
+// context, and one of two schemas with the same id (rule G5).
+func (c *call) usersOfID() (users []*version, named *version) {
+	id, err := strconv.ParseInt(c.number, 10, 32)
+	if err != nil {
+		return nil, nil
+	}
+	subject := qualify(c.context, c.query.Get("subject"))
+	context, name := splitSubject(subject)
+	find := func(context string) bool {
+		users, named = c.view.usersOf(context, int32(id)), nil
+		if i := slices.IndexFunc(users, inSubject(qualify(context, name))); i >= 0 {
+			named = users[i]
+		}
+		return named != nil
+	}
+	if find(context) || len(users) > 0 || context != defaultContext || name == "" {
+		return users, named
+	}
+	if slices.ContainsFunc(c.view.contextNames(), find) { // serializers do not know the context of their subject
+		return users, named
+	}
+	return nil, nil
+}
+
+func inSubject(name string) func(*version) bool {
+	return func(v *version) bool { return v.subject == name }
+}
+
+// byID returns a version with the id in the path, or nil if the client may read none.
+func (c *call) byID() *version {
+	users, named := c.usersOfID()
+	if len(users) == 0 {
+		return nil
+	}
+	wanted := cmp.Or(named, users[0])
+	if slices.ContainsFunc(users, func(v *version) bool { return v.hash == wanted.hash && c.reaches(v) }) {
+		return wanted
+	}
+	return nil
+}
+
+func (c *call) errNoID() error { return unknownSchema.Errorf("Schema %s not found", c.number) }
+
+// schemaByID needs no read index if it finds the schema, because an id never changes its meaning.
+func (c *call) schemaByID() (*registered, error) {
+	if err := c.catchUp(c.ctx); err != nil {
+		return nil, err
+	}
+	v := c.byID()
+	if v == nil {
+		if err := c.confirm(c.ctx); err != nil {
+			return nil, err
+		}
+		v = c.byID()
+	}
+	if v == nil {
+		return nil, c.errNoID()
+	}
+	return c.shown(v)
+}
+
+func getSchema(c *call) (any, error) {
+	r, err := c.schemaByID()
+	if err != nil {
+		return nil, err
+	}
+	answer := struct {
+		definition
+		MaxID int32 `json:"maxId,omitempty"`
+	}{definition: r.definition}
+	if c.flag("fetchMaxId") {
+		answer.MaxID = c.view.highest()[contextOf(r.Subject)]
+	}
+	return answer, nil
+}
+
+func getSchemaText(c *call) (any, error) { return textOf(c.schemaByID()) }
+
+func textOf(r *registered, err error) (any, error) {
+	if err != nil {
+		return nil, err
+	}
+	return plainText(r.Schema), nil
+}
+
+// subjectVersion is an item of the versions of an id.
+type subjectVersion struct {
+	Subject string `json:"subject"`
+	Version int32  `json:"version"`
+}
+
+func (c *call) versionsOfID() ([]subjectVersion, error) {
+	if c.byID() == nil {
+		return nil, c.errNoID()
+	}
+	var all []subjectVersion
+	users, _ := c.usersOfID()
+	for _, v := range users {
+		if c.sees(v.subject) && (!v.deleted || c.flag("deleted")) {
+			all = append(all, subjectVersion{v.subject, v.number})
+		}
+	}
+	slices.SortFunc(all, func(a, b subjectVersion) int {
+		return cmp.Or(cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Version, b.Version))
+	})
+	return all, nil
+}
+
+func listVersionsOfID(c *call) (any, error) {
+	all, err := c.versionsOfID()
+	if err != nil {
+		return nil, err
+	}
+	return page(c, all)
+}
+
+func listSubjectsOfID(c *call) (any, error) {
+	all, err := c.versionsOfID()
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, v := range all {
+		names = append(names, v.Subject)
+	}
+	return page(c, slices.Compact(names))
+}
+
+// visible returns the subjects that the client sees. prefix is the default of the parameter subjectPrefix.
+func (c *call) visible(prefix string) []subject {
+	prefix = cmp.Or(c.query.Get("subjectPrefix"), prefix)
+	if c.context != defaultContext {
+		prefix = qualify(c.context, strings.TrimPrefix(prefix, allContexts))
+	}
+	return c.view.list(func(name string) bool { return hasPrefix(name, prefix) && c.sees(name) })
+}
+
+func listSubjects(c *call) (any, error) {
+	var names []string
+	onlyDeleted, deleted := c.flag("deletedOnly"), c.flag("deleted")
+	for _, s := range c.visible(allContexts) {
+		listed := slices.ContainsFunc(s.versions, func(v *version) bool { return !v.deleted })
+		if onlyDeleted || deleted {
+			listed = len(s.versions) > 0 && (!listed || !onlyDeleted)
+		}
+		if listed {
+			names = append(names, s.name)
+		}
+	}
+	return page(c, names)
+}
+
+func listContexts(c *call) (any, error) {
+	names := []string{defaultContext}
+	for _, s := range c.visible(allContexts) {
+		if len(s.versions) > 0 {
+			names = append(names, contextOf(s.name))
+		}
+	}
+	slices.Sort(names)
+	return page(c, slices.Compact(names))
+}
+
+// Limits of the answer to GET /schemas.
+const (
+	maxListed      = 1000
+	maxListedBytes = 32 << 20
+)
+
+func listSchemas(c *call) (any, error) {
+	var all []*version
+	for _, s := range c.visible("") {
+		versions := s.selected(c.flag("deleted"))
+		if c.flag("latestOnly") && len(versions) > 0 {
+			versions = versions[len(versions)-1:]
+		}
+		all = append(all, versions...)
+	}
+	all, err := page(c, all)
+	if err != nil {
+		return nil, err
+	}
+	items, size := []json.RawMessage{}, 0
+	for _, v := range all[:min(len(all), maxListed)] {
+		r, err := c.shown(v)
+		if err != nil {
+			return nil, err
+		}
+		item := marshal(r)
+		items, size = append(items, item), size+len(item)
+		if size > maxListedBytes {
+			return nil, TooLarge.Errorf("the list has more than %d MiB: ask with limit=%d", maxListedBytes>>20,
+				len(items)-1)
+		}
+	}
+	return items, nil
+}
+
+// versionsOfSubject returns the versions that the parameter deleted selects. There is at least one.
+func (c *call) versionsOfSubject() ([]*version, error) {
+	if err := c.needs(acl.Describe, c.subject); err != nil {
+		return nil, err
+	}
+	versions := c.view.snapshot(c.subject).selected(c.flag("deleted") || c.flag("deletedOnly"))
+	if len(versions) == 0 {
+		return nil, errNoSubject(c.subject)
+	}
+	return versions, nil
+}
+
+func listVersions(c *call) (any, error) {
+	versions, err := c.versionsOfSubject()
+	if err != nil {
+		return nil, err
+	}
+	if c.flag("deletedOnly") {
+		versions = slices.DeleteFunc(versions, func(v *version) bool { return !v.deleted })
+	}
+	return page(c, numbersOf(versions))
+}
+
+func numbersOf(versions []*version) []int32 {
+	numbers := make([]int32, len(versions))
+	for i, v := range versions {
+		numbers[i] = v.number
+	}
+	return numbers
+}
+
+// pick returns the version with a number, or the latest one.
+func pick(subject string, versions []*version, number int32) (*version, error) {
+	i, found := search(versions, number)
+	switch {
+	case len(versions) == 0:
+		return nil, errNoSubject(subject)
+	case number == latest:
+		return versions[len(versions)-1], nil
+	case !found:
+		return nil, errNoVersion(number)
+	}
+	return versions[i], nil
+}
+
+// versionInPath returns the version that the path names. With deleted, it may be deleted softly.
+func (c *call) versionInPath(deleted bool) (*version, error) {
+	number, err := c.versionNumber()
+	if err == nil {
+		err = c.needsVersion(slot{c.subject, number})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return pick(c.subject, c.view.snapshot(c.subject).selected(deleted), number)
+}
+
+func (c *call) shownVersion() (*registered, error) {
+	v, err := c.versionInPath(c.flag("deleted"))
+	if err != nil {
+		return nil, err
+	}
+	return c.shown(v)
+}
+
+func getVersion(c *call) (any, error)     { return c.shownVersion() }
+func getVersionText(c *call) (any, error) { return textOf(c.shownVersion()) }
+
+func listImporters(c *call) (any, error) {
+	v, err := c.versionInPath(true)
+	if err != nil {
+		return nil, err
+	}
+	var ids []int32
+	for _, importer := range c.view.importersOf(v.slot) {
+		if !importer.deleted && c.sees(importer.subject) {
+			ids = append(ids, importer.id)
+		}
+	}
+	slices.Sort(ids)
+	return page(c, slices.Compact(ids))
+}
+
+// properties returns metadata.properties of a data contract.
+func (d *definition) properties() fields {
+	var metadata struct{ Properties fields }
+	_ = json.Unmarshal(d.Metadata, &metadata) // without metadata there are none
+	return metadata.Properties
+}
+
+// getByMetadata returns the newest version whose metadata has all pairs of the parameters key and value.
+func getByMetadata(c *call) (any, error) {
+	versions, err := c.versionsOfSubject()
+	if err != nil {
+		return nil, err
+	}
+	keys, values := c.query["key"], c.query["value"]
+	if len(keys) != len(values) {
+		return nil, BadRequest.Errorf("there are %d parameters key and %d parameters value", len(keys), len(values))
+	}
+	for _, v := range slices.Backward(versions) {
+		d, err := c.definitionOf(v)
+		if err != nil {
+			return nil, err
+		}
+		has := d.properties()
+		if slices.EqualFunc(keys, values, func(key, value string) bool { return has.text(key) == value }) {
+			return c.shown(v)
+		}
+	}
+	return nil, unknownSchema.Errorf("Schema not found")
+}

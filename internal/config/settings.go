@@ -103,7 +103,7 @@ var settings = []setting{
 		func(c *Config) *string { return &c.Admin.Security }, "open", "users"),
 
 	addrSetting("registry.listen", "",
-		"The address of the [schema registry](schemas.md), usually `0.0.0.0:8081`. Empty means that this node has none.",
+		"The address of the [schema registry](schemas.md), usually `0.0.0.0:8081`. Empty means none.",
 		func(c *Config) *string { return &c.Registry.Listen }),
 
 	fileSetting("tls.cert", "A PEM file with the certificate of this node and those between it and the CA. The node "+

@@ -28,6 +28,8 @@ type Request struct {
 	User string     `json:"user,omitempty"`
 	Addr netip.Addr `json:"addr"`
 	TLS  bool       `json:"tls,omitempty"`
+	// Local is set if the node itself asks, to decode records for a client that may read them. It has all rights.
+	Local bool `json:"local,omitempty"`
 }
 
 // Answer is the answer to a Request.
@@ -184,7 +186,7 @@ func (r *Registry) Serve(ctx context.Context, req *Request) Answer {
 func (r *Registry) serve(ctx context.Context, req *Request) (_ any, err error) {
 	c := &call{
 		term: r.leadership(), ctx: ctx, body: req.Body,
-		client: &wire.Client{Listener: "registry", User: req.User, Addr: req.Addr, TLS: req.TLS},
+		client: &wire.Client{Listener: "registry", User: req.User, Addr: req.Addr, TLS: req.TLS, Local: req.Local},
 	}
 	if c.target, err = parsePath(req.Method, req.Path); err != nil {
 		return nil, err

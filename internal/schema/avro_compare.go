@@ -44,7 +44,11 @@ func (s *avroSchema) Reads(writer Schema, _ bool) []string {
 
 // match compares two types. Their definitions wait in the queue, so the recursion stays within one definition.
 func (c *avroComparison) match(r, w *avroType, at *trail) {
-	if !c.spend(stepsPerPair) {
+	steps := stepsPerPair
+	if r.kind == avroUnion || w.kind == avroUnion { // The pairs of their branches count.
+		steps = 1
+	}
+	if !c.spend(steps) {
 		return
 	}
 	switch {

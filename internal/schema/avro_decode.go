@@ -31,7 +31,6 @@ import (
 const (
 	avroOutputBase    = 1 << 20
 	avroOutputPerByte = 256
-	maxAvroOutput     = 64 << 20
 	// maxAvroDecimal bounds the bytes and the scale of a decimal, because its conversion takes more than linear time.
 	maxAvroDecimal = 1000
 )
@@ -47,7 +46,7 @@ type avroDecoder struct {
 
 func (s *avroSchema) Decode(payload []byte) ([]byte, error) {
 	d := avroDecoder{in: payload, out: make([]byte, 0, 64+min(2*len(payload), avroOutputBase))}
-	d.limit = min(maxAvroOutput, avroOutputBase+avroOutputPerByte*len(payload))
+	d.limit = min(maxJSONOutput, avroOutputBase+avroOutputPerByte*len(payload))
 	var err error
 	if s.root.kind == avroBytes { // Confluent's serializers write such a value without its length.
 		err = d.binary(s.root, int64(len(payload)))
@@ -282,8 +281,7 @@ func appendAvroDecimal(out, b []byte, scale int) []byte {
 	if scale == 0 {
 		return append(out, digits...)
 	}
-	digits = strings.Repeat("0", max(0, scale+1-len(digits))) + digits
-	return fmt.Appendf(out, "%s.%s", digits[:len(digits)-scale], digits[len(digits)-scale:])
+	return append(out, withPoint(digits, scale)...)
 }
 
 // avroTimes describes the logical types for dates and times.

@@ -26,7 +26,7 @@ func (s *avroSchema) Normalized() string {
 	return avroPrinter{names: s.names, style: jsonStyle{sorted: true}}.print(s.root)
 }
 
-// outline returns a text that is the same for two definitions that Java takes for equal.
+// outline returns a text that is the same for two definitions that differ only in doc and aliases.
 func (t *avroType) outline() string {
 	return avroPrinter{style: jsonStyle{sorted: true}, outline: true}.print(t)
 }

@@ -6,6 +6,9 @@ import (
 	"unicode/utf8"
 )
 
+// maxJSONOutput is the size of the largest JSON that Decode returns.
+const maxJSONOutput = 64 << 20
+
 // jsonStyle prints JSON values without spaces.
 type jsonStyle struct {
 	sorted bool                // sort the members of objects by their names

@@ -51,10 +51,11 @@ func (t *trail) errorf(format string, args ...any) error {
 // pairQueue holds the pairs of parts of two schemas that a comparison has to look at. It takes each pair once, so
 // recursive schemas end, and long chains of references need no stack.
 type pairQueue[P comparable] struct {
-	waiting []P
-	places  map[P]*trail
-	steps   int
-	reasons []string
+	waiting  []P
+	places   map[P]*trail
+	steps    int
+	refusals int
+	reasons  []string // each one once
 }
 
 func (q *pairQueue[P]) add(pair P, at *trail) {
@@ -71,14 +72,18 @@ func (q *pairQueue[P]) add(pair P, at *trail) {
 // spend counts work, and reports whether the comparison goes on.
 func (q *pairQueue[P]) spend(steps int) bool {
 	q.steps += steps
-	return !q.exhausted() && len(q.reasons) < maxPairReasons
+	return !q.exhausted() && q.refusals < maxPairReasons
 }
 
 func (q *pairQueue[P]) exhausted() bool { return q.steps > maxPairs*stepsPerPair } // rule G14
 
 func (q *pairQueue[P]) refuse(at *trail, format string, args ...any) {
-	if q.spend(0) {
-		q.reasons = append(q.reasons, at.errorf(format, args...).Error())
+	if !q.spend(0) {
+		return
+	}
+	q.refusals++
+	if reason := at.errorf(format, args...).Error(); !slices.Contains(q.reasons, reason) {
+		q.reasons = append(q.reasons, reason)
 	}
 }
 

@@ -1,0 +1,245 @@
+package schema
+
+import (
+	"bytes"
+	"math/big"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// jsonClaim is the claim that each document of these types that is valid for the writer is valid for the reader.
+type jsonClaim struct {
+	jsonTwins
+	types jsonTypes
+}
+
+// jsonComparison proves claims. Each rule of the reader has to follow from the rules of the writer. So a rule may
+// always be removed, and a proof may ignore any rule of the writer.
+type jsonComparison struct {
+	pairQueue[jsonClaim]
+	lenient  bool
+	equal    map[jsonTwins]bool
+	patterns map[string]jsonPattern
+}
+
+// jsonTogether has the rules whose meaning depends on other rules. None of them may change.
+var jsonTogether = map[string][]string{
+	"if":       {"if", "then", "else"},
+	"contains": {"contains", "minContains", "maxContains"},
+}
+
+func (s *jsonSchema) Reads(writer Schema, lenient bool) []string {
+	w, ok := writer.(*jsonSchema)
+	if !ok {
+		return []string{"the schemas have different types"}
+	}
+	if s.dynamic || w.dynamic {
+		style := jsonStyle{sorted: true}
+		equal := func(a, b *jsonValue) bool { return bytes.Equal(style.append(nil, a), style.append(nil, b)) }
+		if slices.EqualFunc(s.texts, w.texts, equal) {
+			return nil
+		}
+		return []string{"$: a schema that overrides a dynamic anchor must stay unchanged"}
+	}
+	c := jsonComparison{lenient: lenient, equal: map[jsonTwins]bool{}, patterns: map[string]jsonPattern{}}
+	c.claim(s.root, w.root, jsonAllTypes, &trail{name: "$"})
+	return c.run(c.prove)
+}
+
+func (c *jsonComparison) claim(r, w *jsonNode, types jsonTypes, at *trail) {
+	r, w = r.resolved(), w.resolved()
+	if types &= w.types; c.spend(1) && types != 0 && !r.allowsAll() {
+		c.add(jsonClaim{jsonTwins{r, w}, types}, at)
+	}
+}
+
+func (c *jsonComparison) prove(claim jsonClaim, at *trail) {
+	r, w, types := claim.reader, claim.writer, claim.types
+	if !c.spend(stepsPerPair) || c.same(r, w) || !c.spend(r.weight+w.weight) {
+		return
+	}
+	if r.types == 0 {
+		c.refuse(at, "the writer allows a value here, and the reader does not")
+		return
+	}
+	if lost := types &^ r.types; lost != 0 {
+		c.refuse(at, "the reader does not allow the writer's type %s", lost)
+	}
+	if types &= r.types; types == 0 || c.proveForParts(r, w, types, at) {
+		return
+	}
+	for i := range r.rules {
+		if rule := &r.rules[i]; types&jsonKeywords[rule.name].types != 0 {
+			c.proveRule(rule, jsonClaim{claim.jsonTwins, types}, at)
+		}
+	}
+	if types&jsonObjects != 0 {
+		c.properties(r, w, at)
+	}
+	if types&jsonArrays != 0 {
+		c.items(r, w, at)
+	}
+}
+
+// proveForParts handles a writer that has only branches or only a reference, if the reader has no such rule.
+func (c *jsonComparison) proveForParts(r, w *jsonNode, types jsonTypes, at *trail) bool {
+	if len(w.rules) != 1 {
+		return false
+	}
+	only := &w.rules[0]
+	branches := only == w.branches("anyOf") && r.branches("anyOf") == noJSONRule
+	reference := only.name == "allOf" && len(only.subs) == 1 && !r.has("allOf")
+	if !branches && !reference {
+		return false
+	}
+	for _, part := range only.subs {
+		c.claim(r, part, types, at)
+	}
+	return true
+}
+
+func (c *jsonComparison) proveRule(rule *jsonRule, claim jsonClaim, at *trail) {
+	r, w := claim.reader, claim.writer
+	switch rule.name {
+	case "properties", "patternProperties", "additionalProperties", "prefixItems", "items":
+	case "then", "else", "minContains", "maxContains": // see jsonTogether
+	case "allOf":
+		c.allOf(rule, claim, at)
+	case "anyOf", "oneOf":
+		c.branches(rule, claim, at)
+	case "enum", "const":
+		c.constants(rule, claim, at)
+	case "required":
+		written := w.rule("required").values
+		for _, name := range rule.list {
+			if written[name] == 0 {
+				c.refuse(at.to(".", name), "the reader requires this property, and the writer does not")
+			}
+		}
+	case "propertyNames":
+		c.claim(r.sub(rule.name), w.sub(rule.name), jsonStrings, at.to(" (names of properties)", ""))
+	case "unevaluatedProperties", "unevaluatedItems":
+		c.refuse(at, "a schema that has %s beside other subschemas must stay unchanged", rule.name)
+	case "minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf",
+		"minLength", "maxLength", "minItems", "maxItems", "minProperties", "maxProperties":
+		if !c.followsFrom(rule, w) {
+			c.refuse(at, "the reader's %s %.40s excludes values of the writer", rule.name, rule.text)
+		}
+	default:
+		c.unchanged(rule.name, r, w, at)
+	}
+}
+
+func (c *jsonComparison) unchanged(keyword string, r, w *jsonNode, at *trail) {
+	names := jsonTogether[keyword]
+	if names == nil {
+		names = []string{keyword}
+	}
+	for _, name := range names {
+		switch {
+		case r.rule(name).same(w.rule(name), c.same):
+			continue
+		case w.has(name):
+			c.refuse(at, "the reader and the writer differ in %q, which must stay unchanged", name)
+		default:
+			c.refuse(at, "the reader has %q, and the writer does not", name)
+		}
+		return
+	}
+}
+
+// allOf proves each member with the same member of the writer, with the one at its position, or with the whole writer.
+func (c *jsonComparison) allOf(rule *jsonRule, claim jsonClaim, at *trail) {
+	written := claim.writer.rule("allOf").subs
+	for i, member := range rule.subs {
+		switch {
+		case c.indexOfSame(member, written, i) >= 0:
+		case len(written) == len(rule.subs):
+			c.claim(member, written[i], claim.types, at)
+		default:
+			c.claim(member, claim.writer, claim.types, at)
+		}
+	}
+}
+
+// indexOfSame returns the position of a writer's node that is the same as r, or -1. It begins to look at start.
+func (c *jsonComparison) indexOfSame(r *jsonNode, written []*jsonNode, start int) int {
+	for i := 0; i < len(written) && c.spend(1); i++ {
+		if index := (start + i) % len(written); c.same(r, written[index]) {
+			return index
+		}
+	}
+	return -1
+}
+
+// jsonFewValues lists the documents of the types that have only few.
+var jsonFewValues = &jsonRule{
+	list:   []string{"false", "null", "true"},
+	values: map[string]jsonTypes{"false": jsonBooleans, "null": jsonNulls, "true": jsonBooleans},
+}
+
+func (c *jsonComparison) constants(rule *jsonRule, claim jsonClaim, at *trail) {
+	written := claim.writer.constants()
+	if written == noJSONRule {
+		if claim.types&^(jsonNulls|jsonBooleans) != 0 {
+			c.refuse(at, "the reader has %q, and the writer does not", rule.name)
+			return
+		}
+		written = jsonFewValues
+	}
+	for _, value := range written.list {
+		if written.values[value]&claim.types != 0 && rule.values[value] == 0 {
+			c.refuse(at, "the reader's %s lacks the writer's value %.100s", rule.name, value)
+		}
+	}
+}
+
+// followsFrom reports whether the writer's limits are at least as narrow as a limit of the reader.
+func (c *jsonComparison) followsFrom(limit *jsonRule, w *jsonNode) bool {
+	names, sign := []string{limit.name}, -1
+	switch limit.name {
+	case "minimum", "exclusiveMinimum":
+		names, sign = []string{"minimum", "exclusiveMinimum"}, 1
+	case "maximum", "exclusiveMaximum":
+		names = []string{"maximum", "exclusiveMaximum"}
+	case "multipleOf":
+		return w.has(limit.name) && new(big.Rat).Quo(c.number(w.rule(limit.name)), c.number(limit)).IsInt()
+	case "minLength", "minItems", "minProperties":
+		if limit.text == "0" {
+			return true
+		}
+		sign = 1
+	}
+	return slices.ContainsFunc(names, func(name string) bool {
+		if !w.has(name) {
+			return false
+		}
+		order := sign * c.number(w.rule(name)).Cmp(c.number(limit))
+		return order > 0 || order == 0 && (name == limit.name || strings.HasPrefix(name, "exclusive"))
+	})
+}
+
+func (c *jsonComparison) number(rule *jsonRule) *big.Rat {
+	n, _ := new(big.Rat).SetString(rule.text) // The parser has checked the text.
+	c.spend((n.Num().BitLen() + n.Denom().BitLen()) / 8)
+	return n
+}
+
+func (c *jsonComparison) items(r, w *jsonNode, at *trail) {
+	item := func(n *jsonNode, i int) *jsonNode {
+		if prefix := n.rule("prefixItems").subs; i < len(prefix) {
+			return prefix[i]
+		}
+		return n.sub("items")
+	}
+	fixed := max(len(r.rule("prefixItems").subs), len(w.rule("prefixItems").subs))
+	most, err := strconv.Atoi(w.rule("maxItems").text)
+	for i := 0; i <= fixed && (err != nil || i < most); i++ {
+		here := at.to("[]", "")
+		if i < fixed {
+			here.mark = "[" + strconv.Itoa(i) + "]"
+		}
+		c.claim(item(r, i), item(w, i), jsonAllTypes, here)
+	}
+}

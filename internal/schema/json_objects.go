@@ -1,0 +1,132 @@
+package schema
+
+import (
+	"regexp"
+	"regexp/syntax"
+	"slices"
+)
+
+// maxJSONPattern is the length of the longest key of patternProperties that a comparison compiles.
+const maxJSONPattern = 200
+
+// jsonPattern is a key of patternProperties. Without a compiled form it may match any name.
+type jsonPattern struct {
+	compiled *regexp.Regexp
+	size     int
+}
+
+// properties proves the rules properties, patternProperties and additionalProperties of the reader.
+func (c *jsonComparison) properties(r, w *jsonNode, at *trail) {
+	read, written := r.rule("properties"), w.rule("properties")
+	for _, property := range read.subs {
+		if c.spend(1) {
+			c.property(property.value.key, r, w, at.to(".", property.value.key))
+		}
+	}
+	for _, property := range written.subs {
+		if name := property.value.key; read.byName[name] == nil && c.spend(1) {
+			c.property(name, r, w, at.to(".", name))
+		}
+	}
+	// The remaining names are in neither list of properties.
+	readPatterns, writtenPatterns := r.rule("patternProperties"), w.rule("patternProperties")
+	for _, pattern := range readPatterns.subs {
+		here := at.to(".", "/"+pattern.value.key+"/")
+		if same := writtenPatterns.byName[pattern.value.key]; same != nil {
+			c.claim(pattern, same, jsonAllTypes, here)
+			continue
+		}
+		for i := 0; i < len(writtenPatterns.subs) && c.spend(0); i++ {
+			c.claim(pattern, writtenPatterns.subs[i], jsonAllTypes, here)
+		}
+		c.claim(pattern, w.sub("additionalProperties"), jsonAllTypes, here)
+	}
+	rest := r.sub("additionalProperties")
+	for _, pattern := range writtenPatterns.subs {
+		if readPatterns.byName[pattern.value.key] == nil {
+			c.claim(rest, pattern, jsonAllTypes, at.to(".", "/"+pattern.value.key+"/"))
+		}
+	}
+	if rest.types == 0 && w.sub("additionalProperties").types != 0 {
+		c.refuse(at, "the writer allows additional properties, and the reader does not")
+		return
+	}
+	c.claim(rest, w.sub("additionalProperties"), jsonAllTypes, at.to(".*", ""))
+}
+
+// property proves that the reader allows the writer's values of one property.
+func (c *jsonComparison) property(name string, r, w *jsonNode, at *trail) {
+	sure, maybe := c.schemasFor(name, r)
+	// properties proves a pattern that both have.
+	shared := func(n *jsonNode) bool {
+		key := n.value.key
+		return r.rule("patternProperties").byName[key] == n && w.rule("patternProperties").byName[key] != nil
+	}
+	needed := slices.DeleteFunc(append(sure, maybe...), func(n *jsonNode) bool {
+		return shared(n) || n.resolved().allowsAll()
+	})
+	given, possible := c.schemasFor(name, w)
+	if len(given) > 0 {
+		possible = given[:1]
+	} else if len(needed) > 0 && c.undeclared(name, w) {
+		if !c.lenient {
+			c.refuse(at, "the writer's object is open, so this property may have any value, and the reader limits it"+
+				" (the compatibility policy LENIENT allows this)")
+		}
+		return
+	}
+	for _, reader := range needed {
+		for i := 0; i < len(possible) && c.spend(0); i++ {
+			c.claim(reader, possible[i], jsonAllTypes, at)
+		}
+	}
+}
+
+// undeclared reports whether an object allows a property only because it is open. The lenient comparison assumes that
+// writers send no such property.
+func (c *jsonComparison) undeclared(name string, w *jsonNode) bool {
+	sure, _ := c.schemasFor(name, w)
+	return len(sure) == 0 && w.sub("additionalProperties").allowsAll() && w.rule("required").values[name] == 0
+}
+
+// schemasFor returns the subschemas that apply to a property, and those that may apply. If none is sure, then at least
+// one of the others applies.
+func (c *jsonComparison) schemasFor(name string, n *jsonNode) (sure, maybe []*jsonNode) {
+	if property := n.rule("properties").byName[name]; property != nil {
+		sure = append(sure, property)
+	}
+	for _, sub := range n.rule("patternProperties").subs {
+		pattern := c.pattern(sub.value.key)
+		if !c.spend(1 + len(sub.value.key)/64 + pattern.size*len(name)/16) {
+			break
+		}
+		if pattern.compiled == nil {
+			maybe = append(maybe, sub)
+		} else if pattern.compiled.MatchString(name) {
+			sure = append(sure, sub)
+		}
+	}
+	if rest := n.rule("additionalProperties").subs; len(sure) == 0 && len(rest) > 0 {
+		maybe = append(maybe, rest[0])
+	} else if len(sure) == 0 {
+		maybe = append(maybe, jsonAny)
+	}
+	return sure, maybe
+}
+
+func (c *jsonComparison) pattern(text string) jsonPattern {
+	const stepsPerByte, stepsPerInstruction = 100, 10
+	pattern, known := c.patterns[text]
+	if known || len(text) > maxJSONPattern || !c.spend(stepsPerByte*len(text)) {
+		return pattern
+	}
+	if tree, err := syntax.Parse(text, syntax.Perl); err == nil {
+		if program, err := syntax.Compile(tree.Simplify()); err == nil {
+			pattern.size = len(program.Inst)
+			c.spend(stepsPerInstruction * pattern.size)
+			pattern.compiled, _ = regexp.Compile(text)
+		}
+	}
+	c.patterns[text] = pattern
+	return pattern
+}

@@ -1,0 +1,129 @@
+package schema
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+)
+
+func TestJSONTexts(t *testing.T) {
+	s := parsedOf(t, JSON, "\ufeff{ \"type\": \"object\",\r\n \"title\": \"caf\\u00e9 <b>\", \"x\": [2.50, {\"b\":1e3, \"a\":null}] }")
+	if want := `{"type":"object","title":"café <b>","x":[2.50,{"b":1e3,"a":null}]}`; s.Text() != want {
+		t.Errorf("text: %s", s.Text())
+	}
+	if want := `{"title":"café <b>","type":"object","x":[2.50,{"a":null,"b":1e3}]}`; s.Normalized() != want {
+		t.Errorf("normalized: %s", s.Normalized())
+	}
+}
+
+func TestJSONErrors(t *testing.T) {
+	for text, want := range map[string]string{
+		`"string"`:                                    "#: want a schema",
+		`{"properties":{"a":{"type":"int"}}}`:         `#/properties/a/type: "int" is not a type`,
+		`{"type":[null]}`:                             "#/type: null is not a type",
+		`{"properties":{"a":"string"}}`:               "#/properties/a: want a schema",
+		`{"properties":[]}`:                           "#/properties: want an object of schemas",
+		`{"required":true}`:                           "#/required: want an array of strings",
+		`{"oneOf":[]}`:                                "#/oneOf: want an array of schemas",
+		`{"anyOf":[{},{"enum":1}]}`:                   "#/anyOf/1/enum: want an array",
+		`{"pattern":1}`:                               "#/pattern: want a string",
+		`{"minLength":-1}`:                            "#/minLength: want a whole number",
+		`{"maxItems":1.5}`:                            "#/maxItems: want a whole number",
+		`{"multipleOf":0}`:                            "#/multipleOf: want a number above 0",
+		`{"maximum":1e999999999999999999999}`:         "#/maximum: want a number with at most 1000 digits",
+		`{"exclusiveMinimum":true}`:                   "#/exclusiveMinimum: want a number",
+		`{"uniqueItems":1}`:                           "#/uniqueItems: want true or false",
+		`{"$ref":"#/definitions/a"}`:                  `#/$ref: there is no subschema at "#/definitions/a"`,
+		`{"$ref":"#a"}`:                               `no subschema has the anchor "a"`,
+		`{"$ref":"#/title","title":"a"}`:              "#/title: want a schema",
+		`{"$ref":"#"}`:                                "the schema refers to itself",
+		`{"anyOf":[{"not":{"$ref":"#"}}]}`:            "the schema refers to itself",
+		`{"$id":"` + strings.Repeat("a", 1000) + `"}`: "more than 1000 bytes",
+		`{"$ref":"#/$defs/2000","$defs":{"0":{},` + joined(2000, `"@":{"$ref":"#/$defs/^"}`) + `}}`: "more than 1000 levels",
+		`{"$schema":"https://json-schema.org/draft/2020-12/schema","items":[{}]}`:                   "#/items: want a schema",
+	} {
+		wantRefusal(t, sourceOf(JSON, text), want)
+	}
+	wantRefusal(t, sourceOf(JSON, `{}`, "a.json", `{"type":1}`), `in the reference "a.json": a.json#/type: 1 is not`)
+}
+
+// TestJSONReferences checks that each reference leads to the subschema that allows only strings.
+func TestJSONReferences(t *testing.T) {
+	const str, modern = `{"type":"string"}`, `"$schema":"https://json-schema.org/draft/2020-12/schema",`
+	texts := parsedOf(t, JSON, str)
+	for _, c := range [][]string{
+		{`{"$ref":"#/definitions/a~1b~0%20c","definitions":{"a/b~ c":` + str + `,"unused":{"$ref":"nowhere"}}}`},
+		{`{"$ref":"#/components/list/1","components":{"list":[1,` + str + `]}}`},
+		{`{"$ref":"#a","definitions":{"a":{"$id":"#a","type":"string"}}}`},
+		{`{"$schema":"http://json-schema.org/draft-04/schema#","$ref":"#a","definitions":{"a":{"id":"#a","type":"string"}}}`},
+		{`{` + modern + `"$ref":"#a","$defs":{"a":{"$anchor":"a","type":"string"}}}`},
+		{`{` + modern + `"$dynamicRef":"#a","$defs":{"a":{"$dynamicAnchor":"a","type":"string"}}}`},
+		{`{"$id":"urn:a:b","$ref":"urn:a:b#/definitions/a","definitions":{"a":` + str + `}}`},
+		{`{"$ref":"in","$defs":{"s":false,"a":{"$id":"in","allOf":[{"$ref":"#/$defs/s"}],"$defs":{"s":` + str + `}}}}`},
+		{`{"$ref":"a.json"}`, "b.json", `false`, "a.json", str},
+		{`{"$ref":"./a b.json#/$defs/s"}`, "a b.json", `{"$defs":{"s":{"$ref":"#/$defs/t"},"t":` + str + `}}`},
+		{`{"$id":"https://example.com/x/order.json","$ref":"../a.json"}`, "../a.json", str},
+		{`{"$id":"https://example.com/x/order.json","$ref":"a.json"}`, "https://example.com/x/a.json", str},
+		{`{"$id":"https://example.com/x/order.json","$ref":"https://example.com/x/a.json"}`, "a.json", str},
+		{`{"$ref":"https://example.com/a"}`, "a.json", `{"$id":"https://example.com/a","type":"string"}`},
+		{`{"$ref":"x/a.json"}`, "x/a.json", `{"$ref":"b.json"}`, "x/b.json", str},
+	} {
+		s := parsedOf(t, JSON, c[0], c[1:]...)
+		if reasons := append(s.Reads(texts, false), texts.Reads(s, false)...); reasons != nil {
+			t.Errorf("%s: %q", c[0], reasons)
+		}
+	}
+}
+
+// TestJSONLoadsNothing checks rule G13.
+func TestJSONLoadsNothing(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "a.json")
+	if err := os.WriteFile(file, []byte(`{}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var requests atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		requests.Add(1)
+		fmt.Fprint(w, `{}`)
+	}))
+	defer server.Close()
+	for _, address := range []string{file, "file://" + file, server.URL} {
+		wantRefusal(t, sourceOf(JSON, fmt.Sprintf(`{"$ref":%q}`, address)), "is not among the references of the schema")
+		parsedOf(t, JSON, fmt.Sprintf(`{"$schema":%q,"$id":%[1]q}`, address))
+	}
+	if n := requests.Load(); n != 0 {
+		t.Errorf("the server got %d requests", n)
+	}
+}
+
+func TestJSONChanges(t *testing.T) { checkChanges(t, JSON, "json_changes.txt") }
+
+func TestJSONValues(t *testing.T) {
+	s := parsedOf(t, JSON, `{"type":"string"}`)
+	out, err := s.Decode([]byte("{ \"b\": 12345678901234567890.10,\r\n \"a\": [\"x y\xff\"] }\n"))
+	if string(out) != "{\"b\":12345678901234567890.10,\"a\":[\"x y\ufffd\"]}" {
+		t.Errorf("%s, %v", out, err)
+	}
+	for _, payload := range []string{"", `{"a":`, `{} x`, strings.Repeat("[", 1e5)} {
+		if _, err := s.Decode([]byte(payload)); err == nil || !strings.HasPrefix(err.Error(), "the value is not JSON") {
+			t.Errorf("%.20s: %v", payload, err)
+		}
+	}
+}
+
+func FuzzJSONSchema(f *testing.F) {
+	eachCase(f, "json_changes.txt", func(c map[string]string) { f.Add(c["new"], c["old"]) })
+	f.Add(`{"$id":"a/b","items":{"$ref":"other.json#/$defs/a"}}`, `{"$defs":{"a":{"$id":"#a","not":{"$ref":"#"}}}}`)
+	f.Fuzz(func(t *testing.T, text, other string) { checkFuzzedTexts(t, JSON, text, other) })
+}
+
+func FuzzJSONValue(f *testing.F) {
+	f.Add([]byte("{ \"a\": [1,\n\"b\"] }"))
+	s := parsedOf(f, JSON, `{}`)
+	f.Fuzz(func(t *testing.T, payload []byte) { checkFuzzedValue(t, s, payload) })
+}

@@ -50,6 +50,8 @@ type File struct {
 	// AWSProfile names the keys for AWSMSKIAM in the shared credentials file. It may be empty.
 	AWSProfile string
 
+	found properties // for the settings of a schema registry, which are read when they are needed
+
 	once sync.Once
 	http *http.Client
 }
@@ -68,7 +70,7 @@ func Read(path string) (*File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	r := &reader{f: &File{Path: path}, found: found}
+	r := &reader{f: &File{Path: path, found: found}, found: found}
 	if err := r.read(); err != nil {
 		return nil, err
 	}
@@ -79,6 +81,8 @@ func Read(path string) (*File, error) {
 type reader struct {
 	f     *File
 	found properties
+	// prefix is the beginning that the names have in the file, and not in found.
+	prefix string
 }
 
 // errorf returns an error about the property name, with its line.
@@ -87,7 +91,7 @@ func (r *reader) errorf(name, advice, format string, args ...any) error {
 	if p, ok := r.found[name]; ok {
 		place = fmt.Sprintf("%s:%d", place, p.line)
 	}
-	return hint.With(fmt.Errorf("%s: %s: %w", place, name, fmt.Errorf(format, args...)), advice)
+	return hint.With(fmt.Errorf("%s: %s: %w", place, r.prefix+name, fmt.Errorf(format, args...)), advice)
 }
 
 // text returns the first of the named properties that exists, without quotes around it, and its name.

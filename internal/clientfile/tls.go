@@ -49,21 +49,29 @@ func ignoreNames(c *tls.Config) {
 
 // readCA reads the certificates of CAs, from the file itself or from another one.
 func (r *reader) readCA() error {
+	pool := x509.NewCertPool()
+	found, err := r.addCA(pool)
+	if found {
+		r.f.TLS.RootCAs = pool
+	}
+	return err
+}
+
+// addCA adds the CAs of the file to pool, and reports whether there are any.
+func (r *reader) addCA(pool *x509.CertPool) (bool, error) {
 	data, from, err := r.pem([]string{"ssl.truststore.certificates", "ssl.ca.pem"},
 		[]string{"ssl.truststore.location", "ssl.ca.location"})
 	if err != nil || data == nil {
-		return err
+		return false, err
 	}
-	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(data) {
 		cert, err := x509.ParseCertificate(data) // some tools save one certificate in this form
 		if err != nil {
-			return r.errorf(from, r.conversion(from, data), "it has no certificate in the PEM format")
+			return false, r.errorf(from, r.conversion(from, data), "it has no certificate in the PEM format")
 		}
 		pool.AddCert(cert)
 	}
-	r.f.TLS.RootCAs = pool
-	return nil
+	return true, nil
 }
 
 // readCertificate reads the client's own certificate and its key.
@@ -122,9 +130,9 @@ func (r *reader) conversion(name string, data []byte) string {
 		return ""
 	}
 	if strings.HasPrefix(name, "ssl.truststore") {
-		return "convert the store: keytool -exportcert -rfc -keystore STORE -alias NAME >ca.crt; then set " + name +
-			"=ca.crt and ssl.truststore.type=PEM"
+		return "convert the store: keytool -exportcert -rfc -keystore STORE -alias NAME >ca.crt; then set " +
+			r.prefix + name + "=ca.crt and " + r.prefix + "ssl.truststore.type=PEM"
 	}
-	return "convert the store: openssl pkcs12 -in STORE -nodes -out client.pem; then set " + name +
-		"=client.pem and ssl.keystore.type=PEM"
+	return "convert the store: openssl pkcs12 -in STORE -nodes -out client.pem; then set " + r.prefix + name +
+		"=client.pem and " + r.prefix + "ssl.keystore.type=PEM"
 }

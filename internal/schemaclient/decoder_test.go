@@ -1,0 +1,135 @@
+package schemaclient
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// memory is a Finder that counts its calls.
+type memory struct {
+	byID    map[int32]*Schema
+	byPlace map[Place]*Schema
+	err     error
+	calls   int
+}
+
+func memoryOf(schemas ...*Schema) *memory {
+	m := &memory{byID: map[int32]*Schema{}, byPlace: map[Place]*Schema{}}
+	for _, s := range schemas {
+		m.byID[s.ID], m.byPlace[s.Place()] = s, s
+	}
+	return m
+}
+
+func (m *memory) ByID(ctx context.Context, id int32, _ string) (*Schema, error) {
+	return m.answer(ctx, m.byID[id])
+}
+
+func (m *memory) ByVersion(ctx context.Context, p Place) (*Schema, error) {
+	return m.answer(ctx, m.byPlace[p])
+}
+
+func (m *memory) answer(ctx context.Context, s *Schema) (*Schema, error) {
+	m.calls++
+	err := errors.Join(ctx.Err(), m.err)
+	if s == nil && err == nil {
+		return nil, refusal(CodeNoSchema)
+	}
+	return s, err
+}
+
+func framed(id uint32, payload string) []byte {
+	return append(binary.BigEndian.AppendUint32([]byte{0}, id), payload...)
+}
+
+// wantDecoded checks that the result or the error contains want.
+func wantDecoded(t *testing.T, d *Decoder, value []byte, want string) {
+	t.Helper()
+	text, _, err := d.Decode(t.Context(), "orders-value", value)
+	if err != nil {
+		text = []byte(err.Error())
+	}
+	if !strings.Contains(string(text), want) {
+		t.Errorf("%q: got %.200s, want %s", value, text, want)
+	}
+}
+
+func TestDecoder(t *testing.T) {
+	order := stored(":.eu:orders-value", 1, 2, "money").Schema
+	order.Text = `{"type":"record","name":"Order","fields":[{"name":"price","type":"Money"}]}`
+	money := stored(":.eu:money", 1, 1).Schema
+	money.Text = `{"type":"record","name":"Money","fields":[{"name":"cents","type":"int"}]}`
+	m := memoryOf(order, money, stored("x", 1, 3, "y").Schema, stored("y", 1, 4, "x").Schema,
+		stored("z", 1, 5, "missing").Schema)
+	d := NewDecoder(m)
+	for range 2 {
+		wantDecoded(t, d, framed(2, "\x54"), `{"price":{"cents":42}}`)
+		wantDecoded(t, d, framed(2, ""), "schema 2: ")
+		wantDecoded(t, d, framed(9, ""), "schema 9: refused (error 40403)")
+		wantDecoded(t, d, []byte("plain text"), ErrNoID.Error())
+		wantDecoded(t, d, framed(1<<31, ""), ErrNoID.Error())
+	}
+	if m.calls != 3 {
+		t.Errorf("%d requests", m.calls)
+	}
+	wantDecoded(t, d, framed(3, "a"), "the references form a cycle with y version 1")
+	wantDecoded(t, d, framed(5, "a"), "the reference to missing version 1: refused")
+}
+
+// chain returns n schemas. Each one imports the one before twice.
+func chain(n int32) *memory {
+	all := []*Schema{stored("1", 1, 1).Schema}
+	for id := int32(2); id <= n; id++ {
+		all = append(all, stored(fmt.Sprint(id), 1, id, fmt.Sprint(id-1), fmt.Sprint(id-1)).Schema)
+	}
+	return memoryOf(all...)
+}
+
+func TestDecoderLimits(t *testing.T) {
+	m := chain(maxImports + 2)
+	wantDecoded(t, NewDecoder(m), framed(12, "a"), `"YQ=="`)
+	if m.calls != 12 {
+		t.Fatalf("%d requests for 12 schemas", m.calls)
+	}
+	wantDecoded(t, NewDecoder(m), framed(maxImports+2, "a"), "more than 1000 references")
+	m.byID[1].Text = strings.Repeat(" ", maxImportBytes)
+	wantDecoded(t, NewDecoder(m), framed(2, "a"), "larger than 16 MiB")
+
+	d := NewDecoder(memoryOf())
+	for id := range uint32(maxCached + 1) {
+		wantDecoded(t, d, framed(id, ""), "refused")
+	}
+	if len(d.cache) > maxCached {
+		t.Errorf("the cache has %d entries", len(d.cache))
+	}
+}
+
+// TestDecoderDuringAnOutage checks that one request finds out about an outage, and that the decoder recovers.
+func TestDecoderDuringAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := memoryOf(stored("a", 1, 1).Schema, stored("b", 1, 2).Schema, stored("c", 1, 3).Schema)
+		d := NewDecoder(m)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if _, _, err := d.Decode(ctx, "orders-value", framed(1, "a")); !errors.Is(err, context.Canceled) {
+			t.Error(err)
+		}
+		wantDecoded(t, d, framed(1, "a"), `"YQ=="`)
+		m.err, m.calls = &UnavailableError{}, 0
+		wantDecoded(t, d, framed(2, "a"), "not available")
+		wantDecoded(t, d, framed(3, "a"), "not available")
+		wantDecoded(t, d, framed(1, "a"), `"YQ=="`)
+		if m.calls != 1 {
+			t.Errorf("%d requests", m.calls)
+		}
+		m.err = nil
+		time.Sleep(retryAfter)
+		wantDecoded(t, d, framed(2, "a"), `"YQ=="`)
+	})
+}

@@ -1,0 +1,213 @@
+package schemaclient
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"chronik/internal/testkit"
+)
+
+// stored returns a version whose text follows from its id. It imports version 1 of each of the other subjects.
+func stored(subject string, number, id int32, imports ...string) version {
+	s := &Schema{Subject: subject, Version: number, ID: id}
+	s.Text = fmt.Sprintf(`{"type":"fixed","name":"F%d","size":1}`, id)
+	for _, name := range imports {
+		s.References = append(s.References, Reference{name, Place{name, 1}})
+	}
+	return version{Schema: s}
+}
+
+func deleted(v version) version {
+	v.deleted = true
+	return v
+}
+
+// oldRegistry has references against the order of the names, gaps, soft deletions, a context and a deleted highest id.
+func oldRegistry(t *testing.T) (*fake, *Client) {
+	t.Helper()
+	contract := stored("orders-value", 5, 12, "shop/money.proto")
+	contract.Metadata = json.RawMessage(`{"properties":{"owner":"billing"}}`)
+	f, c := newFake(t, deleted(stored("orders-value", 2, 7)), contract, stored("shop/money.proto", 1, 20),
+		deleted(stored("a", 1, 3, "z")), deleted(stored("z", 1, 4)),
+		stored(":.eu:orders-value", 1, 7, "price"), stored(":.eu:price", 1, 8))
+	f.highest[""] = 31
+	f.settings[""] = Settings{"compatibilityLevel": "FULL"}
+	f.settings[":.eu:"] = Settings{"compatibilityLevel": "FORWARD"}
+	f.settings["orders-value"] = Settings{"compatibilityLevel": "NONE", "normalize": true}
+	return f, c
+}
+
+func plan(t *testing.T, from, to *Client) *Import {
+	t.Helper()
+	im, err := PlanImport(t.Context(), testkit.Must(from.Contents(t.Context())), to)
+	testkit.NoErr(t, err)
+	return im
+}
+
+func wantCopy(t *testing.T, source, target *fake) {
+	t.Helper()
+	want := []any{source.versions, source.settings, source.highest, ModeReadWrite}
+	if got := []any{target.versions, target.settings, target.highest, target.mode}; !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestImport(t *testing.T) {
+	source, from := oldRegistry(t)
+	target, to := newFake(t)
+	im := plan(t, from, to)
+	if target.writes > 0 {
+		t.Error("the plan has changed the target")
+	}
+	testkit.NoErr(t, im.Run(t.Context()))
+	if got := fmt.Sprint(im.Copied, im.Present, im.Deleted, im.Levels, im.Problems); got != "7 0 3 3 []" {
+		t.Error(got)
+	}
+	wantCopy(t, source, target)
+
+	before := target.writes
+	im = plan(t, from, to)
+	if err := im.Run(t.Context()); err != nil || im.Present != 7 || target.writes != before {
+		t.Errorf("the second run: %v, %+v, %d writes", err, im, target.writes-before)
+	}
+	source.add(stored("orders-value", 6, 32))
+	source.versions[Place{"orders-value", 5}].deleted = true
+	testkit.NoErr(t, plan(t, from, to).Run(t.Context()))
+	wantCopy(t, source, target)
+	if source.writes > 0 {
+		t.Error("the import has changed the source")
+	}
+}
+
+// TestInterruptedImport stops an import after each of its writes, and runs it again.
+func TestInterruptedImport(t *testing.T) {
+	source, from := oldRegistry(t)
+	contents := testkit.Must(from.Contents(t.Context()))
+	const writes = 18
+	for at := 1; at <= writes; at++ {
+		target, to := newFake(t)
+		target.failAt = at
+		if err := testkit.Must(PlanImport(t.Context(), contents, to)).Run(t.Context()); err == nil {
+			t.Fatalf("write %d: no error", at)
+		}
+		if (target.mode == ModeImport) != (at < writes) {
+			t.Errorf("write %d: the mode is %s", at, target.mode)
+		}
+		im := testkit.Must(PlanImport(t.Context(), contents, to))
+		if err := im.Run(t.Context()); err != nil || len(im.Problems) > 0 {
+			t.Errorf("write %d: %v, %q", at, err, im.Problems)
+		}
+		wantCopy(t, source, target)
+	}
+}
+
+func TestImportConflicts(t *testing.T) {
+	_, from := oldRegistry(t)
+	other := stored("mine", 1, 20)
+	other.Text = `"string"`
+	for want, there := range map[string]version{
+		"the id 20 of shop/money.proto version 1 belongs to another schema": other,
+		"orders-value version 5 has the id 12 at":                           stored("orders-value", 5, 1),
+		"shop/money.proto version 1 is soft-deleted at":                     deleted(stored("shop/money.proto", 1, 20)),
+		"": stored("mine", 1, 20), // the same schema
+	} {
+		_, to := newFake(t, there)
+		got := strings.Join(plan(t, from, to).Problems, "\n")
+		if !strings.HasPrefix(got, want) || want == "" && got != "" {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	target, to := newFake(t)
+	target.mode = ModeReadOnly
+	if got := plan(t, from, to).Problems; len(got) != 1 || !strings.HasSuffix(got[0], "has the mode READONLY") {
+		t.Errorf("%q", got)
+	}
+}
+
+// TestIncompleteImport checks that producers get no ids while a schema of the source is missing.
+func TestIncompleteImport(t *testing.T) {
+	_, from := oldRegistry(t)
+	const subject = ":.eu:orders-value"
+	for want, spoil := range map[string]func(*fake){
+		"cannot copy " + subject + " version 1: refused (error 42201)": func(f *fake) { f.refused = subject },
+		subject + " version 1 is missing at":                           func(f *fake) { f.dropped = subject },
+	} {
+		target, to := newFake(t)
+		spoil(target)
+		im := plan(t, from, to)
+		testkit.NoErr(t, im.Run(t.Context()))
+		if len(im.Problems) != 1 || !strings.HasPrefix(im.Problems[0], want) {
+			t.Errorf("got %q, want %q", im.Problems, want)
+		}
+		if target.mode != ModeImport || !im.Unfinished() || len(target.versions) != 6 {
+			t.Errorf("the mode is %s, with %d versions", target.mode, len(target.versions))
+		}
+	}
+}
+
+func TestReferencesFirst(t *testing.T) {
+	all := &Contents{versions: map[Place]*version{}}
+	for _, v := range []version{
+		stored("a", 1, 1, "b", "c"), stored("b", 1, 2, "d"), stored("c", 1, 3, "b", "missing"), stored("d", 1, 4),
+		stored("x", 1, 5, "y"), stored("y", 1, 6, "x"),
+	} {
+		all.versions[v.Place()] = &v
+	}
+	got := ""
+	for _, v := range all.referencesFirst() {
+		got += v.Subject
+	}
+	if got != "dbcayx" {
+		t.Error(got)
+	}
+}
+
+func TestCompare(t *testing.T) {
+	changed := func(v version, change func(*Schema)) version {
+		change(v.Schema)
+		return v
+	}
+	first, a := newFake(t, stored("layout", 1, 1), stored("text", 1, 2), stored("id", 1, 3), stored("gone", 1, 4),
+		stored("first", 1, 5), stored("imports", 1, 6, "id"), stored("rules", 1, 7), stored("format", 1, 8))
+	second, b := newFake(t,
+		changed(stored("layout", 1, 1), func(s *Schema) { s.Text = `{ "name": "F1", "size": 1, "type": "fixed" }` }),
+		changed(stored("text", 1, 2), func(s *Schema) { s.Text = `"int"` }), stored("id", 1, 9),
+		deleted(stored("gone", 1, 4)), stored("second", 1, 5), stored("imports", 1, 6),
+		changed(stored("rules", 1, 7), func(s *Schema) { s.RuleSet = json.RawMessage(`{"domainRules":[]}`) }),
+		changed(stored("format", 1, 8), func(s *Schema) { s.Type = "JSON" }))
+	first.settings[""] = Settings{"compatibilityLevel": "FULL", "validateFields": false}
+	second.settings["id"] = Settings{"compatibilityLevel": "NONE", "alias": nil}
+	got := Compare(t.Context(), testkit.Must(a.Contents(t.Context())), testkit.Must(b.Contents(t.Context())))
+	for i := range got {
+		got[i] = strings.NewReplacer(" at "+a.String(), " at A", " at "+b.String(), " at B").Replace(got[i])
+	}
+	if !slices.Equal(got, []string{
+		"first version 1 is missing at B",
+		"format version 1 has another format at A than at B",
+		"gone version 1 is soft-deleted at B, and not at A",
+		"id version 1 has the id 3 at A, and 9 at B",
+		"imports version 1 has other references at A than at B",
+		"rules version 1 has other metadata or rules at A than at B",
+		"text version 1 has another text at A than at B",
+		`compatibilityLevel of the registry is "FULL" at A, and "BACKWARD" at B`,
+		"second version 1 is missing at A",
+		`compatibilityLevel of id is not set at A, and "NONE" at B`,
+	}) {
+		t.Error(strings.Join(got, "\n"))
+	}
+}
+
+func TestList(t *testing.T) {
+	_, c := oldRegistry(t)
+	list := testkit.Must(c.List(t.Context(), true))
+	if len(list) != 6 || fmt.Sprint(list[2:4]) != "[{a AVRO 3 FULL [] [1]} {orders-value AVRO 12 NONE [5] [2]}]" {
+		t.Error(list)
+	}
+	if list := testkit.Must(c.List(t.Context(), false)); len(list) != 4 || list[2].Deleted != nil {
+		t.Error(list)
+	}
+}

@@ -22,7 +22,7 @@ func newCompletion() *cobra.Command {
 		Short:     "print a script that completes command lines in a shell",
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
 		ValidArgs: []string{"bash", "zsh", "fish", "powershell"},
-		Long: `Print a script that completes commands, flags, their values, topics, consumer groups and transactional ids.
+		Long: `Print a script that completes commands, flags, their values, topics, consumer groups, transactional ids and subjects.
 
 SHELL is bash, zsh, fish or powershell. For the present bash:
 
@@ -79,6 +79,8 @@ func completeAll(c *cobra.Command) {
 		c.ValidArgsFunction = completeNames(groupNames, strings.HasSuffix(what, "..."))
 	case what == "ID" && c.Parent().Name() == "txn":
 		c.ValidArgsFunction = completeNames(txnIDs, false)
+	case strings.Contains(what, "SUBJECT"):
+		c.ValidArgsFunction = completeSubjects
 	case c.ValidArgs == nil && !strings.Contains(what, "FILE"):
 		c.ValidArgsFunction = cobra.NoFileCompletions
 	}

@@ -30,6 +30,7 @@ type consumeFlags struct {
 	format        string
 	json          bool
 	max           int64
+	registry      string
 
 	kind string // of the group; empty if it is not known
 }
@@ -45,7 +46,10 @@ Without other flags, the command prints new records only, until Ctrl-C. If no br
 With --group, the offset of a record is committed after the record was printed. After a failure, the records of the last second may be
 printed again. A group without committed offsets starts at the first readable record. With --exit-at-end, a member of a group stops when
 the whole group has read to the end. The command uses the protocol that the group has, and the classic one for a new group. It
-refuses share groups.`,
+refuses share groups.
+
+With a schema registry, keys and values that begin with the id of a schema are printed as JSON. With --json they are in the further fields
+key_decoded and value_decoded. Everything that cannot be decoded is printed as it is, with one warning for each cause.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := f.check(c); err != nil {
 				return err
@@ -70,6 +74,8 @@ refuses share groups.`,
 	c.Flags().BoolVar(&f.json, "json", false, "print each record as a JSON object; a key or value that is no text is "+
 		"in key_base64 or value_base64, and a tombstone has tombstone: true")
 	c.Flags().Int64Var(&f.max, "max", 0, "stop after this many records (0: no limit)")
+	c.Flags().StringVar(&f.registry, "registry", "", "decode keys and values with the schema registry at these URLs; "+
+		"default: schema.registry.url of the client file; "+noRegistry+": do not decode")
 	return c
 }
 
@@ -185,6 +191,10 @@ func (f *consumeFlags) run(c *cobra.Command, topic string) error {
 	if err != nil {
 		return err
 	}
+	registry, err := f.openRegistry(c)
+	if err != nil {
+		return err
+	}
 	plan, err := f.plan(c, topic)
 	if err != nil || f.exitAtEnd && len(plan.left) == 0 {
 		return err
@@ -198,6 +208,10 @@ func (f *consumeFlags) run(c *cobra.Command, topic string) error {
 	defer cancel()
 	if file, ok := c.OutOrStdout().(*output); ok {
 		go file.watch(cancel)
+	}
+	if registry != nil {
+		defer registry.Close()
+		formatter = f.decoding(ctx, formatter, registry, c.ErrOrStderr())
 	}
 	r := &reading{
 		consumeFlags: f, topic: topic, cl: cl, adm: kadm.NewClient(cl), left: plan.left,
@@ -419,6 +433,9 @@ func (r *reading) print(fetches kgo.Fetches) (enough bool, err error) {
 			continue
 		}
 		buf = r.format.AppendRecord(buf[:0], rec)
+		if d, ok := r.format.(*decodingFormatter); ok && d.ctx.Err() != nil {
+			return false, d.ctx.Err() // Ctrl-C may have ended the request for the record's schema
+		}
 		if _, err := r.out.Write(buf); err != nil {
 			return false, err
 		}

@@ -46,6 +46,15 @@ type recordRow struct {
 	// Tombstone is true if the record has no value, also none in base64.
 	Tombstone bool        `json:"tombstone,omitempty"`
 	Headers   []headerRow `json:"headers,omitempty"`
+	decodedParts
+}
+
+// decodedParts are the fields that a schema registry adds. The others stay, so that the record can be produced again.
+type decodedParts struct {
+	KeySchemaID   *int32          `json:"key_schema_id,omitempty"`
+	KeyDecoded    json.RawMessage `json:"key_decoded,omitempty"`
+	ValueSchemaID *int32          `json:"value_schema_id,omitempty"`
+	ValueDecoded  json.RawMessage `json:"value_decoded,omitempty"`
 }
 
 type headerRow struct {
@@ -58,7 +67,12 @@ type headerRow struct {
 
 // AppendRecord implements recordFormatter.
 func (jsonFormatter) AppendRecord(b []byte, rec *kgo.Record) []byte {
+	return appendJSON(b, rec, decodedParts{})
+}
+
+func appendJSON(b []byte, rec *kgo.Record, parts decodedParts) []byte {
 	row := recordRow{Topic: rec.Topic, Partition: rec.Partition, Offset: rec.Offset, Tombstone: rec.Value == nil}
+	row.decodedParts = parts
 	if t := rec.Timestamp.UTC(); t.Year() >= 0 && t.Year() <= 9999 {
 		row.Timestamp = &t
 	} else {
@@ -78,7 +92,10 @@ func (jsonFormatter) AppendRecord(b []byte, rec *kgo.Record) []byte {
 	out := bytes.NewBuffer(b)
 	enc := json.NewEncoder(out)
 	enc.SetEscapeHTML(false)
-	_ = enc.Encode(row) // these types have no value that fails
+	if enc.Encode(row) != nil { // only a decoded part can fail, for example if it is nested too deeply
+		row.decodedParts = decodedParts{}
+		_ = enc.Encode(row)
+	}
 	return out.Bytes()
 }
 

@@ -181,7 +181,7 @@ func newRoot() *cobra.Command {
 		newCompletion(),
 		newCert(),
 	)
-	root.AddCommand(newUser(), newSecurity(), newMirror())
+	root.AddCommand(newUser(), newSecurity(), newMirror(), newSchema())
 	addExamples(root)
 	completeAll(root)
 	wrapUsage(root)

@@ -111,6 +111,8 @@ type givenRecord struct {
 	ValueBase64 []byte          `json:"value_base64"`
 	Tombstone   bool            `json:"tombstone"`
 	Headers     []givenHeader   `json:"headers"`
+	// decodedParts are ignored: the record gets the bytes of the other fields.
+	decodedParts
 }
 
 type givenHeader struct {

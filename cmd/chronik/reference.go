@@ -30,6 +30,7 @@ usually followed by 'chronik: hint: …'. 'ls' and 'rm' mean 'list' and 'delete'
 
 Commands that connect to a cluster accept '--bootstrap' and '--client', those for users, ACLs and quotas also '--local': it needs no
 password, and so 'chronik user password' helps after one was lost. Commands that list something accept '--json' and '-o wide'.
+The ['schema' commands](schemas.md) have '--registry' instead of '--bootstrap'.
 
 | command | purpose |
 |---|---|

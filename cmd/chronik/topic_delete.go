@@ -80,7 +80,14 @@ func isTerminalInput(r io.Reader) bool {
 
 // confirm asks whether to delete the listed topics. It returns an error unless the answer is yes.
 func confirm(ctx context.Context, r io.Reader, w io.Writer) error {
-	fmt.Fprint(w, "delete them with all records? yes/no: ")
+	return ask(ctx, r, w, "delete them with all records", errNotDeleted)
+}
+
+var errNotDeleted = errors.New("nothing was deleted")
+
+// ask asks a question. It returns refused unless the answer is yes.
+func ask(ctx context.Context, r io.Reader, w io.Writer, question string, refused error) error {
+	fmt.Fprint(w, question+"? yes/no: ")
 	answers := make(chan string, 1)
 	go func() {
 		answer, _ := bufio.NewReader(r).ReadString('\n') // an answer without an end of line counts, too
@@ -91,7 +98,7 @@ func confirm(ctx context.Context, r io.Reader, w io.Writer) error {
 		if a == "yes" || a == "y" {
 			return nil
 		}
-		return errors.New("nothing was deleted")
+		return refused
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -137,9 +137,10 @@ func withRegistryGrant(ctx context.Context, cl *schemaclient.Client, err error, 
 	return hint.With(err, grantHint(ctx, access))
 }
 
-// topicRight returns the flags of 'chronik acl add' for an operation on the topic of a subject. Without a subject, it
-// is an operation on the cluster.
+// topicRight returns the flags of 'chronik acl add' for an operation on the topic of a subject. For the registry or a
+// whole context, it is an operation on the cluster.
 func topicRight(subject, operation string) string {
+	subject = strings.TrimPrefix(subject, schemaclient.ContextOf(subject))
 	if subject == "" {
 		return "--cluster --operation " + operation
 	}

@@ -119,10 +119,14 @@ func (sc *settingCommand) command(f *registryFlags, short, values string) *cobra
 	c := &cobra.Command{
 		Use: sc.name + " [SUBJECT]", Short: short, Args: cobra.MaximumNArgs(1), PreRunE: sc.check,
 		Long: fmt.Sprintf("Show or set the %[1]s of a subject. Without a subject it is the %[1]s of the registry, "+
-			"which counts for all subjects that have none of their own.\n\n%s", sc.name, values),
+			"which counts for all subjects that have none of their own. A context has its own, "+
+			"at the subject :.CONTEXT:.\n\n%s", sc.name, values),
 		RunE: func(c *cobra.Command, args []string) error {
 			subject := strings.Join(args, "")
 			access := topicRight(subject, either(sc.set != "" || sc.unset, "AlterConfigs", "Describe"))
+			if sc.set == schemaclient.ModeImport { // all subjects share the ids
+				access = topicRight("", "AlterConfigs")
+			}
 			return f.with(c, access, func(_ context.Context, cl *schemaclient.Client) error {
 				return sc.run(c, cl, subject)
 			})

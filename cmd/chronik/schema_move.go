@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -237,10 +238,14 @@ func runImport(c *cobra.Command, im *schemaclient.Import, out *result, dry bool)
 	if err == nil && len(im.Problems) > 0 {
 		err = fmt.Errorf("the copy is not complete: %s", counted(len(im.Problems), "problem"))
 	}
-	if im.Unfinished() { // a warning, because Ctrl-C replaces the error
+	var commands []string
+	for _, prefix := range im.Unfinished() {
+		commands = append(commands, "'"+strings.TrimSpace("chronik schema mode --set READWRITE "+prefix)+"'")
+	}
+	if len(commands) > 0 { // a warning, because Ctrl-C replaces the error
 		warn(c.ErrOrStderr(), []string{
 			"the registry has the mode IMPORT and refuses new schemas: run the import again, or end it with " +
-				"'chronik schema mode --set READWRITE'",
+				schemaclient.Printable(strings.Join(commands, " and ")),
 		})
 	}
 	return err

@@ -53,8 +53,8 @@ type Reference struct {
 	Place
 }
 
-// contextOf returns the prefix :.CONTEXT: of a subject. It is empty for the default context.
-func contextOf(subject string) string {
+// ContextOf returns the prefix :.CONTEXT: of a subject. It is empty for the default context.
+func ContextOf(subject string) string {
 	if rest, ok := strings.CutPrefix(subject, ":."); ok {
 		if name, _, ok := strings.Cut(rest, ":"); ok && name != "" {
 			return ":." + name + ":"
@@ -69,7 +69,7 @@ func (r Reference) Target(subject string) Place {
 	if strings.HasPrefix(r.Subject, ":.") {
 		return Place{strings.TrimPrefix(r.Subject, ":.:"), r.Version}
 	}
-	return Place{contextOf(subject) + r.Subject, r.Version}
+	return Place{ContextOf(subject) + r.Subject, r.Version}
 }
 
 // segment returns a subject as a part of a path. Servers would take the names . and .. for directories.
@@ -153,7 +153,7 @@ func (c *Client) ByID(ctx context.Context, id int32, subject string) (*Schema, e
 	if subject != "" {
 		s, err := c.getSchema(ctx, path+"?subject="+url.QueryEscape(subject))
 		// Some registries take the subject for a filter, although records may come from another topic.
-		if !HasCode(err, CodeNoSubject, CodeNoSchema) || contextOf(subject) != "" {
+		if !HasCode(err, CodeNoSubject, CodeNoSchema) || ContextOf(subject) != "" {
 			return s, err
 		}
 	}

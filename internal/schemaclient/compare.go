@@ -21,7 +21,7 @@ func Compare(ctx context.Context, a, b *Contents) []string {
 		}
 	}
 	for _, owner := range slices.Sorted(maps.Keys(b.settings)) {
-		for _, name := range slices.Sorted(maps.Keys(b.settings[owner])) {
+		for _, name := range changedSettings(b, a, owner) {
 			if a.settings[owner][name] == nil {
 				differences = append(differences, settingDifference(a, b, owner, name))
 			}
@@ -110,9 +110,13 @@ func sameJSON(x, y json.RawMessage) bool {
 }
 
 // changedSettings returns the names of the settings that a subject has in a, and not with the same value in b.
+// Some registries show inherited values beside the own ones, so only the level must be the subject's own in both.
 func changedSettings(a, b *Contents, owner string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(a.settings[owner])), func(name string) bool {
-		return reflect.DeepEqual(a.settings[owner][name], b.settings[owner][name])
+		if name == Level.field {
+			return reflect.DeepEqual(a.settings[owner][name], b.settings[owner][name])
+		}
+		return reflect.DeepEqual(a.inForce(owner, name), b.inForce(owner, name))
 	})
 }
 

@@ -97,7 +97,7 @@ type Contents struct {
 	client   *Client
 	url      string
 	versions map[Place]*version
-	// settings has the global settings at "", and the own ones of contexts and subjects.
+	// settings has the global settings at "", those of each context, and the own ones of subjects.
 	settings map[string]Settings
 }
 
@@ -150,14 +150,15 @@ func (all *Contents) readVersions(ctx context.Context, c *Client, names []string
 func (all *Contents) readSettings(ctx context.Context, c *Client, names []string) error {
 	owners := append([]string{""}, names...)
 	for _, name := range names {
-		owners = append(owners, contextOf(name))
+		owners = append(owners, ContextOf(name))
 	}
 	slices.Sort(owners)
 	var mu sync.Mutex
 	return each(ctx, slices.Compact(owners), func(ctx context.Context, _ int, owner string) error {
 		own, err := c.settings(ctx, Level, owner)
-		if owner == "" { // some registries show the options that are off, and others leave them out
-			maps.DeleteFunc(own, func(_ string, value any) bool { return value == false })
+		if err == nil && own == nil && owner == ContextOf(owner) { // registries differ in the default of a context
+			own = Settings{}
+			own[Level.field], err = c.InForce(ctx, Level, owner)
 		}
 		mu.Lock()
 		defer mu.Unlock()
@@ -166,6 +167,19 @@ func (all *Contents) readSettings(ctx context.Context, c *Client, names []string
 		}
 		return err
 	})
+}
+
+// inForce returns the value of a setting for a subject or a context. An option that is off is nil, because some
+// registries show such options and others leave them out.
+func (all *Contents) inForce(owner, name string) any {
+	value, own := all.settings[owner][name]
+	if !own {
+		value = all.settings[ContextOf(owner)][name]
+	}
+	if value == false {
+		return nil
+	}
+	return value
 }
 
 // Len returns the number of versions.

@@ -31,11 +31,12 @@ func clientOf(t *testing.T, urls ...string) *Client {
 
 // fake is a registry with the rules that matter for an import.
 type fake struct {
-	mu       sync.Mutex
-	versions map[Place]*version
-	settings map[string]Settings
-	highest  map[string]int32 // by context
-	mode     string
+	mu        sync.Mutex
+	versions  map[Place]*version
+	settings  map[string]Settings
+	highest   map[string]int32 // by context
+	importing map[string]bool  // the contexts with the mode IMPORT
+	readOnly  bool
 
 	writes int
 	// failAt is the number of a write that is carried out and answered with HTTP 500.
@@ -47,7 +48,7 @@ type fake struct {
 func newFake(t *testing.T, versions ...version) (*fake, *Client) {
 	t.Helper()
 	f := &fake{
-		versions: map[Place]*version{}, highest: map[string]int32{}, mode: ModeReadWrite,
+		versions: map[Place]*version{}, highest: map[string]int32{}, importing: map[string]bool{},
 		settings: map[string]Settings{"": {"compatibilityLevel": "BACKWARD"}},
 	}
 	for _, v := range versions {
@@ -58,7 +59,8 @@ func newFake(t *testing.T, versions ...version) (*fake, *Client) {
 		"GET /subjects": f.subjects, "GET /contexts": f.contexts, "GET /subjects/{s}/versions": f.numbers,
 		"GET /subjects/{s}/versions/{v}": f.version, "GET /schemas/ids/{id}": f.maxID,
 		"POST /subjects/{s}/versions": f.register, "DELETE /subjects/{s}": f.remove,
-		"DELETE /subjects/{s}/versions/{v}": f.remove, "/config": f.config, "/config/{s}": f.config, "/mode": f.setMode,
+		"DELETE /subjects/{s}/versions/{v}": f.remove, "/config": f.config, "/config/{s}": f.config,
+		"/mode": f.mode, "/mode/{s}": f.mode,
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			f.mu.Lock()
@@ -83,7 +85,7 @@ func refusal(code int) *Error { return &Error{Code: code, Message: "refused"} }
 
 func (f *fake) add(v version) {
 	f.versions[v.Place()] = &v
-	f.highest[contextOf(v.Subject)] = max(f.highest[contextOf(v.Subject)], v.ID)
+	f.highest[ContextOf(v.Subject)] = max(f.highest[ContextOf(v.Subject)], v.ID)
 }
 
 func placeOf(r *http.Request) Place {
@@ -98,7 +100,7 @@ func (v *version) visible(r *http.Request) bool {
 func (f *fake) subjects(r *http.Request) any {
 	names := []string{}
 	for p, v := range f.versions {
-		if v.visible(r) && contextOf(p.Subject) == r.FormValue("subjectPrefix") {
+		if v.visible(r) && ContextOf(p.Subject) == r.FormValue("subjectPrefix") {
 			names = append(names, p.Subject)
 		}
 	}
@@ -136,7 +138,7 @@ func (f *fake) version(r *http.Request) any {
 }
 
 func (f *fake) maxID(r *http.Request) any {
-	return map[string]int32{"maxId": f.highest[contextOf(r.FormValue("subject"))]}
+	return map[string]int32{"maxId": f.highest[ContextOf(r.FormValue("subject"))]}
 }
 
 func (f *fake) register(r *http.Request) any {
@@ -145,7 +147,7 @@ func (f *fake) register(r *http.Request) any {
 	s.Subject = r.PathValue("s")
 	unknown := func(ref Reference) bool { return f.versions[ref.Target(s.Subject)] == nil }
 	switch {
-	case f.mode != ModeImport:
+	case !f.importing[ContextOf(s.Subject)]:
 		return refusal(42205)
 	case s.Subject == f.refused || slices.ContainsFunc(s.References, unknown):
 		return refusal(42201)
@@ -193,14 +195,24 @@ func (f *fake) config(r *http.Request) any {
 	return f.settings[subject]
 }
 
-func (f *fake) setMode(r *http.Request) any {
+func (f *fake) mode(r *http.Request) any {
+	prefix := r.PathValue("s")
 	if r.Method == http.MethodPut {
 		var body struct{ Mode string }
 		_ = json.NewDecoder(r.Body).Decode(&body)
 		if body.Mode == ModeImport && len(f.versions) > 0 && r.FormValue("force") != "true" {
 			return refusal(42205)
 		}
-		f.mode = body.Mode
+		f.importing[prefix] = true
+		if body.Mode != ModeImport {
+			delete(f.importing, prefix)
+		}
 	}
-	return Settings{"mode": f.mode}
+	switch {
+	case f.readOnly:
+		return Settings{"mode": ModeReadOnly}
+	case f.importing[prefix]:
+		return Settings{"mode": ModeImport}
+	}
+	return Settings{"mode": ModeReadWrite}
 }

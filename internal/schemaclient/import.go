@@ -33,7 +33,7 @@ type Import struct {
 
 	to             *Client
 	source, target *Contents
-	mode           string
+	modes          map[string]string // of the target, by context
 	steps          []step
 }
 
@@ -48,9 +48,6 @@ type step struct {
 // PlanImport reads the target and changes nothing. If the result has Problems, it must not be run.
 func PlanImport(ctx context.Context, source *Contents, to *Client) (im *Import, err error) {
 	im = &Import{source: source, to: to, Problems: []string{}}
-	if im.mode, err = to.Own(ctx, Mode, ""); err != nil {
-		return nil, err
-	}
 	if im.target, err = to.Contents(ctx); err != nil {
 		return nil, err
 	}
@@ -63,10 +60,25 @@ func PlanImport(ctx context.Context, source *Contents, to *Client) (im *Import, 
 	if err := im.planHighestIDs(ctx); err != nil {
 		return nil, err
 	}
-	if len(im.steps) > 0 && im.mode != ModeReadWrite && im.mode != ModeImport {
-		im.Problems = append(im.Problems, fmt.Sprintf("%s has the mode %s", to, im.mode))
+	return im, im.readModes(ctx)
+}
+
+// readModes reads the target's mode of each context of the source.
+func (im *Import) readModes(ctx context.Context) error {
+	im.modes = map[string]string{}
+	contexts := im.source.highestByContext()
+	contexts[""] = nil
+	for _, owner := range slices.Sorted(maps.Keys(contexts)) {
+		mode, err := im.to.InForce(ctx, Mode, owner)
+		if err != nil {
+			return err
+		}
+		im.modes[owner] = mode
+		if len(im.steps) > 0 && mode != ModeReadWrite && mode != ModeImport {
+			im.Problems = append(im.Problems, fmt.Sprintf("%s has the mode %s at %s", ownerName(owner), mode, im.to))
+		}
 	}
-	return im, nil
+	return nil
 }
 
 // findConflicts finds the versions and ids that mean something else in the target.
@@ -77,11 +89,11 @@ func (im *Import) findConflicts(ctx context.Context) {
 	}
 	taken := map[contextID]*Schema{}
 	for _, p := range im.target.places() {
-		taken[contextID{contextOf(p.Subject), im.target.versions[p].ID}] = im.target.versions[p].Schema
+		taken[contextID{ContextOf(p.Subject), im.target.versions[p].ID}] = im.target.versions[p].Schema
 	}
 	for _, p := range im.source.places() {
 		s, text := im.source.versions[p].Schema, ""
-		switch other := taken[contextID{contextOf(p.Subject), s.ID}]; {
+		switch other := taken[contextID{ContextOf(p.Subject), s.ID}]; {
 		case im.target.versions[p] != nil:
 			if text = versionDifference(ctx, im.source, im.target, p); text == "" {
 				text = deletionDifference(im.target, im.source, p)
@@ -201,37 +213,46 @@ func (im *Import) planHighestIDs(ctx context.Context) error {
 func (all *Contents) highestByContext() map[string]*Schema {
 	highest := map[string]*Schema{}
 	for _, p := range all.places() {
-		if s := highest[contextOf(p.Subject)]; s == nil || all.versions[p].ID > s.ID {
-			highest[contextOf(p.Subject)] = all.versions[p].Schema
+		if s := highest[ContextOf(p.Subject)]; s == nil || all.versions[p].ID > s.ID {
+			highest[ContextOf(p.Subject)] = all.versions[p].Schema
 		}
 	}
 	return highest
 }
 
 // Run changes the target. The mode IMPORT ends only after a complete copy: until then, a producer's new schema could
-// get an id of the source. After Run, Unfinished reports whether the target has kept this mode.
+// get an id of the source.
 func (im *Import) Run(ctx context.Context) error {
 	if len(im.steps) > 0 {
-		if err := im.to.Set(ctx, Mode, "", ModeImport); err != nil {
+		if err := im.changeModes(ctx, ModeReadWrite, ModeImport); err != nil {
 			return err
 		}
-		im.mode = ModeImport
-		if err := im.runSteps(ctx); err != nil {
+		if err := im.runSteps(ctx); err != nil || len(im.Problems) > 0 {
 			return err
 		}
 	}
-	if len(im.Problems) > 0 || im.mode != ModeImport {
-		return nil
+	return im.changeModes(ctx, ModeImport, ModeReadWrite)
+}
+
+// changeModes changes the mode of all contexts that have the mode from.
+func (im *Import) changeModes(ctx context.Context, from, to string) error {
+	for _, prefix := range im.withMode(from) {
+		if err := im.to.Set(ctx, Mode, prefix, to); err != nil {
+			return err
+		}
+		im.modes[prefix] = to
 	}
-	if err := im.to.Set(ctx, Mode, "", ModeReadWrite); err != nil {
-		return err
-	}
-	im.mode = ModeReadWrite
 	return nil
 }
 
-// Unfinished reports whether the target has the mode IMPORT.
-func (im *Import) Unfinished() bool { return im.mode == ModeImport }
+func (im *Import) withMode(mode string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(im.modes)), func(prefix string) bool {
+		return im.modes[prefix] != mode
+	})
+}
+
+// Unfinished returns the contexts of the target that have the mode IMPORT. The default context is "".
+func (im *Import) Unfinished() []string { return im.withMode(ModeImport) }
 
 // runSteps goes on after a refusal, so that one run names all schemas that need attention.
 func (im *Import) runSteps(ctx context.Context) error {

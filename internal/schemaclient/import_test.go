@@ -50,8 +50,9 @@ func plan(t *testing.T, from, to *Client) *Import {
 
 func wantCopy(t *testing.T, source, target *fake) {
 	t.Helper()
-	want := []any{source.versions, source.settings, source.highest, ModeReadWrite}
-	if got := []any{target.versions, target.settings, target.highest, target.mode}; !reflect.DeepEqual(got, want) {
+	want := []any{source.versions, source.settings, source.highest, 0}
+	got := []any{target.versions, target.settings, target.highest, len(target.importing)}
+	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
@@ -87,15 +88,15 @@ func TestImport(t *testing.T) {
 func TestInterruptedImport(t *testing.T) {
 	source, from := oldRegistry(t)
 	contents := testkit.Must(from.Contents(t.Context()))
-	const writes = 18
+	const writes = 20
 	for at := 1; at <= writes; at++ {
 		target, to := newFake(t)
 		target.failAt = at
 		if err := testkit.Must(PlanImport(t.Context(), contents, to)).Run(t.Context()); err == nil {
 			t.Fatalf("write %d: no error", at)
 		}
-		if (target.mode == ModeImport) != (at < writes) {
-			t.Errorf("write %d: the mode is %s", at, target.mode)
+		if (len(target.importing) > 0) != (at < writes) {
+			t.Errorf("write %d: the contexts with the mode IMPORT are %v", at, target.importing)
 		}
 		im := testkit.Must(PlanImport(t.Context(), contents, to))
 		if err := im.Run(t.Context()); err != nil || len(im.Problems) > 0 {
@@ -122,8 +123,8 @@ func TestImportConflicts(t *testing.T) {
 		}
 	}
 	target, to := newFake(t)
-	target.mode = ModeReadOnly
-	if got := plan(t, from, to).Problems; len(got) != 1 || !strings.HasSuffix(got[0], "has the mode READONLY") {
+	target.readOnly = true
+	if got := plan(t, from, to).Problems; len(got) != 2 || !strings.Contains(got[0], "has the mode READONLY") {
 		t.Errorf("%q", got)
 	}
 }
@@ -143,8 +144,8 @@ func TestIncompleteImport(t *testing.T) {
 		if len(im.Problems) != 1 || !strings.HasPrefix(im.Problems[0], want) {
 			t.Errorf("got %q, want %q", im.Problems, want)
 		}
-		if target.mode != ModeImport || !im.Unfinished() || len(target.versions) != 6 {
-			t.Errorf("the mode is %s, with %d versions", target.mode, len(target.versions))
+		if len(target.importing) != 2 || len(im.Unfinished()) != 2 || len(target.versions) != 6 {
+			t.Errorf("%v have the mode IMPORT, with %d versions", target.importing, len(target.versions))
 		}
 	}
 }
@@ -180,6 +181,9 @@ func TestCompare(t *testing.T) {
 		changed(stored("rules", 1, 7), func(s *Schema) { s.RuleSet = json.RawMessage(`{"domainRules":[]}`) }),
 		changed(stored("format", 1, 8), func(s *Schema) { s.Type = "JSON" }))
 	first.settings[""] = Settings{"compatibilityLevel": "FULL", "validateFields": false}
+	first.settings["text"] = Settings{"compatibilityLevel": "NONE"} // the second one also shows an inherited value
+	first.settings[""]["normalize"], second.settings[""]["normalize"] = true, true
+	second.settings["text"] = Settings{"compatibilityLevel": "NONE", "normalize": true}
 	second.settings["id"] = Settings{"compatibilityLevel": "NONE", "alias": nil}
 	got := Compare(t.Context(), testkit.Must(a.Contents(t.Context())), testkit.Must(b.Contents(t.Context())))
 	for i := range got {

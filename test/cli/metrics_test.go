@@ -52,7 +52,7 @@ func value(t *testing.T, c *harness.Cluster, series string) (float64, bool) {
 
 // name matches chronik_<package>_<quantity>.
 var name = regexp.MustCompile(`^chronik_(auth|compaction|raftlog|raftgroup|broker|partition|snapshot|wire|group|` +
-	`transport|kafka|archive|txn|build|mirror|share)_[a-z0-9_]+$`)
+	`transport|kafka|archive|txn|build|mirror|share|registry)_[a-z0-9_]+$`)
 
 // metrics checks the names of all metrics, the number of series, the values of the lags, and that docs/metrics.md is up
 // to date.
@@ -84,6 +84,8 @@ func metrics(t *testing.T, c *harness.Cluster) {
 	}
 	useCertificate(t, c, 3)
 	defer useMirror(t, c)()
+	must(t, c, `"string"`, "schema", "register", "lag-value", "-", "--format", "avro", "--registry",
+		"http://"+c.Node(1).Registry) // only the leader of _schemas has all metrics of the registry
 	all := ""
 	for id := 1; id <= 3; id++ {
 		text := scrape(t, c, id)

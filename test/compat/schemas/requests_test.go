@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"chronik/internal/testkit"
 	"chronik/test/harness"
@@ -102,8 +103,20 @@ func (r *registry) fits(known names, s step, status int, body string) bool {
 	return known.match(got, want, r.exact) && strconv.Itoa(status) == wantStatus
 }
 
-// send takes "METHOD PATH [BODY]".
+// send takes "METHOD PATH [BODY]". Like client.do, it repeats a request only if a busy machine has made it time out.
 func (r *registry) send(request string) (status int, body string) {
+	for range 5 {
+		began := time.Now()
+		status, body = r.sendOnce(request)
+		if status < 500 || time.Since(began) < patience {
+			break
+		}
+		r.t.Logf("%.100s is repeated after %v: %s", request, time.Since(began), body)
+	}
+	return status, body
+}
+
+func (r *registry) sendOnce(request string) (status int, body string) {
 	method, rest, _ := strings.Cut(request, " ")
 	path, content, _ := strings.Cut(rest, " ")
 	r.sent++

@@ -9,6 +9,7 @@ package schemas
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -21,6 +22,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"chronik/internal/testkit"
@@ -54,6 +56,7 @@ func TestClients(t *testing.T) {
 		clients = append(clients, c)
 	}
 	cluster := harness.Start(t, harness.Options{})
+	cluster.CreateTopic("values", 1)
 	urls := registryURLs(cluster)
 
 	// The first registrations create _schemas. All libraries register the same imports at the same time.
@@ -75,6 +78,7 @@ func TestClients(t *testing.T) {
 		}
 	})
 	checkSubjects(t, survivors[0], clients)
+	checkConsume(t, cluster, strings.Join(deadFirst(0), ","), clients)
 }
 
 func registryURLs(cluster *harness.Cluster) (urls []string) {
@@ -161,11 +165,14 @@ func (c *client) writeIncompatible(urls ...string) {
 	}
 }
 
+// isStandard reports whether other libraries can read a value. KafkaJS leaves out the position of a Protobuf message.
+func (c *client) isStandard(written command) bool {
+	return c.library != kafkaJS || written.Format != protoFormat
+}
+
 func (c *client) readAll(writer *client, urls ...string) {
 	for _, w := range writer.written {
-		// KafkaJS leaves out the position of a Protobuf message, which all other libraries expect.
-		private := writer.library == kafkaJS && w.Format == protoFormat
-		if !slices.Contains(c.formats, w.Format) || private && c != writer {
+		if !slices.Contains(c.formats, w.Format) || !writer.isStandard(w) && c != writer {
 			continue
 		}
 		a := c.do(command{Topic: w.Topic, Format: w.Format, Descriptors: w.Descriptors, Bytes: w.Bytes}, urls)
@@ -203,6 +210,27 @@ func checkSubjects(t *testing.T, url string, clients []*client) {
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("the subjects have the ids\n%v, want\n%v", got, want)
+	}
+}
+
+// checkConsume checks that 'chronik consume' prints the values of all libraries.
+func checkConsume(t *testing.T, cluster *harness.Cluster, urls string, clients []*client) {
+	t.Helper()
+	var records []*kgo.Record
+	var want, got []map[string]any
+	for _, c := range clients {
+		for _, w := range c.written {
+			if c.isStandard(w) {
+				records, want = append(records, &kgo.Record{Topic: "values", Value: w.Bytes}), append(want, w.Value)
+			}
+		}
+	}
+	testkit.NoErr(t, cluster.Client().ProduceSync(t.Context(), records...).FirstErr())
+	out, err := cluster.CLI("consume", "values", "--from-beginning", "--max", fmt.Sprint(len(want)), "--registry", urls)
+	testkit.NoErr(t, err)
+	err = json.Unmarshal([]byte("["+strings.ReplaceAll(strings.TrimSpace(out), "\n", ",")+"]"), &got)
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("consume prints\n%s, want\n%v", out, want)
 	}
 }
 

@@ -81,11 +81,11 @@ func (l *protoLoader) schema(root *protoFile) (*protoSchema, error) {
 	s.text = p.out.String()
 
 	// The registry stores the canonical text and parses it again, so it has to keep the limits, too.
-	_, names, err := protoScan(s.text)
+	_, uses, err := protoScan(s.text)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("in the canonical text, %w", err)
 	}
-	_, err = l.searchSteps(root.proto, names)
+	_, err = l.afford(root.proto, uses)
 	return s, err
 }
 

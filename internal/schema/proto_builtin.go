@@ -2,13 +2,18 @@ package schema
 
 import (
 	"fmt"
+	"path"
+	"slices"
 	"strings"
 	"sync"
 
 	"github.com/bufbuild/protocompile"
 	"github.com/bufbuild/protocompile/linker"
+	"github.com/bufbuild/protocompile/walk"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/descriptorpb"
 )
 
 // protoStandardFiles are the files in google/protobuf, which the libraries contain.
@@ -81,9 +86,9 @@ var protoBuiltins = map[string]func() (*protoFile, error){}
 
 func init() {
 	for name := range strings.FieldsSeq(protoStandardFiles) {
-		path := "google/protobuf/" + name + ".proto"
-		protoBuiltins[path] = sync.OnceValues(func() (*protoFile, error) {
-			found, err := protocompile.WithStandardImports(protocompile.CompositeResolver{}).FindFileByPath(path)
+		name = "google/protobuf/" + name + ".proto"
+		protoBuiltins[name] = sync.OnceValues(func() (*protoFile, error) {
+			found, err := protocompile.WithStandardImports(protocompile.CompositeResolver{}).FindFileByPath(name)
 			if err != nil {
 				return nil, err
 			}
@@ -92,7 +97,7 @@ func init() {
 	}
 	for name, body := range protoDeclarations {
 		protoBuiltins[name+".proto"] = sync.OnceValues(func() (*protoFile, error) {
-			pkg := strings.ReplaceAll(name[:strings.LastIndex(name, "/")], "/", ".")
+			pkg := strings.ReplaceAll(path.Dir(name), "/", ".")
 			file, err := newProtoLoader(&Source{}).compile(name+".proto", `syntax = "proto3"; package `+pkg+";"+body)
 			if err != nil {
 				return nil, err
@@ -106,4 +111,41 @@ func init() {
 func protoShared(desc protoreflect.FileDescriptor) (*protoFile, error) {
 	linked, err := linker.NewFileRecursive(desc)
 	return &protoFile{proto: protodesc.ToFileDescriptorProto(desc), linked: linked, desc: desc}, err
+}
+
+// protoMetaOptions are the options of confluent/meta.proto.
+var protoMetaOptions = strings.Fields(`confluent.file_meta confluent.message_meta confluent.field_meta
+	confluent.enum_meta confluent.enum_value_meta`)
+
+// protoImportMeta makes the options of Confluent valid in a file that is not linked. Confluent's tools, such as those
+// for Flink, write them without the import, and in packages such as io.confluent.x, which hide their names.
+func protoImportMeta(file *descriptorpb.FileDescriptorProto) {
+	used := false
+	qualify := func(options []*descriptorpb.UninterpretedOption) {
+		for _, option := range options {
+			if part := option.Name[0]; slices.Contains(protoMetaOptions, strings.TrimPrefix(part.GetNamePart(), ".")) {
+				part.NamePart = new("." + strings.TrimPrefix(part.GetNamePart(), "."))
+				used = true
+			}
+		}
+	}
+	qualify(file.GetOptions().GetUninterpretedOption())
+	_ = walk.DescriptorProtos(file, func(_ protoreflect.FullName, element proto.Message) error {
+		switch element := element.(type) {
+		case *descriptorpb.DescriptorProto:
+			qualify(element.GetOptions().GetUninterpretedOption())
+		case *descriptorpb.FieldDescriptorProto:
+			qualify(element.GetOptions().GetUninterpretedOption())
+		case *descriptorpb.EnumDescriptorProto:
+			qualify(element.GetOptions().GetUninterpretedOption())
+		case *descriptorpb.EnumValueDescriptorProto:
+			qualify(element.GetOptions().GetUninterpretedOption())
+		}
+		return nil
+	})
+	// A user's own copy of the file can have any directory, and the file itself can use its options.
+	hasCopy := func(name string) bool { return path.Base(name) == "meta.proto" }
+	if used && !slices.ContainsFunc(file.Dependency, hasCopy) && file.GetPackage() != "confluent" {
+		file.Dependency = append(file.Dependency, "confluent/meta.proto")
+	}
 }

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/bufbuild/protocompile/ast"
 	"github.com/bufbuild/protocompile/linker"
 	"github.com/bufbuild/protocompile/options"
 	"github.com/bufbuild/protocompile/parser"
 	"github.com/bufbuild/protocompile/reporter"
+	"github.com/bufbuild/protocompile/walk"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -42,7 +42,8 @@ type protoLoader struct {
 	depth   int
 
 	searches map[string]float64 // for each import, the steps to search it and its public imports for one name
-	steps    float64            // of all searches in imports so far
+	widest   int                // the most members of one message or enum
+	steps    float64            // to link the imports that are loaded
 }
 
 // protoImportError is an error in an imported file.
@@ -128,7 +129,8 @@ func (l *protoLoader) find(name string) (*protoFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := l.spend(file.proto, len(binary)/protoBytesPerName); err != nil {
+	names := len(binary) / protoBytesPerName
+	if err := l.spend(file.proto, protoUses{names, names}); err != nil {
 		return nil, err
 	}
 	file.linked, err = linker.Link(parser.ResultWithoutAST(file.proto), l.imports(file.proto), &l.symbols,
@@ -165,30 +167,27 @@ func (l *protoLoader) imports(file *descriptorpb.FileDescriptorProto) linker.Fil
 
 // compile loads a file from its text.
 func (l *protoLoader) compile(name, text string) (*protoFile, error) {
-	text, names, err := protoScan(text)
+	text = strings.TrimPrefix(text, "\ufeff")
+	broken, uses, err := protoScan(text)
 	if err != nil {
 		return nil, err
 	}
-	tree, err := parser.Parse(name, strings.NewReader(text), reporter.NewHandler(nil))
+	parsed, entries, err := protoFromText(name, broken)
 	if err != nil {
-		return nil, protoPlace(err)
-	}
-	if err := protoCheckRanges(tree, text); err != nil {
-		return nil, err
-	}
-	parsed, entries, err := protoFromTree(tree)
-	if err != nil {
-		return nil, protoPlace(err)
+		return nil, protoPlace(text, broken, err)
 	}
 	file := &protoFile{proto: parsed.FileDescriptorProto(), entries: entries}
+	if strings.Contains(text, "_meta") {
+		protoImportMeta(file.proto)
+	}
 	if err := l.prepare(file.proto); err != nil {
 		return nil, err
 	}
-	if err := l.spend(file.proto, names); err != nil {
+	if err := l.spend(file.proto, uses); err != nil {
 		return nil, err
 	}
 	if file.linked, err = l.link(parsed); err != nil {
-		return nil, protoPlace(err)
+		return nil, protoPlace(text, broken, err)
 	}
 	if entries {
 		file.proto = proto.CloneOf(file.proto) // the linker keeps the old one
@@ -200,9 +199,16 @@ func (l *protoLoader) compile(name, text string) (*protoFile, error) {
 	return file, nil
 }
 
-// protoFromTree makes the descriptor of a syntax tree. Unlike the compiler, it accepts the option map_entry, with which
+// protoFromText makes a descriptor that is not linked. Unlike the compiler, it accepts the option map_entry, with which
 // the serializer for Java writes maps. entries reports whether the file has it.
-func protoFromTree(tree *ast.FileNode) (parsed parser.Result, entries bool, err error) {
+func protoFromText(name, text string) (parsed parser.Result, entries bool, err error) {
+	tree, err := parser.Parse(name, strings.NewReader(text), reporter.NewHandler(nil))
+	if err != nil {
+		return nil, false, err
+	}
+	if err := protoCheckRanges(tree, text); err != nil {
+		return nil, false, err
+	}
 	parsed, err = parser.ResultFromAST(tree, true, reporter.NewHandler(reporter.NewReporter(
 		func(err reporter.ErrorWithPos) error {
 			if strings.HasSuffix(err.Unwrap().Error(), "should not be set explicitly; use map type instead") {
@@ -226,6 +232,9 @@ func (l *protoLoader) link(parsed parser.Result) (linker.File, error) {
 	if _, err := options.InterpretOptions(linked, handler); err != nil {
 		return nil, err
 	}
+	if err := walk.Descriptors(linked, protoCheckPacked); err != nil {
+		return nil, err
+	}
 	if err := linked.ValidateOptions(handler, &l.symbols); err != nil {
 		return nil, err
 	}
@@ -233,9 +242,18 @@ func (l *protoLoader) link(parsed parser.Result) (linker.File, error) {
 	return linked, nil
 }
 
-// prepare checks the names of a file and loads its imports.
+// protoCheckPacked reports a mistake on which the compiler panics if the field has no label.
+func protoCheckPacked(d protoreflect.Descriptor) error {
+	f, ok := d.(protoreflect.FieldDescriptor)
+	if ok && f.Cardinality() != protoreflect.Repeated && f.Options().(*descriptorpb.FieldOptions).GetPacked() {
+		return fmt.Errorf("field %s: only a repeated field can be packed", f.FullName())
+	}
+	return nil
+}
+
+// prepare checks the sizes in a file and loads its imports.
 func (l *protoLoader) prepare(file *descriptorpb.FileDescriptorProto) error {
-	if err := protoCheckNames(len(file.GetPackage()), file.MessageType, file.EnumType); err != nil {
+	if err := l.measure(len(file.GetPackage()), file.MessageType, file.EnumType); err != nil {
 		return err
 	}
 	return l.loadAll(file.Dependency)
@@ -268,10 +286,13 @@ func (l *protoLoader) describe(name string, binary []byte) (*protoFile, error) {
 		return nil, fmt.Errorf("the schema has the edition %v, but only 2023 is supported", fd.GetEdition())
 	}
 	fd.Name, fd.SourceCodeInfo = &name, nil
+	if err := protoCheckWords(fd); err != nil {
+		return nil, err
+	}
 	if err := l.prepare(fd); err != nil {
 		return nil, err
 	}
-	if _, err := l.searchSteps(fd, 1); err != nil {
+	if _, err := l.afford(fd, protoUses{}); err != nil {
 		return nil, err
 	}
 	protoNameEntries("."+fd.GetPackage(), fd.MessageType)
@@ -312,16 +333,6 @@ func protoCamelCase(name string) string {
 		}
 	}
 	return strings.Join(words, "")
-}
-
-// protoPlace writes out the position in an error of the compiler. The file's name is of no use to the client.
-func protoPlace(err error) error {
-	placed, ok := errors.AsType[reporter.ErrorWithPos](err)
-	if !ok {
-		return err
-	}
-	at := placed.GetPosition()
-	return fmt.Errorf("line %d, column %d: %w", at.Line, at.Col, placed.Unwrap())
 }
 
 // protoImportKind returns "public ", "weak " or nothing for the import with this index.

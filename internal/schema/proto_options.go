@@ -42,7 +42,8 @@ func (p *protoPrinter) options(raw proto.Message, element protoreflect.FullName)
 	var options []protoOption
 	for _, o := range p.setFields(known) {
 		if o.field.IsExtension() {
-			o.name = "(" + p.shortName(o.field, element) + ")"
+			// Clients find their options by the full name.
+			o.name = "(" + p.nameFrom("", o.field, element) + ")"
 		}
 		if !o.field.IsList() {
 			options = append(options, o)
@@ -186,6 +187,7 @@ func (p *protoPrinter) literal(fields []protoOption) {
 	p.lines("{", "}", len(fields), func(i int) {
 		name, f, value := fields[i].name, fields[i].field, fields[i].value
 		if f.IsExtension() {
+			// No leading dot is allowed here.
 			name = "[" + strings.TrimPrefix(p.shortName(f, p.desc.Package()), ".") + "]"
 		}
 		p.write(name, ": ")

@@ -125,7 +125,7 @@ func (p *protoPrinter) nested(messages protoreflect.MessageDescriptors, fields [
 		})
 	}
 	for _, f := range slices.Concat(fields, protoAll(extensions)) {
-		if protoIsGroup(f) || f.IsMap() && !n.entries {
+		if n.declares(f) {
 			n.owners[f.Message().Index()] = f
 			n.groups = n.groups || protoIsGroup(f)
 		}
@@ -305,46 +305,6 @@ func (p *protoPrinter) fieldType(f protoreflect.FieldDescriptor, scope protorefl
 		return p.typeName(f.Enum(), scope)
 	}
 	return f.Kind().String()
-}
-
-// protoKeywords are the words that have another meaning where a type is expected.
-var protoKeywords = strings.Fields(`bool bytes double enum export extend extensions fixed32 fixed64 float group int32
-	int64 local map message oneof option optional repeated required reserved sfixed32 sfixed64 sint32 sint64 stream
-	string uint32 uint64`)
-
-func (p *protoPrinter) typeName(d protoreflect.Descriptor, scope protoreflect.FullName) string {
-	name := "." + string(d.FullName())
-	if p.normalize {
-		return name
-	}
-	short := p.shortName(d, scope)
-	if first, _, _ := strings.Cut(short, "."); slices.Contains(protoKeywords, first) {
-		return name
-	}
-	p.saved += len(name) - len(short)
-	return short
-}
-
-// shortName returns a name as people write it: without the scope that it shares with its user, but with the whole name
-// of another package. If an inner scope hides this name, the result is the full name with a leading dot.
-func (p *protoPrinter) shortName(d protoreflect.Descriptor, scope protoreflect.FullName) string {
-	name := string(d.FullName())
-	var shared protoreflect.FullName
-	if d.ParentFile().Package() == p.desc.Package() {
-		shared = scope
-		for shared != "" && !strings.HasPrefix(name, string(shared)+".") {
-			shared = shared.Parent()
-		}
-		name = strings.TrimPrefix(name, string(shared)+".")
-	}
-	first, _, _ := strings.Cut(name, ".")
-	for ; scope != shared; scope = scope.Parent() {
-		inner := scope.Append(protoreflect.Name(first))
-		if _, err := p.files.FindDescriptorByName(inner); err == nil || p.packages[inner] {
-			return "." + string(d.FullName())
-		}
-	}
-	return name
 }
 
 // reserved prints ranges that include their ends, and names.

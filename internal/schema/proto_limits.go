@@ -75,7 +75,8 @@ func protoScan(text string) (broken string, uses protoUses, err error) {
 		case ';':
 			dots = 0
 		default:
-			if word++; word > protoMaxName {
+			word++
+			if word > protoMaxName {
 				return "", uses, protoAt(text, i, fmt.Errorf("a word has more than %d characters", protoMaxName))
 			}
 			continue

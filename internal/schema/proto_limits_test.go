@@ -32,13 +32,15 @@ const protoTreeOption = `import "google/protobuf/descriptor.proto"; message T { 
 	extend google.protobuf.FileOptions { optional T o = 5000; }`
 
 func TestProtoLevels(t *testing.T) {
-	const want = "more than 100 levels"
+	const want = "the schema has more than 100 levels"
 	deep := func(n int, open, end string) string { return strings.Repeat(open, n) + strings.Repeat(end, n) }
 	protoMust(t, deep(31, "message A {", "}"))
 	protoMust(t, protoTreeOption+"option (o) = {"+deep(50, "t {", "}")+"};")
 	protoRefused(t, "nesting depth must be less than 32", deep(32, "message A {", "}"))
 	protoRefused(t, want, deep(MaxDepth+1, "message A {", "}"))
-	protoRefused(t, want, strings.Repeat("{", 1<<20))
+	for _, level := range []string{"{", "<", "[", ".t"} {
+		protoRefused(t, want, strings.Repeat(level, 1<<20)) // the compiler would report its syntax
+	}
 	protoRefused(t, want, protoTreeOption+"option (o) = {"+deep(MaxDepth, "t <", ">")+"};")
 	protoRefused(t, want, protoTreeOption+"option (o)"+strings.Repeat(".t", MaxDepth)+" = {};")
 	protoRefused(t, want, protoTreeOption+"option (o)"+strings.Repeat(".t", 60)+" = {"+deep(60, "t {", "}")+"};")

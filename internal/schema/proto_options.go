@@ -28,15 +28,14 @@ func (p *protoPrinter) options(raw proto.Message, element protoreflect.FullName)
 		return nil
 	}
 	// In a descriptor, custom options are only bytes. Their types are in the schema and its imports.
+	// The library reads 10,000 levels of them. The check of the canonical text refuses more than protoMaxNesting.
 	known := raw.ProtoReflect().New()
 	binary, err := proto.MarshalOptions{AllowPartial: true}.Marshal(raw)
 	if err == nil {
-		err = proto.UnmarshalOptions{AllowPartial: true, Resolver: p.types, RecursionLimit: protoMaxNesting}.
-			Unmarshal(binary, known.Interface())
+		err = proto.UnmarshalOptions{AllowPartial: true, Resolver: p.types}.Unmarshal(binary, known.Interface())
 	}
 	if err != nil {
-		p.err = fmt.Errorf("the options of %s are invalid or have more than %d levels: %w",
-			cmp.Or(element, "the file"), protoMaxNesting, protoError(err))
+		p.err = fmt.Errorf("the options of %s are invalid: %w", cmp.Or(element, "the file"), protoError(err))
 		return nil
 	}
 	var options []protoOption

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"slices"
@@ -20,8 +19,8 @@ import (
 	"chronik/internal/schemaclient"
 )
 
-const schemaLong = "Work with the schema registry. Except for `takeover`, the commands also work with other " +
-	"registries that have Confluent's API.\n\n" +
+const schemaLong = "Work with the schema registry. Except for `takeover` and the findings of `verify`, the " +
+	"commands also work with other registries that have Confluent's API.\n\n" +
 	"The client file can have schema.registry.url, basic.auth.user.info, bearer.auth.token and " +
 	"schema.registry.ssl.*. Its login for Kafka is sent only over TLS to the host of one of its bootstrap servers, " +
 	"or with basic.auth.credentials.source=SASL_INHERIT."
@@ -117,7 +116,7 @@ func (f *registryFlags) with(c *cobra.Command, access string, do func(context.Co
 	if err == nil || hint.Of(err) != "" {
 		return err
 	}
-	return hint.With(err, registryHint(err))
+	return hint.With(err, registryHint(err, cl.LogsIn()))
 }
 
 // loginRule is the advice for a request that has arrived without a login.
@@ -151,11 +150,11 @@ func topicRight(subject, operation string) string {
 	return "--topic " + topic + " --operation " + operation
 }
 
-// registryHint returns the advice on an error of a registry, or "".
-func registryHint(err error) string {
+// registryHint returns the advice on an error of a registry, or "". loggedIn is true if the request had a login.
+func registryHint(err error, loggedIn bool) string {
 	var (
 		certificate *tls.CertificateVerificationError
-		network     net.Error
+		down        *schemaclient.UnavailableError
 	)
 	switch status := schemaclient.StatusOf(err); {
 	case errors.As(err, &certificate):
@@ -163,14 +162,14 @@ func registryHint(err error) string {
 			"ssl.truststore.location or schema.registry.ssl.truststore.location"
 	case clientfile.NotTLS(err):
 		return "the registry does not use TLS at this address: its URL begins with http://"
-	case errors.As(err, &network):
-		return "does a registry run there? A node has one if registry.listen is set; 'chronik dev' prints its URLs"
 	case status == http.StatusUnauthorized:
-		return "is the password right? Also, " + loginRule
+		return either(loggedIn, "is the password right? 'chronik user password' sets a new one", loginRule)
 	case status == http.StatusConflict:
 		return "'chronik schema level SUBJECT' shows and sets the compatibility level"
-	case status >= http.StatusInternalServerError:
+	case status >= http.StatusInternalServerError && !schemaclient.HasCode(err, 0):
 		return "does a majority of the nodes run? 'chronik status' shows them"
+	case errors.As(err, &down):
+		return "does a registry run there? A node has one if registry.listen is set; 'chronik dev' prints its URLs"
 	case schemaclient.HasCode(err, schemaclient.CodeNoSubject, schemaclient.CodeNoVersion, schemaclient.CodeNoSchema):
 		return listHint
 	case schemaclient.HasCode(err, schemaclient.CodeSubjectDeleted, schemaclient.CodeVersionDeleted):

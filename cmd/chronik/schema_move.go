@@ -66,7 +66,7 @@ func newSchemaVerify(f *registryFlags) *cobra.Command {
 		Long: schemaVerifyLong, Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			compares := c.Flags().Changed(other.flag)
-			return f.with(c, lookRights, func(ctx context.Context, cl *schemaclient.Client) (err error) {
+			return f.with(c, topicRight("", "Describe"), func(ctx context.Context, cl *schemaclient.Client) (err error) {
 				var v verdict
 				text, count := "", 0
 				if v.State, err = cl.State(ctx); err == nil {
@@ -143,7 +143,7 @@ func newSchemaTakeover(f *registryFlags) *cobra.Command {
 			return f.with(c, topicRight("", "AlterConfigs"), func(ctx context.Context, cl *schemaclient.Client) error {
 				state, err := cl.State(ctx)
 				if err != nil {
-					return withRegistryGrant(ctx, cl, err, lookRights)
+					return withRegistryGrant(ctx, cl, err, topicRight("", "Describe"))
 				}
 				writer := either(undo, schemaclient.WriterProducers, schemaclient.WriterChronik)
 				if state.Writer != writer {

@@ -33,6 +33,9 @@ var draftFields = []string{
 
 // readDraft reads the schema in the body, and checks the right to read its references.
 func (c *call) readDraft() (*draft, error) {
+	if len(c.body) == 0 {
+		return nil, invalidSchema.Errorf("Empty schema")
+	}
 	var sent fields
 	var r registered
 	if err := errors.Join(c.decodeBody(&sent), c.decodeBody(&r)); err != nil {

@@ -205,7 +205,7 @@ func (s *Server) routes() []route {
 
 // NewServer returns a server that does nothing before Serve.
 func NewServer(opt Options) *Server {
-	s := newServer(opt, maxConnections)
+	s := newGuarded(opt, maxConnections)
 	s.operating = make(chan struct{}, maxOperating)
 	mux := http.NewServeMux()
 	for _, r := range slices.Concat(s.routes(), s.operatorRoutes(), s.mirrorRoutes()) {
@@ -215,7 +215,7 @@ func NewServer(opt Options) *Server {
 	return s
 }
 
-func newServer(opt Options, connections int) *Server {
+func newGuarded(opt Options, connections int) *Server {
 	return &Server{
 		opt: opt, guard: guard{opt.Access, opt.User, opt.Stranger, opt.Names}, connections: connections,
 		http: &http.Server{

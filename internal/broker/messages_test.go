@@ -51,6 +51,10 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 		{"mirror.try", `{"name":"..","from":["a:1"],"cluster":""}`, `{"node":1,"error":"`},
 		{"mirror.reach", `{"mirror":"old","addr":"a:1"}`, "error: the mirror has not started"},
 		{"mirror.old_producers", "", "null"},
+		{
+			"schema.request", `{"method":"GET","path":"/subjects","query":"a=b","user":"anna","addr":"10.0.0.1"}`,
+			`{"status":500,"code":50004,"body":"`,
+		},
 		{"new", "", `error: unknown method "new"`},
 	} {
 		answer, err := peerHandler{s}.Call(t.Context(), from, m.method, []byte(m.request))

@@ -181,6 +181,23 @@ func TestRule27MinReplicas(t *testing.T) {
 }
 
 // A deadline ends a wait for a commit too.
+func TestProposalForOneTerm(t *testing.T) {
+	inCluster(t, 3, nil, func(c *cluster) {
+		c.create(3)
+		l := c.leader()
+		term := l.replica().Status().Term
+		var ws []waiter
+		for i, only := range []ident.Term{0, term - 1, 0, term} {
+			ws = append(ws, make(waiter, 1))
+			l.replica().Propose(fmt.Appendf(nil, "key%d=v", i), ProposeOptions{Term: only}, ws[i])
+		}
+		for i, want := range []error{nil, ErrNotLeader, nil, nil} {
+			isErr(t, (<-ws[i]).err, want)
+		}
+		c.converge(3)
+	})
+}
+
 func TestProposeDeadline(t *testing.T) {
 	inCluster(t, 3, nil, func(c *cluster) {
 		c.create(3)

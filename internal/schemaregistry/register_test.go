@@ -136,7 +136,7 @@ func TestLimits(t *testing.T) { // rule G17
 		s.ask(`PUT /config {"compatibility":"NONE"}`)
 		s.expect(post("full", `"int"`), "42205 10000 versions")
 		s.expect(post("last", `"int"`), "42205 no number follows")
-		s.expect(post("a", `{"type":"int","doc":"`+strings.Repeat("x", 1<<20)+`"}`), "42209 max.message.bytes")
+		s.expect(post("a", `{"type":"int","x":"`+strings.Repeat("x", 1<<20)+`"}`), "42209 max.message.bytes")
 		s.expect(post(strings.Repeat("a", maxSubject+1), `"int"`), "42208")
 		s.expect(post("a%FF", `"int"`), "42208")
 	})

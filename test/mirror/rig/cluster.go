@@ -70,6 +70,8 @@ func (c *Cluster) RaftAddr(id int) string { return c.Host(id) + ":9192" }
 // AdminAddr returns the HTTP address of a node.
 func (c *Cluster) AdminAddr(id int) string { return c.Host(id) + ":9292" }
 
+func (c *Cluster) registryAddr(id int) string { return c.Host(id) + ":8081" }
+
 // Addrs returns the addresses of all nodes for Kafka clients.
 func (c *Cluster) Addrs() (addrs []string) {
 	for i := range c.nodes {
@@ -102,6 +104,7 @@ func (c *Cluster) config(id int) (*config.Config, error) {
 	flags := map[string]string{
 		"node.id": fmt.Sprint(id), "cluster.peers": strings.Join(peers, ","),
 		"kafka.listen": c.Addr(id), "raft.listen": c.RaftAddr(id), "admin.listen": c.AdminAddr(id),
+		"registry.listen": c.registryAddr(id),
 	}
 	maps.Copy(flags, c.Settings)
 	return config.Load(config.LoadOptions{Flags: flags})
@@ -200,7 +203,16 @@ func (c *Cluster) Post(id int, path string, into any) error {
 
 // Do is Get with any method and a body.
 func (c *Cluster) Do(method string, id int, path string, body io.Reader, into any) error {
-	req, err := http.NewRequest(method, "http://"+c.AdminAddr(id)+path, body)
+	return c.do(method, c.AdminAddr(id)+path, body, into)
+}
+
+// Registry is Do for the schema registry of a node.
+func (c *Cluster) Registry(method string, id int, path, body string, into any) error {
+	return c.do(method, c.registryAddr(id)+path, strings.NewReader(body), into)
+}
+
+func (c *Cluster) do(method, url string, body io.Reader, into any) error {
+	req, err := http.NewRequest(method, "http://"+url, body)
 	if err != nil {
 		return err
 	}

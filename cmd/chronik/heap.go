@@ -16,11 +16,13 @@ const (
 	ballastBytes = 256 << 20
 	// ballastShare is the part of the machine's memory that the ballast may have.
 	ballastShare = 16
+	// ballastPiece is small, because Go writes zeros into a whole allocation if one of its pages was used before.
+	ballastPiece = 1 << 20
 )
 
 // ballast counts as a part of the heap, but its pages are never written, so they take no memory. It makes the heap grow
 // by at least heapGrowth percent of its size before the next garbage collection.
-var ballast []byte
+var ballast [][]byte
 
 // tuneCollector sets how often garbage is collected, unless the user has done it.
 func tuneCollector() {
@@ -35,7 +37,9 @@ func tuneCollector() {
 	if m := memoryLimit(os.ReadFile); m > 0 {
 		size = min(size, m/ballastShare)
 	}
-	ballast = make([]byte, size)
+	for range size / ballastPiece {
+		ballast = append(ballast, make([]byte, ballastPiece))
+	}
 }
 
 // memoryLimit returns the memory of the machine, or of the container if that is less; 0 if it is unknown.

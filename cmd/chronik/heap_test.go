@@ -37,15 +37,22 @@ func TestBallast(t *testing.T) {
 	t.Setenv("GOMEMLIMIT", "")
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
 	defer func() { ballast = nil }()
+	ballast = [][]byte{make([]byte, 8<<20)} // the start of a program may leave such garbage
+	ballast = nil
+	runtime.GC()
 	before := resident()
 	tuneCollector()
 	runtime.GC()
-	if more := resident() - before; len(ballast) == 0 || more > len(ballast)/4 {
-		t.Errorf("a ballast of %d bytes takes %d bytes of memory", len(ballast), more)
+	size := 0
+	for _, piece := range ballast {
+		size += len(piece)
+	}
+	if more := resident() - before; size == 0 || more > size/4 {
+		t.Errorf("a ballast of %d bytes takes %d bytes of memory", size, more)
 	}
 	var s runtime.MemStats
 	runtime.ReadMemStats(&s)
-	if s.NextGC < uint64(len(ballast))*3/2 {
+	if s.NextGC < uint64(size)*3/2 {
 		t.Errorf("the next collection begins at %d bytes", s.NextGC)
 	}
 }

@@ -30,7 +30,9 @@ const envPrefix = "CHRONIK_"
 
 // otherEnv are variables that are not settings. The client commands and the test harness use them, and nodes that the
 // harness starts inherit them. CHRONIK_TEST_* is ignored too.
-var otherEnv = []string{"CHRONIK_BOOTSTRAP", "CHRONIK_CLIENT", "CHRONIK_FULL", "CHRONIK_ROUNDS", "CHRONIK_SEED"}
+var otherEnv = []string{
+	"CHRONIK_BOOTSTRAP", "CHRONIK_CLIENT", "CHRONIK_REGISTRY", "CHRONIK_FULL", "CHRONIK_ROUNDS", "CHRONIK_SEED",
+}
 
 // serviceEnv matches the variables that Kubernetes adds to every container if there is a service with the name chronik
 // or chronik-something.

@@ -22,7 +22,8 @@ import (
 //	5  compaction: partition.KindCleaned, partition.KindSealed and partition.KindSwept
 //	6  transactions that begin before the last one of their id is settled, in the transaction coordinators
 //	7  mirrors, in all groups: metadata.MirrorEntries. The first of them creates a mirror
-//	8  consumer groups of KIP-848, share groups and their settings: metadata.GroupEntries. Followers serve consumers
+//	8  consumer groups of KIP-848, share groups and their settings: metadata.GroupEntries. Followers serve consumers,
+//	   and the leader of _schemas refuses producers after a takeover
 const KnownEntries = 8
 
 // upgrades remembers the nodes of older releases.

@@ -18,6 +18,28 @@
 // Parsing and comparing may take long, so they happen before the lock is taken. If the subject, its settings or a
 // reference have changed in between, the registration begins again.
 //
+// # Rules
+//
+//   - G1: An append has no deadline, and names its term. The lock is held until it has ended.
+//   - G2: Schemas are parsed and compared without the lock. After a change, the request begins again.
+//   - G3: All records of a request are one batch.
+//   - G4: The view ends with the leadership, and has only committed records.
+//   - G5: Loading never parses a schema, and skips a record that it cannot read. Of two schemas with one id, the first
+//     counts, unless the client names the subject.
+//   - G6: The batch of a permanent deletion also has the highest ids, so no id is used again.
+//   - G7: A deletion writes a tombstone for each spelling of the key. Compaction takes them for different keys.
+//   - G8: After the takeover, producers write only plain NOOP records.
+//   - G9: An id has one text. A subject that gets an existing id also gets its text.
+//   - G10: Records have the keys and fields of Confluent 5.5, and newer ones only if a client uses them.
+//   - G11: Each answer needs a read index, except a schema that is found by its id.
+//   - G12: A node repeats a request whose outcome is unknown, unless it is a deletion (package schemalink).
+//   - G13: A parser gets texts only from the request and the registry (package schema).
+//   - G14: Each reference is read once for a schema, and references and comparisons have limits. At most half of the
+//     cores parse and compare.
+//   - G15: A field that the registry cannot keep or apply is refused, never dropped.
+//   - G16: The topic has one partition and is compacted. The takeover corrects the policy, and refuses more partitions.
+//   - G17: A subject has at most 10,000 versions.
+//
 // # Where to look
 //
 //	names, record, view          subjects and contexts; keys and values; the index

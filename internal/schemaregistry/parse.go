@@ -151,13 +151,20 @@ func withHash(versions []*version, h hash) *version {
 	return nil
 }
 
-// find returns the newest version that equals a definition, or nil. The definition has the canonical text, or the
-// normalized one.
-func (c *call) find(versions []*version, d *definition, normalize bool) (*version, error) {
+// find returns the newest version that equals a definition, or nil. The definition has the canonical text of parsed, or
+// with normalize the normalized one.
+//
+// Without an equal one, it returns a version that differs only in its order, if another registry may have sorted that.
+func (c *call) find(versions []*version, d *definition, parsed schema.Schema, normalize bool) (*version, error) {
 	h := d.hash()
-	if v := withHash(versions, h); v != nil {
+	if v := withHash(versions, h); v != nil || len(versions) == 0 {
 		return v, nil
 	}
+	var sorted hash
+	if err := c.working.do(c.ctx, func() { sorted = canonical(*d, parsed, true).hash() }); err != nil {
+		return nil, err
+	}
+	var reordered *version
 	for _, v := range slices.Backward(versions) {
 		if v.format != d.format() {
 			continue
@@ -167,9 +174,12 @@ func (c *call) find(versions []*version, d *definition, normalize bool) (*versio
 		case invalidSchema.in(err): // rule G5: only its own text finds it
 		case err != nil:
 			return nil, err
-		case f.canonical == h, f.expanded == h, normalize && f.normalized == h:
+		case f.canonical == h, f.expanded == h:
 			return v, nil
+		case f.normalized != sorted:
+		case normalize, f.canonical != v.hash, f.canonical == f.normalized: // Karapace sorts the keys of all objects
+			reordered = cmp.Or(reordered, v)
 		}
 	}
-	return nil, nil
+	return reordered, nil
 }

@@ -180,7 +180,7 @@ func TestRights(t *testing.T) {
 		}
 		s.user = "ben"
 		s.expect(post("orders-key", `"int"`), "40301 Write on the topic orders")
-		s.expect(`PUT /config/orders-key {"compatibility":"BACKWARD"}`, "40301 Write on the topic orders")
+		s.expect(`PUT /config/orders-key {"compatibility":"BACKWARD"}`, "40301 AlterConfigs on the topic orders")
 		s.cluster.rights = []string{"ben AlterConfigs orders"}
 		s.expect(`PUT /mode/orders-key?force=true {"mode":"IMPORT"}`, "40301 AlterConfigs on the cluster")
 	})

@@ -195,7 +195,7 @@ func decodeEntry(offset int64, rawKey, rawValue []byte) entry {
 	if !bytes.Equal(rawKey, e.spelling()) {
 		e.otherSpelling = string(rawKey)
 	}
-	if rawValue != nil {
+	if len(rawValue) > 0 { // the tombstones of Karapace are empty, not null
 		e.value, e.err = decodeValue(e.key, offset, rawValue)
 	}
 	return e

@@ -106,7 +106,7 @@ func (c *call) match(d *draft, s *snapshot, versions []*version) (v *version, st
 	if err = c.working.do(c.ctx, func() { stored = canonical(d.definition, d.parsed, normalize) }); err != nil {
 		return nil, nil, err
 	}
-	v, err = c.find(versions, stored, normalize)
+	v, err = c.find(versions, stored, d.parsed, normalize)
 	return v, stored, err
 }
 
@@ -215,7 +215,7 @@ func (c *call) planVersion(d *draft, n *newVersion) (existing *version, err erro
 			"%q: %s", c.subject, strings.Join(reasons, "; "))
 	}
 	// A schema that was deleted softly gets its old id, and so its old text (rule G9).
-	v, err = c.find(s.versions, stored, false)
+	v, err = c.find(s.versions, stored, d.parsed, false)
 	if v != nil && len(v.references) == len(stored.References) {
 		stored, err = c.definitionOf(v)
 	}
@@ -239,7 +239,7 @@ func (c *call) inherit(d *draft, stored *definition, live []*version) (*version,
 	if !d.ownRules {
 		stored.RuleSet = last.RuleSet
 	}
-	v, err := c.find(live, stored, c.flag("normalize"))
+	v, err := c.find(live, stored, d.parsed, c.flag("normalize"))
 	return v, stored, err
 }
 

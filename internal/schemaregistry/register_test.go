@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"chronik/internal/record"
+	"chronik/internal/testkit"
 )
 
 // asLookup turns a registration into a lookup.
@@ -139,5 +142,20 @@ func TestLimits(t *testing.T) { // rule G17
 		s.expect(post("a", `{"type":"int","x":"`+strings.Repeat("x", 1<<20)+`"}`), "42209 max.message.bytes")
 		s.expect(post(strings.Repeat("a", maxSubject+1), `"int"`), "42208")
 		s.expect(post("a%FF", `"int"`), "42208")
+	})
+}
+
+func TestTopicOfKarapace(t *testing.T) {
+	runScene(t, func(s *scene) {
+		const json = `"schemaType":"JSON"`
+		s.copied(stored("a", 1, 1, `{"x":2,"y":1,"type":"int"}`),
+			stored("j", 1, 2, `{"properties":{"a":{},"b":{}},"required":["b","a"],"type":"object"}`, json),
+			stored("gone", 1, 3, `"int"`))
+		var b record.Builder
+		b.Append(record.Record{Key: slot{"gone", 1}.key().spelling(), Value: []byte{}})
+		testkit.NoErr(t, s.produce(testkit.Must(b.Build())))
+		s.expect("GET /subjects?deleted=true", `["a","j"]`)
+		s.expect(post("a", `{"type":"int","y":1,"x":2}`), id(1))
+		s.expect(post("j", `{"type":"object","required":["b","a"],"properties":{"b":{},"a":{}}}`, json), id(2))
 	})
 }

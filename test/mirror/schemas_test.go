@@ -23,7 +23,7 @@ import (
 
 // The tests in this file move from another schema registry to Chronik's.
 
-func fixedSchema(n int) string { return fmt.Sprintf(`{"name":"F","type":"fixed","size":%d}`, n) }
+func fixedSchema(n int) string { return fmt.Sprintf(`{"type":"fixed","name":"F","size":%d}`, n) }
 
 // oldRecord returns the record with which the other registry stores its schema number n.
 func oldRecord(n int) *kgo.Record {

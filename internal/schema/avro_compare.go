@@ -45,7 +45,7 @@ func (s *avroSchema) Reads(writer Schema, _ bool) []string {
 // match compares two types. Their definitions wait in the queue, so the recursion stays within one definition.
 func (c *avroComparison) match(r, w *avroType, at *trail) {
 	steps := stepsPerPair
-	if r.kind == avroUnion || w.kind == avroUnion { // The pairs of their branches count.
+	if max(r.kind, w.kind) >= avroUnion { // The branches of a union count, and the queue counts named types.
 		steps = 1
 	}
 	if !c.spend(steps) {

@@ -224,7 +224,8 @@ func (t *avroType) setNames(v *jsonValue, space string) error {
 		return fmt.Errorf("the name %s belongs to a primitive type", t.name)
 	}
 	aliases, err := avroAliases(v)
-	seen := map[avroName]bool{}
+	seen := make(map[avroName]bool, len(aliases))
+	t.aliases = make([]avroName, 0, len(aliases))
 	for _, alias := range aliases {
 		if full := avroNameIn(t.name.space, alias); !seen[full] {
 			seen[full] = true
@@ -338,7 +339,8 @@ func avroAliases(v *jsonValue) (aliases []string, err error) {
 	if !list.isStrings() {
 		return nil, fmt.Errorf("%q must be an array of strings", list.key)
 	}
-	seen := map[string]bool{}
+	seen := make(map[string]bool, len(list.items))
+	aliases = make([]string, 0, len(list.items))
 	for _, alias := range list.items {
 		if len(alias.text) > 2*maxAvroName {
 			return nil, fmt.Errorf("the alias %.40q has more than %d bytes", alias.text, 2*maxAvroName)

@@ -121,16 +121,21 @@ func (p *avroPrinter) definition(t *avroType, space string) {
 		p.out = strconv.AppendInt(append(p.out, `,"size":`...), int64(t.size), 10)
 	}
 	p.out = p.style.appendMembers(p.out, t.props)
-	var aliases []string
-	for _, alias := range t.aliases {
+	if !p.outline {
+		p.aliases(t.aliasTexts())
+	}
+	p.out = append(p.out, '}')
+}
+
+func (t *avroType) aliasTexts() []string {
+	texts := make([]string, len(t.aliases))
+	for i, alias := range t.aliases {
+		texts[i] = alias.from(t.name.space)
 		if alias.space == "" && t.name.space != "" {
-			aliases = append(aliases, "."+alias.short)
-		} else {
-			aliases = append(aliases, alias.from(t.name.space))
+			texts[i] = "." + alias.short
 		}
 	}
-	p.aliases(aliases)
-	p.out = append(p.out, '}')
+	return texts
 }
 
 func (p *avroPrinter) field(f *avroField, space string) {

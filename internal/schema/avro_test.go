@@ -46,6 +46,12 @@ func TestAvroLimits(t *testing.T) {
 	for _, names := range []string{`"name":"@"`, `"name":"@.F"`, `"name":"F","aliases":["@"]`} {
 		wantRefusal(t, sourceOf(Avro, `{"type":"fixed","size":1,`+strings.ReplaceAll(names, "@", long)+`}`), "000 bytes")
 	}
+	// Each repeated definition is compared with the first one, which has many aliases.
+	done := testkit.Bound(t, testkit.MaxInput)
+	parsedOf(t, Avro, `{"type":"record","name":"R","fields":[{"name":"a","type":{"type":"fixed","name":"F","size":1,`+
+		`"aliases":[`+joined(5000, `"F@"`)+`]}},`+
+		joined(2000, `{"name":"a@","type":{"type":"fixed","name":"F","size":1}}`)+`]}`)
+	done()
 	// The import is flat, but each of its types contains the one before.
 	chain := `[{"type":"fixed","name":"T0","size":1},` +
 		joined(400, `{"type":"record","name":"T@","fields":[{"name":"a","type":"T^"}]}`) + `]`
@@ -117,7 +123,8 @@ func TestAvroValuesThatClaimTooMuch(t *testing.T) {
 		{`{"type":"record","name":"R","fields":[{"name":"r","type":["R"]}]}`, make([]byte, 1e6), "more than 1000 levels"},
 	} {
 		done := testkit.Bound(t, len(c.payload))
-		if _, err := parsedOf(t, Avro, c.schema).Decode(c.payload); err == nil || !strings.Contains(err.Error(), c.want) {
+		_, err := parsedOf(t, Avro, c.schema).Decode(c.payload)
+		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%.100s: got %v, want %s", c.schema, err, c.want)
 		}
 		done()

@@ -15,6 +15,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -96,15 +97,19 @@ var jsonAny = &jsonNode{types: jsonAllTypes, own: jsonAllTypes, value: &jsonValu
 // jsonRule is a keyword of a node. All references and the members of allOf form the rule "allOf".
 type jsonRule struct {
 	name   string
-	text   string               // the value, if it is not made of subschemas; equal values have equal texts
-	list   []string             // the sorted names of required, or the sorted values of enum and const
-	values map[string]jsonTypes // the same as a set; values come with their type
+	text   string   // the value, if it is not made of subschemas; equal values have equal texts
+	list   []string // the sorted names of required, or the sorted values of enum and const
 	subs   []*jsonNode
 	byName map[string]*jsonNode // subs, if the keyword's value is an object of subschemas
 }
 
 // noJSONRule stands for a keyword that a node does not have.
 var noJSONRule = &jsonRule{}
+
+func (r *jsonRule) lists(text string) bool {
+	_, found := slices.BinarySearch(r.list, text)
+	return found
+}
 
 func (n *jsonNode) rule(name string) *jsonRule {
 	for i := range n.rules {
@@ -176,12 +181,14 @@ func withPoint(digits string, last int) string {
 	return digits[:len(digits)-last] + "." + digits[len(digits)-last:]
 }
 
-// documentType returns the type that a value has as a document.
-func (v *jsonValue) documentType() jsonTypes {
-	if v.kind == jsonNumber {
-		if _, power := jsonDecimal(v.text); power < 0 {
-			return jsonFractions
-		}
+// jsonTypeOf returns the type of a value in the list of an enum.
+func jsonTypeOf(value string) jsonTypes {
+	types := [...]jsonTypes{jsonNulls, jsonBooleans, jsonBooleans, jsonStrings, jsonArrays, jsonObjects}
+	if i := strings.IndexByte(`nft"[{`, value[0]); i >= 0 {
+		return types[i]
 	}
-	return [...]jsonTypes{jsonNulls, jsonBooleans, jsonIntegers, jsonStrings, jsonArrays, jsonObjects}[v.kind]
+	if strings.Contains(value, ".") || strings.Contains(value, "e-") {
+		return jsonFractions
+	}
+	return jsonIntegers
 }

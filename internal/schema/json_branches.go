@@ -29,10 +29,15 @@ func (c *jsonComparison) branches(rule *jsonRule, claim jsonClaim, at *trail) {
 		written = &jsonRule{subs: []*jsonNode{claim.writer}}
 	}
 	twins := make([]int, len(rule.subs)) // for each branch of the reader, the same one of the writer
+	last := -1
 	for i, branch := range rule.subs {
-		twins[i] = c.indexOfSame(branch, written.subs, i)
+		twins[i] = c.indexOfSame(branch, written.subs, last+1)
+		last = max(last, twins[i])
 	}
 	for i, w := range written.subs {
+		if !c.spend(len(twins)/stepsPerPair) || rule.name == "anyOf" && slices.Contains(twins, i) {
+			continue
+		}
 		for types := jsonNulls; types <= jsonObjects && c.spend(0); types <<= 1 {
 			if types&claim.types&w.types == 0 {
 				continue
@@ -95,14 +100,16 @@ func (n *jsonNode) describe(types jsonTypes) string {
 // disjoint reports whether it is sure that no document of these types is valid for both nodes.
 func (c *jsonComparison) disjoint(r, w *jsonNode, types jsonTypes, depth int) bool {
 	r, w = r.resolved(), w.resolved()
-	if types &= r.types & w.types; types == 0 {
+	types &= r.types & w.types
+	if types == 0 {
 		return true
 	}
 	if depth > maxDisjointDepth || !c.spend(1+r.weight+w.weight) {
 		return false
 	}
 	if read, written := r.constants(), w.constants(); read != noJSONRule && written != noJSONRule {
-		return !slices.ContainsFunc(read.list, func(value string) bool { return written.values[value]&types != 0 })
+		common := func(value string) bool { return jsonTypeOf(value)&types != 0 && written.lists(value) }
+		return !slices.ContainsFunc(read.list, common)
 	}
 	if types == jsonObjects {
 		for _, name := range slices.Concat(r.rule("required").list, w.rule("required").list) {

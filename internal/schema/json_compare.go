@@ -2,6 +2,7 @@ package schema
 
 import (
 	"bytes"
+	"cmp"
 	"math/big"
 	"slices"
 	"strconv"
@@ -21,12 +22,6 @@ type jsonComparison struct {
 	lenient  bool
 	equal    map[jsonTwins]bool
 	patterns map[string]jsonPattern
-}
-
-// jsonTogether has the rules whose meaning depends on other rules. None of them may change.
-var jsonTogether = map[string][]string{
-	"if":       {"if", "then", "else"},
-	"contains": {"contains", "minContains", "maxContains"},
 }
 
 func (s *jsonSchema) Reads(writer Schema, lenient bool) []string {
@@ -49,14 +44,15 @@ func (s *jsonSchema) Reads(writer Schema, lenient bool) []string {
 
 func (c *jsonComparison) claim(r, w *jsonNode, types jsonTypes, at *trail) {
 	r, w = r.resolved(), w.resolved()
-	if types &= w.types; c.spend(1) && types != 0 && !r.allowsAll() {
+	types &= w.types
+	if c.spend(1) && types != 0 && !r.allowsAll() {
 		c.add(jsonClaim{jsonTwins{r, w}, types}, at)
 	}
 }
 
 func (c *jsonComparison) prove(claim jsonClaim, at *trail) {
 	r, w, types := claim.reader, claim.writer, claim.types
-	if !c.spend(stepsPerPair) || c.same(r, w) || !c.spend(r.weight+w.weight) {
+	if c.same(r, w) || !c.spend(r.weight+w.weight) {
 		return
 	}
 	if r.types == 0 {
@@ -66,7 +62,8 @@ func (c *jsonComparison) prove(claim jsonClaim, at *trail) {
 	if lost := types &^ r.types; lost != 0 {
 		c.refuse(at, "the reader does not allow the writer's type %s", lost)
 	}
-	if types &= r.types; types == 0 || c.proveForParts(r, w, types, at) {
+	types &= r.types
+	if types == 0 || c.proveForParts(r, w, types, at) {
 		return
 	}
 	for i := range r.rules {
@@ -103,7 +100,18 @@ func (c *jsonComparison) proveRule(rule *jsonRule, claim jsonClaim, at *trail) {
 	r, w := claim.reader, claim.writer
 	switch rule.name {
 	case "properties", "patternProperties", "additionalProperties", "prefixItems", "items":
-	case "then", "else", "minContains", "maxContains": // see jsonTogether
+		// The methods properties and items prove these rules together.
+	case "then", "else":
+		if r.rule("if").same(w.rule("if"), c.same) {
+			c.claim(r.sub(rule.name), w.sub(rule.name), claim.types, at)
+		}
+	case "contains", "minContains", "maxContains":
+		c.unchanged(r, w, at, "contains", "minContains", "maxContains")
+	case "dependencies", "dependentRequired", "dependentSchemas":
+		written := w.rule(rule.name).byName
+		for _, sub := range rule.subs {
+			c.claim(sub, cmp.Or(written[sub.value.key], jsonAny), jsonObjects, at)
+		}
 	case "allOf":
 		c.allOf(rule, claim, at)
 	case "anyOf", "oneOf":
@@ -111,9 +119,8 @@ func (c *jsonComparison) proveRule(rule *jsonRule, claim jsonClaim, at *trail) {
 	case "enum", "const":
 		c.constants(rule, claim, at)
 	case "required":
-		written := w.rule("required").values
 		for _, name := range rule.list {
-			if written[name] == 0 {
+			if !w.rule("required").lists(name) {
 				c.refuse(at.to(".", name), "the reader requires this property, and the writer does not")
 			}
 		}
@@ -127,15 +134,12 @@ func (c *jsonComparison) proveRule(rule *jsonRule, claim jsonClaim, at *trail) {
 			c.refuse(at, "the reader's %s %.40s excludes values of the writer", rule.name, rule.text)
 		}
 	default:
-		c.unchanged(rule.name, r, w, at)
+		c.unchanged(r, w, at, rule.name)
 	}
 }
 
-func (c *jsonComparison) unchanged(keyword string, r, w *jsonNode, at *trail) {
-	names := jsonTogether[keyword]
-	if names == nil {
-		names = []string{keyword}
-	}
+// unchanged requires that both nodes have the same rules with these names.
+func (c *jsonComparison) unchanged(r, w *jsonNode, at *trail, names ...string) {
 	for _, name := range names {
 		switch {
 		case r.rule(name).same(w.rule(name), c.same):
@@ -174,10 +178,7 @@ func (c *jsonComparison) indexOfSame(r *jsonNode, written []*jsonNode, start int
 }
 
 // jsonFewValues lists the documents of the types that have only few.
-var jsonFewValues = &jsonRule{
-	list:   []string{"false", "null", "true"},
-	values: map[string]jsonTypes{"false": jsonBooleans, "null": jsonNulls, "true": jsonBooleans},
-}
+var jsonFewValues = &jsonRule{list: []string{"false", "null", "true"}}
 
 func (c *jsonComparison) constants(rule *jsonRule, claim jsonClaim, at *trail) {
 	written := claim.writer.constants()
@@ -189,7 +190,7 @@ func (c *jsonComparison) constants(rule *jsonRule, claim jsonClaim, at *trail) {
 		written = jsonFewValues
 	}
 	for _, value := range written.list {
-		if written.values[value]&claim.types != 0 && rule.values[value] == 0 {
+		if jsonTypeOf(value)&claim.types != 0 && !rule.lists(value) {
 			c.refuse(at, "the reader's %s lacks the writer's value %.100s", rule.name, value)
 		}
 	}

@@ -2,6 +2,7 @@ package schema
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -9,8 +10,12 @@ import (
 	"strings"
 )
 
-// maxJSONAddress bounds the length of an $id, because each reference below it repeats it.
-const maxJSONAddress = 1000
+// The bytes of all addresses and constants that the parser may compute. They can exceed those of the texts: each
+// reference repeats the $id above it, and a reference can make a subschema out of a part of a constant.
+const (
+	jsonBudgetBase    = 1 << 20
+	jsonBudgetPerByte = 16
+)
 
 // jsonBase is the address of a text without $id. Addresses are only names: nothing is loaded from them.
 var jsonBase = &url.URL{Scheme: "schema", Path: "/"}
@@ -42,12 +47,13 @@ type jsonParser struct {
 	members  map[*jsonValue]map[string]*jsonValue // of the objects through which a reference has led
 	dynamics map[string]int                       // how many subschemas have each dynamic anchor
 	dynamic  bool
+	budget   int
 }
 
 func parseJSON(src *Source) (Schema, error) {
 	p := jsonParser{
 		nodes: map[*jsonValue]*jsonNode{}, roots: map[*Source]*jsonNode{}, anywhere: map[string]*jsonNode{},
-		members: map[*jsonValue]map[string]*jsonValue{}, dynamics: map[string]int{},
+		members: map[*jsonValue]map[string]*jsonValue{}, dynamics: map[string]int{}, budget: jsonBudgetBase,
 	}
 	s := &jsonSchema{}
 	err := eachSource(src, func(name string, part *Source) (err error) {
@@ -72,6 +78,7 @@ func (p *jsonParser) text(name string, src *Source) (*jsonNode, error) {
 	if err != nil {
 		return nil, err
 	}
+	p.budget += jsonBudgetPerByte * len(src.Text)
 	outer := &jsonScope{address: jsonAddress(jsonBase, name), draft: 7, known: map[string]*jsonNode{}}
 	root, err := p.node(tree, outer, &trail{name: name + "#"})
 	if err != nil {
@@ -80,10 +87,20 @@ func (p *jsonParser) text(name string, src *Source) (*jsonNode, error) {
 	p.roots[src] = root
 	for _, imp := range src.Imports {
 		for _, base := range []*url.URL{jsonBase, root.scope.address} {
-			p.publish(outer, jsonAddress(base, imp.Name), p.roots[imp.Source])
+			if _, err := p.publish(outer, base, imp.Name, p.roots[imp.Source]); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return root, nil
+}
+
+func (p *jsonParser) spend(bytes int) error {
+	p.budget -= bytes
+	if p.budget < 0 {
+		return errors.New("the schema is too large if its addresses and constants are written out")
+	}
+	return nil
 }
 
 // jsonAddress resolves a reference, and removes its fragment.
@@ -104,9 +121,11 @@ func jsonDraft(address string) int {
 }
 
 // publish makes a node known by an address. In a text the last node counts, so an import counts before an $id.
-func (p *jsonParser) publish(scope *jsonScope, address *url.URL, n *jsonNode) {
+func (p *jsonParser) publish(scope *jsonScope, base *url.URL, name string, n *jsonNode) (*url.URL, error) {
+	address := jsonAddress(base, name)
 	key := address.String()
 	scope.known[key], p.anywhere[key] = n, n
+	return address, p.spend(len(base.Path) + len(key))
 }
 
 // enter returns the scope of a node, and notes its $id and its anchors.
@@ -122,11 +141,11 @@ func (p *jsonParser) enter(n *jsonNode, scope *jsonScope) (*jsonScope, error) {
 	}
 	id, anchor, _ := strings.Cut(id, "#")
 	if id != "" || scope.root == nil {
-		scope = &jsonScope{root: n, address: jsonAddress(scope.address, id), draft: draft, known: scope.known}
-		if len(scope.address.String()) > maxJSONAddress {
-			return nil, n.at.errorf("the address of the schema has more than %d bytes", maxJSONAddress)
+		address, err := p.publish(scope, scope.address, id, n)
+		if err != nil {
+			return nil, err
 		}
-		p.publish(scope, scope.address, n)
+		scope = &jsonScope{root: n, address: address, draft: draft, known: scope.known}
 	}
 	plain, _ := n.value.stringAt("$anchor")
 	dynamic, isDynamic := n.value.stringAt("$dynamicAnchor")
@@ -197,6 +216,9 @@ func (p *jsonParser) find(ref string, scope *jsonScope) (*jsonNode, error) {
 	n := scope.root
 	if name != "" {
 		full, plain := jsonAddress(scope.address, name).String(), jsonAddress(jsonBase, name).String()
+		if err := p.spend(len(scope.address.Path) + len(full)); err != nil {
+			return nil, err
+		}
 		n = cmp.Or(scope.known[full], scope.known[plain], p.anywhere[full], p.anywhere[plain])
 	}
 	if n == nil { // rule G13
@@ -283,8 +305,8 @@ func (n *jsonNode) complete(depth int) error {
 func (r *jsonRule) types() (types jsonTypes) {
 	switch r.name {
 	case "enum", "const":
-		for _, t := range r.values {
-			types |= t
+		for _, value := range r.list {
+			types |= jsonTypeOf(value)
 		}
 	case "anyOf", "oneOf":
 		for _, sub := range r.subs {

@@ -9,6 +9,9 @@ import (
 // maxJSONPattern is the length of the longest key of patternProperties that a comparison compiles.
 const maxJSONPattern = 200
 
+// jsonSlowPattern finds flags and Unicode classes. With them, even a short pattern can take long to compile.
+var jsonSlowPattern = regexp.MustCompile(`\(\?[^:]|\\[pP]`)
+
 // jsonPattern is a key of patternProperties. Without a compiled form it may match any name.
 type jsonPattern struct {
 	compiled *regexp.Regexp
@@ -86,7 +89,7 @@ func (c *jsonComparison) property(name string, r, w *jsonNode, at *trail) {
 // writers send no such property.
 func (c *jsonComparison) undeclared(name string, w *jsonNode) bool {
 	sure, _ := c.schemasFor(name, w)
-	return len(sure) == 0 && w.sub("additionalProperties").allowsAll() && w.rule("required").values[name] == 0
+	return len(sure) == 0 && w.sub("additionalProperties").allowsAll() && !w.rule("required").lists(name)
 }
 
 // schemasFor returns the subschemas that apply to a property, and those that may apply. If none is sure, then at least
@@ -118,6 +121,10 @@ func (c *jsonComparison) pattern(text string) jsonPattern {
 	const stepsPerByte, stepsPerInstruction = 100, 10
 	pattern, known := c.patterns[text]
 	if known || len(text) > maxJSONPattern || !c.spend(stepsPerByte*len(text)) {
+		return pattern
+	}
+	c.patterns[text] = pattern
+	if jsonSlowPattern.MatchString(text) {
 		return pattern
 	}
 	if tree, err := syntax.Parse(text, syntax.Perl); err == nil {

@@ -2,7 +2,7 @@ package schema
 
 import (
 	"cmp"
-	"maps"
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -101,6 +101,9 @@ func (p *jsonParser) node(v *jsonValue, scope *jsonScope, at *trail) (n *jsonNod
 	if v.kind != jsonObject && v.kind != jsonBool {
 		return nil, at.errorf("want %s", shapeSchema)
 	}
+	if len(p.nodes) >= maxPairs {
+		return nil, fmt.Errorf("with its references, the schema has more than %d subschemas", maxPairs)
+	}
 	n = &jsonNode{value: v, at: at, own: jsonAllTypes}
 	p.nodes[v] = n
 	if v.text == "false" {
@@ -148,9 +151,9 @@ func (p *jsonParser) keyword(n *jsonNode, v *jsonValue) error {
 	case shapeSchemas, shapeByName, shapeDependent:
 		err = p.subschemas(&rule, v, n.scope, at)
 	case shapeNames, shapeValues:
-		rule.setValues(v.items)
+		err = p.spend(rule.setValues(v.items))
 	case shapeValue:
-		rule.setValues([]*jsonValue{v})
+		err = p.spend(rule.setValues([]*jsonValue{v}))
 	case shapeString, shapeBool:
 		rule.text = v.text
 	default:
@@ -201,6 +204,9 @@ func (p *jsonParser) subschemas(rule *jsonRule, list *jsonValue, scope *jsonScop
 		rule.byName = make(map[string]*jsonNode, len(list.items))
 	}
 	for i, v := range list.items {
+		if jsonKeywords[rule.name].types == 0 && !v.is(jsonObject) { // A definition may be a note for people.
+			continue
+		}
 		if jsonKeywords[rule.name].shape == shapeDependent && v.isStrings() {
 			required := jsonRule{name: "required"}
 			required.setValues(v.items)
@@ -215,17 +221,19 @@ func (p *jsonParser) subschemas(rule *jsonRule, list *jsonValue, scope *jsonScop
 	return nil
 }
 
-func (r *jsonRule) setValues(values []*jsonValue) {
-	r.values = make(map[string]jsonTypes, len(values))
-	for _, v := range values {
-		text := v.text
+// setValues fills the list, and returns the bytes of its texts.
+func (r *jsonRule) setValues(values []*jsonValue) (size int) {
+	r.list = make([]string, len(values))
+	for i, v := range values {
+		r.list[i] = v.text
 		if r.name != "required" {
-			text = string(jsonStyle{sorted: true, number: jsonOneSpelling}.append(nil, v))
+			r.list[i] = string(jsonStyle{sorted: true, number: jsonOneSpelling}.append(nil, v))
 		}
-		r.values[text] = v.documentType()
+		size += len(r.list[i])
 	}
-	r.list = slices.AppendSeq(make([]string, 0, len(r.values)), maps.Keys(r.values))
 	slices.Sort(r.list)
+	r.list = slices.Compact(r.list)
+	return size
 }
 
 func (n *jsonNode) setTypes(v *jsonValue) error {

@@ -9,10 +9,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"chronik/internal/testkit"
 )
 
 func TestJSONTexts(t *testing.T) {
-	s := parsedOf(t, JSON, "\ufeff{ \"type\": \"object\",\r\n \"title\": \"caf\\u00e9 <b>\", \"x\": [2.50, {\"b\":1e3, \"a\":null}] }")
+	s := parsedOf(t, JSON, "\ufeff\r\n"+`{ "type": "object", "title": "caf\u00e9 <b>", "x": [2.50, {"b":1e3, "a":null}] }`)
 	if want := `{"type":"object","title":"café <b>","x":[2.50,{"b":1e3,"a":null}]}`; s.Text() != want {
 		t.Errorf("text: %s", s.Text())
 	}
@@ -23,27 +25,26 @@ func TestJSONTexts(t *testing.T) {
 
 func TestJSONErrors(t *testing.T) {
 	for text, want := range map[string]string{
-		`"string"`:                                    "#: want a schema",
-		`{"properties":{"a":{"type":"int"}}}`:         `#/properties/a/type: "int" is not a type`,
-		`{"type":[null]}`:                             "#/type: null is not a type",
-		`{"properties":{"a":"string"}}`:               "#/properties/a: want a schema",
-		`{"properties":[]}`:                           "#/properties: want an object of schemas",
-		`{"required":true}`:                           "#/required: want an array of strings",
-		`{"oneOf":[]}`:                                "#/oneOf: want an array of schemas",
-		`{"anyOf":[{},{"enum":1}]}`:                   "#/anyOf/1/enum: want an array",
-		`{"pattern":1}`:                               "#/pattern: want a string",
-		`{"minLength":-1}`:                            "#/minLength: want a whole number",
-		`{"maxItems":1.5}`:                            "#/maxItems: want a whole number",
-		`{"multipleOf":0}`:                            "#/multipleOf: want a number above 0",
-		`{"maximum":1e999999999999999999999}`:         "#/maximum: want a number with at most 1000 digits",
-		`{"exclusiveMinimum":true}`:                   "#/exclusiveMinimum: want a number",
-		`{"uniqueItems":1}`:                           "#/uniqueItems: want true or false",
-		`{"$ref":"#/definitions/a"}`:                  `#/$ref: there is no subschema at "#/definitions/a"`,
-		`{"$ref":"#a"}`:                               `no subschema has the anchor "a"`,
-		`{"$ref":"#/title","title":"a"}`:              "#/title: want a schema",
-		`{"$ref":"#"}`:                                "the schema refers to itself",
-		`{"anyOf":[{"not":{"$ref":"#"}}]}`:            "the schema refers to itself",
-		`{"$id":"` + strings.Repeat("a", 1000) + `"}`: "more than 1000 bytes",
+		`"string"`:                            "#: want a schema",
+		`{"properties":{"a":{"type":"int"}}}`: `#/properties/a/type: "int" is not a type`,
+		`{"type":[null]}`:                     "#/type: null is not a type",
+		`{"properties":{"a":"string"}}`:       "#/properties/a: want a schema",
+		`{"properties":[]}`:                   "#/properties: want an object of schemas",
+		`{"required":true}`:                   "#/required: want an array of strings",
+		`{"oneOf":[]}`:                        "#/oneOf: want an array of schemas",
+		`{"anyOf":[{},{"enum":1}]}`:           "#/anyOf/1/enum: want an array",
+		`{"pattern":1}`:                       "#/pattern: want a string",
+		`{"minLength":-1}`:                    "#/minLength: want a whole number",
+		`{"maxItems":1.5}`:                    "#/maxItems: want a whole number",
+		`{"multipleOf":0}`:                    "#/multipleOf: want a number above 0",
+		`{"maximum":1e999999999999999999999}`: "#/maximum: want a number with at most 1000 digits",
+		`{"exclusiveMinimum":true}`:           "#/exclusiveMinimum: want a number",
+		`{"uniqueItems":1}`:                   "#/uniqueItems: want true or false",
+		`{"$ref":"#/definitions/a"}`:          `#/$ref: there is no subschema at "#/definitions/a"`,
+		`{"$ref":"#a"}`:                       `no subschema has the anchor "a"`,
+		`{"$ref":"#/title","title":"a"}`:      "#/title: want a schema",
+		`{"$ref":"#"}`:                        "the schema refers to itself",
+		`{"anyOf":[{"not":{"$ref":"#"}}]}`:    "the schema refers to itself",
 		`{"$ref":"#/$defs/2000","$defs":{"0":{},` + joined(2000, `"@":{"$ref":"#/$defs/^"}`) + `}}`: "more than 1000 levels",
 		`{"$schema":"https://json-schema.org/draft/2020-12/schema","items":[{}]}`:                   "#/items: want a schema",
 	} {
@@ -52,12 +53,32 @@ func TestJSONErrors(t *testing.T) {
 	wantRefusal(t, sourceOf(JSON, `{}`, "a.json", `{"type":1}`), `in the reference "a.json": a.json#/type: 1 is not`)
 }
 
+func TestJSONLimits(t *testing.T) {
+	const tooLarge = "too large if its addresses and constants are written out"
+	long := strings.Repeat("a", 50_000)
+	var intoConstant []string
+	for i := range 100 {
+		intoConstant = append(intoConstant, `{"$ref":"#/x`+strings.Repeat("/const", i)+`"}`)
+	}
+	constant := strings.Repeat(`{"const":`, 100) + `"` + long + `"` + strings.Repeat("}", 100)
+	for _, c := range [][2]string{
+		{`{"$id":"` + long + `/","allOf":[` + joined(100, `{"$id":"@"}`) + `]}`, tooLarge},
+		{`{"$id":"` + long + `/a","items":[` + joined(100, `{"$ref":"a"}`) + `]}`, tooLarge},
+		{`{"allOf":[` + strings.Join(intoConstant, ",") + `],"x":` + constant + `}`, tooLarge},
+		{`{"allOf":[` + strings.Repeat("{},", maxPairs) + `{}]}`, "more than 100000 subschemas"},
+	} {
+		done := testkit.Bound(t, len(c[0]))
+		wantRefusal(t, sourceOf(JSON, c[0]), c[1])
+		done()
+	}
+}
+
 // TestJSONReferences checks that each reference leads to the subschema that allows only strings.
 func TestJSONReferences(t *testing.T) {
 	const str, modern = `{"type":"string"}`, `"$schema":"https://json-schema.org/draft/2020-12/schema",`
 	texts := parsedOf(t, JSON, str)
 	for _, c := range [][]string{
-		{`{"$ref":"#/definitions/a~1b~0%20c","definitions":{"a/b~ c":` + str + `,"unused":{"$ref":"nowhere"}}}`},
+		{`{"$ref":"#/definitions/a~1b~0%20c","definitions":{"a/b~ c":` + str + `,"unused":{"$ref":"nowhere"},"note":""}}`},
 		{`{"$ref":"#/components/list/1","components":{"list":[1,` + str + `]}}`},
 		{`{"$ref":"#a","definitions":{"a":{"$id":"#a","type":"string"}}}`},
 		{`{"$schema":"http://json-schema.org/draft-04/schema#","$ref":"#a","definitions":{"a":{"id":"#a","type":"string"}}}`},

@@ -65,6 +65,7 @@ func (q *pairQueue[P]) add(pair P, at *trail) {
 	if q.places == nil {
 		q.places = map[P]*trail{}
 	}
+	q.steps += stepsPerPair
 	q.places[pair] = at
 	q.waiting = append(q.waiting, pair)
 }

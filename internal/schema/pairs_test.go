@@ -143,7 +143,8 @@ func TestImportsAreParsedOnce(t *testing.T) {
 		}
 		visits := 0
 		err := eachSource(chain(texts[0]), func(string, *Source) error {
-			if visits++; visits > 31 {
+			visits++
+			if visits > 31 {
 				return os.ErrExist
 			}
 			return nil

@@ -6,8 +6,11 @@ import (
 	"slices"
 )
 
-// maxJSONPattern is the length of the longest key of patternProperties that a comparison compiles.
-const maxJSONPattern = 200
+// The bytes and the instructions of the largest key of patternProperties that a comparison compiles.
+const (
+	maxJSONPattern     = 200
+	maxJSONPatternSize = 5000
+)
 
 // jsonSlowPattern finds flags and Unicode classes. With them, even a short pattern can take long to compile.
 var jsonSlowPattern = regexp.MustCompile(`\(\?[^:]|\\[pP]`)
@@ -118,22 +121,27 @@ func (c *jsonComparison) schemasFor(name string, n *jsonNode) (sure, maybe []*js
 }
 
 func (c *jsonComparison) pattern(text string) jsonPattern {
-	const stepsPerByte, stepsPerInstruction = 100, 10
+	const stepsPerByte, stepsPerInstruction = 100, 30
 	pattern, known := c.patterns[text]
 	if known || len(text) > maxJSONPattern || !c.spend(stepsPerByte*len(text)) {
 		return pattern
 	}
-	c.patterns[text] = pattern
-	if jsonSlowPattern.MatchString(text) {
-		return pattern
-	}
-	if tree, err := syntax.Parse(text, syntax.Perl); err == nil {
-		if program, err := syntax.Compile(tree.Simplify()); err == nil {
-			pattern.size = len(program.Inst)
+	if !jsonSlowPattern.MatchString(text) {
+		if tree, err := syntax.Parse(text, syntax.Perl); err == nil && patternSize(tree) <= maxJSONPatternSize {
+			pattern.size = patternSize(tree)
+			pattern.compiled, _ = regexp.Compile(text) // A pattern that parses also compiles.
 			c.spend(stepsPerInstruction * pattern.size)
-			pattern.compiled, _ = regexp.Compile(text)
 		}
 	}
 	c.patterns[text] = pattern
 	return pattern
+}
+
+// patternSize estimates the instructions of a compiled pattern, in which repetitions are written out.
+func patternSize(tree *syntax.Regexp) int {
+	size := 1 + len(tree.Rune)
+	for _, sub := range tree.Sub {
+		size += patternSize(sub)
+	}
+	return size * max(1, tree.Min, tree.Max)
 }

@@ -66,7 +66,8 @@ func newSchemaVerify(f *registryFlags) *cobra.Command {
 		Long: schemaVerifyLong, Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			compares := c.Flags().Changed(other.flag)
-			return f.with(c, topicRight("", "Describe"), func(ctx context.Context, cl *schemaclient.Client) (err error) {
+			access := topicRight("", "Describe")
+			return f.with(c, access, func(ctx context.Context, cl *schemaclient.Client) (err error) {
 				var v verdict
 				text, count := "", 0
 				if v.State, err = cl.State(ctx); err == nil {

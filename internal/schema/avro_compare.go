@@ -16,7 +16,7 @@ type avroComparison struct {
 	unions map[*avroType]map[avroBranchKey]*avroType
 }
 
-// avroBranchKey finds the branch of a reader's union for a writer's type. Types without a name have only a kind.
+// avroBranchKey finds the branch of a reader's union for a named type of the writer.
 type avroBranchKey struct {
 	kind  avroKind
 	name  avroName
@@ -82,32 +82,31 @@ func (c *avroComparison) match(r, w *avroType, at *trail) {
 // branchFor returns the branch of a union with which a reader reads a type, or nil. A full name counts before an alias,
 // and an alias before a name without its namespace.
 func (c *avroComparison) branchFor(union, w *avroType) *avroType {
+	if !w.kind.named() {
+		c.spend(len(union.branches))
+		for _, kind := range append([]avroKind{w.kind}, avroPromotions[w.kind]...) {
+			if i := slices.IndexFunc(union.branches, func(b *avroType) bool { return b.kind == kind }); i >= 0 {
+				return union.branches[i]
+			}
+		}
+		return nil
+	}
 	index := c.unions[union]
 	if index == nil {
 		index = avroBranchIndex(union)
 		c.unions[union] = index
 		c.spend(len(index))
 	}
-	if w.kind.named() {
-		if branch := index[avroBranchKey{kind: w.kind, name: w.name}]; branch != nil {
-			return branch
-		}
-		return index[avroBranchKey{kind: w.kind, name: avroName{short: w.name.short}, loose: true}]
+	if branch := index[avroBranchKey{kind: w.kind, name: w.name}]; branch != nil {
+		return branch
 	}
-	branch := index[avroBranchKey{kind: w.kind}]
-	for _, kind := range avroPromotions[w.kind] {
-		if branch == nil {
-			branch = index[avroBranchKey{kind: kind}]
-		}
-	}
-	return branch
+	return index[avroBranchKey{kind: w.kind, name: avroName{short: w.name.short}, loose: true}]
 }
 
 func avroBranchIndex(union *avroType) map[avroBranchKey]*avroType {
 	index := map[avroBranchKey]*avroType{}
 	for _, b := range slices.Backward(union.branches) { // The first of several branches with one key wins.
 		if !b.kind.named() {
-			index[avroBranchKey{kind: b.kind}] = b
 			continue
 		}
 		index[avroBranchKey{kind: b.kind, name: avroName{short: b.name.short}, loose: true}] = b

@@ -256,7 +256,15 @@ func (s *jsonScanner) key(end byte) (string, error) {
 
 // lastOfEachKey puts the last member with a name at the position of the first one.
 func lastOfEachKey(members []*jsonValue) []*jsonValue {
-	position := map[string]int{}
+	const few = 8 // Most objects have few members and no repeated name. They need no map.
+	repeated := len(members) > few
+	for i := 1; i < len(members) && !repeated; i++ {
+		repeated = slices.ContainsFunc(members[:i], func(m *jsonValue) bool { return m.key == members[i].key })
+	}
+	if !repeated {
+		return members
+	}
+	position := make(map[string]int, len(members))
 	kept := members[:0]
 	for _, member := range members {
 		if i, ok := position[member.key]; ok {

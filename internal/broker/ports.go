@@ -101,7 +101,8 @@ func (b *Broker) listen() (*listeners, error) {
 		ls.close()
 		return nil, listenError("admin.listen", addr, err)
 	}
-	if addr = b.opt.Config.Registry.Listen; addr == "" {
+	addr = b.opt.Config.Registry.Listen
+	if addr == "" {
 		return ls, nil
 	}
 	if ls.registry, err = b.opt.Net.listen(addr); err != nil {

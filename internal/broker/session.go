@@ -64,6 +64,7 @@ type clientSide struct {
 	clients *access.Clients
 	kafka   *kafka.Handler
 	shares  *delivery.Queues
+	schemas *schemalink.Link
 	audit   *audit.Log
 }
 
@@ -97,7 +98,6 @@ type session struct {
 	gossip     *gossip.Gossip
 	txns       *txnlink.Link
 	shareLink  *sharelink.Link
-	schemas    *schemalink.Link
 	backup     *backup.Backup
 	upkeep     *upkeep.Upkeep
 	mirrors    *mirror.Mirrors

@@ -89,8 +89,8 @@ func (l *Link) Collect(ch chan<- prometheus.Metric) {
 	l.requests.Collect(ch)
 	for _, r := range l.opt.Serving.Schemas.All() {
 		if versions, loadedIn, leads := r.Stats(); leads {
-			metric.Gauge(ch, "chronik_registry_versions", "Versions of all subjects. Only the leader of _schemas has it.",
-				versions)
+			metric.Gauge(ch, "chronik_registry_versions",
+				"Versions of all subjects. Only the leader of _schemas has it.", versions)
 			metric.Gauge(ch, "chronik_registry_load_seconds", "The time in which the leader has read _schemas.",
 				loadedIn.Seconds())
 			return

@@ -111,7 +111,8 @@ func TestOnlyAValidWriteCreatesTheTopic(t *testing.T) {
 		n.expect("POST", "/subjects/a/versions", `{"schema":"{"}`, `422 {"error_code":42201`)
 		n.opt.Claims = func(_ context.Context, topics []string) []string { return topics }
 		n.expect("POST", "/subjects/a/versions", intSchema, `422 {"error_code":42205,"message":"a mirror`)
-		n.opt.Claims, n.opt.Upgraded = func(context.Context, []string) []string { return nil }, func() bool { return false }
+		n.opt.Claims = func(context.Context, []string) []string { return nil }
+		n.opt.Upgraded = func() bool { return false }
 		n.expect("POST", "/subjects/a/versions", intSchema, `422 {"error_code":42205,"message":"the registry writes only`)
 		if n.partition() != nil {
 			t.Fatal("the topic exists")

@@ -34,7 +34,7 @@ func deleteSubject(c *call) (any, error) {
 			gone = s.versions
 			return c.remove(s, gone)
 		case len(gone) == 0:
-			return nil, subjectIsDeleted.Errorf("the subject %s is deleted softly; permanent=true removes it", c.subject)
+			return nil, subjectIsDeleted.Errorf("%s is deleted softly; permanent=true removes it", c.subject)
 		}
 		upTo := deleteValue{c.subject, s.versions[len(s.versions)-1].number}
 		return []change{put(key{Type: keyDelete, Subject: c.subject}, upTo)}, c.checkDeletion(s, gone)

@@ -59,8 +59,8 @@ func TestLevels(t *testing.T) {
 			s.ask(fmt.Sprintf(`PUT /config/s {"compatibility":%q}`, level))
 			var got []string
 			for _, fields := range []string{"", "a", "a b", "a c"} {
-				check := strings.Replace(post("s", recordText("R", strings.Fields(fields)...)), "/", "/compatibility/", 1)
-				if s.ask(check) == `{"is_compatible":true}` {
+				registration := post("s", recordText("R", strings.Fields(fields)...))
+				if s.ask(strings.Replace(registration, "/", "/compatibility/", 1)) == `{"is_compatible":true}` {
 					got = append(got, fields)
 				}
 			}

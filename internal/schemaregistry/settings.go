@@ -3,7 +3,6 @@ package schemaregistry
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -234,7 +233,8 @@ func getMode(c *call) (any, error) {
 
 func putMode(c *call) (any, error) {
 	var sent fields
-	if err := errors.Join(checkSubject(c.subject), c.needs(acl.AlterConfigs, c.subject), c.decodeBody(&sent)); err != nil {
+	err := cmp.Or(checkSubject(c.subject), c.needs(acl.AlterConfigs, c.subject), c.decodeBody(&sent))
+	if err != nil {
 		return nil, err
 	}
 	mode, err := oneOf(modes...)(sent["mode"])

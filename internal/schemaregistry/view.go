@@ -95,7 +95,8 @@ func (w *view) apply(entries []entry) {
 		switch {
 		case e.err != nil: // rule G5
 			if len(w.unreadable) < maxFindings {
-				w.unreadable = append(w.unreadable, fmt.Sprintf("The record at offset %d is skipped: %v.", e.offset, e.err))
+				finding := fmt.Sprintf("The record at offset %d is skipped: %v.", e.offset, e.err)
+				w.unreadable = append(w.unreadable, finding)
 			}
 		case e.key == ownKey:
 			own, _ := e.value.(ownValue)

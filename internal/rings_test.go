@@ -36,9 +36,7 @@ var soleImporters = map[string]string{
 	"github.com/minio/":   "bucket",
 	"github.com/go-jose/": "sasl",
 
-	"github.com/twmb/avro":        "schema",
-	"github.com/santhosh-tekuri/": "schema",
-	"github.com/bufbuild/":        "schema",
+	"github.com/bufbuild/": "schema",
 }
 
 // TestRings parses the imports in this process: the test cache would hide a new violation from a test that runs

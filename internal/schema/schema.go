@@ -47,7 +47,7 @@ type Schema interface {
 	// Reads returns the reasons why this schema cannot read data that another one of its format has written. Each
 	// reason names its place. With lenient, an open object of JSON Schema may get new optional properties.
 	Reads(writer Schema, lenient bool) []string
-	// Decode returns a value as one line of JSON. payload is what Split returns.
+	// Decode returns a value as one line of JSON. payload is the result of Split.
 	Decode(payload []byte) ([]byte, error)
 }
 

@@ -211,8 +211,10 @@ func decodeValue(k key, offset int64, b []byte) (any, error) {
 		if k.Subject == "" || k.Version < 1 {
 			return nil, errors.New("its key lacks the subject or the version")
 		}
-		return &version{slot: slot{k.Subject, k.Version}, id: v.ID, offset: offset, deleted: v.Deleted,
-			content: &content{hash: v.hash(), format: v.format(), references: v.References}}, nil
+		return &version{
+			slot: slot{k.Subject, k.Version}, id: v.ID, offset: offset, deleted: v.Deleted,
+			content: &content{hash: v.hash(), format: v.format(), references: v.References},
+		}, nil
 	case k.Type == keyConfig || k.Type == keyMode:
 		f, err := decodeAs[fields](b)
 		maps.DeleteFunc(f, func(name string, raw json.RawMessage) bool {

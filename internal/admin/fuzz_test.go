@@ -49,6 +49,10 @@ func (f *fake) Kafka(c *wire.Client) (*kgo.Client, error) {
 	return nil, ErrUnavailable
 }
 
+func (f *fake) AskRegistry(context.Context, *wire.Client, string, string) (int, []byte) {
+	return http.StatusInternalServerError, []byte(`{"error_code":50004,"message":"no leader"}`)
+}
+
 func (f *fake) Sizes(context.Context) operate.Sizes { return nil }
 
 func (f *fake) StateOf(_ context.Context, node int32) (State, error) {

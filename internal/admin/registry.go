@@ -21,7 +21,7 @@ const maxRegistryConnections = 4096
 
 // NewRegistryServer returns the server of the schema registry. It needs opt.Access, and neither Source nor Metrics.
 func NewRegistryServer(opt Options, registry func() Registry) *Server {
-	s := newServer(opt, maxRegistryConnections)
+	s := newGuarded(opt, maxRegistryConnections)
 	s.http.Handler = patient(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, status, reason := s.guard.optionalLogin(r)
 		if status == http.StatusOK {

@@ -71,6 +71,9 @@ type Source interface {
 	History(ctx context.Context, since int64) History
 	// Kafka returns a client of the cluster that has the rights of c. Requests to all nodes go through this one.
 	Kafka(c *wire.Client) (*kgo.Client, error)
+	// AskRegistry sends a GET request to the schema registry with the rights of c, also without registry.listen. The
+	// path and the query are escaped. The body is the registry's JSON, also that of an error.
+	AskRegistry(ctx context.Context, c *wire.Client, path, query string) (status int, body []byte)
 	// Sizes asks all nodes for the sizes of the partitions that they lead.
 	Sizes(ctx context.Context) operate.Sizes
 	// PendingGroups returns the consumer groups that this node coordinates and for which a producer's open transaction
@@ -205,7 +208,7 @@ func (s *Server) routes() []route {
 
 // NewServer returns a server that does nothing before Serve.
 func NewServer(opt Options) *Server {
-	s := newServer(opt, maxConnections)
+	s := newGuarded(opt, maxConnections)
 	s.operating = make(chan struct{}, maxOperating)
 	mux := http.NewServeMux()
 	for _, r := range slices.Concat(s.routes(), s.operatorRoutes(), s.mirrorRoutes()) {
@@ -215,7 +218,7 @@ func NewServer(opt Options) *Server {
 	return s
 }
 
-func newServer(opt Options, connections int) *Server {
+func newGuarded(opt Options, connections int) *Server {
 	return &Server{
 		opt: opt, guard: guard{opt.Access, opt.User, opt.Stranger, opt.Names}, connections: connections,
 		http: &http.Server{

@@ -3,12 +3,14 @@ package broker
 import (
 	"context"
 	"fmt"
+	"net/http"
 
 	"chronik/internal/acl"
 	"chronik/internal/admin"
 	"chronik/internal/audit"
 	"chronik/internal/observe"
 	"chronik/internal/operate"
+	"chronik/internal/schemaregistry"
 	"chronik/internal/wire"
 )
 
@@ -84,6 +86,13 @@ func (v view) Mirrors() (admin.Mirrors, error) {
 		return s.mirrors, nil
 	}
 	return nil, errStarting
+}
+
+func (v view) AskRegistry(ctx context.Context, c *wire.Client, path, query string) (status int, body []byte) {
+	a := v.b.session().schemas.Ask(ctx, &schemaregistry.Request{
+		Method: http.MethodGet, Path: path, Query: query, User: c.User, Addr: c.Addr, TLS: c.TLS, Local: c.Local,
+	})
+	return a.Status, a.Body
 }
 
 func (v view) Audit(c *wire.Client, request string) { v.b.session().audit.Changed(c, request) }

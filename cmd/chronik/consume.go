@@ -31,6 +31,7 @@ type consumeFlags struct {
 	json          bool
 	max           int64
 	registry      string
+	only          selection
 
 	kind string // of the group; empty if it is not known
 }
@@ -49,7 +50,10 @@ the whole group has read to the end. The command uses the protocol that the grou
 refuses share groups.
 
 With a schema registry, keys and values that begin with the id of a schema are printed as JSON. With --json they are in the further fields
-key_decoded and value_decoded. Everything that cannot be decoded is printed as it is, with one warning for each cause.`,
+key_decoded and value_decoded. Everything that cannot be decoded is printed as it is, with one warning for each cause.
+
+--key, --contains, --regex, --field and --header select records. A record must meet all of them. All but --key see a key or value with a
+schema as its JSON. --max counts only the printed records, and a group also commits the others.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := f.check(c); err != nil {
 				return err
@@ -62,6 +66,7 @@ key_decoded and value_decoded. Everything that cannot be decoded is printed as i
 		},
 	}
 	f.b.register(c)
+	f.only.register(c)
 	c.Flags().BoolVar(&f.fromBeginning, "from-beginning", false, "start at the first readable record")
 	c.Flags().BoolVar(&f.exitAtEnd, "exit-at-end", false,
 		"stop at the end that the partitions had when the command started")
@@ -101,7 +106,12 @@ func (f *consumeFlags) check(c *cobra.Command) error {
 	case f.max < 0:
 		return usagef("--max %d: want 0 or higher", f.max)
 	}
-	return nil
+	return f.only.check(c)
+}
+
+// readsOld reports whether the command may start before the end of a partition.
+func (f *consumeFlags) readsOld() bool {
+	return f.fromBeginning || f.group != "" || f.offset >= 0 || f.only.fromText != ""
 }
 
 // span is a range of offsets of a partition. It does not include to.
@@ -131,7 +141,7 @@ func (f *consumeFlags) spans(ctx context.Context, adm *kadm.Client, topic string
 			return
 		}
 		s := span{from: o.Offset, to: o.Offset}
-		if start, ok := starts.Lookup(topic, o.Partition); ok && (f.fromBeginning || f.group != "" || f.offset >= 0) {
+		if start, ok := starts.Lookup(topic, o.Partition); ok && f.readsOld() {
 			s.from = max(start.Offset, f.offset)
 		}
 		if cm, ok := committed.Lookup(topic, o.Partition); ok {
@@ -139,7 +149,7 @@ func (f *consumeFlags) spans(ctx context.Context, adm *kadm.Client, topic string
 		}
 		out[o.Partition] = s
 	})
-	return out, nil
+	return out, f.only.start(ctx, adm, topic, out)
 }
 
 func (f *consumeFlags) committed(ctx context.Context, adm *kadm.Client) (kadm.OffsetResponses, error) {
@@ -157,7 +167,7 @@ func (f *consumeFlags) committed(ctx context.Context, adm *kadm.Client) (kadm.Of
 // nil.
 func (f *consumeFlags) options(topic string, all, left map[int32]span) []kgo.Opt {
 	start := kgo.NewOffset().AtEnd()
-	if f.fromBeginning || f.group != "" || f.offset >= 0 {
+	if f.readsOld() {
 		start = kgo.NewOffset().AtStart()
 	}
 	// The markers of transactions are not printed, but the last offset of a partition may be one.
@@ -166,7 +176,7 @@ func (f *consumeFlags) options(topic string, all, left map[int32]span) []kgo.Opt
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
 	exact := left
-	if f.partition >= 0 {
+	if f.partition >= 0 || left == nil {
 		exact = all
 	}
 	if f.kind == operate.KindConsumer {
@@ -212,6 +222,7 @@ func (f *consumeFlags) run(c *cobra.Command, topic string) error {
 	if registry != nil {
 		defer registry.Close()
 		formatter = f.decoding(ctx, formatter, registry, c.ErrOrStderr())
+		f.only.useRegistry(registry, topic, c.ErrOrStderr())
 	}
 	r := &reading{
 		consumeFlags: f, topic: topic, cl: cl, adm: kadm.NewClient(cl), left: plan.left,
@@ -251,7 +262,7 @@ func (f *consumeFlags) plan(c *cobra.Command, topic string) (*plan, error) {
 			"without --group, --partition P --offset N reads from a start offset of 'chronik group describe'")
 	}
 	p := &plan{}
-	if !f.exitAtEnd && f.partition < 0 {
+	if !f.exitAtEnd && f.partition < 0 && f.only.fromText == "" {
 		p.opts = f.options(topic, nil, nil)
 		return p, nil
 	}
@@ -272,7 +283,7 @@ func (f *consumeFlags) plan(c *cobra.Command, topic string) (*plan, error) {
 			}
 		}
 	}
-	if f.exitAtEnd && f.group == "" && f.offset < 0 && !f.fromBeginning {
+	if f.exitAtEnd && !f.readsOld() {
 		fmt.Fprintln(c.ErrOrStderr(),
 			"chronik: hint: the beginning of what comes now is the end: --from-beginning reads what is there")
 	}
@@ -289,7 +300,7 @@ type reading struct {
 	left   map[int32]span
 	format recordFormatter
 	out    *bufio.Writer
-	shown  []*kgo.Record // printed to out, which may not be flushed yet, and markers
+	shown  []*kgo.Record // printed to out, which may not be flushed yet, and markers and unwanted records
 	count  int64
 
 	waiting waiting
@@ -341,7 +352,7 @@ func (r *reading) loop(ctx context.Context) error {
 				return err
 			}
 		}
-		enough, err := r.print(fetches)
+		enough, err := r.print(ctx, fetches)
 		if err := firstErr(err, r.flush()); err != nil || enough {
 			return err
 		}
@@ -414,7 +425,7 @@ func (r *reading) dropUnavailable(ctx context.Context) error {
 }
 
 // print prints the fetched records, up to the ends in left and up to --max records.
-func (r *reading) print(fetches kgo.Fetches) (enough bool, err error) {
+func (r *reading) print(ctx context.Context, fetches kgo.Fetches) (enough bool, err error) {
 	var buf []byte
 	for iter := fetches.RecordIter(); !iter.Done(); {
 		rec := iter.Next()
@@ -428,7 +439,13 @@ func (r *reading) print(fetches kgo.Fetches) (enough bool, err error) {
 				delete(r.left, rec.Partition)
 			}
 		}
-		if rec.Attrs.IsControl() {
+		wanted := !rec.Attrs.IsControl()
+		if wanted {
+			if wanted, err = r.only.wants(ctx, rec); err != nil {
+				return false, err
+			}
+		}
+		if !wanted {
 			r.shown = append(r.shown, rec)
 			continue
 		}

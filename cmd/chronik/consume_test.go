@@ -26,7 +26,7 @@ func TestConsumeAMarkerAtTheEnd(t *testing.T) {
 	}
 	records := []*kgo.Record{{Value: []byte("a")}, {Offset: 1, Value: []byte("b")}, marker}
 	topic := kgo.FetchTopic{Partitions: []kgo.FetchPartition{{Records: records}}}
-	if _, err := r.print(kgo.Fetches{{Topics: []kgo.FetchTopic{topic}}}); err != nil {
+	if _, err := r.print(t.Context(), kgo.Fetches{{Topics: []kgo.FetchTopic{topic}}}); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.flush(); err != nil || out.String() != "a\nb\n" || len(r.left) != 0 {

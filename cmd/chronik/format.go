@@ -30,8 +30,8 @@ func (f *consumeFlags) formatter() (recordFormatter, error) {
 // jsonFormatter writes one JSON object per line.
 type jsonFormatter struct{}
 
-// recordRow is a record in JSON. A text is null if the record has none, or if its bytes are not UTF-8. givenRecord
-// reads it.
+// recordRow is a record in JSON. A text is null if the record has none, or if its bytes are not UTF-8.
+// operate.ParseRecord reads it.
 type recordRow struct {
 	Topic     string     `json:"topic"`
 	Partition int32      `json:"partition"`

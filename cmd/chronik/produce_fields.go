@@ -39,7 +39,7 @@ func (f *fieldFlags) register(c *cobra.Command) {
 	c.Flags().StringArrayVar(&f.headers, "header", nil,
 		"add this header to each record, name=value, repeatable; without = its value is null")
 	c.Flags().StringVar(&f.time, "timestamp", "", "the time of all records: 2026-12-24T18:00:00Z, in local time "+
-		"2026-12-24T18:00, or the milliseconds since 1970")
+		"2026-12-24T18:00, the milliseconds since 1970, or now")
 	c.Flags().Int32Var(&f.partition, "partition", -1, "send all records to this partition")
 	c.Flags().BoolVar(&f.keepPartitions, "keep-partitions", false,
 		"send each record to the partition that its JSON object names")
@@ -88,6 +88,9 @@ func (f *fieldFlags) options(c *cobra.Command) ([]kgo.Opt, error) {
 }
 
 func parseTimestamp(text string) (time.Time, error) {
+	if text == "now" {
+		return time.Now(), nil
+	}
 	if ms, err := strconv.ParseInt(text, 10, 64); err == nil && ms >= 0 {
 		return time.UnixMilli(ms), nil
 	}

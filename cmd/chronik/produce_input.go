@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/hint"
+	"chronik/internal/operate"
 )
 
 // chunk is a group of lines that were read together. With --input json it has one object. The last chunk of an input
@@ -119,7 +120,7 @@ func (p *producing) readLine(r *bufio.Reader, n int64) ([]byte, error) {
 // record returns the record that the n-th line describes.
 func (p *producing) record(n int64, line []byte) (*kgo.Record, error) {
 	if p.fields.isJSON() {
-		return parseRecord(line)
+		return operate.ParseRecord(line)
 	}
 	rec := &kgo.Record{Value: line}
 	if len(p.sep) > 0 {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/hint"
+	"chronik/internal/operate"
 	"chronik/internal/testkit"
 	"chronik/internal/textfile"
 )
@@ -151,11 +152,11 @@ func FuzzParseRecord(f *testing.F) {
 	f.Add([]byte(`{"value":null,"value_base64":"/w==","timestamp_ms":1}`))
 	f.Fuzz(func(t *testing.T, object []byte) {
 		defer testkit.Bound(t, len(object))()
-		rec, err := parseRecord(object)
+		rec, err := operate.ParseRecord(object)
 		if err != nil {
 			return
 		}
-		again, err := parseRecord(jsonFormatter{}.AppendRecord(nil, rec))
+		again, err := operate.ParseRecord(jsonFormatter{}.AppendRecord(nil, rec))
 		if err != nil || !bytes.Equal(again.Key, rec.Key) || !bytes.Equal(again.Value, rec.Value) ||
 			len(again.Headers) != len(rec.Headers) {
 			t.Fatalf("%q: %+v, %+v, %v", object, rec, again, err)

@@ -17,7 +17,12 @@
 //	GET /v1/history[?since=UNIX]  throughput, latency and disk use of each node in the last hour
 //	GET /v1/topics    the topics with their sizes
 //	GET /v1/topics/T  the partitions and settings of a topic
-//	GET /v1/topics/T/records[?partition=P][&from=POSITION][&key=K][&limit=N][&max_bytes=N][&next=N]  records of all leaders
+//	GET /v1/topics/T/records[?partition=P][&from=POSITION][&key=K][&limit=N][&max_bytes=N][&next=N]  records of all leaders;
+//	    contains=TEXT, regex=R, field=PATH=VALUE and header=NAME=VALUE select by content, decode=true adds the JSON of
+//	    keys and values with a schema, and live=true returns only records that are new since next
+//	POST /v1/topics/T/records[?partition=P][&dry_run=true]  send the body, an object of 'chronik consume --json'
+//	POST /v1/topics/T/records/again?partition=P&offset=N[&dry_run=true]  send a copy of a record to its partition
+//	GET /v1/registry/PATH  a GET request of the schema registry with the user's rights, also without registry.listen
 //	POST /v1/topics/T/settings?config=NAME=VALUE&delete_config=NAME[&dry_run=true]  change settings, or return them to the default
 //	GET /v1/groups[?lag=true]  the consumer groups and share groups, and the lag of each
 //	GET /v1/groups/describe?group=G  the members and the lag of a group

@@ -80,7 +80,6 @@ func (s *Server) operatorRoutes() []route {
 		{"GET /v1/topics/{topic}", anyUser, s.operate(func(c *cluster, r *http.Request) (any, error) {
 			return usable(c.Topic(r.Context(), r.PathValue("topic")))
 		})},
-		{"GET /v1/topics/{topic}/records", anyUser, s.operate(records)},
 		{"POST /v1/topics/{topic}/settings", anyUser, s.operate(alterTopic)},
 		{"GET /v1/groups", anyUser, s.operate(groups)},
 		{"GET /v1/groups/describe", anyUser, s.operate(func(c *cluster, r *http.Request) (any, error) {
@@ -134,14 +133,6 @@ func usable[T any](got *T, err error) (any, error) {
 		return nil, err
 	}
 	return got, nil
-}
-
-func records(c *operate.Cluster, r *http.Request) (any, error) {
-	search, err := searchOf(r, time.Now())
-	if err != nil {
-		return nil, err
-	}
-	return c.Records(r.Context(), search)
 }
 
 func alterTopic(c *operate.Cluster, r *http.Request) (any, error) {

@@ -18,6 +18,8 @@ import (
 const (
 	maxRecords  = 500
 	maxCutBytes = 1_000_000
+	// maxWholeBytes replaces maxCutBytes for a single record.
+	maxWholeBytes = 64 << 20
 )
 
 // searchOf reads the parameters of GET /v1/topics/T/records.
@@ -26,12 +28,23 @@ func searchOf(r *http.Request, now time.Time) (*operate.Search, error) {
 	s := &operate.Search{Topic: r.PathValue("topic"), From: operate.Position{Name: "latest"}}
 	partition, err1 := intParam(r, "partition", -1, 0, maxInt32)
 	limit, err2 := intParam(r, "limit", 50, 1, maxRecords)
-	most, err3 := intParam(r, "max_bytes", 1000, 0, maxCutBytes)
-	err := errors.Join(err1, err2, err3)
+	highest := int64(maxCutBytes)
+	if limit == 1 {
+		highest = maxWholeBytes
+	}
+	most, err3 := intParam(r, "max_bytes", 1000, 0, highest)
+	var err4, err5 error
+	s.Live, err4 = boolParam(r, "live")
+	s.Filter, err5 = operate.ParseConditions(operate.Conditions{
+		Contains: v.Get("contains"), Regex: v.Get("regex"), Fields: v["field"], Headers: v["header"],
+	})
+	err := errors.Join(err1, err2, err3, err4, err5)
 	s.Partition, s.Limit, s.MaxBytes = int32(partition), int(limit), int(most)
 	switch {
 	case v.Has("key") && v.Has("key_base64"):
 		return nil, wrong("key and key_base64 exclude each other")
+	case s.Live && v.Get("from") != "":
+		return nil, wrong("live and from exclude each other")
 	case v.Has("key"):
 		s.Key = []byte(v.Get("key"))
 	case v.Has("key_base64"):
@@ -41,7 +54,7 @@ func searchOf(r *http.Request, now time.Time) (*operate.Search, error) {
 			return nil, wrong("key_base64: %v", bad)
 		}
 	}
-	if s.Key != nil {
+	if s.Key != nil || s.Filter != nil {
 		s.From.Name = "earliest"
 	}
 	if err == nil && v.Get("from") != "" {

@@ -126,7 +126,9 @@ type Server struct {
 	connections int
 	// operating has a token for each request that package operate answers.
 	operating chan struct{}
-	caughtUp  caughtUp
+	// pace is that of all searches.
+	pace     *operate.Pace
+	caughtUp caughtUp
 }
 
 // Options of a Server.
@@ -210,8 +212,9 @@ func (s *Server) routes() []route {
 func NewServer(opt Options) *Server {
 	s := newGuarded(opt, maxConnections)
 	s.operating = make(chan struct{}, maxOperating)
+	s.pace = operate.NewPace()
 	mux := http.NewServeMux()
-	for _, r := range slices.Concat(s.routes(), s.operatorRoutes(), s.mirrorRoutes()) {
+	for _, r := range slices.Concat(s.routes(), s.operatorRoutes(), s.recordRoutes(), s.mirrorRoutes()) {
 		mux.HandleFunc(r.pattern, s.guard.protect(r.needs, r.serve))
 	}
 	s.http.Handler = patient(addressed(opt.Source.Node(), sameOrigin(opt.Names, mux)))

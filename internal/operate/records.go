@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,7 +14,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/record"
 )
@@ -24,6 +24,9 @@ const (
 	maxKept       = 16 << 20 // bytes of keys, values and headers in memory
 	fetchBytes    = 4 << 20  // of a node in one response. A single larger batch comes whole.
 	fetchPartMost = 1 << 20
+	// A search by content reads in smaller steps, which delay other requests less, and reports its progress sooner.
+	stepBytes  = 1 << 20
+	filterTime = time.Second
 )
 
 // Search selects records of a topic.
@@ -34,23 +37,44 @@ type Search struct {
 	From      Position
 	// Key is the exact key of the wanted records; nil: each record is wanted.
 	Key []byte
+	// Filter selects records by their content; nil: each record is wanted.
+	Filter *Filter
+	// Decoder decodes keys and values for the filter and for the answer. It may be nil.
+	Decoder *Decoder
+	// Pace limits a search by key or content. It may be nil.
+	Pace *Pace
+	// Live wants only new records, and replaces From. Without Next the search finds none, and returns the ends. If
+	// each record is wanted and there are too many new ones, it leaves out the older ones.
+	Live bool
 	// Limit is the number of records, and MaxBytes the length at which each key, value and header is cut.
 	Limit, MaxBytes int
 	// Next continues an earlier search. It has the next offset of each partition, and replaces From.
 	Next Offsets
 }
 
+// selects reports whether only some records are wanted.
+func (q *Search) selects() bool { return q.Key != nil || q.Filter != nil }
+
 // Records is the answer of a search.
 type Records struct {
 	// Records are in the order of their time; those of the latest position have the newest first.
 	Records []Record `json:"records"`
 	// Scanned is the number of records that were read.
-	Scanned int64   `json:"scanned"`
+	Scanned int64 `json:"scanned"`
+	// ScannedBytes is the size of their keys and values.
+	ScannedBytes int64 `json:"scanned_bytes"`
+	// Left is the number of offsets from Next to the ends, and Skipped the number that a live search has left out.
+	Left    int64   `json:"left"`
+	Skipped int64   `json:"skipped,omitempty"`
 	Next    Offsets `json:"next"`
 	// End: there was no further record.
 	End bool `json:"end"`
 	// Errors are those of partitions whose records are missing.
 	Errors []PartitionError `json:"errors,omitempty"`
+	// Warnings name the reasons why the filter may have missed records.
+	Warnings []string `json:"warnings,omitempty"`
+	// Schemas: a key or value that was read has a schema.
+	Schemas bool `json:"schemas,omitempty"`
 }
 
 // PartitionError is the reason why a partition cannot be read.
@@ -73,6 +97,9 @@ type Record struct {
 	Headers     []Header  `json:"headers"`
 	// HeaderCount is the number of headers. Headers has at most maxHeaders of them.
 	HeaderCount int `json:"header_count"`
+	// KeyDecoded and ValueDecoded are nil without a Decoder, and for bytes without the id of a schema.
+	KeyDecoded   *Decoded `json:"key_decoded,omitempty"`
+	ValueDecoded *Decoded `json:"value_decoded,omitempty"`
 }
 
 // Header is a header of a record.
@@ -97,32 +124,49 @@ func (p *part) unfinished() bool { return p.err == nil && p.next < p.end }
 // search is a search in progress.
 type search struct {
 	*Search
-	c       *Cluster
-	topic   kadm.TopicDetail
-	parts   []*part
-	kept    int // bytes
-	scanned int64
+	c     *Cluster
+	topic kadm.TopicDetail
+	parts []*part
+	kept  int // bytes
+	// until is the time after which no further record is compared.
+	until time.Time
+	// late is set when that time is over.
+	late bool
+	// onFound gets each wanted record before it is cut. It may be nil.
+	onFound func(record.Record)
+	out     Records
 }
 
-// Records searches records.
-func (c *Cluster) Records(ctx context.Context, q *Search) (*Records, error) {
+func (c *Cluster) newSearch(ctx context.Context, q *Search) (*search, error) {
 	t, err := c.find(ctx, q.Topic)
 	if err != nil {
 		return nil, err
 	}
-	s := &search{Search: q, c: c, topic: t}
-	if err := s.begin(ctx); err != nil {
+	s := &search{Search: q, c: c, topic: t, out: Records{Records: []Record{}, Next: Offsets{}}}
+	return s, s.begin(ctx)
+}
+
+// Records searches records.
+func (c *Cluster) Records(ctx context.Context, q *Search) (*Records, error) {
+	s, err := c.newSearch(ctx, q)
+	if err != nil {
 		return nil, err
 	}
-	latest := q.From.Name == "latest" && q.Next == nil && q.Key == nil
+	latest := q.From.Name == "latest" && q.Next == nil && !q.selects()
 	limit := q.Limit
-	if latest {
+	if latest || q.Live && !q.selects() {
 		limit = len(s.parts) * s.tail() // all of them, because the newest may be the last one
 	}
-	out := &Records{Records: []Record{}, Next: Offsets{}}
-	for until := time.Now().Add(searchTime); len(out.Records) < limit; {
-		if empty := s.empty(); len(empty) > 0 && s.kept < maxKept && time.Now().Before(until) && ctx.Err() == nil {
+	s.until = time.Now().Add(searchTime)
+	if q.Filter != nil {
+		s.until = time.Now().Add(filterTime)
+		q.Filter.Patience = filterTime
+	}
+	out := &s.out
+	for len(out.Records) < limit {
+		if empty := s.empty(); len(empty) > 0 && s.kept < maxKept && !s.late && ctx.Err() == nil {
 			s.read(ctx, empty, max(1, 2*limit/len(s.parts)))
+			s.late = time.Now().After(s.until)
 			continue
 		}
 		first := s.first()
@@ -136,6 +180,10 @@ func (c *Cluster) Records(ctx context.Context, q *Search) (*Records, error) {
 		slices.Reverse(out.Records)
 		out.Records = out.Records[:min(len(out.Records), q.Limit)]
 	}
+	if older := len(out.Records) - q.Limit; older > 0 { // of a live search
+		out.Records = out.Records[older:]
+		out.Skipped += int64(older)
+	}
 	if err := allRefused(s.parts); err != nil {
 		return nil, err
 	}
@@ -145,7 +193,10 @@ func (c *Cluster) Records(ctx context.Context, q *Search) (*Records, error) {
 
 // finish adds the place where the search has stopped.
 func (s *search) finish(out *Records) {
-	out.End, out.Scanned = true, s.scanned
+	out.End, out.Schemas = true, s.Decoder != nil && s.Decoder.used
+	if err := s.Decoder.Doubt(); err != nil {
+		out.Warnings = append(out.Warnings, "Keys or values that cannot be decoded were searched as bytes: "+err.Error())
+	}
 	for _, p := range s.parts {
 		at := p.next
 		if len(p.found) > 0 {
@@ -156,6 +207,7 @@ func (s *search) finish(out *Records) {
 			out.Errors = append(out.Errors, PartitionError{p.id, p.err.Error()})
 		} else if at < p.end {
 			out.End = false
+			out.Left += p.end - at
 		}
 	}
 }
@@ -202,9 +254,11 @@ func (s *search) begin(ctx context.Context) error {
 		start := p.next
 		at, continued := s.Next[p.id]
 		switch {
+		case s.Live:
+			p.next = s.liveStart(p, at)
 		case continued:
 			p.next = at
-		case s.From.Name == "latest" && s.Key == nil:
+		case s.From.Name == "latest" && !s.selects():
 			p.next = p.end - int64(s.tail())
 		case !s.From.Time.IsZero():
 			found, _ := since.Lookup(s.Topic, p.id)
@@ -215,6 +269,25 @@ func (s *search) begin(ctx context.Context) error {
 		p.next = max(p.next, start)
 	}
 	return nil
+}
+
+// unknownEnd is the next offset of a partition whose leader was silent when a live search began.
+const unknownEnd = math.MaxInt64
+
+// liveStart returns the offset at which a live search reads a partition. at is that of Next, so 0 for a new partition.
+func (s *search) liveStart(p *part, at int64) int64 {
+	if s.Next == nil {
+		at = unknownEnd
+	}
+	switch first := p.end - int64(s.tail()); {
+	case p.err != nil:
+	case at == unknownEnd:
+		return p.end
+	case !s.selects() && first > max(at, p.next):
+		s.out.Skipped += first - max(at, p.next)
+		return first
+	}
+	return at
 }
 
 // tail returns how many of the last records of each partition a search for the latest records reads.
@@ -240,129 +313,6 @@ func (s *search) first() *part {
 		}
 	}
 	return first
-}
-
-// read asks the leaders once for the next records of the partitions. At most most records of each are kept.
-func (s *search) read(ctx context.Context, parts []*part, most int) {
-	byLeader := map[int32][]*part{}
-	for _, p := range parts {
-		byLeader[p.leader] = append(byLeader[p.leader], p)
-	}
-	for leader, of := range byLeader {
-		resp, err := s.fetch(ctx, leader, of)
-		for _, p := range of {
-			if err != nil {
-				p.err = err
-			}
-		}
-		if err != nil {
-			continue
-		}
-		for i := range resp {
-			at := slices.IndexFunc(of, func(p *part) bool { return p.id == resp[i].Partition })
-			if at < 0 {
-				continue
-			}
-			if err := kerr.ErrorForCode(resp[i].ErrorCode); err != nil {
-				of[at].err = err
-			} else if s.kept < maxKept {
-				of[at].err = s.keep(of[at], resp[i].RecordBatches, most)
-			}
-		}
-	}
-}
-
-func (s *search) fetch(ctx context.Context, leader int32, parts []*part) ([]kmsg.FetchResponseTopicPartition, error) {
-	req := kmsg.NewPtrFetchRequest()
-	req.MaxBytes, req.SessionEpoch = fetchBytes, -1 // without a fetch session
-	req.MinBytes, req.MaxWaitMillis = 1, 100        // a new leader may not know the end yet
-	t := kmsg.NewFetchRequestTopic()
-	t.Topic, t.TopicID = s.Topic, s.topic.ID
-	for _, p := range parts {
-		one := kmsg.NewFetchRequestTopicPartition()
-		one.Partition, one.FetchOffset, one.PartitionMaxBytes = p.id, p.next, fetchPartMost
-		t.Partitions = append(t.Partitions, one)
-	}
-	// Those that got no records because of MaxBytes come first the next time.
-	req.Topics = append(req.Topics, t)
-	resp, err := s.c.client.Broker(int(leader)).Request(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	r := resp.(*kmsg.FetchResponse)
-	if err := kerr.ErrorForCode(r.ErrorCode); err != nil || len(r.Topics) == 0 {
-		return nil, err
-	}
-	return r.Topics[0].Partitions, nil
-}
-
-// errEnough ends the walk over a batch.
-var errEnough = errors.New("enough records")
-
-// keep adds the wanted records of b to the partition, at most most of them.
-func (s *search) keep(p *part, b []byte, most int) error {
-	for len(b) > 0 {
-		h, err := record.Header(b)
-		if err != nil || h.Size() > len(b) {
-			return err // the last batch may be cut
-		}
-		b = b[h.Size():]
-		if h.IsControl() {
-			p.next = max(p.next, h.NextOffset())
-			continue
-		}
-		err = h.ForEach(func(r record.Record) error {
-			if r.Offset < p.next {
-				return nil
-			}
-			if len(p.found) >= most || s.kept >= maxKept || r.Offset >= p.end {
-				return errEnough
-			}
-			p.next = r.Offset + 1
-			s.scanned++
-			if s.Key == nil || r.Key != nil && string(r.Key) == string(s.Key) {
-				p.found = append(p.found, s.copyOf(p.id, &r))
-			}
-			return nil
-		})
-		if errors.Is(err, errEnough) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		p.next = max(p.next, h.NextOffset()) // compaction may have removed the last records
-	}
-	return nil
-}
-
-// copyOf copies a record, of which each part is cut at MaxBytes.
-func (s *search) copyOf(partition int32, r *record.Record) Record {
-	part := func(b []byte) []byte {
-		if b == nil {
-			return nil
-		}
-		b = b[:min(len(b), s.MaxBytes)]
-		s.kept += len(b)
-		return append(make([]byte, 0, len(b)), b...)
-	}
-	out := Record{
-		Partition:   partition,
-		Offset:      r.Offset,
-		Time:        time.UnixMilli(r.Timestamp).UTC(),
-		TimestampMS: r.Timestamp,
-		Key:         part(r.Key),
-		KeyBytes:    len(r.Key),
-		Value:       part(r.Value),
-		ValueBytes:  len(r.Value),
-		Headers:     []Header{},
-		HeaderCount: len(r.Headers),
-	}
-	for _, h := range r.Headers[:min(len(r.Headers), maxHeaders)] {
-		name := part([]byte(h.Key))
-		out.Headers = append(out.Headers, Header{Key: string(name), Value: part(h.Value), ValueBytes: len(h.Value)})
-	}
-	return out
 }
 
 // Offsets has an offset for each partition. As text it is "0:1500,1:900".

@@ -1,0 +1,91 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"unicode/utf8"
+
+	"chronik/internal/schema"
+	"chronik/internal/schemaclient"
+)
+
+// Decoded is a key or value that begins with the id of a schema.
+type Decoded struct {
+	SchemaID int32 `json:"schema_id"`
+	// JSON is cut like the bytes. JSONBytes is its full length.
+	JSON      string `json:"json,omitempty"`
+	JSONBytes int    `json:"json_bytes,omitempty"`
+	// Error is the reason why there is no JSON.
+	Error string `json:"error,omitempty"`
+}
+
+// The parts of a record that can have a schema.
+const (
+	partKey = iota
+	partValue
+)
+
+// Decoder decodes the keys and values of a topic. A nil Decoder decodes nothing. Only one goroutine may use it.
+type Decoder struct {
+	decoder  *schemaclient.Decoder
+	subjects [2]string
+	// used: at least one key or value was decoded.
+	used bool
+	// doubt is the first reason why a filter got the bytes of a key or value that may have a schema.
+	doubt error
+}
+
+// NewDecoder returns a decoder that gets its schemas from finder.
+func NewDecoder(finder schemaclient.Finder, topic string) *Decoder {
+	return &Decoder{decoder: schemaclient.NewDecoder(finder), subjects: [2]string{topic + "-key", topic + "-value"}}
+}
+
+// Doubt returns the first reason why a filter has compared bytes in place of JSON. An id that the registry does not
+// know is no such reason, because many integers look like one.
+func (d *Decoder) Doubt() error {
+	if d == nil {
+		return nil
+	}
+	return d.doubt
+}
+
+func (d *Decoder) knows(b []byte) bool {
+	_, _, ok := schema.Split(b)
+	return ok && d != nil
+}
+
+// textOf returns a key or value as JSON, or else its bytes.
+func (d *Decoder) textOf(ctx context.Context, part int, b []byte) []byte {
+	if !d.knows(b) {
+		return b
+	}
+	text, _, err := d.decoder.Decode(ctx, d.subjects[part], b)
+	if err == nil {
+		d.used = true
+		return text
+	}
+	if d.doubt == nil && !errors.Is(err, schemaclient.ErrNoID) && !schemaclient.HasCode(err, schemaclient.CodeNoSchema) {
+		d.doubt = err
+	}
+	return b
+}
+
+// shown returns a key or value with at most so many bytes of JSON; nil if it has no id of a schema.
+func (d *Decoder) shown(ctx context.Context, part int, b []byte, most int) *Decoded {
+	if !d.knows(b) {
+		return nil
+	}
+	text, id, err := d.decoder.Decode(ctx, d.subjects[part], b)
+	if errors.Is(err, schemaclient.ErrNoID) {
+		return nil
+	}
+	if err != nil {
+		return &Decoded{SchemaID: id, Error: err.Error()}
+	}
+	d.used = true
+	n := min(len(text), most)
+	for n > 0 && n < len(text) && !utf8.RuneStart(text[n]) {
+		n--
+	}
+	return &Decoded{SchemaID: id, JSON: string(text[:n]), JSONBytes: len(text)}
+}

@@ -1,0 +1,225 @@
+package operate
+
+import (
+	"bytes"
+	"encoding/json"
+	"strconv"
+	"strings"
+)
+
+// maxFieldDepth limits the levels of JSON in which a field is found.
+const maxFieldDepth = 1000
+
+// field is a condition for a field of JSON. The path has names with dots between them, and a name may have dots itself.
+// In an array, the path continues with a position, or else in each element.
+type field struct {
+	path string
+	// value is nil if each value is right. It equals a string's content, or the text of a number, true, false or null.
+	value []byte
+	// number is the value, if that is a number.
+	number   float64
+	isNumber bool
+}
+
+func newField(text string) field {
+	var f field
+	f.path, f.value = nameAndValue(text)
+	if json.Valid(f.value) {
+		var err error
+		f.number, err = strconv.ParseFloat(string(f.value), 64)
+		f.isNumber = err == nil
+	}
+	return f
+}
+
+// in reports whether a text has the field. It reads each byte at most once, and it does not validate the JSON: package
+// json would take five times as long.
+func (f *field) in(text []byte) bool {
+	if !f.isNumber && !bytes.Contains(text, f.value) && bytes.IndexByte(text, '\\') < 0 {
+		return false
+	}
+	w := jsonWalk{f, bytes.TrimPrefix(text, []byte("\ufeff"))}
+	return w.find(f.path, 0)
+}
+
+// jsonWalk looks for a field. After a fault in the text, rest is empty.
+type jsonWalk struct {
+	want *field
+	rest []byte
+}
+
+// peek returns the next byte that is no space; 0 at the end.
+func (w *jsonWalk) peek() byte {
+	for len(w.rest) > 0 {
+		if c := w.rest[0]; c > ' ' {
+			return c
+		}
+		w.rest = w.rest[1:]
+	}
+	return 0
+}
+
+// take skips the next byte if it is c.
+func (w *jsonWalk) take(c byte) bool {
+	if w.peek() != c {
+		return false
+	}
+	w.rest = w.rest[1:]
+	return true
+}
+
+// find reads one value, and reports whether it has the wanted field at the path. An empty path means the value itself.
+func (w *jsonWalk) find(path string, depth int) bool {
+	switch c := w.peek(); {
+	case c == 0:
+		return false
+	case path == "" && w.want.value == nil:
+		return true
+	case c == '[' && depth < maxFieldDepth:
+		return w.inArray(path, depth+1)
+	case c == '{' && depth < maxFieldDepth && path != "":
+		return w.inObject(path, depth+1)
+	case c == '[' || c == '{' || path != "":
+		w.skip()
+		return false
+	case c == '"':
+		return bytes.Equal(w.text(), w.want.value)
+	}
+	return w.want.isWord(w.word())
+}
+
+func (w *jsonWalk) inObject(path string, depth int) bool {
+	w.take('{')
+	for w.peek() == '"' {
+		below, ok := pathBelow(path, w.text())
+		w.take(':')
+		if !ok {
+			w.skip()
+		} else if w.find(below, depth) {
+			return true
+		}
+		w.take(',')
+	}
+	if !w.take('}') {
+		w.rest = nil
+	}
+	return false
+}
+
+func (w *jsonWalk) inArray(path string, depth int) bool {
+	w.take('[')
+	first, below, _ := strings.Cut(path, ".")
+	wanted := -1
+	if first != "" && first[0] >= '0' && first[0] <= '9' {
+		if n, err := strconv.Atoi(first); err == nil {
+			wanted, path = n, below
+		}
+	}
+	for i := 0; w.peek() != ']'; i++ {
+		if wanted >= 0 && i != wanted {
+			w.skip()
+		} else if w.find(path, depth) {
+			return true
+		}
+		if !w.take(',') {
+			break
+		}
+	}
+	if !w.take(']') {
+		w.rest = nil
+	}
+	return false
+}
+
+// pathBelow returns the rest of a path that begins with the name.
+func pathBelow(path string, name []byte) (rest string, ok bool) {
+	n := len(name)
+	if n > len(path) || path[:n] != string(name) {
+		return "", false
+	}
+	if n == len(path) {
+		return "", true
+	}
+	return path[n+1:], path[n] == '.'
+}
+
+// quoted reads a string with its quotes.
+func (w *jsonWalk) quoted() (text []byte, escaped bool) {
+	for i := 1; i < len(w.rest); i++ {
+		switch w.rest[i] {
+		case '\\':
+			escaped = true
+			i++
+		case '"':
+			text, w.rest = w.rest[:i+1], w.rest[i+1:]
+			return text, escaped
+		}
+	}
+	w.rest = nil
+	return nil, true
+}
+
+// text reads a string and returns its content.
+func (w *jsonWalk) text() []byte {
+	text, escaped := w.quoted()
+	if !escaped {
+		return text[1 : len(text)-1]
+	}
+	var content string
+	if json.Unmarshal(text, &content) != nil {
+		w.rest = nil
+		return []byte{0xff} // no string has this content
+	}
+	return []byte(content)
+}
+
+// word reads a number, true, false or null.
+func (w *jsonWalk) word() []byte {
+	n := 0
+	for n < len(w.rest) && !endsWord(w.rest[n]) {
+		n++
+	}
+	word := w.rest[:n]
+	w.rest = w.rest[n:]
+	return word
+}
+
+func endsWord(c byte) bool { return c <= ' ' || c == ',' || c == '}' || c == ']' }
+
+// skip reads one value.
+func (w *jsonWalk) skip() {
+	if c := w.peek(); c != '"' && c != '{' && c != '[' {
+		w.word()
+		return
+	}
+	for open := 0; len(w.rest) > 0; {
+		switch w.rest[0] {
+		case '"':
+			w.quoted()
+		case '{', '[':
+			open++
+			w.rest = w.rest[1:]
+		case '}', ']':
+			open--
+			w.rest = w.rest[1:]
+		default:
+			w.rest = w.rest[1:]
+		}
+		if open == 0 {
+			return
+		}
+	}
+}
+
+// isWord reports whether a number, true, false or null is the wanted value. 12.30 equals 12.3. Two integers are
+// compared as text, because a float64 cannot keep long ids apart.
+func (f *field) isWord(word []byte) bool {
+	if bytes.Equal(word, f.value) {
+		return len(word) > 0
+	}
+	if !f.isNumber || !bytes.ContainsAny(word, ".eE") && !bytes.ContainsAny(f.value, ".eE") {
+		return false
+	}
+	n, err := strconv.ParseFloat(string(word), 64)
+	return err == nil && n == f.number
+}

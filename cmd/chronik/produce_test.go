@@ -166,7 +166,8 @@ func TestExitAtEndStops(t *testing.T) {
 		r := &reading{
 			consumeFlags: &consumeFlags{max: c.max}, left: c.left, format: formatter, out: bufio.NewWriter(&b),
 		}
-		if _, err := r.print(fetch); err != nil || r.flush() != nil || b.String() != c.want || len(r.left) != c.open {
+		if _, err := r.print(t.Context(), fetch); err != nil || r.flush() != nil || b.String() != c.want ||
+			len(r.left) != c.open {
 			t.Errorf("%+v: %q, left %v, %v", c, b.String(), r.left, err)
 		}
 	}

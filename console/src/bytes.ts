@@ -7,21 +7,23 @@ export type View = (typeof views)[number];
 export interface Content {
   bytes: Uint8Array<ArrayBuffer>;
   cut: boolean;
+  /** The same content as its schema decodes it. */
+  json?: string;
 }
 
 /** Decodes a part of a record. length is its number of bytes before the server cut it. */
-export function decode(base64: string, length: number): Content {
+export function decode(base64: string, length: number, json?: string): Content {
   const binary = atob(base64);
   const bytes = new Uint8Array(binary.length);
   for (let i = 0; i < binary.length; i++) bytes[i] = binary.charCodeAt(i);
-  return { bytes, cut: bytes.length < length };
+  return { bytes, cut: bytes.length < length, json };
 }
 
 // Control characters that no text has. Text from terminals may have those from 7 (bell) to 13 (return), and 27 (escape).
 const binary = /[\x00-\x06\x0e-\x1a\x1c-\x1f\x7f]/;
 
 /** Returns undefined for bytes that are no text. If the bytes are cut, the last character may be incomplete. */
-function asText({ bytes, cut }: Content, view: View): string | undefined {
+export function asText({ bytes, cut }: Content, view: View): string | undefined {
   if (view === "hex") return undefined;
   try {
     const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes, { stream: cut });
@@ -43,8 +45,11 @@ function asInteger({ bytes, cut }: Content): string | undefined {
 export const possibleInteger = (content: Content): string | undefined =>
   asText(content, "automatic") === undefined ? asInteger(content) : undefined;
 
-function asJSON(text: string | undefined): string | undefined {
-  if (!text || !/^\s*[[{]/.test(text)) return undefined;
+/** Longer JSON is shown as it is, because its indented form can be 80 times as long. */
+const maxIndented = 1_000_000;
+
+function asJSON(text: string): string | undefined {
+  if (text.length > maxIndented || !/^\s*[[{]/.test(text)) return undefined;
   try {
     JSON.parse(text);
   } catch {
@@ -54,7 +59,7 @@ function asJSON(text: string | undefined): string | undefined {
 }
 
 /** Indents JSON and changes no other byte, so that long numbers keep all digits. */
-function indent(json: string): string {
+export function indent(json: string): string {
   let depth = 0;
   const line = () => `\n${"  ".repeat(Math.min(depth, 40))}`;
   return json.replace(/"(?:[^"\\]|\\.)*"|[{[]\s*[}\]]|[{}[\],:]|\s+/g, (token) => {
@@ -73,12 +78,19 @@ function indent(json: string): string {
   });
 }
 
-const hex = (bytes: Uint8Array): string[] => Array.from(bytes, (b) => b.toString(16).padStart(2, "0"));
+export const hex = (bytes: Uint8Array): string[] => Array.from(bytes, (b) => b.toString(16).padStart(2, "0"));
+
+/** Reads pairs of hex digits, with or without spaces. Other text gives undefined. */
+export function fromHex(text: string): Uint8Array | undefined {
+  const digits = text.replace(/\s+/g, "");
+  if (digits.length % 2 > 0 || /[^0-9a-f]/i.test(digits)) return undefined;
+  return Uint8Array.from(digits.match(/../g) ?? [], (pair) => parseInt(pair, 16));
+}
 
 /** Lines with the position, 16 bytes in hex, and the same bytes as ASCII. */
-function dump(bytes: Uint8Array): string {
+function dump(bytes: Uint8Array, from: number, to: number): string {
   const lines = [];
-  for (let at = 0; at < bytes.length; at += 16) {
+  for (let at = from; at < Math.min(to, bytes.length); at += 16) {
     const part = bytes.subarray(at, at + 16);
     const ascii = Array.from(part, (b) => (b >= 32 && b < 127 ? String.fromCharCode(b) : ".")).join("");
     lines.push(`${at.toString(16).padStart(6, "0")}  ${hex(part).join(" ").padEnd(47)}  ${ascii}`);
@@ -86,20 +98,35 @@ function dump(bytes: Uint8Array): string {
   return lines.join("\n");
 }
 
-/** Shows content in full. Content that does not fit the wanted form is shown in hex. */
-export function show(content: Content, view: View): string {
-  const integer = view === "integer" ? asInteger(content) : undefined;
-  if (integer !== undefined) return integer;
-  const text = asText(content, view);
-  const json = view === "text" ? undefined : asJSON(text);
-  return text === undefined ? dump(content.bytes) : visibleLines(json ?? text);
+/** Returns content in the wanted form; undefined if it does not fit it. */
+function asWanted(content: Content, view: View): string | undefined {
+  if (view === "integer") return asInteger(content) ?? asText(content, view);
+  return ((view === "automatic" || view === "JSON") && content.json) || asText(content, view);
 }
 
-/** Shows the beginning of content on one line. */
+/** Long content has several parts, because a browser needs seconds to lay out a megabyte. */
+export interface Shown {
+  parts: number;
+  part: (n: number) => string;
+}
+
+const partCharacters = 100_000;
+const partBytes = 32 * 1024;
+
+/** Shows content in full. Content that does not fit the wanted form is shown in hex. */
+export function show(content: Content, view: View): Shown {
+  const plain = asWanted(content, view);
+  const partsOf = (length: number, step: number) => Math.max(1, Math.ceil(length / step));
+  if (plain === undefined) return { parts: partsOf(content.bytes.length, partBytes), part: (n) => dump(content.bytes, n * partBytes, (n + 1) * partBytes) };
+  const text = (view !== "text" && asJSON(plain)) || plain;
+  // A part does not begin with the second half of a character.
+  const start = (n: number) => n * partCharacters + (/[\udc00-\udfff]/.test(text.charAt(n * partCharacters)) ? 1 : 0);
+  return { parts: partsOf(text.length, partCharacters), part: (n) => visibleLines(text.slice(start(n), start(n + 1))) };
+}
+
+/** Shows the beginning of content on one line. Three dots stand for the rest. */
 export function line(content: Content, view: View): string {
-  const integer = view === "integer" ? asInteger(content) : undefined;
-  if (integer !== undefined) return integer;
-  const text = asText(content, view);
-  const shown = text === undefined ? hex(content.bytes.subarray(0, 100)).join(" ") : visibleLines(text.slice(0, 300)).replace(/\s+/g, " ");
-  return shown || "(empty)";
+  const text = asWanted(content, view);
+  if (text === undefined) return hex(content.bytes.subarray(0, 100)).join(" ") + (content.bytes.length > 100 ? " …" : "") || "(empty)";
+  return visibleLines(text.slice(0, 300)).replace(/\s+/g, " ") + (text.length > 300 ? "…" : "") || "(empty)";
 }

@@ -156,25 +156,6 @@ export interface Topic {
   config_error?: string;
 }
 
-/** Bytes are in base64. They are cut if the field with the length has a higher number. */
-export interface StoredRecord {
-  partition: number;
-  offset: number;
-  time: string;
-  key: string | null;
-  key_bytes: number;
-  value: string | null;
-  value_bytes: number;
-  headers: { key: string; value: string | null; value_bytes: number }[];
-}
-
-export interface Records {
-  records: StoredRecord[];
-  errors?: { partition: number; error: string }[];
-  next?: string;
-  end: boolean;
-}
-
 export interface GroupSummary {
   group: string;
   kind: One<typeof groupKinds>;

@@ -114,7 +114,7 @@ func TestLongSearches(t *testing.T) {
 	p.run("history.back()")
 	p.waitFor("1 shown, up to the end", "value of late")
 	fields := p.value("[...document.querySelectorAll('form input')].map(i => i.value).join('|')")
-	if fields != "0|2026-12-22 08:38:35|late" {
+	if fields != "0|2026-12-22 08:38:35|late||||" {
 		t.Errorf("after the button back, the fields have %q", fields)
 	}
 	p.run("history.forward()")

@@ -1,88 +1,95 @@
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { filterBy, search, useQuery } from "../address";
-import { ApiError, ask, withQuery } from "../api";
-import { type View, decode, line, possibleInteger, show, views } from "../bytes";
+import { type View, decode, line, views } from "../bytes";
 import { useCommand } from "../cluster";
-import { Dialog } from "../dialog";
-import { bytes, count, dateAndClock, exactTime, position, shownPosition, visible, zone } from "../format";
+import { bytes, count, counted, dateAndClock, percent, position, shownPosition, visible } from "../format";
 import { type Column, Command, Failure, PositionHelp, Section, Table } from "../parts";
-import type { Records, StoredRecord, Topic } from "../types";
-
-/** A search, as in the address. */
-interface Wanted {
-  partition: string;
-  from: string;
-  key: string;
-}
-
-const maxBytes = 1_000_000;
-
-const recordsPath = (topic: string, wanted: Wanted, next?: string) =>
-  withQuery(`/v1/topics/${encodeURIComponent(topic)}/records`, { ...wanted, next, max_bytes: 1000, limit: 50 });
+import type { Topic } from "../types";
+import { RecordDialog, ViewChoice, registryFlags } from "./records-dialog";
+import { type Found, type Wanted, byContent, maxLive, searchFields, selects, useRecords, wantsLatest } from "./records-load";
+import { type Draft, SendDialog, emptyDraft } from "./records-send";
+import type { Decoded, StoredRecord } from "./records-types";
+import "./records.css";
 
 export function RecordsView({ topic }: { topic: Topic }) {
-  const wanted = { partition: useQuery("partition"), from: useQuery("from"), key: useQuery("key") };
+  const wanted = Object.fromEntries(searchFields.map((name) => [name, useQuery(name)])) as Wanted;
   const chosen = useQuery("as");
   const view = views.find((v) => v === chosen) ?? "automatic";
   const [opened, setOpened] = useState<StoredRecord>();
-  const { records, last, error, busy, more, again } = useRecords(topic.topic, wanted);
+  const [draft, setDraft] = useState<Draft>();
+  const { found, error, busy, schemas, more, again, stop } = useRecords(topic.topic, wanted);
+  const { records, last } = found;
+  const command = useCommand();
+  const sent = () => !busy && last?.end && more();
+  const goOn = last?.end && !wanted.live ? "Look for new ones" : "Continue";
+  const mayHaveSchemas = schemas || (byContent(wanted) && found.scanned === 0);
   return (
-    <Section title="Records">
+    <Section title="Records" aside={<button onClick={() => setDraft(emptyDraft)}>Send a record</button>}>
       <Search topic={topic} wanted={wanted} onSame={again} view={view} />
+      {(wanted.live || !wantsLatest(wanted)) && <Command line={command(["consume"], [topic.topic], [...flagsOf(wanted), ...registryFlags(mayHaveSchemas)])} />}
       <Failure error={error} />
       {last?.errors?.map((e) => (
         <p key={e.partition} class="failure">
           Partition {e.partition} cannot be read now: {visible(e.error)}
         </p>
       ))}
-      <Table label="Records" columns={columns(view, setOpened)} rows={records} rowKey={(r) => `${r.partition}:${r.offset}`} empty={busy || error ? "" : "No record matches."} />
-      <p role="status" class="quiet">
-        {busy ? "Searching…" : last && `${count(records.length)} shown${last.end ? ", up to the end" : ""}.`}{" "}
-        {!busy && last?.next && <button onClick={more}>{last.end ? "Look for new ones" : "Continue"}</button>}
-      </p>
-      {opened && <RecordDialog key={`${opened.partition}:${opened.offset}`} topic={topic.topic} record={opened} view={view} close={() => setOpened(undefined)} />}
+      {found.warnings.map((text) => (
+        <p key={text} class="failure doubt" role="alert">
+          {visible(text)}
+        </p>
+      ))}
+      <div class="row progress">
+        {(busy || last || !error) && <button onClick={busy ? stop : more}>{busy ? "Stop" : goOn}</button>}
+        <span role="status">{status(found, wanted, busy)}</span>
+        <Progress found={found} wanted={wanted} />
+      </div>
+      <Table label="Records" columns={columns(view, setOpened)} rows={records} rowKey={(r) => `${r.partition}:${r.offset}`} empty={last?.end && !busy && !wanted.live ? "No record matches." : ""} />
+      {records.length > 10 && !wanted.live && !last?.end && (
+        <p>
+          <button onClick={() => !busy && more()}>Continue</button>
+        </p>
+      )}
+      {opened && <RecordDialog key={`${opened.partition}:${opened.offset}`} topic={topic.topic} record={opened} view={view} onSent={sent} onChange={setDraft} close={() => setOpened(undefined)} />}
+      {draft && <SendDialog topic={topic} draft={draft} onSent={sent} close={() => setDraft(undefined)} />}
     </Section>
   );
 }
 
-/** Loads records page by page. A search that has found nothing yet goes on until a page has a record or the end is reached. */
-function useRecords(topic: string, wanted: Wanted) {
-  const [pages, setPages] = useState<Records[]>([]);
-  const [error, setError] = useState<ApiError>();
-  const [busy, setBusy] = useState(true);
-  const current = useRef<AbortController>(undefined);
-  const load = async (next?: string) => {
-    current.current?.abort();
-    const end = new AbortController();
-    current.current = end;
-    setBusy(true);
-    setError(undefined);
-    try {
-      let page: Records;
-      do {
-        page = await ask<Records>(recordsPath(topic, wanted, next), "GET", end.signal);
-        next = page.next;
-      } while (page.records.length === 0 && !page.end && next);
-      setPages((old) => [...old, page]);
-    } catch (cause) {
-      if (end.signal.aborted) return;
-      setError(cause as ApiError);
-    }
-    setBusy(false);
-  };
-  const again = () => {
-    setPages([]);
-    void load();
-  };
-  useEffect(() => {
-    again();
-    return () => current.current?.abort();
-  }, [topic, wanted.partition, wanted.from, wanted.key]);
-  const last = pages.at(-1);
-  const newestFirst = !wanted.key && (wanted.from === "" || wanted.from === "latest");
-  const records = pages.flatMap((page, i) => (newestFirst && i === 0 ? page.records.toReversed() : page.records));
-  if (newestFirst) records.reverse();
-  return { records, last, error, busy, more: () => void load(last?.next), again };
+/** The flags with which 'chronik consume' finds the same records. */
+function flagsOf(wanted: Wanted): string[] {
+  const from = wanted.from === "" || wanted.from === "latest" ? "earliest" : wanted.from;
+  const conditions = (["partition", "key", "contains", "regex", "field", "header"] as const).filter((name) => wanted[name]);
+  return [...(wanted.live ? [] : ["--from", from, "--exit-at-end"]), ...conditions.flatMap((name) => [`--${name}`, wanted[name]])];
+}
+
+/** The text that screen readers announce. It leaves out the numbers that change with each request. */
+function status({ records, total, last }: Found, wanted: Wanted, busy: boolean): string {
+  if (!last) return busy ? "Searching…" : "";
+  if (wanted.live) return `${busy ? "Watching" : "Stopped"}: ${counted(total, "new record")}.`;
+  if (busy) return `Searching… ${count(records.length)} found.`;
+  return `${count(records.length)} shown${last.end ? ", up to the end" : ""}.`;
+}
+
+function Progress({ found, wanted }: { found: Found; wanted: Wanted }) {
+  const { scanned, last } = found;
+  if (!last) return null;
+  const notes = [
+    selects(wanted) && `Read ${counted(scanned, "record")} with ${bytes(found.scannedBytes)}.`,
+    wanted.live && last.left > 0 && `${count(last.left)} are not read yet.`,
+    found.skipped > 0 && `${count(found.skipped)} arrived too fast and were left out.`,
+    wanted.live && found.total > maxLive && `The newest ${maxLive} are kept.`,
+  ];
+  const all = scanned + last.left;
+  return (
+    <>
+      {selects(wanted) && !wanted.live && !last.end && (
+        <span class="measure">
+          <progress aria-label="Progress of the search" value={scanned} max={all} /> {percent(scanned, all)}
+        </span>
+      )}
+      <span class="quiet">{notes.filter(Boolean).join(" ")}</span>
+    </>
+  );
 }
 
 interface SearchProps {
@@ -93,27 +100,32 @@ interface SearchProps {
   view: View;
 }
 
+const conditions: [keyof Wanted, string, string][] = [
+  ["key", "Key", "any"],
+  ["contains", "Text", "anywhere"],
+  ["regex", "Regular expression", "(?i)error \\d+"],
+  ["field", "Field", "customer.name=Ada"],
+  ["header", "Header", "name=value"],
+];
+
 function Search(props: SearchProps) {
   const { wanted } = props;
   const shown = { ...wanted, from: shownPosition(wanted.from) };
   const [form, setForm] = useState(shown);
-  useEffect(() => setForm(shown), [wanted.partition, wanted.from, wanted.key]);
+  useEffect(() => setForm(shown), searchFields.map((name) => wanted[name]));
   const field = (name: keyof Wanted) => (e: { currentTarget: { value: string } }) => setForm({ ...form, [name]: e.currentTarget.value });
+  const begin = (live: boolean) => {
+    if (!search({ ...form, from: live ? "" : position(form.from), live: live ? "true" : "" })) props.onSame();
+  };
   return (
-    <form
-      class="fields"
-      onSubmit={(e) => {
-        e.preventDefault();
-        if (!search({ ...form, from: position(form.from) })) props.onSame();
-      }}
-    >
+    <form class="fields search" onSubmit={(e) => (e.preventDefault(), begin(false))}>
       <label>
         Partition
         <input type="number" min="0" max={props.topic.partitions.length - 1} placeholder="all" value={form.partition} onInput={field("partition")} />
       </label>
       <label>
         From
-        <input list="places" placeholder={form.key ? "earliest" : "latest"} value={form.from} onInput={field("from")} aria-describedby="from-help" />
+        <input list="places" placeholder={selects(form) ? "earliest" : "latest"} value={form.from} onInput={field("from")} aria-describedby="from-help" />
         <datalist id="places">
           <option value="latest" />
           <option value="earliest" />
@@ -123,20 +135,23 @@ function Search(props: SearchProps) {
           <option value={dateAndClock(new Date()).slice(0, 10)} />
         </datalist>
       </label>
-      <label>
-        Key
-        <input placeholder="any" value={form.key} onInput={field("key")} />
-      </label>
-      <button class="primary">Show</button>
-      <label>
-        As
-        <select value={props.view} onChange={(e) => filterBy("as", e.currentTarget.value)}>
-          {views.map((view) => (
-            <option key={view}>{view}</option>
-          ))}
-        </select>
-      </label>
+      {conditions.map(([name, label, example]) => (
+        <label key={name}>
+          {label}
+          <input placeholder={example} value={form[name]} onInput={field(name)} aria-describedby="conditions-help" autocapitalize="off" spellcheck={false} />
+        </label>
+      ))}
+      <div class="fields">
+        <button class="primary">Show</button>
+        <button type="button" onClick={() => begin(true)}>
+          Watch new records
+        </button>
+        <ViewChoice label="As" view={props.view} onChange={(view) => filterBy("as", view)} />
+      </div>
       <PositionHelp id="from-help" field="From" />
+      <p id="conditions-help" class="quiet">
+        A record must meet all conditions. Text and expression are searched in key, value and headers. A field is one of a JSON value, or of a value with a schema.
+      </p>
     </form>
   );
 }
@@ -153,7 +168,7 @@ const columns = (view: View, open: (record: StoredRecord) => void): Column<Store
     number: true,
   },
   { title: "Time", cell: (r) => <time dateTime={r.time}>{dateAndClock(new Date(r.time))}</time> },
-  { title: "Key", cell: (r) => <OneLine content={r.key} length={r.key_bytes} view={view} /> },
+  { title: "Key", cell: (r) => <OneLine content={r.key} length={r.key_bytes} decoded={r.key_decoded} view={view} /> },
   { title: "Value", cell: (r) => <ValueAndHeaders record={r} view={view} />, width: "rest" },
   { title: "Size", cell: (r) => bytes(r.key_bytes + r.value_bytes), number: true },
 ];
@@ -162,79 +177,11 @@ function ValueAndHeaders({ record: r, view }: { record: StoredRecord; view: View
   const headers = r.headers.map((h) => `${visible(h.key)}=${h.value === null ? "none" : line(decode(h.value, h.value_bytes), view)}`);
   return (
     <div>
-      <OneLine content={r.value} length={r.value_bytes} view={view} />
+      <OneLine content={r.value} length={r.value_bytes} decoded={r.value_decoded} view={view} />
       {headers.length > 0 && <code class="line quiet">{headers.join(", ")}</code>}
     </div>
   );
 }
 
-interface ContentProps {
-  /** In base64. */
-  content: string | null;
-  length: number;
-  view: View;
-}
-
-const OneLine = (props: ContentProps) =>
-  props.content === null ? <span class="quiet">none</span> : <code class="line">{line(decode(props.content, props.length), props.view)}</code>;
-
-function RecordDialog(props: { topic: string; record: StoredRecord; view: View; close: () => void }) {
-  const [record, setRecord] = useState(props.record);
-  const [error, setError] = useState<ApiError>();
-  const command = useCommand();
-  const { partition, offset } = props.record;
-  useEffect(() => {
-    const path = withQuery(`/v1/topics/${encodeURIComponent(props.topic)}/records`, { partition, from: offset, limit: 1, max_bytes: maxBytes });
-    ask<Records>(path).then(({ records: [found] }) => {
-      if (found?.offset === offset) setRecord(found);
-      else setError(new ApiError(404, "The record has been deleted in the meantime."));
-    }, setError);
-  }, []);
-  return (
-    <Dialog wide title={`Partition ${partition}, offset ${count(offset)}`} onClose={props.close}>
-      {(close) => (
-        <>
-          <p class="quiet">
-            {exactTime(new Date(record.time))} {zone}
-          </p>
-          <Failure error={error} />
-          <Content title="Key" content={record.key} length={record.key_bytes} view={props.view} />
-          <Content title="Value" content={record.value} length={record.value_bytes} view={props.view} />
-          {record.headers.map((h, i) => (
-            <Content key={i} title={`Header ${visible(h.key)}`} content={h.value} length={h.value_bytes} view={props.view} />
-          ))}
-          <p class="quiet">This command prints the whole record:</p>
-          <Command line={command(["consume"], [props.topic], ["--partition", `${partition}`, "--offset", `${offset}`, "--max", "1", "--json"])} />
-          <footer>
-            <button onClick={close}>Close</button>
-          </footer>
-        </>
-      )}
-    </Dialog>
-  );
-}
-
-function Content(props: ContentProps & { title: string }) {
-  if (props.content === null) {
-    return (
-      <h3>
-        {props.title}: <span class="quiet">none</span>
-      </h3>
-    );
-  }
-  const content = decode(props.content, props.length);
-  const integer = props.view === "automatic" ? possibleInteger(content) : undefined;
-  return (
-    <>
-      <h3>
-        {props.title}{" "}
-        <span class="quiet">
-          {bytes(props.length)}
-          {integer !== undefined && `, as an integer: ${integer}`}
-        </span>
-      </h3>
-      {content.cut && <p class="quiet">Only the first {bytes(content.bytes.length)} are shown.</p>}
-      <pre tabIndex={0}>{show(content, props.view)}</pre>
-    </>
-  );
-}
+const OneLine = (props: { content: string | null; length: number; decoded?: Decoded; view: View }) =>
+  props.content === null ? <span class="quiet">none</span> : <code class="line">{line(decode(props.content, props.length, props.decoded?.json), props.view)}</code>;

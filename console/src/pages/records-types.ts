@@ -1,0 +1,40 @@
+/** A key or value that begins with the id of a schema. It has either JSON, which may be cut, or an error. */
+export interface Decoded {
+  schema_id: number;
+  json?: string;
+  json_bytes?: number;
+  error?: string;
+}
+
+/** Keys and values are in base64, and may be cut. The fields that end in _bytes have their full lengths. */
+export interface StoredRecord {
+  partition: number;
+  offset: number;
+  time: string;
+  key: string | null;
+  key_bytes: number;
+  key_decoded?: Decoded;
+  value: string | null;
+  value_bytes: number;
+  value_decoded?: Decoded;
+  headers: { key: string; value: string | null; value_bytes: number }[];
+  header_count: number;
+}
+
+export interface Records {
+  records: StoredRecord[];
+  errors?: { partition: number; error: string }[];
+  warnings?: string[];
+  scanned: number;
+  scanned_bytes: number;
+  left: number;
+  skipped?: number;
+  schemas?: boolean;
+  next?: string;
+  end: boolean;
+}
+
+export interface Sent {
+  partition: number;
+  offset: number;
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"time"
 
 	"chronik/internal/acl"
 	"chronik/internal/admin"
@@ -49,8 +50,20 @@ func (c *Clients) Login(ctx context.Context, by admin.Credentials) (*wire.Client
 		return client, c.opt.Logins.Password(ctx, by.Addr, by.User, by.Password)
 	case by.Token != "":
 		return c.token(client, by.Token)
+	case by.Session != "":
+		return c.resume(client, by.Session)
 	case by.CertUser == "":
 		return nil, admin.ErrNoLogin
+	}
+	return client, nil
+}
+
+// resume gives the client the user of a session. After the end of the session, its certificate counts again.
+func (c *Clients) resume(client *wire.Client, key string) (*wire.Client, error) {
+	if one, ok := c.sessions.find(key, c.opt.Metadata.Image().Security(), time.Now()); ok {
+		client.User, client.Until = one.user, one.until
+	} else if client.User == "" {
+		return nil, errSessionOver
 	}
 	return client, nil
 }

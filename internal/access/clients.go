@@ -43,6 +43,7 @@ type Options struct {
 type Clients struct {
 	opt     Options
 	closing sync.WaitGroup
+	sessions sessions
 }
 
 // NewClients returns Clients that watch nothing before Run.
@@ -92,13 +93,14 @@ func (c *Clients) closeDeleted(old, cur *metadata.Image) {
 // AddMethods adds the methods that the Clients answer.
 func (c *Clients) AddMethods(m transport.Methods) { methodDisconnect.Handle(m, c.serveDisconnect) }
 
-// serveDisconnect closes a user's connections on this node. Its Image is then as new as the caller's, so a deleted user
-// cannot log in again.
+// serveDisconnect ends a user's connections and sessions on this node. Its Image is then as new as the caller's, so a
+// deleted user cannot log in again.
 func (c *Clients) serveDisconnect(
 	ctx context.Context, _ transport.PeerInfo, r disconnectRequest,
 ) (a disconnectAnswer, err error) {
 	err = c.opt.ReadMetadata(ctx)
 	if err == nil {
+		c.sessions.endAllOf(r.User)
 		a.Closed = c.opt.Wire.CloseUser(r.User)
 	}
 	return a, err

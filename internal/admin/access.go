@@ -24,6 +24,10 @@ type Access interface {
 	May(c *wire.Client, op acl.Operation, typ acl.Resource, name string) bool
 	// Superuser reports whether a client is a superuser.
 	Superuser(c *wire.Client) bool
+	// OpenSession checks a password or a token. It returns a key that Login on this node accepts in their place.
+	OpenSession(ctx context.Context, c Credentials) (key string, client *wire.Client, err error)
+	// CloseSession ends a session, if it exists.
+	CloseSession(key string)
 }
 
 // Credentials are those of one request.
@@ -35,16 +39,21 @@ type Credentials struct {
 	Basic          bool
 	User, Password string
 	Token          string
+	// Session is the key of a session of the web console.
+	Session string
 }
 
 // ErrNoLogin is the error of Access.Login without any credentials.
 var ErrNoLogin = errors.New("this port needs a login: a client certificate, a user with password, or a bearer token")
+
+const needsTLS = "admin.security is users: use https://, because a login needs TLS"
 
 // need is the right that a route needs.
 type need int
 
 const (
 	anybody   need = iota // also without TLS
+	loggedIn // any login, if this address has logins
 	anyUser               // the route sends Kafka requests with the rights of the user
 	describe              // Describe Cluster
 	readTopic             // Describe Cluster, and Read on the topic that the parameter topic names
@@ -72,9 +81,11 @@ func (g *guard) allows(r *http.Request, n need) (c *wire.Client, code int, reaso
 		return nil, http.StatusOK, ""
 	}
 	if r.TLS == nil {
-		return nil, http.StatusForbidden, "admin.security is users: use https://, because a login needs TLS"
+		return nil, http.StatusForbidden, needsTLS
 	}
-	c, err := g.access.Login(r.Context(), g.credentials(r))
+	by := g.credentials(r)
+	by.Session = sessionOf(r)
+	c, err := g.access.Login(r.Context(), by)
 	if err != nil {
 		return nil, http.StatusUnauthorized, err.Error()
 	}
@@ -104,7 +115,7 @@ func (g *guard) anonymous(r *http.Request) (c *wire.Client, code int, reason str
 func (g *guard) lacks(c *wire.Client, r *http.Request, n need) string {
 	may := func(op acl.Operation, typ acl.Resource, name string) bool { return g.access.May(c, op, typ, name) }
 	switch n {
-	case anyUser:
+	case loggedIn, anyUser:
 	case describe:
 		if !may(acl.Describe, acl.Cluster, acl.ClusterName) {
 			return fmt.Sprintf("%s needs the operation Describe on the cluster", c.Principal())
@@ -149,7 +160,7 @@ func (g *guard) protect(n need, h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		c, code, reason := g.allows(r, n)
 		if code == http.StatusUnauthorized {
-			askForLogin(w)
+			askForLogin(w, r)
 		}
 		if code != http.StatusOK {
 			http.Error(w, reason, code)
@@ -157,10 +168,6 @@ func (g *guard) protect(n need, h http.HandlerFunc) http.HandlerFunc {
 		}
 		h(w, r.WithContext(context.WithValue(r.Context(), userKey{}, c)))
 	}
-}
-
-func askForLogin(w http.ResponseWriter) {
-	w.Header().Set("WWW-Authenticate", `Basic realm="chronik", charset="UTF-8"`)
 }
 
 type userKey struct{}

@@ -42,6 +42,8 @@ func (f *fake) History(_ context.Context, since int64) History {
 	return History{}
 }
 
+func (f *fake) LagHistory(context.Context, *string) LagHistory { return LagHistory{} }
+
 func (f *fake) Kafka(c *wire.Client) (*kgo.Client, error) {
 	if c == nil {
 		f.t.Error("a Kafka client without a user")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -49,12 +50,15 @@ var operateStatuses = []struct {
 	status int
 	errs   []error
 }{
-	{http.StatusBadRequest, []error{operate.ErrInput, kerr.InvalidConfig, kerr.InvalidRequest}},
+	{http.StatusBadRequest, []error{
+		operate.ErrInput, kerr.InvalidConfig, kerr.InvalidRequest, kerr.InvalidPartitions,
+		kerr.InvalidReplicationFactor, kerr.UnacceptableCredential,
+	}},
 	{http.StatusNotFound, []error{
 		ErrNotFound, kerr.UnknownTopicOrPartition, kerr.InvalidTopicException, kerr.GroupIDNotFound,
 		kerr.TransactionalIDNotFound,
 	}},
-	{http.StatusConflict, []error{operate.ErrConflict, kerr.NonEmptyGroup}},
+	{http.StatusConflict, []error{operate.ErrConflict, kerr.NonEmptyGroup, kerr.TopicAlreadyExists, kerr.PolicyViolation}},
 	{http.StatusForbidden, []error{
 		kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
 		kerr.TransactionalIDAuthorizationFailed, kerr.SecurityDisabled,
@@ -75,7 +79,10 @@ func operateStatus(err error) int {
 // operatorRoutes are the routes that need no right on the admin address: the ACLs decide about their Kafka requests.
 func (s *Server) operatorRoutes() []route {
 	type cluster = operate.Cluster
-	return []route{
+	return slices.Concat(s.loginRoutes(), s.subjectRoutes(), []route{
+		{"POST /v1/topics", anyUser, s.operate(createTopic)},
+		{"POST /v1/topics/{topic}/partitions", anyUser, s.operate(addPartitions)},
+		{"POST /v1/topics/{topic}/delete", anyUser, s.operate(deleteTopic)},
 		{"GET /v1/topics", anyUser, s.operate(lists("topics", (*cluster).Topics))},
 		{"GET /v1/topics/{topic}", anyUser, s.operate(func(c *cluster, r *http.Request) (any, error) {
 			return usable(c.Topic(r.Context(), r.PathValue("topic")))
@@ -87,6 +94,8 @@ func (s *Server) operatorRoutes() []route {
 			return usable(c.Group(r.Context(), r.URL.Query().Get("group")))
 		})},
 		{"POST /v1/groups/reset", anyUser, s.operate(resetGroup)},
+		{"POST /v1/groups/reset-all", anyUser, s.operate(resetAll)},
+		{"GET /v1/groups/history", anyUser, s.operate(s.lagHistory)},
 		{"GET /v1/groups/settings", anyUser, s.operate(func(c *cluster, r *http.Request) (any, error) {
 			list, err := c.GroupSettings(r.Context(), r.URL.Query().Get("group"))
 			return listed("configs", list, err)
@@ -102,8 +111,11 @@ func (s *Server) operatorRoutes() []route {
 			}
 			return listed("acls", operate.InWords(list), nil)
 		})},
+		{"POST /v1/users", anyUser, s.operate(createUser)},
+		{"POST /v1/acls", anyUser, s.operate(createACLs)},
+		{"POST /v1/acls/remove", anyUser, s.operate(removeACLs)},
 		{"GET /v1/quotas", anyUser, s.operate(lists("quotas", (*cluster).Quotas))},
-	}
+	})
 }
 
 // lists returns a handler for a list without parameters.

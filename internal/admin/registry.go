@@ -29,7 +29,7 @@ func NewRegistryServer(opt Options, registry func() Registry) *Server {
 			return
 		}
 		if status == http.StatusUnauthorized {
-			askForLogin(w)
+			askForLogin(w, r)
 		}
 		registry().Refuse(w, r, status, reason)
 	}))

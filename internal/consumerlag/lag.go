@@ -83,8 +83,17 @@ func (l *Lag) Offsets() iter.Seq2[group.CommittedOffset, int64] {
 	}
 }
 
-// maxLagSamples is the number of steps of the history for which the lag of a consumer group is kept: 5 minutes.
-const maxLagSamples = 31
+// Limits of the past lag of consumer groups. A sample is taken at each step of the history.
+const (
+	recentSamples = 31 // 5 minutes
+	hourSamples   = int(admin.HistoryLength / admin.HistoryStep)
+	// maxHistories is the number of groups up to which a node keeps an hour of each, together 15 MB. With more groups
+	// it keeps the recent samples.
+	maxHistories = 5000
+)
+
+// unknown is the sample of a group that this node did not coordinate at that time.
+const unknown = -1
 
 // Run updates the lag at every step of the history until ctx ends.
 func (l *Lag) Run(ctx context.Context) {
@@ -107,26 +116,60 @@ func (l *Lag) Update(ctx context.Context) {
 // Worst returns the groups here that lag, those whose lag grows first.
 func (l *Lag) Worst() []admin.GroupLag { return l.past.worst() }
 
-// lags has the lag of consumer groups in the last minutes.
+// lags has the past lag of consumer groups.
 type lags struct {
 	mu sync.Mutex
-	// of has at most maxLagSamples values for each group, the oldest first.
+	// of has the samples of each group, the oldest first. At least one is known.
 	of map[string][]int64
 }
 
-// add adds the present lag of all groups. Groups that are not in it are forgotten.
+// add adds the present lag of all groups. A group that is not in it keeps its past while there is room, because another
+// node may coordinate it now.
 func (l *lags) add(now map[string]int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	keep := hourSamples
+	if len(now) > maxHistories {
+		keep = recentSamples
+	}
 	next := make(map[string][]int64, len(now))
 	for name, lag := range now {
-		all := l.of[name]
-		if len(all) == maxLagSamples {
-			all = append(all[:0], all[1:]...)
+		next[name] = push(l.of[name], lag, keep)
+	}
+	for name, samples := range l.of {
+		if next[name] != nil || len(next) >= maxHistories {
+			continue
 		}
-		next[name] = append(all, lag)
+		samples = push(samples, unknown, keep)
+		if slices.Max(samples) != unknown {
+			next[name] = samples
+		}
 	}
 	l.of = next
+}
+
+// push appends a sample, and returns the last n.
+func push(samples []int64, sample int64, n int) []int64 {
+	if len(samples) > n {
+		samples = slices.Clone(last(samples, n)) // frees the memory of the others
+	}
+	if len(samples) == n {
+		samples = append(samples[:0], samples[1:]...)
+	}
+	return append(samples, sample)
+}
+
+func last(samples []int64, n int) []int64 { return samples[max(0, len(samples)-n):] }
+
+// recent returns the samples of the last minutes that follow the last unknown one.
+func recent(samples []int64) []int64 {
+	samples = last(samples, recentSamples)
+	for i, lag := range slices.Backward(samples) {
+		if lag == unknown {
+			return samples[i+1:]
+		}
+	}
+	return samples
 }
 
 // growingSteps is the number of steps for which the lag of a group must rise.
@@ -141,8 +184,9 @@ func (l *lags) worst() []admin.GroupLag {
 	defer l.mu.Unlock()
 	var all []admin.GroupLag
 	for name, samples := range l.of {
+		samples = recent(samples)
 		n := len(samples)
-		if samples[n-1] > 0 {
+		if n > 0 && samples[n-1] > 0 {
 			all = append(all, admin.GroupLag{
 				Group:   name,
 				Lag:     samples[n-1],

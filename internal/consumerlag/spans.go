@@ -140,7 +140,10 @@ func encodeSpansRequest(gs []ident.GroupID) []byte {
 }
 
 // AddMethods adds the methods that the Lag answers.
-func (l *Lag) AddMethods(m transport.Methods) { methodSpans.Handle(m, l.serveSpans) }
+func (l *Lag) AddMethods(m transport.Methods) {
+	methodSpans.Handle(m, l.serveSpans)
+	methodHistory.Handle(m, l.serveHistory)
+}
 
 func (l *Lag) serveSpans(_ context.Context, _ transport.PeerInfo, req []byte) ([]byte, error) {
 	r := codec.NewReader(req, errSpans)

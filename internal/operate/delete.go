@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/acl"
 	"chronik/internal/hint"
 )
 
@@ -36,10 +37,7 @@ func (c *Cluster) DeleteTopics(ctx context.Context, names ...string) ([]Deleted,
 	answers, err := c.adm.DeleteTopics(ctx, names...)
 	var list []Deleted
 	for _, t := range answers.Sorted() {
-		if t.Err != nil {
-			t.Err = brokerError("delete topic "+t.Topic, t.Err, t.ErrMessage)
-		}
-		list = append(list, Deleted{t.Topic, t.Err})
+		list = append(list, Deleted{t.Topic, topicError("delete", t.Topic, acl.Delete, t.Err, t.ErrMessage)})
 	}
 	return list, err
 }
@@ -58,11 +56,11 @@ func (c *Cluster) MeasureTopics(ctx context.Context, names ...string) ([]Topic, 
 	for _, name := range names {
 		switch t := details[name]; {
 		case errors.Is(t.Err, kerr.UnknownTopicOrPartition):
-			wrong = append(wrong, fmt.Errorf("no topic %s", name))
+			wrong = append(wrong, Errorf(t.Err, "no topic %s", name))
 		case t.Err != nil && !kerr.IsRetriable(t.Err):
 			wrong = append(wrong, fmt.Errorf("topic %s: %w", name, t.Err))
 		case t.IsInternal:
-			wrong = append(wrong, fmt.Errorf("topic %s is internal", name))
+			wrong = append(wrong, Errorf(ErrConflict, "topic %s is internal", name))
 		}
 	}
 	if len(wrong) > 0 {

@@ -3,6 +3,8 @@ package operate
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -36,6 +38,17 @@ func (at progress) in(p topicPartition) place {
 		return found
 	}
 	return place{offset: -1, lag: -1}
+}
+
+// topics returns the topics with an offset, sorted.
+func (at progress) topics() []string {
+	names := map[string]bool{}
+	for p, place := range at {
+		if place.offset >= 0 || place.err != nil {
+			names[p.topic] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(names))
 }
 
 // progressOf returns the progress of one group.

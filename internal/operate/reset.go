@@ -1,12 +1,12 @@
 package operate
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -17,6 +17,8 @@ import (
 // Reset sets the committed offsets of a consumer group on a topic, or the start offsets of a share group.
 type Reset struct {
 	Group, Topic string
+	// AllTopics replaces Topic by all topics on which the group has offsets.
+	AllTopics bool
 	To           Position
 	// Shift moves each committed offset by this number of records instead.
 	Shift      *int64
@@ -83,52 +85,80 @@ func (c *Cluster) Reset(ctx context.Context, r *Reset) (*ResetResult, error) {
 
 // planReset returns the new offset of each partition.
 func (c *Cluster) planReset(ctx context.Context, r *Reset, kind *kind) ([]ResetOffset, error) {
-	starts, err1 := c.adm.ListStartOffsets(ctx, r.Topic)
-	ends, err2 := c.adm.ListEndOffsets(ctx, r.Topic)
-	err := firstError(err1, err2, starts.Error(), ends.Error())
-	since := kadm.ListedOffsets{}
-	if err == nil && !r.To.Time.IsZero() {
-		since, err = c.adm.ListOffsetsAfterMilli(ctx, r.To.Time.UnixMilli(), r.Topic)
-		err = firstError(err, since.Error())
-	}
-	if err != nil {
-		return nil, fmt.Errorf("topic %s: %w", r.Topic, err)
-	}
 	committed, err := kind.progressOf(c, ctx, r.Group)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, err
 	}
-	for _, p := range r.Partitions {
-		if _, ok := ends.Lookup(r.Topic, p); !ok {
-			return nil, hint.With(Errorf(ErrInput, "topic %s has no partition %d: it has %d", r.Topic, p,
-				len(ends[r.Topic])), "'chronik topic describe "+r.Topic+"' shows them")
-		}
+	topics := []string{r.Topic}
+	if r.AllTopics {
+		topics = committed.topics()
+	}
+	if len(topics) == 0 {
+		return nil, Errorf(ErrConflict, "group %s has no offsets on any topic", r.Group)
+	}
+	limits, err := c.limitsOf(ctx, r.To, topics)
+	if err != nil {
+		return nil, err
 	}
 	list := []ResetOffset{}
-	for _, end := range slices.SortedFunc(maps.Values(ends[r.Topic]), func(a, b kadm.ListedOffset) int {
-		return cmp.Compare(a.Partition, b.Partition)
-	}) {
-		if len(r.Partitions) > 0 && !slices.Contains(r.Partitions, end.Partition) {
-			continue
-		}
-		before := committed.in(topicPartition{r.Topic, end.Partition})
-		if before.err != nil {
-			return nil, groupError(r.Group, before.err)
-		}
-		row := ResetOffset{Topic: r.Topic, Partition: end.Partition, Before: before.offset, End: end.Offset}
-		if r.Shift != nil && row.Before < 0 {
-			continue // there is nothing to move
-		}
-		start, _ := starts.Lookup(r.Topic, end.Partition)
-		at, _ := since.Lookup(r.Topic, end.Partition)
-		if err := r.move(&row, start.Offset, at.Offset); err != nil {
+	for _, topic := range topics {
+		rows, err := r.plan(topic, limits, committed)
+		if err != nil {
 			return nil, err
 		}
-		list = append(list, row)
+		list = append(list, rows...)
 	}
 	if len(list) == 0 {
 		return nil, hint.With(Errorf(ErrInput, "group %s has no committed offsets there to move", r.Group),
 			"--to sets offsets")
+	}
+	return list, nil
+}
+
+// resetLimits has the first readable offset of partitions, the first one at the target time, and the end.
+type resetLimits struct{ starts, since, ends kadm.ListedOffsets }
+
+func (c *Cluster) limitsOf(ctx context.Context, to Position, topics []string) (*resetLimits, error) {
+	starts, err1 := c.adm.ListStartOffsets(ctx, topics...)
+	ends, err2 := c.adm.ListEndOffsets(ctx, topics...)
+	err := firstError(err1, err2, starts.Error(), ends.Error())
+	since := kadm.ListedOffsets{}
+	if err == nil && !to.Time.IsZero() {
+		since, err = c.adm.ListOffsetsAfterMilli(ctx, to.Time.UnixMilli(), topics...)
+		err = firstError(err, since.Error())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("topic %s: %w", strings.Join(topics, ", "), err)
+	}
+	return &resetLimits{starts, since, ends}, nil
+}
+
+// plan returns the new offsets of a topic.
+func (r *Reset) plan(topic string, limits *resetLimits, committed progress) ([]ResetOffset, error) {
+	ends := limits.ends[topic]
+	for _, p := range r.Partitions {
+		if _, ok := ends[p]; !ok {
+			return nil, hint.With(Errorf(ErrInput, "topic %s has no partition %d: it has %d", topic, p, len(ends)),
+				"'chronik topic describe "+topic+"' shows them")
+		}
+	}
+	var list []ResetOffset
+	for _, p := range slices.Sorted(maps.Keys(ends)) {
+		if len(r.Partitions) > 0 && !slices.Contains(r.Partitions, p) {
+			continue
+		}
+		before := committed.in(topicPartition{topic, p})
+		if before.err != nil {
+			return nil, groupError(r.Group, before.err)
+		}
+		row := ResetOffset{Topic: topic, Partition: p, Before: before.offset, End: ends[p].Offset}
+		if r.Shift != nil && row.Before < 0 {
+			continue // there is nothing to move
+		}
+		if err := r.move(&row, limits.starts[topic][p].Offset, limits.since[topic][p].Offset); err != nil {
+			return nil, err
+		}
+		list = append(list, row)
 	}
 	return list, nil
 }
@@ -142,7 +172,7 @@ func (r *Reset) move(row *ResetOffset, start, since int64) error {
 	}
 	var ok bool
 	if row.After, ok = r.To.in(start, since, row.End); !ok {
-		return hint.With(Errorf(ErrInput, "offset %d is beyond the end of %s-%d, which is %d", r.To.Offset, r.Topic,
+		return hint.With(Errorf(ErrInput, "offset %d is beyond the end of %s-%d, which is %d", r.To.Offset, row.Topic,
 			row.Partition, row.End), "--partition selects partitions")
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/acl"
 	"chronik/internal/topicconfig"
 )
 
@@ -125,10 +126,11 @@ func changeOf(present []kadm.Config, change *kadm.AlterConfig) ConfigChange {
 // SetPartitions increases the number of partitions of a topic.
 func (c *Cluster) SetPartitions(ctx context.Context, topic string, partitions int) error {
 	answers, err := c.adm.UpdatePartitions(ctx, partitions, topic)
-	for _, r := range answers {
-		if r.Err != nil {
-			return brokerError("alter topic "+topic, r.Err, r.ErrMessage)
-		}
-	}
-	return err
+	return topicError("alter", topic, acl.Alter, firstError(answers[topic].Err, err), answers[topic].ErrMessage)
+}
+
+// CheckPartitions returns the same as SetPartitions, and changes nothing.
+func (c *Cluster) CheckPartitions(ctx context.Context, topic string, partitions int) error {
+	answers, err := c.adm.ValidateUpdatePartitions(ctx, partitions, topic)
+	return topicError("alter", topic, acl.Alter, firstError(answers[topic].Err, err), answers[topic].ErrMessage)
 }

@@ -2,14 +2,19 @@ package operate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/acl"
+	"chronik/internal/config"
 	"chronik/internal/topicconfig"
 )
 
@@ -242,8 +247,41 @@ func (c *Cluster) CreateTopic(
 	ctx context.Context, topic string, partitions int32, replicas int16, configs map[string]*string,
 ) (kadm.CreateTopicResponse, error) {
 	r, err := c.adm.CreateTopic(ctx, partitions, replicas, configs, topic)
-	if err != nil {
-		err = brokerError("create topic "+topic, err, r.ErrMessage)
+	return r, topicError("create", topic, acl.Create, err, r.ErrMessage)
+}
+
+// CheckNewTopic returns the same as CreateTopic, and creates nothing.
+func (c *Cluster) CheckNewTopic(
+	ctx context.Context, topic string, partitions int32, replicas int16, configs map[string]*string,
+) (kadm.CreateTopicResponse, error) {
+	all, err := c.adm.ValidateCreateTopics(ctx, partitions, replicas, configs, topic)
+	r := all[topic]
+	return r, topicError("create", topic, acl.Create, firstError(err, r.Err), r.ErrMessage)
+}
+
+// topicError describes the error of an action on a topic, which needs a right. It returns nil if err is nil.
+func topicError(action, topic string, needs acl.Operation, err error, message string) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		message = fmt.Sprintf("this needs the operation %v on the topic", needs)
 	}
-	return r, err
+	return brokerError(action+" topic "+topic, err, message)
+}
+
+// ParseConfigs reads settings of the form key=value. A time in milliseconds may also be a duration such as 7d.
+func ParseConfigs(pairs []string) (map[string]*string, error) {
+	configs := make(map[string]*string, len(pairs))
+	for _, p := range pairs {
+		k, v, ok := strings.Cut(p, "=")
+		if !ok || k == "" {
+			return nil, Errorf(ErrInput, "config %q: want key=value", p)
+		}
+		if d, err := config.ParseDuration(v); err == nil && strings.HasSuffix(k, ".ms") {
+			v = strconv.FormatInt(d.Milliseconds(), 10)
+		}
+		configs[k] = &v
+	}
+	return configs, nil
 }

@@ -71,6 +71,45 @@ func (c *Cluster) User(ctx context.Context, name string) (*User, error) {
 	return nil, hint.With(fmt.Errorf("no user %s", name), "'chronik user list' shows the users")
 }
 
+// CheckUserName refuses names that are never meant.
+func CheckUserName(name string) error {
+	switch {
+	case strings.HasPrefix(name, acl.UserPrefix):
+		return Errorf(ErrInput, "want the name without the prefix User:, got %q", name)
+	case name == "" || strings.TrimSpace(name) != name ||
+		strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r == 0x7f }):
+		return Errorf(ErrInput, "user %q: want a name without blanks at its ends and without control characters", name)
+	case name == "ANONYMOUS":
+		return Errorf(ErrInput, "ANONYMOUS is the name of clients that do not log in")
+	}
+	return nil
+}
+
+// CheckNewUser returns an error unless a new user can have the name.
+func (c *Cluster) CheckNewUser(ctx context.Context, name string) error {
+	if err := CheckUserName(name); err != nil {
+		return err
+	}
+	users, err := c.Users(ctx)
+	if slices.ContainsFunc(users, func(u User) bool { return u.User == name }) {
+		return hint.With(Errorf(ErrConflict, "there is a user %s already", name),
+			"'chronik user password "+name+"' sets a new password")
+	}
+	return err
+}
+
+// CreateUser creates a user whose name has passed CheckNewUser.
+func (c *Cluster) CreateUser(ctx context.Context, name, password string, iterations int, super bool) error {
+	if err := c.SetPassword(ctx, name, password, iterations); err != nil || !super {
+		return err
+	}
+	err := c.SetSuperuser(ctx, name, true)
+	if err != nil {
+		_, _ = c.DeletePasswords(ctx, name) // a second attempt must find no user
+	}
+	return err
+}
+
 // SetSuperuser makes a user a superuser, or an ordinary user again.
 func (c *Cluster) SetSuperuser(ctx context.Context, name string, super bool) error {
 	op := kadm.SubtractConfig

@@ -1,0 +1,60 @@
+import { useMemo } from "preact/hooks";
+import { type Loaded, useLoaded, withQuery } from "./api";
+import { Chart } from "./chart";
+import { brief, count } from "./format";
+import { Failure, Pending, Section } from "./parts";
+
+type Values = (number | null)[];
+
+interface LagHistory {
+  times: number[];
+  groups: Record<string, Values>;
+  silent_nodes?: number[];
+}
+
+/** The lag of one group in the last hour, or that of all groups in the last five minutes. */
+export const useLagHistory = (group?: string): Loaded<LagHistory> => useLoaded(withQuery("/v1/groups/history", { group }), 10);
+
+/** A group can have the name of a property that each object has, such as "constructor". */
+export const valuesOf = (history: LagHistory | undefined, group: string): Values =>
+  history && Object.hasOwn(history.groups, group) ? (history.groups[group] ?? []) : [];
+
+const known = (values: Values) => values.filter((v) => v !== null);
+
+/** By how many records the lag has grown. */
+export const growth = (values: Values): number => (known(values).at(-1) ?? 0) - (known(values)[0] ?? 0);
+
+const [width, height] = [90, 20];
+
+/** A small line of the lag, and its change in words. */
+export function Trend({ values }: { values: Values }) {
+  if (known(values).length < 2) return <span class="quiet">no values yet</span>;
+  const highest = Math.max(1, ...known(values));
+  const line = values.map((v, i) => {
+    if (v === null) return "";
+    const [x, y] = [(width * i) / (values.length - 1), 1 + (height - 2) * (1 - v / highest)];
+    return `${typeof values[i - 1] === "number" ? "L" : "M"}${x.toFixed(1)} ${y.toFixed(1)}`;
+  });
+  const change = growth(values);
+  return (
+    <span class="trend">
+      <svg width={width} height={height} aria-hidden="true">
+        <path d={line.join("")} />
+      </svg>
+      {change === 0 ? "unchanged" : `${count(Math.abs(change))} ${change > 0 ? "more" : "less"}`}
+    </span>
+  );
+}
+
+export function LagChart({ group }: { group: string }) {
+  const { data, error } = useLagHistory(group);
+  const lines = useMemo(() => [{ title: "lag", values: valuesOf(data, group) }], [data]);
+  return (
+    <Section title="The last hour">
+      {data ? <Failure error={error} /> : <Pending error={error} />}
+      {data && lines[0]?.values.length === 0 && <p class="quiet">There are no values yet. The lag is measured every 10 seconds.</p>}
+      {data && lines[0]?.values.length !== 0 && <Chart title="Records to read" times={data.times} lines={lines} format={brief} />}
+      {data?.silent_nodes && <p class="quiet">The values of these nodes are missing: {data.silent_nodes.join(", ")}.</p>}
+    </Section>
+  );
+}

@@ -1,0 +1,174 @@
+import { createContext } from "preact";
+import { useEffect, useState } from "preact/hooks";
+import { type ApiError, ask, loginNeeded } from "./api";
+import { dateAndClock, visible } from "./format";
+import { Failure, Section } from "./parts";
+
+export interface Login {
+  /** Without it, the admin address has no logins. */
+  required: boolean;
+  user?: string;
+  superuser?: boolean;
+  /** The login is a session, which the user can end. Otherwise the browser sends a certificate or a password. */
+  session?: boolean;
+  until?: string;
+}
+
+export interface LoginState {
+  login?: Login;
+  /** The reason why there is no login. */
+  refusal?: ApiError;
+  /** The user was logged in before the refusal. */
+  ended?: boolean;
+}
+
+export const CurrentLogin = createContext<Login | undefined>(undefined);
+
+/** The login of this browser. The node is asked again after each 401, and when the user returns from another tab. */
+export function useLogin(): [LoginState, (state: LoginState) => void] {
+  const [state, setState] = useState<LoginState>({});
+  useEffect(() => {
+    let running = false;
+    const check = async () => {
+      if (running || document.hidden) return;
+      running = true;
+      try {
+        setState({ login: await ask<Login>("/v1/login") });
+      } catch (cause) {
+        const refusal = cause as ApiError;
+        // After other errors, the pages show what is wrong with the node.
+        const refused = refusal.status === 401 || refusal.status === 403;
+        setState((old) => (refused ? { refusal, ended: old.ended || !!old.login } : old.refusal ? old : { login: old.login ?? { required: false } }));
+      }
+      running = false;
+    };
+    addEventListener(loginNeeded, check);
+    document.addEventListener("visibilitychange", check);
+    void check();
+    return () => {
+      removeEventListener(loginNeeded, check);
+      document.removeEventListener("visibilitychange", check);
+    };
+  }, []);
+  return [state, setState];
+}
+
+const basic = (user: string, password: string) => `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`)))}`;
+
+/** The password goes into one request. The node answers with a cookie, so the page does not keep it. */
+function LoginForm(props: { onLogin: (login: Login) => void }) {
+  const [withToken, setWithToken] = useState(false);
+  const [error, setError] = useState<Error>();
+  const [runs, setRuns] = useState(false);
+  const submit = async (form: HTMLFormElement) => {
+    const field = (name: string) => String(new FormData(form).get(name) ?? "");
+    const token = field("token").trim();
+    if (field("user").includes(":")) return setError(new Error("A name with a colon cannot log in with a password here."));
+    if (/[^!-~]/.test(token)) return setError(new Error("A token has no blanks, and only ASCII characters."));
+    setRuns(true);
+    setError(undefined);
+    try {
+      const authorization = withToken ? `Bearer ${token}` : basic(field("user").trim(), field("password"));
+      const login = await ask<Login>("/v1/login", "POST", undefined, undefined, { authorization });
+      form.reset();
+      props.onLogin(login);
+    } catch (cause) {
+      setError(cause as Error);
+    }
+    setRuns(false);
+  };
+  return (
+    <form class="fields stacked" method="post" onSubmit={(e) => (e.preventDefault(), runs || void submit(e.currentTarget))}>
+      {withToken ? (
+        <label key="token">
+          Token
+          <input name="token" type="password" autocomplete="off" required />
+        </label>
+      ) : (
+        <>
+          <label>
+            User
+            <input name="user" autocomplete="username" autocapitalize="none" spellcheck={false} autofocus required />
+          </label>
+          <label>
+            Password
+            <input name="password" type="password" autocomplete="current-password" maxLength={4096} required />
+          </label>
+        </>
+      )}
+      <Failure error={error} />
+      <button class="primary" aria-disabled={runs}>
+        Log in
+      </button>
+      <button type="button" class="link" onClick={() => (setWithToken(!withToken), setError(undefined))}>
+        {withToken ? "Use a password" : "Use a token"}
+      </button>
+    </form>
+  );
+}
+
+/** Replaces all pages while the node wants a login. The address stays, so its page follows the login. */
+export function LoginPage(props: { state: LoginState; onLogin: (login: Login) => void }) {
+  useEffect(() => {
+    document.title = "Log in – Chronik";
+    document.querySelector("input")?.focus();
+  }, []);
+  return (
+    <main class="login">
+      <h1>
+        <img src="icon.svg" alt="" width="32" height="32" /> Log in to Chronik
+      </h1>
+      <section>
+        {props.state.ended && <p role="status">Your login has ended.</p>}
+        {location.protocol === "https:" ? (
+          <LoginForm onLogin={props.onLogin} />
+        ) : (
+          <p>
+            A login needs TLS. <a href={`https://${location.host}${location.pathname}${location.hash}`}>Continue with https://</a>
+          </p>
+        )}
+      </section>
+    </main>
+  );
+}
+
+/** Shows who is logged in. */
+export function AccountPage(props: { login: Login; onChange: (state: LoginState) => void }) {
+  const { required, user = "", superuser, session, until } = props.login;
+  const [error, setError] = useState<ApiError>();
+  const logOut = async () => {
+    try {
+      await ask("/v1/logout", "POST");
+      location.replace(location.pathname); // a new page, which has no data of this user
+    } catch (cause) {
+      setError(cause as ApiError);
+    }
+  };
+  if (!required) {
+    return (
+      <>
+        <h1>No login</h1>
+        <p>This address has no logins. You have the rights of a Kafka client without a login.</p>
+      </>
+    );
+  }
+  return (
+    <>
+      <h1>Logged in as {visible(user)}</h1>
+      <Failure error={error} />
+      <Section title="Your login" aside={session && <button onClick={logOut}>Log out</button>}>
+        <dl>
+          <dt>Rights</dt>
+          <dd>{superuser ? "superuser: no ACL is checked" : "those that the ACLs give this user"}</dd>
+          <dt>Ends</dt>
+          <dd>{session && until ? `${dateAndClock(new Date(until))}, or when this node restarts` : "when your browser no longer sends its certificate or password"}</dd>
+        </dl>
+      </Section>
+      {!session && (
+        <Section title="Log in as another user">
+          <LoginForm onLogin={(login) => props.onChange({ login })} />
+        </Section>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,177 @@
+import { useState } from "preact/hooks";
+import { Action, type ActionProps } from "../action";
+import { withQuery } from "../api";
+import { useCommand } from "../cluster";
+import { counted, visible } from "../format";
+import { Badge, Check, Choice, type Column, Copyable, Field, Section, Table } from "../parts";
+import type { Acls } from "../types";
+
+export type Acl = Acls["acls"][number];
+
+export const aclColumns: Column<Acl>[] = [
+  { title: "User", cell: (a) => visible(a.principal), order: (a) => a.principal, width: "name" },
+  { title: "Access", cell: (a) => <Badge tone={a.permission === "Allow" ? "good" : "bad"}>{a.permission}</Badge>, order: (a) => a.permission },
+  { title: "Operation", cell: (a) => a.operation, order: (a) => a.operation },
+  { title: "Resource", cell: (a) => `${a.resource} ${visible(a.name)}`, order: (a) => a.resource + a.name, width: "name" },
+  { title: "Names", cell: names },
+  { title: "From", cell: (a) => (a.host === "*" ? "anywhere" : visible(a.host)), width: "name" },
+];
+
+/** The names for which an ACL holds. */
+function names(a: Acl): string {
+  if (a.pattern === "Prefixed") return "all with this beginning";
+  return a.name === "*" ? "all" : "this one";
+}
+
+const preview = ({ acls }: Acls) => <Table label="Changed ACLs" columns={aclColumns} rows={acls} rowKey={(a) => JSON.stringify(a)} empty="Nothing changes." />;
+
+export function CreateUser(props: { onDone: () => void }) {
+  const [typed, setName] = useState("");
+  const [superuser, setSuperuser] = useState(false);
+  const command = useCommand();
+  const user = typed.trim();
+  return (
+    <Section title="Create a user">
+      <form class="fields" onSubmit={(e) => e.preventDefault()}>
+        <Field label="Name" value={typed} set={setName} />
+        <Check label="Superuser" value={superuser} set={setSuperuser} />
+        <Action<{ password: string }>
+          label="Create"
+          disabled={!user}
+          title={`Create the user ${visible(user)}?`}
+          text={superuser ? "A superuser may do everything: no ACL is checked." : "The user has only the rights that ACLs give it."}
+          path={withQuery("/v1/users", { user, superuser: superuser || undefined })}
+          command={command(["user", "create"], [user], superuser ? ["--superuser"] : [])}
+          preview={() => <p>The node generates the password. It is shown only once.</p>}
+          result={({ password }) => (
+            <>
+              <p>Copy the password now. The cluster stores only what checks it.</p>
+              <Copyable text={password} label="Copy the password" />
+            </>
+          )}
+          done="The user is created."
+          onDone={() => (setName(""), setSuperuser(false), props.onDone())}
+        />
+      </form>
+    </Section>
+  );
+}
+
+/** The operations of each resource, as in internal/acl. */
+const operations = {
+  Topic: ["Read", "Write", "Create", "Delete", "Alter", "Describe", "DescribeConfigs", "AlterConfigs", "All"],
+  Group: ["Read", "Delete", "Describe", "DescribeConfigs", "AlterConfigs", "All"],
+  Cluster: ["Create", "Alter", "Describe", "ClusterAction", "DescribeConfigs", "AlterConfigs", "IdempotentWrite", "All"],
+  TransactionalId: ["Write", "Describe", "All"],
+};
+type Resource = keyof typeof operations;
+
+/** Each operation on each resource, which is what one command 'chronik acl add' gives. */
+interface Grant {
+  operations: string[];
+  on: [Resource, string][];
+}
+
+/** The role of docs/security.md. It lacks Read on groups, because that allows to commit offsets. */
+const readOnly: Grant[] = [
+  { operations: ["Describe", "DescribeConfigs"], on: [["Cluster", ""], ["Topic", "*"], ["Group", "*"]] },
+  { operations: ["Describe"], on: [["TransactionalId", "*"]] },
+  { operations: ["Read"], on: [["Topic", "*"]] },
+];
+
+interface Access {
+  user: string;
+  grants: Grant[];
+  prefix?: boolean;
+  deny?: boolean;
+  host?: string;
+}
+
+function queryOf({ user, grants, prefix, deny, host }: Access) {
+  const right = grants.flatMap((g) => g.on.flatMap(([resource, name]) => g.operations.map((op) => `${op}:${resource}:${name}`)));
+  return { user, right, prefix: prefix || undefined, deny: deny || undefined, host };
+}
+
+const resourceFlags = { Topic: "--topic", Group: "--group", TransactionalId: "--transactional-id" };
+
+function flagsOf({ user, prefix, deny, host }: Access, grant: Grant): string[] {
+  const starInside = grant.on.some(([, name]) => name !== "*" && name.includes("*"));
+  return [
+    ...["--user", user],
+    ...grant.operations.flatMap((op) => ["--operation", op]),
+    ...grant.on.flatMap(([resource, name]) => (resource === "Cluster" ? ["--cluster"] : [resourceFlags[resource], name])),
+    ...(prefix ? ["--prefix"] : []),
+    ...(starInside ? ["--literal"] : []),
+    ...(deny ? ["--deny"] : []),
+    ...(host ? ["--host", host] : []),
+  ];
+}
+
+const purposes = ["consume", "produce", "read everything, change nothing", "one operation"] as const;
+
+export function CreateAcls(props: { users: string[]; onDone: () => void }) {
+  const [user, setUser] = useState("");
+  const [purpose, setPurpose] = useState<(typeof purposes)[number]>("consume");
+  const [chosen, setResource] = useState<Resource>("Topic");
+  const [chosenOperation, setOperation] = useState("Describe");
+  const [name, setName] = useState("");
+  const [second, setSecond] = useState("");
+  const [prefix, setPrefix] = useState(false);
+  const [deny, setDeny] = useState(false);
+  const [host, setHost] = useState("");
+  const command = useCommand();
+  const role = purpose === "read everything, change nothing";
+  const single = purpose === "one operation";
+  const resource = single ? chosen : "Topic";
+  const named = !role && resource !== "Cluster";
+  const operation = operations[resource].includes(chosenOperation) ? chosenOperation : "Describe";
+  const grant: Grant = { operations: [single ? operation : purpose === "consume" ? "Read" : "Write"], on: [[resource, named ? name.trim() : ""]] };
+  if (!single && second.trim()) grant.on.push([purpose === "consume" ? "Group" : "TransactionalId", second.trim()]);
+  const access: Access = { user: user.trim(), grants: role ? readOnly : [grant], prefix: named && prefix, deny: !role && deny, host: host.trim() };
+  return (
+    <Section title="Add ACLs">
+      <form class="fields" onSubmit={(e) => e.preventDefault()}>
+        <Field label="User" value={user} set={setUser} options={props.users} />
+        <Choice label="Access" value={purpose} set={(p) => (setPurpose(p), setSecond(""))} options={purposes} />
+        {single && <Choice label="Resource" value={resource} set={setResource} options={Object.keys(operations) as Resource[]} />}
+        {single && <Choice label="Operation" value={operation} set={setOperation} options={operations[resource]} />}
+        {named && <Field label={resource === "TransactionalId" ? "Transactional id" : resource} value={name} set={setName} help="acl-help" />}
+        {!role && !single && <Field label={purpose === "consume" ? "Group" : "Transactional id"} value={second} set={setSecond} placeholder="none" />}
+        <Field label="From the address" value={host} set={setHost} placeholder="anywhere" />
+        {named && <Check label="Names are prefixes" value={prefix} set={setPrefix} />}
+        {!role && <Check label="Deny" value={deny} set={setDeny} />}
+        <Action<Acls>
+          label="Add"
+          disabled={!access.user || (named && !name.trim())}
+          title={`${access.deny ? "Deny" : "Allow"} this access for ${visible(access.user)}?`}
+          text="The ACLs hold at once, also for open connections. An ACL that denies is stronger than all that allow."
+          path={withQuery("/v1/acls", queryOf(access))}
+          command={access.grants.map((g) => command(["acl", "add"], [], flagsOf(access, g))).join("\n")}
+          preview={preview}
+          done="The ACLs are added."
+          onDone={props.onDone}
+        />
+        <p id="acl-help" class="quiet">
+          The name * matches every name, and the user * every user. Inside a name, a star is an ordinary character.
+        </p>
+      </form>
+    </Section>
+  );
+}
+
+/** The question before an ACL is removed. */
+export function removal(a: Acl, command: ReturnType<typeof useCommand>): ActionProps<Acls> {
+  const grant: Grant = { operations: [a.operation], on: [[a.resource as Resource, a.name]] };
+  // The node removes one prefix User:, so a name that has this prefix itself needs the principal.
+  const user = a.principal.replace(/^User:(?!User:)/, "");
+  const access: Access = { user, grants: [grant], prefix: a.pattern === "Prefixed", deny: a.permission === "Deny", host: a.host };
+  return {
+    label: "Remove",
+    title: `Remove this ACL of ${visible(user)}?`,
+    text: "The change holds at once, also for open connections.",
+    path: withQuery("/v1/acls/remove", queryOf(access)),
+    command: command(["acl", "remove"], [], flagsOf(access, grant)),
+    preview,
+    done: ({ acls }) => `Removed ${counted(acls.length, "ACL")}.`,
+  };
+}

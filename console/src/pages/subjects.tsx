@@ -1,0 +1,182 @@
+import { Fragment } from "preact";
+import { useMemo } from "preact/hooks";
+import { search, useQuery } from "../address";
+import { useLoaded, withQuery } from "../api";
+import { type DiffLine, diff, fold } from "../diff";
+import { command, counted, visible, visibleLines } from "../format";
+import { Choice, type Column, Command, Failure, Pending, Section, Table } from "../parts";
+import { topicLink } from "./topics";
+
+interface Subject {
+  subject: string;
+  level: string;
+  versions: number[];
+  registry_listen: string;
+}
+
+/** A version in the form of the registry. */
+interface Version {
+  version: number;
+  id: number;
+  schema: string;
+  schemaType?: string;
+  references?: { name: string; subject: string; version: number }[];
+  metadata?: unknown;
+  ruleSet?: unknown;
+}
+
+export const subjectLink = (subject: string) => `#/schemas/${encodeURIComponent(subject)}`;
+
+const ofTopic = (subject: string) => /^(?::\.[^:]*:)?([\w.-]+)-(key|value)$/.exec(subject);
+
+function Use({ subject }: { subject: string }) {
+  const [, topic, part] = ofTopic(subject) ?? [];
+  if (!topic) return <>–</>;
+  return (
+    <span>
+      {part}s of <a href={topicLink(topic)}>{topic}</a>
+    </span>
+  );
+}
+
+const columns: Column<string>[] = [
+  { title: "Subject", cell: (s) => <a href={subjectLink(s)}>{visible(s)}</a>, order: (s) => s, width: "name" },
+  { title: "Describes", cell: (s) => <Use subject={s} />, width: "name" },
+];
+
+export function SubjectsPage() {
+  const { data, error } = useLoaded<{ subjects: string[] }>("/v1/subjects", 15);
+  if (!data) return <Pending error={error} />;
+  return (
+    <>
+      <h1>Schemas</h1>
+      <Failure error={error} />
+      <Section title={counted(data.subjects.length, "subject")}>
+        <Table label="Subjects" columns={columns} rows={data.subjects} rowKey={(s) => s} search={(s) => s} empty="There are no subjects that you may see. Serializers and 'chronik schema register' create them." />
+      </Section>
+    </>
+  );
+}
+
+const none = "nothing";
+
+export function SubjectPage({ subject }: { subject: string }) {
+  const { data, error } = useLoaded<Subject>(withQuery("/v1/subjects/describe", { subject }), 15);
+  const versions = data?.versions.map(String).reverse() ?? [];
+  const version = useQuery("version") || versions[0] || "";
+  const base = useQuery("base") || versions.find((v) => Number(v) < Number(version)) || none;
+  return (
+    <>
+      <p>
+        <a href="#/schemas">All subjects</a>
+      </p>
+      <h1>{visible(subject)}</h1>
+      {data ? <Failure error={error} /> : <Pending error={error} />}
+      {data && (
+        <>
+          <p class="facts">
+            {counted(versions.length, "version")}, compatibility: {visible(data.level)}
+          </p>
+          <div class="fields">
+            <Choice label="Version" value={version} options={versions} set={(version) => search({ version, base: "" })} />
+            <Choice label="Compare with" value={base} options={[none, ...versions.filter((v) => v !== version)]} set={(base) => search({ version, base })} />
+          </div>
+          <Versions subject={data} version={version} base={base === none ? undefined : base} />
+        </>
+      )}
+    </>
+  );
+}
+
+const useVersion = (subject: string, version: string) => useLoaded<Version>(withQuery("/v1/subjects/version", { subject, version }), 0);
+
+/** The command that prints a version. It needs an address of the registry, so there is none without registry.listen. */
+function showCommand(s: Subject, version: string): string | undefined {
+  const [, host = "", port] = /^(.*):(\d+)$/.exec(s.registry_listen) ?? [];
+  if (!port) return undefined;
+  const url = `${location.protocol}//${["", "0.0.0.0", "[::]"].includes(host) ? location.hostname : host}:${port}`;
+  return command(["schema", "show"], [s.subject], ["--version", version, "--text", ...(url === "http://127.0.0.1:8081" ? [] : ["--registry", url])]);
+}
+
+function Versions(props: { subject: Subject; version: string; base?: string }) {
+  const { subject, version, base } = props;
+  const { data, error } = useVersion(subject.subject, version);
+  const text = useMemo(() => data && visibleLines(layout(data)), [data]);
+  if (!data) return <Pending error={error} />;
+  const line = showCommand(subject, version);
+  return (
+    <>
+      {base && <Differences subject={subject} base={base} after={data} />}
+      <Section title={`Version ${data.version}`}>
+        <dl>
+          <dt>Id</dt>
+          <dd>{data.id}</dd>
+          <dt>Format</dt>
+          <dd>{visible(data.schemaType ?? "AVRO")}</dd>
+          {data.references?.map((r, i) => (
+            <Fragment key={i}>
+              <dt>Reference {visible(r.name)}</dt>
+              <dd>
+                <a href={`${subjectLink(r.subject)}?version=${r.version}`}>
+                  {visible(r.subject)}, version {r.version}
+                </a>
+              </dd>
+            </Fragment>
+          ))}
+        </dl>
+        <pre tabIndex={0} role="region" aria-label="Schema">
+          {text}
+        </pre>
+        {line && <Command line={line} />}
+      </Section>
+    </>
+  );
+}
+
+/** Protobuf has lines already. The registry stores the other formats without blanks. */
+const layout = (v: Version): string => (v.schemaType === "PROTOBUF" ? v.schema.trimEnd() : indent(v.schema));
+
+/** Two versions with the same text differ in their references or their data contract. */
+function linesOf(v: Version): string[] {
+  const references = v.references?.map((r) => `reference ${r.name}: ${r.subject}, version ${r.version}`) ?? [];
+  const contract = (["metadata", "ruleSet"] as const).flatMap((name) => (v[name] ? [`${name}: ${JSON.stringify(v[name], null, 2)}`] : []));
+  return visibleLines([layout(v), ...references, ...contract].join("\n")).split("\n");
+}
+
+/** More lines would slow the page. */
+const maxShownLines = 5000;
+
+function Differences(props: { subject: Subject; base: string; after: Version }) {
+  const { subject, base, after } = props;
+  const { data, error } = useVersion(subject.subject, base);
+  const lines = useMemo(() => (data ? diff(linesOf(data), linesOf(after)) : []), [data, after]);
+  const shown = useMemo(() => fold(lines, 4), [lines]);
+  const number = (kind: DiffLine["kind"]) => counted(lines.filter((line) => line.kind === kind).length, "line");
+  const commands = [showCommand(subject, base), showCommand(subject, String(after.version))];
+  return (
+    <Section title={`From version ${base} to version ${after.version}`}>
+      {!data && <Pending error={error} />}
+      {data && (
+        <>
+          <p role="status">
+            {number("added")} added, {number("removed")} removed.
+          </p>
+          <pre class="diff" tabIndex={0} role="region" aria-label="Differences">
+            {shown.slice(0, maxShownLines).map((line, i) => (
+              <Line key={i} line={line} />
+            ))}
+          </pre>
+          {shown.length > maxShownLines && <p>The page leaves out {counted(shown.length - maxShownLines, "more line")}.</p>}
+          {commands[0] && <Command line={`diff -u <(${commands[0]}) <(${commands[1]})`} />}
+        </>
+      )}
+    </Section>
+  );
+}
+
+/** The signs are text, so that screen readers and people who see no colors get them, too. */
+function Line({ line }: { line: DiffLine | number }) {
+  if (typeof line === "number") return <span class="quiet">{`  … ${counted(line, "equal line")}`}</span>;
+  if (line.kind === "added") return <ins>+ {line.text}</ins>;
+  return line.kind === "removed" ? <del>− {line.text}</del> : <span>{`  ${line.text}`}</span>;
+}

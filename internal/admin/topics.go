@@ -1,0 +1,74 @@
+package admin
+
+import (
+	"errors"
+	"net/http"
+
+	"chronik/internal/operate"
+)
+
+// This file has the routes that create, extend and delete topics.
+
+func createTopic(c *operate.Cluster, r *http.Request) (any, error) {
+	partitions, err1 := intParam(r, "partitions", -1, 1, maxInt32)
+	replicas, err2 := intParam(r, "replication_factor", -1, 1, maxReplicas)
+	dry, err3 := boolParam(r, "dry_run")
+	configs, err4 := operate.ParseConfigs(r.URL.Query()["config"])
+	if err := errors.Join(err1, err2, err3, err4); err != nil {
+		return nil, err
+	}
+	topic := r.URL.Query().Get("topic")
+	if topic == "" {
+		return nil, wrong("topic is needed")
+	}
+	create := c.CreateTopic
+	if dry {
+		create = c.CheckNewTopic
+	}
+	done, err := create(r.Context(), topic, int32(partitions), int16(replicas), configs)
+	return map[string]any{
+		"topic": topic, "dry_run": dry, "partitions": done.NumPartitions, "replication_factor": done.ReplicationFactor,
+	}, err
+}
+
+func addPartitions(c *operate.Cluster, r *http.Request) (any, error) {
+	partitions, err1 := intParam(r, "partitions", 0, 1, maxInt32)
+	dry, err2 := boolParam(r, "dry_run")
+	if err := errors.Join(err1, err2); err != nil {
+		return nil, err
+	}
+	if partitions == 0 {
+		return nil, wrong("partitions is missing: want the new number of partitions")
+	}
+	set := c.SetPartitions
+	if dry {
+		set = c.CheckPartitions
+	}
+	topic := r.PathValue("topic")
+	err := set(r.Context(), topic, int(partitions))
+	return map[string]any{"topic": topic, "dry_run": dry, "partitions": partitions}, err
+}
+
+// deleteTopic answers with the size that the topic had.
+func deleteTopic(c *operate.Cluster, r *http.Request) (any, error) {
+	dry, err := boolParam(r, "dry_run")
+	if err != nil {
+		return nil, err
+	}
+	topics, err := c.MeasureTopics(r.Context(), r.PathValue("topic"))
+	if err != nil {
+		return nil, err
+	}
+	answer := struct {
+		operate.Topic
+		DryRun bool `json:"dry_run"`
+	}{topics[0], dry}
+	if dry {
+		return answer, nil
+	}
+	done, err := c.DeleteTopics(r.Context(), r.PathValue("topic"))
+	for _, d := range done {
+		err = errors.Join(err, d.Err)
+	}
+	return answer, err
+}

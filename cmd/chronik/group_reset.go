@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -28,7 +29,7 @@ func newGroupReset(b *bootstrap) *cobra.Command {
 		Use:   "reset GROUP",
 		Short: "set a group's committed offsets (the group must be empty)",
 		Args:  cobra.ExactArgs(1),
-		Long: `Set a group's committed offsets on a topic.
+		Long: `Set a group's committed offsets on a topic, or on all topics on which it has offsets.
 
 The group must exist and have no members. --to accepts:
 
@@ -55,7 +56,8 @@ A share group gets new start offsets. It delivers all records from there on agai
 		},
 	}
 	f.listing.register(c)
-	c.Flags().StringVar(&f.Topic, "topic", "", "the topic whose offsets are reset (required)")
+	c.Flags().StringVar(&f.Topic, "topic", "", "the topic whose offsets are reset")
+	c.Flags().BoolVar(&f.AllTopics, "all-topics", false, "reset all topics on which the group has offsets")
 	c.Flags().StringVar(&f.to, "to", "earliest", "earliest, latest, an offset, a time or a duration")
 	c.Flags().Int64Var(&f.shiftBy, "shift-by", 0,
 		"move each committed offset by this number of records; negative numbers go back")
@@ -71,8 +73,10 @@ func (f *resetFlags) check(c *cobra.Command) (err error) {
 		f.Shift = &f.shiftBy
 	}
 	switch {
-	case f.Topic == "":
-		return usagef("--topic is missing: the topic to reset on")
+	case f.AllTopics && (f.Topic != "" || c.Flags().Changed("partition") || f.Create):
+		return usagef("--all-topics excludes --topic, --partition and --create")
+	case f.Topic == "" && !f.AllTopics:
+		return usagef("--topic is missing: the topic to reset on, or --all-topics")
 	case f.Shift != nil && c.Flags().Changed("to"):
 		return usagef("--to and --shift-by exclude each other")
 	}
@@ -127,7 +131,7 @@ func (f *resetFlags) report(w io.Writer, done *operate.ResetResult) error {
 		did = "would reset"
 	}
 	if !f.asJSON() {
-		fmt.Fprintf(w, "%s %s on %s to %s\n", did, f.Group, f.Topic, f.target())
+		fmt.Fprintf(w, "%s %s on %s to %s\n", did, f.Group, cmp.Or(f.Topic, "all its topics"), f.target())
 	}
 	return f.print(w, done, []string{"TOPIC", "PARTITION", "BEFORE", "AFTER", "END"}, rows)
 }

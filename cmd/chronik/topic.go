@@ -6,14 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/admin"
-	"chronik/internal/config"
 	"chronik/internal/operate"
 )
 
@@ -30,16 +28,9 @@ func newTopic() *cobra.Command {
 
 // parseConfigs parses key=value pairs. A time in milliseconds may also be a duration such as 7d.
 func parseConfigs(pairs []string) (map[string]*string, error) {
-	configs := make(map[string]*string, len(pairs))
-	for _, p := range pairs {
-		k, v, ok := strings.Cut(p, "=")
-		if !ok || k == "" {
-			return nil, usagef("config %q: want key=value", p)
-		}
-		if d, err := config.ParseDuration(v); err == nil && strings.HasSuffix(k, ".ms") {
-			v = strconv.FormatInt(d.Milliseconds(), 10)
-		}
-		configs[k] = &v
+	configs, err := operate.ParseConfigs(pairs)
+	if err != nil {
+		return nil, usagef("%w", err)
 	}
 	return configs, nil
 }

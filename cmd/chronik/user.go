@@ -3,14 +3,10 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/acl"
-	"chronik/internal/hint"
 	"chronik/internal/operate"
 )
 
@@ -44,26 +40,15 @@ func newUserCreate(b *bootstrap) *cobra.Command {
 				return err
 			}
 			return b.operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				users, err := cl.Users(ctx)
-				if err != nil {
+				if err := cl.CheckNewUser(ctx, name); err != nil {
 					return err
-				}
-				if slices.ContainsFunc(users, func(u operate.User) bool { return u.User == name }) {
-					return hint.With(fmt.Errorf("there is a user %s already", name),
-						"'chronik user password "+name+"' sets a new password")
 				}
 				login, err := out.login(ctx, b, cl, name, &p)
 				if err != nil {
 					return err
 				}
-				if err := cl.SetPassword(ctx, name, p.text, p.iterations); err != nil {
+				if err := cl.CreateUser(ctx, name, p.text, p.iterations, super); err != nil {
 					return err
-				}
-				if super {
-					if err := cl.SetSuperuser(ctx, name, true); err != nil {
-						_, _ = cl.DeletePasswords(ctx, name) // a second attempt must find no user
-						return err
-					}
 				}
 				return out.print(c, "created user "+name, login)
 			})
@@ -146,16 +131,9 @@ func newUserList(b *bootstrap) *cobra.Command {
 	}).command(b)
 }
 
-// checkUserName refuses names that are never meant.
 func checkUserName(name string) error {
-	switch {
-	case strings.HasPrefix(name, acl.UserPrefix):
-		return usagef("want the name without the prefix User:, got %q", name)
-	case name == "" || strings.TrimSpace(name) != name ||
-		strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r == 0x7f }):
-		return usagef("user %q: want a name without blanks at its ends and without control characters", name)
-	case name == "ANONYMOUS":
-		return usagef("ANONYMOUS is the name of clients that do not log in")
+	if err := operate.CheckUserName(name); err != nil {
+		return usagef("%w", err)
 	}
 	return nil
 }

@@ -2,9 +2,9 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { type ApiError, ask } from "./api";
 import { Dialog } from "./dialog";
-import { Command, Failure } from "./parts";
+import { Command, Failure, Field } from "./parts";
 
-interface ActionProps<Answer> {
+export interface ActionProps<Answer> {
   /** The text of the button that opens the dialog. */
   label: string;
   title: string;
@@ -12,11 +12,18 @@ interface ActionProps<Answer> {
   /** The POST request of the action, and the same action as a command line. */
   path: string;
   command: string;
+  body?: string;
   /** Shows the answer of a dry run. Without it the action has none. */
   preview?: (answer: Answer) => ComponentChildren;
   /** The text after the action. The answer may have failures. */
   done: string | ((answer: Answer) => string);
+  /** Shows the answer of the action in place of the preview. */
+  result?: (answer: Answer) => ComponentChildren;
+  /** A name that the user must type, for an action that destroys data. */
+  confirm?: string;
   onDone?: () => void;
+  /** Is called when the dialog closes after the action. */
+  onClosed?: () => void;
   disabled?: boolean;
 }
 
@@ -28,7 +35,7 @@ export function Action<Answer>(props: ActionProps<Answer>) {
   const [asked, setAsked] = useState<ActionProps<Answer>>();
   return (
     <>
-      <button disabled={props.disabled} onClick={() => setAsked(props)}>
+      <button disabled={props.disabled} onClick={() => setAsked(asked ?? props)}>
         {props.label}
       </button>
       {asked && <Question {...asked} close={() => setAsked(undefined)} />}
@@ -42,16 +49,21 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
   const [error, setError] = useState<ApiError>();
   const [state, setState] = useState<"asks" | "runs" | "done">("asks");
   const [outcome, setOutcome] = useState("");
-  const { path, preview, done } = props;
+  const [result, setResult] = useState<ComponentChildren>();
+  const [typed, setTyped] = useState("");
+  const { path, body, preview, done, confirm } = props;
+  const ready = (!preview || plan !== undefined) && (!confirm || typed.trim() === confirm);
   useEffect(() => {
     if (!preview) return;
     const dry = `${path}${path.includes("?") ? "&" : "?"}dry_run=true`;
-    ask<Answer>(dry, "POST").then(setPlan, setError);
+    ask<Answer>(dry, "POST", undefined, body).then(setPlan, setError);
   }, []);
   const run = async () => {
     setState("runs");
     try {
-      const answer = await ask<Answer>(path, "POST");
+      const answer = await ask<Answer>(path, "POST", undefined, body);
+      setError(undefined);
+      setResult(props.result?.(answer));
       setOutcome(typeof done === "string" ? done : done(answer));
       setState("done");
       props.onDone?.();
@@ -61,26 +73,33 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
     }
   };
   return (
-    <Dialog title={props.title} onClose={props.close}>
+    <Dialog title={props.title} onClose={() => (props.close(), state === "done" && props.onClosed?.())}>
       {(close) => (
         <>
           <p>{props.text}</p>
           <Failure error={error} />
-          {preview && plan !== undefined && preview(plan)}
+          {result ?? (preview && plan !== undefined && preview(plan))}
           {preview && plan === undefined && !error && <p class="quiet">Loading the preview…</p>}
           <p class="quiet">The same as a command:</p>
           <Command line={props.command} />
+          {confirm && state !== "done" && (
+            <div class="fields">
+              <Field label="Type the name to confirm" value={typed} set={setTyped} />
+            </div>
+          )}
           {state === "done" ? (
             <footer>
               <span role="status">{outcome}</span>
-              <button onClick={close}>Close</button>
+              <button type="button" onClick={close}>
+                Close
+              </button>
             </footer>
           ) : (
             <footer>
-              <button autofocus onClick={close}>
+              <button type="button" autofocus onClick={close}>
                 Cancel
               </button>
-              <button class="primary" disabled={state === "runs" || (!!preview && plan === undefined)} onClick={run}>
+              <button class="primary" disabled={state === "runs" || !ready} onClick={run}>
                 {props.label}
               </button>
             </footer>

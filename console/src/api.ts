@@ -12,30 +12,37 @@ export class ApiError extends Error {
 
 const patience = 10_000;
 
+/** The event of the window after an answer that asks for a login. */
+export const loginNeeded = "chronik-login-needed";
+
 /** Asks the node that serves this page. The error of a refused request has the node's own text. */
-export async function ask<T>(path: string, method: "GET" | "POST" = "GET", signal?: AbortSignal): Promise<T> {
+export async function ask<T>(path: string, method: "GET" | "POST" = "GET", signal?: AbortSignal, body?: string, headers?: HeadersInit): Promise<T> {
   const signals = method === "GET" ? [AbortSignal.timeout(patience)] : [];
   if (signal) signals.push(signal);
   let response: Response;
   try {
     // With the origin, because a browser refuses a path if the address of the page has a user and a password.
-    response = await fetch(location.origin + path, { method, signal: AbortSignal.any(signals), cache: "no-store" });
+    response = await fetch(location.origin + path, { method, body, headers, signal: AbortSignal.any(signals), cache: "no-store" });
   } catch (cause) {
     if (signal?.aborted) throw cause;
     throw new ApiError(0, "The node does not answer.");
   }
+  if (response.status === 401 && path !== "/v1/login") dispatchEvent(new Event(loginNeeded));
   if (!response.ok) {
     const text = (await response.text()).trim();
-    throw new ApiError(response.status, text || `${response.status} ${response.statusText}`);
+    // The errors of the schema registry are JSON.
+    const message = response.headers.get("Content-Type")?.includes("json") ? (JSON.parse(text) as { message?: string }).message : text;
+    throw new ApiError(response.status, message || `${response.status} ${response.statusText}`);
   }
   return (await response.json()) as T;
 }
 
-/** Builds a path with a query. Undefined and empty values are left out. */
-export function withQuery(path: string, values: Record<string, string | number | boolean | undefined>): string {
+/** Builds a path with a query. Undefined and empty values are left out. A list repeats its name. */
+export function withQuery(path: string, values: Record<string, string | number | boolean | string[] | undefined>): string {
   const query = new URLSearchParams();
   for (const [name, value] of Object.entries(values)) {
-    if (value !== undefined && value !== "") query.set(name, String(value));
+    if (Array.isArray(value)) for (const one of value) query.append(name, one);
+    else if (value !== undefined && value !== "") query.set(name, String(value));
   }
   return query.size > 0 ? `${path}?${query}` : path;
 }

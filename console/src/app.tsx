@@ -3,12 +3,14 @@ import { Current, readAddress } from "./address";
 import { type ApiError, type Loaded, useLoaded } from "./api";
 import { Cluster } from "./cluster";
 import { clock, visible, zone } from "./format";
+import { AccountPage, type Login, LoginPage, type LoginState, useLogin } from "./login";
 import { GroupPage, GroupsPage } from "./pages/groups";
 import { MirrorTopicPage } from "./pages/mirror-topic";
 import { MirrorsPage } from "./pages/mirrors";
 import { OverviewPage } from "./pages/overview";
 import { SecurityPage } from "./pages/security";
 import { SnapshotsPage } from "./pages/snapshots";
+import { SubjectPage, SubjectsPage } from "./pages/subjects";
 import { TopicPage, TopicsPage } from "./pages/topics";
 import { TransactionsPage } from "./pages/transactions";
 import { TransfersPage } from "./pages/transfers";
@@ -25,6 +27,7 @@ const pages: Page[] = [
   { name: "", title: "Overview", show: (_, overview) => <OverviewPage overview={overview} /> },
   { name: "topics", title: "Topics", show: ([topic, view = ""]) => (topic ? <TopicPage key={topic} topic={topic} view={view} /> : <TopicsPage />) },
   { name: "groups", title: "Groups", show: ([group]) => (group ? <GroupPage key={group} group={group} /> : <GroupsPage />) },
+  { name: "schemas", title: "Schemas", show: ([subject]) => (subject ? <SubjectPage key={subject} subject={subject} /> : <SubjectsPage />) },
   {
     name: "mirrors",
     title: "Mirrors",
@@ -37,6 +40,13 @@ const pages: Page[] = [
 ];
 
 export function App() {
+  const [state, setState] = useLogin();
+  if (state.refusal) return <LoginPage state={state} onLogin={(login) => setState({ login })} />;
+  // With the key, no page keeps data that another user has loaded.
+  return state.login ? <Pages key={state.login.user} login={state.login} onLogin={setState} /> : null;
+}
+
+function Pages({ login, onLogin }: { login: Login; onLogin: (state: LoginState) => void }) {
   const [address, setAddress] = useState(readAddress);
   const route = address.path;
   const path = route.join("/");
@@ -55,7 +65,8 @@ export function App() {
     }
     first.current = false;
   }, [path]);
-  const page = pages.find((p) => p.name === route[0]);
+  const account: Page = { name: "login", title: "Login", show: () => <AccountPage login={login} onChange={onLogin} /> };
+  const page = [...pages, account].find((p) => p.name === route[0]);
   const title = [...route.slice(1).map(visible), page?.title ?? "Not found"].join(" · ");
   useEffect(() => {
     document.title = `${title} – Chronik`;
@@ -66,7 +77,7 @@ export function App() {
         <a class="skip" href="#main" onClick={(e) => (e.preventDefault(), main.current?.focus())}>
           Skip to the content
         </a>
-        <Bar current={page} overview={overview} />
+        <Bar current={page} overview={overview} login={login} />
         <main ref={main} tabIndex={-1}>
           <Silence overview={overview} />
           {page ? page.show(route.slice(1), overview) : <p>This page does not exist.</p>}
@@ -77,8 +88,9 @@ export function App() {
   );
 }
 
-function Bar(props: { current?: Page; overview: Loaded<Overview> }) {
+function Bar(props: { current?: Page; overview: Loaded<Overview>; login: Login }) {
   const { data, error } = props.overview;
+  const { user } = props.login;
   return (
     <header class="bar">
       <a class="brand" href="#/">
@@ -91,6 +103,11 @@ function Bar(props: { current?: Page; overview: Loaded<Overview> }) {
           </a>
         ))}
       </nav>
+      {user && (
+        <a class="user" href="#/login" aria-label={`Logged in as ${visible(user)}`}>
+          {visible(user)}
+        </a>
+      )}
       <span role="status">
         {error ? (
           <Silent error={error} />

@@ -54,7 +54,7 @@ function asJSON(text: string | undefined): string | undefined {
 }
 
 /** Indents JSON and changes no other byte, so that long numbers keep all digits. */
-function indent(json: string): string {
+export function indent(json: string): string {
   let depth = 0;
   const line = () => `\n${"  ".repeat(Math.min(depth, 40))}`;
   return json.replace(/"(?:[^"\\]|\\.)*"|[{[]\s*[}\]]|[{}[\],:]|\s+/g, (token) => {

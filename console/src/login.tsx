@@ -1,4 +1,3 @@
-import { createContext } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { type ApiError, ask, loginNeeded } from "./api";
 import { dateAndClock, visible } from "./format";
@@ -21,8 +20,6 @@ export interface LoginState {
   /** The user was logged in before the refusal. */
   ended?: boolean;
 }
-
-export const CurrentLogin = createContext<Login | undefined>(undefined);
 
 /** The login of this browser. The node is asked again after each 401, and when the user returns from another tab. */
 export function useLogin(): [LoginState, (state: LoginState) => void] {

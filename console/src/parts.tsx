@@ -23,7 +23,7 @@ export const Badge = (props: { tone: Tone; children: ComponentChildren }) => (
   <span class={`badge ${props.tone}`}>{props.children}</span>
 );
 
-export const Failure = (props: { error?: ApiError }) =>
+export const Failure = (props: { error?: Error }) =>
   props.error ? (
     <p class="failure" role="alert">
       {props.error.message}
@@ -155,18 +155,73 @@ export const PositionHelp = (props: { id: string; field: string }) => (
   </p>
 );
 
+interface ControlProps<Value> {
+  label: string;
+  value: Value;
+  set: (value: Value) => void;
+}
+
+/** A field of a form. help is the id of its explanation, and options are suggestions. */
+export function Field(props: ControlProps<string> & { number?: boolean; placeholder?: string; help?: string; options?: string[] }) {
+  const id = useId();
+  return (
+    <label>
+      {props.label}
+      <input
+        {...(props.number ? { type: "number", min: 1 } : { list: props.options && id })}
+        value={props.value}
+        placeholder={props.placeholder}
+        aria-describedby={props.help}
+        autocomplete="off"
+        autocapitalize="none"
+        spellcheck={false}
+        onInput={(e) => props.set(e.currentTarget.value)}
+      />
+      {props.options && (
+        <datalist id={id}>
+          {props.options.map((option) => (
+            <option key={option} value={option} />
+          ))}
+        </datalist>
+      )}
+    </label>
+  );
+}
+
+export const Choice = <Value extends string>(props: ControlProps<Value> & { options: readonly Value[] }) => (
+  <label>
+    {props.label}
+    <select value={props.value} onChange={(e) => props.set(e.currentTarget.value as Value)}>
+      {props.options.map((option) => (
+        <option key={option}>{option}</option>
+      ))}
+    </select>
+  </label>
+);
+
+export const Check = (props: ControlProps<boolean>) => (
+  <label class="check">
+    {props.label}
+    <input type="checkbox" checked={props.value} onChange={(e) => props.set(e.currentTarget.checked)} />
+  </label>
+);
+
 /** A command line with a button that copies it. */
-export function Command(props: { line: string }) {
+export const Command = (props: { line: string }) => <Copyable text={props.line} label="Copy" />;
+
+export function Copyable(props: { text: string; label: string }) {
   const [copied, setCopied] = useState(false);
   const copy = async () => {
-    await copyText(props.line);
+    await copyText(props.text);
     setCopied(true);
     setTimeout(() => setCopied(false), 2000);
   };
   return (
     <div class="command">
-      <code>{props.line}</code>
-      <button onClick={copy}>{copied ? "Copied" : "Copy"}</button>
+      <code>{props.text}</code>
+      <button type="button" onClick={copy}>
+        {copied ? "Copied" : props.label}
+      </button>
     </div>
   );
 }

@@ -37,6 +37,8 @@ func (r rights) Login(_ context.Context, c Credentials) (*wire.Client, error) {
 	switch {
 	case c.CertUser != "":
 		return &wire.Client{User: c.CertUser}, nil
+	case c.Session != "":
+		return &wire.Client{User: strings.TrimPrefix(c.Session, "key-of-"), Until: time.Unix(1, 0)}, nil
 	case c.Token == "token":
 		return &wire.Client{User: "tokens"}, nil
 	case c.Basic && c.Password == "right":
@@ -46,6 +48,16 @@ func (r rights) Login(_ context.Context, c Credentials) (*wire.Client, error) {
 	}
 	return nil, ErrNoLogin
 }
+
+func (r rights) OpenSession(ctx context.Context, c Credentials) (string, *wire.Client, error) {
+	client, err := r.Login(ctx, c)
+	if err != nil {
+		return "", nil, err
+	}
+	return "key-of-" + client.User, client, nil
+}
+
+func (r rights) CloseSession(string) {}
 
 func (r rights) May(c *wire.Client, op acl.Operation, typ acl.Resource, name string) bool {
 	right := map[acl.Operation]string{acl.Describe: "describe", acl.Alter: "alter", acl.Read: "read:" + name}[op]

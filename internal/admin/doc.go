@@ -16,6 +16,9 @@
 //	GET /v1/overview  the same in a small answer, with nodes, returning replicas, lag of consumer groups and the backup
 //	GET /v1/history[?since=UNIX]  throughput, latency and disk use of each node in the last hour
 //	GET /v1/topics    the topics with their sizes
+//	POST /v1/topics?topic=T[&partitions=N][&replication_factor=N][&config=NAME=VALUE][&dry_run=true]  create a topic
+//	POST /v1/topics/T/partitions?partitions=N[&dry_run=true]  increase the number of partitions to N
+//	POST /v1/topics/T/delete[?dry_run=true]  delete a topic and its records
 //	GET /v1/topics/T  the partitions and settings of a topic
 //	GET /v1/topics/T/records[?partition=P][&from=POSITION][&key=K][&limit=N][&max_bytes=N][&next=N]  records of all leaders
 //	POST /v1/topics/T/settings?config=NAME=VALUE&delete_config=NAME[&dry_run=true]  change settings, or return them to the default
@@ -23,9 +26,16 @@
 //	GET /v1/groups/describe?group=G  the members and the lag of a group
 //	POST /v1/groups/reset?group=G&topic=T&to=POSITION[&partitions=0,3][&dry_run=true]  set the committed offsets, or
 //	    the start offsets of a share group
+//	POST /v1/groups/reset-all?group=G&to=POSITION[&dry_run=true]  the same on all topics on which the group has offsets
+//	GET /v1/groups/history[?group=G]  the lag of a group in the last hour, or that of all groups in the last five minutes
 //	GET /v1/groups/settings?group=G  the settings of a group
 //	POST /v1/groups/settings?group=G&config=NAME=VALUE&delete_config=NAME[&dry_run=true]  change them
 //	GET /v1/transactions[?all=true], /v1/users, /v1/acls, /v1/quotas  the same as the list commands
+//	POST /v1/users?user=U[&superuser=true][&dry_run=true]  create a user; the answer has its generated password
+//	POST /v1/acls?user=U&right=Read:Topic:orders[&prefix=true][&deny=true][&host=IP][&dry_run=true]  an ACL for each right
+//	POST /v1/acls/remove  with the same parameters, remove ACLs as 'chronik acl remove' does
+//	GET /v1/login  who is logged in
+//	POST /v1/login, /v1/logout  exchange a password or token for the cookie of a session at this node; end the session
 //	POST /v1/transactions/abort?transactional_id=ID[&since=TIME]  abort the open transaction, or only the one that began at that time
 //	GET /v1/pending-groups?producer_id=N  the consumer groups with offsets in the producer's open transaction
 //	GET /v1/digest?topic=T&partition=P[&from=&to=]  hash of this node's stored batches

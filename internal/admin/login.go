@@ -20,7 +20,7 @@ type Login struct {
 	Until   time.Time `json:"until,omitzero"`
 }
 
-// loginRoutes check their credentials themselves.
+// loginRoutes are the routes of sessions. Those for anybody check the credentials themselves.
 func (s *Server) loginRoutes() []route {
 	return []route{
 		{"GET /v1/login", loggedIn, s.showLogin},

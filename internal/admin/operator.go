@@ -79,7 +79,7 @@ func operateStatus(err error) int {
 // operatorRoutes are the routes that need no right on the admin address: the ACLs decide about their Kafka requests.
 func (s *Server) operatorRoutes() []route {
 	type cluster = operate.Cluster
-	return slices.Concat(s.loginRoutes(), s.subjectRoutes(), []route{
+	return slices.Concat(s.loginRoutes(), []route{
 		{"POST /v1/topics", anyUser, s.operate(createTopic)},
 		{"POST /v1/topics/{topic}/partitions", anyUser, s.operate(addPartitions)},
 		{"POST /v1/topics/{topic}/delete", anyUser, s.operate(deleteTopic)},

@@ -115,6 +115,9 @@ type Source interface {
 	Mirrors() (Mirrors, error)
 	// Audit records a request with which a client has changed something.
 	Audit(c *wire.Client, request string)
+	// LagHistory asks all nodes for the lag of a group in the last hour; with nil, for that of all groups in the last
+	// five minutes.
+	LagHistory(ctx context.Context, group *string) LagHistory
 }
 
 // Server serves a Source over HTTP.

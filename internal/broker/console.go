@@ -18,5 +18,3 @@ func (v view) OpenSession(ctx context.Context, c admin.Credentials) (string, *wi
 }
 
 func (v view) CloseSession(key string) { v.b.session().clients.CloseSession(key) }
-
-func (v view) RegistryListen() string { return v.b.opt.Config.Registry.Listen }

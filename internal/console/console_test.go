@@ -60,3 +60,23 @@ func TestCompressed(t *testing.T) {
 			resp.Header.Get("Content-Encoding"))
 	}
 }
+
+// TestSize adds up what a browser receives of all files.
+func TestSize(t *testing.T) {
+	t.Parallel()
+	const limit = 600_000
+	sum := 0
+	for name := range tags {
+		if name == "/index.html" { // a browser gets it as "/"
+			continue
+		}
+		resp, body := get(t, Path+name[1:], http.Header{"Accept-Encoding": {"gzip"}})
+		if resp.StatusCode != http.StatusOK {
+			t.Errorf("%s: %s", name, resp.Status)
+		}
+		sum += len(body)
+	}
+	if sum > limit {
+		t.Errorf("the bundle has %d compressed bytes, want at most %d", sum, limit)
+	}
+}

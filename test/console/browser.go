@@ -28,8 +28,6 @@ type browser struct {
 	// problems are the errors in the browser's log, and requests to other hosts than this machine.
 	problems []string
 	ended    bool
-	// user and password answer the browser's question for a login.
-	user, password string
 }
 
 // message is a request, an answer or an event.
@@ -129,7 +127,6 @@ func (b *browser) problem(text string) {
 func (b *browser) event(m message) {
 	var p struct {
 		Type      string `json:"type"`
-		RequestID string `json:"requestId"`
 		Entry     struct {
 			Level, Text, URL string
 		} `json:"entry"`
@@ -153,21 +150,18 @@ func (b *browser) event(m message) {
 		if u, err := url.Parse(p.Request.URL); err != nil || u.Hostname() != "127.0.0.1" {
 			b.problem("request to " + p.Request.URL)
 		}
-	case "Fetch.requestPaused":
-		b.send(m.Session, "Fetch.continueRequest", map[string]any{"requestId": p.RequestID}, nil)
-	case "Fetch.authRequired":
-		login := map[string]string{"response": "ProvideCredentials", "username": b.user, "password": b.password}
-		b.send(m.Session, "Fetch.continueWithAuth",
-			map[string]any{"requestId": p.RequestID, "authChallengeResponse": login}, nil)
 	}
 }
 
-// logIn makes the page give this answer when the browser asks for a login, and accept each certificate.
-func (p *page) logIn(user, password string) {
+// logIn opens the console at an address, whatever its certificate is, and fills in the login page.
+func (p *page) logIn(address, user, password string) {
 	p.tb.Helper()
-	p.user, p.password = user, password
 	p.do("Security.setIgnoreCertificateErrors", map[string]any{"ignore": true})
-	p.do("Fetch.enable", map[string]any{"handleAuthRequests": true})
+	p.visit(address)
+	p.waitFor("Log in to Chronik")
+	p.fill("User", user)
+	p.fill("Password", password)
+	p.click("Log in")
 }
 
 // takeProblems returns the problems since the last call.
@@ -407,7 +401,7 @@ func (p *page) nameless() []string {
 	controls, bad := 0, []string{}
 	for _, n := range tree.Nodes {
 		switch role := fmt.Sprint(n.Role.Value); role {
-		case "button", "link", "textbox", "searchbox", "combobox", "spinbutton", "table", "image", "dialog":
+		case "button", "link", "textbox", "searchbox", "combobox", "spinbutton", "checkbox", "table", "image", "dialog":
 			controls++
 			if name, _ := n.Name.Value.(string); name == "" && !n.Ignored {
 				bad = append(bad, role)

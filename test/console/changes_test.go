@@ -199,8 +199,7 @@ func TestLongRights(t *testing.T) {
 		t.Fatal(err, out)
 	}
 	p := b.open("about:blank")
-	p.logIn("guest", password)
-	p.visit("https://" + c.Node(1).Admin + "/")
+	p.logIn("https://"+c.Node(1).Admin+"/", "guest", password)
 	p.waitFor("Health not visible", "may not see the health of the cluster", "1 topic", "orders")
 	p.picture("guest")
 	alerts := p.value("[...document.querySelectorAll('.failure, .bad')].map(e => e.textContent).join()")

@@ -231,8 +231,7 @@ func TestLongKeyboard(t *testing.T) {
 	noProblems(t, b)
 }
 
-// TestLongLogin opens the console of a cluster that wants logins. The browser asks for one, and the page shows the
-// rights.
+// TestLongLogin opens the console of a cluster that wants logins. After the login, the page shows the rights.
 func TestLongLogin(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
@@ -243,8 +242,7 @@ func TestLongLogin(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := b.open("about:blank")
-	p.logIn(admin.User, admin.Password)
-	p.visit("https://" + c.Node(1).Admin + "/")
+	p.logIn("https://"+c.Node(1).Admin+"/", admin.User, admin.Password)
 	p.waitFor("The cluster is healthy", "Throughput")
 	for _, flags := range [][]string{
 		{"--produce", "shop-", "--prefix"}, {"--produce", "shop", "--deny"}, {"--produce", "*"},

@@ -3,7 +3,8 @@ import { Action } from "../action";
 import { useLoaded, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { count, counted, position, visible } from "../format";
-import { Badge, type Column, Failure, Pending, PositionHelp, Section, Table, type Tone } from "../parts";
+import { LagChart, Trend, growth, useLagHistory, valuesOf } from "../lag";
+import { Badge, Check, type Column, Failure, Pending, PositionHelp, Section, Table, type Tone } from "../parts";
 import type { Assignment, Group, GroupMember, GroupPartition, GroupSummary, Reset } from "../types";
 import { GroupSettings } from "./settings";
 import { topicLink } from "./topics";
@@ -22,10 +23,11 @@ const tones: Record<Group["state"], Tone> = {
 
 const State = (props: { state: Group["state"] }) => <Badge tone={tones[props.state] ?? "warning"}>{props.state}</Badge>;
 
-const groupColumns: Column<GroupSummary>[] = [
+const groupColumns = (past: (group: string) => (number | null)[]): Column<GroupSummary>[] => [
   { title: "Group", cell: (g) => <a href={groupLink(g.group)}>{visible(g.group) || "(empty name)"}</a>, order: (g) => g.group, width: "name" },
   { title: "State", cell: (g) => <State state={g.state} />, order: (g) => g.state },
   { title: "Lag", cell: (g) => (g.lag === undefined ? "unknown" : count(g.lag)), order: (g) => g.lag ?? -1, number: true },
+  { title: "Last 5 minutes", cell: (g) => <Trend values={past(g.group)} />, order: (g) => -growth(past(g.group)) },
   { title: "Kind", cell: (g) => g.kind, order: (g) => g.kind },
   { title: "Type", cell: (g) => visible(g.protocol_type) || "–", order: (g) => g.protocol_type, width: "name" },
   { title: "Coordinator", cell: (g) => `node ${g.coordinator}`, order: (g) => g.coordinator },
@@ -33,6 +35,7 @@ const groupColumns: Column<GroupSummary>[] = [
 
 export function GroupsPage() {
   const { data, error } = useLoaded<{ groups: GroupSummary[]; error?: string }>("/v1/groups?lag=true", 15);
+  const history = useLagHistory().data;
   if (!data) return <Pending error={error} />;
   return (
     <>
@@ -40,7 +43,7 @@ export function GroupsPage() {
       <Failure error={error} />
       {data.error && <p class="failure">{visible(data.error)}</p>}
       <Section title={counted(data.groups.length, "group")}>
-        <Table label="Consumer groups" columns={groupColumns} rows={data.groups} rowKey={(g) => g.group} search={(g) => g.group} empty="There are no consumer groups. A consumer creates its group when it connects." />
+        <Table label="Consumer groups" columns={groupColumns((group) => valuesOf(history, group))} rows={data.groups} rowKey={(g) => g.group} search={(g) => g.group} empty="There are no consumer groups. A consumer creates its group when it connects." />
       </Section>
     </>
   );
@@ -126,6 +129,7 @@ export function GroupPage(props: { group: string }) {
             {kindTexts[data.kind]} {data.protocol && `Assignor: ${visible(data.protocol)}.`}{" "}
             {data.epochs && `Group epoch: ${data.epochs.group}. Target epoch: ${data.epochs.target}.`}
           </p>
+          <LagChart group={data.group} />
           <Section title="Partitions">
             <Table label="Partitions" columns={partitionColumns(data.kind === "share")} rows={data.partitions} rowKey={(p) => `${p.topic}/${p.partition}`} search={(p) => p.topic} empty={`The group has no ${data.kind === "share" ? "start" : "committed"} offsets.`} />
           </Section>
@@ -144,6 +148,7 @@ function ResetForm(props: { group: Group; onDone: () => void }) {
   const { group, kind, partitions, members } = props.group;
   const topics = [...new Set(partitions.map((p) => p.topic))];
   const [chosen, setTopic] = useState("");
+  const [all, setAll] = useState(false);
   const [typed, setTo] = useState("earliest");
   const to = position(typed);
   const command = useCommand();
@@ -152,9 +157,10 @@ function ResetForm(props: { group: Group; onDone: () => void }) {
     <Section title="Reset the offsets">
       {members.length > 0 && <p>The group has members. Stop its consumers first.</p>}
       <form class="fields" onSubmit={(e) => e.preventDefault()}>
+        <Check label="All topics" value={all} set={setAll} />
         <label>
           Topic
-          <input list="topics" value={topic} onInput={(e) => setTopic(e.currentTarget.value)} />
+          <input list="topics" disabled={all} value={all ? "" : topic} onInput={(e) => setTopic(e.currentTarget.value)} />
           <datalist id="topics">
             {topics.map((name) => (
               <option key={name} value={name} />
@@ -172,11 +178,11 @@ function ResetForm(props: { group: Group; onDone: () => void }) {
         </label>
         <Action<Reset>
           label="Reset"
-          disabled={members.length > 0 || !topic || !to}
-          title={`Reset ${visible(group)} on ${visible(topic)}?`}
+          disabled={members.length > 0 || (!all && !topic) || !to}
+          title={`Reset ${visible(group)} on ${all ? "all its topics" : visible(topic)}?`}
           text={kind === "share" ? "The group will deliver all records from the new offsets on, also those that it has finished." : "The consumers of the group will continue at the new offsets."}
-          path={withQuery("/v1/groups/reset", { group, topic, to })}
-          command={command(["group", "reset"], [group], ["--topic", topic, "--to", to])}
+          path={all ? withQuery("/v1/groups/reset-all", { group, to }) : withQuery("/v1/groups/reset", { group, topic, to })}
+          command={command(["group", "reset"], [group], [...(all ? ["--all-topics"] : ["--topic", topic]), "--to", to])}
           preview={(plan) => <Preview plan={plan} />}
           done="The offsets are reset."
           onDone={props.onDone}
@@ -188,6 +194,7 @@ function ResetForm(props: { group: Group; onDone: () => void }) {
 }
 
 const resetColumns: Column<Reset["partitions"][number]>[] = [
+  { title: "Topic", cell: (p) => visible(p.topic), width: "name" },
   { title: "Partition", cell: (p) => p.partition },
   { title: "Now", cell: (p) => offset(p.before), number: true },
   { title: "New", cell: (p) => <strong>{offset(p.after)}</strong>, number: true },
@@ -195,5 +202,5 @@ const resetColumns: Column<Reset["partitions"][number]>[] = [
 ];
 
 const Preview = ({ plan }: { plan: Reset }) => (
-  <Table label="New offsets" columns={resetColumns} rows={plan.partitions} rowKey={(p) => p.partition} empty="Nothing changes." />
+  <Table label="New offsets" columns={resetColumns} rows={plan.partitions} rowKey={(p) => `${p.topic}/${p.partition}`} empty="Nothing changes." />
 );

@@ -1,28 +1,14 @@
 import { Fragment } from "preact";
-import { Action } from "../action";
-import { useLoaded } from "../api";
+import { useState } from "preact/hooks";
+import { Action, type ActionProps, Question } from "../action";
+import { type Loaded, useLoaded } from "../api";
 import { useCommand } from "../cluster";
 import { count, dateAndClock, visible } from "../format";
 import { Badge, type Column, Pending, Section, Table } from "../parts";
 import type { Acls, Quotas, Security, Users } from "../types";
+import { type Acl, CreateAcls, CreateUser, aclColumns, removal } from "./access";
 
-type Acl = Acls["acls"][number];
 type Quota = Quotas["quotas"][number];
-
-const aclColumns: Column<Acl>[] = [
-  { title: "User", cell: (a) => visible(a.principal), order: (a) => a.principal, width: "name" },
-  { title: "Access", cell: (a) => <Badge tone={a.permission === "Allow" ? "good" : "bad"}>{a.permission}</Badge>, order: (a) => a.permission },
-  { title: "Operation", cell: (a) => a.operation, order: (a) => a.operation },
-  { title: "Resource", cell: (a) => `${a.resource} ${visible(a.name)}`, order: (a) => a.resource + a.name, width: "name" },
-  { title: "Names", cell: names },
-  { title: "From", cell: (a) => (a.host === "*" ? "anywhere" : visible(a.host)), width: "name" },
-];
-
-/** The names for which an ACL holds. */
-function names(a: Acl): string {
-  if (a.pattern === "Prefixed") return "all with this beginning";
-  return a.name === "*" ? "all" : "this one";
-}
 
 const quotaColumns: Column<Quota>[] = [
   { title: "User", cell: (q) => named(q.user), order: (q) => q.user ?? "", width: "name" },
@@ -41,7 +27,7 @@ const named = (name?: string) => (!name ? "–" : name === "*" ? "each without i
 
 interface ListProps<Answer, Row> {
   title: string;
-  path: string;
+  loaded: Loaded<Answer>;
   rows: (answer: Answer) => Row[];
   columns: Column<Row>[];
   search: (row: Row) => string;
@@ -50,7 +36,7 @@ interface ListProps<Answer, Row> {
 
 /** A list that is loaded on its own: the user may have the right to see only some of the lists. */
 function List<Answer, Row>(props: ListProps<Answer, Row>) {
-  const { data, error } = useLoaded<Answer>(props.path, 0);
+  const { data, error } = props.loaded;
   return (
     <Section title={props.title}>
       {error || !data ? (
@@ -64,6 +50,7 @@ function List<Answer, Row>(props: ListProps<Answer, Row>) {
 
 export function SecurityPage() {
   const { data, error } = useLoaded<Security>("/v1/security", 0);
+  const quotas = useLoaded<Quotas>("/v1/quotas", 0);
   if (!data) return <Pending error={error} />;
   const noLogins = data.acl_mode === "off" && data.admin_security !== "users";
   return (
@@ -77,7 +64,7 @@ export function SecurityPage() {
       ) : (
         <UsersAndAcls />
       )}
-      <List title="Quotas" path="/v1/quotas" rows={(a: Quotas) => a.quotas} columns={quotaColumns} search={(q) => JSON.stringify(q)} empty="There are no quotas." />
+      <List title="Quotas" loaded={quotas} rows={(a: Quotas) => a.quotas} columns={quotaColumns} search={(q) => JSON.stringify(q)} empty="There are no quotas." />
     </>
   );
 }
@@ -111,6 +98,10 @@ const Protection = ({ security: s }: { security: Security }) => (
 
 function UsersAndAcls() {
   const command = useCommand();
+  const users = useLoaded<Users>("/v1/users", 15);
+  const acls = useLoaded<Acls>("/v1/acls", 15);
+  const [asked, setAsked] = useState<ActionProps<Acls>>();
+  const remove: Column<Acl> = { title: "Action", cell: (a) => <button onClick={() => setAsked(removal(a, command))}>Remove</button> };
   const userColumns: Column<Users["users"][number]>[] = [
     { title: "User", cell: (u) => visible(u.user), order: (u) => u.user, width: "name" },
     { title: "Role", cell: (u) => (u.superuser ? <Badge tone="warning">superuser</Badge> : "rights by ACLs"), order: (u) => (u.superuser ? 0 : 1) },
@@ -131,8 +122,11 @@ function UsersAndAcls() {
   ];
   return (
     <>
-      <List title="Users" path="/v1/users" rows={(a: Users) => a.users} columns={userColumns} search={(u) => u.user} empty="There are no users." />
-      <List title="ACLs" path="/v1/acls" rows={(a: Acls) => a.acls} columns={aclColumns} search={(a) => `${a.principal} ${a.resource} ${a.name}`} empty="There are no ACLs." />
+      <List title="Users" loaded={users} rows={(a: Users) => a.users} columns={userColumns} search={(u) => u.user} empty="There are no users." />
+      <CreateUser onDone={users.reload} />
+      <List title="ACLs" loaded={acls} rows={(a: Acls) => a.acls} columns={[...aclColumns, remove]} search={(a) => `${a.principal} ${a.resource} ${a.name}`} empty="There are no ACLs." />
+      <CreateAcls users={users.data?.users.map((u) => u.user) ?? []} onDone={acls.reload} />
+      {asked && <Question {...asked} onDone={acls.reload} close={() => setAsked(undefined)} />}
     </>
   );
 }

@@ -1,18 +1,14 @@
 import { Fragment } from "preact";
 import { useMemo } from "preact/hooks";
 import { search, useQuery } from "../address";
-import { useLoaded, withQuery } from "../api";
+import { useLoaded } from "../api";
+import { indent } from "../bytes";
 import { type DiffLine, diff, fold } from "../diff";
 import { command, counted, visible, visibleLines } from "../format";
 import { Choice, type Column, Command, Failure, Pending, Section, Table } from "../parts";
 import { topicLink } from "./topics";
 
-interface Subject {
-  subject: string;
-  level: string;
-  versions: number[];
-  registry_listen: string;
-}
+const registry = "/v1/registry";
 
 /** A version in the form of the registry. */
 interface Version {
@@ -45,14 +41,14 @@ const columns: Column<string>[] = [
 ];
 
 export function SubjectsPage() {
-  const { data, error } = useLoaded<{ subjects: string[] }>("/v1/subjects", 15);
+  const { data, error } = useLoaded<string[]>(`${registry}/subjects`, 15);
   if (!data) return <Pending error={error} />;
   return (
     <>
       <h1>Schemas</h1>
       <Failure error={error} />
-      <Section title={counted(data.subjects.length, "subject")}>
-        <Table label="Subjects" columns={columns} rows={data.subjects} rowKey={(s) => s} search={(s) => s} empty="There are no subjects that you may see. Serializers and 'chronik schema register' create them." />
+      <Section title={counted(data.length, "subject")}>
+        <Table label="Subjects" columns={columns} rows={data} rowKey={(s) => s} search={(s) => s} empty="There are no subjects that you may see. Serializers and 'chronik schema register' create them." />
       </Section>
     </>
   );
@@ -61,8 +57,9 @@ export function SubjectsPage() {
 const none = "nothing";
 
 export function SubjectPage({ subject }: { subject: string }) {
-  const { data, error } = useLoaded<Subject>(withQuery("/v1/subjects/describe", { subject }), 15);
-  const versions = data?.versions.map(String).reverse() ?? [];
+  const { data, error } = useLoaded<number[]>(`${registry}/subjects/${encodeURIComponent(subject)}/versions`, 15);
+  const config = useLoaded<{ compatibilityLevel: string }>(`${registry}/config/${encodeURIComponent(subject)}?defaultToGlobal=true`, 15).data;
+  const versions = data?.map(String).reverse() ?? [];
   const version = useQuery("version") || versions[0] || "";
   const base = useQuery("base") || versions.find((v) => Number(v) < Number(version)) || none;
   return (
@@ -75,35 +72,32 @@ export function SubjectPage({ subject }: { subject: string }) {
       {data && (
         <>
           <p class="facts">
-            {counted(versions.length, "version")}, compatibility: {visible(data.level)}
+            {counted(versions.length, "version")}
+            {config && `, compatibility: ${visible(config.compatibilityLevel)}`}
           </p>
           <div class="fields">
             <Choice label="Version" value={version} options={versions} set={(version) => search({ version, base: "" })} />
             <Choice label="Compare with" value={base} options={[none, ...versions.filter((v) => v !== version)]} set={(base) => search({ version, base })} />
           </div>
-          <Versions subject={data} version={version} base={base === none ? undefined : base} />
+          <Versions subject={subject} version={version} base={base === none ? undefined : base} />
         </>
       )}
     </>
   );
 }
 
-const useVersion = (subject: string, version: string) => useLoaded<Version>(withQuery("/v1/subjects/version", { subject, version }), 0);
+const useVersion = (subject: string, version: string) =>
+  useLoaded<Version>(`${registry}/subjects/${encodeURIComponent(subject)}/versions/${encodeURIComponent(version)}`, 0);
 
-/** The command that prints a version. It needs an address of the registry, so there is none without registry.listen. */
-function showCommand(s: Subject, version: string): string | undefined {
-  const [, host = "", port] = /^(.*):(\d+)$/.exec(s.registry_listen) ?? [];
-  if (!port) return undefined;
-  const url = `${location.protocol}//${["", "0.0.0.0", "[::]"].includes(host) ? location.hostname : host}:${port}`;
-  return command(["schema", "show"], [s.subject], ["--version", version, "--text", ...(url === "http://127.0.0.1:8081" ? [] : ["--registry", url])]);
-}
+/** The command that prints a version. It asks the admin address, because a node may have no registry.listen. */
+const showCommand = (subject: string, version: string) =>
+  command(["schema", "show"], [subject], ["--version", version, "--text", "--registry", location.origin + registry]);
 
-function Versions(props: { subject: Subject; version: string; base?: string }) {
+function Versions(props: { subject: string; version: string; base?: string }) {
   const { subject, version, base } = props;
-  const { data, error } = useVersion(subject.subject, version);
+  const { data, error } = useVersion(subject, version);
   const text = useMemo(() => data && visibleLines(layout(data)), [data]);
   if (!data) return <Pending error={error} />;
-  const line = showCommand(subject, version);
   return (
     <>
       {base && <Differences subject={subject} base={base} after={data} />}
@@ -127,7 +121,7 @@ function Versions(props: { subject: Subject; version: string; base?: string }) {
         <pre tabIndex={0} role="region" aria-label="Schema">
           {text}
         </pre>
-        {line && <Command line={line} />}
+        <Command line={showCommand(subject, version)} />
       </Section>
     </>
   );
@@ -146,13 +140,12 @@ function linesOf(v: Version): string[] {
 /** More lines would slow the page. */
 const maxShownLines = 5000;
 
-function Differences(props: { subject: Subject; base: string; after: Version }) {
+function Differences(props: { subject: string; base: string; after: Version }) {
   const { subject, base, after } = props;
-  const { data, error } = useVersion(subject.subject, base);
+  const { data, error } = useVersion(subject, base);
   const lines = useMemo(() => (data ? diff(linesOf(data), linesOf(after)) : []), [data, after]);
   const shown = useMemo(() => fold(lines, 4), [lines]);
   const number = (kind: DiffLine["kind"]) => counted(lines.filter((line) => line.kind === kind).length, "line");
-  const commands = [showCommand(subject, base), showCommand(subject, String(after.version))];
   return (
     <Section title={`From version ${base} to version ${after.version}`}>
       {!data && <Pending error={error} />}
@@ -167,7 +160,7 @@ function Differences(props: { subject: Subject; base: string; after: Version }) 
             ))}
           </pre>
           {shown.length > maxShownLines && <p>The page leaves out {counted(shown.length - maxShownLines, "more line")}.</p>}
-          {commands[0] && <Command line={`diff -u <(${commands[0]}) <(${commands[1]})`} />}
+          <Command line={`diff -u <(${showCommand(subject, base)}) <(${showCommand(subject, String(after.version))})`} />
         </>
       )}
     </Section>

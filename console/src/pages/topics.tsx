@@ -7,6 +7,7 @@ import { MirrorNote } from "./mirror-parts";
 import { RecordsView } from "./records";
 import { SettingsView } from "./settings";
 import { TakeSnapshots } from "./snapshots";
+import { AddPartitions, CreateTopic, DeleteTopic } from "./topic-actions";
 
 export const topicLink = (topic: string) => `#/topics/${encodeURIComponent(topic)}`;
 
@@ -32,7 +33,7 @@ const topicColumns: Column<TopicSummary>[] = [
 ];
 
 export function TopicsPage() {
-  const { data, error } = useLoaded<{ topics: TopicSummary[] }>("/v1/topics", 15);
+  const { data, error, reload } = useLoaded<{ topics: TopicSummary[] }>("/v1/topics", 15);
   const command = useCommand();
   if (!data) return <Pending error={error} />;
   return (
@@ -43,6 +44,7 @@ export function TopicsPage() {
         <Table label="Topics" columns={topicColumns} rows={data.topics} rowKey={(t) => t.topic} search={(t) => t.topic} empty="There are no topics yet. This command creates one:" />
         {data.topics.length === 0 && <Command line={command(["topic", "create"], ["my-topic"])} />}
       </Section>
+      <CreateTopic onDone={reload} />
     </>
   );
 }
@@ -90,7 +92,9 @@ export function TopicPage(props: { topic: string; view: string }) {
       {data ? <Failure error={error} /> : <Pending error={error} />}
       {data && props.view === "" && <RecordsView topic={data} />}
       {data && props.view === "partitions" && <Partitions topic={data} />}
+      {data && props.view === "partitions" && !data.internal && <AddPartitions topic={data} onDone={reload} />}
       {data && props.view === "settings" && <SettingsView topic={data} onDone={reload} />}
+      {data && props.view === "settings" && !data.internal && <DeleteTopic topic={data.topic} />}
     </>
   );
 }

@@ -41,8 +41,8 @@ type Options struct {
 
 // Clients has the connections of clients, and ends those of clients that have lost their access.
 type Clients struct {
-	opt     Options
-	closing sync.WaitGroup
+	opt      Options
+	closing  sync.WaitGroup
 	sessions sessions
 }
 

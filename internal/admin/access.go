@@ -53,7 +53,7 @@ type need int
 
 const (
 	anybody   need = iota // also without TLS
-	loggedIn // any login, if this address has logins
+	loggedIn              // any login, if this address has logins
 	anyUser               // the route sends Kafka requests with the rights of the user
 	describe              // Describe Cluster
 	readTopic             // Describe Cluster, and Read on the topic that the parameter topic names

@@ -19,7 +19,7 @@ type Reset struct {
 	Group, Topic string
 	// AllTopics replaces Topic by all topics on which the group has offsets.
 	AllTopics bool
-	To           Position
+	To        Position
 	// Shift moves each committed offset by this number of records instead.
 	Shift      *int64
 	Partitions []int32 // empty: all

@@ -126,8 +126,8 @@ func (b *browser) problem(text string) {
 
 func (b *browser) event(m message) {
 	var p struct {
-		Type      string `json:"type"`
-		Entry     struct {
+		Type  string `json:"type"`
+		Entry struct {
 			Level, Text, URL string
 		} `json:"entry"`
 		Request struct {

@@ -172,6 +172,9 @@ bench-secure: ## the cost of ACLs and of TLS for clients
 bench-schemas: ## the schema registry: reads, registrations, a change of its leader, memory
 	CHRONIK_TEST_BENCH=1 go test -count=1 -v ./test/bench/schemas
 
+bench-search: ## the console's search for records: its speed, and the latency of a producer beside it
+	CHRONIK_TEST_BENCH=1 go test -count=1 -v ./test/bench/search
+
 bench-snapshot: ## what snapshots cost, and which threshold to choose
 	go build -o bin/chronik ./cmd/chronik
 	bin/chronik bench snapshot
@@ -199,4 +202,4 @@ release: ## static builds for linux on amd64 and arm64 with checksums, into dist
 
 .PHONY: build test lint fmt race long docs full kill chaos chaos-short chaos-rounds txn shares balance limits transfer \
 	demo-input start-time crash sim sim-ci sim-new compat compat-long compat-schemas compare-schemas txn-peers mirror mirror-short s3 console fuzz fuzz-logins fuzz-long fuzz-corpus \
-	mutation bench bench-guard bench-peers bench-txn bench-secure bench-schemas bench-snapshot scale size help nightly release
+	mutation bench bench-guard bench-peers bench-txn bench-secure bench-schemas bench-search bench-snapshot scale size help nightly release

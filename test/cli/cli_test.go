@@ -90,6 +90,7 @@ func TestLongCommands(t *testing.T) {
 		{"RoundTrip", roundTrip},
 		{"LongLines", longLines},
 		{"Keys", keys},
+		{"Selection", selection},
 		{"Copies", copies},
 		{"Fields", fields},
 		{"Ends", ends},

@@ -57,10 +57,15 @@ func (p *page) write(label, value string) {
 	}`, label, value))
 }
 
-// press moves the focus to the last button with this text, and presses Enter.
-func (p *page) press(text string) {
+// enter moves the focus to the button with this text, in the uppermost dialog if there is one, and presses Enter.
+func (p *page) enter(text string) {
 	p.tb.Helper()
-	p.run(fmt.Sprintf("[...document.querySelectorAll('button')].findLast(e => e.textContent === %q).focus()", text))
+	p.await(fmt.Sprintf(`(() => {
+		const top = [document, ...document.querySelectorAll('dialog')].at(-1);
+		const button = [...top.querySelectorAll('button')].find(e => e.textContent === %q);
+		button?.focus();
+		return document.activeElement === button;
+	})()`, text))
 	p.key("Enter")
 }
 
@@ -136,30 +141,30 @@ func findAndSendAgain(c *harness.Cluster, p *page) {
 	p.goTo("topics/orders")
 	p.waitFor("50 shown", `{"id":199,`)
 	p.fill("Field", "customer.name=Ada")
-	p.press("Show")
+	p.enter("Show")
 	p.waitFor("1 shown, up to the end", decoded, "Read 200 records", "--field customer.name=Ada")
 	p.inAllLooks("search")
 	if out := p.paste(c); out != decoded+"\n" {
 		t.Errorf("the command of the search prints %q", out)
 	}
-	p.press("70")
+	p.enter("70")
 	p.waitFor(`"name": "Ada"`, "schema 1", "Change and send")
 	p.inAllLooks("decoded")
-	p.press("Send again")
+	p.enter("Send again")
 	p.waitFor("--timestamp now", "Cancel")
-	p.press("Send again")
+	p.enter("Send again")
 	p.waitFor("Sent to partition 0, offset 200.", "2 shown, up to the end")
 	p.inAllLooks("sent-again")
 	p.paste(c)
-	p.press("Close")
+	p.enter("Close")
 	p.await("document.querySelectorAll('dialog').length === 1")
 
-	p.press("Change and send")
+	p.enter("Change and send")
 	p.waitFor("Send a record to orders", "Name of header 2")
 	p.inAllLooks("send")
-	p.press("Send")
+	p.enter("Send")
 	p.waitFor("Sent to partition 0, offset 202.", "4 shown, up to the end")
-	p.press("Close")
+	p.enter("Close")
 	if got, want := stored(c, "orders", 203)[200:], contentOf(orders[70]); !slices.Equal(got, []string{want, want, want}) {
 		t.Errorf("the copies are %q, want three times %s", got, want)
 	}
@@ -172,13 +177,13 @@ func sendAndWatch(c *harness.Cluster, p *page) {
 	produce(c, old)
 	p.goTo("topics/notes")
 	p.waitFor("an old record")
-	p.press("Watch new records")
+	p.enter("Watch new records")
 	p.waitFor("Watching: 0 new records")
-	p.press("Send a record")
+	p.enter("Send a record")
 	p.waitFor("Add a header")
 	p.write("Key", "it's")
 	p.write("Value", markup+"\n%s\\n")
-	p.press("Add a header")
+	p.enter("Add a header")
 	p.waitFor("Name of header 1")
 	p.write("Name of header 1", "h")
 	p.write("Value of header 1 as", "hex")
@@ -186,14 +191,14 @@ func sendAndWatch(c *harness.Cluster, p *page) {
 	p.waitFor("The value of header 1 is not hex")
 	p.write("Value of header 1", "00 FF")
 	p.waitFor("AP8=")
-	p.press("Send")
+	p.enter("Send")
 	p.waitFor("Sent to partition 0, offset 1.")
 	p.paste(c)
 	p.write("Value as", "none")
 	p.waitFor("is a tombstone")
-	p.press("Send")
+	p.enter("Send")
 	p.waitFor("Sent to partition 0, offset 3.")
-	p.press("Close")
+	p.enter("Close")
 	p.waitFor("Watching: 3 new records", shown, "h=00 ff")
 	p.inAllLooks("live")
 
@@ -205,7 +210,7 @@ func sendAndWatch(c *harness.Cluster, p *page) {
 	if got := stored(c, "notes", 4); !slices.Equal(got, append(want, contentOf(note))) {
 		c.TB.Errorf("the topic has %q", got)
 	}
-	p.press("Stop")
+	p.enter("Stop")
 	p.waitFor("Stopped: 3 new records")
 	produce(c, &kgo.Record{Topic: "notes", Value: []byte("while it was stopped")})
 	p.key("Enter") // the same button continues
@@ -227,22 +232,22 @@ func badInput(c *harness.Cluster, p *page) {
 	}
 	p.goTo("topics/large?contains=the+end")
 	p.waitFor("1 shown, up to the end", "were searched as bytes: schema 1")
-	p.press("0")
+	p.enter("0")
 	p.waitFor("It cannot be decoded: schema 1", "Part 1 of 306")
-	p.press("Previous part")
+	p.enter("Previous part")
 	p.waitFor("Part 306 of 306", "the end")
 	p.inAllLooks("large")
-	p.press("Close")
+	p.enter("Close")
 
 	p.fill("Text", "")
 	p.fill("Regular expression", "(a")
-	p.press("Show")
+	p.enter("Show")
 	p.waitFor("the regular expression is not valid: missing closing )")
 	p.fill("Regular expression", strings.Repeat("a{1,1000}", 2)+"[bc]")
-	p.press("Show")
+	p.enter("Show")
 	p.waitFor("The record at offset 0 of partition 0 was left out", "Searching… 0 found")
 	p.await("document.querySelector('progress').max === 101")
 	p.inAllLooks("progress")
-	p.press("Stop")
+	p.enter("Stop")
 	p.waitFor("0 shown.", "Continue")
 }

@@ -69,7 +69,8 @@ func withRecordBody(h http.HandlerFunc) http.HandlerFunc {
 func sendingOf(r *http.Request) (operate.Sending, error) {
 	partition, err1 := intParam(r, "partition", -1, 0, maxInt32)
 	dry, err2 := boolParam(r, "dry_run")
-	return operate.Sending{Topic: r.PathValue("topic"), Partition: int32(partition), DryRun: dry}, errors.Join(err1, err2)
+	to := operate.Sending{Topic: r.PathValue("topic"), Partition: int32(partition), DryRun: dry}
+	return to, errors.Join(err1, err2)
 }
 
 func send(c *operate.Cluster, r *http.Request) (any, error) {

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -27,7 +28,8 @@ func TestSearchAndSend(t *testing.T) {
 	c.serving(1, 2, 3)
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	cl := client(t, c.cfg[1], kgo.DefaultProduceTopic("t"))
-	if _, err := kadm.NewClient(cl).CreateTopic(t.Context(), 3, 3, nil, "t"); err != nil {
+	anyTime := map[string]*string{"message.timestamp.after.max.ms": new("9223372036854775807")}
+	if _, err := kadm.NewClient(cl).CreateTopic(t.Context(), 3, 3, anyTime, "t"); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the schema is registered", func() error {
@@ -88,9 +90,18 @@ func (c *trio) sendRecords(records []*kgo.Record) {
 	if _, err := as.Send(c.t.Context(), operate.Sending{Topic: "t"}, large); !errors.Is(err, operate.ErrInput) {
 		c.t.Errorf("a record above max.message.bytes: %v", err)
 	}
+	far := &kgo.Record{Key: []byte("far"), Timestamp: time.UnixMilli(1e15)} // microseconds in place of milliseconds
+	if _, err := as.Send(c.t.Context(), operate.Sending{Topic: "t"}, far); err != nil {
+		c.t.Fatal(err)
+	}
+	if got := c.search("key=far"); len(got) != 1 || got[0].TimestampMS != 1e15 {
+		c.t.Errorf("a record of the year 33658: %+v", got)
+	}
 	var sent operate.Sent
 	old := records[7]
-	c.must(3, "POST", fmt.Sprintf("/v1/topics/t/records/again?partition=%d&offset=%d", old.Partition, old.Offset), &sent)
+	again := fmt.Sprintf("/v1/topics/t/records/again?partition=%d&offset=%d", old.Partition, old.Offset)
+	c.must(3, "POST", again+"&dry_run=true", &sent)
+	c.must(3, "POST", again, &sent)
 	got := c.search("key=k7")
 	if len(got) != 2 || got[1].Offset != sent.Offset || !bytes.Equal(got[1].Value, old.Value) {
 		c.t.Errorf("after %+v: %+v", sent, got)

@@ -86,8 +86,9 @@ type PartitionError struct {
 // Record is a record whose key, value and headers may be cut. The fields that end in Bytes have their full lengths. The
 // value null is Kafka's null.
 type Record struct {
-	Partition   int32     `json:"partition"`
-	Offset      int64     `json:"offset"`
+	Partition int32 `json:"partition"`
+	Offset    int64 `json:"offset"`
+	// Time is the zero value if its year has more than four digits, which JSON's times cannot have.
 	Time        time.Time `json:"time"`
 	TimestampMS int64     `json:"timestamp_ms"`
 	Key         []byte    `json:"key"`
@@ -195,7 +196,8 @@ func (c *Cluster) Records(ctx context.Context, q *Search) (*Records, error) {
 func (s *search) finish(out *Records) {
 	out.End, out.Schemas = true, s.Decoder != nil && s.Decoder.used
 	if err := s.Decoder.Doubt(); err != nil {
-		out.Warnings = append(out.Warnings, "Keys or values that cannot be decoded were searched as bytes: "+err.Error())
+		out.Warnings = append(out.Warnings,
+			"Keys or values that cannot be decoded were searched as bytes: "+err.Error())
 	}
 	for _, p := range s.parts {
 		at := p.next

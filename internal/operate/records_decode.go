@@ -64,7 +64,8 @@ func (d *Decoder) textOf(ctx context.Context, part int, b []byte) []byte {
 		d.used = true
 		return text
 	}
-	if d.doubt == nil && !errors.Is(err, schemaclient.ErrNoID) && !schemaclient.HasCode(err, schemaclient.CodeNoSchema) {
+	plain := errors.Is(err, schemaclient.ErrNoID) || schemaclient.HasCode(err, schemaclient.CodeNoSchema)
+	if d.doubt == nil && !plain {
 		d.doubt = err
 	}
 	return b

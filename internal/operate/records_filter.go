@@ -3,14 +3,9 @@ package operate
 import (
 	"bytes"
 	"context"
-	"errors"
-	"io"
-	"regexp"
-	"regexp/syntax"
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"chronik/internal/record"
 )
@@ -26,17 +21,11 @@ type Conditions struct {
 	Headers []string
 }
 
-// Limits of conditions. The time of a regular expression is proportional to its instructions times the text's length.
+// Limits of conditions.
 const (
 	maxConditions     = 20
 	maxConditionBytes = 4096
-	maxInstructions   = 5000
-	// quickSteps is the highest such product for which an expression runs without a look at the clock.
-	quickSteps = 4 << 20
 )
-
-// ErrSlowRegex is the error of a regular expression that needs too long for one record.
-var ErrSlowRegex = errors.New("the regular expression needs too long")
 
 // Filter checks Conditions. The web console and 'chronik consume' both use it, so they find the same records.
 type Filter struct {
@@ -133,121 +122,4 @@ func (f *Filter) Matches(ctx context.Context, r *record.Record, d *Decoder) (boo
 
 func (h header) is(got record.HeaderField) bool {
 	return got.Key == h.name && (h.value == nil || got.Value != nil && bytes.Equal(got.Value, h.value))
-}
-
-// expression is a regular expression that can be interrupted.
-type expression struct {
-	*regexp.Regexp
-	instructions int
-	// literal is a part of each match. A search for it is many times faster than the expression.
-	literal []byte
-}
-
-func newExpression(text string) (*expression, error) {
-	tree, err := syntax.Parse(text, syntax.Perl)
-	if err != nil {
-		return nil, Errorf(ErrInput, "the regular expression is not valid: %s",
-			strings.TrimPrefix(err.Error(), "error parsing regexp: "))
-	}
-	e := &expression{instructions: instructionsOf(tree), literal: literalOf(tree)}
-	if e.instructions > maxInstructions {
-		return nil, Errorf(ErrInput, "the regular expression is too large: use fewer or smaller repetitions")
-	}
-	if e.Regexp, err = regexp.Compile(text); err != nil {
-		return nil, Errorf(ErrInput, "the regular expression is not valid: %v", err)
-	}
-	return e, nil
-}
-
-// instructionsOf estimates the size of an expression's program before it is made. The parser limits the depth of the
-// tree, and the product of nested repetitions.
-func instructionsOf(tree *syntax.Regexp) int {
-	n := 1
-	if tree.Op == syntax.OpLiteral {
-		n = len(tree.Rune)
-	}
-	for _, sub := range tree.Sub {
-		n += instructionsOf(sub)
-	}
-	if tree.Op == syntax.OpRepeat {
-		n *= max(1, tree.Min, tree.Max)
-	}
-	return n
-}
-
-// literalOf returns the longest text that it finds in each match of an expression; nil if it finds none.
-func literalOf(tree *syntax.Regexp) []byte {
-	var longest []byte
-	switch tree.Op {
-	case syntax.OpLiteral:
-		// The replacement character also matches each byte that is not UTF-8.
-		if text := string(tree.Rune); tree.Flags&syntax.FoldCase == 0 && !strings.ContainsRune(text, utf8.RuneError) {
-			return []byte(text)
-		}
-	case syntax.OpConcat, syntax.OpCapture, syntax.OpPlus:
-		for _, sub := range tree.Sub {
-			if text := literalOf(sub); len(text) > len(longest) {
-				longest = text
-			}
-		}
-	default:
-	}
-	return longest
-}
-
-// inAny reports whether one of the texts has a match. A nil text has none.
-func (e *expression) inAny(ctx context.Context, texts [][]byte, patience time.Duration) (bool, error) {
-	var slow *interruptible
-	steps := int64(0)
-	for _, text := range texts {
-		if text == nil || !bytes.Contains(text, e.literal) {
-			continue
-		}
-		steps += int64(len(text)+1) * int64(e.instructions)
-		if steps <= quickSteps {
-			if e.Match(text) {
-				return true, nil
-			}
-			continue
-		}
-		if slow == nil {
-			slow = &interruptible{ctx: ctx, began: time.Now(), patience: patience}
-		}
-		slow.text = text
-		// After an interruption, the expression has taken that place for the end of the text.
-		if found := e.MatchReader(slow); found || slow.err != nil {
-			return slow.err == nil, slow.err
-		}
-	}
-	return false, ctx.Err()
-}
-
-// interruptible gives a text to a regular expression. It ends the text early if the time is over.
-type interruptible struct {
-	ctx      context.Context
-	began    time.Time
-	patience time.Duration
-	text     []byte
-	calls    int
-	err      error
-}
-
-// ReadRune implements io.RuneReader.
-func (in *interruptible) ReadRune() (r rune, size int, err error) {
-	if in.calls%256 == 0 {
-		in.err = in.ctx.Err()
-		if in.patience > 0 && time.Since(in.began) > in.patience {
-			in.err = ErrSlowRegex
-		}
-	}
-	if in.err != nil {
-		return 0, 0, in.err
-	}
-	in.calls++
-	if len(in.text) == 0 {
-		return 0, 0, io.EOF
-	}
-	r, size = utf8.DecodeRune(in.text)
-	in.text = in.text[size:]
-	return r, size, nil
 }

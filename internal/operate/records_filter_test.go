@@ -65,7 +65,9 @@ const withSchema = "\x00\x00\x00\x00\x01T\x04é"
 func TestFilter(t *testing.T) {
 	r := &record.Record{
 		Key: []byte("key-1"), Value: []byte(withSchema),
-		Headers: []record.HeaderField{{Key: "h", Value: []byte("one")}, {Key: "h", Value: []byte("a=b")}, {Key: "null"}},
+		Headers: []record.HeaderField{
+			{Key: "h", Value: []byte("one")}, {Key: "h", Value: []byte("a=b")}, {Key: "null"},
+		},
 	}
 	d := NewDecoder(schemaclient.Within(registry), "t")
 	for want, all := range map[bool][]Conditions{
@@ -178,6 +180,8 @@ func TestPace(t *testing.T) {
 func FuzzFilter(f *testing.F) {
 	f.Add(`a.0.b=1.0`, []byte(`{"a":[{"b":1}]}`))
 	f.Add(`(ab)+c?\x{FFFD}`, []byte("ab\xff"))
+	f.Add(`(?i)-risk`, []byte("-RI\u017f\u212a"))
+	f.Add(`(?i)error`, []byte("an eRRoR"))
 	f.Add(`value`, []byte(`{"key_base64":"AA==","value":null,"headers":[{"key":"\u0061"}]}`))
 	f.Fuzz(func(t *testing.T, condition string, text []byte) {
 		walk := func() {

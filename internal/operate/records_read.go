@@ -186,6 +186,9 @@ func (s *search) copyOf(ctx context.Context, partition int32, r *record.Record) 
 		KeyDecoded:   decoded(partKey, r.Key),
 		ValueDecoded: decoded(partValue, r.Value),
 	}
+	if year := out.Time.Year(); year < 0 || year > 9999 {
+		out.Time = time.Time{}
+	}
 	for _, h := range r.Headers[:min(len(r.Headers), maxHeaders)] {
 		name := part([]byte(h.Key))
 		out.Headers = append(out.Headers, Header{Key: string(name), Value: part(h.Value), ValueBytes: len(h.Value)})

@@ -15,9 +15,9 @@ import (
 	"chronik/internal/record"
 )
 
-// MaxSendBytes limits the batch of a record that is sent. With its request, it fits into the 16 MiB that a node takes
+// maxSendBytes limits the batch of a record that is sent. With its request, it fits into the 16 MiB that a node takes
 // from its admin address.
-const MaxSendBytes = 16_000_000
+const maxSendBytes = 16_000_000
 
 // Sending names the place for a record.
 type Sending struct {
@@ -103,8 +103,9 @@ func (c *Cluster) SendAgain(ctx context.Context, to Sending, offset int64) (*Sen
 // write sends one request and never repeats it, so that the record cannot arrive twice.
 func (c *Cluster) write(ctx context.Context, t kadm.TopicDetail, to Sending, b *record.Builder) (*Sent, error) {
 	batch, err := b.Build()
-	if err != nil || len(batch) > MaxSendBytes {
-		return nil, Errorf(ErrInput, "the record is larger than %d MB: 'chronik produce' can send it", MaxSendBytes/int(1e6))
+	if err != nil || len(batch) > maxSendBytes {
+		return nil, Errorf(ErrInput, "the record is larger than %d MB: 'chronik produce' can send it",
+			maxSendBytes/1_000_000)
 	}
 	name, leader := partitionName(to.Topic, to.Partition), t.Partitions[to.Partition].Leader
 	if leader < 0 {

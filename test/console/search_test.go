@@ -127,7 +127,8 @@ func findAndSendAgain(c *harness.Cluster, p *page) {
 	if err := os.WriteFile(file, []byte(orderSchema), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := c.CLI("schema", "register", "orders-value", file, "--registry", "http://"+c.Node(1).Registry); err != nil {
+	out, err := c.CLI("schema", "register", "orders-value", file, "--registry", "http://"+c.Node(1).Registry)
+	if err != nil {
 		t.Fatal(err, out)
 	}
 	var orders []*kgo.Record
@@ -165,7 +166,8 @@ func findAndSendAgain(c *harness.Cluster, p *page) {
 	p.enter("Send")
 	p.waitFor("Sent to partition 0, offset 202.", "4 shown, up to the end")
 	p.enter("Close")
-	if got, want := stored(c, "orders", 203)[200:], contentOf(orders[70]); !slices.Equal(got, []string{want, want, want}) {
+	got, want := stored(c, "orders", 203)[200:], contentOf(orders[70])
+	if !slices.Equal(got, []string{want, want, want}) {
 		t.Errorf("the copies are %q, want three times %s", got, want)
 	}
 }
@@ -203,7 +205,8 @@ func sendAndWatch(c *harness.Cluster, p *page) {
 	p.inAllLooks("live")
 
 	note := &kgo.Record{
-		Key: []byte("it's"), Value: []byte(markup + "\n%s\\n"), Headers: []kgo.RecordHeader{{Key: "h", Value: []byte{0, 255}}},
+		Key: []byte("it's"), Value: []byte(markup + "\n%s\\n"),
+		Headers: []kgo.RecordHeader{{Key: "h", Value: []byte{0, 255}}},
 	}
 	want := []string{contentOf(old), contentOf(note), contentOf(note)}
 	note.Value = nil

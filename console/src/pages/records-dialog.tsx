@@ -8,7 +8,7 @@ import { bytes, count, exactTime, visible, zone } from "../format";
 import { Command, Failure } from "../parts";
 import { recordsPath } from "./records-load";
 import { type Draft, draftOf, sentText } from "./records-send";
-import type { Decoded, Records, Sent, StoredRecord } from "./records-types";
+import { type Decoded, type Records, type Sent, type StoredRecord, hasDate } from "./records-types";
 
 /** The most that the node returns of a key or value. */
 const wholeBytes = 64 << 20;
@@ -62,9 +62,7 @@ export function RecordDialog(props: RecordProps) {
     <Dialog wide title={`Partition ${partition}, offset ${count(offset)}`} onClose={props.close}>
       {(close) => (
         <>
-          <p class="quiet">
-            {exactTime(new Date(record.time))} {zone}
-          </p>
+          <p class="quiet">{hasDate(record) ? `${exactTime(new Date(record.time))} ${zone}` : `Timestamp ${record.timestamp_ms}`}</p>
           <Failure error={error} />
           <div class="fields">
             <ViewChoice label="Shown as" view={view} onChange={setView} />

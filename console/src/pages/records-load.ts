@@ -19,7 +19,7 @@ export const recordsPath = (topic: string) => `/v1/topics/${encodeURIComponent(t
 const pageSize = 50;
 /** A live view forgets older records, so that it can stay open for days. */
 export const maxLive = 500;
-const maxWarnings = 5;
+const maxWarnings = 100;
 /** The pause between the requests of a live view, in milliseconds. */
 const livePause = 1000;
 

@@ -11,6 +11,7 @@ export interface StoredRecord {
   partition: number;
   offset: number;
   time: string;
+  timestamp_ms: number;
   key: string | null;
   key_bytes: number;
   key_decoded?: Decoded;
@@ -20,6 +21,9 @@ export interface StoredRecord {
   headers: { key: string; value: string | null; value_bytes: number }[];
   header_count: number;
 }
+
+/** A timestamp after the year 9999 has no date. Usually a producer has sent microseconds then. */
+export const hasDate = (r: StoredRecord): boolean => Date.parse(r.time) === r.timestamp_ms;
 
 export interface Records {
   records: StoredRecord[];

@@ -8,7 +8,7 @@ import type { Topic } from "../types";
 import { RecordDialog, ViewChoice, registryFlags } from "./records-dialog";
 import { type Found, type Wanted, byContent, maxLive, searchFields, selects, useRecords, wantsLatest } from "./records-load";
 import { type Draft, SendDialog, emptyDraft } from "./records-send";
-import type { Decoded, StoredRecord } from "./records-types";
+import { type Decoded, type StoredRecord, hasDate } from "./records-types";
 import "./records.css";
 
 export function RecordsView({ topic }: { topic: Topic }) {
@@ -33,11 +33,13 @@ export function RecordsView({ topic }: { topic: Topic }) {
           Partition {e.partition} cannot be read now: {visible(e.error)}
         </p>
       ))}
-      {found.warnings.map((text) => (
-        <p key={text} class="failure doubt" role="alert">
-          {visible(text)}
-        </p>
-      ))}
+      {found.warnings.length > 0 && (
+        <div class="failure doubt" role="log" aria-label="Warnings" tabIndex={0}>
+          {found.warnings.map((text) => (
+            <p key={text}>{visible(text)}</p>
+          ))}
+        </div>
+      )}
       <div class="row progress">
         {(busy || last || !error) && <button onClick={busy ? stop : more}>{busy ? "Stop" : goOn}</button>}
         <span role="status">{status(found, wanted, busy)}</span>
@@ -167,7 +169,7 @@ const columns = (view: View, open: (record: StoredRecord) => void): Column<Store
     ),
     number: true,
   },
-  { title: "Time", cell: (r) => <time dateTime={r.time}>{dateAndClock(new Date(r.time))}</time> },
+  { title: "Time", cell: (r) => (hasDate(r) ? <time dateTime={r.time}>{dateAndClock(new Date(r.time))}</time> : r.timestamp_ms) },
   { title: "Key", cell: (r) => <OneLine content={r.key} length={r.key_bytes} decoded={r.key_decoded} view={view} /> },
   { title: "Value", cell: (r) => <ValueAndHeaders record={r} view={view} />, width: "rest" },
   { title: "Size", cell: (r) => bytes(r.key_bytes + r.value_bytes), number: true },

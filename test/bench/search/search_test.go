@@ -23,8 +23,8 @@ const (
 	topicBytes = 200e6
 	partitions = 6
 	// Each search has this many pairs of windows: one without it, and one with it.
-	pairs  = 2
-	window = 1500 * time.Millisecond
+	pairs  = 3
+	window = time.Second
 	// interval is the time between two records of the producer.
 	interval = time.Millisecond
 )
@@ -35,7 +35,8 @@ var searches = []struct{ name, topic, condition, value string }{
 	{"field of JSON", "json", "field", "total=-1"},
 	{"field of Avro", "avro", "field", "total=-1"},
 	{"regular expression with a text", "json", "regex", `\w+-none-\d+`},
-	{"regular expression without a text", "json", "regex", `(?i)error \d+`},
+	{"the same in any case", "json", "regex", `(?i)error \d+`},
+	{"regular expression without a text", "json", "regex", `\d{12}`},
 }
 
 const schema = `{"type":"record","name":"Order","fields":[{"name":"id","type":"long"},
@@ -69,7 +70,8 @@ func TestSearch(t *testing.T) {
 	if err := os.WriteFile(file, []byte(schema), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := c.CLI("schema", "register", "avro-value", file, "--registry", "http://"+c.Node(1).Registry); err != nil {
+	out, err := c.CLI("schema", "register", "avro-value", file, "--registry", "http://"+c.Node(1).Registry)
+	if err != nil {
 		t.Fatal(err, out)
 	}
 	fill(c, "json", inJSON)
@@ -92,8 +94,8 @@ func TestSearch(t *testing.T) {
 				took += time.Since(began)
 			})...)
 		}
-		fmt.Printf("| %s | %.0f | %.1f ms | %.1f ms | %.2f |\n", s.name, float64(bytes)/1e6/took.Seconds(), p99(without),
-			p99(with), p99(with)/p99(without))
+		fmt.Printf("| %s | %.0f | %.1f ms | %.1f ms | %.2f |\n", s.name, float64(bytes)/1e6/took.Seconds(),
+			p99(without), p99(with), p99(with)/p99(without))
 	}
 }
 

@@ -28,21 +28,21 @@ func (p *protoPrinter) options(raw proto.Message, element protoreflect.FullName)
 		return nil
 	}
 	// In a descriptor, custom options are only bytes. Their types are in the schema and its imports.
+	// The library reads 10,000 levels of them. The check of the canonical text refuses more than protoMaxNesting.
 	known := raw.ProtoReflect().New()
 	binary, err := proto.MarshalOptions{AllowPartial: true}.Marshal(raw)
 	if err == nil {
-		err = proto.UnmarshalOptions{AllowPartial: true, Resolver: p.types, RecursionLimit: protoMaxNesting}.
-			Unmarshal(binary, known.Interface())
+		err = proto.UnmarshalOptions{AllowPartial: true, Resolver: p.types}.Unmarshal(binary, known.Interface())
 	}
 	if err != nil {
-		p.err = fmt.Errorf("the options of %s are invalid or have more than %d levels: %w",
-			cmp.Or(element, "the file"), protoMaxNesting, protoError(err))
+		p.err = fmt.Errorf("the options of %s are invalid: %w", cmp.Or(element, "the file"), protoError(err))
 		return nil
 	}
 	var options []protoOption
 	for _, o := range p.setFields(known) {
 		if o.field.IsExtension() {
-			o.name = "(" + p.shortName(o.field, element) + ")"
+			// Clients find their options by the full name.
+			o.name = "(" + p.nameFrom("", o.field, element) + ")"
 		}
 		if !o.field.IsList() {
 			options = append(options, o)
@@ -186,6 +186,7 @@ func (p *protoPrinter) literal(fields []protoOption) {
 	p.lines("{", "}", len(fields), func(i int) {
 		name, f, value := fields[i].name, fields[i].field, fields[i].value
 		if f.IsExtension() {
+			// No leading dot is allowed here.
 			name = "[" + strings.TrimPrefix(p.shortName(f, p.desc.Package()), ".") + "]"
 		}
 		p.write(name, ": ")

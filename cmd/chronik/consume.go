@@ -31,6 +31,7 @@ type consumeFlags struct {
 	json          bool
 	max           int64
 	registry      string
+	decode        bool
 	only          selection
 
 	kind string // of the group; empty if it is not known
@@ -49,7 +50,7 @@ printed again. A group without committed offsets starts at the first readable re
 the whole group has read to the end. The command uses the protocol that the group has, and the classic one for a new group. It
 refuses share groups.
 
-With a schema registry, keys and values that begin with the id of a schema are printed as JSON. With --json they are in the further fields
+With --decode or --registry, keys and values that begin with the id of a schema are printed as JSON. With --json they are in the further fields
 key_decoded and value_decoded. Everything that cannot be decoded is printed as it is, with one warning for each cause.
 
 --key, --contains, --regex, --field and --header select records. A record must meet all of them. All but --key see a key or value with a
@@ -79,8 +80,9 @@ schema as its JSON. --max counts only the printed records, and a group also comm
 	c.Flags().BoolVar(&f.json, "json", false, "print each record as a JSON object; a key or value that is no text is "+
 		"in key_base64 or value_base64, and a tombstone has tombstone: true")
 	c.Flags().Int64Var(&f.max, "max", 0, "stop after this many records (0: no limit)")
-	c.Flags().StringVar(&f.registry, "registry", "", "decode keys and values with the schema registry at these URLs; "+
-		"default: schema.registry.url of the client file; "+noRegistry+": do not decode")
+	c.Flags().StringVar(&f.registry, "registry", "", "decode keys and values with the schema registry at these URLs")
+	c.Flags().BoolVar(&f.decode, "decode", false,
+		"decode keys and values with the schema registry that the schema commands use")
 	return c
 }
 

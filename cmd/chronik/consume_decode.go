@@ -13,31 +13,16 @@ import (
 	"chronik/internal/schemaclient"
 )
 
-// noRegistry is the value of --registry that turns the decoding off.
-const noRegistry = "none"
-
 // maxDecodeWarnings limits the warnings of one command: binary data without a schema can look like many different ids.
 const maxDecodeWarnings = 10
 
-// openRegistry returns a client of the registry that decodes the records, or nil if the user has named none.
+// openRegistry returns a client of the registry that decodes the records, or nil if the user has not asked for that.
+// A registry in the client file is not enough: scripts that use such a file expect the bytes.
 func (f *consumeFlags) openRegistry(c *cobra.Command) (*schemaclient.Client, error) {
-	file := clientFileOf(c.Context())
-	brokers := brokersOf(file, f.b.addrs)
-	if f.registry == noRegistry {
+	if !f.decode && !c.Flags().Changed("registry") {
 		return nil, nil
 	}
-	if c.Flags().Changed("registry") {
-		return openRegistry("--registry", f.registry, file, brokers)
-	}
-	var cl *schemaclient.Client
-	urls, err := file.RegistryURL()
-	if urls != "" {
-		cl, err = openRegistry(file.Path+": schema.registry.url", urls, file, brokers)
-	}
-	if err != nil { // the file may be that of another program, and the records can be read without a registry
-		warn(c.ErrOrStderr(), []string{"records are printed as they are: " + err.Error()})
-	}
-	return cl, nil
+	return (&registryFlags{urls: f.registry, bootstrap: f.b.addrs}).open(c)
 }
 
 // decodingFormatter prints the keys and values that have a schema as JSON, and all others as format does.

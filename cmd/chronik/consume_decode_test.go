@@ -2,12 +2,15 @@ package main
 
 import (
 	"bytes"
+	"context"
+	"fmt"
 	"net/http/httptest"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/clientfile"
 	"chronik/internal/operate"
 	"chronik/internal/testkit"
 )
@@ -50,5 +53,34 @@ func TestConsumeDecodes(t *testing.T) {
 	}
 	if rec, err := operate.ParseRecord([]byte(out)); err != nil || !bytes.Equal(rec.Value, []byte(known)) {
 		t.Errorf("produce reads %+v, %v", rec, err)
+	}
+}
+
+// TestConsumeDecodesOnlyIfAsked: the registry of a client file or of the environment does not change the output.
+func TestConsumeDecodesOnlyIfAsked(t *testing.T) {
+	t.Setenv("CHRONIK_REGISTRY", "http://127.0.0.1:3")
+	file := testkit.Must(clientfile.Read(writeText(t, "client.properties", "schema.registry.url=http://127.0.0.1:1\n")))
+	registry := func(file *clientfile.File, f consumeFlags) string {
+		c := newConsume()
+		c.SetContext(context.WithValue(t.Context(), clientFileKey{}, file))
+		c.Flag("registry").Changed = f.registry != ""
+		cl, err := f.openRegistry(c)
+		if cl == nil {
+			return fmt.Sprint(err)
+		}
+		defer cl.Close()
+		return cl.String()
+	}
+	got := []string{
+		registry(file, consumeFlags{}), registry(file, consumeFlags{decode: true}),
+		registry(file, consumeFlags{registry: "http://127.0.0.1:2"}), registry(nil, consumeFlags{decode: true}),
+	}
+	if strings.Join(got, " ") != "<nil> http://127.0.0.1:1 http://127.0.0.1:2 http://127.0.0.1:3" {
+		t.Error(got)
+	}
+	t.Setenv("CHRONIK_REGISTRY", "")
+	if got := registry(nil, consumeFlags{decode: true, b: bootstrap{addrs: "127.0.0.1:4"}}); !strings.Contains(got,
+		"is not known") {
+		t.Errorf("another cluster has the registry %s", got)
 	}
 }

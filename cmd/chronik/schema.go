@@ -32,6 +32,8 @@ const defaultRegistry = "127.0.0.1:8081"
 type registryFlags struct {
 	urls string
 	file string // readClientFile reads it
+	// bootstrap is the flag of a command that also talks to brokers.
+	bootstrap string
 }
 
 func newSchema() *cobra.Command {
@@ -58,7 +60,7 @@ func brokersOf(file *clientfile.File, flag string) []string {
 // open returns a client of the selected registry.
 func (f *registryFlags) open(c *cobra.Command) (*schemaclient.Client, error) {
 	file := clientFileOf(c.Context())
-	brokers := brokersOf(file, "")
+	brokers := brokersOf(file, f.bootstrap)
 	if c.Flag("registry").Changed {
 		return openRegistry("--registry", f.urls, file, brokers)
 	}

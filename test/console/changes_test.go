@@ -52,19 +52,25 @@ func (p *page) pictures(name string) {
 	p.size(1280, 900)
 }
 
+// openTransaction begins a transaction with one record.
+func openTransaction(c *harness.Cluster, id, topic string) {
+	c.TB.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	cl := c.Client(kgo.TransactionalID(id))
+	err := cl.BeginTransaction()
+	if err == nil {
+		err = cl.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: []byte("open")}).FirstErr()
+	}
+	if err != nil {
+		c.TB.Fatal(err)
+	}
+}
+
 // abortTransaction aborts a transaction whose id has markup.
 func abortTransaction(c *harness.Cluster, p *page) {
 	p.tb.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	cl := c.Client(kgo.TransactionalID(markup))
-	err := cl.BeginTransaction()
-	if err == nil {
-		err = cl.ProduceSync(ctx, &kgo.Record{Topic: "orders", Value: []byte("open")}).FirstErr()
-	}
-	if err != nil {
-		p.tb.Fatal(err)
-	}
+	openTransaction(c, markup, "orders")
 	p.goTo("transactions")
 	p.waitFor(shown, "open")
 	p.click("Abort")

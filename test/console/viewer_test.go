@@ -1,0 +1,122 @@
+package console
+
+import (
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"chronik/internal/clientfile"
+)
+
+// roleOfTheDocs returns the commands that let the user viewer only read.
+func roleOfTheDocs(tb testing.TB) string {
+	tb.Helper()
+	text, err := os.ReadFile("../../docs/security.md")
+	found := regexp.MustCompile("(?s)### A user who only reads.*?```sh\n(.*?)\n```").FindSubmatch(text)
+	if found == nil {
+		tb.Fatalf("docs/security.md has no commands for a user who only reads: %v", err)
+	}
+	return string(found[1])
+}
+
+// onlyReads opens each page as the user viewer, and tries each change. Then a new password ends the session.
+func (m manager) onlyReads(password string) {
+	m.logIn("https://"+m.c.Node(1).Admin+"/", "viewer", password)
+	m.waitFor("The cluster is healthy", "viewer")
+	for _, page := range [][2]string{
+		{"topics/orders", "2 shown"}, {"groups/constructor", "refunds"}, {"schemas", "1 subject"},
+		{"mirrors", "There is no mirror"}, {"transfers", "No replica moves"}, {"snapshots", "Take snapshots"},
+		{"transactions", "No transaction is open"}, {"security", "User:viewer"}, {"topics/orders/settings", "86400000"},
+	} {
+		m.goTo(page[0])
+		m.waitFor(page[1])
+		m.until("!document.body.innerText.includes('Loading')")
+		if failure := m.value("document.querySelector('.failure')?.textContent"); failure != "" {
+			m.tb.Errorf("%s: %s", page[0], failure)
+		}
+	}
+	m.ask("Delete", "Records: 2")
+	m.fill("Type the name to confirm", "orders")
+	m.press("Delete")
+	m.waitFor("this needs the operation Delete on the topic")
+	m.press("Cancel")
+	m.changesNothing(password)
+	m.shell("chronik user password viewer")
+	m.click("Groups")
+	m.waitFor("Log in to Chronik", "Your login has ended.")
+}
+
+// changes has parameters with which each route would change something, if the user had the right.
+var changes = map[string]string{
+	"/v1/topics":                    "topic=new",
+	"/v1/topics/{topic}/partitions": "partitions=9",
+	"/v1/topics/{topic}/settings":   "config=retention.ms=1",
+	"/v1/groups/reset":              "group=constructor&topic=orders&to=latest",
+	"/v1/groups/reset-all":          "group=constructor&to=latest",
+	"/v1/groups/settings":           "group=constructor&config=share.auto.offset.reset=earliest",
+	"/v1/transactions/abort":        "transactional_id=open",
+	"/v1/users":                     "user=new",
+	"/v1/acls":                      "user=viewer&right=All:Cluster",
+	"/v1/acls/remove":               "user=viewer&right=Read:Topic:*",
+}
+
+// changesNothing sends a request to each POST route of package admin, as a script with a password does.
+func (m manager) changesNothing(password string) {
+	openTransaction(m.c, "open", "unread")
+	viewer, err := clientfile.Read(m.c.ClientFile())
+	if err != nil {
+		m.tb.Fatal(err)
+	}
+	viewer.User, viewer.Password = "viewer", password
+	client := viewer.HTTP()
+	defer client.CloseIdleConnections()
+	routes := postRoutes(m.tb)
+	for route := range changes {
+		if !slices.Contains(routes, route) {
+			m.tb.Errorf("the route %s is not found", route)
+		}
+	}
+	names := strings.NewReplacer("{topic}", "orders", "{node}", "1", "{user}", "admin", "{mirror}", "m")
+	for _, route := range routes {
+		address := "https://" + m.c.Node(1).Admin + names.Replace(route) + "?" + changes[route]
+		r, err := http.NewRequest(http.MethodPost, address, strings.NewReader(`{"value":"a record"}`))
+		if err != nil {
+			m.tb.Fatal(err)
+		}
+		r.SetBasicAuth("viewer", password)
+		resp, err := client.Do(r)
+		if err != nil {
+			m.tb.Fatal(err)
+		}
+		body, _ := io.ReadAll(resp.Body)
+		_ = resp.Body.Close()
+		if resp.StatusCode != http.StatusForbidden {
+			m.tb.Errorf("POST %s as a user who only reads: %s %s", address, resp.Status, body)
+		}
+	}
+}
+
+// postRoutes returns the POST routes in the sources of package admin, except those of the login.
+func postRoutes(tb testing.TB) []string {
+	tb.Helper()
+	files, _ := filepath.Glob("../../internal/admin/*.go") // the pattern is valid
+	var routes []string
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		if err != nil {
+			tb.Fatal(err)
+		}
+		if strings.HasSuffix(file, "_test.go") || filepath.Base(file) == "login.go" {
+			continue
+		}
+		for _, found := range regexp.MustCompile(`"POST (/[^"]+)"`).FindAllSubmatch(source, -1) {
+			routes = append(routes, string(found[1]))
+		}
+	}
+	return routes
+}

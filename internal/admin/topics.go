@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"chronik/internal/operate"
 )
 
@@ -26,6 +28,9 @@ func createTopic(c *operate.Cluster, r *http.Request) (any, error) {
 		create = c.CheckNewTopic
 	}
 	done, err := create(r.Context(), topic, int32(partitions), int16(replicas), configs)
+	if errors.Is(err, kerr.InvalidTopicException) { // other routes answer 404 for such a name
+		return nil, wrong("%v", err)
+	}
 	return map[string]any{
 		"topic": topic, "dry_run": dry, "partitions": done.NumPartitions, "replication_factor": done.ReplicationFactor,
 	}, err

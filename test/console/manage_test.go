@@ -60,7 +60,7 @@ func TestLongManage(t *testing.T) {
 			t.Error("the log has a password")
 		}
 	}
-	noProblems(t, b, "401.*/v1/", "40[09].*/v1/topics\\?", "40[34].*/v1/topics/.*/delete", "404.*/v1/topics/-old$")
+	noProblems(t, b, "401.*/v1/", "400.*/v1/topics\\?", "403.*/v1/topics/.*/delete", "404.*/v1/topics/-old$")
 }
 
 // until waits until an expression is true.
@@ -84,8 +84,8 @@ func (p *page) look(name string) {
 	p.colors("light")
 }
 
-// press waits until the button with this text is enabled, and clicks it. In an open dialog, only its buttons count.
-func (p *page) press(text string) {
+// choose waits until the button with this text is enabled, and clicks it. In an open dialog, only its buttons count.
+func (p *page) choose(text string) {
 	p.tb.Helper()
 	button := fmt.Sprintf("[...(document.querySelector('dialog[open]') ?? document).querySelectorAll('button')]"+
 		".findLast(b => b.textContent.trim() === %q && !b.disabled)", text)
@@ -96,7 +96,7 @@ func (p *page) press(text string) {
 // ask opens the question of an action, waits for the texts, and returns the command that it shows.
 func (p *page) ask(button string, texts ...string) string {
 	p.tb.Helper()
-	p.press(button)
+	p.choose(button)
 	p.waitFor(append(texts, "The same as a command:")...)
 	return p.value("document.querySelector('dialog[open] .command code').textContent")
 }
@@ -104,9 +104,9 @@ func (p *page) ask(button string, texts ...string) string {
 // agree answers the open question, and closes it after the action.
 func (p *page) agree(button, done string) {
 	p.tb.Helper()
-	p.press(button)
+	p.choose(button)
 	p.waitFor(done)
-	p.press("Close")
+	p.choose("Close")
 }
 
 // tick changes the checkbox with this label.
@@ -141,7 +141,7 @@ func (m manager) prints(lines string, texts ...string) {
 func (m manager) topics() {
 	m.fill("Name", markup)
 	m.ask("Create", "INVALID_TOPIC_EXCEPTION")
-	m.press("Cancel")
+	m.choose("Cancel")
 	m.fill("Name", "orders")
 	m.fill("Partitions", "2")
 	m.fill("Settings", " retention.ms=1d  cleanup.policy=delete")
@@ -150,7 +150,7 @@ func (m manager) topics() {
 	m.agree("Create", "The topic is created.")
 	m.fill("Name", "-old")
 	m.shell(m.ask("Create", "The topic gets"))
-	m.press("Cancel")
+	m.choose("Cancel")
 	m.look("topics")
 	m.prints("chronik topic describe -- -old", "retention.ms=86400000")
 
@@ -193,7 +193,7 @@ func (m manager) resetAll() {
 	m.tick("All topics")
 	back := m.ask("Reset", "Reset constructor on all its topics?", "--all-topics --to earliest", "Records to read")
 	m.pictures("reset-all")
-	m.press("Cancel")
+	m.choose("Cancel")
 	m.prints("chronik group describe constructor", "orders 0 1 2 1", "refunds 0 1 2 1")
 	m.fill("To", "latest")
 	m.ask("Reset", "--all-topics --to latest")
@@ -245,11 +245,11 @@ func (m manager) createViewer() string {
 	m.waitFor("Create a user", "There are no ACLs")
 	m.fill("Name", "viewer")
 	m.ask("Create", "chronik user create viewer", "shown only once")
-	m.press("Create")
+	m.choose("Create")
 	m.waitFor("The user is created.", "Copy the password now")
 	password := m.value("document.querySelector('dialog code').textContent")
 	m.pictures("create-user")
-	m.press("Close")
+	m.choose("Close")
 	if strings.Contains(m.value("document.body.innerHTML"), password) {
 		m.tb.Error("the page keeps the password")
 	}
@@ -257,7 +257,7 @@ func (m manager) createViewer() string {
 	m.fill("Access", "read everything, change nothing")
 	lines := m.ask("Add", "TransactionalId *")
 	m.pictures("role")
-	m.press("Cancel")
+	m.choose("Cancel")
 	documented := roleOfTheDocs(m.tb)
 	if lines = strings.ReplaceAll(lines, " --bootstrap "+m.c.Node(1).Kafka, ""); lines != documented {
 		m.tb.Errorf("the console shows the role as\n%s\nand the documentation as\n%s", lines, documented)
@@ -297,7 +297,7 @@ func (m manager) acls() {
 	remove("Topic shop-")
 	m.agree("Remove", "Removed 1 ACL.")
 	m.prints(remove("Group -a*"), "removed: Deny User:shop's Read Group -a*")
-	m.press("Cancel")
+	m.choose("Cancel")
 	if left := m.shell(list); strings.Contains(left, "shop") {
 		m.tb.Errorf("after the removal: %s", left)
 	}

@@ -42,9 +42,9 @@ func (m manager) onlyReads(password string) {
 	}
 	m.ask("Delete", "Records: 2")
 	m.fill("Type the name to confirm", "orders")
-	m.press("Delete")
+	m.choose("Delete")
 	m.waitFor("this needs the operation Delete on the topic")
-	m.press("Cancel")
+	m.choose("Cancel")
 	m.changesNothing(password)
 	m.shell("chronik user password viewer")
 	m.click("Groups")

@@ -21,13 +21,13 @@ export interface LoginState {
   ended?: boolean;
 }
 
-/** The login of this browser. The node is asked again after each 401, and when the user returns from another tab. */
+/** The login of this browser. The node is asked again after each 401, and when the user changes the tab. */
 export function useLogin(): [LoginState, (state: LoginState) => void] {
   const [state, setState] = useState<LoginState>({});
   useEffect(() => {
     let running = false;
     const check = async () => {
-      if (running || document.hidden) return;
+      if (running) return;
       running = true;
       try {
         setState({ login: await ask<Login>("/v1/login") });
@@ -66,8 +66,11 @@ function LoginForm(props: { onLogin: (login: Login) => void }) {
     setError(undefined);
     try {
       const authorization = withToken ? `Bearer ${token}` : basic(field("user").trim(), field("password"));
-      const login = await ask<Login>("/v1/login", "POST", undefined, undefined, { authorization });
+      await ask("/v1/login", "POST", undefined, undefined, { authorization });
       form.reset();
+      const login = await ask<Login>("/v1/login").catch(() => undefined);
+      if (!login) throw new Error("The browser does not send the cookie of the login. Allow cookies for this address.");
+      if (!login.session) throw new Error(`The browser still sends the password of ${visible(login.user ?? "")}. It forgets that when you close it.`);
       props.onLogin(login);
     } catch (cause) {
       setError(cause as Error);
@@ -136,7 +139,8 @@ export function AccountPage(props: { login: Login; onChange: (state: LoginState)
   const logOut = async () => {
     try {
       await ask("/v1/logout", "POST");
-      location.replace(location.pathname); // a new page, which has no data of this user
+      location.replace("#/");
+      props.onChange(await ask<Login>("/v1/login").then((login) => ({ login }), (refusal: ApiError) => ({ refusal }))); // a certificate may remain
     } catch (cause) {
       setError(cause as ApiError);
     }

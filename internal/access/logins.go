@@ -201,7 +201,7 @@ func (l *Logins) Password(ctx context.Context, addr netip.Addr, user, password s
 	case <-ctx.Done():
 	case <-time.After(l.guesses.Failed(from, user, time.Now())):
 	}
-	return errors.New(sasl.ForClient(err, sasl.Plain))
+	return errors.New(sasl.ForClient(err, "HTTP Basic"))
 }
 
 // Token checks a bearer token, for the admin port.

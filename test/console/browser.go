@@ -158,6 +158,11 @@ func (p *page) logIn(address, user, password string) {
 	p.tb.Helper()
 	p.do("Security.setIgnoreCertificateErrors", map[string]any{"ignore": true})
 	p.visit(address)
+	p.fillLogin(user, password)
+}
+
+func (p *page) fillLogin(user, password string) {
+	p.tb.Helper()
 	p.waitFor("Log in to Chronik")
 	p.fill("User", user)
 	p.fill("Password", password)
@@ -421,11 +426,17 @@ func (p *page) picture(name string) {
 	if dir == "" {
 		return
 	}
+	p.screenshot(dir+"/"+name+".png", true)
+}
+
+// screenshot writes a picture of the window or of the whole page.
+func (p *page) screenshot(file string, whole bool) {
+	p.tb.Helper()
 	var shot struct{ Data string }
-	p.call(p.session, "Page.captureScreenshot", map[string]any{"captureBeyondViewport": true}, &shot)
+	p.call(p.session, "Page.captureScreenshot", map[string]any{"captureBeyondViewport": whole}, &shot)
 	content, err := base64.StdEncoding.DecodeString(shot.Data)
 	if err == nil {
-		err = os.WriteFile(dir+"/"+name+".png", content, 0o644)
+		err = os.WriteFile(file, content, 0o644)
 	}
 	if err != nil {
 		p.tb.Fatal(err)

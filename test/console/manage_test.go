@@ -35,7 +35,7 @@ func TestLongManage(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.logIn("https://"+m.c.Node(1).Admin+"/console/#/topics", admin.User, "wrong")
-	m.until("document.querySelector('.failure')")
+	m.waitFor("the user name or the password is wrong")
 	m.look("login")
 	m.fill("Password", admin.Password)
 	m.run("document.querySelector('[name=password]').focus()")
@@ -52,8 +52,17 @@ func TestLongManage(t *testing.T) {
 	m.click(admin.User)
 	m.waitFor("Logged in as "+admin.User, "superuser")
 	m.look("account")
+	var before struct{ Cookies []map[string]any }
+	m.call(m.session, "Network.getCookies", nil, &before)
 	m.click("Log out")
 	m.waitFor("Log in to Chronik")
+	m.do("Network.setCookie", map[string]any{ // as if somebody had copied it
+		"name": before.Cookies[0]["name"], "value": before.Cookies[0]["value"], "url": m.value("location.origin"),
+		"secure": true, "path": "/",
+	})
+	if answer := m.value("fetch('/v1/login').then(r => r.text())"); !strings.Contains(answer, "the session has ended") {
+		t.Errorf("the cookie after the logout: %s", answer)
+	}
 	m.onlyReads(password)
 	for _, secret := range []string{admin.Password, password} {
 		if strings.Contains(m.c.Logs(), secret) {

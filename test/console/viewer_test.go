@@ -1,6 +1,7 @@
 package console
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"chronik/internal/acl"
 	"chronik/internal/clientfile"
 )
 
@@ -26,7 +28,7 @@ func roleOfTheDocs(tb testing.TB) string {
 
 // onlyReads opens each page as the user viewer, and tries each change. Then a new password ends the session.
 func (m manager) onlyReads(password string) {
-	m.logIn("https://"+m.c.Node(1).Admin+"/", "viewer", password)
+	m.fillLogin("viewer", password)
 	m.waitFor("The cluster is healthy", "viewer")
 	for _, page := range [][2]string{
 		{"topics/orders", "2 shown"}, {"groups/constructor", "refunds"}, {"schemas", "1 subject"},
@@ -119,4 +121,20 @@ func postRoutes(tb testing.TB) []string {
 		}
 	}
 	return routes
+}
+
+// TestOperations compares the operations that the form for ACLs offers with those that exist.
+func TestOperations(t *testing.T) {
+	t.Parallel()
+	source, err := os.ReadFile("../../console/src/pages/access.tsx")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, resource := range []acl.Resource{acl.Topic, acl.Group, acl.Cluster, acl.TransactionalID} {
+		line := fmt.Sprintf(`%v: %q`, resource, append(slices.Clone(acl.Operations(resource)), acl.All))
+		line = strings.ReplaceAll(line, `" "`, `", "`)
+		if !strings.Contains(string(source), line) {
+			t.Errorf("access.tsx lacks the line %s", line)
+		}
+	}
 }

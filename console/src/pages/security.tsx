@@ -101,7 +101,14 @@ function UsersAndAcls() {
   const users = useLoaded<Users>("/v1/users", 15);
   const acls = useLoaded<Acls>("/v1/acls", 15);
   const [asked, setAsked] = useState<ActionProps<Acls>>();
-  const remove: Column<Acl> = { title: "Action", cell: (a) => <button onClick={() => setAsked(removal(a, command))}>Remove</button> };
+  const remove: Column<Acl> = {
+    title: "Action",
+    cell: (a) => (
+      <button aria-label={visible(`Remove ${a.permission} ${a.principal} ${a.operation} ${a.resource} ${a.name}`)} onClick={() => setAsked(removal(a, command))}>
+        Remove
+      </button>
+    ),
+  };
   const userColumns: Column<Users["users"][number]>[] = [
     { title: "User", cell: (u) => visible(u.user), order: (u) => u.user, width: "name" },
     { title: "Role", cell: (u) => (u.superuser ? <Badge tone="warning">superuser</Badge> : "rights by ACLs"), order: (u) => (u.superuser ? 0 : 1) },

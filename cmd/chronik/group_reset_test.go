@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -29,6 +30,20 @@ func TestPosition(t *testing.T) {
 	for _, text := range []string{"", "noon", "-5", "-2h", "24.12.2026", "99999999999999999999", "1h30d", "99999999d"} {
 		if got, err := parsePosition(text, now); err == nil {
 			t.Errorf("%s: %+v", text, got)
+		}
+	}
+}
+
+// TestAllTopicsFlag checks that --all-topics is refused together with the flags that select less.
+func TestAllTopicsFlag(t *testing.T) {
+	for _, flag := range []string{"--topic=t", "--partition=0", "--create"} {
+		c := newGroupReset(&bootstrap{})
+		err := c.ParseFlags([]string{"--all-topics", flag})
+		if err == nil {
+			err = c.RunE(c, []string{"g"})
+		}
+		if err == nil || !strings.Contains(err.Error(), "--all-topics excludes") {
+			t.Errorf("%s: %v", flag, err)
 		}
 	}
 }

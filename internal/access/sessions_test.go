@@ -47,7 +47,7 @@ func TestSessionEnds(t *testing.T) {
 	}
 }
 
-// TestSessionsAreBounded checks that a user who logs in again and again ends only its own sessions.
+// TestSessionsAreBounded checks that many logins of one user end only the sessions of that user.
 func TestSessionsAreBounded(t *testing.T) {
 	var s sessions
 	now := time.Unix(1000, 0)

@@ -34,7 +34,7 @@
 //	POST /v1/users?user=U[&superuser=true][&dry_run=true]  create a user; the answer has its generated password
 //	POST /v1/acls?user=U&right=Read:Topic:orders[&prefix=true][&deny=true][&host=IP][&dry_run=true]  an ACL for each right
 //	POST /v1/acls/remove  with the same parameters, remove ACLs as 'chronik acl remove' does
-//	GET /v1/login  who is logged in
+//	GET /v1/login  the user of the request
 //	POST /v1/login, /v1/logout  exchange a password or token for the cookie of a session at this node; end the session
 //	POST /v1/transactions/abort?transactional_id=ID[&since=TIME]  abort the open transaction, or only the one that began at that time
 //	GET /v1/pending-groups?producer_id=N  the consumer groups with offsets in the producer's open transaction

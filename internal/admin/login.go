@@ -78,8 +78,8 @@ func (s *Server) logOut(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, Login{Required: s.opt.Access != nil})
 }
 
-// sessionCookie returns a cookie that scripts cannot read, that pages of other sites do not send, and that ends with the
-// browser. Its name has the port, because browsers keep only one cookie of a name for all nodes on a host.
+// sessionCookie returns a cookie that scripts cannot read, that pages of other sites do not send, and that ends with
+// the browser. Its name has the port, because browsers keep only one cookie of a name for all nodes on a host.
 func sessionCookie(r *http.Request, key string) *http.Cookie {
 	_, port, _ := net.SplitHostPort(r.Host) // the default port is empty
 	return &http.Cookie{

@@ -58,7 +58,9 @@ var operateStatuses = []struct {
 		ErrNotFound, kerr.UnknownTopicOrPartition, kerr.InvalidTopicException, kerr.GroupIDNotFound,
 		kerr.TransactionalIDNotFound,
 	}},
-	{http.StatusConflict, []error{operate.ErrConflict, kerr.NonEmptyGroup, kerr.TopicAlreadyExists, kerr.PolicyViolation}},
+	{http.StatusConflict, []error{
+		operate.ErrConflict, kerr.NonEmptyGroup, kerr.TopicAlreadyExists, kerr.PolicyViolation,
+	}},
 	{http.StatusForbidden, []error{
 		kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
 		kerr.TransactionalIDAuthorizationFailed, kerr.SecurityDisabled,

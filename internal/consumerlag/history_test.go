@@ -8,7 +8,7 @@ import (
 	"chronik/internal/admin"
 )
 
-// TestHistoryOfAMovedGroup joins the samples of the old and the new coordinator. Nobody coordinates it for one step.
+// TestHistoryOfAMovedGroup joins the samples of the old and the new coordinator. One step has no coordinator.
 func TestHistoryOfAMovedGroup(t *testing.T) {
 	var old, next lags
 	for _, lag := range []int64{5, 6} {

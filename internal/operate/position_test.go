@@ -3,6 +3,7 @@ package operate
 import (
 	"encoding/json"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -59,6 +60,20 @@ func FuzzPosition(f *testing.F) {
 		for partition, at := range offsets {
 			if err != nil || partition < 0 || at < 0 {
 				t.Fatalf("%q became %v, %v", text, offsets, err)
+			}
+		}
+	})
+}
+
+// FuzzConfigs reads the settings of a new topic.
+func FuzzConfigs(f *testing.F) {
+	f.Add("cleanup.policy=compact")
+	f.Fuzz(func(t *testing.T, text string) {
+		defer testkit.Bound(t, len(text))()
+		configs, err := ParseConfigs([]string{text})
+		for name, value := range configs {
+			if err != nil || name == "" || name+"="+*value != text && !strings.HasSuffix(name, ".ms") {
+				t.Fatalf("%q became %s=%s, %v", text, name, *value, err)
 			}
 		}
 	})

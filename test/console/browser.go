@@ -153,7 +153,7 @@ func (b *browser) event(m message) {
 	}
 }
 
-// logIn opens the console at an address, whatever its certificate is, and fills in the login page.
+// logIn opens the console at an address and fills in the login page. The browser accepts each certificate.
 func (p *page) logIn(address, user, password string) {
 	p.tb.Helper()
 	p.do("Security.setIgnoreCertificateErrors", map[string]any{"ignore": true})

@@ -15,8 +15,8 @@ import (
 	"chronik/test/harness"
 )
 
-// TestNightlyLag waits for two measurements of the lag. Each node knows the past lag of all groups, and a user sees only
-// that of the groups that it may describe.
+// TestNightlyLag waits for two measurements of the lag. Each node knows the past lag of all groups, and a user sees
+// only that of the groups that it may describe.
 func TestNightlyLag(t *testing.T) {
 	harness.Nightly(t)
 	b := start(t)

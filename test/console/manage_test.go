@@ -23,7 +23,7 @@ type manager struct {
 	c *harness.Cluster
 }
 
-// TestLongManage logs in as the administrator, and changes topics, groups, users and ACLs. Then a user who only reads
+// TestLongManage logs in as the administrator, and changes topics, groups, users and ACLs. Then the read-only user
 // logs in. The page takes some of the actions, and a shell takes others with the commands that the page shows.
 func TestLongManage(t *testing.T) {
 	harness.Long(t)
@@ -208,7 +208,8 @@ func (m manager) resetAll() {
 	m.ask("Reset", "--all-topics --to latest")
 	m.agree("Reset", "The offsets are reset.")
 	m.prints("chronik group describe constructor", "orders 0 2 2 0", "refunds 0 2 2 0")
-	if out := m.shell(back); !strings.Contains(out, "orders 2 0 0 0 refunds 0 2 0 2") || strings.Contains(out, "unread") {
+	out := m.shell(back)
+	if !strings.Contains(out, "orders 2 0 0 0 refunds 0 2 0 2") || strings.Contains(out, "unread") {
 		m.tb.Errorf("%s: %s", back, out)
 	}
 }
@@ -226,7 +227,8 @@ func (m manager) schemas() {
 		if err := os.WriteFile(file, []byte(`{"type":"record","name":"Order","fields":[`+fields+`]}`), 0o600); err != nil {
 			m.tb.Fatal(err)
 		}
-		m.shell(fmt.Sprintf("chronik schema register '%s' %s --registry https://%s", subject, file, m.c.Node(1).Registry))
+		m.shell(fmt.Sprintf("chronik schema register '%s' %s --registry https://%s", subject, file,
+			m.c.Node(1).Registry))
 	}
 	changed := func(want string) {
 		m.tb.Helper()
@@ -238,7 +240,8 @@ func (m manager) schemas() {
 	m.click("Schemas")
 	m.waitFor("1 subject", subject)
 	m.click(subject)
-	m.waitFor("3 versions, compatibility: BACKWARD", "From version 2 to version 3", "4 lines removed", "9007199254740993")
+	m.waitFor("3 versions, compatibility: BACKWARD", "From version 2 to version 3", "4 lines removed",
+		"9007199254740993")
 	changed(`− "name": "note", − "type": "string" − }, − { + "doc": "<img src=x>\u202e",`)
 	m.look("subject")
 	m.prints(m.value("document.querySelector('.command code').textContent")+" || test $? = 1", `- "name": "note",`)
@@ -289,7 +292,9 @@ func (m manager) acls() {
 	m.agree("Add", "The ACLs are added.")
 	const list = `chronik acl list --user "shop's"`
 	added := m.shell(list)
-	for _, want := range []string{"Deny Read Topic shop- Prefixed 127.0.0.1", "Deny Read Group -a* Prefixed 127.0.0.1"} {
+	for _, want := range []string{
+		"Deny Read Topic shop- Prefixed 127.0.0.1", "Deny Read Group -a* Prefixed 127.0.0.1",
+	} {
 		if !strings.Contains(added, want) {
 			m.tb.Errorf("no ACL %s: %s", want, added)
 		}

@@ -49,10 +49,10 @@ func TestNightlyLag(t *testing.T) {
 	}
 	m.logIn("https://"+m.c.Node(1).Admin+"/console/#/groups", "guest", "a long password")
 	m.waitFor("billing", " more")
-	m.look("lag")
+	m.inAllLooks("lag")
 	m.click("billing")
-	m.until(`document.querySelector('figure [role=img]')?.ariaLabel.includes('lag: now 2, highest 2')`)
-	m.look("lag-chart")
+	m.await(`document.querySelector('figure [role=img]')?.ariaLabel.includes('lag: now 2, highest 2')`)
+	m.inAllLooks("lag-chart")
 	var h admin.LagHistory
 	if err := m.eval("fetch('/v1/groups/history').then(r => r.json())", &h); err != nil || len(h.Groups) != 1 {
 		t.Errorf("the guest sees the groups %v: %v", slices.Sorted(maps.Keys(h.Groups)), err)

@@ -36,7 +36,7 @@ func TestLongManage(t *testing.T) {
 	}
 	m.logIn("https://"+m.c.Node(1).Admin+"/console/#/topics", admin.User, "wrong")
 	m.waitFor("the user name or the password is wrong")
-	m.look("login")
+	m.inAllLooks("login")
 	m.fill("Password", admin.Password)
 	m.run("document.querySelector('[name=password]').focus()")
 	m.key("Enter")
@@ -51,7 +51,7 @@ func TestLongManage(t *testing.T) {
 	}
 	m.click(admin.User)
 	m.waitFor("Logged in as "+admin.User, "superuser")
-	m.look("account")
+	m.inAllLooks("account")
 	var before struct{ Cookies []map[string]any }
 	m.call(m.session, "Network.getCookies", nil, &before)
 	m.click("Log out")
@@ -72,33 +72,12 @@ func TestLongManage(t *testing.T) {
 	noProblems(t, b, "401.*/v1/", "400.*/v1/topics\\?", "403.*/v1/topics/.*/delete", "404.*/v1/topics/-old$")
 }
 
-// until waits until an expression is true.
-func (p *page) until(expression string) {
-	p.tb.Helper()
-	for began := time.Now(); p.value("String(!!("+expression+"))") != "true"; time.Sleep(20 * time.Millisecond) {
-		if time.Since(began) > time.Minute {
-			p.tb.Fatalf("not true after a minute: %s\n%s", expression, p.text())
-		}
-	}
-}
-
-// look checks the page on a notebook, and on a phone with dark colors.
-func (p *page) look(name string) {
-	p.tb.Helper()
-	p.checkPage(name, "manage")
-	p.size(390, 800)
-	p.colors("dark")
-	p.checkPage(name, "manage-phone")
-	p.size(1280, 900)
-	p.colors("light")
-}
-
 // choose waits until the button with this text is enabled, and clicks it. In an open dialog, only its buttons count.
 func (p *page) choose(text string) {
 	p.tb.Helper()
 	button := fmt.Sprintf("[...(document.querySelector('dialog[open]') ?? document).querySelectorAll('button')]"+
 		".findLast(b => b.textContent.trim() === %q && !b.disabled)", text)
-	p.until(button)
+	p.await(button)
 	p.run(button + ".click()")
 }
 
@@ -160,7 +139,7 @@ func (m manager) topics() {
 	m.fill("Name", "-old")
 	m.shell(m.ask("Create", "The topic gets"))
 	m.choose("Cancel")
-	m.look("topics")
+	m.inAllLooks("topics")
 	m.prints("chronik topic describe -- -old", "retention.ms=86400000")
 
 	m.goTo("topics/orders/partitions")
@@ -173,7 +152,7 @@ func (m manager) topics() {
 	m.waitFor("Delete the topic")
 	m.ask("Delete", "The topic has 2 partitions. Records: 0.", "chronik topic delete ")
 	m.pictures("delete-topic")
-	m.until("document.querySelector('dialog button.primary').disabled")
+	m.await("document.querySelector('dialog button.primary').disabled")
 	m.fill("Type the name to confirm", "-old")
 	m.agree("Delete", "The topic is deleted.")
 	m.waitFor("1 topic", "Create a topic")
@@ -243,7 +222,7 @@ func (m manager) schemas() {
 	m.waitFor("3 versions, compatibility: BACKWARD", "From version 2 to version 3", "4 lines removed",
 		"9007199254740993")
 	changed(`− "name": "note", − "type": "string" − }, − { + "doc": "<img src=x>\u202e",`)
-	m.look("subject")
+	m.inAllLooks("subject")
 	m.prints(m.value("document.querySelector('.command code').textContent")+" || test $? = 1", `- "name": "note",`)
 	m.fill("Version", "2")
 	m.waitFor("From version 1 to version 2", "5 lines added, 0 lines removed")
@@ -282,7 +261,7 @@ func (m manager) createViewer() string {
 func (m manager) acls() {
 	m.fill("User", "shop's")
 	m.fill("Access", "consume")
-	m.until("document.querySelectorAll('[aria-describedby=acl-help]').length")
+	m.await("document.querySelectorAll('[aria-describedby=acl-help]').length")
 	m.fill("Topic", "shop-")
 	m.fill("Group", "-a*")
 	m.fill("From the address", "127.0.0.1")
@@ -299,11 +278,11 @@ func (m manager) acls() {
 			m.tb.Errorf("no ACL %s: %s", want, added)
 		}
 	}
-	m.look("security")
+	m.inAllLooks("security")
 	remove := func(resource string) string {
 		row := fmt.Sprintf("[...document.querySelectorAll('table[aria-label=ACLs] tr')].find(r => "+
 			"r.textContent.includes(%q))", resource)
-		m.until(row)
+		m.await(row)
 		m.run(row + ".querySelector('button').click()")
 		m.waitFor("Remove this ACL of shop's?")
 		return m.value("document.querySelector('dialog code').textContent")

@@ -37,7 +37,7 @@ func (m manager) onlyReads(password string) {
 	} {
 		m.goTo(page[0])
 		m.waitFor(page[1])
-		m.until("!document.body.innerText.includes('Loading')")
+		m.await("!document.body.innerText.includes('Loading')")
 		if failure := m.value("document.querySelector('.failure')?.textContent"); failure != "" {
 			m.tb.Errorf("%s: %s", page[0], failure)
 		}
@@ -98,7 +98,7 @@ func (m manager) changesNothing(password string) {
 		body, _ := io.ReadAll(resp.Body)
 		_ = resp.Body.Close()
 		if resp.StatusCode != http.StatusForbidden {
-			m.tb.Errorf("POST %s as a user who only reads: %s %s", address, resp.Status, body)
+			m.tb.Errorf("POST %s as the read-only user: %s %s", address, resp.Status, body)
 		}
 	}
 }

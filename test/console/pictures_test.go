@@ -102,7 +102,7 @@ func ship(ctx context.Context, cl *kgo.Client) {
 	for ; ctx.Err() == nil; time.Sleep(time.Second) {
 		var slow kadm.Offsets
 		cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) { slow.AddOffset(r.Topic, r.Partition, r.Offset*4/5, -1) })
-		_ = cl.CommitUncommittedOffsets(ctx)                         // the next round commits again
+		_ = cl.CommitUncommittedOffsets(ctx)                          // the next round commits again
 		_ = kadm.NewClient(cl).CommitAllOffsets(ctx, "billing", slow) // the same
 	}
 }

@@ -29,6 +29,8 @@ const (
 type Decoder struct {
 	decoder  *schemaclient.Decoder
 	subjects [2]string
+	// texts are the last results of textOf, whose memory the next ones get.
+	texts [2][]byte
 	// used: at least one key or value was decoded.
 	used bool
 	// doubt is the first reason why a filter got the bytes of a key or value that may have a schema.
@@ -54,14 +56,14 @@ func (d *Decoder) knows(b []byte) bool {
 	return ok && d != nil
 }
 
-// textOf returns a key or value as JSON, or else its bytes.
+// textOf returns a key or value as JSON, or else its bytes. The JSON is valid until the next call for the same part.
 func (d *Decoder) textOf(ctx context.Context, part int, b []byte) []byte {
 	if !d.knows(b) {
 		return b
 	}
-	text, _, err := d.decoder.Decode(ctx, d.subjects[part], b)
+	text, _, err := d.decoder.DecodeInto(ctx, d.texts[part], d.subjects[part], b)
 	if err == nil {
-		d.used = true
+		d.used, d.texts[part] = true, text
 		return text
 	}
 	plain := errors.Is(err, schemaclient.ErrNoID) || schemaclient.HasCode(err, schemaclient.CodeNoSchema)

@@ -32,8 +32,8 @@ func newField(text string) field {
 	return f
 }
 
-// in reports whether a text has the field. It reads each byte at most once, and it does not validate the JSON: package
-// json would take five times as long.
+// in reports whether a text has the field. It makes one pass and does not validate the JSON, because package json is
+// too slow for a search.
 func (f *field) in(text []byte) bool {
 	if !f.isNumber && !bytes.Contains(text, f.value) && bytes.IndexByte(text, '\\') < 0 {
 		return false
@@ -145,6 +145,11 @@ func pathBelow(path string, name []byte) (rest string, ok bool) {
 
 // quoted reads a string with its quotes.
 func (w *jsonWalk) quoted() (text []byte, escaped bool) {
+	// IndexByte is many times faster than the loop, which is left for strings with escapes.
+	if n := bytes.IndexByte(w.rest[1:], '"'); n >= 0 && bytes.IndexByte(w.rest[1:n+1], '\\') < 0 {
+		text, w.rest = w.rest[:n+2], w.rest[n+2:]
+		return text, false
+	}
 	for i := 1; i < len(w.rest); i++ {
 		switch w.rest[i] {
 		case '\\':

@@ -45,7 +45,12 @@ type avroDecoder struct {
 }
 
 func (s *avroSchema) Decode(payload []byte) ([]byte, error) {
-	d := avroDecoder{in: payload, out: make([]byte, 0, 64+min(2*len(payload), avroOutputBase))}
+	return s.DecodeInto(make([]byte, 0, 64+min(2*len(payload), avroOutputBase)), payload)
+}
+
+// DecodeInto is Decode with the memory of buffer for the result. A search decodes millions of values with one buffer.
+func (s *avroSchema) DecodeInto(buffer, payload []byte) ([]byte, error) {
+	d := avroDecoder{in: payload, out: buffer[:0], way: make([]string, 0, 4)}
 	d.limit = min(maxJSONOutput, avroOutputBase+avroOutputPerByte*len(payload))
 	var err error
 	if s.root.kind == avroBytes { // Confluent's serializers write such a value without its length.
@@ -200,8 +205,21 @@ func (d *avroDecoder) text() error {
 		return err
 	}
 	b, err := d.take(n)
-	d.out = appendJSONString(d.out, string(b))
+	if isPlainASCII(b) { // most texts need neither a copy nor escapes
+		d.out = append(append(append(d.out, '"'), b...), '"')
+	} else {
+		d.out = appendJSONString(d.out, string(b))
+	}
 	return err
+}
+
+func isPlainASCII(b []byte) bool {
+	for _, c := range b {
+		if c < ' ' || c > '~' || c == '"' || c == '\\' {
+			return false
+		}
+	}
+	return true
 }
 
 // binary decodes n bytes of the type bytes or fixed.

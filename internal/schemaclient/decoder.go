@@ -126,13 +126,26 @@ func NewDecoder(finder Finder) *Decoder {
 // Decode returns a key or value as one line of JSON, and the id of its schema. subject is usually TOPIC-key or
 // TOPIC-value. After an error other than ErrNoID, the id is set too.
 func (d *Decoder) Decode(ctx context.Context, subject string, value []byte) (text []byte, id int32, err error) {
+	return d.DecodeInto(ctx, nil, subject, value)
+}
+
+// buffered is a schema that can decode into the memory of a buffer.
+type buffered interface {
+	DecodeInto(buffer, payload []byte) ([]byte, error)
+}
+
+// DecodeInto is Decode, but the text may have the memory of buffer, if that is not nil.
+func (d *Decoder) DecodeInto(ctx context.Context, buffer []byte, subject string, value []byte,
+) (text []byte, id int32, err error) {
 	id, payload, ok := schema.Split(value)
 	if !ok || id < 0 {
 		return nil, 0, ErrNoID
 	}
 	found := d.find(ctx, cacheKey{id, subject})
 	err = found.err
-	if err == nil {
+	if s, ok := found.schema.(buffered); ok && err == nil && buffer != nil {
+		text, err = s.DecodeInto(buffer, payload)
+	} else if err == nil {
 		text, err = found.schema.Decode(payload)
 	}
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net/http"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -120,6 +121,13 @@ func TestDecoder(t *testing.T) {
 	if got := d.shown(t.Context(), partValue, []byte(withSchema), 14); *got != (Decoded{1, `{"n":42,"s":"`, 17, ""}) {
 		t.Errorf("a character is cut: %+v", got)
 	}
+	for _, text := range []string{"abcdefgh", `a"b`, "a\\b", "a\nb", ""} { // each one gets the memory of the one before
+		want := `{"n":42,"s":` + strconv.Quote(text) + "}"
+		value := append([]byte{0, 0, 0, 0, 1, 'T', byte(2 * len(text))}, text...)
+		if got := d.textOf(t.Context(), partValue, value); string(got) != want {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
 	if got := d.shown(t.Context(), partValue, []byte("plain text"), 100); got != nil {
 		t.Errorf("without an id: %+v", got)
 	}
@@ -156,15 +164,15 @@ func TestSlowRegex(t *testing.T) {
 // TestPace: searches share the rate, and pause after their work.
 func TestPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := NewPace()
 		twice := func(bytes int, work time.Duration) time.Duration {
-			began := time.Now()
+			p, began := NewPace(), time.Now()
 			search := func(ctx context.Context) {
 				for range 100 {
 					p.step(ctx, bytes, func() { time.Sleep(work) })
 				}
 			}
 			task.Run(t.Context(), search, search)
+			p.step(t.Context(), 0, func() {})
 			return time.Since(began).Round(time.Millisecond)
 		}
 		if took := twice(paceRate/200, 0); took != time.Second-paceCredit {

@@ -3,6 +3,8 @@ package operate
 import (
 	"context"
 	"time"
+
+	"chronik/internal/task"
 )
 
 // The share of a node that all its searches get together.
@@ -19,14 +21,15 @@ const (
 // steps with pauses, so they take less than one processor. A nil Pace limits nothing.
 type Pace struct {
 	turn chan struct{}
-	// due is the time at which the bytes so far are within the rate. It belongs to the holder of the turn.
-	due time.Time
+	// due is the time at which the bytes so far are within the rate, and next is the earliest time for the next step.
+	// Both belong to the holder of the turn.
+	due, next time.Time
 }
 
 // NewPace returns a Pace.
 func NewPace() *Pace { return &Pace{turn: make(chan struct{}, 1)} }
 
-// step runs work, which reads so many bytes, and pauses. It runs nothing if ctx ends first.
+// step waits for its turn and runs work, which reads so many bytes. It runs nothing if ctx ends first.
 func (p *Pace) step(ctx context.Context, bytes int, work func()) {
 	if p == nil {
 		work()
@@ -38,13 +41,17 @@ func (p *Pace) step(ctx context.Context, bytes int, work func()) {
 	case <-ctx.Done():
 		return
 	}
+	if pause := time.Until(p.next); pause > 0 && !task.Sleep(ctx, min(pause, maxRest)) {
+		return
+	}
 	began := time.Now()
 	work()
 	if earliest := began.Add(-paceCredit); p.due.Before(earliest) {
 		p.due = earliest
 	}
 	p.due = p.due.Add(time.Duration(float64(bytes) / paceRate * float64(time.Second)))
-	rest := time.Duration(paceRest * float64(time.Since(began)))
-	// The pause also follows a canceled request. Otherwise a client could go around it.
-	time.Sleep(min(max(rest, time.Until(p.due)), maxRest))
+	p.next = time.Now().Add(time.Duration(paceRest * float64(time.Since(began))))
+	if p.next.Before(p.due) {
+		p.next = p.due
+	}
 }

@@ -31,7 +31,8 @@ func FuzzQuery(f *testing.F) {
 		}
 		s, err := searchOf(r, now)
 		good(err, err == nil && s.Partition >= -1 && s.Limit >= 1 && s.Limit <= maxRecords)
-		good(err, err == nil && s.MaxBytes >= 0 && (s.MaxBytes <= maxCutBytes || s.Limit == 1) && s.From.Offset >= 0)
+		good(err, err == nil && s.MaxBytes >= 0 && s.From.Offset >= 0)
+		good(err, err == nil && (s.MaxBytes <= maxCutBytes || s.Limit == 1))
 		reset, err := resetOf(r, now)
 		good(err, err == nil && reset.Topic != "" && reset.To.Offset >= 0)
 		changes, err := changesOf(r)

@@ -2,7 +2,7 @@ package console
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"math"
 	"os"
 	"path/filepath"
@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
 	"chronik/test/harness"
 )
 
@@ -35,23 +34,23 @@ func TestPictures(t *testing.T) {
 	shop.Go(func() { sell(ctx, producer) })
 	shop.Go(func() { ship(ctx, consumer) })
 	c.Eventually(10*time.Minute, "the charts are filled", func() error {
-		var h admin.LagHistory
+		var h struct{ Groups map[string][]*float64 }
 		err := c.Get(1, "/v1/groups/history", &h)
-		if lag := h.Groups["billing"]; err == nil && (len(lag) == 0 || lag[4] < 0) {
-			err = fmt.Errorf("the lag is %v", lag)
+		if lag := h.Groups["billing"]; err == nil && (len(lag) == 0 || lag[4] == nil) {
+			err = errors.New("the lag has no value of four minutes ago")
 		}
 		time.Sleep(time.Second)
 		return err
 	})
 	p := b.open("http://" + c.Node(1).Admin + "/console/#/groups")
-	p.document("groups", 420, "billing", "shipping", " more")
+	p.document("groups", 320, "billing", "shipping", " more")
 	p.goTo("schemas/orders-value")
-	p.document("schemas", 640, "From version 1 to version 2", "lines added")
+	p.document("schemas", 720, "From version 1 to version 2", "lines added")
 	p.goTo("topics/orders")
 	p.waitFor("shown")
 	p.fill("Field", "customer.name=Ada Lovelace")
 	p.click("Show")
-	p.document("records", 760, "shown", "Read ", "--field")
+	p.document("records", 760, "up to the end", "Read ", "--field")
 	c.Kill(3)
 	p.goTo("")
 	p.document("console", 860, "node 3 is down", "too few replicas", "Throughput")

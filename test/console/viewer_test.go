@@ -49,7 +49,7 @@ func (m manager) onlyReads(password string) {
 	m.choose("Cancel")
 	m.changesNothing(password)
 	m.shell("chronik user password viewer")
-	m.click("Groups")
+	m.goTo("groups")
 	m.waitFor("Log in to Chronik", "Your login has ended.")
 }
 

@@ -36,7 +36,7 @@ function plot(target: HTMLElement, props: ChartProps, point: (at: number | null)
       series: [{}, ...props.lines.map((_, i) => ({ stroke: color(`--series-${i + 1}`), width: 2, points: { show: false } }))],
       scales: { x: { range }, y: { range: (_, __, max) => [0, Math.max(max, 1) * 1.1] } },
       axes: [
-        { ...axis, size: 28, space: 70, values: (_, times) => times.map((t) => clockAt(t).slice(0, 5)) },
+        { ...axis, size: 28, space: 70, incrs: [60, 120, 300, 600, 900, 1800, 3600], values: (_, times) => times.map((t) => clockAt(t).slice(0, 5)) },
         { ...axis, size: 70, values: (_, values) => values.map(props.format) },
       ],
       cursor: { y: false, drag: { x: false, y: false } },

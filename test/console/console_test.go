@@ -104,6 +104,7 @@ var pages = map[string][]string{
 	"topics/empty":             {"No record matches"},
 	"topics/missing":           {"missing"},
 	"groups":                   {shown, "Empty", "Lag", "3"},
+	"schemas":                  {"There are no subjects"},
 	"mirrors":                  {"There is no mirror", "chronik mirror create"},
 	"transfers":                {"No replica moves", "Drain"},
 	"snapshots":                {"Take snapshots"},

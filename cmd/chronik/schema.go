@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"slices"
@@ -20,8 +19,8 @@ import (
 	"chronik/internal/schemaclient"
 )
 
-const schemaLong = "Work with the schema registry. Except for `takeover`, the commands also work with other " +
-	"registries that have Confluent's API.\n\n" +
+const schemaLong = "Work with the schema registry. Except for `takeover` and the findings of `verify`, the " +
+	"commands also work with other registries that have Confluent's API.\n\n" +
 	"The client file can have schema.registry.url, basic.auth.user.info, bearer.auth.token and " +
 	"schema.registry.ssl.*. Its login for Kafka is sent only over TLS to the host of one of its bootstrap servers, " +
 	"or with basic.auth.credentials.source=SASL_INHERIT."
@@ -33,6 +32,8 @@ const defaultRegistry = "127.0.0.1:8081"
 type registryFlags struct {
 	urls string
 	file string // readClientFile reads it
+	// bootstrap is the flag of a command that also talks to brokers.
+	bootstrap string
 }
 
 func newSchema() *cobra.Command {
@@ -59,7 +60,7 @@ func brokersOf(file *clientfile.File, flag string) []string {
 // open returns a client of the selected registry.
 func (f *registryFlags) open(c *cobra.Command) (*schemaclient.Client, error) {
 	file := clientFileOf(c.Context())
-	brokers := brokersOf(file, "")
+	brokers := brokersOf(file, f.bootstrap)
 	if c.Flag("registry").Changed {
 		return openRegistry("--registry", f.urls, file, brokers)
 	}
@@ -117,7 +118,7 @@ func (f *registryFlags) with(c *cobra.Command, access string, do func(context.Co
 	if err == nil || hint.Of(err) != "" {
 		return err
 	}
-	return hint.With(err, registryHint(err))
+	return hint.With(err, registryHint(err, cl.LogsIn()))
 }
 
 // loginRule is the advice for a request that has arrived without a login.
@@ -137,9 +138,10 @@ func withRegistryGrant(ctx context.Context, cl *schemaclient.Client, err error, 
 	return hint.With(err, grantHint(ctx, access))
 }
 
-// topicRight returns the flags of 'chronik acl add' for an operation on the topic of a subject. Without a subject, it
-// is an operation on the cluster.
+// topicRight returns the flags of 'chronik acl add' for an operation on the topic of a subject. For the registry or a
+// whole context, it is an operation on the cluster.
 func topicRight(subject, operation string) string {
+	subject = strings.TrimPrefix(subject, schemaclient.ContextOf(subject))
 	if subject == "" {
 		return "--cluster --operation " + operation
 	}
@@ -150,11 +152,11 @@ func topicRight(subject, operation string) string {
 	return "--topic " + topic + " --operation " + operation
 }
 
-// registryHint returns the advice on an error of a registry, or "".
-func registryHint(err error) string {
+// registryHint returns the advice on an error of a registry, or "". loggedIn is true if the request had a login.
+func registryHint(err error, loggedIn bool) string {
 	var (
 		certificate *tls.CertificateVerificationError
-		network     net.Error
+		down        *schemaclient.UnavailableError
 	)
 	switch status := schemaclient.StatusOf(err); {
 	case errors.As(err, &certificate):
@@ -162,14 +164,14 @@ func registryHint(err error) string {
 			"ssl.truststore.location or schema.registry.ssl.truststore.location"
 	case clientfile.NotTLS(err):
 		return "the registry does not use TLS at this address: its URL begins with http://"
-	case errors.As(err, &network):
-		return "does a registry run there? A node has one if registry.listen is set; 'chronik dev' prints its URLs"
 	case status == http.StatusUnauthorized:
-		return "is the password right? Also, " + loginRule
+		return either(loggedIn, "is the password right? 'chronik user password' sets a new one", loginRule)
 	case status == http.StatusConflict:
 		return "'chronik schema level SUBJECT' shows and sets the compatibility level"
-	case status >= http.StatusInternalServerError:
+	case status >= http.StatusInternalServerError && !schemaclient.HasCode(err, 0):
 		return "does a majority of the nodes run? 'chronik status' shows them"
+	case errors.As(err, &down):
+		return "does a registry run there? A node has one if registry.listen is set; 'chronik dev' prints its URLs"
 	case schemaclient.HasCode(err, schemaclient.CodeNoSubject, schemaclient.CodeNoVersion, schemaclient.CodeNoSchema):
 		return listHint
 	case schemaclient.HasCode(err, schemaclient.CodeSubjectDeleted, schemaclient.CodeVersionDeleted):

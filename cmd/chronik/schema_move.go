@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -65,7 +66,8 @@ func newSchemaVerify(f *registryFlags) *cobra.Command {
 		Long: schemaVerifyLong, Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			compares := c.Flags().Changed(other.flag)
-			return f.with(c, lookRights, func(ctx context.Context, cl *schemaclient.Client) (err error) {
+			access := topicRight("", "Describe")
+			return f.with(c, access, func(ctx context.Context, cl *schemaclient.Client) (err error) {
 				var v verdict
 				text, count := "", 0
 				if v.State, err = cl.State(ctx); err == nil {
@@ -142,7 +144,7 @@ func newSchemaTakeover(f *registryFlags) *cobra.Command {
 			return f.with(c, topicRight("", "AlterConfigs"), func(ctx context.Context, cl *schemaclient.Client) error {
 				state, err := cl.State(ctx)
 				if err != nil {
-					return withRegistryGrant(ctx, cl, err, lookRights)
+					return withRegistryGrant(ctx, cl, err, topicRight("", "Describe"))
 				}
 				writer := either(undo, schemaclient.WriterProducers, schemaclient.WriterChronik)
 				if state.Writer != writer {
@@ -237,10 +239,14 @@ func runImport(c *cobra.Command, im *schemaclient.Import, out *result, dry bool)
 	if err == nil && len(im.Problems) > 0 {
 		err = fmt.Errorf("the copy is not complete: %s", counted(len(im.Problems), "problem"))
 	}
-	if im.Unfinished() { // a warning, because Ctrl-C replaces the error
+	var commands []string
+	for _, prefix := range im.Unfinished() {
+		commands = append(commands, "'"+strings.TrimSpace("chronik schema mode --set READWRITE "+prefix)+"'")
+	}
+	if len(commands) > 0 { // a warning, because Ctrl-C replaces the error
 		warn(c.ErrOrStderr(), []string{
 			"the registry has the mode IMPORT and refuses new schemas: run the import again, or end it with " +
-				"'chronik schema mode --set READWRITE'",
+				schemaclient.Printable(strings.Join(commands, " and ")),
 		})
 	}
 	return err

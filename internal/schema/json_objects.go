@@ -6,8 +6,14 @@ import (
 	"slices"
 )
 
-// maxJSONPattern is the length of the longest key of patternProperties that a comparison compiles.
-const maxJSONPattern = 200
+// The bytes and the instructions of the largest key of patternProperties that a comparison compiles.
+const (
+	maxJSONPattern     = 200
+	maxJSONPatternSize = 5000
+)
+
+// jsonSlowPattern finds flags and Unicode classes. With them, even a short pattern can take long to compile.
+var jsonSlowPattern = regexp.MustCompile(`\(\?[^:]|\\[pP]`)
 
 // jsonPattern is a key of patternProperties. Without a compiled form it may match any name.
 type jsonPattern struct {
@@ -86,7 +92,7 @@ func (c *jsonComparison) property(name string, r, w *jsonNode, at *trail) {
 // writers send no such property.
 func (c *jsonComparison) undeclared(name string, w *jsonNode) bool {
 	sure, _ := c.schemasFor(name, w)
-	return len(sure) == 0 && w.sub("additionalProperties").allowsAll() && w.rule("required").values[name] == 0
+	return len(sure) == 0 && w.sub("additionalProperties").allowsAll() && !w.rule("required").lists(name)
 }
 
 // schemasFor returns the subschemas that apply to a property, and those that may apply. If none is sure, then at least
@@ -115,18 +121,27 @@ func (c *jsonComparison) schemasFor(name string, n *jsonNode) (sure, maybe []*js
 }
 
 func (c *jsonComparison) pattern(text string) jsonPattern {
-	const stepsPerByte, stepsPerInstruction = 100, 10
+	const stepsPerByte, stepsPerInstruction = 100, 30
 	pattern, known := c.patterns[text]
 	if known || len(text) > maxJSONPattern || !c.spend(stepsPerByte*len(text)) {
 		return pattern
 	}
-	if tree, err := syntax.Parse(text, syntax.Perl); err == nil {
-		if program, err := syntax.Compile(tree.Simplify()); err == nil {
-			pattern.size = len(program.Inst)
+	if !jsonSlowPattern.MatchString(text) {
+		if tree, err := syntax.Parse(text, syntax.Perl); err == nil && patternSize(tree) <= maxJSONPatternSize {
+			pattern.size = patternSize(tree)
+			pattern.compiled, _ = regexp.Compile(text) // A pattern that parses also compiles.
 			c.spend(stepsPerInstruction * pattern.size)
-			pattern.compiled, _ = regexp.Compile(text)
 		}
 	}
 	c.patterns[text] = pattern
 	return pattern
+}
+
+// patternSize estimates the instructions of a compiled pattern, in which repetitions are written out.
+func patternSize(tree *syntax.Regexp) int {
+	size := 1 + len(tree.Rune)
+	for _, sub := range tree.Sub {
+		size += patternSize(sub)
+	}
+	return size * max(1, tree.Min, tree.Max)
 }

@@ -53,7 +53,7 @@ export function LagChart({ group }: { group: string }) {
     <Section title="The last hour">
       {data ? <Failure error={error} /> : <Pending error={error} />}
       {data && lines[0]?.values.length === 0 && <p class="quiet">There are no values yet. The lag is measured every 10 seconds.</p>}
-      {data && lines[0]?.values.length !== 0 && <Chart title="Records to read" times={data.times} lines={lines} format={brief} />}
+      {data && lines[0]?.values.length !== 0 && <Chart title="Lag in records" times={data.times} lines={lines} format={brief} />}
       {data?.silent_nodes && <p class="quiet">The values of these nodes are missing: {data.silent_nodes.join(", ")}.</p>}
     </Section>
   );

@@ -172,6 +172,7 @@ func serveMirror(t *testing.T, m admin.Mirror) string {
 			_ = json.NewEncoder(w).Encode(value) // the browser may have left the page
 		})
 	}
+	answer("/v1/login", admin.Login{})
 	answer("/v1/overview", map[string]any{"healthy": true, "nodes": []int{}})
 	answer("/v1/mirrors", map[string]any{"mirrors": []admin.Mirror{m}})
 	m.Topics = m.Topics[len(m.Topics)-1:]

@@ -42,11 +42,17 @@ func (f *fake) History(_ context.Context, since int64) History {
 	return History{}
 }
 
+func (f *fake) LagHistory(context.Context, *string) LagHistory { return LagHistory{} }
+
 func (f *fake) Kafka(c *wire.Client) (*kgo.Client, error) {
 	if c == nil {
 		f.t.Error("a Kafka client without a user")
 	}
 	return nil, ErrUnavailable
+}
+
+func (f *fake) AskRegistry(context.Context, *wire.Client, string, string) (int, []byte) {
+	return http.StatusInternalServerError, []byte(`{"error_code":50004,"message":"no leader"}`)
 }
 
 func (f *fake) Sizes(context.Context) operate.Sizes { return nil }

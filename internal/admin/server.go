@@ -71,6 +71,9 @@ type Source interface {
 	History(ctx context.Context, since int64) History
 	// Kafka returns a client of the cluster that has the rights of c. Requests to all nodes go through this one.
 	Kafka(c *wire.Client) (*kgo.Client, error)
+	// AskRegistry sends a GET request to the schema registry with the rights of c, also without registry.listen. The
+	// path and the query are escaped. The body is the registry's JSON, also that of an error.
+	AskRegistry(ctx context.Context, c *wire.Client, path, query string) (status int, body []byte)
 	// Sizes asks all nodes for the sizes of the partitions that they lead.
 	Sizes(ctx context.Context) operate.Sizes
 	// PendingGroups returns the consumer groups that this node coordinates and for which a producer's open transaction
@@ -112,6 +115,9 @@ type Source interface {
 	Mirrors() (Mirrors, error)
 	// Audit records a request with which a client has changed something.
 	Audit(c *wire.Client, request string)
+	// LagHistory asks all nodes for the lag of a group in the last hour; with nil, for that of all groups in the last
+	// five minutes.
+	LagHistory(ctx context.Context, group *string) LagHistory
 }
 
 // Server serves a Source over HTTP.
@@ -123,7 +129,9 @@ type Server struct {
 	connections int
 	// operating has a token for each request that package operate answers.
 	operating chan struct{}
-	caughtUp  caughtUp
+	// pace is that of all searches.
+	pace     *operate.Pace
+	caughtUp caughtUp
 }
 
 // Options of a Server.
@@ -207,8 +215,9 @@ func (s *Server) routes() []route {
 func NewServer(opt Options) *Server {
 	s := newGuarded(opt, maxConnections)
 	s.operating = make(chan struct{}, maxOperating)
+	s.pace = operate.NewPace()
 	mux := http.NewServeMux()
-	for _, r := range slices.Concat(s.routes(), s.operatorRoutes(), s.mirrorRoutes()) {
+	for _, r := range slices.Concat(s.routes(), s.operatorRoutes(), s.recordRoutes(), s.mirrorRoutes()) {
 		mux.HandleFunc(r.pattern, s.guard.protect(r.needs, r.serve))
 	}
 	s.http.Handler = patient(addressed(opt.Source.Node(), sameOrigin(opt.Names, mux)))

@@ -104,6 +104,7 @@ var pages = map[string][]string{
 	"topics/empty":             {"No record matches"},
 	"topics/missing":           {"missing"},
 	"groups":                   {shown, "Empty", "Lag", "3"},
+	"schemas":                  {"There are no subjects"},
 	"mirrors":                  {"There is no mirror", "chronik mirror create"},
 	"transfers":                {"No replica moves", "Drain"},
 	"snapshots":                {"Take snapshots"},
@@ -168,7 +169,7 @@ func TestLongRecords(t *testing.T) {
 	}
 	open(0, `"total": 12345678901234567890`)
 	open(1, "Header "+shown, "000000  ff 00")
-	open(2, "Only the first 1 MB are shown")
+	open(2, "Part 1 of 100")
 	open(3, "Value: none")
 	p.fill("Key", "json")
 	p.click("Show")
@@ -231,8 +232,7 @@ func TestLongKeyboard(t *testing.T) {
 	noProblems(t, b)
 }
 
-// TestLongLogin opens the console of a cluster that wants logins. The browser asks for one, and the page shows the
-// rights.
+// TestLongLogin opens the console of a cluster that wants logins. After the login, the page shows the rights.
 func TestLongLogin(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
@@ -243,8 +243,7 @@ func TestLongLogin(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := b.open("about:blank")
-	p.logIn(admin.User, admin.Password)
-	p.visit("https://" + c.Node(1).Admin + "/")
+	p.logIn("https://"+c.Node(1).Admin+"/", admin.User, admin.Password)
 	p.waitFor("The cluster is healthy", "Throughput")
 	for _, flags := range [][]string{
 		{"--produce", "shop-", "--prefix"}, {"--produce", "shop", "--deny"}, {"--produce", "*"},

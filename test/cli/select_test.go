@@ -30,6 +30,10 @@ func selection(t *testing.T, c *harness.Cluster) {
 		out := must(t, c, "", append([]string{"consume", "select", "--format", "%o"}, strings.Fields(flags)...)...)
 		equal(t, flags, strings.Join(strings.Fields(out), " "), want)
 	}
-	fails(t, c, "missing closing )", "consume", "select", "--regex", "(")
-	fails(t, c, "--from and --group exclude each other", "consume", "select", "--from", "2h", "--group", "g")
+	for flags, want := range map[string]string{"--regex (": "missing closing )", "--from 2h --group g": "exclude"} {
+		r := runCLI(t, c, nil, append([]string{"consume", "select"}, strings.Fields(flags)...)...)
+		if r.code != 2 || !strings.Contains(r.errs, want) {
+			t.Errorf("%s: exit code %d, %s", flags, r.code, r.errs)
+		}
+	}
 }

@@ -58,6 +58,7 @@ func TestConsumeDecodes(t *testing.T) {
 
 // TestConsumeDecodesOnlyIfAsked: the registry of a client file or of the environment does not change the output.
 func TestConsumeDecodesOnlyIfAsked(t *testing.T) {
+	t.Chdir(t.TempDir())
 	t.Setenv("CHRONIK_REGISTRY", "http://127.0.0.1:3")
 	file := testkit.Must(clientfile.Read(writeText(t, "client.properties", "schema.registry.url=http://127.0.0.1:1\n")))
 	registry := func(file *clientfile.File, f consumeFlags) string {

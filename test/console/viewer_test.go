@@ -26,7 +26,7 @@ func roleOfTheDocs(tb testing.TB) string {
 	return string(found[1])
 }
 
-// onlyReads opens each page as the user viewer, and tries each change. Then a new password ends the session.
+// onlyReads opens each page as the user viewer, and tries each change. Then the administrator ends its sessions.
 func (m manager) onlyReads(password string) {
 	m.fillLogin("viewer", password)
 	m.waitFor("The cluster is healthy", "viewer")
@@ -48,9 +48,18 @@ func (m manager) onlyReads(password string) {
 	m.waitFor("this needs the operation Delete on the topic")
 	m.choose("Cancel")
 	m.changesNothing(password)
-	m.shell("chronik user password viewer")
+	m.shell("chronik user disconnect viewer")
 	m.goTo("groups")
-	m.waitFor("Log in to Chronik", "Your login has ended.")
+	m.waitFor("Your login has ended.")
+	m.fillLogin("viewer", password)
+	m.waitFor("Consumer groups")
+	m.shell("chronik user password viewer")
+	m.goTo("topics")
+	m.waitFor("Your login has ended.")
+	m.click("Use a token")
+	m.fill("Token", "a.b.c")
+	m.click("Log in")
+	m.waitFor("no tokens are accepted")
 }
 
 // changes has parameters with which each route would change something, if the user had the right.

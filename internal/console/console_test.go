@@ -61,7 +61,7 @@ func TestCompressed(t *testing.T) {
 	}
 }
 
-// TestSize adds up what a browser receives of all files.
+// TestSize adds up the compressed bytes of all files.
 func TestSize(t *testing.T) {
 	t.Parallel()
 	const limit = 600_000

@@ -31,9 +31,15 @@ func (m manager) onlyReads(password string) {
 	m.fillLogin("viewer", password)
 	m.waitFor("The cluster is healthy", "viewer")
 	for _, page := range [][2]string{
-		{"topics/orders", "2 shown"}, {"groups/constructor", "refunds"}, {"schemas", "1 subject"},
-		{"mirrors", "There is no mirror"}, {"transfers", "No replica moves"}, {"snapshots", "Take snapshots"},
-		{"transactions", "No transaction is open"}, {"security", "User:viewer"}, {"topics/orders/settings", "86400000"},
+		{"topics/orders", "2 shown"},
+		{"groups/constructor", "refunds"},
+		{"schemas", "1 subject"},
+		{"mirrors", "There is no mirror"},
+		{"transfers", "No replica moves"},
+		{"snapshots", "Take snapshots"},
+		{"transactions", "No transaction is open"},
+		{"security", "User:viewer"},
+		{"topics/orders/settings", "86400000"},
 	} {
 		m.goTo(page[0])
 		m.waitFor(page[1])

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -22,7 +23,8 @@ import (
 const (
 	topicBytes = 200e6
 	partitions = 6
-	// Each search has this many pairs of windows: one without it, and one with it.
+	// Each search has this many pairs of windows: one without it, and one with it. The table has the median of their
+	// p99, so that one stall of the disk does not decide.
 	pairs  = 3
 	window = time.Second
 	// interval is the time between two records of the producer.
@@ -79,23 +81,24 @@ func TestSearch(t *testing.T) {
 	c.CreateTopic("load", partitions)
 	cl := c.Client(kgo.DefaultProduceTopic("load"), kgo.ProducerLinger(0))
 	idle := func() { time.Sleep(window) }
-	latencies(t, cl, idle) // the connections are new, and the disk may still write the topics
+	syscall.Sync()         // the disk would still write the topics
+	latencies(t, cl, idle) // the connections are new
 
 	fmt.Println("| search | MB/s | p99 of a producer without it | with it | ratio |\n|---|---:|---:|---:|---:|")
 	for _, s := range searches {
-		var without, with []time.Duration
+		var without, with []float64
 		var bytes int64
 		var took time.Duration
 		for range pairs {
-			without = append(without, latencies(t, cl, idle)...)
-			with = append(with, latencies(t, cl, func() {
+			without = append(without, p99(latencies(t, cl, idle)))
+			with = append(with, p99(latencies(t, cl, func() {
 				began := time.Now()
 				bytes += search(c, s.topic, url.Values{s.condition: {s.value}})
 				took += time.Since(began)
-			})...)
+			})))
 		}
 		fmt.Printf("| %s | %.0f | %.1f ms | %.1f ms | %.2f |\n", s.name, float64(bytes)/1e6/took.Seconds(),
-			p99(without), p99(with), p99(with)/p99(without))
+			median(without), median(with), median(with)/median(without))
 	}
 }
 
@@ -176,4 +179,9 @@ func latencies(t *testing.T, cl *kgo.Client, during func()) []time.Duration {
 func p99(all []time.Duration) float64 {
 	slices.Sort(all)
 	return all[len(all)*99/100].Seconds() * 1000
+}
+
+func median(all []float64) float64 {
+	slices.Sort(all)
+	return all[len(all)/2]
 }

@@ -135,6 +135,9 @@ s3: ## snapshots in a real S3 server program, versitygw
 console: ## the types of the web console, and whether the program has its newest build (npm)
 	cd console && npm ci --no-audit --no-fund && npm run check
 
+pictures: ## make the pictures of the web console in docs/images anew (chromium)
+	CHRONIK_TEST_UPDATE=1 go test -count=1 -timeout 20m -run '^TestPictures$$' ./test/console
+
 ##@ fuzzing and deliberate bugs
 
 fuzz: ## fuzz decoders of files and frames for FUZZTIME, the others for FUZZREST
@@ -201,5 +204,5 @@ release: ## static builds for linux on amd64 and arm64 with checksums, into dist
 	@deploy/release.sh
 
 .PHONY: build test lint fmt race long docs full kill chaos chaos-short chaos-rounds txn shares balance limits transfer \
-	demo-input start-time crash sim sim-ci sim-new compat compat-long compat-schemas compare-schemas txn-peers mirror mirror-short s3 console fuzz fuzz-logins fuzz-long fuzz-corpus \
+	demo-input start-time crash sim sim-ci sim-new compat compat-long compat-schemas compare-schemas txn-peers mirror mirror-short s3 console pictures fuzz fuzz-logins fuzz-long fuzz-corpus \
 	mutation bench bench-guard bench-peers bench-txn bench-secure bench-schemas bench-search bench-snapshot scale size help nightly release

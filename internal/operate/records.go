@@ -25,7 +25,7 @@ const (
 	fetchBytes    = 4 << 20  // of a node in one response. A single larger batch comes whole.
 	fetchPartMost = 1 << 20
 	// A search by content reads in smaller steps, which delay other requests less, and reports its progress sooner.
-	stepBytes  = 1 << 20
+	stepBytes  = 256 << 10
 	filterTime = time.Second
 )
 

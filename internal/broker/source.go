@@ -114,5 +114,15 @@ func (v view) May(c *wire.Client, op acl.Operation, typ acl.Resource, name strin
 
 func (v view) Superuser(c *wire.Client) bool { return v.b.session().clients.Superuser(c) }
 
+func (v view) LagHistory(ctx context.Context, group *string) admin.LagHistory {
+	return v.b.session().lag.History(ctx, group, v.b.opt.Wall())
+}
+
+func (v view) OpenSession(ctx context.Context, c admin.Credentials) (string, *wire.Client, error) {
+	return v.b.session().clients.OpenSession(ctx, c)
+}
+
+func (v view) CloseSession(key string) { v.b.session().clients.CloseSession(key) }
+
 // Source returns the data for the admin address.
 func (b *Broker) Source() admin.Source { return view{b} }

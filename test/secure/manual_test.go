@@ -50,6 +50,7 @@ func TestLongManual(t *testing.T) {
 	if out := m.run(m.next("A new cluster")); !strings.Contains(out, "needs TLS and a login") {
 		t.Errorf("the cluster is not secure:\n%s", out)
 	}
+	m.run("export CHRONIK_CLIENT=admin.properties\n" + m.next("Users and rights")) // test/console tries these rights
 	for section, left := range m.blocks {
 		if len(left) > 0 && section != running {
 			t.Errorf("no test runs %d blocks of commands of %q", len(left), section)

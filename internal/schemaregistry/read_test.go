@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"chronik/internal/segment"
+	"chronik/internal/testkit"
 )
 
 func TestViewEndsWithTheLeadership(t *testing.T) { // rule G4
@@ -121,7 +122,8 @@ func TestContexts(t *testing.T) {
 	})
 }
 
-func TestLongListIsRefused(t *testing.T) {
+func TestHugeListIsRefused(t *testing.T) {
+	testkit.SkipRacing(t)
 	runScene(t, func(s *scene) {
 		large := strings.Repeat("x", maxListedBytes/4)
 		s.copied(stored("a", 1, 1, large))

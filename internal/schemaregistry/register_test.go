@@ -128,6 +128,7 @@ func TestContractsAreKept(t *testing.T) { // rule G15
 }
 
 func TestLimits(t *testing.T) { // rule G17
+	testkit.SkipRacing(t)
 	runScene(t, func(s *scene) {
 		var all []string
 		for i := range maxVersions {

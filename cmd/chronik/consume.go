@@ -50,11 +50,13 @@ printed again. A group without committed offsets starts at the first readable re
 the whole group has read to the end. The command uses the protocol that the group has, and the classic one for a new group. It
 refuses share groups.
 
-With --decode or --registry, keys and values that begin with the id of a schema are printed as JSON. With --json they are in the further fields
-key_decoded and value_decoded. Everything that cannot be decoded is printed as it is, with one warning for each cause.
+With --decode or --registry, keys and values that begin with the id of a schema are printed as JSON. With --json
+they are in the further fields key_decoded and value_decoded. Everything that cannot be decoded is printed as it is,
+with one warning for each cause.
 
---key, --contains, --regex, --field and --header select records. A record must meet all of them. All but --key see a key or value with a
-schema as its JSON. --max counts only the printed records, and a group also commits the others.`,
+--key, --contains, --regex, --field and --header select records. A record must meet all of them. With --decode or
+--registry, all but --key search the decoded JSON.
+--max counts only the printed records, and a group also commits the others.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := f.check(c); err != nil {
 				return err

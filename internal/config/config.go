@@ -133,9 +133,12 @@ type Snapshot struct {
 
 // ObjectStore is the section object_store.
 type ObjectStore struct {
-	URL            string
+	URL string
+	// UploadInterval is the time between two snapshots for the store. 0: the number of partitions decides.
 	UploadInterval time.Duration
+	Keep           time.Duration
 	Grace          time.Duration
+	CacheBytes     Size
 }
 
 // Raftlog is the section raftlog.

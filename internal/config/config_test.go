@@ -72,7 +72,7 @@ func TestDefaults(t *testing.T) {
 			YieldBytesPerSecond: 16 << 20,
 			RetentionCount:      3,
 		},
-		ObjectStore: ObjectStore{UploadInterval: time.Minute, Grace: time.Hour},
+		ObjectStore: ObjectStore{Keep: 24 * time.Hour, Grace: time.Hour, CacheBytes: 128 << 20},
 		Raftlog:     Raftlog{MaxBytes: 512 << 20, FileBytes: 64 << 20, WriteOnceBytes: 96 << 10},
 		Group:       Group{Partitions: 8, OffsetsRetention: 7 * 24 * time.Hour},
 		Txn:         Txn{Partitions: 8, MaxTimeout: 15 * time.Minute, IDRetention: 7 * 24 * time.Hour},

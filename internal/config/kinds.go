@@ -82,6 +82,18 @@ func (s setting) orAuto(mark func(*Config)) setting {
 	return s
 }
 
+// zeroIsAuto lets a duration be "auto". Its value is 0 then, and stays so: the running node decides.
+func (s setting) zeroIsAuto(at func(*Config) *time.Duration) setting {
+	text := s.text
+	s.text = func(c *Config) string {
+		if *at(c) == 0 {
+			return "auto"
+		}
+		return text(c)
+	}
+	return s.orAuto(func(c *Config) { *at(c) = 0 })
+}
+
 // intPtr accesses an integer field of any type.
 type intPtr struct {
 	set func(int64)

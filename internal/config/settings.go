@@ -182,19 +182,30 @@ var settings = []setting{
 		"doubles every ten minutes.",
 		func(c *Config) *Size { return &c.Snapshot.YieldBytesPerSecond }),
 	intSetting("snapshot.retention_count", "3", 1, 1_000_000,
-		"The number of snapshots of each partition that are kept in the object store.",
+		"The number of snapshots of each partition that are kept in the object store, however old they are. "+
+			"`object_store.keep` keeps more.",
 		func(c *Config) intPtr { return ref(&c.Snapshot.RetentionCount) }),
 
 	textSetting("object_store.url", "", "The object store for copies of the snapshots: `file:///dir` or "+
 		"`s3://bucket/prefix?endpoint=…&region=…`. Empty means none.",
 		func(c *Config) *string { return &c.ObjectStore.URL }).check(storeURL),
-	durationSetting("object_store.upload_interval", "1m", time.Second, 365*24*time.Hour,
-		"The shortest time between two uploads of a partition. The cluster's metadata is uploaded immediately.",
-		func(c *Config) *time.Duration { return &c.ObjectStore.UploadInterval }),
+	durationSetting("object_store.upload_interval", "auto", time.Second, 365*24*time.Hour,
+		"At each multiple of this time, all nodes upload the partitions that have changed. `auto` means 1m; with more "+
+			"than 300 partitions a node 5m, above 1500 15m, above 4500 1h. Changes of the cluster's metadata are "+
+			"also uploaded immediately."+sameOnEveryNode,
+		func(c *Config) *time.Duration { return &c.ObjectStore.UploadInterval }).
+		zeroIsAuto(func(c *Config) *time.Duration { return &c.ObjectStore.UploadInterval }),
+	durationSetting("object_store.keep", "1d", time.Hour, 10*365*24*time.Hour,
+		"How far back `chronik restore --at` reaches. Snapshots and removed records stay in the object store for "+
+			"this time and one more day."+sameOnEveryNode,
+		func(c *Config) *time.Duration { return &c.ObjectStore.Keep }),
 	durationSetting("object_store.grace", "1h", time.Minute, 365*24*time.Hour,
-		"The time after which unused data in the object store is removed. An upload may take at most half of "+
-			"this time."+sameOnEveryNode,
+		"The shortest time for which unused data stays in the object store. An upload may take at most half of "+
+			"this time; then the next one continues it."+sameOnEveryNode,
 		func(c *Config) *time.Duration { return &c.ObjectStore.Grace }),
+	sizeSetting("object_store.cache_bytes", "128MiB", 16<<20, 1<<40,
+		"The memory for records that consumers read from the object store.",
+		func(c *Config) *Size { return &c.ObjectStore.CacheBytes }),
 
 	sizeSetting("raftlog.max_bytes", "512MiB", 1<<20, 1<<50, "The size of the node's Raft log above which replicas "+
 		"take snapshots to shorten it. At most a quarter of the disk is used.",

@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/access"
 	"chronik/internal/admin"
+	"chronik/internal/bucket"
 	"chronik/internal/config"
 	"chronik/internal/kafka"
 	"chronik/internal/traffic"
@@ -29,6 +30,8 @@ type Options struct {
 	Version string
 	// FS has the data directory. nil means the operating system's file system.
 	FS vfs.FS
+	// Bucket replaces the object store that object_store.url names, for simulations. It may be nil.
+	Bucket bucket.Bucket
 	// Net connects the node with clients and peers. The zero value means the operating system's TCP.
 	Net Net
 	// Wall returns the date. It is for times that are stored or compared on other nodes too. nil means time.Now. It

@@ -52,6 +52,9 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 	if s.bucket, err = backup.OpenBucket(cfg.ObjectStore.URL, b.fs); err != nil {
 		return nil, err
 	}
+	if s.bucket != nil && b.opt.Bucket != nil {
+		s.bucket = b.opt.Bucket
+	}
 	if s.store, err = openStore(b.fs, cfg); err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/broker"
+	"chronik/internal/bucket"
 	"chronik/internal/config"
 	"chronik/internal/vfs"
 )
@@ -30,6 +31,8 @@ var defaults = map[string]string{
 type Cluster struct {
 	// Settings are read at each start of a node.
 	Settings map[string]string
+	// Store is the object store of the nodes, or nil. It is read at each start of a node, too.
+	Store bucket.Bucket
 
 	rig   *Rig
 	name  string
@@ -45,7 +48,16 @@ type node struct {
 // Cluster starts a cluster and waits until all nodes are ready. The settings have the names of the configuration file.
 func (r *Rig) Cluster(name string, nodes int, settings map[string]string) *Cluster {
 	r.T.Helper()
-	c := &Cluster{Settings: maps.Clone(defaults), rig: r, name: name}
+	return r.ClusterWithStore(name, nodes, nil, settings)
+}
+
+// ClusterWithStore is Cluster with an object store that the nodes share, such as a buckettest.Mem.
+func (r *Rig) ClusterWithStore(name string, nodes int, store bucket.Bucket, settings map[string]string) *Cluster {
+	r.T.Helper()
+	c := &Cluster{Settings: maps.Clone(defaults), Store: store, rig: r, name: name}
+	if store != nil {
+		c.Settings["object_store.url"] = "file:///store" // the nodes use store in its place
+	}
 	maps.Copy(c.Settings, settings)
 	for range nodes {
 		c.nodes = append(c.nodes, &node{disk: vfs.NewCrashableMem()})
@@ -127,7 +139,7 @@ func (c *Cluster) Start(ids ...int) {
 		n.disk.TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 1 << 39, UsedBytes: 1 << 39})
 		n.broker, err = broker.Start(context.Background(), broker.Options{
 			Config: cfg, Version: "test", FS: n.disk, Net: broker.Net{Listen: n.host.Listen, Dial: n.host.Dial},
-			Log: slog.New(slog.NewTextHandler(&c.rig.log, nil)).With("at", c.Host(id)),
+			Log: slog.New(slog.NewTextHandler(&c.rig.log, nil)).With("at", c.Host(id)), Bucket: c.Store,
 		})
 		if err != nil {
 			t.Fatalf("%s: %v", c.Host(id), err)

@@ -51,6 +51,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	s.observe.Collect(ch)
 	s.disk.Collect(ch)
 	s.backup.Collect(ch)
+	s.requests.Collect(ch)
 	s.lag.Collect(ch)
 	s.txns.Collect(ch)
 	s.shares.Collect(ch)

@@ -8,6 +8,7 @@ import (
 	"chronik/internal/access"
 	"chronik/internal/audit"
 	"chronik/internal/backup"
+	"chronik/internal/bucket"
 	"chronik/internal/diskguard"
 	"chronik/internal/group"
 	"chronik/internal/kafka"
@@ -54,6 +55,10 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 	}
 	if s.bucket != nil && b.opt.Bucket != nil {
 		s.bucket = b.opt.Bucket
+	}
+	if s.bucket != nil {
+		s.requests = bucket.Counted(s.bucket)
+		s.bucket = s.requests
 	}
 	if s.store, err = openStore(b.fs, cfg); err != nil {
 		return nil, err

@@ -53,6 +53,8 @@ type storage struct {
 	disk    *diskguard.Disk
 	handles *segment.Handles
 	bucket  bucket.Bucket // nil: there is no object store
+	// requests counts the requests of bucket. It may be nil.
+	requests *bucket.Counter
 }
 
 // clientSide has the parts of a session that serve Kafka clients.

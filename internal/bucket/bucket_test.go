@@ -62,6 +62,14 @@ func TestContract(t *testing.T) {
 	t.Run("memory disk", func(t *testing.T) {
 		buckettest.Run(t, open(t, "file:///deep/store", bucket.Options{FS: vfs.NewCrashableMem()}))
 	})
+	for name, copies := range map[string]bool{"S3": true, "S3 without copies": false} {
+		t.Run(name, func(t *testing.T) {
+			srv := httptest.NewServer(buckettest.S3{Objects: buckettest.NewMem(), NoCopies: !copies})
+			defer srv.Close()
+			buckettest.Run(t, open(t, "s3://bkt/p?endpoint="+srv.URL, bucket.Options{}))
+		})
+	}
+	t.Run("counted", func(t *testing.T) { buckettest.Run(t, bucket.Counted(buckettest.NewMem())) })
 	t.Run("disk", func(t *testing.T) {
 		dir := t.TempDir()
 		buckettest.Run(t, open(t, "file://"+dir+"/store", bucket.Options{}))

@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"bytes"
 	"context"
 	crand "crypto/rand"
 	"encoding/hex"
@@ -13,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"chronik/internal/bytepool"
 	"chronik/internal/invariant"
 	"chronik/internal/vfs"
 )
@@ -102,6 +104,22 @@ func (d *directory) Create(ctx context.Context) error {
 		d.do(ctx, func(context.Context, func()) error { return d.makeDir(d.root) }))
 }
 
+// open opens the file of an object and returns its size.
+func (d *directory) open(name string) (vfs.File, int64, error) {
+	f, err := d.fs.Open(d.path(name))
+	if err != nil {
+		return nil, 0, notFound(err)
+	}
+	st, err := f.Stat()
+	if err == nil && st.IsDir() {
+		err = fmt.Errorf("%w: it is a directory", ErrNotFound)
+	}
+	if err != nil {
+		return nil, 0, errors.Join(err, f.Close())
+	}
+	return f, st.Size(), nil
+}
+
 // ReadAt implements Bucket.
 func (d *directory) ReadAt(ctx context.Context, name string, p []byte, off int64) (int, error) {
 	if err := CheckName(name); err != nil {
@@ -110,19 +128,13 @@ func (d *directory) ReadAt(ctx context.Context, name string, p []byte, off int64
 	var n int
 	var got []byte
 	err := d.do(ctx, func(ctx context.Context, moved func()) error {
-		f, err := d.fs.Open(d.path(name))
-		if err != nil {
-			return notFound(err)
-		}
-		defer func() { _ = f.Close() }() // only read
-		st, err := f.Stat()
+		f, size, err := d.open(name)
 		if err != nil {
 			return err
 		}
-		if st.IsDir() {
-			return fmt.Errorf("%w: it is a directory", ErrNotFound)
-		}
-		b := make([]byte, min(int64(len(p)), max(0, st.Size()-off))) // not p, because f may run longer than do
+		defer func() { _ = f.Close() }() // only read
+
+		b := bytepool.Get(int(min(int64(len(p)), max(0, size-off)))) // not p, because f may run longer than do
 		for at := 0; at < len(b) && ctx.Err() == nil; {
 			k, err := f.ReadAt(b[at:min(len(b), at+pieceBytes)], off+int64(at))
 			at += k
@@ -136,18 +148,19 @@ func (d *directory) ReadAt(ctx context.Context, name string, p []byte, off int64
 	})
 	if err == nil {
 		n = copy(p, got)
+		bytepool.Put(got)
 	}
 	return n, opError("read", d, name, err)
 }
 
 // Put implements Bucket.
 func (d *directory) Put(ctx context.Context, name string, data []byte) error {
-	return opError("write", d, name, d.put(ctx, name, data, d.fs.Rename))
+	return opError("write", d, name, d.putBytes(ctx, name, data, d.fs.Rename))
 }
 
 // PutIfAbsent implements Bucket.
 func (d *directory) PutIfAbsent(ctx context.Context, name string, data []byte) error {
-	return opError("write", d, name, d.put(ctx, name, data, func(tmp, name string) error {
+	return opError("write", d, name, d.putBytes(ctx, name, data, func(tmp, name string) error {
 		err := d.fs.Link(tmp, name)
 		if errors.Is(err, os.ErrExist) {
 			err = fmt.Errorf("%w: %w", ErrExists, err)
@@ -156,12 +169,34 @@ func (d *directory) PutIfAbsent(ctx context.Context, name string, data []byte) e
 	}))
 }
 
-// put writes and syncs a temporary file. Then publish gives it its name, and put syncs the directory. So a
-// crash never leaves a part of an object.
-func (d *directory) put(ctx context.Context, name string, data []byte, publish func(tmp, name string) error) error {
+// Copy implements Bucket. A hard link would give the copy the date of its source.
+func (d *directory) Copy(ctx context.Context, from, to string) error {
+	if err := errors.Join(CheckName(from), CheckName(to)); err != nil {
+		return opError("copy", d, from, err)
+	}
+	source := func() (io.ReadCloser, error) {
+		f, _, err := d.open(from)
+		return f, err
+	}
+	return opError("copy", d, from, d.put(ctx, to, source, d.fs.Rename))
+}
+
+// publisher gives a temporary file the name of its object.
+type publisher func(tmp, name string) error
+
+func (d *directory) putBytes(ctx context.Context, name string, data []byte, publish publisher) error {
 	if err := CheckPut(name, data); err != nil {
 		return err
 	}
+	source := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data)), nil }
+	return d.put(ctx, name, source, publish)
+}
+
+// put writes and syncs a temporary file. Then publish gives it its name, and put syncs the directory. So a
+// crash never leaves a part of an object.
+func (d *directory) put(
+	ctx context.Context, name string, source func() (io.ReadCloser, error), publish publisher,
+) error {
 	var r [8]byte
 	_, _ = crand.Read(r[:]) // never fails since Go 1.24
 	tmp := path.Join(d.root, tmpDir, hex.EncodeToString(r[:]))
@@ -172,6 +207,11 @@ func (d *directory) put(ctx context.Context, name string, data []byte, publish f
 			}
 			return err
 		}
+		data, err := source()
+		if err != nil {
+			return err
+		}
+		defer func() { _ = data.Close() }() // only read
 		for _, dir := range []string{path.Dir(tmp), path.Dir(d.path(name))} {
 			if err := d.makeDir(dir); err != nil {
 				return err
@@ -191,21 +231,13 @@ func (d *directory) put(ctx context.Context, name string, data []byte, publish f
 	})
 }
 
-func (d *directory) writeTmp(ctx context.Context, tmp string, data []byte, moved func()) error {
+func (d *directory) writeTmp(ctx context.Context, tmp string, data io.Reader, moved func()) error {
 	f, err := d.fs.Create(tmp, vfs.CategorySnapshot)
 	if err != nil {
 		return err
 	}
 	d.share(tmp)
-	piece := make([]byte, min(len(data), pieceBytes)) // Write may change its argument
-	for len(data) > 0 && err == nil {
-		if err = ctx.Err(); err == nil {
-			n := copy(piece, data)
-			_, err = f.Write(piece[:n])
-			data = data[n:]
-			moved()
-		}
-	}
+	err = pour(ctx, f, data, moved)
 	if err == nil {
 		err = f.Sync()
 	}
@@ -213,6 +245,28 @@ func (d *directory) writeTmp(ctx context.Context, tmp string, data []byte, moved
 		err = ctx.Err() // after a long sync the caller may have given up
 	}
 	return errors.Join(err, f.Close())
+}
+
+// pour writes all of data to f. It uses a buffer of its own, because Write may change its argument.
+func pour(ctx context.Context, f io.Writer, data io.Reader, moved func()) error {
+	piece := bytepool.Get(pieceBytes)
+	defer bytepool.Put(piece)
+	for ctx.Err() == nil {
+		n, readErr := data.Read(piece)
+		if n > 0 {
+			if _, err := f.Write(piece[:n]); err != nil {
+				return err
+			}
+			moved()
+		}
+		if errors.Is(readErr, io.EOF) {
+			return nil
+		}
+		if readErr != nil {
+			return readErr
+		}
+	}
+	return ctx.Err()
 }
 
 // removeRemains removes remains of crashes from tmpDir. Files that cannot be removed stay. They do no harm.

@@ -1,5 +1,5 @@
 // Package bucket stores objects in a directory or in an S3 bucket. Package buckettest has one in memory for
-// tests.
+// tests, and an S3 server.
 //
 //	file:///dir                                     a directory; only Create makes it
 //	s3://bucket/prefix?endpoint=http://h:p&region=r an S3 bucket; without endpoint, Amazon's
@@ -13,6 +13,11 @@
 // hard-linked (PutIfAbsent: a link never replaces) to its name, and its directory is synced. A crash before
 // that leaves a file in .tmp, which is removed after a day. S3: one PUT, with If-None-Match: * for
 // PutIfAbsent.
+//
+// # Copies and costs
+//
+// An S3 server copies an object itself. For a server that cannot, and for a directory, Copy reads and writes the bytes.
+// Counted counts the requests to a bucket, and prices.go has their prices.
 //
 // # Every call ends
 //

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"sort"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -23,6 +24,7 @@ import (
 
 const (
 	s3Tries         = 3
+	idleConnections = 64 // cold reads run side by side, and each new connection costs a handshake
 	defaultRegion   = "us-east-1"
 	defaultEndpoint = "https://s3.amazonaws.com"
 
@@ -39,6 +41,8 @@ type s3Bucket struct {
 	url    string
 	region string
 	keys   *keys
+	// cannotCopy is set once the server has refused to copy objects.
+	cannotCopy atomic.Bool
 }
 
 // openS3 reads s3://bucket/prefix?endpoint=URL&region=R. Without credentials (see keys), requests are anonymous.
@@ -85,6 +89,7 @@ func openS3(u *url.URL, opt Options) (Bucket, error) {
 	tr := http.DefaultTransport.(*http.Transport).Clone()
 	tr.ResponseHeaderTimeout = 0 // the stall timer does it, and knows the progress of uploads
 	tr.DisableCompression = true // a range must stay a range
+	tr.MaxIdleConnsPerHost = idleConnections
 	lookup := minio.BucketLookupPath
 	if endpoint == defaultEndpoint {
 		lookup = minio.BucketLookupAuto

@@ -52,7 +52,7 @@ func value(t *testing.T, c *harness.Cluster, series string) (float64, bool) {
 
 // name matches chronik_<package>_<quantity>.
 var name = regexp.MustCompile(`^chronik_(auth|compaction|raftlog|raftgroup|broker|partition|snapshot|wire|group|` +
-	`transport|kafka|archive|txn|build|mirror|share|registry)_[a-z0-9_]+$`)
+	`transport|kafka|archive|txn|build|mirror|share|registry|store|tier)_[a-z0-9_]+$`)
 
 // metrics checks the names of all metrics, the number of series, the values of the lags, and that docs/metrics.md is up
 // to date.

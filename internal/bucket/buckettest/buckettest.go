@@ -58,6 +58,15 @@ func Run(t *testing.T, b bucket.Bucket) {
 	read("c", 0, 100, nil)
 	list(t, b)
 	race(t, b)
+	check(b.Put(ctx, "from/large", data))
+	check(b.Copy(ctx, "a/b/two", "to/copy"))
+	read("to/copy", 0, 100, []byte("two"))
+	check(b.Copy(ctx, "from/large", "to/copy"))
+	check(b.Delete(ctx, "from/large"))
+	if err := b.Copy(ctx, "from/large", "to/copy"); !errors.Is(err, bucket.ErrNotFound) {
+		t.Fatalf("copy of nothing: %v", err)
+	}
+	read("to/copy", 0, len(data)+1, data)
 	check(b.Delete(ctx, "a/one"))
 	check(b.Delete(ctx, "a/one"))
 	if _, err := b.ReadAt(ctx, "a/one", make([]byte, 1), 0); !errors.Is(err, bucket.ErrNotFound) {
@@ -134,6 +143,9 @@ func refused(t *testing.T, b bucket.Bucket) {
 		if _, err := b.ReadAt(t.Context(), name, nil, 0); err == nil {
 			t.Errorf("name %q is read", name)
 		}
+		if b.Copy(t.Context(), "c", name) == nil || b.Copy(t.Context(), name, "x") == nil {
+			t.Errorf("name %q is copied", name)
+		}
 	}
 	if err := b.List(t.Context(), "a", func(bucket.Object) error { return nil }); err == nil {
 		t.Error("a directory without slash is listed")
@@ -145,7 +157,7 @@ func refused(t *testing.T, b bucket.Bucket) {
 	cancel()
 	_, err := b.ReadAt(ctx, "c", make([]byte, 1), 0)
 	for _, err := range []error{
-		err, b.Put(ctx, "x", nil), b.PutIfAbsent(ctx, "x", nil), b.Delete(ctx, "c"),
+		err, b.Put(ctx, "x", nil), b.PutIfAbsent(ctx, "x", nil), b.Delete(ctx, "c"), b.Copy(ctx, "c", "x"),
 		b.List(ctx, "", func(bucket.Object) error { return nil }),
 	} {
 		if !errors.Is(err, context.Canceled) {

@@ -21,6 +21,7 @@ const (
 	OpRead        Op = "read"
 	OpPut         Op = "put"
 	OpPutIfAbsent Op = "put-if-absent"
+	OpCopy        Op = "copy" // the function of Mem.Fault gets the new name
 	OpList        Op = "list"
 	OpDelete      Op = "delete"
 )
@@ -208,6 +209,21 @@ func (m *Mem) store(ctx context.Context, op Op, name string, data []byte) error 
 		return opError("write", name, bucket.ErrExists)
 	}
 	m.objects[name] = memObject{data: bytes.Clone(data), modified: time.Now()}
+	return nil
+}
+
+// Copy implements bucket.Bucket.
+func (m *Mem) Copy(ctx context.Context, from, to string) error {
+	if err := errors.Join(bucket.CheckName(from), bucket.CheckName(to), m.begin(ctx, OpCopy, to)); err != nil {
+		return opError("copy", from, err)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	o, ok := m.objects[from]
+	if !ok {
+		return opError("copy", from, bucket.ErrNotFound)
+	}
+	m.objects[to] = memObject{data: o.data, modified: time.Now()} // no call changes stored bytes in place
 	return nil
 }
 

@@ -1,0 +1,168 @@
+package bucket
+
+import (
+	"context"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"chronik/internal/ident"
+	"chronik/internal/metric"
+)
+
+// pageObjects is the number of names in a page of a listing. Each page is a request.
+const pageObjects = 1000
+
+// Counts are the requests to a store by kind, including failed ones, and the bytes that successful ones moved.
+type Counts struct {
+	Get          int64 `json:"get"`
+	Put          int64 `json:"put"`
+	Copy         int64 `json:"copy"`
+	List         int64 `json:"list"`
+	Delete       int64 `json:"delete"`
+	ReadBytes    int64 `json:"read_bytes"`
+	WrittenBytes int64 `json:"written_bytes"`
+}
+
+// Requests returns the number of requests of all kinds.
+func (c Counts) Requests() int64 { return c.Get + c.Put + c.Copy + c.List + c.Delete }
+
+// Plus returns the sums of c and o.
+func (c Counts) Plus(o Counts) Counts {
+	return Counts{
+		Get: c.Get + o.Get, Put: c.Put + o.Put, Copy: c.Copy + o.Copy, List: c.List + o.List,
+		Delete:    c.Delete + o.Delete,
+		ReadBytes: c.ReadBytes + o.ReadBytes, WrittenBytes: c.WrittenBytes + o.WrittenBytes,
+	}
+}
+
+// Counter is a Bucket that counts its calls. A call counts as one request, also if the bucket below repeats it, or
+// reads and writes the bytes of a copy. Total, Group and Collect also work on nil, which stands for no store.
+type Counter struct {
+	Bucket
+
+	mu     sync.Mutex
+	total  Counts
+	groups map[ident.GroupID]Counts
+}
+
+// Counted returns a Counter for b.
+func Counted(b Bucket) *Counter { return &Counter{Bucket: b, groups: map[ident.GroupID]Counts{}} }
+
+// Total returns the counts of all requests.
+func (c *Counter) Total() Counts {
+	if c == nil {
+		return Counts{}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.total
+}
+
+// Group returns the counts of the requests for names that begin with <cluster id>/groups/<g>/. A copy counts for the
+// group that gets it.
+func (c *Counter) Group(g ident.GroupID) Counts {
+	if c == nil {
+		return Counts{}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.groups[g]
+}
+
+func (c *Counter) count(name string, n Counts) {
+	g, ok := groupOf(name)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.total = c.total.Plus(n)
+	if ok {
+		c.groups[g] = c.groups[g].Plus(n)
+	}
+}
+
+func groupOf(name string) (ident.GroupID, bool) {
+	_, name, _ = strings.Cut(name, "/")
+	name, inGroups := strings.CutPrefix(name, "groups/")
+	id, _, _ := strings.Cut(name, "/")
+	g, err := strconv.ParseUint(id, 10, 64)
+	return ident.GroupID(g), inGroups && err == nil
+}
+
+// ReadAt implements Bucket.
+func (c *Counter) ReadAt(ctx context.Context, name string, p []byte, off int64) (int, error) {
+	n, err := c.Bucket.ReadAt(ctx, name, p, off)
+	c.count(name, Counts{Get: 1, ReadBytes: int64(n)})
+	return n, err
+}
+
+// Put implements Bucket.
+func (c *Counter) Put(ctx context.Context, name string, data []byte) error {
+	return c.wrote(name, len(data), c.Bucket.Put(ctx, name, data))
+}
+
+// PutIfAbsent implements Bucket.
+func (c *Counter) PutIfAbsent(ctx context.Context, name string, data []byte) error {
+	return c.wrote(name, len(data), c.Bucket.PutIfAbsent(ctx, name, data))
+}
+
+func (c *Counter) wrote(name string, size int, err error) error {
+	if err != nil {
+		size = 0
+	}
+	c.count(name, Counts{Put: 1, WrittenBytes: int64(size)})
+	return err
+}
+
+// Copy implements Bucket.
+func (c *Counter) Copy(ctx context.Context, from, to string) error {
+	c.count(to, Counts{Copy: 1})
+	return c.Bucket.Copy(ctx, from, to)
+}
+
+// List implements Bucket.
+func (c *Counter) List(ctx context.Context, dir string, fn func(Object) error) error {
+	names := 0
+	err := c.Bucket.List(ctx, dir, func(o Object) error {
+		names++
+		return fn(o)
+	})
+	c.listed(dir, names)
+	return err
+}
+
+// Dirs implements Bucket.
+func (c *Counter) Dirs(ctx context.Context, dir string) ([]string, error) {
+	dirs, err := c.Bucket.Dirs(ctx, dir)
+	c.listed(dir, len(dirs))
+	return dirs, err
+}
+
+func (c *Counter) listed(dir string, names int) {
+	c.count(dir, Counts{List: int64(max(1, (names+pageObjects-1)/pageObjects))})
+}
+
+// Delete implements Bucket.
+func (c *Counter) Delete(ctx context.Context, name string) error {
+	c.count(name, Counts{Delete: 1})
+	return c.Bucket.Delete(ctx, name)
+}
+
+// Collect writes the metrics of the requests.
+func (c *Counter) Collect(ch chan<- prometheus.Metric) {
+	if c == nil {
+		return
+	}
+	n := c.Total()
+	kinds := map[string]int64{"get": n.Get, "put": n.Put, "copy": n.Copy, "list": n.List, "delete": n.Delete}
+	for kind, v := range kinds {
+		metric.Counter(ch, "chronik_store_requests_total{kind}",
+			"Requests to the object store: get, put, copy, list or delete.", v, kind)
+	}
+	metric.Counter(ch, "chronik_store_read_bytes_total", "Bytes read from the object store.", n.ReadBytes)
+	metric.Counter(ch, "chronik_store_written_bytes_total", "Bytes written to the object store, without copies.",
+		n.WrittenBytes)
+	metric.Counter(ch, "chronik_store_cost_dollars_total",
+		"Price of the requests to the object store, in US dollars at common list prices of S3.", n.Dollars())
+}

@@ -1,0 +1,56 @@
+package bucket
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+
+	"github.com/minio/minio-go/v7"
+)
+
+// copyStep is the length of a read of copyBytes. One request is enough for an object of 16 MiB, the usual size.
+const copyStep = 16<<20 + 1
+
+// Copy implements Bucket. The server answers 200 before it begins, and puts a later error into the body. So only a body
+// with the ETag of the copy means success.
+func (s *s3Bucket) Copy(ctx context.Context, from, to string) error {
+	if err := errors.Join(CheckName(from), CheckName(to)); err != nil {
+		return opError("copy", s, from, err)
+	}
+	if s.cannotCopy.Load() {
+		return s.copyBytes(ctx, from, to)
+	}
+	request, cancel := call(ctx)
+	defer cancel(nil)
+	made, err := s.core.Client.CopyObject(request, minio.CopyDestOptions{Bucket: s.bucket, Object: s.prefix + to},
+		minio.CopySrcOptions{Bucket: s.bucket, Object: s.prefix + from})
+	answer := minio.ToErrorResponse(err)
+	switch {
+	case answer.StatusCode == http.StatusNotImplemented || answer.StatusCode == http.StatusMethodNotAllowed:
+		s.cannotCopy.Store(true)
+		return s.copyBytes(ctx, from, to)
+	case err == nil && made.ETag == "", answer.StatusCode == http.StatusOK && answer.XMLName.Local == "":
+		// Neither a result nor an error: the server may have taken the request for the PUT of an empty object.
+		return s.copyBytes(ctx, from, to)
+	}
+	return s.wrap(request, "copy", from, err)
+}
+
+// copyBytes reads an object and writes it under another name.
+func (s *s3Bucket) copyBytes(ctx context.Context, from, to string) error {
+	var data []byte
+	for len(data) <= MaxObjectBytes { // Put refuses more
+		at := len(data)
+		data = slices.Grow(data, copyStep)
+		n, err := s.ReadAt(ctx, from, data[at:at+copyStep], int64(at))
+		if err != nil {
+			return err
+		}
+		data = data[:at+n]
+		if n < copyStep {
+			break
+		}
+	}
+	return s.Put(ctx, to, data)
+}

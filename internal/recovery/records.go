@@ -11,11 +11,9 @@ import (
 	"sort"
 
 	"chronik/internal/archive"
-	"chronik/internal/checkpoint"
 	"chronik/internal/partition"
 	"chronik/internal/record"
 	"chronik/internal/segment"
-	"chronik/internal/vfs"
 )
 
 // errGap reports records that are missing between two batches of a snapshot.
@@ -45,7 +43,7 @@ type span struct{ first, end int64 }
 // ReadRecords opens a snapshot. If the partition had transactions, it reads all segments to find their outcomes.
 func ReadRecords(ctx context.Context, from *archive.Cluster, m *archive.Manifest) (*Records, error) {
 	r := &Records{from: from, m: m, leftOut: map[int64][]span{}}
-	blob, err := readBlob(ctx, from, m)
+	blob, err := from.State(ctx, m)
 	if err == nil {
 		r.start, r.next, err = partition.Offsets(blob)
 	}
@@ -57,24 +55,6 @@ func ReadRecords(ctx context.Context, from *archive.Cluster, m *archive.Manifest
 		return r, nil
 	}
 	return r, r.findOutcomes(ctx)
-}
-
-// readBlob returns the state in the checkpoint of a snapshot.
-func readBlob(ctx context.Context, from *archive.Cluster, m *archive.Manifest) ([]byte, error) {
-	r, err := from.Open(ctx, m, m.Files[0].Name)
-	if err != nil {
-		return nil, err
-	}
-	b, err := io.ReadAll(r)
-	if err != nil {
-		return nil, err
-	}
-	fs := vfs.NewScratch(vfs.Default)
-	if err := vfs.WriteFileSync(fs, "/"+checkpoint.FileName, b, vfs.CategorySnapshot); err != nil {
-		return nil, err
-	}
-	_, blob, err := checkpoint.Read(fs, "/")
-	return blob, err
 }
 
 // openTxn is a transaction whose marker has not come yet.

@@ -24,7 +24,8 @@ import (
 //	7  mirrors, in all groups: metadata.MirrorEntries. The first of them creates a mirror
 //	8  consumer groups of KIP-848, share groups and their settings: metadata.GroupEntries. Followers serve consumers,
 //	   and the leader of _schemas refuses producers after a takeover
-const KnownEntries = 8
+//	9  tiered storage and topics from the object store, in all groups: metadata.TierEntries
+const KnownEntries = 9
 
 // upgrades remembers the nodes of older releases.
 //

@@ -41,6 +41,10 @@ var commands = table(
 	silent((*work).putMirror, MirrorEntries, onlyNodes),
 	silent((*work).deleteMirror, MirrorEntries, onlyNodes),
 	silent((*work).mirrorTopics, MirrorEntries, onlyNodes),
+
+	silent((*work).setObjectStore, TierEntries, onlyNodes),
+	silent((*work).clearAncestors, TierEntries, onlyNodes),
+	silent((*work).clearOrigin, TierEntries, onlyNodes),
 )
 
 // row describes one command.
@@ -103,6 +107,7 @@ const (
 	SecurityEntries = 4 // users, ACLs, quotas and the addresses of further listeners
 	MirrorEntries   = 7 // the entries of mirrors in all groups
 	GroupEntries    = 8 // consumer groups of KIP-848, share groups and the settings of groups
+	TierEntries     = 9 // the entries of tiered storage and of topics from the object store, in all groups
 )
 
 // Entries returns the generation of entries to which c belongs: all nodes must know it before c is written (ADR 32).
@@ -114,7 +119,14 @@ func Entries(c Command) int {
 		if c.Forever {
 			return MoveEntries
 		}
+	case *AlterConfigs:
+		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.usesTiers() }) {
+			return TierEntries
+		}
 	case *CreateTopics:
+		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.usesTiers() }) {
+			return TierEntries
+		}
 		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.Copy != nil }) {
 			return MirrorEntries
 		}

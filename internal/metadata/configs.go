@@ -134,8 +134,13 @@ func (w *work) alterTopic(r *AlterResource) *Error {
 	if err := old.mirrored(); err != nil && !old.SameSettings(configs) {
 		return err
 	}
-	t := w.ownTopic(old)
-	t.Configs = configs
+	next := *old
+	next.Configs = configs
+	// A mirror may have got compaction from its source. Its throttles can still be changed.
+	if err := next.checkTiered(w.img.TopicDefaults()); err != nil && old.checkTiered(w.img.TopicDefaults()) == nil {
+		return err
+	}
+	w.ownTopic(old).Configs = configs
 	return nil
 }
 
@@ -146,6 +151,9 @@ func (w *work) alterTopicDefaults(r *AlterResource) *Error {
 	}
 	if err := topicconfig.CheckStoredDefaults(configs); err != nil {
 		return ErrInvalidConfig.with("%v", err)
+	}
+	if err := w.img.checkTieredTopics(configs); err != nil {
+		return err
 	}
 	w.setConfigs(allNodes, configs)
 	return nil

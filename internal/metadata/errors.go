@@ -77,15 +77,16 @@ var (
 	ErrClusterForbidden   = sentinel("cluster_forbidden", kerr.ClusterAuthorizationFailed)
 	ErrSecurityDisabled   = sentinel("security_disabled", kerr.SecurityDisabled) // ACLs have no effect yet
 	// or a password that the user does not have
-	ErrUnknownUser     = sentinel("unknown_user", kerr.ResourceNotFound)
-	ErrUserExists      = sentinel("user_exists", kerr.DuplicateResource)
-	ErrSuperuserExists = sentinel("superuser_exists", kerr.InvalidRequest) // AlterUsers.First with a superuser
-	ErrLastSuperuser   = sentinel("last_superuser", kerr.InvalidRequest)
-	ErrTooMany         = sentinel("too_many", kerr.PolicyViolation)
-	ErrUnknownMirror   = sentinel("unknown_mirror", kerr.ResourceNotFound)
-	ErrMirrorExists    = sentinel("mirror_exists", kerr.DuplicateResource)
-	ErrMirrored        = sentinel("mirrored", kerr.PolicyViolation) // only the source may change the topic
-	ErrProducerIDs     = sentinel("producer_ids_exhausted", kerr.UnknownServerError)
+	ErrUnknownUser      = sentinel("unknown_user", kerr.ResourceNotFound)
+	ErrUserExists       = sentinel("user_exists", kerr.DuplicateResource)
+	ErrSuperuserExists  = sentinel("superuser_exists", kerr.InvalidRequest) // AlterUsers.First with a superuser
+	ErrLastSuperuser    = sentinel("last_superuser", kerr.InvalidRequest)
+	ErrTooMany          = sentinel("too_many", kerr.PolicyViolation)
+	ErrUnknownMirror    = sentinel("unknown_mirror", kerr.ResourceNotFound)
+	ErrMirrorExists     = sentinel("mirror_exists", kerr.DuplicateResource)
+	ErrMirrored         = sentinel("mirrored", kerr.PolicyViolation) // only the source may change the topic
+	ErrOtherObjectStore = sentinel("other_object_store", kerr.KafkaStorageError)
+	ErrProducerIDs      = sentinel("producer_ids_exhausted", kerr.UnknownServerError)
 )
 
 // NotUpgraded returns the error of a command that some nodes cannot apply yet.

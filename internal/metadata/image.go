@@ -79,6 +79,8 @@ type Image struct {
 	// TxnCoordinators are the shards of the transactional ids, __transaction_state-N; empty until a client needs one.
 	// While they are empty, some nodes may not know the entries of transactions, so no node writes any.
 	TxnCoordinators []*Partition
+	// Tiers describes the object store of tiered topics. Its slice never changes: a new one takes its place.
+	Tiers Tiers
 
 	// NextGroup is the lowest group id never given. Only rises.
 	NextGroup ident.GroupID
@@ -123,6 +125,8 @@ type Topic struct {
 	Configs map[string]string
 	// Copy is nil unless a mirror has created the topic. It never changes: a new one takes its place.
 	Copy *Copy
+	// Origin is nil unless the topic was restored or cloned, and its segments are still being copied. It never changes.
+	Origin *Origin
 	// CreatedAt is the metadata index that created the topic.
 	CreatedAt ident.Index
 }
@@ -150,8 +154,8 @@ type Partition struct {
 	// starts at (1,1) with exactly these, however late its node creates it. All other
 	// replicas are created empty. The list never changes.
 	Founders []Founder
-	// FirstTerm is the term in which the group of a mirror's partition begins; 0 for all others. All epochs of the
-	// source are lower.
+	// FirstTerm is the term in which the group of a mirror's partition, or of one with an origin, begins; 0 for all
+	// others. All epochs of the source are lower.
 	FirstTerm ident.Term
 	// CreatedAt is the metadata index that created the group (0 for genesis).
 	CreatedAt ident.Index

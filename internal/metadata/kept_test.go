@@ -94,7 +94,7 @@ func TestKeptCommands(t *testing.T) {
 }
 
 // fullImage returns an Image with a move under way, one that waits, a cancelled one, a removed node, a node's settings,
-// users, ACLs, a quota, a further listener, a mirror and settings of a consumer group.
+// users, ACLs, a quota, a further listener, a mirror, settings of a consumer group, tiers and a topic with an origin.
 func fullImage(t *testing.T) *Image {
 	m := cluster(t, 5)
 	m.must(&CreateCoordinators{ReplicationFactor: 1})
@@ -143,5 +143,11 @@ func fullImage(t *testing.T) *Image {
 	c.Complete, c.InStepAt, c.Promotion = true, 16, Promotion{17, "a failure", true, true}
 	m.must(full)
 	m.configure("billing \"ä\"", op("share.auto.offset.reset", OpSet, "earliest"), op("of.a.later.release", OpSet, "1"))
-	return m.img()
+	m.must(&SetObjectStore{ID: "store-1"})
+	if err := m.create(cloneOf(m.img().Topic("begun"), "c")); err != nil {
+		t.Fatal(err)
+	}
+	img := *m.img()
+	img.Tiers.Ancestors = []string{"second", "first"}
+	return &img
 }

@@ -213,7 +213,7 @@ func (*MirrorTopics) Kind() string { return "mirror_topics" }
 type CopyChange struct {
 	Name string `json:"name"`
 	Copy Copy   `json:"copy"`
-	// Configs replace the settings of the topic, except its throttles. nil: they stay.
+	// Configs replace the settings of the topic, except its OwnSettings. nil: they stay.
 	Configs map[string]string `json:"configs,omitzero"`
 }
 
@@ -233,17 +233,21 @@ func (w *work) mirrorTopics(c *MirrorTopics) *Error {
 		ch.Copy.ChangedAt = w.img.Index
 		t.Copy = &ch.Copy
 		if ch.Configs != nil {
-			t.Configs = withThrottles(ch.Configs, t.Configs)
+			t.Configs = withOwn(ch.Configs, t.Configs, OwnSettings)
 		}
 	}
 	return nil
 }
 
-// withThrottles returns the settings with the throttles of other ones.
-func withThrottles(settings, of map[string]string) map[string]string {
+// OwnSettings are the settings that a mirror's topic does not take from its source. They describe the nodes, the disks
+// and the object store of this cluster.
+var OwnSettings = slices.Concat(topicconfig.Throttles, topicconfig.TierSettings)
+
+// withOwn returns the settings, but those with the given names are taken from other ones.
+func withOwn(settings, of map[string]string, names []string) map[string]string {
 	all := map[string]string{}
 	maps.Copy(all, settings)
-	for _, name := range topicconfig.Throttles {
+	for _, name := range names {
 		delete(all, name)
 		if value, ok := of[name]; ok {
 			all[name] = value
@@ -252,9 +256,9 @@ func withThrottles(settings, of map[string]string) map[string]string {
 	return all
 }
 
-// SameSettings reports whether the topic has these settings. Throttles do not count: they name nodes of this cluster.
+// SameSettings reports whether the topic has these settings. OwnSettings do not count.
 func (t *Topic) SameSettings(settings map[string]string) bool {
-	return maps.Equal(withThrottles(settings, t.Configs), t.Configs)
+	return maps.Equal(withOwn(settings, t.Configs, OwnSettings), t.Configs)
 }
 
 // Mirrored returns the error for a change that only the source of the topic may get, or nil if it is no mirror.

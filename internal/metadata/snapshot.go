@@ -24,13 +24,16 @@ import (
 //	{"user":{…}}                                   by name
 //	{"acl":{…}}                                    by resource, name and the other fields
 //	{"quota":{…}}                                  by entity
+//	{"tiers":{…}}                                  id of the object store, ancestors
 //	{"mirror":{…}}                                 by name
 //	{"topic":{…}}                                  by name
 //	{"group":{…}}                                  by group id
 //	{"end":N}                                      N = the lines between
 const (
 	imageFormat  = "chronik-metadata"
-	imageVersion = 6
+	imageVersion = 7
+	// groupsVersion is the version of an Image with settings of groups, but without tiers.
+	groupsVersion = 6
 	// mirrorVersion is the version of an Image with mirrors or their partitions, but without settings of groups.
 	mirrorVersion = 5
 	// securityVersion is the version of an Image with users, ACLs, quotas or addresses of further listeners, but
@@ -85,6 +88,7 @@ type topicLine struct {
 	Count     int               `json:"partitions"`
 	Configs   map[string]string `json:"configs,omitempty"`
 	Copy      *Copy             `json:"copy,omitempty"`
+	Origin    *Origin           `json:"origin,omitempty"`
 	CreatedAt ident.Index       `json:"created_at"`
 }
 
@@ -112,6 +116,7 @@ type imageLine struct {
 	User     *User         `json:"user,omitempty"`
 	ACL      *acl.ACL      `json:"acl,omitempty"`
 	Quota    *Quota        `json:"quota,omitempty"`
+	Tiers    *Tiers        `json:"tiers,omitempty"`
 	Mirror   *Mirror       `json:"mirror,omitempty"`
 	Topic    *topicLine    `json:"topic,omitempty"`
 	Group    *groupLine    `json:"group,omitempty"`
@@ -132,8 +137,11 @@ func (i *Image) WriteTo(w io.Writer) (int64, error) {
 }
 
 func (i *Image) version() int {
-	if i.tree.groupConfigs.m.Len() > 0 {
+	if i.UsesTiers() {
 		return imageVersion
+	}
+	if i.tree.groupConfigs.m.Len() > 0 {
+		return groupsVersion
 	}
 	if i.tree.mirrors.m.Len() > 0 {
 		return mirrorVersion
@@ -204,14 +212,17 @@ func (i *Image) encode(enc *json.Encoder) error {
 	if err == nil {
 		i.Security().encode(line)
 	}
+	if err == nil && !i.Tiers.IsZero() {
+		line(imageLine{Tiers: &i.Tiers})
+	}
 	if err == nil {
 		i.tree.mirrors.m.Scan(func(_ string, m *Mirror) bool { return line(imageLine{Mirror: m}) })
 	}
 	if err == nil {
 		i.tree.topics.m.Scan(func(_ string, t *Topic) bool {
-			return line(imageLine{
-				Topic: &topicLine{t.ID, t.Name, t.Internal, len(t.Partitions), t.Configs, t.Copy, t.CreatedAt},
-			})
+			return line(imageLine{Topic: &topicLine{
+				t.ID, t.Name, t.Internal, len(t.Partitions), t.Configs, t.Copy, t.Origin, t.CreatedAt,
+			}})
 		})
 	}
 	if err == nil {
@@ -306,6 +317,12 @@ func (d *imageReader) line(n int, b []byte) error {
 		return d.security.acl(l.ACL)
 	case l.Quota != nil:
 		return d.security.quota(l.Quota)
+	case l.Tiers != nil:
+		if !d.work.img.Tiers.IsZero() {
+			return errors.New("a second line about tiers")
+		}
+		d.work.img.Tiers = *l.Tiers
+		return l.Tiers.check()
 	case l.Mirror != nil:
 		if checkMirrorName(l.Mirror.Name) != nil || d.work.img.Mirror(l.Mirror.Name) != nil {
 			return fmt.Errorf("mirror %q", l.Mirror.Name)
@@ -355,9 +372,13 @@ func (d *imageReader) topic(l *topicLine) error {
 	if l.Copy != nil && d.work.img.Mirror(l.Copy.Mirror) == nil {
 		return fmt.Errorf("topic %q belongs to the unknown mirror %q", l.Name, l.Copy.Mirror)
 	}
+	if err := l.Origin.check(l.Count); err != nil {
+		return fmt.Errorf("topic %q: %s", l.Name, err.Message)
+	}
 	d.counts[l.ID] = l.Count
 	d.work.putTopic(&Topic{
-		ID: l.ID, Name: l.Name, Internal: l.Internal, Configs: l.Configs, Copy: l.Copy, CreatedAt: l.CreatedAt,
+		ID: l.ID, Name: l.Name, Internal: l.Internal, Configs: l.Configs, Copy: l.Copy, Origin: l.Origin,
+		CreatedAt: l.CreatedAt,
 	})
 	d.work.img.tree.normalized.m.Set(normalize(l.Name), strings.Clone(l.Name))
 	return nil

@@ -115,9 +115,9 @@ func TestNewerCommandStopsTheReplica(t *testing.T) {
 		}
 	}
 	b := encoded(t, cluster(t, 1).img())
-	newer := bytes.Replace(b, []byte(`"version":1`), []byte(`"version":7`), 1)
+	newer := bytes.Replace(b, []byte(`"version":1`), []byte(`"version":8`), 1)
 	if _, err := ReadImage(bytes.NewReader(newer)); !errors.Is(err, codec.ErrNewer) {
-		t.Errorf("a snapshot of version 7: %v", err)
+		t.Errorf("a snapshot of version 8: %v", err)
 	}
 }
 
@@ -373,7 +373,7 @@ func TestReadImageRefuses(t *testing.T) {
 		"empty":         "",
 		"no end":        without(len(lines) - 1),
 		"a line lost":   without(2),
-		"version":       strings.Replace(good, `"version":1`, `"version":7`, 1),
+		"version":       strings.Replace(good, `"version":1`, `"version":8`, 1),
 		"format":        strings.Replace(good, "chronik-metadata", "chronik-other", 1),
 		"unknown field": strings.Replace(good, `"broker":`, `"brokers":`, 1),
 		"id not given":  strings.Replace(good, `"next_replica":`, `"next_replica":1,"x":`, 1),
@@ -436,6 +436,9 @@ func FuzzReadImage(f *testing.F) {
 	})
 	m.must(&RevokeCertificates{Serials: []string{"1a"}, At: 10})
 	f.Add(encoded(f, m.img()))
+	m.must(&SetObjectStore{ID: "s"})
+	m.must(&CreateTopics{Topics: []NewTopic{cloneOf(m.img().Topic("a"), "c")}})
+	f.Add(encoded(f, m.img()))
 	f.Add(encoded(f, emptyImage()))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()
@@ -497,6 +500,8 @@ func FuzzDecodeCommand(f *testing.F) {
 		},
 		&RevokeCertificates{Serials: []string{"1f"}},
 		&SetListeners{Node: 1, Listeners: []Listener{{"outside", "h", 9094}}},
+		&SetObjectStore{ID: "s"}, &ClearAncestors{}, &ClearOrigin{Topic: topicID(1)},
+		&CreateTopics{Topics: []NewTopic{cloneOf(&Topic{ID: topicID(1), Partitions: []*Partition{{Group: 2}}}, "c")}},
 		forClient(f, "a", &DeleteTopics{Topics: []TopicRef{{Name: "a"}}}),
 	} {
 		b, err := Encode(c)

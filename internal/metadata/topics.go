@@ -6,6 +6,7 @@ import (
 
 	"chronik/internal/acl"
 	"chronik/internal/ident"
+	"chronik/internal/topicconfig"
 )
 
 const (
@@ -70,6 +71,8 @@ type NewTopic struct {
 	Copy      *Copy       `json:"copy,omitempty"`
 	FirstTerm ident.Term  `json:"first_term,omitempty"`
 	Replaces  ident.Index `json:"replaces,omitempty"`
+	// Origin and FirstTerm are set if the topic is restored or cloned. No Kafka request can set them (rule K4).
+	Origin *Origin `json:"origin,omitempty"`
 }
 
 // CreateTopicsResult answers CreateTopics, in the command's order.
@@ -86,10 +89,13 @@ type CreatedTopic struct {
 	Err               *Error  `json:"err,omitempty"`
 }
 
-func (c *CreateTopics) needs(*Image) [][]access {
+func (c *CreateTopics) needs(i *Image) [][]access {
 	var all [][]access
 	for _, t := range c.Topics {
 		all = append(all, []access{{acl.Create, acl.Topic, t.Name}, clusterAccess(acl.Create)})
+		if t.Origin != nil {
+			all = append(all, t.Origin.needs(i))
+		}
 	}
 	return all
 }
@@ -134,6 +140,13 @@ func (w *work) createTopic(n *NewTopic, pl *lazyPlacer) (*Topic, *Error) {
 	if err != nil {
 		return nil, err
 	}
+	t := &Topic{
+		ID: n.ID, Name: n.Name, Internal: n.Internal, Configs: maps.Clone(n.Configs), Origin: n.Origin,
+		CreatedAt: w.img.Index,
+	}
+	if err := t.checkTiered(w.img.TopicDefaults()); err != nil {
+		return nil, err
+	}
 	var all [][]*placeNode
 	if len(n.Assignments) > 0 {
 		all, err = checkAssignments(w.img, n.Assignments, 0)
@@ -143,13 +156,15 @@ func (w *work) createTopic(n *NewTopic, pl *lazyPlacer) (*Topic, *Error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Topic{ID: n.ID, Name: n.Name, Internal: n.Internal, Configs: maps.Clone(n.Configs), CreatedAt: w.img.Index}
 	t.Partitions = make([]*Partition, 0, len(all))
 	if n.Copy != nil {
 		c := *n.Copy
 		c.ChangedAt, t.Copy = w.img.Index, &c
 	}
 	if old != nil {
+		if topicconfig.HasTierSetting(old.Configs) {
+			t.Configs = withOwn(t.Configs, old.Configs, topicconfig.TierSettings)
+		}
 		w.deleteTopic(old)
 	}
 	w.putTopic(t)
@@ -186,6 +201,9 @@ func (w *work) checkNewTopic(n *NewTopic, old *Topic) *Error {
 	}
 	if count < 1 || count > MaxPartitions {
 		return ErrInvalidPartitions.with("topic %s: %d partitions; 1 to %d are possible", n.Name, count, MaxPartitions)
+	}
+	if err := n.Origin.check(count); err != nil {
+		return err
 	}
 	return checkTopicConfigs(n.Configs)
 }

@@ -20,6 +20,8 @@ func TestWorstInputs(t *testing.T) {
 		"null topics":     testkit.Fill(create, "null,", "null]}}"),
 		"small topics":    testkit.Fill(create, `{"name":"abc"},`, "{}]}}"),
 		"configs":         testkit.Fill(create, `{"configs":{"a":"b"}},`, "{}]}}"),
+		"origins":         testkit.Fill(create+`{"origin":{"snapshots":[`, "{},", "{}]}}]}}"),
+		"ancestors":       testkit.Fill(head+`{"tiers":{"ancestors":[`, `"a",`, `"a"]}}`+"\n"),
 		"assignments":     testkit.Fill(topic, "[],", "[]]}]}}"),
 		"assigned nodes":  testkit.Fill(topic, "[1],", "[1]]}]}}"),
 		"replicas":        testkit.Fill(topic+"[", "1,", "1]]}]}}"),

@@ -175,12 +175,12 @@ func (o *Options) configs(from source.Settings) map[string]string {
 	all, usual := map[string]string{}, o.Settings(nil)
 	for name, v := range from.Values {
 		s := topicconfig.Find(name)
-		if s == nil || s.Unstored || slices.Contains(topicconfig.Throttles, name) {
+		if s == nil || s.Unstored || slices.Contains(metadata.OwnSettings, name) {
 			continue
 		}
 		value, err := s.Normalize(v.Value)
 		if err != nil {
-			continue // Chronik lacks the feature, such as tiered storage
+			continue // Chronik does not know the value
 		}
 		if v.Own || !slices.Contains(onlyOwn, name) && o.Settings(map[string]string{name: value}) != usual {
 			all[name] = value

@@ -160,15 +160,6 @@ func oneOf(values ...string) rule {
 	}
 }
 
-func only(value, why string) rule {
-	return func(s string) error {
-		if s != value {
-			return fmt.Errorf("only %s is possible: %s", value, why)
-		}
-		return nil
-	}
-}
-
 // listOf applies a rule to each member of a list.
 func listOf(member rule) rule {
 	return func(s string) error {

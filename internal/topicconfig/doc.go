@@ -19,6 +19,13 @@
 // Unstored settings are unknown to Apply. The Kafka API checks their values and leaves them out of
 // its proposals. So only settings without an effect can be unstored.
 //
+// # Tiers
+//
+// Releases before tiered storage refuse TierSettings in entries, and their proposers never wrote any. So Apply may
+// accept them without a higher level: a command that names one waits until all nodes know it
+// (metadata.TierEntries). Until the first topic is tiered, the Kafka API leaves them out like unstored settings. So a
+// client that sends remote.storage.enable=false does not end the way back to the older release.
+//
 // # Throttles
 //
 // NodeTable has the only settings of single nodes that clients can alter: the rates of snapshots (Throttle). They are

@@ -35,8 +35,11 @@ const (
 	maxLong  = math.MaxInt64
 	longest  = "9223372036854775807" // maxLong
 	noEffect = "Accepted for clients that set it; it has no effect here."
-	// noTiers is the documentation of the settings that tune tiered storage.
-	noTiers = "Accepted for clients that set it, but not stored: there is no tiered storage, so it has no effect."
+	// unusedByTiers is the documentation of the settings that tune only Kafka's tiered storage.
+	unusedByTiers = "Accepted for clients that set it, but not stored: it has no effect on tiered storage here."
+	// afterFirstTier is the part of the documentation that says when a setting for tiers is stored.
+	afterFirstTier = "Until a cluster has its first tiered topic, the value is stored only together with " +
+		RemoteStorage + "=true."
 )
 
 // Table has all topic settings in order of name.
@@ -139,20 +142,20 @@ var Table = []Setting{
 		Doc: "For which partitions the rate " + SendRate + " of a node holds: partition:node, or * for all.",
 	},
 	{
-		Name:     "local.retention.bytes",
-		Type:     kmsg.ConfigTypeLong,
-		Default:  "-2",
-		Unstored: true,
-		allowed:  between(-2, maxLong),
-		Doc:      noTiers,
+		Name:    LocalRetentionBytes,
+		Type:    kmsg.ConfigTypeLong,
+		Default: "-2",
+		allowed: between(-2, maxLong),
+		Doc: "How many bytes a partition of a tiered topic keeps on local disks; -2 is retention.bytes, -1 is all. " +
+			afterFirstTier,
 	},
 	{
-		Name:     "local.retention.ms",
-		Type:     kmsg.ConfigTypeLong,
-		Default:  "-2",
-		Unstored: true,
-		allowed:  between(-2, maxLong),
-		Doc:      noTiers,
+		Name:    LocalRetentionMs,
+		Type:    kmsg.ConfigTypeLong,
+		Default: "-2",
+		allowed: between(-2, maxLong),
+		Doc: "How long a partition of a tiered topic keeps records on local disks; -2 is retention.ms, -1 is " +
+			"without limit. " + afterFirstTier,
 	},
 	{
 		Name:    "max.compaction.lag.ms",
@@ -252,7 +255,7 @@ var Table = []Setting{
 		Default:  "-1",
 		Unstored: true,
 		allowed:  between(-1, maxLong),
-		Doc:      noTiers,
+		Doc:      unusedByTiers,
 	},
 	{
 		Name:     "remote.copy.lag.ms",
@@ -260,7 +263,7 @@ var Table = []Setting{
 		Default:  "0",
 		Unstored: true,
 		allowed:  between(-1, maxLong),
-		Doc:      noTiers,
+		Doc:      unusedByTiers,
 	},
 	{
 		Name:     "remote.log.copy.disable",
@@ -268,7 +271,7 @@ var Table = []Setting{
 		Default:  "false",
 		Unstored: true,
 		allowed:  oneOf("true", "false"),
-		Doc:      noTiers,
+		Doc:      unusedByTiers,
 	},
 	{
 		Name:     "remote.log.delete.on.disable",
@@ -276,15 +279,16 @@ var Table = []Setting{
 		Default:  "false",
 		Unstored: true,
 		allowed:  oneOf("true", "false"),
-		Doc:      noTiers,
+		Doc:      unusedByTiers,
 	},
 	{
-		Name:     "remote.storage.enable",
-		Type:     kmsg.ConfigTypeBoolean,
-		Default:  "false",
-		Unstored: true,
-		allowed:  only("false", "there is no tiered storage"),
-		Doc:      "Always false: there is no tiered storage.",
+		Name:    RemoteStorage,
+		Type:    kmsg.ConfigTypeBoolean,
+		Default: "false",
+		allowed: oneOf("true", "false"),
+		Doc: "With true, the topic is tiered: segments beyond the local retention are kept only in the object " +
+			"store. It needs object_store.url, and a topic that is not compacted. After a change back to false, " +
+			"new segments stay on local disks, and those in the store stay readable.",
 	},
 	{
 		Name:    "retention.bytes",

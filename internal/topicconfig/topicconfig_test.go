@@ -77,8 +77,6 @@ func TestFrozenValues(t *testing.T) {
 		{"leader.replication.throttled.replicas", "*", true},
 		{"leader.replication.throttled.replicas", "1", false},
 		{"leader.replication.throttled.replicas", "a:b", false},
-		{"local.retention.bytes", "-2", false},
-		{"local.retention.ms", "-2", false},
 		{"max.decompressed.message.bytes", "67108864", false},
 		{"max.message.bytes", "0", true},
 		{"max.message.bytes", strconv.Itoa(MaxMessageBytes + 1), true},
@@ -92,7 +90,6 @@ func TestFrozenValues(t *testing.T) {
 		{"min.insync.replicas", "0", false},
 		{"preallocate", "True", false},
 		{"remote.copy.lag.ms", "0", false},
-		{"remote.storage.enable", "false", false},
 		{"retention.bytes", "-2", false},
 		{"retention.ms", "-1", true},
 		{"retention.ms", "-2", false},
@@ -158,7 +155,7 @@ func TestNormalize(t *testing.T) {
 		{"remote.log.copy.disable", "False", "false"},
 		{"remote.log.delete.on.disable", "true", "true"},
 		{"remote.storage.enable", "False", "false"},
-		{"remote.storage.enable", "true", refused},
+		{"remote.storage.enable", "true", "true"},
 		{"retention.bytes", "-2", "-1"},
 		{"retention.ms", " 604800000 ", "604800000"},
 		{"retention.ms", "+05", "5"},
@@ -264,7 +261,7 @@ func TestFrozenNames(t *testing.T) {
 	const released = 29
 	stored := 0
 	for i := range Table {
-		if !Table[i].Unstored {
+		if !Table[i].Unstored && !IsTierSetting(Table[i].Name) {
 			stored++
 		}
 	}
@@ -297,7 +294,7 @@ func TestDocTellsTheEffect(t *testing.T) {
 		s := &Table[i]
 		changes := Throttle(SendRate, map[string]string{SendRate: "1"}, map[string]string{s.Name: "*"}, 0, 1) > 0 ||
 			Throttle(ReceiveRate, map[string]string{ReceiveRate: "1"}, map[string]string{s.Name: "*"}, 0, 1) > 0
-		for _, value := range []string{"77", "0.25", "compact", "LogAppendTime", "zstd"} {
+		for _, value := range []string{"77", "0.25", "compact", "LogAppendTime", "zstd", "true"} {
 			if _, err := s.Normalize(value); err == nil {
 				changes = changes || !reflect.DeepEqual(Effective(nil, nil, map[string]string{s.Name: value}), defaults)
 			}

@@ -26,8 +26,12 @@ type Values struct {
 	MaxCompactionLagMs int64 // math.MaxInt64 = no limit
 	// Compression is compression.type: "producer", "uncompressed" or the name of a codec.
 	Compression string
+	// RemoteStorage is remote.storage.enable.
+	RemoteStorage bool
 
 	timestampDifferenceMs int64
+	localRetentionMs      int64
+	localRetentionBytes   int64
 }
 
 var defaults = func() Values {
@@ -68,6 +72,10 @@ func (v *Values) set(name, value string) {
 		v.Compression = value
 	case "delete.retention.ms":
 		setNumber(value, &v.DeleteRetentionMs)
+	case LocalRetentionBytes:
+		setNumber(value, &v.localRetentionBytes)
+	case LocalRetentionMs:
+		setNumber(value, &v.localRetentionMs)
 	case "max.compaction.lag.ms":
 		setNumber(value, &v.MaxCompactionLagMs)
 	case "max.message.bytes":
@@ -89,6 +97,8 @@ func (v *Values) set(name, value string) {
 		setNumber(value, &v.MinCompactionLagMs)
 	case "min.insync.replicas":
 		setNumber(value, &v.MinInsyncReplicas)
+	case RemoteStorage:
+		v.RemoteStorage = value == "true"
 	case "retention.bytes":
 		setNumber(value, &v.RetentionBytes)
 	case "retention.ms":

@@ -38,7 +38,8 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 		transactional bool
 		marks         cleanMarks
 		origin        origin
-	}{s.cfg, s.maxTime, s.epochs, s.transactional, s.marks, s.origin}
+		begun         bool
+	}{s.cfg, s.maxTime, s.epochs, s.transactional, s.marks, s.origin, s.begun}
 	invariant.Check(len(entries) == 1 ||
 		!slices.ContainsFunc(entries, func(e raftgroup.Entry) bool { return s.Alone(e.Data) }),
 		"partition in %s: an entry that replaces segments came with others", s.dir)
@@ -74,6 +75,7 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 		s.transactional = before.transactional
 		s.marks = before.marks
 		s.origin = before.origin
+		s.begun = before.begun
 		s.log.SetLimits(s.cfg.SegmentBytes, s.cfg.SegmentMs)
 		s.producers.restoreMaxAge(s.cfg.ProducerMaxAgeMs)
 		return nil, err
@@ -121,14 +123,7 @@ func (s *StateMachine) applyEntry(
 		return s.applyBatch(b, epochOf(e.Term), o, add)
 	case KindMarkers:
 		// also if the disk is crowded: without markers, no partition's last stable offset moves (rule T17)
-		date, ms, err := decodeMarkers(d.payload)
-		if err != nil {
-			return err
-		}
-		for _, m := range ms {
-			s.applyMarker(m, date, epochOf(e.Term), add)
-		}
-		return nil
+		return s.applyMarkers(d.payload, epochOf(e.Term), add)
 	case KindConfig:
 		cfg, err := decodeConfig(d.payload)
 		if err != nil {
@@ -172,6 +167,10 @@ func (s *StateMachine) applyEntry(
 		return s.applyMirrored(e, place, o, start, add)
 	case KindMirror:
 		return s.applyMirrorChange(d.payload, epochOf(e.Term), o, add)
+	case KindOffloaded:
+		return s.applyOffloaded(d.payload, o)
+	case KindBegun:
+		return s.applyBegun(d.payload, epochOf(e.Term), o, start, add)
 	default:
 		return fmt.Errorf("%w: entry of kind %d: %w", ErrCorrupt, d.kind, codec.ErrNewer)
 	}
@@ -245,6 +244,17 @@ func (s *StateMachine) admitBatch(h record.Batch, b entryBatch) (batchRef, error
 		return batchRef{}, nil
 	}
 	return s.producers.check(h, b.of, b.resumed, s.maxTime)
+}
+
+func (s *StateMachine) applyMarkers(payload []byte, epoch int32, add *tally) error {
+	date, ms, err := decodeMarkers(payload)
+	if err != nil {
+		return err
+	}
+	for _, m := range ms {
+		s.applyMarker(m, date, epoch, add)
+	}
+	return nil
 }
 
 // applyMarker ends a transaction. It has no effect if the transaction has ended before (rule T6), or is one of a

@@ -22,13 +22,16 @@ const (
 	blobTransactional = 2
 	blobCompacted     = 3
 	blobMirror        = 4
+	blobTiered        = 5
 )
 
 // The flags of version 3 and later.
 const (
 	flagTransactional = 1 << iota
 	flagSealed
-	flagMirroring // only in version 4. Without it, the mirror has ended
+	flagMirroring    // from version 4 on. There, the mirror has ended without it
+	flagFormerMirror // from version 5 on
+	flagBegun        // from version 5 on
 )
 
 const (
@@ -64,12 +67,15 @@ type state struct {
 	sealed bool
 	marks  cleanMarks
 	origin origin
+	begun  bool
 }
 
 // version returns the lowest version of a blob that can hold the state.
 func (s *state) version() byte {
 	passed := func(i segment.Info) bool { return i.Term != 0 || i.Count != 0 || i.Clean != 0 }
 	switch {
+	case s.begun || slices.ContainsFunc(s.segments, segment.Info.IsCold):
+		return blobTiered
 	case s.origin != ownRecords:
 		return blobMirror
 	case s.sealed || len(s.marks) > 0 || slices.ContainsFunc(s.segments, passed):
@@ -112,7 +118,7 @@ func (s *state) writeTo(w io.Writer) (int64, error) {
 		u64(v)
 	}
 	if version >= blobCompacted {
-		b = s.appendMarks(b)
+		b = s.appendMarks(b, version)
 	}
 	u32(len(s.segments))
 	for _, i := range s.segments {
@@ -160,18 +166,21 @@ func (s *state) writeTo(w io.Writer) (int64, error) {
 func segmentFields(i segment.Info, version byte) []int64 {
 	all := []int64{
 		i.BaseOffset, i.NextOffset, i.Size, i.FirstTimestamp, i.MaxTimestamp, i.LastStable, i.Term, i.Count, i.Clean,
+		i.Folder.Term, i.Folder.Count, i.Written,
 	}
 	switch version {
 	case blobPlain:
 		return all[:5]
 	case blobTransactional:
 		return all[:6]
+	case blobCompacted, blobMirror:
+		return all[:9]
 	}
 	return all
 }
 
 // appendMarks appends the fields that version 3 has added, beside those of each segment.
-func (s *state) appendMarks(b []byte) []byte {
+func (s *state) appendMarks(b []byte, version byte) []byte {
 	var flags byte
 	if s.transactional {
 		flags |= flagTransactional
@@ -181,6 +190,12 @@ func (s *state) appendMarks(b []byte) []byte {
 	}
 	if s.origin == mirroring {
 		flags |= flagMirroring
+	}
+	if s.origin == formerMirror && version >= blobTiered {
+		flags |= flagFormerMirror
+	}
+	if s.begun {
+		flags |= flagBegun
 	}
 	b = binary.BigEndian.AppendUint32(append(b, flags), uint32(len(s.marks)))
 	for _, m := range s.marks {
@@ -194,17 +209,23 @@ func (s *state) appendMarks(b []byte) []byte {
 func (s *state) decodeMarks(r *blobReader, version int) error {
 	at, flags := r.at, r.u8()
 	known := flagTransactional | flagSealed
-	if version == blobMirror {
+	if version >= blobMirror {
 		known |= flagMirroring
+	}
+	if version >= blobTiered {
+		known |= flagFormerMirror | flagBegun
+	}
+	if version == blobMirror || flags&flagFormerMirror != 0 {
 		s.origin = formerMirror
 	}
 	if flags&flagMirroring != 0 {
 		s.origin = mirroring
 	}
-	if flags > known {
+	if both := flagMirroring | flagFormerMirror; flags > known || flags&both == both {
 		return fmt.Errorf("%w: blob: byte %d: flags %x: %w", ErrCorrupt, at, flags, codec.ErrNewer)
 	}
 	s.transactional, s.sealed = flags&flagTransactional != 0, flags&flagSealed != 0
+	s.begun = flags&flagBegun != 0
 	last := cleanMark{0, math.MinInt64}
 	for range r.count(blobMarkSize) {
 		m := cleanMark{r.i64(), r.i64()}
@@ -256,8 +277,8 @@ func (r *blobReader) count(size int) int {
 func decodeState(b []byte) (*state, error) {
 	r := &blobReader{b: b}
 	version := r.u8()
-	if version < blobPlain || version > blobMirror {
-		if err := codec.CheckVersion(version, blobMirror); err != nil {
+	if version < blobPlain || version > blobTiered {
+		if err := codec.CheckVersion(version, blobTiered); err != nil {
 			return nil, fmt.Errorf("%w: blob, byte 0: %w", ErrCorrupt, err)
 		}
 	}
@@ -315,6 +336,12 @@ func (s *state) decodeSegments(r *blobReader, version int) error {
 			i.Term, i.Count, i.Clean = r.i64(), r.i64(), r.i64()
 			if i.Term < 0 || i.Count < 0 || i.Clean < 0 || i.Clean > s.next {
 				return fmt.Errorf("%w: blob: byte %d: segment %+v", ErrCorrupt, r.at, i)
+			}
+		}
+		if version >= blobTiered {
+			i.Folder, i.Written = segment.Folder{Term: r.i64(), Count: r.i64()}, r.i64()
+			if i.Folder.Term < 0 || i.Folder.Count < 0 || !i.IsCold() && (i.Folder.Count != 0 || i.Written != 0) {
+				return fmt.Errorf("%w: blob: byte %d: folder of segment %+v", ErrCorrupt, r.at, i)
 			}
 		}
 		s.segments = append(s.segments, i)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"sort"
 
 	"chronik/internal/checkpoint"
@@ -101,12 +102,14 @@ func decodeCleaned(payload []byte) (cleaned, error) {
 	return c, nil
 }
 
-// ErrSegmentsChanged means that the segments of a pass have changed before its entry was applied. The entry has no
-// effect.
-var ErrSegmentsChanged = errors.New("the segments have changed since the pass began")
+// ErrSegmentsChanged means that the segments of a pass or of an upload have changed before its entry was applied. The
+// entry has no effect.
+var ErrSegmentsChanged = errors.New("the segments have changed in the meantime")
 
-// Alone implements raftgroup.Separator. A swap of files needs all earlier batches in their files.
-func (s *StateMachine) Alone(data []byte) bool { return len(data) > 0 && Kind(data[0]) == KindCleaned }
+// Alone implements raftgroup.Separator. A change of the list of segments needs all earlier batches in their files.
+func (s *StateMachine) Alone(data []byte) bool {
+	return len(data) > 0 && slices.Contains([]Kind{KindCleaned, KindOffloaded, KindBegun}, Kind(data[0]))
+}
 
 // applyCleaned replaces the inputs of a pass by its output. Nothing is staged.
 func (s *StateMachine) applyCleaned(c cleaned, o *outcome) error {

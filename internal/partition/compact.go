@@ -38,8 +38,8 @@ type CompactResult struct {
 }
 
 // Compact runs one pass on the leader. It removes records that later ones supersede, and old tombstones. Groups of
-// segments that were replaced before an error stay replaced. Errors: ErrNotLeader, ErrSegmentsChanged, that of ctx, and
-// those of files.
+// segments that were replaced before an error stay replaced. Errors: ErrNotLeader, ErrSegmentsChanged, ErrCold, that of
+// ctx, and those of files.
 func (p *Partition) Compact(ctx context.Context, o CompactOptions) (CompactResult, error) {
 	if !p.compacting.CompareAndSwap(false, true) {
 		return CompactResult{}, ErrCompacting
@@ -48,6 +48,9 @@ func (p *Partition) Compact(ctx context.Context, o CompactOptions) (CompactResul
 	lead := p.leading()
 	if lead == nil {
 		return CompactResult{}, ErrNotLeader
+	}
+	if p.sm.view.Load().log.ColdSize() > 0 {
+		return CompactResult{}, ErrCold
 	}
 	c := &pass{p: p, o: o, lead: lead}
 	err := p.read(func(v *view) error { return c.run(ctx, v) })

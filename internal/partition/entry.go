@@ -18,17 +18,19 @@ type Kind uint8
 
 // The kinds of entries.
 const (
-	KindBatch    Kind = 1  // one record batch v2, base offset 0 and leader epoch -1
-	KindConfig   Kind = 2  // a Config as JSON
-	KindLogStart Kind = 3  // the new log start offset, 8 bytes
-	KindResumed  Kind = 4  // like KindBatch; an unknown producer may begin at any sequence
-	KindTxnBatch Kind = 5  // flags, a ticket, and one record batch of its transaction
-	KindMarkers  Kind = 6  // a date and markers
-	KindCleaned  Kind = 7  // a pass of compaction has replaced segments, or found nothing to remove
-	KindSealed   Kind = 8  // the active segment takes no more batches
-	KindSwept    Kind = 9  // an offset, 8 bytes: a pass has removed the tombstones below it
-	KindMirrored Kind = 10 // batches of the source, and its log start
-	KindMirror   Kind = 11 // the partition becomes a mirror, or an ordinary one
+	KindBatch     Kind = 1  // one record batch v2, base offset 0 and leader epoch -1
+	KindConfig    Kind = 2  // a Config as JSON
+	KindLogStart  Kind = 3  // the new log start offset, 8 bytes
+	KindResumed   Kind = 4  // like KindBatch; an unknown producer may begin at any sequence
+	KindTxnBatch  Kind = 5  // flags, a ticket, and one record batch of its transaction
+	KindMarkers   Kind = 6  // a date and markers
+	KindCleaned   Kind = 7  // a pass of compaction has replaced segments, or found nothing to remove
+	KindSealed    Kind = 8  // the active segment takes no more batches
+	KindSwept     Kind = 9  // an offset, 8 bytes: a pass has removed the tombstones below it
+	KindMirrored  Kind = 10 // batches of the source, and its log start
+	KindMirror    Kind = 11 // the partition becomes a mirror, or an ordinary one
+	KindOffloaded Kind = 12 // a sealed segment is in the object store, and needs no file any more
+	KindBegun     Kind = 13 // a date, and the state of another partition, with which this one begins
 )
 
 // entryHeader is the size of the kind and the leader's time before each payload.

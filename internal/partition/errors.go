@@ -115,8 +115,8 @@ func (h *hidden) Unwrap() error { return h.is }
 // fromSegment returns the error that a reader gets for one of the segments.
 func fromSegment(err error) error {
 	switch {
-	case err == nil:
-		return nil
+	case err == nil || errors.Is(err, ErrFetching) || errors.Is(err, ErrColdStore):
+		return err
 	case errors.Is(err, segment.ErrOutOfRange):
 		return fmt.Errorf("%w: %w", ErrOffsetOutOfRange, err)
 	case errors.Is(err, segment.ErrCorrupt) || errors.Is(err, ErrCorrupt):

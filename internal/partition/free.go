@@ -27,6 +27,10 @@ func (s *StateMachine) FreeBefore(offset int64) bool {
 // turn comes, so it frees nothing ahead. Neither does one in a mirror.
 func (s *StateMachine) FreeAhead(e raftgroup.Entry) bool {
 	d, err := decodeEntry(e.Data)
+	if err == nil && d.kind == KindOffloaded {
+		i, err := decodeOffloaded(d.payload)
+		return err == nil && s.OffloadAhead(i)
+	}
 	if err != nil || d.kind != KindLogStart || s.origin == mirroring {
 		return false
 	}

@@ -192,6 +192,14 @@ func (p *Partition) Refused(batch []byte) {
 
 // leading returns this replica's role if it leads and serves, else nil.
 func (p *Partition) leading() *role {
+	if p.sm.waitsForOrigin() {
+		return nil
+	}
+	return p.elected()
+}
+
+// elected is leading, but also for a partition that waits for Begin.
+func (p *Partition) elected() *role {
 	if r := p.sm.role.Load(); r != nil && r.leading && p.replica.IsLeader() {
 		return r
 	}
@@ -204,7 +212,7 @@ func (p *Partition) Leader() (ok bool, epoch int32) {
 	if r == nil {
 		return false, -1
 	}
-	return r.leading && p.replica.IsLeader(), r.epoch
+	return r.leading && p.replica.IsLeader() && !p.sm.waitsForOrigin(), r.epoch
 }
 
 // HighWatermark returns the offset after the last committed and applied record.
@@ -220,7 +228,7 @@ func (p *Partition) LogStartOffset() int64 { return p.sm.view.Load().start }
 // Config returns the last applied Config with its defaults.
 func (p *Partition) Config() Config { return p.sm.view.Load().cfg }
 
-// Size returns the size of the log in bytes.
+// Size returns the bytes of the log that are on the disk.
 func (p *Partition) Size() int64 { return p.sm.view.Load().log.Size() }
 
 // Traffic returns how many bytes clients have written and read here since the start of the node.
@@ -252,7 +260,7 @@ type ReadResult struct {
 // Read returns whole batches, beginning with the one that contains offset: as many as fit into
 // maxBytes, at least one, all below the high watermark. At the high watermark it returns none.
 // Errors: ErrNotLeader; ErrOffsetOutOfRange, which the caller must confirm by ReadIndex if offset
-// is above the high watermark (correctness rule 26); ErrStorage.
+// is above the high watermark (correctness rule 26); ErrStorage; for cold records ErrFetching and ErrColdStore.
 func (p *Partition) Read(offset int64, maxBytes int) (ReadResult, error) {
 	leads, epoch := p.Leader()
 	return p.readRecords(offset, maxBytes, false, leads, epoch)
@@ -267,6 +275,7 @@ func (p *Partition) ReadCommitted(offset int64, maxBytes int) (ReadResult, error
 
 func (p *Partition) readRecords(offset int64, maxBytes int, committed, serves bool, epoch int32) (ReadResult, error) {
 	var res ReadResult
+	serves = serves && !p.sm.waitsForOrigin() // before the view is taken, so that it is not that of the empty partition
 	err := p.read(func(v *view) error {
 		res = ReadResult{HighWatermark: v.next, LastStableOffset: v.stable, LogStartOffset: v.start, LeaderEpoch: epoch}
 		if !serves {
@@ -291,7 +300,7 @@ func (p *Partition) readRecords(offset int64, maxBytes int, committed, serves bo
 		if err != nil {
 			bytepool.Put(res.Buffer)
 			res.Batches = segment.Batches{}
-			return err
+			return v.log.Blame(offset, err)
 		}
 		p.traffic.Add(uint64(len(res.Data)))
 		return nil
@@ -460,7 +469,7 @@ func (p *Partition) Digest(from, to int64) (Digest, error) {
 		hash := sha256.New()
 		err := v.log.EachBatch(d.From, d.To, func(b record.Batch) error {
 			if err := v.epochs.checkBatch(b); err != nil {
-				return err
+				return v.log.Blame(b.BaseOffset(), err)
 			}
 			hash.Write(b.Bytes())
 			d.Records += int64(b.NumRecords())

@@ -17,7 +17,8 @@ type Retention struct {
 	Bytes int64
 }
 
-// Retain removes the segments beyond the limits of r on all replicas. Only a serving leader
+// Retain removes the segments beyond the limits of r on all replicas, cold ones and local ones (rule S23).
+// Only a serving leader
 // proposes it, and apply does it (correctness rule 1 and invariant 9). Retain returns at once;
 // proposed reports whether there was a segment to remove. A mirror follows its source instead.
 func (p *Partition) Retain(now time.Time, r Retention) (start int64, proposed bool) {
@@ -36,6 +37,9 @@ func (p *Partition) Retain(now time.Time, r Retention) (start int64, proposed bo
 
 // written returns when this replica last wrote to the file of a segment, ms; the largest int64 if that is unknown.
 func (s *StateMachine) written(dir string, i segment.Info) int64 {
+	if i.IsCold() {
+		return i.Written
+	}
 	st, err := s.fs.Stat(s.fs.PathJoin(dir, i.Name()))
 	if err != nil {
 		return math.MaxInt64
@@ -71,7 +75,8 @@ type Stats struct {
 	LogStartOffset int64
 	HighWatermark  int64
 	LastStable     int64
-	Bytes          int64
+	Bytes          int64 // on the disk
+	ColdBytes      int64 // only in the object store
 	Segments       int
 	Producers      int
 	OpenTxns       int
@@ -89,6 +94,7 @@ func (p *Partition) Stats() Stats {
 		HighWatermark:  v.next,
 		LastStable:     v.stable,
 		Bytes:          v.log.Size(),
+		ColdBytes:      v.log.ColdSize(),
 		Segments:       len(v.log.Segments()),
 		Producers:      v.producers,
 		OpenTxns:       v.open,

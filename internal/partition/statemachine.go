@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"sort"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,6 +44,10 @@ type Opener struct {
 	Log Log
 	// PlaceFrom is the size of the smallest entry that gets a place, if there is a Log; 0: none does.
 	PlaceFrom int
+	// Store returns the reader of the cold segments, which calls wake when a read should be repeated; nil: there is none.
+	Store func(wake func()) segment.Store
+	// Awaits reports whether the topic is a copy whose partitions may not have begun yet; nil: no. Apply does not use it.
+	Awaits func() bool
 }
 
 // Open is a raftgroup.OpenFunc.
@@ -58,6 +63,10 @@ func (o Opener) Open(
 		upgraded: o.Upgraded,
 		compacts: o.Compacts,
 		raftLog:  o.Log,
+		awaits:   o.Awaits,
+	}
+	if o.Store != nil {
+		s.store = o.Store(s.watchers.notify)
 	}
 	s.own = cmp.Or(o.Own, IDRange{To: math.MaxInt64})
 	if o.Log != nil {
@@ -101,6 +110,7 @@ func loadState(blob []byte) (*state, error) {
 
 // sameFiles checks that a blob and a list of files belong to the same checkpoint.
 func sameFiles(infos []segment.Info, files []raftgroup.CaptureFile) error {
+	infos = withFiles(infos)
 	if len(infos) != len(files) {
 		return fmt.Errorf("%w: %d files, the blob names %d", ErrCorrupt, len(files), len(infos))
 	}
@@ -113,6 +123,11 @@ func sameFiles(infos []segment.Info, files []raftgroup.CaptureFile) error {
 	return nil
 }
 
+// withFiles returns the segments that are not cold.
+func withFiles(infos []segment.Info) []segment.Info {
+	return infos[sort.Search(len(infos), func(k int) bool { return !infos[k].IsCold() }):]
+}
+
 // StateMachine is the replicated state of a topic partition: the batches, and the tables of
 // producers and epochs. It implements raftgroup.StateMachine, RoleWatcher and Placer.
 type StateMachine struct {
@@ -123,7 +138,9 @@ type StateMachine struct {
 	older    func() int64
 	upgraded func() bool
 	compacts func() bool
-	raftLog  Log // nil: none
+	raftLog  Log           // nil: none
+	store    segment.Store // nil: none
+	awaits   func() bool   // nil: never
 	planner  planner
 
 	// Only the apply goroutine uses these fields. They depend only on the applied entries
@@ -140,6 +157,7 @@ type StateMachine struct {
 	transactional bool
 	marks         cleanMarks
 	origin        origin
+	begun         bool // with the state of another partition
 
 	arrivals arrivals
 	tickets  tickets
@@ -148,7 +166,7 @@ type StateMachine struct {
 	role     atomic.Pointer[role]
 	watchers watchers
 	stats    counters
-	outputs  atomic.Int64 // of passes of compaction. Their names have this number and the term
+	outputs  atomic.Int64 // of passes of compaction, and folders. Their names have this number and the term
 }
 
 // view is the partition at one moment. It is immutable, except that log grows
@@ -170,6 +188,7 @@ type view struct {
 	producers, open int
 	transactional   bool
 	origin          origin
+	begun           bool
 	// end is that of the log after the entries up to index, and after later ones that Apply does not get.
 	end   segment.End
 	index ident.Index
@@ -204,7 +223,7 @@ func (s *StateMachine) load(dir string, st *state) error {
 	log, err := segment.Open(segment.Options{
 		FS: s.fs, Dir: dir, Segments: st.segments, StartOffset: st.start, NextOffset: st.next,
 		SegmentBytes: st.cfg.SegmentBytes, SegmentMs: st.cfg.SegmentMs, Sealed: st.sealed, Handles: s.handles,
-		Referred: s.isReferred,
+		Referred: s.isReferred, Store: s.store,
 	})
 	if err != nil {
 		return err
@@ -217,6 +236,7 @@ func (s *StateMachine) load(dir string, st *state) error {
 	s.transactional = st.transactional
 	s.marks = st.marks
 	s.origin = st.origin
+	s.begun = st.begun
 	s.loadProducers(st)
 	s.publish()
 	return nil
@@ -260,6 +280,7 @@ func (s *StateMachine) publish() {
 		open:          s.open.Len(),
 		transactional: s.transactional,
 		origin:        s.origin,
+		begun:         s.begun,
 		end:           s.log.End(),
 		index:         s.index,
 	})
@@ -320,6 +341,7 @@ func (s *StateMachine) Capture() (raftgroup.Capture, error) {
 		sealed:        pin.Sealed,
 		marks:         s.marks,
 		origin:        s.origin,
+		begun:         s.begun,
 	}}, nil
 }
 
@@ -340,7 +362,7 @@ func (c *capture) WriteTo(w io.Writer) (int64, error) {
 }
 
 func (c *capture) Files() []raftgroup.CaptureFile {
-	infos := c.pin.Files()
+	infos := withFiles(c.pin.Files())
 	files := make([]raftgroup.CaptureFile, len(infos))
 	for k, i := range infos {
 		files[k] = raftgroup.CaptureFile{Name: i.Name(), Size: i.Size}

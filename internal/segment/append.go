@@ -38,6 +38,8 @@ type staging struct {
 	roll bool
 	// jump: the first piece replaces all segments.
 	jump bool
+	// before are the cold segments in front of the first piece of a jump.
+	before []listed
 }
 
 // piece is the part of a staging that goes into one segment.
@@ -187,7 +189,7 @@ func (l *Log) lastPiece() *piece {
 	st := &l.stage
 	if len(st.pieces) == 0 {
 		seg := l.active()
-		view := indexer{*seg.pub.Load()}
+		view := indexer{published: *seg.pub.Load()}
 		st.pieces = append(st.pieces, piece{seg: seg, view: view})
 		st.beginWrite(seg, view.size)
 	}
@@ -206,7 +208,7 @@ func (l *Log) beginSegment(base int64) *piece {
 	st := &l.stage
 	seg := l.emptySegment(base).segment
 	st.beginWrite(seg, 0)
-	st.pieces = append(st.pieces, piece{seg: seg, isNew: true, view: indexer{*seg.pub.Load()}})
+	st.pieces = append(st.pieces, piece{seg: seg, isNew: true, view: indexer{published: *seg.pub.Load()}})
 	return &st.pieces[len(st.pieces)-1]
 }
 
@@ -283,8 +285,9 @@ func (l *Log) Flush() error {
 		p.seg.pub.Store(&view)
 		switch old := *l.list.Load(); {
 		case k == 0 && st.jump:
-			l.start.Store(p.seg.base) // first, so that no reader looks for an older offset in the new list
-			l.exchange([]listed{{segment: p.seg}}, old)
+			// First the start, so that no reader looks for an older offset in the new list.
+			l.start.Store(min(st.start, p.seg.base))
+			l.exchange(append(st.before, listed{segment: p.seg}), old)
 		case p.isNew:
 			// A fresh array: readers and pins hold the old one.
 			list := append(old[:len(old):len(old)], listed{segment: p.seg})
@@ -320,7 +323,7 @@ func (l *Log) Discard() {
 	st.mark = 0
 	st.pieces = st.pieces[:0]
 	st.start = 0
-	st.roll, st.jump = false, false
+	st.roll, st.jump, st.before = false, false, nil
 }
 
 // Append is Stage and Flush of one batch without a transaction.

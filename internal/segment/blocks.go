@@ -81,10 +81,10 @@ func (p *Pin) readBlocks(ctx context.Context, from, to int64, limit Limit, block
 		}
 		s, at := p.list[k].segment, entry{offset: p.list[k].base}
 		if from > at.offset {
-			err := p.l.withIndex(s, func(h *handle, _ *published, x index) error {
+			err := p.l.withIndex(s, true, func(file source, _ *published, x index) error {
 				at, _ = findOffset(x.entries, from, view.size)
 				// the index may be wrong
-				return newScanner(h.file, s.path, at.pos, view.size, at.offset, record.HeaderSize).next()
+				return newScanner(file, s.path, at.pos, view.size, at.offset, record.HeaderSize).next()
 			})
 			if err != nil {
 				return err

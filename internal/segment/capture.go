@@ -49,8 +49,10 @@ func (l *Log) exchange(list, gone []listed) {
 	defer l.mu.Unlock()
 	l.seq++
 	for _, s := range gone {
-		s.dropSeq = l.seq
-		l.drops = append(l.drops, s.segment)
+		if !s.isCold() {
+			s.dropSeq = l.seq
+			l.drops = append(l.drops, s.segment)
+		}
 	}
 }
 
@@ -103,7 +105,7 @@ func (l *Log) Capture() *Pin {
 	return p
 }
 
-// Files describes the pinned segments.
+// Files describes the pinned segments, also the cold ones.
 func (p *Pin) Files() []Info { return infos(p.list, &p.last) }
 
 // SealedFiles describes the pinned segments that take no more batches.

@@ -173,12 +173,15 @@ func writeIndexFile(fs vfs.FS, path string, base int64, p *published) error {
 }
 
 // indexer adds batches to a growing view of a segment.
-type indexer struct{ published }
+type indexer struct {
+	published
+	interval int64 // 0: indexInterval
+}
 
 // add takes in a batch at the end of the view. base is its offset. A control batch has all its bytes, others may have
 // only a header.
 func (x *indexer) add(b record.Batch, base int64) {
-	if n := len(x.index.entries); n == 0 || x.size-x.index.entries[n-1].pos >= indexInterval {
+	if n := len(x.index.entries); n == 0 || x.size-x.index.entries[n-1].pos >= max(x.interval, indexInterval) {
 		x.index.entries = append(x.index.entries, entry{offset: base, pos: x.size, maxBefore: x.maxTime})
 	}
 	if m, ok := b.Marker(); ok && !m.Commit {

@@ -63,6 +63,8 @@ type Options struct {
 	// Referred reports whether the Raft log refers to blocks in the file with this path; nil: it refers to none. Such a
 	// file is not removed. It may be called from any goroutine, and does no I/O.
 	Referred func(path string) bool
+	// Store has the cold segments; nil: reading them fails.
+	Store Store
 }
 
 // Log is one partition's applied batches. Stage, StageStart, StageJump, Flush, Discard,
@@ -74,6 +76,7 @@ type Log struct {
 	dir      string
 	handles  *Handles
 	referred func(path string) bool
+	store    Store
 
 	// list is never empty; its last segment is the active one, which may be empty
 	// and then has no file. The applier replaces the list, never changes one.
@@ -115,6 +118,7 @@ func Open(o Options) (*Log, error) {
 	}
 	l := &Log{
 		referred:    o.Referred,
+		store:       o.Store,
 		fs:          o.FS,
 		dir:         o.Dir,
 		handles:     o.Handles,
@@ -137,7 +141,7 @@ func Open(o Options) (*Log, error) {
 		}
 		list = append(list, listed{s, i.Clean})
 	}
-	if len(list) > 0 {
+	if len(list) > 0 && !list[len(list)-1].isCold() {
 		if err := l.openActive(list[len(list)-1].segment); err != nil {
 			return nil, err
 		}
@@ -166,6 +170,9 @@ func checkInfos(o *Options) error {
 		if i.LastStable < 0 || i.LastStable > i.NextOffset || active && i.LastStable != 0 {
 			return fmt.Errorf("%w: checkpoint: last stable offset of segment %+v", ErrCorrupt, i)
 		}
+		if i.IsCold() && (active || k > 0 && !o.Segments[k-1].IsCold()) {
+			return fmt.Errorf("%w: checkpoint: segment %+v cannot be cold", ErrCorrupt, i)
+		}
 	}
 	if o.Sealed && len(o.Segments) == 0 {
 		return fmt.Errorf("%w: checkpoint: the last segment is sealed, but there is none", ErrCorrupt)
@@ -184,7 +191,10 @@ func checkInfos(o *Options) error {
 }
 
 func (l *Log) openSegment(i Info) (*segment, error) {
-	s := newSegment(l.fs, l.dir, i)
+	s := l.storedSegment(i)
+	if i.IsCold() {
+		return s, nil
+	}
 	st, err := l.fs.Stat(s.path)
 	if err != nil {
 		if isNotExist(err) {
@@ -195,6 +205,12 @@ func (l *Log) openSegment(i Info) (*segment, error) {
 	if st.Size() < i.Size {
 		return nil, corrupt(s.path, st.Size(), fmt.Errorf("file ends, the checkpoint says %d bytes", i.Size))
 	}
+	return s, nil
+}
+
+// storedSegment returns a segment whose bytes are durable.
+func (l *Log) storedSegment(i Info) *segment {
+	s := newSegment(l.fs, l.dir, i)
 	s.pub.Store(&published{
 		size:        i.Size,
 		next:        i.NextOffset,
@@ -205,7 +221,7 @@ func (l *Log) openSegment(i Info) (*segment, error) {
 	})
 	s.synced.Store(i.Size)
 	s.started = i.Size
-	return s, nil
+	return s
 }
 
 // openActive loads the index of the segment that is appended to, and proves its end.
@@ -252,7 +268,7 @@ func (l *Log) loadIndex(s *segment, size int64) (x *indexer, indexed int64) {
 
 // newIndexer returns the index of a segment without batches.
 func newIndexer(base int64) *indexer {
-	return &indexer{published{next: base, firstTime: math.MinInt64, maxTime: math.MinInt64}}
+	return &indexer{published: published{next: base, firstTime: math.MinInt64, maxTime: math.MinInt64}}
 }
 
 // extendIndex walks from the last entry of x to the end of p, adds the
@@ -313,7 +329,7 @@ func (l *Log) removeUnknown(list []listed, next int64) error {
 	}
 	known := make(map[string]bool, 2*len(list))
 	for _, s := range list {
-		if s.pub.Load().size > 0 {
+		if s.pub.Load().size > 0 && !s.isCold() {
 			known[s.name], known[idxName(s.name)] = true, true
 		}
 	}
@@ -361,16 +377,23 @@ func (l *Log) NextOffset() int64 { return l.active().pub.Load().next }
 // StartOffset is the first readable offset.
 func (l *Log) StartOffset() int64 { return l.start.Load() }
 
-// Size is the number of bytes of all segments.
+// Size is the number of bytes of the segments that have a file.
 func (l *Log) Size() int64 {
-	var n int64
-	for _, s := range *l.list.Load() {
+	list := *l.list.Load()
+	return sizeOf(list[firstLocal(list):])
+}
+
+func sizeOf(list []listed) (n int64) {
+	for _, s := range list {
 		n += s.pub.Load().size
 	}
 	return n
 }
 
-// Segments lists the segments that have a file.
+// Count is the number of segments, with the active one.
+func (l *Log) Count() int { return len(*l.list.Load()) }
+
+// Segments lists the segments that have batches, the cold ones first.
 func (l *Log) Segments() []Info { return infos(*l.list.Load(), nil) }
 
 // infos describes list; last stands for the last segment's view if not nil.

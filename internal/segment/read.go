@@ -15,7 +15,8 @@ var errStop = errors.New("stop")
 // Read returns whole batches from the one that holds offset from: as many as fit
 // into maxBytes, at least one, none that reaches beyond limit (exclusive), all of
 // one segment, and no empty one. It returns nil if there is no batch before limit. The bytes are the caller's.
-// Every CRC is checked. Errors: ErrOutOfRange, ErrCorrupt, ErrClosed.
+// Every CRC is checked. Errors: ErrOutOfRange, ErrCorrupt, ErrClosed. Read never waits for a cold segment: it returns
+// ErrFetching or ErrStore.
 func (l *Log) Read(from int64, maxBytes int, limit int64) ([]byte, error) {
 	b, err := l.ReadBuffer(from, maxBytes, limit)
 	return b.Data, err
@@ -30,8 +31,12 @@ type Batches struct {
 
 // ReadBuffer is Read with a reused buffer.
 func (l *Log) ReadBuffer(from int64, maxBytes int, limit int64) (b Batches, err error) {
+	return l.readBuffer(from, maxBytes, limit, false)
+}
+
+func (l *Log) readBuffer(from int64, maxBytes int, limit int64, wait bool) (b Batches, err error) {
 	err = l.withList(func(list []listed) error {
-		b, err = l.read(list, from, maxBytes, limit)
+		b, err = l.read(list, from, maxBytes, limit, wait)
 		return err
 	})
 	return b, err
@@ -41,7 +46,7 @@ func (l *Log) ReadBuffer(from int64, maxBytes int, limit int64) (b Batches, err 
 // records together with the index of their transactions. limit is at most the last stable offset.
 func (l *Log) ReadCommitted(from int64, maxBytes int, limit int64) (b Batches, err error) {
 	err = l.withList(func(list []listed) error {
-		b, err = l.read(list, from, maxBytes, limit)
+		b, err = l.read(list, from, maxBytes, limit, false)
 		if err != nil || len(b.Data) == 0 {
 			return err
 		}
@@ -70,7 +75,7 @@ func endOf(b []byte) (end int64, err error) {
 	return end, nil
 }
 
-// errReplaced: the file of a segment is gone, because compaction has replaced it.
+// errReplaced: the file of a segment is gone, because compaction has replaced it, or because it is cold now.
 var errReplaced = errors.New("segment is replaced")
 
 // withList calls fn with the list of segments. If fn finds that a segment was replaced, it is called again with the new
@@ -85,15 +90,18 @@ func (l *Log) withList(fn func([]listed) error) error {
 
 // read is ReadBuffer for the segments in list. Where compaction has removed the last records of a segment, it goes on
 // in the next one: an empty answer would make clients believe that they have reached the end of the log.
-func (l *Log) read(list []listed, from int64, maxBytes int, limit int64) (b Batches, err error) {
+func (l *Log) read(list []listed, from int64, maxBytes int, limit int64, wait bool) (b Batches, err error) {
 	next := list[len(list)-1].pub.Load().next
 	if start := l.start.Load(); from < start || from > next {
 		return b, fmt.Errorf("%w: %d, the log has [%d,%d)", ErrOutOfRange, from, start, next)
 	}
 	for end := min(next, limit); from < end && len(b.Data) == 0; from = next {
 		s := list[find(list, from)].segment
-		err = l.withIndex(s, func(h *handle, p *published, x index) error {
-			b, next, err = readBatches(h, s, p, x.entries, from, maxBytes, limit)
+		if s.isCold() {
+			maxBytes = min(maxBytes, coldReadBytes)
+		}
+		err = l.withIndex(s, wait, func(f source, p *published, x index) error {
+			b, next, err = readBatches(f, s, p, x.entries, from, maxBytes, limit)
 			return err
 		})
 		if err != nil {
@@ -105,7 +113,11 @@ func (l *Log) read(list []listed, from int64, maxBytes int, limit int64) (b Batc
 
 // withIndex calls fn with a segment's open file, a view and its index. When fn
 // finds that file and index contradict each other, the index is built again once.
-func (l *Log) withIndex(s *segment, fn func(*handle, *published, index) error) error {
+// wait is that of Store.
+func (l *Log) withIndex(s *segment, wait bool, fn func(source, *published, index) error) error {
+	if s.isCold() {
+		return l.withColdIndex(s, wait, fn)
+	}
 	h, err := l.open(s)
 	if err != nil {
 		return err
@@ -113,12 +125,12 @@ func (l *Log) withIndex(s *segment, fn func(*handle, *published, index) error) e
 	defer l.handles.release(h)
 	p := s.pub.Load()
 	if !p.indexOnDisk {
-		return fn(h, p, p.index)
+		return fn(h.file, p, p.index)
 	}
 	h.indexOnce.Do(func() { h.index, h.indexErr = l.sealedIndex(h, p, false) })
 	err = h.indexErr
 	if err == nil {
-		err = fn(h, p, h.index)
+		err = fn(h.file, p, h.index)
 	} else if !errors.Is(err, ErrCorrupt) {
 		l.handles.forget(s, h) // the device failed: the next reader tries again
 	}
@@ -130,7 +142,7 @@ func (l *Log) withIndex(s *segment, fn func(*handle, *published, index) error) e
 	if err != nil {
 		return err
 	}
-	return fn(h, p, x)
+	return fn(h.file, p, x)
 }
 
 // open returns the segment's file for reading.
@@ -193,25 +205,25 @@ const readAhead = 4 << 20
 // readBatches returns batches of one segment. Without any, next is the offset to go on from: the one after an empty
 // batch, or limit.
 func readBatches(
-	h *handle, s *segment, p *published, index []entry, from int64, maxBytes int, limit int64,
+	f source, s *segment, p *published, index []entry, from int64, maxBytes int, limit int64,
 ) (b Batches, next int64, err error) {
 	e, nextPos := findOffset(index, from, p.size)
 	// The batch of from starts before nextPos, so maxBytes of batches fit behind it.
 	n := min(nextPos-e.pos+int64(max(maxBytes, record.HeaderSize)), p.size-e.pos)
-	buf, err := readAt(h, s, e.pos, n)
+	buf, err := readAt(f, s, e.pos, n)
 	if err != nil {
 		return b, 0, err
 	}
 	if p.size-e.pos-n >= readAhead {
 		// While these bytes are on their way to a client the disk gets the next.
-		_ = h.file.Prefetch(e.pos+n, n) // a hint
+		_ = f.Prefetch(e.pos+n, n) // a hint
 	}
 	r, err := findSpan(s, p, e, buf, from, maxBytes, limit)
 	if err == nil && r.end > len(buf) { // one batch larger than maxBytes
 		bytepool.Put(buf)
 		e.pos += int64(r.start)
 		r.start, r.end = 0, r.end-r.start
-		buf, err = readAt(h, s, e.pos, int64(r.end))
+		buf, err = readAt(f, s, e.pos, int64(r.end))
 		if err != nil {
 			return b, 0, err
 		}
@@ -293,9 +305,9 @@ func checked(s *segment, pos int64, b []byte) ([]byte, error) {
 }
 
 // readAt returns n bytes of a segment in a buffer of their own.
-func readAt(h *handle, s *segment, pos, n int64) ([]byte, error) {
+func readAt(f source, s *segment, pos, n int64) ([]byte, error) {
 	b := bytepool.Get(int(n))
-	if got, err := h.file.ReadAt(b, pos); got < len(b) {
+	if got, err := f.ReadAt(b, pos); got < len(b) {
 		bytepool.Put(b)
 		return nil, readError(s.path, pos, len(b), got, err)
 	}
@@ -303,10 +315,10 @@ func readAt(h *handle, s *segment, pos, n int64) ([]byte, error) {
 }
 
 // EachBatch calls fn with each batch that holds an offset of [from, to), whole
-// and in order. The batch is valid during the call.
+// and in order. The batch is valid during the call. It waits for cold segments.
 func (l *Log) EachBatch(from, to int64, fn func(record.Batch) error) error {
 	for from < to {
-		read, err := l.ReadBuffer(from, 1<<20, math.MaxInt64)
+		read, err := l.readBuffer(from, 1<<20, math.MaxInt64, true)
 		if err != nil || len(read.Data) == 0 {
 			return err
 		}

@@ -46,7 +46,7 @@ func (l *Log) Replace(inputs []Info, out Output, prepared string) (bool, error) 
 	return true, nil
 }
 
-// neighbours finds the sealed segments with the names of inputs, which must follow each other.
+// neighbours finds the sealed segments with the names of inputs, which must follow each other and have files.
 func neighbours(list []listed, inputs []Info) (k int, ok bool) {
 	if len(inputs) == 0 {
 		return 0, false
@@ -54,7 +54,7 @@ func neighbours(list []listed, inputs []Info) (k int, ok bool) {
 	k = find(list, inputs[0].BaseOffset)
 	return k, len(list)-1-k >= len(inputs) &&
 		slices.EqualFunc(list[k:k+len(inputs)], inputs, func(s listed, i Info) bool {
-			return s.base == i.BaseOffset && s.term == i.Term && s.count == i.Count
+			return s.base == i.BaseOffset && s.term == i.Term && s.count == i.Count && !s.isCold()
 		})
 }
 

@@ -6,11 +6,13 @@ import (
 	"chronik/internal/vfs"
 )
 
-// segment is one file. Only the apply goroutine appends to it and only while it
+// segment is one file, or a cold segment. Only the apply goroutine appends to it and only while it
 // is the last of the list; everybody reads through pub.
 type segment struct {
 	base        int64
-	term, count int64  // see Info
+	term, count int64 // see Info
+	folder      Folder
+	written     int64
 	name        string // within the log's directory
 	path        string
 
@@ -35,7 +37,7 @@ type segment struct {
 	rebuilt atomic.Bool
 
 	dropped atomic.Bool
-	// replaced: compaction has dropped the segment, and its offsets are in another one.
+	// replaced: the segment is dropped, and its offsets are in an output of compaction or in a cold segment.
 	replaced atomic.Bool
 	dropSeq  uint64 // Log.seq of the drop; under Log.mu
 }
@@ -55,7 +57,7 @@ type published struct {
 
 // newSegment returns the segment of the file that i names, without a content.
 func newSegment(fs vfs.FS, dir string, i Info) *segment {
-	s := &segment{base: i.BaseOffset, term: i.Term, count: i.Count, name: i.Name()}
+	s := &segment{base: i.BaseOffset, term: i.Term, count: i.Count, folder: i.Folder, written: i.Written, name: i.Name()}
 	s.path = fs.PathJoin(dir, s.name)
 	s.pub.Store(&newIndexer(s.base).published)
 	return s
@@ -73,8 +75,12 @@ func (s listed) info(p *published) Info {
 		Term:           s.term,
 		Count:          s.count,
 		Clean:          s.clean,
+		Folder:         s.folder,
+		Written:        s.written,
 	}
 }
+
+func (s *segment) isCold() bool { return s.folder.Term != 0 }
 
 // listed is a segment in a log's list.
 type listed struct {

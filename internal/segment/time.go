@@ -13,7 +13,7 @@ import (
 type RecordAt struct{ Offset, Timestamp int64 }
 
 // OffsetForTimestamp finds the first record, in order of offset, whose timestamp
-// is ts or later, among those from the log's start to limit (exclusive).
+// is ts or later, among those from the log's start to limit (exclusive). It waits for cold segments.
 func (l *Log) OffsetForTimestamp(ts, limit int64) (r RecordAt, ok bool, err error) {
 	err = l.withList(func(list []listed) error {
 		r, ok, err = l.offsetForTimestamp(list, ts, limit)
@@ -28,9 +28,13 @@ func (l *Log) offsetForTimestamp(list []listed, ts, limit int64) (r RecordAt, ok
 		if p.size == 0 || p.maxTime < ts || p.next <= l.start.Load() || s.base >= limit {
 			continue
 		}
-		err := l.withIndex(s.segment, func(h *handle, p *published, x index) error {
+		err := l.withIndex(s.segment, true, func(f source, p *published, x index) error {
+			from := findTimestamp(x.entries, ts)
+			if first, _ := findOffset(x.entries, l.start.Load(), p.size); first.pos > from.pos {
+				from = first
+			}
 			var err error
-			r, ok, err = l.searchTimestamp(h, s.segment, p, findTimestamp(x.entries, ts), ts, limit)
+			r, ok, err = l.searchTimestamp(f, s.segment, p, from, ts, limit)
 			return err
 		})
 		if err != nil && !(errors.Is(err, ErrOutOfRange) && s.dropped.Load()) {
@@ -45,9 +49,9 @@ func (l *Log) offsetForTimestamp(list []listed, ts, limit int64) (r RecordAt, ok
 
 // searchTimestamp looks at the batches from e on, and into those that are late enough.
 func (l *Log) searchTimestamp(
-	h *handle, s *segment, p *published, e entry, ts, limit int64,
+	f source, s *segment, p *published, e entry, ts, limit int64,
 ) (first RecordAt, ok bool, err error) {
-	err = l.scanTimestamps(h, s, p, e, limit, func(b record.Batch) bool { return b.MaxTimestamp() >= ts },
+	err = l.scanTimestamps(f, s, p, e, limit, func(b record.Batch) bool { return b.MaxTimestamp() >= ts },
 		func(r RecordAt) (enough bool) {
 			if r.Timestamp >= ts {
 				first, ok = r, true
@@ -61,11 +65,11 @@ func (l *Log) searchTimestamp(
 // start to limit, until fn has enough. It checks the CRC also of batches that do not match, because damage could hide
 // their records.
 func (l *Log) scanTimestamps(
-	h *handle, s *segment, p *published, e entry, limit int64, match func(record.Batch) bool,
+	f source, s *segment, p *published, e entry, limit int64, match func(record.Batch) bool,
 	fn func(RecordAt) (enough bool),
 ) error {
 	start := l.start.Load()
-	sc := newScanner(h.file, s.path, e.pos, p.size, e.offset, 64<<10)
+	sc := newScanner(f, s.path, e.pos, p.size, e.offset, 64<<10)
 	for enough := false; !enough; {
 		switch err := sc.next(); {
 		case errors.Is(err, io.EOF):
@@ -151,11 +155,11 @@ func (l *Log) latest(list []listed, limit int64) []*segment {
 // maxOf is MaxTimestamp of one segment. Its index knows the largest timestamp in front of limit, but for a few batches.
 // That is a record's, unless the record lies before the log's start: only then all that is in bounds is looked through.
 func (l *Log) maxOf(s *segment, limit int64) (top RecordAt, ok bool, err error) {
-	err = l.withIndex(s, func(h *handle, p *published, x index) error {
+	err = l.withIndex(s, true, func(f source, p *published, x index) error {
 		top, ok = RecordAt{}, false
 		scan := func(from entry) error {
 			later := func(b record.Batch) bool { return !ok || b.MaxTimestamp() > top.Timestamp }
-			return l.scanTimestamps(h, s, p, from, limit, later, func(r RecordAt) (enough bool) {
+			return l.scanTimestamps(f, s, p, from, limit, later, func(r RecordAt) (enough bool) {
 				if !ok || r.Timestamp > top.Timestamp {
 					top, ok = r, true
 				}
@@ -166,7 +170,7 @@ func (l *Log) maxOf(s *segment, limit int64) (top RecordAt, ok bool, err error) 
 		if err := scan(end); err != nil || ok && top.Timestamp > end.maxBefore {
 			return err
 		}
-		top, ok, err = l.searchTimestamp(h, s, p, findTimestamp(x.entries, end.maxBefore), end.maxBefore, limit)
+		top, ok, err = l.searchTimestamp(f, s, p, findTimestamp(x.entries, end.maxBefore), end.maxBefore, limit)
 		if ok || err != nil {
 			return err
 		}

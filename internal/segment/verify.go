@@ -11,7 +11,7 @@ import (
 	"chronik/internal/vfs"
 )
 
-// Verify reads every batch of the log, checks order and CRC, and calls each, if not nil, with
+// Verify reads every batch of the files, checks order and CRC, and calls each, if not nil, with
 // every batch. If compaction replaces a segment in the meantime, each may get batches of the same offsets again. The
 // error is ErrCorrupt with file and byte, or that of ctx.
 //
@@ -21,7 +21,7 @@ func (l *Log) Verify(ctx context.Context, limit Limit, each func(record.Batch) e
 	var from int64 // all segments before it are verified
 	return l.withList(func(list []listed) error {
 		for _, s := range list[find(list, from):] {
-			if s.pub.Load().size == 0 {
+			if s.pub.Load().size == 0 || s.isCold() {
 				continue
 			}
 			if err := l.verifySegment(ctx, s.segment, limit, each); err != nil &&

@@ -31,6 +31,8 @@ type ObjectStore struct {
 	Absent []int32 `json:"absent_nodes,omitempty"`
 	// Behind is the number of groups that the node leads and whose latest checkpoint is not in the store.
 	Behind int `json:"groups_behind"`
+	// ClockAheadSeconds is the node's clock minus the store's. It is 0 until the node has measured it.
+	ClockAheadSeconds int64 `json:"clock_ahead_seconds,omitempty"`
 }
 
 // Node is a registered node. Alive is the view of the node that answers.

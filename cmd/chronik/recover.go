@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"chronik/internal/archive"
 	"chronik/internal/recovery"
 )
 
@@ -87,7 +90,14 @@ func printResumed(w io.Writer, rep *recovery.Report) {
 }
 
 func printGroups(w io.Writer, l *listing, rep *recovery.Report) {
-	fmt.Fprintf(w, "from %s: cluster %s, for node %d\n\n", rep.Source, rep.OldCluster, rep.Node)
+	header := []string{"GROUP", "OUTCOME", "FROM", "TO", "COMMIT", "BEYOND", "START", "NEXT"}
+	wide := []string{"TERM", "NEW-TERM", "REPLICA", "NEW", "OTHERS", "AT"}
+	at, atColumn := "", len(header)+len(wide)-1
+	if !rep.At.IsZero() {
+		at, atColumn = " as of "+momentText(rep.At), len(header)
+		header, wide = append(header, "AT"), wide[:len(wide)-1]
+	}
+	fmt.Fprintf(w, "from %s: cluster %s%s, for node %d\n\n", rep.Source, rep.OldCluster, at, rep.Node)
 	var rows [][]string
 	for i := range rep.Groups {
 		g := &rep.Groups[i]
@@ -95,15 +105,15 @@ func printGroups(w io.Writer, l *listing, rep *recovery.Report) {
 		for _, o := range g.Others {
 			others = append(others, strconv.Itoa(int(o.Node)))
 		}
-		rows = append(rows, []string{
+		row := []string{
 			g.Group, string(g.Outcome), fmt.Sprint(g.FromIndex), fmt.Sprint(g.ToIndex), fmt.Sprint(g.KnownCommit),
 			fmt.Sprint(g.Beyond), offsetText(g.LogStart), offsetText(g.NextOffset), fmt.Sprint(g.Term),
 			fmt.Sprint(g.NewTerm), fmt.Sprint(g.Replica), fmt.Sprint(g.NewReplica), orDash(strings.Join(others, ",")),
-		})
+		}
+		rows = append(rows, slices.Insert(row, atColumn, momentText(g.At)))
 	}
 	// output remembers a failed write
-	_ = l.table(w, []string{"GROUP", "OUTCOME", "FROM", "TO", "COMMIT", "BEYOND", "START", "NEXT"},
-		[]string{"TERM", "NEW-TERM", "REPLICA", "NEW", "OTHERS"}, rows)
+	_ = l.table(w, header, wide, rows)
 	fmt.Fprintln(w)
 	for i := range rep.Groups {
 		for _, n := range rep.Groups[i].Notes {
@@ -119,6 +129,14 @@ func printGroups(w io.Writer, l *listing, rep *recovery.Report) {
 		fmt.Fprint(w, "; the lost and damaged groups start again, empty")
 	}
 	fmt.Fprintln(w)
+}
+
+// momentText returns a time as --at reads it, and a dash for an unknown one.
+func momentText(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return archive.MomentText(t)
 }
 
 // offsetText returns an offset as text, and a dash for an unknown one.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -13,13 +14,15 @@ import (
 const restoreLong = "Make a new cluster from the snapshots in an object store, when all disks of the old cluster are " +
 	"lost.\n\n" +
 	"The command fills an empty data directory. Start the node on it as usual; the other nodes then join with empty " +
-	"directories. Records after the newest complete snapshot of a partition are lost."
+	"directories. Records after the newest complete snapshot of a partition are lost.\n\n" +
+	"With --at, the cluster comes back as it was at that time: topics, settings, records and committed offsets. Users, " +
+	"ACLs and quotas are the newest ones. The time goes back to the nearest moment that `chronik snapshot list` shows."
 
 func newRestore() *cobra.Command {
 	var l listing
 	var s settings
-	var from, cluster string
-	var dry bool
+	var from, at string
+	var o recovery.RestoreOptions
 	c := &cobra.Command{
 		Use:   "restore --from URL",
 		Short: "make a new cluster from the snapshots in an object store",
@@ -32,6 +35,14 @@ func newRestore() *cobra.Command {
 			if !c.Flags().Changed("node-id") && s.file == "" {
 				return usagef("--node-id is needed: the node that is started on the directory")
 			}
+			var err error
+			if c.Flags().Changed("at") {
+				if o.At, err = parseMoment(at, time.Now()); err != nil {
+					return err
+				}
+			} else if o.AllowOlder {
+				return usagef("--allow-older needs --at")
+			}
 			cfg, err := s.load(c)
 			if err != nil {
 				return err
@@ -40,9 +51,8 @@ func newRestore() *cobra.Command {
 			if err != nil {
 				return &usageError{err}
 			}
-			rep, err := recovery.Restore(c.Context(), recovery.RestoreOptions{
-				Archive: archive.New(b), From: cluster, Dir: cfg.Node.DataDir, Node: cfg.Node.ID, DryRun: dry,
-			})
+			o.Archive, o.Dir, o.Node = archive.New(b), cfg.Node.DataDir, cfg.Node.ID
+			rep, err := recovery.Restore(c.Context(), o)
 			if err != nil && rep == nil {
 				return fmt.Errorf("restore: %w", err)
 			}
@@ -52,9 +62,23 @@ func newRestore() *cobra.Command {
 	s.registerDir(c)
 	c.Flags().StringVar(&from, "from", "",
 		"the object store: file:///directory or s3://bucket/prefix?endpoint=…&region=…")
-	c.Flags().StringVar(&cluster, "cluster", "", "the lost cluster's id, if the object store holds more than one")
+	c.Flags().StringVar(&o.From, "cluster", "", "the lost cluster's id, if the object store holds more than one")
 	s.values["node-id"] = c.Flags().String("node-id", "", "the node that will use the data directory (node.id)")
-	c.Flags().BoolVar(&dry, "dry-run", false, "only list the snapshots")
+	c.Flags().StringVar(&at, "at", "", "the time whose state comes back: '2026-12-22 14:29' (local), "+
+		"2026-12-22T13:29:00Z, or a duration before now such as 2h")
+	c.Flags().BoolVar(&o.AllowOlder, "allow-older", false,
+		"with --at: take older snapshots of the groups that the moment lacks, instead of refusing it")
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "only list the snapshots")
 	l.register(c)
 	return c
+}
+
+// parseMoment reads the value of --at: a time as 'group reset --to' reads it.
+func parseMoment(text string, now time.Time) (time.Time, error) {
+	p, err := parsePosition(text, now)
+	if err != nil || p.Time.IsZero() {
+		return time.Time{}, usagef("--at %q: want a time such as '2026-12-22 14:29' or 2026-12-22T13:29:00Z, or a "+
+			"duration before now such as 2h", text)
+	}
+	return p.Time, nil
 }

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"fmt"
+	"time"
 
 	"chronik/internal/ident"
 	"chronik/internal/raftgroup/salvage"
@@ -41,6 +42,8 @@ type Group struct {
 	// LogStart and NextOffset are Kafka's offsets; -1 if the group is not a topic's.
 	LogStart   int64 `json:"log_start_offset"`
 	NextOffset int64 `json:"next_offset"`
+	// At is the time whose state a restore brings back: the moment, or else the date of the snapshot.
+	At time.Time `json:"at,omitzero"`
 	// Others are the replicas elsewhere, as the group last knew.
 	Others []Other `json:"others"`
 	// Notes list damage and anything unusual.
@@ -70,6 +73,8 @@ type Report struct {
 	Source string `json:"source"`
 	Node   int32  `json:"node"`
 	DryRun bool   `json:"dry_run"`
+	// At is the moment of a restore of the past.
+	At time.Time `json:"at,omitzero"`
 	// Resumed: an interrupted run of the command was finished; Groups is empty.
 	Resumed    bool    `json:"resumed,omitempty"`
 	OldCluster string  `json:"old_cluster"`
@@ -83,6 +88,10 @@ type Report struct {
 	Aside []string `json:"kept_aside,omitempty"`
 	// Notes are about the whole.
 	Notes []string `json:"notes,omitempty"`
+}
+
+func (r *Report) note(format string, args ...any) {
+	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
 }
 
 // Count returns how many groups have the outcome.

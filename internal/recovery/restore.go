@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"chronik/internal/archive"
-	"chronik/internal/codec"
 	"chronik/internal/hint"
 	"chronik/internal/ident"
 	"chronik/internal/identity"
@@ -34,14 +34,18 @@ type RestoreOptions struct {
 	DryRun bool
 	// Cluster is the new cluster's id; "": a random one.
 	Cluster string
+	// At is the time whose state comes back; zero: the newest snapshot of each group.
+	At time.Time
+	// AllowOlder takes an older snapshot of a group that the moment of At lacks. Without it, such a moment is refused.
+	AllowOlder bool
 }
 
-// Restore makes a new cluster of the newest snapshots in an object store.
+// Restore makes a new cluster of the snapshots in an object store.
 func Restore(ctx context.Context, o RestoreOptions) (rep *Report, err error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
-	r := &restorer{o: o, builder: builder{d: &dir{fs: o.FS, path: o.Dir}, node: o.Node}}
+	r := &restorer{o: o, builder: builder{d: &dir{fs: o.FS, path: o.Dir}, node: o.Node}, joint: newJoint()}
 	if o.Node <= 0 {
 		return nil, &hint.Error{Msg: "whose data directory is it to be?", Hint: "--node-id says it"}
 	}
@@ -101,14 +105,17 @@ type restorer struct {
 	o RestoreOptions
 	builder
 	from *archive.Cluster
-	// newest is each group's newest snapshot that seems whole.
-	newest map[ident.GroupID]*archive.Manifest
+	// newest is each group's newest snapshot that seems whole. chosen has those that are restored.
+	newest, chosen map[ident.GroupID]*archive.Manifest
+	// moment is nil without RestoreOptions.At.
+	moment *moment
 	notes  map[ident.GroupID][]string
 	// terms are the highest that leaders have had there. New terms lie above them,
 	// whether or not the snapshots can be read.
 	terms map[ident.GroupID]ident.Term
 	// added are groups that the archived metadata does not name.
 	added map[ident.GroupID]bool
+	joint
 }
 
 func (r *restorer) run(ctx context.Context) (*Report, error) {
@@ -126,30 +133,51 @@ func (r *restorer) run(ctx context.Context) (*Report, error) {
 		return nil, err
 	}
 	defer func() { _ = meta.Close() }() // it holds no files
-	conf := map[ident.GroupID]uint64{ident.MetaGroup: meta.Generation}
-	for _, p := range r.img.Survivors() {
-		g := r.describe(p)
-		g.Notes = append(g.Notes, r.notes[p.Group]...)
-		if r.added[p.Group] {
-			g.note("put back: the archived metadata is older; its settings are the defaults")
-		}
-		if p.Group == ident.MetaGroup {
-			g.Outcome = Kept
-			r.describeSnapshot(g, r.newest[p.Group])
-			_, term := meta.Point()
-			g.NewTerm = uint64(term)
-		} else if err := r.restoreGroup(ctx, p, g); err != nil {
-			return nil, fmt.Errorf("%s: %w", p.Name(), err)
-		}
-		conf[p.Group] = max(conf[p.Group], g.conf)
-		r.rep.Groups = append(r.rep.Groups, *g)
+	r.raiseTerms()
+	if err := r.restoreGroups(ctx, meta); err != nil {
+		return nil, err
 	}
 	r.listNodes()
 	r.dateUsers()
+	r.noteJoint()
+	r.noteMoment()
 	if r.o.DryRun {
 		return r.rep, nil
 	}
+	conf := map[ident.GroupID]uint64{}
+	for i := range r.rep.Groups {
+		conf[r.rep.Groups[i].id] = r.rep.Groups[i].conf
+	}
 	return r.rep, r.install(cluster, meta, conf)
+}
+
+// restoreGroups makes the replicas and their rows. The coordinators of transactions have the outcomes for the
+// participants, and the partitions have the limits for the offsets. That gives the order.
+func (r *restorer) restoreGroups(ctx context.Context, meta *salvage.Loaded) error {
+	survivors := r.img.Survivors()
+	for _, p := range survivors {
+		r.rep.Groups = append(r.rep.Groups, *r.describe(p))
+	}
+	for _, kind := range []ident.GroupKind{ident.KindMetadata, ident.KindTxn, ident.KindPartition, ident.KindOffsets} {
+		for i, p := range survivors {
+			if p.Kind != kind {
+				continue
+			}
+			g := &r.rep.Groups[i]
+			g.Notes = append(g.Notes, r.notes[p.Group]...)
+			if r.added[p.Group] {
+				g.note("put back: the archived metadata is older; its settings are the defaults")
+			}
+			if kind == ident.KindMetadata {
+				r.describeSnapshot(g, r.chosen[p.Group])
+				_, term := meta.Point()
+				g.NewTerm, g.conf = uint64(term), meta.Generation
+			} else if err := r.restoreGroup(ctx, p, g); err != nil {
+				return fmt.Errorf("%s: %w", p.Name(), err)
+			}
+		}
+	}
+	return nil
 }
 
 // choose finds the cluster in the archive.
@@ -182,68 +210,55 @@ func (r *restorer) choose(ctx context.Context) (err error) {
 	return err
 }
 
-// list finds the newest snapshot of each group whose manifest can be read and whose objects are there.
-func (r *restorer) list(ctx context.Context) error {
-	r.newest, r.notes = map[ident.GroupID]*archive.Manifest{}, map[ident.GroupID][]string{}
-	r.terms = map[ident.GroupID]ident.Term{}
-	groups, err := r.from.Groups(ctx)
-	if err != nil {
-		return err
-	}
-	for _, g := range groups {
-		if r.terms[g], err = r.from.HighestTerm(ctx, g); err != nil {
-			return err
-		}
-		err := r.from.TryNewest(ctx, g, func(ref archive.Ref) error {
-			m, err := r.from.Manifest(ctx, ref)
-			if errors.Is(err, codec.ErrNewer) { // no damage, for which an older one would do
-				return fmt.Errorf("the snapshot of group %d at index %d: %w", ref.Group, ref.Index, codec.ErrNewer)
-			}
-			if err == nil {
-				err = r.from.Check(ctx, m)
-			}
-			if err == nil {
-				r.newest[g] = m
-			}
-			return err
-		}, r.skipped)
-		if err != nil && !errors.Is(err, archive.ErrNoSnapshot) {
-			return err
-		}
-	}
-	return nil
-}
-
-// skipped notes a snapshot that is passed over for an older one. It is found out twice: when
-// listed, and when downloaded.
-func (r *restorer) skipped(ref archive.Ref, err error) {
-	note := fmt.Sprintf("the snapshot at index %d cannot be used: %v", ref.Index, err)
-	if !slices.Contains(r.notes[ref.Group], note) {
-		r.notes[ref.Group] = append(r.notes[ref.Group], note)
-	}
-}
-
-// openMeta loads the archived metadata, into memory, and adds groups that are younger than it.
+// openMeta loads the archived metadata into memory, and chooses the snapshots of all groups.
 func (r *restorer) openMeta(ctx context.Context) (*salvage.Loaded, error) {
+	r.chosen = maps.Clone(r.newest)
+	l, img, err := r.loadMeta(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if r.o.At.IsZero() {
+		r.plan(r.withFound(img), l)
+		return l, nil
+	}
+	_ = l.Close() // it holds no files
+	if err := r.chooseMoment(ctx, img); err != nil {
+		return nil, err
+	}
+	l, past, err := r.loadMeta(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// Rule P3: no groups are added.
+	r.plan(past.WithNewest(img, slices.Max(slices.Collect(maps.Keys(r.terms)))+1), l)
+	return l, nil
+}
+
+// loadMeta loads the chosen snapshot of the metadata, or the one that takes its place.
+func (r *restorer) loadMeta(ctx context.Context) (*salvage.Loaded, *metadata.Image, error) {
 	scratch := vfs.NewScratch(r.o.FS)
-	m, err := r.from.DownloadNewest(ctx, ident.MetaGroup, scratch, salvage.Dir("/meta"), r.skipped)
+	m, err := r.download(ctx, ident.MetaGroup, scratch, salvage.Dir("/meta"))
 	if errors.Is(err, archive.ErrNoSnapshot) {
-		return nil, &hint.Error{
+		return nil, nil, &hint.Error{
 			Msg:  "the archive has no metadata",
 			Err:  err,
 			Hint: "without it nothing says which topics there were; choose another cluster or archive",
 		}
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	r.newest[ident.MetaGroup] = m
+	r.chosen[ident.MetaGroup] = m
 	l, err := salvage.LoadStaged(r.term(m),
 		salvage.LoadOptions{FS: scratch, Dir: "/meta", Open: r.target.openers.of(ident.KindMetadata)})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	img := l.SM.(*metadata.StateMachine).Image()
+	return l, l.SM.(*metadata.StateMachine).Image(), nil
+}
+
+// withFound adds the groups that are younger than the Image.
+func (r *restorer) withFound(img *metadata.Image) *metadata.Image {
 	var found []metadata.Found
 	for _, g := range slices.Sorted(maps.Keys(r.newest)) {
 		m := r.newest[g]
@@ -271,8 +286,7 @@ func (r *restorer) openMeta(ctx context.Context) (*salvage.Loaded, error) {
 			"runs: 'chronik topic restore --from \"%s\" --cluster %s' lists them",
 			r.o.Archive, r.from.ID()))
 	}
-	r.plan(whole, l)
-	return l, nil
+	return whole
 }
 
 // term is the highest known of the snapshot's group.
@@ -280,8 +294,12 @@ func (r *restorer) term(m *archive.Manifest) ident.Term {
 	return max(m.Term, m.LeaderTerm, r.terms[m.Group])
 }
 
-// describeSnapshot fills in the values of a snapshot's manifest.
+// describeSnapshot fills in the values of the snapshot that a group keeps.
 func (r *restorer) describeSnapshot(g *Group, m *archive.Manifest) {
+	g.Outcome, g.At = Kept, m.CreatedAt
+	if r.moment != nil {
+		r.moment.describe(g, m)
+	}
 	g.FromIndex = uint64(m.Index)
 	g.ToIndex = uint64(m.Index)
 	g.KnownCommit = uint64(m.Index)
@@ -289,33 +307,34 @@ func (r *restorer) describeSnapshot(g *Group, m *archive.Manifest) {
 	g.LogStart, g.NextOffset = m.LogStartOffset, m.NextOffset
 }
 
-// restoreGroup makes the group's replica of its newest snapshot that is whole.
+// restoreGroup makes the group's replica of its chosen snapshot, or of an older one if that is damaged.
 func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *Group) error {
 	spec := r.spec(p)
-	m := r.newest[p.Group]
+	m := r.chosen[p.Group]
 	switch {
+	case m == nil && r.moment.wasEmpty(p.Group):
+		g.Outcome, g.At = Kept, r.moment.At
 	case m == nil && len(r.notes[p.Group]) > 0:
 		g.Outcome = Damaged
 		g.note("no snapshot of it can be used")
 	case m == nil:
 		g.note("no snapshot of it: what it held is lost")
 	case r.o.DryRun:
-		g.Outcome = Kept
 		r.describeSnapshot(g, m)
 		g.NewTerm = g.Term + salvage.Terms
 		return nil
 	}
 	if m == nil {
-		return r.fresh(spec, g, r.terms[p.Group])
+		return r.startEmpty(p, g, r.terms[p.Group])
 	}
 	base := raftgroup.ReplicaDir(r.target.replicas, spec)
 	known := len(r.notes[p.Group])
-	m, err := r.from.DownloadNewest(ctx, p.Group, r.o.FS, salvage.Dir(base), r.skipped)
+	m, err := r.download(ctx, p.Group, r.o.FS, salvage.Dir(base))
 	g.Notes = append(g.Notes, r.notes[p.Group][known:]...)
 	if errors.Is(err, archive.ErrNoSnapshot) {
 		g.Outcome = Damaged
 		g.note("%v", err)
-		return r.fresh(spec, g, r.terms[p.Group])
+		return r.startEmpty(p, g, r.terms[p.Group])
 	}
 	if err != nil {
 		return err
@@ -324,12 +343,23 @@ func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *G
 	if _, ok := errors.AsType[syscall.Errno](err); ok {
 		return err // an error of this disk; the snapshot may be sound
 	}
+	if err != nil && r.exact() {
+		return damagedMoment(err)
+	}
 	if err != nil {
 		g.Outcome = Damaged
 		g.note("the snapshot at index %d: %v", m.Index, err)
-		return errors.Join(r.target.clean(spec), r.fresh(spec, g, r.term(m)))
+		return errors.Join(r.target.clean(spec), r.startEmpty(p, g, r.term(m)))
 	}
-	g.Outcome = Kept
 	r.describeSnapshot(g, m)
+	if err := r.adapt(ctx, p, m, l); err != nil {
+		return errors.Join(err, l.Close())
+	}
 	return r.save(spec, g, l)
+}
+
+// startEmpty makes the replica of a group without a snapshot.
+func (r *restorer) startEmpty(p *metadata.Partition, g *Group, term ident.Term) error {
+	r.setEnd(p, 0)
+	return r.fresh(r.spec(p), g, term)
 }

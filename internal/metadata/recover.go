@@ -25,6 +25,8 @@ type Recovery struct {
 	// Generations are the highest generations of the membership changes that were applied
 	// on this disk, by group. The Image may be older than they are.
 	Generations map[ident.GroupID]uint64
+	// Ancestors becomes Tiers.Ancestors.
+	Ancestors []string
 }
 
 // RecoveredIDs gives each group, also the metadata group, a fresh replica id on the
@@ -48,6 +50,7 @@ func (i *Image) Recovered(r Recovery) *Image {
 	ids, next := i.RecoveredIDs(r.NextReplica)
 	w.img.ClusterID, w.img.Index, w.img.NextReplica = r.ClusterID, r.Index, next
 	w.img.NextProducerID += producerIDGap
+	w.img.Tiers.Ancestors = r.Ancestors
 	if b := i.Broker(r.Node); b != nil {
 		own := *b
 		own.Store, own.RegisteredAt = r.Store, r.Index

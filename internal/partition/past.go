@@ -5,6 +5,7 @@ import (
 
 	"chronik/internal/ident"
 	"chronik/internal/raftgroup"
+	"chronik/internal/segment"
 	"chronik/internal/ticket"
 )
 
@@ -22,6 +23,9 @@ func (s *StateMachine) OpenMarkers() []ticket.Marker {
 	})
 	return ms
 }
+
+// Segments returns the segments of the log, the cold ones first.
+func (s *StateMachine) Segments() []segment.Info { return s.view.Load().log.Segments() }
 
 // MarkOffline applies markers to a state that has no group yet.
 func (s *StateMachine) MarkOffline(index ident.Index, term ident.Term, ms []ticket.Marker) error {

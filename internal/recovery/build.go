@@ -167,6 +167,7 @@ func (b *builder) save(spec raftgroup.Spec, g *Group, l *salvage.Loaded) (err er
 	g.NewTerm = uint64(term)
 	if p, ok := l.SM.(*partition.StateMachine); ok {
 		g.LogStart, g.NextOffset = p.Offsets()
+		g.ColdSegments = len(coldOf(p.Segments()))
 		if err := p.Verify(context.Background()); err != nil {
 			g.note("kept with damage, which nobody can read or copy: %v", err)
 		}
@@ -196,6 +197,7 @@ func (b *builder) saveMeta(meta *salvage.Loaded, img *metadata.Image) error {
 func (b *builder) install(cluster string, meta *salvage.Loaded, conf map[ident.GroupID]uint64) error {
 	img := b.img.Recovered(metadata.Recovery{
 		ClusterID: cluster, Index: b.at, Node: b.node, Store: b.target.store, NextReplica: b.least, Generations: conf,
+		Ancestors: b.rep.Ancestors,
 	})
 	if err := b.saveMeta(meta, img); err != nil {
 		return err

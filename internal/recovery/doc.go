@@ -7,8 +7,29 @@
 //
 // The result has another cluster id, another store id and other replica ids. A node
 // of the old cluster is refused at its Hello, and its frames name
-// replicas that do not exist in the new one. Topic ids, group ids, offsets, configs, producers' state
-// and committed offsets stay, so that clients continue where they were.
+// replicas that do not exist in the new one. Topic ids, group ids, offsets, configs and committed offsets stay, so that
+// clients continue where they were. Each group begins in a term above all that are known of it.
+//
+// Cold segments are not downloaded. The new metadata names the old cluster as an ancestor, and the running nodes copy
+// them from its folder (cold.go).
+//
+// # A restore makes its groups agree
+//
+// Snapshots of different groups are never of exactly the same time. So a restore changes the states before it saves
+// them (joint.go). Package archive has the rules.
+//
+//  1. The coordinators of transactions give the commits that they remember.
+//  2. Each partition ends its open transactions with these outcomes, and aborts the others. Then it forgets its
+//     producers (rule P7).
+//  3. Each shard of the consumer groups ends its transactions, too. Then it lowers offsets to the ends of the
+//     partitions (rule P5).
+//
+// # A restore of the past
+//
+// With a time, the restore takes the snapshots that the notes of one moment name (moment.go). It refuses a moment that
+// lacks a group of its metadata, unless the operator allows older snapshots. It adds no later groups (rule P3), and
+// takes access and the counters for ids from the newest metadata (rule P4). Consumer groups lose their members. The
+// schema registry keeps the ids of later schemas reserved (schemas.go).
 //
 // # Order of a recovery, in one data directory
 //

@@ -71,10 +71,11 @@ func (j *joint) decide(ms []ticket.Marker) []ticket.Marker {
 	return ms
 }
 
-// setEnd notes the end of a partition. An empty copy of a mirror has none: it begins again with the offsets of its
-// source, and 0 may be out of their range.
+// setEnd notes the end of a partition. An empty one has none if it will begin with the offsets of a mirror's source or
+// of its origin.
 func (r *restorer) setEnd(p *metadata.Partition, next int64) {
-	if t := r.img.TopicByID(p.TopicID); t != nil && (next > 0 || !t.Copy.Live()) {
+	t := r.img.TopicByID(p.TopicID)
+	if t != nil && (next > 0 || !t.Copy.Live() && t.Origin.Snapshot(p.Partition) == nil) {
 		r.ends[p.Group] = next
 	}
 }

@@ -242,6 +242,7 @@ func (r *recoverer) run(ctx context.Context, logs []*raftlog.Log, loss error) (*
 	r.noteDeleted()
 	r.listNodes()
 	r.dateUsers()
+	r.inheritCold()
 	if r.o.DryRun {
 		return r.rep, nil
 	}

@@ -42,6 +42,9 @@ type Group struct {
 	// LogStart and NextOffset are Kafka's offsets; -1 if the group is not a topic's.
 	LogStart   int64 `json:"log_start_offset"`
 	NextOffset int64 `json:"next_offset"`
+	// ColdSegments are only in the object store. MissingSegments counts those that a restore does not find there.
+	ColdSegments    int `json:"cold_segments,omitempty"`
+	MissingSegments int `json:"missing_segments,omitempty"`
 	// At is the time whose state a restore brings back: the moment, or else the date of the snapshot.
 	At time.Time `json:"at,omitzero"`
 	// Others are the replicas elsewhere, as the group last knew.
@@ -84,6 +87,8 @@ type Report struct {
 	Groups     []Group `json:"groups"`
 	// Nodes are the others, to be started with empty directories.
 	Nodes []int32 `json:"other_nodes"`
+	// Ancestors are the clusters from whose folders in the object store the new cluster copies cold segments.
+	Ancestors []string `json:"ancestors,omitempty"`
 	// Aside are the names under which the old files remain, in DataDir.
 	Aside []string `json:"kept_aside,omitempty"`
 	// Notes are about the whole.

@@ -141,6 +141,7 @@ func (r *restorer) run(ctx context.Context) (*Report, error) {
 	r.dateUsers()
 	r.noteJoint()
 	r.noteMoment()
+	r.inheritCold()
 	if r.o.DryRun {
 		return r.rep, nil
 	}
@@ -322,7 +323,7 @@ func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *G
 	case r.o.DryRun:
 		r.describeSnapshot(g, m)
 		g.NewTerm = g.Term + salvage.Terms
-		return nil
+		return r.checkCold(ctx, p, g, m)
 	}
 	if m == nil {
 		return r.startEmpty(p, g, r.terms[p.Group])
@@ -355,7 +356,10 @@ func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *G
 	if err := r.adapt(ctx, p, m, l); err != nil {
 		return errors.Join(err, l.Close())
 	}
-	return r.save(spec, g, l)
+	if err := r.save(spec, g, l); err != nil || g.ColdSegments == 0 {
+		return err
+	}
+	return r.checkCold(ctx, p, g, m)
 }
 
 // startEmpty makes the replica of a group without a snapshot.

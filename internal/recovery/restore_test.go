@@ -208,7 +208,7 @@ func TestRestoreWithoutATopicsSnapshot(t *testing.T) {
 		rep.Count(Kept) != 3 {
 		t.Fatalf("%+v", g)
 	}
-	serves(t, disk, 0, 150)
+	serves(t, disk, 0, 0) // rule P5
 }
 
 // TestRestoreOfOlderMetadata: topics that were created after the metadata's snapshot are restored too.

@@ -15,8 +15,9 @@ const restoreLong = "Make a new cluster from the snapshots in an object store, w
 	"lost.\n\n" +
 	"The command fills an empty data directory. Start the node on it as usual; the other nodes then join with empty " +
 	"directories. Records after the newest complete snapshot of a partition are lost.\n\n" +
-	"With --at, the cluster comes back as it was at that time: topics, settings, records and committed offsets. Users, " +
-	"ACLs and quotas are the newest ones. The time goes back to the nearest moment that `chronik snapshot list` shows."
+	"With --at, the cluster comes back as it was at that time: topics, settings, records and committed offsets. " +
+	"Users, ACLs and quotas are the newest ones. The time goes back to the nearest moment that " +
+	"`chronik snapshot list` shows."
 
 func newRestore() *cobra.Command {
 	var l listing
@@ -37,7 +38,7 @@ func newRestore() *cobra.Command {
 			}
 			var err error
 			if c.Flags().Changed("at") {
-				if o.At, err = parseMoment(at, time.Now()); err != nil {
+				if o.At, err = momentOfAt(at, time.Now()); err != nil {
 					return err
 				}
 			} else if o.AllowOlder {
@@ -73,8 +74,8 @@ func newRestore() *cobra.Command {
 	return c
 }
 
-// parseMoment reads the value of --at: a time as 'group reset --to' reads it.
-func parseMoment(text string, now time.Time) (time.Time, error) {
+// momentOfAt reads the value of --at: a time as 'group reset --to' reads it.
+func momentOfAt(text string, now time.Time) (time.Time, error) {
 	p, err := parsePosition(text, now)
 	if err != nil || p.Time.IsZero() {
 		return time.Time{}, usagef("--at %q: want a time such as '2026-12-22 14:29' or 2026-12-22T13:29:00Z, or a "+

@@ -65,8 +65,8 @@ func (c *Cluster) ChooseMoment(ctx context.Context, at time.Time, lacks Lacks) (
 		return nil, err
 	}
 	if len(ms) == 0 {
-		return nil, fmt.Errorf("object store %s: cluster %s has %w: releases up to 0.5 keep only their newest snapshots",
-			c.b, c.id, ErrNoMoments)
+		return nil, fmt.Errorf("object store %s: cluster %s has %w: releases up to 0.5 keep only their newest "+
+			"snapshots", c.b, c.id, ErrNoMoments)
 	}
 	n := 0 // the moments that are not after at
 	for n < len(ms) && !ms[n].At.After(at) {

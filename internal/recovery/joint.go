@@ -26,7 +26,9 @@ type joint struct {
 }
 
 func newJoint() joint {
-	return joint{committed: map[ticket.Ticket]bool{}, aborted: map[ticket.Ticket]bool{}, ends: map[ident.GroupID]int64{}}
+	return joint{
+		committed: map[ticket.Ticket]bool{}, aborted: map[ticket.Ticket]bool{}, ends: map[ident.GroupID]int64{},
+	}
 }
 
 // adapt changes the state of a snapshot before it is saved.

@@ -68,9 +68,10 @@ func (r *restorer) chooseMoment(ctx context.Context, newest *metadata.Image) err
 		r.rep.note("newer users and ACLs may be missing: %s: %s", metadata.MetaTopic, note)
 	}
 	clear(r.notes) // damage of later snapshots has no effect
-	if r.chosen = s.found; uncovered != nil {
+	if uncovered != nil {
 		return r.chooseOlder(ctx)
 	}
+	r.chosen = s.found
 	return nil
 }
 

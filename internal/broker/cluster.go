@@ -148,6 +148,9 @@ func (c cluster) Enlist(ctx context.Context, e txn.Enlist) (ticket.Ticket, error
 // Mirrors implements kafka.Cluster.
 func (c cluster) Mirrors() kafka.Mirrors { return c.s.mirrors }
 
+// ColdTopics implements kafka.Cluster.
+func (c cluster) ColdTopics(ctx context.Context) []string { return c.s.tiers.ColdTopics(ctx) }
+
 // Shares implements kafka.Cluster.
 func (c cluster) Shares() *delivery.Queues { return c.s.shares }
 
@@ -168,6 +171,7 @@ func (c cluster) Config() kafka.Config {
 		ReplicationFactor: int16(cfg.Cluster.ReplicationFactor),
 		TxnPartitions:     int32(cfg.Txn.Partitions),
 		TopicSettings:     c.s.topicSettings,
+		ObjectStore:       c.s.bucket != nil,
 		MaxFetchSessions:  cfg.Kafka.MaxFetchSessions,
 		DataDir:           cfg.Node.DataDir,
 		LogLevel:          cfg.Log.Level,

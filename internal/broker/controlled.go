@@ -35,7 +35,7 @@ func (c controlled) Led() []controller.Led {
 }
 
 func (c controlled) CutOff(group ident.GroupID, node ident.NodeID) bool {
-	return c.s.mirrors.CutOff(group, node)
+	return c.s.mirrors.CutOff(group, node) || c.s.tiers.CutOff(group, node)
 }
 
 func (c controlled) Registration() (*metadata.RegisterBroker, error) {

@@ -52,6 +52,9 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 		{"mirror.try", `{"name":"..","from":["a:1"],"cluster":""}`, `{"node":1,"error":"`},
 		{"mirror.reach", `{"mirror":"old","addr":"a:1"}`, "error: the mirror has not started"},
 		{"mirror.old_producers", "", "null"},
+		{"tier.usable", "", "false"},
+		{"tier.cold_topics", "", "null"},
+		{"partition.cold_segments", `{"7":100}`, "null"},
 		{
 			"schema.request", `{"method":"GET","path":"/subjects","query":"a=b","user":"anna","addr":"10.0.0.1"}`,
 			`{"status":500,"code":50004,"body":"`,

@@ -20,6 +20,7 @@ import (
 	"chronik/internal/raftgroup"
 	"chronik/internal/schemalink"
 	"chronik/internal/sharelink"
+	"chronik/internal/tiering"
 	"chronik/internal/topicconfig"
 	"chronik/internal/traffic"
 	"chronik/internal/transfer"
@@ -38,6 +39,7 @@ func (s *session) openGroups() error {
 	if err := s.makeHost(); err != nil {
 		return err
 	}
+	s.makeTiers()
 	s.makeMirrors()
 	s.makeShares()
 	s.makeRooms()
@@ -105,6 +107,15 @@ func (s *session) makeHost() error {
 	}
 	s.disk.OnSpace = s.host.SpaceAvailable
 	return nil
+}
+
+// makeTiers makes the part that moves old segments to the object store.
+func (s *session) makeTiers() {
+	s.tiers = tiering.New(tiering.Options{
+		Node: s.node, Log: s.log, Wall: s.b.opt.Wall, Bucket: s.bucket, Metadata: s.meta, Host: s.host,
+		Serving: s.registry, Peers: s.peers, Submit: cluster{s}.Submit, Settings: s.settingsOf, Alive: cluster{s}.Alive,
+		Older: func(entries int) []ident.NodeID { return s.member.Older(entries) },
+	})
 }
 
 func (s *session) makeMirrors() {

@@ -165,6 +165,7 @@ func (s *session) start(ctx context.Context) error {
 		return err
 	}
 	s.tasks.Go(func() { s.backup.Run(ctx) })
+	s.tasks.Go(func() { s.tiers.Run(ctx) })
 	s.startProducers()
 	s.tasks.Go(func() { s.clients.Run(ctx) })
 	s.serveKafka()

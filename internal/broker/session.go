@@ -34,6 +34,7 @@ import (
 	"chronik/internal/serving"
 	"chronik/internal/sharelink"
 	"chronik/internal/task"
+	"chronik/internal/tiering"
 	"chronik/internal/traffic"
 	"chronik/internal/transfer"
 	"chronik/internal/transport"
@@ -55,6 +56,7 @@ type storage struct {
 	bucket  bucket.Bucket // nil: there is no object store
 	// requests counts the requests of bucket. It may be nil.
 	requests *bucket.Counter
+	tiers    *tiering.Tiers
 }
 
 // clientSide has the parts of a session that serve Kafka clients.

@@ -39,7 +39,8 @@ type Broker interface {
 	Serving() bool
 	// Led lists the partitions whose groups this node leads.
 	Led() []Led
-	// CutOff reports whether a node does not reach the source of the mirror to which a group belongs.
+	// CutOff reports whether a node does not reach the source of the mirror to which a group belongs, or lacks
+	// the object store that has the group's cold segments.
 	CutOff(group ident.GroupID, node ident.NodeID) bool
 	// Registration returns the command that registers this node in the metadata.
 	Registration() (*metadata.RegisterBroker, error)

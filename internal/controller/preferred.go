@@ -61,7 +61,7 @@ type peers interface {
 //
 // Leadership does not go back and forth with watchReach: the preferred leader must reach every member that this node
 // reaches. Nor does it with a full disk: a node that refuses records gets no leadership. Nor with a
-// node that does not reach the source of a mirror.
+// node that does not reach the source of a mirror, or lacks the object store of a tiered topic.
 func (l *leaderships) followPreferred(ctx context.Context) {
 	tried := map[ident.GroupID]handOvers{}
 	var returned time.Time // when leaderships returned last

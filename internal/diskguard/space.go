@@ -41,6 +41,7 @@ func (s *Space) Run(ctx context.Context) {
 		if s.Disk.Short() {
 			s.Raftlog.FreeSpace()
 		} else if time.Since(deleted) < deleteEvery {
+			s.deleteOffloaded()
 			continue
 		}
 		s.DeleteRemoved()
@@ -55,12 +56,26 @@ func (s *Space) Run(ctx context.Context) {
 // it. It also makes snapshots smaller, which a node with little space may wait for.
 func (s *Space) DeleteRemoved() {
 	for _, r := range s.Host.Replicas() {
-		if sm, ok := r.StateMachine().(*partition.StateMachine); ok && sm.HasRemoved() {
-			r.FreeSpace(func() bool {
-				s.Disk.makeRoomForCheckpoint()
-				return true
-			})
+		s.deleteRemovedOf(r)
+	}
+}
+
+// deleteOffloaded is DeleteRemoved for the partitions with cold segments. Their local retention may be so small that
+// the files of deleteEvery would be many times as large.
+func (s *Space) deleteOffloaded() {
+	for group, p := range s.Serving.Partitions.All() {
+		if r := s.Host.Replica(group); r != nil && hasCold(p) {
+			s.deleteRemovedOf(r)
 		}
+	}
+}
+
+func (s *Space) deleteRemovedOf(r *raftgroup.Replica) {
+	if sm, ok := r.StateMachine().(*partition.StateMachine); ok && sm.HasRemoved() {
+		r.FreeSpace(func() bool {
+			s.Disk.makeRoomForCheckpoint()
+			return true
+		})
 	}
 }
 
@@ -77,6 +92,7 @@ func (s *Space) freeAhead(ctx context.Context) {
 	for _, p := range s.Transport.Peers() {
 		if p.Up {
 			s.freeRemovedBy(ctx, p.Node)
+			s.freeOffloadedBy(ctx, p.Node)
 		}
 	}
 }
@@ -108,28 +124,36 @@ func (s *Space) freeBefore(b []byte) error {
 		if start >= p.HighWatermark() { // only a snapshot can remove these records, and it needs a little room itself
 			s.Disk.makeRoomForCheckpoint()
 		}
-		r := s.Host.Replica(group)
-		if r == nil {
-			continue
-		}
-		sm, ok := r.StateMachine().(*partition.StateMachine)
-		if !ok {
-			continue
-		}
-		r.FreeSpace(func() bool {
-			freed := sm.FreeBefore(start)
-			if freed {
-				s.Log.Info("removed records ahead of their turn: the disk has no room", "group", r.Spec().Name,
-					"offset", start)
-			}
-			return freed
-		})
+		s.freeInPartition(group, "removed records ahead of their turn: the disk has no room",
+			func(sm *partition.StateMachine) bool { return sm.FreeBefore(start) })
 	}
 	return nil
 }
 
+// freeInPartition runs free on the apply worker of a partition, and logs the message if it has removed segments.
+func (s *Space) freeInPartition(group ident.GroupID, message string, free func(*partition.StateMachine) bool) {
+	r := s.Host.Replica(group)
+	if r == nil {
+		return
+	}
+	sm, ok := r.StateMachine().(*partition.StateMachine)
+	if !ok {
+		return
+	}
+	r.FreeSpace(func() bool {
+		freed := free(sm)
+		if freed {
+			s.Log.Info(message, "group", r.Spec().Name)
+		}
+		return freed
+	})
+}
+
 // AddMethods adds the methods that the Space answers.
-func (s *Space) AddMethods(m transport.Methods) { methodLogStarts.Handle(m, s.logStarts) }
+func (s *Space) AddMethods(m transport.Methods) {
+	methodLogStarts.Handle(m, s.logStarts)
+	methodColdSegments.Handle(m, s.coldSegments)
+}
 
 func (s *Space) logStarts(context.Context, transport.PeerInfo, struct{}) ([]byte, error) {
 	var b []byte

@@ -98,6 +98,9 @@ func (h *topicRequests) newTopic(rt *kmsg.CreateTopicsRequestTopic) (metadata.Ne
 	if nt.Configs, err = newConfigs(rt.Configs); err != nil {
 		return nt, err
 	}
+	if err := h.checkNewTiers(&nt); err != nil {
+		return nt, err
+	}
 	if len(rt.ReplicaAssignment) > 0 {
 		return nt, assigned(rt, &nt)
 	}

@@ -54,6 +54,9 @@ func (h *configRequests) alter(ctx context.Context, r *wire.Request, all []alter
 			continue
 		}
 		res, err := h.checkAlteration(img, a)
+		if err == nil {
+			err = h.checkAlteredTiers(ctx, img, a, res)
+		}
 		a.err = err
 		if err != nil || res.typ == 0 || len(a.ops) == 0 && !a.replace {
 			continue

@@ -27,6 +27,7 @@ type Cluster interface {
 	Admin
 	Mirroring
 	Sharing
+	Tiers
 	// Config returns the node's settings. They do not change; NewHandler calls it once.
 	Config() Config
 }
@@ -102,6 +103,12 @@ type Admin interface {
 	MetaQuorum(ctx context.Context, leader ident.NodeID) (leaders.Quorum, error)
 }
 
+// Tiers knows which records are only in the object store.
+type Tiers interface {
+	// ColdTopics asks all nodes for the topics that have cold segments.
+	ColdTopics(ctx context.Context) []string
+}
+
 // Mirroring has the mirrors of the node.
 type Mirroring interface{ Mirrors() Mirrors }
 
@@ -137,6 +144,8 @@ type Config struct {
 	// TopicSettings has the node's values of topic settings, by their names. They hold where neither the
 	// topic nor the cluster has a value.
 	TopicSettings map[string]string
+	// ObjectStore: object_store.url is set, so topics can be tiered.
+	ObjectStore bool
 	// MaxFetchSessions is the number of fetch sessions that the node keeps at most.
 	MaxFetchSessions int
 	// DataDir is the data directory that DescribeLogDirs and DescribeConfigs return.

@@ -23,6 +23,8 @@ import (
 // fakeCluster is a node with the real metadata state machine, which applies commands
 // at once, and partitions in memory. It leads them unless a test changes that.
 type fakeCluster struct {
+	coldTopics []string
+
 	t       testing.TB
 	store   *metadata.Store
 	leaders *leaders.Table
@@ -301,6 +303,8 @@ func (f *fakeCluster) DiskBytes() (total, free int64) { return 1 << 40, 1 << 39 
 
 // Mirrors is never called: test/mirror has the topics of mirrors.
 func (f *fakeCluster) Mirrors() Mirrors { return nil }
+
+func (f *fakeCluster) ColdTopics(context.Context) []string { return f.coldTopics }
 
 func (f *fakeCluster) Full() bool {
 	f.mu.Lock()

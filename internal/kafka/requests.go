@@ -108,6 +108,7 @@ type configRequests struct {
 	cluster interface {
 		Metadata
 		Leaders
+		Tiers
 	}
 	config *Config
 	wall   func() time.Time

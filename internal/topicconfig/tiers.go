@@ -34,21 +34,24 @@ func HasTierSetting(settings map[string]string) bool {
 	})
 }
 
-// Offloads reports whether old segments shall become cold. A mirror can get compaction from its source while it is
-// tiered; then no further segments become cold.
-func (v *Values) Offloads() bool { return v.RemoteStorage && !v.Compact }
-
-// LocalRetention returns how long, and how many bytes, a partition of a tiered topic keeps on local disks; -1 is no
-// limit.
+// LocalRetention returns the age and the size beyond which the segments of a partition become cold; -1 is no limit.
+// A mirror can get compaction from its source while it is tiered. Then no further segments become cold.
 func (v *Values) LocalRetention() (ms, bytes int64) {
-	ms, bytes = v.localRetentionMs, v.localRetentionBytes
-	if ms == asRetention {
-		ms = v.RetentionMs
+	if !v.RemoteStorage || v.Compact {
+		return -1, -1
 	}
-	if bytes == asRetention {
-		bytes = v.RetentionBytes
+	return v.localLimit(v.localRetentionMs, v.RetentionMs), v.localLimit(v.localRetentionBytes, v.RetentionBytes)
+}
+
+// localLimit leaves out a limit at which the retention removes a segment anyway. Its upload would be in vain.
+func (v *Values) localLimit(local, whole int64) int64 {
+	if local == asRetention {
+		local = whole
 	}
-	return ms, bytes
+	if v.Delete && whole >= 0 && local >= whole {
+		return -1
+	}
+	return local
 }
 
 // CheckTiers returns why a client may not give a topic these values, or nil. Like Kafka, it checks the local

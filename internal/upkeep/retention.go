@@ -6,6 +6,7 @@ import (
 
 	"chronik/internal/metadata"
 	"chronik/internal/partition"
+	"chronik/internal/segment"
 	"chronik/internal/serving"
 	"chronik/internal/topicconfig"
 )
@@ -63,6 +64,9 @@ func (u *Upkeep) proposeSettings(ctx context.Context, img *metadata.Image) {
 	u.opt.led(img, func(p serving.LedPartition, topic string, set topicconfig.Values) {
 		want := p.Config()
 		want.SegmentBytes, want.SegmentMs = segmentLimits(set)
+		if set.RemoteStorage {
+			want = localLimits(want, set, p.Stats().Segments)
+		}
 		if want == p.Config() {
 			return
 		}
@@ -96,4 +100,23 @@ func segmentLimits(set topicconfig.Values) (bytes, ms int64) {
 		ms = min(ms, max(set.RetentionMs, shortestSegment.Milliseconds()))
 	}
 	return bytes, ms
+}
+
+// segmentsPerDoubling is the number of segments of a tiered partition after which the bounds double. Its log may be
+// many thousand times as large as its local retention, and must fit into segment.MaxSegments. With 25,000 segments, the
+// bounds have reached 1 GiB and 17 hours.
+const segmentsPerDoubling = 2500
+
+// localLimits lowers the limits of a tiered partition with so many segments to its local retention. Only whole segments
+// become cold.
+func localLimits(c partition.Config, set topicconfig.Values, segments int) partition.Config {
+	ms, bytes := set.LocalRetention()
+	doublings := min(segments, segment.MaxSegments) / segmentsPerDoubling
+	if bytes >= 0 {
+		c.SegmentBytes = min(c.SegmentBytes, max(bytes, smallestSegment<<doublings))
+	}
+	if ms >= 0 {
+		c.SegmentMs = min(c.SegmentMs, max(ms, shortestSegment.Milliseconds()<<doublings))
+	}
+	return c
 }

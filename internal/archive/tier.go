@@ -14,7 +14,7 @@ import (
 	"chronik/internal/segment"
 )
 
-// This file has the objects of cold segments. The state of a partition says which of them exist.
+// This file has the objects of cold segments. The state of a partition lists the ones that exist.
 
 const (
 	segmentsDir = "segments/"
@@ -85,7 +85,8 @@ func (c *Cluster) readIndex(ctx context.Context, g ident.GroupID, i segment.Info
 	for b := []byte(nil); len(b) <= bucket.MaxObjectBytes; step = indexStep {
 		b = slices.Grow(b, step)
 		n, err := c.b.ReadAt(ctx, c.indexName(g, i), b[len(b):len(b)+step], int64(len(b)))
-		if b = b[:len(b)+n]; err != nil || n < step {
+		b = b[:len(b)+n]
+		if err != nil || n < step {
 			return b, err
 		}
 	}
@@ -103,7 +104,8 @@ func (c *Cluster) HasSegment(ctx context.Context, g ident.GroupID, i segment.Inf
 
 // OpenSegment returns a reader of a cold segment's bytes. It does not check them.
 func (c *Cluster) OpenSegment(ctx context.Context, g ident.GroupID, i segment.Info) io.Reader {
-	return &segmentReader{size: i.Size, read: func(p []byte, off int64) error { return c.ReadSegment(ctx, g, i, p, off) }}
+	read := func(p []byte, off int64) error { return c.ReadSegment(ctx, g, i, p, off) }
+	return &segmentReader{size: i.Size, read: read}
 }
 
 // segmentReader reads one part at a time.

@@ -43,8 +43,8 @@ func (s *StateMachine) waitsForOrigin() bool {
 	return v.next == 0 && !v.begun && s.awaits()
 }
 
-// Awaiting reports whether this replica leads a partition that waits for Begin. Until then it is no leader for any other
-// method.
+// Awaiting reports whether this replica leads a partition that waits for Begin. Until then it is no leader for any
+// other method.
 func (p *Partition) Awaiting() bool { return p.elected() != nil && p.sm.waitsForOrigin() }
 
 // Begin gives an empty partition the records of another one on all replicas. blob is the state in a snapshot of that
@@ -75,8 +75,8 @@ func (p *Partition) Begin(ctx context.Context, blob []byte) error {
 // 0, which Offload never uses.
 func (s *state) forCopy(term int32, date int64) *state {
 	c := newState()
-	c.start, c.next, c.epochs, c.transactional, c.begun = s.start, s.next, s.epochs, s.transactional, true
-	c.sealed = len(s.segments) > 0
+	c.start, c.next, c.epochs = s.start, s.next, s.epochs
+	c.transactional, c.sealed, c.begun = s.transactional, len(s.segments) > 0, true
 	stable := s.next
 	s.open.Scan(func(first, id int64) bool {
 		p, _ := s.producers.Get(id)
@@ -122,7 +122,7 @@ func (s *StateMachine) applyBegun(payload []byte, term int32, o *outcome, start 
 		o.err = fmt.Errorf("%w: %d, the term is %d", ErrSourceEpoch, st.epochs.last(), term) // rule K2
 		return nil
 	}
-	if err := s.log.StageBegin(st.segments, st.start, st.next); err != nil {
+	if err := s.log.Tiers().StageBegin(st.segments, st.start, st.next); err != nil {
 		return err
 	}
 	*start, s.epochs, s.begun = st.start, st.epochs, true

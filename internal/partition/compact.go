@@ -49,7 +49,7 @@ func (p *Partition) Compact(ctx context.Context, o CompactOptions) (CompactResul
 	if lead == nil {
 		return CompactResult{}, ErrNotLeader
 	}
-	if p.sm.view.Load().log.ColdSize() > 0 {
+	if p.sm.view.Load().log.Tiers().ColdSize() > 0 {
 		return CompactResult{}, ErrCold
 	}
 	c := &pass{p: p, o: o, lead: lead}

@@ -15,6 +15,8 @@
 //	  9: the tombstones below an offset are gone
 //	 10: batches of a mirror's source, and its log start
 //	 11: a mirror begins or ends
+//	 12: a sealed segment is cold
+//	 13: the state of another partition, with which this one begins
 //
 // Apply appends the batches of committed entries to the segments that consumers read. It uses only
 // the entry and its own state (correctness rules 1 to 3): the time is the largest leader time of
@@ -49,6 +51,15 @@
 // the source into an entry (source.go). Apply appends the batches with the source's epochs, and follows its log start
 // and its transactions (mirror.go). The log alone decides how far the copy reaches, and whether the partition still is
 // a mirror. Clients can neither add records to a mirror nor remove them.
+//
+// # Tiers and copies
+//
+// A cold segment is only in the object store. The state lists the cold segments, and only entries change this list.
+// They are always the oldest ones. The leader uploads a sealed segment to a new folder, and then an entry names the
+// folder (tier.go). Checkpoints and snapshots have only the local files, so a new replica receives only these.
+//
+// The copy of a topic begins with the state of its source, in which all segments are cold (begin.go). Until then it has
+// no leader for clients. Package clone copies the objects, and has the rules.
 //
 // # Ownership
 //
@@ -112,6 +123,28 @@
 //     /v1/replicas.
 //   - S17: 'chronik cluster recover' skips the entry of an output that is not on the disk. The sole replica
 //     compacts again.
+//
+// # Rules of tiers
+//
+//   - S20: The order is: parts, index, the entry, a checkpoint, the removal of the file. Otherwise only the memory of a
+//     leader could know where the records are.
+//   - S21: The name of a folder has the leader's term and a counter. Only that leader names it in an entry, within an
+//     hour. A store cannot tie a deletion to a leader, so a late one could hit a name that is used again.
+//   - S22: The entry has no effect unless its segment is a sealed one of the log. Otherwise a segment that retention
+//     has removed would come back.
+//   - S23: Retention counts each segment once, wherever it is.
+//   - S24: A cold read holds no lock, and no slot of the node's reads. Otherwise a few readers of old records would
+//     stop all others.
+//   - S25: The fetch of a piece continues after its request. It may take longer than any request waits.
+//   - S26: Room in the cache is given piece by piece, in the order of the requests. A piece stays until its reader has
+//     passed it, or has not asked for 5 s. Otherwise two readers could remove each other's pieces for ever.
+//   - S27: A failed store never makes an offset out of range, and never counts as damage of a replica. Clients get
+//     empty answers, and after 30 s an error that they retry. "Out of range" would send them to the end of the log.
+//   - S28: A reader whose file was offloaded looks again, as in rule S13.
+//   - S29: On a full disk, a committed entry frees its file ahead of its turn, as a log start does. The replica needs
+//     this room for the entries before it.
+//   - S30: The metadata has the id of the store. A node with another store does not use it. Otherwise a changed URL
+//     would split the cold segments between two stores.
 //
 // # Rules of mirrors
 //

@@ -300,7 +300,7 @@ func (p *Partition) readRecords(offset int64, maxBytes int, committed, serves bo
 		if err != nil {
 			bytepool.Put(res.Buffer)
 			res.Batches = segment.Batches{}
-			return v.log.Blame(offset, err)
+			return v.log.Tiers().Blame(offset, err)
 		}
 		p.traffic.Add(uint64(len(res.Data)))
 		return nil
@@ -469,7 +469,7 @@ func (p *Partition) Digest(from, to int64) (Digest, error) {
 		hash := sha256.New()
 		err := v.log.EachBatch(d.From, d.To, func(b record.Batch) error {
 			if err := v.epochs.checkBatch(b); err != nil {
-				return v.log.Blame(b.BaseOffset(), err)
+				return v.log.Tiers().Blame(b.BaseOffset(), err)
 			}
 			hash.Write(b.Bytes())
 			d.Records += int64(b.NumRecords())

@@ -94,7 +94,7 @@ func (p *Partition) Stats() Stats {
 		HighWatermark:  v.next,
 		LastStable:     v.stable,
 		Bytes:          v.log.Size(),
-		ColdBytes:      v.log.ColdSize(),
+		ColdBytes:      v.log.Tiers().ColdSize(),
 		Segments:       len(v.log.Segments()),
 		Producers:      v.producers,
 		OpenTxns:       v.open,

@@ -44,9 +44,9 @@ type Opener struct {
 	Log Log
 	// PlaceFrom is the size of the smallest entry that gets a place, if there is a Log; 0: none does.
 	PlaceFrom int
-	// Store returns the reader of the cold segments, which calls wake when a read should be repeated; nil: there is none.
+	// Store returns the reader of the cold segments, which calls wake when a read should be repeated; nil: none.
 	Store func(wake func()) segment.Store
-	// Awaits reports whether the topic is a copy whose partitions may not have begun yet; nil: no. Apply does not use it.
+	// Awaits reports whether the topic is a copy whose partitions may not have begun; nil: no. Apply does not use it.
 	Awaits func() bool
 }
 

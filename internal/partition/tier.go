@@ -40,7 +40,7 @@ const (
 // LocalStartOffset returns the first readable offset that is not in a cold segment.
 func (p *Partition) LocalStartOffset() int64 {
 	v := p.sm.view.Load()
-	return min(max(v.log.ColdEnd(), v.start), v.next)
+	return min(max(v.log.Tiers().ColdEnd(), v.start), v.next)
 }
 
 // Segments lists all segments, the cold ones first.
@@ -50,7 +50,7 @@ func (p *Partition) Segments() []segment.Info { return p.sm.view.Load().log.Segm
 // leader proposes to seal it, so that a later call returns it. Overdue does not wait.
 func (p *Partition) Overdue(now time.Time, r Retention) []segment.Info {
 	v := p.sm.view.Load()
-	local, sealed := v.log.LocalSegments()
+	local, sealed := v.log.Tiers().LocalSegments()
 	written := func(i segment.Info) int64 { return p.sm.written(v.dir, i) }
 	end := retained(local, r, now.UnixMilli(), written)
 	due := slices.DeleteFunc(slices.Clone(local), func(i segment.Info) bool { return i.NextOffset > end })
@@ -61,7 +61,7 @@ func (p *Partition) Overdue(now time.Time, r Retention) []segment.Info {
 	expired := retained(active, Retention{Ms: r.Ms, Bytes: -1}, now.UnixMilli(), written) > 0
 	quiet := written(active[0]) <= now.Add(-sealAfter).UnixMilli()
 	// Half of the possible segments are left for those that reach their size.
-	if expired && quiet && v.log.Count() < segment.MaxSegments/2 {
+	if expired && quiet && v.log.Tiers().Count() < segment.MaxSegments/2 {
 		p.propose(context.Background(), KindSealed, nil, func(raftgroup.Result, error) {})
 	}
 	return due
@@ -80,7 +80,7 @@ func (p *Partition) Offload(
 	ctx, cancel := context.WithTimeout(ctx, OffloadWithin)
 	defer cancel()
 	v := p.sm.view.Load()
-	r, ok := v.log.NewReader(i, func(b record.Batch) error { return v.epochs.checkBatch(b) })
+	r, ok := v.log.Tiers().NewReader(i, func(b record.Batch) error { return v.epochs.checkBatch(b) })
 	if !ok {
 		return fmt.Errorf("%w: %s", ErrSegmentsChanged, i.Name())
 	}
@@ -88,7 +88,7 @@ func (p *Partition) Offload(
 	i.Written = min(p.sm.written(v.dir, i), p.sm.wall().UnixMilli())
 	err := put(ctx, i, r)
 	switch {
-	case err != nil && p.sm.view.Load().log.ColdEnd() > i.BaseOffset:
+	case err != nil && p.sm.view.Load().log.Tiers().ColdEnd() > i.BaseOffset:
 		return fmt.Errorf("%w: %s", ErrSegmentsChanged, i.Name()) // its file is gone
 	case r.Err() != nil:
 		return p.report(fromSegment(r.Err()))
@@ -127,7 +127,7 @@ func (p *Partition) commandOf(ctx context.Context, lead *role, kind Kind, payloa
 	}
 }
 
-// encodeOffloaded returns the payload of a KindOffloaded. The engine offers only entries of up to 64 bytes to FreeAhead.
+// encodeOffloaded returns the payload of a KindOffloaded. FreeAhead gets only entries of up to 64 bytes.
 func encodeOffloaded(i segment.Info) []byte {
 	be := binary.BigEndian
 	var b []byte
@@ -153,7 +153,7 @@ func decodeOffloaded(payload []byte) (segment.Info, error) {
 // applyOffloaded makes a segment cold. Nothing is staged.
 func (s *StateMachine) applyOffloaded(payload []byte, o *outcome) error {
 	i, err := decodeOffloaded(payload)
-	if err == nil && !s.log.Offload(i) {
+	if err == nil && !s.log.Tiers().Offload(i) {
 		o.err = fmt.Errorf("%w: %s", ErrSegmentsChanged, i.Name())
 	}
 	return err
@@ -170,7 +170,7 @@ func (s *StateMachine) OffloadAhead(cold ...segment.Info) (freed bool) {
 		return false
 	}
 	for _, i := range cold {
-		if i.IsCold() && i.BaseOffset >= s.log.ColdEnd() && s.log.Offload(i) {
+		if i.IsCold() && i.BaseOffset >= s.log.Tiers().ColdEnd() && s.log.Tiers().Offload(i) {
 			freed = true
 		}
 	}

@@ -33,6 +33,12 @@ type Store interface {
 	Damaged(i Info, err error)
 }
 
+// Tiers has the methods of a Log that distinguish its cold segments from its local ones.
+type Tiers struct{ l *Log }
+
+// Tiers returns these methods.
+func (l *Log) Tiers() Tiers { return Tiers{l} }
+
 // coldReadBytes limits a read of a cold segment, so that it needs only a few pieces of the Store's cache.
 const coldReadBytes = 4 << 20
 
@@ -64,32 +70,32 @@ func storeError(err error) error {
 }
 
 // withColdIndex is withIndex for a cold segment.
-func (l *Log) withColdIndex(s *segment, wait bool, fn func(source, *published, index) error) error {
-	if l.store == nil {
+func (t Tiers) withColdIndex(s *segment, wait bool, fn func(source, *published, index) error) error {
+	if t.l.store == nil {
 		return fmt.Errorf("%w: there is none", ErrStore)
 	}
 	p := s.pub.Load()
-	f := coldFile{l.store, listed{segment: s}.info(p), wait}
-	x, err := l.store.Index(f.info, wait)
+	f := coldFile{t.l.store, listed{segment: s}.info(p), wait}
+	x, err := t.l.store.Index(f.info, wait)
 	if err != nil {
 		return storeError(err)
 	}
 	err = fn(f, p, x.index)
 	if errors.Is(err, ErrCorrupt) {
-		l.store.Damaged(f.info, err)
+		t.l.store.Damaged(f.info, err)
 		return storeError(err)
 	}
 	return err
 }
 
 // Blame returns the error for a batch at offset that a reader has found wrong. That of a cold segment is an ErrStore.
-func (l *Log) Blame(offset int64, err error) error {
-	list := *l.list.Load()
+func (t Tiers) Blame(offset int64, err error) error {
+	list := *t.l.list.Load()
 	s := list[find(list, offset)]
-	if !s.isCold() || l.store == nil {
+	if !s.isCold() || t.l.store == nil {
 		return err
 	}
-	l.store.Damaged(s.info(s.pub.Load()), err)
+	t.l.store.Damaged(s.info(s.pub.Load()), err)
 	return storeError(err)
 }
 
@@ -99,20 +105,23 @@ func firstLocal(list []listed) int {
 }
 
 // ColdEnd is the base offset of the first segment that is not cold. It may lie before the log's start.
-func (l *Log) ColdEnd() int64 {
-	list := *l.list.Load()
+func (t Tiers) ColdEnd() int64 {
+	list := *t.l.list.Load()
 	return list[firstLocal(list)].base
 }
 
 // ColdSize is the number of bytes of all cold segments.
-func (l *Log) ColdSize() int64 {
-	list := *l.list.Load()
+func (t Tiers) ColdSize() int64 {
+	list := *t.l.list.Load()
 	return sizeOf(list[:firstLocal(list)])
 }
 
+// Count is the number of cold and local segments, with the active one.
+func (t Tiers) Count() int { return len(*t.l.list.Load()) }
+
 // LocalSegments lists the segments that have a file. sealed reports whether the last of them takes no more batches.
-func (l *Log) LocalSegments() (segments []Info, sealed bool) {
-	list := *l.list.Load()
+func (t Tiers) LocalSegments() (segments []Info, sealed bool) {
+	list := *t.l.list.Load()
 	last := list[len(list)-1].pub.Load()
 	return infos(list[firstLocal(list):], last), last.size == 0
 }
@@ -122,10 +131,10 @@ func (l *Log) LocalSegments() (segments []Info, sealed bool) {
 // cold already, the new folder replaces the old one. The applier calls it after Flush, with nothing staged.
 //
 // The file stays as that of a dropped segment does (correctness rule 12).
-func (l *Log) Offload(i Info) bool {
-	invariant.Check(len(l.stage.pieces) == 0, "segment %s: a segment is offloaded before a flush", l.dir)
-	invariant.Check(i.IsCold(), "segment %s: %s is offloaded without a folder", l.dir, i.Name())
-	old := *l.list.Load()
+func (t Tiers) Offload(i Info) bool {
+	invariant.Check(len(t.l.stage.pieces) == 0, "segment %s: a segment is offloaded before a flush", t.l.dir)
+	invariant.Check(i.IsCold(), "segment %s: %s is offloaded without a folder", t.l.dir, i.Name())
+	old := *t.l.list.Load()
 	k := find(old, i.BaseOffset)
 	if k == len(old)-1 || k > firstLocal(old) {
 		return false
@@ -136,23 +145,23 @@ func (l *Log) Offload(i Info) bool {
 	}
 	cold.Folder, cold.Written = i.Folder, i.Written
 	list := slices.Clone(old)
-	list[k].segment = l.storedSegment(cold)
+	list[k].segment = storedSegment(t.l.fs, t.l.dir, cold)
 	old[k].replaced.Store(true) // rule S28
-	l.exchange(list, old[k:k+1])
+	t.l.exchange(list, old[k:k+1])
 	invariant.Point("segment.offload")
 	return true
 }
 
 // StageBegin gives an empty log cold segments, from the next Flush on. They follow each other, and end at next. start
 // is the first readable offset.
-func (l *Log) StageBegin(cold []Info, start, next int64) error {
+func (t Tiers) StageBegin(cold []Info, start, next int64) error {
 	if err := CheckCold(cold, start, next); err != nil || next == 0 {
 		return err
 	}
-	l.StageJump(next)
-	l.stage.start = start
+	t.l.StageJump(next)
+	t.l.stage.start = start
 	for _, i := range cold {
-		l.stage.before = append(l.stage.before, listed{l.storedSegment(i), i.Clean})
+		t.l.stage.before = append(t.l.stage.before, listed{storedSegment(t.l.fs, t.l.dir, i), i.Clean})
 	}
 	return nil
 }

@@ -191,7 +191,7 @@ func checkInfos(o *Options) error {
 }
 
 func (l *Log) openSegment(i Info) (*segment, error) {
-	s := l.storedSegment(i)
+	s := storedSegment(l.fs, l.dir, i)
 	if i.IsCold() {
 		return s, nil
 	}
@@ -209,8 +209,8 @@ func (l *Log) openSegment(i Info) (*segment, error) {
 }
 
 // storedSegment returns a segment whose bytes are durable.
-func (l *Log) storedSegment(i Info) *segment {
-	s := newSegment(l.fs, l.dir, i)
+func storedSegment(fs vfs.FS, dir string, i Info) *segment {
+	s := newSegment(fs, dir, i)
 	s.pub.Store(&published{
 		size:        i.Size,
 		next:        i.NextOffset,
@@ -389,9 +389,6 @@ func sizeOf(list []listed) (n int64) {
 	}
 	return n
 }
-
-// Count is the number of segments, with the active one.
-func (l *Log) Count() int { return len(*l.list.Load()) }
 
 // Segments lists the segments that have batches, the cold ones first.
 func (l *Log) Segments() []Info { return infos(*l.list.Load(), nil) }

@@ -104,14 +104,14 @@ type Reader struct {
 
 // NewReader returns a Reader of the sealed segment with the name of i. It calls check with each batch. ok is false if
 // the log has no file of such a segment.
-func (l *Log) NewReader(i Info, check func(record.Batch) error) (r *Reader, ok bool) {
-	list := *l.list.Load()
+func (t Tiers) NewReader(i Info, check func(record.Batch) error) (r *Reader, ok bool) {
+	list := *t.l.list.Load()
 	k, ok := neighbours(list, []Info{i})
 	if !ok {
 		return nil, false
 	}
 	s := list[k].segment
-	return &Reader{sc: newScanner(reopened{l, s}, s.path, 0, s.pub.Load().size, s.base, 1<<20), check: check}, true
+	return &Reader{sc: newScanner(reopened{t.l, s}, s.path, 0, s.pub.Load().size, s.base, 1<<20), check: check}, true
 }
 
 // Read implements io.Reader.

@@ -31,12 +31,8 @@ type Batches struct {
 
 // ReadBuffer is Read with a reused buffer.
 func (l *Log) ReadBuffer(from int64, maxBytes int, limit int64) (b Batches, err error) {
-	return l.readBuffer(from, maxBytes, limit, false)
-}
-
-func (l *Log) readBuffer(from int64, maxBytes int, limit int64, wait bool) (b Batches, err error) {
 	err = l.withList(func(list []listed) error {
-		b, err = l.read(list, from, maxBytes, limit, wait)
+		b, err = l.read(list, from, maxBytes, limit, false)
 		return err
 	})
 	return b, err
@@ -116,7 +112,7 @@ func (l *Log) read(list []listed, from int64, maxBytes int, limit int64, wait bo
 // wait is that of Store.
 func (l *Log) withIndex(s *segment, wait bool, fn func(source, *published, index) error) error {
 	if s.isCold() {
-		return l.withColdIndex(s, wait, fn)
+		return l.Tiers().withColdIndex(s, wait, fn)
 	}
 	h, err := l.open(s)
 	if err != nil {
@@ -318,7 +314,11 @@ func readAt(f source, s *segment, pos, n int64) ([]byte, error) {
 // and in order. The batch is valid during the call. It waits for cold segments.
 func (l *Log) EachBatch(from, to int64, fn func(record.Batch) error) error {
 	for from < to {
-		read, err := l.readBuffer(from, 1<<20, math.MaxInt64, true)
+		var read Batches
+		err := l.withList(func(list []listed) (err error) {
+			read, err = l.read(list, from, 1<<20, math.MaxInt64, true)
+			return err
+		})
 		if err != nil || len(read.Data) == 0 {
 			return err
 		}

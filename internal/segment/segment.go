@@ -57,7 +57,8 @@ type published struct {
 
 // newSegment returns the segment of the file that i names, without a content.
 func newSegment(fs vfs.FS, dir string, i Info) *segment {
-	s := &segment{base: i.BaseOffset, term: i.Term, count: i.Count, folder: i.Folder, written: i.Written, name: i.Name()}
+	s := &segment{base: i.BaseOffset, term: i.Term, count: i.Count, name: i.Name()}
+	s.folder, s.written = i.Folder, i.Written
 	s.path = fs.PathJoin(dir, s.name)
 	s.pub.Store(&newIndexer(s.base).published)
 	return s

@@ -21,7 +21,7 @@ var rings = map[string]int{
 	"schema": 0, "schemaclient": 1,
 	"members": 1, "audit": 1, "clientfile": 1, "quota": 1, "raftlog": 1, "segment": 1, "transfer": 1, "identity": 1,
 	"raftgroup": 2, "archive": 2,
-	"partition": 3, "metadata": 3, "operate": 3, "shard": 3,
+	"cold": 3, "partition": 3, "metadata": 3, "operate": 3, "shard": 3,
 	"delivery": 4, "group": 4, "peers": 4, "txn": 4, "rebalance": 4, "admin": 4, "schemaregistry": 4,
 	"controller": 5, "kafka": 5, "health": 5, "serving": 5,
 	"access": 6, "backup": 6, "consumerlag": 6, "diskguard": 6, "gossip": 6, "membership": 6,

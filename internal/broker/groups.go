@@ -77,6 +77,7 @@ func (s *session) openFunc(spec raftgroup.Spec) raftgroup.OpenFunc {
 			Upgraded:  s.upgraded,
 			Compacts:  func() bool { return s.compacts(spec.Topic) },
 			Log:       s.rlog.Replica(spec.Replica),
+			Store:     s.coldStore(spec),
 			PlaceFrom: int(s.cfg.Raftlog.WriteOnceBytes),
 		}.Open
 	case ident.KindOffsets:

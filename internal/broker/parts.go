@@ -36,6 +36,7 @@ func (s *session) openGroups() error {
 		return err
 	}
 	s.makeTransfers()
+	s.makeCold()
 	if err := s.makeHost(); err != nil {
 		return err
 	}

@@ -198,6 +198,7 @@ func (s *session) stop(ctx context.Context) {
 	_ = s.wire.Close(short) // connections that do not end in time are cut
 	cancel()
 	closeAll(s.ls.kafka)
+	s.cold.Close()
 	s.shares.Close()
 	if err := s.host.Stop(ctx); err != nil {
 		s.log.Warn("groups stopped", "err", err)

@@ -11,6 +11,7 @@ import (
 	"chronik/internal/audit"
 	"chronik/internal/backup"
 	"chronik/internal/bucket"
+	"chronik/internal/cold"
 	"chronik/internal/config"
 	"chronik/internal/consumerlag"
 	"chronik/internal/controller"
@@ -57,6 +58,7 @@ type storage struct {
 	// requests counts the requests of bucket. It may be nil.
 	requests *bucket.Counter
 	tiers    *tiering.Tiers
+	cold     *cold.Cache // nil: there is no object store
 }
 
 // clientSide has the parts of a session that serve Kafka clients.

@@ -14,7 +14,8 @@
 // time of a commit, not on the number of records or members. It repeats a message until the shard answers.
 //
 // One Reader at a time reads the log for a queue, because two would read the same batches. Readers without records wait
-// in line. Only the first one is woken, and it wakes the next one if records are left.
+// in line. Only the first one is woken, and it wakes the next one if records are left. A Reader whose records are on
+// their way from the object store waits at the front of the line.
 //
 // # Locks
 //

@@ -29,6 +29,7 @@ type queue struct {
 	settings groupconfig.Settings
 	waiting  []*Reader // in order of their arrival
 	reading  bool      // a Reader reads the log
+	changes  uint64    // counts the calls of partitionChanged
 	queued   bool      // the queue is in its outbox
 	batch    batchSize // of the last read
 	givenUp  givenUp   // since the last check
@@ -173,6 +174,7 @@ func (q *queue) partitionChanged() {
 	leads := q.leads()
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.changes++
 	if leads {
 		q.wakeNext()
 	} else {

@@ -31,6 +31,7 @@ type Partition interface {
 	HighWatermark() int64
 	LastStable() int64
 	LogStartOffset() int64
+	LocalStartOffset() int64
 	Read(offset int64, maxBytes int) (partition.ReadResult, error)
 	ReadCommitted(offset int64, maxBytes int) (partition.ReadResult, error)
 	OffsetForTimestamp(ts int64) (partition.RecordAt, error)
@@ -51,6 +52,7 @@ type Queues struct {
 	outboxes map[ident.GroupID]*outbox
 	checks   *time.Timer // runs check while there are queues; nil without
 	holders  sharing.Holder
+	searches sync.WaitGroup // of Reader.openLater
 
 	delivered, expired atomic.Int64
 	verdicts           [sharing.Exhausted + 1]atomic.Int64
@@ -80,6 +82,7 @@ func (qs *Queues) Close() {
 	if qs.checks != nil {
 		qs.checks.Stop()
 	}
+	qs.searches.Wait()
 	for _, o := range qs.outboxes {
 		o.wait()
 	}

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"chronik/internal/groupconfig"
+	"chronik/internal/partition"
 	"chronik/internal/sharing"
 )
 
@@ -17,8 +19,12 @@ var (
 	ErrReset        = fmt.Errorf("the progress of the group was reset: %w", sharing.ErrNotLocked)
 )
 
-// askAgainAfter is the age at which a Reader renews the shard's answer.
-const askAgainAfter = 10 * time.Second
+const (
+	// askAgainAfter is the age at which a Reader renews the shard's answer.
+	askAgainAfter = 10 * time.Second
+	// searchAgainAfter is the pause after a search in the object store has failed.
+	searchAgainAfter = time.Second
+)
 
 // Reader is a share session in a partition. It holds the locks. One goroutine at a time may call its methods.
 type Reader struct {
@@ -32,6 +38,10 @@ type Reader struct {
 	waits  bool // it is in the queue's line
 	called bool // it was woken as the first in line, and has not read since
 	asking bool // a question is on its way to the shard
+	// searching: openLater runs. searchErr is the error of its last search, from the time searchedAt.
+	searching  bool
+	searchErr  error
+	searchedAt int64
 	// standing is the shard's last answer, from the time answeredAt.
 	standing   standing
 	answeredAt int64
@@ -138,6 +148,9 @@ func (r *Reader) open() error {
 	if known {
 		return nil
 	}
+	if reset.To == groupconfig.ByDuration && q.replica.LocalStartOffset() > q.replica.LogStartOffset() {
+		return r.openLater(reset)
+	}
 	offset, err := q.beginning(reset)
 	if err != nil {
 		return err
@@ -146,6 +159,34 @@ func (r *Reader) open() error {
 	defer q.mu.Unlock()
 	r.ask(sharing.Open, 0, offset)
 	return nil
+}
+
+// openLater searches the beginning on a goroutine of its own. The search may wait for the object store, and the request
+// must serve its other partitions meanwhile.
+func (r *Reader) openLater(reset groupconfig.Reset) error {
+	q := r.q
+	q.all.mu.Lock() // so that no search begins after Close
+	defer q.all.mu.Unlock()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	meanwhile := cmp.Or(r.searchErr, partition.ErrFetching)
+	pauses := r.searchErr != nil && q.all.now()-r.searchedAt < int64(searchAgainAfter)
+	if r.searching || pauses || q.all.life.Err() != nil {
+		return meanwhile
+	}
+	r.searching = true
+	q.all.searches.Go(func() {
+		offset, err := q.beginning(reset)
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		r.searching, r.searchErr, r.searchedAt = false, err, q.all.now()
+		if err != nil {
+			r.wake()
+			return
+		}
+		r.ask(sharing.Open, 0, offset)
+	})
+	return meanwhile
 }
 
 // beginning returns the offset at which a group without progress begins.

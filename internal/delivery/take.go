@@ -3,6 +3,7 @@ package delivery
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"chronik/internal/bytepool"
 	"chronik/internal/partition"
@@ -59,13 +60,14 @@ type plan struct {
 	from      int64
 	bytes     int
 	committed bool
+	changes   uint64 // of the queue
 }
 
 // maxEmptyReads is the number of reads without a record after which a Take returns. Its Reader is woken again.
 const maxEmptyReads = 16
 
 // Take locks available records and returns them. It does not wait for records: without any, the Reader is woken later.
-// Errors: ErrNoShareGroup, and those of package partition.
+// Errors: ErrNoShareGroup, and those of package partition. After ErrFetching and ErrColdStore, it is woken, too.
 func (r *Reader) Take(ctx context.Context, req Request) (t Taken, err error) {
 	for range maxEmptyReads {
 		if !r.q.leads() {
@@ -123,6 +125,7 @@ func (r *Reader) plan(req *Request) (step, plan) {
 	}
 	q.leaveLine(r)
 	r.called = false
+	p.changes = q.changes
 	q.reading, p.bytes = true, int(min(q.batch.bytesFor(records), int64(max(req.Bytes, 1))))
 	return stepRead, p
 }
@@ -167,7 +170,7 @@ func (r *Reader) read(p *plan, req *Request) (t Taken, err error) {
 		q.flush()
 	}
 	q.reading = false
-	q.wakeNext()
+	q.passTurn(r, p, err)
 	q.mu.Unlock()
 	if len(t.Locked) == 0 {
 		bytepool.Put(res.Buffer)
@@ -179,6 +182,18 @@ func (r *Reader) read(p *plan, req *Request) (t Taken, err error) {
 	q.all.delivered.Add(t.Records)
 	t.Data, t.Buffer = batchesOf(res.Data, t.Locked), res.Buffer
 	return t, nil
+}
+
+// passTurn wakes the next Reader after a read. If the object store has not delivered the records, the next one would
+// fail, too. So r waits at the front until the partition has news. The lock is held.
+func (q *queue) passTurn(r *Reader, p *plan, err error) {
+	if errors.Is(err, partition.ErrFetching) || errors.Is(err, partition.ErrColdStore) {
+		r.waits, q.waiting = true, slices.Insert(q.waiting, 0, r)
+		if q.changes == p.changes {
+			return
+		}
+	}
+	q.wakeNext()
 }
 
 // readBatches reads the log, and returns the offsets of the batches for sharing.Queue.Lock.

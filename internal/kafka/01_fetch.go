@@ -40,7 +40,7 @@ import (
 //
 // Consumers with read_committed get the records up to the last stable offset, and a list of the aborted transactions
 // among them. They leave these records out themselves. From v4 on, all consumers get the markers that end transactions.
-// The limits are in fetch_limits.go.
+// The limits are in fetch_limits.go. fetch_cold.go has the records that are only in the object store.
 
 // fetch is one request in progress. Only the goroutine of Serve uses it.
 type fetch struct {
@@ -97,6 +97,8 @@ type fetchPart struct {
 	watched Partition
 	// seen is the end of the readable records at the last read; -1 before the first.
 	seen int64
+	// cold is the error of the object store at the last read.
+	cold error
 
 	code              int16
 	high, stable, low int64 // watermarks; -1 with an error
@@ -135,6 +137,7 @@ func fetchRecords(h *fetchRequests, ctx context.Context, r *wire.Request, req *k
 		if !f.enough() && req.MaxWaitMillis > 0 {
 			f.wait(ctx)
 		}
+		f.failCold()
 	}
 	f.nameLeaders(ctx)
 	f.referToLeaders()
@@ -407,8 +410,9 @@ func (f *fetch) take(fp *fetchPart) error {
 	<-f.h.reads
 	if err != nil {
 		f.room.Settle(given, 0)
-		return err
+		return fp.waitForStore(err)
 	}
+	fp.cold = nil
 	fp.high, fp.stable, fp.low = res.HighWatermark, res.LastStableOffset, res.LogStartOffset
 	fp.seen = fp.high
 	if f.committed {

@@ -2,8 +2,10 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/metadata"
@@ -19,11 +21,12 @@ import (
 //	v6   flexible
 //	v7   timestamp -3: the record with the greatest time
 //	v8   timestamp -4: the first offset kept locally
-//	v9   timestamp -5: the last offset in tiered storage, of which there is none
+//	v9   timestamp -5: the last offset in tiered storage
 //	v10  the client's timeout
 //	v11  timestamp -6: the first offset that tiered storage lacks
 //
-// The latest offset is confirmed with a majority first (correctness rule 26).
+// The latest offset is confirmed with a majority first (correctness rule 26). A search by time may wait for the
+// object store. So the searches in partitions with cold segments come last, and none begins after the timeout.
 
 // Special timestamps and their meaning.
 const (
@@ -39,6 +42,8 @@ const (
 	listOffsetsTimeout = 10 * time.Second
 	// listOffsetsParallel is the number of partitions of a request that wait for their majority at the same time.
 	listOffsetsParallel = 16
+	// listOffsetsKnowsStorageError is the first version that is younger than KAFKA_STORAGE_ERROR.
+	listOffsetsKnowsStorageError = 3
 )
 
 func listOffsets(h *offsetRequests, ctx context.Context, r *wire.Request, req *kmsg.ListOffsetsRequest) kmsg.Response {
@@ -51,7 +56,7 @@ func listOffsets(h *offsetRequests, ctx context.Context, r *wire.Request, req *k
 	defer cancel()
 	img := h.cluster.Image()
 	resp.Topics = make([]kmsg.ListOffsetsResponseTopic, len(req.Topics))
-	var work []func()
+	var work, slow []func()
 	for i := range req.Topics {
 		rt, wt := &req.Topics[i], &resp.Topics[i]
 		wt.Default()
@@ -66,12 +71,28 @@ func listOffsets(h *offsetRequests, ctx context.Context, r *wire.Request, req *k
 				listOffsetsFail(h, r.Key, wp, err)
 				continue
 			}
-			work = append(work, func() { h.listOffset(ctx, req, t, rp, wp) })
+			list := &work
+			if h.searchesCold(t, rp) {
+				list = &slow
+			}
+			*list = append(*list, func() { h.listOffset(ctx, req, t, rp, wp) })
 		}
 	}
-	parallel(work, listOffsetsParallel)
+	parallel(append(work, slow...), listOffsetsParallel)
 	return resp
 }
+
+// searchesCold reports whether the answer for a partition may need the object store.
+func (h *offsetRequests) searchesCold(t *metadata.Topic, req *kmsg.ListOffsetsRequestTopicPartition) bool {
+	if req.Timestamp < 0 && req.Timestamp != askMaxTimestamp {
+		return false
+	}
+	_, p, err := h.leader(t, req.Partition)
+	return err == nil && hasCold(p)
+}
+
+// hasCold reports whether readable records are only in the object store.
+func hasCold(p Partition) bool { return p.LocalStartOffset() > p.LogStartOffset() }
 
 func listOffsetsFail(h *offsetRequests, key int16, resp *kmsg.ListOffsetsResponseTopicPartition, err error) {
 	resp.ErrorCode = h.code(key, err)
@@ -90,6 +111,9 @@ func (h *offsetRequests) listOffset(
 	var at offsetAt
 	if err == nil {
 		at, err = findOffset(ctx, p, req.Timestamp, all.IsolationLevel == readCommitted)
+	}
+	if errors.Is(err, partition.ErrColdStore) && all.Version < listOffsetsKnowsStorageError {
+		err = kerr.NotLeaderForPartition
 	}
 	if err != nil {
 		listOffsetsFail(h, all.Key(), resp, err)
@@ -124,13 +148,28 @@ func findOffset(ctx context.Context, p Partition, timestamp int64, committed boo
 			end = p.LastStable()
 		}
 		return offsetAt{offset: end, timestamp: -1, epoch: epoch}, nil
-	case askEarliest, askEarliestLocal:
+	case askEarliest:
 		return offsetAt{offset: p.LogStartOffset(), timestamp: -1, epoch: epoch}, nil
+	case askEarliestLocal:
+		return offsetAt{offset: p.LocalStartOffset(), timestamp: -1, epoch: epoch}, nil
 	case askLatestTiered, askNotTiered:
-		return offsetAt{-1, -1, -1}, nil
+		at := offsetAt{offset: p.LocalStartOffset(), timestamp: -1, epoch: epoch}
+		if at.offset <= p.LogStartOffset() {
+			return offsetAt{-1, -1, -1}, nil
+		}
+		if timestamp == askLatestTiered {
+			at.offset--
+		}
+		return at, nil
 	}
 	if timestamp < askNotTiered {
 		return offsetAt{}, errUnknownTimestamp
+	}
+	if hasCold(p) {
+		if ctx.Err() != nil {
+			return offsetAt{}, partition.ErrColdStore // other partitions have used up the time
+		}
+		defer waits(ctx)()
 	}
 	var found partition.RecordAt
 	var err error

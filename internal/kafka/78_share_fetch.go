@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"chronik/internal/acl"
 	"chronik/internal/delivery"
 	"chronik/internal/metadata"
+	"chronik/internal/partition"
 	"chronik/internal/quota"
 	"chronik/internal/sharing"
 	"chronik/internal/wire"
@@ -135,6 +137,9 @@ func (f *sharedFetch) fetch(resp *kmsg.ShareFetchResponse) {
 	f.wait(reading)
 	for _, a := range reading {
 		a.part.reader.Rest()
+		if a.err == nil {
+			a.err = a.cold
+		}
 	}
 }
 
@@ -175,6 +180,13 @@ func (f *sharedFetch) take(reading []*shareAnswer) (asking bool) {
 		t, err := a.part.reader.Take(f.waiting, f.left)
 		if k := lookupError(err); k == kerr.RequestTimedOut || k == kerr.NotEnoughReplicas {
 			err = kerr.OffsetNotAvailable // a consumer fails after the other two
+		}
+		a.cold = nil
+		if errors.Is(err, partition.ErrColdStore) {
+			a.cold = err
+		}
+		if isOfStore(err) {
+			err = nil
 		}
 		a.taken, a.err, asking = t, shareError(err), asking || t.Asking
 		f.r.Hold(t.Buffer)

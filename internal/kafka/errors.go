@@ -42,6 +42,8 @@ var errorTable = []struct {
 	{partition.ErrConcurrentTransactions, kerr.NotEnoughReplicas}, // as after ErrBusy
 	{partition.ErrNotEnoughReplicasAfterAppend, kerr.NotEnoughReplicasAfterAppend},
 	{partition.ErrNotEnoughReplicas, kerr.NotEnoughReplicas},
+	{partition.ErrColdStore, kerr.KafkaStorageError},
+	{partition.ErrFetching, kerr.KafkaStorageError},
 	{partition.ErrStorage, kerr.KafkaStorageError},
 	{context.DeadlineExceeded, kerr.RequestTimedOut},
 	{context.Canceled, kerr.RequestTimedOut},

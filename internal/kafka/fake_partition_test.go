@@ -3,6 +3,7 @@ package kafka
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -51,6 +52,10 @@ type fakePartition struct {
 	sentTo []ident.NodeID
 	// replicates: as a follower it takes appends, as if they came from the leader.
 	replicates bool
+	// The records before local are cold. Reads of them fail with coldErr, and searches after searchTime.
+	local      int64
+	coldErr    error
+	searchTime time.Duration
 }
 
 func newFakePartition() *fakePartition {
@@ -200,6 +205,9 @@ func (p *fakePartition) read(offset int64, maxBytes int, end int64) (partition.R
 	if offset < p.start || offset > p.next {
 		return res, partition.ErrOffsetOutOfRange
 	}
+	if offset < p.local && p.coldErr != nil {
+		return res, p.coldErr
+	}
 	for _, raw := range p.batches {
 		b, _ := record.Header(raw)
 		if b.LastOffset() < offset {
@@ -250,9 +258,27 @@ func (p *fakePartition) LogStartOffset() int64 {
 	return p.start
 }
 
-func (p *fakePartition) find(ok func(record.Record) bool) (partition.RecordAt, error) {
+func (p *fakePartition) LocalStartOffset() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	return max(p.start, p.local)
+}
+
+// setCold makes all records cold, and sets the result of their reads.
+func (p *fakePartition) setCold(err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.local, p.coldErr = p.next, err
+	p.wake()
+}
+
+func (p *fakePartition) find(ok func(record.Record) bool) (partition.RecordAt, error) {
+	time.Sleep(p.searchTime)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if errors.Is(p.coldErr, partition.ErrColdStore) {
+		return partition.RecordAt{}, p.coldErr
+	}
 	offset, ts := int64(-1), int64(-1)
 	for _, raw := range p.batches {
 		err := record.ForEach(raw, func(r record.Record) error {

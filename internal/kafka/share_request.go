@@ -119,6 +119,8 @@ type shareAnswer struct {
 	err, ackErr error
 	receipt     delivery.Receipt
 	taken       delivery.Taken
+	// cold is the error of the object store at the last read. It does not end the wait (see fetch_cold.go).
+	cold error
 	// leader and epoch are those of the new leader; -1 if it is not in the response.
 	leader, epoch int32
 }

@@ -294,8 +294,13 @@ func divergence(ctx context.Context, c *source.Conn, p *partition.Partition, ask
 	if from >= p.HighWatermark() {
 		return -1
 	}
-	if p.HasRecords(from) {
+	has, err := hasRecords(ctx, p, from)
+	if has {
 		return from
+	}
+	if err != nil {
+		end.Err = err
+		return -1
 	}
 	// The copy ends with a gap, which has no epoch of its own. The source must not have records there.
 	ask.Offset = from

@@ -73,8 +73,10 @@ type piece struct {
 }
 
 func readHere(p *partition.Partition) func(context.Context, int64) (piece, error) {
-	return func(_ context.Context, offset int64) (piece, error) {
-		res, err := p.ReadCommitted(offset, verifyBytes)
+	return func(ctx context.Context, offset int64) (piece, error) {
+		res, err := readWaiting(ctx, p, func() (partition.ReadResult, error) {
+			return p.ReadCommitted(offset, verifyBytes)
+		})
 		defer bytepool.Put(res.Buffer)
 		if errors.Is(err, partition.ErrOffsetOutOfRange) {
 			err = nil

@@ -8,7 +8,6 @@ import (
 	"math"
 	"time"
 
-	"chronik/internal/bytepool"
 	"chronik/internal/crc"
 	"chronik/internal/ident"
 	"chronik/internal/raftgroup"
@@ -81,13 +80,6 @@ func (p *Partition) AbandonMirror(ctx context.Context, term int32) error {
 		return ErrNotLeader
 	}
 	return p.EndMirror(ctx, AnyEnd)
-}
-
-// HasRecords reports whether the log has a record or a marker from an offset on. It does if it cannot be read.
-func (p *Partition) HasRecords(from int64) bool {
-	res, err := p.Read(from, 1)
-	bytepool.Put(res.Buffer)
-	return err != nil || len(res.Data) > 0
 }
 
 // EpochEnd is a consumer's question for the end of an epoch of the source, with its answer.

@@ -1,0 +1,43 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+
+	"chronik/internal/bytepool"
+	"chronik/internal/partition"
+	"chronik/internal/task"
+)
+
+// readWaiting repeats a read of p while its records are on their way from the object store.
+func readWaiting(
+	ctx context.Context, p *partition.Partition, read func() (partition.ReadResult, error),
+) (partition.ReadResult, error) {
+	var news task.Signal
+	w := partition.NewWatcher(news.Notify)
+	p.Watch(w)
+	defer p.Unwatch(w)
+	for {
+		changed := news.Wait()
+		res, err := read()
+		if !errors.Is(err, partition.ErrFetching) {
+			return res, err
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return res, ctx.Err()
+		}
+	}
+}
+
+// hasRecords reports whether the log has a record or a marker from an offset on. It does if its files cannot be read.
+// The error is set if the object store does not give the answer.
+func hasRecords(ctx context.Context, p *partition.Partition, from int64) (bool, error) {
+	res, err := readWaiting(ctx, p, func() (partition.ReadResult, error) { return p.Read(from, 1) })
+	bytepool.Put(res.Buffer)
+	if errors.Is(err, partition.ErrColdStore) || ctx.Err() != nil {
+		return false, errors.Join(err, ctx.Err())
+	}
+	return err != nil || len(res.Data) > 0, nil
+}

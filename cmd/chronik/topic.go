@@ -114,7 +114,11 @@ func newTopicDescribe(b *bootstrap) *cobra.Command {
 				if err := cl.AddOpenTransactions(ctx, t); err != nil {
 					return err
 				}
-				return firstErr(describeTopic(ctx, c, b, &l, t), missing)
+				storage, err := askStorage(ctx, b, cl, t)
+				if err != nil {
+					fmt.Fprintf(c.ErrOrStderr(), "chronik: warning: the size in the object store is unknown: %v\n", err)
+				}
+				return firstErr(describeTopic(ctx, c, b, &l, t, storage), missing)
 			})
 		},
 	}
@@ -122,7 +126,9 @@ func newTopicDescribe(b *bootstrap) *cobra.Command {
 	return c
 }
 
-func describeTopic(ctx context.Context, c *cobra.Command, b *bootstrap, l *listing, t *operate.TopicDetail) error {
+func describeTopic(
+	ctx context.Context, c *cobra.Command, b *bootstrap, l *listing, t *operate.TopicDetail, storage *admin.TopicStorage,
+) error {
 	w := c.OutOrStdout()
 	list := []partitionRow{}
 	var rows [][]string
@@ -146,6 +152,9 @@ func describeTopic(ctx context.Context, c *cobra.Command, b *bootstrap, l *listi
 		}
 	}
 	value := map[string]any{"topic": t.Topic, "id": t.ID, "partitions": list, "configs": set}
+	if storage != nil {
+		value["storage"] = storage
+	}
 	err := l.print(w, value, []string{"PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END"}, rows)
 	if err != nil || l.asJSON() {
 		return err
@@ -162,7 +171,7 @@ func describeTopic(ctx context.Context, c *cobra.Command, b *bootstrap, l *listi
 	for _, name := range slices.Sorted(maps.Keys(set)) {
 		fmt.Fprintf(w, "config %s=%s\n", name, set[name])
 	}
-	return nil
+	return printStorage(w, storage)
 }
 
 // holderText describes a transaction that holds the last stable offset.

@@ -17,6 +17,22 @@ function scaled(n: number, units: string[], step: number): string {
 
 export const bytes = (n: number): string => (n < 0 ? "unknown" : scaled(n, [" B", " KB", " MB", " GB", " TB", " PB"], 1000));
 
+/** The records of a topic or partition, on the disk and in the object store. */
+interface Stored {
+  size_bytes: number;
+  cold_bytes?: number;
+}
+
+export const wholeBytes = (s: Stored): number => s.size_bytes + (s.cold_bytes ?? 0);
+
+export const wholeSize = (s: Stored): string => (s.cold_bytes ? `${bytes(wholeBytes(s))} (${bytes(s.size_bytes)} on disk)` : bytes(s.size_bytes));
+
+/** A price in US dollars. Small ones get more digits. */
+export function dollars(price: number): string {
+  if (price === 0 || price >= 0.1) return `$${price.toFixed(2)}`;
+  return price < 0.0001 ? "less than $0.0001" : `$${price.toFixed(4)}`;
+}
+
 export const rate = (n: number): string => `${bytes(n)}/s`;
 
 export const brief = (n: number): string => scaled(n, ["", "k", "M", "G"], 1000);

@@ -117,6 +117,8 @@ export interface TopicSummary {
   replication_factor: number;
   records: number;
   size_bytes: number;
+  /** They are only in the object store, and not part of size_bytes. */
+  cold_bytes?: number;
   /** They have no leader that answers, and are not counted. */
   silent_partitions: number;
   error?: string;
@@ -132,6 +134,7 @@ export interface Partition {
   high_watermark: number;
   last_stable_offset: number;
   size_bytes: number;
+  cold_bytes?: number;
   error?: string;
 }
 
@@ -154,6 +157,39 @@ export interface Topic {
   partitions: Partition[];
   configs: Config[];
   config_error?: string;
+}
+
+export interface TopicOrigin {
+  cluster_id: string;
+  topic_id: string;
+  /** It is absent unless the source exists in this cluster. */
+  topic?: string;
+  at: string;
+}
+
+export interface PartitionStorage {
+  partition: number;
+  disk_bytes: number;
+  local_start_offset: number;
+  cold_bytes: number;
+  waiting?: { bytes: number; problem?: string };
+  copying?: { left_bytes: number; problem?: string };
+  lost?: string;
+}
+
+export interface TopicStorage {
+  object_store: boolean;
+  tiered: boolean;
+  disk_bytes: number;
+  all_disk_bytes: number;
+  cold_bytes: number;
+  monthly_dollars: number;
+  requests: Record<"get" | "put" | "copy" | "list" | "delete", number>;
+  request_dollars: number;
+  origin?: TopicOrigin;
+  copy_left_bytes: number;
+  partitions: PartitionStorage[];
+  silent_nodes?: number[];
 }
 
 export interface GroupSummary {

@@ -20,6 +20,7 @@
 //	POST /v1/topics/T/partitions?partitions=N[&dry_run=true]  increase the number of partitions to N
 //	POST /v1/topics/T/delete[?dry_run=true]  delete a topic and its records
 //	GET /v1/topics/T  the partitions and settings of a topic
+//	GET /v1/topics/T/storage  its bytes on disks and in the object store, the requests there, and their prices
 //	GET /v1/topics/T/records[?partition=P][&from=POSITION][&key=K][&limit=N][&max_bytes=N][&next=N]  records of all leaders;
 //	    contains=TEXT, regex=R, field=PATH=VALUE and header=NAME=VALUE select by content, decode=true adds the JSON of
 //	    keys and values with a schema, and live=true returns only records that are new since next

@@ -57,6 +57,10 @@ func (f *fake) AskRegistry(context.Context, *wire.Client, string, string) (int, 
 
 func (f *fake) Sizes(context.Context) operate.Sizes { return nil }
 
+func (f *fake) TopicStorage(context.Context, string) (TopicStorage, error) {
+	return TopicStorage{}, nil
+}
+
 func (f *fake) StateOf(_ context.Context, node int32) (State, error) {
 	if node < 1 {
 		f.t.Errorf("state of node %d", node)

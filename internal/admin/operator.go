@@ -89,6 +89,7 @@ func (s *Server) operatorRoutes() []route {
 		{"GET /v1/topics/{topic}", anyUser, s.operate(func(c *cluster, r *http.Request) (any, error) {
 			return usable(c.Topic(r.Context(), r.PathValue("topic")))
 		})},
+		{"GET /v1/topics/{topic}/storage", anyUser, s.operate(s.topicStorage)},
 		{"POST /v1/topics/{topic}/settings", anyUser, s.operate(alterTopic)},
 		{"GET /v1/groups", anyUser, s.operate(groups)},
 		{"GET /v1/groups/describe", anyUser, s.operate(func(c *cluster, r *http.Request) (any, error) {

@@ -76,6 +76,8 @@ type Source interface {
 	AskRegistry(ctx context.Context, c *wire.Client, path, query string) (status int, body []byte)
 	// Sizes asks all nodes for the sizes of the partitions that they lead.
 	Sizes(ctx context.Context) operate.Sizes
+	// TopicStorage asks all nodes where the records of a topic are.
+	TopicStorage(ctx context.Context, topic string) (TopicStorage, error)
 	// PendingGroups returns the consumer groups that this node coordinates and for which a producer's open transaction
 	// has offsets.
 	PendingGroups(producer int64) []string

@@ -1,9 +1,11 @@
 package admin
 
 import (
+	"net/http"
 	"time"
 
 	"chronik/internal/bucket"
+	"chronik/internal/operate"
 )
 
 // Tiers describes whether a node can use the object store that has the cold segments.
@@ -15,13 +17,10 @@ type Tiers struct {
 	Advice  string `json:"advice,omitempty"`
 }
 
-// ReplicaStore describes what the object store does for a replica. Only nodes of a cluster with a store report it.
-type ReplicaStore struct {
-	// ColdBytes are only in the object store. LocalStartOffset is the first offset on the disk.
-	ColdBytes        int64 `json:"cold_bytes"`
-	LocalStartOffset int64 `json:"local_start_offset"`
-	// Requests are those that the node has sent for the group since its start, for backups and for cold segments.
-	Requests bucket.Counts `json:"requests"`
+// ReplicaTier describes the segments of a replica that are in the object store, or on their way there.
+type ReplicaTier struct {
+	// ColdBytes are only in the object store.
+	ColdBytes int64 `json:"cold_bytes"`
 	// Waiting has the segments that should be cold already. Only the leader reports it.
 	Waiting *Waiting `json:"waiting,omitempty"`
 	// Copying is set while segments are copied from another topic or cluster. Only the leader reports it.
@@ -39,6 +38,12 @@ type Waiting struct {
 	Problem string `json:"problem,omitempty"`
 }
 
+// OverdueSeconds is the time after which waiting segments are a problem.
+const OverdueSeconds = 60
+
+// Overdue reports whether the segments have been waiting for too long. w may be nil.
+func (w *Waiting) Overdue() bool { return w != nil && w.Seconds >= OverdueSeconds }
+
 // Copying is the progress of a partition whose cold segments are copied from another folder of the store.
 type Copying struct {
 	// Begun: the partition has the state of its origin and takes records.
@@ -55,4 +60,47 @@ type TopicOrigin struct {
 	// Topic is the name of the source, if it exists in this cluster.
 	Topic string    `json:"topic,omitempty"`
 	At    time.Time `json:"at"`
+}
+
+// TopicStorage is the answer of GET /v1/topics/T/storage: where the records of a topic are, and what that costs. Prices
+// are in US dollars, at common list prices of S3.
+type TopicStorage struct {
+	// ObjectStore: a node of the cluster has one. Tiered: the topic has remote.storage.enable=true.
+	ObjectStore bool `json:"object_store"`
+	Tiered      bool `json:"tiered"`
+	// DiskBytes are on the disks of the leaders, and AllDiskBytes on those of all replicas.
+	DiskBytes    int64 `json:"disk_bytes"`
+	AllDiskBytes int64 `json:"all_disk_bytes"`
+	// ColdBytes are only in the object store. MonthlyDollars is their price, without the backups of the other records.
+	ColdBytes      int64   `json:"cold_bytes"`
+	MonthlyDollars float64 `json:"monthly_dollars"`
+	// WaitingBytes should be cold already.
+	WaitingBytes int64 `json:"waiting_bytes"`
+	// Requests are those that the nodes have sent since their start, for backups and for cold segments.
+	Requests       bucket.Counts `json:"requests"`
+	RequestDollars float64       `json:"request_dollars"`
+	// Origin is set while the topic is an unfinished copy. CopyLeftBytes also counts in a restored cluster.
+	Origin        *TopicOrigin `json:"origin,omitempty"`
+	CopyLeftBytes int64        `json:"copy_left_bytes"`
+	// Partitions has those whose leader answers. Silent are the nodes that do not answer; their part is missing.
+	Partitions []PartitionStorage `json:"partitions"`
+	Silent     []int32            `json:"silent_nodes,omitempty"`
+}
+
+// PartitionStorage describes where the records of a partition are, in the view of its leader.
+type PartitionStorage struct {
+	Partition int32 `json:"partition"`
+	DiskBytes int64 `json:"disk_bytes"`
+	// LocalStartOffset is the first offset on the disk.
+	LocalStartOffset int64 `json:"local_start_offset"`
+	ReplicaTier
+}
+
+// topicStorage needs the right to describe the topic.
+func (s *Server) topicStorage(c *operate.Cluster, r *http.Request) (any, error) {
+	topic := r.PathValue("topic")
+	if err := c.CheckTopic(r.Context(), topic); err != nil {
+		return nil, err
+	}
+	return s.opt.Source.TopicStorage(r.Context(), topic)
 }

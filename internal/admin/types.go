@@ -19,6 +19,8 @@ type Cluster struct {
 	ReplicationFactor int `json:"replication_factor,omitempty"`
 	// ObjectStore is nil if the node has none.
 	ObjectStore *ObjectStore `json:"object_store,omitempty"`
+	// Ancestors are the clusters from whose folders in the object store this one still copies cold segments.
+	Ancestors []string `json:"ancestors,omitempty"`
 }
 
 // ObjectStore is the object store as the answering node sees it.
@@ -135,6 +137,8 @@ type Replicas struct {
 	Damage string `json:"damage,omitempty"`
 	// ObjectStore is nil if the node has none.
 	ObjectStore *ObjectStore `json:"object_store,omitempty"`
+	// Tiers is nil while no partition needs the object store for cold segments.
+	Tiers *Tiers `json:"tiers,omitempty"`
 	// HangingTransactions are those that this node coordinates and that should have ended, at most 100 of them.
 	HangingTransactions []Transaction `json:"hanging_transactions,omitempty"`
 	// CertificateFiles are those of the node, and RefusedCertificates are the reasons why it is not connected with
@@ -227,7 +231,7 @@ type Replica struct {
 	HighWatermark  int64  `json:"high_watermark"`
 	// consumers with read_committed get the records before it
 	LastStableOffset      int64     `json:"last_stable_offset"`
-	SizeBytes             int64     `json:"size_bytes"` // of the stored records
+	SizeBytes             int64     `json:"size_bytes"` // of the records on the disk
 	State                 string    `json:"state"`
 	Reason                string    `json:"reason,omitempty"` // the reason if it is halted, quarantined or damaged
 	Resting               bool      `json:"resting"`          // the group is idle and sends no heartbeats
@@ -242,6 +246,8 @@ type Replica struct {
 	Compaction        *Compaction      `json:"compaction,omitempty"`
 	// MirrorWaits is the reason why the copy of a mirror's partition has not been in step for a while.
 	MirrorWaits string `json:"mirror_waits,omitempty"`
+	// Tier is nil unless the replica has segments in the object store, or on their way there.
+	Tier *ReplicaTier `json:"tier,omitempty"`
 	// Progress is the progress of the replica in the view of its leader. A node has it only for
 	// groups that it leads.
 	*Progress

@@ -16,6 +16,7 @@ import (
 	"chronik/internal/kafka"
 	"chronik/internal/leaders"
 	"chronik/internal/metadata"
+	"chronik/internal/operate"
 	"chronik/internal/partition"
 	"chronik/internal/ticket"
 	"chronik/internal/txn"
@@ -186,6 +187,7 @@ func (c cluster) Config() kafka.Config {
 			"log.cleaner.enable":             strconv.FormatBool(cfg.Log.Cleaner.Enable),
 			"log.cleaner.io.buffer.size":     strconv.FormatInt(int64(cfg.Log.Cleaner.IOBuffer), 10),
 			"log.cleaner.threads":            strconv.Itoa(cfg.Log.Cleaner.Threads),
+			operate.StoreSetting:             strconv.FormatBool(c.s.bucket != nil),
 			"tls.ca":                         absolute(cfg.TLS.CA),
 			"offsets.retention.minutes":      strconv.Itoa(int(cfg.Group.OffsetsRetention.Minutes())),
 		},

@@ -40,6 +40,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 		{"security.disconnect", `{"user":"anna"}`, `{"closed":0}`},
 		{"admin.state", "", `{"replicas":{"node":1,"version":"test",`},
 		{"admin.brief", "", `{"state":{"replicas":{"node":1,"version":"test",`},
+		{"admin.storage", `"AQAAAAAAAAAAAAAAAAAAAA"`, `{"object_store":false,"disk_bytes":0,"requests":{"get":0,`},
 		{"admin.quorum", "", `{"term":`},
 		{"admin.snapshot", `{"topic":"none","partition":-1,"upload":false}`, `{"snapshots":null}`},
 		{

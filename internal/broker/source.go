@@ -47,6 +47,10 @@ func (v view) Digest(topic string, partition int32, from, to int64) (admin.Diges
 	return v.now().Digest(topic, partition, from, to)
 }
 
+func (v view) TopicStorage(ctx context.Context, topic string) (admin.TopicStorage, error) {
+	return v.now().TopicStorage(ctx, topic)
+}
+
 func (v view) History(ctx context.Context, since int64) admin.History {
 	return v.b.session().history.Since(ctx, since)
 }

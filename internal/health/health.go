@@ -36,6 +36,11 @@ const (
 	CompactionFails    = "compaction_fails"    // partitions that are not compacted because of errors
 	MirrorStopped      = "mirror_stopped"      // topics whose copy needs an operator
 	MirrorWaits        = "mirror_waits"        // partitions that get nothing from their source
+	WrongStore         = "wrong_store"         // nodes that lack the object store with the cold segments
+	ColdLost           = "cold_lost"           // partitions whose cold segments are missing or damaged in the store
+	Overdue            = "overdue"             // partitions whose old segments do not become cold
+	Copying            = "copying"             // partitions whose cold segments are copied from their source
+	Clock              = "clock"               // nodes whose clock differs from that of the object store
 	DifferentVersions  = "different_version"   // nodes with different versions
 	AdminAddress       = "admin_address"       // admin addresses that are only reached on the node's own machine
 )
@@ -65,6 +70,9 @@ func judge(v *View, answers []Answer) admin.Health {
 	add(v.compactionProblems()...)
 	add(v.mirrorProblems()...)
 	add(v.storeProblems(answers)...)
+	add(v.wrongStores(answers)...)
+	add(v.tierProblems()...)
+	add(v.clockProblems(answers)...)
 	add(damageNotes(answers)...)
 	add(versionNote(h.Nodes)...)
 	add(adminNote(v.Cluster)...)
@@ -255,6 +263,10 @@ func nodeProblems(nodes []admin.NodeHealth, answers []Answer) []admin.Problem {
 		}
 		if n.Disk.State == admin.DiskFull {
 			p.Kind, p.Level = DiskFull, admin.LevelError
+		}
+		if answers[i].State.Replicas.Tiers != nil {
+			p.Advice = "a lower local.retention.ms or local.retention.bytes of tiered topics frees space and loses " +
+				"no records, as long as the object store works"
 		}
 		out = append(out, p)
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"chronik/internal/admin"
+	"chronik/internal/health"
 	"chronik/internal/ident"
 	"chronik/internal/peers"
 	"chronik/internal/transport"
@@ -25,8 +26,10 @@ type brief struct {
 	State state `json:"state"`
 	// Ordinary has ordinaryFields numbers for each ordinary replica: its id, its term and its applied index; then 1,
 	// the first offset, the high watermark and the size if it leads, and otherwise zeros.
-	Ordinary []uint64         `json:"ordinary"`
-	Lag      []admin.GroupLag `json:"lag"`
+	Ordinary []uint64 `json:"ordinary"`
+	// Cold has the cold bytes of the ordinary replicas that lead and have some, by their ids.
+	Cold map[uint64]int64 `json:"cold,omitempty"`
+	Lag  []admin.GroupLag `json:"lag"`
 	// LastUpload is the Unix time of the last success of the object store; 0: there was none.
 	LastUpload int64 `json:"last_upload"`
 	// Tag stays the same while package health sees the same state. It is 0 if the state is large or has no tag.
@@ -39,7 +42,7 @@ const ordinaryFields = 7
 
 // brief returns the state of this node.
 func (v *View) brief() *brief {
-	b := &brief{Ordinary: []uint64{}}
+	b := &brief{Ordinary: []uint64{}, Cold: map[uint64]int64{}}
 	b.State = state{Replicas: v.replicasHead(), Transfers: v.Transfers()}
 	b.Lag = v.opt.Lag.Worst()
 	b.LastUpload = v.opt.Backup.LastSuccess()
@@ -59,6 +62,9 @@ func (v *View) brief() *brief {
 		case r.Role == "leader":
 			b.Ordinary = append(b.Ordinary, r.ReplicaID, r.Term, r.AppliedIndex, 1, uint64(r.LogStartOffset),
 				uint64(r.HighWatermark), uint64(r.SizeBytes))
+			if r.Tier != nil {
+				b.Cold[r.ReplicaID] = r.Tier.ColdBytes
+			}
 		default:
 			b.Ordinary = append(b.Ordinary, r.ReplicaID, r.Term, r.AppliedIndex, 0, 0, 0, 0)
 		}
@@ -77,6 +83,9 @@ func isOrdinary(r *admin.Replica) bool {
 		return false
 	}
 	if r.MirrorWaits != "" || r.Compaction != nil && r.Compaction.State == admin.CompactionFailed {
+		return false
+	}
+	if t := r.Tier; t != nil && (t.Lost != "" || t.Copying != nil || t.Waiting.Overdue()) {
 		return false
 	}
 	return !slices.ContainsFunc(r.Followers, func(f admin.Follower) bool {
@@ -103,6 +112,9 @@ func (b *brief) tag() uint64 {
 	if rs.ObjectStore != nil {
 		store := *rs.ObjectStore
 		store.Behind = 0
+		if max(store.ClockAheadSeconds, -store.ClockAheadSeconds) < health.ClockSeconds {
+			store.ClockAheadSeconds = 0
+		}
 		rs.ObjectStore = &store
 	}
 	text, err := json.Marshal(st)

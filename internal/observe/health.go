@@ -14,6 +14,7 @@ import (
 	"chronik/internal/hint"
 	"chronik/internal/ident"
 	"chronik/internal/leaders"
+	"chronik/internal/metadata"
 	"chronik/internal/peers"
 	"chronik/internal/transport"
 )
@@ -34,6 +35,9 @@ func (v *View) AddMethods(m transport.Methods) {
 		return state(v.ownState()), nil
 	})
 	methodBrief.Handle(m, v.serveBrief)
+	methodStorage.Handle(m, func(_ context.Context, _ transport.PeerInfo, id metadata.TopicID) (nodeStorage, error) {
+		return v.ownStorage(id), nil
+	})
 	methodQuorum.Handle(m, func(context.Context, transport.PeerInfo, struct{}) (leaders.Quorum, error) {
 		return v.ownQuorum(), nil
 	})

@@ -3,6 +3,7 @@
 //	status.go    this node: its replicas, their partitions and transfers
 //	quorum.go    groups without a majority, and the reasons; metaquorum.go has the replicas of the metadata
 //	metrics.go   the metrics of the replicas, the raftlog and the connections with other nodes
+//	storage.go   where the records of a topic are, on all nodes and in the object store
 //	health.go    the state of all nodes; package health has the verdict
 //	overview.go  the same in few bytes, for the web console; brief.go has the messages between the nodes
 //
@@ -14,8 +15,10 @@ import (
 	"time"
 
 	"chronik/internal/access"
+	"chronik/internal/admin"
 	"chronik/internal/audit"
 	"chronik/internal/backup"
+	"chronik/internal/bucket"
 	"chronik/internal/consumerlag"
 	"chronik/internal/controller"
 	"chronik/internal/diskguard"
@@ -29,13 +32,14 @@ import (
 	"chronik/internal/raftgroup"
 	"chronik/internal/raftlog"
 	"chronik/internal/serving"
+	"chronik/internal/tiering"
 	"chronik/internal/transfer"
 	"chronik/internal/transport"
 	"chronik/internal/txnlink"
 	"chronik/internal/upkeep"
 )
 
-// Options of a View. All are needed.
+// Options of a View. All but Requests are needed.
 type Options struct {
 	Node         ident.NodeID
 	Version      string
@@ -64,6 +68,12 @@ type Options struct {
 	Txns         *txnlink.Link
 	Lag          *consumerlag.Lag
 	Mirrors      *mirror.Mirrors
+	Tiers        *tiering.Tiers
+	Requests     *bucket.Counter // nil: there is no object store
+	// Copying returns the progress of a group that this node leads and whose cold segments are being copied, or nil.
+	Copying func(ident.GroupID) *admin.Copying
+	// Lost describes a cold segment of a group that readers could not get from the store; "" if there is none.
+	Lost func(ident.GroupID) string
 	// Starting returns the step of the start that the node waits for, "" if it serves clients.
 	Starting func() string
 }

@@ -57,6 +57,10 @@ func (b *brief) complete(names map[uint64]named) admin.State {
 		if f[3] == 1 {
 			role = "leader"
 		}
+		var tier *admin.ReplicaTier
+		if cold := b.Cold[f[0]]; cold > 0 {
+			tier = &admin.ReplicaTier{ColdBytes: cold}
+		}
 		rs.Replicas = append(rs.Replicas, admin.Replica{
 			Topic:            n.topic,
 			Partition:        n.p.Partition,
@@ -71,6 +75,7 @@ func (b *brief) complete(names map[uint64]named) admin.State {
 			HighWatermark:    int64(f[5]),
 			LastStableOffset: int64(f[5]),
 			SizeBytes:        int64(f[6]),
+			Tier:             tier,
 		})
 	}
 	return admin.State(b.State)
@@ -94,6 +99,7 @@ func (v *View) Sizes(ctx context.Context) operate.Sizes {
 				terms[r.Group] = r.Term
 				sizes[r.Group] = operate.Size{
 					Start: r.LogStartOffset, End: r.HighWatermark, Stable: r.LastStableOffset, Bytes: r.SizeBytes,
+					ColdBytes: cmp.Or(r.Tier, &admin.ReplicaTier{}).ColdBytes,
 				}
 			}
 		}

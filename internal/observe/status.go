@@ -70,6 +70,7 @@ func (v *View) Cluster() admin.Cluster {
 	img := v.opt.Metadata.Image()
 	c.ClusterID, c.MetaIndex = img.ClusterID, uint64(img.Index)
 	c.ObjectStore, c.ReplicationFactor = v.opt.Backup.ObjectStore(), v.opt.Replication
+	c.Ancestors = img.Tiers.Ancestors
 	for _, b := range img.Brokers() {
 		c.Nodes = append(c.Nodes, admin.Node{
 			ID:       int32(b.Node),
@@ -141,6 +142,7 @@ func (v *View) replicasHead() admin.Replicas {
 		WithoutQuorum:       v.shortfalls(),
 		Disk:                v.opt.Disk.Report(),
 		ObjectStore:         v.opt.Backup.ObjectStore(),
+		Tiers:               v.opt.Tiers.Report(),
 		HangingTransactions: v.opt.Txns.Hanging(),
 		Damage:              v.opt.Damage.Recent(),
 		CertificateFiles:    v.opt.Certificates.Files(),
@@ -169,6 +171,9 @@ func (v *View) eachRow(use func(row *admin.Replica, retired bool)) {
 			row.OldestTransaction = oldestTxn(p)
 			row.Compaction = v.opt.Cleaner.View(st.Group)
 			row.MirrorWaits = v.opt.Mirrors.Waiting(st.Group)
+			if tier := v.tierOf(st.Group, of.ColdBytes); tier != (admin.ReplicaTier{}) {
+				row.Tier = new(tier)
+			}
 		}
 		row.Transfer = transfers[st.Group]
 		use(&row, img.ClusterID != "" && img.Retired(st.Group, st.Replica))

@@ -46,7 +46,8 @@ func New(client *kgo.Client, sizes func(context.Context) Sizes) *Cluster {
 type Size struct {
 	Start, End int64 // the first offset, and the one after the last record
 	Stable     int64 // the last stable offset
-	Bytes      int64
+	Bytes      int64 // on the disk
+	ColdBytes  int64 // only in the object store
 }
 
 // Sizes has the partitions whose leader answers, by the names of their groups, such as "orders-0".
@@ -95,7 +96,7 @@ func (c *Cluster) sizesOf(ctx context.Context, topics ...string) (Sizes, error) 
 		end, ok1 := lists[1].Lookup(start.Topic, start.Partition)
 		stable, ok2 := lists[2].Lookup(start.Topic, start.Partition)
 		if ok1 && ok2 && firstError(start.Err, end.Err, stable.Err) == nil {
-			sizes[partitionName(start.Topic, start.Partition)] = Size{start.Offset, end.Offset, stable.Offset, -1}
+			sizes[partitionName(start.Topic, start.Partition)] = Size{start.Offset, end.Offset, stable.Offset, -1, 0}
 		}
 	})
 	return sizes, missing

@@ -34,6 +34,7 @@ type Topic struct {
 type Totals struct {
 	Records   int64 `json:"records"`
 	SizeBytes int64 `json:"size_bytes"`
+	ColdBytes int64 `json:"cold_bytes,omitempty"`        // only in the object store, and not part of SizeBytes
 	Silent    int   `json:"silent_partitions,omitempty"` // the number of the other partitions
 }
 
@@ -78,6 +79,7 @@ func (s Sizes) totals(t kadm.TopicDetail) *Totals {
 		if size, ok := s.of(t.Topic, p); ok {
 			sum.Records += size.End - size.Start
 			sum.SizeBytes += size.Bytes
+			sum.ColdBytes += size.ColdBytes
 		} else {
 			sum.Silent++
 		}
@@ -109,6 +111,8 @@ type Partition struct {
 	Stable int64 `json:"last_stable_offset"`
 	// SizeBytes is nil if the cluster has no function for the sizes.
 	SizeBytes *int64 `json:"size_bytes,omitempty"`
+	// ColdBytes are only in the object store, and not part of SizeBytes.
+	ColdBytes int64 `json:"cold_bytes,omitempty"`
 	// OpenTransaction is there after AddOpenTransactions.
 	OpenTransaction *OpenTransaction `json:"open_transaction,omitempty"`
 }
@@ -158,11 +162,11 @@ func (c *Cluster) Topic(ctx context.Context, topic string) (*TopicDetail, error)
 	for _, p := range t.Partitions.Sorted() {
 		s, ok := sizes.of(topic, p.Partition)
 		if !ok {
-			s = Size{-1, -1, -1, -1}
+			s = Size{-1, -1, -1, -1, 0}
 		}
 		row := Partition{
 			Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: p.ISR,
-			Start: s.Start, End: s.End, Stable: s.Stable,
+			Start: s.Start, End: s.End, Stable: s.Stable, ColdBytes: s.ColdBytes,
 		}
 		if c.sizes != nil {
 			row.SizeBytes = &s.Bytes

@@ -29,7 +29,7 @@ func (t *Tiers) AddMethods(m transport.Methods) {
 // ColdTopics returns the topics that have cold segments. Partitions whose leaders do not answer are left out.
 func (t *Tiers) ColdTopics(ctx context.Context) []string {
 	img := t.opt.Metadata.Image()
-	if img.Tiers.StoreID == "" {
+	if img.Tiers.IsZero() {
 		return nil
 	}
 	return distinct(slices.Concat(peers.Each(peers.Nodes(img, t.opt.Node), func(node ident.NodeID) []string {
@@ -63,7 +63,7 @@ func (t *Tiers) Waiting(g ident.GroupID) *admin.Waiting { return t.uploads.waiti
 // Report describes whether this node can use the store. It returns nil while no partition needs the store.
 func (t *Tiers) Report() *admin.Tiers {
 	img := t.opt.Metadata.Image()
-	if !hasTieredTopic(img) && (img.Tiers.StoreID == "" || t.coldBytes(false) == 0) {
+	if !hasTieredTopic(img) && (img.Tiers.IsZero() || t.coldBytes(false) == 0) {
 		return nil
 	}
 	r, err := &admin.Tiers{StoreID: img.Tiers.StoreID}, t.Usable()

@@ -68,7 +68,7 @@ func (s *store) watch(ctx context.Context) {
 	}
 	for {
 		changed := s.opt.Metadata.Changed()
-		if img := s.opt.Metadata.Image(); img.Tiers.StoreID != "" || hasTieredTopic(img) {
+		if img := s.opt.Metadata.Image(); !img.Tiers.IsZero() || hasTieredTopic(img) {
 			pause := checkEvery
 			if s.prepare(ctx) != nil {
 				pause = checkAgain

@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { Action } from "../action";
 import { withQuery } from "../api";
 import { useCommand } from "../cluster";
-import { bytes, count, counted, visible } from "../format";
+import { count, counted, visible, wholeSize } from "../format";
 import { Field, Section } from "../parts";
 import type { Topic, TopicSummary } from "../types";
 
@@ -88,7 +88,7 @@ export function DeleteTopic({ topic }: { topic: string }) {
         command={command(["topic", "delete"], [topic])}
         preview={(t) => (
           <p>
-            The topic has {counted(t.partitions, "partition")}. Records: {t.records < 0 ? "unknown" : count(t.records)}. Size: {bytes(t.size_bytes)}.
+            The topic has {counted(t.partitions, "partition")}. Records: {t.records < 0 ? "unknown" : count(t.records)}. Size: {wholeSize(t)}.
           </p>
         )}
         confirm={topic}

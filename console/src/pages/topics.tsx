@@ -1,6 +1,6 @@
 import { useLoaded } from "../api";
 import { useCommand } from "../cluster";
-import { bytes, count, counted, visible } from "../format";
+import { count, counted, visible, wholeBytes, wholeSize } from "../format";
 import { Badge, type Column, Command, Failure, Pending, Section, Table } from "../parts";
 import type { Partition, Topic, TopicSummary } from "../types";
 import { MirrorNote } from "./mirror-parts";
@@ -8,6 +8,7 @@ import { RecordsView } from "./records";
 import { SettingsView } from "./settings";
 import { TakeSnapshots } from "./snapshots";
 import { AddPartitions, CreateTopic, DeleteTopic } from "./topic-actions";
+import { StorageView } from "./topic-storage";
 
 export const topicLink = (topic: string) => `#/topics/${encodeURIComponent(topic)}`;
 
@@ -29,7 +30,7 @@ const topicColumns: Column<TopicSummary>[] = [
   { title: "Partitions", cell: (t) => count(t.partitions), order: (t) => t.partitions, number: true },
   { title: "Replicas", cell: (t) => count(t.replication_factor), order: (t) => t.replication_factor, number: true },
   { title: "Records", cell: (t) => number(t.records), order: (t) => t.records, number: true },
-  { title: "Size", cell: (t) => bytes(t.size_bytes), order: (t) => t.size_bytes, number: true },
+  { title: "Size", cell: wholeSize, order: wholeBytes, number: true },
 ];
 
 export function TopicsPage() {
@@ -55,7 +56,7 @@ const partitionColumns: Column<Partition>[] = [
   { title: "Replicas", cell: (p) => <ReplicaList partition={p} /> },
   { title: "First offset", cell: (p) => number(p.log_start_offset), order: (p) => p.log_start_offset, number: true },
   { title: "End", cell: (p) => number(p.high_watermark), order: (p) => p.high_watermark, number: true },
-  { title: "Size", cell: (p) => bytes(p.size_bytes), order: (p) => p.size_bytes, number: true },
+  { title: "Size", cell: wholeSize, order: wholeBytes, number: true },
 ];
 
 function ReplicaList({ partition: p }: { partition: Partition }) {
@@ -70,6 +71,7 @@ function ReplicaList({ partition: p }: { partition: Partition }) {
 const views: [string, string][] = [
   ["", "Records"],
   ["partitions", "Partitions"],
+  ["storage", "Storage"],
   ["settings", "Settings"],
 ];
 
@@ -93,6 +95,7 @@ export function TopicPage(props: { topic: string; view: string }) {
       {data && props.view === "" && <RecordsView topic={data} />}
       {data && props.view === "partitions" && <Partitions topic={data} />}
       {data && props.view === "partitions" && !data.internal && <AddPartitions topic={data} onDone={reload} />}
+      {data && props.view === "storage" && <StorageView topic={data.topic} />}
       {data && props.view === "settings" && <SettingsView topic={data} onDone={reload} />}
       {data && props.view === "settings" && !data.internal && <DeleteTopic topic={data.topic} />}
     </>

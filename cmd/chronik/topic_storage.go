@@ -1,0 +1,97 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strings"
+
+	"chronik/internal/admin"
+	"chronik/internal/operate"
+	"chronik/internal/topicconfig"
+)
+
+// askStorage returns where the records of a topic are, or nil if the cluster has no object store. The answer needs an
+// admin address, so its absence is an error only for a tiered topic.
+func askStorage(
+	ctx context.Context, b *bootstrap, kafka *operate.Cluster, t *operate.TopicDetail,
+) (*admin.TopicStorage, error) {
+	tiered := slices.ContainsFunc(t.Configs, func(c operate.Config) bool {
+		return c.Name == topicconfig.RemoteStorage && c.Value == "true"
+	})
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	if !tiered && !kafka.HasObjectStore(ctx) {
+		return nil, nil
+	}
+	var s admin.TopicStorage
+	cl, err := b.cluster(ctx)
+	if err == nil {
+		err = fmt.Errorf("node %d does not know the cluster yet", cl.Node)
+		if n := cl.NodeByID(cl.Node); n != nil {
+			err = getJSON(ctx, *n, "/v1/topics/"+url.PathEscape(t.Topic)+"/storage", &s)
+		}
+	}
+	switch {
+	case err == nil:
+		return &s, nil
+	case tiered:
+		return nil, err
+	}
+	return nil, nil
+}
+
+// printStorage prints where the records of a topic are, and what that costs. s may be nil.
+func printStorage(w io.Writer, s *admin.TopicStorage) error {
+	if s == nil {
+		return nil
+	}
+	fmt.Fprintln(w)
+	if s.Tiered || s.ColdBytes > 0 {
+		if err := printPartitionStorage(w, s.Partitions); err != nil {
+			return err
+		}
+		fmt.Fprintln(w)
+	}
+	n := s.Requests
+	fmt.Fprintf(w, "on disk: %s, in all replicas %s\n", size(s.DiskBytes), size(s.AllDiskBytes))
+	fmt.Fprintf(w, "only in the object store: %s, %s a month at list prices, without backups\n", size(s.ColdBytes),
+		dollars(s.MonthlyDollars))
+	fmt.Fprintf(w, "requests since the nodes started: %d (%d get, %d put, %d copy, %d list, %d delete), %s\n",
+		n.Requests(), n.Get, n.Put, n.Copy, n.List, n.Delete, dollars(s.RequestDollars))
+	if o := s.Origin; o != nil {
+		source := cmp.Or(o.Topic, fmt.Sprintf("topic %s of cluster %s", o.TopicID, o.ClusterID))
+		fmt.Fprintf(w, "unfinished copy of %s as of %s: %s left\n", source, momentText(o.At), size(s.CopyLeftBytes))
+	}
+	if len(s.Silent) > 0 {
+		fmt.Fprintf(w, "these figures lack the nodes that do not answer: %s\n", nodeList(s.Silent))
+	}
+	return nil
+}
+
+func printPartitionStorage(w io.Writer, all []admin.PartitionStorage) error {
+	var rows [][]string
+	for _, p := range all {
+		waiting, copying := cmp.Or(p.Waiting, &admin.Waiting{}), cmp.Or(p.Copying, &admin.Copying{})
+		problem := strings.ReplaceAll(cmp.Or(p.Lost, copying.Problem, waiting.Problem), "\n", " ")
+		rows = append(rows, []string{
+			fmt.Sprint(p.Partition), fmt.Sprint(p.LocalStartOffset), size(p.DiskBytes), size(p.ColdBytes),
+			size(waiting.Bytes), size(copying.LeftBytes), orDash(problem),
+		})
+	}
+	return table(w, []string{"PARTITION", "LOCAL START", "ON DISK", "IN STORE", "TO UPLOAD", "TO COPY", "PROBLEM"}, rows)
+}
+
+// dollars writes a price in US dollars. Small ones get more digits.
+func dollars(price float64) string {
+	switch {
+	case price == 0 || price >= 0.1:
+		return fmt.Sprintf("$%.2f", price)
+	case price < 0.0001:
+		return "less than $0.0001"
+	}
+	return fmt.Sprintf("$%.4f", price)
+}

@@ -265,15 +265,21 @@ func (c *Cluster) objects(ctx context.Context, g ident.GroupID) (map[Sum]int64, 
 	dir := c.groupDir(g) + objectsDir
 	sums := map[Sum]int64{}
 	err := c.b.List(ctx, dir, func(o bucket.Object) error {
-		name := strings.TrimPrefix(o.Name, dir)
-		var s Sum
-		if b, err := hex.DecodeString(name); err == nil && len(b) == len(s) && name == strings.ToLower(name) {
-			copy(s[:], b)
+		if s, ok := parseSum(strings.TrimPrefix(o.Name, dir)); ok {
 			sums[s] = o.Size
 		}
 		return nil
 	})
 	return sums, err
+}
+
+// parseSum is the inverse of Sum.String.
+func parseSum(name string) (Sum, bool) {
+	b, err := hex.DecodeString(name)
+	if err != nil || len(b) != len(Sum{}) || name != strings.ToLower(name) {
+		return Sum{}, false
+	}
+	return Sum(b), true
 }
 
 // missing returns the first object of m that is not in the listing, or has another size there.

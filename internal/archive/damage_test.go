@@ -23,7 +23,7 @@ func TestDamage(t *testing.T) {
 		naming string
 	}{
 		{"flip", func(b *buckettest.Mem, n string) { b.Flip(n, 2000) }, ErrCorrupt, "bytes"},
-		{"cut", func(b *buckettest.Mem, n string) { b.Cut(n, 2000) }, ErrCorrupt, "ends at byte 2000"},
+		{"cut", func(b *buckettest.Mem, n string) { b.Cut(n, 5000) }, ErrCorrupt, "ends at byte 5000"},
 		{"lost", func(b *buckettest.Mem, n string) { b.Lose(n) }, ErrIncomplete, "not found"},
 	} {
 		t.Run(d.name, func(t *testing.T) {

@@ -47,7 +47,9 @@ func FuzzNames(f *testing.F) {
 func checkClaims(t *testing.T, c *Cluster, name string) {
 	t.Helper()
 	cl := &Claim{c: c, group: 7, term: 1 << 40}
-	lower, err := cl.fence(context.Background())
+	p := &pass{cl: cl, listing: listing{there: map[Sum]int64{}, folders: map[string][]bucket.Object{}}}
+	err := c.b.List(context.Background(), c.groupDir(7), p.add)
+	lower := p.terms.lower
 	if err != nil && !errors.Is(err, ErrDeposed) {
 		t.Fatal(err)
 	}

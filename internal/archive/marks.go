@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"chronik/internal/bucket"
@@ -57,6 +58,8 @@ type marks struct {
 	began  time.Time
 	memory Memory // nil if the store cannot be a directory whose disk is not mounted
 	turn   chan struct{}
+	// emptied counts how often the node's mark was missing. Then the store may have lost everything else, too.
+	emptied atomic.Int64
 
 	mu         sync.Mutex
 	last       Sharing
@@ -167,7 +170,17 @@ func (k *marks) mark(ctx context.Context, empty bool) error {
 			return err
 		}
 	}
-	return k.c.b.Put(ctx, k.c.marksDir()+k.node.String(), []byte("node "+k.node.String()+"\n"))
+	if err := k.write(ctx); err != nil {
+		return err
+	}
+	k.emptied.Add(1)
+	return nil
+}
+
+func (k *marks) name() string { return k.c.marksDir() + k.node.String() }
+
+func (k *marks) write(ctx context.Context) error {
+	return k.c.b.Put(ctx, k.name(), []byte("node "+k.node.String()+"\n"))
 }
 
 // remember keeps the URL of the store in the node's memory.

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"chronik/internal/bucket"
@@ -119,29 +118,24 @@ func TestUnmountedDirectory(t *testing.T) {
 // TestRefusedStoreGetsNothing: a node that is alone in its store uploads nothing and logs one line. It uploads as soon
 // as the others are there.
 func TestRefusedStoreGetsNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var log lockedLog
-		l, m := manage(t, &log, 1, 2, 3)
-		l.take(10)
-		time.Sleep(time.Hour)
-		synctest.Wait()
-		if _, err := m.Upload(t.Context(), testGroup); !errors.Is(err, ErrNotShared) {
-			t.Fatal(err)
-		}
-		if n := l.count("manifests") + l.count("objects"); n != 0 {
-			t.Fatalf("%d objects were uploaded", n)
+	inSite(t, func(t *testing.T, s *site) {
+		s.nodes = []ident.NodeID{1, 2, 3}
+		s.apply(testGroup, func(st *fakeState) { st.Checkpoint = st.Applied })
+		m := s.manage(ManagerOptions{})
+		s.pass(10*time.Minute + 20*time.Second)
+		_, err := m.Upload(t.Context(), s.state(testGroup).Led)
+		testkit.WantErr(t, err, ErrNotShared)
+		if names := s.b.Names(""); len(names) != 1 {
+			t.Fatalf("it has written more than its mark: %v", names)
 		}
 		if st := m.Stats(); !st.Sharing.Refused() || st.Behind != 1 || st.Failures != 0 {
 			t.Fatalf("%+v", st)
 		}
-		if s := log.String(); strings.Count(s, "\n") != 1 || !strings.Contains(s, "nodes 2, 3") {
-			t.Fatalf("%s", s)
+		if log := s.log.String(); strings.Count(log, "\n") != 1 || !strings.Contains(log, "nodes 2, 3") {
+			t.Fatalf("%s", log)
 		}
-		marksOf(l.b, 2, nil, 1, 2, 3).check(t.Context())
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
-		if l.newest() != 10 {
-			t.Fatalf("it does not upload: %+v\n%s", m.Stats(), log.String())
-		}
+		marksOf(s.b, 2, nil, 1, 2, 3).check(t.Context())
+		s.pass(10 * time.Second)
+		s.wantStored(testGroup)
 	})
 }

@@ -1,16 +1,28 @@
 package archive
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+	"time"
+)
 
 // Stats are the counters of a Manager since its start.
 type Stats struct {
 	Uploads, Failures                   int64
 	BytesSent, BytesReused, ObjectsSent int64
 	SnapshotsRemoved, ObjectsRemoved    int64
-	BytesFreed                          int64
+	SegmentsRemoved, BytesFreed         int64
+	// Missed counts the captures of moments that have not reached the store.
+	Missed int64
+	// Interval is the distance of the moments. Spread is the time from the last one to its last capture.
+	Interval, Spread time.Duration
+	// LastMoment is the last moment with a note of this node, in Unix seconds; 0: none.
+	LastMoment int64
+	// ClockAhead is the node's clock minus the store's; 0 if it is unknown.
+	ClockAhead time.Duration
 	// LastSuccess is Unix seconds; 0: never.
 	LastSuccess int64
-	// Led is the number of groups that this node leads. Behind of them have a checkpoint that is not uploaded yet.
+	// Led is the number of groups that this node leads. Behind of them have a checkpoint that is not uploaded yet,
+	// or their last upload has not succeeded.
 	Led, Behind int
 	Sharing     Sharing
 }
@@ -18,6 +30,7 @@ type Stats struct {
 type stats struct {
 	uploads, failures, bytesSent, bytesReused, objectsSent atomic.Int64
 	snapshotsRemoved, objectsRemoved, bytesFreed, ok       atomic.Int64
+	segmentsRemoved, missed, spread, moment                atomic.Int64
 }
 
 func (s *stats) sent(u Uploaded) {
@@ -26,10 +39,11 @@ func (s *stats) sent(u Uploaded) {
 	s.objectsSent.Add(int64(u.ObjectsSent))
 }
 
-func (s *stats) collected(c Collected) {
-	s.snapshotsRemoved.Add(int64(c.Snapshots))
-	s.objectsRemoved.Add(int64(c.Objects))
-	s.bytesFreed.Add(c.BytesFreed)
+func (s *stats) cleaned(c cleaned) {
+	s.snapshotsRemoved.Add(int64(c.snapshots))
+	s.objectsRemoved.Add(int64(c.objects))
+	s.segmentsRemoved.Add(int64(c.segments))
+	s.bytesFreed.Add(c.bytes)
 }
 
 // Stats returns a copy.
@@ -44,6 +58,12 @@ func (m *Manager) Stats() Stats {
 		SnapshotsRemoved: s.snapshotsRemoved.Load(),
 		ObjectsRemoved:   s.objectsRemoved.Load(),
 		BytesFreed:       s.bytesFreed.Load(),
+		SegmentsRemoved:  s.segmentsRemoved.Load(),
+		Missed:           s.missed.Load(),
+		Interval:         m.interval(),
+		Spread:           time.Duration(s.spread.Load()),
+		LastMoment:       s.moment.Load(),
+		ClockAhead:       m.clock.ahead(m.opt.Wall()),
 		LastSuccess:      s.ok.Load(),
 		Sharing:          m.marks.state(),
 	}
@@ -52,7 +72,7 @@ func (m *Manager) Stats() Stats {
 	defer m.mu.Unlock()
 	for _, l := range led {
 		out.Led++
-		if g := m.groups[l.Info.Group]; g == nil || g.term != l.Term || l.Checkpoint > g.uploaded {
+		if g := m.groupLocked(l); g.missed || l.Checkpoint > g.newest.Index {
 			out.Behind++
 		}
 	}

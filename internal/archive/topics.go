@@ -30,17 +30,23 @@ func (c *Cluster) topicObject(id string) string { return c.id + "/" + topicsDir 
 
 // describe stores the description of the topic, unless this node has done it and nothing has changed. The leaders of
 // all partitions store the same description.
-func (m *Manager) describe(ctx context.Context, g *managed, l Led) error {
-	if l.Topic == nil {
+func (m *Manager) describe(ctx context.Context, g *managed) error {
+	t := m.opt.Groups.Topic(g.led)
+	if t == nil {
 		return nil
 	}
-	b, err := json.Marshal(l.Topic)
-	if err != nil || bytes.Equal(b, g.described) {
+	m.mu.Lock()
+	described := g.described
+	m.mu.Unlock()
+	b, err := json.Marshal(t)
+	if err != nil || bytes.Equal(b, described) {
 		return err
 	}
-	if err := m.opt.Cluster.b.Put(ctx, m.opt.Cluster.topicObject(l.Topic.ID), b); err != nil {
+	if err := m.opt.Cluster.b.Put(ctx, m.opt.Cluster.topicObject(t.ID), b); err != nil {
 		return err
 	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	g.described = b
 	return nil
 }

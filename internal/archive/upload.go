@@ -3,9 +3,12 @@ package archive
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"chronik/internal/bucket"
@@ -13,13 +16,24 @@ import (
 	"chronik/internal/transfer"
 )
 
-// maxPieces is the maximal number of extents of a chunk. A chunk that would have more is uploaded as a whole.
-const maxPieces = 16
+const (
+	// maxPieces is the maximal number of extents of a chunk. A chunk that would have more is uploaded as a whole.
+	maxPieces = 16
+	// saltBytes is the length of the random end of an object (rule W7).
+	saltBytes = 16
+	// compareChunks is the number of an earlier leader's chunks that an upload compares with the local files. So a
+	// snapshot loses the bytes of a damaged replica over time, and no upload reads a whole partition.
+	compareChunks = 8
+)
 
-// errSlow ends an upload that takes longer than half the grace time.
-var errSlow = errors.New("upload took longer than half the grace time")
+var (
+	// errSlow ends an upload that takes too long.
+	errSlow = errors.New("upload took longer than half the grace time")
+	// errLocal marks the errors of this node and its replica. The store may be well.
+	errLocal = errors.New("read the state")
+)
 
-// Pinned is a checkpoint whose files stay during the upload.
+// Pinned is a state whose files stay during the upload.
 type Pinned interface {
 	// ReadPinned fills p with the bytes of a file from off.
 	ReadPinned(ctx context.Context, file string, p []byte, off int64) error
@@ -31,246 +45,241 @@ type Uploaded struct {
 	// BytesSent went to the object store, without the manifest. BytesReused were there already.
 	BytesSent, BytesReused int64
 	ObjectsSent            int
-	Took                   time.Duration
 }
 
 // upload is the state of a running upload.
 type upload struct {
-	cl   *Claim
-	src  Pinned
-	man  *Manifest
-	base *Manifest // nil: there is no complete snapshot
-	// there has the objects in the store, with their sizes. index has the position of an object in man.Objects.
-	there map[Sum]int64
-	index map[Sum]uint32
-	out   Uploaded
+	builder
+	cl          *Claim
+	src         Pinned
+	base, draft earlier
+	out         Uploaded
+	// compare is the rest of compareChunks.
+	compare int
+	// saved is the time of the last draft, or of the begin. unsaved: objects were sent since.
+	saved   time.Time
+	unsaved bool
 
-	pack []byte   // the object being filled
-	hole []placed // extents that need the number of that object
+	chunk []byte
+	pack  []byte   // the object being filled
+	hole  []placed // extents that need the number of that object
 }
 
 // placed is the position of an extent in the manifest.
 type placed struct{ file, extent int }
 
-// Upload uploads a pinned checkpoint with manifest sm. It takes info.Cluster, Group and LeaderTerm from the claim.
+// Upload uploads a state. sm has the names and sizes of its files, and needs no hashes. Upload takes info.Cluster,
+// Group and LeaderTerm from the claim. It lists nothing.
 func (cl *Claim) Upload(ctx context.Context, info Info, sm *transfer.Manifest, src Pinned) (Uploaded, error) {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
+	ctx, cancel := context.WithTimeoutCause(ctx, cl.opt.uploadLimit(), errSlow)
+	defer cancel()
 	info.Cluster, info.Group, info.LeaderTerm = cl.c.id, cl.group, cl.term
-	u := &upload{cl: cl, src: src, man: &Manifest{Info: info}, index: map[Sum]uint32{}}
-	if err := u.run(ctx, sm); err != nil {
+	if info.Index < cl.floor {
+		return Uploaded{}, ErrReleased
+	}
+	if time.Since(cl.draftAt) > draftLife {
+		cl.draft = nil
+	}
+	if cl.draft != nil || cl.baseRef.LeaderTerm != cl.term || info.Index <= cl.baseRef.Index {
+		cl.unsteady(max(info.Index, cl.baseRef.Index))
+	}
+	u := &upload{
+		builder: newBuilder(info), cl: cl, src: src, compare: compareChunks, saved: time.Now(),
+		base: newEarlier(cl.base, cl.lost), draft: newEarlier(cl.draft, nil),
+	}
+	if err := u.run(ctx, sm.Files); err != nil {
+		cl.unsteady(info.Index) // the manifest may exist in spite of the error
+		if errors.Is(context.Cause(ctx), errSlow) && !errors.Is(err, errSlow) {
+			err = errors.Join(errSlow, err)
+		}
 		return u.out, fmt.Errorf("upload %s at index %d: %w", info.Name, info.Index, err)
+	}
+	if info.Index >= cl.baseRef.Index {
+		cl.base, cl.baseRef, cl.lost = u.man, u.out.Ref, nil
+		cl.draft = nil
+		files := newEarlier(u.man, nil).files
+		maps.DeleteFunc(cl.compared, func(name string, _ int) bool { return files[name] == nil })
 	}
 	return u.out, nil
 }
 
-func (u *upload) run(ctx context.Context, sm *transfer.Manifest) error {
-	began := time.Now()
+// run stores the objects, then the manifest. After a failure it stores a draft.
+func (u *upload) run(ctx context.Context, files []transfer.ManifestFile) error {
 	if err := u.man.check(); err != nil {
 		return err
 	}
-	// The manifest may only refer to objects that were listed or sent less than half the grace time before.
-	short, cancel := context.WithDeadlineCause(ctx, began.Add(u.cl.opt.Grace/2), errSlow)
-	defer cancel()
-	if err := u.write(short, sm); err != nil {
-		if errors.Is(context.Cause(short), errSlow) {
-			err = errors.Join(errSlow, err)
+	err := u.addFiles(ctx, files)
+	if err == nil || errors.Is(err, ErrReleased) {
+		if failed := u.flush(ctx); failed != nil {
+			err = failed
 		}
-		return err
 	}
-	invariant.Point("archive.upload.manifest")
-	if err := u.cl.c.Check(ctx, u.man); err != nil {
-		return err
+	if err == nil {
+		invariant.Point("archive.upload.objects")
+		err = u.writeManifest(ctx)
 	}
-	u.out.Took = time.Since(began)
+	if err != nil && u.unsaved {
+		_ = u.saveDraft(ctx) // without it, the next upload sends some objects again
+	}
+	return err
+}
+
+// addFiles adds the checkpoint last, because it can still be read after the capture has ended.
+func (u *upload) addFiles(ctx context.Context, files []transfer.ManifestFile) error {
+	for _, f := range files {
+		u.man.Files = append(u.man.Files, File{ManifestFile: transfer.ManifestFile{Name: f.Name}})
+	}
+	for k := range files {
+		i := (k + 1) % len(files)
+		if err := u.addFile(ctx, i, &files[i]); err != nil {
+			return fmt.Errorf("file %s: %w", files[i].Name, err)
+		}
+	}
 	return nil
 }
 
-// write stores the objects, then the manifest.
-func (u *upload) write(ctx context.Context, sm *transfer.Manifest) error {
-	if _, err := u.cl.fence(ctx); err != nil {
-		return err
-	}
-	if err := u.findBase(ctx); err != nil {
-		return err
-	}
-	for i := range sm.Files {
-		if err := u.addFile(ctx, &sm.Files[i]); err != nil {
-			return fmt.Errorf("file %s: %w", sm.Files[i].Name, err)
-		}
-	}
-	if err := u.flush(ctx); err != nil {
-		return err
-	}
-	invariant.Point("archive.upload.objects")
-	if _, err := u.cl.fence(ctx); err != nil {
-		return err
-	}
-	return u.writeManifest(ctx)
-}
-
-// findBase lists the objects in the store and sets base to the newest complete snapshot.
-func (u *upload) findBase(ctx context.Context) error {
-	c, g := u.cl.c, u.cl.group
-	refs, err := c.Snapshots(ctx, g)
-	if err != nil {
-		return err
-	}
-	if u.there, err = c.objects(ctx, g); err != nil {
-		return err
-	}
-	for _, r := range refs {
-		m, err := c.Manifest(ctx, r)
-		if err != nil && !isDamage(err) {
+// addFile adds a file. Data files only grow, so it refers to the chunks that the store has without reading them.
+func (u *upload) addFile(ctx context.Context, file int, local *transfer.ManifestFile) error {
+	from := []*stored{u.draft.open(local.Name), u.base.open(local.Name)}
+	isData := file > 0
+	compared, known := u.cl.compared[local.Name]
+	if isData && !known {
+		if err := u.forgetOthers(ctx, local, from); err != nil {
 			return err
 		}
+		u.cl.compared[local.Name] = 0
+	}
+	for i := range local.Chunks() {
+		_, n := local.Range(i)
+		p := longestPiece(from, i, n)
+		isNext := i == compared && n == transfer.ChunkBytes
+		if isData && p.n == n {
+			if !isNext || u.compare == 0 {
+				u.addChunk(file, p, nil, p.hash)
+				continue
+			}
+			u.compare--
+		}
+		differs, err := u.readChunk(ctx, file, local, i, p)
 		if err != nil {
-			continue
+			return err
 		}
-		if _, gone := missing(m, u.there); !gone {
-			u.base = m
-			return nil
+		if isData && isNext {
+			compared++
+			// A chunk that differs is compared again, because this upload may fail.
+			if !differs && u.cl.compared[local.Name] == i {
+				u.cl.compared[local.Name] = compared
+			}
 		}
 	}
 	return nil
 }
 
-// addFile adds a file. It refers to the bytes that the base has, and sends the rest.
-func (u *upload) addFile(ctx context.Context, mf *transfer.ManifestFile) error {
-	u.man.Files = append(u.man.Files, File{ManifestFile: *mf})
-	var old *File
-	if u.base != nil {
-		old = u.base.file(mf.Name)
-	}
-	var cur cursor
-	if old != nil {
-		cur.extents = old.Extents
-	}
-	var buf []byte
-	for i := range mf.Chunks() {
-		off, n := mf.Range(i)
-		var have []Extent // extents of the base with the first k bytes of this chunk
-		k := 0
-		if old != nil && i < old.Chunks() {
-			if _, k = old.Range(i); k <= n {
-				have = cur.take(nil, off, k)
-			}
+// forgetOthers empties the stored files that have only the name in common with the local one. It compares the last
+// chunk that both have.
+func (u *upload) forgetOthers(ctx context.Context, local *transfer.ManifestFile, from []*stored) error {
+	for _, s := range from {
+		last := s.f.Chunks() - 1
+		if s.f.Size > local.Size {
+			last = int(local.Size/transfer.ChunkBytes) - 1
 		}
-		if k == n && bytes.Equal(old.Hash(i), mf.Hash(i)) {
-			u.reuse(have, n)
+		if last < 0 {
 			continue
 		}
-		if buf == nil {
-			buf = make([]byte, transfer.ChunkBytes)
-		}
-		b := buf[:n]
-		if err := u.src.ReadPinned(ctx, mf.Name, b, off); err != nil {
+		off, n := s.f.Range(last)
+		b, err := u.read(ctx, local.Name, off, n)
+		if err != nil {
 			return err
 		}
-		if sum := sha256.Sum256(b); !bytes.Equal(sum[:], mf.Hash(i)) {
-			return fmt.Errorf("%w: bytes %d to %d changed since they were hashed", ErrCorrupt, off, off+int64(n))
-		}
-		// The beginning of a chunk that grew is not sent again.
-		if len(have) > 0 && k < n && len(have) < maxPieces {
-			if sum := sha256.Sum256(b[:k]); bytes.Equal(sum[:], old.Hash(i)) {
-				u.reuse(have, k)
-				b = b[k:]
-			}
-		}
-		if err := u.send(ctx, b); err != nil {
-			return err
+		if sum := sha256.Sum256(b); !bytes.Equal(sum[:], s.f.Hash(last)) {
+			s.f.Size, s.f.Hashes, s.f.Extents = 0, nil, nil
 		}
 	}
 	return nil
 }
 
-// reuse adds extents of the base for the next n bytes of the file.
-func (u *upload) reuse(extents []Extent, n int) {
-	f := &u.man.Files[len(u.man.Files)-1]
-	for _, e := range extents {
-		f.Extents = addExtent(f.Extents, Extent{u.object(u.base.Objects[e.Object]), e.Off, e.Len})
+func (u *upload) read(ctx context.Context, name string, off int64, n int) ([]byte, error) {
+	u.chunk = slices.Grow(u.chunk[:0], n)[:n]
+	if err := u.src.ReadPinned(ctx, name, u.chunk, off); err != nil {
+		return nil, fmt.Errorf("%w: %w", errLocal, err)
 	}
-	u.out.BytesReused += int64(n)
+	return u.chunk, nil
 }
 
-// object returns the number of an object in the manifest.
-func (u *upload) object(o Object) uint32 {
-	if i, ok := u.index[o.Sum]; ok {
-		return i
+// readChunk adds chunk i from the local file. If the chunk begins with p, only the rest is sent.
+func (u *upload) readChunk(
+	ctx context.Context, file int, local *transfer.ManifestFile, i int, p piece,
+) (differs bool, err error) {
+	off, n := local.Range(i)
+	b, err := u.read(ctx, local.Name, off, n)
+	if err != nil {
+		return false, err
 	}
-	i := uint32(len(u.man.Objects))
-	u.man.Objects = append(u.man.Objects, o)
-	u.index[o.Sum] = i
-	return i
-}
-
-// filling is the number of the object that is being filled, until it has a name.
-const filling = ^uint32(0)
-
-// send adds bytes to the object that is being filled.
-func (u *upload) send(ctx context.Context, b []byte) error {
-	if len(u.pack)+len(b) > u.cl.opt.ObjectBytes && len(u.pack) > 0 {
+	h := sha256.New()
+	h.Write(b[:p.n])
+	differs = p.n > 0 && !bytes.Equal(h.Sum(nil), p.hash)
+	h.Write(b[p.n:])
+	if differs || p.n < n && len(p.extents) >= maxPieces {
+		p = piece{}
+	}
+	if len(u.pack)+n-p.n > u.cl.opt.ObjectBytes {
 		if err := u.flush(ctx); err != nil {
-			return err
+			return false, err
+		}
+		if time.Since(u.saved) >= min(draftEvery, u.cl.opt.uploadLimit()/4) {
+			if err := u.saveDraft(ctx); err != nil {
+				return false, err
+			}
 		}
 	}
-	if u.pack == nil {
-		u.pack = make([]byte, 0, min(u.cl.opt.ObjectBytes, u.room()))
+	u.addChunk(file, p, b[p.n:], h.Sum(nil))
+	return differs, nil
+}
+
+// addChunk adds a chunk that consists of p and of rest, which goes into the object that is being filled.
+func (u *upload) addChunk(file int, p piece, rest, hash []byte) {
+	u.reuse(file, p)
+	u.out.BytesReused += int64(p.n)
+	u.endChunk(file, hash, p.n+len(rest))
+	if len(rest) == 0 {
+		return
 	}
-	fi := len(u.man.Files) - 1
-	f := &u.man.Files[fi]
+	f := &u.man.Files[file]
 	before := len(f.Extents)
-	f.Extents = addExtent(f.Extents, Extent{filling, uint32(len(u.pack)), uint32(len(b))})
+	f.Extents = addExtent(f.Extents, Extent{filling, uint32(len(u.pack)), uint32(len(rest))})
 	if len(f.Extents) > before {
-		u.hole = append(u.hole, placed{fi, before})
+		u.hole = append(u.hole, placed{file, before})
 	}
-	u.pack = append(u.pack, b...)
-	return nil
+	if len(u.pack)+len(rest) > cap(u.pack) { // append would copy a large object too often
+		u.pack = slices.Grow(u.pack, min(3*len(u.pack), u.cl.opt.ObjectBytes-len(u.pack))+saltBytes)
+	}
+	u.pack = append(u.pack, rest...)
 }
 
-// room estimates the bytes that are still to come, so that small snapshots take small buffers.
-func (u *upload) room() int {
-	const most = 1 << 30
-	n := int64(0)
-	f := &u.man.Files[len(u.man.Files)-1]
-	n += f.Size
-	return int(min(max(n, 64<<10), most))
-}
-
-// flush stores the object that is being filled, unless the store has it, and sets its number in the extents
-// that refer to it.
+// flush stores the object that is being filled, and sets its number in the extents that refer to it.
 func (u *upload) flush(ctx context.Context) error {
 	if len(u.pack) == 0 {
 		return nil
 	}
-	o := Object{Sum: sha256.Sum256(u.pack), Size: uint32(len(u.pack))}
-	size, there := u.there[o.Sum]
-	there = there && size == int64(o.Size)
-	if there && time.Now().Before(u.cl.safe) {
-		// The object is garbage, and an earlier leader may remove it before u.cl.safe. After that the leader
-		// has seen this claim.
-		if err := sleep(ctx, time.Until(u.cl.safe)); err != nil {
-			return err
-		}
-		there = false
+	var salt [saltBytes]byte
+	_, _ = rand.Read(salt[:]) // never fails since Go 1.24
+	b := append(u.pack, salt[:]...)
+	o := Object{Sum: sha256.Sum256(b), Size: uint32(len(b))}
+	invariant.Point("archive.upload.object")
+	if err := u.cl.c.b.Put(ctx, u.cl.c.objectName(u.cl.group, o.Sum), b); err != nil {
+		return err
 	}
-	if there {
-		u.out.BytesReused += int64(o.Size)
-	} else {
-		invariant.Point("archive.upload.object")
-		if err := u.cl.c.b.Put(ctx, u.cl.c.objectName(u.cl.group, o.Sum), u.pack); err != nil {
-			return err
-		}
-		u.there[o.Sum] = int64(o.Size)
-		u.out.BytesSent += int64(o.Size)
-		u.out.ObjectsSent++
-	}
+	u.out.BytesSent += int64(len(u.pack))
+	u.out.ObjectsSent++
+	u.unsaved = true
 	n := u.object(o)
 	for _, p := range u.hole {
 		u.man.Files[p.file].Extents[p.extent].Object = n
 	}
 	u.hole = u.hole[:0]
-	u.pack = u.pack[:0] // after a success the bucket does not read it any more
+	u.pack = b[:0] // after a success the bucket does not read it any more
 	return nil
 }
 
@@ -286,12 +295,14 @@ func (u *upload) writeManifest(ctx context.Context) error {
 		Object: u.cl.c.groupDir(m.Group) + manifestsDir + refName(m.Index, m.LeaderTerm, sum),
 	}
 	err := u.cl.c.b.PutIfAbsent(ctx, u.out.Ref.Object, b)
-	if !errors.Is(err, bucket.ErrExists) {
-		return err
+	if errors.Is(err, bucket.ErrExists) {
+		// Its name has its hash, so the same manifest exists already. It is replaced only if it is damaged.
+		if _, err = u.cl.c.Manifest(ctx, u.out.Ref); isDamage(err) {
+			err = u.cl.c.b.Put(ctx, u.out.Ref.Object, b)
+		}
 	}
-	// Its name has its hash, so the same manifest exists already. It is replaced only if it is damaged.
-	if _, err = u.cl.c.Manifest(ctx, u.out.Ref); isDamage(err) {
-		return u.cl.c.b.Put(ctx, u.out.Ref.Object, b)
+	if err == nil {
+		invariant.Point("archive.upload.manifest")
 	}
 	return err
 }

@@ -60,12 +60,12 @@ func TestLargeStatesAreCutIntoObjects(t *testing.T) {
 		r.append(fmt.Sprintf("%d.log", i), testkit.Noise(uint64(i), 3*mib+mib/2))
 	}
 	up := r.put(10)
-	if up.ObjectsSent != 5 { // a chunk is not cut, and the checkpoint takes the first place
+	if up.ObjectsSent != 4 { // a chunk is not cut
 		t.Fatalf("%d objects", up.ObjectsSent)
 	}
 	m, fs, _ := r.fetch()
 	for _, o := range m.Objects {
-		if o.Size > 3*mib {
+		if o.Size > 3*mib+saltBytes {
 			t.Fatalf("object of %d bytes", o.Size)
 		}
 	}
@@ -92,6 +92,7 @@ func TestChangedFileIsSentWhole(t *testing.T) {
 	r := newRig(t)
 	r.append("0.log", testkit.Noise(1, mib+500))
 	r.put(10)
+	r.cl = testkit.Must(r.c.Claim(t.Context(), testGroup, 6, 1, WriteOptions{}))
 	r.files["0.log"] = testkit.Noise(2, mib+200)
 	r.append("0.log", testkit.Noise(3, 1000))
 	up := r.put(20)
@@ -100,33 +101,6 @@ func TestChangedFileIsSentWhole(t *testing.T) {
 	}
 	_, fs, _ := r.fetch()
 	r.check(fs, "/d/g1")
-}
-
-// TestBytesThatChangedUnderTheUpload: bytes that changed after they were hashed are not uploaded.
-func TestBytesThatChangedUnderTheUpload(t *testing.T) {
-	r := newRig(t)
-	r.append("0.log", testkit.Noise(1, 5000))
-	r.checkpoint(10)
-	pin := testkit.Must(r.server.Pin(testGroup, 70, r.dir, 0))
-	defer r.server.Unpin(pin.ID)
-	man, _, err := r.server.Manifest(t.Context(), pin.ID)
-	testkit.NoErr(t, err)
-	_, err = r.cl.Upload(t.Context(), Info{Name: "orders-0", Index: 10, Term: 3}, man,
-		flipped{pinned{r.server, pin.ID}})
-	testkit.WantErr(t, err, ErrCorrupt)
-	if names := r.b.Names(testCluster + "/groups/7/manifests/"); len(names) != 0 {
-		t.Fatalf("manifests: %v", names)
-	}
-}
-
-type flipped struct{ pinned }
-
-func (f flipped) ReadPinned(ctx context.Context, file string, b []byte, off int64) error {
-	err := f.pinned.ReadPinned(ctx, file, b, off)
-	if file == "0.log" {
-		b[7] ^= 1
-	}
-	return err
 }
 
 // TestUploadFailsAtAnyCall: the n-th call to the bucket fails, for every n. The snapshot before stays complete, and the
@@ -150,22 +124,22 @@ func TestUploadFailsAtAnyCall(t *testing.T) {
 		_, err := r.upload(t.Context(), r.cl)
 		r.b.Fault(nil)
 		if err == nil && left >= 0 {
-			if n < 8 {
-				t.Fatalf("an upload of only %d calls", n)
+			if n != 2 {
+				t.Fatalf("an upload of %d calls", n)
 			}
 			return // every call has failed once
 		}
 		testkit.WantErr(t, err, refused)
-		m, fs, skipped := r.fetch()
+		m, _, skipped := r.fetch()
 		if len(skipped) != 0 {
 			t.Fatalf("call %d: skipped %v", n, skipped)
 		}
-		if m.Index == 20 {
-			r.check(fs, "/d/g1") // it was the check behind the manifest that failed
+		if m.Index != 10 {
+			t.Fatalf("call %d: newest is %d", n, m.Index)
 		}
 		_, err = r.upload(t.Context(), r.cl)
 		testkit.NoErr(t, err)
-		m, fs, _ = r.fetch()
+		m, fs, _ := r.fetch()
 		if m.Index != 20 {
 			t.Fatalf("call %d: newest is %d", n, m.Index)
 		}
@@ -196,8 +170,8 @@ func diesAt(prefix string, n int, f func()) (at string) {
 	return ""
 }
 
-// TestUploaderDies: an upload is interrupted at each of its steps. The existing snapshots stay complete, the next
-// upload uses the sent objects, and no garbage remains.
+// TestUploaderDies: an upload is interrupted at each of its steps. The existing snapshots stay complete, and the
+// next leader's upload succeeds.
 func TestUploaderDies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var seen []string
@@ -218,12 +192,7 @@ func TestUploaderDies(t *testing.T) {
 			}
 			// The process starts again and leads in a later term.
 			cl := testkit.Must(r.c.Claim(t.Context(), testGroup, 6, 1, WriteOptions{}))
-			time.Sleep(2 * time.Minute)
-			up, err := r.upload(t.Context(), cl)
-			testkit.NoErr(t, err)
-			if at != "archive.upload.object" && up.BytesSent != 0 {
-				t.Fatalf("%s: %d bytes sent again", at, up.BytesSent)
-			}
+			testkit.Must(r.upload(t.Context(), cl))
 			_, fs, _ := r.fetch()
 			r.check(fs, "/d/g1")
 		}
@@ -233,29 +202,6 @@ func TestUploaderDies(t *testing.T) {
 			}
 		}
 	})
-}
-
-// TestUploadNoticesLostObjects: an object disappears while the manifest is written.
-func TestUploadNoticesLostObjects(t *testing.T) {
-	r := newRig(t)
-	r.append("0.log", testkit.Noise(1, 5000))
-	r.checkpoint(10)
-	r.b.Fault(func(op buckettest.Op, _ string) error {
-		if op == buckettest.OpPutIfAbsent {
-			for _, name := range r.b.Names(testCluster + "/groups/7/objects/") {
-				r.b.Lose(name)
-			}
-		}
-		return nil
-	})
-	_, err := r.upload(t.Context(), r.cl)
-	testkit.WantErr(t, err, ErrIncomplete)
-	r.b.Fault(nil)
-	_, err = r.upload(t.Context(), r.cl)
-	testkit.NoErr(t, err)
-	m, fs, _ := r.fetch()
-	testkit.NoErr(t, r.c.Check(t.Context(), m))
-	r.check(fs, "/d/g1")
 }
 
 // TestDamagedManifestIsWrittenAgain: an upload of the same checkpoint replaces a damaged manifest.
@@ -271,7 +217,7 @@ func TestDamagedManifestIsWrittenAgain(t *testing.T) {
 	testkit.Must(r.c.Manifest(t.Context(), up.Ref))
 }
 
-// TestUploadHasATimeLimit: an upload fails after half the grace time, because its list of objects is too old then.
+// TestUploadHasATimeLimit: an upload fails after half the grace time, because its leader may be deposed by then.
 func TestUploadHasATimeLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
@@ -318,7 +264,7 @@ func TestBadBuckets(t *testing.T) {
 				p[len(p)/2] ^= 0x40
 			}
 		})
-		up, err := r.upload(t.Context(), r.cl)
+		up, err := r.upload(t.Context(), testkit.Must(r.c.Claim(t.Context(), testGroup, 6, 1, WriteOptions{})))
 		testkit.NoErr(t, err)
 		if up.BytesReused != 0 {
 			t.Fatalf("%d bytes of an unreadable base reused", up.BytesReused)

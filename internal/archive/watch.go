@@ -22,6 +22,9 @@ func (m *Manager) watchMarks(ctx context.Context) {
 	for {
 		cctx, cancel := context.WithTimeout(ctx, marksTimeout)
 		st := m.marks.check(cctx)
+		if st.Err == nil {
+			m.clock.measure(cctx, m.marks)
+		}
 		cancel()
 		if now := st.problem(); now != last {
 			last, since = now, time.Now()

@@ -1,18 +1,20 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"sync"
+	"io"
 	"time"
 
 	"chronik/internal/archive"
 	"chronik/internal/checkpoint"
 	"chronik/internal/ident"
-	"chronik/internal/metadata"
 	"chronik/internal/partition"
 	"chronik/internal/raftgroup"
+	"chronik/internal/segment"
+	"chronik/internal/task"
 	"chronik/internal/transfer"
 )
 
@@ -23,45 +25,27 @@ var _ archive.Groups = groups{}
 
 // Led implements archive.Groups.
 func (a groups) Led() []archive.Led {
-	img := a.opt.Metadata.Image()
-	var out []archive.Led
-	for _, r := range a.opt.Host.Replicas() {
+	all := a.opt.Host.Replicas()
+	out := make([]archive.Led, 0, len(all))
+	for _, r := range all {
 		if !r.IsLeader() {
 			continue
 		}
-		st, spec := r.Status(), r.Spec()
-		if st.SnapshotIndex == 0 {
-			continue
+		if l := ledOf(r); l.Term != 0 {
+			out = append(out, l)
 		}
-		l := archive.Led{
-			Info: archive.Info{
-				Group:          st.Group,
-				Name:           st.Name,
-				Topic:          st.Topic,
-				Partition:      st.Partition,
-				Kind:           spec.Kind,
-				Key:            spec.Key,
-				LogStartOffset: -1,
-				NextOffset:     -1,
-			},
-			Term: st.Term, Checkpoint: st.SnapshotIndex, Prompt: spec.Kind == ident.KindMetadata,
-		}
-		if p := img.Partition(st.Group); p != nil && !p.TopicID.IsZero() {
-			l.Info.TopicID = p.TopicID.String()
-			l.Topic = archivedTopic(img, p)
-		}
-		out = append(out, l)
 	}
 	return out
 }
 
-// archivedTopic describes the topic of a partition.
-func archivedTopic(img *metadata.Image, p *metadata.Partition) *archive.Topic {
-	t := img.TopicByID(p.TopicID)
-	if t == nil {
-		return nil
+// ledOf describes a replica that leads. The term is 0 if its status shows no leader that serves.
+func ledOf(r *raftgroup.Replica) archive.Led {
+	st := r.Status()
+	l := archive.Led{Group: st.Group, Kind: st.Kind, Name: st.Name, Applied: st.AppliedIndex, Checkpoint: st.SnapshotIndex}
+	if st.Serving {
+		l.Term = st.Term
 	}
-	return &archive.Topic{ID: t.ID.String(), Name: t.Name, Partitions: int32(len(t.Partitions)), Configs: t.Configs}
+	return l
 }
 
 // Nodes implements archive.Groups.
@@ -73,85 +57,179 @@ func (a groups) Nodes() map[ident.NodeID]bool {
 	return nodes
 }
 
-// Hold implements archive.Groups.
-func (a groups) Hold(ctx context.Context, g ident.GroupID) (archive.Held, error) {
-	r := a.opt.Host.Replica(g)
-	if r == nil {
-		return archive.Held{}, fmt.Errorf("group %d: %w", g, raftgroup.ErrStopped)
-	}
-	const tries = 5
-	for range tries {
-		p, dir, err := a.pinCheckpoint(ctx, r)
-		if err != nil {
-			return archive.Held{}, err
-		}
-		h := archive.Held{Pin: p}
-		current, err := a.describe(&h, r.Spec().Kind, dir)
-		if err == nil && current {
-			return h, nil
-		}
-		a.opt.Server.Unpin(p.ID)
-		if err != nil {
-			return archive.Held{}, err
-		}
-	}
-	return archive.Held{}, fmt.Errorf("%s: checkpoints are taken faster than they can be pinned", r.Spec().Name)
+// Count implements archive.Groups.
+func (a groups) Count() (int, int) {
+	img := a.opt.Metadata.Image()
+	return img.GroupCount(), len(img.Brokers())
 }
 
-// describe fills h from the pinned checkpoint. It returns false if another checkpoint has replaced it in the
-// meantime.
-func (a groups) describe(h *archive.Held, kind ident.GroupKind, dir string) (bool, error) {
-	f, err := checkpoint.Open(a.opt.FS, dir)
+// DiskShort implements archive.Groups.
+func (a groups) DiskShort() bool { return a.opt.DiskShort() }
+
+// Topic implements archive.Groups.
+func (a groups) Topic(l archive.Led) *archive.Topic {
+	img := a.opt.Metadata.Image()
+	p := img.Partition(l.Group)
+	if p == nil || p.TopicID.IsZero() {
+		return nil
+	}
+	t := img.TopicByID(p.TopicID)
+	if t == nil {
+		return nil
+	}
+	return &archive.Topic{ID: t.ID.String(), Name: t.Name, Partitions: int32(len(t.Partitions)), Configs: t.Configs}
+}
+
+// leader returns the replica if it serves in the term of l.
+func (a groups) leader(l archive.Led) (*raftgroup.Replica, error) {
+	r := a.opt.Host.Replica(l.Group)
+	if r == nil || !r.IsLeader() || r.Status().Term != l.Term {
+		return nil, fmt.Errorf("%s: %w", l.Name, archive.ErrNotLed)
+	}
+	return r, nil
+}
+
+// Confirm implements archive.Groups.
+func (a groups) Confirm(ctx context.Context, l archive.Led) error {
+	if r := a.opt.Host.Replica(l.Group); r != nil && r.LeadsIdleGroup(l.Term) {
+		return nil
+	}
+	_, err := a.askMajority(ctx, l)
+	return err
+}
+
+// askMajority returns the replica after a majority has confirmed that it leads in the term of l.
+func (a groups) askMajority(ctx context.Context, l archive.Led) (*raftgroup.Replica, error) {
+	r, err := a.leader(l)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
-	defer func() { _ = f.Close() }() // only read
-	if f.Point.Index != h.Pin.Point.Index {
-		return false, nil
+	done := make(chan error, 1)
+	r.ReadIndex(time.Time{}, func(_ ident.Index, err error) { done <- err })
+	select {
+	case err = <-done:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
 	}
-	h.CreatedAt, h.LogStartOffset, h.NextOffset = f.CreatedAt, -1, -1
-	if kind != ident.KindPartition {
-		return true, nil
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w: %w", l.Name, archive.ErrNotLed, err)
 	}
-	blob, err := f.ReadBlob()
-	if err == nil {
-		h.LogStartOffset, h.NextOffset, err = partition.Offsets(blob)
-	}
-	return true, err
+	return a.leader(l) // a follower gets an answer, too
 }
 
-// pinCheckpoint waits for a pin. A pin that comes too late is released.
-func (b *Backup) pinCheckpoint(ctx context.Context, r *raftgroup.Replica) (*transfer.Pin, string, error) {
-	type answer struct {
-		p   *transfer.Pin
-		dir string
-		err error
+// applyWithin is the time for which a cleaning pass waits until the leader's entries are applied.
+const applyWithin = 10 * time.Second
+
+// ColdState implements archive.Groups.
+func (a groups) ColdState(ctx context.Context, l archive.Led) (archive.ColdState, error) {
+	r, err := a.askMajority(ctx, l)
+	if err != nil || l.Kind != ident.KindPartition {
+		return archive.ColdState{}, err
 	}
-	var mu sync.Mutex
-	gone := false
-	got := make(chan answer, 1)
-	r.PinCheckpoint(func(p *transfer.Pin, dir string, err error) {
-		mu.Lock()
-		defer mu.Unlock()
-		if gone && err == nil {
-			b.opt.Server.Unpin(p.ID)
+	// Followers with full disks confirm the leader but store no entries, so an old entry may still name a folder.
+	last, began := r.Status().LastIndex, time.Now()
+	for r.Status().AppliedIndex < last {
+		if time.Since(began) > applyWithin || !task.Sleep(ctx, 10*time.Millisecond) {
+			return archive.ColdState{}, fmt.Errorf("%s: entry %d is not applied", l.Name, last)
+		}
+	}
+	p := a.opt.Serving.PartitionOf(l.Group, r.ID())
+	if p == nil {
+		return archive.ColdState{}, fmt.Errorf("%s: %w", l.Name, archive.ErrNotLed)
+	}
+	segments := p.Segments()
+	st := archive.ColdState{Folders: foldersOf(segments), Index: r.Status().LastIndex}
+	if len(segments) > 0 {
+		st.FirstOffset = segments[0].BaseOffset
+	}
+	_, err = a.leader(l) // a replica that has ended meanwhile may have shown no segments
+	return st, err
+}
+
+// ColdFolders implements archive.Groups.
+func (groups) ColdFolders(blob []byte) ([]string, error) {
+	st, err := partition.ReadState(blob)
+	return foldersOf(st.Segments), err
+}
+
+func foldersOf(segments []segment.Info) (folders []string) {
+	for _, s := range segments {
+		if s.IsCold() {
+			folders = append(folders, s.FolderName())
+		}
+	}
+	return folders
+}
+
+// Capture implements archive.Groups.
+func (a groups) Capture(l archive.Led, done func(archive.Capture, error)) {
+	r := a.opt.Host.Replica(l.Group)
+	if r == nil {
+		done(nil, fmt.Errorf("%s: %w", l.Name, archive.ErrNotLed))
+		return
+	}
+	r.Capture(func(c *raftgroup.Captured, err error) {
+		if err != nil {
+			done(nil, fmt.Errorf("%s: %w: %w", l.Name, archive.ErrNotLed, err))
 			return
 		}
-		got <- answer{p, dir, err}
+		done(&capture{Captured: c, b: a.Backup, r: r}, nil)
 	})
-	select {
-	case a := <-got:
-		return a.p, a.dir, a.err
-	case <-ctx.Done():
-	case <-time.After(30 * time.Second): // the replica has ended
+}
+
+// capture implements archive.Capture.
+type capture struct {
+	*raftgroup.Captured
+	b *Backup
+	r *raftgroup.Replica
+	// file has the checkpoint after Open.
+	file []byte
+}
+
+// Open implements archive.Capture.
+func (c *capture) Open(at time.Time) (archive.Info, *transfer.Manifest, error) {
+	spec := c.r.Spec()
+	info := archive.Info{
+		Name: spec.Name, Topic: spec.Topic, Partition: spec.Partition, Kind: spec.Kind, Key: spec.Key,
+		LogStartOffset: -1, NextOffset: -1,
 	}
-	mu.Lock()
-	defer mu.Unlock()
-	gone = true
-	select {
-	case a := <-got:
-		return a.p, a.dir, a.err
-	default:
-		return nil, "", fmt.Errorf("%s: no pin: %w", r.Spec().Name, errors.Join(ctx.Err(), raftgroup.ErrStopped))
+	var blob bytes.Buffer
+	copyTo := io.Discard
+	if spec.Kind == ident.KindPartition {
+		p := c.b.opt.Metadata.Image().Partition(spec.Group)
+		if p == nil { // its topic was deleted, and a snapshot without the topic's id would hide the older ones
+			return info, nil, fmt.Errorf("%s: %w", spec.Name, archive.ErrNotLed)
+		}
+		info.TopicID, copyTo = p.TopicID.String(), &blob
 	}
+	ck, file, err := c.Encode(at, copyTo)
+	if err == nil && spec.Kind == ident.KindPartition {
+		info.LogStartOffset, info.NextOffset, err = partition.Offsets(blob.Bytes())
+	}
+	if err != nil {
+		return info, nil, fromCaptured(err)
+	}
+	c.file, info.Index, info.Term = file, ck.Point.Index, ck.Point.Term
+	files := []transfer.ManifestFile{{Name: checkpoint.FileName, Size: int64(len(file))}}
+	for _, f := range ck.Files {
+		files = append(files, transfer.ManifestFile{Name: f.Name, Size: f.Size})
+	}
+	return info, &transfer.Manifest{Files: files}, nil
+}
+
+// ReadPinned implements archive.Pinned.
+func (c *capture) ReadPinned(ctx context.Context, file string, p []byte, off int64) error {
+	if file == checkpoint.FileName {
+		copy(p, c.file[off:])
+	} else if err := c.ReadAt(file, p, off); err != nil {
+		return fromCaptured(err)
+	}
+	return c.b.opt.Server.Pace(ctx, len(p))
+}
+
+func fromCaptured(err error) error {
+	if errors.Is(err, raftgroup.ErrReleased) {
+		return archive.ErrReleased
+	}
+	return err
 }

@@ -1,10 +1,11 @@
 // Package backup takes snapshots and copies them to the object store. It also gives the node the bytes of snapshots
 // from there. Package archive has the format and the method of the copies.
 //
-//	backup.go       decides when snapshots are taken and copied
+//	backup.go       starts the uploads, and finds bytes for transfers
 //	archive.go      gives package archive the groups of this node
 //	objectstore.go  the content of the object store, and whether it is the right one
 //	snapshots.go    snapshots on request, also on all nodes
+//	now.go          uploads of certain groups on request, on their leaders
 package backup
 
 import (
@@ -24,7 +25,6 @@ import (
 	"chronik/internal/peers"
 	"chronik/internal/raftgroup"
 	"chronik/internal/serving"
-	"chronik/internal/task"
 	"chronik/internal/transfer"
 	"chronik/internal/transport"
 	"chronik/internal/vfs"
@@ -44,6 +44,10 @@ type Options struct {
 	Server    *transfer.Server
 	Transport *transport.Transport
 	Peers     peers.Peers
+	// Wall returns the date.
+	Wall func() time.Time
+	// DiskShort reports whether the node should free disk space.
+	DiskShort func() bool
 	// Phase returns the present step of the node's start.
 	Phase func() string
 	// Life ends with the node.
@@ -91,8 +95,9 @@ func (b *Backup) Open() error {
 		Cluster:       cl,
 		Node:          b.opt.Node,
 		Groups:        groups{b},
-		Pins:          b.opt.Server,
-		Keep:          b.opt.Config.Snapshot.RetentionCount,
+		Keep:          b.opt.Config.ObjectStore.Keep,
+		Count:         b.opt.Config.Snapshot.RetentionCount,
+		Wall:          b.opt.Wall,
 		Interval:      b.opt.Config.ObjectStore.UploadInterval,
 		MaxConcurrent: b.opt.Config.Snapshot.MaxConcurrent,
 		Write:         archive.WriteOptions{Grace: b.opt.Config.ObjectStore.Grace},
@@ -100,20 +105,16 @@ func (b *Backup) Open() error {
 		Logger:        b.opt.Log,
 	}))
 	b.opt.Log.Info("keeping snapshots in the object store", "url", b.opt.Bucket.String(), "count",
-		b.opt.Config.Snapshot.RetentionCount)
+		b.opt.Config.Snapshot.RetentionCount, "keep", b.opt.Config.ObjectStore.Keep)
 	return nil
 }
 
 // Run copies the snapshots of the groups that this node leads to the object store until ctx ends. Without an object
 // store, it returns at once.
 func (b *Backup) Run(ctx context.Context) {
-	m := b.manager.Load()
-	if m == nil {
-		return
+	if m := b.manager.Load(); m != nil {
+		m.Run(ctx)
 	}
-	task.Run(ctx, m.Run,
-		func(ctx context.Context) { b.snapshotSoon(ctx, metaFreshEvery, metadataChanged) },
-		func(ctx context.Context) { b.snapshotSoon(ctx, firstEvery, b.NeverSaved) })
 }
 
 const (
@@ -142,43 +143,4 @@ func (b *Backup) Chunks(ctx context.Context, g ident.GroupID, size int64) (trans
 		b.restsUntil.Store(time.Now().Add(archiveRest).UnixNano())
 	}
 	return src, err
-}
-
-const (
-	// metaFreshEvery is the highest age of the newest snapshot of a changed metadata group. A restore needs the newest
-	// one, and it is small.
-	metaFreshEvery = 2 * time.Second
-	// firstEvery is the highest age of a group's data without any snapshot, and so without a copy in the object store.
-	firstEvery = time.Minute
-)
-
-// snapshotSoon takes snapshots before the thresholds until ctx ends: at every interval, of the groups that this node
-// leads and that are due.
-func (b *Backup) snapshotSoon(ctx context.Context, every time.Duration, due func(*raftgroup.Replica) bool) {
-	for range task.Every(ctx, every) {
-		for _, r := range b.opt.Host.Replicas() {
-			if r.IsLeader() && due(r) {
-				r.TakeCheckpoint(nil)
-			}
-		}
-	}
-}
-
-// metadataChanged reports whether r is the metadata's replica and has changed since its snapshot.
-func metadataChanged(r *raftgroup.Replica) bool {
-	if r.Group() != ident.MetaGroup {
-		return false
-	}
-	st := r.Status()
-	return st.AppliedIndex > st.SnapshotIndex
-}
-
-// NeverSaved reports whether r has no snapshot, and is not an empty partition.
-func (b *Backup) NeverSaved(r *raftgroup.Replica) bool {
-	st := r.Status()
-	if st.SnapshotIndex > 0 || r.Spec().Kind != ident.KindPartition {
-		return st.SnapshotIndex == 0
-	}
-	p := b.opt.Serving.PartitionOf(st.Group, st.Replica)
-	return p != nil && p.HighWatermark() > 0
 }

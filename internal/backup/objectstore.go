@@ -82,7 +82,7 @@ func (b *Backup) ObjectStore() *admin.ObjectStore {
 		return out
 	}
 	st := m.Stats()
-	out.Behind = st.Behind
+	out.Behind, out.ClockAheadSeconds = st.Behind, int64(st.ClockAhead/time.Second)
 	if st.Sharing.Settling && len(st.Sharing.Absent) > 0 {
 		return out
 	}

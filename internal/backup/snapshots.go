@@ -12,7 +12,6 @@ import (
 	"chronik/internal/ident"
 	"chronik/internal/peers"
 	"chronik/internal/raftgroup"
-	"chronik/internal/task"
 	"chronik/internal/transport"
 )
 
@@ -76,7 +75,10 @@ func (b *Backup) snapshotOn(ctx context.Context, node ident.NodeID, r snapshotRe
 }
 
 // AddMethods adds the methods that the Backup answers.
-func (b *Backup) AddMethods(m transport.Methods) { methodSnapshot.Handle(m, b.takeOwn) }
+func (b *Backup) AddMethods(m transport.Methods) {
+	methodSnapshot.Handle(m, b.takeOwn)
+	methodUpload.Handle(m, b.uploadLed)
+}
 
 // takeOwn takes the snapshots of this node. Having no such replica is no error, because other nodes may have one.
 func (b *Backup) takeOwn(ctx context.Context, _ transport.PeerInfo, r snapshotRequest) (snapshotAnswer, error) {
@@ -142,15 +144,8 @@ func (b *Backup) takeCheckpoint(ctx context.Context, r *raftgroup.Replica, uploa
 	if !upload || m == nil || !r.IsLeader() || a.index == 0 {
 		return
 	}
-	// The raft worker learns of the checkpoint a moment later.
-	for r.IsLeader() && r.Status().SnapshotIndex < a.index {
-		if !task.Sleep(ctx, 20*time.Millisecond) {
-			row.Error = ctx.Err().Error()
-			return
-		}
-	}
-	at, err := m.Upload(ctx, r.Group())
-	row.Uploaded = uint64(at)
+	ref, err := m.Upload(ctx, ledOf(r))
+	row.Uploaded = uint64(ref.Index)
 	if err != nil {
 		row.Error = strings.TrimSpace(err.Error())
 	}

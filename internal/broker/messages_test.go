@@ -42,6 +42,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 		{"admin.brief", "", `{"state":{"replicas":{"node":1,"version":"test",`},
 		{"admin.storage", `"AQAAAAAAAAAAAAAAAAAAAA"`, `{"object_store":false,"disk_bytes":0,"requests":{"get":0,`},
 		{"admin.quorum", "", `{"term":`},
+		{"backup.upload", `{"groups":[77],"forget":true}`, `{"snapshots":null}`},
 		{"admin.snapshot", `{"topic":"none","partition":-1,"upload":false}`, `{"snapshots":null}`},
 		{
 			"admin.history", "\x00\x00\x00\x00\x00\x00\x00\x07\x00\x00\x00\x00\x00\x00\x00\x08",

@@ -6,14 +6,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/vfs"
 )
 
 // TestUnmountedObjectStore: a node that has used a directory as object store does not write into it when it is empty
-// after a restart. Before that, the node wants a first snapshot of each partition with records.
+// after a restart.
 func TestUnmountedObjectStore(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	cfg := testConfig(t, map[string]string{"object_store.url": "file:///mnt/store"})
@@ -47,20 +46,8 @@ func TestUnmountedObjectStore(t *testing.T) {
 		if err := cl.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := kadm.NewClient(cl).CreateTopic(t.Context(), 1, 1, nil, "empty"); err != nil {
-			t.Fatal(err)
-		}
-		for topic, want := range map[string]bool{"full": true, "empty": false} {
-			if r := s.host.Replica(s.meta.Image().TopicPartition(topic, 0).Group); r == nil ||
-				s.backup.NeverSaved(r) != want {
-				t.Errorf("topic %s wants a first snapshot: %v", topic, !want)
-			}
-		}
 		if errs := upload(s); errs != "" {
 			t.Fatal(errs)
-		}
-		if r := s.host.Replica(s.meta.Image().TopicPartition("full", 0).Group); s.backup.NeverSaved(r) {
-			t.Error("it wants a first snapshot again")
 		}
 	})
 	if err := fs.RemoveAll("/mnt/store"); err != nil {

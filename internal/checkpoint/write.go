@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -71,20 +72,11 @@ func writeTmp(
 	defer func() { err = errors.Join(err, f.Close()) }()
 	invariant.Point("snapshot.checkpoint.created")
 
-	head := appendHeader(nil, ck, comp)
-	headCRC := binary.BigEndian.Uint32(head[len(head)-4:])
 	block := blocks.Get().(*[]byte)
 	defer blocks.Put(block)
 	out := &blockWriter{f: f, buf: (*block)[:0]}
-	if _, err := out.Write(head); err != nil {
-		return info, err
-	}
-	raw, crc, err := compressBlob(out, comp, writeBlob)
+	foot, err := encode(out, ck, comp, writeBlob)
 	if err != nil {
-		return info, err
-	}
-	foot := footer{stored: out.n - int64(len(head)), raw: raw, crc: crc}
-	if _, err := out.Write(appendFooter(nil, foot, headCRC)); err != nil {
 		return info, err
 	}
 	if err := out.flush(); err != nil {
@@ -95,7 +87,41 @@ func writeTmp(
 		return info, err
 	}
 	invariant.Point("snapshot.checkpoint.synced")
-	return WriteInfo{FileBytes: out.n, RawBytes: raw, StoredBytes: foot.stored}, nil
+	return WriteInfo{FileBytes: out.n, RawBytes: foot.raw, StoredBytes: foot.stored}, nil
+}
+
+// Encode returns the bytes of a checkpoint file without writing it. A snapshot for the object store needs no disk.
+func Encode(ck Checkpoint, comp Compression, writeBlob func(io.Writer) (int64, error)) ([]byte, error) {
+	if err := ck.check(); err != nil {
+		return nil, err
+	}
+	var out bytes.Buffer
+	_, err := encode(&out, &ck, comp, writeBlob)
+	return out.Bytes(), err
+}
+
+// lengthWriter knows the number of bytes that it has accepted.
+type lengthWriter interface {
+	io.Writer
+	Len() int
+}
+
+// encode writes the header, the blob and the footer.
+func encode(
+	out lengthWriter, ck *Checkpoint, comp Compression, writeBlob func(io.Writer) (int64, error),
+) (footer, error) {
+	head := appendHeader(nil, ck, comp)
+	headCRC := binary.BigEndian.Uint32(head[len(head)-4:])
+	if _, err := out.Write(head); err != nil {
+		return footer{}, err
+	}
+	raw, crc, err := compressBlob(out, comp, writeBlob)
+	if err != nil {
+		return footer{}, err
+	}
+	foot := footer{stored: int64(out.Len() - len(head)), raw: raw, crc: crc}
+	_, err = out.Write(appendFooter(nil, foot, headCRC))
+	return foot, err
 }
 
 // blocks are used again, because clearing a new one takes longer than encoding a small checkpoint.
@@ -207,6 +233,8 @@ func (b *blockWriter) Write(p []byte) (int, error) {
 	}
 	return written, nil
 }
+
+func (b *blockWriter) Len() int { return int(b.n) }
 
 func (b *blockWriter) flush() error {
 	if _, err := b.f.Write(b.buf); err != nil {

@@ -183,18 +183,8 @@ func (j *checkpointJob) write() (info checkpoint.WriteInfo, syncErr, err error) 
 		j.r.h.opt.Receiver.MarkUnsynced(j.dir) // the replica's successor on this node would link its files
 		return info, err, err
 	}
-	ck := checkpoint.Checkpoint{
-		Group: j.r.spec.Group,
-		Point: checkpoint.Point{
-			Index: j.at.index, Term: j.at.term, ConfState: j.at.mem.confBytes(),
-			Members: appendMembers(nil, j.at.mem.members), ConfGeneration: j.at.mem.generation,
-		},
-		CreatedAt: time.Now(),
-	}
-	for _, f := range j.capture.Files() {
-		ck.Files = append(ck.Files, checkpoint.DataFile{Name: f.Name, Size: f.Size})
-		j.named += f.Size
-	}
+	ck := j.at.header(j.r.spec.Group, j.capture.Files(), time.Now())
+	j.named = j.at.size
 	if err := j.r.anchor(); err != nil {
 		return info, nil, err
 	}
@@ -204,6 +194,22 @@ func (j *checkpointJob) write() (info checkpoint.WriteInfo, syncErr, err error) 
 	}
 	j.capture.Published()
 	return info, nil, nil
+}
+
+// header describes the checkpoint of a capture with these files.
+func (c *checkpointInfo) header(g ident.GroupID, files []CaptureFile, at time.Time) checkpoint.Checkpoint {
+	ck := checkpoint.Checkpoint{
+		Group: g,
+		Point: checkpoint.Point{
+			Index: c.index, Term: c.term, ConfState: c.mem.confBytes(),
+			Members: appendMembers(nil, c.mem.members), ConfGeneration: c.mem.generation,
+		},
+		CreatedAt: at,
+	}
+	for _, f := range files {
+		ck.Files = append(ck.Files, checkpoint.DataFile{Name: f.Name, Size: f.Size})
+	}
+	return ck
 }
 
 // checkpointDone runs on the apply worker after the job.

@@ -74,6 +74,14 @@ func (c *contacts) epochOf(node ident.NodeID) uint64 {
 	return 0
 }
 
+// isCurrent reports whether check has run within silence. Otherwise this process stood still, and the contacts may have
+// ended meanwhile.
+func (c *contacts) isCurrent(silence time.Duration) bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return time.Since(c.checked) < silence
+}
+
 // isSilent reports whether a connected peer was in contact and is not any more. It returns false for a peer that never
 // was, or not since this process stood still: such a peer may be one that sends no beats.
 func (c *contacts) isSilent(node ident.NodeID) bool {

@@ -77,6 +77,8 @@
 // chooses the sources of the bytes: the object store and caught-up followers before the leader. The leader's watchdog
 // ends a transfer that shows no progress.
 //
+// A snapshot for the object store is made from a capture, without a checkpoint or a sync (archive.go).
+//
 // # Why a crash is harmless
 //
 //   - One MsgStorageAppend is one frame of the raftlog with the whole HardState

@@ -5,6 +5,8 @@ import "errors"
 // Errors a Waiter, ReadIndex or a Host method gets. ErrNotLeader, ErrBusy and ErrTooLarge mean that the proposal was
 // never appended; after any other error its entry may still be applied.
 var (
+	// ErrReleased reports that a Captured state was released.
+	ErrReleased = errors.New("the capture was released")
 	// ErrNotLeader: this replica does not lead, or has not yet applied its own
 	// term's empty entry (correctness rule 25).
 	ErrNotLeader = errors.New("not the leader")

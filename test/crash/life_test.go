@@ -119,7 +119,7 @@ func (f *life) run(records int) {
 	c.createTopic(true)
 	for _, phase := range []func(){
 		func() { f.load(records, f.others) },
-		func() { f.upload(); f.load(records+records/2, f.others); f.outdate(); f.upload(); f.collected() },
+		func() { f.upload(); f.load(records+records/2, f.others); f.outdate(); f.upload() },
 		func() { c.stop(0); c.start(0); c.ready() }, // once more, after a clean end
 		func() { f.load(records/4, func() {}) },
 		f.powerLoss,
@@ -189,21 +189,6 @@ func (f *life) outdate() {
 	adm, done := f.admin()
 	defer done()
 	f.deleteRecords(adm, func(end int64) int64 { return end })
-}
-
-// collected waits until an object that no snapshot names is removed.
-func (f *life) collected() {
-	if f.w.most == 0 {
-		return
-	}
-	f.c.eventually("objects are collected", func() error {
-		f.w.mu.Lock()
-		defer f.w.mu.Unlock()
-		if f.w.points["archive.collect.object"] == 0 {
-			return errors.New("none is")
-		}
-		return nil
-	})
 }
 
 // others are the other operations: topics are created and deleted, records are deleted.

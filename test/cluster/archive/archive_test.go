@@ -16,6 +16,9 @@ import (
 	"chronik/test/harness"
 )
 
+// noMoments is the setting of tests that count snapshots: no moment adds one while they run.
+const noMoments = "object_store.upload_interval=365d"
+
 // records returns lines from..to.
 func records(from, to int) string {
 	var sb strings.Builder
@@ -87,7 +90,7 @@ func TestObjectStore(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "store")
 	url := "file://" + dir
-	c := harness.Start(t, harness.Options{Threshold: 1000, Set: []string{"object_store.url=" + url}})
+	c := harness.Start(t, harness.Options{Threshold: 1000, Set: []string{"object_store.url=" + url, noMoments}})
 	c.CreateTopic("orders", 1)
 	out, err := c.CLIInput(records(1, 500), "produce", "orders")
 	must(t, out, err)
@@ -250,11 +253,10 @@ func metrics(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// addedTo returns the one object of a hundred records that was added to a group.
-func addedTo(t *testing.T, dir, group string, before map[string]bool) string {
+// addedTo returns the largest object that was added to a group. All of them together must have about a hundred records.
+func addedTo(t *testing.T, dir, group string, before map[string]bool) (largest string) {
 	t.Helper()
-	var added []string
-	var sum int64
+	var sum, most int64
 	for n := range objects(t, dir, "objects") {
 		if before[n] || !strings.Contains(n, group) {
 			continue
@@ -263,13 +265,15 @@ func addedTo(t *testing.T, dir, group string, before map[string]bool) string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		added = append(added, n)
 		sum += st.Size()
+		if st.Size() > most {
+			largest, most = n, st.Size()
+		}
 	}
-	if len(added) != 1 || sum > 60_000 {
-		t.Fatalf("%d objects of %d bytes were added", len(added), sum)
+	if sum < 20_000 || sum > 60_000 {
+		t.Fatalf("objects of %d bytes were added", sum)
 	}
-	return added[0]
+	return largest
 }
 
 // TestNewLeaderSendsOnlyWhatIsNew checks that a new leader uses the objects that another node sent, because the files

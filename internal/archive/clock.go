@@ -1,0 +1,55 @@
+package archive
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"chronik/internal/bucket"
+)
+
+const (
+	// clockEvery is the interval at which a node reads the store's clock.
+	clockEvery = 5 * time.Minute
+	// clockWrite is the longest write that shows the store's time exactly enough.
+	clockWrite = 2 * time.Second
+)
+
+// storeClock follows the clock of the store. The date of the node's mark shows it.
+type storeClock struct {
+	mu sync.Mutex
+	// date is the store's time at read. tried is the time of the last attempt.
+	date, read, tried time.Time
+}
+
+// measure writes the node's mark again and lists its date, unless it has tried that lately.
+func (c *storeClock) measure(ctx context.Context, k *marks) {
+	began := time.Now()
+	if began.Sub(c.tried) < clockEvery {
+		return
+	}
+	c.tried = began
+	err := k.write(ctx)
+	took := time.Since(began)
+	if err != nil || took > clockWrite {
+		return
+	}
+	_ = k.c.b.List(ctx, k.c.marksDir(), func(o bucket.Object) error { // the uploads report a failing store
+		if o.Name == k.name() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.date, c.read = o.Modified, began.Add(took/2)
+		}
+		return nil
+	})
+}
+
+// ahead returns the difference between a date and the store's present time, 0 if that is unknown.
+func (c *storeClock) ahead(now time.Time) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.date.IsZero() {
+		return 0
+	}
+	return now.Round(0).Sub(c.date.Add(time.Since(c.read)))
+}

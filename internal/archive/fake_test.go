@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"chronik/internal/bucket"
 	"chronik/internal/bucket/buckettest"
 	"chronik/internal/checkpoint"
 	"chronik/internal/ident"
@@ -323,4 +324,17 @@ func (s *site) noted(at time.Time) map[ident.GroupID]ident.Index {
 		}
 	}
 	return nil
+}
+
+// earlierDates is a store whose clock is behind.
+type earlierDates struct {
+	bucket.Bucket
+	by time.Duration
+}
+
+func (e earlierDates) List(ctx context.Context, dir string, fn func(bucket.Object) error) error {
+	return e.Bucket.List(ctx, dir, func(o bucket.Object) error {
+		o.Modified = o.Modified.Add(-e.by)
+		return fn(o)
+	})
 }

@@ -3,8 +3,15 @@ package archive
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 )
+
+// holds has the captures that have not ended. It has a lock of its own, because apply workers take it.
+type holds struct {
+	mu  sync.Mutex
+	all map[*hold]bool
+}
 
 // hold is a capture that was asked for. It may end before it has arrived.
 type hold struct {
@@ -21,18 +28,18 @@ type hold struct {
 // capture asks for the state of a group. The caller must end the hold.
 func (m *Manager) capture(l Led, requested bool) *hold {
 	h := &hold{began: time.Now(), requested: requested, ready: make(chan struct{})}
-	m.mu.Lock()
-	m.holds[h] = true
-	m.mu.Unlock()
+	m.holds.mu.Lock()
+	m.holds.all[h] = true
+	m.holds.mu.Unlock()
 	m.opt.Groups.Capture(l, func(c Capture, err error) {
 		at := m.opt.Wall()
-		m.mu.Lock()
-		wanted := m.holds[h]
+		m.holds.mu.Lock()
+		wanted := m.holds.all[h]
 		if wanted {
 			h.capture, h.err, h.at = c, err, at
 			close(h.ready)
 		}
-		m.mu.Unlock()
+		m.holds.mu.Unlock()
 		if !wanted && err == nil {
 			c.Release()
 		}
@@ -55,14 +62,14 @@ func (h *hold) wait(ctx context.Context) error {
 
 // end ends a hold. It has no effect on one that has ended.
 func (m *Manager) end(h *hold) {
-	m.mu.Lock()
-	if m.holds[h] && h.capture == nil && h.err == nil {
+	m.holds.mu.Lock()
+	if m.holds.all[h] && h.capture == nil && h.err == nil {
 		h.err = ErrReleased
 		close(h.ready)
 	}
-	delete(m.holds, h)
+	delete(m.holds.all, h)
 	c := h.capture
-	m.mu.Unlock()
+	m.holds.mu.Unlock()
 	if c != nil {
 		c.Release()
 	}
@@ -71,13 +78,13 @@ func (m *Manager) end(h *hold) {
 // release ends the holds for which ends returns true (rule P8).
 func (m *Manager) release(ends func(*hold) bool) {
 	var all []*hold
-	m.mu.Lock()
-	for h := range m.holds {
+	m.holds.mu.Lock()
+	for h := range m.holds.all {
 		if ends(h) {
 			all = append(all, h)
 		}
 	}
-	m.mu.Unlock()
+	m.holds.mu.Unlock()
 	for _, h := range all {
 		m.end(h)
 	}

@@ -102,15 +102,15 @@ type Manager struct {
 	stats stats
 	marks *marks
 	clock storeClock
+	holds holds
 	// requests has a token for each running upload on request. changed wakes the workers.
 	requests chan struct{}
 	changed  task.Signal
 
 	mu     sync.Mutex
 	groups map[ident.GroupID]*managed
-	// queue has the jobs that wait, in their order. holds has the captures that have not ended.
+	// queue has the jobs that wait, in their order.
 	queue []*job
-	holds map[*hold]bool
 	// pause follows failures of the store. No group is tried during it.
 	pause pause
 	// emptied is the last value of marks.emptied that the Manager has seen.
@@ -161,7 +161,7 @@ func NewManager(opt ManagerOptions) *Manager {
 	opt.Write.complete()
 	return &Manager{
 		opt: opt, marks: newMarks(opt, time.Now()), requests: make(chan struct{}, opt.MaxConcurrent),
-		groups: map[ident.GroupID]*managed{}, holds: map[*hold]bool{},
+		groups: map[ident.GroupID]*managed{}, holds: holds{all: map[*hold]bool{}},
 	}
 }
 

@@ -58,8 +58,9 @@ type marks struct {
 	began  time.Time
 	memory Memory // nil if the store cannot be a directory whose disk is not mounted
 	turn   chan struct{}
-	// emptied counts how often the node's mark was missing. Then the store may have lost everything else, too.
+	// emptied counts how often the node's mark has disappeared. Then the store may have lost everything else, too.
 	emptied atomic.Int64
+	wasThere atomic.Bool
 
 	mu         sync.Mutex
 	last       Sharing
@@ -130,7 +131,11 @@ func (k *marks) look(ctx context.Context) (absent []ident.NodeID, err error) {
 			return nil, err
 		}
 		marked[k.node] = true
+		if k.wasThere.Load() {
+			k.emptied.Add(1)
+		}
 	}
+	k.wasThere.Store(true)
 	nodes := k.nodes()
 	nodes[k.node] = true
 	if time.Since(k.began) < marksSettle {
@@ -170,11 +175,7 @@ func (k *marks) mark(ctx context.Context, empty bool) error {
 			return err
 		}
 	}
-	if err := k.write(ctx); err != nil {
-		return err
-	}
-	k.emptied.Add(1)
-	return nil
+	return k.write(ctx)
 }
 
 func (k *marks) name() string { return k.c.marksDir() + k.node.String() }

@@ -127,7 +127,8 @@ func newTopicDescribe(b *bootstrap) *cobra.Command {
 }
 
 func describeTopic(
-	ctx context.Context, c *cobra.Command, b *bootstrap, l *listing, t *operate.TopicDetail, storage *admin.TopicStorage,
+	ctx context.Context, c *cobra.Command, b *bootstrap, l *listing, t *operate.TopicDetail,
+	storage *admin.TopicStorage,
 ) error {
 	w := c.OutOrStdout()
 	list := []partitionRow{}

@@ -82,7 +82,8 @@ func printPartitionStorage(w io.Writer, all []admin.PartitionStorage) error {
 			size(waiting.Bytes), size(copying.LeftBytes), orDash(problem),
 		})
 	}
-	return table(w, []string{"PARTITION", "LOCAL START", "ON DISK", "IN STORE", "TO UPLOAD", "TO COPY", "PROBLEM"}, rows)
+	header := []string{"PARTITION", "LOCAL START", "ON DISK", "IN STORE", "TO UPLOAD", "TO COPY", "PROBLEM"}
+	return table(w, header, rows)
 }
 
 // dollars writes a price in US dollars. Small ones get more digits.

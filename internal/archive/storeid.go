@@ -14,18 +14,16 @@ import (
 // This file has the id of the object store (rule S30). Package tiering decides when it is written.
 
 const (
-	storeObject = "store"
+	// StoreObject is the name of the object with the id, within a cluster's folder.
+	StoreObject = "store"
 	// maxStoreID is the number of bytes that are read of the object.
 	maxStoreID = 64
 )
 
-// StoreObject returns the name of the object that has the id of the store.
-func (c *Cluster) StoreObject() string { return c.id + "/" + storeObject }
-
 // StoreID returns the id in the cluster's folder, or "" if the folder has none.
 func (c *Cluster) StoreID(ctx context.Context) (string, error) {
 	var b [maxStoreID]byte
-	n, err := c.b.ReadAt(ctx, c.StoreObject(), b[:], 0)
+	n, err := c.b.ReadAt(ctx, c.id+"/"+StoreObject, b[:], 0)
 	if errors.Is(err, bucket.ErrNotFound) {
 		return "", nil
 	}
@@ -34,7 +32,7 @@ func (c *Cluster) StoreID(ctx context.Context) (string, error) {
 
 // PutStoreID writes an id to the cluster's folder, unless the folder has one. It returns the id that is there now.
 func (c *Cluster) PutStoreID(ctx context.Context, id string) (string, error) {
-	err := c.b.PutIfAbsent(ctx, c.StoreObject(), []byte(id+"\n"))
+	err := c.b.PutIfAbsent(ctx, c.id+"/"+StoreObject, []byte(id+"\n"))
 	if errors.Is(err, bucket.ErrExists) {
 		return c.StoreID(ctx)
 	}

@@ -213,8 +213,7 @@ func (s *session) makeRooms() {
 		Host: s.host, Serving: s.registry, Transport: s.tr, Peers: s.peers, Server: s.server, Receiver: s.receiver,
 		Controller: s.controller, Audit: s.audit, Certificates: s.b.certs, Member: s.member, Disk: s.disk,
 		Damage: s.b.damage, Cleaner: s.upkeep.Cleaner, Backup: s.backup, Txns: s.txns, Lag: s.lag, Starting: s.starting,
-		Mirrors: s.mirrors, Tiers: s.tiers, Requests: s.requests,
+		Mirrors: s.mirrors, Tiers: s.tiers, Requests: s.requests, Cold: s.cold,
 		Copying: func(ident.GroupID) *admin.Copying { return nil },
-		Lost:    func(ident.GroupID) string { return "" },
 	})
 }

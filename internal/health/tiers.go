@@ -23,7 +23,8 @@ func (v *View) clockProblems(answers []Answer) (all []admin.Problem) {
 		if seconds < 0 {
 			seconds, direction = -seconds, "behind"
 		}
-		if node := v.Cluster.Nodes[i].ID; seconds >= ClockSeconds {
+		if seconds >= ClockSeconds {
+			node := v.Cluster.Nodes[i].ID
 			all = append(all, admin.Problem{
 				Kind: Clock, Level: admin.LevelWarning, Nodes: []int32{node},
 				Text: fmt.Sprintf("the clock of node %d is %d s %s that of the object store", node, seconds, direction),

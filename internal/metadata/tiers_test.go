@@ -181,7 +181,8 @@ func TestAMirrorKeepsItsSettingsForTiers(t *testing.T) {
 	if got := m.img().Topic("orders").Configs; !maps.Equal(got, map[string]string{remote: "true"}) {
 		t.Errorf("after a change in the source, the settings are %v", got)
 	}
-	if err := m.copy("orders", int(m.img().Topic("orders").Revision())); err != nil || !m.img().Topic("orders").Tiered() {
+	err := m.copy("orders", int(m.img().Topic("orders").Revision()))
+	if err != nil || !m.img().Topic("orders").Tiered() {
 		t.Errorf("after a new copy, the settings are %v: %v", m.img().Topic("orders").Configs, err)
 	}
 }

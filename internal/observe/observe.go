@@ -19,6 +19,7 @@ import (
 	"chronik/internal/audit"
 	"chronik/internal/backup"
 	"chronik/internal/bucket"
+	"chronik/internal/cold"
 	"chronik/internal/consumerlag"
 	"chronik/internal/controller"
 	"chronik/internal/diskguard"
@@ -39,7 +40,7 @@ import (
 	"chronik/internal/upkeep"
 )
 
-// Options of a View. All but Requests are needed.
+// Options of a View. All but Requests and Cold are needed.
 type Options struct {
 	Node         ident.NodeID
 	Version      string
@@ -70,10 +71,9 @@ type Options struct {
 	Mirrors      *mirror.Mirrors
 	Tiers        *tiering.Tiers
 	Requests     *bucket.Counter // nil: there is no object store
+	Cold         *cold.Cache     // nil: there is no object store
 	// Copying returns the progress of a group that this node leads and whose cold segments are being copied, or nil.
 	Copying func(ident.GroupID) *admin.Copying
-	// Lost describes a cold segment of a group that readers could not get from the store; "" if there is none.
-	Lost func(ident.GroupID) string
 	// Starting returns the step of the start that the node waits for, "" if it serves clients.
 	Starting func() string
 }

@@ -171,7 +171,7 @@ func (v *View) eachRow(use func(row *admin.Replica, retired bool)) {
 			row.OldestTransaction = oldestTxn(p)
 			row.Compaction = v.opt.Cleaner.View(st.Group)
 			row.MirrorWaits = v.opt.Mirrors.Waiting(st.Group)
-			if tier := v.tierOf(st.Group, of.ColdBytes); tier != (admin.ReplicaTier{}) {
+			if tier := v.tierOf(st.Group, of); tier != (admin.ReplicaTier{}) {
 				row.Tier = new(tier)
 			}
 		}

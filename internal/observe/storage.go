@@ -12,6 +12,7 @@ import (
 	"chronik/internal/bucket"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
+	"chronik/internal/partition"
 	"chronik/internal/peers"
 	"chronik/internal/raftgroup"
 	"chronik/internal/transport"
@@ -35,9 +36,10 @@ type ledStorage struct {
 }
 
 // tierOf describes the segments of a group in the object store.
-func (v *View) tierOf(g ident.GroupID, coldBytes int64) admin.ReplicaTier {
+func (v *View) tierOf(g ident.GroupID, of partition.Stats) admin.ReplicaTier {
 	return admin.ReplicaTier{
-		ColdBytes: coldBytes, Waiting: v.opt.Tiers.Waiting(g), Copying: v.opt.Copying(g), Lost: v.opt.Lost(g),
+		ColdBytes: of.ColdBytes, Waiting: v.opt.Tiers.Waiting(g), Copying: v.opt.Copying(g),
+		Lost: v.opt.Cold.Lost(g, of.LogStartOffset),
 	}
 }
 
@@ -58,7 +60,7 @@ func (v *View) ownStorage(id metadata.TopicID) nodeStorage {
 		if st := r.Status(); st.Role == raftgroup.RoleLeader {
 			out.Led = append(out.Led, ledStorage{Term: st.Term, PartitionStorage: admin.PartitionStorage{
 				Partition: mp.Partition, DiskBytes: of.Bytes, LocalStartOffset: p.LocalStartOffset(),
-				ReplicaTier: v.tierOf(mp.Group, of.ColdBytes),
+				ReplicaTier: v.tierOf(mp.Group, of),
 			}})
 		}
 	}

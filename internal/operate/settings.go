@@ -3,6 +3,7 @@ package operate
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -91,7 +92,34 @@ func (c *Cluster) AlterTopic(
 	for _, change := range changes {
 		out = append(out, changeOf(described[0].Configs, &change))
 	}
+	if !dryRun {
+		c.readLocalRetention(ctx, topic, out)
+	}
 	return out, nil
+}
+
+// readLocalRetention corrects the new values of the local retention of a topic that is not tiered. A cluster does not
+// store them before its first tiered topic.
+func (c *Cluster) readLocalRetention(ctx context.Context, topic string, changes []ConfigChange) {
+	named := func(name string) int {
+		return slices.IndexFunc(changes, func(change ConfigChange) bool { return change.Name == name })
+	}
+	if named(topicconfig.LocalRetentionMs) < 0 && named(topicconfig.LocalRetentionBytes) < 0 {
+		return
+	}
+	if at := named(topicconfig.RemoteStorage); at >= 0 && changes[at].After == "true" {
+		return
+	}
+	now, _ := c.topicConfigs(ctx, topic) // the change itself has succeeded
+	now = slices.DeleteFunc(now, func(one Config) bool { return !topicconfig.IsTierSetting(one.Name) })
+	if slices.ContainsFunc(now, func(one Config) bool { return one.Source == "topic" }) {
+		return
+	}
+	for _, one := range now {
+		if at := named(one.Name); at >= 0 {
+			changes[at].After = one.Value
+		}
+	}
 }
 
 // changeOf returns the value of a setting before and after a change. Without a value of its own, a topic has the one of

@@ -79,8 +79,13 @@ func (t *Tiers) watchLeaderships(ctx context.Context) {
 			known = time.Now()
 			continue
 		}
-		if errors.Is(err, ErrOtherStore) || errors.Is(err, ErrNoStore) || time.Since(known) >= patience {
-			t.handOver(img, t.fitNodes(ctx, img))
+		certain := errors.Is(err, ErrOtherStore) || errors.Is(err, ErrNoStore)
+		if !certain && time.Since(known) < patience {
+			continue
+		}
+		// The store may just have returned for all nodes.
+		if fit := t.fitNodes(ctx, img); len(fit) > 0 && t.store.lacks(ctx) {
+			t.handOver(img, fit)
 		}
 	}
 }
@@ -103,7 +108,7 @@ func (t *Tiers) fitNodes(ctx context.Context, img *metadata.Image) []ident.NodeI
 func (t *Tiers) handOver(img *metadata.Image, fit []ident.NodeID) {
 	moved := 0
 	for _, r := range t.opt.Host.Replicas() {
-		if len(fit) == 0 || !r.IsLeader() || !t.needsStore(img, r.Group()) {
+		if !r.IsLeader() || !t.needsStore(img, r.Group()) {
 			continue
 		}
 		if to := successor(img.Partition(r.Group()), r.Status().Followers, fit); to != 0 {

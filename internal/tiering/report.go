@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chronik/internal/admin"
+	"chronik/internal/archive"
 	"chronik/internal/ident"
 	"chronik/internal/metric"
 	"chronik/internal/peers"
@@ -74,8 +75,8 @@ func (t *Tiers) Report() *admin.Tiers {
 	r.Advice = "set the same object_store.url on every node, and check that all of them reach it"
 	if errors.Is(err, ErrOtherStore) {
 		r.Advice = fmt.Sprintf("correct object_store.url, or mount its disk. To move a store, copy all its objects. "+
-			"If the old store is lost for good, write %s into the object %s/store of the new one", r.StoreID,
-			img.ClusterID)
+			"If the old store is lost for good, write %s into the object %s/%s of the new one", r.StoreID,
+			img.ClusterID, archive.StoreObject)
 	}
 	return r
 }

@@ -139,6 +139,13 @@ func (s *store) check(ctx context.Context) error {
 	return err
 }
 
+// lacks is a check that ends soon, even if the store hangs. It reports whether the node lacks the right store.
+func (s *store) lacks(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, checkAgain)
+	defer cancel()
+	return s.check(ctx) != nil
+}
+
 func (s *store) compare(ctx context.Context, img *metadata.Image) error {
 	c, err := s.folder(img.ClusterID)
 	if err != nil {
@@ -156,7 +163,7 @@ func (s *store) compare(ctx context.Context, img *metadata.Image) error {
 	case err != nil:
 		return fmt.Errorf("the id of the object store cannot be read: %w", err)
 	case id == "":
-		return fmt.Errorf("%w: %s lacks the object %s", ErrOtherStore, s.opt.Bucket, c.StoreObject())
+		return fmt.Errorf("%w: %s lacks the object %s/%s", ErrOtherStore, s.opt.Bucket, c.ID(), archive.StoreObject)
 	case id != want:
 		return fmt.Errorf("%w: %s has the id %q, and the cluster has %s", ErrOtherStore, s.opt.Bucket, id, want)
 	}

@@ -3,6 +3,8 @@ package upkeep
 import (
 	"testing"
 
+	"chronik/internal/partition"
+	"chronik/internal/segment"
 	"chronik/internal/topicconfig"
 )
 
@@ -29,6 +31,32 @@ func TestSegmentLimits(t *testing.T) {
 		c.change(&v)
 		if bytes, ms := segmentLimits(v); bytes != c.bytes || ms != c.ms {
 			t.Errorf("%s: %d bytes and %d ms, want %d and %d", c.name, bytes, ms, c.bytes, c.ms)
+		}
+	}
+}
+
+// TestLocalLimits: segments are as small as the local retention, until a partition has many of them.
+func TestLocalLimits(t *testing.T) {
+	const gib, week = 1 << 30, 7 * 24 * 3_600_000
+	limits := func(segments int, settings map[string]string) partition.Config {
+		settings[topicconfig.RemoteStorage] = "true"
+		usual := partition.Config{SegmentBytes: gib, SegmentMs: week}
+		return localLimits(usual, topicconfig.Effective(nil, nil, settings), segments)
+	}
+	tiny := map[string]string{topicconfig.LocalRetentionBytes: "1", topicconfig.LocalRetentionMs: "1"}
+	for _, c := range []struct {
+		got       partition.Config
+		bytes, ms int64
+	}{
+		{limits(0, map[string]string{}), gib, week},
+		{limits(0, map[string]string{topicconfig.LocalRetentionBytes: "5000000"}), 5_000_000, week},
+		{limits(0, map[string]string{topicconfig.LocalRetentionMs: "3600000"}), gib, 3_600_000},
+		{limits(segmentsPerDoubling-1, tiny), 1 << 20, 60_000},
+		{limits(segmentsPerDoubling, tiny), 2 << 20, 120_000},
+		{limits(segment.MaxSegments*2/3, tiny), gib, week},
+	} {
+		if c.got.SegmentBytes != c.bytes || c.got.SegmentMs != c.ms {
+			t.Errorf("%+v, want %d bytes and %d ms", c.got, c.bytes, c.ms)
 		}
 	}
 }

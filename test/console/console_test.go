@@ -100,6 +100,7 @@ var pages = map[string][]string{
 	"topics":                   {"orders", "empty"},
 	"topics/orders":            {"4 shown, up to the end", shown, "10 MB"},
 	"topics/orders/partitions": {"First offset", "node 1", "node 2"},
+	"topics/orders/storage":    {"not tiered", "in all replicas", "The cluster has no object store"},
 	"topics/orders/settings":   {"max.message.bytes", "20000000", "this topic"},
 	"topics/empty":             {"No record matches"},
 	"topics/missing":           {"missing"},

@@ -70,6 +70,7 @@ var examples = []struct{ command, text string }{
 	{"quota remove", "chronik quota remove --user billing"},
 	{"snapshot create", "chronik snapshot create orders"},
 	{"snapshot list", "chronik snapshot list orders"},
+	{"snapshot forget", "chronik snapshot forget orders"},
 	{"snapshot show", "chronik snapshot show orders-0 --from file:///backup/chronik"},
 	{"snapshot verify", "chronik snapshot verify --from file:///backup/chronik"},
 	{"snapshot download", "chronik snapshot download orders-0 --from file:///backup/chronik --to orders-0"},

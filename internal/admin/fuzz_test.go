@@ -102,6 +102,12 @@ func (f *fake) TakeCheckpoint(_ context.Context, _ string, partition int32, _ bo
 	return nil, nil
 }
 
+func (f *fake) Moments(context.Context) (Moments, error) { return Moments{}, nil }
+
+func (f *fake) Forget(_ context.Context, topic string, _ bool) (Forgotten, error) {
+	return Forgotten{Topic: topic}, nil
+}
+
 func (f *fake) TakeCheckpoints(_ context.Context, _ string, partition int32, _ bool) (TakenSnapshots, error) {
 	if partition < -1 {
 		f.t.Errorf("checkpoints of partition %d", partition)

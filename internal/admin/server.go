@@ -89,6 +89,10 @@ type Source interface {
 	ObjectStore() *ObjectStore
 	// Archived lists the cluster's snapshots in the object store.
 	Archived(ctx context.Context) Archived
+	// Moments lists the moments that can be restored from the object store.
+	Moments(ctx context.Context) (Moments, error)
+	// Forget removes the past of an existing or deleted topic from the object store. topic is its name or its id.
+	Forget(ctx context.Context, topic string, dryRun bool) (Forgotten, error)
 	// TakeCheckpoint takes checkpoints of a topic's partition, of a topic (-1), or
 	// of all groups (""), here, and waits until they are durable. With upload it
 	// also uploads those of the groups that this node leads to the object store. The row of a checkpoint
@@ -200,6 +204,8 @@ func (s *Server) routes() []route {
 		{"GET /v1/security", describe, value(func(context.Context) any { return src.Security() })},
 		{"GET /v1/snapshots", describe, with(snapshots)},
 		{"POST /v1/snapshots", alter, with(takeCheckpoint)},
+		{"GET /v1/snapshots/moments", describe, with(moments)},
+		{"POST /v1/snapshots/forget", alter, with(forget)},
 		{"POST /v1/cluster/rebalance", alter, with(rebalance)},
 		{"GET /v1/cluster/moves", describe, value(func(ctx context.Context) any { return src.Moves(ctx) })},
 		{"POST /v1/cluster/nodes/{node}/drain", alter, with(drain)},

@@ -6,6 +6,8 @@
 //	objectstore.go  the content of the object store, and whether it is the right one
 //	snapshots.go    snapshots on request, also on all nodes
 //	now.go          uploads of certain groups on request, on their leaders
+//	deleted.go      removes deleted topics from the object store, and the past of a topic on request
+//	past.go         lists the moments
 package backup
 
 import (
@@ -25,6 +27,7 @@ import (
 	"chronik/internal/peers"
 	"chronik/internal/raftgroup"
 	"chronik/internal/serving"
+	"chronik/internal/task"
 	"chronik/internal/transfer"
 	"chronik/internal/transport"
 	"chronik/internal/vfs"
@@ -48,6 +51,8 @@ type Options struct {
 	Wall func() time.Time
 	// DiskShort reports whether the node should free disk space.
 	DiskShort func() bool
+	// ReadMetadata returns when the Image is as new as the cluster's was at the call.
+	ReadMetadata func(context.Context) error
 	// Phase returns the present step of the node's start.
 	Phase func() string
 	// Life ends with the node.
@@ -113,7 +118,7 @@ func (b *Backup) Open() error {
 // store, it returns at once.
 func (b *Backup) Run(ctx context.Context) {
 	if m := b.manager.Load(); m != nil {
-		m.Run(ctx)
+		task.Run(ctx, m.Run, b.removeDeleted)
 	}
 }
 

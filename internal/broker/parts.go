@@ -183,6 +183,7 @@ func (s *session) makeRooms() {
 		Node: s.node, Config: s.cfg, Log: s.log, FS: s.b.fs, Bucket: s.bucket, Store: s.store, Metadata: s.meta,
 		Host: s.host, Serving: s.registry, Server: s.server, Transport: s.tr, Peers: s.peers, Life: s.life,
 		Phase: func() string { return s.phase.Load().(string) }, Wall: s.b.opt.Wall, DiskShort: s.disk.Short,
+		ReadMetadata: s.controller.ReadMetadata,
 	})
 	s.clients = access.NewClients(access.Options{
 		Node: s.node, Config: s.cfg, Log: s.log, Wall: s.b.opt.Wall, Certificates: s.b.certs, Logins: s.logins,

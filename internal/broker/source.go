@@ -59,6 +59,14 @@ func (v view) ObjectStore() *admin.ObjectStore { return v.b.session().backup.Obj
 
 func (v view) Archived(ctx context.Context) admin.Archived { return v.b.session().backup.Archived(ctx) }
 
+func (v view) Moments(ctx context.Context) (admin.Moments, error) {
+	return v.b.session().backup.Moments(ctx)
+}
+
+func (v view) Forget(ctx context.Context, topic string, dryRun bool) (admin.Forgotten, error) {
+	return v.b.session().backup.Forget(ctx, topic, dryRun)
+}
+
 func (v view) Checkpoints() []admin.Checkpoint { return v.b.session().backup.Checkpoints() }
 
 func (v view) TakeCheckpoint(ctx context.Context, topic string, part int32, upload bool) ([]admin.Checkpoint, error) {

@@ -1,0 +1,113 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/admin"
+	"chronik/internal/hint"
+	"chronik/internal/operate"
+)
+
+// createdSnapshot is a row of 'chronik snapshot create'.
+type createdSnapshot struct {
+	Node int32 `json:"node"`
+	admin.Checkpoint
+}
+
+func newSnapshotCreate() *cobra.Command {
+	var b bootstrap
+	var l listing
+	var partition int32
+	var upload bool
+	var limit time.Duration
+	c := &cobra.Command{
+		Use:   "create [TOPIC]",
+		Short: "take snapshots on every node and wait until they are on disk",
+		Args:  cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			q := url.Values{}
+			if len(args) > 0 {
+				q.Set("topic", args[0])
+			}
+			if partition >= 0 {
+				if len(args) == 0 {
+					return usagef("--partition wants a topic")
+				}
+				q.Set("partition", fmt.Sprint(partition))
+			}
+			if upload {
+				q.Set("upload", "true")
+			}
+			ctx, cancel := context.WithTimeout(c.Context(), limit)
+			defer cancel()
+			return createSnapshots(ctx, c.OutOrStdout(), &b, &l, q)
+		},
+	}
+	b.register(c)
+	l.register(c)
+	c.Flags().Int32Var(&partition, "partition", -1, "only this partition of the topic")
+	c.Flags().BoolVar(&upload, "upload", false, "also wait until they are in the object store")
+	durationVar(c.Flags(), &limit, "timeout", 10*time.Minute, "how long to wait")
+	return c
+}
+
+func createSnapshots(ctx context.Context, w io.Writer, b *bootstrap, l *listing, q url.Values) error {
+	cl, err := b.cluster(ctx)
+	if err != nil {
+		return err
+	}
+	answers, errs := make([]admin.Snapshots, len(cl.Nodes)), make([]error, len(cl.Nodes))
+	atOnce(cl, func(i int) { errs[i] = postJSON(ctx, cl.Nodes[i], "/v1/snapshots?"+q.Encode(), &answers[i]) })
+	rows := []createdSnapshot{}
+	var text [][]string
+	var failed []error
+	var stores []nodeStore
+	for i, n := range cl.Nodes {
+		stores = append(stores, nodeStore{n, answers[i].ObjectStore})
+		if refusal := (*statusError)(nil); errors.As(errs[i], &refusal) && refusal.code == http.StatusNotFound &&
+			refusal.name == "" && len(cl.Nodes) > 1 {
+			continue // this node has no replica of it
+		}
+		if errs[i] != nil {
+			failed = append(failed, fmt.Errorf("node %d: %w", n.ID, errs[i]))
+		}
+		for _, r := range answers[i].Snapshots {
+			rows = append(rows, createdSnapshot{Node: n.ID, Checkpoint: r})
+			uploaded := "-"
+			if r.Uploaded > 0 {
+				uploaded = fmt.Sprint(r.Uploaded)
+			}
+			text = append(text, []string{
+				r.Group, fmt.Sprint(n.ID), fmt.Sprint(r.Index), either(r.Leader, "leader", "-"),
+				uploaded, orDash(r.Error),
+			})
+			if r.Error != "" && (stores[i].store == nil || r.Error != stores[i].store.Problem) {
+				failed = append(failed, fmt.Errorf("%s on node %d: %s", r.Group, n.ID, r.Error))
+			}
+		}
+	}
+	if q.Get("upload") == "true" {
+		slices.SortStableFunc(stores, byRank)
+		failed = append(storeProblems(stores), failed...)
+	}
+	if len(rows) == 0 && len(failed) == 0 {
+		return hint.With(fmt.Errorf("no replica of %s", q.Get("topic")), "'chronik topic list' shows the topics")
+	}
+	if err := l.print(w, map[string]any{"snapshots": rows},
+		[]string{"GROUP", "NODE", "INDEX", "LEADER", "UPLOADED", "ERROR"}, text); err != nil {
+		return err
+	}
+	if len(failed) > 0 {
+		return hint.With(operate.JoinErrors(failed), "see the node's log; 'chronik status' shows the nodes")
+	}
+	return nil
+}

@@ -1,0 +1,63 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"net/url"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/admin"
+)
+
+const forgetLong = "Remove the past of a topic from the object store at once.\n\n" +
+	"Of a deleted topic, everything goes. Of an existing one, the present records stay, and they are uploaded anew. " +
+	"Its earlier moments cannot be restored any more. An id in place of the name chooses one of several topics. At a " +
+	"terminal the command asks first."
+
+func newSnapshotForget() *cobra.Command {
+	var b bootstrap
+	var out result
+	var yes bool
+	var limit time.Duration
+	c := &cobra.Command{
+		Use: "forget TOPIC", Short: "remove the past of a topic from the object store", Long: forgetLong,
+		Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			t, err := askForget(c.Context(), &b, url.Values{"topic": args, "dry_run": {"true"}}, limit)
+			if err != nil {
+				return err
+			}
+			if !yes && isTerminalInput(c.InOrStdin()) {
+				question := "remove the past of " + t.Describe()
+				if err := ask(c.Context(), c.InOrStdin(), c.ErrOrStderr(), question, errNotForgotten); err != nil {
+					return err
+				}
+			}
+			if t, err = askForget(c.Context(), &b, url.Values{"topic": {t.TopicID}}, limit); err != nil {
+				return err
+			}
+			return out.print(c.OutOrStdout(), t, "removed the past of %s: %d bytes", t.Describe(), t.FreedBytes)
+		},
+	}
+	b.register(c)
+	out.register(c)
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	durationVar(c.Flags(), &limit, "timeout", time.Hour, "how long to wait")
+	return c
+}
+
+var errNotForgotten = errors.New("nothing was removed")
+
+// askForget sends the request to a node that uses the object store.
+func askForget(ctx context.Context, b *bootstrap, q url.Values, limit time.Duration) (t admin.Forgotten, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	cl, err := b.cluster(ctx)
+	if err != nil {
+		return t, err
+	}
+	err = postJSON(ctx, askStores(ctx, cl)[0].node, "/v1/snapshots/forget?"+q.Encode(), &t)
+	return t, err
+}

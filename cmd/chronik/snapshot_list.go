@@ -1,0 +1,200 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/admin"
+	"chronik/internal/operate"
+)
+
+// objectStoreOf returns the content of the object store, from the first node that answers.
+func objectStoreOf(ctx context.Context, nodes []nodeStore) (*admin.Archived, error) {
+	var errs []error
+	for _, n := range nodes {
+		var got admin.Snapshots
+		actx, cancel := context.WithTimeout(ctx, adminTimeout)
+		err := getJSON(actx, n.node, "/v1/snapshots", &got)
+		cancel()
+		if err == nil && got.Archived != nil {
+			return got.Archived, nil
+		}
+		errs = append(errs, fmt.Errorf("node %d: %w", n.node.ID, err))
+	}
+	return nil, operate.JoinErrors(errs)
+}
+
+// listedSnapshot is a row of 'chronik snapshot list'.
+type listedSnapshot struct {
+	Where      string    `json:"where"` // "node 1" or "object store"
+	Group      string    `json:"group"`
+	GroupID    uint64    `json:"group_id"`
+	Index      uint64    `json:"index"`
+	Leader     bool      `json:"leader,omitempty"`
+	LeaderTerm uint64    `json:"leader_term,omitempty"`
+	Modified   time.Time `json:"modified,omitzero"`
+	Object     string    `json:"object,omitempty"`
+}
+
+func newSnapshotList() *cobra.Command {
+	var s archiveFlags
+	var l listing
+	var onlyMoments bool
+	c := &cobra.Command{
+		Use:   "list [TOPIC]",
+		Short: "list the snapshots on every node and in the object store, and the moments that can be restored",
+		Args:  cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			if onlyMoments {
+				ms, err := listMoments(c.Context(), &s)
+				if err != nil {
+					return err
+				}
+				return l.print(c.OutOrStdout(), ms, momentColumns, momentRows(ms))
+			}
+			rows, err := listSnapshots(c, &s, args)
+			if err != nil {
+				return err
+			}
+			ms, _ := listMoments(c.Context(), &s) // older nodes have none, and the list has named a failed store
+			if err := printSnapshots(c.OutOrStdout(), &l, rows, ms); err != nil || l.asJSON() {
+				return err
+			}
+			return printMomentsAside(c.ErrOrStderr(), ms)
+		},
+	}
+	s.register(c)
+	l.register(c)
+	c.Flags().BoolVar(&onlyMoments, "moments", false, "list only the moments, which is much faster")
+	return c
+}
+
+// listSnapshots returns the sorted snapshots of all groups, or those of the topic or group in args.
+func listSnapshots(c *cobra.Command, s *archiveFlags, args []string) (rows []listedSnapshot, err error) {
+	if s.from != "" {
+		rows, err = listStore(c.Context(), s)
+	} else {
+		rows, err = listNodes(c.Context(), s, c.ErrOrStderr())
+	}
+	if len(args) > 0 {
+		rows = slices.DeleteFunc(rows, func(r listedSnapshot) bool {
+			return r.Group != args[0] && topicOf(r.Group) != args[0]
+		})
+	}
+	slices.SortStableFunc(rows, func(a, b listedSnapshot) int {
+		return cmp.Or(cmp.Compare(a.GroupID, b.GroupID), cmp.Compare(a.Where, b.Where), cmp.Compare(b.Index, a.Index))
+	})
+	return rows, err
+}
+
+// topicOf returns the name of a group without the number of its partition.
+func topicOf(group string) string {
+	if i := strings.LastIndexByte(group, '-'); i > 0 {
+		return group[:i]
+	}
+	return group
+}
+
+func printSnapshots(w io.Writer, l *listing, rows []listedSnapshot, ms admin.Moments) error {
+	text := make([][]string, 0, len(rows))
+	for _, r := range rows {
+		modified, term := "-", "-"
+		if !r.Modified.IsZero() {
+			modified, term = r.Modified.Format(time.RFC3339), fmt.Sprint(r.LeaderTerm)
+		}
+		text = append(text, []string{
+			orDash(r.Group), r.Where, fmt.Sprint(r.Index), either(r.Leader, "leader", "-"), modified,
+			fmt.Sprint(r.GroupID), term, orDash(r.Object),
+		})
+	}
+	if rows == nil {
+		rows = []listedSnapshot{}
+	}
+	return l.printWide(w, map[string]any{"snapshots": rows, "moments": append([]admin.MomentRange{}, ms.Moments...)},
+		[]string{"GROUP", "WHERE", "INDEX", "LEADER", "MODIFIED"}, []string{"ID", "TERM", "OBJECT"}, text)
+}
+
+// listNodes lists the snapshots of every node, and those in the cluster's object store.
+func listNodes(ctx context.Context, s *archiveFlags, warn io.Writer) ([]listedSnapshot, error) {
+	cl, err := s.b.cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	answers, errs := askEach[admin.Snapshots](ctx, cl, "/v1/snapshots?archived=false")
+	var rows []listedSnapshot
+	for i, n := range cl.Nodes {
+		if errs[i] != nil {
+			fmt.Fprintf(warn, "chronik: node %d does not answer: %v\n", n.ID, errs[i])
+		}
+		for _, c := range answers[i].Snapshots {
+			rows = append(rows, listedSnapshot{
+				Where:   fmt.Sprintf("node %d", n.ID),
+				Group:   c.Group,
+				GroupID: c.GroupID,
+				Index:   c.Index,
+				Leader:  c.Leader,
+			})
+		}
+	}
+	a, err := objectStoreOf(ctx, askStores(ctx, cl))
+	if err != nil {
+		return nil, err
+	}
+	if a.Error != "" {
+		fmt.Fprintf(warn, "chronik: the list of the object store is not complete: %s\n", a.Error)
+	}
+	for _, r := range a.Snapshots {
+		rows = append(rows, listedSnapshot{
+			Where:      "object store",
+			Group:      r.Group,
+			GroupID:    r.GroupID,
+			Index:      r.Index,
+			LeaderTerm: r.LeaderTerm,
+			Modified:   r.Modified,
+			Object:     r.Object,
+		})
+	}
+	return rows, nil
+}
+
+// listStore lists the snapshots in an object store. It needs no running cluster.
+func listStore(ctx context.Context, s *archiveFlags) ([]listedSnapshot, error) {
+	_, cl, err := s.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ids, err := cl.Groups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var rows []listedSnapshot
+	for _, g := range ids {
+		refs, err := cl.Snapshots(ctx, g)
+		if err != nil {
+			return nil, err
+		}
+		name := ""
+		if m, err := cl.Newest(ctx, g, nil); err == nil { // only the manifest has the group's name
+			name = m.Name
+		}
+		for _, r := range refs {
+			rows = append(rows, listedSnapshot{
+				Where:      "object store",
+				Group:      name,
+				GroupID:    uint64(g),
+				Index:      uint64(r.Index),
+				LeaderTerm: uint64(r.LeaderTerm),
+				Modified:   r.Modified.UTC(),
+				Object:     r.Object,
+			})
+		}
+	}
+	return rows, nil
+}

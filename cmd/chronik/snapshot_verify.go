@@ -1,0 +1,202 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/archive"
+	"chronik/internal/hint"
+	"chronik/internal/ident"
+	"chronik/internal/operate"
+	"chronik/internal/partition"
+	"chronik/internal/segment"
+)
+
+// verifiedSnapshot is a row of 'chronik snapshot verify'.
+type verifiedSnapshot struct {
+	Group   string `json:"group"`
+	GroupID uint64 `json:"group_id"`
+	Index   uint64 `json:"index"`
+	Bytes   int64  `json:"bytes"`
+	// ColdBytes is the size of the cold segments that the snapshot names.
+	ColdBytes int64    `json:"cold_bytes,omitempty"`
+	Good      bool     `json:"good"`
+	Errors    []string `json:"errors,omitempty"`
+}
+
+func newSnapshotVerify() *cobra.Command {
+	var s archiveFlags
+	var l listing
+	var index uint64
+	var all bool
+	c := &cobra.Command{
+		Use: "verify [GROUP]", Short: "check all bytes of snapshots in the object store", Args: cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			if all && index > 0 || index > 0 && len(args) == 0 {
+				return usagef("--index wants a group, and no --all")
+			}
+			rows, err := verifySnapshots(c.Context(), &s, args, index, all)
+			if err != nil {
+				return err
+			}
+			var text [][]string
+			var bad []error
+			for _, r := range rows {
+				verdict := "good"
+				if !r.Good {
+					verdict = strings.Join(r.Errors, "; ")
+					bad = append(bad,
+						fmt.Errorf("%s at index %d: %s", cmp.Or(r.Group, fmt.Sprint(r.GroupID)), r.Index, verdict))
+				}
+				text = append(text, []string{
+					orDash(r.Group), fmt.Sprint(r.GroupID), fmt.Sprint(r.Index), fmt.Sprint(r.Bytes + r.ColdBytes), verdict,
+				})
+			}
+			if err := l.print(c.OutOrStdout(), map[string]any{"snapshots": rows},
+				[]string{"GROUP", "ID", "INDEX", "BYTES", "VERDICT"}, text); err != nil {
+				return err
+			}
+			var errs []error
+			if len(bad) > 0 {
+				errs = append(errs, fmt.Errorf("damaged snapshots: %w", operate.JoinErrors(bad)))
+			}
+			if s.running != nil && len(args) == 0 {
+				errs = append(errs, incomplete(c.Context(), &s, rows)...)
+			}
+			if len(errs) > 0 {
+				return hint.With(operate.JoinErrors(errs),
+					"'chronik snapshot create --upload' makes new snapshots; 'chronik snapshot verify --all' shows "+
+						"whether older ones are good")
+			}
+			return nil
+		},
+	}
+	s.register(c)
+	l.register(c)
+	c.Flags().Uint64Var(&index, "index", 0, "the snapshot at this index; default: the newest")
+	c.Flags().BoolVar(&all, "all", false, "check all snapshots, not only the newest")
+	return c
+}
+
+func verifySnapshots(
+	ctx context.Context, s *archiveFlags, args []string, index uint64, all bool,
+) ([]verifiedSnapshot, error) {
+	a, cl, err := s.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ids, err := cl.Groups(ctx)
+	if len(args) > 0 && err == nil {
+		ids = make([]ident.GroupID, 1)
+		ids[0], err = groupNamed(ctx, cl, args[0])
+	}
+	if err != nil {
+		return nil, err
+	}
+	rows := []verifiedSnapshot{}
+	for _, g := range ids {
+		refs, err := snapshotsOf(ctx, cl, g, index)
+		if errors.Is(err, archive.ErrNoSnapshot) && len(args) == 0 {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if !all {
+			refs = refs[:1]
+		}
+		cold := coldVerdicts{}
+		for _, r := range refs {
+			row, err := verifySnapshot(ctx, cl, r, cold)
+			if err != nil {
+				return nil, err
+			}
+			rows = append(rows, row)
+		}
+	}
+	if len(rows) == 0 { // an empty object store is an error
+		nothing := fmt.Errorf("nothing to verify: %s has no snapshot of cluster %s", a, cl.ID())
+		return nil, hint.With(operate.JoinErrors(append([]error{nothing}, storeProblems(s.stores)...)),
+			"are the URL, with its prefix, and --cluster right?")
+	}
+	return rows, nil
+}
+
+// maxDamages limits the list of damaged chunks of a snapshot.
+const maxDamages = 10
+
+func verifySnapshot(
+	ctx context.Context, cl *archive.Cluster, r archive.Ref, cold coldVerdicts,
+) (verifiedSnapshot, error) {
+	row := verifiedSnapshot{GroupID: uint64(r.Group), Index: uint64(r.Index)}
+	m, err := cl.Manifest(ctx, r)
+	if errors.Is(err, archive.ErrCorrupt) || errors.Is(err, archive.ErrIncomplete) {
+		row.Errors = []string{err.Error()}
+		return row, nil
+	}
+	if err != nil {
+		return row, err
+	}
+	row.Group, row.Bytes = m.Name, m.Bytes()
+	v, err := cl.Verify(ctx, m, func(d archive.Damage) {
+		if len(row.Errors) < maxDamages {
+			row.Errors = append(row.Errors, d.Err.Error())
+		}
+	})
+	if more := v.Damaged - len(row.Errors); more > 0 {
+		row.Errors = append(row.Errors, fmt.Sprintf("and %d more chunks", more))
+	}
+	if err == nil && v.Damaged == 0 && m.Kind == ident.KindPartition {
+		err = cold.verify(ctx, cl, m, &row)
+	}
+	row.Good = len(row.Errors) == 0
+	return row, err
+}
+
+// coldVerdicts has the damage of each cold segment of a group that was read, by its folder; nil if it is good. Many
+// snapshots name the same segments.
+type coldVerdicts map[string]error
+
+// verify reads the cold segments of a partition's snapshot. It returns an error only if the store does not answer.
+func (known coldVerdicts) verify(
+	ctx context.Context, cl *archive.Cluster, m *archive.Manifest, row *verifiedSnapshot,
+) error {
+	blob, err := cl.State(ctx, m)
+	if err != nil {
+		return err
+	}
+	st, err := partition.ReadState(blob)
+	if err != nil {
+		row.Errors = append(row.Errors, err.Error())
+	}
+	damaged := 0
+	for _, i := range slices.DeleteFunc(st.Segments, func(i segment.Info) bool { return !i.IsCold() }) {
+		damage, ok := known[i.FolderName()]
+		if !ok {
+			damage = cl.VerifySegment(ctx, m.Group, i)
+			if damage != nil && !errors.Is(damage, archive.ErrCorrupt) && !errors.Is(damage, archive.ErrIncomplete) {
+				return damage
+			}
+			known[i.FolderName()] = damage
+		}
+		row.ColdBytes += i.Size
+		if damage == nil {
+			continue
+		}
+		damaged++
+		if damaged <= maxDamages {
+			row.Errors = append(row.Errors,
+				fmt.Sprintf("the cold offsets %d to %d: %v", i.BaseOffset, i.NextOffset-1, damage))
+		}
+	}
+	if damaged > maxDamages {
+		row.Errors = append(row.Errors, fmt.Sprintf("and %d more cold segments", damaged-maxDamages))
+	}
+	return nil
+}

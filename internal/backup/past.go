@@ -1,0 +1,31 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+
+	"chronik/internal/admin"
+	"chronik/internal/archive"
+)
+
+// Moments implements admin.Source.
+func (b *Backup) Moments(ctx context.Context) (admin.Moments, error) {
+	m := b.manager.Load()
+	if m == nil {
+		return admin.Moments{}, fmt.Errorf("%w: object_store.url is empty", admin.ErrNoObjectStore)
+	}
+	ctx, cancel := context.WithTimeout(ctx, archivedTimeout)
+	defer cancel()
+	return MomentsIn(ctx, m.Cluster())
+}
+
+// MomentsIn returns the moments that can be restored from a cluster's folder.
+func MomentsIn(ctx context.Context, c *archive.Cluster) (admin.Moments, error) {
+	ms, err := c.Moments(ctx)
+	out := admin.Moments{Moments: []admin.MomentRange{}}
+	for _, r := range ms.Ranges() {
+		out.Moments = append(out.Moments,
+			admin.MomentRange{From: r.From, To: r.To, EverySeconds: r.Every.Seconds(), MissingGroups: r.Missing})
+	}
+	return out, err
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"chronik/internal/ident"
 	"chronik/internal/metadata"
 )
 
@@ -18,10 +19,27 @@ func (u *Upkeep) forgetDeleted(ctx context.Context) {
 		img := u.opt.Metadata.Image()
 		u.dropOffsets(seen, img)
 		seen = img
+		u.swept.Store(uint64(img.Index))
+		u.sweptMore.Notify()
 		select {
 		case <-ctx.Done():
 			return
 		case <-changed:
+		}
+	}
+}
+
+// Swept waits until forgetDeleted has handled the Image at an index. Offsets that are committed afterwards stay.
+func (u *Upkeep) Swept(ctx context.Context, index ident.Index) error {
+	for {
+		more := u.sweptMore.Wait()
+		if u.swept.Load() >= uint64(index) {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-more:
 		}
 	}
 }

@@ -12,6 +12,7 @@ package upkeep
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"chronik/internal/config"
@@ -54,6 +55,9 @@ type Options struct {
 type Upkeep struct {
 	opt     Options
 	Cleaner *Cleaner
+	// swept is the index of the last Image that forgetDeleted has handled.
+	swept     atomic.Uint64
+	sweptMore task.Signal
 }
 
 // New returns an Upkeep that does nothing before Run.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"path"
 	"slices"
 	"sort"
 
@@ -26,6 +25,7 @@ type Records struct {
 	m    *archive.Manifest
 	// The partition has the offsets from start to before next.
 	start, next int64
+	segments    []segment.Info
 	// leftOut has the transactions that are left out, by producer, in the order of the log.
 	leftOut map[int64][]span
 
@@ -44,12 +44,14 @@ type span struct{ first, end int64 }
 func ReadRecords(ctx context.Context, from *archive.Cluster, m *archive.Manifest) (*Records, error) {
 	r := &Records{from: from, m: m, leftOut: map[int64][]span{}}
 	blob, err := from.State(ctx, m)
+	var st partition.State
 	if err == nil {
-		r.start, r.next, err = partition.Offsets(blob)
+		st, err = partition.ReadState(blob)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", m.Name, err)
 	}
+	r.start, r.next, r.segments = st.LogStartOffset, st.NextOffset, st.Segments
 	if r.Dense = partition.Dense(blob); r.Dense {
 		r.Count = r.next - r.start
 		return r, nil
@@ -159,13 +161,16 @@ func (r *Records) leavesOut(b record.Batch) bool {
 // eachBatch calls do for the batches with offsets from offset on. A batch is valid until do returns.
 func (r *Records) eachBatch(ctx context.Context, offset int64, do func(record.Batch) error) error {
 	next := offset
-	for _, name := range segmentsFrom(r.m, next) {
-		file, err := r.from.Open(ctx, r.m, name)
+	for _, i := range r.segments {
+		if i.NextOffset <= next {
+			continue
+		}
+		file, err := r.open(ctx, i)
 		if err != nil {
 			return err
 		}
 		if next, err = segmentBatches(file, next, do); err != nil {
-			return fmt.Errorf("%s: %s: %w", r.m.Name, name, err)
+			return fmt.Errorf("%s: %s: %w", r.m.Name, i.Name(), err)
 		}
 	}
 	if next < r.next {
@@ -174,19 +179,12 @@ func (r *Records) eachBatch(ctx context.Context, offset int64, do func(record.Ba
 	return nil
 }
 
-// segmentsFrom returns the segment files that have records from offset on, in order.
-func segmentsFrom(m *archive.Manifest, offset int64) []string {
-	var names []string
-	for i := range m.Files {
-		if path.Ext(m.Files[i].Name) == path.Ext(segment.FileName(0)) {
-			names = append(names, m.Files[i].Name)
-		}
+// open returns the bytes of a segment. A cold one is not among the files of the snapshot.
+func (r *Records) open(ctx context.Context, i segment.Info) (io.Reader, error) {
+	if i.IsCold() {
+		return r.from.OpenSegment(ctx, r.m.Group, i), nil
 	}
-	slices.Sort(names) // names have a fixed number of digits
-	for len(names) > 1 && names[1] <= segment.FileName(offset) {
-		names = names[1:]
-	}
-	return names
+	return r.from.Open(ctx, r.m, i.Name())
 }
 
 // segmentBatches calls do for the batches of a segment that end behind offset next. It returns the offset after the

@@ -25,7 +25,7 @@ var rings = map[string]int{
 	"delivery": 4, "group": 4, "peers": 4, "txn": 4, "rebalance": 4, "admin": 4, "schemaregistry": 4,
 	"controller": 5, "kafka": 5, "health": 5, "serving": 5,
 	"access": 6, "backup": 6, "consumerlag": 6, "diskguard": 6, "gossip": 6, "membership": 6,
-	"mirror": 6, "sharelink": 6, "traffic": 6, "txnlink": 6, "upkeep": 6, "tiering": 6, "schemalink": 6,
+	"mirror": 6, "sharelink": 6, "traffic": 6, "txnlink": 6, "upkeep": 6, "tiering": 6, "schemalink": 6, "clone": 6,
 	"observe": 7, "recovery": 8,
 	"broker": 8,
 }

@@ -70,14 +70,14 @@ func TestChooseStored(t *testing.T) {
 		return archive.StoredTopic{Topic: archive.Topic{Name: name, ID: id}}
 	}
 	topics := []archive.StoredTopic{topic("a", "1"), topic("a", "2"), topic("b", "3"), topic("b", "4"), topic("c", "5")}
-	live := map[string]bool{"2": true, "5": true}
+	live := func(id string) bool { return id == "2" || id == "5" }
 	for name, want := range map[string]string{"a": "1", "2": "2", "3": "3", "c": "5"} {
-		if got, err := chooseStored(topics, name, live); err != nil || got.ID != want {
+		if got, err := archive.ChooseTopic(topics, name, live); err != nil || got.ID != want {
 			t.Errorf("%s: %+v, %v, want %s", name, got, err, want)
 		}
 	}
-	for name, want := range map[string]string{"b": "3, 4", "d": "no topic d"} {
-		if _, err := chooseStored(topics, name, live); err == nil || !strings.Contains(err.Error(), want) {
+	for name, want := range map[string]string{"b": "Z), 4 (until ", "d": "no topic d"} {
+		if _, err := archive.ChooseTopic(topics, name, live); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", name, err, want)
 		}
 	}

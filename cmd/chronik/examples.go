@@ -76,6 +76,7 @@ var examples = []struct{ command, text string }{
 	{"snapshot download", "chronik snapshot download orders-0 --from file:///backup/chronik --to orders-0"},
 	{"cluster rebalance", "chronik cluster rebalance --dry-run"},
 	{"bench produce", "chronik bench produce orders --seconds 2"},
+	{"topic clone", "chronik topic clone orders orders-test"},
 	{"topic delete", "chronik topic delete orders"},
 	{"topic restore", "chronik topic restore orders --from file:///backup/chronik --as orders-old --dry-run"},
 	{"dev kill", "chronik dev kill 3"},
@@ -85,7 +86,10 @@ var examples = []struct{ command, text string }{
 	{"cluster remove-node", "chronik cluster remove-node 4"},
 	{"cluster recover", "chronik cluster recover --data-dir /var/lib/chronik --dry-run"},
 	{"restore", "chronik restore --from file:///backup/chronik --data-dir /var/lib/chronik --node-id 1 --dry-run"},
-	{"topic restore", "chronik topic restore orders --as orders-restored --dry-run"},
+	{
+		"topic restore", "chronik topic restore orders --as orders-restored --dry-run\nchronik topic restore orders " +
+			"--at last\nchronik topic restore orders --at '2026-12-22 14:29' --as orders-1429",
+	},
 	{"config print", "chronik config print --set log.level=debug"},
 	{"config check", "chronik config check --data-dir data/new"},
 	{"config reference", "chronik config reference"},

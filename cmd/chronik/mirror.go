@@ -59,22 +59,29 @@ func (m *mirrorOf) path(action string, q url.Values) string {
 const mirrorTimeout = 10 * time.Minute
 
 // ask sends a request to the node that has answered first, or to another one if that one is away.
-func (m *mirrorOf) ask(ctx context.Context, method, path string, into any) (err error) {
+func (m *mirrorOf) ask(ctx context.Context, method, path string, into any) error {
 	timeout := mirrorTimeout
 	if method == http.MethodGet {
 		timeout = connectTimeout
 	}
-	for _, n := range readyFirst(m.cl) {
+	return askOneNode(ctx, m.cl, method, path, timeout, "mirrors", into)
+}
+
+// askOneNode sends a request to the first node that can be reached. Older nodes lack the feature.
+func askOneNode(
+	ctx context.Context, cl *admin.Cluster, method, path string, timeout time.Duration, feature string, into any,
+) (err error) {
+	for _, n := range readyFirst(cl) {
 		asking, cancel := context.WithTimeout(ctx, timeout)
 		err = askJSON(asking, method, n, path, into)
 		cancel()
 		refusal, answered := errors.AsType[*statusError](err)
 		switch {
 		case answered && refusal.text == "404 page not found":
-			return hint.With(fmt.Errorf("node %d has no mirrors", n.ID), upgradeHint)
+			return hint.With(fmt.Errorf("node %d has no %s", n.ID, feature), upgradeHint)
 		case answered && refusal.code == http.StatusServiceUnavailable && method == http.MethodGet:
 		case err == nil || answered || method != http.MethodGet && !neverSent(err):
-			m.cl.Node = n.ID
+			cl.Node = n.ID
 			return err // a change that may have had its effect is not repeated
 		}
 	}

@@ -18,11 +18,12 @@ import (
 func newTopic() *cobra.Command {
 	var b bootstrap
 	c := &cobra.Command{
-		Use: "topic", Short: "create, list, describe, alter, compact, delete and restore topics", Args: cobra.NoArgs,
+		Use: "topic", Short: "create, list, describe, alter, compact, clone, delete and restore topics",
+		Args: cobra.NoArgs,
 	}
 	b.register(c)
 	c.AddCommand(newTopicCreate(&b), newTopicList(&b), newTopicDescribe(&b), newTopicAlter(&b), newTopicCompact(&b),
-		newTopicDelete(&b), newTopicRestore(&b))
+		newTopicClone(&b), newTopicDelete(&b), newTopicRestore(&b))
 	return c
 }
 

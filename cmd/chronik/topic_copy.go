@@ -42,8 +42,10 @@ var copySettings = map[string]string{
 // copier copies the snapshots of a topic's partitions into another topic. That topic has nothing else, so the number of
 // its records is the position at which an interrupted copy continues.
 type copier struct {
-	b     *bootstrap
-	to    string
+	b  *bootstrap
+	to string
+	// again is the advice after an interruption.
+	again string
 	parts []part
 	// small batches many records. large is for single records that are larger than a batch of small.
 	small, large *kgo.Client
@@ -60,11 +62,13 @@ type part struct {
 	*recovery.Records
 }
 
-// copyTopic copies t into the topic called to.
-func copyTopic(c *cobra.Command, b *bootstrap, from *archive.Cluster, t archive.StoredTopic, to string) error {
-	k := &copier{b: b, to: to}
+// copyTopic copies t into the new topic. choose returns the snapshot for each of its Parts.
+func (k *copier) copyTopic(
+	c *cobra.Command, from *archive.Cluster, t archive.StoredTopic,
+	choose func(context.Context, archive.Info) (*archive.Manifest, error),
+) error {
 	for _, p := range t.Parts {
-		m, err := from.NewestComplete(c.Context(), p.Group)
+		m, err := choose(c.Context(), p)
 		if err != nil {
 			return err
 		}
@@ -76,7 +80,7 @@ func copyTopic(c *cobra.Command, b *bootstrap, from *archive.Cluster, t archive.
 		k.total += records.Count
 	}
 	ends := map[int32]int64{}
-	if err := b.operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
+	if err := k.b.operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
 		ends, err = k.prepare(ctx, cl, t)
 		return err
 	}); err != nil {
@@ -91,12 +95,7 @@ func copyTopic(c *cobra.Command, b *bootstrap, from *archive.Cluster, t archive.
 	if err := k.copyAll(c.Context(), c.ErrOrStderr(), ends); err != nil {
 		return err
 	}
-	err := b.operate(c, func(ctx context.Context, cl *operate.Cluster) error { return k.finish(ctx, cl, t) })
-	if err != nil {
-		return err
-	}
-	k.summary(c.OutOrStdout(), t)
-	return nil
+	return k.b.operate(c, func(ctx context.Context, cl *operate.Cluster) error { return k.finish(ctx, cl, t) })
 }
 
 // prepare creates the topic if it does not exist. It returns the number of records in each partition.
@@ -209,7 +208,7 @@ func (k *copier) copyAll(ctx context.Context, w io.Writer, ends map[int32]int64)
 	defer repeat(2*time.Second, func() { fmt.Fprintf(w, "%d of %d records\n", k.done.Load(), k.total) })()
 	for _, p := range k.parts {
 		if err := k.copyPartition(ctx, p, ends[p.Partition]); err != nil {
-			return hint.With(err, "run the command again: it continues")
+			return hint.With(err, k.again)
 		}
 	}
 	return nil
@@ -305,8 +304,8 @@ func (k *copier) finish(ctx context.Context, cl *operate.Cluster, t archive.Stor
 
 func isRetention(key string) bool { return key == "retention.ms" || key == "retention.bytes" }
 
-func (k *copier) summary(w io.Writer, t archive.StoredTopic) {
-	fmt.Fprintf(w, "restored %s as %s: %d partitions, %d records\n", t.Name, k.to, t.Partitions, k.total)
+func (k *copier) summary(w io.Writer, t archive.StoredTopic, done string) {
+	fmt.Fprintf(w, "%s %s as %s: %d partitions, %d records\n", done, t.Name, k.to, t.Partitions, k.total)
 	for _, p := range k.parts {
 		if p.LeftOut > 0 {
 			fmt.Fprintf(w, "%d records of %s are left out: their transactions were aborted or open\n", p.LeftOut,
@@ -319,14 +318,19 @@ func (k *copier) summary(w io.Writer, t archive.StoredTopic) {
 			fmt.Fprintf(w, "offset %d of %s is offset 0 of %s-%d\n", p.LogStartOffset, p.Name, k.to, p.Partition)
 		}
 	}
-	fmt.Fprintf(w, "%s keeps all records, also old ones; ", k.to)
+	printRetention(w, t.Name, k.to, t.Configs)
+}
+
+// printRetention prints the command that gives a copy the retention of its source, which has these settings.
+func printRetention(w io.Writer, source, topic string, configs map[string]string) {
+	fmt.Fprintf(w, "%s keeps all records, also old ones; ", topic)
 	old := ""
 	for _, key := range []string{"retention.bytes", "retention.ms"} {
-		if v, ok := t.Configs[key]; ok {
+		if v, ok := configs[key]; ok {
 			old += " --config " + key + "=" + v
 		} else {
 			old += " --delete-config " + key
 		}
 	}
-	fmt.Fprintf(w, "to return to the retention of %s: chronik topic alter %s%s\n", t.Name, k.to, old)
+	fmt.Fprintf(w, "to return to the retention of %s: chronik topic alter %s%s\n", source, topic, old)
 }

@@ -7,73 +7,111 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/admin"
 	"chronik/internal/archive"
-	"chronik/internal/hint"
 )
 
-const topicRestoreLong = "Write the records of a topic, which may have been deleted, from the object store into a " +
-	"new topic.\n\n" +
-	"The offsets begin at 0, and committed offsets of consumer groups are not restored. Records after the last " +
-	"snapshot of a partition are lost. Without TOPIC, the command lists the topics in the object store. If it is " +
-	"interrupted, run it again."
+const topicRestoreLong = "Bring back a topic from the object store.\n\n" +
+	"With `--at TIME`, the topic comes back as it was at that minute: with its offsets, and with the committed " +
+	"offsets of its groups. `--at last` takes the last state of a deleted topic. Without `--as`, the topic gets its " +
+	"old name, and `--at last` is the default. It is a tiered topic that keeps all records. The nodes copy them in " +
+	"the background.\n\n" +
+	"With `--as` and without `--at`, and for compacted topics, the command writes the records anew. Then the offsets " +
+	"begin at 0, and committed offsets of consumer groups are not restored. If it is interrupted, run it again.\n\n" +
+	"Records after the last snapshot of a partition are lost. Without TOPIC, the command lists the topics in the " +
+	"object store."
 
 // topicRestore has the flags of 'chronik topic restore'.
 type topicRestore struct {
+	cloneFlags
 	store archiveFlags
-	l     listing
-	as    string
-	dry   bool
+	at    string
 }
 
 func newTopicRestore(b *bootstrap) *cobra.Command {
 	var f topicRestore
 	c := &cobra.Command{
 		Use:   "restore [TOPIC]",
-		Short: "write the records of a deleted topic into a new one, from the object store",
+		Short: "bring back a deleted topic, or a topic as it was at a time, from the object store",
 		Long:  topicRestoreLong,
 		Args:  cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			f.store.b = *b
-			if len(args) > 0 && f.as == "" && !f.dry {
-				return usagef("--as names the new topic")
+			oldName := len(args) > 0 && f.as == "" && !f.dry
+			if !c.Flags().Changed("at") && !oldName {
+				return f.rewrite(c, b, args)
 			}
-			_, cl, err := f.store.open(c.Context())
+			at, err := f.moment(c, args)
 			if err != nil {
 				return err
 			}
-			topics, err := cl.Topics(c.Context())
-			if err != nil {
-				return err
-			}
-			live, err := liveTopics(c, b)
-			if err != nil {
-				return err
-			}
-			if len(args) == 0 {
-				return listStored(c.OutOrStdout(), &f.l, topics, live)
-			}
-			t, err := chooseStored(topics, args[0], live)
-			if err != nil {
-				return err
-			}
-			if f.dry {
-				return printStored(c.OutOrStdout(), &f.l, t)
-			}
-			return copyTopic(c, b, cl, t, f.as)
+			return f.run(c, b, args[0], "restore", "at", at, "cluster", f.store.cluster)
 		},
 	}
 	f.store.registerStore(c)
-	f.l.register(c)
+	f.register(c)
 	c.Flags().StringVar(&f.as, "as", "", "the topic to create")
-	c.Flags().BoolVar(&f.dry, "dry-run", false, "only list the partitions and their records")
+	c.Flags().StringVar(&f.at, "at", "",
+		"a time such as '2026-12-24 18:00', a duration before now such as 2h, or last")
 	return c
+}
+
+// moment checks the flags of a restore that the nodes carry out. It returns the parameter at of its route.
+func (f *topicRestore) moment(c *cobra.Command, args []string) (string, error) {
+	switch {
+	case len(args) == 0:
+		return "", usagef("--at needs a topic; 'chronik topic restore' without --at lists them")
+	case f.store.from != "":
+		return "", usagef("--from needs --as and excludes --at: the nodes restore offsets only from their own object " +
+			"store, in which --cluster chooses another cluster")
+	case !c.Flags().Changed("at") || f.at == admin.LastMoment:
+		return admin.LastMoment, nil
+	}
+	at, err := momentOfAt(f.at, time.Now())
+	if err != nil {
+		return "", usagef("%w, or last", err)
+	}
+	return archive.MomentText(at), nil
+}
+
+// rewrite lists the topics in the object store, or writes the records of one into a new topic.
+func (f *topicRestore) rewrite(c *cobra.Command, b *bootstrap, args []string) error {
+	_, cl, err := f.store.open(c.Context())
+	if err != nil {
+		return err
+	}
+	topics, err := cl.Topics(c.Context())
+	if err != nil {
+		return err
+	}
+	live, err := liveTopics(c, b)
+	if err != nil {
+		return err
+	}
+	if len(args) == 0 {
+		return listStored(c.OutOrStdout(), &f.l, topics, live)
+	}
+	t, err := archive.ChooseTopic(topics, args[0], func(id string) bool { return live[id] })
+	if err != nil {
+		return err
+	}
+	if f.dry {
+		return printStored(c.OutOrStdout(), &f.l, t)
+	}
+	k := &copier{b: b, to: f.as, again: "run the command again: it continues"}
+	err = k.copyTopic(c, cl, t, func(ctx context.Context, p archive.Info) (*archive.Manifest, error) {
+		return cl.NewestComplete(ctx, p.Group)
+	})
+	if err == nil {
+		k.summary(c.OutOrStdout(), t, "restored")
+	}
+	return err
 }
 
 // liveTopics returns the ids of the cluster's topics.
@@ -103,12 +141,9 @@ func listStored(w io.Writer, l *listing, topics []archive.StoredTopic, live map[
 	rows := []storedRow{}
 	var text [][]string
 	for _, t := range topics {
-		r := storedRow{Topic: t.Name, ID: t.ID, Partitions: t.Partitions, Deleted: !live[t.ID]}
+		r := storedRow{Topic: t.Name, ID: t.ID, Partitions: t.Partitions, Newest: t.Newest(), Deleted: !live[t.ID]}
 		for _, p := range t.Parts {
 			r.Records += recordsOf(p)
-			if p.CreatedAt.After(r.Newest) {
-				r.Newest = p.CreatedAt
-			}
 		}
 		rows = append(rows, r)
 		text = append(text, []string{
@@ -129,30 +164,6 @@ func timeText(t time.Time) string {
 // recordsOf returns the number of records in the snapshot of a partition.
 func recordsOf(p archive.Info) int64 { return max(0, p.NextOffset-max(0, p.LogStartOffset)) }
 
-// chooseStored returns the topic with this name or id. If several topics had the name, it returns the only deleted one.
-func chooseStored(topics []archive.StoredTopic, name string, live map[string]bool) (archive.StoredTopic, error) {
-	found := slices.DeleteFunc(slices.Clone(topics),
-		func(t archive.StoredTopic) bool { return t.Name != name && t.ID != name })
-	if deleted := slices.DeleteFunc(slices.Clone(found),
-		func(t archive.StoredTopic) bool { return live[t.ID] }); len(deleted) > 0 {
-		found = deleted
-	}
-	switch len(found) {
-	case 0:
-		return archive.StoredTopic{}, hint.With(fmt.Errorf("the object store has no topic %s", name),
-			"'chronik topic restore' without a topic lists those that it has")
-	case 1:
-		return found[0], nil
-	}
-	var ids []string
-	for _, t := range found {
-		ids = append(ids, t.ID)
-	}
-	return archive.StoredTopic{}, hint.With(fmt.Errorf("the object store has %d deleted topics %s: %s", len(found),
-		name, strings.Join(ids, ", ")),
-		"give the id in place of the name; 'chronik topic restore' lists their records")
-}
-
 // storedPartition is a row of 'chronik topic restore --dry-run'.
 type storedPartition struct {
 	Partition int32     `json:"partition"`
@@ -161,6 +172,8 @@ type storedPartition struct {
 	Records   int64     `json:"records"`
 	CreatedAt time.Time `json:"created_at,omitzero"`
 }
+
+var storedHeader = []string{"PARTITION", "START", "NEXT", "RECORDS", "SNAPSHOT"}
 
 func printStored(w io.Writer, l *listing, t archive.StoredTopic) error {
 	rows := make([]storedPartition, t.Partitions)
@@ -182,8 +195,7 @@ func printStored(w io.Writer, l *listing, t archive.StoredTopic) error {
 	value := map[string]any{
 		"topic": t.Name, "id": t.ID, "partitions": rows, "configs": t.Configs, "configs_known": t.Described,
 	}
-	if err := l.print(w, value, []string{"PARTITION", "START", "NEXT", "RECORDS", "SNAPSHOT"}, text); err != nil ||
-		l.asJSON() {
+	if err := l.print(w, value, storedHeader, text); err != nil || l.asJSON() {
 		return err
 	}
 	for _, k := range slices.Sorted(maps.Keys(t.Configs)) {

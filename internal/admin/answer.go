@@ -36,6 +36,8 @@ func statusOf(err error) int {
 		return http.StatusBadRequest
 	case errors.Is(err, ErrNotFound), errors.Is(err, ErrNoObjectStore):
 		return http.StatusNotFound
+	case errors.Is(err, ErrForbidden):
+		return http.StatusForbidden
 	case errors.Is(err, ErrRefused):
 		return http.StatusConflict
 	case errors.Is(err, ErrUnavailable):

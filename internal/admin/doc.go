@@ -19,6 +19,8 @@
 //	POST /v1/topics?topic=T[&partitions=N][&replication_factor=N][&config=NAME=VALUE][&dry_run=true]  create a topic
 //	POST /v1/topics/T/partitions?partitions=N[&dry_run=true]  increase the number of partitions to N
 //	POST /v1/topics/T/delete[?dry_run=true]  delete a topic and its records
+//	POST /v1/topics/T/clone?as=NEW[&wait=true][&dry_run=true]  a copy with the same offsets, and those of its groups
+//	POST /v1/topics/T/restore?at=TIME|last[&as=NEW][&cluster=ID][&wait=true][&dry_run=true]  the same from the past
 //	GET /v1/topics/T  the partitions and settings of a topic
 //	GET /v1/topics/T/storage  its bytes on disks and in the object store, the requests there, and their prices
 //	GET /v1/topics/T/records[?partition=P][&from=POSITION][&key=K][&limit=N][&max_bytes=N][&next=N]  records of all leaders;

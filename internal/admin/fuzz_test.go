@@ -142,6 +142,13 @@ func (f *fake) SetReplication(_ context.Context, topic string, factor int, _ boo
 	return Plan{}, nil
 }
 
+func (f *fake) Clone(_ context.Context, _ *wire.Client, req CloneRequest) (Cloned, error) {
+	if req.As == "" && req.At.IsZero() && !req.Last {
+		f.t.Errorf("a clone without a name: %+v", req)
+	}
+	return Cloned{}, nil
+}
+
 func (f *fake) Compact(_ context.Context, topic string, partition int32, _ bool) (Compactions, error) {
 	if topic == "" || partition < -1 {
 		f.t.Errorf("compaction of partition %d of topic %q", partition, topic)

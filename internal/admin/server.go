@@ -119,6 +119,8 @@ type Source interface {
 	Compact(ctx context.Context, topic string, partition int32, wait bool) (Compactions, error)
 	// Mirrors returns the cluster's mirrors, or an error while the node starts.
 	Mirrors() (Mirrors, error)
+	// Clone makes a new topic from the snapshots of another one, with the rights of c.
+	Clone(ctx context.Context, c *wire.Client, req CloneRequest) (Cloned, error)
 	// Audit records a request with which a client has changed something.
 	Audit(c *wire.Client, request string)
 	// LagHistory asks all nodes for the lag of a group in the last hour; with nil, for that of all groups in the last
@@ -212,6 +214,8 @@ func (s *Server) routes() []route {
 		{"POST /v1/cluster/nodes/{node}/remove", alter, with(removeNode)},
 		{"POST /v1/topics/{topic}/replication", alter, with(setReplication)},
 		{"POST /v1/topics/{topic}/compact", alter, with(compact)},
+		{"POST /v1/topics/{topic}/clone", anyUser, with(cloneTopic)},
+		{"POST /v1/topics/{topic}/restore", anyUser, with(restoreTopic)},
 		{"POST /v1/users/{user}/disconnect", alter, with(disconnect)},
 		{"GET /debug/pprof/", superuser, pprof.Index},
 		{"GET /debug/pprof/profile", superuser, pprof.Profile},

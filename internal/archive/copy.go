@@ -2,11 +2,29 @@ package archive
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"io"
+	"slices"
+	"strings"
+	"sync"
+	"time"
 
+	"chronik/internal/bucket"
 	"chronik/internal/checkpoint"
+	"chronik/internal/hint"
+	"chronik/internal/ident"
+	"chronik/internal/segment"
 	"chronik/internal/vfs"
 )
+
+// This file has the calls with which a topic is copied. Package clone has the rules.
+
+// IsLoss reports whether an error means that objects are missing or damaged, and not that the store does not answer.
+func IsLoss(err error) bool {
+	return isDamage(err) || errors.Is(err, ErrNoSnapshot) || errors.Is(err, bucket.ErrNotFound) ||
+		errors.Is(err, segment.ErrCorrupt)
+}
 
 // State returns the blob in the checkpoint of a snapshot: the state of the group's state machine.
 func (c *Cluster) State(ctx context.Context, m *Manifest) ([]byte, error) {
@@ -24,4 +42,90 @@ func (c *Cluster) State(ctx context.Context, m *Manifest) ([]byte, error) {
 	}
 	_, blob, err := checkpoint.Read(fs, "/")
 	return blob, err
+}
+
+// SnapshotOf returns a snapshot of a group at an index. Those of different leaders have the same state. The error is
+// ErrNoSnapshot if none can be read.
+func (c *Cluster) SnapshotOf(ctx context.Context, g ident.GroupID, index ident.Index) (*Manifest, error) {
+	refs, err := c.Snapshots(ctx, g)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range refs {
+		if r.Index != index {
+			continue
+		}
+		if m, err := c.Manifest(ctx, r); !isDamage(err) {
+			return m, err
+		}
+	}
+	return nil, fmt.Errorf("object store %s: cluster %s, group %d: %w at index %d", c.b, c.id, g, ErrNoSnapshot, index)
+}
+
+// CopySegment has the store copy a cold segment of the group source in the cluster from to the group g. The index comes
+// last (rule K5). Each part that is under way has a token in slots.
+func (c *Cluster) CopySegment(
+	ctx context.Context, g ident.GroupID, i segment.Info, from *Cluster, source ident.GroupID, slots chan struct{},
+) error {
+	parts, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var copying sync.WaitGroup
+	for part := 0; part < i.Parts() && parts.Err() == nil; part++ {
+		select {
+		case slots <- struct{}{}:
+			copying.Go(func() {
+				defer func() { <-slots }()
+				if err := c.b.Copy(parts, from.partName(source, i, part), c.partName(g, i, part)); err != nil {
+					fail(err)
+				}
+			})
+		case <-parts.Done():
+		}
+	}
+	copying.Wait()
+	if err := context.Cause(parts); err != nil {
+		return err
+	}
+	return c.b.Copy(ctx, from.indexName(source, i), c.indexName(g, i))
+}
+
+// CopyFile makes a cold segment of the group g from the file that it has in a snapshot of the cluster from.
+func (c *Cluster) CopyFile(ctx context.Context, g ident.GroupID, i segment.Info, from *Cluster, m *Manifest) error {
+	r, err := from.Open(ctx, m, i.Name())
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrIncomplete, err)
+	}
+	return c.PutSegment(ctx, g, i, r)
+}
+
+// Newest returns the date of the topic's newest snapshot.
+func (t *StoredTopic) Newest() (newest time.Time) {
+	for _, p := range t.Parts {
+		if p.CreatedAt.After(newest) {
+			newest = p.CreatedAt
+		}
+	}
+	return newest
+}
+
+// ChooseTopic returns the topic with this name or id. If several topics had the name, it returns the only deleted one.
+func ChooseTopic(topics []StoredTopic, name string, live func(id string) bool) (StoredTopic, error) {
+	found := slices.DeleteFunc(slices.Clone(topics), func(t StoredTopic) bool { return t.Name != name && t.ID != name })
+	deleted := slices.DeleteFunc(slices.Clone(found), func(t StoredTopic) bool { return live(t.ID) })
+	if len(deleted) > 0 {
+		found = deleted
+	}
+	switch len(found) {
+	case 0:
+		return StoredTopic{}, hint.With(fmt.Errorf("the object store has no topic %s", name),
+			"'chronik topic restore' without a topic lists those that it has")
+	case 1:
+		return found[0], nil
+	}
+	var ids []string
+	for _, t := range found {
+		ids = append(ids, fmt.Sprintf("%s (until %s)", t.ID, t.Newest().UTC().Format(time.RFC3339)))
+	}
+	return StoredTopic{}, hint.With(fmt.Errorf("the object store has %d deleted topics %s: %s", len(found), name,
+		strings.Join(ids, ", ")), "give the id in place of the name; 'chronik topic restore' lists their records")
 }

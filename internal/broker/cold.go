@@ -18,8 +18,9 @@ func (s *session) makeCold() {
 	}
 	s.cold = cold.New(cold.Options{
 		Bytes: int64(s.cfg.ObjectStore.CacheBytes), Cluster: s.ownFolder, Segments: s.segmentsOf, Log: s.log,
-		Usable: func() error { return s.tiers.Usable() }, // s.tiers is made later
-		Yield:  transfer.NewCalmYield(s.b.traffic.Waits(), int64(s.cfg.Snapshot.YieldBytesPerSecond)).Wait,
+		Usable:  func() error { return s.tiers.Usable() }, // s.tiers and s.clones are made later
+		Copying: func(g ident.GroupID, i segment.Info) bool { return s.clones.Copying(g, i) },
+		Yield:   transfer.NewCalmYield(s.b.traffic.Waits(), int64(s.cfg.Snapshot.YieldBytesPerSecond)).Wait,
 	})
 }
 

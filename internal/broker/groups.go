@@ -75,6 +75,7 @@ func (s *session) openFunc(spec raftgroup.Spec) raftgroup.OpenFunc {
 			Own:       s.ownProducers(),
 			Older:     s.olderProducers(),
 			Upgraded:  s.upgraded,
+			Awaits:    func() bool { return s.hasOrigin(spec.Group) },
 			Compacts:  func() bool { return s.compacts(spec.Topic) },
 			Log:       s.rlog.Replica(spec.Replica),
 			Store:     s.coldStore(spec),

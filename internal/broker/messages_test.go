@@ -53,6 +53,15 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 		{"mirror.report", `{"mirror":"old","whole":true}`, `{"bytes_per_second":0}`},
 		{"mirror.try", `{"name":"..","from":["a:1"],"cluster":""}`, `{"node":1,"error":"`},
 		{"mirror.reach", `{"mirror":"old","addr":"a:1"}`, "error: the mirror has not started"},
+		{"clone.report", "", "{}"},
+		{
+			"clone.create", `{"topic":{"name":"..","id":"AQAAAAAAAAAAAAAAAAAAAA"},"principal":"User:a","host":""}`,
+			`{"refused":"`,
+		},
+		{
+			"clone.offsets", `{"step":"members","shard":7,"groups":[{"group":"g","offsets":[{"partition":1}]}]}`,
+			"error: the node does not lead",
+		},
 		{"mirror.old_producers", "", "null"},
 		{"tier.usable", "", "false"},
 		{"tier.cold_topics", "", "null"},

@@ -58,6 +58,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	s.shares.Collect(ch)
 	s.schemas.Collect(ch)
 	s.mirrors.Collect(ch)
+	s.clones.Collect(ch)
 	s.tiers.Collect(ch)
 	s.upkeep.Cleaner.Collect(ch)
 	if s.serving.Load() {

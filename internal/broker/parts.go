@@ -5,7 +5,6 @@ import (
 	"runtime"
 
 	"chronik/internal/access"
-	"chronik/internal/admin"
 	"chronik/internal/backup"
 	"chronik/internal/checkpoint"
 	"chronik/internal/consumerlag"
@@ -208,6 +207,7 @@ func (s *session) makeRooms() {
 			return transfer.NewCalmYield(s.b.traffic.Waits(), int64(s.cfg.Snapshot.YieldBytesPerSecond))
 		},
 	})
+	s.makeClones()
 	s.observe = observe.New(observe.Options{
 		Node: s.node, Version: s.b.opt.Version, Replication: s.cfg.Cluster.ReplicationFactor, Log: s.log,
 		Wall: s.b.opt.Wall, Store: s.store, Raftlog: s.rlog, Metadata: s.meta, Leaders: s.leaders, Lagging: s.lagging,
@@ -215,6 +215,6 @@ func (s *session) makeRooms() {
 		Controller: s.controller, Audit: s.audit, Certificates: s.b.certs, Member: s.member, Disk: s.disk,
 		Damage: s.b.damage, Cleaner: s.upkeep.Cleaner, Backup: s.backup, Txns: s.txns, Lag: s.lag, Starting: s.starting,
 		Mirrors: s.mirrors, Tiers: s.tiers, Requests: s.requests, Cold: s.cold,
-		Copying: func(ident.GroupID) *admin.Copying { return nil },
+		Copying: s.clones.Progress,
 	})
 }

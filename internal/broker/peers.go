@@ -75,6 +75,7 @@ func (s *session) makeMethods() {
 	s.shareLink.AddMethods(m)
 	s.schemas.AddMethods(m)
 	s.mirrors.AddMethods(m)
+	s.clones.AddMethods(m)
 	s.tiers.AddMethods(m)
 	methodKafka.Handle(m, s.serveAsked)
 	s.methods = m

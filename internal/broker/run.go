@@ -166,6 +166,7 @@ func (s *session) start(ctx context.Context) error {
 	}
 	s.tasks.Go(func() { s.backup.Run(ctx) })
 	s.tasks.Go(func() { s.tiers.Run(ctx) })
+	s.tasks.Go(func() { s.clones.Run(ctx) })
 	s.startProducers()
 	s.tasks.Go(func() { s.clients.Run(ctx) })
 	s.serveKafka()

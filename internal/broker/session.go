@@ -11,6 +11,7 @@ import (
 	"chronik/internal/audit"
 	"chronik/internal/backup"
 	"chronik/internal/bucket"
+	"chronik/internal/clone"
 	"chronik/internal/cold"
 	"chronik/internal/config"
 	"chronik/internal/consumerlag"
@@ -57,6 +58,7 @@ type storage struct {
 	bucket  bucket.Bucket // nil: there is no object store
 	// requests counts the requests of bucket. It may be nil.
 	requests *bucket.Counter
+	clones   *clone.Clones
 	tiers    *tiering.Tiers
 	cold     *cold.Cache // nil: there is no object store
 }

@@ -80,14 +80,26 @@ func (v view) TakeCheckpoints(
 }
 
 func (v view) Compact(ctx context.Context, topic string, partition int32, wait bool) (admin.Compactions, error) {
-	s := v.b.session()
+	return whileServing(ctx, v.b.session(), func(ctx context.Context, s *session) (admin.Compactions, error) {
+		return s.upkeep.Cleaner.Compact(ctx, topic, partition, wait)
+	})
+}
+
+func (v view) Clone(ctx context.Context, c *wire.Client, req admin.CloneRequest) (admin.Cloned, error) {
+	return whileServing(ctx, v.b.session(), func(ctx context.Context, s *session) (admin.Cloned, error) {
+		return s.clones.Clone(ctx, c, req)
+	})
+}
+
+// whileServing runs a long request on a session that serves clients. Its context ends with the session.
+func whileServing[T any](ctx context.Context, s *session, do func(context.Context, *session) (T, error)) (T, error) {
 	if !s.serving.Load() {
-		return admin.Compactions{}, errStarting
+		return *new(T), errStarting
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(s.life, func() { cancel(fmt.Errorf("the node stops: %w", admin.ErrUnavailable)) })()
-	return s.upkeep.Cleaner.Compact(ctx, topic, partition, wait)
+	return do(ctx, s)
 }
 
 // errStarting is the answer to requests that only a node that serves clients can carry out.

@@ -1,0 +1,172 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/admin"
+	"chronik/internal/archive"
+	"chronik/internal/ident"
+)
+
+const topicCloneLong = "Make a writable copy of a topic, with the same offsets and with the committed offsets of its " +
+	"groups. The cluster needs an object store.\n\n" +
+	"The copy takes records after a moment. The nodes copy its older records within the object store, also after the " +
+	"command has ended. It is a tiered topic that keeps all records. Open transactions are aborted in it.\n\n" +
+	"The records of a compacted topic are written anew: from offset 0, and without the offsets of groups."
+
+// cloneFlags are the flags that 'chronik topic clone' and 'chronik topic restore' share.
+type cloneFlags struct {
+	l         listing
+	as        string
+	dry, wait bool
+}
+
+func (f *cloneFlags) register(c *cobra.Command) {
+	f.l.register(c)
+	c.Flags().BoolVar(&f.dry, "dry-run", false, "only list the partitions and their records")
+	c.Flags().BoolVar(&f.wait, "wait", false, "wait until the copy no longer needs the objects of its source")
+}
+
+func newTopicClone(b *bootstrap) *cobra.Command {
+	var f cloneFlags
+	c := &cobra.Command{
+		Use:   "clone TOPIC NEW",
+		Short: "make a writable copy of a topic, with the offsets of its groups",
+		Long:  topicCloneLong,
+		Args:  cobra.ExactArgs(2),
+		RunE: func(c *cobra.Command, args []string) error {
+			f.as = args[1]
+			return f.run(c, b, args[0], "clone")
+		},
+	}
+	f.register(c)
+	return c
+}
+
+// cloneTimeout limits the request. A clone uploads the newest records of its source first, and --wait may take hours.
+const cloneTimeout = 7 * 24 * time.Hour
+
+// run asks a node for a copy of a topic. action is clone or restore, and params are further parameters of its route.
+func (f *cloneFlags) run(c *cobra.Command, b *bootstrap, topic, action string, params ...string) error {
+	if topic == "" || topic == "." || topic == ".." {
+		return usagef("%q is not the name of a topic", topic)
+	}
+	cl, err := b.cluster(c.Context())
+	if err != nil {
+		return err
+	}
+	path := pathTo("/v1/topics/"+url.PathEscape(topic)+"/"+action,
+		append(params, "as", f.as, "dry_run", fmt.Sprint(f.dry), "wait", fmt.Sprint(f.wait))...)
+	var got admin.Cloned
+	if err := askOneNode(c.Context(), cl, http.MethodPost, path, cloneTimeout, "copies of topics", &got); err != nil {
+		return err
+	}
+	w := c.OutOrStdout()
+	if got.Compacted && !f.dry {
+		text := w
+		if f.l.asJSON() {
+			text = c.ErrOrStderr()
+		}
+		if err := rewriteCompacted(c, b, &got, action, text); err != nil || !f.l.asJSON() {
+			return err
+		}
+	}
+	if f.l.asJSON() {
+		return f.l.print(w, got, nil, nil)
+	}
+	if f.dry {
+		if err := printClonedPartitions(w, &got); err != nil {
+			return err
+		}
+	}
+	printCloned(w, &got, time.Now())
+	return nil
+}
+
+// rewriteCompacted writes the records of a compacted topic anew, from the snapshots that the node has chosen.
+func rewriteCompacted(c *cobra.Command, b *bootstrap, got *admin.Cloned, action string, w io.Writer) error {
+	_, from, err := (&archiveFlags{b: *b, cluster: got.Cluster}).open(c.Context())
+	if err != nil {
+		return err
+	}
+	t := archive.StoredTopic{Topic: archive.Topic{
+		ID: got.SourceID, Name: got.Source, Partitions: int32(len(got.Partitions)), Configs: got.Configs,
+	}}
+	for _, p := range got.Partitions {
+		if p.Index != 0 {
+			t.Parts = append(t.Parts, archive.Info{Group: ident.GroupID(p.GroupID), Index: ident.Index(p.Index)})
+		}
+	}
+	k := &copier{b: b, to: got.Topic, again: "run the command again with --as " + got.Topic + ": it continues"}
+	if action == "clone" {
+		k.again = "delete " + got.Topic + ", and run the command again"
+	}
+	err = k.copyTopic(c, from, t, func(ctx context.Context, p archive.Info) (*archive.Manifest, error) {
+		return from.SnapshotOf(ctx, p.Group, p.Index)
+	})
+	if err != nil {
+		return err
+	}
+	got.Records, got.Copied = k.total, true
+	fmt.Fprintln(w, rewrittenText(got))
+	k.summary(w, t, either(action == "clone", "cloned", "restored"))
+	return nil
+}
+
+func rewrittenText(got *admin.Cloned) string {
+	return got.Source + " is compacted, so its records are written anew: from offset 0, without the offsets of groups"
+}
+
+func printClonedPartitions(w io.Writer, got *admin.Cloned) error {
+	var rows [][]string
+	for _, p := range got.Partitions {
+		rows = append(rows, []string{
+			fmt.Sprint(p.Partition), fmt.Sprint(p.LogStartOffset), fmt.Sprint(p.NextOffset), fmt.Sprint(p.Records),
+			timeText(p.CreatedAt),
+		})
+	}
+	return table(w, storedHeader, rows)
+}
+
+// printCloned describes a copy, or the one that a dry run would make.
+func printCloned(w io.Writer, got *admin.Cloned, now time.Time) {
+	at := got.At.In(now.Location()).Format(time.DateTime)
+	at = strings.TrimPrefix(at, now.Format(time.DateOnly)+" ")
+	fmt.Fprintf(w, "%s of %s, %s", counted(len(got.Partitions), "partition"), at, counted(got.Records, "record"))
+	if got.Compacted {
+		fmt.Fprintf(w, "\n%s\n", rewrittenText(got))
+		return
+	}
+	fmt.Fprintf(w, "; groups: %s", either(len(got.Groups) == 0, "none", someOf(got.Groups)))
+	if n := got.OpenTransactions; n > 0 {
+		fmt.Fprintf(w, "; %s %s", counted(n, "transaction"),
+			either(n == 1, "was open and is aborted", "were open and are aborted"))
+	}
+	fmt.Fprintln(w)
+	for _, g := range got.LeftOut {
+		fmt.Fprintf(w, "the offsets of group %s are left out: %s\n", g.Group, g.Reason)
+	}
+	if got.LostSegments > 0 {
+		fmt.Fprintf(w, "the object store has lost %s of %s: readers of %s stop there, and 'chronik status' names the "+
+			"offsets\n", counted(got.LostSegments, "segment"), got.Source, got.Topic)
+	}
+	switch {
+	case got.ID == "":
+		fmt.Fprintf(w, "dry run: topic %s is not created\n", got.Topic)
+		return
+	case got.Copied:
+		fmt.Fprintf(w, "created topic %s and copied its %s\n", got.Topic, size(got.Bytes))
+	default:
+		fmt.Fprintf(w, "created topic %s, which can be used now; the nodes copy its %s, and "+
+			"'chronik topic describe %s' shows the rest\n", got.Topic, size(got.Bytes), got.Topic)
+	}
+	printRetention(w, got.Source, got.Topic, got.Configs)
+}

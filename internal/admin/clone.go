@@ -1,0 +1,111 @@
+package admin
+
+import (
+	"errors"
+	"net/http"
+	"time"
+)
+
+// ErrForbidden is the error of a Source for a client that lacks a right: 403.
+var ErrForbidden = errors.New("forbidden")
+
+// CloneRequest asks for a new topic with the records, offsets and groups of another one.
+type CloneRequest struct {
+	// Source is the name or the id of a topic. Cluster is the id of its cluster; empty: this one.
+	Source, Cluster string
+	// As is the name of the new topic; empty: that of the source.
+	As string
+	// At chooses a moment of the past, and Last the newest snapshots in the object store. Without both, the source is
+	// uploaded now.
+	At   time.Time
+	Last bool
+	// DryRun creates nothing. Wait delays the answer until all segments are copied.
+	DryRun, Wait bool
+}
+
+// Cloned is the answer of POST /v1/topics/T/clone and /restore.
+type Cloned struct {
+	// Topic is the new topic. ID is empty unless it was created.
+	Topic string `json:"topic"`
+	ID    string `json:"id,omitempty"`
+	// Source and SourceID name the topic whose state of the time At the new one begins with.
+	Source   string    `json:"source"`
+	SourceID string    `json:"source_id"`
+	Cluster  string    `json:"cluster"`
+	At       time.Time `json:"at"`
+	// Configs are the settings of the source.
+	Configs map[string]string `json:"configs"`
+	// Compacted means that no topic was created: the client must write the records of these snapshots anew.
+	Compacted  bool              `json:"compacted"`
+	Partitions []ClonedPartition `json:"partitions"`
+	ClonedCounts
+	// Groups have their offsets in the new topic, and the groups in LeftOut do not.
+	Groups  []string       `json:"groups"`
+	LeftOut []LeftOutGroup `json:"left_out_groups,omitempty"`
+	// Copied is set if the request has waited until all segments were copied.
+	Copied bool `json:"copied"`
+}
+
+// ClonedCounts describe the content of a partition, or of all partitions.
+type ClonedCounts struct {
+	// Records is the number of offsets. Markers of transactions have offsets, too.
+	Records int64 `json:"records"`
+	Bytes   int64 `json:"bytes"`
+	// OpenTransactions are aborted in the new topic. A transaction counts in each of its partitions.
+	OpenTransactions int `json:"open_transactions"`
+	// LostSegments are cold segments of the source that the object store lacks.
+	LostSegments int `json:"lost_segments"`
+}
+
+// ClonedPartition is a partition of the source.
+type ClonedPartition struct {
+	Partition      int32 `json:"partition"`
+	LogStartOffset int64 `json:"log_start_offset"`
+	NextOffset     int64 `json:"next_offset"`
+	ClonedCounts
+	// GroupID, Index and CreatedAt describe its snapshot. They are zero if it has none.
+	GroupID   uint64    `json:"group_id,omitempty"`
+	Index     uint64    `json:"index,omitempty"`
+	CreatedAt time.Time `json:"created_at,omitzero"`
+}
+
+// LeftOutGroup is a group whose offsets are not copied.
+type LeftOutGroup struct {
+	Group  string `json:"group"`
+	Reason string `json:"reason"`
+}
+
+// LastMoment is the value of the parameter at that stands for the newest snapshots of a topic.
+const LastMoment = "last"
+
+// cloneRequest reads the parameters that both routes have.
+func cloneRequest(r *http.Request) (CloneRequest, error) {
+	dry, err1 := boolParam(r, "dry_run")
+	wait, err2 := boolParam(r, "wait")
+	req := CloneRequest{Source: r.PathValue("topic"), As: r.URL.Query().Get("as"), DryRun: dry, Wait: wait}
+	return req, errors.Join(err1, err2)
+}
+
+func cloneTopic(r *http.Request, src Source) (any, error) {
+	req, err := cloneRequest(r)
+	if err != nil {
+		return nil, err
+	}
+	if req.As == "" {
+		return nil, wrong("as is missing: want the name of the new topic")
+	}
+	return src.Clone(r.Context(), userOf(r.Context()), req)
+}
+
+func restoreTopic(r *http.Request, src Source) (any, error) {
+	req, err := cloneRequest(r)
+	if err != nil {
+		return nil, err
+	}
+	at := r.URL.Query().Get("at")
+	req.Cluster, req.Last = r.URL.Query().Get("cluster"), at == LastMoment
+	if req.At, err = time.Parse(time.RFC3339, at); !req.Last && (err != nil || req.At.IsZero()) {
+		return nil, wrong("at=%.40q: want a time such as 2026-12-24T18:00:00Z, or %s", at, LastMoment)
+	}
+	return src.Clone(r.Context(), userOf(r.Context()), req)
+}

@@ -1,0 +1,134 @@
+package clone
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"chronik/internal/admin"
+	"chronik/internal/archive"
+	"chronik/internal/group"
+	"chronik/internal/hint"
+	"chronik/internal/ident"
+	"chronik/internal/metadata"
+	"chronik/internal/operate"
+)
+
+// This file finds the last state of a topic. It needs no notes of moments, because deleted topics stay longer than
+// these. The partitions come from their newest snapshots. The offsets went with the topic, so they come from the last
+// snapshots before its deletion.
+
+// atLast finds the last state of a topic, which is usually a deleted one. here is the present metadata.
+func atLast(ctx context.Context, folder *archive.Cluster, name string, here *metadata.Image) (*source, error) {
+	topics, err := folder.Topics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	stored, err := archive.ChooseTopic(topics, name, func(id string) bool { return topicOf(here, id) != nil })
+	if err != nil {
+		return nil, hint.With(operate.Errorf(admin.ErrRefused, "%v", err), hint.Of(err))
+	}
+	s := &source{folder: folder, at: stored.Newest()}
+	if s.topic, err = described(stored); err != nil {
+		return nil, err
+	}
+	err = s.readPartitions(ctx, func(ctx context.Context, g ident.GroupID) (*archive.Manifest, error) {
+		if g == noGroup {
+			return nil, nil
+		}
+		return folder.NewestComplete(ctx, g)
+	})
+	if err != nil {
+		return nil, err
+	}
+	end, err := findEnd(ctx, folder, stored.Parts[0].Group)
+	if err != nil {
+		return nil, err
+	}
+	s.img = end.img
+	known := s.img.TopicByID(s.topic.ID)
+	if known == nil {
+		return s, nil
+	}
+	s.topic.Configs, s.topic.Internal, s.topic.Origin = known.Configs, known.Internal, known.Origin
+	added := s.topic.Partitions[min(len(known.Partitions), len(s.snapshots)):]
+	s.topic.Partitions = slices.Concat(known.Partitions, added)
+	s.snapshots = append(s.snapshots, make([]*archive.Manifest, len(s.topic.Partitions)-len(s.snapshots))...)
+	return s, s.readGroups(func(shard ident.GroupID) ([]group.Copied, error) { return s.lastOffsets(ctx, shard, end) })
+}
+
+// noGroup stands for the Raft group of a partition that has no snapshot.
+const noGroup = ^ident.GroupID(0)
+
+// described returns the topic as far as the object store describes it.
+func described(stored archive.StoredTopic) (*metadata.Topic, error) {
+	t := &metadata.Topic{Name: stored.Name, Configs: stored.Configs}
+	if stored.Partitions > metadata.MaxPartitions {
+		return nil, operate.Errorf(admin.ErrRefused, "the object store describes %s with %d partitions", stored.Name,
+			stored.Partitions)
+	}
+	for range stored.Partitions {
+		t.Partitions = append(t.Partitions, &metadata.Partition{Group: noGroup})
+	}
+	for _, p := range stored.Parts {
+		t.Partitions[p.Partition].Group = p.Group
+	}
+	return t, t.ID.UnmarshalText([]byte(stored.ID))
+}
+
+// ending is the time in which a topic was deleted.
+type ending struct {
+	// img is the newest metadata from before the deletion, and before is its date. It is empty if there is none.
+	img    *metadata.Image
+	before time.Time
+	// after is the date of the oldest metadata that shows the deletion. It is far in the future if there is none.
+	after time.Time
+}
+
+// findEnd bisects the snapshots of the metadata for the deletion of a Raft group.
+func findEnd(ctx context.Context, folder *archive.Cluster, g ident.GroupID) (ending, error) {
+	end := ending{img: metadata.NewStore().Image(), after: time.UnixMilli(1 << 60)}
+	refs, err := folder.Snapshots(ctx, ident.MetaGroup)
+	for err == nil && len(refs) > 0 {
+		mid := len(refs) / 2
+		var m *archive.Manifest
+		var img *metadata.Image
+		if m, err = folder.Manifest(ctx, refs[mid]); err == nil {
+			img, err = imageOf(ctx, folder, m)
+		}
+		switch {
+		case archive.IsLoss(err):
+			refs, err = slices.Delete(refs, mid, mid+1), nil
+		case err != nil:
+		case g < img.NextGroup && img.Partition(g) == nil:
+			end.after, refs = m.CreatedAt, refs[mid+1:]
+		default:
+			end.img, end.before, refs = img, m.CreatedAt, refs[:mid]
+		}
+	}
+	return end, err
+}
+
+// uploadedSoon is the time within which the object store learns of a deletion.
+const uploadedSoon = 5 * time.Second
+
+// lastOffsets returns the offsets of the topic in the last snapshot of a shard that is from before the deletion. A
+// snapshot from just before end.after may have lost them already. Then the one before it counts.
+func (s *source) lastOffsets(ctx context.Context, shard ident.GroupID, end ending) ([]group.Copied, error) {
+	for before := end.after; ; {
+		m, err := s.folder.SnapshotAt(ctx, shard, before.Add(-time.Millisecond))
+		if errors.Is(err, archive.ErrNoSnapshot) {
+			return nil, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		groups, err := s.offsetsIn(ctx, m)
+		doubtful := m.CreatedAt.After(end.before) && end.after.Sub(m.CreatedAt) < uploadedSoon
+		if err != nil || len(groups) > 0 || !doubtful {
+			return groups, err
+		}
+		before = m.CreatedAt
+	}
+}

@@ -1,0 +1,180 @@
+package clone
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"chronik/internal/admin"
+	"chronik/internal/archive"
+	"chronik/internal/group"
+	"chronik/internal/hint"
+	"chronik/internal/ident"
+	"chronik/internal/metadata"
+	"chronik/internal/operate"
+)
+
+// source is a topic as the object store has it at one time.
+type source struct {
+	folder *archive.Cluster
+	at     time.Time
+	// img is the metadata of that time. It may lack the topic if the topic has existed only for a short time.
+	img   *metadata.Image
+	topic *metadata.Topic
+	// snapshots has the snapshot of each partition, nil for an empty one.
+	snapshots []*archive.Manifest
+	groups    []group.Copied
+}
+
+// partitionGroups returns the Raft groups of a topic's partitions.
+func partitionGroups(partitions []*metadata.Partition) []ident.GroupID {
+	groups := make([]ident.GroupID, len(partitions))
+	for i, p := range partitions {
+		groups[i] = p.Group
+	}
+	return groups
+}
+
+// topicOf returns the topic with a name or an id, or nil.
+func topicOf(img *metadata.Image, name string) *metadata.Topic {
+	var id metadata.TopicID
+	if t := img.Topic(name); t != nil || id.UnmarshalText([]byte(name)) != nil {
+		return t
+	}
+	return img.TopicByID(id)
+}
+
+// finder returns the snapshot of a group, nil if the group is empty.
+type finder func(context.Context, ident.GroupID) (*archive.Manifest, error)
+
+// readPartitions finds the snapshots of the partitions.
+func (s *source) readPartitions(ctx context.Context, find finder) error {
+	s.snapshots = make([]*archive.Manifest, len(s.topic.Partitions))
+	return each(len(s.snapshots), func(i int) (err error) {
+		if s.snapshots[i], err = find(ctx, s.topic.Partitions[i].Group); err != nil {
+			return fmt.Errorf("%s-%d: %w", s.topic.Name, i, err)
+		}
+		return nil
+	})
+}
+
+// readGroups reads the offsets of the topic in each shard.
+func (s *source) readGroups(read func(shard ident.GroupID) ([]group.Copied, error)) error {
+	all := make([][]group.Copied, len(s.img.Coordinators))
+	err := each(len(all), func(i int) (err error) {
+		if all[i], err = read(s.img.Coordinators[i].Group); err != nil {
+			return fmt.Errorf("%s: %w", s.img.Coordinators[i].Name(), err)
+		}
+		return nil
+	})
+	s.groups = slices.Concat(all...)
+	return err
+}
+
+// offsetsIn returns the offsets of the topic in the snapshot of a shard, which may be nil.
+func (s *source) offsetsIn(ctx context.Context, m *archive.Manifest) ([]group.Copied, error) {
+	if m == nil {
+		return nil, nil
+	}
+	blob, err := s.folder.State(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	return group.ReadCopied(blob, s.topic.Name, partitionGroups(s.topic.Partitions))
+}
+
+// read finds the snapshots of the partitions and reads the offsets.
+func (s *source) read(ctx context.Context, find finder) error {
+	if err := s.readPartitions(ctx, find); err != nil {
+		return err
+	}
+	return s.readGroups(func(shard ident.GroupID) ([]group.Copied, error) {
+		m, err := find(ctx, shard)
+		if err != nil {
+			return nil, err
+		}
+		return s.offsetsIn(ctx, m)
+	})
+}
+
+// present uploads a topic of this cluster and the offsets of all groups.
+func (o *Options) present(ctx context.Context, folder *archive.Cluster, name string) (*source, error) {
+	img := o.Metadata.Image()
+	s := &source{folder: folder, img: img, topic: topicOf(img, name)}
+	switch {
+	case s.topic == nil:
+		return nil, hint.With(operate.Errorf(admin.ErrNotFound, "topic %s does not exist", name),
+			"'chronik topic restore' brings back a deleted topic")
+	case s.topic.Origin != nil:
+		return nil, stillCopied(s.topic.Name)
+	}
+	refs, err := o.Upload(ctx, partitionGroups(slices.Concat(img.Coordinators, s.topic.Partitions)))
+	if err != nil {
+		return nil, fmt.Errorf("upload %s and the offsets of its groups: %w", s.topic.Name, err)
+	}
+	err = s.read(ctx, func(ctx context.Context, g ident.GroupID) (*archive.Manifest, error) {
+		if refs[g].Index == 0 {
+			return nil, nil
+		}
+		return folder.SnapshotOf(ctx, g, refs[g].Index)
+	})
+	s.at = o.Wall()
+	return s, err
+}
+
+// atMoment finds a topic at the moment that belongs to a time.
+func atMoment(ctx context.Context, folder *archive.Cluster, name string, at time.Time) (*source, error) {
+	s := &source{folder: folder}
+	// ChooseMoment succeeds only right after a call that finds no group missing, so s is that of the chosen moment.
+	lacks := func(ctx context.Context, cv *archive.Cover) (missing []string, err error) {
+		m, err := cv.Snapshot(ctx, ident.MetaGroup)
+		if errors.Is(err, archive.ErrNoSnapshot) || err == nil && m == nil {
+			return []string{metadata.MetaTopic}, nil
+		}
+		if err == nil {
+			s.img, err = imageOf(ctx, folder, m)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if s.topic = topicOf(s.img, name); s.topic == nil {
+			return nil, nil
+		}
+		for _, p := range slices.Concat(s.topic.Partitions, s.img.Coordinators) {
+			if !cv.Covers(p.Group) {
+				missing = append(missing, p.Name())
+			}
+		}
+		return missing, nil
+	}
+	cover, err := folder.ChooseMoment(ctx, at, lacks)
+	if _, uncovered := errors.AsType[*archive.UncoveredError](err); uncovered || errors.Is(err, archive.ErrNoMoments) {
+		return nil, hint.With(operate.Errorf(admin.ErrRefused, "%v", err),
+			"'chronik snapshot list' shows the moments; --at last takes the newest snapshots of the topic")
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.at = cover.At
+	if s.topic == nil {
+		return nil, hint.With(operate.Errorf(admin.ErrNotFound, "topic %s did not exist at %s", name,
+			archive.MomentText(s.at)), "--at last takes the newest snapshots of a deleted topic")
+	}
+	return s, s.read(ctx, cover.Snapshot)
+}
+
+func imageOf(ctx context.Context, folder *archive.Cluster, m *archive.Manifest) (*metadata.Image, error) {
+	blob, err := folder.State(ctx, m)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", metadata.MetaTopic, err)
+	}
+	return metadata.ReadImage(bytes.NewReader(blob))
+}
+
+func stillCopied(topic string) error {
+	return hint.With(operate.Errorf(admin.ErrRefused, "the older records of %s are still being copied to it", topic),
+		"try again when 'chronik status' shows no copy any more, and with --at choose a time after that")
+}

@@ -1,0 +1,134 @@
+package clone
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"time"
+
+	"chronik/internal/admin"
+	"chronik/internal/archive"
+	"chronik/internal/group"
+	"chronik/internal/hint"
+	"chronik/internal/ident"
+	"chronik/internal/metadata"
+	"chronik/internal/operate"
+	"chronik/internal/task"
+	"chronik/internal/topicconfig"
+)
+
+// This file makes the new topic of a plan.
+
+// termsAhead is the distance between the terms in the snapshots and the first term of the copy (rule K2). The source
+// may have had many more leaders since, and clients remember their epochs under the topic's name.
+const termsAhead = 10_000
+
+// newTopic returns the topic of step 3. It keeps all records: the retention of the source may be over for the old ones.
+func (p *plan) newTopic() (metadata.NewTopic, error) {
+	t := metadata.NewTopic{
+		Name: p.out.Topic, ID: metadata.NewTopicID(), Partitions: int32(len(p.snapshots)),
+		ReplicationFactor: p.opt.Replication, ClampReplication: true,
+		Configs: map[string]string{},
+		Origin:  &metadata.Origin{Cluster: p.folder.ID(), Topic: p.topic.ID, At: p.at.UnixMilli()},
+	}
+	if n := len(p.topic.Partitions[0].TargetNodes()); n > 0 {
+		t.ReplicationFactor = int16(n)
+	}
+	maps.Copy(t.Configs, p.topic.Configs)
+	t.Configs[topicconfig.RemoteStorage], t.Configs["retention.ms"], t.Configs["retention.bytes"] = "true", "-1", "-1"
+	if p.opt.Settings(p.here, p.topic).Compact { // the default of this cluster is another one by now
+		t.Configs["cleanup.policy"] = "delete"
+	}
+	var highest ident.Term
+	for _, m := range p.snapshots {
+		var s metadata.OriginSnapshot
+		if m != nil {
+			s = metadata.OriginSnapshot{Group: m.Group, Index: m.Index, LeaderTerm: m.LeaderTerm}
+			highest = max(highest, m.LeaderTerm, m.Term)
+		}
+		t.Origin.Snapshots = append(t.Origin.Snapshots, s)
+	}
+	if highest > math.MaxInt32-2*termsAhead {
+		return t, operate.Errorf(admin.ErrRefused, "the leader epoch %d of %s leaves no room for higher ones", highest,
+			p.topic.Name)
+	}
+	t.FirstTerm = highest + termsAhead
+	return t, nil
+}
+
+// create has the leader of the metadata do steps 2 and 3, and gives the share groups their progress.
+func (p *plan) create(ctx context.Context, here *creator) (*metadata.Topic, error) {
+	ctx, cancel := context.WithTimeout(ctx, createTimeout)
+	defer cancel()
+	if err := p.prepareTiers(ctx); err != nil {
+		return nil, hint.With(operate.Errorf(admin.ErrRefused, "%s", messageOf(err)), hint.Of(err))
+	}
+	wanted, err := p.newTopic()
+	if err != nil {
+		return nil, err
+	}
+	consumers, shares := byKind(p.groups)
+	answer, err := askLeader(ctx, p.opt, ident.MetaGroup, methodCreate, here.serveCreate, createRequest{
+		Topic: wanted, Groups: consumers, NeedsShards: len(p.groups) > 0,
+		Principal: p.client.Principal(), Host: p.client.Addr,
+	})
+	if err == nil && answer.Refused != "" {
+		return nil, operate.Errorf(admin.ErrRefused, "%s", answer.Refused)
+	}
+	var img *metadata.Image
+	if err == nil {
+		p.opt.Audit.Changed(p.client, fmt.Sprintf("create topic %s from topic %s (%s) of cluster %s at %s",
+			wanted.Name, p.out.Source, p.out.SourceID, p.out.Cluster, archive.MomentText(p.at)))
+		img, err = p.opt.Metadata.WaitFor(ctx, answer.Index)
+	}
+	if err != nil {
+		return nil, hint.With(operate.Errorf(admin.ErrUnavailable, "create topic %s: %v", wanted.Name, err),
+			"if 'chronik topic list' does not show the topic, run the command again")
+	}
+	t := img.TopicByID(wanted.ID)
+	if t == nil {
+		return nil, operate.Errorf(admin.ErrRefused, "topic %s was created and deleted again", wanted.Name)
+	}
+	p.out.ID = t.ID.String()
+	p.leaveOut(answer.Others, "it is a share group by now")
+	p.copyProgress(ctx, t, shares)
+	return t, nil
+}
+
+// prepareTiers makes sure that a tiered topic can be created. It outlasts a change of the metadata's leader.
+func (p *plan) prepareTiers(ctx context.Context) error {
+	for end := time.Now().Add(prepareTimeout); ; {
+		err := p.opt.Tiers.Prepare(ctx)
+		if _, refused := errors.AsType[*metadata.Error](err); err == nil || refused || time.Now().After(end) {
+			return err
+		}
+		if !task.Sleep(ctx, time.Second) {
+			return err
+		}
+	}
+}
+
+func (p *plan) copyProgress(ctx context.Context, t *metadata.Topic, shares []group.Copied) {
+	others, err := p.opt.askShards(ctx,
+		offsetsRequest{Step: copyProgress, Groups: shares, Partitions: partitionGroups(t.Partitions)})
+	p.leaveOut(others, "it is a consumer group by now")
+	if err == nil {
+		return
+	}
+	for _, g := range shares {
+		p.leaveOut([]string{g.Group}, "its progress may not be stored: "+err.Error())
+	}
+}
+
+func byKind(groups []group.Copied) (consumers, shares []group.Copied) {
+	for _, g := range groups {
+		if g.Share {
+			shares = append(shares, g)
+		} else {
+			consumers = append(consumers, g)
+		}
+	}
+	return consumers, shares
+}

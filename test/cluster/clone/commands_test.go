@@ -1,0 +1,119 @@
+package clone
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/admin"
+	"chronik/test/harness"
+)
+
+// operator runs commands on a cluster of real processes.
+type operator struct {
+	*harness.Cluster
+	t *testing.T
+}
+
+// says runs a command that must succeed and print these texts.
+func (o operator) says(command string, texts ...string) string {
+	o.t.Helper()
+	out, err := o.CLI(strings.Fields(command)...)
+	if err != nil {
+		o.t.Fatalf("%s: %v\n%s", command, err, out)
+	}
+	for _, text := range texts {
+		if !strings.Contains(out, text) {
+			o.t.Fatalf("%s does not say %q:\n%s", command, text, out)
+		}
+	}
+	return out
+}
+
+func (o operator) refuses(command, text string) {
+	o.t.Helper()
+	if out, err := o.CLI(strings.Fields(command)...); err == nil || !strings.Contains(out+err.Error(), text) {
+		o.t.Fatalf("%s does not fail with %q: %v\n%s", command, text, err, out)
+	}
+}
+
+func (o operator) produce(args, lines string) {
+	o.t.Helper()
+	if out, err := o.CLIInput(lines, strings.Fields("produce "+args)...); err != nil {
+		o.t.Fatalf("%v\n%s", err, out)
+	}
+}
+
+// moment waits until the object store has a moment from after the call, and returns it.
+func (o operator) moment() string {
+	o.t.Helper()
+	began, at := time.Now(), ""
+	o.Eventually(time.Minute, "a moment", func() error {
+		last := time.Now().Truncate(time.Second).Add(-time.Second)
+		at = last.UTC().Format(time.RFC3339)
+		if last.Before(began) {
+			return errors.New("the last whole second is too early")
+		}
+		for _, topic := range []string{"orders", "prices"} {
+			if out, err := o.CLI("topic", "restore", topic, "--at", at, "--as", "x", "--dry-run"); err != nil {
+				return fmt.Errorf("%w: %s", err, out)
+			}
+		}
+		return nil
+	})
+	return at
+}
+
+// TestLongCommands clones and restores a tiered and a compacted topic.
+func TestLongCommands(t *testing.T) {
+	harness.Long(t)
+	o := operator{harness.Start(t, harness.Options{Nodes: 1, Set: []string{
+		"object_store.url=file://" + filepath.Join(t.TempDir(), "store"), "object_store.upload_interval=1s",
+		"group.partitions=2",
+	}}), t}
+	o.CreateTopic("orders", 1, tiered...)
+	o.CreateTopic("prices", 2, "cleanup.policy=compact")
+	client := o.Client(kgo.DefaultProduceTopic("orders"), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	defer client.Close()
+	value := func(n int) string { return strings.Repeat(fmt.Sprint(n), 530_000) }
+	for n := range 4 {
+		must(t, client.ProduceSync(t.Context(), kgo.StringRecord(value(n))).FirstErr())
+	}
+	o.Eventually(time.Minute, "cold segments", func() error {
+		return expectLocalStart(kadm.NewClient(client), "orders", 0, 3)
+	})
+	o.produce("prices --key-separator =", "a=1\nb=2\n")
+	o.says("group reset billing --topic orders --to 3 --create")
+	at := o.moment()
+	o.produce("prices --key-separator =", "c=3\n")
+
+	o.says("topic clone orders test --dry-run", "PARTITION", "dry run: topic test is not created")
+	o.says("topic clone orders test --wait", "1 partition of ", ", 4 records; groups: billing\n", "copied its 2.1 MB",
+		"chronik topic alter test --delete-config retention.bytes")
+	must(t, o.CheckRecords("test", 0, 4, value))
+	o.says("consume test --group billing --max 1 --format %o", "3")
+	o.refuses("topic clone orders test", "topic test already exists")
+	o.says("topic clone prices prices-now", "is compacted", "cloned prices as prices-now: 2 partitions, 3 records")
+	o.says("topic restore prices --as prices-then --at "+at, "restored prices as prices-then: 2 partitions, 2 records")
+	o.says("topic describe prices-then", "config cleanup.policy=compact")
+
+	o.refuses("topic restore orders --at "+at, "delete it and then restore it")
+	o.refuses("topic restore orders --at yesterday", "want a time")
+	o.refuses("topic restore orders --at last --from file:///elsewhere", "excludes --at")
+	o.says("topic delete orders")
+	o.says("topic restore orders --as anew", "restored orders as anew: 1 partitions, 4 records") // from cold segments
+	must(t, o.CheckRecords("anew", 0, 4, value))
+	var got admin.Cloned
+	must(t, json.Unmarshal([]byte(o.says("topic restore orders -o json")), &got))
+	if got.Topic != "orders" || got.Records != 4 || len(got.Groups) != 1 {
+		t.Errorf("%+v", got)
+	}
+	must(t, o.CheckRecords("orders", 0, 4, value))
+}

@@ -7,6 +7,7 @@ import (
 	"chronik/cmd/chronik/bench/limit"
 	"chronik/cmd/chronik/bench/produce"
 	"chronik/cmd/chronik/bench/snapshot"
+	"chronik/cmd/chronik/bench/tier"
 )
 
 // newBench groups the benchmarks. Each has a package below bench.
@@ -15,6 +16,7 @@ func newBench() *cobra.Command {
 	var b bootstrap
 	load := produce.Command(b.client, &retryReason{})
 	b.register(load)
-	c.AddCommand(limit.Command(), load, limit.ProcessCommand(), compact.Command(), snapshot.Command(), newBenchMirror())
+	c.AddCommand(limit.Command(), load, limit.ProcessCommand(), compact.Command(), snapshot.Command(), newBenchMirror(),
+		tier.Command())
 	return c
 }

@@ -176,6 +176,7 @@ func (f *consumeFlags) options(topic string, all, left map[int32]span) []kgo.Opt
 	}
 	// The markers of transactions are not printed, but the last offset of a partition may be one.
 	opts := []kgo.Opt{kgo.ConsumeResetOffset(start), kgo.FetchMaxWait(500 * time.Millisecond), kgo.KeepControlRecords()}
+	opts = append(opts, kgo.KeepRetryableFetchErrors()) // for pollStored
 	if f.isolation == "read_committed" {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
@@ -231,6 +232,7 @@ func (f *consumeFlags) run(c *cobra.Command, topic string) error {
 	r := &reading{
 		consumeFlags: f, topic: topic, cl: cl, adm: kadm.NewClient(cl), left: plan.left,
 		format: formatter, out: bufio.NewWriterSize(c.OutOrStdout(), 1<<16), waiting: waiting{w: c.ErrOrStderr()},
+		unreadable: map[int32]bool{},
 	}
 	err = r.loop(ctx)
 	if isCanceled(err) {
@@ -308,6 +310,8 @@ type reading struct {
 	count  int64
 
 	waiting waiting
+	// unreadable has the partitions whose storage error was reported, until their next record.
+	unreadable map[int32]bool
 }
 
 // flush flushes the output. Only then may the offsets of the printed records be committed.
@@ -372,7 +376,7 @@ func (r *reading) poll(ctx context.Context) (kgo.Fetches, error) {
 	}
 	pctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	fetches := r.cl.PollFetches(pctx)
+	fetches := r.pollStored(pctx)
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}

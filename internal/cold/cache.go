@@ -204,9 +204,9 @@ func (c *Cache) Collect(ch chan<- prometheus.Metric) {
 		c.fetchedBytes.Load())
 	for cause, name := range causeNames {
 		metric.Counter(ch, "chronik_tier_errors_total{cause}",
-			"Failed reads of cold segments: the store has failed, or an object is lost or damaged. The log names these.",
+			"Failed reads of cold segments, by cause: store, lost or damaged. The log names lost and damaged ones.",
 			errors[cause], name)
 	}
 	metric.Gauge(ch, "chronik_tier_cache_bytes", "Used memory of object_store.cache_bytes.", used)
-	metric.Gauge(ch, "chronik_tier_queued_readers", "Readers of cold segments that wait for room in the cache.", waiting)
+	metric.Gauge(ch, "chronik_tier_queued_readers", "Cold readers that wait for room in the cache.", waiting)
 }

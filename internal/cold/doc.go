@@ -23,7 +23,7 @@
 //
 //  1. A reader gets all pieces of a call at once, or it waits in line, first come, first served.
 //  2. A reader in line holds no piece. So no reader waits for room that a waiting reader has.
-//  3. The first in line may exceed the size of the cache if there is no other piece. So a batch of any size can be read.
+//  3. The first in line may exceed the size of the cache if there is no other piece. So any batch can be read.
 //  4. A reader loses its pieces to the line only if it has not asked for 5 s, has stayed in one piece for 5 s, or has
 //     read all that it has. So each fetch answers at least one call of a reader that goes on asking.
 //
@@ -33,7 +33,7 @@
 // Indexes use the same room. An index stays for at least 5 s after its last use, because one read with read_committed
 // may need many. Only these indexes and the case 3 can exceed the size of the cache.
 //
-// Searches and digests wait for their bytes. They read past the cache, because they would hold room that they never use.
+// Searches and digests wait for their bytes. They read past the cache, so that they leave no pieces behind.
 //
 // # Failures (rule S27)
 //

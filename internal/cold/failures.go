@@ -19,8 +19,8 @@ const (
 	firstPause, maxPause = 100 * time.Millisecond, 5 * time.Second
 	// maxCopyPause is maxPause for a segment that is being copied. Its reader expects it soon.
 	maxCopyPause = 500 * time.Millisecond
-	// refuseFor is how long after a failure of the store calls with wait fail at once. So a request with many partitions
-	// waits for a store that hangs only once.
+	// refuseFor is how long after a failure of the store calls with wait fail at once. So a request with many
+	// partitions waits for a store that hangs only once.
 	refuseFor = time.Second
 	// warnEvery is the least time between two lines of the log about a store that fails.
 	warnEvery = time.Minute
@@ -164,6 +164,6 @@ func (s *Stream) report(i segment.Info, cause cause, err error) {
 	}
 	s.named[nameOf(i)] = true
 	s.c.opt.Log.Error("a cold segment is lost or damaged: its readers stop until the object is back, or until the "+
-		"records before next_offset are deleted", "group", s.name, "cause", causeNames[cause], "segment", i.FolderName(),
-		"first_offset", i.BaseOffset, "next_offset", i.NextOffset, "err", err)
+		"records before next_offset are deleted", "group", s.name, "cause", causeNames[cause],
+		"segment", i.FolderName(), "first_offset", i.BaseOffset, "next_offset", i.NextOffset, "err", err)
 }

@@ -169,7 +169,9 @@ func (s *Stream) readPastCache(i segment.Info, p []byte, off int64) error {
 	}
 	ctx, cancel := context.WithTimeoutCause(c.life, maxWait, errSlow)
 	defer cancel()
-	err = c.request(ctx, s, i, len(p), func(cl *archive.Cluster) error { return cl.ReadSegment(ctx, s.group, i, p, off) })
+	err = c.request(ctx, s, i, len(p), func(cl *archive.Cluster) error {
+		return cl.ReadSegment(ctx, s.group, i, p, off)
+	})
 	c.mu.Lock()
 	defer c.unlock()
 	c.ended(at, i, began, err)

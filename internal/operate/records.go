@@ -199,6 +199,10 @@ func (s *search) finish(out *Records) {
 		out.Warnings = append(out.Warnings,
 			"Keys or values that cannot be decoded were searched as bytes: "+err.Error())
 	}
+	if s.late && out.Scanned == 0 && len(s.empty()) > 0 {
+		out.Warnings = append(out.Warnings,
+			"No records have arrived in time. Old records may still be on their way from the object store.")
+	}
 	for _, p := range s.parts {
 		at := p.next
 		if len(p.found) > 0 {

@@ -51,11 +51,20 @@ func (s *search) keepAll(ctx context.Context, parts []*part, resp []kmsg.FetchRe
 			continue
 		}
 		if err := kerr.ErrorForCode(resp[i].ErrorCode); err != nil {
-			parts[at].err = err
+			parts[at].err = ExplainFetch(err)
 		} else if s.kept < maxKept {
 			parts[at].err = s.keep(ctx, parts[at], resp[i].RecordBatches, most)
 		}
 	}
+}
+
+// ExplainFetch returns the error of a fetch with a text that fits. Kafka's text for a storage error names only disks.
+func ExplainFetch(err error) error {
+	if errors.Is(err, kerr.KafkaStorageError) {
+		return errors.New("the node cannot read these records from the object store or from its disk " +
+			"(KAFKA_STORAGE_ERROR); 'chronik health' and the node's log have the cause")
+	}
+	return err
 }
 
 func (s *search) fetch(ctx context.Context, leader int32, parts []*part) ([]kmsg.FetchResponseTopicPartition, error) {

@@ -178,6 +178,9 @@ bench-schemas: ## the schema registry: reads, registrations, a change of its lea
 bench-search: ## the console's search for records: its speed, and the latency of a producer beside it
 	CHRONIK_TEST_BENCH=1 go test -count=1 -v ./test/bench/search
 
+tier: ## tiered storage: cold reads, local disks, a new replica, producers beside cold readers, a clone (BYTES=6400MB)
+	CHRONIK_TEST_BENCH=1 CHRONIK_TEST_BYTES=$(or $(BYTES),6400MB) go test -count=1 -timeout 2h -v ./test/bench/tier
+
 bench-snapshot: ## what snapshots cost, and which threshold to choose
 	go build -o bin/chronik ./cmd/chronik
 	bin/chronik bench snapshot
@@ -205,4 +208,4 @@ release: ## static builds for linux on amd64 and arm64 with checksums, into dist
 
 .PHONY: build test lint fmt race long docs full kill chaos chaos-short chaos-rounds txn shares balance limits transfer \
 	demo-input start-time crash sim sim-ci sim-new compat compat-long compat-schemas compare-schemas txn-peers mirror mirror-short s3 console pictures fuzz fuzz-logins fuzz-long fuzz-corpus \
-	mutation bench bench-guard bench-peers bench-txn bench-secure bench-schemas bench-search bench-snapshot scale size help nightly release
+	mutation bench bench-guard bench-peers bench-txn bench-secure bench-schemas bench-search bench-snapshot tier scale size help nightly release

@@ -130,7 +130,7 @@ var examples = []struct{ command, text string }{
 	{"bench limit", "chronik bench limit --seconds 1"},
 	{"bench compact", "chronik bench compact --bytes 100MB --distinct 0.01"},
 	{"bench mirror", "chronik bench mirror --from kafka1:9092 --seconds 5"},
-	{"bench tier", "chronik bench tier --bytes 100MB --segment-bytes 4MiB"},
+	{"bench tier", "chronik bench tier --bytes 400MB --segment-bytes 4MiB"},
 	{"bench snapshot", "chronik bench snapshot --only stall"},
 	{"debug raftlog", "chronik debug raftlog data/raftlog/00000001.log"},
 	{"debug segment", "chronik debug segment 00000000000000000000.seg"},

@@ -56,7 +56,7 @@ func (f *flags) measure(ctx context.Context, progress io.Writer) (r Result, err 
 	}
 	t := Topic{
 		Brokers: strings.Split(dc.Bootstrap(), ","), Name: "tiered", Partitions: f.partitions, Replicas: 1,
-		SegmentBytes: f.segmentSize, LocalBytes: 1, RecordBytes: int64(f.recordBytes),
+		SegmentBytes: f.segmentSize, LocalBytes: f.segmentSize, RecordBytes: int64(f.recordBytes),
 	}
 	folder, err := t.clusterFolder(ctx)
 	if err != nil {
@@ -86,13 +86,17 @@ func (f *flags) compare(
 	if err != nil {
 		return Result{}, err
 	}
+	consumed := int64(0) // less than size, if a last segment has become cold meanwhile
+	for _, records := range ends {
+		consumed += records * t.RecordBytes
+	}
 	var rounds []Result
 	for n := range f.rounds {
 		r := Result{Bytes: size, Objects: len(parts)}
 		if r.Plain, err = f.speed(size, func() error { return readAll(ctx, store, parts, f.parallel) }); err != nil {
 			return r, err
 		}
-		if r.Cold, err = f.speed(size, func() error { return t.consume(ctx, ends) }); err != nil {
+		if r.Cold, err = f.speed(consumed, func() error { return t.consume(ctx, ends) }); err != nil {
 			return r, err
 		}
 		r.Ratio = r.Cold / r.Plain

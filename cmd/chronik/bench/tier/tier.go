@@ -52,8 +52,8 @@ the end, the command removes its objects.`,
 		},
 	}
 	fl := c.Flags()
-	fl.StringVar(&f.bytes, "bytes", "2GB", "size of the topic")
-	fl.StringVar(&f.segment, "segment-bytes", "64MiB", "segment.bytes of the topic")
+	fl.StringVar(&f.bytes, "bytes", "4GB", "size of the topic")
+	fl.StringVar(&f.segment, "segment-bytes", "32MiB", "segment.bytes of the topic")
 	fl.IntVar(&f.partitions, "partitions", 12, "partitions of the topic")
 	fl.IntVar(&f.recordBytes, "record-bytes", 16<<10, "size of a record's value")
 	fl.IntVar(&f.nodes, "nodes", 1, "number of nodes; each partition has one replica")
@@ -83,10 +83,10 @@ func (f *flags) check() error {
 		return fmt.Errorf("--segment-bytes %q: want a size from 1MiB to 1GiB", f.segment)
 	}
 	f.segmentSize = int64(segment)
-	least := 2 * f.segmentSize * int64(f.partitions)
+	least := 4 * f.segmentSize * int64(f.partitions)
 	size, err := config.ParseSize(f.bytes)
 	if f.size = int64(size); err != nil || f.size < least {
-		return fmt.Errorf("--bytes %q: want a size of at least %d MiB, two segments for each partition", f.bytes,
+		return fmt.Errorf("--bytes %q: want a size of at least %d MiB, four segments for each partition", f.bytes,
 			least>>20)
 	}
 	if f.store == "" {

@@ -27,8 +27,8 @@ const (
 	tmpAge = 24 * time.Hour
 	// maxLeft is the number of hanging system calls after which further calls fail.
 	maxLeft = 16
-	// pieceBytes are written or read between two reports of progress.
-	pieceBytes = 1 << 20
+	// pieceBytes are written or read between two reports of progress. They stay in the processor's cache.
+	pieceBytes = 256 << 10
 )
 
 // directory is a Bucket in a file system.
@@ -125,32 +125,46 @@ func (d *directory) ReadAt(ctx context.Context, name string, p []byte, off int64
 	if err := CheckName(name); err != nil {
 		return 0, opError("read", d, name, err)
 	}
-	var n int
-	var got []byte
+	to := &lentBuffer{p: p}
 	err := d.do(ctx, func(ctx context.Context, moved func()) error {
 		f, size, err := d.open(name)
 		if err != nil {
 			return err
 		}
 		defer func() { _ = f.Close() }() // only read
-
-		b := bytepool.Get(int(min(int64(len(p)), max(0, size-off)))) // not p, because f may run longer than do
-		for at := 0; at < len(b) && ctx.Err() == nil; {
-			k, err := f.ReadAt(b[at:min(len(b), at+pieceBytes)], off+int64(at))
-			at += k
-			if err != nil && !(errors.Is(err, io.EOF) && at == len(b)) {
-				return fmt.Errorf("at byte %d: %w", off+int64(at), err)
-			}
-			moved()
-		}
-		got = b
-		return ctx.Err()
+		want := min(int64(len(p)), max(0, size-off))
+		return pour(ctx, to, io.NewSectionReader(f, off, want), moved)
 	})
-	if err == nil {
-		n = copy(p, got)
-		bytepool.Put(got)
+	n := to.takeBack()
+	if err != nil {
+		n = 0
 	}
 	return n, opError("read", d, name, err)
+}
+
+// lentBuffer is the buffer of a caller, which the function of do fills. The function may run longer than the call.
+type lentBuffer struct {
+	mu sync.Mutex
+	p  []byte
+	n  int
+}
+
+// Write implements io.Writer. It drops the bytes after takeBack.
+func (b *lentBuffer) Write(data []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.p != nil {
+		b.n += copy(b.p[b.n:], data)
+	}
+	return len(data), nil
+}
+
+// takeBack returns the number of bytes in the buffer, which does not change any more.
+func (b *lentBuffer) takeBack() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.p = nil
+	return b.n
 }
 
 // Put implements Bucket.

@@ -28,7 +28,7 @@
 //
 // # Memory
 //
-// Callers provide the buffers. A read from a directory needs a second buffer of the same length.
+// Callers provide the buffers. A call of a directory needs a second buffer of 256 KiB.
 //
 // # Why an interface of our own
 //

@@ -28,7 +28,8 @@ func (r *reading) pollStored(ctx context.Context) kgo.Fetches {
 			}
 			if errors.Is(p.Err, kerr.KafkaStorageError) && !r.unreadable[p.Partition] {
 				r.unreadable[p.Partition] = true
-				fmt.Fprintf(r.waiting.w, "chronik: waiting: %s-%d: %v\n", p.Topic, p.Partition, operate.ExplainFetch(p.Err))
+				fmt.Fprintf(r.waiting.w, "chronik: waiting: %s-%d: %v\n", p.Topic, p.Partition,
+					operate.ExplainFetch(p.Err))
 			}
 			retried = retried && p.Topic != "" && len(p.Records) == 0 && kerr.IsRetriable(p.Err)
 		})

@@ -17,7 +17,7 @@
 // call (rule S25). When it ends, the Stream wakes the partition's watchers, and they repeat the call.
 //
 // A new reader gets one piece ahead. The number doubles with each piece that it enters, up to 8, also across segments.
-// Pieces ahead only take free room, up to an equal share of the cache for each reader.
+// Pieces ahead only take free room, up to about an equal share of the cache for each reader.
 //
 // # Room (rule S26)
 //

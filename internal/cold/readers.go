@@ -160,7 +160,7 @@ func (c *Cache) readAhead(r *reader, now time.Time) {
 			return
 		}
 		size := pieceEnd(i, from) - from
-		if r.bytes()+size > c.share(now) {
+		if !c.isFair(r, size, now) {
 			return
 		}
 		if !c.makeRoom(c.lacking(r.stream, i, from, from+size), now, func(o *reader) bool { return o.isQuiet(now) }) {
@@ -183,13 +183,16 @@ func (r *reader) bytes() (n int64) {
 	return n
 }
 
-// share returns the bytes that each reader can have.
-func (c *Cache) share(now time.Time) int64 {
-	active := int64(0)
-	for _, r := range c.holders {
-		if !r.isQuiet(now) && !r.isDone() {
-			active++
-		}
+// isFair reports whether a reader may have so many more bytes. Each reader has an equal share of the cache. A piece may
+// reach beyond it if the others still find room for the whole pieces of their shares, and for two at least.
+func (c *Cache) isFair(r *reader, size int64, now time.Time) bool {
+	others := slices.DeleteFunc(slices.Clone(c.holders), func(o *reader) bool {
+		return o == r || o.isQuiet(now) || o.isDone()
+	})
+	free := c.opt.Bytes - c.indexBytes
+	share := free / int64(len(others)+1)
+	for _, o := range others {
+		free -= max(o.bytes(), max(share/PieceBytes, 2)*PieceBytes)
 	}
-	return (c.opt.Bytes - c.indexBytes) / max(active, 1)
+	return r.bytes()+size <= share || r.bytes() < share && r.bytes()+size <= free
 }

@@ -127,3 +127,22 @@ func TestReadersOfAPartitionAreBounded(t *testing.T) {
 		}
 	})
 }
+
+// Three readers have room for eight pieces. The pieces beyond the equal shares are used, too.
+func TestReadersShareTheWholeCache(t *testing.T) {
+	withCache(t, Options{Bytes: 32 * mib}, func(r *rig) {
+		parts := []*part{r.partition(), r.partition(), r.partition()}
+		for off := int64(0); off < 10*mib; off += mib {
+			for _, p := range parts {
+				p.mustRead(p.segment(0, 64*mib), off, mib)
+			}
+		}
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		for _, p := range parts {
+			if n := len(p.pieces); n < 2 || n > 3 || r.used() != 32*mib {
+				r.t.Errorf("a reader has %d pieces, all have %d MiB", n, r.used()/mib)
+			}
+		}
+	})
+}

@@ -122,7 +122,8 @@ func produce(ctx context.Context, t *testing.T, cl *kgo.Client, acked *delays) {
 		waiting.Add(1)
 		cl.Produce(t.Context(), &kgo.Record{Key: value[:8], Value: value}, func(r *kgo.Record, err error) {
 			defer waiting.Done()
-			if acked.add(r); err != nil {
+			acked.add(r)
+			if err != nil {
 				t.Error(err)
 			}
 		})

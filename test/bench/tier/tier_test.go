@@ -1,5 +1,5 @@
-// Package tier measures the goals of tiered storage with real nodes. 'make tier' prints one line for each goal. All sizes
-// follow from CHRONIK_TEST_BYTES. A run needs about four times as much room in the directory for temporary files.
+// Package tier measures the goals of tiered storage with real nodes. 'make tier' prints one line for each goal. All
+// sizes follow from CHRONIK_TEST_BYTES. A run may need six times as much room in the directory for temporary files.
 package tier
 
 import (
@@ -84,7 +84,8 @@ func TestColdRead(t *testing.T) {
 		buckettest.S3{Objects: objects}.ServeHTTP(distant{w}, r)
 	}))
 	defer server.Close()
-	for _, store := range [][2]string{{"a directory", ""}, {"a distant S3 server", "s3://store?endpoint=" + server.URL}} {
+	stores := [][2]string{{"a directory", ""}, {"a distant S3 server", "s3://store?endpoint=" + server.URL}}
+	for _, store := range stores {
 		cmd := exec.CommandContext(t.Context(), harness.Binary(t), "bench", "tier", "--json", "--store", store[1],
 			"--dir", t.TempDir(), "--bytes", fmt.Sprint(bytes), "--segment-bytes", fmt.Sprint(segmentBytes(bytes)))
 		cmd.Stderr = os.Stderr
@@ -123,8 +124,8 @@ func TestLocalDiskAndNewReplica(t *testing.T) {
 	received := sumOf(c, empty, "chronik_snapshot_received_from_bytes_total") +
 		sumOf(c, empty, "chronik_transport_received_bytes_total")
 	ratio := received / float64(stored.DiskBytes)
-	report("a replica with an empty disk", "101 %", ratio <= 1.01, "its node receives %.1f MB: %.1f %% of the local part",
-		received/1e6, 100*ratio)
+	report("a replica with an empty disk", "101 %", ratio <= 1.01,
+		"its node receives %.1f MB: %.1f %% of the local part", received/1e6, 100*ratio)
 }
 
 func TestColdReadersAndClone(t *testing.T) {

@@ -59,7 +59,7 @@ the end, the command removes its objects.`,
 	fl.IntVar(&f.nodes, "nodes", 1, "number of nodes; each partition has one replica")
 	fl.IntVar(&f.parallel, "parallel", 12, "number of plain requests at the same time")
 	fl.IntVar(&f.rounds, "rounds", 3, "how often both read everything")
-	fl.StringVar(&f.store, "store", "", "URL of the object store, as in object_store.url; default: a directory in --dir")
+	fl.StringVar(&f.store, "store", "", "URL as in object_store.url; default: a directory in --dir")
 	fl.StringVar(&f.dir, "dir", ".", "directory for the nodes")
 	fl.StringArrayVar(&f.set, "set", nil, "setting of the nodes, name=value, repeatable")
 	fl.BoolVar(&f.json, "json", false, "print JSON")
@@ -71,8 +71,11 @@ func (f *flags) check() error {
 		name        string
 		value, most int
 	}{
-		{"partitions", f.partitions, 1000}, {"record-bytes", f.recordBytes, 512 << 10}, {"nodes", f.nodes, 9},
-		{"parallel", f.parallel, 64}, {"rounds", f.rounds, 100},
+		{"partitions", f.partitions, 1000},
+		{"record-bytes", f.recordBytes, 512 << 10},
+		{"nodes", f.nodes, 9},
+		{"parallel", f.parallel, 64},
+		{"rounds", f.rounds, 100},
 	} {
 		if n.value < 1 || n.value > n.most {
 			return fmt.Errorf("--%s %d: want 1 to %d", n.name, n.value, n.most)

@@ -44,7 +44,7 @@ func askStorage(
 	return nil, nil
 }
 
-// printStorage prints where the records of a topic are, and what that costs. s may be nil.
+// printStorage prints where the records of a topic are, and their price. s may be nil.
 func printStorage(w io.Writer, s *admin.TopicStorage) error {
 	if s == nil {
 		return nil

@@ -62,7 +62,7 @@ type TopicOrigin struct {
 	At    time.Time `json:"at"`
 }
 
-// TopicStorage is the answer of GET /v1/topics/T/storage: where the records of a topic are, and what that costs. Prices
+// TopicStorage is the answer of GET /v1/topics/T/storage: where the records of a topic are, and their price. Prices
 // are in US dollars, at common list prices of S3.
 type TopicStorage struct {
 	// ObjectStore: a node of the cluster has one. Tiered: the topic has remote.storage.enable=true.

@@ -35,16 +35,13 @@ func (c coldSegment) info() segment.Info {
 	}
 }
 
-// hasCold reports whether a partition has readable records that are only in the object store.
-func hasCold(p *partition.Partition) bool { return p.LocalStartOffset() > p.LogStartOffset() }
-
 // coldSegments answers methodColdSegments.
 func (s *Space) coldSegments(
 	_ context.Context, _ transport.PeerInfo, starts map[ident.GroupID]int64,
 ) (all []coldSegment, _ error) {
 	for group, start := range starts {
 		p := s.Serving.Partitions.Get(group)
-		if p == nil || !hasCold(p) || p.LocalStartOffset() <= start {
+		if p == nil || p.LocalStartOffset() <= max(start, p.LogStartOffset()) {
 			continue
 		}
 		most := len(all) + mostColdSegments
@@ -60,7 +57,7 @@ func (s *Space) coldSegments(
 }
 
 // freeOffloadedBy removes the files of the segments that are cold on a peer (rule S29). A node with a tight disk takes
-// no entries from leaders, so it may never get those that say so. Old releases do not know the method.
+// no entries from leaders, so it may never get those that made them cold. Old releases do not know the method.
 func (s *Space) freeOffloadedBy(ctx context.Context, peer ident.NodeID) {
 	ctx, cancel := context.WithTimeout(ctx, freeEvery)
 	defer cancel()

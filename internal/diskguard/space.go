@@ -41,7 +41,6 @@ func (s *Space) Run(ctx context.Context) {
 		if s.Disk.Short() {
 			s.Raftlog.FreeSpace()
 		} else if time.Since(deleted) < deleteEvery {
-			s.deleteOffloaded()
 			continue
 		}
 		s.DeleteRemoved()
@@ -56,26 +55,12 @@ func (s *Space) Run(ctx context.Context) {
 // it. It also makes snapshots smaller, which a node with little space may wait for.
 func (s *Space) DeleteRemoved() {
 	for _, r := range s.Host.Replicas() {
-		s.deleteRemovedOf(r)
-	}
-}
-
-// deleteOffloaded is DeleteRemoved for the partitions with cold segments. Their local retention may be so small that
-// the files of deleteEvery would be many times as large.
-func (s *Space) deleteOffloaded() {
-	for group, p := range s.Serving.Partitions.All() {
-		if r := s.Host.Replica(group); r != nil && hasCold(p) {
-			s.deleteRemovedOf(r)
+		if sm, ok := r.StateMachine().(*partition.StateMachine); ok && sm.HasRemoved() {
+			r.FreeSpace(func() bool {
+				s.Disk.makeRoomForCheckpoint()
+				return true
+			})
 		}
-	}
-}
-
-func (s *Space) deleteRemovedOf(r *raftgroup.Replica) {
-	if sm, ok := r.StateMachine().(*partition.StateMachine); ok && sm.HasRemoved() {
-		r.FreeSpace(func() bool {
-			s.Disk.makeRoomForCheckpoint()
-			return true
-		})
 	}
 }
 

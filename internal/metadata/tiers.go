@@ -80,8 +80,8 @@ func (o *Origin) check(partitions int) *Error {
 	return nil
 }
 
-// needs returns the alternative rights to read the source. The ACLs of a deleted topic, or of a topic of another
-// cluster, say nothing about its readers (rule K4).
+// needs returns the alternative rights to read the source. The ACLs for a name do not cover a deleted topic, or a
+// topic of another cluster (rule K4).
 func (o *Origin) needs(i *Image) []access {
 	if t := i.TopicByID(o.Topic); t != nil && o.Cluster == i.ClusterID {
 		return []access{{acl.Read, acl.Topic, t.Name}}

@@ -26,7 +26,7 @@ const (
 	patience = 10 * time.Second
 )
 
-// unfitNodes has the time at which each node has last said that it lacks the store.
+// unfitNodes has the time at which each node has last reported that it lacks the store.
 type unfitNodes struct {
 	mu sync.Mutex
 	at map[ident.NodeID]time.Time
@@ -44,8 +44,8 @@ func (u *unfitNodes) add(node ident.NodeID) {
 func (u *unfitNodes) has(node ident.NodeID) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	at, said := u.at[node]
-	return said && time.Since(at) < unfitFor
+	at, reported := u.at[node]
+	return reported && time.Since(at) < unfitFor
 }
 
 // CutOff reports whether a node should not lead a group, because it lacks the store that the group needs.

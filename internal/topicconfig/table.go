@@ -37,7 +37,7 @@ const (
 	noEffect = "Accepted for clients that set it; it has no effect here."
 	// unusedByTiers is the documentation of the settings that tune only Kafka's tiered storage.
 	unusedByTiers = "Accepted for clients that set it, but not stored: it has no effect on tiered storage here."
-	// afterFirstTier is the part of the documentation that says when a setting for tiers is stored.
+	// afterFirstTier ends the documentation of both local retentions.
 	afterFirstTier = "Until a cluster has its first tiered topic, the value is stored only together with " +
 		RemoteStorage + "=true."
 )

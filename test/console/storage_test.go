@@ -26,6 +26,7 @@ func TestLongTieredTopic(t *testing.T) {
 		}
 	}
 	p := b.open("http://" + c.Node(1).Admin + "/console/#/topics/orders")
+	p.waitFor("Storage")
 	p.click("Storage")
 	p.waitFor("tiered", "0 B, in all replicas 0 B", "3 MB, less than $0.0001 a month", "First offset on disk")
 	p.checkPage("topics/orders/storage", "tiered")

@@ -24,7 +24,7 @@ const columns: Column<PartitionStorage>[] = [
 
 const sourceOf = (o: TopicOrigin) => visible(o.topic ?? `topic ${o.topic_id} of cluster ${o.cluster_id}`);
 
-/** Where the records of a topic are, and what the object store costs for it. */
+/** Where the records of a topic are, and their price in the object store. */
 export function StorageView(props: { topic: string }) {
   const { data: s, error } = useLoaded<TopicStorage>(`/v1/topics/${encodeURIComponent(props.topic)}/storage`, 5);
   if (!s) return <Pending error={error} />;

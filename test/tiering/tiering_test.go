@@ -31,7 +31,8 @@ type site struct {
 func withSite(t *testing.T, name, value string, test func(*site)) {
 	rig.Run(t, func(r *rig.Rig) {
 		s := &site{Rig: r, store: buckettest.NewMem()}
-		s.c = r.ClusterWithStore("a", 3, s.store, nil)
+		// The capture of a backup would keep files for a while.
+		s.c = r.ClusterWithStore("a", 3, s.store, map[string]string{"object_store.upload_interval": "365d"})
 		s.client = s.c.Client(kgo.DefaultProduceTopic("t"), kgo.ProducerBatchCompression(kgo.NoCompression()))
 		configs := map[string]*string{"remote.storage.enable": new("true"), "segment.bytes": new("1500"), name: &value}
 		_, err := kadm.NewClient(s.client).CreateTopic(r.T.Context(), 1, 3, configs, "t")
@@ -107,9 +108,9 @@ func (s *site) problem(kind string) *admin.Problem {
 
 // TestQuietPartition: all files go although no further record comes, and operators see where the records are.
 func TestQuietPartition(t *testing.T) {
-	withSite(t, "local.retention.ms", "3000", func(s *site) {
+	withSite(t, "local.retention.ms", "5000", func(s *site) {
 		s.produce(5)
-		s.awaitFiles(time.Second, 5, 1, 2, 3)
+		s.awaitFiles(3*time.Second, 5, 1, 2, 3)
 		s.awaitFiles(7*time.Second, 1, 1, 2, 3)
 		s.awaitFiles(12*time.Second, 0, 1, 2, 3)
 		var got admin.TopicStorage

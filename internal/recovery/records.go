@@ -184,7 +184,11 @@ func (r *Records) open(ctx context.Context, i segment.Info) (io.Reader, error) {
 	if i.IsCold() {
 		return r.from.OpenSegment(ctx, r.m.Group, i), nil
 	}
-	return r.from.Open(ctx, r.m, i.Name())
+	file, err := r.from.Open(ctx, r.m, i.Name())
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errGap, err)
+	}
+	return file, nil
 }
 
 // segmentBatches calls do for the batches of a segment that end behind offset next. It returns the offset after the

@@ -2,6 +2,7 @@ package clone
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"time"
 
@@ -130,7 +131,8 @@ func askLeader[Request, Answer any](
 		return m.Call(ctx, o.Peers.Within(createTimeout), leader, req)
 	}
 	for {
-		if answer, err = ask(); err == nil || !task.Sleep(ctx, askAgain) {
+		answer, err = ask()
+		if err == nil || errors.Is(err, peers.ErrOldRelease) || !task.Sleep(ctx, askAgain) {
 			return answer, err
 		}
 	}

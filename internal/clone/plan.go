@@ -151,7 +151,7 @@ func (p *plan) checkSource(req admin.CloneRequest) error {
 		return hint.With(exists(have.Name), advice)
 	case have != nil && (have == live || !p.out.Compacted):
 		return exists(have.Name)
-	case p.topic.Origin != nil:
+	case p.topic.Origin != nil && !req.Last: // the last snapshots are newer than their metadata, so inspect decides
 		return stillCopied(p.topic.Name)
 	}
 	return nil
@@ -220,7 +220,8 @@ func (p *plan) inspect(ctx context.Context) error {
 		p.out.OpenTransactions += row.OpenTransactions
 		p.out.LostSegments += row.LostSegments
 	}
-	if err == nil && p.out.LostSegments > 0 && len(p.img.Tiers.Ancestors) > 0 {
+	copying := p.topic.Origin != nil || len(p.img.Tiers.Ancestors) > 0
+	if err == nil && p.out.LostSegments > 0 && copying {
 		return stillCopied(p.topic.Name)
 	}
 	return err

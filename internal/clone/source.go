@@ -55,7 +55,7 @@ func (s *source) readPartitions(ctx context.Context, find finder) error {
 	s.snapshots = make([]*archive.Manifest, len(s.topic.Partitions))
 	return each(len(s.snapshots), func(i int) (err error) {
 		if s.snapshots[i], err = find(ctx, s.topic.Partitions[i].Group); err != nil {
-			return fmt.Errorf("%s-%d: %w", s.topic.Name, i, err)
+			return &groupError{fmt.Sprintf("%s-%d", s.topic.Name, i), err}
 		}
 		return nil
 	})
@@ -66,7 +66,7 @@ func (s *source) readGroups(read func(shard ident.GroupID) ([]group.Copied, erro
 	all := make([][]group.Copied, len(s.img.Coordinators))
 	err := each(len(all), func(i int) (err error) {
 		if all[i], err = read(s.img.Coordinators[i].Group); err != nil {
-			return fmt.Errorf("%s: %w", s.img.Coordinators[i].Name(), err)
+			return &groupError{s.img.Coordinators[i].Name(), err}
 		}
 		return nil
 	})
@@ -127,44 +127,65 @@ func (o *Options) present(ctx context.Context, folder *archive.Cluster, name str
 
 // atMoment finds a topic at the moment that belongs to a time.
 func atMoment(ctx context.Context, folder *archive.Cluster, name string, at time.Time) (*source, error) {
+	// ChooseMoment succeeds only right after a call that finds nothing missing, so s is that of the chosen moment.
 	s := &source{folder: folder}
-	// ChooseMoment succeeds only right after a call that finds no group missing, so s is that of the chosen moment.
-	lacks := func(ctx context.Context, cv *archive.Cover) (missing []string, err error) {
-		m, err := cv.Snapshot(ctx, ident.MetaGroup)
-		if errors.Is(err, archive.ErrNoSnapshot) || err == nil && m == nil {
-			return []string{metadata.MetaTopic}, nil
-		}
-		if err == nil {
-			s.img, err = imageOf(ctx, folder, m)
-		}
-		if err != nil {
-			return nil, err
-		}
-		if s.topic = topicOf(s.img, name); s.topic == nil {
-			return nil, nil
-		}
-		for _, p := range slices.Concat(s.topic.Partitions, s.img.Coordinators) {
-			if !cv.Covers(p.Group) {
-				missing = append(missing, p.Name())
-			}
-		}
-		return missing, nil
-	}
-	cover, err := folder.ChooseMoment(ctx, at, lacks)
-	if _, uncovered := errors.AsType[*archive.UncoveredError](err); uncovered || errors.Is(err, archive.ErrNoMoments) {
+	_, err := folder.ChooseMoment(ctx, at, func(ctx context.Context, cv *archive.Cover) ([]string, error) {
+		return s.readMoment(ctx, cv, name)
+	})
+	e, uncovered := errors.AsType[*archive.UncoveredError](err)
+	switch {
+	case uncovered && slices.Equal(e.Missing, []string{noTopic}):
+		return nil, hint.With(operate.Errorf(admin.ErrNotFound, "topic %s did not exist at %s", name,
+			archive.MomentText(e.Cover.At)), "--at last takes the newest snapshots of a deleted topic")
+	case uncovered || errors.Is(err, archive.ErrNoMoments):
 		return nil, hint.With(operate.Errorf(admin.ErrRefused, "%v", err),
 			"'chronik snapshot list' shows the moments; --at last takes the newest snapshots of the topic")
+	}
+	return s, err
+}
+
+// noTopic is the missing part of a moment at which the topic did not exist. No group has this name.
+const noTopic = ""
+
+// readMoment fills s from a moment. It returns the names of the groups that the moment lacks.
+func (s *source) readMoment(ctx context.Context, cv *archive.Cover, name string) (missing []string, err error) {
+	m, err := cv.Snapshot(ctx, ident.MetaGroup)
+	if err == nil && m != nil {
+		s.img, err = imageOf(ctx, s.folder, m)
+	}
+	if archive.IsLoss(err) || err == nil && m == nil {
+		return []string{metadata.MetaTopic}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	s.at = cover.At
+	s.at, s.topic = cv.At, topicOf(s.img, name)
 	if s.topic == nil {
-		return nil, hint.With(operate.Errorf(admin.ErrNotFound, "topic %s did not exist at %s", name,
-			archive.MomentText(s.at)), "--at last takes the newest snapshots of a deleted topic")
+		return []string{noTopic}, nil
 	}
-	return s, s.read(ctx, cover.Snapshot)
+	for _, p := range slices.Concat(s.topic.Partitions, s.img.Coordinators) {
+		if !cv.Covers(p.Group) {
+			missing = append(missing, p.Name())
+		}
+	}
+	if len(missing) > 0 {
+		return missing, nil
+	}
+	err = s.read(ctx, cv.Snapshot)
+	if e, ok := errors.AsType[*groupError](err); ok && archive.IsLoss(err) {
+		return []string{e.name}, nil
+	}
+	return nil, err
 }
+
+// groupError is an error with the snapshot of a Raft group.
+type groupError struct {
+	name string
+	err  error
+}
+
+func (e *groupError) Error() string { return e.name + ": " + e.err.Error() }
+func (e *groupError) Unwrap() error { return e.err }
 
 func imageOf(ctx context.Context, folder *archive.Cluster, m *archive.Manifest) (*metadata.Image, error) {
 	blob, err := folder.State(ctx, m)

@@ -17,7 +17,9 @@ import (
 
 	"chronik/internal/acl"
 	"chronik/internal/admin"
+	"chronik/internal/archive"
 	"chronik/internal/operate"
+	"chronik/internal/recovery"
 	"chronik/internal/testkit"
 	"chronik/internal/wire"
 )
@@ -28,7 +30,7 @@ func TestRestoreAtAMoment(t *testing.T) {
 		s.create("orders", 2, "retention.ms=600000")
 		s.write("orders", 0, 5)
 		s.commit("billing", "orders", 3, 9) // the second one is beyond the end
-		want, at := s.log("orders", 0), s.moment()
+		want, at, source := s.log("orders", 0), s.moment(), s.folder("orders", 0)
 		s.write("orders", 0, 5)
 		s.commit("billing", "orders", 10, 0)
 		s.commit("later", "orders", 8)
@@ -61,6 +63,9 @@ func TestRestoreAtAMoment(t *testing.T) {
 		s.expectBeginning("orders", 0, want, 0)
 		s.expectOffsets("billing", "orders", 3, 0)
 		s.expectOffsets("later", "orders")
+
+		s.lose(source + "manifests/")
+		s.refuses("orders/restore?as=x&at="+at, http.StatusConflict, "lacks the state of "+at+" for orders-0")
 	})
 }
 
@@ -147,6 +152,52 @@ func TestTopicOfAnotherCluster(t *testing.T) {
 		s.lose(id)
 		other.expectBeginning("orders", 0, want, 0)
 		other.expectOffsets("billing", "orders", 1)
+	})
+}
+
+// restoreCluster replaces the cluster of one node by one that is restored from the object store. It returns the old id.
+func (s *shop) restoreCluster() string {
+	s.t.Helper()
+	s.moment()
+	old := s.Broker(1).Source().Cluster().ClusterID
+	s.client.Close()
+	s.Stop(1)
+	must(s.t, s.Disk(1).RemoveAll("/data"))
+	testkit.Must(recovery.Restore(context.Background(), recovery.RestoreOptions{
+		FS: s.Disk(1), Archive: archive.New(s.store), From: old, Dir: "/data", Node: 1,
+	}))
+	s.Start(1)
+	s.AwaitReady()
+	s.connect()
+	return old
+}
+
+// TestRestoredClusterCopiesItsColdSegments: the cluster is restored again before it has copied a segment, and one of
+// its topics is an unfinished clone. It only reads in the folders of its ancestors (rule W6).
+func TestRestoredClusterCopiesItsColdSegments(t *testing.T) {
+	run(t, 1, func(s *shop) {
+		s.create("orders", 1, tiered...)
+		s.fill("orders", 0, 3)
+		want := s.log("orders", 0)
+		s.hold()
+		s.copy("orders/clone?as=test")
+		first, second := s.restoreCluster(), s.restoreCluster()
+		time.Sleep(time.Minute)
+		ancestors := func() []string { return s.Broker(1).Source().Cluster().Ancestors }
+		if got := ancestors(); !slices.Equal(got, []string{second, first}) {
+			s.t.Fatalf("no segment is copied, and the ancestors are %q", got)
+		}
+		s.refuses("orders/clone?as=other", http.StatusConflict, "still being copied")
+		before := slices.Concat(s.store.Names(first), s.store.Names(second))
+		s.store.Fault(nil)
+		s.await("the end of the copy", func() bool { return len(ancestors()) == 0 })
+		if after := slices.Concat(s.store.Names(first), s.store.Names(second)); !slices.Equal(before, after) {
+			s.t.Errorf("the folders of the ancestors had %q, and have %q", before, after)
+		}
+		s.lose(first)
+		s.lose(second)
+		s.expectBeginning("orders", 0, want, 0)
+		s.expectBeginning("test", 0, want, 0)
 	})
 }
 

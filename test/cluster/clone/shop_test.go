@@ -50,9 +50,13 @@ func run(t *testing.T, nodes int, test func(*shop)) {
 func newShop(r *rig.Rig, name string, nodes int, store *buckettest.Mem) *shop {
 	settings := map[string]string{"group.partitions": "2"}
 	s := &shop{Cluster: r.ClusterWithStore(name, nodes, store, settings), t: r.T, r: r, store: store}
+	s.connect()
+	return s
+}
+
+func (s *shop) connect() {
 	s.client = s.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	s.admin = kadm.NewClient(s.client)
-	return s
 }
 
 // tiered are the settings of a topic whose segments are small, and become cold at once.

@@ -357,6 +357,8 @@ type Archived struct {
 	URL       string             `json:"url"`             // empty: none is set
 	Error     string             `json:"error,omitempty"` // why the list is not complete
 	Snapshots []ArchivedSnapshot `json:"snapshots"`
+	// Omitted counts the older snapshots that a very long list leaves out.
+	Omitted int `json:"omitted,omitempty"`
 }
 
 // ArchivedSnapshot is a snapshot in the object store.

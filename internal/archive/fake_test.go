@@ -19,7 +19,6 @@ import (
 	"chronik/internal/checkpoint"
 	"chronik/internal/ident"
 	"chronik/internal/testkit"
-	"chronik/internal/transfer"
 )
 
 // fakeState is the state of a group. Its blob has the names of the cold folders.
@@ -157,20 +156,17 @@ func (c *fakeCapture) Release() {
 	}
 }
 
-func (c *fakeCapture) Open(at time.Time) (Info, *transfer.Manifest, error) {
+func (c *fakeCapture) Open(at time.Time) (Info, []checkpoint.DataFile, error) {
 	if c.released.Load() {
 		return Info{}, nil, ErrReleased
 	}
 	ck := checkpoint.Checkpoint{Group: c.Group, Point: checkpoint.Point{Index: c.Applied, Term: 1}, CreatedAt: at}
-	files := []transfer.ManifestFile{{Name: checkpoint.FileName}}
 	for _, f := range c.files {
 		ck.Files = append(ck.Files, checkpoint.DataFile{Name: f.name, Size: int64(len(f.data))})
-		files = append(files, transfer.ManifestFile{Name: f.name, Size: int64(len(f.data))})
 	}
 	c.file = testkit.Must(checkpoint.Encode(ck, checkpoint.None, strings.NewReader(strings.Join(c.cold, " ")).WriteTo))
-	files[0].Size = int64(len(c.file))
 	info := Info{Name: c.Name, Kind: c.Kind, Index: c.Applied, Term: 1, CreatedAt: at, NextOffset: int64(len(c.files))}
-	return info, &transfer.Manifest{Files: files}, nil
+	return info, append([]checkpoint.DataFile{{Name: checkpoint.FileName, Size: int64(len(c.file))}}, ck.Files...), nil
 }
 
 func (c *fakeCapture) ReadPinned(_ context.Context, file string, p []byte, off int64) error {

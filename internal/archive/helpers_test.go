@@ -29,20 +29,17 @@ const (
 
 // node is a replica with a checkpoint, on a memory disk.
 type node struct {
-	t      testing.TB
-	fs     *vfs.MemFS
-	dir    string
-	server *transfer.Server
-	files  map[string][]byte
-	names  []string
-	index  ident.Index
+	t     testing.TB
+	fs    *vfs.MemFS
+	dir   string
+	files map[string][]byte
+	names []string
+	index ident.Index
 }
 
 func newNode(t testing.TB) *node {
 	n := &node{t: t, fs: vfs.NewCrashableMem(), dir: "/replica/g1", files: map[string][]byte{}}
 	testkit.NoErr(t, vfs.MkdirAllSync(n.fs, n.dir))
-	n.server = transfer.NewServer(transfer.ServerOptions{FS: n.fs})
-	t.Cleanup(func() { testkit.NoErr(t, n.server.Close()) })
 	return n
 }
 
@@ -56,7 +53,6 @@ func (n *node) append(name string, b []byte) {
 	f := testkit.Must(n.fs.Create(path.Join(n.dir, name), vfs.CategorySegment))
 	testkit.Must(f.Write(bytes.Clone(n.files[name])))
 	testkit.NoErr(n.t, errors.Join(f.Sync(), f.Close()))
-	n.server.Forget(n.dir)
 }
 
 // checkpoint takes a checkpoint at index.
@@ -82,40 +78,31 @@ func (n *node) checkpointBytes() int64 {
 	return testkit.Must(n.fs.Stat(path.Join(n.dir, checkpoint.FileName))).Size()
 }
 
-// pinned implements Pinned.
-type pinned struct {
-	s  *transfer.Server
-	id uint64
-}
-
-func (p pinned) ReadPinned(ctx context.Context, file string, b []byte, off int64) error {
-	return p.s.ReadPinned(ctx, p.id, file, b, off)
+// ReadPinned implements Pinned.
+func (n *node) ReadPinned(_ context.Context, file string, b []byte, off int64) error {
+	f := testkit.Must(n.fs.Open(path.Join(n.dir, file)))
+	return errors.Join(vfs.ReadFullAt(f, b, off), f.Close())
 }
 
 // upload uploads the current checkpoint under a claim.
 func (n *node) upload(ctx context.Context, cl *Claim) (Uploaded, error) {
 	n.t.Helper()
-	pin, err := n.server.Pin(testGroup, 70, n.dir, 0)
-	testkit.NoErr(n.t, err)
-	defer n.server.Unpin(pin.ID)
-	man, _, err := n.server.Manifest(ctx, pin.ID)
-	if err != nil {
-		return Uploaded{}, err
-	}
+	ck := testkit.Must(checkpoint.ReadHeader(n.fs, n.dir))
+	files := append([]checkpoint.DataFile{{Name: checkpoint.FileName, Size: n.checkpointBytes()}}, ck.Files...)
 	info := Info{
 		Name:           "orders-0",
 		Topic:          "orders",
 		TopicID:        "tid",
 		Key:            "tid-0",
 		Kind:           2,
-		Index:          pin.Point.Index,
-		Term:           pin.Point.Term,
+		Index:          ck.Point.Index,
+		Term:           ck.Point.Term,
 		Node:           1,
 		CreatedAt:      time.Unix(1700000000, 0).UTC(),
 		LogStartOffset: 0,
 		NextOffset:     -1,
 	}
-	return cl.Upload(ctx, info, man, pinned{n.server, pin.ID})
+	return cl.Upload(ctx, info, files, n)
 }
 
 // check compares a download with the node's files.

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"chronik/internal/checkpoint"
 	"chronik/internal/ident"
 	"chronik/internal/task"
-	"chronik/internal/transfer"
 )
 
 // Led is a group that this node leads.
@@ -33,7 +33,7 @@ type Capture interface {
 	// Index returns the index of the entry.
 	Index() ident.Index
 	// Open encodes the checkpoint with the time at. It returns the description of the snapshot and its files.
-	Open(at time.Time) (Info, *transfer.Manifest, error)
+	Open(at time.Time) (Info, []checkpoint.DataFile, error)
 	// Release ends the capture. Any goroutine may call it, also twice. Afterwards Open and the reads of data files
 	// return ErrReleased.
 	Release()

@@ -59,7 +59,7 @@ type marks struct {
 	memory Memory // nil if the store cannot be a directory whose disk is not mounted
 	turn   chan struct{}
 	// emptied counts how often the node's mark has disappeared. Then the store may have lost everything else, too.
-	emptied atomic.Int64
+	emptied  atomic.Int64
 	wasThere atomic.Bool
 
 	mu         sync.Mutex

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chronik/internal/bucket"
+	"chronik/internal/checkpoint"
 	"chronik/internal/invariant"
 	"chronik/internal/transfer"
 )
@@ -68,9 +69,9 @@ type upload struct {
 // placed is the position of an extent in the manifest.
 type placed struct{ file, extent int }
 
-// Upload uploads a state. sm has the names and sizes of its files, and needs no hashes. Upload takes info.Cluster,
-// Group and LeaderTerm from the claim. It lists nothing.
-func (cl *Claim) Upload(ctx context.Context, info Info, sm *transfer.Manifest, src Pinned) (Uploaded, error) {
+// Upload uploads a state. The first of its files is the checkpoint. Upload takes info.Cluster, Group and LeaderTerm
+// from the claim. It lists nothing.
+func (cl *Claim) Upload(ctx context.Context, info Info, files []checkpoint.DataFile, src Pinned) (Uploaded, error) {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
 	ctx, cancel := context.WithTimeoutCause(ctx, cl.opt.uploadLimit(), errSlow)
@@ -89,7 +90,7 @@ func (cl *Claim) Upload(ctx context.Context, info Info, sm *transfer.Manifest, s
 		builder: newBuilder(info), cl: cl, src: src, compare: compareChunks, saved: time.Now(),
 		base: newEarlier(cl.base, cl.lost), draft: newEarlier(cl.draft, nil),
 	}
-	if err := u.run(ctx, sm.Files); err != nil {
+	if err := u.run(ctx, files); err != nil {
 		cl.unsteady(info.Index) // the manifest may exist in spite of the error
 		if errors.Is(context.Cause(ctx), errSlow) && !errors.Is(err, errSlow) {
 			err = errors.Join(errSlow, err)
@@ -99,14 +100,14 @@ func (cl *Claim) Upload(ctx context.Context, info Info, sm *transfer.Manifest, s
 	if info.Index >= cl.baseRef.Index {
 		cl.base, cl.baseRef, cl.lost = u.man, u.out.Ref, nil
 		cl.draft = nil
-		files := newEarlier(u.man, nil).files
-		maps.DeleteFunc(cl.compared, func(name string, _ int) bool { return files[name] == nil })
+		left := newEarlier(u.man, nil).files
+		maps.DeleteFunc(cl.compared, func(name string, _ int) bool { return left[name] == nil })
 	}
 	return u.out, nil
 }
 
 // run stores the objects, then the manifest. After a failure it stores a draft.
-func (u *upload) run(ctx context.Context, files []transfer.ManifestFile) error {
+func (u *upload) run(ctx context.Context, files []checkpoint.DataFile) error {
 	if err := u.man.check(); err != nil {
 		return err
 	}
@@ -127,13 +128,13 @@ func (u *upload) run(ctx context.Context, files []transfer.ManifestFile) error {
 }
 
 // addFiles adds the checkpoint last, because it can still be read after the capture has ended.
-func (u *upload) addFiles(ctx context.Context, files []transfer.ManifestFile) error {
+func (u *upload) addFiles(ctx context.Context, files []checkpoint.DataFile) error {
 	for _, f := range files {
 		u.man.Files = append(u.man.Files, File{ManifestFile: transfer.ManifestFile{Name: f.Name}})
 	}
 	for k := range files {
 		i := (k + 1) % len(files)
-		if err := u.addFile(ctx, i, &files[i]); err != nil {
+		if err := u.addFile(ctx, i, &transfer.ManifestFile{Name: files[i].Name, Size: files[i].Size}); err != nil {
 			return fmt.Errorf("file %s: %w", files[i].Name, err)
 		}
 	}

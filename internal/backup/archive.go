@@ -15,7 +15,6 @@ import (
 	"chronik/internal/raftgroup"
 	"chronik/internal/segment"
 	"chronik/internal/task"
-	"chronik/internal/transfer"
 )
 
 // groups is the node as the archive's Manager sees it.
@@ -187,7 +186,7 @@ type capture struct {
 }
 
 // Open implements archive.Capture.
-func (c *capture) Open(at time.Time) (archive.Info, *transfer.Manifest, error) {
+func (c *capture) Open(at time.Time) (archive.Info, []checkpoint.DataFile, error) {
 	spec := c.r.Spec()
 	info := archive.Info{
 		Name: spec.Name, Topic: spec.Topic, Partition: spec.Partition, Kind: spec.Kind, Key: spec.Key,
@@ -210,11 +209,7 @@ func (c *capture) Open(at time.Time) (archive.Info, *transfer.Manifest, error) {
 		return info, nil, fromCaptured(err)
 	}
 	c.file, info.Index, info.Term = file, ck.Point.Index, ck.Point.Term
-	files := []transfer.ManifestFile{{Name: checkpoint.FileName, Size: int64(len(file))}}
-	for _, f := range ck.Files {
-		files = append(files, transfer.ManifestFile{Name: f.Name, Size: f.Size})
-	}
-	return info, &transfer.Manifest{Files: files}, nil
+	return info, append([]checkpoint.DataFile{{Name: checkpoint.FileName, Size: int64(len(file))}}, ck.Files...), nil
 }
 
 // ReadPinned implements archive.Pinned.

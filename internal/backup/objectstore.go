@@ -109,7 +109,8 @@ func (b *Backup) Archived(ctx context.Context) admin.Archived {
 	}
 	ctx, cancel := context.WithTimeout(ctx, archivedTimeout)
 	defer cancel()
-	refs, err := m.Cluster().All(ctx)
+	refs, omitted, err := newestOfEach(ctx, m.Cluster(), b.opt.Config.Snapshot.RetentionCount)
+	out.Omitted = omitted
 	if err != nil {
 		out.Error = err.Error()
 	}
@@ -128,6 +129,26 @@ func (b *Backup) Archived(ctx context.Context) admin.Archived {
 		out.Snapshots = append(out.Snapshots, row)
 	}
 	return out
+}
+
+// maxArchived is the number of snapshots that all groups share in a list. A busy group alone has 1,600.
+const maxArchived = 20_000
+
+// newestOfEach lists the snapshots of each group, up to its share of maxArchived or up to least.
+func newestOfEach(ctx context.Context, c *archive.Cluster, least int) (all []archive.Ref, omitted int, _ error) {
+	groups, err := c.Groups(ctx)
+	if err != nil {
+		return nil, 0, err
+	}
+	for _, g := range groups {
+		refs, err := c.Snapshots(ctx, g)
+		if err != nil {
+			return all, omitted, err
+		}
+		n := min(len(refs), max(least, maxArchived/len(groups)))
+		all, omitted = append(all, refs[:n]...), omitted+len(refs)-n
+	}
+	return all, omitted, nil
 }
 
 // archivedTimeout bounds the time of a query of the object store.

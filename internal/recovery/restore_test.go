@@ -28,19 +28,20 @@ import (
 	"chronik/internal/raftgroup"
 	"chronik/internal/raftgroup/salvage"
 	"chronik/internal/raftlog"
-	"chronik/internal/transfer"
 	"chronik/internal/vfs"
 )
 
 const archived = "AbCdEfGhIjKlMnOpQrStUv" // the lost cluster
 
+// pinned reads the files of a directory.
 type pinned struct {
-	s  *transfer.Server
-	id uint64
+	fs  vfs.FS
+	dir string
 }
 
-func (p pinned) ReadPinned(ctx context.Context, file string, b []byte, off int64) error {
-	return p.s.ReadPinned(ctx, p.id, file, b, off)
+func (p pinned) ReadPinned(_ context.Context, file string, b []byte, off int64) error {
+	f := must(p.fs.Open(path.Join(p.dir, file)))
+	return errors.Join(vfs.ReadFullAt(f, b, off), f.Close())
 }
 
 // upload copies checkpoints of a stopped node into the bucket, those for which want returns true.
@@ -49,7 +50,6 @@ func upload(t *testing.T, disk vfs.FS, b bucket.Bucket, want func(raftgroup.Spec
 	log := must(raftlog.Open(raftlog.Options{
 		FS: disk, Dir: path.Join(testDir, "raftlog"), Store: identityOf(t, disk).Store, MaxBytes: 1 << 40,
 	}))
-	server := transfer.NewServer(transfer.ServerOptions{FS: disk})
 	cl := must(archive.New(b).Cluster(archived))
 	replicas := path.Join(testDir, "replicas")
 	img := metadata.NewStore()
@@ -58,16 +58,16 @@ func upload(t *testing.T, disk vfs.FS, b bucket.Bucket, want func(raftgroup.Spec
 			continue
 		}
 		gens := must(checkpoint.Generations(disk, raftgroup.ReplicaDir(replicas, m.Spec)))
-		pin := must(server.Pin(m.Spec.Group, m.Spec.Replica, gens[len(gens)-1].Dir, 0))
-		man, _, err := server.Manifest(t.Context(), pin.ID)
+		dir := gens[len(gens)-1].Dir
+		ck, blob, err := checkpoint.Read(disk, dir)
 		noErr(t, err)
+		size := must(disk.Stat(path.Join(dir, checkpoint.FileName))).Size()
+		files := append([]checkpoint.DataFile{{Name: checkpoint.FileName, Size: size}}, ck.Files...)
 		info := archive.Info{
 			Name: m.Spec.Name, Topic: m.Spec.Topic, Partition: m.Spec.Partition, Key: m.Spec.Key, Kind: m.Spec.Kind,
-			Index: pin.Point.Index, Term: pin.Point.Term, Node: 1, LogStartOffset: -1, NextOffset: -1,
+			Index: ck.Point.Index, Term: ck.Point.Term, Node: 1, LogStartOffset: -1, NextOffset: -1,
 		}
 		if m.Spec.Kind == ident.KindMetadata {
-			_, blob, err := checkpoint.Read(disk, gens[len(gens)-1].Dir)
-			noErr(t, err)
 			must(metadata.Open(img)(disk, "", blob, nil))
 		} else if topic := img.Image().Topic(m.Spec.Topic); topic != nil {
 			info.TopicID = topic.ID.String()
@@ -75,10 +75,9 @@ func upload(t *testing.T, disk vfs.FS, b bucket.Bucket, want func(raftgroup.Spec
 			info.TopicID = topicOf(t, m.Spec).String()
 		}
 		claim := must(cl.Claim(t.Context(), m.Spec.Group, m.Term+3, 1, archive.WriteOptions{}))
-		must(claim.Upload(t.Context(), info, man, pinned{server, pin.ID}))
-		server.Unpin(pin.ID)
+		must(claim.Upload(t.Context(), info, files, pinned{disk, dir}))
 	}
-	noErr(t, errors.Join(server.Close(), log.Close()))
+	noErr(t, log.Close())
 }
 
 // topicOf reads the topic's id out of a directory name.

@@ -50,7 +50,7 @@ func TestDamagedFilesAreReported(t *testing.T) {
 					"prefix": func() {
 						askPrefix(t, s, prefixRequest{pin: pin.ID, name: c.file, lengths: []int{10}})
 					},
-					"own": func() { err = s.ReadPinned(t.Context(), pin.ID, c.file, make([]byte, 10), 0) },
+					"own": func() { err = s.ReadOwn(testReplica, srcDir, c.file, make([]byte, 10), 0) },
 				}
 				told = nil
 			}

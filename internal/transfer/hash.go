@@ -84,27 +84,6 @@ func (s *Server) manifest(ctx context.Context, p *servedPin) (*pinManifest, erro
 	}
 }
 
-// Manifest waits for the manifest of a pin and returns it. It takes no slot. Uploads to the object store use
-// it; receivers get the manifest through Handle.
-func (s *Server) Manifest(ctx context.Context, id uint64) (*Manifest, ManifestID, error) {
-	for {
-		p := s.hold(id)
-		if p == nil {
-			return nil, ManifestID{}, ErrPinGone
-		}
-		m, err := s.manifest(ctx, p)
-		s.release(p)
-		if errors.Is(err, errNotReady) {
-			continue
-		}
-		if err != nil {
-			return nil, ManifestID{}, err
-		}
-		man, err := DecodeManifest(m.encoded)
-		return man, m.id, err
-	}
-}
-
 func (s *Server) computeManifest(p *servedPin, m *pinManifest) {
 	defer s.wg.Done()
 	defer s.release(p)

@@ -3,6 +3,7 @@ package transfer
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"runtime/debug"
@@ -183,4 +184,27 @@ func (g *rig) idle() {
 	if g.recv.slots.free != shares*g.recv.opt.MaxConcurrent || len(g.recv.slots.waiting) != 0 {
 		g.t.Fatalf("slots: %d free, %d waiting", g.recv.slots.free, len(g.recv.slots.waiting))
 	}
+}
+
+// Manifest waits for the manifest of a pin and returns it. It takes no slot.
+func (s *Server) Manifest(ctx context.Context, id uint64) (*Manifest, ManifestID, error) {
+	s.mu.Lock()
+	p := s.pins[id]
+	if p != nil {
+		p.inflight++
+	}
+	s.mu.Unlock()
+	if p == nil {
+		return nil, ManifestID{}, ErrPinGone
+	}
+	defer s.release(p)
+	m, err := s.manifest(ctx, p)
+	for errors.Is(err, errNotReady) {
+		m, err = s.manifest(ctx, p)
+	}
+	if err != nil {
+		return nil, ManifestID{}, err
+	}
+	man, err := DecodeManifest(m.encoded)
+	return man, m.id, err
 }

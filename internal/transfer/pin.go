@@ -282,11 +282,11 @@ func (s *Server) renewLocked(p *servedPin) {
 	}
 }
 
-// setTimerLocked has expire run at the next deadline. The node's own pins have none.
+// setTimerLocked has expire run at the next deadline.
 func (s *Server) setTimerLocked() {
 	var next time.Time
 	for _, p := range s.pins {
-		if !p.local() && (next.IsZero() || p.deadline.Before(next)) {
+		if next.IsZero() || p.deadline.Before(next) {
 			next = p.deadline
 		}
 	}
@@ -331,7 +331,7 @@ func (s *Server) expire() {
 	s.mu.Lock()
 	now := time.Now()
 	for _, p := range s.pins {
-		if !p.local() && !p.deadline.After(now) {
+		if !p.deadline.After(now) {
 			over = append(over, lapsed{p: p})
 		}
 	}

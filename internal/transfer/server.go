@@ -139,14 +139,13 @@ func (s *Server) Stats() ServerStats {
 }
 
 // Live returns the indexes of a group's offered pins. The log after each of them is still needed, so the
-// owner does not trim it. Pins that a receiver opened here as a peer keep files only, and so do the node's
-// own pins.
+// owner does not trim it. Pins that a receiver opened here as a peer keep files only.
 func (s *Server) Live(group ident.GroupID) []ident.Index {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var at []ident.Index
 	for _, p := range s.pins {
-		if p.Group == group && !p.opened && !p.local() {
+		if p.Group == group && !p.opened {
 			at = append(at, p.Point.Index)
 		}
 	}

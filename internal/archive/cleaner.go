@@ -73,8 +73,8 @@ func (m *Manager) cleanGroup(ctx context.Context, g *managed) {
 	}
 	m.stats.cleaned(got)
 	if got.snapshots+got.objects+got.segments > 0 {
-		m.opt.Logger.Info("removed old snapshots from the object store", "group", g.led.Name, "snapshots", got.snapshots,
-			"objects", got.objects, "segments", got.segments, "bytes", got.bytes)
+		m.opt.Logger.Info("removed old snapshots from the object store", "group", g.led.Name,
+			"snapshots", got.snapshots, "objects", got.objects, "segments", got.segments, "bytes", got.bytes)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -57,7 +57,7 @@
 //     many partitions do not cost many more requests.
 //   - P10. The metadata and the shards of consumer groups reach back at least 7 days, like the folder of a deleted
 //     topic. Otherwise that topic would come back without the offsets of its consumer groups.
-//   - P11. A node uploads a group, or names it in a note, only after a confirmation that it still led after the capture.
+//   - P11. A node uploads a group, or names it in a note, only if its leadership is confirmed after the capture.
 //     A deposed leader has an old state. An idle group is confirmed by the contacts of its nodes, so it is not woken.
 //
 // Package recovery carries out P3, P4, P5 and P7.
@@ -78,7 +78,7 @@
 // An upload that outlasts its capture stores a draft. The next upload, also that of the next leader, refers to the
 // draft's chunks like to those of the base. So the first upload of a large partition ends in spite of P8.
 //
-// Without listings, a leader does not notice lost objects. It lists again for an upload on request, when a cleaning pass
+// Without listings, a leader does not notice lost objects. It lists again for an upload on request, when a pass
 // finds the newest snapshot incomplete, and when its node's mark has disappeared. Then it sends the lost chunks again.
 //
 // # Cleaning
@@ -109,8 +109,8 @@
 //     may, so the pass reads the states of the remaining snapshots below the list's index.
 //
 // A pass cannot see the snapshots that are written after its listing. They lose nothing either: such a snapshot names
-// only new objects, and those of a base or a draft. An upload ends within hours of its confirmation, a draft is used for
-// hours, and each base and draft stays for more than a day. TestModel tests all this.
+// only new objects, and those of a base or a draft. An upload ends within hours of its confirmation, a draft is used
+// for hours, and each base and draft stays for more than a day. TestModel tests all this.
 //
 // Forget removes the past of a group at once, and so ignores W3 and W8.
 //
@@ -129,8 +129,8 @@
 // The Manager, one for each node, runs the uploads and passes of the groups that this node leads. Reading needs neither
 // a Manager nor a running cluster.
 //
-// A leader holds the base: 32 bytes for each MiB of the group. An upload also holds one object, one chunk, the checkpoint
-// and the new manifest. Reading holds one chunk for each of 4 workers, and the manifest.
+// A leader holds the base: 32 bytes for each MiB of the group. An upload also holds one object, one chunk, the
+// checkpoint and the new manifest. Reading holds one chunk for each of 4 workers, and the manifest.
 //
 // # Non-goals
 //

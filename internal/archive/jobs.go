@@ -125,7 +125,8 @@ func (m *Manager) run(ctx context.Context, j *job) (ref Ref, err error) {
 	m.mu.Lock()
 	g.newest, g.missed = newest, g.checked != g.doubts
 	m.mu.Unlock()
-	if covered = onTime; covered {
+	if onTime {
+		covered = true
 		j.round.cover(g.led.Group, ref.Index)
 	}
 	return ref, m.describe(ctx, g)

@@ -56,7 +56,8 @@ func TestMoments(t *testing.T) {
 			t.Fatalf("the note has %v after %d captures, want %v", got, s.captures.Load()-before, want)
 		}
 		for _, g := range busy {
-			if man := testkit.Must(s.c.Newest(t.Context(), g, nil)); man.Index != want[g] || !man.CreatedAt.Equal(minute()) {
+			man := testkit.Must(s.c.Newest(t.Context(), g, nil))
+			if man.Index != want[g] || !man.CreatedAt.Equal(minute()) {
 				t.Errorf("group %d: %+v", g, man.Info)
 			}
 		}
@@ -85,7 +86,9 @@ func TestRequestsOfABusyMinute(t *testing.T) {
 		s.read.Store(0)
 		s.pass(time.Minute)
 		s.b.Fault(nil)
-		want := map[string]int{"put objects": 1, "put-if-absent manifests": 1, "put moments": 1, "list nodes": got["list nodes"]}
+		want := map[string]int{
+			"put objects": 1, "put-if-absent manifests": 1, "put moments": 1, "list nodes": got["list nodes"],
+		}
 		if !maps.Equal(got, want) || got["list nodes"] > 3 || s.read.Load() > mib {
 			t.Errorf("requests %v, %d bytes read", got, s.read.Load())
 		}
@@ -226,7 +229,9 @@ func TestLongUploadEnds(t *testing.T) {
 // The store fails in several ways. Each try is one line in the log, the pauses grow, and no moment is noted. After the
 // store works again, so does the Manager.
 func TestManagerAndBadStores(t *testing.T) {
-	for name, err := range map[string]error{"fails": errors.New("out of order"), "hangs": buckettest.ErrHang, "is read-only": nil} {
+	for name, err := range map[string]error{
+		"fails": errors.New("out of order"), "hangs": buckettest.ErrHang, "is read-only": nil,
+	} {
 		t.Run(name, func(t *testing.T) {
 			inSite(t, func(t *testing.T, s *site) {
 				m := s.manage(ManagerOptions{Interval: 15 * time.Minute, Write: WriteOptions{Grace: 10 * time.Minute}})
@@ -349,7 +354,8 @@ func TestUploadOnRequest(t *testing.T) {
 		s.pass(30 * time.Second)
 		s.wantStored(testGroup)
 		s.wantComplete(2)
-		if times := s.times(); ref.Index != atMoment+1 || !times[1].Equal(asked) || s.noted(minute())[testGroup] != atMoment {
+		times := s.times()
+		if ref.Index != atMoment+1 || !times[1].Equal(asked) || s.noted(minute())[testGroup] != atMoment {
 			t.Fatalf("%+v, times %v, note %v", ref, times, s.noted(minute()))
 		}
 		s.b.Fault(func(buckettest.Op, string) error { return buckettest.ErrHang })

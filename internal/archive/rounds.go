@@ -41,7 +41,7 @@ func (r *round) accepts(at time.Time) bool {
 	return late < min(maxLate, r.note.Every)
 }
 
-// interval returns the distance of the moments. It depends only on the metadata, so all nodes choose the same (rule P9).
+// interval returns the distance of the moments. It depends only on the metadata, so all nodes agree (rule P9).
 func (m *Manager) interval() time.Duration {
 	groups, nodes := m.opt.Groups.Count()
 	switch each := groups / max(nodes, 1); {

@@ -40,7 +40,9 @@ func (a groups) Led() []archive.Led {
 // ledOf describes a replica that leads. The term is 0 if its status shows no leader that serves.
 func ledOf(r *raftgroup.Replica) archive.Led {
 	st := r.Status()
-	l := archive.Led{Group: st.Group, Kind: st.Kind, Name: st.Name, Applied: st.AppliedIndex, Checkpoint: st.SnapshotIndex}
+	l := archive.Led{
+		Group: st.Group, Kind: st.Kind, Name: st.Name, Applied: st.AppliedIndex, Checkpoint: st.SnapshotIndex,
+	}
 	if st.Serving {
 		l.Term = st.Term
 	}

@@ -27,7 +27,8 @@ func (b *Backup) Collect(ch chan<- prometheus.Metric) {
 	metric.Gauge(ch, "chronik_archive_last_success_timestamp_seconds",
 		"Unix time of the last successful upload or garbage collection; 0 if there was none.", st.LastSuccess)
 	metric.Gauge(ch, "chronik_archive_groups_behind",
-		"Groups led here whose latest checkpoint is not in the object store, or whose last upload has failed.", st.Behind)
+		"Groups led here whose latest checkpoint is not in the object store, or whose last upload has failed.",
+		st.Behind)
 	metric.Counter(ch, "chronik_archive_removed_segments_total", "Cold segments removed from the object store.",
 		st.SegmentsRemoved)
 	metric.Gauge(ch, "chronik_archive_interval_seconds", "Time between two moments at which all groups are captured.",

@@ -34,7 +34,8 @@ type site struct {
 func newSite(r *rig.Rig, nodes int, parts int32, settings map[string]string, configs map[string]*string) *site {
 	s := &site{t: r.T, store: buckettest.NewMem(), parts: parts}
 	s.Cluster = r.ClusterWithStore("site", nodes, s.store, settings)
-	s.client = s.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	s.client = s.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerBatchCompression(kgo.NoCompression()))
 	testkit.Must(kadm.NewClient(s.client).CreateTopic(r.T.Context(), parts, int16(nodes), configs, "orders"))
 	return s
 }
@@ -99,7 +100,8 @@ func TestBusyMinute(t *testing.T) {
 		time.Sleep(29 * time.Second)
 		s.store.Fault(nil)
 		mu.Lock()
-		if want := (map[string]int{"put objects": 6, "put-if-absent manifests": 6, "put moments": 3}); !maps.Equal(got, want) {
+		want := map[string]int{"put objects": 6, "put-if-absent manifests": 6, "put moments": 3}
+		if !maps.Equal(got, want) {
 			t.Errorf("requests: %v, want %v", got, want)
 		}
 		mu.Unlock()

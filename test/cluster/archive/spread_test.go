@@ -62,7 +62,8 @@ func latencies(t *testing.T, cl *kgo.Client, d time.Duration) (all []time.Durati
 		cl.Produce(t.Context(), r, func(_ *kgo.Record, err error) {
 			mu.Lock()
 			defer mu.Unlock()
-			if all = append(all, time.Since(began)); err != nil {
+			all = append(all, time.Since(began))
+			if err != nil {
 				t.Error(err)
 			}
 		})

@@ -52,7 +52,7 @@
 //   - P7. A restored partition forgets its producers, except those with an open transaction. Otherwise it would refuse
 //     the next batch of a producer that still runs.
 //   - P8. A capture ends when its upload fails, when the next moment comes, or after some seconds of a nearly full
-//     disk. Otherwise a store that hangs would keep removed segments on the disk.
+//     disk or a failing store. Otherwise a store that hangs would keep removed segments on the disk.
 //   - P9. The interval follows from the number of groups and nodes in the metadata. So all nodes choose the same, and
 //     many partitions do not cost many more requests.
 //   - P10. The metadata and the shards of consumer groups reach back at least 7 days, like the folder of a deleted

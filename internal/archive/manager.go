@@ -88,7 +88,7 @@ const (
 	promptEvery = 2 * time.Second
 	// firstWithin is the time in which a new leader, or a partition with its first record, uploads a snapshot.
 	firstWithin = time.Minute
-	// shortHold is the life of a capture while the disk is nearly full.
+	// shortHold is the life of a capture while the disk is nearly full, or the store fails again and again.
 	shortHold = 5 * time.Second
 )
 
@@ -185,11 +185,14 @@ func (m *Manager) Run(ctx context.Context) {
 	notes.Wait()
 }
 
-// watchGroups queues the uploads that cannot wait for the next moment, and ends captures on a nearly full disk.
+// watchGroups queues the uploads that cannot wait for the next moment, and ends captures early (rule P8).
 func (m *Manager) watchGroups(ctx context.Context) {
 	for range task.Every(ctx, lookEvery) {
-		if m.opt.Groups.DiskShort() {
-			m.release(func(h *hold) bool { return time.Since(h.began) >= shortHold })
+		m.mu.Lock()
+		storeFails := time.Until(m.pause.until) > shortHold
+		m.mu.Unlock()
+		if short := m.opt.Groups.DiskShort(); short || storeFails {
+			m.release(func(h *hold) bool { return (short || !h.requested) && time.Since(h.began) >= shortHold })
 		}
 		if !m.marks.state().Refused() {
 			m.queueUrgent(m.opt.Groups.Led())

@@ -96,7 +96,7 @@ func TestRequestsOfABusyMinute(t *testing.T) {
 	})
 }
 
-// Rule P9.
+// Rule P9: more partitions get fewer moments, unless the interval is set.
 func TestIntervalFollowsThePartitions(t *testing.T) {
 	s := newSite(t)
 	s.nodes = []ident.NodeID{1, 2, 3}
@@ -192,6 +192,22 @@ func TestCapturesEnd(t *testing.T) {
 		s.pass(shortHold)
 		if n := s.held.Load(); n != 0 {
 			t.Errorf("%d captures on a full disk", n)
+		}
+	})
+}
+
+// Rule P8: captures do not wait for a store that fails again and again.
+func TestCapturesEndWhileTheStoreFails(t *testing.T) {
+	inSite(t, func(t *testing.T, s *site) {
+		for g := range ident.GroupID(30) {
+			s.lead(10+g, ident.KindPartition, 5)
+		}
+		s.manage(ManagerOptions{})
+		s.pass(30 * time.Second)
+		s.b.ReadOnly(true)
+		s.pass(time.Minute)
+		if n := s.held.Load(); n != 0 {
+			t.Errorf("%d captures wait", n)
 		}
 	})
 }

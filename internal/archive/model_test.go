@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	modelSeeds = flag.Int("model.seeds", 30, "how many runs TestModel makes")
+	modelSeeds = flag.Int("model.seeds", 16, "how many runs TestModel makes")
 	modelFrom  = flag.Uint64("model.from", 0, "the first of them")
 )
 

@@ -61,7 +61,7 @@ func TestCapture(t *testing.T) {
 	})
 }
 
-// An idle leader that is cut off stops saying that it leads before another one is elected.
+// An idle leader that is cut off reports no leadership once another one is elected.
 func TestCutOffLeaderLeadsNoIdleGroup(t *testing.T) {
 	inCluster(t, 3, nil, func(c *cluster) {
 		c.create(3)

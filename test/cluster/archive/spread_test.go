@@ -40,7 +40,8 @@ func TestNightlyManyCaptures(t *testing.T) {
 				return testkit.Must(harness.Metric(c.Node(1).Admin, "chronik_archive_"+name))
 			}
 			t.Logf("%d partitions: the last capture came %.1f ms after its moment; %.0f uploads, %.0f missed captures",
-				*spreadPartitions, 1000*metric("capture_spread_seconds"), metric("uploads_total"), metric("missed_captures_total"))
+				*spreadPartitions, 1000*metric("capture_spread_seconds"), metric("uploads_total"),
+				metric("missed_captures_total"))
 			if metric("uploads_total") < float64(*spreadPartitions) || metric("failures_total") > 0 {
 				t.Errorf("uploads are missing, %.0f have failed", metric("failures_total"))
 			}
@@ -58,7 +59,8 @@ func latencies(t *testing.T, cl *kgo.Client, d time.Duration) (all []time.Durati
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for n, end := 0, time.Now().Add(d); (<-tick.C).Before(end); n++ {
-		r, began := &kgo.Record{Topic: "orders", Partition: int32(n % *spreadPartitions), Value: make([]byte, 100)}, time.Now()
+		r := &kgo.Record{Topic: "orders", Partition: int32(n % *spreadPartitions), Value: make([]byte, 100)}
+		began := time.Now()
 		cl.Produce(t.Context(), r, func(_ *kgo.Record, err error) {
 			mu.Lock()
 			defer mu.Unlock()

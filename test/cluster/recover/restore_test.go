@@ -19,7 +19,9 @@ import (
 func TestEveryDiskLost(t *testing.T) {
 	t.Parallel()
 	url := "file://" + filepath.Join(t.TempDir(), "store")
-	c := harness.Start(t, harness.Options{Threshold: 50, Set: []string{"object_store.url=" + url, "object_store.upload_interval=365d"}})
+	c := harness.Start(t, harness.Options{Threshold: 50, Set: []string{
+		"object_store.url=" + url, "object_store.upload_interval=365d", // no moment adds a snapshot
+	}})
 	c.CreateTopic("orders", 2)
 	cl := c.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	produce(t, cl, "orders", 0, 0, 230)

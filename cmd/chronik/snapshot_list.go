@@ -63,6 +63,9 @@ func newSnapshotList() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if isTerminal(c.OutOrStdout()) && !l.asJSON() {
+				rows = newestOf(rows, c.ErrOrStderr())
+			}
 			ms, _ := listMoments(c.Context(), &s) // older nodes have none, and the list has named a failed store
 			if err := printSnapshots(c.OutOrStdout(), &l, rows, ms); err != nil || l.asJSON() {
 				return err
@@ -92,6 +95,23 @@ func listSnapshots(c *cobra.Command, s *archiveFlags, args []string) (rows []lis
 		return cmp.Or(cmp.Compare(a.GroupID, b.GroupID), cmp.Compare(a.Where, b.Where), cmp.Compare(b.Index, a.Index))
 	})
 	return rows, err
+}
+
+// shownOfGroup is how many snapshots of a group a terminal shows. A busy group has more than a thousand in the store.
+const shownOfGroup = 3
+
+// newestOf returns the newest of the sorted snapshots of each group and place, and writes a note about the others.
+func newestOf(rows []listedSnapshot, note io.Writer) (newest []listedSnapshot) {
+	for k, r := range rows {
+		before := k - shownOfGroup
+		if before < 0 || rows[before].GroupID != r.GroupID || rows[before].Where != r.Where {
+			newest = append(newest, r)
+		}
+	}
+	if older := len(rows) - len(newest); older > 0 {
+		fmt.Fprintf(note, "chronik: %d older snapshots are left out; a pipe or --json gets all\n", older)
+	}
+	return newest
 }
 
 // topicOf returns the name of a group without the number of its partition.

@@ -28,6 +28,7 @@ import (
 	"chronik/internal/metadata"
 	"chronik/internal/mirror"
 	"chronik/internal/observe"
+	"chronik/internal/partition"
 	"chronik/internal/peers"
 	"chronik/internal/raftgroup"
 	"chronik/internal/raftlog"
@@ -180,6 +181,11 @@ func (b *Broker) Groups() (*raftgroup.Host, *raftlog.Log) {
 // Coordinator returns the node's replica of a shard of the consumer groups, or nil. A simulation checks its state.
 func (b *Broker) Coordinator(g ident.GroupID) *group.Coordinator {
 	return b.session().registry.Coordinators.Get(g)
+}
+
+// Partition returns the node's replica of a topic partition, or nil. A simulation checks its segments.
+func (b *Broker) Partition(g ident.GroupID) *partition.Partition {
+	return b.session().registry.Partitions.Get(g)
 }
 
 // session returns the running session, or the last one.

@@ -25,6 +25,7 @@ import (
 
 	"chronik/internal/admin"
 	"chronik/internal/broker"
+	"chronik/internal/bucket"
 	"chronik/internal/config"
 	"chronik/internal/ident"
 	"chronik/internal/segment"
@@ -63,6 +64,8 @@ type cluster struct {
 	nodes []*broker.Broker // nil: stopped
 	logs  *lines
 	http  *http.Client
+	// store replaces the nodes' object store; it may be nil.
+	store bucket.Bucket
 }
 
 // lines collects the nodes' logs.
@@ -129,7 +132,8 @@ func nodeConfig(t testing.TB, i int, peers []config.Peer) *config.Config {
 func (c *cluster) start(i int) {
 	c.t.Helper()
 	log := slog.New(slog.NewTextHandler(c.logs, nil)).With("at", i+1)
-	b, err := broker.Start(context.Background(), broker.Options{Config: c.cfgs[i], Log: log, FS: c.disks[i]})
+	b, err := broker.Start(context.Background(),
+		broker.Options{Config: c.cfgs[i], Log: log, FS: c.disks[i], Bucket: c.store})
 	if err != nil {
 		c.t.Fatalf("node %d: %v", i+1, err)
 	}

@@ -100,6 +100,8 @@ type disk struct {
 	unlinked unlinked
 	places   places
 	writes   atomic.Int64
+	// refuse returns the error of a write, by the path of its file; it may be nil.
+	refuse atomic.Pointer[func(name string) error]
 
 	mu      sync.Mutex
 	named   map[string]bool // directories in which a checkpoint was renamed since their last sync
@@ -277,6 +279,11 @@ const sector = 512
 
 // write makes a write. If a test watches, it makes two halves, either of which may come first.
 func (f *file) write(p []byte, inOrder bool, do func(p []byte, at int) (int, error)) (int, error) {
+	if refuse := f.d.refuse.Load(); refuse != nil {
+		if err := (*refuse)(f.name); err != nil {
+			return 0, err
+		}
+	}
 	do = f.powered(do)
 	if f.d.watch.Load() == nil || len(p) < 2 {
 		return do(p, 0)

@@ -4,27 +4,31 @@ import (
 	"errors"
 	"fmt"
 
+	"chronik/internal/bucket"
 	"chronik/internal/ident"
 	"chronik/internal/vfs"
 	"chronik/test/check/offline"
 )
 
 // read reads a node's disk in the same way as a starting node, but without a node. It changes
-// mem, which must be a clone for it alone.
-func read(node ident.NodeID, mem *vfs.MemFS) offline.Holding {
+// mem, which must be a clone for it alone. store has the cold segments, and may be nil.
+func read(node ident.NodeID, mem *vfs.MemFS, store bucket.Bucket) offline.Holding {
 	return offline.Read(mem, offline.Options{
 		Node: node, Dir: dataDir, Topic: topic, FileBytes: fileBytes,
-		MaxBytes: logBytes,
+		MaxBytes: logBytes, Store: store,
 	})
 }
 
 // verdictOf returns the damage to the disks of a cluster after these records were
 // acknowledged: each must be on a majority of them, at its offset.
-func verdictOf(left []*vfs.MemFS, acks []acked) error {
+func verdictOf(left []*vfs.MemFS, acks []acked) error { return verdictWith(nil, left, acks) }
+
+// verdictWith is verdictOf for a tiered topic. A disk also holds the records of the cold segments that it names.
+func verdictWith(store bucket.Bucket, left []*vfs.MemFS, acks []acked) error {
 	var held []map[offline.Place]string
 	var lost []error
 	for i, mem := range left {
-		h := read(ident.NodeID(i+1), mem)
+		h := read(ident.NodeID(i+1), mem, store)
 		held = append(held, h.Records)
 		lost = append(lost, h.Lost...)
 	}

@@ -27,6 +27,7 @@ var stories = map[string]func(*testing.T, func(*disk)) *walk{
 	"rejoin":     rejoinStory,
 	"compaction": compactionStory,
 	"placed":     placedStory,
+	"tiers":      tiersStory,
 }
 
 // walked returns the walk through a scenario, which runs only once. Tests must not run in parallel, because points

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"chronik/internal/bucket"
 	"chronik/internal/ident"
 	"chronik/internal/invariant"
 	"chronik/internal/vfs"
@@ -73,6 +74,8 @@ type promise struct {
 	keys map[string]int // replaced, never changed
 	// begun is the last number that the writer of this topic has sent. The disks of a cut may have it.
 	begun int
+	// cloned has the records that the clone of the topic must have; nil: its creation was not answered.
+	cloned []acked // replaced, never changed
 }
 
 // shot holds the contents of the disks after a cut.
@@ -287,14 +290,17 @@ func sum(disks []*vfs.MemFS) uint64 {
 }
 
 // readable is the usual check of a walk: it reads the disks without a node.
-func readable(s shot) error {
+func readable(s shot) error { return readableWith(nil, s) }
+
+// readableWith is readable with a store that has the cold segments.
+func readableWith(store bucket.Bucket, s shot) error {
 	acks := make([]acked, 0, len(s.acks))
 	for _, a := range s.acks {
 		if a.offset >= s.begins[a.partition] {
 			acks = append(acks, a)
 		}
 	}
-	err := verdictOf(s.left, acks)
+	err := verdictWith(store, s.left, acks)
 	var l *loss
 	if !errors.As(err, &l) || s.member && !s.joining || l.records > 0 {
 		return err

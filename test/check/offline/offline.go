@@ -3,6 +3,8 @@
 package offline
 
 import (
+	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +14,8 @@ import (
 	"path"
 	"strconv"
 
+	"chronik/internal/archive"
+	"chronik/internal/bucket"
 	"chronik/internal/checkpoint"
 	"chronik/internal/ident"
 	"chronik/internal/identity"
@@ -46,6 +50,8 @@ type Options struct {
 	Topic string
 	// FileBytes and MaxBytes are the raftlog's settings.
 	FileBytes, MaxBytes int64
+	// Store has the cold segments. It may be nil if the topic has none.
+	Store bucket.Bucket
 }
 
 // Read reads a disk. It changes mem, which must be a clone for it alone.
@@ -89,7 +95,8 @@ func Read(mem *vfs.MemFS, opt Options) (h Holding) {
 		}
 		err := bad[c.Replica]
 		if err == nil {
-			err = readReplica(mem, opt.Dir, log.Replica(c.Replica), c, spec, h.Records)
+			r := &replica{spec: spec, cluster: st.ClusterID(), store: opt.Store, into: h.Records}
+			err = r.read(mem, opt.Dir, log.Replica(c.Replica), c)
 		}
 		if err != nil {
 			fail(fmt.Errorf("%s: %w", spec.Name, err))
@@ -98,12 +105,17 @@ func Read(mem *vfs.MemFS, opt Options) (h Holding) {
 	return h
 }
 
-// readReplica adds the records of a replica: those in its checkpoint's files, and those in the
-// entries of its log after the checkpoint.
-func readReplica(
-	mem *vfs.MemFS, data string, v *raftlog.View, c raftlog.Creation, spec raftgroup.Spec, into map[Place]string,
-) error {
-	gen := uint64(1)
+// replica collects the records of a replica.
+type replica struct {
+	spec    raftgroup.Spec
+	cluster string
+	store   bucket.Bucket
+	into    map[Place]string
+}
+
+// read adds the records in the checkpoint's segments, and those in the entries of the log after the checkpoint.
+func (r *replica) read(mem *vfs.MemFS, data string, v *raftlog.View, c raftlog.Creation) error {
+	spec, gen := r.spec, uint64(1)
 	if in := v.Install(); in != nil {
 		gen = in.Generation
 	}
@@ -144,7 +156,12 @@ func readReplica(
 	if err := applyRest(sm, entries, namePart(mem, path.Dir(dir))); err != nil {
 		return err
 	}
-	return readFiles(mem, dir, sm, spec.Partition, into)
+	capt, err := sm.Capture()
+	if err != nil {
+		return err
+	}
+	defer capt.Release()
+	return errors.Join(r.readCold(capt), r.readFiles(mem, dir, capt))
 }
 
 // normalEntry is raft's EntryType of the entries for state machines.
@@ -192,12 +209,7 @@ func namePart(mem *vfs.MemFS, base string) func(name string) bool {
 }
 
 // readFiles adds every record of the state's files.
-func readFiles(fs vfs.FS, dir string, sm raftgroup.StateMachine, p int32, into map[Place]string) error {
-	capt, err := sm.Capture()
-	if err != nil {
-		return err
-	}
-	defer capt.Release()
+func (r *replica) readFiles(fs vfs.FS, dir string, capt raftgroup.Capture) error {
 	for _, cf := range capt.Files() {
 		f, err := fs.Open(path.Join(dir, cf.Name))
 		if err != nil {
@@ -209,13 +221,49 @@ func readFiles(fs vfs.FS, dir string, sm raftgroup.StateMachine, p int32, into m
 		if n < len(b) {
 			return fmt.Errorf("%s: %d of %d bytes: %w", cf.Name, n, len(b), errors.Join(err, io.ErrUnexpectedEOF))
 		}
-		err = record.ForEach(b, func(r record.Record) error {
-			into[Place{p, r.Offset}] = string(r.Value)
-			return nil
-		})
-		if err != nil {
+		if err := r.add(b); err != nil {
 			return fmt.Errorf("%s: %w", cf.Name, err)
 		}
 	}
 	return nil
+}
+
+// readCold adds every record of the state's cold segments.
+func (r *replica) readCold(capt raftgroup.Capture) error {
+	if r.store == nil {
+		return nil
+	}
+	var blob bytes.Buffer
+	if _, err := capt.WriteTo(&blob); err != nil {
+		return err
+	}
+	state, err := partition.ReadState(blob.Bytes())
+	if err != nil {
+		return err
+	}
+	c, err := archive.New(r.store).Cluster(r.cluster)
+	if err != nil {
+		return err
+	}
+	for _, i := range state.Segments {
+		if !i.IsCold() {
+			break
+		}
+		ctx, b := context.Background(), make([]byte, i.Size)
+		_, err := c.SegmentIndex(ctx, r.spec.Group, i)
+		if err = errors.Join(err, c.ReadSegment(ctx, r.spec.Group, i, b, 0)); err == nil {
+			err = r.add(b)
+		}
+		if err != nil {
+			return fmt.Errorf("cold segment %s: %w", i.FolderName(), err)
+		}
+	}
+	return nil
+}
+
+func (r *replica) add(batches []byte) error {
+	return record.ForEach(batches, func(rec record.Record) error {
+		r.into[Place{r.spec.Partition, rec.Offset}] = string(rec.Value)
+		return nil
+	})
 }

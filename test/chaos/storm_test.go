@@ -114,6 +114,7 @@ type storm struct {
 	limit time.Duration // no nemesis starts later
 	// damaged: files were damaged, so log lines about damage are expected.
 	damaged bool
+	tiered  *tiered
 }
 
 func (st *storm) nemeses() []nemesis {
@@ -146,6 +147,8 @@ func (st *storm) run(namespaces bool) {
 	if harness.DisksMissing() == nil {
 		o.DiskBytes, o.Set = stormDisk, append(o.Set, "raftlog.file_bytes=2MiB", "raftlog.max_bytes=32MiB")
 	}
+	st.tiered = &tiered{e: st.env}
+	o.Set = append(o.Set, st.tiered.storeSettings(namespaces)...)
 	st.c = harness.Start(st.t, o)
 	all := st.nemeses()
 	if len(all) == 0 {
@@ -157,6 +160,7 @@ func (st *storm) run(namespaces bool) {
 	st.l = startLoad(st.t, st.c, loadOptions{size: 100, rate: 4 * time.Millisecond, largeEvery: 500})
 	acks1 := startLoad(st.t, st.c,
 		loadOptions{topic: "acks1", partitions: 2, size: 50, rate: 5 * time.Millisecond, acks1: true})
+	st.tiered.start()
 	compacted := startChanges(st.env)
 	group, stop := startConsumers(st.env, "readers", 2)
 	defer stop()
@@ -165,6 +169,9 @@ func (st *storm) run(namespaces bool) {
 	st.healed("whole at the beginning")
 	st.placing(1, 2, 3)
 	for round := 0; time.Since(began) < st.limit && !st.t.Failed(); round++ {
+		if time.Since(began) > st.limit/3 {
+			st.tiered.clone()
+		}
 		st.round(round, st.deck.next(st.env, all))
 	}
 	st.placing(1, 2, 3)
@@ -172,7 +179,7 @@ func (st *storm) run(namespaces bool) {
 	calls, undecided, found := meta.finish()
 	st.ta.MetaCalls += calls
 	st.ta.Undecided += undecided
-	for _, l := range []*load{st.l, acks1} {
+	for _, l := range []*load{st.l, acks1, st.tiered.load} {
 		l.finish()
 		acked, delivered := l.totals()
 		st.ta.Acked += acked
@@ -181,7 +188,7 @@ func (st *storm) run(namespaces bool) {
 	}
 	group.reachEnd(stop)
 	asked()
-	found = append(found, group.found...)
+	found = slices.Concat(found, group.found, st.tiered.judge())
 	st.ta.violated(found...)
 	if !st.damaged {
 		st.quiet(append(slices.Clone(errorsOfRestored), "disk full: records are refused", "disk tight",
@@ -220,10 +227,12 @@ func (st *storm) round(i int, n nemesis) {
 		on = st.disturb()
 		st.ta.Nemeses["on top of a sick network"]++
 	}
-	what := n.run(st.env)
+	fault, mend := st.tiered.disturb()
+	what := n.run(st.env) + fault
 	st.heal()
 	st.ta.Nemeses[n.name]++
-	took := st.healed(n.name + " " + what)
+	took := st.healed(n.name + " " + what) // the cluster needs no store for that
+	mend()
 	st.t.Logf("%s round %d: %s: %s %s: whole after %v, longest without an acknowledgement %v",
 		time.Now().UTC().Format("15:04:05.000"), i, n.name, what, on, took, st.l.worstGap())
 	if n.name == "flip bits" {

@@ -1,0 +1,13 @@
+package tier
+
+import (
+	"flag"
+	"testing"
+
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "4") // the clusters mostly wait, for elections and timeouts
+	goleak.VerifyTestMain(m)
+}

@@ -40,11 +40,14 @@ func TestLongRollingUpgrade(t *testing.T) {
 }
 
 // rollingUpgrade also uses transactions, users and moves. Nodes of 0.4 do not know them, so they are refused until the
-// last upgrade. From 0.5 on, it has consumers with racks and groups of the new kinds, too.
+// last upgrade. From 0.5 on, it has consumers with racks and groups of the new kinds, too. All releases use one object
+// store.
 func rollingUpgrade(t *testing.T, from release) {
 	older, newer := build(t, from.commit), harness.Binary(t)
+	backups := site(t.TempDir())
 	c := harness.Start(t, harness.Options{
 		Exe: older, Threshold: 500, SetFor: func(id int) []string { return []string{"node.rack=" + rack(id)} },
+		Set: []string{"object_store.url=" + backups.url(), "object_store.upload_interval=3s"},
 	})
 	c.CreateTopic(rolled, rolledPartitions)
 	w := startWork(t, c)
@@ -57,24 +60,14 @@ func rollingUpgrade(t *testing.T, from release) {
 			if exe == older {
 				convertLog(c, id)
 			}
-			c.Stop(id)
-			c.Swap(id, exe)
-			c.Restart(id)
-			if got, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", c.Node(id).PID)); err != nil || got != exe {
-				t.Fatalf("node %d runs %s, want %s: %v", id, got, exe, err)
-			}
-			began := time.Now()
-			c.Eventually(60*time.Second, fmt.Sprintf("node %d is back and work goes on", id), func() error {
-				for n := 1; n <= 3; n++ {
-					if err := c.Ready(n); err != nil {
-						return err
-					}
-				}
-				return errors.Join(w.movedSince(began), caughtUp(c))
-			})
+			w.swap(id, exe)
 			last := round == 2 && id == 3
 			if round == 2 && id > 1 { // after the first mirror, no node can go back
 				createMirror(t, c, last)
+				useTiers(t, c, last)
+			}
+			if from.knowsTransactions && round == 0 && id == 3 {
+				w.restoreWith(older, backups)
 			}
 			if from.knowsTransactions {
 				added.step(round, id)
@@ -104,6 +97,27 @@ func rollingUpgrade(t *testing.T, from release) {
 			t.Errorf("a node's log: %s", line)
 		}
 	}
+}
+
+// swap restarts a node with the program exe, and waits until the work goes on.
+func (w *work) swap(id int, exe string) {
+	w.t.Helper()
+	c := w.c
+	c.Stop(id)
+	c.Swap(id, exe)
+	c.Restart(id)
+	if got, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", c.Node(id).PID)); err != nil || got != exe {
+		w.t.Fatalf("node %d runs %s, want %s: %v", id, got, exe, err)
+	}
+	began := time.Now()
+	c.Eventually(60*time.Second, fmt.Sprintf("node %d is back and work goes on", id), func() error {
+		for n := 1; n <= 3; n++ {
+			if err := c.Ready(n); err != nil {
+				return err
+			}
+		}
+		return errors.Join(w.movedSince(began), caughtUp(c))
+	})
 }
 
 // convertLog prepares a node that has placed blocks for an older release: it starts once with the setting that

@@ -84,7 +84,7 @@ type Result struct {
 	Trace uint64 `json:"-"`
 	// Wall is the real time that the run took.
 	Wall time.Duration `json:"-"`
-	// Output is the end of the guest's output, Stderr that of its runtime.
+	// Output is the end of the guest's output, Stderr the beginning of that of its runtime.
 	Output []byte `json:"-"`
 	Stderr []byte `json:"-"`
 }
@@ -136,6 +136,9 @@ func (g *Guest) Run(ctx context.Context, a Args) (Result, error) {
 		return Result{}, fmt.Errorf("machine: %w", err)
 	}
 	r := Result{Seed: a.Seed, Steps: a.Steps, Output: stdout.bytes(), Stderr: stderr.bytes()}
+	if len(r.Stderr) == keepStderr { // the reason comes first, and the stacks of many goroutines follow
+		r.Stderr = stderr.head
+	}
 	state := cmd.ProcessState
 	switch why := crashText(string(r.Stderr)); {
 	case bytes.Contains(r.Stderr, []byte("fatal error: "+timeIsOver)):

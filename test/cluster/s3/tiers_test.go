@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"chronik/internal/admin"
 	"chronik/internal/bucket"
 	"chronik/internal/segment"
 	"chronik/internal/testkit"
@@ -43,7 +44,7 @@ func (s *site) must(args ...string) string {
 	if err != nil {
 		s.t.Fatalf("%v\n%s", err, out)
 	}
-	s.t.Logf("chronik %s (%v)\n%s", strings.Join(args, " "), time.Since(began).Round(time.Millisecond), out)
+	s.t.Logf("chronik %s (%v)", strings.Join(args, " "), time.Since(began).Round(time.Millisecond))
 	return out
 }
 
@@ -124,9 +125,8 @@ func TestTiersAndThePast(t *testing.T) {
 	s.check("staging", firstRecords+laterRecords)
 	s.must("topic", "restore", "orders", "--at", at, "--as", "earlier")
 	s.check("earlier", firstRecords)
-	s.awaitCopied()
-	s.must("topic", "describe", "orders")
-	s.must("snapshot", "list")
+	s.awaitCopied("staging")
+	s.awaitCopied("earlier")
 	s.must("snapshot", "create", "--upload")
 	s.must("snapshot", "verify", "--from", s.url)
 
@@ -140,13 +140,15 @@ func TestTiersAndThePast(t *testing.T) {
 	s.restore(at)
 }
 
-// awaitCopied waits until no segments are left to copy.
-func (s *site) awaitCopied() {
+// awaitCopied waits until a topic needs no other topic's objects, and those of no other cluster.
+func (s *site) awaitCopied(topic string) {
 	s.t.Helper()
-	s.Eventually(time.Minute, "all segments are copied", func() error {
-		out, err := s.CLI("status")
-		if strings.Contains(out, "copied") || strings.Contains(out, "copy") {
-			return errors.New(out)
+	s.Eventually(time.Minute, "the segments of "+topic+" are copied", func() error {
+		var cluster admin.Cluster
+		var storage admin.TopicStorage
+		err := errors.Join(s.Get(1, "/v1/cluster", &cluster), s.Get(1, "/v1/topics/"+topic+"/storage", &storage))
+		if storage.Origin != nil || len(cluster.Ancestors) > 0 {
+			return fmt.Errorf("the origin is %+v, and the ancestors are %v", storage.Origin, cluster.Ancestors)
 		}
 		return err
 	})
@@ -169,7 +171,7 @@ func (s *site) restore(at string) {
 	}
 	s.check("orders", firstRecords)
 	s.awaitIndexes(before + 2)
-	s.awaitCopied()
+	s.awaitCopied("orders")
 	for _, folder := range old {
 		testkit.NoErr(s.t, os.RemoveAll(folder))
 	}

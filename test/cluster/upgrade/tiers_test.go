@@ -1,7 +1,6 @@
 package upgrade
 
 import (
-	"fmt"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -68,7 +67,7 @@ func (p *process) awaitCold(t *testing.T, offset int64) {
 			return
 		}
 		if time.Since(began) > time.Minute {
-			t.Fatal(fmt.Sprint("the local records begin at ", local), err)
+			t.Fatalf("the local records begin at %v: %v", local, err)
 		}
 	}
 }

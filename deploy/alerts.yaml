@@ -169,6 +169,21 @@ groups:
           summary: "{{ $labels.instance }} uploads nothing: the nodes do not use the same object store"
           action: "Set the same object_store.url on all nodes, see docs/operating.md#snapshots-in-an-object-store"
 
+      - alert: ChronikTierBehind
+        expr: min_over_time(chronik_tier_waiting_bytes[30m]) > 0 and delta(chronik_tier_waiting_bytes[30m]) >= 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not move old segments to the object store fast enough"
+          action: "Its disk may fill up. 'chronik status' names the reason."
+
+      - alert: ChronikColdSegmentLost
+        expr: increase(chronik_tier_errors_total{cause=~"lost|damaged"}[10m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} misses old records in the object store"
+          action: "'chronik status' names them, see docs/operating.md#keep-old-records-only-in-the-object-store"
+
       - alert: ChronikMirrorStopped
         expr: chronik_mirror_stopped_partitions > 0
         for: 1m

@@ -170,6 +170,9 @@ func listNodes(ctx context.Context, s *archiveFlags, warn io.Writer) ([]listedSn
 	if a.Error != "" {
 		fmt.Fprintf(warn, "chronik: the list of the object store is not complete: %s\n", a.Error)
 	}
+	if a.Omitted > 0 {
+		fmt.Fprintf(warn, "chronik: %d older snapshots are left out; --from URL lists all\n", a.Omitted)
+	}
 	for _, r := range a.Snapshots {
 		rows = append(rows, listedSnapshot{
 			Where:      "object store",

@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
 	"chronik/test/harness"
 )
 
@@ -64,14 +63,7 @@ func TestLongForget(t *testing.T) {
 		}
 		return err
 	})
-	c.Eventually(time.Minute, "a moment is listed", func() error {
-		var ms admin.Moments
-		err := json.Unmarshal([]byte(cli("snapshot", "list", "--moments", "--json")), &ms)
-		if err == nil && len(ms.Moments) == 0 {
-			return errors.New("none")
-		}
-		return err
-	})
+	awaitMoment(t, c)
 	if out := cli("snapshot", "list", "--moments", "--from", "file://"+dir); !strings.Contains(out, "MISSING GROUPS") {
 		t.Errorf("%s", out)
 	}

@@ -125,6 +125,8 @@ func readManual(t *testing.T) *manual {
 		t.Fatal(err)
 	}
 	m := &manual{t: t, sections: map[string][]string{}, done: map[string]bool{}}
+	// TestLongManual of package archive runs these.
+	m.done["Snapshots in an object store"], m.done["All disks are lost"] = true, true
 	places := heading.FindAllSubmatchIndex(text, -1)
 	for i, at := range places {
 		end := len(text)

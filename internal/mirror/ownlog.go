@@ -1,13 +1,20 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"time"
 
 	"chronik/internal/bytepool"
 	"chronik/internal/partition"
 	"chronik/internal/task"
 )
+
+// storeWait is how long hasRecords waits for the object store. The other partitions of its connection wait, too.
+// The next try finds the bytes in the cache.
+const storeWait = 2 * time.Second
 
 // readWaiting repeats a read of p while its records are on their way from the object store.
 func readWaiting(
@@ -34,10 +41,12 @@ func readWaiting(
 // hasRecords reports whether the log has a record or a marker from an offset on. It does if its files cannot be read.
 // The error is set if the object store does not give the answer.
 func hasRecords(ctx context.Context, p *partition.Partition, from int64) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, storeWait)
+	defer cancel()
 	res, err := readWaiting(ctx, p, func() (partition.ReadResult, error) { return p.Read(from, 1) })
 	bytepool.Put(res.Buffer)
 	if errors.Is(err, partition.ErrColdStore) || ctx.Err() != nil {
-		return false, errors.Join(err, ctx.Err())
+		return false, fmt.Errorf("the object store does not deliver the copy's records: %w", cmp.Or(err, ctx.Err()))
 	}
 	return err != nil || len(res.Data) > 0, nil
 }

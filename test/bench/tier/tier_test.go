@@ -120,7 +120,13 @@ func TestLocalDiskAndNewReplica(t *testing.T) {
 	c.Kill(empty)
 	c.Wipe(empty)
 	c.Restart(empty)
-	run(c, "health", "--wait", "10m")
+	c.Eventually(10*time.Minute, "the replica has its files", func() error {
+		r, err := c.Replica(empty, "long-0")
+		if err == nil && r.SizeBytes < stored.DiskBytes {
+			err = fmt.Errorf("it has %d of %d bytes", r.SizeBytes, stored.DiskBytes)
+		}
+		return err
+	})
 	received := sumOf(c, empty, "chronik_snapshot_received_from_bytes_total") +
 		sumOf(c, empty, "chronik_transport_received_bytes_total")
 	ratio := received / float64(stored.DiskBytes)

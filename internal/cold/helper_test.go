@@ -185,7 +185,7 @@ func (p *part) try(i segment.Info, off, n int64) error {
 
 // await repeats a call after each wake, as long as it returns ErrFetching.
 func (p *part) await(call func() error) error {
-	for giveUp := time.After(10 * time.Minute); ; {
+	for giveUp := time.After(90 * time.Second); ; {
 		news := p.news.Wait()
 		if err := call(); !errors.Is(err, segment.ErrFetching) {
 			return err

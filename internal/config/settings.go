@@ -178,8 +178,8 @@ var settings = []setting{
 		"The highest rate at which a node sends snapshots. 0 means no limit.",
 		func(c *Config) *Size { return &c.Snapshot.MaxBytesPerSecond }),
 	sizeSetting("snapshot.yield_bytes_per_second", "16MiB", 0, 1<<50, "While producers wait longer than usual, a "+
-		"node sends snapshots and compacts more slowly, but not below this rate. For compaction without a break, it "+
-		"doubles every ten minutes.",
+		"node sends snapshots, compacts and reads cold segments more slowly, but not below this rate. For compaction "+
+		"and cold reads without a break, it doubles every ten minutes.",
 		func(c *Config) *Size { return &c.Snapshot.YieldBytesPerSecond }),
 	intSetting("snapshot.retention_count", "3", 1, 1_000_000,
 		"The number of snapshots of each partition that are kept in the object store, however old they are. "+

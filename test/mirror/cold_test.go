@@ -38,7 +38,8 @@ func TestColdRecordsOfAMirror(t *testing.T) {
 		search := func(want string) {
 			t.Helper()
 			var got string
-			if err := s.Get(1, "/v1/topics/t/records?from=earliest", &got); !strings.Contains(got, want) {
+			err := s.Get(1, "/v1/topics/t/records?from=earliest", &got)
+			if !strings.Contains(got, want) {
 				t.Errorf("the search answers %s, %v; want %s", got, err, want)
 			}
 		}

@@ -139,6 +139,7 @@ func TestNightlyDaysOfCleaning(t *testing.T) {
 		indexes := func() int {
 			return len(slices.DeleteFunc(s.store.Names(""), func(n string) bool { return path.Base(n) != "index" }))
 		}
+		time.Sleep(time.Minute) // the partition gets the size of its segments from an entry
 		for range 6 {
 			s.produce(900_000)
 		}

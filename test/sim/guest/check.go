@@ -87,6 +87,7 @@ func (c *checker) ack(n int, at place, v string) {
 	for i, mem := range left {
 		h := offline.Read(mem, offline.Options{
 			Node: ident.NodeID(i + 1), Dir: "data", Topic: topic, FileBytes: logFileBytes, MaxBytes: 1 << 20,
+			Store: c.w.tiers.objects(),
 		})
 		switch {
 		case h.Records[offline.Place{Partition: at.partition, Offset: at.offset}] == v:
@@ -131,6 +132,7 @@ func (c *checker) step() {
 	c.w.racks.step()
 	c.w.load.consumers.step()
 	c.w.load.shares.step()
+	c.w.tiers.step()
 	for _, n := range c.w.nodes {
 		r := n.current()
 		if r == nil {
@@ -262,7 +264,7 @@ func (c *checker) watch(row admin.Replica, f admin.Follower) {
 // image checks that nodes with the same metadata index have the same metadata.
 func (c *checker) image(n *node, cl admin.Cluster) {
 	at := cl.MetaIndex
-	cl.Node = 0
+	cl.Node, cl.ObjectStore = 0, nil
 	for i := range cl.Nodes {
 		cl.Nodes[i].Alive = false
 	}
@@ -290,6 +292,7 @@ func (c *checker) image(n *node, cl admin.Cluster) {
 
 // end checks the recovered cluster against everything that was acknowledged.
 func (c *checker) end() {
+	c.w.tiers.end()
 	final := c.readAll()
 	if c.w.failed() {
 		return

@@ -120,6 +120,7 @@ func (l *load) create(topic string, partitions int32, settings map[string]string
 		configs[name] = &v
 	}
 	l.w.large.configureTopic(configs)
+	l.w.tiers.configureTopic(topic, configs)
 	err := l.w.await("the topic "+topic+" is made", convergence, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
@@ -166,6 +167,9 @@ func (l *load) start() {
 	}
 	if l.w.access != nil {
 		l.w.access.start(l.ctx)
+	}
+	if l.w.tiers != nil {
+		l.w.tiers.start(l.ctx)
 	}
 }
 

@@ -21,7 +21,8 @@ func main() {
 	flag.IntVar(&opt.nodes, "nodes", 0, "nodes; 0: as the seed says")
 	skip := flag.String("skip", "", "numbers of faults to leave out, with commas between")
 	always := flag.String("always", "",
-		"optional parts that every seed has, with commas between: racks, outage, consumers, classic, shares")
+		"optional parts that every seed has, with commas between: racks, outage, consumers, classic, shares, tiers, "+
+			"clone, cleaning")
 	flag.Parse()
 	opt.always = strings.Split(*always, ",")
 	opt.skip = map[int]bool{}

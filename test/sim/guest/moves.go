@@ -177,10 +177,12 @@ func (w *world) home() error {
 			return fmt.Errorf("node %d was draining: %w", n.ID, err)
 		}
 	}
-	for _, p := range c.Topic(topic).Partitions {
-		if p.Move == nil && len(p.Replicas) != replicas {
-			_, err := src.SetReplication(ctx, topic, replicas, false)
-			return fmt.Errorf("%s had %d replicas: %w", p.Group, len(p.Replicas), err)
+	for _, t := range c.Topics { // a clone gets as many replicas as its source has at that time
+		for _, p := range t.Partitions {
+			if p.Move == nil && len(p.Replicas) != replicas && (t.Topic == topic || t.Topic == cloned) {
+				_, err := src.SetReplication(ctx, t.Topic, replicas, false)
+				return fmt.Errorf("%s had %d replicas: %w", p.Group, len(p.Replicas), err)
+			}
 		}
 	}
 	return w.placed(c)

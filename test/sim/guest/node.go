@@ -119,6 +119,7 @@ func newNode(w *world, id, of int) *node {
 	if w.access != nil {
 		cfg.Kafka.Listeners = append(cfg.Kafka.Listeners, userListener(id))
 	}
+	w.tiers.configure(cfg)
 	n := &node{w: w, id: id, cfg: cfg}
 	n.disk = &disk{w: w, node: id}
 	n.disk.wipe()
@@ -147,7 +148,7 @@ func (n *node) start() {
 		return nil
 	}
 	b, err := broker.Start(context.Background(), broker.Options{
-		Config: cfg, Log: log, FS: r.disk, Version: "sim", Wall: n.wall,
+		Config: cfg, Log: log, FS: r.disk, Version: "sim", Wall: n.wall, Bucket: n.w.tiers.link(r),
 		Net: broker.Net{
 			Listen: func(addr string) (net.Listener, error) {
 				if err := dead(); err != nil {

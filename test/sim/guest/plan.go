@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"path"
 	"slices"
 	"strings"
@@ -46,24 +47,29 @@ func makePlan(w *world) []*fault {
 	rng := w.rand("plan")
 	var plan []*fault
 	for range 3 + rng.IntN(6) {
-		f := &fault{
-			w:       w,
-			kind:    kinds[rng.IntN(len(kinds))],
-			step:    10 + rng.IntN(max(1, defaultSteps-40)),
-			node:    1 + rng.IntN(len(w.nodes)),
-			percent: []int{0, 50, 100}[rng.IntN(3)],
-			n:       rng.IntN(1 << 30),
-			span:    time.Duration(200+rng.IntN(3000)) * time.Millisecond,
-		}
-		if f.step >= w.opt.steps { // otherwise it would never begin
-			from := min(10, w.opt.steps-1)
-			f.step = from + (f.step-from)%(w.opt.steps-from)
-		}
-		f.peer = 1 + (f.node+rng.IntN(len(w.nodes)-1))%len(w.nodes)
-		f.ctx, f.cancel = context.WithCancel(context.Background())
-		plan = append(plan, f)
+		plan = append(plan, newFault(w, rng, kinds))
 	}
-	return plan
+	return append(plan, w.tiers.faults()...)
+}
+
+// newFault chooses a fault of one of the kinds.
+func newFault(w *world, rng *rand.Rand, kinds []string) *fault {
+	f := &fault{
+		w:       w,
+		kind:    kinds[rng.IntN(len(kinds))],
+		step:    10 + rng.IntN(max(1, defaultSteps-40)),
+		node:    1 + rng.IntN(len(w.nodes)),
+		percent: []int{0, 50, 100}[rng.IntN(3)],
+		n:       rng.IntN(1 << 30),
+		span:    time.Duration(200+rng.IntN(3000)) * time.Millisecond,
+	}
+	if f.step >= w.opt.steps { // otherwise it would never begin
+		from := min(10, w.opt.steps-1)
+		f.step = from + (f.step-from)%(w.opt.steps-from)
+	}
+	f.peer = 1 + (f.node+rng.IntN(len(w.nodes)-1))%len(w.nodes)
+	f.ctx, f.cancel = context.WithCancel(context.Background())
+	return f
 }
 
 // last waits until the fault's time is over or all faults are being ended.
@@ -128,6 +134,12 @@ func (f *fault) inject() {
 		f.last()
 		w.setChances(chances{})
 	default:
+		if slices.Contains(storeKinds, f.kind) {
+			w.tiers.store.setFault(f.kind)
+			f.last()
+			w.tiers.mend()
+			return
+		}
 		f.injectMore(n)
 	}
 }

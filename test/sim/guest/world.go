@@ -45,6 +45,8 @@ type world struct {
 	large *large
 	// racks is the consumer with a rack; nil: the run has no racks.
 	racks *racks
+	// tiers has the object store; nil: the run has none.
+	tiers *tiers
 
 	mu        sync.Mutex
 	streams   map[string]*rand.Rand
@@ -77,7 +79,7 @@ func newWorld(opt options) *world {
 		log:     opt.log.With("at", 0),
 		trace:   newTrace(),
 		streams: map[string]*rand.Rand{},
-		counts:  map[string]int64{placedBytes: 0, misplacedBytes: 0},
+		counts:  map[string]int64{placedBytes: 0, misplacedBytes: 0, coldSegments: 0, clonesDone: 0},
 	}
 	w.net = newNetwork(w)
 	w.check = newChecker(w)
@@ -89,6 +91,7 @@ func newWorld(opt options) *world {
 		}
 	}
 	w.access, w.large, w.racks = newAccess(w), newLarge(w), newRacks(w)
+	w.tiers = newTiers(w)
 	for i := range n {
 		w.nodes = append(w.nodes, newNode(w, i+1, n))
 	}
@@ -202,6 +205,7 @@ func (w *world) mend() {
 	}
 	w.setChances(chances{})
 	w.net.mend()
+	w.tiers.mend()
 	for _, n := range w.nodes {
 		n.disk.setHung(false)
 		n.disk.setSlow(0)

@@ -237,7 +237,8 @@ func (c *cluster) follow(i int) {
 func (c *cluster) fill(i int) {
 	d := c.disks[i]
 	refuse := func(name string) error {
-		if _, err := d.mem.Stat(path.Join(path.Dir(name), segment.FileName(0))); err == nil && path.Ext(name) == ".seg" {
+		_, err := d.mem.Stat(path.Join(path.Dir(name), segment.FileName(0)))
+		if err == nil && path.Ext(name) == ".seg" {
 			return syscall.ENOSPC
 		}
 		return nil

@@ -54,7 +54,7 @@ func (s *scene) deleteRecords(to int64) {
 }
 
 // TestNightlyFullDisk fills the disk of a follower while the store is down, so that it applies nothing. When the store
-// is back, the follower frees the offloaded files and catches up, although the other program keeps its space (rule S29).
+// is back, the follower frees the offloaded files and catches up without more space (rule S29).
 func TestNightlyFullDisk(t *testing.T) {
 	harness.Nightly(t)
 	t.Parallel()

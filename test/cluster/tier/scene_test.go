@@ -202,7 +202,7 @@ func (s *scene) awaitStorageError(offset int) {
 	})
 }
 
-// awaitStatus waits until 'chronik status' says something.
+// awaitStatus waits until the output of 'chronik status' has a text.
 func (s *scene) awaitStatus(text string) {
 	s.t.Helper()
 	s.Eventually(time.Minute, "the status names the problem", func() error {

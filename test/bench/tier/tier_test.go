@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -130,6 +131,9 @@ func TestLocalDiskAndNewReplica(t *testing.T) {
 	received := sumOf(c, empty, "chronik_snapshot_received_from_bytes_total") +
 		sumOf(c, empty, "chronik_transport_received_bytes_total")
 	ratio := received / float64(stored.DiskBytes)
+	if ratio < 0.9 {
+		t.Fatalf("the metrics count only %.0f of %d bytes", received, stored.DiskBytes)
+	}
 	report("a replica with an empty disk", "101 %", ratio <= 1.01,
 		"its node receives %.1f MB: %.1f %% of the local part", received/1e6, 100*ratio)
 }
@@ -190,10 +194,9 @@ func sumOf(c *harness.Cluster, node int, metric string) (sum float64) {
 	text, err := c.GetText(node, "/metrics")
 	testkit.NoErr(c.TB, err)
 	for line := range strings.Lines(string(text)) {
-		var series string
-		var value float64
-		if _, err := fmt.Sscan(line, &series, &value); err == nil && strings.HasPrefix(series, metric) {
-			sum += value
+		if strings.HasPrefix(line, metric) {
+			fields := strings.Fields(line) // a label may have spaces
+			sum += testkit.Must(strconv.ParseFloat(fields[len(fields)-1], 64))
 		}
 	}
 	return sum

@@ -21,7 +21,7 @@ const (
 )
 
 // StoreID returns the id in the cluster's folder, or "" if the folder has none.
-func (c *Cluster) StoreID(ctx context.Context) (string, error) {
+func StoreID(ctx context.Context, c *Cluster) (string, error) {
 	var b [maxStoreID]byte
 	n, err := c.b.ReadAt(ctx, c.id+"/"+StoreObject, b[:], 0)
 	if errors.Is(err, bucket.ErrNotFound) {
@@ -31,17 +31,17 @@ func (c *Cluster) StoreID(ctx context.Context) (string, error) {
 }
 
 // PutStoreID writes an id to the cluster's folder, unless the folder has one. It returns the id that is there now.
-func (c *Cluster) PutStoreID(ctx context.Context, id string) (string, error) {
+func PutStoreID(ctx context.Context, c *Cluster, id string) (string, error) {
 	err := c.b.PutIfAbsent(ctx, c.id+"/"+StoreObject, []byte(id+"\n"))
 	if errors.Is(err, bucket.ErrExists) {
-		return c.StoreID(ctx)
+		return StoreID(ctx, c)
 	}
 	return id, err
 }
 
 // NewStoreID is PutStoreID with a random id, but only in a store that the nodes share. Otherwise a single node with a
 // wrong URL could make its own store that of the cluster. nodes has the registered nodes, with true for those that run.
-func (c *Cluster) NewStoreID(ctx context.Context, nodes map[ident.NodeID]bool) (string, error) {
+func NewStoreID(ctx context.Context, c *Cluster, nodes map[ident.NodeID]bool) (string, error) {
 	marked, err := c.marked(ctx)
 	if err != nil {
 		return "", err
@@ -49,5 +49,5 @@ func (c *Cluster) NewStoreID(ctx context.Context, nodes map[ident.NodeID]bool) (
 	if absent, shared := compareMarks(nodes, marked); !shared {
 		return "", fmt.Errorf("%w: %s has nothing of %s", ErrNotShared, c.b, nodeList(absent))
 	}
-	return c.PutStoreID(ctx, rand.Text())
+	return PutStoreID(ctx, c, rand.Text())
 }

@@ -121,7 +121,7 @@ func (s *store) giveID(ctx context.Context) error {
 	for _, b := range img.Brokers() {
 		nodes[b.Node] = s.opt.Alive(b.Node)
 	}
-	id, err := c.NewStoreID(ctx, nodes)
+	id, err := archive.NewStoreID(ctx, c, nodes)
 	if err != nil {
 		return fmt.Errorf("the object store has no id yet: %w", err)
 	}
@@ -155,7 +155,7 @@ func (s *store) compare(ctx context.Context, img *metadata.Image) error {
 	if want == "" {
 		return ErrUnchecked
 	}
-	id, err := c.StoreID(ctx)
+	id, err := archive.StoreID(ctx, c)
 	if err == nil && id == "" {
 		id, err = s.inherit(ctx, c, img.Tiers)
 	}
@@ -178,12 +178,12 @@ func (s *store) inherit(ctx context.Context, own *archive.Cluster, tiers metadat
 		if err != nil {
 			return "", err
 		}
-		id, err := c.StoreID(ctx)
+		id, err := archive.StoreID(ctx, c)
 		if err != nil {
 			return "", err
 		}
 		if id == tiers.StoreID {
-			return own.PutStoreID(ctx, id)
+			return archive.PutStoreID(ctx, own, id)
 		}
 	}
 	return "", nil

@@ -1,0 +1,59 @@
+package group
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"time"
+
+	"chronik/internal/ident"
+	"chronik/internal/members"
+	"chronik/internal/metadata"
+	"chronik/internal/sharing"
+	"chronik/internal/testkit"
+)
+
+// reread returns the state after a checkpoint.
+func reread(m *StateMachine) *state {
+	var b bytes.Buffer
+	testkit.Must(m.st.WriteTo(&b))
+	return testkit.Must(readState(b.Bytes()))
+}
+
+// Rule P5 for share groups: records that get the offsets of lost ones are not finished.
+func TestProgressEndsWithItsPartition(t *testing.T) {
+	before := sharing.Progress{Number: 3, Start: 10, Runs: []sharing.Run{
+		{First: 12, End: 16, Tries: sharing.Finished}, {First: 18, End: 20, Tries: 2},
+	}}
+	for end, want := range map[int64]sharing.Progress{
+		7:  {Number: 3, Start: 7},
+		12: {Number: 3, Start: 10},
+		14: {Number: 3, Start: 10, Runs: []sharing.Run{{First: 12, End: 14, Tries: sharing.Finished}}},
+		20: before,
+	} {
+		m := &StateMachine{st: newState()}
+		share := members.New("s", members.Share, 1)
+		share.Version = 1
+		m.st.groups.Set("s", &groupState{modern: share})
+		m.st.progress.Set(progressKey("s", 5), &before)
+		m.Limit(&metadata.Image{}, map[ident.GroupID]int64{5: end})
+		got := reread(m).progressOf("s")[0]
+		if got.Number != 3 || got.Start != want.Start || !slices.Equal(got.Runs, want.Runs) {
+			t.Errorf("end %d: %+v, want %+v", end, got.Progress, want)
+		}
+	}
+}
+
+func TestDropMembers(t *testing.T) {
+	m := &StateMachine{st: newState()}
+	m.st.put(&Group{ID: "classic", Version: 4, Generation: 7, Leader: "a", Members: []Member{{ID: "a"}}})
+	modern := members.New("modern", members.Consumer, 7)
+	modern.Version, modern.Members = 4, []*members.Member{{ID: "a", Epoch: 7}}
+	m.st.groups.Set("modern", &groupState{modern: modern})
+	m.DropMembers(time.UnixMilli(1234))
+	for _, id := range []string{"classic", "modern"} {
+		if g := reread(m).group(id); g.hasMembers() || g.generation() != 8 || g.emptySinceMs() != 1234 {
+			t.Errorf("%s: %+v, %+v", id, g.meta, g.modern)
+		}
+	}
+}

@@ -125,6 +125,9 @@ mirror: ## take over Apache Kafka 2.2, 3.9 and 4.4 and Chronik under load, with 
 	test/compat/run.sh --install java kafka-python confluent-kafka
 	CHRONIK_TEST_KAFKA=1 CHRONIK_TEST_LONG=1 CHRONIK_TEST_NIGHTLY=1 go test -count=1 -timeout 60m -v ./test/mirror/takeover
 
+past: ## restore random moments of a cluster with transactions and faults; the records lost with all disks
+	CHRONIK_TEST_NIGHTLY=1 go test -count=1 -timeout 60m -v -run '^TestNightly' ./test/cluster/past
+
 mirror-short: ## the commands of docs/migrating.md against Apache Kafka (java, mvn; skipped without them)
 	CHRONIK_TEST_KAFKA=1 go test -count=1 -timeout 20m -v -run '^TestManual' ./test/mirror/takeover
 
@@ -207,5 +210,5 @@ release: ## static builds for linux on amd64 and arm64 with checksums, into dist
 	@deploy/release.sh
 
 .PHONY: build test lint fmt race long docs full kill chaos chaos-short chaos-rounds txn shares balance limits transfer \
-	demo-input start-time crash sim sim-ci sim-new compat compat-long compat-schemas compare-schemas txn-peers mirror mirror-short s3 console pictures fuzz fuzz-logins fuzz-long fuzz-corpus \
+	demo-input start-time crash sim sim-ci sim-new compat compat-long compat-schemas compare-schemas txn-peers mirror mirror-short past s3 console pictures fuzz fuzz-logins fuzz-long fuzz-corpus \
 	mutation bench bench-guard bench-peers bench-txn bench-secure bench-schemas bench-search bench-snapshot tier scale size help nightly release

@@ -35,7 +35,7 @@ func withSite(t *testing.T, test func(*site)) {
 		defer cancel()
 		s := &site{t: r.T, ctx: ctx, store: buckettest.NewMem()}
 		s.Cluster = r.ClusterWithStore("site", 1, s.store, map[string]string{
-			"raftlog.max_bytes": "8MiB", "group.initial_rebalance_delay": "0s",
+			"raftlog.max_bytes": "8MiB",
 		})
 		s.connect()
 		s.old = must(archive.New(s.store).Cluster(must(s.adm.BrokerMetadata(ctx)).Cluster))

@@ -1,0 +1,103 @@
+package recovery
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"chronik/internal/checkpoint"
+	"chronik/internal/metadata"
+	"chronik/internal/raftgroup/salvage"
+	"chronik/internal/vfs"
+)
+
+// fill makes a tiered topic with cold segments, and returns its records.
+func (s *site) fill(topic string) (values []string) {
+	s.create(topic, "remote.storage.enable", "true", "segment.bytes", "8192", "local.retention.bytes", "1")
+	time.Sleep(time.Second) // the settings reach the partition
+	for _, c := range "abcdef" {
+		values = append(values, strings.Repeat(string(c), 5000))
+	}
+	s.produce(s.cl, topic, values...)
+	time.Sleep(10 * time.Second)
+	return values
+}
+
+// imageOn reads the metadata of a new cluster whose node has not started yet.
+func imageOn(disk vfs.FS) *metadata.Image {
+	for _, name := range must(vfs.List(disk, testDir+"/replicas")) {
+		if strings.HasPrefix(name, "meta") {
+			_, blob, err := checkpoint.Read(disk, salvage.Dir(testDir+"/replicas/"+name))
+			return must(metadata.ReadImage(bytes.NewReader(must(blob, err))))
+		}
+	}
+	return nil
+}
+
+// A new cluster has ancestors only if it needs them, and reads the cold segments of the old one.
+func TestRestoreOfColdSegments(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.create("plain")
+		plain := s.minute()
+		values := s.fill("orders")
+		at := s.minute()
+		s.lose()
+		tiers := func(o RestoreOptions) metadata.Tiers {
+			o.FS = vfs.NewCrashableMem()
+			must(s.try(o))
+			return imageOn(o.FS).Tiers
+		}
+		if got := tiers(RestoreOptions{At: plain}); len(got.Ancestors) > 0 {
+			s.t.Errorf("before the tiered topic: %+v", got)
+		}
+		if got := tiers(RestoreOptions{At: at}); got.StoreID == "" || !slices.Equal(got.Ancestors, []string{s.old.ID()}) {
+			s.t.Errorf("with the tiered topic: %+v", got)
+		}
+		s.loseAfter("__meta", plain) // only the partition shows that there are cold segments
+		rep := s.replace(RestoreOptions{})
+		s.mentions(rep.Notes, "the same object_store.url", "folder "+s.old.ID(), "chronik status")
+		s.reads("orders", values...)
+	})
+}
+
+// Until a restored cluster has copied the cold segments, its successors need the folders of both.
+func TestRecoverOfColdSegments(t *testing.T) {
+	withSite(t, func(s *site) {
+		values := s.fill("orders")
+		s.minute()
+		s.lose()
+		restored := must(s.try(RestoreOptions{FS: s.Disk(1)}))
+		rep := must(Recover(s.ctx, Options{FS: s.Disk(1), Dir: testDir}))
+		got := imageOn(s.Disk(1)).Tiers
+		if got.StoreID == "" || !slices.Equal(got.Ancestors, []string{restored.NewCluster, s.old.ID()}) {
+			s.t.Errorf("%+v", got)
+		}
+		if g := rowOf(s.t, rep, "orders-0"); g.ColdSegments != 5 || len(g.Notes) > 0 {
+			s.t.Errorf("%+v", g)
+		}
+		s.Start(1)
+		s.AwaitReady()
+		s.reads("orders", values...)
+	})
+}
+
+func TestRestoreReportsMissingColdSegments(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.fill("orders")
+		s.minute()
+		s.lose()
+		objects := slices.DeleteFunc(s.store.Names(""), func(n string) bool { return !strings.Contains(n, "/segments/") })
+		s.store.Lose(objects[2]) // the part of the second segment
+		s.store.Lose(objects[5]) // the index of the third
+		s.store.Cut(objects[6], 9)
+		for _, dry := range []bool{true, false} {
+			g := rowOf(s.t, must(s.try(RestoreOptions{DryRun: dry})), "orders-0")
+			if g.ColdSegments != 5 || g.MissingSegments != 3 {
+				s.t.Errorf("dry %v: %+v", dry, g)
+			}
+			s.mentions(g.Notes, "the first at offset 1, the last at offset 3")
+		}
+	})
+}

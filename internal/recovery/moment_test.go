@@ -17,11 +17,14 @@ import (
 	"chronik/internal/vfs"
 )
 
-// Topics, records, settings and groups are those of the moment (rule P3). Users are the newest (rule P4).
+// Topics, records, settings and groups are those of the moment (rule P3). Access is the newest (rule P4).
 func TestRestoreOfAMoment(t *testing.T) {
 	withSite(t, func(s *site) {
-		user := func(name string) []kadm.UpsertSCRAM {
-			return []kadm.UpsertSCRAM{{User: name, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "secret12"}}
+		quota := func(rate float64) {
+			entity := kadm.ClientQuotaEntity{{Type: "client-id", Name: kadm.StringPtr("other")}}
+			noErr(s.t, must(s.adm.AlterClientQuotas(s.ctx, []kadm.AlterClientQuotaEntry{
+				{Entity: entity, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: rate}}},
+			}))[0].Err)
 		}
 		before := func(offset int64) kadm.Offsets {
 			return kadm.Offsets{"orders": {0: {Topic: "orders", At: offset}}}
@@ -36,7 +39,7 @@ func TestRestoreOfAMoment(t *testing.T) {
 		s.commit("billing", "orders", 2)
 		member := s.Client(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
 		noErr(s.t, member.PollFetches(s.ctx).Err())
-		noErr(s.t, must(s.adm.AlterUserSCRAMs(s.ctx, nil, user("stolen"))).Error())
+		quota(1000)
 		open := s.begin("t", "orders", "open")
 		at := s.minute()
 
@@ -51,8 +54,7 @@ func TestRestoreOfAMoment(t *testing.T) {
 		s.produce(s.cl, "later", "l")
 		must(s.adm.CreatePartitions(s.ctx, 1, "orders"))
 		must(s.adm.AlterTopicConfigs(s.ctx, []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: "retention.ms"}}, "orders"))
-		noErr(s.t, must(s.adm.AlterUserSCRAMs(s.ctx, []kadm.DeleteSCRAM{{User: "stolen", Mechanism: kadm.ScramSha256}},
-			user("new"))).Error())
+		quota(2000)
 		s.minute()
 
 		o := RestoreOptions{At: at.Add(59 * time.Second), DryRun: true}
@@ -80,8 +82,8 @@ func TestRestoreOfAMoment(t *testing.T) {
 		}) {
 			s.t.Error("the setting of the moment is missing")
 		}
-		if users := must(s.adm.DescribeUserSCRAMs(s.ctx)).Sorted(); len(users) != 1 || users[0].User != "new" {
-			s.t.Errorf("users %+v", users)
+		if q := must(s.adm.DescribeClientQuotas(s.ctx, false, nil)); len(q) != 1 || q[0].Values[0].Value != 2000 {
+			s.t.Errorf("quotas %+v", q)
 		}
 	})
 }

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"encoding/hex"
 	"time"
 
 	"chronik/internal/archive"
@@ -40,7 +41,7 @@ func (r *restorer) reserveSchemaIDs(
 	if batch == nil {
 		return err
 	}
-	if !ids.Owned(p.TopicID.String()) {
+	if !ids.Owned(hex.EncodeToString(p.TopicID[:])) {
 		r.rep.note("Chronik was not the schema registry at the moment, so ids of later schemas will be given again: %s",
 			schemaAdvice)
 		return nil

@@ -19,7 +19,8 @@ func (u UsedIDs) Add(r record.Record) error {
 	return nil
 }
 
-// Owned reports whether Chronik is the registry of the topic with this id. Other registries ignore reserved ids.
+// Owned reports whether Chronik is the registry of the topic. topicID is hexadecimal. Other registries ignore
+// reserved ids.
 func (u UsedIDs) Owned(topicID string) bool { return u.view.summary().owner == topicID }
 
 // Reserve returns a batch that keeps the registry from giving the ids of a later snapshot again, like rule G6. It

@@ -78,7 +78,7 @@ func write(t *testing.T, c *harness.Cluster, partitions int, every time.Duration
 
 func (l *load) options() []kgo.Opt {
 	return []kgo.Opt{
-		kgo.SeedBrokers(l.c.Bootstrap()...), kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.SeedBrokers(l.c.Bootstrap()...), kgo.WithContext(l.ctx), kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.MetadataMinAge(100 * time.Millisecond), kgo.UnknownTopicRetries(-1),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
 	}
@@ -100,9 +100,12 @@ func (l *load) copy(id string) {
 	l.wg.Go(func() {
 		for l.ctx.Err() == nil {
 			s := testkit.Must(kgo.NewGroupTransactSession(options...))
+			end := sync.OnceFunc(s.Close)
+			keep := context.AfterFunc(l.ctx, end) // only Close ends a write to a cluster that is gone
 			for l.transact(s) == nil {
 			}
-			s.Close()
+			keep()
+			end()
 		}
 	})
 }

@@ -2,10 +2,12 @@ package recovery
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
 	"chronik/internal/archive"
+	"chronik/internal/codec"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
 	"chronik/internal/partition"
@@ -45,15 +47,15 @@ func (r *restorer) checkCold(ctx context.Context, p *metadata.Partition, g *Grou
 	if p.Kind != ident.KindPartition {
 		return nil
 	}
+	var st partition.State
 	blob, err := r.from.State(ctx, m)
-	if isDamage(err) {
+	if err == nil {
+		st, err = partition.ReadState(blob)
+	}
+	if isDamage(err) || errors.Is(err, partition.ErrCorrupt) && !errors.Is(err, codec.ErrNewer) {
 		g.note("the snapshot at index %d cannot be used: %v", m.Index, err)
 		return nil
 	}
-	if err != nil {
-		return err
-	}
-	st, err := partition.ReadState(blob)
 	if err != nil {
 		return err
 	}

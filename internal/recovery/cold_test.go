@@ -52,7 +52,8 @@ func TestRestoreOfColdSegments(t *testing.T) {
 		if got := tiers(RestoreOptions{At: plain}); len(got.Ancestors) > 0 {
 			s.t.Errorf("before the tiered topic: %+v", got)
 		}
-		if got := tiers(RestoreOptions{At: at}); got.StoreID == "" || !slices.Equal(got.Ancestors, []string{s.old.ID()}) {
+		got := tiers(RestoreOptions{At: at})
+		if got.StoreID == "" || !slices.Equal(got.Ancestors, []string{s.old.ID()}) {
 			s.t.Errorf("with the tiered topic: %+v", got)
 		}
 		s.loseAfter("__meta", plain) // only the partition shows that there are cold segments
@@ -88,7 +89,9 @@ func TestRestoreReportsMissingColdSegments(t *testing.T) {
 		s.fill("orders")
 		s.minute()
 		s.lose()
-		objects := slices.DeleteFunc(s.store.Names(""), func(n string) bool { return !strings.Contains(n, "/segments/") })
+		objects := slices.DeleteFunc(s.store.Names(""), func(n string) bool {
+			return !strings.Contains(n, "/segments/")
+		})
 		s.store.Lose(objects[2]) // the part of the second segment
 		s.store.Lose(objects[5]) // the index of the third
 		s.store.Cut(objects[6], 9)

@@ -53,7 +53,8 @@ func TestRestoreOfAMoment(t *testing.T) {
 		s.create("later")
 		s.produce(s.cl, "later", "l")
 		must(s.adm.CreatePartitions(s.ctx, 1, "orders"))
-		must(s.adm.AlterTopicConfigs(s.ctx, []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: "retention.ms"}}, "orders"))
+		unset := []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: "retention.ms"}}
+		must(s.adm.AlterTopicConfigs(s.ctx, unset, "orders"))
 		quota(2000)
 		s.minute()
 
@@ -66,12 +67,14 @@ func TestRestoreOfAMoment(t *testing.T) {
 		rep := s.replace(RestoreOptions{At: o.At})
 		s.mentions(rep.Notes, "are aborted: 1", "topics or partitions of later, orders")
 		topics := must(s.adm.ListTopics(s.ctx))
-		if !slices.Equal(topics.Names(), []string{"deleted", "empty", "orders"}) || len(topics["orders"].Partitions) != 1 {
+		if !slices.Equal(topics.Names(), []string{"deleted", "empty", "orders"}) ||
+			len(topics["orders"].Partitions) != 1 {
 			s.t.Errorf("topics %v", topics)
 		}
 		s.reads("orders", "1", "2", "3")
 		s.reads("deleted", "d")
-		if billing, gone := s.committed("billing", "orders"), s.committed("gone", "deleted"); billing != 2 || gone != 1 {
+		billing, gone := s.committed("billing", "orders"), s.committed("gone", "deleted")
+		if billing != 2 || gone != 1 {
 			s.t.Errorf("offsets %d and %d", billing, gone)
 		}
 		if g := must(s.adm.DescribeGroups(s.ctx, "billing"))["billing"]; g.State != "Empty" {

@@ -156,3 +156,15 @@ func (l *load) commitsAfter(t time.Time, n int) error {
 	}
 	return nil
 }
+
+// writesAfter returns nil if each partition of the source has acknowledged n records after a time.
+func (l *load) writesAfter(t time.Time, n int) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for p, acked := range l.acked {
+		if len(acked) < n || acked[len(acked)-n].Before(t) {
+			return fmt.Errorf("partition %d has too few", p)
+		}
+	}
+	return nil
+}

@@ -96,10 +96,11 @@ func play(t *testing.T, p plan) {
 		victim := 1 + rand.IntN(3)
 		s.Kill(victim)
 		s.store.Down(true)
-		work()
+		since := time.Now() // the copiers may need cold records, so only the writer shows progress
+		s.Eventually(patience, "the writer goes on", func() error { return l.writesAfter(since, p.commits) })
 		s.store.Mend()
-		s.Restart(victim)
 		work()
+		s.Restart(victim)
 		s.nextMoment()
 		if p.tiered {
 			s.Eventually(patience, "segments are cold", s.hasCold)

@@ -1,6 +1,7 @@
 package past
 
 import (
+	"cmp"
 	"context"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/testkit"
+	"chronik/test/harness"
 )
 
 // restored is the content of a restored cluster.
@@ -19,18 +21,24 @@ type restored struct {
 	copies map[string]int
 }
 
-// read reads both topics from the node at addr, and the offsets of the copiers.
-func read(t *testing.T, addr string) *restored {
+// read reads both topics from node 1, and the offsets of the copiers.
+func read(t *testing.T, c *harness.Cluster) *restored {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	cl := testkit.Must(kgo.NewClient(kgo.SeedBrokers(addr), kgo.ConsumeTopics(source, target),
+	cl := testkit.Must(kgo.NewClient(kgo.SeedBrokers(c.Node(1).Kafka), kgo.ConsumeTopics(source, target),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.FetchMaxWait(200*time.Millisecond),
 		kgo.MetadataMinAge(100*time.Millisecond)))
 	defer cl.Close()
 	adm := kadm.NewClient(cl)
 	r := &restored{ends: map[int32]int64{}, offsets: map[int32]int64{}, copies: map[string]int{}}
-	ends := testkit.Must(adm.ListEndOffsets(ctx, source, target))
-	testkit.NoErr(t, ends.Error())
+	var ends kadm.ListedOffsets
+	// The metadata also names the nodes that have not joined yet, and the client may ask one of them.
+	c.Eventually(patience, "the offsets", func() (err error) {
+		ends, err = adm.ListEndOffsets(ctx, source, target)
+		offsets, fetchErr := adm.FetchOffsets(ctx, copiers)
+		offsets.Each(func(o kadm.OffsetResponse) { r.offsets[o.Partition] = o.At })
+		return cmp.Or(err, ends.Error(), fetchErr, offsets.Error())
+	})
 	unread := 0
 	ends.Each(func(o kadm.ListedOffset) { unread += int(min(o.Offset, 1)) })
 	for unread > 0 {
@@ -43,9 +51,6 @@ func read(t *testing.T, addr string) *restored {
 			r.add(t, rec)
 		}
 	}
-	offsets := testkit.Must(adm.FetchOffsets(ctx, copiers))
-	testkit.NoErr(t, offsets.Error())
-	offsets.Each(func(o kadm.OffsetResponse) { r.offsets[o.Partition] = o.At })
 	return r
 }
 

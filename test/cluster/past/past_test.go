@@ -213,7 +213,7 @@ func (s *site) judge(l *load, at time.Time, cold bool) int {
 	}
 	s.Restart(1)
 	s.Eventually(patience, "the restored node serves", func() error { return s.Ready(1) })
-	whole, halves := read(s.t, s.Node(1).Kafka).check(s.t, l, at)
+	whole, halves := read(s.t, s.Cluster).check(s.t, l, at)
 	s.t.Logf("%s: %d whole transactions, %d halves, %d cold segments", archive.MomentText(at), whole, halves, segments)
 	s.Kill(1)
 	s.Wipe(1)

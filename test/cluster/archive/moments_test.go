@@ -152,8 +152,16 @@ func TestNightlyDaysOfCleaning(t *testing.T) {
 			t.Fatalf("%d cold segments are in the store after a day", n)
 		}
 		time.Sleep(9 * time.Hour)
-		if n, log := indexes(), testkit.Must(s.Read("orders", 0)); n != 2 || len(log.Records) != 3 {
-			t.Fatalf("%d cold segments are in the store, and the partition has %d records", n, len(log.Records))
+		if n := indexes(); n != 2 {
+			t.Fatalf("%d cold segments are in the store", n)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		consumer := s.Client(kgo.ConsumeTopics("orders"))
+		for read := 0; read < 3; {
+			fetches := consumer.PollFetches(ctx)
+			testkit.NoErr(t, fetches.Err())
+			read += fetches.NumRecords()
 		}
 	})
 }

@@ -54,8 +54,9 @@ func newSnapshotVerify() *cobra.Command {
 					bad = append(bad,
 						fmt.Errorf("%s at index %d: %s", cmp.Or(r.Group, fmt.Sprint(r.GroupID)), r.Index, verdict))
 				}
+				bytes := r.Bytes + r.ColdBytes
 				text = append(text, []string{
-					orDash(r.Group), fmt.Sprint(r.GroupID), fmt.Sprint(r.Index), fmt.Sprint(r.Bytes + r.ColdBytes), verdict,
+					orDash(r.Group), fmt.Sprint(r.GroupID), fmt.Sprint(r.Index), fmt.Sprint(bytes), verdict,
 				})
 			}
 			if err := l.print(c.OutOrStdout(), map[string]any{"snapshots": rows},

@@ -75,6 +75,7 @@ func TestRights(t *testing.T) {
 	s := NewServer(opt)
 	allowed := map[need]string{
 		anybody:       "none describe reader alter root",
+		anyUser:       "none describe reader alter root", // package clone checks the rights (rule K4)
 		describe:      "describe reader",
 		readTopic:     "reader",
 		alter:         "alter",

@@ -265,7 +265,7 @@ func TestLateDeletion(t *testing.T) {
 	})
 }
 
-// Rule W6: a pass writes and deletes only in its own folder, whatever a list names.
+// Rule W6: a pass writes and deletes only in its own folder, also if a list names other objects.
 func TestPassStaysInItsFolder(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
 		others := []string{"other/groups/7/objects/" + Sum{}.String(), testCluster + "/groups/77/segments/0-1.1/0"}

@@ -241,7 +241,7 @@ func (g *managed) isUrgent(l Led) bool {
 	return false
 }
 
-// doubtLocked makes the leader list its snapshots again, and upload what the store lacks.
+// doubtLocked makes the leader list its snapshots again, and upload the bytes that the store lacks.
 func (g *managed) doubtLocked() {
 	g.doubts++
 	g.missed, g.described = true, nil

@@ -22,8 +22,8 @@ type operator struct {
 	t *testing.T
 }
 
-// says runs a command that must succeed and print these texts.
-func (o operator) says(command string, texts ...string) string {
+// prints runs a command that must succeed and print these texts.
+func (o operator) prints(command string, texts ...string) string {
 	o.t.Helper()
 	out, err := o.CLI(strings.Fields(command)...)
 	if err != nil {
@@ -90,28 +90,28 @@ func TestLongCommands(t *testing.T) {
 		return expectLocalStart(kadm.NewClient(client), "orders", 0, 3)
 	})
 	o.produce("prices --key-separator =", "a=1\nb=2\n")
-	o.says("group reset billing --topic orders --to 3 --create")
+	o.prints("group reset billing --topic orders --to 3 --create")
 	at := o.moment()
 	o.produce("prices --key-separator =", "c=3\n")
 
-	o.says("topic clone orders test --dry-run", "PARTITION", "dry run: topic test is not created")
-	o.says("topic clone orders test --wait", "1 partition of ", ", 4 records; groups: billing\n", "copied its 2.1 MB",
+	o.prints("topic clone orders test --dry-run", "PARTITION", "dry run: topic test is not created")
+	o.prints("topic clone orders test --wait", "1 partition of ", ", 4 records; groups: billing\n", "copied its 2.1 MB",
 		"chronik topic alter test --delete-config retention.bytes")
 	must(t, o.CheckRecords("test", 0, 4, value))
-	o.says("consume test --group billing --max 1 --format %o", "3")
+	o.prints("consume test --group billing --max 1 --format %o", "3")
 	o.refuses("topic clone orders test", "topic test already exists")
-	o.says("topic clone prices prices-now", "is compacted", "cloned prices as prices-now: 2 partitions, 3 records")
-	o.says("topic restore prices --as prices-then --at "+at, "restored prices as prices-then: 2 partitions, 2 records")
-	o.says("topic describe prices-then", "config cleanup.policy=compact")
+	o.prints("topic clone prices prices-now", "is compacted", "cloned prices as prices-now: 2 partitions, 3 records")
+	o.prints("topic restore prices --as prices-then --at "+at, "restored prices as prices-then: 2 partitions, 2 records")
+	o.prints("topic describe prices-then", "config cleanup.policy=compact")
 
 	o.refuses("topic restore orders --at "+at, "delete it and then restore it")
 	o.refuses("topic restore orders --at yesterday", "want a time")
 	o.refuses("topic restore orders --at last --from file:///elsewhere", "excludes --at")
-	o.says("topic delete orders")
-	o.says("topic restore orders --as anew", "restored orders as anew: 1 partitions, 4 records") // from cold segments
+	o.prints("topic delete orders")
+	o.prints("topic restore orders --as anew", "restored orders as anew: 1 partitions, 4 records") // from cold segments
 	must(t, o.CheckRecords("anew", 0, 4, value))
 	var got admin.Cloned
-	must(t, json.Unmarshal([]byte(o.says("topic restore orders -o json")), &got))
+	must(t, json.Unmarshal([]byte(o.prints("topic restore orders -o json")), &got))
 	if got.Topic != "orders" || got.Records != 4 || len(got.Groups) != 1 {
 		t.Errorf("%+v", got)
 	}

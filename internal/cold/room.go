@@ -78,8 +78,10 @@ func (c *Cache) admit(now time.Time) {
 func (c *Cache) grant(r *reader, now time.Time) bool {
 	need := func() int64 { return c.lacking(r.stream, r.segment, r.lacksFrom(), r.end) }
 	yields := func(o *reader) bool { return o != r && (o.isQuiet(now) || o.isDone() || o.lingers(now)) }
-	// A reader that yields may take pieces along that r would have shared.
-	fits := c.makeRoom(need(), now, yields) && c.makeRoom(need(), now, yields)
+	fits := c.makeRoom(need(), now, yields)
+	if fits { // a reader that has yielded may have taken pieces along that r would have shared
+		fits = c.makeRoom(need(), now, yields)
+	}
 	if !fits && c.pieceBytes > r.bytes() {
 		return false
 	}

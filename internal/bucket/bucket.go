@@ -53,7 +53,8 @@ type Bucket interface {
 	// PutIfAbsent is Put for a new object. It returns ErrExists if the name is taken.
 	PutIfAbsent(ctx context.Context, name string, data []byte) error
 	// Copy writes the object from once more under the name to, as a whole, and replaces an existing one. The error
-	// is ErrNotFound if there is no object from. An S3 server copies the bytes itself if it can.
+	// is ErrNotFound if there is no object from. An S3 server copies the bytes itself if it can. In a directory,
+	// the copy may have the date of its source.
 	Copy(ctx context.Context, from, to string) error
 	// List calls fn for every object below dir, at any depth and in any order, page by page. dir is "" or
 	// ends in a slash. List returns the first error of fn.

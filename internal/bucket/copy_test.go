@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -67,5 +68,25 @@ func TestCopiesOnServersThatCannotCopy(t *testing.T) {
 				t.Fatalf("the server was asked %d times to copy, want %d", asked.Load(), c.asked)
 			}
 		})
+	}
+}
+
+// TestDirectoryCopiesByALink: the copy needs no space, and outlives a change of its source.
+func TestDirectoryCopiesByALink(t *testing.T) {
+	dir, ctx := t.TempDir(), t.Context()
+	b := open(t, "file://"+dir, bucket.Options{})
+	if err := errors.Join(b.Put(ctx, "from", []byte("old")), b.Copy(ctx, "from", "a/to")); err != nil {
+		t.Fatal(err)
+	}
+	from, err1 := os.Stat(dir + "/from")
+	to, err2 := os.Stat(dir + "/a/to")
+	if err := errors.Join(err1, err2); err != nil || !os.SameFile(from, to) {
+		t.Errorf("the copy is another file: %v", err)
+	}
+	err := b.Put(ctx, "from", []byte("new"))
+	before, _ := os.ReadFile(dir + "/a/to")
+	err = errors.Join(err, b.Copy(ctx, "from", "a/to"), b.Delete(ctx, "from"))
+	if after, _ := os.ReadFile(dir + "/a/to"); string(before) != "old" || string(after) != "new" || err != nil {
+		t.Errorf("the copy has %q, and after a second copy %q: %v", before, after, err)
 	}
 }

@@ -183,9 +183,13 @@ func (d *directory) PutIfAbsent(ctx context.Context, name string, data []byte) e
 	}))
 }
 
-// Copy implements Bucket. A hard link would give the copy the date of its source.
+// Copy implements Bucket. No file of an object is ever changed, so a hard link is as good as a copy.
 func (d *directory) Copy(ctx context.Context, from, to string) error {
 	if err := errors.Join(CheckName(from), CheckName(to)); err != nil {
+		return opError("copy", d, from, err)
+	}
+	err := d.do(ctx, func(context.Context, func()) error { return d.link(from, to) })
+	if !errors.Is(err, errNoLink) {
 		return opError("copy", d, from, err)
 	}
 	source := func() (io.ReadCloser, error) {
@@ -193,6 +197,26 @@ func (d *directory) Copy(ctx context.Context, from, to string) error {
 		return f, err
 	}
 	return opError("copy", d, from, d.put(ctx, to, source, d.fs.Rename))
+}
+
+// errNoLink means that the name is taken, or that the file system refuses the link: the file belongs to another user,
+// lies on another disk, or has too many names.
+var errNoLink = errors.New("no hard link")
+
+// link gives an object a second name.
+func (d *directory) link(from, to string) error {
+	f, _, err := d.open(from)
+	if err != nil {
+		return err
+	}
+	dir := path.Dir(d.path(to))
+	if err := errors.Join(f.Close(), d.makeDir(dir)); err != nil {
+		return err
+	}
+	if d.fs.Link(d.path(from), d.path(to)) != nil {
+		return errNoLink
+	}
+	return vfs.SyncDir(d.fs, dir)
 }
 
 // publisher gives a temporary file the name of its object.

@@ -16,7 +16,7 @@
 //
 // # Copies and costs
 //
-// An S3 server copies an object itself. For a server that cannot, and for a directory, Copy reads and writes the bytes.
+// An S3 server copies an object itself. A directory makes a hard link. If these fail, Copy reads and writes the bytes.
 // Counted counts the requests to a bucket, and prices.go has their prices.
 //
 // # Every call ends

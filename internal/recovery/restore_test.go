@@ -430,3 +430,14 @@ func TestRestoreRefuses(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreOfAStoreWithoutMoments(t *testing.T) {
+	old, _ := survivor(t, true)
+	b := buckettest.NewMem()
+	upload(t, old, b, everything)
+	_, err := Restore(t.Context(),
+		RestoreOptions{FS: vfs.NewCrashableMem(), Archive: archive.New(b), Dir: testDir, Node: 1, At: time.Now()})
+	if !errors.Is(err, archive.ErrNoMoments) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -52,13 +52,15 @@ func besideColdReaders(t *testing.T, c *harness.Cluster, topic string, local map
 	details, err := kadm.NewClient(producer).ListTopics(ctx, topic)
 	testkit.NoErr(t, err)
 	read := make([]atomic.Int64, coldReaders)
+	reading, endReading := context.WithCancel(ctx)
+	defer endReading()
 	for n := range coldReaders {
 		p := int32(n % partitions)
 		r := coldReader{
 			leader: c.Client().Broker(int(details[topic].Partitions[p].Leader)), topic: details[topic], partition: p,
 			end: local[p], bytes: &read[n],
 		}
-		clients.Go(func() { r.run(ctx, t, r.end*int64(n)/coldReaders) })
+		clients.Go(func() { r.run(reading, t, r.end*int64(n)/coldReaders) })
 	}
 	began := time.Now()
 	during := medianP99(&acked, &arrived)
@@ -66,11 +68,16 @@ func besideColdReaders(t *testing.T, c *harness.Cluster, topic string, local map
 	for n := range read {
 		all, least = all+read[n].Load(), min(least, read[n].Load())
 	}
+	seconds := time.Since(began).Seconds()
+	// Work that is left from filling the topic may slow down the first measurement, which would flatter the ratio.
+	endReading()
+	for k, after := range medianP99(&acked, &arrived) {
+		before[k] = min(before[k], after)
+	}
 	for k, who := range []string{"producers", "readers of new records"} {
 		report("p99 of "+who+" beside 50 cold readers", "1.5 times", during[k] <= 1.5*before[k],
 			"%.1f ms, without them %.1f ms: %.2f times", during[k], before[k], during[k]/before[k])
 	}
-	seconds := time.Since(began).Seconds()
 	report("these cold readers", "each one gets records", least > 0, "%.0f MB/s, the slowest one %.1f MB/s",
 		float64(all)/1e6/seconds, float64(least)/1e6/seconds)
 }

@@ -55,7 +55,8 @@ func report(what, goal string, met bool, format string, args ...any) {
 // start runs three nodes whose store is a directory.
 func start(t *testing.T) *harness.Cluster {
 	url := "object_store.url=file://" + t.TempDir()
-	return harness.Start(t, harness.Options{Set: []string{url}})
+	// Uploads of snapshots would fall into only some of the measurements.
+	return harness.Start(t, harness.Options{Set: []string{url, "object_store.upload_interval=1h"}})
 }
 
 // fill creates a topic, writes so many bytes, and waits until they are cold. It returns the first local offsets.

@@ -101,7 +101,8 @@ func TestLongCommands(t *testing.T) {
 	o.prints("consume test --group billing --max 1 --format %o", "3")
 	o.refuses("topic clone orders test", "topic test already exists")
 	o.prints("topic clone prices prices-now", "is compacted", "cloned prices as prices-now: 2 partitions, 3 records")
-	o.prints("topic restore prices --as prices-then --at "+at, "restored prices as prices-then: 2 partitions, 2 records")
+	o.prints("topic restore prices --as prices-then --at "+at,
+		"restored prices as prices-then: 2 partitions, 2 records")
 	o.prints("topic describe prices-then", "config cleanup.policy=compact")
 
 	o.refuses("topic restore orders --at "+at, "delete it and then restore it")

@@ -1,4 +1,4 @@
-package recovery
+package restore
 
 import (
 	"bytes"
@@ -10,6 +10,8 @@ import (
 	"chronik/internal/checkpoint"
 	"chronik/internal/metadata"
 	"chronik/internal/raftgroup/salvage"
+	"chronik/internal/recovery"
+	"chronik/internal/testkit"
 	"chronik/internal/vfs"
 )
 
@@ -27,10 +29,10 @@ func (s *site) fill(topic string) (values []string) {
 
 // imageOn reads the metadata of a new cluster whose node has not started yet.
 func imageOn(disk vfs.FS) *metadata.Image {
-	for _, name := range must(vfs.List(disk, testDir+"/replicas")) {
+	for _, name := range testkit.Must(vfs.List(disk, testDir+"/replicas")) {
 		if strings.HasPrefix(name, "meta") {
 			_, blob, err := checkpoint.Read(disk, salvage.Dir(testDir+"/replicas/"+name))
-			return must(metadata.ReadImage(bytes.NewReader(must(blob, err))))
+			return testkit.Must(metadata.ReadImage(bytes.NewReader(testkit.Must(blob, err))))
 		}
 	}
 	return nil
@@ -44,20 +46,20 @@ func TestRestoreOfColdSegments(t *testing.T) {
 		values := s.fill("orders")
 		at := s.minute()
 		s.lose()
-		tiers := func(o RestoreOptions) metadata.Tiers {
+		tiers := func(o recovery.RestoreOptions) metadata.Tiers {
 			o.FS = vfs.NewCrashableMem()
-			must(s.try(o))
+			testkit.Must(s.try(o))
 			return imageOn(o.FS).Tiers
 		}
-		if got := tiers(RestoreOptions{At: plain}); len(got.Ancestors) > 0 {
+		if got := tiers(recovery.RestoreOptions{At: plain}); len(got.Ancestors) > 0 {
 			s.t.Errorf("before the tiered topic: %+v", got)
 		}
-		got := tiers(RestoreOptions{At: at})
+		got := tiers(recovery.RestoreOptions{At: at})
 		if got.StoreID == "" || !slices.Equal(got.Ancestors, []string{s.old.ID()}) {
 			s.t.Errorf("with the tiered topic: %+v", got)
 		}
 		s.loseAfter("__meta", plain) // only the partition shows that there are cold segments
-		rep := s.replace(RestoreOptions{})
+		rep := s.replace(recovery.RestoreOptions{})
 		s.mentions(rep.Notes, "the same object_store.url", "folder "+s.old.ID(), "chronik status")
 		s.reads("orders", values...)
 	})
@@ -69,8 +71,8 @@ func TestRecoverOfColdSegments(t *testing.T) {
 		values := s.fill("orders")
 		s.minute()
 		s.lose()
-		restored := must(s.try(RestoreOptions{FS: s.Disk(1)}))
-		rep := must(Recover(s.ctx, Options{FS: s.Disk(1), Dir: testDir}))
+		restored := testkit.Must(s.try(recovery.RestoreOptions{FS: s.Disk(1)}))
+		rep := testkit.Must(recovery.Recover(s.ctx, recovery.Options{FS: s.Disk(1), Dir: testDir}))
 		got := imageOn(s.Disk(1)).Tiers
 		if got.StoreID == "" || !slices.Equal(got.Ancestors, []string{restored.NewCluster, s.old.ID()}) {
 			s.t.Errorf("%+v", got)
@@ -96,7 +98,7 @@ func TestRestoreReportsMissingColdSegments(t *testing.T) {
 		s.store.Lose(objects[5]) // the index of the third
 		s.store.Cut(objects[6], 9)
 		for _, dry := range []bool{true, false} {
-			g := rowOf(s.t, must(s.try(RestoreOptions{DryRun: dry})), "orders-0")
+			g := rowOf(s.t, testkit.Must(s.try(recovery.RestoreOptions{DryRun: dry})), "orders-0")
 			if g.ColdSegments != 5 || g.MissingSegments != 3 {
 				s.t.Errorf("dry %v: %+v", dry, g)
 			}

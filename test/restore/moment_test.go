@@ -1,4 +1,4 @@
-package recovery
+package restore
 
 import (
 	"fmt"
@@ -11,10 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/archive"
-	"chronik/internal/bucket/buckettest"
 	"chronik/internal/hint"
+	"chronik/internal/recovery"
 	"chronik/internal/testkit"
-	"chronik/internal/vfs"
 )
 
 // Topics, records, settings and groups are those of the moment (rule P3). Access is the newest (rule P4).
@@ -22,7 +21,7 @@ func TestRestoreOfAMoment(t *testing.T) {
 	withSite(t, func(s *site) {
 		quota := func(rate float64) {
 			entity := kadm.ClientQuotaEntity{{Type: "client-id", Name: kadm.StringPtr("other")}}
-			noErr(s.t, must(s.adm.AlterClientQuotas(s.ctx, []kadm.AlterClientQuotaEntry{
+			testkit.NoErr(s.t, testkit.Must(s.adm.AlterClientQuotas(s.ctx, []kadm.AlterClientQuotaEntry{
 				{Entity: entity, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: rate}}},
 			}))[0].Err)
 		}
@@ -34,39 +33,39 @@ func TestRestoreOfAMoment(t *testing.T) {
 		s.create("empty")
 		s.produce(s.cl, "orders", "0", "1", "2", "3")
 		s.produce(s.cl, "deleted", "d")
-		must(s.adm.DeleteRecords(s.ctx, before(1)))
+		testkit.Must(s.adm.DeleteRecords(s.ctx, before(1)))
 		s.commit("gone", "deleted", 1)
 		s.commit("billing", "orders", 2)
 		member := s.Client(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
-		noErr(s.t, member.PollFetches(s.ctx).Err())
+		testkit.NoErr(s.t, member.PollFetches(s.ctx).Err())
 		quota(1000)
 		open := s.begin("t", "orders", "open")
 		at := s.minute()
 
 		member.Close()
-		noErr(s.t, open.EndTransaction(s.ctx, kgo.TryCommit))
+		testkit.NoErr(s.t, open.EndTransaction(s.ctx, kgo.TryCommit))
 		s.produce(s.cl, "orders", "later")
 		s.commit("billing", "orders", 5)
-		must(s.adm.DeleteRecords(s.ctx, before(3)))
-		must(s.adm.DeleteGroup(s.ctx, "gone"))
-		must(s.adm.DeleteTopic(s.ctx, "deleted"))
+		testkit.Must(s.adm.DeleteRecords(s.ctx, before(3)))
+		testkit.Must(s.adm.DeleteGroup(s.ctx, "gone"))
+		testkit.Must(s.adm.DeleteTopic(s.ctx, "deleted"))
 		s.create("later")
 		s.produce(s.cl, "later", "l")
-		must(s.adm.CreatePartitions(s.ctx, 1, "orders"))
+		testkit.Must(s.adm.CreatePartitions(s.ctx, 1, "orders"))
 		unset := []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: "retention.ms"}}
-		must(s.adm.AlterTopicConfigs(s.ctx, unset, "orders"))
+		testkit.Must(s.adm.AlterTopicConfigs(s.ctx, unset, "orders"))
 		quota(2000)
 		s.minute()
 
-		o := RestoreOptions{At: at.Add(59 * time.Second), DryRun: true}
-		for _, g := range must(s.try(o)).Groups {
-			if g.Outcome != Kept || !g.At.Equal(at) || len(g.Notes) > 0 {
+		o := recovery.RestoreOptions{At: at.Add(59 * time.Second), DryRun: true}
+		for _, g := range testkit.Must(s.try(o)).Groups {
+			if g.Outcome != recovery.Kept || !g.At.Equal(at) || len(g.Notes) > 0 {
 				s.t.Errorf("the dry run lists %+v", g)
 			}
 		}
-		rep := s.replace(RestoreOptions{At: o.At})
+		rep := s.replace(recovery.RestoreOptions{At: o.At})
 		s.mentions(rep.Notes, "are aborted: 1", "topics or partitions of later, orders")
-		topics := must(s.adm.ListTopics(s.ctx))
+		topics := testkit.Must(s.adm.ListTopics(s.ctx))
 		if !slices.Equal(topics.Names(), []string{"deleted", "empty", "orders"}) ||
 			len(topics["orders"].Partitions) != 1 {
 			s.t.Errorf("topics %v", topics)
@@ -77,15 +76,17 @@ func TestRestoreOfAMoment(t *testing.T) {
 		if billing != 2 || gone != 1 {
 			s.t.Errorf("offsets %d and %d", billing, gone)
 		}
-		if g := must(s.adm.DescribeGroups(s.ctx, "billing"))["billing"]; g.State != "Empty" {
+		if g := testkit.Must(s.adm.DescribeGroups(s.ctx, "billing"))["billing"]; g.State != "Empty" {
 			s.t.Errorf("%+v", g)
 		}
-		if !slices.ContainsFunc(must(s.adm.DescribeTopicConfigs(s.ctx, "orders"))[0].Configs, func(c kadm.Config) bool {
+		configs := testkit.Must(s.adm.DescribeTopicConfigs(s.ctx, "orders"))[0].Configs
+		if !slices.ContainsFunc(configs, func(c kadm.Config) bool {
 			return c.Key == "retention.ms" && c.MaybeValue() == "86400000"
 		}) {
 			s.t.Error("the setting of the moment is missing")
 		}
-		if q := must(s.adm.DescribeClientQuotas(s.ctx, false, nil)); len(q) != 1 || q[0].Values[0].Value != 2000 {
+		q := testkit.Must(s.adm.DescribeClientQuotas(s.ctx, false, nil))
+		if len(q) != 1 || q[0].Values[0].Value != 2000 {
 			s.t.Errorf("quotas %+v", q)
 		}
 	})
@@ -104,24 +105,24 @@ func TestRestoreOfAnUncoveredMoment(t *testing.T) {
 		s.lose()
 		refs, ms := s.snapshots("orders-0")
 		for _, outside := range []time.Time{at[0].Add(-time.Hour), at[2].Add(time.Hour)} {
-			_, err := s.try(RestoreOptions{At: outside, AllowOlder: true})
+			_, err := s.try(recovery.RestoreOptions{At: outside, AllowOlder: true})
 			s.mentions(err, "no moment", "from "+archive.MomentText(at[0])+" to "+archive.MomentText(at[2]))
 		}
 
 		checkpoint := ms[2].Objects[ms[2].Files[0].Extents[0].Object].Sum.String()
 		object := fmt.Sprintf("%s/groups/%d/objects/%s", s.old.ID(), ms[2].Group, checkpoint)
 		s.store.Flip(object, 3)
-		_, err := s.try(RestoreOptions{At: at[0]})
+		_, err := s.try(recovery.RestoreOptions{At: at[0]})
 		s.mentions(err, "orders-0: the snapshot of this moment cannot be used")
 		s.store.Flip(object, 3)
 
 		s.store.Lose(refs[1].Object)
-		_, err = s.try(RestoreOptions{At: at[1]})
+		_, err = s.try(recovery.RestoreOptions{At: at[1]})
 		s.mentions(err, "for orders-0; the nearest complete moments are "+archive.MomentText(at[0])+" and "+
 			archive.MomentText(at[2]))
 		s.mentions(hint.Of(err), "--allow-older")
 
-		rep := s.replace(RestoreOptions{At: at[1], AllowOlder: true})
+		rep := s.replace(recovery.RestoreOptions{At: at[1], AllowOlder: true})
 		if g := rowOf(s.t, rep, "orders-0"); !g.At.Equal(at[0]) || len(g.Notes) != 1 || !rep.At.Equal(at[1]) {
 			s.t.Errorf("%+v", g)
 		}
@@ -132,15 +133,6 @@ func TestRestoreOfAnUncoveredMoment(t *testing.T) {
 	})
 }
 
-func TestRestoreOfAStoreWithoutMoments(t *testing.T) {
-	old, _ := survivor(t, true)
-	b := buckettest.NewMem()
-	upload(t, old, b, everything)
-	_, err := Restore(t.Context(),
-		RestoreOptions{FS: vfs.NewCrashableMem(), Archive: archive.New(b), Dir: testDir, Node: 1, At: time.Now()})
-	testkit.WantErr(t, err, archive.ErrNoMoments)
-}
-
 // The coordinator's snapshot decides the open transactions of a partition, whether it is older or newer.
 func TestRestoreEndsTransactions(t *testing.T) {
 	withSite(t, func(s *site) {
@@ -148,14 +140,14 @@ func TestRestoreEndsTransactions(t *testing.T) {
 		s.create("newer")
 		committed := s.begin("committed", "older", "committed")
 		first := s.minute()
-		noErr(s.t, committed.EndTransaction(s.ctx, kgo.TryCommit))
+		testkit.NoErr(s.t, committed.EndTransaction(s.ctx, kgo.TryCommit))
 		second := s.minute()
 		s.begin("unknown", "newer", "unknown")
 		s.minute()
 		s.lose()
 		s.loseAfter("older-0", first)
 		s.loseAfter("__transaction_state-0", second)
-		s.mentions(s.replace(RestoreOptions{}).Notes, "are aborted: 1")
+		s.mentions(s.replace(recovery.RestoreOptions{}).Notes, "are aborted: 1")
 		s.reads("older", "committed")
 		s.reads("newer")
 	})
@@ -169,7 +161,7 @@ func TestProducerGoesOnAfterARestore(t *testing.T) {
 		s.produce(p, "orders", "kept")
 		s.minute()
 		s.produce(p, "orders", "lost")
-		s.replace(RestoreOptions{})
+		s.replace(recovery.RestoreOptions{})
 		s.produce(p, "orders", "new")
 		s.reads("orders", "kept", "new")
 	})
@@ -186,7 +178,8 @@ func TestRestoreDeletesOffsetsWithoutAPartition(t *testing.T) {
 		second := s.minute()
 		s.lose()
 		s.loseAfter("__meta", first)
-		s.mentions(s.replace(RestoreOptions{At: second, AllowOlder: true}).Notes, "partition is not restored: 1")
+		s.mentions(s.replace(recovery.RestoreOptions{At: second, AllowOlder: true}).Notes,
+			"partition is not restored: 1")
 		s.create("later")
 		if got := s.committed("billing", "later"); got != -1 {
 			s.t.Errorf("the committed offset is %d", got)
@@ -200,15 +193,15 @@ func TestRestoreOfATopicThatWasCreatedAgain(t *testing.T) {
 		s.create("orders")
 		s.produce(s.cl, "orders", "first")
 		at := s.minute()
-		must(s.adm.DeleteTopic(s.ctx, "orders"))
+		testkit.Must(s.adm.DeleteTopic(s.ctx, "orders"))
 		s.create("orders")
 		s.connect()
 		s.produce(s.cl, "orders", "second")
 		s.minute()
 		s.lose()
 		refs, _ := s.snapshots("orders-0")
-		must(s.old.Claim(s.ctx, refs[len(refs)-1].Group, 5000, 1, archive.WriteOptions{}))
-		if g := rowOf(s.t, s.replace(RestoreOptions{At: at}), "orders-0"); g.NewTerm <= 5000 {
+		testkit.Must(s.old.Claim(s.ctx, refs[len(refs)-1].Group, 5000, 1, archive.WriteOptions{}))
+		if g := rowOf(s.t, s.replace(recovery.RestoreOptions{At: at}), "orders-0"); g.NewTerm <= 5000 {
 			s.t.Errorf("%+v", g)
 		}
 		s.reads("orders", "first")
@@ -219,7 +212,7 @@ func TestRestoreGivesNoSchemaIDTwice(t *testing.T) {
 	withSite(t, func(s *site) {
 		register := func(name string) int {
 			var answer struct{ ID int }
-			noErr(s.t, s.Registry(http.MethodPost, 1, "/subjects/"+name+"/versions",
+			testkit.NoErr(s.t, s.Registry(http.MethodPost, 1, "/subjects/"+name+"/versions",
 				`{"schema":"\"`+name+`\""}`, &answer))
 			return answer.ID
 		}
@@ -228,10 +221,10 @@ func TestRestoreGivesNoSchemaIDTwice(t *testing.T) {
 		at := s.minute()
 		later := register("long")
 		s.minute()
-		s.mentions(must(s.try(RestoreOptions{At: without})).Notes, "gives all ids again")
-		s.mentions(s.replace(RestoreOptions{At: at}).Notes, "their ids are not given again")
+		s.mentions(testkit.Must(s.try(recovery.RestoreOptions{At: without})).Notes, "gives all ids again")
+		s.mentions(s.replace(recovery.RestoreOptions{At: at}).Notes, "their ids are not given again")
 		var subjects []string
-		noErr(s.t, s.Registry(http.MethodGet, 1, "/subjects", "", &subjects))
+		testkit.NoErr(s.t, s.Registry(http.MethodGet, 1, "/subjects", "", &subjects))
 		if id := register("string"); id <= later || !slices.Equal(subjects, []string{"int"}) {
 			s.t.Errorf("id %d after %d; subjects %q", id, later, subjects)
 		}

@@ -1,4 +1,4 @@
-package recovery
+package restore
 
 import (
 	"context"
@@ -13,9 +13,14 @@ import (
 
 	"chronik/internal/archive"
 	"chronik/internal/bucket/buckettest"
+	"chronik/internal/recovery"
+	"chronik/internal/testkit"
 	"chronik/internal/vfs"
 	"chronik/test/mirror/rig"
 )
+
+// testDir is the data directory of the rig's nodes.
+const testDir = "/data"
 
 // site is a node with an object store, in virtual time.
 type site struct {
@@ -38,7 +43,7 @@ func withSite(t *testing.T, test func(*site)) {
 			"raftlog.max_bytes": "8MiB",
 		})
 		s.connect()
-		s.old = must(archive.New(s.store).Cluster(must(s.adm.BrokerMetadata(ctx)).Cluster))
+		s.old = testkit.Must(archive.New(s.store).Cluster(testkit.Must(s.adm.BrokerMetadata(ctx)).Cluster))
 		test(s)
 	})
 }
@@ -61,20 +66,20 @@ func (s *site) create(topic string, settings ...string) {
 	for pair := range slices.Chunk(settings, 2) {
 		configs[pair[0]] = &pair[1]
 	}
-	must(s.adm.CreateTopic(s.ctx, 1, 1, configs, topic))
+	testkit.Must(s.adm.CreateTopic(s.ctx, 1, 1, configs, topic))
 }
 
 func (s *site) produce(cl *kgo.Client, topic string, values ...string) {
 	s.t.Helper()
 	for _, v := range values {
-		noErr(s.t, cl.ProduceSync(s.ctx, &kgo.Record{Topic: topic, Value: []byte(v)}).FirstErr())
+		testkit.NoErr(s.t, cl.ProduceSync(s.ctx, &kgo.Record{Topic: topic, Value: []byte(v)}).FirstErr())
 	}
 }
 
 // begin opens a transaction with one record.
 func (s *site) begin(id, topic, value string) *kgo.Client {
 	p := s.Client(kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Minute))
-	noErr(s.t, p.BeginTransaction())
+	testkit.NoErr(s.t, p.BeginTransaction())
 	s.produce(p, topic, value)
 	return p
 }
@@ -82,12 +87,12 @@ func (s *site) begin(id, topic, value string) *kgo.Client {
 func (s *site) commit(group, topic string, offset int64) {
 	offsets := kadm.Offsets{}
 	offsets.AddOffset(topic, 0, offset, -1)
-	noErr(s.t, must(s.adm.CommitOffsets(s.ctx, group, offsets)).Error())
+	testkit.NoErr(s.t, testkit.Must(s.adm.CommitOffsets(s.ctx, group, offsets)).Error())
 }
 
 // committed returns a group's offset, or -1.
 func (s *site) committed(group, topic string) int64 {
-	if o, ok := must(s.adm.FetchOffsets(s.ctx, group)).Lookup(topic, 0); ok {
+	if o, ok := testkit.Must(s.adm.FetchOffsets(s.ctx, group)).Lookup(topic, 0); ok {
 		return o.At
 	}
 	return -1
@@ -96,8 +101,9 @@ func (s *site) committed(group, topic string) int64 {
 // reads compares the committed records of a topic. No transaction may be open.
 func (s *site) reads(topic string, want ...string) {
 	s.t.Helper()
-	end, _ := must(s.adm.ListEndOffsets(s.ctx, topic)).Lookup(topic, 0)
-	if stable, _ := must(s.adm.ListCommittedOffsets(s.ctx, topic)).Lookup(topic, 0); stable.Offset != end.Offset {
+	end, _ := testkit.Must(s.adm.ListEndOffsets(s.ctx, topic)).Lookup(topic, 0)
+	stable, _ := testkit.Must(s.adm.ListCommittedOffsets(s.ctx, topic)).Lookup(topic, 0)
+	if stable.Offset != end.Offset {
 		s.t.Fatalf("%s is stable up to %d of %d", topic, stable.Offset, end.Offset)
 	}
 	cl := s.Client(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
@@ -105,9 +111,10 @@ func (s *site) reads(topic string, want ...string) {
 	var got []string
 	for next := int64(0); next < end.Offset; {
 		fs := cl.PollFetches(s.ctx)
-		noErr(s.t, fs.Err())
+		testkit.NoErr(s.t, fs.Err())
 		for _, r := range fs.Records() {
-			if next = r.Offset + 1; !r.Attrs.IsControl() {
+			next = r.Offset + 1
+			if !r.Attrs.IsControl() {
 				got = append(got, string(r.Value))
 			}
 		}
@@ -118,28 +125,28 @@ func (s *site) reads(topic string, want ...string) {
 }
 
 // try restores the first cluster onto a disk that no node uses.
-func (s *site) try(o RestoreOptions) (*Report, error) {
+func (s *site) try(o recovery.RestoreOptions) (*recovery.Report, error) {
 	if o.FS == nil {
 		o.FS = vfs.NewCrashableMem()
 	}
 	o.Archive, o.From = archive.New(s.store), s.old.ID()
 	o.Dir, o.Node = testDir, 1
-	return Restore(s.ctx, o)
+	return recovery.Restore(s.ctx, o)
 }
 
 // lose ends the node and empties its disk.
 func (s *site) lose() {
 	s.Crash(s.Running()...)
-	noErr(s.t, s.Disk(1).RemoveAll(testDir))
+	testkit.NoErr(s.t, s.Disk(1).RemoveAll(testDir))
 }
 
 // replace starts the node anew from a restore.
-func (s *site) replace(o RestoreOptions) *Report {
+func (s *site) replace(o recovery.RestoreOptions) *recovery.Report {
 	s.t.Helper()
 	s.lose()
 	o.FS = s.Disk(1)
 	rep, err := s.try(o)
-	noErr(s.t, err)
+	testkit.NoErr(s.t, err)
 	s.Start(1)
 	s.AwaitReady()
 	s.connect()
@@ -148,8 +155,8 @@ func (s *site) replace(o RestoreOptions) *Report {
 
 // snapshots returns the manifests of the groups with this name, in the order of their ids, each group's newest first.
 func (s *site) snapshots(name string) (refs []archive.Ref, ms []*archive.Manifest) {
-	for _, ref := range must(s.old.All(s.ctx)) {
-		if m := must(s.old.Manifest(s.ctx, ref)); m.Name == name {
+	for _, ref := range testkit.Must(s.old.All(s.ctx)) {
+		if m := testkit.Must(s.old.Manifest(s.ctx, ref)); m.Name == name {
 			refs, ms = append(refs, ref), append(ms, m)
 		}
 	}
@@ -174,4 +181,14 @@ func (s *site) mentions(text any, parts ...string) {
 			s.t.Errorf("%q is missing in: %v", part, text)
 		}
 	}
+}
+
+// rowOf returns the row of a group in a report.
+func rowOf(t *testing.T, rep *recovery.Report, group string) recovery.Group {
+	t.Helper()
+	k := slices.IndexFunc(rep.Groups, func(g recovery.Group) bool { return g.Group == group })
+	if k < 0 {
+		t.Fatalf("no %s in %+v", group, rep.Groups)
+	}
+	return rep.Groups[k]
 }

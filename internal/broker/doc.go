@@ -10,6 +10,7 @@
 //	source, moves, inside       the node as its admin port sees it
 //	cluster                     the node as the handlers of Kafka requests see it
 //	groups, controlled, peers   the node as its groups, its controller and the other nodes see it
+//	tiers                       connects the parts for cold segments and copies of topics
 //	metrics                     all metrics
 //	parts                       makes and connects the parts
 //	run                         starts a session and stops it

@@ -13,6 +13,7 @@ import (
 	"chronik/internal/metadata"
 	"chronik/internal/partition"
 	"chronik/internal/raftgroup"
+	"chronik/internal/segment"
 	"chronik/internal/topicconfig"
 	"chronik/internal/transfer"
 	"chronik/internal/txn"
@@ -184,3 +185,22 @@ func (s *session) olderProducers() func() int64 {
 
 // startProducers records the producers that exist when the node begins to serve clients.
 func (s *session) startProducers() { s.producersAtStart.Store(s.meta.Image().NextProducerID) }
+
+// coldStore returns partition.Opener.Store for a replica.
+func (s *session) coldStore(spec raftgroup.Spec) func(wake func()) segment.Store {
+	if s.cold == nil {
+		return nil
+	}
+	return func(wake func()) segment.Store { return s.cold.Stream(spec.Group, spec.Name, wake) }
+}
+
+// hasOrigin reports whether a partition begins with the snapshot of another one.
+func (s *session) hasOrigin(g ident.GroupID) bool {
+	img := s.meta.Image()
+	p := img.Partition(g)
+	if p == nil {
+		return false
+	}
+	t := img.TopicByID(p.TopicID)
+	return t != nil && t.Origin.Snapshot(p.Partition) != nil
+}

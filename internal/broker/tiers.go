@@ -4,9 +4,9 @@ import (
 	"errors"
 
 	"chronik/internal/archive"
+	"chronik/internal/clone"
 	"chronik/internal/cold"
 	"chronik/internal/ident"
-	"chronik/internal/raftgroup"
 	"chronik/internal/segment"
 	"chronik/internal/transfer"
 )
@@ -24,14 +24,6 @@ func (s *session) makeCold() {
 	})
 }
 
-// coldStore returns partition.Opener.Store for a replica.
-func (s *session) coldStore(spec raftgroup.Spec) func(wake func()) segment.Store {
-	if s.cold == nil {
-		return nil
-	}
-	return func(wake func()) segment.Store { return s.cold.Stream(spec.Group, spec.Name, wake) }
-}
-
 // ownFolder returns the cluster's folder in the object store. Replicas open before a new node knows its cluster.
 func (s *session) ownFolder() (*archive.Cluster, error) {
 	id := s.store.ClusterID()
@@ -46,4 +38,14 @@ func (s *session) segmentsOf(g ident.GroupID) []segment.Info {
 		return p.Segments()
 	}
 	return nil
+}
+
+// makeClones makes the part that copies topics within the object store.
+func (s *session) makeClones() {
+	s.clones = clone.New(clone.Options{
+		Node: s.node, Log: s.log, Wall: s.b.opt.Wall, Bucket: s.bucket, Metadata: s.meta, Leaders: s.leaders,
+		Serving: s.registry, Peers: s.peers, Cluster: cluster{s}, Tiers: s.tiers, Rights: s.kafka, Audit: s.audit,
+		Upload: s.backup.UploadNow, Swept: s.upkeep.Swept, Settings: s.settingsOf,
+		Replication: int16(s.cfg.Cluster.ReplicationFactor), Life: s.life,
+	})
 }

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"bytes"
+	"encoding/hex"
 	"errors"
 	"math/rand/v2"
 	"slices"
@@ -200,4 +201,28 @@ func FuzzBegun(f *testing.F) {
 			p.restart()
 		}
 	})
+}
+
+// TestKeptEntriesOfTiers: logs have these bytes, so their effect never changes. The source of the copy had five records
+// in one segment, and an open transaction from offset 4 on.
+func TestKeptEntriesOfTiers(t *testing.T) {
+	const begun = "0d0000000000000001000000000000000905000000000000000000000000000000058000000000000000000000004000" +
+		"000000000000240c84000000000005265c00130000000000000001000000000000000000000000000000050000000000" +
+		"00013300000000000003e900000000000003f30000000000000004000000000000000000000000000000000000000000" +
+		"000000000000000000000200000000000000000000000000000001000000010000000100000000000000000000000100" +
+		"000000000000070000000001a2b24f77b40100000000000000000000000000000004000001a2b24f77b4020000000300" +
+		"0000000000000200000000000000010000000000000004000001a2b24f77b400000000000000000000000000000000"
+	const offloaded = "0c0000000000000001000000000000000000000000000000000000000000000000000000000000000900000000000000" +
+		"040000000300000133"
+	p := newTiered(t, nil)
+	p.r.lead(3)
+	for _, entry := range []string{begun, offloaded} {
+		b, err := hex.DecodeString(entry)
+		p.must(errors.Join(err, p.apply(b)))
+	}
+	p.restart()
+	all, folder := p.Segments(), segment.Folder{Term: 3, Count: 4}
+	if len(all) != 2 || all[0].Folder != folder || all[0].LastStable != 4 || p.LastStable() != 6 {
+		t.Errorf("the segments are %+v, stable up to %d", all, p.LastStable())
+	}
 }

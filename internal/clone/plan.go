@@ -53,10 +53,6 @@ func (c *Clones) Clone(ctx context.Context, client *wire.Client, req admin.Clone
 
 // plan does step 1.
 func (o *Options) plan(ctx context.Context, client *wire.Client, req admin.CloneRequest) (*plan, error) {
-	if o.Bucket == nil {
-		return nil, hint.With(operate.Errorf(admin.ErrNoObjectStore, "the cluster has no object store"),
-			"a topic is copied through the object store: set object_store.url on all nodes")
-	}
 	if err := o.Cluster.ReadMetadata(ctx); err != nil {
 		return nil, operate.Errorf(admin.ErrUnavailable, "the metadata cannot be read: %v", err)
 	}
@@ -66,6 +62,10 @@ func (o *Options) plan(ctx context.Context, client *wire.Client, req admin.Clone
 	}
 	if err := p.checkRequest(req); err != nil {
 		return nil, err
+	}
+	if o.Bucket == nil {
+		return nil, hint.With(operate.Errorf(admin.ErrNoObjectStore, "the cluster has no object store"),
+			"a topic is copied through the object store: set object_store.url on all nodes")
 	}
 	if err := p.find(ctx, req); err != nil {
 		return nil, err

@@ -74,6 +74,8 @@ var changes = map[string]string{
 	"/v1/topics/{topic}/partitions":    "partitions=9",
 	"/v1/topics/{topic}/settings":      "config=retention.ms=1",
 	"/v1/topics/{topic}/records/again": "partition=0&offset=0",
+	"/v1/topics/{topic}/clone":         "as=new",
+	"/v1/topics/{topic}/restore":       "as=new&at=last",
 	"/v1/groups/reset":                 "group=constructor&topic=orders&to=latest",
 	"/v1/groups/reset-all":             "group=constructor&to=latest",
 	"/v1/groups/settings":              "group=constructor&config=share.auto.offset.reset=earliest",

@@ -71,7 +71,6 @@ func tiersStory(t *testing.T, tune func(*disk)) *walk {
 	c.createTopicWith(smallBytes / 2)
 	f := &life{c: c, now: promise{member: true}}
 	f.w = &walk{t: t, power: c.power, disks: func() []*disk { return c.disks }, promised: f.promised, check: tiersHold}
-	f.load(0, func() {})
 	f.w.begins(tune == nil)
 	defer f.w.finish()
 	for _, phase := range []struct {

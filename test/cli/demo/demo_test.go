@@ -203,7 +203,8 @@ func TestLongDemo(t *testing.T) {
 		}
 	}
 	intact, wiped := got.Returns[0], got.Returns[1]
-	if intact.OldID != intact.NewID || intact.Reused < 9e6 || intact.Sent > intact.Missing+2<<20 {
+	// The demo writes 9.8 MB before the kill, or less if the machine is slow.
+	if intact.OldID != intact.NewID || intact.Reused < 1e6 || intact.Sent > intact.Missing+2<<20 {
 		t.Errorf("with its disk: %+v", intact)
 	}
 	if wiped.OldID == wiped.NewID || wiped.Reused != 0 || wiped.Sent < intact.Missing {

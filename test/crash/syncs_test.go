@@ -18,8 +18,9 @@ var syncs = []string{"Sync", "SyncData", "SyncDir", "MkdirAllSync", "WriteFileSy
 // notWalked are functions, files and packages with syncs that the walks of this package reach never or only by chance,
 // with the test that cuts the power around them, or the reason why none is needed.
 var notWalked = map[string]string{
-	"testkit":  "for tests only",
-	"recovery": "recovery: TestLongRecoverCrash",
+	"archive/copy.go State": "it writes to a file system in memory",
+	"testkit":               "for tests only",
+	"recovery":              "recovery: TestLongRecoverCrash",
 
 	"archive/download.go":                     "archive: TestDownloadDies",
 	"broker/storage.go renewStore":            "the store has a new id: no node needs the old log again",

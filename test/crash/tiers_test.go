@@ -79,6 +79,11 @@ func tiersStory(t *testing.T, tune func(*disk)) *walk {
 	}{
 		{"offloads", func() { c.offload(); f.load(100, func() {}); c.awaitFreed(0) }},
 		{"a clone", func() { f.load(30, func() {}); f.clone() }},
+		{"the removal of the past", func() {
+			c.eventually("the clone needs the past no more", func() error {
+				return c.post(0, "/v1/snapshots/forget?topic="+topic, nil)
+			})
+		}},
 	} {
 		f.w.countAnew()
 		phase.run()
@@ -203,18 +208,23 @@ func TestLongOffloadsOnAFullDisk(t *testing.T) {
 	}
 	const full = 2
 	f.load(150, func() {})
+	c.digestsEqual(f.ends()) // a follower that lags may not have sealed its first segment, and could never free it
 	c.follow(full)
 	c.fill(full)
 	f.load(30, func() {})
 	f.w.watch(c.disks[full])
 	c.offload()
-	var ends [partitions]int64
+	c.digestsEqual(f.ends())
+	f.w.finish()
+	f.w.report()
+}
+
+// ends returns the offset after the last acknowledged record of each partition.
+func (f *life) ends() (ends [partitions]int64) {
 	for _, a := range f.l.sofar() {
 		ends[a.partition] = max(ends[a.partition], a.offset+1)
 	}
-	c.digestsEqual(ends)
-	f.w.finish()
-	f.w.report()
+	return ends
 }
 
 // follow moves the leaderships of the topic away from node i.

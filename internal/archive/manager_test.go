@@ -214,7 +214,7 @@ func TestCapturesEndWhileTheStoreFails(t *testing.T) {
 
 // An upload that takes several intervals ends, also if the leader changes more often. It sends each byte once, and
 // smaller groups get their turns meanwhile.
-func TestLongUploadEnds(t *testing.T) {
+func TestSlowUploadEnds(t *testing.T) {
 	for _, newLeaders := range []bool{false, true} {
 		inSite(t, func(t *testing.T, s *site) {
 			s.write(testGroup, 8*mib)

@@ -93,15 +93,6 @@ func (c *Cluster) readIndex(ctx context.Context, g ident.GroupID, i segment.Info
 	return nil, c.corrupt(c.indexName(g, i), "it has more than %d bytes", bucket.MaxObjectBytes)
 }
 
-// HasSegment reports whether the folder of a cold segment has its index, which is written last.
-func (c *Cluster) HasSegment(ctx context.Context, g ident.GroupID, i segment.Info) (bool, error) {
-	_, err := c.b.ReadAt(ctx, c.indexName(g, i), make([]byte, 1), 0)
-	if errors.Is(err, bucket.ErrNotFound) {
-		return false, nil
-	}
-	return err == nil, err
-}
-
 // OpenSegment returns a reader of a cold segment's bytes. It does not check them.
 func (c *Cluster) OpenSegment(ctx context.Context, g ident.GroupID, i segment.Info) io.Reader {
 	read := func(p []byte, off int64) error { return c.ReadSegment(ctx, g, i, p, off) }

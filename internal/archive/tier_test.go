@@ -41,12 +41,12 @@ func TestColdSegmentObjects(t *testing.T) {
 		return nil
 	})
 	err := c.PutSegment(ctx, 5, i, bytes.NewReader(b))
-	if has, _ := c.HasSegment(ctx, 5, i); has || err == nil {
+	if mem.Bytes(folder+"index") != nil || err == nil {
 		t.Fatalf("without its last part, the segment counts as complete (rule S20): %v", err)
 	}
 	mem.Fault(nil)
 	err = errors.Join(c.PutSegment(ctx, 5, i, bytes.NewReader(b)), c.VerifySegment(ctx, 5, i))
-	if has, _ := c.HasSegment(ctx, 5, i); !has || err != nil {
+	if err != nil {
 		t.Fatalf("%v: %v", mem.Names(""), err)
 	}
 	p := make([]byte, 200)

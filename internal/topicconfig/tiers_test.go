@@ -9,6 +9,7 @@ func TestLocalRetention(t *testing.T) {
 	const tiered = "remote.storage.enable=true "
 	for settings, want := range map[string][2]int64{
 		"local.retention.ms=5": {-1, -1},
+
 		tiered + "local.retention.ms=5 local.retention.bytes=0":     {5, 0},
 		tiered + "local.retention.ms=5 cleanup.policy=compact":      {-1, -1},
 		tiered + "retention.ms=-1 local.retention.ms=5":             {5, -1},

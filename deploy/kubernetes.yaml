@@ -88,7 +88,7 @@ spec:
                 matchLabels: {app.kubernetes.io/name: chronik}
       containers:
         - name: chronik
-          image: chronik:0.6.0
+          image: chronik:0.6.1
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}

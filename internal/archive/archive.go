@@ -18,7 +18,8 @@ import (
 var (
 	// ErrNoSnapshot reports that a group has no readable snapshot in the object store.
 	ErrNoSnapshot = errors.New("no snapshot")
-	// ErrIncomplete reports that an object of a snapshot is missing.
+	// ErrIncomplete reports that an object of a snapshot is missing, or in an archive class. In the second case, the
+	// error also wraps bucket.ErrArchived.
 	ErrIncomplete = errors.New("snapshot is incomplete")
 	// ErrDeposed reports that a leader of a higher term has claimed the group.
 	ErrDeposed = errors.New("a leader of a higher term has claimed the group")
@@ -182,7 +183,7 @@ func (c *Cluster) readManifest(ctx context.Context, r Ref) (*Manifest, error) {
 	}
 	b := make([]byte, r.ManifestBytes)
 	n, err := c.b.ReadAt(ctx, r.Object, b, 0)
-	if errors.Is(err, bucket.ErrNotFound) {
+	if isUnreadable(err) {
 		return nil, fmt.Errorf("%w: %w", ErrIncomplete, err)
 	}
 	if err != nil {
@@ -260,13 +261,26 @@ func isDamage(err error) bool {
 	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrIncomplete)
 }
 
-// objects lists a group's objects with their sizes.
+// isUnreadable reports whether the store has answered that an object is missing, or in an archive class.
+func isUnreadable(err error) bool {
+	return errors.Is(err, bucket.ErrNotFound) || errors.Is(err, bucket.ErrArchived)
+}
+
+// listedSize returns the size of an object. It is negative for one in an archive class, so that it fits no manifest.
+func listedSize(o bucket.Object) int64 {
+	if o.Archived {
+		return -o.Size
+	}
+	return o.Size
+}
+
+// objects lists a group's objects, each with its listedSize.
 func (c *Cluster) objects(ctx context.Context, g ident.GroupID) (map[Sum]int64, error) {
 	dir := c.groupDir(g) + objectsDir
 	sums := map[Sum]int64{}
 	err := c.b.List(ctx, dir, func(o bucket.Object) error {
 		if s, ok := parseSum(strings.TrimPrefix(o.Name, dir)); ok {
-			sums[s] = o.Size
+			sums[s] = listedSize(o)
 		}
 		return nil
 	})
@@ -282,25 +296,29 @@ func parseSum(name string) (Sum, bool) {
 	return Sum(b), true
 }
 
-// missing returns the first object of m that is not in the listing, or has another size there.
-func missing(m *Manifest, there map[Sum]int64) (Object, bool) {
-	for _, o := range m.Objects {
-		if size, ok := there[o.Sum]; !ok || size != int64(o.Size) {
-			return o, true
-		}
-	}
-	return Object{}, false
-}
-
-// Check lists the objects and returns an error if one of the snapshot is missing or has another size. It reads none.
+// Check lists the objects and returns an error if one of the snapshot is missing, has another size, or is in an archive
+// class. It reads none.
 func (c *Cluster) Check(ctx context.Context, m *Manifest) error {
 	there, err := c.objects(ctx, m.Group)
 	if err != nil {
 		return err
 	}
-	if o, gone := missing(m, there); gone {
-		return fmt.Errorf("object store %s: %s of %d bytes: %w", c.b, c.objectName(m.Group, o.Sum), o.Size,
+	return c.checkListed(m, there)
+}
+
+// checkListed is Check with a listing. It reports an archive class only if thawing would make the snapshot complete.
+func (c *Cluster) checkListed(m *Manifest, there map[Sum]int64) (archived error) {
+	for _, o := range m.Objects {
+		size := there[o.Sum]
+		if size == int64(o.Size) || size < 0 && archived != nil {
+			continue
+		}
+		err := fmt.Errorf("object store %s: %s of %d bytes: %w", c.b, c.objectName(m.Group, o.Sum), o.Size,
 			ErrIncomplete)
+		if size >= 0 {
+			return err
+		}
+		archived = fmt.Errorf("%w: %w", err, bucket.ErrArchived)
 	}
-	return nil
+	return archived
 }

@@ -145,7 +145,7 @@ func (cl *Claim) findBase(ctx context.Context, refs []Ref, there map[Sum]int64) 
 	return nil
 }
 
-// lostObjects returns the objects of m that are not in the listing, or have another size there.
+// lostObjects returns the objects of m that are not in the listing, or have another listedSize there.
 func lostObjects(m *Manifest, there map[Sum]int64) map[Sum]bool {
 	lost := map[Sum]bool{}
 	for _, o := range m.Objects {

@@ -121,7 +121,7 @@ func (p *pass) add(o bucket.Object) error {
 		}
 	case objectsDir:
 		if sum, ok := parseSum(name); ok {
-			p.there[sum] = o.Size
+			p.there[sum] = listedSize(o)
 		}
 	case segmentsDir:
 		if folder, _, ok := strings.Cut(name, "/"); ok {

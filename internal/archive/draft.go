@@ -83,11 +83,11 @@ func (c *Cluster) readDraft(ctx context.Context, o bucket.Object) (*Manifest, er
 	return m, err
 }
 
-// readListed returns the bytes of an object of a listing, or none if it is gone.
+// readListed returns the bytes of an object of a listing, or none if it is gone or in an archive class.
 func (c *Cluster) readListed(ctx context.Context, o bucket.Object) ([]byte, error) {
 	b := make([]byte, min(max(o.Size, 0), bucket.MaxObjectBytes))
 	n, err := c.b.ReadAt(ctx, o.Name, b, 0)
-	if errors.Is(err, bucket.ErrNotFound) {
+	if isUnreadable(err) {
 		return nil, nil
 	}
 	return b[:n], err

@@ -254,8 +254,8 @@ func (c *Cluster) addClaimants(ctx context.Context, to map[ident.NodeID]bool) er
 		err := c.claims(ctx, g, func(o bucket.Object, _ ident.Term) error {
 			var b [32]byte
 			n, err := c.b.ReadAt(ctx, o.Name, b[:], 0)
-			if errors.Is(err, bucket.ErrNotFound) {
-				return nil // removed since it was listed
+			if isUnreadable(err) {
+				return nil // it may have been removed since it was listed
 			}
 			if id, ok := strings.CutPrefix(strings.TrimSpace(string(b[:n])), "node "); ok {
 				addNode(to, id)

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"sync"
 
-	"chronik/internal/bucket"
 	"chronik/internal/ident"
 	"chronik/internal/transfer"
 )
@@ -22,7 +21,7 @@ func (c *Cluster) readExtents(ctx context.Context, m *Manifest, extents []Extent
 		name := c.objectName(m.Group, m.Objects[e.Object].Sum)
 		n, err := c.b.ReadAt(ctx, name, buf[:e.Len], int64(e.Off))
 		switch {
-		case errors.Is(err, bucket.ErrNotFound):
+		case isUnreadable(err):
 			return fmt.Errorf("%w: %w", ErrIncomplete, err)
 		case err != nil:
 			return err

@@ -125,7 +125,8 @@ func (r *segmentReader) Read(p []byte) (int, error) {
 }
 
 // VerifySegment reads every batch of a cold segment, and compares its index with them. The error wraps ErrIncomplete if
-// an object is missing, and ErrCorrupt if one is damaged. Other errors mean that the store does not answer.
+// an object is missing or in an archive class, and ErrCorrupt if one is damaged. Other errors mean that the store does
+// not answer.
 func (c *Cluster) VerifySegment(ctx context.Context, g ident.GroupID, i segment.Info) error {
 	want, err := segment.Split(c.OpenSegment(ctx, g, i), i, func(int, []byte) error { return nil })
 	var got []byte
@@ -133,7 +134,7 @@ func (c *Cluster) VerifySegment(ctx context.Context, g ident.GroupID, i segment.
 		got, err = c.readIndex(ctx, g, i)
 	}
 	switch {
-	case errors.Is(err, bucket.ErrNotFound):
+	case isUnreadable(err):
 		return fmt.Errorf("%w: %w", ErrIncomplete, err)
 	case errors.Is(err, segment.ErrCorrupt):
 		return c.corrupt(c.folderDir(g, i), "%v", err)

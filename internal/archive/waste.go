@@ -238,7 +238,7 @@ func (p *pass) removeWaste(ctx context.Context, name string) error {
 		}
 		delete(p.there, sum)
 		p.out.objects++
-		p.out.bytes += size
+		p.out.bytes += max(size, -size)
 	}
 	objects := p.folders[name]
 	// The index goes first, because a folder with an index counts as complete. Its name sorts after the numbers.

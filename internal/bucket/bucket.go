@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"strings"
 	"time"
@@ -26,6 +27,8 @@ var (
 	// ErrExists reports that PutIfAbsent found an object of that name. The caller itself may have written it,
 	// because a request whose answer was lost is sent again.
 	ErrExists = errors.New("object exists")
+	// ErrArchived reports an object in an archive class. It cannot be read or copied until an operator thaws it.
+	ErrArchived = errors.New("the object is in an archive class, and must be thawed before it can be read")
 	// ErrStalled reports that no byte arrived or left for Options.Stall.
 	ErrStalled = errors.New("object store makes no progress")
 	// ErrTooLarge reports an object above MaxObjectBytes.
@@ -38,6 +41,8 @@ type Object struct {
 	Size int64
 	// Modified is the time of the last write, by the clock of the store.
 	Modified time.Time
+	// Archived: the object is in an archive class and not thawed, so reads and copies fail with ErrArchived.
+	Archived bool
 }
 
 // Bucket is an object store. Safe for concurrent use. Errors name the store and the object.
@@ -73,6 +78,9 @@ type Options struct {
 	FS vfs.FS
 	// Stall is the time without a byte after which a call ends [30 s].
 	Stall time.Duration
+
+	// transport replaces the network in tests.
+	transport http.RoundTripper
 }
 
 const defaultStall = 30 * time.Second
@@ -151,7 +159,7 @@ func opError(op string, b fmt.Stringer, name string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("object store %s: %s %s: %w", b, op, name, err)
+	return &Error{Store: b.String(), Op: op, Name: name, Err: err}
 }
 
 // CheckPut checks the name and size of an object.

@@ -223,6 +223,7 @@ func TestURLs(t *testing.T) {
 		"s3://bkt?endpoint=127.0.0.1":     "endpoint",
 		"s3://bkt?endpoint=http://h/path": "endpoint",
 		"s3://bkt?regoin=x":               `unknown parameter "regoin"`,
+		"s3://bkt?style=dns":              "want path or host",
 		"s3://b":                          "shorter than 3",
 		"s3://bkt/" + strings.Repeat("long/", 181): "a prefix of 904 bytes: S3 has room for 900",
 		"s3://bkt?region=":                         "wants one value",

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -14,6 +15,10 @@ import (
 
 // askTimeout limits each request for credentials to an address of the machine.
 const askTimeout = 2 * time.Second
+
+// taskHost gives the tasks of Amazon's ECS and Fargate their credentials. Their environment names only the path. Tests
+// replace it with a server of their own.
+var taskHost = credentials.DefaultECSRoleEndpoint
 
 // keys finds the credentials of requests. It implements credentials.Provider, whose callers hold a lock.
 //
@@ -47,6 +52,11 @@ func newKeys(endpoint *url.URL, region string, stall time.Duration) *keys {
 	}
 	k.sources = append(k.sources, source{&files{}, "shared credentials file"})
 	near := directClient(min(askTimeout, stall))
+	const ofTask = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"
+	if at := os.Getenv(ofTask); at != "" {
+		role := &credentials.IAM{Endpoint: taskHost + "/" + strings.TrimPrefix(at, "/"), Client: near}
+		k.sources = append(k.sources, source{role, "role of " + ofTask})
+	}
 	for _, name := range []string{"AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_EC2_METADATA_SERVICE_ENDPOINT"} {
 		if at := os.Getenv(name); at != "" {
 			k.sources = append(k.sources, source{&credentials.IAM{Endpoint: at, Client: near}, "role of " + name})

@@ -63,6 +63,8 @@ func (c *cloud) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			</Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`, until)
 	case r.URL.Path == "/pod" && r.Header.Get("Authorization") == "from-kubernetes":
 		json("pod")
+	case r.URL.Path == "/v2/credentials/task":
+		json("task")
 	case r.Method == http.MethodPut && r.URL.Path == "/latest/api/token":
 		_, _ = io.WriteString(w, "session")
 	case r.Header.Get("X-aws-ec2-metadata-token") != "session":
@@ -158,6 +160,8 @@ func TestCredentials(t *testing.T) {
 		"AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE": file(t, "from-kubernetes"),
 	}
 	instance := map[string]string{"AWS_EC2_METADATA_SERVICE_ENDPOINT": c.URL}
+	task := map[string]string{"AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "/v2/credentials/task"}
+	bucket.SetTaskHost(t, c.URL)
 	for _, test := range []struct {
 		want string
 		set  []map[string]string
@@ -167,6 +171,7 @@ func TestCredentials(t *testing.T) {
 		{"web", []map[string]string{web, {"AWS_ENDPOINT_URL_STS": c.URL}}},
 		{"file", []map[string]string{shared, pod, instance}},
 		{"other", []map[string]string{shared, {"AWS_PROFILE": "other"}}},
+		{"task", []map[string]string{task, instance}},
 		{"pod", []map[string]string{pod, instance}},
 		{"instance", []map[string]string{instance}},
 	} {

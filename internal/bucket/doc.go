@@ -4,6 +4,8 @@
 //	file:///dir                                     a directory; only Create makes it
 //	s3://bucket/prefix?endpoint=http://h:p&region=r an S3 bucket; without endpoint, Amazon's
 //
+// With &style=host, requests have the bucket in front of the endpoint's name, and with &style=path in their path.
+//
 // The name of an object has elements separated by slashes. An object has at most MaxObjectBytes and is
 // written as a whole or not at all.
 //
@@ -26,6 +28,12 @@
 // directory hangs, the call returns and leaves a goroutine that waits for it. There are at most maxLeft such
 // goroutines. After that, calls fail without a try.
 //
+// # Failures
+//
+// A refused call is not repeated. A temporary error of a server gets three tries, and a server that asks for fewer
+// requests gets 20 s (s3busy.go). An object in an archive class is listed, but cannot be read: see Object.Archived.
+// Explain puts an error into short words for operators.
+//
 // # Memory
 //
 // Callers provide the buffers. A call of a directory needs a second buffer of 256 KiB.
@@ -40,10 +48,9 @@
 // # Credentials
 //
 // credentials.go finds them for S3. No request goes to a cloud's metadata address unless the environment names
-// that address.
+// that address, or the path of an ECS task there.
 //
 // # Non-goals
 //
-// Callers decide about names, permissions and the meaning of objects. There is no cache. A refused call is
-// not repeated; a temporary error of a server is, up to three tries.
+// Callers decide about names, permissions and the meaning of objects. There is no cache.
 package bucket

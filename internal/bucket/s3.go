@@ -12,7 +12,6 @@ import (
 	"os"
 	"path"
 	"slices"
-	"sort"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -31,6 +30,8 @@ const (
 	// Codes of errors that minio-go does not name.
 	conflict          = "ConditionalRequestConflict"
 	permanentRedirect = "PermanentRedirect"
+	objectState       = "InvalidObjectState"
+	notInActiveTier   = "ObjectNotInActiveTierError"
 )
 
 // s3Bucket is a Bucket on an S3 server.
@@ -45,9 +46,10 @@ type s3Bucket struct {
 	cannotCopy atomic.Bool
 }
 
-// openS3 reads s3://bucket/prefix?endpoint=URL&region=R. Without credentials (see keys), requests are anonymous.
+// openS3 reads s3://bucket/prefix?endpoint=URL&region=R&style=S. Without credentials (see keys), requests are
+// anonymous.
 func openS3(u *url.URL, opt Options) (Bucket, error) {
-	endpoint, region := defaultEndpoint, os.Getenv("AWS_REGION")
+	endpoint, region, style := defaultEndpoint, os.Getenv("AWS_REGION"), ""
 	for key, vs := range u.Query() {
 		if len(vs) != 1 || vs[0] == "" {
 			return nil, fmt.Errorf("object store %s: parameter %s wants one value", shown(u), key)
@@ -57,8 +59,11 @@ func openS3(u *url.URL, opt Options) (Bucket, error) {
 			endpoint = vs[0]
 		case "region":
 			region = vs[0]
+		case "style":
+			style = vs[0]
 		default:
-			return nil, fmt.Errorf("object store %s: unknown parameter %q: want endpoint or region", shown(u), key)
+			return nil, fmt.Errorf("object store %s: unknown parameter %q: want endpoint, region or style", shown(u),
+				key)
 		}
 	}
 	e, err := url.Parse(endpoint)
@@ -90,19 +95,36 @@ func openS3(u *url.URL, opt Options) (Bucket, error) {
 	tr.ResponseHeaderTimeout = 0 // the stall timer does it, and knows the progress of uploads
 	tr.DisableCompression = true // a range must stay a range
 	tr.MaxIdleConnsPerHost = idleConnections
-	lookup := minio.BucketLookupPath
-	if endpoint == defaultEndpoint {
-		lookup = minio.BucketLookupAuto
+	lookup, err := lookupOf(style, e)
+	if err != nil {
+		return nil, fmt.Errorf("object store %s: %w", shown(u), err)
 	}
 	client, err := minio.New(e.Host, &minio.Options{
 		Creds: credentials.New(s.keys), Secure: e.Scheme == "https", Region: region, BucketLookup: lookup,
-		Transport: &stallTransport{next: tr, stall: opt.Stall}, MaxRetries: s3Tries,
+		Transport:  &stallTransport{next: cmp.Or[http.RoundTripper](opt.transport, tr), stall: opt.Stall},
+		MaxRetries: s3Tries,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("object store %s: %w", shown(u), err)
 	}
 	s.core = minio.Core{Client: client}
 	return s, nil
+}
+
+// lookupOf returns whether requests have the bucket in their path, or in front of the host's name. Most servers know
+// only the first, and Amazon's FIPS endpoints only the second.
+func lookupOf(style string, endpoint *url.URL) (minio.BucketLookupType, error) {
+	switch {
+	case style == "path":
+		return minio.BucketLookupPath, nil
+	case style == "host", style == "" && s3utils.IsAmazonFIPSEndpoint(*endpoint):
+		return minio.BucketLookupDNS, nil
+	case style != "":
+		return 0, fmt.Errorf("style %.20q: want path or host", style)
+	case endpoint.String() == defaultEndpoint:
+		return minio.BucketLookupAuto, nil
+	}
+	return minio.BucketLookupPath, nil
 }
 
 // isEndpoint reports whether u is http://host:port or https://host, and nothing more.
@@ -139,6 +161,8 @@ func (s *s3Bucket) wrap(ctx context.Context, op, name string, err error) error {
 		err = errors.New("404 from something that does not speak S3: it is not known whether the object is there")
 	case r.Code == minio.NoSuchKey:
 		err = fmt.Errorf("%w: %w", ErrNotFound, err)
+	case r.Code == objectState || r.Code == notInActiveTier:
+		err = fmt.Errorf("%w: %s", ErrArchived, r.Code)
 	case r.Code == minio.PreconditionFailed || r.StatusCode == http.StatusPreconditionFailed:
 		err = fmt.Errorf("%w: %w", ErrExists, err)
 	case r.Code != "":
@@ -177,7 +201,11 @@ func (s *s3Bucket) ReadAt(ctx context.Context, name string, p []byte, off int64)
 	if err := opt.SetRange(off, off+int64(len(p))-1); err != nil {
 		return 0, opError("read", s, name, err)
 	}
-	o := newObject(s.core.GetObject(ctx, s.bucket, s.prefix+name, opt))
+	var o object
+	o.err = whileBusy(ctx, func() (err error) {
+		o.body, o.info, o.header, err = s.core.GetObject(ctx, s.bucket, s.prefix+name, opt)
+		return err
+	})
 	if minio.ToErrorResponse(o.err).StatusCode == http.StatusRequestedRangeNotSatisfiable {
 		return 0, nil // the object ends at or before off
 	}
@@ -204,10 +232,6 @@ type object struct {
 	info   minio.ObjectInfo
 	header http.Header
 	err    error
-}
-
-func newObject(body io.ReadCloser, info minio.ObjectInfo, header http.Header, err error) object {
-	return object{body, info, header, err}
 }
 
 // Put implements Bucket.
@@ -237,52 +261,10 @@ func (s *s3Bucket) put(ctx context.Context, name string, data []byte, opt minio.
 	opt.ContentType = "application/octet-stream"
 	ctx, cancel := call(ctx)
 	defer cancel(nil)
-	_, err := s.core.Client.PutObject(ctx, s.bucket, s.prefix+name, bytes.NewReader(data), int64(len(data)), opt)
-	return s.wrap(ctx, "write", name, err)
-}
-
-// List implements Bucket.
-func (s *s3Bucket) List(ctx context.Context, dir string, fn func(Object) error) error {
-	if err := CheckDir(dir); err != nil {
-		return opError("list", s, dir, err)
-	}
-	ctx, cancel := call(ctx)
-	defer cancel(nil)
-	for o := range s.core.ListObjectsIter(ctx, s.bucket,
-		minio.ListObjectsOptions{Prefix: s.prefix + dir, Recursive: true}) {
-		if o.Err != nil {
-			return s.wrap(ctx, "list", dir, o.Err)
-		}
-		name := strings.TrimPrefix(o.Key, s.prefix)
-		if CheckName(name) != nil {
-			continue // a foreign object
-		}
-		if err := fn(Object{Name: name, Size: o.Size, Modified: o.LastModified}); err != nil {
-			return err
-		}
-	}
-	return opError("list", s, dir, context.Cause(ctx)) // after a cancellation the iterator just ends
-}
-
-// Dirs implements Bucket.
-func (s *s3Bucket) Dirs(ctx context.Context, dir string) ([]string, error) {
-	if err := CheckDir(dir); err != nil {
-		return nil, opError("list", s, dir, err)
-	}
-	ctx, cancel := call(ctx)
-	defer cancel(nil)
-	var dirs []string
-	for o := range s.core.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix + dir}) {
-		if o.Err != nil {
-			return nil, s.wrap(ctx, "list", dir, o.Err)
-		}
-		name := strings.TrimPrefix(o.Key, s.prefix+dir)
-		if sub, ok := strings.CutSuffix(name, "/"); ok && CheckName(sub) == nil {
-			dirs = append(dirs, sub)
-		}
-	}
-	sort.Strings(dirs)
-	return dirs, opError("list", s, dir, context.Cause(ctx))
+	return s.wrap(ctx, "write", name, whileBusy(ctx, func() error {
+		_, err := s.core.Client.PutObject(ctx, s.bucket, s.prefix+name, bytes.NewReader(data), int64(len(data)), opt)
+		return err
+	}))
 }
 
 // Delete implements Bucket.
@@ -292,7 +274,9 @@ func (s *s3Bucket) Delete(ctx context.Context, name string) error {
 	}
 	ctx, cancel := call(ctx)
 	defer cancel(nil)
-	err := s.core.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{})
+	err := whileBusy(ctx, func() error {
+		return s.core.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{})
+	})
 	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
 		return nil
 	}

@@ -23,8 +23,12 @@ func (s *s3Bucket) Copy(ctx context.Context, from, to string) error {
 	}
 	request, cancel := call(ctx)
 	defer cancel(nil)
-	made, err := s.core.Client.CopyObject(request, minio.CopyDestOptions{Bucket: s.bucket, Object: s.prefix + to},
-		minio.CopySrcOptions{Bucket: s.bucket, Object: s.prefix + from})
+	var made minio.UploadInfo
+	err := whileBusy(request, func() (err error) {
+		made, err = s.core.Client.CopyObject(request, minio.CopyDestOptions{Bucket: s.bucket, Object: s.prefix + to},
+			minio.CopySrcOptions{Bucket: s.bucket, Object: s.prefix + from})
+		return err
+	})
 	answer := minio.ToErrorResponse(err)
 	switch {
 	case answer.StatusCode == http.StatusNotImplemented || answer.StatusCode == http.StatusMethodNotAllowed:

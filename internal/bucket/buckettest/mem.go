@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"sort"
 	"strings"
 	"sync"
@@ -30,7 +31,7 @@ const (
 var ErrHang = errors.New("hang")
 
 // ErrReadOnly is the error of writes to a Mem that is read-only.
-var ErrReadOnly = errors.New("access denied: the bucket is read-only")
+var ErrReadOnly = fmt.Errorf("access denied: the bucket is read-only: %w", fs.ErrPermission)
 
 // Mem is a bucket.Bucket in memory. Its faults may be changed at any time.
 type Mem struct {
@@ -45,6 +46,8 @@ type Mem struct {
 type memObject struct {
 	data     []byte
 	modified time.Time
+	// archived: it is in an archive class.
+	archived bool
 }
 
 // NewMem returns an empty bucket.
@@ -98,6 +101,19 @@ func (m *Mem) Lose(name string) {
 	delete(m.objects, name)
 }
 
+// Archive moves the stored objects whose names begin with prefix to an archive class, or back. A write replaces such an
+// object with one that can be read.
+func (m *Mem) Archive(prefix string, archived bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for name, o := range m.objects {
+		if strings.HasPrefix(name, prefix) {
+			o.archived = archived
+			m.objects[name] = o
+		}
+	}
+}
+
 // Bytes returns a stored object, nil if there is none.
 func (m *Mem) Bytes(name string) []byte {
 	m.mu.Lock()
@@ -127,7 +143,7 @@ func (m *Mem) Calls(op Op) int {
 }
 
 func opError(op, name string, err error) error {
-	return fmt.Errorf("object store mem://: %s %s: %w", op, name, err)
+	return &bucket.Error{Store: "mem://", Op: op, Name: name, Err: err}
 }
 
 // begin counts the call and applies the faults.
@@ -176,6 +192,9 @@ func (m *Mem) ReadAt(ctx context.Context, name string, p []byte, off int64) (int
 	if !ok {
 		return 0, opError("read", name, bucket.ErrNotFound)
 	}
+	if o.archived {
+		return 0, opError("read", name, bucket.ErrArchived)
+	}
 	n := 0
 	if off < int64(len(o.data)) {
 		n = copy(p, o.data[off:])
@@ -223,6 +242,9 @@ func (m *Mem) Copy(ctx context.Context, from, to string) error {
 	if !ok {
 		return opError("copy", from, bucket.ErrNotFound)
 	}
+	if o.archived {
+		return opError("copy", from, bucket.ErrArchived)
+	}
 	m.objects[to] = memObject{data: o.data, modified: time.Now()} // no call changes stored bytes in place
 	return nil
 }
@@ -239,7 +261,8 @@ func (m *Mem) List(ctx context.Context, dir string, fn func(bucket.Object) error
 		if !ok {
 			continue
 		}
-		if err := fn(bucket.Object{Name: name, Size: int64(len(o.data)), Modified: o.modified}); err != nil {
+		listed := bucket.Object{Name: name, Size: int64(len(o.data)), Modified: o.modified, Archived: o.archived}
+		if err := fn(listed); err != nil {
 			return err
 		}
 	}

@@ -50,6 +50,8 @@ func (s S3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound, "NoSuchKey", err.Error())
 	case errors.Is(err, bucket.ErrExists):
 		refuse(w, http.StatusPreconditionFailed, "PreconditionFailed", err.Error())
+	case errors.Is(err, bucket.ErrArchived):
+		refuse(w, http.StatusForbidden, "InvalidObjectState", "The operation is not valid for the storage class")
 	case errors.Is(err, ErrReadOnly):
 		refuse(w, http.StatusForbidden, "AccessDenied", err.Error())
 	case err != nil:
@@ -140,7 +142,7 @@ func (s S3) copy(w http.ResponseWriter, r *http.Request, source, name string) er
 		return err
 	}
 	switch err := s.Objects.Copy(r.Context(), objectOf(source), name); {
-	case errors.Is(err, bucket.ErrNotFound), errors.Is(err, ErrReadOnly):
+	case errors.Is(err, bucket.ErrNotFound), errors.Is(err, ErrReadOnly), errors.Is(err, bucket.ErrArchived):
 		return err
 	case err != nil:
 		refuse(w, http.StatusOK, "CopyFailed", err.Error())
@@ -155,6 +157,7 @@ func (s S3) list(w http.ResponseWriter, r *http.Request) error {
 		Key          string
 		Size         int64
 		LastModified time.Time
+		StorageClass string
 	}
 	type folder struct{ Prefix string }
 	var page struct {
@@ -166,7 +169,13 @@ func (s S3) list(w http.ResponseWriter, r *http.Request) error {
 	prefix := r.URL.Query().Get("prefix")
 	if r.URL.Query().Get("delimiter") == "" {
 		err = s.Objects.List(r.Context(), prefix, func(o bucket.Object) error {
-			page.Contents = append(page.Contents, object{o.Name, o.Size, o.Modified})
+			class := "STANDARD"
+			if o.Archived {
+				class = "GLACIER"
+			}
+			if o.Name > r.URL.Query().Get("start-after") {
+				page.Contents = append(page.Contents, object{o.Name, o.Size, o.Modified, class})
+			}
 			return nil
 		})
 	} else {

@@ -1,0 +1,97 @@
+package bucket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/minio/minio-go/v7"
+)
+
+// Error is the error of a call to a store.
+type Error struct {
+	Store, Op, Name string
+	Err             error
+}
+
+// Error implements error.
+func (e *Error) Error() string {
+	return fmt.Sprintf("object store %s: %s %s: %v", e.Store, e.Op, e.Name, e.Err)
+}
+
+// Unwrap returns the cause.
+func (e *Error) Unwrap() error { return e.Err }
+
+// maxAnswer is the number of bytes of an error that Explain quotes.
+const maxAnswer = 200
+
+// Codes with which servers refuse a write for lack of space.
+var fullCodes = []string{"XMinioStorageFull", "XMinioAdminBucketQuotaExceeded", "QuotaExceeded"}
+
+// Explain returns the cause of a failed call in short words, and the remedy. Neither names an object, so all calls that
+// fail for one cause get the same texts. An error that is not of a store keeps its text, and has no remedy.
+func Explain(err error) (reason, advice string) {
+	e, ofStore := errors.AsType[*Error](err)
+	switch {
+	case err == nil:
+		return "", ""
+	case errors.Is(err, ErrStalled), errors.Is(err, context.DeadlineExceeded):
+		return "the object store does not answer", "check the object store, and the network on the way to it"
+	case errors.Is(err, ErrArchived):
+		return "objects are in an archive class of the object store", ThawAdvice
+	case !ofStore:
+		return shorten(err.Error()), ""
+	}
+	r, answered := errors.AsType[minio.ErrorResponse](err)
+	answer := shorten(e.Err.Error())
+	if !answered {
+		answer = shorten(innermost(e.Err).Error())
+	}
+	_, unreached := errors.AsType[*url.Error](err)
+	switch {
+	case isFull(err, r):
+		return "the object store is full: " + answer, "give the object store more space, or raise its quota"
+	case r.StatusCode == http.StatusForbidden:
+		return "the object store refuses access: " + answer,
+			"the nodes need a valid key with the rights GetObject, PutObject, DeleteObject and ListBucket"
+	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
+		return "the object store refuses access: " + answer, "the nodes must be allowed to read and write there"
+	case isBusy(err):
+		return "the object store is overloaded: " + answer, "raise the store's limit for requests, or lower its load"
+	case unreached:
+		return "the object store cannot be reached: " + shorten(innermost(e.Err).Error()),
+			"check that the object store runs, and that the nodes reach it at object_store.url"
+	}
+	return "the object store fails: " + answer, "check the object store; the logs of the nodes have its whole answer"
+}
+
+// ThawAdvice is the remedy for objects in an archive class.
+const ThawAdvice = "remove the bucket's lifecycle rule that archives objects, and bring them back to a class that " +
+	"can be read at once"
+
+func isFull(err error, r minio.ErrorResponse) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) ||
+		r.StatusCode == http.StatusInsufficientStorage || slices.Contains(fullCodes, r.Code)
+}
+
+func innermost(err error) error {
+	for next := errors.Unwrap(err); next != nil; next = errors.Unwrap(err) {
+		err = next
+	}
+	return err
+}
+
+// shorten returns the beginning of a text, in one line.
+func shorten(text string) string {
+	text = strings.Join(strings.Fields(text), " ")
+	if len(text) > maxAnswer {
+		return strings.ToValidUTF8(text[:maxAnswer], "") + "…"
+	}
+	return text
+}

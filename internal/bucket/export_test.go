@@ -1,0 +1,30 @@
+package bucket
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"testing"
+)
+
+// SetTaskHost makes buckets ask a server of the test for the credentials of an ECS task.
+func SetTaskHost(t *testing.T, url string) {
+	before := taskHost
+	taskHost = url
+	t.Cleanup(func() { taskHost = before })
+}
+
+// ServedBy returns options with which a handler answers all requests without a network, so also in virtual time.
+func ServedBy(h http.Handler) Options { return Options{transport: direct{h}} }
+
+type direct struct{ http.Handler }
+
+func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Body == nil {
+		r.Body = http.NoBody
+	}
+	w := httptest.NewRecorder()
+	d.ServeHTTP(w, r)
+	answer := w.Result()
+	answer.Request = r
+	return answer, nil
+}

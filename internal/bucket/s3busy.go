@@ -1,0 +1,52 @@
+package bucket
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+)
+
+// A server asks for fewer requests while it scales, and some take only one write of a name in a second. Both are
+// normal, so a call waits for such a server much longer than for one that fails.
+
+const (
+	// busyFor is the time for which a call is repeated.
+	busyFor = 20 * time.Second
+	// busyPause is the least pause between two tries. Up to as much is added at random, so that writers take turns.
+	busyPause = time.Second
+)
+
+var busyCodes = []string{
+	"SlowDown", "SlowDownRead", "SlowDownWrite", "Throttling", "ThrottlingException", "RequestLimitExceeded",
+	"RequestThrottled", "OperationAborted",
+}
+
+// isBusy reports whether the server has asked for fewer requests.
+func isBusy(err error) bool {
+	r, ok := errors.AsType[minio.ErrorResponse](err)
+	return ok && (r.StatusCode == http.StatusTooManyRequests || slices.Contains(busyCodes, r.Code))
+}
+
+// whileBusy calls try again while the server is busy. It returns the last error.
+func whileBusy(ctx context.Context, try func() error) error {
+	var since time.Time
+	for {
+		err := try()
+		if since.IsZero() {
+			since = time.Now()
+		}
+		if !isBusy(err) || time.Since(since) >= busyFor {
+			return err
+		}
+		select {
+		case <-time.After(busyPause + rand.N(busyPause)):
+		case <-ctx.Done():
+			return errors.Join(err, context.Cause(ctx))
+		}
+	}
+}

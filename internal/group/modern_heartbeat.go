@@ -171,6 +171,10 @@ func (c *liveGroups) commitEntry(member string, e *txnCommit) []byte {
 			t, _ := catalog{img}.Topic(name) // no member has the partitions of an unknown one
 			commit.topics = append(commit.topics, t.ID)
 		}
+		// Apply is the same in all releases. For unknown topics, it asks only for the member's current epoch (rule C7).
+		if g := c.modern[e.group].base(); g != nil && g.LacksAny(member, commit.partitions) {
+			clear(commit.topics)
+		}
 		return encodeMemberCommit(c.nowMs(), commit)
 	case e.ticket.IsZero():
 		return encodeCommit(c.nowMs(), e.group, e.offsets)

@@ -57,7 +57,8 @@ func (s *state) change(c *members.Change) error {
 type memberCommit struct {
 	member string
 	epoch  int32
-	// topics has the id of the topic for each run of offsets with the same name.
+	// topics has the id of the topic for each run of offsets with the same name. All are zero if the member lacked
+	// a partition when the entry was proposed.
 	topics []members.TopicID
 	// The offsets are pending if the entry has a ticket.
 	txnCommit

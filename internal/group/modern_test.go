@@ -190,7 +190,7 @@ func TestCommitIsCheckedWhenItIsApplied(t *testing.T) {
 	runScene(t, func(s *scene) {
 		a, b := s.pair()
 		s.wantCode(commitCode(s.commit("a", a.Epoch, 0)), nil)
-		s.wantCode(commitCode(s.commit("a", a.Epoch, 1)), kerr.StaleMemberEpoch)
+		s.wantCode(commitCode(s.commit("a", a.Epoch-1, 1)), kerr.StaleMemberEpoch)
 		s.wantCode(commitCode(s.commit("", -1, 1)), kerr.UnknownMemberID)
 		s.wantCode(commitCode(commit(t, s.c, "a", a.Epoch, tp{"t", 0, 1})), kerr.UnsupportedVersion)
 		s.wantCode(s.c.MayFetch("g", "a", a.Epoch), nil)
@@ -212,7 +212,7 @@ func TestTransactionsOfModernMembers(t *testing.T) {
 	runScene(t, func(s *scene) {
 		a, _ := s.pair()
 		x := txn{1, 1}
-		s.wantCode(pend(t, s.c, x, "a", a.Epoch, tp{"t", 1, 5}), kerr.IllegalGeneration)
+		s.wantCode(pend(t, s.c, x, "a", a.Epoch-1, tp{"t", 1, 5}), kerr.IllegalGeneration)
 		s.wantCode(pend(t, s.c, x, "c", a.Epoch, tp{"t", 0, 5}), kerr.UnknownMemberID)
 		s.wantCode(pend(t, s.c, x, "a", a.Epoch, tp{"t", 0, 5}), nil)
 		if got := fetchAll(s.c, "g"); got != "" {

@@ -7,7 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// MayCommit returns the reason why a member may not commit offsets of partitions with an epoch, or nil (rule C7).
+// MayCommit returns the reason why a member may not commit offsets of partitions with an epoch, or nil (rule C7). It
+// judges stored entries, so its results never change. It refuses a partition that another member has. The coordinator
+// avoids that by leaving out the ids of the topics.
 func (g *Group) MayCommit(id string, epoch int32, partitions iter.Seq[Partition]) *kerr.Error {
 	m := g.Member(id)
 	if m == nil {
@@ -44,4 +46,18 @@ func (g *Group) holdsAny(partitions []Partition) bool {
 	return slices.ContainsFunc(g.Members, func(m *Member) bool {
 		return slices.ContainsFunc(m.Assigned, listed) || slices.ContainsFunc(m.Revoking, listed)
 	})
+}
+
+// LacksAny reports whether a member does not have one of the partitions.
+func (g *Group) LacksAny(id string, partitions iter.Seq[Partition]) bool {
+	m := g.Member(id)
+	if m == nil {
+		return true
+	}
+	for p := range partitions {
+		if _, has := m.holds(p); !has {
+			return true
+		}
+	}
+	return false
 }

@@ -36,8 +36,8 @@
 //     has confirmed it a short time ago. So no session ends while an old coordinator still prolongs it.
 //   - C6: A heartbeat over an older connection than the member's newest one is dropped, also in a later leadership.
 //     Otherwise a delayed join would give back partitions that the member reads.
-//   - C7: A commit is checked when it is applied. The member must have had the partition since the commit's epoch
-//     (KIP-1251). With its current epoch, it may also commit for a partition that no member has.
+//   - C7: A commit is checked when it is applied. With its current epoch a member may commit for any partition, as in
+//     Kafka. With an older one, it must have had each partition since that epoch (KIP-1251).
 //   - C8: A heartbeat with the previous epoch is accepted if it lists only assigned partitions. Its member has missed
 //     an answer. It takes no further step with this heartbeat, so it is never two epochs behind.
 //   - C9: The entries of both protocols share one counter of versions, so a late one of the other protocol is ignored.

@@ -57,9 +57,6 @@ var storyDifferences = map[string]struct{ chronik, reason string }{
 	"malformed, epoch -2 without an instance id": {
 		"UNKNOWN_MEMBER_ID", "a static member of franz-go leaves in this way, so the member id decides",
 	},
-	"commits, right epoch, the partition of another member": {
-		"STALE_MEMBER_EPOCH", "a delayed commit would set the other member's offset back (rule C7)",
-	},
 	"rebalance, previous epoch without a list": {
 		"done", "librdkafka gives up an answer after one interval of heartbeats, and these are short",
 	},

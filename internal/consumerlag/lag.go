@@ -56,7 +56,7 @@ func (l *Lag) committed() iter.Seq2[group.CommittedOffset, ident.GroupID] {
 					return
 				}
 			}
-			for name, pp := range coords[id].AllProgress() {
+			for name, pp := range coords[id].AllShownProgress() {
 				p := img.Partition(pp.Partition)
 				if p == nil {
 					continue

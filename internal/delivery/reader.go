@@ -189,7 +189,8 @@ func (r *Reader) openLater(reset groupconfig.Reset) error {
 	return meanwhile
 }
 
-// beginning returns the offset at which a group without progress begins.
+// beginning returns the offset at which a group without progress begins. In a new partition the shard takes offset 0
+// in its place (rule Q10).
 func (q *queue) beginning(reset groupconfig.Reset) (int64, error) {
 	end := q.replica.HighWatermark()
 	switch reset.To {

@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"chronik/internal/ident"
+	"chronik/internal/metadata"
 	"chronik/internal/raftgroup"
 	"chronik/internal/shard"
 )
@@ -33,6 +34,9 @@ type Options struct {
 	Logger *slog.Logger
 	// Cluster has the topics and the settings of modern groups. Only these need it.
 	Cluster Cluster
+	// Ends asks the leaders of partitions for their high watermarks, and leaves out those that do not answer soon. With
+	// nil, a share group begins at the end that a partition has at its first fetch.
+	Ends func([]*metadata.Partition) map[ident.GroupID]int64
 	// NodeMembers counts the members of modern groups in all coordinators of a node; nil: only in this one.
 	NodeMembers *atomic.Int64
 }
@@ -98,7 +102,7 @@ func New(r shard.Replica, sm *StateMachine, opt Options) *Coordinator {
 		sm:          sm, minSession: opt.MinSession, maxSession: opt.MaxSession, groups: map[string]*liveGroup{},
 		modernGroups: modernGroups{
 			cluster: opt.Cluster, modern: map[string]*modernGroup{}, nodeMembers: opt.NodeMembers,
-			planTurn: make(chan struct{}, 1),
+			planTurn: make(chan struct{}, 1), ends: opt.Ends,
 		},
 	}
 	commits := committer{lead, opt.MaxMetadata}

@@ -41,7 +41,8 @@
 // # Share groups
 //
 // The shard also stores the progress of share groups (progress.go). The leaders of the partitions have the locks, and
-// send their changes as orders. Package sharing has the rules.
+// send their changes as orders. Package sharing has the rules. The shard decides where a group begins in a new
+// partition (beginnings.go).
 //
 // # Transactions
 //

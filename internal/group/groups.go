@@ -5,6 +5,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/ident"
+	"chronik/internal/metadata"
 )
 
 // liveGroups are the consumer groups in the memory of their coordinator. It answers the requests of their members, and
@@ -24,6 +27,8 @@ type modernGroups struct {
 	modern   map[string]*modernGroup // by id
 	planTurn chan struct{}           // has one place: for the assignor that runs
 	ticking  bool                    // a timer is set
+	// ends is Options.Ends.
+	ends func([]*metadata.Partition) map[ident.GroupID]int64
 	// counted is the part of nodeMembers that belongs to this shard.
 	nodeMembers *atomic.Int64
 	counted     int

@@ -282,7 +282,12 @@ func (g *modernGroup) startPlan(base *members.Group) {
 		g.c.planTurn <- struct{}{}
 		plan := members.NewPlan(base, catalog{img})
 		<-g.c.planTurn
+		failed := g.kind == members.Share && !g.c.storeBeginnings(base, img)
 		g.c.shard.Do(func() {
+			if failed {
+				g.planning, g.seen = false, nil // the next tick tries again
+				return
+			}
 			g.planning, g.plan = false, plan
 			if plan != nil {
 				g.advance()

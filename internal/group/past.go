@@ -57,9 +57,16 @@ func (m *StateMachine) Limit(img *metadata.Image, ends map[ident.GroupID]int64) 
 		return true
 	})
 	for group, p := range old.progressFrom("") {
-		if end, ok := ends[p.Partition]; ok && p.End() > end {
-			s.progress.Set(progressKey(group, p.Partition), progressUntil(p.Progress, end))
+		key := progressKey(group, p.Partition)
+		switch end, ok := ends[p.Partition]; {
+		case ok && p.End() > end:
+			s.progress.Set(key, progressUntil(p.Progress, end))
 			lowered++
+		case isBookmark(p.Partition): // the new cluster may give out the later ids again
+			s.progress.Set(key, progressUntil(p.Progress, int64(img.NextGroup)))
+		case !ok && p.Partition >= img.NextGroup:
+			s.progress.Delete(key)
+			deleted++
 		}
 	}
 	return lowered, deleted

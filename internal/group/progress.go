@@ -20,7 +20,7 @@ type progressRequests struct {
 }
 
 // store proposes the entry that entry returns under the lock, and waits until it is applied.
-func (c *progressRequests) store(ctx context.Context, entry func() (progressEntry, error)) error {
+func (c *leadership) store(ctx context.Context, entry func() (progressEntry, error)) error {
 	done := make(chan error, 1)
 	c.shard.Do(func() {
 		var e progressEntry
@@ -42,15 +42,45 @@ func (c *progressRequests) store(ctx context.Context, entry func() (progressEntr
 	}
 }
 
+// storeOrders stores any number of orders, one entry after the other.
+func (c *leadership) storeOrders(ctx context.Context, orders []sharing.Order) error {
+	for some := range inEntries(orders) {
+		if err := c.store(ctx, func() (progressEntry, error) { return progressEntry{orders: some}, nil }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// inEntries divides orders into parts of about sweepBytes.
+func inEntries(orders []sharing.Order) iter.Seq[[]sharing.Order] {
+	return func(yield func([]sharing.Order) bool) {
+		from, size := 0, 0
+		for i := range orders {
+			size += orders[i].Size()
+			if size <= sweepBytes && i < len(orders)-1 {
+				continue
+			}
+			if !yield(orders[from : i+1]) {
+				return
+			}
+			from, size = i+1, 0
+		}
+	}
+}
+
 // Order answers the orders of a node that leads partitions. They share one entry. If none of them changes anything, a
 // read index takes its place. After an error the orders may still be applied.
 func (c *progressRequests) Order(ctx context.Context, orders []sharing.Order) ([]sharing.Answer, error) {
 	var e progressEntry
+	img := c.live.cluster.Image()
 	c.sm.mu.RLock()
 	for i := range orders {
-		// A deposed leader may not know the progress of a Store yet, so only apply can judge it.
 		o, st := &orders[i], c.sm.st
-		if o.Kind == sharing.Store || st.refusal(o) == sharing.Same && st.progressFor(o).Allows(o) {
+		switch changes := st.refusal(o) == sharing.Same && st.progressFor(o).Allows(o); {
+		case changes && o.Kind == sharing.Open:
+			e.orders = append(e.orders, st.beginOrders(img, *o)...)
+		case changes, o.Kind == sharing.Store: // a deposed leader may not know its progress yet, so apply judges it
 			e.orders = append(e.orders, *o)
 		}
 	}
@@ -72,12 +102,15 @@ func (c *progressRequests) Order(ctx context.Context, orders []sharing.Order) ([
 		if answers[i].Code = c.sm.st.refusal(o); answers[i].Code == sharing.Same {
 			answers[i] = c.sm.st.progressFor(o).Answer(o)
 		}
+		if answers[i] == (sharing.Answer{Code: sharing.Other}) && img.Partition(o.Partition) == nil {
+			answers[i].Code = sharing.NoMember // so the leader asks again with the next fetch, and not at once
+		}
 	}
 	return answers, nil
 }
 
 // Progress returns the progress of a share group, with all changes before the call, or Kafka's code. Other groups have
-// none.
+// none. A new partition has the start offset 0 before its first fetch (rule Q10).
 func (c *progressRequests) Progress(ctx context.Context, id string) ([]PartitionProgress, int16) {
 	if len(id) > maxString {
 		return nil, errInvalidGroup
@@ -85,13 +118,12 @@ func (c *progressRequests) Progress(ctx context.Context, id string) ([]Partition
 	if err := c.shard.Confirm(ctx); err != nil {
 		return nil, codeOf(err)
 	}
-	c.sm.mu.RLock()
-	defer c.sm.mu.RUnlock()
-	return c.sm.st.progressOf(id), 0
+	img := c.live.cluster.Image()
+	return c.sm.view().shownProgress(img, newTopicFinder(img), id), 0
 }
 
-// AllProgress iterates over the progress of all share groups at the moment of the call, with their ids. It yields none
-// unless the Coordinator serves.
+// AllProgress iterates over the stored progress of all share groups at the moment of the call, with their ids. It
+// includes bookmarks, whose partitions do not exist. It yields none unless the Coordinator serves.
 func (c *progressRequests) AllProgress() iter.Seq2[string, PartitionProgress] {
 	if !c.Ready() {
 		return func(func(string, PartitionProgress) bool) {}
@@ -141,28 +173,18 @@ func (c *progressRequests) operate(ctx context.Context, id string, orders []shar
 			return e, kerr.UnsupportedVersion
 		}
 		c.live.version++
-		return progressEntry{c.live.version, orders}, nil
+		return progressEntry{c.live.version, c.sm.view().withBookmarks(c.live.cluster.Image(), orders)}, nil
 	}))
 }
 
 // DropProgress deletes the progress of all share groups in partitions that are gone. After an error the rest stays for
 // the next call.
 func (c *progressRequests) DropProgress(ctx context.Context, gone func(ident.GroupID) bool) {
-	var e progressEntry
-	size := 0
-	flush := func() error {
-		defer func() { e.orders, size = nil, 0 }()
-		return c.store(ctx, func() (progressEntry, error) { return e, nil })
-	}
+	var orders []sharing.Order
 	for id, p := range c.AllProgress() {
-		if !gone(p.Partition) {
-			continue
-		}
-		o := sharing.Order{Kind: sharing.Delete, Group: id, Partition: p.Partition}
-		e.orders, size = append(e.orders, o), size+o.Size()
-		if size > sweepBytes && flush() != nil {
-			return
+		if gone(p.Partition) {
+			orders = append(orders, sharing.Order{Kind: sharing.Delete, Group: id, Partition: p.Partition})
 		}
 	}
-	_ = flush()
+	_ = c.storeOrders(ctx, orders)
 }

@@ -65,7 +65,9 @@ func shareGroupWith(version uint64, ids ...string) []byte {
 
 // progressShard is a shard whose first leader has stored entries, and whose second one serves.
 func progressShard(t *testing.T, entries ...[]byte) (*testShard, *Coordinator) {
-	s := newShard(t, 2, Options{RetentionInterval: time.Second})
+	cluster := newTestCluster(t)
+	cluster.create("t", 10)
+	s := newShard(t, 2, Options{RetentionInterval: time.Second, Cluster: cluster})
 	t.Cleanup(s.close)
 	s.elect(0)
 	for _, e := range entries {
@@ -135,8 +137,8 @@ func TestProgressGoesWithItsTopicOrGroupAndKeepsTheGroup(t *testing.T) {
 		c.DropProgress(t.Context(), func(g ident.GroupID) bool { return g == 7 })
 		time.Sleep(3 * time.Second) // several sweeps
 		testkit.WantErr(t, s.nodes[0].sm.view().apply(encodeDeleteGroup(1, "g", true)), errKept)
-		if got, code := c.Progress(t.Context(), "g"); code != 0 || len(got) != 1 || got[0].Partition != 8 {
-			t.Fatalf("%+v, code %d", got, code)
+		if got := c.sm.view().progressOf("g"); len(got) != 1 || got[0].Partition != 8 {
+			t.Fatalf("%+v", got)
 		}
 		if len(s.log) != 4 {
 			t.Errorf("%d entries: the sweep has tried to delete the group", len(s.log))

@@ -160,14 +160,15 @@ func (c *sweeper) forgetProducers(st *state) {
 
 // sweepGroups deletes consumer groups that have neither members nor offsets.
 func (c *sweeper) sweepGroups(st *state) int {
-	n := 0
+	n, emptyBeforeMs := 0, c.nowMs()-c.retention.Milliseconds()
 	st.groups.Scan(func(id string, g *groupState) bool {
-		if g.hasMembers() || g.offsets+g.pending > 0 || st.hasProgress(id) {
+		if g.hasMembers() || g.offsets+g.pending > 0 || st.keptByProgress(id, emptyBeforeMs) {
 			return true
 		}
 		c.shard.Do(func() {
 			if c.shard.Err() == nil && c.live.unchanged(id, st) {
 				n++
+				c.live.dropBookmarks(st, id)
 				c.live.delete(id, true, func(int16) {})
 			}
 		})

@@ -113,3 +113,23 @@ func TestProgressOfForbiddenTopicsIsHidden(t *testing.T) {
 		r.want(r.start(), "start 0 lag 0")
 	})
 }
+
+// Rule Q10, from the request to the shard.
+func TestJobsOfANewPartitionAreDelivered(t *testing.T) {
+	withShareGroup(t, func(t *testing.T, r *shareRig) {
+		r.produce(2)
+		a := r.join("a")
+		r.want(a.fetch(), "")
+		a.beat(-1)
+		r.f.apply(&metadata.CreatePartitions{Topics: []metadata.MorePartitions{{Name: "orders", Count: 4}}})
+		appendRecords(t, r.f.parts[r.f.Image().TopicPartition("orders", 3).Group], 0, 0, 0)
+		described := roundTrip[*kmsg.DescribeShareGroupOffsetsResponse](t, r.h, describeStartsOf("orders", 3))
+		if p := described.Groups[0].Topics[0].Partitions[0]; p.StartOffset != 0 || p.Lag != 3 {
+			t.Errorf("%+v", p)
+		}
+		b := r.join("b")
+		req := b.request(0)
+		req.Topics[0].Partitions[0].Partition = 3
+		r.want(<-b.send(req), "0-2x1")
+	}, "share.auto.offset.reset", "latest")
+}

@@ -17,7 +17,7 @@ import (
 	"chronik/internal/wire"
 )
 
-// This file has the common part of ShareFetch and ShareAcknowledge. Package sharing states the rules Q1 to Q9.
+// This file has the common part of ShareFetch and ShareAcknowledge. Package sharing states the rules Q1 to Q10.
 //
 // The session and the acknowledgements are handled in Serve, and so in the order of the requests. The rest runs on a
 // goroutine of its own: the node notices the end of a connection only while it reads from it (rule Q6).

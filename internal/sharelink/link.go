@@ -77,7 +77,10 @@ func (l *Link) orderHere(ctx context.Context, shard ident.GroupID, orders []shar
 }
 
 // AddMethods adds the methods that the Link answers.
-func (l *Link) AddMethods(m transport.Methods) { methodOrders.Handle(m, l.serveOrders) }
+func (l *Link) AddMethods(m transport.Methods) {
+	methodOrders.Handle(m, l.serveOrders)
+	methodEnds.Handle(m, l.serveEnds)
+}
 
 func (l *Link) serveOrders(ctx context.Context, _ transport.PeerInfo, req []byte) ([]byte, error) {
 	shard, orders, err := decodeOrders(req)

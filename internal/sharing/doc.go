@@ -27,6 +27,10 @@
 //     confirms the end first.
 //   - Q9: No new batch is handed out while Limits.Locks records are in work, and no new record while MaxInWork are.
 //     This also bounds the runs of the progress.
+//   - Q10: share.auto.offset.reset counts only for the partitions that exist when a group first subscribes to the name
+//     of their topic. In all later ones the group begins at offset 0, also in those of a new topic with this name. If
+//     it begins at the end, the shard asks the leaders for their ends before a member gets the partitions.
 //
-// Package delivery runs the Queues of a node, package group stores the Progress, and package kafka has rule Q6.
+// Package delivery runs the Queues of a node, package group stores the Progress and has rule Q10, and package kafka has
+// rule Q6.
 package sharing

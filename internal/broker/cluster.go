@@ -160,6 +160,11 @@ func (c cluster) Spans(ctx context.Context, partitions []ident.GroupID) map[iden
 	return c.s.lag.Spans(ctx, partitions)
 }
 
+// ends is the group.Options.Ends of the node.
+func (c cluster) ends(partitions []*metadata.Partition) map[ident.GroupID]int64 {
+	return c.s.shareLink.Ends(c.s.life, partitions)
+}
+
 func (c cluster) DiskBytes() (total, free int64) { return c.s.disk.Size() }
 
 func (c cluster) Full() bool { return c.s.disk.Full() }

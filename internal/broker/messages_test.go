@@ -36,6 +36,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 		{"boot.join", "", "error: "},
 		{"partition.log_starts", "", ""},
 		{"partition.spans", "\x07", ""},
+		{"share.ends", `{"partitions":[77]}`, `{"ends":{}}`},
 		{"group.lag_history", `{"group":"billing"}`, "{}"},
 		{"security.disconnect", `{"user":"anna"}`, `{"closed":0}`},
 		{"admin.state", "", `{"replicas":{"node":1,"version":"test",`},

@@ -42,7 +42,7 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 	s.registry = &serving.Registry{
 		GroupOptions: group.Options{
 			Wall: b.opt.Wall, OffsetsRetention: cfg.Group.OffsetsRetention,
-			Cluster: cluster{s}, NodeMembers: new(atomic.Int64),
+			Cluster: cluster{s}, NodeMembers: new(atomic.Int64), Ends: cluster{s}.ends,
 		},
 		TxnOptions: s.txnOptions,
 	}

@@ -263,6 +263,8 @@ type Progress struct {
 	MatchIndex uint64 `json:"match_index"`
 	LagEntries uint64 `json:"lag_entries"`
 	LagBytes   int64  `json:"lag_bytes"`
+	// Late is set for a voter that has not caught up with its leader for 10 s.
+	Late bool `json:"late,omitempty"`
 }
 
 // Follower is a replica in the view of its leader.

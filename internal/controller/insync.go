@@ -105,6 +105,20 @@ func (s *syncState) lagging(now time.Time) []leaders.Voter {
 	return out
 }
 
+// isLate reports whether a follower has lacked entries for lagAfter, and still lacks one that the log had at the last
+// look. Unlike the list of lagging voters, this ends as soon as the follower has caught up.
+func (s *syncState) isLate(group ident.GroupID, f raftgroup.Follower, now time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b := s.behind[leaders.Voter{Group: group, Node: f.Node}]
+	return b != nil && !f.Learner && now.Sub(b.since) >= lagAfter && f.Match < b.end
+}
+
+// IsLate reports whether a voter of a group that this node leads has not caught up for 10 s.
+func (c *Controller) IsLate(group ident.GroupID, f raftgroup.Follower) bool {
+	return c.inSync.isLate(group, f, time.Now())
+}
+
 // BeginLeadership records that this node leads a group now. known: it has known an earlier leader, and so the voters
 // that lagged, which lags returns. Otherwise no follower is in sync before it has caught up.
 func (c *Controller) BeginLeadership(group ident.GroupID, known bool, lags func(leaders.Voter) bool) {

@@ -73,3 +73,21 @@ func TestLostLeadership(t *testing.T) {
 		t.Errorf("later: %v, %d left", got, len(s.behind))
 	}
 }
+
+// TestLateFollower: a follower that lacks a single entry is late after ten seconds, and only until it has the entry.
+func TestLateFollower(t *testing.T) {
+	s, now := newSyncState(), time.Now()
+	f := raftgroup.Follower{Replica: 12, Node: 2, State: "StateReplicate", Match: 99}
+	st := raftgroup.Status{Group: 7, LastIndex: 100, Followers: []raftgroup.Follower{f}}
+	for seconds := range 12 {
+		now = now.Add(time.Second)
+		s.look(&st, func(ident.NodeID) bool { return false }, now)
+		if late := s.isLate(7, f, now); late != (seconds >= 10) {
+			t.Errorf("after %d s, late is %v", seconds, late)
+		}
+	}
+	f.Match = 100
+	if s.isLate(7, f, now) {
+		t.Error("the follower has caught up, and is still late")
+	}
+}

@@ -162,6 +162,9 @@ func (v *View) eachRow(use func(row *admin.Replica, retired bool)) {
 	for _, r := range v.opt.Host.Replicas() {
 		st := r.Status()
 		row = replicaRow(st)
+		for i, f := range st.Followers {
+			row.Followers[i].Late = v.opt.Controller.IsLate(st.Group, f)
+		}
 		if p := v.shownPartition(r, st.State); p != nil {
 			of := p.Stats()
 			row.LogStartOffset = of.LogStartOffset

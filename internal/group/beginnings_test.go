@@ -121,6 +121,15 @@ func TestProgressWithoutABookmarkMakesTheOtherPartitionsNew(t *testing.T) {
 	})
 }
 
+func TestShareGroupSkipsNothingInACloneThatLacksItsProgress(t *testing.T) {
+	runScene(t, func(s *scene) {
+		testkit.NoErr(s.t, s.c.ExpectTopic(s.t.Context(), "clone", []Copied{{Group: "g", Share: true}}))
+		s.cluster.create("clone", 1)
+		s.worker("a", "clone")
+		s.expectBeginning("a", "clone", 0, 0)
+	})
+}
+
 func TestCoordinatorWithOldMetadataStoresNoBeginning(t *testing.T) {
 	runScene(t, func(s *scene) {
 		s.worker("a", "t")

@@ -155,6 +155,22 @@ func (c *Coordinator) whileMissing(ctx context.Context, topic string, encode fun
 	return err
 }
 
+// ExpectTopic gives share groups their bookmarks for a topic that is about to be created. If CopyProgress does not
+// follow, they repeat the records of the topic, and skip none (rule Q10).
+func (c *Coordinator) ExpectTopic(ctx context.Context, topic string, groups []Copied) error {
+	for _, g := range groups {
+		first, stored := c.sm.view().firstNew(c.cluster.Image(), g.Group, topic)
+		if stored {
+			continue
+		}
+		bookmark := bookmarkOrder(sharing.Reset, g.Group, "", topic, first)
+		if _, err := c.resetShareGroup(ctx, g.Group, []sharing.Order{bookmark}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // CopyProgress lets share groups begin at their start offsets in the partitions of a new topic, also if they have
 // members. It returns the groups that are consumer groups by now, and get no progress.
 func (c *Coordinator) CopyProgress(
@@ -169,20 +185,30 @@ func (c *Coordinator) CopyProgress(
 				})
 			}
 		}
-		err = c.store(ctx, func() (progressEntry, error) {
-			switch stored := c.sm.group(g.Group); {
-			case stored.isShare():
-				return progressEntry{orders: orders}, nil
-			case stored != nil || c.groups[g.Group] != nil || c.modern[g.Group] != nil:
-				others = append(others, g.Group)
-				return progressEntry{}, nil
-			}
-			c.version++
-			return progressEntry{c.version, orders}, nil
-		})
+		other, err := c.resetShareGroup(ctx, g.Group, orders)
 		if err != nil {
 			return nil, err
 		}
+		if other {
+			others = append(others, g.Group)
+		}
 	}
 	return others, nil
+}
+
+// resetShareGroup stores resets, also for a group with members. It creates the group if there is none. other is true if
+// a consumer group has the id.
+func (c *Coordinator) resetShareGroup(ctx context.Context, id string, orders []sharing.Order) (other bool, err error) {
+	err = c.store(ctx, func() (progressEntry, error) {
+		switch stored := c.sm.group(id); {
+		case stored.isShare():
+			return progressEntry{orders: orders}, nil
+		case stored != nil || c.groups[id] != nil || c.modern[id] != nil:
+			other = true
+			return progressEntry{}, nil
+		}
+		c.version++
+		return progressEntry{c.version, orders}, nil
+	})
+	return other, err
 }

@@ -36,8 +36,8 @@ func (m *StateMachine) MarkOffline(ms []ticket.Marker) {
 
 // Limit lowers the committed offsets and the progress of share groups to the ends of their partitions (rule P5). ends
 // has these by Raft group; a partition that is not named has no limit. Limit deletes the offsets of partitions that img
-// lacks, because a new topic of the same name would get them. It returns the number of lowered and deleted offsets. All
-// transactions must have ended.
+// lacks, because a new topic of the same name would get them. It returns the number of lowered and deleted offsets. The
+// pending offsets of open transactions stay.
 func (m *StateMachine) Limit(img *metadata.Image, ends map[ident.GroupID]int64) (lowered, deleted int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -57,3 +57,17 @@ func TestDropMembers(t *testing.T) {
 		}
 	}
 }
+
+// The metadata of a new cluster may be older than its shards. Then it gives out the ids of lost partitions again.
+func TestNewPartitionsInheritNothingAfterALoss(t *testing.T) {
+	m := &StateMachine{st: newState()}
+	share := members.New("s", members.Share, 1)
+	share.Version = 1
+	m.st.groups.Set("s", &groupState{modern: share})
+	m.st.progress.Set(progressKey("s", 20), &sharing.Progress{Number: 1, Start: 500})
+	m.st.progress.Set(progressKey("s", bookmarkKey("t")), &sharing.Progress{Number: 1, Start: 21})
+	m.Limit(&metadata.Image{NextGroup: 20}, nil)
+	if got := reread(m).progressOf("s"); len(got) != 1 || got[0].Start != 20 {
+		t.Errorf("%+v", got)
+	}
+}

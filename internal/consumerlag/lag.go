@@ -20,8 +20,10 @@ import (
 	"chronik/internal/leaders"
 	"chronik/internal/metadata"
 	"chronik/internal/metric"
+	"chronik/internal/operate"
 	"chronik/internal/peers"
 	"chronik/internal/serving"
+	"chronik/internal/sharing"
 	"chronik/internal/task"
 )
 
@@ -45,38 +47,62 @@ type Lag struct {
 // New returns a Lag that asks no node before Run.
 func New(opt Options) *Lag { return &Lag{opt: opt} }
 
-// committed yields the committed offsets of the consumer groups that this node coordinates, with the Raft group of
-// their partition. For a share group, the offset is where it would be if it had finished its records in order.
-func (l *Lag) committed() iter.Seq2[group.CommittedOffset, ident.GroupID] {
-	return func(yield func(group.CommittedOffset, ident.GroupID) bool) {
-		img, coords := l.opt.Metadata.Image(), l.opt.Serving.Coordinators.All()
-		for _, id := range slices.Sorted(maps.Keys(coords)) { // always in the same order, for maxLagSeries
-			for _, o := range coords[id].Committed() {
-				if p := img.TopicPartition(o.Topic, o.Partition); p != nil && !yield(o, p.Group) {
-					return
-				}
+// place is the place of a group in a partition.
+type place struct {
+	group.CommittedOffset
+	partition ident.GroupID
+	share     *sharing.Progress // nil for a consumer group
+}
+
+// lag uses the same computations as the description of a group.
+func (p place) lag(of span) int64 {
+	if p.share != nil {
+		return p.share.Lag(of.start, of.end)
+	}
+	return operate.Size{Start: of.start, End: of.end}.Lag(p.Offset)
+}
+
+// places yields the places of the groups that this node coordinates. The order is always the same, for maxLagSeries.
+// Partitions without a committed offset come last.
+func (l *Lag) places(yield func(place) bool) {
+	img, coords := l.opt.Metadata.Image(), l.opt.Serving.Coordinators.All()
+	shards := slices.Sorted(maps.Keys(coords))
+	goesOn := func(o group.CommittedOffset, share *sharing.Progress) bool {
+		p := img.TopicPartition(o.Topic, o.Partition)
+		return p == nil || yield(place{o, p.Group, share})
+	}
+	for _, id := range shards {
+		for _, o := range coords[id].Committed() {
+			if !goesOn(o, nil) {
+				return
 			}
-			for name, pp := range coords[id].AllShownProgress() {
-				p := img.Partition(pp.Partition)
-				if p == nil {
-					continue
-				}
-				o := group.CommittedOffset{Group: name, Topic: p.Topic, Partition: p.Partition, Offset: pp.End()}
-				o.Offset -= pp.Lag(0, pp.End())
-				if !yield(o, p.Group) {
-					return
-				}
+		}
+		for name, pp := range coords[id].AllShownProgress() {
+			p := img.Partition(pp.Partition)
+			if p == nil {
+				continue
+			}
+			o := group.CommittedOffset{Group: name, Topic: p.Topic, Partition: p.Partition, Offset: pp.Start}
+			if !goesOn(o, pp.Progress) {
+				return
+			}
+		}
+	}
+	for _, id := range shards {
+		for o := range coords[id].Uncommitted() {
+			if !goesOn(o, nil) {
+				return
 			}
 		}
 	}
 }
 
-// Offsets yields the same offsets with their lag, if it is known. Without a replica of the partition here, it is
-// unknown until the leader has answered once.
+// Offsets yields the committed offsets and the start offsets of the groups here with their lag, if it is known. Without
+// a replica of the partition here, it is unknown until the leader has answered once.
 func (l *Lag) Offsets() iter.Seq2[group.CommittedOffset, int64] {
 	return func(yield func(group.CommittedOffset, int64) bool) {
-		for o, g := range l.committed() {
-			if of, ok := l.span(g); ok && !yield(o, of.lag(o.Offset)) {
+		for p := range l.places {
+			if of, ok := l.span(p.partition); ok && !yield(p.CommittedOffset, p.lag(of)) {
 				return
 			}
 		}
@@ -240,7 +266,8 @@ func (l *Lag) Collect(ch chan<- prometheus.Metric) {
 		}
 		metric.Gauge(ch, "chronik_group_consumer_lag_records{group,topic,partition}",
 			"Records that a consumer group can still read and has not committed yet, or that a share group has not "+
-				"finished, as its coordinator sees it. A node has at most 5000 of these series.",
+				"finished, as its coordinator sees it. Without a committed offset, all records count. "+
+				"A node has at most 5000 of these series.",
 			lag, o.Group, o.Topic, metric.Label(o.Partition))
 	}
 }

@@ -19,11 +19,7 @@ import (
 // span has the first offset of a partition's records and the offset after the last one.
 type span struct{ start, end int64 }
 
-// lag returns the number of records after a committed offset. Records that retention has removed do not count.
-func (s span) lag(committed int64) int64 { return max(0, s.end-max(committed, s.start)) }
-
-// spans has the last answers of the leaders, only for partitions for which consumer groups here have committed an
-// offset.
+// spans has the last answers of the leaders, only for partitions that groups here read.
 type spans struct {
 	mu sync.Mutex
 	of map[ident.GroupID]span
@@ -71,9 +67,9 @@ func (l *Lag) span(g ident.GroupID) (of span, ok bool) {
 // askSpans asks the leaders, all at the same time. If one does not answer, the last known spans of its partitions stay.
 func (l *Lag) askSpans(ctx context.Context) {
 	set, all := map[ident.GroupID]struct{}{}, []ident.GroupID{}
-	for _, g := range l.committed() {
-		if _, ok := set[g]; !ok {
-			set[g], all = struct{}{}, append(all, g)
+	for p := range l.places {
+		if _, ok := set[p.partition]; !ok {
+			set[p.partition], all = struct{}{}, append(all, p.partition)
 		}
 	}
 	l.spans.keep(set)

@@ -4,6 +4,7 @@ import (
 	"math"
 	"testing"
 
+	"chronik/internal/group"
 	"chronik/internal/ident"
 	"chronik/internal/serving"
 	"chronik/internal/testkit"
@@ -15,10 +16,12 @@ func TestSpan(t *testing.T) {
 		{0, 100, 10, 90},
 		{100, 100, 10, 0},
 		{40, 100, 10, 60},
+		{40, 100, -1, 60},
 		{0, 100, 100, 0},
 		{0, 100, 107, 0}, // the leader's answer is older than the commit
 	} {
-		if got := (span{tc.start, tc.end}).lag(tc.committed); got != tc.want {
+		p := place{CommittedOffset: group.CommittedOffset{Offset: tc.committed}}
+		if got := p.lag(span{tc.start, tc.end}); got != tc.want {
 			t.Errorf("%+v: %d", tc, got)
 		}
 	}

@@ -256,10 +256,14 @@ func (g *GroupDetail) partition(p topicPartition, at progress, sizes Sizes) Comm
 		row.End = size.End
 	}
 	if ok && g.Kind != KindShare && place.err == nil {
-		row.Lag = max(size.End-max(place.offset, size.Start), 0) // removed records do not count
+		row.Lag = size.Lag(place.offset)
 	}
 	return row
 }
+
+// Lag returns the number of records from a committed offset on. With -1, for no offset, these are all. Removed records
+// do not count.
+func (s Size) Lag(committed int64) int64 { return max(s.End-max(committed, s.Start), 0) }
 
 // GroupKind returns the kind of a group that exists.
 func (c *Cluster) GroupKind(ctx context.Context, group string) (string, error) {

@@ -62,8 +62,8 @@ var Table = []Setting{
 	},
 	{
 		Name: "share.auto.offset.reset", Type: kmsg.ConfigTypeString, Default: "latest", read: readReset,
-		Doc: "The place at which a share group begins to read a partition: latest, earliest, or by_duration:PT1H " +
-			"with a duration of ISO 8601.",
+		Doc: "The place at which a share group begins to read a topic: latest, earliest, or by_duration:PT1H " +
+			"with a duration of ISO 8601. In partitions that are created later, it begins at the first record.",
 	},
 	{
 		Name: "share.delivery.count.limit", Type: kmsg.ConfigTypeInt, Default: "5",

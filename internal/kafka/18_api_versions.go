@@ -20,9 +20,12 @@ import (
 // wire answers a version above these with a v0 body, error 35 and this key's range.
 
 const (
-	// transactionVersion is the feature whose version 2 gives clients a new epoch for each transaction (KIP-890). The
-	// only other one that clients look for is group.version, of the new group protocol.
+	// transactionVersion is the feature whose version 2 gives clients a new epoch for each transaction (KIP-890).
 	transactionVersion = "transaction.version"
+	// With version 1 of these features, operators see that the new group protocol and share groups are on. Clients go
+	// by the list of APIs. Version 2 of share groups would have dead letters.
+	groupVersion = "group.version"
+	shareVersion = "share.version"
 	// metadataVersion is the feature from which tools learn the release of a cluster. Nothing else depends on it.
 	metadataVersion = "metadata.version"
 	// Release is the release of Kafka that Chronik follows, in the form of metadata.version, and releaseLevel its
@@ -53,9 +56,13 @@ func apiVersions(
 	}
 	resp.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{
 		{Name: metadataVersion, MinVersion: releaseLevel, MaxVersion: releaseLevel},
+		{Name: groupVersion, MinVersion: 1, MaxVersion: 1},
+		{Name: shareVersion, MinVersion: 1, MaxVersion: 1},
 	}
 	resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{
 		{Name: metadataVersion, MinVersionLevel: releaseLevel, MaxVersionLevel: releaseLevel},
+		{Name: groupVersion, MinVersionLevel: 1, MaxVersionLevel: 1},
+		{Name: shareVersion, MinVersionLevel: 1, MaxVersionLevel: 1},
 	}
 	resp.FinalizedFeaturesEpoch = 0
 	h.announceTransactions(resp)

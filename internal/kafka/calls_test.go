@@ -433,7 +433,7 @@ func init() {
 		if len(resp.ApiKeys) != len(apis) {
 			t.Errorf("%+v", resp.ApiKeys)
 		}
-		finalized, supported := []int{0, 0, 0, 2, 2, 2}[v], []int{0, 0, 0, 1, 2, 2}[v]
+		finalized, supported := []int{0, 0, 0, 4, 4, 4}[v], []int{0, 0, 0, 3, 4, 4}[v]
 		if len(resp.FinalizedFeatures) != finalized || len(resp.SupportedFeatures) != supported ||
 			(resp.FinalizedFeaturesEpoch > 0) != (v >= 3) {
 			t.Errorf("epoch %d, finalized %+v, supported %+v", resp.FinalizedFeaturesEpoch, resp.FinalizedFeatures,

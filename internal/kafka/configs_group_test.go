@@ -130,3 +130,18 @@ func TestGroupsWithSettingsAreListed(t *testing.T) {
 	f.allow(right{acl.Describe, acl.Cluster})
 	check("a", "b")
 }
+
+func TestNodeShowsItsRackAndTheDefaultsOfGroups(t *testing.T) {
+	h, _ := newHandler(t)
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Resources = []kmsg.DescribeConfigsRequestResource{
+		{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "2"},
+	}
+	got := map[string]string{}
+	for _, c := range roundTrip[*kmsg.DescribeConfigsResponse](t, h, req).Resources[0].Configs {
+		got[c.Name] = *c.Value
+	}
+	if got["broker.rack"] != "rack-2" || got["group.share.record.lock.duration.ms"] != "30000" {
+		t.Error(got)
+	}
+}

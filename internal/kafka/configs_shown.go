@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/groupconfig"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
 	"chronik/internal/topicconfig"
@@ -127,7 +128,7 @@ func shownDynamic(
 }
 
 // shownNode returns the settings of a node. All nodes of a cluster are assumed to have the same settings, so those of
-// this node are shown for any other node. Only the ids and the data directory are the node's own.
+// this node are shown for any other node. Only the ids, the rack and the data directory are the node's own.
 func (h *configRequests) shownNode(img *metadata.Image, node ident.NodeID) []shownConfig {
 	c := h.config
 	static := map[string]string{}
@@ -139,6 +140,9 @@ func (h *configRequests) shownNode(img *metadata.Image, node ident.NodeID) []sho
 	static["num.partitions"] = strconv.Itoa(int(c.DefaultPartitions))
 	if node == h.cluster.Self() && c.DataDir != "" {
 		static["log.dirs"] = c.DataDir
+	}
+	if rack := img.Broker(node).Rack; rack != "" {
+		static["broker.rack"] = rack
 	}
 	shown := make([]shownConfig, 0, len(static)+len(topicconfig.Table))
 	for name, value := range static {
@@ -161,10 +165,24 @@ func (h *configRequests) shownNode(img *metadata.Image, node ident.NodeID) []sho
 		c.value = effective(s, c.values[0].value, math.MaxInt32)
 		shown = append(shown, c)
 	}
+	shown = append(shown, shownGroupDefaults()...)
 	// Cruise Control expects that a throttle which is not set is not in the response, not even with a default.
 	shown = append(shown, shownDynamic(img.NodeConfigs(node), topicconfig.FindNode,
 		kmsg.ConfigSourceDynamicBrokerConfig)...)
 	slices.SortFunc(shown, func(a, b shownConfig) int { return strings.Compare(a.name, b.name) })
+	return shown
+}
+
+// shownGroupDefaults returns the defaults of the groups' settings, by the names that they have in Kafka's brokers.
+func shownGroupDefaults() (shown []shownConfig) {
+	for i := range groupconfig.Table {
+		if s := &groupconfig.Table[i]; s.Broker != "" {
+			shown = append(shown, shownConfig{
+				name: s.Broker, typ: s.Type, doc: s.Doc, readOnly: true, value: s.Default,
+				values: []namedValue{{s.Broker, configValue{s.Default, kmsg.ConfigSourceDefaultConfig}}},
+			})
+		}
+	}
 	return shown
 }
 

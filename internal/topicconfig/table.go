@@ -99,7 +99,7 @@ var Table = []Setting{
 		Default:  "false",
 		Unstored: true,
 		allowed:  oneOf("true", "false"),
-		Doc:      "Accepted for clients that set it, but not stored: there are no share groups, so it has no effect.",
+		Doc:      "Accepted for clients that set it, but not stored: there are no dead letters, so it has no effect.",
 	},
 	{
 		Name:    "file.delete.delay.ms",

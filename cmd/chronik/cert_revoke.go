@@ -21,11 +21,12 @@ import (
 const certRevokeLong = "revoke certificates, for example after a key was stolen\n\n" +
 	"Every node then refuses them and closes their connections. This cannot be undone. " +
 	"Replace the files of a node with `chronik cert node` before you revoke its certificate. " +
-	"If the key of the CA was stolen, change to another CA instead."
+	"If the key of the CA was stolen, change to another CA instead. " + consentLong
 
 func newCertRevoke() *cobra.Command {
 	var b bootstrap
 	var r result
+	var q consent
 	c := &cobra.Command{
 		Use:   "revoke FILE|SERIAL...",
 		Short: "revoke certificates, for example after a key was stolen",
@@ -40,8 +41,17 @@ func newCertRevoke() *cobra.Command {
 				}
 				serials = append(serials, s)
 			}
-			err := b.operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+			err := b.operate(c, func(_ context.Context, cl *operate.Cluster) error {
 				warnInUse(c, cl, serials)
+				return nil
+			})
+			if err == nil {
+				err = q.get(c, "revoke "+strings.Join(serials, ", ")+" for good")
+			}
+			if err != nil {
+				return err
+			}
+			err = b.operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 				return cl.AlterSetting(ctx, kadm.AppendConfig, "revoked.certificates", strings.Join(serials, ","))
 			})
 			if err != nil {
@@ -53,6 +63,7 @@ func newCertRevoke() *cobra.Command {
 	}
 	b.register(c)
 	r.register(c)
+	q.register(c)
 	return c
 }
 

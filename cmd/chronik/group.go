@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -42,9 +43,14 @@ func newGroupList(b *bootstrap) *cobra.Command {
 
 func newGroupDelete(b *bootstrap) *cobra.Command {
 	var r result
+	var q consent
 	c := &cobra.Command{
 		Use: "delete GROUP...", Short: "delete empty groups and their offsets", Args: cobra.MinimumNArgs(1),
+		Long: "Delete empty groups and their offsets. " + consentLong,
 		RunE: func(c *cobra.Command, args []string) error {
+			if err := q.get(c, "delete "+strings.Join(args, ", ")+" with all offsets"); err != nil {
+				return err
+			}
 			return b.operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 				done, err := cl.DeleteGroups(ctx, args...)
 				if err != nil {
@@ -55,6 +61,7 @@ func newGroupDelete(b *bootstrap) *cobra.Command {
 		},
 	}
 	r.register(c)
+	q.register(c)
 	return c
 }
 

@@ -21,6 +21,7 @@ type resetFlags struct {
 	to         string
 	shiftBy    int64
 	partitions string
+	consent    consent
 }
 
 func newGroupReset(b *bootstrap) *cobra.Command {
@@ -40,22 +41,22 @@ The group must exist and have no members. --to accepts:
 
 An offset whose record was deleted becomes that of the first readable record.
 
-A share group gets new start offsets. It delivers all records from there on again, also those that it has finished.`,
+A share group gets new start offsets. It delivers all records from there on again, also those that it has finished.
+
+At a terminal the command shows the new offsets and asks first.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			f.Group = args[0]
 			if err := f.check(c); err != nil {
 				return err
 			}
-			return b.operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				done, err := cl.Reset(ctx, &f.Reset)
-				if err != nil {
-					return err
-				}
-				return f.report(c.OutOrStdout(), done)
-			})
+			if err := f.askFirst(c, b); err != nil {
+				return err
+			}
+			return f.run(c, b, c.OutOrStdout())
 		},
 	}
 	f.listing.register(c)
+	f.consent.register(c)
 	c.Flags().StringVar(&f.Topic, "topic", "", "the topic whose offsets are reset")
 	c.Flags().BoolVar(&f.AllTopics, "all-topics", false, "reset all topics on which the group has offsets")
 	c.Flags().StringVar(&f.to, "to", "earliest", "earliest, latest, an offset, a time or a duration")
@@ -66,6 +67,29 @@ A share group gets new start offsets. It delivers all records from there on agai
 	c.Flags().BoolVar(&f.Create, "create", false, "create the group if it does not exist")
 	c.Flags().BoolVar(&f.Share, "share", false, "with --create: a new group is a share group")
 	return c
+}
+
+func (f *resetFlags) run(c *cobra.Command, b *bootstrap, w io.Writer) error {
+	return b.operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+		done, err := cl.Reset(ctx, &f.Reset)
+		if err != nil {
+			return err
+		}
+		return f.report(w, done)
+	})
+}
+
+// askFirst shows a dry run to a person at a terminal, and asks.
+func (f *resetFlags) askFirst(c *cobra.Command, b *bootstrap) error {
+	if f.DryRun || !f.consent.needed(c) {
+		return nil
+	}
+	dry := *f
+	dry.DryRun, dry.listing = true, listing{}
+	if err := dry.run(c, b, c.ErrOrStderr()); err != nil {
+		return err
+	}
+	return f.consent.get(c, "reset these offsets")
 }
 
 func (f *resetFlags) check(c *cobra.Command) (err error) {

@@ -13,14 +13,21 @@ import (
 
 func newTxnAbort(b *bootstrap) *cobra.Command {
 	var out result
+	var q consent
 	c := &cobra.Command{
 		Use: "abort ID", Short: "abort the open transaction of a transactional id", Args: cobra.ExactArgs(1),
 		Long: `Abort the open transaction of a transactional id.
 
-Consumers with read_committed skip its records and go on. The client that began it gets an error at its next request and has to start again.`,
+Consumers with read_committed skip its records and go on. The client that began it gets an error at its next request and has to start again.
+
+` + consentLong,
 		RunE: func(c *cobra.Command, args []string) error {
+			since, err := askAbort(c, b, &q, args[0])
+			if err != nil {
+				return err
+			}
 			return b.operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				did, err := cl.Abort(ctx, args[0], time.Time{})
+				did, err := cl.Abort(ctx, args[0], since)
 				if err == nil && did.Aborted {
 					err = cl.AwaitAbort(ctx, did)
 				}
@@ -32,7 +39,29 @@ Consumers with read_committed skip its records and go on. The client that began 
 		},
 	}
 	out.register(c)
+	q.register(c)
 	return c
+}
+
+// askAbort shows the open transaction to a person at a terminal, and asks. It returns the beginning of this
+// transaction, because the answer holds for no later one. Without a question it returns the zero time.
+func askAbort(c *cobra.Command, b *bootstrap, q *consent, id string) (time.Time, error) {
+	if !q.needed(c) {
+		return time.Time{}, nil
+	}
+	var t *operate.Transaction
+	err := b.operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
+		t, err = cl.Transaction(ctx, id)
+		return err
+	})
+	switch {
+	case err != nil:
+		return time.Time{}, err
+	case t.Since == nil || t.State != "open": // this time is the beginning of no transaction
+		return time.UnixMilli(0), nil
+	}
+	return *t.Since, q.get(c, fmt.Sprintf("abort the transaction of %s, open for %v in %s", id, t.Age(),
+		health.Ranges(t.Partitions)))
 }
 
 func abortText(a *operate.Aborted) string {

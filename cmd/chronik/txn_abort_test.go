@@ -89,11 +89,10 @@ func frameOf(req kmsg.Request, id uint32, resp kmsg.Response) []byte {
 	return b
 }
 
-// TestAbortOnce: the command sends the request that aborts a transaction once, also if the connection ends before the
-// answer. A second request could abort the next transaction of the same producer.
-func TestAbortOnce(t *testing.T) {
-	var addr string
-	var aborts atomic.Int32
+// fakeCoordinator is a broker with the transactional id "pay". abort answers InitProducerId.
+func fakeCoordinator(
+	t *testing.T, describe func() kmsg.DescribeTransactionsResponseTransactionState, abort func() kmsg.Response,
+) (addr string) {
 	addr = fakeBroker(t, func(req kmsg.Request) kmsg.Response {
 		switch req := req.(type) {
 		case *kmsg.ApiVersionsRequest:
@@ -126,17 +125,33 @@ func TestAbortOnce(t *testing.T) {
 			return resp
 		case *kmsg.DescribeTransactionsRequest:
 			resp := kmsg.NewPtrDescribeTransactionsResponse()
-			resp.TransactionStates = []kmsg.DescribeTransactionsResponseTransactionState{
-				{TransactionalID: "pay", State: "Ongoing", TimeoutMillis: 60000},
-			}
+			resp.TransactionStates = []kmsg.DescribeTransactionsResponseTransactionState{describe()}
 			return resp
 		case *kmsg.InitProducerIDRequest:
-			aborts.Add(1)
+			return abort()
 		default:
 			t.Errorf("an unexpected request: %T", req)
 		}
 		return nil
 	})
+	return addr
+}
+
+func payIs(state string, epoch int16) kmsg.DescribeTransactionsResponseTransactionState {
+	return kmsg.DescribeTransactionsResponseTransactionState{
+		TransactionalID: "pay", State: state, TimeoutMillis: 60000, ProducerEpoch: epoch,
+	}
+}
+
+// TestAbortOnce: the command sends the request that aborts a transaction once, also if the connection ends before the
+// answer. A second request could abort the next transaction of the same producer.
+func TestAbortOnce(t *testing.T) {
+	var aborts atomic.Int32
+	addr := fakeCoordinator(t, func() kmsg.DescribeTransactionsResponseTransactionState { return payIs("Ongoing", 0) },
+		func() kmsg.Response {
+			aborts.Add(1)
+			return nil
+		})
 	code, out, errs := chronik(t, "txn", "abort", "pay", "--bootstrap", addr)
 	if n := aborts.Load(); n != 1 {
 		t.Errorf("the broker got the request %d times", n)
@@ -144,5 +159,34 @@ func TestAbortOnce(t *testing.T) {
 	if code != 1 || out != "" || !strings.Contains(errs, "it is unknown whether") ||
 		!strings.Contains(errs, "chronik txn describe pay") {
 		t.Errorf("exit code %d, stdout %q, stderr %q", code, out, errs)
+	}
+}
+
+// TestAbortReportsTheOutcome: the client may end its transaction between the description and the request.
+func TestAbortReportsTheOutcome(t *testing.T) {
+	for _, c := range []struct {
+		state string
+		epoch int16
+		code  int
+		text  string
+	}{
+		{"CompleteAbort", 7, 0, "aborted the transaction of pay"},
+		{"CompleteCommit", 7, 1, "its client has committed it"},
+		{"CompleteAbort", 8, 1, "it is unknown whether"}, // the request has aborted the next one
+	} {
+		var asked atomic.Bool
+		addr := fakeCoordinator(t, func() kmsg.DescribeTransactionsResponseTransactionState {
+			if asked.Load() {
+				return payIs(c.state, c.epoch)
+			}
+			return payIs("Ongoing", 5)
+		}, func() kmsg.Response {
+			asked.Store(true)
+			return kmsg.NewPtrInitProducerIDResponse()
+		})
+		code, out, errs := chronik(t, "txn", "abort", "pay", "--bootstrap", addr)
+		if code != c.code || !strings.Contains(out+errs, c.text) {
+			t.Errorf("%+v: exit code %d, stdout %q, stderr %q", c, code, out, errs)
+		}
 	}
 }

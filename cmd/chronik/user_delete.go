@@ -12,17 +12,21 @@ import (
 	"chronik/internal/operate"
 )
 
-const userDeleteLong = "Delete a user and close its connections on all nodes.\n\n" +
+const userDeleteLong = "Delete a user and close its connections on all nodes. " + consentLong + "\n\n" +
 	"The ACLs of the user stay: `chronik acl remove --user NAME` removes them."
 
 func newUserDelete(b *bootstrap) *cobra.Command {
 	var out result
+	var q consent
 	c := &cobra.Command{
 		Use:   "delete NAME",
 		Short: "delete a user and close its connections",
 		Long:  userDeleteLong,
 		Args:  cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
+			if err := q.get(c, "delete the user "+args[0]+" with its password"); err != nil {
+				return err
+			}
 			return b.operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 				u, err := cl.User(ctx, args[0])
 				if err != nil {
@@ -47,6 +51,7 @@ func newUserDelete(b *bootstrap) *cobra.Command {
 		},
 	}
 	out.register(c)
+	q.register(c)
 	return c
 }
 

@@ -55,13 +55,41 @@ func (c *Cluster) Abort(ctx context.Context, id string, since time.Time) (*Abort
 	}
 	err = kerr.ErrorForCode(resp.(*kmsg.InitProducerIDResponse).ErrorCode)
 	switch {
-	case err == nil, errors.Is(err, kerr.ConcurrentTransactions): // that means: aborted, and not yet applied everywhere
-		did.Aborted = true
-		return did, nil
+	case err == nil: // the abort has raised the epoch, and then the new client
+		err = c.checkAborted(ctx, t, 2)
+	case errors.Is(err, kerr.ConcurrentTransactions): // the end is not yet applied everywhere
+		err = c.checkAborted(ctx, t, 1)
 	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
-		return nil, Errorf(err, "aborting a transaction needs the operation Write on the transactional id %q", id)
+		err = Errorf(err, "aborting a transaction needs the operation Write on the transactional id %q", id)
+	default:
+		err = fmt.Errorf("transactional id %s: %w", id, err)
 	}
-	return nil, fmt.Errorf("transactional id %s: %w", id, err)
+	if err != nil {
+		return nil, err
+	}
+	did.Aborted = true
+	return did, nil
+}
+
+// checkAborted returns an error unless a transaction that was open has ended with an abort. Its client may have been
+// faster, and the answer to the request is the same then. With more than so many new epochs, the coordinator shows a
+// later transaction.
+func (c *Cluster) checkAborted(ctx context.Context, was *Transaction, newEpochs int) error {
+	advice := "'chronik txn describe " + was.ID + "' shows its state"
+	now, err := c.Transaction(ctx, was.ID)
+	if err != nil {
+		return hint.With(fmt.Errorf("it is unknown whether the transaction of %s is aborted: %w", was.ID, err), advice)
+	}
+	same := now.ProducerID == was.ProducerID && int(now.Epoch) <= int(was.Epoch)+newEpochs
+	switch {
+	case same && (now.State == aborting || now.State == aborted):
+		return nil
+	case same && (now.State == committing || now.State == committed):
+		return Errorf(ErrConflict, "the transaction of %s was not aborted: its client has committed it just before. "+
+			"The client may have to start again", was.ID)
+	}
+	return hint.With(Errorf(ErrConflict, "it is unknown whether the transaction of %s is aborted or committed: its "+
+		"client has begun another one meanwhile, which the request may have aborted", was.ID), advice)
 }
 
 // settleTime is how long AwaitAbort waits.

@@ -19,7 +19,7 @@ type kind struct {
 	describe func(*Cluster, context.Context, []string) answers[*GroupDetail]
 	progress func(*Cluster, context.Context, []string) answers[progress]
 	// reset sets the offsets of a group without members.
-	reset func(*Cluster, context.Context, string, kadm.Offsets) error
+	reset func(*Cluster, context.Context, string, kadm.Offsets) (kadm.OffsetResponses, error)
 }
 
 var (

@@ -72,9 +72,8 @@ func (c *Cluster) commits(ctx context.Context, groups []string) answers[progress
 	return all.complete(groups, nil)
 }
 
-func (c *Cluster) commit(ctx context.Context, group string, offsets kadm.Offsets) error {
-	done, err := c.adm.CommitOffsets(ctx, group, offsets)
-	return firstError(err, done.Error())
+func (c *Cluster) commit(ctx context.Context, group string, offsets kadm.Offsets) (kadm.OffsetResponses, error) {
+	return c.adm.CommitOffsets(ctx, group, offsets)
 }
 
 func (c *Cluster) startOffsets(ctx context.Context, groups []string) answers[progress] {
@@ -97,7 +96,13 @@ func (c *Cluster) startOffsets(ctx context.Context, groups []string) answers[pro
 	return all.complete(groups, err)
 }
 
-func (c *Cluster) setStartOffsets(ctx context.Context, group string, offsets kadm.Offsets) error {
+func (c *Cluster) setStartOffsets(
+	ctx context.Context, group string, offsets kadm.Offsets,
+) (kadm.OffsetResponses, error) {
 	done, err := c.adm.AlterShareGroupOffsets(ctx, group, offsets)
-	return firstError(err, done.Error())
+	all := kadm.OffsetResponses{}
+	done.EachError(func(topic string, partition int32, err error) {
+		all.Add(kadm.OffsetResponse{Offset: kadm.Offset{Topic: topic, Partition: partition}, Err: err})
+	})
+	return all, err
 }

@@ -69,18 +69,46 @@ func (c *Cluster) Reset(ctx context.Context, r *Reset) (*ResetResult, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &ResetResult{Group: r.Group, Kind: kind.name, DryRun: r.DryRun, Partitions: list}
-	if r.DryRun {
-		return out, nil
-	}
-	offsets := kadm.Offsets{}
+	// No partition has the number -1, so the first request changes nothing. But the coordinator checks the group and
+	// the rights as for the second one. So a dry run gets the same verdict, and no reset changes only some topics.
+	trial, offsets := kadm.Offsets{}, kadm.Offsets{}
 	for _, p := range list {
+		trial.Add(kadm.Offset{Topic: p.Topic, Partition: -1, LeaderEpoch: -1})
 		offsets.Add(kadm.Offset{Topic: p.Topic, Partition: p.Partition, At: p.After, LeaderEpoch: -1})
 	}
-	if err := kind.reset(c, ctx, r.Group, offsets); err != nil {
-		return nil, fmt.Errorf("reset group %s: %w", r.Group, err)
+	err = r.send(ctx, c, kind, trial)
+	if err == nil && !r.DryRun {
+		err = r.send(ctx, c, kind, offsets)
 	}
-	return out, nil
+	if err != nil {
+		return nil, err
+	}
+	return &ResetResult{Group: r.Group, Kind: kind.name, DryRun: r.DryRun, Partitions: list}, nil
+}
+
+// send sends offsets to the coordinator, and returns its first refusal.
+func (r *Reset) send(ctx context.Context, c *Cluster, kind *kind, offsets kadm.Offsets) error {
+	done, err := kind.reset(c, ctx, r.Group, offsets)
+	topic := ""
+	for _, o := range done.Sorted() {
+		expected := o.Partition < 0 && errors.Is(o.Err, kerr.UnknownTopicOrPartition)
+		if err == nil && !expected {
+			topic, err = o.Topic, o.Err
+		}
+	}
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, kerr.GroupAuthorizationFailed):
+		return Errorf(err, "a reset needs the operation Read on the group %q (%s)", r.Group,
+			kerr.GroupAuthorizationFailed.Message)
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		return Errorf(err, "a reset needs the operation Read on the topic %q (%s)", topic,
+			kerr.TopicAuthorizationFailed.Message)
+	case errors.Is(err, kerr.UnknownMemberID): // a commit without a member needs an empty group
+		return fmt.Errorf("reset group %s: a member has joined: %w", r.Group, kerr.NonEmptyGroup)
+	}
+	return fmt.Errorf("reset group %s: %w", r.Group, err)
 }
 
 // planReset returns the new offset of each partition.

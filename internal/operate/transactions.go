@@ -17,10 +17,16 @@ const (
 	aborting   = "aborting"
 )
 
+// States of a transactional id whose last transaction has ended.
+const (
+	committed = "committed"
+	aborted   = "aborted"
+)
+
 // TransactionStates are the states by their names in Kafka.
 var TransactionStates = map[string]string{
 	"Ongoing": open, "PrepareCommit": committing, "PrepareAbort": aborting,
-	"Empty": "idle", "CompleteCommit": "committed", "CompleteAbort": "aborted",
+	"Empty": "idle", "CompleteCommit": committed, "CompleteAbort": aborted,
 }
 
 // offsetsTopic stands for the offsets of consumer groups among the partitions of a transaction.

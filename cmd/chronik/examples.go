@@ -85,6 +85,7 @@ var examples = []struct{ command, text string }{
 	{"cluster drain", "chronik cluster drain 4 --dry-run\nchronik cluster drain 4"},
 	{"cluster remove-node", "chronik cluster remove-node 4"},
 	{"cluster recover", "chronik cluster recover --data-dir /var/lib/chronik --dry-run"},
+	{"cluster release", "chronik cluster release --dry-run"},
 	{"restore", "chronik restore --from file:///backup/chronik --data-dir /var/lib/chronik --node-id 1 --dry-run"},
 	{
 		"topic restore", "chronik topic restore orders --as orders-restored --dry-run\nchronik topic restore orders " +

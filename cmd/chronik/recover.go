@@ -17,7 +17,7 @@ import (
 
 func newCluster() *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "act on a cluster as a whole", Args: cobra.NoArgs}
-	c.AddCommand(newRebalance(), newDrain(), newRemoveNode(), newRecover())
+	c.AddCommand(newRebalance(), newDrain(), newRemoveNode(), newRecover(), newRelease())
 	return c
 }
 
@@ -25,7 +25,8 @@ const recoverLong = "Make a new cluster from the data directory of one node, whe
 	"permanently.\n\n" +
 	"The node must be stopped. The directory becomes a new cluster of this one node. Topics, their settings, records " +
 	"and committed offsets remain. The other nodes then join with empty directories. The old files remain as " +
-	"`*.before-recovery-<store>`. If the command is interrupted, run it again."
+	"`*.before-recovery-<store>`. If the command is interrupted, run it again.\n\n" +
+	"All topics keep their records and committed offsets, whatever their age, until `chronik cluster release`."
 
 func newRecover() *cobra.Command {
 	var l listing
@@ -129,6 +130,31 @@ func printGroups(w io.Writer, l *listing, rep *recovery.Report) {
 		fmt.Fprint(w, "; the lost and damaged groups start again, empty")
 	}
 	fmt.Fprintln(w)
+	printKept(w, rep, time.Now())
+}
+
+// printKept prints the age of the backup, and the topics that are held.
+func printKept(w io.Writer, rep *recovery.Report, now time.Time) {
+	if !rep.BackupAt.IsZero() {
+		fmt.Fprintf(w, "the backup is of %s: it is %s old\n", momentText(rep.BackupAt.Truncate(time.Second)),
+			ageText(now.Sub(rep.BackupAt)))
+	}
+	if len(rep.Held) == 0 {
+		return
+	}
+	var records int64
+	for i := range rep.Groups {
+		records += rep.Groups[i].NextOffset - rep.Groups[i].LogStart
+	}
+	fmt.Fprintf(w, "retention is paused for %s with %s, and for the committed offsets in them: %s\n",
+		counted(len(rep.Held), "topic"), counted(records, "record"), someOf(rep.Held))
+}
+
+func ageText(age time.Duration) string {
+	if days := int(age.Hours()) / 24; days > 0 {
+		return counted(days, "day") + " and " + counted(int(age.Hours())%24, "hour")
+	}
+	return shortTime(max(0, age.Seconds()))
 }
 
 // momentText returns a time as --at reads it, and a dash for an unknown one.
@@ -168,4 +194,10 @@ func printNext(w io.Writer, rep *recovery.Report) {
 	}
 	fmt.Fprintf(w, "then: empty the data directories of %s and start them: they join and receive their replicas\n",
 		others)
+	fmt.Fprintln(w, "last: when the old records are read, 'chronik cluster release' lets retention go on; until then "+
+		"the disks fill")
+	if !rep.BackupAt.IsZero() {
+		fmt.Fprintf(w, "the folder %s of the object store has all earlier moments and deleted topics, and stays until "+
+			"you remove it: 'chronik topic restore --cluster %[1]s' lists its topics\n", rep.OldCluster)
+	}
 }

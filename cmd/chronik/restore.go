@@ -14,7 +14,8 @@ import (
 const restoreLong = "Make a new cluster from the snapshots in an object store, when all disks of the old cluster are " +
 	"lost.\n\n" +
 	"The command fills an empty data directory. Start the node on it as usual; the other nodes then join with empty " +
-	"directories. Records after the newest complete snapshot of a partition are lost.\n\n" +
+	"directories. Records after the newest complete snapshot of a partition are lost. All topics keep their " +
+	"records and committed offsets, whatever their age, until `chronik cluster release`.\n\n" +
 	"With --at, the cluster comes back as it was at that time: topics, settings, records and committed offsets. " +
 	"Users, ACLs and quotas are the newest ones. The time goes back to the nearest moment that " +
 	"`chronik snapshot list` shows."
@@ -66,20 +67,26 @@ func newRestore() *cobra.Command {
 	c.Flags().StringVar(&o.From, "cluster", "", "the lost cluster's id, if the object store holds more than one")
 	s.values["node-id"] = c.Flags().String("node-id", "", "the node that will use the data directory (node.id)")
 	c.Flags().StringVar(&at, "at", "", "the time whose state comes back: '2026-12-22 14:29' (local), "+
-		"2026-12-22T13:29:00Z, or a duration before now such as 2h")
+		"2026-12-22T13:29:00Z, 14:29 (the last one), or a duration before now such as 2h")
 	c.Flags().BoolVar(&o.AllowOlder, "allow-older", false,
 		"with --at: take older snapshots of the groups that the moment lacks, instead of refusing it")
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "only list the snapshots")
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "read and check the snapshots, and write nothing")
 	l.register(c)
 	return c
 }
 
-// momentOfAt reads the value of --at: a time as 'group reset --to' reads it.
+// momentOfAt reads the value of --at: a time as 'group reset --to' reads it, or a time of day. That is
+// the last one before now.
 func momentOfAt(text string, now time.Time) (time.Time, error) {
+	for _, day := range []time.Time{now, now.AddDate(0, 0, -1)} {
+		if t, ok := parseLocal(day.Format(time.DateOnly)+" "+text, now.Location()); ok && !t.After(now) {
+			return t, nil
+		}
+	}
 	p, err := parsePosition(text, now)
 	if err != nil || p.Time.IsZero() {
-		return time.Time{}, usagef("--at %q: want a time such as '2026-12-22 14:29' or 2026-12-22T13:29:00Z, or a "+
-			"duration before now such as 2h", text)
+		return time.Time{}, usagef("--at %q: want a time such as 14:29, '2026-12-22 14:29' or "+
+			"2026-12-22T13:29:00Z, or a duration before now such as 2h", text)
 	}
 	return p.Time, nil
 }

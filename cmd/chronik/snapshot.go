@@ -15,6 +15,7 @@ import (
 	"chronik/internal/bucket"
 	"chronik/internal/hint"
 	"chronik/internal/ident"
+	"chronik/internal/recovery"
 )
 
 func newSnapshot() *cobra.Command {
@@ -82,8 +83,8 @@ func (s *archiveFlags) open(ctx context.Context) (*archive.Archive, *archive.Clu
 			return nil, nil, hint.With(fmt.Errorf("there are no snapshots in %s", a),
 				"is the URL, with its prefix, that of object_store.url?")
 		case len(ids) > 1:
-			return nil, nil, usagef("%s has snapshots of several clusters: --cluster %s", a,
-				strings.Join(ids, " or --cluster "))
+			return nil, nil, usagef("%s has snapshots of several clusters: --cluster %s\n%s", a,
+				strings.Join(ids, " or --cluster "), recovery.DescribeClusters(ctx, a, ids))
 		}
 		id = ids[0]
 	}

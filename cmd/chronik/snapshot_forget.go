@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/url"
 	"time"
 
@@ -14,7 +15,8 @@ import (
 const forgetLong = "Remove the past of a topic from the object store at once.\n\n" +
 	"Of a deleted topic, everything goes. Of an existing one, the present records stay, and they are uploaded anew. " +
 	"Its earlier moments cannot be restored any more. An id in place of the name chooses one of several topics. At a " +
-	"terminal the command asks first."
+	"terminal the command asks first. It names the folders of other clusters that still have the topic, such as " +
+	"those of a restore, and removes nothing there."
 
 func newSnapshotForget() *cobra.Command {
 	var b bootstrap
@@ -38,7 +40,8 @@ func newSnapshotForget() *cobra.Command {
 			if t, err = askForget(c.Context(), &b, url.Values{"topic": {t.TopicID}}, limit); err != nil {
 				return err
 			}
-			return out.print(c.OutOrStdout(), t, "removed the past of %s: %d bytes", t.Describe(), t.FreedBytes)
+			return out.print(c.OutOrStdout(), t, "removed the past of %s: %d bytes%s", t.Describe(), t.FreedBytes,
+				elsewhereText(t))
 		},
 	}
 	b.register(c)
@@ -46,6 +49,18 @@ func newSnapshotForget() *cobra.Command {
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	durationVar(c.Flags(), &limit, "timeout", time.Hour, "how long to wait")
 	return c
+}
+
+// elsewhereText returns lines about the records of the topic in the folders of other clusters.
+func elsewhereText(t admin.Forgotten) (text string) {
+	for _, id := range t.OtherClusters {
+		text += fmt.Sprintf("\nNOT removed: the folder %s of the object store has the topic, too. If that cluster "+
+			"runs, use this command there. Otherwise remove the folder, once 'chronik status' shows no copy.", id)
+	}
+	if t.SearchError != "" {
+		text += "\nthe folders of other clusters may have the topic, too: " + t.SearchError
+	}
+	return text
 }
 
 var errNotForgotten = errors.New("nothing was removed")

@@ -54,6 +54,7 @@
 //	POST /v1/snapshots/forget?topic=T[&dry_run=true]  remove the past of a topic, by name or id, from the object store
 //	GET /v1/cluster/moves  the changes of replicas that have not ended, with the event that each waits for, and draining nodes
 //	POST /v1/cluster/rebalance[?dry_run=true]  spread replicas and leaderships evenly; list the current and the planned moves
+//	POST /v1/cluster/release?topic=T&topic=U or ?all=true[&dry_run=true]  let retention go on after a restore or recovery
 //	POST /v1/cluster/nodes/N/drain[?cancel=true][&dry_run=true]  give the node's replicas to other nodes, or let it keep them
 //	POST /v1/cluster/nodes/N/remove  remove a node without replicas from the cluster
 //	POST /v1/users/U/disconnect  close the user's connections on all nodes

@@ -115,6 +115,8 @@ func (f *fake) TakeCheckpoints(_ context.Context, _ string, partition int32, _ b
 	return TakenSnapshots{}, nil
 }
 
+func (f *fake) Release(context.Context, []string, bool) (Release, error) { return Release{}, nil }
+
 func (f *fake) Rebalance(context.Context, bool) (Rebalance, error) {
 	return Rebalance{}, ErrUnavailable
 }

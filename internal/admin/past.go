@@ -28,6 +28,10 @@ type Forgotten struct {
 	// LastSnapshot is the date of the newest snapshot of a deleted topic.
 	LastSnapshot time.Time `json:"last_snapshot,omitzero"`
 	FreedBytes   int64     `json:"freed_bytes"`
+	// OtherClusters are those whose folders in the same object store still have the topic. SearchError is the reason
+	// why there may be more.
+	OtherClusters []string `json:"other_clusters,omitempty"`
+	SearchError   string   `json:"search_error,omitempty"`
 }
 
 // Describe returns a text that distinguishes the topic from others of its name.

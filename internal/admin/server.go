@@ -108,6 +108,8 @@ type Source interface {
 	// Drain has the cluster give the node's replicas to other nodes. With cancel the node keeps those that it still
 	// has, and takes new ones again. With dryRun nothing changes, as below.
 	Drain(ctx context.Context, node int32, cancel, dryRun bool) (Plan, error)
+	// Release ends the holds that a restore or recovery has put on these topics, or on all if there are no names.
+	Release(ctx context.Context, topics []string, dryRun bool) (Release, error)
 	// RemoveNode removes a node without replicas from the cluster.
 	RemoveNode(ctx context.Context, node int32) error
 	// Disconnect closes the connections of a user on all nodes.
@@ -209,6 +211,7 @@ func (s *Server) routes() []route {
 		{"GET /v1/snapshots/moments", describe, with(moments)},
 		{"POST /v1/snapshots/forget", alter, with(forget)},
 		{"POST /v1/cluster/rebalance", alter, with(rebalance)},
+		{"POST /v1/cluster/release", alter, with(release)},
 		{"GET /v1/cluster/moves", describe, value(func(ctx context.Context) any { return src.Moves(ctx) })},
 		{"POST /v1/cluster/nodes/{node}/drain", alter, with(drain)},
 		{"POST /v1/cluster/nodes/{node}/remove", alter, with(removeNode)},

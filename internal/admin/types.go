@@ -21,6 +21,8 @@ type Cluster struct {
 	ObjectStore *ObjectStore `json:"object_store,omitempty"`
 	// Ancestors are the clusters from whose folders in the object store this one still copies cold segments.
 	Ancestors []string `json:"ancestors,omitempty"`
+	// Rescue is nil unless topics are held after a restore or a recovery.
+	Rescue *Rescue `json:"rescue,omitempty"`
 }
 
 // ObjectStore is the object store as the answering node sees it.

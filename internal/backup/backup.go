@@ -118,7 +118,7 @@ func (b *Backup) Open() error {
 // store, it returns at once.
 func (b *Backup) Run(ctx context.Context) {
 	if m := b.manager.Load(); m != nil {
-		task.Run(ctx, m.Run, b.removeDeleted)
+		task.Run(ctx, m.Run, b.removeDeleted, b.noteParent)
 	}
 }
 

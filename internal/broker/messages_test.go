@@ -64,6 +64,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			"error: the node does not lead",
 		},
 		{"mirror.old_producers", "", "null"},
+		{"upkeep.surplus", "", "{}"},
 		{"tier.usable", "", "false"},
 		{"tier.cold_topics", "", "null"},
 		{"partition.cold_segments", `{"7":100}`, "null"},

@@ -60,7 +60,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	s.mirrors.Collect(ch)
 	s.clones.Collect(ch)
 	s.tiers.Collect(ch)
-	s.upkeep.Cleaner.Collect(ch)
+	s.upkeep.Collect(ch)
 	if s.serving.Load() {
 		s.clients.Collect(ch)
 	}

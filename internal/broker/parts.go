@@ -202,7 +202,8 @@ func (s *session) makeRooms() {
 	s.upkeep = upkeep.New(upkeep.Options{
 		Config: s.cfg, Log: s.log, Wall: s.b.opt.Wall, FS: s.b.fs, ReplicasDir: s.replicasDir(), Raftlog: s.rlog,
 		Metadata: s.meta, Leaders: s.leaders, Serving: s.registry, Damage: s.b.damage, Settings: s.settingsOf,
-		Older: s.member.Older, DiskTight: s.disk.Tight, Settle: s.settle,
+		Older: s.member.Older, DiskTight: s.disk.Tight, Settle: s.settle, Peers: s.peers, Submit: cluster{s}.Submit,
+		ReadMetadata: s.controller.ReadMetadata, SourceStart: s.mirrors.SourceStart,
 		Yield: func() *transfer.Yield {
 			return transfer.NewCalmYield(s.b.traffic.Waits(), int64(s.cfg.Snapshot.YieldBytesPerSecond))
 		},

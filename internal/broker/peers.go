@@ -77,6 +77,7 @@ func (s *session) makeMethods() {
 	s.mirrors.AddMethods(m)
 	s.clones.AddMethods(m)
 	s.tiers.AddMethods(m)
+	s.upkeep.AddMethods(m)
 	methodKafka.Handle(m, s.serveAsked)
 	s.methods = m
 }

@@ -85,6 +85,12 @@ func (v view) Compact(ctx context.Context, topic string, partition int32, wait b
 	})
 }
 
+func (v view) Release(ctx context.Context, topics []string, dryRun bool) (admin.Release, error) {
+	return whileServing(ctx, v.b.session(), func(ctx context.Context, s *session) (admin.Release, error) {
+		return s.upkeep.Release(ctx, topics, dryRun)
+	})
+}
+
 func (v view) Clone(ctx context.Context, c *wire.Client, req admin.CloneRequest) (admin.Cloned, error) {
 	return whileServing(ctx, v.b.session(), func(ctx context.Context, s *session) (admin.Cloned, error) {
 		return s.clones.Clone(ctx, c, req)

@@ -5,9 +5,46 @@ import "time"
 // scheduleRetention looks for expired offsets at every interval.
 func (c *sweeper) scheduleRetention(now time.Time) {
 	c.shard.At(now.Add(c.interval), func(now time.Time) {
-		c.startSweep(c.expired(), true)
+		expired, held := c.expired(), c.held()
+		c.startSweep(func(st *state, k offsetKey, o *Offset) bool { return expired(st, k, o) && !held(k.topic) }, true)
 		c.scheduleRetention(now)
 	})
+}
+
+// held returns a function that reports whether a topic is held after a rescue. Its offsets do not expire, because the
+// groups could not commit while the cluster was lost. A node that has no metadata yet must assume it.
+func (c *sweeper) held() func(topic string) bool {
+	if c.live.cluster == nil {
+		return func(string) bool { return false }
+	}
+	img := c.live.cluster.Image()
+	return func(topic string) bool {
+		t := img.Topic(topic)
+		return img.ClusterID == "" || t != nil && t.Hold != nil
+	}
+}
+
+// HeldOffsets counts, for each topic, the offsets that would have expired without its hold. serves is false if the
+// Coordinator does not serve.
+func (c *sweeper) HeldOffsets() (byTopic map[string]int, serves bool) {
+	var st *state
+	var expired verdict
+	c.shard.Do(func() {
+		if c.shard.Err() == nil {
+			st, expired = c.sm.view(), c.expired()
+		}
+	})
+	if st == nil {
+		return nil, false
+	}
+	byTopic, held := map[string]int{}, c.held()
+	st.offsets.Scan(func(key string, o *Offset) bool {
+		if k := decodeKey(key); held(k.topic) && expired(st, k, o) {
+			byTopic[k.topic]++
+		}
+		return true
+	})
+	return byTopic, true
 }
 
 // expired returns a verdict by age, at the leader's time:

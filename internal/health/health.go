@@ -76,6 +76,7 @@ func judge(v *View, answers []Answer) admin.Health {
 	add(damageNotes(answers)...)
 	add(versionNote(h.Nodes)...)
 	add(adminNote(v.Cluster)...)
+	h.Problems = v.withHold(h.Problems)
 	h.Problems = withCertificates(h.Problems, v.Cluster.Nodes, answers)
 	slices.SortStableFunc(h.Problems, func(a, b admin.Problem) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
 	n := 0

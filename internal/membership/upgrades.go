@@ -25,7 +25,8 @@ import (
 //	8  consumer groups of KIP-848, share groups and their settings: metadata.GroupEntries. Followers serve consumers,
 //	   and the leader of _schemas refuses producers after a takeover
 //	9  tiered storage and topics from the object store, in all groups: metadata.TierEntries
-const KnownEntries = 9
+//	10 the release of topics that are held after a restore or recovery: metadata.HoldEntries
+const KnownEntries = 10
 
 // upgrades remembers the nodes of older releases.
 //

@@ -45,6 +45,8 @@ var commands = table(
 	silent((*work).setObjectStore, TierEntries, onlyNodes),
 	silent((*work).clearAncestors, TierEntries, onlyNodes),
 	silent((*work).clearOrigin, TierEntries, onlyNodes),
+
+	silent((*work).releaseTopics, HoldEntries, onlyNodes),
 )
 
 // row describes one command.
@@ -102,12 +104,13 @@ func silent[C any, P pointer[C]](apply func(*work, P) *Error, entries int, right
 // Generations of entries.
 const (
 	anyRelease      = 0
-	MoveEntries     = 2 // moves, their throttles and the removal of nodes forever
-	TxnEntries      = 3 // the entries of transactions in all groups
-	SecurityEntries = 4 // users, ACLs, quotas and the addresses of further listeners
-	MirrorEntries   = 7 // the entries of mirrors in all groups
-	GroupEntries    = 8 // consumer groups of KIP-848, share groups and the settings of groups
-	TierEntries     = 9 // the entries of tiered storage and of topics from the object store, in all groups
+	MoveEntries     = 2  // moves, their throttles and the removal of nodes forever
+	TxnEntries      = 3  // the entries of transactions in all groups
+	SecurityEntries = 4  // users, ACLs, quotas and the addresses of further listeners
+	MirrorEntries   = 7  // the entries of mirrors in all groups
+	GroupEntries    = 8  // consumer groups of KIP-848, share groups and the settings of groups
+	TierEntries     = 9  // the entries of tiered storage and of topics from the object store, in all groups
+	HoldEntries     = 10 // the release of topics that are held after a restore or recovery
 )
 
 // Entries returns the generation of entries to which c belongs: all nodes must know it before c is written (ADR 32).

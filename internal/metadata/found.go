@@ -3,10 +3,12 @@ package metadata
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"chronik/internal/ident"
+	"chronik/internal/topicconfig"
 )
 
 // Found is a group that has a snapshot but is missing in an Image.
@@ -17,12 +19,13 @@ type Found struct {
 	Topic     string
 	TopicID   TopicID
 	Partition int32
+	// Configs are the settings of the topic, if they are known.
+	Configs map[string]string
 }
 
 // WithFound returns the Image with the groups of found that are younger than the Image:
 // topics and partitions that were created after it was captured. Their names and ids come
-// from their snapshots, their settings are the defaults. left has the reason for each
-// group that is not added.
+// from their snapshots. left has the reason for each group that is not added.
 func (i *Image) WithFound(found []Found) (img *Image, left map[ident.GroupID]string) {
 	a := &adding{
 		work: newWork(i), left: map[ident.GroupID]string{}, first: i.NextGroup, known: map[ident.GroupID]bool{},
@@ -116,7 +119,7 @@ func (a *adding) add(t foundTopic, fs []Found) string {
 		return why
 	}
 	if t.kind == ident.KindPartition && topic == nil {
-		a.work.putTopic(&Topic{ID: t.id, Name: last.Topic, CreatedAt: img.Index})
+		a.work.putTopic(&Topic{ID: t.id, Name: last.Topic, Configs: a.settings(last.Configs), CreatedAt: img.Index})
 		img.tree.normalized.m.Set(normalize(last.Topic), strings.Clone(last.Topic))
 	}
 	for k, g := range groups {
@@ -127,6 +130,18 @@ func (a *adding) add(t foundTopic, fs []Found) string {
 		img.NextGroup = max(img.NextGroup, g+1)
 	}
 	return ""
+}
+
+// settings returns the settings that a new topic can have. Those of tiers need the id of the object store.
+func (a *adding) settings(configs map[string]string) map[string]string {
+	if checkTopicConfigs(configs) != nil {
+		return nil
+	}
+	configs = maps.Clone(configs)
+	if a.work.img.Tiers.StoreID == "" {
+		maps.DeleteFunc(configs, func(name, _ string) bool { return topicconfig.IsTierSetting(name) })
+	}
+	return configs
 }
 
 // groups returns the group ids of partitions have to count-1. The ids of partitions that

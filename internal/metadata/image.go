@@ -127,6 +127,8 @@ type Topic struct {
 	Copy *Copy
 	// Origin is nil unless the topic was restored or cloned, and its segments are still being copied. It never changes.
 	Origin *Origin
+	// Hold is nil unless a rescue has brought the topic back, and no operator has released it. It never changes.
+	Hold *Hold
 	// CreatedAt is the metadata index that created the topic.
 	CreatedAt ident.Index
 }

@@ -50,7 +50,7 @@ func TestKeptCommands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const released, releasedEntries = 24, 6 // lines and generations of release 0.5
+	const released, releasedEntries = 36, 9 // lines and generations of release 0.6.0
 	missing, n := maps.Clone(commands), 0
 	for line := range bytes.Lines(lines) {
 		n++
@@ -74,7 +74,7 @@ func TestKeptCommands(t *testing.T) {
 		}
 		delete(missing, cmd.Kind())
 		if n > released && kept.Entries <= releasedEntries {
-			t.Errorf("%s needs a generation above %d: nodes of release 0.5 do not know it", cmd.Kind(), releasedEntries)
+			t.Errorf("%s needs a generation above %d: nodes of 0.6.0 do not know it", cmd.Kind(), releasedEntries)
 		}
 		reply, err := DecodeReply(cmd.Kind(), kept.Reply)
 		if err != nil {
@@ -89,12 +89,13 @@ func TestKeptCommands(t *testing.T) {
 		t.Errorf("testdata/commands.jsonl has no line for %s: add one with all fields at the end", kind)
 	}
 	if n < released {
-		t.Errorf("testdata/commands.jsonl has %d lines, and had %d in release 0.5", n, released)
+		t.Errorf("testdata/commands.jsonl has %d lines, and had %d in release 0.6.0", n, released)
 	}
 }
 
 // fullImage returns an Image with a move under way, one that waits, a cancelled one, a removed node, a node's settings,
-// users, ACLs, a quota, a further listener, a mirror, settings of a consumer group, tiers and a topic with an origin.
+// users, ACLs, a quota, a further listener, a mirror, settings of a consumer group, tiers, a topic with an origin,
+// and holds.
 func fullImage(t *testing.T) *Image {
 	m := cluster(t, 5)
 	m.must(&CreateCoordinators{ReplicationFactor: 1})
@@ -149,5 +150,5 @@ func fullImage(t *testing.T) *Image {
 	}
 	img := *m.img()
 	img.Tiers.Ancestors = []string{"second", "first"}
-	return &img
+	return img.WithHolds(Rescue{From: "second", At: 20, BackupAt: 19})
 }

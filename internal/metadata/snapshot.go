@@ -31,7 +31,9 @@ import (
 //	{"end":N}                                      N = the lines between
 const (
 	imageFormat  = "chronik-metadata"
-	imageVersion = 7
+	imageVersion = 8
+	// tiersVersion is the version of an Image with tiers, but without holds.
+	tiersVersion = 7
 	// groupsVersion is the version of an Image with settings of groups, but without tiers.
 	groupsVersion = 6
 	// mirrorVersion is the version of an Image with mirrors or their partitions, but without settings of groups.
@@ -89,6 +91,7 @@ type topicLine struct {
 	Configs   map[string]string `json:"configs,omitempty"`
 	Copy      *Copy             `json:"copy,omitempty"`
 	Origin    *Origin           `json:"origin,omitempty"`
+	Hold      *Hold             `json:"hold,omitempty"`
 	CreatedAt ident.Index       `json:"created_at"`
 }
 
@@ -137,8 +140,11 @@ func (i *Image) WriteTo(w io.Writer) (int64, error) {
 }
 
 func (i *Image) version() int {
-	if i.UsesTiers() {
+	if len(i.Held()) > 0 {
 		return imageVersion
+	}
+	if i.UsesTiers() {
+		return tiersVersion
 	}
 	if i.tree.groupConfigs.m.Len() > 0 {
 		return groupsVersion
@@ -221,7 +227,7 @@ func (i *Image) encode(enc *json.Encoder) error {
 	if err == nil {
 		i.tree.topics.m.Scan(func(_ string, t *Topic) bool {
 			return line(imageLine{Topic: &topicLine{
-				t.ID, t.Name, t.Internal, len(t.Partitions), t.Configs, t.Copy, t.Origin, t.CreatedAt,
+				t.ID, t.Name, t.Internal, len(t.Partitions), t.Configs, t.Copy, t.Origin, t.Hold, t.CreatedAt,
 			}})
 		})
 	}
@@ -375,10 +381,13 @@ func (d *imageReader) topic(l *topicLine) error {
 	if err := l.Origin.check(l.Count); err != nil {
 		return fmt.Errorf("topic %q: %s", l.Name, err.Message)
 	}
+	if err := l.Hold.check(); err != nil {
+		return fmt.Errorf("topic %q: %w", l.Name, err)
+	}
 	d.counts[l.ID] = l.Count
 	d.work.putTopic(&Topic{
 		ID: l.ID, Name: l.Name, Internal: l.Internal, Configs: l.Configs, Copy: l.Copy, Origin: l.Origin,
-		CreatedAt: l.CreatedAt,
+		Hold: l.Hold, CreatedAt: l.CreatedAt,
 	})
 	d.work.img.tree.normalized.m.Set(normalize(l.Name), strings.Clone(l.Name))
 	return nil

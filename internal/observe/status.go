@@ -16,6 +16,7 @@ import (
 	"chronik/internal/partition"
 	"chronik/internal/raftgroup"
 	"chronik/internal/transfer"
+	"chronik/internal/upkeep"
 )
 
 // Node implements admin.Source.
@@ -70,7 +71,7 @@ func (v *View) Cluster() admin.Cluster {
 	img := v.opt.Metadata.Image()
 	c.ClusterID, c.MetaIndex = img.ClusterID, uint64(img.Index)
 	c.ObjectStore, c.ReplicationFactor = v.opt.Backup.ObjectStore(), v.opt.Replication
-	c.Ancestors = img.Tiers.Ancestors
+	c.Ancestors, c.Rescue = img.Tiers.Ancestors, upkeep.RescueOf(img)
 	for _, b := range img.Brokers() {
 		c.Nodes = append(c.Nodes, admin.Node{
 			ID:       int32(b.Node),

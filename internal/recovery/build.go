@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"chronik/internal/checkpoint"
@@ -42,22 +43,25 @@ type target struct {
 	fs       vfs.FS
 	replicas string
 	bring    func(from, to string, size int64, open bool) error
-	scratch  *vfs.Scratch // nil: it is real
 	openers  openers
 	store    ident.StoreID
+
+	scratch  *vfs.Scratch // nil: it is real
+	snapshot *snapshotFS  // lends files to scratch in a restore; else nil
+	needed   int64        // bytes that the real run writes at least
 }
 
-func newTarget(d *dir, dry bool) *target {
-	t := &target{
+func newTarget(d *dir) *target {
+	return &target{
 		fs: d.fs, replicas: d.built("replicas"), bring: d.bring, openers: openers{segment.NewHandles(0)},
 		store: ident.NewStoreID(),
 	}
-	if dry {
-		t.scratch = vfs.NewScratch(d.fs)
-		t.fs, t.replicas = t.scratch, "/replicas"
-		t.bring = func(from, to string, size int64, _ bool) error { return t.scratch.Borrow(from, to, size) }
-	}
-	return t
+}
+
+// rehearse makes t the target of a dry run, which borrows the files of under.
+func (t *target) rehearse(under vfs.FS) {
+	t.scratch = vfs.NewScratch(under)
+	t.fs, t.replicas, t.bring = t.scratch, "/replicas", t.borrow
 }
 
 func (t *target) options(spec raftgroup.Spec) salvage.LoadOptions {
@@ -77,7 +81,7 @@ func (t *target) clean(spec raftgroup.Spec) error {
 
 // builder makes a new cluster of the groups' states. Recover and Restore find these in different places.
 type builder struct {
-	d      *dir // nil: a dry run without a directory
+	d      *dir
 	node   ident.NodeID
 	target *target
 	rep    *Report
@@ -111,6 +115,45 @@ func (b *builder) plan(img *metadata.Image, meta *salvage.Loaded) {
 
 func (b *builder) spec(p *metadata.Partition) raftgroup.Spec {
 	return p.Spec(metadata.Replica{ID: b.ids[p.Group], Node: b.node, Store: b.target.store, CreatedAt: b.at})
+}
+
+// completeReport adds the parts of the report that are the same for a recovery and a restore.
+func (b *builder) completeReport() {
+	b.rep.Held = topicNames(b.img)
+	b.listNodes()
+	b.dateUsers()
+	b.noteMoves()
+	b.inheritCold()
+}
+
+func topicNames(img *metadata.Image) (names []string) {
+	for t := range img.Topics() {
+		names = append(names, t.Name)
+	}
+	return names
+}
+
+// noteMoves names the groups whose replicas were on their way to other nodes. They get their former nodes again.
+func (b *builder) noteMoves() {
+	var moving []string
+	for p := range b.img.Groups() {
+		if p.Move != nil && len(p.Move.Nodes) > 0 {
+			moving = append(moving, p.Name())
+		}
+	}
+	if len(moving) > 0 {
+		b.rep.note("unfinished moves and changes of the replication factor are dropped: repeat those of %s",
+			strings.Join(moving, ", "))
+	}
+}
+
+// rescue describes this run for the metadata of the new cluster.
+func (b *builder) rescue() metadata.Rescue {
+	r := metadata.Rescue{From: b.rep.OldCluster, At: time.Now().UnixMilli()}
+	if !b.rep.BackupAt.IsZero() {
+		r.BackupAt = b.rep.BackupAt.UnixMilli()
+	}
+	return r
 }
 
 // listNodes adds the nodes that are to join to the report.
@@ -168,7 +211,7 @@ func (b *builder) save(spec raftgroup.Spec, g *Group, l *salvage.Loaded) (err er
 	if p, ok := l.SM.(*partition.StateMachine); ok {
 		g.LogStart, g.NextOffset = p.Offsets()
 		g.ColdSegments = len(coldOf(p.Segments()))
-		if err := p.Verify(context.Background()); err != nil {
+		if err := b.verify(p); err != nil {
 			g.note("kept with damage, which nobody can read or copy: %v", err)
 		}
 	}
@@ -177,6 +220,15 @@ func (b *builder) save(spec raftgroup.Spec, g *Group, l *salvage.Loaded) (err er
 	}
 	g.kept, err = l.Save(salvage.SaveOptions{To: spec, Node: b.node, Store: b.target.store, Codec: checkpoint.Zstd})
 	return err
+}
+
+// verify checks the records of a partition. The dry run of a restore has compared their bytes with the hashes of the
+// snapshot, and does not download them a second time.
+func (b *builder) verify(p *partition.StateMachine) error {
+	if b.target.snapshot != nil {
+		return nil
+	}
+	return p.Verify(context.Background())
 }
 
 // saveMeta writes the metadata group's replica with the new Image in place of its state.
@@ -198,7 +250,7 @@ func (b *builder) install(cluster string, meta *salvage.Loaded, conf map[ident.G
 	img := b.img.Recovered(metadata.Recovery{
 		ClusterID: cluster, Index: b.at, Node: b.node, Store: b.target.store, NextReplica: b.least, Generations: conf,
 		Ancestors: b.rep.Ancestors,
-	})
+	}).WithHolds(b.rescue())
 	if err := b.saveMeta(meta, img); err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"chronik/internal/archive"
+	"chronik/internal/bucket"
 	"chronik/internal/codec"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
@@ -17,7 +18,7 @@ import (
 // Cold segments stay in the folder of the old cluster. The new one copies them into its own (rule W6), and finds them
 // by the ancestors in its metadata.
 
-// inheritCold decides whether the new cluster has ancestors. Without tiers it has none, so older releases can use it.
+// inheritCold decides whether the new cluster has ancestors. Without tiers it has none, and needs no store.
 // The partitions count as well as the metadata, because their states may be newer.
 func (b *builder) inheritCold() {
 	tiered := slices.ContainsFunc(b.rep.Groups, func(g Group) bool { return g.ColdSegments > 0 })
@@ -29,8 +30,8 @@ func (b *builder) inheritCold() {
 	}
 	b.rep.Ancestors = b.ancestors()
 	b.rep.note("the cluster has tiered topics: all its nodes need the object store of the old cluster, with the same "+
-		"object_store.url; they copy the cold segments from the folder %s there, which must stay until "+
-		"'chronik status' says that the copy is done", strings.Join(b.rep.Ancestors, " and the folder "))
+		"object_store.url; they copy the cold segments from the folder %s there, which must stay at least "+
+		"until 'chronik status' says that the copy is done", strings.Join(b.rep.Ancestors, " and the folder "))
 }
 
 // ancestors returns the clusters in whose folders the cold segments may be, the newest first.
@@ -62,12 +63,17 @@ func (r *restorer) checkCold(ctx context.Context, p *metadata.Partition, g *Grou
 	missing := coldOf(st.Segments)
 	g.ColdSegments = len(missing)
 	for _, id := range r.ancestors() {
+		var archived []segment.Info
 		cl, err := r.o.Archive.Cluster(id)
 		if err == nil {
-			missing, err = cl.MissingSegments(ctx, p.Group, missing)
+			missing, archived, err = cl.UnreadableSegments(ctx, p.Group, missing)
 		}
 		if err != nil {
 			return err
+		}
+		if len(archived) > 0 {
+			g.note("%d of its %d cold segments are in an archive class, in the folder %s: %s", len(archived),
+				g.ColdSegments, id, bucket.ThawAdvice)
 		}
 	}
 	origin := r.img.TopicByID(p.TopicID).Origin

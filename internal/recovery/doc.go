@@ -13,6 +13,13 @@
 // Cold segments are not downloaded. The new metadata names the old cluster as an ancestor, and the running nodes copy
 // them from its folder (cold.go).
 //
+// # A rescue keeps its records
+//
+// Records and offsets may be older than their retention by now. So each topic of the new metadata has a metadata.Hold,
+// until the operator releases it. The hold is in the first Image, so no node ever runs without it. Package upkeep
+// pauses retention and compaction, package group the expiry of offsets, and package mirror keeps the log start. The
+// folder of the old cluster in the object store stays as it is, because no cluster cleans that of another one.
+//
 // # A restore makes its groups agree
 //
 // Snapshots of different groups are never of exactly the same time. So a restore changes the states before it saves
@@ -45,7 +52,7 @@
 //
 // The parts are swapped within the directory, because a data directory is often a mount
 // point, which cannot be renamed. A dry run takes the same steps on a file system whose
-// changes stay in memory.
+// changes stay in memory (dryrun.go).
 //
 // # Why a crash is harmless
 //

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -53,9 +54,11 @@ func (r *restorer) chooseMoment(ctx context.Context, newest *metadata.Image) err
 	uncovered, _ := errors.AsType[*archive.UncoveredError](err)
 	switch {
 	case errors.Is(err, archive.ErrNoMoments):
-		return hint.With(err, "without --at, the command restores the newest snapshots")
+		return hint.With(err, cmp.Or(archive.EarlierFolder(ctx, r.from, r.o.At),
+			"without --at, the command restores the newest snapshots"))
 	case uncovered != nil && uncovered.Cover == nil:
-		return hint.With(err, "'chronik snapshot list' shows all moments")
+		return hint.With(err, cmp.Or(archive.EarlierFolder(ctx, r.from, r.o.At),
+			"'chronik snapshot list' shows all moments"))
 	case uncovered != nil && !r.o.AllowOlder:
 		return hint.With(err, olderHint)
 	case uncovered != nil:
@@ -191,5 +194,4 @@ func (r *restorer) noteMoment() {
 				"ends that", m.Name, strings.Join(m.From, ","))
 		}
 	}
-	r.rep.note("retention goes on 30 s after the start, with the settings of the moment and the date of today")
 }

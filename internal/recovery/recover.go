@@ -68,7 +68,10 @@ func Recover(ctx context.Context, o Options) (rep *Report, err error) {
 	if err := d.free(id.Store); err != nil {
 		return nil, err
 	}
-	r := &recoverer{o: o, id: id, builder: builder{d: d, node: id.Node, target: newTarget(d, o.DryRun)}}
+	r := &recoverer{o: o, id: id, builder: builder{d: d, node: id.Node, target: newTarget(d)}}
+	if o.DryRun {
+		r.target.rehearse(o.FS)
+	}
 	logs, loss, err := r.openLogs()
 	if err == nil {
 		rep, err = r.run(ctx, logs, loss)
@@ -240,11 +243,9 @@ func (r *recoverer) run(ctx context.Context, logs []*raftlog.Log, loss error) (*
 	conf[ident.MetaGroup] = meta.Generation
 	r.reportMeta(meta)
 	r.noteDeleted()
-	r.listNodes()
-	r.dateUsers()
-	r.inheritCold()
+	r.completeReport()
 	if r.o.DryRun {
-		return r.rep, nil
+		return r.rep, r.checkRoom()
 	}
 	return r.rep, r.install(cluster, meta, conf)
 }

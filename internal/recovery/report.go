@@ -78,6 +78,8 @@ type Report struct {
 	DryRun bool   `json:"dry_run"`
 	// At is the moment of a restore of the past.
 	At time.Time `json:"at,omitzero"`
+	// BackupAt is the date of the state that a restore brings back: the moment, or else that of the newest snapshot.
+	BackupAt time.Time `json:"backup_at,omitzero"`
 	// Resumed: an interrupted run of the command was finished; Groups is empty.
 	Resumed    bool    `json:"resumed,omitempty"`
 	OldCluster string  `json:"old_cluster"`
@@ -85,6 +87,8 @@ type Report struct {
 	NewCluster string  `json:"new_cluster,omitempty"`
 	NewStore   string  `json:"new_store,omitempty"`
 	Groups     []Group `json:"groups"`
+	// Held are the topics whose records and committed offsets stay until the operator releases them.
+	Held []string `json:"held_topics,omitempty"`
 	// Nodes are the others, to be started with empty directories.
 	Nodes []int32 `json:"other_nodes"`
 	// Ancestors are the clusters from whose folders in the object store the new cluster copies cold segments.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chronik/internal/archive"
+	"chronik/internal/bucket"
 	"chronik/internal/hint"
 	"chronik/internal/ident"
 	"chronik/internal/identity"
@@ -30,7 +31,7 @@ type RestoreOptions struct {
 	// Dir becomes the data directory of node Node. It is empty, or not there.
 	Dir  string
 	Node ident.NodeID
-	// DryRun reports the content of the archive, and downloads only the metadata.
+	// DryRun reads and checks the snapshots as the real run does, and writes nothing.
 	DryRun bool
 	// Cluster is the new cluster's id; "": a random one.
 	Cluster string
@@ -70,8 +71,15 @@ func Restore(ctx context.Context, o RestoreOptions) (rep *Report, err error) {
 			return nil, err
 		}
 	}
-	r.target = newTarget(r.d, o.DryRun)
+	r.target = newTarget(r.d)
+	if o.DryRun {
+		r.target.snapshot = newSnapshotFS()
+		r.target.rehearse(r.target.snapshot)
+	}
 	rep, err = r.run(ctx)
+	if errors.Is(err, bucket.ErrArchived) {
+		err = hint.With(err, bucket.ThawAdvice)
+	}
 	if !o.DryRun {
 		err = r.d.abandon(err)
 	}
@@ -110,11 +118,15 @@ type restorer struct {
 	// moment is nil without RestoreOptions.At.
 	moment *moment
 	notes  map[ident.GroupID][]string
+	// archived is the first error of a snapshot that was passed over because it is in an archive class.
+	archived error
 	// terms are the highest that leaders have had there. New terms lie above them,
 	// whether or not the snapshots can be read.
 	terms map[ident.GroupID]ident.Term
 	// added are groups that the archived metadata does not name.
 	added map[ident.GroupID]bool
+	// described has the descriptions of their topics, nil if the store has none.
+	described map[metadata.TopicID]*archive.Topic
 	joint
 }
 
@@ -137,13 +149,12 @@ func (r *restorer) run(ctx context.Context) (*Report, error) {
 	if err := r.restoreGroups(ctx, meta); err != nil {
 		return nil, err
 	}
-	r.listNodes()
-	r.dateUsers()
+	r.dateBackup()
 	r.noteJoint()
 	r.noteMoment()
-	r.inheritCold()
+	r.completeReport()
 	if r.o.DryRun {
-		return r.rep, nil
+		return r.rep, r.checkRoom()
 	}
 	conf := map[ident.GroupID]uint64{}
 	for i := range r.rep.Groups {
@@ -167,7 +178,7 @@ func (r *restorer) restoreGroups(ctx context.Context, meta *salvage.Loaded) erro
 			g := &r.rep.Groups[i]
 			g.Notes = append(g.Notes, r.notes[p.Group]...)
 			if r.added[p.Group] {
-				g.note("put back: the archived metadata is older; its settings are the defaults")
+				g.note("put back: the archived metadata is older%s", r.lackedSettings(p))
 			}
 			if kind == ident.KindMetadata {
 				r.describeSnapshot(g, r.chosen[p.Group])
@@ -181,36 +192,6 @@ func (r *restorer) restoreGroups(ctx context.Context, meta *salvage.Loaded) erro
 	return nil
 }
 
-// choose finds the cluster in the archive.
-func (r *restorer) choose(ctx context.Context) (err error) {
-	ids, err := r.o.Archive.Clusters(ctx)
-	if err != nil {
-		return err
-	}
-	from := r.o.From
-	switch {
-	case from == "" && len(ids) == 1:
-		from = ids[0]
-	case from == "" && len(ids) == 0:
-		return &hint.Error{
-			Msg:  fmt.Sprintf("%s holds no snapshots", r.o.Archive),
-			Hint: "is it the object_store.url that the cluster had?",
-		}
-	case from == "":
-		return &hint.Error{
-			Msg:  fmt.Sprintf("%s holds %d clusters: %s", r.o.Archive, len(ids), strings.Join(ids, ", ")),
-			Hint: "--cluster says which",
-		}
-	case !slices.Contains(ids, from):
-		return &hint.Error{
-			Msg:  fmt.Sprintf("%s holds no cluster %s", r.o.Archive, from),
-			Hint: "it holds: " + cmp.Or(strings.Join(ids, ", "), "none"),
-		}
-	}
-	r.from, err = r.o.Archive.Cluster(from)
-	return err
-}
-
 // openMeta loads the archived metadata into memory, and chooses the snapshots of all groups.
 func (r *restorer) openMeta(ctx context.Context) (*salvage.Loaded, error) {
 	r.chosen = maps.Clone(r.newest)
@@ -219,7 +200,10 @@ func (r *restorer) openMeta(ctx context.Context) (*salvage.Loaded, error) {
 		return nil, err
 	}
 	if r.o.At.IsZero() {
-		r.plan(r.withFound(img), l)
+		if img, err = r.withFound(ctx, img); err != nil {
+			return nil, errors.Join(err, l.Close())
+		}
+		r.plan(img, l)
 		return l, nil
 	}
 	_ = l.Close() // it holds no files
@@ -259,14 +243,25 @@ func (r *restorer) loadMeta(ctx context.Context) (*salvage.Loaded, *metadata.Ima
 }
 
 // withFound adds the groups that are younger than the Image.
-func (r *restorer) withFound(img *metadata.Image) *metadata.Image {
+func (r *restorer) withFound(ctx context.Context, img *metadata.Image) (*metadata.Image, error) {
 	var found []metadata.Found
+	r.described = map[metadata.TopicID]*archive.Topic{}
 	for _, g := range slices.Sorted(maps.Keys(r.newest)) {
 		m := r.newest[g]
 		if img.Partition(g) == nil {
 			f := metadata.Found{Group: g, Topic: m.Topic, Partition: m.Partition, Kind: m.Kind}
 			if err := f.TopicID.UnmarshalText([]byte(m.TopicID)); err != nil {
 				f.TopicID = metadata.TopicID{} // WithFound then reports it as missing
+			}
+			if _, asked := r.described[f.TopicID]; !asked && g >= img.NextGroup && !f.TopicID.IsZero() {
+				d, err := archive.Description(ctx, r.from, m.TopicID)
+				if err != nil && !isDamage(err) {
+					return nil, err
+				}
+				r.described[f.TopicID] = d
+			}
+			if d := r.described[f.TopicID]; d != nil {
+				f.Configs = d.Configs
 			}
 			found = append(found, f)
 		}
@@ -287,7 +282,37 @@ func (r *restorer) withFound(img *metadata.Image) *metadata.Image {
 			"runs: 'chronik topic restore --from \"%s\" --cluster %s' lists them",
 			r.o.Archive, r.from.ID()))
 	}
-	return whole
+	return whole, nil
+}
+
+// lackedSettings names the properties that the topic of a group that was put back has lost.
+func (r *restorer) lackedSettings(p *metadata.Partition) string {
+	t, d := r.img.TopicByID(p.TopicID), r.described[p.TopicID]
+	switch {
+	case t == nil:
+		return ""
+	case d == nil:
+		return "; its settings and its number of replicas may be the defaults"
+	}
+	lacked := []string{"its number of replicas"}
+	if int(d.Partitions) > len(t.Partitions) {
+		lacked = append(lacked, fmt.Sprintf("its %d partitions", d.Partitions))
+	}
+	for _, name := range slices.Sorted(maps.Keys(d.Configs)) {
+		if t.Configs[name] != d.Configs[name] {
+			lacked = append(lacked, name+"="+d.Configs[name])
+		}
+	}
+	return "; the topic has the settings that the store describes, but may lack " + strings.Join(lacked, ", ")
+}
+
+// dateBackup adds the date of the restored state to the report.
+func (r *restorer) dateBackup() {
+	for i := range r.rep.Groups {
+		if at := r.rep.Groups[i].At; at.After(r.rep.BackupAt) {
+			r.rep.BackupAt = at
+		}
+	}
 }
 
 // term is the highest known of the snapshot's group.
@@ -320,17 +345,13 @@ func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *G
 		g.note("no snapshot of it can be used")
 	case m == nil:
 		g.note("no snapshot of it: what it held is lost")
-	case r.o.DryRun:
-		r.describeSnapshot(g, m)
-		g.NewTerm = g.Term + salvage.Terms
-		return r.checkCold(ctx, p, g, m)
 	}
 	if m == nil {
 		return r.startEmpty(p, g, r.terms[p.Group])
 	}
 	base := raftgroup.ReplicaDir(r.target.replicas, spec)
 	known := len(r.notes[p.Group])
-	m, err := r.download(ctx, p.Group, r.o.FS, salvage.Dir(base))
+	m, err := r.stage(ctx, g, salvage.Dir(base))
 	g.Notes = append(g.Notes, r.notes[p.Group][known:]...)
 	if errors.Is(err, archive.ErrNoSnapshot) {
 		g.Outcome = Damaged
@@ -343,6 +364,9 @@ func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *G
 	l, err := salvage.LoadStaged(r.term(m), r.target.options(spec))
 	if _, ok := errors.AsType[syscall.Errno](err); ok {
 		return err // an error of this disk; the snapshot may be sound
+	}
+	if failure := r.target.snapshot.failure(); err != nil && failure != nil {
+		return failure
 	}
 	if err != nil && r.exact() {
 		return damagedMoment(err)

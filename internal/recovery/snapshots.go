@@ -1,12 +1,15 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"chronik/internal/archive"
+	"chronik/internal/bucket"
 	"chronik/internal/codec"
 	"chronik/internal/ident"
 	"chronik/internal/vfs"
@@ -43,15 +46,18 @@ func (r *restorer) list(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return r.archived
 }
 
 // skipped notes a snapshot that is passed over for an older one. It is found out twice: when
 // listed, and when downloaded.
 func (r *restorer) skipped(ref archive.Ref, err error) {
-	note := fmt.Sprintf("the snapshot at index %d cannot be used: %v", ref.Index, err)
-	if !slices.Contains(r.notes[ref.Group], note) {
-		r.notes[ref.Group] = append(r.notes[ref.Group], note)
+	if errors.Is(err, bucket.ErrArchived) {
+		r.archived = cmp.Or(r.archived, err)
+	}
+	note := fmt.Sprintf("the snapshot at index %d cannot be used: ", ref.Index)
+	if !slices.ContainsFunc(r.notes[ref.Group], func(n string) bool { return strings.HasPrefix(n, note) }) {
+		r.notes[ref.Group] = append(r.notes[ref.Group], note+err.Error())
 	}
 }
 
@@ -72,7 +78,8 @@ func (r *restorer) download(ctx context.Context, g ident.GroupID, fs vfs.FS, dir
 	m := r.chosen[g]
 	switch {
 	case r.moment == nil:
-		return r.from.DownloadNewest(ctx, g, fs, dir, r.skipped)
+		m, err := r.from.DownloadNewest(ctx, g, fs, dir, r.skipped)
+		return m, cmp.Or(r.archived, err)
 	case m == nil:
 		return nil, archive.ErrNoSnapshot
 	case r.exact():
@@ -110,8 +117,9 @@ func (r *restorer) tryFrom(
 }
 
 // isDamage reports whether err means a snapshot that is damaged or gone, and not a store that does not answer.
+// A snapshot in an archive class is neither. It is whole again after a thaw, so no older one may take its place.
 func isDamage(err error) bool {
-	if errors.Is(err, codec.ErrNewer) {
+	if errors.Is(err, codec.ErrNewer) || errors.Is(err, bucket.ErrArchived) {
 		return false
 	}
 	return errors.Is(err, archive.ErrCorrupt) || errors.Is(err, archive.ErrIncomplete) ||

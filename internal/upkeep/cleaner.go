@@ -67,6 +67,7 @@ type cleaning struct {
 	looked, quiet time.Time
 	overdue       bool
 	minRatio      float64
+	held          bool // after a rescue: only an administrator starts a pass
 
 	asked    bool      // by an administrator, for the next pass
 	granted  bool      // the running pass is the one that was asked for
@@ -136,7 +137,7 @@ func (c *Cleaner) look(ctx context.Context, now time.Time) {
 			return
 		}
 		led[p.Group] = true
-		c.update(ctx, img.Partition(p.Group), p, topic, set, now)
+		c.update(ctx, img.Partition(p.Group), p, set, c.opt.holdsCompaction(img, img.Topic(topic), set), now)
 	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -178,7 +179,7 @@ func (c *Cleaner) refusal() string {
 }
 
 func (c *Cleaner) update(
-	ctx context.Context, mp *metadata.Partition, p serving.LedPartition, topic string, set topicconfig.Values,
+	ctx context.Context, mp *metadata.Partition, p serving.LedPartition, set topicconfig.Values, held bool,
 	now time.Time,
 ) {
 	o := partition.CompactOptions{
@@ -206,7 +207,8 @@ func (c *Cleaner) update(
 	}
 	part.partition = p.Partition
 	part.group = p.Group
-	part.topic = topic
+	part.topic = mp.Topic
+	part.held = held
 	part.number = mp.Partition
 	part.options = o
 	part.dirty = dirty
@@ -221,7 +223,7 @@ func (c *Cleaner) update(
 	short, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if err := p.Seal(short); err != nil {
-		c.opt.Log.Debug("active segment not sealed yet", "topic", topic, "partition", mp.Partition, "err", err)
+		c.opt.Log.Debug("active segment not sealed yet", "topic", mp.Topic, "partition", mp.Partition, "err", err)
 		return
 	}
 	dirty = p.Dirty(o)
@@ -239,7 +241,7 @@ func milliseconds(ms int64) time.Duration {
 func (p *cleaning) shouldSeal(set topicconfig.Values, now time.Time, backoff time.Duration) bool {
 	d := p.dirty
 	switch {
-	case d.Active == 0 || !p.running.IsZero():
+	case d.Active == 0 || !p.running.IsZero() || p.held && !p.asked:
 		return false
 	case now.Sub(d.ActiveSince) > milliseconds(set.MaxCompactionLagMs):
 		return true

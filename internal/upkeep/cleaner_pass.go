@@ -19,6 +19,8 @@ func (p *cleaning) due(now time.Time) bool {
 		return false
 	case p.asked:
 		return true
+	case p.held:
+		return false
 	}
 	return d.Tombstones || d.Bytes > 0 && (p.overdue || d.Ratio() > p.minRatio)
 }

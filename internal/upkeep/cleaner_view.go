@@ -51,6 +51,8 @@ func (c *Cleaner) View(group ident.GroupID) *admin.Compaction {
 		v.State, v.Reason = admin.CompactionWaiting, refusal
 	case p.err != nil:
 		v.State, v.Reason, v.RetrySeconds = admin.CompactionFailed, p.err.Error(), max(0, p.retry.Sub(now).Seconds())
+	case p.held && !p.asked && p.last == nil:
+		v.State, v.Reason = admin.CompactionWaiting, "the topic is held until 'chronik cluster release'"
 	case p.asked || d.Bytes > 0:
 		v.State = admin.CompactionDirty
 	}

@@ -46,13 +46,12 @@ func (u *Upkeep) followSettings(ctx context.Context) {
 // ApplyRetention has the partitions that this node leads remove old records. A record's age is the difference between
 // this node's date and the record's.
 func (u *Upkeep) ApplyRetention() {
-	now := u.opt.Wall()
-	u.opt.led(u.opt.Metadata.Image(), func(p serving.LedPartition, topic string, set topicconfig.Values) {
+	now, img := u.opt.Wall(), u.opt.Metadata.Image()
+	u.opt.led(img, func(p serving.LedPartition, topic string, set topicconfig.Values) {
 		if !set.Delete {
 			return
 		}
-		if start, proposed := p.Retain(now,
-			partition.Retention{Ms: set.RetentionMs, Bytes: set.RetentionBytes}); proposed {
+		if start, proposed := p.Retain(now, u.opt.retention(img, img.Topic(topic), set)); proposed {
 			u.opt.Log.Info("proposed a new log start", "topic", topic, "group", uint64(p.Group), "offset", start)
 		}
 	})

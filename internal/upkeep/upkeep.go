@@ -2,6 +2,7 @@
 //
 //	retention.go  old records, and changed settings of topics
 //	cleaner.go    superseded records of compacted topics; the other files with this name belong to it
+//	hold.go       the pause of retention and compaction after a restore or recovery; release.go ends it
 //	offsets.go    committed offsets of deleted topics
 //	retired.go    directories of replicas that were replaced
 //	scrub.go      damage in records that no client reads; damage.go counts it
@@ -19,6 +20,7 @@ import (
 	"chronik/internal/ident"
 	"chronik/internal/leaders"
 	"chronik/internal/metadata"
+	"chronik/internal/peers"
 	"chronik/internal/raftlog"
 	"chronik/internal/serving"
 	"chronik/internal/task"
@@ -39,6 +41,12 @@ type Options struct {
 	Leaders     *leaders.Table
 	Serving     *serving.Registry
 	Damage      *Damage
+	Peers       peers.Peers
+	// Submit applies a metadata command. ReadMetadata waits until the Image is current.
+	Submit       func(context.Context, metadata.Command) (any, error)
+	ReadMetadata func(context.Context) error
+	// SourceStart returns the log start of the source of a mirror's partition; -1 if it is unknown.
+	SourceStart func(ident.GroupID) int64
 	// Settings returns the settings that hold for a topic.
 	Settings func(*metadata.Image, *metadata.Topic) topicconfig.Values
 	// Older returns the nodes that cannot apply this generation of entries yet.

@@ -26,6 +26,10 @@ type (
 	CrashCloneCfg = vfs.CrashCloneCfg
 	// DiskUsage has the size and free space of a file system.
 	DiskUsage = vfs.DiskUsage
+	// FileInfo describes a file.
+	FileInfo = vfs.FileInfo
+	// OpenOption is an option of FS.Open.
+	OpenOption = vfs.OpenOption
 	// WriteCategory is the purpose of a written file.
 	WriteCategory = vfs.DiskWriteCategory
 )

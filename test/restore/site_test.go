@@ -35,17 +35,17 @@ type site struct {
 }
 
 func withSite(t *testing.T, test func(*site)) {
-	rig.Run(t, func(r *rig.Rig) {
-		ctx, cancel := context.WithTimeout(r.T.Context(), time.Hour)
-		defer cancel()
-		s := &site{t: r.T, ctx: ctx, store: buckettest.NewMem()}
-		s.Cluster = r.ClusterWithStore("site", 1, s.store, map[string]string{
-			"raftlog.max_bytes": "8MiB",
-		})
-		s.connect()
-		s.old = testkit.Must(archive.New(s.store).Cluster(testkit.Must(s.adm.BrokerMetadata(ctx)).Cluster))
-		test(s)
-	})
+	rig.Run(t, func(r *rig.Rig) { test(newSite(r, 1)) })
+}
+
+func newSite(r *rig.Rig, nodes int) *site {
+	ctx, cancel := context.WithTimeout(r.T.Context(), 10*day)
+	r.T.Cleanup(cancel)
+	s := &site{t: r.T, ctx: ctx, store: buckettest.NewMem()}
+	s.Cluster = r.ClusterWithStore("site", nodes, s.store, map[string]string{"raftlog.max_bytes": "8MiB"})
+	s.connect()
+	s.old = testkit.Must(archive.New(s.store).Cluster(testkit.Must(s.adm.BrokerMetadata(ctx)).Cluster))
+	return s
 }
 
 func (s *site) connect() {

@@ -1,0 +1,69 @@
+package admin
+
+import (
+	"net/http"
+	"time"
+)
+
+// Rescue describes the restore or recovery that has made a cluster.
+type Rescue struct {
+	// From is the id of the old cluster.
+	From string    `json:"from"`
+	At   time.Time `json:"at"`
+	// BackupAt is the date of the restored state. A recovery from a disk has none.
+	BackupAt time.Time `json:"backup_at,omitzero"`
+	// Held are the topics whose records and committed offsets stay until they are released.
+	Held []string `json:"held_topics"`
+}
+
+// Release is the answer of POST /v1/cluster/release.
+type Release struct {
+	DryRun bool            `json:"dry_run"`
+	Topics []ReleasedTopic `json:"topics"`
+	// Uncounted are the partitions and the shards of consumer groups whose leaders have not answered. The numbers lack
+	// their part.
+	Uncounted []string `json:"uncounted,omitempty"`
+}
+
+// ReleasedTopic is a held topic with the data that its release removes.
+type ReleasedTopic struct {
+	Topic string `json:"topic"`
+	// Compacted: compaction goes on, too. The numbers do not have the records that it will remove.
+	Compacted bool `json:"compacted"`
+	Surplus
+}
+
+// Surplus is the data that only a hold keeps.
+type Surplus struct {
+	// Records is the number of records, and RemovedRecords the number of those beyond the retention. Both are
+	// differences of offsets, so the markers of transactions and the gaps of compaction count, too.
+	Records        int64 `json:"records"`
+	RemovedRecords int64 `json:"removed_records"`
+	RemovedBytes   int64 `json:"removed_bytes"`
+	// ExpiredOffsets is the number of committed offsets that are older than their retention.
+	ExpiredOffsets int `json:"expired_offsets"`
+}
+
+// Add adds the numbers of another part.
+func (s *Surplus) Add(more Surplus) {
+	s.Records += more.Records
+	s.RemovedRecords += more.RemovedRecords
+	s.RemovedBytes += more.RemovedBytes
+	s.ExpiredOffsets += more.ExpiredOffsets
+}
+
+func release(r *http.Request, src Source) (any, error) {
+	dry, err := boolParam(r, "dry_run")
+	if err != nil {
+		return nil, err
+	}
+	all, err := boolParam(r, "all")
+	if err != nil {
+		return nil, err
+	}
+	topics := r.URL.Query()["topic"]
+	if all == (len(topics) > 0) {
+		return nil, wrong("want either topic=NAME, once or more, or all=true")
+	}
+	return src.Release(r.Context(), topics, dry)
+}

@@ -1,0 +1,68 @@
+package metadata
+
+import "errors"
+
+// Rescue describes the restore or recovery that has made a cluster.
+type Rescue struct {
+	// From is the id of the old cluster.
+	From string `json:"from"`
+	// At is the date of the rescue, and BackupAt that of the restored state, in Unix milliseconds. BackupAt is 0 for a
+	// recovery from a disk.
+	At       int64 `json:"at"`
+	BackupAt int64 `json:"backup_at,omitempty"`
+}
+
+// Hold keeps the records of a topic, and the offsets that groups have committed in it, after a rescue. They may be
+// older than their retention, and consumers have had no chance to read them. Only ReleaseTopics ends a hold.
+//
+// Nothing else in the Image comes from the rescue. So release 0.6.0 can read it again when the last hold has ended.
+type Hold struct {
+	Rescue
+	// Configs are the settings of the topic at the rescue. A limit that an operator sets below them applies in spite of
+	// the hold.
+	Configs map[string]string `json:"configs,omitempty"`
+}
+
+// check returns why a hold is invalid. h may be nil.
+func (h *Hold) check() error {
+	if h != nil && (h.From == "" || len(h.From) > maxClusterID) {
+		return errors.New("its hold has an invalid cluster id")
+	}
+	return nil
+}
+
+// WithHolds returns the Image with a new hold on each topic.
+func (i *Image) WithHolds(r Rescue) *Image {
+	w := newWork(i)
+	for t := range i.Topics() {
+		w.ownTopic(t).Hold = &Hold{Rescue: r, Configs: t.Configs}
+	}
+	return w.done()
+}
+
+// Held returns the topics that have a hold, in the order of their names. All holds are of the same rescue.
+func (i *Image) Held() (held []*Topic) {
+	for t := range i.Topics() {
+		if t.Hold != nil {
+			held = append(held, t)
+		}
+	}
+	return held
+}
+
+// ReleaseTopics ends the holds of topics. It passes over topics that have none, or that are deleted. No result.
+type ReleaseTopics struct {
+	Topics []TopicID `json:"topics"`
+}
+
+// Kind implements Command.
+func (*ReleaseTopics) Kind() string { return "release_topics" }
+
+func (w *work) releaseTopics(c *ReleaseTopics) *Error {
+	for _, id := range c.Topics {
+		if t := w.img.TopicByID(id); t != nil && t.Hold != nil {
+			w.ownTopic(t).Hold = nil
+		}
+	}
+	return nil
+}

@@ -1,0 +1,27 @@
+package metadata
+
+import (
+	"bytes"
+	"testing"
+)
+
+// When the last hold has ended, the Image has the bytes that release 0.6.0 writes and reads.
+func TestReleaseLeavesNoTraceOfTheRescue(t *testing.T) {
+	m := cluster(t, 3)
+	first, second := m.placed("first", 1), m.placed("second", 2)
+	before := m.img()
+	img := before.WithHolds(Rescue{From: "old", At: 1})
+	for k, p := range []*Partition{first, second} {
+		if len(img.Held()) != 2-k || img.version() != imageVersion {
+			t.Fatalf("version %d with the holds %v", img.version(), img.Held())
+		}
+		w := newWork(img)
+		if _, err := w.apply(&ReleaseTopics{Topics: []TopicID{p.TopicID, NewTopicID()}}); err != nil {
+			t.Fatal(err)
+		}
+		img = w.done()
+	}
+	if got := encoded(t, img); !bytes.Equal(got, encoded(t, before)) {
+		t.Errorf("%s", got)
+	}
+}

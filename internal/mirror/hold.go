@@ -1,0 +1,47 @@
+package mirror
+
+import (
+	"fmt"
+
+	"chronik/internal/ident"
+)
+
+// startToCopy returns the log start that the copy takes. It is that of the source, unless the topic is held after a
+// rescue: the copy may then have the only records that are left. If the source has removed records after the end of the
+// copy, the copy can only go on without all of its own. Then it waits for the release, and ok is false.
+func (f *follower) startToCopy() (start int64, ok bool) {
+	own := f.p.LogStartOffset()
+	switch {
+	case f.topic.Hold == nil || own >= f.next:
+		return f.start, true
+	case f.start > f.next:
+		f.wait(fmt.Errorf("partition %d begins at offset %d in the source, after its end here, and its restored "+
+			"records are held: 'chronik cluster release %s' removes them and lets the copy go on", f.key.Partition,
+			f.start, f.key.Topic))
+		return 0, false
+	}
+	return min(own, f.start), true
+}
+
+// SourceStart returns the log start of the source of a partition that this node leads; -1 if it is unknown.
+func (m *Mirrors) SourceStart(group ident.GroupID) int64 {
+	img := m.opt.Metadata.Image()
+	mp := img.Partition(group)
+	if mp == nil {
+		return -1
+	}
+	t := img.TopicByID(mp.TopicID)
+	if t == nil || t.Copy == nil {
+		return -1
+	}
+	l := m.link(t.Copy.Mirror)
+	if l == nil {
+		return -1
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if f := l.followers[group]; f != nil {
+		return f.start
+	}
+	return -1
+}

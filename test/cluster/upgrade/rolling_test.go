@@ -34,7 +34,11 @@ func TestLongRollingUpgrade(t *testing.T) {
 	for _, r := range releases {
 		t.Run(r.version, func(t *testing.T) {
 			t.Parallel()
-			rollingUpgrade(t, r)
+			if r == previous {
+				rollingPatch(t, r)
+			} else {
+				rollingUpgrade(t, r)
+			}
 		})
 	}
 }
@@ -44,12 +48,7 @@ func TestLongRollingUpgrade(t *testing.T) {
 // store.
 func rollingUpgrade(t *testing.T, from release) {
 	older, newer := build(t, from.commit), harness.Binary(t)
-	backups := site(t.TempDir())
-	c := harness.Start(t, harness.Options{
-		Exe: older, Threshold: 500, SetFor: func(id int) []string { return []string{"node.rack=" + rack(id)} },
-		Set: []string{"object_store.url=" + backups.url(), "object_store.upload_interval=3s"},
-	})
-	c.CreateTopic(rolled, rolledPartitions)
+	c, backups := startRelease(t, older)
 	w := startWork(t, c)
 	var added *newcomers
 	if from.knowsTransactions {
@@ -92,6 +91,22 @@ func rollingUpgrade(t *testing.T, from release) {
 		}
 	}
 	w.finish()
+	checkLogs(t, c)
+}
+
+// startRelease starts three nodes of the program exe, with racks, an object store and the rolled topic.
+func startRelease(t *testing.T, exe string) (*harness.Cluster, site) {
+	backups := site(t.TempDir())
+	c := harness.Start(t, harness.Options{
+		Exe: exe, Threshold: 500, SetFor: func(id int) []string { return []string{"node.rack=" + rack(id)} },
+		Set: []string{"object_store.url=" + backups.url(), "object_store.upload_interval=3s"},
+	})
+	c.CreateTopic(rolled, rolledPartitions)
+	return c, backups
+}
+
+func checkLogs(t *testing.T, c *harness.Cluster) {
+	t.Helper()
 	for line := range strings.SplitSeq(c.Logs(), "\n") {
 		if strings.Contains(line, "level=ERROR") || strings.Contains(line, "quarantined") {
 			t.Errorf("a node's log: %s", line)
@@ -286,9 +301,22 @@ type release struct {
 // lastWithoutPlaces is the commit of the last release whose raftlog has all entries whole.
 const lastWithoutPlaces = "1b9de09e"
 
+// previous is the release before this build. It has the same minor version, and so the same features.
+var previous = release{version: "0.6.0", commit: "029e3529", knowsTransactions: true}
+
 var releases = []release{
 	{version: "0.4.0", commit: "cbd0f86"},
 	{version: "0.5.0", commit: lastWithoutPlaces, knowsTransactions: true},
+	previous,
+}
+
+// programOf returns the program of a release, and this build for any other version.
+func programOf(t *testing.T, version string) string {
+	t.Helper()
+	if k := slices.IndexFunc(releases, func(r release) bool { return r.version == version }); k >= 0 {
+		return build(t, releases[k].commit)
+	}
+	return harness.Binary(t)
 }
 
 // build builds the binary of another commit. The sources stay in the same place, so that the go command finds the

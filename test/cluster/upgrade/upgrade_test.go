@@ -27,7 +27,7 @@ import (
 	"chronik/test/harness"
 )
 
-// write creates the data directory of the current version: go test ./test/cluster/upgrade -run TestFixture -write 0.2.0
+// write creates the data directory of a version: go test ./test/cluster/upgrade -run TestFixture -write 0.2.0
 var write = flag.String("write", "", "write the fixture of this version")
 
 const (
@@ -136,7 +136,7 @@ func TestFixture(t *testing.T) {
 
 func writeFixture(t *testing.T, version string) {
 	dir := filepath.Join(t.TempDir(), "data")
-	p := start(t, dir)
+	p := startBuild(t, programOf(t, version), dir)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	cl := p.client(t, kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),

@@ -55,8 +55,11 @@ they are in the further fields key_decoded and value_decoded. Everything that ca
 with one warning for each cause.
 
 --key, --contains, --regex, --field and --header select records. A record must meet all of them. With --decode or
---registry, all but --key search the decoded JSON.
---max counts only the printed records, and a group also commits the others.`,
+--registry, they search the decoded JSON. A warning counts the records that could not be checked, and names a key,
+field or header that no record has. --max counts only the printed records, and a group also commits the others.
+
+Without --isolation read_committed, the command also prints the records of aborted and of open transactions. With --json
+they have the field transaction: aborted, open, or unknown if the outcome cannot be found.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := f.check(c); err != nil {
 				return err
@@ -227,12 +230,18 @@ func (f *consumeFlags) run(c *cobra.Command, topic string) error {
 	if registry != nil {
 		defer registry.Close()
 		formatter = f.decoding(ctx, formatter, registry, c.ErrOrStderr())
-		f.only.useRegistry(registry, topic, c.ErrOrStderr())
+		f.only.useRegistry(registry, topic)
 	}
+	marks, closeMarks, err := f.openUncommitted(ctx, topic, c.Flags().Changed("isolation"), f.only.warnings)
+	if err != nil {
+		return err
+	}
+	defer closeMarks()
+	defer f.only.explain(true)
 	r := &reading{
 		consumeFlags: f, topic: topic, cl: cl, adm: kadm.NewClient(cl), left: plan.left,
 		format: formatter, out: bufio.NewWriterSize(c.OutOrStdout(), 1<<16), waiting: waiting{w: c.ErrOrStderr()},
-		unreadable: map[int32]bool{},
+		unreadable: map[int32]bool{}, uncommitted: marks,
 	}
 	err = r.loop(ctx)
 	if isCanceled(err) {
@@ -267,6 +276,7 @@ func (f *consumeFlags) plan(c *cobra.Command, topic string) (*plan, error) {
 		return nil, hint.With(fmt.Errorf("group %s is a share group, which this command cannot join", f.group),
 			"without --group, --partition P --offset N reads from a start offset of 'chronik group describe'")
 	}
+	f.checkGroupStart(c.Context(), kadm.NewClient(cl), topic)
 	p := &plan{}
 	if !f.exitAtEnd && f.partition < 0 && f.only.fromText == "" {
 		p.opts = f.options(topic, nil, nil)
@@ -281,6 +291,10 @@ func (f *consumeFlags) plan(c *cobra.Command, topic string) (*plan, error) {
 			f.partition, s.to),
 			"without --offset, consume waits for new records")
 	}
+	if s, ok := all[f.partition]; ok && f.offset >= 0 && f.offset < s.from {
+		f.only.warnings.once(fmt.Sprintf("the record at offset %d of %s-%d is deleted: the command starts at offset %d",
+			f.offset, topic, f.partition, s.from))
+	}
 	if f.exitAtEnd {
 		p.left = map[int32]span{}
 		for id, s := range all {
@@ -289,12 +303,28 @@ func (f *consumeFlags) plan(c *cobra.Command, topic string) (*plan, error) {
 			}
 		}
 	}
-	if f.exitAtEnd && !f.readsOld() {
+	if f.exitAtEnd && (!f.readsOld() || f.only.from.Name == "latest") {
 		fmt.Fprintln(c.ErrOrStderr(),
 			"chronik: hint: the beginning of what comes now is the end: --from-beginning reads what is there")
 	}
 	p.opts = f.options(topic, all, p.left)
 	return p, nil
+}
+
+// checkGroupStart warns if the offsets of the group replace --from-beginning.
+func (f *consumeFlags) checkGroupStart(ctx context.Context, adm *kadm.Client, topic string) {
+	if !f.fromBeginning {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	committed, _ := f.committed(ctx, adm) // the consumer reports the same error, or waits until it passes
+	for _, offset := range committed[topic] {
+		if offset.At > 0 {
+			f.only.warnings.once(fmt.Sprintf("--from-beginning has no effect where group %s has committed offsets: "+
+				"'chronik group reset' changes them", f.group))
+		}
+	}
 }
 
 // reading is the state of a running consume command.
@@ -309,7 +339,8 @@ type reading struct {
 	shown  []*kgo.Record // printed to out, which may not be flushed yet, and markers and unwanted records
 	count  int64
 
-	waiting waiting
+	uncommitted *uncommitted
+	waiting     waiting
 	// unreadable has the partitions whose storage error was reported, until their next record.
 	unreadable map[int32]bool
 }
@@ -394,6 +425,7 @@ func (r *reading) poll(ctx context.Context) (kgo.Fetches, error) {
 		r.waiting.goesOn()
 	} else if r.left == nil && errors.Is(pctx.Err(), context.DeadlineExceeded) {
 		r.explainSilence(ctx)
+		r.only.explain(false)
 	}
 	return fetches, nil
 }
@@ -435,6 +467,7 @@ func (r *reading) dropUnavailable(ctx context.Context) error {
 // print prints the fetched records, up to the ends in left and up to --max records.
 func (r *reading) print(ctx context.Context, fetches kgo.Fetches) (enough bool, err error) {
 	var buf []byte
+	r.uncommitted.polled(fetches)
 	for iter := fetches.RecordIter(); !iter.Done(); {
 		rec := iter.Next()
 		if r.left != nil {
@@ -452,6 +485,8 @@ func (r *reading) print(ctx context.Context, fetches kgo.Fetches) (enough bool, 
 			if wanted, err = r.only.wants(ctx, rec); err != nil {
 				return false, err
 			}
+		} else {
+			r.uncommitted.ended(rec)
 		}
 		if !wanted {
 			r.shown = append(r.shown, rec)
@@ -460,6 +495,9 @@ func (r *reading) print(ctx context.Context, fetches kgo.Fetches) (enough bool, 
 		buf = r.format.AppendRecord(buf[:0], rec)
 		if d, ok := r.format.(*decodingFormatter); ok && d.ctx.Err() != nil {
 			return false, d.ctx.Err() // Ctrl-C may have ended the request for the record's schema
+		}
+		if buf, err = r.uncommitted.mark(ctx, buf, rec); err != nil {
+			return false, err
 		}
 		if _, err := r.out.Write(buf); err != nil {
 			return false, err

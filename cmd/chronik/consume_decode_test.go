@@ -51,7 +51,7 @@ func TestConsumeDecodes(t *testing.T) {
 	if !strings.HasSuffix(out, `,"value_schema_id":7,"value_decoded":42}`+"\n") {
 		t.Error(out)
 	}
-	if rec, err := operate.ParseRecord([]byte(out)); err != nil || !bytes.Equal(rec.Value, []byte(known)) {
+	if rec, err := operate.ParseRecord([]byte(out), nil); err != nil || !bytes.Equal(rec.Value, []byte(known)) {
 		t.Errorf("produce reads %+v, %v", rec, err)
 	}
 }

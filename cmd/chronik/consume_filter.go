@@ -1,13 +1,12 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -21,17 +20,41 @@ type selection struct {
 	keyText    string
 	fromText   string
 
-	key     []byte // nil: each key is right
 	from    operate.Position
 	filter  *operate.Filter
 	decoder *operate.Decoder
-	errs    io.Writer // nil after the warning about schemas
+	// repeated has the flags of which only the last value counts.
+	repeated []string
+
+	warnings *warnings
+	// checked counts the records that the filter has seen, and found those that it has accepted.
+	checked, found int64
+	doubted        bool // the decoder's doubt is reported
+	// explained has the causes of the filter's doubts that are reported.
+	explained map[string]bool
+}
+
+// singleFlag is a flag with one value. It notes if it gets several.
+type singleFlag struct {
+	pflag.Value
+	again func()
+	set   bool
+}
+
+// Set implements pflag.Value.
+func (f *singleFlag) Set(text string) error {
+	if f.set && text != f.String() {
+		f.again()
+	}
+	f.set = true
+	return f.Value.Set(text)
 }
 
 func (s *selection) register(c *cobra.Command) {
 	c.Flags().StringVar(&s.fromText, "from", "", "start in each partition at earliest, latest, an offset, a time such "+
 		"as 2026-12-24T18:00:00Z, or an age such as 2h")
-	c.Flags().StringVar(&s.keyText, "key", "", "print only records with exactly this key")
+	c.Flags().StringVar(&s.keyText, "key", "", "print only records with this key: its text, its integer, or with "+
+		"--decode its JSON")
 	c.Flags().StringVar(&s.conditions.Contains, "contains", "",
 		"print only records with this text in the key, the value or the value of a header")
 	c.Flags().StringVar(&s.conditions.Regex, "regex", "",
@@ -40,12 +63,20 @@ func (s *selection) register(c *cobra.Command) {
 		"this field, such as customer.name=Ada or only customer.name; repeatable")
 	c.Flags().StringArrayVar(&s.conditions.Headers, "header", nil,
 		"print only records with this header, name=value or only the name; repeatable")
+	for _, name := range []string{"key", "contains", "regex"} {
+		flag := c.Flag(name)
+		flag.Value = &singleFlag{Value: flag.Value, again: func() { s.repeated = append(s.repeated, name) }}
+	}
 }
 
 func (s *selection) check(c *cobra.Command) (err error) {
 	given := c.Flags().Changed
 	if given("key") {
-		s.key = append([]byte{}, s.keyText...)
+		s.conditions.Key = append([]byte{}, s.keyText...)
+	}
+	s.warnings, s.explained = newWarnings(c.ErrOrStderr()), map[string]bool{}
+	for _, name := range s.repeated {
+		s.warnings.once("--" + name + " has several values, and only the last one counts")
 	}
 	if s.filter, err = operate.ParseConditions(s.conditions); err != nil {
 		return usagef("%w", err)
@@ -73,36 +104,63 @@ func (s *selection) start(ctx context.Context, adm *kadm.Client, topic string, a
 			return fmt.Errorf("topic %s: %w", topic, err)
 		}
 	}
+	reached := false
 	for p, one := range all {
+		reached = reached || s.from.Offset <= one.to
 		at, _ := since.Lookup(topic, p)
 		if s.from.Name == "latest" {
 			at.Offset = one.to
 		}
 		all[p] = span{min(max(one.from, at.Offset, s.from.Offset), one.to), one.to}
 	}
+	if !reached && s.from.Offset > 0 {
+		s.warnings.once(fmt.Sprintf("--from %d is an offset beyond the end of each partition: the command starts at "+
+			"the ends", s.from.Offset))
+	}
 	return nil
 }
 
 // useRegistry makes the conditions apply to the JSON of keys and values that have a schema.
-func (s *selection) useRegistry(finder schemaclient.Finder, topic string, errs io.Writer) {
-	s.decoder, s.errs = operate.NewDecoder(finder, topic), errs
+func (s *selection) useRegistry(finder schemaclient.Finder, topic string) {
+	s.decoder = operate.NewDecoder(finder, topic)
 }
 
 // wants reports whether a record is printed. The error is that of the context.
 func (s *selection) wants(ctx context.Context, rec *kgo.Record) (bool, error) {
-	if s.key != nil && (rec.Key == nil || !bytes.Equal(rec.Key, s.key)) {
-		return false, nil
-	}
 	if s.filter == nil {
 		return true, nil
 	}
 	plain := operate.Plain(rec)
-	wanted, err := s.filter.Matches(ctx, &plain, s.decoder)
-	if doubt := s.decoder.Doubt(); doubt != nil && s.errs != nil && err == nil {
-		warn(s.errs, []string{
-			"keys or values that cannot be decoded are searched as bytes: " + schemaclient.Printable(doubt.Error()),
-		})
-		s.errs = nil
+	plain.Offset = rec.Offset
+	wanted, err := s.filter.Matches(ctx, rec.Partition, &plain, s.decoder)
+	if doubt := s.decoder.Doubt(); doubt != nil && !s.doubted && err == nil {
+		s.doubted = true
+		s.warnings.once("keys or values that cannot be decoded are searched as bytes: " + doubt.Error())
+	}
+	s.checked++
+	if wanted {
+		s.found++
 	}
 	return wanted, err
+}
+
+// explain reports why the conditions have found nothing, and the records that they could not check. A command that
+// waits for new records reports each cause once. At its end, it reports the final numbers.
+func (s *selection) explain(atEnd bool) {
+	if s.checked == 0 {
+		return
+	}
+	for _, d := range s.filter.Doubts() {
+		text := d.String()
+		if d.Cause == operate.CauseNoDecoder {
+			text += " --decode searches their JSON."
+		}
+		if atEnd || !s.explained[d.Cause] {
+			s.warnings.once(text)
+		}
+		s.explained[d.Cause] = true
+	}
+	if absent := s.filter.Absent(); s.found == 0 && len(absent) > 0 {
+		s.warnings.once(absent[0])
+	}
 }

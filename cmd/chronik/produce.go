@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/operate"
 	"chronik/internal/textfile"
 )
 
@@ -27,6 +28,7 @@ type produceFlags struct {
 	keySeparator string
 	compression  string
 	encoding     string
+	registry     string
 	idempotent   bool
 	quiet        bool
 	json         bool
@@ -49,6 +51,11 @@ With --input json, the input has the JSON objects that 'chronik consume --json' 
 topic and offset have no effect, and the partition only with --keep-partitions. So a topic can be copied:
 
     chronik consume orders --from-beginning --exit-at-end --isolation read_committed --json | chronik produce copy --input json
+
+Without --uncommitted, an object of an aborted transaction is left out with a warning, and one of an open transaction stops the command.
+
+The command sends bytes, and does not encode JSON with a schema. It stops if key_decoded or value_decoded was changed, and it warns if
+plain JSON goes to a topic with a subject. For both it asks the registry that the schema commands use, or that of --registry.
 
 An unknown topic is created if topic.auto_create is set. At the end, a summary goes to stderr. The exit code is 1 if a record was
 not acknowledged. After Ctrl-C the command waits up to five seconds for outstanding acknowledgements. Ctrl-C or an error aborts the
@@ -82,6 +89,7 @@ transaction of --transactional-id.`,
 	c.Flags().BoolVar(&f.idempotent, "idempotent", true,
 		"have the broker drop duplicates from retries (needs --acks all)")
 	f.txn.register(c)
+	c.Flags().StringVar(&f.registry, "registry", "", "check the records with the schema registry at these URLs")
 	c.Flags().BoolVar(&f.quiet, "quiet", false, "print neither progress nor a summary")
 	c.Flags().BoolVar(&f.json, "json", false, "print the summary to stdout as JSON")
 	return c
@@ -173,6 +181,12 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 		defer func() { _ = file.Close() }() // read only
 		in = file
 	}
+	registry, missing := (&registryFlags{urls: f.registry, bootstrap: f.b.addrs}).open(c)
+	if missing == nil {
+		defer registry.Close()
+	} else if c.Flags().Changed("registry") {
+		return missing
+	}
 	to, err := f.prepare(c.Context(), topic)
 	if err != nil {
 		return err
@@ -198,6 +212,9 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 		fields:     &f.fields,
 		partitions: to.partitions,
 		retention:  to.retention,
+		appendTime: to.appendTime,
+		schemas:    operate.NewSchemaCheck(topic, registry, missing),
+		warnings:   newWarnings(c.ErrOrStderr()),
 		retries:    &retries,
 		start:      time.Now(),
 		failed:     make(chan struct{}),
@@ -222,6 +239,11 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 		err = *failed
 	}
 	p.outcome, err = f.txn.end(ctx, cl, err)
+	return f.report(c, p, err)
+}
+
+// report prints the warnings and the summary of a command that has ended with err.
+func (f *produceFlags) report(c *cobra.Command, p *producing, err error) error {
 	for _, text := range p.doubts() {
 		fmt.Fprintf(c.ErrOrStderr(), "chronik: warning: %s\n", text)
 	}
@@ -249,8 +271,12 @@ type producing struct {
 	fields     *fieldFlags
 	partitions int           // of the topic
 	retention  time.Duration // of the topic, 0 if it is unlimited or unknown
+	appendTime bool          // whether the topic replaces the times of records
 	retries    *retryReason
+	schemas    *operate.SchemaCheck
+	warnings   *warnings
 
+	aborted    int64 // objects of aborted transactions, which are left out
 	old        int64 // records that are older than the retention
 	noKey      int64 // lines without the separator
 	firstNoKey int64
@@ -337,6 +363,8 @@ type produced struct {
 	P99     float64 `json:"p99_ms"`
 	// NoSeparator is the number of lines without the key separator. Their records have no keys.
 	NoSeparator int64 `json:"lines_without_separator,omitempty"`
+	// Aborted is the number of objects that were left out, because their transactions are aborted.
+	Aborted int64 `json:"aborted_left_out,omitempty"`
 	// Transaction is committed, aborted or unknown; empty without --transactional-id.
 	Transaction string `json:"transaction,omitempty"`
 }
@@ -352,7 +380,7 @@ func (p *producing) result() produced {
 		return float64(p.latencies[int(q*float64(len(p.latencies)-1))].Microseconds()) / 1000
 	}
 	return produced{
-		p.acked.Load(), p.bytes.Load(), time.Since(p.start).Seconds(), at(0.5), at(0.99), p.noKey, p.outcome,
+		p.acked.Load(), p.bytes.Load(), time.Since(p.start).Seconds(), at(0.5), at(0.99), p.noKey, p.aborted, p.outcome,
 	}
 }
 

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/hint"
+	"chronik/internal/operate"
 )
 
 // fieldFlags are the flags of produce for the fields of records besides the key and the value.
@@ -21,6 +21,7 @@ type fieldFlags struct {
 	time           string
 	partition      int32
 	keepPartitions bool
+	uncommitted    bool
 
 	hasNull bool // whether nullMarker is given; it may be empty
 	fixed   kgo.Record
@@ -43,6 +44,8 @@ func (f *fieldFlags) register(c *cobra.Command) {
 	c.Flags().Int32Var(&f.partition, "partition", -1, "send all records to this partition")
 	c.Flags().BoolVar(&f.keepPartitions, "keep-partitions", false,
 		"send each record to the partition that its JSON object names")
+	c.Flags().BoolVar(&f.uncommitted, "uncommitted", false,
+		"also send the JSON objects of aborted and of open transactions; their copies count as committed")
 }
 
 // isJSON reports whether the input has JSON objects. The flags may be nil.
@@ -62,6 +65,8 @@ func (f *fieldFlags) options(c *cobra.Command) ([]kgo.Opt, error) {
 			"possible")
 	case f.keepPartitions && !f.isJSON():
 		return nil, usagef("--keep-partitions needs --input json")
+	case f.uncommitted && !f.isJSON():
+		return nil, usagef("--uncommitted needs --input json")
 	case f.keepPartitions && given("partition"):
 		return nil, usagef("--partition and --keep-partitions exclude each other")
 	case given("partition") && f.partition < 0:
@@ -91,13 +96,7 @@ func parseTimestamp(text string) (time.Time, error) {
 	if text == "now" {
 		return time.Now(), nil
 	}
-	if ms, err := strconv.ParseInt(text, 10, 64); err == nil && ms >= 0 {
-		return time.UnixMilli(ms), nil
-	}
-	if t, err := time.Parse(time.RFC3339, text); err == nil {
-		return t, nil
-	}
-	if t, ok := parseLocal(text, time.Local); ok {
+	if t, ok := operate.ParseTime(text, time.Local); ok {
 		return t, nil
 	}
 	return time.Time{}, usagef("--timestamp %q: want a time such as 2026-12-24T18:00:00Z, or milliseconds since 1970",

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/hint"
-	"chronik/internal/operate"
 )
 
 // chunk is a group of lines that were read together. With --input json it has one object. The last chunk of an input
@@ -117,11 +116,8 @@ func (p *producing) readLine(r *bufio.Reader, n int64) ([]byte, error) {
 	}
 }
 
-// record returns the record that the n-th line describes.
+// record returns the record of the n-th line of text.
 func (p *producing) record(n int64, line []byte) (*kgo.Record, error) {
-	if p.fields.isJSON() {
-		return operate.ParseRecord(line)
-	}
 	rec := &kgo.Record{Value: line}
 	if len(p.sep) > 0 {
 		k, v, ok := bytes.Cut(line, p.sep)
@@ -143,12 +139,12 @@ func (p *producing) record(n int64, line []byte) (*kgo.Record, error) {
 }
 
 func (p *producing) produceLine(ctx context.Context, n int64, line []byte) error {
-	rec, err := p.record(n, line)
-	if err == nil {
-		err = p.fields.apply(rec, p.topic, p.partitions)
-	}
+	rec, err := p.checked(ctx, n, line)
 	if err != nil {
 		return fmt.Errorf("line %d: %w", n, err)
+	}
+	if rec == nil {
+		return nil
 	}
 	p.sent.Add(1)
 	if p.retention > 0 && !rec.Timestamp.IsZero() && time.Since(rec.Timestamp) > p.retention {
@@ -177,7 +173,8 @@ func (p *producing) produceLine(ctx context.Context, n int64, line []byte) error
 // explainRefusal adds the usual cause to an error of which the client has dropped the broker's message.
 func explainRefusal(err error) error {
 	if errors.Is(err, kerr.PolicyViolation) {
-		return hint.With(err, "a topic that a mirror copies takes no writes: 'chronik mirror status' lists these")
+		return hint.With(err, "a topic that a mirror copies takes no writes, unless the mirror forwards them and "+
+			"its user may write to the source: 'chronik mirror status' shows the topics and the forwarding")
 	}
 	return err
 }
@@ -210,6 +207,10 @@ func (p *producing) doubts() []string {
 	default:
 		out = append(out, fmt.Sprintf("%d lines do not have the key separator %q, the first is line %d: their "+
 			"records have no keys", p.noKey, p.sep, p.firstNoKey))
+	}
+	if p.aborted > 0 {
+		out = append(out, fmt.Sprintf("records of aborted transactions, which were left out: %d; --uncommitted sends "+
+			"them", p.aborted))
 	}
 	if p.old > 0 {
 		out = append(out, fmt.Sprintf("records older than %v, which the topic deletes soon: %d; 'chronik topic alter "+

@@ -8,6 +8,7 @@ import (
 	"io"
 
 	"chronik/internal/hint"
+	"chronik/internal/operate"
 )
 
 // jsonBytes is the most that a byte of a record takes in JSON: a control character becomes \u0001.
@@ -89,5 +90,5 @@ func (p *producing) objectError(r *objectReader, at int64, err error) error {
 		err = fmt.Errorf("the object is longer than a record that topic %s takes", p.topic)
 		advice = fmt.Sprintf("'chronik topic alter %s --config max.message.bytes=N' allows more", p.topic)
 	}
-	return hint.With(fmt.Errorf("line %d: %w", r.lineAt(at), err), advice)
+	return hint.With(fmt.Errorf("line %d: %w", r.lineAt(at), operate.PlainJSONError(err)), advice)
 }

@@ -34,11 +34,11 @@ func objects(in string, limit int) (records []*kgo.Record, lines []int64, err er
 	go p.readObjects(textfile.NewReader(strings.NewReader(in), textfile.Auto), chunks, done)
 	for ch := range chunks {
 		for _, object := range ch.lines {
-			rec, err := p.record(ch.first, object)
+			rec, err := p.given(ch.first, object)
 			if err != nil {
 				return records, lines, err
 			}
-			records, lines = append(records, rec), append(lines, ch.first)
+			records, lines = append(records, rec.Record), append(lines, ch.first)
 		}
 		if errors.Is(ch.err, io.EOF) {
 			return records, lines, nil
@@ -121,15 +121,18 @@ func TestObjectErrors(t *testing.T) {
 	for in, want := range map[string]string{
 		good + "plain text":             "line 2: invalid character 'p'",
 		good + "\n{\"value\":\n\"a\",}": "line 4: invalid character '}'",
-		good + `{"value":"a"`:           "line 2: unexpected EOF",
+		good + `{"value":"a"`:           "line 2: the input ends within the object",
 		good + `{"value":"` + strings.Repeat("a",
 			1<<20): "line 2: the object is longer than a record that topic t takes",
-		`[{"value":"a"}]`:                         "cannot unmarshal array",
+		`[{"value":"a"}]`:                         "this is an array",
+		`7`:                                       "this is no object",
+		`{"value":"a","partition":"1"}`:           "the field partition has the wrong type: want a whole number",
+		`{"value":"a","timestamp":"today"}`:       `timestamp "today": want a time such as`,
 		`{"vaule":"a"}`:                           `unknown field "vaule"`,
 		`{"key":"a"}`:                             "the field value is missing",
 		`{"value":{"a":1}}`:                       "value is neither a text nor null",
 		`{"value":"a","value_base64":"YQ=="}`:     "value is there twice",
-		`{"value_base64":"a"}`:                    "illegal base64",
+		`{"value_base64":"a"}`:                    "not valid base64",
 		`{"value":"\ud800"}`:                      "half a surrogate pair",
 		`{"value":"a","tombstone":true}`:          "tombstone is true, and there is a value",
 		`{"value":"a","headers":[{"value":"b"}]}`: "a header has no key",
@@ -152,11 +155,11 @@ func FuzzParseRecord(f *testing.F) {
 	f.Add([]byte(`{"value":null,"value_base64":"/w==","timestamp_ms":1}`))
 	f.Fuzz(func(t *testing.T, object []byte) {
 		defer testkit.Bound(t, len(object))()
-		rec, err := operate.ParseRecord(object)
+		rec, err := operate.ParseRecord(object, time.UTC)
 		if err != nil {
 			return
 		}
-		again, err := operate.ParseRecord(jsonFormatter{}.AppendRecord(nil, rec))
+		again, err := operate.ParseRecord(jsonFormatter{}.AppendRecord(nil, rec.Record), nil)
 		if err != nil || !bytes.Equal(again.Key, rec.Key) || !bytes.Equal(again.Value, rec.Value) ||
 			len(again.Headers) != len(rec.Headers) {
 			t.Fatalf("%q: %+v, %+v, %v", object, rec, again, err)

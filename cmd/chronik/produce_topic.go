@@ -17,6 +17,7 @@ type receiver struct {
 	partitions int
 	limit      int           // the largest batch that it accepts, in bytes
 	retention  time.Duration // 0 if it is unlimited or unknown
+	appendTime bool          // whether it replaces the times of records
 }
 
 // prepare waits until the topic has a leader, and checks that the user may write to it.
@@ -62,8 +63,8 @@ func (r *receiver) read(settings map[string]string) {
 	if n, err := strconv.Atoi(settings["max.message.bytes"]); err == nil {
 		r.limit = min(max(n, 512), 64<<20)
 	}
-	if !strings.Contains(settings["cleanup.policy"], "delete") ||
-		settings["message.timestamp.type"] == "LogAppendTime" {
+	r.appendTime = settings["message.timestamp.type"] == "LogAppendTime"
+	if !strings.Contains(settings["cleanup.policy"], "delete") || r.appendTime {
 		return // the times of the records delete nothing
 	}
 	if ms, err := strconv.ParseInt(settings["retention.ms"], 10, 64); err == nil && ms > 0 && ms < 1<<40 {

@@ -2,7 +2,7 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { type ApiError, ask } from "./api";
 import { Dialog } from "./dialog";
-import { Command, Failure, Field } from "./parts";
+import { Command, Failure, Field, type Risk, RiskConsent } from "./parts";
 
 export interface ActionProps<Answer> {
   /** The text of the button that opens the dialog. */
@@ -21,6 +21,8 @@ export interface ActionProps<Answer> {
   result?: (answer: Answer) => ComponentChildren;
   /** A name that the user must type, for an action that destroys data. */
   confirm?: string;
+  /** A risk that the user must accept first. */
+  risk?: Risk;
   onDone?: () => void;
   /** Is called when the dialog closes after the action. */
   onClosed?: () => void;
@@ -51,8 +53,9 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
   const [outcome, setOutcome] = useState("");
   const [result, setResult] = useState<ComponentChildren>();
   const [typed, setTyped] = useState("");
-  const { path, body, preview, done, confirm } = props;
-  const ready = (!preview || plan !== undefined) && (!confirm || typed.trim() === confirm);
+  const [accepted, setAccepted] = useState(false);
+  const { path, body, preview, done, confirm, risk } = props;
+  const ready = (!preview || plan !== undefined) && (!confirm || typed.trim() === confirm) && (!risk || accepted);
   useEffect(() => {
     if (!preview) return;
     const dry = `${path}${path.includes("?") ? "&" : "?"}dry_run=true`;
@@ -77,6 +80,7 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
       {(close) => (
         <>
           <p>{props.text}</p>
+          {risk && state !== "done" && <RiskConsent risk={risk} accepted={accepted} set={setAccepted} />}
           <Failure error={error} />
           {result ?? (preview && plan !== undefined && preview(plan))}
           {preview && plan === undefined && !error && <p class="quiet">Loading the preview…</p>}

@@ -30,6 +30,21 @@ export const Failure = (props: { error?: Error }) =>
     </p>
   ) : null;
 
+/** A warning, and the words with which the user accepts it. */
+export interface Risk {
+  text: string;
+  consent: string;
+}
+
+export const RiskConsent = (props: { risk: Risk; accepted: boolean; set: (accepted: boolean) => void }) => (
+  <div class="failure doubt risk" role="alert">
+    <p>{props.risk.text}</p>
+    <label>
+      <input type="checkbox" checked={props.accepted} onChange={(e) => props.set(e.currentTarget.checked)} /> {props.risk.consent}
+    </label>
+  </div>
+);
+
 /** Shows an error, or that data is on its way. */
 export const Pending = (props: { error?: ApiError }) =>
   props.error ? <Failure error={props.error} /> : <p class="quiet">Loading…</p>;

@@ -27,7 +27,8 @@
 //	    contains=TEXT, regex=R, field=PATH=VALUE and header=NAME=VALUE select by content, decode=true adds the JSON of
 //	    keys and values with a schema, and live=true returns only records that are new since next
 //	POST /v1/topics/T/records[?partition=P][&dry_run=true]  send the body, an object of 'chronik consume --json'
-//	POST /v1/topics/T/records/again?partition=P&offset=N[&dry_run=true]  send a copy of a record to its partition
+//	POST /v1/topics/T/records/again?partition=P&offset=N[&dry_run=true]  send a copy of a record to its partition.
+//	    Both need uncommitted=true for a record of an aborted or open transaction
 //	GET /v1/registry/PATH  a GET request of the schema registry with the user's rights, also without registry.listen
 //	POST /v1/topics/T/settings?config=NAME=VALUE&delete_config=NAME[&dry_run=true]  change settings, or return them to the default
 //	GET /v1/groups[?lag=true]  the consumer groups and share groups, and the lag of each

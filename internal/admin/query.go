@@ -4,7 +4,10 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -35,26 +38,13 @@ func searchOf(r *http.Request, now time.Time) (*operate.Search, error) {
 	most, err3 := intParam(r, "max_bytes", 1000, 0, highest)
 	var err4, err5 error
 	s.Live, err4 = boolParam(r, "live")
-	s.Filter, err5 = operate.ParseConditions(operate.Conditions{
-		Contains: v.Get("contains"), Regex: v.Get("regex"), Fields: v["field"], Headers: v["header"],
-	})
+	s.Filter, err5 = filterOf(v)
 	err := errors.Join(err1, err2, err3, err4, err5)
 	s.Partition, s.Limit, s.MaxBytes = int32(partition), int(limit), int(most)
-	switch {
-	case v.Has("key") && v.Has("key_base64"):
-		return nil, wrong("key and key_base64 exclude each other")
-	case s.Live && v.Get("from") != "":
+	if s.Live && v.Get("from") != "" {
 		return nil, wrong("live and from exclude each other")
-	case v.Has("key"):
-		s.Key = []byte(v.Get("key"))
-	case v.Has("key_base64"):
-		var bad error
-		s.Key, bad = base64.StdEncoding.DecodeString(v.Get("key_base64"))
-		if bad != nil {
-			return nil, wrong("key_base64: %v", bad)
-		}
 	}
-	if s.Key != nil || s.Filter != nil {
+	if s.Filter != nil {
 		s.From.Name = "earliest"
 	}
 	if err == nil && v.Get("from") != "" {
@@ -64,6 +54,46 @@ func searchOf(r *http.Request, now time.Time) (*operate.Search, error) {
 		s.Next, err = operate.ParseOffsets(v.Get("next"))
 	}
 	return s, err
+}
+
+// filterOf reads the conditions of a search. It returns nil if there is none.
+func filterOf(v url.Values) (*operate.Filter, error) {
+	c := operate.Conditions{
+		Contains: v.Get("contains"), Regex: v.Get("regex"), Fields: v["field"], Headers: v["header"],
+	}
+	switch {
+	case v.Has("key") && v.Has("key_base64"):
+		return nil, wrong("key and key_base64 exclude each other")
+	case v.Has("key"):
+		c.Key = []byte(v.Get("key"))
+	case v.Has("key_base64"):
+		key, err := base64.StdEncoding.DecodeString(v.Get("key_base64"))
+		if err != nil {
+			return nil, wrong("key_base64: %v", err)
+		}
+		c.Key, c.ExactKey = key, true
+	}
+	return operate.ParseConditions(c)
+}
+
+// unusedParams returns a sentence for each parameter of a request that has no effect. single and repeatable are the
+// names that the route knows.
+func unusedParams(r *http.Request, single []string, repeatable ...string) []string {
+	var out []string
+	v, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		out = append(out, "A parameter cannot be read: write % as %25, and ; as %3B.")
+	}
+	for _, name := range slices.Sorted(maps.Keys(v)) {
+		switch {
+		case slices.Contains(repeatable, name):
+		case !slices.Contains(single, name):
+			out = append(out, fmt.Sprintf("The parameter %q is not known.", name))
+		case len(slices.Compact(v[name])) > 1:
+			out = append(out, fmt.Sprintf("The parameter %s has several values, and only one is possible.", name))
+		}
+	}
+	return out
 }
 
 func positionOf(text string, now time.Time) (operate.Position, error) {

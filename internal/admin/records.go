@@ -23,7 +23,7 @@ const registryPath = "/v1/registry"
 func (s *Server) recordRoutes() []route {
 	return []route{
 		{"GET /v1/topics/{topic}/records", anyUser, s.operate(s.records)},
-		{"POST /v1/topics/{topic}/records", anyUser, withRecordBody(s.operate(send))},
+		{"POST /v1/topics/{topic}/records", anyUser, withRecordBody(s.operate(s.send))},
 		{"POST /v1/topics/{topic}/records/again", anyUser, s.operate(sendAgain)},
 		{"GET " + registryPath + "/", anyUser, s.readRegistry},
 	}
@@ -38,12 +38,26 @@ func (s *Server) records(c *operate.Cluster, r *http.Request) (any, error) {
 	search.Pace = s.pace
 	if decode || search.Filter != nil {
 		// The node asks with its own rights, because the right to read a record is enough to decode it.
-		finder := schemaclient.Within(func(ctx context.Context, path, query string) (int, []byte) {
-			return s.opt.Source.AskRegistry(ctx, &wire.Client{Local: true}, path, query)
-		})
-		search.Decoder = operate.NewDecoder(finder, search.Topic)
+		search.Decoder = operate.NewDecoder(s.registryOf(&wire.Client{Local: true}), search.Topic)
 	}
-	return c.Records(r.Context(), search)
+	found, err := c.Records(r.Context(), search)
+	if err != nil {
+		return nil, err
+	}
+	found.Warnings = append(found.Warnings, unusedParams(r, searchParams, "field", "header")...)
+	return found, nil
+}
+
+// searchParams are the parameters of a search that have one value.
+var searchParams = []string{
+	"partition", "from", "next", "live", "limit", "max_bytes", "decode", "key", "key_base64", "contains", "regex",
+}
+
+// registryOf returns the schema registry as a user sees it.
+func (s *Server) registryOf(user *wire.Client) *schemaclient.Client {
+	return schemaclient.Within(func(ctx context.Context, path, query string) (int, []byte) {
+		return s.opt.Source.AskRegistry(ctx, user, path, query)
+	})
 }
 
 // readRegistry answers like the registry's own address, so that 'chronik consume --registry' works on each node.
@@ -66,14 +80,23 @@ func withRecordBody(h http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-func sendingOf(r *http.Request) (operate.Sending, error) {
+// sendingOf reads the parameters of a request that writes a record. It refuses one that would have no effect, because a
+// record cannot be taken back. further has the names that only this route knows.
+func sendingOf(r *http.Request, further ...string) (operate.Sending, error) {
 	partition, err1 := intParam(r, "partition", -1, 0, maxInt32)
 	dry, err2 := boolParam(r, "dry_run")
-	to := operate.Sending{Topic: r.PathValue("topic"), Partition: int32(partition), DryRun: dry}
-	return to, errors.Join(err1, err2)
+	uncommitted, err3 := boolParam(r, "uncommitted")
+	to := operate.Sending{
+		Topic: r.PathValue("topic"), Partition: int32(partition), DryRun: dry, Uncommitted: uncommitted,
+	}
+	known := append([]string{"partition", "dry_run", "uncommitted"}, further...)
+	if unused := unusedParams(r, known); len(unused) > 0 {
+		return to, wrong("%s The parameters are %s.", unused[0], strings.Join(known, ", "))
+	}
+	return to, errors.Join(err1, err2, err3)
 }
 
-func send(c *operate.Cluster, r *http.Request) (any, error) {
+func (s *Server) send(c *operate.Cluster, r *http.Request) (any, error) {
 	to, err := sendingOf(r)
 	if err != nil {
 		return nil, err
@@ -85,15 +108,28 @@ func send(c *operate.Cluster, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, wrong("the body cannot be read: %v", err)
 	}
-	rec, err := operate.ParseRecord(body)
+	given, err := operate.ParseRecord(body, nil) // the node does not know the user's time zone
 	if err != nil {
 		return nil, wrong(`want a record such as {"key":"a","value":"b"}: %v`, err)
 	}
-	return c.Send(r.Context(), to, rec)
+	if given.Transaction != operate.OutcomeCommitted && !to.Uncommitted {
+		return nil, operate.Errorf(operate.ErrConflict, "the record belongs to %s: uncommitted=true sends it anyway",
+			given.Transaction.Describe())
+	}
+	check := operate.NewSchemaCheck(to.Topic, s.registryOf(userOf(r.Context())), nil)
+	if err := check.Check(r.Context(), given); err != nil {
+		return nil, wrong("%v", err)
+	}
+	sent, err := c.Send(r.Context(), to, given.Record)
+	if err != nil {
+		return nil, err
+	}
+	sent.Warnings = append(given.Warnings, given.Misplaced(to.Topic, sent.Partition, false)...)
+	return sent, nil
 }
 
 func sendAgain(c *operate.Cluster, r *http.Request) (any, error) {
-	to, err1 := sendingOf(r)
+	to, err1 := sendingOf(r, "offset")
 	offset, err2 := intParam(r, "offset", -1, 0, maxInt64)
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, err

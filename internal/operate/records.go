@@ -27,6 +27,8 @@ const (
 	// A search by content reads in smaller steps, which delay other requests less, and reports its progress sooner.
 	stepBytes  = 256 << 10
 	filterTime = time.Second
+	// outcomeTime follows the search. It limits the questions about the transactions of the records that were found.
+	outcomeTime = 4 * time.Second
 )
 
 // Search selects records of a topic.
@@ -35,9 +37,7 @@ type Search struct {
 	// Partition is -1 for all partitions.
 	Partition int32
 	From      Position
-	// Key is the exact key of the wanted records; nil: each record is wanted.
-	Key []byte
-	// Filter selects records by their content; nil: each record is wanted.
+	// Filter selects records by their key and content; nil: each record is wanted.
 	Filter *Filter
 	// Decoder decodes keys and values for the filter and for the answer. It may be nil.
 	Decoder *Decoder
@@ -53,7 +53,7 @@ type Search struct {
 }
 
 // selects reports whether only some records are wanted.
-func (q *Search) selects() bool { return q.Key != nil || q.Filter != nil }
+func (q *Search) selects() bool { return q.Filter != nil }
 
 // Records is the answer of a search.
 type Records struct {
@@ -73,6 +73,13 @@ type Records struct {
 	Errors []PartitionError `json:"errors,omitempty"`
 	// Warnings name the reasons why the filter may have missed records.
 	Warnings []string `json:"warnings,omitempty"`
+	// Partial: a limit has ended the search for the latest records, so newer ones may be missing.
+	Partial bool `json:"partial,omitempty"`
+	// Doubts count the records that the filter could not check in full.
+	Doubts []Doubt `json:"doubts,omitempty"`
+	// Absent has a sentence for each part of the conditions that none of the scanned records has. A sentence holds for
+	// several answers together if each of them has it.
+	Absent []string `json:"absent,omitempty"`
 	// Schemas: a key or value that was read has a schema.
 	Schemas bool `json:"schemas,omitempty"`
 }
@@ -101,6 +108,11 @@ type Record struct {
 	// KeyDecoded and ValueDecoded are nil without a Decoder, and for bytes without the id of a schema.
 	KeyDecoded   *Decoded `json:"key_decoded,omitempty"`
 	ValueDecoded *Decoded `json:"value_decoded,omitempty"`
+	// Transaction is empty for a record that a consumer with read_committed gets, or will get.
+	Transaction Outcome `json:"transaction,omitempty"`
+
+	txn  *Txn // nil if the record has no transaction
+	size int  // bytes in memory
 }
 
 // Header is a header of a record.
@@ -153,43 +165,58 @@ func (c *Cluster) Records(ctx context.Context, q *Search) (*Records, error) {
 	if err != nil {
 		return nil, err
 	}
-	latest := q.From.Name == "latest" && q.Next == nil && !q.selects()
-	limit := q.Limit
-	if latest || q.Live && !q.selects() {
-		limit = len(s.parts) * s.tail() // all of them, because the newest may be the last one
-	}
 	s.until = time.Now().Add(searchTime)
 	if q.Filter != nil {
 		s.until = time.Now().Add(filterTime)
 		q.Filter.Patience = filterTime
 	}
 	out := &s.out
-	for len(out.Records) < limit {
-		if empty := s.empty(); len(empty) > 0 && s.kept < maxKept && !s.late && ctx.Err() == nil {
-			s.read(ctx, empty, max(1, 2*limit/len(s.parts)))
-			s.late = time.Now().After(s.until)
+	switch {
+	case q.Live && !q.selects():
+		out.Records, out.Skipped, _ = s.newest(ctx)
+		slices.Reverse(out.Records)
+	case q.From.Name == "latest" && q.Next == nil && !q.selects():
+		var complete bool
+		out.Records, _, complete = s.newest(ctx)
+		out.Partial = !complete
+	default:
+		out.Records = s.oldest(ctx)
+	}
+	if err := allRefused(s.parts); err != nil {
+		return nil, err
+	}
+	s.mark(ctx, out.Records)
+	s.finish(out)
+	return out, nil
+}
+
+// oldest returns the first wanted records of the partitions, in the order of their time.
+func (s *search) oldest(ctx context.Context) []Record {
+	records := []Record{}
+	for len(records) < s.Limit {
+		if empty := s.empty(); len(empty) > 0 && s.mayRead(ctx) {
+			s.readInTime(ctx, empty, max(1, 2*s.Limit/len(s.parts)))
 			continue
 		}
 		first := s.first()
 		if first == nil {
 			break
 		}
-		out.Records = append(out.Records, first.found[0])
+		records = append(records, first.found[0])
 		first.found = first.found[1:]
 	}
-	if latest {
-		slices.Reverse(out.Records)
-		out.Records = out.Records[:min(len(out.Records), q.Limit)]
-	}
-	if older := len(out.Records) - q.Limit; older > 0 { // of a live search
-		out.Records = out.Records[older:]
-		out.Skipped += int64(older)
-	}
-	if err := allRefused(s.parts); err != nil {
-		return nil, err
-	}
-	s.finish(out)
-	return out, nil
+	return records
+}
+
+// mayRead reports whether the search is within its limits.
+func (s *search) mayRead(ctx context.Context) bool {
+	return s.kept < maxKept && !s.late && ctx.Err() == nil
+}
+
+// readInTime reads once, and notes whether the time of the search is over.
+func (s *search) readInTime(ctx context.Context, parts []*part, most int) {
+	s.read(ctx, parts, most)
+	s.late = time.Now().After(s.until)
 }
 
 // finish adds the place where the search has stopped.
@@ -199,7 +226,14 @@ func (s *search) finish(out *Records) {
 		out.Warnings = append(out.Warnings,
 			"Keys or values that cannot be decoded were searched as bytes: "+err.Error())
 	}
-	if s.late && out.Scanned == 0 && len(s.empty()) > 0 {
+	if s.Filter != nil {
+		out.Doubts, out.Absent = s.Filter.Doubts(), s.Filter.Absent()
+	}
+	if out.Partial {
+		out.Warnings = append(out.Warnings, "These records are only a part: newer ones may be missing, because the "+
+			"search has reached its limit of time or memory. A search in one partition needs less.")
+	}
+	if s.late && out.Scanned == 0 && (out.Partial || len(s.empty()) > 0) {
 		out.Warnings = append(out.Warnings,
 			"No records have arrived in time. Old records may still be on their way from the object store.")
 	}
@@ -264,8 +298,7 @@ func (s *search) begin(ctx context.Context) error {
 			p.next = s.liveStart(p, at)
 		case continued:
 			p.next = at
-		case s.From.Name == "latest" && !s.selects():
-			p.next = p.end - int64(s.tail())
+		case s.From.Name == "latest": // newest finds the beginning
 		case !s.From.Time.IsZero():
 			found, _ := since.Lookup(s.Topic, p.id)
 			p.next, p.err = found.Offset, firstError(p.err, found.Err)
@@ -273,6 +306,23 @@ func (s *search) begin(ctx context.Context) error {
 			p.next = s.From.Offset
 		}
 		p.next = max(p.next, start)
+	}
+	if s.Next == nil {
+		s.out.Warnings = s.doubtsAboutStart()
+	}
+	return nil
+}
+
+// doubtsAboutStart returns a warning if the search does not begin as its position suggests.
+func (s *search) doubtsAboutStart() []string {
+	mayReach := func(p *part) bool { return p.err != nil || s.From.Offset <= p.end }
+	switch {
+	case s.From.Name == "latest" && s.selects() && !s.Live:
+		return []string{"A search with a condition cannot begin at the latest records. This one begins at the " +
+			"earliest ones. An age such as 30m begins later."}
+	case !slices.ContainsFunc(s.parts, mayReach):
+		return []string{fmt.Sprintf("The offset %d is beyond the end of each partition that was searched.",
+			s.From.Offset)}
 	}
 	return nil
 }
@@ -285,19 +335,11 @@ func (s *search) liveStart(p *part, at int64) int64 {
 	if s.Next == nil {
 		at = unknownEnd
 	}
-	switch first := p.end - int64(s.tail()); {
-	case p.err != nil:
-	case at == unknownEnd:
+	if at == unknownEnd && p.err == nil {
 		return p.end
-	case !s.selects() && first > max(at, p.next):
-		s.out.Skipped += first - max(at, p.next)
-		return first
 	}
 	return at
 }
-
-// tail returns how many of the last records of each partition a search for the latest records reads.
-func (s *search) tail() int { return min(s.Limit, max(1, 10*s.Limit/len(s.parts))) }
 
 // empty returns the partitions whose next record is unknown.
 func (s *search) empty() []*part {

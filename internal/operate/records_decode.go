@@ -33,6 +33,8 @@ type Decoder struct {
 	texts [2][]byte
 	// used: at least one key or value was decoded.
 	used bool
+	// busy: textOf has used a schema since the last call of worked.
+	busy bool
 	// doubt is the first reason why a filter got the bytes of a key or value that may have a schema.
 	doubt error
 }
@@ -42,8 +44,7 @@ func NewDecoder(finder schemaclient.Finder, topic string) *Decoder {
 	return &Decoder{decoder: schemaclient.NewDecoder(finder), subjects: [2]string{topic + "-key", topic + "-value"}}
 }
 
-// Doubt returns the first reason why a filter has compared bytes in place of JSON. An id that the registry does not
-// know is no such reason, because many integers look like one.
+// Doubt returns the first reason why a filter has compared bytes in place of JSON.
 func (d *Decoder) Doubt() error {
 	if d == nil {
 		return nil
@@ -56,21 +57,41 @@ func (d *Decoder) knows(b []byte) bool {
 	return ok && d != nil
 }
 
-// textOf returns a key or value as JSON, or else its bytes. The JSON is valid until the next call for the same part.
-func (d *Decoder) textOf(ctx context.Context, part int, b []byte) []byte {
-	if !d.knows(b) {
-		return b
+// worked reports whether a filter has decoded something since the last call.
+func (d *Decoder) worked() bool {
+	if d == nil || !d.busy {
+		return false
 	}
-	text, _, err := d.decoder.DecodeInto(ctx, d.texts[part], d.subjects[part], b)
+	d.busy = false
+	return true
+}
+
+// longBytes is the size of an integer of Kafka's serializers. Most of them begin like a value with a schema.
+const longBytes = 8
+
+// textOf returns a key or value as JSON with its schema, or else its bytes. The JSON is valid until the next call for
+// the same part.
+func (d *Decoder) textOf(ctx context.Context, part int, b []byte) ([]byte, *schemaclient.Loaded, obstacle) {
+	id, _, ok := schema.Split(b)
+	switch {
+	case !ok || id < 0 || d == nil && len(b) == longBytes:
+		return b, nil, noObstacle
+	case d == nil:
+		return b, nil, noDecoder
+	}
+	d.busy = true
+	text, loaded, err := d.decoder.DecodeInto(ctx, d.texts[part], d.subjects[part], b)
 	if err == nil {
 		d.used, d.texts[part] = true, text
-		return text
+		return text, loaded, noObstacle
 	}
-	plain := errors.Is(err, schemaclient.ErrNoID) || schemaclient.HasCode(err, schemaclient.CodeNoSchema)
-	if d.doubt == nil && !plain {
+	if len(b) == longBytes && schemaclient.HasCode(err, schemaclient.CodeNoSchema) || ctx.Err() != nil {
+		return b, nil, noObstacle
+	}
+	if d.doubt == nil {
 		d.doubt = err
 	}
-	return b
+	return b, nil, undecodable
 }
 
 // shown returns a key or value with at most so many bytes of JSON; nil if it has no id of a schema.

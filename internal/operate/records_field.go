@@ -10,6 +10,9 @@ import (
 // maxFieldDepth limits the levels of JSON in which a field is found.
 const maxFieldDepth = 1000
 
+// maxNestedDepth is the same for a field whose value is an object or an array, which is read again at each level.
+const maxNestedDepth = 20
+
 // field is a condition for a field of JSON. The path has names with dots between them, and a name may have dots itself.
 // In an array, the path continues with a position, or else in each element.
 type field struct {
@@ -19,33 +22,45 @@ type field struct {
 	// number is the value, if that is a number.
 	number   float64
 	isNumber bool
+	// nested: the value is an object or an array.
+	nested bool
+	// needle is in each text that has the field and no escape.
+	needle []byte
 }
 
-func newField(text string) field {
-	var f field
-	f.path, f.value = nameAndValue(text)
+func newField(r reading) field {
+	f := field{path: r.name, value: r.value, needle: r.value}
 	if json.Valid(f.value) {
 		var err error
 		f.number, err = strconv.ParseFloat(string(f.value), 64)
 		f.isNumber = err == nil
+		f.nested = firstByte(f.value) == '{' || firstByte(f.value) == '['
+	}
+	if f.isNumber || f.nested {
+		f.needle = nil
+	}
+	if name := f.path[strings.LastIndexByte(f.path, '.')+1:]; f.value == nil && strings.Trim(name, "0123456789") != "" {
+		f.needle = []byte(name)
 	}
 	return f
 }
 
 // in reports whether a text has the field. It makes one pass and does not validate the JSON, because package json is
-// too slow for a search.
-func (f *field) in(text []byte) bool {
-	if !f.isNumber && !bytes.Contains(text, f.value) && bytes.IndexByte(text, '\\') < 0 {
+// too slow for a search. aliases has further names for the names in the text.
+func (f *field) in(text []byte, aliases map[string][]string) bool {
+	mayBeAlias := f.value == nil && len(aliases) > 0
+	if !mayBeAlias && !bytes.Contains(text, f.needle) && bytes.IndexByte(text, '\\') < 0 {
 		return false
 	}
-	w := jsonWalk{f, bytes.TrimPrefix(text, []byte("\ufeff"))}
+	w := jsonWalk{f, bytes.TrimPrefix(text, []byte("\ufeff")), aliases}
 	return w.find(f.path, 0)
 }
 
 // jsonWalk looks for a field. After a fault in the text, rest is empty.
 type jsonWalk struct {
-	want *field
-	rest []byte
+	want    *field
+	rest    []byte
+	aliases map[string][]string
 }
 
 // peek returns the next byte that is no space; 0 at the end.
@@ -75,6 +90,8 @@ func (w *jsonWalk) find(path string, depth int) bool {
 		return false
 	case path == "" && w.want.value == nil:
 		return true
+	case path == "" && w.want.nested && depth < maxNestedDepth && w.isNested():
+		return true
 	case c == '[' && depth < maxFieldDepth:
 		return w.inArray(path, depth+1)
 	case c == '{' && depth < maxFieldDepth && path != "":
@@ -88,10 +105,21 @@ func (w *jsonWalk) find(path string, depth int) bool {
 	return w.want.isWord(w.word())
 }
 
+// isNested reports whether the next value is the wanted object or array. It does not move on.
+func (w *jsonWalk) isNested() bool {
+	after := *w
+	after.skip()
+	return sameJSON(w.rest[:len(w.rest)-len(after.rest)], w.want.value)
+}
+
 func (w *jsonWalk) inObject(path string, depth int) bool {
 	w.take('{')
 	for w.peek() == '"' {
-		below, ok := pathBelow(path, w.text())
+		name := w.text()
+		below, ok := pathBelow(path, name)
+		if !ok && w.aliases != nil {
+			below, ok = pathBelowAny(path, w.aliases[string(name)])
+		}
 		w.take(':')
 		if !ok {
 			w.skip()
@@ -141,6 +169,15 @@ func pathBelow(path string, name []byte) (rest string, ok bool) {
 		return "", true
 	}
 	return path[n+1:], path[n] == '.'
+}
+
+func pathBelowAny(path string, names []string) (rest string, ok bool) {
+	for _, name := range names {
+		if rest, ok := pathBelow(path, []byte(name)); ok {
+			return rest, true
+		}
+	}
+	return "", false
 }
 
 // quoted reads a string with its quotes.

@@ -2,6 +2,7 @@ package operate
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -12,6 +13,10 @@ import (
 
 // Conditions select records by their content. A record must meet all of them. An empty one is no condition.
 type Conditions struct {
+	// Key is the key of the wanted records; nil: each key is right. It also finds an integer, and the JSON of a key
+	// with a schema, unless ExactKey is set.
+	Key      []byte
+	ExactKey bool
 	// Contains is a text in the key, the value or the value of a header. Regex is a regular expression for the same.
 	Contains, Regex string
 	// Fields are those of a value that is JSON or has a schema: "customer.name=Ada", or only the path of a field that
@@ -27,49 +32,66 @@ const (
 	maxConditionBytes = 4096
 )
 
-// Filter checks Conditions. The web console and 'chronik consume' both use it, so they find the same records.
+// Filter checks Conditions. The web console and 'chronik consume' both use it, so they find the same records. It also
+// notes why it finds none (records_doubts.go). Only one goroutine may use it.
 type Filter struct {
 	// Patience limits the time of the regular expression for one record. 0: only the context limits it.
 	Patience time.Duration
 
-	contains []byte
+	key      *key
+	contains phrase
 	regex    *expression
-	fields   []field
-	headers  []header
+	fields   []fieldCondition
+	headers  []headerCondition
+
+	keyMet bool
+	doubts [obstacles]Doubt
 }
 
-// header is a condition. Its value is nil if each value is right.
-type header struct {
-	name  string
-	value []byte
+// condition is a condition for a field or a header. named and met are set by the first record that has its name, and by
+// the first one that meets it.
+type condition struct {
+	readings   []reading
+	named, met bool
+}
+
+type headerCondition struct{ condition }
+
+type fieldCondition struct {
+	condition
+	// whole has a field for each reading, and names the same without the value.
+	whole, names []field
 }
 
 // ParseConditions returns the filter of the conditions; nil if there is none.
 func ParseConditions(c Conditions) (*Filter, error) {
-	all := slices.DeleteFunc(slices.Concat([]string{c.Contains, c.Regex}, c.Fields, c.Headers),
-		func(text string) bool { return text == "" })
+	isEmpty := func(text string) bool { return text == "" }
+	all := slices.DeleteFunc(slices.Concat([]string{c.Contains, c.Regex}, c.Fields, c.Headers), isEmpty)
 	switch {
-	case len(all) == 0:
+	case len(all) == 0 && c.Key == nil:
 		return nil, nil
 	case len(all) > maxConditions:
 		return nil, Errorf(ErrInput, "there are %d conditions, and at most %d are allowed", len(all), maxConditions)
 	case slices.ContainsFunc(all, func(text string) bool { return len(text) > maxConditionBytes }):
 		return nil, Errorf(ErrInput, "a condition is longer than %d bytes", maxConditionBytes)
 	}
-	f := &Filter{contains: []byte(c.Contains)}
-	for _, text := range c.Fields {
-		if strings.HasPrefix(text, "=") {
-			return nil, Errorf(ErrInput, "field %q: want a path and a value, such as customer.name=Ada", text)
-		}
-		if text != "" {
-			f.fields = append(f.fields, newField(text))
-		}
+	f := &Filter{contains: newPhrase(c.Contains)}
+	if c.Key != nil {
+		f.key = newKey(c.Key, c.ExactKey)
 	}
-	for _, text := range c.Headers {
-		if text != "" {
-			name, value := nameAndValue(text)
-			f.headers = append(f.headers, header{name, value})
+	for _, text := range slices.DeleteFunc(slices.Clone(c.Fields), isEmpty) {
+		one, err := parseField(text)
+		if err != nil {
+			return nil, err
 		}
+		f.fields = append(f.fields, one)
+	}
+	for _, text := range slices.DeleteFunc(slices.Clone(c.Headers), isEmpty) {
+		readings, err := parseCondition(text, "header", "trace=abc", strings.TrimSpace)
+		if err != nil {
+			return nil, err
+		}
+		f.headers = append(f.headers, headerCondition{condition{readings: readings}})
 	}
 	var err error
 	if c.Regex != "" {
@@ -78,48 +100,99 @@ func ParseConditions(c Conditions) (*Filter, error) {
 	return f, err
 }
 
-// nameAndValue returns the parts of "name=value". Without "=", the value is nil.
-func nameAndValue(text string) (string, []byte) {
-	if name, value, ok := strings.Cut(text, "="); ok {
-		return name, append([]byte{}, value...)
+func parseField(text string) (c fieldCondition, err error) {
+	const example = "customer.name=Ada"
+	if strings.HasPrefix(strings.TrimSpace(text), "=") {
+		return c, Errorf(ErrInput, "field %q: want a path and a value, such as %s", text, example)
 	}
-	return text, nil
+	c.readings, err = parseCondition(text, "field", example, plainPath)
+	for _, r := range c.readings {
+		c.whole, c.names = append(c.whole, newField(r)), append(c.names, newField(reading{name: r.name}))
+	}
+	return c, err
 }
 
-// Matches reports whether a record meets the conditions. A key or value that the decoder knows counts as its JSON, and
-// each other one as its bytes. The error is ErrSlowRegex or that of the context.
-func (f *Filter) Matches(ctx context.Context, r *record.Record, d *Decoder) (bool, error) {
-	for _, want := range f.headers {
-		if !slices.ContainsFunc(r.Headers, want.is) {
-			return false, nil
+// Matches reports whether a record of a partition meets the conditions. A key or value that the decoder knows counts as
+// its JSON, and each other one as its bytes. The error is ErrSlowRegex or that of the context.
+func (f *Filter) Matches(ctx context.Context, partition int32, r *record.Record, d *Decoder) (bool, error) {
+	found, problem, err := f.compare(ctx, r, d)
+	if problem != noObstacle && err == nil {
+		f.doubts[problem].add(partition, r.Offset)
+	}
+	return found, err
+}
+
+func (f *Filter) compare(ctx context.Context, r *record.Record, d *Decoder) (bool, obstacle, error) {
+	if f.key != nil {
+		if found, problem := f.key.is(ctx, r.Key, d); !found {
+			return false, problem, ctx.Err()
+		}
+		f.keyMet = true
+	}
+	for i := range f.headers {
+		if !f.headers[i].in(r.Headers) {
+			return false, noObstacle, nil
 		}
 	}
-	hasText := len(f.contains) > 0 || f.regex != nil
+	hasText := len(f.contains.text) > 0 || f.regex != nil
 	if !hasText && len(f.fields) == 0 {
-		return true, nil
+		return true, noObstacle, nil
 	}
-	value := d.textOf(ctx, partValue, r.Value)
+	value, loaded, problem := d.textOf(ctx, partValue, r.Value)
 	for i := range f.fields {
-		if !f.fields[i].in(value) {
-			return false, ctx.Err()
+		if !f.fields[i].in(value, loaded.Aliases()) {
+			return false, cmp.Or(problem, withoutFields(value)), ctx.Err()
 		}
 	}
 	if !hasText {
-		return true, nil
+		return true, noObstacle, nil
 	}
-	texts := append(make([][]byte, 0, 8), value, d.textOf(ctx, partKey, r.Key))
+	keyText, _, keyProblem := d.textOf(ctx, partKey, r.Key)
+	problem = cmp.Or(problem, keyProblem)
+	texts := append(make([][]byte, 0, 8), value, keyText)
 	for _, h := range r.Headers {
 		texts = append(texts, h.Value)
 	}
-	if !slices.ContainsFunc(texts, func(text []byte) bool { return bytes.Contains(text, f.contains) }) {
-		return false, ctx.Err()
+	if !slices.ContainsFunc(texts, f.contains.in) {
+		return false, problem, ctx.Err()
 	}
 	if f.regex == nil {
-		return true, nil
+		return true, problem, nil
 	}
-	return f.regex.inAny(ctx, texts, f.Patience)
+	found, err := f.regex.inAny(ctx, texts, f.Patience)
+	return found, problem, err
 }
 
-func (h header) is(got record.HeaderField) bool {
-	return got.Key == h.name && (h.value == nil || got.Value != nil && bytes.Equal(got.Value, h.value))
+func (c *fieldCondition) in(text []byte, aliases map[string][]string) bool {
+	if anyIn(c.whole, text, aliases) {
+		c.named, c.met = true, true
+		return true
+	}
+	c.named = c.named || anyIn(c.names, text, aliases)
+	return false
+}
+
+func anyIn(fields []field, text []byte, aliases map[string][]string) bool {
+	for i := range fields {
+		if fields[i].in(text, aliases) {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *headerCondition) in(headers []record.HeaderField) bool {
+	for _, got := range headers {
+		for _, want := range c.readings {
+			if got.Key != want.name {
+				continue
+			}
+			c.named = true
+			if want.value == nil || got.Value != nil && bytes.Equal(got.Value, want.value) {
+				c.met = true
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -32,16 +32,16 @@ func TestField(t *testing.T) {
 		"k8s.io/app=shop": true, "7=seven": true, "items.sku=b": true, "items.sku=c": true, "items.sku=d": false,
 		"items.1.sku=b": true, "items.0.sku=b": false, "items.3": false, "items.tags=y": true, "items.tags.0=y": false,
 	} {
-		if f := newField(condition); f.in([]byte(order)) != want {
+		if f := testkit.Must(parseField(condition)); f.in([]byte(order), nil) != want {
 			t.Errorf("%s: want %v", condition, want)
 		}
 	}
-	f := newField("a=1")
+	f := testkit.Must(parseField("a=1"))
 	for text, want := range map[string]bool{
 		"\ufeff" + `{"a":1}`: true, `[{"a":1}]`: true, `{"a":"1"}`: true, `a=1`: false, `{"a":`: false, `{"a`: false,
 		`{"b":"\`: false, strings.Repeat("[", 1e6) + `{"a":1}`: false,
 	} {
-		if f.in([]byte(text)) != want {
+		if f.in([]byte(text), nil) != want {
 			t.Errorf("%.20q: want %v", text, want)
 		}
 	}
@@ -97,7 +97,7 @@ func TestFilter(t *testing.T) {
 		},
 	} {
 		for _, c := range all {
-			if got, err := testkit.Must(ParseConditions(c)).Matches(t.Context(), r, d); got != want || err != nil {
+			if got, err := testkit.Must(ParseConditions(c)).Matches(t.Context(), 0, r, d); got != want || err != nil {
 				t.Errorf("%+v: %v, %v", c, got, err)
 			}
 		}
@@ -124,7 +124,7 @@ func TestDecoder(t *testing.T) {
 	for _, text := range []string{"abcdefgh", `a"b`, "a\\b", "a\nb", ""} { // each one gets the memory of the one before
 		want := `{"n":42,"s":` + strconv.Quote(text) + "}"
 		value := append([]byte{0, 0, 0, 0, 1, 'T', byte(2 * len(text))}, text...)
-		if got := d.textOf(t.Context(), partValue, value); string(got) != want {
+		if got, _, _ := d.textOf(t.Context(), partValue, value); string(got) != want {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}
@@ -132,10 +132,10 @@ func TestDecoder(t *testing.T) {
 		t.Errorf("without an id: %+v", got)
 	}
 	const integer, outage = "\x00\x00\x00\x00\x00\x00\x00\x07", "\x00\x00\x00\x00\x02a"
-	if got := d.textOf(t.Context(), partKey, []byte(integer)); string(got) != integer || d.Doubt() != nil {
+	if got, _, _ := d.textOf(t.Context(), partKey, []byte(integer)); string(got) != integer || d.Doubt() != nil {
 		t.Errorf("an integer: %q, %v", got, d.Doubt())
 	}
-	if got := d.textOf(t.Context(), partKey, []byte(outage)); string(got) != outage || d.Doubt() == nil {
+	if got, _, _ := d.textOf(t.Context(), partKey, []byte(outage)); string(got) != outage || d.Doubt() == nil {
 		t.Errorf("without a registry: %q, %v", got, d.Doubt())
 	}
 }
@@ -145,18 +145,18 @@ func TestSlowRegex(t *testing.T) {
 	f := testkit.Must(ParseConditions(Conditions{Regex: "a{0,1000}a{0,1000}$"}))
 	r := &record.Record{Value: bytes.Repeat([]byte("a"), 10e6)}
 	f.Patience = time.Millisecond
-	if got, err := f.Matches(t.Context(), r, nil); got || !errors.Is(err, ErrSlowRegex) {
+	if got, err := f.Matches(t.Context(), 0, r, nil); got || !errors.Is(err, ErrSlowRegex) {
 		t.Errorf("with a limit: %v, %v", got, err)
 	}
 	f.Patience = 0
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
-	if got, err := f.Matches(ctx, r, nil); got || !errors.Is(err, context.DeadlineExceeded) {
+	if got, err := f.Matches(ctx, 0, r, nil); got || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("with a context: %v, %v", got, err)
 	}
 	f = testkit.Must(ParseConditions(Conditions{Regex: "é[bc]$|x{1000}"}))
 	r.Value = append(r.Value[:10_000], "éb"...)
-	if got, err := f.Matches(t.Context(), r, nil); !got || err != nil {
+	if got, err := f.Matches(t.Context(), 0, r, nil); !got || err != nil {
 		t.Errorf("at the end of a long text: %v, %v", got, err)
 	}
 }
@@ -194,9 +194,12 @@ func FuzzFilter(f *testing.F) {
 	f.Fuzz(func(t *testing.T, condition string, text []byte) {
 		walk := func() {
 			defer testkit.Bound(t, len(condition)+len(text))()
-			field := newField(condition)
-			field.in(text)
-			if rec, err := ParseRecord(text); (rec == nil) == (err == nil) {
+			if field, err := parseField(condition); err == nil {
+				field.in(text, nil)
+			}
+			phrase := newPhrase(condition)
+			phrase.in(text)
+			if rec, err := ParseRecord(text, time.UTC); (rec == nil) == (err == nil) {
 				t.Fatalf("%q: %v, %v", text, rec, err)
 			}
 		}
@@ -205,8 +208,10 @@ func FuzzFilter(f *testing.F) {
 		if err != nil || filter == nil || text == nil {
 			return
 		}
-		got, err := filter.Matches(t.Context(), &record.Record{Value: text}, nil)
-		if err != nil || got != regexp.MustCompile(condition).Match(text) {
+		got, err := filter.Matches(t.Context(), 0, &record.Record{Value: text}, nil)
+		// JSON may also match in its plain spelling.
+		want := regexp.MustCompile(condition).Match(text)
+		if err != nil || got != want && (want || !looksLikeJSON(text)) {
 			t.Fatalf("%q in %q: %v, %v", condition, text, got, err)
 		}
 	})

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -20,7 +21,11 @@ func (s *search) read(ctx context.Context, parts []*part, most int) {
 		byLeader[p.leader] = append(byLeader[p.leader], p)
 	}
 	for leader, of := range byLeader {
-		resp, err := s.fetch(ctx, leader, of)
+		req := newFetch(s.topic, of...)
+		if s.selects() {
+			req.MaxBytes = stepBytes
+		}
+		resp, err := s.c.fetch(ctx, leader, req)
 		for _, p := range of {
 			if err != nil {
 				p.err = err
@@ -67,15 +72,13 @@ func ExplainFetch(err error) error {
 	return err
 }
 
-func (s *search) fetch(ctx context.Context, leader int32, parts []*part) ([]kmsg.FetchResponseTopicPartition, error) {
+// newFetch returns a request for the next records of the partitions.
+func newFetch(topic kadm.TopicDetail, parts ...*part) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxBytes, req.SessionEpoch = fetchBytes, -1 // without a fetch session
 	req.MinBytes, req.MaxWaitMillis = 1, 100        // a new leader may not know the end yet
-	if s.selects() {
-		req.MaxBytes = stepBytes
-	}
 	t := kmsg.NewFetchRequestTopic()
-	t.Topic, t.TopicID = s.Topic, s.topic.ID
+	t.Topic, t.TopicID = topic.Topic, topic.ID
 	for _, p := range parts {
 		one := kmsg.NewFetchRequestTopicPartition()
 		one.Partition, one.FetchOffset, one.PartitionMaxBytes = p.id, p.next, fetchPartMost
@@ -83,7 +86,12 @@ func (s *search) fetch(ctx context.Context, leader int32, parts []*part) ([]kmsg
 	}
 	// Those that got no records because of MaxBytes come first the next time.
 	req.Topics = append(req.Topics, t)
-	resp, err := s.c.client.Broker(int(leader)).Request(ctx, req)
+	return req
+}
+
+func (c *Cluster) fetch(ctx context.Context, leader int32, req *kmsg.FetchRequest,
+) ([]kmsg.FetchResponseTopicPartition, error) {
+	resp, err := c.client.Broker(int(leader)).Request(ctx, req)
 	if err != nil {
 		return nil, err
 	}
@@ -99,6 +107,7 @@ var errEnough = errors.New("enough records")
 
 // keep adds the wanted records of b to the partition, at most most of them.
 func (s *search) keep(ctx context.Context, p *part, b []byte, most int) error {
+	txns := Txns{}
 	for len(b) > 0 {
 		h, err := record.Header(b)
 		if err != nil || h.Size() > len(b) {
@@ -106,6 +115,7 @@ func (s *search) keep(ctx context.Context, p *part, b []byte, most int) error {
 		}
 		b = b[h.Size():]
 		if h.IsControl() {
+			txns.endAt(h)
 			p.next = max(p.next, h.NextOffset())
 			continue
 		}
@@ -113,7 +123,11 @@ func (s *search) keep(ctx context.Context, p *part, b []byte, most int) error {
 			if r.Offset < p.next {
 				return nil
 			}
-			if len(p.found) >= most || s.kept >= maxKept || r.Offset >= p.end || s.late {
+			if r.Offset >= p.end {
+				p.next = max(p.next, p.end) // compaction may have removed the records before the end
+				return errEnough
+			}
+			if len(p.found) >= most || s.kept >= maxKept || s.late {
 				return errEnough
 			}
 			wanted, err := s.wants(ctx, p, &r)
@@ -123,12 +137,18 @@ func (s *search) keep(ctx context.Context, p *part, b []byte, most int) error {
 			p.next = r.Offset + 1
 			s.out.Scanned++
 			s.out.ScannedBytes += int64(len(r.Key) + len(r.Value))
-			if wanted {
-				p.found = append(p.found, s.copyOf(ctx, p.id, &r))
+			if !wanted {
+				return nil
 			}
+			found := s.copyOf(ctx, p.id, &r)
+			if h.IsTransactional() {
+				found.txn = txns.Of(p.id, h.ProducerID(), r.Offset)
+			}
+			p.found = append(p.found, found)
 			return nil
 		})
 		if errors.Is(err, errEnough) {
+			txns.endIn(b)
 			return nil
 		}
 		if err != nil {
@@ -141,15 +161,12 @@ func (s *search) keep(ctx context.Context, p *part, b []byte, most int) error {
 
 // wants reports whether a record is wanted. The error is that of the context.
 func (s *search) wants(ctx context.Context, p *part, r *record.Record) (bool, error) {
-	if s.Key != nil && (r.Key == nil || string(r.Key) != string(s.Key)) {
-		return false, nil
-	}
 	if s.Filter == nil {
 		return true, nil
 	}
-	wanted, err := s.Filter.Matches(ctx, r, s.Decoder)
+	wanted, err := s.Filter.Matches(ctx, p.id, r, s.Decoder)
 	// One response can take minutes with a regular expression or with schemas. The clock costs more than other checks.
-	if s.Filter.regex != nil || s.Decoder.knows(r.Value) || s.Decoder.knows(r.Key) || s.out.Scanned%64 == 0 {
+	if s.Filter.regex != nil || s.Decoder.worked() || s.out.Scanned%64 == 0 {
 		s.late = time.Until(s.until) < 0
 	}
 	if !errors.Is(err, ErrSlowRegex) {
@@ -165,6 +182,7 @@ func (s *search) copyOf(ctx context.Context, partition int32, r *record.Record) 
 	if s.onFound != nil {
 		s.onFound(*r)
 	}
+	before := s.kept
 	decoded := func(part int, b []byte) *Decoded {
 		d := s.Decoder.shown(ctx, part, b, s.MaxBytes)
 		if d != nil {
@@ -202,5 +220,6 @@ func (s *search) copyOf(ctx context.Context, partition int32, r *record.Record) 
 		name := part([]byte(h.Key))
 		out.Headers = append(out.Headers, Header{Key: string(name), Value: part(h.Value), ValueBytes: len(h.Value)})
 	}
+	out.size = s.kept - before
 	return out
 }

@@ -2,6 +2,7 @@ package operate
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -29,6 +30,10 @@ type expression struct {
 	*regexp.Regexp
 	instructions int
 	literal      literal
+	// words are those of the literal. colon is the text after the name of a field of JSON, if the expression has one.
+	words  []literal
+	colon  string
+	buffer []byte
 }
 
 // literal is a part of each match of an expression. A search for it is many times faster than the expression.
@@ -59,6 +64,12 @@ func newExpression(text string) (*expression, error) {
 			strings.TrimPrefix(err.Error(), "error parsing regexp: "))
 	}
 	e := &expression{instructions: instructionsOf(tree), literal: literalOf(tree)}
+	e.words = wordsOf(e.literal)
+	for _, colon := range []string{":", ": "} {
+		if strings.Contains(text, `"`+colon) {
+			e.colon = colon
+		}
+	}
 	if e.instructions > maxInstructions {
 		return nil, Errorf(ErrInput, "the regular expression is too large: use fewer or smaller repetitions")
 	}
@@ -113,31 +124,50 @@ func literalOf(tree *syntax.Regexp) (longest literal) {
 	return longest
 }
 
-// inAny reports whether one of the texts has a match. A nil text has none.
+// inAny reports whether one of the texts has a match, as it is or in the plain spelling of JSON. A nil text has none.
 func (e *expression) inAny(ctx context.Context, texts [][]byte, patience time.Duration) (bool, error) {
-	var slow *interruptible
-	steps := int64(0)
+	m := matching{patience: patience}
 	for _, text := range texts {
-		if text == nil || !e.literal.in(text) {
-			continue
-		}
-		steps += int64(len(text)+1) * int64(e.instructions)
-		if steps <= quickSteps {
-			if e.Match(text) {
-				return true, nil
+		found, err := m.match(ctx, e, text)
+		if !found && err == nil && e.mayMatchPlain(text) {
+			e.buffer = appendPlain(e.buffer[:0], text, false, cmp.Or(e.colon, ":"))
+			if !bytes.Equal(e.buffer, text) {
+				found, err = m.match(ctx, e, e.buffer)
 			}
-			continue
 		}
-		if slow == nil {
-			slow = &interruptible{ctx: ctx, began: time.Now(), patience: patience}
-		}
-		slow.text = text
-		// After an interruption, the expression has taken that place for the end of the text.
-		if found := e.MatchReader(slow); found || slow.err != nil {
-			return slow.err == nil, slow.err
+		if found || err != nil {
+			return found, err
 		}
 	}
 	return false, ctx.Err()
+}
+
+func (e *expression) mayMatchPlain(text []byte) bool {
+	return (e.colon != "" || bytes.IndexByte(text, '\\') >= 0) && looksLikeJSON(text) && hasAll(text, e.words)
+}
+
+// matching counts the work of an expression for one record.
+type matching struct {
+	patience time.Duration
+	steps    int64
+	slow     *interruptible
+}
+
+func (m *matching) match(ctx context.Context, e *expression, text []byte) (bool, error) {
+	if text == nil || !e.literal.in(text) {
+		return false, nil
+	}
+	m.steps += int64(len(text)+1) * int64(e.instructions)
+	if m.steps <= quickSteps {
+		return e.Match(text), nil
+	}
+	if m.slow == nil {
+		m.slow = &interruptible{ctx: ctx, began: time.Now(), patience: m.patience}
+	}
+	m.slow.text = text
+	// After an interruption, the expression has taken that place for the end of the text.
+	found := e.MatchReader(m.slow)
+	return found && m.slow.err == nil, m.slow.err
 }
 
 // interruptible gives a text to a regular expression. It ends the text early if the time is over.

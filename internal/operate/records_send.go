@@ -25,6 +25,8 @@ type Sending struct {
 	// Partition is -1 for the partition that Kafka's clients choose for the key, or for any one without a key.
 	Partition int32
 	DryRun    bool
+	// Uncommitted allows a copy of a record whose transaction is not committed. The copy has no transaction.
+	Uncommitted bool
 }
 
 // Sent is the place of a new record. After a dry run, the offset is -1.
@@ -33,6 +35,8 @@ type Sent struct {
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"`
 	DryRun    bool   `json:"dry_run"`
+	// Warnings name the parts of the input that have no effect, and reasons why consumers may fail to read the record.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Send writes one record. Without a time of its own it gets the present one.
@@ -96,6 +100,12 @@ func (c *Cluster) SendAgain(ctx context.Context, to Sending, offset int64) (*Sen
 	}
 	if batch == nil {
 		return nil, Errorf(ErrConflict, "%s has no record at offset %d", partitionName(to.Topic, to.Partition), offset)
+	}
+	s.mark(ctx, p.found)
+	if outcome := p.found[0].Transaction; outcome != OutcomeCommitted && !to.Uncommitted {
+		return nil, Errorf(ErrConflict, "the record at offset %d of %s belongs to %s. Consumers with read_committed "+
+			"would get the copy like a committed record. uncommitted=true sends it anyway",
+			offset, partitionName(to.Topic, to.Partition), outcome.Describe())
 	}
 	return c.write(ctx, s.topic, to, batch)
 }

@@ -42,6 +42,37 @@ func (s *protoSchema) Decode(payload []byte) (_ []byte, err error) {
 	return w.out.Bytes(), nil
 }
 
+// Aliased is a schema whose fields have other names in JSON than in its text: that of Protobuf.
+type Aliased interface {
+	// Aliases returns the names in the text of the schema, by the names that Decode writes for them.
+	Aliases() map[string][]string
+}
+
+// Aliases implements Aliased. It includes the fields of all imported files.
+func (s *protoSchema) Aliases() map[string][]string {
+	aliases := map[string][]string{}
+	var messages []protoreflect.MessageDescriptor
+	files, seen := []protoreflect.FileDescriptor{s.desc}, map[string]bool{}
+	for i := 0; i < len(files); i++ {
+		messages = append(messages, protoAll(files[i].Messages())...)
+		for n := range files[i].Imports().Len() {
+			if file := files[i].Imports().Get(n).FileDescriptor; !seen[file.Path()] {
+				seen[file.Path()], files = true, append(files, file)
+			}
+		}
+	}
+	known := map[[2]string]bool{}
+	for i := 0; i < len(messages); i++ {
+		messages = append(messages, protoAll(messages[i].Messages())...)
+		for _, f := range protoAll(messages[i].Fields()) {
+			if names := [2]string{f.JSONName(), string(f.Name())}; names[0] != names[1] && !known[names] {
+				known[names], aliases[names[0]] = true, append(aliases[names[0]], names[1])
+			}
+		}
+	}
+	return aliases
+}
+
 // protoMessageOf reads the positions at the beginning of a payload: their number, and an index for each level.
 func protoMessageOf(file protoreflect.FileDescriptor, payload []byte) (protoreflect.MessageDescriptor, []byte, error) {
 	count, n := binary.Varint(payload)

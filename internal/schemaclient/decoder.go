@@ -98,10 +98,10 @@ var ErrNoID = errors.New("it does not begin with the id of a schema")
 // Decoder turns keys and values into JSON. Only one goroutine may use it at a time.
 type Decoder struct {
 	finder Finder
-	cache  map[cacheKey]loaded
+	cache  map[cacheKey]*Loaded
 	bytes  int
 	// outage is the last failure of the whole registry. Without it, each id would wait for its own timeout.
-	outage loaded
+	outage *Loaded
 }
 
 type cacheKey struct {
@@ -109,24 +109,37 @@ type cacheKey struct {
 	subject string
 }
 
-// loaded is a schema, or the failure to load it.
-type loaded struct {
-	schema schema.Schema
-	err    error
-	at     time.Time
+// Loaded is a schema, or the failure to load it.
+type Loaded struct {
+	schema  schema.Schema
+	aliases map[string][]string
+	err     error
+	at      time.Time
 }
 
-func (l loaded) valid() bool { return l.schema != nil || l.err != nil && time.Since(l.at) < retryAfter }
+func (l *Loaded) valid() bool { return l != nil && (l.err == nil || time.Since(l.at) < retryAfter) }
+
+// Aliases returns the other names of the fields in the schema's JSON. A nil schema has none.
+func (l *Loaded) Aliases() map[string][]string {
+	if l == nil {
+		return nil
+	}
+	return l.aliases
+}
 
 // NewDecoder returns a decoder that gets its schemas from finder.
 func NewDecoder(finder Finder) *Decoder {
-	return &Decoder{finder: finder, cache: map[cacheKey]loaded{}}
+	return &Decoder{finder: finder, cache: map[cacheKey]*Loaded{}}
 }
 
 // Decode returns a key or value as one line of JSON, and the id of its schema. subject is usually TOPIC-key or
 // TOPIC-value. After an error other than ErrNoID, the id is set too.
 func (d *Decoder) Decode(ctx context.Context, subject string, value []byte) (text []byte, id int32, err error) {
-	return d.DecodeInto(ctx, nil, subject, value)
+	text, _, err = d.DecodeInto(ctx, nil, subject, value)
+	if !errors.Is(err, ErrNoID) {
+		id, _, _ = schema.Split(value)
+	}
+	return text, id, err
 }
 
 // buffered is a schema that can decode into the memory of a buffer.
@@ -134,12 +147,13 @@ type buffered interface {
 	DecodeInto(buffer, payload []byte) ([]byte, error)
 }
 
-// DecodeInto is Decode, but the text may have the memory of buffer, if that is not nil.
+// DecodeInto is Decode, but the text may have the memory of buffer, if that is not nil. It returns the schema in
+// place of its id.
 func (d *Decoder) DecodeInto(ctx context.Context, buffer []byte, subject string, value []byte,
-) (text []byte, id int32, err error) {
+) (text []byte, _ *Loaded, err error) {
 	id, payload, ok := schema.Split(value)
 	if !ok || id < 0 {
-		return nil, 0, ErrNoID
+		return nil, nil, ErrNoID
 	}
 	found := d.find(ctx, cacheKey{id, subject})
 	err = found.err
@@ -149,25 +163,28 @@ func (d *Decoder) DecodeInto(ctx context.Context, buffer []byte, subject string,
 		text, err = found.schema.Decode(payload)
 	}
 	if err != nil {
-		return nil, id, fmt.Errorf("schema %d: %w", id, err)
+		return nil, nil, fmt.Errorf("schema %d: %w", id, err)
 	}
-	return text, id, nil
+	return text, found, nil
 }
 
-func (d *Decoder) find(ctx context.Context, key cacheKey) loaded {
+func (d *Decoder) find(ctx context.Context, key cacheKey) *Loaded {
 	if found := d.cache[key]; found.valid() {
 		return found
 	}
 	if d.outage.valid() {
 		return d.outage
 	}
-	found, l := loaded{}, &loader{finder: d.finder}
+	found, l := &Loaded{}, &loader{finder: d.finder}
 	s, err := d.finder.ByID(ctx, key.id, key.subject)
 	if err == nil {
 		found.schema, err = l.load(ctx, s)
 	}
 	if err != nil {
-		found = loaded{err: err, at: time.Now()}
+		found = &Loaded{err: err, at: time.Now()}
+	}
+	if s, ok := found.schema.(schema.Aliased); ok {
+		found.aliases = s.Aliases()
 	}
 	switch {
 	case ctx.Err() != nil: // the next caller may have more time

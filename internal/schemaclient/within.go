@@ -11,8 +11,8 @@ import (
 // Getter answers a GET request of the registry's API. The path and the query are escaped.
 type Getter func(ctx context.Context, path, query string) (status int, body []byte)
 
-// Within returns a Finder for a registry in the same process.
-func Within(get Getter) Finder {
+// Within returns a client for the GET requests of a registry in the same process.
+func Within(get Getter) *Client {
 	return &Client{
 		servers: []Server{{URL: &url.URL{Scheme: "http", Host: "registry"}}},
 		http:    []*http.Client{{Transport: get}},

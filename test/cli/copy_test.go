@@ -1,7 +1,10 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -51,6 +54,74 @@ func copies(t *testing.T, c *harness.Cluster) {
 	}
 	equal(t, "the copy", strings.Join(recordsOf(t, c, "copy"), "\n"), strings.Join(recordsOf(t, c, "original"), "\n"))
 	fails(t, c, "line 1: invalid character", "produce", "copy", "--input", "json")
+	copiesOnlyCommitted(t, c)
+	copiesWithSchemas(t, c)
+}
+
+// copiesOnlyCommitted checks that the pipe turns no record of an aborted or open transaction into a committed one.
+func copiesOnlyCommitted(t *testing.T, c *harness.Cluster) {
+	must(t, c, "", "topic", "create", "mixed", "--partitions", "1")
+	cl := c.Client(kgo.TransactionalID("mixed"), kgo.DefaultProduceTopic("mixed"))
+	for _, value := range []string{"committed", "aborted", "open"} {
+		if err := errors.Join(cl.BeginTransaction(),
+			cl.ProduceSync(t.Context(), kgo.StringRecord(value)).FirstErr()); err != nil {
+			t.Fatal(err)
+		}
+		if value == "open" {
+			break
+		}
+		if err := cl.EndTransaction(t.Context(), value == "committed"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	printed := must(t, c, "", "consume", "mixed", "--from-beginning", "--exit-at-end", "--json")
+	plain := runCLI(t, c, nil, "consume", "mixed", "--from-beginning", "--exit-at-end")
+	if err := cl.EndTransaction(t.Context(), kgo.TryAbort); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(plain.errs, "records of an aborted transaction were printed") {
+		t.Errorf("without --json: %s", plain.errs)
+	}
+	r := runCLI(t, c, strings.NewReader(printed), "produce", "mixed", "--input", "json")
+	for _, want := range []string{"which were left out: 1;", "records=1 ", "line 3: the record belongs to an open"} {
+		if r.code != 1 || !strings.Contains(r.errs, want) {
+			t.Errorf("exit code %d, want %q: %s", r.code, want, r.errs)
+		}
+	}
+	r = runCLI(t, c, strings.NewReader(printed), "produce", "mixed", "--input", "json", "--uncommitted")
+	if r.code != 0 || !strings.HasPrefix(r.errs, "records=3 ") {
+		t.Errorf("with --uncommitted: exit code %d: %s", r.code, r.errs)
+	}
+}
+
+// copiesWithSchemas checks that decoded records pass the pipe unchanged, and that a change is not lost.
+func copiesWithSchemas(t *testing.T, c *harness.Cluster) {
+	t.Helper()
+	registry := "--registry=http://" + c.Node(1).Registry
+	file := filepath.Join(t.TempDir(), "n.avsc")
+	if err := os.WriteFile(file, []byte(`{"type":"record","name":"R","fields":[{"name":"n","type":"int"}]}`),
+		0o600); err != nil {
+		t.Fatal(err)
+	}
+	must(t, c, "", "topic", "create", "typed", "--partitions", "1")
+	if out, err := c.CLI("schema", "register", "typed-value", file, registry); err != nil {
+		t.Fatal(err, out)
+	}
+	must(t, c, "\x00\x00\x00\x00\x01T", "produce", "typed")
+	printed := must(t, c, "", "consume", "typed", "--from-beginning", "--exit-at-end", "--json", registry)
+	for in, want := range map[string]string{
+		printed: "0 records=1 ", strings.Replace(printed, `"n":42`, `"n":43`, 1): "1 records=0 ",
+		`{"value":"{\"n\":43}"}`: "0 chronik: warning: line 1 and all like it: the value is plain JSON",
+	} {
+		r := runCLI(t, c, strings.NewReader(in), "produce", "typed", "--input", "json", registry)
+		if got := fmt.Sprint(r.code, " ", r.errs); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: %s", in, got)
+		}
+	}
+	r := runCLI(t, c, nil, "consume", "typed", "--from-beginning", "--exit-at-end", "--field", "n=42")
+	if !strings.Contains(r.errs, "were searched as bytes: 2. The first is at offset 0 of partition 0. --decode") {
+		t.Errorf("a search without the registry: %s", r.errs)
+	}
 }
 
 // recordsOf returns all fields of the topic's records in the order of partitions and offsets.

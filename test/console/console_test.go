@@ -171,7 +171,7 @@ func TestLongRecords(t *testing.T) {
 	open(0, `"total": 12345678901234567890`)
 	open(1, "Header "+shown, "000000  ff 00")
 	open(2, "Part 1 of 100")
-	open(3, "Value: none")
+	open(3, "Value: tombstone")
 	p.fill("Key", "json")
 	p.click("Show")
 	p.waitFor("1 shown, up to the end")

@@ -114,7 +114,9 @@ func TestLongDeveloper(t *testing.T) {
 	p.visit(address)
 	p.waitFor("There are no topics yet")
 	findAndSendAgain(c, p)
+	explanations(p)
 	sendAndWatch(c, p)
+	uncommittedRecords(c, p)
 	badInput(c, p)
 	noProblems(t, b, "400.*regex=")
 }
@@ -234,7 +236,7 @@ func badInput(c *harness.Cluster, p *page) {
 		c.TB.Fatal(err)
 	}
 	p.goTo("topics/large?contains=the+end")
-	p.waitFor("1 shown, up to the end", "were searched as bytes: schema 1")
+	p.waitFor("1 shown, up to the end", "were searched as bytes: schema 1", "cannot be decoded: 1. The first")
 	p.enter("0")
 	p.waitFor("It cannot be decoded: schema 1", "Part 1 of 306")
 	p.enter("Previous part")

@@ -8,6 +8,7 @@ import { bytes, count, exactTime, visible, zone } from "../format";
 import { Command, Failure } from "../parts";
 import { recordsPath } from "./records-load";
 import { type Draft, draftOf, sentText } from "./records-send";
+import { OutcomeNote, copyRisk } from "./records-txn";
 import { type Decoded, type Records, type Sent, type StoredRecord, hasDate } from "./records-types";
 
 /** The most that the node returns of a key or value. */
@@ -54,23 +55,25 @@ export function RecordDialog(props: RecordProps) {
     }, setError);
     return () => end.abort();
   }, []);
+  const outcome = record.transaction;
   const draft = useMemo(() => draftOf(record), [record]);
   const print = ["--partition", `${partition}`, "--offset", `${offset}`, "--max", "1", "--json"];
-  const send = ["--input", "json", "--partition", `${partition}`, "--timestamp", "now"];
+  const send = ["--input", "json", "--partition", `${partition}`, "--timestamp", "now", ...(outcome ? ["--uncommitted"] : [])];
   const file = `${topic}-${partition}-${offset}`;
   return (
     <Dialog wide title={`Partition ${partition}, offset ${count(offset)}`} onClose={props.close}>
       {(close) => (
         <>
           <p class="quiet">{hasDate(record) ? `${exactTime(new Date(record.time))} ${zone}` : `Timestamp ${record.timestamp_ms}`}</p>
+          <OutcomeNote outcome={outcome} />
           <Failure error={error} />
           <div class="fields">
             <ViewChoice label="Shown as" view={view} onChange={setView} />
           </div>
-          <Content title="Key" file={`${file}.key`} content={record.key} length={record.key_bytes} decoded={record.key_decoded} view={view} />
-          <Content title="Value" file={`${file}.value`} content={record.value} length={record.value_bytes} decoded={record.value_decoded} view={view} />
+          <Content title="Key" missing="none" file={`${file}.key`} content={record.key} length={record.key_bytes} decoded={record.key_decoded} view={view} />
+          <Content title="Value" missing="tombstone" file={`${file}.value`} content={record.value} length={record.value_bytes} decoded={record.value_decoded} view={view} />
           {record.headers.map((h, i) => (
-            <Content key={i} title={`Header ${visible(h.key)}`} file={`${file}.header`} content={h.value} length={h.value_bytes} view={view} />
+            <Content key={i} title={`Header ${visible(h.key)}`} missing="null" file={`${file}.header`} content={h.value} length={h.value_bytes} view={view} />
           ))}
           {record.header_count > record.headers.length && <p>The record has {count(record.header_count - record.headers.length)} further headers.</p>}
           <p class="quiet">This command prints the whole record:</p>
@@ -81,7 +84,8 @@ export function RecordDialog(props: RecordProps) {
               label="Send again"
               title={`Send the record at offset ${count(offset)} again?`}
               text={`Partition ${partition} of ${topic} gets a new record with the same key, value and headers, and the present time. Consumers will process it.`}
-              path={withQuery(`${recordsPath(topic)}/again`, { partition, offset })}
+              path={withQuery(`${recordsPath(topic)}/again`, { partition, offset, uncommitted: outcome && true })}
+              risk={outcome && copyRisk(outcome)}
               command={`${command(["consume"], [topic], print)} | ${command(["produce"], [topic], send)}`}
               done={sentText}
               onDone={props.onSent}
@@ -96,6 +100,8 @@ export function RecordDialog(props: RecordProps) {
 
 interface ContentProps {
   title: string;
+  /** The word for content that is null. */
+  missing: string;
   /** The name under which the bytes are saved. */
   file: string;
   /** In base64. */
@@ -113,7 +119,7 @@ function Content(props: ContentProps) {
   if (props.content === null) {
     return (
       <h3>
-        {title}: <span class="quiet">none</span>
+        {title}: <span class="quiet">{props.missing}</span>
       </h3>
     );
   }

@@ -1,15 +1,13 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { type ApiError, ask, withQuery } from "../api";
-import type { Records, StoredRecord } from "./records-types";
+import type { Doubt, Records, StoredRecord } from "./records-types";
 
 /** The values of a search in the address. They are also the parameters of its requests. */
 export const searchFields = ["partition", "from", "key", "contains", "regex", "field", "header", "live"] as const;
 export type Wanted = Record<(typeof searchFields)[number], string>;
 
-export const byContent = (w: Wanted): boolean => !!(w.contains || w.regex || w.field || w.header);
-
 /** Reports whether only some records are wanted. */
-export const selects = (w: Wanted): boolean => !!w.key || byContent(w);
+export const selects = (w: Wanted): boolean => !!(w.key || w.contains || w.regex || w.field || w.header);
 
 /** Reports whether the last records are wanted, with the newest first. */
 export const wantsLatest = (w: Wanted): boolean => !selects(w) && (w.from === "" || w.from === "latest");
@@ -32,10 +30,19 @@ export interface Found {
   scannedBytes: number;
   skipped: number;
   warnings: string[];
+  doubts: Doubt[];
+  /** The sentences that hold for all answers. */
+  absent: string[];
+  partial: boolean;
   last?: Records;
 }
 
-const nothing: Found = { records: [], total: 0, scanned: 0, scannedBytes: 0, skipped: 0, warnings: [] };
+const nothing: Found = { records: [], total: 0, scanned: 0, scannedBytes: 0, skipped: 0, warnings: [], doubts: [], absent: [], partial: false };
+
+function addDoubts(old: Doubt[], added: Doubt[]): Doubt[] {
+  const sums = old.map((d) => ({ ...d, records: d.records + (added.find((a) => a.cause === d.cause)?.records ?? 0) }));
+  return [...sums, ...added.filter((a) => !old.some((d) => d.cause === a.cause))];
+}
 
 function add(old: Found, page: Records, wanted: Wanted): Found {
   // The first answer for the latest records has the newest first. All others have the oldest first.
@@ -48,6 +55,9 @@ function add(old: Found, page: Records, wanted: Wanted): Found {
     scannedBytes: old.scannedBytes + page.scanned_bytes,
     skipped: old.skipped + (page.skipped ?? 0),
     warnings: [...new Set([...old.warnings, ...(page.warnings ?? [])])].slice(0, maxWarnings),
+    doubts: addDoubts(old.doubts, page.doubts ?? []),
+    absent: (page.absent ?? []).filter((text) => !old.last || old.absent.includes(text)),
+    partial: old.partial || !!page.partial,
     last: page,
   };
 }

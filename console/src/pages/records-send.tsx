@@ -4,10 +4,11 @@ import { asText, decode, fromHex, hex } from "../bytes";
 import { useCommand } from "../cluster";
 import { Dialog } from "../dialog";
 import { count, quote, visible, visibleLines } from "../format";
-import { Command, Failure } from "../parts";
+import { Command, Failure, RiskConsent } from "../parts";
 import type { Topic } from "../types";
 import { recordsPath } from "./records-load";
-import type { Sent, StoredRecord } from "./records-types";
+import { copyRisk } from "./records-txn";
+import type { Outcome, Sent, StoredRecord } from "./records-types";
 
 const forms = ["text", "hex", "none"] as const;
 
@@ -23,6 +24,8 @@ export interface Draft {
   key: Part;
   value: Part;
   headers: { name: string; value: Part }[];
+  /** The outcome of the original's transaction, if that is not committed. */
+  transaction?: Outcome;
 }
 
 const emptyText: Part = { form: "text", text: "" };
@@ -46,6 +49,7 @@ export function draftOf(r: StoredRecord): Draft | undefined {
   };
   const draft = {
     partition: `${r.partition}`,
+    transaction: r.transaction,
     key: part(r.key, r.key_bytes, visible),
     value: part(r.value, r.value_bytes, visibleLines),
     headers: r.headers.map((h) => ({ name: h.key, value: part(h.value, h.value_bytes, visible) })),
@@ -73,6 +77,9 @@ export function SendDialog(props: { topic: Topic; draft: Draft; onSent: () => vo
   const [draft, setDraft] = useState(props.draft);
   const [error, setError] = useState<ApiError>();
   const [outcome, setOutcome] = useState("");
+  const [accepted, setAccepted] = useState(false);
+  // The node's warnings about this draft. The user has seen them, so the next click sends it.
+  const [warnings, setWarnings] = useState<string[]>([]);
   const running = useRef(false);
   const adder = useRef<HTMLButtonElement>(null);
   const command = useCommand();
@@ -81,7 +88,9 @@ export function SendDialog(props: { topic: Topic; draft: Draft; onSent: () => vo
   const change = (changed: Partial<Draft>) => {
     setDraft({ ...draft, ...changed });
     setOutcome("");
+    setWarnings([]);
   };
+  const ready = !draft.transaction || accepted;
   let [object, fault] = ["", ""];
   try {
     object = objectOf(draft);
@@ -89,13 +98,20 @@ export function SendDialog(props: { topic: Topic; draft: Draft; onSent: () => vo
     fault = (cause as Error).message;
   }
   const send = async () => {
-    if (running.current || fault) return;
+    if (running.current || fault || !ready) return;
     running.current = true;
     setError(undefined);
     setOutcome("Sending…");
     try {
-      setOutcome(sentText(await ask<Sent>(withQuery(recordsPath(topic), { partition }), "POST", undefined, object)));
-      props.onSent();
+      const post = (dry_run?: true) => ask<Sent>(withQuery(recordsPath(topic), { partition, dry_run }), "POST", undefined, object);
+      const doubts = warnings.length > 0 ? undefined : (await post(true)).warnings;
+      if (doubts) {
+        setWarnings(doubts);
+        setOutcome("Not sent.");
+      } else {
+        setOutcome(sentText(await post()));
+        props.onSent();
+      }
     } catch (cause) {
       setError(cause as ApiError);
       setOutcome("");
@@ -141,12 +157,18 @@ export function SendDialog(props: { topic: Topic; draft: Draft; onSent: () => vo
           ) : (
             <Command line={`printf %s ${quote(object)} | ${produce}`} />
           )}
+          {draft.transaction && <RiskConsent risk={copyRisk(draft.transaction)} accepted={accepted} set={setAccepted} />}
+          {warnings.map((text) => (
+            <p key={text} class="failure doubt" role="alert">
+              Warning: {visible(text)}.
+            </p>
+          ))}
           <Failure error={error} />
           <footer class="record">
             <span role="status">{outcome}</span>
             <button onClick={close}>Close</button>
-            <button class="primary" disabled={!!fault} onClick={send}>
-              Send
+            <button class="primary" disabled={!!fault || !ready} onClick={send}>
+              {warnings.length > 0 ? "Send anyway" : "Send"}
             </button>
           </footer>
         </>

@@ -6,8 +6,9 @@ import { bytes, count, counted, dateAndClock, percent, position, shownPosition, 
 import { type Column, Command, Failure, PositionHelp, Section, Table } from "../parts";
 import type { Topic } from "../types";
 import { RecordDialog, ViewChoice, registryFlags } from "./records-dialog";
-import { type Found, type Wanted, byContent, maxLive, searchFields, selects, useRecords, wantsLatest } from "./records-load";
+import { type Found, type Wanted, maxLive, searchFields, selects, useRecords, wantsLatest } from "./records-load";
 import { type Draft, SendDialog, emptyDraft } from "./records-send";
+import { OutcomeBadge, placeOf, useOutcomes } from "./records-txn";
 import { type Decoded, type StoredRecord, hasDate } from "./records-types";
 import "./records.css";
 
@@ -18,11 +19,13 @@ export function RecordsView({ topic }: { topic: Topic }) {
   const [opened, setOpened] = useState<StoredRecord>();
   const [draft, setDraft] = useState<Draft>();
   const { found, error, busy, schemas, more, again, stop } = useRecords(topic.topic, wanted);
-  const { records, last } = found;
+  const { last } = found;
+  const records = useOutcomes(topic.topic, found.records);
+  const warnings = [...found.warnings, ...found.doubts.map((d) => `${d.cause}: ${count(d.records)}. The first is at offset ${d.offset} of partition ${d.partition}.`)];
   const command = useCommand();
   const sent = () => !busy && last?.end && more();
   const goOn = last?.end && !wanted.live ? "Look for new ones" : "Continue";
-  const mayHaveSchemas = schemas || (byContent(wanted) && found.scanned === 0);
+  const mayHaveSchemas = schemas || (selects(wanted) && found.scanned === 0);
   return (
     <Section title="Records" aside={<button onClick={() => setDraft(emptyDraft)}>Send a record</button>}>
       <Search topic={topic} wanted={wanted} onSame={again} view={view} />
@@ -33,9 +36,9 @@ export function RecordsView({ topic }: { topic: Topic }) {
           Partition {e.partition} cannot be read now: {visible(e.error)}
         </p>
       ))}
-      {found.warnings.length > 0 && (
+      {warnings.length > 0 && (
         <div class="failure doubt" role="log" aria-label="Warnings" tabIndex={0}>
-          {found.warnings.map((text) => (
+          {warnings.map((text) => (
             <p key={text}>{visible(text)}</p>
           ))}
         </div>
@@ -45,13 +48,13 @@ export function RecordsView({ topic }: { topic: Topic }) {
         <span role="status">{status(found, wanted, busy)}</span>
         <Progress found={found} wanted={wanted} />
       </div>
-      <Table label="Records" columns={columns(view, setOpened)} rows={records} rowKey={(r) => `${r.partition}:${r.offset}`} empty={last?.end && !busy && !wanted.live ? "No record matches." : ""} />
+      <Table label="Records" columns={columns(view, setOpened)} rows={records} rowKey={placeOf} empty={emptyText(found, wanted, busy)} />
       {records.length > 10 && !wanted.live && !last?.end && (
         <p>
           <button onClick={() => !busy && more()}>Continue</button>
         </p>
       )}
-      {opened && <RecordDialog key={`${opened.partition}:${opened.offset}`} topic={topic.topic} record={opened} view={view} onSent={sent} onChange={setDraft} close={() => setOpened(undefined)} />}
+      {opened && <RecordDialog key={placeOf(opened)} topic={topic.topic} record={opened} view={view} onSent={sent} onChange={setDraft} close={() => setOpened(undefined)} />}
       {draft && <SendDialog topic={topic} draft={draft} onSent={sent} close={() => setDraft(undefined)} />}
     </Section>
   );
@@ -64,12 +67,20 @@ function flagsOf(wanted: Wanted): string[] {
   return [...(wanted.live ? [] : ["--from", from, "--exit-at-end"]), ...conditions.flatMap((name) => [`--${name}`, wanted[name]])];
 }
 
+/** The text in place of an empty list. It names the part of the conditions that no record has. */
+function emptyText({ last, scanned, absent, partial }: Found, wanted: Wanted, busy: boolean): string {
+  const reason = scanned > 0 ? visible(absent[0] ?? "") : "";
+  if (wanted.live) return reason && `So far: ${reason}`;
+  if (!last?.end || busy || partial) return "";
+  return last.errors ? "No record of the other partitions matches." : `No record matches. ${reason}`;
+}
+
 /** The text that screen readers announce. It leaves out the numbers that change with each request. */
-function status({ records, total, last }: Found, wanted: Wanted, busy: boolean): string {
+function status({ records, total, last, partial }: Found, wanted: Wanted, busy: boolean): string {
   if (!last) return busy ? "Searching…" : "";
   if (wanted.live) return `${busy ? "Watching" : "Stopped"}: ${counted(total, "new record")}.`;
   if (busy) return `Searching… ${count(records.length)} found.`;
-  return `${count(records.length)} shown${last.end ? ", up to the end" : ""}.`;
+  return `${count(records.length)} shown${partial ? ", which are only a part" : last.end ? ", up to the end" : ""}.`;
 }
 
 function Progress({ found, wanted }: { found: Found; wanted: Wanted }) {
@@ -112,12 +123,13 @@ const conditions: [keyof Wanted, string, string][] = [
 
 function Search(props: SearchProps) {
   const { wanted } = props;
-  const shown = { ...wanted, from: shownPosition(wanted.from) };
+  // A search with a condition cannot begin at the latest records. The node's warning explains that.
+  const shown = { ...wanted, from: selects(wanted) && wanted.from === "latest" ? "earliest" : shownPosition(wanted.from) };
   const [form, setForm] = useState(shown);
   useEffect(() => setForm(shown), searchFields.map((name) => wanted[name]));
   const field = (name: keyof Wanted) => (e: { currentTarget: { value: string } }) => setForm({ ...form, [name]: e.currentTarget.value });
   const begin = (live: boolean) => {
-    if (!search({ ...form, from: live ? "" : position(form.from), live: live ? "true" : "" })) props.onSame();
+    if (!search({ ...form, from: live ? "" : position(form.from), live: live ? "true" : "" })) (setForm(shown), props.onSame());
   };
   return (
     <form class="fields search" onSubmit={(e) => (e.preventDefault(), begin(false))}>
@@ -170,20 +182,21 @@ const columns = (view: View, open: (record: StoredRecord) => void): Column<Store
     number: true,
   },
   { title: "Time", cell: (r) => (hasDate(r) ? <time dateTime={r.time}>{dateAndClock(new Date(r.time))}</time> : r.timestamp_ms) },
-  { title: "Key", cell: (r) => <OneLine content={r.key} length={r.key_bytes} decoded={r.key_decoded} view={view} /> },
+  { title: "Key", cell: (r) => <OneLine missing="none" content={r.key} length={r.key_bytes} decoded={r.key_decoded} view={view} /> },
   { title: "Value", cell: (r) => <ValueAndHeaders record={r} view={view} />, width: "rest" },
   { title: "Size", cell: (r) => bytes(r.key_bytes + r.value_bytes), number: true },
 ];
 
 function ValueAndHeaders({ record: r, view }: { record: StoredRecord; view: View }) {
-  const headers = r.headers.map((h) => `${visible(h.key)}=${h.value === null ? "none" : line(decode(h.value, h.value_bytes), view)}`);
+  const headers = r.headers.map((h) => `${visible(h.key)}=${h.value === null ? "null" : line(decode(h.value, h.value_bytes), view)}`);
   return (
-    <div>
-      <OneLine content={r.value} length={r.value_bytes} decoded={r.value_decoded} view={view} />
+    <div class="record-value">
+      <OutcomeBadge outcome={r.transaction} />
+      <OneLine missing="tombstone" content={r.value} length={r.value_bytes} decoded={r.value_decoded} view={view} />
       {headers.length > 0 && <code class="line quiet">{headers.join(", ")}</code>}
     </div>
   );
 }
 
-const OneLine = (props: { content: string | null; length: number; decoded?: Decoded; view: View }) =>
-  props.content === null ? <span class="quiet">none</span> : <code class="line">{line(decode(props.content, props.length, props.decoded?.json), props.view)}</code>;
+const OneLine = (props: { missing: string; content: string | null; length: number; decoded?: Decoded; view: View }) =>
+  props.content === null ? <span class="quiet">{props.missing}</span> : <code class="line">{line(decode(props.content, props.length, props.decoded?.json), props.view)}</code>;

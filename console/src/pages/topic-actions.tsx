@@ -80,7 +80,7 @@ export function DeleteTopic({ topic }: { topic: string }) {
   const command = useCommand();
   return (
     <Section title="Delete the topic">
-      <Action<TopicSummary>
+      <Action<TopicSummary & { warning?: string }>
         label="Delete"
         title={`Delete ${visible(topic)} with all records?`}
         text="Only a backup in an object store can bring the records back."
@@ -92,7 +92,7 @@ export function DeleteTopic({ topic }: { topic: string }) {
           </p>
         )}
         confirm={topic}
-        done="The topic is deleted."
+        done={(t) => `The topic is deleted.${t.warning ? ` Warning: ${visible(t.warning)}.` : ""}`}
         onClosed={() => location.replace("#/topics")}
       />
     </Section>

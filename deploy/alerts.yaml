@@ -153,6 +153,14 @@ groups:
           summary: "{{ $labels.instance }} refuses connections of clients"
           action: "Raise kafka.max_connections and ulimit -n, see docs/operating.md#what-happens-when"
 
+      - alert: ChronikBackupAtRisk
+        expr: chronik_archive_at_risk == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The uploads of {{ $labels.instance }} fail or fall behind, or its backup cannot be read"
+          action: "'chronik status' has the answer of the object store, and how far the backup reaches."
+
       - alert: ChronikBackupOld
         expr: chronik_archive_groups_behind > 0 and time() - chronik_archive_last_success_timestamp_seconds > 3600
         for: 15m
@@ -178,7 +186,7 @@ groups:
           action: "Its disk may fill up. 'chronik status' names the reason."
 
       - alert: ChronikColdSegmentLost
-        expr: increase(chronik_tier_errors_total{cause=~"lost|damaged"}[10m]) > 0
+        expr: increase(chronik_tier_errors_total{cause=~"lost|damaged"}[10m]) > 0 or chronik_tier_unreadable_partitions > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} misses old records in the object store"

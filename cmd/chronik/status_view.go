@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"chronik/internal/admin"
 	"chronik/internal/health"
@@ -17,7 +18,7 @@ func printStatus(w io.Writer, l *listing, v *health.View) error {
 		return l.print(w, v, nil, nil)
 	}
 	printHealth(w, &v.Health)
-	fmt.Fprintf(w, "\ncluster %s\n\n", orDash(v.Cluster.ClusterID))
+	fmt.Fprintf(w, "\ncluster %s\n%s\n\n", orDash(v.Cluster.ClusterID), backupLine(v.Backup, time.Now()))
 	if err := printNodes(w, l, v); err != nil {
 		return err
 	}

@@ -16,6 +16,8 @@ type Health struct {
 	Problems []Problem `json:"problems"`
 	// Nodes are all nodes of the cluster.
 	Nodes []NodeHealth `json:"nodes"`
+	// Backup is absent up to release 0.6.0.
+	Backup BackupState `json:"backup,omitzero"`
 }
 
 // Levels of a Problem.

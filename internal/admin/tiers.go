@@ -25,8 +25,17 @@ type ReplicaTier struct {
 	Waiting *Waiting `json:"waiting,omitempty"`
 	// Copying is set while segments are copied from another topic or cluster. Only the leader reports it.
 	Copying *Copying `json:"copying,omitempty"`
-	// Lost describes a cold segment that a reader needed, and that is missing or damaged in the store.
+	// Lost describes a cold segment that is missing, damaged or in an archive class.
 	Lost string `json:"lost,omitempty"`
+	// Stalled is the reason why readers of cold records stand still, if the store fails.
+	Stalled string `json:"stalled,omitempty"`
+	// Advice is the remedy for Lost, or else for Stalled.
+	Advice string `json:"advice,omitempty"`
+}
+
+// IsQuiet reports whether there is nothing to report but the cold bytes. t may be nil.
+func (t *ReplicaTier) IsQuiet() bool {
+	return t == nil || t.Lost+t.Stalled == "" && t.Copying == nil && !t.Waiting.Overdue()
 }
 
 // Waiting describes the segments of a partition that are beyond the local retention and still on the disk.
@@ -76,6 +85,8 @@ type TopicStorage struct {
 	MonthlyDollars float64 `json:"monthly_dollars"`
 	// WaitingBytes should be cold already.
 	WaitingBytes int64 `json:"waiting_bytes"`
+	// StaysLocal is the reason why a tiered topic has bytes on the disks, and none that wait.
+	StaysLocal string `json:"stays_local,omitempty"`
 	// Requests are those that the nodes have sent since their start, for backups and for cold segments.
 	Requests       bucket.Counts `json:"requests"`
 	RequestDollars float64       `json:"request_dollars"`

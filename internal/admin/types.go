@@ -31,6 +31,10 @@ type ObjectStore struct {
 	// Problem is the reason why the node uploads nothing. It is empty if the node uploads, and for 10 s after its
 	// start, while it waits for the other nodes.
 	Problem string `json:"problem,omitempty"`
+	// Advice is the remedy, if the store fails.
+	Advice string `json:"advice,omitempty"`
+	// Backup is nil while the node starts, and up to release 0.6.0.
+	Backup *BackupProgress `json:"backup,omitempty"`
 	// Absent has the running nodes that do not use this store. Snapshots of the groups that they lead are missing.
 	Absent []int32 `json:"absent_nodes,omitempty"`
 	// Behind is the number of groups that the node leads and whose latest checkpoint is not in the store.
@@ -248,6 +252,8 @@ type Replica struct {
 	Compaction        *Compaction      `json:"compaction,omitempty"`
 	// MirrorWaits is the reason why the copy of a mirror's partition has not been in step for a while.
 	MirrorWaits string `json:"mirror_waits,omitempty"`
+	// FutureRecordMs is the time of a record, in Unix milliseconds, that keeps retention from removing old ones.
+	FutureRecordMs int64 `json:"future_record_ms,omitempty"`
 	// Tier is nil unless the replica has segments in the object store, or on their way there.
 	Tier *ReplicaTier `json:"tier,omitempty"`
 	// Progress is the progress of the replica in the view of its leader. A node has it only for

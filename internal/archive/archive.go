@@ -303,11 +303,11 @@ func (c *Cluster) Check(ctx context.Context, m *Manifest) error {
 	if err != nil {
 		return err
 	}
-	return c.checkListed(m, there)
+	return checkListed(c, m, there)
 }
 
 // checkListed is Check with a listing. It reports an archive class only if thawing would make the snapshot complete.
-func (c *Cluster) checkListed(m *Manifest, there map[Sum]int64) (archived error) {
+func checkListed(c *Cluster, m *Manifest, there map[Sum]int64) (archived error) {
 	for _, o := range m.Objects {
 		size := there[o.Sum]
 		if size == int64(o.Size) || size < 0 && archived != nil {

@@ -167,6 +167,8 @@ type newestOwn struct {
 	// at is its time. empty: it is of a partition that never had a record.
 	at    time.Time
 	empty bool
+	// manifest is never changed.
+	manifest *Manifest
 }
 
 // newest returns the base if it is complete and of this term, otherwise the zero value.
@@ -176,7 +178,7 @@ func (cl *Claim) newest() newestOwn {
 	if cl.base == nil || len(cl.lost) > 0 || cl.base.LeaderTerm != cl.term {
 		return newestOwn{}
 	}
-	return newestOwn{cl.baseRef, cl.base.CreatedAt, cl.base.NextOffset == 0}
+	return newestOwn{cl.baseRef, cl.base.CreatedAt, cl.base.NextOffset == 0, cl.base}
 }
 
 // write stores the claim. Its date in the next listing is the present time of the store (rule W1).

@@ -81,16 +81,17 @@ func (m *Manager) cleanGroup(ctx context.Context, g *managed) {
 	// A store that refuses deletions must not prevent the repair.
 	if got.listed && got.newest < uploaded {
 		m.opt.Logger.Warn("the object store has lost a part of the newest snapshot", "group", g.led.Name)
-		g.doubtLocked()
+		m.loseLocked(g, nil)
 	}
 	if err == nil {
 		m.stats.ok.Store(time.Now().Unix())
-		g.cleanAt, g.cleanPause = time.Now().Add(cleanEvery), pause{}
+		g.cleanAt, g.cleanPause, g.cleanErr = time.Now().Add(cleanEvery), pause{}, nil
 		return
 	}
 	// A pass reads much, so its pauses are longer than those of uploads.
 	g.cleanAt = time.Now().Add(time.Minute + 10*g.cleanPause.extend())
 	if ctx.Err() == nil && !errors.Is(err, ErrNotLed) {
+		g.cleanErr = err
 		m.stats.failures.Add(1)
 		m.opt.Logger.Warn("could not remove old snapshots from the object store", "group", g.led.Name, "err", err)
 	}

@@ -51,8 +51,8 @@
 //   - P6. The age of a snapshot is that of the next one. Otherwise a quiet topic would lose its only snapshot.
 //   - P7. A restored partition forgets its producers, except those with an open transaction. Otherwise it would refuse
 //     the next batch of a producer that still runs.
-//   - P8. A capture ends when its upload fails, when the next moment comes, or after some seconds of a nearly full
-//     disk or a failing store. Otherwise a store that hangs would keep removed segments on the disk.
+//   - P8. A capture ends when its upload has failed four times, when the next moment comes, or after some seconds of a
+//     nearly full disk or a failing store. Otherwise a store that hangs would keep removed segments on the disk.
 //   - P9. The interval follows from the number of groups and nodes in the metadata. So all nodes choose the same, and
 //     many partitions do not cost many more requests.
 //   - P10. The metadata and the shards of consumer groups reach back at least 7 days, like the folder of a deleted
@@ -78,8 +78,21 @@
 // An upload that outlasts its capture stores a draft. The next upload, also that of the next leader, refers to the
 // draft's chunks like to those of the base. So the first upload of a large partition ends in spite of P8.
 //
-// Without listings, a leader does not notice lost objects. It lists again for an upload on request, when a pass
+// An upload does not notice lost objects. So a leader lists again for an upload on request, when an audit or a pass
 // finds the newest snapshot incomplete, and when its node's mark has disappeared. Then it sends the lost chunks again.
+// An object in an archive class counts as lost.
+//
+// # Is the backup at risk?
+//
+// The Manager judges the result of its work (progress.go). An upload becomes due when it is queued.
+//
+//   - H1. A group is late if a due upload has not succeeded within the interval, or within 45 s if that is longer. This
+//     needs no error, so it also finds a store that hangs or is too slow.
+//   - H2. Uploads, notes or audits that have failed for 30 s put the backup at risk. Shorter failures are normal. The
+//     failures of the store count across leaderships, because these may change more often.
+//   - H3. A node audits one of its groups every 15 s (audit.go). A group with a loss is late until it is repaired.
+//   - H4. A new leader does not know how far the backup of its group reaches. Until its first upload, the newest moment
+//     that lacks no group counts.
 //
 // # Cleaning
 //

@@ -13,6 +13,13 @@ type holds struct {
 	all map[*hold]bool
 }
 
+// has reports whether a hold has not ended.
+func (hs *holds) has(h *hold) bool {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	return hs.all[h]
+}
+
 // hold is a capture that was asked for. It may end before it has arrived.
 type hold struct {
 	began time.Time

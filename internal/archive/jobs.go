@@ -16,6 +16,12 @@ type job struct {
 	// round is nil for an upload between the moments. Such a job gets its hold when it begins.
 	round *round
 	hold  *hold
+	// began is the time of its last attempt, and at the date of its snapshot.
+	began, at time.Time
+	// covered: the note of its round names the group.
+	covered bool
+	// notBefore is the end of its pause after a failure.
+	notBefore time.Time
 }
 
 // work runs jobs until ctx ends: those of the metadata, or all others.
@@ -34,10 +40,25 @@ func (m *Manager) work(ctx context.Context, metadata bool) {
 			j.hold = m.capture(j.g.led, false)
 		}
 		_, err := m.run(ctx, j)
-		m.judge(ctx, j.g, err)
-		m.endJob(j)
+		if storeFailed := m.judge(ctx, j, err); !storeFailed || !m.requeue(j) {
+			m.endJob(j)
+		}
 		<-j.g.turn
 	}
+}
+
+// roundTries is the number of failures in a row up to which an upload of a moment is repeated with the same capture.
+const roundTries = 3
+
+// requeue gives the upload of a moment another try, so that a short failure of the store does not lose the moment.
+func (m *Manager) requeue(j *job) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if j.round == nil || j.covered || j.g.pause.fails > roundTries || !m.holds.has(j.hold) {
+		return false
+	}
+	j.notBefore, m.queue = j.g.pause.until, append(m.queue, j)
+	return true
 }
 
 // takeJob returns the first job whose group has no running upload, with the group's turn. It returns nil if there is
@@ -49,7 +70,7 @@ func (m *Manager) takeJob(metadata bool) *job {
 		return nil
 	}
 	for i, j := range m.queue {
-		if (j.g.led.Kind == ident.KindMetadata) != metadata {
+		if (j.g.led.Kind == ident.KindMetadata) != metadata || time.Now().Before(j.notBefore) {
 			continue
 		}
 		select {
@@ -66,7 +87,6 @@ func (m *Manager) takeJob(metadata bool) *job {
 func (m *Manager) endJobs(jobs []*job) {
 	for _, j := range jobs {
 		if j.round != nil {
-			m.stats.missed.Add(1)
 			m.mu.Lock()
 			j.g.missed = j.g.missed || j.g.newest.at.Before(j.round.note.At)
 			m.mu.Unlock()
@@ -82,9 +102,13 @@ func (m *Manager) endJob(j *job) {
 	m.mu.Lock()
 	j.g.jobs--
 	m.mu.Unlock()
-	if j.round != nil {
-		j.round.jobs.Done()
+	if j.round == nil {
+		return
 	}
+	if !j.covered {
+		m.stats.missed.Add(1)
+	}
+	j.round.jobs.Done()
 }
 
 // run brings the captured state into the store. The caller has the group's turn.
@@ -92,12 +116,8 @@ func (m *Manager) run(ctx context.Context, j *job) (ref Ref, err error) {
 	// The limit begins before the confirmation, so a leader that stood still uploads nothing (rule W8).
 	ctx, cancel := context.WithTimeout(ctx, 2*m.opt.Write.uploadLimit())
 	defer cancel()
-	g, covered := j.g, false
-	defer func() {
-		if j.round != nil && !covered {
-			m.stats.missed.Add(1)
-		}
-	}()
+	g := j.g
+	j.began = time.Now()
 	if err := j.hold.wait(ctx); err != nil {
 		return ref, err
 	}
@@ -125,8 +145,9 @@ func (m *Manager) run(ctx context.Context, j *job) (ref Ref, err error) {
 	m.mu.Lock()
 	g.newest, g.missed = newest, g.checked != g.doubts
 	m.mu.Unlock()
+	j.at = at
 	if onTime {
-		covered = true
+		j.covered = true
 		j.round.cover(g.led.Group, ref.Index)
 	}
 	return ref, m.describe(ctx, g)
@@ -149,7 +170,7 @@ func (m *Manager) claim(ctx context.Context, g *managed) (cl *Claim, err error) 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if g.claim == nil {
-		g.claim, g.cleanAt = cl, time.Now().Add(cleanEvery-cl.uncleaned)
+		g.claim, g.cleanAt, g.audited = cl, time.Now().Add(cleanEvery-cl.uncleaned), time.Now()
 	}
 	g.checked = doubts
 	return cl, nil
@@ -217,8 +238,9 @@ func (m *Manager) inTurn(ctx context.Context, j *job, run func(context.Context, 
 	j.g.doubts++
 	j.g.described = nil
 	m.mu.Unlock()
+	j.began = time.Now()
 	ref, err := run(ctx, j)
-	m.judge(ctx, j.g, err)
+	m.judge(ctx, j, err)
 	return ref, err
 }
 
@@ -247,25 +269,38 @@ func (p *pause) extend() time.Duration {
 // ownErrors concern a single group. After any other error, all uploads wait.
 var ownErrors = []error{ErrDeposed, errSlow, errLocal, ErrCorrupt, ErrIncomplete}
 
-// judge records the result of an upload, and sets the pause after a failure.
-func (m *Manager) judge(ctx context.Context, g *managed, err error) {
+// judge records the result of an upload, and sets the pause after a failure. It reports whether the store has failed.
+func (m *Manager) judge(ctx context.Context, j *job, err error) (storeFailed bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	g := j.g
 	if err == nil {
 		m.stats.ok.Store(time.Now().Unix())
 		m.pause, g.pause = pause{}, pause{}
-		return
+		m.failure, g.failure = failure{}, failure{}
+		if g.checked == g.doubts {
+			g.lost = nil
+		}
+		g.settle(j.at, j.hold.began)
+		return false
 	}
 	g.missed = true
 	// These are no failures of the store. watchMarks logs a refusal.
 	ended := errors.Is(err, ErrReleased) || errors.Is(err, ErrNotLed) || ctx.Err() != nil
 	if ended || m.marks.state().Refused() {
-		return
+		return false
 	}
 	m.stats.failures.Add(1)
+	g.failure.note(j.began, err)
 	wait := g.pause.extend()
-	if !slices.ContainsFunc(ownErrors, func(own error) bool { return errors.Is(err, own) }) {
-		wait = max(wait, m.pause.extend())
+	storeFailed = !slices.ContainsFunc(ownErrors, func(own error) bool { return errors.Is(err, own) })
+	if storeFailed {
+		m.failure.note(j.began, err)
+		if !m.pause.lasts() { // otherwise it has failed together with another upload
+			m.pause.extend()
+		}
+		wait = max(wait, time.Until(m.pause.until).Round(time.Second))
 	}
 	m.opt.Logger.Warn("Failed to upload snapshot for "+g.led.Name, "group", g.led.Name, "retry_in", wait, "err", err)
+	return storeFailed
 }

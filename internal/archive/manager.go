@@ -115,6 +115,13 @@ type Manager struct {
 	pause pause
 	// emptied is the last value of marks.emptied that the Manager has seen.
 	emptied int64
+	// These are the failures of the store in uploads, notes and audits.
+	failure, noteFailure, auditFailure failure
+	// noted is the time at which a note was last stored.
+	noted time.Time
+	// loss is the cause of the last loss of objects, which was found at lossAt.
+	loss   error
+	lossAt time.Time
 }
 
 // managed is a group that this node leads in one term.
@@ -139,6 +146,10 @@ type managed struct {
 	// cleanAt is the time of the next cleaning pass. It is zero before the claim and during a pass.
 	cleanAt    time.Time
 	cleanPause pause
+	cleanErr   error
+	// audited is the time of the last audit, or of the claim.
+	audited time.Time
+	standing
 }
 
 // NewManager returns a Manager. Call Run.
@@ -172,7 +183,7 @@ func (m *Manager) Cluster() *Cluster { return m.opt.Cluster }
 func (m *Manager) Run(ctx context.Context) {
 	var notes sync.WaitGroup
 	all := []func(context.Context){
-		m.watchMarks, m.watchGroups, m.removeOldMoments,
+		m.watchMarks, m.watchGroups, m.removeOldMoments, m.auditGroups, m.inherit,
 		func(ctx context.Context) { m.keepMoments(ctx, &notes) },
 		// The metadata has a worker of its own, so it never waits for large partitions.
 		func(ctx context.Context) { m.work(ctx, true) },
@@ -210,10 +221,11 @@ func (m *Manager) queueUrgent(led []Led) {
 		seen[l.Group] = true
 		g := m.groupLocked(l)
 		if emptied != m.emptied && g.claim != nil {
-			g.doubtLocked()
+			m.loseLocked(g, nil)
 		}
 		if g.jobs == 0 && !g.pause.lasts() && g.isUrgent(l) {
 			g.jobs++
+			g.owe()
 			m.queue = append(m.queue, &job{g: g})
 		}
 	}
@@ -239,12 +251,6 @@ func (g *managed) isUrgent(l Led) bool {
 		return l.Checkpoint > g.newest.Index || since >= firstWithin
 	}
 	return false
-}
-
-// doubtLocked makes the leader list its snapshots again, and upload the bytes that the store lacks.
-func (g *managed) doubtLocked() {
-	g.doubts++
-	g.missed, g.described = true, nil
 }
 
 // groupLocked returns the state of a group in the term of l.

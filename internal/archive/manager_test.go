@@ -88,6 +88,7 @@ func TestRequestsOfABusyMinute(t *testing.T) {
 		s.b.Fault(nil)
 		want := map[string]int{
 			"put objects": 1, "put-if-absent manifests": 1, "put moments": 1, "list nodes": got["list nodes"],
+			"list objects": 2, "read manifests": 2, // audits
 		}
 		if !maps.Equal(got, want) || got["list nodes"] > 3 || s.read.Load() > mib {
 			t.Errorf("requests %v, %d bytes read", got, s.read.Load())

@@ -117,7 +117,9 @@ func (k *marks) check(ctx context.Context) Sharing {
 	now := Sharing{Err: err, Absent: absent, At: time.Now()}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.last = now
+	if !errors.Is(ctx.Err(), context.Canceled) { // a caller that has left shows nothing about the store
+		k.last = now
+	}
 	return now
 }
 

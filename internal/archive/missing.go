@@ -3,12 +3,47 @@ package archive
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"chronik/internal/bucket"
 	"chronik/internal/ident"
 	"chronik/internal/segment"
 )
+
+// States of a cold segment that cannot be read. A missing one need not be lost: the store may be in the middle of a
+// move.
+const (
+	Missing  = "missing in the object store"
+	Archived = "in an archive class"
+	Damaged  = "damaged"
+)
+
+// Unreadable is a cold segment that cannot be read. The zero value stands for none.
+type Unreadable struct {
+	Segment segment.Info
+	State   string
+}
+
+// String describes the segment for operators. It is empty for the zero value.
+func (u Unreadable) String() string {
+	if u.State == "" {
+		return ""
+	}
+	i := u.Segment
+	return fmt.Sprintf("segment %s with the offsets %d to %d is %s", i.FolderName(), i.BaseOffset, i.NextOffset-1,
+		u.State)
+}
+
+// Advice returns the remedy. It never offers to delete records, because no node knows that the objects are gone for
+// good.
+func (u Unreadable) Advice() string {
+	if u.State == Archived {
+		return bucket.ThawAdvice
+	}
+	return "if the object store has been moved, copy the objects that the old one got meanwhile. Otherwise put them " +
+		"back from a copy or an earlier version. 'chronik snapshot verify' finds all such segments"
+}
 
 // MissingSegments returns those cold segments of a group that cannot be read: both results of UnreadableSegments.
 func (c *Cluster) MissingSegments(ctx context.Context, g ident.GroupID, cold []segment.Info) ([]segment.Info, error) {

@@ -84,6 +84,7 @@ func (m *Manager) keepMoments(ctx context.Context, notes *sync.WaitGroup) {
 type unchanged struct {
 	led   Led
 	index ident.Index
+	g     *managed
 }
 
 // beginRound captures the groups that have changed, and queues their uploads in place of those that still wait.
@@ -113,10 +114,12 @@ func (m *Manager) changedGroups(r *round) (jobs []*job, same []unchanged) {
 	for _, l := range led {
 		g := m.groupLocked(l)
 		if !g.missed && g.newest.shows(l.Applied, r.note.At) {
-			same = append(same, unchanged{l, l.Applied})
+			same = append(same, unchanged{l, l.Applied, g})
+			g.due = time.Time{}
 			continue
 		}
 		g.jobs++
+		g.owe()
 		jobs = append(jobs, &job{g: g, round: r})
 	}
 	return jobs, same
@@ -146,24 +149,66 @@ func (m *Manager) endRound(ctx context.Context, r *round, same []unchanged) {
 			r.cover(u.led.Group, u.index)
 		}
 	}
+	m.advance(r, same)
 	r.jobs.Wait()
 	r.mu.Lock()
 	note, spread := r.note, r.spread
 	r.mu.Unlock()
 	m.stats.spread.Store(int64(spread))
-	if len(note.Groups) == 0 || m.marks.state().Refused() {
+	if len(note.Groups) > 0 {
+		m.writeNote(ctx, note)
+	}
+}
+
+// advance moves the date of the unchanged groups that the round covers to its moment.
+func (m *Manager) advance(r *round, same []unchanged) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, u := range same {
+		if _, covered := r.note.Groups[u.led.Group]; covered {
+			u.g.reach(r.note.At)
+		}
+	}
+}
+
+// writeNote tries to store a note until the next moment, and at least for a minute. So notes do not pile up while the
+// store fails.
+func (m *Manager) writeNote(life context.Context, note Note) {
+	ctx, cancel := context.WithTimeout(life, max(note.Every, time.Minute))
+	defer cancel()
+	var p pause
+	for !m.marks.state().Refused() {
+		err := m.tryNote(ctx, note)
+		if err == nil {
+			return
+		}
+		if sleep(ctx, p.extend()) == nil {
+			continue
+		}
+		if life.Err() == nil {
+			m.stats.failures.Add(1)
+			m.opt.Logger.Warn("a moment is missing in the object store", "moment", MomentText(note.At), "err", err)
+		}
 		return
 	}
-	// The limit keeps notes from piling up while the store hangs.
-	limited, cancel := context.WithTimeout(ctx, marksTimeout)
+}
+
+func (m *Manager) tryNote(ctx context.Context, note Note) error {
+	began := time.Now()
+	limited, cancel := context.WithTimeout(ctx, failingFor)
 	defer cancel()
 	err := m.opt.Cluster.NoteMoment(limited, note)
-	switch {
-	case err == nil:
-		m.stats.moment.Store(note.At.Unix())
-		m.stats.ok.Store(time.Now().Unix())
-	case ctx.Err() == nil:
-		m.stats.failures.Add(1)
-		m.opt.Logger.Warn("a moment is missing in the object store", "moment", MomentText(note.At), "err", err)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err == nil || began.After(m.noted) { // otherwise a later attempt has succeeded meanwhile
+		m.noteFailure.note(began, err)
 	}
+	if err == nil {
+		m.noted = time.Now()
+		m.stats.moment.Store(max(m.stats.moment.Load(), note.At.Unix()))
+		m.stats.ok.Store(time.Now().Unix())
+	}
+	return err
 }

@@ -25,6 +25,7 @@ type Stats struct {
 	// or their last upload has not succeeded.
 	Led, Behind int
 	Sharing     Sharing
+	Progress    Progress
 }
 
 type stats struct {
@@ -70,11 +71,13 @@ func (m *Manager) Stats() Stats {
 	led := m.opt.Groups.Led()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, l := range led {
-		out.Led++
-		if g := m.groupLocked(l); g.missed || l.Checkpoint > g.newest.Index {
+	groups := make([]*managed, len(led))
+	for i, l := range led {
+		groups[i] = m.groupLocked(l)
+		if groups[i].missed || l.Checkpoint > groups[i].newest.Index {
 			out.Behind++
 		}
 	}
+	out.Led, out.Progress = len(led), m.progressLocked(groups, out.Interval)
 	return out
 }

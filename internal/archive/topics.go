@@ -28,7 +28,7 @@ const maxTopicBytes = 1 << 20
 
 func (c *Cluster) topicObject(id string) string { return c.id + "/" + topicsDir + id }
 
-// describe stores the description of the topic, unless this node has done it and nothing has changed. The leaders of
+// describe stores the description of the topic, unless the store has it and nothing has changed. The leaders of
 // all partitions store the same description.
 func (m *Manager) describe(ctx context.Context, g *managed) error {
 	t := m.opt.Groups.Topic(g.led)
@@ -42,12 +42,29 @@ func (m *Manager) describe(ctx context.Context, g *managed) error {
 	if err != nil || bytes.Equal(b, described) {
 		return err
 	}
-	if err := m.opt.Cluster.b.Put(ctx, m.opt.Cluster.topicObject(t.ID), b); err != nil {
+	if err := putUnlessEqual(ctx, m.opt.Cluster.b, m.opt.Cluster.topicObject(t.ID), b); err != nil {
 		return err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	g.described = b
+	return nil
+}
+
+// putUnlessEqual stores an object that several leaders write with the same bytes. Some stores take only one write of a
+// name in a second, so a leader writes only if no other has done it.
+func putUnlessEqual(ctx context.Context, store bucket.Bucket, name string, b []byte) error {
+	isThere := func() bool {
+		got := make([]byte, len(b)+1)
+		n, err := store.ReadAt(ctx, name, got, 0)
+		return err == nil && bytes.Equal(got[:n], b)
+	}
+	if isThere() {
+		return nil
+	}
+	if err := store.Put(ctx, name, b); err != nil && !isThere() {
+		return err
+	}
 	return nil
 }
 
@@ -104,7 +121,7 @@ func (c *Cluster) Topics(ctx context.Context) ([]StoredTopic, error) {
 func (c *Cluster) readDescription(ctx context.Context, t *StoredTopic) error {
 	b := make([]byte, maxTopicBytes)
 	n, err := c.b.ReadAt(ctx, c.topicObject(t.ID), b, 0)
-	if errors.Is(err, bucket.ErrNotFound) {
+	if isUnreadable(err) {
 		return nil
 	}
 	if err != nil {

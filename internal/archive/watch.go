@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// marksEvery is the interval at which a node checks the marks. marksSoon is the one while marks are missing.
+	// marksEvery is the interval at which a node checks the marks. marksSoon is the one after a failed check.
 	marksEvery = 30 * time.Second
 	marksSoon  = 5 * time.Second
 	// marksSettle is the time that the nodes of a starting cluster have to write their marks.
@@ -37,7 +37,7 @@ func (m *Manager) watchMarks(ctx context.Context) {
 		switch {
 		case last != logged:
 			pause = lookEvery
-		case last != "":
+		case last != "" || st.Err != nil:
 			pause = marksSoon
 		}
 		if sleep(ctx, pause) != nil {

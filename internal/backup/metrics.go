@@ -42,6 +42,12 @@ func (b *Backup) Collect(ch chan<- prometheus.Metric) {
 		st.Missed)
 	metric.Gauge(ch, "chronik_archive_clock_ahead_seconds", "The clock of this node minus that of the object store.",
 		st.ClockAhead.Seconds())
+	metric.Gauge(ch, "chronik_archive_at_risk",
+		"1 while uploads of this node keep failing or fall behind, or its newest snapshots cannot be read.",
+		metric.Bool(st.Progress.AtRisk()))
+	metric.Gauge(ch, "chronik_archive_complete_timestamp_seconds",
+		"Unix time up to which the object store has all groups led here; 0 if there are none, or if it is not known.",
+		max(st.Progress.UpTo.Unix(), 0))
 	shared := 0.0
 	if st.Sharing.Err == nil && !st.Sharing.At.IsZero() {
 		shared = 1

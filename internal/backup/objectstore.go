@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/admin"
 	"chronik/internal/archive"
+	"chronik/internal/bucket"
 	"chronik/internal/vfs"
 )
 
@@ -83,14 +84,34 @@ func (b *Backup) ObjectStore() *admin.ObjectStore {
 	}
 	st := m.Stats()
 	out.Behind, out.ClockAheadSeconds = st.Behind, int64(st.ClockAhead/time.Second)
+	out.Backup = progressView(st.Progress)
 	if st.Sharing.Settling && len(st.Sharing.Absent) > 0 {
 		return out
 	}
-	if st.Sharing.Err != nil {
+	if st.Sharing.Refused() {
 		out.Problem = st.Sharing.Err.Error()
+	} else {
+		out.Problem, out.Advice = bucket.Explain(st.Sharing.Err)
 	}
 	for _, n := range st.Sharing.Absent {
 		out.Absent = append(out.Absent, int32(n))
+	}
+	return out
+}
+
+func progressView(p archive.Progress) *admin.BackupProgress {
+	out := &admin.BackupProgress{CompleteUpTo: p.UpTo.UTC(), Pending: p.Unknown, Late: p.Late}
+	out.Loss, _ = bucket.Explain(p.Loss)
+	out.Cleaning, _ = bucket.Explain(p.Cleaning)
+	out.Problem, out.Advice = bucket.Explain(p.Err)
+	switch {
+	case !p.AtRisk():
+	case p.Err == nil:
+		out.Problem = "the uploads hang, or take longer than the time between two moments"
+		out.Advice = "check the object store; if it is only slow, raise snapshot.max_concurrent, " +
+			"snapshot.max_bytes_per_second or object_store.upload_interval"
+	case out.Advice == "":
+		out.Advice = "the nodes go on uploading; if this lasts, see their logs"
 	}
 	return out
 }

@@ -62,6 +62,8 @@ func Explain(err error) (reason, advice string) {
 			"the nodes need a valid key with the rights GetObject, PutObject, DeleteObject and ListBucket"
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
 		return "the object store refuses access: " + answer, "the nodes must be allowed to read and write there"
+	case errors.Is(err, fs.ErrNotExist):
+		return "the object store " + e.Store + " fails: " + answer, "make its directory, or mount its disk"
 	case isBusy(err):
 		return "the object store is overloaded: " + answer, "raise the store's limit for requests, or lower its load"
 	case unreached:

@@ -202,15 +202,15 @@ func (s *s3Bucket) ReadAt(ctx context.Context, name string, p []byte, off int64)
 		return 0, opError("read", s, name, err)
 	}
 	var o object
-	o.err = whileBusy(ctx, func() (err error) {
-		o.body, o.info, o.header, err = s.core.GetObject(ctx, s.bucket, s.prefix+name, opt)
-		return err
+	err := whileBusy(ctx, func() error {
+		o = newObject(s.core.GetObject(ctx, s.bucket, s.prefix+name, opt))
+		return o.err
 	})
-	if minio.ToErrorResponse(o.err).StatusCode == http.StatusRequestedRangeNotSatisfiable {
+	if minio.ToErrorResponse(err).StatusCode == http.StatusRequestedRangeNotSatisfiable {
 		return 0, nil // the object ends at or before off
 	}
-	if o.err != nil {
-		return 0, s.wrap(ctx, "read", name, o.err)
+	if err != nil {
+		return 0, s.wrap(ctx, "read", name, err)
 	}
 	defer func() { _ = o.body.Close() }() // only read
 	if o.header.Get("Content-Range") == "" && (off > 0 || o.info.Size > int64(len(p))) {
@@ -232,6 +232,10 @@ type object struct {
 	info   minio.ObjectInfo
 	header http.Header
 	err    error
+}
+
+func newObject(body io.ReadCloser, info minio.ObjectInfo, header http.Header, err error) object {
+	return object{body, info, header, err}
 }
 
 // Put implements Bucket.

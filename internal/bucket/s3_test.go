@@ -110,7 +110,8 @@ func TestArchiveClass(t *testing.T) {
 			got += fmt.Sprint(o.Name, " ", o.Archived, ",")
 			return nil
 		}))
-		if thawed = true; got != want {
+		thawed = true
+		if got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}

@@ -2,7 +2,6 @@ package cold
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -168,27 +167,27 @@ func (c *Cache) tick() {
 	c.admit(now)
 }
 
-// Lost names the first lost or damaged segment of a group that a reader has needed in the last minutes, and that has
-// offsets from start on. It returns "" if there is none. It accepts nil.
-func (c *Cache) Lost(g ident.GroupID, start int64) string {
+// Trouble describes why readers of a group get no cold records with offsets from start on. bad is the first segment
+// that a reader has needed in the last minutes, and that cannot be read. stalled is the error of a store for which a
+// reader has waited for long, and still waits. It accepts nil.
+func (c *Cache) Trouble(g ident.GroupID, start int64) (bad archive.Unreadable, stalled error) {
 	if c == nil {
-		return ""
+		return bad, nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var first *failure
 	for at, f := range c.failures {
-		gone := at.stream.group == g && (f.cause == lost || f.cause == damaged) && f.segment.NextOffset > start
-		if gone && (first == nil || f.segment.BaseOffset < first.segment.BaseOffset) {
-			first = f
+		switch {
+		case at.stream.group != g || f.segment.NextOffset <= start || f.cause == copying:
+		case f.cause == unavailable:
+			if f.failed.Sub(f.since) >= stalledAfter && time.Since(f.asked) < stalledAfter {
+				stalled = f.err
+			}
+		case bad.State == "" || f.segment.BaseOffset < bad.Segment.BaseOffset:
+			bad = archive.Unreadable{Segment: f.segment, State: stateOf(f.cause, f.err)}
 		}
 	}
-	if first == nil {
-		return ""
-	}
-	i := first.segment
-	return fmt.Sprintf("segment %s with the offsets %d to %d is %s", i.FolderName(), i.BaseOffset, i.NextOffset-1,
-		causeNames[first.cause])
+	return bad, stalled
 }
 
 // Collect writes the metrics of cold reads. It accepts nil.
@@ -204,7 +203,7 @@ func (c *Cache) Collect(ch chan<- prometheus.Metric) {
 		c.fetchedBytes.Load())
 	for cause, name := range causeNames {
 		metric.Counter(ch, "chronik_tier_errors_total{cause}",
-			"Failed reads of cold segments, by cause: store, lost or damaged. The log names lost and damaged ones.",
+			"Failed reads of cold segments, by cause: store, lost (missing or in an archive class) or damaged.",
 			errors[cause], name)
 	}
 	metric.Gauge(ch, "chronik_tier_cache_bytes", "Used memory of object_store.cache_bytes.", used)

@@ -22,6 +22,8 @@ const (
 	// refuseFor is how long after a failure of the store calls with wait fail at once. So a request with many
 	// partitions waits for a store that hangs only once.
 	refuseFor = time.Second
+	// stalledAfter is the time of failures after which a reader counts as standing still.
+	stalledAfter = 10 * time.Second
 	// warnEvery is the least time between two lines of the log about a store that fails.
 	warnEvery = time.Minute
 )
@@ -43,12 +45,23 @@ func causeOf(err error) cause {
 	switch {
 	case errors.Is(err, errCopying):
 		return copying
-	case errors.Is(err, bucket.ErrNotFound):
+	case errors.Is(err, bucket.ErrNotFound), errors.Is(err, bucket.ErrArchived):
 		return lost
 	case errors.Is(err, archive.ErrCorrupt):
 		return damaged
 	}
 	return unavailable
+}
+
+// stateOf describes a segment whose fetch has failed, although the store answers.
+func stateOf(c cause, err error) string {
+	switch {
+	case c == damaged:
+		return archive.Damaged
+	case errors.Is(err, bucket.ErrArchived):
+		return archive.Archived
+	}
+	return archive.Missing
 }
 
 // failure has the failed fetches of a place since its last successful one.
@@ -58,11 +71,12 @@ type failure struct {
 	cause   cause
 	// shown reports whether calls get err.
 	shown bool
-	// since is the beginning of the first fetch with this cause, and retry the end of the pause.
-	since, retry time.Time
-	pause        time.Duration
-	timeouts     int
-	asked        time.Time
+	// since is the beginning of the first fetch with this cause, failed the end of the last one, and retry the end of
+	// the pause.
+	since, failed, retry time.Time
+	pause                time.Duration
+	timeouts             int
+	asked                time.Time
 }
 
 // outage has the failures of the store as a whole.
@@ -132,7 +146,7 @@ func (c *Cache) ended(at place, i segment.Info, began time.Time, err error) {
 	if errors.Is(err, context.DeadlineExceeded) {
 		f.timeouts++
 	}
-	f.err, f.retry = err, now.Add(f.pause)
+	f.err, f.failed, f.retry = err, now, now.Add(f.pause)
 	if f.pause < tickEvery {
 		time.AfterFunc(f.pause, at.stream.wake)
 	}
@@ -163,7 +177,7 @@ func (s *Stream) report(i segment.Info, cause cause, err error) {
 		s.named = map[segmentName]bool{}
 	}
 	s.named[nameOf(i)] = true
-	s.c.opt.Log.Error("a cold segment is lost or damaged: its readers stop until the object is back, or until the "+
-		"records before next_offset are deleted", "group", s.name, "cause", causeNames[cause],
+	s.c.opt.Log.Error("a cold segment cannot be read: its readers stop until its objects are back",
+		"group", s.name, "cause", stateOf(cause, err),
 		"segment", i.FolderName(), "first_offset", i.BaseOffset, "next_offset", i.NextOffset, "err", err)
 }

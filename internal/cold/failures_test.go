@@ -87,17 +87,59 @@ func TestLostPartStopsOnlyItsReaders(t *testing.T) {
 		if d := took(func() { p.mustRead(i, 0, 8*mib) }); d > 2*latency {
 			r.t.Errorf("the reader of the lost part holds room: %v", d)
 		}
-		if r.log.count("cause=lost segment="+i.FolderName()) != 1 || r.log.count("\n") != 1 || r.errorsOf(lost) < 5 {
+		if r.log.count(`object store" segment=`+i.FolderName()) != 1 || r.log.count("\n") != 1 || r.errorsOf(lost) < 5 {
 			r.t.Errorf("%d errors, log:\n%s", r.errorsOf(lost), r.log.text.String())
 		}
-		want := "segment " + i.FolderName() + " with the offsets 7 to 7 is lost"
-		if got := r.Lost(p.group, 7) + r.Lost(p.group, 8) + r.Lost(p.group+1, 0); got != want {
+		want := "segment " + i.FolderName() + " with the offsets 7 to 7 is missing in the object store"
+		if got := r.bad(p.group, 7) + r.bad(p.group, 8) + r.bad(p.group+1, 0); got != want {
 			r.t.Error(got)
 		}
 		p.segment(7, 20*mib)
 		p.untilSuccess(func() error { return p.try(i, 16*mib, 10) })
-		if got := r.Lost(p.group, 0); got != "" {
+		if got := r.bad(p.group, 0); got != "" {
 			r.t.Errorf("the object is back: %s", got)
+		}
+	})
+}
+
+// bad describes the first segment that cannot be read.
+func (r *rig) bad(g ident.GroupID, start int64) string {
+	bad, _ := r.Trouble(g, start)
+	return bad.String()
+}
+
+func TestArchivedSegmentIsNamed(t *testing.T) {
+	withCache(t, Options{Bytes: 16 * mib}, func(r *rig) {
+		p := r.partition()
+		i := p.segment(0, 10)
+		r.store.Archive(p.object(i, 0), true)
+		testkit.WantErr(r.t, p.read(i, 0, 10), bucket.ErrArchived)
+		if bad, stalled := r.Trouble(p.group, 0); bad.State != archive.Archived || stalled != nil {
+			r.t.Error(bad, stalled)
+		}
+	})
+}
+
+// A store that is down is reported while a reader waits for it, but not after its first failures.
+func TestStalledReader(t *testing.T) {
+	withCache(t, Options{Bytes: 16 * mib}, func(r *rig) {
+		p, down := r.partition(), errors.New("down")
+		i := p.segment(0, 10)
+		r.store.fail(down)
+		for _, tc := range []struct {
+			seconds int
+			asks    bool
+			want    error
+		}{{5, true, nil}, {15, true, down}, {15, false, nil}} {
+			for range tc.seconds {
+				if tc.asks {
+					_ = p.try(i, 0, 10)
+				}
+				time.Sleep(time.Second)
+			}
+			if bad, stalled := r.Trouble(p.group, 0); bad.State != "" || !errors.Is(stalled, tc.want) {
+				r.t.Errorf("%+v: %v, %v", tc, bad, stalled)
+			}
 		}
 	})
 }

@@ -28,6 +28,11 @@ const (
 	Behind             = "behind"              // replicas that lack many entries
 	TooFewReplicas     = "too_few_replicas"    // replicas on nodes that are away, or that are being replaced
 	ObjectStore        = "object_store"        // nodes that do not upload to the object store of the others
+	Backup             = "backup"              // uploads that fail or fall behind, snapshots that cannot be read
+	BackupRepaired     = "backup_repaired"     // objects of snapshots that had to be uploaded again
+	BackupUncleaned    = "backup_uncleaned"    // old snapshots that are not removed
+	ColdStalled        = "cold_stalled"        // partitions whose readers wait for an object store that fails
+	FutureRecord       = "future_record"       // partitions whose retention waits for a record with a future time
 	SingleReplica      = "single_replica"      // partitions with one replica, in a cluster of several nodes
 	FewReplicas        = "few_replicas"        // partitions that should have more replicas
 	Draining           = "draining"            // nodes that are being emptied
@@ -70,8 +75,7 @@ func judge(v *View, answers []Answer) admin.Health {
 	add(v.compactionProblems()...)
 	add(v.mirrorProblems()...)
 	add(v.storeProblems(answers)...)
-	add(v.wrongStores(answers)...)
-	add(v.tierProblems()...)
+	add(v.retentionNotes()...)
 	add(v.clockProblems(answers)...)
 	add(damageNotes(answers)...)
 	add(versionNote(h.Nodes)...)
@@ -85,7 +89,7 @@ func judge(v *View, answers []Answer) admin.Health {
 			n++
 		}
 	}
-	h.Healthy = n == 0
+	h.Healthy, h.Backup = n == 0, v.backup(answers, h.Problems)
 	h.Summary = fmt.Sprintf("healthy: %s, %s, all replicas are up to date", count(len(h.Nodes), "node"),
 		count(len(v.topicPartitions()), "partition"))
 	if !h.Healthy {
@@ -272,38 +276,6 @@ func nodeProblems(nodes []admin.NodeHealth, answers []Answer) []admin.Problem {
 		out = append(out, p)
 	}
 	return out
-}
-
-// storeProblems reports nodes that upload nothing to the cluster's object store. Then the backup is not complete.
-func (v *View) storeProblems(answers []Answer) []admin.Problem {
-	p := admin.Problem{
-		Kind:   ObjectStore,
-		Level:  admin.LevelWarning,
-		Advice: "set the same object_store.url on every node, and check that all of them reach it",
-	}
-	var absent []int32
-	for i, a := range answers {
-		if a.State == nil || a.State.Replicas.ObjectStore == nil {
-			continue
-		}
-		store := a.State.Replicas.ObjectStore
-		if store.Problem == "" {
-			absent = append(absent, store.Absent...)
-			continue
-		}
-		p.Nodes = append(p.Nodes, v.Cluster.Nodes[i].ID)
-		p.Text = cmp.Or(p.Text, store.Problem)
-	}
-	if len(p.Nodes) == 0 && len(absent) == 0 {
-		return nil
-	}
-	p.Text = cmp.Or(p.Text, "they do not use the store of the others")
-	p.Nodes = append(p.Nodes, absent...)
-	slices.Sort(p.Nodes)
-	p.Nodes = slices.Compact(p.Nodes)
-	p.Text = fmt.Sprintf("the backup in the object store is not complete, because of %s: %s", nodesText(p.Nodes),
-		p.Text)
-	return []admin.Problem{p}
 }
 
 // versionNote reports nodes with different versions. Nodes up to release 0.4.0 do not send theirs.

@@ -37,7 +37,7 @@ func (v *View) clockProblems(answers []Answer) (all []admin.Problem) {
 }
 
 // wrongStores reports the nodes that cannot use the store with the cold segments (rule S30).
-func (v *View) wrongStores(answers []Answer) []admin.Problem {
+func (v *View) wrongStores(answers []Answer) []caused {
 	var nodes []int32
 	var first *admin.Tiers
 	level := admin.LevelError // until a node is found that has the store
@@ -54,17 +54,18 @@ func (v *View) wrongStores(answers []Answer) []admin.Problem {
 	if first == nil {
 		return nil
 	}
-	return []admin.Problem{{
+	return []caused{{reason: first.Problem, Problem: admin.Problem{
 		Kind: WrongStore, Level: level, Nodes: nodes, Advice: first.Advice,
-		Text: fmt.Sprintf("%s can neither write nor read cold segments: %s", nodesText(nodes), first.Problem),
-	}}
+		Text: nodesText(nodes) + " can neither write nor read cold segments",
+	}}}
 }
 
 // troubled are partitions with the same trouble, in the order of their names.
 type troubled struct {
 	groups []string
 	bytes  int64
-	reason string // the first one
+	// reason and advice are the first ones.
+	reason, advice string
 }
 
 func (t *troubled) add(group string, bytes int64, reason string) {
@@ -74,8 +75,8 @@ func (t *troubled) add(group string, bytes int64, reason string) {
 	t.bytes, t.reason = t.bytes+bytes, cmp.Or(t.reason, reason)
 }
 
-// tierProblems reports cold segments that are lost, segments that do not become cold, and copies.
-func (v *View) tierProblems() (all []admin.Problem) {
+// tierProblems reports cold segments that cannot be read, segments that do not become cold, and copies.
+func (v *View) tierProblems() (all []caused) {
 	var rows []*admin.Replica
 	for i := range v.Replicas {
 		if v.Replicas[i].Tier != nil {
@@ -83,11 +84,15 @@ func (v *View) tierProblems() (all []admin.Problem) {
 		}
 	}
 	slices.SortStableFunc(rows, func(a, b *admin.Replica) int { return cmp.Compare(a.Group, b.Group) })
-	var lost, overdue, copying troubled
+	var lost, stalled, overdue, copying troubled
 	for _, r := range rows {
 		t := r.Tier
 		if t.Lost != "" { // followers serve readers, too
 			lost.add(r.Group, 0, t.Lost)
+			lost.advice = cmp.Or(lost.advice, t.Advice)
+		} else if t.Stalled != "" {
+			stalled.add(r.Group, 0, t.Stalled)
+			stalled.advice = cmp.Or(stalled.advice, t.Advice)
 		}
 		if v.leaders[r.Group] != r {
 			continue
@@ -100,27 +105,33 @@ func (v *View) tierProblems() (all []admin.Problem) {
 		}
 	}
 	if len(lost.groups) > 0 {
-		all = append(all, admin.Problem{
+		all = append(all, caused{reason: lost.reason, Problem: admin.Problem{
 			Kind: ColdLost, Level: admin.LevelError, Groups: lost.groups,
-			Text: fmt.Sprintf("cold records of %s cannot be read: %s", names(lost.groups), lost.reason),
-			Advice: "'chronik snapshot verify' finds all such segments. Put their objects back, or delete the " +
-				"records up to their end, so that consumers go on",
-		})
+			Text:   fmt.Sprintf("cold records of %s cannot be read", names(lost.groups)),
+			Advice: cmp.Or(lost.advice, "put the objects back; 'chronik snapshot verify' finds all such segments"),
+		}})
+	}
+	if len(stalled.groups) > 0 {
+		all = append(all, caused{reason: stalled.reason, Problem: admin.Problem{
+			Kind: ColdStalled, Level: admin.LevelError, Groups: stalled.groups, Advice: stalled.advice,
+			Text: fmt.Sprintf("readers of cold records of %s stand still", names(stalled.groups)),
+		}})
 	}
 	if len(overdue.groups) > 0 {
-		all = append(all, admin.Problem{
+		reason := cmp.Or(overdue.reason, "the uploads have not caught up yet")
+		all = append(all, caused{reason: reason, Problem: admin.Problem{
 			Kind: Overdue, Level: admin.LevelWarning, Groups: overdue.groups,
-			Text: fmt.Sprintf("%s of %s should be in the object store already: %s", sizeText(overdue.bytes),
-				names(overdue.groups), cmp.Or(overdue.reason, "the uploads have not caught up yet")),
+			Text: fmt.Sprintf("%s of %s should be in the object store already", sizeText(overdue.bytes),
+				names(overdue.groups)),
 			Advice: "the nodes go on trying; meanwhile these records stay on their disks",
-		})
+		}})
 	}
 	return append(all, v.copyProblems(copying)...)
 }
 
 // copyProblems reports the partitions of cloned or restored topics, or of a restored cluster, that still need the
 // objects of their source.
-func (v *View) copyProblems(t troubled) []admin.Problem {
+func (v *View) copyProblems(t troubled) []caused {
 	ancestors := v.Cluster.Ancestors
 	if len(t.groups) == 0 && len(ancestors) == 0 {
 		return nil
@@ -135,12 +146,13 @@ func (v *View) copyProblems(t troubled) []admin.Problem {
 	}
 	if len(ancestors) > 0 {
 		p.Advice = "keep the folder " + strings.Join(ancestors, " and the folder ") +
-			" in the object store as long as this is reported"
+			" in the object store at least as long as this is reported. Only there are the moments and the deleted " +
+			"topics from before the restore"
 	}
 	if t.reason != "" {
-		p.Level, p.Text = admin.LevelWarning, p.Text+", and the copy is stuck: "+t.reason
+		p.Level, p.Text = admin.LevelWarning, p.Text+", and the copy is stuck"
 	}
-	return []admin.Problem{p}
+	return []caused{{Problem: p, reason: t.reason}}
 }
 
 // sizeText writes a size in whole MB, or in GB.

@@ -85,7 +85,7 @@ func isOrdinary(r *admin.Replica) bool {
 	if r.MirrorWaits != "" || r.Compaction != nil && r.Compaction.State == admin.CompactionFailed {
 		return false
 	}
-	if t := r.Tier; t != nil && (t.Lost != "" || t.Copying != nil || t.Waiting.Overdue()) {
+	if !r.Tier.IsQuiet() || r.FutureRecordMs != 0 {
 		return false
 	}
 	return !slices.ContainsFunc(r.Followers, func(f admin.Follower) bool {

@@ -281,6 +281,9 @@ func backupOf(nodes []admin.NodeOverview, briefs map[int32]briefAnswer) *admin.B
 		}
 		out.URL = st.URL
 		out.Problem = cmp.Or(out.Problem, st.Problem)
+		if st.Backup != nil {
+			out.Problem = cmp.Or(out.Problem, st.Backup.Problem)
+		}
 		out.Behind += st.Behind
 		out.Absent = append(out.Absent, st.Absent...)
 		last = max(last, b.LastUpload)

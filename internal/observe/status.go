@@ -174,6 +174,7 @@ func (v *View) eachRow(use func(row *admin.Replica, retired bool)) {
 			row.SizeBytes = of.Bytes
 			row.OldestTransaction = oldestTxn(p)
 			row.Compaction = v.opt.Cleaner.View(st.Group)
+			row.FutureRecordMs = p.FutureRecord()
 			row.MirrorWaits = v.opt.Mirrors.Waiting(st.Group)
 			if tier := v.tierOf(st.Group, of); tier != (admin.ReplicaTier{}) {
 				row.Tier = new(tier)

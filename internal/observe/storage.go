@@ -37,10 +37,17 @@ type ledStorage struct {
 
 // tierOf describes the segments of a group in the object store.
 func (v *View) tierOf(g ident.GroupID, of partition.Stats) admin.ReplicaTier {
-	return admin.ReplicaTier{
-		ColdBytes: of.ColdBytes, Waiting: v.opt.Tiers.Waiting(g), Copying: v.opt.Copying(g),
-		Lost: v.opt.Cold.Lost(g, of.LogStartOffset),
+	t := admin.ReplicaTier{ColdBytes: of.ColdBytes, Waiting: v.opt.Tiers.Waiting(g), Copying: v.opt.Copying(g)}
+	if of.ColdBytes == 0 {
+		return t
 	}
+	bad, stalled := v.opt.Cold.Trouble(g, of.LogStartOffset)
+	bad = cmp.Or(bad, v.opt.Tiers.Unreadable(g, of.LogStartOffset))
+	t.Stalled, t.Advice = bucket.Explain(stalled)
+	if bad.State != "" {
+		t.Lost, t.Advice = bad.String(), bad.Advice()
+	}
+	return t
 }
 
 func (v *View) ownStorage(id metadata.TopicID) nodeStorage {
@@ -86,6 +93,9 @@ func (v *View) TopicStorage(ctx context.Context, topic string) (admin.TopicStora
 	})
 	out := sumStorage(nodes, answers)
 	out.Tiered, out.Origin = t.Tiered(), originView(img, t.Origin)
+	if out.Tiered && out.DiskBytes > 0 && out.WaitingBytes == 0 {
+		out.StaysLocal = v.opt.Tiers.StaysLocal(img, t)
+	}
 	return out, nil
 }
 

@@ -59,6 +59,8 @@ type Partition struct {
 	compacting atomic.Bool
 	// covered is the end of the log that the last pass has covered completely.
 	covered atomic.Int64
+	// future has the result of FutureRecord. ahead has the base offset of an active segment that begins in the future.
+	future, ahead atomic.Pointer[sighting]
 }
 
 // New returns the serving side of a replica whose state machine is sm.

@@ -46,25 +46,52 @@ func (p *Partition) LocalStartOffset() int64 {
 // Segments lists all segments, the cold ones first.
 func (p *Partition) Segments() []segment.Info { return p.sm.view.Load().log.Segments() }
 
-// Overdue returns the sealed local segments beyond the limits of r, oldest first. If the active segment is too old, the
-// leader proposes to seal it, so that a later call returns it. Overdue does not wait.
+// Overdue returns the sealed local segments beyond the limits of r, oldest first. If the active segment is too old or
+// too large, the leader proposes to seal it, so that a later call returns it. Overdue does not wait.
 func (p *Partition) Overdue(now time.Time, r Retention) []segment.Info {
 	v := p.sm.view.Load()
 	local, sealed := v.log.Tiers().LocalSegments()
 	written := func(i segment.Info) int64 { return p.sm.written(v.dir, i) }
-	end := retained(local, r, now.UnixMilli(), written)
+	end := beyond(local, r, now.UnixMilli(), written, v.cfg.SegmentBytes)
 	due := slices.DeleteFunc(slices.Clone(local), func(i segment.Info) bool { return i.NextOffset > end })
-	if sealed || len(due) < len(local) {
+	if sealed || len(local) == 0 {
 		return due
 	}
-	due, active := due[:len(due)-1], due[len(due)-1:]
-	expired := retained(active, Retention{Ms: r.Ms, Bytes: -1}, now.UnixMilli(), written) > 0
-	quiet := written(active[0]) <= now.Add(-sealAfter).UnixMilli()
+	active := local[len(local)-1]
+	seal := r.Ms >= 0 && neverEnds(p, active, now, v.cfg.SegmentMs)
+	if len(due) == len(local) {
+		due = due[:len(due)-1]
+		if active.Size <= v.cfg.SegmentBytes {
+			r.Bytes = -1 // otherwise a limit of 0 would give each batch a segment
+		}
+		expired := beyond([]segment.Info{active}, r, now.UnixMilli(), written, v.cfg.SegmentBytes) > 0
+		seal = seal || expired && written(active) <= now.Add(-sealAfter).UnixMilli()
+	}
 	// Half of the possible segments are left for those that reach their size.
-	if expired && quiet && v.log.Tiers().Count() < segment.MaxSegments/2 {
+	if seal && v.log.Tiers().Count() < segment.MaxSegments/2 {
 		p.propose(context.Background(), KindSealed, nil, func(raftgroup.Result, error) {})
 	}
 	return due
+}
+
+// sighting is a value, and the time at which the leader found it.
+type sighting struct {
+	value int64
+	at    time.Time
+}
+
+// neverEnds reports whether the active segment has been open for segmentMs, and does not end by time. Its age counts
+// from the time of its first batch, which is in the future.
+func neverEnds(p *Partition, active segment.Info, now time.Time, segmentMs int64) bool {
+	if active.FirstTimestamp <= now.UnixMilli() {
+		return false
+	}
+	seen := p.ahead.Load()
+	if seen == nil || seen.value != active.BaseOffset {
+		seen = &sighting{active.BaseOffset, now}
+		p.ahead.Store(seen)
+	}
+	return now.Sub(seen.at).Milliseconds() >= segmentMs
 }
 
 // Offload makes the oldest local segment cold on all replicas. put gets the segment with the name of a new folder, and

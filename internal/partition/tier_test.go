@@ -403,6 +403,48 @@ func TestOverdue(t *testing.T) {
 	}
 }
 
+// A record with a future time keeps its segment from retention, as in Kafka, but not on the disk.
+func TestFutureRecord(t *testing.T) {
+	p, now := newTiered(t, newMemStore()), time.Now()
+	future, r := now.AddDate(1, 0, 0).UnixMilli(), Retention{Ms: 1000, Bytes: -1}
+	mustAppend(t, p.Partition, plain(t, 1, future))
+	all := p.fill(10).Segments()
+	if due := p.Overdue(now.Add(-time.Minute), r); len(due) != 0 {
+		t.Errorf("before the local retention has passed: %+v", due)
+	}
+	if due := p.Overdue(now.Add(time.Hour), r); len(due) != len(all)-1 {
+		t.Errorf("%d of %d segments are due", len(due), len(all))
+	}
+	if _, proposed := p.Retain(now.Add(time.Hour), r); proposed || p.FutureRecord() != future {
+		t.Errorf("retention: proposed %v, held by %d", proposed, p.FutureRecord())
+	}
+}
+
+// A segment whose first record has a future time ends after segment.ms, although records go on coming.
+func TestSegmentThatBeginsInTheFutureEnds(t *testing.T) {
+	p, now := newTiered(t, newMemStore()), time.Now()
+	p.must(p.SetConfig(background(), Config{SegmentMs: 60_000}))
+	mustAppend(t, p.Partition, plain(t, 1, now.AddDate(1, 0, 0).UnixMilli()))
+	for k, want := range []int{1, 1, 2} {
+		p.Overdue(now.Add(time.Duration(k)*30*time.Second), Retention{Ms: 3_600_000, Bytes: -1})
+		if got := len(p.fill(1).Segments()); got != want {
+			t.Errorf("%d segments after %d s", got, 30*k)
+		}
+	}
+}
+
+// A quiet partition that gets a local retention gives up its large segment.
+func TestLargeQuietSegmentBecomesCold(t *testing.T) {
+	p, later := newTiered(t, newMemStore()), time.Now().Add(time.Hour)
+	p.must(p.SetConfig(background(), Config{}))
+	p.fill(20).must(p.SetConfig(background(), Config{SegmentBytes: 400}))
+	for _, tc := range [][2]int64{{p.Size() - 399, 0}, {p.Size() - 399, 0}, {400, 0}, {400, 1}} {
+		if due := p.Overdue(later, Retention{Ms: -1, Bytes: tc[0]}); int64(len(due)) != tc[1] {
+			t.Errorf("%d segments are due with a limit of %d bytes", len(due), tc[0])
+		}
+	}
+}
+
 func FuzzOffloaded(f *testing.F) {
 	f.Add(encodeOffloaded(segment.Info{BaseOffset: 7, Size: 99, Written: 5, Folder: segment.Folder{Term: 2, Count: 1}}))
 	f.Fuzz(func(t *testing.T, b []byte) {

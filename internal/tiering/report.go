@@ -1,6 +1,7 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,9 @@ import (
 
 	"chronik/internal/admin"
 	"chronik/internal/archive"
+	"chronik/internal/bucket"
 	"chronik/internal/ident"
+	"chronik/internal/metadata"
 	"chronik/internal/metric"
 	"chronik/internal/peers"
 	"chronik/internal/transport"
@@ -61,6 +64,15 @@ func distinct(names []string) []string {
 // node does not lead the group.
 func (t *Tiers) Waiting(g ident.GroupID) *admin.Waiting { return t.uploads.waiting(g) }
 
+// StaysLocal returns the reason why a tiered topic without overdue segments has records on the disks.
+func (t *Tiers) StaysLocal(img *metadata.Image, topic *metadata.Topic) string {
+	set := t.opt.Settings(img, topic)
+	if ms, bytes := set.LocalRetention(); ms < 0 && bytes < 0 {
+		return "neither local.retention.ms nor local.retention.bytes sets a limit"
+	}
+	return "only whole segments become cold, and each one on the disks has records within the local retention"
+}
+
 // Report describes whether this node can use the store. It returns nil while no partition needs the store.
 func (t *Tiers) Report() *admin.Tiers {
 	img := t.opt.Metadata.Image()
@@ -71,8 +83,8 @@ func (t *Tiers) Report() *admin.Tiers {
 	if err == nil || errors.Is(err, ErrUnchecked) {
 		return r
 	}
-	r.Problem = err.Error()
-	r.Advice = "set the same object_store.url on every node, and check that all of them reach it"
+	r.Problem, r.Advice = bucket.Explain(err)
+	r.Advice = cmp.Or(r.Advice, "set the same object_store.url on every node, and check that all of them reach it")
 	if errors.Is(err, ErrOtherStore) {
 		r.Advice = fmt.Sprintf("correct object_store.url, or mount its disk. To move a store, copy all its objects. "+
 			"If the old store is lost for good, write %s into the object %s/%s of the new one", r.StoreID,
@@ -103,6 +115,9 @@ func (t *Tiers) Collect(ch chan<- prometheus.Metric) {
 	metric.Counter(ch, "chronik_tier_upload_bytes_total", "Bytes of the segments that this node has made cold.",
 		c.bytes)
 	metric.Counter(ch, "chronik_tier_upload_failures_total", "Failed attempts to make a segment cold.", c.failures)
+	metric.Gauge(ch, "chronik_tier_unreadable_partitions",
+		"Partitions led here with cold segments that are missing in the object store, or in an archive class.",
+		t.audits.failures())
 	metric.Gauge(ch, "chronik_tier_store_unusable",
 		"1 while tiered topics need an object store that this node does not have.",
 		metric.Bool(r != nil && r.Problem != ""))

@@ -46,6 +46,7 @@ type Tiers struct {
 	opt     Options
 	store   *store
 	uploads *uploads
+	audits  *audits
 	unfit   unfitNodes
 }
 
@@ -53,12 +54,13 @@ type Tiers struct {
 func New(opt Options) *Tiers {
 	t := &Tiers{opt: opt, store: &store{opt: opt}}
 	t.uploads = newUploads(t.put, opt.Log)
+	t.audits = &audits{store: t.store, cold: t.ledCold}
 	return t
 }
 
 // Run works until ctx ends.
 func (t *Tiers) Run(ctx context.Context) {
-	task.Run(ctx, t.store.watch, t.offload, t.watchLeaderships)
+	task.Run(ctx, t.store.watch, t.offload, t.audits.run, t.watchLeaderships)
 }
 
 // Prepare returns nil if this node may write cold segments: all nodes know the entries, the metadata has the id of the

@@ -1,6 +1,7 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"chronik/internal/admin"
+	"chronik/internal/bucket"
 	"chronik/internal/ident"
 	"chronik/internal/partition"
 	"chronik/internal/segment"
@@ -259,11 +261,7 @@ func (u *uploads) waiting(g ident.GroupID) *admin.Waiting {
 		return nil
 	}
 	w := &admin.Waiting{Bytes: l.bytes(), Seconds: time.Since(l.since[l.segments[0].BaseOffset]).Seconds()}
-	if u.unusable != nil {
-		w.Problem = u.unusable.Error()
-	} else if l.problem != nil {
-		w.Problem = l.problem.Error()
-	}
+	w.Problem, _ = bucket.Explain(cmp.Or(u.unusable, l.problem))
 	return w
 }
 

@@ -3,6 +3,7 @@ package tier
 import (
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -82,7 +83,7 @@ func TestNightlyStoreStaysDown(t *testing.T) {
 	s.write(1000)
 	s.awaitStorageError(0)
 	tail.await(s.end)
-	s.awaitStatus("object store")
+	s.awaitStatus("readers of cold records of " + group + " stand still: the object store cannot be reached")
 	s.store.Mend()
 	old.await(s.end)
 	s.awaitOffloaded(topic)
@@ -143,6 +144,34 @@ func TestNightlyLostObject(t *testing.T) {
 	if strings.Contains(s.Logs(), "halted replica") || strings.Contains(s.Logs(), "quarantined replica") {
 		t.Error("a node takes the loss for damage of its own disk")
 	}
+}
+
+// TestNightlyBackupAtRisk: status and health follow a key that cannot write, and objects in an archive class.
+func TestNightlyBackupAtRisk(t *testing.T) {
+	harness.Nightly(t)
+	t.Parallel()
+	s := newScene(t, harness.Options{Set: []string{"object_store.upload_interval=4s"}})
+	s.write(1000)
+	s.awaitOffloaded(topic)
+	s.awaitStatus("backup: complete up to ")
+	s.store.ReadOnly(true)
+	s.write(1)
+	s.awaitStatus(" is not up to date: the object store refuses access: AccessDenied")
+	if out, err := s.CLI("health"); err == nil {
+		t.Errorf("health passes:\n%s", out)
+	}
+	s.store.Mend()
+	s.must("health", "--wait", "30s")
+	for _, name := range slices.Concat(s.store.Matching("/objects/"), s.store.Matching("/segments/")) {
+		s.store.Archive(name, true)
+	}
+	s.awaitStatus("is in an archive class")
+	s.awaitStatus("had to be uploaded again")
+	for _, name := range s.store.Matching("/segments/") {
+		s.store.Archive(name, false)
+	}
+	s.awaitStatus("backup: complete up to ")
+	s.must("snapshot", "verify", group)
 }
 
 // TestNightlyExchangedStore gives all nodes an empty store. They offload nothing to it, and go on when they have the

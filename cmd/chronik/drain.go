@@ -42,7 +42,7 @@ func newDrain() *cobra.Command {
 			if cancel {
 				return d.cancel()
 			}
-			moved, err := d.run()
+			moved, err := d.run("takes no more replicas")
 			if err != nil || f.dry {
 				return err
 			}
@@ -87,7 +87,8 @@ func (d *drain) path(params ...string) string {
 }
 
 // run prints the plan. Without --dry-run it also has the cluster carry it out, and waits until the node is empty.
-func (d *drain) run() ([]admin.Change, error) {
+// outcome is the node's state after the command. A dry run names it, because a plan without moves has it, too.
+func (d *drain) run(outcome string) ([]admin.Change, error) {
 	ctx, w, errw := d.c.Context(), d.c.OutOrStdout(), d.c.ErrOrStderr()
 	var plan admin.Plan
 	if err := askAny(ctx, d.cl, http.MethodPost, d.path("dry_run", "true"), &plan); err != nil {
@@ -98,8 +99,12 @@ func (d *drain) run() ([]admin.Change, error) {
 		advice += fmt.Sprintf("; if node %d is lost for good, see 'Only some partitions are lost' in docs/operating.md",
 			d.node)
 	}
-	if err := showPlan(w, errw, &plan, d.l.asJSON(), d.f.dry, advice); err != nil || d.f.dry {
+	if err := showPlan(w, errw, &plan, d.l.asJSON(), d.f.dry, advice); err != nil {
 		return nil, err
+	}
+	if d.f.dry {
+		fmt.Fprintf(errw, "dry run: without --dry-run, node %d %s\n", d.node, outcome)
+		return nil, nil
 	}
 	if err := askAny(ctx, d.cl, http.MethodPost, d.path(), &admin.Plan{}); err != nil {
 		return nil, err
@@ -189,7 +194,7 @@ func newRemoveNode() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			moved, err := (&drain{c: c, cl: cl, node: node, l: &l, f: &f}).run()
+			moved, err := (&drain{c: c, cl: cl, node: node, l: &l, f: &f}).run("is removed")
 			if err != nil || f.dry {
 				return err
 			}

@@ -82,7 +82,7 @@ type requests struct {
 func (r *requests) Rebalance(ctx context.Context, dryRun bool) (Moves, error) {
 	ctx, cancel := context.WithTimeout(ctx, SubmitTimeout)
 	defer cancel()
-	img, err := r.beginRequest(ctx, dryRun)
+	img, err := r.beginRequest(ctx)
 	if err != nil {
 		return Moves{}, err
 	}
@@ -162,10 +162,10 @@ func (r *requests) misled(s rebalance.State, planned map[ident.GroupID][]ident.N
 	return out
 }
 
-// beginRequest returns the newest Image, after it has learned the sizes and loads of the groups. Without dryRun it
-// refuses while nodes of older releases are there.
-func (r *requests) beginRequest(ctx context.Context, dryRun bool) (*metadata.Image, error) {
-	if older := r.broker.Older(metadata.MoveEntries); !dryRun && len(older) > 0 {
+// beginRequest returns the newest Image, after it has learned the sizes and loads of the groups. It refuses
+// while nodes of older releases are there, also for a dry run.
+func (r *requests) beginRequest(ctx context.Context) (*metadata.Image, error) {
+	if older := r.broker.Older(metadata.MoveEntries); len(older) > 0 {
 		return nil, metadata.NotUpgraded(older)
 	}
 	if err := r.ReadMetadata(ctx); err != nil {
@@ -254,7 +254,7 @@ func (r *requests) SetReplication(ctx context.Context, topic string, n int, dryR
 func (r *requests) change(
 	ctx context.Context, dryRun bool, reason string, plan func(situation) (Plan, error),
 ) (Plan, error) {
-	img, err := r.beginRequest(ctx, dryRun)
+	img, err := r.beginRequest(ctx)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -294,7 +294,7 @@ func blockedError(blocked []rebalance.Blocked) error {
 func (r *requests) Drain(ctx context.Context, node ident.NodeID, on, dryRun bool) (Plan, error) {
 	ctx, cancel := context.WithTimeout(ctx, SubmitTimeout)
 	defer cancel()
-	img, err := r.beginRequest(ctx, dryRun)
+	img, err := r.beginRequest(ctx)
 	if err != nil {
 		return Plan{}, err
 	}

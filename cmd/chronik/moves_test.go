@@ -202,3 +202,30 @@ func TestAskLast(t *testing.T) {
 		}
 	}
 }
+
+// TestDryRunNamesItsOutcome: the real run changes the node, even if no partition moves.
+func TestDryRunNamesItsOutcome(t *testing.T) {
+	var out strings.Builder
+	c := newRemoveNode()
+	c.SetContext(t.Context())
+	c.SetOut(&out)
+	c.SetErr(&out)
+	cl := &admin.Cluster{Nodes: []admin.Node{{ID: 1, Admin: serveNode(t, &drainedNode{fakeNode: fakeNode{id: 1}})}}}
+	d := &drain{c: c, cl: cl, node: 3, l: &listing{}, f: &waitFlags{dry: true}}
+	if _, err := d.run("is removed"); err != nil || !strings.Contains(out.String(), "node 3 is removed") {
+		t.Errorf("%v: %s", err, out.String())
+	}
+}
+
+// TestSnapshotsWithoutALeader: 'snapshot create --upload' names a group that no node has uploaded.
+func TestSnapshotsWithoutALeader(t *testing.T) {
+	var rows []createdSnapshot
+	for _, c := range []admin.Checkpoint{
+		{Group: "t-0", Index: 5, Uploaded: 5}, {Group: "t-0", Index: 5}, {Group: "t-1", Index: 5}, {Group: "t-2"},
+	} {
+		rows = append(rows, createdSnapshot{Checkpoint: c})
+	}
+	if got := fmt.Sprint(notUploaded(rows)); got != "[t-1]" {
+		t.Error(got)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -55,7 +56,8 @@ func newSnapshotCreate() *cobra.Command {
 	b.register(c)
 	l.register(c)
 	c.Flags().Int32Var(&partition, "partition", -1, "only this partition of the topic")
-	c.Flags().BoolVar(&upload, "upload", false, "also wait until they are in the object store")
+	c.Flags().BoolVar(&upload, "upload", false,
+		"also wait until they are in the object store, with the offsets of the topic's groups")
 	durationVar(c.Flags(), &limit, "timeout", 10*time.Minute, "how long to wait")
 	return c
 }
@@ -98,6 +100,9 @@ func createSnapshots(ctx context.Context, w io.Writer, b *bootstrap, l *listing,
 	if q.Get("upload") == "true" {
 		slices.SortStableFunc(stores, byRank)
 		failed = append(storeProblems(stores), failed...)
+		if left := notUploaded(rows); len(failed) == 0 && len(left) > 0 {
+			failed = append(failed, fmt.Errorf("not uploaded, because no node leads them: %s", someOf(left)))
+		}
 	}
 	if len(rows) == 0 && len(failed) == 0 {
 		return hint.With(fmt.Errorf("no replica of %s", q.Get("topic")), "'chronik topic list' shows the topics")
@@ -110,4 +115,15 @@ func createSnapshots(ctx context.Context, w io.Writer, b *bootstrap, l *listing,
 		return hint.With(operate.JoinErrors(failed), "see the node's log; 'chronik status' shows the nodes")
 	}
 	return nil
+}
+
+// notUploaded returns the groups that have a state, and of which no node has uploaded a snapshot.
+func notUploaded(rows []createdSnapshot) []string {
+	uploaded := map[string]bool{}
+	for _, r := range rows {
+		if r.Index > 0 {
+			uploaded[r.Group] = uploaded[r.Group] || r.Uploaded > 0
+		}
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(uploaded)), func(g string) bool { return uploaded[g] })
 }

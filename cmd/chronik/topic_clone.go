@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -13,25 +14,30 @@ import (
 
 	"chronik/internal/admin"
 	"chronik/internal/archive"
+	"chronik/internal/hint"
 	"chronik/internal/ident"
+	"chronik/internal/topicconfig"
 )
 
 const topicCloneLong = "Make a writable copy of a topic, with the same offsets and with the committed offsets of its " +
 	"groups. The cluster needs an object store.\n\n" +
 	"The copy takes records after a moment. The nodes copy its older records within the object store, also after the " +
 	"command has ended. It is a tiered topic that keeps all records. Open transactions are aborted in it.\n\n" +
-	"The records of a compacted topic are written anew: from offset 0, and without the offsets of groups."
+	"The records of a compacted topic are written anew: from offset 0, and without the offsets of groups. " +
+	"The command does that itself, so this machine needs the object store."
 
 // cloneFlags are the flags that 'chronik topic clone' and 'chronik topic restore' share.
 type cloneFlags struct {
 	l         listing
 	as        string
 	dry, wait bool
+	// sourceID: the JSON has the id of the source as its id, as that of 'topic restore TOPIC --dry-run' always had.
+	sourceID bool
 }
 
 func (f *cloneFlags) register(c *cobra.Command) {
 	f.l.register(c)
-	c.Flags().BoolVar(&f.dry, "dry-run", false, "only list the partitions and their records")
+	c.Flags().BoolVar(&f.dry, "dry-run", false, "make all checks and describe the copy, but create nothing")
 	c.Flags().BoolVar(&f.wait, "wait", false, "wait until the copy no longer needs the objects of its source")
 }
 
@@ -69,33 +75,46 @@ func (f *cloneFlags) run(c *cobra.Command, b *bootstrap, topic, action string, p
 	if err := askOneNode(c.Context(), cl, http.MethodPost, path, cloneTimeout, "copies of topics", &got); err != nil {
 		return err
 	}
-	w := c.OutOrStdout()
-	if got.Compacted && !f.dry {
-		text := w
-		if f.l.asJSON() {
-			text = c.ErrOrStderr()
-		}
-		if err := rewriteCompacted(c, b, &got, action, text); err != nil || !f.l.asJSON() {
-			return err
-		}
-	}
+	w, text := c.OutOrStdout(), c.OutOrStdout()
 	if f.l.asJSON() {
-		return f.l.print(w, got, nil, nil)
-	}
-	if f.dry {
+		text = c.ErrOrStderr()
+	} else if f.dry {
 		if err := printClonedPartitions(w, &got); err != nil {
 			return err
 		}
+		printConfigs(w, got.Configs)
 	}
-	printCloned(w, &got, time.Now())
+	if got.Compacted {
+		if err := f.rewriteCompacted(c, b, &got, action, text); err != nil {
+			return err
+		}
+	}
+	switch {
+	case f.l.asJSON() && f.sourceID:
+		got.ID = got.SourceID
+		return f.l.print(w, struct {
+			admin.Cloned
+			Known bool `json:"configs_known"`
+		}{got, got.ReplicationFactor > 0 || len(got.Configs) > 0}, nil, nil)
+	case f.l.asJSON():
+		return f.l.print(w, got, nil, nil)
+	case !got.Compacted:
+		printCloned(w, &got, time.Now())
+	}
 	return nil
 }
 
 // rewriteCompacted writes the records of a compacted topic anew, from the snapshots that the node has chosen.
-func rewriteCompacted(c *cobra.Command, b *bootstrap, got *admin.Cloned, action string, w io.Writer) error {
+func (f *cloneFlags) rewriteCompacted(
+	c *cobra.Command, b *bootstrap, got *admin.Cloned, action string, w io.Writer,
+) error {
+	needsStore := func(err error) error {
+		return hint.With(err, got.Source+" is compacted, so this command reads its records from the object store: run "+
+			"it on a machine with the directory or the keys of that store, such as a node")
+	}
 	_, from, err := (&archiveFlags{b: *b, cluster: got.Cluster}).open(c.Context())
 	if err != nil {
-		return err
+		return needsStore(err)
 	}
 	t := archive.StoredTopic{Topic: archive.Topic{
 		ID: got.SourceID, Name: got.Source, Partitions: int32(len(got.Partitions)), Configs: got.Configs,
@@ -105,24 +124,26 @@ func rewriteCompacted(c *cobra.Command, b *bootstrap, got *admin.Cloned, action 
 			t.Parts = append(t.Parts, archive.Info{Group: ident.GroupID(p.GroupID), Index: ident.Index(p.Index)})
 		}
 	}
-	k := &copier{b: b, to: got.Topic, again: "run the command again with --as " + got.Topic + ": it continues"}
+	k := &copier{b: b, to: got.Topic, source: got, dry: f.dry}
+	k.again = "run the command again with --as " + got.Topic + ": it continues"
 	if action == "clone" {
 		k.again = "delete " + got.Topic + ", and run the command again"
 	}
 	err = k.copyTopic(c, from, t, func(ctx context.Context, p archive.Info) (*archive.Manifest, error) {
-		return from.SnapshotOf(ctx, p.Group, p.Index)
+		m, err := from.SnapshotOf(ctx, p.Group, p.Index)
+		if err != nil {
+			return nil, needsStore(err)
+		}
+		return m, nil
 	})
 	if err != nil {
 		return err
 	}
-	got.Records, got.Copied = k.total, true
-	fmt.Fprintln(w, rewrittenText(got))
+	got.Records, got.Copied = k.total, !f.dry
+	fmt.Fprintln(w, got.Source, "is compacted, so its records are written anew: from offset 0, without the offsets "+
+		"of groups")
 	k.summary(w, t, either(action == "clone", "cloned", "restored"))
 	return nil
-}
-
-func rewrittenText(got *admin.Cloned) string {
-	return got.Source + " is compacted, so its records are written anew: from offset 0, without the offsets of groups"
 }
 
 func printClonedPartitions(w io.Writer, got *admin.Cloned) error {
@@ -141,19 +162,13 @@ func printCloned(w io.Writer, got *admin.Cloned, now time.Time) {
 	at := got.At.In(now.Location()).Format(time.DateTime)
 	at = strings.TrimPrefix(at, now.Format(time.DateOnly)+" ")
 	fmt.Fprintf(w, "%s of %s, %s", counted(len(got.Partitions), "partition"), at, counted(got.Records, "record"))
-	if got.Compacted {
-		fmt.Fprintf(w, "\n%s\n", rewrittenText(got))
-		return
-	}
 	fmt.Fprintf(w, "; groups: %s", either(len(got.Groups) == 0, "none", someOf(got.Groups)))
 	if n := got.OpenTransactions; n > 0 {
 		fmt.Fprintf(w, "; %s %s", counted(n, "transaction"),
 			either(n == 1, "was open and is aborted", "were open and are aborted"))
 	}
 	fmt.Fprintln(w)
-	for _, g := range got.LeftOut {
-		fmt.Fprintf(w, "the offsets of group %s are left out: %s\n", g.Group, g.Reason)
-	}
+	printDifferences(w, got, got.Topic)
 	if got.LostSegments > 0 {
 		fmt.Fprintf(w, "the object store has lost %s of %s: readers of %s stop there, and 'chronik status' names the "+
 			"offsets\n", counted(got.LostSegments, "segment"), got.Source, got.Topic)
@@ -161,7 +176,6 @@ func printCloned(w io.Writer, got *admin.Cloned, now time.Time) {
 	switch {
 	case got.ID == "":
 		fmt.Fprintf(w, "dry run: topic %s is not created\n", got.Topic)
-		return
 	case got.Copied:
 		fmt.Fprintf(w, "created topic %s and copied its %s\n", got.Topic, size(got.Bytes))
 	default:
@@ -169,4 +183,28 @@ func printCloned(w io.Writer, got *admin.Cloned, now time.Time) {
 			"'chronik topic describe %s' shows the rest\n", got.Topic, size(got.Bytes), got.Topic)
 	}
 	printRetention(w, got.Source, got.Topic, got.Configs)
+}
+
+// printDifferences prints the records, groups and properties that a copy lacks. printRetention prints the retention.
+func printDifferences(w io.Writer, got *admin.Cloned, topic string) {
+	for _, text := range got.Gaps {
+		fmt.Fprintln(w, text)
+	}
+	for _, g := range got.LeftOut {
+		fmt.Fprintf(w, "the offsets of group %s are left out: %s\n", g.Group, g.Reason)
+	}
+	for _, change := range got.Changes {
+		switch {
+		case isRetention(change.Name):
+		case change.Name == topicconfig.RemoteStorage:
+			fmt.Fprintf(w, "%s is tiered, and its source was not: the copied records are only in the object store, "+
+				"and cannot be read while it is down\n", topic)
+		case change.Name == admin.ReplicationChange:
+			fmt.Fprintf(w, "%s has the replication factor %s, and that of its source was %s\n", topic, change.After,
+				cmp.Or(change.Before, "not stored"))
+		default:
+			fmt.Fprintf(w, "%s of %s is %s, and that of its source was %s\n", change.Name, topic,
+				cmp.Or(change.After, "the default"), cmp.Or(change.Before, "the default"))
+		}
+	}
 }

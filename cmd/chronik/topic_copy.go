@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/admin"
 	"chronik/internal/archive"
 	"chronik/internal/hint"
 	"chronik/internal/operate"
@@ -44,9 +46,15 @@ var copySettings = map[string]string{
 type copier struct {
 	b  *bootstrap
 	to string
+	// source has the replication factor of the old topic, and its differences from the copy. prepare adds to these.
+	source *admin.Cloned
+	// dry makes all checks, and writes nothing.
+	dry bool
 	// again is the advice after an interruption.
 	again string
-	parts []part
+	// expires: the new topic existed before the copy, with a retention of its own.
+	expires bool
+	parts   []part
 	// small batches many records. large is for single records that are larger than a batch of small.
 	small, large *kgo.Client
 	total        int64
@@ -92,6 +100,9 @@ func (k *copier) copyTopic(
 		}
 		k.done.Add(ends[p.Partition])
 	}
+	if k.dry {
+		return nil
+	}
 	if err := k.copyAll(c.Context(), c.ErrOrStderr(), ends); err != nil {
 		return err
 	}
@@ -103,19 +114,60 @@ func (k *copier) prepare(ctx context.Context, cl *operate.Cluster, t archive.Sto
 	have, err := cl.Topic(ctx, k.to)
 	switch {
 	case have == nil && errors.Is(err, kerr.UnknownTopicOrPartition):
-		set := map[string]*string{}
-		for key, v := range copySettings {
-			set[key] = &v
-		}
-		_, err = cl.CreateTopic(ctx, k.to, t.Partitions, -1, set)
-		return map[int32]int64{}, err
+		return map[int32]int64{}, k.create(ctx, cl, t)
 	case err != nil:
 		return nil, err
 	case len(have.Partitions) != int(t.Partitions):
 		return nil, hint.With(fmt.Errorf("topic %s exists and has %d partitions, not %d", k.to, len(have.Partitions),
 			t.Partitions), "--as needs a new name")
 	}
-	return endsOf(have), nil
+	k.noteReplication(len(have.Partitions[0].Replicas))
+	k.expires = slices.ContainsFunc(have.Configs, func(c operate.Config) bool {
+		return isRetention(c.Name) && c.Value != "-1"
+	})
+	_, err = cl.AlterTopic(ctx, k.to, finalSettings(t), true)
+	return endsOf(have), err
+}
+
+// create creates the topic, with the replication factor of the old one if there are enough nodes. It first makes sure
+// that finish can give it the settings of the old one.
+func (k *copier) create(ctx context.Context, cl *operate.Cluster, t archive.StoredTopic) error {
+	during, final := map[string]*string{}, map[string]*string{}
+	for key, v := range t.Configs {
+		final[key] = &v
+	}
+	for key, v := range copySettings {
+		during[key] = &v
+		if isRetention(key) {
+			final[key] = &v
+		}
+	}
+	replicas := int16(cmp.Or(k.source.ReplicationFactor, -1))
+	checked, err := cl.CheckNewTopic(ctx, k.to, t.Partitions, replicas, final)
+	if errors.Is(err, kerr.InvalidReplicationFactor) {
+		replicas = -1
+		checked, err = cl.CheckNewTopic(ctx, k.to, t.Partitions, replicas, final)
+	}
+	if err != nil {
+		return err
+	}
+	if _, err := cl.AlterTopic(ctx, k.to, finalSettings(t), true); errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return err
+	}
+	k.noteReplication(int(checked.ReplicationFactor))
+	if !k.dry {
+		_, err = cl.CreateTopic(ctx, k.to, t.Partitions, replicas, during)
+	}
+	return err
+}
+
+// noteReplication names the replication factor of the copy unless it is that of the old topic.
+func (k *copier) noteReplication(n int) {
+	if had := k.source.ReplicationFactor; had != n {
+		k.source.Changes = append(k.source.Changes, operate.ConfigChange{
+			Name: admin.ReplicationChange, Before: either(had > 0, strconv.Itoa(had), ""), After: strconv.Itoa(n),
+		})
+	}
 }
 
 func endsOf(t *operate.TopicDetail) map[int32]int64 {
@@ -286,7 +338,12 @@ func (k *copier) finish(ctx context.Context, cl *operate.Cluster, t archive.Stor
 				ends[p.Partition], p.Count)
 		}
 	}
-	var changes []kadm.AlterConfig
+	_, err = cl.AlterTopic(ctx, k.to, finalSettings(t), false)
+	return err
+}
+
+// finalSettings returns the changes from copySettings to the settings of the old topic, except for the retention.
+func finalSettings(t archive.StoredTopic) (changes []kadm.AlterConfig) {
 	for _, key := range slices.Sorted(maps.Keys(copySettings)) {
 		if _, ok := t.Configs[key]; !ok && !isRetention(key) {
 			changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key})
@@ -298,13 +355,16 @@ func (k *copier) finish(ctx context.Context, cl *operate.Cluster, t archive.Stor
 			changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: &v})
 		}
 	}
-	_, err = cl.AlterTopic(ctx, k.to, changes, false)
-	return err
+	return changes
 }
 
 func isRetention(key string) bool { return key == "retention.ms" || key == "retention.bytes" }
 
+// summary describes the copy, or the one that a dry run would make.
 func (k *copier) summary(w io.Writer, t archive.StoredTopic, done string) {
+	if k.dry {
+		done = "dry run: would have " + done
+	}
 	fmt.Fprintf(w, "%s %s as %s: %d partitions, %d records\n", done, t.Name, k.to, t.Partitions, k.total)
 	for _, p := range k.parts {
 		if p.LeftOut > 0 {
@@ -317,6 +377,11 @@ func (k *copier) summary(w io.Writer, t archive.StoredTopic, done string) {
 		} else if p.LogStartOffset > 0 {
 			fmt.Fprintf(w, "offset %d of %s is offset 0 of %s-%d\n", p.LogStartOffset, p.Name, k.to, p.Partition)
 		}
+	}
+	printDifferences(w, k.source, k.to)
+	if k.expires {
+		fmt.Fprintf(w, "%s existed before, and keeps its own retention, which may remove the old records soon\n", k.to)
+		return
 	}
 	printRetention(w, t.Name, k.to, t.Configs)
 }

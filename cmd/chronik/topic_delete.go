@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -17,7 +18,10 @@ import (
 
 const deleteLong = "Delete topics and their records.\n\n" +
 	"All named topics are deleted, or none if a name is wrong. The command prints their sizes. At a terminal it asks " +
-	"first. With an object store, `chronik topic restore` brings back the records up to the last snapshot."
+	"first.\n\n" +
+	"With an object store, the cluster first uploads the last records and the offsets of the groups, for up to 10 " +
+	"seconds. `chronik topic restore` brings them back. The command warns if the backup is incomplete, for example " +
+	"because a producer was still writing."
 
 func newTopicDelete(b *bootstrap) *cobra.Command {
 	var yes bool
@@ -31,6 +35,7 @@ func newTopicDelete(b *bootstrap) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				addColdBytes(ctx, b, topics)
 				return listDoomed(c.ErrOrStderr(), topics)
 			})
 			if err != nil {
@@ -46,6 +51,11 @@ func newTopicDelete(b *bootstrap) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				for _, d := range done {
+					if d.Warning != "" {
+						warn(c.ErrOrStderr(), []string{"topic " + d.Name + ": " + d.Warning})
+					}
+				}
 				return printDeleted(c.OutOrStdout(), &out, "topic", done)
 			})
 		},
@@ -55,13 +65,27 @@ func newTopicDelete(b *bootstrap) *cobra.Command {
 	return c
 }
 
-// listDoomed prints the sizes of topics that will be deleted.
+// addColdBytes asks for the unknown sizes of cold records. They stay unknown if no admin address answers.
+func addColdBytes(ctx context.Context, b *bootstrap, topics []operate.Topic) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	for _, t := range topics {
+		if t.ColdBytes >= 0 {
+			continue
+		}
+		if s, err := storageOf(ctx, b, t.Topic); err == nil && len(s.Partitions) == t.Partitions {
+			t.ColdBytes = s.ColdBytes
+		}
+	}
+}
+
+// listDoomed prints the sizes of topics that will be deleted, with their cold records.
 func listDoomed(w io.Writer, topics []operate.Topic) error {
 	var rows [][]string
 	for _, t := range topics {
 		rows = append(rows, []string{
 			t.Topic, fmt.Sprint(t.Partitions), either(t.Records < 0, "unknown", fmt.Sprint(t.Records)),
-			either(t.SizeBytes < 0, "unknown", fmt.Sprint(t.SizeBytes)),
+			either(min(t.SizeBytes, t.ColdBytes) < 0, "unknown", fmt.Sprint(t.SizeBytes+t.ColdBytes)),
 		})
 	}
 	return table(w, []string{"TOPIC", "PARTITIONS", "RECORDS", "BYTES"}, rows)
@@ -115,6 +139,9 @@ func printDeleted(w io.Writer, out *result, kind string, done []operate.Deleted)
 			errs = append(errs, d.Err)
 		} else {
 			text += "deleted " + d.Name + "\n"
+		}
+		if d.Warning != "" {
+			row["warning"] = d.Warning
 		}
 		list = append(list, row)
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,6 +16,7 @@ import (
 
 	"chronik/internal/admin"
 	"chronik/internal/archive"
+	"chronik/internal/clone"
 )
 
 const topicRestoreLong = "Bring back a topic from the object store.\n\n" +
@@ -22,10 +24,13 @@ const topicRestoreLong = "Bring back a topic from the object store.\n\n" +
 	"offsets of its groups. `--at last` takes the last state of a deleted topic. Without `--as`, the topic gets its " +
 	"old name, and `--at last` is the default. It is a tiered topic that keeps all records. The nodes copy them in " +
 	"the background.\n\n" +
+	"Stop the producers and consumers of a deleted topic first, because they may create it again. To restore it " +
+	"beside such a topic, use `--at last --as NEW`.\n\n" +
 	"With `--as` and without `--at`, and for compacted topics, the command writes the records anew. Then the offsets " +
-	"begin at 0, and committed offsets of consumer groups are not restored. If it is interrupted, run it again.\n\n" +
-	"Records after the last snapshot of a partition are lost. Without TOPIC, the command lists the topics in the " +
-	"object store."
+	"begin at 0, committed offsets of groups are not restored, and this machine needs the object store. If the " +
+	"command is interrupted, run it again.\n\n" +
+	"The command names the records that the backup lacks, and the properties that the copy does not keep. Without " +
+	"TOPIC, it lists the topics in the object store."
 
 // topicRestore has the flags of 'chronik topic restore'.
 type topicRestore struct {
@@ -43,7 +48,7 @@ func newTopicRestore(b *bootstrap) *cobra.Command {
 		Args:  cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			f.store.b = *b
-			oldName := len(args) > 0 && f.as == "" && !f.dry
+			oldName := len(args) > 0 && f.as == ""
 			if !c.Flags().Changed("at") && !oldName {
 				return f.rewrite(c, b, args)
 			}
@@ -51,12 +56,13 @@ func newTopicRestore(b *bootstrap) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			f.sourceID = f.dry && !c.Flags().Changed("at")
 			return f.run(c, b, args[0], "restore", "at", at, "cluster", f.store.cluster)
 		},
 	}
 	f.store.registerStore(c)
 	f.register(c)
-	c.Flags().StringVar(&f.as, "as", "", "the topic to create")
+	c.Flags().StringVar(&f.as, "as", "", "the topic to create; without --at, the records get new offsets")
 	c.Flags().StringVar(&f.at, "at", "",
 		"a time such as '2026-12-24 18:00', a duration before now such as 2h, or last")
 	return c
@@ -101,18 +107,44 @@ func (f *topicRestore) rewrite(c *cobra.Command, b *bootstrap, args []string) er
 	if err != nil {
 		return err
 	}
-	if f.dry {
-		return printStored(c.OutOrStdout(), &f.l, t)
-	}
-	k := &copier{b: b, to: f.as, again: "run the command again: it continues"}
-	err = k.copyTopic(c, cl, t, func(ctx context.Context, p archive.Info) (*archive.Manifest, error) {
-		return cl.NewestComplete(ctx, p.Group)
-	})
-	if err == nil {
-		k.summary(c.OutOrStdout(), t, "restored")
-	}
-	return err
+	return f.writeAnew(c, b, cl, t)
 }
+
+// writeAnew writes the records of a topic's newest snapshots into a new topic.
+func (f *topicRestore) writeAnew(c *cobra.Command, b *bootstrap, from *archive.Cluster, t archive.StoredTopic) error {
+	source, err := clone.DescribeLast(c.Context(), from, t)
+	if err != nil { // the records need none of it
+		source.Gaps = []string{"the topic's groups, replication factor and end are unknown: " + err.Error()}
+	}
+	if !t.Described {
+		source.Gaps = append(source.Gaps, unknownSettings)
+	}
+	k := &copier{b: b, to: f.as, source: &source, dry: f.dry, again: "run the command again: it continues"}
+	err = k.copyTopic(c, from, t, func(ctx context.Context, p archive.Info) (*archive.Manifest, error) {
+		return from.NewestComplete(ctx, p.Group)
+	})
+	if err != nil {
+		return err
+	}
+	w := c.OutOrStdout()
+	if f.dry {
+		if err := printStored(w, &f.l, t, &source); err != nil {
+			return err
+		}
+		if f.l.asJSON() {
+			w = c.ErrOrStderr()
+		}
+	}
+	k.summary(w, t, "restored")
+	fmt.Fprint(w, "the records are written anew: from offset 0, without the offsets of groups")
+	if f.store.running != nil && !strings.Contains(t.Configs["cleanup.policy"], "compact") {
+		fmt.Fprint(w, "; '--at last --as NEW' keeps both")
+	}
+	fmt.Fprintln(w)
+	return nil
+}
+
+const unknownSettings = "the settings of the topic are not in the object store: the new topic has the defaults"
 
 // liveTopics returns the ids of the cluster's topics.
 func liveTopics(c *cobra.Command, b *bootstrap) (map[string]bool, error) {
@@ -142,9 +174,7 @@ func listStored(w io.Writer, l *listing, topics []archive.StoredTopic, live map[
 	var text [][]string
 	for _, t := range topics {
 		r := storedRow{Topic: t.Name, ID: t.ID, Partitions: t.Partitions, Newest: t.Newest(), Deleted: !live[t.ID]}
-		for _, p := range t.Parts {
-			r.Records += recordsOf(p)
-		}
+		r.Records = t.Records()
 		rows = append(rows, r)
 		text = append(text, []string{
 			r.Topic, fmt.Sprint(r.Partitions), fmt.Sprint(r.Records), timeText(r.Newest),
@@ -164,7 +194,7 @@ func timeText(t time.Time) string {
 // recordsOf returns the number of records in the snapshot of a partition.
 func recordsOf(p archive.Info) int64 { return max(0, p.NextOffset-max(0, p.LogStartOffset)) }
 
-// storedPartition is a row of 'chronik topic restore --dry-run'.
+// storedPartition is a row of 'chronik topic restore --as NEW --dry-run'.
 type storedPartition struct {
 	Partition int32     `json:"partition"`
 	From      int64     `json:"log_start_offset"`
@@ -175,7 +205,7 @@ type storedPartition struct {
 
 var storedHeader = []string{"PARTITION", "START", "NEXT", "RECORDS", "SNAPSHOT"}
 
-func printStored(w io.Writer, l *listing, t archive.StoredTopic) error {
+func printStored(w io.Writer, l *listing, t archive.StoredTopic, source *admin.Cloned) error {
 	rows := make([]storedPartition, t.Partitions)
 	for i := range rows {
 		rows[i].Partition = int32(i)
@@ -194,15 +224,18 @@ func printStored(w io.Writer, l *listing, t archive.StoredTopic) error {
 	}
 	value := map[string]any{
 		"topic": t.Name, "id": t.ID, "partitions": rows, "configs": t.Configs, "configs_known": t.Described,
+		"gaps": source.Gaps, "missing_records": source.MissingRecords, "left_out_groups": source.LeftOut,
+		"changes": source.Changes,
 	}
 	if err := l.print(w, value, storedHeader, text); err != nil || l.asJSON() {
 		return err
 	}
-	for _, k := range slices.Sorted(maps.Keys(t.Configs)) {
-		fmt.Fprintf(w, "config %s=%s\n", k, t.Configs[k])
-	}
-	if !t.Described {
-		fmt.Fprintln(w, "the settings of the topic are not in the object store: the new topic has the defaults")
-	}
+	printConfigs(w, t.Configs)
 	return nil
+}
+
+func printConfigs(w io.Writer, configs map[string]string) {
+	for _, k := range slices.Sorted(maps.Keys(configs)) {
+		fmt.Fprintf(w, "config %s=%s\n", k, configs[k])
+	}
 }

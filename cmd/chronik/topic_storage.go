@@ -27,21 +27,28 @@ func askStorage(
 	if !tiered && !kafka.HasObjectStore(ctx) {
 		return nil, nil
 	}
-	var s admin.TopicStorage
-	cl, err := b.cluster(ctx)
-	if err == nil {
-		err = fmt.Errorf("node %d does not know the cluster yet", cl.Node)
-		if n := cl.NodeByID(cl.Node); n != nil {
-			err = getJSON(ctx, *n, "/v1/topics/"+url.PathEscape(t.Topic)+"/storage", &s)
-		}
+	s, err := storageOf(ctx, b, t.Topic)
+	if err != nil && !tiered {
+		return nil, nil
 	}
-	switch {
-	case err == nil:
-		return &s, nil
-	case tiered:
+	return s, err
+}
+
+// storageOf asks an admin address where the records of a topic are.
+func storageOf(ctx context.Context, b *bootstrap, topic string) (*admin.TopicStorage, error) {
+	cl, err := b.cluster(ctx)
+	if err != nil {
 		return nil, err
 	}
-	return nil, nil
+	n := cl.NodeByID(cl.Node)
+	if n == nil {
+		return nil, fmt.Errorf("node %d does not know the cluster yet", cl.Node)
+	}
+	var s admin.TopicStorage
+	if err := getJSON(ctx, *n, "/v1/topics/"+url.PathEscape(topic)+"/storage", &s); err != nil {
+		return nil, err
+	}
+	return &s, nil
 }
 
 // printStorage prints where the records of a topic are, and their price. s may be nil.

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net/http"
 	"time"
+
+	"chronik/internal/operate"
 )
 
 // ErrForbidden is the error of a Source for a client that lacks a right: 403.
@@ -19,7 +21,7 @@ type CloneRequest struct {
 	// uploaded now.
 	At   time.Time
 	Last bool
-	// DryRun creates nothing. Wait delays the answer until all segments are copied.
+	// DryRun makes all checks, and creates nothing. Wait delays the answer until all segments are copied.
 	DryRun, Wait bool
 }
 
@@ -35,6 +37,15 @@ type Cloned struct {
 	At       time.Time `json:"at"`
 	// Configs are the settings of the source.
 	Configs map[string]string `json:"configs"`
+	// ReplicationFactor is that of the source, 0 if it is unknown.
+	ReplicationFactor int `json:"replication_factor,omitempty"`
+	// Changes are the settings, and the ReplicationChange, in which the new topic differs from its source. An empty
+	// value is the default.
+	Changes []operate.ConfigChange `json:"changes,omitempty"`
+	// Gaps describe in sentences the records and offsets that the last state of the source lacks, or may lack.
+	// MissingRecords is the number of offsets that it is known to lack.
+	Gaps           []string `json:"gaps,omitempty"`
+	MissingRecords int64    `json:"missing_records,omitempty"`
 	// Compacted means that no topic was created: the client must write the records of these snapshots anew.
 	Compacted  bool              `json:"compacted"`
 	Partitions []ClonedPartition `json:"partitions"`
@@ -45,6 +56,9 @@ type Cloned struct {
 	// Copied is set if the request has waited until all segments were copied.
 	Copied bool `json:"copied"`
 }
+
+// ReplicationChange is the name of the replication factor in Cloned.Changes.
+const ReplicationChange = "replication_factor"
 
 // ClonedCounts describe the content of a partition, or of all partitions.
 type ClonedCounts struct {

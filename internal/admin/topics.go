@@ -54,7 +54,7 @@ func addPartitions(c *operate.Cluster, r *http.Request) (any, error) {
 	return map[string]any{"topic": topic, "dry_run": dry, "partitions": partitions}, err
 }
 
-// deleteTopic answers with the size that the topic had.
+// deleteTopic answers with the size that the topic had, and with a warning if its backup may be incomplete.
 func deleteTopic(c *operate.Cluster, r *http.Request) (any, error) {
 	dry, err := boolParam(r, "dry_run")
 	if err != nil {
@@ -66,14 +66,15 @@ func deleteTopic(c *operate.Cluster, r *http.Request) (any, error) {
 	}
 	answer := struct {
 		operate.Topic
-		DryRun bool `json:"dry_run"`
-	}{topics[0], dry}
+		DryRun  bool   `json:"dry_run"`
+		Warning string `json:"warning,omitempty"`
+	}{Topic: topics[0], DryRun: dry}
 	if dry {
-		return answer, nil
+		return answer, c.CheckDelete(r.Context(), r.PathValue("topic"))
 	}
 	done, err := c.DeleteTopics(r.Context(), r.PathValue("topic"))
 	for _, d := range done {
-		err = errors.Join(err, d.Err)
+		answer.Warning, err = d.Warning, errors.Join(err, d.Err)
 	}
 	return answer, err
 }

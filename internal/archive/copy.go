@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -108,11 +109,48 @@ func (t *StoredTopic) Newest() (newest time.Time) {
 	return newest
 }
 
-// ChooseTopic returns the topic with this name or id. If several topics had the name, it returns the only deleted one.
+// Records returns the number of offsets in the topic's newest snapshots.
+func (t *StoredTopic) Records() (n int64) {
+	for _, p := range t.Parts {
+		n += max(0, p.NextOffset-max(0, p.LogStartOffset))
+	}
+	return n
+}
+
+// generations splits a topic whose id was used more than once, oldest first. A mirror gives each copy the id of its
+// source, also one that replaces an earlier copy. The groups of a topic have rising ids.
+func (t StoredTopic) generations() (all []StoredTopic) {
+	parts := slices.SortedFunc(slices.Values(t.Parts), func(a, b Info) int { return cmp.Compare(a.Group, b.Group) })
+	t.Parts = nil
+	for _, p := range parts {
+		if n := len(t.Parts); n > 0 && p.Partition <= t.Parts[n-1].Partition {
+			all, t.Parts = append(all, t), nil
+		}
+		t.Parts = append(t.Parts, p)
+	}
+	return append(all, t)
+}
+
+// ChooseTopic returns the topic with this name or id. If several topics had the name, it returns the only deleted one,
+// or the only deleted one with records.
 func ChooseTopic(topics []StoredTopic, name string, live func(id string) bool) (StoredTopic, error) {
-	found := slices.DeleteFunc(slices.Clone(topics), func(t StoredTopic) bool { return t.Name != name && t.ID != name })
-	deleted := slices.DeleteFunc(slices.Clone(found), func(t StoredTopic) bool { return live(t.ID) })
-	if len(deleted) > 0 {
+	var found, deleted []StoredTopic
+	for _, t := range topics {
+		if t.Name != name && t.ID != name {
+			continue
+		}
+		all := t.generations()
+		if live(t.ID) {
+			found, all = append(found, all[len(all)-1]), all[:len(all)-1]
+		}
+		if len(all) > 0 {
+			deleted = append(deleted, all[len(all)-1])
+		}
+	}
+	filled := slices.DeleteFunc(slices.Clone(deleted), func(t StoredTopic) bool { return t.Records() == 0 })
+	if len(filled) > 0 {
+		found = filled
+	} else if len(deleted) > 0 {
 		found = deleted
 	}
 	switch len(found) {
@@ -124,8 +162,9 @@ func ChooseTopic(topics []StoredTopic, name string, live func(id string) bool) (
 	}
 	var ids []string
 	for _, t := range found {
-		ids = append(ids, fmt.Sprintf("%s (until %s)", t.ID, t.Newest().UTC().Format(time.RFC3339)))
+		ids = append(ids, fmt.Sprintf("%s (until %s, partitions: %d, records: %d)", t.ID,
+			t.Newest().UTC().Format(time.RFC3339), t.Partitions, t.Records()))
 	}
 	return StoredTopic{}, hint.With(fmt.Errorf("the object store has %d deleted topics %s: %s", len(found), name,
-		strings.Join(ids, ", ")), "give the id in place of the name; 'chronik topic restore' lists their records")
+		strings.Join(ids, ", ")), "give the id in place of the name: chronik topic restore -- ID")
 }

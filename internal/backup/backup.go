@@ -6,6 +6,8 @@
 //	objectstore.go  the content of the object store, and whether it is the right one
 //	snapshots.go    snapshots on request, also on all nodes
 //	now.go          uploads of certain groups on request, on their leaders
+//	deleting.go     saves the last state of topics that are being deleted
+//	ends.go         asks the nodes for the last offsets of these topics
 //	deleted.go      removes deleted topics from the object store, and the past of a topic on request
 //	past.go         lists the moments
 package backup
@@ -66,6 +68,9 @@ type Backup struct {
 	restsUntil atomic.Int64
 	// manager copies snapshots to the store. It is nil before Open, and without a store.
 	manager atomic.Pointer[archive.Manager]
+	// watched and lateNotes belong to deletions of topics.
+	watched   watched
+	lateNotes lateNotes
 }
 
 // New returns a Backup that copies nothing before Open and Run.
@@ -118,7 +123,7 @@ func (b *Backup) Open() error {
 // store, it returns at once.
 func (b *Backup) Run(ctx context.Context) {
 	if m := b.manager.Load(); m != nil {
-		task.Run(ctx, m.Run, b.removeDeleted, b.noteParent)
+		task.Run(ctx, m.Run, b.removeDeleted, b.noteParent, b.storeLateNotes)
 	}
 }
 

@@ -22,6 +22,8 @@ type uploadRequest struct {
 	Groups []ident.GroupID `json:"groups"`
 	// Forget removes all earlier snapshots, too.
 	Forget bool `json:"forget,omitempty"`
+	// Changed spares the groups whose present state is in the store. Nodes of release 0.6.0 ignore it.
+	Changed bool `json:"changed,omitempty"`
 }
 
 type uploadAnswer struct {
@@ -126,9 +128,12 @@ func (b *Backup) uploadLed(ctx context.Context, _ transport.PeerInfo, r uploadRe
 		err   error
 	}
 	for _, res := range peers.Each(led, func(l archive.Led) (res result) {
-		if r.Forget {
+		switch {
+		case r.Forget:
 			res.ref, res.freed, res.err = m.Forget(ctx, l)
-		} else {
+		case r.Changed:
+			res.ref, res.err = m.UploadChanged(ctx, l)
+		default:
 			res.ref, res.err = m.Upload(ctx, l)
 		}
 		return res

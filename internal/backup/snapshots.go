@@ -78,6 +78,8 @@ func (b *Backup) snapshotOn(ctx context.Context, node ident.NodeID, r snapshotRe
 func (b *Backup) AddMethods(m transport.Methods) {
 	methodSnapshot.Handle(m, b.takeOwn)
 	methodUpload.Handle(m, b.uploadLed)
+	methodWatch.Handle(m, b.serveWatch)
+	methodEnds.Handle(m, b.serveEnds)
 }
 
 // takeOwn takes the snapshots of this node. Having no such replica is no error, because other nodes may have one.
@@ -90,7 +92,8 @@ func (b *Backup) takeOwn(ctx context.Context, _ transport.PeerInfo, r snapshotRe
 }
 
 // TakeCheckpoint implements admin.Source: it returns when the checkpoints are
-// durable and, with upload, those of the groups this node leads are in the object store.
+// durable and, with upload, those of the groups this node leads are in the object store. The leader of a topic's first
+// partition also has the offsets of the groups and the metadata uploaded, because a restore of the topic needs them.
 func (b *Backup) TakeCheckpoint(
 	ctx context.Context, topic string, part int32, upload bool,
 ) ([]admin.Checkpoint, error) {
@@ -114,7 +117,13 @@ func (b *Backup) TakeCheckpoint(
 	var wg sync.WaitGroup
 	for i, r := range rs {
 		out[i] = checkpointRow(r)
-		wg.Go(func() { b.takeCheckpoint(ctx, r, upload, &out[i]) })
+		first := topic != "" && r.Spec().Kind == ident.KindPartition && r.Spec().Partition == max(part, 0)
+		wg.Go(func() {
+			b.takeCheckpoint(ctx, r, upload, &out[i])
+			if first && out[i].Uploaded > 0 {
+				b.uploadShared(ctx, &out[i])
+			}
+		})
 	}
 	wg.Wait()
 	return out, ctx.Err()
@@ -148,6 +157,14 @@ func (b *Backup) takeCheckpoint(ctx context.Context, r *raftgroup.Replica, uploa
 	row.Uploaded = uint64(ref.Index)
 	if err != nil {
 		row.Error = strings.TrimSpace(err.Error())
+	}
+}
+
+// uploadShared uploads the groups that belong to all topics. A failure goes into the row of a partition.
+func (b *Backup) uploadShared(ctx context.Context, row *admin.Checkpoint) {
+	_, err := b.onLeaders(ctx, uploadRequest{Groups: b.sharedGroups(), Changed: true})
+	if err != nil && row.Error == "" {
+		row.Error = "the offsets of its groups are not uploaded: " + strings.TrimSpace(err.Error())
 	}
 }
 

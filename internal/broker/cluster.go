@@ -152,6 +152,17 @@ func (c cluster) Mirrors() kafka.Mirrors { return c.s.mirrors }
 // ColdTopics implements kafka.Cluster.
 func (c cluster) ColdTopics(ctx context.Context) []string { return c.s.tiers.ColdTopics(ctx) }
 
+// Deleting implements kafka.Cluster.
+func (c cluster) Deleting(ctx context.Context, topics []*metadata.Topic, remove func()) map[metadata.TopicID]string {
+	return c.s.backup.Deleting(ctx, topics, remove)
+}
+
+// submitSaving is Submit for mirrors. It saves the last state of the topics that their copies replace.
+func (c cluster) submitSaving(ctx context.Context, cmd metadata.Command) (res any, err error) {
+	c.s.backup.Replacing(ctx, cmd, func() { res, err = c.Submit(ctx, cmd) })
+	return res, err
+}
+
 // Shares implements kafka.Cluster.
 func (c cluster) Shares() *delivery.Queues { return c.s.shares }
 

@@ -44,6 +44,8 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 		{"admin.storage", `"AQAAAAAAAAAAAAAAAAAAAA"`, `{"object_store":false,"disk_bytes":0,"requests":{"get":0,`},
 		{"admin.quorum", "", `{"term":`},
 		{"backup.upload", `{"groups":[77],"forget":true}`, `{"snapshots":null}`},
+		{"backup.watch", `[{"name":"none","groups":[77]}]`, `{}`},
+		{"backup.ends", `[77]`, `{}`},
 		{"admin.snapshot", `{"topic":"none","partition":-1,"upload":false}`, `{"snapshots":null}`},
 		{
 			"admin.history", "\x00\x00\x00\x00\x00\x00\x00\x07\x00\x00\x00\x00\x00\x00\x00\x08",

@@ -123,7 +123,7 @@ func (s *session) makeMirrors() {
 	s.mirrors = mirror.New(mirror.Options{
 		Node: s.node, Log: s.log, Wall: s.b.opt.Wall, Clients: s.cfg.Mirror.Clients, Dial: s.b.opt.Net.Dial,
 		Metadata: s.meta, Leaders: s.leaders, Serving: s.registry, Host: s.host, Peers: s.peers,
-		Submit: cluster{s}.Submit, ReadMetadata: cluster{s}.ReadMetadata, Alive: cluster{s}.Alive,
+		Submit: cluster{s}.submitSaving, ReadMetadata: cluster{s}.ReadMetadata, Alive: cluster{s}.Alive,
 		Replication: int16(s.cfg.Cluster.ReplicationFactor), OffsetsRetention: s.cfg.Group.OffsetsRetention,
 		HeldBytes: requestMemory / 8, DiskFull: s.disk.Full, Settle: s.settle, Life: s.life,
 		Settings: func(own map[string]string) topicconfig.Values {

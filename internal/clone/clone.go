@@ -41,6 +41,8 @@ type Options struct {
 	Swept func(ctx context.Context, index ident.Index) error
 	// Settings returns the values that hold for a topic.
 	Settings func(*metadata.Image, *metadata.Topic) topicconfig.Values
+	// Older returns the nodes that do not know a generation of entries.
+	Older func(entries int) []ident.NodeID
 	// Replication is the number of replicas of new shards, and of a topic whose number is unknown.
 	Replication int16
 	// Life ends when the node stops.

@@ -142,11 +142,15 @@ func (c *creator) create(ctx context.Context, term ident.Term, req createRequest
 	return answer, err
 }
 
-// submit creates the topic with the rights of the client. After an error, the outcome is unknown.
+// createCommand returns the command that creates the topic with the rights of the client.
+func (o *Options) createCommand(img *metadata.Image, req createRequest) (metadata.Command, error) {
+	return img.ForClient(req.Principal, req.Host,
+		&metadata.CreateTopics{Topics: []metadata.NewTopic{req.Topic}, Avoid: o.absent(img)})
+}
+
+// submit creates the topic. After an error, the outcome is unknown.
 func (c *creator) submit(ctx context.Context, req createRequest) (refused string, err error) {
-	img := c.opt.Metadata.Image()
-	cmd, err := img.ForClient(req.Principal, req.Host,
-		&metadata.CreateTopics{Topics: []metadata.NewTopic{req.Topic}, Avoid: c.opt.absent(img)})
+	cmd, err := c.opt.createCommand(c.opt.Metadata.Image(), req)
 	if err != nil {
 		return "", err
 	}

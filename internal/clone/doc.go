@@ -5,7 +5,7 @@
 // # Steps
 //
 //  1. The node that gets the request finds the snapshots of the source and the offsets of its groups (source.go), and
-//     checks the rights and the rules (plan.go). For a clone, it has them uploaded first.
+//     checks the rights and the rules (plan.go). For a clone, it has them uploaded first. A dry run ends here.
 //  2. The leader of the metadata has each shard replace its offsets in the new topic, which does not exist yet.
 //  3. The same leader creates the topic, whose metadata.Origin names the snapshots (create.go). Until a partition has
 //     begun, it answers like one without a leader.
@@ -45,6 +45,9 @@
 //     half a segment for a whole one.
 //   - K6: A topic gets its old name back only while its consumer groups have no members. Otherwise a consumer that has
 //     not noticed the deletion commits its old position, which may be beyond the end.
+//   - K7: Step 1 names each property that the copy does not keep, and the records that the last state of a deleted
+//     topic lacks (differences.go). It also tries step 3 on the present Image. So a dry run has the verdict and the
+//     answer of the real run.
 //
 // No copied offset is beyond the end of its partition (rule P5 in package archive).
 //

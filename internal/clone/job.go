@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/admin"
 	"chronik/internal/archive"
+	"chronik/internal/bucket"
 	"chronik/internal/metadata"
 	"chronik/internal/partition"
 	"chronik/internal/segment"
@@ -240,7 +241,7 @@ func (j *job) progress() (p admin.Copying) {
 		p.LeftBytes = j.p.Stats().ColdBytes
 	}
 	if j.failures >= quietFailures && !j.done() {
-		p.Problem = j.failure.Error()
+		p.Problem, _ = bucket.Explain(j.failure)
 	}
 	for _, it := range slices.Backward(j.left) {
 		p.LeftBytes += it.Size

@@ -3,11 +3,13 @@ package clone
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
 	"chronik/internal/admin"
 	"chronik/internal/archive"
+	"chronik/internal/codec"
 	"chronik/internal/group"
 	"chronik/internal/hint"
 	"chronik/internal/ident"
@@ -16,8 +18,8 @@ import (
 )
 
 // This file finds the last state of a topic. It needs no notes of moments, because deleted topics stay longer than
-// these. The partitions come from their newest snapshots. The offsets went with the topic, so they come from the last
-// snapshots before its deletion.
+// these. The partitions come from their newest snapshots. The offsets went with the topic, so they come from the note
+// of its deletion. Without one, they come from the last snapshots before the deletion.
 
 // atLast finds the last state of a topic, which is usually a deleted one. here is the present metadata.
 func atLast(ctx context.Context, folder *archive.Cluster, name string, here *metadata.Image) (*source, error) {
@@ -29,6 +31,24 @@ func atLast(ctx context.Context, folder *archive.Cluster, name string, here *met
 	if err != nil {
 		return nil, hint.With(operate.Errorf(admin.ErrRefused, "%v", err), hint.Of(err))
 	}
+	return lastOf(ctx, folder, stored)
+}
+
+// DescribeLast describes the last state of a topic for a caller that writes its records anew. It fills only the
+// replication factor, the gaps and the groups, which are all left out.
+func DescribeLast(ctx context.Context, folder *archive.Cluster, stored archive.StoredTopic) (admin.Cloned, error) {
+	var out admin.Cloned
+	s, err := lastOf(ctx, folder, stored)
+	if err != nil {
+		return out, err
+	}
+	out.ReplicationFactor, s.oldOffsets = s.replication(), false
+	s.nameGaps(&out)
+	s.dropGroups(&out)
+	return out, nil
+}
+
+func lastOf(ctx context.Context, folder *archive.Cluster, stored archive.StoredTopic) (_ *source, err error) {
 	s := &source{folder: folder, at: stored.Newest()}
 	if s.topic, err = described(stored); err != nil {
 		return nil, err
@@ -47,15 +67,55 @@ func atLast(ctx context.Context, folder *archive.Cluster, name string, here *met
 		return nil, err
 	}
 	s.img = end.img
-	known := s.img.TopicByID(s.topic.ID)
-	if known == nil {
-		return s, nil
+	if known := s.img.TopicByID(s.topic.ID); known != nil {
+		s.topic.Configs, s.topic.Internal, s.topic.Origin = known.Configs, known.Internal, known.Origin
+		added := s.topic.Partitions[min(len(known.Partitions), len(s.snapshots)):]
+		s.topic.Partitions = slices.Concat(known.Partitions, added)
+		s.snapshots = append(s.snapshots, make([]*archive.Manifest, len(s.topic.Partitions)-len(s.snapshots))...)
 	}
-	s.topic.Configs, s.topic.Internal, s.topic.Origin = known.Configs, known.Internal, known.Origin
-	added := s.topic.Partitions[min(len(known.Partitions), len(s.snapshots)):]
-	s.topic.Partitions = slices.Concat(known.Partitions, added)
-	s.snapshots = append(s.snapshots, make([]*archive.Manifest, len(s.topic.Partitions)-len(s.snapshots))...)
-	return s, s.readGroups(func(shard ident.GroupID) ([]group.Copied, error) { return s.lastOffsets(ctx, shard, end) })
+	return s, s.readDeletion(ctx, end)
+}
+
+// readDeletion reads the note of the deletion, and the offsets. A damaged note is like a missing one.
+func (s *source) readDeletion(ctx context.Context, end ending) (err error) {
+	if first := s.topic.Partitions[0].Group; first != noGroup {
+		if s.deletion, err = archive.ReadDeletion(ctx, s.folder, first); err != nil && !archive.IsLoss(err) {
+			return err
+		}
+	}
+	noted := s.notedOffsets()
+	s.oldOffsets = s.deletion.At.IsZero() || slices.ContainsFunc(s.img.Coordinators, func(p *metadata.Partition) bool {
+		return noted[p.Group] == nil
+	})
+	err = s.readGroups(func(shard ident.GroupID) ([]group.Copied, error) {
+		// If the metadata lacks the topic, the offsets under its name may be those of an earlier one.
+		if noted[shard] != nil || s.img.TopicByID(s.topic.ID) == nil {
+			return nil, nil
+		}
+		return s.lastOffsets(ctx, shard, end)
+	})
+	for _, shard := range slices.Sorted(maps.Keys(noted)) {
+		s.groups = append(s.groups, noted[shard]...)
+	}
+	return err
+}
+
+// notedOffsets returns the offsets from the note of the deletion, by shard. It may have shards that img lacks.
+func (s *source) notedOffsets() map[ident.GroupID][]group.Copied {
+	all := map[ident.GroupID][]group.Copied{}
+	for shard, text := range s.deletion.Offsets {
+		var groups []group.Copied
+		if codec.UnmarshalJSON(text, &groups) != nil {
+			continue
+		}
+		for i := range groups {
+			groups[i].Offsets = slices.DeleteFunc(groups[i].Offsets, func(o group.CopiedOffset) bool {
+				return o.Partition < 0 || int(o.Partition) >= len(s.snapshots)
+			})
+		}
+		all[shard] = groups
+	}
+	return all
 }
 
 // noGroup stands for the Raft group of a partition that has no snapshot.

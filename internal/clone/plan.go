@@ -24,7 +24,9 @@ type plan struct {
 	client *wire.Client
 	// here is the present metadata of this cluster.
 	here *metadata.Image
-	out  admin.Cloned
+	// wanted is the new topic.
+	wanted metadata.NewTopic
+	out    admin.Cloned
 }
 
 // Clone makes a copy of a topic for a client. It returns when the new topic takes records, or after a few seconds.
@@ -73,6 +75,7 @@ func (o *Options) plan(ctx context.Context, client *wire.Client, req admin.Clone
 	p.out = admin.Cloned{
 		Topic: req.As, Source: p.topic.Name, SourceID: p.topic.ID.String(), Cluster: req.Cluster, At: p.at.UTC(),
 		Configs: p.topic.Configs, Compacted: o.Settings(p.img, p.topic).Compact, Groups: []string{},
+		ReplicationFactor: p.replication(),
 	}
 	if req.As == "" {
 		p.out.Topic = p.topic.Name
@@ -80,14 +83,22 @@ func (o *Options) plan(ctx context.Context, client *wire.Client, req admin.Clone
 	if err := p.checkSource(req); err != nil {
 		return nil, err
 	}
-	if err := p.inspect(ctx); err != nil || p.out.Compacted {
-		return p, err
+	if err := p.inspect(ctx); err != nil {
+		return nil, err
+	}
+	if req.Last {
+		p.oldOffsets = p.oldOffsets && !p.out.Compacted
+		p.nameGaps(&p.out)
+	}
+	if p.out.Compacted {
+		p.dropGroups(&p.out)
+		return p, nil
 	}
 	if err := p.checkMembers(ctx); err != nil {
 		return nil, err
 	}
 	p.chooseGroups()
-	return p, nil
+	return p, p.tryCreate(ctx)
 }
 
 func (p *plan) find(ctx context.Context, req admin.CloneRequest) (err error) {
@@ -144,17 +155,36 @@ func (p *plan) checkSource(req admin.CloneRequest) error {
 	}
 	switch have := p.here.Topic(p.out.Topic); {
 	case have != nil && req.As == "":
-		advice := "--as gives the copy another name; to undo changes of the topic, delete it and then restore it"
-		if p.out.Compacted && have != live {
-			advice += "; --as " + have.Name + " continues an interrupted restore"
-		}
-		return hint.With(exists(have.Name), advice)
+		return p.nameTaken(have, req)
 	case have != nil && (have == live || !p.out.Compacted):
 		return exists(have.Name)
 	case p.topic.Origin != nil && !req.Last: // the last snapshots are newer than their metadata, so inspect decides
 		return stillCopied(p.topic.Name)
 	}
 	return nil
+}
+
+// nameTaken is the refusal of a restore whose old name belongs to a topic. Its advice keeps the offsets and the groups.
+func (p *plan) nameTaken(have *metadata.Topic, req admin.CloneRequest) error {
+	beside, again := "--as gives the copy another name", "run this command again"
+	if req.Last {
+		// After the next deletion, the name stands for two topics.
+		beside, again = "'--at last --as NEW' gives the copy another name", "run 'chronik topic restore "
+		if req.Cluster != p.here.ClusterID {
+			again += "--cluster=" + req.Cluster + " "
+		}
+		again += "-- " + p.topic.ID.String() + "'"
+	}
+	if have.ID == p.topic.ID {
+		return hint.With(exists(have.Name), beside+"; to undo changes of the topic, delete it and then restore it")
+	}
+	advice := "a producer or a consumer creates a missing topic, so stop them first; then delete the new topic, and " +
+		again + "; or " + beside
+	if p.out.Compacted {
+		advice += "; --as " + have.Name + " continues an interrupted restore"
+	}
+	return hint.With(operate.Errorf(admin.ErrRefused,
+		"topic %s already exists, but it is a new topic with the old name", have.Name), advice)
 }
 
 // mayRead applies rule K4 to the source. live is nil unless it is a topic of this cluster.

@@ -27,6 +27,9 @@ type source struct {
 	// snapshots has the snapshot of each partition, nil for an empty one.
 	snapshots []*archive.Manifest
 	groups    []group.Copied
+	// deletion and oldOffsets belong to the last state of a topic. oldOffsets: groups may have committed later ones.
+	deletion   archive.Deletion
+	oldOffsets bool
 }
 
 // partitionGroups returns the Raft groups of a topic's partitions.

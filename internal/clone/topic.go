@@ -33,7 +33,7 @@ func (p *plan) newTopic() (metadata.NewTopic, error) {
 		Configs: map[string]string{},
 		Origin:  &metadata.Origin{Cluster: p.folder.ID(), Topic: p.topic.ID, At: p.at.UnixMilli()},
 	}
-	if n := len(p.topic.Partitions[0].TargetNodes()); n > 0 {
+	if n := p.replication(); n > 0 {
 		t.ReplicationFactor = int16(n)
 	}
 	maps.Copy(t.Configs, p.topic.Configs)
@@ -58,22 +58,59 @@ func (p *plan) newTopic() (metadata.NewTopic, error) {
 	return t, nil
 }
 
+// tryCreate returns the error that create would have now, and changes nothing. It fills in the new topic.
+func (p *plan) tryCreate(ctx context.Context) (err error) {
+	if older := p.opt.Older(metadata.TierEntries); len(older) > 0 {
+		return refusal(metadata.NotUpgraded(older))
+	}
+	if p.here.Tiers.StoreID != "" { // otherwise the check would give the store its id, which cannot be undone
+		if err := p.prepareTiers(ctx); err != nil {
+			return refusal(err)
+		}
+	}
+	if p.wanted, err = p.newTopic(); err != nil {
+		return err
+	}
+	cmd, err := p.opt.createCommand(p.here, p.request())
+	if err != nil {
+		return err
+	}
+	reply := p.here.DryRun(cmd)
+	if reply.Err != nil {
+		return refusal(reply.Err)
+	}
+	created := reply.Result.(*metadata.CreateTopicsResult).Topics[0]
+	if created.Err != nil {
+		return refusal(created.Err)
+	}
+	p.out.Changes = p.changes(p.wanted, int(created.ReplicationFactor))
+	return nil
+}
+
+func refusal(err error) error {
+	return hint.With(operate.Errorf(admin.ErrRefused, "%s", messageOf(err)), hint.Of(err))
+}
+
+// request returns the question to the leader of the metadata.
+func (p *plan) request() createRequest {
+	consumers, _ := byKind(p.groups)
+	return createRequest{
+		Topic: p.wanted, Groups: consumers, NeedsShards: len(p.groups) > 0,
+		Principal: p.client.Principal(), Host: p.client.Addr,
+	}
+}
+
 // create has the leader of the metadata do steps 2 and 3, and gives the share groups their progress.
 func (p *plan) create(ctx context.Context, here *creator) (*metadata.Topic, error) {
 	ctx, cancel := context.WithTimeout(ctx, createTimeout)
 	defer cancel()
-	if err := p.prepareTiers(ctx); err != nil {
-		return nil, hint.With(operate.Errorf(admin.ErrRefused, "%s", messageOf(err)), hint.Of(err))
+	if p.here.Tiers.StoreID == "" {
+		if err := p.prepareTiers(ctx); err != nil {
+			return nil, refusal(err)
+		}
 	}
-	wanted, err := p.newTopic()
-	if err != nil {
-		return nil, err
-	}
-	consumers, shares := byKind(p.groups)
-	answer, err := askLeader(ctx, p.opt, ident.MetaGroup, methodCreate, here.serveCreate, createRequest{
-		Topic: wanted, Groups: consumers, NeedsShards: len(p.groups) > 0,
-		Principal: p.client.Principal(), Host: p.client.Addr,
-	})
+	wanted := p.wanted
+	answer, err := askLeader(ctx, p.opt, ident.MetaGroup, methodCreate, here.serveCreate, p.request())
 	if err == nil && answer.Refused != "" {
 		return nil, operate.Errorf(admin.ErrRefused, "%s", answer.Refused)
 	}
@@ -93,12 +130,15 @@ func (p *plan) create(ctx context.Context, here *creator) (*metadata.Topic, erro
 	}
 	p.out.ID = t.ID.String()
 	p.leaveOut(answer.Others, "it is a share group by now")
+	_, shares := byKind(p.groups)
 	p.copyProgress(ctx, t, shares)
 	return t, nil
 }
 
 // prepareTiers makes sure that a tiered topic can be created. It outlasts a change of the metadata's leader.
 func (p *plan) prepareTiers(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, createTimeout)
+	defer cancel()
 	for end := time.Now().Add(prepareTimeout); ; {
 		err := p.opt.Tiers.Prepare(ctx)
 		if _, refused := errors.AsType[*metadata.Error](err); err == nil || refused || time.Now().After(end) {

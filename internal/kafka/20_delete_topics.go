@@ -17,10 +17,20 @@ import (
 //	v4    flexible
 //	v5    error messages
 //	v6    each topic by name or by id
+//
+// With an object store, the last records are uploaded first. If the backup of a deleted topic is incomplete, its answer
+// has a message and no error code. Kafka's clients ignore such a message.
+
+// deleteMillis is the time for a request without a timeout. The upload needs more than bounded gives it.
+const deleteMillis = 5000
 
 func deleteTopics(h *topicRequests, ctx context.Context, r *wire.Request, req *kmsg.DeleteTopicsRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DeleteTopicsResponse)
-	ctx, cancel := bounded(ctx, req.TimeoutMillis)
+	timeout := req.TimeoutMillis
+	if timeout <= 0 && h.config.ObjectStore {
+		timeout = deleteMillis
+	}
+	ctx, cancel := bounded(ctx, timeout)
 	defer cancel()
 	asked := req.Topics
 	if req.Version < 6 {
@@ -32,6 +42,7 @@ func deleteTopics(h *topicRequests, ctx context.Context, r *wire.Request, req *k
 	img := h.cluster.Image()
 	cmd := &metadata.DeleteTopics{}
 	var slots []*kmsg.DeleteTopicsResponseTopic // of cmd.Topics
+	var topics []*metadata.Topic
 	resp.Topics = make([]kmsg.DeleteTopicsResponseTopic, len(asked))
 	seen := map[metadata.TopicID]bool{}
 	for i := range asked {
@@ -53,10 +64,16 @@ func deleteTopics(h *topicRequests, ctx context.Context, r *wire.Request, req *k
 		wt.Topic, wt.TopicID = &t.Name, t.ID
 		// By id: another topic may have the name in the meantime.
 		cmd.Topics = append(cmd.Topics, metadata.TopicRef{ID: t.ID})
-		slots = append(slots, wt)
+		slots, topics = append(slots, wt), append(topics, t)
 	}
-	if len(cmd.Topics) > 0 {
-		h.submitDeletes(ctx, r, cmd, slots)
+	if len(topics) == 0 {
+		return resp
+	}
+	warnings := h.cluster.Deleting(ctx, topics, func() { h.submitDeletes(ctx, r, cmd, slots) })
+	for i, wt := range slots {
+		if text := warnings[topics[i].ID]; text != "" && wt.ErrorCode == 0 {
+			wt.ErrorMessage = &text
+		}
 	}
 	return resp
 }

@@ -28,6 +28,7 @@ type Cluster interface {
 	Mirroring
 	Sharing
 	Tiers
+	Backups
 	// Config returns the node's settings. They do not change; NewHandler calls it once.
 	Config() Config
 }
@@ -107,6 +108,13 @@ type Admin interface {
 type Tiers interface {
 	// ColdTopics asks all nodes for the topics that have cold segments.
 	ColdTopics(ctx context.Context) []string
+}
+
+// Backups keeps the state of topics in the object store.
+type Backups interface {
+	// Deleting saves the last state of topics in a part of the time that ctx has, and calls remove in any case. It
+	// returns a warning for each deleted topic whose backup may be incomplete.
+	Deleting(ctx context.Context, topics []*metadata.Topic, remove func()) map[metadata.TopicID]string
 }
 
 // Mirroring has the mirrors of the node.

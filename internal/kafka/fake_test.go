@@ -306,6 +306,11 @@ func (f *fakeCluster) Mirrors() Mirrors { return nil }
 
 func (f *fakeCluster) ColdTopics(context.Context) []string { return f.coldTopics }
 
+func (f *fakeCluster) Deleting(_ context.Context, _ []*metadata.Topic, remove func()) map[metadata.TopicID]string {
+	remove()
+	return nil
+}
+
 func (f *fakeCluster) Full() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

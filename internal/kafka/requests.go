@@ -67,6 +67,7 @@ type topicRequests struct {
 		Metadata
 		Leaders
 		Mirroring
+		Backups
 	}
 	config *Config
 }

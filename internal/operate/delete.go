@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/acl"
 	"chronik/internal/hint"
@@ -17,6 +19,8 @@ import (
 type Deleted struct {
 	Name string
 	Err  error
+	// Warning is set if the backup of a deleted topic may be incomplete.
+	Warning string
 }
 
 // DeleteGroups deletes groups without members, and their offsets. Their settings stay.
@@ -27,26 +31,64 @@ func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) ([]Deleted,
 		if g.Err != nil {
 			g.Err = fmt.Errorf("delete group %s: %w", g.Group, g.Err)
 		}
-		list = append(list, Deleted{g.Group, g.Err})
+		list = append(list, Deleted{Name: g.Group, Err: g.Err})
 	}
 	return list, err
 }
 
-// DeleteTopics deletes topics and their records.
+// DeleteTopics deletes topics and their records. The cluster first uploads their last state to its object store.
 func (c *Cluster) DeleteTopics(ctx context.Context, names ...string) ([]Deleted, error) {
-	answers, err := c.adm.DeleteTopics(ctx, names...)
+	adm := kadm.NewClient(c.client)
+	if end, ok := ctx.Deadline(); ok {
+		adm.SetTimeoutMillis(int32(min(time.Until(end), time.Minute).Milliseconds() * 9 / 10))
+	}
+	answers, err := adm.DeleteTopics(ctx, names...)
 	var list []Deleted
 	for _, t := range answers.Sorted() {
-		list = append(list, Deleted{t.Topic, topicError("delete", t.Topic, acl.Delete, t.Err, t.ErrMessage)})
+		d := Deleted{Name: t.Topic, Err: topicError("delete", t.Topic, acl.Delete, t.Err, t.ErrMessage)}
+		if d.Err == nil {
+			d.Warning = t.ErrMessage
+		}
+		list = append(list, d)
 	}
 	return list, err
+}
+
+// mirrorSetting is the setting that a topic has while a mirror copies it.
+const mirrorSetting = "mirror.source"
+
+// CheckDelete returns the error that DeleteTopics would have for a topic that exists. Kafka's request has no dry run.
+func (c *Cluster) CheckDelete(ctx context.Context, topic string) error {
+	all, err := c.adm.ListTopics(kadm.WithAuthorizedOps(ctx), topic)
+	if err != nil {
+		return err
+	}
+	if !slices.Contains(all[topic].AuthorizedOperations, kadm.OpDelete) && !c.mayAlterCluster(ctx) {
+		return topicError("delete", topic, acl.Delete, kerr.TopicAuthorizationFailed, "")
+	}
+	if !slices.Contains(all[topic].AuthorizedOperations, kadm.OpDescribeConfigs) {
+		return nil
+	}
+	configs, err := c.topicConfigs(ctx, topic)
+	if slices.ContainsFunc(configs, func(one Config) bool { return one.Name == mirrorSetting }) {
+		return Errorf(ErrConflict, "%s is a mirror; 'chronik mirror failover' ends the copy", topic)
+	}
+	return err
+}
+
+// mayAlterCluster is true for a user with all operations on the cluster, which cover the deletion of any topic.
+func (c *Cluster) mayAlterCluster(ctx context.Context) bool {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.IncludeClusterAuthorizedOperations = true
+	resp, err := req.RequestWith(ctx, c.client)
+	return err == nil && resp.ClusterAuthorizedOperations&(1<<kmsg.ACLOperationAlter) != 0
 }
 
 // measureTimeout limits the wait for sizes. A topic without a leader can be deleted, too.
 const measureTimeout = 5 * time.Second
 
-// MeasureTopics returns topics that may be deleted, with their sizes: -1 is an unknown one. It returns an error if a
-// topic does not exist or is internal.
+// MeasureTopics returns topics that may be deleted, with their sizes: -1 is an unknown one. Without a function for the
+// sizes, that is the size of all cold records. It returns an error if a topic does not exist or is internal.
 func (c *Cluster) MeasureTopics(ctx context.Context, names ...string) ([]Topic, error) {
 	details, err := c.adm.ListTopicsWithInternal(ctx, names...)
 	if err != nil {
@@ -78,6 +120,10 @@ func (c *Cluster) MeasureTopics(ctx context.Context, names ...string) ([]Topic, 
 			bytes[name] = max(bytes[name], p.Size)
 		})
 	})
+	var local kadm.ListedOffsets
+	if c.sizes == nil {
+		local, _ = c.adm.ListLocalLogStartOffsets(ctx, names...) // without those of silent leaders
+	}
 	var list []Topic
 	for _, name := range names {
 		row := rowOf(details[name])
@@ -91,7 +137,20 @@ func (c *Cluster) MeasureTopics(ctx context.Context, names ...string) ([]Topic, 
 				row.SizeBytes = max(row.SizeBytes, 0) + n
 			}
 		}
+		if c.sizes == nil && hasCold(sizes, local[name]) {
+			row.ColdBytes = -1
+		}
 		list = append(list, row)
 	}
 	return list, nil
+}
+
+// hasCold reports whether a partition of a topic has records before its first one on the disks.
+func hasCold(sizes Sizes, local map[int32]kadm.ListedOffset) bool {
+	for _, o := range local {
+		if size, ok := sizes.of(o.Topic, o.Partition); ok && o.Err == nil && o.Offset > size.Start {
+			return true
+		}
+	}
+	return false
 }

@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -117,4 +119,33 @@ func TestLongCommands(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	must(t, o.CheckRecords("orders", 0, 4, value))
+}
+
+// TestLongDryRuns: a dry run has the verdict of the real run, and both name the differences of the copy.
+func TestLongDryRuns(t *testing.T) {
+	harness.Long(t)
+	o := operator{harness.Start(t, harness.Options{Nodes: 1, Set: []string{
+		"object_store.url=file://" + filepath.Join(t.TempDir(), "store"), "group.partitions=1",
+	}}), t}
+	o.CreateTopic("orders", 1)
+	o.CreateTopic("prices", 1, "cleanup.policy=compact")
+	o.CreateTopic("a.b", 2)
+	o.produce("orders", "a\nb\n")
+	o.prints("group reset billing --topic orders --to 1 --create")
+	o.prints("snapshot create orders --upload")
+	o.refuses("topic restore orders --dry-run", "topic orders already exists")
+	o.prints("topic delete orders")
+	for _, dry := range []string{" --dry-run", ""} {
+		o.refuses("topic restore orders --as a.b"+dry, "has 2 partitions")
+		o.refuses("topic restore orders --as a_b"+dry, "collides")
+		o.refuses("topic clone prices a_b"+dry, "collides")
+		o.prints("topic restore orders --as anew"+dry, "restored orders as anew: 1 partitions, 2 records",
+			"the offsets of group billing are left out", "from offset 0", "'--at last --as NEW' keeps both")
+		o.prints("topic restore orders"+dry, "2 records; groups: billing", "orders is tiered", "keeps all records")
+	}
+	// All records of the restored topic are cold.
+	out, err := exec.Command(o.Exe, "topic", "delete", "orders", "--bootstrap", o.Bootstrap()[0]).CombinedOutput()
+	if !regexp.MustCompile(`orders +1 +2 +[1-9]`).Match(out) {
+		t.Errorf("%v\n%s", err, out)
+	}
 }

@@ -77,12 +77,13 @@ func TestRestoreTheLastState(t *testing.T) {
 		s.commit("billing", "orders", 1)
 		s.moment()
 		s.commit("billing", "orders", 4)
-		want := s.log("orders", 0)
+		want, folder := s.log("orders", 0), s.folder("orders", 0)
 		s.moment()
 		time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute - 100*time.Millisecond)))
 		s.delete("orders")
 		s.moment()
 		s.expectOffsets("billing", "orders")
+		s.lose(folder + "deletion") // as if an older release had deleted the topic
 
 		first := s.copy("orders/restore?at=last&wait=true")
 		s.expectBeginning("orders", 0, want, 0)

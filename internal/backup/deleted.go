@@ -75,6 +75,9 @@ func (b *Backup) Forget(ctx context.Context, topic string, dryRun bool) (admin.F
 		return admin.Forgotten{}, fmt.Errorf("%w: %w", admin.ErrUnavailable, err)
 	}
 	t, err := findForgettable(ctx, m.Cluster(), b.opt.Metadata.Image(), topic)
+	if err == nil {
+		b.findElsewhere(ctx, &t.Forgotten)
+	}
 	switch {
 	case err != nil || dryRun:
 		return t.Forgotten, err

@@ -192,7 +192,8 @@ type offsetsRequest struct {
 	Step   step           `json:"step"`
 	Shard  ident.GroupID  `json:"shard"`
 	Groups []group.Copied `json:"groups,omitempty"`
-	// Topic and Term, the term of the metadata's leader, are for replaceOffsets.
+	// Topic and Term, the term of the metadata's leader, are for replaceOffsets. With a Topic, copyProgress is
+	// group.Coordinator.ExpectTopic.
 	Topic string     `json:"topic,omitempty"`
 	Term  ident.Term `json:"term,omitempty"`
 	// Partitions are for copyProgress.
@@ -249,6 +250,9 @@ func (o *Options) serveOffsets(
 	case replaceOffsets:
 		answer.Groups, err = o.replace(ctx, shard, req)
 	case copyProgress:
+		if req.Topic != "" { // before the topic exists. Release 0.6.0 finds no partitions, and does nothing
+			return answer, shard.ExpectTopic(ctx, req.Topic, req.Groups)
+		}
 		answer.Groups, err = shard.CopyProgress(ctx, req.Groups, req.Partitions)
 	default:
 		err = fmt.Errorf("unknown step %.40q", req.Step)

@@ -27,7 +27,8 @@
 // cleaning of the store removes its objects.
 //
 // The progress of share groups is stored by Raft group, so it can only follow step 3. It takes the place of any
-// progress that members have made by then. If the node dies just before, these groups begin as new ones do.
+// progress that members have made by then. If the node dies just before, these groups begin at the first record,
+// because they have got their bookmarks before step 3 (rule Q10).
 //
 // # Rules
 //

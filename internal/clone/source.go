@@ -2,6 +2,7 @@ package clone
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -142,7 +143,8 @@ func atMoment(ctx context.Context, folder *archive.Cluster, name string, at time
 			archive.MomentText(e.Cover.At)), "--at last takes the newest snapshots of a deleted topic")
 	case uncovered || errors.Is(err, archive.ErrNoMoments):
 		return nil, hint.With(operate.Errorf(admin.ErrRefused, "%v", err),
-			"'chronik snapshot list' shows the moments; --at last takes the newest snapshots of the topic")
+			cmp.Or(archive.EarlierFolder(ctx, folder, at),
+				"'chronik snapshot list' shows the moments; --at last takes the newest snapshots of the topic"))
 	}
 	return s, err
 }

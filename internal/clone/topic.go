@@ -110,6 +110,11 @@ func (p *plan) create(ctx context.Context, here *creator) (*metadata.Topic, erro
 		}
 	}
 	wanted := p.wanted
+	_, shares := byKind(p.groups)
+	_, err := p.opt.askShards(ctx, offsetsRequest{Step: copyProgress, Topic: wanted.Name, Groups: shares})
+	if err != nil {
+		return nil, operate.Errorf(admin.ErrUnavailable, "prepare the share groups of topic %s: %v", wanted.Name, err)
+	}
 	answer, err := askLeader(ctx, p.opt, ident.MetaGroup, methodCreate, here.serveCreate, p.request())
 	if err == nil && answer.Refused != "" {
 		return nil, operate.Errorf(admin.ErrRefused, "%s", answer.Refused)
@@ -130,7 +135,6 @@ func (p *plan) create(ctx context.Context, here *creator) (*metadata.Topic, erro
 	}
 	p.out.ID = t.ID.String()
 	p.leaveOut(answer.Others, "it is a share group by now")
-	_, shares := byKind(p.groups)
 	p.copyProgress(ctx, t, shares)
 	return t, nil
 }

@@ -7,6 +7,7 @@ package schema
 //   - json_link.go resolves references. It finds them only in the text and its imports (rule G13).
 //   - json_compare.go proves that each document of the writer is valid for the reader. It refuses a change for which
 //     it finds no proof. json_objects.go and json_branches.go have the proofs for properties and for anyOf and oneOf.
+//   - json_trials.go has the proofs that try several ways, and json_lenient.go the exceptions of the policy LENIENT.
 //   - json_same.go finds the parts that have not changed. They need no proof.
 //
 // The canonical text only loses its spaces and needless escapes.

@@ -18,8 +18,8 @@ func (n *jsonNode) branches(preferred string) *jsonRule {
 	return noJSONRule
 }
 
-// branches proves anyOf or oneOf of the reader. For each branch and type of the writer it chooses one branch of the
-// reader, and does not try a second one. A bad choice can only refuse a change.
+// branches proves anyOf or oneOf of the reader. For each branch and type of the writer it needs one branch of the
+// reader.
 func (c *jsonComparison) branches(rule *jsonRule, claim jsonClaim, at *trail) {
 	written := claim.writer.branches(rule.name)
 	if rule.same(written, c.same) {
@@ -46,13 +46,19 @@ func (c *jsonComparison) branches(rule *jsonRule, claim jsonClaim, at *trail) {
 				// A document of the writer's oneOf fits none of its other branches.
 				return written.name == "oneOf" && twins[branch] >= 0 && twins[branch] != i
 			})
+			if len(fitting) > 1 && written.name == "oneOf" && types == jsonObjects {
+				fitting = c.withoutOverlaps(rule, fitting, written, i)
+			}
+			holds := func(branch int) bool { return c.holds(rule.subs[branch], w, types, c.lenient) }
 			switch {
 			case len(fitting) == 0:
 				c.refuse(at, "no branch of the reader's %s allows the writer's %s", rule.name, w.describe(types))
-			case len(fitting) > 1 && rule.name == "oneOf":
+			case len(fitting) > 1 && rule.name == "oneOf" && !c.lenient:
 				c.refuse(at, "the writer's %s may fit both branch %d and branch %d of the reader's oneOf",
 					w.describe(types), fitting[0]+1, fitting[1]+1)
-			case !slices.ContainsFunc(fitting, func(branch int) bool { return twins[branch] == i }):
+			case slices.ContainsFunc(fitting, func(branch int) bool { return twins[branch] == i }):
+			case len(fitting) > 1 && slices.ContainsFunc(fitting, holds):
+			default:
 				c.claim(rule.subs[chooseBranch(rule, fitting, w, i)], w, types, at)
 			}
 		}
@@ -71,6 +77,18 @@ func (c *jsonComparison) fitting(rule *jsonRule, w *jsonNode, types jsonTypes, e
 		return all
 	}
 	return slices.DeleteFunc(all, func(i int) bool { return c.disjoint(rule.subs[i], w, types, 0) })
+}
+
+// withoutOverlaps removes the reader's branches that no object of the writer's oneOf with its branch i fits. If that
+// leaves none, it removes none.
+func (c *jsonComparison) withoutOverlaps(rule *jsonRule, fitting []int, written *jsonRule, i int) []int {
+	left := slices.DeleteFunc(slices.Clone(fitting), func(branch int) bool {
+		return c.fitsTwice(rule.subs[branch], written, i)
+	})
+	if len(left) == 0 {
+		return fitting
+	}
+	return left
 }
 
 // chooseBranch prefers the branch with the name of the writer's branch, and then the one at its position.

@@ -22,6 +22,8 @@ type jsonComparison struct {
 	lenient  bool
 	equal    map[jsonTwins]bool
 	patterns map[string]jsonPattern
+	trials   *jsonTrials // nil before the first one
+	depth    int         // 0 unless this is a trial
 }
 
 func (s *jsonSchema) Reads(writer Schema, lenient bool) []string {
@@ -79,12 +81,22 @@ func (c *jsonComparison) prove(claim jsonClaim, at *trail) {
 	}
 }
 
-// proveForParts handles a writer that has only branches or only a reference, if the reader has no such rule.
+// proveForParts handles a writer that has allOf or only branches, if the reader has no such rule.
 func (c *jsonComparison) proveForParts(r, w *jsonNode, types jsonTypes, at *trail) bool {
+	if len(r.rules) > 0 && !r.has("allOf") && c.followsFromMember(r, w, types) {
+		return true
+	}
 	if len(w.rules) != 1 {
 		return false
 	}
 	only := &w.rules[0]
+	if only.name == "allOf" && len(only.subs) > 1 && !r.has("allOf") {
+		member := c.counterpart(r, only.subs, 0)
+		if member != nil {
+			c.claim(r, member, types, at)
+		}
+		return member != nil
+	}
 	branches := only == w.branches("anyOf") && r.branches("anyOf") == noJSONRule
 	reference := only.name == "allOf" && len(only.subs) == 1 && !r.has("allOf")
 	if !branches && !reference {
@@ -105,8 +117,16 @@ func (c *jsonComparison) proveRule(rule *jsonRule, claim jsonClaim, at *trail) {
 		if r.rule("if").same(w.rule("if"), c.same) {
 			c.claim(r.sub(rule.name), w.sub(rule.name), claim.types, at)
 		}
-	case "contains", "minContains", "maxContains":
-		c.unchanged(r, w, at, "contains", "minContains", "maxContains")
+	case "contains":
+		c.contains(r, w, at)
+	case "minContains", "maxContains":
+		// The method contains proves these rules, too.
+	case "not":
+		c.not(claim, at)
+	case "format":
+		if !c.lenient {
+			c.unchanged(r, w, at, rule.name)
+		}
 	case "dependencies", "dependentRequired", "dependentSchemas":
 		written := w.rule(rule.name).byName
 		for _, sub := range rule.subs {
@@ -120,13 +140,17 @@ func (c *jsonComparison) proveRule(rule *jsonRule, claim jsonClaim, at *trail) {
 		c.constants(rule, claim, at)
 	case "required":
 		for _, name := range rule.list {
-			if !w.rule("required").lists(name) {
+			if !w.rule("required").lists(name) && !c.fillsIn(name, r) {
 				c.refuse(at.to(".", name), "the reader requires this property, and the writer does not")
 			}
 		}
 	case "propertyNames":
 		c.claim(r.sub(rule.name), w.sub(rule.name), jsonStrings, at.to(" (names of properties)", ""))
 	case "unevaluatedProperties", "unevaluatedItems":
+		if c.lenient && rule.name == "unevaluatedProperties" {
+			c.claimRest(r.sub(rule.name), w.sub(rule.name), at.to(".*", ""))
+			return
+		}
 		c.refuse(at, "a schema that has %s beside other subschemas must stay unchanged", rule.name)
 	case "minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf",
 		"minLength", "maxLength", "minItems", "maxItems", "minProperties", "maxProperties":
@@ -138,32 +162,61 @@ func (c *jsonComparison) proveRule(rule *jsonRule, claim jsonClaim, at *trail) {
 	}
 }
 
-// unchanged requires that both nodes have the same rules with these names.
-func (c *jsonComparison) unchanged(r, w *jsonNode, at *trail, names ...string) {
-	for _, name := range names {
-		switch {
-		case r.rule(name).same(w.rule(name), c.same):
-			continue
-		case w.has(name):
-			c.refuse(at, "the reader and the writer differ in %q, which must stay unchanged", name)
-		default:
-			c.refuse(at, "the reader has %q, and the writer does not", name)
-		}
-		return
+// unchanged requires that both nodes have the same rule with this name.
+func (c *jsonComparison) unchanged(r, w *jsonNode, at *trail, name string) {
+	switch {
+	case r.rule(name).same(w.rule(name), c.same):
+	case w.has(name):
+		c.refuse(at, "the reader and the writer differ in %q, which must stay unchanged", name)
+	default:
+		c.refuse(at, "the reader has %q, and the writer does not", name)
 	}
 }
 
-// allOf proves each member with the same member of the writer, with the one at its position, or with the whole writer.
-func (c *jsonComparison) allOf(rule *jsonRule, claim jsonClaim, at *trail) {
-	written := claim.writer.rule("allOf").subs
-	for i, member := range rule.subs {
-		switch {
-		case c.indexOfSame(member, written, i) >= 0:
-		case len(written) == len(rule.subs):
-			c.claim(member, written[i], claim.types, at)
-		default:
-			c.claim(member, claim.writer, claim.types, at)
+// contains proves that the reader finds enough items in the writer's arrays, and not too many.
+func (c *jsonComparison) contains(r, w *jsonNode, at *trail) {
+	least := func(n *jsonNode) *big.Rat {
+		if n.has("minContains") {
+			return c.number(n.rule("minContains"))
 		}
+		return big.NewRat(1, 1)
+	}
+	if r.has("maxContains") {
+		c.unchanged(r, w, at, "contains") // more items could fit a wider schema
+		if most := r.rule("maxContains"); !c.followsFrom(most, w) {
+			c.refuse(at, "the reader's maxContains %.40s excludes values of the writer", most.text)
+		}
+	}
+	switch needed := least(r); {
+	case needed.Sign() == 0:
+	case !w.has("contains"):
+		c.unchanged(r, w, at, "contains")
+	case needed.Cmp(least(w)) > 0:
+		c.refuse(at, "the reader's minContains %.40s excludes values of the writer", needed.RatString())
+	default:
+		c.claim(r.sub("contains"), w.sub("contains"), jsonAllTypes, at.to(" (contains)", ""))
+	}
+}
+
+// allOf proves each member with a member of the writer, or with the whole writer.
+func (c *jsonComparison) allOf(rule *jsonRule, claim jsonClaim, at *trail) {
+	w := claim.writer
+	written := w.rule("allOf").subs
+	for i, member := range rule.subs {
+		if c.indexOfSame(member, written, i) >= 0 {
+			continue
+		}
+		likely := w
+		if len(written) == len(rule.subs) {
+			likely = written[i]
+		}
+		if len(written) > 0 && (c.followsFromMember(member, w, claim.types) || c.holds(member, w, claim.types, c.lenient)) {
+			continue
+		}
+		if len(written) > 1 {
+			likely = cmp.Or(c.counterpart(member, written, i), likely)
+		}
+		c.claim(member, likely, claim.types, at)
 	}
 }
 

@@ -30,7 +30,7 @@ func (c *jsonComparison) properties(r, w *jsonNode, at *trail) {
 		}
 	}
 	for _, property := range written.subs {
-		if name := property.value.key; read.byName[name] == nil && c.spend(1) {
+		if name := property.value.key; read.byName[name] == nil && c.spend(1) && !c.drops(name, r) {
 			c.property(name, r, w, at.to(".", name))
 		}
 	}
@@ -45,19 +45,19 @@ func (c *jsonComparison) properties(r, w *jsonNode, at *trail) {
 		for i := 0; i < len(writtenPatterns.subs) && c.spend(0); i++ {
 			c.claim(pattern, writtenPatterns.subs[i], jsonAllTypes, here)
 		}
-		c.claim(pattern, w.sub("additionalProperties"), jsonAllTypes, here)
+		c.claimRest(pattern, w.sub("additionalProperties"), here)
 	}
 	rest := r.sub("additionalProperties")
 	for _, pattern := range writtenPatterns.subs {
 		if readPatterns.byName[pattern.value.key] == nil {
-			c.claim(rest, pattern, jsonAllTypes, at.to(".", "/"+pattern.value.key+"/"))
+			c.claimRest(rest, pattern, at.to(".", "/"+pattern.value.key+"/"))
 		}
 	}
-	if rest.types == 0 && w.sub("additionalProperties").types != 0 {
+	if !c.lenient && rest.types == 0 && w.sub("additionalProperties").types != 0 {
 		c.refuse(at, "the writer allows additional properties, and the reader does not")
 		return
 	}
-	c.claim(rest, w.sub("additionalProperties"), jsonAllTypes, at.to(".*", ""))
+	c.claimRest(rest, w.sub("additionalProperties"), at.to(".*", ""))
 }
 
 // property proves that the reader allows the writer's values of one property.
@@ -86,13 +86,6 @@ func (c *jsonComparison) property(name string, r, w *jsonNode, at *trail) {
 			c.claim(reader, possible[i], jsonAllTypes, at)
 		}
 	}
-}
-
-// undeclared reports whether an object allows a property only because it is open. The lenient comparison assumes that
-// writers send no such property.
-func (c *jsonComparison) undeclared(name string, w *jsonNode) bool {
-	sure, _ := c.schemasFor(name, w)
-	return len(sure) == 0 && w.sub("additionalProperties").allowsAll() && !w.rule("required").lists(name)
 }
 
 // schemasFor returns the subschemas that apply to a property, and those that may apply. If none is sure, then at least

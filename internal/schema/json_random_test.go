@@ -76,7 +76,7 @@ func (d jsonDice) keyword(family, depth int) string {
 		"type type minimum maximum exclusiveMinimum exclusiveMaximum multipleOf",
 		"type enum const minLength maxLength pattern",
 		"type items items prefixItems additionalItems minItems maxItems uniqueItems " +
-			"contains maxContains unevaluatedItems",
+			"contains contains minContains maxContains unevaluatedItems",
 		"type properties properties required additionalProperties additionalProperties patternProperties",
 		"properties required minProperties maxProperties propertyNames dependencies unevaluatedProperties allOf",
 		"anyOf oneOf oneOf",

@@ -97,6 +97,30 @@ func (s *protoSchema) Normalized() string {
 	return p.out.String()
 }
 
+func (s *protoSchema) WithoutExtensions() string {
+	p := protoPrinter{protoSchema: s, noExtensions: true}
+	p.file()
+	return p.out.String()
+}
+
+func (s *protoSchema) WithMaps() string {
+	if !s.entries {
+		return s.text
+	}
+	p := protoPrinter{protoSchema: s, noEntries: true}
+	p.file()
+	if p.err != nil { // no .proto file has the entries at these positions
+		return s.text
+	}
+	return p.out.String()
+}
+
+// IsSerialized reports whether a text has the form of Proto.Serialized.
+func IsSerialized(text string) bool {
+	_, ok := protoBinary(text)
+	return ok
+}
+
 func (s *protoSchema) Serialized() string {
 	// Parse has already marshaled the options, and no other part of a descriptor can fail.
 	binary, _ := proto.MarshalOptions{Deterministic: true, AllowPartial: true}.Marshal(s.proto)

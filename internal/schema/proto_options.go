@@ -40,6 +40,9 @@ func (p *protoPrinter) options(raw proto.Message, element protoreflect.FullName)
 	}
 	var options []protoOption
 	for _, o := range p.setFields(known) {
+		if o.field.IsExtension() && p.noExtensions && !strings.HasPrefix(o.name, "confluent.") {
+			continue
+		}
 		if o.field.IsExtension() {
 			// Clients find their options by the full name.
 			o.name = "(" + p.nameFrom("", o.field, element) + ")"

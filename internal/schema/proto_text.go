@@ -17,6 +17,8 @@ import (
 type protoPrinter struct {
 	*protoSchema
 	normalize bool
+	// noExtensions and noEntries give the forms WithoutExtensions and WithMaps.
+	noExtensions, noEntries bool
 
 	out    strings.Builder
 	indent int
@@ -118,7 +120,7 @@ func (p *protoPrinter) nested(messages protoreflect.MessageDescriptors, fields [
 	n := &protoNested{messages: protoAll(messages), owners: map[int]protoreflect.FieldDescriptor{}}
 	// The deserializer for Java counts only the messages that it sees in the text. If the producer has counted an entry
 	// before another message, the entry has to stay visible. With normalization, Java's producers do not count entries.
-	if p.entries && !p.normalize {
+	if p.entries && !p.normalize && !p.noEntries {
 		first := slices.IndexFunc(n.messages, protoreflect.MessageDescriptor.IsMapEntry)
 		n.entries = first >= 0 && slices.ContainsFunc(n.messages[first:], func(m protoreflect.MessageDescriptor) bool {
 			return !m.IsMapEntry()
@@ -147,7 +149,7 @@ func (n *protoNested) due() bool {
 // dueMessages prints the messages up to the next one that a field declares.
 func (p *protoPrinter) dueMessages(n *protoNested) {
 	for ; n.due(); n.next++ {
-		if owner := n.owners[n.next]; owner != nil {
+		if owner := n.owners[n.next]; owner != nil && !p.noExtensions {
 			p.extend([]protoreflect.FieldDescriptor{owner})
 			continue
 		}
@@ -338,6 +340,9 @@ func protoRange(first, last, highest int32) string {
 }
 
 func (p *protoPrinter) extensionRanges(m protoreflect.MessageDescriptor) {
+	if p.noExtensions {
+		return
+	}
 	ranges := m.ExtensionRanges()
 	order := make([]int, ranges.Len())
 	for i := range order {
@@ -357,6 +362,9 @@ func (p *protoPrinter) extensionRanges(m protoreflect.MessageDescriptor) {
 
 // extends prints a block for each run of extensions of one message. Groups are printed with the messages.
 func (p *protoPrinter) extends(extensions protoreflect.ExtensionDescriptors) {
+	if p.noExtensions {
+		return
+	}
 	fields := slices.DeleteFunc(protoAll(extensions), protoIsGroup)
 	if p.normalize {
 		slices.SortFunc(fields, func(a, b protoreflect.FieldDescriptor) int {

@@ -45,7 +45,7 @@ type Schema interface {
 	// Normalized returns the canonical text with a fixed order of everything whose order has no meaning.
 	Normalized() string
 	// Reads returns the reasons why this schema cannot read data that another one of its format has written. Each
-	// reason names its place. With lenient, an open object of JSON Schema may get new optional properties.
+	// reason names its place. With lenient, JSON Schema also allows the unsafe changes of the policy LENIENT.
 	Reads(writer Schema, lenient bool) []string
 	// Decode returns a value as one line of JSON. payload is the result of Split.
 	Decode(payload []byte) ([]byte, error)
@@ -57,10 +57,15 @@ type Expander interface {
 	Expanded() string
 }
 
-// Serializer is a schema with a binary form: that of Protobuf. Parse accepts this form, too.
-type Serializer interface {
-	// Serialized returns the FileDescriptorProto in base64.
+// Proto has the further forms of a Protobuf schema.
+type Proto interface {
+	// Serialized returns the FileDescriptorProto in base64. Parse accepts this form, too.
 	Serialized() string
+	// WithoutExtensions returns the canonical text without extensions, their ranges and custom options. The options of
+	// Confluent stay.
+	WithoutExtensions() string
+	// WithMaps returns the canonical text of the .proto file, also if a serializer has sent maps as messages.
+	WithMaps() string
 }
 
 // Parse parses a schema. It reads only src, never a file or a connection (rule G13).

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -26,28 +27,29 @@ const (
 func (l *Link) Serve(w http.ResponseWriter, r *http.Request, c *wire.Client) {
 	req := &schemaregistry.Request{
 		Method: r.Method, Path: r.URL.EscapedPath(), Query: r.URL.RawQuery, User: c.User, Addr: c.Addr, TLS: c.TLS,
+		Tolerant: strings.EqualFold(r.Header.Get("Confluent-Accept-Unknown-Properties"), "true"),
 	}
 	if v := l.constant(req); v != nil {
-		l.write(w, "other", schemaregistry.Success(v))
+		l.write(w, r, "other", schemaregistry.Success(v))
 		return
 	}
 	route, err := schemaregistry.Route(req)
 	if err != nil {
-		l.write(w, "other", schemaregistry.Failure(err))
+		l.write(w, r, "other", schemaregistry.Failure(err))
 		return
 	}
 	body, release, err := l.readBody(w, r)
 	defer release()
 	if err != nil {
-		l.write(w, route, schemaregistry.Failure(err))
+		l.write(w, r, route, schemaregistry.Failure(err))
 		return
 	}
 	req.Body = body
-	l.write(w, route, l.Ask(r.Context(), req))
+	l.write(w, r, route, l.Ask(r.Context(), req))
 }
 
 // Refuse implements admin.Registry.
-func (l *Link) Refuse(w http.ResponseWriter, _ *http.Request, status int, reason string) {
+func (l *Link) Refuse(w http.ResponseWriter, r *http.Request, status int, reason string) {
 	code := schemaregistry.Forbidden
 	switch {
 	case status != http.StatusUnauthorized:
@@ -56,7 +58,7 @@ func (l *Link) Refuse(w http.ResponseWriter, _ *http.Request, status int, reason
 	default: // the node may not know the user yet, and clients do not repeat a request after 401
 		code, reason = schemaregistry.NoLeader, "the node is starting or stopping"
 	}
-	l.write(w, "other", schemaregistry.Failure(code.Errorf("%s", reason)))
+	l.write(w, r, "other", schemaregistry.Failure(code.Errorf("%s", reason)))
 }
 
 // constant returns the answer to a request that needs no leader, or nil.
@@ -109,10 +111,22 @@ func (l *Link) readBody(w http.ResponseWriter, r *http.Request) (body []byte, re
 	return b.Bytes(), release, nil
 }
 
-func (l *Link) write(w http.ResponseWriter, route string, a schemaregistry.Answer) {
+// mediaTypes are the names of an answer's type, the preferred one first.
+var mediaTypes = []string{
+	"application/vnd.schemaregistry.v1+json", "application/vnd.schemaregistry+json", "application/json",
+}
+
+// mediaType returns the first of mediaTypes that a request accepts by its name, or the preferred one.
+func mediaType(r *http.Request) string {
+	accepted := strings.ToLower(strings.Join(r.Header.Values("Accept"), ","))
+	i := slices.IndexFunc(mediaTypes, func(name string) bool { return strings.Contains(accepted, name) })
+	return mediaTypes[max(i, 0)]
+}
+
+func (l *Link) write(w http.ResponseWriter, r *http.Request, route string, a schemaregistry.Answer) {
 	l.requests.WithLabelValues(route, strconv.Itoa(cmp.Or(int(a.Code), a.Status))).Inc()
 	h := w.Header()
-	h.Set("Content-Type", "application/vnd.schemaregistry.v1+json")
+	h.Set("Content-Type", mediaType(r))
 	h.Set("X-Content-Type-Options", "nosniff") // a schema may contain markup
 	h.Set("Content-Length", strconv.Itoa(len(a.Body)))
 	w.WriteHeader(a.Status)

@@ -193,9 +193,25 @@ func TestStartingNodeRefusesNoLogin(t *testing.T) {
 		for ready, want := range map[bool]int{true: http.StatusUnauthorized, false: http.StatusInternalServerError} {
 			n.opt.Ready = func() bool { return ready }
 			w := httptest.NewRecorder()
-			n.Refuse(w, nil, http.StatusUnauthorized, "wrong password")
+			n.Refuse(w, httptest.NewRequest("GET", "/", nil), http.StatusUnauthorized, "wrong password")
 			if w.Code != want || !json.Valid(w.Body.Bytes()) {
 				t.Error(ready, w.Code, w.Body)
+			}
+		}
+	})
+}
+
+func TestHeadersOfClients(t *testing.T) {
+	runNode(t, func(n *node) {
+		for accept, want := range map[string]string{
+			"*/*": "application/vnd.schemaregistry.v1+json", "application/json": "application/json",
+			"application/json, application/vnd.schemaregistry.v1+json": "application/vnd.schemaregistry.v1+json",
+		} {
+			w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "/subjects/a/versions", nil)
+			r.Header.Set("Accept", accept)
+			n.Serve(w, r, &wire.Client{})
+			if got := w.Header().Get("Content-Type"); got != want {
+				t.Errorf("%s: %s", accept, got)
 			}
 		}
 	})

@@ -27,7 +27,7 @@ func (c *call) conflicts(d *draft, s *snapshot, versions []*version) ([]string, 
 	group := config.text("compatibilityGroup")
 	lenient := strings.EqualFold(config.text("compatibilityPolicy"), "LENIENT")
 	for _, v := range slices.Backward(versions) {
-		if group != "" && d.ownMetadata {
+		if group != "" {
 			old, err := c.definitionOf(v)
 			if err != nil {
 				return nil, err
@@ -72,7 +72,7 @@ func (c *call) compare(d *draft, v *version, direction string, lenient bool) (re
 	return reasons, err
 }
 
-// check answers whether a schema could be registered, or is compatible with one version.
+// check answers whether a schema is compatible with the subject at its level, or with one version.
 func check(c *call) (any, error) {
 	if err := c.needs(acl.Describe, c.subject); err != nil {
 		return nil, err
@@ -84,6 +84,9 @@ func check(c *call) (any, error) {
 	}
 	d, err := c.readDraft()
 	if err == nil {
+		d, err = c.inherit(*d, s)
+	}
+	if err == nil {
 		d.parsed, _, err = c.parse(c.subject, &d.definition)
 	}
 	var reasons []string
@@ -93,11 +96,16 @@ func check(c *call) (any, error) {
 	case invalidSchema.in(err) && c.flag("verbose"):
 		reasons, err = []string{err.Error()}, nil
 	}
+	return c.verdict(reasons), err
+}
+
+// verdict returns the answer of a check that has found these reasons against a schema.
+func (c *call) verdict(reasons []string) any {
 	answer := map[string]any{"is_compatible": len(reasons) == 0}
 	if c.flag("verbose") {
 		answer["messages"] = append([]string{}, reasons...)
 	}
-	return answer, err
+	return answer
 }
 
 // versionsToCheck returns the versions that the path names. A subject that does not exist has no latest one, so that

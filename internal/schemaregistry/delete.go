@@ -73,7 +73,8 @@ func deleteVersion(c *call) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		value := schemaValue{registered{v.subject, v.number, v.id, *d}, true}
+		value := schemaValue{registered: registered{v.subject, v.number, v.id, *d}, Deleted: true}
+		value.keepGUID(v.guid)
 		return []change{put(v.key(), value)}, c.checkDeletion(s, []*version{v})
 	})
 	if err != nil {

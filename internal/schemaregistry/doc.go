@@ -36,16 +36,22 @@
 //   - G13: A parser gets texts only from the request and the registry (package schema).
 //   - G14: Each reference is read once for a schema, and references and comparisons have limits. At most half of the
 //     cores parse and compare.
-//   - G15: A field that the registry cannot keep or apply is refused, never dropped.
+//   - G15: A field or parameter that the registry cannot keep or apply is refused, never dropped.
 //   - G16: The topic has one partition and is compacted. The takeover corrects the policy, and refuses more partitions.
 //   - G17: A subject has at most 10,000 versions.
+//   - G18: The answer to a registration has the data contract of its id, also an inherited one. A lookup finds no
+//     version with rules for encryption that the request lacks.
+//   - G19: A dry run is the request itself, up to the append of its records.
 //
 // # Where to look
 //
 //	names, record, view          subjects and contexts; keys and values; the index
 //	registry, term, write        leaderships; reading the log; the lock, the takeover and the gate
-//	routes, errors, access       the table of requests; their error codes; the rights
+//	routes, input                the table of requests; their parameters and bodies
+//	errors, access               the error codes; the rights
 //	read, register, delete       requests for schemas
+//	draft, show                  the schema in a request, and in an answer
+//	contract, guid               metadata and rules; the id in the headers of records
 //	parse, compare               references and equal schemas; compatibility levels
 //	settings, state              config and mode; Chronik's own requests
 package schemaregistry

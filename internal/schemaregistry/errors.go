@@ -102,3 +102,14 @@ func errNoSubject(subject string) error {
 }
 
 func errNoVersion(number int32) error { return unknownVersion.Errorf("Version %d not found.", number) }
+
+func errInvalidVersion(text string) error {
+	return invalidVersion.Errorf("The specified version '%s' is not a valid version id. Allowed values are between "+
+		`[1, 2^31-1] and the string "latest"`, text)
+}
+
+func errInvalidLevel(reason error) error {
+	return invalidConfig.Errorf("Invalid compatibility level: %v", reason)
+}
+
+func errEmptySchema() error { return invalidSchema.Errorf("Empty schema") }

@@ -203,6 +203,8 @@ type scene struct {
 	log     *memLog
 	cluster *testCluster
 	user    string
+	// tolerant: the client accepts unknown fields.
+	tolerant bool
 }
 
 func newScene(t *testing.T) *scene {
@@ -227,7 +229,9 @@ func (s *scene) ask(request string) string {
 	path, query, _ := strings.Cut(url, "?")
 	ctx, cancel := context.WithTimeout(context.Background(), 4*time.Second)
 	defer cancel()
-	a := s.r.Serve(ctx, &Request{Method: method, Path: path, Query: query, Body: []byte(body), User: s.user})
+	a := s.r.Serve(ctx, &Request{
+		Method: method, Path: path, Query: query, Body: []byte(body), User: s.user, Tolerant: s.tolerant,
+	})
 	if a.Code != 0 {
 		return fmt.Sprint(a.Code, " ", string(a.Body))
 	}

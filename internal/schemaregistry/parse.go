@@ -97,11 +97,24 @@ func (c *call) parseVersion(v *version) (schema.Schema, error) {
 	return parsed, err
 }
 
-// forms are the hashes by which a version is found although its text has another layout.
+// forms are the hashes by which a version is found although its text has another layout. The number of the version in
+// its metadata does not count in them.
 type forms struct {
 	canonical, normalized hash
-	// expanded is that of the schema with its references written out.
+	// expanded is that of an Avro schema with its references written out.
 	expanded hash
+	// withMaps is that of a Protobuf schema whose maps have no visible entries.
+	withMaps hash
+	// foreign: another registry has printed the stored text.
+	foreign bool
+}
+
+// hashWithMaps returns forms.withMaps of a definition.
+func hashWithMaps(d definition, parsed schema.Schema) hash {
+	if p, ok := parsed.(schema.Proto); ok {
+		d.Schema = p.WithMaps()
+	}
+	return d.hash()
 }
 
 // canonical returns a definition with the canonical or the normalized text.
@@ -130,8 +143,12 @@ func (c *call) formsOf(v *version) (*forms, error) {
 		return nil, err
 	}
 	err = c.working.do(c.ctx, func() {
-		d := *stored
-		f := &forms{canonical: canonical(d, parsed, false).hash(), normalized: canonical(d, parsed, true).hash()}
+		d := *stored.withNumber(0)
+		f := &forms{
+			canonical: canonical(d, parsed, false).hash(), normalized: canonical(d, parsed, true).hash(),
+			withMaps: hashWithMaps(d, parsed),
+		}
+		f.foreign = f.canonical != d.hash()
 		if e, ok := parsed.(schema.Expander); ok && len(d.References) > 0 {
 			d.Schema, d.References = e.Expanded(), nil
 			f.expanded = d.hash()
@@ -154,17 +171,20 @@ func withHash(versions []*version, h hash) *version {
 // find returns the newest version that equals a definition, or nil. The definition has the canonical text of parsed, or
 // with normalize the normalized one.
 //
-// Without an equal one, it returns a version that differs only in its order, if another registry may have sorted that.
+// Without an equal one, it returns a version that differs only in the spelling of maps, or only in its order, if
+// another registry may have sorted that.
 func (c *call) find(versions []*version, d *definition, parsed schema.Schema, normalize bool) (*version, error) {
-	h := d.hash()
-	if v := withHash(versions, h); v != nil || len(versions) == 0 {
+	if v := withHash(versions, d.hash()); v != nil || len(versions) == 0 {
 		return v, nil
 	}
-	var sorted hash
-	if err := c.working.do(c.ctx, func() { sorted = canonical(*d, parsed, true).hash() }); err != nil {
+	d = d.withNumber(0)
+	h := d.hash()
+	var sorted, withMaps hash
+	err := c.working.do(c.ctx, func() { sorted, withMaps = canonical(*d, parsed, true).hash(), hashWithMaps(*d, parsed) })
+	if err != nil {
 		return nil, err
 	}
-	var reordered *version
+	var similar *version
 	for _, v := range slices.Backward(versions) {
 		if v.format != d.format() {
 			continue
@@ -177,9 +197,11 @@ func (c *call) find(versions []*version, d *definition, parsed schema.Schema, no
 		case f.canonical == h, f.expanded == h:
 			return v, nil
 		case f.normalized != sorted:
-		case normalize, f.canonical != v.hash, f.canonical == f.normalized: // Karapace sorts the keys of all objects
-			reordered = cmp.Or(reordered, v)
+		case normalize, f.withMaps == withMaps:
+			similar = cmp.Or(similar, v)
+		case f.foreign, f.canonical == f.normalized: // Karapace sorts the keys of all objects
+			similar = cmp.Or(similar, v)
 		}
 	}
-	return reordered, nil
+	return similar, nil
 }

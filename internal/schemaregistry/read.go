@@ -8,27 +8,9 @@ import (
 	"strings"
 
 	"chronik/internal/acl"
-	"chronik/internal/schema"
 )
 
 // This file answers the requests for schemas and their lists.
-
-// shown returns a version as the client asks for it.
-func (c *call) shown(v *version) (*registered, error) {
-	d, err := c.definitionOf(v)
-	if err != nil {
-		return nil, err
-	}
-	r := &registered{v.subject, v.number, v.id, *d}
-	if v.format != schema.Protobuf || !strings.EqualFold(c.query.Get("format"), "serialized") {
-		return r, nil
-	}
-	parsed, err := c.parseVersion(v)
-	if err != nil {
-		return nil, err
-	}
-	return r, c.working.do(c.ctx, func() { r.Schema = parsed.(schema.Serializer).Serialized() })
-}
 
 // usersOfID returns the versions with the id in the path, in the order of the log. The parameter subject selects the
 // context, and one of two schemas with the same id (rule G5).
@@ -75,7 +57,7 @@ func (c *call) byID() *version {
 func (c *call) errNoID() error { return unknownSchema.Errorf("Schema %s not found", c.number) }
 
 // schemaByID needs no read index if it finds the schema, because an id never changes its meaning.
-func (c *call) schemaByID() (*registered, error) {
+func (c *call) schemaByID() (*versionAnswer, error) {
 	if err := c.catchUp(c.ctx); err != nil {
 		return nil, err
 	}
@@ -97,10 +79,7 @@ func getSchema(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer := struct {
-		definition
-		MaxID int32 `json:"maxId,omitempty"`
-	}{definition: r.definition}
+	answer := schemaAnswer{definition: r.definition, GUID: r.GUID}
 	if c.flag("fetchMaxId") {
 		answer.MaxID = c.view.highest()[contextOf(r.Subject)]
 	}
@@ -109,7 +88,7 @@ func getSchema(c *call) (any, error) {
 
 func getSchemaText(c *call) (any, error) { return textOf(c.schemaByID()) }
 
-func textOf(r *registered, err error) (any, error) {
+func textOf(r *versionAnswer, err error) (any, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -190,6 +169,9 @@ func listContexts(c *call) (any, error) {
 			names = append(names, contextOf(s.name))
 		}
 	}
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return !strings.HasPrefix(name, c.query.Get("contextPrefix"))
+	})
 	slices.Sort(names)
 	return page(c, slices.Compact(names))
 }
@@ -200,16 +182,59 @@ const (
 	maxListedBytes = 32 << 20
 )
 
+// listedSubjects returns the subjects of GET /schemas. With the parameter aliases it adds those whose alias has the
+// prefix, and returns the aliases of each subject.
+func (c *call) listedSubjects() (all []subject, aliases map[string][]string) {
+	all, aliases = c.visible(""), map[string][]string{}
+	if !c.flag("aliases") {
+		return all, nil
+	}
+	listed := map[string]bool{}
+	for _, s := range all {
+		listed[s.name] = true
+		if alias := s.config.text("alias"); alias != "" {
+			name := qualify(contextOf(s.name), alias)
+			aliases[name] = append(aliases[name], s.name)
+		}
+	}
+	return c.view.list(func(name string) bool { return listed[name] || aliases[name] != nil && c.sees(name) }), aliases
+}
+
+// withRuleType returns the versions that the parameter ruleType selects.
+func (c *call) withRuleType(versions []*version) (selected []*version, err error) {
+	name := c.query.Get("ruleType")
+	if name == "" {
+		return versions, nil
+	}
+	for _, v := range versions {
+		if !v.contract {
+			continue
+		}
+		d, err := c.definitionOf(v)
+		if err != nil {
+			return nil, err
+		}
+		if d.hasRuleOfType(name) {
+			selected = append(selected, v)
+		}
+	}
+	return selected, nil
+}
+
 func listSchemas(c *call) (any, error) {
 	var all []*version
-	for _, s := range c.visible("") {
+	subjects, aliases := c.listedSubjects()
+	for _, s := range subjects {
 		versions := s.selected(c.flag("deleted"))
 		if c.flag("latestOnly") && len(versions) > 0 {
 			versions = versions[len(versions)-1:]
 		}
 		all = append(all, versions...)
 	}
-	all, err := page(c, all)
+	all, err := c.withRuleType(all)
+	if err == nil {
+		all, err = page(c, all)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -219,6 +244,7 @@ func listSchemas(c *call) (any, error) {
 		if err != nil {
 			return nil, err
 		}
+		r.Aliases = aliases[v.subject]
 		item := marshal(r)
 		items, size = append(items, item), size+len(item)
 		if size > maxListedBytes {
@@ -229,12 +255,15 @@ func listSchemas(c *call) (any, error) {
 	return items, nil
 }
 
-// versionsOfSubject returns the versions that the parameter deleted selects. There is at least one.
+// withDeleted has the flags that need the versions that are deleted softly.
+var withDeleted = []string{"deleted", "deletedOnly", "deletedAsNegative"}
+
+// versionsOfSubject returns the versions that these flags select. There is at least one.
 func (c *call) versionsOfSubject() ([]*version, error) {
 	if err := c.needs(acl.Describe, c.subject); err != nil {
 		return nil, err
 	}
-	versions := c.view.snapshot(c.subject).selected(c.flag("deleted") || c.flag("deletedOnly"))
+	versions := c.view.snapshot(c.subject).selected(slices.ContainsFunc(withDeleted, c.flag))
 	if len(versions) == 0 {
 		return nil, errNoSubject(c.subject)
 	}
@@ -249,7 +278,13 @@ func listVersions(c *call) (any, error) {
 	if c.flag("deletedOnly") {
 		versions = slices.DeleteFunc(versions, func(v *version) bool { return !v.deleted })
 	}
-	return page(c, numbersOf(versions))
+	numbers := numbersOf(versions)
+	for i, v := range versions {
+		if v.deleted && c.flag("deletedAsNegative") {
+			numbers[i] = -v.number
+		}
+	}
+	return page(c, numbers)
 }
 
 func numbersOf(versions []*version) []int32 {
@@ -286,7 +321,7 @@ func (c *call) versionInPath(deleted bool) (*version, error) {
 	return pick(c.subject, c.view.snapshot(c.subject).selected(deleted), number)
 }
 
-func (c *call) shownVersion() (*registered, error) {
+func (c *call) shownVersion() (*versionAnswer, error) {
 	v, err := c.versionInPath(c.flag("deleted"))
 	if err != nil {
 		return nil, err
@@ -304,19 +339,12 @@ func listImporters(c *call) (any, error) {
 	}
 	var ids []int32
 	for _, importer := range c.view.importersOf(v.slot) {
-		if !importer.deleted && c.sees(importer.subject) {
+		if (!importer.deleted || c.flag("deleted")) && c.sees(importer.subject) {
 			ids = append(ids, importer.id)
 		}
 	}
 	slices.Sort(ids)
 	return page(c, slices.Compact(ids))
-}
-
-// properties returns metadata.properties of a data contract.
-func (d *definition) properties() fields {
-	var metadata struct{ Properties fields }
-	_ = json.Unmarshal(d.Metadata, &metadata) // without metadata there are none
-	return metadata.Properties
 }
 
 // getByMetadata returns the newest version whose metadata has all pairs of the parameters key and value.

@@ -146,7 +146,9 @@ type registered struct {
 // schemaValue is the value of a SCHEMA record.
 type schemaValue struct {
 	registered
-	Deleted bool `json:"deleted"`
+	// MD5 is the guid in base64, if that is not the hash of the fields above.
+	MD5     string `json:"md5,omitempty"`
+	Deleted bool   `json:"deleted"`
 }
 
 // deleteValue is the value of a DELETE_SUBJECT record: all versions up to this one are deleted softly.
@@ -204,16 +206,20 @@ func decodeEntry(offset int64, rawKey, rawValue []byte) entry {
 func decodeValue(k key, offset int64, b []byte) (any, error) {
 	switch {
 	case k.Type == keySchema:
-		v, err := decodeSchema(b)
+		v, err := decodeAs[schemaValue](b)
 		if err != nil {
 			return nil, err
 		}
 		if k.Subject == "" || k.Version < 1 {
 			return nil, errors.New("its key lacks the subject or the version")
 		}
+		g := v.storedGUID() // empty metadata counts in it
+		v.dropEmpty()
 		return &version{
 			slot: slot{k.Subject, k.Version}, id: v.ID, offset: offset, deleted: v.Deleted,
-			content: &content{hash: v.hash(), format: v.format(), references: v.References},
+			content: &content{
+				hash: v.hash(), guid: g, format: v.format(), references: v.References, contract: v.hasContract(),
+			},
 		}, nil
 	case k.Type == keyConfig || k.Type == keyMode:
 		f, err := decodeAs[fields](b)

@@ -112,15 +112,15 @@ func TestContractsAreKept(t *testing.T) { // rule G15
 		const contract = `"metadata":{"properties":{"major":"1"}},"ruleSet":{"domainRules":[{"type":"ENCRYPT"}]}`
 		s.expect(post("a", `"int"`, `"schemaTagsToAdd":[{"tags":["PII"]}]`), "42201 schemaTagsToAdd")
 		s.expect(`PUT /config {"defaultRuleSet":{"domainRules":[{"type":"ENCRYPT"}]}}`, "42203 defaultRuleSet")
-		s.expect(post("a", `"int"`, contract, `"schemaTagsToAdd":null`), id(1))
-		s.expect(post("a", `"int"`), id(1))
-		s.expect(post("a", `"long"`), id(2))
+		s.expect(post("a", `"int"`, contract, `"schemaTagsToAdd":null`), whole(1, 1, `"int"`, contract))
+		s.expect(post("a", `"int"`), whole(1, 1, `"int"`, contract))
+		s.expect(post("a", `"long"`), whole(2, 2, `"long"`, contract))
 		s.expect("GET /schemas/ids/2", "{"+contract+`,"schema":"\"long\""}`)
 
 		next := post("a", `"string"`, `"metadata":{"properties":{"major":"2"}},"ruleSet":{}`)
 		s.expect(next, "409")
 		s.ask(`PUT /config/a {"compatibilityGroup":"major"}`)
-		s.expect(next, id(3))
+		s.expect(next, whole(3, 3, `"string"`, property("major", "2")))
 		s.expect("GET /subjects/a/metadata?key=major&value=2",
 			`{"subject":"a","version":3,"id":3,"metadata":{"properties":{"major":"2"}},"schema":"\"string\""}`)
 		s.expect("GET /subjects/a/metadata?key=major&value=3", "40403")

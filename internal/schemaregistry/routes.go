@@ -3,17 +3,13 @@ package schemaregistry
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"math"
 	"net/http"
 	"net/netip"
 	"net/url"
 	"strconv"
 	"strings"
 
-	"chronik/internal/codec"
 	"chronik/internal/partition"
-	"chronik/internal/textfile"
 	"chronik/internal/wire"
 )
 
@@ -30,6 +26,8 @@ type Request struct {
 	TLS  bool       `json:"tls,omitempty"`
 	// Local is set if the node itself asks, to decode records for a client that may read them. It has all rights.
 	Local bool `json:"local,omitempty"`
+	// Tolerant is set if the client accepts fields that it does not know.
+	Tolerant bool `json:"tolerant,omitempty"`
 }
 
 // Answer is the answer to a Request.
@@ -61,8 +59,8 @@ func Success(v any) Answer {
 // plainText is a body that is sent as it is.
 type plainText string
 
-// route is a row of the table of routes. In a pattern, {s} is a subject, and {n} a version or an id. With {s?}, the
-// path may end before, and then means the whole context. {a} is a subject that may be an alias.
+// route is a row of the table of routes. In a pattern, {s} is a subject, and {n} a version, id or guid. With {s?},
+// the path may end before, and then means the whole context. {a} is a subject that may be an alias.
 type route struct {
 	pattern string
 	serve   func(*call) (any, error)
@@ -75,6 +73,8 @@ var routes = []route{
 	{pattern: "GET /schemas/ids/{n}/schema", serve: getSchemaText, quick: true},
 	{pattern: "GET /schemas/ids/{n}/subjects", serve: listSubjectsOfID},
 	{pattern: "GET /schemas/ids/{n}/versions", serve: listVersionsOfID},
+	{pattern: "GET /schemas/guids/{n}", serve: getByGUID},
+	{pattern: "GET /schemas/guids/{n}/ids", serve: listIDsOfGUID},
 	{pattern: "GET /schemas", serve: listSchemas},
 	{pattern: "GET /subjects", serve: listSubjects},
 	{pattern: "GET /contexts", serve: listContexts},
@@ -105,7 +105,11 @@ type target struct {
 	context string // of the path /contexts/CONTEXT/...
 	subject string // with its context
 	number  string
+	// dry: the path has dryRunPath in front, so the request ends before its records are appended (rule G19).
+	dry bool
 }
+
+const dryRunPath = "/chronik/dry-run"
 
 // Route returns the pattern of a request's route. It returns an error if the leader would not know it.
 func Route(req *Request) (string, error) {
@@ -113,7 +117,11 @@ func Route(req *Request) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return strings.NewReplacer("{a}", "{s}", "{s?}", "{s}").Replace(t.pattern), nil
+	pattern := strings.NewReplacer("{a}", "{s}", "{s?}", "{s}").Replace(t.pattern)
+	if t.dry {
+		pattern = strings.Replace(pattern, " ", " "+dryRunPath, 1)
+	}
+	return pattern, nil
 }
 
 func parsePath(method, path string) (target, error) {
@@ -129,9 +137,14 @@ func parsePath(method, path string) (target, error) {
 	if len(parts) > 2 && parts[0] == "contexts" {
 		context, parts = contextOf(":."+strings.TrimLeft(parts[1], ":.")), parts[2:]
 	}
+	// Chronik's own requests have no dry run.
+	dry := len(parts) > 2 && "/"+parts[0]+"/"+parts[1] == dryRunPath && parts[2] != "chronik"
+	if dry {
+		parts = parts[2:]
+	}
 	code := unknownPath
 	for i := range routes {
-		t := target{route: &routes[i], context: context, subject: qualify(context, "")}
+		t := target{route: &routes[i], context: context, subject: qualify(context, ""), dry: dry}
 		its, pattern, _ := strings.Cut(t.pattern, " /")
 		if !t.match(pattern, parts) {
 			continue
@@ -172,6 +185,8 @@ type call struct {
 	client *wire.Client
 	query  url.Values
 	body   []byte
+	// tolerant is Request.Tolerant.
+	tolerant bool
 }
 
 // Serve answers a request.
@@ -185,14 +200,14 @@ func (r *Registry) Serve(ctx context.Context, req *Request) Answer {
 
 func (r *Registry) serve(ctx context.Context, req *Request) (_ any, err error) {
 	c := &call{
-		term: r.leadership(), ctx: ctx, body: req.Body,
+		term: r.leadership(), ctx: ctx, body: req.Body, tolerant: req.Tolerant,
 		client: &wire.Client{Listener: "registry", User: req.User, Addr: req.Addr, TLS: req.TLS, Local: req.Local},
 	}
 	if c.target, err = parsePath(req.Method, req.Path); err != nil {
 		return nil, err
 	}
-	if c.query, err = url.ParseQuery(req.Query); err != nil {
-		return nil, BadRequest.Errorf("the parameters are malformed: %v", err)
+	if c.query, err = parseQuery(req.Query); err != nil {
+		return nil, err
 	}
 	if c.term == nil {
 		return nil, partition.ErrNotLeader
@@ -207,9 +222,6 @@ func (r *Registry) serve(ctx context.Context, req *Request) (_ any, err error) {
 	}
 	return c.route.serve(c)
 }
-
-// flag returns a parameter that is true or false. Python writes True.
-func (c *call) flag(name string) bool { return strings.EqualFold(c.query.Get(name), "true") }
 
 // page returns the part of a list that the parameters offset and limit select. It is never nil.
 func page[T any](c *call, all []T) ([]T, error) {
@@ -235,23 +247,7 @@ func (c *call) versionNumber() (int32, error) {
 	}
 	n, err := strconv.ParseInt(c.number, 10, 32)
 	if err != nil || n < 1 && n != latest {
-		return 0, invalidVersion.Errorf("%q is no version: want a number from 1 to %d, or latest", c.number,
-			math.MaxInt32)
+		return 0, errInvalidVersion(c.number)
 	}
 	return int32(n), nil
-}
-
-// decodeBody reads the JSON of a request. A file that an editor has saved with a byte order mark is accepted.
-func (c *call) decodeBody(into any) error {
-	body, err := textfile.Decode(c.body)
-	if err == nil {
-		err = codec.CheckJSON(body)
-	}
-	if err == nil {
-		err = json.Unmarshal(body, into)
-	}
-	if err != nil {
-		return BadRequest.Errorf("the body is not the JSON of this request: %v", err)
-	}
-	return nil
 }

@@ -24,17 +24,21 @@ const (
 var configFields = map[string]func(json.RawMessage) (any, error){
 	fieldLevel:            oneOf(levels...),
 	"compatibilityPolicy": oneOf("STRICT", "LENIENT"),
-	"normalize":           ofType[bool],
-	"compatibilityGroup":  ofType[string],
-	"alias":               ofType[string],
+	"normalize":           ofType[bool]("true or false"),
+	"compatibilityGroup":  shortText,
+	"alias":               shortText,
 }
 
-func ofType[T any](raw json.RawMessage) (any, error) {
-	var v T
-	if len(raw) > maxSubject || json.Unmarshal(raw, &v) != nil {
-		return nil, fmt.Errorf("want a %T of at most %d bytes", v, maxSubject)
+var shortText = ofType[string](fmt.Sprintf("a string of at most %d bytes", maxSubject))
+
+func ofType[T any](wanted string) func(json.RawMessage) (any, error) {
+	return func(raw json.RawMessage) (any, error) {
+		var v T
+		if len(raw) > maxSubject || json.Unmarshal(raw, &v) != nil {
+			return nil, fmt.Errorf("want %s", wanted)
+		}
+		return v, nil
 	}
-	return v, nil
 }
 
 func oneOf(values ...string) func(json.RawMessage) (any, error) {
@@ -121,6 +125,9 @@ func (c *call) readConfig() (fields, error) {
 			continue
 		}
 		value, err := check(raw)
+		if err != nil && name == fieldLevel {
+			return nil, errInvalidLevel(err)
+		}
 		if err != nil {
 			return nil, invalidConfig.Errorf("invalid %s: %v", sentName, err)
 		}
@@ -183,6 +190,8 @@ func (c *call) deleteSetting(kind string, get func(*snapshot) (own, inForce fiel
 		own, inForce, err := get(c.view.snapshot(c.subject))
 		before = inForce
 		switch {
+		case kind == keyMode && isContext(c.subject) && c.flag("recursive"):
+			return c.removeModes()
 		case own != nil:
 			return c.view.tombstones(key{Type: kind, Subject: c.subject}), err
 		case isContext(c.subject):
@@ -239,7 +248,7 @@ func putMode(c *call) (any, error) {
 	}
 	mode, err := oneOf(modes...)(sent["mode"])
 	if err != nil {
-		return nil, invalidMode.Errorf("invalid mode: %v", err)
+		return nil, invalidMode.Errorf("Invalid mode: %v", err)
 	}
 	if mode == modeImport { // an import chooses ids, which all subjects share
 		if err := c.needsOnCluster(acl.AlterConfigs); err != nil {
@@ -265,6 +274,20 @@ func (c *call) checkEmpty() error {
 		}
 	}
 	return nil
+}
+
+// removeModes returns the records that delete the modes of a context and of all its subjects.
+func (c *call) removeModes() (changes []change, err error) {
+	for _, s := range c.view.list(func(name string) bool { return covers(c.subject, name) }) {
+		if s.mode == nil {
+			continue
+		}
+		if err := c.needs(acl.AlterConfigs, s.name); err != nil {
+			return nil, err
+		}
+		changes = append(changes, c.view.tombstones(key{Type: keyMode, Subject: s.name})...)
+	}
+	return changes, nil
 }
 
 func deleteMode(c *call) (any, error) {

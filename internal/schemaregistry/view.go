@@ -56,8 +56,10 @@ type version struct {
 // content is the part of a version that a soft deletion leaves as it is.
 type content struct {
 	hash       hash
+	guid       guid
 	format     schema.Format
 	references []reference
+	contract   bool // it has metadata or rules
 	// forms is computed when a lookup first needs it.
 	forms atomic.Pointer[forms]
 }

@@ -26,7 +26,7 @@ func (c *call) write(describe string, decide func() ([]change, error)) error {
 			return errNotTakenOver
 		}
 		changes, err := decide()
-		if err != nil || len(changes) == 0 {
+		if err != nil || len(changes) == 0 || c.dry {
 			return err
 		}
 		if !owns {

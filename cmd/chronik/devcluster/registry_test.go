@@ -5,6 +5,9 @@ import (
 	"net"
 	"strings"
 	"testing"
+
+	"chronik/internal/clientfile"
+	"chronik/internal/testkit"
 )
 
 // lastRegistry returns the value of the setting that the node starts with.
@@ -35,6 +38,18 @@ func TestRegistryPorts(t *testing.T) {
 		}
 		if got := dc.RegistryURLs(); got != c.want || lastRegistry(dc.Nodes[0]) != dc.Nodes[0].Registry {
 			t.Errorf("%+v: %q, %q", c.o, got, dc.Nodes[0].Argv)
+		}
+	}
+}
+
+func TestClientFileNamesTheRegistries(t *testing.T) {
+	dir := t.TempDir()
+	for _, port := range []int{20000, 21000} { // the second start keeps the file
+		c := testkit.Must(New(Options{Dir: dir, Nodes: 1, BasePort: port, Registry: true}))
+		testkit.NoErr(t, c.MakeSecure())
+		got, err := testkit.Must(clientfile.Read(c.ClientFile())).RegistryURL()
+		if want := "https://" + c.Nodes[0].Registry; got != want || err != nil {
+			t.Errorf("got %q, %v, want %q", got, err, want)
 		}
 	}
 }

@@ -117,6 +117,9 @@ func (c *Cluster) writeAdmin() error {
 	if err := f.Print(&text, "java"); err != nil {
 		return err
 	}
+	if urls := c.RegistryURLs(); urls != "" {
+		fmt.Fprintf(&text, "schema.registry.url=%s\n", urls)
+	}
 	return errors.Join(c.writeSecure("first-user", []byte(f.User+":"+f.Password+"\n")),
 		c.writeSecure(filepath.Base(c.ClientFile()), []byte(text.String())))
 }

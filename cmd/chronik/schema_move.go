@@ -182,7 +182,8 @@ func confirmWriter(c *cobra.Command, state *schemaclient.State, undo, yes bool) 
 }
 
 const importLong = "Copy another registry through its API, for example if its topic cannot be copied. Ids, versions, " +
-	"references, soft-deleted versions, levels and contexts stay as they are. The source is only read.\n\n" +
+	"references, soft-deleted versions, levels and contexts stay as they are. The command names the " +
+	"properties that it does not copy, such as modes. The source is only read.\n\n" +
 	"If an id or a version means another schema here, nothing is changed. During the copy, the registry has the mode " +
 	"IMPORT and refuses the new schemas of producers. It gets the mode READWRITE when the copy is complete.\n\n" +
 	"A second run copies only the rest, after an interruption or after changes in the source."
@@ -218,7 +219,7 @@ func newSchemaImport(f *registryFlags) *cobra.Command {
 	}
 	out.register(c)
 	source.register(c, "URLs of the registry to copy")
-	c.Flags().BoolVar(&dry, "dry-run", false, "change nothing, and show the numbers and the conflicts")
+	c.Flags().BoolVar(&dry, "dry-run", false, "change nothing, and show the result that the import would have")
 	return c
 }
 
@@ -228,16 +229,23 @@ func runImport(c *cobra.Command, im *schemaclient.Import, out *result, dry bool)
 			hint.With(fmt.Errorf("nothing was changed because of %s", counted(len(im.Problems), "conflict")),
 				"'chronik schema delete --permanent' removes versions here; 'chronik schema mode' sets the mode"))
 	}
-	if !dry {
+	asked := true
+	if dry {
+		asked, err = im.DryRun(c.Context())
+	} else {
 		err = im.Run(c.Context())
 	}
+	if !asked {
+		warn(c.ErrOrStderr(), []string{"this registry has no dry runs, so it may still refuse steps of the import"})
+	}
 	if err == nil {
-		err = out.print(c.OutOrStdout(), im, "%s %s, %s and %s; %s here already\n%s",
+		err = out.print(c.OutOrStdout(), im, "%s %s, %s and %s; %s here already\n%snot copied:\n%s",
 			either(dry, "would copy", "copied"), counted(im.Copied, "version"), counted(im.Deleted, "soft deletion"),
-			counted(im.Levels, "level"), counted(im.Present, "version"), bullets(im.Problems))
+			counted(im.Levels, "level"), counted(im.Present, "version"), bullets(im.Problems), bullets(im.Dropped))
 	}
 	if err == nil && len(im.Problems) > 0 {
-		err = fmt.Errorf("the copy is not complete: %s", counted(len(im.Problems), "problem"))
+		err = fmt.Errorf("the copy %s complete: %s", either(dry, "would not be", "is not"),
+			counted(len(im.Problems), "problem"))
 	}
 	var commands []string
 	for _, prefix := range im.Unfinished() {

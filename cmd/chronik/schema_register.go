@@ -71,9 +71,9 @@ func newSchemaCheck(f *registryFlags) *cobra.Command {
 	fc := &fileCommand{operation: "Describe"}
 	return fc.complete(&cobra.Command{
 		Use: "check SUBJECT FILE", Short: "check whether a subject accepts a schema; exit code 1 if it does not",
-		Long: "Check whether a subject accepts a schema at its compatibility level, and change nothing. If it does " +
-			"not, the command prints the reasons and has the exit code 1. A new subject accepts every valid schema." +
-			schemaFileLong,
+		Long: "Check whether `chronik schema register` would succeed, and change nothing. If not, the command prints " +
+			"the reasons and has the exit code 1. It does not need or check the right to write. Another registry " +
+			"than Chronik's only compares the schema at the compatibility level." + schemaFileLong,
 	}, f, fc.runCheck)
 }
 

@@ -69,6 +69,9 @@ func ordersRegistry() *cannedRegistry {
 		"POST /compatibility/subjects/o-value/versions": `{"is_compatible":false,"messages":["a has no default"]}`,
 		"POST /compatibility/subjects/new/versions":     `{"is_compatible":true}`,
 
+		"POST /compatibility/subjects/closed/versions":   `{"is_compatible":true}`,
+		"POST /chronik/dry-run/subjects/closed/versions": `{"error_code":42205,"message":"in the mode READONLY"}`,
+
 		"GET /chronik/state":  `{"writer":"producers","subjects":1,"versions":3,"findings":["id 7 has two schemas"]}`,
 		"PUT /chronik/writer": `{"writer":"chronik"}`,
 	}}
@@ -103,6 +106,7 @@ func TestSchemaCommands(t *testing.T) {
 		},
 		{"check o-value o.avsc", 1, "  - a has no default\nchronik: error: o-value does not accept the schema", ""},
 		{"check new o.avsc", 0, "new is a new subject", ""},
+		{"check closed o.avsc", 1, "in the mode READONLY", ""},
 		{"level o-value", 0, "the level of o-value is FULL (inherited)", ""},
 		{"level o-value --set none", 0, "the level of o-value is NONE\n", `{"compatibility":"NONE"}`},
 		{"level --set none", 1, "acl add --user ANONYMOUS --cluster --operation AlterConfigs", ""},

@@ -24,6 +24,8 @@ type Schema struct {
 	Subject string `json:"subject,omitempty"`
 	Version int32  `json:"version,omitempty"`
 	ID      int32  `json:"id,omitempty"`
+	// GUID names the schema in the headers of records. Not all registries show it.
+	GUID string `json:"guid,omitempty"`
 	// Type is empty for Avro. Format returns the format in all cases.
 	Type       schema.Format   `json:"schemaType,omitempty"`
 	References []Reference     `json:"references,omitempty"`
@@ -192,15 +194,18 @@ func (c *Client) VersionOf(ctx context.Context, s Schema, id int32, normalize bo
 	if found.ID == id || err != nil && !HasCode(err, CodeNoSchema) {
 		return found.Version, err
 	}
-	// The lookup fails if the registry has added metadata to the schema.
-	latest, err := c.ByVersion(ctx, Place{s.Subject, Latest})
+	// The lookup fails if the registry has added a data contract to the schema.
+	versions, err := c.Versions(ctx, s.Subject, false)
 	if err != nil {
 		return 0, err
 	}
-	if latest.ID != id {
-		return 0, fmt.Errorf("%s has another schema", latest.Place())
+	for _, number := range slices.Backward(versions) {
+		v, err := c.ByVersion(ctx, Place{s.Subject, number})
+		if err != nil || v.ID == id {
+			return number, err
+		}
 	}
-	return latest.Version, nil
+	return 0, fmt.Errorf("no version of %s has this id", Printable(s.Subject))
 }
 
 // post sends a schema without the fields that old registries refuse.
@@ -213,7 +218,8 @@ func post[T any](ctx context.Context, c *Client, path string, s Schema) (answer 
 	return answer, err
 }
 
-// Check returns the reasons why the subject would refuse a schema. There are none if it is compatible.
+// Check returns the reasons why the subject would refuse a schema. There are none if it is compatible. Chronik's
+// registry runs the registration without its last step, so an error is that of Register. Other registries only compare.
 func (c *Client) Check(ctx context.Context, s Schema, normalize bool) ([]string, error) {
 	type verdict struct {
 		Compatible *bool    `json:"is_compatible"`
@@ -221,7 +227,13 @@ func (c *Client) Check(ctx context.Context, s Schema, normalize bool) ([]string,
 	}
 	path := "/compatibility" + subjectPath(s.Subject) + "/versions"
 	query := "?verbose=true&normalize=" + strconv.FormatBool(normalize)
-	v, err := post[verdict](ctx, c, path+query, s)
+	v, err := post[verdict](ctx, c, dryRunPath+subjectPath(s.Subject)+"/versions"+query, s)
+	if e, ok := errors.AsType[*Error](err); ok && e.Code == codeInvalidSchema {
+		return []string{e.Message}, nil
+	}
+	if noRoute(err) || StatusOf(err) == http.StatusForbidden { // a proxy may forbid a path that it does not know
+		v, err = post[verdict](ctx, c, path+query, s)
+	}
 	if noRoute(err) { // older registries compare with one version only
 		v, err = post[verdict](ctx, c, path+"/latest"+query, s)
 	}

@@ -43,6 +43,9 @@ type fake struct {
 	failAt int
 	// refused and dropped are subjects whose schemas get an error, or a success without being stored.
 	refused, dropped string
+	// unknownSetting is refused. With dryRuns, the registry has the requests below dryRunPath.
+	unknownSetting string
+	dryRuns        bool
 }
 
 func newFake(t *testing.T, versions ...version) (*fake, *Client) {
@@ -55,6 +58,7 @@ func newFake(t *testing.T, versions ...version) (*fake, *Client) {
 		f.add(v)
 	}
 	mux := http.NewServeMux()
+	mux.HandleFunc("/chronik/dry-run/", f.dryRun)
 	for pattern, answer := range map[string]func(*http.Request) any{
 		"GET /subjects": f.subjects, "GET /contexts": f.contexts, "GET /subjects/{s}/versions": f.numbers,
 		"GET /subjects/{s}/versions/{v}": f.version, "GET /schemas/ids/{id}": f.maxID,
@@ -79,6 +83,28 @@ func newFake(t *testing.T, versions ...version) (*fake, *Client) {
 		})
 	}
 	return f, clientOf(t, serve(t, mux.ServeHTTP))
+}
+
+// dryRun has the refusals that do not depend on earlier requests.
+func (f *fake) dryRun(w http.ResponseWriter, r *http.Request) {
+	var body Settings
+	_ = json.NewDecoder(r.Body).Decode(&body)
+	var answer any = Settings{"mode": ModeReadWrite}
+	switch {
+	case !f.dryRuns:
+		http.NotFound(w, r)
+		return
+	case r.Method == http.MethodDelete:
+		answer = refusal(CodeNoSubject)
+	case strings.HasSuffix(r.URL.Path, "/subjects/"+f.refused+"/versions"):
+		answer = refusal(42201)
+	case body[f.unknownSetting] != nil:
+		answer = refusal(42203)
+	}
+	if e, ok := answer.(*Error); ok {
+		w.WriteHeader(e.Code / 100)
+	}
+	_ = json.NewEncoder(w).Encode(answer)
 }
 
 func refusal(code int) *Error { return &Error{Code: code, Message: "refused"} }
@@ -185,9 +211,17 @@ func (f *fake) config(r *http.Request) any {
 	if r.Method == http.MethodPut {
 		var s Settings
 		_ = json.NewDecoder(r.Body).Decode(&s)
-		s["compatibilityLevel"] = s["compatibility"]
+		if s[f.unknownSetting] != nil {
+			return refusal(42203)
+		}
+		if level := s["compatibility"]; level != nil {
+			s["compatibilityLevel"] = level
+		}
 		delete(s, "compatibility")
-		f.settings[subject] = s
+		if f.settings[subject] == nil {
+			f.settings[subject] = Settings{}
+		}
+		maps.Copy(f.settings[subject], s)
 	}
 	if f.settings[subject] == nil {
 		return refusal(40408)
@@ -209,6 +243,8 @@ func (f *fake) mode(r *http.Request) any {
 		}
 	}
 	switch {
+	case prefix != ContextOf(prefix):
+		return refusal(40409)
 	case f.readOnly:
 		return Settings{"mode": ModeReadOnly}
 	case f.importing[prefix]:

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 )
 
 // The modes of a registry.
@@ -30,8 +31,12 @@ type Import struct {
 	Levels int `json:"levels"`
 	// Problems has a sentence for each conflict, and after Run for each step that the target has refused.
 	Problems []string `json:"problems"`
+	// Dropped has a sentence for each property of the source that the target does not get.
+	Dropped []string `json:"dropped"`
 
 	to             *Client
+	dry            *Client // of the target's dry runs; nil if it has none
+	writer         writer
 	source, target *Contents
 	modes          map[string]string // of the target, by context
 	steps          []step
@@ -47,8 +52,14 @@ type step struct {
 
 // PlanImport reads the target and changes nothing. If the result has Problems, it must not be run.
 func PlanImport(ctx context.Context, source *Contents, to *Client) (im *Import, err error) {
-	im = &Import{source: source, to: to, Problems: []string{}}
+	im = &Import{source: source, to: to, writer: to, Problems: []string{}}
 	if im.target, err = to.Contents(ctx); err != nil {
+		return nil, err
+	}
+	if im.dry, err = to.dryRuns(ctx); err != nil {
+		return nil, err
+	}
+	if err := im.findDropped(ctx); err != nil {
 		return nil, err
 	}
 	im.findConflicts(ctx)
@@ -61,6 +72,35 @@ func PlanImport(ctx context.Context, source *Contents, to *Client) (im *Import, 
 		return nil, err
 	}
 	return im, im.readModes(ctx)
+}
+
+// findDropped names the properties that are not copied. Modes are among them, because a source is often closed for
+// its move.
+func (im *Import) findDropped(ctx context.Context) error {
+	owners := []string{""}
+	for _, p := range im.source.places() {
+		owners = append(owners, p.Subject, ContextOf(p.Subject))
+	}
+	slices.Sort(owners)
+	owners = slices.Compact(owners)
+	modes := make([]string, len(owners))
+	err := each(ctx, owners, func(ctx context.Context, i int, owner string) (err error) {
+		modes[i], err = im.source.client.Own(ctx, Mode, owner)
+		if StatusOf(err) == http.StatusForbidden {
+			modes[i] = "(not readable)"
+		} else if StatusOf(err) == 0 && err != nil {
+			return fmt.Errorf("cannot read %s: %w", im.source.url, err)
+		}
+		return nil // some registries have no modes
+	})
+	for i, owner := range owners {
+		if modes[i] != "" && (modes[i] != ModeReadWrite || owner != ContextOf(owner)) {
+			im.Dropped = append(im.Dropped, fmt.Sprintf("the mode %s of %s", modes[i], ownerName(owner)))
+		}
+	}
+	im.Dropped = append(im.Dropped, "the times of the registrations",
+		"the settings of subjects without versions, such as aliases, if there are any: the API does not list them")
+	return err
 }
 
 // readModes reads the target's mode of each context of the source.
@@ -149,7 +189,11 @@ func (im *Import) planCopies(order []*version) {
 			continue
 		}
 		im.add(&im.Copied, "copy "+v.Place().String(), func(ctx context.Context) error {
-			_, err := im.to.Register(ctx, *v.Schema, false)
+			s := *v.Schema
+			if im.dry == nil { // another registry computes the guid, or refuses the field
+				s.GUID = ""
+			}
+			_, err := im.writer.Register(ctx, s, false)
 			return err
 		})
 	}
@@ -160,7 +204,7 @@ func (im *Import) planDeletions(order []*version) {
 	for _, v := range order {
 		if there := im.target.versions[v.Place()]; v.deleted && (there == nil || !there.deleted) {
 			im.add(&im.Deleted, "soft-delete "+v.Place().String(), func(ctx context.Context) error {
-				return im.to.Delete(ctx, v.Place(), false)
+				return im.writer.Delete(ctx, v.Place(), false)
 			})
 		}
 	}
@@ -171,10 +215,32 @@ func (im *Import) planSettings() {
 	for _, owner := range slices.Sorted(maps.Keys(im.source.settings)) {
 		if len(changedSettings(im.source, im.target, owner)) > 0 {
 			im.add(&im.Levels, "copy the settings of "+ownerName(owner), func(ctx context.Context) error {
-				return im.to.putSettings(ctx, Level, owner, im.source.settings[owner])
+				return im.copySettings(ctx, owner)
 			})
 		}
 	}
+}
+
+// copySettings also copies the other settings if the target refuses some.
+func (im *Import) copySettings(ctx context.Context, owner string) error {
+	all := im.source.settings[owner]
+	err := im.writer.putSettings(ctx, Level, owner, all)
+	if !HasCode(err, codeInvalidConfig) {
+		return err
+	}
+	var names []string
+	for _, name := range changedSettings(im.source, im.target, owner) {
+		err := im.writer.putSettings(ctx, Level, owner, Settings{name: all[name]})
+		if HasCode(err, codeInvalidConfig) {
+			names = append(names, Printable(name))
+		} else if err != nil {
+			return err
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return refused(codeInvalidConfig, "%s refuses %s", im.to, strings.Join(names, " and "))
 }
 
 // planHighestIDs keeps the target from assigning an id that the source has deleted for good: old records may have it.
@@ -182,7 +248,9 @@ func (im *Import) planHighestIDs(ctx context.Context) error {
 	sources, targets := im.source.highestByContext(), im.target.highestByContext()
 	for _, prefix := range slices.Sorted(maps.Keys(sources)) {
 		placeholder := Schema{Subject: prefix + placeholderSubject, Version: 1}
-		remove := func(ctx context.Context) error { return im.to.Delete(ctx, Place{placeholder.Subject, 0}, true) }
+		remove := func(ctx context.Context) error {
+			return im.writer.Delete(ctx, Place{placeholder.Subject, 0}, true)
+		}
 		if im.target.versions[placeholder.Place()] != nil { // an earlier import has stopped between the two requests
 			im.add(nil, "delete "+placeholder.Subject, remove)
 		}
@@ -200,7 +268,7 @@ func (im *Import) planHighestIDs(ctx context.Context) error {
 		}
 		placeholder.ID, placeholder.Text = wanted, fmt.Sprintf(`{"type":"fixed","name":"Deleted%d","size":1}`, wanted)
 		im.add(nil, fmt.Sprintf("reserve the id %d", wanted), func(ctx context.Context) error {
-			if _, err := im.to.Register(ctx, placeholder, false); err != nil {
+			if _, err := im.writer.Register(ctx, placeholder, false); err != nil {
 				return err
 			}
 			return remove(ctx)
@@ -234,10 +302,19 @@ func (im *Import) Run(ctx context.Context) error {
 	return im.changeModes(ctx, ModeImport, ModeReadWrite)
 }
 
+// DryRun is Run with requests that change nothing. asked is false if the target has no dry runs, so that it may still
+// refuse a step.
+func (im *Import) DryRun(ctx context.Context) (asked bool, err error) {
+	modes := maps.Clone(im.modes)
+	im.writer = newRehearsal(im.dry, im.target)
+	defer func() { im.writer, im.modes = im.to, modes }()
+	return im.dry != nil, im.Run(ctx)
+}
+
 // changeModes changes the mode of all contexts that have the mode from.
 func (im *Import) changeModes(ctx context.Context, from, to string) error {
 	for _, prefix := range im.withMode(from) {
-		if err := im.to.Set(ctx, Mode, prefix, to); err != nil {
+		if err := im.writer.putSettings(ctx, Mode, prefix, Settings{Mode.field: to}); err != nil {
 			return err
 		}
 		im.modes[prefix] = to
@@ -269,7 +346,7 @@ func (im *Import) runSteps(ctx context.Context) error {
 			*s.count--
 		}
 	}
-	if len(im.Problems) > 0 {
+	if _, dry := im.writer.(*rehearsal); dry || len(im.Problems) > 0 {
 		return nil
 	}
 	// A registry may answer with success, and store another version than the one that it was sent.

@@ -150,6 +150,53 @@ func TestIncompleteImport(t *testing.T) {
 	}
 }
 
+func TestDryRunHasTheResultOfTheImport(t *testing.T) {
+	_, from := oldRegistry(t)
+	result := func(im *Import) string {
+		var steps []string
+		for _, problem := range im.Problems {
+			step, _, _ := strings.Cut(problem, ": ")
+			steps = append(steps, step)
+		}
+		return fmt.Sprint(im.Copied, im.Deleted, im.Levels, steps)
+	}
+	for want, spoil := range map[string]func(*fake){
+		"7 3 3 []": func(*fake) {},
+		"7 3 2 [cannot copy the settings of orders-value]": func(f *fake) { f.unknownSetting = "normalize" },
+		"5 1 3 [cannot copy z version 1 cannot copy a version 1 cannot soft-delete a version 1 " +
+			"cannot soft-delete z version 1]": func(f *fake) { f.refused = "z" },
+		"6 2 3 [cannot soft-delete z version 1]": func(f *fake) {
+			f.add(stored("z", 1, 4))
+			f.add(stored("mine", 1, 30, "z"))
+		},
+	} {
+		target, to := newFake(t)
+		target.dryRuns = true
+		spoil(target)
+		dry := plan(t, from, to)
+		if asked, err := dry.DryRun(t.Context()); !asked || err != nil || target.writes+len(dry.Unfinished()) > 0 {
+			t.Fatal(asked, err, target.writes, dry.Unfinished())
+		}
+		im := plan(t, from, to)
+		testkit.NoErr(t, im.Run(t.Context()))
+		if result(dry) != want || result(im) != want {
+			t.Errorf("dry run: %s\n import: %s\n   want: %s", result(dry), result(im), want)
+		}
+		if level := target.settings["orders-value"]["compatibilityLevel"]; level != "NONE" {
+			t.Errorf("%s: the level is %v", want, level)
+		}
+	}
+}
+
+func TestImportNamesDroppedModes(t *testing.T) {
+	source, from := oldRegistry(t)
+	source.readOnly = true
+	_, to := newFake(t)
+	if got := plan(t, from, to).Dropped; !slices.Contains(got, "the mode READONLY of the registry") {
+		t.Errorf("%q", got)
+	}
+}
+
 func TestReferencesFirst(t *testing.T) {
 	all := &Contents{versions: map[Place]*version{}}
 	for _, v := range []version{

@@ -210,7 +210,8 @@ func (c *jsonComparison) allOf(rule *jsonRule, claim jsonClaim, at *trail) {
 		if len(written) == len(rule.subs) {
 			likely = written[i]
 		}
-		if len(written) > 0 && (c.followsFromMember(member, w, claim.types) || c.holds(member, w, claim.types, c.lenient)) {
+		proved := c.followsFromMember(member, w, claim.types)
+		if proved || len(written) > 0 && c.holds(member, w, claim.types, c.lenient) {
 			continue
 		}
 		if len(written) > 1 {

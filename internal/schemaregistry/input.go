@@ -73,7 +73,7 @@ func checkParameter(name, value string) error {
 	switch {
 	case slices.Contains(noValue, word):
 	case unsupported[name] != "":
-		return BadRequest.Errorf("the parameter %s needs %s, which this registry does not have", name, unsupported[name])
+		return BadRequest.Errorf("the parameter %s needs %s, which this registry lacks", name, unsupported[name])
 	case allowed != nil && !slices.Contains(allowed, word):
 		return BadRequest.Errorf("the parameter %s is %.100q: want one of %s", name, value, strings.Join(allowed, ", "))
 	}

@@ -35,7 +35,8 @@ func TestFormats(t *testing.T) {
 			extend google.protobuf.FieldOptions { optional int32 size = 5000; }
 			message M { optional int32 a = 1 [(size) = 4, deprecated = true]; extensions 10 to 20; }`, protobuf))
 		s.expect("GET /schemas/ids/3/schema?format=ignore_extensions", "syntax = \"proto2\";\n\n"+
-			"import \"google/protobuf/descriptor.proto\";\n\nmessage M {\n  optional int32 a = 1 [deprecated = true];\n}\n")
+			"import \"google/protobuf/descriptor.proto\";\n\n"+
+			"message M {\n  optional int32 a = 1 [deprecated = true];\n}\n")
 	})
 }
 

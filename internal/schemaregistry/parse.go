@@ -180,7 +180,9 @@ func (c *call) find(versions []*version, d *definition, parsed schema.Schema, no
 	d = d.withNumber(0)
 	h := d.hash()
 	var sorted, withMaps hash
-	err := c.working.do(c.ctx, func() { sorted, withMaps = canonical(*d, parsed, true).hash(), hashWithMaps(*d, parsed) })
+	err := c.working.do(c.ctx, func() {
+		sorted, withMaps = canonical(*d, parsed, true).hash(), hashWithMaps(*d, parsed)
+	})
 	if err != nil {
 		return nil, err
 	}

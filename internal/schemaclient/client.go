@@ -157,6 +157,7 @@ func (c *Client) send(ctx context.Context, i int, method, path string, body []by
 	}
 	r.Header.Set("Accept", contentType+", application/json")
 	r.Header.Set("User-Agent", "chronik")
+	r.Header.Set("Confluent-Accept-Unknown-Properties", "true") // the answers then have guids
 	if body != nil {
 		r.Header.Set("Content-Type", contentType)
 	}

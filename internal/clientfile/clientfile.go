@@ -1,12 +1,14 @@
 package clientfile
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -47,6 +49,8 @@ type File struct {
 	Password  string
 	// TokenFile has the token for OAuthBearer. It is read at each login, because tokens end soon.
 	TokenFile string
+	// Extensions go with the token (KIP-342). Confluent Cloud needs some.
+	Extensions map[string]string
 	// AWSProfile names the keys for AWSMSKIAM in the shared credentials file. It may be empty.
 	AWSProfile string
 
@@ -172,7 +176,7 @@ func (r *reader) readLogin() error {
 	r.f.Mechanism = mechanism
 	switch {
 	case mechanism == OAuthBearer:
-		return r.readToken()
+		return cmp.Or(r.readToken(), r.readExtensions(l))
 	case mechanism == AWSMSKIAM:
 		return r.readMSK(l)
 	case r.f.User == "":
@@ -216,6 +220,38 @@ func (r *reader) readToken() error {
 			"chronik reads tokens only from a file")
 	}
 	r.f.TokenFile = path
+	return nil
+}
+
+// The forms of an extension's name and value (RFC 7628).
+var (
+	extensionName  = regexp.MustCompile(`^[A-Za-z]+$`)
+	extensionValue = regexp.MustCompile(`^[\x20-\x7e\t\r\n]+$`)
+)
+
+// readExtensions reads the SASL extensions from the options of Java's login, or from the setting of librdkafka.
+func (r *reader) readExtensions(l login) error {
+	text, setting, err := r.text("sasl.oauthbearer.extensions")
+	if err != nil {
+		return err
+	}
+	all := map[string]string{}
+	for _, pair := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' }) {
+		name, value, _ := strings.Cut(pair, "=")
+		all[strings.TrimSpace(name)] = strings.TrimSpace(value)
+	}
+	for option, value := range l.options {
+		if name, ok := strings.CutPrefix(option, "extension_"); ok {
+			all[name], setting = value, "sasl.jaas.config"
+		}
+	}
+	for name, value := range all {
+		if !extensionName.MatchString(name) || name == "auth" || !extensionValue.MatchString(value) {
+			return r.errorf(setting, "", "the extension %q: want a name of letters other than auth, and a value in ASCII",
+				name)
+		}
+	}
+	r.f.Extensions = all
 	return nil
 }
 

@@ -293,3 +293,28 @@ func TestPrint(t *testing.T) {
 		}
 	}
 }
+
+func TestExtensionsGoWithTheToken(t *testing.T) {
+	dir := t.TempDir()
+	login := "security.protocol=SASL_SSL\nsasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url=file://" +
+		write(t, filepath.Join(dir, "token"), "abc") + "\n"
+	for _, line := range []string{
+		"sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required " +
+			`extension_logicalCluster="lkc-1" extension_identityPoolId="pool-2";`,
+		"sasl.oauthbearer.extensions=logicalCluster=lkc-1,identityPoolId=pool-2",
+	} {
+		f, err := Read(write(t, filepath.Join(dir, "client.properties"), login+line))
+		testkit.NoErr(t, err)
+		_, first, err := f.SASL().Authenticate(t.Context(), "kafka1:9092")
+		testkit.NoErr(t, err)
+		for _, want := range []string{"\x01logicalCluster=lkc-1\x01", "\x01identityPoolId=pool-2\x01"} {
+			if !strings.Contains(string(first), want) {
+				t.Errorf("%s: the login is %q", line, first)
+			}
+		}
+	}
+	_, err := Read(write(t, filepath.Join(dir, "client.properties"), login+"sasl.oauthbearer.extensions=auth=x"))
+	if err == nil || !strings.Contains(err.Error(), `the extension "auth"`) {
+		t.Errorf("a reserved name: %v", err)
+	}
+}

@@ -47,7 +47,7 @@ func (f *File) SASL() sasl.Mechanism {
 	case OAuthBearer:
 		return oauth.Oauth(func(context.Context) (oauth.Auth, error) {
 			token, err := f.token()
-			return oauth.Auth{Token: token}, err
+			return oauth.Auth{Token: token, Extensions: f.Extensions}, err
 		})
 	case AWSMSKIAM:
 		return aws.ManagedStreamingIAM(f.awsKeys)

@@ -44,11 +44,13 @@ func newMirror() *cobra.Command {
 type mirrorOf struct {
 	cl   *admin.Cluster
 	name string
+	// warned has the warnings that the command has printed.
+	warned []string
 }
 
 func (b *bootstrap) mirror(ctx context.Context, name string) (*mirrorOf, error) {
 	cl, err := b.cluster(ctx)
-	return &mirrorOf{cl, name}, err
+	return &mirrorOf{cl: cl, name: name}, err
 }
 
 func (m *mirrorOf) path(action string, q url.Values) string {
@@ -78,7 +80,7 @@ func askOneNode(
 		refusal, answered := errors.AsType[*statusError](err)
 		switch {
 		case answered && refusal.text == "404 page not found":
-			return hint.With(fmt.Errorf("node %d has no %s", n.ID, feature), upgradeHint)
+			return hint.With(&missingFeature{n.ID, feature}, upgradeHint)
 		case answered && refusal.code == http.StatusServiceUnavailable && method == http.MethodGet:
 		case err == nil || answered || method != http.MethodGet && !neverSent(err):
 			cl.Node = n.ID
@@ -87,6 +89,14 @@ func askOneNode(
 	}
 	return err
 }
+
+// missingFeature is the error of a node whose release lacks a route.
+type missingFeature struct {
+	node    int32
+	feature string
+}
+
+func (e *missingFeature) Error() string { return fmt.Sprintf("node %d has no %s", e.node, e.feature) }
 
 // neverSent reports whether a request has failed before it had a connection.
 func neverSent(err error) bool {
@@ -211,13 +221,18 @@ func newMirrorRecopy(b *bootstrap) *cobra.Command {
 
 func newMirrorDelete(b *bootstrap) *cobra.Command {
 	var out result
+	var yes bool
 	c := &cobra.Command{
 		Use: "delete MIRROR", Short: "delete a mirror; its topics stay", Args: cobra.ExactArgs(1),
 		Long: "Delete a mirror. Its topics stay, with the records that they have. Those that were not promoted take " +
-			"writes from now on, as after `chronik mirror failover`.",
+			"writes from now on, as after `chronik mirror failover`. At a terminal the command asks first.",
 		RunE: func(c *cobra.Command, args []string) error {
 			m, err := b.mirror(c.Context(), args[0])
 			if err != nil {
+				return err
+			}
+			question := func([]string) string { return "delete mirror " + m.name }
+			if err := m.confirm(c, yes, "delete", nil, question); err != nil {
 				return err
 			}
 			var changed admin.MirrorChanged
@@ -231,13 +246,15 @@ func newMirrorDelete(b *bootstrap) *cobra.Command {
 			return out.print(c.OutOrStdout(), changed, "deleted mirror %s", m.name)
 		},
 	}
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	out.register(c)
 	return c
 }
 
 const forwardLong = "Let producers write to this cluster before their topic is promoted.\n\n" +
 	"The leader sends each batch to the source, and answers when the copy has it. So producers can move one by one. " +
-	"Transactions are not forwarded. The mirror's user needs the right to write in the source."
+	"Transactions are not forwarded. The mirror's user needs the right to write in the source: " +
+	"if it may write to no topic there, forwarding stays off."
 
 func newMirrorForward(b *bootstrap) *cobra.Command {
 	var out result
@@ -290,8 +307,10 @@ func alterMirror(c *cobra.Command, b *bootstrap, out *result, name string, q url
 		return err
 	}
 	warn(c.ErrOrStderr(), plan.Warnings)
-	if !plan.Done {
-		done = attemptsText(&plan)
+	if plan.Done {
+		fmt.Fprint(c.ErrOrStderr(), grantsText(plan.Grants))
+	} else {
+		done = attemptsText(&plan) + grantsText(plan.Grants)
 	}
 	return firstErr(out.print(c.OutOrStdout(), plan, "%s", done), planError(&plan))
 }

@@ -22,7 +22,8 @@ const mirrorCreateLong = "Create a mirror, and begin to copy the topics of its s
 	"later follow. Those whose names begin with `__` are never copied.\n\n" +
 	"Every node tries the source first. If one fails, nothing changes. For TLS and a login, each node needs a client " +
 	"file MIRROR.properties in the directory of its setting mirror.clients.\n\n" +
-	"`--dry-run` also prints the source's ACLs and quotas as commands. Read them before you run them."
+	"`--dry-run` also lists the topics and the consumer groups, and prints the source's ACLs and quotas as " +
+	"commands. Read them before you run them."
 
 func newMirrorCreate(b *bootstrap) *cobra.Command {
 	var f mirrorFlags
@@ -51,7 +52,7 @@ func newMirrorCreate(b *bootstrap) *cobra.Command {
 				return plan, err
 			}
 			if asks := replace && !dry && !yes; asks && isTerminalInput(c.InOrStdin()) {
-				if err := confirmReplaced(c, send); err != nil {
+				if err := confirmReplaced(c, m, send); err != nil {
 					return err
 				}
 			}
@@ -59,7 +60,7 @@ func newMirrorCreate(b *bootstrap) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			warn(c.ErrOrStderr(), plan.Warnings)
+			m.warn(c.ErrOrStderr(), plan.Warnings)
 			return firstErr(out.print(c.OutOrStdout(), plan, "%s", planText(&plan, dry)), planError(&plan))
 		},
 	}
@@ -72,7 +73,7 @@ func newMirrorCreate(b *bootstrap) *cobra.Command {
 	return c
 }
 
-func confirmReplaced(c *cobra.Command, send func(dry bool) (admin.MirrorPlan, error)) error {
+func confirmReplaced(c *cobra.Command, m *mirrorOf, send func(dry bool) (admin.MirrorPlan, error)) error {
 	plan, err := send(true)
 	var names []string
 	for _, t := range plan.Topics {
@@ -83,6 +84,7 @@ func confirmReplaced(c *cobra.Command, send func(dry bool) (admin.MirrorPlan, er
 	if err != nil || len(names) == 0 || len(plan.Errors) > 0 {
 		return err
 	}
+	m.warn(c.ErrOrStderr(), plan.Warnings)
 	fmt.Fprintf(c.ErrOrStderr(), "these topics exist here: %s\n", strings.Join(names, ", "))
 	return confirm(c.Context(), c.InOrStdin(), c.ErrOrStderr())
 }
@@ -95,7 +97,10 @@ func planError(plan *admin.MirrorPlan) error {
 	err := errors.New("nothing was changed: " + strings.Join(plan.Errors, "; "))
 	switch {
 	case len(plan.Grants) > 0:
-		return hint.With(err, "the kafka-acls commands above give the rights; --exclude leaves topics out")
+		return hint.With(err, "the kafka-acls commands above give the rights"+
+			either(plan.Software != "", "; --exclude leaves topics out", ""))
+	case slices.ContainsFunc(plan.Nodes, func(a admin.MirrorAttempt) bool { return a.Unusable }):
+		return hint.With(err, "a tool that reads and writes records, such as MirrorMaker 2, copies them with new offsets")
 	case slices.ContainsFunc(plan.Nodes, func(a admin.MirrorAttempt) bool { return a.Error != "" }):
 		return hint.With(err, "for TLS and a login, each node needs "+plan.Mirror+".properties in the directory of "+
 			"its setting mirror.clients; --resolve helps if a broker's name is unknown to the nodes")
@@ -123,7 +128,7 @@ func planText(plan *admin.MirrorPlan, dry bool) string {
 	partitions := 0
 	for _, t := range plan.Topics {
 		rows = append(rows, []string{
-			t.Topic, fmt.Sprint(t.Partitions), either(t.Bytes > 0, size(t.Bytes), "-"),
+			t.Topic, fmt.Sprint(t.Partitions), either(t.Bytes > 0, either(t.Tiered, "about ", "")+size(t.Bytes), "-"),
 			either(t.Replaces, "replaces the topic here", ""),
 		})
 		partitions += t.Partitions
@@ -133,10 +138,15 @@ func planText(plan *admin.MirrorPlan, dry bool) string {
 		_ = table(&w, []string{"TOPIC", "PARTITIONS", "SIZE", ""}, rows) // a Builder never fails
 	}
 	printSkipped(&w, plan.Skipped)
-	if len(plan.Grants) > 0 {
-		w.WriteString("\n# The mirror's user lacks these rights in the source. For a login, add --command-config.\n")
-		fmt.Fprintln(&w, strings.Join(plan.Grants, "\n"))
+	for _, s := range plan.Settings {
+		fmt.Fprintf(&w, "differs: %s is %s in the source, and %s here: %s\n", either(s.Name == admin.ReplicationFactor, "the "+s.Name, shellWord(s.Name)),
+			shellWord(s.Source),
+			either(s.Here != "", s.Here, "dropped"), someOf(s.Topics))
 	}
+	if dry {
+		printPlannedGroups(&w, plan.Groups)
+	}
+	w.WriteString(grantsText(plan.Grants))
 	printRights(&w, plan)
 	what := fmt.Sprintf("%s with %s from %s", counted(len(plan.Topics), "topic"), counted(partitions, "partition"),
 		plan.Software)
@@ -148,6 +158,22 @@ func planText(plan *admin.MirrorPlan, dry bool) string {
 		fmt.Fprintf(&w, "\nmirror %s would copy %s\n", plan.Mirror, what)
 	}
 	return w.String()
+}
+
+func printPlannedGroups(w io.Writer, groups []admin.PlannedGroup) {
+	for _, g := range groups {
+		text := fmt.Sprintf("%s, %s, lag %d: %s", counted(g.Members, "member"), counted(g.Offsets, "offset"), g.Lag,
+			someOf(g.Topics))
+		fmt.Fprintf(w, "group %s: %s\n", shellWord(g.Group), either(g.Problem != "", g.Problem, text))
+	}
+}
+
+func grantsText(grants []string) string {
+	if len(grants) == 0 {
+		return ""
+	}
+	return "\n# The mirror's user lacks these rights in the source. For a login, add --command-config.\n" +
+		strings.Join(grants, "\n") + "\n"
 }
 
 func printSkipped(w io.Writer, skipped []admin.SkippedTopic) {

@@ -178,13 +178,14 @@ func printGroupsOfMirror(w io.Writer, groups []admin.MirrorGroup) {
 }
 
 func groupNote(g *admin.MirrorGroup) string {
+	problem := either(g.Problem != "", "; "+g.Problem, "")
 	switch {
 	case g.Waiting != "":
 		return fmt.Sprintf("consumers wait here, because %s%s", g.Waiting,
-			either(g.MembersThere > 0, fmt.Sprintf(" (%d)", g.MembersThere), ""))
+			either(g.MembersThere > 0, fmt.Sprintf(" (%d)", g.MembersThere), "")) + problem
 	case g.MembersHere > 0 && g.MembersThere > 0:
 		return fmt.Sprintf("both sides work, and get the same records: %s here, %d in the source",
-			counted(g.MembersHere, "member"), g.MembersThere)
+			counted(g.MembersHere, "member"), g.MembersThere) + problem
 	}
 	return g.Problem
 }

@@ -23,17 +23,32 @@ const promoteLong = "Make this cluster the owner of topics, without a loss.\n\n"
 	"The topics switch when the copy has all records, no transaction is open, and the source has had no write for " +
 	"10 s. Then the waiting writes are appended. If that does not happen within `--timeout`, the topics stay " +
 	"mirrors.\n\n" +
+	"There is no way back, so at a terminal the command shows its warnings and asks first. `--dry-run` only shows " +
+	"them.\n\n" +
 	"The cluster goes on if the command is interrupted. `chronik mirror resume` cancels a promotion that still waits."
 
 func newMirrorPromote(b *bootstrap) *cobra.Command {
 	a := &topicsAction{b: b}
 	var timeout time.Duration
-	var abort, closeSource bool
+	var abort, closeSource, dry, yes bool
 	c := a.command("promote", "take topics over from the source", promoteLong,
 		func(c *cobra.Command, m *mirrorOf, q url.Values) error {
 			q.Set("timeout_seconds", wholeSeconds(timeout))
 			q.Set("abort_open", strconv.FormatBool(abort))
 			q.Set("close_source", strconv.FormatBool(closeSource))
+			if dry {
+				would, err := m.dryRun(c.Context(), "promote", q)
+				m.warn(c.ErrOrStderr(), would.Warnings)
+				if err != nil {
+					return err
+				}
+				return a.out.print(c.OutOrStdout(), would, "would promote %s: %s", counted(len(would.Topics), "topic"),
+					someOf(would.Topics))
+			}
+			question := switchQuestion("promote", either(closeSource, ", and close the source", ""))
+			if err := m.confirm(c, yes, "promote", q, question); err != nil {
+				return err
+			}
 			topics, err := m.switchTopics(c, "promote", q, timeout+switchGrace)
 			if topics == nil {
 				return err
@@ -44,7 +59,10 @@ func newMirrorPromote(b *bootstrap) *cobra.Command {
 	durationVar(c.Flags(), &timeout, "timeout", 5*time.Minute, "give up if the topics have not switched by then")
 	c.Flags().BoolVar(&abort, "abort-open", false, "abort transactions here that are still open in the source")
 	c.Flags().BoolVar(&closeSource, "close-source", false,
-		"after the switch, set max.message.bytes=1 in the source, so that forgotten producers get an error")
+		"after the switch, set max.message.bytes=78 and compression.type=gzip in the source, so that forgotten "+
+			"producers get an error")
+	c.Flags().BoolVar(&dry, "dry-run", false, "change nothing, and show the topics and the warnings")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	return c
 }
 
@@ -62,9 +80,9 @@ func (m *mirrorOf) switchTopics(
 	if err := m.post(c.Context(), action, q, &changed); err != nil {
 		return nil, err
 	}
-	warn(c.ErrOrStderr(), changed.Warnings)
+	m.warn(c.ErrOrStderr(), changed.Warnings)
 	if len(changed.Topics) == 0 {
-		return nil, fmt.Errorf("the mirror %s has no topic for this", m.name)
+		return nil, m.noTopic()
 	}
 	line := newProgressLine(c.ErrOrStderr())
 	defer line.end()
@@ -122,8 +140,8 @@ func promotionError(mirror string, topics []admin.MirrorTopic) error {
 		case t.State == admin.CopyPromoting:
 			errs = append(errs, fmt.Errorf("%s has not switched yet: %s", t.Topic, strings.Join(t.Obstacles, "; ")))
 		case t.State != admin.CopyPromoted:
-			errs = append(errs, fmt.Errorf("%s is not promoted: %s", t.Topic,
-				either(t.Failure+t.Problem != "", t.Failure+t.Problem, "it is "+t.State)))
+			why := t.Failure + either(t.Failure != "" && t.Problem != "", "; ", "") + t.Problem
+			errs = append(errs, fmt.Errorf("%s is not promoted: %s", t.Topic, either(why != "", why, "it is "+t.State)))
 		}
 	}
 	if len(errs) == 0 {
@@ -136,12 +154,15 @@ func promotionError(mirror string, topics []admin.MirrorTopic) error {
 const failoverLong = "Make this cluster the owner of topics at once, without asking the source.\n\n" +
 	"Records that were not copied yet are missing here. Open transactions are aborted, so the last ones may be here " +
 	"in part. The command prints the source's last known end of each partition. Use `chronik mirror promote` while " +
-	"the source runs."
+	"the source runs. At a terminal the command asks first."
 
 func newMirrorFailover(b *bootstrap) *cobra.Command {
-	a := &topicsAction{b: b}
-	return a.command("failover", "take topics over from a source that is lost", failoverLong,
+	a, yes := &topicsAction{b: b}, false
+	c := a.command("failover", "take topics over from a source that is lost", failoverLong,
 		func(c *cobra.Command, m *mirrorOf, q url.Values) error {
+			if err := m.confirm(c, yes, "failover", q, switchQuestion("fail over", "")); err != nil {
+				return err
+			}
 			topics, err := m.switchTopics(c, "failover", q, switchGrace)
 			if topics == nil {
 				return err
@@ -150,6 +171,8 @@ func newMirrorFailover(b *bootstrap) *cobra.Command {
 			printFailover(&w, topics)
 			return firstErr(a.out.print(c.OutOrStdout(), map[string]any{"topics": topics}, "%s", w.String()), err)
 		})
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	return c
 }
 
 func printFailover(w io.Writer, topics []admin.MirrorTopic) {

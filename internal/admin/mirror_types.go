@@ -44,12 +44,14 @@ type MirrorPlan struct {
 	Done   bool     `json:"done"`
 	Errors []string `json:"errors,omitempty"`
 	// Nodes has the result of each node's attempt to connect.
-	Nodes    []MirrorAttempt `json:"nodes"`
-	Cluster  string          `json:"cluster,omitempty"`
-	Software string          `json:"software,omitempty"`
-	Topics   []PlannedTopic  `json:"topics"`
-	Skipped  []SkippedTopic  `json:"skipped,omitempty"`
-	Warnings []string        `json:"warnings,omitempty"`
+	Nodes    []MirrorAttempt  `json:"nodes"`
+	Cluster  string           `json:"cluster,omitempty"`
+	Software string           `json:"software,omitempty"`
+	Topics   []PlannedTopic   `json:"topics"`
+	Skipped  []SkippedTopic   `json:"skipped,omitempty"`
+	Groups   []PlannedGroup   `json:"groups,omitempty"`
+	Settings []ChangedSetting `json:"settings,omitempty"`
+	Warnings []string         `json:"warnings,omitempty"`
 	// Grants are commands for the source. They give the mirror's user the rights that it lacks.
 	Grants []string `json:"grants,omitempty"`
 	// ACLs and Quotas are those of the source. Only a dry run has them.
@@ -65,16 +67,42 @@ type MirrorAttempt struct {
 	Brokers int    `json:"brokers"`
 	// Login is true if the node has a client file for the mirror.
 	Login bool `json:"login"`
+	// Unusable is true if the source has answered, and lacks requests that a mirror needs.
+	Unusable bool `json:"unusable,omitempty"`
 }
 
 // PlannedTopic is a topic that a mirror begins to copy.
 type PlannedTopic struct {
 	Topic      string `json:"topic"`
 	Partitions int    `json:"partitions"`
-	// Bytes is 0 if the source does not name the size.
-	Bytes int64 `json:"bytes,omitempty"`
+	// Bytes is 0 if the source does not name the size. For a topic that is Tiered there, it is an estimate.
+	Bytes  int64 `json:"bytes,omitempty"`
+	Tiered bool  `json:"tiered,omitempty"`
 	// Replaces is true if a topic of this name is deleted here.
 	Replaces bool `json:"replaces,omitempty"`
+}
+
+// PlannedGroup is a consumer group of the source that reads planned topics, or that the source does not describe.
+type PlannedGroup struct {
+	Group   string   `json:"group"`
+	Members int      `json:"members"`
+	Topics  []string `json:"topics"`
+	// Offsets is the number of partitions with a committed offset, and Lag the number of offsets behind these.
+	Offsets int    `json:"offsets"`
+	Lag     int64  `json:"lag"`
+	Problem string `json:"problem,omitempty"`
+}
+
+// ReplicationFactor is the name of the ChangedSetting for the number of replicas.
+const ReplicationFactor = "replication factor"
+
+// ChangedSetting is a setting that has another value in copies than in the source's topics.
+type ChangedSetting struct {
+	Name   string `json:"name"`
+	Source string `json:"source"`
+	// Here is empty if the copies lack the setting.
+	Here   string   `json:"here,omitempty"`
+	Topics []string `json:"topics"`
 }
 
 // SkippedTopic is a topic of the source that a mirror cannot copy.
@@ -175,6 +203,8 @@ type MirrorAction struct {
 	// Topics are the named ones. With All, they are those of the mirror for which the action is possible.
 	Topics []string
 	All    bool
+	// DryRun: the request is checked, and changes nothing.
+	DryRun bool
 	// These are for a promotion.
 	Timeout                time.Duration
 	AbortOpen, CloseSource bool
@@ -184,6 +214,21 @@ type MirrorAction struct {
 type MirrorChanged struct {
 	Topics   []string `json:"topics"`
 	Warnings []string `json:"warnings,omitempty"`
+	DryRun   bool     `json:"dry_run,omitempty"`
+}
+
+// Kinds of a MirrorProblem. They are kinds of a Problem, too.
+const (
+	MirrorForwards = "mirror_forwards" // forwarded writes that fail in the source
+	MirrorGroups   = "mirror_groups"   // consumer groups that may skip records, or get none
+	MirrorSource   = "mirror_source"   // rights and settings in the source
+)
+
+// MirrorProblem is a problem that stops no copy, as one node knows it.
+type MirrorProblem struct {
+	Mirror string `json:"mirror"`
+	Kind   string `json:"kind"`
+	Text   string `json:"text"`
 }
 
 // Verified is the comparison of a partition with that of the source.

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"chronik/internal/wire"
@@ -19,7 +20,7 @@ type Mirrors interface {
 	Status(ctx context.Context, name string, topics []string, details bool) (Mirror, error)
 	Create(ctx context.Context, name string, req NewMirror) (MirrorPlan, error)
 	Alter(ctx context.Context, name string, set MirrorSettings) (MirrorPlan, error)
-	Delete(ctx context.Context, name string) (MirrorChanged, error)
+	Delete(ctx context.Context, name string, dry bool) (MirrorChanged, error)
 	Pause(ctx context.Context, name string, a MirrorAction) (MirrorChanged, error)
 	Resume(ctx context.Context, name string, a MirrorAction) (MirrorChanged, error)
 	Promote(ctx context.Context, name string, a MirrorAction) (MirrorChanged, error)
@@ -47,8 +48,8 @@ func (s *Server) withMirrors(answer func(*http.Request, Mirrors) (any, error)) h
 			writeError(w, err)
 			return
 		}
-		_, changed := got.(MirrorChanged)
-		if plan, _ := got.(MirrorPlan); changed || plan.Done {
+		changed, isChange := got.(MirrorChanged)
+		if plan, _ := got.(MirrorPlan); isChange && !changed.DryRun || plan.Done {
 			s.opt.Source.Audit(userOf(r.Context()), "POST "+r.URL.RequestURI())
 		}
 		writeJSON(w, got)
@@ -65,19 +66,37 @@ func (s *Server) mirrorRoutes() []route {
 		{"GET /v1/mirrors/{mirror}", describe, with(mirrorStatus)},
 		{"POST /v1/mirrors/{mirror}", administrator, with(createMirror)},
 		{"POST /v1/mirrors/{mirror}/alter", administrator, with(alterMirror)},
-		{"POST /v1/mirrors/{mirror}/delete", administrator, with(func(r *http.Request, m Mirrors) (any, error) {
-			return m.Delete(r.Context(), r.PathValue("mirror"))
-		})},
+		{"POST /v1/mirrors/{mirror}/delete", administrator, with(deleteMirror)},
 		{"POST /v1/mirrors/{mirror}/pause", administrator, with(onTopics(Mirrors.Pause))},
 		{"POST /v1/mirrors/{mirror}/resume", administrator, with(onTopics(Mirrors.Resume))},
 		{"POST /v1/mirrors/{mirror}/promote", administrator, with(onTopics(Mirrors.Promote))},
 		{"POST /v1/mirrors/{mirror}/failover", administrator, with(onTopics(Mirrors.Failover))},
 		{"POST /v1/mirrors/{mirror}/recopy", administrator, with(onTopics(Mirrors.Recopy))},
+		{"POST /v1/mirrors/{mirror}/delete" + DryRunPath, administrator, with(deleteMirror)},
+		{"POST /v1/mirrors/{mirror}/promote" + DryRunPath, administrator, with(onTopics(Mirrors.Promote))},
+		{"POST /v1/mirrors/{mirror}/failover" + DryRunPath, administrator, with(onTopics(Mirrors.Failover))},
 		{"POST /v1/mirrors/{mirror}/verify", administrator, with(func(r *http.Request, m Mirrors) (any, error) {
 			all, err := m.Verify(r.Context(), r.PathValue("mirror"), r.URL.Query().Get("topic"))
 			return map[string]any{"partitions": all}, err
 		})},
 	}
+}
+
+// DryRunPath follows the path of an action to ask for its dry run. A node of release 0.6.0 refuses this path, while it
+// would ignore the parameter dry_run and carry the action out.
+const DryRunPath = "/dry-run"
+
+func isDryRun(r *http.Request) (bool, error) {
+	dry, err := boolParam(r, "dry_run")
+	return dry || strings.HasSuffix(r.URL.Path, DryRunPath), err
+}
+
+func deleteMirror(r *http.Request, m Mirrors) (any, error) {
+	dry, err := isDryRun(r)
+	if err != nil {
+		return nil, err
+	}
+	return m.Delete(r.Context(), r.PathValue("mirror"), dry)
 }
 
 func mirrorStatus(r *http.Request, m Mirrors) (any, error) {
@@ -147,12 +166,13 @@ func onTopics(
 ) func(*http.Request, Mirrors) (any, error) {
 	return func(r *http.Request, m Mirrors) (any, error) {
 		a := MirrorAction{Topics: r.URL.Query()["topic"]}
-		var errs [4]error
+		var errs [5]error
 		var seconds int64
 		a.All, errs[0] = boolParam(r, "all")
 		a.AbortOpen, errs[1] = boolParam(r, "abort_open")
 		a.CloseSource, errs[2] = boolParam(r, "close_source")
 		seconds, errs[3] = intParam(r, "timeout_seconds", 300, 1, maxSeconds)
+		a.DryRun, errs[4] = isDryRun(r)
 		a.Timeout = time.Duration(seconds) * time.Second
 		if err := errors.Join(errs[:]...); err != nil {
 			return nil, err

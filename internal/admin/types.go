@@ -145,6 +145,8 @@ type Replicas struct {
 	ObjectStore *ObjectStore `json:"object_store,omitempty"`
 	// Tiers is nil while no partition needs the object store for cold segments.
 	Tiers *Tiers `json:"tiers,omitempty"`
+	// MirrorProblems are those that this node knows.
+	MirrorProblems []MirrorProblem `json:"mirror_problems,omitempty"`
 	// HangingTransactions are those that this node coordinates and that should have ended, at most 100 of them.
 	HangingTransactions []Transaction `json:"hanging_transactions,omitempty"`
 	// CertificateFiles are those of the node, and RefusedCertificates are the reasons why it is not connected with

@@ -74,6 +74,7 @@ func judge(v *View, answers []Answer) admin.Health {
 	add(v.fewReplicas()...)
 	add(v.compactionProblems()...)
 	add(v.mirrorProblems()...)
+	add(problemsBesideCopies(answers)...)
 	add(v.storeProblems(answers)...)
 	add(v.retentionNotes()...)
 	add(v.clockProblems(answers)...)

@@ -40,3 +40,37 @@ func (v *View) mirrorProblems() (all []admin.Problem) {
 	}
 	return all
 }
+
+var mirrorAdvice = map[string]string{
+	admin.MirrorForwards: "check the source, and the right Write of the mirror's user there",
+	admin.MirrorGroups: "'chronik mirror status' shows all groups; 'chronik group reset' sets offsets, and " +
+		"'chronik mirror alter --groups' leaves groups out",
+	admin.MirrorSource: "docs/migrating.md lists the rights in the source; 'chronik mirror alter' leaves topics " +
+		"and groups out",
+}
+
+// problemsBesideCopies reports the problems of mirrors that stop no copy: one for each mirror and kind.
+func problemsBesideCopies(answers []Answer) (all []admin.Problem) {
+	texts := map[[2]string][]string{}
+	for _, a := range answers {
+		if a.State == nil {
+			continue
+		}
+		for _, p := range a.State.Replicas.MirrorProblems {
+			key := [2]string{p.Mirror, p.Kind}
+			texts[key] = append(texts[key], p.Text)
+		}
+	}
+	for key, some := range texts {
+		slices.Sort(some)
+		text := fmt.Sprintf("mirror %s: %s", key[0], some[0])
+		if len(slices.Compact(some)) > 1 {
+			text += "; there are more problems of this kind"
+		}
+		all = append(all, admin.Problem{
+			Kind: key[1], Level: admin.LevelWarning, Text: text, Advice: mirrorAdvice[key[1]],
+		})
+	}
+	slices.SortFunc(all, func(a, b admin.Problem) int { return cmp.Compare(a.Text, b.Text) })
+	return all
+}

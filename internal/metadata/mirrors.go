@@ -182,6 +182,17 @@ func (w *work) setMirror(m Mirror) {
 	w.img.tree.mirrors.m.Set(m.Name, &m)
 }
 
+// WithMirror returns the Image that a new mirror and its topics would give, and the result for each topic.
+func (i *Image) WithMirror(m Mirror, topics []NewTopic) (*Image, []CreatedTopic, error) {
+	w := newWork(i)
+	w.img.Index++
+	if _, err := w.apply(&PutMirror{Mirror: m}); err != nil {
+		return nil, nil, err
+	}
+	created := w.createTopics(&CreateTopics{Topics: topics})
+	return w.done(), created.Topics, nil
+}
+
 // DeleteMirror deletes a mirror. Its topics become ordinary ones. No result.
 type DeleteMirror struct {
 	Name string `json:"name"`

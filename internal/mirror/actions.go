@@ -24,6 +24,8 @@ type operator struct {
 
 var _ admin.Mirrors = (*operator)(nil)
 
+var errStarting = errors.New("the mirror is starting")
+
 func notFound(err error, advice string) error {
 	return admin.Mark(hint.With(err, advice), admin.ErrNotFound)
 }
@@ -80,8 +82,8 @@ func (o *operator) act(
 	ctx context.Context, name string, req admin.MirrorAction, a action,
 ) (admin.MirrorChanged, error) {
 	names, err := o.choose(ctx, name, req, a)
-	if err != nil {
-		return admin.MirrorChanged{}, err
+	if err != nil || req.DryRun {
+		return admin.MirrorChanged{Topics: names, DryRun: req.DryRun}, err
 	}
 	changed, err := o.opt.change(ctx, name, names, func(t *metadata.Topic, c *metadata.CopyChange) bool {
 		a.edit(&c.Copy)
@@ -123,6 +125,17 @@ func (o *operator) Resume(ctx context.Context, name string, req admin.MirrorActi
 // Promote begins the switch of topics. The manager does the rest.
 func (o *operator) Promote(ctx context.Context, name string, req admin.MirrorAction) (admin.MirrorChanged, error) {
 	possible := func(c *metadata.Copy) bool { return copies(c) || c.State == metadata.Promoted }
+	names, err := o.choose(ctx, name, req, action{verb: "promote", possible: possible})
+	if err != nil {
+		return admin.MirrorChanged{}, err
+	}
+	warnings, err := o.checkPromotion(ctx, name, names, req)
+	if err != nil {
+		return admin.MirrorChanged{}, err
+	}
+	if req.DryRun {
+		warnings = append(warnings, o.warnOfObstacles(ctx, name, names, req.AbortOpen)...)
+	}
 	done, err := o.act(ctx, name, req, action{"promote", possible, func(c *metadata.Copy) {
 		if c.State == metadata.Following {
 			c.State = metadata.Promoting
@@ -132,27 +145,7 @@ func (o *operator) Promote(ctx context.Context, name string, req admin.MirrorAct
 			AbortOpen: req.AbortOpen || c.Promotion.AbortOpen, CloseSource: req.CloseSource || c.Promotion.CloseSource,
 		}
 	}})
-	if err != nil {
-		return done, err
-	}
-	done.Warnings = o.oldProducers(ctx)
-	status, err := o.Status(ctx, name, nil, false)
-	var left []string
-	for _, t := range status.Topics {
-		if req.All && (t.State == admin.CopyPaused || t.State == admin.CopyStopped) {
-			left = append(left, t.Topic)
-		}
-	}
-	if len(left) > 0 {
-		done.Warnings = append(done.Warnings, "these topics are paused or stopped, and are not promoted: "+list(left))
-	}
-	for _, g := range status.Groups {
-		reads := slices.ContainsFunc(g.Topics, func(topic string) bool { return slices.Contains(done.Topics, topic) })
-		if reads && g.MembersThere > 0 {
-			done.Warnings = append(done.Warnings, fmt.Sprintf(
-				"the consumer group %s still reads from the source, and gets no new records there", g.Group))
-		}
-	}
+	done.Warnings = warnings
 	return done, err
 }
 
@@ -162,8 +155,11 @@ func (o *operator) Failover(ctx context.Context, name string, req admin.MirrorAc
 	done, err := o.act(ctx, name, req, action{"fail over", possible, func(c *metadata.Copy) {
 		c.State, c.Promotion, c.Stopped = metadata.FailedOver, metadata.Promotion{}, metadata.Stop{}
 	}})
+	if err == nil && req.DryRun {
+		done.Warnings = o.warnOfFailover(ctx, name, done.Topics)
+	}
 	if err == nil {
-		done.Warnings = o.oldProducers(ctx)
+		done.Warnings = append(done.Warnings, o.oldProducers(ctx)...)
 	}
 	return done, err
 }
@@ -174,11 +170,11 @@ func (o *operator) Recopy(ctx context.Context, name string, req admin.MirrorActi
 		return beforeSwitch(c) && (!req.All || c.Stopped.Reason != "")
 	}})
 	if err != nil || len(names) == 0 {
-		return admin.MirrorChanged{Topics: names}, err
+		return admin.MirrorChanged{Topics: names, DryRun: req.DryRun}, err
 	}
 	img, l := o.opt.Metadata.Image(), o.link(name)
 	if l == nil {
-		return admin.MirrorChanged{}, forOperator(errors.New("the mirror is starting"))
+		return admin.MirrorChanged{}, forOperator(errStarting)
 	}
 	s := &survey{opt: o.opt, src: l.src, mirror: l.settings(), img: img, replaces: func(t *metadata.Topic) bool {
 		return beforeSwitch(t.Copy) && t.Copy.Mirror == name
@@ -188,10 +184,14 @@ func (o *operator) Recopy(ctx context.Context, name string, req admin.MirrorActi
 		err = s.look(ctx, layout)
 	}
 	var created []string
-	if err == nil && (req.All || len(s.skipped) == 0) {
+	switch {
+	case err != nil || !req.All && len(s.skipped) > 0:
+	case req.DryRun:
+		created = only(names, func(name string) bool { return !s.isSkipped(name) })
+	default:
 		created, err = s.submit(ctx)
 	}
-	done := admin.MirrorChanged{Topics: orEmpty(created)}
+	done := admin.MirrorChanged{Topics: orEmpty(created), DryRun: req.DryRun}
 	for _, skipped := range s.skipped {
 		if !req.All {
 			return done, conflict("'chronik mirror failover' keeps the records that are here",
@@ -203,10 +203,13 @@ func (o *operator) Recopy(ctx context.Context, name string, req admin.MirrorActi
 }
 
 // Delete deletes a mirror. The result has the topics that have not switched before: they do so now, as in a failover.
-func (o *operator) Delete(ctx context.Context, name string) (admin.MirrorChanged, error) {
+func (o *operator) Delete(ctx context.Context, name string, dry bool) (admin.MirrorChanged, error) {
 	live, err := o.choose(ctx, name, admin.MirrorAction{All: true}, action{possible: (*metadata.Copy).Live})
 	if err != nil {
 		return admin.MirrorChanged{}, err
+	}
+	if dry {
+		return admin.MirrorChanged{Topics: live, Warnings: o.warnOfDeletion(ctx, name, live), DryRun: true}, nil
 	}
 	if _, err := o.opt.Submit(ctx, &metadata.DeleteMirror{Name: name}); err != nil {
 		return admin.MirrorChanged{}, forOperator(err)

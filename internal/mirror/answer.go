@@ -86,6 +86,9 @@ func (f *follower) answered(a *source.Answer, h heard) (proposal, bool) {
 		f.notBefore = time.Now().Add(time.Second)
 	case len(a.Batches) == 0 && from < a.High:
 		p.GapTo, metAt = f.gap.stalled(h, f.set.Compact)
+		if h.roomLeft && !f.set.Compact { // a compacted topic has no tiers
+			f.slow = longerWait(f.slow)
+		}
 	default:
 		f.gap = gapSearch{}
 		if len(a.Batches) == 0 {
@@ -103,12 +106,21 @@ func (f *follower) answered(a *source.Answer, h heard) (proposal, bool) {
 	return p, true
 }
 
+// longerWait returns the wait of a fetch after one that has not brought the missing records.
+func longerWait(last time.Duration) time.Duration { return min(2*max(last, fetchWait), slowWait) }
+
 // empty reports whether the copy has no records, or will lose them all when it follows the source's log start.
 func (f *follower) empty() bool { return max(f.p.LogStartOffset(), f.start) >= f.next }
 
 // advance notes that the log will end at next.
 func (f *follower) advance(next int64) {
 	f.rate.add(max(0, next-max(f.next, f.start)))
+	if next > f.next {
+		f.movedAt = time.Now()
+	}
+	if next >= f.end {
+		f.slow = 0
+	}
 	f.next = next
 	was := f.fetcher != nil && !f.fetcher.behind
 	f.reach(next)

@@ -97,6 +97,7 @@ func (g *groups) mayJoin(ctx context.Context, id string, subscribed []string) bo
 		return false // its stored members may be lost. It gets the source's offsets when they are removed
 	}
 	if p.Here {
+		g.noteBlindStart(p, subscribed, true)
 		subscribed = slices.DeleteFunc(subscribed, func(topic string) bool { return !g.copyOf(img, topic).Live() })
 	}
 	switch {
@@ -130,16 +131,13 @@ func (g *groups) arrive(ctx context.Context, id string, subscribed []string) str
 	l := g.link
 	asking, cancel := context.WithTimeout(ctx, arrivalTimeout)
 	defer cancel()
-	there := l.src.Describe(asking, []string{id})[id]
+	there := g.look(asking, []string{id})[id]
 	img := l.opt.Metadata.Image()
 	p, ok := g.position(img, id)
 	var overdue bool
 	g.notes(id, func(n *groupNotes) {
 		overdue = time.Since(n.since).Milliseconds() >= l.settings().GroupWaitMs
-		n.problem = there.Err
-		if there.Err == nil {
-			n.membersThere = there.Members
-		}
+		n.saw(there)
 	})
 	live := slices.ContainsFunc(subscribed, func(topic string) bool { return g.copyOf(img, topic).Live() })
 	sourceRuns := live && !p.stranger || kerr.IsRetriable(there.Err) // such an error comes from one of its brokers
@@ -148,6 +146,9 @@ func (g *groups) arrive(ctx context.Context, id string, subscribed []string) str
 	case !ok || ctx.Err() != nil:
 		return "its coordinator changes"
 	case there.Err != nil && (!needsAnswer || forbidden(there.Err)):
+		if !p.Here && (live || forbidden(there.Err)) {
+			g.noteBlindStart(p, subscribed, false)
+		}
 		return "" // the old cluster may be switched off
 	case there.Err != nil:
 		return fmt.Sprintf("the source does not answer: %v", there.Err)
@@ -155,6 +156,11 @@ func (g *groups) arrive(ctx context.Context, id string, subscribed []string) str
 		return "it has members in the source"
 	case p.Here:
 		return ""
+	}
+	for _, topic := range subscribed {
+		if err := there.others[topic]; err != nil && !errors.Is(err, errDeleted) && !overdue {
+			return fmt.Sprintf("its offsets of %s are not known: %v", topic, err)
+		}
 	}
 	if key, lacks := g.lacking(img, there, subscribed); lacks && !overdue {
 		_ = l.manager.followTopics(ctx, []string{key.Topic}) // the next look repeats it
@@ -164,7 +170,7 @@ func (g *groups) arrive(ctx context.Context, id string, subscribed []string) str
 }
 
 // lacking returns a partition that has an offset in the source, and is so new that the copy does not have it.
-func (g *groups) lacking(img *metadata.Image, there *source.Group, subscribed []string) (source.Key, bool) {
+func (g *groups) lacking(img *metadata.Image, there look, subscribed []string) (source.Key, bool) {
 	for key := range there.Offsets {
 		copied := slices.Contains(subscribed, key.Topic) && copies(g.copyOf(img, key.Topic))
 		if copied && img.TopicPartition(key.Topic, key.Partition) == nil {
@@ -175,7 +181,7 @@ func (g *groups) lacking(img *metadata.Image, there *source.Group, subscribed []
 }
 
 // takeOffsets stores the source's offsets when the copy has reached them. It returns the reason to wait, or "".
-func (g *groups) takeOffsets(ctx context.Context, p local, there *source.Group, subscribed []string) string {
+func (g *groups) takeOffsets(ctx context.Context, p local, there look, subscribed []string) string {
 	ends := g.operator.ends(ctx, g.link.name)
 	img := g.link.opt.Metadata.Image()
 	for key, c := range there.Offsets {

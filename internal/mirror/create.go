@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -82,8 +83,11 @@ func (o *operator) Alter(ctx context.Context, name string, set admin.MirrorSetti
 			o.checkOpen(&m, false, &plan)
 		}
 	}
-	if len(plan.Errors) > 0 {
-		return plan, nil
+	if len(plan.Errors) == 0 && set.Forward != nil && m.Forward {
+		err = o.checkForwarding(ctx, &m, topics, &plan)
+	}
+	if err != nil || len(plan.Errors) > 0 {
+		return plan, err
 	}
 	var left []string
 	for _, t := range topics {
@@ -176,7 +180,7 @@ const methodTry transport.Method[metadata.Mirror, admin.MirrorAttempt] = "mirror
 func (o *operator) serveTry(ctx context.Context, _ transport.PeerInfo, m metadata.Mirror) (admin.MirrorAttempt, error) {
 	a := admin.MirrorAttempt{Node: int32(o.opt.Node)}
 	if err := o.try(ctx, &m, &a); err != nil {
-		a.Error = err.Error()
+		a.Error, a.Unusable = err.Error(), errors.Is(err, source.ErrUnusable)
 	}
 	return a, nil
 }
@@ -292,7 +296,7 @@ func (o *operator) carryOut(
 	if req.Replace {
 		s.replaces = func(t *metadata.Topic) bool { return !t.Copy.Live() }
 	}
-	layout, err := src.Layout(ctx, nil)
+	layout, err := src.LayoutWithRights(ctx, nil)
 	if err == nil {
 		err = s.look(ctx, layout)
 	}
@@ -300,8 +304,12 @@ func (o *operator) carryOut(
 		plan.Errors = append(plan.Errors, err.Error())
 		return plan, nil
 	}
+	after, err := s.rehearse()
+	if err != nil {
+		return plan, forOperator(err)
+	}
 	plan.Software = src.Software()
-	s.describe(ctx, layout, &plan)
+	s.describe(ctx, layout, after, &plan)
 	if req.DryRun {
 		readRights(ctx, src, &plan)
 	}
@@ -313,5 +321,6 @@ func (o *operator) carryOut(
 	}
 	_, err = s.submit(ctx)
 	plan.Skipped = s.skipped
+	plan.Topics = slices.DeleteFunc(plan.Topics, func(t admin.PlannedTopic) bool { return s.isSkipped(t.Topic) })
 	return plan, forOperator(err)
 }

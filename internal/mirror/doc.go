@@ -15,7 +15,10 @@
 //	writes     writes of clients: refused, held until the switch, or forwarded (forward)
 //	groups     consumer groups: offsets follow, members that join here wait (arrival), and offsets go back (writeback)
 //	manager    the work of the node that leads the metadata: new topics (survey), settings, and the switch (promote)
-//	create, actions, status, verify   the requests of operators
+//	closing    the settings with which the source refuses producers after the switch
+//	identity   whether a name in the source still stands for the topic that was copied
+//	problems   the faults that stop no copy, for status and health
+//	create, actions, status, verify   the requests of operators; plan and warnings name their effects first
 //
 // Package source has the connections.
 //
@@ -67,4 +70,8 @@
 //   - M22: After the switch, the source's end is watched. Late writes are reported, and never appended here.
 //   - M23: Offsets are written back without a leader epoch. The source's epochs are lower than those here.
 //   - M24: Each new connection checks the cluster id. The source's names may lead to this cluster one day.
+//   - M25: A closed topic of the source still takes the source's own writes. Otherwise a marker is refused, and the
+//     transactions of other applications hang there.
+//   - M26: A request that names a topic of the source only by its name needs a look at the topic's id: before a change,
+//     and after a read. Otherwise an offset of the old topic makes a consumer skip records of a new one.
 package mirror

@@ -15,6 +15,9 @@ const (
 	// fetchWait is how long the source holds a fetch without records. It is switchWait while partitions switch.
 	fetchWait  = 500 * time.Millisecond
 	switchWait = 20 * time.Millisecond
+	// slowWait is the longest wait for records that the source has and does not send. Kafka 3.6 and 3.7 cancel a read
+	// of tiered storage at the end of the wait.
+	slowWait = 10 * time.Second
 	// fetchBytes and partitionBytes limit an answer. The source sends its first batch even if that is larger.
 	fetchBytes     = 8 << 20
 	partitionBytes = 2 << 20
@@ -71,7 +74,8 @@ type fetcher struct {
 	// The link's lock guards these.
 	followers []*follower
 	failure   failure
-	idle      bool // it waits for wake
+	idle      bool      // it waits for wake
+	gotAt     time.Time // of the last answer with records
 
 	// Only the fetcher's goroutine uses these.
 	conn    *source.Conn
@@ -122,11 +126,12 @@ func (j *jobs) add(f *follower) {
 type round struct {
 	compare, bounds, probe, fetch jobs
 	wait                          time.Duration // of the fetch
+	slow                          time.Duration // replaces the usual wait
 	firstCopies                   bool          // the fetch has some
 }
 
 func (r *round) reset() {
-	r.wait, r.firstCopies = fetchWait, false
+	r.wait, r.slow, r.firstCopies = fetchWait, 0, false
 	for _, j := range []*jobs{&r.compare, &r.bounds, &r.probe, &r.fetch} {
 		clear(j.of)
 		j.of, j.asks = j.of[:0], j.asks[:0]
@@ -305,6 +310,9 @@ func (ln *fetcher) fetch(ctx context.Context) error {
 		return nil
 	}
 	lim := source.Limits{Wait: ln.round.wait, Bytes: fetchBytes, PartitionBytes: partitionBytes}
+	if lim.Wait == fetchWait && ln.behind {
+		lim.Wait = max(lim.Wait, ln.round.slow)
+	}
 	rate := l.firstCopyRate()
 	if rate > 0 && ln.round.firstCopies {
 		lim.Bytes = int32(min(max(rate/4, 1), fetchBytes))
@@ -332,6 +340,9 @@ func (ln *fetcher) take(got *source.Fetched, h heard, rate int64) {
 	ln.each(&ln.round.fetch, func(i int, f *follower) {
 		bytes := int64(len(got.Answers[i].Batches))
 		l.rate.add(bytes)
+		if bytes > 0 {
+			ln.gotAt = time.Now()
+		}
 		if rate > 0 && f.firstCopy() {
 			l.resumeAt = latest(l.resumeAt, h.asked).Add(time.Duration(bytes) * time.Second / time.Duration(rate))
 		}

@@ -51,6 +51,12 @@ type follower struct {
 	leader  source.Leader
 	sameLog bool
 
+	// movedAt is the time of the last new record, or of the change to another fetcher.
+	movedAt time.Time
+	// slow is the wait of the next fetch, after answers without the missing records.
+	slow       time.Duration
+	forwarding forwardFailure
+
 	marks
 	gap   gapSearch
 	ahead doubts
@@ -114,7 +120,7 @@ func (f *follower) steer() {
 	if f.fetcher != nil {
 		f.fetcher.remove(f)
 	}
-	f.fetcher = to
+	f.fetcher, f.movedAt = to, time.Now()
 	f.restart()
 	if to != nil {
 		to.followers = append(to.followers, f)
@@ -259,7 +265,7 @@ func (f *follower) plan(r *round, now time.Time) {
 		r.wait = 0 // the answer decides about its fetcher
 	}
 	r.fetch.add(f)
-	r.firstCopies = r.firstCopies || f.firstCopy()
+	r.firstCopies, r.slow = r.firstCopies || f.firstCopy(), max(r.slow, f.slow)
 }
 
 // planSwitch ends the mirror when it has all records of the source. It reports whether no further fetch is needed.

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,7 +72,7 @@ func (l *link) forward(w *write) bool {
 
 // enqueue hands a write to the sender of its producer (rule M12). f may be nil. The lock is held.
 func (l *link) enqueue(f *follower, w *write) error {
-	if f == nil || f.fetcher == nil || !f.inStep(time.Now()) {
+	if f == nil || f.fetcher == nil || !f.inStep(time.Now()) || f.doubtsSource() {
 		return repeat("the copy of %s is not in step with its source", w.mp.Name())
 	}
 	key := senderKey{f.leader.Addr, uint64(f.mp.Group) % sendersPerBroker}
@@ -173,6 +174,7 @@ func (s *sender) send(some []*forwardedWrite) {
 	var errs []error
 	l.mu.Lock()
 	for i, fw := range some {
+		fw.f.forwarding.note(written[i].Err)
 		if written[i].Err == nil {
 			fw.base, fw.stamp, fw.storedAt = written[i].Base, written[i].Time, time.Now()
 			fw.f.explain(fw.base)
@@ -378,6 +380,10 @@ func (m *Mirrors) DeleteRecords(ctx context.Context, t *metadata.Topic, number i
 		return -1, repeat("the switch of %s is under way", t.Name)
 	case l == nil || !l.settings().Forward || !copies(t.Copy):
 		return -1, t.Mirrored()
+	}
+	others, _, err := l.identify(ctx, []string{t.Name}) // rule M26
+	if err = cmp.Or(err, others[t.Name]); err != nil {
+		return -1, repeat("no records of %s are deleted: %v", t.Name, err)
 	}
 	start, err := l.src.DeleteRecords(ctx, source.Key{Topic: t.Name, Partition: number}, before)
 	if _, ok := errors.AsType[*kerr.Error](err); err != nil && !ok {

@@ -36,7 +36,9 @@ type groups struct {
 
 // groupNotes are the observations about a consumer group. A new coordinator begins without any.
 type groupNotes struct {
-	membersThere int
+	// there is the consumer group in the source, as of seenAt.
+	there  source.Group
+	seenAt time.Time
 	// onlyThereSince is the first of the looks in a row that have found members only in the source.
 	onlyThereSince time.Time
 	// written is the time of the newest commit here that need not be written back, ms.
@@ -44,8 +46,19 @@ type groupNotes struct {
 	// shared has the last offset of each partition that both sides have had. A higher one there is newer.
 	shared map[source.Key]int64
 	// problem is the error of the last look at it, and writeFailure that of the last commit in the source.
-	problem, writeFailure error
+	problem      failure
+	writeFailure error
+	blind        blindStart
 	arrival
+}
+
+// saw takes the result of a look at the source.
+func (n *groupNotes) saw(there look) {
+	n.problem.set(there.Err)
+	if there.Err == nil {
+		n.there, n.seenAt = *there.Group, time.Now()
+		n.blind.compare(there.Offsets)
+	}
 }
 
 func newGroups(l *link, o *operator) *groups {
@@ -84,6 +97,15 @@ type local struct {
 	group.Position
 	// stranger: it was used here, but has no offset of these topics. Then Here is false, so it gets the source's.
 	stranger bool
+}
+
+// topics returns the topics of its offsets.
+func (p *local) topics() []string {
+	topics := []string{}
+	for i := range p.Offsets {
+		topics = append(topics, p.Offsets[i].Topic)
+	}
+	return slices.Compact(topics)
 }
 
 // position returns a consumer group with its offsets of the mirror's topics. ok is false if this node does not
@@ -169,7 +191,7 @@ func (g *groups) store(ctx context.Context, p local, offsets []group.PartitionOf
 	}
 	err := p.c.Follow(ctx, p.id, offsets, giveBack || p.stranger)
 	if err != nil && !errors.Is(err, group.ErrHere) {
-		g.notes(p.id, func(n *groupNotes) { n.problem = err })
+		g.notes(p.id, func(n *groupNotes) { n.problem.set(err) })
 	}
 }
 
@@ -196,7 +218,7 @@ func (g *groups) followAll(ctx context.Context) bool {
 	for some := range slices.Chunk(slices.Sorted(maps.Keys(ids)), groupsAtOnce) {
 		asking, cancel := context.WithTimeout(ctx, askTimeout)
 		seen := time.Now()
-		there := l.src.Describe(asking, some)
+		there := g.look(asking, some)
 		ends := g.operator.ends(asking, l.name)
 		cancel()
 		for _, id := range some {
@@ -234,13 +256,13 @@ func (g *groups) list(ctx context.Context, mirror *metadata.Mirror) (map[string]
 func (g *groups) forgetOthers(ids map[string]bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	maps.DeleteFunc(g.of, func(id string, n *groupNotes) bool { return !ids[id] && !n.recent() })
+	maps.DeleteFunc(g.of, func(id string, n *groupNotes) bool {
+		return !ids[id] && !n.recent() && (n.blind.at.IsZero() || time.Since(n.blind.at) > blindAlarmFor)
+	})
 }
 
 // follow stores the source's offsets of a consumer group, if it belongs there (rule M15).
-func (g *groups) follow(
-	ctx context.Context, id string, there *source.Group, ends map[source.Key]int64, seen time.Time,
-) {
+func (g *groups) follow(ctx context.Context, id string, there look, ends map[source.Key]int64, seen time.Time) {
 	img := g.link.opt.Metadata.Image()
 	p, ok := g.position(img, id)
 	if !ok {
@@ -249,11 +271,10 @@ func (g *groups) follow(
 	usedHere := p.Members > 0 || newestCommit(p.Offsets) > g.link.opt.Wall().Add(-giveBackAfter).UnixMilli()
 	giveBack := false
 	g.notes(id, func(n *groupNotes) {
-		n.problem = there.Err
+		n.saw(there)
 		if there.Err != nil {
 			return
 		}
-		n.membersThere = there.Members
 		switch {
 		case there.Members == 0 || p.Members > 0:
 			n.onlyThereSince = time.Time{}
@@ -282,11 +303,12 @@ func newestCommit(offsets []group.PartitionOffset) (ms int64) {
 // changes returns the offsets that differ between both sides. None is beyond the copy (rule M16), whose ends are in
 // ends.
 func (g *groups) changes(
-	img *metadata.Image, p local, there *source.Group, ends map[source.Key]int64,
+	img *metadata.Image, p local, there look, ends map[source.Key]int64,
 ) (all []group.PartitionOffset) {
 	follows := func(topic string) bool {
 		c := g.copyOf(img, topic)
-		return c != nil && c.State != metadata.FailedOver && c.Stopped.Reason != deleted && c.Stopped.Reason != replaced
+		same := c != nil && there.others[topic] == nil && c.Stopped.Reason != deleted && c.Stopped.Reason != replaced
+		return same && c.State != metadata.FailedOver
 	}
 	here := map[source.Key]group.Offset{}
 	for _, o := range p.Offsets {
@@ -319,24 +341,15 @@ func (g *groups) changes(
 func (g *groups) report(img *metadata.Image) (all []admin.MirrorGroup, problem error) {
 	seen := map[string]bool{}
 	add := func(p local) {
-		row := admin.MirrorGroup{Group: p.id, Here: p.Here, MembersHere: p.Members, Topics: []string{}}
-		writesBack := false
-		for _, o := range p.Offsets {
-			row.Topics = append(row.Topics, o.Topic)
-			writesBack = writesBack || g.copyOf(img, o.Topic).Live()
-		}
-		row.Topics = slices.Compact(row.Topics)
+		row := admin.MirrorGroup{Group: p.id, Here: p.Here, MembersHere: p.Members, Topics: p.topics()}
+		writesBack := slices.ContainsFunc(row.Topics, func(topic string) bool { return g.copyOf(img, topic).Live() })
 		g.notes(p.id, func(n *groupNotes) {
-			row.MembersThere = n.membersThere
+			row.MembersThere, row.Problem = n.there.Members, g.problem(img, n, writesBack)
 			if n.recent() {
 				row.Waiting = n.reason
 			}
-			switch {
-			case writesBack && n.writeFailure != nil:
-				row.Problem = "its offsets are not written back: " + n.writeFailure.Error()
-			case n.problem != nil:
-				row.Problem = n.problem.Error()
-			}
+			copied := only(n.there.Topics, func(topic string) bool { return g.copyOf(img, topic) != nil })
+			row.Topics = orEmpty(slices.Compact(slices.Sorted(slices.Values(append(row.Topics, copied...)))))
 		})
 		all, seen[p.id] = append(all, row), true
 	}
@@ -345,14 +358,16 @@ func (g *groups) report(img *metadata.Image) (all []admin.MirrorGroup, problem e
 	}
 	g.mu.Lock()
 	problem = g.listing.err
-	var waiting []string
+	var further []string // they have no offsets here
 	for id, n := range g.of {
-		if n.recent() && n.reason != "" && !seen[id] {
-			waiting = append(waiting, id)
+		waits := n.recent() && n.reason != ""
+		troubled := forbidden(n.problem.err) || !n.blind.at.IsZero() || g.leftBehind(img, n) != ""
+		if (waits || troubled) && !seen[id] {
+			further = append(further, id)
 		}
 	}
 	g.mu.Unlock()
-	for _, id := range waiting {
+	for _, id := range only(further, g.link.settings().SelectsGroup) {
 		if p, ok := g.position(img, id); ok {
 			add(p)
 		}

@@ -205,17 +205,24 @@ type failure struct {
 // lasts reports whether the error has repeated for this long.
 func (f *failure) lasts(d time.Duration) bool { return f.err != nil && time.Since(f.since) >= d }
 
+// set records the result of an attempt.
+func (f *failure) set(err error) {
+	if f.err == nil {
+		f.since = time.Now()
+	}
+	f.err = err
+}
+
 // note records the result of an attempt. It logs the first error of a row, and its end.
 func (l *link) note(f *failure, text string, err error) {
 	switch {
 	case l.ctx.Err() != nil:
 	case err != nil && f.err == nil:
 		l.log.Warn("mirror waits", "reason", text, "err", err)
-		f.since = time.Now()
 	case err == nil && f.err != nil:
 		l.log.Info("mirror goes on", "after", text, "waited", time.Since(f.since).Round(time.Millisecond))
 	}
-	f.err = err
+	f.set(err)
 }
 
 // Reasons why a copy stops.

@@ -1,9 +1,8 @@
 package mirror
 
 import (
-	"cmp"
 	"context"
-	"maps"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -30,11 +29,18 @@ type manager struct {
 
 	mu      sync.Mutex
 	skipped []admin.SkippedTopic
+	// unreadable are those of the skipped topics for which the mirror's user lacks rights.
+	unreadable []string
+	// hidden has the patterns for which the source may hide consumer groups.
+	hidden  []string
 	failure failure
 	// sourceEnds has the source's ends of the partitions that have switched (rule M22).
 	sourceEnds map[source.Key]int64
-	// closing has the errors of the attempts to close topics in the source.
-	closing map[string]error
+	// renewed are the topics that the source has created anew after the switch.
+	renewed []string
+	// closing has the errors of the attempts to close topics in the source, and harmful those of repairClosed.
+	closing map[string]failure
+	harmful map[string]error
 }
 
 func (s *manager) leads() bool {
@@ -69,6 +75,9 @@ func (s *manager) watchSource(ctx context.Context) {
 			s.mu.Lock()
 			s.link.note(&s.failure, "new topics and settings do not follow", err)
 			s.mu.Unlock()
+			if err == nil {
+				s.watchHidden(ctx, mirror)
+			}
 		}
 		if due(&late, lateEvery) {
 			s.watchLate(ctx)
@@ -97,9 +106,20 @@ func (s *manager) followTopics(ctx context.Context, names []string) error {
 	if names == nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.skipped = sv.skipped
+		s.skipped, s.unreadable = sv.skipped, sv.unreadable
 	}
 	return err
+}
+
+// watchHidden asks whether the source shows all consumer groups that the mirror selects.
+func (s *manager) watchHidden(ctx context.Context, mirror *metadata.Mirror) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	if hidden, err := s.link.src.HiddenGroups(ctx, mirror.Groups); err == nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.hidden = hidden
+	}
 }
 
 // topics returns the names of the mirror's topics whose Copy meets a condition.
@@ -146,7 +166,7 @@ func (s *manager) readSettings(
 	img, configs := l.opt.Metadata.Image(), map[string]map[string]string{}
 	for name, settings := range all {
 		t := img.Topic(name)
-		if t != nil && t.Copy != nil && sameTopic(t.Copy, layout.Topics[name]) && settings.Err == nil {
+		if t != nil && t.Copy != nil && identity(t.Copy, layout.Topics[name]) == nil && settings.Err == nil {
 			configs[name] = l.opt.configs(settings)
 		}
 	}
@@ -167,12 +187,18 @@ func (s *manager) watchLate(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	ends, _ := source.Offsets(ctx, s.link.src, asks, source.Latest) // the old cluster may be switched off
+	names := s.topics(func(c *metadata.Copy) bool { return len(c.Ends) > 0 })
+	others, _, err := s.link.identify(ctx, names) // rule M26
+	if err != nil {
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.renewed = only(names, func(name string) bool { return errors.Is(others[name], errRenewed) })
 	known := make(map[source.Key]int64, len(asks))
 	for i, ask := range asks {
 		known[ask.Key] = s.sourceEnds[ask.Key]
-		if ends[i].Err == nil {
+		if ends[i].Err == nil && others[ask.Topic] == nil {
 			known[ask.Key] = ends[i].Offset
 		}
 	}
@@ -187,6 +213,9 @@ type managerReport struct {
 	// SourceEnds has the source's ends of the topics with late writes. Closing has the errors of topics that stay open.
 	SourceEnds map[string][]int64 `json:"source_ends,omitempty"`
 	Closing    map[string]string  `json:"closing,omitempty"`
+	// Notes has further problems of topics that have switched. Hidden has patterns of consumer groups.
+	Notes  map[string]string `json:"notes,omitempty"`
+	Hidden []string          `json:"hidden,omitempty"`
 }
 
 // report returns nil unless this node is the manager.
@@ -198,7 +227,13 @@ func (s *manager) report(img *metadata.Image) *managerReport {
 	defer s.mu.Unlock()
 	r := &managerReport{
 		Software: s.link.src.Software(), SourceEnds: map[string][]int64{}, Closing: map[string]string{},
-		Skipped: slices.Clone(s.skipped),
+		Skipped: slices.Clone(s.skipped), Notes: map[string]string{}, Hidden: s.hidden,
+	}
+	for _, name := range s.renewed {
+		r.Notes[name] = "the source has a new topic of this name, whose records are neither copied nor counted"
+	}
+	for name, err := range s.harmful {
+		r.Notes[name] = harmfulText(err)
 	}
 	if err := s.failure.err; err != nil {
 		r.Problem = "new topics and settings do not follow: " + err.Error()
@@ -211,45 +246,10 @@ func (s *manager) report(img *metadata.Image) *managerReport {
 		if !slices.Equal(ends, t.Copy.Ends) {
 			r.SourceEnds[t.Name] = ends
 		}
-		if err := s.closing[t.Name]; err != nil && t.Copy.Promotion.CloseSource {
-			r.Closing[t.Name] = err.Error()
+		f := s.closing[t.Name]
+		if f.err != nil && t.Copy.Promotion.CloseSource && (!errors.Is(f.err, errLagging) || f.lasts(patience)) {
+			r.Closing[t.Name] = f.err.Error()
 		}
 	}
 	return r
-}
-
-// watchClosing closes promoted topics in the source, if the operator has asked for it.
-func (s *manager) watchClosing(ctx context.Context) {
-	var tried []string
-	var triedAt time.Time
-	s.poll(ctx, func() bool {
-		names := s.topics(func(c *metadata.Copy) bool {
-			return c.State == metadata.Promoted && c.Promotion.CloseSource
-		})
-		if !slices.Equal(names, tried) || time.Since(triedAt) >= lateEvery {
-			tried, triedAt = names, time.Now()
-			s.closeSources(ctx, names)
-		}
-		return false
-	})
-}
-
-// closeSources makes the source refuse writes to topics.
-func (s *manager) closeSources(ctx context.Context, names []string) {
-	asking, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	errs := map[string]error{}
-	for _, name := range names {
-		errs[name] = s.link.src.Set(asking, name, "max.message.bytes", "1")
-	}
-	_, err := s.link.opt.change(ctx, s.link.name, names, func(t *metadata.Topic, c *metadata.CopyChange) bool {
-		c.Copy.Promotion.CloseSource = false
-		return errs[t.Name] == nil
-	})
-	for name := range maps.Keys(errs) {
-		errs[name] = cmp.Or(errs[name], err)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.closing = errs
 }

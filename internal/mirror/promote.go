@@ -106,7 +106,7 @@ func (s *manager) decide(ctx context.Context, names []string) {
 	all := s.operator.gather(ctx, s.link.name, false)
 	ready := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		t := img.Topic(name)
-		return t == nil || t.Copy == nil || len(obstacles(t, all.partitions(t))) > 0
+		return t == nil || t.Copy == nil || len(obstacles(t.Copy, all.partitions(t))) > 0
 	})
 	configs, hindrance := s.lastLook(ctx, ready)
 	s.commit(ctx, img, names, func(t *metadata.Topic, c *metadata.CopyChange) bool {
@@ -117,7 +117,7 @@ func (s *manager) decide(ctx context.Context, names []string) {
 			c.Copy.State, c.Configs = metadata.Switching, configs[t.Name]
 			return true
 		}
-		why := append(obstacles(t, all.partitions(t)), hindrance[t.Name]...)
+		why := append(obstacles(t.Copy, all.partitions(t)), hindrance[t.Name]...)
 		c.Copy.State, c.Copy.Promotion = metadata.Following, metadata.Promotion{Failure: strings.Join(why, "; ")}
 		return now.UnixMilli() >= t.Copy.Promotion.Until
 	})
@@ -186,9 +186,9 @@ func recordInStep(c *metadata.Copy, parts []admin.MirrorPartition, now time.Time
 }
 
 // obstacles returns the events for which the switch of a topic waits.
-func obstacles(t *metadata.Topic, parts []admin.MirrorPartition) (all []string) {
-	if t.Copy.Stopped.Reason != "" {
-		return []string{"the copy has stopped: " + t.Copy.Stopped.Text}
+func obstacles(c *metadata.Copy, parts []admin.MirrorPartition) (all []string) {
+	if c.Stopped.Reason != "" {
+		return []string{"the copy has stopped: " + c.Stopped.Text}
 	}
 	var behind, open, writers []string
 	quiet := math.Inf(1)
@@ -200,7 +200,7 @@ func obstacles(t *metadata.Topic, parts []admin.MirrorPartition) (all []string) 
 		case !p.InStep:
 			behind = append(behind, fmt.Sprint(p.Partition))
 			continue
-		case p.OpenTransaction && !t.Copy.Promotion.AbortOpen:
+		case p.OpenTransaction && !c.Promotion.AbortOpen:
 			open = append(open, fmt.Sprint(p.Partition))
 		}
 		quiet = min(quiet, p.QuietSeconds)
@@ -214,7 +214,7 @@ func obstacles(t *metadata.Topic, parts []admin.MirrorPartition) (all []string) 
 	if len(open) > 0 {
 		all = append(all, "these partitions have an open transaction: "+list(open))
 	}
-	if quiet < quietFor.Seconds() && t.Copy.State == metadata.Promoting {
+	if quiet < quietFor.Seconds() && c.State == metadata.Promoting {
 		text := fmt.Sprintf("the source has not been without writes for %v", quietFor)
 		slices.Sort(writers)
 		if len(writers) > 0 {

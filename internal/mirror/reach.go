@@ -9,6 +9,7 @@ import (
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
 	"chronik/internal/peers"
+	"chronik/internal/raftgroup"
 	"chronik/internal/task"
 	"chronik/internal/transport"
 )
@@ -75,8 +76,12 @@ func (m *Mirrors) CutOff(group ident.GroupID, node ident.NodeID) bool {
 // other nodes until it reaches the source again, so that the leaderships stay away.
 func (l *link) watchReach(ctx context.Context) {
 	onlyOthers := map[string]bool{} // the addresses that other nodes reach, and this one does not
+	tried := map[ident.GroupID]ident.ReplicaID{}
 	for range task.Every(ctx, cutOffAfter/3) {
 		all := l.unreached()
+		if len(all) == 0 {
+			clear(tried)
+		}
 		for addr := range onlyOthers {
 			if _, leads := all[addr]; !leads && l.reach(ctx, addr) != nil {
 				all[addr] = nil
@@ -86,7 +91,7 @@ func (l *link) watchReach(ctx context.Context) {
 		for addr, groups := range all {
 			if reaching := l.nodesThatReach(ctx, addr); len(reaching) > 0 {
 				onlyOthers[addr] = true
-				l.handOver(addr, groups, reaching)
+				l.handOver(addr, groups, reaching, tried)
 			}
 		}
 	}
@@ -125,12 +130,20 @@ func (l *link) nodesThatReach(ctx context.Context, addr string) (reaching []iden
 	return reaching
 }
 
-func (l *link) handOver(addr string, groups []ident.GroupID, reaching []ident.NodeID) {
+// handOver gives each group to a successor. tried has the last one of each group, so that the next try takes another.
+func (l *link) handOver(
+	addr string, groups []ident.GroupID, reaching []ident.NodeID, tried map[ident.GroupID]ident.ReplicaID,
+) {
 	img := l.opt.Metadata.Image()
 	moved := 0
 	for _, group := range groups {
-		if r, to := l.opt.Host.Replica(group), voterOn(img.Partition(group), reaching); r != nil && to != 0 {
-			r.TransferLeadership(to)
+		r := l.opt.Host.Replica(group)
+		if r == nil {
+			continue
+		}
+		if fit := successors(img, r.Status().Followers, reaching); len(fit) > 0 {
+			tried[group] = fit[(slices.Index(fit, tried[group])+1)%len(fit)]
+			r.TransferLeadership(tried[group])
 			moved++
 		}
 	}
@@ -139,15 +152,17 @@ func (l *link) handOver(addr string, groups []ident.GroupID, reaching []ident.No
 	}
 }
 
-// voterOn returns the first voter of a group on one of the nodes; 0 if there is none.
-func voterOn(mp *metadata.Partition, nodes []ident.NodeID) ident.ReplicaID {
-	if mp == nil {
-		return 0
-	}
-	for _, r := range mp.Replicas {
-		if r.Voter() && !r.Lost && slices.Contains(nodes, r.Node) {
-			return r.ID
+// successors returns the voters on the nodes that can lead and copy at once.
+func successors(img *metadata.Image, followers []raftgroup.Follower, nodes []ident.NodeID) (fit []ident.ReplicaID) {
+	for _, f := range followers {
+		b := img.Broker(f.Node)
+		wanted := b != nil && !b.Draining && slices.Contains(nodes, f.Node)
+		hindered := f.Learner || f.Halted || f.Waits || f.Full
+		current := f.Alive && f.State == "StateReplicate" && f.Lag <= metadata.CatchUpEntries
+		if wanted && !hindered && current {
+			fit = append(fit, f.Replica)
 		}
 	}
-	return 0
+	slices.Sort(fit)
+	return fit
 }

@@ -44,6 +44,8 @@ type report struct {
 type partitionReport struct {
 	Group ident.GroupID `json:"group"`
 	Term  int32         `json:"term"`
+	// Unsure: the source's partition of this name may be another one than that which is copied.
+	Unsure bool `json:"unsure,omitempty"`
 	admin.MirrorPartition
 }
 
@@ -58,7 +60,7 @@ func (o *operator) ownReport(req reportRequest) (r report) {
 	}
 	l.mu.Lock()
 	for group, f := range l.followers {
-		r.Partitions = append(r.Partitions, partitionReport{group, f.term, f.describe(time.Now())})
+		r.Partitions = append(r.Partitions, partitionReport{group, f.term, f.doubtsSource(), f.describe(time.Now())})
 	}
 	r.BytesPerSecond = l.rate.perSecond()
 	l.mu.Unlock()
@@ -68,7 +70,7 @@ func (o *operator) ownReport(req reportRequest) (r report) {
 		if r.Groups, err = l.groups.report(img); err != nil {
 			r.Problems = append(r.Problems, "consumer groups do not follow: "+err.Error())
 		}
-		r.Manager = l.manager.report(img)
+		r.Manager, r.Problems = l.manager.report(img), append(r.Problems, l.failingForwards()...)
 	}
 	return r
 }
@@ -95,8 +97,10 @@ func (f *follower) describe(now time.Time) admin.MirrorPartition {
 		p.Problem = f.fetcher.failure.err.Error()
 	case f.fetcher == nil && f.link.layout.err != nil:
 		p.Problem = f.link.layout.err.Error()
-	default:
+	case f.trouble.Text != "":
 		p.Problem = f.trouble.Text
+	case f.stalled(now):
+		p.Problem = stalledText
 	}
 	return p
 }
@@ -202,6 +206,9 @@ func (o *operator) Status(ctx context.Context, name string, topics []string, det
 	if manager.Problem != "" {
 		status.Problems = append(status.Problems, manager.Problem)
 	}
+	if len(manager.Hidden) > 0 {
+		status.Problems = append(status.Problems, hiddenGroupsText(manager.Hidden))
+	}
 	status.Problems = slices.Compact(slices.Sorted(slices.Values(status.Problems)))
 	slices.SortFunc(status.Groups, func(a, b admin.MirrorGroup) int { return strings.Compare(a.Group, b.Group) })
 	for _, t := range chosen {
@@ -245,6 +252,9 @@ func describeTopic(t *metadata.Topic, parts []admin.MirrorPartition, manager *ma
 		Failure: c.Promotion.Failure, Switched: len(c.Ends) > 0, Details: parts,
 		Closing: c.State == metadata.Promoted && c.Promotion.CloseSource,
 	}
+	if !c.Live() {
+		row.Problem = cmp.Or(row.Problem, manager.Notes[t.Name])
+	}
 	if text := manager.Closing[t.Name]; text != "" {
 		row.Problem = "the source still takes writes: " + text
 	}
@@ -272,7 +282,7 @@ func describeTopic(t *metadata.Topic, parts []admin.MirrorPartition, manager *ma
 		row.Percent = 100 * float64(all-row.LagRecords) / float64(max(all, 1))
 	}
 	if row.State = stateOf(c, inStep); row.State == admin.CopyPromoting {
-		row.Obstacles = obstacles(t, parts)
+		row.Obstacles = obstacles(c, parts)
 	}
 	return row
 }

@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -33,6 +34,9 @@ type survey struct {
 	img    *metadata.Image
 	// replaces reports whether a copy may take the place of a topic here; nil: never.
 	replaces func(*metadata.Topic) bool
+
+	// settings has those of the source's topics that need a new copy.
+	settings map[string]source.Settings
 
 	create  []metadata.NewTopic
 	grow    []metadata.MorePartitions
@@ -71,6 +75,7 @@ func (s *survey) look(ctx context.Context, layout source.Layout) error {
 	if err != nil {
 		return err
 	}
+	s.settings = settings
 	errs := s.sample(ctx, fresh)
 	for _, t := range fresh {
 		if err := cmp.Or(settings[t.Name].Err, errs[t.Name]); err != nil {
@@ -103,14 +108,9 @@ func (s *survey) wants(t *source.Topic) bool {
 	return false
 }
 
-// sameTopic reports whether t is still the topic that was copied.
-func sameTopic(c *metadata.Copy, t *source.Topic) bool {
-	return t != nil && t.Err == nil && (c.SourceID.IsZero() || c.SourceID == t.ID)
-}
-
 func (s *survey) noteGrowth(here *metadata.Topic, t *source.Topic) {
 	c := here.Copy
-	if !copies(c) || c.State == metadata.Switching || !sameTopic(c, t) || len(t.Leaders) <= len(here.Partitions) {
+	if !copies(c) || c.State == metadata.Switching || identity(c, t) != nil || len(t.Leaders) <= len(here.Partitions) {
 		return
 	}
 	if first := firstTerm(t, nil); first != 0 {
@@ -173,7 +173,7 @@ var onlyOwn = []string{"min.insync.replicas", "segment.bytes"}
 // differ here.
 func (o *Options) configs(from source.Settings) map[string]string {
 	all, usual := map[string]string{}, o.Settings(nil)
-	for name, v := range from.Values {
+	for name, v := range withoutClosing(from.Values) {
 		s := topicconfig.Find(name)
 		if s == nil || s.Unstored || slices.Contains(metadata.OwnSettings, name) {
 			continue
@@ -240,6 +240,26 @@ func sampleAt(ctx context.Context, src *source.Client, addr string, asks []sourc
 	return errs
 }
 
+// rehearse applies the planned topics to a copy of the Image, and leaves out those that it refuses. It returns that
+// copy.
+func (s *survey) rehearse() (*metadata.Image, error) {
+	after, created, err := s.img.WithMirror(*s.mirror, s.create)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range created {
+		if t.Err != nil {
+			s.skip(t.Name, "%s", t.Err.Message)
+		}
+	}
+	s.create = slices.DeleteFunc(s.create, func(t metadata.NewTopic) bool { return s.isSkipped(t.Name) })
+	return after, nil
+}
+
+func (s *survey) isSkipped(topic string) bool {
+	return slices.ContainsFunc(s.skipped, func(t admin.SkippedTopic) bool { return t.Topic == topic })
+}
+
 // partitionsAtOnce is the number of partitions from which a command takes no more topics.
 const partitionsAtOnce = 2000
 
@@ -278,9 +298,19 @@ func (s *survey) submit(ctx context.Context) (created []string, err error) {
 func list(names []string) string {
 	const shown = 5
 	if more := len(names) - shown; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), more)
+		return fmt.Sprintf("%s and %d more", list(names[:shown]), more)
 	}
-	return strings.Join(names, ", ")
+	return printable(strings.Join(names, ", "))
+}
+
+// printable replaces the characters that cannot be printed by question marks.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) {
+			return '?'
+		}
+		return r
+	}, text)
 }
 
 // Claims returns those of the missing topics that a mirror may be about to create (rule M21). It creates the ones that

@@ -49,9 +49,13 @@ func (o *operator) Verify(ctx context.Context, name, topic string) ([]admin.Veri
 			continue
 		}
 		there := &sourceLog{src: src, copy: t.Copy, key: source.Key{Topic: t.Name, Partition: mp.Partition}}
+		there.compacted = o.opt.Settings(t.Configs).Compact
 		c := comparison{
-			result: admin.Verified{Partition: mp.Partition}, compacted: o.opt.Settings(t.Configs).Compact,
-			sides: [2]*cursor{{name: "here", read: readHere(p)}, {name: "in the source", read: there.read}},
+			result: admin.Verified{Partition: mp.Partition}, compacted: there.compacted,
+			sides: [2]*cursor{
+				{name: "here", bounds: readHere(p), read: readHere(p)},
+				{name: "in the source", bounds: there.read, read: there.readRecords},
+			},
 		}
 		if err := c.run(ctx, p.Copied(mp.FirstTerm)); err != nil {
 			c.result.Error = err.Error()
@@ -91,6 +95,9 @@ type sourceLog struct {
 	copy *metadata.Copy
 	key  source.Key
 	conn *source.Conn
+	// compacted: the log may end with a gap. wait is that of a fetch.
+	compacted bool
+	wait      time.Duration
 }
 
 func (s *sourceLog) close() {
@@ -100,13 +107,28 @@ func (s *sourceLog) close() {
 	s.conn = nil
 }
 
-var errReplaced = errors.New("the source has deleted the topic")
+// readRecords is read, but it takes an answer without records for a gap only as rule M7 allows.
+func (s *sourceLog) readRecords(ctx context.Context, offset int64) (piece, error) {
+	for until := time.Now().Add(gapAfter); ; s.wait = longerWait(s.wait) {
+		got, err := s.read(ctx, offset)
+		switch over := time.Now().After(until); {
+		case err != nil || len(got.batches) > 0 || offset < got.start || offset >= got.stable:
+			return got, err
+		case over && s.compacted:
+			return got, nil
+		case over:
+			return got, errors.New(stalledText)
+		case !task.Sleep(ctx, retryAfter):
+			return got, ctx.Err()
+		}
+	}
+}
 
 // read goes on after errors for a while, because the source's leaders may change.
 func (s *sourceLog) read(ctx context.Context, offset int64) (piece, error) {
 	for until := time.Now().Add(askTimeout); ; {
 		got, err := s.fetch(ctx, offset)
-		if err == nil || errors.Is(err, errReplaced) || forbidden(err) || time.Now().After(until) {
+		if err == nil || errors.Is(err, errDeleted) || forbidden(err) || time.Now().After(until) {
 			return got, err
 		}
 		s.close()
@@ -119,13 +141,11 @@ func (s *sourceLog) read(ctx context.Context, offset int64) (piece, error) {
 func (s *sourceLog) connect(ctx context.Context) error {
 	layout, err := s.src.Layout(ctx, []string{s.key.Topic})
 	t := layout.Topics[s.key.Topic]
-	switch {
+	switch err = cmp.Or(err, identity(s.copy, t)); {
 	case err != nil:
 		return err
-	case t != nil && t.Err != nil && !errors.Is(t.Err, kerr.UnknownTopicOrPartition):
-		return t.Err
-	case !sameTopic(s.copy, t) || int(s.key.Partition) >= len(t.Leaders):
-		return errReplaced
+	case int(s.key.Partition) >= len(t.Leaders):
+		return errRenewed
 	case t.Leaders[s.key.Partition].Addr == "":
 		return kerr.LeaderNotAvailable
 	}
@@ -140,7 +160,7 @@ func (s *sourceLog) fetch(ctx context.Context, offset int64) (piece, error) {
 		}
 	}
 	ask := source.Ask{Key: s.key, ID: s.copy.SourceID, Offset: offset, Epoch: -1}
-	lim := source.Limits{Wait: fetchWait, Bytes: verifyBytes, PartitionBytes: verifyBytes, Committed: true}
+	lim := source.Limits{Wait: max(s.wait, fetchWait), Bytes: verifyBytes, PartitionBytes: verifyBytes, Committed: true}
 	got, err := source.FetchOne(ctx, s.conn, ask, lim)
 	for err == nil && got.Throttle > 0 && len(got.Answers[0].Batches) == 0 {
 		task.Sleep(ctx, min(got.Throttle, maxThrottle))
@@ -196,7 +216,8 @@ func see(r record.Record) seen {
 // cursor walks through the records of one side.
 type cursor struct {
 	name string
-	read func(ctx context.Context, offset int64) (piece, error)
+	// read returns no batches only if the log has none from the offset on. bounds may leave them out.
+	bounds, read func(ctx context.Context, offset int64) (piece, error)
 	// next is the offset of the next read, and start the log start as of the last one.
 	next, start int64
 	// end is the last stable offset as of the last read.
@@ -282,7 +303,7 @@ func (c *comparison) run(ctx context.Context, copied int64) error {
 	r.To = copied
 	for _, side := range c.sides {
 		side.missing = map[uint64]int64{}
-		p, err := side.read(ctx, 0)
+		p, err := side.bounds(ctx, 0)
 		if err != nil {
 			return fmt.Errorf("%s: %w", side.name, err)
 		}

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -29,9 +30,13 @@ func (g *groups) writeBack(ctx context.Context, img *metadata.Image) {
 		for _, p := range some {
 			ids = append(ids, p.id)
 		}
-		there := g.link.src.Describe(ctx, ids)
+		there, sent := g.look(ctx, ids), map[string]map[source.Key]source.Committed{}
 		for _, p := range some {
-			err := g.commitThere(ctx, p.id, g.unwritten(img, p), there[p.id])
+			g.notes(p.id, func(n *groupNotes) { n.saw(there[p.id]) })
+			offsets, held := ofSameTopics(g.unwritten(img, p), there[p.id].others)
+			var err error
+			sent[p.id], err = g.commitThere(ctx, p.id, offsets, there[p.id])
+			err = cmp.Or(err, held)
 			g.notes(p.id, func(n *groupNotes) {
 				n.writeFailure = err
 				if err == nil { // entries of the same millisecond may still come, so these count as unwritten
@@ -39,15 +44,60 @@ func (g *groups) writeBack(ctx context.Context, img *metadata.Image) {
 				}
 			})
 		}
+		g.withdraw(ctx, sent)
 	}
 }
 
-// commitThere commits offsets in the source. It leaves out those that a team that has returned has passed there.
+// ofSameTopics removes the offsets of the topics in others (rule M26). The error is set if some may be written later.
+func ofSameTopics(
+	offsets map[source.Key]source.Committed, others map[string]error,
+) (_ map[source.Key]source.Committed, held error) {
+	for key := range offsets {
+		err := others[key.Topic]
+		if err != nil {
+			delete(offsets, key)
+		}
+		if !errors.Is(err, errDeleted) {
+			held = cmp.Or(held, err)
+		}
+	}
+	return offsets, held
+}
+
+// withdraw removes the offsets that were just sent, by consumer group, if the source has created their topic anew
+// meanwhile. A commit names the topic only by its name.
+func (g *groups) withdraw(ctx context.Context, sent map[string]map[source.Key]source.Committed) {
+	var names []string
+	for _, offsets := range sent {
+		for key := range offsets {
+			names = append(names, key.Topic)
+		}
+	}
+	others, _, _ := g.link.identify(ctx, names) // without an answer, the look before the commit counts
+	for id, offsets := range sent {
+		none := map[source.Key]source.Committed{}
+		for key := range offsets {
+			if errors.Is(others[key.Topic], errRenewed) {
+				none[key] = source.Committed{Offset: -1}
+			}
+		}
+		if len(none) == 0 {
+			continue
+		}
+		if err := g.link.src.Commit(ctx, id, none); err != nil {
+			g.link.log.Error("a new topic of the source may have the offsets of the old one: reset them there",
+				"consumer_group", id, "err", err)
+		}
+	}
+}
+
+// commitThere commits offsets in the source, and returns those that it has sent. It leaves out those that a team that
+// has returned has passed there.
 func (g *groups) commitThere(
-	ctx context.Context, id string, offsets map[source.Key]source.Committed, there *source.Group,
-) error {
+	ctx context.Context, id string, offsets map[source.Key]source.Committed, there look,
+) (map[source.Key]source.Committed, error) {
 	if there.Err != nil || there.Members > 0 {
-		return there.Err
+		return nil, there.Err
 	}
 	g.notes(id, func(n *groupNotes) {
 		maps.DeleteFunc(offsets, func(key source.Key, ours source.Committed) bool {
@@ -56,20 +106,20 @@ func (g *groups) commitThere(
 		})
 	})
 	if len(offsets) == 0 {
-		return nil
+		return nil, nil
 	}
 	switch err := g.link.src.Commit(ctx, id, offsets); {
 	case hasMembers(err): // they have just come
-		return nil
+		return nil, nil
 	case err != nil:
-		return err
+		return offsets, err
 	}
 	g.notes(id, func(n *groupNotes) {
 		for key, o := range offsets {
 			n.shared[key] = o.Offset
 		}
 	})
-	return nil
+	return offsets, nil
 }
 
 // noteFollowed notes that the offsets of a consumer group are those of the source, unless it belongs here.

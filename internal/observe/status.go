@@ -144,6 +144,7 @@ func (v *View) replicasHead() admin.Replicas {
 		Disk:                v.opt.Disk.Report(),
 		ObjectStore:         v.opt.Backup.ObjectStore(),
 		Tiers:               v.opt.Tiers.Report(),
+		MirrorProblems:      v.opt.Mirrors.Problems(),
 		HangingTransactions: v.opt.Txns.Hanging(),
 		Damage:              v.opt.Damage.Recent(),
 		CertificateFiles:    v.opt.Certificates.Files(),

@@ -51,14 +51,16 @@ func TestCreateNamesAnUnusableSource(t *testing.T) {
 		old, other := r.Kafka("old", model.Options{Brokers: 2}), r.Kafka("other", model.Options{})
 		other.SetID("another")
 		old.CreateTopic("orders", 2)
-		ancient := r.Kafka("ancient", model.Options{MaxVersions: map[kmsg.Key]int16{kmsg.ListOffsets: 4}})
+		ancient := r.Kafka("ancient", model.Options{ // Kafka 2.1
+			Flavour: model.Kafka22, MaxVersions: map[kmsg.Key]int16{kmsg.ListOffsets: 4},
+		})
 		secured := r.Kafka("secured", model.Options{Users: map[string]string{"mirror": "secret"}})
 		for text, from := range map[string][]string{
-			"nowhere:9092":            {"nowhere:9092"},
-			"this cluster itself":     s.Addrs(),
-			"version 5 of ListOffset": ancient.Addrs(),
-			"does it want a login":    secured.Addrs(),
-			"has the cluster id":      {old.Addr(1), other.Addr(1)},
+			"nowhere:9092":           {"nowhere:9092"},
+			"this cluster itself":    s.Addrs(),
+			"ListOffsets only up to": ancient.Addrs(),
+			"does it want a login":   secured.Addrs(),
+			"has the cluster id":     {old.Addr(1), other.Addr(1)},
 		} {
 			plan := s.plan(from)
 			mentions(t, plan, text)

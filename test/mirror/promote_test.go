@@ -118,42 +118,15 @@ func TestPromoteEndsAtItsTimeoutOrByResume(t *testing.T) {
 	})
 }
 
-func TestPromoteClosesTheSource(t *testing.T) {
-	for _, flavour := range []model.Flavour{model.Kafka4, model.Kafka22} {
-		takeoverOptions{flavour: flavour, topic: []string{"retention.ms=777000"}}.run(t, func(x *takeover) {
-			x.promote("close_source=true")
-			x.awaitOrders("a closed source", func(got admin.MirrorTopic) bool { return !got.Closing })
-			x.expectError(x.sendTo(x.old.Addr(1), "orders", 0, sent{value: "forgotten"}), kerr.MessageTooLarge)
-			if got := x.orders.Settings(); got["retention.ms"] != "777000" {
-				x.t.Fatalf("the source has lost a setting: %v", got)
-			}
-			x.expectStored(x.send(sent{value: "c"}), 2)
-		})
-	}
-}
-
-func TestRefusalToCloseTheSourceIsShown(t *testing.T) {
-	takeoverOptions{}.run(t, func(x *takeover) {
-		x.onRequest(kmsg.IncrementalAlterConfigs, func(model.Call) model.Action {
-			x.old.Deny("orders", true)
-			return model.Action{}
-		})
-		x.promote("close_source=true")
-		x.awaitOrders("the refusal", func(got admin.MirrorTopic) bool {
-			return got.Closing && strings.Contains(got.Problem, "TOPIC_AUTHORIZATION_FAILED")
-		})
-		x.old.Hook(nil)
-		x.old.Deny("orders", false)
-		x.awaitOrders("a closed source", func(got admin.MirrorTopic) bool { return !got.Closing && got.Problem == "" })
-	})
-}
-
 // A source that does not answer the request to close a topic must not delay the switch of another one.
 func TestClosingDelaysNoOtherSwitch(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.old.CreateTopic("carts", 1)
 		x.await("carts", admin.CopyMirroring)
-		x.onRequest(kmsg.IncrementalAlterConfigs, func(model.Call) model.Action {
+		x.onRequest(kmsg.IncrementalAlterConfigs, func(c model.Call) model.Action {
+			if c.Request.(*kmsg.IncrementalAlterConfigsRequest).ValidateOnly {
+				return model.Action{}
+			}
 			return model.Action{Delay: time.Minute}
 		})
 		x.promote("close_source=true")

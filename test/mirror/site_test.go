@@ -97,3 +97,35 @@ func (s *site) await(name, state string) (t admin.MirrorTopic) {
 	})
 	return t
 }
+
+// The paths of the mirror's status and of the cluster's health.
+const (
+	statusPath = "/v1/mirrors/old"
+	healthPath = "/v1/health"
+)
+
+// shows waits until the answers for all paths have the text.
+func (s *site) shows(text string, paths ...string) {
+	s.r.T.Helper()
+	for _, path := range paths {
+		s.r.Eventually(2*time.Minute, text, func() error {
+			var got string
+			if err := s.Get(s.Running()[0], path, &got); err != nil || !strings.Contains(got, text) {
+				return fmt.Errorf("%s: %s, %w", path, got, err)
+			}
+			return nil
+		})
+	}
+}
+
+func (s *site) awaitHealth() {
+	s.r.T.Helper()
+	s.shows(`"healthy":true`, healthPath)
+}
+
+// answer returns the JSON of a request that must succeed.
+func (s *site) answer(action string, params ...string) (text string) {
+	s.r.T.Helper()
+	must(s.r.T, s.post(action, &text, params...))
+	return text
+}

@@ -181,17 +181,31 @@ func (c *Conn) IsChronik() bool {
 
 // Usable returns why a mirror cannot copy from the broker, or nil.
 func (c *Conn) Usable() error {
+	// A new leader must not name an end that is too low (KIP-207). Kafka has kept this rule since 2.2, which brought
+	// version 5 of ListOffsets. Sources with the Fetch of Kafka 2.3 may lack that version, which adds only an error code.
+	listOffsets := int16(5)
+	if _, newest := c.Serves(kmsg.Fetch); newest >= 11 {
+		listOffsets = 4
+	}
 	for _, need := range []struct {
 		key     kmsg.Key
 		version int16
-	}{{kmsg.Fetch, 10}, {kmsg.ListOffsets, 5}, {kmsg.Metadata, 7}, {kmsg.OffsetForLeaderEpoch, 2}} {
-		if _, newest := c.Serves(need.key); newest < need.version {
-			return fmt.Errorf("the source does not serve version %d of %s, as Apache Kafka does from 2.2 on: a copy "+
-				"could miss records after a change of leaders", need.version, need.key.Name())
+	}{{kmsg.Fetch, 10}, {kmsg.ListOffsets, listOffsets}, {kmsg.Metadata, 7}, {kmsg.OffsetForLeaderEpoch, 2}} {
+		_, newest := c.Serves(need.key)
+		serves := fmt.Sprintf("serves %s only up to version %d", need.key.Name(), newest)
+		if newest < 0 {
+			serves = "does not serve " + need.key.Name()
+		}
+		if newest < need.version {
+			return fmt.Errorf("%w: it %s, and a copy without version %d could miss records after a change of "+
+				"leaders. This is so for Kafka before 2.2 and for Azure Event Hubs", ErrUnusable, serves, need.version)
 		}
 	}
 	return nil
 }
+
+// ErrUnusable means that the source lacks requests that a mirror needs.
+var ErrUnusable = errors.New("no mirror can copy this source")
 
 // Layout has the brokers and topics of the source.
 type Layout struct {
@@ -207,6 +221,11 @@ type Topic struct {
 	Err  error
 	// Leaders has the leader of each partition.
 	Leaders []Leader
+	// Replicas is the highest number of replicas of a partition. Lagging is true if some are not in sync.
+	Replicas int
+	Lagging  bool
+	// Rights are known only after LayoutWithRights.
+	Rights Rights
 }
 
 // Leader is the leader of a partition. Addr is empty if it has none. Epoch is -1 if it is unknown.
@@ -217,7 +236,17 @@ type Leader struct {
 
 // Layout asks for the named topics; nil: for all. It creates none (rule M21).
 func (c *Client) Layout(ctx context.Context, topics []string) (Layout, error) {
+	return c.layout(ctx, topics, false)
+}
+
+// LayoutWithRights is Layout with the user's rights on each topic.
+func (c *Client) LayoutWithRights(ctx context.Context, topics []string) (Layout, error) {
+	return c.layout(ctx, topics, true)
+}
+
+func (c *Client) layout(ctx context.Context, topics []string, rights bool) (Layout, error) {
 	req := kmsg.NewPtrMetadataRequest()
+	req.IncludeTopicAuthorizedOperations = rights
 	if topics != nil {
 		req.Topics = make([]kmsg.MetadataRequestTopic, len(topics))
 	}
@@ -245,11 +274,12 @@ func (c *Client) Layout(ctx context.Context, topics []string) (Layout, error) {
 
 func (l *Layout) topic(from *kmsg.MetadataResponseTopic) *Topic {
 	t := &Topic{Name: *from.Topic, ID: from.TopicID, Err: kerr.ErrorForCode(from.ErrorCode)}
-	t.Leaders = make([]Leader, len(from.Partitions))
+	t.Leaders, t.Rights = make([]Leader, len(from.Partitions)), Rights(from.AuthorizedOperations)
 	for i := range t.Leaders {
 		t.Leaders[i].Epoch = -1
 	}
 	for _, p := range from.Partitions {
+		t.Replicas, t.Lagging = max(t.Replicas, len(p.Replicas)), t.Lagging || len(p.ISR) < len(p.Replicas)
 		if p.Partition >= 0 && int(p.Partition) < len(t.Leaders) {
 			t.Leaders[p.Partition] = Leader{l.Brokers[p.Leader], p.LeaderEpoch}
 		}

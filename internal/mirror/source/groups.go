@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -27,7 +28,19 @@ func (c *Client) Groups(ctx context.Context) (map[string]string, error) {
 type Group struct {
 	Err     error
 	Members int
+	// Topics are those that its members read. If the source does not name them, they are those of its offsets.
+	Topics  []string
 	Offsets map[Key]Committed
+	Rights  Rights
+}
+
+// OffsetTopics returns the topics of which the consumer group has offsets.
+func (g *Group) OffsetTopics() (topics []string) {
+	for key := range g.Offsets {
+		topics = append(topics, key.Topic)
+	}
+	slices.Sort(topics)
+	return slices.Compact(topics)
 }
 
 // Committed is a committed offset.
@@ -51,6 +64,13 @@ func (c *Client) Describe(ctx context.Context, ids []string) map[string]*Group {
 		c.countNew(ctx, unknown, all) // rule M17
 	}
 	c.readOffsets(ctx, ids, all)
+	for _, g := range all {
+		if g.Members > 0 && len(g.Topics) == 0 {
+			g.Topics = g.OffsetTopics()
+		}
+		slices.Sort(g.Topics)
+		g.Topics = slices.Compact(g.Topics)
+	}
 	return all
 }
 
@@ -65,7 +85,7 @@ func expect(ids []string, answered map[string]bool, all map[string]*Group, err e
 
 // countClassic counts the members of the classic protocol. It returns the consumer groups that this one does not know.
 func (c *Client) countClassic(ctx context.Context, ids []string, all map[string]*Group) (unknown []string) {
-	resp, err := (&kmsg.DescribeGroupsRequest{Groups: ids}).RequestWith(ctx, c)
+	resp, err := (&kmsg.DescribeGroupsRequest{Groups: ids, IncludeAuthorizedOperations: true}).RequestWith(ctx, c)
 	answered := map[string]bool{}
 	defer expect(ids, answered, all, err)
 	if resp == nil {
@@ -79,7 +99,13 @@ func (c *Client) countClassic(ctx context.Context, ids []string, all map[string]
 		case d.ErrorCode == kerr.GroupIDNotFound.Code || d.ErrorCode == 0 && d.State == "Dead":
 			unknown = append(unknown, d.Group)
 		default:
-			g.Err, g.Members = kerr.ErrorForCode(d.ErrorCode), len(d.Members)
+			g.Err, g.Members, g.Rights = kerr.ErrorForCode(d.ErrorCode), len(d.Members), Rights(d.AuthorizedOperations)
+			for _, m := range d.Members {
+				var subscription kmsg.ConsumerMemberMetadata
+				if d.ProtocolType == "consumer" && subscription.ReadFrom(m.ProtocolMetadata) == nil {
+					g.Topics = append(g.Topics, subscription.Topics...)
+				}
+			}
 		}
 	}
 	return unknown
@@ -87,7 +113,8 @@ func (c *Client) countClassic(ctx context.Context, ids []string, all map[string]
 
 // countNew counts the members of the protocol of KIP-848.
 func (c *Client) countNew(ctx context.Context, ids []string, all map[string]*Group) {
-	resp, err := (&kmsg.ConsumerGroupDescribeRequest{Groups: ids}).RequestWith(ctx, c)
+	req := &kmsg.ConsumerGroupDescribeRequest{Groups: ids, IncludeAuthorizedOperations: true}
+	resp, err := req.RequestWith(ctx, c)
 	answered := map[string]bool{}
 	defer expect(ids, answered, all, err)
 	if resp == nil {
@@ -97,7 +124,13 @@ func (c *Client) countNew(ctx context.Context, ids []string, all map[string]*Gro
 		answered[d.Group] = true
 		absent := d.ErrorCode == kerr.GroupIDNotFound.Code || d.ErrorCode == kerr.UnsupportedVersion.Code
 		if g := all[d.Group]; g != nil && !absent {
-			g.Err, g.Members = kerr.ErrorForCode(d.ErrorCode), len(d.Members)
+			g.Err, g.Members, g.Rights = kerr.ErrorForCode(d.ErrorCode), len(d.Members), Rights(d.AuthorizedOperations)
+			for _, m := range d.Members {
+				g.Topics = append(g.Topics, m.SubscribedTopics...)
+				for _, t := range m.Assignment.TopicPartitions { // of a pattern
+					g.Topics = append(g.Topics, t.Topic)
+				}
+			}
 		}
 	}
 }

@@ -12,6 +12,8 @@ import (
 const (
 	Latest   = -1
 	Earliest = -2
+	// EarliestLocal is the first offset that is not only in tiered storage.
+	EarliestLocal = -4
 )
 
 // errNoAnswer is the error of a partition that an answer leaves out.
@@ -53,7 +55,7 @@ func byTopic(asks []Ask) map[string][]int {
 	return all
 }
 
-// Offsets returns the Earliest or the Latest offset of each partition. With an error, some may still have an answer.
+// Offsets returns one end of the log of each partition. With an error, some may still have an answer.
 func Offsets(ctx context.Context, to kmsg.Requestor, asks []Ask, end int64) ([]Offset, error) {
 	req, got := kmsg.NewPtrListOffsetsRequest(), newResults(asks)
 	for topic, indexes := range byTopic(asks) {

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -52,71 +53,96 @@ func (c *Client) Settings(ctx context.Context, topics []string) (map[string]Sett
 	return all, nil
 }
 
-// Set changes one setting of a topic.
-func (c *Client) Set(ctx context.Context, topic, name, value string) error {
+// Set gives topics the same values of some settings, and returns the result for each. With dry, the source only checks
+// the request.
+func (c *Client) Set(ctx context.Context, topics []string, values map[string]string, dry bool) map[string]error {
+	errs, set := map[string]error{}, c.setSome
 	if !c.Serves(kmsg.IncrementalAlterConfigs) {
-		return c.setWithOthers(ctx, topic, name, value)
+		set = c.setWithOthers
 	}
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic,
-		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: name, Value: &value}},
-	}}
+	for some := range slices.Chunk(topics, settingsAtOnce) {
+		err := set(ctx, some, values, dry, errs)
+		for _, topic := range some {
+			if _, answered := errs[topic]; !answered {
+				errs[topic] = cmp.Or(err, errNoAnswer)
+			}
+		}
+	}
+	return errs
+}
+
+func (c *Client) setSome(
+	ctx context.Context, topics []string, values map[string]string, dry bool, errs map[string]error,
+) error {
+	req := &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: dry}
+	for _, topic := range topics {
+		r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}
+		for name, value := range values {
+			r.Configs = append(r.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value})
+		}
+		req.Resources = append(req.Resources, r)
+	}
 	resp, err := req.RequestWith(ctx, c)
 	if err != nil {
 		return err
 	}
 	for _, r := range resp.Resources {
-		return withText(r.ErrorCode, r.ErrorMessage)
+		errs[r.ResourceName] = withText(r.ErrorCode, r.ErrorMessage)
 	}
-	return errNoAnswer
+	return nil
 }
 
-// setWithOthers is Set for Kafka 2.2, whose request replaces all settings.
-func (c *Client) setWithOthers(ctx context.Context, topic, name, value string) error {
-	all, err := c.Settings(ctx, []string{topic})
+// setWithOthers is setSome for Kafka 2.2, whose request replaces all settings.
+func (c *Client) setWithOthers(
+	ctx context.Context, topics []string, values map[string]string, dry bool, errs map[string]error,
+) error {
+	all, err := c.Settings(ctx, topics)
 	if err != nil {
 		return err
 	}
-	if err := all[topic].Err; err != nil {
-		return err
-	}
-	all[topic].Values[name] = Setting{value, true}
-	r := kmsg.AlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}
-	for name, s := range all[topic].Values {
-		if s.Own {
-			r.Configs = append(r.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: name, Value: &s.Value})
+	req := &kmsg.AlterConfigsRequest{ValidateOnly: dry}
+	for topic, settings := range all {
+		if settings.Err != nil {
+			errs[topic] = settings.Err
+			continue
 		}
+		for name, value := range values {
+			settings.Values[name] = Setting{value, true}
+		}
+		r := kmsg.AlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}
+		for name, s := range settings.Values {
+			if s.Own {
+				r.Configs = append(r.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: name, Value: &s.Value})
+			}
+		}
+		req.Resources = append(req.Resources, r)
 	}
-	resp, err := (&kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{r}}).RequestWith(ctx, c)
+	resp, err := req.RequestWith(ctx, c)
 	if err != nil {
 		return err
 	}
 	for _, r := range resp.Resources {
-		return withText(r.ErrorCode, r.ErrorMessage)
+		errs[r.ResourceName] = withText(r.ErrorCode, r.ErrorMessage)
 	}
-	return errNoAnswer
+	return nil
 }
 
-// Sizes returns the bytes of each topic: those of the largest replica of each partition.
-func (c *Client) Sizes(ctx context.Context) (map[string]int64, error) {
+// Sizes returns the bytes of each partition on the source's disks: those of its largest replica.
+func (c *Client) Sizes(ctx context.Context) (map[Key]int64, error) {
 	resp, err := kmsg.NewPtrDescribeLogDirsRequest().RequestWith(ctx, c)
-	if err != nil {
+	if resp == nil {
 		return nil, err
 	}
-	largest, sizes := map[Key]int64{}, map[string]int64{}
+	sizes := map[Key]int64{}
 	for _, dir := range resp.Dirs {
 		for _, t := range dir.Topics {
 			for _, p := range t.Partitions {
 				key := Key{t.Topic, p.Partition}
-				largest[key] = max(largest[key], p.Size)
+				sizes[key] = max(sizes[key], p.Size)
 			}
 		}
 	}
-	for key, size := range largest {
-		sizes[key.Topic] += size
-	}
-	return sizes, kerr.ErrorForCode(resp.ErrorCode)
+	return sizes, cmp.Or(err, kerr.ErrorForCode(resp.ErrorCode))
 }
 
 // changeTimeout is how long the source may wait for its replicas.

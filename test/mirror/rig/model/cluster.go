@@ -65,6 +65,7 @@ type Cluster struct {
 	brokers      []*broker
 	topics       map[string]*Topic
 	denied       map[string]bool
+	forbidden    map[Right]bool
 	groups       map[string]*group
 	hook         func(Call) Action
 	throttle     time.Duration
@@ -92,6 +93,7 @@ func Start(t testing.TB, name string, listen func(addr string) (net.Listener, er
 	c := &Cluster{
 		t: t, opt: opt, listen: listen, changed: make(chan struct{}), id: base64.RawURLEncoding.EncodeToString(id[:]),
 		topics: map[string]*Topic{}, denied: map[string]bool{}, groups: map[string]*group{}, sessionSlots: 1000,
+		forbidden: map[Right]bool{},
 	}
 	for id := int32(1); id <= int32(max(opt.Brokers, 1)); id++ {
 		c.brokers = append(c.brokers, &broker{id: id, host: fmt.Sprintf("%s-%d", name, id)})

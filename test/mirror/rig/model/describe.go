@@ -23,11 +23,15 @@ func (c *Cluster) allMetadata() *kmsg.MetadataResponse {
 	for _, name := range sortedKeys(c.topics) {
 		t := kmsg.NewMetadataResponseTopic()
 		t.Topic, t.TopicID = &name, c.topics[name].ID
+		t.AuthorizedOperations = c.operations(kmsg.ACLResourceTypeTopic, name)
 		t.IsInternal = name == "__consumer_offsets" || name == "__transaction_state"
 		for _, p := range c.topics[name].partitions {
 			a := kmsg.MetadataResponseTopicPartition{
 				Partition: p.index, Leader: p.leader, LeaderEpoch: p.epoch,
 				Replicas: replicas, ISR: inSync, OfflineReplicas: offline,
+			}
+			if p.lagging {
+				a.ISR = []int32{p.leader}
 			}
 			if slices.Contains(offline, p.leader) {
 				a.ErrorCode, a.Leader = kerr.LeaderNotAvailable.Code, -1
@@ -78,6 +82,10 @@ func (c *conn) metadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) 
 }
 
 func (c *conn) describeLogDirs(req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse) {
+	if !c.allows(DescribeCluster) {
+		resp.ErrorCode = kerr.ClusterAuthorizationFailed.Code
+		return
+	}
 	dir := kmsg.DescribeLogDirsResponseDir{Dir: "/var/lib/kafka", TotalBytes: 1 << 40, UsableBytes: 1 << 39}
 	for _, name := range sortedKeys(c.topics) {
 		topic := kmsg.DescribeLogDirsResponseDirTopic{Topic: name}
@@ -86,7 +94,7 @@ func (c *conn) describeLogDirs(req *kmsg.DescribeLogDirsRequest, resp *kmsg.Desc
 				return t.Topic == name && slices.Contains(t.Partitions, p.index)
 			})
 			a := kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: p.index}
-			for _, b := range p.batches {
+			for _, b := range p.from(p.localStart) {
 				a.Size += int64(len(b.bytes))
 			}
 			if named || req.Topics == nil {
@@ -102,6 +110,10 @@ func (c *conn) describeLogDirs(req *kmsg.DescribeLogDirsRequest, resp *kmsg.Desc
 
 // describeACLs ignores the filter.
 func (c *conn) describeACLs(_ *kmsg.DescribeACLsRequest, resp *kmsg.DescribeACLsResponse) {
+	if !c.allows(DescribeCluster) {
+		resp.ErrorCode = kerr.ClusterAuthorizationFailed.Code
+		return
+	}
 	resp.Resources = c.opt.ACLs
 	if resp.Resources == nil {
 		resp.ErrorCode, resp.ErrorMessage = kerr.SecurityDisabled.Code, new("No Authorizer is configured on the broker")

@@ -145,6 +145,9 @@ func (c *conn) readAll(req *kmsg.FetchRequest, list []*wanted) (answers []fetche
 		if code == 0 {
 			room := min(int(w.asked.PartitionMaxBytes), int(req.MaxBytes)-size)
 			p.read(&a, w.asked, req.IsolationLevel, max(room, 0), size == 0)
+			if w.asked.FetchOffset < p.localStart && int64(req.MaxWaitMillis) < p.tierDelay.Milliseconds() {
+				a.RecordBatches, a.AbortedTransactions = []byte{}, nil
+			}
 		}
 		moved := code == kerr.NotLeaderForPartition.Code || code == kerr.FencedLeaderEpoch.Code
 		if moved && req.Version >= 16 {
@@ -269,7 +272,7 @@ func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsR
 	}
 }
 
-// lookUp finds the latest offset (-1), the earliest (-2, -4), or the first record from a time on.
+// lookUp finds the latest offset (-1), the earliest (-2), the earliest local one (-4), or the first record from a time on.
 func (p *Partition) lookUp(when int64, isolation int8) Record {
 	limit := p.end
 	if isolation == readCommitted {
@@ -278,7 +281,9 @@ func (p *Partition) lookUp(when int64, isolation int8) Record {
 	switch when {
 	case -1:
 		return Record{Offset: limit, Epoch: p.epoch, Time: -1}
-	case -2, -4:
+	case -4:
+		return Record{Offset: max(p.start, p.localStart), Epoch: p.epoch, Time: -1}
+	case -2:
 		return Record{Offset: p.start, Epoch: p.epochs[0].epoch, Time: -1}
 	}
 	for _, b := range p.batches {

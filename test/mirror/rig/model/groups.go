@@ -115,8 +115,11 @@ func (c *Cluster) coordinator(group string) int32 {
 	return -1
 }
 
-// coordinated returns a group or nil, and an error code if another broker coordinates it.
+// coordinated returns a group or nil, and an error code if the group is forbidden or has another coordinator.
 func (c *conn) coordinated(name string) (*group, int16) {
+	if !c.allows(OnGroup(kmsg.ACLOperationDescribe, name)) {
+		return nil, kerr.GroupAuthorizationFailed.Code
+	}
 	if c.coordinator(name) != c.broker.id {
 		return nil, kerr.NotCoordinator.Code
 	}
@@ -126,10 +129,14 @@ func (c *conn) coordinated(name string) (*group, int16) {
 func (c *conn) findCoordinator(req *kmsg.FindCoordinatorRequest, resp *kmsg.FindCoordinatorResponse) {
 	find := func(key string) kmsg.FindCoordinatorResponseCoordinator {
 		b := c.brokers[max(c.coordinator(key), 1)-1]
+		if !c.allows(OnGroup(kmsg.ACLOperationDescribe, key)) {
+			return kmsg.FindCoordinatorResponseCoordinator{Key: key, ErrorCode: kerr.GroupAuthorizationFailed.Code}
+		}
 		return kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: b.id, Host: b.host, Port: port}
 	}
 	only := find(req.CoordinatorKey)
 	resp.NodeID, resp.Host, resp.Port = only.NodeID, only.Host, only.Port
+	resp.ErrorCode = only.ErrorCode
 	for _, key := range req.CoordinatorKeys {
 		resp.Coordinators = append(resp.Coordinators, find(key))
 	}
@@ -142,6 +149,9 @@ func (c *conn) listGroups(req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsResp
 	}
 	for _, name := range sortedKeys(c.groups) {
 		g, _ := c.coordinated(name)
+		if c.coordinator(name) == c.broker.id && c.allows(DescribeCluster) {
+			g = c.groups[name]
+		}
 		if g != nil && passes(req.StatesFilter, g.state()) && passes(req.TypesFilter, string(g.protocol)) {
 			resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{
 				Group: name, ProtocolType: g.protocolType(), GroupState: g.state(), GroupType: string(g.protocol),
@@ -156,7 +166,7 @@ func (c *conn) describeGroups(req *kmsg.DescribeGroupsRequest, resp *kmsg.Descri
 	for _, name := range req.Groups {
 		g, code := c.coordinated(name)
 		a := kmsg.NewDescribeGroupsResponseGroup()
-		a.Group, a.ErrorCode = name, code
+		a.Group, a.ErrorCode, a.AuthorizedOperations = name, code, c.operations(kmsg.ACLResourceTypeGroup, name)
 		switch {
 		case code != 0:
 		case g == nil || g.protocol != Classic:
@@ -191,7 +201,7 @@ func (c *conn) consumerGroupDescribe(req *kmsg.ConsumerGroupDescribeRequest, res
 	for _, name := range req.Groups {
 		g, code := c.coordinated(name)
 		a := kmsg.NewConsumerGroupDescribeResponseGroup()
-		a.Group, a.ErrorCode = name, code
+		a.Group, a.ErrorCode, a.AuthorizedOperations = name, code, c.operations(kmsg.ACLResourceTypeGroup, name)
 		switch {
 		case code != 0:
 		case g == nil || g.protocol != Consumer:
@@ -225,6 +235,9 @@ func (c *conn) offsetCommit(req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetComm
 	g, groupCode := c.coordinated(req.Group)
 	if groupCode == 0 && (req.Generation >= 0 || g != nil && len(g.members) > 0) {
 		groupCode = kerr.UnknownMemberID.Code
+	}
+	if !c.allows(OnGroup(kmsg.ACLOperationRead, req.Group)) {
+		groupCode = kerr.GroupAuthorizationFailed.Code
 	}
 	for _, t := range req.Topics {
 		topic := kmsg.OffsetCommitResponseTopic{Topic: t.Topic}

@@ -21,6 +21,11 @@ type Partition struct {
 	batches       []*batch
 	epochs        []epochStart // Kafka's leader epoch cache
 	withheld      bool
+	// The offsets below localStart are only in tiered storage, whose reads take tierDelay.
+	localStart int64
+	tierDelay  time.Duration
+	// lagging: the followers are out of sync, and need the whole log.
+	lagging bool
 
 	// history has all batches as they were appended. After a truncation, producers and aborted are made from it.
 	history   []*batch
@@ -125,7 +130,8 @@ func (p *Partition) AppendBatch(spec Batch) int64 {
 	return b.FirstOffset
 }
 
-// Commit appends a commit marker.
+// Commit appends a commit marker. Like Abort, it returns -1 if max.message.bytes refuses the marker. The transaction
+// then hangs in Kafka.
 func (p *Partition) Commit(pr Producer) int64 { return p.appendMarker(pr, true) }
 
 // Abort appends an abort marker.
@@ -134,6 +140,10 @@ func (p *Partition) Abort(pr Producer) int64 { return p.appendMarker(pr, false) 
 func (p *Partition) appendMarker(pr Producer, commit bool) int64 {
 	defer p.c.change()()
 	b := newBatch([]Record{{Key: markerKey(commit), Value: make([]byte, 6)}}, transactionalBit|controlBit, &pr)
+	p.seal(b)
+	if int64(len(b.bytes)) > p.topic.number("max.message.bytes") { // markers are never compressed
+		return -1
+	}
 	p.append(b)
 	return b.FirstOffset
 }
@@ -298,4 +308,26 @@ func (p *Partition) moveStart(offset int64) {
 func (p *Partition) Withhold(on bool) {
 	defer p.c.change()()
 	p.withheld = on
+}
+
+// Tier moves the records below an offset to tiered storage. As in Kafka 3.7, a fetch that may wait for less than the
+// delay gets none of them.
+func (p *Partition) Tier(below int64, delay time.Duration) {
+	defer p.c.change()()
+	p.localStart, p.tierDelay = below, delay
+}
+
+// LoseFollowers takes the followers out of sync, as after the loss of their disks.
+func (p *Partition) LoseFollowers() {
+	defer p.c.change()()
+	p.lagging = true
+}
+
+// Replicate lets the followers copy the log, and reports whether they could. Before Kafka 2.6, max.message.bytes holds
+// for them, too (KAFKA-9617).
+func (p *Partition) Replicate() bool {
+	defer p.c.change()()
+	tooLarge := func(b *batch) bool { return int64(len(b.bytes)) > p.topic.number("max.message.bytes") }
+	p.lagging = p.lagging && p.c.opt.Flavour == Kafka22 && slices.ContainsFunc(p.batches, tooLarge)
+	return !p.lagging
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/record"
 )
 
 func (c *conn) produce(req *kmsg.ProduceRequest, resp *kmsg.ProduceResponse) {
@@ -16,6 +18,9 @@ func (c *conn) produce(req *kmsg.ProduceRequest, resp *kmsg.ProduceResponse) {
 		for _, sent := range t.Partitions {
 			a := kmsg.NewProduceResponseTopicPartition()
 			p, code := c.led(t.Topic, sent.Partition, -1)
+			if !c.allows(OnTopic(kmsg.ACLOperationWrite, t.Topic)) {
+				code = kerr.TopicAuthorizationFailed.Code
+			}
 			var stored *batch
 			if code == 0 {
 				stored, code = p.produce(sent.Records)
@@ -46,6 +51,8 @@ func (p *Partition) produce(raw []byte) (*batch, int16) {
 		return nil, kerr.CorruptMessage.Code
 	case !p.accepts(b):
 		return nil, kerr.InvalidRecord.Code
+	case p.sizeInLog(b) > p.topic.number("max.message.bytes"):
+		return nil, kerr.MessageTooLarge.Code
 	}
 	switch pr := p.producers[b.ProducerID]; {
 	case b.ProducerID < 0:
@@ -71,6 +78,17 @@ func (p *Partition) produce(raw []byte) (*batch, int16) {
 	}
 	p.append(b)
 	return b, 0
+}
+
+// sizeInLog returns the size of a batch after compression.type=gzip, which Kafka checks again. The model stores the
+// batch as it came.
+func (p *Partition) sizeInLog(b *batch) int64 {
+	if codec, _ := p.topic.setting("compression.type"); codec != "gzip" {
+		return int64(len(b.bytes))
+	}
+	packed := newBatch(b.records, int16(record.Gzip), nil)
+	p.seal(packed)
+	return int64(len(packed.bytes))
 }
 
 // accepts reports whether a producer may send the batch.

@@ -83,10 +83,18 @@ func (c *conn) describeConfigs(req *kmsg.DescribeConfigsRequest, resp *kmsg.Desc
 	}
 }
 
+// alterable is resource for a change.
+func (c *conn) alterable(kind kmsg.ConfigResourceType, name string) (*Topic, int16) {
+	if !c.allows(OnTopic(kmsg.ACLOperationAlterConfigs, name)) {
+		return nil, kerr.TopicAuthorizationFailed.Code
+	}
+	return c.resource(kind, name)
+}
+
 // alterConfigs replaces all settings of the topic: those that the request omits return to their defaults.
 func (c *conn) alterConfigs(req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse) {
 	for _, r := range req.Resources {
-		t, code := c.resource(r.ResourceType, r.ResourceName)
+		t, code := c.alterable(r.ResourceType, r.ResourceName)
 		settings := map[string]string{}
 		for _, s := range r.Configs {
 			if s.Value != nil {
@@ -106,7 +114,7 @@ func (c *conn) incrementalAlterConfigs(
 	req *kmsg.IncrementalAlterConfigsRequest, resp *kmsg.IncrementalAlterConfigsResponse,
 ) {
 	for _, r := range req.Resources {
-		t, code := c.resource(r.ResourceType, r.ResourceName)
+		t, code := c.alterable(r.ResourceType, r.ResourceName)
 		if code == 0 {
 			code = t.alter(r.Configs, req.ValidateOnly)
 		}

@@ -1,0 +1,60 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/admin"
+)
+
+// This file shows the warnings of a step that cannot be undone, and asks at a terminal before it.
+
+// dryRun returns the verdict that an action would get now.
+func (m *mirrorOf) dryRun(ctx context.Context, action string, q url.Values) (would admin.MirrorChanged, err error) {
+	path := m.path(action+admin.DryRunPath, q)
+	err = askOneNode(ctx, m.cl, http.MethodPost, path, mirrorTimeout, "dry run of 'mirror "+action+"'", &would)
+	if err == nil && action != "delete" && len(would.Topics) == 0 {
+		err = m.noTopic()
+	}
+	return would, err
+}
+
+func (m *mirrorOf) noTopic() error { return fmt.Errorf("the mirror %s has no topic for this", m.name) }
+
+// warn prints the warnings that the command has not printed yet.
+func (m *mirrorOf) warn(w io.Writer, warnings []string) {
+	warn(w, slices.DeleteFunc(slices.Clone(warnings), func(text string) bool { return slices.Contains(m.warned, text) }))
+	m.warned = append(m.warned, warnings...)
+}
+
+// confirm returns an error unless an action may go on. At a terminal it asks the question for the action's topics.
+func (m *mirrorOf) confirm(c *cobra.Command, yes bool, action string, q url.Values, question func([]string) string) error {
+	if yes || !isTerminalInput(c.InOrStdin()) {
+		return nil
+	}
+	would, err := m.dryRun(c.Context(), action, q)
+	m.warn(c.ErrOrStderr(), would.Warnings)
+	if _, older := errors.AsType[*missingFeature](err); older {
+		m.warn(c.ErrOrStderr(), []string{"the risks are not checked: " + err.Error()})
+		would.Topics, err = q["topic"], nil
+	}
+	if err != nil {
+		return err
+	}
+	return ask(c.Context(), c.InOrStdin(), c.ErrOrStderr(), question(would.Topics), errors.New("nothing was changed"))
+}
+
+// switchQuestion returns the question before topics switch.
+func switchQuestion(verb, more string) func([]string) string {
+	return func(topics []string) string {
+		return "there is no way back to the source: " + verb + " " +
+			either(len(topics) > 0, someOf(topics), "all topics") + more
+	}
+}

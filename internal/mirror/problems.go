@@ -1,0 +1,273 @@
+package mirror
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/admin"
+	"chronik/internal/metadata"
+	"chronik/internal/mirror/source"
+)
+
+// This file has the problems that do not stop a copy, for the mirror's status and the cluster's health.
+
+const (
+	// alarmAfter is how long an error that may pass by itself must last until the cluster is not healthy.
+	alarmAfter = 2 * patience
+	// maxProblems bounds the problems of one mirror in the state of a node.
+	maxProblems = 20
+)
+
+// Problems returns the problems of all mirrors that this node knows, for package health.
+func (m *Mirrors) Problems() (all []admin.MirrorProblem) {
+	img := m.opt.Metadata.Image()
+	for _, l := range m.allLinks() {
+		copying := slices.ContainsFunc(img.Copies(l.name), func(t *metadata.Topic) bool { return copies(t.Copy) })
+		for kind, texts := range map[string][]string{
+			admin.MirrorForwards: l.failingForwards(),
+			admin.MirrorGroups:   l.groups.alarms(img, copying),
+			admin.MirrorSource:   l.manager.alarms(img, copying),
+		} {
+			slices.Sort(texts)
+			for _, text := range texts[:min(len(texts), maxProblems)] {
+				all = append(all, admin.MirrorProblem{Mirror: l.name, Kind: kind, Text: text})
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b admin.MirrorProblem) int {
+		return cmp.Or(strings.Compare(a.Mirror, b.Mirror), strings.Compare(a.Kind, b.Kind))
+	})
+	return all
+}
+
+// stalledAfter is how long a copy may get no records while other partitions of its fetcher do. They take turns.
+const stalledAfter = 10 * time.Minute
+
+// stalled reports whether the copy lacks records and gets none, although there is no error.
+func (f *follower) stalled(now time.Time) bool {
+	since := latest(f.movedAt, f.began)
+	if f.firstCopy() {
+		since = latest(since, f.link.resumeAt)
+	}
+	switch {
+	case f.inStep(now) || !f.gap.emptySince.IsZero(): // the search for a gap ends by itself
+		return false
+	case f.fetcher != nil && now.Sub(f.fetcher.gotAt) < alarmAfter:
+		return now.Sub(since) >= stalledAfter
+	}
+	return now.Sub(since) >= alarmAfter
+}
+
+const stalledText = "the source sends no records; its tiered storage may be slow, or the mirror's user above its quota"
+
+// forwardsShownFor is how long a failure of forwarded writes is shown after the last one. Their producer may have ended.
+const forwardsShownFor = 10 * time.Minute
+
+// forwardFailure is an error of the forwarded writes of a partition, and the time of the last one.
+type forwardFailure struct {
+	failure
+	last time.Time
+}
+
+// note takes the result of a forwarded write. The errors of a wrong batch concern only its client.
+func (f *forwardFailure) note(err error) {
+	if refusal(err) && !forbidden(err) || errors.Is(err, kerr.CorruptMessage) {
+		return
+	}
+	if time.Since(f.last) > time.Minute {
+		f.failure = failure{}
+	}
+	f.set(err)
+	f.last = time.Now()
+}
+
+func (f *forwardFailure) shown() bool {
+	serious := forbidden(f.err) || f.err != nil && f.last.Sub(f.since) >= alarmAfter
+	return serious && time.Since(f.last) < forwardsShownFor
+}
+
+func (l *link) failingForwards() (all []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, f := range l.followers {
+		if l.mirror.Forward && f.active() && f.forwarding.shown() {
+			all = append(all, fmt.Sprintf("forwarded writes to %s fail in the source: %v", f.key.Topic,
+				f.forwarding.err))
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+func hiddenGroupsText(patterns []string) string {
+	return "the source may hide consumer groups: the mirror's user may not describe all with the pattern " +
+		list(patterns) + ". Such a group begins here without its offsets"
+}
+
+func harmfulText(err error) string {
+	return "max.message.bytes=1 makes transactions hang in the source, and cannot be changed: " + err.Error()
+}
+
+// alarms returns the manager's problems. copying is true if some topic of the mirror is copied.
+func (s *manager) alarms(img *metadata.Image, copying bool) (all []string) {
+	if !s.leads() {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if copying && s.failure.lasts(alarmAfter) {
+		all = append(all, "new topics and settings do not follow: "+s.failure.err.Error())
+	}
+	if copying && len(s.hidden) > 0 {
+		all = append(all, hiddenGroupsText(s.hidden))
+	}
+	if len(s.unreadable) > 0 && s.failure.err == nil {
+		all = append(all, "the mirror's user lacks the rights to copy "+list(s.unreadable))
+	}
+	for name, f := range s.closing {
+		if c := s.link.groups.copyOf(img, name); c != nil && c.Promotion.CloseSource && f.lasts(alarmAfter) {
+			all = append(all, fmt.Sprintf("the source still takes writes to %s: %v", name, f.err))
+		}
+	}
+	for name, err := range s.harmful {
+		all = append(all, name+": "+harmfulText(err))
+	}
+	return all
+}
+
+const (
+	// lookCountsFor is how long the members that a look has found count as those of the source.
+	lookCountsFor = 3 * followEvery
+	// blindAlarmFor is how long the cluster is not healthy after a consumer group has begun without its offsets.
+	blindAlarmFor = time.Hour
+)
+
+// blindStart describes how a consumer group has begun to read topics here without the source's offsets.
+type blindStart struct {
+	at     time.Time
+	topics []string
+	// missed lists the source's offsets. It is empty until the source has shown them.
+	missed string
+}
+
+// add notes topics that the consumer group begins to read. It reports whether one is new.
+func (b *blindStart) add(topics []string) bool {
+	topics = only(topics, func(topic string) bool { return !slices.Contains(b.topics, topic) })
+	if len(topics) > 0 {
+		*b = blindStart{at: time.Now(), topics: append(b.topics, topics...)}
+	}
+	return len(topics) > 0
+}
+
+// compare takes the first offsets that the source shows. If it has none of the topics, none was missed.
+func (b *blindStart) compare(there map[source.Key]source.Committed) {
+	if b.at.IsZero() || b.missed != "" {
+		return
+	}
+	var missed []string
+	for key, c := range there {
+		if slices.Contains(b.topics, key.Topic) {
+			missed = append(missed, fmt.Sprintf("%s-%d: %d", key.Topic, key.Partition, c.Offset))
+		}
+	}
+	slices.Sort(missed)
+	b.missed = strings.Join(missed, ", ")
+	if b.missed == "" {
+		*b = blindStart{}
+	}
+}
+
+func (b *blindStart) String() string {
+	if b.missed == "" {
+		return "it began here without the source's offsets of " + list(b.topics) + ", and may have skipped records"
+	}
+	return "it began here without the source's offsets, which were " + b.missed + ", and may have skipped records"
+}
+
+// noteBlindStart notes that a consumer begins to read topics of which its consumer group has no offsets here. If the
+// source has answered, only those topics count of which it has offsets.
+func (g *groups) noteBlindStart(p local, subscribed []string, answered bool) {
+	have := p.topics()
+	g.notes(p.id, func(n *groupNotes) {
+		topics := only(subscribed, func(topic string) bool {
+			return !slices.Contains(have, topic) && (!answered || slices.Contains(n.there.OffsetTopics(), topic))
+		})
+		if !n.blind.add(topics) {
+			return
+		}
+		if answered {
+			n.blind.compare(n.there.Offsets)
+		}
+		g.link.log.Warn("consumer group begins without the source's offsets", "consumer_group", p.id,
+			"topics", list(topics), "offsets", n.blind.missed)
+	})
+}
+
+// leftBehind describes a consumer group that still reads promoted topics in the source; "" for other ones.
+func (g *groups) leftBehind(img *metadata.Image, n *groupNotes) string {
+	topics := only(n.there.Topics, func(topic string) bool {
+		c := g.copyOf(img, topic)
+		return c != nil && c.State == metadata.Promoted
+	})
+	if len(topics) == 0 || time.Since(n.seenAt) > lookCountsFor {
+		return ""
+	}
+	return "it still reads " + list(topics) + " in the source, and gets no new records there"
+}
+
+// unseen describes why the source does not show a consumer group.
+func unseen(err error) string {
+	if errors.Is(err, kerr.GroupAuthorizationFailed) {
+		return "the mirror's user may not describe it, so its offsets do not follow"
+	}
+	return "its offsets do not follow: " + err.Error()
+}
+
+// problem describes the problems of a consumer group for the mirror's status. The lock is held.
+func (g *groups) problem(img *metadata.Image, n *groupNotes, writesBack bool) string {
+	all := []string{g.leftBehind(img, n)}
+	if !n.blind.at.IsZero() {
+		all = append(all, n.blind.String())
+	}
+	switch {
+	case writesBack && n.writeFailure != nil:
+		all = append(all, "its offsets are not written back: "+n.writeFailure.Error())
+	case n.problem.err != nil:
+		all = append(all, unseen(n.problem.err))
+	}
+	return strings.Join(only(all, func(text string) bool { return text != "" }), "; ")
+}
+
+// alarms returns the problems with which consumers skip records or get none.
+func (g *groups) alarms(img *metadata.Image, copying bool) (all []string) {
+	mirror := g.link.settings()
+	g.mu.Lock()
+	if copying && len(mirror.Groups) > 0 && g.listing.lasts(alarmAfter) {
+		all = append(all, "consumer groups do not follow: "+g.listing.err.Error())
+	}
+	texts := map[string]string{}
+	for id, n := range g.of {
+		switch text := g.leftBehind(img, n); {
+		case !n.blind.at.IsZero() && time.Since(n.blind.at) < blindAlarmFor:
+			texts[id] = n.blind.String()
+		case text != "":
+			texts[id] = text
+		case copying && (forbidden(n.problem.err) || n.problem.lasts(alarmAfter)):
+			texts[id] = unseen(n.problem.err)
+		}
+	}
+	g.mu.Unlock()
+	for id := range maps.Keys(texts) {
+		if mirror.SelectsGroup(id) && g.link.opt.coordinator(img, id) != nil {
+			all = append(all, fmt.Sprintf("the consumer group %q: %s", id, texts[id]))
+		}
+	}
+	return all
+}

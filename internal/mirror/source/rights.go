@@ -1,0 +1,79 @@
+package source
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// This file asks for the rights of the mirror's user. No question changes the source.
+
+// Rights has a bit for each operation that the user may do on a topic or a consumer group.
+type Rights int32
+
+// Known reports whether the source has named the rights. Apache Kafka does so from 2.3 on.
+func (r Rights) Known() bool { return r > 0 }
+
+// Lack reports whether the user is known to lack a right.
+func (r Rights) Lack(op kmsg.ACLOperation) bool { return r.Known() && r&(1<<op) == 0 }
+
+// probe returns a name that fits a pattern. A source refuses a question about it before it looks whether it exists.
+func probe(pattern string) string { return strings.ReplaceAll(pattern, "*", "chronik-probe") }
+
+// HiddenTopics returns the patterns for which the source may have topics that it does not list for the user.
+func (c *Client) HiddenTopics(ctx context.Context, patterns []string) (hidden []string, _ error) {
+	names := []string{}
+	for _, pattern := range patterns {
+		names = append(names, probe(pattern))
+	}
+	layout, err := c.Layout(ctx, names)
+	for _, pattern := range patterns {
+		if t := layout.Topics[probe(pattern)]; t != nil && errors.Is(t.Err, kerr.TopicAuthorizationFailed) {
+			hidden = append(hidden, pattern)
+		}
+	}
+	return hidden, err
+}
+
+// HiddenGroups is HiddenTopics for consumer groups.
+func (c *Client) HiddenGroups(ctx context.Context, patterns []string) (hidden []string, _ error) {
+	if len(patterns) == 0 {
+		return nil, nil
+	}
+	layout, err := c.Layout(ctx, []string{})
+	if err != nil {
+		return nil, err
+	}
+	req := kmsg.NewPtrDescribeGroupsRequest()
+	for _, pattern := range patterns {
+		req.Groups = append(req.Groups, probe(pattern))
+	}
+	// Any broker checks the right. A search for the coordinator could make Kafka create its topic for offsets.
+	resp, err := req.RequestWith(ctx, c.Kafka.Broker(int(slices.Min(slices.Collect(maps.Keys(layout.Brokers))))))
+	if err != nil {
+		return nil, cause(err)
+	}
+	for _, g := range resp.Groups {
+		if i := slices.Index(req.Groups, g.Group); i >= 0 && g.ErrorCode == kerr.GroupAuthorizationFailed.Code {
+			hidden = append(hidden, patterns[i])
+		}
+	}
+	if len(hidden) == 0 || c.describesCluster(ctx) {
+		return nil, nil
+	}
+	return hidden, nil
+}
+
+// describesCluster reports whether the user may describe the cluster. Then the source lists all consumer groups.
+func (c *Client) describesCluster(ctx context.Context) bool {
+	req := kmsg.NewPtrDescribeACLsRequest()
+	req.ResourceType, req.ResourcePatternType = kmsg.ACLResourceTypeCluster, kmsg.ACLResourcePatternTypeAny
+	req.Operation, req.PermissionType = kmsg.ACLOperationDescribe, kmsg.ACLPermissionTypeAny
+	resp, err := req.RequestWith(ctx, c)
+	return err == nil && resp.ErrorCode == 0
+}

@@ -1,0 +1,171 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/admin"
+	"chronik/internal/metadata"
+)
+
+// This file finds the risks of an operator's request, before anything changes.
+
+// checkTimeout limits the questions to the source for one check. The request goes on without an answer.
+const checkTimeout = 5 * time.Second
+
+// checkPromotion returns the warnings for a promotion of topics, or the reason to refuse it.
+func (o *operator) checkPromotion(
+	ctx context.Context, name string, names []string, req admin.MirrorAction,
+) (warnings []string, err error) {
+	l := o.link(name)
+	if l == nil {
+		return nil, forOperator(errStarting)
+	}
+	var closing []string
+	if req.CloseSource {
+		if closing, err = l.checkClosing(ctx, names); err != nil {
+			return nil, err
+		}
+	}
+	warnings = slices.Concat(l.warnOfReaders(ctx, names), closing, o.oldProducers(ctx))
+	_, topics, err := o.find(name, nil)
+	var left []string
+	for _, t := range topics {
+		if req.All && t.Copy.Live() && !copies(t.Copy) {
+			left = append(left, t.Name)
+		}
+	}
+	if len(left) > 0 {
+		warnings = append(warnings, "these topics are paused or stopped, and are not promoted: "+list(left))
+	}
+	return warnings, err
+}
+
+// warnOfReaders names the consumer groups that read some of the topics in the source.
+func (l *link) warnOfReaders(ctx context.Context, names []string) (warnings []string) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	found := surveyGroups(ctx, l.src, l.settings())
+	var readers []string
+	for _, id := range slices.Sorted(maps.Keys(found.groups)) {
+		if slices.ContainsFunc(found.groups[id].Topics, func(t string) bool { return slices.Contains(names, t) }) {
+			readers = append(readers, id)
+		}
+	}
+	if len(readers) > 0 {
+		warnings = append(warnings, "these consumer groups still read from the source, and get no new records there: "+
+			list(readers))
+	}
+	return append(warnings, found.warnings()...)
+}
+
+// warnOfObstacles names the events for which a promotion of the topics would wait now.
+func (o *operator) warnOfObstacles(ctx context.Context, name string, names []string, abortOpen bool) (all []string) {
+	img, leaders := o.opt.Metadata.Image(), o.gather(ctx, name, false)
+	for _, t := range img.Copies(name) {
+		if !t.Copy.Live() || !slices.Contains(names, t.Name) {
+			continue
+		}
+		c := *t.Copy
+		c.State, c.Promotion.AbortOpen = metadata.Promoting, c.Promotion.AbortOpen || abortOpen
+		if why := obstacles(&c, leaders.partitions(t)); len(why) > 0 {
+			all = append(all, t.Name+" would wait: "+strings.Join(why, "; "))
+		}
+	}
+	return all
+}
+
+// warnOfFailover describes the losses if the copies of the topics end now. It does not ask the source.
+func (o *operator) warnOfFailover(ctx context.Context, name string, names []string) (warnings []string) {
+	img, leaders := o.opt.Metadata.Image(), o.gather(ctx, name, false)
+	var answering []string
+	var missing int64
+	for _, t := range img.Copies(name) {
+		if !t.Copy.Live() || !slices.Contains(names, t.Name) {
+			continue
+		}
+		parts := leaders.partitions(t)
+		for i := range parts {
+			missing += parts[i].Lag()
+		}
+		if slices.ContainsFunc(parts, func(p admin.MirrorPartition) bool { return p.InStep && p.Problem == "" }) {
+			answering = append(answering, t.Name)
+		}
+	}
+	if len(answering) > 0 {
+		warnings = append(warnings, "the source still answers for "+list(answering)+", so both clusters would take "+
+			"writes; 'chronik mirror promote' switches without a loss")
+	}
+	if missing > 0 {
+		warnings = append(warnings, fmt.Sprintf("offsets of the source that are known to be missing here: %d", missing))
+	}
+	return warnings
+}
+
+// warnOfDeletion describes the effects of the end of a mirror. live are its topics that have not switched.
+func (o *operator) warnOfDeletion(ctx context.Context, name string, live []string) (warnings []string) {
+	if len(live) > 0 {
+		warnings = append(warnings, "these topics are not promoted, and would take writes of their own: "+list(live)+
+			". A new mirror can only replace them")
+		warnings = append(warnings, o.warnOfFailover(ctx, name, live)...)
+	}
+	status, _ := o.Status(ctx, name, nil, false) // a mirror that was deleted meanwhile has no risks
+	var late, open []string
+	for i := range status.Topics {
+		t := &status.Topics[i]
+		if t.LateRecords > 0 {
+			late = append(late, t.Topic)
+		}
+		if t.Closing {
+			open = append(open, t.Topic)
+		}
+	}
+	if len(late) > 0 {
+		warnings = append(warnings, "only the source has the late records of "+list(late))
+	}
+	if len(open) > 0 {
+		warnings = append(warnings, "these topics are not closed in the source yet: "+list(open))
+	}
+	return warnings
+}
+
+// checkForwarding adds an error to a plan if the source would refuse all forwarded writes, and a warning if some.
+func (o *operator) checkForwarding(
+	ctx context.Context, m *metadata.Mirror, topics []*metadata.Topic, plan *admin.MirrorPlan,
+) error {
+	var names []string
+	for _, t := range topics {
+		if t.Copy.Live() {
+			names = append(names, t.Name)
+		}
+	}
+	src, err := o.opt.connect(m)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	layout, err := src.LayoutWithRights(ctx, orEmpty(names))
+	denied, known := lacking(layout, names, kmsg.ACLOperationWrite)
+	text := "the mirror's user may not write to these topics in the source: " + list(denied)
+	switch {
+	case err != nil:
+		plan.Warnings = append(plan.Warnings, "the right to write in the source is not checked: "+err.Error())
+	case !known:
+		plan.Warnings = append(plan.Warnings, rightsUnknown)
+	case len(denied) == 0:
+	case len(denied) == len(names):
+		plan.Errors = append(plan.Errors, text)
+	default:
+		plan.Warnings = append(plan.Warnings, text)
+	}
+	plan.Grants = append(plan.Grants, o.opt.grants(m, "--operation Write", "--topic", denied)...)
+	return nil
+}

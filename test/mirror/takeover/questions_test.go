@@ -1,0 +1,71 @@
+package takeover
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"chronik/internal/admin"
+	"chronik/internal/testkit"
+	"chronik/test/harness"
+)
+
+// atTerminal runs a command of the mirror whose input is a terminal, at which the answer was typed.
+func (m *mirror) atTerminal(answer, action string, args ...string) (string, error) {
+	m.t.Helper()
+	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	testkit.NoErr(m.t, err)
+	defer func() { _ = keyboard.Close() }()
+	testkit.NoErr(m.t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
+	number, err := unix.IoctlGetInt(int(keyboard.Fd()), unix.TIOCGPTN)
+	testkit.NoErr(m.t, err)
+	terminal, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	testkit.NoErr(m.t, err)
+	defer func() { _ = terminal.Close() }()
+	_, err = keyboard.WriteString(answer + "\n")
+	testkit.NoErr(m.t, err)
+	args = append([]string{"mirror", action, m.name, "--bootstrap", m.bootstrap()}, args...)
+	cmd := exec.CommandContext(m.t.Context(), harness.Binary(m.t), args...)
+	cmd.Stdin = terminal
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// TestLongQuestions checks that the steps without a way back warn and ask at a terminal, and only there.
+func TestLongQuestions(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	east := startChronik(t, harness.Options{Nodes: 1})
+	for _, topic := range []string{"a", "b", "c", "d"} {
+		east.create(topic, 1)
+	}
+	west := &mirror{startChronik(t, harness.Options{Nodes: 1}), "east"}
+	west.run("create", "--from", east.bootstrap())
+	west.await(admin.CopyMirroring)
+	for line, warning := range map[string]string{
+		"promote --all --close-source": "no way back", "failover a": "the source still answers",
+		"delete": "not promoted",
+	} {
+		words := strings.Fields(line)
+		out, err := west.atTerminal("no", words[0], words[1:]...)
+		before, after, _ := strings.Cut(out, "yes/no")
+		if err == nil || !strings.Contains(before, warning) || !strings.Contains(after, "nothing was changed") {
+			t.Fatalf("%s: %v\n%s", line, err, out)
+		}
+	}
+	if out := west.run("promote", "--all", "--dry-run"); !strings.Contains(out, "would promote 4 topics") {
+		t.Fatal(out)
+	}
+	west.await(admin.CopyMirroring, "a", "b", "c", "d")
+	_, err := west.atTerminal("yes", "failover", "a")
+	testkit.NoErr(t, err)
+	_, err = west.atTerminal("no", "failover", "b", "--yes")
+	testkit.NoErr(t, err)
+	west.run("failover", "c")
+	west.await(admin.CopyFailedOver, "a", "b", "c")
+	west.run("delete")
+}

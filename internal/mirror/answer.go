@@ -76,7 +76,11 @@ func (f *follower) answered(a *source.Answer, h heard) (proposal, bool) {
 	if f.empty() {
 		f.emptyAt = h.asked
 	}
-	p := proposal{f, partition.Fetched{From: f.next, Start: f.start, Batches: a.Batches}}
+	start, ok := f.startToCopy()
+	if !ok {
+		return proposal{}, false
+	}
+	p := proposal{f, partition.Fetched{From: f.next, Start: start, Batches: a.Batches}}
 	p.InStep = f.inStep(h.asked) || f.topic.Copy.Complete
 	metAt := h.asked
 	switch from := f.ask().Offset; {

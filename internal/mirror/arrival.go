@@ -137,7 +137,7 @@ func (g *groups) arrive(ctx context.Context, id string, subscribed []string) str
 	var overdue bool
 	g.notes(id, func(n *groupNotes) {
 		overdue = time.Since(n.since).Milliseconds() >= l.settings().GroupWaitMs
-		n.saw(there)
+		g.saw(id, n, there)
 	})
 	live := slices.ContainsFunc(subscribed, func(topic string) bool { return g.copyOf(img, topic).Live() })
 	sourceRuns := live && !p.stranger || kerr.IsRetriable(there.Err) // such an error comes from one of its brokers

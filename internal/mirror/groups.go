@@ -52,12 +52,18 @@ type groupNotes struct {
 	arrival
 }
 
-// saw takes the result of a look at the source.
-func (n *groupNotes) saw(there look) {
+// saw takes the result of a look at the source. The lock is held.
+func (g *groups) saw(id string, n *groupNotes, there look) {
 	n.problem.set(there.Err)
-	if there.Err == nil {
-		n.there, n.seenAt = *there.Group, time.Now()
-		n.blind.compare(there.Offsets)
+	if there.Err != nil {
+		return
+	}
+	known := n.blind.missed
+	n.there, n.seenAt = *there.Group, time.Now()
+	n.blind.compare(there.Offsets)
+	if n.blind.missed != known { // the write-back will replace them
+		g.link.log.Warn("consumer group has begun without the source's offsets", "consumer_group", id,
+			"offsets", n.blind.missed)
 	}
 }
 
@@ -271,7 +277,7 @@ func (g *groups) follow(ctx context.Context, id string, there look, ends map[sou
 	usedHere := p.Members > 0 || newestCommit(p.Offsets) > g.link.opt.Wall().Add(-giveBackAfter).UnixMilli()
 	giveBack := false
 	g.notes(id, func(n *groupNotes) {
-		n.saw(there)
+		g.saw(id, n, there)
 		if there.Err != nil {
 			return
 		}

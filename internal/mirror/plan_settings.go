@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,8 +31,8 @@ func (s *survey) changedSettings(layout source.Layout, after *metadata.Image) (a
 		note(admin.ReplicationFactor, strconv.Itoa(layout.Topics[t.Name].Replicas),
 			strconv.Itoa(len(t.Partitions[0].Replicas)))
 	}
-	for key := range maps.Keys(topics) {
-		all = append(all, admin.ChangedSetting{Name: key[0], Source: key[1], Here: key[2], Topics: topics[key]})
+	for key, names := range topics {
+		all = append(all, admin.ChangedSetting{Name: key[0], Source: key[1], Here: key[2], Topics: names})
 	}
 	slices.SortFunc(all, func(a, b admin.ChangedSetting) int {
 		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Topics[0], b.Topics[0]))

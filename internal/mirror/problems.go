@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -194,6 +193,9 @@ func (b *blindStart) String() string {
 // noteBlindStart notes that a consumer begins to read topics of which its consumer group has no offsets here. If the
 // source has answered, only those topics count of which it has offsets.
 func (g *groups) noteBlindStart(p local, subscribed []string, answered bool) {
+	if len(subscribed) == 0 {
+		return
+	}
 	have := p.topics()
 	g.notes(p.id, func(n *groupNotes) {
 		topics := only(subscribed, func(topic string) bool {
@@ -264,9 +266,9 @@ func (g *groups) alarms(img *metadata.Image, copying bool) (all []string) {
 		}
 	}
 	g.mu.Unlock()
-	for id := range maps.Keys(texts) {
+	for id, text := range texts {
 		if mirror.SelectsGroup(id) && g.link.opt.coordinator(img, id) != nil {
-			all = append(all, fmt.Sprintf("the consumer group %q: %s", id, texts[id]))
+			all = append(all, fmt.Sprintf("the consumer group %q: %s", id, text))
 		}
 	}
 	return all

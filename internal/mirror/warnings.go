@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/admin"
 	"chronik/internal/metadata"
+	"chronik/internal/task"
 )
 
 // This file finds the risks of an operator's request, before anything changes.
@@ -24,6 +25,9 @@ func (o *operator) checkPromotion(
 	ctx context.Context, name string, names []string, req admin.MirrorAction,
 ) (warnings []string, err error) {
 	l := o.link(name)
+	for until := time.Now().Add(askTimeout); l == nil && time.Now().Before(until) && task.Sleep(ctx, layoutSoon); {
+		l = o.link(name) // the mirror has just been created or altered
+	}
 	if l == nil {
 		return nil, forOperator(errStarting)
 	}

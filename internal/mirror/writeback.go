@@ -32,7 +32,7 @@ func (g *groups) writeBack(ctx context.Context, img *metadata.Image) {
 		}
 		there, sent := g.look(ctx, ids), map[string]map[source.Key]source.Committed{}
 		for _, p := range some {
-			g.notes(p.id, func(n *groupNotes) { n.saw(there[p.id]) })
+			g.notes(p.id, func(n *groupNotes) { g.saw(p.id, n, there[p.id]) })
 			offsets, held := ofSameTopics(g.unwritten(img, p), there[p.id].others)
 			var err error
 			sent[p.id], err = g.commitThere(ctx, p.id, offsets, there[p.id])

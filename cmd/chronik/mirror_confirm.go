@@ -30,12 +30,15 @@ func (m *mirrorOf) noTopic() error { return fmt.Errorf("the mirror %s has no top
 
 // warn prints the warnings that the command has not printed yet.
 func (m *mirrorOf) warn(w io.Writer, warnings []string) {
-	warn(w, slices.DeleteFunc(slices.Clone(warnings), func(text string) bool { return slices.Contains(m.warned, text) }))
+	printed := func(text string) bool { return slices.Contains(m.warned, text) }
+	warn(w, slices.DeleteFunc(slices.Clone(warnings), printed))
 	m.warned = append(m.warned, warnings...)
 }
 
 // confirm returns an error unless an action may go on. At a terminal it asks the question for the action's topics.
-func (m *mirrorOf) confirm(c *cobra.Command, yes bool, action string, q url.Values, question func([]string) string) error {
+func (m *mirrorOf) confirm(
+	c *cobra.Command, yes bool, action string, q url.Values, question func([]string) string,
+) error {
 	if yes || !isTerminalInput(c.InOrStdin()) {
 		return nil
 	}

@@ -100,7 +100,7 @@ func planError(plan *admin.MirrorPlan) error {
 		return hint.With(err, "the kafka-acls commands above give the rights"+
 			either(plan.Software != "", "; --exclude leaves topics out", ""))
 	case slices.ContainsFunc(plan.Nodes, func(a admin.MirrorAttempt) bool { return a.Unusable }):
-		return hint.With(err, "a tool that reads and writes records, such as MirrorMaker 2, copies them with new offsets")
+		return hint.With(err, "a tool such as MirrorMaker 2 can copy the records, with new offsets")
 	case slices.ContainsFunc(plan.Nodes, func(a admin.MirrorAttempt) bool { return a.Error != "" }):
 		return hint.With(err, "for TLS and a login, each node needs "+plan.Mirror+".properties in the directory of "+
 			"its setting mirror.clients; --resolve helps if a broker's name is unknown to the nodes")
@@ -139,8 +139,8 @@ func planText(plan *admin.MirrorPlan, dry bool) string {
 	}
 	printSkipped(&w, plan.Skipped)
 	for _, s := range plan.Settings {
-		fmt.Fprintf(&w, "differs: %s is %s in the source, and %s here: %s\n", either(s.Name == admin.ReplicationFactor, "the "+s.Name, shellWord(s.Name)),
-			shellWord(s.Source),
+		name := either(s.Name == admin.ReplicationFactor, "the "+s.Name, shellWord(s.Name))
+		fmt.Fprintf(&w, "differs: %s is %s in the source, and %s here: %s\n", name, shellWord(s.Source),
 			either(s.Here != "", s.Here, "dropped"), someOf(s.Topics))
 	}
 	if dry {

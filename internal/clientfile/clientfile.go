@@ -247,8 +247,8 @@ func (r *reader) readExtensions(l login) error {
 	}
 	for name, value := range all {
 		if !extensionName.MatchString(name) || name == "auth" || !extensionValue.MatchString(value) {
-			return r.errorf(setting, "", "the extension %q: want a name of letters other than auth, and a value in ASCII",
-				name)
+			return r.errorf(setting, "",
+				"the extension %q: want a name of letters other than auth, and a value in ASCII", name)
 		}
 	}
 	r.f.Extensions = all

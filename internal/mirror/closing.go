@@ -169,7 +169,8 @@ func (s *manager) tryClosing(ctx context.Context, names []string) map[string]err
 	refused, _ := l.closeTopics(ctx, names, false)
 	for _, name := range names {
 		errs[name] = refused[name]
-		if had := before[name].Values; errs[name] == nil {
+		if errs[name] == nil {
+			had := before[name].Values
 			l.log.Info("topic closed in the source", "topic", name, "former_max_message_bytes", had[sizeSetting].Value,
 				"former_compression_type", had[codecSetting].Value)
 		}
@@ -189,7 +190,8 @@ func (s *manager) repairClosed(ctx context.Context) time.Duration {
 		return settings[name].Values[sizeSetting] == source.Setting{Value: harmfulBytes, Own: true}
 	})
 	others, _, err := l.identify(ctx, names)
-	errs, _ := l.closeTopics(ctx, only(names, func(name string) bool { return err == nil && others[name] == nil }), false)
+	names = only(names, func(name string) bool { return err == nil && others[name] == nil })
+	errs, _ := l.closeTopics(ctx, names, false)
 	for name, err := range errs {
 		if err == nil {
 			delete(errs, name)

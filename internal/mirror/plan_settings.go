@@ -20,7 +20,8 @@ func (s *survey) changedSettings(layout source.Layout, after *metadata.Image) (a
 	for i := range s.create {
 		t := after.Topic(s.create[i].Name)
 		note := func(name, there, here string) {
-			if key := [3]string{name, there, here}; there != here {
+			if there != here {
+				key := [3]string{name, there, here}
 				topics[key] = append(topics[key], t.Name)
 			}
 		}

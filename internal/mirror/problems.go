@@ -66,7 +66,7 @@ func (f *follower) stalled(now time.Time) bool {
 
 const stalledText = "the source sends no records; its tiered storage may be slow, or the mirror's user above its quota"
 
-// forwardsShownFor is how long a failure of forwarded writes is shown after the last one. Their producer may have ended.
+// forwardsShownFor is how long failed forwards are shown after the last one. Their producer may have ended.
 const forwardsShownFor = 10 * time.Minute
 
 // forwardFailure is an error of the forwarded writes of a partition, and the time of the last one.

@@ -182,7 +182,7 @@ func (c *Conn) IsChronik() bool {
 // Usable returns why a mirror cannot copy from the broker, or nil.
 func (c *Conn) Usable() error {
 	// A new leader must not name an end that is too low (KIP-207). Kafka has kept this rule since 2.2, which brought
-	// version 5 of ListOffsets. Sources with the Fetch of Kafka 2.3 may lack that version, which adds only an error code.
+	// version 5 of ListOffsets. Sources with the Fetch of Kafka 2.3 may lack it: it adds only an error code.
 	listOffsets := int16(5)
 	if _, newest := c.Serves(kmsg.Fetch); newest >= 11 {
 		listOffsets = 4

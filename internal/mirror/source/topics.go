@@ -76,7 +76,9 @@ func (c *Client) setSome(
 ) error {
 	req := &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: dry}
 	for _, topic := range topics {
-		r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}
+		r := kmsg.IncrementalAlterConfigsRequestResource{
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic,
+		}
 		for name, value := range values {
 			r.Configs = append(r.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value})
 		}

@@ -272,7 +272,7 @@ func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsR
 	}
 }
 
-// lookUp finds the latest offset (-1), the earliest (-2), the earliest local one (-4), or the first record from a time on.
+// lookUp finds the latest offset (-1), the earliest (-2), the first local one (-4), or the first from a time on.
 func (p *Partition) lookUp(when int64, isolation int8) Record {
 	limit := p.end
 	if isolation == readCommitted {

@@ -65,9 +65,10 @@ func TestShareGroupReadsACopyAndGoesOnAfterTheSwitch(t *testing.T) {
 	})
 }
 
-// The group skips the gaps of compaction (rule Q7). Its progress goes with the topic, and then the group expires.
+// The group skips the gaps of compaction (rule Q7). Its progress goes with the topic, and then the group expires,
+// because it has had no member for the retention time.
 func TestShareGroupOfACompactedTopic(t *testing.T) {
-	takeoverOptions{}.run(t, func(x *takeover) {
+	takeoverOptions{settings: map[string]string{"group.offsets_retention": "5m"}}.run(t, func(x *takeover) {
 		client := x.Client()
 		_, err := kadm.NewClient(client).CreateTopic(x.t.Context(), 1, 1,
 			map[string]*string{"cleanup.policy": new("compact")}, "prices")

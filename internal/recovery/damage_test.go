@@ -107,7 +107,8 @@ func TestRecoverDamage(t *testing.T) {
 			if tc.outcome == Kept && rowOf(t, rep, "orders-0").NextOffset == records {
 				return // a reader would meet the damage
 			}
-			serves(t, disk, rowOf(t, rep, "orders-0").NextOffset, 150)
+			next := rowOf(t, rep, "orders-0").NextOffset
+			serves(t, disk, next, min(next, 150))
 		})
 	}
 	t.Run("the metadata", func(t *testing.T) {

@@ -73,11 +73,9 @@ func (j *joint) decide(ms []ticket.Marker) []ticket.Marker {
 	return ms
 }
 
-// setEnd notes the end of a partition. An empty one has none if it will begin with the offsets of a mirror's source or
-// of its origin.
+// setEnd notes the end of a partition, if it limits offsets.
 func (r *restorer) setEnd(p *metadata.Partition, next int64) {
-	t := r.img.TopicByID(p.TopicID)
-	if t != nil && (next > 0 || !t.Copy.Live() && t.Origin.Snapshot(p.Partition) == nil) {
+	if limitsOffsets(r.img, p, next) {
 		r.ends[p.Group] = next
 	}
 }

@@ -227,7 +227,7 @@ func (r *recoverer) run(ctx context.Context, logs []*raftlog.Log, loss error) (*
 	defer func() { _ = meta.Close() }() // it holds no files
 	r.nameRemains()
 	conf := map[ident.GroupID]uint64{}
-	for _, p := range r.img.Survivors() {
+	for _, p := range slices.Backward(r.img.Survivors()) { // the partitions first, for limitOffsets
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
@@ -240,6 +240,7 @@ func (r *recoverer) run(ctx context.Context, logs []*raftlog.Log, loss error) (*
 		}
 		r.rep.Groups = append(r.rep.Groups, *g)
 	}
+	slices.Reverse(r.rep.Groups)
 	conf[ident.MetaGroup] = meta.Generation
 	r.reportMeta(meta)
 	r.noteDeleted()
@@ -370,6 +371,7 @@ func (r *recoverer) recoverGroup(p *metadata.Partition, g *Group) error {
 			if r.img.Retired(p.Group, m.Spec.Replica) {
 				g.note("replica %d had left the group: its state may be old", m.Spec.Replica)
 			}
+			r.limitOffsets(g, l)
 			return r.save(spec, g, l)
 		}
 		if vfs.IsNoSpace(err) {

@@ -15,6 +15,7 @@
 //	groups/<group id>/segments/<folder>/…                    a cold segment (tier.go)
 //	groups/<group id>/terms/<leader term>                    the claim of a leader
 //	groups/<group id>/drafts/<leader term>                   the progress of an interrupted upload
+//	groups/<group id>/deletion                               the end of a deleted topic (deletion.go)
 //	groups/<group id>/waste/<hash>                           a waste list
 //
 // A manifest lists the files of the snapshot as the manifest of package transfer does, with a SHA-256 for every 1 MiB

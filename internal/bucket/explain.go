@@ -67,7 +67,7 @@ func Explain(err error) (reason, advice string) {
 	case isBusy(err):
 		return "the object store is overloaded: " + answer, "raise the store's limit for requests, or lower its load"
 	case unreached:
-		return "the object store cannot be reached: " + shorten(innermost(e.Err).Error()),
+		return "the object store cannot be reached: " + networkFailure(e.Err),
 			"check that the object store runs, and that the nodes reach it at object_store.url"
 	}
 	return "the object store fails: " + answer, "check the object store; the logs of the nodes have its whole answer"
@@ -80,6 +80,15 @@ const ThawAdvice = "remove the bucket's lifecycle rule that archives objects, an
 func isFull(err error, r minio.ErrorResponse) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) ||
 		r.StatusCode == http.StatusInsufficientStorage || slices.Contains(fullCodes, r.Code)
+}
+
+// networkFailure describes a request that got no answer. The text of minio-go for a closed connection has the URL.
+func networkFailure(err error) string {
+	text := innermost(err).Error()
+	if strings.HasPrefix(text, "Connection closed by foreign host") {
+		return "it closes the connection"
+	}
+	return shorten(text)
 }
 
 func innermost(err error) error {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"strings"
 	"sync"
@@ -126,7 +127,13 @@ func TestExplain(t *testing.T) {
 			Put(t.Context(), "name", nil)
 	}
 	failed := func(err error) error { return &bucket.Error{Store: "s3://bkt", Op: "write", Name: "name", Err: err} }
+	closes := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		panic(http.ErrAbortHandler)
+	}))
+	defer closes.Close()
+	closed := open(t, "s3://bkt?endpoint="+closes.URL, bucket.Options{}).Delete(t.Context(), "name")
 	for want, err := range map[string]error{
+		"cannot be reached: it closes the connection; check":       closed,
 		"refuses access: InvalidAccessKeyId: no; the nodes need a": answer(403, "InvalidAccessKeyId"),
 		"is full: XMinioStorageFull: no; give":                     answer(507, "XMinioStorageFull"),
 		"fails: Odd: no; check":                                    answer(400, "Odd"),

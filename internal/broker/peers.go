@@ -121,10 +121,11 @@ func (s *session) LeaderChanged(
 
 // Quarantined implements raftgroup.Events.
 func (s *session) Quarantined(group ident.GroupID, replica ident.ReplicaID, err error) {
-	s.b.quarantines.Inc()
+	if !raftgroup.MissedCompaction(err.Error()) {
+		s.b.quarantines.Inc()
+	}
 	s.registry.Forget(group, replica)
 	s.changed.Notify()
-	_ = err // the host has logged it
 }
 
 // ReplacementNeeded implements raftgroup.Events.

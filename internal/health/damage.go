@@ -2,9 +2,29 @@ package health
 
 import (
 	"fmt"
+	"strings"
+	"syscall"
 
 	"chronik/internal/admin"
+	"chronik/internal/codec"
 )
+
+// damagedAdvice returns the advice about a replica that has stopped for this reason.
+func damagedAdvice(reason string) string {
+	const replaced = "the cluster replaces it by itself; "
+	because := func(err error) bool { return strings.Contains(reason, err.Error()) }
+	switch {
+	case because(codec.ErrNewer):
+		return "its data is intact: " + codec.ErrNewer.Error()
+	case because(syscall.EMFILE):
+		return replaced + "raise the node's limit of open files"
+	case because(syscall.ENOMEM):
+		return replaced + "give the node more memory"
+	case because(syscall.ENOSPC):
+		return replaced + "free space on the node's disk"
+	}
+	return replaced + "check the disk"
+}
 
 // damageNotes names the nodes that found damaged data recently. The replicas were replaced, but the disk may fail soon.
 func damageNotes(answers []Answer) []admin.Problem {

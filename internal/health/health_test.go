@@ -153,6 +153,12 @@ func TestVerdict(t *testing.T) {
 			partition(s).Replicas = append(partition(s).Replicas,
 				admin.PartitionReplica{ReplicaID: 20, Node: 3, Joining: true})
 		}, healthy: true},
+		{name: "a replica has missed passes of compaction", change: func(s state) {
+			row(s, 1).State, row(s, 1).Reason = "halted", "apply waits for a file that was replaced: no node has it"
+		}, kinds: []string{Receiving}, advice: "wait"},
+		{name: "a node lacks descriptors", change: func(s state) {
+			row(s, 1).State, row(s, 1).Reason = "halted", "open 0.log: too many open files"
+		}, kinds: []string{Damaged}, advice: "limit of open files"},
 		{name: "a quarantined replica", change: func(s state) {
 			row(s, 1).State, row(s, 1).Reason = "quarantined", "a checksum is wrong"
 		}, kinds: []string{Damaged}, text: "on node 2: t-0: a checksum is wrong", advice: "check the disk"},
@@ -165,6 +171,10 @@ func TestVerdict(t *testing.T) {
 		{name: "a replica lags", change: func(s state) {
 			row(s, 1).AppliedIndex = 1
 			row(s, 0).Followers[0].Progress = admin.Progress{MatchIndex: 1, LagEntries: 4999, LagBytes: 4999}
+		}, kinds: []string{Behind}, text: "lags on node 2: t-0"},
+		{name: "a replica has lacked one entry for long", change: func(s state) {
+			row(s, 1).AppliedIndex = 1
+			row(s, 0).Followers[0].Progress = admin.Progress{MatchIndex: 1, LagEntries: 1, Late: true}
 		}, kinds: []string{Behind}, text: "lags on node 2: t-0"},
 		{name: "a replica has caught up since the leader looked", change: func(s state) {
 			row(s, 0).Followers[0].Progress = admin.Progress{MatchIndex: 1, LagEntries: 4999, LagBytes: 4999}

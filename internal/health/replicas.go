@@ -3,10 +3,9 @@ package health
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"chronik/internal/admin"
-	"chronik/internal/codec"
+	"chronik/internal/raftgroup"
 )
 
 // affected has the partitions and nodes with one kind of problem.
@@ -72,12 +71,20 @@ func (v *View) replicaKind(r admin.PartitionReplica, row *admin.Replica) string 
 		return Receiving
 	case row == nil:
 		return TooFewReplicas
+	case raftgroup.MissedCompaction(row.Reason):
+		return Receiving // it halts to get a snapshot
 	case row.State != stateRunning:
 		return Damaged
-	case row.Role != "leader" && row.Progress != nil && row.LagEntries >= behindEntries:
+	case row.Role != "leader" && row.Progress != nil && lags(*row.Progress):
 		return Behind
 	}
 	return ""
+}
+
+// lags reports whether a follower lacks many entries, or has lacked some for long. A disk that hangs under a small load
+// shows only in the second way.
+func lags(p admin.Progress) bool {
+	return p.LagEntries >= behindEntries || p.Late && p.LagEntries > 0
 }
 
 func (v *View) replicaProblem(kind string, a *affected) admin.Problem {
@@ -86,10 +93,7 @@ func (v *View) replicaProblem(kind string, a *affected) admin.Problem {
 	switch kind {
 	case Damaged:
 		p.Text = fmt.Sprintf("%s with a damaged replica on %s: %s: %s", partitions, on, names(a.groups), a.reason)
-		p.Advice = "the cluster replaces it by itself; check the disk"
-		if newer := codec.ErrNewer.Error(); strings.Contains(a.reason, newer) {
-			p.Advice = "its data is intact: " + newer
-		}
+		p.Advice = damagedAdvice(a.reason)
 	case TooFewReplicas:
 		p.Text = fmt.Sprintf("%s with too few replicas, missing on %s: %s", partitions, on, names(a.groups))
 		p.Advice = "stop no other node until they are complete"

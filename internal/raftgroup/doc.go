@@ -101,7 +101,8 @@
 //     no state machine any more, but its log goes on (halt in life.go).
 //   - Damage: a file that cannot be sent to others. A checkpoint is written again; for any other file the
 //     replica hands over its leadership and asks to be replaced (onDamagedFile in peers.go).
-//   - Options.OnDamage receives each of these when it is found (noticed.go).
+//   - Options.OnDamage receives each of these when it is found, unless the cause is no damage: a full disk, a lack of
+//     descriptors or memory, or a file that compaction has replaced everywhere (noticed.go).
 //   - Data of a newer release quarantines or halts a replica, too, but it is not replaced (askForReplacement in
 //     damage.go).
 //   - A write on a full disk makes apply wait (rule 31). If a disk hangs, the node accepts no more entries from leaders

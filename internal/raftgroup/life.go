@@ -164,7 +164,11 @@ func (r *raftSide) halt(err error) {
 		r.quarantine(err)
 		return
 	}
-	r.log.Error("halted replica", "err", err)
+	if errors.Is(err, errFileReplaced) {
+		r.log.Info("replica has missed passes of compaction and needs a snapshot", "err", err)
+	} else {
+		r.log.Error("halted replica", "err", err)
+	}
 	r.damagedOrHalted.Store(true)
 	r.closeState(fmt.Errorf("%w: %w", ErrQuarantined, err))
 	r.state = StateHalted

@@ -2,10 +2,14 @@ package raftgroup
 
 import (
 	"errors"
+	"slices"
+	"strings"
+	"syscall"
 
 	"chronik/internal/codec"
 	"chronik/internal/ident"
 	"chronik/internal/raftlog"
+	"chronik/internal/vfs"
 )
 
 // DamageKind names the damaged part of a replica's stored data, or how damaged records were found.
@@ -20,9 +24,24 @@ const (
 	DamagedTransfer   DamageKind = "transfer"   // records or files, found while they were sent to another node
 )
 
-// noticed reports damage to Options.OnDamage. Data of a newer release is not damaged.
+// errFileReplaced is the reason of a replica that was away for several passes of compaction. Nothing is damaged.
+var errFileReplaced = errors.New("apply waits for a file that was replaced")
+
+// MissedCompaction reports whether the reason of a halted replica is only that it needs a snapshot. It takes a text,
+// because the reason may come from another node.
+func MissedCompaction(reason string) bool { return strings.Contains(reason, errFileReplaced.Error()) }
+
+// harmless has the errors that stop a replica although its data and its disk are sound.
+var harmless = []error{codec.ErrNewer, errFileReplaced, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM}
+
+// isDamage reports whether an error that stops a replica gives a reason to distrust the disk.
+func isDamage(err error) bool {
+	return !vfs.IsNoSpace(err) && !slices.ContainsFunc(harmless, func(e error) bool { return errors.Is(err, e) })
+}
+
+// noticed reports damage to Options.OnDamage.
 func (r *shared) noticed(kind DamageKind, err error) {
-	if on := r.h.opt.OnDamage; on != nil && !errors.Is(err, codec.ErrNewer) {
+	if on := r.h.opt.OnDamage; on != nil && isDamage(err) {
 		on(Damage{Kind: kind, Replica: r.spec.Replica, Name: r.spec.Name, Err: err})
 	}
 }

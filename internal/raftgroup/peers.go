@@ -2,6 +2,7 @@ package raftgroup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -155,6 +156,7 @@ func (h *Host) onDamagedFile(s transfer.DamagedFile) {
 	r := h.byID(s.Replica)
 	switch {
 	case r == nil || r.dying.Load() || s.Dir != checkpoint.GenDir(r.base, r.liveGen.Load()): // it is being removed
+	case errors.Is(s.Err, checkpoint.ErrNoCheckpoint) && r.snapIndex.Load() == 0: // it has not written one yet
 	case s.Name == checkpoint.FileName:
 		r.noticed(DamagedTransfer, s.Err)
 		r.renewCheckpoint(s.Err)

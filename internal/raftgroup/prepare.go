@@ -188,7 +188,7 @@ func (r *shared) needFile(f PreparedFile) {
 		r.files.reportWait(o)
 		if old := r.files.byName[f.Name]; old != nil && !old.running() {
 			if old.all && errors.Is(old.err, transfer.ErrNoFile) {
-				r.failApply(fmt.Errorf("apply waits for a file that was replaced: %w", old.err))
+				r.failApply(fmt.Errorf("%w: %w", errFileReplaced, old.err))
 				return
 			}
 			if old.err == nil {

@@ -290,7 +290,8 @@ func TestIdleGroupForgetsTheWait(t *testing.T) {
 	})
 }
 
-// A later pass may have replaced a missing file on all nodes. The replica halts then, so that it is replaced.
+// A later pass may have replaced a missing file on all nodes. The replica halts then, so that it is replaced. Its
+// disk is not blamed.
 func TestMissingFileThatWasReplaced(t *testing.T) {
 	inFileCluster(t, nil, func(c *cluster, l *node, f PreparedFile, b []byte, sum string) {
 		must(t, l.replica().Prepare(c.t.Context(), f))
@@ -316,6 +317,7 @@ func TestMissingFileThatWasReplaced(t *testing.T) {
 			nd.setRefuse(nil)
 		}
 		c.eventually("the late one halts", func() bool { return late.replica().Status().State == StateHalted })
+		late.ev.wantDamage(t)
 	})
 }
 

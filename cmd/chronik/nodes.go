@@ -19,6 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chronik/internal/admin"
+	"chronik/internal/health"
+	"chronik/internal/hint"
 	"chronik/internal/operate"
 )
 
@@ -56,10 +58,21 @@ func (b *bootstrap) cluster(ctx context.Context) (*admin.Cluster, error) {
 	if cl == nil {
 		return nil, noAdmin(ctx, errs, "is admin.listen reachable from here?")
 	}
-	for i := range cl.Nodes {
-		cl.Nodes[i].Admin = admin.Reachable(cl.Nodes[i].Admin, cl.Nodes[i].Kafka)
-	}
+	addressNodes(cl)
 	return cl, nil
+}
+
+// addressNodes prepares the nodes of cl for requests. Each gets an address that can be dialed, and the cluster that
+// must answer there. A node that has not joined gets no address: release 0.6.0 reports that of the old cluster.
+func addressNodes(cl *admin.Cluster) {
+	awaited := cl.NotJoined()
+	for i := range cl.Nodes {
+		n := &cl.Nodes[i]
+		n.Cluster, n.Admin = cl.ClusterID, admin.Reachable(n.Admin, n.Kafka)
+		if slices.Contains(awaited, n.ID) {
+			n.Kafka, n.Raft, n.Admin = "", "", ""
+		}
+	}
 }
 
 // clusterOf returns the metadata from the admin address of a broker. If nodes have the same admin address, another node
@@ -111,19 +124,34 @@ func clusterAt(ctx context.Context, addrs []string) (*admin.Cluster, error) {
 	if best == nil {
 		return nil, noAdmin(ctx, errs, "--admin needs the admin.listen of a running node")
 	}
+	if err := oneCluster(addrs, answers); err != nil {
+		return nil, err
+	}
+	addressNodes(best)
 	for i := range best.Nodes {
 		n := &best.Nodes[i]
 		if addr, ok := asked[n.ID]; ok {
 			n.Admin = addr
 			delete(asked, n.ID)
-		} else {
-			n.Admin = admin.Reachable(n.Admin, n.Kafka)
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(asked)) {
-		best.Nodes = append(best.Nodes, admin.Node{ID: id, Kafka: "-", Admin: asked[id]})
+		best.Nodes = append(best.Nodes, admin.Node{ID: id, Kafka: "-", Admin: asked[id], Cluster: best.ClusterID})
 	}
 	return best, nil
+}
+
+// oneCluster returns an error if the answers are of several clusters. answers[i] is that of addrs[i].
+func oneCluster(addrs []string, answers []admin.Cluster) error {
+	first := slices.IndexFunc(answers, func(cl admin.Cluster) bool { return cl.ClusterID != "" })
+	for i := range answers {
+		if first >= 0 && admin.OtherCluster(answers[first].ClusterID, answers[i].ClusterID) {
+			err := fmt.Errorf("the addresses are of different clusters: %s is of cluster %s, %s of cluster %s",
+				addrs[first], answers[first].ClusterID, addrs[i], answers[i].ClusterID)
+			return hint.With(err, "--admin needs the nodes of one cluster; a restore or a recovery makes a new cluster")
+		}
+	}
+	return nil
 }
 
 // adminAddr reads the admin address from the settings of a broker.
@@ -154,22 +182,7 @@ func (e *statusError) Error() string { return e.text }
 // Advice returns the hint of the node.
 func (e *statusError) Advice() string { return e.advice }
 
-// wrongNodeError means that another node answers at a node's admin address.
-type wrongNodeError struct {
-	addr      string
-	want, got int32
-}
-
-func (e *wrongNodeError) Error() string {
-	return fmt.Sprintf("at the admin address of node %d, %s, node %d answers", e.want, e.addr, e.got)
-}
-
-// Advice returns the hint.
-func (e *wrongNodeError) Advice() string {
-	return "give each node an admin.listen or admin.advertised of its own, an address that is reachable from here"
-}
-
-// getJSON sends a GET request to the admin address of n. If n has an id, only the node with that id may answer.
+// getJSON sends a GET request to the admin address of n. If n has an id and a cluster, only that node may answer.
 func getJSON(ctx context.Context, n admin.Node, path string, into any) error {
 	err := askJSON(ctx, http.MethodGet, n, path, into)
 	if se := (*statusError)(nil); errors.As(err, &se) {
@@ -184,6 +197,14 @@ func postJSON(ctx context.Context, n admin.Node, path string, into any) error {
 }
 
 func askJSON(ctx context.Context, method string, n admin.Node, path string, into any) error {
+	if n.Admin == "" && n.ID != 0 {
+		return &notSentError{hint.With(health.ErrNotJoined, "'chronik status' says what the cluster waits for")}
+	}
+	if method != http.MethodGet && n.Cluster != "" { // an older node of another cluster would carry it out
+		if err := askIdentity(ctx, n); err != nil {
+			return &notSentError{err}
+		}
+	}
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+n.Admin+path, nil)
 	if err != nil {
 		return err
@@ -191,12 +212,15 @@ func askJSON(ctx context.Context, method string, n admin.Node, path string, into
 	if n.ID != 0 {
 		req.Header.Set(admin.NodeHeader, strconv.Itoa(int(n.ID)))
 	}
+	if n.Cluster != "" {
+		req.Header.Set(admin.ClusterHeader, n.Cluster)
+	}
 	resp, err := adminHTTP(req)
 	if err != nil {
 		return noAnswer(n.Admin, err)
 	}
 	defer func() { _ = resp.Body.Close() }()
-	if err := checkNode(ctx, n, resp.Header.Get(admin.NodeHeader)); err != nil {
+	if err := checkAnswer(ctx, n, method, resp.Header); err != nil {
 		return err
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, 256<<20))
@@ -222,26 +246,4 @@ func noAnswer(addr string, err error) error {
 		return err
 	}
 	return fmt.Errorf("%s: %w", addr, err)
-}
-
-// checkNode returns an error if a node other than n has answered. The header has the id of the node that answered.
-// Nodes up to release 0.4.0 do not send it, but their /v1/cluster has the id.
-func checkNode(ctx context.Context, n admin.Node, header string) error {
-	if n.ID == 0 {
-		return nil
-	}
-	if header != "" {
-		if got, err := strconv.ParseInt(header, 10, 32); err != nil || int32(got) != n.ID {
-			return &wrongNodeError{n.Admin, n.ID, int32(got)}
-		}
-		return nil
-	}
-	var cl admin.Cluster
-	if err := getJSON(ctx, admin.Node{Admin: n.Admin}, "/v1/cluster", &cl); err != nil {
-		return fmt.Errorf("at the admin address of node %d, %s, no chronik node answers: %w", n.ID, n.Admin, err)
-	}
-	if cl.Node != n.ID {
-		return &wrongNodeError{n.Admin, n.ID, cl.Node}
-	}
-	return nil
 }

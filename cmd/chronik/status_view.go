@@ -72,13 +72,16 @@ func printNodes(w io.Writer, l *listing, v *health.View) error {
 		n := v.Cluster.Nodes[i]
 		row := []string{
 			fmt.Sprint(n.ID), h.State, orDash(h.Version), diskText(h.Disk), fmt.Sprint(h.Leaders),
-			fmt.Sprint(h.Replicas), n.Kafka, n.Admin, orDash(n.Rack), n.Store,
+			fmt.Sprint(h.Replicas), orDash(n.Kafka), orDash(n.Admin), orDash(n.Rack), n.Store,
 		}
 		if h.State == admin.NodeUnreachable || h.State == admin.NodeUnknown {
 			row[4], row[5] = "-", "-"
 		}
 		if h.Draining && h.State == admin.NodeUp {
 			row[1] = "draining"
+		}
+		if health.Awaited(h) {
+			row[1] = "not-joined"
 		}
 		rows = append(rows, row)
 	}

@@ -79,5 +79,6 @@
 //
 // A request that the cluster cannot carry out in its present state is answered with 409, the reason and the remedy.
 //
-// Every answer has the node's id in the header Chronik-Node. A request with that header is refused by other nodes.
+// Every answer has the node's id in the header Chronik-Node, and that of its cluster in Chronik-Cluster. A request with
+// one of these headers is refused by other nodes, or by those of other clusters.
 package admin

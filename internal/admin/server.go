@@ -12,7 +12,6 @@ import (
 	"net/http/pprof"
 	"net/netip"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -158,6 +157,8 @@ type Options struct {
 	// Stranger returns an error if Kafka clients from an address need a login. Without Access, it decides about
 	// requests for records and consumer groups. nil: none needs one.
 	Stranger func(from netip.Addr, tls bool) error
+	// Cluster returns the id of the node's cluster, "" while it has none. nil: it never has one.
+	Cluster func() string
 	// Names are the host names of the node.
 	Names []string
 }
@@ -235,7 +236,7 @@ func NewServer(opt Options) *Server {
 	for _, r := range slices.Concat(s.routes(), s.operatorRoutes(), s.recordRoutes(), s.mirrorRoutes()) {
 		mux.HandleFunc(r.pattern, s.guard.protect(r.needs, r.serve))
 	}
-	s.http.Handler = patient(addressed(opt.Source.Node(), sameOrigin(opt.Names, mux)))
+	s.http.Handler = patient(addressed(opt.Source.Node(), opt.Cluster, sameOrigin(opt.Names, mux)))
 	return s
 }
 
@@ -249,23 +250,6 @@ func newGuarded(opt Options, connections int) *Server {
 			ErrorLog:          slog.NewLogLogger(opt.Log.Handler(), slog.LevelDebug),
 		},
 	}
-}
-
-// NodeHeader is a header of requests and answers. An answer has the id of the node. A request may have the id of the
-// wanted node: several nodes can be registered with the same admin address, for example a loopback address.
-const NodeHeader = "Chronik-Node"
-
-// addressed refuses requests for another node than this one, before they have an effect.
-func addressed(node int32, h http.Handler) http.Handler {
-	id := strconv.Itoa(int(node))
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set(NodeHeader, id)
-		if wanted := r.Header.Get(NodeHeader); wanted != "" && wanted != id {
-			http.Error(w, fmt.Sprintf("this is node %s, not node %q", id, wanted), http.StatusMisdirectedRequest)
-			return
-		}
-		h.ServeHTTP(w, r)
-	})
 }
 
 // writeWait is how long a client may read nothing of a response.

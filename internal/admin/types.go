@@ -43,7 +43,7 @@ type ObjectStore struct {
 	ClockAheadSeconds int64 `json:"clock_ahead_seconds,omitempty"`
 }
 
-// Node is a registered node. Alive is the view of the node that answers.
+// Node is a registered node. Alive is the view of the node that answers. A node that has not joined has no addresses.
 type Node struct {
 	ID    int32  `json:"id"`
 	Store string `json:"store"`
@@ -54,6 +54,8 @@ type Node struct {
 	Alive bool   `json:"alive"`
 	// Draining: its replicas move to other nodes, and it gets no new ones.
 	Draining bool `json:"draining,omitempty"`
+	// Cluster is the id of the cluster that a command expects at the node's addresses.
+	Cluster string `json:"-"`
 }
 
 // Reachable returns the admin address addr. If it has no specific host, the result has the host of the address kafka.

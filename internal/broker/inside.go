@@ -11,7 +11,6 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"strconv"
 	"sync"
 	"time"
 
@@ -146,8 +145,8 @@ func (v view) Kafka(client *wire.Client) (*kgo.Client, error) {
 // dialInside returns a connection to the node that has this address for Kafka clients.
 func (s *session) dialInside(ctx context.Context, addr string, id *asker) (net.Conn, error) {
 	node := s.node
-	for _, b := range s.meta.Image().Brokers() {
-		if net.JoinHostPort(b.KafkaHost, strconv.Itoa(int(b.KafkaPort))) == addr {
+	for _, b := range s.meta.Image().JoinedBrokers() {
+		if b.KafkaAddr() == addr {
 			node = b.Node
 		}
 	}

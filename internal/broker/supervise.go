@@ -122,6 +122,7 @@ func (b *Broker) adminOptions() admin.Options {
 	opt := admin.Options{
 		Source: b.Source(), Metrics: b.reg, Log: b.log, TLS: b.certs.ForAdmin(), User: b.certs.User,
 		Stranger: func(from netip.Addr, tls bool) error { return access.AdmitStranger(cfg, from, tls) },
+		Cluster:  func() string { return b.session().store.ClusterID() },
 	}
 	for _, l := range cfg.AllListeners() {
 		opt.Names = append(opt.Names, hostOf(l.Advertised))

@@ -209,7 +209,7 @@ func (c *Controller) caughtUp(ctx context.Context) bool {
 
 // learnAddresses gives the transport the addresses that the other nodes have registered.
 func (c *Controller) learnAddresses(img *metadata.Image) {
-	for _, b := range img.Brokers() {
+	for _, b := range img.JoinedBrokers() {
 		if b.Node != c.opt.Node && b.RaftAddr != "" && c.dialed[b.Node] != b.RaftAddr {
 			c.dialed[b.Node] = b.RaftAddr
 			c.opt.Transport.SetPeer(b.Node, b.RaftAddr)

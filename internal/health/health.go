@@ -18,6 +18,7 @@ const (
 	NoLeader           = "no_leader"           // groups that have a majority and no leader
 	HangingTransaction = "hanging_transaction" // transactions that should have ended
 	NodeDown           = "node_down"           // a node that is out of reach
+	NotJoined          = "not_joined"          // nodes that have not joined a restored or recovered cluster
 	NodeStarting       = "node_starting"       // a node that does not serve clients yet
 	NodeUnknown        = "node_unknown"        // a node that runs and does not report its state
 	DiskFull           = "disk_full"           // a node that refuses records
@@ -68,6 +69,7 @@ func judge(v *View, answers []Answer) admin.Health {
 	add(v.withoutMajority()...)
 	add(v.withoutLeader()...)
 	add(v.txnProblems()...)
+	add(notJoined(h.Nodes)...)
 	add(nodeProblems(h.Nodes, answers)...)
 	add(v.replicaProblems()...)
 	add(v.moveProblems()...)
@@ -153,7 +155,7 @@ func (v *View) nodes(answers []Answer) []admin.NodeHealth {
 			led[l.Node]++
 		}
 	}
-	out := []admin.NodeHealth{}
+	out, awaited := []admin.NodeHealth{}, v.Cluster.NotJoined()
 	for i, n := range v.Cluster.Nodes {
 		h := admin.NodeHealth{Node: n.ID, State: admin.NodeUp, Leaders: led[n.ID], Draining: n.Draining}
 		switch st := answers[i].State; {
@@ -162,6 +164,8 @@ func (v *View) nodes(answers []Answer) []admin.NodeHealth {
 			if st.Replicas.Starting != "" {
 				h.State, h.Reason = admin.NodeStarting, st.Replicas.Starting
 			}
+		case slices.Contains(awaited, n.ID):
+			h.State, h.Reason = admin.NodeUnreachable, ErrNotJoined.Error()
 		case n.Alive:
 			h.State, h.Reason = admin.NodeUnknown, errorText(answers[i].Err)
 		default:
@@ -241,6 +245,9 @@ func (v *View) isDown(node int32) bool {
 func nodeProblems(nodes []admin.NodeHealth, answers []Answer) []admin.Problem {
 	var out []admin.Problem
 	for i, n := range nodes {
+		if Awaited(n) {
+			continue // a problem of its own
+		}
 		p := admin.Problem{Level: admin.LevelWarning, Nodes: []int32{n.Node}}
 		switch n.State {
 		case admin.NodeUnreachable:
@@ -313,8 +320,9 @@ func adminNote(cl *admin.Cluster) []admin.Problem {
 	remote := false
 	for _, n := range cl.Nodes {
 		remote = remote || n.Raft != "" && !isLoopback(n.Raft)
-		addr := admin.Reachable(n.Admin, n.Kafka)
-		users[addr] = append(users[addr], n.ID)
+		if addr := admin.Reachable(n.Admin, n.Kafka); addr != "" {
+			users[addr] = append(users[addr], n.ID)
+		}
 	}
 	var out []admin.Problem
 	for _, addr := range slices.Sorted(maps.Keys(users)) {

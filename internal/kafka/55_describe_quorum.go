@@ -98,7 +98,7 @@ func showQuorum(
 		}
 	}
 	// A node can have two voters while its disk is replaced. Java's client fails if it has two addresses.
-	for _, b := range img.Brokers() {
+	for _, b := range img.JoinedBrokers() {
 		votes := slices.ContainsFunc(q.Replicas, func(r leaders.Replica) bool { return r.Node == b.Node && !r.Learner })
 		if host, port, err := net.SplitHostPort(b.RaftAddr); err == nil && votes {
 			number, _ := strconv.ParseUint(port, 10, 16) // the node has checked it

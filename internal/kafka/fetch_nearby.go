@@ -147,7 +147,7 @@ func (f *fetch) nearest(mp *metadata.Partition) ident.NodeID {
 
 // canRefer reports whether a node is another one that is connected and has an address for the client.
 func (f *fetch) canRefer(node ident.NodeID) bool {
-	_, ok := endpointOf(f.room.Client(), f.img.Broker(node))
+	_, ok := endpointOf(f.room.Client(), f.img.JoinedBroker(node))
 	return ok && node != f.h.cluster.Self() && f.h.cluster.Alive(node)
 }
 

@@ -122,7 +122,7 @@ func endpointsOf(img *metadata.Image, c *wire.Client, nodes []int32) []endpoint 
 	var all []endpoint
 	slices.Sort(nodes)
 	for _, node := range slices.Compact(nodes) {
-		if e, ok := endpointOf(c, img.Broker(ident.NodeID(node))); ok {
+		if e, ok := endpointOf(c, img.JoinedBroker(ident.NodeID(node))); ok {
 			all = append(all, e)
 		}
 	}
@@ -130,10 +130,10 @@ func endpointsOf(img *metadata.Image, c *wire.Client, nodes []int32) []endpoint 
 }
 
 // namedBrokers returns the brokers for responses, in order of id: this one, and those that it
-// reaches or reached a short time ago. If these are not a majority, it returns all registered brokers: then this node
+// reaches or reached a short time ago. If these are not a majority, it returns all that have joined: then this node
 // is probably cut off, and a client that knows no other broker could only ask this one again.
 func (n *nodes) namedBrokers(img *metadata.Image) []*metadata.Broker {
-	all := img.Brokers()
+	all := img.JoinedBrokers()
 	live := make([]*metadata.Broker, 0, len(all))
 	for _, b := range all {
 		if n.named(b.Node) {
@@ -167,7 +167,7 @@ func (n *nodes) dead(img *metadata.Image) []ident.NodeID {
 
 // isLive reports whether clients can be sent to a node.
 func (n *nodes) isLive(img *metadata.Image, node ident.NodeID) bool {
-	return n.alive(node) && img.Broker(node) != nil
+	return n.alive(node) && img.JoinedBroker(node) != nil
 }
 
 // led reports whether every group has a leader that can be reached.

@@ -319,6 +319,9 @@ func (m *Member) serveJoin(ctx context.Context, from transport.PeerInfo, data []
 		return nil, fmt.Errorf("node %d belongs to cluster %s, this is %s", from.Node, reg.ClusterID, img.ClusterID)
 	}
 	reg.ClusterID = img.ClusterID
+	if err := m.dropOldListeners(ctx, img, reg.Node); err != nil {
+		return nil, err
+	}
 	reply, err := m.opt.Controller.Propose(ctx, reg)
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"chronik/internal/ident"
 	"chronik/internal/metadata"
 	"chronik/internal/task"
 )
@@ -45,6 +46,16 @@ func (m *Member) Register(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+}
+
+// dropOldListeners removes the further listeners that a node had in the cluster from which release 0.6.0 has restored
+// this one. A registration keeps the listeners, so clients would see them until the node has published its own.
+func (m *Member) dropOldListeners(ctx context.Context, img *metadata.Image, node ident.NodeID) error {
+	if b := img.Broker(node); b == nil || len(b.Listeners) == 0 || img.JoinedBroker(node) != nil {
+		return nil
+	}
+	_, err := m.opt.Controller.Submit(ctx, &metadata.SetListeners{Node: node})
+	return err
 }
 
 // Registration returns the command that registers this node in the metadata.

@@ -45,16 +45,19 @@ func (i *Image) RecoveredIDs(least ident.ReplicaID) (map[ident.GroupID]ident.Rep
 // each group only the node's fresh replica (RecoveredIDs) exists. The replicas of other nodes
 // are listed as lost, so that each is replaced when its node registers with another store.
 // The metadata group lists none of them: each node that registers gets a learner there.
+// No node keeps its addresses, because the old cluster may still run at them.
 func (i *Image) Recovered(r Recovery) *Image {
 	w := newWork(i)
 	ids, next := i.RecoveredIDs(r.NextReplica)
 	w.img.ClusterID, w.img.Index, w.img.NextReplica = r.ClusterID, r.Index, next
 	w.img.NextProducerID += producerIDGap
 	w.img.Tiers.Ancestors = r.Ancestors
-	if b := i.Broker(r.Node); b != nil {
-		own := *b
-		own.Store, own.RegisteredAt = r.Store, r.Index
-		w.img.tree.brokers.m.Set(r.Node, &own)
+	for _, old := range i.Brokers() {
+		b := old.withoutAddresses()
+		if b.Node == r.Node {
+			b.Store, b.RegisteredAt = r.Store, r.Index
+		}
+		w.img.tree.brokers.m.Set(b.Node, b)
 	}
 	for p := range i.Groups() {
 		n := p.clone()

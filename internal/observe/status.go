@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strconv"
 	"time"
@@ -72,11 +71,11 @@ func (v *View) Cluster() admin.Cluster {
 	c.ClusterID, c.MetaIndex = img.ClusterID, uint64(img.Index)
 	c.ObjectStore, c.ReplicationFactor = v.opt.Backup.ObjectStore(), v.opt.Replication
 	c.Ancestors, c.Rescue = img.Tiers.Ancestors, upkeep.RescueOf(img)
-	for _, b := range img.Brokers() {
+	for _, b := range img.ShownBrokers() {
 		c.Nodes = append(c.Nodes, admin.Node{
 			ID:       int32(b.Node),
 			Store:    b.Store.String(),
-			Kafka:    net.JoinHostPort(b.KafkaHost, strconv.Itoa(int(b.KafkaPort))),
+			Kafka:    b.KafkaAddr(),
 			Raft:     b.RaftAddr,
 			Admin:    b.AdminAddr,
 			Rack:     b.Rack,

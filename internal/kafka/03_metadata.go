@@ -32,7 +32,8 @@ import (
 //
 // The response has only brokers that answer this node, or did so a short time ago (namedBrokers), not those that are
 // connected and silent. The ISR has only replicas that keep up (controller/insync.go). The
-// controller is this node, because every broker forwards admin requests.
+// controller is this node, because every broker forwards admin requests. A node that is cut off answers, and then
+// closes the connection (nodes_cutoff.go).
 
 // autoCreateWait limits how long a Metadata request waits for leaders of the
 // topics it created. After that, LEADER_NOT_AVAILABLE makes the client ask again.
@@ -54,6 +55,7 @@ func clusterMetadata(h *topicRequests, ctx context.Context, r *wire.Request, req
 		h.awaitHandOver(ctx, partitionsOf(img, req.Topics))
 	}
 	m := &metadataAnswer{h: h, from: r, req: req, img: img, refused: refused}
+	defer func() { h.sendAwayIfCutOff(r, m.leaderless) }()
 	for _, b := range h.namedBrokers(img) {
 		if e, ok := endpointOf(r.Client(), b); ok {
 			resp.Brokers = append(resp.Brokers,
@@ -104,6 +106,8 @@ type metadataAnswer struct {
 	img  *metadata.Image
 	// refused has the errors of topics that could not be created, by name.
 	refused map[string]error
+	// leaderless: a partition in the response has no leader.
+	leaderless bool
 }
 
 // asked answers one topic of the request.
@@ -168,7 +172,7 @@ func (m *metadataAnswer) partition(mp *metadata.Partition, wp *kmsg.MetadataResp
 	if ok && m.h.isLive(m.img, node) {
 		wp.Leader, wp.LeaderEpoch = int32(node), epoch
 	} else {
-		wp.ErrorCode = kerr.LeaderNotAvailable.Code
+		wp.ErrorCode, m.leaderless = kerr.LeaderNotAvailable.Code, true
 	}
 	if _, reachable := endpointOf(m.from.Client(), m.img.Broker(node)); wp.Leader >= 0 && !reachable {
 		wp.Leader, wp.LeaderEpoch, wp.ErrorCode = -1, -1, kerr.LeaderNotAvailable.Code

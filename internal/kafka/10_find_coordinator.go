@@ -69,6 +69,9 @@ func findCoordinator(
 		}
 		resp.Coordinators = append(resp.Coordinators, c)
 	}
+	h.sendAwayIfCutOff(r, slices.ContainsFunc(resp.Coordinators, func(c kmsg.FindCoordinatorResponseCoordinator) bool {
+		return c.ErrorCode == kerr.CoordinatorNotAvailable.Code
+	}))
 	if req.Version < 4 {
 		c := resp.Coordinators[0]
 		resp.Coordinators = nil

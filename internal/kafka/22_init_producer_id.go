@@ -44,6 +44,7 @@ func initProducerID(
 		}
 	default:
 		resp.ProducerID, resp.ProducerEpoch, err = h.newProducer(ctx)
+		h.sendAwayIfCutOff(r, false)
 	}
 	resp.ErrorCode = h.code(r.Key, err)
 	reply(resp)

@@ -35,9 +35,10 @@ func describeCluster(
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = h.ofCluster(r.Client())
 	}
+	h.sendAwayIfCutOff(r, false)
 	named := h.namedBrokers(img)
 	if req.IncludeFencedBrokers {
-		named = img.Brokers()
+		named = img.JoinedBrokers()
 	}
 	for _, b := range named {
 		if e, ok := endpointOf(r.Client(), b); ok {

@@ -128,6 +128,7 @@ func (h *Handler) Serve(ctx context.Context, req *wire.Request, reply func(kmsg.
 		reply(nil)
 		return
 	}
+	noteRecords(req)
 	if len(h.cluster.Image().Security().Quotas) > 0 {
 		m := h.quotas.meter(req)
 		defer m.served()

@@ -12,6 +12,7 @@ import (
 type connMemory struct {
 	rights    remembered
 	referrals referrals
+	vain      vainQuestions
 }
 
 // memoryOf returns the memory of a request's connection, and an empty one for a request without a connection.

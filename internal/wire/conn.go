@@ -130,8 +130,8 @@ func (c *Conn) close() {
 	c.srv.remove(c)
 }
 
-// drain lets the requests in flight finish and reads no other.
-func (c *Conn) drain() {
+// Drain reads no further request, and closes the connection when those in flight are answered.
+func (c *Conn) Drain() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.draining = true

@@ -99,7 +99,7 @@ func (c *Conn) admit(key int16) error {
 		c.srv.expired.Add(1)
 		c.srv.log.Debug("closed connection", "peer", c.remote, "reason",
 			"the login has ended, and the client did not log in again")
-		c.drain() // the requests before this one get their answers
+		c.Drain() // the requests before this one get their answers
 		return errLoginEnded
 	}
 	return nil
@@ -185,7 +185,7 @@ func (c *Conn) loginFailed(err error) {
 	}
 	c.login.failed = true
 	if c.login.done {
-		c.drain() // with answers to requests from before
+		c.Drain() // with answers to requests from before
 	}
 }
 

@@ -296,7 +296,7 @@ func (s *Server) Close(ctx context.Context) error {
 	conns := s.snapshot()
 	s.mu.Unlock()
 	for _, c := range conns {
-		c.drain()
+		c.Drain()
 	}
 	done := make(chan struct{})
 	go func() {

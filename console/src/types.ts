@@ -175,6 +175,7 @@ export interface PartitionStorage {
   waiting?: { bytes: number; problem?: string };
   copying?: { left_bytes: number; problem?: string };
   lost?: string;
+  stalled?: string;
 }
 
 export interface TopicStorage {
@@ -188,6 +189,8 @@ export interface TopicStorage {
   request_dollars: number;
   origin?: TopicOrigin;
   copy_left_bytes: number;
+  /** The reason why a tiered topic has bytes on the disks. */
+  stays_local?: string;
   partitions: PartitionStorage[];
   silent_nodes?: number[];
 }

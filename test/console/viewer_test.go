@@ -48,8 +48,6 @@ func (m manager) onlyReads(password string) {
 			m.tb.Errorf("%s: %s", page[0], failure)
 		}
 	}
-	m.ask("Delete", "Records: 2")
-	m.fill("Type the name to confirm", "orders")
 	m.choose("Delete")
 	m.waitFor("this needs the operation Delete on the topic")
 	m.choose("Cancel")

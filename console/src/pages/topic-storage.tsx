@@ -3,7 +3,7 @@ import { bytes, count, dateAndClock, dollars, visible } from "../format";
 import { Badge, type Column, Failure, Pending, Section, Table } from "../parts";
 import type { PartitionStorage, TopicOrigin, TopicStorage } from "../types";
 
-const problemOf = (p: PartitionStorage) => p.lost || p.copying?.problem || p.waiting?.problem || "";
+const problemOf = (p: PartitionStorage) => p.lost || p.stalled || p.copying?.problem || p.waiting?.problem || "";
 
 const size = (title: string, of: (p: PartitionStorage) => number): Column<PartitionStorage> => ({
   title,
@@ -37,6 +37,7 @@ export function StorageView(props: { topic: string }) {
           <dt>On disk</dt>
           <dd>
             {bytes(s.disk_bytes)}, in all replicas {bytes(s.all_disk_bytes)}
+            {s.stays_local && <div class="quiet">{visible(s.stays_local)}</div>}
           </dd>
           {(s.object_store || s.tiered) && (
             <>

@@ -115,10 +115,14 @@ func newestBackup(ctx context.Context, c *archive.Cluster) (newest time.Time, _ 
 	if len(moments) > 0 {
 		return moments[len(moments)-1].At, nil
 	}
-	refs, err := c.All(ctx)
-	for _, ref := range refs {
-		if ref.Modified.After(newest) {
-			newest = ref.Modified
+	groups, err := c.Groups(ctx)
+	for _, g := range groups {
+		m, err := c.Newest(ctx, g, nil) // the dates of the objects are new if the store was copied
+		if err != nil && !isDamage(err) {
+			return newest, err
+		}
+		if err == nil && m.CreatedAt.After(newest) {
+			newest = m.CreatedAt
 		}
 	}
 	return newest, err

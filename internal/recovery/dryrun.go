@@ -18,20 +18,12 @@ import (
 // not fit into memory. So the Scratch borrows their files: from the old disk in a recovery, and from the object store
 // in a restore.
 
-// borrow is the dry form of dir.bring. It reads a file that the real run would copy, so that both meet the same errors.
+// borrow is the dry form of dir.bring. It counts the files that the real run copies.
 func (t *target) borrow(from, to string, size int64, open bool) error {
-	if err := t.scratch.Borrow(from, to, size); err != nil || !open {
-		return err
+	if open {
+		t.needed += size
 	}
-	t.needed += size
-	f, err := t.scratch.Open(to)
-	if err != nil {
-		return err
-	}
-	if n, err := io.CopyN(io.Discard, f, size); err != nil {
-		return errors.Join(fmt.Errorf("%s at byte %d: %w", from, n, err), f.Close())
-	}
-	return f.Close()
+	return t.scratch.Borrow(from, to, size)
 }
 
 // checkRoom returns an error if the files that a dry run has counted do not fit on the disk. The real run does not ask,

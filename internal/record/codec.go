@@ -32,8 +32,8 @@ const DefaultMaxDecompressed = 64 << 20
 // measureFrom is the decompressed size from which the total size is determined first. Most batches are smaller.
 const measureFrom = 1 << 20
 
-// maxZstdWindow is the largest allowed window of a zstd frame: level 19 uses
-// 8 MiB. A decoder allocates the window for each stream, so a frame must not choose any size.
+// maxZstdWindow is the largest window with which a zstd frame is read: that of level 20. A decoder allocates the window
+// for each stream, so a frame must not choose any size.
 const maxZstdWindow = 32 << 20
 
 // maxPooledBuffer is the largest buffer that a pool keeps. Otherwise the memory of one large batch
@@ -220,8 +220,8 @@ var (
 type inflater struct {
 	codec Codec
 	src   bytes.Reader
-	head  bytes.Reader       // lz4: patch, before src
-	patch [lz4MaxHeader]byte // lz4: the frame header with a repaired checksum
+	head  bytes.Reader       // patch, before src
+	patch [lz4MaxHeader]byte // the frame header with a repaired checksum (lz4) or a lower window (zstd)
 	gz    *gzip.Reader
 	zs    *zstd.Decoder
 	lz    *lz4.Reader
@@ -284,7 +284,7 @@ func (f *inflater) reset(src []byte, old bool) error {
 			f.zs = d
 		}
 		f.r = f.zs
-		return f.zs.Reset(&f.src)
+		return f.zs.Reset(f.zstdSource(src))
 	case None:
 	}
 	return ErrUnsupportedCodec

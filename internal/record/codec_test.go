@@ -54,7 +54,7 @@ func TestSnappyRawBlock(t *testing.T) {
 func TestMalformedCompression(t *testing.T) {
 	claim := binary.AppendUvarint(nil, 1<<30) // a snappy block of 1 GiB in 5 bytes
 	chunk := append(append(bytes.Clone(xerialMagic[:]), 0, 0, 0, 1, 0, 0, 0, 1), 0x7f, 0xff, 0xff, 0xff, 1, 2)
-	window := append([]byte{0x28, 0xB5, 0x2F, 0xFD, 0x00, 0x80}, 1, 0, 0) // a zstd frame with a 64 MiB window
+	window := append([]byte{0x28, 0xB5, 0x2F, 0xFD, 0x00, 0x90}, 1, 0, 0) // a zstd frame with a 256 MiB window
 	tests := []struct {
 		name string
 		c    Codec

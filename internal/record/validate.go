@@ -32,7 +32,8 @@ func (o ValidateOptions) maxDecompressed() int {
 //
 // Validate corrects two fields of b, as Kafka does. The max timestamp becomes the largest one of the records, because
 // the time index is built from it. A batch that was read from a topic with LogAppendTime becomes one of CreateTime. But
-// if the topic has LogAppendTime itself, the batch is refused.
+// if the topic has LogAppendTime itself, the batch is refused. Validate also lowers the window that zstd states at its
+// highest levels.
 //
 // Errors: ErrShort, ErrCorrupt, ErrTooLarge, ErrUnsupportedCodec,
 // ErrUnsupportedMagic, ErrInvalidRecord, ErrTimestampType.
@@ -57,6 +58,7 @@ func Validate(b []byte, opt ValidateOptions) (Batch, error) {
 	if maxTime != h.MaxTimestamp() || h.TimestampType() == LogAppendTime {
 		SetCreateTime(b, maxTime)
 	}
+	h.lowerWindow()
 	return h, nil
 }
 

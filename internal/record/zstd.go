@@ -2,9 +2,52 @@ package record
 
 import (
 	"fmt"
+	"io"
 
 	"github.com/klauspost/compress/zstd"
 )
+
+// The header of a zstd frame that states its window (RFC 8878).
+const (
+	zstdMagic         = "\x28\xb5\x2f\xfd"
+	zstdFlagsAt       = 4
+	zstdSingleSegment = 0x20 // a flag: the frame states the size of its content, and no window
+	zstdWindowAt      = 5
+	zstdWindowLimit   = (25 - 10) << 3 // maxZstdWindow, in the form of the header
+	zstdWindowLevel22 = (27 - 10) << 3 // 128 MiB: the largest one that clients write and read
+)
+
+// overstatesWindow reports whether the first frame in src has the window of level 21 or 22. A client that compresses a
+// stream, as Java's does, states it for the smallest batch, too. Such a frame is read with maxZstdWindow. That fails
+// only if it refers to bytes that lie further back.
+func overstatesWindow(src []byte) bool {
+	if len(src) <= zstdWindowAt || string(src[:len(zstdMagic)]) != zstdMagic {
+		return false
+	}
+	window := src[zstdWindowAt]
+	return src[zstdFlagsAt]&zstdSingleSegment == 0 && window > zstdWindowLimit && window <= zstdWindowLevel22
+}
+
+// zstdSource returns a reader of the frames in src, in which an overstated window is lowered. It does not change src.
+func (f *inflater) zstdSource(src []byte) io.Reader {
+	if !overstatesWindow(src) {
+		return &f.src
+	}
+	copy(f.patch[:], src[:zstdWindowAt])
+	f.patch[zstdWindowAt] = zstdWindowLimit
+	f.head.Reset(f.patch[:zstdWindowAt+1])
+	f.src.Reset(src[zstdWindowAt+1:])
+	return io.MultiReader(&f.head, &f.src)
+}
+
+// lowerWindow writes the window with which a valid batch was read into its frame. Releases up to 0.6.0 cannot
+// decompress a batch with a larger one.
+func (b Batch) lowerWindow() {
+	if frames := b.b[HeaderSize:]; b.Codec() == Zstd && overstatesWindow(frames) {
+		frames[zstdWindowAt] = zstdWindowLimit
+		putCRC(b.b)
+	}
+}
 
 // maxZstdWindows limits the total size of the windows in a batch that are larger than all
 // earlier ones: the decoder allocates new memory for each of them. A client writes one frame.
@@ -31,7 +74,8 @@ func checkWindows(src []byte) error {
 		if h.SingleSegment {
 			window = h.FrameContentSize
 		}
-		if window > largest && window <= maxZstdWindow { // above: refused by itself
+		window = min(window, maxZstdWindow) // a larger one is lowered or refused
+		if window > largest {
 			largest = window
 			sum += window
 			if sum > maxZstdWindows {

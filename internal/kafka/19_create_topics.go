@@ -121,6 +121,9 @@ func newConfigs(configs []kmsg.CreateTopicsRequestTopicConfig) (map[string]strin
 		if c.Value == nil {
 			return nil, failf(kerr.InvalidConfig, "%s has no value", c.Name)
 		}
+		if topicconfig.Retired(c.Name) {
+			continue
+		}
 		s := topicconfig.Find(c.Name)
 		if s == nil {
 			return nil, unknownSetting(c.Name)

@@ -271,6 +271,8 @@ func (r *resource) checkOp(op *metadata.ConfigAlterOp) error {
 	case s == nil && r.typ == metadata.ResourceBroker:
 		return failf(kerr.InvalidConfig, "there is no setting %q for the whole cluster that can be altered by request",
 			op.Name)
+	case s == nil && topicconfig.Retired(op.Name):
+		return nil
 	case s == nil:
 		return unknownSetting(op.Name)
 	case op.Value == nil:

@@ -17,7 +17,7 @@
 // with them the field allowed. A new setting or a wider range needs a higher Image.Level.
 //
 // Unstored settings are unknown to Apply. The Kafka API checks their values and leaves them out of
-// its proposals. So only settings without an effect can be unstored.
+// its proposals. So only settings without an effect can be unstored. Retired settings are left out in the same way.
 //
 // # Tiers
 //

@@ -35,7 +35,8 @@ func (h *Hold) check() error {
 func (i *Image) WithHolds(r Rescue) *Image {
 	w := newWork(i)
 	for t := range i.Topics() {
-		w.ownTopic(t).Hold = &Hold{Rescue: r, Configs: t.Configs}
+		own := w.ownTopic(t)
+		own.Hold, own.Copy = &Hold{Rescue: r, Configs: t.Configs}, t.Copy.afterRescue()
 	}
 	return w.done()
 }

@@ -117,6 +117,21 @@ type Promotion struct {
 // Live reports whether the source still owns the topic, or some of its partitions. c may be nil.
 func (c *Copy) Live() bool { return c != nil && c.State != Promoted && c.State != FailedOver }
 
+// afterRescue returns the Copy for a restored cluster, which may be a drill beside the running one. It has no promotion
+// that still waits, and no wish to close the source. c may be nil.
+func (c *Copy) afterRescue() *Copy {
+	if c == nil || c.State != Promoting && !c.Promotion.CloseSource {
+		return c
+	}
+	after := *c
+	after.Promotion.CloseSource = false
+	after.Promotion.Failure = "the cluster was restored before the source was closed"
+	if c.State == Promoting {
+		after.State, after.Promotion = Following, Promotion{Failure: "the cluster was restored"}
+	}
+	return &after
+}
+
 // Revision returns the metadata index of the topic's creation, or of the last change of its Copy.
 func (t *Topic) Revision() ident.Index {
 	if t.Copy == nil {
@@ -278,6 +293,10 @@ func (t *Topic) Mirrored() error { return asError(t.mirrored()) }
 func (t *Topic) mirrored() *Error {
 	if !t.Copy.Live() {
 		return nil
+	}
+	if t.Hold != nil {
+		return ErrMirrored.with("%s is a mirror of %s; write there. It was restored, so no write is forwarded before "+
+			"'chronik cluster release'", t.Name, t.Copy.Mirror)
 	}
 	return ErrMirrored.with("%s is a mirror of %s; write there", t.Name, t.Copy.Mirror)
 }

@@ -185,6 +185,11 @@ func (s *manager) repairClosed(ctx context.Context) time.Duration {
 	defer cancel()
 	l := s.link
 	names := s.topics(func(c *metadata.Copy) bool { return c.State == metadata.Promoted })
+	img := l.opt.Metadata.Image()
+	names = only(names, func(name string) bool {
+		t := img.Topic(name)
+		return t != nil && t.Hold == nil // rule M27
+	})
 	settings, unread := l.src.Settings(ctx, names) // the old cluster may be switched off
 	names = only(names, func(name string) bool {
 		return settings[name].Values[sizeSetting] == source.Setting{Value: harmfulBytes, Own: true}

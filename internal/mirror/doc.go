@@ -74,4 +74,6 @@
 //     transactions of other applications hang there.
 //   - M26: A request that names a topic of the source only by its name needs a look at the topic's id: before a change,
 //     and after a read. Otherwise an offset of the old topic makes a consumer skip records of a new one.
+//   - M27: While a restored topic is held, only an operator's new request changes the source. Otherwise a drill would
+//     move the offsets of running consumers there, or close a topic.
 package mirror

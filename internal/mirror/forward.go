@@ -378,7 +378,7 @@ func (m *Mirrors) DeleteRecords(ctx context.Context, t *metadata.Topic, number i
 	switch {
 	case t.Copy.State == metadata.Switching: // the copy might not follow any more
 		return -1, repeat("the switch of %s is under way", t.Name)
-	case l == nil || !l.settings().Forward || !copies(t.Copy):
+	case l == nil || !l.settings().Forward || !copies(t.Copy) || t.Hold != nil:
 		return -1, t.Mirrored()
 	}
 	others, _, err := l.identify(ctx, []string{t.Name}) // rule M26

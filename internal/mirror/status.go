@@ -206,6 +206,16 @@ func (o *operator) Status(ctx context.Context, name string, topics []string, det
 	if manager.Problem != "" {
 		status.Problems = append(status.Problems, manager.Problem)
 	}
+	var held []string
+	for _, t := range chosen {
+		if t.Hold != nil && t.Copy.Live() {
+			held = append(held, t.Name)
+		}
+	}
+	if len(held) > 0 {
+		status.Problems = append(status.Problems, "these topics were restored, so neither offsets nor writes go to "+
+			"the source before 'chronik cluster release': "+list(held))
+	}
 	if len(manager.Hidden) > 0 {
 		status.Problems = append(status.Problems, hiddenGroupsText(manager.Hidden))
 	}

@@ -144,6 +144,9 @@ func (g *groups) unwritten(img *metadata.Image, p local) map[source.Key]source.C
 	g.notes(p.id, func(n *groupNotes) { written = n.written })
 	offsets := map[source.Key]source.Committed{}
 	for _, o := range p.Offsets {
+		if img.Topic(o.Topic).Hold != nil { // rule M27
+			continue
+		}
 		if c := g.copyOf(img, o.Topic); o.CommitMs > written && c.Live() && c.Stopped.Reason == "" {
 			key := source.Key{Topic: o.Topic, Partition: o.Partition}
 			offsets[key] = source.Committed{Offset: o.Offset.Offset, Metadata: o.Metadata}

@@ -82,7 +82,7 @@ func (g *gates) wayOf(w *write) (way, *metadata.Topic) {
 		return appendHere, t
 	case !t.Copy.Live() || t.Copy.State == metadata.Switching:
 		return hold, t
-	case img.Mirror(t.Copy.Mirror).Forward && !w.batch.IsTransactional():
+	case img.Mirror(t.Copy.Mirror).Forward && !w.batch.IsTransactional() && t.Hold == nil: // rule M27
 		return forward, t
 	case t.Copy.State == metadata.Promoting:
 		return hold, t

@@ -98,8 +98,11 @@ type missingFeature struct {
 
 func (e *missingFeature) Error() string { return fmt.Sprintf("node %d has no %s", e.node, e.feature) }
 
-// neverSent reports whether a request has failed before it had a connection.
+// neverSent reports whether a request has failed before it was sent.
 func neverSent(err error) bool {
+	if _, ok := errors.AsType[*notSentError](err); ok {
+		return true
+	}
 	failure, ok := errors.AsType[*net.OpError](err)
 	return ok && failure.Op == "dial"
 }

@@ -18,21 +18,24 @@ const (
 // storeClock follows the clock of the store. The date of the node's mark shows it.
 type storeClock struct {
 	mu sync.Mutex
-	// date is the store's time at read. tried is the time of the last attempt.
-	date, read, tried time.Time
+	// date is the store's time at read. written is the time of the last write of the mark.
+	date, read, written time.Time
 }
 
-// measure writes the node's mark again and lists its date, unless it has tried that lately.
-func (c *storeClock) measure(ctx context.Context, k *marks) {
+// measure writes the node's mark again and lists its date, unless it has done that lately. It returns the error of the
+// write.
+func (c *storeClock) measure(ctx context.Context, k *marks) error {
 	began := time.Now()
-	if began.Sub(c.tried) < clockEvery {
-		return
+	if began.Sub(c.written) < clockEvery {
+		return nil
 	}
-	c.tried = began
-	err := k.write(ctx)
+	if err := k.write(ctx); err != nil {
+		return err
+	}
+	c.written = began
 	took := time.Since(began)
-	if err != nil || took > clockWrite {
-		return
+	if took > clockWrite {
+		return nil
 	}
 	_ = k.c.b.List(ctx, k.c.marksDir(), func(o bucket.Object) error { // the uploads report a failing store
 		if o.Name == k.name() {
@@ -42,6 +45,7 @@ func (c *storeClock) measure(ctx context.Context, k *marks) {
 		}
 		return nil
 	})
+	return nil
 }
 
 // ahead returns the difference between a date and the store's present time, 0 if that is unknown.

@@ -115,8 +115,8 @@ type Manager struct {
 	pause pause
 	// emptied is the last value of marks.emptied that the Manager has seen.
 	emptied int64
-	// These are the failures of the store in uploads, notes and audits.
-	failure, noteFailure, auditFailure failure
+	// These are the failures of the store in uploads, notes, audits and writes of the mark.
+	failure, noteFailure, auditFailure, markFailure failure
 	// noted is the time at which a note was last stored.
 	noted time.Time
 	// loss is the cause of the last loss of objects, which was found at lossAt.

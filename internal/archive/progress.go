@@ -30,8 +30,8 @@ type Progress struct {
 	Unknown int
 	// Late has the names of the groups whose due state is not in the store, or cannot be read there.
 	Late []string
-	// Err is the cause. It is nil if the uploads are only too slow. Without late groups, it is the failure of notes or
-	// of audits.
+	// Err is the cause. It is nil if the uploads are only too slow. Without late groups, it is the failure of notes,
+	// audits or the mark.
 	Err error
 	// Loss is the last loss of objects, also if it is repaired. Cleaning is the cause of passes that keep failing.
 	Loss, Cleaning error
@@ -117,7 +117,7 @@ func (m *Manager) progressLocked(groups []*managed, interval time.Duration) (p P
 	}
 	slices.Sort(p.Late)
 	if len(groups) > 0 {
-		p.Err = cmp.Or(p.Err, m.noteFailure.lasting(), m.auditFailure.lasting())
+		p.Err = cmp.Or(p.Err, m.noteFailure.lasting(), m.auditFailure.lasting(), m.markFailure.lasting())
 	}
 	if p.Unknown > 0 {
 		p.UpTo = time.Time{}

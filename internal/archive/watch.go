@@ -23,7 +23,11 @@ func (m *Manager) watchMarks(ctx context.Context) {
 		cctx, cancel := context.WithTimeout(ctx, marksTimeout)
 		st := m.marks.check(cctx)
 		if st.Err == nil {
-			m.clock.measure(cctx, m.marks)
+			began := time.Now()
+			err := m.clock.measure(cctx, m.marks) // with distant moments, it is the only write
+			m.mu.Lock()
+			m.markFailure.note(began, err)
+			m.mu.Unlock()
 		}
 		cancel()
 		if now := st.problem(); now != last {

@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"sort"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"chronik/internal/bucket"
@@ -31,7 +31,7 @@ const (
 var ErrHang = errors.New("hang")
 
 // ErrReadOnly is the error of writes to a Mem that is read-only.
-var ErrReadOnly = fmt.Errorf("access denied: the bucket is read-only: %w", fs.ErrPermission)
+var ErrReadOnly = fmt.Errorf("access denied: the bucket is read-only: %w", syscall.EROFS)
 
 // Mem is a bucket.Bucket in memory. Its faults may be changed at any time.
 type Mem struct {

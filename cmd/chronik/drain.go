@@ -174,12 +174,13 @@ func (d *drain) cancel() error {
 const removeNodeLong = "Remove a node from the cluster for good.\n\n" +
 	"The node may run, or it may be lost with its disk. Its replicas are first given to the other nodes, as by " +
 	"`chronik cluster drain`. A node that runs ends when it is removed. With an empty directory, a node with the " +
-	"same id may join again."
+	"same id may join again. " + consentLong
 
 func newRemoveNode() *cobra.Command {
 	var b bootstrap
 	var l listing
 	var f waitFlags
+	var q consent
 	c := &cobra.Command{
 		Use:   "remove-node NODE",
 		Short: "remove a node from the cluster for good",
@@ -193,6 +194,11 @@ func newRemoveNode() *cobra.Command {
 			cl, err := b.cluster(c.Context())
 			if err != nil {
 				return err
+			}
+			if !f.dry {
+				if err := q.get(c, fmt.Sprintf("remove node %d for good", node)); err != nil {
+					return err
+				}
 			}
 			moved, err := (&drain{c: c, cl: cl, node: node, l: &l, f: &f}).run("is removed")
 			if err != nil || f.dry {
@@ -221,6 +227,7 @@ func newRemoveNode() *cobra.Command {
 	b.register(c)
 	l.register(c)
 	f.register(c)
+	q.register(c)
 	return c
 }
 

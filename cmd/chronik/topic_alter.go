@@ -14,7 +14,8 @@ import (
 )
 
 const alterLong = "Change the settings of a topic, add partitions, or change the number of replicas.\n\n" +
-	"With `--replication-factor`, the command waits until every partition has that many replicas."
+	"With `--replication-factor`, the command waits until every partition has that many replicas. Before " +
+	"it adds partitions, it asks at a terminal."
 
 // topicChange has the flags of 'chronik topic alter'.
 type topicChange struct {
@@ -23,6 +24,7 @@ type topicChange struct {
 	replicas   int
 	wait       waitFlags
 	out        result
+	consent    consent
 }
 
 func newTopicAlter(b *bootstrap) *cobra.Command {
@@ -42,6 +44,7 @@ func newTopicAlter(b *bootstrap) *cobra.Command {
 	c.Flags().IntVarP(&f.replicas, "replication-factor", "r", 0,
 		"change the number of replicas of each partition to this")
 	f.wait.register(c)
+	f.consent.register(c)
 	return c
 }
 
@@ -65,6 +68,10 @@ func (f *topicChange) run(c *cobra.Command, b *bootstrap, topic string) error {
 	changes, err := configChanges(f.set, f.del)
 	if err == nil {
 		err = f.check(c)
+	}
+	if err == nil && f.partitions > 0 {
+		err = f.consent.get(c, fmt.Sprintf("keys will go to other partitions, and the number cannot be lowered: give "+
+			"%s %d partitions", topic, f.partitions))
 	}
 	if err != nil {
 		return err

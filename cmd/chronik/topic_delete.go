@@ -30,8 +30,9 @@ func newTopicDelete(b *bootstrap) *cobra.Command {
 		Use: "delete TOPIC...", Short: "delete topics and their records", Long: deleteLong, Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			names := slices.Compact(slices.Sorted(slices.Values(args)))
-			err := b.operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				topics, err := cl.MeasureTopics(ctx, names...)
+			var topics []operate.Measured
+			err := b.operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
+				topics, err = cl.MeasureTopics(ctx, names...)
 				if err != nil {
 					return err
 				}
@@ -47,7 +48,7 @@ func newTopicDelete(b *bootstrap) *cobra.Command {
 				}
 			}
 			return b.operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				done, err := cl.DeleteTopics(ctx, names...)
+				done, err := cl.DeleteTopics(ctx, topics...)
 				if err != nil {
 					return err
 				}
@@ -66,10 +67,11 @@ func newTopicDelete(b *bootstrap) *cobra.Command {
 }
 
 // addColdBytes asks for the unknown sizes of cold records. They stay unknown if no admin address answers.
-func addColdBytes(ctx context.Context, b *bootstrap, topics []operate.Topic) {
+func addColdBytes(ctx context.Context, b *bootstrap, topics []operate.Measured) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	for _, t := range topics {
+	for _, measured := range topics {
+		t := measured.Row
 		if t.ColdBytes >= 0 {
 			continue
 		}
@@ -80,9 +82,10 @@ func addColdBytes(ctx context.Context, b *bootstrap, topics []operate.Topic) {
 }
 
 // listDoomed prints the sizes of topics that will be deleted, with their cold records.
-func listDoomed(w io.Writer, topics []operate.Topic) error {
+func listDoomed(w io.Writer, topics []operate.Measured) error {
 	var rows [][]string
-	for _, t := range topics {
+	for _, measured := range topics {
+		t := measured.Row
 		rows = append(rows, []string{
 			t.Topic, fmt.Sprint(t.Partitions), either(t.Records < 0, "unknown", fmt.Sprint(t.Records)),
 			either(min(t.SizeBytes, t.ColdBytes) < 0, "unknown", fmt.Sprint(t.SizeBytes+t.ColdBytes)),

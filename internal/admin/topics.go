@@ -68,11 +68,11 @@ func deleteTopic(c *operate.Cluster, r *http.Request) (any, error) {
 		operate.Topic
 		DryRun  bool   `json:"dry_run"`
 		Warning string `json:"warning,omitempty"`
-	}{Topic: topics[0], DryRun: dry}
+	}{Topic: topics[0].Row, DryRun: dry}
 	if dry {
 		return answer, c.CheckDelete(r.Context(), r.PathValue("topic"))
 	}
-	done, err := c.DeleteTopics(r.Context(), r.PathValue("topic"))
+	done, err := c.DeleteTopics(r.Context(), topics...)
 	for _, d := range done {
 		answer.Warning, err = d.Warning, errors.Join(err, d.Err)
 	}

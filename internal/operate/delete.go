@@ -36,22 +36,49 @@ func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) ([]Deleted,
 	return list, err
 }
 
-// DeleteTopics deletes topics and their records. The cluster first uploads their last state to its object store.
-func (c *Cluster) DeleteTopics(ctx context.Context, names ...string) ([]Deleted, error) {
-	adm := kadm.NewClient(c.client)
+// DeleteTopics deletes the topics of MeasureTopics with their records, and no topic that has got one of their names
+// since. The cluster first uploads their last state to its object store.
+func (c *Cluster) DeleteTopics(ctx context.Context, topics ...Measured) ([]Deleted, error) {
+	req := kmsg.NewPtrDeleteTopicsRequest()
 	if end, ok := ctx.Deadline(); ok {
-		adm.SetTimeoutMillis(int32(min(time.Until(end), time.Minute).Milliseconds() * 9 / 10))
+		req.TimeoutMillis = int32(min(time.Until(end), time.Minute).Milliseconds() * 9 / 10)
 	}
-	answers, err := adm.DeleteTopics(ctx, names...)
+	for _, t := range topics {
+		asked := kmsg.DeleteTopicsRequestTopic{TopicID: t.id}
+		if t.id == (kadm.TopicID{}) {
+			asked.Topic = &t.Row.Topic
+		}
+		req.Topics, req.TopicNames = append(req.Topics, asked), append(req.TopicNames, t.Row.Topic)
+	}
+	resp, err := req.RequestWith(ctx, c.client)
+	if err != nil {
+		return nil, err
+	}
 	var list []Deleted
-	for _, t := range answers.Sorted() {
-		d := Deleted{Name: t.Topic, Err: topicError("delete", t.Topic, acl.Delete, t.Err, t.ErrMessage)}
-		if d.Err == nil {
-			d.Warning = t.ErrMessage
+	for _, answer := range resp.Topics {
+		d, message := Deleted{Name: valueOf(answer.Topic)}, valueOf(answer.ErrorMessage)
+		at := slices.IndexFunc(topics, func(t Measured) bool { return t.id == answer.TopicID })
+		if d.Name == "" && at >= 0 {
+			d.Name = topics[at].Row.Topic
+		}
+		switch err := kerr.ErrorForCode(answer.ErrorCode); {
+		case err == nil:
+			d.Warning = message
+		case errors.Is(err, kerr.UnknownTopicID):
+			d.Err = Errorf(kerr.UnknownTopicOrPartition,
+				"topic %s was deleted meanwhile; a new one with its name stays", d.Name)
+		default:
+			d.Err = topicError("delete", d.Name, acl.Delete, err, message)
 		}
 		list = append(list, d)
 	}
-	return list, err
+	return list, nil
+}
+
+// Measured is a topic that may be deleted.
+type Measured struct {
+	Row Topic
+	id  kadm.TopicID
 }
 
 // mirrorSetting is the setting that a topic has while a mirror copies it.
@@ -89,7 +116,7 @@ const measureTimeout = 5 * time.Second
 
 // MeasureTopics returns topics that may be deleted, with their sizes: -1 is an unknown one. Without a function for the
 // sizes, that is the size of all cold records. It returns an error if a topic does not exist or is internal.
-func (c *Cluster) MeasureTopics(ctx context.Context, names ...string) ([]Topic, error) {
+func (c *Cluster) MeasureTopics(ctx context.Context, names ...string) ([]Measured, error) {
 	details, err := c.adm.ListTopicsWithInternal(ctx, names...)
 	if err != nil {
 		return nil, err
@@ -124,7 +151,7 @@ func (c *Cluster) MeasureTopics(ctx context.Context, names ...string) ([]Topic, 
 	if c.sizes == nil {
 		local, _ = c.adm.ListLocalLogStartOffsets(ctx, names...) // without those of silent leaders
 	}
-	var list []Topic
+	var list []Measured
 	for _, name := range names {
 		row := rowOf(details[name])
 		row.Totals = sizes.totals(details[name])
@@ -140,7 +167,7 @@ func (c *Cluster) MeasureTopics(ctx context.Context, names ...string) ([]Topic, 
 		if c.sizes == nil && hasCold(sizes, local[name]) {
 			row.ColdBytes = -1
 		}
-		list = append(list, row)
+		list = append(list, Measured{row, details[name].ID})
 	}
 	return list, nil
 }

@@ -124,10 +124,10 @@ func TestLongCommands(t *testing.T) {
 // TestLongDryRuns: a dry run has the verdict of the real run, and both name the differences of the copy.
 func TestLongDryRuns(t *testing.T) {
 	harness.Long(t)
-	o := operator{harness.Start(t, harness.Options{Nodes: 1, Set: []string{
+	o := operator{harness.Start(t, harness.Options{Set: []string{
 		"object_store.url=file://" + filepath.Join(t.TempDir(), "store"), "group.partitions=1",
 	}}), t}
-	o.CreateTopic("orders", 1)
+	o.prints("topic create orders --partitions 1 --replication-factor 2")
 	o.CreateTopic("prices", 1, "cleanup.policy=compact")
 	o.CreateTopic("a.b", 2)
 	o.produce("orders", "a\nb\n")
@@ -142,6 +142,9 @@ func TestLongDryRuns(t *testing.T) {
 		o.prints("topic restore orders --as anew"+dry, "restored orders as anew: 1 partitions, 2 records",
 			"the offsets of group billing are left out", "from offset 0", "'--at last --as NEW' keeps both")
 		o.prints("topic restore orders"+dry, "2 records; groups: billing", "orders is tiered", "keeps all records")
+	}
+	if out := o.prints("topic list"); !regexp.MustCompile(`anew +1 +2\n`).MatchString(out) {
+		t.Errorf("the copy has another replication factor:\n%s", out)
 	}
 	// All records of the restored topic are cold.
 	out, err := exec.Command(o.Exe, "topic", "delete", "orders", "--bootstrap", o.Bootstrap()[0]).CombinedOutput()

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/bucket/buckettest"
+	"chronik/internal/operate"
 	"chronik/test/mirror/rig/model"
 )
 
@@ -186,5 +187,22 @@ func TestDryRunOfACopy(t *testing.T) {
 		}
 		s.lose(s.Broker(1).Source().Cluster().ClusterID + "/store")
 		s.refuses("orders/clone?as=z&dry_run=true", http.StatusConflict, "object store")
+	})
+}
+
+// TestDeletionSparesANewTopic: a client creates the topic again while the command waits for its answer.
+func TestDeletionSparesANewTopic(t *testing.T) {
+	run(t, 1, func(s *shop) {
+		s.create("orders", 1)
+		cluster, ctx := operate.New(s.client, nil), context.Background()
+		shown, err := cluster.MeasureTopics(ctx, "orders")
+		must(s.t, err)
+		s.delete("orders")
+		s.create("orders", 1)
+		done, err := cluster.DeleteTopics(ctx, shown...)
+		if err != nil || !strings.Contains(fmt.Sprint(done), "topic orders was deleted meanwhile") {
+			s.t.Errorf("%v, %v", done, err)
+		}
+		s.write("orders", 0, 1)
 	})
 }

@@ -3,6 +3,7 @@ package clone
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -250,6 +251,16 @@ func TestRights(t *testing.T) {
 			}
 		}
 		s.refuses("orders/clone?as=anna-1", http.StatusForbidden, "User:ANONYMOUS needs")
+
+		asAnna := testkit.Must(node.Kafka(anna))
+		defer asAnna.Close()
+		reader := operate.New(asAnna, nil)
+		refusal := reader.CheckDelete(ctx, "orders")
+		done := testkit.Must(reader.DeleteTopics(ctx, testkit.Must(reader.MeasureTopics(ctx, "orders"))...))
+		if refusal == nil || fmt.Sprint(done[0].Err) != refusal.Error() {
+			t.Errorf("the dry run of a deletion: %v; the real one: %v", refusal, done)
+		}
+		must(t, operator.CheckDelete(ctx, "orders"))
 
 		got, err := node.Clone(ctx, anna, admin.CloneRequest{Source: "orders", As: "anna-1"})
 		if err != nil || len(got.LeftOut) != 1 || got.LeftOut[0].Group != "secret" {

@@ -65,6 +65,9 @@ func printStorage(w io.Writer, s *admin.TopicStorage) error {
 	}
 	n := s.Requests
 	fmt.Fprintf(w, "on disk: %s, in all replicas %s\n", size(s.DiskBytes), size(s.AllDiskBytes))
+	if s.StaysLocal != "" {
+		fmt.Fprintf(w, "nothing is to upload: %s\n", s.StaysLocal)
+	}
 	fmt.Fprintf(w, "only in the object store: %s, %s a month at list prices, without backups\n", size(s.ColdBytes),
 		dollars(s.MonthlyDollars))
 	fmt.Fprintf(w, "requests since the nodes started: %d (%d get, %d put, %d copy, %d list, %d delete), %s\n",
@@ -83,7 +86,7 @@ func printPartitionStorage(w io.Writer, all []admin.PartitionStorage) error {
 	var rows [][]string
 	for _, p := range all {
 		waiting, copying := cmp.Or(p.Waiting, &admin.Waiting{}), cmp.Or(p.Copying, &admin.Copying{})
-		problem := strings.ReplaceAll(cmp.Or(p.Lost, copying.Problem, waiting.Problem), "\n", " ")
+		problem := strings.ReplaceAll(cmp.Or(p.Lost, p.Stalled, copying.Problem, waiting.Problem), "\n", " ")
 		rows = append(rows, []string{
 			fmt.Sprint(p.Partition), fmt.Sprint(p.LocalStartOffset), size(p.DiskBytes), size(p.ColdBytes),
 			size(waiting.Bytes), size(copying.LeftBytes), orDash(problem),

@@ -124,7 +124,12 @@ func (st *storm) nemeses() []nemesis {
 		{"rolling restart", rollingRestart},
 		{"kill all again and again", killAllAgain},
 		{"flip bits", st.flipBits},
+		{"only clients reach a node", onlyClientsReach},
 	})
+	if st.tiered.store != nil {
+		all = append(all, nemesis{"the store refuses writes", st.tiered.refuseWrites},
+			nemesis{"a restored cluster runs beside", st.tiered.drill})
+	}
 	if st.c.Net != nil {
 		all = append(all, cutNemeses...)
 	}
@@ -175,6 +180,7 @@ func (st *storm) run(namespaces bool) {
 		st.round(round, st.deck.next(st.env, all))
 	}
 	st.placing(1, 2, 3)
+	st.verdicts(true, "the storm is over")
 	compacted.finish()
 	calls, undecided, found := meta.finish()
 	st.ta.MetaCalls += calls
@@ -218,12 +224,15 @@ func (st *storm) askOffsets(group *consumers) (finish func()) {
 	}
 }
 
+// measuring are the nemeses whose times would be wrong on a disturbed network.
+var measuring = []string{"kill and serve", "only clients reach a node", "the store refuses writes"}
+
 // round starts one nemesis and waits until the cluster has recovered.
 func (st *storm) round(i int, n nemesis) {
 	st.l.worstGap()
 	on := ""
 	if !slices.ContainsFunc(slices.Concat(cutNemeses, linkNemeses), func(m nemesis) bool { return m.name == n.name }) &&
-		n.name != "kill and serve" && st.rng.IntN(3) == 0 { // this nemesis measures
+		!slices.Contains(measuring, n.name) && st.rng.IntN(3) == 0 {
 		on = st.disturb()
 		st.ta.Nemeses["on top of a sick network"]++
 	}

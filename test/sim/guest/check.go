@@ -39,6 +39,7 @@ type checker struct {
 	stuck  map[string]time.Time
 	steps  int
 	quorum atomic.Int32 // a partition's record is on so many disks when it is acknowledged
+	atRisk atomic.Int32 // the node that has a long fault, and may take no snapshot; -1: none
 }
 
 // logStart is where a replica's log begins.
@@ -66,6 +67,7 @@ func newChecker(w *world) *checker {
 		stuck:  map[string]time.Time{},
 	}
 	c.quorum.Store(replicas/2 + 1)
+	c.atRisk.Store(-1)
 	return c
 }
 
@@ -114,6 +116,9 @@ func (c *checker) read(at place, v string) {
 	c.w.count("read", 1)
 	if strings.HasPrefix(v, strayName) {
 		c.w.fail("a wrong sequence is refused", "%v is %.40s", at, v)
+	}
+	if v == drillName {
+		c.w.fail("the original gets no record of a restored cluster", "%v", at)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -248,7 +253,7 @@ const patience = 40 * time.Second
 // watch checks that a follower in StateSnapshot has a running transfer, or a watchdog that ends the state.
 func (c *checker) watch(row admin.Replica, f admin.Follower) {
 	key := fmt.Sprintf("%d of %d in term %d", f.ReplicaID, row.ReplicaID, row.Term)
-	if f.State != "StateSnapshot" || !f.Alive {
+	if f.State != "StateSnapshot" || !f.Alive || f.Node == c.atRisk.Load() {
 		delete(c.stuck, key)
 		return
 	}
@@ -318,6 +323,9 @@ func (c *checker) end() {
 	}
 	if l.shares != nil {
 		l.shares.end()
+	}
+	if l.growth != nil {
+		l.growth.end()
 	}
 	if l.consumers != nil {
 		l.consumers.end()

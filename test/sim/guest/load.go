@@ -57,12 +57,13 @@ type load struct {
 	// consumers is a group with the protocol of KIP-848; nil: the run has none.
 	consumers *consumers
 	shares    *shares // nil: the run has no share group
+	growth    *growth // nil: no topic of the run grows
 }
 
 func newLoad(w *world) *load {
 	l := &load{
 		w: w, acked: map[place]string{}, since: map[string]int{}, txns: newTransactions(w), keys: newCompaction(w),
-		consumers: newConsumers(w), shares: newShares(w),
+		consumers: newConsumers(w), shares: newShares(w), growth: newGrowth(w),
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
@@ -100,6 +101,9 @@ func (l *load) prepare() bool {
 		return false
 	}
 	if l.shares != nil && !l.shares.prepare() {
+		return false
+	}
+	if l.growth != nil && !l.growth.prepare() {
 		return false
 	}
 	if l.consumers != nil && !l.create(emptyTopic, emptyPartitions, nil) {
@@ -152,6 +156,9 @@ func (l *load) start() {
 	go l.groups.run(l.ctx)
 	if l.shares != nil {
 		l.shares.start()
+	}
+	if l.growth != nil {
+		l.growth.start()
 	}
 	if l.consumers != nil {
 		l.consumers.start()

@@ -97,18 +97,20 @@ func (r *run) look() {
 	}
 }
 
-func kafkaAddr(id int) string { return fmt.Sprintf("127.0.0.1:%d", 9000+id) }
+func loopback(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
+
+func kafkaAddr(id int) string { return loopback(9000 + id) }
 
 func newNode(w *world, id, of int) *node {
 	cfg := config.Default()
 	for i := range of {
 		cfg.Cluster.Peers = append(cfg.Cluster.Peers,
-			config.Peer{ID: ident.NodeID(i + 1), Addr: fmt.Sprintf("127.0.0.1:%d", 9101+i)})
+			config.Peer{ID: ident.NodeID(i + 1), Addr: loopback(9101 + i)})
 	}
 	cfg.Node.ID, cfg.Node.DataDir, cfg.Node.ScrubInterval = ident.NodeID(id), "data", 10*time.Second
 	cfg.Node.Rack = w.racks.ofNode(id)
 	cfg.Raft.Listen = cfg.Cluster.Peers[id-1].Addr
-	cfg.Kafka.Listen, cfg.Admin.Listen = kafkaAddr(id), fmt.Sprintf("127.0.0.1:%d", 9200+id)
+	cfg.Kafka.Listen, cfg.Admin.Listen = kafkaAddr(id), loopback(9200+id)
 	cfg.Kafka.Advertised = cfg.Kafka.Listen
 	cfg.Raft.ElectionTimeout, cfg.Raft.HeartbeatInterval = 500*time.Millisecond, 100*time.Millisecond
 	// Small values, so that checkpoints, trims, rolls and installs happen all the time.

@@ -82,6 +82,19 @@ func (f *fault) last() {
 	}
 }
 
+// begin starts a fault that is not in the plan. The returned function ends it.
+func (f *fault) begin() (end func()) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		f.inject()
+	}()
+	return func() {
+		f.cancel()
+		<-done
+	}
+}
+
 func (f *fault) inject() {
 	if f.kind == "restore" {
 		calm.Lock()

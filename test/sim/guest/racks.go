@@ -171,11 +171,7 @@ func (r *racks) outage() {
 	kind := []string{"kill", "isolate", "hung-disk"}[rng.IntN(3)]
 	f := &fault{w: r.w, kind: kind, node: n.id, n: rng.IntN(2), span: convergence}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		f.inject()
-	}()
+	end := f.begin()
 	r.w.count("outages of followers", 1)
 	r.w.await("the consumer has left the follower", convergence, func() error {
 		if r.follower() == n {
@@ -183,8 +179,7 @@ func (r *racks) outage() {
 		}
 		return nil
 	})
-	f.cancel()
-	<-done
+	end()
 	r.w.load.mark()
 	r.w.await("the follower is back", convergence, r.w.well)
 }

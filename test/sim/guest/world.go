@@ -79,7 +79,7 @@ func newWorld(opt options) *world {
 		log:     opt.log.With("at", 0),
 		trace:   newTrace(),
 		streams: map[string]*rand.Rand{},
-		counts:  map[string]int64{placedBytes: 0, misplacedBytes: 0, coldSegments: 0, clonesDone: 0},
+		counts:  map[string]int64{placedBytes: 0, misplacedBytes: 0, coldSegments: 0, clonesDone: 0, risksSeen: 0},
 	}
 	w.net = newNetwork(w)
 	w.check = newChecker(w)
@@ -178,6 +178,8 @@ func (w *world) run() {
 	w.load.mark()
 	if w.await("the mended cluster is well", convergence, w.well) {
 		w.racks.outage()
+		w.checkHealth()
+		w.tiers.drill()
 		w.load.finish()
 	}
 	if !w.failed() {
@@ -232,6 +234,14 @@ func (w *world) await(what string, limit time.Duration, ok func() error) bool {
 	}
 	w.fail("converges", "%s: not within %v: %v", what, limit, err)
 	return false
+}
+
+// pass lets time pass, with the checks of each step.
+func (w *world) pass(d time.Duration) {
+	for began := time.Now(); time.Since(began) < d && !w.failed(); {
+		time.Sleep(step)
+		w.check.step()
+	}
 }
 
 // ready returns nil if every node is ready.

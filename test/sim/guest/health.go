@@ -1,0 +1,146 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/admin"
+)
+
+// This file checks the verdict of 'chronik health'. If records or backups are at risk for a minute, it is not "healthy".
+// Without a fault, it is.
+
+const (
+	riskEvery      = 12 // seeds
+	storeRiskEvery = 2  // seeds with tiers
+	// riskNoticed is the time after which every node must know of a risk.
+	riskNoticed = time.Minute
+	// verdictLasts is how many seconds a verdict must last.
+	verdictLasts = 8
+	// leftWithin is the time in which a client must leave a node that is cut off.
+	leftWithin = 15 * time.Second
+	// risksSeen is in the result of every run, so that a sweep notices if it stays 0.
+	risksSeen = "risks reported by health"
+)
+
+// nodeRisks and storeRisks are the faults that put records or backups at risk while they last.
+var (
+	nodeRisks  = []string{"kill", "isolate", "isolate", "pause", "hung-disk", "full-disk"}
+	storeRisks = []string{"store-read-only", "store-read-only", "store-down", "store-hangs"}
+)
+
+// verdict returns the verdict of a node; ok is false if the node does not run.
+func (n *node) verdict() (h admin.Health, ok bool) {
+	src := n.source()
+	if src == nil {
+		return h, false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	return src.Health(ctx), true
+}
+
+// healthy returns nil if every node calls the cluster healthy.
+func (w *world) healthy() error {
+	for _, n := range w.nodes {
+		if h, _ := n.verdict(); !h.Healthy {
+			return fmt.Errorf("node %d: %+v", n.id, h.Problems)
+		}
+	}
+	return nil
+}
+
+// checkHealth checks the verdict of the repaired cluster. In some runs, a long fault follows.
+func (w *world) checkHealth() {
+	if w.tiers != nil && slices.ContainsFunc(w.nodes, func(n *node) bool { return n.ahead.Load() != 0 }) {
+		return // a wrong date is never repaired, and it is a risk for backups
+	}
+	if !w.await("without a fault the cluster is healthy", convergence, w.healthy) {
+		return
+	}
+	switch {
+	case w.tiers != nil && w.has("store-risk", storeRiskEvery):
+		w.risk(storeRisks)
+	case w.has("risk", riskEvery):
+		w.risk(nodeRisks)
+	}
+}
+
+// risk lets one fault last for more than a minute.
+func (w *world) risk(kinds []string) {
+	rng := w.rand("kind of the risk")
+	f := newFault(w, rng, kinds)
+	f.n, f.span = 0, time.Hour // a full disk has one free byte, and clients reach a node that is cut off
+	end := f.begin()
+	w.check.atRisk.Store(int32(f.node))
+	if f.kind == "isolate" {
+		go w.followLeader(f)
+	}
+	w.pass(riskNoticed)
+	for range verdictLasts {
+		for _, n := range w.nodes {
+			if h, ok := n.verdict(); ok && h.Healthy {
+				w.fail("a risk is not healthy", "node %d after a minute of %v: %s", n.id, f, h.Summary)
+			}
+		}
+		w.pass(time.Second)
+	}
+	w.count(risksSeen, 1)
+	end()
+	w.check.atRisk.Store(-1)
+	w.load.mark()
+	if w.await("the risk is over", convergence, w.well) && w.await("the warning is over", convergence, w.healthy) {
+		w.staysHealthy()
+	}
+}
+
+// staysHealthy checks that there is no false alarm. One look may meet a leadership that moves.
+func (w *world) staysHealthy() {
+	var before error
+	for range verdictLasts {
+		w.pass(time.Second)
+		err := w.healthy()
+		if err != nil && before != nil {
+			w.fail("no warning without a fault", "%v", err)
+		}
+		before = err
+	}
+}
+
+// followLeader is a client like librdkafka: it asks the node that it has used last, as long as that node answers. It
+// begins with the node that f cuts off, and must find a leader that works.
+func (w *world) followLeader(f *fault) {
+	cl := w.client()
+	defer cl.Close()
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: new(topic)}}
+	at, led := f.node-1, time.Now()
+	for ; f.ctx.Err() == nil; time.Sleep(time.Second) {
+		ctx, cancel := context.WithTimeout(f.ctx, 2*time.Second)
+		resp, err := req.RequestWith(ctx, cl.SeedBrokers()[at])
+		cancel()
+		switch {
+		case err != nil:
+			at = (at + 1) % len(w.nodes)
+		case ledWithout(resp, f.node):
+			led = time.Now()
+		}
+		if time.Since(led) > leftWithin {
+			w.fail("clients leave a node that is cut off", "node %d is cut off, and node %d names no leader", f.node, at+1)
+		}
+	}
+}
+
+// ledWithout reports whether all partitions of the load have a leader, and none has the given one.
+func ledWithout(resp *kmsg.MetadataResponse, node int) bool {
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != partitions {
+		return false
+	}
+	return !slices.ContainsFunc(resp.Topics[0].Partitions, func(p kmsg.MetadataResponseTopicPartition) bool {
+		return p.Leader < 0 || int(p.Leader) == node
+	})
+}

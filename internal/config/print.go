@@ -131,7 +131,7 @@ listen = "0.0.0.0:9092"
 advertised = "broker-1.example.com:9092"
 
 [admin]
-listen = "10.0.0.1:9292" # an address in a private network, because it has no authentication
+listen = "10.0.0.1:9292" # an address in a private network, unless admin.security asks for logins
 
 [cluster]
 peers = ["1@broker-1.example.com:9192", "2@broker-2.example.com:9192", "3@broker-3.example.com:9192"]

@@ -92,7 +92,7 @@ var settings = []setting{
 		func(c *Config) *[]string { return &c.Raft.Names }),
 
 	addrSetting("admin.listen", "127.0.0.1:9292",
-		"The address for health checks, metrics and status over HTTP. It has no authentication.",
+		"The address for health checks, metrics and status over HTTP. Logins depend on `admin.security`.",
 		func(c *Config) *string { return &c.Admin.Listen }).withFlag("admin-addr").check(checkAddr),
 	addrSetting("admin.advertised", "", "The address at which commands like `chronik status` reach this node: "+
 		"`host:port`, or a host, which gets the port of `admin.listen`. Empty means `admin.listen`.",

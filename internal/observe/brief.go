@@ -89,7 +89,7 @@ func isOrdinary(r *admin.Replica) bool {
 		return false
 	}
 	return !slices.ContainsFunc(r.Followers, func(f admin.Follower) bool {
-		return f.Alive && f.LagEntries >= manyEntries
+		return f.Alive && (f.LagEntries >= manyEntries || f.Late)
 	})
 }
 

@@ -88,8 +88,9 @@ var examples = []struct{ command, text string }{
 	{"cluster release", "chronik cluster release --dry-run"},
 	{"restore", "chronik restore --from file:///backup/chronik --data-dir /var/lib/chronik --node-id 1 --dry-run"},
 	{
-		"topic restore", "chronik topic restore orders --as orders-restored --dry-run\nchronik topic restore orders " +
-			"--at last\nchronik topic restore orders --at '2026-12-22 14:29' --as orders-1429",
+		"topic restore", "chronik topic restore orders --at last --as orders-restored --dry-run\n" +
+			"chronik topic restore orders --at last\n" +
+			"chronik topic restore orders --at '2026-12-22 14:29' --as orders-1429",
 	},
 	{"config print", "chronik config print --set log.level=debug"},
 	{"config check", "chronik config check --data-dir data/new"},

@@ -18,7 +18,7 @@
 //	GET /v1/topics    the topics with their sizes
 //	POST /v1/topics?topic=T[&partitions=N][&replication_factor=N][&config=NAME=VALUE][&dry_run=true]  create a topic
 //	POST /v1/topics/T/partitions?partitions=N[&dry_run=true]  increase the number of partitions to N
-//	POST /v1/topics/T/delete[?dry_run=true]  delete a topic and its records
+//	POST /v1/topics/T/delete[?dry_run=true]  delete a topic and its records; "warning" names a gap in its backup
 //	POST /v1/topics/T/clone?as=NEW[&wait=true][&dry_run=true]  a copy with the same offsets, and those of its groups
 //	POST /v1/topics/T/restore?at=TIME|last[&as=NEW][&cluster=ID][&wait=true][&dry_run=true]  the same from the past
 //	GET /v1/topics/T  the partitions and settings of a topic

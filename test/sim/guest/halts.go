@@ -24,6 +24,9 @@ func (h halts) Handle(ctx context.Context, r slog.Record) error {
 		}
 		h.n.lostReplica(h.disk, reason)
 	}
+	if strings.HasPrefix(r.Message, "replica has missed passes of compaction") {
+		h.n.w.count("replicas seen halted behind compaction", 1)
+	}
 	return err
 }
 
@@ -42,12 +45,7 @@ func (n *node) lostReplica(m *mount, reason string) {
 	n.disk.mu.Lock()
 	dead, harmed := m.dead, n.disk.harmed
 	n.disk.mu.Unlock()
-	switch {
-	case dead || harmed:
-	case strings.Contains(reason, "apply waits for a file that was replaced"):
-		// A replica that was away for two passes of compaction needs a snapshot, and halts to get one.
-		n.w.count("replicas seen halted behind compaction", 1)
-	default:
+	if !dead && !harmed {
 		n.w.fail("no replica halts without a cause", "node %d: %s", n.id, reason)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/admin"
+	"chronik/internal/health"
 )
 
 // This file checks the verdict of 'chronik health'. If records or backups are at risk for a minute, it is not "healthy".
@@ -47,11 +48,22 @@ func (n *node) verdict() (h admin.Health, ok bool) {
 // healthy returns nil if every node calls the cluster healthy.
 func (w *world) healthy() error {
 	for _, n := range w.nodes {
-		if h, _ := n.verdict(); !h.Healthy {
+		h, _ := n.verdict()
+		if !h.Healthy {
 			return fmt.Errorf("node %d: %+v", n.id, h.Problems)
+		}
+		for _, p := range h.Problems {
+			if p.Kind == health.DiskDamage && !slices.ContainsFunc(w.plan, (*fault).damages) {
+				w.fail("no sound disk is blamed", "node %d: %s", n.id, p.Text)
+			}
 		}
 	}
 	return nil
+}
+
+// damages reports whether the fault may leave damaged data on a disk.
+func (f *fault) damages() bool {
+	return slices.Contains([]string{"flip", "bad-disk", "restore"}, f.kind)
 }
 
 // checkHealth checks the verdict of the repaired cluster. In some runs, a long fault follows.

@@ -187,7 +187,7 @@ var settings = []setting{
 		func(c *Config) intPtr { return ref(&c.Snapshot.RetentionCount) }),
 
 	textSetting("object_store.url", "", "The object store for copies of the snapshots: `file:///dir` or "+
-		"`s3://bucket/prefix?endpoint=…&region=…`. Empty means none.",
+		"`s3://bucket/prefix?endpoint=…&region=…`, if needed with `&style=host` or `&style=path`. Empty means none.",
 		func(c *Config) *string { return &c.ObjectStore.URL }).check(storeURL),
 	durationSetting("object_store.upload_interval", "auto", time.Second, 365*24*time.Hour,
 		"At each multiple of this time, all nodes upload the partitions that have changed. `auto` means 1m; with more "+

@@ -41,6 +41,27 @@ func (i *Image) WithHolds(r Rescue) *Image {
 	return w.done()
 }
 
+// heldMirrors returns the rescue of each mirror that has a held topic.
+func (i *Image) heldMirrors() map[string]Rescue {
+	all := map[string]Rescue{}
+	for _, t := range i.Held() {
+		if t.Copy != nil {
+			all[t.Copy.Mirror] = t.Hold.Rescue
+		}
+	}
+	return all
+}
+
+// inheritHold holds a new topic of one of the heldMirrors. Otherwise a drill would write to its source.
+func (t *Topic) inheritHold(mirrors map[string]Rescue) {
+	if t.Copy == nil {
+		return
+	}
+	if r, held := mirrors[t.Copy.Mirror]; held {
+		t.Hold = &Hold{Rescue: r, Configs: t.Configs}
+	}
+}
+
 // Held returns the topics that have a hold, in the order of their names. All holds are of the same rescue.
 func (i *Image) Held() (held []*Topic) {
 	for t := range i.Topics() {

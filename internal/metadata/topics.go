@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"maps"
+	"slices"
 	"strings"
 
 	"chronik/internal/acl"
@@ -103,12 +104,17 @@ func (c *CreateTopics) needs(i *Image) [][]access {
 func (w *work) createTopics(c *CreateTopics) *CreateTopicsResult {
 	res := &CreateTopicsResult{}
 	pl := &lazyPlacer{img: w.img, avoid: c.Avoid}
+	var rescued map[string]Rescue
+	if slices.ContainsFunc(c.Topics, func(n NewTopic) bool { return n.Copy != nil }) {
+		rescued = w.img.heldMirrors()
+	}
 	for i := range c.Topics {
 		n := &c.Topics[i]
 		out := CreatedTopic{Name: n.Name}
 		if t, err := w.createTopic(n, pl); err != nil {
 			out.Err = err
 		} else {
+			t.inheritHold(rescued)
 			out.ID = t.ID
 			out.Partitions = int32(len(t.Partitions)) // at most MaxPartitions
 			out.ReplicationFactor = int16(len(t.Partitions[0].Replicas))

@@ -29,6 +29,10 @@ func TestDrillLeavesTheSourceOfAMirrorAlone(t *testing.T) {
 		s.down(time.Minute)
 		orders.Partition(0).Commit(open)
 		s.replace(recovery.RestoreOptions{})
+		later := source.CreateTopic("later", 1)
+		later.Partition(0).Append("a=0", "b=1")
+		time.Sleep(time.Minute)
+		s.commit("billing", "later", 1)
 		s.commit("billing", "carts", 1)
 		s.mentions(s.Client().ProduceSync(s.t.Context(), &kgo.Record{Topic: "carts"}).FirstErr(), "POLICY_VIOLATION")
 		time.Sleep(time.Minute)
@@ -37,6 +41,9 @@ func TestDrillLeavesTheSourceOfAMirrorAlone(t *testing.T) {
 		s.mentions(status, "chronik cluster release", "the cluster was restored")
 		if got := source.Committed("billing", "carts", 0); got.At != -1 || len(orders.Settings()) > 0 {
 			s.t.Fatalf("the source has the offset %+v and the settings %v", got, orders.Settings())
+		}
+		if got := source.Committed("billing", "later", 0); got.At != -1 {
+			s.t.Errorf("the source has the offset %+v in a topic that is newer than the backup", got)
 		}
 		post("/promote?topic=orders&close_source=true")
 		s.release("topic=carts")

@@ -222,6 +222,7 @@ const (
 	MirrorForwards = "mirror_forwards" // forwarded writes that fail in the source
 	MirrorGroups   = "mirror_groups"   // consumer groups that may skip records, or get none
 	MirrorSource   = "mirror_source"   // rights and settings in the source
+	MirrorLate     = "mirror_late"     // records that the source has got after the switch
 )
 
 // MirrorProblem is a problem that stops no copy, as one node knows it.

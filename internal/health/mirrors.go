@@ -45,6 +45,8 @@ var mirrorAdvice = map[string]string{
 	admin.MirrorForwards: "check the source, and the right Write of the mirror's user there",
 	admin.MirrorGroups: "'chronik mirror status' shows all groups; 'chronik group reset' sets offsets, and " +
 		"'chronik mirror alter --groups' leaves groups out",
+	admin.MirrorLate: "move the producers that still write there; 'chronik mirror status' counts these records. " +
+		"This warning ends ten minutes after the last one",
 	admin.MirrorSource: "docs/migrating.md lists the rights in the source; 'chronik mirror alter' leaves topics " +
 		"and groups out",
 }

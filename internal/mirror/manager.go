@@ -36,6 +36,9 @@ type manager struct {
 	failure failure
 	// sourceEnds has the source's ends of the partitions that have switched (rule M22).
 	sourceEnds map[source.Key]int64
+	// lateTopic is the topic in which the newest late records were found, at lateAt.
+	lateTopic string
+	lateAt    time.Time
 	// renewed are the topics that the source has created anew after the switch.
 	renewed []string
 	// closing has the errors of the attempts to close topics in the source, and harmful those of repairClosed.
@@ -176,9 +179,11 @@ func (s *manager) readSettings(
 // watchLate asks for the source's ends of the topics that have switched (rule M22).
 func (s *manager) watchLate(ctx context.Context) {
 	var asks []source.Ask
+	var atSwitch []int64
 	for _, t := range s.link.opt.Metadata.Image().Copies(s.link.name) {
-		for i := range t.Copy.Ends {
+		for i, end := range t.Copy.Ends {
 			asks = append(asks, source.Ask{Key: source.Key{Topic: t.Name, Partition: int32(i)}, Epoch: -1})
+			atSwitch = append(atSwitch, end)
 		}
 	}
 	if len(asks) == 0 {
@@ -200,6 +205,9 @@ func (s *manager) watchLate(ctx context.Context) {
 		known[ask.Key] = s.sourceEnds[ask.Key]
 		if ends[i].Err == nil && others[ask.Topic] == nil {
 			known[ask.Key] = ends[i].Offset
+		}
+		if known[ask.Key] > max(atSwitch[i], s.sourceEnds[ask.Key]) {
+			s.lateTopic, s.lateAt = ask.Topic, time.Now()
 		}
 	}
 	s.sourceEnds = known

@@ -33,6 +33,7 @@ func (m *Mirrors) Problems() (all []admin.MirrorProblem) {
 			admin.MirrorForwards: l.failingForwards(),
 			admin.MirrorGroups:   l.groups.alarms(img, copying),
 			admin.MirrorSource:   l.manager.alarms(img, copying),
+			admin.MirrorLate:     l.manager.lateWrites(),
 		} {
 			slices.Sort(texts)
 			for _, text := range texts[:min(len(texts), maxProblems)] {
@@ -139,6 +140,22 @@ func (s *manager) alarms(img *metadata.Image, copying bool) (all []string) {
 		all = append(all, name+": "+harmfulText(err))
 	}
 	return all
+}
+
+// lateShownFor is how long the cluster is not healthy after the source has got a late record.
+const lateShownFor = 10 * time.Minute
+
+// lateWrites reports a topic that has switched, and to which producers still write in the source.
+func (s *manager) lateWrites() []string {
+	if !s.leads() {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.lateAt.IsZero() || time.Since(s.lateAt) >= lateShownFor {
+		return nil
+	}
+	return []string{"the source has got records for " + s.lateTopic + " after the switch, which are not copied"}
 }
 
 const (

@@ -223,11 +223,13 @@ func TestLateWritesAreReportedAndNotAppended(t *testing.T) {
 		if p := got.Details[1]; p.End != 2 || p.SourceEnd != 4 {
 			x.t.Fatalf("%+v", p)
 		}
+		x.shows(admin.MirrorLate, healthPath)
 		x.switchOffSource()
-		time.Sleep(time.Minute)
+		time.Sleep(10 * time.Minute)
 		if got, err := x.topic("orders"); got.LateRecords != 3 {
 			x.t.Fatalf("without the source: %+v, %v", got, err)
 		}
+		x.awaitHealth()
 		x.expectValues(0, "a", "b", "own")
 		x.expectValues(1, "a", "b")
 	})

@@ -76,8 +76,9 @@ func (s *site) wantMoment(records int64) {
 	}
 }
 
-// TestBusyMinute: a minute costs two writes for each busy partition and one for each node, and no checkpoint. A node
-// that is cut off vouches for nothing, although it still reaches the store.
+// TestBusyMinute: a minute costs two writes for each busy partition and one for each node, and no checkpoint. Audits
+// add a few reads, whatever the number of partitions. A node that is cut off vouches for nothing, although it still
+// reaches the store.
 func TestBusyMinute(t *testing.T) {
 	rig.Run(t, func(r *rig.Rig) {
 		t, s := r.T, newSite(r, 3, 6, nil, nil)
@@ -100,6 +101,12 @@ func TestBusyMinute(t *testing.T) {
 		time.Sleep(29 * time.Second)
 		s.store.Fault(nil)
 		mu.Lock()
+		for _, audit := range []string{"list objects", "read manifests"} {
+			if got[audit] > 3*4 {
+				t.Errorf("%d times %s, and each node may audit four groups", got[audit], audit)
+			}
+			delete(got, audit)
+		}
 		want := map[string]int{"put objects": 6, "put-if-absent manifests": 6, "put moments": 3}
 		if !maps.Equal(got, want) {
 			t.Errorf("requests: %v, want %v", got, want)

@@ -68,6 +68,38 @@ func TestContractWithoutText(t *testing.T) {
 	})
 }
 
+func TestContractWithoutTextChangesTheLatestVersion(t *testing.T) {
+	runScene(t, func(s *scene) {
+		const (
+			addRule = "POST /subjects/a/versions {" + encryptRule + "}"
+			endRule = `POST /subjects/a/versions {"ruleSet":{}}`
+			newest  = "GET /subjects/a/versions/latest"
+		)
+		s.ask(post("a", `"int"`))
+		s.ask(addRule)
+		for range 2 { // the version is new, and then it exists
+			s.expect(endRule, `{"id":1}`)
+			s.expect(newest, whole(3, 1, `"int"`))
+		}
+		for range 2 {
+			s.expect(addRule, whole(4, 2, `"int"`, encryptRule))
+		}
+		s.expect(`POST /subjects/a/versions {"version":3,"ruleSet":{}}`, "42201 the next version is 5")
+		s.expect(post("a", `"int"`, `"ruleSet":{}`), `{"id":1}`) // with a text, an older version counts
+		s.expect(newest, whole(4, 2, `"int"`, encryptRule))
+
+		// An id stays as long as one of its versions does.
+		s.expect("GET /schemas/ids/1/versions", `[{"subject":"a","version":1},{"subject":"a","version":3}]`)
+		s.expect(asLookup(post("a", `"int"`)), whole(3, 1, `"int"`))
+		s.ask("DELETE /subjects/a/versions/1")
+		s.ask("DELETE /subjects/a/versions/1?permanent=true")
+		s.expect("GET /schemas/ids/1/versions", `[{"subject":"a","version":3}]`)
+
+		s.ask(`PUT /mode?force=true {"mode":"IMPORT"}`)
+		s.expect(endRule, "42205 IMPORT")
+	})
+}
+
 func TestVersionInMetadata(t *testing.T) {
 	runScene(t, func(s *scene) {
 		number := func(n int) string { return property("confluent:version", fmt.Sprint(n)) }

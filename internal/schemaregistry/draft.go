@@ -19,6 +19,8 @@ type draft struct {
 	guid        guid
 	// ownMetadata and ownRules: the request has the field, so the new version does not inherit it.
 	ownMetadata, ownRules bool
+	// onlyContract: the request has no text, so it changes the data contract of the latest version.
+	onlyContract bool
 	// sent is the definition without its inherited parts, if a version may equal that.
 	sent   *definition
 	parsed schema.Schema // nil until it is needed
@@ -57,11 +59,13 @@ func (c *call) readDraft() (*draft, error) {
 	if text := sent.text("guid"); text != "" && d.id != 0 {
 		d.guid, badGUID = parseGUID(text)
 	}
-	onlyContract := (d.ownMetadata || d.ownRules) && len(d.References) == 0 && d.id == 0
+	if d.Schema == "" {
+		d.onlyContract = (d.ownMetadata || d.ownRules) && len(d.References) == 0 && d.id == 0
+	}
 	switch {
 	case badGUID != nil:
 		return nil, badGUID
-	case d.Schema == "" && !onlyContract:
+	case d.Schema == "" && !d.onlyContract:
 		return nil, errEmptySchema()
 	case !slices.Contains(schema.Formats, d.format()):
 		return nil, invalidSchema.Errorf("unknown schemaType %q: want AVRO, JSON or PROTOBUF", d.Type)

@@ -123,10 +123,20 @@ func (c *call) tryRegister(sent draft) (_ *version, err error) {
 	return nil, partition.ErrLeadershipLost // the view has not read the record; the repeated request finds it
 }
 
+// searched returns the versions that are not deleted. For a request with only a data contract, it returns only the
+// latest one: if an older version answered it, producers would keep the rules that it wants to change.
+func (d *draft) searched(s *snapshot) []*version {
+	live := s.selected(false)
+	if d.onlyContract {
+		return live[len(live)-1:] // inherit has refused a subject without versions
+	}
+	return live
+}
+
 // candidates returns the versions that a registration may find. A request that names the next version finds none, so
 // that an earlier schema can become the latest one again.
 func (d *draft) candidates(s *snapshot) []*version {
-	live := s.selected(false)
+	live := d.searched(s)
 	next, _ := nextNumber(s) // planVersion reports the error
 	switch {
 	case d.version == latest:
@@ -207,7 +217,7 @@ func checkPlace(d *draft, n *newVersion) error {
 func (c *call) planImport(d *draft, n *newVersion) (existing *version, err error) {
 	s := n.after
 	if d.id == 0 {
-		if v, _, err := c.match(d, s, s.selected(false)); v != nil || err != nil {
+		if v, _, err := c.match(d, s, d.searched(s)); v != nil || err != nil {
 			return v, err // producers go on
 		}
 		return nil, NotPermitted.Errorf("the subject %s is in the mode IMPORT, so a schema needs its id", c.subject)

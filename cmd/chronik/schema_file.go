@@ -83,6 +83,36 @@ func onlyAvro(text string) bool {
 		strings.IndexAny(strings.TrimSpace(text), `["`) == 0
 }
 
+// warnOfWrongFile warns if a file that was taken for a JSON Schema constrains nothing. JSON Schema ignores unknown
+// keywords, so almost every JSON object is a valid schema.
+func warnOfWrongFile(errs io.Writer, name, text string) {
+	what := "has no keyword that constrains a document"
+	advice := "is it a document instead of its schema? --format json turns this warning off"
+	var fields map[string]json.RawMessage
+	_ = json.Unmarshal([]byte(text), &fields) // the registry names the mistake in a text that is not JSON
+	if bytes.HasPrefix(fields["schema"], []byte(`"`)) {
+		what = `looks like an answer of a registry, with the schema in its field "schema"`
+		advice = "'chronik schema show SUBJECT --text' prints only the schema"
+		delete(fields, "format")        // 'schema show --json' has this field, and it is also a keyword
+		rest, _ := json.Marshal(fields) // they were read from JSON
+		text = string(rest)
+	}
+	if acceptsAll(text) {
+		fmt.Fprintf(errs, "chronik: warning: %s %s. As a JSON Schema, it accepts every document\nchronik: hint: %s\n",
+			name, what, advice)
+	}
+}
+
+// acceptsAll reports whether a text is a JSON Schema without imports for which every document is valid.
+func acceptsAll(text string) bool {
+	parsed, err := schema.Parse(&schema.Source{Format: schema.JSON, Text: text})
+	if err != nil {
+		return false
+	}
+	anything, err := schema.Parse(&schema.Source{Format: schema.JSON, Text: "{}"})
+	return err == nil && len(parsed.Reads(anything, false)) == 0
+}
+
 // parseReference reads NAME=SUBJECT[:VERSION]. A subject may have colons, too: those of its context.
 func parseReference(text string) (schemaclient.Reference, error) {
 	name, subject, _ := strings.Cut(text, "=")

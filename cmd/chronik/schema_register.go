@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/hint"
+	"chronik/internal/schema"
 	"chronik/internal/schemaclient"
 )
 
@@ -26,6 +27,9 @@ func (fc *fileCommand) complete(c *cobra.Command, f *registryFlags,
 		s, err := fc.read(c.InOrStdin(), args)
 		if err != nil {
 			return err
+		}
+		if fc.format == "" && s.Type == schema.JSON {
+			warnOfWrongFile(c.ErrOrStderr(), args[1], s.Text)
 		}
 		return f.with(c, topicRight(s.Subject, fc.operation), func(ctx context.Context, cl *schemaclient.Client) error {
 			if err := pinReferences(ctx, cl, &s); err != nil {

@@ -138,6 +138,33 @@ func TestSchemaCommands(t *testing.T) {
 	}
 }
 
+func TestSchemaFileWithoutConstraints(t *testing.T) {
+	server := httptest.NewServer(ordersRegistry())
+	defer server.Close()
+	t.Setenv("CHRONIK_REGISTRY", server.URL)
+	t.Chdir(t.TempDir())
+	_, shown, _ := chronik(t, words("schema show o-value --json")...)
+	for _, c := range []struct{ text, flags, warning string }{
+		{`{"id":"A7","total":70}`, "", "accepts every document"},
+		{shown, "", "chronik schema show SUBJECT --text"},
+		{`{"subject":"a","version":1,"id":1,"schema":"\"int\""}`, "", "chronik schema show SUBJECT --text"},
+		{`{}`, " --format json", ""},
+		{`{"required":["id"]}`, "", ""},
+		{`{"schema":"draft-07","type":"object"}`, "", ""},
+		{`{"$ref":"money.json"}`, "", ""},
+		{`{"type":"record"}`, "", ""},
+	} {
+		writeText(t, "s.json", c.text)
+		for _, command := range []string{"register o-value", "check new"} {
+			code, out, errs := chronik(t, words("schema "+command+" s.json --json"+c.flags)...)
+			warned := strings.Contains(errs, c.warning) && (errs == "") == (c.warning == "")
+			if code != 0 || !warned || !strings.HasPrefix(out, "{") {
+				t.Errorf("%s with %s: exit code %d\n%s%s", command, c.text, code, out, errs)
+			}
+		}
+	}
+}
+
 // TestSchemaLogin checks that the login for Kafka goes to the cluster's registry, and not to a second one.
 func TestSchemaLogin(t *testing.T) {
 	registry := &cannedRegistry{answers: map[string]string{

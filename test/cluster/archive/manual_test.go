@@ -3,7 +3,10 @@ package archive
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
+	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -54,7 +57,27 @@ func awaitMoment(t *testing.T, c *harness.Cluster) (at time.Time) {
 	return at
 }
 
-// TestLongManual runs the commands of the manual for tiers, clones and moments.
+// startNode runs a node beside the cluster until the test ends, and waits until it is ready.
+func startNode(t *testing.T, c *harness.Cluster, args []string, adminPort int) {
+	t.Helper()
+	node := exec.Command(c.Exe, args...)
+	if err := node.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _, _ = node.Process.Kill(), node.Wait() }) // Wait reports the signal
+	c.Eventually(30*time.Second, "the restored node is ready", func() error {
+		resp, err := http.Get(fmt.Sprintf("http://127.0.0.1:%d/readyz", adminPort))
+		if err != nil {
+			return err
+		}
+		if resp.StatusCode != http.StatusOK {
+			err = errors.New(resp.Status)
+		}
+		return errors.Join(err, resp.Body.Close())
+	})
+}
+
+// TestLongManual runs the commands of the manual for a drill, tiers, clones and moments.
 func TestLongManual(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
@@ -63,22 +86,38 @@ func TestLongManual(t *testing.T) {
 	c.CreateTopic("orders", 2)
 	out, err := c.CLIInput(records(1, 100), "produce", "orders")
 	must(t, out, err)
+	base := harness.FreeBase(t, 1)
 	actual := strings.NewReplacer("'2026-12-22 14:29'", archive.MomentText(awaitMoment(t, c)), "URL", url,
-		"DIR", filepath.Join(t.TempDir(), "restored"))
+		"DIR", filepath.Join(t.TempDir(), "restored"), "drill-1", filepath.Join(t.TempDir(), "drill"),
+		"19092", fmt.Sprint(base), "19192", fmt.Sprint(base+100), "19292", fmt.Sprint(base+200))
 	left := manualCommands(t)
-	run := func(start, want string, more ...string) {
+	take := func(start string) []string {
 		t.Helper()
 		k := slices.IndexFunc(left, func(line string) bool { return strings.HasPrefix(line, start) })
 		if k < 0 {
 			t.Fatalf("the manual has no command %q among %q", start, left)
 		}
-		out, err := c.CLI(append(strings.Fields(actual.Replace(left[k])), more...)...)
-		t.Logf("chronik %s\n%s", left[k], out)
+		args := strings.Fields(actual.Replace(left[k]))
+		left = slices.Delete(left, k, k+1)
+		return args
+	}
+	run := func(start, want string, more ...string) {
+		t.Helper()
+		args := append(take(start), more...)
+		out, err := c.CLI(args...)
+		t.Logf("chronik %s\n%s", strings.Join(args, " "), out)
 		if !strings.Contains(must(t, out, err), want) {
 			t.Errorf("want %q", want)
 		}
-		left = slices.Delete(left, k, k+1)
 	}
+	run("restore --from URL --node-id 1 --data-dir drill", "retention is paused for 1 topic")
+	startNode(t, c, take("start"), base+200)
+	drill := fmt.Sprint("--bootstrap=127.0.0.1:", base)
+	run("status", "not-joined")
+	run("topic describe orders --bootstrap", "100")
+	run("cluster release --dry-run", "would remove 0 of 100 records", drill)
+	run("cluster release orders", "released 1 topic", drill)
+	run("cluster release", "nothing to release", drill)
 	run("topic alter", "")
 	run("topic describe", "remote.storage.enable=true")
 	run("topic clone", "100 records", "--wait")

@@ -77,7 +77,7 @@ func (s *site) wantMoment(records int64) {
 }
 
 // TestBusyMinute: a minute costs two writes for each busy partition and one for each node, and no checkpoint. Audits
-// add a few reads, whatever the number of partitions. A node that is cut off vouches for nothing, although it still
+// add a few reads for any number of partitions. A node that is cut off vouches for nothing, although it still
 // reaches the store.
 func TestBusyMinute(t *testing.T) {
 	rig.Run(t, func(r *rig.Rig) {

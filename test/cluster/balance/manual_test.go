@@ -126,7 +126,9 @@ func readManual(t *testing.T) *manual {
 	}
 	m := &manual{t: t, sections: map[string][]string{}, done: map[string]bool{}}
 	// TestLongManual of package archive runs these.
-	m.done["Snapshots in an object store"], m.done["All disks are lost"] = true, true
+	for _, name := range []string{"Snapshots in an object store", "All disks are lost", "Let retention go on"} {
+		m.done[name] = true
+	}
 	places := heading.FindAllSubmatchIndex(text, -1)
 	for i, at := range places {
 		end := len(text)

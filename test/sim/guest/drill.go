@@ -37,8 +37,8 @@ func (t *tiers) drill() {
 	if b == nil {
 		return
 	}
-	cl := w.client(kgo.SeedBrokers(kafkaAddr(drillPlace)), kgo.DefaultProduceTopic(topic), kgo.RequiredAcks(kgo.LeaderAck()),
-		kgo.DisableIdempotentWrite(), kgo.Dialer(w.dialRestored))
+	cl := w.client(kgo.SeedBrokers(kafkaAddr(drillPlace)), kgo.DefaultProduceTopic(topic),
+		kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(), kgo.Dialer(w.dialRestored))
 	for range drillSeconds {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		cl.Produce(ctx, kgo.StringRecord(drillName), nil)

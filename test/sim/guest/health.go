@@ -12,8 +12,8 @@ import (
 	"chronik/internal/health"
 )
 
-// This file checks the verdict of 'chronik health'. If records or backups are at risk for a minute, it is not "healthy".
-// Without a fault, it is.
+// This file checks the verdict of 'chronik health'. If records or backups are at risk for a minute, it is not
+// "healthy". Without a fault, it is.
 
 const (
 	riskEvery      = 12 // seeds
@@ -142,7 +142,8 @@ func (w *world) followLeader(f *fault) {
 			led = time.Now()
 		}
 		if time.Since(led) > leftWithin {
-			w.fail("clients leave a node that is cut off", "node %d is cut off, and node %d names no leader", f.node, at+1)
+			w.fail("clients leave a node that is cut off", "node %d is cut off, and node %d names no leader",
+				f.node, at+1)
 		}
 	}
 }

@@ -139,6 +139,12 @@ func printKept(w io.Writer, rep *recovery.Report, now time.Time) {
 		fmt.Fprintf(w, "the backup is of %s: it is %s old\n", momentText(rep.BackupAt.Truncate(time.Second)),
 			ageText(now.Sub(rep.BackupAt)))
 	}
+	if len(rep.Behind) > 0 {
+		fmt.Fprintf(w, "but the newest moment lacks %s, whose state may be as old as the table shows: %s\n",
+			counted(len(rep.Behind), "group"), someOf(rep.Behind))
+		fmt.Fprintln(w, "their leaders have failed, or wrote to another object store; 'chronik snapshot list' shows "+
+			"the complete moments")
+	}
 	if len(rep.Held) == 0 {
 		return
 	}

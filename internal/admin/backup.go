@@ -18,6 +18,10 @@ type BackupProgress struct {
 	Loss string `json:"loss,omitempty"`
 	// Cleaning is the reason why old snapshots are not removed.
 	Cleaning string `json:"cleaning_problem,omitempty"`
+	// Marks has the dates of the nodes' marks in the store. It is absent if the node has not listed them lately.
+	Marks map[int32]time.Time `json:"marks,omitempty"`
+	// OwnMark is a date of this node's mark. Each node with the same store has it in Marks, or a later one.
+	OwnMark time.Time `json:"own_mark,omitzero"`
 }
 
 // States of a BackupState.

@@ -4,8 +4,6 @@ import (
 	"context"
 	"sync"
 	"time"
-
-	"chronik/internal/bucket"
 )
 
 const (
@@ -34,17 +32,12 @@ func (c *storeClock) measure(ctx context.Context, k *marks) error {
 	}
 	c.written = began
 	took := time.Since(began)
-	if took > clockWrite {
-		return nil
+	dates, _ := k.list(ctx) // the uploads report a failing store
+	if date, ok := dates[k.node]; ok && took <= clockWrite {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.date, c.read = date, began.Add(took/2)
 	}
-	_ = k.c.b.List(ctx, k.c.marksDir(), func(o bucket.Object) error { // the uploads report a failing store
-		if o.Name == k.name() {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			c.date, c.read = o.Modified, began.Add(took/2)
-		}
-		return nil
-	})
 	return nil
 }
 

@@ -94,6 +94,9 @@
 //   - H3. A node audits one of its groups every 15 s (audit.go). A group with a loss is late until it is repaired.
 //   - H4. A new leader does not know how far the backup of its group reaches. Until its first upload, the newest moment
 //     that lacks no group counts.
+//   - H5. A node writes its mark at its start and every 5 minutes, and reports the dates of all marks (split.go). If
+//     another node still sees an older date of that mark 75 s later, the two use different stores. Package health
+//     compares the reports. Only dates of stores are compared, so the clocks of the nodes do not matter.
 //
 // # Cleaning
 //

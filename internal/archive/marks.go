@@ -61,6 +61,7 @@ type marks struct {
 	// emptied counts how often the node's mark has disappeared. Then the store may have lost everything else, too.
 	emptied  atomic.Int64
 	wasThere atomic.Bool
+	dates    markDates
 
 	mu         sync.Mutex
 	last       Sharing
@@ -124,10 +125,11 @@ func (k *marks) check(ctx context.Context) Sharing {
 }
 
 func (k *marks) look(ctx context.Context) (absent []ident.NodeID, err error) {
-	marked, err := k.c.marked(ctx)
+	dates, err := k.list(ctx)
 	if err != nil {
 		return nil, err
 	}
+	marked := markedIn(dates)
 	if !marked[k.node] {
 		if err := k.mark(ctx, len(marked) == 0); err != nil {
 			return nil, err
@@ -227,20 +229,18 @@ func nodeList(ids []ident.NodeID) string {
 
 func (c *Cluster) marksDir() string { return c.id + "/" + nodesDir }
 
-// marked returns the nodes that have a mark in the store.
-func (c *Cluster) marked(ctx context.Context) (map[ident.NodeID]bool, error) {
+// markedIn returns the nodes that have a mark in a listing.
+func markedIn(dates map[ident.NodeID]time.Time) map[ident.NodeID]bool {
 	nodes := map[ident.NodeID]bool{}
-	err := c.b.List(ctx, c.marksDir(), func(o bucket.Object) error {
-		addNode(nodes, strings.TrimPrefix(o.Name, c.marksDir()))
-		return nil
-	})
-	return nodes, err
+	for n := range dates {
+		nodes[n] = true
+	}
+	return nodes
 }
 
-func addNode(to map[ident.NodeID]bool, id string) {
-	if n, err := strconv.ParseInt(id, 10, 32); err == nil && n > 0 {
-		to[ident.NodeID(n)] = true
-	}
+func parseNode(id string) (ident.NodeID, bool) {
+	n, err := strconv.ParseInt(id, 10, 32)
+	return ident.NodeID(n), err == nil && n > 0
 }
 
 // maxClaimGroups limits the groups in which addClaimants looks.
@@ -259,8 +259,9 @@ func (c *Cluster) addClaimants(ctx context.Context, to map[ident.NodeID]bool) er
 			if isUnreadable(err) {
 				return nil // it may have been removed since it was listed
 			}
-			if id, ok := strings.CutPrefix(strings.TrimSpace(string(b[:n])), "node "); ok {
-				addNode(to, id)
+			id, named := strings.CutPrefix(strings.TrimSpace(string(b[:n])), "node ")
+			if node, ok := parseNode(id); named && ok {
+				to[node] = true
 			}
 			return err
 		})

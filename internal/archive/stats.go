@@ -25,6 +25,7 @@ type Stats struct {
 	// or their last upload has not succeeded.
 	Led, Behind int
 	Sharing     Sharing
+	Marks       MarkDates
 	Progress    Progress
 }
 
@@ -67,6 +68,7 @@ func (m *Manager) Stats() Stats {
 		ClockAhead:       m.clock.ahead(m.opt.Wall()),
 		LastSuccess:      s.ok.Load(),
 		Sharing:          m.marks.state(),
+		Marks:            m.marks.dates.report(m.opt.Node),
 	}
 	led := m.opt.Groups.Led()
 	m.mu.Lock()

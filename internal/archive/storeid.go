@@ -42,11 +42,11 @@ func PutStoreID(ctx context.Context, c *Cluster, id string) (string, error) {
 // NewStoreID is PutStoreID with a random id, but only in a store that the nodes share. Otherwise a single node with a
 // wrong URL could make its own store that of the cluster. nodes has the registered nodes, with true for those that run.
 func NewStoreID(ctx context.Context, c *Cluster, nodes map[ident.NodeID]bool) (string, error) {
-	marked, err := c.marked(ctx)
+	dates, err := c.markDates(ctx)
 	if err != nil {
 		return "", err
 	}
-	if absent, shared := compareMarks(nodes, marked); !shared {
+	if absent, shared := compareMarks(nodes, markedIn(dates)); !shared {
 		return "", fmt.Errorf("%w: %s has nothing of %s", ErrNotShared, c.b, nodeList(absent))
 	}
 	return PutStoreID(ctx, c, rand.Text())

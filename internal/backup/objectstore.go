@@ -85,6 +85,10 @@ func (b *Backup) ObjectStore() *admin.ObjectStore {
 	st := m.Stats()
 	out.Behind, out.ClockAheadSeconds = st.Behind, int64(st.ClockAhead/time.Second)
 	out.Backup = progressView(st.Progress)
+	out.Backup.OwnMark, out.Backup.Marks = st.Marks.Own.UTC(), map[int32]time.Time{}
+	for n, date := range st.Marks.Seen {
+		out.Backup.Marks[int32(n)] = date.UTC()
+	}
 	if st.Sharing.Settling && len(st.Sharing.Absent) > 0 {
 		return out
 	}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
+	"time"
 
 	"chronik/internal/admin"
 )
@@ -17,8 +19,8 @@ type caused struct {
 // storeProblems reports the backup and the tiers. A store that fails has many effects, and only the worst one names the
 // reason.
 func (v *View) storeProblems(answers []Answer) (all []admin.Problem) {
-	found := slices.Concat(v.wrongStores(answers), v.tierProblems(), v.unusedStores(answers), v.lateBackups(answers),
-		v.backupNotes(answers))
+	found := slices.Concat(v.wrongStores(answers), v.tierProblems(), v.splitStores(answers), v.unusedStores(answers),
+		v.lateBackups(answers), v.backupNotes(answers))
 	slices.SortStableFunc(found, func(a, b caused) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
 	named := map[string]bool{"": true}
 	for _, c := range found {
@@ -70,6 +72,63 @@ func (v *View) unusedStores(answers []Answer) []caused {
 	c.reason = cmp.Or(c.reason, "they do not use the store of the others")
 	c.Advice = cmp.Or(c.Advice, "set the same object_store.url on every node, and check that all of them reach it")
 	return []caused{c}
+}
+
+// storeUsers are nodes, and the URLs of their object stores.
+type storeUsers struct {
+	nodes []int32
+	urls  []string
+}
+
+func (u *storeUsers) add(node int32, url string) {
+	u.nodes = append(u.nodes, node)
+	if !slices.Contains(u.urls, url) {
+		u.urls = append(u.urls, url)
+	}
+}
+
+func (u *storeUsers) String() string {
+	return nodesText(u.nodes) + " to " + strings.Join(u.urls, " or ")
+}
+
+// splitStores reports nodes that write to a store and to its copy (rule H5 of package archive). URLs prove nothing: one
+// store may have several, and one path may name a different directory on each machine.
+func (v *View) splitStores(answers []Answer) (found []caused) {
+	v.eachStore(answers, func(writer int32, store *admin.ObjectStore) {
+		if store.Backup == nil || found != nil {
+			return
+		}
+		same, other := v.readersOfMark(answers, writer, store.Backup.OwnMark)
+		if len(other.nodes) == 0 {
+			return
+		}
+		found = []caused{{Problem: admin.Problem{
+			Kind: ObjectStore, Level: admin.LevelWarning,
+			Nodes: slices.Sorted(slices.Values(slices.Concat(same.nodes, other.nodes))),
+			Text: fmt.Sprintf("the nodes write to different object stores, so none has the whole backup: %s, and %s",
+				&same, &other),
+			Advice: "let object_store.url name the same store on every node; then copy the objects that it lacks " +
+				"from the other store, with a command that neither replaces nor deletes",
+		}}}
+	})
+	return found
+}
+
+// readersOfMark returns the nodes that see this date of a writer's mark, and those that see an older one.
+func (v *View) readersOfMark(answers []Answer, writer int32, date time.Time) (same, other storeUsers) {
+	v.eachStore(answers, func(node int32, store *admin.ObjectStore) {
+		if store.Backup == nil {
+			return
+		}
+		switch seen, ok := store.Backup.Marks[writer]; {
+		case !ok:
+		case date.Sub(seen) > time.Second: // a gateway may round the dates
+			other.add(node, store.URL)
+		default:
+			same.add(node, store.URL)
+		}
+	})
+	return same, other
 }
 
 // lateBackups reports nodes that use the store, and whose backup is at risk nevertheless.
@@ -144,7 +203,7 @@ func (v *View) backup(answers []Answer, problems []admin.Problem) (out admin.Bac
 	has := func(kinds ...string) bool {
 		return slices.ContainsFunc(problems, func(p admin.Problem) bool { return slices.Contains(kinds, p.Kind) })
 	}
-	if unknown || pending || has(ColdLost) {
+	if unknown || pending || has(ColdLost) || v.splitStores(answers) != nil {
 		out = admin.BackupState{}
 	}
 	switch {

@@ -172,6 +172,30 @@ func (s *search) image(ctx context.Context, cv *archive.Cover) (*metadata.Image,
 	return metadata.ReadImage(bytes.NewReader(blob))
 }
 
+// findBehind names the groups that may be older than the rest of a restore of the newest snapshots. The date of a
+// snapshot does not show that, because an idle group has an old one, too.
+func (r *restorer) findBehind(ctx context.Context) {
+	if r.moment != nil {
+		return
+	}
+	var newest *archive.Cover
+	all, err := r.from.Moments(ctx)
+	if len(all) > 0 {
+		newest, err = r.from.ReadMoment(ctx, all[len(all)-1])
+	}
+	if err != nil { // the snapshots need no notes
+		r.rep.note("some groups may be older than the others, because the moments cannot be read: %v", err)
+	}
+	if newest == nil {
+		return
+	}
+	for i := range r.rep.Groups {
+		if g := &r.rep.Groups[i]; g.Outcome == Kept && !newest.Covers(g.id) && g.At.Before(newest.At) {
+			r.rep.Behind = append(r.rep.Behind, g.Group)
+		}
+	}
+}
+
 // noteMoment reports the topics that are left out, and the parts of the new cluster that will leave the moment by
 // themselves.
 func (r *restorer) noteMoment() {

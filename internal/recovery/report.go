@@ -80,6 +80,8 @@ type Report struct {
 	At time.Time `json:"at,omitzero"`
 	// BackupAt is the date of the state that a restore brings back: the moment, or else that of the newest snapshot.
 	BackupAt time.Time `json:"backup_at,omitzero"`
+	// Behind are the groups that the newest moment lacks, and whose snapshots are older. They may lack records.
+	Behind []string `json:"behind_groups,omitempty"`
 	// Resumed: an interrupted run of the command was finished; Groups is empty.
 	Resumed    bool    `json:"resumed,omitempty"`
 	OldCluster string  `json:"old_cluster"`

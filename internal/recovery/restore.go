@@ -150,6 +150,7 @@ func (r *restorer) run(ctx context.Context) (*Report, error) {
 		return nil, err
 	}
 	r.dateBackup()
+	r.findBehind(ctx)
 	r.noteJoint()
 	r.noteMoment()
 	r.completeReport()

@@ -1,9 +1,18 @@
 package tiering
 
 import (
+	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
+
+	"chronik/internal/admin"
+	"chronik/internal/archive"
+	"chronik/internal/bucket/buckettest"
+	"chronik/internal/health"
+	"chronik/internal/recovery"
+	"chronik/internal/vfs"
 )
 
 // TestBackupAtRisk: the cluster is not healthy while its store refuses writes, although no moment comes and no segment
@@ -36,5 +45,74 @@ func TestBackupAtRisk(t *testing.T) {
 		if storage["stays_local"] == nil {
 			s.T.Errorf("no reason why the records stay on the disks: %v", storage)
 		}
+	})
+}
+
+func (s *site) restart(nodes ...int) {
+	for _, node := range nodes {
+		s.c.Stop(node)
+		s.c.Start(node)
+		s.c.AwaitReady()
+	}
+}
+
+func (s *site) health(node int) (h admin.Health) {
+	s.T.Helper()
+	s.must(s.c.Get(node, "/v1/health", &h))
+	return h
+}
+
+// staysShared lets time pass, in which health must not find fault with the store.
+func (s *site) staysShared(d time.Duration) {
+	s.T.Helper()
+	for range d / (5 * time.Second) {
+		time.Sleep(5 * time.Second)
+		for _, p := range s.health(1).Problems {
+			if p.Kind == health.ObjectStore {
+				s.T.Fatalf("a false alarm: %+v", p)
+			}
+		}
+	}
+}
+
+// TestHalfFinishedMove: one node uses a copy of the store, which has all marks and the id. Restarts, new marks and a
+// dead node are no such fault.
+func TestHalfFinishedMove(t *testing.T) {
+	withSite(t, "local.retention.bytes", "1000000", func(s *site) {
+		s.c.Settings["object_store.upload_interval"] = "1m"
+		s.restart(1, 2, 3)
+		s.produce(1)
+		s.staysShared(7 * time.Minute)
+		copied := buckettest.NewMem()
+		for _, name := range s.store.Names("") {
+			s.must(copied.Put(s.T.Context(), name, s.store.Bytes(name)))
+		}
+		moved := s.leader()
+		s.c.Store = copied
+		s.restart(moved)
+		time.Sleep(80 * time.Second)
+		for range 12 { // the nodes write their marks again meanwhile
+			h := s.health(1)
+			got := fmt.Sprint(h.Problems)
+			named := strings.Contains(got, "different object stores") &&
+				strings.Contains(got, fmt.Sprintf("node %d to mem://", moved))
+			if !named || h.Healthy || h.Backup != (admin.BackupState{State: admin.BackupAtRisk}) {
+				s.T.Errorf("node %d uses the copy: %+v", moved, h)
+				break
+			}
+			time.Sleep(30 * time.Second)
+		}
+		rep, err := recovery.Restore(s.T.Context(), recovery.RestoreOptions{
+			FS: vfs.NewCrashableMem(), Archive: archive.New(s.store), Dir: "/new", Node: 1, DryRun: true,
+		})
+		s.must(err)
+		if text, _ := json.Marshal(rep); !strings.Contains(string(text), `"behind_groups":["t-0"`) {
+			s.T.Errorf("the restore does not name the partition of node %d: %s", moved, text)
+		}
+		s.c.Store = s.store
+		s.restart(moved)
+		s.staysShared(2 * time.Minute)
+		s.c.Stop(3)
+		s.staysShared(3 * time.Minute)
 	})
 }

@@ -180,7 +180,7 @@ func (a *topicsAction) simple(action, done string) func(*cobra.Command, *mirrorO
 		if err := m.post(c.Context(), action, q, &changed); err != nil {
 			return err
 		}
-		warn(c.ErrOrStderr(), changed.Warnings)
+		m.warn(c.ErrOrStderr(), changed.Warnings)
 		return a.out.print(c.OutOrStdout(), changed, "%s %s%s", done, counted(len(changed.Topics), "topic"),
 			either(len(changed.Topics) > 0, ": "+someOf(changed.Topics), ""))
 	}
@@ -207,14 +207,15 @@ func newMirrorRecopy(b *bootstrap) *cobra.Command {
 	a, yes := &topicsAction{b: b}, false
 	c := a.command("recopy", "delete the copies of topics, and copy them again",
 		"Delete the records of topics here, and copy them from the source again. `--all` means all stopped topics.\n\n"+
-			"Records that only this cluster has are lost. At a terminal the command asks first.",
+			"Records that only this cluster has are lost. Stop the consumers of the topics first: one that runs keeps "+
+			"its position, and may skip records. The command names their groups, and at a terminal it asks first.",
 		func(c *cobra.Command, m *mirrorOf, q url.Values) error {
-			if !yes && isTerminalInput(c.InOrStdin()) {
-				fmt.Fprintf(c.ErrOrStderr(), "the copies of %s are replaced\n",
-					either(a.all, "all stopped topics", strings.Join(q["topic"], ", ")))
-				if err := confirm(c.Context(), c.InOrStdin(), c.ErrOrStderr()); err != nil {
-					return err
-				}
+			question := func(topics []string) string {
+				return "delete the copies of " + either(len(topics) > 0, someOf(topics), "all stopped topics") +
+					" with all records"
+			}
+			if err := m.confirm(c, yes, "recopy", q, question); err != nil {
+				return err
 			}
 			return a.simple("recopy", "copying again")(c, m, q)
 		})
@@ -242,6 +243,7 @@ func newMirrorDelete(b *bootstrap) *cobra.Command {
 			if err := m.post(c.Context(), "delete", nil, &changed); err != nil {
 				return err
 			}
+			m.warn(c.ErrOrStderr(), changed.Warnings)
 			if len(changed.Topics) > 0 {
 				warn(c.ErrOrStderr(), []string{"these topics were not promoted, and are ordinary ones now: " +
 					someOf(changed.Topics) + "; 'chronik topic delete' removes them"})

@@ -20,7 +20,7 @@ import (
 func (m *mirrorOf) dryRun(ctx context.Context, action string, q url.Values) (would admin.MirrorChanged, err error) {
 	path := m.path(action+admin.DryRunPath, q)
 	err = askOneNode(ctx, m.cl, http.MethodPost, path, mirrorTimeout, "dry run of 'mirror "+action+"'", &would)
-	if err == nil && action != "delete" && len(would.Topics) == 0 {
+	if err == nil && action != "delete" && len(would.Topics)+len(would.AlreadyPromoted) == 0 {
 		err = m.noTopic()
 	}
 	return would, err
@@ -51,7 +51,8 @@ func (m *mirrorOf) confirm(
 	if err != nil {
 		return err
 	}
-	return ask(c.Context(), c.InOrStdin(), c.ErrOrStderr(), question(would.Topics), errors.New("nothing was changed"))
+	topics := slices.Concat(would.Topics, would.AlreadyPromoted) // --close-source closes those, too
+	return ask(c.Context(), c.InOrStdin(), c.ErrOrStderr(), question(topics), errors.New("nothing was changed"))
 }
 
 // switchQuestion returns the question before topics switch.

@@ -68,7 +68,8 @@ func newMirrorCreate(b *bootstrap) *cobra.Command {
 	out.register(c)
 	c.Flags().BoolVar(&dry, "dry-run", false, "change nothing, and show the topics, problems, ACLs and quotas")
 	c.Flags().BoolVar(&open, "open", false, "let all clients read the copies, although the source has a login")
-	c.Flags().BoolVar(&replace, "replace", false, "delete topics of the same names here, with their records")
+	c.Flags().BoolVar(&replace, "replace", false,
+		"delete topics of the same names here, with their records; stop their consumers first")
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask before --replace deletes topics")
 	return c
 }

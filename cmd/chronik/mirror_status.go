@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -232,6 +233,7 @@ func printMirrorTopic(w io.Writer, m *admin.Mirror, t *admin.MirrorTopic) error 
 	fmt.Fprintf(w, "%s  %s%s\n\n", t.Topic, t.State, either(note != "", "  "+note, ""))
 	var rows [][]string
 	var late []string
+	client := either(m.Login, m.Name+".properties", os.DevNull) // CHRONIK_CLIENT is for this cluster
 	for i := range t.Details {
 		p := &t.Details[i]
 		end, age := sourceEndOf(p)
@@ -241,13 +243,15 @@ func printMirrorTopic(w io.Writer, m *admin.Mirror, t *admin.MirrorTopic) error 
 			either(p.Switched, "switched", either(p.OpenTransaction, "open transaction", orDash(p.Problem))),
 		})
 		if t.LateRecords > 0 && p.SourceEnd > p.End {
-			const command = "  chronik consume %s --bootstrap %s --partition %d --offset %d --exit-at-end\n"
-			late = append(late, fmt.Sprintf(command, t.Topic, shellWord(m.From[0]), p.Partition, p.End))
+			const command = "  chronik consume %s --bootstrap %s --client %s --partition %d --offset %d --exit-at-end\n"
+			late = append(late, fmt.Sprintf(command, t.Topic, shellWord(m.From[0]), client, p.Partition, p.End))
 		}
 	}
 	err := table(w, []string{"PARTITION", "LEADER", "COPIED TO", "SOURCE END", "SEEN", "LAG", "NOTE"}, rows)
 	if len(late) > 0 {
 		fmt.Fprintf(w, "\nThese commands read the late records from the source:\n%s", strings.Join(late, ""))
+		fmt.Fprintf(w, "--client names the client file for the source, or %s if it needs none. The nodes look for "+
+			"%s.properties in the directory of their setting mirror.clients.\n", os.DevNull, m.Name)
 	}
 	groups := slices.DeleteFunc(m.Groups, func(g admin.MirrorGroup) bool { return !slices.Contains(g.Topics, t.Topic) })
 	if len(groups) == 0 {

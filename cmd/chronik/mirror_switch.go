@@ -42,8 +42,7 @@ func newMirrorPromote(b *bootstrap) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.out.print(c.OutOrStdout(), would, "would promote %s: %s", counted(len(would.Topics), "topic"),
-					someOf(would.Topics))
+				return a.out.print(c.OutOrStdout(), would, "%s", wouldPromoteText(would, closeSource))
 			}
 			question := switchQuestion("promote", either(closeSource, ", and close the source", ""))
 			if err := m.confirm(c, yes, "promote", q, question); err != nil {
@@ -64,6 +63,18 @@ func newMirrorPromote(b *bootstrap) *cobra.Command {
 	c.Flags().BoolVar(&dry, "dry-run", false, "change nothing, and show the topics and the warnings")
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	return c
+}
+
+func wouldPromoteText(would admin.MirrorChanged, closeSource bool) string {
+	text := "would promote " + counted(len(would.Topics), "topic")
+	if len(would.Topics) > 0 {
+		text += ": " + someOf(would.Topics)
+	}
+	if len(would.AlreadyPromoted) > 0 {
+		text += "\nalready promoted" + either(closeSource, ", and would be closed in the source", "") + ": " +
+			someOf(would.AlreadyPromoted)
+	}
+	return text
 }
 
 const (

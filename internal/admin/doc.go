@@ -68,7 +68,7 @@
 //	POST /v1/mirrors/M/delete  delete the mirror; its topics stay
 //	POST /v1/mirrors/M/pause, /resume, /failover, /recopy, each ?topic=T&topic=U or ?all=true  change topics
 //	POST /v1/mirrors/M/promote?topic=T[&timeout_seconds=N][&abort_open=true][&close_source=true]  begin the switch
-//	POST /v1/mirrors/M/promote/dry-run, /failover/dry-run, /delete/dry-run  the verdict and the warnings, and no change
+//	POST /v1/mirrors/M/promote/dry-run, /failover/dry-run, /recopy/dry-run, /delete/dry-run  only verdict and warnings
 //	POST /v1/mirrors/M/verify?topic=T  compare the partitions that this node leads with the source
 //
 // With admin.security = "users", each route needs a right: routes in server.go has the table. TLS and HTTP share the

@@ -124,6 +124,8 @@ type Mirror struct {
 	MaxRate          int64             `json:"max_rate"`
 	GroupWaitSeconds float64           `json:"group_wait_seconds"`
 	Forward          bool              `json:"forward"`
+	// Login is true if the nodes connect to the source with a client file.
+	Login bool `json:"login,omitempty"`
 	// Problems are those of the whole mirror, such as a source that does not answer.
 	Problems       []string       `json:"problems,omitempty"`
 	BytesPerSecond float64        `json:"bytes_per_second"`
@@ -212,9 +214,11 @@ type MirrorAction struct {
 
 // MirrorChanged is the answer to a MirrorAction, and to the deletion of a mirror.
 type MirrorChanged struct {
-	Topics   []string `json:"topics"`
-	Warnings []string `json:"warnings,omitempty"`
-	DryRun   bool     `json:"dry_run,omitempty"`
+	Topics []string `json:"topics"`
+	// AlreadyPromoted has the chosen topics that a dry run of a promotion leaves out of Topics.
+	AlreadyPromoted []string `json:"already_promoted,omitempty"`
+	Warnings        []string `json:"warnings,omitempty"`
+	DryRun          bool     `json:"dry_run,omitempty"`
 }
 
 // Kinds of a MirrorProblem. They are kinds of a Problem, too.
@@ -230,6 +234,10 @@ type MirrorProblem struct {
 	Mirror string `json:"mirror"`
 	Kind   string `json:"kind"`
 	Text   string `json:"text"`
+	// Group is the consumer group that has the problem, if there is one.
+	Group string `json:"group,omitempty"`
+	// Urgency orders the problems of one kind. The worst has the highest.
+	Urgency int `json:"urgency,omitempty"`
 }
 
 // Verified is the comparison of a partition with that of the source.

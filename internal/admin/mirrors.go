@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -27,6 +28,11 @@ type Mirrors interface {
 	Failover(ctx context.Context, name string, a MirrorAction) (MirrorChanged, error)
 	Recopy(ctx context.Context, name string, a MirrorAction) (MirrorChanged, error)
 	Verify(ctx context.Context, name, topic string) ([]Verified, error)
+}
+
+// WorstFirst compares problems of one kind for sorting.
+func WorstFirst(a, b MirrorProblem) int {
+	return cmp.Or(cmp.Compare(b.Urgency, a.Urgency), cmp.Compare(a.Text, b.Text))
 }
 
 // withMirrors returns a handler for a route below /v1/mirrors. It records changes in the audit log.
@@ -75,6 +81,7 @@ func (s *Server) mirrorRoutes() []route {
 		{"POST /v1/mirrors/{mirror}/delete" + DryRunPath, administrator, with(deleteMirror)},
 		{"POST /v1/mirrors/{mirror}/promote" + DryRunPath, administrator, with(onTopics(Mirrors.Promote))},
 		{"POST /v1/mirrors/{mirror}/failover" + DryRunPath, administrator, with(onTopics(Mirrors.Failover))},
+		{"POST /v1/mirrors/{mirror}/recopy" + DryRunPath, administrator, with(onTopics(Mirrors.Recopy))},
 		{"POST /v1/mirrors/{mirror}/verify", administrator, with(func(r *http.Request, m Mirrors) (any, error) {
 			all, err := m.Verify(r.Context(), r.PathValue("mirror"), r.URL.Query().Get("topic"))
 			return map[string]any{"partitions": all}, err

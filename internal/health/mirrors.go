@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"chronik/internal/admin"
 )
@@ -43,7 +45,9 @@ func (v *View) mirrorProblems() (all []admin.Problem) {
 
 var mirrorAdvice = map[string]string{
 	admin.MirrorForwards: "check the source, and the right Write of the mirror's user there",
-	admin.MirrorGroups: "'chronik mirror status' shows all groups; 'chronik group reset' sets offsets, and " +
+	admin.MirrorGroups: "stop a group that began without its offsets, and set them with 'chronik group reset'; " +
+		"move a group that still reads in the source to this cluster; give the mirror's user the right Describe " +
+		"for a group whose offsets do not follow. 'chronik mirror status' shows all groups, and " +
 		"'chronik mirror alter --groups' leaves groups out",
 	admin.MirrorLate: "move the producers that still write there; 'chronik mirror status' counts these records. " +
 		"This warning ends ten minutes after the last one",
@@ -53,26 +57,44 @@ var mirrorAdvice = map[string]string{
 
 // problemsBesideCopies reports the problems of mirrors that stop no copy: one for each mirror and kind.
 func problemsBesideCopies(answers []Answer) (all []admin.Problem) {
-	texts := map[[2]string][]string{}
+	byKind := map[[2]string][]admin.MirrorProblem{}
 	for _, a := range answers {
 		if a.State == nil {
 			continue
 		}
 		for _, p := range a.State.Replicas.MirrorProblems {
 			key := [2]string{p.Mirror, p.Kind}
-			texts[key] = append(texts[key], p.Text)
+			byKind[key] = append(byKind[key], p)
 		}
 	}
-	for key, some := range texts {
-		slices.Sort(some)
-		text := fmt.Sprintf("mirror %s: %s", key[0], some[0])
-		if len(slices.Compact(some)) > 1 {
-			text += "; there are more problems of this kind"
-		}
+	for key, some := range byKind {
+		slices.SortFunc(some, admin.WorstFirst)
+		some = slices.Compact(some)
+		text := fmt.Sprintf("mirror %s: %s%s", key[0], some[0].Text, furtherProblems(some[1:]))
 		all = append(all, admin.Problem{
 			Kind: key[1], Level: admin.LevelWarning, Text: text, Advice: mirrorAdvice[key[1]],
 		})
 	}
 	slices.SortFunc(all, func(a, b admin.Problem) int { return cmp.Compare(a.Text, b.Text) })
 	return all
+}
+
+// shownGroups bounds the further consumer groups that the problem of a mirror names.
+const shownGroups = 10
+
+// furtherProblems returns the end of a text that describes only the worst problem of a kind.
+func furtherProblems(others []admin.MirrorProblem) (text string) {
+	var groups []string
+	for _, p := range others {
+		if p.Group != "" && len(groups) < shownGroups {
+			groups = append(groups, strconv.Quote(p.Group))
+		}
+	}
+	if len(groups) > 0 {
+		text = "; other groups with problems: " + strings.Join(groups, ", ")
+	}
+	if len(groups) < len(others) {
+		text += "; there are more problems of this kind"
+	}
+	return text
 }

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -32,11 +33,30 @@ func offsetCommit(
 		return
 	}
 	known, refused := h.committable(r, req)
-	if len(refused) == 0 {
-		c.Commit(ctx, known, func(resp *kmsg.OffsetCommitResponse) { reply(h.counting(resp)) })
-		return
+	c.Commit(ctx, known, func(resp *kmsg.OffsetCommitResponse) {
+		if req.Generation < 0 { // it is not from a member
+			h.tellMirrors(req.Group, func(topic string) bool { return hasStored(resp, topic) })
+		}
+		if len(refused) > 0 {
+			resp = mergeCommit(req, resp, refused)
+		}
+		reply(h.counting(resp))
+	})
+}
+
+// tellMirrors reports that a consumer group's offsets of some topics were reset or deleted.
+func (h *groupRequests) tellMirrors(group string, reset func(topic string) bool) {
+	if len(h.cluster.Image().Mirrors()) > 0 {
+		h.cluster.Mirrors().GroupReset(group, reset)
 	}
-	c.Commit(ctx, known, func(resp *kmsg.OffsetCommitResponse) { reply(h.counting(mergeCommit(req, resp, refused))) })
+}
+
+// hasStored reports whether the coordinator has stored an offset of a topic.
+func hasStored(resp *kmsg.OffsetCommitResponse, topic string) bool {
+	stored := func(p kmsg.OffsetCommitResponseTopicPartition) bool { return p.ErrorCode == 0 }
+	return slices.ContainsFunc(resp.Topics, func(t kmsg.OffsetCommitResponseTopic) bool {
+		return t.Topic == topic && slices.ContainsFunc(t.Partitions, stored)
+	})
 }
 
 // committed identifies a partition of a request, with the topic's name or its id.

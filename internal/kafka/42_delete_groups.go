@@ -40,6 +40,7 @@ func deleteGroups(
 			wg.ErrorCode = h.counted(r.Key, code)
 			if code == 0 {
 				h.audit.Changed(r.Client(), "delete group "+id)
+				h.tellMirrors(id, func(string) bool { return true })
 			}
 			done()
 		})

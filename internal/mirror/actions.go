@@ -146,20 +146,31 @@ func (o *operator) Promote(ctx context.Context, name string, req admin.MirrorAct
 		}
 	}})
 	done.Warnings = warnings
+	if req.DryRun {
+		img := o.opt.Metadata.Image()
+		promoted := func(name string) bool {
+			t := img.Topic(name)
+			return t != nil && t.Copy != nil && t.Copy.State == metadata.Promoted
+		}
+		done.AlreadyPromoted = only(done.Topics, promoted)
+		done.Topics = slices.DeleteFunc(done.Topics, promoted)
+	}
 	return done, err
 }
 
 // Failover makes topics ordinary ones at once, with the records that they have.
 func (o *operator) Failover(ctx context.Context, name string, req admin.MirrorAction) (admin.MirrorChanged, error) {
 	possible := func(c *metadata.Copy) bool { return c.State != metadata.Promoted }
+	names, err := o.choose(ctx, name, req, action{verb: "fail over", possible: possible})
+	if err != nil {
+		return admin.MirrorChanged{}, err
+	}
+	warnings := o.warnOfFailover(ctx, name, names)
 	done, err := o.act(ctx, name, req, action{"fail over", possible, func(c *metadata.Copy) {
 		c.State, c.Promotion, c.Stopped = metadata.FailedOver, metadata.Promotion{}, metadata.Stop{}
 	}})
-	if err == nil && req.DryRun {
-		done.Warnings = o.warnOfFailover(ctx, name, done.Topics)
-	}
 	if err == nil {
-		done.Warnings = append(done.Warnings, o.oldProducers(ctx)...)
+		done.Warnings = append(warnings, o.oldProducers(ctx)...)
 	}
 	return done, err
 }
@@ -183,15 +194,17 @@ func (o *operator) Recopy(ctx context.Context, name string, req admin.MirrorActi
 	if err == nil {
 		err = s.look(ctx, layout)
 	}
-	var created []string
+	var created, warnings []string
 	switch {
 	case err != nil || !req.All && len(s.skipped) > 0:
 	case req.DryRun:
+		warnings = o.warnOfReplacing(ctx, s)
 		created = only(names, func(name string) bool { return !s.isSkipped(name) })
 	default:
+		warnings = o.warnOfReplacing(ctx, s)
 		created, err = s.submit(ctx)
 	}
-	done := admin.MirrorChanged{Topics: orEmpty(created), DryRun: req.DryRun}
+	done := admin.MirrorChanged{Topics: orEmpty(created), Warnings: warnings, DryRun: req.DryRun}
 	for _, skipped := range s.skipped {
 		if !req.All {
 			return done, conflict("'chronik mirror failover' keeps the records that are here",
@@ -208,14 +221,19 @@ func (o *operator) Delete(ctx context.Context, name string, dry bool) (admin.Mir
 	if err != nil {
 		return admin.MirrorChanged{}, err
 	}
+	done := admin.MirrorChanged{Topics: live, Warnings: o.warnOfDeletion(ctx, name, live), DryRun: dry}
+	if dry && len(live) > 0 {
+		done.Warnings = slices.Insert(done.Warnings, 0, "these topics are not promoted, and would take writes of "+
+			"their own: "+list(live)+". A new mirror can only replace them")
+	}
 	if dry {
-		return admin.MirrorChanged{Topics: live, Warnings: o.warnOfDeletion(ctx, name, live), DryRun: true}, nil
+		return done, nil
 	}
 	if _, err := o.opt.Submit(ctx, &metadata.DeleteMirror{Name: name}); err != nil {
 		return admin.MirrorChanged{}, forOperator(err)
 	}
 	o.opt.Log.Info("mirror deleted", "mirror", name)
-	return admin.MirrorChanged{Topics: live}, nil
+	return done, nil
 }
 
 // methodOldProducers asks a node for the topics to which producers with the ids of a release before 0.6 write.

@@ -310,6 +310,7 @@ func (o *operator) carryOut(
 	}
 	plan.Software = src.Software()
 	s.describe(ctx, layout, after, &plan)
+	plan.Warnings = append(plan.Warnings, o.warnOfReplacing(ctx, s)...)
 	if req.DryRun {
 		readRights(ctx, src, &plan)
 	}

@@ -18,7 +18,7 @@
 //	closing    the settings with which the source refuses producers after the switch
 //	identity   whether a name in the source still stands for the topic that was copied
 //	problems   the faults that stop no copy, for status and health
-//	create, actions, status, verify   the requests of operators; plan and warnings name their effects first
+//	create, actions, status, verify   the requests of operators; plan, warnings and readers name their effects first
 //
 // Package source has the connections.
 //

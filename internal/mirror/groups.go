@@ -58,12 +58,13 @@ func (g *groups) saw(id string, n *groupNotes, there look) {
 	if there.Err != nil {
 		return
 	}
-	known := n.blind.missed
+	known := n.blind.missed()
 	n.there, n.seenAt = *there.Group, time.Now()
 	n.blind.compare(there.Offsets)
-	if n.blind.missed != known { // the write-back will replace them
+	missed := n.blind.missed()
+	if missed != known && missed != "" { // the write-back will replace them
 		g.link.log.Warn("consumer group has begun without the source's offsets", "consumer_group", id,
-			"offsets", n.blind.missed)
+			"offsets", missed)
 	}
 }
 

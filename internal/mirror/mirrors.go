@@ -91,6 +91,7 @@ func (m *Mirrors) AddMethods(methods transport.Methods) {
 	methodReport.Handle(methods, m.serveReport)
 	methodTry.Handle(methods, m.serveTry)
 	methodOldProducers.Handle(methods, m.serveOldProducers)
+	methodReaders.Handle(methods, m.serveReaders)
 	methodReach.Handle(methods, m.serveReach)
 }
 

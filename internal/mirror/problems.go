@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -29,21 +30,29 @@ func (m *Mirrors) Problems() (all []admin.MirrorProblem) {
 	img := m.opt.Metadata.Image()
 	for _, l := range m.allLinks() {
 		copying := slices.ContainsFunc(img.Copies(l.name), func(t *metadata.Topic) bool { return copies(t.Copy) })
-		for kind, texts := range map[string][]string{
-			admin.MirrorForwards: l.failingForwards(),
+		for kind, some := range map[string][]admin.MirrorProblem{
+			admin.MirrorForwards: problemsOf(l.failingForwards()),
 			admin.MirrorGroups:   l.groups.alarms(img, copying),
-			admin.MirrorSource:   l.manager.alarms(img, copying),
-			admin.MirrorLate:     l.manager.lateWrites(),
+			admin.MirrorSource:   problemsOf(l.manager.alarms(img, copying)),
+			admin.MirrorLate:     problemsOf(l.manager.lateWrites()),
 		} {
-			slices.Sort(texts)
-			for _, text := range texts[:min(len(texts), maxProblems)] {
-				all = append(all, admin.MirrorProblem{Mirror: l.name, Kind: kind, Text: text})
+			slices.SortFunc(some, admin.WorstFirst)
+			for _, p := range some[:min(len(some), maxProblems)] {
+				p.Mirror, p.Kind = l.name, kind
+				all = append(all, p)
 			}
 		}
 	}
 	slices.SortStableFunc(all, func(a, b admin.MirrorProblem) int {
 		return cmp.Or(strings.Compare(a.Mirror, b.Mirror), strings.Compare(a.Kind, b.Kind))
 	})
+	return all
+}
+
+func problemsOf(texts []string) (all []admin.MirrorProblem) {
+	for _, text := range texts {
+		all = append(all, admin.MirrorProblem{Text: text})
+	}
 	return all
 }
 
@@ -169,8 +178,8 @@ const (
 type blindStart struct {
 	at     time.Time
 	topics []string
-	// missed lists the source's offsets. It is empty until the source has shown them.
-	missed string
+	// there has the source's offsets. It is empty until the source has shown them.
+	there map[source.Key]source.Committed
 }
 
 // add notes topics that the consumer group begins to read. It reports whether one is new.
@@ -184,27 +193,52 @@ func (b *blindStart) add(topics []string) bool {
 
 // compare takes the first offsets that the source shows. If it has none of the topics, none was missed.
 func (b *blindStart) compare(there map[source.Key]source.Committed) {
-	if b.at.IsZero() || b.missed != "" {
+	if b.at.IsZero() || len(b.there) > 0 {
 		return
 	}
-	var missed []string
-	for key, c := range there {
-		if slices.Contains(b.topics, key.Topic) {
-			missed = append(missed, fmt.Sprintf("%s-%d: %d", key.Topic, key.Partition, c.Offset))
-		}
-	}
-	slices.Sort(missed)
-	b.missed = strings.Join(missed, ", ")
-	if b.missed == "" {
+	b.there = maps.Clone(there)
+	if b.missed() == "" {
 		*b = blindStart{}
 	}
 }
 
+// remove forgets the topics that meet a condition.
+func (b *blindStart) remove(cond func(topic string) bool) {
+	b.topics = slices.DeleteFunc(b.topics, cond)
+	if len(b.topics) == 0 || len(b.there) > 0 && b.missed() == "" {
+		*b = blindStart{}
+	}
+}
+
+// missed lists the source's offsets of the topics. It is empty until the source has shown them.
+func (b *blindStart) missed() string {
+	var all []string
+	for key, c := range b.there {
+		if slices.Contains(b.topics, key.Topic) {
+			all = append(all, fmt.Sprintf("%s-%d: %d", key.Topic, key.Partition, c.Offset))
+		}
+	}
+	slices.Sort(all)
+	return strings.Join(all, ", ")
+}
+
 func (b *blindStart) String() string {
-	if b.missed == "" {
+	if b.missed() == "" {
 		return "it began here without the source's offsets of " + list(b.topics) + ", and may have skipped records"
 	}
-	return "it began here without the source's offsets, which were " + b.missed + ", and may have skipped records"
+	return "it began here without the source's offsets, which were " + b.missed() + ", and may have skipped records"
+}
+
+// GroupReset notes that an operator has set or deleted a consumer group's offsets of the topics that meet a condition.
+// That ends the warning that it has begun without those of the source.
+func (m *Mirrors) GroupReset(id string, reset func(topic string) bool) {
+	for _, l := range m.allLinks() {
+		l.groups.mu.Lock()
+		if n := l.groups.of[id]; n != nil {
+			n.blind.remove(reset)
+		}
+		l.groups.mu.Unlock()
+	}
 }
 
 // noteBlindStart notes that a consumer begins to read topics of which its consumer group has no offsets here. If the
@@ -225,7 +259,7 @@ func (g *groups) noteBlindStart(p local, subscribed []string, answered bool) {
 			n.blind.compare(n.there.Offsets)
 		}
 		g.link.log.Warn("consumer group begins without the source's offsets", "consumer_group", p.id,
-			"topics", list(topics), "offsets", n.blind.missed)
+			"topics", list(topics), "offsets", n.blind.missed())
 	})
 }
 
@@ -264,29 +298,42 @@ func (g *groups) problem(img *metadata.Image, n *groupNotes, writesBack bool) st
 	return strings.Join(only(all, func(text string) bool { return text != "" }), "; ")
 }
 
+// The urgencies of the problems of consumer groups.
+const (
+	maySkipLater = iota
+	getsNoRecords
+	mayHaveSkipped
+)
+
 // alarms returns the problems with which consumers skip records or get none.
-func (g *groups) alarms(img *metadata.Image, copying bool) (all []string) {
+func (g *groups) alarms(img *metadata.Image, copying bool) (all []admin.MirrorProblem) {
 	mirror := g.link.settings()
-	g.mu.Lock()
-	if copying && len(mirror.Groups) > 0 && g.listing.lasts(alarmAfter) {
-		all = append(all, "consumer groups do not follow: "+g.listing.err.Error())
+	add := func(id string, urgency int, text string) {
+		all = append(all, admin.MirrorProblem{
+			Group: id, Urgency: urgency, Text: fmt.Sprintf("the consumer group %q: %s", id, text),
+		})
 	}
-	texts := map[string]string{}
+	g.mu.Lock()
+	listing := g.listing
 	for id, n := range g.of {
-		switch text := g.leftBehind(img, n); {
-		case !n.blind.at.IsZero() && time.Since(n.blind.at) < blindAlarmFor:
-			texts[id] = n.blind.String()
+		switch text, ends := g.leftBehind(img, n), n.blind.at.Add(blindAlarmFor); {
+		case time.Now().Before(ends):
+			add(id, mayHaveSkipped, n.blind.String()+" (this warning ends with a reset or deletion of the group, or "+
+				"by itself at "+ends.UTC().Format("15:04 MST")+")")
 		case text != "":
-			texts[id] = text
+			add(id, getsNoRecords, text)
 		case copying && (forbidden(n.problem.err) || n.problem.lasts(alarmAfter)):
-			texts[id] = unseen(n.problem.err)
+			add(id, maySkipLater, unseen(n.problem.err))
 		}
 	}
 	g.mu.Unlock()
-	for id, text := range texts {
-		if mirror.SelectsGroup(id) && g.link.opt.coordinator(img, id) != nil {
-			all = append(all, fmt.Sprintf("the consumer group %q: %s", id, text))
-		}
+	all = slices.DeleteFunc(all, func(a admin.MirrorProblem) bool {
+		p, ok := g.position(img, a.Group)
+		moved := a.Urgency == maySkipLater && p.Here // it needs the source's offsets no longer
+		return !ok || moved || !mirror.SelectsGroup(a.Group)
+	})
+	if copying && len(mirror.Groups) > 0 && listing.lasts(alarmAfter) {
+		all = append(all, admin.MirrorProblem{Text: "consumer groups do not follow: " + listing.err.Error()})
 	}
 	return all
 }

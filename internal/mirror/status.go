@@ -191,6 +191,7 @@ func (o *operator) Status(ctx context.Context, name string, topics []string, det
 		Name: m.Name, From: m.From, Cluster: m.Cluster, Include: orEmpty(m.Topics), Exclude: orEmpty(m.Exclude),
 		IncludeGroups: orEmpty(m.Groups), Resolve: m.Resolve, MaxRate: m.MaxRate, Forward: m.Forward,
 		GroupWaitSeconds: float64(m.GroupWaitMs) / 1000, Topics: []admin.MirrorTopic{}, Groups: []admin.MirrorGroup{},
+		Login: m.Login,
 	}
 	manager := &managerReport{}
 	for _, r := range all.all {

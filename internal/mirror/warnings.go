@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -31,13 +32,19 @@ func (o *operator) checkPromotion(
 	if l == nil {
 		return nil, forOperator(errStarting)
 	}
+	asking, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	if err := l.checkIdentity(asking, names); err != nil {
+		return nil, err
+	}
+	readers := l.warnOfReaders(asking, names)
 	var closing []string
 	if req.CloseSource {
 		if closing, err = l.checkClosing(ctx, names); err != nil {
 			return nil, err
 		}
 	}
-	warnings = slices.Concat(l.warnOfReaders(ctx, names), closing, o.oldProducers(ctx))
+	warnings = slices.Concat(readers, closing, o.oldProducers(ctx))
 	_, topics, err := o.find(name, nil)
 	var left []string
 	for _, t := range topics {
@@ -51,10 +58,22 @@ func (o *operator) checkPromotion(
 	return warnings, err
 }
 
+// checkIdentity returns an error if the source has deleted a topic whose copy has not stopped yet. It cannot switch.
+func (l *link) checkIdentity(ctx context.Context, names []string) error {
+	img := l.opt.Metadata.Image()
+	names = only(names, func(name string) bool { return beforeSwitch(l.groups.copyOf(img, name)) })
+	others, _, _ := l.identify(ctx, names) // the look at the consumer groups reports a source that does not answer
+	for _, name := range names {
+		if errors.Is(others[name], errDeleted) {
+			return conflict("its copy stops in a moment; then 'chronik mirror status "+l.name+"' shows the commands "+
+				"that go on", "nothing was changed: cannot promote topic %s: %v", name, others[name])
+		}
+	}
+	return nil
+}
+
 // warnOfReaders names the consumer groups that read some of the topics in the source.
 func (l *link) warnOfReaders(ctx context.Context, names []string) (warnings []string) {
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
 	found := surveyGroups(ctx, l.src, l.settings())
 	var readers []string
 	for _, id := range slices.Sorted(maps.Keys(found.groups)) {
@@ -85,8 +104,13 @@ func (o *operator) warnOfObstacles(ctx context.Context, name string, names []str
 	return all
 }
 
+// lossesTimeout limits the wait for other nodes before a failover or a deletion. A lost node must not delay these.
+const lossesTimeout = time.Second
+
 // warnOfFailover describes the losses if the copies of the topics end now. It does not ask the source.
 func (o *operator) warnOfFailover(ctx context.Context, name string, names []string) (warnings []string) {
+	ctx, cancel := context.WithTimeout(ctx, lossesTimeout)
+	defer cancel()
 	img, leaders := o.opt.Metadata.Image(), o.gather(ctx, name, false)
 	var answering []string
 	var missing int64
@@ -104,7 +128,7 @@ func (o *operator) warnOfFailover(ctx context.Context, name string, names []stri
 	}
 	if len(answering) > 0 {
 		warnings = append(warnings, "the source still answers for "+list(answering)+", so both clusters would take "+
-			"writes; 'chronik mirror promote' switches without a loss")
+			"writes: keep producers away from it. Only 'chronik mirror promote' switches without a loss")
 	}
 	if missing > 0 {
 		warnings = append(warnings, fmt.Sprintf("offsets of the source that are known to be missing here: %d", missing))
@@ -115,10 +139,10 @@ func (o *operator) warnOfFailover(ctx context.Context, name string, names []stri
 // warnOfDeletion describes the effects of the end of a mirror. live are its topics that have not switched.
 func (o *operator) warnOfDeletion(ctx context.Context, name string, live []string) (warnings []string) {
 	if len(live) > 0 {
-		warnings = append(warnings, "these topics are not promoted, and would take writes of their own: "+list(live)+
-			". A new mirror can only replace them")
-		warnings = append(warnings, o.warnOfFailover(ctx, name, live)...)
+		warnings = o.warnOfFailover(ctx, name, live)
 	}
+	ctx, cancel := context.WithTimeout(ctx, lossesTimeout)
+	defer cancel()
 	status, _ := o.Status(ctx, name, nil, false) // a mirror that was deleted meanwhile has no risks
 	var late, open []string
 	for i := range status.Topics {

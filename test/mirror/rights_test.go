@@ -48,7 +48,7 @@ func TestGroupThatBeganWithoutItsOffsetsIsNamed(t *testing.T) {
 		x.commitThere(1)
 		x.shows("may not describe it", statusPath, healthPath)
 		x.expectAdmitted("billing", "orders", time.Second)
-		x.commitHere(2)
+		x.consume("a", "b")
 		x.shows("it began here without the source's offsets", statusPath, healthPath)
 		x.old.Forbid(false, describe)
 		x.awaitLook()

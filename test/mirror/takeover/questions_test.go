@@ -1,9 +1,11 @@
 package takeover
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -48,7 +50,7 @@ func TestLongQuestions(t *testing.T) {
 	west.await(admin.CopyMirroring)
 	for line, warning := range map[string]string{
 		"promote --all --close-source": "no way back", "failover a": "the source still answers",
-		"delete": "not promoted",
+		"delete": "not promoted", "recopy a": "delete the copies of a",
 	} {
 		words := strings.Fields(line)
 		out, err := west.atTerminal("no", words[0], words[1:]...)
@@ -68,4 +70,32 @@ func TestLongQuestions(t *testing.T) {
 	west.run("failover", "c")
 	west.await(admin.CopyFailedOver, "a", "b", "c")
 	west.run("delete")
+}
+
+// TestLongLateRecords checks that the printed command reads late records, whichever client file this cluster needs,
+// and that a script gets the warning of them.
+func TestLongLateRecords(t *testing.T) {
+	harness.Long(t)
+	t.Parallel()
+	east := startChronik(t, harness.Options{Nodes: 1})
+	east.create("pay", 1)
+	west := &mirror{startChronik(t, harness.Options{Nodes: 1}), "east"}
+	west.run("create", "--from", east.bootstrap())
+	west.await(admin.CopyMirroring)
+	west.run("failover", "pay")
+	testkit.NoErr(t, east.write("pay", "late-", 1))
+	var command string
+	eventually(t, "the late record is noticed", func() error {
+		out, err := west.try("status", "pay")
+		command = regexp.MustCompile(`chronik consume .*`).FindString(out)
+		if command == "" {
+			return errors.Join(err, errors.New(out))
+		}
+		return nil
+	})
+	shell := newManual(t, func(string) bool { return false })
+	shell.replace = strings.NewReplacer()
+	shell.run("chronik mirror delete east --bootstrap "+west.bootstrap(), "only the source has the late records")
+	shell.write("west.properties", "security.protocol=SSL\n")
+	shell.run("CHRONIK_CLIENT=west.properties "+command, "late-0\n")
 }

@@ -1,0 +1,70 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"chronik/internal/ident"
+	"chronik/internal/peers"
+	"chronik/internal/transport"
+)
+
+// This file finds the consumers that read topics here, before new copies replace these topics.
+
+// methodReaders asks a node which of the topics the members of its consumer groups read, by consumer group.
+const methodReaders transport.Method[[]string, map[string][]string] = "mirror.readers"
+
+func (o *operator) serveReaders(_ context.Context, _ transport.PeerInfo, topics []string) (map[string][]string, error) {
+	all := map[string][]string{}
+	for _, c := range o.opt.Serving.Coordinators.All() {
+		maps.Copy(all, c.Readers(topics))
+	}
+	return all, nil
+}
+
+// warnOfReplacing names the consumer groups whose members read topics that the survey is about to replace.
+func (o *operator) warnOfReplacing(ctx context.Context, s *survey) (warnings []string) {
+	var names []string
+	for i := range s.create {
+		if s.create[i].Replaces != 0 {
+			names = append(names, s.create[i].Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	nodes := peers.Nodes(s.img, o.opt.Node)
+	var groups, topics []string
+	var silent []ident.NodeID
+	for i, readers := range peers.Each(nodes, func(node ident.NodeID) (readers map[string][]string) {
+		if node == o.opt.Node {
+			readers, _ = o.serveReaders(ctx, transport.PeerInfo{}, names)
+		} else { // an error leaves the map nil
+			readers, _ = methodReaders.Call(ctx, o.opt.Peers.Within(reportTimeout), node, names)
+		}
+		return readers
+	}) {
+		if readers == nil {
+			silent = append(silent, nodes[i])
+		}
+		for id, read := range readers {
+			groups, topics = append(groups, id), append(topics, read...)
+		}
+	}
+	slices.Sort(groups)
+	slices.Sort(topics)
+	if len(groups) > 0 {
+		warnings = append(warnings, "these consumer groups have members that read "+list(slices.Compact(topics))+
+			" here: "+printable(strings.Join(groups, ", "))+". Stop them first: a running consumer keeps its "+
+			"position, and may skip records of the new copy. If one runs during the change, stop it afterwards, and "+
+			"set its offsets with 'chronik group reset'")
+	}
+	if len(silent) > 0 {
+		warnings = append(warnings, fmt.Sprintf("the nodes %v do not name their consumer groups: stop all consumers "+
+			"of %s first", silent, list(names)))
+	}
+	return warnings
+}

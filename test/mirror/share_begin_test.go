@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -25,11 +26,19 @@ func TestShareGroupGetsAllRecordsAfterItsFirstAssignment(t *testing.T) {
 			}
 		}
 		beat := func(epoch int32) {
-			resp, err := (&kmsg.ShareGroupHeartbeatRequest{
-				GroupID: "jobs", MemberID: "a", MemberEpoch: epoch, SubscribedTopicNames: []string{"work"},
-			}).RequestWith(ctx, client)
-			must(x.t, err)
-			must(x.t, kerr.ErrorForCode(resp.ErrorCode))
+			var answer error
+			x.r.Eventually(time.Minute, "the coordinator has loaded", func() error {
+				resp, err := (&kmsg.ShareGroupHeartbeatRequest{
+					GroupID: "jobs", MemberID: "a", MemberEpoch: epoch, SubscribedTopicNames: []string{"work"},
+				}).RequestWith(ctx, client)
+				must(x.t, err)
+				answer = kerr.ErrorForCode(resp.ErrorCode)
+				if errors.Is(answer, kerr.CoordinatorLoadInProgress) { // the first request creates the coordinators
+					return answer
+				}
+				return nil
+			})
+			must(x.t, answer)
 			time.Sleep(5 * time.Second)
 		}
 		_, err := kadm.NewClient(client).CreateTopic(ctx, 6, -1, nil, "work")

@@ -26,6 +26,7 @@ type consumeFlags struct {
 	group         string
 	partition     int32
 	offset        int64
+	exactOffset   bool
 	isolation     string
 	format        string
 	json          bool
@@ -35,6 +36,8 @@ type consumeFlags struct {
 	only          selection
 
 	kind string // of the group; empty if it is not known
+	// awaitsOffset: the next record must be the one at --offset.
+	awaitsOffset bool
 }
 
 func newConsume() *cobra.Command {
@@ -59,7 +62,9 @@ with one warning for each cause.
 field or header that no record has. --max counts only the printed records, and a group also commits the others.
 
 Without --isolation read_committed, the command also prints the records of aborted and of open transactions. With --json
-they have the field transaction: aborted, open, or unknown if the outcome cannot be found.`,
+they have the field transaction: aborted, open, or unknown if the outcome cannot be found. Without --json there is a warning.
+With --isolation read_committed, --exit-at-end stops before the first open transaction of a partition. A warning counts the offsets from
+there on, which may also have committed records.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := f.check(c); err != nil {
 				return err
@@ -79,6 +84,8 @@ they have the field transaction: aborted, open, or unknown if the outcome cannot
 	c.Flags().StringVar(&f.group, "group", "", "consume as a member of this group, and commit offsets")
 	c.Flags().Int32Var(&f.partition, "partition", -1, "read only this partition")
 	c.Flags().Int64Var(&f.offset, "offset", -1, "start at this offset (needs --partition)")
+	c.Flags().BoolVar(&f.exactOffset, "exact-offset", false,
+		"fail if there is no record at --offset; otherwise the command warns and starts with the next one")
 	c.Flags().StringVar(&f.isolation, "isolation", "read_uncommitted", "read_uncommitted or read_committed")
 	c.Flags().StringVar(&f.format, "format", "%v",
 		`the format of a record: %v value, %k key, %t topic, %p partition, %o offset, %d timestamp, \t tab (franz-go's layout)`)
@@ -102,6 +109,8 @@ func (f *consumeFlags) check(c *cobra.Command) error {
 		return usagef("--group and --partition exclude each other")
 	case given("offset") && !given("partition"):
 		return usagef("--offset needs --partition")
+	case f.exactOffset && !given("offset"):
+		return usagef("--exact-offset needs --offset")
 	case given("offset") && f.fromBeginning:
 		return usagef("--offset and --from-beginning exclude each other")
 	case given("partition") && f.partition < 0:
@@ -129,12 +138,8 @@ type span struct{ from, to int64 }
 func (f *consumeFlags) spans(ctx context.Context, adm *kadm.Client, topic string) (map[int32]span, error) {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
-	list := adm.ListEndOffsets
-	if f.isolation == "read_committed" {
-		list = adm.ListCommittedOffsets
-	}
 	starts, err1 := adm.ListStartOffsets(ctx, topic)
-	ends, err2 := list(ctx, topic)
+	ends, err2 := f.ends(ctx, adm, topic)
 	if err := firstErr(err1, err2, starts.Error(), ends.Error()); err != nil {
 		return nil, fmt.Errorf("topic %s: %w", topic, err)
 	}
@@ -247,7 +252,11 @@ func (f *consumeFlags) run(c *cobra.Command, topic string) error {
 	if isCanceled(err) {
 		err = nil // Ctrl-C is the normal end of the command
 	}
-	return firstErr(err, r.flush(), r.commit())
+	if err := firstErr(err, r.flush(), r.commit()); err != nil {
+		return err
+	}
+	r.warnOfUnended(ctx)
+	return nil
 }
 
 // plan holds the client options and the ranges of a consume command.
@@ -286,14 +295,10 @@ func (f *consumeFlags) plan(c *cobra.Command, topic string) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s, ok := all[f.partition]; ok && f.offset > s.to {
-		return nil, hint.With(fmt.Errorf("offset %d is beyond the end of %s-%d, which is %d", f.offset, topic,
-			f.partition, s.to),
-			"without --offset, consume waits for new records")
-	}
-	if s, ok := all[f.partition]; ok && f.offset >= 0 && f.offset < s.from {
-		f.only.warnings.once(fmt.Sprintf("the record at offset %d of %s-%d is deleted: the command starts at offset %d",
-			f.offset, topic, f.partition, s.from))
+	if s, ok := all[f.partition]; ok {
+		if err := f.checkOffset(topic, s); err != nil {
+			return nil, err
+		}
 	}
 	if f.exitAtEnd {
 		p.left = map[int32]span{}
@@ -470,6 +475,9 @@ func (r *reading) print(ctx context.Context, fetches kgo.Fetches) (enough bool, 
 	r.uncommitted.polled(fetches)
 	for iter := fetches.RecordIter(); !iter.Done(); {
 		rec := iter.Next()
+		if err := r.checkFirst(r.topic, rec); err != nil {
+			return false, err
+		}
 		if r.left != nil {
 			s, wanted := r.left[rec.Partition]
 			if !wanted || rec.Offset >= s.to {

@@ -4,8 +4,11 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/operate"
@@ -15,16 +18,46 @@ import (
 // outcomePatience is how long consume asks for the outcome of a transaction. It is enough for a change of the leader.
 const outcomePatience = 15 * time.Second
 
+// ends returns the offsets up to which the command can read now. It warns if --exit-at-end stops before the last record
+// because of an open transaction.
+func (f *consumeFlags) ends(ctx context.Context, adm *kadm.Client, topic string) (kadm.ListedOffsets, error) {
+	// The ends come first. Otherwise records that arrive between the two answers would count as hidden.
+	ends, err := adm.ListEndOffsets(ctx, topic)
+	if err := firstErr(err, ends.Error()); err != nil || f.isolation != "read_committed" {
+		return ends, err
+	}
+	stable, err := adm.ListCommittedOffsets(ctx, topic)
+	if err := firstErr(err, stable.Error()); err != nil || !f.exitAtEnd {
+		return stable, err
+	}
+	var hidden []string
+	for p, end := range ends[topic] {
+		if n := end.Offset - stable[topic][p].Offset; n > 0 && (f.partition < 0 || f.partition == p) {
+			hidden = append(hidden, fmt.Sprintf("%d of %s-%d", n, topic, p))
+		}
+	}
+	if len(hidden) > 0 {
+		slices.Sort(hidden)
+		const most = 5
+		if len(hidden) > most {
+			hidden = append(hidden[:most], fmt.Sprintf("further partitions: %d", len(hidden)-most))
+		}
+		f.only.warnings.once("open transactions hide the last offsets of partitions (" + strings.Join(hidden, ", ") +
+			"), so committed records may be missing: 'chronik txn list' shows the transactions")
+	}
+	return stable, nil
+}
+
 // uncommitted finds the records of aborted and of open transactions among those that consume prints. A nil one finds
 // none.
 type uncommitted struct {
-	// outcomes is nil if the output has no place for the outcome. Then there is only one warning.
+	// outcomes is nil if the output has no place for the outcome. Then there are only warnings.
 	outcomes *operate.Outcomes
 	warnings *warnings
 	// txns has the transactions of the records of the last poll.
 	txns map[*kgo.Record]*operate.Txn
-	// printed has the producers with printed records in a transaction that has not ended, by partition.
-	printed map[[2]int64]bool
+	// printed has the transactions with printed records whose markers have not arrived, by partition and producer.
+	printed map[[2]int64]*operate.Txn
 }
 
 // openUncommitted returns nil if the command prints only committed records, or if the user has asked for the others
@@ -34,7 +67,7 @@ func (f *consumeFlags) openUncommitted(ctx context.Context, topic string, chosen
 	if f.isolation == "read_committed" || chosen && !f.json {
 		return nil, func() {}, nil
 	}
-	u = &uncommitted{warnings: w, txns: map[*kgo.Record]*operate.Txn{}, printed: map[[2]int64]bool{}}
+	u = &uncommitted{warnings: w, txns: map[*kgo.Record]*operate.Txn{}, printed: map[[2]int64]*operate.Txn{}}
 	if !f.json {
 		return u, func() {}, nil
 	}
@@ -75,11 +108,38 @@ func (u *uncommitted) ended(marker *kgo.Record) {
 		return
 	}
 	producer := [2]int64{int64(marker.Partition), marker.ProducerID}
-	if u.printed[producer] && !isCommit(marker) {
-		u.warnings.once("records of an aborted transaction were printed: --isolation read_committed leaves them out, " +
-			"and --json marks them")
+	if u.printed[producer] != nil && !isCommit(marker) {
+		u.warn(operate.OutcomeAborted)
 	}
 	delete(u.printed, producer)
+}
+
+func (u *uncommitted) warn(outcome operate.Outcome) {
+	u.warnings.once("records of " + outcome.Describe() + " were printed: --isolation read_committed prints only " +
+		"committed ones, and --json marks the others")
+}
+
+// warnOfUnended asks for the outcomes of the printed transactions whose markers the command has not read, and warns of
+// those that are not committed. After Ctrl-C it does nothing.
+func (r *reading) warnOfUnended(ctx context.Context) {
+	u := r.uncommitted
+	if u == nil || len(u.printed) == 0 || ctx.Err() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, outcomePatience)
+	defer cancel()
+	cl, err := r.b.client(ctx)
+	if err != nil {
+		u.warn(operate.OutcomeUnknown)
+		return
+	}
+	defer cl.Close()
+	outcomes := operate.New(cl, nil).Outcomes(r.topic)
+	for _, t := range u.printed {
+		if outcome := outcomeOf(ctx, outcomes, t); outcome != operate.OutcomeCommitted {
+			u.warn(outcome)
+		}
+	}
 }
 
 // mark returns the printed form of a record. If that is JSON and the record is not committed, it gets one more field.
@@ -88,25 +148,26 @@ func (u *uncommitted) mark(ctx context.Context, line []byte, rec *kgo.Record) ([
 		return line, nil
 	}
 	if u.outcomes == nil {
-		u.printed[[2]int64{int64(rec.Partition), rec.ProducerID}] = true
+		if producer := [2]int64{int64(rec.Partition), rec.ProducerID}; u.printed[producer] == nil {
+			u.printed[producer] = operate.Txns{}.Of(rec.Partition, rec.ProducerID, rec.Offset)
+		}
 		return line, nil
 	}
-	outcome := u.outcomeOf(ctx, rec)
+	outcome := outcomeOf(ctx, u.outcomes, u.txns[rec])
 	if outcome != operate.OutcomeCommitted {
 		line = fmt.Appendf(bytes.TrimSuffix(line, []byte("}\n")), ",\"transaction\":%q}\n", outcome)
 	}
 	return line, ctx.Err()
 }
 
-func (u *uncommitted) outcomeOf(ctx context.Context, rec *kgo.Record) operate.Outcome {
-	t := u.txns[rec]
+func outcomeOf(ctx context.Context, outcomes *operate.Outcomes, t *operate.Txn) operate.Outcome {
 	if t.Settled() {
 		return t.Outcome
 	}
 	ctx, cancel := context.WithTimeout(ctx, outcomePatience)
 	defer cancel()
 	for {
-		outcome, err := u.outcomes.Of(ctx, t)
+		outcome, err := outcomes.Of(ctx, t)
 		if err == nil {
 			return outcome
 		}

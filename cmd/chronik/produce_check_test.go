@@ -18,6 +18,7 @@ func TestNoFieldIsDropped(t *testing.T) {
 	canned := ordersRegistry()
 	canned.answers["GET /schemas/ids/9"] = `{"schema":"{\"type\":\"record\",\"name\":\"R\",\"fields\":` +
 		`[{\"name\":\"n\",\"type\":\"long\"}]}"}`
+	canned.answers["GET /subjects/o-key/versions"] = `[1]`
 	server := httptest.NewServer(canned)
 	defer server.Close()
 	registry := testkit.Must(openRegistry("", server.URL, nil, nil))
@@ -27,15 +28,17 @@ func TestNoFieldIsDropped(t *testing.T) {
 		long   = `"value_base64":"AAAAAAmCgICAgICAIA=="` // {"n":9007199254740993}
 	)
 	for object, want := range map[string]string{
-		`{"value":` + stored + `,"value_schema_id":7,"value_decoded":42}`:    "sent",
-		`{` + long + `,"value_decoded":{ "n": 9007199254740992 }}`:           "sent", // after jq
-		`{"topic":"a","partition":2,"offset":0,"value":"a"}`:                 "sent",
-		`{"value":"a","value_decoded":null,"timestamp":"2026-12-24 18:00Z"}`: "sent",
+		`{"value":` + stored + `,"value_schema_id":7,"value_decoded":42}`:     "sent",
+		`{` + long + `,"value_decoded":{ "n": 9007199254740993 }}`:            "sent",
+		`{"topic":"a","partition":2,"offset":0,"value":""}`:                   "sent",
+		`{"value":null,"value_decoded":null,"timestamp":"2026-12-24 18:00Z"}`: "sent",
 
 		`{"value":` + stored + `,"value_decoded":43}`:         "error: value_decoded differs",
 		`{"value":null,"key":` + stored + `,"key_decoded":4}`: "error: key_decoded differs",
 		`{"value":` + stored + `,"value_schema_id":8}`:        "error: value_schema_id is 8",
 		`{"value_decoded":43}`:                                "error: there is only value_decoded",
+		`{"value":null,"value_decoded":43}`:                   "error: there is only value_decoded",
+		`{"value":"a","key":null,"key_decoded":4}`:            "error: there is only key_decoded",
 		`{"value":"a","transaction":"open"}`:                  "error: the record belongs to an open transaction",
 		`{"value":"a","transaction":"unknown"}`:               "error: the record belongs to a transaction whose",
 		`{"value":"a","transaction":"aborted"}`:               "left out",
@@ -44,6 +47,9 @@ func TestNoFieldIsDropped(t *testing.T) {
 		`{"value":"a","value_decoded":{"n":1}}`:                     "value_decoded has no effect",
 		`{"value":"a","value_schema_id":7}`:                         "value_schema_id has no effect",
 		`{"value":"{\"n\":1}"}`:                                     "the topic has the subject o-value",
+		`{"value":"a"}`:                                             "the topic has the subject o-value",
+		`{"key":"a","value":null}`:                                  "the topic has the subject o-key",
+		`{` + long + `,"value_decoded":{"n":9007199254740992}}`:     "in the last digits of a number",
 		`{"value":"a","partition":2}`:                               "partition has no effect",
 		`{"value":"a","topic":"b"}`:                                 "topic has no effect",
 		`{"value":"a","Value":"b"}`:                                 "Value is there twice",

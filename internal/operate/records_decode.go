@@ -25,6 +25,9 @@ const (
 	partValue
 )
 
+// idHeaders are the headers in which newer serializers can put the id of a schema, instead of before the data.
+var idHeaders = [2]string{partKey: "__key_schema_id", partValue: "__value_schema_id"}
+
 // Decoder decodes the keys and values of a topic. A nil Decoder decodes nothing. Only one goroutine may use it.
 type Decoder struct {
 	decoder  *schemaclient.Decoder
@@ -74,7 +77,9 @@ const longBytes = 8
 func (d *Decoder) textOf(ctx context.Context, part int, b []byte) ([]byte, *schemaclient.Loaded, obstacle) {
 	id, _, ok := schema.Split(b)
 	switch {
-	case !ok || id < 0 || d == nil && len(b) == longBytes:
+	case !ok || id < 0:
+		return b, nil, noObstacle
+	case d == nil && id == 0 && len(b) == longBytes: // a small integer
 		return b, nil, noObstacle
 	case d == nil:
 		return b, nil, noDecoder

@@ -1,8 +1,13 @@
 package operate
 
 import (
+	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
+	"strings"
+
+	"chronik/internal/record"
 )
 
 // obstacle is a reason why a filter cannot check a record in full.
@@ -12,6 +17,7 @@ const (
 	noObstacle obstacle = iota
 	undecodable
 	noDecoder
+	idInHeader
 	noFields
 	obstacles // their number
 )
@@ -22,6 +28,7 @@ const CauseNoDecoder = "Records that seem to have a schema, and were searched as
 var causes = [obstacles]string{
 	undecodable: "Records that cannot be decoded",
 	noDecoder:   CauseNoDecoder,
+	idInHeader:  "Records that cannot be decoded, because the id of their schema is in a header",
 	noFields:    "Records without fields, because their value is no JSON object",
 }
 
@@ -31,6 +38,16 @@ func withoutFields(value []byte) obstacle {
 		return noObstacle
 	}
 	return noFields
+}
+
+// behindHeader returns idInHeader for a key or value that only the schema in a header can decode. That of JSON Schema
+// is plain JSON.
+func behindHeader(r *record.Record, part int, b []byte) obstacle {
+	named := slices.ContainsFunc(r.Headers, func(h record.HeaderField) bool { return h.Key == idHeaders[part] })
+	if !named || len(b) == 0 || looksLikeJSON(b) && json.Valid(b) {
+		return noObstacle
+	}
+	return idInHeader
 }
 
 // Doubt counts the records that a filter could not check in full for one cause, and names the first one.
@@ -65,8 +82,8 @@ func (f *Filter) Doubts() []Doubt {
 	return out
 }
 
-// Absent returns a sentence for each key, header, field and value that no record so far has. The filter checks them in
-// this order, so the first sentence is the reason why it has found nothing.
+// Absent returns a sentence for each key, header, field, value and text that no record so far has. The filter checks
+// them in this order, so the first sentence is the reason why it has found nothing. Advice may follow a sentence.
 func (f *Filter) Absent() []string {
 	var out []string
 	subject := "No record"
@@ -83,7 +100,25 @@ func (f *Filter) Absent() []string {
 	for _, c := range f.fields {
 		out, subject = slices.Concat(out, c.absent(subject, "field")), others
 	}
+	if text := string(f.contains.text); text != "" {
+		if !f.textMet {
+			out = append(out, fmt.Sprintf("%s has the text %q.", subject, text)+
+				caseAdvice(text, "the regular expression (?i)"+regexp.QuoteMeta(text)))
+		}
+		subject = others
+	}
+	if f.regex != nil && !f.regexMet {
+		out = append(out, subject+" matches the regular expression."+caseAdvice(f.regexText, "(?i) at the beginning"))
+	}
 	return out
+}
+
+// caseAdvice returns the advice for a text or expression in which the case of letters counts.
+func caseAdvice(text, remedy string) string {
+	if strings.ToLower(text) == strings.ToUpper(text) || strings.Contains(text, "(?i") {
+		return ""
+	}
+	return " The case of letters counts: " + remedy + " ignores it."
 }
 
 func (c *condition) absent(subject, kind string) []string {
@@ -93,8 +128,11 @@ func (c *condition) absent(subject, kind string) []string {
 		out = append(out, fmt.Sprintf("%s has the %s %q.", subject, kind, likely.name))
 	}
 	if !c.met && likely.value != nil {
-		out = append(out, fmt.Sprintf("%s has exactly the value %q in the %s %q.", subject, likely.value, kind,
-			likely.name))
+		text := fmt.Sprintf("%s has exactly the value %q in the %s %q.", subject, likely.value, kind, likely.name)
+		if c.example != "" {
+			text += " One record has " + c.example + "." // the web console looks for these words
+		}
+		out = append(out, text)
 	}
 	return out
 }

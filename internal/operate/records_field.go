@@ -48,12 +48,30 @@ func newField(r reading) field {
 // in reports whether a text has the field. It makes one pass and does not validate the JSON, because package json is
 // too slow for a search. aliases has further names for the names in the text.
 func (f *field) in(text []byte, aliases map[string][]string) bool {
+	_, found := f.walk(text, aliases)
+	return found
+}
+
+// valueIn returns the JSON of a field for which each value is right.
+func (f *field) valueIn(text []byte, aliases map[string][]string) (value []byte, found bool) {
+	rest, found := f.walk(text, aliases)
+	if !found {
+		return nil, false
+	}
+	w := jsonWalk{rest: rest}
+	w.skip()
+	return rest[:len(rest)-len(w.rest)], true
+}
+
+// walk looks for the field, and returns the text that it has not read.
+func (f *field) walk(text []byte, aliases map[string][]string) (rest []byte, found bool) {
 	mayBeAlias := f.value == nil && len(aliases) > 0
 	if !mayBeAlias && !bytes.Contains(text, f.needle) && bytes.IndexByte(text, '\\') < 0 {
-		return false
+		return nil, false
 	}
 	w := jsonWalk{f, bytes.TrimPrefix(text, []byte("\ufeff")), aliases}
-	return w.find(f.path, 0)
+	found = w.find(f.path, 0)
+	return w.rest, found
 }
 
 // jsonWalk looks for a field. After a fault in the text, rest is empty.

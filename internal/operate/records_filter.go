@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -38,14 +39,15 @@ type Filter struct {
 	// Patience limits the time of the regular expression for one record. 0: only the context limits it.
 	Patience time.Duration
 
-	key      *key
-	contains phrase
-	regex    *expression
-	fields   []fieldCondition
-	headers  []headerCondition
+	key       *key
+	contains  phrase
+	regex     *expression
+	regexText string
+	fields    []fieldCondition
+	headers   []headerCondition
 
-	keyMet bool
-	doubts [obstacles]Doubt
+	keyMet, textMet, regexMet bool
+	doubts                    [obstacles]Doubt
 }
 
 // condition is a condition for a field or a header. named and met are set by the first record that has its name, and by
@@ -53,6 +55,8 @@ type Filter struct {
 type condition struct {
 	readings   []reading
 	named, met bool
+	// example is a value of the field that does not meet the condition, in quotes.
+	example string
 }
 
 type headerCondition struct{ condition }
@@ -75,7 +79,7 @@ func ParseConditions(c Conditions) (*Filter, error) {
 	case slices.ContainsFunc(all, func(text string) bool { return len(text) > maxConditionBytes }):
 		return nil, Errorf(ErrInput, "a condition is longer than %d bytes", maxConditionBytes)
 	}
-	f := &Filter{contains: newPhrase(c.Contains)}
+	f := &Filter{contains: newPhrase(c.Contains), regexText: c.Regex}
 	if c.Key != nil {
 		f.key = newKey(c.Key, c.ExactKey)
 	}
@@ -125,7 +129,7 @@ func (f *Filter) Matches(ctx context.Context, partition int32, r *record.Record,
 func (f *Filter) compare(ctx context.Context, r *record.Record, d *Decoder) (bool, obstacle, error) {
 	if f.key != nil {
 		if found, problem := f.key.is(ctx, r.Key, d); !found {
-			return false, problem, ctx.Err()
+			return false, cmp.Or(behindHeader(r, partKey, r.Key), problem), ctx.Err()
 		}
 		f.keyMet = true
 	}
@@ -139,6 +143,7 @@ func (f *Filter) compare(ctx context.Context, r *record.Record, d *Decoder) (boo
 		return true, noObstacle, nil
 	}
 	value, loaded, problem := d.textOf(ctx, partValue, r.Value)
+	problem = cmp.Or(behindHeader(r, partValue, r.Value), problem)
 	for i := range f.fields {
 		if !f.fields[i].in(value, loaded.Aliases()) {
 			return false, cmp.Or(problem, withoutFields(value)), ctx.Err()
@@ -148,7 +153,7 @@ func (f *Filter) compare(ctx context.Context, r *record.Record, d *Decoder) (boo
 		return true, noObstacle, nil
 	}
 	keyText, _, keyProblem := d.textOf(ctx, partKey, r.Key)
-	problem = cmp.Or(problem, keyProblem)
+	problem = cmp.Or(problem, behindHeader(r, partKey, r.Key), keyProblem)
 	texts := append(make([][]byte, 0, 8), value, keyText)
 	for _, h := range r.Headers {
 		texts = append(texts, h.Value)
@@ -156,10 +161,12 @@ func (f *Filter) compare(ctx context.Context, r *record.Record, d *Decoder) (boo
 	if !slices.ContainsFunc(texts, f.contains.in) {
 		return false, problem, ctx.Err()
 	}
+	f.textMet = true
 	if f.regex == nil {
 		return true, problem, nil
 	}
 	found, err := f.regex.inAny(ctx, texts, f.Patience)
+	f.regexMet = f.regexMet || found
 	return found, problem, err
 }
 
@@ -168,7 +175,13 @@ func (c *fieldCondition) in(text []byte, aliases map[string][]string) bool {
 		c.named, c.met = true, true
 		return true
 	}
-	c.named = c.named || anyIn(c.names, text, aliases)
+	for i := 0; i < len(c.names) && !c.met && c.example == ""; i++ {
+		value, found := c.names[i].valueIn(text, aliases)
+		c.named = c.named || found
+		if found && string(value) != "null" {
+			c.example = fmt.Sprintf("%.100q", unquote(string(value)))
+		}
+	}
 	return false
 }
 

@@ -105,7 +105,6 @@ func TestReasonsForNothing(t *testing.T) {
 	values := []string{`{"id":"A7"}`, "text", withSchema, "more text", "\x00\x00\x00\x00\x00\x00\x00\x07"}
 	for want, c := range map[string]Conditions{
 		`No record has the field "order_id".`:                          {Fields: []string{"order_id = 1"}},
-		`No record has exactly the value "A*" in the field "id".`:      {Fields: []string{"id=A*"}},
 		`No record has the header "h".`:                                {Headers: []string{"h"}, Fields: []string{"x"}},
 		`No record has the key "k".`:                                   {Key: []byte("k")},
 		`No record that meets the other conditions has the field "x".`: {Fields: []string{"id", "x"}},
@@ -120,6 +119,48 @@ func TestReasonsForNothing(t *testing.T) {
 		doubts := []Doubt{{CauseNoDecoder, 1, 3, 2}, {causes[noFields], 3, 3, 1}}
 		if got := f.Doubts(); c.Key == nil && c.Headers == nil && !slices.Equal(got, doubts) {
 			t.Errorf("%s: %+v", want, got)
+		}
+	}
+}
+
+// TestAdviceForNothing: the reason for an empty result helps to correct the condition.
+func TestAdviceForNothing(t *testing.T) {
+	for want, c := range map[string]Conditions{
+		`value "10:00Z" in the field "at". One record has "10:00.000Z".`:                        {Fields: []string{"at=10:00Z"}},
+		`value "2" in the field "a.n". One record has "1".`:                                     {Fields: []string{"a.n=2"}},
+		`text "ada.". The case of letters counts: the regular expression (?i)ada\. ignores it.`: {Contains: "ada."},
+		`has the text "77".`: {Contains: "77"},
+		`The case of letters counts: (?i) at the beginning ignores it.`: {Contains: "Ada", Regex: "ada"},
+		`matches the regular expression.`:                               {Regex: "(?i)bob"},
+	} {
+		f := testkit.Must(ParseConditions(c))
+		for _, value := range []string{`{"at":null}`, `{"at": "10:00.000Z","a":{"n": 1},"name":"Ada."}`} {
+			testkit.Must(f.Matches(t.Context(), 0, &record.Record{Value: []byte(value)}, nil))
+		}
+		if got := f.Absent(); len(got) != 1 || !strings.HasSuffix(got[0], want) {
+			t.Errorf("%q, want %s", got, want)
+		}
+	}
+}
+
+// TestSchemasThatHideContent: each record that is searched as bytes despite its schema is counted.
+func TestSchemasThatHideContent(t *testing.T) {
+	header := func(name string) []record.HeaderField { return []record.HeaderField{{Key: name, Value: []byte{1}}} }
+	byKey, byText := Conditions{Key: []byte("A7")}, Conditions{Contains: "42"}
+	for _, c := range []struct {
+		Conditions
+		record record.Record
+		want   string
+	}{
+		{byKey, record.Record{Key: []byte("\x00\x00\x00\x00\x01\x04A7")}, "seem to have a schema"},
+		{byKey, record.Record{Key: []byte("\x04A7"), Headers: header("__key_schema_id")}, "in a header"},
+		{byText, record.Record{Value: []byte("T"), Headers: header("__value_schema_id")}, "in a header"},
+		{byText, record.Record{Value: []byte(`{"n":1}`), Headers: header("__value_schema_id")}, "[]"},
+	} {
+		f := testkit.Must(ParseConditions(c.Conditions))
+		testkit.Must(f.Matches(t.Context(), 0, &c.record, nil))
+		if got := fmt.Sprint(f.Doubts()); !strings.Contains(got, c.want) {
+			t.Errorf("%+v: %s, want %s", c.record, got, c.want)
 		}
 	}
 }

@@ -156,9 +156,10 @@ func (g *Given) warn(format string, args ...any) {
 func (g *Given) check(given *givenRecord) error {
 	hasValue := given.Value != nil || given.ValueBase64 != nil
 	switch {
-	case !hasValue && given.ValueDecoded != nil:
-		return hint.With(errors.New("there is only value_decoded, and Chronik cannot encode JSON with a schema"),
-			encodeHint)
+	case lacksBytes(given.ValueDecoded, g.Value):
+		return onlyDecoded("value")
+	case lacksBytes(given.KeyDecoded, g.Key):
+		return onlyDecoded("key")
 	case !hasValue:
 		return errors.New("the field value is missing; with null, the record is a tombstone")
 	case g.Partition < 0:
@@ -172,6 +173,16 @@ func (g *Given) check(given *givenRecord) error {
 		g.warn("tombstone is false, but the value is null, so the record is a tombstone")
 	}
 	return nil
+}
+
+// lacksBytes reports whether a key or value is only there as decoded JSON. It would be sent as null or empty.
+func lacksBytes(decoded json.RawMessage, b []byte) bool {
+	return len(b) == 0 && decoded != nil && string(decoded) != "null"
+}
+
+func onlyDecoded(name string) error {
+	return hint.With(fmt.Errorf("there is only %s_decoded without the bytes of the %s, and Chronik cannot encode JSON "+
+		"with a schema", name, name), encodeHint)
 }
 
 func (g *Given) takeTime(given *givenRecord, local *time.Location) error {

@@ -48,8 +48,8 @@ func (c *SchemaCheck) Check(ctx context.Context, g *Given) error {
 				return err
 			}
 		}
-		if c.registry != nil && !c.asked[part] && looksLikeJSON(b) {
-			c.lookUp(ctx, g, part)
+		if c.registry != nil && !c.asked[part] && len(b) > 0 {
+			c.lookUp(ctx, g, part, b)
 		}
 	}
 	return nil
@@ -80,7 +80,11 @@ func (c *SchemaCheck) compare(ctx context.Context, g *Given, part int, b []byte)
 		text, _, err = c.decoder.Decode(ctx, c.topic+"-"+name, b)
 	}
 	switch {
-	case err == nil && unchanged(text, given.json):
+	case err == nil && sameJSON(text, given.json):
+		return nil
+	case err == nil && isRounded(text, given.json):
+		g.warn("%s_decoded differs from the bytes in the last digits of a number, as after jq. The bytes are sent, "+
+			"so a change of that number is lost", name)
 		return nil
 	case err == nil && !shareAField(text, given.json):
 		err = fmt.Errorf("the schema %d of this registry has other fields", id)
@@ -93,11 +97,8 @@ func (c *SchemaCheck) compare(ctx context.Context, g *Given, part int, b []byte)
 	return nil
 }
 
-// unchanged reports whether given is the decoded JSON, or that JSON after a program such as jq has rounded its numbers.
-func unchanged(decoded, given []byte) bool {
-	if sameJSON(decoded, given) {
-		return true
-	}
+// isRounded reports whether given is the decoded JSON after a program such as jq has rounded its numbers.
+func isRounded(decoded, given []byte) bool {
 	var value any
 	if json.Unmarshal(decoded, &value) != nil {
 		return false
@@ -121,11 +122,11 @@ func shareAField(a, b []byte) bool {
 	return false
 }
 
-// lookUp adds a warning to a record with plain JSON if its topic has a subject.
-func (c *SchemaCheck) lookUp(ctx context.Context, g *Given, part int) {
+// lookUp adds a warning to a record whose key or value names no schema, if its topic has a subject for that part.
+func (c *SchemaCheck) lookUp(ctx context.Context, g *Given, part int, b []byte) {
 	name := partNames[part]
-	// Newer serializers can put the id of the schema into a header.
-	if slices.ContainsFunc(g.Headers, func(h kgo.RecordHeader) bool { return h.Key == "__"+name+"_schema_id" }) {
+	_, _, hasID := schema.Split(b)
+	if hasID || slices.ContainsFunc(g.Headers, func(h kgo.RecordHeader) bool { return h.Key == idHeaders[part] }) {
 		return
 	}
 	c.asked[part] = true
@@ -133,7 +134,11 @@ func (c *SchemaCheck) lookUp(ctx context.Context, g *Given, part int) {
 	defer cancel()
 	subject := c.topic + "-" + name
 	if versions, _ := c.registry.Versions(ctx, subject, false); len(versions) > 0 { // many clusters have no registry
-		g.warn("the %s is plain JSON, but the topic has the subject %s. Consumers that use its schema cannot read "+
-			"such a record, and Chronik cannot encode JSON with a schema", name, subject)
+		form := "has no id of a schema"
+		if looksLikeJSON(b) {
+			form = "is plain JSON"
+		}
+		g.warn("the %s %s, but the topic has the subject %s. Consumers that use its schema cannot read "+
+			"such a record, and Chronik cannot encode JSON with a schema", name, form, subject)
 	}
 }

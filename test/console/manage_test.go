@@ -224,6 +224,8 @@ func (m manager) schemas() {
 	changed(`− "name": "note", − "type": "string" − }, − { + "doc": "<img src=x>\u202e",`)
 	m.inAllLooks("subject")
 	m.prints(m.value("document.querySelector('.command code').textContent")+" || test $? = 1", `- "name": "note",`)
+	// Only without --text does the command print the id, the references and the rules.
+	m.prints(m.value("document.querySelector('.command code').textContent")+" || test $? = 1", "+id:")
 	m.fill("Version", "2")
 	m.waitFor("From version 1 to version 2", "5 lines added, 0 lines removed")
 	m.fill("Compare with", "3")

@@ -74,7 +74,7 @@ func TestLongSearches(t *testing.T) {
 	p.visit("http://" + c.Node(1).Admin + "/console/#/topics/orders")
 	p.waitFor("4 shown", "2026-12-22 08:38:35", "a time in America/New_York")
 	p.click("2")
-	p.waitFor("2026-12-22 08:38:35.723 America/New_York", "--offset 2 --max 1 --json")
+	p.waitFor("2026-12-22 08:38:35.723 America/New_York", "--offset 2 --max 1 --json --exact-offset")
 	p.click("Close")
 
 	for from, found := range map[string]int{

@@ -57,7 +57,7 @@ export function RecordDialog(props: RecordProps) {
   }, []);
   const outcome = record.transaction;
   const draft = useMemo(() => draftOf(record), [record]);
-  const print = ["--partition", `${partition}`, "--offset", `${offset}`, "--max", "1", "--json"];
+  const print = ["--partition", `${partition}`, "--offset", `${offset}`, "--max", "1", "--json", "--exact-offset"];
   const send = ["--input", "json", "--partition", `${partition}`, "--timestamp", "now", ...(outcome ? ["--uncommitted"] : [])];
   const file = `${topic}-${partition}-${offset}`;
   return (

@@ -37,6 +37,12 @@ export interface Found {
   last?: Records;
 }
 
+/** Returns the sentences that are true for both parts of a search. Each part may add its own example of a value. */
+function stillAbsent(old: string[], now: string[]): string[] {
+  const claim = (text: string) => text.split(" One record has ")[0];
+  return now.flatMap((text) => old.filter((was) => claim(was) === claim(text)).map((was) => (was === claim(was) ? text : was)));
+}
+
 const nothing: Found = { records: [], total: 0, scanned: 0, scannedBytes: 0, skipped: 0, warnings: [], doubts: [], absent: [], partial: false };
 
 function addDoubts(old: Doubt[], added: Doubt[]): Doubt[] {
@@ -56,7 +62,7 @@ function add(old: Found, page: Records, wanted: Wanted): Found {
     skipped: old.skipped + (page.skipped ?? 0),
     warnings: [...new Set([...old.warnings, ...(page.warnings ?? [])])].slice(0, maxWarnings),
     doubts: addDoubts(old.doubts, page.doubts ?? []),
-    absent: (page.absent ?? []).filter((text) => !old.last || old.absent.includes(text)),
+    absent: old.last ? stillAbsent(old.absent, page.absent ?? []) : (page.absent ?? []),
     partial: old.partial || !!page.partial,
     last: page,
   };

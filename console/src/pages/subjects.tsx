@@ -90,8 +90,8 @@ const useVersion = (subject: string, version: string) =>
   useLoaded<Version>(`${registry}/subjects/${encodeURIComponent(subject)}/versions/${encodeURIComponent(version)}`, 0);
 
 /** The command that prints a version. It asks the admin address, because a node may have no registry.listen. */
-const showCommand = (subject: string, version: string) =>
-  command(["schema", "show"], [subject], ["--version", version, "--text", "--registry", location.origin + registry]);
+const showCommand = (subject: string, version: string, ...flags: string[]) =>
+  command(["schema", "show"], [subject], ["--version", version, ...flags, "--registry", location.origin + registry]);
 
 function Versions(props: { subject: string; version: string; base?: string }) {
   const { subject, version, base } = props;
@@ -121,7 +121,7 @@ function Versions(props: { subject: string; version: string; base?: string }) {
         <pre tabIndex={0} role="region" aria-label="Schema">
           {text}
         </pre>
-        <Command line={showCommand(subject, version)} />
+        <Command line={showCommand(subject, version, "--text")} />
       </Section>
     </>
   );

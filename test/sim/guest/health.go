@@ -3,9 +3,12 @@ package main
 import (
 	"context"
 	"fmt"
+	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/admin"
@@ -123,10 +126,16 @@ func (w *world) staysHealthy() {
 	}
 }
 
-// followLeader is a client like librdkafka: it asks the node that it has used last, as long as that node answers. It
+// disconnects notes the end of a client's connection. After a failed write, franz-go connects again without an error.
+type disconnects struct{ atomic.Bool }
+
+func (d *disconnects) OnBrokerDisconnect(kgo.BrokerMetadata, net.Conn) { d.Store(true) }
+
+// followLeader is a client like librdkafka: it asks the node that it has used last, as long as the connection lasts. It
 // begins with the node that f cuts off, and must find a leader that works.
 func (w *world) followLeader(f *fault) {
-	cl := w.client()
+	var ended disconnects
+	cl := w.client(kgo.WithHooks(&ended))
 	defer cl.Close()
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: new(topic)}}
@@ -136,7 +145,7 @@ func (w *world) followLeader(f *fault) {
 		resp, err := req.RequestWith(ctx, cl.SeedBrokers()[at])
 		cancel()
 		switch {
-		case err != nil:
+		case ended.Swap(false) || err != nil:
 			at = (at + 1) % len(w.nodes)
 		case ledWithout(resp, f.node):
 			led = time.Now()

@@ -76,7 +76,7 @@ func TestChooseStored(t *testing.T) {
 			t.Errorf("%s: %+v, %v, want %s", name, got, err, want)
 		}
 	}
-	for name, want := range map[string]string{"b": "Z), 4 (until ", "d": "no topic d"} {
+	for name, want := range map[string]string{"b": "records: 0), 4 (until ", "d": "no topic d"} {
 		if _, err := archive.ChooseTopic(topics, name, live); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", name, err, want)
 		}

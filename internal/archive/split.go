@@ -11,7 +11,7 @@ import (
 	"chronik/internal/ident"
 )
 
-// This file keeps the dates of the marks. They tell a store from its copy, which has all marks, too (rule H5).
+// This file keeps the dates of the marks. A copy of the store has all marks too, but other dates (rule H5).
 
 const (
 	// datesValid is the time for which a listing of the marks is reported, from its begin on.
@@ -36,7 +36,7 @@ type markDates struct {
 	// seen is the result of the listing that began at listed.
 	seen   map[ident.NodeID]time.Time
 	listed time.Time
-	// changed is the time since which seen has the present date of the node's mark. known is the value of MarkDates.Own.
+	// changed is the time since which seen has the present date of the node's mark. known is an earlier date of it.
 	changed, known time.Time
 }
 

@@ -55,6 +55,8 @@ type copier struct {
 	// expires: the new topic existed before the copy, with a retention of its own.
 	expires bool
 	parts   []part
+	// present is the number of records that the new topic had before this run.
+	present int64
 	// small batches many records. large is for single records that are larger than a batch of small.
 	small, large *kgo.Client
 	total        int64
@@ -100,6 +102,7 @@ func (k *copier) copyTopic(
 		}
 		k.done.Add(ends[p.Partition])
 	}
+	k.present = k.done.Load()
 	if k.dry {
 		return nil
 	}

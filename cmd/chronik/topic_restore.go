@@ -107,11 +107,14 @@ func (f *topicRestore) rewrite(c *cobra.Command, b *bootstrap, args []string) er
 	if err != nil {
 		return err
 	}
-	return f.writeAnew(c, b, cl, t)
+	return f.writeAnew(c, b, cl, t, live[t.ID] && t.Name == f.as)
 }
 
-// writeAnew writes the records of a topic's newest snapshots into a new topic.
-func (f *topicRestore) writeAnew(c *cobra.Command, b *bootstrap, from *archive.Cluster, t archive.StoredTopic) error {
+// writeAnew writes the records of a topic's newest snapshots into a new topic. With itself, the new topic is the old
+// one, which still exists.
+func (f *topicRestore) writeAnew(
+	c *cobra.Command, b *bootstrap, from *archive.Cluster, t archive.StoredTopic, itself bool,
+) error {
 	source, err := clone.DescribeLast(c.Context(), from, t)
 	if err != nil { // the records need none of it
 		source.Gaps = []string{"the topic's groups, replication factor and end are unknown: " + err.Error()}
@@ -134,6 +137,11 @@ func (f *topicRestore) writeAnew(c *cobra.Command, b *bootstrap, from *archive.C
 		if f.l.asJSON() {
 			w = c.ErrOrStderr()
 		}
+	}
+	if itself && k.present == k.total {
+		fmt.Fprintf(w, "nothing to restore: topic %s still exists, and has the %s of its backup\n", t.Name,
+			counted(k.total, "record"))
+		return nil
 	}
 	k.summary(w, t, "restored")
 	fmt.Fprint(w, "the records are written anew: from offset 0, without the offsets of groups")

@@ -91,6 +91,7 @@
 //     needs no error, so it also finds a store that hangs or is too slow.
 //   - H2. Uploads, notes, audits or writes of the mark that have failed for 30 s put the backup at risk. Shorter
 //     failures are normal. The failures of the store count across leaderships, because these may change more often.
+//     After a start, one failed upload is enough if none has succeeded and the backup is older than H1 allows.
 //   - H3. A node audits one of its groups every 15 s (audit.go). A group with a loss is late until it is repaired.
 //   - H4. A new leader does not know how far the backup of its group reaches. Until its first upload, the newest moment
 //     that lacks no group counts.

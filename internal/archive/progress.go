@@ -106,7 +106,7 @@ func (m *Manager) progressLocked(groups []*managed, interval time.Duration) (p P
 		} else if p.UpTo.IsZero() || g.upTo.Before(p.UpTo) {
 			p.UpTo = g.upTo
 		}
-		fails := cmp.Or(g.failure.lasting(), m.failure.lasting()) != nil
+		fails := cmp.Or(g.failure.lasting(), m.failure.lasting()) != nil || m.failsSinceStart(g, interval)
 		if g.lost != nil || !g.due.IsZero() && (fails || time.Since(g.due) >= max(interval, leastDelay)) {
 			p.Late = append(p.Late, g.led.Name)
 			p.Err = cmp.Or(p.Err, g.failure.err, m.failure.err, g.lost)
@@ -126,6 +126,25 @@ func (m *Manager) progressLocked(groups []*managed, interval time.Duration) (p P
 		p.Loss = m.loss
 	}
 	return p
+}
+
+// failsSinceStart reports whether all uploads of this node have failed, and the inherited date of a group is too old.
+// Then the failure is older than the node's start (rule H2). Manager.mu is held.
+func (m *Manager) failsSinceStart(g *managed, interval time.Duration) bool {
+	isOld := !g.upTo.IsZero() && m.opt.Wall().Sub(g.upTo) > interval+leastDelay
+	return isOld && m.failure.err != nil && m.stats.ok.Load() == 0
+}
+
+// WriteFailure returns the error of a write to the store, if no upload or note has succeeded since.
+func (m *Manager) WriteFailure() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, f := range []failure{m.failure, m.noteFailure, m.markFailure} {
+		if f.err != nil && f.last.Unix() > m.stats.ok.Load() {
+			return f.err
+		}
+	}
+	return nil
 }
 
 // inherit gives the groups of a new leader the newest moment that lacks no group, until ctx ends (rule H4).

@@ -186,3 +186,11 @@ func (b *Backup) LastSuccess() int64 {
 	}
 	return 0
 }
+
+// WriteFailure returns an error if the node's last write to the object store has failed. It sends no request.
+func (b *Backup) WriteFailure() error {
+	if m := b.manager.Load(); m != nil {
+		return m.WriteFailure()
+	}
+	return nil
+}

@@ -46,6 +46,6 @@ func (s *session) makeClones() {
 		Node: s.node, Log: s.log, Wall: s.b.opt.Wall, Bucket: s.bucket, Metadata: s.meta, Leaders: s.leaders,
 		Serving: s.registry, Peers: s.peers, Cluster: cluster{s}, Tiers: s.tiers, Rights: s.kafka, Audit: s.audit,
 		Upload: s.backup.UploadNow, Swept: s.upkeep.Swept, Settings: s.settingsOf, Older: s.member.Older,
-		Replication: int16(s.cfg.Cluster.ReplicationFactor), Life: s.life,
+		Replication: int16(s.cfg.Cluster.ReplicationFactor), Life: s.life, WriteFailure: s.backup.WriteFailure,
 	})
 }

@@ -37,6 +37,8 @@ type Options struct {
 	Audit    *audit.Log
 	// Upload captures groups on their leaders, and returns when the snapshots are in the object store.
 	Upload func(ctx context.Context, groups []ident.GroupID) (map[ident.GroupID]archive.Ref, error)
+	// WriteFailure returns an error if this node knows that it cannot write to the object store.
+	WriteFailure func() error
 	// Swept returns when this node has begun to remove the offsets of all topics that were deleted up to an index.
 	Swept func(ctx context.Context, index ident.Index) error
 	// Settings returns the values that hold for a topic.

@@ -2,6 +2,7 @@ package clone
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -35,8 +36,11 @@ func (c *Clones) Clone(ctx context.Context, client *wire.Client, req admin.Clone
 	if err != nil {
 		return admin.Cloned{}, err
 	}
-	if req.DryRun || p.out.Compacted {
+	if p.out.Compacted {
 		return p.out, nil
+	}
+	if req.DryRun {
+		return p.out, p.checkWrites()
 	}
 	t, err := p.create(ctx, c.creator)
 	if err != nil {
@@ -179,12 +183,27 @@ func (p *plan) nameTaken(have *metadata.Topic, req admin.CloneRequest) error {
 		return hint.With(exists(have.Name), beside+"; to undo changes of the topic, delete it and then restore it")
 	}
 	advice := "a producer or a consumer creates a missing topic, so stop them first; then delete the new topic, and " +
-		again + "; or " + beside
+		again + "; " + p.recordsIn(have) + ", which then need their own restore: 'chronik topic restore --at last " +
+		"--as OTHER -- " + have.ID.String() + "'; or " + beside
 	if p.out.Compacted {
 		advice += "; --as " + have.Name + " continues an interrupted restore"
 	}
 	return hint.With(operate.Errorf(admin.ErrRefused,
 		"topic %s already exists, but it is a new topic with the old name", have.Name), advice)
+}
+
+// recordsIn describes the records of a new topic, as far as the replicas on this node show them.
+func (p *plan) recordsIn(t *metadata.Topic) string {
+	var records int64
+	for _, g := range partitionGroups(t.Partitions) {
+		if replica := p.opt.Serving.Partitions.Get(g); replica != nil {
+			records += max(0, replica.HighWatermark()-replica.LogStartOffset())
+		}
+	}
+	if records < 2 {
+		return "the new topic may hold acknowledged records"
+	}
+	return fmt.Sprintf("the new topic holds at least %d acknowledged records", records)
 }
 
 // mayRead applies rule K4 to the source. live is nil unless it is a topic of this cluster.

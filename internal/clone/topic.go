@@ -10,6 +10,7 @@ import (
 
 	"chronik/internal/admin"
 	"chronik/internal/archive"
+	"chronik/internal/bucket"
 	"chronik/internal/group"
 	"chronik/internal/hint"
 	"chronik/internal/ident"
@@ -88,7 +89,20 @@ func (p *plan) tryCreate(ctx context.Context) (err error) {
 }
 
 func refusal(err error) error {
-	return hint.With(operate.Errorf(admin.ErrRefused, "%s", messageOf(err)), hint.Of(err))
+	advice := hint.Of(err)
+	if _, ofStore := errors.AsType[*bucket.Error](err); ofStore && advice == "" {
+		_, advice = bucket.Explain(err)
+	}
+	return hint.With(operate.Errorf(admin.ErrRefused, "%s", messageOf(err)), advice)
+}
+
+// checkWrites refuses a dry run if the real run would have to write the id of the store, and the node's writes fail.
+func (p *plan) checkWrites() error {
+	err := p.opt.WriteFailure()
+	if err == nil || p.here.Tiers.StoreID != "" {
+		return nil
+	}
+	return refusal(fmt.Errorf("the object store has no id yet, and the last write to it has failed: %w", err))
 }
 
 // request returns the question to the leader of the metadata.

@@ -116,3 +116,33 @@ func TestHalfFinishedMove(t *testing.T) {
 		s.staysShared(3 * time.Minute)
 	})
 }
+
+// TestRestartHidesNoFailure: nodes that have never stored anything do not wait before they report an old backup.
+func TestRestartHidesNoFailure(t *testing.T) {
+	withSite(t, "local.retention.bytes", "1000000", func(s *site) {
+		s.c.Settings["object_store.upload_interval"] = "1m"
+		s.restart(1, 2, 3)
+		time.Sleep(2 * time.Minute)
+		s.store.ReadOnly(true)
+		restartAll := func() {
+			s.c.Stop(1, 2, 3)
+			s.c.Start(1, 2, 3)
+			s.c.AwaitReady()
+			time.Sleep(10 * time.Second)
+		}
+		restartAll()
+		if h := s.health(1); h.Backup.State == admin.BackupAtRisk {
+			s.T.Errorf("after a short failure: %+v", h)
+		}
+		time.Sleep(3 * time.Minute)
+		restartAll()
+		if h := s.health(1); h.Healthy || h.Backup.State != admin.BackupAtRisk {
+			s.T.Errorf("after a long failure: %+v", h)
+		}
+		s.store.ReadOnly(false)
+		restartAll()
+		if h := s.health(1); h.Backup.State == admin.BackupAtRisk {
+			s.T.Errorf("with an old backup, and a store that works: %+v", h)
+		}
+	})
+}

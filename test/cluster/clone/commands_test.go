@@ -134,6 +134,7 @@ func TestLongDryRuns(t *testing.T) {
 	o.prints("group reset billing --topic orders --to 1 --create")
 	o.prints("snapshot create orders --upload")
 	o.refuses("topic restore orders --dry-run", "topic orders already exists")
+	o.prints("topic restore orders --as orders", "nothing to restore", "has the 2 records of its backup")
 	o.prints("topic delete orders")
 	for _, dry := range []string{" --dry-run", ""} {
 		o.refuses("topic restore orders --as a.b"+dry, "has 2 partitions")

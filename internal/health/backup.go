@@ -19,8 +19,8 @@ type caused struct {
 // storeProblems reports the backup and the tiers. A store that fails has many effects, and only the worst one names the
 // reason.
 func (v *View) storeProblems(answers []Answer) (all []admin.Problem) {
-	found := slices.Concat(v.wrongStores(answers), v.tierProblems(), v.differentStores(answers), v.unusedStores(answers),
-		v.lateBackups(answers), v.backupNotes(answers))
+	found := slices.Concat(v.wrongStores(answers), v.tierProblems(), v.differentStores(answers),
+		v.unusedStores(answers), v.lateBackups(answers), v.backupNotes(answers))
 	slices.SortStableFunc(found, func(a, b caused) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
 	named := map[string]bool{"": true}
 	for _, c := range found {
@@ -91,8 +91,8 @@ func (u *storeUsers) String() string {
 	return nodesText(u.nodes) + " to " + strings.Join(u.urls, " or ")
 }
 
-// differentStores reports nodes that write to a store and to its copy (rule H5 of package archive). URLs prove nothing: one
-// store may have several, and one path may name a different directory on each machine.
+// differentStores reports nodes that write to a store and to its copy (rule H5 of package archive). URLs prove
+// nothing: one store may have several, and one path may name a different directory on each machine.
 func (v *View) differentStores(answers []Answer) (found []caused) {
 	v.eachStore(answers, func(writer int32, store *admin.ObjectStore) {
 		if store.Backup == nil || found != nil {

@@ -356,6 +356,7 @@ export interface Mirror {
   exclude: string[];
   max_rate: number;
   forward: boolean;
+  login?: boolean;
   problems?: string[];
   bytes_per_second: number;
   topics: MirrorTopic[];

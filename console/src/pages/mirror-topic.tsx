@@ -66,7 +66,7 @@ function TopicView({ mirror, topic: t, choose }: { mirror: Mirror; topic: Mirror
           </details>
         )}
       </Section>
-      {t.late_records > 0 && <LateRecords source={mirror.from[0] ?? ""} topic={t} />}
+      {t.late_records > 0 && <LateRecords mirror={mirror} topic={t} />}
       <Section title="Partitions">
         <Table label="Partitions" columns={partitionColumns} rows={t.details ?? []} rowKey={(p) => p.partition} empty="There are no partitions." />
       </Section>
@@ -77,8 +77,9 @@ function TopicView({ mirror, topic: t, choose }: { mirror: Mirror; topic: Mirror
   );
 }
 
-function LateRecords({ source, topic: t }: { source: string; topic: MirrorTopic }) {
-  const read = (p: MirrorPartition): string => command(["consume"], [t.topic], ["--bootstrap", source, "--partition", String(p.partition), "--offset", String(p.end), "--exit-at-end"]);
+function LateRecords({ mirror, topic: t }: { mirror: Mirror; topic: MirrorTopic }) {
+  const source = ["--bootstrap", mirror.from[0] ?? "", "--client", mirror.login ? `${mirror.name}.properties` : "/dev/null"];
+  const read = (p: MirrorPartition): string => command(["consume"], [t.topic], [...source, "--partition", String(p.partition), "--offset", String(p.end), "--exit-at-end"]);
   const columns: Column<MirrorPartition>[] = [
     { title: "Partition", cell: (p) => p.partition },
     { title: "Records", cell: (p) => count(p.source_end - p.end), number: true },
@@ -86,7 +87,7 @@ function LateRecords({ source, topic: t }: { source: string; topic: MirrorTopic 
   ];
   return (
     <Section title="Late records">
-      <p>The source has these records beyond the switch. They are never copied. The commands read them there.</p>
+      <p>The source has these records beyond the switch. They are never copied. The commands read them there. Their --client names the client file for the source, or /dev/null if it needs none.</p>
       <Table label="Late records" columns={columns} rows={(t.details ?? []).filter((p) => p.source_end > p.end)} rowKey={(p) => p.partition} empty="" />
     </Section>
   );

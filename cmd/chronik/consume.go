@@ -61,10 +61,10 @@ with one warning for each cause.
 --registry, they search the decoded JSON. A warning counts the records that could not be checked, and names a key,
 field or header that no record has. --max counts only the printed records, and a group also commits the others.
 
-Without --isolation read_committed, the command also prints the records of aborted and of open transactions. With --json
-they have the field transaction: aborted, open, or unknown if the outcome cannot be found. Without --json there is a warning.
-With --isolation read_committed, --exit-at-end stops before the first open transaction of a partition. A warning counts the offsets from
-there on, which may also have committed records.`,
+Without --isolation read_committed, the command also prints the records of aborted and of open transactions. With
+--json they have the field transaction: aborted, open, or unknown if the outcome cannot be found. Without --json
+there is a warning. With --isolation read_committed, --exit-at-end stops before the first open transaction of a
+partition. A warning counts the offsets from there on, which may also have committed records.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := f.check(c); err != nil {
 				return err

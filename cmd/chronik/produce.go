@@ -52,19 +52,20 @@ topic and offset have no effect, and the partition only with --keep-partitions. 
 
     chronik consume orders --from-beginning --exit-at-end --isolation read_committed --json | chronik produce copy --input json
 
-Without --uncommitted, an object of an aborted transaction is left out with a warning, and one of an open transaction stops the command.
+Without --uncommitted, an object of an aborted transaction is left out with a warning, and one of an open
+transaction stops the command.
 
-The command sends bytes, and does not encode JSON with a schema. It stops if key_decoded or value_decoded was changed or lacks its bytes.
-It warns if a key or value without the id of a schema goes to a topic with a subject for it. For these checks it asks the registry that
-the schema commands use, or that of --registry.
+The command sends bytes, and does not encode JSON with a schema. It stops if key_decoded or value_decoded was
+changed or lacks its bytes. It warns if a key or value without the id of a schema goes to a topic with a subject for
+it. For these checks it asks the registry that the schema commands use, or that of --registry.
 
-A key chooses its partition as in Kafka's Java client (murmur2). Clients that are built on librdkafka use another hash by default. So a
-tombstone or a new value can miss the partition of their record. --partition and --keep-partitions send it to the right one, which
-'chronik consume --key KEY --json' shows.
+A key chooses its partition as in Kafka's Java client (murmur2). Clients that are built on librdkafka use another
+hash by default. So a tombstone or a new value can miss the partition of their record. --partition and
+--keep-partitions send it to the right one, which 'chronik consume --key KEY --json' shows.
 
-An unknown topic is created if topic.auto_create is set. At the end, a summary goes to stderr. The exit code is 1 if a record was
-not acknowledged. After Ctrl-C the command waits up to five seconds for outstanding acknowledgements. Ctrl-C or an error aborts the
-transaction of --transactional-id.`,
+An unknown topic is created if topic.auto_create is set. At the end, a summary goes to stderr. The exit code is 1 if
+a record was not acknowledged. After Ctrl-C the command waits up to five seconds for outstanding acknowledgements.
+Ctrl-C or an error aborts the transaction of --transactional-id.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			opts, err := f.options(c)
 			if err != nil {

@@ -18,7 +18,8 @@ func newTxnAbort(b *bootstrap) *cobra.Command {
 		Use: "abort ID", Short: "abort the open transaction of a transactional id", Args: cobra.ExactArgs(1),
 		Long: `Abort the open transaction of a transactional id.
 
-Consumers with read_committed skip its records and go on. The client that began it gets an error at its next request and has to start again.
+Consumers with read_committed skip its records and go on. The client that began it gets an error at its next request
+and has to start again.
 
 ` + consentLong,
 		RunE: func(c *cobra.Command, args []string) error {

@@ -118,7 +118,8 @@ func (u *Upkeep) ownSurplus() surplus {
 		start, end := p.LogStartOffset(), p.HighWatermark()
 		from := p.RetainedFrom(now, limitsOf(set))
 		if p.IsMirror() {
-			if from = u.opt.SourceStart(p.Group); from < 0 {
+			from = u.opt.SourceStart(p.Group)
+			if from < 0 {
 				return
 			}
 		}

@@ -110,8 +110,10 @@ func (p *process) checkMirror(t *testing.T) {
 	}
 	check := func(topic, isolation string, want ...string) {
 		t.Helper()
-		got := strings.Fields(p.do(t, "consume", topic, "--from-beginning", "--exit-at-end", "--isolation", isolation))
-		if !slices.Equal(got, want) {
+		out, err := exec.Command(harness.Binary(t), "consume", topic, "--from-beginning", "--exit-at-end",
+			"--isolation", isolation, "--bootstrap", p.kafka).Output() // stderr warns of the open transaction
+		testkit.NoErr(t, err)
+		if got := strings.Fields(string(out)); !slices.Equal(got, want) {
 			t.Errorf("%s with %s has %q, want %q", topic, isolation, got, want)
 		}
 	}

@@ -24,7 +24,10 @@ type storeClock struct {
 // write.
 func (c *storeClock) measure(ctx context.Context, k *marks) error {
 	began := time.Now()
-	if began.Sub(c.written) < clockEvery {
+	passed := began.Sub(c.written)
+	// If the machine's date was set, that of the store may have changed with it.
+	stepped := (began.Round(0).Sub(c.written) - passed).Abs() > clockWrite
+	if passed < clockEvery && !stepped {
 		return nil
 	}
 	if err := k.write(ctx); err != nil {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"strings"
+
+	"chronik/internal/raftgroup"
 )
 
 // halts reads the log of one run of a node, and checks that a fault explains each replica that halts or is quarantined.
@@ -45,7 +47,7 @@ func (n *node) lostReplica(m *mount, reason string) {
 	n.disk.mu.Lock()
 	dead, harmed := m.dead, n.disk.harmed
 	n.disk.mu.Unlock()
-	if !dead && !harmed {
+	if !dead && !harmed && !raftgroup.MissedCompaction(reason) { // such a replica halts to get a snapshot
 		n.w.fail("no replica halts without a cause", "node %d: %s", n.id, reason)
 	}
 }

@@ -36,7 +36,7 @@ fmt: ## format all files with gofumpt
 
 # Under the race detector the tests wait for the processor, so more of them at the same time would only cause timeouts.
 race: ## the packages with goroutines under the race detector
-	go test -race $(RACEFLAGS) -vet=off -timeout 20m -parallel $$(getconf _NPROCESSORS_ONLN) $(SLOWEST) ./test/mirror $$(go list ./internal/... | grep -vE '/($(SEQUENTIAL))(/|$$)|/internal$$')
+	go test -race -vet=off -timeout 20m -parallel $$(getconf _NPROCESSORS_ONLN) $(SLOWEST) ./test/mirror $$(go list ./internal/... | grep -vE '/($(SEQUENTIAL))(/|$$)|/internal$$')
 
 long: ## the longer tests of real processes: all named TestLong...
 	CHRONIK_TEST_LONG=1 go test -count=1 -p 3 -timeout 30m -v -run '^TestLong' $(addprefix ./,$(LONG)) # they mostly wait

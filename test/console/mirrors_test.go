@@ -208,7 +208,8 @@ func TestLongMirrorTroubles(t *testing.T) {
 	p.waitFor("chronik mirror resume old bills")
 	p.key("Escape")
 	p.goTo("mirrors/old/orders")
-	p.waitFor("consume orders --bootstrap kafka1:9092 --client /dev/null --partition 4 --offset 10 --exit-at-end", shown)
+	p.waitFor(shown,
+		"chronik consume orders --bootstrap kafka1:9092 --client /dev/null --partition 4 --offset 10 --exit-at-end")
 	if strings.Contains(p.text(), "twice") {
 		t.Error("the page of a topic shows a group that does not read it")
 	}

@@ -102,8 +102,8 @@ const outOfCPU = "SIGXCPU: "
 // Limits of a run.
 const (
 	DefaultVirtual = 24 * time.Hour
-	DefaultCPU     = 2 * time.Minute
-	memoryLimit    = 4 << 30 // the guest's data; its program text and stacks need little
+	DefaultCPU     = 10 * time.Minute // ends an endless loop; a seed with many kinds of clients needs up to two minutes
+	memoryLimit    = 4 << 30          // the guest's data; its program text and stacks need little
 )
 
 // environment is the complete environment of every guest. One thread runs one goroutine after another.

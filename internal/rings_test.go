@@ -13,21 +13,21 @@ import (
 // rings gives each package its place between the innermost ring and the outermost. Imports go strictly inward
 // (docs/architecture.md, "Packages"). Every package may import those of ring -1.
 var rings = map[string]int{
-	"bytepool": -1, "codec": -1, "crc": -1, "hint": -1, "ident": -1, "invariant": -1,
+	"api": -1, "bytepool": -1, "codec": -1, "crc": -1, "hint": -1, "ident": -1, "invariant": -1,
 	"metric": -1, "task": -1, "testkit": -1, "textfile": -1,
 	"vfs": -2, // testkit uses it
-	"acl": 0, "certs": 0, "sasl": 0, "record": 0, "topicconfig": 0, "wire": 0, "transport": 0, "config": 0, "bucket": 0,
+	"acl": -1, "certs": 0, "sasl": 0, "record": 0, "topicconfig": 0, "wire": 0, "transport": 0, "config": 0, "bucket": 0,
 	"checkpoint": 0, "leaders": 0, "ticket": 0, "console": 0, "groupconfig": 0, "assign": 0, "sharing": 0,
 	"schema": 0, "schemaclient": 1,
 	"members": 1, "audit": 1, "clientfile": 1, "quota": 1, "raftlog": 1, "segment": 1, "transfer": 1, "identity": 1,
 	"raftgroup": 2, "archive": 2,
-	"cold": 3, "partition": 3, "metadata": 3, "operate": 3, "shard": 3,
-	"delivery": 4, "group": 4, "peers": 4, "txn": 4, "rebalance": 4, "admin": 4, "schemaregistry": 4,
-	"controller": 5, "kafka": 5, "health": 5, "serving": 5,
-	"access": 6, "backup": 6, "consumerlag": 6, "diskguard": 6, "gossip": 6, "membership": 6,
-	"mirror": 6, "sharelink": 6, "traffic": 6, "txnlink": 6, "upkeep": 6, "tiering": 6, "schemalink": 6, "clone": 6,
-	"observe": 7, "recovery": 8,
-	"broker": 8,
+	"cold": 3, "partition": 3, "metadata": 3, "shard": 3,
+	"delivery": 4, "group": 4, "peers": 4, "txn": 4, "rebalance": 4, "schemaregistry": 4,
+	"controller": 5, "kafka": 5, "serving": 5,
+	"backup": 6, "consumerlag": 6, "diskguard": 6, "gossip": 6, "membership": 6,
+	"mirror": 6, "sharelink": 6, "txnlink": 6, "upkeep": 6, "tiering": 6, "schemalink": 6, "clone": 6,
+	"operate": 7, "admin": 8, "access": 9, "traffic": 6, "health": 5, "observe": 10, "recovery": 11,
+	"broker": 11,
 }
 
 // soleImporters names the only package that may import a module.

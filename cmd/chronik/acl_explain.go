@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/acl"
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/audit"
 	"chronik/internal/hint"
 	"chronik/internal/operate"
@@ -176,7 +176,7 @@ func sumNodes(list []deniedRow) []deniedRow {
 }
 
 // deniedOn asks all nodes. The error names those that do not answer.
-func deniedOn(ctx context.Context, cl *admin.Cluster) ([]deniedRow, error) {
+func deniedOn(ctx context.Context, cl *api.Cluster) ([]deniedRow, error) {
 	lists, errs := askEach[[]audit.Refusal](ctx, cl, "/v1/denied")
 	all := []deniedRow{}
 	var failed []error

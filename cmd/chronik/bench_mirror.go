@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/cmd/chronik/bench/mirror"
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/clientfile"
 	"chronik/internal/config"
 )
@@ -48,7 +48,7 @@ func newBenchMirror() *cobra.Command {
 				return err
 			}
 			b.Create = func(ctx context.Context) error { return createForBench(ctx, m, source.addrs) }
-			b.Delete = func(ctx context.Context) error { return m.post(ctx, "delete", nil, &admin.MirrorChanged{}) }
+			b.Delete = func(ctx context.Context) error { return m.post(ctx, "delete", nil, &api.MirrorChanged{}) }
 			r, err := b.Run(c.Context())
 			if err != nil {
 				return err
@@ -71,7 +71,7 @@ func newBenchMirror() *cobra.Command {
 
 // createForBench creates a mirror of the topic that has the mirror's name.
 func createForBench(ctx context.Context, m *mirrorOf, from string) error {
-	var plan admin.MirrorPlan
+	var plan api.MirrorPlan
 	q := url.Values{"from": config.List(from), "topics": {m.name}, "groups": {""}, "max_rate": {"0"}}
 	if err := m.post(ctx, "", q, &plan); err != nil || plan.Done {
 		return err

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // maxMissing limits the number of groups that an error names.
@@ -15,14 +15,14 @@ const maxMissing = 20
 
 // nodeStore is the object store as a node sees it.
 type nodeStore struct {
-	node admin.Node
+	node api.Node
 	// store is nil if the node does not answer, has no object store, or is of an older release.
-	store *admin.ObjectStore
+	store *api.ObjectStore
 }
 
 // askStores asks every node for its object store. The nodes that upload come first.
-func askStores(ctx context.Context, cl *admin.Cluster) []nodeStore {
-	answers, _ := askEach[admin.Snapshots](ctx, cl, "/v1/snapshots?archived=false") // a silent node has no store
+func askStores(ctx context.Context, cl *api.Cluster) []nodeStore {
+	answers, _ := askEach[api.Snapshots](ctx, cl, "/v1/snapshots?archived=false") // a silent node has no store
 	nodes := make([]nodeStore, len(cl.Nodes))
 	for i, n := range cl.Nodes {
 		nodes[i] = nodeStore{n, answers[i].ObjectStore}
@@ -95,13 +95,13 @@ func incomplete(ctx context.Context, s *archiveFlags, rows []verifiedSnapshot) [
 }
 
 // withoutSnapshot returns the names of the cluster's groups that rows lack. It leaves out empty partitions.
-func withoutSnapshot(ctx context.Context, cl *admin.Cluster, rows []verifiedSnapshot) []string {
+func withoutSnapshot(ctx context.Context, cl *api.Cluster, rows []verifiedSnapshot) []string {
 	saved := map[uint64]bool{}
 	for _, r := range rows {
 		saved[r.GroupID] = true
 	}
-	var missing []admin.Partition
-	add := func(ps []admin.Partition) {
+	var missing []api.Partition
+	add := func(ps []api.Partition) {
 		for _, p := range ps {
 			if p.GroupID != 0 && !saved[p.GroupID] { // older nodes do not send the id
 				missing = append(missing, p)
@@ -116,7 +116,7 @@ func withoutSnapshot(ctx context.Context, cl *admin.Cluster, rows []verifiedSnap
 	if internal < len(missing) {
 		empty := emptyPartitions(ctx, cl)
 		missing = append(missing[:internal:internal],
-			slices.DeleteFunc(missing[internal:], func(p admin.Partition) bool { return empty[p.Group] })...)
+			slices.DeleteFunc(missing[internal:], func(p api.Partition) bool { return empty[p.Group] })...)
 	}
 	names := make([]string, len(missing))
 	for i, p := range missing {
@@ -126,7 +126,7 @@ func withoutSnapshot(ctx context.Context, cl *admin.Cluster, rows []verifiedSnap
 }
 
 // emptyPartitions returns the partitions to which nothing was written, as their leaders report them.
-func emptyPartitions(ctx context.Context, cl *admin.Cluster) map[string]bool {
+func emptyPartitions(ctx context.Context, cl *api.Cluster) map[string]bool {
 	empty := map[string]bool{}
 	for _, r := range viewOf(ctx, cl).Replicas {
 		if r.LeaderNode == r.Node && r.HighWatermark == 0 {

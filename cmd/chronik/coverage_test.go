@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 )
 
 func storeOf(id int32, url, problem string, absent ...int32) nodeStore {
-	return nodeStore{admin.Node{ID: id}, &admin.ObjectStore{URL: url, Problem: problem, Absent: absent}}
+	return nodeStore{api.Node{ID: id}, &api.ObjectStore{URL: url, Problem: problem, Absent: absent}}
 }
 
 // TestStoreProblems: each node outside the object store is named once, and no node that has joined it since.
@@ -21,7 +21,7 @@ func TestStoreProblems(t *testing.T) {
 		"":                              {storeOf(1, "a", ""), storeOf(2, "a", "")},
 		"node 2 uploads nothing: alone": {storeOf(1, "a", "", 2), storeOf(2, "a", "alone", 1)},
 		"node 3 does not use the object store a": {
-			storeOf(1, "a", "", 2, 3), storeOf(2, "a", ""), {node: admin.Node{ID: 3}},
+			storeOf(1, "a", "", 2, 3), storeOf(2, "a", ""), {node: api.Node{ID: 3}},
 		},
 		"node 2 does not use the object store a": {storeOf(1, "a", "", 2), storeOf(2, "b", "")},
 	} {
@@ -86,10 +86,10 @@ func TestChooseStored(t *testing.T) {
 // TestWithoutSnapshot: the groups of the cluster that the object store lacks are named. Older nodes do not send the ids
 // of groups, so nothing is known about these.
 func TestWithoutSnapshot(t *testing.T) {
-	cl := &admin.Cluster{
-		Internal: []admin.Partition{{Group: "__meta", GroupID: 1}, {Group: "__consumer_offsets-0", GroupID: 2}},
-		Topics: []admin.Topic{
-			{Partitions: []admin.Partition{{Group: "a-0", GroupID: 3}, {Group: "a-1", GroupID: 4}, {Group: "old-0"}}},
+	cl := &api.Cluster{
+		Internal: []api.Partition{{Group: "__meta", GroupID: 1}, {Group: "__consumer_offsets-0", GroupID: 2}},
+		Topics: []api.Topic{
+			{Partitions: []api.Partition{{Group: "a-0", GroupID: 3}, {Group: "a-1", GroupID: 4}, {Group: "old-0"}}},
 		},
 	}
 	rows := []verifiedSnapshot{{GroupID: 1}, {GroupID: 3}}

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/cmd/chronik/devcluster"
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/hint"
 )
 
@@ -95,7 +95,7 @@ type demoReturn struct {
 type demo struct {
 	view    *demoView
 	dc      *devcluster.Cluster
-	cluster admin.Cluster // the nodes' admin addresses
+	cluster api.Cluster // the nodes' admin addresses
 	load    *demoLoad
 	report  demoReport
 	step    string // the present step, for error messages
@@ -156,7 +156,7 @@ func (d *demo) inDirectory(ctx context.Context, dir string, keep bool) (err erro
 	}
 	d.dc = dc
 	for _, n := range dc.Nodes {
-		d.cluster.Nodes = append(d.cluster.Nodes, admin.Node{ID: int32(n.ID), Admin: n.Admin, Kafka: n.Kafka})
+		d.cluster.Nodes = append(d.cluster.Nodes, api.Node{ID: int32(n.ID), Admin: n.Admin, Kafka: n.Kafka})
 	}
 	d.view.say("three nodes on a throw-away cluster in %s", dir)
 	guard, err := dc.StartGuard(!keep)
@@ -278,7 +278,7 @@ func (d *demo) killAndRestart(ctx context.Context, wipe bool) (from, to time.Tim
 
 // awaitTrim waits until the leader's log no longer has the next entry that node 3 needs, and returns the leader's
 // replica.
-func (d *demo) awaitTrim(ctx context.Context, last uint64) (leader admin.Replica, err error) {
+func (d *demo) awaitTrim(ctx context.Context, last uint64) (leader api.Replica, err error) {
 	err = d.until(ctx, func() (bool, error) {
 		for id := int32(1); id < demoNode; id++ {
 			r, err := d.replica(ctx, id)
@@ -296,7 +296,7 @@ func (d *demo) awaitTrim(ctx context.Context, last uint64) (leader admin.Replica
 }
 
 // awaitCaughtUp shows the transfer until node 3's replica is a voter and has all records below offset target.
-func (d *demo) awaitCaughtUp(ctx context.Context, target int64, ret *demoReturn) (after admin.Replica, err error) {
+func (d *demo) awaitCaughtUp(ctx context.Context, target int64, ret *demoReturn) (after api.Replica, err error) {
 	n := &d.dc.Nodes[demoNode-1]
 	last := uint64(0)
 	defer d.view.clear()
@@ -305,7 +305,7 @@ func (d *demo) awaitCaughtUp(ctx context.Context, target int64, ret *demoReturn)
 			return false, fmt.Errorf("node 3 ended%s", d.dc.LastError(n))
 		}
 		var all struct {
-			Transfers []admin.Transfer `json:"transfers"`
+			Transfers []api.Transfer `json:"transfers"`
 		}
 		if err := getJSON(ctx, *d.cluster.NodeByID(demoNode), "/v1/transfers", &all); err != nil {
 			return false, nil //nolint:nilerr // the node is starting
@@ -348,17 +348,17 @@ func (d *demo) until(ctx context.Context, ok func() (bool, error)) error {
 }
 
 // replica returns a node's replica of the partition.
-func (d *demo) replica(ctx context.Context, id int32) (admin.Replica, error) {
-	var rs admin.Replicas
+func (d *demo) replica(ctx context.Context, id int32) (api.Replica, error) {
+	var rs api.Replicas
 	if err := getJSON(ctx, *d.cluster.NodeByID(id), "/v1/replicas", &rs); err != nil {
-		return admin.Replica{}, fmt.Errorf("node %d: %w", id, err)
+		return api.Replica{}, fmt.Errorf("node %d: %w", id, err)
 	}
 	for _, r := range rs.Replicas {
 		if r.Group == demoGroup {
 			return r, nil
 		}
 	}
-	return admin.Replica{}, fmt.Errorf("node %d has no replica of %s", id, demoGroup)
+	return api.Replica{}, fmt.Errorf("node %d has no replica of %s", id, demoGroup)
 }
 
 // compare checks that the records below offset to are the same on every node. If they differ, the error has the first

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // TestReading checks that a lost or changed acknowledged record is found, and that the error has its offset.
@@ -47,12 +47,12 @@ func TestReading(t *testing.T) {
 
 func TestProgressBar(t *testing.T) {
 	for _, c := range []struct {
-		t    admin.Transfer
+		t    api.Transfer
 		want string
 	}{
-		{admin.Transfer{}, "[....................]   0%  0 B of 0 B  0 B/s  - left  0 B reused"},
+		{api.Transfer{}, "[....................]   0%  0 B of 0 B  0 B/s  - left  0 B reused"},
 		{
-			admin.Transfer{
+			api.Transfer{
 				BytesDone:      12_345_678,
 				BytesTotal:     24_691_356,
 				BytesReused:    999_999,
@@ -63,19 +63,19 @@ func TestProgressBar(t *testing.T) {
 			"[##########..........]  50%  12.3 MB of 24.7 MB  6.3 MB/s  2s left  1000.0 kB reused",
 		},
 		{
-			admin.Transfer{BytesDone: 5e9, BytesTotal: 5e9},
+			api.Transfer{BytesDone: 5e9, BytesTotal: 5e9},
 			"[####################] 100%  5.0 GB of 5.0 GB  0 B/s  - left  0 B reused",
 		},
 		{
-			admin.Transfer{BytesTotal: 5e9, BytesPerSecond: 1e6, SecondsLeft: 5000, Seconds: 2},
+			api.Transfer{BytesTotal: 5e9, BytesPerSecond: 1e6, SecondsLeft: 5000, Seconds: 2},
 			"[....................]   0%  0 B of 5.0 GB  1.0 MB/s  1h23m20s left  0 B reused",
 		},
 		{
-			admin.Transfer{BytesTotal: 5e9, BytesPerSecond: 1e6, SecondsLeft: 5000, Seconds: 0.9},
+			api.Transfer{BytesTotal: 5e9, BytesPerSecond: 1e6, SecondsLeft: 5000, Seconds: 0.9},
 			"[....................]   0%  0 B of 5.0 GB  1.0 MB/s  - left  0 B reused",
 		},
 		{
-			admin.Transfer{BytesDone: 7, BytesTotal: 5},
+			api.Transfer{BytesDone: 7, BytesTotal: 5},
 			"[####################] 100%  7 B of 5 B  0 B/s  - left  0 B reused",
 		},
 	} {
@@ -124,7 +124,7 @@ func TestDemoViewIsPlain(t *testing.T) {
 	v := newDemoView(&out, false, time.Now())
 	v.title("title")
 	for range 3 {
-		v.progress(admin.Transfer{BytesDone: 1, BytesTotal: 2})
+		v.progress(api.Transfer{BytesDone: 1, BytesTotal: 2})
 	}
 	v.say("said %d", 1)
 	if got := out.String(); strings.Count(got, "50%") != 1 || strings.ContainsAny(got, "\r\x1b") ||
@@ -134,7 +134,7 @@ func TestDemoViewIsPlain(t *testing.T) {
 	out.Reset()
 	v = newDemoView(&out, true, time.Now())
 	v.title("title")
-	v.progress(admin.Transfer{})
+	v.progress(api.Transfer{})
 	v.say("said")
 	if out.Len() > 0 {
 		t.Errorf("%q before the result", out.String())

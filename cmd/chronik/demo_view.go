@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // isTerminal reports whether w is a terminal that understands control characters.
@@ -53,7 +53,7 @@ func (v *demoView) title(text string) {
 }
 
 // progress shows a transfer: as a moving bar on a terminal, else as a line every second.
-func (v *demoView) progress(t admin.Transfer) {
+func (v *demoView) progress(t api.Transfer) {
 	switch {
 	case v.json:
 	case v.live:
@@ -76,7 +76,7 @@ func (v *demoView) clear() {
 const barWidth = 20
 
 // progressBar describes a transfer in less than 80 columns, without the margin.
-func progressBar(t admin.Transfer) string {
+func progressBar(t api.Transfer) string {
 	done := 0.0
 	if t.BytesTotal > 0 {
 		done = min(1, float64(t.BytesDone)/float64(t.BytesTotal))
@@ -90,7 +90,7 @@ func progressBar(t admin.Transfer) string {
 
 // timeLeft returns the estimated rest of a transfer, or a dash without an estimate. The rate of the first second is too
 // low.
-func timeLeft(t admin.Transfer) string {
+func timeLeft(t api.Transfer) string {
 	if t.SecondsLeft <= 0 || t.Seconds < 1 {
 		return "-"
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 const drainLong = "Move all replicas and leaderships away from a node, for example before it is replaced or " +
@@ -74,7 +74,7 @@ func nodeArg(text string) (int32, error) {
 // drain empties a node.
 type drain struct {
 	c    *cobra.Command
-	cl   *admin.Cluster
+	cl   *api.Cluster
 	node int32
 	l    *listing
 	f    *waitFlags
@@ -88,9 +88,9 @@ func (d *drain) path(params ...string) string {
 
 // run prints the plan. Without --dry-run it also has the cluster carry it out, and waits until the node is empty.
 // outcome is the node's state after the command. A dry run names it, because a plan without moves has it, too.
-func (d *drain) run(outcome string) ([]admin.Change, error) {
+func (d *drain) run(outcome string) ([]api.Change, error) {
 	ctx, w, errw := d.c.Context(), d.c.OutOrStdout(), d.c.ErrOrStderr()
-	var plan admin.Plan
+	var plan api.Plan
 	if err := askAny(ctx, d.cl, http.MethodPost, d.path("dry_run", "true"), &plan); err != nil {
 		return nil, err
 	}
@@ -106,7 +106,7 @@ func (d *drain) run(outcome string) ([]admin.Change, error) {
 		fmt.Fprintf(errw, "dry run: without --dry-run, node %d %s\n", d.node, outcome)
 		return nil, nil
 	}
-	if err := askAny(ctx, d.cl, http.MethodPost, d.path(), &admin.Plan{}); err != nil {
+	if err := askAny(ctx, d.cl, http.MethodPost, d.path(), &api.Plan{}); err != nil {
 		return nil, err
 	}
 	f := newFollower(d.cl, errw, d.f.limit,
@@ -120,8 +120,8 @@ func (d *drain) run(outcome string) ([]admin.Change, error) {
 const maxMissingAnswers = 10
 
 // left implements follower.left.
-func (d *drain) left(all *admin.Moves) (string, []admin.MoveProgress, error) {
-	at := slices.IndexFunc(all.Draining, func(n admin.Draining) bool { return n.Node == d.node })
+func (d *drain) left(all *api.Moves) (string, []api.MoveProgress, error) {
+	at := slices.IndexFunc(all.Draining, func(n api.Draining) bool { return n.Node == d.node })
 	if at < 0 {
 		d.missing++
 		if d.missing > maxMissingAnswers {
@@ -135,14 +135,14 @@ func (d *drain) left(all *admin.Moves) (string, []admin.MoveProgress, error) {
 	if n.Replicas+n.Leaders == 0 {
 		return "", nil, nil
 	}
-	var moves []admin.MoveProgress
+	var moves []api.MoveProgress
 	for _, m := range all.Moves {
 		if slices.Contains(m.From, d.node) && !slices.Contains(m.To, d.node) {
 			moves = append(moves, m)
 		}
 	}
 	for _, b := range n.Blocked {
-		moves = append(moves, admin.MoveProgress{Group: b.Group, WaitsFor: b.Reason, Stalled: true})
+		moves = append(moves, api.MoveProgress{Group: b.Group, WaitsFor: b.Reason, Stalled: true})
 	}
 	return fmt.Sprintf("replicas left: %d, leaderships left: %d", n.Replicas, n.Leaders), moves, nil
 }
@@ -152,7 +152,7 @@ func (d *drain) cancel() error {
 	if d.f.dry {
 		params = append(params, "dry_run", "true")
 	}
-	var plan admin.Plan
+	var plan api.Plan
 	if err := askAny(d.c.Context(), d.cl, http.MethodPost, d.path(params...), &plan); err != nil {
 		return err
 	}
@@ -233,9 +233,9 @@ func newRemoveNode() *cobra.Command {
 
 // askLast returns the cluster so that askAny asks a node after all others. A removed node may end before it has
 // answered the request, and the next one would refuse to remove it again.
-func askLast(cl *admin.Cluster, node int32) *admin.Cluster {
+func askLast(cl *api.Cluster, node int32) *api.Cluster {
 	out := *cl
-	at := slices.IndexFunc(cl.Nodes, func(n admin.Node) bool { return n.ID == node })
+	at := slices.IndexFunc(cl.Nodes, func(n api.Node) bool { return n.ID == node })
 	if at < 0 {
 		return &out
 	}
@@ -249,16 +249,16 @@ func askLast(cl *admin.Cluster, node int32) *admin.Cluster {
 }
 
 // answers reports whether the node's process answers at its admin address.
-func answers(ctx context.Context, cl *admin.Cluster, node int32) bool {
+func answers(ctx context.Context, cl *api.Cluster, node int32) bool {
 	n := cl.NodeByID(node)
-	return n != nil && getJSON(ctx, *n, "/v1/cluster", &admin.Cluster{}) == nil
+	return n != nil && getJSON(ctx, *n, "/v1/cluster", &api.Cluster{}) == nil
 }
 
 // endTimeout is the time that a removed node has to end.
 const endTimeout = 20 * time.Second
 
 // awaitEnd reports whether the node's process ends within endTimeout.
-func awaitEnd(ctx context.Context, cl *admin.Cluster, node int32) bool {
+func awaitEnd(ctx context.Context, cl *api.Cluster, node int32) bool {
 	for began := time.Now(); time.Since(began) < endTimeout && ctx.Err() == nil; {
 		if !answers(ctx, cl, node) {
 			return true

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/operate"
 )
 
@@ -68,7 +68,7 @@ func (o *operator) refuses(line string, texts ...string) {
 
 func (o *operator) get(path string, into any) {
 	o.t.Helper()
-	if err := getJSON(o.t.Context(), admin.Node{Admin: o.admin}, path, into); err != nil {
+	if err := getJSON(o.t.Context(), api.Node{Admin: o.admin}, path, into); err != nil {
 		o.t.Fatal(err)
 	}
 }
@@ -105,9 +105,9 @@ func TestGroupSettings(t *testing.T) {
 	o.refuses("group alter jobs --delete-config lock", `groups have no setting "lock"`)
 	o.check("group alter jobs", 2, []string{"nothing to alter"})
 
-	var plan struct{ Configs []operate.ConfigChange }
+	var plan struct{ Configs []api.ConfigChange }
 	o.post("/v1/groups/settings?group=jobs&dry_run=true&delete_config="+lock, &plan)
-	want := operate.ConfigChange{Name: lock, Before: "60000", After: "30000"}
+	want := api.ConfigChange{Name: lock, Before: "60000", After: "30000"}
 	if len(plan.Configs) != 1 || plan.Configs[0] != want {
 		t.Errorf("the preview is %+v", plan)
 	}

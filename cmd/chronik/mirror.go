@@ -15,7 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/config"
 	"chronik/internal/hint"
 )
@@ -42,7 +42,7 @@ func newMirror() *cobra.Command {
 
 // mirrorOf sends the requests about one mirror.
 type mirrorOf struct {
-	cl   *admin.Cluster
+	cl   *api.Cluster
 	name string
 	// warned has the warnings that the command has printed.
 	warned []string
@@ -71,7 +71,7 @@ func (m *mirrorOf) ask(ctx context.Context, method, path string, into any) error
 
 // askOneNode sends a request to the first node that can be reached. Older nodes lack the feature.
 func askOneNode(
-	ctx context.Context, cl *admin.Cluster, method, path string, timeout time.Duration, feature string, into any,
+	ctx context.Context, cl *api.Cluster, method, path string, timeout time.Duration, feature string, into any,
 ) (err error) {
 	for _, n := range readyFirst(cl) {
 		asking, cancel := context.WithTimeout(ctx, timeout)
@@ -112,13 +112,13 @@ func (m *mirrorOf) post(ctx context.Context, action string, q url.Values, into a
 }
 
 // status returns the mirror with the named topics, or with all.
-func (m *mirrorOf) status(ctx context.Context, topics []string, details bool) (status admin.Mirror, err error) {
+func (m *mirrorOf) status(ctx context.Context, topics []string, details bool) (status api.Mirror, err error) {
 	q := url.Values{"details": {strconv.FormatBool(details)}}
 	if len(topics) == 1 {
 		q["topic"] = topics
 	}
 	err = m.ask(ctx, http.MethodGet, m.path("", q), &status)
-	status.Topics = slices.DeleteFunc(status.Topics, func(t admin.MirrorTopic) bool {
+	status.Topics = slices.DeleteFunc(status.Topics, func(t api.MirrorTopic) bool {
 		return len(topics) > 0 && !slices.Contains(topics, t.Topic)
 	})
 	return status, err
@@ -176,7 +176,7 @@ func (a *topicsAction) command(
 // simple returns the function of an action that has had its effect when the node answers.
 func (a *topicsAction) simple(action, done string) func(*cobra.Command, *mirrorOf, url.Values) error {
 	return func(c *cobra.Command, m *mirrorOf, q url.Values) error {
-		var changed admin.MirrorChanged
+		var changed api.MirrorChanged
 		if err := m.post(c.Context(), action, q, &changed); err != nil {
 			return err
 		}
@@ -239,7 +239,7 @@ func newMirrorDelete(b *bootstrap) *cobra.Command {
 			if err := m.confirm(c, yes, "delete", nil, question); err != nil {
 				return err
 			}
-			var changed admin.MirrorChanged
+			var changed api.MirrorChanged
 			if err := m.post(c.Context(), "delete", nil, &changed); err != nil {
 				return err
 			}
@@ -307,7 +307,7 @@ func alterMirror(c *cobra.Command, b *bootstrap, out *result, name string, q url
 	if err != nil {
 		return err
 	}
-	var plan admin.MirrorPlan
+	var plan api.MirrorPlan
 	if err := m.post(c.Context(), "alter", q, &plan); err != nil {
 		return err
 	}

@@ -12,12 +12,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // This file shows the warnings of a step that cannot be undone, and asks at a terminal before it.
 
 // dryRun returns the verdict that an action would get now.
-func (m *mirrorOf) dryRun(ctx context.Context, action string, q url.Values) (would admin.MirrorChanged, err error) {
+func (m *mirrorOf) dryRun(ctx context.Context, action string, q url.Values) (would api.MirrorChanged, err error) {
 	path := m.path(action+admin.DryRunPath, q)
 	err = askOneNode(ctx, m.cl, http.MethodPost, path, mirrorTimeout, "dry run of 'mirror "+action+"'", &would)
 	if err == nil && action != "delete" && len(would.Topics)+len(would.AlreadyPromoted) == 0 {

@@ -13,9 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/acl"
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/hint"
-	"chronik/internal/operate"
 )
 
 const mirrorCreateLong = "Create a mirror, and begin to copy the topics of its source. Topics that the source gets " +
@@ -46,7 +45,7 @@ func newMirrorCreate(b *bootstrap) *cobra.Command {
 			}
 			q.Set("open", strconv.FormatBool(open))
 			q.Set("replace", strconv.FormatBool(replace))
-			send := func(dry bool) (plan admin.MirrorPlan, err error) {
+			send := func(dry bool) (plan api.MirrorPlan, err error) {
 				q.Set("dry_run", strconv.FormatBool(dry))
 				err = m.post(c.Context(), "", q, &plan)
 				return plan, err
@@ -74,7 +73,7 @@ func newMirrorCreate(b *bootstrap) *cobra.Command {
 	return c
 }
 
-func confirmReplaced(c *cobra.Command, m *mirrorOf, send func(dry bool) (admin.MirrorPlan, error)) error {
+func confirmReplaced(c *cobra.Command, m *mirrorOf, send func(dry bool) (api.MirrorPlan, error)) error {
 	plan, err := send(true)
 	var names []string
 	for _, t := range plan.Topics {
@@ -91,7 +90,7 @@ func confirmReplaced(c *cobra.Command, m *mirrorOf, send func(dry bool) (admin.M
 }
 
 // planError returns the errors of a plan.
-func planError(plan *admin.MirrorPlan) error {
+func planError(plan *api.MirrorPlan) error {
 	if len(plan.Errors) == 0 {
 		return nil
 	}
@@ -100,16 +99,16 @@ func planError(plan *admin.MirrorPlan) error {
 	case len(plan.Grants) > 0:
 		return hint.With(err, "the kafka-acls commands above give the rights"+
 			either(plan.Software != "", "; --exclude leaves topics out", ""))
-	case slices.ContainsFunc(plan.Nodes, func(a admin.MirrorAttempt) bool { return a.Unusable }):
+	case slices.ContainsFunc(plan.Nodes, func(a api.MirrorAttempt) bool { return a.Unusable }):
 		return hint.With(err, "a tool such as MirrorMaker 2 can copy the records, with new offsets")
-	case slices.ContainsFunc(plan.Nodes, func(a admin.MirrorAttempt) bool { return a.Error != "" }):
+	case slices.ContainsFunc(plan.Nodes, func(a api.MirrorAttempt) bool { return a.Error != "" }):
 		return hint.With(err, "for TLS and a login, each node needs "+plan.Mirror+".properties in the directory of "+
 			"its setting mirror.clients; --resolve helps if a broker's name is unknown to the nodes")
 	}
 	return err
 }
 
-func attemptsText(plan *admin.MirrorPlan) string {
+func attemptsText(plan *api.MirrorPlan) string {
 	var w strings.Builder
 	for _, a := range plan.Nodes {
 		if a.Error != "" {
@@ -122,7 +121,7 @@ func attemptsText(plan *admin.MirrorPlan) string {
 	return w.String()
 }
 
-func planText(plan *admin.MirrorPlan, dry bool) string {
+func planText(plan *api.MirrorPlan, dry bool) string {
 	var w strings.Builder
 	w.WriteString(attemptsText(plan))
 	var rows [][]string
@@ -140,7 +139,7 @@ func planText(plan *admin.MirrorPlan, dry bool) string {
 	}
 	printSkipped(&w, plan.Skipped)
 	for _, s := range plan.Settings {
-		name := either(s.Name == admin.ReplicationFactor, "the "+s.Name, shellWord(s.Name))
+		name := either(s.Name == api.ReplicationFactor, "the "+s.Name, shellWord(s.Name))
 		fmt.Fprintf(&w, "differs: %s is %s in the source, and %s here: %s\n", name, shellWord(s.Source),
 			either(s.Here != "", s.Here, "dropped"), someOf(s.Topics))
 	}
@@ -161,7 +160,7 @@ func planText(plan *admin.MirrorPlan, dry bool) string {
 	return w.String()
 }
 
-func printPlannedGroups(w io.Writer, groups []admin.PlannedGroup) {
+func printPlannedGroups(w io.Writer, groups []api.PlannedGroup) {
 	for _, g := range groups {
 		text := fmt.Sprintf("%s, %s, lag %d: %s", counted(g.Members, "member"), counted(g.Offsets, "offset"), g.Lag,
 			someOf(g.Topics))
@@ -177,14 +176,14 @@ func grantsText(grants []string) string {
 		strings.Join(grants, "\n") + "\n"
 }
 
-func printSkipped(w io.Writer, skipped []admin.SkippedTopic) {
+func printSkipped(w io.Writer, skipped []api.SkippedTopic) {
 	for _, t := range skipped {
 		fmt.Fprintf(w, "not copied: %s: %s\n", t.Topic, t.Reason)
 	}
 }
 
 // printRights prints the ACLs and quotas of a source as commands.
-func printRights(w io.Writer, plan *admin.MirrorPlan) {
+func printRights(w io.Writer, plan *api.MirrorPlan) {
 	if len(plan.ACLs) > 0 {
 		users := map[string]bool{}
 		for _, a := range plan.ACLs {
@@ -211,7 +210,7 @@ func printRights(w io.Writer, plan *admin.MirrorPlan) {
 }
 
 // aclCommand returns the command that adds an ACL, or a comment if Chronik has no such ACL.
-func aclCommand(a operate.ACL) string {
+func aclCommand(a api.ACL) string {
 	resource := map[string]string{
 		acl.Topic.String():           " --topic ",
 		acl.Group.String():           " --group ",
@@ -234,7 +233,7 @@ func aclCommand(a operate.ACL) string {
 	return text + either(a.Permission == acl.Deny.String(), " --deny", "")
 }
 
-func quotaCommand(q operate.Quota) string {
+func quotaCommand(q api.Quota) string {
 	text := "chronik quota set"
 	for _, who := range [][2]string{{"user", q.User}, {"client-id", q.ClientID}, {"ip", q.IP}} {
 		text += either(who[1] != "", " --"+who[0]+" "+shellWord(who[1]), "")

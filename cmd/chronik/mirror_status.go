@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 const mirrorStatusLong = "Show how far the copies are, where the consumer groups work, and which topics cannot be " +
@@ -51,7 +51,7 @@ func newMirrorStatus(b *bootstrap) *cobra.Command {
 
 func listMirrors(c *cobra.Command, m *mirrorOf, l *listing) error {
 	var all struct {
-		Mirrors []admin.Mirror `json:"mirrors"`
+		Mirrors []api.Mirror `json:"mirrors"`
 	}
 	w := c.OutOrStdout()
 	if err := m.ask(c.Context(), http.MethodGet, "/v1/mirrors", &all); err != nil {
@@ -74,14 +74,14 @@ func listMirrors(c *cobra.Command, m *mirrorOf, l *listing) error {
 
 // copyStates are the states of topics in the order of the summary.
 var copyStates = []string{
-	admin.CopyMirroring, admin.CopyCopying, admin.CopyPaused, admin.CopyStopped,
-	admin.CopyPromoting, admin.CopyPromoted, admin.CopyFailedOver,
+	api.CopyMirroring, api.CopyCopying, api.CopyPaused, api.CopyStopped,
+	api.CopyPromoting, api.CopyPromoted, api.CopyFailedOver,
 }
 
 // linesOfState is the number of topics of one state that the summary names.
 const linesOfState = 10
 
-func printMirror(w io.Writer, m *admin.Mirror, wide bool) error {
+func printMirror(w io.Writer, m *api.Mirror, wide bool) error {
 	partitions := 0
 	for i := range m.Topics {
 		partitions += m.Topics[i].Partitions
@@ -91,7 +91,7 @@ func printMirror(w io.Writer, m *admin.Mirror, wide bool) error {
 		either(m.Forward, "  forwarding", ""))
 	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	for _, state := range copyStates {
-		topics := slices.DeleteFunc(slices.Clone(m.Topics), func(t admin.MirrorTopic) bool { return t.State != state })
+		topics := slices.DeleteFunc(slices.Clone(m.Topics), func(t api.MirrorTopic) bool { return t.State != state })
 		if len(topics) > 0 {
 			fmt.Fprintf(tw, "%5d %s\t%s\n", len(topics), state, strings.Join(stateLines(m, topics), "\n\t"))
 		}
@@ -111,7 +111,7 @@ func printMirror(w io.Writer, m *admin.Mirror, wide bool) error {
 }
 
 // stateLines describes the topics of one state: together, and those that need a look one by one.
-func stateLines(m *admin.Mirror, topics []admin.MirrorTopic) (lines []string) {
+func stateLines(m *api.Mirror, topics []api.MirrorTopic) (lines []string) {
 	lag, plain := 0.0, []string{}
 	for i := range topics {
 		t := &topics[i]
@@ -126,7 +126,7 @@ func stateLines(m *admin.Mirror, topics []admin.MirrorTopic) (lines []string) {
 		lines = append(lines[:linesOfState], fmt.Sprintf("and %d more; -o wide lists all", more))
 	}
 	switch {
-	case topics[0].State == admin.CopyMirroring:
+	case topics[0].State == api.CopyMirroring:
 		return slices.Insert(lines, 0, fmt.Sprintf("lag %.1f s at most", lag))
 	case len(plain) > 0:
 		return slices.Insert(lines, 0, someOf(plain))
@@ -142,9 +142,9 @@ var stopAdvice = map[string]string{
 }
 
 // topicNote returns the facts about a topic that its state does not show.
-func topicNote(m *admin.Mirror, t *admin.MirrorTopic) string {
+func topicNote(m *api.Mirror, t *api.MirrorTopic) string {
 	var notes []string
-	if t.State == admin.CopyCopying {
+	if t.State == api.CopyCopying {
 		notes = append(notes, fmt.Sprintf("%.0f %%", t.Percent)+
 			either(t.SecondsLeft >= 1, ", "+shortTime(t.SecondsLeft)+" left", ""))
 	}
@@ -164,7 +164,7 @@ func topicNote(m *admin.Mirror, t *admin.MirrorTopic) string {
 	return strings.Join(append(notes, t.Obstacles...), "; ")
 }
 
-func printGroupsOfMirror(w io.Writer, groups []admin.MirrorGroup) {
+func printGroupsOfMirror(w io.Writer, groups []api.MirrorGroup) {
 	here := 0
 	var notes []string
 	for i := range groups {
@@ -178,7 +178,7 @@ func printGroupsOfMirror(w io.Writer, groups []admin.MirrorGroup) {
 	fmt.Fprintf(w, "groups: %d here, %d in the source\n%s", here, len(groups)-here, strings.Join(notes, ""))
 }
 
-func groupNote(g *admin.MirrorGroup) string {
+func groupNote(g *api.MirrorGroup) string {
 	problem := either(g.Problem != "", "; "+g.Problem, "")
 	switch {
 	case g.Waiting != "":
@@ -191,7 +191,7 @@ func groupNote(g *admin.MirrorGroup) string {
 	return g.Problem
 }
 
-func printMirrorTables(w io.Writer, m *admin.Mirror) error {
+func printMirrorTables(w io.Writer, m *api.Mirror) error {
 	fmt.Fprintf(w, "topics: %s  exclude: %s  groups: %s  max rate: %s  group wait: %s\n\n",
 		orDash(strings.Join(m.Include, ",")), orDash(strings.Join(m.Exclude, ",")),
 		orDash(strings.Join(m.IncludeGroups, ",")), either(m.MaxRate > 0, size(m.MaxRate)+"/s", "none"),
@@ -208,7 +208,7 @@ func printMirrorTables(w io.Writer, m *admin.Mirror) error {
 	return firstErr(err, printGroupTable(w, m.Groups))
 }
 
-func printGroupTable(w io.Writer, groups []admin.MirrorGroup) error {
+func printGroupTable(w io.Writer, groups []api.MirrorGroup) error {
 	var rows [][]string
 	for i := range groups {
 		g := &groups[i]
@@ -221,14 +221,14 @@ func printGroupTable(w io.Writer, groups []admin.MirrorGroup) error {
 }
 
 // sourceEndOf returns the source's last known end of a partition, and the age of that knowledge.
-func sourceEndOf(p *admin.MirrorPartition) (end, age string) {
+func sourceEndOf(p *api.MirrorPartition) (end, age string) {
 	if p.SourceEnd < 0 {
 		return "unknown", "-"
 	}
 	return fmt.Sprint(p.SourceEnd), either(p.HeardSeconds < 0, "-", fmt.Sprintf("%.1f s ago", p.HeardSeconds))
 }
 
-func printMirrorTopic(w io.Writer, m *admin.Mirror, t *admin.MirrorTopic) error {
+func printMirrorTopic(w io.Writer, m *api.Mirror, t *api.MirrorTopic) error {
 	note := topicNote(m, t)
 	fmt.Fprintf(w, "%s  %s%s\n\n", t.Topic, t.State, either(note != "", "  "+note, ""))
 	var rows [][]string
@@ -253,7 +253,7 @@ func printMirrorTopic(w io.Writer, m *admin.Mirror, t *admin.MirrorTopic) error 
 		fmt.Fprintf(w, "--client names the client file for the source, or %s if it needs none. The nodes look for "+
 			"%s.properties in the directory of their setting mirror.clients.\n", os.DevNull, m.Name)
 	}
-	groups := slices.DeleteFunc(m.Groups, func(g admin.MirrorGroup) bool { return !slices.Contains(g.Topics, t.Topic) })
+	groups := slices.DeleteFunc(m.Groups, func(g api.MirrorGroup) bool { return !slices.Contains(g.Topics, t.Topic) })
 	if len(groups) == 0 {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/hint"
 	"chronik/internal/operate"
 )
@@ -65,7 +65,7 @@ func newMirrorPromote(b *bootstrap) *cobra.Command {
 	return c
 }
 
-func wouldPromoteText(would admin.MirrorChanged, closeSource bool) string {
+func wouldPromoteText(would api.MirrorChanged, closeSource bool) string {
 	text := "would promote " + counted(len(would.Topics), "topic")
 	if len(would.Topics) > 0 {
 		text += ": " + someOf(would.Topics)
@@ -86,8 +86,8 @@ const (
 // switchTopics begins a promotion or a failover, and returns the topics when it has ended or the time is up.
 func (m *mirrorOf) switchTopics(
 	c *cobra.Command, action string, q url.Values, limit time.Duration,
-) (topics []admin.MirrorTopic, err error) {
-	var changed admin.MirrorChanged
+) (topics []api.MirrorTopic, err error) {
+	var changed api.MirrorChanged
 	if err := m.post(c.Context(), action, q, &changed); err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func (m *mirrorOf) switchTopics(
 	line := newProgressLine(c.ErrOrStderr())
 	defer line.end()
 	for until := time.Now().Add(limit); time.Now().Before(until); {
-		var status admin.Mirror
+		var status api.Mirror
 		status, err = m.status(c.Context(), changed.Topics, action == "failover")
 		text := "no node answers"
 		if err == nil {
@@ -117,10 +117,10 @@ func (m *mirrorOf) switchTopics(
 }
 
 // waitingFor describes the topics whose switch has not ended; "" if there are none.
-func waitingFor(topics []admin.MirrorTopic) string {
-	open := slices.DeleteFunc(slices.Clone(topics), func(t admin.MirrorTopic) bool {
+func waitingFor(topics []api.MirrorTopic) string {
+	open := slices.DeleteFunc(slices.Clone(topics), func(t api.MirrorTopic) bool {
 		closing := t.Closing && t.Problem == ""
-		return t.State != admin.CopyPromoting && (t.State != admin.CopyFailedOver || t.Switched) && !closing
+		return t.State != api.CopyPromoting && (t.State != api.CopyFailedOver || t.Switched) && !closing
 	})
 	if len(open) == 0 {
 		return ""
@@ -130,10 +130,10 @@ func waitingFor(topics []admin.MirrorTopic) string {
 		either(why == "", "its partitions switch", why)
 }
 
-func promotedText(topics []admin.MirrorTopic) string {
+func promotedText(topics []api.MirrorTopic) string {
 	var names []string
 	for i := range topics {
-		if topics[i].State == admin.CopyPromoted {
+		if topics[i].State == api.CopyPromoted {
 			names = append(names, topics[i].Topic)
 		}
 	}
@@ -141,16 +141,16 @@ func promotedText(topics []admin.MirrorTopic) string {
 }
 
 // promotionError names the topics that were not promoted, or whose source still takes writes.
-func promotionError(mirror string, topics []admin.MirrorTopic) error {
+func promotionError(mirror string, topics []api.MirrorTopic) error {
 	var errs []error
 	for i := range topics {
 		switch t := &topics[i]; {
 		case t.Closing:
 			errs = append(errs, fmt.Errorf("%s is promoted, but %s", t.Topic,
 				either(t.Problem != "", t.Problem, "the source still takes writes")))
-		case t.State == admin.CopyPromoting:
+		case t.State == api.CopyPromoting:
 			errs = append(errs, fmt.Errorf("%s has not switched yet: %s", t.Topic, strings.Join(t.Obstacles, "; ")))
-		case t.State != admin.CopyPromoted:
+		case t.State != api.CopyPromoted:
 			why := t.Failure + either(t.Failure != "" && t.Problem != "", "; ", "") + t.Problem
 			errs = append(errs, fmt.Errorf("%s is not promoted: %s", t.Topic, either(why != "", why, "it is "+t.State)))
 		}
@@ -186,7 +186,7 @@ func newMirrorFailover(b *bootstrap) *cobra.Command {
 	return c
 }
 
-func printFailover(w io.Writer, topics []admin.MirrorTopic) {
+func printFailover(w io.Writer, topics []api.MirrorTopic) {
 	var rows [][]string
 	missing, switched := int64(0), 0
 	for _, t := range topics {
@@ -237,7 +237,7 @@ func newMirrorVerify(b *bootstrap) *cobra.Command {
 // verifiedPartition is a row of 'chronik mirror verify'.
 type verifiedPartition struct {
 	Topic string `json:"topic"`
-	admin.Verified
+	api.Verified
 }
 
 func (m *mirrorOf) verifyAll(ctx context.Context, names []string) (all []verifiedPartition, err error) {
@@ -246,7 +246,7 @@ func (m *mirrorOf) verifyAll(ctx context.Context, names []string) (all []verifie
 		return nil, err
 	}
 	for _, name := range names {
-		if !slices.ContainsFunc(status.Topics, func(t admin.MirrorTopic) bool { return t.Topic == name }) {
+		if !slices.ContainsFunc(status.Topics, func(t api.MirrorTopic) bool { return t.Topic == name }) {
 			return nil, fmt.Errorf("the mirror %s has no topic %q", m.name, name)
 		}
 	}
@@ -258,14 +258,14 @@ func (m *mirrorOf) verifyAll(ctx context.Context, names []string) (all []verifie
 
 // verify asks every node to compare the partitions that it leads.
 func (m *mirrorOf) verify(ctx context.Context, topic string, partitions int) []verifiedPartition {
-	answers := make([]struct{ Partitions []admin.Verified }, len(m.cl.Nodes))
+	answers := make([]struct{ Partitions []api.Verified }, len(m.cl.Nodes))
 	errs := make([]error, len(m.cl.Nodes))
 	atOnce(m.cl, func(i int) {
 		errs[i] = postJSON(ctx, m.cl.Nodes[i], m.path("verify", url.Values{"topic": {topic}}), &answers[i])
 	})
 	all := make([]verifiedPartition, partitions)
 	for i := range all {
-		all[i] = verifiedPartition{topic, admin.Verified{Partition: int32(i), Error: "no leader has compared it"}}
+		all[i] = verifiedPartition{topic, api.Verified{Partition: int32(i), Error: "no leader has compared it"}}
 		if err := firstErr(errs...); err != nil {
 			all[i].Error += ": " + err.Error()
 		}

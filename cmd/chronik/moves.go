@@ -15,7 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/health"
 	"chronik/internal/hint"
 	"chronik/internal/operate"
@@ -24,7 +24,7 @@ import (
 // askAny sends a request to one node after the other until one carries it out or refuses it. A silent node delays a
 // GET request only for a moment. A change goes to the next node only after an error, because it must not be carried
 // out twice.
-func askAny(ctx context.Context, cl *admin.Cluster, method, path string, into any) error {
+func askAny(ctx context.Context, cl *api.Cluster, method, path string, into any) error {
 	type answer struct {
 		body    json.RawMessage
 		refusal error
@@ -66,8 +66,8 @@ func askAny(ctx context.Context, cl *admin.Cluster, method, path string, into an
 
 // readyFirst returns the nodes in the order in which to ask them: first the one that has sent cl, because it has
 // answered a moment ago, and last those that are away.
-func readyFirst(cl *admin.Cluster) []admin.Node {
-	rank := func(n admin.Node) int {
+func readyFirst(cl *api.Cluster) []api.Node {
+	rank := func(n api.Node) int {
 		switch {
 		case n.ID == cl.Node:
 			return 0
@@ -77,7 +77,7 @@ func readyFirst(cl *admin.Cluster) []admin.Node {
 		return 2
 	}
 	nodes := slices.Clone(cl.Nodes)
-	slices.SortStableFunc(nodes, func(a, b admin.Node) int { return cmp.Compare(rank(a), rank(b)) })
+	slices.SortStableFunc(nodes, func(a, b api.Node) int { return cmp.Compare(rank(a), rank(b)) })
 	return nodes
 }
 
@@ -95,13 +95,13 @@ func (f *waitFlags) register(c *cobra.Command) {
 
 // follower shows the progress of moves.
 type follower struct {
-	cl   *admin.Cluster
+	cl   *api.Cluster
 	line *progressLine
 	// limit is the time to wait, 0 for no limit. goesOn is the message after it, and after an interrupt.
 	limit  time.Duration
 	goesOn string
 	// left selects the moves to wait for and describes the remaining work. The text is empty when nothing is left.
-	left func(*admin.Moves) (string, []admin.MoveProgress, error)
+	left func(*api.Moves) (string, []api.MoveProgress, error)
 	// every is the pause between two requests. In a large cluster each needs time, so the pause is longer.
 	every time.Duration
 
@@ -109,7 +109,7 @@ type follower struct {
 	began time.Time
 }
 
-func newFollower(cl *admin.Cluster, errw io.Writer, limit time.Duration, goesOn string) *follower {
+func newFollower(cl *api.Cluster, errw io.Writer, limit time.Duration, goesOn string) *follower {
 	return &follower{cl: cl, line: newProgressLine(errw), limit: limit, goesOn: goesOn, every: 500 * time.Millisecond}
 }
 
@@ -122,7 +122,7 @@ func (f *follower) wait(ctx context.Context) error {
 	var failing time.Time // the time of the first error after the last answer
 	for {
 		asked := time.Now()
-		var got admin.Moves
+		var got api.Moves
 		err := askAny(ctx, f.cl, http.MethodGet, "/v1/cluster/moves", &got)
 		text, se := "", (*statusError)(nil)
 		switch {
@@ -154,17 +154,17 @@ func (f *follower) wait(ctx context.Context) error {
 
 // obstacleOf describes the event that the moves wait for: one that needs the operator, or else that of a move under
 // way.
-func obstacleOf(moves []admin.MoveProgress) string {
-	rank := func(m *admin.MoveProgress) int {
+func obstacleOf(moves []api.MoveProgress) string {
+	rank := func(m *api.MoveProgress) int {
 		switch {
 		case m.Stalled:
 			return 2
-		case m.State == admin.MoveWaiting:
+		case m.State == api.MoveWaiting:
 			return 0
 		}
 		return 1
 	}
-	var best *admin.MoveProgress
+	var best *api.MoveProgress
 	for i := range moves {
 		if best == nil || rank(&moves[i]) > rank(best) {
 			best = &moves[i]
@@ -187,7 +187,7 @@ type workload struct {
 const minShare = 50
 
 // text describes the bytes, the mean rate and the remaining time, "" if there are no bytes to move.
-func (w *workload) text(moves []admin.MoveProgress, now time.Time) string {
+func (w *workload) text(moves []api.MoveProgress, now time.Time) string {
 	if w.total == nil {
 		w.total = map[string]int64{}
 	}
@@ -258,7 +258,7 @@ func (p *progressLine) say(text string) { fmt.Fprintln(p.w, text) }
 
 // showPlan prints a plan, as JSON only for a dry run. It returns an error with the advice if some partitions cannot be
 // changed.
-func showPlan(w, errw io.Writer, plan *admin.Plan, asJSON, dry bool, advice string) error {
+func showPlan(w, errw io.Writer, plan *api.Plan, asJSON, dry bool, advice string) error {
 	err := error(nil)
 	switch {
 	case asJSON && dry:
@@ -274,7 +274,7 @@ func showPlan(w, errw io.Writer, plan *admin.Plan, asJSON, dry bool, advice stri
 // reasonsAbove is the advice about partitions that cannot move.
 const reasonsAbove = "the lines above have the reasons and what helps"
 
-func printChanges(w io.Writer, changes []admin.Change) error {
+func printChanges(w io.Writer, changes []api.Change) error {
 	var rows [][]string
 	for _, c := range changes {
 		rows = append(rows, []string{c.Group, nodeList(c.From), nodeList(c.To), size(c.Bytes)})
@@ -283,7 +283,7 @@ func printChanges(w io.Writer, changes []admin.Change) error {
 }
 
 // blockedError prints the reasons why partitions cannot be changed, each once, and returns an error if there are any.
-func blockedError(errw io.Writer, blocked []admin.Blocked, advice string) error {
+func blockedError(errw io.Writer, blocked []api.Blocked, advice string) error {
 	if len(blocked) == 0 {
 		return nil
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/hint"
 )
 
@@ -17,19 +17,19 @@ import (
 type drainedNode struct {
 	fakeNode
 	drain error
-	moves []admin.Moves
+	moves []api.Moves
 	asked int
 }
 
-func (d *drainedNode) Drain(context.Context, int32, bool, bool) (admin.Plan, error) {
+func (d *drainedNode) Drain(context.Context, int32, bool, bool) (api.Plan, error) {
 	d.asked++
-	return admin.Plan{Changes: []admin.Change{{
+	return api.Plan{Changes: []api.Change{{
 		Group: "t-0", From: []int32{3, 1}, To: []int32{1, 2},
 		Bytes: 2e6,
 	}}}, d.drain
 }
 
-func (d *drainedNode) Moves(context.Context) admin.Moves {
+func (d *drainedNode) Moves(context.Context) api.Moves {
 	next := d.moves[0]
 	if len(d.moves) > 1 {
 		d.moves = d.moves[1:]
@@ -37,12 +37,12 @@ func (d *drainedNode) Moves(context.Context) admin.Moves {
 	return next
 }
 
-func (d *drainedNode) Rebalance(context.Context, bool) (admin.Rebalance, error) {
+func (d *drainedNode) Rebalance(context.Context, bool) (api.Rebalance, error) {
 	d.asked++
 	if d.asked > 1 {
-		return admin.Rebalance{}, nil
+		return api.Rebalance{}, nil
 	}
-	return admin.Rebalance{Begun: []admin.Move{
+	return api.Rebalance{Begun: []api.Move{
 		{Group: "a-0", GroupID: 1, From: 1, To: 2},
 		{Group: "b-0", GroupID: 2, From: 1, To: 2},
 	}}, nil
@@ -50,13 +50,13 @@ func (d *drainedNode) Rebalance(context.Context, bool) (admin.Rebalance, error) 
 
 // TestRebalanceMoves: the result has each move once, and an empty list if there was none.
 func TestRebalanceMoves(t *testing.T) {
-	f := &drainedNode{fakeNode: fakeNode{id: 1}, moves: []admin.Moves{{}}}
-	cl := &admin.Cluster{Nodes: []admin.Node{{ID: 1, Admin: serveNode(t, f)}}}
-	plan := &admin.Rebalance{Planned: []admin.Move{{Group: "a-0", GroupID: 1, From: 1, To: 2}}}
+	f := &drainedNode{fakeNode: fakeNode{id: 1}, moves: []api.Moves{{}}}
+	cl := &api.Cluster{Nodes: []api.Node{{ID: 1, Admin: serveNode(t, f)}}}
+	plan := &api.Rebalance{Planned: []api.Move{{Group: "a-0", GroupID: 1, From: 1, To: 2}}}
 	if moved, err := rebalance(t.Context(), t.Output(), cl, plan, 0); err != nil || len(moved) != 2 {
 		t.Errorf("%+v, %v", moved, err)
 	}
-	if moved, err := rebalance(t.Context(), t.Output(), cl, &admin.Rebalance{}, 0); err != nil || moved == nil ||
+	if moved, err := rebalance(t.Context(), t.Output(), cl, &api.Rebalance{}, 0); err != nil || moved == nil ||
 		len(moved) > 0 {
 		t.Errorf("%#v, %v", moved, err)
 	}
@@ -65,16 +65,16 @@ func TestRebalanceMoves(t *testing.T) {
 // TestAskAny: after an error the next node is asked, but not after a refusal. The hint of the node arrives.
 func TestAskAny(t *testing.T) {
 	broken := &drainedNode{
-		fakeNode: fakeNode{id: 1}, drain: fmt.Errorf("the node is starting: %w", admin.ErrUnavailable),
+		fakeNode: fakeNode{id: 1}, drain: fmt.Errorf("the node is starting: %w", api.ErrUnavailable),
 	}
 	good := &drainedNode{fakeNode: fakeNode{id: 2}}
-	cl := &admin.Cluster{Nodes: []admin.Node{{ID: 1, Admin: serveNode(t, broken)}, {ID: 2, Admin: serveNode(t, good)}}}
-	var plan admin.Plan
+	cl := &api.Cluster{Nodes: []api.Node{{ID: 1, Admin: serveNode(t, broken)}, {ID: 2, Admin: serveNode(t, good)}}}
+	var plan api.Plan
 	if err := askAny(t.Context(), cl, http.MethodPost, "/v1/cluster/nodes/3/drain", &plan); err != nil ||
 		len(plan.Changes) != 1 || broken.asked != 1 {
 		t.Errorf("%v, %+v, node 1 was asked %d times", err, plan, broken.asked)
 	}
-	broken.drain = hint.With(fmt.Errorf("node 3 is the only node: %w", admin.ErrRefused), "add a node")
+	broken.drain = hint.With(fmt.Errorf("node 3 is the only node: %w", api.ErrRefused), "add a node")
 	err := askAny(t.Context(), cl, http.MethodPost, "/v1/cluster/nodes/3/drain", &plan)
 	if err == nil || err.Error() != "node 3 is the only node: refused" || hintOf(err) != "add a node" ||
 		good.asked != 1 {
@@ -84,23 +84,23 @@ func TestAskAny(t *testing.T) {
 
 // TestDrainProgress: the command waits until the node is empty, and shows the numbers and the obstacle.
 func TestDrainProgress(t *testing.T) {
-	moves := func(replicas int, all ...admin.MoveProgress) admin.Moves {
-		return admin.Moves{Moves: all, Draining: []admin.Draining{{Node: 3, Replicas: replicas}}}
+	moves := func(replicas int, all ...api.MoveProgress) api.Moves {
+		return api.Moves{Moves: all, Draining: []api.Draining{{Node: 3, Replicas: replicas}}}
 	}
-	f := &drainedNode{fakeNode: fakeNode{id: 1}, moves: []admin.Moves{
+	f := &drainedNode{fakeNode: fakeNode{id: 1}, moves: []api.Moves{
 		{}, // from before the request
-		moves(1, admin.MoveProgress{
+		moves(1, api.MoveProgress{
 			Group:      "t-0",
 			From:       []int32{3},
 			To:         []int32{1},
-			State:      admin.MoveUnderWay,
+			State:      api.MoveUnderWay,
 			BytesTotal: 4e6,
 			BytesDone:  1e6,
 			WaitsFor:   "node 1 receives t-0",
 		}),
 		moves(0),
 	}}
-	cl := &admin.Cluster{Nodes: []admin.Node{{ID: 1, Admin: serveNode(t, f)}}}
+	cl := &api.Cluster{Nodes: []api.Node{{ID: 1, Admin: serveNode(t, f)}}}
 	var out strings.Builder
 	d := &drain{node: 3}
 	follow := newFollower(cl, &out, 0, "the cluster goes on")
@@ -112,12 +112,12 @@ func TestDrainProgress(t *testing.T) {
 	if out.String() != want {
 		t.Errorf("%q, want %q", out.String(), want)
 	}
-	f.moves = []admin.Moves{{}}
+	f.moves = []api.Moves{{}}
 	if err := follow.wait(t.Context()); err == nil ||
 		!strings.Contains(err.Error(), "node 3 is not being emptied any more") {
 		t.Errorf("after another command has cancelled it: %v", err)
 	}
-	f.moves = []admin.Moves{moves(1)}
+	f.moves = []api.Moves{moves(1)}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := follow.wait(ctx); !errors.Is(err, context.Canceled) ||
@@ -134,15 +134,15 @@ func TestDrainProgress(t *testing.T) {
 func TestWorkload(t *testing.T) {
 	var w workload
 	now := time.Unix(0, 0)
-	a := admin.MoveProgress{Group: "a", BytesTotal: 10e6, BytesDone: 0}
-	b := admin.MoveProgress{Group: "b", BytesTotal: 30e6, BytesDone: 10e6}
+	a := api.MoveProgress{Group: "a", BytesTotal: 10e6, BytesDone: 0}
+	b := api.MoveProgress{Group: "b", BytesTotal: 30e6, BytesDone: 10e6}
 	for _, step := range []struct {
-		moves []admin.MoveProgress
+		moves []api.MoveProgress
 		want  string
 	}{
 		{nil, ""},
-		{[]admin.MoveProgress{a, b}, "; 10.0 MB of 40.0 MB"},
-		{[]admin.MoveProgress{b}, "; 20.0 MB of 40.0 MB, 5.0 MB/s, about 4s left"},
+		{[]api.MoveProgress{a, b}, "; 10.0 MB of 40.0 MB"},
+		{[]api.MoveProgress{b}, "; 20.0 MB of 40.0 MB, 5.0 MB/s, about 4s left"},
 	} {
 		if got := w.text(step.moves, now); got != step.want {
 			t.Errorf("%q, want %q", got, step.want)
@@ -153,11 +153,11 @@ func TestWorkload(t *testing.T) {
 
 // TestObstacle: an obstacle that needs the operator is shown before all others.
 func TestObstacle(t *testing.T) {
-	waits, receives := admin.MoveProgress{State: admin.MoveWaiting, WaitsFor: "a"}, admin.MoveProgress{
-		State: admin.MoveUnderWay, WaitsFor: "b",
+	waits, receives := api.MoveProgress{State: api.MoveWaiting, WaitsFor: "a"}, api.MoveProgress{
+		State: api.MoveUnderWay, WaitsFor: "b",
 	}
-	stalled := admin.MoveProgress{State: admin.MoveWaiting, WaitsFor: "c", Stalled: true}
-	for want, moves := range map[string][]admin.MoveProgress{
+	stalled := api.MoveProgress{State: api.MoveWaiting, WaitsFor: "c", Stalled: true}
+	for want, moves := range map[string][]api.MoveProgress{
 		"": nil, "; a": {waits}, "; b": {waits, receives, waits}, "; c": {waits, receives, stalled, receives},
 	} {
 		if got := obstacleOf(moves); got != want {
@@ -169,8 +169,8 @@ func TestObstacle(t *testing.T) {
 // TestBlocked: partitions with the same reason share a line, and the error has the advice.
 func TestBlocked(t *testing.T) {
 	var out, errs strings.Builder
-	plan := &admin.Plan{
-		Blocked: []admin.Blocked{
+	plan := &api.Plan{
+		Blocked: []api.Blocked{
 			{Group: "t-0", Reason: "too few nodes"},
 			{Group: "t-1", Reason: "too few nodes"},
 			{Group: "u-0", Reason: "no majority"},
@@ -183,7 +183,7 @@ func TestBlocked(t *testing.T) {
 	if want := "chronik: t-0, t-1: too few nodes\nchronik: u-0: no majority\n"; errs.String() != want || out.Len() > 0 {
 		t.Errorf("%q, %q", out.String(), errs.String())
 	}
-	if err := showPlan(&out, &errs, &admin.Plan{}, false, true, ""); err != nil ||
+	if err := showPlan(&out, &errs, &api.Plan{}, false, true, ""); err != nil ||
 		out.String() != "nothing to change\n" {
 		t.Errorf("an empty plan: %v, %q", err, out.String())
 	}
@@ -191,7 +191,7 @@ func TestBlocked(t *testing.T) {
 
 // TestAskLast: another node is asked to remove a node, because the removed one may end before it answers.
 func TestAskLast(t *testing.T) {
-	cl := &admin.Cluster{Nodes: []admin.Node{{ID: 1}, {ID: 2}, {ID: 3}}}
+	cl := &api.Cluster{Nodes: []api.Node{{ID: 1}, {ID: 2}, {ID: 3}}}
 	for node, want := range map[int32]string{1: "[2 3 1]", 2: "[1 3 2]", 3: "[1 2 3]", 4: "[1 2 3]"} {
 		var ids []int32
 		for _, n := range askLast(cl, node).Nodes {
@@ -210,7 +210,7 @@ func TestDryRunNamesItsOutcome(t *testing.T) {
 	c.SetContext(t.Context())
 	c.SetOut(&out)
 	c.SetErr(&out)
-	cl := &admin.Cluster{Nodes: []admin.Node{{ID: 1, Admin: serveNode(t, &drainedNode{fakeNode: fakeNode{id: 1}})}}}
+	cl := &api.Cluster{Nodes: []api.Node{{ID: 1, Admin: serveNode(t, &drainedNode{fakeNode: fakeNode{id: 1}})}}}
 	d := &drain{c: c, cl: cl, node: 3, l: &listing{}, f: &waitFlags{dry: true}}
 	if _, err := d.run("is removed"); err != nil || !strings.Contains(out.String(), "node 3 is removed") {
 		t.Errorf("%v: %s", err, out.String())
@@ -220,7 +220,7 @@ func TestDryRunNamesItsOutcome(t *testing.T) {
 // TestSnapshotsWithoutALeader: 'snapshot create --upload' names a group that no node has uploaded.
 func TestSnapshotsWithoutALeader(t *testing.T) {
 	var rows []createdSnapshot
-	for _, c := range []admin.Checkpoint{
+	for _, c := range []api.Checkpoint{
 		{Group: "t-0", Index: 5, Uploaded: 5}, {Group: "t-0", Index: 5}, {Group: "t-1", Index: 5}, {Group: "t-2"},
 	} {
 		rows = append(rows, createdSnapshot{Checkpoint: c})

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/health"
 	"chronik/internal/hint"
 	"chronik/internal/operate"
@@ -33,7 +34,7 @@ const connectTimeout = 5 * time.Second
 
 // cluster returns the nodes of the cluster with their admin addresses. It asks a broker for its admin address over the
 // Kafka protocol, and that address for all others.
-func (b *bootstrap) cluster(ctx context.Context) (*admin.Cluster, error) {
+func (b *bootstrap) cluster(ctx context.Context) (*api.Cluster, error) {
 	cctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	kcl, err := b.client(cctx)
 	cancel()
@@ -46,7 +47,7 @@ func (b *bootstrap) cluster(ctx context.Context) (*admin.Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	cl, errs := firstAnswer(ctx, len(md.Brokers), headStart, func(ctx context.Context, i int) (*admin.Cluster, error) {
+	cl, errs := firstAnswer(ctx, len(md.Brokers), headStart, func(ctx context.Context, i int) (*api.Cluster, error) {
 		ctx, cancel := context.WithTimeout(ctx, askTimeout)
 		defer cancel()
 		cl, err := clusterOf(ctx, kafka, md.Brokers[i], md.Cluster)
@@ -64,11 +65,11 @@ func (b *bootstrap) cluster(ctx context.Context) (*admin.Cluster, error) {
 
 // addressNodes prepares the nodes of cl for requests. Each gets an address that can be dialed, and the cluster that
 // must answer there. A node that has not joined gets no address: release 0.6.0 reports that of the old cluster.
-func addressNodes(cl *admin.Cluster) {
+func addressNodes(cl *api.Cluster) {
 	awaited := cl.NotJoined()
 	for i := range cl.Nodes {
 		n := &cl.Nodes[i]
-		n.Cluster, n.Admin = cl.ClusterID, admin.Reachable(n.Admin, n.Kafka)
+		n.Cluster, n.Admin = cl.ClusterID, api.Reachable(n.Admin, n.Kafka)
 		if slices.Contains(awaited, n.ID) {
 			n.Kafka, n.Raft, n.Admin = "", "", ""
 		}
@@ -77,14 +78,14 @@ func addressNodes(cl *admin.Cluster) {
 
 // clusterOf returns the metadata from the admin address of a broker. If nodes have the same admin address, another node
 // may answer there. That is sufficient if it is of the same cluster.
-func clusterOf(ctx context.Context, kafka *operate.Cluster, br kadm.BrokerDetail, id string) (*admin.Cluster, error) {
+func clusterOf(ctx context.Context, kafka *operate.Cluster, br kadm.BrokerDetail, id string) (*api.Cluster, error) {
 	addr, err := adminAddr(ctx, kafka, br.NodeID)
 	if err != nil {
 		return nil, err
 	}
-	cl := &admin.Cluster{}
-	addr = admin.Reachable(addr, net.JoinHostPort(br.Host, "0"))
-	if err := getJSON(ctx, admin.Node{Admin: addr}, "/v1/cluster", cl); err != nil {
+	cl := &api.Cluster{}
+	addr = api.Reachable(addr, net.JoinHostPort(br.Host, "0"))
+	if err := getJSON(ctx, api.Node{Admin: addr}, "/v1/cluster", cl); err != nil {
 		return nil, err
 	}
 	if cl.ClusterID != id {
@@ -96,18 +97,18 @@ func clusterOf(ctx context.Context, kafka *operate.Cluster, br kadm.BrokerDetail
 
 // clusterAt asks the admin addresses at the same time, and uses the newest metadata. It adds nodes that have no
 // metadata yet.
-func clusterAt(ctx context.Context, addrs []string) (*admin.Cluster, error) {
+func clusterAt(ctx context.Context, addrs []string) (*api.Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	answers, failed := make([]admin.Cluster, len(addrs)), make([]error, len(addrs))
+	answers, failed := make([]api.Cluster, len(addrs)), make([]error, len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
 		wg.Go(func() {
-			failed[i] = getJSON(ctx, admin.Node{Admin: strings.TrimSpace(addr)}, "/v1/cluster", &answers[i])
+			failed[i] = getJSON(ctx, api.Node{Admin: strings.TrimSpace(addr)}, "/v1/cluster", &answers[i])
 		})
 	}
 	wg.Wait()
-	var best *admin.Cluster
+	var best *api.Cluster
 	asked := map[int32]string{}
 	var errs []error
 	for i := range answers {
@@ -136,14 +137,14 @@ func clusterAt(ctx context.Context, addrs []string) (*admin.Cluster, error) {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(asked)) {
-		best.Nodes = append(best.Nodes, admin.Node{ID: id, Kafka: "-", Admin: asked[id], Cluster: best.ClusterID})
+		best.Nodes = append(best.Nodes, api.Node{ID: id, Kafka: "-", Admin: asked[id], Cluster: best.ClusterID})
 	}
 	return best, nil
 }
 
 // oneCluster returns an error if the answers are of several clusters. answers[i] is that of addrs[i].
-func oneCluster(addrs []string, answers []admin.Cluster) error {
-	first := slices.IndexFunc(answers, func(cl admin.Cluster) bool { return cl.ClusterID != "" })
+func oneCluster(addrs []string, answers []api.Cluster) error {
+	first := slices.IndexFunc(answers, func(cl api.Cluster) bool { return cl.ClusterID != "" })
 	for i := range answers {
 		if first >= 0 && admin.OtherCluster(answers[first].ClusterID, answers[i].ClusterID) {
 			err := fmt.Errorf("the addresses are of different clusters: %s is of cluster %s, %s of cluster %s",
@@ -183,7 +184,7 @@ func (e *statusError) Error() string { return e.text }
 func (e *statusError) Advice() string { return e.advice }
 
 // getJSON sends a GET request to the admin address of n. If n has an id and a cluster, only that node may answer.
-func getJSON(ctx context.Context, n admin.Node, path string, into any) error {
+func getJSON(ctx context.Context, n api.Node, path string, into any) error {
 	err := askJSON(ctx, http.MethodGet, n, path, into)
 	if se := (*statusError)(nil); errors.As(err, &se) {
 		return fmt.Errorf("%d %s: %w", se.code, http.StatusText(se.code), se)
@@ -192,11 +193,11 @@ func getJSON(ctx context.Context, n admin.Node, path string, into any) error {
 }
 
 // postJSON is like getJSON, with a POST request.
-func postJSON(ctx context.Context, n admin.Node, path string, into any) error {
+func postJSON(ctx context.Context, n api.Node, path string, into any) error {
 	return askJSON(ctx, http.MethodPost, n, path, into)
 }
 
-func askJSON(ctx context.Context, method string, n admin.Node, path string, into any) error {
+func askJSON(ctx context.Context, method string, n api.Node, path string, into any) error {
 	if n.Admin == "" && n.ID != 0 {
 		return &notSentError{hint.With(health.ErrNotJoined, "'chronik status' says what the cluster waits for")}
 	}

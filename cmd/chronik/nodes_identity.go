@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // This file checks that the expected node of the expected cluster answers at an admin address. Over Kafka's protocol,
@@ -30,7 +31,7 @@ func (e *wrongNodeError) Advice() string {
 
 // wrongClusterError means that a node of another cluster answers at a node's admin address.
 type wrongClusterError struct {
-	node admin.Node
+	node api.Node
 	got  string
 }
 
@@ -51,7 +52,7 @@ func (e *notSentError) Unwrap() error { return e.error }
 
 // checkAnswer returns an error if the headers of an answer are not those of n. Nodes up to release 0.6.0 do not name
 // their cluster there, and those up to 0.4.0 not their id. Then it asks for both.
-func checkAnswer(ctx context.Context, n admin.Node, method string, h http.Header) error {
+func checkAnswer(ctx context.Context, n api.Node, method string, h http.Header) error {
 	if n.ID == 0 {
 		return nil
 	}
@@ -69,12 +70,12 @@ func checkAnswer(ctx context.Context, n admin.Node, method string, h http.Header
 }
 
 // askIdentity returns an error unless n answers at its admin address. It changes nothing there.
-func askIdentity(ctx context.Context, n admin.Node) error {
+func askIdentity(ctx context.Context, n api.Node) error {
 	var got struct {
 		ClusterID string `json:"cluster_id"`
 		Node      int32  `json:"node"`
 	}
-	err := getJSON(ctx, admin.Node{Admin: n.Admin}, "/v1/cluster", &got)
+	err := getJSON(ctx, api.Node{Admin: n.Admin}, "/v1/cluster", &got)
 	if refusal, ok := errors.AsType[*statusError](err); ok && refusal.code == http.StatusNotFound {
 		return fmt.Errorf("at the admin address of node %d, %s, no chronik node answers", n.ID, n.Admin)
 	}
@@ -85,7 +86,7 @@ func askIdentity(ctx context.Context, n admin.Node) error {
 }
 
 // checkIdentity returns an error if the node that has answered is not n.
-func checkIdentity(n admin.Node, node int32, cluster string) error {
+func checkIdentity(n api.Node, node int32, cluster string) error {
 	switch {
 	case admin.OtherCluster(n.Cluster, cluster):
 		return &wrongClusterError{n, cluster}

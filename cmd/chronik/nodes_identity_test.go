@@ -11,14 +11,15 @@ import (
 	"testing"
 
 	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // releasedNode answers like a node of release 0.6.0, which checks no cluster id. It counts the changes that it gets.
-func releasedNode(t *testing.T, cl *admin.Cluster, changes *atomic.Int32) string {
+func releasedNode(t *testing.T, cl *api.Cluster, changes *atomic.Int32) string {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(admin.NodeHeader, strconv.Itoa(int(cl.Node)))
-		var v any = admin.Replicas{Node: cl.Node}
+		var v any = api.Replicas{Node: cl.Node}
 		switch {
 		case r.Method != http.MethodGet:
 			changes.Add(1)
@@ -37,15 +38,15 @@ func releasedNode(t *testing.T, cl *admin.Cluster, changes *atomic.Int32) string
 // TestNodeOfAnotherCluster: at the address of node 2, node 2 of another cluster answers. Commands neither believe it
 // nor change it, whether their own node 2 has had that address or has not joined yet.
 func TestNodeOfAnotherCluster(t *testing.T) {
-	for want, members := range map[string][]admin.PartitionReplica{
+	for want, members := range map[string][]api.PartitionReplica{
 		"a node of another cluster answers": {{Node: 1}, {Node: 2}},
 		"not joined":                        {{Node: 1}},
 	} {
 		var own, foreign atomic.Int32
-		other := releasedNode(t, &admin.Cluster{ClusterID: "original", Node: 2}, &foreign)
-		first := releasedNode(t, &admin.Cluster{
-			ClusterID: "drill", Node: 1, Internal: []admin.Partition{{Group: "__meta", Leader: 1, Replicas: members}},
-			Nodes: []admin.Node{{ID: 1, Store: "a", Alive: true}, {ID: 2, Store: "b", Admin: other}},
+		other := releasedNode(t, &api.Cluster{ClusterID: "original", Node: 2}, &foreign)
+		first := releasedNode(t, &api.Cluster{
+			ClusterID: "drill", Node: 1, Internal: []api.Partition{{Group: "__meta", Leader: 1, Replicas: members}},
+			Nodes: []api.Node{{ID: 1, Store: "a", Alive: true}, {ID: 2, Store: "b", Admin: other}},
 		}, &own)
 		cl, err := clusterAt(t.Context(), []string{first})
 		if err != nil {
@@ -61,7 +62,7 @@ func TestNodeOfAnotherCluster(t *testing.T) {
 			t.Errorf("%s: verify: %v", want, err)
 		}
 		for _, n := range cl.Nodes {
-			if err := postJSON(t.Context(), n, "/v1/snapshots", &admin.Snapshots{}); (err == nil) != (n.ID == 1) {
+			if err := postJSON(t.Context(), n, "/v1/snapshots", &api.Snapshots{}); (err == nil) != (n.ID == 1) {
 				t.Errorf("%s: a change on node %d: %v", want, n.ID, err)
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // fakeNode answers like a node with one replica of t-0. It counts the snapshots that it takes.
@@ -25,25 +26,25 @@ type fakeNode struct {
 	snapshots int
 }
 
-func (f *fakeNode) Node() int32                 { return f.id }
-func (f *fakeNode) Transfers() []admin.Transfer { return nil }
+func (f *fakeNode) Node() int32               { return f.id }
+func (f *fakeNode) Transfers() []api.Transfer { return nil }
 
-func (f *fakeNode) Replicas() admin.Replicas {
-	return admin.Replicas{
+func (f *fakeNode) Replicas() api.Replicas {
+	return api.Replicas{
 		Node: f.id,
-		Replicas: []admin.Replica{
+		Replicas: []api.Replica{
 			{Topic: "t", Group: "t-0", ReplicaID: uint64(f.id), Role: f.role, Term: 1, State: "running"},
 		},
 	}
 }
 
-func (f *fakeNode) Cluster() admin.Cluster { return admin.Cluster{Node: f.id} }
+func (f *fakeNode) Cluster() api.Cluster { return api.Cluster{Node: f.id} }
 
-func (f *fakeNode) Digest(string, int32, int64, int64) (admin.Digest, error) {
-	return admin.Digest{To: 5, Records: 5, SHA256: "same"}, nil
+func (f *fakeNode) Digest(string, int32, int64, int64) (api.Digest, error) {
+	return api.Digest{To: 5, Records: 5, SHA256: "same"}, nil
 }
 
-func (f *fakeNode) TakeCheckpoint(context.Context, string, int32, bool) ([]admin.Checkpoint, error) {
+func (f *fakeNode) TakeCheckpoint(context.Context, string, int32, bool) ([]api.Checkpoint, error) {
 	f.snapshots++
 	return nil, nil
 }
@@ -102,7 +103,7 @@ func TestSharedAdminAddress(t *testing.T) {
 	} {
 		f := &fakeNode{id: 1, role: "leader"}
 		addr := serve(f)
-		cl := &admin.Cluster{Nodes: []admin.Node{{ID: 1, Admin: addr}, {ID: 2, Admin: addr}}}
+		cl := &api.Cluster{Nodes: []api.Node{{ID: 1, Admin: addr}, {ID: 2, Admin: addr}}}
 		v := viewOf(t.Context(), cl)
 		if len(v.Missing) != 1 || v.Missing[0] != 2 || len(v.Replicas) != 1 {
 			t.Errorf("%s: missing %v, replicas %+v", name, v.Missing, v.Replicas)
@@ -114,7 +115,7 @@ func TestSharedAdminAddress(t *testing.T) {
 		if _, err := digestOf(t.Context(), cl, "t", 0, 1, -1, -1); err != nil {
 			t.Errorf("%s: verify of the node that answers: %v", name, err)
 		}
-		if err := postJSON(t.Context(), cl.Nodes[1], "/v1/snapshots", &admin.Snapshots{}); err == nil ||
+		if err := postJSON(t.Context(), cl.Nodes[1], "/v1/snapshots", &api.Snapshots{}); err == nil ||
 			f.snapshots > 0 {
 			t.Errorf("%s: a snapshot was taken on the wrong node: %v, %d", name, err, f.snapshots)
 		}

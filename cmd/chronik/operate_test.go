@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/broker"
 	"chronik/internal/config"
 	"chronik/internal/testkit"
@@ -81,7 +81,7 @@ func TestSameAnswers(t *testing.T) {
 		if err := json.Unmarshal([]byte(do("", c.line+" --json")), &shown); err != nil {
 			t.Fatal(err)
 		}
-		if err := getJSON(t.Context(), admin.Node{Admin: addr}, "/v1/"+c.path, &sent); err != nil {
+		if err := getJSON(t.Context(), api.Node{Admin: addr}, "/v1/"+c.path, &sent); err != nil {
 			t.Fatal(err)
 		}
 		if all, ok := shown.(map[string]any); ok {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/api"
 	"chronik/internal/hint"
 	"chronik/internal/operate"
 )
@@ -77,7 +78,7 @@ func (t *txnFlags) check(ctx context.Context, cl *kgo.Client) error {
 			return nil
 		case errors.Is(last, kerr.InvalidRequest), errors.Is(last, kerr.UnsupportedVersion):
 			// releases up to 0.4.0 know no transactions
-			return hint.With(operate.Errorf(last, "transaction %s: a node of an older release has refused it", t.id),
+			return hint.With(api.Errorf(last, "transaction %s: a node of an older release has refused it", t.id),
 				upgradeHint)
 		}
 		last = hint.With(last, "'chronik status' shows whether nodes are missing or of an older release")
@@ -142,5 +143,5 @@ func isFenced(err error) bool {
 
 // withText adds a sentence to the text of an error.
 func withText(err error, text string) error {
-	return operate.Errorf(err, "%s; %s", strings.TrimSuffix(err.Error(), "."), text)
+	return api.Errorf(err, "%s; %s", strings.TrimSuffix(err.Error(), "."), text)
 }

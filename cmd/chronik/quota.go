@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chronik/internal/api"
 	"chronik/internal/config"
 	"chronik/internal/operate"
 	"chronik/internal/quota"
@@ -52,7 +53,7 @@ var quotaLimits = []struct{ name, flag, header, help string }{
 }
 
 // quotaFlags name the clients of a quota.
-type quotaFlags struct{ operate.Quota }
+type quotaFlags struct{ api.Quota }
 
 func (q *quotaFlags) register(c *cobra.Command) {
 	c.Flags().StringVar(&q.User, "user", "", "a user; '*' gives each user without a quota of its own this one")
@@ -176,11 +177,11 @@ func newQuotaList(b *bootstrap) *cobra.Command {
 	for _, l := range quotaLimits {
 		header = append(header, l.header)
 	}
-	return (&listCommand[operate.Quota]{
+	return (&listCommand[api.Quota]{
 		short:  "list the quotas",
 		ask:    (*operate.Cluster).Quotas,
 		header: header,
-		row: func(q *operate.Quota) []string {
+		row: func(q *api.Quota) []string {
 			row := []string{orDash(q.User), orDash(q.ClientID), orDash(q.IP)}
 			for _, l := range quotaLimits {
 				row = append(row, rateText(q.Limits, l.name))

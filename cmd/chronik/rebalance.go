@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/hint"
 )
 
@@ -59,7 +59,7 @@ func newRebalance() *cobra.Command {
 			}
 			if l.asJSON() {
 				return l.print(w,
-					map[string]any{"moved": moved, "leaders": append([]admin.LeaderMove{}, plan.Leaders...)}, nil, nil)
+					map[string]any{"moved": moved, "leaders": append([]api.LeaderMove{}, plan.Leaders...)}, nil, nil)
 			}
 			fmt.Fprintf(w, "moved %d replicas and %d leaderships\n", len(moved), len(plan.Leaders))
 			if plan.Reordered > 0 {
@@ -75,7 +75,7 @@ func newRebalance() *cobra.Command {
 }
 
 // nothingToMove is the message if the plan is empty.
-func nothingToMove(e *admin.Excess) string {
+func nothingToMove(e *api.Excess) string {
 	switch {
 	case e == nil:
 		return "nothing to move: the replicas and leaderships are even"
@@ -89,7 +89,7 @@ func nothingToMove(e *admin.Excess) string {
 }
 
 // printRebalance prints the moves of replicas and those of leaderships.
-func printRebalance(w io.Writer, l *listing, plan *admin.Rebalance) error {
+func printRebalance(w io.Writer, l *listing, plan *api.Rebalance) error {
 	moves := slices.Concat(plan.UnderWay, plan.Planned)
 	if len(moves) > 0 {
 		var rows [][]string
@@ -129,8 +129,8 @@ func nodeText(node int32) string {
 }
 
 // askRebalance has the first node that answers plan the moves. Without dry, the cluster also carries them out.
-func askRebalance(ctx context.Context, cl *admin.Cluster, dry bool) (*admin.Rebalance, error) {
-	var got admin.Rebalance
+func askRebalance(ctx context.Context, cl *api.Cluster, dry bool) (*api.Rebalance, error) {
+	var got api.Rebalance
 	err := askAny(ctx, cl, http.MethodPost, pathTo("/v1/cluster/rebalance", "dry_run", strconv.FormatBool(dry)), &got)
 	return &got, err
 }
@@ -147,10 +147,10 @@ const (
 // rebalance has the cluster carry out the plan, and waits until nothing is left to move, or until limit if it is not 0.
 // It returns the moves. A plan may need another one after it, if partitions changed in the meantime.
 func rebalance(
-	ctx context.Context, errw io.Writer, cl *admin.Cluster, plan *admin.Rebalance, limit time.Duration,
-) ([]admin.Move, error) {
+	ctx context.Context, errw io.Writer, cl *api.Cluster, plan *api.Rebalance, limit time.Duration,
+) ([]api.Move, error) {
 	// not nil, so that JSON has an empty list
-	moved := append([]admin.Move{}, slices.Concat(plan.UnderWay, plan.Planned)...)
+	moved := append([]api.Move{}, slices.Concat(plan.UnderWay, plan.Planned)...)
 	f := newFollower(cl, errw, limit, movesGoOn)
 	f.left = movesLeft
 	var leadersSince time.Time // only leaderships are left since then
@@ -160,7 +160,7 @@ func rebalance(
 			return moved, err
 		}
 		for _, m := range got.Begun {
-			if !slices.ContainsFunc(moved, func(o admin.Move) bool {
+			if !slices.ContainsFunc(moved, func(o api.Move) bool {
 				return o.GroupID == m.GroupID && o.To == m.To && o.From == m.From
 			}) {
 				moved = append(moved, m)
@@ -189,13 +189,13 @@ func rebalance(
 }
 
 // movesLeft implements follower.left for all moves of the cluster.
-func movesLeft(all *admin.Moves) (string, []admin.MoveProgress, error) {
+func movesLeft(all *api.Moves) (string, []api.MoveProgress, error) {
 	if len(all.Moves) == 0 {
 		return "", nil, nil
 	}
 	underWay := 0
 	for _, m := range all.Moves {
-		if m.State != admin.MoveWaiting {
+		if m.State != api.MoveWaiting {
 			underWay++
 		}
 	}

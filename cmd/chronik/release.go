@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 const releaseLong = "Let retention go on after `chronik restore` or `chronik cluster recover`.\n\n" +
@@ -29,7 +29,7 @@ func newRelease() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			send := func(dry bool) (r admin.Release, _ error) {
+			send := func(dry bool) (r api.Release, _ error) {
 				q := url.Values{"topic": topics, "all": {fmt.Sprint(len(topics) == 0)}, "dry_run": {fmt.Sprint(dry)}}
 				err := askAny(c.Context(), cl, http.MethodPost, "/v1/cluster/release?"+q.Encode(), &r)
 				return r, err
@@ -57,7 +57,7 @@ func newRelease() *cobra.Command {
 	return c
 }
 
-func confirmRelease(c *cobra.Command, plan admin.Release) error {
+func confirmRelease(c *cobra.Command, plan api.Release) error {
 	if len(plan.Topics) == 0 {
 		return nil
 	}
@@ -68,7 +68,7 @@ func confirmRelease(c *cobra.Command, plan admin.Release) error {
 	return ask(c.Context(), c.InOrStdin(), c.ErrOrStderr(), question, errors.New("nothing was released"))
 }
 
-func printRelease(w io.Writer, l *listing, r admin.Release) error {
+func printRelease(w io.Writer, l *listing, r api.Release) error {
 	if l.asJSON() {
 		return l.print(w, r, nil, nil)
 	}
@@ -87,7 +87,7 @@ func printRelease(w io.Writer, l *listing, r admin.Release) error {
 }
 
 // printSurplus prints a row for each topic, and names the data that the numbers lack.
-func printSurplus(w io.Writer, r admin.Release) error {
+func printSurplus(w io.Writer, r api.Release) error {
 	var rows [][]string
 	var compacted []string
 	for _, t := range r.Topics {
@@ -112,8 +112,8 @@ func printSurplus(w io.Writer, r admin.Release) error {
 }
 
 // surplusText returns the sums of all topics.
-func surplusText(r admin.Release) string {
-	var sum admin.Surplus
+func surplusText(r api.Release) string {
+	var sum api.Surplus
 	for _, t := range r.Topics {
 		sum.Add(t.Surplus)
 	}

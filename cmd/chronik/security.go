@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 func newSecurity() *cobra.Command {
@@ -66,8 +66,8 @@ type securityReport struct {
 	// Unprotected has the ways to the data that need no TLS or no login, and other problems, with their nodes.
 	Unprotected []finding `json:"unprotected"`
 	// Ending has the certificates and CAs that end within 30 days.
-	Ending []finding        `json:"ending_certificates"`
-	Nodes  []admin.Security `json:"nodes"`
+	Ending []finding      `json:"ending_certificates"`
+	Nodes  []api.Security `json:"nodes"`
 }
 
 type finding struct {
@@ -76,9 +76,9 @@ type finding struct {
 }
 
 // examine asks all nodes. It leaves out clients that were last connected before since.
-func examine(ctx context.Context, cl *admin.Cluster, since time.Time) *securityReport {
-	answers, errs := askEach[admin.Security](ctx, cl, "/v1/security")
-	r := &securityReport{Unprotected: []finding{}, Ending: []finding{}, Nodes: []admin.Security{}}
+func examine(ctx context.Context, cl *api.Cluster, since time.Time) *securityReport {
+	answers, errs := askEach[api.Security](ctx, cl, "/v1/security")
+	r := &securityReport{Unprotected: []finding{}, Ending: []finding{}, Nodes: []api.Security{}}
 	for i, n := range cl.Nodes {
 		if errs[i] != nil {
 			r.Unprotected = add(r.Unprotected, n.ID, fmt.Sprintf("the node does not answer: %v", errs[i]))
@@ -98,18 +98,18 @@ func examine(ctx context.Context, cl *admin.Cluster, since time.Time) *securityR
 		for _, text := range endings(&s, time.Now()) {
 			r.Ending = add(r.Ending, n.ID, text)
 		}
-		s.Visitors = slices.DeleteFunc(s.Visitors, func(v admin.Visitor) bool { return v.Seen.Before(since) })
+		s.Visitors = slices.DeleteFunc(s.Visitors, func(v api.Visitor) bool { return v.Seen.Before(since) })
 		r.Nodes = append(r.Nodes, s)
 	}
 	return r
 }
 
 // endings names the certificates of a node that end soon, and its CA. Nodes up to release 0.5.0 do not send the CA.
-func endings(s *admin.Security, now time.Time) []string {
+func endings(s *api.Security, now time.Time) []string {
 	files := s.CertificateFiles
 	if len(files) == 0 {
 		for _, c := range s.Certificates {
-			files = append(files, admin.CertificateFile{File: c.File, Expires: c.Expires})
+			files = append(files, api.CertificateFile{File: c.File, Expires: c.Expires})
 		}
 	}
 	var all []string
@@ -186,7 +186,7 @@ func (r *securityReport) print(w io.Writer, now time.Time) error {
 	return err
 }
 
-func expiry(c admin.Certificate, now time.Time) string {
+func expiry(c api.Certificate, now time.Time) string {
 	if c.Error != "" {
 		return "-"
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // TestEndingCertificates checks that the output of 'security check' ends with the certificates and CAs that end within
@@ -14,12 +14,12 @@ import (
 func TestEndingCertificates(t *testing.T) {
 	now := time.Now()
 	soon, late := now.Add(4*24*time.Hour+time.Hour), now.Add(90*24*time.Hour)
-	new1 := admin.Security{
-		CertificateFiles: []admin.CertificateFile{{File: "node.crt", Expires: late}, {File: "ca.crt", Expires: soon}},
+	new1 := api.Security{
+		CertificateFiles: []api.CertificateFile{{File: "node.crt", Expires: late}, {File: "ca.crt", Expires: soon}},
 	}
-	old := admin.Security{Certificates: []admin.Certificate{{File: "ca.crt", Expires: soon}}} // of release 0.5.0
+	old := api.Security{Certificates: []api.Certificate{{File: "ca.crt", Expires: soon}}} // of release 0.5.0
 	r := &securityReport{}
-	for i, s := range []admin.Security{new1, old} {
+	for i, s := range []api.Security{new1, old} {
 		for _, text := range endings(&s, now) {
 			r.Ending = add(r.Ending, int32(i+1), text)
 		}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/bucket"
 	"chronik/internal/hint"
@@ -33,7 +33,7 @@ type archiveFlags struct {
 	from    string
 	cluster string
 	// running is the cluster, nil with --from. stores has its nodes.
-	running *admin.Cluster
+	running *api.Cluster
 	stores  []nodeStore
 }
 

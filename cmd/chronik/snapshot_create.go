@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/hint"
 	"chronik/internal/operate"
 )
@@ -21,7 +21,7 @@ import (
 // createdSnapshot is a row of 'chronik snapshot create'.
 type createdSnapshot struct {
 	Node int32 `json:"node"`
-	admin.Checkpoint
+	api.Checkpoint
 }
 
 func newSnapshotCreate() *cobra.Command {
@@ -67,7 +67,7 @@ func createSnapshots(ctx context.Context, w io.Writer, b *bootstrap, l *listing,
 	if err != nil {
 		return err
 	}
-	answers, errs := make([]admin.Snapshots, len(cl.Nodes)), make([]error, len(cl.Nodes))
+	answers, errs := make([]api.Snapshots, len(cl.Nodes)), make([]error, len(cl.Nodes))
 	atOnce(cl, func(i int) { errs[i] = postJSON(ctx, cl.Nodes[i], "/v1/snapshots?"+q.Encode(), &answers[i]) })
 	rows := []createdSnapshot{}
 	var text [][]string

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 const forgetLong = "Remove the past of a topic from the object store at once.\n\n" +
@@ -52,7 +52,7 @@ func newSnapshotForget() *cobra.Command {
 }
 
 // elsewhereText returns lines about the records of the topic in the folders of other clusters.
-func elsewhereText(t admin.Forgotten) (text string) {
+func elsewhereText(t api.Forgotten) (text string) {
 	for _, id := range t.OtherClusters {
 		text += fmt.Sprintf("\nNOT removed: the folder %s of the object store has the topic, too. If that cluster "+
 			"runs, use this command there. Otherwise remove the folder, once 'chronik status' shows no copy.", id)
@@ -66,7 +66,7 @@ func elsewhereText(t admin.Forgotten) (text string) {
 var errNotForgotten = errors.New("nothing was removed")
 
 // askForget sends the request to a node that uses the object store.
-func askForget(ctx context.Context, b *bootstrap, q url.Values, limit time.Duration) (t admin.Forgotten, _ error) {
+func askForget(ctx context.Context, b *bootstrap, q url.Values, limit time.Duration) (t api.Forgotten, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	cl, err := b.cluster(ctx)

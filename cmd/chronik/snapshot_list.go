@@ -11,15 +11,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/operate"
 )
 
 // objectStoreOf returns the content of the object store, from the first node that answers.
-func objectStoreOf(ctx context.Context, nodes []nodeStore) (*admin.Archived, error) {
+func objectStoreOf(ctx context.Context, nodes []nodeStore) (*api.Archived, error) {
 	var errs []error
 	for _, n := range nodes {
-		var got admin.Snapshots
+		var got api.Snapshots
 		actx, cancel := context.WithTimeout(ctx, adminTimeout)
 		err := getJSON(actx, n.node, "/v1/snapshots", &got)
 		cancel()
@@ -122,7 +122,7 @@ func topicOf(group string) string {
 	return group
 }
 
-func printSnapshots(w io.Writer, l *listing, rows []listedSnapshot, ms admin.Moments) error {
+func printSnapshots(w io.Writer, l *listing, rows []listedSnapshot, ms api.Moments) error {
 	text := make([][]string, 0, len(rows))
 	for _, r := range rows {
 		modified, term := "-", "-"
@@ -137,7 +137,7 @@ func printSnapshots(w io.Writer, l *listing, rows []listedSnapshot, ms admin.Mom
 	if rows == nil {
 		rows = []listedSnapshot{}
 	}
-	return l.printWide(w, map[string]any{"snapshots": rows, "moments": append([]admin.MomentRange{}, ms.Moments...)},
+	return l.printWide(w, map[string]any{"snapshots": rows, "moments": append([]api.MomentRange{}, ms.Moments...)},
 		[]string{"GROUP", "WHERE", "INDEX", "LEADER", "MODIFIED"}, []string{"ID", "TERM", "OBJECT"}, text)
 }
 
@@ -147,7 +147,7 @@ func listNodes(ctx context.Context, s *archiveFlags, warn io.Writer) ([]listedSn
 	if err != nil {
 		return nil, err
 	}
-	answers, errs := askEach[admin.Snapshots](ctx, cl, "/v1/snapshots?archived=false")
+	answers, errs := askEach[api.Snapshots](ctx, cl, "/v1/snapshots?archived=false")
 	var rows []listedSnapshot
 	for i, n := range cl.Nodes {
 		if errs[i] != nil {

@@ -7,13 +7,13 @@ import (
 	"net/http"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/backup"
 )
 
 // listMoments returns the moments in the object store of --from, or in that of the running cluster.
-func listMoments(ctx context.Context, s *archiveFlags) (ms admin.Moments, _ error) {
+func listMoments(ctx context.Context, s *archiveFlags) (ms api.Moments, _ error) {
 	if s.from != "" {
 		_, cl, err := s.open(ctx)
 		if err != nil {
@@ -36,7 +36,7 @@ const momentsTimeout = 25 * time.Second
 
 var momentColumns = []string{"FROM", "TO", "EVERY", "MISSING GROUPS"}
 
-func momentRows(ms admin.Moments) (rows [][]string) {
+func momentRows(ms api.Moments) (rows [][]string) {
 	for _, r := range ms.Moments {
 		every := time.Duration(r.EverySeconds * float64(time.Second))
 		rows = append(rows, []string{
@@ -49,7 +49,7 @@ func momentRows(ms admin.Moments) (rows [][]string) {
 
 // printMomentsAside prints the moments after the list of snapshots. They go to w, the standard error, because scripts
 // expect only snapshots in the standard output.
-func printMomentsAside(w io.Writer, ms admin.Moments) error {
+func printMomentsAside(w io.Writer, ms api.Moments) error {
 	if len(ms.Moments) == 0 {
 		return nil
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/config"
 	"chronik/internal/health"
 	"chronik/internal/hint"
@@ -104,10 +104,10 @@ func (t *target) adminCommand() string {
 }
 
 // viewOf asks every node for its state. If a node does not answer at its admin address, another node is asked for it.
-func viewOf(ctx context.Context, cl *admin.Cluster) *health.View {
+func viewOf(ctx context.Context, cl *api.Cluster) *health.View {
 	answers := make([]health.Answer, len(cl.Nodes))
 	eachNode(ctx, cl, func(ctx context.Context, i int) { answers[i] = askNode(ctx, cl.Nodes[i]) })
-	var via *admin.Node
+	var via *api.Node
 	for i := range answers {
 		if answers[i].State != nil {
 			via = &cl.Nodes[i]
@@ -118,7 +118,7 @@ func viewOf(ctx context.Context, cl *admin.Cluster) *health.View {
 		if answers[i].State != nil || via == nil || !cl.Nodes[i].Alive {
 			return
 		}
-		var st admin.State
+		var st api.State
 		if err := getJSON(ctx, *via, fmt.Sprintf("/v1/state?node=%d", cl.Nodes[i].ID), &st); err == nil &&
 			st.Replicas.Node == cl.Nodes[i].ID {
 			answers[i].State = &st
@@ -128,21 +128,21 @@ func viewOf(ctx context.Context, cl *admin.Cluster) *health.View {
 }
 
 // eachNode calls f for all nodes at the same time, and waits for at most askTimeout.
-func eachNode(ctx context.Context, cl *admin.Cluster, f func(ctx context.Context, i int)) {
+func eachNode(ctx context.Context, cl *api.Cluster, f func(ctx context.Context, i int)) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	atOnce(cl, func(i int) { f(ctx, i) })
 }
 
 // askEach sends a GET request to all nodes at the same time. It returns the answer or the error of each.
-func askEach[T any](ctx context.Context, cl *admin.Cluster, path string) (answers []T, errs []error) {
+func askEach[T any](ctx context.Context, cl *api.Cluster, path string) (answers []T, errs []error) {
 	answers, errs = make([]T, len(cl.Nodes)), make([]error, len(cl.Nodes))
 	eachNode(ctx, cl, func(ctx context.Context, i int) { errs[i] = getJSON(ctx, cl.Nodes[i], path, &answers[i]) })
 	return answers, errs
 }
 
 // atOnce calls f for all nodes at the same time.
-func atOnce(cl *admin.Cluster, f func(i int)) {
+func atOnce(cl *api.Cluster, f func(i int)) {
 	var wg sync.WaitGroup
 	for i := range cl.Nodes {
 		wg.Go(func() { f(i) })
@@ -150,8 +150,8 @@ func atOnce(cl *admin.Cluster, f func(i int)) {
 	wg.Wait()
 }
 
-func askNode(ctx context.Context, n admin.Node) health.Answer {
-	var st admin.State
+func askNode(ctx context.Context, n api.Node) health.Answer {
+	var st api.State
 	err := firstErr(getJSON(ctx, n, "/v1/replicas", &st.Replicas), getJSON(ctx, n, "/v1/transfers", &st))
 	if err != nil {
 		return health.Answer{Err: err}

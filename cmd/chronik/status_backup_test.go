@@ -4,17 +4,17 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 func TestBackupLine(t *testing.T) {
 	now := time.Date(2026, 12, 22, 14, 29, 30, 0, time.FixedZone("", 3600))
-	for want, b := range map[string]admin.BackupState{
-		"complete up to 14:29":                      {State: admin.BackupComplete, CompleteUpTo: now.UTC()},
-		"none, because object_store.url is not set": {State: admin.BackupNone},
-		"not complete":                              {State: admin.BackupAtRisk},
+	for want, b := range map[string]api.BackupState{
+		"complete up to 14:29":                      {State: api.BackupComplete, CompleteUpTo: now.UTC()},
+		"none, because object_store.url is not set": {State: api.BackupNone},
+		"not complete":                              {State: api.BackupAtRisk},
 		"at risk, and complete only up to 2026-12-21 14:29": {
-			State: admin.BackupAtRisk, CompleteUpTo: now.AddDate(0, 0, -1),
+			State: api.BackupAtRisk, CompleteUpTo: now.AddDate(0, 0, -1),
 		},
 	} {
 		if got := backupLine(b, now); got != "backup: "+want {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/health"
 	"chronik/internal/recovery"
 )
@@ -14,20 +14,20 @@ import (
 func TestVerifyWithoutANode(t *testing.T) {
 	one, three := &fakeNode{id: 1}, &fakeNode{id: 3}
 	addr := one.serve(t)
-	cl := &admin.Cluster{
+	cl := &api.Cluster{
 		// at the address of node 2 answers node 1
-		Nodes: []admin.Node{{ID: 1, Admin: addr}, {ID: 2, Admin: addr}, {ID: 3, Admin: three.serve(t)}},
-		Topics: []admin.Topic{
+		Nodes: []api.Node{{ID: 1, Admin: addr}, {ID: 2, Admin: addr}, {ID: 3, Admin: three.serve(t)}},
+		Topics: []api.Topic{
 			{
 				Topic: "t",
-				Partitions: []admin.Partition{
-					{Group: "t-0", Replicas: []admin.PartitionReplica{{Node: 1}, {Node: 2}, {Node: 3}}},
+				Partitions: []api.Partition{
+					{Group: "t-0", Replicas: []api.PartitionReplica{{Node: 1}, {Node: 2}, {Node: 3}}},
 				},
 			},
-			{Topic: "u", Partitions: []admin.Partition{{Group: "u-0", Replicas: []admin.PartitionReplica{{Node: 1}}}}},
+			{Topic: "u", Partitions: []api.Partition{{Group: "u-0", Replicas: []api.PartitionReplica{{Node: 1}}}}},
 		},
 	}
-	missed := leaveOutAway(t.Context(), cl, []*admin.Topic{cl.Topic("t")})
+	missed := leaveOutAway(t.Context(), cl, []*api.Topic{cl.Topic("t")})
 	if err := missedError(missed); err == nil ||
 		!strings.Contains(err.Error(), "not all replicas were compared: node 2: ") {
 		t.Errorf("%v", err)
@@ -39,7 +39,7 @@ func TestVerifyWithoutANode(t *testing.T) {
 	if len(rows) != 2 || rows[0].Node != 1 || rows[1].Node != 3 {
 		t.Errorf("%+v, %v, %v", rows, errs, err)
 	}
-	if missed := leaveOutAway(t.Context(), cl, []*admin.Topic{cl.Topic("u")}); len(missed) > 0 {
+	if missed := leaveOutAway(t.Context(), cl, []*api.Topic{cl.Topic("u")}); len(missed) > 0 {
 		t.Errorf("node 2 has no replica of u: %v", missed)
 	}
 }
@@ -47,25 +47,25 @@ func TestVerifyWithoutANode(t *testing.T) {
 // TestStatusText: the first line is the verdict. Only -o wide lists the replicas, and a former leader does not look
 // like a second one.
 func TestStatusText(t *testing.T) {
-	cl := &admin.Cluster{ClusterID: "c", Nodes: []admin.Node{{ID: 1, Admin: "h:1"}, {ID: 2, Admin: "h:2"}}}
-	cl.Topics = []admin.Topic{
+	cl := &api.Cluster{ClusterID: "c", Nodes: []api.Node{{ID: 1, Admin: "h:1"}, {ID: 2, Admin: "h:2"}}}
+	cl.Topics = []api.Topic{
 		{
 			Topic: "t",
-			Partitions: []admin.Partition{
+			Partitions: []api.Partition{
 				{
 					Group:    "t-0",
 					Leader:   2,
-					Replicas: []admin.PartitionReplica{{ReplicaID: 1, Node: 1}, {ReplicaID: 2, Node: 2}},
+					Replicas: []api.PartitionReplica{{ReplicaID: 1, Node: 1}, {ReplicaID: 2, Node: 2}},
 				},
 			},
 		},
 	}
 	answers := make([]health.Answer, 2)
 	for i := range answers {
-		r := admin.Replica{
+		r := api.Replica{
 			Group: "t-0", Topic: "t", ReplicaID: uint64(i + 1), Role: "leader", Term: uint64(i + 1), State: "running",
 		}
-		answers[i].State = &admin.State{Replicas: admin.Replicas{Node: int32(i + 1), Replicas: []admin.Replica{r}}}
+		answers[i].State = &api.State{Replicas: api.Replicas{Node: int32(i + 1), Replicas: []api.Replica{r}}}
 	}
 	v := health.Look(cl, answers)
 	var short, wide bytes.Buffer

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/health"
 )
 
@@ -44,7 +44,7 @@ func printCompaction(w io.Writer, l *listing, v *health.View) error {
 		if c == nil || r.Role != "leader" {
 			continue
 		}
-		if l.wide() || c.State == admin.CompactionRunning || c.State == admin.CompactionFailed {
+		if l.wide() || c.State == api.CompactionRunning || c.State == api.CompactionFailed {
 			rows = append(rows, append([]string{r.Group, fmt.Sprint(r.Node)}, compactionRow(c)...))
 		}
 	}
@@ -56,7 +56,7 @@ func printCompaction(w io.Writer, l *listing, v *health.View) error {
 }
 
 // printHealth prints the verdict and the problems with advice.
-func printHealth(w io.Writer, h *admin.Health) {
+func printHealth(w io.Writer, h *api.Health) {
 	fmt.Fprintln(w, h.Summary)
 	for _, p := range h.Problems {
 		fmt.Fprintf(w, "- %s\n", p.Text)
@@ -74,10 +74,10 @@ func printNodes(w io.Writer, l *listing, v *health.View) error {
 			fmt.Sprint(n.ID), h.State, orDash(h.Version), diskText(h.Disk), fmt.Sprint(h.Leaders),
 			fmt.Sprint(h.Replicas), orDash(n.Kafka), orDash(n.Admin), orDash(n.Rack), n.Store,
 		}
-		if h.State == admin.NodeUnreachable || h.State == admin.NodeUnknown {
+		if h.State == api.NodeUnreachable || h.State == api.NodeUnknown {
 			row[4], row[5] = "-", "-"
 		}
-		if h.Draining && h.State == admin.NodeUp {
+		if h.Draining && h.State == api.NodeUp {
 			row[1] = "draining"
 		}
 		if health.Awaited(h) {
@@ -91,7 +91,7 @@ func printNodes(w io.Writer, l *listing, v *health.View) error {
 
 // diskText describes a disk as df does: bytes that are reserved for the system are neither used nor free. Nodes up to
 // release 0.5.0 do not report the used bytes.
-func diskText(d *admin.Disk) string {
+func diskText(d *api.Disk) string {
 	if d == nil || d.SizeBytes <= 0 {
 		return "-"
 	}
@@ -102,7 +102,7 @@ func diskText(d *admin.Disk) string {
 	return fmt.Sprintf("%d%% of %s", (100*used+all-1)/all, size(d.SizeBytes))
 }
 
-func printTransfers(w io.Writer, all []admin.Transfer) error {
+func printTransfers(w io.Writer, all []api.Transfer) error {
 	var rows [][]string
 	for _, t := range all {
 		rows = append(rows, []string{
@@ -141,7 +141,7 @@ func printWithoutQuorum(w io.Writer, v *health.View) error {
 }
 
 // printMoves lists the partitions whose replicas move.
-func printMoves(w io.Writer, moves []admin.MoveProgress) error {
+func printMoves(w io.Writer, moves []api.MoveProgress) error {
 	if len(moves) == 0 {
 		return nil
 	}
@@ -161,7 +161,7 @@ func printMoves(w io.Writer, moves []admin.MoveProgress) error {
 var knownByLeader = []string{"GROUP", "NODE", "ROLE", "STATE", "LAG", "REPLICA", "MATCH", "LAG BYTES"}
 
 func printReplicas(w io.Writer, v *health.View) error {
-	slices.SortStableFunc(v.Replicas, func(a, b admin.Replica) int {
+	slices.SortStableFunc(v.Replicas, func(a, b api.Replica) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Node, b.Node))
 	})
 	commits, terms := map[string]uint64{}, map[string]uint64{}
@@ -204,7 +204,7 @@ func printReplicas(w io.Writer, v *health.View) error {
 	return table(w, header, rows)
 }
 
-func transferText(t *admin.Transfer) string {
+func transferText(t *api.Transfer) string {
 	if t == nil {
 		return "-"
 	}

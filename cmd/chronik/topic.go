@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/operate"
 )
 
@@ -99,7 +99,7 @@ func newTopicList(b *bootstrap) *cobra.Command {
 type partitionRow struct {
 	operate.Partition
 	// Compaction is absent if the topic is not compacted, or if the leader does not answer at its admin address.
-	Compaction *admin.Compaction `json:"compaction,omitempty"`
+	Compaction *api.Compaction `json:"compaction,omitempty"`
 }
 
 func newTopicDescribe(b *bootstrap) *cobra.Command {
@@ -129,7 +129,7 @@ func newTopicDescribe(b *bootstrap) *cobra.Command {
 
 func describeTopic(
 	ctx context.Context, c *cobra.Command, b *bootstrap, l *listing, t *operate.TopicDetail,
-	storage *admin.TopicStorage,
+	storage *api.TopicStorage,
 ) error {
 	w := c.OutOrStdout()
 	list := []partitionRow{}

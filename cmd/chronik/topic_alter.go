@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/operate"
 )
 
@@ -103,13 +103,13 @@ func (f *topicChange) run(c *cobra.Command, b *bootstrap, topic string) error {
 }
 
 // replicate changes the number of replicas and waits until the partitions have them. With --dry-run it prints the plan.
-func (f *topicChange) replicate(c *cobra.Command, b *bootstrap, topic string) (*admin.Plan, error) {
+func (f *topicChange) replicate(c *cobra.Command, b *bootstrap, topic string) (*api.Plan, error) {
 	ctx := c.Context()
 	cl, err := b.cluster(ctx)
 	if err != nil {
 		return nil, err
 	}
-	ask := func(dry bool) (plan admin.Plan, err error) {
+	ask := func(dry bool) (plan api.Plan, err error) {
 		path := pathTo("/v1/topics/"+url.PathEscape(topic)+"/replication", "factor", strconv.Itoa(f.replicas),
 			"dry_run", strconv.FormatBool(dry))
 		return plan, askAny(ctx, cl, http.MethodPost, path, &plan)
@@ -132,9 +132,9 @@ func (f *topicChange) replicate(c *cobra.Command, b *bootstrap, topic string) (*
 }
 
 // leftOf returns a follower.left for the partitions of a topic.
-func leftOf(topic string) func(*admin.Moves) (string, []admin.MoveProgress, error) {
-	return func(all *admin.Moves) (string, []admin.MoveProgress, error) {
-		var moves []admin.MoveProgress
+func leftOf(topic string) func(*api.Moves) (string, []api.MoveProgress, error) {
+	return func(all *api.Moves) (string, []api.MoveProgress, error) {
+		var moves []api.MoveProgress
 		for _, m := range all.Moves {
 			if m.Topic == topic {
 				moves = append(moves, m)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/hint"
 	"chronik/internal/ident"
@@ -71,7 +71,7 @@ func (f *cloneFlags) run(c *cobra.Command, b *bootstrap, topic, action string, p
 	}
 	path := pathTo("/v1/topics/"+url.PathEscape(topic)+"/"+action,
 		append(params, "as", f.as, "dry_run", fmt.Sprint(f.dry), "wait", fmt.Sprint(f.wait))...)
-	var got admin.Cloned
+	var got api.Cloned
 	if err := askOneNode(c.Context(), cl, http.MethodPost, path, cloneTimeout, "copies of topics", &got); err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (f *cloneFlags) run(c *cobra.Command, b *bootstrap, topic, action string, p
 	case f.l.asJSON() && f.sourceID:
 		got.ID = got.SourceID
 		return f.l.print(w, struct {
-			admin.Cloned
+			api.Cloned
 			Known bool `json:"configs_known"`
 		}{got, got.ReplicationFactor > 0 || len(got.Configs) > 0}, nil, nil)
 	case f.l.asJSON():
@@ -106,7 +106,7 @@ func (f *cloneFlags) run(c *cobra.Command, b *bootstrap, topic, action string, p
 
 // rewriteCompacted writes the records of a compacted topic anew, from the snapshots that the node has chosen.
 func (f *cloneFlags) rewriteCompacted(
-	c *cobra.Command, b *bootstrap, got *admin.Cloned, action string, w io.Writer,
+	c *cobra.Command, b *bootstrap, got *api.Cloned, action string, w io.Writer,
 ) error {
 	needsStore := func(err error) error {
 		return hint.With(err, got.Source+" is compacted, so this command reads its records from the object store: run "+
@@ -146,7 +146,7 @@ func (f *cloneFlags) rewriteCompacted(
 	return nil
 }
 
-func printClonedPartitions(w io.Writer, got *admin.Cloned) error {
+func printClonedPartitions(w io.Writer, got *api.Cloned) error {
 	var rows [][]string
 	for _, p := range got.Partitions {
 		rows = append(rows, []string{
@@ -158,7 +158,7 @@ func printClonedPartitions(w io.Writer, got *admin.Cloned) error {
 }
 
 // printCloned describes a copy, or the one that a dry run would make.
-func printCloned(w io.Writer, got *admin.Cloned, now time.Time) {
+func printCloned(w io.Writer, got *api.Cloned, now time.Time) {
 	at := got.At.In(now.Location()).Format(time.DateTime)
 	at = strings.TrimPrefix(at, now.Format(time.DateOnly)+" ")
 	fmt.Fprintf(w, "%s of %s, %s", counted(len(got.Partitions), "partition"), at, counted(got.Records, "record"))
@@ -186,7 +186,7 @@ func printCloned(w io.Writer, got *admin.Cloned, now time.Time) {
 }
 
 // printDifferences prints the records, groups and properties that a copy lacks. printRetention prints the retention.
-func printDifferences(w io.Writer, got *admin.Cloned, topic string) {
+func printDifferences(w io.Writer, got *api.Cloned, topic string) {
 	for _, text := range got.Gaps {
 		fmt.Fprintln(w, text)
 	}
@@ -199,7 +199,7 @@ func printDifferences(w io.Writer, got *admin.Cloned, topic string) {
 		case change.Name == topicconfig.RemoteStorage:
 			fmt.Fprintf(w, "%s is tiered, and its source was not: the copied records are only in the object store, "+
 				"and cannot be read while it is down\n", topic)
-		case change.Name == admin.ReplicationChange:
+		case change.Name == api.ReplicationChange:
 			fmt.Fprintf(w, "%s has the replication factor %s, and that of its source was %s\n", topic, change.After,
 				cmp.Or(change.Before, "not stored"))
 		default:

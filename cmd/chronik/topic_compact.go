@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/hint"
 	"chronik/internal/operate"
 )
@@ -51,8 +51,8 @@ func newTopicCompact(b *bootstrap) *cobra.Command {
 // compactTopic asks every node to compact the partitions that it leads. It returns their state, in the order of their
 // numbers.
 func compactTopic(
-	ctx context.Context, cl *admin.Cluster, topic string, wait bool,
-) ([]admin.PartitionCompaction, error) {
+	ctx context.Context, cl *api.Cluster, topic string, wait bool,
+) ([]api.PartitionCompaction, error) {
 	t := cl.Topic(topic)
 	if t == nil {
 		return nil, fmt.Errorf("compact topic %s: %w", topic, kerr.UnknownTopicOrPartition)
@@ -63,9 +63,9 @@ func compactTopic(
 		ctx, cancel = context.WithTimeout(ctx, adminTimeout)
 		defer cancel()
 	}
-	answers, errs := make([]admin.Compactions, len(cl.Nodes)), make([]error, len(cl.Nodes))
+	answers, errs := make([]api.Compactions, len(cl.Nodes)), make([]error, len(cl.Nodes))
 	atOnce(cl, func(i int) { errs[i] = postJSON(ctx, cl.Nodes[i], path, &answers[i]) })
-	var all []admin.PartitionCompaction
+	var all []api.PartitionCompaction
 	var failed []error
 	for i, n := range cl.Nodes {
 		all = append(all, answers[i].Partitions...)
@@ -79,7 +79,7 @@ func compactTopic(
 		}
 		failed = append(failed, err)
 	}
-	slices.SortFunc(all, func(a, b admin.PartitionCompaction) int { return int(a.Partition - b.Partition) })
+	slices.SortFunc(all, func(a, b api.PartitionCompaction) int { return int(a.Partition - b.Partition) })
 	for _, p := range all {
 		if p.Reason != "" {
 			failed = append(failed, fmt.Errorf("partition %d: %s", p.Partition, p.Reason))
@@ -95,7 +95,7 @@ func compactTopic(
 	return all, nil
 }
 
-func printCompactions(w io.Writer, l *listing, all []admin.PartitionCompaction) error {
+func printCompactions(w io.Writer, l *listing, all []api.PartitionCompaction) error {
 	var rows [][]string
 	for _, p := range all {
 		rows = append(rows, append([]string{fmt.Sprint(p.Partition)}, compactionRow(&p.Compaction)...))
@@ -106,7 +106,7 @@ func printCompactions(w io.Writer, l *listing, all []admin.PartitionCompaction) 
 var compactionHeader = []string{"COMPACTION", "DIRTY", "OF", "OLDEST", "LAST PASS", "REASON"}
 
 // compactionRow has the columns of compactionHeader.
-func compactionRow(c *admin.Compaction) []string {
+func compactionRow(c *api.Compaction) []string {
 	oldest, last := "-", "-"
 	if c.OldestDirtySeconds > 0 {
 		oldest = shortTime(c.OldestDirtySeconds)
@@ -139,7 +139,7 @@ func addCompactions(ctx context.Context, b *bootstrap, topic string, list []part
 	if err != nil {
 		return err
 	}
-	answers, errs := askEach[admin.Replicas](ctx, cl, "/v1/replicas")
+	answers, errs := askEach[api.Replicas](ctx, cl, "/v1/replicas")
 	for _, a := range answers {
 		for i := range a.Replicas {
 			r := &a.Replicas[i]

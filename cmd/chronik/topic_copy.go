@@ -21,7 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/hint"
 	"chronik/internal/operate"
@@ -47,7 +47,7 @@ type copier struct {
 	b  *bootstrap
 	to string
 	// source has the replication factor of the old topic, and its differences from the copy. prepare adds to these.
-	source *admin.Cloned
+	source *api.Cloned
 	// dry makes all checks, and writes nothing.
 	dry bool
 	// again is the advice after an interruption.
@@ -167,8 +167,8 @@ func (k *copier) create(ctx context.Context, cl *operate.Cluster, t archive.Stor
 // noteReplication names the replication factor of the copy unless it is that of the old topic.
 func (k *copier) noteReplication(n int) {
 	if had := k.source.ReplicationFactor; had != n {
-		k.source.Changes = append(k.source.Changes, operate.ConfigChange{
-			Name: admin.ReplicationChange, Before: either(had > 0, strconv.Itoa(had), ""), After: strconv.Itoa(n),
+		k.source.Changes = append(k.source.Changes, api.ConfigChange{
+			Name: api.ReplicationChange, Before: either(had > 0, strconv.Itoa(had), ""), After: strconv.Itoa(n),
 		})
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/clone"
 )
@@ -76,8 +76,8 @@ func (f *topicRestore) moment(c *cobra.Command, args []string) (string, error) {
 	case f.store.from != "":
 		return "", usagef("--from needs --as and excludes --at: the nodes restore offsets only from their own object " +
 			"store, in which --cluster chooses another cluster")
-	case !c.Flags().Changed("at") || f.at == admin.LastMoment:
-		return admin.LastMoment, nil
+	case !c.Flags().Changed("at") || f.at == api.LastMoment:
+		return api.LastMoment, nil
 	}
 	at, err := momentOfAt(f.at, time.Now())
 	if err != nil {
@@ -213,7 +213,7 @@ type storedPartition struct {
 
 var storedHeader = []string{"PARTITION", "START", "NEXT", "RECORDS", "SNAPSHOT"}
 
-func printStored(w io.Writer, l *listing, t archive.StoredTopic, source *admin.Cloned) error {
+func printStored(w io.Writer, l *listing, t archive.StoredTopic, source *api.Cloned) error {
 	rows := make([]storedPartition, t.Partitions)
 	for i := range rows {
 		rows[i].Partition = int32(i)

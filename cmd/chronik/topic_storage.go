@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/operate"
 	"chronik/internal/topicconfig"
 )
@@ -18,7 +18,7 @@ import (
 // admin address, so its absence is an error only for a tiered topic.
 func askStorage(
 	ctx context.Context, b *bootstrap, kafka *operate.Cluster, t *operate.TopicDetail,
-) (*admin.TopicStorage, error) {
+) (*api.TopicStorage, error) {
 	tiered := slices.ContainsFunc(t.Configs, func(c operate.Config) bool {
 		return c.Name == topicconfig.RemoteStorage && c.Value == "true"
 	})
@@ -35,7 +35,7 @@ func askStorage(
 }
 
 // storageOf asks an admin address where the records of a topic are.
-func storageOf(ctx context.Context, b *bootstrap, topic string) (*admin.TopicStorage, error) {
+func storageOf(ctx context.Context, b *bootstrap, topic string) (*api.TopicStorage, error) {
 	cl, err := b.cluster(ctx)
 	if err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func storageOf(ctx context.Context, b *bootstrap, topic string) (*admin.TopicSto
 	if n == nil {
 		return nil, fmt.Errorf("node %d does not know the cluster yet", cl.Node)
 	}
-	var s admin.TopicStorage
+	var s api.TopicStorage
 	if err := getJSON(ctx, *n, "/v1/topics/"+url.PathEscape(topic)+"/storage", &s); err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func storageOf(ctx context.Context, b *bootstrap, topic string) (*admin.TopicSto
 }
 
 // printStorage prints where the records of a topic are, and their price. s may be nil.
-func printStorage(w io.Writer, s *admin.TopicStorage) error {
+func printStorage(w io.Writer, s *api.TopicStorage) error {
 	if s == nil {
 		return nil
 	}
@@ -82,10 +82,10 @@ func printStorage(w io.Writer, s *admin.TopicStorage) error {
 	return nil
 }
 
-func printPartitionStorage(w io.Writer, all []admin.PartitionStorage) error {
+func printPartitionStorage(w io.Writer, all []api.PartitionStorage) error {
 	var rows [][]string
 	for _, p := range all {
-		waiting, copying := cmp.Or(p.Waiting, &admin.Waiting{}), cmp.Or(p.Copying, &admin.Copying{})
+		waiting, copying := cmp.Or(p.Waiting, &api.Waiting{}), cmp.Or(p.Copying, &api.Copying{})
 		problem := strings.ReplaceAll(cmp.Or(p.Lost, p.Stalled, copying.Problem, waiting.Problem), "\n", " ")
 		rows = append(rows, []string{
 			fmt.Sprint(p.Partition), fmt.Sprint(p.LocalStartOffset), size(p.DiskBytes), size(p.ColdBytes),

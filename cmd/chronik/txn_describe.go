@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/operate"
 )
 
@@ -45,7 +45,7 @@ func pendingGroups(ctx context.Context, b *bootstrap, producer int64) []string {
 		return nil
 	}
 	path := fmt.Sprintf("/v1/pending-groups?producer_id=%d", producer)
-	answers, _ := askEach[admin.PendingGroups](ctx, cl, path) // after an error it has none
+	answers, _ := askEach[api.PendingGroups](ctx, cl, path) // after an error it has none
 	var groups []string
 	for _, a := range answers {
 		groups = append(groups, a.Groups...)

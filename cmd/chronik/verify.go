@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/hint"
 	"chronik/internal/operate"
 )
@@ -54,7 +54,7 @@ func verify(c *cobra.Command, b *bootstrap, l *listing, names []string) error {
 			names = append(names, t.Topic)
 		}
 	}
-	var topics []*admin.Topic
+	var topics []*api.Topic
 	for _, name := range names {
 		t := cl.Topic(name)
 		if t == nil {
@@ -80,13 +80,13 @@ func verify(c *cobra.Command, b *bootstrap, l *listing, names []string) error {
 
 // verification collects the results of all topics.
 type verification struct {
-	cl     *admin.Cluster
+	cl     *api.Cluster
 	rows   []verifyRow
 	differ []string // replicas that differ
 	missed []error  // replicas that could not be compared
 }
 
-func (v *verification) topic(ctx context.Context, t *admin.Topic) error {
+func (v *verification) topic(ctx context.Context, t *api.Topic) error {
 	for _, p := range t.Partitions {
 		got, errs, err := digestsWithRetry(ctx, v.cl, t.Topic, p)
 		if err != nil {
@@ -112,8 +112,8 @@ func (v *verification) topic(ctx context.Context, t *admin.Topic) error {
 }
 
 // leaveOutAway removes the replicas of nodes that do not answer from topics. It returns an error for each such node.
-func leaveOutAway(ctx context.Context, cl *admin.Cluster, topics []*admin.Topic) (missed []error) {
-	_, errs := askEach[admin.State](ctx, cl, "/v1/transfers")
+func leaveOutAway(ctx context.Context, cl *api.Cluster, topics []*api.Topic) (missed []error) {
+	_, errs := askEach[api.State](ctx, cl, "/v1/transfers")
 	for i, n := range cl.Nodes {
 		if errs[i] == nil {
 			continue
@@ -122,7 +122,7 @@ func leaveOutAway(ctx context.Context, cl *admin.Cluster, topics []*admin.Topic)
 		for _, t := range topics {
 			for p := range t.Partitions {
 				t.Partitions[p].Replicas = slices.DeleteFunc(t.Partitions[p].Replicas,
-					func(r admin.PartitionReplica) bool {
+					func(r api.PartitionReplica) bool {
 						had = had || r.Node == n.ID
 						return r.Node == n.ID
 					})
@@ -177,7 +177,7 @@ func printVerified(w io.Writer, l *listing, rows []verifyRow, named bool) error 
 // start and ends at the lowest high watermark, so that a replica that lags a little does not count as different.
 // Replicas that give no digest are in missed.
 func digests(
-	ctx context.Context, cl *admin.Cluster, topic string, p admin.Partition,
+	ctx context.Context, cl *api.Cluster, topic string, p api.Partition,
 ) (rows []verifyRow, missed []error, err error) {
 	from, to := int64(0), int64(-1)
 	var nodes []int32
@@ -207,7 +207,7 @@ func digests(
 	return rows, missed, ctx.Err()
 }
 
-func rowOf(partition, node int32, d *admin.Digest) verifyRow {
+func rowOf(partition, node int32, d *api.Digest) verifyRow {
 	return verifyRow{
 		Partition: partition,
 		Node:      node,
@@ -224,7 +224,7 @@ var errMoved = errors.New("the log start moves too fast to compare replicas")
 
 // digestsWithRetry calls digests again if retention raised the log start meanwhile.
 func digestsWithRetry(
-	ctx context.Context, cl *admin.Cluster, topic string, p admin.Partition,
+	ctx context.Context, cl *api.Cluster, topic string, p api.Partition,
 ) (rows []verifyRow, missed []error, err error) {
 	for range 5 {
 		if rows, missed, err = digests(ctx, cl, topic, p); !errors.Is(err, errMoved) {
@@ -235,14 +235,14 @@ func digestsWithRetry(
 }
 
 func digestOf(
-	ctx context.Context, cl *admin.Cluster, topic string, partition, node int32, from, to int64,
-) (admin.Digest, error) {
+	ctx context.Context, cl *api.Cluster, topic string, partition, node int32, from, to int64,
+) (api.Digest, error) {
 	q := url.Values{"topic": {topic}, "partition": {fmt.Sprint(partition)}}
 	if from >= 0 {
 		q.Set("from", fmt.Sprint(from))
 		q.Set("to", fmt.Sprint(to))
 	}
-	var d admin.Digest
+	var d api.Digest
 	n := cl.NodeByID(node)
 	if n == nil {
 		return d, fmt.Errorf("%s-%d: replica on unknown node %d", topic, partition, node)
@@ -257,7 +257,7 @@ func digestOf(
 
 // firstDifference returns the first offset at which the two replicas differ, by bisection.
 func firstDifference(
-	ctx context.Context, cl *admin.Cluster, topic string, partition int32, a, b verifyRow,
+	ctx context.Context, cl *api.Cluster, topic string, partition int32, a, b verifyRow,
 ) (int64, error) {
 	lo, hi := a.From, max(a.To, b.To)
 	for lo+1 < hi {

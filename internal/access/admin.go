@@ -11,7 +11,6 @@ import (
 	"chronik/internal/admin"
 	"chronik/internal/config"
 	"chronik/internal/sasl"
-	"chronik/internal/wire"
 )
 
 // adminListener is the name of the admin port where others have the name of a listener.
@@ -42,8 +41,8 @@ func hostOf(addr string) string {
 }
 
 // Login implements admin.Access. A password takes precedence over a certificate, as on the listeners for Kafka clients.
-func (c *Clients) Login(ctx context.Context, by admin.Credentials) (*wire.Client, error) {
-	client := &wire.Client{Listener: adminListener, Addr: by.Addr, TLS: true, User: by.CertUser}
+func (c *Clients) Login(ctx context.Context, by admin.Credentials) (*acl.Client, error) {
+	client := &acl.Client{Listener: adminListener, Addr: by.Addr, TLS: true, User: by.CertUser}
 	switch {
 	case by.Basic:
 		client.User = by.User
@@ -59,7 +58,7 @@ func (c *Clients) Login(ctx context.Context, by admin.Credentials) (*wire.Client
 }
 
 // resume gives the client the user of a session. After the end of the session, its certificate counts again.
-func (c *Clients) resume(client *wire.Client, key string) (*wire.Client, error) {
+func (c *Clients) resume(client *acl.Client, key string) (*acl.Client, error) {
 	if one, ok := c.sessions.find(key, c.opt.Metadata.Image().Security(), time.Now()); ok {
 		client.User, client.Until = one.user, one.until
 	} else if client.User == "" {
@@ -68,7 +67,7 @@ func (c *Clients) resume(client *wire.Client, key string) (*wire.Client, error) 
 	return client, nil
 }
 
-func (c *Clients) token(client *wire.Client, token string) (*wire.Client, error) {
+func (c *Clients) token(client *acl.Client, token string) (*acl.Client, error) {
 	as := *client
 	var err error
 	if as.User, as.Until, err = c.opt.Logins.Token(token); err != nil {
@@ -79,11 +78,11 @@ func (c *Clients) token(client *wire.Client, token string) (*wire.Client, error)
 }
 
 // May implements admin.Access. Requests of Kafka clients have the same decision (A18).
-func (c *Clients) May(client *wire.Client, op acl.Operation, typ acl.Resource, name string) bool {
+func (c *Clients) May(client *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
 	return c.opt.May(client, op, typ, name)
 }
 
 // Superuser implements admin.Access.
-func (c *Clients) Superuser(client *wire.Client) bool {
+func (c *Clients) Superuser(client *acl.Client) bool {
 	return c.opt.Metadata.Image().Security().Rules.Superuser(client.Principal())
 }

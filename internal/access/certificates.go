@@ -25,7 +25,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/certs"
 	"chronik/internal/config"
 	"chronik/internal/hint"
@@ -197,11 +197,11 @@ func (c *Certificates) Collect(ch chan<- prometheus.Metric) {
 }
 
 // Files returns the files with certificates that this node uses.
-func (c *Certificates) Files() []admin.CertificateFile {
-	var all []admin.CertificateFile
+func (c *Certificates) Files() []api.CertificateFile {
+	var all []api.CertificateFile
 	for _, s := range c.Keeper.Status() {
 		left := s.Expires.Sub(c.wall())
-		f := admin.CertificateFile{
+		f := api.CertificateFile{
 			Setting: s.Setting, File: s.File, Expires: s.Expires.UTC(),
 			DaysLeft: int(math.Floor(left.Hours() / 24)), Ending: s.Ending,
 		}

@@ -33,7 +33,7 @@ type Options struct {
 	Wire         *wire.Server
 	Peers        peers.Peers
 	// May decides whether a client has access.
-	May func(c *wire.Client, op acl.Operation, typ acl.Resource, name string) bool
+	May func(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool
 	// Submit changes the metadata. ReadMetadata returns once the Image here is as new as the call.
 	Submit       func(context.Context, metadata.Command) (any, error)
 	ReadMetadata func(context.Context) error
@@ -158,7 +158,7 @@ func (c *Clients) Collect(ch chan<- prometheus.Metric) {
 }
 
 // protocol returns the protocol of a connection in Kafka's words, or LOCAL.
-func (l *Logins) protocol(c *wire.Client) string {
+func (l *Logins) protocol(c *acl.Client) string {
 	name := "PLAINTEXT"
 	if c.TLS {
 		name = "SSL"
@@ -179,7 +179,7 @@ func (c *Clients) watchRevoked(ctx context.Context) {
 		changed := c.opt.Metadata.Changed()
 		if revoked := c.opt.Metadata.Image().Security().Revoked; len(revoked) > closed {
 			closed = len(revoked)
-			if n := c.opt.Wire.CloseIf(func(client *wire.Client) bool { return revoked[client.Certificate] }); n > 0 {
+			if n := c.opt.Wire.CloseIf(func(client *acl.Client) bool { return revoked[client.Certificate] }); n > 0 {
 				c.opt.Log.Warn("closed connections of clients whose certificate was revoked", "connections", n)
 			}
 		}

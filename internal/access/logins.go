@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"chronik/internal/acl"
 	"chronik/internal/audit"
 	"chronik/internal/config"
 	"chronik/internal/metadata"
@@ -74,17 +75,17 @@ func NewLogins(
 }
 
 // Required implements wire.Logins.
-func (l *Logins) Required(c *wire.Client) bool { return !c.Local && l.accepts[c.Listener].SASL(c.TLS) }
+func (l *Logins) Required(c *acl.Client) bool { return !c.Local && l.accepts[c.Listener].SASL(c.TLS) }
 
 // Mechanisms implements wire.Logins. PLAIN sends the password, so it needs TLS.
-func (l *Logins) Mechanisms(c *wire.Client) []string {
+func (l *Logins) Mechanisms(c *acl.Client) []string {
 	return slices.DeleteFunc(slices.Clone(l.cfg.Kafka.Mechanisms), func(m string) bool {
 		return !c.TLS && m == sasl.Plain
 	})
 }
 
 // Begin implements wire.Logins.
-func (l *Logins) Begin(c *wire.Client, mechanism string) wire.Login {
+func (l *Logins) Begin(c *acl.Client, mechanism string) wire.Login {
 	one := &login{Logins: l, client: c, mechanism: mechanism}
 	switch mechanism {
 	case sasl.Plain:
@@ -144,13 +145,13 @@ func (u users) Verifier(mechanism, user string) (sasl.Verifier, bool) {
 // login is one login of a client.
 type login struct {
 	*Logins
-	client    *wire.Client
+	client    *acl.Client
 	mechanism string
 	exchange  sasl.Exchange
 }
 
 // Next implements wire.Login.
-func (l *login) Next(ctx context.Context, token []byte) ([]byte, *wire.Client, error) {
+func (l *login) Next(ctx context.Context, token []byte) ([]byte, *acl.Client, error) {
 	answer, done, err := l.exchange.Next(ctx, token)
 	switch {
 	case err != nil && ctx.Err() != nil:
@@ -196,7 +197,7 @@ func (l *Logins) Password(ctx context.Context, addr netip.Addr, user, password s
 	if ctx.Err() != nil {
 		return err
 	}
-	l.audit.LoginFailed(&wire.Client{Listener: "admin", Addr: addr, TLS: true}, user, sasl.Plain, err.Error())
+	l.audit.LoginFailed(&acl.Client{Listener: "admin", Addr: addr, TLS: true}, user, sasl.Plain, err.Error())
 	select {
 	case <-ctx.Done():
 	case <-time.After(l.guesses.Failed(from, user, time.Now())):

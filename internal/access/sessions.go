@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"chronik/internal/acl"
 	"chronik/internal/admin"
 	"chronik/internal/metadata"
 	"chronik/internal/sasl"
-	"chronik/internal/wire"
 )
 
 // Limits of the sessions of a node. A new session above a limit ends the oldest one.
@@ -102,7 +102,7 @@ func verifiersOf(users *metadata.Security, name string) string {
 }
 
 // OpenSession implements admin.Access.
-func (c *Clients) OpenSession(ctx context.Context, by admin.Credentials) (string, *wire.Client, error) {
+func (c *Clients) OpenSession(ctx context.Context, by admin.Credentials) (string, *acl.Client, error) {
 	one := session{began: time.Now()}
 	if by.Basic { // before the check, so that a password that is replaced during it gives no valid session
 		one.verifiers = verifiersOf(c.opt.Metadata.Image().Security(), by.User)

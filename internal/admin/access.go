@@ -12,20 +12,19 @@ import (
 	"strings"
 
 	"chronik/internal/acl"
-	"chronik/internal/wire"
 )
 
 // Access decides about requests with admin.security = "users". The same function decides about requests of Kafka
 // clients (A18).
 type Access interface {
 	// Login checks the certificate, password or token of a request. The error's text is for the client.
-	Login(ctx context.Context, c Credentials) (*wire.Client, error)
+	Login(ctx context.Context, c Credentials) (*acl.Client, error)
 	// May reports whether a client may do something with a resource.
-	May(c *wire.Client, op acl.Operation, typ acl.Resource, name string) bool
+	May(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool
 	// Superuser reports whether a client is a superuser.
-	Superuser(c *wire.Client) bool
+	Superuser(c *acl.Client) bool
 	// OpenSession checks a password or a token. It returns a key that Login on this node accepts in their place.
-	OpenSession(ctx context.Context, c Credentials) (key string, client *wire.Client, err error)
+	OpenSession(ctx context.Context, c Credentials) (key string, client *acl.Client, err error)
 	// CloseSession ends a session, if it exists.
 	CloseSession(key string)
 }
@@ -73,7 +72,7 @@ type guard struct {
 
 // allows reports whether the sender of a request has a right, and returns the sender. Otherwise it returns the status
 // and the text of the answer.
-func (g *guard) allows(r *http.Request, n need) (c *wire.Client, code int, reason string) {
+func (g *guard) allows(r *http.Request, n need) (c *acl.Client, code int, reason string) {
 	if g.access == nil && (n == anyUser || n == administrator) {
 		return g.anonymous(r)
 	}
@@ -98,11 +97,11 @@ func (g *guard) allows(r *http.Request, n need) (c *wire.Client, code int, reaso
 // anonymous returns the client of a request without a login. It may do as much as a Kafka client without a login. A web
 // page that gives its own host name the address of this node must not read records through the browser of an operator
 // (see sameOrigin).
-func (g *guard) anonymous(r *http.Request) (c *wire.Client, code int, reason string) {
+func (g *guard) anonymous(r *http.Request) (c *acl.Client, code int, reason string) {
 	if fromBrowser(r) && !ownHost(g.names, r.Host) {
 		return nil, http.StatusForbidden, notOurName(r.Host)
 	}
-	c = &wire.Client{Listener: wire.MainListener, Addr: addrOf(r), TLS: r.TLS != nil}
+	c = &acl.Client{Listener: acl.MainListener, Addr: addrOf(r), TLS: r.TLS != nil}
 	if g.stranger != nil {
 		if err := g.stranger(c.Addr, c.TLS); err != nil {
 			return nil, http.StatusForbidden, err.Error()
@@ -112,7 +111,7 @@ func (g *guard) anonymous(r *http.Request) (c *wire.Client, code int, reason str
 }
 
 // lacks returns the right that the client lacks; empty if it may send the request.
-func (g *guard) lacks(c *wire.Client, r *http.Request, n need) string {
+func (g *guard) lacks(c *acl.Client, r *http.Request, n need) string {
 	may := func(op acl.Operation, typ acl.Resource, name string) bool { return g.access.May(c, op, typ, name) }
 	switch n {
 	case loggedIn, anyUser:
@@ -173,8 +172,8 @@ func (g *guard) protect(n need, h http.HandlerFunc) http.HandlerFunc {
 type userKey struct{}
 
 // userOf returns the client that sent the request with this context. It is nil if the route needs no user.
-func userOf(ctx context.Context) *wire.Client {
-	c, _ := ctx.Value(userKey{}).(*wire.Client)
+func userOf(ctx context.Context) *acl.Client {
+	c, _ := ctx.Value(userKey{}).(*acl.Client)
 	return c
 }
 

@@ -21,7 +21,6 @@ import (
 
 	"chronik/internal/acl"
 	"chronik/internal/certs/certstest"
-	"chronik/internal/wire"
 )
 
 func newServer(src Source) *Server { return NewServer(optionsOf(src)) }
@@ -33,23 +32,23 @@ func optionsOf(src Source) Options {
 // rights is an Access. Each user has the password "right" and the rights that the map names.
 type rights map[string]string
 
-func (r rights) Login(_ context.Context, c Credentials) (*wire.Client, error) {
+func (r rights) Login(_ context.Context, c Credentials) (*acl.Client, error) {
 	switch {
 	case c.CertUser != "":
-		return &wire.Client{User: c.CertUser}, nil
+		return &acl.Client{User: c.CertUser}, nil
 	case c.Session != "":
-		return &wire.Client{User: strings.TrimPrefix(c.Session, "key-of-"), Until: time.Unix(1, 0)}, nil
+		return &acl.Client{User: strings.TrimPrefix(c.Session, "key-of-"), Until: time.Unix(1, 0)}, nil
 	case c.Token == "token":
-		return &wire.Client{User: "tokens"}, nil
+		return &acl.Client{User: "tokens"}, nil
 	case c.Basic && c.Password == "right":
-		return &wire.Client{User: c.User}, nil
+		return &acl.Client{User: c.User}, nil
 	case c.Basic:
 		return nil, errors.New("wrong name or password")
 	}
 	return nil, ErrNoLogin
 }
 
-func (r rights) OpenSession(ctx context.Context, c Credentials) (string, *wire.Client, error) {
+func (r rights) OpenSession(ctx context.Context, c Credentials) (string, *acl.Client, error) {
 	client, err := r.Login(ctx, c)
 	if err != nil {
 		return "", nil, err
@@ -59,12 +58,12 @@ func (r rights) OpenSession(ctx context.Context, c Credentials) (string, *wire.C
 
 func (r rights) CloseSession(string) {}
 
-func (r rights) May(c *wire.Client, op acl.Operation, typ acl.Resource, name string) bool {
+func (r rights) May(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
 	right := map[acl.Operation]string{acl.Describe: "describe", acl.Alter: "alter", acl.Read: "read:" + name}[op]
 	return (typ == acl.Cluster) == (op != acl.Read) && strings.Contains(r[c.User], right)
 }
 
-func (r rights) Superuser(c *wire.Client) bool { return strings.Contains(r[c.User], "superuser") }
+func (r rights) Superuser(c *acl.Client) bool { return strings.Contains(r[c.User], "superuser") }
 
 // TestRights asks for every route without a login, and as users with each right (A18).
 func TestRights(t *testing.T) {

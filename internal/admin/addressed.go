@@ -3,7 +3,6 @@ package admin
 import (
 	"fmt"
 	"net/http"
-	"slices"
 	"strconv"
 )
 
@@ -43,20 +42,3 @@ func addressed(node int32, cluster func() string, h http.Handler) http.Handler {
 
 // OtherCluster reports whether two cluster ids are known and differ.
 func OtherCluster(a, b string) bool { return a != "" && b != "" && a != b }
-
-// NotJoined returns the nodes that a restored or recovered cluster knows only from the old one. They have no replica of
-// the metadata group.
-func (c *Cluster) NotJoined() []int32 {
-	meta := slices.IndexFunc(c.Internal, func(p Partition) bool { return p.Group == "__meta" })
-	if meta < 0 {
-		return nil
-	}
-	var nodes []int32
-	for _, n := range c.Nodes {
-		here := func(r PartitionReplica) bool { return r.Node == n.ID }
-		if n.Store != "" && !slices.ContainsFunc(c.Internal[meta].Replicas, here) {
-			nodes = append(nodes, n.ID)
-		}
-	}
-	return nodes
-}

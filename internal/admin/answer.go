@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"strconv"
 
+	"chronik/internal/api"
 	"chronik/internal/hint"
-	"chronik/internal/operate"
 )
 
 func writeJSON(w http.ResponseWriter, v any) {
@@ -20,7 +20,7 @@ const HintPrefix = "hint: "
 
 // writeError answers with the error, and with its advice on a line of its own.
 func writeError(w http.ResponseWriter, err error) {
-	if errors.Is(err, ErrNoObjectStore) {
+	if errors.Is(err, api.ErrNoObjectStore) {
 		w.Header().Set(ErrorHeader, NoObjectStore)
 	}
 	text := err.Error()
@@ -32,15 +32,15 @@ func writeError(w http.ResponseWriter, err error) {
 
 func statusOf(err error) int {
 	switch {
-	case errors.Is(err, operate.ErrInput):
+	case errors.Is(err, api.ErrInput):
 		return http.StatusBadRequest
-	case errors.Is(err, ErrNotFound), errors.Is(err, ErrNoObjectStore):
+	case errors.Is(err, api.ErrNotFound), errors.Is(err, api.ErrNoObjectStore):
 		return http.StatusNotFound
-	case errors.Is(err, ErrForbidden):
+	case errors.Is(err, api.ErrForbidden):
 		return http.StatusForbidden
-	case errors.Is(err, ErrRefused):
+	case errors.Is(err, api.ErrRefused):
 		return http.StatusConflict
-	case errors.Is(err, ErrUnavailable):
+	case errors.Is(err, api.ErrUnavailable):
 		return http.StatusServiceUnavailable
 	}
 	return http.StatusInternalServerError
@@ -48,7 +48,7 @@ func statusOf(err error) int {
 
 // wrong returns an error about a parameter: 400.
 func wrong(format string, args ...any) error {
-	return operate.Errorf(operate.ErrInput, format, args...)
+	return api.Errorf(api.ErrInput, format, args...)
 }
 
 // intParam reads a query parameter within [lo, hi]; def when it is absent.

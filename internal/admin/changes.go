@@ -6,9 +6,6 @@ import (
 	"strconv"
 )
 
-// ErrRefused is the error of a Source for a request that the cluster cannot carry out in its present state: 409.
-var ErrRefused = errors.New("refused")
-
 // nodeInPath returns the node in the path of a request.
 func nodeInPath(r *http.Request) (int32, error) {
 	n, err := strconv.ParseInt(r.PathValue("node"), 10, 32)
@@ -53,3 +50,19 @@ func setReplication(r *http.Request, src Source) (any, error) {
 
 // maxReplicas bounds a replication factor. It is Kafka's limit.
 const maxReplicas = 1<<15 - 1
+
+func release(r *http.Request, src Source) (any, error) {
+	dry, err := boolParam(r, "dry_run")
+	if err != nil {
+		return nil, err
+	}
+	all, err := boolParam(r, "all")
+	if err != nil {
+		return nil, err
+	}
+	topics := r.URL.Query()["topic"]
+	if all == (len(topics) > 0) {
+		return nil, wrong("want either topic=NAME, once or more, or all=true")
+	}
+	return src.Release(r.Context(), topics, dry)
+}

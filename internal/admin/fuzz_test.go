@@ -13,59 +13,60 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/acl"
+	"chronik/internal/api"
 	"chronik/internal/audit"
 	"chronik/internal/hint"
 	"chronik/internal/operate"
 	"chronik/internal/testkit"
-	"chronik/internal/wire"
 )
 
 // fake is an empty node.
 type fake struct{ t *testing.T }
 
-func (f *fake) Node() int32                    { return 1 }
-func (f *fake) Ready() error                   { return nil }
-func (f *fake) CaughtUp(context.Context) error { return nil }
-func (f *fake) Warnings() []string             { return nil }
-func (f *fake) Cluster() Cluster               { return Cluster{} }
-func (f *fake) Replicas() Replicas             { return Replicas{} }
-func (f *fake) Health(context.Context) Health  { return Health{} }
+func (f *fake) Node() int32                       { return 1 }
+func (f *fake) Ready() error                      { return nil }
+func (f *fake) CaughtUp(context.Context) error    { return nil }
+func (f *fake) Warnings() []string                { return nil }
+func (f *fake) Cluster() api.Cluster              { return api.Cluster{} }
+func (f *fake) Replicas() api.Replicas            { return api.Replicas{} }
+func (f *fake) Health(context.Context) api.Health { return api.Health{} }
 
-func (f *fake) Mirrors() (Mirrors, error)         { return nil, ErrUnavailable }
-func (f *fake) Audit(*wire.Client, string)        {}
-func (f *fake) Overview(context.Context) Overview { return Overview{} }
+func (f *fake) Mirrors() (Mirrors, error)             { return nil, api.ErrUnavailable }
+func (f *fake) Audit(*acl.Client, string)             {}
+func (f *fake) Overview(context.Context) api.Overview { return api.Overview{} }
 
-func (f *fake) History(_ context.Context, since int64) History {
+func (f *fake) History(_ context.Context, since int64) api.History {
 	if since < 0 {
 		f.t.Errorf("history since %d", since)
 	}
-	return History{}
+	return api.History{}
 }
 
-func (f *fake) LagHistory(context.Context, *string) LagHistory { return LagHistory{} }
+func (f *fake) LagHistory(context.Context, *string) api.LagHistory { return api.LagHistory{} }
 
-func (f *fake) Kafka(c *wire.Client) (*kgo.Client, error) {
+func (f *fake) Kafka(c *acl.Client) (*kgo.Client, error) {
 	if c == nil {
 		f.t.Error("a Kafka client without a user")
 	}
-	return nil, ErrUnavailable
+	return nil, api.ErrUnavailable
 }
 
-func (f *fake) AskRegistry(context.Context, *wire.Client, string, string) (int, []byte) {
+func (f *fake) AskRegistry(context.Context, *acl.Client, string, string) (int, []byte) {
 	return http.StatusInternalServerError, []byte(`{"error_code":50004,"message":"no leader"}`)
 }
 
 func (f *fake) Sizes(context.Context) operate.Sizes { return nil }
 
-func (f *fake) TopicStorage(context.Context, string) (TopicStorage, error) {
-	return TopicStorage{}, nil
+func (f *fake) TopicStorage(context.Context, string) (api.TopicStorage, error) {
+	return api.TopicStorage{}, nil
 }
 
-func (f *fake) StateOf(_ context.Context, node int32) (State, error) {
+func (f *fake) StateOf(_ context.Context, node int32) (api.State, error) {
 	if node < 1 {
 		f.t.Errorf("state of node %d", node)
 	}
-	return State{}, nil
+	return api.State{}, nil
 }
 
 func (f *fake) PendingGroups(producer int64) []string {
@@ -75,87 +76,89 @@ func (f *fake) PendingGroups(producer int64) []string {
 	return nil
 }
 
-func (f *fake) Transfers() []Transfer { return nil }
+func (f *fake) Transfers() []api.Transfer { return nil }
 
 func (f *fake) Disconnect(context.Context, string) (Disconnected, error) {
 	return Disconnected{}, nil
 }
 
 func (f *fake) Denied() []audit.Refusal { return nil }
-func (f *fake) Security() Security      { return Security{} }
+func (f *fake) Security() api.Security  { return api.Security{} }
 
-func (f *fake) Digest(_ string, partition int32, from, to int64) (Digest, error) {
+func (f *fake) Digest(_ string, partition int32, from, to int64) (api.Digest, error) {
 	if partition < 0 || from < -1 || to < -1 {
 		f.t.Errorf("digest of partition %d from %d to %d", partition, from, to)
 	}
-	return Digest{}, ErrNotFound
+	return api.Digest{}, api.ErrNotFound
 }
 
-func (f *fake) Checkpoints() []Checkpoint         { return nil }
-func (f *fake) ObjectStore() *ObjectStore         { return nil }
-func (f *fake) Archived(context.Context) Archived { return Archived{} }
+func (f *fake) Checkpoints() []api.Checkpoint         { return nil }
+func (f *fake) ObjectStore() *api.ObjectStore         { return nil }
+func (f *fake) Archived(context.Context) api.Archived { return api.Archived{} }
 
-func (f *fake) TakeCheckpoint(_ context.Context, _ string, partition int32, _ bool) ([]Checkpoint, error) {
+func (f *fake) TakeCheckpoint(_ context.Context, _ string, partition int32, _ bool) ([]api.Checkpoint, error) {
 	if partition < -1 {
 		f.t.Errorf("checkpoint of partition %d", partition)
 	}
 	return nil, nil
 }
 
-func (f *fake) Moments(context.Context) (Moments, error) { return Moments{}, nil }
+func (f *fake) Moments(context.Context) (api.Moments, error) { return api.Moments{}, nil }
 
-func (f *fake) Forget(_ context.Context, topic string, _ bool) (Forgotten, error) {
-	return Forgotten{Topic: topic}, nil
+func (f *fake) Forget(_ context.Context, topic string, _ bool) (api.Forgotten, error) {
+	return api.Forgotten{Topic: topic}, nil
 }
 
-func (f *fake) TakeCheckpoints(_ context.Context, _ string, partition int32, _ bool) (TakenSnapshots, error) {
+func (f *fake) TakeCheckpoints(_ context.Context, _ string, partition int32, _ bool) (api.TakenSnapshots, error) {
 	if partition < -1 {
 		f.t.Errorf("checkpoints of partition %d", partition)
 	}
-	return TakenSnapshots{}, nil
+	return api.TakenSnapshots{}, nil
 }
 
-func (f *fake) Release(context.Context, []string, bool) (Release, error) { return Release{}, nil }
-
-func (f *fake) Rebalance(context.Context, bool) (Rebalance, error) {
-	return Rebalance{}, ErrUnavailable
+func (f *fake) Release(context.Context, []string, bool) (api.Release, error) {
+	return api.Release{}, nil
 }
 
-func (f *fake) Moves(context.Context) Moves { return Moves{} }
+func (f *fake) Rebalance(context.Context, bool) (api.Rebalance, error) {
+	return api.Rebalance{}, api.ErrUnavailable
+}
 
-func (f *fake) Drain(_ context.Context, node int32, _, _ bool) (Plan, error) {
+func (f *fake) Moves(context.Context) api.Moves { return api.Moves{} }
+
+func (f *fake) Drain(_ context.Context, node int32, _, _ bool) (api.Plan, error) {
 	if node < 1 {
 		f.t.Errorf("drain of node %d", node)
 	}
-	return Plan{}, nil
+	return api.Plan{}, nil
 }
 
 func (f *fake) RemoveNode(_ context.Context, node int32) error {
 	if node < 1 {
 		f.t.Errorf("removal of node %d", node)
 	}
-	return hint.With(fmt.Errorf("node %d has replicas: %w", node, ErrRefused), "drain it")
+	return hint.With(fmt.Errorf("node %d has replicas: %w", node, api.ErrRefused), "drain it")
 }
 
-func (f *fake) SetReplication(_ context.Context, topic string, factor int, _ bool) (Plan, error) {
+func (f *fake) SetReplication(_ context.Context, topic string, factor int, _ bool) (api.Plan, error) {
 	if topic == "" || factor < 1 {
 		f.t.Errorf("%d replicas of topic %q", factor, topic)
 	}
-	return Plan{}, nil
+	return api.Plan{}, nil
 }
 
-func (f *fake) Clone(_ context.Context, _ *wire.Client, req CloneRequest) (Cloned, error) {
+func (f *fake) Clone(_ context.Context, _ *acl.Client, req api.CloneRequest) (api.Cloned, error) {
 	if req.As == "" && req.At.IsZero() && !req.Last {
 		f.t.Errorf("a clone without a name: %+v", req)
 	}
-	return Cloned{}, nil
+	return api.Cloned{}, nil
 }
 
-func (f *fake) Compact(_ context.Context, topic string, partition int32, _ bool) (Compactions, error) {
+func (f *fake) Compact(_ context.Context, topic string, partition int32, _ bool) (api.Compactions, error) {
 	if topic == "" || partition < -1 {
 		f.t.Errorf("compaction of partition %d of topic %q", partition, topic)
 	}
-	return Compactions{}, nil
+	return api.Compactions{}, nil
 }
 
 // FuzzRequest: every HTTP request gets a status, and JSON if the status is 200. Only parameters

@@ -6,18 +6,9 @@ import (
 	"net/http"
 	"time"
 
+	"chronik/internal/api"
 	"chronik/internal/operate"
 )
-
-// LagHistory is the answer of GET /v1/groups/history.
-type LagHistory struct {
-	StepSeconds int `json:"step_seconds"`
-	// Times are Unix seconds, the oldest first. Each Series has as many values.
-	Times  []int64           `json:"times"`
-	Groups map[string]Series `json:"groups"`
-	// Silent are the nodes that did not answer. The values of the groups that they coordinate are missing.
-	Silent []int32 `json:"silent_nodes,omitempty"`
-}
 
 // lagHistory answers with the groups that the user may describe.
 func (s *Server) lagHistory(c *operate.Cluster, r *http.Request) (any, error) {
@@ -37,7 +28,7 @@ func (s *Server) lagHistory(c *operate.Cluster, r *http.Request) (any, error) {
 		seen[g.Group] = true
 	}
 	all := s.opt.Source.LagHistory(r.Context(), nil)
-	maps.DeleteFunc(all.Groups, func(name string, _ Series) bool { return !seen[name] })
+	maps.DeleteFunc(all.Groups, func(name string, _ api.Series) bool { return !seen[name] })
 	return all, nil
 }
 
@@ -53,4 +44,12 @@ func resetAll(c *operate.Cluster, r *http.Request) (any, error) {
 		return nil, err
 	}
 	return c.Reset(r.Context(), &operate.Reset{Group: v.Get("group"), AllTopics: true, To: to, DryRun: dry})
+}
+
+func history(r *http.Request, src Source) (any, error) {
+	since, err := intParam(r, "since", 0, 0, maxInt64)
+	if err != nil {
+		return nil, err
+	}
+	return src.History(r.Context(), since), nil
 }

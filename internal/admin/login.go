@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"chronik/internal/acl"
-	"chronik/internal/wire"
 )
 
 // Login is the answer of GET and POST /v1/login.
@@ -39,7 +38,7 @@ func (s *Server) showLogin(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, s.loginOf(c, !c.Until.IsZero() && s.guard.credentials(r).Token == ""))
 }
 
-func (s *Server) loginOf(c *wire.Client, session bool) Login {
+func (s *Server) loginOf(c *acl.Client, session bool) Login {
 	return Login{
 		Required: true, User: acl.UserName(c.Principal()), Superuser: s.opt.Access.Superuser(c), Session: session,
 		Until: c.Until,

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -10,29 +9,25 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/wire"
+	"chronik/internal/acl"
+	"chronik/internal/api"
 )
 
 // Mirrors are the mirrors of a cluster. Package mirror documents the methods.
 type Mirrors interface {
 	// Allows returns an error unless the client may create and change mirrors.
-	Allows(c *wire.Client) error
-	List(ctx context.Context) []Mirror
-	Status(ctx context.Context, name string, topics []string, details bool) (Mirror, error)
-	Create(ctx context.Context, name string, req NewMirror) (MirrorPlan, error)
-	Alter(ctx context.Context, name string, set MirrorSettings) (MirrorPlan, error)
-	Delete(ctx context.Context, name string, dry bool) (MirrorChanged, error)
-	Pause(ctx context.Context, name string, a MirrorAction) (MirrorChanged, error)
-	Resume(ctx context.Context, name string, a MirrorAction) (MirrorChanged, error)
-	Promote(ctx context.Context, name string, a MirrorAction) (MirrorChanged, error)
-	Failover(ctx context.Context, name string, a MirrorAction) (MirrorChanged, error)
-	Recopy(ctx context.Context, name string, a MirrorAction) (MirrorChanged, error)
-	Verify(ctx context.Context, name, topic string) ([]Verified, error)
-}
-
-// WorstFirst compares problems of one kind for sorting.
-func WorstFirst(a, b MirrorProblem) int {
-	return cmp.Or(cmp.Compare(b.Urgency, a.Urgency), cmp.Compare(a.Text, b.Text))
+	Allows(c *acl.Client) error
+	List(ctx context.Context) []api.Mirror
+	Status(ctx context.Context, name string, topics []string, details bool) (api.Mirror, error)
+	Create(ctx context.Context, name string, req api.NewMirror) (api.MirrorPlan, error)
+	Alter(ctx context.Context, name string, set api.MirrorSettings) (api.MirrorPlan, error)
+	Delete(ctx context.Context, name string, dry bool) (api.MirrorChanged, error)
+	Pause(ctx context.Context, name string, a api.MirrorAction) (api.MirrorChanged, error)
+	Resume(ctx context.Context, name string, a api.MirrorAction) (api.MirrorChanged, error)
+	Promote(ctx context.Context, name string, a api.MirrorAction) (api.MirrorChanged, error)
+	Failover(ctx context.Context, name string, a api.MirrorAction) (api.MirrorChanged, error)
+	Recopy(ctx context.Context, name string, a api.MirrorAction) (api.MirrorChanged, error)
+	Verify(ctx context.Context, name, topic string) ([]api.Verified, error)
 }
 
 // withMirrors returns a handler for a route below /v1/mirrors. It records changes in the audit log.
@@ -54,8 +49,8 @@ func (s *Server) withMirrors(answer func(*http.Request, Mirrors) (any, error)) h
 			writeError(w, err)
 			return
 		}
-		changed, isChange := got.(MirrorChanged)
-		if plan, _ := got.(MirrorPlan); isChange && !changed.DryRun || plan.Done {
+		changed, isChange := got.(api.MirrorChanged)
+		if plan, _ := got.(api.MirrorPlan); isChange && !changed.DryRun || plan.Done {
 			s.opt.Source.Audit(userOf(r.Context()), "POST "+r.URL.RequestURI())
 		}
 		writeJSON(w, got)
@@ -115,7 +110,7 @@ func mirrorStatus(r *http.Request, m Mirrors) (any, error) {
 }
 
 func createMirror(r *http.Request, m Mirrors) (any, error) {
-	var req NewMirror
+	var req api.NewMirror
 	var errs [4]error
 	req.MirrorSettings, errs[0] = mirrorSettings(r)
 	req.Open, errs[1] = boolParam(r, "open")
@@ -138,9 +133,9 @@ func alterMirror(r *http.Request, m Mirrors) (any, error) {
 // maxSeconds bounds the times of mirrors: a year.
 const maxSeconds = 365 * 24 * 60 * 60
 
-func mirrorSettings(r *http.Request) (MirrorSettings, error) {
+func mirrorSettings(r *http.Request) (api.MirrorSettings, error) {
 	q := r.URL.Query()
-	set := MirrorSettings{
+	set := api.MirrorSettings{
 		From: listParam(q, "from"), Topics: listParam(q, "topics"), Exclude: listParam(q, "exclude"),
 		Groups: listParam(q, "groups"), Resolve: listParam(q, "resolve"),
 	}
@@ -169,10 +164,10 @@ func listParam(q url.Values, name string) []string {
 
 // onTopics returns the handler of an action on topics of a mirror.
 func onTopics(
-	act func(Mirrors, context.Context, string, MirrorAction) (MirrorChanged, error),
+	act func(Mirrors, context.Context, string, api.MirrorAction) (api.MirrorChanged, error),
 ) func(*http.Request, Mirrors) (any, error) {
 	return func(r *http.Request, m Mirrors) (any, error) {
-		a := MirrorAction{Topics: r.URL.Query()["topic"]}
+		a := api.MirrorAction{Topics: r.URL.Query()["topic"]}
 		var errs [5]error
 		var seconds int64
 		a.All, errs[0] = boolParam(r, "all")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/api"
 	"chronik/internal/operate"
 )
 
@@ -51,15 +52,15 @@ var operateStatuses = []struct {
 	errs   []error
 }{
 	{http.StatusBadRequest, []error{
-		operate.ErrInput, kerr.InvalidConfig, kerr.InvalidRequest, kerr.InvalidPartitions,
+		api.ErrInput, kerr.InvalidConfig, kerr.InvalidRequest, kerr.InvalidPartitions,
 		kerr.InvalidReplicationFactor, kerr.UnacceptableCredential,
 	}},
 	{http.StatusNotFound, []error{
-		ErrNotFound, kerr.UnknownTopicOrPartition, kerr.InvalidTopicException, kerr.GroupIDNotFound,
+		api.ErrNotFound, kerr.UnknownTopicOrPartition, kerr.InvalidTopicException, kerr.GroupIDNotFound,
 		kerr.TransactionalIDNotFound,
 	}},
 	{http.StatusConflict, []error{
-		operate.ErrConflict, kerr.NonEmptyGroup, kerr.TopicAlreadyExists, kerr.PolicyViolation,
+		api.ErrConflict, kerr.NonEmptyGroup, kerr.TopicAlreadyExists, kerr.PolicyViolation,
 	}},
 	{http.StatusForbidden, []error{
 		kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
@@ -211,7 +212,7 @@ func abort(c *operate.Cluster, r *http.Request) (any, error) {
 	}
 	done, err := c.Abort(r.Context(), id, since)
 	if err == nil && !done.Aborted {
-		return nil, operate.Errorf(ErrNotFound, "%s has no open transaction", id)
+		return nil, api.Errorf(api.ErrNotFound, "%s has no open transaction", id)
 	}
 	return done, err
 }

@@ -8,9 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"chronik/internal/acl"
+	"chronik/internal/api"
 	"chronik/internal/operate"
 	"chronik/internal/schemaclient"
-	"chronik/internal/wire"
 )
 
 // maxRecordBody limits the JSON of a record that is sent.
@@ -38,7 +39,7 @@ func (s *Server) records(c *operate.Cluster, r *http.Request) (any, error) {
 	search.Pace = s.pace
 	if decode || search.Filter != nil {
 		// The node asks with its own rights, because the right to read a record is enough to decode it.
-		search.Decoder = operate.NewDecoder(s.registryOf(&wire.Client{Local: true}), search.Topic)
+		search.Decoder = operate.NewDecoder(s.registryOf(&acl.Client{Local: true}), search.Topic)
 	}
 	found, err := c.Records(r.Context(), search)
 	if err != nil {
@@ -54,7 +55,7 @@ var searchParams = []string{
 }
 
 // registryOf returns the schema registry as a user sees it.
-func (s *Server) registryOf(user *wire.Client) *schemaclient.Client {
+func (s *Server) registryOf(user *acl.Client) *schemaclient.Client {
 	return schemaclient.Within(func(ctx context.Context, path, query string) (int, []byte) {
 		return s.opt.Source.AskRegistry(ctx, user, path, query)
 	})
@@ -113,7 +114,7 @@ func (s *Server) send(c *operate.Cluster, r *http.Request) (any, error) {
 		return nil, wrong(`want a record such as {"key":"a","value":"b"}: %v`, err)
 	}
 	if given.Transaction != operate.OutcomeCommitted && !to.Uncommitted {
-		return nil, operate.Errorf(operate.ErrConflict, "the record belongs to %s: uncommitted=true sends it anyway",
+		return nil, api.Errorf(api.ErrConflict, "the record belongs to %s: uncommitted=true sends it anyway",
 			given.Transaction.Describe())
 	}
 	check := operate.NewSchemaCheck(to.Topic, s.registryOf(userOf(r.Context())), nil)

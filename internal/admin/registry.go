@@ -4,14 +4,14 @@ import (
 	"errors"
 	"net/http"
 
-	"chronik/internal/wire"
+	"chronik/internal/acl"
 )
 
 // Registry answers the requests at the address of the schema registry. That address has the TLS, the logins and the
 // protection against web pages of the admin address.
 type Registry interface {
 	// Serve answers the request of a client.
-	Serve(w http.ResponseWriter, r *http.Request, c *wire.Client)
+	Serve(w http.ResponseWriter, r *http.Request, c *acl.Client)
 	// Refuse answers with the status 401 or 403.
 	Refuse(w http.ResponseWriter, r *http.Request, status int, reason string)
 }
@@ -38,7 +38,7 @@ func NewRegistryServer(opt Options, registry func() Registry) *Server {
 
 // optionalLogin returns the sender of a request. If Kafka clients need no login, it needs none either. Then a login
 // that fails is ignored, because clients may still send the password of their old registry.
-func (g *guard) optionalLogin(r *http.Request) (c *wire.Client, status int, reason string) {
+func (g *guard) optionalLogin(r *http.Request) (c *acl.Client, status int, reason string) {
 	if reason := otherOrigin(g.names, r); reason != "" {
 		return nil, http.StatusForbidden, reason
 	}

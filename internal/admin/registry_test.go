@@ -9,13 +9,13 @@ import (
 	"net/netip"
 	"testing"
 
-	"chronik/internal/wire"
+	"chronik/internal/acl"
 )
 
 // echoUser answers with the name of the client.
 type echoUser struct{}
 
-func (echoUser) Serve(w http.ResponseWriter, _ *http.Request, c *wire.Client) {
+func (echoUser) Serve(w http.ResponseWriter, _ *http.Request, c *acl.Client) {
 	fmt.Fprint(w, c.Principal())
 }
 

@@ -19,27 +19,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/net/netutil"
 
+	"chronik/internal/acl"
+	"chronik/internal/api"
 	"chronik/internal/audit"
 	"chronik/internal/console"
 	"chronik/internal/operate"
-	"chronik/internal/wire"
 )
-
-// ErrNotFound is the error of a Source for a topic, partition or replica that it does not have: 404.
-var ErrNotFound = errors.New("not found")
-
-// ErrNoObjectStore is the error of a Source that has no object store: 404, with NoObjectStore in the header
-// ErrorHeader.
-var ErrNoObjectStore = errors.New("no object store")
 
 // ErrorHeader is a header of some error responses. Its value names the error for programs.
 const (
 	ErrorHeader   = "Chronik-Error"
 	NoObjectStore = "no-object-store"
 )
-
-// ErrUnavailable is the error of a Source that cannot answer yet: 503.
-var ErrUnavailable = errors.New("unavailable")
 
 // Source is the node whose state a Server shows. Package observe gathers most of it.
 type Source interface {
@@ -52,81 +43,81 @@ type Source interface {
 	CaughtUp(ctx context.Context) error
 	// Warnings returns problems of a node that serves nevertheless.
 	Warnings() []string
-	Cluster() Cluster
-	Replicas() Replicas
-	Transfers() []Transfer
+	Cluster() api.Cluster
+	Replicas() api.Replicas
+	Transfers() []api.Transfer
 	// Denied returns the last requests of clients that the ACLs refuse.
 	Denied() []audit.Refusal
 	// StateOf returns the state of a node. Other nodes are asked over the connections between the nodes, which work
 	// even if their admin addresses are not reachable.
-	StateOf(ctx context.Context, node int32) (State, error)
+	StateOf(ctx context.Context, node int32) (api.State, error)
 	// Security returns how the node is protected.
-	Security() Security
+	Security() api.Security
 	// Health asks all nodes for their state and returns the verdict.
-	Health(ctx context.Context) Health
+	Health(ctx context.Context) api.Health
 	// Overview asks all nodes for their state and returns a short form of it.
-	Overview(ctx context.Context) Overview
+	Overview(ctx context.Context) api.Overview
 	// History asks all nodes for the values of the last hour, or for those after a Unix time.
-	History(ctx context.Context, since int64) History
+	History(ctx context.Context, since int64) api.History
 	// Kafka returns a client of the cluster that has the rights of c. Requests to all nodes go through this one.
-	Kafka(c *wire.Client) (*kgo.Client, error)
+	Kafka(c *acl.Client) (*kgo.Client, error)
 	// AskRegistry sends a GET request to the schema registry with the rights of c, also without registry.listen. The
 	// path and the query are escaped. The body is the registry's JSON, also that of an error.
-	AskRegistry(ctx context.Context, c *wire.Client, path, query string) (status int, body []byte)
+	AskRegistry(ctx context.Context, c *acl.Client, path, query string) (status int, body []byte)
 	// Sizes asks all nodes for the sizes of the partitions that they lead.
 	Sizes(ctx context.Context) operate.Sizes
 	// TopicStorage asks all nodes where the records of a topic are.
-	TopicStorage(ctx context.Context, topic string) (TopicStorage, error)
+	TopicStorage(ctx context.Context, topic string) (api.TopicStorage, error)
 	// PendingGroups returns the consumer groups that this node coordinates and for which a producer's open transaction
 	// has offsets.
 	PendingGroups(producer int64) []string
 	// Digest hashes the batches with offsets in [from, to); -1 means from the log start, to the
 	// high watermark.
-	Digest(topic string, partition int32, from, to int64) (Digest, error)
-	Checkpoints() []Checkpoint
+	Digest(topic string, partition int32, from, to int64) (api.Digest, error)
+	Checkpoints() []api.Checkpoint
 	// ObjectStore describes the object store as the node sees it, without a request to it. It is nil if there is none.
-	ObjectStore() *ObjectStore
+	ObjectStore() *api.ObjectStore
 	// Archived lists the cluster's snapshots in the object store.
-	Archived(ctx context.Context) Archived
+	Archived(ctx context.Context) api.Archived
 	// Moments lists the moments that can be restored from the object store.
-	Moments(ctx context.Context) (Moments, error)
+	Moments(ctx context.Context) (api.Moments, error)
 	// Forget removes the past of an existing or deleted topic from the object store. topic is its name or its id.
-	Forget(ctx context.Context, topic string, dryRun bool) (Forgotten, error)
+	Forget(ctx context.Context, topic string, dryRun bool) (api.Forgotten, error)
 	// TakeCheckpoint takes checkpoints of a topic's partition, of a topic (-1), or
 	// of all groups (""), here, and waits until they are durable. With upload it
 	// also uploads those of the groups that this node leads to the object store. The row of a checkpoint
 	// has its error.
-	TakeCheckpoint(ctx context.Context, topic string, partition int32, upload bool) ([]Checkpoint, error)
+	TakeCheckpoint(ctx context.Context, topic string, partition int32, upload bool) ([]api.Checkpoint, error)
 	// TakeCheckpoints is TakeCheckpoint on all nodes at the same time.
-	TakeCheckpoints(ctx context.Context, topic string, partition int32, upload bool) (TakenSnapshots, error)
+	TakeCheckpoints(ctx context.Context, topic string, partition int32, upload bool) (api.TakenSnapshots, error)
 	// Rebalance begins moves that give each node an equal number of replicas, as
 	// many as may run at the same time. With dryRun it begins none.
-	Rebalance(ctx context.Context, dryRun bool) (Rebalance, error)
+	Rebalance(ctx context.Context, dryRun bool) (api.Rebalance, error)
 	// Moves asks all nodes for their state and returns the changes of replicas that have not ended.
-	Moves(ctx context.Context) Moves
+	Moves(ctx context.Context) api.Moves
 	// Drain has the cluster give the node's replicas to other nodes. With cancel the node keeps those that it still
 	// has, and takes new ones again. With dryRun nothing changes, as below.
-	Drain(ctx context.Context, node int32, cancel, dryRun bool) (Plan, error)
+	Drain(ctx context.Context, node int32, cancel, dryRun bool) (api.Plan, error)
 	// Release ends the holds that a restore or recovery has put on these topics, or on all if there are no names.
-	Release(ctx context.Context, topics []string, dryRun bool) (Release, error)
+	Release(ctx context.Context, topics []string, dryRun bool) (api.Release, error)
 	// RemoveNode removes a node without replicas from the cluster.
 	RemoveNode(ctx context.Context, node int32) error
 	// Disconnect closes the connections of a user on all nodes.
 	Disconnect(ctx context.Context, user string) (Disconnected, error)
 	// SetReplication gives each partition of the topic this number of replicas.
-	SetReplication(ctx context.Context, topic string, factor int, dryRun bool) (Plan, error)
+	SetReplication(ctx context.Context, topic string, factor int, dryRun bool) (api.Plan, error)
 	// Compact starts to compact the partitions of the topic that this node leads, or one of them (-1: all). With wait
 	// it returns after the passes.
-	Compact(ctx context.Context, topic string, partition int32, wait bool) (Compactions, error)
+	Compact(ctx context.Context, topic string, partition int32, wait bool) (api.Compactions, error)
 	// Mirrors returns the cluster's mirrors, or an error while the node starts.
 	Mirrors() (Mirrors, error)
 	// Clone makes a new topic from the snapshots of another one, with the rights of c.
-	Clone(ctx context.Context, c *wire.Client, req CloneRequest) (Cloned, error)
+	Clone(ctx context.Context, c *acl.Client, req api.CloneRequest) (api.Cloned, error)
 	// Audit records a request with which a client has changed something.
-	Audit(c *wire.Client, request string)
+	Audit(c *acl.Client, request string)
 	// LagHistory asks all nodes for the lag of a group in the last hour; with nil, for that of all groups in the last
 	// five minutes.
-	LagHistory(ctx context.Context, group *string) LagHistory
+	LagHistory(ctx context.Context, group *string) api.LagHistory
 }
 
 // Server serves a Source over HTTP.
@@ -315,7 +306,7 @@ func pendingGroups(r *http.Request, src Source) (any, error) {
 	if err != nil || producer < 0 {
 		return nil, wrong("want the producer_id of a transaction")
 	}
-	return PendingGroups{append([]string{}, src.PendingGroups(producer)...)}, nil
+	return api.PendingGroups{append([]string{}, src.PendingGroups(producer)...)}, nil
 }
 
 func digest(r *http.Request, src Source) (any, error) {
@@ -330,7 +321,7 @@ func digest(r *http.Request, src Source) (any, error) {
 
 // snapshots lists this node's checkpoints and, unless archived=false, the snapshots in the object store.
 func snapshots(r *http.Request, src Source) (any, error) {
-	out := Snapshots{Snapshots: src.Checkpoints(), ObjectStore: src.ObjectStore()}
+	out := api.Snapshots{Snapshots: src.Checkpoints(), ObjectStore: src.ObjectStore()}
 	if r.URL.Query().Get("archived") != "false" {
 		a := src.Archived(r.Context())
 		out.Archived = &a

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"chronik/internal/api"
 )
 
 // TestConnectionsAreBounded: a connection above the limit waits until another one ends.
@@ -76,7 +78,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 // slow needs ten minutes for a checkpoint.
 type slow struct{ fake }
 
-func (s *slow) TakeCheckpoint(context.Context, string, int32, bool) ([]Checkpoint, error) {
+func (s *slow) TakeCheckpoint(context.Context, string, int32, bool) ([]api.Checkpoint, error) {
 	time.Sleep(10 * time.Minute) // in a bubble
 	return nil, nil
 }
@@ -139,8 +141,8 @@ func TestSlowAnswers(t *testing.T) {
 // bare is a node without an object store.
 type bare struct{ fake }
 
-func (b *bare) TakeCheckpoint(context.Context, string, int32, bool) ([]Checkpoint, error) {
-	return nil, ErrNoObjectStore
+func (b *bare) TakeCheckpoint(context.Context, string, int32, bool) ([]api.Checkpoint, error) {
+	return nil, api.ErrNoObjectStore
 }
 
 // TestErrorHeader: a header tells a node without an object store from one without the topic. Both answer 404.

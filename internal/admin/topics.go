@@ -78,3 +78,21 @@ func deleteTopic(c *operate.Cluster, r *http.Request) (any, error) {
 	}
 	return answer, err
 }
+
+// topicStorage needs the right to describe the topic.
+func (s *Server) topicStorage(c *operate.Cluster, r *http.Request) (any, error) {
+	topic := r.PathValue("topic")
+	if err := c.CheckTopic(r.Context(), topic); err != nil {
+		return nil, err
+	}
+	return s.opt.Source.TopicStorage(r.Context(), topic)
+}
+
+func compact(r *http.Request, src Source) (any, error) {
+	partition, err1 := intParam(r, "partition", -1, 0, maxInt32)
+	wait, err2 := boolParam(r, "wait")
+	if err := errors.Join(err1, err2); err != nil {
+		return nil, err
+	}
+	return src.Compact(r.Context(), r.PathValue("topic"), int32(partition), wait)
+}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"chronik/internal/acl"
+	"chronik/internal/api"
 	"chronik/internal/operate"
 	"chronik/internal/sasl"
 )
@@ -67,7 +68,7 @@ func removeACLs(c *operate.Cluster, r *http.Request) (any, error) {
 		acls, err = c.DeleteACLs(r.Context(), filters)
 	}
 	if err == nil && len(acls) == 0 {
-		err = operate.Errorf(ErrNotFound, "no ACL matches")
+		err = api.Errorf(api.ErrNotFound, "no ACL matches")
 	}
 	return map[string]any{"acls": operate.InWords(acls), "dry_run": dry}, err
 }

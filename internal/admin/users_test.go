@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/operate"
+	"chronik/internal/api"
 )
 
 func TestACLParameters(t *testing.T) {
@@ -31,7 +31,7 @@ func TestACLParameters(t *testing.T) {
 		for i := range acls {
 			texts = append(texts, acls[i].String())
 		}
-		refused := errors.Is(err, operate.ErrInput) && strings.Contains(err.Error(), want)
+		refused := errors.Is(err, api.ErrInput) && strings.Contains(err.Error(), want)
 		if got := strings.Join(texts, ", "); got != want && !refused {
 			t.Errorf("%s: %q, %v; want %s", query, got, err, want)
 		}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"chronik/internal/acl"
-	"chronik/internal/wire"
 )
 
 const (
@@ -41,7 +40,7 @@ type Log struct {
 func New(log *slog.Logger) *Log { return &Log{log: log.With("audit", true), events: newEvents()} }
 
 // Refused records that the ACLs do not allow q. enforced is false in the audit mode: the client got it anyway.
-func (l *Log) Refused(c *wire.Client, q acl.Question, d acl.Decision, enforced bool) {
+func (l *Log) Refused(c *acl.Client, q acl.Question, d acl.Decision, enforced bool) {
 	if l == nil {
 		return
 	}
@@ -52,7 +51,7 @@ func (l *Log) Refused(c *wire.Client, q acl.Question, d acl.Decision, enforced b
 }
 
 // Changed records that a client has changed users, ACLs, quotas, topics or settings. The text names the change.
-func (l *Log) Changed(c *wire.Client, text string) {
+func (l *Log) Changed(c *acl.Client, text string) {
 	if l == nil {
 		return
 	}
@@ -61,7 +60,7 @@ func (l *Log) Changed(c *wire.Client, text string) {
 }
 
 // LoginFailed records a failed login. user may be empty if the client has not named one.
-func (l *Log) LoginFailed(c *wire.Client, user, mechanism, reason string) {
+func (l *Log) LoginFailed(c *acl.Client, user, mechanism, reason string) {
 	if l == nil {
 		return
 	}

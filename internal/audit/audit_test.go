@@ -13,12 +13,11 @@ import (
 	"go.uber.org/goleak"
 
 	"chronik/internal/acl"
-	"chronik/internal/wire"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-var client = &wire.Client{Listener: "main", Addr: netip.MustParseAddr("10.0.0.9"), User: "a"}
+var client = &acl.Client{Listener: "main", Addr: netip.MustParseAddr("10.0.0.9"), User: "a"}
 
 func reads(topic string) acl.Question {
 	return acl.Question{Principal: "User:a", Host: client.Addr, Operation: acl.Read, Resource: acl.Topic, Name: topic}

@@ -134,7 +134,7 @@ func (a groups) ColdState(ctx context.Context, l archive.Led) (archive.ColdState
 			return archive.ColdState{}, fmt.Errorf("%s: entry %d is not applied", l.Name, last)
 		}
 	}
-	p := a.opt.Serving.PartitionOf(l.Group, r.ID())
+	p := a.opt.Partitions.OfReplica(l.Group, r.ID())
 	if p == nil {
 		return archive.ColdState{}, fmt.Errorf("%s: %w", l.Name, archive.ErrNotLed)
 	}

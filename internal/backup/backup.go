@@ -37,18 +37,18 @@ import (
 
 // Options of a Backup. All but Bucket are needed.
 type Options struct {
-	Node      ident.NodeID
-	Config    *config.Config
-	Log       *slog.Logger
-	FS        vfs.FS
-	Bucket    bucket.Bucket // nil: there is no object store
-	Store     *identity.Store
-	Metadata  *metadata.Store
-	Host      *raftgroup.Host
-	Serving   *serving.Registry
-	Server    *transfer.Server
-	Transport *transport.Transport
-	Peers     peers.Peers
+	Node       ident.NodeID
+	Config     *config.Config
+	Log        *slog.Logger
+	FS         vfs.FS
+	Bucket     bucket.Bucket // nil: there is no object store
+	Store      *identity.Store
+	Metadata   *metadata.Store
+	Host       *raftgroup.Host
+	Partitions *serving.Partitions
+	Server     *transfer.Server
+	Transport  *transport.Transport
+	Peers      peers.Peers
 	// Wall returns the date.
 	Wall func() time.Time
 	// DiskShort reports whether the node should free disk space.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/hint"
 	"chronik/internal/ident"
@@ -61,18 +61,18 @@ func known(img *metadata.Image) archive.Known {
 
 // forgettable is a topic with a past in the object store.
 type forgettable struct {
-	admin.Forgotten
+	api.Forgotten
 	groups []ident.GroupID
 }
 
 // Forget implements admin.Source.
-func (b *Backup) Forget(ctx context.Context, topic string, dryRun bool) (admin.Forgotten, error) {
+func (b *Backup) Forget(ctx context.Context, topic string, dryRun bool) (api.Forgotten, error) {
 	m := b.manager.Load()
 	if m == nil {
-		return admin.Forgotten{}, fmt.Errorf("%w: object_store.url is empty", admin.ErrNoObjectStore)
+		return api.Forgotten{}, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
 	}
 	if err := b.opt.ReadMetadata(ctx); err != nil {
-		return admin.Forgotten{}, fmt.Errorf("%w: %w", admin.ErrUnavailable, err)
+		return api.Forgotten{}, fmt.Errorf("%w: %w", api.ErrUnavailable, err)
 	}
 	t, err := findForgettable(ctx, m.Cluster(), b.opt.Metadata.Image(), topic)
 	if err == nil {
@@ -103,20 +103,20 @@ func findForgettable(ctx context.Context, c *archive.Cluster, img *metadata.Imag
 	}
 	ids := slices.Sorted(maps.Keys(byID))
 	if len(ids) == 0 {
-		return forgettable{}, fmt.Errorf("topic %s, also among the deleted ones: %w", topic, admin.ErrNotFound)
+		return forgettable{}, fmt.Errorf("topic %s, also among the deleted ones: %w", topic, api.ErrNotFound)
 	}
 	if len(ids) > 1 {
 		for k, id := range ids {
 			ids[k] = byID[id].Describe()
 		}
-		return forgettable{}, hint.With(fmt.Errorf("%w: several topics have or had this name: %s", admin.ErrRefused,
+		return forgettable{}, hint.With(fmt.Errorf("%w: several topics have or had this name: %s", api.ErrRefused,
 			strings.Join(ids, "; ")), "name one by its id: chronik snapshot forget -- ID")
 	}
 	t := *byID[ids[0]]
 	for p := range img.Groups() {
 		to := img.TopicByID(p.TopicID)
 		if to != nil && to.Origin != nil && to.Origin.Topic.String() == t.TopicID {
-			return t, hint.With(fmt.Errorf("%w: topic %s still copies its records", admin.ErrRefused, to.Name),
+			return t, hint.With(fmt.Errorf("%w: topic %s still copies its records", api.ErrRefused, to.Name),
 				"wait until 'chronik status' shows no copy, or delete that topic")
 		}
 	}
@@ -128,7 +128,7 @@ func topicsNamed(
 	ctx context.Context, c *archive.Cluster, img *metadata.Image, topic string,
 ) (map[string]*forgettable, error) {
 	byID := map[string]*forgettable{}
-	add := func(g ident.GroupID, f admin.Forgotten) {
+	add := func(g ident.GroupID, f api.Forgotten) {
 		if f.TopicID == "" || f.Topic != topic && f.TopicID != topic {
 			return
 		}
@@ -143,7 +143,7 @@ func topicsNamed(
 	}
 	for p := range img.Groups() {
 		if p.Kind == ident.KindPartition {
-			add(p.Group, admin.Forgotten{Topic: p.Topic, TopicID: p.TopicID.String()})
+			add(p.Group, api.Forgotten{Topic: p.Topic, TopicID: p.TopicID.String()})
 		}
 	}
 	exists := func(g ident.GroupID) bool { return img.Partition(g) != nil }
@@ -156,7 +156,7 @@ func topicsNamed(
 		if err != nil {
 			return nil, err
 		}
-		add(g, admin.Forgotten{Topic: m.Topic, TopicID: m.TopicID, Deleted: true, LastSnapshot: m.CreatedAt.UTC()})
+		add(g, api.Forgotten{Topic: m.Topic, TopicID: m.TopicID, Deleted: true, LastSnapshot: m.CreatedAt.UTC()})
 	}
 	return byID, err
 }

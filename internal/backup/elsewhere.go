@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"slices"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 )
 
 // findElsewhere adds to t the other clusters in the object store that have snapshots of the topic. A cluster removes
 // nothing in the folder of another one (rule W6), so the operator must learn of them. A restored cluster has the same
 // topic ids. In the folders of this cluster's own past the name counts, too, because 'topic restore' gives a new id.
-func (b *Backup) findElsewhere(ctx context.Context, t *admin.Forgotten) {
+func (b *Backup) findElsewhere(ctx context.Context, t *api.Forgotten) {
 	own, store := b.manager.Load().Cluster(), archive.New(b.opt.Bucket)
 	ids, err := store.Clusters(ctx)
 	parents, perr := archive.Parents(ctx, own)

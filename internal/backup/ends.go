@@ -152,7 +152,7 @@ func (b *Backup) watch(groups []ident.GroupID) {
 		if r == nil {
 			continue
 		}
-		if p := b.opt.Serving.PartitionOf(g, r.ID()); p != nil {
+		if p := b.opt.Partitions.OfReplica(g, r.ID()); p != nil {
 			w.all[g] = watchedReplica{r, p, r.IsLeader(), time.Now()}
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/ident"
 	"chronik/internal/peers"
@@ -75,7 +75,7 @@ func (b *Backup) ForgetPast(ctx context.Context, groups []ident.GroupID) (freedB
 // of the answers.
 func (b *Backup) onLeaders(ctx context.Context, r uploadRequest) (all uploadAnswer, err error) {
 	if b.manager.Load() == nil {
-		return all, fmt.Errorf("%w: object_store.url is empty", admin.ErrNoObjectStore)
+		return all, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
 	}
 	r.Groups = slices.Clone(r.Groups)
 	for began := time.Now(); ; {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/bucket"
 	"chronik/internal/vfs"
@@ -73,11 +73,11 @@ func (m storeMemory) Use(url string) error {
 }
 
 // ObjectStore implements admin.Source.
-func (b *Backup) ObjectStore() *admin.ObjectStore {
+func (b *Backup) ObjectStore() *api.ObjectStore {
 	if b.opt.Bucket == nil {
 		return nil
 	}
-	out := &admin.ObjectStore{URL: b.opt.Bucket.String()}
+	out := &api.ObjectStore{URL: b.opt.Bucket.String()}
 	m := b.manager.Load()
 	if m == nil {
 		return out
@@ -103,8 +103,8 @@ func (b *Backup) ObjectStore() *admin.ObjectStore {
 	return out
 }
 
-func progressView(p archive.Progress) *admin.BackupProgress {
-	out := &admin.BackupProgress{CompleteUpTo: p.UpTo.UTC(), Pending: p.Unknown, Late: p.Late}
+func progressView(p archive.Progress) *api.BackupProgress {
+	out := &api.BackupProgress{CompleteUpTo: p.UpTo.UTC(), Pending: p.Unknown, Late: p.Late}
 	out.Loss, _ = bucket.Explain(p.Loss)
 	out.Cleaning, _ = bucket.Explain(p.Cleaning)
 	out.Problem, out.Advice = bucket.Explain(p.Err)
@@ -121,8 +121,8 @@ func progressView(p archive.Progress) *admin.BackupProgress {
 }
 
 // Archived implements admin.Source.
-func (b *Backup) Archived(ctx context.Context) admin.Archived {
-	out := admin.Archived{Snapshots: []admin.ArchivedSnapshot{}}
+func (b *Backup) Archived(ctx context.Context) api.Archived {
+	out := api.Archived{Snapshots: []api.ArchivedSnapshot{}}
 	if b.opt.Bucket == nil {
 		return out
 	}
@@ -141,7 +141,7 @@ func (b *Backup) Archived(ctx context.Context) admin.Archived {
 	}
 	img := b.opt.Metadata.Image()
 	for _, r := range refs {
-		row := admin.ArchivedSnapshot{
+		row := api.ArchivedSnapshot{
 			GroupID:    uint64(r.Group),
 			Index:      uint64(r.Index),
 			LeaderTerm: uint64(r.LeaderTerm),

@@ -4,15 +4,15 @@ import (
 	"context"
 	"fmt"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 )
 
 // Moments implements admin.Source.
-func (b *Backup) Moments(ctx context.Context) (admin.Moments, error) {
+func (b *Backup) Moments(ctx context.Context) (api.Moments, error) {
 	m := b.manager.Load()
 	if m == nil {
-		return admin.Moments{}, fmt.Errorf("%w: object_store.url is empty", admin.ErrNoObjectStore)
+		return api.Moments{}, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
 	}
 	ctx, cancel := context.WithTimeout(ctx, archivedTimeout)
 	defer cancel()
@@ -20,12 +20,12 @@ func (b *Backup) Moments(ctx context.Context) (admin.Moments, error) {
 }
 
 // MomentsIn returns the moments that can be restored from a cluster's folder.
-func MomentsIn(ctx context.Context, c *archive.Cluster) (admin.Moments, error) {
+func MomentsIn(ctx context.Context, c *archive.Cluster) (api.Moments, error) {
 	ms, err := c.Moments(ctx)
-	out := admin.Moments{Moments: []admin.MomentRange{}}
+	out := api.Moments{Moments: []api.MomentRange{}}
 	for _, r := range ms.Ranges() {
 		out.Moments = append(out.Moments,
-			admin.MomentRange{From: r.From, To: r.To, EverySeconds: r.Every.Seconds(), MissingGroups: r.Missing})
+			api.MomentRange{From: r.From, To: r.To, EverySeconds: r.Every.Seconds(), MissingGroups: r.Missing})
 	}
 	return out, err
 }

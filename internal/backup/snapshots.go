@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/ident"
 	"chronik/internal/peers"
 	"chronik/internal/raftgroup"
@@ -32,15 +32,15 @@ type snapshotRequest struct {
 }
 
 type snapshotAnswer struct {
-	Snapshots []admin.Checkpoint `json:"snapshots"` // empty if the node has no such replica
+	Snapshots []api.Checkpoint `json:"snapshots"` // empty if the node has no such replica
 	err       error
 }
 
 // TakeCheckpoints implements admin.Source.
 func (b *Backup) TakeCheckpoints(
 	ctx context.Context, topic string, part int32, upload bool,
-) (admin.TakenSnapshots, error) {
-	out := admin.TakenSnapshots{Snapshots: []admin.Checkpoint{}, Failed: []admin.FailedNode{}}
+) (api.TakenSnapshots, error) {
+	out := api.TakenSnapshots{Snapshots: []api.Checkpoint{}, Failed: []api.FailedNode{}}
 	nodes := peers.Nodes(b.opt.Metadata.Image(), b.opt.Node)
 	answers := peers.Each(nodes, func(node ident.NodeID) snapshotAnswer {
 		a, err := b.snapshotOn(ctx, node, snapshotRequest{topic, part, upload})
@@ -49,7 +49,7 @@ func (b *Backup) TakeCheckpoints(
 	})
 	for i, node := range nodes {
 		if err := answers[i].err; err != nil {
-			out.Failed = append(out.Failed, admin.FailedNode{Node: int32(node), Error: err.Error()})
+			out.Failed = append(out.Failed, api.FailedNode{Node: int32(node), Error: err.Error()})
 		}
 		for _, row := range answers[i].Snapshots {
 			row.Node = int32(node)
@@ -57,7 +57,7 @@ func (b *Backup) TakeCheckpoints(
 		}
 	}
 	if len(out.Snapshots)+len(out.Failed) == 0 {
-		return out, fmt.Errorf("%s: %w", topic, admin.ErrNotFound)
+		return out, fmt.Errorf("%s: %w", topic, api.ErrNotFound)
 	}
 	return out, ctx.Err()
 }
@@ -85,7 +85,7 @@ func (b *Backup) AddMethods(m transport.Methods) {
 // takeOwn takes the snapshots of this node. Having no such replica is no error, because other nodes may have one.
 func (b *Backup) takeOwn(ctx context.Context, _ transport.PeerInfo, r snapshotRequest) (snapshotAnswer, error) {
 	rows, err := b.TakeCheckpoint(ctx, r.Topic, r.Partition, r.Upload)
-	if errors.Is(err, admin.ErrNotFound) {
+	if errors.Is(err, api.ErrNotFound) {
 		err = nil
 	}
 	return snapshotAnswer{Snapshots: rows}, err
@@ -96,9 +96,9 @@ func (b *Backup) takeOwn(ctx context.Context, _ transport.PeerInfo, r snapshotRe
 // partition also has the offsets of the groups and the metadata uploaded, because a restore of the topic needs them.
 func (b *Backup) TakeCheckpoint(
 	ctx context.Context, topic string, part int32, upload bool,
-) ([]admin.Checkpoint, error) {
+) ([]api.Checkpoint, error) {
 	if upload && b.manager.Load() == nil {
-		return nil, fmt.Errorf("%w: object_store.url is empty", admin.ErrNoObjectStore)
+		return nil, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
 	}
 	if upload {
 		b.manager.Load().CheckStore(ctx)
@@ -111,9 +111,9 @@ func (b *Backup) TakeCheckpoint(
 		}
 	}
 	if len(rs) == 0 {
-		return nil, fmt.Errorf("%s: %w", topic, admin.ErrNotFound)
+		return nil, fmt.Errorf("%s: %w", topic, api.ErrNotFound)
 	}
-	out := make([]admin.Checkpoint, len(rs))
+	out := make([]api.Checkpoint, len(rs))
 	var wg sync.WaitGroup
 	for i, r := range rs {
 		out[i] = checkpointRow(r)
@@ -129,7 +129,7 @@ func (b *Backup) TakeCheckpoint(
 	return out, ctx.Err()
 }
 
-func (b *Backup) takeCheckpoint(ctx context.Context, r *raftgroup.Replica, upload bool, row *admin.Checkpoint) {
+func (b *Backup) takeCheckpoint(ctx context.Context, r *raftgroup.Replica, upload bool, row *api.Checkpoint) {
 	type answer struct {
 		index ident.Index
 		err   error
@@ -161,16 +161,16 @@ func (b *Backup) takeCheckpoint(ctx context.Context, r *raftgroup.Replica, uploa
 }
 
 // uploadShared uploads the groups that belong to all topics. A failure goes into the row of a partition.
-func (b *Backup) uploadShared(ctx context.Context, row *admin.Checkpoint) {
+func (b *Backup) uploadShared(ctx context.Context, row *api.Checkpoint) {
 	_, err := b.onLeaders(ctx, uploadRequest{Groups: b.sharedGroups(), Changed: true})
 	if err != nil && row.Error == "" {
 		row.Error = "the offsets of its groups are not uploaded: " + strings.TrimSpace(err.Error())
 	}
 }
 
-func checkpointRow(r *raftgroup.Replica) admin.Checkpoint {
+func checkpointRow(r *raftgroup.Replica) api.Checkpoint {
 	st := r.Status()
-	return admin.Checkpoint{
+	return api.Checkpoint{
 		Group:     st.Name,
 		GroupID:   uint64(st.Group),
 		Topic:     st.Topic,
@@ -181,8 +181,8 @@ func checkpointRow(r *raftgroup.Replica) admin.Checkpoint {
 }
 
 // Checkpoints implements admin.Source.
-func (b *Backup) Checkpoints() []admin.Checkpoint {
-	out := []admin.Checkpoint{}
+func (b *Backup) Checkpoints() []api.Checkpoint {
+	out := []api.Checkpoint{}
 	for _, r := range b.opt.Host.Replicas() {
 		if row := checkpointRow(r); row.Index > 0 {
 			out = append(out, row)

@@ -15,9 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/acl"
 	"chronik/internal/metadata"
 	"chronik/internal/operate"
-	"chronik/internal/wire"
 )
 
 // ask sends an HTTP request to a node and decodes the answer.
@@ -286,7 +286,7 @@ func (c *trio) browseWithoutRights() {
 		if len(list.Topics) > 0 {
 			c.t.Errorf("%+v", list)
 		}
-		cl, err := c.b[node].Source().Kafka(&wire.Client{User: "admin"})
+		cl, err := c.b[node].Source().Kafka(&acl.Client{User: "admin"})
 		if err != nil {
 			c.t.Fatal(err)
 		}

@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/acl"
+	"chronik/internal/api"
 	"chronik/internal/metadata"
 	"chronik/internal/operate"
-	"chronik/internal/wire"
 )
 
 // TestBrowseChanges: the admin address of each node changes the settings of topics and aborts transactions. The user
@@ -55,9 +55,9 @@ func (c *trio) changeSettings() {
 		{"delete_config=retention.ms&dry_run=true", "60000", "604800000", "60000", "topic"},
 		{"delete_config=retention.ms", "60000", "604800000", "604800000", "default"},
 	} {
-		var done struct{ Configs []operate.ConfigChange }
+		var done struct{ Configs []api.ConfigChange }
 		c.must(i%3+1, "POST", "/v1/topics/t/settings?"+step.query, &done)
-		if len(done.Configs) != 1 || done.Configs[0] != (operate.ConfigChange{
+		if len(done.Configs) != 1 || done.Configs[0] != (api.ConfigChange{
 			Name: "retention.ms", Before: step.before, After: step.after,
 		}) {
 			c.t.Errorf("%s: %+v", step.query, done)
@@ -82,7 +82,8 @@ func (c *trio) changeSettings() {
 		text string
 	}{
 		{
-			"t/settings?config=retention.ms=7d&dry_run=true", http.StatusBadRequest, `retention.ms: "7d" is not a number from -1`,
+			"t/settings?config=retention.ms=7d&dry_run=true", http.StatusBadRequest,
+			`retention.ms: "7d" is not a number from -1`,
 		},
 		{"t/settings?config=retention.ms=7d", http.StatusBadRequest, `retention.ms: "7d" is not a number from -1`},
 		{"t/settings?config=retention=1", http.StatusBadRequest, `topics have no setting "retention"`},
@@ -157,7 +158,7 @@ func (c *trio) abortTransactions() {
 // as returns the cluster as a user sees it at a node.
 func (c *trio) as(node int, user string) *operate.Cluster {
 	c.t.Helper()
-	cl, err := c.b[node].Source().Kafka(&wire.Client{User: user})
+	cl, err := c.b[node].Source().Kafka(&acl.Client{User: user})
 	if err != nil {
 		c.t.Fatal(err)
 	}

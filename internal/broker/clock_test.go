@@ -36,7 +36,7 @@ type clocks struct {
 
 // partition is a topic's serving side on a node.
 func (c *clocks) partition(node int, topic string) *partition.Partition {
-	return c.b[node].session().registry.Partitions.Get(c.groups[topic])
+	return c.b[node].session().served.partitions.Get(c.groups[topic])
 }
 
 // create makes a topic of one partition on all nodes.
@@ -91,7 +91,7 @@ func (c *clocks) agree(but string) {
 		eventually(c.t, "equal replicas of "+topic, func() error {
 			var seen [4]string
 			for i := 1; i <= 3; i++ {
-				if co := c.b[i].session().registry.Coordinators.Get(g); co != nil {
+				if co := c.b[i].session().served.coordinators.Get(g); co != nil {
 					st := co.Stats()
 					seen[i] = fmt.Sprint(st.Groups, st.Offsets)
 					continue

@@ -117,14 +117,14 @@ func (c cluster) MetaQuorum(ctx context.Context, leader ident.NodeID) (leaders.Q
 }
 
 func (c cluster) Partition(g ident.GroupID) kafka.Partition {
-	if p := c.s.registry.Partitions.Get(g); p != nil {
+	if p := c.s.served.partitions.Get(g); p != nil {
 		return p
 	}
 	return nil
 }
 
 func (c cluster) Coordinator(g ident.GroupID) kafka.Coordinator {
-	if co := c.s.registry.Coordinators.Get(g); co != nil {
+	if co := c.s.served.coordinators.Get(g); co != nil {
 		return co
 	}
 	return nil
@@ -132,7 +132,7 @@ func (c cluster) Coordinator(g ident.GroupID) kafka.Coordinator {
 
 // TxnCoordinator implements kafka.Cluster.
 func (c cluster) TxnCoordinator(g ident.GroupID) kafka.TxnCoordinator {
-	if co := c.s.registry.TxnCoordinators.Get(g); co != nil {
+	if co := c.s.served.txnCoordinators.Get(g); co != nil {
 		return co
 	}
 	return nil

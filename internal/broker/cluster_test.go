@@ -191,7 +191,7 @@ func (c *trio) records(i, n int) {
 		if p == nil {
 			return errors.New("no topic")
 		}
-		part := s.registry.Partitions.Get(p.Group)
+		part := s.served.partitions.Get(p.Group)
 		if part == nil {
 			return errors.New("no replica")
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/vfs"
 )
 
@@ -33,18 +33,18 @@ func TestCompactByRequest(t *testing.T) {
 		}
 	}
 	got, err := view{b}.Compact(t.Context(), "t", 0, true)
-	if err != nil || len(got.Partitions) != 1 || got.Partitions[0].State != admin.CompactionClean ||
+	if err != nil || len(got.Partitions) != 1 || got.Partitions[0].State != api.CompactionClean ||
 		got.Partitions[0].Last == nil {
 		t.Fatalf("%+v, %v", got, err)
 	}
 	s := b.session()
 	for p, want := range []int64{1, 5} {
-		d, err := s.registry.Partitions.Get(s.meta.Image().TopicPartition("t", int32(p)).Group).Digest(-1, -1)
+		d, err := s.served.partitions.Get(s.meta.Image().TopicPartition("t", int32(p)).Group).Digest(-1, -1)
 		if err != nil || d.Records != want || d.To != 5 {
 			t.Errorf("partition %d: %+v, %v, want %d records", p, d, err, want)
 		}
 	}
-	if _, err := (view{b}).Compact(t.Context(), "other", -1, true); !errors.Is(err, admin.ErrNotFound) {
+	if _, err := (view{b}).Compact(t.Context(), "other", -1, true); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("unknown topic: %v", err)
 	}
 }

@@ -13,20 +13,20 @@ type controlled struct{ s *session }
 var _ controller.Broker = controlled{}
 
 func (c controlled) Adopt(r *raftgroup.Replica) error {
-	err := c.s.registry.Adopt(r, c.s.log)
+	err := c.s.served.add(r, c.s.log)
 	c.s.member.Release(r.Group())
 	return err
 }
 
 func (c controlled) Forget(group ident.GroupID, replica ident.ReplicaID) {
-	c.s.registry.Forget(group, replica)
+	c.s.served.remove(group, replica)
 }
 
 func (c controlled) ReplicasChanged() { c.s.changed.Notify() }
 func (c controlled) Serving() bool    { return c.s.serving.Load() }
 
 func (c controlled) Led() []controller.Led {
-	led := c.s.registry.Led()
+	led := c.s.served.partitions.Led()
 	out := make([]controller.Led, 0, len(led))
 	for _, p := range led {
 		out = append(out, controller.Led{Group: p.Group, Size: p.Size, Traffic: p.Traffic()})

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/recovery"
 )
 
@@ -81,8 +81,8 @@ func TestDrillBesideItsOriginal(t *testing.T) {
 func (c *trio) awaits(nodes ...int32) {
 	c.t.Helper()
 	problems := c.b[1].Source().Health(c.t.Context()).Problems
-	waits := func(p admin.Problem) bool { return p.Kind == "not_joined" && slices.Equal(p.Nodes, nodes) }
-	misleads := func(p admin.Problem) bool { return p.Kind == "node_down" || p.Kind == "admin_address" }
+	waits := func(p api.Problem) bool { return p.Kind == "not_joined" && slices.Equal(p.Nodes, nodes) }
+	misleads := func(p api.Problem) bool { return p.Kind == "node_down" || p.Kind == "admin_address" }
 	if !slices.ContainsFunc(problems, waits) || slices.ContainsFunc(problems, misleads) {
 		c.t.Errorf("nodes %v have not joined: %+v", nodes, problems)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/metadata"
 	"chronik/internal/testkit"
 	"chronik/internal/vfs"
@@ -28,7 +28,7 @@ func TestDiskIsReported(t *testing.T) {
 	for _, c := range []struct {
 		free  uint64
 		state string
-	}{{1 << 39, admin.DiskOK}, {1 << 35, admin.DiskNearlyFull}, {logFile, admin.DiskFull}, {1 << 39, admin.DiskOK}} {
+	}{{1 << 39, api.DiskOK}, {1 << 35, api.DiskNearlyFull}, {logFile, api.DiskFull}, {1 << 39, api.DiskOK}} {
 		space(c.free)
 		eventually(t, "ready, and the disk is "+c.state, func() error {
 			if err := b.Source().Ready(); err != nil {
@@ -38,7 +38,7 @@ func TestDiskIsReported(t *testing.T) {
 			if d == nil || d.State != c.state || d.FreeBytes != int64(c.free) || d.SizeBytes != 1<<40 {
 				return fmt.Errorf("reported is %+v", d)
 			}
-			if (len(warnings) > 0) != (c.state != admin.DiskOK) || (d.Problem != "") != (c.state != admin.DiskOK) {
+			if (len(warnings) > 0) != (c.state != api.DiskOK) || (d.Problem != "") != (c.state != api.DiskOK) {
 				return fmt.Errorf("%s: warnings %q, problem %q", c.state, warnings, d.Problem)
 			}
 			return nil
@@ -124,7 +124,7 @@ func TestReplicasMadeOnAFullDisk(t *testing.T) {
 	eventually(t, "the other topic serves", func() error {
 		for i := range int32(2) {
 			p := img.TopicPartition("stays", i)
-			if r := s.host.Replica(p.Group); r == nil || s.registry.Partitions.Get(p.Group) == nil || !r.IsLeader() {
+			if r := s.host.Replica(p.Group); r == nil || s.served.partitions.Get(p.Group) == nil || !r.IsLeader() {
 				return fmt.Errorf("partition %d does not", i)
 			}
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/acl"
 	"chronik/internal/codec"
 	"chronik/internal/ident"
 	"chronik/internal/kafka"
@@ -39,7 +40,7 @@ const (
 	insideTimeout = 30 * time.Second
 )
 
-// asker is a wire.Client for another node.
+// asker is a acl.Client for another node.
 type asker struct {
 	User        string     `json:"user"`
 	Addr        netip.Addr `json:"addr"`
@@ -49,8 +50,8 @@ type asker struct {
 
 // client returns the client of a request. It has the name of the main listener, because it gets the addresses of the
 // nodes there.
-func (i *asker) client() *wire.Client {
-	return &wire.Client{Listener: wire.MainListener, User: i.User, Addr: i.Addr, TLS: i.TLS, Certificate: i.Certificate}
+func (i *asker) client() *acl.Client {
+	return &acl.Client{Listener: acl.MainListener, User: i.User, Addr: i.Addr, TLS: i.TLS, Certificate: i.Certificate}
 }
 
 // inside serves connections in memory. It implements net.Listener.
@@ -84,10 +85,10 @@ func (in *inside) Close() error {
 }
 
 // Addr implements net.Listener.
-func (in *inside) Addr() net.Addr { return insideAddr{&wire.Client{}} }
+func (in *inside) Addr() net.Addr { return insideAddr{&acl.Client{}} }
 
 // dial returns a connection for requests of the client.
-func (in *inside) dial(ctx context.Context, client *wire.Client) (net.Conn, error) {
+func (in *inside) dial(ctx context.Context, client *acl.Client) (net.Conn, error) {
 	mine, theirs := net.Pipe()
 	select {
 	case in.conns <- &insideConn{theirs, client}:
@@ -102,14 +103,14 @@ func (in *inside) dial(ctx context.Context, client *wire.Client) (net.Conn, erro
 // insideConn is a connection whose client is known.
 type insideConn struct {
 	net.Conn
-	client *wire.Client
+	client *acl.Client
 }
 
 // RemoteAddr implements net.Conn.
 func (c *insideConn) RemoteAddr() net.Addr { return insideAddr{c.client} }
 
 // insideAddr has the client of a connection, so that the handler finds it.
-type insideAddr struct{ client *wire.Client }
+type insideAddr struct{ client *acl.Client }
 
 // Network implements net.Addr.
 func (a insideAddr) Network() string { return "memory" }
@@ -127,7 +128,7 @@ func (h identified) Serve(ctx context.Context, req *wire.Request, reply func(kms
 }
 
 // Kafka implements admin.Source.
-func (v view) Kafka(client *wire.Client) (*kgo.Client, error) {
+func (v view) Kafka(client *acl.Client) (*kgo.Client, error) {
 	s := v.b.session()
 	if !s.serving.Load() {
 		return nil, errStarting

@@ -18,10 +18,10 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"chronik/internal/acl"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
 	"chronik/internal/vfs"
-	"chronik/internal/wire"
 )
 
 // TestLoginsOfANode follows the first superuser from the file to the deletion, with real clients.
@@ -69,7 +69,7 @@ func TestLoginsOfANode(t *testing.T) {
 		t.Errorf("the local socket: %v, %v", topics, err)
 	}
 	s := b.session()
-	if !slices.ContainsFunc(s.wire.Clients(), func(c *wire.Client) bool { return c.Local && c.User == "" }) {
+	if !slices.ContainsFunc(s.wire.Clients(), func(c *acl.Client) bool { return c.Local && c.User == "" }) {
 		t.Error("no client is local")
 	}
 
@@ -77,7 +77,7 @@ func TestLoginsOfANode(t *testing.T) {
 	submit(t, s, metadata.UserChange{Name: "second", Superuser: new(true)})
 	submit(t, s, metadata.UserChange{Name: "admin", Delete: true})
 	eventually(t, "the connections end", func() error {
-		if slices.ContainsFunc(s.wire.Clients(), func(c *wire.Client) bool { return c.User == "admin" }) {
+		if slices.ContainsFunc(s.wire.Clients(), func(c *acl.Client) bool { return c.User == "admin" }) {
 			return errors.New("one is open")
 		}
 		return nil

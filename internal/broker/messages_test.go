@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/metadata"
 	"chronik/internal/testkit"
 	"chronik/internal/transport"
@@ -108,7 +108,7 @@ func TestRequestsToOlderReleases(t *testing.T) {
 	s := c.b[1].session()
 	_, silent := s.clients.Disconnect(t.Context(), "anna")
 	taken, err := s.backup.TakeCheckpoints(t.Context(), "none", 3, false)
-	if len(silent)+len(taken.Failed) > 0 || !errors.Is(err, admin.ErrNotFound) {
+	if len(silent)+len(taken.Failed) > 0 || !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("nodes %v do not answer: %+v, %v", silent, taken, err)
 	}
 	for method, want := range map[string]string{

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/controller"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
@@ -12,7 +12,7 @@ import (
 )
 
 // Drain implements admin.Source.
-func (v view) Drain(ctx context.Context, node int32, cancel, dryRun bool) (admin.Plan, error) {
+func (v view) Drain(ctx context.Context, node int32, cancel, dryRun bool) (api.Plan, error) {
 	return planView(v.b.session().controller.Drain(ctx, ident.NodeID(node), !cancel, dryRun))
 }
 
@@ -22,14 +22,14 @@ func (v view) RemoveNode(ctx context.Context, node int32) error {
 }
 
 // SetReplication implements admin.Source.
-func (v view) SetReplication(ctx context.Context, topic string, factor int, dryRun bool) (admin.Plan, error) {
+func (v view) SetReplication(ctx context.Context, topic string, factor int, dryRun bool) (api.Plan, error) {
 	return planView(v.b.session().controller.SetReplication(ctx, topic, factor, dryRun))
 }
 
-func planView(plan controller.Plan, err error) (admin.Plan, error) {
-	out := admin.Plan{Changes: []admin.Change{}, Blocked: []admin.Blocked{}}
+func planView(plan controller.Plan, err error) (api.Plan, error) {
+	out := api.Plan{Changes: []api.Change{}, Blocked: []api.Blocked{}}
 	for _, c := range plan.Changes {
-		out.Changes = append(out.Changes, admin.Change{
+		out.Changes = append(out.Changes, api.Change{
 			Group:   c.Partition.Name(),
 			GroupID: uint64(c.Partition.Group),
 			From:    observe.NodeIDs(c.Partition.ReplicaNodes()),
@@ -38,7 +38,7 @@ func planView(plan controller.Plan, err error) (admin.Plan, error) {
 		})
 	}
 	for _, b := range plan.Blocked {
-		out.Blocked = append(out.Blocked, admin.Blocked{Group: b.Partition.Name(), Reason: b.Reason})
+		out.Blocked = append(out.Blocked, api.Blocked{Group: b.Partition.Name(), Reason: b.Reason})
 	}
 	return out, requestError(err)
 }
@@ -51,15 +51,15 @@ func requestError(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, controller.ErrRefused), errors.As(err, &refused):
-		return admin.Mark(err, admin.ErrRefused)
+		return api.Mark(err, api.ErrRefused)
 	}
-	return admin.Mark(err, admin.ErrUnavailable)
+	return api.Mark(err, api.ErrUnavailable)
 }
 
 // Rebalance implements admin.Source.
-func (v view) Rebalance(ctx context.Context, dryRun bool) (admin.Rebalance, error) {
+func (v view) Rebalance(ctx context.Context, dryRun bool) (api.Rebalance, error) {
 	moves, err := v.b.session().controller.Rebalance(ctx, dryRun)
-	out := admin.Rebalance{
+	out := api.Rebalance{
 		Begun:       moveViews(moves.Begun),
 		UnderWay:    moveViews(moves.UnderWay),
 		Planned:     moveViews(moves.Planned),
@@ -67,19 +67,19 @@ func (v view) Rebalance(ctx context.Context, dryRun bool) (admin.Rebalance, erro
 		Reordered:   moves.Heirs,
 	}
 	if e := moves.Excess; e != nil {
-		out.Excess = &admin.Excess{Node: int32(e.Node), Leads: e.Leads, Mean: e.Mean, Lost: int32(e.Lost)}
+		out.Excess = &api.Excess{Node: int32(e.Node), Leads: e.Leads, Mean: e.Mean, Lost: int32(e.Lost)}
 	}
 	for _, m := range moves.Leaders {
 		out.Leaders = append(out.Leaders,
-			admin.LeaderMove{Group: m.Partition.Name(), From: int32(m.From), To: int32(m.To)})
+			api.LeaderMove{Group: m.Partition.Name(), From: int32(m.From), To: int32(m.To)})
 	}
 	return out, requestError(err)
 }
 
-func moveViews(moves []controller.Move) []admin.Move {
-	out := make([]admin.Move, 0, len(moves))
+func moveViews(moves []controller.Move) []api.Move {
+	out := make([]api.Move, 0, len(moves))
 	for _, m := range moves {
-		out = append(out, admin.Move{
+		out = append(out, api.Move{
 			Group: m.Partition.Name(), GroupID: uint64(m.Partition.Group), ReplicaID: uint64(m.Replica),
 			From: int32(m.From), To: int32(m.To), Bytes: m.Bytes,
 		})

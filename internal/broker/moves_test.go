@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/controller"
 	"chronik/internal/hint"
 	"chronik/internal/metadata"
@@ -17,15 +17,15 @@ func TestRequestErrors(t *testing.T) {
 		err  error
 		mark error
 	}{
-		{hint.With(fmt.Errorf("node 3 is the only node: %w", controller.ErrRefused), "add a node"), admin.ErrRefused},
-		{fmt.Errorf("submit: %w", metadata.ErrBrokerInUse), admin.ErrRefused},
-		{fmt.Errorf("%w: no leader", controller.ErrNotRead), admin.ErrUnavailable},
+		{hint.With(fmt.Errorf("node 3 is the only node: %w", controller.ErrRefused), "add a node"), api.ErrRefused},
+		{fmt.Errorf("submit: %w", metadata.ErrBrokerInUse), api.ErrRefused},
+		{fmt.Errorf("%w: no leader", controller.ErrNotRead), api.ErrUnavailable},
 	} {
 		got := requestError(c.err)
 		if !errors.Is(got, c.mark) || got.Error() != c.err.Error() || hint.Of(got) != hint.Of(c.err) {
 			t.Errorf("%v: %v, hint %q", c.err, got, hint.Of(got))
 		}
-		if errors.Is(got, admin.ErrRefused) && errors.Is(got, admin.ErrUnavailable) {
+		if errors.Is(got, api.ErrRefused) && errors.Is(got, api.ErrUnavailable) {
 			t.Errorf("%v has both marks", c.err)
 		}
 	}

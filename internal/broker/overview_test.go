@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/metadata"
 	"chronik/internal/transport"
 )
@@ -24,9 +24,9 @@ func TestOverview(t *testing.T) {
 	c.start(1, 2, 3)
 	c.serving(1, 2, 3)
 	c.produce(0, 5)
-	same := func(healthy bool) admin.Overview {
+	same := func(healthy bool) api.Overview {
 		t.Helper()
-		var o admin.Overview
+		var o api.Overview
 		eventually(t, fmt.Sprintf("both verdicts are healthy: %v", healthy), func() error {
 			h := c.b[1].Source().Health(t.Context())
 			o = c.b[1].Source().Overview(t.Context())
@@ -61,19 +61,19 @@ func TestOverview(t *testing.T) {
 	c.stop(3)
 	o = same(false)
 	if h := c.b[1].Source().History(t.Context(), 0); h.Nodes[2].Error == "" || h.Nodes[1].Error != "" ||
-		len(h.Times) != int(admin.HistoryLength/admin.HistoryStep) {
+		len(h.Times) != int(api.HistoryLength/api.HistoryStep) {
 		t.Errorf("%+v", h.Nodes[2])
 	}
-	if o.Nodes[2].State != admin.NodeUnreachable {
+	if o.Nodes[2].State != api.NodeUnreachable {
 		t.Errorf("%+v", o.Nodes[2])
 	}
 }
 
 // briefly is the begin of an answer to "admin.brief".
 type briefly struct {
-	State    admin.State `json:"state"`
-	Ordinary []uint64    `json:"ordinary"`
-	Same     bool        `json:"same"`
+	State    api.State `json:"state"`
+	Ordinary []uint64  `json:"ordinary"`
+	Same     bool      `json:"same"`
 }
 
 // briefs counts the questions for the whole state of a node, and the answers that leave it out.
@@ -106,7 +106,7 @@ func TestVerdictIsReused(t *testing.T) {
 	c.serving(1, 2, 3)
 	c.produce(0, 5)
 	last := time.Time{}
-	look := func() (o admin.Overview) {
+	look := func() (o api.Overview) {
 		t.Helper()
 		eventually(t, "a new overview", func() error {
 			if o = c.b[1].Source().Overview(t.Context()); !o.Time.After(last) {
@@ -155,7 +155,7 @@ func TestVerdictIsReused(t *testing.T) {
 	settled()
 	c.stop(3)
 	eventually(t, "node 3 is missed", func() error {
-		if o := look(); o.Healthy || o.Nodes[2].State != admin.NodeUnreachable {
+		if o := look(); o.Healthy || o.Nodes[2].State != api.NodeUnreachable {
 			return fmt.Errorf("%+v", o)
 		}
 		return nil

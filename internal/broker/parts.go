@@ -16,6 +16,7 @@ import (
 	"chronik/internal/membership"
 	"chronik/internal/mirror"
 	"chronik/internal/observe"
+	"chronik/internal/operate"
 	"chronik/internal/peers"
 	"chronik/internal/raftgroup"
 	"chronik/internal/schemalink"
@@ -114,7 +115,8 @@ func (s *session) makeHost() error {
 func (s *session) makeTiers() {
 	s.tiers = tiering.New(tiering.Options{
 		Node: s.node, Log: s.log, Wall: s.b.opt.Wall, Bucket: s.bucket, Metadata: s.meta, Host: s.host,
-		Serving: s.registry, Peers: s.peers, Submit: cluster{s}.Submit, Settings: s.settingsOf, Alive: cluster{s}.Alive,
+		Partitions: &s.served.partitions, Peers: s.peers, Submit: cluster{s}.Submit, Settings: s.settingsOf,
+		Alive: cluster{s}.Alive,
 		Older: func(entries int) []ident.NodeID { return s.member.Older(entries) },
 	})
 }
@@ -122,10 +124,12 @@ func (s *session) makeTiers() {
 func (s *session) makeMirrors() {
 	s.mirrors = mirror.New(mirror.Options{
 		Node: s.node, Log: s.log, Wall: s.b.opt.Wall, Clients: s.cfg.Mirror.Clients, Dial: s.b.opt.Net.Dial,
-		Metadata: s.meta, Leaders: s.leaders, Serving: s.registry, Host: s.host, Peers: s.peers,
+		Metadata: s.meta, Leaders: s.leaders, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators,
+		Host: s.host, Peers: s.peers,
 		Submit: cluster{s}.submitSaving, ReadMetadata: cluster{s}.ReadMetadata, Alive: cluster{s}.Alive,
 		Replication: int16(s.cfg.Cluster.ReplicationFactor), OffsetsRetention: s.cfg.Group.OffsetsRetention,
 		HeldBytes: requestMemory / 8, DiskFull: s.disk.Full, Settle: s.settle, Life: s.life,
+		ListACLs: operate.ListACLs, ListQuotas: operate.ListQuotas,
 		Settings: func(own map[string]string) topicconfig.Values {
 			return topicconfig.Effective(s.topicSettings, s.meta.Image().TopicDefaults(), own)
 		},
@@ -138,7 +142,8 @@ func (s *session) makeMirrors() {
 // makeShares makes the parts that deliver the records of share groups.
 func (s *session) makeShares() {
 	s.shareLink = sharelink.New(sharelink.Options{
-		Metadata: s.meta, Leaders: s.leaders, Serving: s.registry, Peers: s.peers,
+		Metadata: s.meta, Leaders: s.leaders, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators,
+		Peers: s.peers,
 	})
 	s.shares = delivery.New(delivery.Options{Send: s.shareLink.Send, Wall: s.b.opt.Wall, Log: s.log})
 }
@@ -146,12 +151,13 @@ func (s *session) makeShares() {
 // makeSchemas connects the schema registry with the node.
 func (s *session) makeSchemas() {
 	s.schemas = schemalink.New(schemalink.Options{
-		Metadata: s.meta, Leaders: s.leaders, Serving: s.registry, Peers: s.peers, Rights: s.kafka, Audit: s.audit,
+		Metadata: s.meta, Leaders: s.leaders, Schemas: &s.served.schemas, Peers: s.peers, Rights: s.kafka,
+		Audit:  s.audit,
 		Submit: cluster{s}.Submit, ReadMetadata: cluster{s}.ReadMetadata, Alive: cluster{s}.Alive,
 		Upgraded: cluster{s}.Upgraded, Settings: s.settingsOf, Ready: s.serving.Load, Claims: s.mirrors.Claims,
 		Replication: int16(s.cfg.Cluster.ReplicationFactor), Version: s.b.opt.Version, Wall: s.b.opt.Wall, Log: s.log,
 	})
-	s.registry.SchemaOptions = s.schemas.RegistryOptions()
+	s.served.schemaOptions = s.schemas.RegistryOptions()
 }
 
 // makeRooms makes the parts that work with the groups.
@@ -172,7 +178,8 @@ func (s *session) makeRooms() {
 		Controller: s.controller, Applies: s.member.Applies, Saw: s.memory.Witness.Saw,
 	})
 	s.txns = txnlink.New(txnlink.Options{
-		Node: s.node, Log: s.log, Metadata: s.meta, Leaders: s.leaders, Serving: s.registry, Stats: s.b.txns,
+		Node: s.node, Log: s.log, Metadata: s.meta, Leaders: s.leaders, Partitions: &s.served.partitions,
+		Coordinators: &s.served.coordinators, TxnCoordinators: &s.served.txnCoordinators, Stats: s.b.txns,
 		Send: func(node ident.NodeID, frame ...[]byte) bool {
 			return s.tr.Send(node, transport.Control, frame...)
 		},
@@ -180,7 +187,7 @@ func (s *session) makeRooms() {
 	})
 	s.backup = backup.New(backup.Options{
 		Node: s.node, Config: s.cfg, Log: s.log, FS: s.b.fs, Bucket: s.bucket, Store: s.store, Metadata: s.meta,
-		Host: s.host, Serving: s.registry, Server: s.server, Transport: s.tr, Peers: s.peers, Life: s.life,
+		Host: s.host, Partitions: &s.served.partitions, Server: s.server, Transport: s.tr, Peers: s.peers, Life: s.life,
 		Phase: func() string { return s.phase.Load().(string) }, Wall: s.b.opt.Wall, DiskShort: s.disk.Short,
 		ReadMetadata: s.controller.ReadMetadata,
 	})
@@ -190,20 +197,23 @@ func (s *session) makeRooms() {
 		ReadMetadata: s.controller.ReadMetadata,
 	})
 	s.lag = consumerlag.New(consumerlag.Options{
-		Node: s.node, Log: s.log, Metadata: s.meta, Leaders: s.leaders, Serving: s.registry, Peers: s.peers,
+		Node: s.node, Log: s.log, Metadata: s.meta, Leaders: s.leaders, Partitions: &s.served.partitions,
+		Coordinators: &s.served.coordinators, Peers: s.peers,
 	})
 	s.history = &traffic.History{
 		Traffic: &s.b.traffic, Node: s.node, Metadata: s.meta, Wall: s.b.opt.Wall, Peers: s.peers,
 		DiskSize: s.disk.Size,
 	}
 	s.space = &diskguard.Space{
-		Log: s.log, Disk: s.disk, Raftlog: s.rlog, Host: s.host, Serving: s.registry, Transport: s.tr,
+		Log: s.log, Disk: s.disk, Raftlog: s.rlog, Host: s.host, Partitions: &s.served.partitions, Transport: s.tr,
 	}
 	s.upkeep = upkeep.New(upkeep.Options{
 		Config: s.cfg, Log: s.log, Wall: s.b.opt.Wall, FS: s.b.fs, ReplicasDir: s.replicasDir(), Raftlog: s.rlog,
-		Metadata: s.meta, Leaders: s.leaders, Serving: s.registry, Damage: s.b.damage, Settings: s.settingsOf,
-		Older: s.member.Older, DiskTight: s.disk.Tight, Settle: s.settle, Peers: s.peers, Submit: cluster{s}.Submit,
+		Metadata: s.meta, Leaders: s.leaders, Partitions: &s.served.partitions, Damage: s.b.damage,
+		Settings: s.settingsOf,
+		Older:    s.member.Older, DiskTight: s.disk.Tight, Settle: s.settle, Peers: s.peers, Submit: cluster{s}.Submit,
 		ReadMetadata: s.controller.ReadMetadata, SourceStart: s.mirrors.SourceStart,
+		DropOffsets: s.served.dropOffsets, HeldOffsets: s.served.heldOffsets,
 		Yield: func() *transfer.Yield {
 			return transfer.NewCalmYield(s.b.traffic.Waits(), int64(s.cfg.Snapshot.YieldBytesPerSecond))
 		},
@@ -212,7 +222,8 @@ func (s *session) makeRooms() {
 	s.observe = observe.New(observe.Options{
 		Node: s.node, Version: s.b.opt.Version, Replication: s.cfg.Cluster.ReplicationFactor, Log: s.log,
 		Wall: s.b.opt.Wall, Store: s.store, Raftlog: s.rlog, Metadata: s.meta, Leaders: s.leaders, Lagging: s.lagging,
-		Host: s.host, Serving: s.registry, Transport: s.tr, Peers: s.peers, Server: s.server, Receiver: s.receiver,
+		Host: s.host, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators, Transport: s.tr,
+		Peers: s.peers, Server: s.server, Receiver: s.receiver,
 		Controller: s.controller, Audit: s.audit, Certificates: s.b.certs, Member: s.member, Disk: s.disk,
 		Damage: s.b.damage, Cleaner: s.upkeep.Cleaner, Backup: s.backup, Txns: s.txns, Lag: s.lag, Starting: s.starting,
 		Mirrors: s.mirrors, Tiers: s.tiers, Requests: s.requests, Cold: s.cold,

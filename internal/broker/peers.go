@@ -124,7 +124,7 @@ func (s *session) Quarantined(group ident.GroupID, replica ident.ReplicaID, err 
 	if !raftgroup.MissedCompaction(err.Error()) {
 		s.b.quarantines.Inc()
 	}
-	s.registry.Forget(group, replica)
+	s.served.remove(group, replica)
 	s.changed.Notify()
 }
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/controller"
 	"chronik/internal/hint"
 	"chronik/internal/ident"
@@ -91,7 +91,7 @@ func TestRebalanceMovesReplicas(t *testing.T) {
 }
 
 // rebalance repeats a request until all nodes answer in time. A busy one may be late.
-func rebalance(t *testing.T, b *Broker, dryRun bool) (got admin.Rebalance) {
+func rebalance(t *testing.T, b *Broker, dryRun bool) (got api.Rebalance) {
 	t.Helper()
 	eventually(t, "all nodes answer", func() (err error) {
 		if got, err = (view{b}).Rebalance(t.Context(), dryRun); err == nil && len(got.Unreachable) > 0 {
@@ -103,7 +103,7 @@ func rebalance(t *testing.T, b *Broker, dryRun bool) (got admin.Rebalance) {
 }
 
 // leadByMovers makes the replicas that will move the leaders of their groups.
-func leadByMovers(t *testing.T, c *trio, moves []admin.Move) {
+func leadByMovers(t *testing.T, c *trio, moves []api.Move) {
 	t.Helper()
 	for _, m := range moves {
 		g, id := ident.GroupID(m.GroupID), ident.ReplicaID(m.ReplicaID)
@@ -158,7 +158,7 @@ func holds(s *session, groups []ident.GroupID, n int) error {
 func equal(c *trio, g ident.GroupID, records int) error {
 	var seen []string
 	for i := 1; i <= 3; i++ {
-		p := c.b[i].session().registry.Partitions.Get(g)
+		p := c.b[i].session().served.partitions.Get(g)
 		if p == nil {
 			continue
 		}
@@ -286,7 +286,7 @@ func TestRebalanceWithoutMetadata(t *testing.T) {
 	c.stop(2, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
-	if _, err := (view{c.b[1]}).Rebalance(ctx, false); !errors.Is(err, admin.ErrUnavailable) {
+	if _, err := (view{c.b[1]}).Rebalance(ctx, false); !errors.Is(err, api.ErrUnavailable) {
 		t.Errorf("%v", err)
 	}
 }

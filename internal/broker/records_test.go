@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/acl"
+	"chronik/internal/api"
 	"chronik/internal/metadata"
 	"chronik/internal/operate"
 	"chronik/internal/schemaregistry"
 	"chronik/internal/testkit"
-	"chronik/internal/wire"
 )
 
 // TestSearchAndSend uses the routes of the console for records. No node has an address for the schema registry.
@@ -77,7 +77,7 @@ func (c *trio) search(query string) (all []operate.Record) {
 }
 
 func (c *trio) sendRecords(records []*kgo.Record) {
-	cl := testkit.Must(c.b[3].Source().Kafka(&wire.Client{}))
+	cl := testkit.Must(c.b[3].Source().Kafka(&acl.Client{}))
 	defer cl.Close()
 	as := operate.New(cl, nil)
 	for _, r := range records {
@@ -87,7 +87,7 @@ func (c *trio) sendRecords(records []*kgo.Record) {
 		}
 	}
 	large := &kgo.Record{Value: make([]byte, 2<<20)}
-	if _, err := as.Send(c.t.Context(), operate.Sending{Topic: "t"}, large); !errors.Is(err, operate.ErrInput) {
+	if _, err := as.Send(c.t.Context(), operate.Sending{Topic: "t"}, large); !errors.Is(err, api.ErrInput) {
 		c.t.Errorf("a record above max.message.bytes: %v", err)
 	}
 	far := &kgo.Record{Key: []byte("far"), Timestamp: time.UnixMilli(1e15)} // microseconds in place of milliseconds

@@ -17,7 +17,6 @@ import (
 	"chronik/internal/metadata"
 	"chronik/internal/raftlog"
 	"chronik/internal/segment"
-	"chronik/internal/serving"
 	"chronik/internal/wire"
 )
 
@@ -39,12 +38,12 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 		fatal:       make(chan error, 4),
 		metaCurrent: make(chan struct{}),
 	}
-	s.registry = &serving.Registry{
-		GroupOptions: group.Options{
+	s.served = &served{
+		groupOptions: group.Options{
 			Wall: b.opt.Wall, OffsetsRetention: cfg.Group.OffsetsRetention,
 			Cluster: cluster{s}, NodeMembers: new(atomic.Int64), Ends: cluster{s}.ends,
 		},
-		TxnOptions: s.txnOptions,
+		txnOptions: s.txnOptions,
 	}
 	s.topicSettings = topicSettings(cfg)
 	s.life, s.cancel = context.WithCancel(context.Background())
@@ -182,7 +181,7 @@ func (s *session) start(ctx context.Context) error {
 // adoptAll makes the serving side of every replica available.
 func (s *session) adoptAll() error {
 	for _, r := range s.host.Replicas() {
-		if err := s.registry.Adopt(r, s.log); err != nil {
+		if err := s.served.add(r, s.log); err != nil {
 			return err
 		}
 	}
@@ -205,7 +204,7 @@ func (s *session) stop(ctx context.Context) {
 		s.log.Warn("groups stopped", "err", err)
 	}
 	s.cancel()
-	s.registry.Close()
+	s.served.close()
 	s.tr.Close()
 	s.txns.Lost(0)
 	s.tasks.Wait()

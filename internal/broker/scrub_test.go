@@ -27,13 +27,13 @@ func TestScrubFindsDamage(t *testing.T) {
 	damaged := s.host.Replica(group).ID()
 	flipLastByte(t, c.fs[2], s.replicasDir())
 	eventually(t, "another replica", func() error {
-		if s.registry.Partitions.Get(group) == nil || s.registry.PartitionOf(group, damaged) != nil {
+		if s.served.partitions.Get(group) == nil || s.served.partitions.OfReplica(group, damaged) != nil {
 			return errors.New("not yet")
 		}
 		return nil
 	})
 	c.records(2, 10)
-	if _, err := s.registry.Partitions.Get(group).Digest(-1, -1); err != nil {
+	if _, err := s.served.partitions.Get(group).Digest(-1, -1); err != nil {
 		t.Error(err)
 	}
 	if found := damageOf(t, c.b[2]); found["scrub"] != 1 || len(found) != 6 || found["read"] != 0 {

@@ -34,7 +34,6 @@ import (
 	"chronik/internal/raftlog"
 	"chronik/internal/schemalink"
 	"chronik/internal/segment"
-	"chronik/internal/serving"
 	"chronik/internal/sharelink"
 	"chronik/internal/task"
 	"chronik/internal/tiering"
@@ -99,7 +98,7 @@ type session struct {
 	meta     *metadata.Store
 	leaders  *leaders.Table
 	lagging  *leaders.Lagging
-	registry *serving.Registry
+	served   *served
 
 	// Parts that work with the groups. Their packages describe the work.
 	controller *controller.Controller
@@ -180,12 +179,12 @@ func (b *Broker) Groups() (*raftgroup.Host, *raftlog.Log) {
 
 // Coordinator returns the node's replica of a shard of the consumer groups, or nil. A simulation checks its state.
 func (b *Broker) Coordinator(g ident.GroupID) *group.Coordinator {
-	return b.session().registry.Coordinators.Get(g)
+	return b.session().served.coordinators.Get(g)
 }
 
 // Partition returns the node's replica of a topic partition, or nil. A simulation checks its segments.
 func (b *Broker) Partition(g ident.GroupID) *partition.Partition {
-	return b.session().registry.Partitions.Get(g)
+	return b.session().served.partitions.Get(g)
 }
 
 // session returns the running session, or the last one.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/peers"
 	"chronik/internal/transport"
 )
@@ -24,7 +24,7 @@ func TestSnapshotsOnAllNodes(t *testing.T) {
 	for i := 1; i <= 3; i++ {
 		c.records(i, 5)
 	}
-	take := func() (got admin.TakenSnapshots, nodes []int32) {
+	take := func() (got api.TakenSnapshots, nodes []int32) {
 		c.must(1, http.MethodPost, "/v1/snapshots?nodes=all&topic=t", &got)
 		for _, s := range got.Snapshots {
 			if s.Group != "t-0" || s.Index == 0 || s.Error != "" {
@@ -38,7 +38,7 @@ func TestSnapshotsOnAllNodes(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	for i := 1; i <= 3; i++ {
-		if !slices.ContainsFunc(c.b[i].Source().Checkpoints(), func(s admin.Checkpoint) bool {
+		if !slices.ContainsFunc(c.b[i].Source().Checkpoints(), func(s api.Checkpoint) bool {
 			return s.Group == "t-0" && s.Index > 0
 		}) {
 			t.Errorf("node %d has no snapshot", i)

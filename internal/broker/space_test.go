@@ -170,7 +170,7 @@ func (c *trio) group() ident.GroupID {
 // partition returns a node's replica of partition 0 of topic t, nil if there is none.
 func (c *trio) partition(i int) *partition.Partition {
 	if p := c.b[i].session().meta.Image().TopicPartition("t", 0); p != nil {
-		return c.b[i].session().registry.Partitions.Get(p.Group)
+		return c.b[i].session().served.partitions.Get(p.Group)
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/group"
 	"chronik/internal/ident"
 	"chronik/internal/operate"
@@ -105,10 +105,10 @@ func TestLagWhereverTheCoordinatorIs(t *testing.T) {
 	})
 	sum := int64(lagPartitions / 2 * (10 - committedAt + 10 - removedTo))
 	eventually(t, "the overview has all groups", func() error {
-		var o admin.Overview
+		var o api.Overview
 		c.must(3, "GET", "/v1/overview", &o)
 		if len(o.Lag) != len(groups) ||
-			slices.ContainsFunc(o.Lag, func(l admin.GroupLag) bool { return l.Lag != sum }) {
+			slices.ContainsFunc(o.Lag, func(l api.GroupLag) bool { return l.Lag != sum }) {
 			return fmt.Errorf("%+v, want a lag of %d for each group", o.Lag, sum)
 		}
 		return nil
@@ -153,7 +153,7 @@ func TestLeadersThatDoNotAnswer(t *testing.T) {
 	var s *session
 	eventually(t, "a coordinator", func() error {
 		for _, b := range c.b[1:5] {
-			for _, co := range b.session().registry.Coordinators.All() {
+			for _, co := range b.session().served.coordinators.All() {
 				for range co.Committed() {
 					s = b.session()
 					return nil

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // TestReplicaBeforeItServes: a replica that was opened, and that clients cannot use yet, is shown with its records and
@@ -18,9 +18,9 @@ func TestReplicaBeforeItServes(t *testing.T) {
 	c.records(1, 3)
 	s := c.b[1].session()
 	group := s.meta.Image().TopicPartition("t", 0).Group
-	s.registry.Forget(group, s.host.Replica(group).ID())
+	s.served.remove(group, s.host.Replica(group).ID())
 	rows := c.b[1].Source().Replicas().Replicas
-	i := slices.IndexFunc(rows, func(r admin.Replica) bool { return r.Topic == "t" })
+	i := slices.IndexFunc(rows, func(r api.Replica) bool { return r.Topic == "t" })
 	if i < 0 || rows[i].State != "running" || rows[i].HighWatermark != 3 || rows[i].SizeBytes == 0 {
 		t.Errorf("%+v", rows)
 	}

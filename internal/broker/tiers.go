@@ -34,7 +34,7 @@ func (s *session) ownFolder() (*archive.Cluster, error) {
 }
 
 func (s *session) segmentsOf(g ident.GroupID) []segment.Info {
-	if p := s.registry.Partitions.Get(g); p != nil {
+	if p := s.served.partitions.Get(g); p != nil {
 		return p.Segments()
 	}
 	return nil
@@ -44,7 +44,8 @@ func (s *session) segmentsOf(g ident.GroupID) []segment.Info {
 func (s *session) makeClones() {
 	s.clones = clone.New(clone.Options{
 		Node: s.node, Log: s.log, Wall: s.b.opt.Wall, Bucket: s.bucket, Metadata: s.meta, Leaders: s.leaders,
-		Serving: s.registry, Peers: s.peers, Cluster: cluster{s}, Tiers: s.tiers, Rights: s.kafka, Audit: s.audit,
+		Partitions: &s.served.partitions, Coordinators: &s.served.coordinators, Peers: s.peers, Cluster: cluster{s},
+		Tiers: s.tiers, Rights: s.kafka, Audit: s.audit,
 		Upload: s.backup.UploadNow, Swept: s.upkeep.Swept, Settings: s.settingsOf, Older: s.member.Older,
 		Replication: int16(s.cfg.Cluster.ReplicationFactor), Life: s.life, WriteFailure: s.backup.WriteFailure,
 	})

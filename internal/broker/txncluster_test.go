@@ -123,7 +123,7 @@ func (c *txnCluster) client(opts ...kgo.Opt) *kgo.Client {
 func (c *txnCluster) settled(leader int) {
 	c.t.Helper()
 	eventually(c.t, "all transactions are settled", func() error {
-		for _, co := range c.b[leader].session().registry.TxnCoordinators.All() {
+		for _, co := range c.b[leader].session().served.txnCoordinators.All() {
 			all, err := co.List()
 			if err == nil && !slices.ContainsFunc(all, func(s txn.Status) bool { return s.Phase != txn.PhaseIdle }) {
 				return nil
@@ -325,7 +325,7 @@ func TestForgottenTransactionsEnd(t *testing.T) {
 	c.lead(g, 1)
 	c.lead(c.b[1].session().meta.Image().TxnCoordinators[0].Group, 2)
 	s := c.b[1].session()
-	p := s.registry.Partitions.Get(g)
+	p := s.served.partitions.Get(g)
 	for i, shard := range []int32{0, 7} {
 		b := record.Builder{Transactional: true}
 		b.SetProducer(int64(900+i), 0, 0)

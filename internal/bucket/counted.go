@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"chronik/internal/api"
 	"chronik/internal/ident"
 	"chronik/internal/metric"
 )
@@ -15,46 +16,23 @@ import (
 // pageObjects is the number of names in a page of a listing. Each page is a request.
 const pageObjects = 1000
 
-// Counts are the requests to a store by kind, including failed ones, and the bytes that successful ones moved.
-type Counts struct {
-	Get          int64 `json:"get"`
-	Put          int64 `json:"put"`
-	Copy         int64 `json:"copy"`
-	List         int64 `json:"list"`
-	Delete       int64 `json:"delete"`
-	ReadBytes    int64 `json:"read_bytes"`
-	WrittenBytes int64 `json:"written_bytes"`
-}
-
-// Requests returns the number of requests of all kinds.
-func (c Counts) Requests() int64 { return c.Get + c.Put + c.Copy + c.List + c.Delete }
-
-// Plus returns the sums of c and o.
-func (c Counts) Plus(o Counts) Counts {
-	return Counts{
-		Get: c.Get + o.Get, Put: c.Put + o.Put, Copy: c.Copy + o.Copy, List: c.List + o.List,
-		Delete:    c.Delete + o.Delete,
-		ReadBytes: c.ReadBytes + o.ReadBytes, WrittenBytes: c.WrittenBytes + o.WrittenBytes,
-	}
-}
-
 // Counter is a Bucket that counts its calls. A call counts as one request, also if the bucket below repeats it, or
 // reads and writes the bytes of a copy. Total, Group and Collect also work on nil, which stands for no store.
 type Counter struct {
 	Bucket
 
 	mu     sync.Mutex
-	total  Counts
-	groups map[ident.GroupID]Counts
+	total  api.Counts
+	groups map[ident.GroupID]api.Counts
 }
 
 // Counted returns a Counter for b.
-func Counted(b Bucket) *Counter { return &Counter{Bucket: b, groups: map[ident.GroupID]Counts{}} }
+func Counted(b Bucket) *Counter { return &Counter{Bucket: b, groups: map[ident.GroupID]api.Counts{}} }
 
 // Total returns the counts of all requests.
-func (c *Counter) Total() Counts {
+func (c *Counter) Total() api.Counts {
 	if c == nil {
-		return Counts{}
+		return api.Counts{}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -63,16 +41,16 @@ func (c *Counter) Total() Counts {
 
 // Group returns the counts of the requests for names that begin with <cluster id>/groups/<g>/. A copy counts for the
 // group that gets it.
-func (c *Counter) Group(g ident.GroupID) Counts {
+func (c *Counter) Group(g ident.GroupID) api.Counts {
 	if c == nil {
-		return Counts{}
+		return api.Counts{}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.groups[g]
 }
 
-func (c *Counter) count(name string, n Counts) {
+func (c *Counter) count(name string, n api.Counts) {
 	g, ok := groupOf(name)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -93,7 +71,7 @@ func groupOf(name string) (ident.GroupID, bool) {
 // ReadAt implements Bucket.
 func (c *Counter) ReadAt(ctx context.Context, name string, p []byte, off int64) (int, error) {
 	n, err := c.Bucket.ReadAt(ctx, name, p, off)
-	c.count(name, Counts{Get: 1, ReadBytes: int64(n)})
+	c.count(name, api.Counts{Get: 1, ReadBytes: int64(n)})
 	return n, err
 }
 
@@ -111,13 +89,13 @@ func (c *Counter) wrote(name string, size int, err error) error {
 	if err != nil {
 		size = 0
 	}
-	c.count(name, Counts{Put: 1, WrittenBytes: int64(size)})
+	c.count(name, api.Counts{Put: 1, WrittenBytes: int64(size)})
 	return err
 }
 
 // Copy implements Bucket.
 func (c *Counter) Copy(ctx context.Context, from, to string) error {
-	c.count(to, Counts{Copy: 1})
+	c.count(to, api.Counts{Copy: 1})
 	return c.Bucket.Copy(ctx, from, to)
 }
 
@@ -140,12 +118,12 @@ func (c *Counter) Dirs(ctx context.Context, dir string) ([]string, error) {
 }
 
 func (c *Counter) listed(dir string, names int) {
-	c.count(dir, Counts{List: int64(max(1, (names+pageObjects-1)/pageObjects))})
+	c.count(dir, api.Counts{List: int64(max(1, (names+pageObjects-1)/pageObjects))})
 }
 
 // Delete implements Bucket.
 func (c *Counter) Delete(ctx context.Context, name string) error {
-	c.count(name, Counts{Delete: 1})
+	c.count(name, api.Counts{Delete: 1})
 	return c.Bucket.Delete(ctx, name)
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"chronik/internal/api"
 	"chronik/internal/bucket"
 	"chronik/internal/bucket/buckettest"
 )
@@ -28,7 +29,7 @@ func TestCounted(t *testing.T) {
 	if err := b.PutIfAbsent(ctx, "c/groups/7/a", []byte("x")); !errors.Is(err, bucket.ErrExists) {
 		t.Fatal(err)
 	}
-	for _, c := range [][2]bucket.Counts{
+	for _, c := range [][2]api.Counts{
 		{b.Group(7), {Get: 1, Put: 2, ReadBytes: 3, WrittenBytes: 5}},
 		{b.Group(9), {Copy: 1, List: 2, Delete: 1}},
 		{b.Total(), {Get: 1, Put: 3, Copy: 1, List: 3, Delete: 1, ReadBytes: 3, WrittenBytes: 6}},
@@ -42,9 +43,9 @@ func TestCounted(t *testing.T) {
 
 // TestPrices has the figures of the manual for 1 TiB.
 func TestPrices(t *testing.T) {
-	got := fmt.Sprintf("%.2f %.2f %.2f %.1f", bucket.Counts{Put: 1 << 16}.Dollars(),
-		bucket.Counts{Get: 1 << 18}.Dollars(),
-		bucket.Counts{Copy: 1 << 15, List: 1 << 15, Delete: 1 << 20}.Dollars(), bucket.MonthlyDollars(1<<40))
+	got := fmt.Sprintf("%.2f %.2f %.2f %.1f", api.Counts{Put: 1 << 16}.Dollars(),
+		api.Counts{Get: 1 << 18}.Dollars(),
+		api.Counts{Copy: 1 << 15, List: 1 << 15, Delete: 1 << 20}.Dollars(), api.MonthlyDollars(1<<40))
 	if got != "0.33 0.10 0.33 23.6" {
 		t.Fatal(got)
 	}

@@ -10,6 +10,7 @@ import (
 	"chronik/internal/archive"
 	"chronik/internal/audit"
 	"chronik/internal/bucket"
+	"chronik/internal/group"
 	"chronik/internal/ident"
 	"chronik/internal/leaders"
 	"chronik/internal/metadata"
@@ -18,23 +19,23 @@ import (
 	"chronik/internal/task"
 	"chronik/internal/topicconfig"
 	"chronik/internal/transport"
-	"chronik/internal/wire"
 )
 
 // Options of Clones. All but Bucket are needed.
 type Options struct {
-	Node     ident.NodeID
-	Log      *slog.Logger
-	Wall     func() time.Time
-	Bucket   bucket.Bucket // nil: there is no object store
-	Metadata *metadata.Store
-	Leaders  *leaders.Table
-	Serving  *serving.Registry
-	Peers    peers.Peers
-	Cluster  Cluster
-	Tiers    Tiers
-	Rights   Rights
-	Audit    *audit.Log
+	Node         ident.NodeID
+	Log          *slog.Logger
+	Wall         func() time.Time
+	Bucket       bucket.Bucket // nil: there is no object store
+	Metadata     *metadata.Store
+	Leaders      *leaders.Table
+	Partitions   *serving.Partitions
+	Coordinators *serving.Table[*group.Coordinator]
+	Peers        peers.Peers
+	Cluster      Cluster
+	Tiers        Tiers
+	Rights       Rights
+	Audit        *audit.Log
 	// Upload captures groups on their leaders, and returns when the snapshots are in the object store.
 	Upload func(ctx context.Context, groups []ident.GroupID) (map[ident.GroupID]archive.Ref, error)
 	// WriteFailure returns an error if this node knows that it cannot write to the object store.
@@ -70,8 +71,8 @@ type Tiers interface {
 
 // Rights decides about the requests of clients. May records a refusal, and Sees does not.
 type Rights interface {
-	May(c *wire.Client, op acl.Operation, typ acl.Resource, name string) bool
-	Sees(c *wire.Client, op acl.Operation, typ acl.Resource, name string) bool
+	May(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool
+	Sees(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool
 }
 
 // Clones does the work of this package on one node.

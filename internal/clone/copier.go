@@ -8,7 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
@@ -104,7 +104,7 @@ func (c *copier) pass(ctx context.Context, img *metadata.Image, topics []*metada
 	c.jobs = make(map[ident.GroupID]*job, len(old))
 	for _, t := range topics {
 		for _, mp := range t.Partitions {
-			p := c.opt.Serving.Partitions.Get(mp.Group)
+			p := c.opt.Partitions.Get(mp.Group)
 			epoch, leads := leadership(p)
 			if !leads {
 				continue
@@ -237,7 +237,7 @@ func (c *copier) Copying(g ident.GroupID, i segment.Info) bool {
 
 // Progress returns the state of a copy. It is nil unless this node leads the partition, and its topic has an origin or
 // the cluster has ancestors.
-func (c *copier) Progress(g ident.GroupID) *admin.Copying {
+func (c *copier) Progress(g ident.GroupID) *api.Copying {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if j := c.jobs[g]; j != nil {

@@ -232,7 +232,7 @@ func (o *Options) askShards(ctx context.Context, req offsetsRequest) ([]string, 
 func (o *Options) serveOffsets(
 	ctx context.Context, _ transport.PeerInfo, req offsetsRequest,
 ) (answer offsetsAnswer, err error) {
-	shard := o.Serving.Coordinators.Get(req.Shard)
+	shard := o.Coordinators.Get(req.Shard)
 	if shard == nil {
 		return answer, errNotLeader
 	}

@@ -9,10 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/metadata"
-	"chronik/internal/operate"
 	"chronik/internal/topicconfig"
 )
 
@@ -22,21 +21,21 @@ import (
 func (s *source) replication() int { return len(s.topic.Partitions[0].TargetNodes()) }
 
 // changes returns the properties that are others in the new topic, which gets this number of replicas.
-func (p *plan) changes(t metadata.NewTopic, replicas int) []operate.ConfigChange {
+func (p *plan) changes(t metadata.NewTopic, replicas int) []api.ConfigChange {
 	then, now := p.img.TopicDefaults(), p.here.TopicDefaults()
 	names := map[string]string{}
 	for _, some := range []map[string]string{then, now, t.Configs} {
 		maps.Copy(names, some)
 	}
-	var all []operate.ConfigChange
+	var all []api.ConfigChange
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		before, after := cmp.Or(p.topic.Configs[name], then[name]), cmp.Or(t.Configs[name], now[name])
 		if before != after && topicconfig.Find(name) != nil {
-			all = append(all, operate.ConfigChange{Name: name, Before: before, After: after})
+			all = append(all, api.ConfigChange{Name: name, Before: before, After: after})
 		}
 	}
 	if had := p.replication(); had != replicas {
-		change := operate.ConfigChange{Name: admin.ReplicationChange, After: strconv.Itoa(replicas)}
+		change := api.ConfigChange{Name: api.ReplicationChange, After: strconv.Itoa(replicas)}
 		if had > 0 {
 			change.Before = strconv.Itoa(had)
 		}
@@ -46,7 +45,7 @@ func (p *plan) changes(t metadata.NewTopic, replicas int) []operate.ConfigChange
 }
 
 // nameGaps describes the records and the offsets that the last snapshots of the source lack, or may lack.
-func (s *source) nameGaps(out *admin.Cloned) {
+func (s *source) nameGaps(out *api.Cloned) {
 	var lost, unsure []string
 	var oldest time.Time
 	for i, m := range s.snapshots {
@@ -92,8 +91,8 @@ func firstOf(items []string) string {
 }
 
 // dropGroups names the groups of the source for a copy whose records are written anew.
-func (s *source) dropGroups(out *admin.Cloned) {
+func (s *source) dropGroups(out *api.Cloned) {
 	for _, g := range s.groups {
-		out.LeftOut = append(out.LeftOut, admin.LeftOutGroup{Group: g.Group, Reason: "the records get other offsets"})
+		out.LeftOut = append(out.LeftOut, api.LeftOutGroup{Group: g.Group, Reason: "the records get other offsets"})
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/bucket"
 	"chronik/internal/metadata"
@@ -235,7 +235,7 @@ func (j *job) next(now time.Time) *item {
 
 func (j *job) done() bool { return j.listed && len(j.left) == 0 }
 
-func (j *job) progress() (p admin.Copying) {
+func (j *job) progress() (p api.Copying) {
 	p.Begun, _ = j.p.Leader()
 	if !j.listed {
 		p.LeftBytes = j.p.Stats().ColdBytes

@@ -7,14 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/codec"
 	"chronik/internal/group"
 	"chronik/internal/hint"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
-	"chronik/internal/operate"
 )
 
 // This file finds the last state of a topic. It needs no notes of moments, because deleted topics stay longer than
@@ -29,15 +28,15 @@ func atLast(ctx context.Context, folder *archive.Cluster, name string, here *met
 	}
 	stored, err := archive.ChooseTopic(topics, name, func(id string) bool { return topicOf(here, id) != nil })
 	if err != nil {
-		return nil, hint.With(operate.Errorf(admin.ErrRefused, "%v", err), hint.Of(err))
+		return nil, hint.With(api.Errorf(api.ErrRefused, "%v", err), hint.Of(err))
 	}
 	return lastOf(ctx, folder, stored)
 }
 
 // DescribeLast describes the last state of a topic for a caller that writes its records anew. It fills only the
 // replication factor, the gaps and the groups, which are all left out.
-func DescribeLast(ctx context.Context, folder *archive.Cluster, stored archive.StoredTopic) (admin.Cloned, error) {
-	var out admin.Cloned
+func DescribeLast(ctx context.Context, folder *archive.Cluster, stored archive.StoredTopic) (api.Cloned, error) {
+	var out api.Cloned
 	s, err := lastOf(ctx, folder, stored)
 	if err != nil {
 		return out, err
@@ -125,7 +124,7 @@ const noGroup = ^ident.GroupID(0)
 func described(stored archive.StoredTopic) (*metadata.Topic, error) {
 	t := &metadata.Topic{Name: stored.Name, Configs: stored.Configs}
 	if stored.Partitions > metadata.MaxPartitions {
-		return nil, operate.Errorf(admin.ErrRefused, "the object store describes %s with %d partitions", stored.Name,
+		return nil, api.Errorf(api.ErrRefused, "the object store describes %s with %d partitions", stored.Name,
 			stored.Partitions)
 	}
 	for range stored.Partitions {

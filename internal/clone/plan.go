@@ -7,34 +7,32 @@ import (
 	"strings"
 
 	"chronik/internal/acl"
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/group"
 	"chronik/internal/hint"
 	"chronik/internal/metadata"
-	"chronik/internal/operate"
 	"chronik/internal/partition"
 	"chronik/internal/schemaregistry"
-	"chronik/internal/wire"
 )
 
 // plan is a request whose source is found.
 type plan struct {
 	*source
 	opt    *Options
-	client *wire.Client
+	client *acl.Client
 	// here is the present metadata of this cluster.
 	here *metadata.Image
 	// wanted is the new topic.
 	wanted metadata.NewTopic
-	out    admin.Cloned
+	out    api.Cloned
 }
 
 // Clone makes a copy of a topic for a client. It returns when the new topic takes records, or after a few seconds.
-func (c *Clones) Clone(ctx context.Context, client *wire.Client, req admin.CloneRequest) (admin.Cloned, error) {
+func (c *Clones) Clone(ctx context.Context, client *acl.Client, req api.CloneRequest) (api.Cloned, error) {
 	p, err := c.opt.plan(ctx, client, req)
 	if err != nil {
-		return admin.Cloned{}, err
+		return api.Cloned{}, err
 	}
 	if p.out.Compacted {
 		return p.out, nil
@@ -44,7 +42,7 @@ func (c *Clones) Clone(ctx context.Context, client *wire.Client, req admin.Clone
 	}
 	t, err := p.create(ctx, c.creator)
 	if err != nil {
-		return admin.Cloned{}, err
+		return api.Cloned{}, err
 	}
 	c.awaitBegun(ctx, t)
 	if req.Wait && p.out.LostSegments == 0 {
@@ -58,9 +56,9 @@ func (c *Clones) Clone(ctx context.Context, client *wire.Client, req admin.Clone
 }
 
 // plan does step 1.
-func (o *Options) plan(ctx context.Context, client *wire.Client, req admin.CloneRequest) (*plan, error) {
+func (o *Options) plan(ctx context.Context, client *acl.Client, req api.CloneRequest) (*plan, error) {
 	if err := o.Cluster.ReadMetadata(ctx); err != nil {
-		return nil, operate.Errorf(admin.ErrUnavailable, "the metadata cannot be read: %v", err)
+		return nil, api.Errorf(api.ErrUnavailable, "the metadata cannot be read: %v", err)
 	}
 	p := &plan{opt: o, client: client, here: o.Metadata.Image()}
 	if req.Cluster == "" {
@@ -70,13 +68,13 @@ func (o *Options) plan(ctx context.Context, client *wire.Client, req admin.Clone
 		return nil, err
 	}
 	if o.Bucket == nil {
-		return nil, hint.With(operate.Errorf(admin.ErrNoObjectStore, "the cluster has no object store"),
+		return nil, hint.With(api.Errorf(api.ErrNoObjectStore, "the cluster has no object store"),
 			"a topic is copied through the object store: set object_store.url on all nodes")
 	}
 	if err := p.find(ctx, req); err != nil {
 		return nil, err
 	}
-	p.out = admin.Cloned{
+	p.out = api.Cloned{
 		Topic: req.As, Source: p.topic.Name, SourceID: p.topic.ID.String(), Cluster: req.Cluster, At: p.at.UTC(),
 		Configs: p.topic.Configs, Compacted: o.Settings(p.img, p.topic).Compact, Groups: []string{},
 		ReplicationFactor: p.replication(),
@@ -105,11 +103,11 @@ func (o *Options) plan(ctx context.Context, client *wire.Client, req admin.Clone
 	return p, p.tryCreate(ctx)
 }
 
-func (p *plan) find(ctx context.Context, req admin.CloneRequest) (err error) {
+func (p *plan) find(ctx context.Context, req api.CloneRequest) (err error) {
 	folder, err := p.opt.folder(req.Cluster)
 	switch {
 	case err != nil:
-		return operate.Errorf(operate.ErrInput, "%v", err)
+		return api.Errorf(api.ErrInput, "%v", err)
 	case req.Last:
 		p.source, err = atLast(ctx, folder, req.Source, p.here)
 	case req.At.IsZero():
@@ -121,7 +119,7 @@ func (p *plan) find(ctx context.Context, req admin.CloneRequest) (err error) {
 }
 
 // checkRequest refuses a request before the object store is used for it.
-func (p *plan) checkRequest(req admin.CloneRequest) error {
+func (p *plan) checkRequest(req api.CloneRequest) error {
 	live := topicOf(p.here, req.Source)
 	if req.Cluster != p.here.ClusterID {
 		live = nil
@@ -146,7 +144,7 @@ func (p *plan) checkRequest(req admin.CloneRequest) error {
 }
 
 // checkSource refuses a request whose source is known.
-func (p *plan) checkSource(req admin.CloneRequest) error {
+func (p *plan) checkSource(req api.CloneRequest) error {
 	live := p.here.TopicByID(p.topic.ID)
 	if err := p.mayRead(p.topic.Name, live); err != nil {
 		return err
@@ -169,7 +167,7 @@ func (p *plan) checkSource(req admin.CloneRequest) error {
 }
 
 // nameTaken is the refusal of a restore whose old name belongs to a topic. Its advice keeps the offsets and the groups.
-func (p *plan) nameTaken(have *metadata.Topic, req admin.CloneRequest) error {
+func (p *plan) nameTaken(have *metadata.Topic, req api.CloneRequest) error {
 	beside, again := "--as gives the copy another name", "run this command again"
 	if req.Last {
 		// After the next deletion, the name stands for two topics.
@@ -188,7 +186,7 @@ func (p *plan) nameTaken(have *metadata.Topic, req admin.CloneRequest) error {
 	if p.out.Compacted {
 		advice += "; --as " + have.Name + " continues an interrupted restore"
 	}
-	return hint.With(operate.Errorf(admin.ErrRefused,
+	return hint.With(api.Errorf(api.ErrRefused,
 		"topic %s already exists, but it is a new topic with the old name", have.Name), advice)
 }
 
@@ -196,7 +194,7 @@ func (p *plan) nameTaken(have *metadata.Topic, req admin.CloneRequest) error {
 func (p *plan) recordsIn(t *metadata.Topic) string {
 	var records int64
 	for _, g := range partitionGroups(t.Partitions) {
-		if replica := p.opt.Serving.Partitions.Get(g); replica != nil {
+		if replica := p.opt.Partitions.Get(g); replica != nil {
 			records += max(0, replica.HighWatermark()-replica.LogStartOffset())
 		}
 	}
@@ -210,9 +208,9 @@ func (p *plan) recordsIn(t *metadata.Topic) string {
 func (p *plan) mayRead(name string, live *metadata.Topic) error {
 	switch {
 	case live != nil && !p.opt.Rights.May(p.client, acl.Read, acl.Topic, live.Name):
-		return operate.Errorf(admin.ErrForbidden, "%s needs the operation Read on topic %s", p.client.Principal(), name)
+		return api.Errorf(api.ErrForbidden, "%s needs the operation Read on topic %s", p.client.Principal(), name)
 	case live == nil && !p.opt.Rights.May(p.client, acl.Alter, acl.Cluster, acl.ClusterName):
-		return operate.Errorf(admin.ErrForbidden, "%s needs the operation Alter on the cluster, because the source %s "+
+		return api.Errorf(api.ErrForbidden, "%s needs the operation Alter on the cluster, because the source %s "+
 			"is no present topic of this cluster", p.client.Principal(), name)
 	}
 	return nil
@@ -220,14 +218,14 @@ func (p *plan) mayRead(name string, live *metadata.Topic) error {
 
 func (p *plan) mayCreate(name string) error {
 	if err := metadata.CheckTopicName(name); err != nil {
-		return operate.Errorf(operate.ErrInput, "the new topic: %s", messageOf(err))
+		return api.Errorf(api.ErrInput, "the new topic: %s", messageOf(err))
 	}
 	if isInternal(name) {
-		return operate.Errorf(operate.ErrInput, "the name %s is that of an internal topic", name)
+		return api.Errorf(api.ErrInput, "the name %s is that of an internal topic", name)
 	}
 	if !p.opt.Rights.Sees(p.client, acl.Create, acl.Cluster, acl.ClusterName) &&
 		!p.opt.Rights.May(p.client, acl.Create, acl.Topic, name) {
-		return operate.Errorf(admin.ErrForbidden, "%s needs the operation Create on topic %s",
+		return api.Errorf(api.ErrForbidden, "%s needs the operation Create on topic %s",
 			p.client.Principal(), name)
 	}
 	return nil
@@ -239,17 +237,17 @@ func isInternal(name string) bool {
 }
 
 func internal(name string) error {
-	return hint.With(operate.Errorf(admin.ErrRefused, "%s is an internal topic", name),
+	return hint.With(api.Errorf(api.ErrRefused, "%s is an internal topic", name),
 		"its content comes back with the cluster: 'chronik restore'")
 }
 
 func exists(name string) error {
-	return operate.Errorf(admin.ErrRefused, "topic %s already exists", name)
+	return api.Errorf(api.ErrRefused, "topic %s already exists", name)
 }
 
 // inspect reads the state of each partition, and looks for its objects.
 func (p *plan) inspect(ctx context.Context) error {
-	p.out.Partitions = make([]admin.ClonedPartition, len(p.snapshots))
+	p.out.Partitions = make([]api.ClonedPartition, len(p.snapshots))
 	err := each(len(p.snapshots), func(i int) error {
 		row := &p.out.Partitions[i]
 		row.Partition = int32(i)
@@ -258,7 +256,7 @@ func (p *plan) inspect(ctx context.Context) error {
 		}
 		err := p.inspectPartition(ctx, p.snapshots[i], row)
 		if archive.IsLoss(err) {
-			return hint.With(operate.Errorf(admin.ErrRefused, "%s-%d: %v", p.topic.Name, i, err),
+			return hint.With(api.Errorf(api.ErrRefused, "%s-%d: %v", p.topic.Name, i, err),
 				"'chronik snapshot verify' finds the snapshots that are whole")
 		}
 		return err
@@ -276,7 +274,7 @@ func (p *plan) inspect(ctx context.Context) error {
 	return err
 }
 
-func (p *plan) inspectPartition(ctx context.Context, m *archive.Manifest, row *admin.ClonedPartition) error {
+func (p *plan) inspectPartition(ctx context.Context, m *archive.Manifest, row *api.ClonedPartition) error {
 	if err := p.folder.Check(ctx, m); err != nil {
 		return err
 	}
@@ -309,12 +307,12 @@ func (p *plan) checkMembers(ctx context.Context) error {
 	consumers, _ := byKind(p.groups)
 	busy, err := p.opt.askShards(ctx, offsetsRequest{Step: findMembers, Groups: consumers})
 	if err != nil {
-		return operate.Errorf(admin.ErrUnavailable, "%v", err)
+		return api.Errorf(api.ErrUnavailable, "%v", err)
 	}
 	if len(busy) == 0 {
 		return nil
 	}
-	return hint.With(operate.Errorf(admin.ErrRefused, "groups with offsets in %s have members: %s", p.topic.Name,
+	return hint.With(api.Errorf(api.ErrRefused, "groups with offsets in %s have members: %s", p.topic.Name,
 		strings.Join(busy, ", ")), "stop these consumers, because they may still have their positions in the old "+
 		"topic; with --as and another name they can go on")
 }
@@ -343,6 +341,6 @@ func (p *plan) chooseGroups() {
 func (p *plan) leaveOut(groups []string, reason string) {
 	for _, g := range groups {
 		p.out.Groups = slices.DeleteFunc(p.out.Groups, func(id string) bool { return id == g })
-		p.out.LeftOut = append(p.out.LeftOut, admin.LeftOutGroup{Group: g, Reason: reason})
+		p.out.LeftOut = append(p.out.LeftOut, api.LeftOutGroup{Group: g, Reason: reason})
 	}
 }

@@ -9,13 +9,12 @@ import (
 	"slices"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/group"
 	"chronik/internal/hint"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
-	"chronik/internal/operate"
 )
 
 // source is a topic as the object store has it at one time.
@@ -110,7 +109,7 @@ func (o *Options) present(ctx context.Context, folder *archive.Cluster, name str
 	s := &source{folder: folder, img: img, topic: topicOf(img, name)}
 	switch {
 	case s.topic == nil:
-		return nil, hint.With(operate.Errorf(admin.ErrNotFound, "topic %s does not exist", name),
+		return nil, hint.With(api.Errorf(api.ErrNotFound, "topic %s does not exist", name),
 			"'chronik topic restore' brings back a deleted topic")
 	case s.topic.Origin != nil:
 		return nil, stillCopied(s.topic.Name)
@@ -139,10 +138,10 @@ func atMoment(ctx context.Context, folder *archive.Cluster, name string, at time
 	e, uncovered := errors.AsType[*archive.UncoveredError](err)
 	switch {
 	case uncovered && slices.Equal(e.Missing, []string{noTopic}):
-		return nil, hint.With(operate.Errorf(admin.ErrNotFound, "topic %s did not exist at %s", name,
+		return nil, hint.With(api.Errorf(api.ErrNotFound, "topic %s did not exist at %s", name,
 			archive.MomentText(e.Cover.At)), "--at last takes the newest snapshots of a deleted topic")
 	case uncovered || errors.Is(err, archive.ErrNoMoments):
-		return nil, hint.With(operate.Errorf(admin.ErrRefused, "%v", err),
+		return nil, hint.With(api.Errorf(api.ErrRefused, "%v", err),
 			cmp.Or(archive.EarlierFolder(ctx, folder, at),
 				"'chronik snapshot list' shows the moments; --at last takes the newest snapshots of the topic"))
 	}
@@ -201,6 +200,6 @@ func imageOf(ctx context.Context, folder *archive.Cluster, m *archive.Manifest) 
 }
 
 func stillCopied(topic string) error {
-	return hint.With(operate.Errorf(admin.ErrRefused, "the older records of %s are still being copied to it", topic),
+	return hint.With(api.Errorf(api.ErrRefused, "the older records of %s are still being copied to it", topic),
 		"try again when 'chronik status' shows no copy any more, and with --at choose a time after that")
 }

@@ -8,14 +8,13 @@ import (
 	"math"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/bucket"
 	"chronik/internal/group"
 	"chronik/internal/hint"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
-	"chronik/internal/operate"
 	"chronik/internal/task"
 	"chronik/internal/topicconfig"
 )
@@ -52,7 +51,7 @@ func (p *plan) newTopic() (metadata.NewTopic, error) {
 		t.Origin.Snapshots = append(t.Origin.Snapshots, s)
 	}
 	if highest > math.MaxInt32-2*termsAhead {
-		return t, operate.Errorf(admin.ErrRefused, "the leader epoch %d of %s leaves no room for higher ones", highest,
+		return t, api.Errorf(api.ErrRefused, "the leader epoch %d of %s leaves no room for higher ones", highest,
 			p.topic.Name)
 	}
 	t.FirstTerm = highest + termsAhead
@@ -93,7 +92,7 @@ func refusal(err error) error {
 	if _, ofStore := errors.AsType[*bucket.Error](err); ofStore && advice == "" {
 		_, advice = bucket.Explain(err)
 	}
-	return hint.With(operate.Errorf(admin.ErrRefused, "%s", messageOf(err)), advice)
+	return hint.With(api.Errorf(api.ErrRefused, "%s", messageOf(err)), advice)
 }
 
 // checkWrites refuses a dry run if the real run would have to write the id of the store, and the node's writes fail.
@@ -127,11 +126,11 @@ func (p *plan) create(ctx context.Context, here *creator) (*metadata.Topic, erro
 	_, shares := byKind(p.groups)
 	_, err := p.opt.askShards(ctx, offsetsRequest{Step: copyProgress, Topic: wanted.Name, Groups: shares})
 	if err != nil {
-		return nil, operate.Errorf(admin.ErrUnavailable, "prepare the share groups of topic %s: %v", wanted.Name, err)
+		return nil, api.Errorf(api.ErrUnavailable, "prepare the share groups of topic %s: %v", wanted.Name, err)
 	}
 	answer, err := askLeader(ctx, p.opt, ident.MetaGroup, methodCreate, here.serveCreate, p.request())
 	if err == nil && answer.Refused != "" {
-		return nil, operate.Errorf(admin.ErrRefused, "%s", answer.Refused)
+		return nil, api.Errorf(api.ErrRefused, "%s", answer.Refused)
 	}
 	var img *metadata.Image
 	if err == nil {
@@ -140,12 +139,12 @@ func (p *plan) create(ctx context.Context, here *creator) (*metadata.Topic, erro
 		img, err = p.opt.Metadata.WaitFor(ctx, answer.Index)
 	}
 	if err != nil {
-		return nil, hint.With(operate.Errorf(admin.ErrUnavailable, "create topic %s: %v", wanted.Name, err),
+		return nil, hint.With(api.Errorf(api.ErrUnavailable, "create topic %s: %v", wanted.Name, err),
 			"if 'chronik topic list' does not show the topic, run the command again")
 	}
 	t := img.TopicByID(wanted.ID)
 	if t == nil {
-		return nil, operate.Errorf(admin.ErrRefused, "topic %s was created and deleted again", wanted.Name)
+		return nil, api.Errorf(api.ErrRefused, "topic %s was created and deleted again", wanted.Name)
 	}
 	p.out.ID = t.ID.String()
 	p.leaveOut(answer.Others, "it is a share group by now")

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/ident"
 	"chronik/internal/peers"
 	"chronik/internal/transport"
@@ -52,9 +52,9 @@ func (l *lags) history(r historyRequest) map[string][]int64 {
 
 // History asks all nodes for the lag of a group in the last hour. If group is nil, it asks for that of all groups in
 // the last minutes. The nodes take their samples at different times, so a value may be one step older than its time.
-func (l *Lag) History(ctx context.Context, group *string, now time.Time) admin.LagHistory {
+func (l *Lag) History(ctx context.Context, group *string, now time.Time) api.LagHistory {
 	r := historyRequest{group}
-	out := admin.LagHistory{StepSeconds: int(admin.HistoryStep / time.Second), Groups: map[string]admin.Series{}}
+	out := api.LagHistory{StepSeconds: int(api.HistoryStep / time.Second), Groups: map[string]api.Series{}}
 	for age := r.steps() - 1; age >= 0; age-- {
 		out.Times = append(out.Times, now.Unix()-int64(age*out.StepSeconds))
 	}
@@ -79,10 +79,10 @@ func (l *Lag) History(ctx context.Context, group *string, now time.Time) admin.L
 
 // merge adds the samples of a node to series of a length. Several nodes have samples of a group whose coordinator has
 // changed.
-func merge(into map[string]admin.Series, node map[string][]int64, length int) {
+func merge(into map[string]api.Series, node map[string][]int64, length int) {
 	for name, samples := range node {
 		if into[name] == nil {
-			into[name] = slices.Repeat(admin.Series{unknown}, length)
+			into[name] = slices.Repeat(api.Series{unknown}, length)
 		}
 		samples = last(samples, length)
 		tail := into[name][length-len(samples):]

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // TestHistoryOfAMovedGroup joins the samples of the old and the new coordinator. One step has no coordinator.
@@ -19,14 +19,14 @@ func TestHistoryOfAMovedGroup(t *testing.T) {
 		old.add(nil)
 		next.add(map[string]int64{"g": lag})
 	}
-	r, all := historyRequest{new("g")}, map[string]admin.Series{}
+	r, all := historyRequest{new("g")}, map[string]api.Series{}
 	merge(all, next.history(r), 6)
 	merge(all, old.history(r), 6)
-	if want := (admin.Series{-1, 5, 6, -1, 8, 0}); len(all) != 1 || !slices.Equal(all["g"], want) {
+	if want := (api.Series{-1, 5, 6, -1, 8, 0}); len(all) != 1 || !slices.Equal(all["g"], want) {
 		t.Errorf("%v, want only g with %v", all, want)
 	}
 	old.add(map[string]int64{"g": 9})
-	if got, want := old.worst(), []admin.GroupLag{{Group: "g", Lag: 9, Before: 9}}; !slices.Equal(got, want) {
+	if got, want := old.worst(), []api.GroupLag{{Group: "g", Lag: 9, Before: 9}}; !slices.Equal(got, want) {
 		t.Errorf("after its return: %+v, want %+v", got, want)
 	}
 	for range hourSamples {

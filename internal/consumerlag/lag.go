@@ -14,13 +14,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/group"
 	"chronik/internal/ident"
 	"chronik/internal/leaders"
 	"chronik/internal/metadata"
 	"chronik/internal/metric"
-	"chronik/internal/operate"
 	"chronik/internal/peers"
 	"chronik/internal/serving"
 	"chronik/internal/sharing"
@@ -29,12 +28,13 @@ import (
 
 // Options of a Lag. All are needed.
 type Options struct {
-	Node     ident.NodeID
-	Log      *slog.Logger
-	Metadata *metadata.Store
-	Leaders  *leaders.Table
-	Serving  *serving.Registry
-	Peers    peers.Peers
+	Node         ident.NodeID
+	Log          *slog.Logger
+	Metadata     *metadata.Store
+	Leaders      *leaders.Table
+	Partitions   *serving.Partitions
+	Coordinators *serving.Table[*group.Coordinator]
+	Peers        peers.Peers
 }
 
 // Lag knows the lag of the consumer groups that this node coordinates.
@@ -59,13 +59,17 @@ func (p place) lag(of span) int64 {
 	if p.share != nil {
 		return p.share.Lag(of.start, of.end)
 	}
-	return operate.Size{Start: of.start, End: of.end}.Lag(p.Offset)
+	return Records(of.start, of.end, p.Offset)
 }
+
+// Records returns the lag of a consumer group in a partition that has the offsets from start to end. If the group has
+// committed no offset, which is -1, all records count. Removed records never count.
+func Records(start, end, committed int64) int64 { return max(end-max(committed, start), 0) }
 
 // places yields the places of the groups that this node coordinates. The order is always the same, for maxLagSeries.
 // Partitions without a committed offset come last.
 func (l *Lag) places(yield func(place) bool) {
-	img, coords := l.opt.Metadata.Image(), l.opt.Serving.Coordinators.All()
+	img, coords := l.opt.Metadata.Image(), l.opt.Coordinators.All()
 	shards := slices.Sorted(maps.Keys(coords))
 	goesOn := func(o group.CommittedOffset, share *sharing.Progress) bool {
 		p := img.TopicPartition(o.Topic, o.Partition)
@@ -112,7 +116,7 @@ func (l *Lag) Offsets() iter.Seq2[group.CommittedOffset, int64] {
 // Limits of the past lag of consumer groups. A sample is taken at each step of the history.
 const (
 	recentSamples = 31 // 5 minutes
-	hourSamples   = int(admin.HistoryLength / admin.HistoryStep)
+	hourSamples   = int(api.HistoryLength / api.HistoryStep)
 	// maxHistories is the number of groups up to which a node keeps an hour of each, together 15 MB. With more groups
 	// it keeps the recent samples.
 	maxHistories = 5000
@@ -123,7 +127,7 @@ const unknown = -1
 
 // Run updates the lag at every step of the history until ctx ends.
 func (l *Lag) Run(ctx context.Context) {
-	for range task.Every(ctx, admin.HistoryStep) {
+	for range task.Every(ctx, api.HistoryStep) {
 		l.Update(ctx)
 	}
 }
@@ -140,7 +144,7 @@ func (l *Lag) Update(ctx context.Context) {
 }
 
 // Worst returns the groups here that lag, those whose lag grows first.
-func (l *Lag) Worst() []admin.GroupLag { return l.past.worst() }
+func (l *Lag) Worst() []api.GroupLag { return l.past.worst() }
 
 // lags has the past lag of consumer groups.
 type lags struct {
@@ -205,19 +209,19 @@ const growingSteps = 3
 const maxShownLags = 20
 
 // worst returns the groups that lag, those whose lag grows first.
-func (l *lags) worst() []admin.GroupLag {
+func (l *lags) worst() []api.GroupLag {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	var all []admin.GroupLag
+	var all []api.GroupLag
 	for name, samples := range l.of {
 		samples = recent(samples)
 		n := len(samples)
 		if n > 0 && samples[n-1] > 0 {
-			all = append(all, admin.GroupLag{
+			all = append(all, api.GroupLag{
 				Group:   name,
 				Lag:     samples[n-1],
 				Before:  samples[0],
-				Seconds: (n - 1) * int(admin.HistoryStep/time.Second),
+				Seconds: (n - 1) * int(api.HistoryStep/time.Second),
 				Growing: rises(samples),
 			})
 		}
@@ -240,8 +244,8 @@ func rises(samples []int64) bool {
 }
 
 // Worst returns at most maxShownLags of the groups: those whose lag grows first, then the highest lag.
-func Worst(all []admin.GroupLag) []admin.GroupLag {
-	slices.SortFunc(all, func(a, b admin.GroupLag) int {
+func Worst(all []api.GroupLag) []api.GroupLag {
+	slices.SortFunc(all, func(a, b api.GroupLag) int {
 		if a.Growing != b.Growing {
 			if a.Growing {
 				return -1

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // TestLags: a consumer group whose lag rises in each of the last steps comes first.
@@ -14,7 +14,7 @@ func TestLags(t *testing.T) {
 		l.add(map[string]int64{"grows": i, "high": 1000, "swings": 500 + i%2, "none": 0})
 	}
 	got := l.worst()
-	want := []admin.GroupLag{
+	want := []api.GroupLag{
 		{Group: "grows", Lag: 39, Before: 9, Seconds: 300, Growing: true},
 		{Group: "high", Lag: 1000, Before: 1000, Seconds: 300},
 		{Group: "swings", Lag: 501, Before: 501, Seconds: 300},

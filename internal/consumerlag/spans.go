@@ -58,7 +58,7 @@ func (s *spans) put(told map[ident.GroupID]span) {
 // instance while it receives a snapshot. Both offsets only grow, so the higher ones are the newer ones.
 func (l *Lag) span(g ident.GroupID) (of span, ok bool) {
 	of, ok = l.spans.get(g)
-	if p := l.opt.Serving.Partitions.Get(g); p != nil {
+	if p := l.opt.Partitions.Get(g); p != nil {
 		return span{max(of.start, p.LogStartOffset()), max(of.end, p.HighWatermark())}, true
 	}
 	return of, ok
@@ -150,7 +150,7 @@ func (l *Lag) serveSpans(_ context.Context, _ transport.PeerInfo, req []byte) ([
 		if n == maxSpans {
 			r.Fail(at, "more than %d partitions", maxSpans)
 		}
-		if p := l.opt.Serving.Partitions.Get(g); p != nil && !r.Failed() {
+		if p := l.opt.Partitions.Get(g); p != nil && !r.Failed() {
 			b = appendSpan(b, g, span{p.LogStartOffset(), p.HighWatermark()})
 		}
 	}

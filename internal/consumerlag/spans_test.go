@@ -31,7 +31,10 @@ func TestSpan(t *testing.T) {
 func FuzzSpans(f *testing.F) {
 	f.Add(appendSpan(appendSpan(nil, 7, span{0, 10}), 300, span{5, math.MaxInt64}))
 	f.Add(encodeSpansRequest([]ident.GroupID{7, 300}))
-	l := New(Options{Serving: &serving.Registry{}})
+	l := New(Options{
+		Partitions:   &serving.Partitions{},
+		Coordinators: &serving.Table[*group.Coordinator]{},
+	})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()
 		told, err := decodeSpans(b)

@@ -40,7 +40,7 @@ func (s *Space) coldSegments(
 	_ context.Context, _ transport.PeerInfo, starts map[ident.GroupID]int64,
 ) (all []coldSegment, _ error) {
 	for group, start := range starts {
-		p := s.Serving.Partitions.Get(group)
+		p := s.Partitions.Get(group)
 		if p == nil || p.LocalStartOffset() <= max(start, p.LogStartOffset()) {
 			continue
 		}
@@ -62,7 +62,7 @@ func (s *Space) freeOffloadedBy(ctx context.Context, peer ident.NodeID) {
 	ctx, cancel := context.WithTimeout(ctx, freeEvery)
 	defer cancel()
 	starts := map[ident.GroupID]int64{}
-	for group, p := range s.Serving.Partitions.All() {
+	for group, p := range s.Partitions.All() {
 		if p.Size() > 0 {
 			starts[group] = p.LocalStartOffset()
 		}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/ident"
 	"chronik/internal/metric"
 	"chronik/internal/raftgroup"
@@ -171,20 +171,20 @@ func (d *Disk) Size() (total, free int64) {
 const nearlyFull = 20
 
 // Report describes the disk for operators.
-func (d *Disk) Report() *admin.Disk {
+func (d *Disk) Report() *api.Disk {
 	full := d.Full()
 	free, total := d.free.Load(), d.total.Load()
-	r := &admin.Disk{
-		SizeBytes: int64(total), FreeBytes: int64(free), UsedBytes: int64(d.used.Load()), State: admin.DiskOK,
+	r := &api.Disk{
+		SizeBytes: int64(total), FreeBytes: int64(free), UsedBytes: int64(d.used.Load()), State: api.DiskOK,
 	}
 	room := fmt.Sprintf("%d of %d MiB are free below %s", free>>20, total>>20, d.dir)
 	switch {
 	case full:
-		r.State = admin.DiskFull
+		r.State = api.DiskFull
 		r.Problem = "the disk is full, and records are refused: " + room +
 			"; free space, lower the topics' retention.ms, or delete a topic"
 	case free < max(2*d.reserve, total/nearlyFull):
-		r.State = admin.DiskNearlyFull
+		r.State = api.DiskNearlyFull
 		r.Problem = fmt.Sprintf("the disk is nearly full: %s; records are refused below %d MiB", room, d.reserve>>20)
 	}
 	return r

@@ -26,12 +26,12 @@ const (
 // Space frees disk space that a node does not need: files of removed records, and files of the raftlog if the disk is
 // short of space. All fields are needed.
 type Space struct {
-	Log       *slog.Logger
-	Disk      *Disk
-	Raftlog   *raftlog.Log
-	Host      *raftgroup.Host
-	Serving   *serving.Registry
-	Transport *transport.Transport
+	Log        *slog.Logger
+	Disk       *Disk
+	Raftlog    *raftlog.Log
+	Host       *raftgroup.Host
+	Partitions *serving.Partitions
+	Transport  *transport.Transport
 }
 
 // Run frees space until ctx ends.
@@ -102,7 +102,7 @@ func (s *Space) freeBefore(b []byte) error {
 	}
 	for ; len(b) > 0; b = b[logStartBytes:] {
 		group, start := ident.GroupID(binary.BigEndian.Uint64(b)), int64(binary.BigEndian.Uint64(b[8:]))
-		p := s.Serving.Partitions.Get(group)
+		p := s.Partitions.Get(group)
 		if p == nil || start <= p.LogStartOffset() {
 			continue
 		}
@@ -142,7 +142,7 @@ func (s *Space) AddMethods(m transport.Methods) {
 
 func (s *Space) logStarts(context.Context, transport.PeerInfo, struct{}) ([]byte, error) {
 	var b []byte
-	for group, p := range s.Serving.Partitions.All() {
+	for group, p := range s.Partitions.All() {
 		if start := p.LogStartOffset(); start > 0 {
 			b = binary.BigEndian.AppendUint64(b, uint64(group))
 			b = binary.BigEndian.AppendUint64(b, uint64(start))

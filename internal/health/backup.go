@@ -7,18 +7,18 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // caused is a problem whose reason other problems may share. Its Text does not have the reason yet.
 type caused struct {
-	admin.Problem
+	api.Problem
 	reason string
 }
 
 // storeProblems reports the backup and the tiers. A store that fails has many effects, and only the worst one names the
 // reason.
-func (v *View) storeProblems(answers []Answer) (all []admin.Problem) {
+func (v *View) storeProblems(answers []Answer) (all []api.Problem) {
 	found := slices.Concat(v.wrongStores(answers), v.tierProblems(), v.differentStores(answers),
 		v.unusedStores(answers), v.lateBackups(answers), v.backupNotes(answers))
 	slices.SortStableFunc(found, func(a, b caused) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
@@ -30,7 +30,7 @@ func (v *View) storeProblems(answers []Answer) (all []admin.Problem) {
 		case c.reason != "":
 			c.Text += ", for the same reason"
 		}
-		if c.Advice != "" && slices.ContainsFunc(all, func(p admin.Problem) bool { return p.Advice == c.Advice }) {
+		if c.Advice != "" && slices.ContainsFunc(all, func(p api.Problem) bool { return p.Advice == c.Advice }) {
 			c.Advice = ""
 		}
 		named[c.reason], all = true, append(all, c.Problem)
@@ -39,7 +39,7 @@ func (v *View) storeProblems(answers []Answer) (all []admin.Problem) {
 }
 
 // eachStore calls use for each node that has answered, and has an object store.
-func (v *View) eachStore(answers []Answer, use func(node int32, store *admin.ObjectStore)) {
+func (v *View) eachStore(answers []Answer, use func(node int32, store *api.ObjectStore)) {
 	for i, a := range answers {
 		if a.State != nil && a.State.Replicas.ObjectStore != nil {
 			use(v.Cluster.Nodes[i].ID, a.State.Replicas.ObjectStore)
@@ -49,8 +49,8 @@ func (v *View) eachStore(answers []Answer, use func(node int32, store *admin.Obj
 
 // unusedStores reports nodes that upload nothing to the cluster's object store.
 func (v *View) unusedStores(answers []Answer) []caused {
-	c := caused{Problem: admin.Problem{Kind: ObjectStore, Level: admin.LevelWarning}}
-	v.eachStore(answers, func(node int32, store *admin.ObjectStore) {
+	c := caused{Problem: api.Problem{Kind: ObjectStore, Level: api.LevelWarning}}
+	v.eachStore(answers, func(node int32, store *api.ObjectStore) {
 		if store.Problem == "" {
 			c.Nodes = append(c.Nodes, store.Absent...)
 			return
@@ -94,7 +94,7 @@ func (u *storeUsers) String() string {
 // differentStores reports nodes that write to a store and to its copy (rule H5 of package archive). URLs prove
 // nothing: one store may have several, and one path may name a different directory on each machine.
 func (v *View) differentStores(answers []Answer) (found []caused) {
-	v.eachStore(answers, func(writer int32, store *admin.ObjectStore) {
+	v.eachStore(answers, func(writer int32, store *api.ObjectStore) {
 		if store.Backup == nil || found != nil {
 			return
 		}
@@ -102,8 +102,8 @@ func (v *View) differentStores(answers []Answer) (found []caused) {
 		if len(other.nodes) == 0 {
 			return
 		}
-		found = []caused{{Problem: admin.Problem{
-			Kind: ObjectStore, Level: admin.LevelWarning,
+		found = []caused{{Problem: api.Problem{
+			Kind: ObjectStore, Level: api.LevelWarning,
 			Nodes: slices.Sorted(slices.Values(slices.Concat(same.nodes, other.nodes))),
 			Text: fmt.Sprintf("the nodes write to different object stores, so none has the whole backup: %s, and %s",
 				&same, &other),
@@ -116,7 +116,7 @@ func (v *View) differentStores(answers []Answer) (found []caused) {
 
 // readersOfMark returns the nodes that see this date of a writer's mark, and those that see an older one.
 func (v *View) readersOfMark(answers []Answer, writer int32, date time.Time) (same, other storeUsers) {
-	v.eachStore(answers, func(node int32, store *admin.ObjectStore) {
+	v.eachStore(answers, func(node int32, store *api.ObjectStore) {
 		if store.Backup == nil {
 			return
 		}
@@ -133,8 +133,8 @@ func (v *View) readersOfMark(answers []Answer, writer int32, date time.Time) (sa
 
 // lateBackups reports nodes that use the store, and whose backup is at risk nevertheless.
 func (v *View) lateBackups(answers []Answer) []caused {
-	c := caused{Problem: admin.Problem{Kind: Backup, Level: admin.LevelWarning}}
-	v.eachStore(answers, func(node int32, store *admin.ObjectStore) {
+	c := caused{Problem: api.Problem{Kind: Backup, Level: api.LevelWarning}}
+	v.eachStore(answers, func(node int32, store *api.ObjectStore) {
 		b := store.Backup
 		if b == nil || b.Problem == "" || store.Problem != "" {
 			return
@@ -159,22 +159,22 @@ func (v *View) lateBackups(answers []Answer) []caused {
 // backupNotes reports faults of the store that leave the newest backup whole.
 func (v *View) backupNotes(answers []Answer) (all []caused) {
 	var loss, cleaning string
-	v.eachStore(answers, func(_ int32, store *admin.ObjectStore) {
+	v.eachStore(answers, func(_ int32, store *api.ObjectStore) {
 		if b := store.Backup; b != nil {
 			loss, cleaning = cmp.Or(loss, b.Loss), cmp.Or(cleaning, b.Cleaning)
 		}
 	})
 	if loss != "" {
-		all = append(all, caused{reason: loss, Problem: admin.Problem{
-			Kind: BackupRepaired, Level: admin.LevelNote,
+		all = append(all, caused{reason: loss, Problem: api.Problem{
+			Kind: BackupRepaired, Level: api.LevelNote,
 			Text: "parts of the backup had to be uploaded again within the last day, and earlier moments may lack them",
 			Advice: "no lifecycle rule of the bucket may archive or expire objects; 'chronik snapshot verify --all' " +
 				"checks the earlier moments",
 		}})
 	}
 	if cleaning != "" {
-		all = append(all, caused{reason: cleaning, Problem: admin.Problem{
-			Kind: BackupUncleaned, Level: admin.LevelNote, Text: "old snapshots are not removed from the object store",
+		all = append(all, caused{reason: cleaning, Problem: api.Problem{
+			Kind: BackupUncleaned, Level: api.LevelNote, Text: "old snapshots are not removed from the object store",
 			Advice: "the nodes need the right DeleteObject; their logs have the store's whole answer",
 		}})
 	}
@@ -182,10 +182,10 @@ func (v *View) backupNotes(answers []Answer) (all []caused) {
 }
 
 // backup sums up the backup. It is complete only if the leaders of all partitions report that.
-func (v *View) backup(answers []Answer, problems []admin.Problem) (out admin.BackupState) {
-	reports := map[int32]*admin.BackupProgress{}
+func (v *View) backup(answers []Answer, problems []api.Problem) (out api.BackupState) {
+	reports := map[int32]*api.BackupProgress{}
 	pending := false
-	v.eachStore(answers, func(node int32, store *admin.ObjectStore) {
+	v.eachStore(answers, func(node int32, store *api.ObjectStore) {
 		b := store.Backup
 		reports[node] = b
 		if b == nil {
@@ -196,27 +196,27 @@ func (v *View) backup(answers []Answer, problems []admin.Problem) (out admin.Bac
 			out.CompleteUpTo = b.CompleteUpTo
 		}
 	})
-	unknown := slices.ContainsFunc(v.partitions(), func(p admin.Partition) bool {
+	unknown := slices.ContainsFunc(v.partitions(), func(p api.Partition) bool {
 		l := v.leaders[p.Group]
 		return l == nil || reports[l.Node] == nil
 	})
 	has := func(kinds ...string) bool {
-		return slices.ContainsFunc(problems, func(p admin.Problem) bool { return slices.Contains(kinds, p.Kind) })
+		return slices.ContainsFunc(problems, func(p api.Problem) bool { return slices.Contains(kinds, p.Kind) })
 	}
 	if unknown || pending || has(ColdLost) || v.differentStores(answers) != nil {
-		out = admin.BackupState{}
+		out = api.BackupState{}
 	}
 	switch {
 	case len(reports) == 0 && len(v.Missing) < len(answers):
-		out.State = admin.BackupNone
+		out.State = api.BackupNone
 	case has(ObjectStore, Backup, ColdLost):
-		out.State = admin.BackupAtRisk
+		out.State = api.BackupAtRisk
 	case unknown || len(reports) == 0:
-		out.State = admin.BackupUnknown
+		out.State = api.BackupUnknown
 	case out.CompleteUpTo.IsZero():
-		out.State = admin.BackupPending
+		out.State = api.BackupPending
 	default:
-		out.State = admin.BackupComplete
+		out.State = api.BackupComplete
 	}
 	return out
 }

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // TestCaughtUp: the replicas of other nodes, and those that are on their way to the node, do not count.
@@ -12,16 +12,16 @@ func TestCaughtUp(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		behind int // the node whose replica receives its data
-		change func(*admin.PartitionReplica)
+		change func(*api.PartitionReplica)
 		want   string
 	}{
 		{name: "its own replica", behind: 3, want: "still receives its data on node 3: t-0"},
 		{name: "another node's replica", behind: 2},
-		{name: "a new replica", behind: 3, change: func(r *admin.PartitionReplica) { r.Joining = true }},
+		{name: "a new replica", behind: 3, change: func(r *api.PartitionReplica) { r.Joining = true }},
 		{
 			name:   "a replica that is not there",
 			behind: 3,
-			change: func(r *admin.PartitionReplica) { r.ReplicaID = 99 },
+			change: func(r *api.PartitionReplica) { r.ReplicaID = 99 },
 			want:   "missing on node 3: t-0",
 		},
 	} {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // Kinds of problems with certificates.
@@ -24,8 +24,8 @@ const renewalDays = 30
 
 // withCertificates adds the problems with certificates. They also explain why nodes are away, so it corrects the advice
 // to start them.
-func withCertificates(problems []admin.Problem, nodes []admin.Node, answers []Answer) []admin.Problem {
-	var refused []admin.RefusedCertificate
+func withCertificates(problems []api.Problem, nodes []api.Node, answers []Answer) []api.Problem {
+	var refused []api.RefusedCertificate
 	ends := map[end][]int32{}
 	for i, a := range answers {
 		if a.State == nil {
@@ -36,8 +36,8 @@ func withCertificates(problems []admin.Problem, nodes []admin.Node, answers []An
 		for _, f := range rs.CertificateFiles {
 			switch {
 			case f.Problem != "" && f.DaysLeft >= 0:
-				problems = append(problems, admin.Problem{
-					Kind: CertificateFile, Level: admin.LevelWarning, Nodes: []int32{id},
+				problems = append(problems, api.Problem{
+					Kind: CertificateFile, Level: api.LevelWarning, Nodes: []int32{id},
 					Text:   fmt.Sprintf("node %d cannot use the new file of %s: %s", id, f.Setting, f.Problem),
 					Advice: "correct the file before you restart the node: it may not start with it",
 				})
@@ -50,10 +50,10 @@ func withCertificates(problems []admin.Problem, nodes []admin.Node, answers []An
 	for _, e := range slices.SortedFunc(maps.Keys(ends), compareEnds) {
 		problems = append(problems, e.problem(ends[e]))
 	}
-	if text, advice := admin.RefusedText(refused); text != "" {
+	if text, advice := api.RefusedText(refused); text != "" {
 		correctAdvice(problems, refused)
-		problems = append(problems, admin.Problem{
-			Kind: CertificateRefused, Level: admin.LevelError, Nodes: owners(refused), Text: text, Advice: advice,
+		problems = append(problems, api.Problem{
+			Kind: CertificateRefused, Level: api.LevelError, Nodes: owners(refused), Text: text, Advice: advice,
 		})
 	}
 	return problems
@@ -66,7 +66,7 @@ type end struct {
 	near         bool
 }
 
-func endOf(f *admin.CertificateFile) end {
+func endOf(f *api.CertificateFile) end {
 	return end{setting: f.Setting, day: f.Expires.Format(time.DateOnly), left: max(f.DaysLeft, -1), near: f.Ending}
 }
 
@@ -74,10 +74,10 @@ func compareEnds(a, b end) int {
 	return cmp.Or(cmp.Compare(a.day, b.day), cmp.Compare(a.setting, b.setting))
 }
 
-func (e end) problem(nodes []int32) admin.Problem {
-	p := admin.Problem{
+func (e end) problem(nodes []int32) api.Problem {
+	p := api.Problem{
 		Kind:  CertificateExpires,
-		Level: admin.LevelNote,
+		Level: api.LevelNote,
 		Nodes: nodes,
 		Text: fmt.Sprintf("the certificate in %s of %s ends in %s, on %s", e.setting, nodesText(nodes), e.time(),
 			e.day),
@@ -89,11 +89,11 @@ func (e end) problem(nodes []int32) admin.Problem {
 	}
 	switch {
 	case e.left < 0:
-		p.Level = admin.LevelError
+		p.Level = api.LevelError
 		p.Text = fmt.Sprintf("the certificate in %s of %s has expired on %s: new connections fail", e.setting,
 			nodesText(nodes), e.day)
 	case e.near:
-		p.Level = admin.LevelWarning
+		p.Level = api.LevelWarning
 	}
 	return p
 }
@@ -105,7 +105,7 @@ func (e end) time() string {
 	return count(e.left, "day")
 }
 
-func owners(refused []admin.RefusedCertificate) []int32 {
+func owners(refused []api.RefusedCertificate) []int32 {
 	var all []int32
 	for _, r := range refused {
 		all = append(all, r.Node)
@@ -115,11 +115,11 @@ func owners(refused []admin.RefusedCertificate) []int32 {
 }
 
 // correctAdvice replaces the advice to start nodes that run.
-func correctAdvice(problems []admin.Problem, refused []admin.RefusedCertificate) {
+func correctAdvice(problems []api.Problem, refused []api.RefusedCertificate) {
 	for i := range problems {
 		p := &problems[i]
-		wrong := p.Kind == NodeDown || p.Advice == admin.AwayHint
-		runs := slices.ContainsFunc(refused, func(r admin.RefusedCertificate) bool {
+		wrong := p.Kind == NodeDown || p.Advice == api.AwayHint
+		runs := slices.ContainsFunc(refused, func(r api.RefusedCertificate) bool {
 			return slices.Contains(p.Nodes, r.Node) || slices.Contains(p.Nodes, r.By)
 		})
 		if wrong && runs {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // A refused certificate is named. No advice is to start nodes that run, or to give up a disk.
@@ -19,10 +19,10 @@ func TestRefusedCertificates(t *testing.T) {
 	}
 	cl.Topics[0].Partitions[0].Leader = 0
 	rs := &answers[0].State.Replicas
-	rs.WithoutQuorum = []admin.Shortfall{
-		{Group: "t-0", Voters: 3, Present: 1, Missing: []admin.MissingVoter{{Node: 3}, {Node: 2}}},
+	rs.WithoutQuorum = []api.Shortfall{
+		{Group: "t-0", Voters: 3, Present: 1, Missing: []api.MissingVoter{{Node: 3}, {Node: 2}}},
 	}
-	rs.RefusedCertificates = []admin.RefusedCertificate{
+	rs.RefusedCertificates = []api.RefusedCertificate{
 		{Node: 2, By: 1, Reason: "signed by nobody"}, {Node: 3, By: 1, Reason: "signed by nobody"},
 	}
 	v := Look(cl, answers)
@@ -42,7 +42,7 @@ func TestRefusedCertificates(t *testing.T) {
 
 // The fault is where several nodes refuse the other end.
 func TestRefusedCertificateOfOneNode(t *testing.T) {
-	text, advice := admin.RefusedText([]admin.RefusedCertificate{
+	text, advice := api.RefusedText([]api.RefusedCertificate{
 		{Node: 1, By: 3, Reason: "x"},
 		{Node: 2, By: 3, Reason: "x"},
 		{Node: 3, By: 1, Reason: "y"},
@@ -58,39 +58,39 @@ func TestRefusedCertificateOfOneNode(t *testing.T) {
 // The end of a certificate is named 30 days before. The cluster is healthy until the end is near.
 func TestEndsOfCertificates(t *testing.T) {
 	for _, tc := range []struct {
-		file  admin.CertificateFile
+		file  api.CertificateFile
 		level string
 		text  string
 	}{
-		{file: admin.CertificateFile{DaysLeft: 30}},
+		{file: api.CertificateFile{DaysLeft: 30}},
 		{
-			admin.CertificateFile{DaysLeft: 29},
-			admin.LevelNote,
+			api.CertificateFile{DaysLeft: 29},
+			api.LevelNote,
 			"the certificate in tls.cert of nodes 1, 3 ends in 29 days, on 2026-12-26",
 		},
-		{admin.CertificateFile{DaysLeft: 4, Ending: true}, admin.LevelWarning, "ends in 4 days"},
+		{api.CertificateFile{DaysLeft: 4, Ending: true}, api.LevelWarning, "ends in 4 days"},
 		{
-			admin.CertificateFile{DaysLeft: -1, Problem: "the certificate expired"},
-			admin.LevelError,
+			api.CertificateFile{DaysLeft: -1, Problem: "the certificate expired"},
+			api.LevelError,
 			"has expired on 2026-12-26",
 		},
 		{
-			admin.CertificateFile{DaysLeft: 400, Problem: "no such file"},
-			admin.LevelWarning,
+			api.CertificateFile{DaysLeft: 400, Problem: "no such file"},
+			api.LevelWarning,
 			"node 1 cannot use the new file of tls.cert: no such file",
 		},
 	} {
 		cl, answers := healthy()
 		tc.file.Setting, tc.file.Expires = "tls.cert", time.Date(2026, 12, 26, 1, 2, 3, 4, time.UTC)
 		for _, i := range []int{0, 2} {
-			answers[i].State.Replicas.CertificateFiles = []admin.CertificateFile{tc.file}
+			answers[i].State.Replicas.CertificateFiles = []api.CertificateFile{tc.file}
 		}
 		h := Look(cl, answers).Health
 		switch {
 		case tc.level == "" && len(h.Problems) == 0:
 		case len(h.Problems) == 0 || h.Problems[0].Level != tc.level || !strings.Contains(h.Problems[0].Text, tc.text):
 			t.Errorf("%+v: %+v", tc.file, h.Problems)
-		case h.Healthy != (tc.level == admin.LevelNote):
+		case h.Healthy != (tc.level == api.LevelNote):
 			t.Errorf("%+v: healthy %t", tc.file, h.Healthy)
 		}
 	}

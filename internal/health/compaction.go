@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // failedPasses is the number of failures in a row from which compaction is reported. A single one is usual when a
@@ -12,11 +12,11 @@ import (
 const failedPasses = 3
 
 // compactionProblems reports partitions whose compaction fails again and again. They grow.
-func (v *View) compactionProblems() []admin.Problem {
+func (v *View) compactionProblems() []api.Problem {
 	var groups []string
 	reasons := map[string]string{}
 	for _, r := range v.leaders {
-		if c := r.Compaction; c != nil && c.State == admin.CompactionFailed && c.Failures >= failedPasses {
+		if c := r.Compaction; c != nil && c.State == api.CompactionFailed && c.Failures >= failedPasses {
 			groups = append(groups, r.Group)
 			reasons[r.Group] = c.Reason
 		}
@@ -25,8 +25,8 @@ func (v *View) compactionProblems() []admin.Problem {
 		return nil
 	}
 	slices.Sort(groups)
-	return []admin.Problem{{
-		Kind: CompactionFails, Level: admin.LevelWarning, Groups: groups,
+	return []api.Problem{{
+		Kind: CompactionFails, Level: api.LevelWarning, Groups: groups,
 		Text:   fmt.Sprintf("the compaction of %s fails repeatedly: %s", names(groups), reasons[groups[0]]),
 		Advice: "these partitions grow until a pass succeeds; 'chronik topic describe' shows the next attempt",
 	}}

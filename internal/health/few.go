@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/metadata"
 )
 
@@ -22,7 +22,7 @@ type shortage struct {
 
 // fewReplicas reports partitions with fewer replicas than others of their topic, or than new partitions would get.
 // Those with a single replica are a problem of their own kind, because they stop with one node.
-func (v *View) fewReplicas() []admin.Problem {
+func (v *View) fewReplicas() []api.Problem {
 	nodes, away := 0, 0
 	for _, n := range v.Cluster.Nodes {
 		switch {
@@ -51,7 +51,7 @@ func (v *View) fewReplicas() []admin.Problem {
 			found.add(v, &t.Partitions[i], t.Topic, wanted)
 		}
 	}
-	var out []admin.Problem
+	var out []api.Problem
 	for _, kind := range []string{SingleReplica, FewReplicas} {
 		if s := found[kind]; s != nil {
 			out = append(out, s.problem(kind, nodes, away))
@@ -61,7 +61,7 @@ func (v *View) fewReplicas() []admin.Problem {
 }
 
 // add adds the partition if it has fewer replicas than wanted, or a single one in a cluster of several nodes.
-func (f few) add(v *View, p *admin.Partition, topic string, wanted int) {
+func (f few) add(v *View, p *api.Partition, topic string, wanted int) {
 	nodes := voterNodes(p)
 	have := len(nodes)
 	if p.Move != nil && !p.Move.Cancelled {
@@ -89,7 +89,7 @@ func (f few) add(v *View, p *admin.Partition, topic string, wanted int) {
 }
 
 // problem describes the shortage in a cluster in which nodes can have replicas, and others are away.
-func (s *shortage) problem(kind string, nodes, away int) admin.Problem {
+func (s *shortage) problem(kind string, nodes, away int) api.Problem {
 	slices.Sort(s.nodes)
 	text := "with fewer replicas than the cluster can give them"
 	switch {
@@ -98,9 +98,9 @@ func (s *shortage) problem(kind string, nodes, away int) admin.Problem {
 	case kind == SingleReplica:
 		text = "with a single replica each, which stop with its node"
 	}
-	return admin.Problem{
+	return api.Problem{
 		Kind:   kind,
-		Level:  admin.LevelNote,
+		Level:  api.LevelNote,
 		Groups: s.groups,
 		Nodes:  slices.Compact(s.nodes),
 		Advice: s.advice(nodes, away),

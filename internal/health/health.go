@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/hint"
 )
 
@@ -63,9 +63,9 @@ const (
 const behindEntries = 1000
 
 // judge returns the verdict about v.
-func judge(v *View, answers []Answer) admin.Health {
-	h := admin.Health{Healthy: true, Problems: []admin.Problem{}, Nodes: v.nodes(answers)}
-	add := func(p ...admin.Problem) { h.Problems = append(h.Problems, p...) }
+func judge(v *View, answers []Answer) api.Health {
+	h := api.Health{Healthy: true, Problems: []api.Problem{}, Nodes: v.nodes(answers)}
+	add := func(p ...api.Problem) { h.Problems = append(h.Problems, p...) }
 	add(v.withoutMajority()...)
 	add(v.withoutLeader()...)
 	add(v.txnProblems()...)
@@ -85,10 +85,10 @@ func judge(v *View, answers []Answer) admin.Health {
 	add(adminNote(v.Cluster)...)
 	h.Problems = v.withHold(h.Problems)
 	h.Problems = withCertificates(h.Problems, v.Cluster.Nodes, answers)
-	slices.SortStableFunc(h.Problems, func(a, b admin.Problem) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
+	slices.SortStableFunc(h.Problems, func(a, b api.Problem) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
 	n := 0
 	for _, p := range h.Problems {
-		if p.Level != admin.LevelNote {
+		if p.Level != api.LevelNote {
 			n++
 		}
 	}
@@ -102,7 +102,7 @@ func judge(v *View, answers []Answer) admin.Health {
 }
 
 func rank(level string) int {
-	return slices.Index([]string{admin.LevelError, admin.LevelWarning, admin.LevelNote}, level)
+	return slices.Index([]string{api.LevelError, api.LevelWarning, api.LevelNote}, level)
 }
 
 // count returns the number with its noun: "1 node", "2 nodes".
@@ -129,8 +129,8 @@ func names[T any](all []T) string {
 }
 
 // topicPartitions returns the partitions of all topics, without the internal groups.
-func (v *View) topicPartitions() []admin.Partition {
-	var all []admin.Partition
+func (v *View) topicPartitions() []api.Partition {
+	var all []api.Partition
 	for _, t := range v.Cluster.Topics {
 		all = append(all, t.Partitions...)
 	}
@@ -138,7 +138,7 @@ func (v *View) topicPartitions() []admin.Partition {
 }
 
 // partitions returns all groups of the metadata.
-func (v *View) partitions() []admin.Partition {
+func (v *View) partitions() []api.Partition {
 	return append(slices.Clone(v.Cluster.Internal), v.topicPartitions()...)
 }
 
@@ -148,28 +148,28 @@ func (v *View) lacksMajority(group string) bool {
 }
 
 // nodes returns the state of every node.
-func (v *View) nodes(answers []Answer) []admin.NodeHealth {
+func (v *View) nodes(answers []Answer) []api.NodeHealth {
 	led := map[int32]int{}
 	for _, l := range v.leaders {
 		if l.Topic != "" && !strings.HasPrefix(l.Topic, "__") {
 			led[l.Node]++
 		}
 	}
-	out, awaited := []admin.NodeHealth{}, v.Cluster.NotJoined()
+	out, awaited := []api.NodeHealth{}, v.Cluster.NotJoined()
 	for i, n := range v.Cluster.Nodes {
-		h := admin.NodeHealth{Node: n.ID, State: admin.NodeUp, Leaders: led[n.ID], Draining: n.Draining}
+		h := api.NodeHealth{Node: n.ID, State: api.NodeUp, Leaders: led[n.ID], Draining: n.Draining}
 		switch st := answers[i].State; {
 		case st != nil:
 			h.Version, h.Disk, h.Replicas = st.Replicas.Version, st.Replicas.Disk, len(st.Replicas.Replicas)
 			if st.Replicas.Starting != "" {
-				h.State, h.Reason = admin.NodeStarting, st.Replicas.Starting
+				h.State, h.Reason = api.NodeStarting, st.Replicas.Starting
 			}
 		case slices.Contains(awaited, n.ID):
-			h.State, h.Reason = admin.NodeUnreachable, ErrNotJoined.Error()
+			h.State, h.Reason = api.NodeUnreachable, ErrNotJoined.Error()
 		case n.Alive:
-			h.State, h.Reason = admin.NodeUnknown, errorText(answers[i].Err)
+			h.State, h.Reason = api.NodeUnknown, errorText(answers[i].Err)
 		default:
-			h.State, h.Reason = admin.NodeUnreachable, errorText(answers[i].Err)
+			h.State, h.Reason = api.NodeUnreachable, errorText(answers[i].Err)
 		}
 		out = append(out, h)
 	}
@@ -184,7 +184,7 @@ func errorText(err error) string {
 }
 
 // withoutMajority reports groups without a majority: first those whose disks are lost.
-func (v *View) withoutMajority() []admin.Problem {
+func (v *View) withoutMajority() []api.Problem {
 	groups, nodes := map[bool][]string{}, map[bool][]int32{}
 	for _, f := range v.WithoutQuorum {
 		groups[f.Lost] = append(groups[f.Lost], f.Group)
@@ -194,22 +194,22 @@ func (v *View) withoutMajority() []admin.Problem {
 			}
 		}
 	}
-	var out []admin.Problem
+	var out []api.Problem
 	for _, lost := range []bool{true, false} {
 		if len(groups[lost]) == 0 {
 			continue
 		}
 		slices.Sort(nodes[lost])
-		one, several, advice := "is away", "are away", admin.AwayHint
+		one, several, advice := "is away", "are away", api.AwayHint
 		if lost {
 			one, several, advice = "has another disk than before", "have other disks than before",
-				admin.ShortfallHint(v.WithoutQuorum)
+				api.ShortfallHint(v.WithoutQuorum)
 		}
 		if len(nodes[lost]) == 1 {
 			several = one
 		}
-		out = append(out, admin.Problem{
-			Kind: NoMajority, Level: admin.LevelError, Groups: groups[lost], Nodes: nodes[lost], Advice: advice,
+		out = append(out, api.Problem{
+			Kind: NoMajority, Level: api.LevelError, Groups: groups[lost], Nodes: nodes[lost], Advice: advice,
 			Text: fmt.Sprintf("%s stopped, because a majority of the replicas is missing: %s %s: %s",
 				count(len(groups[lost]), "partition"), nodesText(nodes[lost]), several, names(groups[lost])),
 		})
@@ -218,7 +218,7 @@ func (v *View) withoutMajority() []admin.Problem {
 }
 
 // withoutLeader reports groups that have a majority and no leader.
-func (v *View) withoutLeader() []admin.Problem {
+func (v *View) withoutLeader() []api.Problem {
 	var groups []string
 	for _, p := range v.partitions() {
 		if v.isDown(p.Leader) && !v.lacksMajority(p.Group) {
@@ -228,8 +228,8 @@ func (v *View) withoutLeader() []admin.Problem {
 	if len(groups) == 0 {
 		return nil
 	}
-	return []admin.Problem{{
-		Kind: NoLeader, Level: admin.LevelError, Groups: groups,
+	return []api.Problem{{
+		Kind: NoLeader, Level: api.LevelError, Groups: groups,
 		Text:   fmt.Sprintf("%s without a leader: %s", count(len(groups), "partition"), names(groups)),
 		Advice: "an election takes about a second; if it takes longer, see the logs of the nodes",
 	}}
@@ -242,40 +242,40 @@ func (v *View) isDown(node int32) bool {
 }
 
 // nodeProblems reports nodes that do not answer or serve, and their disks.
-func nodeProblems(nodes []admin.NodeHealth, answers []Answer) []admin.Problem {
-	var out []admin.Problem
+func nodeProblems(nodes []api.NodeHealth, answers []Answer) []api.Problem {
+	var out []api.Problem
 	for i, n := range nodes {
 		if Awaited(n) {
 			continue // a problem of its own
 		}
-		p := admin.Problem{Level: admin.LevelWarning, Nodes: []int32{n.Node}}
+		p := api.Problem{Level: api.LevelWarning, Nodes: []int32{n.Node}}
 		switch n.State {
-		case admin.NodeUnreachable:
+		case api.NodeUnreachable:
 			p.Kind, p.Text = NodeDown, fmt.Sprintf("node %d is down or out of reach: %s", n.Node, n.Reason)
 			p.Advice = "start it; the end of its log has the reason if it stopped by itself"
-		case admin.NodeUnknown:
+		case api.NodeUnknown:
 			p.Kind, p.Text = NodeUnknown, fmt.Sprintf("node %d runs, but its state is unknown: %s", n.Node, n.Reason)
 			if p.Advice = hint.Of(answers[i].Err); p.Advice == "" {
 				p.Advice = "its admin.advertised, or admin.listen, must be reachable from here"
 			}
-		case admin.NodeStarting:
+		case api.NodeStarting:
 			p.Kind, p.Text = NodeStarting, fmt.Sprintf("node %d does not serve clients yet: %s", n.Node, n.Reason)
 			p.Advice = "if this takes longer than a minute, see its log"
 		}
 		if p.Kind != "" {
 			out = append(out, p)
 		}
-		if n.Disk == nil || n.Disk.State == admin.DiskOK || n.Disk.State == "" {
+		if n.Disk == nil || n.Disk.State == api.DiskOK || n.Disk.State == "" {
 			continue
 		}
-		p = admin.Problem{
+		p = api.Problem{
 			Kind:  DiskNearlyFull,
-			Level: admin.LevelWarning,
+			Level: api.LevelWarning,
 			Nodes: []int32{n.Node},
 			Text:  fmt.Sprintf("node %d: %s", n.Node, n.Disk.Problem),
 		}
-		if n.Disk.State == admin.DiskFull {
-			p.Kind, p.Level = DiskFull, admin.LevelError
+		if n.Disk.State == api.DiskFull {
+			p.Kind, p.Level = DiskFull, api.LevelError
 		}
 		if answers[i].State.Replicas.Tiers != nil {
 			p.Advice = "a lower local.retention.ms or local.retention.bytes of tiered topics frees space and loses " +
@@ -287,11 +287,11 @@ func nodeProblems(nodes []admin.NodeHealth, answers []Answer) []admin.Problem {
 }
 
 // versionNote reports nodes with different versions. Nodes up to release 0.4.0 do not send theirs.
-func versionNote(nodes []admin.NodeHealth) []admin.Problem {
+func versionNote(nodes []api.NodeHealth) []api.Problem {
 	by := map[string][]int32{}
 	var versions []string
 	for _, n := range nodes {
-		if n.State != admin.NodeUp {
+		if n.State != api.NodeUp {
 			continue
 		}
 		version := cmp.Or(n.Version, "0.4.0 or older")
@@ -308,25 +308,25 @@ func versionNote(nodes []admin.NodeHealth) []admin.Problem {
 	for _, version := range versions {
 		text = append(text, fmt.Sprintf("%s on %s", version, names(by[version])))
 	}
-	return []admin.Problem{{
-		Kind: DifferentVersions, Level: admin.LevelNote, Text: "the nodes have different versions: " +
+	return []api.Problem{{
+		Kind: DifferentVersions, Level: api.LevelNote, Text: "the nodes have different versions: " +
 			strings.Join(text, "; "), Advice: "finish the upgrade",
 	}}
 }
 
 // adminNote reports admin addresses that several nodes share, or that other machines do not reach.
-func adminNote(cl *admin.Cluster) []admin.Problem {
+func adminNote(cl *api.Cluster) []api.Problem {
 	users := map[string][]int32{}
 	remote := false
 	for _, n := range cl.Nodes {
 		remote = remote || n.Raft != "" && !isLoopback(n.Raft)
-		if addr := admin.Reachable(n.Admin, n.Kafka); addr != "" {
+		if addr := api.Reachable(n.Admin, n.Kafka); addr != "" {
 			users[addr] = append(users[addr], n.ID)
 		}
 	}
-	var out []admin.Problem
+	var out []api.Problem
 	for _, addr := range slices.Sorted(maps.Keys(users)) {
-		p := admin.Problem{Kind: AdminAddress, Level: admin.LevelNote, Nodes: users[addr]}
+		p := api.Problem{Kind: AdminAddress, Level: api.LevelNote, Nodes: users[addr]}
 		switch {
 		case len(p.Nodes) > 1:
 			p.Text = fmt.Sprintf("%s have the same admin address, %s: commands reach only one of them there",

@@ -7,20 +7,20 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/codec"
 	"chronik/internal/hint"
 )
 
 // healthy returns a cluster of three nodes with one topic of one partition, led by node 1, and the nodes' answers.
-func healthy() (*admin.Cluster, []Answer) {
-	cl := &admin.Cluster{
+func healthy() (*api.Cluster, []Answer) {
+	cl := &api.Cluster{
 		ClusterID: "c",
 		Node:      1,
-		Topics:    []admin.Topic{{Topic: "t", Partitions: []admin.Partition{{Group: "t-0", Leader: 1, Term: 2}}}},
+		Topics:    []api.Topic{{Topic: "t", Partitions: []api.Partition{{Group: "t-0", Leader: 1, Term: 2}}}},
 	}
 	answers := make([]Answer, 3)
-	leader := admin.Replica{
+	leader := api.Replica{
 		Group:        "t-0",
 		Topic:        "t",
 		ReplicaID:    11,
@@ -32,12 +32,12 @@ func healthy() (*admin.Cluster, []Answer) {
 	}
 	for i := range answers {
 		id := int32(i + 1)
-		cl.Nodes = append(cl.Nodes, admin.Node{
+		cl.Nodes = append(cl.Nodes, api.Node{
 			ID: id, Alive: true, Admin: fmt.Sprintf("10.0.0.%d:9292", id), Raft: fmt.Sprintf("10.0.0.%d:9192", id),
 		})
 		p := &cl.Topics[0].Partitions[0]
-		p.Replicas = append(p.Replicas, admin.PartitionReplica{ReplicaID: uint64(10 + id), Node: id})
-		r := admin.Replica{
+		p.Replicas = append(p.Replicas, api.PartitionReplica{ReplicaID: uint64(10 + id), Node: id})
+		r := api.Replica{
 			Group:        "t-0",
 			Topic:        "t",
 			ReplicaID:    uint64(10 + id),
@@ -50,27 +50,27 @@ func healthy() (*admin.Cluster, []Answer) {
 		if id == 1 {
 			r = leader
 		} else {
-			f := admin.Follower{
+			f := api.Follower{
 				ReplicaID: r.ReplicaID,
 				Node:      id,
 				Alive:     true,
 				State:     "StateReplicate",
-				Progress:  admin.Progress{MatchIndex: 5000},
+				Progress:  api.Progress{MatchIndex: 5000},
 			}
 			leader.Followers = append(leader.Followers, f)
 		}
-		answers[i].State = &admin.State{Replicas: admin.Replicas{
+		answers[i].State = &api.State{Replicas: api.Replicas{
 			Node:     id,
 			Version:  "0.5.0",
-			Replicas: []admin.Replica{r},
-			Disk:     &admin.Disk{SizeBytes: 100, FreeBytes: 50, State: admin.DiskOK},
+			Replicas: []api.Replica{r},
+			Disk:     &api.Disk{SizeBytes: 100, FreeBytes: 50, State: api.DiskOK},
 		}}
 	}
 	answers[0].State.Replicas.Replicas[0] = leader
 	return cl, answers
 }
 
-func kinds(h admin.Health) (all []string) {
+func kinds(h api.Health) (all []string) {
 	for _, p := range h.Problems {
 		all = append(all, p.Kind)
 	}
@@ -79,11 +79,11 @@ func kinds(h admin.Health) (all []string) {
 
 func TestVerdict(t *testing.T) {
 	type state struct {
-		cl      *admin.Cluster
+		cl      *api.Cluster
 		answers []Answer
 	}
-	row := func(s state, i int) *admin.Replica { return &s.answers[i].State.Replicas.Replicas[0] }
-	partition := func(s state) *admin.Partition { return &s.cl.Topics[0].Partitions[0] }
+	row := func(s state, i int) *api.Replica { return &s.answers[i].State.Replicas.Replicas[0] }
+	partition := func(s state) *api.Partition { return &s.cl.Topics[0].Partitions[0] }
 	kill := func(s state, i int) {
 		s.answers[i] = Answer{Err: errors.New("connection refused")}
 		s.cl.Nodes[i].Alive = false
@@ -121,37 +121,37 @@ func TestVerdict(t *testing.T) {
 				kill(s, 1)
 				kill(s, 2)
 				partition(s).Leader = 0
-				s.answers[0].State.Replicas.WithoutQuorum = []admin.Shortfall{
-					{Group: "t-0", Voters: 3, Present: 1, Missing: []admin.MissingVoter{{Node: 3}, {Node: 2}}},
+				s.answers[0].State.Replicas.WithoutQuorum = []api.Shortfall{
+					{Group: "t-0", Voters: 3, Present: 1, Missing: []api.MissingVoter{{Node: 3}, {Node: 2}}},
 				}
 			}, kinds: []string{NoMajority, NodeDown, NodeDown}, text: "nodes 2, 3 are away",
 			advice: "start the nodes that are away",
 		},
 		{name: "other disks", change: func(s state) {
 			partition(s).Leader = 0
-			s.answers[0].State.Replicas.WithoutQuorum = []admin.Shortfall{
-				{Group: "t-0", Voters: 3, Present: 1, Lost: true, Missing: []admin.MissingVoter{{Node: 2}, {Node: 3}}},
+			s.answers[0].State.Replicas.WithoutQuorum = []api.Shortfall{
+				{Group: "t-0", Voters: 3, Present: 1, Lost: true, Missing: []api.MissingVoter{{Node: 2}, {Node: 3}}},
 				{Group: "__meta", Lost: true},
 			}
 		}, kinds: []string{NoMajority}, text: "nodes 2, 3 have other disks", advice: "cluster recover --dry-run"},
 		{name: "the disk of a single replica is lost", change: func(s state) {
 			partition(s).Replicas, partition(s).Leader = partition(s).Replicas[1:2], 0
-			s.answers[0].State.Replicas.WithoutQuorum = []admin.Shortfall{
-				{Group: "t-0", Voters: 1, Lost: true, Missing: []admin.MissingVoter{{Node: 2}}},
+			s.answers[0].State.Replicas.WithoutQuorum = []api.Shortfall{
+				{Group: "t-0", Voters: 1, Lost: true, Missing: []api.MissingVoter{{Node: 2}}},
 			}
 		}, kinds: []string{NoMajority}, text: "node 2 has another disk", advice: "Only some partitions are lost"},
 		{name: "a snapshot is on its way", change: func(s state) {
 			row(s, 2).State = "receiving-snapshot"
-			s.answers[2].State.Transfers = []admin.Transfer{{Group: "t-0", Direction: "in", Target: 3, SecondsLeft: 12}}
+			s.answers[2].State.Transfers = []api.Transfer{{Group: "t-0", Direction: "in", Target: 3, SecondsLeft: 12}}
 		}, kinds: []string{Receiving}, text: "on node 3: t-0; about 12 s left"},
 		{name: "a disk was replaced", change: func(s state) {
 			partition(s).Replicas[2].Lost = true
 			partition(s).Replicas = append(partition(s).Replicas,
-				admin.PartitionReplica{ReplicaID: 20, Node: 3, Joining: true})
+				api.PartitionReplica{ReplicaID: 20, Node: 3, Joining: true})
 		}, kinds: []string{Receiving}},
 		{name: "a replica moves", change: func(s state) {
 			partition(s).Replicas = append(partition(s).Replicas,
-				admin.PartitionReplica{ReplicaID: 20, Node: 3, Joining: true})
+				api.PartitionReplica{ReplicaID: 20, Node: 3, Joining: true})
 		}, healthy: true},
 		{name: "a replica has missed passes of compaction", change: func(s state) {
 			row(s, 1).State, row(s, 1).Reason = "halted", "apply waits for a file that was replaced: no node has it"
@@ -170,14 +170,14 @@ func TestVerdict(t *testing.T) {
 		},
 		{name: "a replica lags", change: func(s state) {
 			row(s, 1).AppliedIndex = 1
-			row(s, 0).Followers[0].Progress = admin.Progress{MatchIndex: 1, LagEntries: 4999, LagBytes: 4999}
+			row(s, 0).Followers[0].Progress = api.Progress{MatchIndex: 1, LagEntries: 4999, LagBytes: 4999}
 		}, kinds: []string{Behind}, text: "lags on node 2: t-0"},
 		{name: "a replica has lacked one entry for long", change: func(s state) {
 			row(s, 1).AppliedIndex = 1
-			row(s, 0).Followers[0].Progress = admin.Progress{MatchIndex: 1, LagEntries: 1, Late: true}
+			row(s, 0).Followers[0].Progress = api.Progress{MatchIndex: 1, LagEntries: 1, Late: true}
 		}, kinds: []string{Behind}, text: "lags on node 2: t-0"},
 		{name: "a replica has caught up since the leader looked", change: func(s state) {
-			row(s, 0).Followers[0].Progress = admin.Progress{MatchIndex: 1, LagEntries: 4999, LagBytes: 4999}
+			row(s, 0).Followers[0].Progress = api.Progress{MatchIndex: 1, LagEntries: 4999, LagBytes: 4999}
 		}, healthy: true},
 		{
 			name:   "a missing replica",
@@ -193,7 +193,7 @@ func TestVerdict(t *testing.T) {
 		},
 		{
 			name: "a transaction without an end", change: func(s state) {
-				s.answers[1].State.Replicas.HangingTransactions = []admin.Transaction{
+				s.answers[1].State.Replicas.HangingTransactions = []api.Transaction{
 					{TransactionalID: "payments", State: "open", Groups: []string{"t-0"}},
 				}
 			}, kinds: []string{HangingTransaction},
@@ -201,55 +201,55 @@ func TestVerdict(t *testing.T) {
 			advice: "'chronik txn abort payments'",
 		},
 		{name: "transactions that a partition does not end", change: func(s state) {
-			s.answers[1].State.Replicas.HangingTransactions = []admin.Transaction{
+			s.answers[1].State.Replicas.HangingTransactions = []api.Transaction{
 				{TransactionalID: "payments", State: "committing", Groups: []string{"u-1"}},
 				{TransactionalID: "a", State: "aborting", Groups: []string{"u-1"}},
 			}
-			s.answers[0].State.Replicas.WithoutQuorum = []admin.Shortfall{{Group: "u-1"}}
+			s.answers[0].State.Replicas.WithoutQuorum = []api.Shortfall{{Group: "u-1"}}
 		}, kinds: []string{NoMajority, HangingTransaction}, text: "u-1"},
 		{name: "a transaction whose coordinator has no leader", change: func(s state) {
-			s.cl.Internal = []admin.Partition{
+			s.cl.Internal = []api.Partition{
 				{Group: "__transaction_state-3", Replicas: partition(s).Replicas},
 				{Group: "__transaction_state-4", Leader: 1, Replicas: partition(s).Replicas},
 			}
-			row(s, 0).OldestTransaction = &admin.OpenTransaction{Coordinator: "__transaction_state-3"}
+			row(s, 0).OldestTransaction = &api.OpenTransaction{Coordinator: "__transaction_state-3"}
 		}, kinds: []string{NoLeader, HangingTransaction}, text: "__transaction_state-3"},
 		{
 			name: "compaction fails", change: func(s state) {
-				row(s, 0).Compaction = &admin.Compaction{
-					State: admin.CompactionFailed, Failures: 3, Reason: "followers do not answer",
+				row(s, 0).Compaction = &api.Compaction{
+					State: api.CompactionFailed, Failures: 3, Reason: "followers do not answer",
 				}
 			}, kinds: []string{CompactionFails},
 			text:   "the compaction of t-0 fails repeatedly: followers do not answer",
 			advice: "'chronik topic describe'",
 		},
 		{name: "a pass of compaction has failed", change: func(s state) {
-			row(s, 0).Compaction = &admin.Compaction{
-				State: admin.CompactionFailed, Failures: 2, Reason: "the leadership moved",
+			row(s, 0).Compaction = &api.Compaction{
+				State: api.CompactionFailed, Failures: 2, Reason: "the leadership moved",
 			}
 		}, healthy: true},
 		{name: "an open transaction", change: func(s state) {
-			s.cl.Internal = []admin.Partition{
+			s.cl.Internal = []api.Partition{
 				{Group: "__transaction_state-3", Leader: 1, Replicas: partition(s).Replicas},
 			}
-			row(s, 0).OldestTransaction = &admin.OpenTransaction{Coordinator: "__transaction_state-3"}
+			row(s, 0).OldestTransaction = &api.OpenTransaction{Coordinator: "__transaction_state-3"}
 		}, healthy: true},
 		{name: "a full disk", change: func(s state) {
-			s.answers[1].State.Replicas.Disk = &admin.Disk{State: admin.DiskFull, Problem: "the disk is full"}
-			s.answers[2].State.Replicas.Disk = &admin.Disk{
-				State: admin.DiskNearlyFull, Problem: "the disk is nearly full",
+			s.answers[1].State.Replicas.Disk = &api.Disk{State: api.DiskFull, Problem: "the disk is full"}
+			s.answers[2].State.Replicas.Disk = &api.Disk{
+				State: api.DiskNearlyFull, Problem: "the disk is nearly full",
 			}
 		}, kinds: []string{DiskFull, DiskNearlyFull}, text: "node 2: the disk is full"},
 		{
 			name: "an object store that is not shared", change: func(s state) {
-				s.answers[0].State.Replicas.ObjectStore = &admin.ObjectStore{Absent: []int32{3}}
-				s.answers[1].State.Replicas.ObjectStore = &admin.ObjectStore{Absent: []int32{3}}
-				s.answers[2].State.Replicas.ObjectStore = &admin.ObjectStore{Problem: "it has nothing of nodes 1, 2"}
+				s.answers[0].State.Replicas.ObjectStore = &api.ObjectStore{Absent: []int32{3}}
+				s.answers[1].State.Replicas.ObjectStore = &api.ObjectStore{Absent: []int32{3}}
+				s.answers[2].State.Replicas.ObjectStore = &api.ObjectStore{Problem: "it has nothing of nodes 1, 2"}
 			}, kinds: []string{ObjectStore}, text: "because of node 3: it has nothing of nodes 1, 2",
 			advice: "object_store.url",
 		},
 		{name: "a node without object store", change: func(s state) {
-			s.answers[0].State.Replicas.ObjectStore = &admin.ObjectStore{Absent: []int32{3}}
+			s.answers[0].State.Replicas.ObjectStore = &api.ObjectStore{Absent: []int32{3}}
 		}, kinds: []string{ObjectStore}, text: "because of node 3: they do not use the store of the others"},
 		{
 			name:    "two versions",
@@ -279,7 +279,7 @@ func TestVerdict(t *testing.T) {
 		}, healthy: true},
 		{name: "a node that is cut off", change: func(s state) {
 			s.answers[2].State.Replicas.Starting = "no leader"
-			s.answers[2].State.Replicas.WithoutQuorum = []admin.Shortfall{{Group: "t-0", Voters: 3, Present: 1}}
+			s.answers[2].State.Replicas.WithoutQuorum = []api.Shortfall{{Group: "t-0", Voters: 3, Present: 1}}
 		}, kinds: []string{NodeStarting}},
 		{
 			name:    "a single replica",
@@ -307,8 +307,8 @@ func TestVerdict(t *testing.T) {
 func TestOldLeader(t *testing.T) {
 	cl, answers := healthy()
 	old := &answers[1].State.Replicas.Replicas[0]
-	old.Role, old.Term, old.Followers = "leader", 1, []admin.Follower{
-		{ReplicaID: 13, Node: 3, Progress: admin.Progress{LagEntries: 3000}},
+	old.Role, old.Term, old.Followers = "leader", 1, []api.Follower{
+		{ReplicaID: 13, Node: 3, Progress: api.Progress{LagEntries: 3000}},
 	}
 	v := Look(cl, answers)
 	if v.Nodes[0].Leaders != 1 || v.Nodes[1].Leaders != 0 {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // Held is the kind of the note about topics whose retention is paused after a restore or recovery.
@@ -12,7 +12,7 @@ const Held = "held"
 
 // withHold adds the note about held topics. It is no warning, because nothing is at risk. But the hold lets the disks
 // fill, so the problems about disks name it.
-func (v *View) withHold(problems []admin.Problem) []admin.Problem {
+func (v *View) withHold(problems []api.Problem) []api.Problem {
 	r := v.Cluster.Rescue
 	if r == nil {
 		return problems
@@ -31,8 +31,8 @@ func (v *View) withHold(problems []admin.Problem) []admin.Problem {
 	if !r.BackupAt.IsZero() {
 		origin = fmt.Sprintf("restored from cluster %s as of %s", r.From, r.BackupAt.Format(time.RFC3339))
 	}
-	return append(problems, admin.Problem{
-		Kind: Held, Level: admin.LevelNote,
+	return append(problems, api.Problem{
+		Kind: Held, Level: api.LevelNote,
 		Text: fmt.Sprintf("retention is paused for %s, %s: %s", count(len(r.Held), "topic"), origin, names(r.Held)),
 		Advice: "their records and committed offsets stay, and the disks fill, until 'chronik cluster release'; " +
 			"with --dry-run it shows how many records go then",

@@ -4,17 +4,17 @@ import (
 	"errors"
 	"fmt"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // ErrNotJoined is the reason why a node of a restored or recovered cluster has no address and no state.
 var ErrNotJoined = errors.New("it has not joined this cluster yet")
 
 // Awaited reports whether a restored or recovered cluster still waits for the node to join.
-func Awaited(n admin.NodeHealth) bool { return n.Reason == ErrNotJoined.Error() }
+func Awaited(n api.NodeHealth) bool { return n.Reason == ErrNotJoined.Error() }
 
 // notJoined reports the nodes that a restored or recovered cluster waits for.
-func notJoined(nodes []admin.NodeHealth) []admin.Problem {
+func notJoined(nodes []api.NodeHealth) []api.Problem {
 	var ids []int32
 	for _, n := range nodes {
 		if Awaited(n) {
@@ -28,8 +28,8 @@ func notJoined(nodes []admin.NodeHealth) []admin.Problem {
 	if len(ids) == 1 {
 		verb, which = "has", "it"
 	}
-	return []admin.Problem{{
-		Kind: NotJoined, Level: admin.LevelWarning, Nodes: ids,
+	return []api.Problem{{
+		Kind: NotJoined, Level: api.LevelWarning, Nodes: ids,
 		Text: fmt.Sprintf("%s %s not joined since this cluster was restored or recovered", nodesText(ids), verb),
 		Advice: "start " + which + " with an empty data directory, and with the addresses of this cluster in " +
 			"cluster.peers; for a drill that only reads, one node is enough",

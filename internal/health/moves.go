@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 const (
@@ -17,10 +17,10 @@ const (
 )
 
 // moves returns the changes of replicas that have not ended, and the nodes that are being emptied.
-func (v *View) moves() admin.Moves {
-	out := admin.Moves{Moves: []admin.MoveProgress{}, Draining: []admin.Draining{}}
+func (v *View) moves() api.Moves {
+	out := api.Moves{Moves: []api.MoveProgress{}, Draining: []api.Draining{}}
 	var sizes map[string]int64
-	var rows map[uint64]*admin.Replica
+	var rows map[uint64]*api.Replica
 	for _, p := range v.partitions() {
 		if p.Move == nil {
 			continue
@@ -39,9 +39,9 @@ func (v *View) moves() admin.Moves {
 }
 
 // moveOf returns the progress of a partition that moves. size is that of one replica.
-func (v *View) moveOf(p *admin.Partition, size int64, rows map[uint64]*admin.Replica) admin.MoveProgress {
+func (v *View) moveOf(p *api.Partition, size int64, rows map[uint64]*api.Replica) api.MoveProgress {
 	topic, _ := cutPartition(p.Group)
-	m := admin.MoveProgress{
+	m := api.MoveProgress{
 		Group: p.Group, GroupID: p.GroupID, Topic: topic, From: voterNodes(p), To: p.Move.Nodes, Reason: p.Move.Reason,
 	}
 	if len(m.To) == 0 {
@@ -65,16 +65,16 @@ func (v *View) moveOf(p *admin.Partition, size int64, rows map[uint64]*admin.Rep
 	at, short := v.shortfalls[p.Group]
 	switch {
 	case p.Move.Cancelled:
-		m.State = admin.MoveCancelling
+		m.State = api.MoveCancelling
 		m.WaitsFor = fmt.Sprintf("%s gives up its new replicas", p.Group)
 	case p.Move.Begun:
-		m.State = admin.MoveUnderWay
+		m.State = api.MoveUnderWay
 		m.WaitsFor = fmt.Sprintf("the replicas of %s change places", p.Group)
 		if len(receiving) > 0 {
 			m.WaitsFor = fmt.Sprintf("%s receives %s", nodesText(receiving), p.Group)
 		}
 	default:
-		m.State = admin.MoveWaiting
+		m.State = api.MoveWaiting
 		m.WaitsFor = fmt.Sprintf("%s waits until other moves have ended", p.Group)
 	}
 	switch {
@@ -87,7 +87,7 @@ func (v *View) moveOf(p *admin.Partition, size int64, rows map[uint64]*admin.Rep
 }
 
 // voterNodes returns the nodes of the partition's voters, the preferred leader first.
-func voterNodes(p *admin.Partition) []int32 {
+func voterNodes(p *api.Partition) []int32 {
 	nodes := []int32{}
 	for _, r := range p.Replicas {
 		if !r.Joining && !r.Learner {
@@ -108,8 +108,8 @@ func (v *View) sizes() map[string]int64 {
 }
 
 // rows returns the reports about the replicas by their id.
-func (v *View) rows() map[uint64]*admin.Replica {
-	rows := make(map[uint64]*admin.Replica, len(v.Replicas))
+func (v *View) rows() map[uint64]*api.Replica {
+	rows := make(map[uint64]*api.Replica, len(v.Replicas))
 	for i := range v.Replicas {
 		rows[v.Replicas[i].ReplicaID] = &v.Replicas[i]
 	}
@@ -118,7 +118,7 @@ func (v *View) rows() map[uint64]*admin.Replica {
 
 // received returns how many of the partition's bytes its new replica on the node has, and how many it gets a second.
 func (v *View) received(
-	p *admin.Partition, node int32, size int64, rows map[uint64]*admin.Replica,
+	p *api.Partition, node int32, size int64, rows map[uint64]*api.Replica,
 ) (done int64, rate float64) {
 	for i := range v.Transfers {
 		if t := &v.Transfers[i]; t.Target == node && t.Group == p.Group {
@@ -155,8 +155,8 @@ func (v *View) shortfallText(at int) string {
 }
 
 // draining returns the replicas and leaderships that a node still has, without its replica of the metadata.
-func (v *View) draining(node int32) admin.Draining {
-	out := admin.Draining{Node: node, Blocked: []admin.Blocked{}}
+func (v *View) draining(node int32) api.Draining {
+	out := api.Draining{Node: node, Blocked: []api.Blocked{}}
 	for group, l := range v.leaders {
 		if l.Node == node && group != metaGroup {
 			out.Leaders++
@@ -164,19 +164,19 @@ func (v *View) draining(node int32) admin.Draining {
 	}
 	for _, p := range v.partitions() {
 		if p.Group == metaGroup ||
-			!slices.ContainsFunc(p.Replicas, func(r admin.PartitionReplica) bool { return r.Node == node }) {
+			!slices.ContainsFunc(p.Replicas, func(r api.PartitionReplica) bool { return r.Node == node }) {
 			continue
 		}
 		out.Replicas++
 		if reason := v.staysOn(&p); reason != "" {
-			out.Blocked = append(out.Blocked, admin.Blocked{Group: p.Group, Reason: reason})
+			out.Blocked = append(out.Blocked, api.Blocked{Group: p.Group, Reason: reason})
 		}
 	}
 	return out
 }
 
 // staysOn returns the reason why a partition cannot leave a draining node, "" if it can.
-func (v *View) staysOn(p *admin.Partition) string {
+func (v *View) staysOn(p *api.Partition) string {
 	if at, short := v.shortfalls[p.Group]; short {
 		return v.shortfallText(at)
 	}
@@ -198,9 +198,9 @@ func (v *View) staysOn(p *admin.Partition) string {
 
 // moveProblems reports draining nodes and moves. Those that wait for the operator are warnings. A group without a
 // majority is left out there, because it is a problem of its own.
-func (v *View) moveProblems() []admin.Problem {
-	var out []admin.Problem
-	stalled, known := admin.Problem{Kind: Stalled, Level: admin.LevelWarning}, map[string]bool{}
+func (v *View) moveProblems() []api.Problem {
+	var out []api.Problem
+	stalled, known := api.Problem{Kind: Stalled, Level: api.LevelWarning}, map[string]bool{}
 	stall := func(group, reason string) {
 		if v.lacksMajority(group) || known[group] {
 			return
@@ -212,7 +212,7 @@ func (v *View) moveProblems() []admin.Problem {
 		stalled.Groups = append(stalled.Groups, group)
 	}
 	for _, d := range v.Moves.Draining {
-		p := admin.Problem{Kind: Draining, Level: admin.LevelNote, Nodes: []int32{d.Node}}
+		p := api.Problem{Kind: Draining, Level: api.LevelNote, Nodes: []int32{d.Node}}
 		p.Text = fmt.Sprintf("node %d is being emptied: %s and %s are left", d.Node, count(d.Replicas, "replica"),
 			count(d.Leaders, "leadership"))
 		p.Advice = fmt.Sprintf("'chronik cluster drain %d' shows the progress, and with --cancel the node takes "+
@@ -227,7 +227,7 @@ func (v *View) moveProblems() []admin.Problem {
 			stall(b.Group, b.Reason)
 		}
 	}
-	moving := admin.Problem{Kind: Moving, Level: admin.LevelNote}
+	moving := api.Problem{Kind: Moving, Level: api.LevelNote}
 	left := int64(0)
 	for _, m := range v.Moves.Moves {
 		moving.Groups = append(moving.Groups, m.Group)

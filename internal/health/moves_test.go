@@ -5,24 +5,24 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // moving returns the healthy cluster with a fourth node, to which the replica of node 3 moves.
-func moving() (*admin.Cluster, []Answer) {
+func moving() (*api.Cluster, []Answer) {
 	cl, answers := healthy()
-	cl.Nodes = append(cl.Nodes, admin.Node{ID: 4, Alive: true, Admin: "10.0.0.4:9292", Raft: "10.0.0.4:9192"})
+	cl.Nodes = append(cl.Nodes, api.Node{ID: 4, Alive: true, Admin: "10.0.0.4:9292", Raft: "10.0.0.4:9192"})
 	p := &cl.Topics[0].Partitions[0]
-	p.Move = &admin.Assignment{Nodes: []int32{1, 2, 4}, Begun: true, Reason: "drain"}
-	p.Replicas = append(p.Replicas, admin.PartitionReplica{ReplicaID: 14, Node: 4, Joining: true})
+	p.Move = &api.Assignment{Nodes: []int32{1, 2, 4}, Begun: true, Reason: "drain"}
+	p.Replicas = append(p.Replicas, api.PartitionReplica{ReplicaID: 14, Node: 4, Joining: true})
 	for i := range answers {
 		answers[i].State.Replicas.Replicas[0].SizeBytes = 1000
 	}
-	r := admin.Replica{Group: "t-0", Topic: "t", ReplicaID: 14, Role: "learner", Term: 2, State: "receiving-snapshot"}
-	in := admin.Transfer{Group: "t-0", Direction: "in", Target: 4, BytesDone: 300, BytesTotal: 900, BytesPerSecond: 100}
-	answers = append(answers, Answer{State: &admin.State{
-		Replicas:  admin.Replicas{Node: 4, Version: "0.5.0", Replicas: []admin.Replica{r}},
-		Transfers: []admin.Transfer{in},
+	r := api.Replica{Group: "t-0", Topic: "t", ReplicaID: 14, Role: "learner", Term: 2, State: "receiving-snapshot"}
+	in := api.Transfer{Group: "t-0", Direction: "in", Target: 4, BytesDone: 300, BytesTotal: 900, BytesPerSecond: 100}
+	answers = append(answers, Answer{State: &api.State{
+		Replicas:  api.Replicas{Node: 4, Version: "0.5.0", Replicas: []api.Replica{r}},
+		Transfers: []api.Transfer{in},
 	}})
 	return cl, answers
 }
@@ -30,10 +30,10 @@ func moving() (*admin.Cluster, []Answer) {
 // TestMoves checks the progress of a move and the event that it waits for.
 func TestMoves(t *testing.T) {
 	type state struct {
-		cl      *admin.Cluster
+		cl      *api.Cluster
 		answers []Answer
 	}
-	move := func(s state) *admin.Assignment { return s.cl.Topics[0].Partitions[0].Move }
+	move := func(s state) *api.Assignment { return s.cl.Topics[0].Partitions[0].Move }
 	for _, tc := range []struct {
 		name    string
 		change  func(state)
@@ -45,7 +45,7 @@ func TestMoves(t *testing.T) {
 		{
 			name:   "it receives",
 			change: func(state) {},
-			state:  admin.MoveUnderWay,
+			state:  api.MoveUnderWay,
 			done:   300,
 			waits:  "node 4 receives t-0",
 		},
@@ -54,27 +54,27 @@ func TestMoves(t *testing.T) {
 			s.answers[3].State.Replicas.Replicas[0].State = "running"
 			leader := &s.answers[0].State.Replicas.Replicas[0]
 			leader.Followers = append(leader.Followers,
-				admin.Follower{ReplicaID: 14, Node: 4, Learner: true, Progress: admin.Progress{MatchIndex: 5000}})
-		}, state: admin.MoveUnderWay, done: 1000, waits: "the replicas of t-0 change places"},
+				api.Follower{ReplicaID: 14, Node: 4, Learner: true, Progress: api.Progress{MatchIndex: 5000}})
+		}, state: api.MoveUnderWay, done: 1000, waits: "the replicas of t-0 change places"},
 		{name: "it has its turn later", change: func(s state) {
 			move(s).Begun = false
 			s.answers[3].State.Transfers = nil
-		}, state: admin.MoveWaiting, waits: "t-0 waits until other moves have ended"},
+		}, state: api.MoveWaiting, waits: "t-0 waits until other moves have ended"},
 		{name: "the new node is away", change: func(s state) {
 			s.cl.Nodes[3].Alive, s.answers[3].State = false, nil
-		}, state: admin.MoveUnderWay, waits: "t-0 moves to node 4, which does not answer", stalled: true},
+		}, state: api.MoveUnderWay, waits: "t-0 moves to node 4, which does not answer", stalled: true},
 		{
 			name:   "it is cancelled",
 			change: func(s state) { move(s).Cancelled = true },
-			state:  admin.MoveCancelling,
+			state:  api.MoveCancelling,
 			done:   300,
 			waits:  "t-0 gives up its new replicas",
 		},
 		{name: "no majority", change: func(s state) {
-			s.answers[0].State.Replicas.WithoutQuorum = []admin.Shortfall{
-				{Group: "t-0", Voters: 3, Present: 1, Missing: []admin.MissingVoter{{Node: 3}, {Node: 2}}},
+			s.answers[0].State.Replicas.WithoutQuorum = []api.Shortfall{
+				{Group: "t-0", Voters: 3, Present: 1, Missing: []api.MissingVoter{{Node: 3}, {Node: 2}}},
 			}
-		}, state: admin.MoveUnderWay, done: 300, waits: "t-0 has no majority: nodes 2, 3 are away", stalled: true},
+		}, state: api.MoveUnderWay, done: 300, waits: "t-0 has no majority: nodes 2, 3 are away", stalled: true},
 	} {
 		cl, answers := moving()
 		tc.change(state{cl, answers})
@@ -96,11 +96,11 @@ func TestMoves(t *testing.T) {
 func TestDraining(t *testing.T) {
 	cl, answers := moving()
 	cl.Nodes[0].Draining = true
-	cl.Internal = []admin.Partition{
+	cl.Internal = []api.Partition{
 		{
 			Group:  "__meta",
 			Leader: 1,
-			Replicas: []admin.PartitionReplica{
+			Replicas: []api.PartitionReplica{
 				{ReplicaID: 1, Node: 1}, {ReplicaID: 2, Node: 2}, {ReplicaID: 3, Node: 3},
 			},
 		},
@@ -137,8 +137,8 @@ func TestDraining(t *testing.T) {
 // TestStalledOnce: a move of a partition without a majority is no second problem.
 func TestStalledOnce(t *testing.T) {
 	cl, answers := moving()
-	answers[0].State.Replicas.WithoutQuorum = []admin.Shortfall{
-		{Group: "t-0", Voters: 3, Present: 1, Missing: []admin.MissingVoter{{Node: 2}, {Node: 3}}},
+	answers[0].State.Replicas.WithoutQuorum = []api.Shortfall{
+		{Group: "t-0", Voters: 3, Present: 1, Missing: []api.MissingVoter{{Node: 2}, {Node: 3}}},
 	}
 	if got := kinds(Look(cl, answers).Health); len(got) != 2 || got[0] != NoMajority || got[1] != Moving {
 		t.Errorf("%v", got)
@@ -147,16 +147,16 @@ func TestStalledOnce(t *testing.T) {
 
 // TestFewReplicas checks which partitions are named, and the advice.
 func TestFewReplicas(t *testing.T) {
-	replicas := func(nodes ...int32) (out []admin.PartitionReplica) {
+	replicas := func(nodes ...int32) (out []api.PartitionReplica) {
 		for _, n := range nodes {
-			out = append(out, admin.PartitionReplica{Node: n, ReplicaID: uint64(n)})
+			out = append(out, api.PartitionReplica{Node: n, ReplicaID: uint64(n)})
 		}
 		return out
 	}
-	cluster := func(nodes, factor int) *admin.Cluster {
-		cl := &admin.Cluster{ReplicationFactor: factor}
+	cluster := func(nodes, factor int) *api.Cluster {
+		cl := &api.Cluster{ReplicationFactor: factor}
 		for i := range nodes {
-			cl.Nodes = append(cl.Nodes, admin.Node{ID: int32(i + 1), Alive: true})
+			cl.Nodes = append(cl.Nodes, api.Node{ID: int32(i + 1), Alive: true})
 		}
 		return cl
 	}
@@ -243,28 +243,28 @@ func TestFewReplicas(t *testing.T) {
 	} {
 		cl := cluster(tc.nodes, tc.factor)
 		if tc.meta != nil {
-			cl.Internal = append(cl.Internal, admin.Partition{Group: "__meta", Replicas: replicas(tc.meta...)})
+			cl.Internal = append(cl.Internal, api.Partition{Group: "__meta", Replicas: replicas(tc.meta...)})
 		}
 		if tc.offsets != nil {
 			cl.Internal = append(cl.Internal,
-				admin.Partition{Group: "__consumer_offsets-0", Replicas: replicas(tc.offsets...)})
+				api.Partition{Group: "__consumer_offsets-0", Replicas: replicas(tc.offsets...)})
 		}
-		topic := admin.Topic{Topic: "t"}
+		topic := api.Topic{Topic: "t"}
 		for i, nodes := range tc.topic {
 			topic.Partitions = append(topic.Partitions,
-				admin.Partition{Group: "t-" + string(rune('0'+i)), Replicas: replicas(nodes...)})
+				api.Partition{Group: "t-" + string(rune('0'+i)), Replicas: replicas(nodes...)})
 		}
 		if tc.move != nil {
-			topic.Partitions[0].Move = &admin.Assignment{Nodes: tc.move}
+			topic.Partitions[0].Move = &api.Assignment{Nodes: tc.move}
 		}
-		cl.Topics = []admin.Topic{topic}
+		cl.Topics = []api.Topic{topic}
 		for _, node := range tc.away {
 			cl.NodeByID(node).Alive = false
 		}
 		got := (&View{Cluster: cl, Missing: tc.away}).fewReplicas()
 		switch {
 		case tc.text == "" && len(got) == 0:
-		case len(got) != 1 || tc.text == "" || got[0].Level != admin.LevelNote:
+		case len(got) != 1 || tc.text == "" || got[0].Level != api.LevelNote:
 			t.Errorf("%s: %+v", tc.name, got)
 		case !strings.Contains(got[0].Text, tc.text) || !strings.Contains(got[0].Advice, tc.tip):
 			t.Errorf("%s: %+v", tc.name, got)

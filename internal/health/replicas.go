@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/raftgroup"
 )
 
@@ -29,7 +29,7 @@ func (a *affected) add(group string, node int32, reason string) {
 }
 
 // replicaProblems reports partitions that serve, but not with all their replicas.
-func (v *View) replicaProblems() []admin.Problem {
+func (v *View) replicaProblems() []api.Problem {
 	rows := v.rows()
 	found := map[string]*affected{Damaged: {}, Receiving: {}, Behind: {}, TooFewReplicas: {}}
 	for _, p := range v.partitions() {
@@ -50,7 +50,7 @@ func (v *View) replicaProblems() []admin.Problem {
 			}
 		}
 	}
-	var out []admin.Problem
+	var out []api.Problem
 	for _, kind := range []string{Damaged, TooFewReplicas, Receiving, Behind} {
 		if a := found[kind]; len(a.groups) > 0 {
 			out = append(out, v.replicaProblem(kind, a))
@@ -61,7 +61,7 @@ func (v *View) replicaProblems() []admin.Problem {
 
 // replicaKind returns the kind of problem that a voter has, "" if it has none. row is the report of its node, nil
 // if there is none.
-func (v *View) replicaKind(r admin.PartitionReplica, row *admin.Replica) string {
+func (v *View) replicaKind(r api.PartitionReplica, row *api.Replica) string {
 	switch {
 	case v.isDown(r.Node):
 		return TooFewReplicas
@@ -83,12 +83,12 @@ func (v *View) replicaKind(r admin.PartitionReplica, row *admin.Replica) string 
 
 // lags reports whether a follower lacks many entries, or has lacked some for long. A disk that hangs under a small load
 // shows only in the second way.
-func lags(p admin.Progress) bool {
+func lags(p api.Progress) bool {
 	return p.LagEntries >= behindEntries || p.Late && p.LagEntries > 0
 }
 
-func (v *View) replicaProblem(kind string, a *affected) admin.Problem {
-	p := admin.Problem{Kind: kind, Level: admin.LevelWarning, Groups: a.groups, Nodes: a.nodes}
+func (v *View) replicaProblem(kind string, a *affected) api.Problem {
+	p := api.Problem{Kind: kind, Level: api.LevelWarning, Groups: a.groups, Nodes: a.nodes}
 	partitions, on := count(len(a.groups), "partition"), nodesText(a.nodes)
 	switch kind {
 	case Damaged:

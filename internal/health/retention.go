@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // retentionNotes reports partitions whose retention waits for a record with a future time.
-func (v *View) retentionNotes() []admin.Problem {
+func (v *View) retentionNotes() []api.Problem {
 	var groups []string
 	var latest time.Time
 	for group, l := range v.leaders {
@@ -25,8 +25,8 @@ func (v *View) retentionNotes() []admin.Problem {
 		return nil
 	}
 	slices.Sort(groups)
-	return []admin.Problem{{
-		Kind: FutureRecord, Level: admin.LevelNote, Groups: groups,
+	return []api.Problem{{
+		Kind: FutureRecord, Level: api.LevelNote, Groups: groups,
 		Text: fmt.Sprintf("retention.ms removes nothing from %s, because records there have future times, up to %s",
 			names(groups), latest.UTC().Format(time.RFC3339)),
 		Advice: "correct the producer's clock; retention.bytes and kafka-delete-records still remove records",

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 func TestRanges(t *testing.T) {
@@ -42,34 +42,34 @@ func TestRoughly(t *testing.T) {
 // The fields name all of them.
 func TestLongestText(t *testing.T) {
 	const partitions, screen = 2000, 1000
-	for name, change := range map[string]func(cl *admin.Cluster, answers []Answer){
-		"single replicas": func(cl *admin.Cluster, _ []Answer) {
+	for name, change := range map[string]func(cl *api.Cluster, answers []Answer){
+		"single replicas": func(cl *api.Cluster, _ []Answer) {
 			for i := range cl.Topics {
 				cl.Topics[i].Partitions[0].Replicas = cl.Topics[i].Partitions[0].Replicas[:1]
 			}
 		},
-		"few replicas": func(cl *admin.Cluster, _ []Answer) {
+		"few replicas": func(cl *api.Cluster, _ []Answer) {
 			for i := range cl.Topics {
 				cl.Topics[i].Partitions[0].Replicas = cl.Topics[i].Partitions[0].Replicas[:2]
 			}
 		},
-		"a dead node": func(cl *admin.Cluster, answers []Answer) {
+		"a dead node": func(cl *api.Cluster, answers []Answer) {
 			cl.Nodes[0].Alive, answers[0] = false, Answer{Err: errors.New("connection refused")}
 		},
-		"no majority": func(cl *admin.Cluster, answers []Answer) {
+		"no majority": func(cl *api.Cluster, answers []Answer) {
 			for _, topic := range cl.Topics {
 				answers[0].State.Replicas.WithoutQuorum = append(answers[0].State.Replicas.WithoutQuorum,
-					admin.Shortfall{
+					api.Shortfall{
 						Group:   topic.Partitions[0].Group,
 						Voters:  3,
 						Present: 1,
-						Missing: []admin.MissingVoter{{Node: 2}, {Node: 3}},
+						Missing: []api.MissingVoter{{Node: 2}, {Node: 3}},
 					})
 			}
 		},
-		"moves": func(cl *admin.Cluster, _ []Answer) {
+		"moves": func(cl *api.Cluster, _ []Answer) {
 			for i := range cl.Topics {
-				cl.Topics[i].Partitions[0].Move = &admin.Assignment{Nodes: []int32{1, 2, 9}}
+				cl.Topics[i].Partitions[0].Move = &api.Assignment{Nodes: []int32{1, 2, 9}}
 			}
 		},
 	} {
@@ -79,9 +79,9 @@ func TestLongestText(t *testing.T) {
 		cl.Topics = nil
 		for i := range partitions {
 			topic := fmt.Sprintf("a-topic-with-a-name-of-usual-length-%d", i*2)
-			cl.Topics = append(cl.Topics, admin.Topic{
+			cl.Topics = append(cl.Topics, api.Topic{
 				Topic:      topic,
-				Partitions: []admin.Partition{{Group: topic + "-0", Leader: 1, Term: 2, Replicas: replicas}},
+				Partitions: []api.Partition{{Group: topic + "-0", Leader: 1, Term: 2, Replicas: replicas}},
 			})
 		}
 		change(cl, answers)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // ClockSeconds is the difference from the clock of the object store at which a node is reported.
@@ -14,7 +14,7 @@ const ClockSeconds = 10
 
 // clockProblems reports nodes whose clock differs from that of the object store. Such a node captures its partitions at
 // another moment than the others.
-func (v *View) clockProblems(answers []Answer) (all []admin.Problem) {
+func (v *View) clockProblems(answers []Answer) (all []api.Problem) {
 	for i, a := range answers {
 		if a.State == nil || a.State.Replicas.ObjectStore == nil {
 			continue
@@ -25,8 +25,8 @@ func (v *View) clockProblems(answers []Answer) (all []admin.Problem) {
 		}
 		if seconds >= ClockSeconds {
 			node := v.Cluster.Nodes[i].ID
-			all = append(all, admin.Problem{
-				Kind: Clock, Level: admin.LevelWarning, Nodes: []int32{node},
+			all = append(all, api.Problem{
+				Kind: Clock, Level: api.LevelWarning, Nodes: []int32{node},
 				Text: fmt.Sprintf("the clock of node %d is %d s %s that of the object store", node, seconds, direction),
 				Advice: "synchronize the clocks of the nodes and of the store; else a restore with --at may have " +
 					"only parts of some transactions",
@@ -39,14 +39,14 @@ func (v *View) clockProblems(answers []Answer) (all []admin.Problem) {
 // wrongStores reports the nodes that cannot use the store with the cold segments (rule S30).
 func (v *View) wrongStores(answers []Answer) []caused {
 	var nodes []int32
-	var first *admin.Tiers
-	level := admin.LevelError // until a node is found that has the store
+	var first *api.Tiers
+	level := api.LevelError // until a node is found that has the store
 	for i, a := range answers {
 		if a.State == nil || a.State.Replicas.Tiers == nil {
 			continue
 		}
 		if t := a.State.Replicas.Tiers; t.Problem == "" {
-			level = admin.LevelWarning
+			level = api.LevelWarning
 		} else {
 			nodes, first = append(nodes, v.Cluster.Nodes[i].ID), cmp.Or(first, t)
 		}
@@ -54,7 +54,7 @@ func (v *View) wrongStores(answers []Answer) []caused {
 	if first == nil {
 		return nil
 	}
-	return []caused{{reason: first.Problem, Problem: admin.Problem{
+	return []caused{{reason: first.Problem, Problem: api.Problem{
 		Kind: WrongStore, Level: level, Nodes: nodes, Advice: first.Advice,
 		Text: nodesText(nodes) + " can neither write nor read cold segments",
 	}}}
@@ -77,13 +77,13 @@ func (t *troubled) add(group string, bytes int64, reason string) {
 
 // tierProblems reports cold segments that cannot be read, segments that do not become cold, and copies.
 func (v *View) tierProblems() (all []caused) {
-	var rows []*admin.Replica
+	var rows []*api.Replica
 	for i := range v.Replicas {
 		if v.Replicas[i].Tier != nil {
 			rows = append(rows, &v.Replicas[i])
 		}
 	}
-	slices.SortStableFunc(rows, func(a, b *admin.Replica) int { return cmp.Compare(a.Group, b.Group) })
+	slices.SortStableFunc(rows, func(a, b *api.Replica) int { return cmp.Compare(a.Group, b.Group) })
 	var lost, stalled, overdue, copying troubled
 	for _, r := range rows {
 		t := r.Tier
@@ -105,22 +105,22 @@ func (v *View) tierProblems() (all []caused) {
 		}
 	}
 	if len(lost.groups) > 0 {
-		all = append(all, caused{reason: lost.reason, Problem: admin.Problem{
-			Kind: ColdLost, Level: admin.LevelError, Groups: lost.groups,
+		all = append(all, caused{reason: lost.reason, Problem: api.Problem{
+			Kind: ColdLost, Level: api.LevelError, Groups: lost.groups,
 			Text:   fmt.Sprintf("cold records of %s cannot be read", names(lost.groups)),
 			Advice: cmp.Or(lost.advice, "put the objects back; 'chronik snapshot verify' finds all such segments"),
 		}})
 	}
 	if len(stalled.groups) > 0 {
-		all = append(all, caused{reason: stalled.reason, Problem: admin.Problem{
-			Kind: ColdStalled, Level: admin.LevelError, Groups: stalled.groups, Advice: stalled.advice,
+		all = append(all, caused{reason: stalled.reason, Problem: api.Problem{
+			Kind: ColdStalled, Level: api.LevelError, Groups: stalled.groups, Advice: stalled.advice,
 			Text: fmt.Sprintf("readers of cold records of %s stand still", names(stalled.groups)),
 		}})
 	}
 	if len(overdue.groups) > 0 {
 		reason := cmp.Or(overdue.reason, "the uploads have not caught up yet")
-		all = append(all, caused{reason: reason, Problem: admin.Problem{
-			Kind: Overdue, Level: admin.LevelWarning, Groups: overdue.groups,
+		all = append(all, caused{reason: reason, Problem: api.Problem{
+			Kind: Overdue, Level: api.LevelWarning, Groups: overdue.groups,
 			Text: fmt.Sprintf("%s of %s should be in the object store already", sizeText(overdue.bytes),
 				names(overdue.groups)),
 			Advice: "the nodes go on trying; meanwhile these records stay on their disks",
@@ -136,8 +136,8 @@ func (v *View) copyProblems(t troubled) []caused {
 	if len(t.groups) == 0 && len(ancestors) == 0 {
 		return nil
 	}
-	p := admin.Problem{
-		Kind: Copying, Level: admin.LevelNote, Groups: t.groups,
+	p := api.Problem{
+		Kind: Copying, Level: api.LevelNote, Groups: t.groups,
 		Text:   fmt.Sprintf("%s of %s are left to copy in the object store", sizeText(t.bytes), names(t.groups)),
 		Advice: "the copy goes on by itself, and readers of old records may have to wait",
 	}
@@ -150,7 +150,7 @@ func (v *View) copyProblems(t troubled) []caused {
 			"topics from before the restore"
 	}
 	if t.reason != "" {
-		p.Level, p.Text = admin.LevelWarning, p.Text+", and the copy is stuck"
+		p.Level, p.Text = api.LevelWarning, p.Text+", and the copy is stuck"
 	}
 	return []caused{{Problem: p, reason: t.reason}}
 }

@@ -5,58 +5,58 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 func TestTierProblems(t *testing.T) {
-	type nodes = [3]*admin.Replicas
-	tier := func(node int, tier admin.ReplicaTier) func(*admin.Cluster, nodes) {
-		return func(_ *admin.Cluster, n nodes) { n[node-1].Replicas[0].Tier = &tier }
+	type nodes = [3]*api.Replicas
+	tier := func(node int, tier api.ReplicaTier) func(*api.Cluster, nodes) {
+		return func(_ *api.Cluster, n nodes) { n[node-1].Replicas[0].Tier = &tier }
 	}
-	clock := func(seconds int64) func(*admin.Cluster, nodes) {
-		return func(_ *admin.Cluster, n nodes) { n[1].ObjectStore = &admin.ObjectStore{ClockAheadSeconds: seconds} }
+	clock := func(seconds int64) func(*api.Cluster, nodes) {
+		return func(_ *api.Cluster, n nodes) { n[1].ObjectStore = &api.ObjectStore{ClockAheadSeconds: seconds} }
 	}
-	wrong := &admin.Tiers{Problem: "it has another id", Advice: "correct the URL"}
+	wrong := &api.Tiers{Problem: "it has another id", Advice: "correct the URL"}
 	for _, tc := range []struct {
-		change func(*admin.Cluster, nodes)
+		change func(*api.Cluster, nodes)
 		want   string // the beginning of "level kind: text; advice"
 	}{
 		{clock(9), ""},
 		{clock(10), "warning clock: the clock of node 2 is 10 s ahead of that of the object store"},
 		{clock(-12), "warning clock: the clock of node 2 is 12 s behind"},
-		{tier(1, admin.ReplicaTier{ColdBytes: 5, Waiting: &admin.Waiting{Bytes: 1, Seconds: 59}}), ""},
+		{tier(1, api.ReplicaTier{ColdBytes: 5, Waiting: &api.Waiting{Bytes: 1, Seconds: 59}}), ""},
 		{
-			tier(1, admin.ReplicaTier{Waiting: &admin.Waiting{Bytes: 2e10, Seconds: 60, Problem: "it is down"}}),
+			tier(1, api.ReplicaTier{Waiting: &api.Waiting{Bytes: 2e10, Seconds: 60, Problem: "it is down"}}),
 			"warning overdue: 20 GB of t-0 should be in the object store already: it is down",
 		},
 		{
-			tier(3, admin.ReplicaTier{Lost: "segment 7 is lost"}),
+			tier(3, api.ReplicaTier{Lost: "segment 7 is lost"}),
 			"error cold_lost: cold records of t-0 cannot be read: segment 7 is lost",
 		},
-		{tier(1, admin.ReplicaTier{Copying: &admin.Copying{Begun: true}}), ""},
+		{tier(1, api.ReplicaTier{Copying: &api.Copying{Begun: true}}), ""},
 		{
-			tier(1, admin.ReplicaTier{Copying: &admin.Copying{Begun: true, LeftBytes: 3e6}}),
+			tier(1, api.ReplicaTier{Copying: &api.Copying{Begun: true, LeftBytes: 3e6}}),
 			"note copying: 3 MB of t-0 are left to copy",
 		},
 		{
-			tier(1, admin.ReplicaTier{Copying: &admin.Copying{LeftBytes: 1, Problem: "it is down"}}),
+			tier(1, api.ReplicaTier{Copying: &api.Copying{LeftBytes: 1, Problem: "it is down"}}),
 			"warning copying: 1 MB of t-0 are left to copy in the object store, and the copy is stuck: it is down",
 		},
 		{
-			func(cl *admin.Cluster, _ nodes) { cl.Ancestors = []string{"old"} },
+			func(cl *api.Cluster, _ nodes) { cl.Ancestors = []string{"old"} },
 			"note copying: the copy of the cold segments from the old cluster has not ended yet; keep the folder old",
 		},
 		{
-			func(_ *admin.Cluster, n nodes) { n[0].Tiers, n[2].Tiers = &admin.Tiers{}, wrong },
+			func(_ *api.Cluster, n nodes) { n[0].Tiers, n[2].Tiers = &api.Tiers{}, wrong },
 			"warning wrong_store: node 3 can neither write nor read cold segments: it has another id; correct the URL",
 		},
 		{
-			func(_ *admin.Cluster, n nodes) { n[0].Tiers, n[1].Tiers, n[2].Tiers = wrong, wrong, wrong },
+			func(_ *api.Cluster, n nodes) { n[0].Tiers, n[1].Tiers, n[2].Tiers = wrong, wrong, wrong },
 			"error wrong_store: nodes 1, 2, 3 can neither",
 		},
 		{
-			func(_ *admin.Cluster, n nodes) {
-				n[0].Tiers, n[0].Disk = &admin.Tiers{}, &admin.Disk{State: admin.DiskFull, Problem: "it is full"}
+			func(_ *api.Cluster, n nodes) {
+				n[0].Tiers, n[0].Disk = &api.Tiers{}, &api.Disk{State: api.DiskFull, Problem: "it is full"}
 			},
 			"error disk_full: node 1: it is full; a lower local.retention.ms",
 		},

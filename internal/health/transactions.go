@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // txnOpen is the state of a transaction whose outcome is not decided.
@@ -27,7 +27,7 @@ func (w *waiting) add(on string, groups ...string) {
 func sorted(set map[string]bool) []string { return slices.Sorted(maps.Keys(set)) }
 
 // txnProblems reports transactions that should have ended. Consumers with read_committed wait for them.
-func (v *View) txnProblems() []admin.Problem {
+func (v *View) txnProblems() []api.Problem {
 	var late, unapplied, lost waiting
 	for _, t := range v.HangingTransactions {
 		if t.State == txnOpen {
@@ -45,10 +45,10 @@ func (v *View) txnProblems() []admin.Problem {
 			lost.add(t.Coordinator, r.Group)
 		}
 	}
-	var out []admin.Problem
+	var out []api.Problem
 	report := func(w waiting, text, advice string) {
-		out = append(out, admin.Problem{
-			Kind: HangingTransaction, Level: admin.LevelError, Groups: sorted(w.groups), Text: text, Advice: advice,
+		out = append(out, api.Problem{
+			Kind: HangingTransaction, Level: api.LevelError, Groups: sorted(w.groups), Text: text, Advice: advice,
 		})
 	}
 	if ids := sorted(late.on); len(ids) > 0 {

@@ -3,41 +3,41 @@ package health
 import (
 	"slices"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // Answer is the answer of one node.
 type Answer struct {
 	// State is nil if the node did not answer.
-	State *admin.State
+	State *api.State
 	// Err is the reason if State is nil.
 	Err error
 }
 
 // View is the state of a cluster as its nodes report it. 'chronik status --json' prints it.
 type View struct {
-	Cluster  *admin.Cluster  `json:"cluster"`
-	Replicas []admin.Replica `json:"replicas"`
+	Cluster  *api.Cluster  `json:"cluster"`
+	Replicas []api.Replica `json:"replicas"`
 	// as seen by the receiving node; by the sending node if the receiver does not answer
-	Transfers []admin.Transfer `json:"transfers"`
-	Missing   []int32          `json:"unreachable_nodes"`
+	Transfers []api.Transfer `json:"transfers"`
+	Missing   []int32        `json:"unreachable_nodes"`
 	// WithoutQuorum has the groups without a majority.
-	WithoutQuorum []admin.Shortfall `json:"without_quorum"`
+	WithoutQuorum []api.Shortfall `json:"without_quorum"`
 	// Moves are the changes of replicas that have not ended.
-	Moves admin.Moves `json:"moves"`
+	Moves api.Moves `json:"moves"`
 	// HangingTransactions are transactions that should have ended.
-	HangingTransactions []admin.Transaction `json:"hanging_transactions"`
-	admin.Health
+	HangingTransactions []api.Transaction `json:"hanging_transactions"`
+	api.Health
 
-	leaders    map[string]*admin.Replica // by group
-	shortfalls map[string]int            // index in WithoutQuorum by group
+	leaders    map[string]*api.Replica // by group
+	shortfalls map[string]int          // index in WithoutQuorum by group
 }
 
 // Look combines the answers. answers[i] is that of cl.Nodes[i].
-func Look(cl *admin.Cluster, answers []Answer) *View {
+func Look(cl *api.Cluster, answers []Answer) *View {
 	v := &View{
-		Cluster: cl, Transfers: []admin.Transfer{}, Missing: []int32{}, WithoutQuorum: []admin.Shortfall{},
-		HangingTransactions: []admin.Transaction{}, shortfalls: map[string]int{},
+		Cluster: cl, Transfers: []api.Transfer{}, Missing: []int32{}, WithoutQuorum: []api.Shortfall{},
+		HangingTransactions: []api.Transaction{}, shortfalls: map[string]int{},
 	}
 	rows := 0
 	for _, a := range answers {
@@ -45,7 +45,7 @@ func Look(cl *admin.Cluster, answers []Answer) *View {
 			rows += len(a.State.Replicas.Replicas)
 		}
 	}
-	v.Replicas = make([]admin.Replica, 0, rows)
+	v.Replicas = make([]api.Replica, 0, rows)
 	for i, n := range cl.Nodes {
 		st := answers[i].State
 		if st == nil {
@@ -116,8 +116,8 @@ func (v *View) addShortfalls(answers []Answer) {
 
 // leadersOf returns the leader of each group. A former leader that was cut off may still report its old role. The
 // highest term counts.
-func leadersOf(replicas []admin.Replica) map[string]*admin.Replica {
-	leaders := map[string]*admin.Replica{}
+func leadersOf(replicas []api.Replica) map[string]*api.Replica {
+	leaders := map[string]*api.Replica{}
 	for i := range replicas {
 		r := &replicas[i]
 		if was := leaders[r.Group]; r.Role == "leader" && (was == nil || r.Term > was.Term) {
@@ -148,7 +148,7 @@ func (v *View) addProgress() {
 			if f.Learner {
 				role = "learner"
 			}
-			v.Replicas = append(v.Replicas, admin.Replica{
+			v.Replicas = append(v.Replicas, api.Replica{
 				Node: f.Node, Topic: l.Topic, Partition: l.Partition, Group: l.Group, ReplicaID: f.ReplicaID,
 				Role: role, LeaderNode: l.Node, State: stateUnreachable, Progress: &f.Progress,
 			})
@@ -158,7 +158,7 @@ func (v *View) addProgress() {
 
 // progressNow returns the progress of a follower. The leader's figures may be a moment old. Entries that the follower
 // has applied since then do not count as lag.
-func progressNow(leader, follower *admin.Replica, p admin.Progress) admin.Progress {
+func progressNow(leader, follower *api.Replica, p api.Progress) api.Progress {
 	lag := leader.LastIndex - min(leader.LastIndex, follower.AppliedIndex)
 	if lag < p.LagEntries {
 		p.LagBytes = int64(float64(p.LagBytes) * float64(lag) / float64(p.LagEntries))

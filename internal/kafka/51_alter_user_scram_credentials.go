@@ -63,7 +63,7 @@ func alterUserSCRAMCredentials(
 
 // userChanged records the change of a user. If the user is deleted, it closes the user's connections on all nodes. It
 // returns a text for the client if some nodes did not answer.
-func (h *securityRequests) userChanged(ctx context.Context, by *wire.Client, name string, created bool) *string {
+func (h *securityRequests) userChanged(ctx context.Context, by *acl.Client, name string, created bool) *string {
 	switch exists := h.cluster.Image().Security().Users[name] != nil; {
 	case exists && created:
 		h.audit.Changed(by, "created user "+name)

@@ -55,7 +55,7 @@ func (h *txnRequests) transaction(r *wire.Request, id string) (txn.Status, error
 // fillTransaction describes a transaction, with the topics that the client may describe. Its time is a date of this
 // node, and that of the decision if there is one.
 func (h *txnRequests) fillTransaction(
-	t *kmsg.DescribeTransactionsResponseTransactionState, c *wire.Client, img *metadata.Image, s txn.Status,
+	t *kmsg.DescribeTransactionsResponseTransactionState, c *acl.Client, img *metadata.Image, s txn.Status,
 ) {
 	t.State = s.State()
 	t.TimeoutMillis = s.TimeoutMs

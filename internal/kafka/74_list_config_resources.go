@@ -54,7 +54,7 @@ func listConfigResources(
 
 // resourcesOf returns the names of the resources of a type that the client may see.
 func (h *configRequests) resourcesOf(
-	c *wire.Client, img *metadata.Image, typ kmsg.ConfigResourceType,
+	c *acl.Client, img *metadata.Image, typ kmsg.ConfigResourceType,
 ) (names []string, err error) {
 	switch typ {
 	case kmsg.ConfigResourceTypeTopic:

@@ -81,7 +81,7 @@ func describeTopicPartitions(
 
 // pageNames returns the topics of a request from the name first on, sorted and each once.
 func (h *topicRequests) pageNames(
-	c *wire.Client, img *metadata.Image, asked []kmsg.DescribeTopicPartitionsRequestTopic, first string,
+	c *acl.Client, img *metadata.Image, asked []kmsg.DescribeTopicPartitionsRequestTopic, first string,
 ) (names []string) {
 	for i := range asked {
 		if asked[i].Topic >= first {

@@ -11,11 +11,10 @@ import (
 
 	"chronik/internal/acl"
 	"chronik/internal/metadata"
-	"chronik/internal/wire"
 )
 
 // as sends a request as a client and returns the decoded response.
-func as[R kmsg.Response](t testing.TB, h *Handler, c *wire.Client, req kmsg.Request) R {
+func as[R kmsg.Response](t testing.TB, h *Handler, c *acl.Client, req kmsg.Request) R {
 	t.Helper()
 	r, replies := request(t, req), make(chan kmsg.Response, 2)
 	r.SetClient(c)
@@ -26,8 +25,8 @@ func as[R kmsg.Response](t testing.TB, h *Handler, c *wire.Client, req kmsg.Requ
 }
 
 var (
-	adminClient = &wire.Client{Listener: wire.MainListener, User: "admin"}
-	localClient = &wire.Client{Local: true}
+	adminClient = &acl.Client{Listener: acl.MainListener, User: "admin"}
+	localClient = &acl.Client{Local: true}
 )
 
 // secure creates the superuser admin and sets the ACL mode.
@@ -111,12 +110,12 @@ func init() {
 // A9: until the ACL mode is "on", only superusers and local clients change ACLs. With "on", the right Alter on the
 // cluster is enough.
 func TestChangesOfACLs(t *testing.T) {
-	manager, stranger := &wire.Client{User: "manager"}, &wire.Client{}
+	manager, stranger := &acl.Client{User: "manager"}, &acl.Client{}
 	manage := readACL("manager", acl.ClusterName)
 	manage.Resource, manage.Operation = acl.Cluster, acl.Alter
 	for _, c := range []struct {
 		mode   metadata.ACLMode
-		client *wire.Client
+		client *acl.Client
 		want   *kerr.Error
 	}{
 		{metadata.ACLOff, stranger, kerr.SecurityDisabled},
@@ -165,7 +164,7 @@ func TestACLs(t *testing.T) {
 	old.Version, old.Operation = 1, 0
 	wantCode(t, "unknown operation", as[*kmsg.DescribeACLsResponse](t, h, adminClient, old).ErrorCode,
 		kerr.InvalidRequest)
-	wantCode(t, "stranger", as[*kmsg.DescribeACLsResponse](t, h, &wire.Client{}, describeAllACLs()).ErrorCode,
+	wantCode(t, "stranger", as[*kmsg.DescribeACLsResponse](t, h, &acl.Client{}, describeAllACLs()).ErrorCode,
 		kerr.ClusterAuthorizationFailed)
 
 	del := kmsg.NewPtrDeleteACLsRequest()

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/acl"
 	"chronik/internal/metadata"
 	"chronik/internal/topicconfig"
 	"chronik/internal/wire"
@@ -88,7 +89,7 @@ type checked struct {
 
 // submitAlterations submits a command that alters the resources of slots, or only validates it.
 func (h *configRequests) submitAlterations(
-	ctx context.Context, by *wire.Client, cmd metadata.Command, slots []*alteration, validateOnly bool,
+	ctx context.Context, by *acl.Client, cmd metadata.Command, slots []*alteration, validateOnly bool,
 ) {
 	if len(slots) == 0 {
 		return

@@ -10,11 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/acl"
 	"chronik/internal/groupconfig"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
 	"chronik/internal/topicconfig"
-	"chronik/internal/wire"
 )
 
 // shownConfig is one setting of a topic, a node or a group with all its values.
@@ -37,7 +37,7 @@ type namedValue struct {
 
 // shownConfigs returns the settings of a resource that the client may see.
 func (h *configRequests) shownConfigs(
-	c *wire.Client, img *metadata.Image, typ kmsg.ConfigResourceType, name string,
+	c *acl.Client, img *metadata.Image, typ kmsg.ConfigResourceType, name string,
 ) ([]shownConfig, error) {
 	switch typ {
 	case kmsg.ConfigResourceTypeTopic:

@@ -5,14 +5,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/acl"
 	"chronik/internal/metadata"
-	"chronik/internal/wire"
 )
 
 // dropUnchanged removes the operations that give a setting the value which the client has read, if it cannot be altered
 // with the others of the resource: read-only settings, the ACL mode and the superusers. AlterConfigs replaces all
 // settings, so the tools of Kafka 3 send back all settings that DescribeConfigs has returned.
-func (h *configRequests) dropUnchanged(c *wire.Client, all []alteration) {
+func (h *configRequests) dropUnchanged(c *acl.Client, all []alteration) {
 	img := h.cluster.Image()
 	for i := range all {
 		a := &all[i]

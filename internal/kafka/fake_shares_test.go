@@ -14,13 +14,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/acl"
 	"chronik/internal/delivery"
 	"chronik/internal/group"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
 	"chronik/internal/record"
 	"chronik/internal/sharing"
-	"chronik/internal/wire"
 )
 
 // fakeShares is the way from the queues of a fakeCluster to its shards.
@@ -142,7 +142,7 @@ type sharer struct {
 	*shareRig
 	id      string
 	epoch   int32 // of its session
-	client  *wire.Client
+	client  *acl.Client
 	conn    context.Context
 	hangUp  context.CancelFunc
 	records int32

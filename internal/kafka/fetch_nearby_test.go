@@ -151,7 +151,7 @@ func TestRuleR1DependsOnTheClient(t *testing.T) {
 		req := fetchOf("orders", 0, 0)
 		req.Rack = c.rack
 		r := request(t, req)
-		r.SetClient(&wire.Client{Listener: listener})
+		r.SetClient(&acl.Client{Listener: listener})
 		r.ClientID = id
 		var got string
 		c.h.Serve(t.Context(), r, func(resp kmsg.Response) { got = outcomeOf(resp.(*kmsg.FetchResponse)) })
@@ -159,7 +159,7 @@ func TestRuleR1DependsOnTheClient(t *testing.T) {
 	}
 	got := map[string]int{}
 	for i := range 20 {
-		got[ask(fmt.Sprint("client-", i), wire.MainListener)]++
+		got[ask(fmt.Sprint("client-", i), acl.MainListener)]++
 	}
 	if got["node 2"] < 5 || got["node 3"] < 5 {
 		t.Errorf("20 clients got %v", got)

@@ -105,12 +105,12 @@ func (h *Handler) Versions(key int16) (minVersion, maxVersion int16, ok bool) {
 }
 
 // May reports whether a client may do something with a resource. It is for requests in other protocols (A18).
-func (h *Handler) May(c *wire.Client, op acl.Operation, typ acl.Resource, name string) bool {
+func (h *Handler) May(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
 	return h.access.may(c, op, typ, name)
 }
 
 // Sees is May for an item of a list: a refusal is not recorded.
-func (h *Handler) Sees(c *wire.Client, op acl.Operation, typ acl.Resource, name string) bool {
+func (h *Handler) Sees(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
 	return h.access.sees(c, op, typ, name)
 }
 

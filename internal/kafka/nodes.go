@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/acl"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
-	"chronik/internal/wire"
 )
 
 // nodes finds the nodes that clients can reach and the leaders of partitions, and waits for new ones.
@@ -96,7 +96,7 @@ type endpoint struct {
 
 // endpointOf returns a broker with the address of the listener on which the client is connected (A27). ok is false if b
 // is nil or has no such listener.
-func endpointOf(c *wire.Client, b *metadata.Broker) (e endpoint, ok bool) {
+func endpointOf(c *acl.Client, b *metadata.Broker) (e endpoint, ok bool) {
 	if b == nil {
 		return e, false
 	}
@@ -104,7 +104,7 @@ func endpointOf(c *wire.Client, b *metadata.Broker) (e endpoint, ok bool) {
 	if b.Rack != "" {
 		e.rack = &b.Rack
 	}
-	if c.Listener == wire.MainListener || c.Local {
+	if c.Listener == acl.MainListener || c.Local {
 		e.host, e.port = b.KafkaHost, b.KafkaPort
 		return e, true
 	}
@@ -118,7 +118,7 @@ func endpointOf(c *wire.Client, b *metadata.Broker) (e endpoint, ok bool) {
 }
 
 // endpointsOf returns the nodes that have an endpoint for the client, each once. Negative ids stand for no node.
-func endpointsOf(img *metadata.Image, c *wire.Client, nodes []int32) []endpoint {
+func endpointsOf(img *metadata.Image, c *acl.Client, nodes []int32) []endpoint {
 	var all []endpoint
 	slices.Sort(nodes)
 	for _, node := range slices.Compact(nodes) {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/acl"
 	"chronik/internal/metadata"
 	"chronik/internal/quota"
 	"chronik/internal/wire"
@@ -94,17 +95,17 @@ func TestClientManagesQuotas(t *testing.T) {
 func TestQuota(t *testing.T) {
 	h, f := newHandler(t)
 	f.topic("orders", 1, nil)
-	slow, other, local := &wire.Client{User: "slow"}, &wire.Client{User: "other"}, &wire.Client{
+	slow, other, local := &acl.Client{User: "slow"}, &acl.Client{User: "other"}, &acl.Client{
 		User:  "slow",
 		Local: true,
 	}
-	produce := func(c *wire.Client) int32 {
+	produce := func(c *acl.Client) int32 {
 		t.Helper()
 		resp := as[*kmsg.ProduceResponse](t, h, c, produceOf("orders", -1, batchOf(t, 0, 1, 2, 3)))
 		wantCode(t, "produce", resp.Topics[0].Partitions[0].ErrorCode, nil)
 		return resp.ThrottleMillis
 	}
-	fetch := func(c *wire.Client) (records int, high int64, throttle int32) {
+	fetch := func(c *acl.Client) (records int, high int64, throttle int32) {
 		t.Helper()
 		resp := as[*kmsg.FetchResponse](t, h, c, fetchOf("orders", 0, 0))
 		p := resp.Topics[0].Partitions[0]
@@ -130,7 +131,7 @@ func TestQuota(t *testing.T) {
 	if n, high, d := fetch(slow); n != 0 || high != 6 || d == 0 {
 		t.Errorf("fetch above the quota: %d bytes, high watermark %d, %d ms", n, high, d)
 	}
-	for _, c := range []*wire.Client{other, local} {
+	for _, c := range []*acl.Client{other, local} {
 		if n, _, d := fetch(c); n == 0 || d != 0 || produce(c) != 0 {
 			t.Errorf("%+v: %d bytes, %d ms", c, n, d)
 		}
@@ -152,8 +153,8 @@ func TestRequestQuota(t *testing.T) {
 	h, f := newHandler(t)
 	f.topic("orders", 1, nil)
 	f.setQuota(quota.User, "", quota.Requests, 1e-6) // ten seconds allow 100 ns
-	slow, waiting := &wire.Client{User: "slow"}, &wire.Client{User: "waiting"}
-	meta := func(c *wire.Client) int32 {
+	slow, waiting := &acl.Client{User: "slow"}, &acl.Client{User: "waiting"}
+	meta := func(c *acl.Client) int32 {
 		req := kmsg.NewPtrMetadataRequest()
 		req.Version = 8
 		return as[*kmsg.MetadataResponse](t, h, c, req).ThrottleMillis
@@ -174,7 +175,7 @@ func TestRequestQuota(t *testing.T) {
 func TestMutationQuota(t *testing.T) {
 	h, f := newHandler(t)
 	f.setQuota(quota.User, "u", quota.Mutations, 1) // at most 10 at once
-	c := &wire.Client{User: "u"}
+	c := &acl.Client{User: "u"}
 	create := func(version int16, name string, partitions int32, try bool) *kmsg.CreateTopicsResponse {
 		req := kmsg.NewPtrCreateTopicsRequest()
 		topic := kmsg.NewCreateTopicsRequestTopic()

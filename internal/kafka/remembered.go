@@ -32,7 +32,7 @@ func memoryOf(r *wire.Request) *connMemory {
 // need not look them up each time. It is valid for one login and as long as users and ACLs do not change. Refusals are
 // not remembered, because each one is recorded.
 type remembered struct {
-	client   *wire.Client
+	client   *acl.Client
 	security *metadata.Security
 	allowed  map[metadata.TopicID]uint16 // bits of operations
 }

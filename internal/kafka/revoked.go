@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/acl"
 	"chronik/internal/metadata"
-	"chronik/internal/wire"
 )
 
 // settingRevoked has the serial numbers of certificates that no node accepts, as lower-case hexadecimal with commas
@@ -19,7 +19,7 @@ const settingRevoked = "revoked.certificates"
 
 // revokeCertificates adds serial numbers to the revoked ones. None is ever removed: a new certificate has another one.
 func (h *configRequests) revokeCertificates(
-	ctx context.Context, c *wire.Client, how metadata.ConfigOp, value string, validateOnly bool,
+	ctx context.Context, c *acl.Client, how metadata.ConfigOp, value string, validateOnly bool,
 ) error {
 	if how != metadata.OpAppend || value == "" {
 		return failf(kerr.InvalidConfig, "serial numbers can only be appended to %s", settingRevoked)

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/acl"
 	"chronik/internal/metadata"
-	"chronik/internal/wire"
 )
 
 // TestRevokedCertificates checks that only superusers and local clients revoke certificates before the ACL mode is "on"
@@ -15,12 +15,12 @@ import (
 func TestRevokedCertificates(t *testing.T) {
 	h, f := newHandler(t)
 	for i, c := range []struct {
-		by    *wire.Client
+		by    *acl.Client
 		op    metadata.ConfigOp
 		value string
 		want  *kerr.Error
 	}{
-		{&wire.Client{}, metadata.OpAppend, "ff", kerr.SecurityDisabled},
+		{&acl.Client{}, metadata.OpAppend, "ff", kerr.SecurityDisabled},
 		{localClient, metadata.OpAppend, "not a number", kerr.InvalidRequest},
 		{localClient, metadata.OpAppend, "ff, 1a", nil},
 		{localClient, metadata.OpSubtract, "ff", kerr.InvalidConfig},
@@ -42,7 +42,7 @@ func TestRevokedCertificates(t *testing.T) {
 func TestRevocationEndsItsOwnConnection(t *testing.T) {
 	h, f := newHandler(t)
 	f.secure(metadata.ACLOn)
-	for _, by := range []*wire.Client{localClient, adminClient} {
+	for _, by := range []*acl.Client{localClient, adminClient} {
 		for lost, want := range map[int]*kerr.Error{1: nil, 2: nil, 3: kerr.RequestTimedOut} {
 			f.lostAnswers = lost
 			resp := as[*kmsg.IncrementalAlterConfigsResponse](t, h, by,

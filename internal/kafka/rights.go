@@ -78,7 +78,7 @@ func refusalOf(typ acl.Resource) error {
 
 // may reports whether a client may do something with a resource. A refusal is recorded. In the ACL mode "audit" it has
 // no other effect.
-func (a *access) may(c *wire.Client, op acl.Operation, typ acl.Resource, name string) bool {
+func (a *access) may(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
 	s := a.cluster.Image().Security()
 	if s.Mode == metadata.ACLOff || c.Local {
 		return true
@@ -95,24 +95,24 @@ func (a *access) may(c *wire.Client, op acl.Operation, typ acl.Resource, name st
 
 // has reports whether the ACLs allow an operation, also in the ACL mode "audit". A refusal is not recorded, because the
 // caller then asks for another right that is enough.
-func (a *access) has(c *wire.Client, op acl.Operation, typ acl.Resource, name string) bool {
+func (a *access) has(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
 	s := a.cluster.Image().Security()
 	return s.Mode == metadata.ACLOff || c.Local || s.Rules.Decide(question(c, op, typ, name)).Allowed
 }
 
 // hasAny is has for at least one resource of a type.
-func (a *access) hasAny(c *wire.Client, op acl.Operation, typ acl.Resource) bool {
+func (a *access) hasAny(c *acl.Client, op acl.Operation, typ acl.Resource) bool {
 	s := a.cluster.Image().Security()
 	return s.Mode == metadata.ACLOff || c.Local || s.Rules.DecideAny(question(c, op, typ, "")).Allowed
 }
 
 // sees reports whether a list for the client contains a resource, or an operation. Omissions are not recorded, because
 // the client has not named the resource.
-func (a *access) sees(c *wire.Client, op acl.Operation, typ acl.Resource, name string) bool {
+func (a *access) sees(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
 	return a.cluster.Image().Security().Mode != metadata.ACLOn || a.has(c, op, typ, name)
 }
 
-func question(c *wire.Client, op acl.Operation, typ acl.Resource, name string) acl.Question {
+func question(c *acl.Client, op acl.Operation, typ acl.Resource, name string) acl.Question {
 	return acl.Question{Principal: c.Principal(), Host: c.Addr, Operation: op, Resource: typ, Name: name}
 }
 
@@ -125,7 +125,7 @@ const (
 )
 
 // operations returns the bits of those operations that the client may do with a resource.
-func (a *access) operations(c *wire.Client, existing int32, typ acl.Resource, name string) int32 {
+func (a *access) operations(c *acl.Client, existing int32, typ acl.Resource, name string) int32 {
 	var allowed int32
 	for op := acl.Read; op <= acl.IdempotentWrite; op++ {
 		if bit := int32(1) << op; existing&bit != 0 && a.sees(c, op, typ, name) {
@@ -136,7 +136,7 @@ func (a *access) operations(c *wire.Client, existing int32, typ acl.Resource, na
 }
 
 // ofCluster returns the bits of the operations on the cluster. A client that may not describe the cluster gets none.
-func (a *access) ofCluster(c *wire.Client) int32 {
+func (a *access) ofCluster(c *acl.Client) int32 {
 	if !a.may(c, acl.Describe, acl.Cluster, acl.ClusterName) {
 		return 0
 	}
@@ -185,7 +185,7 @@ func (a *access) authorizeConfigs(r *wire.Request, typ kmsg.ConfigResourceType, 
 
 // mayChangeSecurity returns nil if a client may change users and ACLs. Before the ACL mode is "on", only superusers and
 // local clients may: otherwise any client of a cluster without ACLs could make itself the administrator.
-func (a *access) mayChangeSecurity(c *wire.Client) error {
+func (a *access) mayChangeSecurity(c *acl.Client) error {
 	s := a.cluster.Image().Security()
 	q := acl.Question{
 		Principal: c.Principal(), Host: c.Addr, Operation: acl.Alter, Resource: acl.Cluster, Name: acl.ClusterName,
@@ -204,12 +204,12 @@ func (a *access) mayChangeSecurity(c *wire.Client) error {
 }
 
 // isSuperuser reports whether no ACL is checked for a client.
-func isSuperuser(s *metadata.Security, c *wire.Client) bool {
+func isSuperuser(s *metadata.Security, c *acl.Client) bool {
 	return c.Local || s.Superuser(c.Principal())
 }
 
 // maySeeACLs returns nil if a client may list the ACLs.
-func (a *access) maySeeACLs(c *wire.Client) error {
+func (a *access) maySeeACLs(c *acl.Client) error {
 	s := a.cluster.Image().Security()
 	switch {
 	case s.Mode == metadata.ACLOff && !isSuperuser(s, c):
@@ -223,7 +223,7 @@ func (a *access) maySeeACLs(c *wire.Client) error {
 
 // maySeeUsers returns nil if a client may list the users. A cluster without security has none, and any client may know
 // that.
-func (a *access) maySeeUsers(c *wire.Client) error {
+func (a *access) maySeeUsers(c *acl.Client) error {
 	if s := a.cluster.Image().Security(); s.Mode == metadata.ACLOff && len(s.Users) == 0 {
 		return nil
 	}

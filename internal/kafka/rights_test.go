@@ -19,7 +19,7 @@ import (
 )
 
 // userClient is a client without rights, apart from those that a test gives it.
-var userClient = &wire.Client{Listener: wire.MainListener, User: "u", TLS: true}
+var userClient = &acl.Client{Listener: acl.MainListener, User: "u", TLS: true}
 
 // right is an operation on all resources of a type.
 type right struct {
@@ -466,7 +466,7 @@ func TestFetchSessionBelongsToItsClient(t *testing.T) {
 	h, f := newHandler(t)
 	f.topic("orders", 1, nil)
 	owner, other := new(wire.Conn), new(wire.Conn)
-	send := func(conn *wire.Conn, c *wire.Client, id, epoch int32) *kmsg.FetchResponse {
+	send := func(conn *wire.Conn, c *acl.Client, id, epoch int32) *kmsg.FetchResponse {
 		req := fetchOf("orders", 0, 0)
 		req.SessionID, req.SessionEpoch = id, epoch
 		if epoch > 0 {
@@ -484,7 +484,7 @@ func TestFetchSessionBelongsToItsClient(t *testing.T) {
 	}
 	for _, thief := range []struct {
 		conn *wire.Conn
-		c    *wire.Client
+		c    *acl.Client
 	}{{other, userClient}, {owner, adminClient}} {
 		wantCode(t, "continue the session of another", send(thief.conn, thief.c, id, 1).ErrorCode,
 			kerr.FetchSessionIDNotFound)
@@ -499,7 +499,7 @@ func TestRememberedRights(t *testing.T) {
 	f.topic("orders", 1, nil)
 	f.secure(metadata.ACLOn)
 	conn := new(wire.Conn)
-	ask := func(c *wire.Client, req kmsg.Request) []*kerr.Error {
+	ask := func(c *acl.Client, req kmsg.Request) []*kerr.Error {
 		r, replies := request(t, req), make(chan kmsg.Response, 1)
 		r.Conn = conn
 		r.SetClient(c)
@@ -518,7 +518,7 @@ func TestRememberedRights(t *testing.T) {
 			t.Error("refused after the right was given")
 		}
 	}
-	if ask(&wire.Client{User: "v"}, fetch) == nil {
+	if ask(&acl.Client{User: "v"}, fetch) == nil {
 		t.Error("the next login has the rights of the one before")
 	}
 	if ask(userClient, fetch) != nil {

@@ -12,7 +12,6 @@ import (
 
 	"chronik/internal/acl"
 	"chronik/internal/metadata"
-	"chronik/internal/wire"
 )
 
 // Settings of the whole cluster that are not settings of topics. Kafka has super.users in the files of its brokers.
@@ -29,7 +28,7 @@ func isSecuritySetting(name string) bool {
 const modeOff = "off"
 
 // alterSecurity carries out the alterations of security settings, or only validates them. alter leaves these out.
-func (h *configRequests) alterSecurity(ctx context.Context, c *wire.Client, all []alteration, validateOnly bool) {
+func (h *configRequests) alterSecurity(ctx context.Context, c *acl.Client, all []alteration, validateOnly bool) {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	for i := range all {
@@ -55,7 +54,7 @@ func (h *configRequests) alterSecurity(ctx context.Context, c *wire.Client, all 
 }
 
 func (h *configRequests) alterSecuritySetting(
-	ctx context.Context, c *wire.Client, op metadata.ConfigAlterOp, validateOnly bool,
+	ctx context.Context, c *acl.Client, op metadata.ConfigAlterOp, validateOnly bool,
 ) error {
 	if err := h.mayChangeSecurity(c); err != nil {
 		return err
@@ -92,7 +91,7 @@ func (h *configRequests) alterSecuritySetting(
 
 // alterSuperusers changes the list of superusers. A user that does not exist is created without a password.
 func (h *configRequests) alterSuperusers(
-	ctx context.Context, c *wire.Client, how metadata.ConfigOp, value string, validateOnly bool,
+	ctx context.Context, c *acl.Client, how metadata.ConfigOp, value string, validateOnly bool,
 ) error {
 	named, err := superusersOf(value)
 	if err != nil {
@@ -150,7 +149,7 @@ func superusersOf(value string) ([]string, error) {
 
 // shownSecurity returns the security settings of the cluster, if the client may see them. Without users and ACLs there
 // are none.
-func (h *configRequests) shownSecurity(c *wire.Client) []shownConfig {
+func (h *configRequests) shownSecurity(c *acl.Client) []shownConfig {
 	s := h.cluster.Image().Security()
 	if s.Mode == metadata.ACLOff && !isSuperuser(s, c) {
 		return nil

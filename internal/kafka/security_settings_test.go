@@ -8,7 +8,6 @@ import (
 
 	"chronik/internal/acl"
 	"chronik/internal/metadata"
-	"chronik/internal/wire"
 )
 
 // alterCluster returns a request that changes one setting of the whole cluster.
@@ -30,9 +29,9 @@ func TestSecuritySettings(t *testing.T) {
 	may := right{acl.Alter, acl.Cluster}.acl()
 	may.Principal = "User:manager"
 	f.apply(&metadata.AlterACLs{Create: []acl.ACL{may}})
-	stranger, manager := &wire.Client{}, &wire.Client{User: "manager"}
+	stranger, manager := &acl.Client{}, &acl.Client{User: "manager"}
 	for i, c := range []struct {
-		by    *wire.Client
+		by    *acl.Client
 		name  string
 		op    metadata.ConfigOp
 		value string
@@ -74,7 +73,7 @@ func TestSecuritySettings(t *testing.T) {
 
 func TestShownSecuritySettings(t *testing.T) {
 	h, f := newHandler(t)
-	shown := func(c *wire.Client) map[string]string {
+	shown := func(c *acl.Client) map[string]string {
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		r := kmsg.NewDescribeConfigsRequestResource()
 		r.ResourceType = kmsg.ConfigResourceTypeBroker
@@ -89,7 +88,7 @@ func TestShownSecuritySettings(t *testing.T) {
 		t.Errorf("a cluster without users has %v", got)
 	}
 	f.secure(metadata.ACLOff)
-	if got := shown(&wire.Client{}); len(got) != 0 {
+	if got := shown(&acl.Client{}); len(got) != 0 {
 		t.Errorf("a stranger sees %v", got)
 	}
 	f.secure(metadata.ACLAudit)

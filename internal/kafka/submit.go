@@ -6,10 +6,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/acl"
 	"chronik/internal/audit"
 	"chronik/internal/metadata"
 	"chronik/internal/partition"
-	"chronik/internal/wire"
 )
 
 // commands sends commands to the metadata leader.
@@ -20,12 +20,12 @@ type commands struct {
 
 // submit sends a command to the metadata leader and returns its result, with the type that the command's docstring
 // names. by is the client that has asked for it, nil for commands of the node itself.
-func submit[T any](ctx context.Context, c *commands, by *wire.Client, cmd metadata.Command) (*T, error) {
+func submit[T any](ctx context.Context, c *commands, by *acl.Client, cmd metadata.Command) (*T, error) {
 	return submitOrTry[T](ctx, c, by, cmd, false)
 }
 
 // submitOrTry is submit. For validate_only it only returns the result that submit would have now.
-func submitOrTry[T any](ctx context.Context, c *commands, by *wire.Client, cmd metadata.Command, try bool) (*T, error) {
+func submitOrTry[T any](ctx context.Context, c *commands, by *acl.Client, cmd metadata.Command, try bool) (*T, error) {
 	res, err := c.send(ctx, by, cmd, try)
 	if err != nil {
 		return nil, err
@@ -37,7 +37,7 @@ func submitOrTry[T any](ctx context.Context, c *commands, by *wire.Client, cmd m
 	return t, nil
 }
 
-func (c *commands) send(ctx context.Context, by *wire.Client, cmd metadata.Command, try bool) (any, error) {
+func (c *commands) send(ctx context.Context, by *acl.Client, cmd metadata.Command, try bool) (any, error) {
 	signed, err := c.signed(by, cmd)
 	if err != nil {
 		return nil, err
@@ -58,7 +58,7 @@ func (c *commands) send(ctx context.Context, by *wire.Client, cmd metadata.Comma
 
 // signed returns a command with the identity of the client that has asked for it, because the metadata decides again
 // about its rights.
-func (c *commands) signed(by *wire.Client, cmd metadata.Command) (metadata.Command, error) {
+func (c *commands) signed(by *acl.Client, cmd metadata.Command) (metadata.Command, error) {
 	if by == nil || by.Local {
 		return cmd, nil
 	}

@@ -14,7 +14,6 @@ import (
 	"chronik/internal/metadata"
 	"chronik/internal/partition"
 	"chronik/internal/sasl"
-	"chronik/internal/wire"
 )
 
 // upsertion sets a password, salted as clients do it.
@@ -72,13 +71,13 @@ func TestPasswordsNeedTLS(t *testing.T) {
 	f.secure(metadata.ACLOff)
 	up := upsertion(t, "a", 1, 4096)
 	for _, tc := range []struct {
-		client *wire.Client
+		client *acl.Client
 		want   *kerr.Error
 	}{
 		{adminClient, kerr.InvalidRequest},
-		{&wire.Client{User: "admin", TLS: true}, nil},
+		{&acl.Client{User: "admin", TLS: true}, nil},
 		{localClient, nil},
-		{&wire.Client{TLS: true}, kerr.SecurityDisabled}, // A9
+		{&acl.Client{TLS: true}, kerr.SecurityDisabled}, // A9
 	} {
 		resp := as[*kmsg.AlterUserSCRAMCredentialsResponse](t, h, tc.client, alterUsersOf(nil, up))
 		wantCode(t, "password", resp.Results[0].ErrorCode, tc.want)
@@ -106,7 +105,7 @@ func TestAlterUsers(t *testing.T) {
 	up := func(user string, mechanism int8, iterations int) kmsg.AlterUserSCRAMCredentialsRequestUpsertion {
 		return upsertion(t, user, mechanism, iterations)
 	}
-	resp := as[*kmsg.AlterUserSCRAMCredentialsResponse](t, h, &wire.Client{User: "manager", TLS: true}, alterUsersOf(
+	resp := as[*kmsg.AlterUserSCRAMCredentialsResponse](t, h, &acl.Client{User: "manager", TLS: true}, alterUsersOf(
 		[]kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: "missing", Mechanism: 1}, {Name: "both", Mechanism: 2}},
 		up("both", 2, 4096), up("two", 1, 4096), up("two", 2, 8192), up("few", 1, 4095), up("many", 1, 16385),
 		up("twice", 1, 4096), up("twice", 1, 4096),
@@ -149,11 +148,11 @@ func TestDescribeUsers(t *testing.T) {
 // TestUsersAreRefusedOneByOne: librdkafka crashes if the whole response has an error, and needs a text for each one.
 func TestUsersAreRefusedOneByOne(t *testing.T) {
 	h, f := newHandler(t)
-	stranger := &wire.Client{User: "a"}
+	stranger := &acl.Client{User: "a"}
 	for _, step := range []struct {
 		name    string
 		prepare func()
-		client  *wire.Client
+		client  *acl.Client
 		want    *kerr.Error // for each user
 	}{
 		{"no security", func() {}, stranger, kerr.ResourceNotFound},

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/acl"
+	"chronik/internal/api"
 	"chronik/internal/hint"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
 	"chronik/internal/peers"
 	"chronik/internal/transport"
-	"chronik/internal/wire"
 )
 
 // operator answers the requests of operators. It implements admin.Mirrors.
@@ -22,21 +22,19 @@ type operator struct {
 	link func(name string) *link
 }
 
-var _ admin.Mirrors = (*operator)(nil)
-
 var errStarting = errors.New("the mirror is starting")
 
 func notFound(err error, advice string) error {
-	return admin.Mark(hint.With(err, advice), admin.ErrNotFound)
+	return api.Mark(hint.With(err, advice), api.ErrNotFound)
 }
 
 func conflict(advice, format string, args ...any) error {
-	return admin.Mark(hint.With(fmt.Errorf(format, args...), advice), admin.ErrRefused)
+	return api.Mark(hint.With(fmt.Errorf(format, args...), advice), api.ErrRefused)
 }
 
 // Allows returns an error unless the client may change mirrors (rule M18). Without logins at the admin address, all may
 // do so as long as ACLs have no effect.
-func (o *operator) Allows(c *wire.Client) error {
+func (o *operator) Allows(c *acl.Client) error {
 	security := o.opt.Metadata.Image().Security()
 	if security.Superuser(c.Principal()) || c.User == "" && security.Mode != metadata.ACLOn {
 		return nil
@@ -57,7 +55,7 @@ type action struct {
 }
 
 // choose returns the topics of an action. If it does not suit a named one, the error is for all.
-func (o *operator) choose(ctx context.Context, name string, req admin.MirrorAction, a action) ([]string, error) {
+func (o *operator) choose(ctx context.Context, name string, req api.MirrorAction, a action) ([]string, error) {
 	if err := o.opt.ReadMetadata(ctx); err != nil {
 		return nil, forOperator(err)
 	}
@@ -79,11 +77,11 @@ func (o *operator) choose(ctx context.Context, name string, req admin.MirrorActi
 }
 
 func (o *operator) act(
-	ctx context.Context, name string, req admin.MirrorAction, a action,
-) (admin.MirrorChanged, error) {
+	ctx context.Context, name string, req api.MirrorAction, a action,
+) (api.MirrorChanged, error) {
 	names, err := o.choose(ctx, name, req, a)
 	if err != nil || req.DryRun {
-		return admin.MirrorChanged{Topics: names, DryRun: req.DryRun}, err
+		return api.MirrorChanged{Topics: names, DryRun: req.DryRun}, err
 	}
 	changed, err := o.opt.change(ctx, name, names, func(t *metadata.Topic, c *metadata.CopyChange) bool {
 		a.edit(&c.Copy)
@@ -92,21 +90,21 @@ func (o *operator) act(
 	if len(changed) > 0 {
 		o.opt.Log.Info("mirror changed", "mirror", name, "action", a.verb, "topics", list(changed))
 	}
-	return admin.MirrorChanged{Topics: orEmpty(changed)}, forOperator(err)
+	return api.MirrorChanged{Topics: orEmpty(changed)}, forOperator(err)
 }
 
 // beforeSwitch reports whether no partition of the topic can have taken writes of clients.
 func beforeSwitch(c *metadata.Copy) bool { return c.Live() && c.State != metadata.Switching }
 
 // Pause stops the copy of topics until Resume.
-func (o *operator) Pause(ctx context.Context, name string, req admin.MirrorAction) (admin.MirrorChanged, error) {
+func (o *operator) Pause(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
 	return o.act(ctx, name, req, action{"pause", beforeSwitch, func(c *metadata.Copy) {
 		c.State, c.Promotion = metadata.Paused, metadata.Promotion{}
 	}})
 }
 
 // Resume lets paused and stopped topics go on, and cancels promotions that have not switched a partition yet.
-func (o *operator) Resume(ctx context.Context, name string, req admin.MirrorAction) (admin.MirrorChanged, error) {
+func (o *operator) Resume(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
 	var warnings []string
 	done, err := o.act(ctx, name, req, action{"resume", (*metadata.Copy).Live, func(c *metadata.Copy) {
 		if c.Stopped.Reason == tooOld && !req.All { // the operator has accepted the risk for this topic
@@ -123,15 +121,15 @@ func (o *operator) Resume(ctx context.Context, name string, req admin.MirrorActi
 }
 
 // Promote begins the switch of topics. The manager does the rest.
-func (o *operator) Promote(ctx context.Context, name string, req admin.MirrorAction) (admin.MirrorChanged, error) {
+func (o *operator) Promote(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
 	possible := func(c *metadata.Copy) bool { return copies(c) || c.State == metadata.Promoted }
 	names, err := o.choose(ctx, name, req, action{verb: "promote", possible: possible})
 	if err != nil {
-		return admin.MirrorChanged{}, err
+		return api.MirrorChanged{}, err
 	}
 	warnings, err := o.checkPromotion(ctx, name, names, req)
 	if err != nil {
-		return admin.MirrorChanged{}, err
+		return api.MirrorChanged{}, err
 	}
 	if req.DryRun {
 		warnings = append(warnings, o.warnOfObstacles(ctx, name, names, req.AbortOpen)...)
@@ -159,11 +157,11 @@ func (o *operator) Promote(ctx context.Context, name string, req admin.MirrorAct
 }
 
 // Failover makes topics ordinary ones at once, with the records that they have.
-func (o *operator) Failover(ctx context.Context, name string, req admin.MirrorAction) (admin.MirrorChanged, error) {
+func (o *operator) Failover(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
 	possible := func(c *metadata.Copy) bool { return c.State != metadata.Promoted }
 	names, err := o.choose(ctx, name, req, action{verb: "fail over", possible: possible})
 	if err != nil {
-		return admin.MirrorChanged{}, err
+		return api.MirrorChanged{}, err
 	}
 	warnings := o.warnOfFailover(ctx, name, names)
 	done, err := o.act(ctx, name, req, action{"fail over", possible, func(c *metadata.Copy) {
@@ -176,16 +174,16 @@ func (o *operator) Failover(ctx context.Context, name string, req admin.MirrorAc
 }
 
 // Recopy deletes the copies of topics and begins new ones. With All, these are the stopped topics.
-func (o *operator) Recopy(ctx context.Context, name string, req admin.MirrorAction) (admin.MirrorChanged, error) {
+func (o *operator) Recopy(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
 	names, err := o.choose(ctx, name, req, action{verb: "recopy", possible: func(c *metadata.Copy) bool {
 		return beforeSwitch(c) && (!req.All || c.Stopped.Reason != "")
 	}})
 	if err != nil || len(names) == 0 {
-		return admin.MirrorChanged{Topics: names, DryRun: req.DryRun}, err
+		return api.MirrorChanged{Topics: names, DryRun: req.DryRun}, err
 	}
 	img, l := o.opt.Metadata.Image(), o.link(name)
 	if l == nil {
-		return admin.MirrorChanged{}, forOperator(errStarting)
+		return api.MirrorChanged{}, forOperator(errStarting)
 	}
 	s := &survey{opt: o.opt, src: l.src, mirror: l.settings(), img: img, replaces: func(t *metadata.Topic) bool {
 		return beforeSwitch(t.Copy) && t.Copy.Mirror == name
@@ -204,7 +202,7 @@ func (o *operator) Recopy(ctx context.Context, name string, req admin.MirrorActi
 		warnings = o.warnOfReplacing(ctx, s)
 		created, err = s.submit(ctx)
 	}
-	done := admin.MirrorChanged{Topics: orEmpty(created), Warnings: warnings, DryRun: req.DryRun}
+	done := api.MirrorChanged{Topics: orEmpty(created), Warnings: warnings, DryRun: req.DryRun}
 	for _, skipped := range s.skipped {
 		if !req.All {
 			return done, conflict("'chronik mirror failover' keeps the records that are here",
@@ -216,12 +214,12 @@ func (o *operator) Recopy(ctx context.Context, name string, req admin.MirrorActi
 }
 
 // Delete deletes a mirror. The result has the topics that have not switched before: they do so now, as in a failover.
-func (o *operator) Delete(ctx context.Context, name string, dry bool) (admin.MirrorChanged, error) {
-	live, err := o.choose(ctx, name, admin.MirrorAction{All: true}, action{possible: (*metadata.Copy).Live})
+func (o *operator) Delete(ctx context.Context, name string, dry bool) (api.MirrorChanged, error) {
+	live, err := o.choose(ctx, name, api.MirrorAction{All: true}, action{possible: (*metadata.Copy).Live})
 	if err != nil {
-		return admin.MirrorChanged{}, err
+		return api.MirrorChanged{}, err
 	}
-	done := admin.MirrorChanged{Topics: live, Warnings: o.warnOfDeletion(ctx, name, live), DryRun: dry}
+	done := api.MirrorChanged{Topics: live, Warnings: o.warnOfDeletion(ctx, name, live), DryRun: dry}
 	if dry && len(live) > 0 {
 		done.Warnings = slices.Insert(done.Warnings, 0, "these topics are not promoted, and would take writes of "+
 			"their own: "+list(live)+". A new mirror can only replace them")
@@ -230,7 +228,7 @@ func (o *operator) Delete(ctx context.Context, name string, dry bool) (admin.Mir
 		return done, nil
 	}
 	if _, err := o.opt.Submit(ctx, &metadata.DeleteMirror{Name: name}); err != nil {
-		return admin.MirrorChanged{}, forOperator(err)
+		return api.MirrorChanged{}, forOperator(err)
 	}
 	o.opt.Log.Info("mirror deleted", "mirror", name)
 	return done, nil
@@ -244,7 +242,7 @@ const activeWithin = time.Hour
 
 func (o *operator) serveOldProducers(context.Context, transport.PeerInfo, struct{}) (topics []string, _ error) {
 	img := o.opt.Metadata.Image()
-	for _, p := range o.opt.Serving.Led() {
+	for _, p := range o.opt.Partitions.Led() {
 		mp := img.Partition(p.Group)
 		if mp == nil || mp.FirstTerm != 0 {
 			continue

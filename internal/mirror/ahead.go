@@ -75,7 +75,7 @@ func (m *Mirrors) promise(mp *metadata.Partition) (*link, bool) {
 	if mp == nil {
 		return nil, false
 	}
-	t, p := m.opt.Metadata.Image().Topic(mp.Topic), m.opt.Serving.Partitions.Get(mp.Group)
+	t, p := m.opt.Metadata.Image().Topic(mp.Topic), m.opt.Partitions.Get(mp.Group)
 	if t == nil || p == nil || !t.Copy.Live() {
 		return nil, false
 	}

@@ -12,11 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
 	"chronik/internal/mirror/source"
-	"chronik/internal/operate"
 	"chronik/internal/peers"
 	"chronik/internal/transport"
 )
@@ -29,24 +28,24 @@ const (
 
 // Create tries the source from every node and surveys it. Unless that finds an error or is a dry run, it creates the
 // mirror and its first topics.
-func (o *operator) Create(ctx context.Context, name string, req admin.NewMirror) (admin.MirrorPlan, error) {
+func (o *operator) Create(ctx context.Context, name string, req api.NewMirror) (api.MirrorPlan, error) {
 	m := metadata.Mirror{
 		Name: name, Topics: []string{"*"}, Groups: []string{"*"}, MaxRate: defaultRate,
 		GroupWaitMs: defaultGroupWait.Milliseconds(),
 	}
 	if err := metadata.CheckMirrorName(name); err != nil {
-		return admin.MirrorPlan{}, operate.Errorf(operate.ErrInput, "%v", forOperator(err))
+		return api.MirrorPlan{}, api.Errorf(api.ErrInput, "%v", forOperator(err))
 	}
 	if err := apply(&m, req.MirrorSettings); err != nil {
-		return admin.MirrorPlan{}, err
+		return api.MirrorPlan{}, err
 	}
 	if err := o.opt.ReadMetadata(ctx); err != nil {
-		return admin.MirrorPlan{}, forOperator(err)
+		return api.MirrorPlan{}, forOperator(err)
 	}
 	if o.opt.Metadata.Image().Mirror(name) != nil {
-		return admin.MirrorPlan{}, conflict("'chronik mirror alter' changes it", "the mirror %s already exists", name)
+		return api.MirrorPlan{}, conflict("'chronik mirror alter' changes it", "the mirror %s already exists", name)
 	}
-	plan := admin.MirrorPlan{Mirror: name, Topics: []admin.PlannedTopic{}}
+	plan := api.MirrorPlan{Mirror: name, Topics: []api.PlannedTopic{}}
 	o.tryAll(ctx, &m, &plan)
 	if len(plan.Errors) > 0 {
 		return plan, nil
@@ -56,7 +55,7 @@ func (o *operator) Create(ctx context.Context, name string, req admin.NewMirror)
 }
 
 // checkOpen refuses copies that all clients could read, although the source needs a login (rule M18).
-func (o *operator) checkOpen(m *metadata.Mirror, open bool, plan *admin.MirrorPlan) {
+func (o *operator) checkOpen(m *metadata.Mirror, open bool, plan *api.MirrorPlan) {
 	if m.Login && !open && o.opt.Metadata.Image().Security().Mode != metadata.ACLOn {
 		plan.Errors = append(plan.Errors, "the source has a login, and here every client could read the copies: run "+
 			"'chronik acl mode on' first, or accept this with --open")
@@ -64,15 +63,15 @@ func (o *operator) checkOpen(m *metadata.Mirror, open bool, plan *admin.MirrorPl
 }
 
 // Alter changes the settings of a mirror. New addresses are tried first.
-func (o *operator) Alter(ctx context.Context, name string, set admin.MirrorSettings) (admin.MirrorPlan, error) {
+func (o *operator) Alter(ctx context.Context, name string, set api.MirrorSettings) (api.MirrorPlan, error) {
 	if err := o.opt.ReadMetadata(ctx); err != nil {
-		return admin.MirrorPlan{}, forOperator(err)
+		return api.MirrorPlan{}, forOperator(err)
 	}
 	old, topics, err := o.find(name, nil)
 	if err != nil {
-		return admin.MirrorPlan{}, err
+		return api.MirrorPlan{}, err
 	}
-	m, plan := *old, admin.MirrorPlan{Mirror: name, Topics: []admin.PlannedTopic{}, Nodes: []admin.MirrorAttempt{}}
+	m, plan := *old, api.MirrorPlan{Mirror: name, Topics: []api.PlannedTopic{}, Nodes: []api.MirrorAttempt{}}
 	if err := apply(&m, set); err != nil {
 		return plan, err
 	}
@@ -105,7 +104,7 @@ func (o *operator) Alter(ctx context.Context, name string, set admin.MirrorSetti
 	return plan, o.put(ctx, &m, &plan)
 }
 
-func (o *operator) put(ctx context.Context, m *metadata.Mirror, plan *admin.MirrorPlan) error {
+func (o *operator) put(ctx context.Context, m *metadata.Mirror, plan *api.MirrorPlan) error {
 	if _, err := o.opt.Submit(ctx, &metadata.PutMirror{Mirror: *m}); err != nil {
 		return forOperator(err)
 	}
@@ -116,7 +115,7 @@ func (o *operator) put(ctx context.Context, m *metadata.Mirror, plan *admin.Mirr
 }
 
 // apply checks the settings of a request and puts them into a mirror.
-func apply(m *metadata.Mirror, set admin.MirrorSettings) (err error) {
+func apply(m *metadata.Mirror, set api.MirrorSettings) (err error) {
 	for _, l := range []struct{ to, from *[]string }{
 		{&m.From, &set.From}, {&m.Topics, &set.Topics}, {&m.Exclude, &set.Exclude}, {&m.Groups, &set.Groups},
 	} {
@@ -140,7 +139,7 @@ func apply(m *metadata.Mirror, set admin.MirrorSettings) (err error) {
 	}
 	for _, pattern := range slices.Concat(m.Topics, m.Exclude) {
 		if metadata.CheckTopicName("x"+strings.ReplaceAll(pattern[:min(len(pattern), 248)], "*", "")) != nil {
-			return operate.Errorf(operate.ErrInput, "the pattern %q can name no topic: want letters, digits, "+
+			return api.Errorf(api.ErrInput, "the pattern %q can name no topic: want letters, digits, "+
 				"'.', '_', '-', and '*' for any characters", pattern)
 		}
 	}
@@ -149,12 +148,12 @@ func apply(m *metadata.Mirror, set admin.MirrorSettings) (err error) {
 
 func checkAddrs(addrs []string) error {
 	if len(addrs) == 0 {
-		return operate.Errorf(operate.ErrInput, "the addresses of the source are missing: want host:port")
+		return api.Errorf(api.ErrInput, "the addresses of the source are missing: want host:port")
 	}
 	for _, addr := range addrs {
 		host, port, err := net.SplitHostPort(addr)
 		if n, bad := strconv.ParseUint(port, 10, 16); err != nil || bad != nil || n == 0 || host == "" {
-			return operate.Errorf(operate.ErrInput, "the address %q of the source: want host:port", addr)
+			return api.Errorf(api.ErrInput, "the address %q of the source: want host:port", addr)
 		}
 	}
 	return nil
@@ -166,7 +165,7 @@ func resolved(pairs []string) (map[string]string, error) {
 		name, to, _ := strings.Cut(pair, "=")
 		name, to = strings.ToLower(strings.TrimSpace(name)), strings.Trim(strings.TrimSpace(to), "[]")
 		if name == "" || to == "" || strings.Contains(to, ":") && net.ParseIP(to) == nil {
-			return nil, operate.Errorf(operate.ErrInput,
+			return nil, api.Errorf(api.ErrInput,
 				"resolve %q: want NAME=HOST without ports, such as kafka1=10.0.0.5", pair)
 		}
 		all[name] = to
@@ -175,17 +174,17 @@ func resolved(pairs []string) (map[string]string, error) {
 }
 
 // methodTry asks a node to connect to all brokers of a source.
-const methodTry transport.Method[metadata.Mirror, admin.MirrorAttempt] = "mirror.try"
+const methodTry transport.Method[metadata.Mirror, api.MirrorAttempt] = "mirror.try"
 
-func (o *operator) serveTry(ctx context.Context, _ transport.PeerInfo, m metadata.Mirror) (admin.MirrorAttempt, error) {
-	a := admin.MirrorAttempt{Node: int32(o.opt.Node)}
+func (o *operator) serveTry(ctx context.Context, _ transport.PeerInfo, m metadata.Mirror) (api.MirrorAttempt, error) {
+	a := api.MirrorAttempt{Node: int32(o.opt.Node)}
 	if err := o.try(ctx, &m, &a); err != nil {
 		a.Error, a.Unusable = err.Error(), errors.Is(err, source.ErrUnusable)
 	}
 	return a, nil
 }
 
-func (o *operator) try(ctx context.Context, m *metadata.Mirror, a *admin.MirrorAttempt) error {
+func (o *operator) try(ctx context.Context, m *metadata.Mirror, a *api.MirrorAttempt) error {
 	if err := metadata.CheckMirrorName(m.Name); err != nil {
 		return err
 	}
@@ -214,7 +213,7 @@ func (o *operator) try(ctx context.Context, m *metadata.Mirror, a *admin.MirrorA
 }
 
 // dialAll connects to the addresses and notes their cluster id. Unless each is needed, one that answers is enough.
-func dialAll(ctx context.Context, src *source.Client, addrs []string, each bool, a *admin.MirrorAttempt) (first error) {
+func dialAll(ctx context.Context, src *source.Client, addrs []string, each bool, a *api.MirrorAttempt) (first error) {
 	type result struct {
 		cluster       string
 		err, unusable error
@@ -247,7 +246,7 @@ func dialAll(ctx context.Context, src *source.Client, addrs []string, each bool,
 }
 
 // tryAll tries the source from every node that runs. It fills in the mirror's cluster id and whether it has a login.
-func (o *operator) tryAll(ctx context.Context, m *metadata.Mirror, plan *admin.MirrorPlan) {
+func (o *operator) tryAll(ctx context.Context, m *metadata.Mirror, plan *api.MirrorPlan) {
 	img := o.opt.Metadata.Image()
 	absent := o.opt.absent(img)
 	nodes := slices.DeleteFunc(peers.Nodes(img, o.opt.Node), func(n ident.NodeID) bool {
@@ -256,7 +255,7 @@ func (o *operator) tryAll(ctx context.Context, m *metadata.Mirror, plan *admin.M
 	if len(absent) > 0 {
 		plan.Warnings = append(plan.Warnings, fmt.Sprintf("the nodes %v are away, and have not tried it", absent))
 	}
-	plan.Nodes = peers.Each(nodes, func(node ident.NodeID) (a admin.MirrorAttempt) {
+	plan.Nodes = peers.Each(nodes, func(node ident.NodeID) (a api.MirrorAttempt) {
 		var err error
 		if node == o.opt.Node {
 			a, err = o.serveTry(ctx, transport.PeerInfo{}, *m)
@@ -264,18 +263,18 @@ func (o *operator) tryAll(ctx context.Context, m *metadata.Mirror, plan *admin.M
 			a, err = methodTry.Call(ctx, o.opt.Peers.Within(askTimeout), node, *m)
 		}
 		if err != nil {
-			return admin.MirrorAttempt{Node: int32(node), Error: err.Error()}
+			return api.MirrorAttempt{Node: int32(node), Error: err.Error()}
 		}
 		return a
 	})
 	first := plan.Nodes[0]
-	some := func(cond func(admin.MirrorAttempt) bool) bool { return slices.ContainsFunc(plan.Nodes, cond) }
+	some := func(cond func(api.MirrorAttempt) bool) bool { return slices.ContainsFunc(plan.Nodes, cond) }
 	switch {
-	case some(func(a admin.MirrorAttempt) bool { return a.Error != "" }):
+	case some(func(a api.MirrorAttempt) bool { return a.Error != "" }):
 		plan.Errors = append(plan.Errors, "not every node can use the source")
-	case some(func(a admin.MirrorAttempt) bool { return a.Login != first.Login }):
+	case some(func(a api.MirrorAttempt) bool { return a.Login != first.Login }):
 		plan.Errors = append(plan.Errors, "only some nodes have the file "+m.Name+".properties in mirror.clients")
-	case some(func(a admin.MirrorAttempt) bool { return a.Cluster != first.Cluster }):
+	case some(func(a api.MirrorAttempt) bool { return a.Cluster != first.Cluster }):
 		plan.Errors = append(plan.Errors, "the addresses lead the nodes to different clusters")
 	case first.Cluster == img.ClusterID:
 		plan.Errors = append(plan.Errors, "the addresses lead to this cluster itself")
@@ -285,8 +284,8 @@ func (o *operator) tryAll(ctx context.Context, m *metadata.Mirror, plan *admin.M
 
 // carryOut surveys the source of a new mirror, and creates the mirror if it may.
 func (o *operator) carryOut(
-	ctx context.Context, m *metadata.Mirror, req admin.NewMirror, plan admin.MirrorPlan,
-) (admin.MirrorPlan, error) {
+	ctx context.Context, m *metadata.Mirror, req api.NewMirror, plan api.MirrorPlan,
+) (api.MirrorPlan, error) {
 	src, err := o.opt.connect(m)
 	if err != nil {
 		return plan, err
@@ -312,7 +311,7 @@ func (o *operator) carryOut(
 	s.describe(ctx, layout, after, &plan)
 	plan.Warnings = append(plan.Warnings, o.warnOfReplacing(ctx, s)...)
 	if req.DryRun {
-		readRights(ctx, src, &plan)
+		o.opt.readRights(ctx, src, &plan)
 	}
 	if req.DryRun || len(plan.Errors) > 0 {
 		return plan, nil
@@ -322,6 +321,6 @@ func (o *operator) carryOut(
 	}
 	_, err = s.submit(ctx)
 	plan.Skipped = s.skipped
-	plan.Topics = slices.DeleteFunc(plan.Topics, func(t admin.PlannedTopic) bool { return s.isSkipped(t.Topic) })
+	plan.Topics = slices.DeleteFunc(plan.Topics, func(t api.PlannedTopic) bool { return s.isSkipped(t.Topic) })
 	return plan, forOperator(err)
 }

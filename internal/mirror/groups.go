@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/group"
 	"chronik/internal/metadata"
 	"chronik/internal/mirror/source"
@@ -90,7 +90,7 @@ func (o *Options) coordinator(img *metadata.Image, id string) *group.Coordinator
 	if len(img.Coordinators) == 0 {
 		return nil
 	}
-	c := o.Serving.Coordinators.Get(img.Coordinators[metadata.ShardOf(id, int32(len(img.Coordinators)))].Group)
+	c := o.Coordinators.Get(img.Coordinators[metadata.ShardOf(id, int32(len(img.Coordinators)))].Group)
 	if c == nil || !c.Ready() {
 		return nil
 	}
@@ -143,7 +143,7 @@ func (g *groups) copyOf(img *metadata.Image, topic string) *metadata.Copy {
 // stored returns the consumer groups of this node that the mirror selects and that have offsets of its topics.
 func (g *groups) stored(img *metadata.Image) (all []local) {
 	mirror := g.link.settings()
-	for _, c := range g.link.opt.Serving.Coordinators.All() {
+	for _, c := range g.link.opt.Coordinators.All() {
 		if !c.Ready() {
 			continue
 		}
@@ -345,10 +345,10 @@ func (g *groups) changes(
 }
 
 // report describes the consumer groups of this node, and the problem of their list if there is one.
-func (g *groups) report(img *metadata.Image) (all []admin.MirrorGroup, problem error) {
+func (g *groups) report(img *metadata.Image) (all []api.MirrorGroup, problem error) {
 	seen := map[string]bool{}
 	add := func(p local) {
-		row := admin.MirrorGroup{Group: p.id, Here: p.Here, MembersHere: p.Members, Topics: p.topics()}
+		row := api.MirrorGroup{Group: p.id, Here: p.Here, MembersHere: p.Members, Topics: p.topics()}
 		writesBack := slices.ContainsFunc(row.Topics, func(topic string) bool { return g.copyOf(img, topic).Live() })
 		g.notes(p.id, func(n *groupNotes) {
 			row.MembersThere, row.Problem = n.there.Members, g.problem(img, n, writesBack)

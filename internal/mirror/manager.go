@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
 	"chronik/internal/mirror/source"
@@ -28,7 +28,7 @@ type manager struct {
 	operator *operator
 
 	mu      sync.Mutex
-	skipped []admin.SkippedTopic
+	skipped []api.SkippedTopic
 	// unreadable are those of the skipped topics for which the mirror's user lacks rights.
 	unreadable []string
 	// hidden has the patterns for which the source may hide consumer groups.
@@ -215,9 +215,9 @@ func (s *manager) watchLate(ctx context.Context) {
 
 // managerReport is the part of a report that only the manager has.
 type managerReport struct {
-	Software string               `json:"software,omitempty"`
-	Problem  string               `json:"problem,omitempty"`
-	Skipped  []admin.SkippedTopic `json:"skipped,omitempty"`
+	Software string             `json:"software,omitempty"`
+	Problem  string             `json:"problem,omitempty"`
+	Skipped  []api.SkippedTopic `json:"skipped,omitempty"`
 	// SourceEnds has the source's ends of the topics with late writes. Closing has the errors of topics that stay open.
 	SourceEnds map[string][]int64 `json:"source_ends,omitempty"`
 	Closing    map[string]string  `json:"closing,omitempty"`

@@ -14,7 +14,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/api"
 	"chronik/internal/clientfile"
+	"chronik/internal/group"
 	"chronik/internal/ident"
 	"chronik/internal/leaders"
 	"chronik/internal/metadata"
@@ -35,12 +39,13 @@ type Options struct {
 	// Clients is the directory with the client file of each mirror.
 	Clients string
 	// Dial connects to a broker of a source; nil: TCP.
-	Dial     func(ctx context.Context, addr string) (net.Conn, error)
-	Metadata *metadata.Store
-	Leaders  *leaders.Table
-	Serving  *serving.Registry
-	Host     *raftgroup.Host
-	Peers    peers.Peers
+	Dial         func(ctx context.Context, addr string) (net.Conn, error)
+	Metadata     *metadata.Store
+	Leaders      *leaders.Table
+	Partitions   *serving.Partitions
+	Coordinators *serving.Table[*group.Coordinator]
+	Host         *raftgroup.Host
+	Peers        peers.Peers
 	// Submit applies a command, and returns when the Image has its effect. After ReadMetadata, the Image is current.
 	Submit       func(ctx context.Context, cmd metadata.Command) (any, error)
 	ReadMetadata func(ctx context.Context) error
@@ -61,6 +66,9 @@ type Options struct {
 	Settle func(context.Context)
 	// Life ends when the node stops.
 	Life context.Context
+	// ListACLs and ListQuotas ask a source for its ACLs and its quotas. Their errors have a text for users.
+	ListACLs   func(context.Context, *kgo.Client) ([]api.ACL, error)
+	ListQuotas func(context.Context, *kgo.Client) ([]api.Quota, error)
 }
 
 // Mirrors does the work of all mirrors on one node.
@@ -139,7 +147,7 @@ func (m *Mirrors) Run(ctx context.Context) {
 func (m *Mirrors) pass(ctx context.Context, img *metadata.Image) (busy bool) {
 	m.keepLinks(ctx, img)
 	led := map[string][]ledPartition{}
-	for _, p := range m.opt.Serving.Led() {
+	for _, p := range m.opt.Partitions.Led() {
 		mp := img.Partition(p.Group)
 		if mp == nil || mp.FirstTerm == 0 {
 			continue

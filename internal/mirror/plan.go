@@ -13,17 +13,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/metadata"
 	"chronik/internal/mirror/source"
-	"chronik/internal/operate"
 	"chronik/internal/topicconfig"
 )
 
 // This file describes a new mirror for the operator: its topics, its risks, and the rights on both sides.
 
 // describe puts the result of a survey into a plan. after is the Image with its topics.
-func (s *survey) describe(ctx context.Context, layout source.Layout, after *metadata.Image, plan *admin.MirrorPlan) {
+func (s *survey) describe(ctx context.Context, layout source.Layout, after *metadata.Image, plan *api.MirrorPlan) {
 	s.describeTopics(ctx, plan)
 	plan.Settings = s.changedSettings(layout, after)
 	plan.Skipped = s.skipped
@@ -46,7 +45,7 @@ func (s *survey) describe(ctx context.Context, layout source.Layout, after *meta
 var tierSwitches = []string{topicconfig.RemoteStorage, "confluent.tier.enable", "redpanda.remote.write"}
 
 // describeTopics lists the planned topics with their sizes.
-func (s *survey) describeTopics(ctx context.Context, plan *admin.MirrorPlan) {
+func (s *survey) describeTopics(ctx context.Context, plan *api.MirrorPlan) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	isTiered := func(topic string) bool {
@@ -58,7 +57,7 @@ func (s *survey) describeTopics(ctx context.Context, plan *admin.MirrorPlan) {
 	partly := s.addColdBytes(ctx, cold, sizes)
 	var tiered, unknown []string
 	for _, t := range s.create {
-		row := admin.PlannedTopic{
+		row := api.PlannedTopic{
 			Topic: t.Name, Partitions: int(t.Partitions), Replaces: t.Replaces != 0, Tiered: isTiered(t.Name),
 		}
 		for i := range t.Partitions {
@@ -131,7 +130,7 @@ func (s *survey) offsets(ctx context.Context, topics []metadata.NewTopic, end in
 }
 
 // warnOfTombstones names the compacted topics whose first copy may take too long (rule M6).
-func (s *survey) warnOfTombstones(plan *admin.MirrorPlan) {
+func (s *survey) warnOfTombstones(plan *api.MirrorPlan) {
 	var bytes int64
 	for _, t := range plan.Topics {
 		bytes += t.Bytes
@@ -155,7 +154,7 @@ func (s *survey) warnOfTombstones(plan *admin.MirrorPlan) {
 const rightsUnknown = "the source does not show the rights of the mirror's user, so those to write are not checked"
 
 // checkTopicRights names the rights on topics that the mirror's user lacks: for the copy, and for the later steps.
-func (s *survey) checkTopicRights(ctx context.Context, layout source.Layout, plan *admin.MirrorPlan) {
+func (s *survey) checkTopicRights(ctx context.Context, layout source.Layout, plan *api.MirrorPlan) {
 	grant := func(operations string, topics []string) {
 		plan.Grants = append(plan.Grants, s.opt.grants(s.mirror, operations, "--topic", topics)...)
 	}
@@ -244,20 +243,19 @@ func shellWord(text string) string {
 }
 
 // readRights puts the source's ACLs and quotas into a plan. They are only shown (rule M19).
-func readRights(ctx context.Context, src *source.Client, plan *admin.MirrorPlan) {
+func (o *Options) readRights(ctx context.Context, src *source.Client, plan *api.MirrorPlan) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	cluster := operate.New(src.Kafka, nil)
-	acls, err := cluster.ACLs(ctx)
-	plan.ACLs = operate.InWords(acls)
+	var err error
+	plan.ACLs, err = o.ListACLs(ctx, src.Kafka)
 	if err != nil && !errors.Is(err, kerr.SecurityDisabled) {
-		plan.Warnings = append(plan.Warnings, "the source does not show its ACLs: "+operate.Text(err))
+		plan.Warnings = append(plan.Warnings, "the source does not show its ACLs: "+err.Error())
 	}
 	if !src.Serves(kmsg.DescribeClientQuotas) {
 		plan.Warnings = append(plan.Warnings, "the source cannot show its quotas: 'kafka-configs.sh --describe' does")
 		return
 	}
-	if plan.Quotas, err = cluster.Quotas(ctx); err != nil {
-		plan.Warnings = append(plan.Warnings, "the source does not show its quotas: "+operate.Text(err))
+	if plan.Quotas, err = o.ListQuotas(ctx, src.Kafka); err != nil {
+		plan.Warnings = append(plan.Warnings, "the source does not show its quotas: "+err.Error())
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/metadata"
 	"chronik/internal/mirror/source"
 )
@@ -79,7 +79,7 @@ func (s *groupSurvey) warnings() (all []string) {
 }
 
 // describeGroups lists the consumer groups of the planned topics, and names those that cannot move as they are.
-func (s *survey) describeGroups(ctx context.Context, plan *admin.MirrorPlan) {
+func (s *survey) describeGroups(ctx context.Context, plan *api.MirrorPlan) {
 	ctx, cancel := context.WithTimeout(ctx, 4*askTimeout)
 	defer cancel()
 	found := surveyGroups(ctx, s.src, s.mirror)
@@ -122,10 +122,10 @@ func (s *survey) describeGroups(ctx context.Context, plan *admin.MirrorPlan) {
 	plan.Grants = append(plan.Grants, s.opt.grants(s.mirror, "--operation Read", "--group", slices.Compact(ids))...)
 }
 
-func plannedGroup(id string, g *source.Group, planned map[string]bool, ends map[source.Key]int64) admin.PlannedGroup {
+func plannedGroup(id string, g *source.Group, planned map[string]bool, ends map[source.Key]int64) api.PlannedGroup {
 	topics := only(slices.Concat(g.Topics, g.OffsetTopics()), func(topic string) bool { return planned[topic] })
 	slices.Sort(topics)
-	row := admin.PlannedGroup{Group: id, Members: g.Members, Topics: orEmpty(slices.Compact(topics))}
+	row := api.PlannedGroup{Group: id, Members: g.Members, Topics: orEmpty(slices.Compact(topics))}
 	if g.Err != nil {
 		row.Problem = unseen(g.Err)
 	}

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/metadata"
 	"chronik/internal/mirror/source"
 	"chronik/internal/topicconfig"
@@ -15,7 +15,7 @@ import (
 // This file names the settings in which the copies differ from the source's topics.
 
 // changedSettings compares the planned topics with their copies in after.
-func (s *survey) changedSettings(layout source.Layout, after *metadata.Image) (all []admin.ChangedSetting) {
+func (s *survey) changedSettings(layout source.Layout, after *metadata.Image) (all []api.ChangedSetting) {
 	topics := map[[3]string][]string{}
 	for i := range s.create {
 		t := after.Topic(s.create[i].Name)
@@ -29,13 +29,13 @@ func (s *survey) changedSettings(layout source.Layout, after *metadata.Image) (a
 		for name, v := range s.settings[t.Name].Values {
 			note(name, v.Value, valueHere(name, v, t, &values))
 		}
-		note(admin.ReplicationFactor, strconv.Itoa(layout.Topics[t.Name].Replicas),
+		note(api.ReplicationFactor, strconv.Itoa(layout.Topics[t.Name].Replicas),
 			strconv.Itoa(len(t.Partitions[0].Replicas)))
 	}
 	for key, names := range topics {
-		all = append(all, admin.ChangedSetting{Name: key[0], Source: key[1], Here: key[2], Topics: names})
+		all = append(all, api.ChangedSetting{Name: key[0], Source: key[1], Here: key[2], Topics: names})
 	}
-	slices.SortFunc(all, func(a, b admin.ChangedSetting) int {
+	slices.SortFunc(all, func(a, b api.ChangedSetting) int {
 		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Topics[0], b.Topics[0]))
 	})
 	return all

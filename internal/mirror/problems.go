@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/metadata"
 	"chronik/internal/mirror/source"
 )
@@ -26,32 +26,32 @@ const (
 )
 
 // Problems returns the problems of all mirrors that this node knows, for package health.
-func (m *Mirrors) Problems() (all []admin.MirrorProblem) {
+func (m *Mirrors) Problems() (all []api.MirrorProblem) {
 	img := m.opt.Metadata.Image()
 	for _, l := range m.allLinks() {
 		copying := slices.ContainsFunc(img.Copies(l.name), func(t *metadata.Topic) bool { return copies(t.Copy) })
-		for kind, some := range map[string][]admin.MirrorProblem{
-			admin.MirrorForwards: problemsOf(l.failingForwards()),
-			admin.MirrorGroups:   l.groups.alarms(img, copying),
-			admin.MirrorSource:   problemsOf(l.manager.alarms(img, copying)),
-			admin.MirrorLate:     problemsOf(l.manager.lateWrites()),
+		for kind, some := range map[string][]api.MirrorProblem{
+			api.MirrorForwards: problemsOf(l.failingForwards()),
+			api.MirrorGroups:   l.groups.alarms(img, copying),
+			api.MirrorSource:   problemsOf(l.manager.alarms(img, copying)),
+			api.MirrorLate:     problemsOf(l.manager.lateWrites()),
 		} {
-			slices.SortFunc(some, admin.WorstFirst)
+			slices.SortFunc(some, api.WorstFirst)
 			for _, p := range some[:min(len(some), maxProblems)] {
 				p.Mirror, p.Kind = l.name, kind
 				all = append(all, p)
 			}
 		}
 	}
-	slices.SortStableFunc(all, func(a, b admin.MirrorProblem) int {
+	slices.SortStableFunc(all, func(a, b api.MirrorProblem) int {
 		return cmp.Or(strings.Compare(a.Mirror, b.Mirror), strings.Compare(a.Kind, b.Kind))
 	})
 	return all
 }
 
-func problemsOf(texts []string) (all []admin.MirrorProblem) {
+func problemsOf(texts []string) (all []api.MirrorProblem) {
 	for _, text := range texts {
-		all = append(all, admin.MirrorProblem{Text: text})
+		all = append(all, api.MirrorProblem{Text: text})
 	}
 	return all
 }
@@ -306,10 +306,10 @@ const (
 )
 
 // alarms returns the problems with which consumers skip records or get none.
-func (g *groups) alarms(img *metadata.Image, copying bool) (all []admin.MirrorProblem) {
+func (g *groups) alarms(img *metadata.Image, copying bool) (all []api.MirrorProblem) {
 	mirror := g.link.settings()
 	add := func(id string, urgency int, text string) {
-		all = append(all, admin.MirrorProblem{
+		all = append(all, api.MirrorProblem{
 			Group: id, Urgency: urgency, Text: fmt.Sprintf("the consumer group %q: %s", id, text),
 		})
 	}
@@ -327,13 +327,13 @@ func (g *groups) alarms(img *metadata.Image, copying bool) (all []admin.MirrorPr
 		}
 	}
 	g.mu.Unlock()
-	all = slices.DeleteFunc(all, func(a admin.MirrorProblem) bool {
+	all = slices.DeleteFunc(all, func(a api.MirrorProblem) bool {
 		p, ok := g.position(img, a.Group)
 		moved := a.Urgency == maySkipLater && p.Here // it needs the source's offsets no longer
 		return !ok || moved || !mirror.SelectsGroup(a.Group)
 	})
 	if copying && len(mirror.Groups) > 0 && listing.lasts(alarmAfter) {
-		all = append(all, admin.MirrorProblem{Text: "consumer groups do not follow: " + listing.err.Error()})
+		all = append(all, api.MirrorProblem{Text: "consumer groups do not follow: " + listing.err.Error()})
 	}
 	return all
 }

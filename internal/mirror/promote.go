@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/metadata"
 	"chronik/internal/task"
 )
@@ -161,7 +161,7 @@ func (s *manager) lastLook(
 }
 
 // complete notes where the partitions have switched, if all have.
-func complete(c *metadata.Copy, parts []admin.MirrorPartition) bool {
+func complete(c *metadata.Copy, parts []api.MirrorPartition) bool {
 	c.Ends = nil
 	for i := range parts {
 		if !parts[i].Switched {
@@ -177,8 +177,8 @@ func complete(c *metadata.Copy, parts []admin.MirrorPartition) bool {
 }
 
 // recordInStep notes that all partitions are in step, if they are. The reports were asked for after now.
-func recordInStep(c *metadata.Copy, parts []admin.MirrorPartition, now time.Time) bool {
-	if slices.ContainsFunc(parts, func(p admin.MirrorPartition) bool { return !p.InStep }) {
+func recordInStep(c *metadata.Copy, parts []api.MirrorPartition, now time.Time) bool {
+	if slices.ContainsFunc(parts, func(p api.MirrorPartition) bool { return !p.InStep }) {
 		return false
 	}
 	c.Complete, c.InStepAt = true, now.Add(-inStepWithin).UnixMilli()
@@ -186,7 +186,7 @@ func recordInStep(c *metadata.Copy, parts []admin.MirrorPartition, now time.Time
 }
 
 // obstacles returns the events for which the switch of a topic waits.
-func obstacles(c *metadata.Copy, parts []admin.MirrorPartition) (all []string) {
+func obstacles(c *metadata.Copy, parts []api.MirrorPartition) (all []string) {
 	if c.Stopped.Reason != "" {
 		return []string{"the copy has stopped: " + c.Stopped.Text}
 	}

@@ -19,7 +19,7 @@ const methodReaders transport.Method[[]string, map[string][]string] = "mirror.re
 
 func (o *operator) serveReaders(_ context.Context, _ transport.PeerInfo, topics []string) (map[string][]string, error) {
 	all := map[string][]string{}
-	for _, c := range o.opt.Serving.Coordinators.All() {
+	for _, c := range o.opt.Coordinators.All() {
 		maps.Copy(all, c.Readers(topics))
 	}
 	return all, nil

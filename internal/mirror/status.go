@@ -11,7 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
 	"chronik/internal/metric"
@@ -34,11 +34,11 @@ const reportTimeout = 2 * time.Second
 
 // report is a node's part of a mirror.
 type report struct {
-	Partitions     []partitionReport   `json:"partitions,omitempty"`
-	Groups         []admin.MirrorGroup `json:"groups,omitempty"`
-	Manager        *managerReport      `json:"manager,omitempty"`
-	Problems       []string            `json:"problems,omitempty"`
-	BytesPerSecond float64             `json:"bytes_per_second"`
+	Partitions     []partitionReport `json:"partitions,omitempty"`
+	Groups         []api.MirrorGroup `json:"groups,omitempty"`
+	Manager        *managerReport    `json:"manager,omitempty"`
+	Problems       []string          `json:"problems,omitempty"`
+	BytesPerSecond float64           `json:"bytes_per_second"`
 }
 
 type partitionReport struct {
@@ -46,7 +46,7 @@ type partitionReport struct {
 	Term  int32         `json:"term"`
 	// Unsure: the source's partition of this name may be another one than that which is copied.
 	Unsure bool `json:"unsure,omitempty"`
-	admin.MirrorPartition
+	api.MirrorPartition
 }
 
 func (m *Mirrors) serveReport(_ context.Context, _ transport.PeerInfo, req reportRequest) (report, error) {
@@ -75,8 +75,8 @@ func (o *operator) ownReport(req reportRequest) (r report) {
 	return r
 }
 
-func (f *follower) describe(now time.Time) admin.MirrorPartition {
-	p := admin.MirrorPartition{
+func (f *follower) describe(now time.Time) api.MirrorPartition {
+	p := api.MirrorPartition{
 		Partition: f.key.Partition, Node: int32(f.link.opt.Node), SourceStart: f.start, SourceEnd: f.end,
 		HeardSeconds: -1, Writer: f.writer, Switched: f.p.MirrorEnded() || !f.topic.Copy.Live() && !f.p.IsMirror(),
 	}
@@ -134,12 +134,12 @@ func (o *operator) gather(ctx context.Context, mirror string, whole bool) report
 }
 
 // partitions returns the partitions of a topic that the mirror has created.
-func (r *reports) partitions(t *metadata.Topic) (all []admin.MirrorPartition) {
+func (r *reports) partitions(t *metadata.Topic) (all []api.MirrorPartition) {
 	for i, mp := range t.Partitions {
 		if mp.FirstTerm == 0 {
 			break // it was added after the switch
 		}
-		p := admin.MirrorPartition{
+		p := api.MirrorPartition{
 			Partition: mp.Partition, SourceStart: -1, SourceEnd: -1, HeardSeconds: -1, Writer: -1,
 		}
 		if got := r.byGroup[mp.Group]; got != nil {
@@ -169,8 +169,8 @@ func (o *operator) ends(ctx context.Context, mirror string) map[source.Key]int64
 }
 
 // List returns all mirrors.
-func (o *operator) List(ctx context.Context) []admin.Mirror {
-	all := []admin.Mirror{}
+func (o *operator) List(ctx context.Context) []api.Mirror {
+	all := []api.Mirror{}
 	for _, m := range o.opt.Metadata.Image().Mirrors() {
 		if status, err := o.Status(ctx, m.Name, nil, false); err == nil { // else it was deleted meanwhile
 			all = append(all, status)
@@ -180,17 +180,17 @@ func (o *operator) List(ctx context.Context) []admin.Mirror {
 }
 
 // Status describes a mirror with the named topics, or with all. With details, the topics have their partitions.
-func (o *operator) Status(ctx context.Context, name string, topics []string, details bool) (admin.Mirror, error) {
+func (o *operator) Status(ctx context.Context, name string, topics []string, details bool) (api.Mirror, error) {
 	img := o.opt.Metadata.Image()
 	m, chosen, err := o.find(name, topics)
 	if err != nil {
-		return admin.Mirror{}, err
+		return api.Mirror{}, err
 	}
 	all := o.gather(ctx, name, true)
-	status := admin.Mirror{
+	status := api.Mirror{
 		Name: m.Name, From: m.From, Cluster: m.Cluster, Include: orEmpty(m.Topics), Exclude: orEmpty(m.Exclude),
 		IncludeGroups: orEmpty(m.Groups), Resolve: m.Resolve, MaxRate: m.MaxRate, Forward: m.Forward,
-		GroupWaitSeconds: float64(m.GroupWaitMs) / 1000, Topics: []admin.MirrorTopic{}, Groups: []admin.MirrorGroup{},
+		GroupWaitSeconds: float64(m.GroupWaitMs) / 1000, Topics: []api.MirrorTopic{}, Groups: []api.MirrorGroup{},
 		Login: m.Login,
 	}
 	manager := &managerReport{}
@@ -200,7 +200,7 @@ func (o *operator) Status(ctx context.Context, name string, topics []string, det
 		manager = cmp.Or(r.Manager, manager)
 	}
 	status.Software = manager.Software
-	status.Skipped = slices.DeleteFunc(manager.Skipped, func(s admin.SkippedTopic) bool {
+	status.Skipped = slices.DeleteFunc(manager.Skipped, func(s api.SkippedTopic) bool {
 		t := img.Topic(s.Topic)
 		return t != nil && t.Copy != nil && t.Copy.Mirror == name
 	})
@@ -221,7 +221,7 @@ func (o *operator) Status(ctx context.Context, name string, topics []string, det
 		status.Problems = append(status.Problems, hiddenGroupsText(manager.Hidden))
 	}
 	status.Problems = slices.Compact(slices.Sorted(slices.Values(status.Problems)))
-	slices.SortFunc(status.Groups, func(a, b admin.MirrorGroup) int { return strings.Compare(a.Group, b.Group) })
+	slices.SortFunc(status.Groups, func(a, b api.MirrorGroup) int { return strings.Compare(a.Group, b.Group) })
 	for _, t := range chosen {
 		row := describeTopic(t, all.partitions(t), manager)
 		if !details {
@@ -256,9 +256,9 @@ func (o *operator) find(name string, topics []string) (*metadata.Mirror, []*meta
 	return m, chosen, nil
 }
 
-func describeTopic(t *metadata.Topic, parts []admin.MirrorPartition, manager *managerReport) admin.MirrorTopic {
+func describeTopic(t *metadata.Topic, parts []api.MirrorPartition, manager *managerReport) api.MirrorTopic {
 	c := t.Copy
-	row := admin.MirrorTopic{
+	row := api.MirrorTopic{
 		Topic: t.Name, Partitions: len(parts), Reason: c.Stopped.Reason, Problem: c.Stopped.Text, Percent: 100,
 		Failure: c.Promotion.Failure, Switched: len(c.Ends) > 0, Details: parts,
 		Closing: c.State == metadata.Promoted && c.Promotion.CloseSource,
@@ -292,7 +292,7 @@ func describeTopic(t *metadata.Topic, parts []admin.MirrorPartition, manager *ma
 	if !inStep {
 		row.Percent = 100 * float64(all-row.LagRecords) / float64(max(all, 1))
 	}
-	if row.State = stateOf(c, inStep); row.State == admin.CopyPromoting {
+	if row.State = stateOf(c, inStep); row.State == api.CopyPromoting {
 		row.Obstacles = obstacles(c, parts)
 	}
 	return row
@@ -301,26 +301,26 @@ func describeTopic(t *metadata.Topic, parts []admin.MirrorPartition, manager *ma
 func stateOf(c *metadata.Copy, inStep bool) string {
 	switch {
 	case c.State == metadata.Promoted:
-		return admin.CopyPromoted
+		return api.CopyPromoted
 	case c.State == metadata.FailedOver:
-		return admin.CopyFailedOver
+		return api.CopyFailedOver
 	case c.Stopped.Reason != "":
-		return admin.CopyStopped
+		return api.CopyStopped
 	case c.State == metadata.Paused:
-		return admin.CopyPaused
+		return api.CopyPaused
 	case c.State != metadata.Following:
-		return admin.CopyPromoting
+		return api.CopyPromoting
 	case inStep:
-		return admin.CopyMirroring
+		return api.CopyMirroring
 	}
-	return admin.CopyCopying
+	return api.CopyCopying
 }
 
 // Waiting returns why the copy of a partition that this node leads has not been in step for a while; "" if it has.
 func (m *Mirrors) Waiting(group ident.GroupID) string {
 	for _, l := range m.allLinks() {
 		l.mu.Lock()
-		var p admin.MirrorPartition
+		var p api.MirrorPartition
 		if f := l.followers[group]; f != nil {
 			p = f.describe(time.Now())
 		}
@@ -381,7 +381,7 @@ func forOperator(err error) error {
 	case err == nil:
 		return nil
 	case ok:
-		return admin.Mark(errors.New(cmp.Or(refusal.Message, refusal.Name)), admin.ErrRefused)
+		return api.Mark(errors.New(cmp.Or(refusal.Message, refusal.Name)), api.ErrRefused)
 	}
-	return admin.Mark(err, admin.ErrUnavailable)
+	return api.Mark(err, api.ErrUnavailable)
 }

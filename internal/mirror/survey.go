@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
 	"chronik/internal/mirror/source"
@@ -40,7 +40,7 @@ type survey struct {
 
 	create  []metadata.NewTopic
 	grow    []metadata.MorePartitions
-	skipped []admin.SkippedTopic
+	skipped []api.SkippedTopic
 	// unreadable are the topics for which the mirror's user lacks rights.
 	unreadable []string
 	// noEpochs is true if the user lacks the right for OffsetForLeaderEpoch.
@@ -48,7 +48,7 @@ type survey struct {
 }
 
 func (s *survey) skip(topic, format string, args ...any) {
-	s.skipped = append(s.skipped, admin.SkippedTopic{Topic: topic, Reason: fmt.Sprintf(format, args...)})
+	s.skipped = append(s.skipped, api.SkippedTopic{Topic: topic, Reason: fmt.Sprintf(format, args...)})
 }
 
 // skipFor leaves out a topic because of an error of the source.
@@ -257,7 +257,7 @@ func (s *survey) rehearse() (*metadata.Image, error) {
 }
 
 func (s *survey) isSkipped(topic string) bool {
-	return slices.ContainsFunc(s.skipped, func(t admin.SkippedTopic) bool { return t.Topic == topic })
+	return slices.ContainsFunc(s.skipped, func(t api.SkippedTopic) bool { return t.Topic == topic })
 }
 
 // partitionsAtOnce is the number of partitions from which a command takes no more topics.

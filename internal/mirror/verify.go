@@ -13,12 +13,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/bytepool"
 	"chronik/internal/metadata"
 	"chronik/internal/metric"
 	"chronik/internal/mirror/source"
-	"chronik/internal/operate"
 	"chronik/internal/partition"
 	"chronik/internal/record"
 	"chronik/internal/segment"
@@ -26,9 +25,9 @@ import (
 )
 
 // Verify compares the partitions of a topic that this node leads with those of the source.
-func (o *operator) Verify(ctx context.Context, name, topic string) ([]admin.Verified, error) {
+func (o *operator) Verify(ctx context.Context, name, topic string) ([]api.Verified, error) {
 	if topic == "" {
-		return nil, operate.Errorf(operate.ErrInput, "the parameter topic is missing")
+		return nil, api.Errorf(api.ErrInput, "the parameter topic is missing")
 	}
 	m, topics, err := o.find(name, []string{topic})
 	if err != nil {
@@ -39,9 +38,9 @@ func (o *operator) Verify(ctx context.Context, name, topic string) ([]admin.Veri
 		return nil, err
 	}
 	defer src.Close()
-	t, all := topics[0], []admin.Verified{}
+	t, all := topics[0], []api.Verified{}
 	for _, mp := range t.Partitions {
-		p := o.opt.Serving.Partitions.Get(mp.Group)
+		p := o.opt.Partitions.Get(mp.Group)
 		if p == nil || mp.FirstTerm == 0 {
 			continue
 		}
@@ -51,7 +50,7 @@ func (o *operator) Verify(ctx context.Context, name, topic string) ([]admin.Veri
 		there := &sourceLog{src: src, copy: t.Copy, key: source.Key{Topic: t.Name, Partition: mp.Partition}}
 		there.compacted = o.opt.Settings(t.Configs).Compact
 		c := comparison{
-			result: admin.Verified{Partition: mp.Partition}, compacted: there.compacted,
+			result: api.Verified{Partition: mp.Partition}, compacted: there.compacted,
 			sides: [2]*cursor{
 				{name: "here", bounds: readHere(p), read: readHere(p)},
 				{name: "in the source", bounds: there.read, read: there.readRecords},
@@ -292,7 +291,7 @@ func (c *cursor) add(h record.Batch, aborted bool) error {
 
 // comparison compares both sides of a partition.
 type comparison struct {
-	result    admin.Verified
+	result    api.Verified
 	compacted bool
 	sides     [2]*cursor // here, and the source
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/metadata"
 	"chronik/internal/task"
 )
@@ -23,7 +23,7 @@ const checkTimeout = 5 * time.Second
 
 // checkPromotion returns the warnings for a promotion of topics, or the reason to refuse it.
 func (o *operator) checkPromotion(
-	ctx context.Context, name string, names []string, req admin.MirrorAction,
+	ctx context.Context, name string, names []string, req api.MirrorAction,
 ) (warnings []string, err error) {
 	l := o.link(name)
 	for until := time.Now().Add(askTimeout); l == nil && time.Now().Before(until) && task.Sleep(ctx, layoutSoon); {
@@ -122,7 +122,7 @@ func (o *operator) warnOfFailover(ctx context.Context, name string, names []stri
 		for i := range parts {
 			missing += parts[i].Lag()
 		}
-		if slices.ContainsFunc(parts, func(p admin.MirrorPartition) bool { return p.InStep && p.Problem == "" }) {
+		if slices.ContainsFunc(parts, func(p api.MirrorPartition) bool { return p.InStep && p.Problem == "" }) {
 			answering = append(answering, t.Name)
 		}
 	}
@@ -165,7 +165,7 @@ func (o *operator) warnOfDeletion(ctx context.Context, name string, live []strin
 
 // checkForwarding adds an error to a plan if the source would refuse all forwarded writes, and a warning if some.
 func (o *operator) checkForwarding(
-	ctx context.Context, m *metadata.Mirror, topics []*metadata.Topic, plan *admin.MirrorPlan,
+	ctx context.Context, m *metadata.Mirror, topics []*metadata.Topic, plan *api.MirrorPlan,
 ) error {
 	var names []string
 	for _, t := range topics {

@@ -95,7 +95,7 @@ func (g *gates) wayOf(w *write) (way, *metadata.Topic) {
 func (g *gates) Append(
 	mp *metadata.Partition, batch []byte, opt partition.AppendOptions, done func(partition.AppendResult),
 ) (waits bool) {
-	w := &write{mp: mp, p: g.opt.Serving.Partitions.Get(mp.Group), opt: opt, done: done}
+	w := &write{mp: mp, p: g.opt.Partitions.Get(mp.Group), opt: opt, done: done}
 	var err error
 	if w.batch, err = record.Header(batch); err != nil || w.p == nil {
 		done(failed(partition.ErrNotLeader, -1))

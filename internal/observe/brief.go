@@ -9,7 +9,7 @@ import (
 	"hash/maphash"
 	"slices"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/health"
 	"chronik/internal/ident"
 	"chronik/internal/peers"
@@ -29,7 +29,7 @@ type brief struct {
 	Ordinary []uint64 `json:"ordinary"`
 	// Cold has the cold bytes of the ordinary replicas that lead and have some, by their ids.
 	Cold map[uint64]int64 `json:"cold,omitempty"`
-	Lag  []admin.GroupLag `json:"lag"`
+	Lag  []api.GroupLag   `json:"lag"`
 	// LastUpload is the Unix time of the last success of the object store; 0: there was none.
 	LastUpload int64 `json:"last_upload"`
 	// Tag stays the same while package health sees the same state. It is 0 if the state is large or has no tag.
@@ -53,7 +53,7 @@ func (v *View) brief() *brief {
 		}
 	}
 	rs := &b.State.Replicas
-	v.eachRow(func(r *admin.Replica, retired bool) {
+	v.eachRow(func(r *api.Replica, retired bool) {
 		switch {
 		case retired:
 			rs.Retired = append(rs.Retired, *r)
@@ -77,18 +77,18 @@ func (v *View) brief() *brief {
 const manyEntries = 1000
 
 // isOrdinary reports whether package health needs no details of a replica.
-func isOrdinary(r *admin.Replica) bool {
+func isOrdinary(r *api.Replica) bool {
 	votes := r.Role == "leader" || r.Role == "follower"
 	if r.State != "running" || !votes || r.Transfer != nil || r.OldestTransaction != nil {
 		return false
 	}
-	if r.MirrorWaits != "" || r.Compaction != nil && r.Compaction.State == admin.CompactionFailed {
+	if r.MirrorWaits != "" || r.Compaction != nil && r.Compaction.State == api.CompactionFailed {
 		return false
 	}
 	if !r.Tier.IsQuiet() || r.FutureRecordMs != 0 {
 		return false
 	}
-	return !slices.ContainsFunc(r.Followers, func(f admin.Follower) bool {
+	return !slices.ContainsFunc(r.Followers, func(f api.Follower) bool {
 		return f.Alive && (f.LagEntries >= manyEntries || f.Late)
 	})
 }
@@ -107,7 +107,7 @@ func (b *brief) tag() uint64 {
 	}
 	// The verdict does not depend on these numbers.
 	if rs.Disk != nil {
-		rs.Disk = &admin.Disk{State: rs.Disk.State, Problem: rs.Disk.Problem}
+		rs.Disk = &api.Disk{State: rs.Disk.State, Problem: rs.Disk.Problem}
 	}
 	if rs.ObjectStore != nil {
 		store := *rs.ObjectStore
@@ -137,7 +137,7 @@ func (v *View) briefSince(tag uint64) *brief {
 	}
 	rs := &b.State.Replicas
 	return &brief{
-		State: state{Replicas: admin.Replicas{Node: rs.Node, Disk: rs.Disk, ObjectStore: rs.ObjectStore}},
+		State: state{Replicas: api.Replicas{Node: rs.Node, Disk: rs.Disk, ObjectStore: rs.ObjectStore}},
 		Lag:   b.Lag, LastUpload: b.LastUpload, Tag: b.Tag, Same: true,
 	}
 }
@@ -169,7 +169,7 @@ func (v *View) askBrief(ctx context.Context, node int32, tag uint64) (*brief, er
 	}
 	b, err := methodBrief.Call(ctx, v.opt.Peers.Within(stateTimeout), ident.NodeID(node), req)
 	if errors.Is(err, peers.ErrOldRelease) {
-		var st admin.State
+		var st api.State
 		st, err = v.askState(ctx, node)
 		b.State = state(st)
 	}

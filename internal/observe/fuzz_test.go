@@ -3,7 +3,7 @@ package observe
 import (
 	"testing"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/codec"
 	"chronik/internal/testkit"
 )
@@ -25,9 +25,9 @@ func FuzzState(f *testing.F) {
 func FuzzBrief(f *testing.F) {
 	f.Add([]byte(`{"state":{"replicas":{"replicas":[{"group":"orders-0"}]}},"ordinary":[7,2,30,1],"lag":[{"group":"g","lag":3}]}`))
 	f.Add([]byte(`{"ordinary":[7]}`))
-	cl := &admin.Cluster{
-		Topics: []admin.Topic{
-			{Topic: "orders", Partitions: []admin.Partition{{Replicas: []admin.PartitionReplica{{ReplicaID: 7}}}}},
+	cl := &api.Cluster{
+		Topics: []api.Topic{
+			{Topic: "orders", Partitions: []api.Partition{{Replicas: []api.PartitionReplica{{ReplicaID: 7}}}}},
 		},
 	}
 	names := namesOf(cl)

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/codec"
 	"chronik/internal/health"
 	"chronik/internal/hint"
@@ -25,8 +25,8 @@ const methodState transport.Method[struct{}, state] = "admin.state"
 // stateTimeout is the time that another node has to report its state.
 const stateTimeout = 2 * time.Second
 
-func (v *View) ownState() admin.State {
-	return admin.State{Replicas: v.Replicas(), Transfers: v.Transfers()}
+func (v *View) ownState() api.State {
+	return api.State{Replicas: v.Replicas(), Transfers: v.Transfers()}
 }
 
 // AddMethods adds the methods that the View answers.
@@ -44,15 +44,15 @@ func (v *View) AddMethods(m transport.Methods) {
 }
 
 // StateOf implements admin.Source.
-func (v *View) StateOf(ctx context.Context, node int32) (admin.State, error) {
+func (v *View) StateOf(ctx context.Context, node int32) (api.State, error) {
 	st, err := v.askState(ctx, node)
 	if err != nil {
-		return st, fmt.Errorf("%w: %w", admin.ErrUnavailable, err)
+		return st, fmt.Errorf("%w: %w", api.ErrUnavailable, err)
 	}
 	return st, nil
 }
 
-func (v *View) askState(ctx context.Context, node int32) (admin.State, error) {
+func (v *View) askState(ctx context.Context, node int32) (api.State, error) {
 	if node == v.Node() {
 		return v.ownState(), nil
 	}
@@ -61,11 +61,11 @@ func (v *View) askState(ctx context.Context, node int32) (admin.State, error) {
 		err = hint.With(errors.New("it is of release 0.4.0 or older"),
 			"finish the upgrade; 'chronik status' can ask it")
 	}
-	return admin.State(st), err
+	return api.State(st), err
 }
 
-// state is an admin.State that a peer sends.
-type state admin.State
+// state is an api.State that a peer sends.
+type state api.State
 
 // UnmarshalJSON implements json.Unmarshaler. It is stricter than codec.CheckJSON, because the structs are larger than
 // those for which that is made, and so are their texts: a replica has hundreds of bytes.
@@ -73,16 +73,16 @@ func (s *state) UnmarshalJSON(b []byte) error {
 	if n := bytes.Count(b, []byte("{")); n > 1024+len(b)/32 {
 		return fmt.Errorf("%w: %d in %d bytes", codec.ErrCrowded, n, len(b))
 	}
-	return json.Unmarshal(b, (*admin.State)(s))
+	return json.Unmarshal(b, (*api.State)(s))
 }
 
 // Health implements admin.Source.
-func (v *View) Health(ctx context.Context) admin.Health { return v.look(ctx, v.askState).Health }
+func (v *View) Health(ctx context.Context) api.Health { return v.look(ctx, v.askState).Health }
 
 // look asks all nodes for their state.
-func (v *View) look(ctx context.Context, ask func(context.Context, int32) (admin.State, error)) *health.View {
+func (v *View) look(ctx context.Context, ask func(context.Context, int32) (api.State, error)) *health.View {
 	cl := v.knownCluster()
-	answers := peers.Each(cl.Nodes, func(n admin.Node) health.Answer {
+	answers := peers.Each(cl.Nodes, func(n api.Node) health.Answer {
 		st, err := ask(ctx, n.ID)
 		if err != nil {
 			return health.Answer{Err: err}
@@ -93,10 +93,10 @@ func (v *View) look(ctx context.Context, ask func(context.Context, int32) (admin
 }
 
 // knownCluster returns the cluster, with this node even if it does not know its cluster yet.
-func (v *View) knownCluster() admin.Cluster {
+func (v *View) knownCluster() api.Cluster {
 	cl := v.Cluster()
 	if cl.NodeByID(v.Node()) == nil {
-		cl.Nodes = append(cl.Nodes, admin.Node{ID: v.Node(), Alive: true})
+		cl.Nodes = append(cl.Nodes, api.Node{ID: v.Node(), Alive: true})
 	}
 	return cl
 }

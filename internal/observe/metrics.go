@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
 	"chronik/internal/metric"
@@ -112,7 +112,7 @@ func (v *View) collectReplicas(ch chan<- prometheus.Metric) {
 
 // collectReplica writes the series of one replica.
 func (v *View) collectReplica(
-	ch chan<- prometheus.Metric, r *raftgroup.Replica, st raftgroup.Status, row admin.Replica,
+	ch chan<- prometheus.Metric, r *raftgroup.Replica, st raftgroup.Status, row api.Replica,
 ) {
 	part := metric.Label(st.Partition)
 	metric.Gauge(ch, "chronik_raftgroup_replica_info{topic,partition,role,state}",
@@ -132,7 +132,7 @@ func (v *View) collectReplica(
 			"Highest index known to be durable on a follower, as its leader sees it.", f.Match, st.Topic, part,
 			node.String())
 	}
-	if p := v.opt.Serving.PartitionOf(st.Group, st.Replica); p != nil && v.opt.Host.Replica(st.Group) == r {
+	if p := v.opt.Partitions.OfReplica(st.Group, st.Replica); p != nil && v.opt.Host.Replica(st.Group) == r {
 		of := p.Stats()
 		metric.Gauge(ch, "chronik_partition_high_watermark_offset{topic,partition}",
 			"Offset after the last readable record.", of.HighWatermark, st.Topic, part)

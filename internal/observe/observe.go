@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"chronik/internal/access"
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/audit"
 	"chronik/internal/backup"
 	"chronik/internal/bucket"
@@ -23,6 +23,7 @@ import (
 	"chronik/internal/consumerlag"
 	"chronik/internal/controller"
 	"chronik/internal/diskguard"
+	"chronik/internal/group"
 	"chronik/internal/ident"
 	"chronik/internal/identity"
 	"chronik/internal/leaders"
@@ -53,7 +54,8 @@ type Options struct {
 	Leaders      *leaders.Table
 	Lagging      *leaders.Lagging
 	Host         *raftgroup.Host
-	Serving      *serving.Registry
+	Partitions   *serving.Partitions
+	Coordinators *serving.Table[*group.Coordinator]
 	Transport    *transport.Transport
 	Peers        peers.Peers
 	Server       *transfer.Server
@@ -73,7 +75,7 @@ type Options struct {
 	Requests     *bucket.Counter // nil: there is no object store
 	Cold         *cold.Cache     // nil: there is no object store
 	// Copying returns the progress of a group that this node leads and whose cold segments are being copied, or nil.
-	Copying func(ident.GroupID) *admin.Copying
+	Copying func(ident.GroupID) *api.Copying
 	// Starting returns the step of the start that the node waits for, "" if it serves clients.
 	Starting func() string
 }

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/consumerlag"
 	"chronik/internal/health"
 	"chronik/internal/operate"
@@ -19,17 +19,17 @@ import (
 // named is a partition with the name of its topic.
 type named struct {
 	topic string
-	p     *admin.Partition
+	p     *api.Partition
 }
 
 // namesOf returns the partition of each replica in the metadata.
-func namesOf(cl *admin.Cluster) map[uint64]named {
+func namesOf(cl *api.Cluster) map[uint64]named {
 	n := len(cl.Internal)
 	for i := range cl.Topics {
 		n += len(cl.Topics[i].Partitions)
 	}
 	names := make(map[uint64]named, 3*n)
-	add := func(topic string, ps []admin.Partition) {
+	add := func(topic string, ps []api.Partition) {
 		for i := range ps {
 			for _, r := range ps[i].Replicas {
 				names[r.ReplicaID] = named{topic, &ps[i]}
@@ -44,7 +44,7 @@ func namesOf(cl *admin.Cluster) map[uint64]named {
 }
 
 // complete adds the ordinary replicas to the state. The metadata has their names.
-func (b *brief) complete(names map[uint64]named) admin.State {
+func (b *brief) complete(names map[uint64]named) api.State {
 	rs := &b.State.Replicas
 	rs.Replicas = slices.Grow(rs.Replicas, len(b.Ordinary)/ordinaryFields)
 	for at := 0; at < len(b.Ordinary); at += ordinaryFields {
@@ -57,11 +57,11 @@ func (b *brief) complete(names map[uint64]named) admin.State {
 		if f[3] == 1 {
 			role = "leader"
 		}
-		var tier *admin.ReplicaTier
+		var tier *api.ReplicaTier
 		if cold := b.Cold[f[0]]; cold > 0 {
-			tier = &admin.ReplicaTier{ColdBytes: cold}
+			tier = &api.ReplicaTier{ColdBytes: cold}
 		}
-		rs.Replicas = append(rs.Replicas, admin.Replica{
+		rs.Replicas = append(rs.Replicas, api.Replica{
 			Topic:            n.topic,
 			Partition:        n.p.Partition,
 			Group:            n.p.Group,
@@ -78,17 +78,17 @@ func (b *brief) complete(names map[uint64]named) admin.State {
 			Tier:             tier,
 		})
 	}
-	return admin.State(b.State)
+	return api.State(b.State)
 }
 
 // Sizes implements admin.Source.
 func (v *View) Sizes(ctx context.Context) operate.Sizes {
 	cl := v.Cluster()
 	names := namesOf(&cl)
-	states := peers.Each(cl.Nodes, func(n admin.Node) admin.State {
+	states := peers.Each(cl.Nodes, func(n api.Node) api.State {
 		b, err := v.askBrief(ctx, n.ID, 0)
 		if err != nil {
-			return admin.State{}
+			return api.State{}
 		}
 		return b.complete(names)
 	})
@@ -99,7 +99,7 @@ func (v *View) Sizes(ctx context.Context) operate.Sizes {
 				terms[r.Group] = r.Term
 				sizes[r.Group] = operate.Size{
 					Start: r.LogStartOffset, End: r.HighWatermark, Stable: r.LastStableOffset, Bytes: r.SizeBytes,
-					ColdBytes: cmp.Or(r.Tier, &admin.ReplicaTier{}).ColdBytes,
+					ColdBytes: cmp.Or(r.Tier, &api.ReplicaTier{}).ColdBytes,
 				}
 			}
 		}
@@ -119,7 +119,7 @@ const maxVerdictAge = time.Minute
 // does not count.
 type lastOverview struct {
 	mu    sync.Mutex
-	it    admin.Overview
+	it    api.Overview
 	until time.Time
 	// situation and tags are those of the verdict, and judged is its time.
 	situation uint64
@@ -128,7 +128,7 @@ type lastOverview struct {
 }
 
 // Overview implements admin.Source.
-func (v *View) Overview(ctx context.Context) admin.Overview {
+func (v *View) Overview(ctx context.Context) api.Overview {
 	last := &v.last
 	last.mu.Lock()
 	defer last.mu.Unlock()
@@ -190,7 +190,7 @@ func (v *View) situation(briefs map[int32]briefAnswer) uint64 {
 }
 
 // judge makes an overview from complete answers. refresh adds the missing parts.
-func (v *View) judge(briefs map[int32]briefAnswer) admin.Overview {
+func (v *View) judge(briefs map[int32]briefAnswer) api.Overview {
 	cl := v.knownCluster()
 	names := namesOf(&cl)
 	answers := make([]health.Answer, len(cl.Nodes))
@@ -204,30 +204,30 @@ func (v *View) judge(briefs map[int32]briefAnswer) admin.Overview {
 		}
 	}
 	h := health.Look(&cl, answers)
-	out := admin.Overview{
+	out := api.Overview{
 		ClusterID: cl.ClusterID, Node: v.Node(), Healthy: h.Healthy, Summary: h.Summary,
-		Problems: []admin.ShortProblem{}, Topics: len(cl.Topics), Returning: returning(h),
+		Problems: []api.ShortProblem{}, Topics: len(cl.Topics), Returning: returning(h),
 	}
 	for _, t := range cl.Topics {
 		out.Partitions += len(t.Partitions)
 	}
 	for _, p := range h.Problems {
-		short := admin.ShortProblem{Problem: p, GroupCount: len(p.Groups)}
+		short := api.ShortProblem{Problem: p, GroupCount: len(p.Groups)}
 		short.Groups = p.Groups[:min(len(p.Groups), maxShownGroups)]
 		out.Problems = append(out.Problems, short)
 	}
 	for i, n := range h.Nodes {
 		at := h.Cluster.Nodes[i]
-		out.Nodes = append(out.Nodes, admin.NodeOverview{
-			NodeHealth: n, Kafka: at.Kafka, Admin: admin.Reachable(at.Admin, at.Kafka), Rack: at.Rack,
+		out.Nodes = append(out.Nodes, api.NodeOverview{
+			NodeHealth: n, Kafka: at.Kafka, Admin: api.Reachable(at.Admin, at.Kafka), Rack: at.Rack,
 		})
 	}
 	return out
 }
 
 // refresh sets the parts of the overview that change without a new situation.
-func (v *View) refresh(o *admin.Overview, briefs map[int32]briefAnswer) {
-	o.Time, o.Lag = v.opt.Wall().UTC(), []admin.GroupLag{}
+func (v *View) refresh(o *api.Overview, briefs map[int32]briefAnswer) {
+	o.Time, o.Lag = v.opt.Wall().UTC(), []api.GroupLag{}
 	o.Nodes = slices.Clone(o.Nodes) // a request may still read the old ones
 	for i := range o.Nodes {
 		if b := briefs[o.Nodes[i].Node].brief; b != nil {
@@ -245,8 +245,8 @@ const (
 )
 
 // returning sums up the replicas that are not up to date.
-func returning(h *health.View) admin.Returning {
-	out := admin.Returning{Transfers: h.Transfers[:min(len(h.Transfers), maxShownTransfers)]}
+func returning(h *health.View) api.Returning {
+	out := api.Returning{Transfers: h.Transfers[:min(len(h.Transfers), maxShownTransfers)]}
 	for i := range h.Replicas {
 		switch r := &h.Replicas[i]; {
 		case r.State == "receiving-snapshot":
@@ -266,8 +266,8 @@ func returning(h *health.View) admin.Returning {
 }
 
 // backupOf sums up the object store in the view of all nodes; nil if none of them has one.
-func backupOf(nodes []admin.NodeOverview, briefs map[int32]briefAnswer) *admin.Backup {
-	out := &admin.Backup{}
+func backupOf(nodes []api.NodeOverview, briefs map[int32]briefAnswer) *api.Backup {
+	out := &api.Backup{}
 	last := int64(0)
 	for i := range nodes {
 		b := briefs[nodes[i].Node].brief

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/ident"
 	"chronik/internal/raftgroup"
 	"chronik/internal/task"
@@ -26,7 +26,7 @@ type presence func(ident.NodeID) ident.StoreID
 // shortfallOf returns the voters that a group lacks for a majority, nil if it has one. The caller adds the group's
 // name. A voter counts while its node is connected with the voter's store. Another store is another disk, and the
 // voter cannot come back with it.
-func shortfallOf(voters []raftgroup.Member, at presence) *admin.Shortfall {
+func shortfallOf(voters []raftgroup.Member, at presence) *api.Shortfall {
 	present := 0
 	for _, v := range voters {
 		if at(v.Node) == v.Store {
@@ -37,14 +37,14 @@ func shortfallOf(voters []raftgroup.Member, at presence) *admin.Shortfall {
 	if len(voters) == 0 || present >= majority {
 		return nil
 	}
-	f := &admin.Shortfall{Voters: len(voters), Present: present, Missing: []admin.MissingVoter{}}
+	f := &api.Shortfall{Voters: len(voters), Present: present, Missing: []api.MissingVoter{}}
 	gone := 0
 	for _, v := range voters {
 		now := at(v.Node)
 		if now == v.Store {
 			continue
 		}
-		m := admin.MissingVoter{
+		m := api.MissingVoter{
 			ReplicaID: uint64(v.Replica), Node: int32(v.Node), Store: v.Store.String(), State: voterUnreachable,
 		}
 		if !now.IsZero() {
@@ -70,7 +70,7 @@ func (v *View) presence() presence {
 
 // shortfalls lists the groups without a majority as this node sees them. For groups with a replica here, it uses
 // their logs, for the others the Image.
-func (v *View) shortfalls() []admin.Shortfall {
+func (v *View) shortfalls() []api.Shortfall {
 	at := v.presence()
 	out, here := v.ownShortfalls(at)
 	var voters []raftgroup.Member
@@ -96,8 +96,8 @@ func (v *View) shortfalls() []admin.Shortfall {
 }
 
 // ownShortfalls lists the groups here that have no majority, and all groups here in ascending order.
-func (v *View) ownShortfalls(at presence) (out []admin.Shortfall, here []ident.GroupID) {
-	out = []admin.Shortfall{} // not nil, so that JSON has an empty list
+func (v *View) ownShortfalls(at presence) (out []api.Shortfall, here []ident.GroupID) {
+	out = []api.Shortfall{} // not nil, so that JSON has an empty list
 	var voters []raftgroup.Member
 	for _, r := range v.opt.Host.Replicas() {
 		st := r.Status()
@@ -123,7 +123,7 @@ func (v *View) ownShortfalls(at presence) (out []admin.Shortfall, here []ident.G
 }
 
 // shortfallText returns one line with the groups and the nodes that they miss.
-func shortfallText(fs []admin.Shortfall, names int) string {
+func shortfallText(fs []api.Shortfall, names int) string {
 	var groups []string
 	why := map[int32]string{}
 	var nodes []int32
@@ -155,14 +155,14 @@ func shortfallText(fs []admin.Shortfall, names int) string {
 
 // adviceOn returns the advice for the operator. If peers cannot connect to this node, that is the likely cause, and
 // advice about lost disks would be dangerous.
-func (v *View) adviceOn(fs []admin.Shortfall) string {
+func (v *View) adviceOn(fs []api.Shortfall) string {
 	if text := v.opt.Member.OneWay(); text != "" {
 		return text + ": correct the address"
 	}
 	if text := v.refusedText(); text != "" {
 		return text
 	}
-	return admin.ShortfallHint(fs)
+	return api.ShortfallHint(fs)
 }
 
 // quorumError returns an error with the groups of this node that have no majority, and the reasons, or nil.
@@ -226,15 +226,15 @@ func (w *quorumWatch) look(text string) quorumChange {
 }
 
 // refusedCertificates returns why this node is not connected with others, if certificates are the reason.
-func (v *View) refusedCertificates() []admin.RefusedCertificate {
-	var all []admin.RefusedCertificate
+func (v *View) refusedCertificates() []api.RefusedCertificate {
+	var all []api.RefusedCertificate
 	for _, p := range v.opt.Transport.Peers() {
 		switch c := p.Certificate; {
 		case c == nil || p.Up:
 		case c.ByPeer:
-			all = append(all, admin.RefusedCertificate{Node: int32(v.opt.Node), By: int32(p.Node), Reason: c.Reason})
+			all = append(all, api.RefusedCertificate{Node: int32(v.opt.Node), By: int32(p.Node), Reason: c.Reason})
 		default:
-			all = append(all, admin.RefusedCertificate{Node: int32(p.Node), By: int32(v.opt.Node), Reason: c.Reason})
+			all = append(all, api.RefusedCertificate{Node: int32(p.Node), By: int32(v.opt.Node), Reason: c.Reason})
 		}
 	}
 	return all
@@ -243,7 +243,7 @@ func (v *View) refusedCertificates() []admin.RefusedCertificate {
 // refusedText explains with advice that certificates are the reason why other nodes are missing; "" if they are not.
 // These nodes run, so the usual advice about nodes that are away would be wrong.
 func (v *View) refusedText() string {
-	text, advice := admin.RefusedText(v.refusedCertificates())
+	text, advice := api.RefusedText(v.refusedCertificates())
 	if text == "" {
 		return ""
 	}

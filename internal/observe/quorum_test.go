@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
 	"chronik/internal/raftgroup"
@@ -61,21 +61,21 @@ func TestShortfall(t *testing.T) {
 		if f == nil {
 			continue
 		}
-		text := shortfallText([]admin.Shortfall{*f}, 10)
+		text := shortfallText([]api.Shortfall{*f}, 10)
 		if f.Lost != tc.lost || f.Present != tc.present || f.Present+len(f.Missing) != f.Voters ||
 			!strings.Contains(text, tc.says) {
 			t.Errorf("%s: %+v, %q", tc.name, f, text)
 		}
 		// Recovery is proposed only after other disks were seen in the place of the lost ones.
 		f.Group = metadata.MetaTopic
-		if hint := admin.ShortfallHint([]admin.Shortfall{*f}); tc.lost != strings.Contains(hint, "cluster recover") {
+		if hint := api.ShortfallHint([]api.Shortfall{*f}); tc.lost != strings.Contains(hint, "cluster recover") {
 			t.Errorf("%s: hint %q", tc.name, hint)
 		}
 	}
 }
 
 func TestShortfallTextIsBounded(t *testing.T) {
-	fs := []admin.Shortfall{{Group: "a"}, {Group: "b"}, {Group: "c"}}
+	fs := []api.Shortfall{{Group: "a"}, {Group: "b"}, {Group: "c"}}
 	if got := shortfallText(fs, 2); !strings.Contains(got, "a, b and 1 more") || strings.Contains(got, "c:") {
 		t.Fatal(got)
 	}

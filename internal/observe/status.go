@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/audit"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
@@ -52,27 +52,27 @@ func (v *View) Ready() error {
 // Warnings implements admin.Source. A node with a full disk stays ready: it serves reads, and load balancers and
 // Kubernetes cut off a node that is not ready.
 func (v *View) Warnings() []string {
-	if d := v.opt.Disk.Report(); d.State != admin.DiskOK {
+	if d := v.opt.Disk.Report(); d.State != api.DiskOK {
 		return []string{d.Problem}
 	}
 	return nil
 }
 
 // Cluster implements admin.Source.
-func (v *View) Cluster() admin.Cluster {
-	c := admin.Cluster{
+func (v *View) Cluster() api.Cluster {
+	c := api.Cluster{
 		Node:     int32(v.opt.Node),
 		Version:  v.opt.Version,
-		Nodes:    []admin.Node{},
-		Topics:   []admin.Topic{},
-		Internal: []admin.Partition{},
+		Nodes:    []api.Node{},
+		Topics:   []api.Topic{},
+		Internal: []api.Partition{},
 	}
 	img := v.opt.Metadata.Image()
 	c.ClusterID, c.MetaIndex = img.ClusterID, uint64(img.Index)
 	c.ObjectStore, c.ReplicationFactor = v.opt.Backup.ObjectStore(), v.opt.Replication
 	c.Ancestors, c.Rescue = img.Tiers.Ancestors, upkeep.RescueOf(img)
 	for _, b := range img.ShownBrokers() {
-		c.Nodes = append(c.Nodes, admin.Node{
+		c.Nodes = append(c.Nodes, api.Node{
 			ID:       int32(b.Node),
 			Store:    b.Store.String(),
 			Kafka:    b.KafkaAddr(),
@@ -84,9 +84,9 @@ func (v *View) Cluster() admin.Cluster {
 		})
 	}
 	for t := range img.Topics() {
-		at := admin.Topic{Topic: t.Name, ID: t.ID.String(), Partitions: []admin.Partition{}}
+		at := api.Topic{Topic: t.Name, ID: t.ID.String(), Partitions: []api.Partition{}}
 		if t.Copy != nil {
-			at.Copy = &admin.TopicCopy{Mirror: t.Copy.Mirror, Live: t.Copy.Live(), Stopped: t.Copy.Stopped.Text}
+			at.Copy = &api.TopicCopy{Mirror: t.Copy.Mirror, Live: t.Copy.Live(), Stopped: t.Copy.Stopped.Text}
 		}
 		for _, p := range t.Partitions {
 			at.Partitions = append(at.Partitions, v.partitionView(p))
@@ -102,14 +102,14 @@ func (v *View) Cluster() admin.Cluster {
 	return c
 }
 
-func (v *View) partitionView(p *metadata.Partition) admin.Partition {
+func (v *View) partitionView(p *metadata.Partition) api.Partition {
 	l := v.opt.Leaders.Get(p.Group)
-	ap := admin.Partition{
+	ap := api.Partition{
 		Group: p.Name(), GroupID: uint64(p.Group), Partition: p.Partition, Leader: int32(l.Node), Term: uint64(l.Term),
-		Generation: p.Generation, Replicas: []admin.PartitionReplica{},
+		Generation: p.Generation, Replicas: []api.PartitionReplica{},
 	}
 	for _, r := range p.Replicas {
-		ap.Replicas = append(ap.Replicas, admin.PartitionReplica{
+		ap.Replicas = append(ap.Replicas, api.PartitionReplica{
 			ReplicaID: uint64(r.ID), Node: int32(r.Node), Joining: r.Joining, Lost: r.Lost, Learner: r.Learner,
 		})
 	}
@@ -118,10 +118,10 @@ func (v *View) partitionView(p *metadata.Partition) admin.Partition {
 }
 
 // Replicas implements admin.Source.
-func (v *View) Replicas() admin.Replicas {
+func (v *View) Replicas() api.Replicas {
 	out := v.replicasHead()
-	out.Replicas = make([]admin.Replica, 0, len(v.opt.Host.Replicas()))
-	v.eachRow(func(row *admin.Replica, retired bool) {
+	out.Replicas = make([]api.Replica, 0, len(v.opt.Host.Replicas()))
+	v.eachRow(func(row *api.Replica, retired bool) {
 		if retired {
 			out.Retired = append(out.Retired, *row)
 		} else {
@@ -131,14 +131,14 @@ func (v *View) Replicas() admin.Replicas {
 	return out
 }
 
-// replicasHead returns all of admin.Replicas but the rows of the replicas.
-func (v *View) replicasHead() admin.Replicas {
-	return admin.Replicas{
+// replicasHead returns all of api.Replicas but the rows of the replicas.
+func (v *View) replicasHead() api.Replicas {
+	return api.Replicas{
 		Node:                v.Node(),
 		Version:             v.opt.Version,
 		Starting:            v.opt.Starting(),
-		Replicas:            []admin.Replica{},
-		Retired:             []admin.Replica{},
+		Replicas:            []api.Replica{},
+		Retired:             []api.Replica{},
 		WithoutQuorum:       v.shortfalls(),
 		Disk:                v.opt.Disk.Report(),
 		ObjectStore:         v.opt.Backup.ObjectStore(),
@@ -153,13 +153,13 @@ func (v *View) replicasHead() admin.Replicas {
 
 // eachRow calls use for each replica here. A retired one waits for its removal. The row is valid only during the call,
 // because thousands of them would cost much memory.
-func (v *View) eachRow(use func(row *admin.Replica, retired bool)) {
+func (v *View) eachRow(use func(row *api.Replica, retired bool)) {
 	img := v.opt.Metadata.Image()
-	transfers := map[ident.GroupID]*admin.Transfer{}
+	transfers := map[ident.GroupID]*api.Transfer{}
 	for _, t := range v.opt.Receiver.Transfers() {
 		transfers[t.Group] = v.transferView(t)
 	}
-	var row admin.Replica
+	var row api.Replica
 	for _, r := range v.opt.Host.Replicas() {
 		st := r.Status()
 		row = replicaRow(st)
@@ -176,7 +176,7 @@ func (v *View) eachRow(use func(row *admin.Replica, retired bool)) {
 			row.Compaction = v.opt.Cleaner.View(st.Group)
 			row.FutureRecordMs = p.FutureRecord()
 			row.MirrorWaits = v.opt.Mirrors.Waiting(st.Group)
-			if tier := v.tierOf(st.Group, of); tier != (admin.ReplicaTier{}) {
+			if tier := v.tierOf(st.Group, of); tier != (api.ReplicaTier{}) {
 				row.Tier = new(tier)
 			}
 		}
@@ -188,15 +188,15 @@ func (v *View) eachRow(use func(row *admin.Replica, retired bool)) {
 // shownPartition returns the partition of a replica, nil if it has none. A replica that was just opened is not in the
 // registry yet, and its size would seem to be 0.
 func (v *View) shownPartition(r *raftgroup.Replica, state raftgroup.State) *partition.Partition {
-	p := v.opt.Serving.PartitionOf(r.Group(), r.ID())
+	p := v.opt.Partitions.OfReplica(r.Group(), r.ID())
 	if sm, ok := r.StateMachine().(*partition.StateMachine); ok && p == nil && !state.Ended() {
 		return partition.New(r, sm)
 	}
 	return p
 }
 
-func replicaRow(st raftgroup.Status) admin.Replica {
-	row := admin.Replica{
+func replicaRow(st raftgroup.Status) api.Replica {
+	row := api.Replica{
 		Topic:                 st.Topic,
 		Partition:             st.Partition,
 		Group:                 st.Name,
@@ -218,16 +218,16 @@ func replicaRow(st raftgroup.Status) admin.Replica {
 		Resting:               st.Resting,
 	}
 	if len(st.Followers) > 0 {
-		row.Followers = make([]admin.Follower, 0, len(st.Followers))
+		row.Followers = make([]api.Follower, 0, len(st.Followers))
 	}
 	for _, f := range st.Followers {
-		row.Followers = append(row.Followers, admin.Follower{
+		row.Followers = append(row.Followers, api.Follower{
 			ReplicaID: uint64(f.Replica), Node: int32(f.Node), Learner: f.Learner, Alive: f.Alive, State: f.State,
-			Progress: admin.Progress{MatchIndex: uint64(f.Match), LagEntries: f.Lag, LagBytes: f.LagBytes},
+			Progress: api.Progress{MatchIndex: uint64(f.Match), LagEntries: f.Lag, LagBytes: f.LagBytes},
 		})
 	}
 	if st.Role == raftgroup.RoleLeader {
-		row.Progress = &admin.Progress{MatchIndex: uint64(st.LastIndex)}
+		row.Progress = &api.Progress{MatchIndex: uint64(st.LastIndex)}
 	}
 	switch st.State {
 	case raftgroup.StateHeld:
@@ -240,12 +240,12 @@ func replicaRow(st raftgroup.Status) admin.Replica {
 	return row
 }
 
-func (v *View) transferView(t transfer.Status) *admin.Transfer {
-	var from []admin.TransferSource
+func (v *View) transferView(t transfer.Status) *api.Transfer {
+	var from []api.TransferSource
 	for _, b := range t.From {
-		from = append(from, admin.TransferSource{Source: b.Source, Bytes: uint64(b.Bytes)})
+		from = append(from, api.TransferSource{Source: b.Source, Bytes: uint64(b.Bytes)})
 	}
-	at := &admin.Transfer{
+	at := &api.Transfer{
 		Group:          strconv.FormatUint(uint64(t.Group), 10),
 		Direction:      string(t.Direction),
 		State:          t.State,
@@ -274,8 +274,8 @@ func (v *View) transferView(t transfer.Status) *admin.Transfer {
 }
 
 // Transfers implements admin.Source.
-func (v *View) Transfers() []admin.Transfer {
-	out := []admin.Transfer{}
+func (v *View) Transfers() []api.Transfer {
+	out := []api.Transfer{}
 	for _, t := range append(v.opt.Receiver.Transfers(), v.opt.Server.Transfers()...) {
 		out = append(out, *v.transferView(t))
 	}
@@ -288,14 +288,14 @@ func (v *View) Denied() []audit.Refusal {
 }
 
 // Digest implements admin.Source.
-func (v *View) Digest(topic string, partition int32, from, to int64) (admin.Digest, error) {
+func (v *View) Digest(topic string, partition int32, from, to int64) (api.Digest, error) {
 	mp := v.opt.Metadata.Image().TopicPartition(topic, partition)
 	if mp == nil {
-		return admin.Digest{}, fmt.Errorf("%s-%d: %w", topic, partition, admin.ErrNotFound)
+		return api.Digest{}, fmt.Errorf("%s-%d: %w", topic, partition, api.ErrNotFound)
 	}
-	p := v.opt.Serving.Partitions.Get(mp.Group)
+	p := v.opt.Partitions.Get(mp.Group)
 	if p == nil {
-		return admin.Digest{}, fmt.Errorf("%s-%d: no replica on this node: %w", topic, partition, admin.ErrNotFound)
+		return api.Digest{}, fmt.Errorf("%s-%d: no replica on this node: %w", topic, partition, api.ErrNotFound)
 	}
 	if from < 0 {
 		from = p.LogStartOffset()
@@ -305,13 +305,13 @@ func (v *View) Digest(topic string, partition int32, from, to int64) (admin.Dige
 	}
 	d, err := p.Digest(from, to)
 	if err != nil {
-		return admin.Digest{}, err
+		return api.Digest{}, err
 	}
-	return admin.Digest{From: d.From, To: d.To, Records: d.Records, Batches: d.Batches, SHA256: d.SHA256}, nil
+	return api.Digest{From: d.From, To: d.To, Records: d.Records, Batches: d.Batches, SHA256: d.SHA256}, nil
 }
 
 // oldestTxn returns the transaction that holds the last stable offset of a partition that this node leads.
-func oldestTxn(p *partition.Partition) *admin.OpenTransaction {
+func oldestTxn(p *partition.Partition) *api.OpenTransaction {
 	if leads, _ := p.Leader(); !leads {
 		return nil
 	}
@@ -319,7 +319,7 @@ func oldestTxn(p *partition.Partition) *admin.OpenTransaction {
 	if !open {
 		return nil
 	}
-	return &admin.OpenTransaction{
+	return &api.OpenTransaction{
 		ProducerID:    t.ProducerID,
 		ProducerEpoch: t.Epoch,
 		FirstOffset:   t.FirstOffset,
@@ -333,18 +333,18 @@ func txnCoordinatorName(shard int32) string { return fmt.Sprintf("%s-%d", metada
 // PendingGroups implements admin.Source.
 func (v *View) PendingGroups(producer int64) []string {
 	var groups []string
-	for _, c := range v.opt.Serving.Coordinators.All() {
+	for _, c := range v.opt.Coordinators.All() {
 		groups = append(groups, c.PendingGroups(producer)...)
 	}
 	slices.Sort(groups)
 	return groups
 }
 
-func assignmentView(m *metadata.Move) *admin.Assignment {
+func assignmentView(m *metadata.Move) *api.Assignment {
 	if m == nil {
 		return nil
 	}
-	return &admin.Assignment{Nodes: NodeIDs(m.Nodes), Begun: m.Begun, Cancelled: m.Cancelled, Reason: m.Reason}
+	return &api.Assignment{Nodes: NodeIDs(m.Nodes), Begun: m.Begun, Cancelled: m.Cancelled, Reason: m.Reason}
 }
 
 // NodeIDs returns the ids of nodes for JSON.
@@ -357,4 +357,4 @@ func NodeIDs(nodes []ident.NodeID) []int32 {
 }
 
 // Moves implements admin.Source.
-func (v *View) Moves(ctx context.Context) admin.Moves { return v.look(ctx, v.askState).Moves }
+func (v *View) Moves(ctx context.Context) api.Moves { return v.look(ctx, v.askState).Moves }

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/bucket"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
@@ -21,23 +21,23 @@ import (
 // methodStorage asks a node where it has the records of a topic.
 const methodStorage transport.Method[metadata.TopicID, nodeStorage] = "admin.storage"
 
-// nodeStorage is the part of one node in an admin.TopicStorage.
+// nodeStorage is the part of one node in an api.TopicStorage.
 type nodeStorage struct {
-	ObjectStore bool          `json:"object_store"`
-	DiskBytes   int64         `json:"disk_bytes"`
-	Requests    bucket.Counts `json:"requests"`
-	Led         []ledStorage  `json:"led,omitempty"`
+	ObjectStore bool         `json:"object_store"`
+	DiskBytes   int64        `json:"disk_bytes"`
+	Requests    api.Counts   `json:"requests"`
+	Led         []ledStorage `json:"led,omitempty"`
 }
 
 // ledStorage is a partition that the node leads in this term.
 type ledStorage struct {
-	admin.PartitionStorage
+	api.PartitionStorage
 	Term ident.Term `json:"term"`
 }
 
 // tierOf describes the segments of a group in the object store.
-func (v *View) tierOf(g ident.GroupID, of partition.Stats) admin.ReplicaTier {
-	t := admin.ReplicaTier{ColdBytes: of.ColdBytes, Waiting: v.opt.Tiers.Waiting(g), Copying: v.opt.Copying(g)}
+func (v *View) tierOf(g ident.GroupID, of partition.Stats) api.ReplicaTier {
+	t := api.ReplicaTier{ColdBytes: of.ColdBytes, Waiting: v.opt.Tiers.Waiting(g), Copying: v.opt.Copying(g)}
 	if of.ColdBytes == 0 {
 		return t
 	}
@@ -58,14 +58,14 @@ func (v *View) ownStorage(id metadata.TopicID) nodeStorage {
 	}
 	for _, mp := range t.Partitions {
 		out.Requests = out.Requests.Plus(v.opt.Requests.Group(mp.Group)) // also from a time when it had a replica
-		r, p := v.opt.Host.Replica(mp.Group), v.opt.Serving.Partitions.Get(mp.Group)
+		r, p := v.opt.Host.Replica(mp.Group), v.opt.Partitions.Get(mp.Group)
 		if r == nil || p == nil {
 			continue
 		}
 		of := p.Stats()
 		out.DiskBytes += of.Bytes
 		if st := r.Status(); st.Role == raftgroup.RoleLeader {
-			out.Led = append(out.Led, ledStorage{Term: st.Term, PartitionStorage: admin.PartitionStorage{
+			out.Led = append(out.Led, ledStorage{Term: st.Term, PartitionStorage: api.PartitionStorage{
 				Partition: mp.Partition, DiskBytes: of.Bytes, LocalStartOffset: p.LocalStartOffset(),
 				ReplicaTier: v.tierOf(mp.Group, of),
 			}})
@@ -75,11 +75,11 @@ func (v *View) ownStorage(id metadata.TopicID) nodeStorage {
 }
 
 // TopicStorage implements admin.Source.
-func (v *View) TopicStorage(ctx context.Context, topic string) (admin.TopicStorage, error) {
+func (v *View) TopicStorage(ctx context.Context, topic string) (api.TopicStorage, error) {
 	img := v.opt.Metadata.Image()
 	t := img.Topic(topic)
 	if t == nil {
-		return admin.TopicStorage{}, fmt.Errorf("topic %s: %w", topic, admin.ErrNotFound)
+		return api.TopicStorage{}, fmt.Errorf("topic %s: %w", topic, api.ErrNotFound)
 	}
 	nodes := peers.Nodes(img, v.opt.Node)
 	answers := peers.Each(nodes, func(node ident.NodeID) *nodeStorage {
@@ -100,8 +100,8 @@ func (v *View) TopicStorage(ctx context.Context, topic string) (admin.TopicStora
 }
 
 // sumStorage combines the answers of the nodes. That of a silent node is nil.
-func sumStorage(nodes []ident.NodeID, answers []*nodeStorage) admin.TopicStorage {
-	out := admin.TopicStorage{Partitions: []admin.PartitionStorage{}}
+func sumStorage(nodes []ident.NodeID, answers []*nodeStorage) api.TopicStorage {
+	out := api.TopicStorage{Partitions: []api.PartitionStorage{}}
 	led := map[int32]ledStorage{}
 	for i, a := range answers {
 		if a == nil {
@@ -129,15 +129,15 @@ func sumStorage(nodes []ident.NodeID, answers []*nodeStorage) admin.TopicStorage
 			out.CopyLeftBytes += p.Copying.LeftBytes
 		}
 	}
-	out.MonthlyDollars, out.RequestDollars = bucket.MonthlyDollars(out.ColdBytes), out.Requests.Dollars()
+	out.MonthlyDollars, out.RequestDollars = api.MonthlyDollars(out.ColdBytes), out.Requests.Dollars()
 	return out
 }
 
-func originView(img *metadata.Image, o *metadata.Origin) *admin.TopicOrigin {
+func originView(img *metadata.Image, o *metadata.Origin) *api.TopicOrigin {
 	if o == nil {
 		return nil
 	}
-	out := &admin.TopicOrigin{ClusterID: o.Cluster, TopicID: o.Topic.String(), At: time.UnixMilli(o.At).UTC()}
+	out := &api.TopicOrigin{ClusterID: o.Cluster, TopicID: o.Topic.String(), At: time.UnixMilli(o.At).UTC()}
 	if t := img.TopicByID(o.Topic); t != nil && o.Cluster == img.ClusterID {
 		out.Topic = t.Name
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/api"
 	"chronik/internal/hint"
 )
 
@@ -36,13 +37,14 @@ func (c *Cluster) Abort(ctx context.Context, id string, since time.Time) (*Abort
 	switch t.State {
 	case open:
 	case committing, aborting:
-		return nil, hint.With(Errorf(ErrConflict, "the transaction of %s is %s already; %d partitions have not "+
-			"applied it", id, t.State, len(t.Partitions)), "'chronik status' shows why")
+		return nil, hint.With(api.Errorf(api.ErrConflict,
+			"the transaction of %s is %s already; %d partitions have not "+
+				"applied it", id, t.State, len(t.Partitions)), "'chronik status' shows why")
 	default:
 		return did, nil
 	}
 	if t.Since != nil && !since.IsZero() && t.Since.Sub(since).Abs() > sinceError {
-		return nil, Errorf(ErrConflict, "the transaction of %s has ended, and another one has begun", id)
+		return nil, api.Errorf(api.ErrConflict, "the transaction of %s has ended, and another one has begun", id)
 	}
 	// A new client of the same id aborts the transaction of the old one. The request is sent only once, because a
 	// second one could abort the next transaction. The client would repeat it without the number of a broker.
@@ -60,7 +62,7 @@ func (c *Cluster) Abort(ctx context.Context, id string, since time.Time) (*Abort
 	case errors.Is(err, kerr.ConcurrentTransactions): // the end is not yet applied everywhere
 		err = c.checkAborted(ctx, t, 1)
 	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
-		err = Errorf(err, "aborting a transaction needs the operation Write on the transactional id %q", id)
+		err = api.Errorf(err, "aborting a transaction needs the operation Write on the transactional id %q", id)
 	default:
 		err = fmt.Errorf("transactional id %s: %w", id, err)
 	}
@@ -85,11 +87,13 @@ func (c *Cluster) checkAborted(ctx context.Context, was *Transaction, newEpochs 
 	case same && (now.State == aborting || now.State == aborted):
 		return nil
 	case same && (now.State == committing || now.State == committed):
-		return Errorf(ErrConflict, "the transaction of %s was not aborted: its client has committed it just before. "+
-			"The client may have to start again", was.ID)
+		return api.Errorf(api.ErrConflict,
+			"the transaction of %s was not aborted: its client has committed it just before. "+
+				"The client may have to start again", was.ID)
 	}
-	return hint.With(Errorf(ErrConflict, "it is unknown whether the transaction of %s is aborted or committed: its "+
-		"client has begun another one meanwhile, which the request may have aborted", was.ID), advice)
+	return hint.With(api.Errorf(api.ErrConflict,
+		"it is unknown whether the transaction of %s is aborted or committed: its "+
+			"client has begun another one meanwhile, which the request may have aborted", was.ID), advice)
 }
 
 // settleTime is how long AwaitAbort waits.

@@ -6,27 +6,18 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/acl"
+	"chronik/internal/api"
 )
 
-// ACL is an ACL in words.
-type ACL struct {
-	Permission string `json:"permission"`
-	Principal  string `json:"principal"`
-	Operation  string `json:"operation"`
-	Resource   string `json:"resource"`
-	Name       string `json:"name"`
-	Pattern    string `json:"pattern"`
-	Host       string `json:"host"`
-}
-
 // InWords returns the ACLs in words.
-func InWords(acls []acl.ACL) []ACL {
-	rows := []ACL{}
+func InWords(acls []acl.ACL) []api.ACL {
+	rows := []api.ACL{}
 	for _, a := range acls {
-		rows = append(rows, ACL{
+		rows = append(rows, api.ACL{
 			Permission: a.Permission.String(),
 			Principal:  a.Principal,
 			Operation:  a.Operation.String(),
@@ -146,4 +137,10 @@ func (c *Cluster) DeleteACLs(ctx context.Context, filters []acl.Filter) ([]acl.A
 		}
 	}
 	return gone, joinSame(errs)
+}
+
+// ListACLs returns the ACLs of any cluster in words. The error has a text for users.
+func ListACLs(ctx context.Context, client *kgo.Client) ([]api.ACL, error) {
+	acls, err := New(client, nil).ACLs(ctx)
+	return InWords(acls), forUsers(err)
 }

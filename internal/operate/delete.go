@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/acl"
+	"chronik/internal/api"
 	"chronik/internal/hint"
 )
 
@@ -65,7 +66,7 @@ func (c *Cluster) DeleteTopics(ctx context.Context, topics ...Measured) ([]Delet
 		case err == nil:
 			d.Warning = message
 		case errors.Is(err, kerr.UnknownTopicID):
-			d.Err = Errorf(kerr.UnknownTopicOrPartition,
+			d.Err = api.Errorf(kerr.UnknownTopicOrPartition,
 				"topic %s was deleted meanwhile; a new one with its name stays", d.Name)
 		default:
 			d.Err = topicError("delete", d.Name, acl.Delete, err, message)
@@ -98,7 +99,7 @@ func (c *Cluster) CheckDelete(ctx context.Context, topic string) error {
 	}
 	configs, err := c.topicConfigs(ctx, topic)
 	if slices.ContainsFunc(configs, func(one Config) bool { return one.Name == mirrorSetting }) {
-		return Errorf(ErrConflict, "%s is a mirror; 'chronik mirror failover' ends the copy", topic)
+		return api.Errorf(api.ErrConflict, "%s is a mirror; 'chronik mirror failover' ends the copy", topic)
 	}
 	return err
 }
@@ -125,11 +126,11 @@ func (c *Cluster) MeasureTopics(ctx context.Context, names ...string) ([]Measure
 	for _, name := range names {
 		switch t := details[name]; {
 		case errors.Is(t.Err, kerr.UnknownTopicOrPartition):
-			wrong = append(wrong, Errorf(t.Err, "no topic %s", name))
+			wrong = append(wrong, api.Errorf(t.Err, "no topic %s", name))
 		case t.Err != nil && !kerr.IsRetriable(t.Err):
 			wrong = append(wrong, fmt.Errorf("topic %s: %w", name, t.Err))
 		case t.IsInternal:
-			wrong = append(wrong, Errorf(ErrConflict, "topic %s is internal", name))
+			wrong = append(wrong, api.Errorf(api.ErrConflict, "topic %s is internal", name))
 		}
 	}
 	if len(wrong) > 0 {

@@ -8,33 +8,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/api"
 )
-
-// ErrInput is wrapped by errors about parameters that are wrong in themselves, or do not fit the cluster.
-var ErrInput = errors.New("wrong parameter")
-
-// ErrConflict is wrapped by errors about actions that the present state does not allow.
-var ErrConflict = errors.New("not possible now")
-
-// textError replaces the text of the error that it wraps.
-type textError struct {
-	text string
-	err  error
-}
-
-func (e *textError) Error() string { return e.text }
-func (e *textError) Unwrap() error { return e.err }
-
-// Errorf returns an error with this text that wraps err.
-func Errorf(err error, format string, args ...any) error {
-	return &textError{fmt.Sprintf(format, args...), err}
-}
 
 // brokerError describes a broker's error about subject. It contains the broker's message, if there is one, and Kafka's
 // name of the error.
 func brokerError(subject string, err error, message string) error {
 	if ke := (*kerr.Error)(nil); message != "" && errors.As(err, &ke) {
-		return Errorf(err, "%s: %s (%s)", subject, message, ke.Message)
+		return api.Errorf(err, "%s: %s (%s)", subject, message, ke.Message)
 	}
 	return fmt.Errorf("%s: %w", subject, err)
 }
@@ -74,7 +56,7 @@ func JoinErrors(errs []error) error {
 	if len(errs) < 2 {
 		return firstError(errs...)
 	}
-	return &textError{strings.Join(text, "; "), errors.Join(errs...)}
+	return api.Errorf(errors.Join(errs...), "%s", strings.Join(text, "; "))
 }
 
 // missingParts splits the error of a request that every broker answers for its own part. If some have answered, their
@@ -105,4 +87,12 @@ func Text(err error) string {
 		text = strings.ReplaceAll(text, all.Error(), all.Errs[0].Err.Error())
 	}
 	return strings.ReplaceAll(text, unknown.Error(), "there is no such topic or partition ("+unknown.Message+")")
+}
+
+// forUsers gives an error the text of Text. err may be nil.
+func forUsers(err error) error {
+	if err == nil {
+		return nil
+	}
+	return api.Errorf(err, "%s", Text(err))
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/consumerlag"
 )
 
 // The kinds of groups. Kafka calls them types.
@@ -261,9 +263,8 @@ func (g *GroupDetail) partition(p topicPartition, at progress, sizes Sizes) Comm
 	return row
 }
 
-// Lag returns the number of records from a committed offset on. With -1, for no offset, these are all. Removed records
-// do not count.
-func (s Size) Lag(committed int64) int64 { return max(s.End-max(committed, s.Start), 0) }
+// Lag returns the number of records from a committed offset on.
+func (s Size) Lag(committed int64) int64 { return consumerlag.Records(s.Start, s.End, committed) }
 
 // GroupKind returns the kind of a group that exists.
 func (c *Cluster) GroupKind(ctx context.Context, group string) (string, error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/api"
 	"chronik/internal/groupconfig"
 	"chronik/internal/hint"
 )
@@ -45,7 +46,7 @@ func (c *Cluster) GroupSettings(ctx context.Context, group string) ([]Config, er
 // needsRight replaces the text of a refusal.
 func needsRight(err error, text, group string) error {
 	if errors.Is(err, kerr.GroupAuthorizationFailed) {
-		return Errorf(err, "%s on the group %q", text, group)
+		return api.Errorf(err, "%s on the group %q", text, group)
 	}
 	return err
 }
@@ -53,19 +54,19 @@ func needsRight(err error, text, group string) error {
 // AlterGroup changes settings of a group, which need not exist. With dryRun, the cluster only checks the values.
 func (c *Cluster) AlterGroup(
 	ctx context.Context, group string, changes []kadm.AlterConfig, dryRun bool,
-) ([]ConfigChange, error) {
+) ([]api.ConfigChange, error) {
 	const advice = "'chronik group settings GROUP -o wide' explains the settings"
 	present, err := c.GroupSettings(ctx, group)
 	if err != nil {
 		return nil, needsRight(err, "changing settings needs the operation AlterConfigs", group)
 	}
-	out := []ConfigChange{}
+	out := []api.ConfigChange{}
 	r := kmsg.IncrementalAlterConfigsRequestResource{
 		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group,
 	}
 	for _, change := range changes {
 		one := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: change.Name, Value: change.Value}
-		row := ConfigChange{Name: change.Name}
+		row := api.ConfigChange{Name: change.Name}
 		at := slices.IndexFunc(present, func(c Config) bool { return c.Name == change.Name })
 		if at >= 0 {
 			row.Before = present[at].Value
@@ -73,7 +74,7 @@ func (c *Cluster) AlterGroup(
 		s := groupconfig.Find(change.Name)
 		switch {
 		case change.Op == kadm.DeleteConfig && at < 0: // the cluster would ignore the name
-			return nil, hint.With(Errorf(ErrInput, "groups have no setting %q", change.Name), advice)
+			return nil, hint.With(api.Errorf(api.ErrInput, "groups have no setting %q", change.Name), advice)
 		case change.Op == kadm.DeleteConfig:
 			one.Op = kmsg.IncrementalAlterConfigOpDelete
 			if s != nil {

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"time"
 
+	"chronik/internal/api"
 	"chronik/internal/config"
 )
 
@@ -45,6 +46,6 @@ func ParsePosition(text string, now time.Time) (Position, error) {
 	if t, err := time.Parse(time.RFC3339, text); err == nil {
 		return Position{Time: t}, nil
 	}
-	return Position{}, Errorf(ErrInput, "%q: want earliest or latest, an offset, a time such as "+
+	return Position{}, api.Errorf(api.ErrInput, "%q: want earliest or latest, an offset, a time such as "+
 		"2026-12-24T18:00:00Z, or a duration such as 2h", text)
 }

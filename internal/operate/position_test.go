@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/api"
 	"chronik/internal/testkit"
 )
 
@@ -20,7 +21,7 @@ func TestOffsets(t *testing.T) {
 		t.Errorf("%v, %v", got, err)
 	}
 	for _, bad := range []string{"", "3", "3:-1", "-1:3", "0:1,"} {
-		if _, err := ParseOffsets(bad); !errors.Is(err, ErrInput) {
+		if _, err := ParseOffsets(bad); !errors.Is(err, api.ErrInput) {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}
@@ -39,7 +40,7 @@ func TestPosition(t *testing.T) {
 		}
 	}
 	for _, bad := range []string{"", "-1", "-2h", "yesterday", "999999999d"} {
-		if _, err := ParsePosition(bad, now); !errors.Is(err, ErrInput) {
+		if _, err := ParsePosition(bad, now); !errors.Is(err, api.ErrInput) {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}

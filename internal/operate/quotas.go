@@ -5,21 +5,15 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/api"
 	"chronik/internal/quota"
 )
 
-// Quota has the limits of clients. "*" stands for each name that has no quota of its own.
-type Quota struct {
-	User     string             `json:"user,omitempty"`
-	ClientID string             `json:"client_id,omitempty"`
-	IP       string             `json:"ip,omitempty"`
-	Limits   map[string]float64 `json:"limits"`
-}
-
 // Quotas lists all quotas.
-func (c *Cluster) Quotas(ctx context.Context) ([]Quota, error) {
+func (c *Cluster) Quotas(ctx context.Context) ([]api.Quota, error) {
 	resp, err := kmsg.NewPtrDescribeClientQuotasRequest().RequestWith(ctx, c.client)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
@@ -27,10 +21,10 @@ func (c *Cluster) Quotas(ctx context.Context) ([]Quota, error) {
 	if err != nil {
 		return nil, fmt.Errorf("quotas: %w", err)
 	}
-	list := []Quota{}
+	list := []api.Quota{}
 	for _, e := range resp.Entries {
-		q := Quota{Limits: map[string]float64{}}
-		names := q.names()
+		q := api.Quota{Limits: map[string]float64{}}
+		names := quotaNames(&q)
 		for _, part := range e.Entity {
 			if name := names[part.Type]; name != nil {
 				*name = "*"
@@ -47,15 +41,10 @@ func (c *Cluster) Quotas(ctx context.Context) ([]Quota, error) {
 	return list, nil
 }
 
-// names returns the fields that name the clients, by their types in Kafka.
-func (q *Quota) names() map[string]*string {
-	return map[string]*string{quota.User: &q.User, quota.ClientID: &q.ClientID, quota.IP: &q.IP}
-}
-
 // SetQuota sets the limits of the clients that q names, and removes others.
-func (c *Cluster) SetQuota(ctx context.Context, q *Quota, remove ...string) error {
+func (c *Cluster) SetQuota(ctx context.Context, q *api.Quota, remove ...string) error {
 	entry := kmsg.NewAlterClientQuotasRequestEntry()
-	for typ, name := range q.names() {
+	for typ, name := range quotaNames(q) {
 		one := kmsg.AlterClientQuotasRequestEntryEntity{Type: typ, Name: name}
 		if *name == "*" {
 			one.Name = nil
@@ -82,4 +71,15 @@ func (c *Cluster) SetQuota(ctx context.Context, q *Quota, remove ...string) erro
 		}
 	}
 	return nil
+}
+
+// ListQuotas returns the quotas of any cluster. The error has a text for users.
+func ListQuotas(ctx context.Context, client *kgo.Client) ([]api.Quota, error) {
+	quotas, err := New(client, nil).Quotas(ctx)
+	return quotas, forUsers(err)
+}
+
+// quotaNames returns the fields that name the clients, by their types in Kafka.
+func quotaNames(q *api.Quota) map[string]*string {
+	return map[string]*string{quota.User: &q.User, quota.ClientID: &q.ClientID, quota.IP: &q.IP}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/api"
 	"chronik/internal/record"
 )
 
@@ -280,7 +281,7 @@ func (s *search) begin(ctx context.Context) error {
 		s.parts = append(s.parts, one)
 	}
 	if len(s.parts) == 0 {
-		return Errorf(ErrInput, "topic %s has no partition %d: it has %d", s.Topic, s.Partition,
+		return api.Errorf(api.ErrInput, "topic %s has no partition %d: it has %d", s.Topic, s.Partition,
 			len(s.topic.Partitions))
 	}
 	since := kadm.ListedOffsets{}
@@ -383,7 +384,7 @@ func ParseOffsets(text string) (Offsets, error) {
 		p, err1 := strconv.ParseUint(partition, 10, 31)
 		at, err2 := strconv.ParseUint(offset, 10, 63)
 		if err1 != nil || err2 != nil {
-			return nil, Errorf(ErrInput, "next=%q: want the value of an earlier answer", text)
+			return nil, api.Errorf(api.ErrInput, "next=%q: want the value of an earlier answer", text)
 		}
 		out[int32(p)] = int64(at)
 	}

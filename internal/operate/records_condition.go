@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"regexp"
 	"strings"
+
+	"chronik/internal/api"
 )
 
 // reading is one way to read a condition for a field or a header. Its value is nil if each value is right.
@@ -30,8 +32,9 @@ func parseCondition(text, kind, example string, plainName func(string) string) (
 	}
 	name = strings.TrimSpace(name)
 	if compares(name, hasValue) {
-		return nil, Errorf(ErrInput, "%s %q: only = is possible, as in %s; a regular expression can find other values",
-			kind, text, example)
+		return nil,
+			api.Errorf(api.ErrInput, "%s %q: only = is possible, as in %s; a regular expression can find other values",
+				kind, text, example)
 	}
 	likely := reading{plainName(unquote(name)), literal.value}
 	if hasValue && strings.Trim(value, "= ") != "" {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"chronik/internal/api"
 	"chronik/internal/record"
 )
 
@@ -75,9 +76,10 @@ func ParseConditions(c Conditions) (*Filter, error) {
 	case len(all) == 0 && c.Key == nil:
 		return nil, nil
 	case len(all) > maxConditions:
-		return nil, Errorf(ErrInput, "there are %d conditions, and at most %d are allowed", len(all), maxConditions)
+		return nil, api.Errorf(api.ErrInput, "there are %d conditions, and at most %d are allowed", len(all),
+			maxConditions)
 	case slices.ContainsFunc(all, func(text string) bool { return len(text) > maxConditionBytes }):
-		return nil, Errorf(ErrInput, "a condition is longer than %d bytes", maxConditionBytes)
+		return nil, api.Errorf(api.ErrInput, "a condition is longer than %d bytes", maxConditionBytes)
 	}
 	f := &Filter{contains: newPhrase(c.Contains), regexText: c.Regex}
 	if c.Key != nil {
@@ -107,7 +109,7 @@ func ParseConditions(c Conditions) (*Filter, error) {
 func parseField(text string) (c fieldCondition, err error) {
 	const example = "customer.name=Ada"
 	if strings.HasPrefix(strings.TrimSpace(text), "=") {
-		return c, Errorf(ErrInput, "field %q: want a path and a value, such as %s", text, example)
+		return c, api.Errorf(api.ErrInput, "field %q: want a path and a value, such as %s", text, example)
 	}
 	c.readings, err = parseCondition(text, "field", example, plainPath)
 	for _, r := range c.readings {

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"chronik/internal/api"
 	"chronik/internal/record"
 	"chronik/internal/schemaclient"
 	"chronik/internal/task"
@@ -110,7 +111,7 @@ func TestFilter(t *testing.T) {
 		"want a path": {Fields: []string{"=1"}}, "longer than": {Contains: strings.Repeat("a", 5000)},
 		"21 conditions": {Headers: strings.Fields(strings.Repeat("h ", 21))},
 	} {
-		if _, err := ParseConditions(c); !errors.Is(err, ErrInput) || !strings.Contains(err.Error(), want) {
+		if _, err := ParseConditions(c); !errors.Is(err, api.ErrInput) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}

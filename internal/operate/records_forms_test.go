@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/api"
 	"chronik/internal/record"
 	"chronik/internal/schemaclient"
 	"chronik/internal/testkit"
@@ -45,7 +46,8 @@ func TestFormsOfConditions(t *testing.T) {
 	for _, text := range []string{"total>990", "total >= 990", "total<5", "status!=NEW", "status <> NEW", "a~=b"} {
 		_, err1 := ParseConditions(Conditions{Fields: []string{text}})
 		_, err2 := ParseConditions(Conditions{Headers: []string{text}})
-		if !errors.Is(err1, ErrInput) || !errors.Is(err2, ErrInput) || !strings.Contains(err1.Error(), "name=Ada") {
+		if !errors.Is(err1, api.ErrInput) || !errors.Is(err2, api.ErrInput) ||
+			!strings.Contains(err1.Error(), "name=Ada") {
 			t.Errorf("%s: %v; %v", text, err1, err2)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/api"
 	"chronik/internal/codec"
 	"chronik/internal/hint"
 )
@@ -145,7 +146,7 @@ func PlainJSONError(err error) error {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return errors.New("the input ends within the object")
 	}
-	return Errorf(err, "%s", strings.TrimPrefix(err.Error(), "json: "))
+	return api.Errorf(err, "%s", strings.TrimPrefix(err.Error(), "json: "))
 }
 
 func (g *Given) warn(format string, args ...any) {

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"chronik/internal/api"
 )
 
 // The time of a regular expression is proportional to its instructions times the length of the text.
@@ -60,7 +62,7 @@ func (l literal) in(text []byte) bool {
 func newExpression(text string) (*expression, error) {
 	tree, err := syntax.Parse(text, syntax.Perl)
 	if err != nil {
-		return nil, Errorf(ErrInput, "the regular expression is not valid: %s",
+		return nil, api.Errorf(api.ErrInput, "the regular expression is not valid: %s",
 			strings.TrimPrefix(err.Error(), "error parsing regexp: "))
 	}
 	e := &expression{instructions: instructionsOf(tree), literal: literalOf(tree)}
@@ -71,10 +73,10 @@ func newExpression(text string) (*expression, error) {
 		}
 	}
 	if e.instructions > maxInstructions {
-		return nil, Errorf(ErrInput, "the regular expression is too large: use fewer or smaller repetitions")
+		return nil, api.Errorf(api.ErrInput, "the regular expression is too large: use fewer or smaller repetitions")
 	}
 	if e.Regexp, err = regexp.Compile(text); err != nil {
-		return nil, Errorf(ErrInput, "the regular expression is not valid: %v", err)
+		return nil, api.Errorf(api.ErrInput, "the regular expression is not valid: %v", err)
 	}
 	return e, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/api"
 	"chronik/internal/record"
 )
 
@@ -47,7 +48,7 @@ func (c *Cluster) Send(ctx context.Context, to Sending, rec *kgo.Record) (*Sent,
 	}
 	switch n := len(t.Partitions); {
 	case int(to.Partition) >= n || n == 0:
-		return nil, Errorf(ErrInput, "topic %s has no partition %d: it has %d", to.Topic, to.Partition, n)
+		return nil, api.Errorf(api.ErrInput, "topic %s has no partition %d: it has %d", to.Topic, to.Partition, n)
 	case to.Partition >= 0:
 	case rec.Key == nil:
 		to.Partition = int32(rand.IntN(n))
@@ -99,12 +100,14 @@ func (c *Cluster) SendAgain(ctx context.Context, to Sending, offset int64) (*Sen
 		return nil, fmt.Errorf("%s: %w", partitionName(to.Topic, to.Partition), p.err)
 	}
 	if batch == nil {
-		return nil, Errorf(ErrConflict, "%s has no record at offset %d", partitionName(to.Topic, to.Partition), offset)
+		return nil, api.Errorf(api.ErrConflict, "%s has no record at offset %d", partitionName(to.Topic, to.Partition),
+			offset)
 	}
 	s.mark(ctx, p.found)
 	if outcome := p.found[0].Transaction; outcome != OutcomeCommitted && !to.Uncommitted {
-		return nil, Errorf(ErrConflict, "the record at offset %d of %s belongs to %s. Consumers with read_committed "+
-			"would get the copy like a committed record. uncommitted=true sends it anyway",
+		return nil, api.Errorf(api.ErrConflict,
+			"the record at offset %d of %s belongs to %s. Consumers with read_committed "+
+				"would get the copy like a committed record. uncommitted=true sends it anyway",
 			offset, partitionName(to.Topic, to.Partition), outcome.Describe())
 	}
 	return c.write(ctx, s.topic, to, batch)
@@ -114,7 +117,7 @@ func (c *Cluster) SendAgain(ctx context.Context, to Sending, offset int64) (*Sen
 func (c *Cluster) write(ctx context.Context, t kadm.TopicDetail, to Sending, b *record.Builder) (*Sent, error) {
 	batch, err := b.Build()
 	if err != nil || len(batch) > maxSendBytes {
-		return nil, Errorf(ErrInput, "the record is larger than %d MB: 'chronik produce' can send it",
+		return nil, api.Errorf(api.ErrInput, "the record is larger than %d MB: 'chronik produce' can send it",
 			maxSendBytes/1_000_000)
 	}
 	name, leader := partitionName(to.Topic, to.Partition), t.Partitions[to.Partition].Leader
@@ -149,13 +152,13 @@ func sendError(name string, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
-		return Errorf(err, "%s: sending needs the operation Write on the topic", name)
+		return api.Errorf(err, "%s: sending needs the operation Write on the topic", name)
 	case errors.Is(err, kerr.MessageTooLarge):
-		return Errorf(ErrInput, "%s: the record is larger than the topic's max.message.bytes", name)
+		return api.Errorf(api.ErrInput, "%s: the record is larger than the topic's max.message.bytes", name)
 	case errors.Is(err, kerr.InvalidRecord), errors.Is(err, kerr.InvalidTimestamp):
-		return Errorf(ErrInput, "%v", err)
+		return api.Errorf(api.ErrInput, "%v", err)
 	case errors.Is(err, kerr.PolicyViolation), errors.Is(err, kerr.InvalidTopicException):
-		return Errorf(ErrConflict, "%v", err)
+		return api.Errorf(api.ErrConflict, "%v", err)
 	case kerr.IsRetriable(err):
 		return fmt.Errorf("the record may have been written or not: %w", err)
 	}

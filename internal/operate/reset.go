@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/api"
 	"chronik/internal/hint"
 )
 
@@ -52,7 +53,7 @@ func (c *Cluster) Reset(ctx context.Context, r *Reset) (*ResetResult, error) {
 	g, kind, err := c.describe(ctx, r.Group)
 	switch unknown := errors.Is(err, kerr.GroupIDNotFound); {
 	case unknown && !r.Create:
-		return nil, hint.With(Errorf(err, "there is no group %s", r.Group),
+		return nil, hint.With(api.Errorf(err, "there is no group %s", r.Group),
 			"'chronik group list' shows the groups; --create makes a new one")
 	case err != nil && !unknown:
 		return nil, err
@@ -61,7 +62,7 @@ func (c *Cluster) Reset(ctx context.Context, r *Reset) (*ResetResult, error) {
 	case unknown:
 		kind = classicKind
 	case r.Share && kind != shareKind:
-		return nil, Errorf(ErrConflict, "group %s is not a share group: its kind is %s", r.Group, kind.name)
+		return nil, api.Errorf(api.ErrConflict, "group %s is not a share group: its kind is %s", r.Group, kind.name)
 	case len(g.Members) > 0:
 		return nil, fmt.Errorf("reset group %s: it has %d members: %w", r.Group, len(g.Members), kerr.NonEmptyGroup)
 	}
@@ -100,10 +101,10 @@ func (r *Reset) send(ctx context.Context, c *Cluster, kind *kind, offsets kadm.O
 	case err == nil:
 		return nil
 	case errors.Is(err, kerr.GroupAuthorizationFailed):
-		return Errorf(err, "a reset needs the operation Read on the group %q (%s)", r.Group,
+		return api.Errorf(err, "a reset needs the operation Read on the group %q (%s)", r.Group,
 			kerr.GroupAuthorizationFailed.Message)
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
-		return Errorf(err, "a reset needs the operation Read on the topic %q (%s)", topic,
+		return api.Errorf(err, "a reset needs the operation Read on the topic %q (%s)", topic,
 			kerr.TopicAuthorizationFailed.Message)
 	case errors.Is(err, kerr.UnknownMemberID): // a commit without a member needs an empty group
 		return fmt.Errorf("reset group %s: a member has joined: %w", r.Group, kerr.NonEmptyGroup)
@@ -122,7 +123,7 @@ func (c *Cluster) planReset(ctx context.Context, r *Reset, kind *kind) ([]ResetO
 		topics = committed.topics()
 	}
 	if len(topics) == 0 {
-		return nil, Errorf(ErrConflict, "group %s has no offsets on any topic", r.Group)
+		return nil, api.Errorf(api.ErrConflict, "group %s has no offsets on any topic", r.Group)
 	}
 	limits, err := c.limitsOf(ctx, r.To, topics)
 	if err != nil {
@@ -137,7 +138,7 @@ func (c *Cluster) planReset(ctx context.Context, r *Reset, kind *kind) ([]ResetO
 		list = append(list, rows...)
 	}
 	if len(list) == 0 {
-		return nil, hint.With(Errorf(ErrInput, "group %s has no committed offsets there to move", r.Group),
+		return nil, hint.With(api.Errorf(api.ErrInput, "group %s has no committed offsets there to move", r.Group),
 			"--to sets offsets")
 	}
 	return list, nil
@@ -166,7 +167,8 @@ func (r *Reset) plan(topic string, limits *resetLimits, committed progress) ([]R
 	ends := limits.ends[topic]
 	for _, p := range r.Partitions {
 		if _, ok := ends[p]; !ok {
-			return nil, hint.With(Errorf(ErrInput, "topic %s has no partition %d: it has %d", topic, p, len(ends)),
+			return nil, hint.With(api.Errorf(api.ErrInput, "topic %s has no partition %d: it has %d", topic, p,
+				len(ends)),
 				"'chronik topic describe "+topic+"' shows them")
 		}
 	}
@@ -200,7 +202,8 @@ func (r *Reset) move(row *ResetOffset, start, since int64) error {
 	}
 	var ok bool
 	if row.After, ok = r.To.in(start, since, row.End); !ok {
-		return hint.With(Errorf(ErrInput, "offset %d is beyond the end of %s-%d, which is %d", r.To.Offset, row.Topic,
+		return hint.With(api.Errorf(api.ErrInput, "offset %d is beyond the end of %s-%d, which is %d", r.To.Offset,
+			row.Topic,
 			row.Partition, row.End), "--partition selects partitions")
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/acl"
+	"chronik/internal/api"
 	"chronik/internal/topicconfig"
 )
 
@@ -55,17 +56,10 @@ func alterError(subject string, answers kadm.AlterConfigsResponses) error {
 	return nil
 }
 
-// ConfigChange is the change of one setting.
-type ConfigChange struct {
-	Name   string `json:"name"`
-	Before string `json:"before"`
-	After  string `json:"after"`
-}
-
 // AlterTopic changes settings of a topic. With dryRun, the cluster only checks the values.
 func (c *Cluster) AlterTopic(
 	ctx context.Context, topic string, changes []kadm.AlterConfig, dryRun bool,
-) ([]ConfigChange, error) {
+) ([]api.ConfigChange, error) {
 	subject := "alter topic " + topic
 	described, err := c.adm.DescribeTopicConfigs(ctx, topic)
 	if err == nil && len(described) != 1 {
@@ -83,12 +77,12 @@ func (c *Cluster) AlterTopic(
 		err = firstError(failed, alterError(subject, answers))
 	}
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
-		return nil, Errorf(err, "changing settings needs the operation AlterConfigs on the topic %q", topic)
+		return nil, api.Errorf(err, "changing settings needs the operation AlterConfigs on the topic %q", topic)
 	}
 	if err != nil {
 		return nil, err
 	}
-	out := []ConfigChange{}
+	out := []api.ConfigChange{}
 	for _, change := range changes {
 		out = append(out, changeOf(described[0].Configs, &change))
 	}
@@ -100,9 +94,9 @@ func (c *Cluster) AlterTopic(
 
 // readLocalRetention corrects the new values of the local retention of a topic that is not tiered. A cluster does not
 // store them before its first tiered topic.
-func (c *Cluster) readLocalRetention(ctx context.Context, topic string, changes []ConfigChange) {
+func (c *Cluster) readLocalRetention(ctx context.Context, topic string, changes []api.ConfigChange) {
 	named := func(name string) int {
-		return slices.IndexFunc(changes, func(change ConfigChange) bool { return change.Name == name })
+		return slices.IndexFunc(changes, func(change api.ConfigChange) bool { return change.Name == name })
 	}
 	if named(topicconfig.LocalRetentionMs) < 0 && named(topicconfig.LocalRetentionBytes) < 0 {
 		return
@@ -124,8 +118,8 @@ func (c *Cluster) readLocalRetention(ctx context.Context, topic string, changes 
 
 // changeOf returns the value of a setting before and after a change. Without a value of its own, a topic has the one of
 // the cluster or the default.
-func changeOf(present []kadm.Config, change *kadm.AlterConfig) ConfigChange {
-	out := ConfigChange{Name: change.Name}
+func changeOf(present []kadm.Config, change *kadm.AlterConfig) api.ConfigChange {
+	out := api.ConfigChange{Name: change.Name}
 	for _, one := range present {
 		if one.Key != change.Name {
 			continue

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/acl"
+	"chronik/internal/api"
 	"chronik/internal/config"
 	"chronik/internal/topicconfig"
 )
@@ -280,7 +281,7 @@ func ParseConfigs(pairs []string) (map[string]*string, error) {
 	for _, p := range pairs {
 		k, v, ok := strings.Cut(p, "=")
 		if !ok || k == "" {
-			return nil, Errorf(ErrInput, "config %q: want key=value", p)
+			return nil, api.Errorf(api.ErrInput, "config %q: want key=value", p)
 		}
 		if d, err := config.ParseDuration(v); err == nil && strings.HasSuffix(k, ".ms") {
 			v = strconv.FormatInt(d.Milliseconds(), 10)

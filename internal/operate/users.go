@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/acl"
+	"chronik/internal/api"
 	"chronik/internal/hint"
 	"chronik/internal/sasl"
 )
@@ -75,12 +76,13 @@ func (c *Cluster) User(ctx context.Context, name string) (*User, error) {
 func CheckUserName(name string) error {
 	switch {
 	case strings.HasPrefix(name, acl.UserPrefix):
-		return Errorf(ErrInput, "want the name without the prefix User:, got %q", name)
+		return api.Errorf(api.ErrInput, "want the name without the prefix User:, got %q", name)
 	case name == "" || strings.TrimSpace(name) != name ||
 		strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r == 0x7f }):
-		return Errorf(ErrInput, "user %q: want a name without blanks at its ends and without control characters", name)
+		return api.Errorf(api.ErrInput,
+			"user %q: want a name without blanks at its ends and without control characters", name)
 	case name == "ANONYMOUS":
-		return Errorf(ErrInput, "ANONYMOUS is the name of clients that do not log in")
+		return api.Errorf(api.ErrInput, "ANONYMOUS is the name of clients that do not log in")
 	}
 	return nil
 }
@@ -92,7 +94,7 @@ func (c *Cluster) CheckNewUser(ctx context.Context, name string) error {
 	}
 	users, err := c.Users(ctx)
 	if slices.ContainsFunc(users, func(u User) bool { return u.User == name }) {
-		return hint.With(Errorf(ErrConflict, "there is a user %s already", name),
+		return hint.With(api.Errorf(api.ErrConflict, "there is a user %s already", name),
 			"'chronik user password "+name+"' sets a new password")
 	}
 	return err

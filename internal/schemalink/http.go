@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"chronik/internal/acl"
 	"chronik/internal/schema"
 	"chronik/internal/schemaregistry"
-	"chronik/internal/wire"
 )
 
 // Limits of the bodies of requests. Each connection may have a small one in memory.
@@ -24,7 +24,7 @@ const (
 )
 
 // Serve implements admin.Registry.
-func (l *Link) Serve(w http.ResponseWriter, r *http.Request, c *wire.Client) {
+func (l *Link) Serve(w http.ResponseWriter, r *http.Request, c *acl.Client) {
 	req := &schemaregistry.Request{
 		Method: r.Method, Path: r.URL.EscapedPath(), Query: r.URL.RawQuery, User: c.User, Addr: c.Addr, TLS: c.TLS,
 		Tolerant: strings.EqualFold(r.Header.Get("Confluent-Accept-Unknown-Properties"), "true"),

@@ -23,20 +23,19 @@ import (
 	"chronik/internal/task"
 	"chronik/internal/topicconfig"
 	"chronik/internal/transport"
-	"chronik/internal/wire"
 )
 
 // Rights decides about clients, as for Kafka's requests. Only May records a refusal.
 type Rights interface {
-	May(c *wire.Client, op acl.Operation, typ acl.Resource, name string) bool
-	Sees(c *wire.Client, op acl.Operation, typ acl.Resource, name string) bool
+	May(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool
+	Sees(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool
 }
 
 // Options of a Link. All are needed.
 type Options struct {
 	Metadata *metadata.Store
 	Leaders  *leaders.Table
-	Serving  *serving.Registry
+	Schemas  *serving.Table[*schemaregistry.Registry]
 	Peers    peers.Peers
 	Rights   Rights
 	Audit    *audit.Log
@@ -87,7 +86,7 @@ func (l *Link) RegistryOptions() schemaregistry.Options {
 // Collect sends the metrics of the registry.
 func (l *Link) Collect(ch chan<- prometheus.Metric) {
 	l.requests.Collect(ch)
-	for _, r := range l.opt.Serving.Schemas.All() {
+	for _, r := range l.opt.Schemas.All() {
 		if versions, loadedIn, leads := r.Stats(); leads {
 			metric.Gauge(ch, "chronik_registry_versions",
 				"Versions of all subjects. Only the leader of _schemas has it.", versions)
@@ -168,7 +167,7 @@ func (l *Link) partition() *metadata.Partition {
 
 func (l *Link) serveHere(ctx context.Context, req *schemaregistry.Request) schemaregistry.Answer {
 	if p := l.partition(); p != nil && l.opt.Ready() {
-		if r := l.opt.Serving.Schemas.Get(p.Group); r != nil {
+		if r := l.opt.Schemas.Get(p.Group); r != nil {
 			return r.Serve(ctx, req)
 		}
 	}

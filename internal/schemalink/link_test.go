@@ -24,7 +24,6 @@ import (
 	"chronik/internal/testkit"
 	"chronik/internal/topicconfig"
 	"chronik/internal/transport"
-	"chronik/internal/wire"
 )
 
 // node is node 1, which has no replica of the topic. It also plays the other nodes.
@@ -39,9 +38,9 @@ type node struct {
 	calls  []ident.NodeID
 }
 
-func (*node) May(*wire.Client, acl.Operation, acl.Resource, string) bool  { return true }
-func (*node) Sees(*wire.Client, acl.Operation, acl.Resource, string) bool { return true }
-func (*node) Connected(ident.NodeID) bool                                 { return true }
+func (*node) May(*acl.Client, acl.Operation, acl.Resource, string) bool  { return true }
+func (*node) Sees(*acl.Client, acl.Operation, acl.Resource, string) bool { return true }
+func (*node) Connected(ident.NodeID) bool                                { return true }
 
 func (n *node) Call(ctx context.Context, to ident.NodeID, _ string, _ []byte) ([]byte, error) {
 	n.calls = append(n.calls, to)
@@ -72,8 +71,9 @@ func runNode(t *testing.T, test func(n *node)) {
 			Node: 1, Store: id, Previous: id, KafkaHost: "h", KafkaPort: 1, RaftAddr: "r", AdminAddr: "a",
 		})
 		n.Link = New(Options{
-			Metadata: store, Leaders: leaders.New(1), Serving: &serving.Registry{}, Rights: n, Submit: n.submit,
-			Peers: peers.Peers{Self: 1, Transport: n}, Upgraded: yes, Ready: yes, Replication: 3, Wall: time.Now,
+			Metadata: store, Leaders: leaders.New(1), Schemas: &serving.Table[*schemaregistry.Registry]{}, Rights: n,
+			Submit: n.submit,
+			Peers:  peers.Peers{Self: 1, Transport: n}, Upgraded: yes, Ready: yes, Replication: 3, Wall: time.Now,
 			ReadMetadata: func(context.Context) error { return nil }, Alive: func(ident.NodeID) bool { return true },
 			Claims: func(context.Context, []string) []string { return nil }, Log: slog.New(slog.DiscardHandler),
 			Settings: func(_ *metadata.Image, t *metadata.Topic) topicconfig.Values {
@@ -96,7 +96,7 @@ func (n *node) elect(leader ident.NodeID) {
 func (n *node) expect(method, path, body, want string) {
 	n.t.Helper()
 	w := httptest.NewRecorder()
-	n.Serve(w, httptest.NewRequest(method, path, strings.NewReader(body)), &wire.Client{})
+	n.Serve(w, httptest.NewRequest(method, path, strings.NewReader(body)), &acl.Client{})
 	if got := fmt.Sprint(w.Code, " ", w.Body); !strings.HasPrefix(got, want) {
 		n.t.Fatalf("%s %s: got %s, want %s", method, path, got, want)
 	}
@@ -113,7 +113,8 @@ func TestOnlyAValidWriteCreatesTheTopic(t *testing.T) {
 		n.expect("POST", "/subjects/a/versions", intSchema, `422 {"error_code":42205,"message":"a mirror`)
 		n.opt.Claims = func(context.Context, []string) []string { return nil }
 		n.opt.Upgraded = func() bool { return false }
-		n.expect("POST", "/subjects/a/versions", intSchema, `422 {"error_code":42205,"message":"the registry writes only`)
+		n.expect("POST", "/subjects/a/versions", intSchema,
+			`422 {"error_code":42205,"message":"the registry writes only`)
 		if n.partition() != nil {
 			t.Fatal("the topic exists")
 		}
@@ -209,7 +210,7 @@ func TestHeadersOfClients(t *testing.T) {
 		} {
 			w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "/subjects/a/versions", nil)
 			r.Header.Set("Accept", accept)
-			n.Serve(w, r, &wire.Client{})
+			n.Serve(w, r, &acl.Client{})
 			if got := w.Header().Get("Content-Type"); got != want {
 				t.Errorf("%s: %s", accept, got)
 			}

@@ -16,7 +16,6 @@ import (
 	"chronik/internal/record"
 	"chronik/internal/segment"
 	"chronik/internal/testkit"
-	"chronik/internal/wire"
 )
 
 // memLog is a Log in memory.
@@ -172,13 +171,13 @@ type testCluster struct {
 	unfit  error
 }
 
-func (c *testCluster) Sees(client *wire.Client, op acl.Operation, _ acl.Resource, name string) bool {
+func (c *testCluster) Sees(client *acl.Client, op acl.Operation, _ acl.Resource, name string) bool {
 	c.Lock()
 	defer c.Unlock()
 	return client.User == "" || slices.Contains(c.rights, fmt.Sprint(client.User, " ", op, " ", name))
 }
 
-func (c *testCluster) May(client *wire.Client, op acl.Operation, typ acl.Resource, name string) bool {
+func (c *testCluster) May(client *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
 	allowed := c.Sees(client, op, typ, name)
 	if !allowed {
 		c.Changed(client, fmt.Sprint("refused ", op, " ", name))
@@ -186,7 +185,7 @@ func (c *testCluster) May(client *wire.Client, op acl.Operation, typ acl.Resourc
 	return allowed
 }
 
-func (c *testCluster) Changed(client *wire.Client, text string) {
+func (c *testCluster) Changed(client *acl.Client, text string) {
 	c.Lock()
 	defer c.Unlock()
 	c.audit = append(c.audit, client.User+": "+text)

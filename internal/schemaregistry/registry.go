@@ -10,7 +10,6 @@ import (
 	"chronik/internal/acl"
 	"chronik/internal/metadata"
 	"chronik/internal/partition"
-	"chronik/internal/wire"
 )
 
 // Topic has the state of the registry.
@@ -40,10 +39,10 @@ type Log interface {
 // Cluster is the node as a Registry sees it.
 type Cluster interface {
 	// May reports whether a client may do something, and records a refusal. Sees does not record it.
-	May(c *wire.Client, op acl.Operation, typ acl.Resource, name string) bool
-	Sees(c *wire.Client, op acl.Operation, typ acl.Resource, name string) bool
+	May(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool
+	Sees(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool
 	// Changed writes to the audit log.
-	Changed(c *wire.Client, text string)
+	Changed(c *acl.Client, text string)
 	// Prepare makes the topic fit for the takeover, or returns the reason why it cannot be taken over.
 	Prepare(ctx context.Context) error
 	// Findings describes settings of the topic that endanger the schemas.

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"chronik/internal/acl"
 	"chronik/internal/partition"
-	"chronik/internal/wire"
 )
 
 // Request is an HTTP request of a known client. It travels to the leader as JSON.
@@ -182,7 +182,7 @@ type call struct {
 	*term
 	target
 	ctx    context.Context
-	client *wire.Client
+	client *acl.Client
 	query  url.Values
 	body   []byte
 	// tolerant is Request.Tolerant.
@@ -201,7 +201,7 @@ func (r *Registry) Serve(ctx context.Context, req *Request) Answer {
 func (r *Registry) serve(ctx context.Context, req *Request) (_ any, err error) {
 	c := &call{
 		term: r.leadership(), ctx: ctx, body: req.Body, tolerant: req.Tolerant,
-		client: &wire.Client{Listener: "registry", User: req.User, Addr: req.Addr, TLS: req.TLS, Local: req.Local},
+		client: &acl.Client{Listener: "registry", User: req.User, Addr: req.Addr, TLS: req.TLS, Local: req.Local},
 	}
 	if c.target, err = parsePath(req.Method, req.Path); err != nil {
 		return nil, err

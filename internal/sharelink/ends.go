@@ -58,7 +58,7 @@ func (l *Link) serveEnds(_ context.Context, _ transport.PeerInfo, req endsReques
 func (l *Link) endsHere(partitions []ident.GroupID) endsAnswer {
 	ends := map[ident.GroupID]int64{}
 	for _, g := range partitions {
-		p := l.opt.Serving.Partitions.Get(g)
+		p := l.opt.Partitions.Get(g)
 		if p == nil {
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chronik/internal/codec"
+	"chronik/internal/group"
 	"chronik/internal/ident"
 	"chronik/internal/leaders"
 	"chronik/internal/metadata"
@@ -21,10 +22,11 @@ import (
 
 // Options of a Link. All are needed.
 type Options struct {
-	Metadata *metadata.Store
-	Leaders  *leaders.Table
-	Serving  *serving.Registry
-	Peers    peers.Peers
+	Metadata     *metadata.Store
+	Leaders      *leaders.Table
+	Partitions   *serving.Partitions
+	Coordinators *serving.Table[*group.Coordinator]
+	Peers        peers.Peers
 }
 
 // Link connects the partitions and coordinator shards of this node with those of others.
@@ -69,7 +71,7 @@ func (l *Link) Send(ctx context.Context, shard ident.GroupID, orders []sharing.O
 }
 
 func (l *Link) orderHere(ctx context.Context, shard ident.GroupID, orders []sharing.Order) ([]sharing.Answer, error) {
-	c := l.opt.Serving.Coordinators.Get(shard)
+	c := l.opt.Coordinators.Get(shard)
 	if c == nil {
 		return nil, fmt.Errorf("group %d: %w", shard, errNotHere)
 	}
@@ -128,7 +130,7 @@ func (l *Link) Run(ctx context.Context) {
 
 // drop deletes progress. Only an Image that is newer than a partition can show that it was deleted.
 func (l *Link) drop(ctx context.Context, img *metadata.Image) {
-	for _, c := range l.opt.Serving.Coordinators.All() {
+	for _, c := range l.opt.Coordinators.All() {
 		c.DropProgress(ctx, func(g ident.GroupID) bool { return g < img.NextGroup && img.Partition(g) == nil })
 	}
 }

@@ -137,7 +137,7 @@ func (t *Tiers) ledCold() map[ident.GroupID][]segment.Info {
 	if img.Tiers.IsZero() || len(img.Tiers.Ancestors) > 0 {
 		return all
 	}
-	for _, p := range t.opt.Serving.Led() {
+	for _, p := range t.opt.Partitions.Led() {
 		mp := img.Partition(p.Group)
 		if mp == nil || p.Stats().ColdBytes == 0 {
 			continue

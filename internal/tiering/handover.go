@@ -59,7 +59,7 @@ func (t *Tiers) needsStore(img *metadata.Image, g ident.GroupID) bool {
 	if mp == nil || mp.Kind != ident.KindPartition {
 		return false
 	}
-	topic, p := img.TopicByID(mp.TopicID), t.opt.Serving.Partitions.Get(g)
+	topic, p := img.TopicByID(mp.TopicID), t.opt.Partitions.Get(g)
 	return topic.Tiered() || topic.Origin != nil || p != nil && p.LocalStartOffset() > p.LogStartOffset()
 }
 

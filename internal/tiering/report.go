@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/bucket"
 	"chronik/internal/ident"
@@ -47,7 +47,7 @@ func (t *Tiers) ColdTopics(ctx context.Context) []string {
 
 func (t *Tiers) ledColdTopics() (topics []string) {
 	img := t.opt.Metadata.Image()
-	for _, p := range t.opt.Serving.Led() {
+	for _, p := range t.opt.Partitions.Led() {
 		if mp := img.Partition(p.Group); mp != nil && p.Stats().ColdBytes > 0 {
 			topics = append(topics, mp.Topic)
 		}
@@ -62,7 +62,7 @@ func distinct(names []string) []string {
 
 // Waiting describes the segments of a group that should be cold already. It returns nil if there are none, or if this
 // node does not lead the group.
-func (t *Tiers) Waiting(g ident.GroupID) *admin.Waiting { return t.uploads.waiting(g) }
+func (t *Tiers) Waiting(g ident.GroupID) *api.Waiting { return t.uploads.waiting(g) }
 
 // StaysLocal returns the reason why a tiered topic without overdue segments has records on the disks.
 func (t *Tiers) StaysLocal(img *metadata.Image, topic *metadata.Topic) string {
@@ -74,12 +74,12 @@ func (t *Tiers) StaysLocal(img *metadata.Image, topic *metadata.Topic) string {
 }
 
 // Report describes whether this node can use the store. It returns nil while no partition needs the store.
-func (t *Tiers) Report() *admin.Tiers {
+func (t *Tiers) Report() *api.Tiers {
 	img := t.opt.Metadata.Image()
 	if !hasTieredTopic(img) && (img.Tiers.IsZero() || t.coldBytes(false) == 0) {
 		return nil
 	}
-	r, err := &admin.Tiers{StoreID: img.Tiers.StoreID}, t.Usable()
+	r, err := &api.Tiers{StoreID: img.Tiers.StoreID}, t.Usable()
 	if err == nil || errors.Is(err, ErrUnchecked) {
 		return r
 	}
@@ -95,7 +95,7 @@ func (t *Tiers) Report() *admin.Tiers {
 
 // coldBytes returns the bytes of the cold segments of the partitions on this node, or of those that it leads.
 func (t *Tiers) coldBytes(led bool) (n int64) {
-	for _, p := range t.opt.Serving.Partitions.All() {
+	for _, p := range t.opt.Partitions.All() {
 		if leads, _ := p.Leader(); leads || !led {
 			n += p.Stats().ColdBytes
 		}

@@ -23,14 +23,14 @@ const lookEvery = 500 * time.Millisecond
 
 // Options of a Tiers. All but Bucket are needed.
 type Options struct {
-	Node     ident.NodeID
-	Log      *slog.Logger
-	Wall     func() time.Time
-	Bucket   bucket.Bucket // nil: there is no object store
-	Metadata *metadata.Store
-	Host     *raftgroup.Host
-	Serving  *serving.Registry
-	Peers    peers.Peers
+	Node       ident.NodeID
+	Log        *slog.Logger
+	Wall       func() time.Time
+	Bucket     bucket.Bucket // nil: there is no object store
+	Metadata   *metadata.Store
+	Host       *raftgroup.Host
+	Partitions *serving.Partitions
+	Peers      peers.Peers
 	// Submit has the metadata leader apply a command, and waits until this node's Image has it.
 	Submit func(context.Context, metadata.Command) (any, error)
 	// Settings returns the settings that hold for a topic.
@@ -82,7 +82,7 @@ func (t *Tiers) offload(ctx context.Context) {
 		}
 		var all []overdue
 		for g, l := range limits {
-			p := t.opt.Serving.Partitions.Get(g)
+			p := t.opt.Partitions.Get(g)
 			if p == nil {
 				continue
 			}

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/bucket"
 	"chronik/internal/ident"
 	"chronik/internal/partition"
@@ -253,14 +253,14 @@ func overtaken(err error) bool {
 }
 
 // waiting describes the overdue segments of a group. It returns nil if there are none.
-func (u *uploads) waiting(g ident.GroupID) *admin.Waiting {
+func (u *uploads) waiting(g ident.GroupID) *api.Waiting {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	l := u.lines[g]
 	if l == nil || len(l.segments) == 0 {
 		return nil
 	}
-	w := &admin.Waiting{Bytes: l.bytes(), Seconds: time.Since(l.since[l.segments[0].BaseOffset]).Seconds()}
+	w := &api.Waiting{Bytes: l.bytes(), Seconds: time.Since(l.since[l.segments[0].BaseOffset]).Seconds()}
 	w.Problem, _ = bucket.Explain(cmp.Or(u.unusable, l.problem))
 	return w
 }

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
 	"chronik/internal/peers"
@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	stepSeconds = int64(admin.HistoryStep / time.Second)
-	pastSteps   = int64(admin.HistoryLength / admin.HistoryStep)
+	stepSeconds = int64(api.HistoryStep / time.Second)
+	pastSteps   = int64(api.HistoryLength / api.HistoryStep)
 )
 
 // seriesNames are the series of a node, in the order of the values of a moment.
@@ -123,9 +123,9 @@ type History struct {
 func (h *History) Run(ctx context.Context) {
 	for {
 		wall := h.Wall()
-		middle := wall.Truncate(admin.HistoryStep).Add(admin.HistoryStep / 2)
+		middle := wall.Truncate(api.HistoryStep).Add(api.HistoryStep / 2)
 		if !middle.After(wall) {
-			middle = middle.Add(admin.HistoryStep)
+			middle = middle.Add(api.HistoryStep)
 		}
 		if !task.Sleep(ctx, middle.Sub(wall)) {
 			return
@@ -169,22 +169,22 @@ func (p *nodePast) check(n int64) error {
 }
 
 // Since returns the values after a Unix time, at most those of the last hour.
-func (h *History) Since(ctx context.Context, since int64) admin.History {
+func (h *History) Since(ctx context.Context, since int64) api.History {
 	now := h.Wall().Unix()/stepSeconds - 1 // the present step may have no value yet
 	from := min(max(since/stepSeconds, now-pastSteps), now)
-	out := admin.History{StepSeconds: int(stepSeconds), Times: []int64{}}
+	out := api.History{StepSeconds: int(stepSeconds), Times: []int64{}}
 	for step := from + 1; step <= now; step++ {
 		out.Times = append(out.Times, step*stepSeconds)
 	}
 	nodes := peers.Nodes(h.Metadata.Image(), h.Node)
-	out.Nodes = peers.Each(nodes, func(node ident.NodeID) admin.NodeHistory {
-		n := admin.NodeHistory{Node: int32(node)}
+	out.Nodes = peers.Each(nodes, func(node ident.NodeID) api.NodeHistory {
+		n := api.NodeHistory{Node: int32(node)}
 		p, err := h.of(ctx, node, from, now)
 		if err != nil {
 			n.Error = err.Error()
 			return n
 		}
-		n.Series = make(map[string]admin.Series, len(seriesNames))
+		n.Series = make(map[string]api.Series, len(seriesNames))
 		for j, name := range seriesNames {
 			n.Series[name] = p.Series[j]
 		}

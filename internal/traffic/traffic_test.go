@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
 	"chronik/internal/transport"
@@ -29,8 +29,8 @@ func (c connected) Call(_ context.Context, node ident.NodeID, method string, req
 func TestHistoryOfAllNodes(t *testing.T) {
 	var own Traffic
 	now := time.Now()
-	earlier := now.Add(-admin.HistoryStep)
-	own.past.add(own.totals(earlier.Add(-admin.HistoryStep)), earlier, 0)
+	earlier := now.Add(-api.HistoryStep)
+	own.past.add(own.totals(earlier.Add(-api.HistoryStep)), earlier, 0)
 	own.recordsIn.Add(5)
 	own.past.add(own.totals(earlier), earlier, 1000)
 	away := errors.New("it is away")
@@ -73,7 +73,7 @@ func TestPast(t *testing.T) {
 	for ms := range 100 {
 		tr.produce.add(time.Duration(ms+1) * time.Millisecond)
 	}
-	at = at.Add(admin.HistoryStep)
+	at = at.Add(api.HistoryStep)
 	p.add(tr.totals(at), at, 7)
 	got := p.since(step-1, step+2)
 	if got.First != step || !slices.Equal(got.Series[0], []float64{-1, 100, -1}) {
@@ -84,7 +84,7 @@ func TestPast(t *testing.T) {
 	if !within(p50, 40, 62) || !within(p99, 80, 125) || none != -1 {
 		t.Errorf("p50 %v, p99 %v, fetch %v", p50, p99, none)
 	}
-	if b, err := (admin.Series{-1, 100, 0.25}).MarshalJSON(); err != nil || string(b) != "[null,100,0.25]" {
+	if b, err := (api.Series{-1, 100, 0.25}).MarshalJSON(); err != nil || string(b) != "[null,100,0.25]" {
 		t.Errorf("%s, %v", b, err)
 	}
 }

@@ -84,7 +84,7 @@ func (l *Link) enlist(ctx context.Context, e txn.Enlist) enlisted {
 
 // enlistHere gives the request to the coordinator on this node.
 func (l *Link) enlistHere(ctx context.Context, group ident.GroupID, e txn.Enlist, reply func(ticket.Ticket, error)) {
-	if c := l.opt.Serving.TxnCoordinators.Get(group); c != nil {
+	if c := l.opt.TxnCoordinators.Get(group); c != nil {
 		c.Enlist(ctx, e, reply)
 		return
 	}

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"chronik/internal/codec"
+	"chronik/internal/group"
 	"chronik/internal/ident"
 	"chronik/internal/leaders"
 	"chronik/internal/metadata"
@@ -29,12 +30,14 @@ import (
 
 // Options of a Link. All are needed.
 type Options struct {
-	Node     ident.NodeID
-	Log      *slog.Logger
-	Metadata *metadata.Store
-	Leaders  *leaders.Table
-	Serving  *serving.Registry
-	Stats    *txn.Stats
+	Node            ident.NodeID
+	Log             *slog.Logger
+	Metadata        *metadata.Store
+	Leaders         *leaders.Table
+	Partitions      *serving.Partitions
+	Coordinators    *serving.Table[*group.Coordinator]
+	TxnCoordinators *serving.Table[*txn.Coordinator]
+	Stats           *txn.Stats
 	// Send sends a control frame to a node. It returns false if it knows that the frame is lost.
 	Send func(node ident.NodeID, frame ...[]byte) bool
 	// ReadMetadata returns once the Image here is as new as the call.
@@ -106,7 +109,7 @@ func (l *Link) serveQuestion(from ident.NodeID, frame []byte) error {
 func (l *Link) watchLeaders(ctx context.Context) {
 	for {
 		changed := l.opt.Leaders.Changed()
-		for _, c := range l.opt.Serving.TxnCoordinators.All() {
+		for _, c := range l.opt.TxnCoordinators.All() {
 			c.LeadersChanged()
 		}
 		select {
@@ -146,12 +149,12 @@ func (l *Link) AskAbout(ctx context.Context, olderThan time.Duration) {
 		}
 		open[m.Shard] = append(orders, markOrder{group: g, markers: []ticket.Marker{m}})
 	}
-	for _, p := range l.opt.Serving.Led() {
+	for _, p := range l.opt.Partitions.Led() {
 		for _, o := range p.Open(olderThan) {
 			add(p.Group, ticket.Marker{Ticket: o.Ticket, ProducerID: o.ProducerID, Epoch: o.Epoch})
 		}
 	}
-	for g, c := range l.opt.Serving.Coordinators.All() {
+	for g, c := range l.opt.Coordinators.All() {
 		for _, m := range c.Open(olderThan) {
 			add(g, m)
 		}
@@ -203,7 +206,7 @@ func (l *Link) serveOpenTxns(frame []byte) error {
 	if err != nil {
 		return err
 	}
-	if c := l.opt.Serving.TxnCoordinators.Get(group); c != nil {
+	if c := l.opt.TxnCoordinators.Get(group); c != nil {
 		asked := make([]txn.Asked, len(orders))
 		for i, o := range orders {
 			asked[i] = txn.Asked{Group: o.group, Markers: o.markers}

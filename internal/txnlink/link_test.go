@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/group"
 	"chronik/internal/ident"
 	"chronik/internal/serving"
 	"chronik/internal/testkit"
@@ -244,7 +245,10 @@ func FuzzFrame(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()
 		l := New(Options{
-			Serving: &serving.Registry{}, Send: func(ident.NodeID, ...[]byte) bool { return true }, Life: t.Context(),
+			Partitions:      &serving.Partitions{},
+			Coordinators:    &serving.Table[*group.Coordinator]{},
+			TxnCoordinators: &serving.Table[*txn.Coordinator]{},
+			Send:            func(ident.NodeID, ...[]byte) bool { return true }, Life: t.Context(),
 		})
 		if err := l.Frame(2, b); err == nil && len(b) < 9 {
 			t.Error("a frame without an id passes")

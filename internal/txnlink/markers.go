@@ -176,9 +176,9 @@ func (l *Link) serveMarks(body []byte, answer func([]byte)) error {
 
 // markHere applies markers to a participant whose leader is on this node.
 func (l *Link) markHere(g ident.GroupID, ms []ticket.Marker, done func(error)) {
-	if p := l.opt.Serving.Partitions.Get(g); p != nil {
+	if p := l.opt.Partitions.Get(g); p != nil {
 		p.Mark(ms, done)
-	} else if c := l.opt.Serving.Coordinators.Get(g); c != nil {
+	} else if c := l.opt.Coordinators.Get(g); c != nil {
 		c.Mark(ms, done)
 	} else {
 		done(errNotHere)

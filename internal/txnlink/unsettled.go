@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/metric"
 	"chronik/internal/txn"
 )
@@ -22,7 +22,7 @@ type coordinated struct {
 func (l *Link) unsettled() []coordinated {
 	var all []coordinated
 	for _, p := range l.opt.Metadata.Image().TxnCoordinators {
-		c := l.opt.Serving.TxnCoordinators.Get(p.Group)
+		c := l.opt.TxnCoordinators.Get(p.Group)
 		if c == nil {
 			continue
 		}
@@ -39,14 +39,14 @@ func (l *Link) unsettled() []coordinated {
 const maxHangingTxns = 100
 
 // Hanging returns the transactions that this node coordinates and that should have ended.
-func (l *Link) Hanging() []admin.Transaction {
+func (l *Link) Hanging() []api.Transaction {
 	img := l.opt.Metadata.Image()
-	var out []admin.Transaction
+	var out []api.Transaction
 	for _, t := range l.unsettled() {
 		if !t.Hangs() || len(out) == maxHangingTxns {
 			continue
 		}
-		at := admin.Transaction{
+		at := api.Transaction{
 			TransactionalID: t.ID,
 			ProducerID:      t.Producer.ID,
 			ProducerEpoch:   t.Producer.Epoch,

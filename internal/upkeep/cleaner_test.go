@@ -135,10 +135,11 @@ func (fakePartition) Compact(context.Context, partition.CompactOptions) (partiti
 func TestRequestEnds(t *testing.T) {
 	cfg := config.Default()
 	c := newCleaner(Options{
-		Config: cfg, Log: slog.New(slog.DiscardHandler), Metadata: metadata.NewStore(), Serving: &serving.Registry{},
-		Older:     func(int) []ident.NodeID { return nil },
-		DiskTight: func() bool { return false },
-		Yield:     func() *transfer.Yield { return nil },
+		Config: cfg, Log: slog.New(slog.DiscardHandler), Metadata: metadata.NewStore(),
+		Partitions: &serving.Partitions{},
+		Older:      func(int) []ident.NodeID { return nil },
+		DiskTight:  func() bool { return false },
+		Yield:      func() *transfer.Yield { return nil },
 	})
 	isOpen := func(ch <-chan struct{}) bool {
 		select {

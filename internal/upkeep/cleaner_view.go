@@ -8,14 +8,14 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
 	"chronik/internal/metric"
 )
 
 // View describes a partition; nil if this node does not lead it or its topic is not compacted.
-func (c *Cleaner) View(group ident.GroupID) *admin.Compaction {
+func (c *Cleaner) View(group ident.GroupID) *api.Compaction {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.parts[group]
@@ -23,8 +23,8 @@ func (c *Cleaner) View(group ident.GroupID) *admin.Compaction {
 		return nil
 	}
 	now, d := time.Now(), p.dirty
-	v := &admin.Compaction{
-		State:      admin.CompactionClean,
+	v := &api.Compaction{
+		State:      api.CompactionClean,
 		DirtyBytes: d.Bytes,
 		TotalBytes: d.Total,
 		DirtyRatio: d.Ratio(),
@@ -34,7 +34,7 @@ func (c *Cleaner) View(group ident.GroupID) *admin.Compaction {
 		v.OldestDirtySeconds = max(0, now.Sub(d.Oldest).Seconds())
 	}
 	if p.last != nil {
-		v.Last = &admin.CompactionPass{
+		v.Last = &api.CompactionPass{
 			SecondsAgo:     now.Sub(p.last.at).Seconds(),
 			TookSeconds:    p.last.took.Seconds(),
 			BytesBefore:    p.last.BytesBefore,
@@ -46,15 +46,15 @@ func (c *Cleaner) View(group ident.GroupID) *admin.Compaction {
 	refusal := c.refusal()
 	switch {
 	case !p.running.IsZero():
-		v.State, v.RunningSeconds = admin.CompactionRunning, now.Sub(p.running).Seconds()
+		v.State, v.RunningSeconds = api.CompactionRunning, now.Sub(p.running).Seconds()
 	case refusal != "":
-		v.State, v.Reason = admin.CompactionWaiting, refusal
+		v.State, v.Reason = api.CompactionWaiting, refusal
 	case p.err != nil:
-		v.State, v.Reason, v.RetrySeconds = admin.CompactionFailed, p.err.Error(), max(0, p.retry.Sub(now).Seconds())
+		v.State, v.Reason, v.RetrySeconds = api.CompactionFailed, p.err.Error(), max(0, p.retry.Sub(now).Seconds())
 	case p.held && !p.asked && p.last == nil:
-		v.State, v.Reason = admin.CompactionWaiting, "the topic is held until 'chronik cluster release'"
+		v.State, v.Reason = api.CompactionWaiting, "the topic is held until 'chronik cluster release'"
 	case p.asked || d.Bytes > 0:
-		v.State = admin.CompactionDirty
+		v.State = api.CompactionDirty
 	}
 	return v
 }
@@ -90,8 +90,8 @@ func (c *Cleaner) lookNow(ctx context.Context) error {
 
 // Compact starts passes of a topic's partitions that this node leads, or of one of them (-1: all), for any share of
 // dirty records. With wait it returns after the passes.
-func (c *Cleaner) Compact(ctx context.Context, topic string, partition int32, wait bool) (admin.Compactions, error) {
-	out := admin.Compactions{Partitions: []admin.PartitionCompaction{}}
+func (c *Cleaner) Compact(ctx context.Context, topic string, partition int32, wait bool) (api.Compactions, error) {
+	out := api.Compactions{Partitions: []api.PartitionCompaction{}}
 	parts, err := c.compactable(topic, partition)
 	if err != nil {
 		return out, err
@@ -116,7 +116,7 @@ func (c *Cleaner) Compact(ctx context.Context, topic string, partition int32, wa
 			}
 		}
 		if v := c.View(p.Group); v != nil {
-			out.Partitions = append(out.Partitions, admin.PartitionCompaction{Partition: p.Partition, Compaction: *v})
+			out.Partitions = append(out.Partitions, api.PartitionCompaction{Partition: p.Partition, Compaction: *v})
 		}
 	}
 	return out, nil
@@ -130,13 +130,13 @@ func (c *Cleaner) compactable(topic string, partition int32) ([]*metadata.Partit
 	reason := c.refusal()
 	switch {
 	case t == nil:
-		return nil, fmt.Errorf("topic %q: %w", topic, admin.ErrNotFound)
+		return nil, fmt.Errorf("topic %q: %w", topic, api.ErrNotFound)
 	case int(partition) >= len(t.Partitions):
-		return nil, fmt.Errorf("partition %d of topic %s: %w", partition, topic, admin.ErrNotFound)
+		return nil, fmt.Errorf("partition %d of topic %s: %w", partition, topic, api.ErrNotFound)
 	case !c.opt.Settings(img, t).Compact:
-		return nil, admin.Mark(fmt.Errorf("topic %s does not have cleanup.policy=compact", topic), admin.ErrRefused)
+		return nil, api.Mark(fmt.Errorf("topic %s does not have cleanup.policy=compact", topic), api.ErrRefused)
 	case reason != "":
-		return nil, admin.Mark(errors.New(reason), admin.ErrUnavailable)
+		return nil, api.Mark(errors.New(reason), api.ErrUnavailable)
 	case partition >= 0:
 		return t.Partitions[partition : partition+1], nil
 	}

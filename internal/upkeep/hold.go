@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/metadata"
 	"chronik/internal/metric"
 	"chronik/internal/partition"
@@ -66,13 +66,13 @@ func (o *Options) settingsAtRescue(img *metadata.Image, t *metadata.Topic) topic
 }
 
 // RescueOf describes the rescue of a cluster; nil if no topic is held.
-func RescueOf(img *metadata.Image) *admin.Rescue {
+func RescueOf(img *metadata.Image) *api.Rescue {
 	held := img.Held()
 	if len(held) == 0 {
 		return nil
 	}
 	r := held[0].Hold
-	out := &admin.Rescue{From: r.From, At: time.UnixMilli(r.At).UTC()}
+	out := &api.Rescue{From: r.From, At: time.UnixMilli(r.At).UTC()}
 	if r.BackupAt != 0 {
 		out.BackupAt = time.UnixMilli(r.BackupAt).UTC()
 	}

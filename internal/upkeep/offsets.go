@@ -51,7 +51,5 @@ func (u *Upkeep) dropOffsets(old, cur *metadata.Image) {
 	if len(gone) == 0 {
 		return
 	}
-	for _, c := range u.opt.Serving.Coordinators.All() {
-		c.DropTopics(func(topic string) bool { return slices.Contains(gone, topic) })
-	}
+	u.opt.DropOffsets(func(topic string) bool { return slices.Contains(gone, topic) })
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/hint"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
@@ -24,7 +24,7 @@ const surplusTimeout = 3 * time.Second
 
 // surplus has an element for each partition of a held topic, and for each shard of the consumer groups. The inner key
 // is the name of a topic.
-type surplus map[ident.GroupID]map[string]admin.Surplus
+type surplus map[ident.GroupID]map[string]api.Surplus
 
 // AddMethods adds the methods that other nodes call.
 func (u *Upkeep) AddMethods(m transport.Methods) {
@@ -35,18 +35,18 @@ func (u *Upkeep) AddMethods(m transport.Methods) {
 
 // Release ends the holds of topics, or all holds if names is empty. It returns the data that goes because of it. A
 // leader that does not answer prevents nothing: its disk may be full because of the hold.
-func (u *Upkeep) Release(ctx context.Context, names []string, dryRun bool) (admin.Release, error) {
+func (u *Upkeep) Release(ctx context.Context, names []string, dryRun bool) (api.Release, error) {
 	if err := u.opt.ReadMetadata(ctx); err != nil {
-		return admin.Release{}, fmt.Errorf("%w: %w", admin.ErrUnavailable, err)
+		return api.Release{}, fmt.Errorf("%w: %w", api.ErrUnavailable, err)
 	}
 	img := u.opt.Metadata.Image()
 	held, err := chooseHeld(img, names)
-	out := admin.Release{DryRun: dryRun, Topics: []admin.ReleasedTopic{}}
+	out := api.Release{DryRun: dryRun, Topics: []api.ReleasedTopic{}}
 	if err != nil || len(held) == 0 {
 		return out, err
 	}
 	if older := u.opt.Older(metadata.HoldEntries); len(older) > 0 {
-		return out, hint.With(fmt.Errorf("%w: nodes of older releases are in the cluster: %v", admin.ErrRefused, older),
+		return out, hint.With(fmt.Errorf("%w: nodes of older releases are in the cluster: %v", api.ErrRefused, older),
 			"finish the upgrade")
 	}
 	u.count(ctx, img, held, &out)
@@ -58,7 +58,7 @@ func (u *Upkeep) Release(ctx context.Context, names []string, dryRun bool) (admi
 		cmd.Topics = append(cmd.Topics, t.ID)
 	}
 	if _, err := u.opt.Submit(ctx, cmd); err != nil {
-		return out, fmt.Errorf("%w: %w", admin.ErrUnavailable, err)
+		return out, fmt.Errorf("%w: %w", api.ErrUnavailable, err)
 	}
 	for _, t := range out.Topics {
 		u.opt.Log.Info("released a topic: its retention goes on", "topic", t.Topic, "removed_records", t.RemovedRecords,
@@ -71,7 +71,7 @@ func (u *Upkeep) Release(ctx context.Context, names []string, dryRun bool) (admi
 func chooseHeld(img *metadata.Image, names []string) ([]*metadata.Topic, error) {
 	for _, name := range names {
 		if img.Topic(name) == nil {
-			return nil, hint.With(fmt.Errorf("%w: topic %q does not exist", admin.ErrRefused, name),
+			return nil, hint.With(fmt.Errorf("%w: topic %q does not exist", api.ErrRefused, name),
 				"'chronik cluster release --dry-run' lists the held topics")
 		}
 	}
@@ -81,7 +81,7 @@ func chooseHeld(img *metadata.Image, names []string) ([]*metadata.Topic, error) 
 }
 
 // count asks all nodes, and adds a row for each held topic to out.
-func (u *Upkeep) count(ctx context.Context, img *metadata.Image, held []*metadata.Topic, out *admin.Release) {
+func (u *Upkeep) count(ctx context.Context, img *metadata.Image, held []*metadata.Topic, out *api.Release) {
 	all := surplus{}
 	for _, answer := range peers.Each(peers.Nodes(img, u.opt.Peers.Self), func(node ident.NodeID) surplus {
 		if node == u.opt.Peers.Self {
@@ -96,7 +96,7 @@ func (u *Upkeep) count(ctx context.Context, img *metadata.Image, held []*metadat
 	}
 	groups := slices.Clone(img.Coordinators)
 	for _, t := range held {
-		row := admin.ReleasedTopic{Topic: t.Name, Compacted: u.opt.Settings(img, t).Compact}
+		row := api.ReleasedTopic{Topic: t.Name, Compacted: u.opt.Settings(img, t).Compact}
 		for _, p := range slices.Concat(t.Partitions, img.Coordinators) {
 			row.Add(all[p.Group][t.Name])
 		}
@@ -123,22 +123,18 @@ func (u *Upkeep) ownSurplus() surplus {
 				return
 			}
 		}
-		s := admin.Surplus{Records: end - start, RemovedRecords: max(0, min(from, end)-start)}
+		s := api.Surplus{Records: end - start, RemovedRecords: max(0, min(from, end)-start)}
 		for _, i := range p.Segments() {
 			if i.NextOffset <= from {
 				s.RemovedBytes += i.Size
 			}
 		}
-		own[p.Group] = map[string]admin.Surplus{topic: s}
+		own[p.Group] = map[string]api.Surplus{topic: s}
 	})
-	for g, c := range u.opt.Serving.Coordinators.All() {
-		expired, serves := c.HeldOffsets()
-		if !serves {
-			continue
-		}
-		own[g] = map[string]admin.Surplus{}
+	for g, expired := range u.opt.HeldOffsets() {
+		own[g] = map[string]api.Surplus{}
 		for topic, n := range expired {
-			own[g][topic] = admin.Surplus{ExpiredOffsets: n}
+			own[g][topic] = api.Surplus{ExpiredOffsets: n}
 		}
 	}
 	return own

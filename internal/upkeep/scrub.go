@@ -35,7 +35,7 @@ func (u *Upkeep) scrub(ctx context.Context) {
 	}
 	for last := u.opt.Wall(); task.Sleep(ctx, max(min(scrubLook, every), time.Second)); {
 		now := u.opt.Wall()
-		for _, p := range u.opt.Serving.Partitions.List() {
+		for _, p := range u.opt.Partitions.List() {
 			if scrubTurn(p.Replica, every, last) != scrubTurn(p.Replica, every, now) {
 				u.scrubReplica(ctx, p, limit)
 			}
@@ -44,7 +44,7 @@ func (u *Upkeep) scrub(ctx context.Context) {
 	}
 }
 
-func (u *Upkeep) scrubReplica(ctx context.Context, p serving.Side[*partition.Partition], limit segment.Limit) {
+func (u *Upkeep) scrubReplica(ctx context.Context, p serving.Entry[*partition.Partition], limit segment.Limit) {
 	log, began := u.opt.Log.With("replica", uint64(p.Replica)), time.Now()
 	u.opt.Damage.scrubs(p.Replica)
 	err := p.Serves.Scrub(ctx, limit)

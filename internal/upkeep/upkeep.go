@@ -39,12 +39,16 @@ type Options struct {
 	Raftlog     *raftlog.Log
 	Metadata    *metadata.Store
 	Leaders     *leaders.Table
-	Serving     *serving.Registry
+	Partitions  *serving.Partitions
 	Damage      *Damage
 	Peers       peers.Peers
 	// Submit applies a metadata command. ReadMetadata waits until the Image is current.
 	Submit       func(context.Context, metadata.Command) (any, error)
 	ReadMetadata func(context.Context) error
+	// DropOffsets removes the offsets that consumer groups have committed for some topics.
+	DropOffsets func(gone func(topic string) bool)
+	// HeldOffsets counts the offsets that only a hold keeps, by topic, for each shard that this node coordinates.
+	HeldOffsets func() map[ident.GroupID]map[string]int
 	// SourceStart returns the log start of the source of a mirror's partition; -1 if it is unknown.
 	SourceStart func(ident.GroupID) int64
 	// Settings returns the settings that hold for a topic.
@@ -79,7 +83,7 @@ func (u *Upkeep) Run(ctx context.Context) {
 // led calls fn for each topic partition this node leads, with its topic's name and settings.
 func (o *Options) led(img *metadata.Image, fn func(serving.LedPartition, string, topicconfig.Values)) {
 	known := map[*metadata.Topic]topicconfig.Values{} // the key nil is for all topics without settings
-	for _, p := range o.Serving.Led() {
+	for _, p := range o.Partitions.Led() {
 		named := img.Partition(p.Group)
 		if named == nil {
 			continue

@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/acl"
 	"chronik/internal/bytepool"
 	"chronik/internal/invariant"
 )
@@ -29,7 +30,7 @@ type Conn struct {
 	cancel   context.CancelFunc
 	br       *bufio.Reader
 	// client is the identity of the other end. A login replaces it.
-	client atomic.Pointer[Client]
+	client atomic.Pointer[acl.Client]
 	login  login
 	// Memory belongs to the handler, which uses it only in Serve, on the reading goroutine.
 	Memory any
@@ -61,7 +62,7 @@ type Conn struct {
 	below   *belowTLS
 
 	// noted is the client when note last looked, visitor is its result. See visitors.go.
-	noted   atomic.Pointer[Client]
+	noted   atomic.Pointer[acl.Client]
 	visitor atomic.Pointer[Visitor]
 }
 
@@ -84,7 +85,7 @@ type pending struct {
 
 func newConn(s *Server, nc net.Conn, l *Listener) *Conn {
 	c := &Conn{srv: s, listener: l, nc: nc, remote: nc.RemoteAddr().String(), br: bufio.NewReaderSize(nc, 4<<10)}
-	c.client.Store(&Client{Listener: l.Name, Addr: addrOf(nc.RemoteAddr()), Local: isLocal(nc)})
+	c.client.Store(&acl.Client{Listener: l.Name, Addr: addrOf(nc.RemoteAddr()), Local: isLocal(nc)})
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.readable, c.writable = sync.NewCond(&c.mu), sync.NewCond(&c.mu)
 	return c

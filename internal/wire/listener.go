@@ -4,6 +4,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"net"
+
+	"chronik/internal/acl"
 )
 
 // Listener describes an address at which a server accepts clients.
@@ -20,7 +22,7 @@ type Listener struct {
 }
 
 // plaintext is the Listener of Serve.
-var plaintext = &Listener{Name: MainListener, Plaintext: true}
+var plaintext = &Listener{Name: acl.MainListener, Plaintext: true}
 
 // Serve is ServeAs for the main listener without TLS.
 func (s *Server) Serve(l net.Listener) error { return s.ServeAs(l, plaintext) }

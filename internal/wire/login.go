@@ -9,23 +9,25 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/acl"
 )
 
 // Logins checks the logins of clients with SASL.
 type Logins interface {
 	// Required reports whether the client must log in before all other requests.
-	Required(c *Client) bool
+	Required(c *acl.Client) bool
 	// Mechanisms returns the mechanisms that the client may use.
-	Mechanisms(c *Client) []string
+	Mechanisms(c *acl.Client) []string
 	// Begin begins a login with one of them. c is the client as it was before all logins.
-	Begin(c *Client, mechanism string) Login
+	Begin(c *acl.Client, mechanism string) Login
 }
 
 // Login is one login. It is used by one goroutine.
 type Login interface {
 	// Next checks the client's next token. After the last one, it returns the client with its user. An error is a
 	// *LoginError, or the connection has ended.
-	Next(ctx context.Context, token []byte) (answer []byte, as *Client, err error)
+	Next(ctx context.Context, token []byte) (answer []byte, as *acl.Client, err error)
 	// Valid reports whether the user still exists. It is called after the login has taken effect.
 	Valid() bool
 }
@@ -53,7 +55,7 @@ type login struct {
 	required bool
 	done     bool // a login has succeeded
 	// before is the client without a login.
-	before *Client
+	before *acl.Client
 	// failed: the connection ends as soon as the client has read the answer.
 	failed bool
 	// current is the login in progress.
@@ -150,7 +152,7 @@ func (c *Conn) NextToken(token []byte) (answer []byte, rest time.Duration, err e
 }
 
 // loggedIn gives the connection its new identity.
-func (c *Conn) loggedIn(by Login, as *Client) (rest time.Duration, err error) {
+func (c *Conn) loggedIn(by Login, as *acl.Client) (rest time.Duration, err error) {
 	if before := c.client.Load(); c.login.done && before.User != as.User {
 		return 0, &LoginError{Text: "a connection cannot change its user"}
 	}
@@ -238,13 +240,13 @@ func (c *Conn) awaitQuiet() bool {
 
 // CloseUser ends all connections on which this user has logged in, and returns their number.
 func (s *Server) CloseUser(user string) int {
-	return s.CloseIf(func(c *Client) bool { return user != "" && c.User == user })
+	return s.CloseIf(func(c *acl.Client) bool { return user != "" && c.User == user })
 }
 
 // Clients returns the identities of all open connections.
-func (s *Server) Clients() []*Client {
+func (s *Server) Clients() []*acl.Client {
 	conns := s.open()
-	out := make([]*Client, len(conns))
+	out := make([]*acl.Client, len(conns))
 	for i, c := range conns {
 		out[i] = c.client.Load()
 	}

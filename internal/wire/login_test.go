@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/acl"
 	"chronik/internal/testkit"
 )
 
@@ -26,9 +27,9 @@ type testLogins struct {
 	deleted  string // a user that no longer exists
 }
 
-func (l *testLogins) Required(*Client) bool           { return true }
-func (l *testLogins) Mechanisms(*Client) []string     { return []string{"TEST"} }
-func (l *testLogins) Begin(c *Client, _ string) Login { return &testLogin{testLogins: l, c: c} }
+func (l *testLogins) Required(*acl.Client) bool           { return true }
+func (l *testLogins) Mechanisms(*acl.Client) []string     { return []string{"TEST"} }
+func (l *testLogins) Begin(c *acl.Client, _ string) Login { return &testLogin{testLogins: l, c: c} }
 
 func (l *testLogin) Valid() bool {
 	l.mu.Lock()
@@ -38,11 +39,11 @@ func (l *testLogin) Valid() bool {
 
 type testLogin struct {
 	*testLogins
-	c    *Client
+	c    *acl.Client
 	user string
 }
 
-func (l *testLogin) Next(_ context.Context, token []byte) ([]byte, *Client, error) {
+func (l *testLogin) Next(_ context.Context, token []byte) ([]byte, *acl.Client, error) {
 	if string(token) == "more" {
 		return []byte("go on"), nil, nil
 	}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/acl"
 )
 
 // Request is one decoded request.
@@ -27,9 +29,9 @@ type Request struct {
 	// Waited is how long a Fetch request has waited for new records. The handler sets it before it replies.
 	Waited time.Duration
 
-	client *Client  // nil without a socket
-	p      *pending // nil without a socket
-	buf    *[]byte  // the frame, if Release may give it back
+	client *acl.Client // nil without a socket
+	p      *pending    // nil without a socket
+	buf    *[]byte     // the frame, if Release may give it back
 }
 
 // Handler serves requests.
@@ -318,7 +320,7 @@ func (s *Server) Close(ctx context.Context) error {
 }
 
 // CloseIf ends the connections whose clients match, and returns their number.
-func (s *Server) CloseIf(match func(*Client) bool) int {
+func (s *Server) CloseIf(match func(*acl.Client) bool) int {
 	n := 0
 	for _, c := range s.open() {
 		if match(c.client.Load()) {

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"chronik/internal/acl"
 )
 
 // handshakeRecord is the first byte of a TLS connection. A Kafka request of at most 100 MiB begins with 0 to 6.
@@ -90,7 +92,7 @@ func (c *Conn) handshake() error {
 }
 
 // identify stores the identity that the client's certificate gives.
-func (c *Conn) identify(client *Client, state tls.ConnectionState) (err error) {
+func (c *Conn) identify(client *acl.Client, state tls.ConnectionState) (err error) {
 	if len(state.PeerCertificates) == 0 {
 		return nil
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/acl"
 	"chronik/internal/certs"
 	"chronik/internal/certs/certstest"
 )
@@ -102,7 +103,7 @@ func (r *rig) awaitLog(text string) {
 // One port serves clients with TLS and without it, and each request has the identity of its connection.
 func TestBothOnOnePort(t *testing.T) {
 	conf := newTestTLS(t)
-	clients := make(chan *Client, 1)
+	clients := make(chan *acl.Client, 1)
 	r := start(t, Options{}, func(_ context.Context, req *Request, reply func(kmsg.Response)) {
 		clients <- req.Client()
 		reply(echo(req))
@@ -181,7 +182,7 @@ func TestClientReadsRefusal(t *testing.T) {
 func TestCertificateNamesUser(t *testing.T) {
 	conf := newTestTLS(t)
 	conf.server.ClientAuth = tls.VerifyClientCertIfGiven
-	clients := make(chan *Client, 1)
+	clients := make(chan *acl.Client, 1)
 	r := start(t, Options{}, func(_ context.Context, req *Request, reply func(kmsg.Response)) {
 		clients <- req.Client()
 		reply(echo(req))
@@ -209,7 +210,7 @@ func TestCertificateNamesUser(t *testing.T) {
 		got.Certificate != certs.Serial(leaf) {
 		t.Errorf("%+v", got)
 	}
-	if n := r.srv.CloseIf(func(c *Client) bool { return c.User == "billing" }); n != 1 {
+	if n := r.srv.CloseIf(func(c *acl.Client) bool { return c.User == "billing" }); n != 1 {
 		t.Errorf("%d connections were closed", n)
 	}
 	r.dialTLS(pair("nobody")).expectClosed()

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"chronik/internal/acl"
 )
 
 // maxVisitors limits the clients that a server remembers.
@@ -41,7 +43,7 @@ func (c *Conn) note(r *Request) {
 }
 
 // visitorOf returns false for a client with TLS and a user.
-func visitorOf(c *Client) (Visitor, bool) {
+func visitorOf(c *acl.Client) (Visitor, bool) {
 	return Visitor{Listener: c.Listener, Addr: c.Addr, User: c.User, TLS: c.TLS}, !c.Local && (!c.TLS || c.User == "")
 }
 

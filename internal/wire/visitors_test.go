@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"testing"
 	"time"
+
+	"chronik/internal/acl"
 )
 
 // TestVisitors checks that a server remembers the clients without TLS or a user, and only the latest of very many.
@@ -11,10 +13,10 @@ func TestVisitors(t *testing.T) {
 	s := NewServer(Options{})
 	start := time.Unix(1_000_000, 0)
 	addr := netip.MustParseAddr("10.0.0.9")
-	send := func(c *Conn, client *Client, key int16, id string, at time.Time) {
+	send := func(c *Conn, client *acl.Client, key int16, id string, at time.Time) {
 		c.note(&Request{client: client, Key: key, ClientID: id, Received: at})
 	}
-	plain, safe := &Client{Listener: "main", Addr: addr}, &Client{
+	plain, safe := &acl.Client{Listener: "main", Addr: addr}, &acl.Client{
 		Listener: "main", Addr: addr, User: "billing", TLS: true,
 	}
 	c := &Conn{srv: s}
@@ -23,7 +25,7 @@ func TestVisitors(t *testing.T) {
 		t.Errorf("before its login: %v", got)
 	}
 	send(c, safe, keyProduce, "app", start)
-	send(&Conn{srv: s}, &Client{Local: true}, keyProduce, "app", start)
+	send(&Conn{srv: s}, &acl.Client{Local: true}, keyProduce, "app", start)
 	if got := s.Visitors(start); len(got) != 0 {
 		t.Errorf("protected clients: %v", got)
 	}

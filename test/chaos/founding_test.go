@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -46,7 +46,7 @@ func TestLongFoundingUnderKills(t *testing.T) {
 		took := e.c.Eventually(30*time.Second, "one whole cluster", func() error {
 			clear(ids)
 			for _, n := range e.c.Nodes() {
-				var v admin.Cluster
+				var v api.Cluster
 				if err := e.c.Get(n.ID, "/v1/cluster", &v); err != nil {
 					return err
 				}

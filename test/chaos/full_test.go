@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -83,8 +83,8 @@ func TestLongRetentionFreesAFullDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	disk := func() *admin.Disk {
-		var rs admin.Replicas
+	disk := func() *api.Disk {
+		var rs api.Replicas
 		if err := c.Get(full, "/v1/replicas", &rs); err != nil || rs.Disk == nil {
 			t.Fatalf("node %d reports no disk: %v", full, err)
 		}
@@ -92,7 +92,7 @@ func TestLongRetentionFreesAFullDisk(t *testing.T) {
 	}
 	c.Eventually(10*time.Second, "the full disk is reported", func() error {
 		c.FillDisk(full, 0) // again and again, because the node frees space
-		if d := disk(); d.State != admin.DiskFull {
+		if d := disk(); d.State != api.DiskFull {
 			return fmt.Errorf("%+v", d)
 		}
 		return c.Ready(full)
@@ -109,14 +109,14 @@ func TestLongRetentionFreesAFullDisk(t *testing.T) {
 		c.FillDisk(full, 0)
 		<-time.After(500 * time.Millisecond)
 	}
-	if d := disk(); d.State != admin.DiskFull {
+	if d := disk(); d.State != api.DiskFull {
 		t.Errorf("%+v: this proves nothing", d)
 	}
 	if out, err := c.CLI("topic", "alter", topic, "--config", "retention.bytes=4194304"); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	took := c.Eventually(90*time.Second, "the disk has room and all replicas are equal", func() error {
-		if d := disk(); d.State == admin.DiskFull {
+		if d := disk(); d.State == api.DiskFull {
 			return fmt.Errorf("%+v", d)
 		}
 		for i := range partitions {

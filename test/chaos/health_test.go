@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -20,7 +20,7 @@ func (e *env) verdicts(healthy bool, why string) time.Duration {
 	e.t.Helper()
 	return e.c.Eventually(time.Minute, fmt.Sprintf("%s, so healthy is %v", why, healthy), func() error {
 		for id := 1; id <= 3; id++ {
-			var h admin.Health
+			var h api.Health
 			if err := e.c.Get(id, "/v1/health", &h); err != nil || h.Healthy != healthy {
 				return errors.Join(err, fmt.Errorf("node %d: %s: %+v", id, h.Summary, h.Problems))
 			}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/metadata"
 	"chronik/test/harness"
 )
@@ -71,7 +71,7 @@ func TestLongIdleGroups(t *testing.T) {
 // resting reports whether every group is idle, except the metadata group, which is never idle.
 func resting(c *harness.Cluster) error {
 	for _, n := range c.Nodes() {
-		var rs admin.Replicas
+		var rs api.Replicas
 		if err := c.Get(n.ID, "/v1/replicas", &rs); err != nil {
 			return err
 		}

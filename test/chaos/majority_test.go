@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -34,7 +34,7 @@ func TestLongTwoOfThreeWiped(t *testing.T) {
 	c.CreateTopic("orders", 1)
 	fill(t, c.Client(kgo.ProducerLinger(0)), 0, 150)
 	c.Eventually(10*time.Second, "all nodes have all", func() error { return c.DigestsEqual("orders", 0, 150) })
-	digest := func() (d admin.Digest) {
+	digest := func() (d api.Digest) {
 		if err := c.Get(1, "/v1/digest?topic=orders&partition=0", &d); err != nil {
 			t.Error(err)
 		}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -112,7 +112,7 @@ func ledByOthers(c *harness.Cluster, id int) error {
 		if n.ID == id {
 			continue
 		}
-		var rs admin.Replicas
+		var rs api.Replicas
 		if err := c.Get(n.ID, "/v1/replicas", &rs); err != nil {
 			return err
 		}

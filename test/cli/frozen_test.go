@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -26,7 +26,7 @@ func TestLongFrozenNode(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = syscall.Kill(c.Node(1).PID, syscall.SIGCONT) })
 	c.Eventually(20*time.Second, "the others notice it", func() error {
-		var cl admin.Cluster
+		var cl api.Cluster
 		if err := c.Get(2, "/v1/cluster", &cl); err != nil {
 			return err
 		}

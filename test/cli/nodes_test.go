@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -62,9 +62,9 @@ func TestLongNodesLeave(t *testing.T) {
 		strings.Repeat("a record\n", 5000))
 }
 
-func draining(t *testing.T, c *harness.Cluster) []admin.Draining {
+func draining(t *testing.T, c *harness.Cluster) []api.Draining {
 	t.Helper()
-	var all admin.Moves
+	var all api.Moves
 	if err := c.Get(1, "/v1/cluster/moves", &all); err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +75,7 @@ func draining(t *testing.T, c *harness.Cluster) []admin.Draining {
 func held(t *testing.T, c *harness.Cluster, id, n int) {
 	t.Helper()
 	c.Eventually(10*time.Second, fmt.Sprintf("node %d has %d replicas", id, n), func() error {
-		var got admin.Replicas
+		var got api.Replicas
 		if err := c.Get(id, "/v1/replicas", &got); err != nil {
 			return err
 		}
@@ -112,7 +112,7 @@ func TestLongReplicationFactor(t *testing.T) {
 		"--replication-factor", "4")
 	must(t, c, "", "topic", "alter", "orders", "--replication-factor", "3")
 	c.Eventually(60*time.Second, "the coordinators have three replicas", func() error {
-		var cl admin.Cluster
+		var cl api.Cluster
 		if err := c.Get(1, "/v1/cluster", &cl); err != nil {
 			return err
 		}
@@ -123,7 +123,7 @@ func TestLongReplicationFactor(t *testing.T) {
 		}
 		return nil
 	})
-	var h admin.Health
+	var h api.Health
 	if err := json.Unmarshal([]byte(must(t, c, "", "health", "--wait", "20s", "--json")), &h); err != nil ||
 		len(h.Problems) > 0 {
 		t.Errorf("%v, %+v", err, h)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -90,7 +90,7 @@ func takeSnapshots(c *harness.Cluster, p *page) {
 	p.tb.Helper()
 	index := func(group string) uint64 {
 		p.tb.Helper()
-		var all admin.Snapshots
+		var all api.Snapshots
 		if err := c.Get(1, "/v1/snapshots?archived=false", &all); err != nil {
 			p.tb.Fatal(err)
 		}

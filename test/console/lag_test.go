@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -34,7 +34,7 @@ func TestNightlyLag(t *testing.T) {
 		}
 		for node := 1; node <= 3; node++ {
 			m.c.Eventually(time.Minute, "the lag is measured", func() error {
-				var h admin.LagHistory
+				var h api.LagHistory
 				if err := m.c.Get(node, "/v1/groups/history", &h); err != nil {
 					return err
 				}
@@ -53,7 +53,7 @@ func TestNightlyLag(t *testing.T) {
 	m.click("billing")
 	m.await(`document.querySelector('figure [role=img]')?.ariaLabel.includes('lag: now 2, highest 2')`)
 	m.inAllLooks("lag-chart")
-	var h admin.LagHistory
+	var h api.LagHistory
 	if err := m.eval("fetch('/v1/groups/history').then(r => r.json())", &h); err != nil || len(h.Groups) != 1 {
 		t.Errorf("the guest sees the groups %v: %v", slices.Sorted(maps.Keys(h.Groups)), err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/console"
 	"chronik/test/harness"
 )
@@ -37,7 +38,7 @@ func TestLongMirror(t *testing.T) {
 	p.inspect("mirror")
 	state := func(topic string, want string) {
 		t.Helper()
-		var m admin.Mirror
+		var m api.Mirror
 		if err := c.Get(1, "/v1/mirrors/old?topic="+topic, &m); err != nil || m.Topics[0].State != want {
 			t.Fatalf("the mirror has %+v, %v; want the state %s", m.Topics, err, want)
 		}
@@ -45,10 +46,10 @@ func TestLongMirror(t *testing.T) {
 
 	p.press("Pause carts")
 	p.waitFor("Pause carts?", "chronik mirror pause old carts")
-	state("carts", admin.CopyMirroring)
+	state("carts", api.CopyMirroring)
 	p.confirm("Paused 1 topic.", "1 paused")
-	state("carts", admin.CopyPaused)
-	state("orders", admin.CopyMirroring)
+	state("carts", api.CopyPaused)
+	state("orders", api.CopyMirroring)
 	if focused := p.value("document.activeElement.ariaLabel ?? ''"); focused != "Resume carts" {
 		t.Errorf("after the pause, the focus is on %q", focused)
 	}
@@ -67,7 +68,7 @@ func TestLongMirror(t *testing.T) {
 
 	p.click("All mirrors")
 	p.waitFor("1 paused", "1 promoted", shown)
-	state("orders", admin.CopyPromoted)
+	state("orders", api.CopyPromoted)
 	p.press("Resume all topics of old")
 	p.waitFor("chronik mirror resume old --all")
 	p.confirm("Resumed 1 topic.", "1 mirroring")
@@ -132,30 +133,30 @@ func (p *page) inspect(name string) {
 }
 
 // troubledMirror has each state that takes a real cluster long to reach. They follow 5,000 healthy topics and groups.
-func troubledMirror() admin.Mirror {
-	m := admin.Mirror{
+func troubledMirror() api.Mirror {
+	m := api.Mirror{
 		Name: "old", From: []string{"kafka1:9092"}, Software: "Kafka " + markup, Include: []string{"*"},
 		Exclude: []string{"tmp-*"}, Forward: true, BytesPerSecond: 84e6, Problems: []string{"no answer from " + markup},
-		Skipped: []admin.SkippedTopic{{Topic: markup, Reason: "it has old messages " + markup}},
+		Skipped: []api.SkippedTopic{{Topic: markup, Reason: "it has old messages " + markup}},
 	}
 	for i := range 5000 {
 		name := fmt.Sprintf("healthy-%04d", i)
-		m.Topics = append(m.Topics, admin.MirrorTopic{Topic: name, State: admin.CopyMirroring, Partitions: 1})
-		m.Groups = append(m.Groups, admin.MirrorGroup{Group: name, Topics: []string{name}})
+		m.Topics = append(m.Topics, api.MirrorTopic{Topic: name, State: api.CopyMirroring, Partitions: 1})
+		m.Groups = append(m.Groups, api.MirrorGroup{Group: name, Topics: []string{name}})
 	}
-	m.Topics = append(m.Topics, []admin.MirrorTopic{
-		{Topic: "clicks", State: admin.CopyCopying, LagRecords: 1234567, Percent: 61.7, SecondsLeft: 7200},
-		{Topic: "carts", State: admin.CopyStopped, Reason: "deleted", Problem: "it is gone " + markup},
-		{Topic: "stock", State: admin.CopyStopped, Reason: "diverged", Problem: "the logs differ at offset 7"},
-		{Topic: "wages", State: admin.CopyStopped, Reason: "refused", Problem: "the source refuses to read"},
-		{Topic: "bills", State: admin.CopyPromoting, Obstacles: []string{"a transaction is open"}},
-		{Topic: strings.Repeat("long", 60), State: admin.CopyMirroring, Failure: "the time was up"},
+	m.Topics = append(m.Topics, []api.MirrorTopic{
+		{Topic: "clicks", State: api.CopyCopying, LagRecords: 1234567, Percent: 61.7, SecondsLeft: 7200},
+		{Topic: "carts", State: api.CopyStopped, Reason: "deleted", Problem: "it is gone " + markup},
+		{Topic: "stock", State: api.CopyStopped, Reason: "diverged", Problem: "the logs differ at offset 7"},
+		{Topic: "wages", State: api.CopyStopped, Reason: "refused", Problem: "the source refuses to read"},
+		{Topic: "bills", State: api.CopyPromoting, Obstacles: []string{"a transaction is open"}},
+		{Topic: strings.Repeat("long", 60), State: api.CopyMirroring, Failure: "the time was up"},
 		{
-			Topic: "orders", State: admin.CopyPromoted, Switched: true, LateRecords: 2,
-			Details: []admin.MirrorPartition{{Partition: 4, End: 10, SourceEnd: 12, Switched: true}},
+			Topic: "orders", State: api.CopyPromoted, Switched: true, LateRecords: 2,
+			Details: []api.MirrorPartition{{Partition: 4, End: 10, SourceEnd: 12, Switched: true}},
 		},
 	}...)
-	m.Groups = append(m.Groups, []admin.MirrorGroup{
+	m.Groups = append(m.Groups, []api.MirrorGroup{
 		{Group: markup, MembersThere: 2, Waiting: "it has members in the source", Topics: []string{"orders"}},
 		{Group: "twice", Here: true, MembersHere: 1, MembersThere: 3, Topics: []string{}},
 	}...)
@@ -163,7 +164,7 @@ func troubledMirror() admin.Mirror {
 }
 
 // serveMirror serves the console with fixed answers about a mirror, and returns its address.
-func serveMirror(t *testing.T, m admin.Mirror) string {
+func serveMirror(t *testing.T, m api.Mirror) string {
 	t.Helper()
 	mux := http.NewServeMux()
 	mux.Handle(console.Path, console.Handler())
@@ -174,7 +175,7 @@ func serveMirror(t *testing.T, m admin.Mirror) string {
 	}
 	answer("/v1/login", admin.Login{})
 	answer("/v1/overview", map[string]any{"healthy": true, "nodes": []int{}})
-	answer("/v1/mirrors", map[string]any{"mirrors": []admin.Mirror{m}})
+	answer("/v1/mirrors", map[string]any{"mirrors": []api.Mirror{m}})
 	m.Topics = m.Topics[len(m.Topics)-1:]
 	answer("/v1/mirrors/old", m)
 	server := httptest.NewServer(mux)

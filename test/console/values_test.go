@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"chronik/internal/acl"
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/config"
 	"chronik/internal/group"
 	"chronik/internal/metadata"
@@ -21,9 +21,9 @@ func TestValues(t *testing.T) {
 	t.Parallel()
 	securities := regexp.MustCompile("`admin.security`.*One of `(.*?)`\\.").FindStringSubmatch(config.Reference())
 	want := map[string][]string{
-		"levels":     {admin.LevelError, admin.LevelWarning, admin.LevelNote},
-		"diskStates": {admin.DiskOK, admin.DiskNearlyFull, admin.DiskFull},
-		"nodeStates": {admin.NodeUp, admin.NodeStarting, admin.NodeUnreachable, admin.NodeUnknown},
+		"levels":     {api.LevelError, api.LevelWarning, api.LevelNote},
+		"diskStates": {api.DiskOK, api.DiskNearlyFull, api.DiskFull},
+		"nodeStates": {api.NodeUp, api.NodeStarting, api.NodeUnreachable, api.NodeUnknown},
 		"groupStates": names(group.Empty, group.PreparingRebalance, group.CompletingRebalance, group.Stable,
 			group.Dead, "Assigning", "Reconciling"),
 		"groupKinds":        {operate.KindClassic, operate.KindConsumer, operate.KindShare},
@@ -34,8 +34,8 @@ func TestValues(t *testing.T) {
 		"aclModes":          {"unknown", "off", string(metadata.ACLAudit), string(metadata.ACLOn)},
 		"adminSecurities":   strings.Split(securities[1], "`, `"),
 		"copyStates": {
-			admin.CopyCopying, admin.CopyMirroring, admin.CopyPaused, admin.CopyStopped, admin.CopyPromoting,
-			admin.CopyPromoted, admin.CopyFailedOver,
+			api.CopyCopying, api.CopyMirroring, api.CopyPaused, api.CopyStopped, api.CopyPromoting,
+			api.CopyPromoted, api.CopyFailedOver,
 		},
 	}
 	source, err := os.ReadFile("../../console/src/types.ts")

@@ -23,7 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/broker"
 	"chronik/internal/bucket"
 	"chronik/internal/config"
@@ -238,17 +238,17 @@ func answered(path string, resp *http.Response, err error, into any) error {
 }
 
 // replica returns node i's replica of partition p.
-func (c *cluster) replica(i int, p int32) (admin.Replica, error) {
-	var rs admin.Replicas
+func (c *cluster) replica(i int, p int32) (api.Replica, error) {
+	var rs api.Replicas
 	if err := c.get(i, "/v1/replicas", &rs); err != nil {
-		return admin.Replica{}, err
+		return api.Replica{}, err
 	}
 	for _, r := range rs.Replicas {
 		if r.Topic == topic && r.Partition == p {
 			return r, nil
 		}
 	}
-	return admin.Replica{}, fmt.Errorf("node %d has no replica of %s-%d", i+1, topic, p)
+	return api.Replica{}, fmt.Errorf("node %d has no replica of %s-%d", i+1, topic, p)
 }
 
 // eventually calls f every 10 ms until it returns nil.
@@ -395,9 +395,9 @@ func (c *cluster) digestsEqual(ends [partitions]int64) {
 	c.t.Helper()
 	for p, to := range ends {
 		c.eventually("digests are equal", func() error {
-			var first admin.Digest
+			var first api.Digest
 			for i := range c.nodes {
-				var d admin.Digest
+				var d api.Digest
 				if err := c.get(i, fmt.Sprintf("/v1/digest?topic=%s&partition=%d", topic, p), &d); err != nil {
 					return err
 				}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/bucket"
 	"chronik/internal/ident"
@@ -162,7 +162,7 @@ func (f *life) upload() {
 	t.Helper()
 	now := map[ident.GroupID]ident.Index{}
 	f.c.eventually("checkpoints are uploaded", func() error { // an upload should end within its grace time
-		var done admin.Snapshots
+		var done api.Snapshots
 		if err := f.c.post(0, "/v1/snapshots?upload=true&topic="+topic, &done); err != nil {
 			return err
 		}

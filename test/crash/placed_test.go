@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -224,7 +224,7 @@ func TestLongFailedSyncOfBlocks(t *testing.T) {
 }
 
 // failBlocks fails the next sync of a segment of the replica in the data loop. The result is true afterwards.
-func (d *disk) failBlocks(r admin.Replica) *atomic.Bool {
+func (d *disk) failBlocks(r api.Replica) *atomic.Bool {
 	var failed atomic.Bool
 	fail := func(name string, places []string) error {
 		inLoop := slices.ContainsFunc(places, func(p string) bool { return strings.HasPrefix(p, "raftlog/filewrite") })
@@ -239,9 +239,9 @@ func (d *disk) failBlocks(r admin.Replica) *atomic.Bool {
 }
 
 // topicReplicas returns the replicas of the topic, by node and partition.
-func (c *cluster) topicReplicas() [][partitions]admin.Replica {
+func (c *cluster) topicReplicas() [][partitions]api.Replica {
 	c.t.Helper()
-	all := make([][partitions]admin.Replica, len(c.nodes))
+	all := make([][partitions]api.Replica, len(c.nodes))
 	for i := range all {
 		for p := range int32(partitions) {
 			c.eventually("the replica is there", func() (err error) {
@@ -254,7 +254,7 @@ func (c *cluster) topicReplicas() [][partitions]admin.Replica {
 }
 
 // onlyHalted checks that a node's replica of partition 0 has halted and is replaced, and that all others still run.
-func (c *cluster) onlyHalted(node int, before [][partitions]admin.Replica) {
+func (c *cluster) onlyHalted(node int, before [][partitions]api.Replica) {
 	c.t.Helper()
 	c.eventually("the halted replica is replaced", func() error {
 		r, err := c.replica(node, 0)

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/bucket"
 	"chronik/internal/bucket/buckettest"
 	"chronik/internal/segment"
@@ -134,7 +134,7 @@ func (c *cluster) writeClone() (acks []acked) {
 func (c *cluster) awaitCopied() {
 	c.t.Helper()
 	c.eventually("the clone is copied", func() error {
-		var storage admin.TopicStorage
+		var storage api.TopicStorage
 		err := c.get(0, "/v1/topics/"+cloneTopic+"/storage", &storage)
 		if storage.Origin != nil {
 			return errors.New("it still has an origin")

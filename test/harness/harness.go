@@ -24,7 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/clientfile"
 )
 
@@ -556,21 +556,21 @@ func (c *Cluster) GetText(id int, path string) ([]byte, error) {
 }
 
 // Replica returns node id's running replica of group ("orders-0").
-func (c *Cluster) Replica(id int, group string) (admin.Replica, error) {
-	var rs admin.Replicas
+func (c *Cluster) Replica(id int, group string) (api.Replica, error) {
+	var rs api.Replicas
 	if err := c.Get(id, "/v1/replicas", &rs); err != nil {
-		return admin.Replica{}, err
+		return api.Replica{}, err
 	}
 	for _, r := range rs.Replicas {
 		if r.Group == group {
 			return r, nil
 		}
 	}
-	return admin.Replica{}, fmt.Errorf("node %d has no replica of %s", id, group)
+	return api.Replica{}, fmt.Errorf("node %d has no replica of %s", id, group)
 }
 
 // Leader returns the node that reports itself as the leader of group.
-func (c *Cluster) Leader(group string) (int, admin.Replica, error) {
+func (c *Cluster) Leader(group string) (int, api.Replica, error) {
 	var last error
 	for _, n := range c.Nodes() {
 		r, err := c.Replica(n.ID, group)
@@ -579,14 +579,14 @@ func (c *Cluster) Leader(group string) (int, admin.Replica, error) {
 		}
 		last = err
 	}
-	return 0, admin.Replica{}, errors.Join(fmt.Errorf("no leader of %s", group), last)
+	return 0, api.Replica{}, errors.Join(fmt.Errorf("no leader of %s", group), last)
 }
 
 // DigestsEqual compares every node's digest of a partition up to offset to.
 func (c *Cluster) DigestsEqual(topic string, partition int, to int64) error {
-	var first admin.Digest
+	var first api.Digest
 	for i, n := range c.Nodes() {
-		var d admin.Digest
+		var d api.Digest
 		if err := c.Get(n.ID, fmt.Sprintf("/v1/digest?topic=%s&partition=%d", topic, partition), &d); err != nil {
 			return err
 		}

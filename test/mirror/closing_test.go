@@ -9,13 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/mirror/rig/model"
 )
 
 func (x *takeover) awaitClosed() {
 	x.t.Helper()
-	x.awaitOrders("a closed source", func(got admin.MirrorTopic) bool { return !got.Closing })
+	x.awaitOrders("a closed source", func(got api.MirrorTopic) bool { return !got.Closing })
 }
 
 // expectClosed fails unless the source refuses the smallest record, and takes a marker.
@@ -60,7 +60,7 @@ func TestSourceThatAnOlderReleaseHasClosedIsRepaired(t *testing.T) {
 
 		x.do("delete") // a new copy of the closed topic must take writes after its switch
 		x.create(x.old.Addrs(), "replace=true")
-		x.await("orders", admin.CopyMirroring)
+		x.await("orders", api.CopyMirroring)
 		x.promote()
 		x.expectStored(x.send(sent{value: "a record that is larger than a marker"}), 3)
 	})
@@ -79,7 +79,7 @@ func TestSourceWithFixedCompressionIsClosedBySize(t *testing.T) {
 			return model.Action{}
 		})
 		mentions(x.t, x.do("promote", "topic=orders", "close_source=true").Warnings, "up to 10 bytes")
-		x.await("orders", admin.CopyPromoted)
+		x.await("orders", api.CopyPromoted)
 		x.awaitClosed()
 		x.expectError(x.sendTo(x.old.Addr(1), "orders", 0, sent{value: "eleven byte"}), kerr.MessageTooLarge)
 	})
@@ -96,7 +96,7 @@ func TestPromoteChecksTheRightToCloseFirst(t *testing.T) {
 			}
 			mentions(x.t, err, "--operation AlterConfigs --topic orders")
 		}
-		x.await("orders", admin.CopyMirroring)
+		x.await("orders", api.CopyMirroring)
 		x.old.Forbid(false, alter)
 		x.do("promote", "topic=orders", "close_source=true")
 		x.old.Forbid(true, alter)
@@ -124,7 +124,7 @@ func TestDryRunsWarnAndChangeNothing(t *testing.T) {
 		}
 		mentions(x.t, x.do("promote", "all=true", "dry_run=true").Warnings, "have an open transaction")
 		time.Sleep(15 * time.Second)
-		if got, err := x.topic("orders"); got.State != admin.CopyMirroring || len(x.orders.Settings()) > 0 {
+		if got, err := x.topic("orders"); got.State != api.CopyMirroring || len(x.orders.Settings()) > 0 {
 			x.t.Fatalf("%+v, %v; the source has the settings %v", got, err, x.orders.Settings())
 		}
 	})

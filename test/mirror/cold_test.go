@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/bucket/buckettest"
 	"chronik/test/mirror/rig"
 	"chronik/test/mirror/rig/model"
@@ -29,7 +29,7 @@ func TestColdRecordsOfAMirror(t *testing.T) {
 		must(t, err)
 		must(t, changed[0].Err)
 		r.Eventually(3*time.Minute, "all records are cold", func() error {
-			var got admin.TopicStorage
+			var got api.TopicStorage
 			if err := s.Get(1, "/v1/topics/t/storage", &got); err != nil || got.DiskBytes > 0 || got.ColdBytes == 0 {
 				return fmt.Errorf("%+v, %w", got, err)
 			}

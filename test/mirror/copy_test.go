@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/vfs"
 	"chronik/test/mirror/rig"
 	"chronik/test/mirror/rig/model"
@@ -172,7 +172,7 @@ func TestCopyNeedsNoFetchSession(t *testing.T) {
 
 // lastIndexes returns the last index of each Raft log of orders on node 1.
 func (x *pair) lastIndexes() (all []uint64) {
-	var got admin.Replicas
+	var got api.Replicas
 	must(x.t, x.Get(1, "/v1/replicas", &got))
 	for _, r := range got.Replicas {
 		if r.Topic == "orders" {
@@ -296,7 +296,7 @@ func TestChainOfMirrors(t *testing.T) {
 		far.equal()
 		x.neverStopped()
 
-		var circle admin.MirrorPlan
+		var circle api.MirrorPlan
 		must(x.t, x.Post(1, "/v1/mirrors/back?replace=true&from="+far.Addr(1), &circle))
 		if len(circle.Topics) > 0 || !strings.Contains(fmt.Sprint(circle.Skipped), "orders") {
 			x.t.Fatalf("the plan of a circle is %+v", circle)

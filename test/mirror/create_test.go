@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/mirror/rig"
 	"chronik/test/mirror/rig/model"
 )
@@ -23,7 +23,7 @@ import (
 // checkUnchanged fails the test if the cluster has a mirror or a topic.
 func (s *site) checkUnchanged() {
 	s.r.T.Helper()
-	var cluster admin.Cluster
+	var cluster api.Cluster
 	must(s.r.T, s.Get(1, "/v1/cluster", &cluster))
 	if _, err := s.status(); httpStatus(err) != http.StatusNotFound || len(cluster.Topics) > 0 {
 		s.r.T.Fatalf("the cluster has the topics %+v, and the mirror's status has the error %v", cluster.Topics, err)
@@ -224,12 +224,12 @@ func TestAlterKeepsTheSourceAndTheTopics(t *testing.T) {
 		p := old.CreateTopic("orders", 1).Partition(0)
 		old.CreateTopic("carts", 1)
 		s := mirrorOf(r, 1, old.Addrs()[:1], "topics=orders")
-		var wrong, moved admin.MirrorPlan
+		var wrong, moved api.MirrorPlan
 		must(t, s.post("alter", &wrong, "from="+other.Addr(1)))
 		mentions(t, wrong.Nodes, "another cluster answers there")
 		must(t, s.post("alter", &moved, "from="+old.Addr(2), "topics=carts"))
 		mentions(t, moved.Warnings, "still copied: orders")
-		s.await("carts", admin.CopyMirroring)
+		s.await("carts", api.CopyMirroring)
 		p.Append("a=1")
 		r.Eventually(time.Minute, "the copy", func() error { return s.Compare(old, "orders", 0) })
 		if status, err := s.status(); err != nil || wrong.Done || !slices.Equal(status.From, old.Addrs()[1:]) {

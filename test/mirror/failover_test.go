@@ -6,16 +6,16 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // failOver fails "orders" over, and waits until all partitions have switched.
-func (x *takeover) failOver() admin.MirrorTopic {
+func (x *takeover) failOver() api.MirrorTopic {
 	x.t.Helper()
 	began := time.Now()
 	x.do("failover", "topic=orders")
-	got := x.awaitOrders("the failover", func(got admin.MirrorTopic) bool {
-		return got.State == admin.CopyFailedOver && got.Switched
+	got := x.awaitOrders("the failover", func(got api.MirrorTopic) bool {
+		return got.State == api.CopyFailedOver && got.Switched
 	})
 	if took := time.Since(began); took > 3*time.Second {
 		x.t.Fatalf("the failover has taken %v", took)
@@ -38,7 +38,7 @@ func TestFailoverWithoutTheSource(t *testing.T) {
 		x.expectStored(x.send(sent{value: "c"}), 4)
 		x.orders.Partition(1).Withhold(false)
 		x.switchOnSource()
-		x.awaitOrders("the missing records", func(got admin.MirrorTopic) bool { return got.LateRecords == 2 })
+		x.awaitOrders("the missing records", func(got api.MirrorTopic) bool { return got.LateRecords == 2 })
 		x.expectValues(0, "a", "b", "c")
 		x.expectValues(1, "a", "b")
 	})
@@ -46,8 +46,8 @@ func TestFailoverWithoutTheSource(t *testing.T) {
 
 func TestFailoverOfTopicsThatAreNotCopied(t *testing.T) {
 	for state, cause := range map[string]func(x *takeover){
-		admin.CopyPaused:  func(x *takeover) { x.do("pause", "topic=orders") },
-		admin.CopyStopped: func(x *takeover) { x.old.DeleteTopic("orders") },
+		api.CopyPaused:  func(x *takeover) { x.do("pause", "topic=orders") },
+		api.CopyStopped: func(x *takeover) { x.old.DeleteTopic("orders") },
 	} {
 		takeoverOptions{}.run(t, func(x *takeover) {
 			cause(x)

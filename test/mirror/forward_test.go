@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/mirror/rig/model"
 )
 
@@ -57,7 +57,7 @@ func TestForwardedWriteIsAnsweredWhenTheCopyHasIt(t *testing.T) {
 		time.Sleep(time.Second)
 		x.expectError(x.send(sent{value: "not in step"}), kerr.NotEnoughReplicas)
 		p.Withhold(false)
-		x.await("orders", admin.CopyMirroring)
+		x.await("orders", api.CopyMirroring)
 		x.expectStored(x.send(sent{"d", 7, 1}), 3)
 		x.expectValues(0, "a", "b", "c", "d")
 	})
@@ -79,9 +79,9 @@ func TestOldLeaderAnswersNoWriteAfterTheSwitch(t *testing.T) {
 		time.Sleep(time.Second / 4)
 		x.isolate(old, x.r.Net.Cut)
 		x.r.Eventually(time.Minute, "the switch", func() error {
-			var status admin.Mirror
+			var status api.Mirror
 			err := x.Get(old%3+1, "/v1/mirrors/old", &status)
-			if err == nil && status.Topics[0].State != admin.CopyPromoted {
+			if err == nil && status.Topics[0].State != api.CopyPromoted {
 				err = fmt.Errorf("%+v", status.Topics[0])
 			}
 			return err
@@ -91,7 +91,7 @@ func TestOldLeaderAnswersNoWriteAfterTheSwitch(t *testing.T) {
 			x.t.Fatalf("the old leader answers %+v", got)
 		}
 		x.isolate(old, x.r.Net.Heal)
-		x.awaitOrders("the late write", func(got admin.MirrorTopic) bool { return got.LateRecords == 1 })
+		x.awaitOrders("the late write", func(got api.MirrorTopic) bool { return got.LateRecords == 1 })
 		x.expectValues(0, "a", "b")
 		x.expectStored(x.send(sent{"c", 7, 0}), 2)
 	})
@@ -248,7 +248,7 @@ func TestPromoteUnderForwardedLoad(t *testing.T) {
 			x.expectObstacle("the producer ids 42")
 		}
 		began := time.Now()
-		x.await("orders", admin.CopyPromoted)
+		x.await("orders", api.CopyPromoted)
 		if took := time.Since(began); took > 4*time.Second {
 			x.t.Fatalf("the switch came %v after the last direct write", 8*time.Second+took)
 		}

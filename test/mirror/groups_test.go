@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/mirror/rig/model"
 )
 
@@ -131,10 +131,10 @@ func (x *takeover) expectWait(reason string) {
 	}
 }
 
-func (x *takeover) billing() admin.MirrorGroup {
+func (x *takeover) billing() api.MirrorGroup {
 	x.t.Helper()
 	status, err := x.status()
-	i := slices.IndexFunc(status.Groups, func(g admin.MirrorGroup) bool { return g.Group == "billing" })
+	i := slices.IndexFunc(status.Groups, func(g api.MirrorGroup) bool { return g.Group == "billing" })
 	if i < 0 {
 		x.t.Fatalf("the status lacks the consumer group: %+v, %v", status, err)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/mirror/rig/model"
 )
 
@@ -78,9 +78,9 @@ func TestNewTopicOfTheSourceIsLeftAlone(t *testing.T) {
 		if got := x.orders.Partition(0).State(); got.Start != 0 || got.End != 3 {
 			x.t.Fatalf("the new topic is %+v", got)
 		}
-		x.await("orders", admin.CopyStopped)
+		x.await("orders", api.CopyStopped)
 		x.do("recopy", "topic=orders")
-		x.await("orders", admin.CopyMirroring)
+		x.await("orders", api.CopyMirroring)
 		x.promote()
 
 		x.renew()

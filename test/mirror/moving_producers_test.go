@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // numberedProducer writes numbered records to both partitions of "orders", and does not wait for the answers.
@@ -102,7 +102,7 @@ func TestProducersMoveDuringCrashes(t *testing.T) {
 					time.Sleep(time.Duration(random.IntN(14_000)) * time.Millisecond)
 					x.disturb(random)
 				}
-				x.await("orders", admin.CopyPromoted)
+				x.await("orders", api.CopyPromoted)
 				time.Sleep(time.Second)
 				stop()
 			})

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/mirror/rig"
 	"chronik/test/mirror/rig/model"
 )
@@ -69,7 +69,7 @@ func (x *pair) equalAt(topic string, partition int32, lenient ...rig.Leniency) {
 	x.r.Eventually(3*time.Minute, "the copy of "+topic, func() error {
 		return x.Compare(x.old, topic, partition, lenient...)
 	})
-	x.await(topic, admin.CopyMirroring)
+	x.await(topic, api.CopyMirroring)
 }
 
 // paused makes changes while orders is paused.
@@ -84,7 +84,7 @@ func (x *pair) paused(change func()) {
 // stops waits until orders has stopped, and checks the reason and the end of the copy.
 func (x *pair) stops(reason string, end int64) {
 	x.t.Helper()
-	if got := x.await("orders", admin.CopyStopped); got.Reason != reason {
+	if got := x.await("orders", api.CopyStopped); got.Reason != reason {
 		x.t.Fatalf("the copy has stopped as %q, want %q: %s", got.Reason, reason, got.Problem)
 	}
 	x.endsAt(end)

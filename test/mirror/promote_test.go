@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/ident"
 	"chronik/test/mirror/rig/model"
 )
@@ -31,7 +31,7 @@ func TestWritesAreRefusedThenHeldThenAppended(t *testing.T) {
 			}
 		}
 		x.expectValues(0, "a", "b", "txn", "c", "d", "e", "f")
-		if got := x.await("orders", admin.CopyPromoted); got.Details[0].End != 4 || !got.Switched {
+		if got := x.await("orders", api.CopyPromoted); got.Details[0].End != 4 || !got.Switched {
 			x.t.Fatalf("%+v", got)
 		}
 	})
@@ -46,7 +46,7 @@ func TestPromoteWaitsForDirectWriters(t *testing.T) {
 			x.expectObstacle("the producer ids 42")
 		}
 		began := time.Now()
-		x.await("orders", admin.CopyPromoted)
+		x.await("orders", api.CopyPromoted)
 		if took := time.Since(began); took > 4*time.Second {
 			x.t.Fatalf("the switch came %v after the last write", 9*time.Second+took)
 		}
@@ -76,7 +76,7 @@ func TestPromoteWaitsUntilAllPartitionsAreInStep(t *testing.T) {
 		x.expectObstacle("not in step: 1")
 		x.expectError(x.send(sent{value: "d"}), kerr.NotEnoughReplicas)
 		x.orders.Partition(1).Withhold(false)
-		x.await("orders", admin.CopyPromoted)
+		x.await("orders", api.CopyPromoted)
 		x.expectValues(1, "a", "b", "c")
 	})
 }
@@ -101,7 +101,7 @@ func TestPromoteEndsAtItsTimeoutOrByResume(t *testing.T) {
 		x.do("promote", "topic=orders", "timeout_seconds=15")
 		time.Sleep(10 * time.Second)
 		x.expectError(x.send(sent{value: "held"}), kerr.PolicyViolation)
-		if got := x.await("orders", admin.CopyMirroring); !strings.Contains(got.Failure, "open transaction") {
+		if got := x.await("orders", api.CopyMirroring); !strings.Contains(got.Failure, "open transaction") {
 			x.t.Fatalf("%+v", got)
 		}
 		x.do("promote", "topic=orders")
@@ -111,7 +111,7 @@ func TestPromoteEndsAtItsTimeoutOrByResume(t *testing.T) {
 		x.expectError(held, kerr.PolicyViolation)
 		commit()
 		time.Sleep(30 * time.Second)
-		if got, err := x.topic("orders"); got.State != admin.CopyMirroring || got.Failure != "" {
+		if got, err := x.topic("orders"); got.State != api.CopyMirroring || got.Failure != "" {
 			x.t.Fatalf("%+v, %v", got, err)
 		}
 		x.expectValues(0, "a", "b", "txn")
@@ -122,7 +122,7 @@ func TestPromoteEndsAtItsTimeoutOrByResume(t *testing.T) {
 func TestClosingDelaysNoOtherSwitch(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.old.CreateTopic("carts", 1)
-		x.await("carts", admin.CopyMirroring)
+		x.await("carts", api.CopyMirroring)
 		x.onRequest(kmsg.IncrementalAlterConfigs, func(c model.Call) model.Action {
 			if c.Request.(*kmsg.IncrementalAlterConfigsRequest).ValidateOnly {
 				return model.Action{}
@@ -145,7 +145,7 @@ func TestSwitchCopiesUpToTheEndOfTheSource(t *testing.T) {
 		x.holdSwitch(0)
 		x.expectError(x.send(sent{value: "c"}), kerr.NotEnoughReplicas)
 		x.orders.Partition(0).Withhold(false)
-		x.await("orders", admin.CopyPromoted)
+		x.await("orders", api.CopyPromoted)
 		x.expectValues(0, "a", "b", "last")
 	})
 }
@@ -205,7 +205,7 @@ func TestPromotedTopicThatIsDeletedIsNotCopiedAgain(t *testing.T) {
 		must(x.t, err)
 		must(x.t, kerr.ErrorForCode(resp.(*kmsg.DeleteTopicsResponse).Topics[0].ErrorCode))
 		x.old.CreateTopic("carts", 1)
-		x.await("carts", admin.CopyMirroring)
+		x.await("carts", api.CopyMirroring)
 		if got, err := x.topic("orders"); err == nil {
 			x.t.Fatalf("%+v", got)
 		}
@@ -219,11 +219,11 @@ func TestLateWritesAreReportedAndNotAppended(t *testing.T) {
 		x.expectStored(x.send(sent{value: "own"}), 2)
 		x.orders.Partition(0).Append("late")
 		x.orders.Partition(1).Append("late", "late")
-		got := x.awaitOrders("late writes", func(got admin.MirrorTopic) bool { return got.LateRecords == 3 })
+		got := x.awaitOrders("late writes", func(got api.MirrorTopic) bool { return got.LateRecords == 3 })
 		if p := got.Details[1]; p.End != 2 || p.SourceEnd != 4 {
 			x.t.Fatalf("%+v", p)
 		}
-		x.shows(admin.MirrorLate, healthPath)
+		x.shows(api.MirrorLate, healthPath)
 		x.switchOffSource()
 		time.Sleep(10 * time.Minute)
 		if got, err := x.topic("orders"); got.LateRecords != 3 {
@@ -296,7 +296,7 @@ func TestSwitchSurvivesCrashes(t *testing.T) {
 						x.Start(ids...)
 						x.AwaitReady()
 					}
-					x.await("orders", admin.CopyPromoted)
+					x.await("orders", api.CopyPromoted)
 					x.expectValues(1, "a", "b")
 					again := x.send(sent{"c", 7, 0}, sent{"d", 7, 1})
 					x.expectStored(again, 2)

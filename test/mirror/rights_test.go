@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/mirror/rig"
 	"chronik/test/mirror/rig/model"
 )
@@ -59,7 +59,7 @@ func TestGroupThatBeganWithoutItsOffsetsIsNamed(t *testing.T) {
 func TestGroupThatAddsACopyLaterIsNamed(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.old.CreateTopic("carts", 1).Partition(0).Append("a", "b")
-		x.await("carts", admin.CopyMirroring)
+		x.await("carts", api.CopyMirroring)
 		x.commitHere(2)
 		x.old.SetOffset("billing", "carts", 0, model.Offset{At: 1})
 		x.awaitLook()
@@ -73,7 +73,7 @@ func TestForwardingNeedsTheRightToWrite(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		write := model.OnTopic(kmsg.ACLOperationWrite, "orders")
 		x.old.Forbid(true, write)
-		var plan admin.MirrorPlan
+		var plan api.MirrorPlan
 		must(x.t, x.post("alter", &plan, "forward=true"))
 		if status, err := x.status(); plan.Done || status.Forward {
 			x.t.Errorf("forwarding is on: %+v, %v", plan, err)

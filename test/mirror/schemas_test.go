@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/mirror/rig"
 	"chronik/test/mirror/rig/model"
 )
@@ -71,13 +71,13 @@ func TestSchemasMoveWithTheirTopic(t *testing.T) {
 		old.CreateTopic("_schemas", 1, "cleanup.policy=delete").Partition(0).Append(
 			string(first.Key) + "=" + string(first.Value))
 		s := mirrorOf(r, 1, old.Addrs())
-		s.await("_schemas", admin.CopyMirroring)
+		s.await("_schemas", api.CopyMirroring)
 		var text string
 		must(r.T, s.Registry(http.MethodGet, 1, "/schemas/ids/1/schema", "", &text))
 		expectText(r.T, s.takeOverSchemas(1), "chronik mirror promote")
 
 		s.do("promote", "topic=_schemas")
-		s.await("_schemas", admin.CopyPromoted)
+		s.await("_schemas", api.CopyPromoted)
 		producer := s.Client()
 		must(r.T, producer.ProduceSync(r.T.Context(), oldRecord(2)).FirstErr())
 		must(r.T, s.takeOverSchemas(1))

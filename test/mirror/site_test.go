@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/mirror/rig"
 )
 
@@ -51,7 +51,7 @@ func (s *site) post(action string, into any, params ...string) error {
 }
 
 // plan asks for a new mirror and returns the answer.
-func (s *site) plan(from []string, params ...string) (plan admin.MirrorPlan) {
+func (s *site) plan(from []string, params ...string) (plan api.MirrorPlan) {
 	s.r.T.Helper()
 	must(s.r.T, s.post("", &plan, append(params, url.Values{"from": from}.Encode())...))
 	return plan
@@ -65,28 +65,28 @@ func (s *site) create(from []string, params ...string) {
 }
 
 // do sends an action that must succeed.
-func (s *site) do(action string, params ...string) (changed admin.MirrorChanged) {
+func (s *site) do(action string, params ...string) (changed api.MirrorChanged) {
 	s.r.T.Helper()
 	must(s.r.T, s.post(action, &changed, params...))
 	return changed
 }
 
-func (s *site) status() (status admin.Mirror, err error) {
+func (s *site) status() (status api.Mirror, err error) {
 	err = s.Get(s.Running()[0], "/v1/mirrors/old?details=true", &status)
 	return status, err
 }
 
-func (s *site) topic(name string) (admin.MirrorTopic, error) {
+func (s *site) topic(name string) (api.MirrorTopic, error) {
 	status, err := s.status()
-	i := slices.IndexFunc(status.Topics, func(t admin.MirrorTopic) bool { return t.Topic == name })
+	i := slices.IndexFunc(status.Topics, func(t api.MirrorTopic) bool { return t.Topic == name })
 	if i < 0 {
-		return admin.MirrorTopic{}, fmt.Errorf("the mirror has no topic %s: %+v, %w", name, status, err)
+		return api.MirrorTopic{}, fmt.Errorf("the mirror has no topic %s: %+v, %w", name, status, err)
 	}
 	return status.Topics[i], nil
 }
 
 // await waits until a topic has a state, and returns it.
-func (s *site) await(name, state string) (t admin.MirrorTopic) {
+func (s *site) await(name, state string) (t api.MirrorTopic) {
 	s.r.T.Helper()
 	s.r.Eventually(3*time.Minute, name+" is "+state, func() (err error) {
 		t, err = s.topic(name)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/mirror/rig"
 	"chronik/test/mirror/rig/model"
 )
@@ -32,7 +32,7 @@ func TestUncleanElectionStopsTheCopy(t *testing.T) {
 		x.p.ElectUnclean(3)
 		x.stops("diverged", 4)
 		x.do("failover", "topic=orders")
-		x.await("orders", admin.CopyFailedOver)
+		x.await("orders", api.CopyFailedOver)
 		x.endsAt(4)
 	})
 }
@@ -144,7 +144,7 @@ func TestCompactedTopicStopsAtAGapAfterALongPause(t *testing.T) {
 		})
 		x.stops("too old", 3)
 		x.do("resume", "topic=orders")
-		x.await("orders", admin.CopyMirroring)
+		x.await("orders", api.CopyMirroring)
 		x.endsAt(5)
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/mirror/rig"
 	"chronik/test/mirror/rig/model"
 )
@@ -50,7 +50,7 @@ func (o takeoverOptions) run(t *testing.T, test func(x *takeover)) {
 		if o.forward {
 			must(r.T, x.post("alter", nil, "forward=true"))
 		}
-		x.await("orders", admin.CopyMirroring)
+		x.await("orders", api.CopyMirroring)
 		x.awaitCopy(0)
 		test(x)
 	})
@@ -62,14 +62,14 @@ func (x *takeover) awaitCopy(partition int32) {
 }
 
 // promote promotes "orders", and waits until that is done.
-func (x *takeover) promote(params ...string) admin.MirrorTopic {
+func (x *takeover) promote(params ...string) api.MirrorTopic {
 	x.t.Helper()
 	x.do("promote", append(params, "topic=orders")...)
-	return x.await("orders", admin.CopyPromoted)
+	return x.await("orders", api.CopyPromoted)
 }
 
 // awaitOrders waits until the status of "orders" meets a condition.
-func (x *takeover) awaitOrders(goal string, met func(admin.MirrorTopic) bool) (got admin.MirrorTopic) {
+func (x *takeover) awaitOrders(goal string, met func(api.MirrorTopic) bool) (got api.MirrorTopic) {
 	x.t.Helper()
 	x.r.Eventually(2*time.Minute, goal, func() (err error) {
 		got, err = x.topic("orders")
@@ -85,7 +85,7 @@ func (x *takeover) awaitOrders(goal string, met func(admin.MirrorTopic) bool) (g
 func (x *takeover) expectObstacle(text string) {
 	x.t.Helper()
 	got, err := x.topic("orders")
-	if got.State != admin.CopyPromoting || !strings.Contains(strings.Join(got.Obstacles, "; "), text) {
+	if got.State != api.CopyPromoting || !strings.Contains(strings.Join(got.Obstacles, "; "), text) {
 		x.t.Fatalf("want the obstacle %q: %+v, %v", text, got, err)
 	}
 }

@@ -12,15 +12,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/mirror/rig"
 	"chronik/test/mirror/rig/model"
 )
 
 // verified returns the comparison of the only partition of a topic.
-func (s *site) verified(topic string) admin.Verified {
+func (s *site) verified(topic string) api.Verified {
 	s.r.T.Helper()
-	var got struct{ Partitions []admin.Verified }
+	var got struct{ Partitions []api.Verified }
 	must(s.r.T, s.post("verify", &got, "topic="+topic))
 	if len(got.Partitions) != 1 {
 		s.r.T.Fatalf("%+v", got)
@@ -139,7 +139,7 @@ func TestHealthAndMetricsNameProblems(t *testing.T) {
 				return nil
 			})
 		}
-		s.await("orders", admin.CopyMirroring)
+		s.await("orders", api.CopyMirroring)
 		await("/v1/health", `"healthy":true`)
 		old.DeleteTopic("carts")
 		await("/v1/health", "the copy of carts has stopped: the topic was deleted in the source")

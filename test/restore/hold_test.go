@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/recovery"
 	"chronik/internal/testkit"
 	"chronik/internal/vfs"
@@ -32,20 +32,20 @@ func (s *site) set(topic, name, value string) {
 	testkit.NoErr(s.t, testkit.Must(s.adm.AlterTopicConfigs(s.ctx, ops, topic))[0].Err)
 }
 
-func (s *site) release(query string) (r admin.Release) {
+func (s *site) release(query string) (r api.Release) {
 	s.t.Helper()
 	testkit.NoErr(s.t, s.Post(1, "/v1/cluster/release?"+query, &r))
 	return r
 }
 
 // problem returns the verdict, and the problem of a kind; the zero value if there is none.
-func (s *site) problem(kind string) (healthy bool, _ admin.Problem) {
-	var h admin.Health
+func (s *site) problem(kind string) (healthy bool, _ api.Problem) {
+	var h api.Health
 	testkit.NoErr(s.t, s.Get(1, "/v1/health", &h))
-	if k := slices.IndexFunc(h.Problems, func(p admin.Problem) bool { return p.Kind == kind }); k >= 0 {
+	if k := slices.IndexFunc(h.Problems, func(p api.Problem) bool { return p.Kind == kind }); k >= 0 {
 		return h.Healthy, h.Problems[k]
 	}
-	return h.Healthy, admin.Problem{}
+	return h.Healthy, api.Problem{}
 }
 
 // rescues are the ways in which a site that has been down comes back. at is its last moment.
@@ -92,7 +92,7 @@ func TestRescueKeepsOldRecordsUntilTheRelease(t *testing.T) {
 					s.t.Errorf("the committed offset is %d", got)
 				}
 				healthy, note := s.problem("held")
-				if !healthy || note.Level != admin.LevelNote {
+				if !healthy || note.Level != api.LevelNote {
 					s.t.Fatalf("healthy %v: %+v", healthy, note)
 				}
 				s.mentions(note, "cold, orders", s.old.ID(), "chronik cluster release")
@@ -183,7 +183,7 @@ func TestHeldTopicIsCompactedOnlyOnRequest(t *testing.T) {
 		s.replace(recovery.RestoreOptions{})
 		time.Sleep(3 * time.Minute)
 		s.reads("held", "0", "", "2")
-		var done admin.Compactions
+		var done api.Compactions
 		testkit.NoErr(s.t, s.Post(1, "/v1/topics/asked/compact?wait=true", &done))
 		if p := done.Partitions[0]; p.Reason != "" || p.Last == nil || p.Last.BytesAfter >= p.Last.BytesBefore {
 			s.t.Errorf("%+v", p)
@@ -216,7 +216,7 @@ func TestReleaseCountsOnAllNodes(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.Stop(1)
 		time.Sleep(time.Minute)
-		var got admin.Release
+		var got api.Release
 		testkit.NoErr(s.t, s.Post(2, "/v1/cluster/release?all=true", &got))
 		if len(got.Uncounted) > 0 || got.Topics[0].Records != 3 || got.Topics[0].RemovedRecords != 3 {
 			s.t.Errorf("%+v", got)

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/bucket/buckettest"
 	"chronik/internal/health"
@@ -56,7 +56,7 @@ func (s *site) restart(nodes ...int) {
 	}
 }
 
-func (s *site) health(node int) (h admin.Health) {
+func (s *site) health(node int) (h api.Health) {
 	s.T.Helper()
 	s.must(s.c.Get(node, "/v1/health", &h))
 	return h
@@ -96,7 +96,7 @@ func TestHalfFinishedMove(t *testing.T) {
 			got := fmt.Sprint(h.Problems)
 			named := strings.Contains(got, "different object stores") &&
 				strings.Contains(got, fmt.Sprintf("node %d to mem://", moved))
-			if !named || h.Healthy || h.Backup != (admin.BackupState{State: admin.BackupAtRisk}) {
+			if !named || h.Healthy || h.Backup != (api.BackupState{State: api.BackupAtRisk}) {
 				s.T.Errorf("node %d uses the copy: %+v", moved, h)
 				break
 			}
@@ -131,17 +131,17 @@ func TestRestartHidesNoFailure(t *testing.T) {
 			time.Sleep(10 * time.Second)
 		}
 		restartAll()
-		if h := s.health(1); h.Backup.State == admin.BackupAtRisk {
+		if h := s.health(1); h.Backup.State == api.BackupAtRisk {
 			s.T.Errorf("after a short failure: %+v", h)
 		}
 		time.Sleep(3 * time.Minute)
 		restartAll()
-		if h := s.health(1); h.Healthy || h.Backup.State != admin.BackupAtRisk {
+		if h := s.health(1); h.Healthy || h.Backup.State != api.BackupAtRisk {
 			s.T.Errorf("after a long failure: %+v", h)
 		}
 		s.store.ReadOnly(false)
 		restartAll()
-		if h := s.health(1); h.Backup.State == admin.BackupAtRisk {
+		if h := s.health(1); h.Backup.State == api.BackupAtRisk {
 			s.T.Errorf("with an old backup, and a store that works: %+v", h)
 		}
 	})

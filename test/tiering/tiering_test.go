@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/bucket/buckettest"
 	"chronik/internal/health"
 	"chronik/internal/operate"
@@ -90,13 +90,13 @@ func (s *site) awaitFiles(limit time.Duration, want int, nodes ...int) {
 }
 
 // problem returns the problem of that kind, or nil. The verdict of the web console must have it, too.
-func (s *site) problem(kind string) *admin.Problem {
+func (s *site) problem(kind string) *api.Problem {
 	s.T.Helper()
-	var h admin.Health
-	var o admin.Overview
+	var h api.Health
+	var o api.Overview
 	s.must(errors.Join(s.c.Get(1, "/v1/health", &h), s.c.Get(1, "/v1/overview", &o)))
-	at := slices.IndexFunc(h.Problems, func(p admin.Problem) bool { return p.Kind == kind })
-	shown := slices.ContainsFunc(o.Problems, func(p admin.ShortProblem) bool { return p.Kind == kind })
+	at := slices.IndexFunc(h.Problems, func(p api.Problem) bool { return p.Kind == kind })
+	shown := slices.ContainsFunc(o.Problems, func(p api.ShortProblem) bool { return p.Kind == kind })
 	if shown != (at >= 0) {
 		s.T.Errorf("the problems are %+v, and the console shows %+v", h.Problems, o.Problems)
 	}
@@ -113,7 +113,7 @@ func TestQuietPartition(t *testing.T) {
 		s.awaitFiles(3*time.Second, 5, 1, 2, 3)
 		s.awaitFiles(7*time.Second, 1, 1, 2, 3)
 		s.awaitFiles(12*time.Second, 0, 1, 2, 3)
-		var got admin.TopicStorage
+		var got api.TopicStorage
 		var list struct{ Topics []operate.Topic }
 		s.must(errors.Join(s.c.Get(2, "/v1/topics/t/storage", &got), s.c.Get(2, "/v1/topics", &list)))
 		if !got.Tiered || got.AllDiskBytes != 0 || got.ColdBytes < 5000 || got.Partitions[0].LocalStartOffset != 5 {
@@ -140,7 +140,7 @@ func TestFullFollower(t *testing.T) {
 	withSite(t, "local.retention.bytes", "1000", func(s *site) {
 		s.store.ReadOnly(true)
 		s.produce(8)
-		time.Sleep(admin.OverdueSeconds*time.Second + time.Second)
+		time.Sleep(api.OverdueSeconds*time.Second + time.Second)
 		if p := s.problem(health.Overdue); p == nil || !strings.Contains(p.Text, "read-only") {
 			s.T.Errorf("with a store that is read-only: %+v", p)
 		}
@@ -153,7 +153,7 @@ func TestFullFollower(t *testing.T) {
 		s.awaitFiles(30*time.Second, 1, 1, 2, 3)
 		s.c.Disk(full).TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 1 << 39, UsedBytes: 1 << 39})
 		s.Eventually(30*time.Second, "all have the same records", func() error {
-			var want, got admin.Digest
+			var want, got api.Digest
 			const path = "/v1/digest?topic=t&partition=0"
 			err := errors.Join(s.c.Get(full%3+1, path, &want), s.c.Get(full, path, &got))
 			if err != nil || got != want || got.Records != 9 {

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 const (
@@ -259,7 +259,7 @@ func setsWith(ctx context.Context, adm *kadm.Client, n *node, topic string) (set
 
 // endsOnceUp returns the leaders' high watermarks, nil while the node does not answer.
 func endsOnceUp(ctx context.Context, adm *kadm.Client, n *node, topic string) (kadm.ListedOffsets, error) {
-	var own admin.Replicas
+	var own api.Replicas
 	if err := getJSON(ctx, "http://"+n.admin+"/v1/replicas", &own); err != nil {
 		return nil, err
 	}
@@ -275,7 +275,7 @@ func endsOnceUp(ctx context.Context, adm *kadm.Client, n *node, topic string) (k
 
 // hasEverything reports whether the node's replicas have applied the wanted offsets.
 func hasEverything(ctx context.Context, n *node, topic string, wanted kadm.ListedOffsets) bool {
-	var own admin.Replicas
+	var own api.Replicas
 	if err := getJSON(ctx, "http://"+n.admin+"/v1/replicas", &own); err != nil {
 		return false
 	}

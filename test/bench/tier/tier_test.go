@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	bench "chronik/cmd/chronik/bench/tier"
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/bucket"
 	"chronik/internal/bucket/buckettest"
 	"chronik/internal/config"
@@ -171,7 +171,7 @@ func run(c *harness.Cluster, args ...string) {
 	}
 }
 
-func storageOf(c *harness.Cluster, topic string) (s admin.TopicStorage) {
+func storageOf(c *harness.Cluster, topic string) (s api.TopicStorage) {
 	testkit.NoErr(c.TB, c.Get(1, "/v1/topics/"+topic+"/storage", &s))
 	return s
 }

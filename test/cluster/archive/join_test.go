@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -112,7 +112,7 @@ func received(t *testing.T, c *harness.Cluster, id int) (store, nodes int64) {
 func rebalanced(t *testing.T, c *harness.Cluster) []int {
 	t.Helper()
 	out, err := c.CLI("cluster", "rebalance", "--dry-run", "--json")
-	var plan admin.Rebalance
+	var plan api.Rebalance
 	if err := json.Unmarshal([]byte(must(t, out, err)), &plan); err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func rebalanced(t *testing.T, c *harness.Cluster) []int {
 // even checks that the replicas are distributed evenly, and returns the partitions of orders that node 4 has.
 func even(t *testing.T, c *harness.Cluster) []int {
 	t.Helper()
-	var cl admin.Cluster
+	var cl api.Cluster
 	if err := c.Get(4, "/v1/cluster", &cl); err != nil {
 		t.Fatal(err)
 	}
@@ -169,9 +169,9 @@ func equalReplicas(t *testing.T, c *harness.Cluster, parts []int, n int64) {
 			if err != nil {
 				return err
 			}
-			var seen []admin.Digest
+			var seen []api.Digest
 			for _, node := range []int{id, 4} {
-				var d admin.Digest
+				var d api.Digest
 				if err := c.Get(node, fmt.Sprintf("/v1/digest?topic=orders&partition=%d", p), &d); err != nil {
 					return err
 				}
@@ -268,7 +268,7 @@ func TestLongRebalanceGoesOn(t *testing.T) {
 	interrupted(t, c)
 	c.Kill(4)
 	out, err = c.CLI("cluster", "rebalance", "--dry-run", "--json")
-	var plan admin.Rebalance
+	var plan api.Rebalance
 	if err := json.Unmarshal([]byte(must(t, out, err)), &plan); err != nil {
 		t.Fatal(err)
 	}

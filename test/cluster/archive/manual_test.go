@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/test/harness"
 )
@@ -41,7 +41,7 @@ func awaitMoment(t *testing.T, c *harness.Cluster) (at time.Time) {
 	t.Helper()
 	after := time.Now()
 	c.Eventually(time.Minute, "a complete moment", func() error {
-		var ms admin.Moments
+		var ms api.Moments
 		out, err := c.CLI("snapshot", "list", "--moments", "--json")
 		if err := errors.Join(err, json.Unmarshal([]byte(out), &ms)); err != nil {
 			return err

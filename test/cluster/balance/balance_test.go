@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -119,7 +119,7 @@ func TestLongDrain(t *testing.T) {
 
 // leadsNothing returns an error while a node leads a partition of the topic.
 func leadsNothing(c *harness.Cluster, id int) error {
-	var rs admin.Replicas
+	var rs api.Replicas
 	if err := c.Get(id, "/v1/replicas", &rs); err != nil {
 		return err
 	}

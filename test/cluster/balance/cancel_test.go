@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -128,12 +128,12 @@ func reassigned(t *testing.T, adm *kadm.Client, partitions int) []int32 {
 // still returns an error while a node knows a move or a new replica.
 func still(c *harness.Cluster) error {
 	for _, n := range c.Nodes() {
-		var v admin.Cluster
+		var v api.Cluster
 		if err := c.Get(n.ID, "/v1/cluster", &v); err != nil {
 			return err
 		}
 		for _, p := range v.Topic(topic).Partitions {
-			if p.Move != nil || slices.ContainsFunc(p.Replicas, func(r admin.PartitionReplica) bool {
+			if p.Move != nil || slices.ContainsFunc(p.Replicas, func(r api.PartitionReplica) bool {
 				return r.Joining || r.Learner || r.Lost
 			}) {
 				return fmt.Errorf("node %d: %s has %+v and moves to %+v", n.ID, p.Group, p.Replicas, p.Move)
@@ -160,7 +160,7 @@ func exact(t *testing.T, c *harness.Cluster) error {
 				}
 			}
 		}
-		var rs admin.Replicas
+		var rs api.Replicas
 		if err := c.Get(n.ID, "/v1/replicas", &rs); err != nil {
 			return err
 		}
@@ -187,7 +187,7 @@ func exact(t *testing.T, c *harness.Cluster) error {
 // if it transfers anything.
 func clean(c *harness.Cluster, n harness.Node, replicas int) error {
 	var transfers struct {
-		Transfers []admin.Transfer `json:"transfers"`
+		Transfers []api.Transfer `json:"transfers"`
 	}
 	if err := c.Get(n.ID, "/v1/transfers", &transfers); err != nil {
 		return err

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/check"
 	"chronik/test/harness"
 )
@@ -220,7 +220,7 @@ func (l *load) compare() {
 		l.c.Eventually(20*time.Second, "equal replicas of "+p.Group, func() error {
 			var all []check.Digest
 			for _, r := range p.Replicas {
-				var d admin.Digest
+				var d api.Digest
 				if err := l.c.Get(int(r.Node), fmt.Sprintf("/v1/digest?topic=%s&partition=%d", topic, p.Partition),
 					&d); err != nil {
 					return err

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -37,12 +37,12 @@ func run(t *testing.T, c *harness.Cluster, args ...string) string {
 }
 
 // view returns the metadata of the first node that answers.
-func view(t *testing.T, c *harness.Cluster) *admin.Cluster {
+func view(t *testing.T, c *harness.Cluster) *api.Cluster {
 	t.Helper()
-	var v admin.Cluster
+	var v api.Cluster
 	c.Eventually(20*time.Second, "a node knows the metadata", func() (err error) {
 		for _, n := range c.Nodes() {
-			v = admin.Cluster{}
+			v = api.Cluster{}
 			if err = c.Get(n.ID, "/v1/cluster", &v); err == nil && v.Topic(topic) != nil {
 				return nil
 			}
@@ -53,7 +53,7 @@ func view(t *testing.T, c *harness.Cluster) *admin.Cluster {
 }
 
 // held returns how many replicas and how many leaderships of partitions each registered node has.
-func held(v *admin.Cluster) (replicas, leaders map[int32]int) {
+func held(v *api.Cluster) (replicas, leaders map[int32]int) {
 	replicas, leaders = map[int32]int{}, map[int32]int{}
 	for _, n := range v.Nodes {
 		replicas[n.ID], leaders[n.ID] = 0, 0

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -113,7 +113,7 @@ func TestLongCommands(t *testing.T) {
 	o.prints("topic delete orders")
 	o.prints("topic restore orders --as anew", "restored orders as anew: 1 partitions, 4 records") // from cold segments
 	must(t, o.CheckRecords("anew", 0, 4, value))
-	var got admin.Cloned
+	var got api.Cloned
 	must(t, json.Unmarshal([]byte(o.prints("topic restore orders -o json")), &got))
 	if got.Topic != "orders" || got.Records != 4 || len(got.Groups) != 1 {
 		t.Errorf("%+v", got)

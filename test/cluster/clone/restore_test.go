@@ -17,12 +17,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/acl"
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/operate"
 	"chronik/internal/recovery"
 	"chronik/internal/testkit"
-	"chronik/internal/wire"
 )
 
 // TestRestoreAtAMoment has rules P5 and K6, and the refusals of times and names.
@@ -222,7 +221,7 @@ func TestRights(t *testing.T) {
 		s.moment()
 		s.delete("deleted")
 		s.create("deleted", 1) // the right for the new topic is none for the old one
-		root := testkit.Must(node.Kafka(&wire.Client{User: "root"}))
+		root := testkit.Must(node.Kafka(&acl.Client{User: "root"}))
 		defer root.Close()
 		operator := operate.New(root, nil)
 		allow := func(op acl.Operation, typ acl.Resource, name string) {
@@ -237,15 +236,15 @@ func TestRights(t *testing.T) {
 		allow(acl.Read, acl.Group, "billing")
 		must(t, operator.AlterSetting(ctx, kadm.SetConfig, operate.ACLMode, "on"))
 
-		anna := &wire.Client{User: "anna"}
-		for text, req := range map[string]admin.CloneRequest{
+		anna := &acl.Client{User: "anna"}
+		for text, req := range map[string]api.CloneRequest{
 			"Read on topic salaries":         {Source: "salaries", As: "anna-1"},
 			"Create on topic other":          {Source: "orders", As: "other"},
 			"because the source deleted is":  {Source: "deleted", As: "anna-1", Last: true, DryRun: true},
 			"because the source orders is":   {Source: "orders", As: "anna-1", Last: true, Cluster: "other"},
 			"because the source unknown is ": {Source: "unknown", As: "anna-1", Last: true},
 		} {
-			if _, err := node.Clone(ctx, anna, req); !errors.Is(err, admin.ErrForbidden) ||
+			if _, err := node.Clone(ctx, anna, req); !errors.Is(err, api.ErrForbidden) ||
 				!strings.Contains(err.Error(), text) {
 				t.Errorf("%+v: %v", req, err)
 			}
@@ -262,7 +261,7 @@ func TestRights(t *testing.T) {
 		}
 		must(t, operator.CheckDelete(ctx, "orders"))
 
-		got, err := node.Clone(ctx, anna, admin.CloneRequest{Source: "orders", As: "anna-1"})
+		got, err := node.Clone(ctx, anna, api.CloneRequest{Source: "orders", As: "anna-1"})
 		if err != nil || len(got.LeftOut) != 1 || got.LeftOut[0].Group != "secret" {
 			t.Fatalf("%+v, %v", got, err)
 		}
@@ -276,7 +275,7 @@ func TestRights(t *testing.T) {
 			Resource: acl.Cluster, Name: acl.ClusterName, Pattern: acl.Literal, Principal: "User:anna",
 			Host: acl.Wildcard, Operation: acl.Alter, Permission: acl.Allow,
 		}}))
-		_, err = node.Clone(ctx, anna, admin.CloneRequest{Source: "deleted", As: "anna-2", Last: true})
+		_, err = node.Clone(ctx, anna, api.CloneRequest{Source: "deleted", As: "anna-2", Last: true})
 		must(t, err)
 	})
 }

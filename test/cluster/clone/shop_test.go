@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/bucket/buckettest"
 	"chronik/internal/operate"
 	"chronik/test/mirror/rig"
@@ -146,11 +146,11 @@ func (s *shop) expectOffsets(group, topic string, offsets ...int64) {
 }
 
 // ask sends a request below /v1/topics to the first node that runs.
-func (s *shop) ask(path string) (got admin.Cloned, err error) {
+func (s *shop) ask(path string) (got api.Cloned, err error) {
 	return got, s.Post(s.Running()[0], "/v1/topics/"+path, &got)
 }
 
-func (s *shop) copy(path string) admin.Cloned {
+func (s *shop) copy(path string) api.Cloned {
 	s.t.Helper()
 	got, err := s.ask(path)
 	must(s.t, err)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -74,15 +74,15 @@ func consume(t *testing.T, c *harness.Cluster, end int64, opts ...kgo.Opt) []*kg
 }
 
 // compacted waits until the leader has covered all records with passes.
-func compacted(t *testing.T, c *harness.Cluster) admin.Replica {
+func compacted(t *testing.T, c *harness.Cluster) api.Replica {
 	t.Helper()
-	var lead admin.Replica
+	var lead api.Replica
 	c.Eventually(30*time.Second, "the partition is clean", func() error {
 		var err error
 		if _, lead, err = c.Leader(topic + "-0"); err != nil {
 			return err
 		}
-		if s := lead.Compaction; s == nil || s.State != admin.CompactionClean || s.TotalBytes == 0 ||
+		if s := lead.Compaction; s == nil || s.State != api.CompactionClean || s.TotalBytes == 0 ||
 			s.OldestDirtySeconds > 0 {
 			return fmt.Errorf("%+v", s)
 		}
@@ -131,7 +131,7 @@ func TestLongLeaderKilled(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if s := lead.Compaction; s == nil || s.State != admin.CompactionRunning || lead.SizeBytes > n*200*3/4 {
+		if s := lead.Compaction; s == nil || s.State != api.CompactionRunning || lead.SizeBytes > n*200*3/4 {
 			return fmt.Errorf("%d bytes, %+v", lead.SizeBytes, s)
 		}
 		c.Kill(id)

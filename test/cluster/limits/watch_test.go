@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -73,7 +73,7 @@ func terms(c *harness.Cluster) map[string]uint64 {
 	c.TB.Helper()
 	all := map[string]uint64{}
 	for _, n := range c.Nodes() {
-		var rs admin.Replicas
+		var rs api.Replicas
 		if err := c.Get(n.ID, "/v1/replicas", &rs); err != nil {
 			c.TB.Fatal(err)
 		}

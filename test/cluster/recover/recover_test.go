@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/recovery"
 	"chronik/test/harness"
 )
@@ -84,7 +84,7 @@ func full(c *harness.Cluster) error {
 			return err
 		}
 	}
-	var cl admin.Cluster
+	var cl api.Cluster
 	if err := c.Get(1, "/v1/cluster", &cl); err != nil {
 		return err
 	}
@@ -190,7 +190,7 @@ func TestLongTwoOfThreeDisksLost(t *testing.T) {
 
 // waits returns nil once /readyz and the log of node 1 name the groups and the two nodes whose disks are gone.
 func waits(c *harness.Cluster) error {
-	var rs admin.Replicas
+	var rs api.Replicas
 	if err := c.Get(1, "/v1/replicas", &rs); err != nil {
 		return err
 	}
@@ -293,7 +293,7 @@ func TestLongPartitionsElsewhere(t *testing.T) {
 	expect(t, c, "mixed", 0, 10)
 	expect(t, c, "mixed", 1, 80)
 	_ = must(c.CLI("verify", "mixed"))
-	var now admin.Cluster
+	var now api.Cluster
 	noErr(t, c.Get(1, "/v1/cluster", &now))
 	for i, want := range [][]int32{{1, 3, 4}, {1, 2, 3}} {
 		var got []int32

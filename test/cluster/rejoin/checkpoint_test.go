@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -68,7 +68,7 @@ func TestLongSpoiledCheckpoints(t *testing.T) {
 		}
 	}
 	fill(0, each)
-	before := make([]admin.Replica, parts)
+	before := make([]api.Replica, parts)
 	c.Eventually(10*time.Second, "node 3 has checkpoints", func() (err error) {
 		for p := range parts {
 			if before[p], err = c.Replica(3, fmt.Sprintf("orders-%d", p)); err == nil && before[p].SnapshotIndex == 0 {
@@ -150,7 +150,7 @@ func logged(log string, parts ...string) bool {
 }
 
 // checkpointOf finds the checkpoint file of a replica of node 3.
-func checkpointOf(t *testing.T, c *harness.Cluster, r admin.Replica) string {
+func checkpointOf(t *testing.T, c *harness.Cluster, r api.Replica) string {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(c.Node(3).Dir, "replicas",
 		fmt.Sprintf("*-%d.%d", r.Partition, r.ReplicaID), "g*", "checkpoint"))

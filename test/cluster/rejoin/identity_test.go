@@ -18,7 +18,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/testkit"
 	"chronik/test/harness"
 )
@@ -309,7 +309,7 @@ func (b *book) freeze(id int) harness.Node {
 	b.write(70)
 	b.c.Eventually(30*time.Second, "its peers miss it", func() error {
 		for peer := 1; peer <= 2; peer++ {
-			var v admin.Cluster
+			var v api.Cluster
 			if err := b.c.Get(peer, "/v1/cluster", &v); err != nil {
 				return err
 			}
@@ -364,7 +364,7 @@ func twinOf(c *harness.Cluster, fresh harness.Node) twin { return twin{c, fresh}
 
 // follows returns nil if the node is a full member with n records, the same as those of nodes 1 and 2.
 func (w twin) follows(n int) error {
-	var rs admin.Replicas
+	var rs api.Replicas
 	if err := w.get("/v1/replicas", &rs); err != nil {
 		return err
 	}
@@ -374,7 +374,7 @@ func (w twin) follows(n int) error {
 		}
 	}
 	const digest = "/v1/digest?topic=orders&partition=0"
-	var mine, theirs admin.Digest
+	var mine, theirs api.Digest
 	if err := w.get(digest, &mine); err != nil {
 		return err
 	}

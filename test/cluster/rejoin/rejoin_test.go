@@ -17,7 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -45,7 +45,7 @@ type story struct {
 }
 
 // run follows the steps of docs/architecture.md, "A node returns", and returns node 3's replica at the end.
-func (s story) run(t *testing.T) (*harness.Cluster, admin.Replica) {
+func (s story) run(t *testing.T) (*harness.Cluster, api.Replica) {
 	t.Helper()
 	c := harness.Start(t, harness.Options{Threshold: 100})
 	c.CreateTopic("orders", 1, "max.message.bytes=2097152")
@@ -96,7 +96,7 @@ func (s story) run(t *testing.T) (*harness.Cluster, admin.Replica) {
 	})
 	t.Logf("%s disk, %d byte records: equal after %v", s.disk, s.size, took)
 	// The records are readable a moment before the install ends.
-	var after admin.Replica
+	var after api.Replica
 	c.Eventually(limit, "node 3 runs", func() error {
 		after, err = c.Replica(3, group)
 		if err == nil && after.State != "running" {
@@ -110,7 +110,7 @@ func (s story) run(t *testing.T) (*harness.Cluster, admin.Replica) {
 	return c, after
 }
 
-func (s story) check(t *testing.T, c *harness.Cluster, before, after admin.Replica) {
+func (s story) check(t *testing.T, c *harness.Cluster, before, after api.Replica) {
 	t.Helper()
 	if after.SnapshotsInstalled < 1 {
 		t.Errorf("snapshots_installed = %d, want at least 1", after.SnapshotsInstalled)

@@ -17,7 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -48,7 +48,7 @@ func TestLongTransferInSight(t *testing.T) {
 	c.Wipe(3)
 	c.Restart(3)
 	giver := 3 - leader
-	var in, out admin.Transfer
+	var in, out api.Transfer
 	c.Eventually(10*time.Second, "a transfer is well under way on all nodes", func() error {
 		var err1, err2, err3 error
 		in, err1 = transferOf(c, 3, "in")
@@ -62,7 +62,7 @@ func TestLongTransferInSight(t *testing.T) {
 		}
 		return nil
 	})
-	for source, tr := range map[int]admin.Transfer{leader: in, giver: out} {
+	for source, tr := range map[int]api.Transfer{leader: in, giver: out} {
 		if tr.Group != group || tr.Topic != "orders" || tr.Partition != 0 {
 			t.Errorf("the partition of %+v", tr)
 		}
@@ -77,7 +77,7 @@ func TestLongTransferInSight(t *testing.T) {
 		}
 	}
 	if n := fmt.Sprint("node ", giver); len(in.From) == 0 ||
-		!slices.ContainsFunc(in.From, func(f admin.TransferSource) bool {
+		!slices.ContainsFunc(in.From, func(f api.TransferSource) bool {
 			return f.Source == n && f.Bytes > in.BytesReceived/2
 		}) {
 		t.Errorf("the bytes come from %+v, not from %s", in.From, n)
@@ -124,8 +124,8 @@ func TestLongTransferInSight(t *testing.T) {
 
 // statusView holds the fields of chronik status --json that scripts read.
 type statusView struct {
-	Replicas  []admin.Replica
-	Transfers []admin.Transfer
+	Replicas  []api.Replica
+	Transfers []api.Transfer
 }
 
 func status(t *testing.T, c *harness.Cluster) (v statusView) {
@@ -141,29 +141,29 @@ func status(t *testing.T, c *harness.Cluster) (v statusView) {
 }
 
 // rowOf returns a node's replica of the partition.
-func rowOf(v statusView, node int32) admin.Replica {
+func rowOf(v statusView, node int32) api.Replica {
 	for _, r := range v.Replicas {
 		known := r.State == "unreachable" || r.LastIndex > 0 || r.Transfer != nil
 		if r.Group == group && r.Node == node && known {
 			return r
 		}
 	}
-	return admin.Replica{}
+	return api.Replica{}
 }
 
-func transferOf(c *harness.Cluster, id int, direction string) (admin.Transfer, error) {
+func transferOf(c *harness.Cluster, id int, direction string) (api.Transfer, error) {
 	var all struct {
-		Transfers []admin.Transfer `json:"transfers"`
+		Transfers []api.Transfer `json:"transfers"`
 	}
 	if err := c.Get(id, "/v1/transfers", &all); err != nil {
-		return admin.Transfer{}, err
+		return api.Transfer{}, err
 	}
 	for _, tr := range all.Transfers {
 		if tr.Group == group && tr.Direction == direction {
 			return tr, nil
 		}
 	}
-	return admin.Transfer{}, fmt.Errorf("node %d: no transfer %s in %+v", id, direction, all.Transfers)
+	return api.Transfer{}, fmt.Errorf("node %d: no transfer %s in %+v", id, direction, all.Transfers)
 }
 
 // watch lets status refresh twice into a file. The file contains no control characters, and Ctrl-C ends it with exit

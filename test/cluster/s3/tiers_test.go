@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/bucket"
 	"chronik/internal/segment"
 	"chronik/internal/testkit"
@@ -144,8 +144,8 @@ func TestTiersAndThePast(t *testing.T) {
 func (s *site) awaitCopied(topic string) {
 	s.t.Helper()
 	s.Eventually(time.Minute, "the segments of "+topic+" are copied", func() error {
-		var cluster admin.Cluster
-		var storage admin.TopicStorage
+		var cluster api.Cluster
+		var storage api.TopicStorage
 		err := errors.Join(s.Get(1, "/v1/cluster", &cluster), s.Get(1, "/v1/topics/"+topic+"/storage", &storage))
 		if storage.Origin != nil || len(cluster.Ancestors) > 0 {
 			return fmt.Errorf("the origin is %+v, and the ancestors are %v", storage.Origin, cluster.Ancestors)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/testkit"
 	"chronik/test/harness"
 )
@@ -20,7 +20,7 @@ func TestLongConsumeNamesALostObject(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 1, Set: []string{store.Setting()}})
 	c.CreateTopic("old", 1, "remote.storage.enable=true", "local.retention.bytes=1", "segment.bytes=1000")
 	c.Eventually(30*time.Second, "a segment is cold", func() error {
-		var got admin.TopicStorage
+		var got api.TopicStorage
 		_, err := c.CLIInput(strings.Repeat("x", 1000), "produce", "old")
 		if err := errors.Join(err, c.Get(1, "/v1/topics/old/storage", &got)); err != nil || got.ColdBytes > 0 {
 			return err

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/testkit"
 	"chronik/test/harness"
 )
@@ -66,7 +66,7 @@ func TestNightlyFullDisk(t *testing.T) {
 	s.write(60_000)
 	full := s.leader()%3 + 1
 	state := func() string {
-		var rs admin.Replicas
+		var rs api.Replicas
 		if err := s.Get(full, "/v1/replicas", &rs); err != nil || rs.Disk == nil {
 			t.Fatalf("node %d reports no disk: %v", full, err)
 		}
@@ -77,13 +77,13 @@ func TestNightlyFullDisk(t *testing.T) {
 		s.write(500)
 		<-time.After(500 * time.Millisecond)
 	}
-	if r, err := s.Replica(full, group); err != nil || r.HighWatermark == int64(s.end) || state() != admin.DiskFull {
+	if r, err := s.Replica(full, group); err != nil || r.HighWatermark == int64(s.end) || state() != api.DiskFull {
 		t.Fatalf("this proves nothing: the disk is %s, and the replica at %d: %v", state(), r.HighWatermark, err)
 	}
 	s.store.Mend()
 	s.Eventually(90*time.Second, "the node has room and has caught up", func() error {
 		r, err := s.Replica(full, group)
-		if err == nil && (state() == admin.DiskFull || r.HighWatermark != int64(s.end)) {
+		if err == nil && (state() == api.DiskFull || r.HighWatermark != int64(s.end)) {
 			err = fmt.Errorf("the disk is %s, and the replica at %d of %d", state(), r.HighWatermark, s.end)
 		}
 		return err

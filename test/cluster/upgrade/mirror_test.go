@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/testkit"
 	"chronik/test/harness"
 )
@@ -103,9 +103,9 @@ func writeMirror(t *testing.T, dir string) {
 func (p *process) checkMirror(t *testing.T) {
 	t.Helper()
 	p.awaitOutput(t, "0 here, 2 in the source", "mirror", "status", "old")
-	var status admin.Mirror
+	var status api.Mirror
 	testkit.NoErr(t, json.Unmarshal([]byte(p.do(t, "mirror", "status", "old", "--json")), &status))
-	if len(status.Topics) != 2 || status.Topics[0].State != admin.CopyPaused || !status.Topics[1].Switched {
+	if len(status.Topics) != 2 || status.Topics[0].State != api.CopyPaused || !status.Topics[1].Switched {
 		t.Errorf("the topics are %+v", status.Topics)
 	}
 	check := func(topic, isolation string, want ...string) {
@@ -135,9 +135,9 @@ func createMirror(t *testing.T, c *harness.Cluster, upgraded bool) {
 	source := start(t, filepath.Join(t.TempDir(), "source"))
 	defer source.kill()
 	source.awaitOutput(t, "created", "topic", "create", "mirrored")
-	var plan admin.MirrorPlan
+	var plan api.MirrorPlan
 	testkit.NoErr(t, postJSON(c.Node(1).Admin, "/v1/mirrors/old?topics=mirrored&from="+source.kafka, &plan))
-	older := func(a admin.MirrorAttempt) bool { return strings.Contains(a.Error, "older release") }
+	older := func(a api.MirrorAttempt) bool { return strings.Contains(a.Error, "older release") }
 	if plan.Done != upgraded || slices.ContainsFunc(plan.Nodes, older) == upgraded {
 		t.Fatalf("a new mirror, all upgraded: %v: %+v", upgraded, plan)
 	}

@@ -3,7 +3,7 @@ package takeover
 import (
 	"testing"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 )
 
@@ -50,7 +50,7 @@ func TestLongWayBack(t *testing.T) {
 
 	back := &mirror{first, "second"}
 	back.run("create", "--from", s.bootstrap(), "--replace")
-	back.await(admin.CopyMirroring, loaded...)
+	back.await(api.CopyMirroring, loaded...)
 	s.scouts.move(first.site)
 	back.promote(func() { move(first.site, s.writers()...) })
 	s.progress()

@@ -19,7 +19,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/test/harness"
 	"chronik/test/harness/apache"
 )
@@ -32,7 +32,7 @@ func TestClients(t *testing.T) {
 	writers, teams := startApplications(k.site, t.Error)
 	old := &mirror{startChronik(t, harness.Options{}), "old"}
 	old.run("create", "--from", k.bootstrap())
-	old.await(admin.CopyMirroring)
+	old.await(api.CopyMirroring)
 	for _, m := range teams {
 		m.works()
 		m.move(old.site)
@@ -60,7 +60,7 @@ func TestSameAddresses(t *testing.T) {
 	old := &mirror{startChronik(t, harness.Options{}), "old"}
 	// The groups have members in Kafka until their sessions end, but these get no records.
 	old.run("create", "--from", public.bootstrap(), "--resolve", relayHost+"=127.0.0.1", "--group-wait", "1s")
-	old.await(admin.CopyMirroring)
+	old.await(api.CopyMirroring)
 	for _, m := range teams {
 		m.works()
 	}

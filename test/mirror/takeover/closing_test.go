@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/testkit"
 	"chronik/test/harness"
 	"chronik/test/harness/apache"
@@ -84,7 +84,7 @@ func (k *kafka) mirrorWithFewRights(v apache.Version) *mirror {
 	old.awaitPlan(k, "would copy 3 topics", "--open")
 	old.awaitPlan(k, "--operation Read --group '*'", "--open")
 	old.run("create", "--from", k.bootstrap(), "--open", "--exclude", "other")
-	old.await(admin.CopyMirroring)
+	old.await(api.CopyMirroring)
 	refused := func(right string, args ...string) {
 		out, err := old.try(args[0], args[1:]...)
 		if err == nil || !strings.Contains(fmt.Sprint(out, err), "--operation "+right) {

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/testkit"
 	"chronik/test/harness"
 )
@@ -252,7 +252,7 @@ func (m *mirror) await(state string, topics ...string) {
 	m.t.Helper()
 	eventually(m.t, fmt.Sprintf("%s %v", state, topics), func() error {
 		out, err := m.try("status", "-o", "json")
-		var status admin.Mirror
+		var status api.Mirror
 		if err := errors.Join(err, json.Unmarshal([]byte(out), &status)); err != nil {
 			return err
 		}
@@ -261,7 +261,7 @@ func (m *mirror) await(state string, topics ...string) {
 			if len(topics) > 0 && !slices.Contains(topics, topic.Topic) {
 				continue
 			}
-			if topic.State == admin.CopyStopped && state != admin.CopyStopped {
+			if topic.State == api.CopyStopped && state != api.CopyStopped {
 				m.t.Fatalf("the copy of %s has stopped: %s: %s", topic.Topic, topic.Reason, topic.Problem)
 			}
 			if topic.State != state {
@@ -287,7 +287,7 @@ func (m *mirror) promote(meanwhile func(), flags ...string) {
 	})
 	eventually(m.t, "the promotion has begun", func() error {
 		status, err := m.try("status")
-		if err != nil || !strings.Contains(status, admin.CopyPromoting) {
+		if err != nil || !strings.Contains(status, api.CopyPromoting) {
 			return errors.Join(err, errors.New(status))
 		}
 		return nil
@@ -297,5 +297,5 @@ func (m *mirror) promote(meanwhile func(), flags ...string) {
 	if err != nil {
 		m.t.Fatalf("%v\n%s", err, out)
 	}
-	m.await(admin.CopyPromoted)
+	m.await(api.CopyPromoted)
 }

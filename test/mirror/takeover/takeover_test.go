@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/testkit"
 	"chronik/test/harness"
 )
@@ -67,7 +67,7 @@ func newScene(t *testing.T, source *site) *scene {
 	})
 	s.firstOffsets = s.settlers.offsets()
 	s.run("create", "--from", source.bootstrap(), throughRelay)
-	s.await(admin.CopyMirroring)
+	s.await(api.CopyMirroring)
 	return s
 }
 
@@ -198,14 +198,14 @@ func (s *scene) renew() {
 // repair expects that the copy of a topic stops with its old records, and copies it again.
 func (s *scene) repair(topic string, records int) {
 	s.t.Helper()
-	s.await(admin.CopyStopped, topic)
+	s.await(api.CopyStopped, topic)
 	s.run("status")
 	kept := s.read(kgo.ReadUncommitted(), topic)[part{topic, 0}]
 	if len(kept) != records || string(kept[records-1].Value[:4]) != "old-" {
 		s.t.Fatalf("the stopped copy of %s has %d records, want the %d old ones", topic, len(kept), records)
 	}
 	s.run("recopy", topic)
-	s.await(admin.CopyMirroring, topic)
+	s.await(api.CopyMirroring, topic)
 	s.catchUp(topic)
 	sameRecords(s.source, s.site, nil, topic)
 }
@@ -213,7 +213,7 @@ func (s *scene) repair(topic string, records int) {
 // takeOver promotes all topics, moves the other clients, and judges.
 func (s *scene) takeOver() {
 	s.t.Helper()
-	s.await(admin.CopyMirroring)
+	s.await(api.CopyMirroring)
 	s.promote(func() { move(s.site, s.late...) }, "--close-source")
 	s.progress()
 	s.settlers.move(s.site)
@@ -244,7 +244,7 @@ func (s *scene) failOver(killSource func()) map[part]int64 {
 		w.crash()
 	}
 	s.settlers.stop()
-	var result struct{ Topics []admin.MirrorTopic }
+	var result struct{ Topics []api.MirrorTopic }
 	out, err := s.try("failover", "--all", "--json")
 	testkit.NoErr(s.t, errors.Join(err, json.Unmarshal([]byte(out), &result)))
 	ends := map[part]int64{}

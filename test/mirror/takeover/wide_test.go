@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/testkit"
 	"chronik/test/harness"
 )
@@ -22,7 +22,7 @@ func TestNightlyPromoteOfManyPartitions(t *testing.T) {
 	old.create("wide", partitions)
 	old.writeToEach("wide", partitions)
 	here.run("create", "--from", old.bootstrap())
-	here.await(admin.CopyMirroring)
+	here.await(api.CopyMirroring)
 
 	old.writeToEach("wide", partitions)
 	last := time.Now()

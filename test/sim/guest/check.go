@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/checkpoint"
 	"chronik/internal/ident"
 	"chronik/internal/metadata"
@@ -157,7 +157,7 @@ func (c *checker) step() {
 }
 
 // replica checks one replica's row of /v1/replicas.
-func (c *checker) replica(n *node, r *run, row admin.Replica) {
+func (c *checker) replica(n *node, r *run, row api.Replica) {
 	w := c.w
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -218,7 +218,7 @@ func (c *checker) replica(n *node, r *run, row admin.Replica) {
 }
 
 // joins checks that a replica with a snapshot has the log from the snapshot's index on, or from before it.
-func (c *checker) joins(n *node, row admin.Replica) {
+func (c *checker) joins(n *node, row api.Replica) {
 	if row.SnapshotIndex == 0 {
 		return // none yet
 	}
@@ -230,7 +230,7 @@ func (c *checker) joins(n *node, row admin.Replica) {
 // start checks the start of a replica's log. A replica moves it by applying an entry, so it equals that of the others
 // at the same index. A partition publishes the start of its log before its applied index, and no other goroutine runs
 // in between.
-func (c *checker) start(n *node, row admin.Replica) {
+func (c *checker) start(n *node, row api.Replica) {
 	if row.Topic != topic || row.HighWatermark == 0 {
 		return // not a partition, or one that is not created yet: the row contains 0
 	}
@@ -255,7 +255,7 @@ func (c *checker) start(n *node, row admin.Replica) {
 const patience = 40 * time.Second
 
 // watch checks that a follower in StateSnapshot has a running transfer, or a watchdog that ends the state.
-func (c *checker) watch(row admin.Replica, f admin.Follower) {
+func (c *checker) watch(row api.Replica, f api.Follower) {
 	key := fmt.Sprintf("%d of %d in term %d", f.ReplicaID, row.ReplicaID, row.Term)
 	if f.State != "StateSnapshot" || !f.Alive || f.Node == c.atRisk.Load() {
 		delete(c.stuck, key)
@@ -271,13 +271,13 @@ func (c *checker) watch(row admin.Replica, f admin.Follower) {
 }
 
 // image checks that nodes with the same metadata index have the same metadata.
-func (c *checker) image(n *node, cl admin.Cluster) {
+func (c *checker) image(n *node, cl api.Cluster) {
 	at := cl.MetaIndex
 	cl.Node, cl.ObjectStore = 0, nil
 	for i := range cl.Nodes {
 		cl.Nodes[i].Alive = false
 	}
-	forget := func(ps []admin.Partition) {
+	forget := func(ps []api.Partition) {
 		for i := range ps {
 			ps[i].Leader, ps[i].Term = 0, 0
 		}

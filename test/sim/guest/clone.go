@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
+	"chronik/internal/acl"
+	"chronik/internal/api"
 	"chronik/internal/metadata"
-	"chronik/internal/wire"
 )
 
 const (
@@ -66,12 +66,12 @@ func (c *clone) create(n *node) bool {
 	if src == nil {
 		return false
 	}
-	if slices.ContainsFunc(src.Cluster().Topics, func(t admin.Topic) bool { return t.Topic == cloned }) {
+	if slices.ContainsFunc(src.Cluster().Topics, func(t api.Topic) bool { return t.Topic == cloned }) {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	_, err := src.Clone(ctx, &wire.Client{Local: true}, admin.CloneRequest{Source: topic, As: cloned})
+	_, err := src.Clone(ctx, &acl.Client{Local: true}, api.CloneRequest{Source: topic, As: cloned})
 	if err != nil {
 		c.w.log.Info("no clone was made", "node", n.id, "err", err)
 	}

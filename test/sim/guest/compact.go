@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // compaction is the load of a compacted topic: a client writes and deletes a few keys, passes run all the time, and a
@@ -176,7 +176,7 @@ func (c *compaction) pass(ctx context.Context) error {
 		}
 		for _, p := range done.Partitions {
 			err = nil
-			if p.State != admin.CompactionClean {
+			if p.State != api.CompactionClean {
 				err = fmt.Errorf("node %d: the topic is %s %s", n.id, p.State, p.Reason)
 			}
 			if p.Last != nil && p.Last.SegmentsBefore > 0 {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // content describes the stored records of a replica: their bytes, and a hash of the batches.
@@ -65,10 +66,10 @@ func (c *compaction) hold(n *node, src admin.Source) {
 // replicaOf returns the running replica of the topic on a node. Without a high watermark it has not begun to serve, and
 // its row contains zeros. A node that replaces its replica has two for a moment, and a digest contains no replica
 // number.
-func replicaOf(src admin.Source) (admin.Replica, bool) {
-	rows := slices.DeleteFunc(src.Replicas().Replicas, func(r admin.Replica) bool { return r.Topic != keys })
+func replicaOf(src admin.Source) (api.Replica, bool) {
+	rows := slices.DeleteFunc(src.Replicas().Replicas, func(r api.Replica) bool { return r.Topic != keys })
 	if len(rows) != 1 {
-		return admin.Replica{}, false
+		return api.Replica{}, false
 	}
 	return rows[0], rows[0].State == "running" && rows[0].HighWatermark > 0
 }

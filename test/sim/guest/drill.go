@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/archive"
 	"chronik/internal/broker"
 	"chronik/internal/config"
@@ -47,7 +47,7 @@ func (t *tiers) drill() {
 			w.fail("a restored cluster names only its own nodes", "Metadata has %+v", resp.Brokers)
 		}
 		nodes := b.Source().Health(ctx).Nodes
-		if slices.ContainsFunc(nodes, func(n admin.NodeHealth) bool { return n.Node != 1 && n.State == admin.NodeUp }) {
+		if slices.ContainsFunc(nodes, func(n api.NodeHealth) bool { return n.Node != 1 && n.State == api.NodeUp }) {
 			w.fail("a restored cluster names only its own nodes", "health has %+v", nodes)
 		}
 		w.pass(time.Second)

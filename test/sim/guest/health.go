@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/health"
 )
 
@@ -38,7 +38,7 @@ var (
 )
 
 // verdict returns the verdict of a node; ok is false if the node does not run.
-func (n *node) verdict() (h admin.Health, ok bool) {
+func (n *node) verdict() (h api.Health, ok bool) {
 	src := n.source()
 	if src == nil {
 		return h, false

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/metadata"
 )
 
@@ -52,11 +53,11 @@ func (f *fault) request(what string, call func(context.Context, admin.Source) er
 		ctx, cancel := context.WithTimeout(f.ctx, 3*time.Second)
 		err = call(ctx, src)
 		cancel()
-		if err == nil || errors.Is(err, admin.ErrRefused) {
+		if err == nil || errors.Is(err, api.ErrRefused) {
 			break
 		}
 	}
-	if errors.Is(err, admin.ErrRefused) {
+	if errors.Is(err, api.ErrRefused) {
 		f.w.count("requests refused", 1)
 	}
 	f.w.say(what+" requested", "err", err)
@@ -189,7 +190,7 @@ func (w *world) home() error {
 }
 
 // placed returns nil if no group moves, and each has all its replicas.
-func (w *world) placed(c admin.Cluster) error {
+func (w *world) placed(c api.Cluster) error {
 	groups := c.Internal
 	for _, t := range c.Topics {
 		groups = append(groups, t.Partitions...)

@@ -20,7 +20,7 @@ import (
 
 	"chronik/cmd/chronik/bench/pagecache"
 	"chronik/cmd/chronik/devcluster"
-	"chronik/internal/admin"
+	"chronik/internal/api"
 	"chronik/internal/record"
 )
 
@@ -206,11 +206,11 @@ func checkFile(name string, buf []byte) (size int64, err error) {
 }
 
 // compactNow has the leader run a pass and returns its figures.
-func compactNow(ctx context.Context, leader *devcluster.Node) (*admin.CompactionPass, error) {
+func compactNow(ctx context.Context, leader *devcluster.Node) (*api.CompactionPass, error) {
 	url := fmt.Sprintf("http://%s/v1/topics/%s/compact?wait=true", leader.Admin, topic)
 	// the node may not know the new policy yet
 	for end := time.Now().Add(30 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		var all admin.Compactions
+		var all api.Compactions
 		body, err := ask(ctx, http.MethodPost, url)
 		if err == nil {
 			err = json.Unmarshal(body, &all)
@@ -218,7 +218,7 @@ func compactNow(ctx context.Context, leader *devcluster.Node) (*admin.Compaction
 		switch {
 		case err == nil && len(all.Partitions) == 1 && all.Partitions[0].Last != nil:
 			return all.Partitions[0].Last, nil
-		case err == nil && len(all.Partitions) == 1 && all.Partitions[0].State == admin.CompactionFailed:
+		case err == nil && len(all.Partitions) == 1 && all.Partitions[0].State == api.CompactionFailed:
 			return nil, errors.New(all.Partitions[0].Reason)
 		case time.Now().After(end) || ctx.Err() != nil:
 			return nil, errors.Join(errors.New("no pass has run"), err)

@@ -23,7 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/cmd/chronik/devcluster"
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // cluster is a temporary cluster of three processes.
@@ -111,8 +111,8 @@ func (b *cluster) json(ctx context.Context, id int, path string, into any) error
 	return b.ask(ctx, id, http.MethodGet, path, func(r io.Reader) error { return json.NewDecoder(r).Decode(into) })
 }
 
-func (b *cluster) replicas(ctx context.Context, id int) (rs []admin.Replica, err error) {
-	var all admin.Replicas
+func (b *cluster) replicas(ctx context.Context, id int) (rs []api.Replica, err error) {
+	var all api.Replicas
 	err = b.json(ctx, id, "/v1/replicas", &all)
 	return all.Replicas, err
 }
@@ -253,12 +253,12 @@ func (b *cluster) awaitCaughtUp(ctx context.Context, id int, limit time.Duration
 // time.
 func (b *cluster) caughtUp(ctx context.Context, id int) (bool, error) {
 	asked := 1 + id%3
-	var c admin.Cluster
+	var c api.Cluster
 	if err := b.json(ctx, asked, "/v1/cluster", &c); err != nil {
 		return false, err
 	}
-	leaders := map[string]admin.Replica{}
-	mine := map[string]admin.Replica{}
+	leaders := map[string]api.Replica{}
+	mine := map[string]api.Replica{}
 	for _, n := range b.alive() {
 		rs, err := b.replicas(ctx, n)
 		if err != nil {
@@ -285,7 +285,7 @@ func (b *cluster) caughtUp(ctx context.Context, id int) (bool, error) {
 	return true, nil
 }
 
-func checkCaughtUp(p admin.Partition, id int32, mine, leaders map[string]admin.Replica) error {
+func checkCaughtUp(p api.Partition, id int32, mine, leaders map[string]api.Replica) error {
 	for _, r := range p.Replicas {
 		if r.Node != id {
 			continue

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // sizeRow is the result for a partition with a state of one size.
@@ -171,14 +171,14 @@ func (b *cluster) leader(ctx context.Context, topic string) (id int, err error) 
 
 // snapshotDone takes snapshots of a topic and waits until the leader of partition 0 has completed its own.
 func (b *cluster) snapshotDone(ctx context.Context, leader int, topic string) error {
-	look := func() (admin.Replica, error) {
+	look := func() (api.Replica, error) {
 		rs, err := b.replicas(ctx, leader)
 		for _, r := range rs {
 			if r.Topic == topic && r.Partition == 0 {
 				return r, err
 			}
 		}
-		return admin.Replica{}, err
+		return api.Replica{}, err
 	}
 	before, err := look()
 	if err != nil || before.SnapshotIndex >= before.AppliedIndex && before.SnapshotIndex > 0 {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/admin"
+	"chronik/internal/api"
 )
 
 // yieldResult compares the latency of producers with and without snapshots.
@@ -133,7 +133,7 @@ func (f *flags) busyRound(
 	// bytes returns how much of the cold partition has been received, and whether the transfer runs.
 	bytes := func() (done float64, running bool, err error) {
 		var ts struct {
-			Transfers []admin.Transfer `json:"transfers"`
+			Transfers []api.Transfer `json:"transfers"`
 		}
 		if err := b.json(ctx, id, "/v1/transfers", &ts); err != nil {
 			return 0, false, err
@@ -314,7 +314,7 @@ func (b *cluster) leaders(ctx context.Context) (map[string]string, error) {
 func (b *cluster) mostTransfers(ctx context.Context, id int) (most int) {
 	for ctx.Err() == nil {
 		var ts struct {
-			Transfers []admin.Transfer `json:"transfers"`
+			Transfers []api.Transfer `json:"transfers"`
 		}
 		if b.json(ctx, id, "/v1/transfers", &ts) == nil {
 			n := 0

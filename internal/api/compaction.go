@@ -1,9 +1,4 @@
-package admin
-
-import (
-	"errors"
-	"net/http"
-)
+package api
 
 // States of the compaction of a partition.
 const (
@@ -52,13 +47,4 @@ type Compactions struct {
 type PartitionCompaction struct {
 	Partition int32 `json:"partition"`
 	Compaction
-}
-
-func compact(r *http.Request, src Source) (any, error) {
-	partition, err1 := intParam(r, "partition", -1, 0, maxInt32)
-	wait, err2 := boolParam(r, "wait")
-	if err := errors.Join(err1, err2); err != nil {
-		return nil, err
-	}
-	return src.Compact(r.Context(), r.PathValue("topic"), int32(partition), wait)
 }

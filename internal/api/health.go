@@ -1,4 +1,4 @@
-package admin
+package api
 
 // State is the answer of GET /v1/state: the replicas and transfers of one node.
 type State struct {

@@ -1,12 +1,6 @@
-package admin
+package api
 
-import (
-	"net/http"
-	"time"
-
-	"chronik/internal/bucket"
-	"chronik/internal/operate"
-)
+import "time"
 
 // Tiers describes whether a node can use the object store that has the cold segments.
 type Tiers struct {
@@ -88,8 +82,8 @@ type TopicStorage struct {
 	// StaysLocal is the reason why a tiered topic has bytes on the disks, and none that wait.
 	StaysLocal string `json:"stays_local,omitempty"`
 	// Requests are those that the nodes have sent since their start, for backups and for cold segments.
-	Requests       bucket.Counts `json:"requests"`
-	RequestDollars float64       `json:"request_dollars"`
+	Requests       Counts  `json:"requests"`
+	RequestDollars float64 `json:"request_dollars"`
 	// Origin is set while the topic is an unfinished copy. CopyLeftBytes also counts in a restored cluster.
 	Origin        *TopicOrigin `json:"origin,omitempty"`
 	CopyLeftBytes int64        `json:"copy_left_bytes"`
@@ -107,11 +101,40 @@ type PartitionStorage struct {
 	ReplicaTier
 }
 
-// topicStorage needs the right to describe the topic.
-func (s *Server) topicStorage(c *operate.Cluster, r *http.Request) (any, error) {
-	topic := r.PathValue("topic")
-	if err := c.CheckTopic(r.Context(), topic); err != nil {
-		return nil, err
-	}
-	return s.opt.Source.TopicStorage(r.Context(), topic)
+// Counts are the requests to a store by kind, including failed ones, and the bytes that successful ones moved.
+type Counts struct {
+	Get          int64 `json:"get"`
+	Put          int64 `json:"put"`
+	Copy         int64 `json:"copy"`
+	List         int64 `json:"list"`
+	Delete       int64 `json:"delete"`
+	ReadBytes    int64 `json:"read_bytes"`
+	WrittenBytes int64 `json:"written_bytes"`
 }
+
+// Requests returns the number of requests of all kinds.
+func (c Counts) Requests() int64 { return c.Get + c.Put + c.Copy + c.List + c.Delete }
+
+// Plus returns the sums of c and o.
+func (c Counts) Plus(o Counts) Counts {
+	return Counts{
+		Get: c.Get + o.Get, Put: c.Put + o.Put, Copy: c.Copy + o.Copy, List: c.List + o.List,
+		Delete:    c.Delete + o.Delete,
+		ReadBytes: c.ReadBytes + o.ReadBytes, WrittenBytes: c.WrittenBytes + o.WrittenBytes,
+	}
+}
+
+// Dollars returns the list price of the requests.
+func (c Counts) Dollars() float64 {
+	return float64(c.Get)*dollarsPerRead + float64(c.Put+c.Copy+c.List)*dollarsPerWrite
+}
+
+// Common list prices of S3 in US dollars. Deletions cost nothing, and neither does traffic within a region.
+const (
+	dollarsPerRead     = 0.0004 / 1000 // GET
+	dollarsPerWrite    = 0.005 / 1000  // PUT, COPY and a page of LIST
+	dollarsPerGiBMonth = 0.023
+)
+
+// MonthlyDollars returns the list price of keeping bytes in the store for a month.
+func MonthlyDollars(bytes int64) float64 { return float64(bytes) / (1 << 30) * dollarsPerGiBMonth }

@@ -1,9 +1,6 @@
-package admin
+package api
 
-import (
-	"net/http"
-	"time"
-)
+import "time"
 
 // Rescue describes the restore or recovery that has made a cluster.
 type Rescue struct {
@@ -50,20 +47,4 @@ func (s *Surplus) Add(more Surplus) {
 	s.RemovedRecords += more.RemovedRecords
 	s.RemovedBytes += more.RemovedBytes
 	s.ExpiredOffsets += more.ExpiredOffsets
-}
-
-func release(r *http.Request, src Source) (any, error) {
-	dry, err := boolParam(r, "dry_run")
-	if err != nil {
-		return nil, err
-	}
-	all, err := boolParam(r, "all")
-	if err != nil {
-		return nil, err
-	}
-	topics := r.URL.Query()["topic"]
-	if all == (len(topics) > 0) {
-		return nil, wrong("want either topic=NAME, once or more, or all=true")
-	}
-	return src.Release(r.Context(), topics, dry)
 }

@@ -1,15 +1,6 @@
-package admin
+package api
 
-import (
-	"errors"
-	"net/http"
-	"time"
-
-	"chronik/internal/operate"
-)
-
-// ErrForbidden is the error of a Source for a client that lacks a right: 403.
-var ErrForbidden = errors.New("forbidden")
+import "time"
 
 // CloneRequest asks for a new topic with the records, offsets and groups of another one.
 type CloneRequest struct {
@@ -41,7 +32,7 @@ type Cloned struct {
 	ReplicationFactor int `json:"replication_factor,omitempty"`
 	// Changes are the settings, and the ReplicationChange, in which the new topic differs from its source. An empty
 	// value is the default.
-	Changes []operate.ConfigChange `json:"changes,omitempty"`
+	Changes []ConfigChange `json:"changes,omitempty"`
 	// Gaps describe in sentences the records and offsets that the last state of the source lacks, or may lack.
 	// MissingRecords is the number of offsets that it is known to lack.
 	Gaps           []string `json:"gaps,omitempty"`
@@ -91,35 +82,3 @@ type LeftOutGroup struct {
 
 // LastMoment is the value of the parameter at that stands for the newest snapshots of a topic.
 const LastMoment = "last"
-
-// cloneRequest reads the parameters that both routes have.
-func cloneRequest(r *http.Request) (CloneRequest, error) {
-	dry, err1 := boolParam(r, "dry_run")
-	wait, err2 := boolParam(r, "wait")
-	req := CloneRequest{Source: r.PathValue("topic"), As: r.URL.Query().Get("as"), DryRun: dry, Wait: wait}
-	return req, errors.Join(err1, err2)
-}
-
-func cloneTopic(r *http.Request, src Source) (any, error) {
-	req, err := cloneRequest(r)
-	if err != nil {
-		return nil, err
-	}
-	if req.As == "" {
-		return nil, wrong("as is missing: want the name of the new topic")
-	}
-	return src.Clone(r.Context(), userOf(r.Context()), req)
-}
-
-func restoreTopic(r *http.Request, src Source) (any, error) {
-	req, err := cloneRequest(r)
-	if err != nil {
-		return nil, err
-	}
-	at := r.URL.Query().Get("at")
-	req.Cluster, req.Last = r.URL.Query().Get("cluster"), at == LastMoment
-	if req.At, err = time.Parse(time.RFC3339, at); !req.Last && (err != nil || req.At.IsZero()) {
-		return nil, wrong("at=%.40q: want a time such as 2026-12-24T18:00:00Z, or %s", at, LastMoment)
-	}
-	return src.Clone(r.Context(), userOf(r.Context()), req)
-}

@@ -1,9 +1,8 @@
-package admin
+package api
 
 import (
+	"cmp"
 	"time"
-
-	"chronik/internal/operate"
 )
 
 // States of a mirror's topic.
@@ -55,8 +54,8 @@ type MirrorPlan struct {
 	// Grants are commands for the source. They give the mirror's user the rights that it lacks.
 	Grants []string `json:"grants,omitempty"`
 	// ACLs and Quotas are those of the source. Only a dry run has them.
-	ACLs   []operate.ACL   `json:"acls,omitempty"`
-	Quotas []operate.Quota `json:"quotas,omitempty"`
+	ACLs   []ACL   `json:"acls,omitempty"`
+	Quotas []Quota `json:"quotas,omitempty"`
 }
 
 // MirrorAttempt is the result of a node's attempt to connect to all brokers of a source.
@@ -259,4 +258,9 @@ type TopicCopy struct {
 	Live bool `json:"live"`
 	// Stopped is the reason why the copy needs an operator.
 	Stopped string `json:"stopped,omitempty"`
+}
+
+// WorstFirst compares problems of one kind for sorting.
+func WorstFirst(a, b MirrorProblem) int {
+	return cmp.Or(cmp.Compare(b.Urgency, a.Urgency), cmp.Compare(a.Text, b.Text))
 }

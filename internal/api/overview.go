@@ -1,7 +1,6 @@
-package admin
+package api
 
 import (
-	"net/http"
 	"strconv"
 	"time"
 )
@@ -120,10 +119,12 @@ func (s Series) MarshalJSON() ([]byte, error) {
 	return append(b, ']'), nil
 }
 
-func history(r *http.Request, src Source) (any, error) {
-	since, err := intParam(r, "since", 0, 0, maxInt64)
-	if err != nil {
-		return nil, err
-	}
-	return src.History(r.Context(), since), nil
+// LagHistory is the answer of GET /v1/groups/history.
+type LagHistory struct {
+	StepSeconds int `json:"step_seconds"`
+	// Times are Unix seconds, the oldest first. Each Series has as many values.
+	Times  []int64           `json:"times"`
+	Groups map[string]Series `json:"groups"`
+	// Silent are the nodes that did not answer. The values of the groups that they coordinate are missing.
+	Silent []int32 `json:"silent_nodes,omitempty"`
 }

@@ -1,4 +1,4 @@
-package admin
+package api
 
 // Transaction is a transaction as its coordinator sees it.
 type Transaction struct {

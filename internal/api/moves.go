@@ -1,4 +1,4 @@
-package admin
+package api
 
 // Rebalance is the answer of POST /v1/cluster/rebalance. The work is complete when no move is under
 // way or planned.

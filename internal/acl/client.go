@@ -1,0 +1,35 @@
+package acl
+
+import (
+	"net/netip"
+	"time"
+)
+
+// Client is the identity of the other end of a connection. It never changes: a login makes a new one, and requests that
+// arrived earlier keep the old one.
+type Client struct {
+	// Listener is the name of the listener that accepted the connection.
+	Listener string
+	Addr     netip.Addr // the zero value without a socket, and for Local
+	// User is the name with which the client has logged in; empty without a login.
+	User string
+	// TLS: the connection is encrypted.
+	TLS bool
+	// Certificate is the serial number of the client's certificate, in lower-case hexadecimal; empty without one.
+	Certificate string
+	// Local: the client has opened the socket in the data directory. It may do everything.
+	Local bool
+	// Until is when the login ends. The zero value means that it does not.
+	Until time.Time
+}
+
+// MainListener is the name of the listener that kafka.listen describes.
+const MainListener = "main"
+
+// Principal returns the identity that ACLs check: "User:billing", or "User:ANONYMOUS" without a login.
+func (c *Client) Principal() string {
+	if c.User == "" {
+		return "User:ANONYMOUS"
+	}
+	return "User:" + c.User
+}

@@ -1,0 +1,142 @@
+package api
+
+import (
+	"fmt"
+	"time"
+)
+
+// Snapshots is the answer of GET /v1/snapshots.
+type Snapshots struct {
+	Snapshots []Checkpoint `json:"snapshots"` // of this node
+	Archived  *Archived    `json:"archived,omitempty"`
+	// ObjectStore is nil if the node has none. The answer of POST has it, too.
+	ObjectStore *ObjectStore `json:"object_store,omitempty"`
+}
+
+// TakenSnapshots is the answer of POST /v1/snapshots?nodes=all.
+type TakenSnapshots struct {
+	Snapshots []Checkpoint `json:"snapshots"` // of all nodes
+	// Failed are the nodes that took none.
+	Failed []FailedNode `json:"failed_nodes"`
+}
+
+// FailedNode is a node that did not do its part, with the reason.
+type FailedNode struct {
+	Node  int32  `json:"node"`
+	Error string `json:"error"`
+}
+
+// Checkpoint is a checkpoint on a node.
+type Checkpoint struct {
+	// Node is the node. It is absent if this is the answering one.
+	Node      int32  `json:"node,omitempty"`
+	Group     string `json:"group"`
+	GroupID   uint64 `json:"group_id"`
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Index     uint64 `json:"index"`
+	Leader    bool   `json:"leader"`
+	// Uploaded is the index in the object store after a POST with upload; 0 without upload, or if
+	// this node does not lead the group.
+	Uploaded uint64 `json:"uploaded,omitempty"`
+	Error    string `json:"error,omitempty"`
+}
+
+// Archived has the cluster's snapshots in the object store.
+type Archived struct {
+	URL       string             `json:"url"`             // empty: none is set
+	Error     string             `json:"error,omitempty"` // why the list is not complete
+	Snapshots []ArchivedSnapshot `json:"snapshots"`
+	// Omitted counts the older snapshots that a very long list leaves out.
+	Omitted int `json:"omitted,omitempty"`
+}
+
+// ArchivedSnapshot is a snapshot in the object store.
+type ArchivedSnapshot struct {
+	Group      string    `json:"group"` // empty if it is not in the metadata
+	GroupID    uint64    `json:"group_id"`
+	Index      uint64    `json:"index"`
+	LeaderTerm uint64    `json:"leader_term"`
+	Modified   time.Time `json:"modified"`
+	Object     string    `json:"object"` // its manifest
+}
+
+// BackupProgress describes the backup of the groups that a node leads.
+type BackupProgress struct {
+	// CompleteUpTo is the date up to which the store has all of them. It is absent if the node leads none, or if
+	// Pending is not 0.
+	CompleteUpTo time.Time `json:"complete_up_to,omitzero"`
+	// Pending is the number of groups without such a date.
+	Pending int `json:"pending_groups,omitempty"`
+	// Late has the groups whose due state is not in the store, or cannot be read there.
+	Late []string `json:"late_groups,omitempty"`
+	// Problem is the reason why the backup is at risk, and Advice is the remedy.
+	Problem string `json:"problem,omitempty"`
+	Advice  string `json:"advice,omitempty"`
+	// Loss is the cause of the last loss of objects, for a day. The node uploads them again.
+	Loss string `json:"loss,omitempty"`
+	// Cleaning is the reason why old snapshots are not removed.
+	Cleaning string `json:"cleaning_problem,omitempty"`
+	// Marks has the dates of the nodes' marks in the store. It is absent if the node has not listed them lately.
+	Marks map[int32]time.Time `json:"marks,omitempty"`
+	// OwnMark is a date of this node's mark. Each node with the same store has it in Marks, or a later one.
+	OwnMark time.Time `json:"own_mark,omitzero"`
+}
+
+// States of a BackupState.
+const (
+	// BackupNone: no node has an object store.
+	BackupNone = "none"
+	// BackupComplete: the store has all partitions, and the uploads keep up.
+	BackupComplete = "complete"
+	// BackupPending: the first uploads of some partitions are under way.
+	BackupPending = "pending"
+	// BackupAtRisk: uploads fail or fall behind, or objects cannot be read. A problem has the reason.
+	BackupAtRisk = "at_risk"
+	// BackupUnknown: some partitions have no leader that reports their backup.
+	BackupUnknown = "unknown"
+)
+
+// BackupState sums up the backup of a cluster.
+type BackupState struct {
+	State string `json:"state"`
+	// CompleteUpTo is the date up to which the store has all partitions. It is absent if that is not known.
+	CompleteUpTo time.Time `json:"complete_up_to,omitzero"`
+}
+
+// Moments is the answer of GET /v1/snapshots/moments.
+type Moments struct {
+	Moments []MomentRange `json:"moments"` // the oldest first
+}
+
+// MomentRange is a series of moments that can be restored, at equal distances.
+type MomentRange struct {
+	From         time.Time `json:"from"`
+	To           time.Time `json:"to"`
+	EverySeconds float64   `json:"every_seconds"` // 0 if it is one moment
+	// MissingGroups is the highest number of groups that one of the moments lacks.
+	MissingGroups int `json:"missing_groups"`
+}
+
+// Forgotten is the answer of POST /v1/snapshots/forget.
+type Forgotten struct {
+	Topic   string `json:"topic"`
+	TopicID string `json:"topic_id"`
+	Deleted bool   `json:"deleted"`
+	// LastSnapshot is the date of the newest snapshot of a deleted topic.
+	LastSnapshot time.Time `json:"last_snapshot,omitzero"`
+	FreedBytes   int64     `json:"freed_bytes"`
+	// OtherClusters are those whose folders in the same object store still have the topic. SearchError is the reason
+	// why there may be more.
+	OtherClusters []string `json:"other_clusters,omitempty"`
+	SearchError   string   `json:"search_error,omitempty"`
+}
+
+// Describe returns a text that distinguishes the topic from others of its name.
+func (f Forgotten) Describe() string {
+	if f.Deleted {
+		return fmt.Sprintf("the deleted topic %s (id %s, last snapshot %s)", f.Topic, f.TopicID,
+			f.LastSnapshot.Format(time.RFC3339))
+	}
+	return fmt.Sprintf("the existing topic %s (id %s)", f.Topic, f.TopicID)
+}

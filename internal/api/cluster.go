@@ -1,0 +1,154 @@
+package api
+
+import (
+	"net"
+	"slices"
+)
+
+// Cluster is the answer of /v1/cluster: the metadata as this node has applied it.
+type Cluster struct {
+	ClusterID string  `json:"cluster_id"`
+	Node      int32   `json:"node"`              // the node that answers
+	Version   string  `json:"version,omitempty"` // of that node; nodes up to release 0.4.0 do not send it
+	MetaIndex uint64  `json:"meta_index"`
+	Nodes     []Node  `json:"nodes"`
+	Topics    []Topic `json:"topics"`
+	// Internal holds __meta and the shards of __consumer_offsets and __transaction_state.
+	Internal []Partition `json:"internal"`
+	// ReplicationFactor is the number of replicas that new topics get (cluster.replication_factor of the node).
+	ReplicationFactor int `json:"replication_factor,omitempty"`
+	// ObjectStore is nil if the node has none.
+	ObjectStore *ObjectStore `json:"object_store,omitempty"`
+	// Ancestors are the clusters from whose folders in the object store this one still copies cold segments.
+	Ancestors []string `json:"ancestors,omitempty"`
+	// Rescue is nil unless topics are held after a restore or a recovery.
+	Rescue *Rescue `json:"rescue,omitempty"`
+}
+
+// ObjectStore is the object store as the answering node sees it.
+type ObjectStore struct {
+	URL string `json:"url"`
+	// Problem is the reason why the node uploads nothing. It is empty if the node uploads, and for 10 s after its
+	// start, while it waits for the other nodes.
+	Problem string `json:"problem,omitempty"`
+	// Advice is the remedy, if the store fails.
+	Advice string `json:"advice,omitempty"`
+	// Backup is nil while the node starts, and up to release 0.6.0.
+	Backup *BackupProgress `json:"backup,omitempty"`
+	// Absent has the running nodes that do not use this store. Snapshots of the groups that they lead are missing.
+	Absent []int32 `json:"absent_nodes,omitempty"`
+	// Behind is the number of groups that the node leads and whose latest checkpoint is not in the store.
+	Behind int `json:"groups_behind"`
+	// ClockAheadSeconds is the node's clock minus the store's. It is 0 until the node has measured it.
+	ClockAheadSeconds int64 `json:"clock_ahead_seconds,omitempty"`
+}
+
+// Node is a registered node. Alive is the view of the node that answers. A node that has not joined has no addresses.
+type Node struct {
+	ID    int32  `json:"id"`
+	Store string `json:"store"`
+	Kafka string `json:"kafka"`
+	Raft  string `json:"raft"`
+	Admin string `json:"admin"`
+	Rack  string `json:"rack,omitempty"`
+	Alive bool   `json:"alive"`
+	// Draining: its replicas move to other nodes, and it gets no new ones.
+	Draining bool `json:"draining,omitempty"`
+	// Cluster is the id of the cluster that a command expects at the node's addresses.
+	Cluster string `json:"-"`
+}
+
+// Reachable returns the admin address addr. If it has no specific host, the result has the host of the address kafka.
+func Reachable(addr, kafka string) string {
+	host, port, err1 := net.SplitHostPort(addr)
+	kafkaHost, _, err2 := net.SplitHostPort(kafka)
+	everywhere := host == "" || net.ParseIP(host).IsUnspecified()
+	if err1 == nil && err2 == nil && everywhere {
+		return net.JoinHostPort(kafkaHost, port)
+	}
+	return addr
+}
+
+// Topic is a topic with its partitions.
+type Topic struct {
+	Topic      string      `json:"topic"`
+	ID         string      `json:"id"`
+	Partitions []Partition `json:"partitions"`
+	// Copy is set if a mirror has created the topic.
+	Copy *TopicCopy `json:"copy,omitempty"`
+}
+
+// Partition is a group and its replicas in the metadata.
+type Partition struct {
+	Group      string             `json:"group"`
+	GroupID    uint64             `json:"group_id"`
+	Partition  int32              `json:"partition"`
+	Leader     int32              `json:"leader_node"` // 0 if none is known
+	Term       uint64             `json:"term"`
+	Generation uint64             `json:"generation"`
+	Replicas   []PartitionReplica `json:"replicas"`
+	// Move is the assignment to which the replicas are on their way; nil if there is none.
+	Move *Assignment `json:"move,omitempty"`
+}
+
+// Assignment is the list of nodes that shall have the replicas of a partition.
+type Assignment struct {
+	Nodes []int32 `json:"nodes"` // the preferred leader first
+	// Begun: the new replicas exist or are made. Cancelled: they are removed again.
+	Begun     bool   `json:"begun"`
+	Cancelled bool   `json:"cancelled,omitempty"`
+	Reason    string `json:"reason,omitempty"`
+}
+
+// PartitionReplica is a replica in the metadata.
+type PartitionReplica struct {
+	ReplicaID uint64 `json:"replica_id"`
+	Node      int32  `json:"node"`
+	Joining   bool   `json:"joining,omitempty"`
+	Lost      bool   `json:"lost,omitempty"`
+	Learner   bool   `json:"learner,omitempty"`
+}
+
+// Topic returns the topic called name, or nil.
+func (c *Cluster) Topic(name string) *Topic {
+	for i := range c.Topics {
+		if c.Topics[i].Topic == name {
+			return &c.Topics[i]
+		}
+	}
+	return nil
+}
+
+// NodeByID returns the node with this id, or nil.
+func (c *Cluster) NodeByID(id int32) *Node {
+	for i := range c.Nodes {
+		if c.Nodes[i].ID == id {
+			return &c.Nodes[i]
+		}
+	}
+	return nil
+}
+
+// NotJoined returns the nodes that a restored or recovered cluster knows only from the old one. They have no replica of
+// the metadata group.
+func (c *Cluster) NotJoined() []int32 {
+	meta := slices.IndexFunc(c.Internal, func(p Partition) bool { return p.Group == "__meta" })
+	if meta < 0 {
+		return nil
+	}
+	var nodes []int32
+	for _, n := range c.Nodes {
+		here := func(r PartitionReplica) bool { return r.Node == n.ID }
+		if n.Store != "" && !slices.ContainsFunc(c.Internal[meta].Replicas, here) {
+			nodes = append(nodes, n.ID)
+		}
+	}
+	return nodes
+}
+
+// ConfigChange is the change of one setting.
+type ConfigChange struct {
+	Name   string `json:"name"`
+	Before string `json:"before"`
+	After  string `json:"after"`
+}

@@ -4,9 +4,9 @@ GOFUMPT := mvdan.cc/gofumpt@v0.12.0
 LINT := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 VERSITYGW := v1.8.0
 # These packages start no goroutines of their own, or run offline: the race detector has nothing to find there.
-SEQUENTIAL := schema|members|sharing|assign|groupconfig|recovery|rebalance|acl|record|config|topicconfig|checkpoint|codec|crc|ident|identity|hint|vfs|invariant|bytepool|testkit
+SEQUENTIAL := schema|nextgen|sharestate|assign|groupconfig|restore|rebalance|acl|record|config|topicconfig|checkpoint|codec|crc|ident|identity|hint|vfs|invariant|bytepool|testkit
 # These take longest under the race detector, so they begin first: at the end of the run no processor waits for one of them.
-SLOWEST = $(addprefix ./internal/,transfer raftgroup broker)
+SLOWEST = $(addprefix ./internal/,raft/snapshot raft/raftgroup server/broker)
 # The longest come first, so that no other test waits for them at the end.
 FIRST = chaos/ crash/ cluster/txn/ cluster/archive/
 LONG = $(addprefix test/,$(FIRST)) $(filter-out $(addprefix test/,$(FIRST)),$(sort $(dir $(shell grep -rl '^func TestLong' deploy internal test))))
@@ -36,7 +36,7 @@ fmt: ## format all files with gofumpt
 
 # Under the race detector the tests wait for the processor, so more of them at the same time would only cause timeouts.
 race: ## the packages with goroutines under the race detector
-	go test -race -vet=off -timeout 20m -parallel $$(getconf _NPROCESSORS_ONLN) $(SLOWEST) ./test/mirror $$(go list ./internal/... | grep -vE '/($(SEQUENTIAL))(/|$$)|/internal$$')
+	go test -race -vet=off -timeout 20m -parallel $$(getconf _NPROCESSORS_ONLN) $(SLOWEST) ./test/mirror $$(go list ./internal/... | grep -vE '/($(SEQUENTIAL))$$')
 
 long: ## the longer tests of real processes: all named TestLong...
 	CHRONIK_TEST_LONG=1 go test -count=1 -p 3 -timeout 30m -v -run '^TestLong' $(addprefix ./,$(LONG)) # they mostly wait
@@ -91,7 +91,7 @@ start-time: ## exec to first acknowledged record with 5 GB after kill -9
 ##@ power cuts and simulation
 
 crash: ## cut the power at every step, leave out every sync in turn; all orders of events in a group
-	CHRONIK_FULL=1 CHRONIK_TEST_LONG=1 go test -count=1 -timeout 30m -v ./test/crash ./internal/recovery ./internal/members
+	CHRONIK_FULL=1 CHRONIK_TEST_LONG=1 go test -count=1 -timeout 30m -v ./test/crash ./internal/objstore/restore ./internal/coordinator/group/nextgen
 
 sim: ## deterministic simulation: make sim SEED=17 STEPS=340, or make sim N=1000
 	go run ./test/sim -steps $(STEPS) $(if $(SEED),-seed $(SEED) -v,-n $(N)) $(SIMFLAGS)
@@ -147,7 +147,7 @@ fuzz: ## fuzz decoders of files and frames for FUZZTIME, the others for FUZZREST
 	@test/fuzz/run.sh $(FUZZTIME) $(FUZZREST)
 
 fuzz-logins: ## fuzz the parsers of logins for 10 seconds each
-	@ONLY='^internal/sasl |FuzzLogin' test/fuzz/run.sh 10s
+	@ONLY='^internal/security/sasl |FuzzLogin' test/fuzz/run.sh 10s
 
 fuzz-long: ## fuzz each target for 10 minutes
 	@test/fuzz/run.sh 10m
@@ -202,7 +202,7 @@ help: ## print the targets
 
 nightly: ## fuzzing, new simulation seeds, release builds, limits, S3 and the tests of the test tools
 	CHRONIK_TEST_NIGHTLY=1 go test -count=1 -timeout 60m -v -run '^TestNightly' $(addprefix ./,$(NIGHTLY))
-	CHRONIK_TEST_NIGHTLY=1 CHRONIK_TEST_LONG=1 go test -count=1 -parallel 1 -timeout 60m ./test/chaos ./test/cluster/start ./internal/kafka
+	CHRONIK_TEST_NIGHTLY=1 CHRONIK_TEST_LONG=1 go test -count=1 -parallel 1 -timeout 60m ./test/chaos ./test/cluster/start ./internal/server/kafka
 	$(MAKE) race SEQUENTIAL=none
 	$(MAKE) fuzz sim-new s3
 

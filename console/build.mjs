@@ -4,7 +4,7 @@ import { mkdir, readFile, readdir, rm, writeFile } from "node:fs/promises";
 import { gzipSync } from "node:zlib";
 
 const root = new URL(".", import.meta.url);
-const dist = new URL("../internal/console/dist/", root);
+const dist = new URL("../internal/server/console/dist/", root);
 const maxCompressed = 100_000;
 
 async function bundle() {
@@ -58,7 +58,7 @@ if (compressed > maxCompressed) {
 if (process.argv.includes("--check")) {
   const different = await differences(files);
   if (different.length > 0) {
-    console.error(`internal/console/dist differs from a new build in ${different.join(", ")}: run 'npm run build' in console/ and commit it`);
+    console.error(`internal/server/console/dist differs from a new build in ${different.join(", ")}: run 'npm run build' in console/ and commit it`);
     process.exit(1);
   }
 } else {

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 )
 

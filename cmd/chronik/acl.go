@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/acl"
-	"chronik/internal/operate"
+	"chronik/internal/security/acl"
+	"chronik/internal/server/operate"
 )
 
 const aclLong = "An access control list (ACL) allows or denies one operation on topics, groups, transactional ids or " +

@@ -11,11 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/acl"
-	"chronik/internal/api"
-	"chronik/internal/audit"
-	"chronik/internal/hint"
-	"chronik/internal/operate"
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/security/acl"
+	"chronik/internal/security/audit"
+	"chronik/internal/server/operate"
 )
 
 const aclExplainLong = "Show whether a user has access, and which ACL decides. The flags are those of `chronik acl " +

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/acl"
-	"chronik/internal/hint"
+	"chronik/internal/base/hint"
+	"chronik/internal/security/acl"
 )
 
 // accessFlags name kinds of access for users.

@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/internal/hint"
-	"chronik/internal/operate"
+	"chronik/internal/base/hint"
+	"chronik/internal/server/operate"
 )
 
 const aclModeLong = "Show or set the ACL mode of the whole cluster:\n\n" +

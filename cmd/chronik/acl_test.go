@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/acl"
+	"chronik/internal/security/acl"
 )
 
 // accessOf parses the flags of 'chronik acl add'.

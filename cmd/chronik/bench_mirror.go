@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/cmd/chronik/bench/mirror"
-	"chronik/internal/api"
-	"chronik/internal/clientfile"
-	"chronik/internal/config"
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+	"chronik/internal/security/clientconfig"
 )
 
 const benchMirrorLong = "Measure a mirror: the speed of a first copy beside that of `chronik bench produce` with the " +
@@ -27,7 +27,7 @@ func newBenchMirror() *cobra.Command {
 	var load string
 	b := &mirror.Bench{Here: here.client, Retries: &retryReason{}}
 	b.Source = func(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
-		return source.client(context.WithValue(ctx, clientFileKey{}, (*clientfile.File)(nil)), opts...)
+		return source.client(context.WithValue(ctx, clientFileKey{}, (*clientconfig.File)(nil)), opts...)
 	}
 	c := &cobra.Command{
 		Use: "mirror --from HOST:PORT", Short: "measure the speed and the delay of a mirror", Long: benchMirrorLong,

@@ -14,9 +14,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/certs"
-	"chronik/internal/config"
-	"chronik/internal/hint"
+	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
+	"chronik/internal/security/certs"
 )
 
 func newCert() *cobra.Command {

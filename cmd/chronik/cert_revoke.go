@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/internal/certs"
-	"chronik/internal/hint"
-	"chronik/internal/operate"
+	"chronik/internal/base/hint"
+	"chronik/internal/security/certs"
+	"chronik/internal/server/operate"
 )
 
 const certRevokeLong = "revoke certificates, for example after a key was stolen\n\n" +

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/certs"
-	"chronik/internal/operate"
+	"chronik/internal/security/certs"
+	"chronik/internal/server/operate"
 )
 
 // shownCert is a row of 'chronik cert show'.

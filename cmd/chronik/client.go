@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/config"
-	"chronik/internal/operate"
+	"chronik/internal/base/config"
+	"chronik/internal/server/operate"
 )
 
 // adminTimeout limits administrative requests, because a cluster without a majority never answers them.

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/internal/config"
-	"chronik/internal/textfile"
-	"chronik/internal/topicconfig"
+	"chronik/internal/base/config"
+	"chronik/internal/base/textfile"
+	"chronik/internal/cluster/topicconfig"
 )
 
 // newCompletion replaces cobra's command of the same name, so that the reference has it in one section.

@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/access"
-	"chronik/internal/config"
-	"chronik/internal/hint"
-	"chronik/internal/operate"
+	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
+	"chronik/internal/server/auth"
+	"chronik/internal/server/operate"
 )
 
 func newConfig() *cobra.Command {
@@ -65,7 +65,7 @@ func newConfigCheck() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			doubt, err := access.CheckCertificates(cfg)
+			doubt, err := auth.CheckCertificates(cfg)
 			if err != nil {
 				return err
 			}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/config"
+	"chronik/internal/base/config"
 )
 
 // TestTryConfig checks that each setting that does not work on this machine is named, and that the check leaves no

@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"chronik/internal/clientfile"
-	"chronik/internal/hint"
+	"chronik/internal/base/hint"
+	"chronik/internal/security/clientconfig"
 )
 
 // clientFileKey is the key of the client file in the context of a command. All requests of the command need it, those
@@ -26,8 +26,8 @@ import (
 type clientFileKey struct{}
 
 // clientFileOf returns the client file of the command with this context, nil if there is none.
-func clientFileOf(ctx context.Context) *clientfile.File {
-	f, _ := ctx.Value(clientFileKey{}).(*clientfile.File)
+func clientFileOf(ctx context.Context) *clientconfig.File {
+	f, _ := ctx.Value(clientFileKey{}).(*clientconfig.File)
 	return f
 }
 
@@ -50,7 +50,7 @@ func readClientFile(c *cobra.Command, _ []string) error {
 	if path == "" {
 		return nil
 	}
-	f, err := clientfile.Read(path)
+	f, err := clientconfig.Read(path)
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (e *noBrokerError) Advice() string {
 }
 
 // noBroker describes why no broker has answered. errs[i] is the error of seeds[i]. A refusal counts more than silence.
-func (b *bootstrap) noBroker(f *clientfile.File, seeds []string, errs []error) error {
+func (b *bootstrap) noBroker(f *clientconfig.File, seeds []string, errs []error) error {
 	if b.local != "" {
 		return hint.With(fmt.Errorf("no node answers at its socket in %s: %w", b.local, errs[0]),
 			"--local needs the node.data_dir of a node that runs on this machine, and the rights to open it")
@@ -120,7 +120,7 @@ func (b *bootstrap) noBroker(f *clientfile.File, seeds []string, errs []error) e
 }
 
 // refusal returns the cause of an error of TLS or of the login, and advice. The cause is empty for other errors.
-func refusal(f *clientfile.File, err error) (cause, advice string) {
+func refusal(f *clientconfig.File, err error) (cause, advice string) {
 	const example = "security.protocol=SASL_SSL"
 	var (
 		authority x509.UnknownAuthorityError
@@ -152,7 +152,7 @@ func refusal(f *clientfile.File, err error) (cause, advice string) {
 	case errors.As(err, &host):
 		return "the node's certificate is for other names", "connect to one of the certificate's names, or make a " +
 			"certificate that has this one"
-	case clientfile.NotTLS(err) || strings.Contains(err.Error(), "tls: handshake failure"):
+	case clientconfig.NotTLS(err) || strings.Contains(err.Error(), "tls: handshake failure"):
 		// the answer of a port without TLS
 		return "the node does not use TLS at this address", "is the port right? Without TLS, " + path +
 			" needs security.protocol=PLAINTEXT"
@@ -164,7 +164,7 @@ func refusal(f *clientfile.File, err error) (cause, advice string) {
 }
 
 // loginHint is the advice after a refused login.
-func loginHint(f *clientfile.File) string {
+func loginHint(f *clientconfig.File) string {
 	path := "the client file"
 	if f != nil {
 		path = f.Path
@@ -172,7 +172,7 @@ func loginHint(f *clientfile.File) string {
 	return "is the password in " + path + " right? 'chronik user password' sets a new one"
 }
 
-func userOf(f *clientfile.File) string {
+func userOf(f *clientconfig.File) string {
 	if f == nil {
 		return ""
 	}
@@ -192,7 +192,7 @@ func adminHTTP(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	resp, err := f.HTTP().Do(secure)
-	if clientfile.NotTLS(err) {
+	if clientconfig.NotTLS(err) {
 		return http.DefaultClient.Do(r)
 	}
 	return resp, err

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sys/unix"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 )
 
 // answering runs a command at a terminal on which an answer was typed. It compares the exit code and the output.

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/schemaclient"
+	"chronik/internal/schema/schemaclient"
 )
 
 // maxDecodeWarnings limits the warnings of one command: binary data without a schema can look like many different ids.

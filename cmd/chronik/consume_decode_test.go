@@ -10,9 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/clientfile"
-	"chronik/internal/operate"
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
+	"chronik/internal/security/clientconfig"
+	"chronik/internal/server/operate"
 )
 
 // printDecoded returns the output and the warnings of consume for records with these keys and values.
@@ -60,8 +60,9 @@ func TestConsumeDecodes(t *testing.T) {
 func TestConsumeDecodesOnlyIfAsked(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("CHRONIK_REGISTRY", "http://127.0.0.1:3")
-	file := testkit.Must(clientfile.Read(writeText(t, "client.properties", "schema.registry.url=http://127.0.0.1:1\n")))
-	registry := func(file *clientfile.File, f consumeFlags) string {
+	file := testkit.Must(clientconfig.Read(writeText(t, "client.properties",
+		"schema.registry.url=http://127.0.0.1:1\n")))
+	registry := func(file *clientconfig.File, f consumeFlags) string {
 		c := newConsume()
 		c.SetContext(context.WithValue(t.Context(), clientFileKey{}, file))
 		c.Flag("registry").Changed = f.registry != ""

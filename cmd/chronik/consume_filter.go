@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/operate"
-	"chronik/internal/schemaclient"
+	"chronik/internal/schema/schemaclient"
+	"chronik/internal/server/operate"
 )
 
 // selection has the flags of consume that select records, as the search of the web console does.

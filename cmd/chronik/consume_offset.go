@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/hint"
+	"chronik/internal/base/hint"
 )
 
 // checkOffset compares --offset with the range of its partition.

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/operate"
-	"chronik/internal/task"
+	"chronik/internal/base/task"
+	"chronik/internal/server/operate"
 )
 
 // retryPause is the time between two polls that have only errors. The client makes no pause after errors that it keeps.

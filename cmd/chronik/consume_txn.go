@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/operate"
-	"chronik/internal/task"
+	"chronik/internal/base/task"
+	"chronik/internal/server/operate"
 )
 
 // outcomePatience is how long consume asks for the outcome of a transaction. It is enough for a change of the leader.

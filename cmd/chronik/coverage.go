@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 )
 
 // maxMissing limits the number of groups that an error names.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/api"
-	"chronik/internal/archive"
+	"chronik/internal/base/api"
+	"chronik/internal/objstore/layout"
 )
 
 func storeOf(id int32, url, problem string, absent ...int32) nodeStore {
@@ -66,18 +66,18 @@ func TestConfirm(t *testing.T) {
 
 // TestChooseStored: a deleted topic wins over one of the same name that was created after it.
 func TestChooseStored(t *testing.T) {
-	topic := func(name, id string) archive.StoredTopic {
-		return archive.StoredTopic{Topic: archive.Topic{Name: name, ID: id}}
+	topic := func(name, id string) layout.StoredTopic {
+		return layout.StoredTopic{Topic: layout.Topic{Name: name, ID: id}}
 	}
-	topics := []archive.StoredTopic{topic("a", "1"), topic("a", "2"), topic("b", "3"), topic("b", "4"), topic("c", "5")}
+	topics := []layout.StoredTopic{topic("a", "1"), topic("a", "2"), topic("b", "3"), topic("b", "4"), topic("c", "5")}
 	live := func(id string) bool { return id == "2" || id == "5" }
 	for name, want := range map[string]string{"a": "1", "2": "2", "3": "3", "c": "5"} {
-		if got, err := archive.ChooseTopic(topics, name, live); err != nil || got.ID != want {
+		if got, err := layout.ChooseTopic(topics, name, live); err != nil || got.ID != want {
 			t.Errorf("%s: %+v, %v, want %s", name, got, err, want)
 		}
 	}
 	for name, want := range map[string]string{"b": "records: 0), 4 (until ", "d": "no topic d"} {
-		if _, err := archive.ChooseTopic(topics, name, live); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := layout.ChooseTopic(topics, name, live); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", name, err, want)
 		}
 	}

@@ -6,11 +6,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/archive"
-	"chronik/internal/checkpoint"
-	"chronik/internal/raftlog"
-	"chronik/internal/segment"
-	"chronik/internal/vfs"
+	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftlog"
+	"chronik/internal/storage/segment"
 )
 
 func newDebug() *cobra.Command {
@@ -34,12 +34,12 @@ func newDebug() *cobra.Command {
 }
 
 func dumpSnapshot(fs vfs.FS, name string, w io.Writer) error {
-	is, err := archive.IsManifest(fs, name)
+	is, err := layout.IsManifest(fs, name)
 	if err != nil {
 		return err
 	}
 	if is {
-		return archive.Dump(fs, name, w)
+		return layout.Dump(fs, name, w)
 	}
 	return checkpoint.Dump(fs, name, w)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/cmd/chronik/devcluster"
-	"chronik/internal/api"
-	"chronik/internal/hint"
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
 )
 
 // Parameters of the demo.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 )
 
 // TestReading checks that a lost or changed acknowledged record is found, and that the error has its offset.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 )
 
 // isTerminal reports whether w is a terminal that understands control characters.

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/cmd/chronik/devcluster"
-	"chronik/internal/hint"
-	"chronik/internal/operate"
+	"chronik/internal/base/hint"
+	"chronik/internal/server/operate"
 )
 
 type devFlags struct {

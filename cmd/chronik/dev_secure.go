@@ -12,14 +12,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chronik/cmd/chronik/devcluster"
-	"chronik/internal/clientfile"
-	"chronik/internal/operate"
+	"chronik/internal/security/clientconfig"
+	"chronik/internal/server/operate"
 )
 
 // turnOnACLs logs in with the client file and sets the ACL mode. The first user exists only a moment after the nodes
 // are ready. A login before would fail, and the log would warn of it.
 func turnOnACLs(ctx context.Context, dc *devcluster.Cluster) error {
-	f, err := clientfile.Read(dc.ClientFile())
+	f, err := clientconfig.Read(dc.ClientFile())
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 )
 
 const drainLong = "Move all replicas and leaderships away from a node, for example before it is replaced or " +

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"chronik/internal/config"
+	"chronik/internal/base/config"
 )
 
 // durationFlag is a duration that may also have days. Its text and its type are those of pflag.

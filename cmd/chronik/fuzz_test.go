@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 )
 
 // FuzzArguments parses the key=value pairs of --config, --reference and similar flags, and the positions of

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/operate"
+	"chronik/internal/server/operate"
 )
 
 func newGroup() *cobra.Command {

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/internal/operate"
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
+	"chronik/internal/server/operate"
 )
 
 func (o *operator) metrics() string {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/operate"
+	"chronik/internal/server/operate"
 )
 
 func newGroupDescribe(b *bootstrap) *cobra.Command {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/config"
-	"chronik/internal/operate"
+	"chronik/internal/base/config"
+	"chronik/internal/server/operate"
 )
 
 // resetFlags are the flags of 'chronik group reset'.

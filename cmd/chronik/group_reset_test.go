@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/operate"
+	"chronik/internal/server/operate"
 )
 
 func TestPosition(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/internal/operate"
+	"chronik/internal/server/operate"
 )
 
 const groupSettingsText = "Settings that begin with `consumer.` hold for groups of the kind consumer, those with " +

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/api"
-	"chronik/internal/operate"
+	"chronik/internal/base/api"
+	"chronik/internal/server/operate"
 )
 
 // operator runs commands on a node.

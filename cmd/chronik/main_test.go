@@ -18,8 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/cmd/chronik/devcluster"
-	"chronik/internal/config"
-	"chronik/internal/operate"
+	"chronik/internal/base/config"
+	"chronik/internal/server/operate"
 )
 
 // chronik runs a command line in this process.

@@ -15,9 +15,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/api"
-	"chronik/internal/config"
-	"chronik/internal/hint"
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
 )
 
 const mirrorLong = "Copy the topics of a running Kafka or Chronik cluster with the same offsets, and take them " +

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/admin"
-	"chronik/internal/api"
+	"chronik/internal/base/api"
+	"chronik/internal/server/admin"
 )
 
 // This file shows the warnings of a step that cannot be undone, and asks at a terminal before it.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/acl"
-	"chronik/internal/api"
-	"chronik/internal/hint"
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/security/acl"
 )
 
 const mirrorCreateLong = "Create a mirror, and begin to copy the topics of its source. Topics that the source gets " +

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 )
 
 const mirrorStatusLong = "Show how far the copies are, where the consumer groups work, and which topics cannot be " +

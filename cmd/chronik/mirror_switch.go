@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/api"
-	"chronik/internal/hint"
-	"chronik/internal/operate"
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/server/operate"
 )
 
 const promoteLong = "Make this cluster the owner of topics, without a loss.\n\n" +

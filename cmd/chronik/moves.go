@@ -15,10 +15,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/api"
-	"chronik/internal/health"
-	"chronik/internal/hint"
-	"chronik/internal/operate"
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/server/health"
+	"chronik/internal/server/operate"
 )
 
 // askAny sends a request to one node after the other until one carries it out or refuses it. A silent node delays a

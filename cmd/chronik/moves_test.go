@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/api"
-	"chronik/internal/hint"
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
 )
 
 // drainedNode answers requests for moves. Each answer to Moves is the next element of moves.

@@ -18,11 +18,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/internal/admin"
-	"chronik/internal/api"
-	"chronik/internal/health"
-	"chronik/internal/hint"
-	"chronik/internal/operate"
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/server/admin"
+	"chronik/internal/server/health"
+	"chronik/internal/server/operate"
 )
 
 // askTimeout limits a request for the state of one node.

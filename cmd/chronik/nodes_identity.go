@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"strconv"
 
-	"chronik/internal/admin"
-	"chronik/internal/api"
+	"chronik/internal/base/api"
+	"chronik/internal/server/admin"
 )
 
 // This file checks that the expected node of the expected cluster answers at an admin address. Over Kafka's protocol,

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"chronik/internal/admin"
-	"chronik/internal/api"
+	"chronik/internal/base/api"
+	"chronik/internal/server/admin"
 )
 
 // releasedNode answers like a node of release 0.6.0, which checks no cluster id. It counts the changes that it gets.

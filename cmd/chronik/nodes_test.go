@@ -14,8 +14,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"chronik/internal/admin"
-	"chronik/internal/api"
+	"chronik/internal/base/api"
+	"chronik/internal/server/admin"
 )
 
 // fakeNode answers like a node with one replica of t-0. It counts the snapshots that it takes.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/api"
-	"chronik/internal/broker"
-	"chronik/internal/config"
-	"chronik/internal/testkit"
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+	"chronik/internal/base/testkit"
+	"chronik/internal/server/broker"
 )
 
 // startNode runs a node in this process until the test ends, and returns its Kafka and its admin address.

@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/operate"
-	"chronik/internal/textfile"
+	"chronik/internal/base/textfile"
+	"chronik/internal/server/operate"
 )
 
 type produceFlags struct {

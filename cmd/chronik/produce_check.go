@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/hint"
-	"chronik/internal/operate"
+	"chronik/internal/base/hint"
+	"chronik/internal/server/operate"
 )
 
 // checked returns the record of the n-th line with the fields of the flags; nil if it is left out. It warns about each

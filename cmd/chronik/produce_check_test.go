@@ -8,9 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/hint"
-	"chronik/internal/operate"
-	"chronik/internal/testkit"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/testkit"
+	"chronik/internal/server/operate"
 )
 
 // TestNoFieldIsDropped: each field of an object has its effect, or gets an error or a warning.

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/hint"
-	"chronik/internal/operate"
+	"chronik/internal/base/hint"
+	"chronik/internal/server/operate"
 )
 
 // fieldFlags are the flags of produce for the fields of records besides the key and the value.

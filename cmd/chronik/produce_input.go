@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/hint"
+	"chronik/internal/base/hint"
 )
 
 // chunk is a group of lines that were read together. With --input json it has one object. The last chunk of an input

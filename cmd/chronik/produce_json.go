@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"io"
 
-	"chronik/internal/hint"
-	"chronik/internal/operate"
+	"chronik/internal/base/hint"
+	"chronik/internal/server/operate"
 )
 
 // jsonBytes is the most that a byte of a record takes in JSON: a control character becomes \u0001.

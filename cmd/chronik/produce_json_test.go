@@ -11,10 +11,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/hint"
-	"chronik/internal/operate"
-	"chronik/internal/testkit"
-	"chronik/internal/textfile"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/testkit"
+	"chronik/internal/base/textfile"
+	"chronik/internal/server/operate"
 )
 
 // everyByte has all values of a byte.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/api"
-	"chronik/internal/config"
-	"chronik/internal/operate"
-	"chronik/internal/quota"
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+	"chronik/internal/security/quota"
+	"chronik/internal/server/operate"
 )
 
 const quotaLong = "A quota limits the bytes that a user or a client id may send and receive a second, the time for " +

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/api"
-	"chronik/internal/hint"
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
 )
 
 const rebalanceLong = "Move replicas and leaderships so that all nodes have equally many, for example after a node " +

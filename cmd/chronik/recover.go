@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/archive"
-	"chronik/internal/recovery"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/restore"
 )
 
 func newCluster() *cobra.Command {
@@ -43,7 +43,7 @@ func newRecover() *cobra.Command {
 				return err
 			}
 			log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelError}))
-			rep, err := recovery.Recover(c.Context(), recovery.Options{Dir: cfg.Node.DataDir, DryRun: dry, Log: log})
+			rep, err := restore.Recover(c.Context(), restore.Options{Dir: cfg.Node.DataDir, DryRun: dry, Log: log})
 			return printRecovery(c, &l, rep, err)
 		},
 	}
@@ -61,7 +61,7 @@ func (s *settings) registerDir(c *cobra.Command) {
 	c.Flags().StringVar(&s.file, "config", "", "the node's TOML file, which names the data directory")
 }
 
-func printRecovery(c *cobra.Command, l *listing, rep *recovery.Report, err error) error {
+func printRecovery(c *cobra.Command, l *listing, rep *restore.Report, err error) error {
 	if rep == nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func printRecovery(c *cobra.Command, l *listing, rep *recovery.Report, err error
 	return nil
 }
 
-func printResumed(w io.Writer, rep *recovery.Report) {
+func printResumed(w io.Writer, rep *restore.Report) {
 	if rep.DryRun {
 		fmt.Fprintf(w, "%s: an earlier run was interrupted after it had made cluster %s: run the command without "+
 			"--dry-run to finish\n", rep.DataDir, rep.NewCluster)
@@ -90,7 +90,7 @@ func printResumed(w io.Writer, rep *recovery.Report) {
 	fmt.Fprintf(w, "%s: finished the interrupted earlier run\n", rep.DataDir)
 }
 
-func printGroups(w io.Writer, l *listing, rep *recovery.Report) {
+func printGroups(w io.Writer, l *listing, rep *restore.Report) {
 	header := []string{"GROUP", "OUTCOME", "FROM", "TO", "COMMIT", "BEYOND", "START", "NEXT"}
 	wide := []string{"TERM", "NEW-TERM", "REPLICA", "NEW", "OTHERS", "AT"}
 	at, atColumn := "", len(header)+len(wide)-1
@@ -124,8 +124,8 @@ func printGroups(w io.Writer, l *listing, rep *recovery.Report) {
 	for _, n := range rep.Notes {
 		fmt.Fprintln(w, n)
 	}
-	lost, damaged := rep.Count(recovery.Lost), rep.Count(recovery.Damaged)
-	fmt.Fprintf(w, "%d groups kept, %d lost, %d damaged", rep.Count(recovery.Kept), lost, damaged)
+	lost, damaged := rep.Count(restore.Lost), rep.Count(restore.Damaged)
+	fmt.Fprintf(w, "%d groups kept, %d lost, %d damaged", rep.Count(restore.Kept), lost, damaged)
 	if lost+damaged > 0 {
 		fmt.Fprint(w, "; the lost and damaged groups start again, empty")
 	}
@@ -134,7 +134,7 @@ func printGroups(w io.Writer, l *listing, rep *recovery.Report) {
 }
 
 // printKept prints the age of the backup, and the topics that are held.
-func printKept(w io.Writer, rep *recovery.Report, now time.Time) {
+func printKept(w io.Writer, rep *restore.Report, now time.Time) {
 	if !rep.BackupAt.IsZero() {
 		fmt.Fprintf(w, "the backup is of %s: it is %s old\n", momentText(rep.BackupAt.Truncate(time.Second)),
 			ageText(now.Sub(rep.BackupAt)))
@@ -168,7 +168,7 @@ func momentText(t time.Time) string {
 	if t.IsZero() {
 		return "-"
 	}
-	return archive.MomentText(t)
+	return layout.MomentText(t)
 }
 
 // offsetText returns an offset as text, and a dash for an unknown one.
@@ -180,7 +180,7 @@ func offsetText(o int64) string {
 }
 
 // printNext prints the result and the next steps of the operator.
-func printNext(w io.Writer, rep *recovery.Report) {
+func printNext(w io.Writer, rep *restore.Report) {
 	if rep.DryRun {
 		fmt.Fprintln(w, "\nnothing was changed; without --dry-run this directory becomes a new cluster")
 		return

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 )
 
 const releaseLong = "Let retention go on after `chronik restore` or `chronik cluster recover`.\n\n" +

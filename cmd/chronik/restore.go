@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/archive"
-	"chronik/internal/bucket"
-	"chronik/internal/recovery"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/restore"
 )
 
 const restoreLong = "Make a new cluster from the snapshots in an object store, when all disks of the old cluster are " +
@@ -24,7 +24,7 @@ func newRestore() *cobra.Command {
 	var l listing
 	var s settings
 	var from, at string
-	var o recovery.RestoreOptions
+	var o restore.RestoreOptions
 	c := &cobra.Command{
 		Use:   "restore --from URL",
 		Short: "make a new cluster from the snapshots in an object store",
@@ -53,8 +53,8 @@ func newRestore() *cobra.Command {
 			if err != nil {
 				return &usageError{err}
 			}
-			o.Archive, o.Dir, o.Node = archive.New(b), cfg.Node.DataDir, cfg.Node.ID
-			rep, err := recovery.Restore(c.Context(), o)
+			o.Archive, o.Dir, o.Node = layout.New(b), cfg.Node.DataDir, cfg.Node.ID
+			rep, err := restore.Restore(c.Context(), o)
 			if err != nil && rep == nil {
 				return fmt.Errorf("restore: %w", err)
 			}

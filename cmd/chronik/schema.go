@@ -13,10 +13,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/clientfile"
-	"chronik/internal/config"
-	"chronik/internal/hint"
-	"chronik/internal/schemaclient"
+	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
+	"chronik/internal/schema/schemaclient"
+	"chronik/internal/security/clientconfig"
 )
 
 const schemaLong = "Work with the schema registry. Except for `takeover` and the findings of `verify`, the " +
@@ -49,7 +49,7 @@ func newSchema() *cobra.Command {
 }
 
 // brokersOf returns the addresses of the cluster that the commands would connect to. flag is the value of --bootstrap.
-func brokersOf(file *clientfile.File, flag string) []string {
+func brokersOf(file *clientconfig.File, flag string) []string {
 	if flag == "" && file != nil {
 		flag = file.Bootstrap
 	}
@@ -83,7 +83,7 @@ func (f *registryFlags) open(c *cobra.Command) (*schemaclient.Client, error) {
 }
 
 // openRegistry returns a client with the settings of the file, which may be nil. origin names the place of the URLs.
-func openRegistry(origin, urls string, file *clientfile.File, brokers []string) (*schemaclient.Client, error) {
+func openRegistry(origin, urls string, file *clientconfig.File, brokers []string) (*schemaclient.Client, error) {
 	if plain, err := config.Plain(urls); err == nil {
 		urls = plain
 	}
@@ -162,7 +162,7 @@ func registryHint(err error, loggedIn bool) string {
 	case errors.As(err, &certificate):
 		return "the URL needs a name that the registry's certificate has, and the client file needs its CA in " +
 			"ssl.truststore.location or schema.registry.ssl.truststore.location"
-	case clientfile.NotTLS(err):
+	case clientconfig.NotTLS(err):
 		return "the registry does not use TLS at this address: its URL begins with http://"
 	case status == http.StatusUnauthorized:
 		return either(loggedIn, "is the password right? 'chronik user password' sets a new one", loginRule)

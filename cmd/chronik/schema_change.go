@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/hint"
-	"chronik/internal/schemaclient"
+	"chronik/internal/base/hint"
+	"chronik/internal/schema/schemaclient"
 )
 
 const schemaDeleteLong = "Delete a subject, or one of its versions. At a terminal the command asks first.\n\n" +

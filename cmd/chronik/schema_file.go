@@ -14,10 +14,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/hint"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/textfile"
 	"chronik/internal/schema"
-	"chronik/internal/schemaclient"
-	"chronik/internal/textfile"
+	"chronik/internal/schema/schemaclient"
 )
 
 // maxSchemaFile is far above the size that a registry accepts. It only ends the reading of a wrong file.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/clientfile"
-	"chronik/internal/config"
-	"chronik/internal/hint"
-	"chronik/internal/schemaclient"
+	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
+	"chronik/internal/schema/schemaclient"
+	"chronik/internal/security/clientconfig"
 )
 
 // otherRegistry is the flags that name a second registry. It never gets the login of the first one.
@@ -29,7 +29,7 @@ func (o *otherRegistry) open() (cl *schemaclient.Client, err error) {
 	if o.file == "" {
 		return openRegistry("--"+o.flag, o.urls, nil, nil)
 	}
-	file, err := clientfile.Read(o.file)
+	file, err := clientconfig.Read(o.file)
 	if err != nil {
 		return nil, err
 	}

@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/hint"
+	"chronik/internal/base/hint"
 	"chronik/internal/schema"
-	"chronik/internal/schemaclient"
+	"chronik/internal/schema/schemaclient"
 )
 
 // fileCommand is a command that sends the schema of a file to a subject.

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/schema"
-	"chronik/internal/schemaclient"
+	"chronik/internal/schema/schemaclient"
 )
 
 func newSchemaList(f *registryFlags) *cobra.Command {

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"unicode/utf16"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/schema"
-	"chronik/internal/testkit"
 )
 
 // cannedRegistry answers by "METHOD PATH". An answer with an error code gets its HTTP status.

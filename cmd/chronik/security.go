@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 )
 
 func newSecurity() *cobra.Command {

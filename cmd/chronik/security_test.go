@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 )
 
 // TestEndingCertificates checks that the output of 'security check' ends with the certificates and CAs that end within

@@ -10,12 +10,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/api"
-	"chronik/internal/archive"
-	"chronik/internal/bucket"
-	"chronik/internal/hint"
-	"chronik/internal/ident"
-	"chronik/internal/recovery"
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/restore"
 )
 
 func newSnapshot() *cobra.Command {
@@ -50,7 +50,7 @@ func (s *archiveFlags) registerStore(c *cobra.Command) {
 }
 
 // open returns the object store and the part of it that belongs to the cluster.
-func (s *archiveFlags) open(ctx context.Context) (*archive.Archive, *archive.Cluster, error) {
+func (s *archiveFlags) open(ctx context.Context) (*layout.Archive, *layout.Cluster, error) {
 	id := s.cluster
 	if s.from == "" {
 		cl, err := s.b.cluster(ctx)
@@ -73,7 +73,7 @@ func (s *archiveFlags) open(ctx context.Context) (*archive.Archive, *archive.Clu
 	if err != nil {
 		return nil, nil, usagef("--from: %w", err)
 	}
-	a := archive.New(b)
+	a := layout.New(b)
 	if id == "" {
 		ids, err := a.Clusters(ctx)
 		switch {
@@ -84,7 +84,7 @@ func (s *archiveFlags) open(ctx context.Context) (*archive.Archive, *archive.Clu
 				"is the URL, with its prefix, that of object_store.url?")
 		case len(ids) > 1:
 			return nil, nil, usagef("%s has snapshots of several clusters: --cluster %s\n%s", a,
-				strings.Join(ids, " or --cluster "), recovery.DescribeClusters(ctx, a, ids))
+				strings.Join(ids, " or --cluster "), restore.DescribeClusters(ctx, a, ids))
 		}
 		id = ids[0]
 	}
@@ -96,7 +96,7 @@ func (s *archiveFlags) open(ctx context.Context) (*archive.Archive, *archive.Clu
 }
 
 // groupNamed returns the id of a group, given its id or its name.
-func groupNamed(ctx context.Context, cl *archive.Cluster, name string) (ident.GroupID, error) {
+func groupNamed(ctx context.Context, cl *layout.Cluster, name string) (ident.GroupID, error) {
 	if id, err := strconv.ParseUint(name, 10, 64); err == nil {
 		return ident.GroupID(id), nil
 	}
@@ -106,7 +106,7 @@ func groupNamed(ctx context.Context, cl *archive.Cluster, name string) (ident.Gr
 	}
 	for i := len(ids) - 1; i >= 0; i-- { // backwards: if a topic was deleted and created again, the later one is meant
 		m, err := cl.Newest(ctx, ids[i], nil)
-		if errors.Is(err, archive.ErrNoSnapshot) {
+		if errors.Is(err, layout.ErrNoSnapshot) {
 			continue
 		}
 		if err != nil {
@@ -121,16 +121,16 @@ func groupNamed(ctx context.Context, cl *archive.Cluster, name string) (ident.Gr
 }
 
 // snapshotsOf returns the snapshot of a group at one index, or all its snapshots, newest first.
-func snapshotsOf(ctx context.Context, cl *archive.Cluster, g ident.GroupID, index uint64) ([]archive.Ref, error) {
+func snapshotsOf(ctx context.Context, cl *layout.Cluster, g ident.GroupID, index uint64) ([]layout.Ref, error) {
 	refs, err := cl.Snapshots(ctx, g)
 	if err != nil {
 		return nil, err
 	}
 	if index > 0 {
-		refs = slices.DeleteFunc(refs, func(r archive.Ref) bool { return uint64(r.Index) != index })
+		refs = slices.DeleteFunc(refs, func(r layout.Ref) bool { return uint64(r.Index) != index })
 	}
 	if len(refs) == 0 {
-		return nil, hint.With(fmt.Errorf("group %d: %w", g, archive.ErrNoSnapshot),
+		return nil, hint.With(fmt.Errorf("group %d: %w", g, layout.ErrNoSnapshot),
 			"'chronik snapshot list' shows the snapshots")
 	}
 	return refs, nil

@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/api"
-	"chronik/internal/hint"
-	"chronik/internal/operate"
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/server/operate"
 )
 
 // createdSnapshot is a row of 'chronik snapshot create'.

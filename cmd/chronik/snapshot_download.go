@@ -7,10 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/archive"
-	"chronik/internal/hint"
-	"chronik/internal/ident"
-	"chronik/internal/vfs"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/layout"
 )
 
 func newSnapshotDownload() *cobra.Command {
@@ -39,7 +39,7 @@ func newSnapshotDownload() *cobra.Command {
 				return err
 			}
 			m, err := downloadSnapshot(c, cl, g, index, dir)
-			if errors.Is(err, archive.ErrExists) {
+			if errors.Is(err, layout.ErrExists) {
 				return hint.With(err, "--to needs a directory that does not exist yet")
 			}
 			if err != nil {
@@ -60,11 +60,11 @@ func newSnapshotDownload() *cobra.Command {
 }
 
 func downloadSnapshot(
-	c *cobra.Command, cl *archive.Cluster, g ident.GroupID, index uint64, dir string,
-) (*archive.Manifest, error) {
+	c *cobra.Command, cl *layout.Cluster, g ident.GroupID, index uint64, dir string,
+) (*layout.Manifest, error) {
 	ctx := c.Context()
 	if index == 0 {
-		return cl.DownloadNewest(ctx, g, vfs.Default, dir, func(r archive.Ref, err error) {
+		return cl.DownloadNewest(ctx, g, vfs.Default, dir, func(r layout.Ref, err error) {
 			fmt.Fprintf(c.ErrOrStderr(), "chronik: the snapshot at index %d is damaged, trying the one before it: %v\n",
 				r.Index, err)
 		})

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 )
 
 const forgetLong = "Remove the past of a topic from the object store at once.\n\n" +

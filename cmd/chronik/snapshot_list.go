@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/api"
-	"chronik/internal/operate"
+	"chronik/internal/base/api"
+	"chronik/internal/server/operate"
 )
 
 // objectStoreOf returns the content of the object store, from the first node that answers.

@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"time"
 
-	"chronik/internal/api"
-	"chronik/internal/archive"
-	"chronik/internal/backup"
+	"chronik/internal/base/api"
+	"chronik/internal/objstore/backup"
+	"chronik/internal/objstore/layout"
 )
 
 // listMoments returns the moments in the object store of --from, or in that of the running cluster.
@@ -40,7 +40,7 @@ func momentRows(ms api.Moments) (rows [][]string) {
 	for _, r := range ms.Moments {
 		every := time.Duration(r.EverySeconds * float64(time.Second))
 		rows = append(rows, []string{
-			archive.MomentText(r.From), archive.MomentText(r.To), either(every == 0, "-", every.String()),
+			layout.MomentText(r.From), layout.MomentText(r.To), either(every == 0, "-", every.String()),
 			either(r.MissingGroups == 0, "-", fmt.Sprintf("up to %d", r.MissingGroups)),
 		})
 	}

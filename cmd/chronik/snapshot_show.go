@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/archive"
-	"chronik/internal/hint"
+	"chronik/internal/base/hint"
+	"chronik/internal/objstore/layout"
 )
 
 // shownSnapshot is the output of 'chronik snapshot show'.
@@ -70,7 +70,7 @@ func newSnapshotShow() *cobra.Command {
 	return c
 }
 
-func printSnapshot(w io.Writer, l *listing, r archive.Ref, m *archive.Manifest) error {
+func printSnapshot(w io.Writer, l *listing, r layout.Ref, m *layout.Manifest) error {
 	v := shownSnapshot{
 		Object:         r.Object,
 		Cluster:        m.Cluster,

@@ -10,12 +10,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/archive"
-	"chronik/internal/hint"
-	"chronik/internal/ident"
-	"chronik/internal/operate"
-	"chronik/internal/partition"
-	"chronik/internal/segment"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/server/operate"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/segment"
 )
 
 // verifiedSnapshot is a row of 'chronik snapshot verify'.
@@ -103,7 +103,7 @@ func verifySnapshots(
 	rows := []verifiedSnapshot{}
 	for _, g := range ids {
 		refs, err := snapshotsOf(ctx, cl, g, index)
-		if errors.Is(err, archive.ErrNoSnapshot) && len(args) == 0 {
+		if errors.Is(err, layout.ErrNoSnapshot) && len(args) == 0 {
 			continue
 		}
 		if err != nil {
@@ -133,11 +133,11 @@ func verifySnapshots(
 const maxDamages = 10
 
 func verifySnapshot(
-	ctx context.Context, cl *archive.Cluster, r archive.Ref, cold coldVerdicts,
+	ctx context.Context, cl *layout.Cluster, r layout.Ref, cold coldVerdicts,
 ) (verifiedSnapshot, error) {
 	row := verifiedSnapshot{GroupID: uint64(r.Group), Index: uint64(r.Index)}
 	m, err := cl.Manifest(ctx, r)
-	if errors.Is(err, archive.ErrCorrupt) || errors.Is(err, archive.ErrIncomplete) {
+	if errors.Is(err, layout.ErrCorrupt) || errors.Is(err, layout.ErrIncomplete) {
 		row.Errors = []string{err.Error()}
 		return row, nil
 	}
@@ -145,7 +145,7 @@ func verifySnapshot(
 		return row, err
 	}
 	row.Group, row.Bytes = m.Name, m.Bytes()
-	v, err := cl.Verify(ctx, m, func(d archive.Damage) {
+	v, err := cl.Verify(ctx, m, func(d layout.Damage) {
 		if len(row.Errors) < maxDamages {
 			row.Errors = append(row.Errors, d.Err.Error())
 		}
@@ -166,7 +166,7 @@ type coldVerdicts map[string]error
 
 // verify reads the cold segments of a partition's snapshot. It returns an error only if the store does not answer.
 func (known coldVerdicts) verify(
-	ctx context.Context, cl *archive.Cluster, m *archive.Manifest, row *verifiedSnapshot,
+	ctx context.Context, cl *layout.Cluster, m *layout.Manifest, row *verifiedSnapshot,
 ) error {
 	blob, err := cl.State(ctx, m)
 	if err != nil {
@@ -181,7 +181,7 @@ func (known coldVerdicts) verify(
 		damage, ok := known[i.FolderName()]
 		if !ok {
 			damage = cl.VerifySegment(ctx, m.Group, i)
-			if damage != nil && !errors.Is(damage, archive.ErrCorrupt) && !errors.Is(damage, archive.ErrIncomplete) {
+			if damage != nil && !errors.Is(damage, layout.ErrCorrupt) && !errors.Is(damage, layout.ErrIncomplete) {
 				return damage
 			}
 			known[i.FolderName()] = damage

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/broker"
-	"chronik/internal/config"
+	"chronik/internal/base/config"
+	"chronik/internal/server/broker"
 )
 
 // startFlags are the flags of start that have names of their own. Each one sets a setting.

@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/api"
-	"chronik/internal/config"
-	"chronik/internal/health"
-	"chronik/internal/hint"
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
+	"chronik/internal/server/health"
 )
 
 const statusLong = "Show whether the cluster is healthy, and what helps if it is not. Then show the nodes and the " +

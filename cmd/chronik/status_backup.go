@@ -3,7 +3,7 @@ package main
 import (
 	"time"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 )
 
 // backupLine describes the backup in one line. Its time is in the zone of now, and has the date unless that is today.

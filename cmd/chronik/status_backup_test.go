@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 )
 
 func TestBackupLine(t *testing.T) {

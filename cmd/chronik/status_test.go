@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/api"
-	"chronik/internal/health"
-	"chronik/internal/recovery"
+	"chronik/internal/base/api"
+	"chronik/internal/objstore/restore"
+	"chronik/internal/server/health"
 )
 
 // TestVerifyWithoutANode: a node that does not answer is named, and the other replicas are compared.
@@ -91,10 +91,10 @@ func TestConfigCheckWarns(t *testing.T) {
 
 // TestRecoverySummary: the summary speaks of empty groups only if there are any.
 func TestRecoverySummary(t *testing.T) {
-	rep := &recovery.Report{Groups: []recovery.Group{{Group: "t-0", Outcome: recovery.Kept}}}
+	rep := &restore.Report{Groups: []restore.Group{{Group: "t-0", Outcome: restore.Kept}}}
 	var kept, lost bytes.Buffer
 	printGroups(&kept, &listing{}, rep)
-	rep.Groups = append(rep.Groups, recovery.Group{Group: "t-1", Outcome: recovery.Lost})
+	rep.Groups = append(rep.Groups, restore.Group{Group: "t-1", Outcome: restore.Lost})
 	printGroups(&lost, &listing{}, rep)
 	if strings.Contains(kept.String(), "empty") ||
 		!strings.Contains(lost.String(),

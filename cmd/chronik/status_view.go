@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/api"
-	"chronik/internal/health"
+	"chronik/internal/base/api"
+	"chronik/internal/server/health"
 )
 
 func printStatus(w io.Writer, l *listing, v *health.View) error {

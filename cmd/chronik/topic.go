@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/api"
-	"chronik/internal/operate"
+	"chronik/internal/base/api"
+	"chronik/internal/server/operate"
 )
 
 func newTopic() *cobra.Command {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/api"
-	"chronik/internal/operate"
+	"chronik/internal/base/api"
+	"chronik/internal/server/operate"
 )
 
 const alterLong = "Change the settings of a topic, add partitions, or change the number of replicas.\n\n" +

@@ -12,11 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/api"
-	"chronik/internal/archive"
-	"chronik/internal/hint"
-	"chronik/internal/ident"
-	"chronik/internal/topicconfig"
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/objstore/layout"
 )
 
 const topicCloneLong = "Make a writable copy of a topic, with the same offsets and with the committed offsets of its " +
@@ -116,12 +116,12 @@ func (f *cloneFlags) rewriteCompacted(
 	if err != nil {
 		return needsStore(err)
 	}
-	t := archive.StoredTopic{Topic: archive.Topic{
+	t := layout.StoredTopic{Topic: layout.Topic{
 		ID: got.SourceID, Name: got.Source, Partitions: int32(len(got.Partitions)), Configs: got.Configs,
 	}}
 	for _, p := range got.Partitions {
 		if p.Index != 0 {
-			t.Parts = append(t.Parts, archive.Info{Group: ident.GroupID(p.GroupID), Index: ident.Index(p.Index)})
+			t.Parts = append(t.Parts, layout.Info{Group: ident.GroupID(p.GroupID), Index: ident.Index(p.Index)})
 		}
 	}
 	k := &copier{b: b, to: got.Topic, source: got, dry: f.dry}
@@ -129,7 +129,7 @@ func (f *cloneFlags) rewriteCompacted(
 	if action == "clone" {
 		k.again = "delete " + got.Topic + ", and run the command again"
 	}
-	err = k.copyTopic(c, from, t, func(ctx context.Context, p archive.Info) (*archive.Manifest, error) {
+	err = k.copyTopic(c, from, t, func(ctx context.Context, p layout.Info) (*layout.Manifest, error) {
 		m, err := from.SnapshotOf(ctx, p.Group, p.Index)
 		if err != nil {
 			return nil, needsStore(err)

@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/api"
-	"chronik/internal/hint"
-	"chronik/internal/operate"
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/server/operate"
 )
 
 const topicCompactLong = "Compact the partitions of a topic now, also if few of their records are new. The topic " +

@@ -21,13 +21,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/api"
-	"chronik/internal/archive"
-	"chronik/internal/hint"
-	"chronik/internal/operate"
-	"chronik/internal/record"
-	"chronik/internal/recovery"
-	"chronik/internal/topicconfig"
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/restore"
+	"chronik/internal/server/operate"
+	"chronik/internal/storage/record"
 )
 
 // copySettings are the settings of the new topic during the copy, so that it takes every record and deletes none.
@@ -68,21 +68,21 @@ type copier struct {
 
 // part is a partition of the old topic.
 type part struct {
-	archive.Info
-	*recovery.Records
+	layout.Info
+	*restore.Records
 }
 
 // copyTopic copies t into the new topic. choose returns the snapshot for each of its Parts.
 func (k *copier) copyTopic(
-	c *cobra.Command, from *archive.Cluster, t archive.StoredTopic,
-	choose func(context.Context, archive.Info) (*archive.Manifest, error),
+	c *cobra.Command, from *layout.Cluster, t layout.StoredTopic,
+	choose func(context.Context, layout.Info) (*layout.Manifest, error),
 ) error {
 	for _, p := range t.Parts {
 		m, err := choose(c.Context(), p)
 		if err != nil {
 			return err
 		}
-		records, err := recovery.ReadRecords(c.Context(), from, m)
+		records, err := restore.ReadRecords(c.Context(), from, m)
 		if err != nil {
 			return err
 		}
@@ -113,7 +113,7 @@ func (k *copier) copyTopic(
 }
 
 // prepare creates the topic if it does not exist. It returns the number of records in each partition.
-func (k *copier) prepare(ctx context.Context, cl *operate.Cluster, t archive.StoredTopic) (map[int32]int64, error) {
+func (k *copier) prepare(ctx context.Context, cl *operate.Cluster, t layout.StoredTopic) (map[int32]int64, error) {
 	have, err := cl.Topic(ctx, k.to)
 	switch {
 	case have == nil && errors.Is(err, kerr.UnknownTopicOrPartition):
@@ -134,7 +134,7 @@ func (k *copier) prepare(ctx context.Context, cl *operate.Cluster, t archive.Sto
 
 // create creates the topic, with the replication factor of the old one if there are enough nodes. It first makes sure
 // that finish can give it the settings of the old one.
-func (k *copier) create(ctx context.Context, cl *operate.Cluster, t archive.StoredTopic) error {
+func (k *copier) create(ctx context.Context, cl *operate.Cluster, t layout.StoredTopic) error {
 	during, final := map[string]*string{}, map[string]*string{}
 	for key, v := range t.Configs {
 		final[key] = &v
@@ -329,7 +329,7 @@ func (k *copier) failed() error {
 }
 
 // finish checks the number of records and gives the new topic the settings of the old one, except for the retention.
-func (k *copier) finish(ctx context.Context, cl *operate.Cluster, t archive.StoredTopic) error {
+func (k *copier) finish(ctx context.Context, cl *operate.Cluster, t layout.StoredTopic) error {
 	now, err := cl.Topic(ctx, k.to)
 	if err != nil {
 		return err
@@ -346,7 +346,7 @@ func (k *copier) finish(ctx context.Context, cl *operate.Cluster, t archive.Stor
 }
 
 // finalSettings returns the changes from copySettings to the settings of the old topic, except for the retention.
-func finalSettings(t archive.StoredTopic) (changes []kadm.AlterConfig) {
+func finalSettings(t layout.StoredTopic) (changes []kadm.AlterConfig) {
 	for _, key := range slices.Sorted(maps.Keys(copySettings)) {
 		if _, ok := t.Configs[key]; !ok && !isRetention(key) {
 			changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key})
@@ -364,7 +364,7 @@ func finalSettings(t archive.StoredTopic) (changes []kadm.AlterConfig) {
 func isRetention(key string) bool { return key == "retention.ms" || key == "retention.bytes" }
 
 // summary describes the copy, or the one that a dry run would make.
-func (k *copier) summary(w io.Writer, t archive.StoredTopic, done string) {
+func (k *copier) summary(w io.Writer, t layout.StoredTopic, done string) {
 	if k.dry {
 		done = "dry run: would have " + done
 	}

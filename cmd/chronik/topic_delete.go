@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/operate"
+	"chronik/internal/server/operate"
 )
 
 const deleteLong = "Delete topics and their records.\n\n" +

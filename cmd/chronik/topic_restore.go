@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/api"
-	"chronik/internal/archive"
-	"chronik/internal/clone"
+	"chronik/internal/base/api"
+	"chronik/internal/objstore/clone"
+	"chronik/internal/objstore/layout"
 )
 
 const topicRestoreLong = "Bring back a topic from the object store.\n\n" +
@@ -83,7 +83,7 @@ func (f *topicRestore) moment(c *cobra.Command, args []string) (string, error) {
 	if err != nil {
 		return "", usagef("%w, or last", err)
 	}
-	return archive.MomentText(at), nil
+	return layout.MomentText(at), nil
 }
 
 // rewrite lists the topics in the object store, or writes the records of one into a new topic.
@@ -103,7 +103,7 @@ func (f *topicRestore) rewrite(c *cobra.Command, b *bootstrap, args []string) er
 	if len(args) == 0 {
 		return listStored(c.OutOrStdout(), &f.l, topics, live)
 	}
-	t, err := archive.ChooseTopic(topics, args[0], func(id string) bool { return live[id] })
+	t, err := layout.ChooseTopic(topics, args[0], func(id string) bool { return live[id] })
 	if err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func (f *topicRestore) rewrite(c *cobra.Command, b *bootstrap, args []string) er
 // writeAnew writes the records of a topic's newest snapshots into a new topic. With itself, the new topic is the old
 // one, which still exists.
 func (f *topicRestore) writeAnew(
-	c *cobra.Command, b *bootstrap, from *archive.Cluster, t archive.StoredTopic, itself bool,
+	c *cobra.Command, b *bootstrap, from *layout.Cluster, t layout.StoredTopic, itself bool,
 ) error {
 	source, err := clone.DescribeLast(c.Context(), from, t)
 	if err != nil { // the records need none of it
@@ -123,7 +123,7 @@ func (f *topicRestore) writeAnew(
 		source.Gaps = append(source.Gaps, unknownSettings)
 	}
 	k := &copier{b: b, to: f.as, source: &source, dry: f.dry, again: "run the command again: it continues"}
-	err = k.copyTopic(c, from, t, func(ctx context.Context, p archive.Info) (*archive.Manifest, error) {
+	err = k.copyTopic(c, from, t, func(ctx context.Context, p layout.Info) (*layout.Manifest, error) {
 		return from.NewestComplete(ctx, p.Group)
 	})
 	if err != nil {
@@ -177,7 +177,7 @@ type storedRow struct {
 	Deleted    bool      `json:"deleted"`
 }
 
-func listStored(w io.Writer, l *listing, topics []archive.StoredTopic, live map[string]bool) error {
+func listStored(w io.Writer, l *listing, topics []layout.StoredTopic, live map[string]bool) error {
 	rows := []storedRow{}
 	var text [][]string
 	for _, t := range topics {
@@ -200,7 +200,7 @@ func timeText(t time.Time) string {
 }
 
 // recordsOf returns the number of records in the snapshot of a partition.
-func recordsOf(p archive.Info) int64 { return max(0, p.NextOffset-max(0, p.LogStartOffset)) }
+func recordsOf(p layout.Info) int64 { return max(0, p.NextOffset-max(0, p.LogStartOffset)) }
 
 // storedPartition is a row of 'chronik topic restore --as NEW --dry-run'.
 type storedPartition struct {
@@ -213,7 +213,7 @@ type storedPartition struct {
 
 var storedHeader = []string{"PARTITION", "START", "NEXT", "RECORDS", "SNAPSHOT"}
 
-func printStored(w io.Writer, l *listing, t archive.StoredTopic, source *api.Cloned) error {
+func printStored(w io.Writer, l *listing, t layout.StoredTopic, source *api.Cloned) error {
 	rows := make([]storedPartition, t.Partitions)
 	for i := range rows {
 		rows[i].Partition = int32(i)

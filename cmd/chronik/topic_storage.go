@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"chronik/internal/api"
-	"chronik/internal/operate"
-	"chronik/internal/topicconfig"
+	"chronik/internal/base/api"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/server/operate"
 )
 
 // askStorage returns where the records of a topic are, or nil if the cluster has no object store. The answer needs an

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/internal/health"
-	"chronik/internal/operate"
+	"chronik/internal/server/health"
+	"chronik/internal/server/operate"
 )
 
 func newTxn() *cobra.Command {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/health"
-	"chronik/internal/operate"
+	"chronik/internal/server/health"
+	"chronik/internal/server/operate"
 )
 
 func newTxnAbort(b *bootstrap) *cobra.Command {

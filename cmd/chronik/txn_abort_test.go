@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 )
 
 // fakeBroker answers Kafka requests with what answer returns. It closes the connection instead if that is nil.

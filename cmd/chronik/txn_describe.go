@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/api"
-	"chronik/internal/operate"
+	"chronik/internal/base/api"
+	"chronik/internal/server/operate"
 )
 
 func newTxnDescribe(b *bootstrap) *cobra.Command {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/operate"
+	"chronik/internal/server/operate"
 )
 
 func newUser() *cobra.Command {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/operate"
+	"chronik/internal/server/operate"
 )
 
 const userDeleteLong = "Delete a user and close its connections on all nodes. " + consentLong + "\n\n" +

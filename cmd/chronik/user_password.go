@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"chronik/internal/clientfile"
-	"chronik/internal/operate"
-	"chronik/internal/sasl"
-	"chronik/internal/textfile"
+	"chronik/internal/base/textfile"
+	"chronik/internal/security/clientconfig"
+	"chronik/internal/security/sasl"
+	"chronik/internal/server/operate"
 )
 
 // password is a generated password, or one from a file or the keyboard. It is never in a flag, because every process on
@@ -128,7 +128,7 @@ type loginOutput struct {
 
 func (o *loginOutput) register(c *cobra.Command) {
 	c.Flags().StringVar(&o.format, "print", "", "print only the settings of a client: "+
-		strings.Join(clientfile.Formats(), ", "))
+		strings.Join(clientconfig.Formats(), ", "))
 	o.result.register(c)
 }
 
@@ -136,8 +136,8 @@ func (o *loginOutput) check() error {
 	switch {
 	case o.format != "" && o.json:
 		return errors.New("--print and --json exclude each other")
-	case o.format != "" && !slices.Contains(clientfile.Formats(), o.format):
-		return fmt.Errorf("--print %s: want one of %s", o.format, strings.Join(clientfile.Formats(), ", "))
+	case o.format != "" && !slices.Contains(clientconfig.Formats(), o.format):
+		return fmt.Errorf("--print %s: want one of %s", o.format, strings.Join(clientconfig.Formats(), ", "))
 	}
 	return nil
 }
@@ -145,8 +145,8 @@ func (o *loginOutput) check() error {
 // login returns the settings for a client that logs in as the user.
 func (o *loginOutput) login(
 	ctx context.Context, b *bootstrap, cl *operate.Cluster, name string, p *password,
-) (*clientfile.File, error) {
-	f := &clientfile.File{Mechanism: clientfile.ScramSHA512, User: name, Password: p.text}
+) (*clientconfig.File, error) {
+	f := &clientconfig.File{Mechanism: clientconfig.ScramSHA512, User: name, Password: p.text}
 	o.typed = p.file != ""
 	if o.format == "" {
 		return f, nil
@@ -172,7 +172,7 @@ func (o *loginOutput) login(
 }
 
 // describeTLS reads from the settings of the node on this machine whether its clients use TLS, and the path of the CA.
-func describeTLS(ctx context.Context, cl *operate.Cluster, node int32, f *clientfile.File) error {
+func describeTLS(ctx context.Context, cl *operate.Cluster, node int32, f *clientconfig.File) error {
 	found, err := cl.Settings(ctx, node)
 	if err == nil && strings.Contains(found["kafka.security"], "ssl") {
 		f.TLS, f.CA = &tls.Config{MinVersion: tls.VersionTLS12}, found["tls.ca"]
@@ -181,7 +181,7 @@ func describeTLS(ctx context.Context, cl *operate.Cluster, node int32, f *client
 }
 
 // print prints the settings in the format of --print. Without it, it prints text and the password.
-func (o *loginOutput) print(c *cobra.Command, text string, f *clientfile.File) error {
+func (o *loginOutput) print(c *cobra.Command, text string, f *clientconfig.File) error {
 	if o.format != "" {
 		fmt.Fprintf(c.ErrOrStderr(), "%s; only this output has the password\n", text)
 		if f.TLS == nil {

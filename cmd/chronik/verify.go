@@ -14,9 +14,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/api"
-	"chronik/internal/hint"
-	"chronik/internal/operate"
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/server/operate"
 )
 
 func newVerify() *cobra.Command {

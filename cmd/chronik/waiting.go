@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/operate"
+	"chronik/internal/server/operate"
 )
 
 // waiting reports why a command that runs long makes no progress, and that it goes on.

@@ -3,7 +3,7 @@ package main
 import (
 	"io"
 
-	"chronik/internal/schemaclient"
+	"chronik/internal/schema/schemaclient"
 )
 
 // maxWarnings limits the different warnings about the records of one command.

@@ -1,4 +1,4 @@
-// The answers of the admin address, as far as the console uses them. internal/admin describes them.
+// The answers of the admin address, as far as the console uses them. internal/server/admin describes them.
 
 // The fields with few values. The compiler refuses a comparison with any other value, and TestValues in test/console
 // compares these lists with the server.

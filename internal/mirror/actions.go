@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"chronik/internal/acl"
-	"chronik/internal/api"
-	"chronik/internal/hint"
-	"chronik/internal/ident"
-	"chronik/internal/metadata"
-	"chronik/internal/peers"
-	"chronik/internal/transport"
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/raft/transport"
+	"chronik/internal/security/acl"
 )
 
 // operator answers the requests of operators. It implements admin.Mirrors.

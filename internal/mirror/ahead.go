@@ -10,11 +10,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/ident"
-	"chronik/internal/metadata"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
 	"chronik/internal/mirror/source"
-	"chronik/internal/partition"
-	"chronik/internal/peers"
+	"chronik/internal/storage/partition"
 )
 
 // This file answers consumers that come from the source, and may be ahead of the copy (rule M8).

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/mirror/source"
-	"chronik/internal/partition"
-	"chronik/internal/record"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/record"
 )
 
 // This file checks the source's answers for a partition, and proposes them.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/group"
-	"chronik/internal/metadata"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group"
 	"chronik/internal/mirror/source"
-	"chronik/internal/task"
 )
 
 // This file holds the first consumers of a consumer group that join here, until it has left the source (rule M15).

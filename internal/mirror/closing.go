@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/metadata"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/mirror/source"
 )
 

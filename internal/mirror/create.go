@@ -12,12 +12,12 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/api"
-	"chronik/internal/ident"
-	"chronik/internal/metadata"
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
 	"chronik/internal/mirror/source"
-	"chronik/internal/peers"
-	"chronik/internal/transport"
+	"chronik/internal/raft/transport"
 )
 
 // Defaults of a new mirror.

@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chronik/internal/metadata"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/mirror/source"
-	"chronik/internal/task"
 )
 
 const (

@@ -9,11 +9,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/ident"
-	"chronik/internal/metadata"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/mirror/source"
-	"chronik/internal/partition"
-	"chronik/internal/topicconfig"
+	"chronik/internal/storage/partition"
 )
 
 const (

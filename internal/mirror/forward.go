@@ -10,11 +10,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/metadata"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/mirror/source"
-	"chronik/internal/partition"
-	"chronik/internal/record"
-	"chronik/internal/task"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/record"
 )
 
 // This file sends the writes of clients to the source, and answers them when the copy has them (rule M10).

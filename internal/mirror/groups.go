@@ -8,11 +8,11 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/api"
-	"chronik/internal/group"
-	"chronik/internal/metadata"
+	"chronik/internal/base/api"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group"
 	"chronik/internal/mirror/source"
-	"chronik/internal/task"
 )
 
 const (

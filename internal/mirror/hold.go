@@ -3,7 +3,7 @@ package mirror
 import (
 	"fmt"
 
-	"chronik/internal/ident"
+	"chronik/internal/base/ident"
 )
 
 // startToCopy returns the log start that the copy takes. It is that of the source, unless the topic is held after a

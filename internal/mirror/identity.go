@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/metadata"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/mirror/source"
 )
 

@@ -11,12 +11,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/ident"
-	"chronik/internal/metadata"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/mirror/source"
-	"chronik/internal/partition"
-	"chronik/internal/task"
-	"chronik/internal/transfer"
+	"chronik/internal/raft/snapshot"
+	"chronik/internal/storage/partition"
 )
 
 const (
@@ -34,7 +34,7 @@ type link struct {
 	log      *slog.Logger
 	src      *source.Client
 	inFlight *inFlight
-	yield    *transfer.Yield
+	yield    *snapshot.Yield
 	groups   *groups
 	manager  *manager
 	// ctx ends when the mirror is deleted or gets other addresses, and when the node stops.

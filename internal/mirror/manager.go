@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/api"
-	"chronik/internal/ident"
-	"chronik/internal/metadata"
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/mirror/source"
-	"chronik/internal/task"
 )
 
 // Intervals of the manager's questions to the source.

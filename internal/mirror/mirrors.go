@@ -16,19 +16,19 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/api"
-	"chronik/internal/clientfile"
-	"chronik/internal/group"
-	"chronik/internal/ident"
-	"chronik/internal/leaders"
-	"chronik/internal/metadata"
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/leaders"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/coordinator/group"
 	"chronik/internal/mirror/source"
-	"chronik/internal/peers"
-	"chronik/internal/raftgroup"
-	"chronik/internal/serving"
-	"chronik/internal/topicconfig"
-	"chronik/internal/transfer"
-	"chronik/internal/transport"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/snapshot"
+	"chronik/internal/raft/transport"
+	"chronik/internal/security/clientconfig"
+	"chronik/internal/storage/replicas"
 )
 
 // Options of Mirrors. All but Dial and Clients are needed.
@@ -42,8 +42,8 @@ type Options struct {
 	Dial         func(ctx context.Context, addr string) (net.Conn, error)
 	Metadata     *metadata.Store
 	Leaders      *leaders.Table
-	Partitions   *serving.Partitions
-	Coordinators *serving.Table[*group.Coordinator]
+	Partitions   *replicas.Partitions
+	Coordinators *replicas.Table[*group.Coordinator]
 	Host         *raftgroup.Host
 	Peers        peers.Peers
 	// Submit applies a command, and returns when the Image has its effect. After ReadMetadata, the Image is current.
@@ -61,7 +61,7 @@ type Options struct {
 	// DiskFull reports whether the node refuses records.
 	DiskFull func() bool
 	// Yield returns a new limit for copies that catch up, which gives way to producers.
-	Yield func() *transfer.Yield
+	Yield func() *snapshot.Yield
 	// Settle waits after an event, so that changes that come together are handled in one pass.
 	Settle func(context.Context)
 	// Life ends when the node stops.
@@ -203,7 +203,7 @@ const proposeTimeout = 10 * time.Second
 
 // abandon ends the mirror of a partition without asking the source. If a consumer may be ahead of the copy, a new term
 // comes first: then clients compare their positions again (rule M8).
-func (m *Mirrors) abandon(ctx context.Context, p serving.LedPartition) {
+func (m *Mirrors) abandon(ctx context.Context, p replicas.LedPartition) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	_, term := p.Leader()
@@ -233,7 +233,7 @@ func (m *Mirrors) abandon(ctx context.Context, p serving.LedPartition) {
 func (o *Options) connect(m *metadata.Mirror) (*source.Client, error) {
 	return source.New(source.Options{
 		Name: m.Name, Seeds: m.From, Cluster: m.Cluster, Resolve: m.Resolve, Dial: o.Dial,
-		Login: func() (*clientfile.File, error) {
+		Login: func() (*clientconfig.File, error) {
 			f, err := o.login(m.Name)
 			if f == nil && err == nil && m.Login {
 				err = fmt.Errorf("node %d has no file %s.properties in the directory of mirror.clients", o.Node, m.Name)
@@ -244,7 +244,7 @@ func (o *Options) connect(m *metadata.Mirror) (*source.Client, error) {
 }
 
 // login reads the client file of a mirror. It returns nil if there is none.
-func (o *Options) login(mirror string) (*clientfile.File, error) {
+func (o *Options) login(mirror string) (*clientconfig.File, error) {
 	if o.Clients == "" {
 		return nil, nil
 	}
@@ -252,7 +252,7 @@ func (o *Options) login(mirror string) (*clientfile.File, error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	return clientfile.Read(path)
+	return clientconfig.Read(path)
 }
 
 // absent returns the nodes that cannot be reached. New replicas go to others.

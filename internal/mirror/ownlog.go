@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"time"
 
-	"chronik/internal/bytepool"
-	"chronik/internal/partition"
-	"chronik/internal/task"
+	"chronik/internal/base/bytepool"
+	"chronik/internal/base/task"
+	"chronik/internal/storage/partition"
 )
 
 // storeWait is how long hasRecords waits for the object store. The other partitions of its connection wait, too.

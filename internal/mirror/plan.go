@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/api"
-	"chronik/internal/metadata"
+	"chronik/internal/base/api"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/mirror/source"
-	"chronik/internal/topicconfig"
 )
 
 // This file describes a new mirror for the operator: its topics, its risks, and the rights on both sides.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/api"
-	"chronik/internal/metadata"
+	"chronik/internal/base/api"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/mirror/source"
 )
 

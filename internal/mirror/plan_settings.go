@@ -6,10 +6,10 @@ import (
 	"strconv"
 	"strings"
 
-	"chronik/internal/api"
-	"chronik/internal/metadata"
+	"chronik/internal/base/api"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/mirror/source"
-	"chronik/internal/topicconfig"
 )
 
 // This file names the settings in which the copies differ from the source's topics.

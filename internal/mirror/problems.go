@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/api"
-	"chronik/internal/metadata"
+	"chronik/internal/base/api"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/mirror/source"
 )
 

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/api"
-	"chronik/internal/metadata"
-	"chronik/internal/task"
+	"chronik/internal/base/api"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/metadata"
 )
 
 // This file has the manager's part of the switch. doc.go has the order of its steps.

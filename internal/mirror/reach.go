@@ -6,12 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"chronik/internal/ident"
-	"chronik/internal/metadata"
-	"chronik/internal/peers"
-	"chronik/internal/raftgroup"
-	"chronik/internal/task"
-	"chronik/internal/transport"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/transport"
 )
 
 // This file hands leaderships over if this node does not reach the source and another one does.

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"chronik/internal/ident"
-	"chronik/internal/peers"
-	"chronik/internal/transport"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/raft/transport"
 )
 
 // This file finds the consumers that read topics here, before new copies replace these topics.

@@ -11,13 +11,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"chronik/internal/api"
-	"chronik/internal/ident"
-	"chronik/internal/metadata"
-	"chronik/internal/metric"
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/metric"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
 	"chronik/internal/mirror/source"
-	"chronik/internal/peers"
-	"chronik/internal/transport"
+	"chronik/internal/raft/transport"
 )
 
 // methodReport asks a node for its part of a mirror.

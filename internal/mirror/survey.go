@@ -13,14 +13,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/api"
-	"chronik/internal/ident"
-	"chronik/internal/metadata"
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/mirror/source"
-	"chronik/internal/partition"
-	"chronik/internal/peers"
-	"chronik/internal/record"
-	"chronik/internal/topicconfig"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/record"
 )
 
 // termsAhead is the distance between the source's leader epochs and the first term of a copy (rule M2).

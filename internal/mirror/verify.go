@@ -13,15 +13,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/api"
-	"chronik/internal/bytepool"
-	"chronik/internal/metadata"
-	"chronik/internal/metric"
+	"chronik/internal/base/api"
+	"chronik/internal/base/bytepool"
+	"chronik/internal/base/metric"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/mirror/source"
-	"chronik/internal/partition"
-	"chronik/internal/record"
-	"chronik/internal/segment"
-	"chronik/internal/task"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/record"
+	"chronik/internal/storage/segment"
 )
 
 // Verify compares the partitions of a topic that this node leads with those of the source.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/api"
-	"chronik/internal/metadata"
-	"chronik/internal/task"
+	"chronik/internal/base/api"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/metadata"
 )
 
 // This file finds the risks of an operator's request, before anything changes.

@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chronik/internal/ident"
-	"chronik/internal/metadata"
-	"chronik/internal/partition"
-	"chronik/internal/record"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/record"
 )
 
 // holdFor is how long a write waits for the switch. Then the client gets an error after which it repeats the write.

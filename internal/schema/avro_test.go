@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 )
 
 func TestAvroTexts(t *testing.T) {
@@ -44,7 +44,8 @@ func TestAvroFileOfAnEditor(t *testing.T) {
 func TestAvroLimits(t *testing.T) {
 	long := strings.Repeat("n", 2*maxAvroName+1)
 	for _, names := range []string{`"name":"@"`, `"name":"@.F"`, `"name":"F","aliases":["@"]`} {
-		wantRefusal(t, sourceOf(Avro, `{"type":"fixed","size":1,`+strings.ReplaceAll(names, "@", long)+`}`), "000 bytes")
+		wantRefusal(t, sourceOf(Avro, `{"type":"fixed","size":1,`+strings.ReplaceAll(names, "@", long)+`}`),
+			"000 bytes")
 	}
 	// Each repeated definition is compared with the first one, which has many aliases.
 	done := testkit.Bound(t, testkit.MaxInput)
@@ -56,7 +57,8 @@ func TestAvroLimits(t *testing.T) {
 	chain := `[{"type":"fixed","name":"T0","size":1},` +
 		joined(400, `{"type":"record","name":"T@","fields":[{"name":"a","type":"T^"}]}`) + `]`
 	checkFuzzedTexts(t, Avro, parsedOf(t, Avro, `"T333"`, "chain", chain).Text(), chain)
-	wantRefusal(t, sourceOf(Avro, `"T334"`, "chain", chain), "with its references, the schema has more than 1000 levels")
+	wantRefusal(t, sourceOf(Avro, `"T334"`, "chain", chain),
+		"with its references, the schema has more than 1000 levels")
 }
 
 func TestAvroChanges(t *testing.T) { checkChanges(t, Avro, "avro_changes.txt") }
@@ -120,7 +122,10 @@ func TestAvroValuesThatClaimTooMuch(t *testing.T) {
 		{`{"type":"array","items":{"type":"fixed","name":"F","size":0}}`, most, "needs more than"},
 		{doubling, []byte{120}, "needs more than"},
 		{`{"type":"record","name":"R","fields":[{"name":"r","type":"R"}]}`, nil, "more than 1000 levels"},
-		{`{"type":"record","name":"R","fields":[{"name":"r","type":["R"]}]}`, make([]byte, 1e6), "more than 1000 levels"},
+		{
+			`{"type":"record","name":"R","fields":[{"name":"r","type":["R"]}]}`, make([]byte, 1e6),
+			"more than 1000 levels",
+		},
 	} {
 		done := testkit.Bound(t, len(c.payload))
 		_, err := parsedOf(t, Avro, c.schema).Decode(c.payload)

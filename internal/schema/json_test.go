@@ -10,11 +10,12 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 )
 
 func TestJSONTexts(t *testing.T) {
-	s := parsedOf(t, JSON, "\ufeff\r\n"+`{ "type": "object", "title": "caf\u00e9 <b>", "x": [2.50, {"b":1e3, "a":null}] }`)
+	s := parsedOf(t, JSON,
+		"\ufeff\r\n"+`{ "type": "object", "title": "caf\u00e9 <b>", "x": [2.50, {"b":1e3, "a":null}] }`)
 	if want := `{"type":"object","title":"café <b>","x":[2.50,{"b":1e3,"a":null}]}`; s.Text() != want {
 		t.Errorf("text: %s", s.Text())
 	}
@@ -45,8 +46,9 @@ func TestJSONErrors(t *testing.T) {
 		`{"$ref":"#/title","title":"a"}`:      "#/title: want a schema",
 		`{"$ref":"#"}`:                        "the schema refers to itself",
 		`{"anyOf":[{"not":{"$ref":"#"}}]}`:    "the schema refers to itself",
-		`{"$ref":"#/$defs/2000","$defs":{"0":{},` + joined(2000, `"@":{"$ref":"#/$defs/^"}`) + `}}`: "more than 1000 levels",
-		`{"$schema":"https://json-schema.org/draft/2020-12/schema","items":[{}]}`:                   "#/items: want a schema",
+		`{"$ref":"#/$defs/2000","$defs":{"0":{},` + joined(2000, `"@":{"$ref":"#/$defs/^"}`) +
+			`}}`: "more than 1000 levels",
+		`{"$schema":"https://json-schema.org/draft/2020-12/schema","items":[{}]}`: "#/items: want a schema",
 	} {
 		wantRefusal(t, sourceOf(JSON, text), want)
 	}
@@ -78,7 +80,8 @@ func TestJSONReferences(t *testing.T) {
 	const str, modern = `{"type":"string"}`, `"$schema":"https://json-schema.org/draft/2020-12/schema",`
 	texts := parsedOf(t, JSON, str)
 	for _, c := range [][]string{
-		{`{"$ref":"#/definitions/a~1b~0%20c","definitions":{"a/b~ c":` + str + `,"unused":{"$ref":"nowhere"},"note":""}}`},
+		{`{"$ref":"#/definitions/a~1b~0%20c","definitions":{"a/b~ c":` + str +
+			`,"unused":{"$ref":"nowhere"},"note":""}}`},
 		{`{"$ref":"#/components/list/1","components":{"list":[1,` + str + `]}}`},
 		{`{"$ref":"#a","definitions":{"a":{"$id":"#a","type":"string"}}}`},
 		{`{"$schema":"http://json-schema.org/draft-04/schema#","$ref":"#a","definitions":{"a":{"id":"#a","type":"string"}}}`},

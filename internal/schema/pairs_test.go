@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 )
 
 // sourceOf returns a source. imports has a name and a text for each import.

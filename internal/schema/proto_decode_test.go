@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 )
 
 const protoValues = `import "google/protobuf/any.proto"; import "google/protobuf/timestamp.proto";

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/descriptorpb"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 )
 
 const proto3 = `syntax = "proto3"; `

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 	"chronik/test/harness"
 )
 

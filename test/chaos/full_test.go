@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 	"chronik/test/harness"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/api"
-	"chronik/internal/metadata"
+	"chronik/internal/base/api"
+	"chronik/internal/cluster/metadata"
 	"chronik/test/harness"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/clientfile"
+	"chronik/internal/security/clientconfig"
 	"chronik/test/harness"
 )
 
@@ -239,7 +239,7 @@ func TestLongLogin(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	c := harness.Start(t, harness.Options{Secure: true})
-	admin, err := clientfile.Read(c.ClientFile())
+	admin, err := clientconfig.Read(c.ClientFile())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/clientfile"
+	"chronik/internal/security/clientconfig"
 	"chronik/test/harness"
 )
 
@@ -30,7 +30,7 @@ func TestLongManage(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	m := manager{b.open("about:blank"), harness.Start(t, harness.Options{Secure: true, Nodes: 1})}
-	admin, err := clientfile.Read(m.c.ClientFile())
+	admin, err := clientconfig.Read(m.c.ClientFile())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -203,7 +203,8 @@ func (m manager) schemas() {
 		first + `,{"name":"paid","type":"boolean","doc":"<img src=x>\u202e","default":false}`,
 	} {
 		file := filepath.Join(m.tb.TempDir(), fmt.Sprint(i, ".avsc"))
-		if err := os.WriteFile(file, []byte(`{"type":"record","name":"Order","fields":[`+fields+`]}`), 0o600); err != nil {
+		if err := os.WriteFile(file, []byte(`{"type":"record","name":"Order","fields":[`+fields+`]}`),
+			0o600); err != nil {
 			m.tb.Fatal(err)
 		}
 		m.shell(fmt.Sprintf("chronik schema register '%s' %s --registry https://%s", subject, file,

@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/admin"
-	"chronik/internal/api"
-	"chronik/internal/console"
+	"chronik/internal/base/api"
+	"chronik/internal/server/admin"
+	"chronik/internal/server/console"
 	"chronik/test/harness"
 )
 

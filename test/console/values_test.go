@@ -8,12 +8,12 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/acl"
-	"chronik/internal/api"
-	"chronik/internal/config"
-	"chronik/internal/group"
-	"chronik/internal/metadata"
-	"chronik/internal/operate"
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group"
+	"chronik/internal/security/acl"
+	"chronik/internal/server/operate"
 )
 
 // TestValues compares the values that the console knows with those that the server sends.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/acl"
-	"chronik/internal/clientfile"
+	"chronik/internal/security/acl"
+	"chronik/internal/security/clientconfig"
 )
 
 // roleOfTheDocs returns the commands that let the user viewer only read.
@@ -86,7 +86,7 @@ var changes = map[string]string{
 // changesNothing sends a request to each POST route of package admin, as a script with a password does.
 func (m manager) changesNothing(password string) {
 	openTransaction(m.c, "open", "unread")
-	viewer, err := clientfile.Read(m.c.ClientFile())
+	viewer, err := clientconfig.Read(m.c.ClientFile())
 	if err != nil {
 		m.tb.Fatal(err)
 	}
@@ -122,7 +122,7 @@ func (m manager) changesNothing(password string) {
 // postRoutes returns the POST routes in the sources of package admin, except those of the login.
 func postRoutes(tb testing.TB) []string {
 	tb.Helper()
-	files, _ := filepath.Glob("../../internal/admin/*.go") // the pattern is valid
+	files, _ := filepath.Glob("../../internal/server/admin/*.go") // the pattern is valid
 	var routes []string
 	for _, file := range files {
 		source, err := os.ReadFile(file)

@@ -23,14 +23,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
-	"chronik/internal/api"
-	"chronik/internal/broker"
-	"chronik/internal/bucket"
-	"chronik/internal/config"
-	"chronik/internal/ident"
-	"chronik/internal/segment"
-	"chronik/internal/testkit"
-	"chronik/internal/vfs"
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/server/broker"
+	"chronik/internal/storage/segment"
 )
 
 func TestMain(m *testing.M) {

@@ -13,7 +13,7 @@ import (
 
 	pebble "github.com/cockroachdb/pebble/v2/vfs"
 
-	"chronik/internal/vfs"
+	"chronik/internal/base/vfs"
 )
 
 // power is held by every change of a disk and by every cut, so that the

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"testing"
 
-	"chronik/internal/ident"
-	"chronik/internal/vfs"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
 	"chronik/test/harness"
 )
 

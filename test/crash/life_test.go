@@ -12,11 +12,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/internal/api"
-	"chronik/internal/archive"
-	"chronik/internal/bucket"
-	"chronik/internal/ident"
-	"chronik/internal/vfs"
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/layout"
 )
 
 // life is the scenario of a single node, from its first start on.
@@ -90,15 +90,15 @@ func bucketHolds(s shot) error {
 	if err != nil {
 		return err
 	}
-	cl, err := archive.New(b).Cluster(s.cluster)
+	cl, err := layout.New(b).Cluster(s.cluster)
 	if err != nil {
 		return err
 	}
 	for g, index := range s.uploaded {
 		var skipped error
-		m, err := cl.Newest(ctx, g, func(_ archive.Ref, err error) { skipped = err })
+		m, err := cl.Newest(ctx, g, func(_ layout.Ref, err error) { skipped = err })
 		if err = errors.Join(err, skipped); err == nil {
-			_, err = cl.Verify(ctx, m, func(d archive.Damage) { skipped = d.Err })
+			_, err = cl.Verify(ctx, m, func(d layout.Damage) { skipped = d.Err })
 		}
 		if err = errors.Join(err, skipped); err != nil {
 			return fmt.Errorf("group %d in the object store: %w", g, err)

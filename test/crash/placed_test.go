@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 	"chronik/test/harness"
 )
 

@@ -19,27 +19,27 @@ import (
 // elsewhere are the points that the walks of this package pass never or only by chance, with the test in their own
 // package that cuts the power there.
 var elsewhere = map[string]string{
-	"identity.adopted":            "recovery: TestLongRecoverCrash",
-	"recovery.seed":               "recovery: TestLongRecoverCrash",
-	"recovery.announce":           "recovery: TestLongRecoverCrash",
-	"recovery.announced":          "recovery: TestLongRecoverCrash",
-	"recovery.aside":              "recovery: TestLongRecoverCrash",
-	"recovery.swap":               "recovery: TestLongRecoverCrash",
-	"recovery.swapped":            "recovery: TestLongRecoverCrash",
-	"recovery.adopt":              "recovery: TestLongRecoverCrash",
-	"recovery.adopted":            "recovery: TestLongRecoverCrash",
-	"archive.download.files":      "archive: TestDownloadDies",
-	"archive.download.synced":     "archive: TestDownloadDies",
-	"snapshot.generation.unstage": "checkpoint: TestRemoveOthersCrash",
-	"snapshot.staging.discard":    "checkpoint: TestDiscardStagingCrash",
-	"snapshot.staging.discarded":  "checkpoint: TestDiscardStagingCrash",
-	"snapshot.stage.part-sync":    "transfer: TestFetchCrashInLargeFile",
-	"snapshot.stage.part-synced":  "transfer: TestFetchCrashInLargeFile",
-	"snapshot.stage.keep-names":   "transfer: TestFetchCrash",
+	"identity.adopted":            "objstore/restore: TestLongRecoverCrash",
+	"recovery.seed":               "objstore/restore: TestLongRecoverCrash",
+	"recovery.announce":           "objstore/restore: TestLongRecoverCrash",
+	"recovery.announced":          "objstore/restore: TestLongRecoverCrash",
+	"recovery.aside":              "objstore/restore: TestLongRecoverCrash",
+	"recovery.swap":               "objstore/restore: TestLongRecoverCrash",
+	"recovery.swapped":            "objstore/restore: TestLongRecoverCrash",
+	"recovery.adopt":              "objstore/restore: TestLongRecoverCrash",
+	"recovery.adopted":            "objstore/restore: TestLongRecoverCrash",
+	"archive.download.files":      "objstore/layout: TestDownloadDies",
+	"archive.download.synced":     "objstore/layout: TestDownloadDies",
+	"snapshot.generation.unstage": "raft/checkpoint: TestRemoveOthersCrash",
+	"snapshot.staging.discard":    "raft/checkpoint: TestDiscardStagingCrash",
+	"snapshot.staging.discarded":  "raft/checkpoint: TestDiscardStagingCrash",
+	"snapshot.stage.part-sync":    "raft/snapshot: TestFetchCrashInLargeFile",
+	"snapshot.stage.part-synced":  "raft/snapshot: TestFetchCrashInLargeFile",
+	"snapshot.stage.keep-names":   "raft/snapshot: TestFetchCrash",
 }
 
 var (
-	aTest   = regexp.MustCompile(`^([a-z]+): (Test\w+)$`)
+	aTest   = regexp.MustCompile(`^([a-z/]+): (Test\w+)$`)
 	subject = regexp.MustCompile(`invariant\.SetPointHook|diesAt\(`)
 )
 

@@ -11,13 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/ident"
-	"chronik/internal/raftgroup"
-	"chronik/internal/raftlog"
-	"chronik/internal/transfer"
-	"chronik/internal/transport"
-	"chronik/internal/transport/transporttest"
-	"chronik/internal/vfs"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/raftlog"
+	"chronik/internal/raft/snapshot"
+	"chronik/internal/raft/transport"
+	"chronik/internal/raft/transport/transporttest"
 	"chronik/test/check/raftmsg"
 )
 
@@ -47,7 +47,7 @@ type host struct {
 	i     int
 	end   *transporttest.Node
 	log   *raftlog.Log
-	srv   *transfer.Server
+	srv   *snapshot.Server
 	host  *raftgroup.Host
 	ready chan struct{}
 }
@@ -71,7 +71,7 @@ func (tr *trio) boot(net *transporttest.Network, i int) *host {
 		Logger:    quiet,
 	})
 	must(tr.t, err)
-	h.srv = transfer.NewServer(transfer.ServerOptions{FS: fs, Logger: quiet})
+	h.srv = snapshot.NewServer(snapshot.ServerOptions{FS: fs, Logger: quiet})
 	h.end = net.Join(ident.NodeID(i+1), h)
 	h.host, err = raftgroup.NewHost(raftgroup.Options{
 		Node:              ident.NodeID(i + 1),
@@ -81,7 +81,7 @@ func (tr *trio) boot(net *transporttest.Network, i int) *host {
 		Log:               h.log,
 		Sender:            watched{h.end, h},
 		Server:            h.srv,
-		Receiver:          transfer.NewReceiver(transfer.ReceiverOptions{FS: fs, Logger: quiet}),
+		Receiver:          snapshot.NewReceiver(snapshot.ReceiverOptions{FS: fs, Logger: quiet}),
 		Events:            noEvents{},
 		Logger:            quiet,
 		ElectionTimeout:   400 * time.Millisecond,

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 
-	"chronik/internal/bucket"
-	"chronik/internal/ident"
-	"chronik/internal/vfs"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/bucket"
 	"chronik/test/check/offline"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/vfs"
+	"chronik/internal/base/vfs"
 	"chronik/test/harness"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/vfs"
+	"chronik/internal/base/vfs"
 	"chronik/test/harness"
 )
 

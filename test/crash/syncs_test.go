@@ -18,36 +18,36 @@ var syncs = []string{"Sync", "SyncData", "SyncDir", "MkdirAllSync", "WriteFileSy
 // notWalked are functions, files and packages with syncs that the walks of this package reach never or only by chance,
 // with the test that cuts the power around them, or the reason why none is needed.
 var notWalked = map[string]string{
-	"archive/copy.go State": "it writes to a file system in memory",
-	"testkit":               "for tests only",
-	"recovery":              "recovery: TestLongRecoverCrash",
+	"objstore/layout/copy.go State": "it writes to a file system in memory",
+	"base/testkit":                  "for tests only",
+	"objstore/restore":              "objstore/restore: TestLongRecoverCrash",
 
-	"archive/download.go":                     "archive: TestDownloadDies",
-	"broker/storage.go renewStore":            "the store has a new id: no node needs the old log again",
-	"checkpoint/generation.go DiscardStaging": "checkpoint: TestDiscardStagingCrash",
-	"checkpoint/write.go flush": "it only shortens the sync at the end of the file, which other syncs " +
+	"objstore/layout/download.go":                  "objstore/layout: TestDownloadDies",
+	"server/broker/storage.go renewStore":          "the store has a new id: no node needs the old log again",
+	"raft/checkpoint/generation.go DiscardStaging": "raft/checkpoint: TestDiscardStagingCrash",
+	"raft/checkpoint/write.go flush": "it only shortens the sync at the end of the file, which other syncs " +
 		"wait for",
-	"identity/recover.go":                     "recovery: TestLongRecoverCrash",
-	"raftgroup/life.go quarantinePermanently": "unmarked damage is found again",
-	"raftgroup/places.go awaitLog":            "it syncs no file, and only waits for the raftlog's loops",
-	"raftgroup/salvage":                       "recovery: TestLongRecoverCrash",
-	"segment/log.go Open":                     "raftgroup creates a replica's directories before",
-	"transfer/fetch.go run":                   "as segment/log.go",
-	"transfer/prepared.go":                    "transfer: TestFetchFile",
-	"transfer/stage.go write":                 "transfer: TestFetchCrashInLargeFile",
+	"cluster/identity/recover.go":                  "objstore/restore: TestLongRecoverCrash",
+	"raft/raftgroup/life.go quarantinePermanently": "unmarked damage is found again",
+	"raft/raftgroup/places.go awaitLog":            "it syncs no file, and only waits for the raftlog's loops",
+	"raft/raftgroup/salvage":                       "objstore/restore: TestLongRecoverCrash",
+	"storage/segment/log.go Open":                  "raftgroup creates a replica's directories before",
+	"raft/snapshot/fetch.go run":                   "as segment/log.go",
+	"raft/snapshot/prepared.go":                    "raft/snapshot: TestFetchFile",
+	"raft/snapshot/stage.go write":                 "raft/snapshot: TestFetchCrashInLargeFile",
 }
 
 // redundant are functions whose syncs the walk through a node's life does not need, with the reason.
 var redundant = map[string]string{
-	"bucket/dir.go Delete": "an object that reappears has no effect alone, and is collected again: archive: " +
+	"objstore/bucket/dir.go Delete": "an object that reappears has no effect alone, and is collected again: archive: " +
 		"TestIncompleteSnapshotsDoNotCount",
-	"raftgroup/start.go complete": "the store becomes a member after it, which syncs the same directory",
-	"raftgroup/open.go Remove": "the log no longer names the replica, and the next start removes a directory that " +
-		"reappears",
-	"raftlog/recover.go create":  "as raftgroup/start.go complete",
-	"raftlog/recover.go list":    "needed after a kill: raftlog: TestSpareIsDurableBeforeItIsUsed",
-	"raftlog/recover.go recover": "a clone's bytes are durable; raftlog: TestWhatRecoveryReadIsSynced",
-	"raftlog/writer.go seal":     "the entries are synced; without its footer the file is scanned",
+	"raft/raftgroup/start.go complete": "the store becomes a member after it, which syncs the same directory",
+	"raft/raftgroup/open.go Remove": "the log no longer names the replica, and the next start removes a " +
+		"directory that reappears",
+	"raft/raftlog/recover.go create":  "as raftgroup/start.go complete",
+	"raft/raftlog/recover.go list":    "needed after a kill: raftlog: TestSpareIsDurableBeforeItIsUsed",
+	"raft/raftlog/recover.go recover": "a clone's bytes are durable; raftlog: TestWhatRecoveryReadIsSynced",
+	"raft/raftlog/writer.go seal":     "the entries are synced; without its footer the file is scanned",
 }
 
 // TestLongEverySyncIsWalked checks that a walk reaches every sync in the product's sources, or that notWalked
@@ -95,7 +95,7 @@ func syncSites(t *testing.T) (sites []site) {
 	t.Helper()
 	inspectSources(t, func(fset *token.FileSet, file string, node ast.Node) {
 		fn, ok := node.(*ast.FuncDecl)
-		if !ok || strings.HasPrefix(file, "vfs/") || strings.HasPrefix(file, "kafka/") {
+		if !ok || strings.HasPrefix(file, "base/vfs/") || strings.HasPrefix(file, "server/kafka/") {
 			return // vfs provides the functions; SyncGroup is another kind
 		}
 		ast.Inspect(fn, func(n ast.Node) bool {

@@ -14,10 +14,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/api"
-	"chronik/internal/bucket"
-	"chronik/internal/bucket/buckettest"
-	"chronik/internal/segment"
+	"chronik/internal/base/api"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/storage/segment"
 	"chronik/test/harness"
 )
 

@@ -5,7 +5,7 @@ import (
 	"path"
 	"sync"
 
-	"chronik/internal/vfs"
+	"chronik/internal/base/vfs"
 )
 
 // unlinked are the names that were removed from a directory since its last sync. MemFS's

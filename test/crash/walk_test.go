@@ -10,10 +10,10 @@ import (
 	"sync"
 	"testing"
 
-	"chronik/internal/bucket"
-	"chronik/internal/ident"
-	"chronik/internal/invariant"
-	"chronik/internal/vfs"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/invariant"
+	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/bucket"
 	"chronik/test/check/offline"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"chronik/internal/record"
+	"chronik/internal/storage/record"
 	"chronik/test/harness"
 )
 

@@ -4,7 +4,7 @@
 # Minimising is kept short, because it would take most of the time where goroutines make coverage vary.
 # The go command's cache keeps inputs that reach new code, as with 'go test -fuzz'.
 # usage: [PARALLEL=2] [ONLY=REGEXP] run.sh TIME [TIME_OF_OTHERS]
-# ONLY selects among lines such as "internal/sasl FuzzScram".
+# ONLY selects among lines such as "internal/security/sasl FuzzScram".
 set -uo pipefail
 cd "$(dirname "$0")/../.."
 export time=${1:-30s}
@@ -18,7 +18,7 @@ run() { # run PACKAGE TARGET
   local pkg=$1 target=$2 bin t began=$SECONDS log="$work/${1//\//_}.$2" verdict=ok note= rc execs
   bin="$work/${pkg//\//_}.test"
   case $pkg in
-    internal/wire | internal/record | internal/raftlog | internal/segment) t=$time ;;
+    internal/server/wire | internal/storage/record | internal/raft/raftlog | internal/storage/segment) t=$time ;;
     *) t=$others ;;
   esac
   (cd "$pkg" && "$bin" -test.run '^$' -test.fuzz "^$target\$" -test.fuzztime "$t" -test.parallel 1 \

@@ -24,8 +24,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/api"
-	"chronik/internal/clientfile"
+	"chronik/internal/base/api"
+	"chronik/internal/security/clientconfig"
 )
 
 // Node is a node as dev.json names it.
@@ -71,7 +71,7 @@ type Cluster struct {
 	// Net and Proxy are set if Options asked for them.
 	Net   *Net
 	Proxy *Proxy
-	admin *clientfile.File // nil without Options.Secure
+	admin *clientconfig.File // nil without Options.Secure
 }
 
 // slots is how many test processes may run clusters at the same time. The clusters mostly wait, for elections and

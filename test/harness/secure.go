@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"path/filepath"
 
-	"chronik/internal/clientfile"
+	"chronik/internal/security/clientconfig"
 )
 
 // ClientFile returns the path of the administrator's client file of a cluster with Options.Secure.
@@ -15,7 +15,7 @@ func (c *Cluster) ClientFile() string {
 // LogIn makes the methods of c use this client file from now on.
 func (c *Cluster) LogIn(path string) {
 	c.TB.Helper()
-	f, err := clientfile.Read(path)
+	f, err := clientconfig.Read(path)
 	if err != nil {
 		c.TB.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/bucket/buckettest"
+	"chronik/internal/objstore/bucket/buckettest"
 )
 
 // Store is an S3 server in the test's process, whose faults the test chooses. It checks no signatures. Nodes in

@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/internal/api"
-	"chronik/internal/bucket/buckettest"
+	"chronik/internal/base/api"
+	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/test/mirror/rig"
 	"chronik/test/mirror/rig/model"
 )

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/api"
-	"chronik/internal/vfs"
+	"chronik/internal/base/api"
+	"chronik/internal/base/vfs"
 	"chronik/test/mirror/rig"
 	"chronik/test/mirror/rig/model"
 )

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/bucket"
-	"chronik/internal/bucket/buckettest"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/test/mirror/rig"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 )
 
 // failOver fails "orders" over, and waits until all partitions have switched.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 )
 
 // numberedProducer writes numbered records to both partitions of "orders", and does not wait for the answers.

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/api"
-	"chronik/internal/ident"
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
 	"chronik/test/mirror/rig/model"
 )
 

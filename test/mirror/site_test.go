@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 	"chronik/test/mirror/rig"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/vfs"
+	"chronik/internal/base/vfs"
 	"chronik/test/mirror/rig"
 	"chronik/test/mirror/rig/model"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 	"chronik/test/mirror/rig"
 	"chronik/test/mirror/rig/model"
 )

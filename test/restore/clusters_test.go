@@ -4,11 +4,11 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/archive"
-	"chronik/internal/hint"
-	"chronik/internal/recovery"
-	"chronik/internal/testkit"
-	"chronik/internal/vfs"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/restore"
 )
 
 // After a restore the store has two folders. The commands name the one with the wanted records.
@@ -17,22 +17,22 @@ func TestFolderOfTheOldClusterIsNamed(t *testing.T) {
 		s.create("orders")
 		s.produce(s.cl, "orders", "0")
 		first := s.minute()
-		restored := s.replace(recovery.RestoreOptions{At: first}).NewCluster
+		restored := s.replace(restore.RestoreOptions{At: first}).NewCluster
 		s.release("all=true") // then only the object store knows of the restore
 		s.create("later")
 		s.produce(s.cl, "later", "0")
 		second := s.minute()
 
-		o := recovery.RestoreOptions{FS: vfs.NewCrashableMem(), Archive: archive.New(s.store), Dir: testDir, Node: 1}
-		_, err := recovery.Restore(s.ctx, o)
+		o := restore.RestoreOptions{FS: vfs.NewCrashableMem(), Archive: layout.New(s.store), Dir: testDir, Node: 1}
+		_, err := restore.Restore(s.ctx, o)
 		s.mentions(strings.Join(strings.Fields(err.Error()), " "), "holds 2 clusters",
-			restored+" "+archive.MomentText(second)+" 2: later, orders "+s.old.ID()+" as of "+archive.MomentText(first)+
-				" "+s.old.ID()+" "+archive.MomentText(first)+" 1: orders -")
+			restored+" "+layout.MomentText(second)+" 2: later, orders "+s.old.ID()+" as of "+layout.MomentText(first)+
+				" "+s.old.ID()+" "+layout.MomentText(first)+" 1: orders -")
 
 		o.From, o.At = restored, first
-		_, err = recovery.Restore(s.ctx, o)
+		_, err = restore.Restore(s.ctx, o)
 		s.mentions(hint.Of(err), "--cluster "+s.old.ID())
-		s.mentions(s.Post(1, "/v1/topics/orders/restore?as=copy&at="+archive.MomentText(first), nil),
+		s.mentions(s.Post(1, "/v1/topics/orders/restore?as=copy&at="+layout.MomentText(first), nil),
 			"--cluster "+s.old.ID())
 
 		var answer string

@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/checkpoint"
-	"chronik/internal/metadata"
-	"chronik/internal/raftgroup/salvage"
-	"chronik/internal/recovery"
-	"chronik/internal/testkit"
-	"chronik/internal/vfs"
+	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/objstore/restore"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/salvage"
 )
 
 // fill makes a tiered topic with cold segments, and returns its records.
@@ -46,20 +46,20 @@ func TestRestoreOfColdSegments(t *testing.T) {
 		values := s.fill("orders")
 		at := s.minute()
 		s.lose()
-		tiers := func(o recovery.RestoreOptions) metadata.Tiers {
+		tiers := func(o restore.RestoreOptions) metadata.Tiers {
 			o.FS = vfs.NewCrashableMem()
 			testkit.Must(s.try(o))
 			return imageOn(o.FS).Tiers
 		}
-		if got := tiers(recovery.RestoreOptions{At: plain}); len(got.Ancestors) > 0 {
+		if got := tiers(restore.RestoreOptions{At: plain}); len(got.Ancestors) > 0 {
 			s.t.Errorf("before the tiered topic: %+v", got)
 		}
-		got := tiers(recovery.RestoreOptions{At: at})
+		got := tiers(restore.RestoreOptions{At: at})
 		if got.StoreID == "" || !slices.Equal(got.Ancestors, []string{s.old.ID()}) {
 			s.t.Errorf("with the tiered topic: %+v", got)
 		}
 		s.loseAfter("__meta", plain) // only the partition shows that there are cold segments
-		rep := s.replace(recovery.RestoreOptions{})
+		rep := s.replace(restore.RestoreOptions{})
 		s.mentions(rep.Notes, "the same object_store.url", "folder "+s.old.ID(), "chronik status")
 		s.reads("orders", values...)
 	})
@@ -71,8 +71,8 @@ func TestRecoverOfColdSegments(t *testing.T) {
 		values := s.fill("orders")
 		s.minute()
 		s.lose()
-		restored := testkit.Must(s.try(recovery.RestoreOptions{FS: s.Disk(1)}))
-		rep := testkit.Must(recovery.Recover(s.ctx, recovery.Options{FS: s.Disk(1), Dir: testDir}))
+		restored := testkit.Must(s.try(restore.RestoreOptions{FS: s.Disk(1)}))
+		rep := testkit.Must(restore.Recover(s.ctx, restore.Options{FS: s.Disk(1), Dir: testDir}))
 		got := imageOn(s.Disk(1)).Tiers
 		if got.StoreID == "" || !slices.Equal(got.Ancestors, []string{restored.NewCluster, s.old.ID()}) {
 			s.t.Errorf("%+v", got)
@@ -98,7 +98,7 @@ func TestRestoreReportsMissingColdSegments(t *testing.T) {
 		s.store.Lose(objects[5]) // the index of the third
 		s.store.Cut(objects[6], 9)
 		for _, dry := range []bool{true, false} {
-			g := rowOf(s.t, testkit.Must(s.try(recovery.RestoreOptions{DryRun: dry})), "orders-0")
+			g := rowOf(s.t, testkit.Must(s.try(restore.RestoreOptions{DryRun: dry})), "orders-0")
 			if g.ColdSegments != 5 || g.MissingSegments != 3 {
 				s.t.Errorf("dry %v: %+v", dry, g)
 			}

@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/recovery"
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
+	"chronik/internal/objstore/restore"
 	"chronik/test/mirror/rig"
 	"chronik/test/mirror/rig/model"
 )
@@ -28,7 +28,7 @@ func TestDrillLeavesTheSourceOfAMirrorAlone(t *testing.T) {
 		s.minute()
 		s.down(time.Minute)
 		orders.Partition(0).Commit(open)
-		s.replace(recovery.RestoreOptions{})
+		s.replace(restore.RestoreOptions{})
 		later := source.CreateTopic("later", 1)
 		later.Partition(0).Append("a=0", "b=1")
 		time.Sleep(time.Minute)

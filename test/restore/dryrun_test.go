@@ -6,16 +6,16 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/bucket"
-	"chronik/internal/bucket/buckettest"
-	"chronik/internal/hint"
-	"chronik/internal/recovery"
-	"chronik/internal/testkit"
-	"chronik/internal/vfs"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/objstore/restore"
 )
 
 // verdict returns the parts of a result that a dry run must share with the real run.
-func verdict(rep *recovery.Report, err error) string {
+func verdict(rep *restore.Report, err error) string {
 	if err != nil {
 		return "an error"
 	}
@@ -37,7 +37,7 @@ func TestDryRunOfARestoreHasTheSameVerdict(t *testing.T) {
 		at := s.minute()
 		s.lose()
 		compare := func(trouble, want string) {
-			for _, o := range []recovery.RestoreOptions{{At: at}, {}} {
+			for _, o := range []restore.RestoreOptions{{At: at}, {}} {
 				real := verdict(s.try(o))
 				o.DryRun = true
 				if dry := verdict(s.try(o)); dry != real || o.At.IsZero() && !strings.Contains(real, want) {
@@ -66,7 +66,7 @@ func TestDryRunOfARestoreHasTheSameVerdict(t *testing.T) {
 		s.store.Fault(nil)
 		s.store.Archive(object, true) // no older snapshot may take its place
 		compare("an object in an archive class", "an error")
-		_, err := s.try(recovery.RestoreOptions{At: at, AllowOlder: true})
+		_, err := s.try(restore.RestoreOptions{At: at, AllowOlder: true})
 		s.mentions(hint.Of(err), bucket.ThawAdvice)
 	})
 }
@@ -79,10 +79,10 @@ func TestDryRunsNameADiskThatIsTooSmall(t *testing.T) {
 		s.Stop(1)
 		small, usage := vfs.NewCrashableMem(), vfs.DiskUsage{TotalBytes: 1 << 30, AvailBytes: 40_000}
 		small.TestingSetDiskUsage(usage)
-		_, err := s.try(recovery.RestoreOptions{FS: small, DryRun: true})
+		_, err := s.try(restore.RestoreOptions{FS: small, DryRun: true})
 		s.mentions(err, "needs at least", "40000 free")
 		s.Disk(1).TestingSetDiskUsage(usage)
-		_, err = recovery.Recover(s.ctx, recovery.Options{FS: s.Disk(1), Dir: testDir, DryRun: true})
+		_, err = restore.Recover(s.ctx, restore.Options{FS: s.Disk(1), Dir: testDir, DryRun: true})
 		s.mentions(err, "needs at least", "40000 free")
 	})
 }
@@ -97,7 +97,7 @@ func TestRestoreKeepsTheSettingsOfAYoungTopic(t *testing.T) {
 		s.lose()
 		s.loseAfter("__meta", before.Add(-1))
 		disk := vfs.NewCrashableMem()
-		rep := testkit.Must(s.try(recovery.RestoreOptions{FS: disk}))
+		rep := testkit.Must(s.try(restore.RestoreOptions{FS: disk}))
 		s.mentions(rowOf(s.t, rep, "young-0").Notes, "put back", "number of replicas")
 		s.mentions(imageOn(disk).Topic("young").Configs, "retention.ms:-1")
 	})

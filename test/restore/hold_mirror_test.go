@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/recovery"
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
+	"chronik/internal/objstore/restore"
 	"chronik/test/mirror/rig"
 	"chronik/test/mirror/rig/model"
 )
@@ -27,7 +27,7 @@ func TestHeldMirrorKeepsItsRecords(t *testing.T) {
 		far.Append("c=2")
 		far.Append("d=3")
 		far.MoveStart(3)
-		s.replace(recovery.RestoreOptions{})
+		s.replace(restore.RestoreOptions{})
 		time.Sleep(2 * time.Minute)
 		s.reads("near", "0", "1", "2")
 		s.reads("far", "0", "1")

@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/api"
-	"chronik/internal/recovery"
-	"chronik/internal/testkit"
-	"chronik/internal/vfs"
+	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/restore"
 	"chronik/test/mirror/rig"
 )
 
@@ -50,10 +50,10 @@ func (s *site) problem(kind string) (healthy bool, _ api.Problem) {
 
 // rescues are the ways in which a site that has been down comes back. at is its last moment.
 var rescues = map[string]func(s *site, at time.Time){
-	"restore":      func(s *site, _ time.Time) { s.replace(recovery.RestoreOptions{}) },
-	"restore --at": func(s *site, at time.Time) { s.replace(recovery.RestoreOptions{At: at}) },
+	"restore":      func(s *site, _ time.Time) { s.replace(restore.RestoreOptions{}) },
+	"restore --at": func(s *site, at time.Time) { s.replace(restore.RestoreOptions{At: at}) },
 	"recover": func(s *site, _ time.Time) {
-		testkit.Must(recovery.Recover(s.ctx, recovery.Options{FS: s.Disk(1), Dir: testDir}))
+		testkit.Must(restore.Recover(s.ctx, restore.Options{FS: s.Disk(1), Dir: testDir}))
 		s.restart()
 	},
 }
@@ -148,7 +148,7 @@ func TestOperatorChangesAHeldTopic(t *testing.T) {
 		}
 		s.minute()
 		s.down(3 * day)
-		s.replace(recovery.RestoreOptions{})
+		s.replace(restore.RestoreOptions{})
 		s.create("new", "retention.ms", "1000")
 		s.produce(s.cl, "new", "0")
 		s.set("raised", "retention.ms", fmt.Sprint(2*day.Milliseconds()))
@@ -180,7 +180,7 @@ func TestHeldTopicIsCompactedOnlyOnRequest(t *testing.T) {
 		}
 		s.minute()
 		s.down(day)
-		s.replace(recovery.RestoreOptions{})
+		s.replace(restore.RestoreOptions{})
 		time.Sleep(3 * time.Minute)
 		s.reads("held", "0", "", "2")
 		var done api.Compactions
@@ -210,7 +210,7 @@ func TestReleaseCountsOnAllNodes(t *testing.T) {
 		for _, id := range []int{2, 3} {
 			testkit.NoErr(s.t, s.Disk(id).RemoveAll(testDir))
 		}
-		s.replace(recovery.RestoreOptions{})
+		s.replace(restore.RestoreOptions{})
 		s.Start(2, 3)
 		s.AwaitReady()
 		time.Sleep(time.Minute)

@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/archive"
-	"chronik/internal/hint"
-	"chronik/internal/recovery"
-	"chronik/internal/testkit"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/testkit"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/restore"
 )
 
 // Topics, records, settings and groups are those of the moment (rule P3). Access is the newest (rule P4).
@@ -57,13 +57,13 @@ func TestRestoreOfAMoment(t *testing.T) {
 		quota(2000)
 		s.minute()
 
-		o := recovery.RestoreOptions{At: at.Add(59 * time.Second), DryRun: true}
+		o := restore.RestoreOptions{At: at.Add(59 * time.Second), DryRun: true}
 		for _, g := range testkit.Must(s.try(o)).Groups {
-			if g.Outcome != recovery.Kept || !g.At.Equal(at) || len(g.Notes) > 0 {
+			if g.Outcome != restore.Kept || !g.At.Equal(at) || len(g.Notes) > 0 {
 				s.t.Errorf("the dry run lists %+v", g)
 			}
 		}
-		rep := s.replace(recovery.RestoreOptions{At: o.At})
+		rep := s.replace(restore.RestoreOptions{At: o.At})
 		s.mentions(rep.Notes, "are aborted: 1", "topics or partitions of later, orders")
 		topics := testkit.Must(s.adm.ListTopics(s.ctx))
 		if !slices.Equal(topics.Names(), []string{"deleted", "empty", "orders"}) ||
@@ -105,24 +105,24 @@ func TestRestoreOfAnUncoveredMoment(t *testing.T) {
 		s.lose()
 		refs, ms := s.snapshots("orders-0")
 		for _, outside := range []time.Time{at[0].Add(-time.Hour), at[2].Add(time.Hour)} {
-			_, err := s.try(recovery.RestoreOptions{At: outside, AllowOlder: true})
-			s.mentions(err, "no moment", "from "+archive.MomentText(at[0])+" to "+archive.MomentText(at[2]))
+			_, err := s.try(restore.RestoreOptions{At: outside, AllowOlder: true})
+			s.mentions(err, "no moment", "from "+layout.MomentText(at[0])+" to "+layout.MomentText(at[2]))
 		}
 
 		checkpoint := ms[2].Objects[ms[2].Files[0].Extents[0].Object].Sum.String()
 		object := fmt.Sprintf("%s/groups/%d/objects/%s", s.old.ID(), ms[2].Group, checkpoint)
 		s.store.Flip(object, 3)
-		_, err := s.try(recovery.RestoreOptions{At: at[0]})
+		_, err := s.try(restore.RestoreOptions{At: at[0]})
 		s.mentions(err, "orders-0: the snapshot of this moment cannot be used")
 		s.store.Flip(object, 3)
 
 		s.store.Lose(refs[1].Object)
-		_, err = s.try(recovery.RestoreOptions{At: at[1]})
-		s.mentions(err, "for orders-0; the nearest complete moments are "+archive.MomentText(at[0])+" and "+
-			archive.MomentText(at[2]))
+		_, err = s.try(restore.RestoreOptions{At: at[1]})
+		s.mentions(err, "for orders-0; the nearest complete moments are "+layout.MomentText(at[0])+" and "+
+			layout.MomentText(at[2]))
 		s.mentions(hint.Of(err), "--allow-older")
 
-		rep := s.replace(recovery.RestoreOptions{At: at[1], AllowOlder: true})
+		rep := s.replace(restore.RestoreOptions{At: at[1], AllowOlder: true})
 		if g := rowOf(s.t, rep, "orders-0"); !g.At.Equal(at[0]) || len(g.Notes) != 1 || !rep.At.Equal(at[1]) {
 			s.t.Errorf("%+v", g)
 		}
@@ -147,7 +147,7 @@ func TestRestoreEndsTransactions(t *testing.T) {
 		s.lose()
 		s.loseAfter("older-0", first)
 		s.loseAfter("__transaction_state-0", second)
-		s.mentions(s.replace(recovery.RestoreOptions{}).Notes, "are aborted: 1")
+		s.mentions(s.replace(restore.RestoreOptions{}).Notes, "are aborted: 1")
 		s.reads("older", "committed")
 		s.reads("newer")
 	})
@@ -161,7 +161,7 @@ func TestProducerGoesOnAfterARestore(t *testing.T) {
 		s.produce(p, "orders", "kept")
 		s.minute()
 		s.produce(p, "orders", "lost")
-		s.replace(recovery.RestoreOptions{})
+		s.replace(restore.RestoreOptions{})
 		s.produce(p, "orders", "new")
 		s.reads("orders", "kept", "new")
 	})
@@ -178,7 +178,7 @@ func TestRestoreDeletesOffsetsWithoutAPartition(t *testing.T) {
 		second := s.minute()
 		s.lose()
 		s.loseAfter("__meta", first)
-		s.mentions(s.replace(recovery.RestoreOptions{At: second, AllowOlder: true}).Notes,
+		s.mentions(s.replace(restore.RestoreOptions{At: second, AllowOlder: true}).Notes,
 			"partition is not restored: 1")
 		s.create("later")
 		if got := s.committed("billing", "later"); got != -1 {
@@ -200,8 +200,8 @@ func TestRestoreOfATopicThatWasCreatedAgain(t *testing.T) {
 		s.minute()
 		s.lose()
 		refs, _ := s.snapshots("orders-0")
-		testkit.Must(s.old.Claim(s.ctx, refs[len(refs)-1].Group, 5000, 1, archive.WriteOptions{}))
-		if g := rowOf(s.t, s.replace(recovery.RestoreOptions{At: at}), "orders-0"); g.NewTerm <= 5000 {
+		testkit.Must(s.old.Claim(s.ctx, refs[len(refs)-1].Group, 5000, 1, layout.WriteOptions{}))
+		if g := rowOf(s.t, s.replace(restore.RestoreOptions{At: at}), "orders-0"); g.NewTerm <= 5000 {
 			s.t.Errorf("%+v", g)
 		}
 		s.reads("orders", "first")
@@ -221,8 +221,8 @@ func TestRestoreGivesNoSchemaIDTwice(t *testing.T) {
 		at := s.minute()
 		later := register("long")
 		s.minute()
-		s.mentions(testkit.Must(s.try(recovery.RestoreOptions{At: without})).Notes, "gives all ids again")
-		s.mentions(s.replace(recovery.RestoreOptions{At: at}).Notes, "their ids are not given again")
+		s.mentions(testkit.Must(s.try(restore.RestoreOptions{At: without})).Notes, "gives all ids again")
+		s.mentions(s.replace(restore.RestoreOptions{At: at}).Notes, "their ids are not given again")
 		var subjects []string
 		testkit.NoErr(s.t, s.Registry(http.MethodGet, 1, "/subjects", "", &subjects))
 		if id := register("string"); id <= later || !slices.Equal(subjects, []string{"int"}) {

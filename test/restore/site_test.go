@@ -11,11 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/archive"
-	"chronik/internal/bucket/buckettest"
-	"chronik/internal/recovery"
-	"chronik/internal/testkit"
-	"chronik/internal/vfs"
+	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/restore"
 	"chronik/test/mirror/rig"
 )
 
@@ -31,7 +31,7 @@ type site struct {
 	cl    *kgo.Client
 	adm   *kadm.Client
 	// old is the folder of the first cluster.
-	old *archive.Cluster
+	old *layout.Cluster
 }
 
 func withSite(t *testing.T, test func(*site)) {
@@ -44,7 +44,7 @@ func newSite(r *rig.Rig, nodes int) *site {
 	s := &site{t: r.T, ctx: ctx, store: buckettest.NewMem()}
 	s.Cluster = r.ClusterWithStore("site", nodes, s.store, map[string]string{"raftlog.max_bytes": "8MiB"})
 	s.connect()
-	s.old = testkit.Must(archive.New(s.store).Cluster(testkit.Must(s.adm.BrokerMetadata(ctx)).Cluster))
+	s.old = testkit.Must(layout.New(s.store).Cluster(testkit.Must(s.adm.BrokerMetadata(ctx)).Cluster))
 	return s
 }
 
@@ -125,13 +125,13 @@ func (s *site) reads(topic string, want ...string) {
 }
 
 // try restores the first cluster onto a disk that no node uses.
-func (s *site) try(o recovery.RestoreOptions) (*recovery.Report, error) {
+func (s *site) try(o restore.RestoreOptions) (*restore.Report, error) {
 	if o.FS == nil {
 		o.FS = vfs.NewCrashableMem()
 	}
-	o.Archive, o.From = archive.New(s.store), s.old.ID()
+	o.Archive, o.From = layout.New(s.store), s.old.ID()
 	o.Dir, o.Node = testDir, 1
-	return recovery.Restore(s.ctx, o)
+	return restore.Restore(s.ctx, o)
 }
 
 // lose ends the node and empties its disk.
@@ -141,7 +141,7 @@ func (s *site) lose() {
 }
 
 // replace starts the node anew from a restore.
-func (s *site) replace(o recovery.RestoreOptions) *recovery.Report {
+func (s *site) replace(o restore.RestoreOptions) *restore.Report {
 	s.t.Helper()
 	s.lose()
 	o.FS = s.Disk(1)
@@ -154,7 +154,7 @@ func (s *site) replace(o recovery.RestoreOptions) *recovery.Report {
 }
 
 // snapshots returns the manifests of the groups with this name, in the order of their ids, each group's newest first.
-func (s *site) snapshots(name string) (refs []archive.Ref, ms []*archive.Manifest) {
+func (s *site) snapshots(name string) (refs []layout.Ref, ms []*layout.Manifest) {
 	for _, ref := range testkit.Must(s.old.All(s.ctx)) {
 		if m := testkit.Must(s.old.Manifest(s.ctx, ref)); m.Name == name {
 			refs, ms = append(refs, ref), append(ms, m)
@@ -184,9 +184,9 @@ func (s *site) mentions(text any, parts ...string) {
 }
 
 // rowOf returns the row of a group in a report.
-func rowOf(t *testing.T, rep *recovery.Report, group string) recovery.Group {
+func rowOf(t *testing.T, rep *restore.Report, group string) restore.Group {
 	t.Helper()
-	k := slices.IndexFunc(rep.Groups, func(g recovery.Group) bool { return g.Group == group })
+	k := slices.IndexFunc(rep.Groups, func(g restore.Group) bool { return g.Group == group })
 	if k < 0 {
 		t.Fatalf("no %s in %+v", group, rep.Groups)
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/clientfile"
+	"chronik/internal/security/clientconfig"
 	"chronik/test/harness"
 )
 
@@ -87,7 +87,7 @@ const recordSize = 10_000
 // newTraffic creates the user.
 func newTraffic(t *testing.T, c *harness.Cluster, user string) *traffic {
 	t.Helper()
-	f, err := clientfile.Read(newUser(t, c, user))
+	f, err := clientconfig.Read(newUser(t, c, user))
 	if err != nil {
 		t.Fatal(err)
 	}

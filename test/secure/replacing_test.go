@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/clientfile"
+	"chronik/internal/security/clientconfig"
 	"chronik/test/harness"
 )
 
@@ -126,9 +126,9 @@ func replace(t *testing.T, path, text string) {
 	}
 }
 
-func fileOf(t *testing.T, path string) *clientfile.File {
+func fileOf(t *testing.T, path string) *clientconfig.File {
 	t.Helper()
-	f, err := clientfile.Read(path)
+	f, err := clientconfig.Read(path)
 	if err != nil {
 		t.Fatal(err)
 	}

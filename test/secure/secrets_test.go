@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/internal/clientfile"
+	"chronik/internal/security/clientconfig"
 	"chronik/test/harness"
 )
 
@@ -22,7 +22,7 @@ func TestSecrets(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Secure: true, Set: []string{"log.level=debug"}})
 	admin := c.ClientFile()
-	f, err := clientfile.Read(admin)
+	f, err := clientconfig.Read(admin)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/clientfile"
+	"chronik/internal/security/clientconfig"
 	"chronik/test/harness"
 )
 
@@ -134,7 +134,7 @@ type load struct {
 	done   chan error
 }
 
-func startLoad(t *testing.T, c *harness.Cluster, id string, f *clientfile.File) *load {
+func startLoad(t *testing.T, c *harness.Cluster, id string, f *clientconfig.File) *load {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	l := &load{t: t, c: c, cancel: cancel, done: make(chan error, 1)}

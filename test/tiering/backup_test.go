@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/api"
-	"chronik/internal/archive"
-	"chronik/internal/bucket/buckettest"
-	"chronik/internal/health"
-	"chronik/internal/recovery"
-	"chronik/internal/vfs"
+	"chronik/internal/base/api"
+	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/restore"
+	"chronik/internal/server/health"
 )
 
 // TestBackupAtRisk: the cluster is not healthy while its store refuses writes, although no moment comes and no segment
@@ -102,8 +102,8 @@ func TestHalfFinishedMove(t *testing.T) {
 			}
 			time.Sleep(30 * time.Second)
 		}
-		rep, err := recovery.Restore(s.T.Context(), recovery.RestoreOptions{
-			FS: vfs.NewCrashableMem(), Archive: archive.New(s.store), Dir: "/new", Node: 1, DryRun: true,
+		rep, err := restore.Restore(s.T.Context(), restore.RestoreOptions{
+			FS: vfs.NewCrashableMem(), Archive: layout.New(s.store), Dir: "/new", Node: 1, DryRun: true,
 		})
 		s.must(err)
 		if text, _ := json.Marshal(rep); !strings.Contains(string(text), `"behind_groups":["t-0"`) {

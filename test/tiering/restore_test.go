@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/bucket/buckettest"
+	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/test/mirror/rig"
 )
 

@@ -11,11 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/api"
-	"chronik/internal/bucket/buckettest"
-	"chronik/internal/health"
-	"chronik/internal/operate"
-	"chronik/internal/vfs"
+	"chronik/internal/base/api"
+	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/server/health"
+	"chronik/internal/server/operate"
 	"chronik/test/mirror/rig"
 )
 

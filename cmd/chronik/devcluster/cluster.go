@@ -15,7 +15,7 @@ import (
 	"strings"
 	"syscall"
 
-	"chronik/internal/hint"
+	"chronik/internal/base/hint"
 )
 
 // Node is one process of the cluster, as dev.json describes it.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 )
 
 // TestEphemeral checks that only files of a dev cluster are removed.

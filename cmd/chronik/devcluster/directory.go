@@ -9,7 +9,7 @@ import (
 	"strings"
 	"syscall"
 
-	"chronik/internal/hint"
+	"chronik/internal/base/hint"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"chronik/internal/hint"
+	"chronik/internal/base/hint"
 )
 
 // Start starts the process of c.Nodes[i] and saves its pid. The process has its own process group,

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/clientfile"
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
+	"chronik/internal/security/clientconfig"
 )
 
 // lastRegistry returns the value of the setting that the node starts with.
@@ -47,7 +47,7 @@ func TestClientFileNamesTheRegistries(t *testing.T) {
 	for _, port := range []int{20000, 21000} { // the second start keeps the file
 		c := testkit.Must(New(Options{Dir: dir, Nodes: 1, BasePort: port, Registry: true}))
 		testkit.NoErr(t, c.MakeSecure())
-		got, err := testkit.Must(clientfile.Read(c.ClientFile())).RegistryURL()
+		got, err := testkit.Must(clientconfig.Read(c.ClientFile())).RegistryURL()
 		if want := "https://" + c.Nodes[0].Registry; got != want || err != nil {
 			t.Errorf("got %q, %v, want %q", got, err, want)
 		}

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/certs"
-	"chronik/internal/clientfile"
-	"chronik/internal/ident"
+	"chronik/internal/base/ident"
+	"chronik/internal/security/certs"
+	"chronik/internal/security/clientconfig"
 )
 
 // secureName is the directory below the cluster's that has certificates and client files.
@@ -106,9 +106,9 @@ func (c *Cluster) authority() (*certs.Authority, error) {
 // writeAdmin writes the first user's password for the nodes, and the client file with it. It keeps a client file, whose
 // password the cluster knows, and only changes its addresses.
 func (c *Cluster) writeAdmin() error {
-	f := &clientfile.File{Mechanism: clientfile.ScramSHA512, User: Admin, Password: rand.Text()}
+	f := &clientconfig.File{Mechanism: clientconfig.ScramSHA512, User: Admin, Password: rand.Text()}
 	if _, err := os.Stat(c.ClientFile()); err == nil {
-		if f, err = clientfile.Read(c.ClientFile()); err != nil {
+		if f, err = clientconfig.Read(c.ClientFile()); err != nil {
 			return err
 		}
 	}

@@ -57,7 +57,7 @@ export function CreateUser(props: { onDone: () => void }) {
   );
 }
 
-/** The operations of each resource, as in internal/acl. */
+/** The operations of each resource, as in internal/security/acl. */
 const operations = {
   Topic: ["Read", "Write", "Create", "Delete", "Alter", "Describe", "DescribeConfigs", "AlterConfigs", "All"],
   Group: ["Read", "Delete", "Describe", "DescribeConfigs", "AlterConfigs", "All"],

@@ -21,7 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"chronik/internal/clientfile"
+	"chronik/internal/security/clientconfig"
 )
 
 // Options of a Client.
@@ -34,7 +34,7 @@ type Options struct {
 	// Resolve has the hosts to connect to, by the host names of brokers. Certificates are checked against the names.
 	Resolve map[string]string
 	// Login returns the settings for TLS and the login, nil if there are none. It is called for each connection.
-	Login func() (*clientfile.File, error)
+	Login func() (*clientconfig.File, error)
 	// Dial opens a connection; nil: TCP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl"
 
-	"chronik/internal/clientfile"
+	"chronik/internal/security/clientconfig"
 )
 
 const (
@@ -58,7 +58,7 @@ type Conn struct {
 }
 
 // handshake logs in and learns the broker's versions and cluster id. login may be nil.
-func (c *Conn) handshake(ctx context.Context, addr string, login *clientfile.File) (err error) {
+func (c *Conn) handshake(ctx context.Context, addr string, login *clientconfig.File) (err error) {
 	if login != nil && login.TLS != nil {
 		config := login.TLS.Clone()
 		if config.ServerName == "" {

@@ -15,9 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/record"
-	"chronik/internal/task"
-	"chronik/internal/testkit"
+	"chronik/internal/base/task"
+	"chronik/internal/base/testkit"
+	"chronik/internal/storage/record"
 	"chronik/test/harness"
 )
 

@@ -19,11 +19,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	bench "chronik/cmd/chronik/bench/tier"
-	"chronik/internal/api"
-	"chronik/internal/bucket"
-	"chronik/internal/bucket/buckettest"
-	"chronik/internal/config"
-	"chronik/internal/testkit"
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+	"chronik/internal/base/testkit"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/test/harness"
 )
 

@@ -14,17 +14,17 @@ import (
 	"path"
 	"strconv"
 
-	"chronik/internal/archive"
-	"chronik/internal/bucket"
-	"chronik/internal/checkpoint"
-	"chronik/internal/ident"
-	"chronik/internal/identity"
-	"chronik/internal/partition"
-	"chronik/internal/raftgroup"
-	"chronik/internal/raftlog"
-	"chronik/internal/record"
-	"chronik/internal/segment"
-	"chronik/internal/vfs"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/identity"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/raftlog"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/record"
+	"chronik/internal/storage/segment"
 )
 
 // ErrNotMember reports that the disk belongs to no cluster: store.id is lost, or was never written.
@@ -241,7 +241,7 @@ func (r *replica) readCold(capt raftgroup.Capture) error {
 	if err != nil {
 		return err
 	}
-	c, err := archive.New(r.store).Cluster(r.cluster)
+	c, err := layout.New(r.store).Cluster(r.cluster)
 	if err != nil {
 		return err
 	}

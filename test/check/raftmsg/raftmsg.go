@@ -6,8 +6,8 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"chronik/internal/ident"
-	"chronik/internal/raftgroup"
+	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup"
 )
 
 // Raft's numbers of the messages that make a promise.
@@ -28,7 +28,7 @@ type Message struct {
 }
 
 // header is the length of a frame's header, and storeAt the place of the sender's store in it
-// (internal/raftgroup/frame.go draws both, and the items after them).
+// (internal/raft/raftgroup/frame.go draws both, and the items after them).
 const (
 	header  = 30
 	storeAt = 6

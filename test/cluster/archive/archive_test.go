@@ -1,4 +1,4 @@
-// Package archive runs real clusters that keep snapshots in an object store.
+// Package layout runs real clusters that keep snapshots in an object store.
 package archive
 
 import (

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/api"
-	"chronik/internal/archive"
+	"chronik/internal/base/api"
+	"chronik/internal/objstore/layout"
 	"chronik/test/harness"
 )
 
@@ -87,7 +87,7 @@ func TestLongManual(t *testing.T) {
 	out, err := c.CLIInput(records(1, 100), "produce", "orders")
 	must(t, out, err)
 	base := harness.FreeBase(t, 1)
-	actual := strings.NewReplacer("'2026-12-22 14:29'", archive.MomentText(awaitMoment(t, c)), "URL", url,
+	actual := strings.NewReplacer("'2026-12-22 14:29'", layout.MomentText(awaitMoment(t, c)), "URL", url,
 		"DIR", filepath.Join(t.TempDir(), "restored"), "drill-1", filepath.Join(t.TempDir(), "drill"),
 		"19092", fmt.Sprint(base), "19192", fmt.Sprint(base+100), "19292", fmt.Sprint(base+200))
 	left := manualCommands(t)

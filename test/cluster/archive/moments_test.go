@@ -14,10 +14,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/archive"
-	"chronik/internal/bucket/buckettest"
-	"chronik/internal/ident"
-	"chronik/internal/testkit"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
+	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/objstore/layout"
 	"chronik/test/harness"
 	"chronik/test/mirror/rig"
 )
@@ -53,8 +53,8 @@ func sleepUntil(second time.Duration) {
 	time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute + second*time.Second)))
 }
 
-func (s *site) folder() *archive.Cluster {
-	a := archive.New(s.store)
+func (s *site) folder() *layout.Cluster {
+	a := layout.New(s.store)
 	return testkit.Must(a.Cluster(testkit.Must(a.Clusters(s.t.Context()))[0]))
 }
 
@@ -62,14 +62,14 @@ func (s *site) folder() *archive.Cluster {
 func (s *site) wantMoment(records int64) {
 	s.t.Helper()
 	ctx, c := s.t.Context(), s.folder()
-	all := func(context.Context, *archive.Cover) ([]string, error) { return nil, nil }
+	all := func(context.Context, *layout.Cover) ([]string, error) { return nil, nil }
 	cover := testkit.Must(c.ChooseMoment(ctx, time.Now(), all))
 	for _, g := range testkit.Must(c.Groups(ctx)) {
 		if !cover.Covers(g) {
 			s.t.Fatalf("group %d is missing at %s", g, cover.At)
 		}
 		m := testkit.Must(cover.Snapshot(ctx, g))
-		testkit.Must(c.Verify(ctx, m, func(d archive.Damage) { s.t.Error(d.Err) }))
+		testkit.Must(c.Verify(ctx, m, func(d layout.Damage) { s.t.Error(d.Err) }))
 		if m.Kind == ident.KindPartition && m.NextOffset != records {
 			s.t.Errorf("%s has %d records, want %d", m.Name, m.NextOffset, records)
 		}

@@ -23,8 +23,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/record"
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
+	"chronik/internal/storage/record"
 	"chronik/test/harness"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"chronik/internal/record"
+	"chronik/internal/storage/record"
 )
 
 // versionsOf2021 keeps the client at Produce 9, whose topics have names.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 	"chronik/test/check"
 	"chronik/test/harness"
 )

@@ -125,7 +125,7 @@ func readManual(t *testing.T) *manual {
 		t.Fatal(err)
 	}
 	m := &manual{t: t, sections: map[string][]string{}, done: map[string]bool{}}
-	// TestLongManual of package archive runs these.
+	// TestLongManual of package layout runs these.
 	for _, name := range []string{"Snapshots in an object store", "All disks are lost", "Let retention go on"} {
 		m.done[name] = true
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/admin"
-	"chronik/internal/bucket/buckettest"
+	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/server/admin"
 	"chronik/test/mirror/rig"
 	"chronik/test/mirror/rig/model"
 )

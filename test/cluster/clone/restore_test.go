@@ -16,12 +16,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/acl"
-	"chronik/internal/api"
-	"chronik/internal/archive"
-	"chronik/internal/operate"
-	"chronik/internal/recovery"
-	"chronik/internal/testkit"
+	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/restore"
+	"chronik/internal/security/acl"
+	"chronik/internal/server/operate"
 )
 
 // TestRestoreAtAMoment has rules P5 and K6, and the refusals of times and names.
@@ -164,8 +164,8 @@ func (s *shop) restoreCluster() string {
 	s.client.Close()
 	s.Stop(1)
 	must(s.t, s.Disk(1).RemoveAll("/data"))
-	testkit.Must(recovery.Restore(context.Background(), recovery.RestoreOptions{
-		FS: s.Disk(1), Archive: archive.New(s.store), From: old, Dir: "/data", Node: 1,
+	testkit.Must(restore.Restore(context.Background(), restore.RestoreOptions{
+		FS: s.Disk(1), Archive: layout.New(s.store), From: old, Dir: "/data", Node: 1,
 	}))
 	s.Start(1)
 	s.AwaitReady()

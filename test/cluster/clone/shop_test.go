@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
-	"chronik/internal/api"
-	"chronik/internal/bucket/buckettest"
-	"chronik/internal/operate"
+	"chronik/internal/base/api"
+	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/server/operate"
 	"chronik/test/mirror/rig"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/record"
+	"chronik/internal/storage/record"
 	"chronik/test/harness"
 )
 

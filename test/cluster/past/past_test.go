@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/archive"
-	"chronik/internal/recovery"
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/restore"
 	"chronik/test/harness"
 )
 
@@ -122,13 +122,13 @@ type site struct {
 	t     *testing.T
 	store *harness.Store
 	// old is the folder of the first cluster.
-	old *archive.Cluster
+	old *layout.Cluster
 }
 
 func start(t *testing.T, settings ...string) *site {
 	s := &site{t: t, store: harness.NewStore(t)}
 	s.Cluster = harness.Start(t, harness.Options{Set: append(settings, s.store.Setting())})
-	all := archive.New(s.store.Mem)
+	all := layout.New(s.store.Mem)
 	s.Eventually(patience, "the cluster has a folder", func() error {
 		ids := testkit.Must(all.Clusters(t.Context()))
 		if len(ids) == 0 {
@@ -163,7 +163,7 @@ func (s *site) nextMoment() (at time.Time) {
 }
 
 // complete reports whether the notes name all groups of a run.
-func (s *site) complete(m archive.Moment) bool {
+func (s *site) complete(m layout.Moment) bool {
 	return len(testkit.Must(s.old.ReadMoment(s.t.Context(), m)).Groups) == groups
 }
 
@@ -185,7 +185,7 @@ func (s *site) lose(l *load) {
 }
 
 // restore fills the directory of node 1.
-func (s *site) restore(args ...string) (*recovery.Report, error) {
+func (s *site) restore(args ...string) (*restore.Report, error) {
 	out, err := s.CLI(append([]string{
 		"restore", "--from", s.store.URL, "--cluster", s.old.ID(), "--node-id", "1", "--data-dir", s.Node(1).Dir,
 		"--json",
@@ -193,17 +193,17 @@ func (s *site) restore(args ...string) (*recovery.Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	rep := &recovery.Report{}
+	rep := &restore.Report{}
 	return rep, json.Unmarshal([]byte(out), rep)
 }
 
 // judge restores a moment, checks it, and returns the number of half transactions.
 func (s *site) judge(l *load, at time.Time, cold bool) int {
-	rep, err := s.restore("--at=" + archive.MomentText(at))
+	rep, err := s.restore("--at=" + layout.MomentText(at))
 	testkit.NoErr(s.t, err)
 	segments := 0
 	for _, g := range rep.Groups {
-		if g.Outcome != recovery.Kept || !g.At.Equal(at) || len(g.Notes) > 0 {
+		if g.Outcome != restore.Kept || !g.At.Equal(at) || len(g.Notes) > 0 {
 			s.t.Errorf("restore of %v: %+v", at, g)
 		}
 		segments += g.ColdSegments
@@ -214,7 +214,7 @@ func (s *site) judge(l *load, at time.Time, cold bool) int {
 	s.Restart(1)
 	s.Eventually(patience, "the restored node serves", func() error { return s.Ready(1) })
 	whole, halves := read(s.t, s.Cluster).check(s.t, l, at)
-	s.t.Logf("%s: %d whole transactions, %d halves, %d cold segments", archive.MomentText(at), whole, halves, segments)
+	s.t.Logf("%s: %d whole transactions, %d halves, %d cold segments", layout.MomentText(at), whole, halves, segments)
 	s.Kill(1)
 	s.Wipe(1)
 	return halves
@@ -230,7 +230,7 @@ func (s *site) judgeRandom(l *load, from time.Time, pauses []time.Time, n int) {
 		case m.At.Before(from) || slices.ContainsFunc(pauses, m.At.Equal):
 		case !s.complete(m) && refused < n:
 			refused++
-			_, err := s.restore("--at=" + archive.MomentText(m.At))
+			_, err := s.restore("--at=" + layout.MomentText(m.At))
 			if err == nil || !strings.Contains(err.Error(), "the nearest complete moment") {
 				s.t.Fatalf("restore of %v, which lacks groups: %v", m.At, err)
 			}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/recovery"
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
+	"chronik/internal/objstore/restore"
 	"chronik/test/harness"
 )
 
@@ -62,7 +62,7 @@ func (l *largeTopic) place() {
 var reference = regexp.MustCompile(`blocks of entry (\d+): \d+ bytes at \d+ of "replicas/[^"]+\.seg"`)
 
 // checkDryRun checks that the stopped node 1 keeps all records, although some blocks lie behind its checkpoint.
-func (l *largeTopic) checkDryRun(dry *recovery.Report) {
+func (l *largeTopic) checkDryRun(dry *restore.Report) {
 	l.t.Helper()
 	g := l.checkKept(dry)
 	var dump strings.Builder
@@ -79,10 +79,10 @@ func (l *largeTopic) checkDryRun(dry *recovery.Report) {
 }
 
 // checkKept checks that a recovery reports all records, and returns the partition's row.
-func (l *largeTopic) checkKept(rep *recovery.Report) recovery.Group {
+func (l *largeTopic) checkKept(rep *restore.Report) restore.Group {
 	l.t.Helper()
 	g := row(l.t, rep, "large-0")
-	if g.Outcome != recovery.Kept || g.NextOffset != int64(l.end) {
+	if g.Outcome != restore.Kept || g.NextOffset != int64(l.end) {
 		l.t.Errorf("%d records were acknowledged: %+v", l.end, g)
 	}
 	return g

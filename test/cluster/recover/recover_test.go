@@ -18,8 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/api"
-	"chronik/internal/recovery"
+	"chronik/internal/base/api"
+	"chronik/internal/objstore/restore"
 	"chronik/test/harness"
 )
 
@@ -58,15 +58,15 @@ func expect(t *testing.T, c *harness.Cluster, topic string, partition int32, n i
 	noErr(t, c.CheckRecords(topic, int(partition), n, func(n int) string { return fmt.Sprintf("record %d", n) }))
 }
 
-func report(t *testing.T, c *harness.Cluster, args ...string) *recovery.Report {
+func report(t *testing.T, c *harness.Cluster, args ...string) *restore.Report {
 	t.Helper()
 	out := must(c.CLI(append([]string{"cluster", "recover", "--json", "--data-dir", c.Node(1).Dir}, args...)...))
-	rep := &recovery.Report{}
+	rep := &restore.Report{}
 	noErr(t, json.Unmarshal([]byte(out), rep))
 	return rep
 }
 
-func row(t *testing.T, rep *recovery.Report, group string) recovery.Group {
+func row(t *testing.T, rep *restore.Report, group string) restore.Group {
 	t.Helper()
 	for _, g := range rep.Groups {
 		if g.Group == group {
@@ -74,7 +74,7 @@ func row(t *testing.T, rep *recovery.Report, group string) recovery.Group {
 		}
 	}
 	t.Fatalf("no %s in %+v", group, rep.Groups)
-	return recovery.Group{}
+	return restore.Group{}
 }
 
 // full returns nil once every node is ready and every group has all its replicas.
@@ -159,14 +159,14 @@ func TestLongTwoOfThreeDisksLost(t *testing.T) {
 	}
 	c.Kill(1)
 	dry := report(t, c, "--dry-run")
-	if g := row(t, dry, "orders-0"); g.Outcome != recovery.Kept || g.NextOffset != 230 || g.FromIndex == 0 ||
+	if g := row(t, dry, "orders-0"); g.Outcome != restore.Kept || g.NextOffset != 230 || g.FromIndex == 0 ||
 		len(g.Others) != 2 {
 		t.Errorf("%+v", g)
 	}
 	large.checkDryRun(dry)
 	made := report(t, c)
 	large.checkKept(made)
-	if made.Count(recovery.Kept) != len(dry.Groups) || made.NewCluster == dry.OldCluster ||
+	if made.Count(restore.Kept) != len(dry.Groups) || made.NewCluster == dry.OldCluster ||
 		row(t, made, "orders-1").NextOffset != 20 {
 		t.Errorf("%+v", made)
 	}
@@ -273,10 +273,10 @@ func TestLongPartitionsElsewhere(t *testing.T) {
 	}
 	dry := report(t, c, "--dry-run")
 	lost := row(t, dry, "mixed-0")
-	if lost.Outcome != recovery.Lost || lost.NextOffset != 0 || len(lost.Notes) == 0 || len(lost.Others) != 3 {
+	if lost.Outcome != restore.Lost || lost.NextOffset != 0 || len(lost.Notes) == 0 || len(lost.Others) != 3 {
 		t.Errorf("%+v", lost)
 	}
-	if g := row(t, dry, "mixed-1"); g.Outcome != recovery.Kept || g.NextOffset != 70 {
+	if g := row(t, dry, "mixed-1"); g.Outcome != restore.Kept || g.NextOffset != 70 {
 		t.Errorf("%+v", g)
 	}
 	text := must(c.CLI("cluster", "recover", "--data-dir", c.Node(1).Dir))

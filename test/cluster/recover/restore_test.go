@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/recovery"
+	"chronik/internal/objstore/restore"
 	"chronik/test/harness"
 )
 
@@ -43,9 +43,9 @@ func TestEveryDiskLost(t *testing.T) {
 	if !strings.Contains(text, "orders-0") || !strings.Contains(text, "nothing was changed") {
 		t.Errorf("dry run:\n%s", text)
 	}
-	rep := &recovery.Report{}
+	rep := &restore.Report{}
 	noErr(t, json.Unmarshal([]byte(must(c.CLI(append(args, "--json")...))), rep))
-	if rep.Count(recovery.Kept) != len(rep.Groups) || row(t, rep, "orders-0").NextOffset != 230 ||
+	if rep.Count(restore.Kept) != len(rep.Groups) || row(t, rep, "orders-0").NextOffset != 230 ||
 		row(t, rep, "orders-1").NextOffset != 20 {
 		t.Errorf("%+v", rep)
 	}

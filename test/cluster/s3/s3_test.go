@@ -15,9 +15,9 @@ import (
 
 	"go.uber.org/goleak"
 
-	"chronik/internal/bucket"
-	"chronik/internal/bucket/buckettest"
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/test/harness"
 )
 

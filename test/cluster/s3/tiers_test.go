@@ -13,10 +13,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/internal/api"
-	"chronik/internal/bucket"
-	"chronik/internal/segment"
-	"chronik/internal/testkit"
+	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/storage/segment"
 	"chronik/test/harness"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/api"
-	"chronik/internal/testkit"
+	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 )
 

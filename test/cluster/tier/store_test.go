@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/bucket/buckettest"
+	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/test/harness"
 )
 

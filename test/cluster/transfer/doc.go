@@ -1,4 +1,4 @@
-// Package transfer measures the transfer of a snapshot between two processes over
+// Package snapshot measures the transfer of a snapshot between two processes over
 // loopback, compares it with a bare copy of the same bytes in the same run, and limits its
 // costs: bytes sent twice after kills, bytes sent that the receiver already had, memory.
 //

@@ -19,10 +19,10 @@ import (
 
 	"go.uber.org/goleak"
 
-	"chronik/internal/ident"
-	"chronik/internal/transfer"
-	"chronik/internal/transport"
-	"chronik/internal/vfs"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+	"chronik/internal/raft/snapshot"
+	"chronik/internal/raft/transport"
 )
 
 // The test binary is also the two processes: a source that hands out a snapshot and
@@ -65,7 +65,7 @@ func check(err error) {
 type peer struct {
 	node   ident.NodeID
 	addr   string
-	server *transfer.Server
+	server *snapshot.Server
 	up     chan struct{}
 }
 
@@ -150,7 +150,7 @@ func resetTop() { check(os.WriteFile("/proc/self/clear_refs", []byte("5"), 0o200
 func source(dir, rate string) {
 	limit, err := strconv.ParseInt(rate, 10, 64)
 	check(err)
-	s := transfer.NewServer(transfer.ServerOptions{FS: vfs.Default, MaxBytesPerSecond: limit})
+	s := snapshot.NewServer(snapshot.ServerOptions{FS: vfs.Default, MaxBytesPerSecond: limit})
 	p := &peer{node: sourceNode, server: s}
 	tr := connect(p, nil)
 	idle := memory("VmRSS")
@@ -176,14 +176,14 @@ func source(dir, rate string) {
 func sink(addr, offer, base string) {
 	raw, err := hex.DecodeString(offer)
 	check(err)
-	o, err := transfer.DecodeOffer(raw)
+	o, err := snapshot.DecodeOffer(raw)
 	check(err)
-	p := &peer{node: sinkNode, server: transfer.NewServer(transfer.ServerOptions{FS: vfs.Default})}
+	p := &peer{node: sinkNode, server: snapshot.NewServer(snapshot.ServerOptions{FS: vfs.Default})}
 	tr := connect(p, map[ident.NodeID]string{sourceNode: addr})
 	<-p.up
 	idle := memory("VmRSS")
 	resetTop()
-	r := transfer.NewReceiver(transfer.ReceiverOptions{FS: vfs.Default})
+	r := snapshot.NewReceiver(snapshot.ReceiverOptions{FS: vfs.Default})
 	stop := make(chan struct{})
 	go func() {
 		for {
@@ -198,7 +198,7 @@ func sink(addr, offer, base string) {
 		}
 	}()
 	start := time.Now()
-	staged, err := r.Fetch(context.Background(), o, transfer.FetchOptions{Base: base, Live: 1, Next: 2, Node: sinkNode},
+	staged, err := r.Fetch(context.Background(), o, snapshot.FetchOptions{Base: base, Live: 1, Next: 2, Node: sinkNode},
 		tr)
 	took := time.Since(start)
 	close(stop)

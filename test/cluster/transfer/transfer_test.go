@@ -18,9 +18,9 @@ import (
 	"testing"
 	"time"
 
-	"chronik/internal/checkpoint"
-	"chronik/internal/testkit"
-	"chronik/internal/vfs"
+	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
+	"chronik/internal/raft/checkpoint"
 )
 
 const (

@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"chronik/internal/checkpoint"
-	"chronik/internal/record"
-	"chronik/internal/vfs"
+	"chronik/internal/base/vfs"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/storage/record"
 	"chronik/test/harness"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 )
 
 // TestFixtureOfGroups writes a data directory with groups of the new kinds, or checks every one that is kept. It has

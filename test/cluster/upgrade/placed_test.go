@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/config"
-	"chronik/internal/testkit"
+	"chronik/internal/base/config"
+	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 )
 
 // TestMillionSharedRecords sends a million records through a share group of ten members. A node is killed after each

@@ -15,7 +15,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 	"chronik/test/harness/apache"
 )
 

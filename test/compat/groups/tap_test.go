@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 )
 
 // tap is a proxy between the clients and one node. It sees from which node each client gets its records, in the same

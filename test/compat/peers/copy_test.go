@@ -14,11 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"chronik/internal/ident"
-	"chronik/internal/partition"
-	"chronik/internal/raftgroup"
-	"chronik/internal/record"
-	"chronik/internal/vfs"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/record"
 	"chronik/test/harness/apache"
 )
 

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/acl"
+	"chronik/internal/security/acl"
 	"chronik/test/harness/apache"
 )
 

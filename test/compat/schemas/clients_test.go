@@ -25,7 +25,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 )
 

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/descriptorpb"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 )
 
 const (

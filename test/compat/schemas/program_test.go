@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 )
 
 // A program runs the serializers of one library, and has no opinion on their results. It reads each command as one line

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 )
 
 // A step is a request of a file in testdata/requests. A file has paragraphs of these lines:

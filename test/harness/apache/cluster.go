@@ -22,7 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 )
 
 // The superuser of a cluster with logins.

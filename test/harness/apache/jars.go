@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 )
 
 // Version is a release of Apache Kafka.

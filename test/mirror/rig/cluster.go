@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/broker"
-	"chronik/internal/bucket"
-	"chronik/internal/config"
-	"chronik/internal/vfs"
+	"chronik/internal/base/config"
+	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/server/broker"
 )
 
 // defaults keep the nodes small, and let idle time pass quickly.

@@ -27,7 +27,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/record"
+	"chronik/internal/storage/record"
 	"chronik/test/mirror/rig/model"
 )
 

@@ -3,7 +3,7 @@ package takeover
 import (
 	"testing"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 	"chronik/test/harness"
 )
 

@@ -19,7 +19,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 	"chronik/test/harness"
 	"chronik/test/harness/apache"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	saslplain "github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 	"chronik/test/harness/apache"
 )

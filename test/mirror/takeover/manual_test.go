@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/api"
-	"chronik/internal/testkit"
+	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 	"chronik/test/harness/apache"
 )

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"chronik/internal/api"
-	"chronik/internal/testkit"
+	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 )
 

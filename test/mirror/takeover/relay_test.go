@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"chronik/internal/testkit"
+	"chronik/internal/base/testkit"
 )
 
 // throughRelay is the flag with which a mirror connects to a relay instead of the brokers.

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/api"
-	"chronik/internal/testkit"
+	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 )
 

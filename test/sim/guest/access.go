@@ -16,9 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"chronik/internal/acl"
-	"chronik/internal/config"
-	"chronik/internal/sasl"
+	"chronik/internal/base/config"
+	"chronik/internal/security/acl"
+	"chronik/internal/security/sasl"
 )
 
 // access is the load of users and ACLs. Users appear, get the right to read, lose it in one of several ways, and try to

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/acl"
-	"chronik/internal/sasl"
+	"chronik/internal/security/acl"
+	"chronik/internal/security/sasl"
 )
 
 // ask sends a request that changes something, and returns the first error in the answer.

@@ -16,12 +16,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/api"
-	"chronik/internal/checkpoint"
-	"chronik/internal/ident"
-	"chronik/internal/metadata"
-	"chronik/internal/segment"
-	"chronik/internal/vfs"
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/storage/segment"
 	"chronik/test/check/offline"
 )
 

@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/acl"
-	"chronik/internal/api"
-	"chronik/internal/metadata"
+	"chronik/internal/base/api"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/security/acl"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 )
 
 // compaction is the load of a compacted topic: a client writes and deletes a few keys, passes run all the time, and a

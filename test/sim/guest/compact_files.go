@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chronik/internal/admin"
-	"chronik/internal/api"
+	"chronik/internal/base/api"
+	"chronik/internal/server/admin"
 )
 
 // content describes the stored records of a replica: their bytes, and a hash of the batches.

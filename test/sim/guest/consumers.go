@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/members"
+	"chronik/internal/coordinator/group/nextgen"
 )
 
 const (
@@ -140,7 +140,7 @@ func (c *consumers) step() {
 }
 
 // checkEpochs checks that no member is ahead of the target, and the target not ahead of the group.
-func (w *world) checkEpochs(s shard, g *members.Group) {
+func (w *world) checkEpochs(s shard, g *nextgen.Group) {
 	w.count(fmt.Sprintf("states of %s groups checked", g.Kind), 1)
 	for _, m := range g.Members {
 		if m.Epoch > g.TargetEpoch || g.TargetEpoch > g.Epoch {
@@ -149,10 +149,10 @@ func (w *world) checkEpochs(s shard, g *members.Group) {
 	}
 }
 
-func (c *consumers) checkOwners(s shard, g *members.Group) {
-	owners := map[members.Partition]*members.Member{}
+func (c *consumers) checkOwners(s shard, g *nextgen.Group) {
+	owners := map[nextgen.Partition]*nextgen.Member{}
 	for _, m := range g.Members {
-		for _, p := range append(members.Partitions(m.Assigned), members.Partitions(m.Revoking)...) {
+		for _, p := range append(nextgen.Partitions(m.Assigned), nextgen.Partitions(m.Revoking)...) {
 			if other := owners[p]; other != nil {
 				c.w.fail("a partition has one owner", "node %d: %+v and %+v", s.node, other, m)
 			}

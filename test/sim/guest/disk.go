@@ -13,7 +13,7 @@ import (
 
 	pebble "github.com/cockroachdb/pebble/v2/vfs"
 
-	"chronik/internal/vfs"
+	"chronik/internal/base/vfs"
 )
 
 // errPowerOff is the error that a killed node gets from its disk.

@@ -9,11 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/api"
-	"chronik/internal/archive"
-	"chronik/internal/broker"
-	"chronik/internal/config"
-	"chronik/internal/recovery"
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/restore"
+	"chronik/internal/server/broker"
 )
 
 const (
@@ -76,8 +76,8 @@ func (w *world) dialRestored(ctx context.Context, _, addr string) (net.Conn, err
 func (t *tiers) startRestored() *broker.Broker {
 	w, mem := t.w, newMem()
 	restored := w.await("the backup is restored", convergence, func() error {
-		_, err := recovery.Restore(context.Background(), recovery.RestoreOptions{
-			FS: mem, Archive: archive.New(t.store.mem), Dir: "data", Node: 1,
+		_, err := restore.Restore(context.Background(), restore.RestoreOptions{
+			FS: mem, Archive: layout.New(t.store.mem), Dir: "data", Node: 1,
 		})
 		return err
 	})

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/transport"
+	"chronik/internal/raft/transport"
 )
 
 // frames stands between a node's transport and the node. It drops, repeats and delays

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"strings"
 
-	"chronik/internal/raftgroup"
+	"chronik/internal/raft/raftgroup"
 )
 
 // halts reads the log of one run of a node, and checks that a fault explains each replica that halts or is quarantined.

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/api"
-	"chronik/internal/health"
+	"chronik/internal/base/api"
+	"chronik/internal/server/health"
 )
 
 // This file checks the verdict of 'chronik health'. If records or backups are at risk for a minute, it is not

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/config"
+	"chronik/internal/base/config"
 )
 
 // large describes the large batches of a run. The raftlog writes their blocks to a forecast place in the segment, and

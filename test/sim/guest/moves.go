@@ -9,9 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/internal/admin"
-	"chronik/internal/api"
-	"chronik/internal/metadata"
+	"chronik/internal/base/api"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/server/admin"
 )
 
 // The faults of this file change on which nodes replicas are, as operators and Kafka's tools do. Requests may fail

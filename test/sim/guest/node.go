@@ -12,13 +12,13 @@ import (
 	"syscall"
 	"time"
 
-	"chronik/internal/admin"
-	"chronik/internal/broker"
-	"chronik/internal/config"
-	"chronik/internal/ident"
-	"chronik/internal/raftgroup"
-	"chronik/internal/raftlog"
-	"chronik/internal/transport"
+	"chronik/internal/base/config"
+	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/raftlog"
+	"chronik/internal/raft/transport"
+	"chronik/internal/server/admin"
+	"chronik/internal/server/broker"
 )
 
 // node is a broker with its disk, running or not.

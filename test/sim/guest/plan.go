@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/raftgroup"
-	"chronik/internal/vfs"
+	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup"
 )
 
 // fault is a disturbance of the cluster that starts at a step and lasts for a while.

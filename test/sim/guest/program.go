@@ -10,9 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/group"
-	"chronik/internal/ident"
-	"chronik/internal/metadata"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group"
 )
 
 // program is the process of a client, which may lose its connections or crash.

@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/ident"
-	"chronik/internal/raftgroup"
-	"chronik/internal/raftlog"
-	"chronik/internal/transport"
+	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/raftlog"
+	"chronik/internal/raft/transport"
 	"chronik/test/check/raftmsg"
 )
 

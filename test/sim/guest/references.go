@@ -3,7 +3,7 @@ package main
 import (
 	"math"
 
-	"chronik/internal/raftlog"
+	"chronik/internal/raft/raftlog"
 )
 
 // The checks of this file are about the references of a raftlog to blocks in segments.

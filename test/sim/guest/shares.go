@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/ident"
-	"chronik/internal/sharing"
+	"chronik/internal/base/ident"
+	"chronik/internal/coordinator/share/sharestate"
 )
 
 const (
@@ -40,7 +40,7 @@ type shares struct {
 	checked [partitions]int64
 	// term is the newest one of the shard, and latest the progress that its leader had last.
 	term   ident.Term
-	latest [partitions]*sharing.Progress
+	latest [partitions]*sharestate.Progress
 }
 
 // newShares returns nil if the run has no share group.
@@ -188,13 +188,14 @@ func (w *world) partitionOf(g ident.GroupID) (int32, bool) {
 }
 
 // checkFinished checks that each finished record was accepted, rejected, tried too often or deleted.
-func (s *shares) checkFinished(p int32, progress *sharing.Progress) {
+func (s *shares) checkFinished(p int32, progress *sharestate.Progress) {
 	deleted := s.w.load.deletedTo(p)
-	runs := append([]sharing.Run{{First: s.checked[p], End: progress.Start, Tries: sharing.Finished}}, progress.Runs...)
+	runs := append([]sharestate.Run{{First: s.checked[p], End: progress.Start, Tries: sharestate.Finished}},
+		progress.Runs...)
 	for _, run := range runs {
 		for offset := max(run.First, deleted); offset < run.End; offset++ {
 			at := place{p, offset}
-			if run.Tries != sharing.Finished {
+			if run.Tries != sharestate.Finished {
 				s.tries[at] = max(s.tries[at], int(run.Tries))
 			} else if !s.decided[at] && s.tries[at] < deliveryLimit-unseenTries {
 				s.w.fail("no record is finished without a reason", "%v after %d tries: %+v", at, s.tries[at], progress)
@@ -205,7 +206,7 @@ func (s *shares) checkFinished(p int32, progress *sharing.Progress) {
 }
 
 // checkStored checks that the newest leader of the shard has all progress that members or its predecessors have seen.
-func (s *shares) checkStored(sh shard, p int32, progress *sharing.Progress) {
+func (s *shares) checkStored(sh shard, p int32, progress *sharestate.Progress) {
 	if was := s.latest[p]; was != nil && (progress.Start < was.Start || progress.Number != was.Number) {
 		s.w.fail("progress never goes back", "node %d, partition %d: %+v after %+v", sh.node, p, progress, was)
 	}

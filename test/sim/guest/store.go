@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/bucket"
-	"chronik/internal/bucket/buckettest"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/bucket/buckettest"
 )
 
 var errStoreDown = errors.New("the object store is down")

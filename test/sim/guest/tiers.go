@@ -10,13 +10,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/archive"
-	"chronik/internal/bucket"
-	"chronik/internal/config"
-	"chronik/internal/ident"
-	"chronik/internal/raftgroup"
-	"chronik/internal/record"
-	"chronik/internal/segment"
+	"chronik/internal/base/config"
+	"chronik/internal/base/ident"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/storage/record"
+	"chronik/internal/storage/segment"
 )
 
 // tiers gives the nodes an object store, and makes the topics of the load and of transactions tiered. So the checks of
@@ -175,7 +175,7 @@ func (t *tiers) look(n *node, g ident.GroupID, name string, partition int32, i s
 	if known && was == deletions {
 		return nil
 	}
-	c, err := archive.New(t.store.mem).Cluster(n.source().Cluster().ClusterID)
+	c, err := layout.New(t.store.mem).Cluster(n.source().Cluster().ClusterID)
 	if err != nil {
 		return err
 	}

@@ -20,8 +20,8 @@ import (
 
 	"chronik/cmd/chronik/bench/pagecache"
 	"chronik/cmd/chronik/devcluster"
-	"chronik/internal/api"
-	"chronik/internal/record"
+	"chronik/internal/base/api"
+	"chronik/internal/storage/record"
 )
 
 // topic is the topic that is compacted.

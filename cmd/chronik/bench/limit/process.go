@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"chronik/internal/crc"
+	"chronik/internal/base/crc"
 )
 
 // shortPart limits the parts that do not use the disk, because their figures are stable after a second.

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/task"
+	"chronik/internal/base/task"
 )
 
 // delays pairs the acknowledgement of each record with its arrival here. Either may come first.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chronik/cmd/chronik/bench/produce"
-	"chronik/internal/task"
+	"chronik/internal/base/task"
 )
 
 // Bench is one run. It creates the topic Name in both clusters, and deletes it again.

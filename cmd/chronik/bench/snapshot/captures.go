@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"chronik/internal/checkpoint"
-	"chronik/internal/ident"
-	"chronik/internal/raftgroup"
-	"chronik/internal/vfs"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup"
 )
 
 // captureRun measures how long taking a capture of a state machine delays the goroutine that applies entries to it.

@@ -23,7 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/cmd/chronik/devcluster"
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 )
 
 // cluster is a temporary cluster of three processes.

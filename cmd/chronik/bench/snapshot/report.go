@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/hint"
+	"chronik/internal/base/hint"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 )
 
 // sizeRow is the result for a partition with a state of one size.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/config"
+	"chronik/internal/base/config"
 
 	"github.com/spf13/cobra"
 )

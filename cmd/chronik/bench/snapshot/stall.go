@@ -7,12 +7,12 @@ import (
 	"os"
 	"time"
 
-	"chronik/internal/checkpoint"
-	"chronik/internal/group"
-	"chronik/internal/ident"
-	"chronik/internal/metadata"
-	"chronik/internal/raftgroup"
-	"chronik/internal/vfs"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup"
 )
 
 // quantiles of durations, in milliseconds.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/api"
+	"chronik/internal/base/api"
 )
 
 // yieldResult compares the latency of producers with and without snapshots.

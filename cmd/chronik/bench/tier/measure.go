@@ -17,8 +17,8 @@ import (
 
 	"chronik/cmd/chronik/bench/pagecache"
 	"chronik/cmd/chronik/devcluster"
-	"chronik/internal/bucket"
-	"chronik/internal/segment"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/storage/segment"
 )
 
 // measure runs the cluster, and removes its files and objects afterwards.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/bucket"
-	"chronik/internal/config"
+	"chronik/internal/base/config"
+	"chronik/internal/objstore/bucket"
 )
 
 type flags struct {

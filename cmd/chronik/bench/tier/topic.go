@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/task"
+	"chronik/internal/base/task"
 )
 
 // stuckAfter is how long the command waits without any progress.

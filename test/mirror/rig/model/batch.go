@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/record"
+	"chronik/internal/storage/record"
 )
 
 // The attributes of a batch.

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/record"
+	"chronik/internal/storage/record"
 )
 
 func (c *conn) produce(req *kmsg.ProduceRequest, resp *kmsg.ProduceResponse) {

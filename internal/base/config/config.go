@@ -1,0 +1,294 @@
+package config
+
+import (
+	"net"
+	"time"
+
+	"chronik/internal/base/ident"
+)
+
+// Config holds all settings of a node. settings.go describes each of them.
+type Config struct {
+	Node        Node
+	Kafka       Kafka
+	Raft        Raft
+	Admin       Admin
+	Registry    Registry
+	TLS         TLS
+	Auth        Auth
+	OAuth       OAuth
+	Cluster     Cluster
+	Snapshot    Snapshot
+	ObjectStore ObjectStore
+	Raftlog     Raftlog
+	Group       Group
+	Txn         Txn
+	Topic       Topic
+	Mirror      Mirror
+	Log         Log
+
+	// origins has the origin of each value that is not the default, by the name of the setting.
+	origins map[string]string
+}
+
+// Node is the section node.
+type Node struct {
+	ID      ident.NodeID
+	DataDir string
+	Rack    string
+	// ScrubInterval is the time in which the node checks all records on its disk once. 0: never.
+	ScrubInterval time.Duration
+}
+
+// Kafka is the section kafka.
+type Kafka struct {
+	Listen     string
+	Advertised string // not empty after Load
+	// MaxConnections limits the open connections. 0 means that the limit of open files decides.
+	MaxConnections int
+	// MaxFetchSessions limits the incremental fetch sessions. 0 means none.
+	MaxFetchSessions int
+	// Security has the protocols that Listen accepts.
+	Security   Protocols
+	Listeners  []Listener // further listeners; AllListeners has all of them
+	ClientCert string     // "none", "optional" or "required"
+	Mechanisms []string
+	Reauth     time.Duration // 0: a login lasts as long as its token or certificate
+}
+
+// TLS is the section tls. Each value is the path of a PEM file.
+type TLS struct {
+	Cert     string
+	Key      string
+	CA       string
+	ClientCA string // empty: CA
+}
+
+// Auth is the section auth.
+type Auth struct {
+	FirstUser string // a file with name:password
+	Principal string // Kafka's ssl.principal.mapping.rules
+}
+
+// OAuth is the section oauth.
+type OAuth struct {
+	Issuer    string
+	Audience  string
+	Keys      string // a JWKS file or an https URL
+	Principal string // the field of the token that names the user
+}
+
+// Raft is the section raft.
+type Raft struct {
+	Listen            string // not empty after Load
+	ElectionTimeout   time.Duration
+	HeartbeatInterval time.Duration
+	Quiesce           bool
+	MaxInflightBytes  Size
+	TLS               string   // "off", "optional" or "required"
+	Names             []string // names in the certificates of nodes
+}
+
+// Admin is the section admin.
+type Admin struct {
+	Listen     string
+	Advertised string // empty: Listen
+	Security   string // "open" or "users"
+}
+
+// Registry is the section registry.
+type Registry struct {
+	Listen string // empty: the node has no address for schemas
+}
+
+// Cluster is the section cluster.
+type Cluster struct {
+	Peers             []Peer
+	ReplicationFactor int
+	MinInsyncReplicas int
+	BalanceLeaders    bool
+	ReplaceAfter      time.Duration // 0: never
+}
+
+// Peer is one of the first nodes of a cluster.
+type Peer struct {
+	ID   ident.NodeID
+	Addr string // the address at which the others reach its raft.listen
+}
+
+// Snapshot is the section snapshot.
+type Snapshot struct {
+	ThresholdEntries  uint64
+	ThresholdBytes    Size
+	Interval          time.Duration
+	KeepEntries       int64 // not negative after Load
+	HoldBytes         Size
+	Compression       string
+	MaxConcurrent     int
+	MaxBytesPerSecond Size // 0: unlimited
+	// YieldBytesPerSecond is the rate down to which snapshots and compaction yield to producers.
+	YieldBytesPerSecond Size
+	RetentionCount      int
+}
+
+// ObjectStore is the section object_store.
+type ObjectStore struct {
+	URL string
+	// UploadInterval is the time between two snapshots for the store. 0: the number of partitions decides.
+	UploadInterval time.Duration
+	Keep           time.Duration
+	Grace          time.Duration
+	CacheBytes     Size
+}
+
+// Raftlog is the section raftlog.
+type Raftlog struct {
+	MaxBytes       Size
+	FileBytes      Size
+	WriteOnceBytes Size
+}
+
+// Group is the section group.
+type Group struct {
+	Partitions       int
+	OffsetsRetention time.Duration
+}
+
+// Mirror is the section mirror.
+type Mirror struct {
+	Clients string
+}
+
+// Txn is the section txn.
+type Txn struct {
+	Partitions  int
+	MaxTimeout  time.Duration
+	IDRetention time.Duration
+}
+
+// Topic is the section topic.
+type Topic struct {
+	AutoCreate        bool
+	DefaultPartitions int
+	// The others hold for topics without a setting of their own.
+	Retention       time.Duration // 0: unlimited
+	RetentionBytes  Size          // 0: unlimited
+	SegmentBytes    Size
+	MaxMessageBytes Size
+}
+
+// Log is the section log.
+type Log struct {
+	Level   string
+	Format  string
+	Cleaner Cleaner
+}
+
+// Cleaner has the settings of log.cleaner: how this node compacts the partitions that it leads. Their names are
+// Kafka's.
+type Cleaner struct {
+	Enable       bool
+	Threads      int
+	Backoff      time.Duration
+	DedupeBuffer Size // for the key tables of all threads together
+	IOBuffer     Size // has no effect
+	IORate       Size // bytes read and written a second; 0: unlimited
+}
+
+// AdvertisedAddr returns the address that Kafka clients use to reach this node.
+func (c *Config) AdvertisedAddr() string { return c.Kafka.Advertised }
+
+// AdminAddr returns the address at which the other nodes and the commands reach this node's admin.listen.
+func (c *Config) AdminAddr() string {
+	if c.Admin.Advertised != "" {
+		return c.Admin.Advertised
+	}
+	return c.Admin.Listen
+}
+
+// FlagError means that a flag is wrong, not the file or the environment.
+type FlagError struct{ Err error }
+
+// Error implements error.
+func (e *FlagError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the *hint.Error.
+func (e *FlagError) Unwrap() error { return e.Err }
+
+// Default returns the configuration of a node without any settings.
+func Default() *Config {
+	c := &Config{origins: map[string]string{}}
+	for i := range settings {
+		if err := settings[i].parse(c, settings[i].def); err != nil {
+			panic("config: default of " + settings[i].name + ": " + err.Error())
+		}
+	}
+	c.derive()
+	return c
+}
+
+// derive computes the values that depend on other settings. It runs after all sources were read and before Validate,
+// and changes only values that are not set.
+func (c *Config) derive() {
+	if c.Raft.Listen == "" {
+		c.Raft.Listen = defaultRaftListen
+		for _, p := range c.Cluster.Peers {
+			if p.ID != c.Node.ID {
+				continue
+			}
+			c.Raft.Listen = p.Addr
+			if host, port, err := net.SplitHostPort(p.Addr); err == nil && !isLoopback(host) {
+				c.Raft.Listen = ":" + port
+			}
+			c.origins["raft.listen"] = "from cluster.peers"
+		}
+	}
+	switch host, port, err := net.SplitHostPort(c.Kafka.Listen); {
+	case err != nil: // Validate reports it
+	case c.Kafka.Advertised == "" && !isWildcard(host):
+		c.Kafka.Advertised = c.Kafka.Listen
+		c.origins["kafka.advertised"] = "from kafka.listen"
+	case c.Kafka.Advertised != "" && !hasPort(c.Kafka.Advertised):
+		c.Kafka.Advertised = net.JoinHostPort(trimBrackets(c.Kafka.Advertised), port)
+	}
+	c.deriveListeners()
+	if _, port, err := net.SplitHostPort(c.Admin.Listen); err == nil && c.Admin.Advertised != "" &&
+		!hasPort(c.Admin.Advertised) {
+		c.Admin.Advertised = net.JoinHostPort(trimBrackets(c.Admin.Advertised), port)
+	}
+	if c.Snapshot.KeepEntries < 0 {
+		c.Snapshot.KeepEntries = int64(min(c.Snapshot.ThresholdEntries/10, 5000))
+		c.origins["snapshot.keep_entries"] = "from snapshot.threshold_entries"
+	}
+}
+
+const defaultRaftListen = "127.0.0.1:9192"
+
+func isLoopback(host string) bool {
+	if host == "localhost" {
+		return true
+	}
+	ip := net.ParseIP(host)
+	return ip != nil && ip.IsLoopback()
+}
+
+// isWildcard reports whether host means every address of this machine.
+func isWildcard(host string) bool {
+	if host == "" {
+		return true
+	}
+	ip := net.ParseIP(host)
+	return ip != nil && ip.IsUnspecified()
+}
+
+func hasPort(addr string) bool {
+	_, _, err := net.SplitHostPort(addr)
+	return err == nil
+}
+
+func trimBrackets(host string) string {
+	if len(host) > 1 && host[0] == '[' && host[len(host)-1] == ']' {
+		return host[1 : len(host)-1]
+	}
+	return host
+}

@@ -1,0 +1,70 @@
+package config
+
+import (
+	"fmt"
+	"net"
+	"slices"
+
+	"chronik/internal/base/hint"
+)
+
+// Warnings returns mistakes that do not prevent a start, because there are rare setups in which the values are right.
+// Each has advice.
+func (c *Config) Warnings() []*hint.Error {
+	var all []*hint.Error
+	for _, check := range []func() *hint.Error{c.warnAdmin, c.warnRaft} {
+		if w := check(); w != nil {
+			all = append(all, w)
+		}
+	}
+	return all
+}
+
+// warnAdmin finds an admin address that only this machine reaches, although other nodes are on other machines. All
+// nodes may then have the same admin address, and commands reach only one of them.
+func (c *Config) warnAdmin() *hint.Error {
+	name := "admin.listen"
+	if c.Admin.Advertised != "" {
+		name = "admin.advertised"
+	}
+	if host, _, _ := net.SplitHostPort(c.AdminAddr()); !isLoopback(host) || !c.hasRemotePeers() {
+		return nil
+	}
+	return &hint.Error{
+		Msg: fmt.Sprintf("%s is %s, which only this machine reaches: 'chronik status' on other machines cannot ask "+
+			"this node", c.at(name), c.AdminAddr()),
+		Hint: "set admin.listen to an address in a private network, for example 10.0.0.1:9292; it has no " +
+			"authentication",
+	}
+}
+
+// hasRemotePeers reports whether another node is on another machine, as far as the addresses show.
+func (c *Config) hasRemotePeers() bool {
+	return slices.ContainsFunc(c.Cluster.Peers, func(p Peer) bool {
+		host, _, _ := net.SplitHostPort(p.Addr)
+		return p.ID != c.Node.ID && !isLoopback(host)
+	})
+}
+
+// warnRaft finds a raft.listen to which this node's own entry in cluster.peers does not lead. That is right only if a
+// port mapping connects the two.
+func (c *Config) warnRaft() *hint.Error {
+	i := slices.IndexFunc(c.Cluster.Peers, func(p Peer) bool { return p.ID == c.Node.ID })
+	if i < 0 {
+		return nil
+	}
+	entry := c.Cluster.Peers[i].Addr
+	host, port, _ := net.SplitHostPort(entry)
+	listenHost, listenPort, _ := net.SplitHostPort(c.Raft.Listen)
+	a, b := net.ParseIP(host), net.ParseIP(listenHost)
+	otherHost := a != nil && b != nil && !b.IsUnspecified() && !a.Equal(b)
+	if port == listenPort && !otherHost {
+		return nil
+	}
+	return &hint.Error{
+		Msg: fmt.Sprintf("%s is %s, but %s tells the other nodes to connect to %s: without a port mapping they do "+
+			"not reach this node",
+			c.at("raft.listen"), c.Raft.Listen, c.at("cluster.peers"), entry),
+		Hint: "leave raft.listen empty, or correct the entry of this node in cluster.peers on every node",
+	}
+}

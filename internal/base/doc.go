@@ -1,0 +1,11 @@
+// Package base has the small tools and the common types that all other areas use. None of them knows Raft or Kafka's
+// protocol.
+//
+//	api, ident          the JSON types of the admin API; the ids of nodes, topics and replicas
+//	config              the settings of a node
+//	vfs, textfile       files, with a twin in memory that loses unsynced data; text files as editors save them
+//	codec, crc          the reader of binary formats; their checksum
+//	hint, invariant     errors with advice; checks that always run, and the points at which tests cut the power
+//	task, bytepool      tools for goroutines; reused buffers
+//	metric, testkit     metrics; helpers for tests
+package base

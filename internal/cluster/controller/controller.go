@@ -1,0 +1,260 @@
+package controller
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/identity"
+	"chronik/internal/cluster/leaders"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/raftlog"
+	"chronik/internal/raft/transport"
+)
+
+const (
+	// reconcileEvery is the time between two passes if no event asks for one.
+	reconcileEvery = 500 * time.Millisecond
+	// pauseEach is the pause between two passes for each replica on this node. A pass takes some microseconds of
+	// processor time for each. Many events ask for passes when a node dies or a topic is created. Without a pause, the
+	// passes would take the processor from the elections that caused them.
+	pauseEach = 100 * time.Microsecond
+	pauseMost = 2 * time.Second
+)
+
+// Broker is the node that a Controller runs on.
+type Broker interface {
+	// Adopt is called for each new replica: the node makes it known to clients and lets it take part in its group.
+	Adopt(r *raftgroup.Replica) error
+	// Forget is called before a replica is removed.
+	Forget(group ident.GroupID, replica ident.ReplicaID)
+	// ReplicasChanged is called after some replicas were created or removed.
+	ReplicasChanged()
+	// Serving reports whether the node serves clients.
+	Serving() bool
+	// Led lists the partitions whose groups this node leads.
+	Led() []Led
+	// CutOff reports whether a node does not reach the source of the mirror to which a group belongs, or lacks
+	// the object store that has the group's cold segments.
+	CutOff(group ident.GroupID, node ident.NodeID) bool
+	// Registration returns the command that registers this node in the metadata.
+	Registration() (*metadata.RegisterBroker, error)
+
+	// Older returns the nodes that cannot apply this generation of entries yet, because they have an older release.
+	Older(entries int) []ident.NodeID
+
+	// CreatedUpTo returns the highest metadata index of a replica's creation that was ever durable on this store
+	// (correctness rule 8), CreationDurable raises it, and PersistCreations returns once it is durable itself.
+	CreatedUpTo() ident.Index
+	CreationDurable(at ident.Index)
+	PersistCreations() error
+}
+
+// Options of a Controller. All but BalanceLeaders and ReplaceAfter are needed.
+type Options struct {
+	Node      ident.NodeID
+	Broker    Broker
+	Store     *identity.Store
+	Log       *raftlog.Log
+	Host      *raftgroup.Host
+	Transport *transport.Transport
+	// Metadata has this node's Image, Leaders the last known leader of each group.
+	Metadata *metadata.Store
+	Leaders  *leaders.Table
+	// Current is closed by Run when the Image has been as new as the cluster's for the first time.
+	Current chan struct{}
+	// Coordinators is the number of consumer group coordinators of a new cluster.
+	Coordinators int32
+	// BalanceLeaders: preferred leaders are kept even, and leaderships follow them (cluster.balance_leaders).
+	BalanceLeaders bool
+	// ReplaceAfter is the time after which other nodes get the replicas of a node that is away; 0: never.
+	ReplaceAfter time.Duration
+	// Replication is the number of replicas that consumer group coordinators should have.
+	Replication int
+	Logger      *slog.Logger
+}
+
+// Controller reconciles one node with the metadata. Each of its parts names the state that it may touch.
+type Controller struct {
+	*view
+	*work
+	*leaderships
+	*replicas
+	*requests
+	mover *mover
+	opt   Options
+	// inSync has the followers that lag, see LookForLagging.
+	inSync *syncState
+	// traffic has the loads of the groups that this node leads, known those of all groups, if it plans moves.
+	traffic traffic
+	known   knownLoads
+	coming  coming
+
+	// The fields of Run's goroutine. dialed has the addresses that the transport has from the metadata.
+	dialed map[ident.NodeID]string
+	left   []ident.NodeID // removed nodes that leaveRemoved has disconnected
+}
+
+// commands changes and reads the metadata of the cluster, see submit.go.
+type commands interface {
+	Submit(ctx context.Context, cmd metadata.Command) (any, error)
+	Propose(ctx context.Context, cmd metadata.Command) (*metadata.Reply, error)
+	ReadMetadata(ctx context.Context) error
+}
+
+// New returns a Controller that does nothing before Run, except to answer and to submit.
+func New(opt Options) *Controller {
+	v := &view{
+		node: opt.Node, metadata: opt.Metadata, leaders: opt.Leaders, groups: opt.Host, connections: opt.Transport,
+		away: newAbsence(), log: opt.Logger,
+	}
+	v.away.set(opt.Node, true) // no connection leads to the node itself
+	w := &work{wake: make(chan struct{}, 1)}
+	c := &Controller{view: v, work: w, opt: opt, inSync: newSyncState(), dialed: map[ident.NodeID]string{}}
+	c.leaderships = &leaderships{view: v, peers: c, balance: opt.BalanceLeaders, sources: opt.Broker}
+	c.replicas = &replicas{
+		view: v, work: w, commands: c, broker: opt.Broker, store: opt.Store, raftlog: opt.Log, host: opt.Host,
+		current: opt.Current,
+	}
+	p := &planner{
+		view: v, commands: c, broker: opt.Broker, known: &c.known, askLoads: c.askLoads,
+		replaceAfter: opt.ReplaceAfter, replication: opt.Replication,
+	}
+	c.requests = &requests{planner: p, leaderships: c.leaderships}
+	c.mover = &mover{planner: p, traffic: &c.traffic, balance: opt.BalanceLeaders}
+	return c
+}
+
+// Run reconciles until ctx ends: on events, and every reconcileEvery.
+func (c *Controller) Run(ctx context.Context) {
+	c.tasks.Go(func() { task.Run(ctx, c.watchReach, c.followPreferred, c.mover.run) })
+	tick := time.NewTicker(reconcileEvery)
+	defer tick.Stop()
+	logged := ""
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-c.wake:
+		case <-tick.C:
+		}
+		c.foundCluster(ctx)
+		if c.opt.Metadata.Image().ClusterID == "" || !c.caughtUp(ctx) {
+			continue
+		}
+		img := c.opt.Metadata.Image()
+		c.learnAddresses(img)
+		text := ""
+		if err := c.reconcileReplicas(ctx, img); err != nil && ctx.Err() == nil {
+			text = err.Error()
+		}
+		if text != logged && text != "" { // with a full disk, each pass ends with the same error
+			c.log.Warn("reconciled in part", "err", text)
+		}
+		logged = text
+		c.reconcileMembers(ctx, img)
+		c.Pause(ctx, 0)
+	}
+}
+
+// Pause waits between two passes over all replicas of this node: longer with more replicas, and at least for least.
+func (v *view) Pause(ctx context.Context, least time.Duration) {
+	each := time.Duration(len(v.groups.Replicas())) * pauseEach
+	task.Sleep(ctx, max(least, min(each, pauseMost)))
+}
+
+// foundCluster proposes the first command of a new metadata group. Each leader of the group proposes it until one
+// proposal is applied. Its content is the genesis, so all proposals are equal.
+func (c *Controller) foundCluster(ctx context.Context) {
+	if c.opt.Metadata.Image().ClusterID != "" || c.opt.Leaders.Get(ident.MetaGroup).Node != c.opt.Node {
+		return
+	}
+	g := c.opt.Store.Genesis()
+	if g == nil {
+		return
+	}
+	cmd := &metadata.Genesis{ClusterID: g.ClusterID, Coordinators: c.opt.Coordinators}
+	for _, m := range g.Members {
+		cmd.Members = append(cmd.Members,
+			metadata.GenesisMember{Node: m.Node, Store: m.Store, Replica: m.MetaReplica, Learner: m.Learner})
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	if _, err := c.Submit(ctx, cmd); err != nil && ctx.Err() == nil {
+		c.log.Warn("genesis not applied yet", "err", err)
+	}
+}
+
+// caughtUp reports whether this node's Image has been as new as the cluster's since the start. An older Image may
+// name replicas that were removed here.
+func (c *Controller) caughtUp(ctx context.Context) bool {
+	select {
+	case <-c.opt.Current:
+		return true
+	default:
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	if c.ReadMetadata(ctx) != nil {
+		return false
+	}
+	close(c.opt.Current)
+	return true
+}
+
+// learnAddresses gives the transport the addresses that the other nodes have registered.
+func (c *Controller) learnAddresses(img *metadata.Image) {
+	for _, b := range img.JoinedBrokers() {
+		if b.Node != c.opt.Node && b.RaftAddr != "" && c.dialed[b.Node] != b.RaftAddr {
+			c.dialed[b.Node] = b.RaftAddr
+			c.opt.Transport.SetPeer(b.Node, b.RaftAddr)
+		}
+	}
+	c.leaveRemoved(img)
+}
+
+// leaveRemoved closes the connections with nodes that were removed from the cluster, and does not dial them any more,
+// also if cluster.peers names them. Such a node may connect again with another store, to join as a new one.
+func (c *Controller) leaveRemoved(img *metadata.Image) {
+	removed := img.RemovedNodes()
+	for _, n := range removed {
+		if !slices.Contains(c.left, n) && n != c.opt.Node {
+			c.log.Info("node was removed from the cluster", "peer", int32(n))
+			delete(c.dialed, n)
+			c.opt.Transport.SetPeer(n, "")
+		}
+	}
+	c.left = removed
+}
+
+// work runs the tasks of the controller that go on beside its passes.
+type work struct {
+	wake     chan struct{} // has room for one request for a pass
+	tasks    sync.WaitGroup
+	underway sync.Map // pieces of work that must not run twice at once, see begin
+}
+
+// ReconcileSoon asks for a pass.
+func (w *work) ReconcileSoon() {
+	select {
+	case w.wake <- struct{}{}:
+	default: // a pass is requested already
+	}
+}
+
+// Wait returns when no work of the controller runs any more. The contexts of Run and RequestReplacement must have
+// ended.
+func (w *work) Wait() { w.tasks.Wait() }
+
+// begin marks a piece of work as under way. It returns false if it is already.
+func (w *work) begin(key string) bool {
+	_, busy := w.underway.LoadOrStore(key, true)
+	return !busy
+}
+
+func (w *work) end(key string) { w.underway.Delete(key) }

@@ -1,0 +1,397 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/rebalance"
+)
+
+// Reasons of assignments that the controller makes. The metadata stores them with a move. Moves for the first two end
+// when their reason does: see outdated.
+const (
+	ReasonDrain       = "drain"
+	ReasonAway        = "node away"
+	ReasonRebalance   = "rebalance"
+	ReasonReplication = "replication factor"
+	ReasonEnded       = "the reason to move has ended"
+)
+
+const (
+	// movesAtOnce bounds the groups whose replicas move at the same time in the cluster, and movesEach those for each
+	// living node. Each new replica is a snapshot that a node sends and another stores, besides their other work. With
+	// more at once, the disks of a small cluster would make producers wait. How many transfers run, and how fast, is
+	// for the nodes to decide: snapshot.max_concurrent and snapshot.max_bytes_per_second.
+	movesAtOnce = 16
+	movesEach   = 2
+	// moveEvery is the time between two passes of the mover if the metadata does not change, movePause the shortest
+	// one.
+	moveEvery = 5 * time.Second
+	movePause = 200 * time.Millisecond
+	// planAgainAfter is how long a node must be away before its moves get other nodes. A restart is shorter.
+	planAgainAfter = time.Minute
+	// leadersEvery is the time between two looks at the preferred leaders.
+	leadersEvery = 20 * time.Second
+	// goneAfter is how long a node must be away before the preferred leaders of the others are made even without it.
+	goneAfter = 10 * time.Minute
+	// assignAtOnce bounds the groups in one command.
+	assignAtOnce = 1000
+)
+
+// planner makes plans from the state of the cluster, and stores their assignments.
+type planner struct {
+	*view
+	commands
+	broker interface {
+		Older(entries int) []ident.NodeID
+		Led() []Led
+	}
+	known        *knownLoads
+	askLoads     func(ctx context.Context, sizes bool)
+	replaceAfter time.Duration // Options.ReplaceAfter
+	replication  int           // Options.Replication
+}
+
+// mover carries out moves. The mover on the next node needs nothing of its state.
+type mover struct {
+	*planner
+	traffic *traffic
+	balance bool // Options.BalanceLeaders
+
+	noted    []string        // the notes of the last pass, which are logged once
+	measured time.Time       // when this node's traffic was measured last
+	asked    time.Time       // when the loads of all groups were asked for last
+	even     *metadata.Image // the last one for which the leaders were planned
+	calm     bool            // situation.calm at that time
+	rest     time.Duration   // the time before the next pass: see restAfter
+}
+
+// run carries out the moves that the metadata stores, and plans those that need no request: see situation.next. It
+// acts only on the node that leads the metadata group, whose Image is current.
+func (m *mover) run(ctx context.Context) {
+	tick := time.NewTicker(moveEvery)
+	defer tick.Stop()
+	for {
+		changed := m.metadata.Changed()
+		if time.Since(m.measured) >= measureEvery {
+			m.measured = time.Now()
+			m.traffic.measure(m.measured, m.broker.Led())
+		}
+		if m.mayMove() {
+			img := m.metadata.Image()
+			s := m.situation(img)
+			if m.leadersDue(ctx, img, s.calm()) {
+				s.State, s.balance = m.state(img), true
+			}
+			next := s.next()
+			next.begin = beginNow(next.begin, s.atOnce())
+			m.carryOut(ctx, next)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		case <-changed:
+		}
+		m.Pause(ctx, max(m.rest, movePause))
+	}
+}
+
+// leadersDue reports whether the leaders are to be planned now. While all groups are idle, their number decides, and
+// that changes only with the Image and with the nodes that are away.
+func (m *mover) leadersDue(ctx context.Context, img *metadata.Image, calm bool) bool {
+	if !m.balance || time.Since(m.asked) < leadersEvery {
+		return false
+	}
+	m.asked = time.Now()
+	m.askLoads(ctx, false)
+	if img == m.even && calm && m.calm && !m.known.busy() {
+		return false
+	}
+	m.even, m.calm = img, calm
+	return true
+}
+
+// mayMove reports whether this node is the one that carries out moves now. While nodes of older releases are in the
+// cluster, none does: they do not know the commands.
+func (m *mover) mayMove() bool {
+	return m.leaders.Get(ident.MetaGroup).Node == m.node && m.metadata.Image().ClusterID != "" &&
+		len(m.broker.Older(metadata.MoveEntries)) == 0
+}
+
+// situation is all that the next steps depend on.
+type situation struct {
+	rebalance.State
+	away         func(ident.NodeID) time.Duration // how long a node has been out of reach; 0: it is connected
+	replaceAfter time.Duration                    // Options.ReplaceAfter
+	replication  int                              // Options.Replication
+	balance      bool                             // leaders are to be made even now
+}
+
+func (p *planner) situation(img *metadata.Image) situation {
+	return situation{
+		State: p.state(img), away: p.away.since, replaceAfter: p.replaceAfter, replication: p.replication,
+	}
+}
+
+// state returns the planner's arguments. They do not change while a plan is made.
+func (p *planner) state(img *metadata.Image) rebalance.State {
+	alive, full, loads := nodeSet{}, nodeSet{}, p.known.now()
+	for _, b := range img.Brokers() {
+		alive[b.Node], full[b.Node] = p.Alive(b.Node), p.groups.Full(b.Node)
+	}
+	return rebalance.State{
+		Image: img,
+		Alive: func(n ident.NodeID) bool { return alive[n] },
+		Full:  func(n ident.NodeID) bool { return full[n] },
+		Size:  func(g ident.GroupID) int64 { return loads[g].size },
+		Load:  func(g ident.GroupID) int64 { return loads[g].rate },
+	}
+}
+
+// steps are the results of one pass of the mover.
+type steps struct {
+	assign []metadata.NewAssignment
+	begin  []ident.GroupID // stored moves
+	notes  []string        // reasons why replicas cannot move
+}
+
+// next returns the next steps. It is a pure function.
+func (s situation) next() steps {
+	var out steps
+	planned := map[ident.GroupID]bool{} // one assignment for each group in a pass
+	add := func(reason string, changes []rebalance.Change) {
+		for _, c := range changes {
+			if !planned[c.Partition.Group] {
+				planned[c.Partition.Group] = true
+				out.assign = append(out.assign, c.Assignment(reason))
+			}
+		}
+	}
+	moving := false
+	for p := range s.Image.Groups() {
+		moving = moving || p.Move != nil
+		if s.outdated(p) {
+			add(ReasonEnded, []rebalance.Change{{Partition: p}})
+		}
+	}
+	dead := func(n ident.NodeID) bool { return s.away(n) >= planAgainAfter }
+	if moving && slices.ContainsFunc(s.Image.Brokers(), func(b *metadata.Broker) bool { return dead(b.Node) }) {
+		for _, c := range s.Repair(dead) {
+			add(c.Partition.Move.Reason, []rebalance.Change{c})
+		}
+	}
+	if nodes := s.draining(); s.wanted(nodes) {
+		changes, blocked := s.drained(nodes...)
+		add(ReasonDrain, changes)
+		out.note(nodes, blocked)
+	}
+	if nodes := s.replaced(&out.notes); s.wanted(nodes) {
+		changes, blocked := s.Evacuate(nodes...)
+		add(ReasonAway, changes)
+		out.note(nodes, blocked)
+	}
+	add(ReasonReplication, s.coordinators())
+	switch {
+	case !s.balance || len(out.assign) > 0:
+	case s.calm():
+		add(ReasonRebalance, s.Leaders())
+	default:
+		add(ReasonRebalance, s.Heirs())
+	}
+	if moving {
+		out.begin = slices.DeleteFunc(s.MayBegin(s.atOnce()), func(g ident.GroupID) bool { return planned[g] })
+	}
+	return out
+}
+
+// atOnce returns how many groups may move at the same time.
+func (s situation) atOnce() int {
+	alive := 0
+	for _, b := range s.Image.Brokers() {
+		if s.Alive(b.Node) {
+			alive++
+		}
+	}
+	return min(movesAtOnce, movesEach*alive)
+}
+
+// outdated reports whether the group moves for a reason that has ended: the node that it leaves does not drain any
+// more, or is back.
+func (s situation) outdated(p *metadata.Partition) bool {
+	if p.Move == nil || p.Move.Cancelled || p.Move.Reason != ReasonDrain && p.Move.Reason != ReasonAway {
+		return false
+	}
+	return !slices.ContainsFunc(p.ReplicaNodes(), func(n ident.NodeID) bool {
+		if slices.Contains(p.Move.Nodes, n) {
+			return false
+		}
+		b := s.Image.Broker(n)
+		return b == nil || b.Draining || p.Move.Reason == ReasonAway && !s.Alive(n)
+	})
+}
+
+// wanted reports whether a group has a replica on one of the nodes and no move that takes it away. A plan for all
+// groups takes much longer than this look, and there is a pass after each change of the metadata.
+func (s situation) wanted(nodes []ident.NodeID) bool {
+	if len(nodes) == 0 {
+		return false
+	}
+	for p := range s.Image.Groups() {
+		if p.Kind != ident.KindMetadata &&
+			slices.ContainsFunc(p.TargetNodes(), func(n ident.NodeID) bool { return slices.Contains(nodes, n) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// draining lists the nodes that are to be emptied.
+func (s situation) draining() []ident.NodeID {
+	var out []ident.NodeID
+	for _, b := range s.Image.Brokers() {
+		if b.Draining {
+			out = append(out, b.Node)
+		}
+	}
+	return out
+}
+
+// replaced lists the nodes that have been away for so long that other nodes get their replicas. If half of the nodes or
+// more are away, the network or a common cause is more likely than so many dead disks: then it lists none.
+func (s situation) replaced(notes *[]string) []ident.NodeID {
+	if s.replaceAfter <= 0 {
+		return nil
+	}
+	var out []ident.NodeID
+	all, away := s.Image.Brokers(), 0
+	for _, b := range all {
+		if s.Alive(b.Node) {
+			continue
+		}
+		away++
+		if s.away(b.Node) >= s.replaceAfter && !b.Draining {
+			out = append(out, b.Node)
+		}
+	}
+	if len(out) > 0 && 2*away >= len(all) {
+		*notes = append(*notes,
+			fmt.Sprintf("%d of %d nodes are away: none is replaced, because the network is the likelier cause", away,
+				len(all)))
+		return nil
+	}
+	return out
+}
+
+// note records why replicas stay on nodes that they should leave.
+func (s *steps) note(nodes []ident.NodeID, blocked []rebalance.Blocked) {
+	if len(blocked) > 0 {
+		s.notes = append(s.notes, fmt.Sprintf("%d partitions stay on nodes %v, among them %s: %s",
+			len(blocked), nodes, blocked[0].Partition.Name(), blocked[0].Reason))
+	}
+}
+
+// drained returns assignments without the nodes. If there are too few others for a coordinator's group, it gets fewer
+// replicas: their number is the cluster's own affair (see coordinators), so it never keeps a node in the cluster.
+func (s situation) drained(nodes ...ident.NodeID) ([]rebalance.Change, []rebalance.Blocked) {
+	changes, blocked := s.Evacuate(nodes...)
+	var rest []rebalance.Blocked
+	for _, b := range blocked {
+		left := slices.DeleteFunc(b.Partition.ReplicaNodes(),
+			func(n ident.NodeID) bool { return slices.Contains(nodes, n) })
+		if b.Partition.Kind.IsCoordinator() && slices.ContainsFunc(left, s.Alive) {
+			changes = append(changes, rebalance.Change{Partition: b.Partition, Nodes: left})
+		} else {
+			rest = append(rest, b)
+		}
+	}
+	return changes, rest
+}
+
+// coordinators returns more replicas for the coordinators' groups if there are nodes for them. A cluster that grows
+// from one node would otherwise lose its consumer groups with that node. An even number of replicas would survive no
+// more failures than one less.
+func (s situation) coordinators() []rebalance.Change {
+	nodes := 0
+	for _, b := range s.Image.Brokers() {
+		if s.Alive(b.Node) && !b.Draining {
+			nodes++
+		}
+	}
+	want := min(s.replication, nodes-1+nodes%2)
+	var few []*metadata.Partition
+	for _, p := range slices.Concat(s.Image.Coordinators, s.Image.TxnCoordinators) {
+		if p.Move == nil && len(p.ReplicaNodes()) < want {
+			few = append(few, p)
+		}
+	}
+	if len(few) == 0 {
+		return nil
+	}
+	changes, _ := s.Replication(few, want) // a later pass tries those that are blocked again
+	return changes
+}
+
+// calm reports whether no node has just come or gone. Preferred leaders are not planned around a node that restarts.
+// Until then, the other nodes only share its leaderships.
+func (s situation) calm() bool {
+	return !slices.ContainsFunc(s.Image.Brokers(), func(b *metadata.Broker) bool {
+		return !s.Alive(b.Node) && s.away(b.Node) < goneAfter
+	})
+}
+
+// carryOut submits the steps, and logs the notes that are new.
+func (m *mover) carryOut(ctx context.Context, s steps) {
+	groups := map[string]int{} // by reason
+	err := m.assign(ctx, s.assign, func(i int) { groups[s.assign[i].Reason]++ })
+	for reason, n := range groups {
+		m.log.Info("assigned replicas to nodes", "groups", n, "reason", reason)
+	}
+	m.rest = 0
+	if err == nil && len(s.begin) > 0 {
+		began := time.Now()
+		if _, err = m.Submit(ctx, &metadata.BeginMoves{Groups: s.begin}); err == nil {
+			m.rest = restAfter(time.Since(began))
+			m.log.Info("replicas begin to move", "groups", len(s.begin), "rest", m.rest)
+		}
+	}
+	if err != nil && ctx.Err() == nil {
+		s.notes = append(s.notes, err.Error())
+	}
+	for _, n := range s.notes {
+		if !slices.Contains(m.noted, n) {
+			m.log.Warn("cannot move replicas", "err", n)
+		}
+	}
+	m.noted = s.notes
+}
+
+// assign stores assignments. Those that the metadata refuses, because the group has changed since they were planned,
+// are skipped. It calls accepted for each of the others.
+func (p *planner) assign(ctx context.Context, all []metadata.NewAssignment, accepted func(i int)) error {
+	done := 0
+	for part := range slices.Chunk(all, assignAtOnce) {
+		res, err := p.Submit(ctx, &metadata.AssignReplicas{Groups: part})
+		if err != nil {
+			return err
+		}
+		answer, ok := res.(*metadata.AssignReplicasResult)
+		if !ok || len(answer.Errors) != len(part) {
+			return errors.New("the metadata leader answered wrongly to assign_replicas")
+		}
+		for i, refused := range answer.Errors {
+			if refused == nil {
+				accepted(done + i)
+				continue
+			}
+			p.log.Info("replicas not assigned", "group", uint64(part[i].Group), "err", refused)
+		}
+		done += len(part)
+	}
+	return nil
+}

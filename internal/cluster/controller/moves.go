@@ -1,0 +1,464 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/rebalance"
+	"chronik/internal/raft/raftgroup"
+)
+
+// ErrNotRead means that the cluster's metadata could not be read, so nothing was done.
+var ErrNotRead = errors.New("metadata not read")
+
+// ErrRefused matches errors about requests that cannot be carried out in the present cluster. Their advice
+// names a change that would make it possible.
+var ErrRefused = errors.New("refused")
+
+// refusal is an error that matches ErrRefused.
+type refusal string
+
+func (r refusal) Error() string        { return string(r) }
+func (r refusal) Is(target error) bool { return target == ErrRefused }
+
+func refuse(advice, format string, args ...any) error {
+	return hint.With(refusal(fmt.Sprintf(format, args...)), advice)
+}
+
+// Move takes a replica of a group from one node to another.
+type Move struct {
+	Partition *metadata.Partition
+	Replica   ident.ReplicaID // the one on From
+	From, To  ident.NodeID    // From is 0 for an additional replica, To for one that only goes
+	Bytes     int64           // of the replica
+}
+
+// LeaderMove takes the leadership of a group, whose replicas stay, to another node.
+type LeaderMove struct {
+	Partition *metadata.Partition
+	From, To  ident.NodeID
+}
+
+// Moves are the moves of which a rebalance of the cluster consists.
+type Moves struct {
+	// Begun were stored by this call. The mover carries them out, without further calls.
+	Begun []Move
+	// UnderWay have begun and not ended. Planned have not begun: they wait for their turn, or are not stored yet.
+	UnderWay, Planned []Move
+	// Leaders are the leaderships that are not where they should be.
+	Leaders []LeaderMove
+	// Heirs is the number of groups that get another order of voters, and whose preferred leader stays. So other nodes
+	// will lead them after its death.
+	Heirs int
+	// Excess is the worst difference that no move can remove, nil if the leaderships are even.
+	Excess *rebalance.Excess
+	// Unreachable nodes take no part.
+	Unreachable []ident.NodeID
+}
+
+// Plan has the changes that a request makes.
+type Plan struct {
+	Changes []rebalance.Change
+	// Blocked cannot be changed. A request with such groups is refused, and changes nothing.
+	Blocked []rebalance.Blocked
+}
+
+// requests carries out the requests of administrators.
+type requests struct {
+	*planner
+	leaderships *leaderships
+}
+
+// Rebalance stores the assignments that spread the replicas and the leaderships evenly, unless it is a dry run. The
+// mover carries them out. After another call, those that the metadata refused because their groups had just changed are
+// stored, too.
+func (r *requests) Rebalance(ctx context.Context, dryRun bool) (Moves, error) {
+	ctx, cancel := context.WithTimeout(ctx, SubmitTimeout)
+	defer cancel()
+	img, err := r.beginRequest(ctx)
+	if err != nil {
+		return Moves{}, err
+	}
+	var out Moves
+	if !dryRun {
+		changes := r.state(img).Even()
+		err := r.assign(ctx, assignments(changes, ReasonRebalance), func(i int) {
+			out.Begun = append(out.Begun, r.known.movesOf(changes[i])...)
+		})
+		if err != nil {
+			return out, err
+		}
+		img = r.metadata.Image()
+		r.leaderships.lead(ctx, r.misled(r.state(img), nil))
+	}
+	out.UnderWay, out.Planned = r.known.stored(img)
+	s := r.state(img)
+	planned := map[ident.GroupID][]ident.NodeID{}
+	for _, change := range s.Even() {
+		out.Planned = append(out.Planned, r.known.movesOf(change)...)
+		planned[change.Partition.Group] = change.Nodes
+		if len(change.New()) == 0 && change.Nodes[0] == change.Partition.ReplicaNodes()[0] {
+			out.Heirs++
+		}
+	}
+	out.Leaders = r.misled(s, planned)
+	if len(planned) == 0 {
+		out.Excess = s.Excess()
+	}
+	for _, b := range img.Brokers() {
+		if !s.Alive(b.Node) {
+			out.Unreachable = append(out.Unreachable, b.Node)
+		}
+	}
+	return out, nil
+}
+
+// electTimeout is the time that Rebalance waits for leaderships that move.
+const electTimeout = 5 * time.Second
+
+// lead hands leaderships over to their preferred leaders. Those that do not arrive in time follow by themselves, if
+// Options.BalanceLeaders is set, or with the next call.
+func (l *leaderships) lead(ctx context.Context, moves []LeaderMove) {
+	if len(moves) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, electTimeout)
+	defer cancel()
+	groups := make([]ident.GroupID, 0, len(moves))
+	for _, m := range moves {
+		groups = append(groups, m.Partition.Group)
+	}
+	first := func(p *metadata.Partition) ident.NodeID { return l.firstOf(p.ReplicaNodes()) }
+	if failed := l.electAll(ctx, groups, first); len(failed) > 0 {
+		l.log.Info("some leaderships have not moved yet", "groups", len(failed))
+	}
+}
+
+// misled lists the groups that another node leads than should. planned has the nodes of the groups that get others, or
+// another order.
+func (r *requests) misled(s rebalance.State, planned map[ident.GroupID][]ident.NodeID) []LeaderMove {
+	var out []LeaderMove
+	for p := range s.Image.Groups() {
+		nodes := p.ReplicaNodes()
+		if p.Kind == ident.KindMetadata || p.Move != nil || len(nodes) == 0 {
+			continue
+		}
+		want := r.firstOf(nodes)
+		if next := planned[p.Group]; next != nil {
+			want = r.firstOf(next)
+		}
+		leader := r.leaders.Get(p.Group).Node
+		if leader != 0 && leader != want && s.Alive(want) && slices.Contains(nodes, want) {
+			out = append(out, LeaderMove{Partition: p, From: leader, To: want})
+		}
+	}
+	return out
+}
+
+// beginRequest returns the newest Image, after it has learned the sizes and loads of the groups. It refuses
+// while nodes of older releases are there, also for a dry run.
+func (r *requests) beginRequest(ctx context.Context) (*metadata.Image, error) {
+	if older := r.broker.Older(metadata.MoveEntries); len(older) > 0 {
+		return nil, metadata.NotUpgraded(older)
+	}
+	if err := r.ReadMetadata(ctx); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrNotRead, err)
+	}
+	r.askLoads(ctx, true)
+	return r.metadata.Image(), nil
+}
+
+// assignments converts changes to the parts of a command.
+func assignments(changes []rebalance.Change, reason string) []metadata.NewAssignment {
+	out := make([]metadata.NewAssignment, 0, len(changes))
+	for _, c := range changes {
+		out = append(out, c.Assignment(reason))
+	}
+	return out
+}
+
+// stored lists the moves in the metadata: those under way, also from nodes of an older release, and those that wait.
+func (k *knownLoads) stored(img *metadata.Image) (underWay, waiting []Move) {
+	for p := range img.Groups() {
+		if p.Move != nil && !p.Move.Cancelled {
+			moves := k.movesOf(rebalance.Change{Partition: p, Nodes: p.Move.Nodes})
+			if p.Move.Begun {
+				underWay = append(underWay, moves...)
+			} else {
+				waiting = append(waiting, moves...)
+			}
+			continue
+		}
+		for _, r := range p.Replicas {
+			if old := p.Replica(r.Replaces); r.Joining && old != nil && old.Node != r.Node {
+				underWay = append(underWay,
+					Move{Partition: p, Replica: old.ID, From: old.Node, To: r.Node, Bytes: k.size(p.Group)})
+			}
+		}
+	}
+	return underWay, waiting
+}
+
+// movesOf lists the replicas that a change moves. Each new one takes the place of one that goes, as far as there are
+// both.
+func (k *knownLoads) movesOf(change rebalance.Change) []Move {
+	p := change.Partition
+	var out []Move
+	for _, r := range p.Replicas {
+		if r.Voter() && !slices.Contains(change.Nodes, r.Node) {
+			out = append(out, Move{Partition: p, Replica: r.ID, From: r.Node})
+		}
+	}
+	for i, n := range slices.DeleteFunc(slices.Clone(change.Nodes), func(n ident.NodeID) bool {
+		return slices.Contains(p.ReplicaNodes(), n)
+	}) {
+		if i == len(out) {
+			out = append(out, Move{Partition: p})
+		}
+		out[i].To, out[i].Bytes = n, k.size(p.Group)
+	}
+	return out
+}
+
+// SetReplication gives each partition of a topic n replicas. With dryRun it only returns the plan.
+func (r *requests) SetReplication(ctx context.Context, topic string, n int, dryRun bool) (Plan, error) {
+	ctx, cancel := context.WithTimeout(ctx, SubmitTimeout)
+	defer cancel()
+	switch {
+	case topic == metadata.OffsetsTopic || topic == metadata.TxnTopic || topic == metadata.MetaTopic:
+		return Plan{}, refuse("add nodes: up to cluster.replication_factor, each gets replicas by itself",
+			"the cluster itself sets the replication factor of %s", topic)
+	case n < 1:
+		return Plan{}, refuse("'chronik topic delete' removes a topic", "%d replicas: a partition needs at least one",
+			n)
+	}
+	return r.change(ctx, dryRun, ReasonReplication, func(s situation) (Plan, error) {
+		t := s.Image.Topic(topic)
+		if t == nil {
+			return Plan{}, refuse("'chronik topic list' shows the topics", "there is no topic %s", topic)
+		}
+		changes, blocked := s.Replication(t.Partitions, n)
+		return Plan{changes, blocked}, nil
+	})
+}
+
+// change stores the changes that plan returns, and plans again for groups that have changed in the meantime. It refuses
+// if some groups are blocked. The result is the first plan.
+func (r *requests) change(
+	ctx context.Context, dryRun bool, reason string, plan func(situation) (Plan, error),
+) (Plan, error) {
+	img, err := r.beginRequest(ctx)
+	if err != nil {
+		return Plan{}, err
+	}
+	first, err := plan(r.situation(img))
+	if err != nil || dryRun {
+		return first, err
+	}
+	for next := first; ; {
+		if len(next.Blocked) > 0 {
+			return next, blockedError(next.Blocked)
+		}
+		accepted := 0
+		if err := r.assign(ctx, assignments(next.Changes, reason), func(int) { accepted++ }); err != nil {
+			return first, err
+		}
+		if accepted == len(next.Changes) {
+			return first, nil
+		}
+		if next, err = plan(r.situation(r.metadata.Image())); err != nil {
+			return first, err
+		}
+	}
+}
+
+// blockedError is the refusal of a request because of groups that cannot be changed.
+func blockedError(blocked []rebalance.Blocked) error {
+	more := ""
+	if len(blocked) > 1 {
+		more = fmt.Sprintf(" (and %d more partitions)", len(blocked)-1)
+	}
+	return refuse("--dry-run lists all of them", "%s: %s%s", blocked[0].Partition.Name(), blocked[0].Reason, more)
+}
+
+// Drain sets whether a node is to be emptied. The mover then gives its replicas to other nodes, and its leaderships go
+// to other voters at once. With on = false the node keeps the replicas that have not moved yet. The plan lists the
+// groups that are concerned.
+func (r *requests) Drain(ctx context.Context, node ident.NodeID, on, dryRun bool) (Plan, error) {
+	ctx, cancel := context.WithTimeout(ctx, SubmitTimeout)
+	defer cancel()
+	img, err := r.beginRequest(ctx)
+	if err != nil {
+		return Plan{}, err
+	}
+	s := r.situation(img)
+	if err := s.mayLeave(node, on); err != nil {
+		return Plan{}, err
+	}
+	var plan Plan
+	if on {
+		plan.Changes, plan.Blocked = s.drained(node)
+	} else {
+		plan.Changes = s.stays(node)
+	}
+	switch {
+	case dryRun:
+		return plan, nil
+	case len(plan.Blocked) > 0:
+		return plan, blockedError(plan.Blocked)
+	}
+	_, err = r.Submit(ctx, &metadata.DrainBroker{Node: node, Draining: on})
+	return plan, err
+}
+
+// stays lists the groups that leave a node only because it drains, with their present nodes.
+func (s situation) stays(node ident.NodeID) []rebalance.Change {
+	var out []rebalance.Change
+	for p := range s.Image.Groups() {
+		if p.Move != nil && p.Move.Reason == ReasonDrain && p.OnNode(node) != nil &&
+			!slices.Contains(p.Move.Nodes, node) {
+			out = append(out, rebalance.Change{Partition: p, Nodes: p.ReplicaNodes()})
+		}
+	}
+	return out
+}
+
+// mayLeave returns why a node cannot leave the cluster, or nil. If it does not leave, it only has to be known.
+func (s situation) mayLeave(node ident.NodeID, leaves bool) error {
+	if s.Image.Broker(node) == nil {
+		return refuse("'chronik status' shows the nodes", "node %d is not in the cluster", node)
+	}
+	if !leaves {
+		return nil
+	}
+	others, alive, away := 0, 0, []string(nil)
+	for _, b := range s.Image.Brokers() {
+		switch {
+		case b.Node == node:
+			continue
+		case s.Alive(b.Node):
+			alive++
+		default:
+			away = append(away, b.Node.String())
+		}
+		others++
+	}
+	switch {
+	case others == 0:
+		return refuse("add another node first", "node %d is the only node of the cluster", node)
+	case alive <= others/2:
+		return refuse(fmt.Sprintf("start node %s, or remove it first if it is lost", strings.Join(away, " and node ")),
+			"without node %d, only %d of the other %d nodes would run, which is no majority", node, alive, others)
+	}
+	return nil
+}
+
+// RemoveNode removes a node from the cluster for good. It refuses while the node has replicas. If the node drains, its
+// vote in the metadata group is on the way to another node, and RemoveNode waits for that.
+func (r *requests) RemoveNode(ctx context.Context, node ident.NodeID) error {
+	return r.RemoveNodeBy(ctx, &metadata.RetireBroker{Node: node, Forever: true}, node)
+}
+
+// RemoveNodeBy is RemoveNode with the given command, which contains the identity of the client that has asked for the
+// removal.
+func (r *requests) RemoveNodeBy(ctx context.Context, retire metadata.Command, node ident.NodeID) error {
+	ctx, cancel := context.WithTimeout(ctx, SubmitTimeout)
+	defer cancel()
+	if err := r.ReadMetadata(ctx); err != nil {
+		return fmt.Errorf("%w: %w", ErrNotRead, err)
+	}
+	img := r.metadata.Image()
+	if err := r.situation(img).mayLeave(node, true); err != nil {
+		return err
+	}
+	drain := fmt.Sprintf("'chronik cluster drain %d' moves them to other nodes", node)
+	if held := heldBy(img, node); len(held) > 0 {
+		return refuse(drain, "node %d still has %d replicas, among them %s", node, len(held), held[0])
+	}
+	if onlyVoter(img, node) && !drains(img, node) {
+		return refuse(drain, "node %d has the only replica of %s that votes", node, metadata.MetaTopic)
+	}
+	if _, err := r.metadata.WaitUntil(ctx,
+		func(img *metadata.Image) bool { return !onlyVoter(img, node) }); err != nil {
+		return fmt.Errorf("no other node has got a vote in %s yet: %w", metadata.MetaTopic, err)
+	}
+	_, err := r.Submit(ctx, retire)
+	// since the check
+	if inUse := (*metadata.Error)(nil); errors.Is(err, metadata.ErrBrokerInUse) && errors.As(err, &inUse) {
+		return refuse(drain, "%s", inUse.Message)
+	}
+	return err
+}
+
+// heldBy lists the groups that have a replica on a node, except the metadata group.
+func heldBy(img *metadata.Image, node ident.NodeID) []string {
+	var held []string
+	for p := range img.PartitionsOn(node) {
+		if p.Kind != ident.KindMetadata {
+			held = append(held, p.Name())
+		}
+	}
+	return held
+}
+
+// onlyVoter reports whether no other node has a replica of the metadata group that votes and is not lost.
+func onlyVoter(img *metadata.Image, node ident.NodeID) bool {
+	return !slices.ContainsFunc(img.Meta.Replicas, func(r metadata.Replica) bool {
+		return r.Node != node && r.Voter() && !r.Lost
+	})
+}
+
+// keepLeader lets a leader that leaves stay for one more change if the replica that shall lead after the move gets its
+// vote only now. Then the leadership moves once. Without that, an old voter would lead for a few seconds, and clients
+// would wait for a new leader twice.
+func keepLeader(p *metadata.Partition, step metadata.Step, st metadata.GroupStatus) metadata.Step {
+	moves := p != nil && p.Move != nil && p.Move.Begun
+	if !moves || step.Kind != metadata.StepChangeVoters || !slices.Contains(step.Remove, st.Leader) {
+		return step
+	}
+	next := successors(p)[0].ID
+	if slices.ContainsFunc(step.Add, func(r metadata.Replica) bool { return r.ID == next }) {
+		step.Remove = slices.DeleteFunc(slices.Clone(step.Remove),
+			func(id ident.ReplicaID) bool { return id == st.Leader })
+	}
+	return step
+}
+
+// handOverLeadership transfers the leadership if step removes r, which leads. Without that, the group would wait an
+// election timeout for a new leader. The new leader takes the step. It returns false if there is nothing to transfer or
+// no voter is close enough to the end of the log.
+func (c *Controller) handOverLeadership(
+	r *raftgroup.Replica, p *metadata.Partition, step metadata.Step, st metadata.GroupStatus,
+) bool {
+	target := transferTarget(p, step, st)
+	if target == 0 || r.Group() == ident.MetaGroup {
+		return false
+	}
+	r.TransferLeadership(target)
+	c.log.Info("handed over leadership of a replica that moves", "group", uint64(r.Group()), "replica",
+		uint64(r.Spec().Replica), "to", uint64(target))
+	return true
+}
+
+// transferTarget returns the voter that should lead when step removes the leader, 0 if there is none. It is the first
+// in the order that the group will have, so that the leadership need not move again soon.
+func transferTarget(p *metadata.Partition, step metadata.Step, st metadata.GroupStatus) ident.ReplicaID {
+	if step.Kind != metadata.StepChangeVoters || !slices.Contains(step.Remove, st.Leader) {
+		return 0
+	}
+	for _, r := range successors(p) {
+		pr := st.Progress[r.ID]
+		near := pr.Active && !pr.Halted && pr.Match+metadata.CatchUpEntries >= st.Commit
+		if near && slices.Contains(st.Voters, r.ID) && !slices.Contains(step.Remove, r.ID) {
+			return r.ID
+		}
+	}
+	return 0
+}

@@ -1,0 +1,163 @@
+package controller
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/rebalance"
+)
+
+// TestTransferTarget is a group that moves from the nodes 1, 2, 3 to 4, 3, 2.
+func TestTransferTarget(t *testing.T) {
+	p := &metadata.Partition{
+		Replicas: []metadata.Replica{
+			{ID: 1, Node: 1}, {ID: 2, Node: 2}, {ID: 3, Node: 3}, {ID: 4, Node: 4, Joining: true},
+		},
+		Move: &metadata.Move{Nodes: []ident.NodeID{4, 3, 2}, Begun: true},
+	}
+	st := metadata.GroupStatus{
+		Voters: []ident.ReplicaID{1, 2, 3}, Commit: 1000,
+		Progress: map[ident.ReplicaID]metadata.Progress{
+			1: {Match: 1010, Active: true}, 2: {Match: 1000, Active: true}, 3: {Match: 900, Active: true},
+			4: {Match: 1010, Active: true},
+		},
+	}
+	out := metadata.Step{
+		Kind: metadata.StepChangeVoters, Add: []metadata.Replica{{ID: 4}}, Remove: []ident.ReplicaID{1},
+	}
+	far := map[ident.ReplicaID]metadata.Progress{
+		1: {Match: 1010, Active: true}, 2: {Match: 700, Active: true}, 3: {Match: 1000},
+	}
+	halted := map[ident.ReplicaID]metadata.Progress{
+		1: {Match: 1010, Active: true}, 2: {Match: 900, Active: true}, 3: {Match: 1000, Active: true, Halted: true},
+	}
+	for name, c := range map[string]struct {
+		leader ident.ReplicaID
+		step   metadata.Step
+		st     metadata.GroupStatus
+		want   ident.ReplicaID
+	}{
+		"the next in the order": {1, out, st, 3},
+		"another goes":          {2, out, st, 0},
+		"only a learner goes": {
+			1, metadata.Step{Kind: metadata.StepRemoveLearner, Remove: []ident.ReplicaID{1}}, st, 0,
+		},
+		"all far or away":    {1, out, metadata.GroupStatus{Voters: st.Voters, Commit: 1000, Progress: far}, 0},
+		"one that is halted": {1, out, metadata.GroupStatus{Voters: st.Voters, Commit: 1000, Progress: halted}, 2},
+		"alone": {
+			1, out, metadata.GroupStatus{Voters: []ident.ReplicaID{1}, Commit: 1000, Progress: st.Progress}, 0,
+		},
+	} {
+		c.st.Leader = c.leader
+		if got := transferTarget(p, c.step, c.st); got != c.want {
+			t.Errorf("%s: %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+// TestMayLeave: a node leaves only if a majority of the others runs. The error has advice that helps.
+func TestMayLeave(t *testing.T) {
+	for _, c := range []struct {
+		name         string
+		nodes        int
+		down         []int
+		node         int
+		want, advice string // "": it may leave
+	}{
+		{"of three", 3, nil, 3, "", ""},
+		{"of two", 2, nil, 1, "", ""},
+		{"a dead one", 3, []int{2}, 2, "", ""},
+		{"a dead one of two", 2, []int{2}, 2, "", ""},
+		{"one of five, one is dead", 5, []int{2}, 1, "", ""},
+		{"unknown", 3, nil, 9, "node 9 is not in the cluster", "chronik status"},
+		{"the only one", 1, nil, 1, "node 1 is the only node", "add another node"},
+		{
+			"one of three, one is dead", 3,
+			[]int{2},
+			1, "without node 1, only 1 of the other 2 nodes would run",
+			"start node 2, or remove it first",
+		},
+		{
+			"one of five, two are dead", 5,
+			[]int{2, 4},
+			1, "without node 1, only 2 of the other 4 nodes would run",
+			"start node 2 and node 4, or",
+		},
+	} {
+		m := newModel(t, c.nodes)
+		m.Image = m.img()
+		for _, n := range c.down {
+			m.down[ident.NodeID(n)] = time.Minute
+		}
+		err := m.mayLeave(ident.NodeID(c.node), true)
+		if c.want == "" && err == nil {
+			continue
+		}
+		refused := errors.Is(err, ErrRefused) && strings.Contains(err.Error(), c.want)
+		if c.want == "" || !refused || !strings.Contains(hint.Of(err), c.advice) {
+			t.Errorf("%s: %v; %s", c.name, err, hint.Of(err))
+		}
+	}
+}
+
+// TestMovesOf shows changes of a group as moves of single replicas.
+func TestMovesOf(t *testing.T) {
+	p := &metadata.Partition{
+		Replicas: []metadata.Replica{
+			{ID: 11, Node: 1}, {ID: 12, Node: 2}, {ID: 13, Node: 3}, {ID: 14, Node: 4, Joining: true},
+		},
+	}
+	for _, c := range []struct {
+		nodes []ident.NodeID
+		want  string
+	}{
+		{[]ident.NodeID{3, 2, 1}, ""},
+		{[]ident.NodeID{1, 4, 3}, "12:2-4 "},
+		{[]ident.NodeID{6, 5, 2}, "11:1-6 13:3-5 "},
+		{[]ident.NodeID{2}, "11:1-0 13:3-0 "},
+		{[]ident.NodeID{1, 2, 3, 5}, "0:0-5 "},
+		{[]ident.NodeID{4, 5, 6, 1, 2}, "13:3-4 0:0-5 0:0-6 "},
+	} {
+		got := ""
+		for _, m := range new(knownLoads).movesOf(rebalance.Change{Partition: p, Nodes: c.nodes}) {
+			got += fmt.Sprintf("%d:%d-%d ", m.Replica, m.From, m.To)
+		}
+		if got != c.want {
+			t.Errorf("%v: %q, want %q", c.nodes, got, c.want)
+		}
+	}
+}
+
+// TestOwnNodeIsNotAway: a node has no connection with itself. Otherwise the leader of the metadata group would give its
+// vote to a learner after some minutes, and moves to its node would never end.
+func TestOwnNodeIsNotAway(t *testing.T) {
+	c := New(Options{Node: 1})
+	c.away.start = time.Now().Add(-time.Hour)
+	if own, other := c.away.since(1), c.away.since(2); own != 0 || other < time.Hour {
+		t.Errorf("away: node 1 itself for %v, node 2, which never connected, for %v", own, other)
+	}
+}
+
+// olderBroker is a node beside one of an older release.
+type olderBroker struct{ Broker }
+
+func (olderBroker) Older(int) []ident.NodeID { return []ident.NodeID{3} }
+
+// TestDryRunsBesideAnOlderNode: they are refused like the real runs.
+func TestDryRunsBesideAnOlderNode(t *testing.T) {
+	r := &requests{planner: &planner{broker: olderBroker{}}}
+	for _, dry := range []bool{false, true} {
+		_, err1 := r.Rebalance(t.Context(), dry)
+		_, err2 := r.Drain(t.Context(), 1, true, dry)
+		_, err3 := r.SetReplication(t.Context(), "t", 2, dry)
+		if got := fmt.Sprint(err1, err2, err3); strings.Count(got, "older release") != 3 {
+			t.Errorf("dry run %v: %s", dry, got)
+		}
+	}
+}

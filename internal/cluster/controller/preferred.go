@@ -1,0 +1,263 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/transport"
+)
+
+const (
+	// preferredEvery is the time between two looks at the leaderships of a node that drains.
+	preferredEvery = time.Second
+	// returnEvery is the time between two rounds in which leaderships return to their preferred leaders, and returnMost
+	// the number that returns in each. Every round makes clients look for leaders, so there are few rounds.
+	returnEvery = 5 * time.Second
+	returnMost  = 50
+	// settleAfter is how long a node must be connected before leaderships return to it. A node that keeps restarting
+	// gets none.
+	settleAfter = 5 * time.Second
+	// handOversAtOnce bounds the leaderships that a node hands over at the same time. They share the syncs of the
+	// disks, so a hundred take little longer than one. In small steps each of them would delay clients again: a produce
+	// request with records for many partitions waits for those that are on their way.
+	handOversAtOnce = 100
+	// handOverMost is the time after which the next ones do not wait any longer for a leadership that has not moved.
+	handOverMost = time.Second
+)
+
+// handOver is the leadership of one group, and the follower that shall get it.
+type handOver struct {
+	replica *raftgroup.Replica
+	term    ident.Term
+	to      raftgroup.Follower
+}
+
+// leaderships hands over leaderships of groups.
+type leaderships struct {
+	*view
+	peers
+	balance bool // Options.BalanceLeaders
+	sources interface {
+		CutOff(ident.GroupID, ident.NodeID) bool
+	}
+}
+
+// peers asks other nodes.
+type peers interface {
+	askPeers(ctx context.Context, method transport.Method[struct{}, []byte]) map[ident.NodeID]nodeSet
+	electAt(ctx context.Context, leader ident.NodeID, groups []ident.GroupID) elections
+}
+
+// followPreferred transfers leaderships of this node to the preferred leader of each group, the first node of
+// Partition.ReplicaNodes that is not gone. The metadata decides the order, and so how the leaderships are spread. If
+// this node drains, all leaderships go to the next voters that can lead.
+//
+// Leadership does not go back and forth with watchReach: the preferred leader must reach every member that this node
+// reaches. Nor does it with a full disk: a node that refuses records gets no leadership. Nor with a
+// node that does not reach the source of a mirror, or lacks the object store of a tiered topic.
+func (l *leaderships) followPreferred(ctx context.Context) {
+	tried := map[ident.GroupID]handOvers{}
+	var returned time.Time // when leaderships returned last
+	for range task.Every(ctx, preferredEvery) {
+		img := l.metadata.Image()
+		leave := drains(img, l.node)
+		if !leave && (!l.balance || time.Since(returned) < returnEvery) {
+			continue
+		}
+		due := l.misplaced(ctx, img, leave)
+		if len(due) == 0 {
+			clear(tried)
+			continue
+		}
+		due = slices.DeleteFunc(due, func(h handOver) bool { return !tried[h.replica.Group()].due(h.term, time.Now()) })
+		if len(due) == 0 {
+			continue
+		}
+		if !leave {
+			due = due[:min(len(due), max(returnMost, len(due)/8))]
+			returned = time.Now()
+		}
+		for _, h := range due {
+			g := h.replica.Group()
+			tried[g] = tried[g].next(h.term, time.Now())
+		}
+		l.log.Info("handing over leaderships", "groups", len(due), "draining", leave)
+		l.handOverAll(ctx, due)
+	}
+}
+
+// drains reports whether a node is being emptied.
+func drains(img *metadata.Image, node ident.NodeID) bool {
+	b := img.Broker(node)
+	return b != nil && b.Draining
+}
+
+// misplaced lists the leaderships that this node should hand over now. With leave these are all, also that of the
+// metadata group, which otherwise has no preferred leader: each change of its leader interrupts the work on the
+// cluster.
+func (l *leaderships) misplaced(ctx context.Context, img *metadata.Image, leave bool) []handOver {
+	var led []*raftgroup.Replica
+	for _, r := range l.groups.Replicas() {
+		if !r.IsLeader() {
+			continue
+		}
+		p := img.Partition(r.Group())
+		if p != nil && (leave || p.Kind != ident.KindMetadata && preferredLeader(p) != l.node) {
+			led = append(led, r)
+		}
+	}
+	if len(led) == 0 {
+		return nil
+	}
+	check := l.newFitness(ctx, img)
+	var due []handOver
+	for _, r := range led {
+		st := r.Status()
+		to := nextLeader(img.Partition(r.Group()), l.node, leave, l.gone, func(id ident.ReplicaID) bool {
+			f := followerOf(st, id)
+			return f != nil && (leave || l.mayReturn(r.Group(), f.Node)) && check.unfit(st, *f) == ""
+		})
+		if to != 0 && st.Role == raftgroup.RoleLeader {
+			due = append(due, handOver{replica: r, term: st.Term, to: *followerOf(st, to)})
+		}
+	}
+	return due
+}
+
+// mayReturn reports whether a node may get the leadership of a group back.
+func (l *leaderships) mayReturn(group ident.GroupID, node ident.NodeID) bool {
+	return l.away.connectedFor(node) >= settleAfter && !l.sources.CutOff(group, node)
+}
+
+// preferredLeader returns the node that should lead the group.
+func preferredLeader(p *metadata.Partition) ident.NodeID {
+	for _, r := range p.Replicas {
+		if r.Voter() {
+			return r.Node
+		}
+	}
+	return 0
+}
+
+// nextLeader returns the voter that should lead the group in place of the one on node, 0 if there is none. Only the
+// preferred leader is better than the present one, or the next voter if that one's node is gone, and none is while
+// the group moves: its preferred leader may be the one that leaves, and may just have handed over for that. With
+// leave, any voter is better, the first of successors most.
+func nextLeader(
+	p *metadata.Partition, node ident.NodeID, leave bool, gone func(ident.NodeID) bool,
+	canLead func(ident.ReplicaID) bool,
+) ident.ReplicaID {
+	if !leave && p.Move != nil && p.Move.Begun {
+		return 0
+	}
+	voters := p.Replicas
+	if leave {
+		voters = successors(p)
+	}
+	for _, r := range voters {
+		switch {
+		case !r.Voter() || r.Node != node && gone(r.Node):
+			continue
+		case r.Node != node && !r.Lost && canLead(r.ID):
+			return r.ID
+		case !leave:
+			return 0
+		}
+	}
+	return 0
+}
+
+// successors returns the group's replicas in the order in which they shall lead after its move, those that leave last.
+func successors(p *metadata.Partition) []metadata.Replica {
+	place := func(r metadata.Replica) int {
+		if i := slices.Index(p.TargetNodes(), r.Node); i >= 0 {
+			return i
+		}
+		return len(p.TargetNodes())
+	}
+	return slices.SortedStableFunc(slices.Values(p.Replicas), func(a, b metadata.Replica) int {
+		return cmp.Compare(place(a), place(b))
+	})
+}
+
+func followerOf(st raftgroup.Status, id ident.ReplicaID) *raftgroup.Follower {
+	if i := slices.IndexFunc(st.Followers, func(f raftgroup.Follower) bool { return f.Replica == id }); i >= 0 {
+		return &st.Followers[i]
+	}
+	return nil
+}
+
+// fitness has this node's knowledge of the others when it hands over leaderships.
+type fitness struct {
+	img  *metadata.Image
+	gone func(ident.NodeID) bool
+	// mine are the nodes that this node reaches, theirs those that each node reaches that serves clients.
+	mine   nodeSet
+	theirs map[ident.NodeID]nodeSet
+}
+
+func (l *leaderships) newFitness(ctx context.Context, img *metadata.Image) fitness {
+	return fitness{img: img, gone: l.gone, mine: setOf(l.Reached()), theirs: l.askPeers(ctx, methodServing)}
+}
+
+// unfit returns why a follower cannot take over the leadership now, "" if it can.
+func (k fitness) unfit(st raftgroup.Status, f raftgroup.Follower) string {
+	switch {
+	case f.Learner:
+		return fmt.Sprintf("the replica on node %d does not vote", f.Node)
+	case !f.Alive:
+		return fmt.Sprintf("node %d is not connected", f.Node)
+	case f.Waits:
+		return fmt.Sprintf("the replica on node %d waits for a file from another replica", f.Node)
+	case f.Halted:
+		return fmt.Sprintf("the replica on node %d is damaged and waits to be replaced", f.Node)
+	case f.Full:
+		return fmt.Sprintf("the disk of node %d is full", f.Node)
+	case f.State != "StateReplicate" || f.Lag > metadata.CatchUpEntries:
+		return fmt.Sprintf("node %d has not caught up: it lacks %d entries", f.Node, f.Lag)
+	case drains(k.img, f.Node):
+		return fmt.Sprintf("node %d is being drained", f.Node)
+	case k.theirs[f.Node] == nil:
+		return fmt.Sprintf("node %d does not serve clients yet", f.Node)
+	}
+	for _, m := range st.Members {
+		if k.mine[m.Node] && !k.theirs[f.Node][m.Node] {
+			return fmt.Sprintf("node %d does not reach node %d", f.Node, m.Node)
+		}
+	}
+	return ""
+}
+
+// readySoon reports whether an unfit follower is probably fit in a moment: its node has just started, or the leader is
+// comparing their logs.
+func (k fitness) readySoon(f raftgroup.Follower) bool {
+	return f.Alive && (f.State == "StateProbe" || k.theirs[f.Node] == nil)
+}
+
+// handOverAll transfers leaderships, at most handOversAtOnce at the same time. It returns after each group has another
+// leader or has had handOverMost to get one.
+func (l *leaderships) handOverAll(ctx context.Context, due []handOver) {
+	for batch := range slices.Chunk(due, handOversAtOnce) {
+		for _, h := range batch {
+			h.replica.TransferLeadership(h.to.Replica)
+		}
+		most, cancel := context.WithTimeout(ctx, handOverMost)
+		l.await(most, func() bool {
+			return !slices.ContainsFunc(batch, func(h handOver) bool {
+				now := l.leaders.Get(h.replica.Group())
+				return now.Node == 0 || now.Term <= h.term
+			})
+		})
+		cancel()
+		if ctx.Err() != nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,302 @@
+package controller
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/leaders"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/transport"
+)
+
+const (
+	// reachAfter is the time a node must be out of reach before leaderships move to a node that reaches it.
+	reachAfter = 2 * time.Second
+	// reachEvery is the time between two checks, and the time that a peer has to answer.
+	reachEvery = time.Second
+	// maxReached bounds the nodes in an answer.
+	maxReached = 1 << 10
+)
+
+// view reads this node's knowledge of the cluster. It changes nothing there.
+type view struct {
+	node     ident.NodeID
+	metadata *metadata.Store
+	leaders  *leaders.Table
+	groups   interface {
+		Replicas() []*raftgroup.Replica
+		Replica(group ident.GroupID) *raftgroup.Replica
+		Silent(node ident.NodeID) bool
+		Full(node ident.NodeID) bool
+	}
+	connections interface {
+		Connected(node ident.NodeID) bool
+		Peers() []transport.PeerStatus
+	}
+	away *absence
+	log  *slog.Logger
+}
+
+// nodeSet is a set of nodes.
+type nodeSet map[ident.NodeID]bool
+
+// watchReach transfers leaderships away from this node, in groups that have a member on a node that this node does not
+// reach, if a follower's node reaches more of the members. Raft alone does not do that: the majority hears the leader
+// and elects no other. The member would have no leader, and its node no metadata, until the network is repaired.
+// Leadership does not go back and forth, because each new leader reaches more of the group than the one before. When
+// the network is repaired, followPreferred returns it. A dead node changes nothing, because no node reaches it. If no
+// node reaches all members, the one that reaches most of them leads.
+func (l *leaderships) watchReach(ctx context.Context) {
+	tried := map[ident.GroupID]handOvers{}
+	for range task.Every(ctx, reachEvery) {
+		led := l.ledWithAway()
+		if len(led) == 0 {
+			clear(tried)
+			continue
+		}
+		mine, theirs := setOf(l.Reached()), l.askPeers(ctx, methodReached)
+		for _, r := range led {
+			st := r.Status()
+			to := betterPlaced(st, mine, theirs)
+			h := tried[st.Group]
+			if to == nil || !h.due(st.Term, time.Now()) {
+				continue
+			}
+			tried[st.Group] = h.next(st.Term, time.Now())
+			l.log.Info("handing over leadership: a follower reaches nodes that this one does not",
+				"group", st.Name, "term", uint64(st.Term), "replica", uint64(to.Replica), "peer", int32(to.Node))
+			r.TransferLeadership(to.Replica)
+		}
+	}
+}
+
+// handOvers are the attempts to transfer one group's leadership in one term. During an attempt the group accepts no
+// records, for up to an election timeout. So the pause after a failed attempt doubles.
+type handOvers struct {
+	term  ident.Term
+	at    time.Time // of the last attempt
+	pause time.Duration
+}
+
+const (
+	handOverPause    = 4 * time.Second
+	handOverPauseMax = time.Minute
+)
+
+// due reports whether it is time for an attempt.
+func (h handOvers) due(term ident.Term, now time.Time) bool {
+	return h.term != term || now.Sub(h.at) >= h.pause
+}
+
+// next returns h after an attempt.
+func (h handOvers) next(term ident.Term, now time.Time) handOvers {
+	if h.term != term {
+		return handOvers{term, now, handOverPause}
+	}
+	return handOvers{term, now, min(2*h.pause, handOverPauseMax)}
+}
+
+// ledWithAway lists the replicas that lead a group with a member whose node has been out of reach for reachAfter.
+func (l *leaderships) ledWithAway() []*raftgroup.Replica {
+	isAway := func(m raftgroup.Member) bool { return l.away.since(m.Node) >= reachAfter }
+	var led []*raftgroup.Replica
+	for _, r := range l.groups.Replicas() {
+		if r.IsLeader() && slices.ContainsFunc(r.Status().Members, isAway) {
+			led = append(led, r)
+		}
+	}
+	return led
+}
+
+// Reached lists this node, first, and the nodes that it is connected with.
+func (v *view) Reached() []ident.NodeID {
+	nodes := []ident.NodeID{v.node}
+	for _, p := range v.connections.Peers() {
+		if p.Up {
+			nodes = append(nodes, p.Node)
+		}
+	}
+	return nodes
+}
+
+// Alive reports whether node answers. A node that is connected and silent is not alive: requests sent there would wait
+// for their time limit.
+func (v *view) Alive(node ident.NodeID) bool {
+	return node == v.node || v.connections.Connected(node) && !v.groups.Silent(node)
+}
+
+// gone reports whether a node has been away for so long that others shall lead its groups in the order of their
+// replicas.
+func (v *view) gone(node ident.NodeID) bool { return v.away.since(node) >= settleAfter }
+
+// firstOf returns the first of the nodes that is not gone.
+func (v *view) firstOf(nodes []ident.NodeID) ident.NodeID {
+	for _, n := range nodes {
+		if !v.gone(n) {
+			return n
+		}
+	}
+	return 0
+}
+
+func setOf(nodes []ident.NodeID) nodeSet {
+	set := make(nodeSet, len(nodes))
+	for _, n := range nodes {
+		set[n] = true
+	}
+	return set
+}
+
+// askPeers asks the connected peers which nodes they reach, by methodReached or methodServing. Peers that do not answer
+// in time are left out, and so are old ones that do not know the method.
+func (c *Controller) askPeers(
+	ctx context.Context, method transport.Method[struct{}, []byte],
+) map[ident.NodeID]nodeSet {
+	ctx, cancel := context.WithTimeout(ctx, reachEvery)
+	defer cancel()
+	var wg sync.WaitGroup
+	var mu sync.Mutex
+	all := map[ident.NodeID]nodeSet{}
+	for _, node := range c.Reached()[1:] {
+		wg.Go(func() {
+			b, err := method.Call(ctx, c.opt.Transport, node, struct{}{})
+			if err != nil {
+				return
+			}
+			nodes, err := decodeReached(b)
+			if err != nil {
+				c.log.Warn("peer answered wrongly", "peer", int32(node), "err", err)
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			all[node] = setOf(nodes)
+		})
+	}
+	wg.Wait()
+	return all
+}
+
+// serveReached answers methodReached.
+func (c *Controller) serveReached(context.Context, transport.PeerInfo, struct{}) ([]byte, error) {
+	return encodeReached(c.Reached()), nil
+}
+
+// serveServing answers methodServing.
+func (c *Controller) serveServing(context.Context, transport.PeerInfo, struct{}) ([]byte, error) {
+	if !c.opt.Broker.Serving() {
+		return nil, errNotServing
+	}
+	return encodeReached(c.Reached()), nil
+}
+
+// encodeReached encodes the answer to methodReached and methodServing: 4 bytes for each node, big-endian.
+func encodeReached(nodes []ident.NodeID) []byte {
+	var b []byte
+	for _, node := range nodes {
+		b = binary.BigEndian.AppendUint32(b, uint32(node))
+	}
+	return b
+}
+
+func decodeReached(b []byte) ([]ident.NodeID, error) {
+	if len(b)%4 != 0 || len(b) > 4*maxReached {
+		return nil, fmt.Errorf("%s: answer of %d bytes", methodReached, len(b))
+	}
+	nodes := make([]ident.NodeID, 0, len(b)/4)
+	for at := 0; at < len(b); at += 4 {
+		node := ident.NodeID(binary.BigEndian.Uint32(b[at:]))
+		if node <= 0 {
+			return nil, fmt.Errorf("%s: node id %d at byte %d", methodReached, node, at)
+		}
+		nodes = append(nodes, node)
+	}
+	return nodes, nil
+}
+
+// betterPlaced returns the voter that should lead instead, nil if there is none. It follows closely, and its node
+// reaches more of the group's members than the leader's node does. Of several voters, it is the one that reaches most.
+func betterPlaced(st raftgroup.Status, mine nodeSet, theirs map[ident.NodeID]nodeSet) *raftgroup.Follower {
+	count := func(set nodeSet) (n int) {
+		for _, m := range st.Members {
+			if set[m.Node] {
+				n++
+			}
+		}
+		return n
+	}
+	var best *raftgroup.Follower
+	most := count(mine)
+	for i := range st.Followers {
+		f := &st.Followers[i]
+		mayLead := f.Alive && !f.Learner && !f.Halted && !f.Full
+		if !mayLead || f.State != "StateReplicate" || f.Lag > metadata.CatchUpEntries {
+			continue
+		}
+		if n := count(theirs[f.Node]); n > most {
+			best, most = f, n
+		}
+	}
+	return best
+}
+
+// PeerUp is called when node is connected.
+func (v *view) PeerUp(node ident.NodeID) { v.away.set(node, true) }
+
+// PeerDown is called when node is not connected any more.
+func (v *view) PeerDown(node ident.NodeID) { v.away.set(node, false) }
+
+// JustLost reports whether the connection to node ended within the time lately, and there is no new one.
+func (v *view) JustLost(node ident.NodeID, lately time.Duration) bool {
+	return node != v.node && !v.connections.Connected(node) && v.away.since(node) < lately
+}
+
+// absence records since when each peer is out of reach or connected.
+type absence struct {
+	mu    sync.Mutex
+	from  map[ident.NodeID]time.Time // when the last connection began, or ended if the peer is not up
+	up    nodeSet
+	start time.Time
+}
+
+func newAbsence() *absence {
+	return &absence{from: map[ident.NodeID]time.Time{}, up: nodeSet{}, start: time.Now()}
+}
+
+func (a *absence) set(node ident.NodeID, up bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.up[node], a.from[node] = up, time.Now()
+}
+
+// connectedFor returns for how long node has been connected, 0 if it is not.
+func (a *absence) connectedFor(node ident.NodeID) time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.up[node] {
+		return 0
+	}
+	return time.Since(a.from[node])
+}
+
+// since returns for how long node has been out of reach, 0 if it is connected. For a peer that was never connected it
+// is the time since the controller was made.
+func (a *absence) since(node ident.NodeID) time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.up[node] {
+		return 0
+	}
+	if from, ok := a.from[node]; ok {
+		return time.Since(from)
+	}
+	return time.Since(a.start)
+}

@@ -1,0 +1,11 @@
+// Package cluster knows which nodes, topics and replicas exist, and makes each node match that.
+//
+//	metadata                   the state machine of the cluster's metadata
+//	topicconfig, groupconfig   the settings of topics; those of consumer groups and share groups
+//	controller                 starts, moves and removes the replicas of a node, and balances the leaders
+//	rebalance                  plans on which nodes the replicas shall be
+//	identity                   finds out whether a data directory is the node's own, an older copy or empty
+//	membership                 how a node joins, rejoins after it was wiped or restored, and leaves
+//	leaders, gossip            the leader of each Raft group; how the nodes tell each other
+//	peers                      asks one node, a leader or all nodes
+package cluster

@@ -1,0 +1,148 @@
+package identity
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/invariant"
+	"chronik/internal/base/vfs"
+)
+
+// A data directory gets another store offline, in these steps. Package restore does the steps between Announce and
+// Adopt:
+//
+//	Hold            takes the LOCK, so that no node runs in the directory
+//	Announce        writes store.id.recovered: all files of the new store are durable beside the old ones
+//	                … the other files are exchanged …
+//	Adopt           writes the content of store.id.recovered to store.id, then removes store.id.recovered
+//
+// Before Announce nothing has changed. After it, only a program that continues these steps can open the directory:
+// OpenStore refuses it. The old store.id stays under another name.
+
+// ErrRecovering means that a recovery of the directory was begun and not finished.
+var ErrRecovering = errors.New("a recovery of the data directory was interrupted")
+
+const (
+	// RecoveredSuffix marks a file that will replace the file with the name before the suffix.
+	RecoveredSuffix = ".recovered"
+	// BeforeSuffix marks a file that a recovery has replaced. The old store's id follows.
+	BeforeSuffix = ".before-recovery-"
+)
+
+// Identity is the content of store.id.
+type Identity struct {
+	Node    ident.NodeID
+	Store   ident.StoreID
+	Cluster string
+	State   State
+}
+
+// Holding is a data directory that is locked, so that no node runs in it.
+type Holding struct {
+	fs   vfs.FS
+	dir  string
+	lock io.Closer
+}
+
+// Hold locks dir, which must exist, and changes nothing else.
+func Hold(fsys vfs.FS, dir string) (*Holding, error) {
+	if _, err := fsys.Stat(dir); err != nil {
+		return nil, err
+	}
+	lock, err := lockDirectory(fsys, dir)
+	if err != nil {
+		return nil, err
+	}
+	return &Holding{fs: fsys, dir: dir, lock: lock}, nil
+}
+
+// Close unlocks the directory.
+func (h *Holding) Close() error { return h.lock.Close() }
+
+// Identity reads store.id. It returns fs.ErrNotExist if there is none.
+func (h *Holding) Identity() (Identity, error) { return h.identity(fileName) }
+
+// Announced reads store.id.recovered. It returns fs.ErrNotExist if there is none.
+func (h *Holding) Announced() (Identity, error) { return h.identity(fileName + RecoveredSuffix) }
+
+func (h *Holding) identity(name string) (Identity, error) {
+	c, err := read(h.fs, path.Join(h.dir, name))
+	if err != nil {
+		return Identity{}, err
+	}
+	return Identity{Node: c.Node, Store: c.Store, Cluster: c.Cluster, State: c.State}, nil
+}
+
+// Announce makes it durable that the directory will become a store of a new cluster, whose only member it is at
+// first.
+func (h *Holding) Announce(node ident.NodeID, store ident.StoreID, cluster string) error {
+	c := content{Node: node, Store: store, State: Member, Cluster: cluster}
+	if err := c.check(); err != nil {
+		return err
+	}
+	b, err := encode(c)
+	if err != nil {
+		return err
+	}
+	return vfs.WriteFileSync(h.fs, path.Join(h.dir, fileName+RecoveredSuffix), b, vfs.CategoryNode)
+}
+
+// Adopt makes the announced store the directory's store. The marker file is removed last, so the step can be repeated
+// after a crash.
+func (h *Holding) Adopt() error {
+	name := path.Join(h.dir, fileName)
+	next, err := read(h.fs, name+RecoveredSuffix)
+	if err != nil {
+		return err
+	}
+	switch old, err := read(h.fs, name); {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return err
+	case old.Store != next.Store:
+		if err := h.keep(name, name+BeforeSuffix+old.Store.String()); err != nil {
+			return err
+		}
+	}
+	b, err := encode(*next)
+	if err != nil {
+		return err
+	}
+	if err := vfs.WriteFileSync(h.fs, name, b, vfs.CategoryNode); err != nil {
+		return err
+	}
+	invariant.Point("identity.adopted")
+	if err := h.fs.Remove(name + RecoveredSuffix); err != nil {
+		return err
+	}
+	return vfs.SyncDir(h.fs, h.dir)
+}
+
+// keep gives a file a second name, unless an interrupted Adopt has done that.
+func (h *Holding) keep(name, second string) error {
+	if _, err := h.fs.Stat(second); err == nil {
+		return nil
+	}
+	b, err := vfs.ReadFile(h.fs, name, maxFile)
+	if err != nil {
+		return err
+	}
+	return vfs.WriteFileSync(h.fs, second, b, vfs.CategoryNode)
+}
+
+// recovering reports whether dir has an announced store that is not adopted yet.
+func recovering(fsys vfs.FS, dir string) error {
+	_, err := fsys.Stat(path.Join(dir, fileName+RecoveredSuffix))
+	switch {
+	case err == nil:
+		return fmt.Errorf("%w: %s", ErrRecovering, dir)
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	default:
+		return err
+	}
+}

@@ -1,0 +1,122 @@
+package identity
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"sync"
+
+	"chronik/internal/base/codec"
+	"chronik/internal/base/ident"
+)
+
+// Sighting is the newest state that a node has seen of a store.
+type Sighting struct {
+	Store ident.StoreID `json:"store"`
+	// Boot is the highest boot counter, Run the run id that came with it.
+	Boot uint64 `json:"boot"`
+	Run  uint64 `json:"run"`
+	// LSN is the highest LSN that the store reported as durable.
+	LSN uint64 `json:"lsn"`
+}
+
+// Behind returns why a store with this boot, run and LSN at its opening is older than the Sighting, "" if it is not.
+// Such a store is a restored copy, or a second process on a copy (correctness rule 18).
+func (s Sighting) Behind(boot, run, lsn uint64) string {
+	switch {
+	case s.Run != 0 && run == s.Run:
+		return "" // the process of the Sighting
+	case boot < s.Boot:
+		return fmt.Sprintf("boot %d, seen %d", boot, s.Boot)
+	case boot == s.Boot && s.Run != 0:
+		return fmt.Sprintf("boot %d was seen in another run", boot)
+	case lsn < s.LSN:
+		return fmt.Sprintf("durable LSN %d, seen %d", lsn, s.LSN)
+	}
+	return ""
+}
+
+// Witness remembers the newest state of each store. It is safe for concurrent use.
+type Witness struct {
+	mu   sync.Mutex
+	seen map[ident.StoreID]Sighting
+}
+
+// maxSightings bounds a decoded Witness.
+const maxSightings = 4096
+
+// NewWitness returns a Witness without sightings.
+func NewWitness() *Witness { return &Witness{seen: map[ident.StoreID]Sighting{}} }
+
+// Greeted records a store's Hello. If the store is older than its Sighting, it changes nothing and returns the
+// reason.
+func (w *Witness) Greeted(h Hello) (behind string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	s := w.seen[h.Store]
+	if why := s.Behind(h.Boot, h.Run, h.LSN); why != "" {
+		return why
+	}
+	w.seen[h.Store] = Sighting{Store: h.Store, Boot: h.Boot, Run: h.Run, LSN: max(h.LSN, s.LSN)}
+	return ""
+}
+
+// Saw records a newer durable LSN of a store.
+func (w *Witness) Saw(store ident.StoreID, lsn uint64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if s, ok := w.seen[store]; ok && lsn > s.LSN {
+		s.LSN = lsn
+		w.seen[store] = s
+	}
+}
+
+// Forget removes the stores for which keep returns false: those that were replaced.
+func (w *Witness) Forget(keep func(ident.StoreID) bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for id := range w.seen {
+		if !keep(id) {
+			delete(w.seen, id)
+		}
+	}
+}
+
+// Sightings returns all sightings, by store id.
+func (w *Witness) Sightings() []Sighting {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	out := make([]Sighting, 0, len(w.seen))
+	for _, s := range w.seen {
+		out = append(out, s)
+	}
+	slices.SortFunc(out, func(a, b Sighting) int { return slices.Compare(a.Store[:], b.Store[:]) })
+	return out
+}
+
+// Encode returns all sightings for Decode.
+func (w *Witness) Encode() []byte {
+	b, err := json.Marshal(w.Sightings())
+	if err != nil {
+		panic(err) // plain structs
+	}
+	return b
+}
+
+// Decode replaces all sightings by the result of an Encode.
+func (w *Witness) Decode(b []byte) error {
+	var all []Sighting
+	if err := codec.UnmarshalJSON(b, &all); err != nil {
+		return fmt.Errorf("sightings: %w", err)
+	}
+	if len(all) > maxSightings {
+		return fmt.Errorf("%d sightings, limit %d", len(all), maxSightings)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	clear(w.seen)
+	for _, s := range all {
+		w.seen[s.Store] = s
+	}
+	return nil
+}

@@ -1,0 +1,245 @@
+package membership
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/identity"
+	"chronik/internal/raft/transport"
+)
+
+// Hello returns this node's current Hello.
+func (m *Member) Hello() identity.Hello {
+	st := m.opt.Store
+	h := identity.Hello{
+		Cluster:   st.ClusterID(),
+		Node:      m.opt.Node,
+		Store:     st.ID(),
+		State:     st.State(),
+		JoinOnly:  st.JoinOnly(),
+		PeersHash: m.boot.hash,
+		Boot:      st.Boot(),
+		Run:       st.Run(),
+		LSN:       m.opt.Memory.opened,
+		RaftAddr:  m.raftAddr(),
+		Seen:      m.opt.Memory.Witness.Sightings(),
+		Entries:   KnownEntries,
+	}
+	if h.State == identity.Prepared {
+		h.Genesis = st.Genesis()
+	}
+	return h
+}
+
+// otherStore returns the store with which node is connected, if that is not the given one.
+func (m *Member) otherStore(node ident.NodeID, store ident.StoreID) ident.StoreID {
+	for _, p := range m.opt.Transport.Peers() {
+		if p.Node == node && p.Up && p.Info.Store != store {
+			return p.Info.Store
+		}
+	}
+	return ident.StoreID{}
+}
+
+// checkOwnStore compares this store with the newest state of it that a peer has seen. If the store is older, it is a
+// restored copy and the session ends.
+func (m *Member) checkOwnStore(h identity.Hello) {
+	me := m.opt.Store.ID()
+	for _, seen := range h.Seen {
+		if seen.Store != me {
+			continue
+		}
+		if behind := seen.Behind(m.opt.Store.Boot(), m.opt.Store.Run(), m.opt.Memory.opened); behind != "" {
+			m.gate.shut()        // before another peer's connection releases replicas that must not vote
+			m.opt.Host.Silence() // already released replicas must not vote while the session ends
+			m.opt.End(fmt.Errorf("%w: node %d says: %s", ErrRestored, h.Node, behind))
+		}
+	}
+}
+
+// claimGrace is the time for which a peer must claim that another process has this node's id. The peer notices the
+// end of a process when its connections end, or after 3 s without an answer to keepalives. Until then it refuses a
+// successor on another store.
+const claimGrace = 5 * time.Second
+
+// watchClaim ends the session if node still refuses it after claimGrace because another process has this node's id.
+func (m *Member) watchClaim(node ident.NodeID) {
+	var look func()
+	look = func() {
+		for _, p := range m.opt.Transport.Peers() {
+			switch {
+			case m.opt.Life.Err() != nil || p.Node != node || refusalCode(p.Refusal) != refusedNodeTaken:
+			case !p.RefusedLast: // the peer did not answer the last attempt to connect
+				time.AfterFunc(claimGrace, look)
+			default:
+				m.opt.End(&hint.Error{
+					Msg:  fmt.Sprintf("node %d refuses this process: %s", node, p.Refusal.Text),
+					Hint: "another process runs with this node id; stop it or choose another node.id",
+				})
+			}
+		}
+	}
+	time.AfterFunc(claimGrace, look)
+}
+
+// CheckForeignCluster returns an error if all configured peers refuse this node as one of another cluster, each of
+// them at the last attempt: then this node is the foreign one. If only some peers are foreign, that is an error of
+// their operator. A node with current metadata has its cluster, even if foreign nodes use the addresses of its peers,
+// as old disks do after a recovery.
+func (m *Member) CheckForeignCluster() error {
+	select {
+	case <-m.opt.Current:
+		return nil
+	default:
+	}
+	last, peers := "", m.opt.Transport.Peers()
+	for _, c := range m.opt.Config.Cluster.Peers {
+		if c.ID == m.opt.Node {
+			continue
+		}
+		i := slices.IndexFunc(peers, func(p transport.PeerStatus) bool { return p.Node == c.ID })
+		if i < 0 || !refusedWith(peers[i], refusedForeignCluster) {
+			return nil
+		}
+		last = peers[i].Refusal.Text
+	}
+	if last == "" {
+		return nil
+	}
+	return &hint.Error{
+		Msg: fmt.Sprintf("every peer refuses this node: %s", last),
+		Hint: fmt.Sprintf("%s holds the data of another cluster, or cluster.peers names another cluster's nodes",
+			m.opt.Config.Node.DataDir),
+	}
+}
+
+// AcceptHello decides whether a node may connect with this one (correctness rule 18).
+func (m *Member) AcceptHello(b []byte) (transport.PeerInfo, error) {
+	hello, err := identity.DecodeHello(b)
+	if err != nil {
+		return transport.PeerInfo{}, err
+	}
+	info := transport.PeerInfo{Node: hello.Node, Store: hello.Store, Addr: hello.RaftAddr}
+	mine := m.opt.Store.ClusterID()
+	switch {
+	case hello.Node == m.opt.Node:
+		return info, fmt.Errorf("node %d is my own id: two nodes are configured with it", hello.Node)
+	case mine != "" && hello.Cluster != "" && mine != hello.Cluster:
+		return info, refuse(refusedForeignCluster, "node %d is of cluster %s, I am of cluster %s", hello.Node,
+			hello.Cluster, mine)
+	}
+	if node := m.opt.Metadata.Image().Removed(hello.Store); node != 0 {
+		return info, refuse(refusedRemoved, "node %d with store %s", node, hello.Store)
+	}
+	m.checkOwnStore(hello)
+	if alive := m.otherStore(hello.Node, hello.Store); alive != (ident.StoreID{}) {
+		return info, refuse(refusedNodeTaken, "node %d is running with store %s", hello.Node, alive)
+	}
+	behind, err := m.opt.Memory.greeted(hello)
+	switch {
+	case err != nil:
+		return info, err
+	case behind != "":
+		return info, fmt.Errorf("store %s of node %d is a restored copy: %s", hello.Store, hello.Node, behind)
+	}
+	m.boot.greeted(hello)
+	m.upgrades.greeted(hello)
+	return info, nil
+}
+
+// Refused handles the refusal of a peer.
+func (m *Member) Refused(node ident.NodeID, reason transport.Refusal) {
+	switch refusalCode(reason) {
+	case refusedNodeTaken:
+		m.watchClaim(node)
+		return
+	case refusedRemoved:
+		m.opt.End(m.removedError())
+		return
+	}
+	m.opt.Log.Warn("refused by a peer", "peer", int32(node), "err", reason.Text)
+	if m.opt.Store.State() == identity.Member {
+		return // it may get a majority without these peers: AwaitMetadata checks that after a while
+	}
+	if err := m.CheckForeignCluster(); err != nil {
+		m.opt.End(err)
+	}
+}
+
+// Codes of refusals, as they travel (docs/formats/transport.md). They are for the peer to decide by.
+const (
+	// refusedNodeTaken: another process with this node id is connected.
+	refusedNodeTaken uint8 = 1
+	// refusedForeignCluster: the node's data belongs to another cluster.
+	refusedForeignCluster uint8 = 2
+	// refusedRemoved: the node was removed from the cluster with this store.
+	refusedRemoved uint8 = 3
+)
+
+// refusalTexts is how the text of a refusal with a code begins. Nodes up to release 0.4.0 find these
+// phrases in the text and decide by them. So the phrases must stay as they are until a rolling upgrade
+// from 0.4.0 is no longer supported.
+var refusalTexts = map[uint8]string{
+	refusedNodeTaken:      "node id is taken",
+	refusedForeignCluster: "another cluster",
+	refusedRemoved:        "removed from the cluster",
+}
+
+// refuse returns the error that refuses a peer's Hello with code.
+func refuse(code uint8, format string, args ...any) error {
+	return transport.Refusal{Code: code, Text: refusalTexts[code] + ": " + fmt.Sprintf(format, args...)}
+}
+
+// refusalCode returns the code of a peer's refusal, 0 if it has none.
+func refusalCode(r transport.Refusal) uint8 {
+	if r.Code != 0 {
+		return r.Code
+	}
+	// A node up to release 0.4.0 sends only the text. This loop may go together with the phrases.
+	for code, text := range refusalTexts {
+		if strings.Contains(r.Text, text) {
+			return code
+		}
+	}
+	return 0
+}
+
+// refusedWith reports whether the last answer of the peer was a refusal with code.
+func refusedWith(p transport.PeerStatus, code uint8) bool {
+	return p.RefusedLast && refusalCode(p.Refusal) == code
+}
+
+// oneWayAfter is the time after which a connection in one direction is reported. A peer that accepts a connection
+// begins its own at once.
+const oneWayAfter = 1500 * time.Millisecond
+
+// OneWay names the peers that accept connections from this node and open none to it, "" if there are none. Then the
+// address that this node gives them is wrong, or a firewall blocks it.
+func (m *Member) OneWay() string {
+	var nodes []ident.NodeID
+	for _, p := range m.opt.Transport.Peers() {
+		if p.OneWay >= oneWayAfter {
+			nodes = append(nodes, p.Node)
+		}
+	}
+	if len(nodes) == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("nodes %v answer, but cannot connect to this node at %s", nodes, m.raftAddr())
+	if m.raftAddr() != m.opt.Config.Raft.Listen {
+		text += fmt.Sprintf(", its address in cluster.peers; raft.listen is %s", m.opt.Config.Raft.Listen)
+	}
+	return text
+}
+
+// joinText joins two parts of a message. The second may be empty.
+func joinText(a, b string) string {
+	if b == "" {
+		return a
+	}
+	return a + "; " + b
+}

@@ -1,0 +1,118 @@
+// Package membership makes a node a member of its cluster, and ends it when it is none any more.
+//
+//	boot.go       founds a cluster, or waits for one
+//	rejoin.go     how a new, wiped or restored node joins a running cluster
+//	register.go   the node's addresses in the metadata
+//	hello.go      which nodes may connect, and the reasons why others may not
+//	memory.go     the durable memory of other stores, which unmasks restored copies of disks
+//	release.go    when the replicas here may take part in their groups
+//	successor.go  another disk or process has taken this node's place
+//	upgrades.go   nodes of older releases
+//	seen.go       the nodes that clients see
+//
+// New replicas in the place of those on a dead node are work of package controller.
+package membership
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"chronik/internal/base/config"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/controller"
+	"chronik/internal/cluster/identity"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/transport"
+)
+
+// ErrRestored ends a node whose store is a restored copy.
+var ErrRestored = errors.New("store is behind what its peers saw of it")
+
+// Options of a Member. All are needed.
+type Options struct {
+	Node       ident.NodeID
+	Config     *config.Config
+	Log        *slog.Logger
+	Store      *identity.Store
+	Memory     *Memory
+	Metadata   *metadata.Store
+	Host       *raftgroup.Host
+	Transport  *transport.Transport
+	Controller *controller.Controller
+	// Current is closed once the Image has been as new as the cluster's.
+	Current <-chan struct{}
+	// Phase receives the present step of the start.
+	Phase func(string)
+	// End ends the node with an error.
+	End func(error)
+	// Life ends with the node.
+	Life context.Context
+}
+
+// Member is the node as a member of its cluster.
+type Member struct {
+	opt      Options
+	boot     *bootstrapper
+	gate     *releaseGate
+	upgrades upgrades
+	seen     *seenNodes
+	tasks    sync.WaitGroup
+}
+
+// New returns a Member that does nothing before Join.
+func New(opt Options) *Member {
+	m := &Member{opt: opt, gate: newReleaseGate(opt.Node), seen: newSeenNodes()}
+	m.boot = newBootstrapper(m)
+	return m
+}
+
+// Join returns once the store is a member and its metadata replica exists.
+func (m *Member) Join(ctx context.Context) error { return m.boot.becomeMember(ctx) }
+
+// lookEvery is the time between two looks at the other nodes.
+const lookEvery = time.Second
+
+// Watch records which nodes are reached, and keeps the durable memory up to date, until ctx ends.
+func (m *Member) Watch(ctx context.Context) {
+	for range task.Every(ctx, lookEvery) {
+		img := m.opt.Metadata.Image()
+		m.seen.look(img.Brokers(), m.opt.Controller.Alive)
+		m.opt.Memory.Forget(img)
+		m.opt.Memory.saveIfDue()
+	}
+}
+
+// Wait returns when the Member's tasks have ended. Options.Life must have ended.
+func (m *Member) Wait() { m.tasks.Wait() }
+
+// PeerUp handles a new connection with a node whose Hello was accepted.
+func (m *Member) PeerUp(node ident.NodeID) {
+	m.gate.greet(node)
+	m.ReleaseAll()
+	m.boot.changed.Notify()
+}
+
+// PeerDown handles the end of a connection.
+func (m *Member) PeerDown(node ident.NodeID) {
+	if m.opt.Host.Silent(node) {
+		m.seen.endedSilent(node)
+	}
+}
+
+// ReachedLately reports whether a node can be reached or could be a short time ago.
+func (m *Member) ReachedLately(node ident.NodeID) bool {
+	return !m.opt.Host.Silent(node) && m.seen.lately(node)
+}
+
+// AddMethods adds the methods that the Member answers.
+func (m *Member) AddMethods(methods transport.Methods) {
+	methodStoreOf.Handle(methods, m.serveStoreOf)
+	methodPrepare.Handle(methods, m.boot.servePrepare)
+	methodCommit.Handle(methods, m.boot.serveCommit)
+	methodJoin.Handle(methods, m.serveJoin)
+}

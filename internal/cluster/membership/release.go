@@ -1,0 +1,69 @@
+package membership
+
+import (
+	"sync"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/identity"
+	"chronik/internal/raft/raftgroup"
+)
+
+// releaseGate decides whether a replica may take part in its group (correctness rule 18): the nodes of a majority of
+// its voters must have sent a Hello since the start, and none of them may have seen a newer state of this store.
+type releaseGate struct {
+	mu       sync.Mutex
+	greeted  map[ident.NodeID]bool // this node, and peers whose Hello was accepted since the start
+	restored bool                  // a peer has seen a newer state of this store
+}
+
+func newReleaseGate(self ident.NodeID) *releaseGate {
+	return &releaseGate{greeted: map[ident.NodeID]bool{self: true}}
+}
+
+// greet records the accepted Hello of a peer.
+func (g *releaseGate) greet(node ident.NodeID) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.greeted[node] = true
+}
+
+// shut closes the gate permanently, because this store is a restored copy.
+func (g *releaseGate) shut() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.restored = true
+}
+
+// allows reports whether a replica in a group with these members may take part.
+func (g *releaseGate) allows(members []raftgroup.Member) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	voters, greeted := 0, 0
+	for _, m := range members {
+		if m.Learner {
+			continue
+		}
+		voters++
+		if g.greeted[m.Node] {
+			greeted++
+		}
+	}
+	return !g.restored && (voters == 0 || greeted >= voters/2+1)
+}
+
+// ReleaseAll releases every replica that the gate allows.
+func (m *Member) ReleaseAll() {
+	if m.opt.Store.State() != identity.Member {
+		return
+	}
+	for _, r := range m.opt.Host.Replicas() {
+		m.Release(r.Group())
+	}
+}
+
+// Release lets this node's replica of the group take part in it, if the gate allows that.
+func (m *Member) Release(group ident.GroupID) {
+	if r := m.opt.Host.Replica(group); r != nil && m.gate.allows(r.Status().Members) {
+		m.opt.Host.Start(group)
+	}
+}

@@ -1,0 +1,160 @@
+package membership
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"time"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/transport"
+)
+
+// methodStoreOf asks a member which store the metadata has for a node (4 bytes, big-endian). The answer is the
+// store's id, zero for none. It is at least as new as the call.
+const methodStoreOf transport.Method[[]byte, []byte] = "meta.store_of"
+
+// The time that a node waits for its own metadata replica before it asks the others whether it was replaced, and the
+// time between two such questions.
+const (
+	doubtAfter = 2 * time.Second
+	doubtEvery = time.Second
+)
+
+// AwaitMetadata returns once this node's Image has been as new as the cluster's. A disk that was replaced and then
+// put back has members as peers, but no leader sends to its replica any more. Then the session ends, and the store
+// gets a new identity like any copy.
+func (m *Member) AwaitMetadata(ctx context.Context) error {
+	doubt := time.NewTimer(doubtAfter)
+	defer doubt.Stop()
+	said := ""
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-m.opt.Current:
+			return nil
+		case <-doubt.C:
+		}
+		if why := m.MetadataWait(); why != said {
+			said = why
+			m.opt.Log.Warn("metadata group not heard yet", "reason", why)
+		}
+		if err := m.CheckForeignCluster(); err != nil {
+			return err
+		}
+		if err := m.checkReplaced(ctx); err != nil {
+			return err
+		}
+		doubt.Reset(doubtEvery)
+	}
+}
+
+// MetadataWait returns the reason why this node's Image is not current yet.
+func (m *Member) MetadataWait() string {
+	why := "it has no replica here yet"
+	if r := m.opt.Host.Replica(ident.MetaGroup); r != nil {
+		switch st := r.Status(); {
+		case st.State.Ended():
+			why = fmt.Sprintf("its replica here is %s: %s", st.State, st.Reason)
+		case st.State == raftgroup.StateReceiving:
+			why = "its snapshot is on the way here"
+		case st.LeaderNode == 0:
+			why = "no leader of it is heard"
+		case st.LeaderNode != m.opt.Node && !m.opt.Transport.Connected(st.LeaderNode):
+			why = fmt.Sprintf("its leader, node %d, is out of reach", st.LeaderNode)
+		default:
+			why = fmt.Sprintf("its leader, node %d, is heard", st.LeaderNode)
+		}
+	}
+	reached := m.opt.Controller.Reached()
+	var missed []ident.NodeID
+	for _, p := range m.opt.Transport.Peers() {
+		if !slices.Contains(reached, p.Node) {
+			missed = append(missed, p.Node)
+		}
+	}
+	return joinText(fmt.Sprintf("%s; in reach: nodes %v, out of reach: nodes %v", why, reached[1:], missed),
+		m.OneWay())
+}
+
+// WatchSuccessor ends the session when the metadata has another store for this node. That happens when another
+// process took this node's place while this one was frozen or cut off. Without this check the old process would
+// continue: no leader sends to it, and it keeps the node's id from its successor. It asks when its metadata replica
+// has no leader.
+func (m *Member) WatchSuccessor(ctx context.Context) {
+	silent := time.Duration(0)
+	for range task.Every(ctx, doubtEvery) {
+		silent += doubtEvery
+		if r := m.opt.Host.Replica(ident.MetaGroup); r != nil && r.Status().LeaderNode != 0 {
+			silent = 0
+		}
+		if silent < doubtAfter {
+			continue
+		}
+		if err := m.checkReplaced(ctx); err != nil {
+			m.opt.End(err)
+			return
+		}
+	}
+}
+
+// checkReplaced returns an error if a member reports that another store has replaced this one.
+func (m *Member) checkReplaced(ctx context.Context) error {
+	if store, by := m.askStore(ctx); store != (ident.StoreID{}) && store != m.opt.Store.ID() {
+		return m.replacedError(fmt.Sprintf("node %d", by), store)
+	}
+	return nil
+}
+
+// replacedError returns the error that ends a session because its node has another store. source is the source of
+// that information.
+func (m *Member) replacedError(source string, store ident.StoreID) error {
+	return fmt.Errorf("%w: %s says that node %d has had store %s since", ErrRestored, source, m.opt.Node, store)
+}
+
+// removedError returns the error that ends a node which was removed from the cluster.
+func (m *Member) removedError() error {
+	return &hint.Error{
+		Msg:  fmt.Sprintf("node %d was removed from the cluster", m.opt.Node),
+		Hint: "start it with an empty data directory to add it again",
+	}
+}
+
+// askStore asks the connected peers which store this node has. It returns zero if none of them knows.
+func (m *Member) askStore(ctx context.Context) (ident.StoreID, ident.NodeID) {
+	ctx, cancel := context.WithTimeout(ctx, doubtAfter)
+	defer cancel()
+	req := binary.BigEndian.AppendUint32(nil, uint32(m.opt.Node))
+	for _, p := range m.opt.Transport.Peers() {
+		if !p.Up {
+			continue
+		}
+		var store ident.StoreID
+		if b, err := methodStoreOf.Call(ctx, m.opt.Transport, p.Node, req); err == nil &&
+			copy(store[:], b) == len(store) &&
+			store != (ident.StoreID{}) {
+			return store, p.Node
+		}
+	}
+	return ident.StoreID{}, 0
+}
+
+// serveStoreOf answers methodStoreOf. It reads through the metadata leader, because an older Image may not have the
+// store with which the asking node has just joined.
+func (m *Member) serveStoreOf(ctx context.Context, _ transport.PeerInfo, req []byte) ([]byte, error) {
+	if len(req) != 4 {
+		return nil, fmt.Errorf("%s: %d bytes", methodStoreOf, len(req))
+	}
+	ctx, cancel := context.WithTimeout(ctx, doubtAfter)
+	defer cancel()
+	if err := m.opt.Controller.ReadMetadata(ctx); err != nil {
+		return nil, err
+	}
+	store := m.opt.Metadata.Image().StoreOf(ident.NodeID(binary.BigEndian.Uint32(req)))
+	return store[:], nil
+}

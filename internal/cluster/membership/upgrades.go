@@ -1,0 +1,103 @@
+package membership
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/identity"
+	"chronik/internal/cluster/metadata"
+)
+
+// KnownEntries is the newest generation of entries that this release can apply. It is in the Hello, and a leader writes
+// new kinds of entries only when all nodes can apply them (ADR 32):
+//
+//	1  partition.KindResumed
+//	2  moves of replicas, their throttles, and the removal of nodes forever: metadata.MoveEntries
+//	3  transactions, in all groups: metadata.TxnEntries. The first of them creates the transaction coordinators
+//	4  users, ACLs, quotas and the addresses of further listeners: metadata.SecurityEntries
+//	5  compaction: partition.KindCleaned, partition.KindSealed and partition.KindSwept
+//	6  transactions that begin before the last one of their id is settled, in the transaction coordinators
+//	7  mirrors, in all groups: metadata.MirrorEntries. The first of them creates a mirror
+//	8  consumer groups of KIP-848, share groups and their settings: metadata.GroupEntries. Followers serve consumers,
+//	   and the leader of _schemas refuses producers after a takeover
+//	9  tiered storage and topics from the object store, in all groups: metadata.TierEntries
+//	10 the release of topics that are held after a restore or recovery: metadata.HoldEntries
+const KnownEntries = 10
+
+// upgrades remembers the nodes of older releases.
+//
+// A node that was not heard since this one started is missing here. That is safe. A leader has heard a majority of its
+// voters, because it needed their votes. If one of the others turns out to be older, only its own replica stops at a
+// new entry and is replaced.
+type upgrades struct {
+	mu    sync.Mutex
+	older map[ident.NodeID]int // the newest generation of entries that each can apply
+}
+
+func (u *upgrades) greeted(h identity.Hello) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if h.Entries >= KnownEntries {
+		delete(u.older, h.Node)
+		return
+	}
+	if u.older == nil {
+		u.older = make(map[ident.NodeID]int)
+	}
+	u.older[h.Node] = h.Entries
+}
+
+// Applies reports whether a connected node applies this generation of entries.
+func (m *Member) Applies(node ident.NodeID, entries int) bool {
+	m.upgrades.mu.Lock()
+	defer m.upgrades.mu.Unlock()
+	known, isOlder := m.upgrades.older[node]
+	return !isOlder || known >= entries
+}
+
+// Older returns the members of the cluster that are known not to apply this generation of entries.
+func (m *Member) Older(entries int) []ident.NodeID {
+	m.upgrades.mu.Lock()
+	defer m.upgrades.mu.Unlock()
+	var nodes []ident.NodeID
+	for node, known := range m.upgrades.older {
+		if known < entries && m.opt.Metadata.Image().Broker(node) != nil {
+			nodes = append(nodes, node)
+		}
+	}
+	slices.Sort(nodes)
+	return nodes
+}
+
+// PublishListeners puts the addresses of this node's further listeners, in order of their names, into the metadata.
+// While nodes of older releases are in the cluster, it returns at once and a task does it after the last upgrade.
+func (m *Member) PublishListeners(ctx context.Context, listeners []metadata.Listener) {
+	if m.tryListeners(ctx, listeners) {
+		return
+	}
+	m.opt.Log.Info("the addresses of further listeners are published later", "older_nodes",
+		m.Older(metadata.SecurityEntries))
+	m.tasks.Go(func() {
+		for task.Sleep(ctx, time.Second) && !m.tryListeners(ctx, listeners) {
+		}
+	})
+}
+
+// tryListeners reports whether the metadata has the addresses now.
+func (m *Member) tryListeners(ctx context.Context, listeners []metadata.Listener) bool {
+	if b := m.opt.Metadata.Image().Broker(m.opt.Node); b != nil && slices.Equal(b.Listeners, listeners) {
+		return true
+	}
+	if len(m.Older(metadata.SecurityEntries)) > 0 {
+		return false
+	}
+	_, err := m.opt.Controller.Submit(ctx, &metadata.SetListeners{Node: m.opt.Node, Listeners: listeners})
+	if err != nil && ctx.Err() == nil {
+		m.opt.Log.Warn("the addresses of further listeners are not published yet", "err", err)
+	}
+	return err == nil
+}

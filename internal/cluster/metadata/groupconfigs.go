@@ -1,0 +1,113 @@
+package metadata
+
+import (
+	"iter"
+	"maps"
+
+	"chronik/internal/cluster/groupconfig"
+	"chronik/internal/security/acl"
+)
+
+// Limits of the settings of groups. Apply uses them, so they never change.
+const (
+	// MaxConfiguredGroups is the most groups that have settings of their own.
+	MaxConfiguredGroups = 100_000
+
+	maxGroupID      = 1<<15 - 1
+	maxGroupConfigs = 100  // of one group
+	maxGroupConfig  = 1024 // bytes of name and value
+)
+
+// groupConfigs has the settings of one consumer group or share group.
+type groupConfigs struct {
+	own       map[string]string
+	effective groupconfig.Settings
+}
+
+// AlterGroupConfigs changes settings of consumer groups and share groups. As in Kafka, a group need not exist, and its
+// settings stay when it is deleted. The proposer checks names and values (package groupconfig).
+// Result: *AlterConfigsResult.
+type AlterGroupConfigs struct {
+	// Resources have the type ResourceGroup and the id of a group as their name.
+	Resources []AlterResource `json:"resources"`
+}
+
+// Kind implements Command.
+func (*AlterGroupConfigs) Kind() string { return "alter_group_configs" }
+
+// GroupSettings returns the settings that hold for a consumer group or a share group.
+func (i *Image) GroupSettings(id string) groupconfig.Settings {
+	if c := i.tree.groupConfigs.get(id); c != nil {
+		return c.effective
+	}
+	return groupconfig.Default()
+}
+
+// GroupConfigs returns the settings that clients have given a group, by Kafka's names; nil if there are none.
+func (i *Image) GroupConfigs(id string) map[string]string {
+	if c := i.tree.groupConfigs.get(id); c != nil {
+		return c.own
+	}
+	return nil
+}
+
+// ConfiguredGroups yields the ids of the groups that have settings of their own, in order.
+func (i *Image) ConfiguredGroups() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		i.tree.groupConfigs.m.Scan(func(id string, _ *groupConfigs) bool { return yield(id) })
+	}
+}
+
+func (c *AlterGroupConfigs) needs(*Image) [][]access {
+	all := make([][]access, len(c.Resources))
+	for i := range c.Resources {
+		all[i] = []access{{acl.AlterConfigs, acl.Group, c.Resources[i].Name}}
+	}
+	return all
+}
+
+func (w *work) alterGroupConfigs(c *AlterGroupConfigs) *AlterConfigsResult {
+	res := &AlterConfigsResult{}
+	for i := range c.Resources {
+		r := &c.Resources[i]
+		res.Resources = append(res.Resources, AlteredResource{Type: r.Type, Name: r.Name, Err: w.alterGroup(r)})
+	}
+	return res
+}
+
+func (w *work) alterGroup(r *AlterResource) *Error {
+	if r.Type != ResourceGroup || r.Name == "" || len(r.Name) > maxGroupID {
+		return ErrInvalidRequest.with("the resource is not a group with an id of 1 to %d bytes", maxGroupID)
+	}
+	old, configs := w.img.GroupConfigs(r.Name), map[string]string{}
+	if !r.Replace {
+		maps.Copy(configs, old)
+	}
+	for _, op := range r.Ops {
+		switch {
+		case op.Op == OpDelete:
+			delete(configs, op.Name)
+		case op.Op != OpSet || op.Value == nil:
+			return ErrInvalidRequest.with("a setting of a group can only get a value, or be removed")
+		case len(op.Name)+len(*op.Value) > maxGroupConfig:
+			return ErrInvalidConfig.with("a setting of a group has more than %d bytes", maxGroupConfig)
+		default:
+			configs[op.Name] = *op.Value
+		}
+	}
+	switch {
+	case len(configs) > maxGroupConfigs:
+		return ErrInvalidConfig.with("a group can have at most %d settings", maxGroupConfigs)
+	case len(configs) == 0:
+		w.img.tree.groupConfigs.m.Delete(r.Name)
+	case old == nil && w.img.tree.groupConfigs.m.Len() >= MaxConfiguredGroups:
+		return ErrTooMany.with("%d groups have settings already; remove those of old groups", MaxConfiguredGroups)
+	default:
+		w.setGroupConfigs(r.Name, configs)
+	}
+	return nil
+}
+
+func (w *work) setGroupConfigs(id string, own map[string]string) {
+	w.img.tree.groupConfigs.m.Set(id, &groupConfigs{own, groupconfig.Effective(own)})
+}

@@ -1,0 +1,155 @@
+package metadata
+
+import (
+	"bytes"
+	"encoding/json"
+	"flag"
+	"maps"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/security/acl"
+)
+
+// writeImage stores an Image with every kind of line: go test ./internal/cluster/metadata -run TestKeptImages
+// -write-image 4
+var writeImage = flag.String("write-image", "", "write testdata/image-VERSION.jsonl")
+
+// TestKeptImages reads the Images that earlier builds wrote. Each must have the same bytes when it is written again.
+func TestKeptImages(t *testing.T) {
+	if *writeImage != "" {
+		if err := os.WriteFile(filepath.Join("testdata", "image-"+*writeImage+".jsonl"), encoded(t, fullImage(t)),
+			0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	kept, err := filepath.Glob("testdata/image-*.jsonl")
+	if err != nil || len(kept) == 0 {
+		t.Fatalf("no kept images: %v", err)
+	}
+	for _, name := range kept {
+		want, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		img, err := ReadImage(bytes.NewReader(want))
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+		} else if got := encoded(t, img); !bytes.Equal(got, want) {
+			t.Errorf("%s: written again, it is\n%s", name, got)
+		}
+	}
+}
+
+// TestKeptCommands reads commands and replies with all their fields, as earlier builds wrote them. Each must have the
+// same bytes when it is written again, and belong to the same generation of entries. A new command gets a new line at
+// the end, and a new generation: nodes of earlier releases do not know the command.
+func TestKeptCommands(t *testing.T) {
+	lines, err := os.ReadFile("testdata/commands.jsonl")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const released, releasedEntries = 36, 9 // lines and generations of release 0.6.0
+	missing, n := maps.Clone(commands), 0
+	for line := range bytes.Lines(lines) {
+		n++
+		var kept struct {
+			Entries        int
+			Command, Reply json.RawMessage
+		}
+		if err := json.Unmarshal(line, &kept); err != nil {
+			t.Fatal(err)
+		}
+		cmd, err := Decode(kept.Command)
+		if err != nil {
+			t.Errorf("%s: %v", kept.Command, err)
+			continue
+		}
+		if got, err := Encode(cmd); err != nil || !bytes.Equal(got, kept.Command) {
+			t.Errorf("%s: written again, it is %s, %v", kept.Command, got, err)
+		}
+		if got := Entries(cmd); got != kept.Entries {
+			t.Errorf("%s is in generation %d, was in %d", cmd.Kind(), got, kept.Entries)
+		}
+		delete(missing, cmd.Kind())
+		if n > released && kept.Entries <= releasedEntries {
+			t.Errorf("%s needs a generation above %d: nodes of 0.6.0 do not know it", cmd.Kind(), releasedEntries)
+		}
+		reply, err := DecodeReply(cmd.Kind(), kept.Reply)
+		if err != nil {
+			t.Errorf("%s: %v", kept.Reply, err)
+			continue
+		}
+		if got, err := EncodeReply(reply); err != nil || !bytes.Equal(got, kept.Reply) {
+			t.Errorf("%s: written again, it is %s, %v", kept.Reply, got, err)
+		}
+	}
+	for kind := range missing {
+		t.Errorf("testdata/commands.jsonl has no line for %s: add one with all fields at the end", kind)
+	}
+	if n < released {
+		t.Errorf("testdata/commands.jsonl has %d lines, and had %d in release 0.6.0", n, released)
+	}
+}
+
+// fullImage returns an Image with a move under way, one that waits, a cancelled one, a removed node, a node's settings,
+// users, ACLs, a quota, a further listener, a mirror, settings of a consumer group, tiers, a topic with an origin,
+// and holds.
+func fullImage(t *testing.T) *Image {
+	m := cluster(t, 5)
+	m.must(&CreateCoordinators{ReplicationFactor: 1})
+	m.must(&CreateTxnCoordinators{Partitions: 2, ReplicationFactor: 1})
+	begun, waits, cancelled := m.placed("begun", 1, 2, 3), m.placed("waits", 1), m.placed("cancelled", 2)
+	m.must(&RetireBroker{Node: 5, Forever: true})
+	m.must(&AlterNodeConfigs{
+		Resources: []AlterResource{
+			{Type: ResourceBroker, Name: "3", Ops: []ConfigAlterOp{op(topicconfig.SendRate, OpSet, "5")}},
+		},
+	})
+	m.place(begun.Group, 2, 3, 4)
+	m.place(waits.Group, 2)
+	m.place(cancelled.Group, 3)
+	m.begin(begun.Group)
+	m.begin(cancelled.Group)
+	m.place(cancelled.Group)
+	m.superuser("admin")
+	m.must(&AlterUsers{
+		Users: []UserChange{{Name: "CN=a,OU=ä\"<b>", Set: map[string]Verifier{"SCRAM-SHA-512": verifier(64)}}}, At: 7,
+	})
+	m.must(&AlterACLs{Create: []acl.ACL{allow("b", "orders"), allow("a", "orders")}, At: 8})
+	m.must(&SetACLMode{Mode: ACLOn, At: 9})
+	m.must(&AlterQuotas{
+		Quotas: []QuotaChange{
+			{
+				Entity: map[string]string{QuotaUser: "a", QuotaClientID: ""},
+				Limits: map[string]*float64{"request_percentage": new(12.5)},
+			},
+		},
+	})
+	m.must(&RevokeCertificates{Serials: []string{"ff", "1a"}, At: 10})
+	m.must(&SetListeners{Node: 2, Listeners: []Listener{{"outside", "kafka-2.example.com", 9094}}})
+	m.must(&PutMirror{Mirror{
+		Name: "old", From: []string{"kafka1:9092"}, Cluster: "source", Login: true, Topics: []string{"*"},
+		Resolve: map[string]string{"kafka1": "10.0.0.5"}, Exclude: []string{"tmp-*"}, Groups: []string{"*"},
+		MaxRate:     11,
+		GroupWaitMs: 12, Forward: true,
+	}})
+	if err := m.copy("orders", 0); err != nil {
+		t.Fatal(err)
+	}
+	full := m.change("orders", Switching)
+	c := &full.Topics[0].Copy
+	c.SourceID, c.Stopped, c.Ends = topicID(13), Stop{"refused", "a text"}, []int64{14, 15}
+	c.Complete, c.InStepAt, c.Promotion = true, 16, Promotion{17, "a failure", true, true}
+	m.must(full)
+	m.configure("billing \"ä\"", op("share.auto.offset.reset", OpSet, "earliest"), op("of.a.later.release", OpSet, "1"))
+	m.must(&SetObjectStore{ID: "store-1"})
+	if err := m.create(cloneOf(m.img().Topic("begun"), "c")); err != nil {
+		t.Fatal(err)
+	}
+	img := *m.img()
+	img.Tiers.Ancestors = []string{"second", "first"}
+	return img.WithHolds(Rescue{From: "second", At: 20, BackupAt: 19})
+}

@@ -1,0 +1,21 @@
+package metadata
+
+import (
+	"cmp"
+
+	"chronik/internal/base/ident"
+)
+
+// WithNewest returns the Image of an earlier moment with the parts that must not go back (rule P4): the users, ACLs,
+// quotas and revoked certificates of the newest Image, its counters for ids, and the id of the object store.
+// nextGroup lies above all groups that are known from other sources, because even the newest Image may be older than a
+// topic.
+func (i *Image) WithNewest(newest *Image, nextGroup ident.GroupID) *Image {
+	img := *i
+	img.security = newest.security
+	img.NextGroup = max(i.NextGroup, newest.NextGroup, nextGroup)
+	img.NextReplica = max(i.NextReplica, newest.NextReplica)
+	img.NextProducerID = max(i.NextProducerID, newest.NextProducerID)
+	img.Tiers.StoreID = cmp.Or(newest.Tiers.StoreID, i.Tiers.StoreID)
+	return &img
+}

@@ -1,0 +1,79 @@
+package metadata
+
+import (
+	"strings"
+
+	"chronik/internal/security/acl"
+)
+
+// ACLMode turns the checks of ACLs on and off.
+type ACLMode string
+
+// ACL modes.
+const (
+	ACLOff   ACLMode = ""      // ACLs are not checked
+	ACLAudit ACLMode = "audit" // ACLs are checked, and refusals are only recorded
+	ACLOn    ACLMode = "on"    // refusals take effect
+)
+
+// Security has the users, ACLs and quotas of the cluster. It never changes: each change makes a new one. So a caller
+// may remember decisions for as long as it sees the same pointer.
+type Security struct {
+	Mode  ACLMode
+	Rules *acl.Rules // never nil
+	// Users are the known users by name.
+	Users map[string]*User
+	// Quotas are in order of their entities.
+	Quotas []Quota
+	acls   []acl.ACL // those of Rules, in order
+	// Revoked has the serial numbers, in lower-case hexadecimal, of certificates that no node accepts.
+	Revoked map[string]bool
+	// Secret is random and the same on all nodes. It is nil before the first user exists.
+	Secret []byte
+	// ChangedAt is the date of the last change, except of quotas, in Unix milliseconds. The proposer's clock gave it.
+	ChangedAt int64
+}
+
+// noSecurity is the Security of a cluster that has set nothing.
+var noSecurity = &Security{Rules: acl.New(nil, nil)}
+
+// Security returns the users, ACLs and quotas. It is never nil.
+func (i *Image) Security() *Security {
+	if i.security == nil {
+		return noSecurity
+	}
+	return i.security
+}
+
+// Superuser reports whether a principal is a superuser.
+func (s *Security) Superuser(principal string) bool {
+	name, ok := strings.CutPrefix(principal, acl.UserPrefix)
+	u := s.Users[name]
+	return ok && u != nil && u.Superuser
+}
+
+// User is a name for logins, and its rights as a superuser.
+type User struct {
+	Name string `json:"name"`
+	// Superuser: no ACL is checked for this user.
+	Superuser bool `json:"superuser,omitempty"`
+	// Verifiers check the user's password, by SCRAM mechanism: "SCRAM-SHA-256", "SCRAM-SHA-512". They are empty if the
+	// user has only certificates or tokens.
+	Verifiers map[string]Verifier `json:"verifiers,omitempty"`
+}
+
+// Verifier checks a password without containing it (RFC 5802).
+type Verifier struct {
+	Salt       []byte `json:"salt"`
+	StoredKey  []byte `json:"stored_key"`
+	ServerKey  []byte `json:"server_key"`
+	Iterations int    `json:"iterations"`
+}
+
+// Quota is the limits of one entity, with Kafka's names of entities and limits.
+type Quota struct {
+	// Entity has one or two parts by type: "user", "client-id" or "ip". The name "" means the default for all names.
+	Entity map[string]string `json:"entity"`
+	// Limits are by name, such as "producer_byte_rate".
+	Limits map[string]float64 `json:"limits"`
+}

@@ -1,0 +1,219 @@
+package metadata
+
+import (
+	"encoding/binary"
+	"iter"
+	"slices"
+
+	"github.com/tidwall/btree"
+
+	"chronik/internal/base/ident"
+)
+
+// tree is a copy-on-write B-tree held by value. A published tree is never
+// written again, so any number of goroutines may read and clone it.
+type tree[K interface{ ~int32 | ~uint64 | ~string }, V any] struct {
+	m btree.Map[K, V]
+}
+
+// clone returns an independent tree in O(1) without writing to t. btree's Copy writes to
+// its receiver, so it is called on a local copy.
+func (t *tree[K, V]) clone() tree[K, V] {
+	local := t.m
+	return tree[K, V]{m: *local.Copy()}
+}
+
+func (t *tree[K, V]) get(k K) V {
+	v, _ := t.m.Get(k)
+	return v
+}
+
+func (t *tree[K, V]) all() iter.Seq2[K, V] {
+	return func(yield func(K, V) bool) { t.m.Scan(yield) }
+}
+
+// imageTree has the trees of an Image. Values are immutable: a change puts a new value
+// into a cloned tree.
+type imageTree struct {
+	brokers    tree[ident.NodeID, *Broker]
+	removed    tree[string, ident.NodeID]      // by the 16 bytes of the store: the nodes that were removed forever
+	topics     tree[string, *Topic]            // by name
+	topicIDs   tree[string, *Topic]            // by the id's 16 bytes
+	normalized tree[string, string]            // name with '.' as '_' → name, for collisions
+	groups     tree[ident.GroupID, *Partition] // every group: topics, coordinators, meta
+	byNode     tree[string, ident.GroupID]     // nodeKey(node, replica) → group
+	mirrors    tree[string, *Mirror]           // by name
+	// configs has the settings for the whole cluster, under the key allNodes, and those of single nodes.
+	configs tree[ident.NodeID, map[string]string]
+	// groupConfigs has the settings of consumer groups and share groups, by their ids.
+	groupConfigs tree[string, *groupConfigs]
+}
+
+func (t *imageTree) clone() imageTree {
+	return imageTree{
+		brokers:    t.brokers.clone(),
+		removed:    t.removed.clone(),
+		topics:     t.topics.clone(),
+		topicIDs:   t.topicIDs.clone(),
+		normalized: t.normalized.clone(),
+		groups:     t.groups.clone(),
+		byNode:     t.byNode.clone(),
+		mirrors:    t.mirrors.clone(),
+		configs:    t.configs.clone(),
+
+		groupConfigs: t.groupConfigs.clone(),
+	}
+}
+
+// nodeKey orders replicas by node, then id.
+func nodeKey(node ident.NodeID, replica ident.ReplicaID) string {
+	var b [12]byte
+	binary.BigEndian.PutUint32(b[:4], uint32(node)) // node ids are positive
+	binary.BigEndian.PutUint64(b[4:], uint64(replica))
+	return string(b[:])
+}
+
+func splitNodeKey(k string) (ident.NodeID, ident.ReplicaID) {
+	b := []byte(k)
+	return ident.NodeID(binary.BigEndian.Uint32(b[:4])), ident.ReplicaID(binary.BigEndian.Uint64(b[4:]))
+}
+
+// Broker returns a registered node, or nil.
+func (i *Image) Broker(node ident.NodeID) *Broker { return i.tree.brokers.get(node) }
+
+// Brokers returns all registered nodes by id.
+func (i *Image) Brokers() []*Broker {
+	bs := make([]*Broker, 0, i.tree.brokers.m.Len())
+	for _, b := range i.tree.brokers.all() {
+		bs = append(bs, b)
+	}
+	return bs
+}
+
+// Removed returns the node that had this store and was removed from the cluster forever, 0 if there is none. While the
+// metadata group still counts on the node's replica, the node is not removed yet.
+func (i *Image) Removed(store ident.StoreID) ident.NodeID {
+	node := i.tree.removed.get(string(store[:]))
+	if node == 0 || len(i.Meta.Removing) > 0 ||
+		slices.ContainsFunc(i.Meta.Replicas, func(r Replica) bool { return r.Store == store }) {
+		return 0
+	}
+	return node
+}
+
+// RemovedNodes returns the nodes that are not in the cluster any more, in no particular order.
+func (i *Image) RemovedNodes() []ident.NodeID {
+	var nodes []ident.NodeID
+	for k, n := range i.tree.removed.all() {
+		if i.Broker(n) == nil && i.Removed(ident.StoreID([]byte(k))) != 0 {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
+}
+
+// Topic returns the topic of that name, or nil.
+func (i *Image) Topic(name string) *Topic { return i.tree.topics.get(name) }
+
+// TopicByID returns the topic with that id, or nil.
+func (i *Image) TopicByID(id TopicID) *Topic { return i.tree.topicIDs.get(string(id[:])) }
+
+// Topics iterates over the topics by name.
+func (i *Image) Topics() iter.Seq[*Topic] {
+	return func(yield func(*Topic) bool) {
+		i.tree.topics.m.Scan(func(_ string, t *Topic) bool { return yield(t) })
+	}
+}
+
+// TopicCount is how many topics there are.
+func (i *Image) TopicCount() int { return i.tree.topics.m.Len() }
+
+// GroupCount is how many groups there are, the metadata group and coordinators included.
+func (i *Image) GroupCount() int { return i.tree.groups.m.Len() }
+
+// Partition returns a group of any kind, or nil.
+func (i *Image) Partition(group ident.GroupID) *Partition { return i.tree.groups.get(group) }
+
+// TopicPartition returns a partition of a topic, or nil.
+func (i *Image) TopicPartition(topic string, partition int32) *Partition {
+	t := i.Topic(topic)
+	if t == nil || partition < 0 || int(partition) >= len(t.Partitions) {
+		return nil
+	}
+	return t.Partitions[partition]
+}
+
+// Groups iterates over all groups by id.
+func (i *Image) Groups() iter.Seq[*Partition] {
+	return func(yield func(*Partition) bool) {
+		i.tree.groups.m.Scan(func(_ ident.GroupID, p *Partition) bool { return yield(p) })
+	}
+}
+
+// PartitionsOn iterates over a node's replicas by replica id, also lost ones and those on
+// earlier stores. Its cost depends on the node's replicas, not on the cluster's.
+func (i *Image) PartitionsOn(node ident.NodeID) iter.Seq2[*Partition, Replica] {
+	return func(yield func(*Partition, Replica) bool) {
+		i.tree.byNode.m.Ascend(nodeKey(node, 0), func(k string, g ident.GroupID) bool {
+			n, id := splitNodeKey(k)
+			if n != node {
+				return false
+			}
+			p := i.Partition(g)
+			return yield(p, *p.Replica(id))
+		})
+	}
+}
+
+// ReplicasOn is PartitionsOn for one store of the node.
+func (i *Image) ReplicasOn(node ident.NodeID, store ident.StoreID) iter.Seq2[*Partition, Replica] {
+	return func(yield func(*Partition, Replica) bool) {
+		for p, r := range i.PartitionsOn(node) {
+			if r.Store == store && !yield(p, r) {
+				return
+			}
+		}
+	}
+}
+
+// Retired reports whether a replica is permanently gone: the Image is new enough to contain
+// the id and does not, not even in Removing. Only then may its data be deleted
+// (correctness rule 21).
+func (i *Image) Retired(group ident.GroupID, replica ident.ReplicaID) bool {
+	if replica >= i.NextReplica {
+		return false // the id is newer than this Image
+	}
+	p := i.Partition(group)
+	if p == nil {
+		return group < i.NextGroup
+	}
+	if p.Replica(replica) != nil {
+		return false
+	}
+	for _, r := range p.Removing {
+		if r == replica {
+			return false
+		}
+	}
+	return true
+}
+
+// DeletedTopics returns the names of the topics that an earlier Image, old, contains and
+// cur does not. These were certainly deleted, also if a new topic has the same name. One
+// Image alone does not show this, because it may be older than the topic.
+//
+// A copy has the id of its source's topic. If it replaces an ordinary topic with that id, the old one counts as
+// deleted. If a mirror only begins its copy again, the topic stays, because its offsets keep their meaning.
+func DeletedTopics(old, cur *Image) []string {
+	var names []string
+	// a new topic takes group ids
+	if old.Index > cur.Index || old.NextGroup == cur.NextGroup && old.TopicCount() == cur.TopicCount() {
+		return nil
+	}
+	for t := range old.Topics() {
+		if now := cur.TopicByID(t.ID); now == nil || now.CreatedAt != t.CreatedAt && !t.Copy.Live() {
+			names = append(names, t.Name)
+		}
+	}
+	return names
+}

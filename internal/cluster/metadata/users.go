@@ -1,0 +1,271 @@
+package metadata
+
+import (
+	"crypto/rand"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"chronik/internal/security/acl"
+)
+
+// Limits of users, ACLs and quotas. They are far above the needs of a cluster and keep the Image small.
+const (
+	MaxUsers   = 100_000
+	MaxACLs    = 100_000
+	MaxQuotas  = 100_000
+	maxRevoked = 100_000
+	// MaxFilters bounds AlterACLs.Delete, because each filter is compared with each ACL.
+	MaxFilters = 1000
+	// MaxNameBytes bounds the names of users, groups and other resources in users, ACLs and quotas. The names in
+	// certificates have some hundred bytes.
+	MaxNameBytes = 1024
+	maxSalt      = 1024
+	// MinIterations and MaxIterations are Kafka's limits for SCRAM.
+	MinIterations = 4096
+	MaxIterations = 16384
+	// SecretBytes is the length of Security.Secret.
+	SecretBytes = 32
+)
+
+// keyBytes has the length of the keys of a Verifier by mechanism.
+var keyBytes = map[string]int{"SCRAM-SHA-256": 32, "SCRAM-SHA-512": 64}
+
+func checkUserName(name string) *Error {
+	if name == acl.Wildcard || acl.User(name) == acl.Anonymous {
+		return ErrInvalidName.with("a user cannot have the name %s: in ACLs it means other clients", name)
+	}
+	return checkName("user name", name)
+}
+
+// checkName checks the name of a user or of a resource that ACLs protect.
+func checkName(what, name string) *Error {
+	switch {
+	case name == "":
+		return ErrInvalidName.with("the %s is empty", what)
+	case len(name) > MaxNameBytes:
+		return ErrInvalidName.with("the %s has %d bytes, at most %d are allowed", what, len(name), MaxNameBytes)
+	case strings.ContainsRune(name, utf8.RuneError): // JSON replaces invalid bytes by this character
+		return ErrInvalidName.with("the %s is not valid UTF-8", what)
+	case strings.ContainsFunc(name,
+		func(r rune) bool { return unicode.IsControl(r) || r == '\u2028' || r == '\u2029' }):
+		return ErrInvalidName.with("the %s %q has a control character", what, name)
+	}
+	return nil
+}
+
+// CheckVerifier returns an error that matches ErrInvalidVerifier or ErrUnknownMechanism unless v can be stored.
+func CheckVerifier(mechanism string, v Verifier) error { return asError(v.check(mechanism)) }
+
+func (v Verifier) check(mechanism string) *Error {
+	length := keyBytes[mechanism]
+	switch {
+	case length == 0:
+		return ErrUnknownMechanism.with("there is no mechanism %q; SCRAM-SHA-256 and SCRAM-SHA-512 are possible",
+			mechanism)
+	case v.Iterations < MinIterations || v.Iterations > MaxIterations:
+		return ErrInvalidVerifier.with("%d iterations; %d to %d are possible", v.Iterations, MinIterations,
+			MaxIterations)
+	case len(v.Salt) == 0 || len(v.Salt) > maxSalt:
+		return ErrInvalidVerifier.with("the salt has %d bytes; 1 to %d are possible", len(v.Salt), maxSalt)
+	case len(v.StoredKey) != length || len(v.ServerKey) != length:
+		return ErrInvalidVerifier.with("the keys have %d and %d bytes; %s needs %d", len(v.StoredKey), len(v.ServerKey),
+			mechanism, length)
+	}
+	return nil
+}
+
+// AlterUsers creates, changes and deletes users. Each user is changed completely or not at all.
+// Result: *AlterUsersResult.
+type AlterUsers struct {
+	Users []UserChange `json:"users"`
+	// First: the command is refused if there is a superuser already.
+	First bool `json:"first,omitempty"`
+	// Secret is random (NewSecret). It becomes Security.Secret if there is none.
+	Secret []byte `json:"secret,omitempty"`
+	At     int64  `json:"at"`
+}
+
+// Kind implements Command.
+func (*AlterUsers) Kind() string { return "alter_users" }
+
+// UserChange is the change of one user. The user is created if it does not exist.
+type UserChange struct {
+	Name string `json:"name"`
+	// Delete removes the user with all verifiers. The other fields are then empty.
+	Delete bool `json:"delete,omitempty"`
+	// New: the user must not exist.
+	New       bool                `json:"new,omitempty"`
+	Superuser *bool               `json:"superuser,omitempty"` // nil: unchanged
+	Set       map[string]Verifier `json:"set,omitempty"`
+	// Remove are the mechanisms whose verifiers are removed. A user without verifiers and rights is deleted.
+	Remove []string `json:"remove,omitempty"`
+}
+
+// AlterUsersResult has the error of each refused UserChange, by its position.
+type AlterUsersResult struct {
+	Errs map[int]*Error `json:"errs"`
+}
+
+// NewSecret returns a random AlterUsers.Secret.
+func NewSecret() []byte {
+	b := make([]byte, SecretBytes)
+	_, _ = rand.Read(b) // never fails
+	return b
+}
+
+// userChanges are the users during an AlterUsers.
+type userChanges struct {
+	users      map[string]*User // its own copy
+	superusers int
+	// otherSuperusers: a user has become a superuser, or is none any more.
+	otherSuperusers bool
+}
+
+func (w *work) alterUsers(c *AlterUsers) (*AlterUsersResult, *Error) {
+	old := w.img.Security()
+	u := userChanges{users: maps.Clone(old.Users), superusers: old.superusers()}
+	if u.users == nil {
+		u.users = map[string]*User{}
+	}
+	if c.First && u.superusers > 0 {
+		return nil, ErrSuperuserExists
+	}
+	next := *old
+	if next.Secret == nil {
+		if len(c.Secret) != SecretBytes {
+			return nil, ErrBadCommand.with("the first user needs a secret of %d bytes", SecretBytes)
+		}
+		next.Secret = c.Secret
+	}
+	res := &AlterUsersResult{Errs: map[int]*Error{}}
+	for i := range c.Users {
+		if err := u.alter(&c.Users[i]); err != nil {
+			res.Errs[i] = err
+		}
+	}
+	if len(res.Errs) == len(c.Users) {
+		return res, nil
+	}
+	next.Users, next.ChangedAt = u.users, c.At
+	w.setSecurity(&next, u.otherSuperusers)
+	return res, nil
+}
+
+// superusers returns the number of superusers.
+func (s *Security) superusers() int {
+	n := 0
+	for _, u := range s.Users {
+		if u.Superuser {
+			n++
+		}
+	}
+	return n
+}
+
+// alter changes one user. The last superuser stays and can log in: otherwise no client could change users any more.
+func (u *userChanges) alter(c *UserChange) *Error {
+	if err := checkUserName(c.Name); err != nil {
+		return err
+	}
+	old := u.users[c.Name]
+	next, err := c.result(old)
+	if err != nil {
+		return err
+	}
+	if old == nil && len(u.users) >= MaxUsers {
+		return ErrTooMany.with("there are %d users already", len(u.users))
+	}
+	wasSuper, isSuper := old != nil && old.Superuser, next != nil && next.Superuser
+	if wasSuper && u.superusers == 1 {
+		if !isSuper {
+			return ErrLastSuperuser.with("%s is the last superuser; create another one first", c.Name)
+		}
+		if len(old.Verifiers) > 0 && len(next.Verifiers) == 0 {
+			return ErrLastSuperuser.with("this is the last password of %s, the last superuser; create another one "+
+				"first", c.Name)
+		}
+	}
+	if wasSuper != isSuper {
+		u.otherSuperusers = true
+		if isSuper {
+			u.superusers++
+		} else {
+			u.superusers--
+		}
+	}
+	if next == nil {
+		delete(u.users, c.Name)
+	} else {
+		u.users[c.Name] = next
+	}
+	return nil
+}
+
+// result returns the user after the change, nil if none is left. It does not change old, which is nil for a new user.
+func (c *UserChange) result(old *User) (*User, *Error) {
+	changes := c.New || c.Superuser != nil || len(c.Set) > 0 || len(c.Remove) > 0
+	switch {
+	case c.Delete && changes:
+		return nil, ErrBadCommand.with("user %s is changed and deleted", c.Name)
+	case c.Delete && old == nil:
+		return nil, ErrUnknownUser.with("user %s does not exist", c.Name)
+	case c.Delete:
+		return nil, nil
+	case c.New && old != nil:
+		return nil, ErrUserExists.with("user %s already exists", c.Name)
+	}
+	next := &User{Name: c.Name, Verifiers: map[string]Verifier{}}
+	if old != nil {
+		next.Superuser = old.Superuser
+		maps.Copy(next.Verifiers, old.Verifiers)
+	}
+	for _, m := range c.Remove {
+		if _, ok := next.Verifiers[m]; !ok {
+			return nil, ErrUnknownUser.with("user %s has no password for %s", c.Name, m)
+		}
+		delete(next.Verifiers, m)
+	}
+	for _, m := range slices.Sorted(maps.Keys(c.Set)) {
+		if err := c.Set[m].check(m); err != nil {
+			return nil, err
+		}
+		next.Verifiers[m] = c.Set[m]
+	}
+	if c.Superuser != nil {
+		next.Superuser = *c.Superuser
+	}
+	switch {
+	case next.Superuser || len(next.Verifiers) > 0:
+		return next, nil
+	case old == nil:
+		return nil, ErrInvalidRequest.with("user %s needs a password or the rights of a superuser", c.Name)
+	default:
+		return nil, nil
+	}
+}
+
+// setSecurity stores the new users, ACLs and quotas. staleRules: ACLs or superusers have changed.
+func (w *work) setSecurity(s *Security, staleRules bool) {
+	if staleRules {
+		s.Rules = nil // prepared once for all commands of an Apply
+	}
+	w.img.security = s
+}
+
+// prepareRules makes the Rules for the users and ACLs if they have changed in this work.
+func (w *work) prepareRules() {
+	s := w.img.security
+	if s == nil || s.Rules != nil {
+		return
+	}
+	var superusers []string
+	for _, u := range s.Users {
+		if u.Superuser {
+			superusers = append(superusers, acl.User(u.Name))
+		}
+	}
+	s.Rules = acl.New(s.acls, superusers)
+}

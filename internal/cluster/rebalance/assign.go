@@ -1,0 +1,236 @@
+package rebalance
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+)
+
+// Blocked is a group whose replicas cannot be assigned as wanted.
+type Blocked struct {
+	Partition *metadata.Partition
+	// Reason names the cause and the changes that would make it possible.
+	Reason string
+}
+
+// Evacuate returns assignments after which the given nodes have no replicas. They may be dead. New nodes are chosen
+// like those of new partitions: by racks, then by the number of replicas, then by bytes. A group is blocked if too few
+// other nodes are alive, or if it has no living majority.
+func (s State) Evacuate(nodes ...ident.NodeID) ([]Change, []Blocked) {
+	pl := newPlan(s)
+	for i := range pl.nodes {
+		pl.nodes[i].drain = pl.nodes[i].drain || slices.Contains(nodes, pl.nodes[i].id)
+	}
+	leaving := func(n int) bool { return slices.Contains(nodes, pl.nodes[n].id) }
+	var blocked []Blocked
+	for i := range pl.groups {
+		g := &pl.groups[i]
+		switch {
+		case !slices.ContainsFunc(g.seats, leaving):
+		case !s.hasMajority(g.p):
+			blocked = append(blocked, s.noMajority(g.p))
+		case !pl.replace(i, leaving):
+			blocked = append(blocked, Blocked{g.p, pl.tooFewNodes(len(g.seats))})
+		}
+	}
+	return pl.finish(), blocked
+}
+
+// Replication returns assignments after which each of the groups has n replicas. Replicas are added like those of new
+// partitions. They are removed first from nodes that are away or drain, then from the racks and nodes that have the
+// most. So no living replica is removed while one that is away stays.
+func (s State) Replication(groups []*metadata.Partition, n int) ([]Change, []Blocked) {
+	pl := newPlan(s)
+	wanted := map[ident.GroupID]bool{}
+	for _, p := range groups {
+		wanted[p.Group] = true
+	}
+	var blocked []Blocked
+	for i := range pl.groups {
+		g := &pl.groups[i]
+		switch {
+		case !wanted[g.p.Group] || len(g.seats) == n:
+		case n < 1:
+			blocked = append(blocked, Blocked{g.p, "a partition needs at least one replica"})
+		case !s.hasMajority(g.p):
+			blocked = append(blocked, s.noMajority(g.p))
+		case !pl.resize(i, n):
+			blocked = append(blocked, Blocked{g.p, pl.tooFewNodes(n)})
+		}
+	}
+	return pl.finish(), blocked
+}
+
+// Repair plans moves again that cannot end, because a node that shall get a replica is dead. Another node takes its
+// place. If there is none, a move that has begun is undone: the group keeps its voters. One that waits goes on waiting.
+func (s State) Repair(dead func(ident.NodeID) bool) []Change {
+	alive := s.Alive
+	s.Alive = func(n ident.NodeID) bool { return alive(n) && !dead(n) }
+	pl := newPlan(s)
+	for i := range pl.groups {
+		g := &pl.groups[i]
+		present := g.p.ReplicaNodes()
+		missing := func(n int) bool { return dead(pl.nodes[n].id) && !slices.Contains(present, pl.nodes[n].id) }
+		if g.p.Move == nil || !slices.ContainsFunc(g.seats, missing) || pl.replace(i, missing) {
+			continue
+		}
+		if g.p.Move.Begun {
+			pl.seat(i, pl.indexes(present))
+		}
+	}
+	return pl.finish()
+}
+
+// finish makes the new replicas and the preferred leaders of the changed groups even, and returns the changes. All
+// other groups stay.
+func (pl *plan) finish() []Change {
+	for i := range pl.groups {
+		pl.groups[i].fixed = slices.Equal(pl.groups[i].seats, pl.groups[i].was)
+	}
+	pl.keep = true
+	pl.evenNumbers()
+	pl.evenLeaders()
+	return pl.changes()
+}
+
+// seat gives group g new seats.
+func (pl *plan) seat(g int, seats []int) {
+	gr := &pl.groups[g]
+	for _, n := range gr.seats {
+		pl.leave(g, n)
+	}
+	pl.lead(g, gr.seats[0], seats[0])
+	gr.seats = slices.Clone(seats)
+	for _, n := range gr.seats {
+		pl.enter(g, n)
+	}
+}
+
+func (pl *plan) indexes(nodes []ident.NodeID) []int {
+	out := make([]int, len(nodes))
+	for i, id := range nodes {
+		out[i] = slices.IndexFunc(pl.nodes, func(n node) bool { return n.id == id })
+	}
+	return out
+}
+
+// replace gives other nodes the seats of group g on nodes that leave. It returns false, and changes nothing, if there
+// are too few. The new seats are the last ones: if the leader leaves, a voter leads at once and need not hand over
+// again.
+func (pl *plan) replace(g int, leaving func(n int) bool) bool {
+	all := pl.groups[g].seats
+	seats := slices.DeleteFunc(slices.Clone(all), leaving)
+	for _, n := range all {
+		if !leaving(n) {
+			continue
+		}
+		t, ok := pl.newSeat(seats, n)
+		if !ok {
+			return false
+		}
+		seats = append(seats, t)
+	}
+	pl.seat(g, seats)
+	return true
+}
+
+// resize gives group g n seats. It returns false, and changes nothing, if there are too few nodes.
+func (pl *plan) resize(g, n int) bool {
+	seats := slices.Clone(pl.groups[g].seats)
+	for len(seats) > n {
+		k := pl.leastUseful(seats, pl.groups[g].p.ReplicaNodes())
+		seats = slices.Delete(seats, k, k+1)
+	}
+	for len(seats) < n {
+		t, ok := pl.newSeat(seats, -1)
+		if !ok {
+			return false
+		}
+		seats = append(seats, t)
+	}
+	pl.seat(g, seats)
+	return true
+}
+
+// newSeat returns the best node for one more seat of a group that has others, but not the node except.
+func (pl *plan) newSeat(others []int, except int) (int, bool) {
+	best, bestRank := 0, []int64(nil)
+	for t := range pl.nodes {
+		n := &pl.nodes[t]
+		if !n.gets() || t == except || slices.Contains(others, t) {
+			continue
+		}
+		rank := []int64{int64(pl.inRack(others, n.rack)), int64(n.seats), n.bytes}
+		if bestRank == nil || slices.Compare(rank, bestRank) < 0 {
+			best, bestRank = t, rank
+		}
+	}
+	return best, bestRank != nil
+}
+
+// leastUseful returns the index of the seat to be removed first. Nodes that are not present have no data yet.
+func (pl *plan) leastUseful(seats []int, present []ident.NodeID) int {
+	worst, worstRank := 0, []int64(nil)
+	for k, i := range seats {
+		n := &pl.nodes[i]
+		rank := []int64{0, int64(pl.inRack(seats, n.rack)), int64(n.seats), n.bytes}
+		switch {
+		case !n.alive:
+			rank[0] = 3
+		case n.drain:
+			rank[0] = 2
+		case !slices.Contains(present, n.id):
+			rank[0] = 1
+		}
+		if slices.Compare(rank, worstRank) >= 0 { // of equal ones the last, so that the preferred leader stays
+			worst, worstRank = k, rank
+		}
+	}
+	return worst
+}
+
+// inRack counts the seats in a rack.
+func (pl *plan) inRack(seats []int, rack string) int {
+	count := 0
+	for _, n := range seats {
+		if pl.nodes[n].rack == rack {
+			count++
+		}
+	}
+	return count
+}
+
+// tooFewNodes is the reason why a group cannot have n replicas.
+func (pl *plan) tooFewNodes(n int) string {
+	available := 0
+	var away []string
+	for i := range pl.nodes {
+		switch nd := &pl.nodes[i]; {
+		case nd.gets():
+			available++
+		case !nd.drain:
+			away = append(away, nd.id.String())
+		}
+	}
+	help := "add a node"
+	if len(away) > 0 {
+		help = "start node " + strings.Join(away, " or ") + " again, add a node"
+	}
+	return fmt.Sprintf("%d replicas need %d nodes, and only %d can have one: %s, or choose a lower replication factor",
+		n, n, available, help)
+}
+
+// noMajority is the group whose membership cannot change because too many of its nodes are away.
+func (s State) noMajority(p *metadata.Partition) Blocked {
+	var away []string
+	for _, r := range p.Replicas {
+		if r.Voter() && (r.Lost || !s.Alive(r.Node)) {
+			away = append(away, r.Node.String())
+		}
+	}
+	return Blocked{p, fmt.Sprintf("no majority of its replicas runs: start node %s again; if its disk is lost, "+
+		"'Only some partitions are lost' in docs/operating.md helps", strings.Join(away, " or "))}
+}

@@ -1,0 +1,101 @@
+package rebalance
+
+import (
+	"cmp"
+	"slices"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+)
+
+// candidate is a stored move that may begin.
+type candidate struct {
+	group   ident.GroupID
+	to      []ident.NodeID // the new nodes
+	missing int            // voters that are not alive
+}
+
+// MayBegin returns the groups whose stored moves may begin now, so that at most atOnce groups move. Groups that lack a
+// living replica come first. The others are chosen so that different nodes receive replicas.
+//
+// A move waits while its group replaces a lost replica, has no living majority, or would get a replica on a node that
+// is not alive or has a full disk. A move to such a node that has begun does not count: it costs nothing, and it would
+// block the others.
+func (s State) MayBegin(atOnce int) []ident.GroupID {
+	receives := map[ident.NodeID]int{} // moves under way to a node
+	var waiting []candidate
+	for p := range s.Image.Groups() {
+		switch to := arriving(p); {
+		case p.Kind == ident.KindMetadata: // it has small replicas, on all nodes
+		case len(to) > 0 || p.Move != nil && p.Move.Begun:
+			if !slices.ContainsFunc(to, func(n ident.NodeID) bool { return !s.takes(n) }) {
+				atOnce--
+				count(receives, to)
+			}
+		case p.Move != nil && s.ready(p):
+			waiting = append(waiting, candidate{p.Group, newNodes(p, p.Move.Nodes), s.missing(p)})
+		}
+	}
+	slices.SortStableFunc(waiting, func(a, b candidate) int { return cmp.Compare(b.missing, a.missing) })
+	var out []ident.GroupID
+	for len(out) < atOnce && len(waiting) > 0 {
+		i := leastBusy(waiting, receives)
+		count(receives, waiting[i].to)
+		out = append(out, waiting[i].group)
+		waiting = slices.Delete(waiting, i, i+1)
+	}
+	return out
+}
+
+func count(receives map[ident.NodeID]int, to []ident.NodeID) {
+	for _, n := range to {
+		receives[n]++
+	}
+}
+
+// arriving returns the nodes that get replicas of the group by a move that has begun.
+func arriving(p *metadata.Partition) []ident.NodeID {
+	var out []ident.NodeID
+	for _, r := range p.Replicas {
+		if old := p.Replica(r.Replaces); r.Joining && (old == nil || old.Node != r.Node) {
+			out = append(out, r.Node)
+		}
+	}
+	return out
+}
+
+// ready reports whether the group's stored move can begin and end.
+func (s State) ready(p *metadata.Partition) bool {
+	return !p.Move.Cancelled && p.Settled() && s.hasMajority(p) &&
+		!slices.ContainsFunc(newNodes(p, p.Move.Nodes), func(n ident.NodeID) bool { return !s.takes(n) })
+}
+
+// missing returns how many voters of the group are not alive.
+func (s State) missing(p *metadata.Partition) int {
+	missing := 0
+	for _, r := range p.Replicas {
+		if r.Voter() && !s.Alive(r.Node) {
+			missing++
+		}
+	}
+	return missing
+}
+
+// leastBusy returns the index of the move whose new nodes receive the fewest replicas now, among those whose groups
+// lack as many replicas as the first one.
+func leastBusy(waiting []candidate, receives map[ident.NodeID]int) int {
+	best, fewest := 0, -1
+	for i, c := range waiting {
+		if c.missing < waiting[0].missing || fewest == 0 {
+			break
+		}
+		most := 0
+		for _, n := range c.to {
+			most = max(most, receives[n])
+		}
+		if fewest < 0 || most < fewest {
+			best, fewest = i, most
+		}
+	}
+	return best
+}

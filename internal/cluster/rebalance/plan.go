@@ -1,0 +1,211 @@
+package rebalance
+
+import (
+	"slices"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+)
+
+// plan is the cluster as it will be after all stored moves and after those planned so far.
+type plan struct {
+	nodes  []node
+	groups []group
+	racks  bool // some node has a rack
+	keep   bool // only seats that the plan has created may move
+	// searches has a search for each pair of nodes; see choose.
+	searches []search
+}
+
+type node struct {
+	id    ident.NodeID
+	rack  string
+	alive bool
+	drain bool
+	seats int
+	bytes int64
+	on    [][]int // indexes in plan.groups of the groups that have a seat on this node, by topic
+	leads int     // groups whose preferred leader it is
+	load  int64   // of the groups that it leads
+}
+
+// gets reports whether the node may receive replicas and leaderships.
+func (n *node) gets() bool { return n.alive && !n.drain }
+
+// group is a Raft group. A seat is the place of one voter: its value is an index in plan.nodes. The first seat is the
+// preferred leader's.
+type group struct {
+	p     *metadata.Partition
+	topic int // index in node.on
+	size  int64
+	load  int64
+	was   []int // the seats before the plan
+	seats []int
+	fixed bool // it moves already, or cannot move
+}
+
+func newPlan(s State) *plan {
+	pl := &plan{}
+	at := map[ident.NodeID]int{}
+	for _, b := range s.Image.Brokers() {
+		at[b.Node] = len(pl.nodes)
+		pl.nodes = append(pl.nodes,
+			node{id: b.Node, rack: b.Rack, alive: s.Alive(b.Node), drain: b.Draining || s.full(b.Node)})
+		pl.racks = pl.racks || b.Rack != ""
+	}
+	topics := map[string]int{}
+	for p := range s.Image.Groups() {
+		if p.Kind == ident.KindMetadata {
+			continue
+		}
+		topic, ok := topics[p.Topic]
+		if !ok {
+			topic = len(topics)
+			topics[p.Topic] = topic
+		}
+		g := group{p: p, topic: topic, size: valueOf(s.Size, p.Group), load: valueOf(s.Load, p.Group), fixed: moves(p)}
+		for _, id := range targets(p) {
+			n, ok := at[id]
+			if !ok { // a node without registration
+				n = len(pl.nodes)
+				at[id] = n
+				pl.nodes = append(pl.nodes, node{id: id})
+			}
+			g.was = append(g.was, n)
+		}
+		g.seats = slices.Clone(g.was)
+		g.fixed = g.fixed || !s.hasMajority(p)
+		pl.groups = append(pl.groups, g)
+	}
+	pl.searches = make([]search, len(pl.nodes)*len(pl.nodes))
+	for i := range pl.nodes {
+		pl.nodes[i].on = make([][]int, len(topics))
+	}
+	for i := range pl.groups {
+		g := &pl.groups[i]
+		for _, n := range g.seats {
+			pl.enter(i, n)
+		}
+		if len(g.seats) > 0 {
+			pl.nodes[g.seats[0]].leads++
+			pl.nodes[g.seats[0]].load += g.load
+		}
+	}
+	return pl
+}
+
+func valueOf(f func(ident.GroupID) int64, g ident.GroupID) int64 {
+	if f == nil {
+		return 0
+	}
+	return f(g)
+}
+
+// targets returns the nodes of the group's voters after all that is under way, the preferred leader first.
+func targets(p *metadata.Partition) []ident.NodeID {
+	if p.Move != nil {
+		return p.TargetNodes()
+	}
+	nodes := p.ReplicaNodes()
+	for _, r := range p.Replicas {
+		old := p.Replica(r.Replaces)
+		switch {
+		case !r.Joining:
+		case old == nil:
+			nodes = append(nodes, r.Node)
+		default:
+			nodes[slices.Index(nodes, old.Node)] = r.Node
+		}
+	}
+	return nodes
+}
+
+// moves reports whether the group's replicas are on their way to other nodes, or wait for it.
+func moves(p *metadata.Partition) bool {
+	return p.Move != nil || slices.ContainsFunc(p.Replicas, func(r metadata.Replica) bool {
+		old := p.Replica(r.Replaces)
+		return r.Joining && (old == nil || old.Node != r.Node)
+	})
+}
+
+// hasMajority reports whether a majority of the group's voters is alive. Without it the group can change nothing.
+func (s State) hasMajority(p *metadata.Partition) bool {
+	voters, there := 0, 0
+	for _, r := range p.Replicas {
+		if r.Voter() {
+			voters++
+			if !r.Lost && s.Alive(r.Node) {
+				there++
+			}
+		}
+	}
+	return there > voters/2
+}
+
+// enter counts a seat of group g on node n.
+func (pl *plan) enter(g, n int) {
+	gr, to := &pl.groups[g], &pl.nodes[n]
+	to.seats++
+	to.bytes += gr.size
+	to.on[gr.topic] = append(to.on[gr.topic], g)
+}
+
+// leave is the opposite of enter.
+func (pl *plan) leave(g, n int) {
+	gr, from := &pl.groups[g], &pl.nodes[n]
+	from.seats--
+	from.bytes -= gr.size
+	on := from.on[gr.topic]
+	on[slices.Index(on, g)] = on[len(on)-1]
+	from.on[gr.topic] = on[:len(on)-1]
+}
+
+// move gives the seat of group g on node f to node t.
+func (pl *plan) move(g, f, t int) {
+	pl.leave(g, f)
+	pl.enter(g, t)
+	gr := &pl.groups[g]
+	k := slices.Index(gr.seats, f)
+	gr.seats[k] = t
+	if k == 0 {
+		pl.lead(g, f, t)
+	}
+}
+
+// lead counts that t instead of f is the preferred leader of group g.
+func (pl *plan) lead(g, f, t int) {
+	load := pl.groups[g].load
+	pl.nodes[f].leads--
+	pl.nodes[f].load -= load
+	pl.nodes[t].leads++
+	pl.nodes[t].load += load
+}
+
+// mayMove reports whether group g may move its seat from node f to node t: t has none yet, and the racks stay at least
+// as even.
+func (pl *plan) mayMove(g, f, t int) bool {
+	gr := &pl.groups[g]
+	if gr.fixed || slices.Contains(gr.seats, t) || pl.keep && slices.Contains(gr.was, f) {
+		return false
+	}
+	return pl.rackGain(gr, f, t) >= 0
+}
+
+// rackGain is positive if a move from node f to node t makes the racks of a group more even, 0 if they stay as even,
+// and negative if they become less even.
+func (pl *plan) rackGain(g *group, f, t int) int {
+	from, to := pl.nodes[f].rack, pl.nodes[t].rack
+	if !pl.racks || from == to {
+		return 0
+	}
+	gain := -1
+	for _, n := range g.seats {
+		switch pl.nodes[n].rack {
+		case from:
+			gain++
+		case to:
+			gain--
+		}
+	}
+	return gain
+}

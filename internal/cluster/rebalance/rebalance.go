@@ -1,0 +1,119 @@
+// Package rebalance plans on which nodes the replicas of groups shall be. It contains pure functions of the metadata,
+// of the nodes that are alive, and of sizes and loads: each call with the same arguments returns the same changes.
+//
+// A Change is data. The metadata stores it (metadata.AssignReplicas), and the controller carries it out step by step.
+// So the plan survives each process, and other tools can make, see and cancel the same changes.
+//
+// A stored move counts as done: its nodes are the nodes of the group. Therefore a second plan is empty, and a new one
+// may be made at any time. Only Evacuate, Replication and Repair plan again for a group that moves already.
+//
+// The nodes of new partitions are chosen elsewhere (metadata.Image.Place).
+package rebalance
+
+import (
+	"slices"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+)
+
+// State is the state of the cluster from which the planner starts.
+type State struct {
+	Image *metadata.Image
+	Alive func(ident.NodeID) bool
+	// Full reports whether the disk of a node is full. Such a node gets no replicas and no leaderships. It may be nil.
+	Full func(ident.NodeID) bool
+	// Size is the number of bytes of one replica, 0 if it is unknown. It may be nil.
+	Size func(ident.GroupID) int64
+	// Load is the number of bytes a second that clients write and read, 0 if it is unknown. It may be nil.
+	Load func(ident.GroupID) int64
+}
+
+// full reports whether a node has no room for replicas.
+func (s State) full(n ident.NodeID) bool { return s.Full != nil && s.Full(n) }
+
+// takes reports whether a node can receive a replica now.
+func (s State) takes(n ident.NodeID) bool { return s.Alive(n) && !s.full(n) }
+
+// Change is a planned assignment of one group.
+type Change struct {
+	Partition *metadata.Partition
+	// Nodes are the nodes of the voters, the preferred leader first.
+	Nodes []ident.NodeID
+	// Bytes are to be transferred. It is 0 if only the order changes.
+	Bytes int64
+}
+
+// Assignment returns the part of the command that stores the change. The metadata refuses it if the group has changed
+// since it was planned.
+func (c Change) Assignment(reason string) metadata.NewAssignment {
+	return metadata.NewAssignment{
+		Group: c.Partition.Group, Generation: c.Partition.Generation, Nodes: c.Nodes, Reason: reason,
+	}
+}
+
+// New returns the nodes that get a replica of the group.
+func (c Change) New() []ident.NodeID { return newNodes(c.Partition, c.Nodes) }
+
+// Even returns the changes that spread the replicas and the preferred leaders evenly:
+//
+//   - Each group's replicas are in as many racks as possible.
+//   - The nodes have the same number of replicas, or differ by one.
+//   - No node has far more bytes than the others. Replicas change places for this only if it helps much.
+//   - Of equally good moves, it chooses those that spread the topics best.
+//   - The preferred leaders are as even as Leaders makes them.
+//   - After the death of any single node, no other leads a quarter more than the mean. Replicas change places for this
+//     only if the order of voters does not suffice.
+//
+// Draining nodes receive no replicas. Nodes that are not alive neither give nor receive any. A difference stays if only
+// moves could remove it that make the racks of a group less even. The replicas of the metadata group stay, and so do
+// those of groups that move already or have no living majority.
+func (s State) Even() []Change {
+	p := newPlan(s)
+	for p.evenReplicas() || p.evenLeaders() || p.mixSeats() { // each can make room for one before it
+	}
+	return p.changes()
+}
+
+// evenReplicas spreads the replicas of each group over the racks, and makes the replicas on the nodes even. It reports
+// whether it moved any.
+func (pl *plan) evenReplicas() bool {
+	moved := false
+	for pl.spreadRacks() || pl.evenNumbers() || pl.evenBytes() {
+		moved = true
+	}
+	return moved
+}
+
+// Leaders returns new orders of voters that make the preferred leaders even, by number and by load, and those that
+// follow them after the death of a node. It returns nil if they are even enough, so small changes of the load change
+// nothing. A node that is not alive keeps its preferred leaderships and gets none; a draining one loses them.
+func (s State) Leaders() []Change {
+	p := newPlan(s)
+	p.evenLeaders()
+	return p.changes()
+}
+
+// changes returns the groups whose nodes or order differ from before.
+func (pl *plan) changes() []Change {
+	var out []Change
+	for i := range pl.groups {
+		g := &pl.groups[i]
+		if slices.Equal(g.seats, g.was) {
+			continue
+		}
+		c := Change{Partition: g.p, Nodes: make([]ident.NodeID, len(g.seats))}
+		for k, n := range g.seats {
+			c.Nodes[k] = pl.nodes[n].id
+		}
+		c.Bytes = g.size * int64(len(c.New()))
+		out = append(out, c)
+	}
+	return out
+}
+
+// newNodes returns those of the nodes on which the group has no replica that votes.
+func newNodes(p *metadata.Partition, nodes []ident.NodeID) []ident.NodeID {
+	present := p.ReplicaNodes()
+	return slices.DeleteFunc(slices.Clone(nodes), func(n ident.NodeID) bool { return slices.Contains(present, n) })
+}

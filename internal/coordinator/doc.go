@@ -1,0 +1,10 @@
+// Package coordinator has the coordinators of consumer groups, share groups and transactions. Their state is divided
+// into shards, and each shard is a Raft group.
+//
+//	shard   the part that all coordinators have in common: they serve while their replica leads
+//	group   the members and committed offsets of all groups. Below it are the protocol of KIP-848 (nextgen), the
+//	        assignors (assign) and the lag (consumerlag)
+//	share   hands out records to share groups. Below it are the locks and acknowledgements of the records
+//	        (sharestate), and their way to the coordinator (sharerpc)
+//	txn     the coordinator of transactions. Below it are its messages between nodes (txnrpc)
+package coordinator

@@ -1,0 +1,93 @@
+package consumerlag
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/raft/transport"
+)
+
+// methodHistory asks a node for the past lag of the groups that it coordinates or has coordinated. The answer has the
+// samples of each group, the oldest first.
+const methodHistory transport.Method[historyRequest, map[string][]int64] = "group.lag_history"
+
+type historyRequest struct {
+	// Group is nil for all groups.
+	Group *string `json:"group,omitempty"`
+}
+
+// steps returns the number of samples in the answer: the last hour of one group, or the last minutes of all.
+func (r historyRequest) steps() int {
+	if r.Group == nil {
+		return recentSamples
+	}
+	return hourSamples
+}
+
+func (l *Lag) serveHistory(_ context.Context, _ transport.PeerInfo, r historyRequest) (map[string][]int64, error) {
+	return l.past.history(r), nil
+}
+
+// history returns a copy of the samples of at most maxHistories groups.
+func (l *lags) history(r historyRequest) map[string][]int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var names []string
+	if r.Group == nil {
+		names = slices.Sorted(maps.Keys(l.of))
+	} else if l.of[*r.Group] != nil {
+		names = []string{*r.Group}
+	}
+	all := map[string][]int64{}
+	for _, name := range names[:min(len(names), maxHistories)] {
+		all[name] = slices.Clone(last(l.of[name], r.steps()))
+	}
+	return all
+}
+
+// History asks all nodes for the lag of a group in the last hour. If group is nil, it asks for that of all groups in
+// the last minutes. The nodes take their samples at different times, so a value may be one step older than its time.
+func (l *Lag) History(ctx context.Context, group *string, now time.Time) api.LagHistory {
+	r := historyRequest{group}
+	out := api.LagHistory{StepSeconds: int(api.HistoryStep / time.Second), Groups: map[string]api.Series{}}
+	for age := r.steps() - 1; age >= 0; age-- {
+		out.Times = append(out.Times, now.Unix()-int64(age*out.StepSeconds))
+	}
+	nodes := peers.Nodes(l.opt.Metadata.Image(), l.opt.Node)
+	for i, answer := range peers.Each(nodes, func(node ident.NodeID) map[string][]int64 {
+		if node == l.opt.Node {
+			return l.past.history(r)
+		}
+		answer, err := methodHistory.Call(ctx, l.opt.Peers.Within(askTimeout), node, r)
+		if err != nil {
+			return nil // the node is away, or has an older release
+		}
+		return answer
+	}) {
+		if answer == nil {
+			out.Silent = append(out.Silent, int32(nodes[i]))
+		}
+		merge(out.Groups, answer, r.steps())
+	}
+	return out
+}
+
+// merge adds the samples of a node to series of a length. Several nodes have samples of a group whose coordinator has
+// changed.
+func merge(into map[string]api.Series, node map[string][]int64, length int) {
+	for name, samples := range node {
+		if into[name] == nil {
+			into[name] = slices.Repeat(api.Series{unknown}, length)
+		}
+		samples = last(samples, length)
+		tail := into[name][length-len(samples):]
+		for i, lag := range samples {
+			tail[i] = max(tail[i], float64(lag))
+		}
+	}
+}

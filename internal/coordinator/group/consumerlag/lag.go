@@ -1,0 +1,277 @@
+// Package consumerlag knows how far consumer groups are behind the records of their partitions. The node that
+// coordinates a group knows its offsets, and asks the leaders of the partitions for theirs.
+package consumerlag
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/metric"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/leaders"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/coordinator/group"
+	"chronik/internal/coordinator/share/sharestate"
+	"chronik/internal/storage/replicas"
+)
+
+// Options of a Lag. All are needed.
+type Options struct {
+	Node         ident.NodeID
+	Log          *slog.Logger
+	Metadata     *metadata.Store
+	Leaders      *leaders.Table
+	Partitions   *replicas.Partitions
+	Coordinators *replicas.Table[*group.Coordinator]
+	Peers        peers.Peers
+}
+
+// Lag knows the lag of the consumer groups that this node coordinates.
+type Lag struct {
+	opt   Options
+	spans spans
+	past  lags
+}
+
+// New returns a Lag that asks no node before Run.
+func New(opt Options) *Lag { return &Lag{opt: opt} }
+
+// place is the place of a group in a partition.
+type place struct {
+	group.CommittedOffset
+	partition ident.GroupID
+	share     *sharestate.Progress // nil for a consumer group
+}
+
+// lag uses the same computations as the description of a group.
+func (p place) lag(of span) int64 {
+	if p.share != nil {
+		return p.share.Lag(of.start, of.end)
+	}
+	return Records(of.start, of.end, p.Offset)
+}
+
+// Records returns the lag of a consumer group in a partition that has the offsets from start to end. If the group has
+// committed no offset, which is -1, all records count. Removed records never count.
+func Records(start, end, committed int64) int64 { return max(end-max(committed, start), 0) }
+
+// places yields the places of the groups that this node coordinates. The order is always the same, for maxLagSeries.
+// Partitions without a committed offset come last.
+func (l *Lag) places(yield func(place) bool) {
+	img, coords := l.opt.Metadata.Image(), l.opt.Coordinators.All()
+	shards := slices.Sorted(maps.Keys(coords))
+	goesOn := func(o group.CommittedOffset, share *sharestate.Progress) bool {
+		p := img.TopicPartition(o.Topic, o.Partition)
+		return p == nil || yield(place{o, p.Group, share})
+	}
+	for _, id := range shards {
+		for _, o := range coords[id].Committed() {
+			if !goesOn(o, nil) {
+				return
+			}
+		}
+		for name, pp := range coords[id].AllShownProgress() {
+			p := img.Partition(pp.Partition)
+			if p == nil {
+				continue
+			}
+			o := group.CommittedOffset{Group: name, Topic: p.Topic, Partition: p.Partition, Offset: pp.Start}
+			if !goesOn(o, pp.Progress) {
+				return
+			}
+		}
+	}
+	for _, id := range shards {
+		for o := range coords[id].Uncommitted() {
+			if !goesOn(o, nil) {
+				return
+			}
+		}
+	}
+}
+
+// Offsets yields the committed offsets and the start offsets of the groups here with their lag, if it is known. Without
+// a replica of the partition here, it is unknown until the leader has answered once.
+func (l *Lag) Offsets() iter.Seq2[group.CommittedOffset, int64] {
+	return func(yield func(group.CommittedOffset, int64) bool) {
+		for p := range l.places {
+			if of, ok := l.span(p.partition); ok && !yield(p.CommittedOffset, p.lag(of)) {
+				return
+			}
+		}
+	}
+}
+
+// Limits of the past lag of consumer groups. A sample is taken at each step of the history.
+const (
+	recentSamples = 31 // 5 minutes
+	hourSamples   = int(api.HistoryLength / api.HistoryStep)
+	// maxHistories is the number of groups up to which a node keeps an hour of each, together 15 MB. With more groups
+	// it keeps the recent samples.
+	maxHistories = 5000
+)
+
+// unknown is the sample of a group that this node did not coordinate at that time.
+const unknown = -1
+
+// Run updates the lag at every step of the history until ctx ends.
+func (l *Lag) Run(ctx context.Context) {
+	for range task.Every(ctx, api.HistoryStep) {
+		l.Update(ctx)
+	}
+}
+
+// Update asks the leaders for the spans of their partitions, and keeps the lag. A leader that does not answer delays
+// this by at most askTimeout.
+func (l *Lag) Update(ctx context.Context) {
+	l.askSpans(ctx)
+	sum := map[string]int64{}
+	for o, lag := range l.Offsets() {
+		sum[o.Group] += lag
+	}
+	l.past.add(sum)
+}
+
+// Worst returns the groups here that lag, those whose lag grows first.
+func (l *Lag) Worst() []api.GroupLag { return l.past.worst() }
+
+// lags has the past lag of consumer groups.
+type lags struct {
+	mu sync.Mutex
+	// of has the samples of each group, the oldest first. At least one is known.
+	of map[string][]int64
+}
+
+// add adds the present lag of all groups. A group that is not in it keeps its past while there is room, because another
+// node may coordinate it now.
+func (l *lags) add(now map[string]int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	keep := hourSamples
+	if len(now) > maxHistories {
+		keep = recentSamples
+	}
+	next := make(map[string][]int64, len(now))
+	for name, lag := range now {
+		next[name] = push(l.of[name], lag, keep)
+	}
+	for name, samples := range l.of {
+		if next[name] != nil || len(next) >= maxHistories {
+			continue
+		}
+		samples = push(samples, unknown, keep)
+		if slices.Max(samples) != unknown {
+			next[name] = samples
+		}
+	}
+	l.of = next
+}
+
+// push appends a sample, and returns the last n.
+func push(samples []int64, sample int64, n int) []int64 {
+	if len(samples) > n {
+		samples = slices.Clone(last(samples, n)) // frees the memory of the others
+	}
+	if len(samples) == n {
+		samples = append(samples[:0], samples[1:]...)
+	}
+	return append(samples, sample)
+}
+
+func last(samples []int64, n int) []int64 { return samples[max(0, len(samples)-n):] }
+
+// recent returns the samples of the last minutes that follow the last unknown one.
+func recent(samples []int64) []int64 {
+	samples = last(samples, recentSamples)
+	for i, lag := range slices.Backward(samples) {
+		if lag == unknown {
+			return samples[i+1:]
+		}
+	}
+	return samples
+}
+
+// growingSteps is the number of steps for which the lag of a group must rise.
+const growingSteps = 3
+
+// maxShownLags is the number of consumer groups in an overview.
+const maxShownLags = 20
+
+// worst returns the groups that lag, those whose lag grows first.
+func (l *lags) worst() []api.GroupLag {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var all []api.GroupLag
+	for name, samples := range l.of {
+		samples = recent(samples)
+		n := len(samples)
+		if n > 0 && samples[n-1] > 0 {
+			all = append(all, api.GroupLag{
+				Group:   name,
+				Lag:     samples[n-1],
+				Before:  samples[0],
+				Seconds: (n - 1) * int(api.HistoryStep/time.Second),
+				Growing: rises(samples),
+			})
+		}
+	}
+	return Worst(all)
+}
+
+// rises reports whether each of the last steps has more lag than the one before.
+func rises(samples []int64) bool {
+	n := len(samples)
+	if n <= growingSteps {
+		return false
+	}
+	for i := n - growingSteps; i < n; i++ {
+		if samples[i] <= samples[i-1] {
+			return false
+		}
+	}
+	return true
+}
+
+// Worst returns at most maxShownLags of the groups: those whose lag grows first, then the highest lag.
+func Worst(all []api.GroupLag) []api.GroupLag {
+	slices.SortFunc(all, func(a, b api.GroupLag) int {
+		if a.Growing != b.Growing {
+			if a.Growing {
+				return -1
+			}
+			return 1
+		}
+		return cmp.Or(cmp.Compare(b.Lag, a.Lag), cmp.Compare(a.Group, b.Group))
+	})
+	return all[:min(len(all), maxShownLags)]
+}
+
+// maxLagSeries bounds the series of consumer lag: groups are named by clients.
+const maxLagSeries = 5000
+
+// Collect writes the lag of the consumer groups that this node coordinates.
+func (l *Lag) Collect(ch chan<- prometheus.Metric) {
+	n := 0
+	for o, lag := range l.Offsets() {
+		n++
+		if n > maxLagSeries {
+			return
+		}
+		metric.Gauge(ch, "chronik_group_consumer_lag_records{group,topic,partition}",
+			"Records that a consumer group can still read and has not committed yet, or that a share group has not "+
+				"finished, as its coordinator sees it. Without a committed offset, all records count. "+
+				"A node has at most 5000 of these series.",
+			lag, o.Group, o.Topic, metric.Label(o.Partition))
+	}
+}

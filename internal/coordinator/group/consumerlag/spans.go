@@ -1,0 +1,181 @@
+package consumerlag
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"math"
+	"sync"
+	"time"
+
+	"chronik/internal/base/codec"
+	"chronik/internal/base/ident"
+	"chronik/internal/raft/transport"
+)
+
+// The coordinator of a consumer group may be on a node without a replica of the group's partitions. This file gets
+// their first and last offsets from their leaders.
+
+// span has the first offset of a partition's records and the offset after the last one.
+type span struct{ start, end int64 }
+
+// spans has the last answers of the leaders, only for partitions that groups here read.
+type spans struct {
+	mu sync.Mutex
+	of map[ident.GroupID]span
+}
+
+func (s *spans) get(g ident.GroupID) (span, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	told, ok := s.of[g]
+	return told, ok
+}
+
+// keep forgets the partitions that are not in the set.
+func (s *spans) keep(set map[ident.GroupID]struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for g := range s.of {
+		if _, ok := set[g]; !ok {
+			delete(s.of, g)
+		}
+	}
+}
+
+func (s *spans) put(told map[ident.GroupID]span) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.of == nil {
+		s.of = map[ident.GroupID]span{}
+	}
+	for g, of := range told {
+		s.of[g] = of
+	}
+}
+
+// span returns the span of a partition, false if it is not known. A replica here may be far behind its leader, for
+// instance while it receives a snapshot. Both offsets only grow, so the higher ones are the newer ones.
+func (l *Lag) span(g ident.GroupID) (of span, ok bool) {
+	of, ok = l.spans.get(g)
+	if p := l.opt.Partitions.Get(g); p != nil {
+		return span{max(of.start, p.LogStartOffset()), max(of.end, p.HighWatermark())}, true
+	}
+	return of, ok
+}
+
+// askSpans asks the leaders, all at the same time. If one does not answer, the last known spans of its partitions stay.
+func (l *Lag) askSpans(ctx context.Context) {
+	set, all := map[ident.GroupID]struct{}{}, []ident.GroupID{}
+	for p := range l.places {
+		if _, ok := set[p.partition]; !ok {
+			set[p.partition], all = struct{}{}, append(all, p.partition)
+		}
+	}
+	l.spans.keep(set)
+	l.ask(ctx, all)
+}
+
+// Spans asks the leaders of partitions now, and returns the start and the end of those that are known.
+func (l *Lag) Spans(ctx context.Context, partitions []ident.GroupID) map[ident.GroupID][2]int64 {
+	l.ask(ctx, partitions)
+	all := make(map[ident.GroupID][2]int64, len(partitions))
+	for _, g := range partitions {
+		if of, ok := l.span(g); ok {
+			all[g] = [2]int64{of.start, of.end}
+		}
+	}
+	return all
+}
+
+func (l *Lag) ask(ctx context.Context, partitions []ident.GroupID) {
+	asked := map[ident.NodeID][]ident.GroupID{}
+	for _, g := range partitions {
+		if leader := l.opt.Leaders.Get(g).Node; leader != 0 && leader != l.opt.Node {
+			asked[leader] = append(asked[leader], g)
+		}
+	}
+	var wg sync.WaitGroup
+	for node, gs := range asked {
+		wg.Go(func() {
+			answer, err := methodSpans.Call(ctx, l.opt.Peers.Within(askTimeout), node, encodeSpansRequest(gs))
+			if err != nil {
+				return // the node is away, or has release 0.5.0
+			}
+			told, err := decodeSpans(answer)
+			if err != nil {
+				l.opt.Log.Warn("malformed answer of a peer", "peer", int32(node), "method", methodSpans, "err", err)
+				return
+			}
+			l.spans.put(told)
+		})
+	}
+	wg.Wait()
+}
+
+// methodSpans asks a node for the spans of partitions. All numbers are uvarints:
+//
+//	request   the id of each partition's group, at most maxSpans
+//	answer    group, start and end of each of them that has a replica there
+const methodSpans transport.Method[[]byte, []byte] = "partition.spans"
+
+// askTimeout is the time that a leader has to answer.
+const askTimeout = 2 * time.Second
+
+// maxSpans bounds request and answer. A leader of more partitions with consumer groups is asked about some of them.
+const maxSpans = 100_000
+
+var errSpans = errors.New("malformed message about the offsets of partitions")
+
+func encodeSpansRequest(gs []ident.GroupID) []byte {
+	var b []byte
+	for _, g := range gs[:min(len(gs), maxSpans)] {
+		b = binary.AppendUvarint(b, uint64(g))
+	}
+	return b
+}
+
+// AddMethods adds the methods that the Lag answers.
+func (l *Lag) AddMethods(m transport.Methods) {
+	methodSpans.Handle(m, l.serveSpans)
+	methodHistory.Handle(m, l.serveHistory)
+}
+
+func (l *Lag) serveSpans(_ context.Context, _ transport.PeerInfo, req []byte) ([]byte, error) {
+	r := codec.NewReader(req, errSpans)
+	var b []byte
+	for n := 0; r.Len() > 0 && !r.Failed(); n++ {
+		at := r.Offset()
+		g := ident.GroupID(r.Uvarint("group"))
+		if n == maxSpans {
+			r.Fail(at, "more than %d partitions", maxSpans)
+		}
+		if p := l.opt.Partitions.Get(g); p != nil && !r.Failed() {
+			b = appendSpan(b, g, span{p.LogStartOffset(), p.HighWatermark()})
+		}
+	}
+	return b, r.Err()
+}
+
+func appendSpan(b []byte, g ident.GroupID, of span) []byte {
+	b = binary.AppendUvarint(b, uint64(g))
+	return binary.AppendUvarint(binary.AppendUvarint(b, uint64(of.start)), uint64(of.end))
+}
+
+func decodeSpans(b []byte) (map[ident.GroupID]span, error) {
+	r := codec.NewReader(b, errSpans)
+	told := map[ident.GroupID]span{}
+	for r.Len() > 0 && !r.Failed() {
+		g := ident.GroupID(r.Uvarint("group"))
+		at := r.Offset()
+		start, end := r.Uvarint("start"), r.Uvarint("end")
+		if end > math.MaxInt64 || start > end {
+			r.Fail(at, "start %d, end %d", start, end)
+		}
+		told[g] = (span{int64(start), int64(end)})
+		if len(told) > maxSpans {
+			r.Fail(at, "more than %d partitions", maxSpans)
+		}
+	}
+	return told, r.Err()
+}

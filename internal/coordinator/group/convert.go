@@ -1,0 +1,130 @@
+package group
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/coordinator/group/nextgen"
+)
+
+// This file changes the protocol of a consumer group while it works. Its first member with the new protocol makes it a
+// modern group. The classic members stay in it (classic_member.go). When only they are left, it is classic again.
+
+// convert turns a classic group into a modern one. The entry of the member that joins stores it.
+func (c *liveGroups) convert(classic *liveGroup) (*modernGroup, BeatAnswer) {
+	if len(classic.members) > 0 && classic.protocolType != consumerProtocol {
+		return nil, refusal(kerr.GroupIDNotFound, "the members of this group are no consumers")
+	}
+	topics := catalog{c.cluster.Image()}
+	var all []*nextgen.Member
+	for _, m := range classic.inOrder() {
+		modern := m.asModern(topics)
+		if modern == nil {
+			return nil, refusal(kerr.GroupIDNotFound,
+				"the group cannot change its protocol, because its classic members have a custom assignor")
+		}
+		all = append(all, modern)
+	}
+	converted, ok := nextgen.FromClassic(classic.id, classic.generation, topics.subscribed(all), all)
+	if !ok {
+		return nil, refusal(kerr.GroupMaxSizeReached, "the group is too large to change its protocol")
+	}
+	for _, m := range classic.members {
+		classic.answerJoin(m, joinError(m.id, errRebalance))
+		classic.answerSync(m, syncResult{code: errRebalance})
+	}
+	c.forget(classic)
+	c.log.Info("group changes to the consumer protocol", "group", classic.id, "members", len(all))
+	g := c.openModern(classic.id, nextgen.Consumer)
+	g.converted = converted
+	return g, BeatAnswer{}
+}
+
+// subscribed returns the topics that members name, in order.
+func (c catalog) subscribed(all []*nextgen.Member) (topics []nextgen.Topic) {
+	var names []string
+	for _, m := range all {
+		names = append(names, m.Topics...)
+	}
+	for _, name := range sortedSet(names) {
+		if t, ok := c.Topic(name); ok {
+			topics = append(topics, t)
+		}
+	}
+	return topics
+}
+
+func sortedSet(names []string) []string {
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// asModern returns a classic member in the form of package nextgen, with its last assignment. It returns nil if the
+// subscription or the assignment is not that of a standard assignor.
+func (m *member) asModern(topics catalog) *nextgen.Member {
+	sub, err := readSubscription(m.protocols[0].metadata)
+	assigned, standard := readAssignment(m.assignment)
+	if err != nil || !standard {
+		return nil
+	}
+	modern := &nextgen.Member{
+		ID: m.id, Rack: sub.rack, Client: nextgen.Client{ID: m.clientID, Host: m.clientHost},
+		Subscription: nextgen.Subscription{Topics: sortedSet(sub.topics)},
+		RebalanceMs:  int32(m.rebalance.Milliseconds()),
+		Classic:      &nextgen.Classic{SessionMs: int32(min(m.session.Milliseconds(), math.MaxInt32))},
+		Assigned:     topics.partitions(assigned), Revoking: topics.partitions(sub.owned),
+	}
+	if m.instance != nil {
+		modern.Instance = *m.instance
+	}
+	for _, p := range m.protocols {
+		same := nextgen.Protocol{Name: p.name, Metadata: p.metadata}
+		modern.Classic.Protocols = append(modern.Classic.Protocols, same)
+	}
+	return modern
+}
+
+// becomeClassic turns a modern group with only classic members into a classic one, which begins a rebalance. No member
+// leads it before that. So a coordinator that loads this generation begins a rebalance, too.
+func (g *modernGroup) becomeClassic(last *nextgen.Group) {
+	delete(g.c.modern, g.id)
+	classic := newLiveGroup(g.id, &g.c.rebalancing)
+	classic.state, classic.generation, classic.protocolType = Stable, last.Members[0].Epoch, consumerProtocol
+	for _, modern := range last.Members {
+		m := &member{
+			id: modern.ID, clientID: modern.Client.ID, clientHost: modern.Client.Host,
+			session:      time.Duration(modern.Classic.SessionMs) * time.Millisecond,
+			rebalance:    time.Duration(modern.RebalanceMs) * time.Millisecond,
+			protocolType: consumerProtocol, assignment: g.assignmentOf(modern), synced: true,
+		}
+		if modern.Instance != "" {
+			m.instance = &modern.Instance
+		}
+		for _, p := range modern.Classic.Protocols {
+			m.protocols = append(m.protocols, protocol{p.Name, p.Metadata})
+		}
+		classic.add(m)
+		classic.restartSession(m, time.Now())
+	}
+	classic.protocol = classic.chooseProtocol()
+	g.c.groups[g.id] = classic
+	// If this entry is lost, that of the rebalance takes its place.
+	g.c.propose(encodePutGroup(g.c.nowMs(), classic.snapshot(nil)), func(error) {})
+	classic.prepareRebalance("only members with the classic protocol are left")
+}
+
+// assignmentOf returns the partitions of a classic member, as its leader would have sent them.
+func (g *modernGroup) assignmentOf(m *nextgen.Member) []byte {
+	img, a := g.c.cluster.Image(), kmsg.NewConsumerMemberAssignment()
+	for id, numbers := range nextgen.ByTopic(nextgen.Partitions(m.Assigned)) {
+		if t := img.TopicByID(id); t != nil {
+			a.Topics = append(a.Topics, kmsg.ConsumerMemberAssignmentTopic{Topic: t.Name, Partitions: numbers})
+		}
+	}
+	a.UserData = []byte{} // some clients cannot read null
+	return a.AppendTo(nil)
+}

@@ -1,0 +1,70 @@
+// Package group is the coordinator of consumer groups. The consumer groups are divided
+// among coordinator shards (metadata.ShardOf). Each shard, __consumer_offsets-N, is a Raft
+// group with a StateMachine, and the node that leads it serves clients with a Coordinator.
+// In this package "group" in a name always means a consumer group.
+//
+//	JoinGroup, Heartbeat … ──▶ Coordinator ──entry──▶ raftgroup ──▶ StateMachine
+//	                            sessions,               │            offsets, generations,
+//	                            rebalances  ◀─applied───┘            assignments
+//
+// In a classic group, the coordinator collects the members' subscriptions, lets the member that it chose as leader
+// assign partitions, and hands out the assignments. Subscription and assignment bytes pass through unchanged, so eager
+// and cooperative assignors both work.
+//
+// In a modern group (KIP-848, and share groups), the coordinator assigns the partitions. Package nextgen decides, and
+// has the rules C1 to C11. The files modern*.go bring its changes into the log. A consumer group changes between both
+// protocols while it works (convert.go).
+//
+// # Ownership
+//
+// The apply goroutine changes the StateMachine under its lock. The state is two copy-on-write trees, so a capture and a
+// view are O(1) with a million offsets. All live state of the Coordinator is under the lock of its shard.Shard, which
+// also defines when the Coordinator serves and in which order it proposes and answers.
+//
+// The Coordinator consists of parts that cannot reach it. Each type names all that its part may touch:
+//
+//	leadership      the lock, the timers and the log, for all parts
+//	liveGroup       the rebalances of one consumer group: it reaches no other one and no replicated state
+//	modernGroup     the waiting requests, the sessions and the entry on its way of one modern group
+//	liveGroups      the requests of members; it decides what members allow the parts below
+//	offsetRequests  committed offsets, and txnRequests those of transactions
+//	adminRequests   answers for operators
+//	sweeper         deletes what has expired, and the offsets of deleted topics
+//	following       the offsets that a consumer group has in the source of a mirror
+//
+// # What survives a change of leader
+//
+// Committed offsets, and each generation with its members and assignments. They are replicated before a client receives
+// them. The next leader gives every member a full session timeout: members continue in their generation and notice only
+// NOT_COORDINATOR and another node. A classic rebalance that was in progress starts again, and a modern one goes on.
+//
+// # Share groups
+//
+// The shard also stores the progress of share groups (progress.go). The leaders of the partitions have the locks, and
+// send their changes as orders. Package sharestate has the rules. The shard decides where a group begins in a new
+// partition (beginnings.go).
+//
+// # Transactions
+//
+// The offsets of a transaction are pending until its marker. They come with the transaction's ticket, and apply refuses
+// them once the marker was applied, so a late request has no effect. Apply also compares the generation: between the
+// check in the leader's memory and the entry, the partitions may have got a new owner. A commit without a transaction
+// and a deletion remove pending offsets, so no transaction brings back an older offset.
+//
+// # Reads
+//
+// OffsetFetch asks for a read index each time (correctness rule 26). JoinGroup does not: the answer of a deposed leader
+// has no effect, because SyncGroup is answered only after an entry was committed.
+//
+// # Crash argument
+//
+// The package writes no files. After a start, the state comes from the last checkpoint and the log's entries. Apply
+// reads only the entry and the state; the entry contains the leader's time. Two proposals of one leader may overtake
+// each other on their way to the log. Therefore a Group has a version, and apply ignores an older one; a deletion by
+// age names the commit that it has seen, and apply keeps a newer commit. The entries of a deposed leader are in the log
+// before those of the next leader, which serves only after it has applied them.
+//
+// # Not here
+//
+// Routing, authorization and the existence of topics (kafka), the outcome of transactions (txn).
+package group

@@ -1,0 +1,152 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/coordinator/shard"
+	"chronik/internal/raft/raftgroup"
+)
+
+// This file lets a consumer group follow the offsets that it commits in the source of a mirror. A consumer group
+// belongs to one side (rule M15 in package mirror). Its first member or commit here ends the following.
+
+// ErrHere is the error of Follow for a consumer group that belongs to this cluster.
+var ErrHere = errors.New("group: the consumer group belongs to this cluster")
+
+// PartitionOffset is the committed offset of a partition. A negative offset stands for none.
+type PartitionOffset struct {
+	Topic     string
+	Partition int32
+	Offset
+}
+
+// Position describes a consumer group for a mirror.
+type Position struct {
+	// Here is false if the consumer group is unknown, or has only followed offsets.
+	Here    bool
+	Members int
+	// Silent is true if members are stored, and none of them has sent a request to this Coordinator.
+	Silent  bool
+	Offsets []PartitionOffset
+}
+
+// following answers the requests of mirrors.
+type following struct {
+	*leadership
+	sm   *StateMachine
+	live *liveGroups
+}
+
+// Position returns a consumer group's side, members and offsets. ok is false unless the Coordinator serves.
+func (c *following) Position(group string) (p Position, ok bool) {
+	heard := false
+	c.shard.Do(func() {
+		ok = c.shard.Err() == nil
+		if g := c.live.groups[group]; g != nil {
+			p.Members = len(g.members)
+			for _, m := range g.members {
+				heard = heard || m.heard
+			}
+		}
+		if g := c.live.modern[group]; g != nil {
+			p.Members = len(g.sessions)
+			for _, s := range g.sessions {
+				heard = heard || s.heard
+			}
+		}
+	})
+	c.sm.mu.RLock()
+	defer c.sm.mu.RUnlock()
+	g := c.sm.st.group(group)
+	p.Here = p.Members > 0 || g != nil && !g.followed
+	p.Silent = !heard && g.hasMembers()
+	for k, o := range ofGroup(c.sm.st.offsets, group) {
+		p.Offsets = append(p.Offsets, PartitionOffset{k.topic, k.partition, *o})
+	}
+	return p, ok
+}
+
+// Stored returns the ids of the consumer groups that the shard has stored.
+func (c *following) Stored() []string { return c.sm.view().groups.Keys() }
+
+// Follow stores offsets of the source, and returns when they are replicated. It returns ErrHere for a consumer group of
+// this cluster. With giveBack, such a one belongs to the source again, unless it has members or an open transaction.
+func (c *following) Follow(ctx context.Context, group string, offsets []PartitionOffset, giveBack bool) error {
+	cs := make([]committed, len(offsets))
+	for i, o := range offsets {
+		cs[i] = committed{o.Topic, o.Partition, Offset{Offset: o.Offset.Offset, LeaderEpoch: o.LeaderEpoch}}
+		if len(o.Metadata) <= maxString {
+			cs[i].offset.Metadata = o.Metadata
+		}
+	}
+	done := make(chan error, 1)
+	c.shard.Do(func() {
+		switch g := c.live.groups[group]; {
+		case c.shard.Err() != nil:
+			done <- c.shard.Err()
+		case len(group) > maxString:
+			done <- raftgroup.ErrTooLarge
+		case g != nil && len(g.members) > 0 || c.live.modern[group] != nil:
+			done <- ErrHere
+		default:
+			c.propose(encodeFollow(c.nowMs(), group, cs, giveBack), func(err error) { done <- err })
+		}
+	})
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func encodeFollow(nowMs int64, group string, cs []committed, giveBack bool) []byte {
+	flag := byte(0)
+	if giveBack {
+		flag = 1
+	}
+	return appendCommits(append(shard.NewEntry(kindFollow, nowMs), flag), group, cs)
+}
+
+// follow applies an entry of kindFollow.
+func (s *state) follow(group string, cs []committed, giveBack bool) error {
+	if g := s.group(group); g != nil && (g.inUse() || !g.followed && !giveBack) {
+		return ErrHere
+	}
+	for i := range cs {
+		if cs[i].offset.Offset < 0 {
+			s.deleteOffset(deleted{offsetKey{group, cs[i].topic, cs[i].partition}, -1})
+		}
+	}
+	s.commit(group, slices.DeleteFunc(cs, func(c committed) bool { return c.offset.Offset < 0 }))
+	s.markFollowed(group)
+	return nil
+}
+
+// markFollowed notes that the offsets of a consumer group are the source's. It reports whether that is possible.
+func (s *state) markFollowed(group string) bool {
+	old := s.group(group)
+	if old == nil || old.offsets == 0 || old.inUse() {
+		return false
+	}
+	g := *old
+	g.followed = true
+	s.groups.Set(group, &g)
+	return true
+}
+
+// Subscribed returns the topics of a consumer that joins. There are none for members of other kinds.
+func Subscribed(req *kmsg.JoinGroupRequest) []string {
+	if req.ProtocolType != consumerProtocol || len(req.Protocols) == 0 {
+		return nil
+	}
+	topics, err := subscribedTopics(req.Protocols[0].Metadata)
+	if err != nil {
+		return nil
+	}
+	return topics
+}

@@ -1,0 +1,100 @@
+package group
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/coordinator/group/nextgen"
+)
+
+// Heartbeat answers a Heartbeat request.
+func (c *liveGroups) Heartbeat(_ context.Context, req *kmsg.HeartbeatRequest, reply func(*kmsg.HeartbeatResponse)) {
+	resp := req.ResponseKind().(*kmsg.HeartbeatResponse)
+	answer := func(code int16) {
+		resp.ErrorCode = code
+		reply(resp)
+	}
+	c.shard.Do(func() {
+		if modern := c.modern[req.Group]; modern != nil {
+			modern.heartbeat(req, answer)
+			return
+		}
+		g, m, code := c.findMember(req.Group, req.MemberID, req.InstanceID, req.Generation)
+		if code == 0 {
+			g.restartSession(m, time.Now())
+			if g.state == PreparingRebalance {
+				code = errRebalance
+			}
+		}
+		c.shard.Later(func() { answer(code) })
+	})
+}
+
+// Leave answers a LeaveGroup request: one member, or from version 3 any number.
+func (c *liveGroups) Leave(_ context.Context, req *kmsg.LeaveGroupRequest, reply func(*kmsg.LeaveGroupResponse)) {
+	resp, leaving := req.ResponseKind().(*kmsg.LeaveGroupResponse), req.Members
+	if req.Version < 3 {
+		leaving = []kmsg.LeaveGroupRequestMember{{MemberID: req.MemberID}}
+	}
+	answer := func(codes []int16) {
+		for i, code := range codes {
+			m := kmsg.NewLeaveGroupResponseMember()
+			m.MemberID, m.InstanceID, m.ErrorCode = leaving[i].MemberID, leaving[i].InstanceID, code
+			if resp.Version < 3 || kerr.IsRetriable(kerr.ErrorForCode(code)) { // the coordinator has failed
+				resp.ErrorCode, resp.Members = code, nil
+				break
+			}
+			resp.Members = append(resp.Members, m)
+		}
+		reply(resp)
+	}
+	c.shard.Do(func() {
+		var codes []int16
+		switch modern := c.modern[req.Group]; {
+		case req.Group == "":
+			resp.ErrorCode = errInvalidGroup
+		case c.refuse() != 0:
+			resp.ErrorCode = c.refuse()
+		case modern != nil && modern.kind == nextgen.Consumer && len(leaving) > 0:
+			modern.leave(leaving, answer)
+			return
+		default:
+			for _, l := range leaving {
+				codes = append(codes, c.leave(req.Group, l.MemberID, l.InstanceID))
+			}
+		}
+		c.shard.Later(func() { answer(codes) })
+	})
+}
+
+func (c *liveGroups) leave(group, id string, instance *string) int16 {
+	g := c.groups[group]
+	if g == nil {
+		return errUnknownMember
+	}
+	if instance != nil && id == "" { // an administrator gives only the instance id
+		id = g.statics[*instance]
+	}
+	if _, ok := g.pending[id]; ok {
+		delete(g.pending, id)
+		g.maybeCompleteJoin()
+		return 0
+	}
+	m, code := g.member(id, instance)
+	if code == 0 {
+		c.log.Info("member left", "group", group, "member", m.id)
+		g.removeMember(m)
+	}
+	return code
+}
+
+// removeMember removes a member and starts a rebalance of the others.
+func (g *liveGroup) removeMember(m *member) {
+	g.answerJoin(m, joinError(m.id, errUnknownMember))
+	g.answerSync(m, syncResult{code: errUnknownMember})
+	g.remove(m)
+	g.prepareRebalance("member " + m.id + " is gone")
+}

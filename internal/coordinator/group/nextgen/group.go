@@ -1,0 +1,269 @@
+package nextgen
+
+import (
+	"bytes"
+	"cmp"
+	"iter"
+	"slices"
+	"sync"
+)
+
+// Kind is the kind of a modern group.
+type Kind byte
+
+// Kinds.
+const (
+	Consumer Kind = 1
+	Share    Kind = 2
+)
+
+// String returns Kafka's name for the type of such groups.
+func (k Kind) String() string {
+	if k == Share {
+		return "share"
+	}
+	return "consumer"
+}
+
+// TopicID is the id of a topic.
+type TopicID = [16]byte
+
+// Topic is a topic as a target has seen it.
+type Topic struct {
+	ID         TopicID
+	Name       string
+	Partitions int32
+}
+
+// Partition names a partition. All lists of partitions are in the order of Compare.
+type Partition struct {
+	Topic  TopicID
+	Number int32
+}
+
+// Compare orders partitions by topic and number.
+func Compare(a, b Partition) int {
+	return cmp.Or(bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.Number, b.Number))
+}
+
+func contains(list []Partition, p Partition) bool {
+	_, ok := slices.BinarySearchFunc(list, p, Compare)
+	return ok
+}
+
+// Owned is a partition that a member has had since an epoch.
+type Owned struct {
+	Partition
+	Since int32
+}
+
+func compareOwned(a, b Owned) int { return Compare(a.Partition, b.Partition) }
+
+func find(list []Owned, p Partition) (Owned, bool) {
+	i, ok := slices.BinarySearchFunc(list, Owned{Partition: p}, compareOwned)
+	if !ok {
+		return Owned{}, false
+	}
+	return list[i], true
+}
+
+// Partitions returns the partitions of a list without their epochs.
+func Partitions(list []Owned) []Partition {
+	all := make([]Partition, len(list))
+	for i := range list {
+		all[i] = list[i].Partition
+	}
+	return all
+}
+
+// ByTopic iterates over the topics of a list, with the numbers of their partitions.
+func ByTopic(list []Partition) iter.Seq2[TopicID, []int32] {
+	return func(yield func(TopicID, []int32) bool) {
+		var numbers []int32
+		for i, p := range list {
+			numbers = append(numbers, p.Number)
+			if i+1 < len(list) && list[i+1].Topic == p.Topic {
+				continue
+			}
+			if !yield(p.Topic, numbers) {
+				return
+			}
+			numbers = nil
+		}
+	}
+}
+
+// Head is the part of a Group that each Change replaces.
+type Head struct {
+	ID   string
+	Kind Kind
+	// Version orders the Changes of a group. It is 0 before the first one.
+	Version uint64
+	// Epoch is at least TargetEpoch, which is at least the epoch of each member.
+	Epoch, TargetEpoch int32
+	// Assignor has computed the target.
+	Assignor string
+	// Matches is a checksum of the topics that the members' expressions have matched for the target.
+	Matches uint32
+	// EmptySinceMs is the time at which the last member has left; 0 while there are members.
+	EmptySinceMs int64
+}
+
+// Group is a modern group. It is immutable.
+type Group struct {
+	Head
+	// Topics are those of the target, by name.
+	Topics []Topic
+	// Members are ordered by id.
+	Members []*Member
+
+	once      sync.Once
+	misplaced map[Partition]bool
+}
+
+// New returns a group without members that is not stored yet. Its epochs go on from an earlier one.
+func New(id string, kind Kind, epoch int32) *Group {
+	epoch = max(epoch, 1) // 0 is the epoch of a join
+	g := &Group{Head: Head{ID: id, Kind: kind, Epoch: epoch, TargetEpoch: epoch, Assignor: Uniform}}
+	if kind == Share {
+		g.Assignor = Simple
+	}
+	return g
+}
+
+// Client describes the program behind a member.
+type Client struct {
+	ID, Host string
+	// User is the principal whose rights count for its expression; empty if it has all rights.
+	User string
+}
+
+// Subscription has the wishes of a member. A change of it needs a new target.
+type Subscription struct {
+	Topics     []string // in order
+	Expression string   // a regular expression for more topics; empty: none
+	Assignor   string   // empty: any
+}
+
+func (s *Subscription) equal(o *Subscription) bool {
+	return s.Expression == o.Expression && s.Assignor == o.Assignor && slices.Equal(s.Topics, o.Topics)
+}
+
+// Member is a member of a Group. It is immutable.
+type Member struct {
+	ID       string
+	Instance string // empty unless the member is static
+	Rack     string
+	Client   Client
+	Subscription
+	// RebalanceMs is the time that it may take to give partitions back.
+	RebalanceMs int32
+	// Classic is nil unless the member uses the classic protocol.
+	Classic *Classic
+
+	Epoch, Previous int32
+	// Away is true for a static member that has left. Its partitions wait for its return.
+	Away bool
+	// Assigned are its partitions. It also still has those in Revoking, and must give them back.
+	Assigned, Revoking []Owned
+	// Target are the partitions that it shall have.
+	Target []Partition
+}
+
+func (m *Member) equal(o *Member) bool {
+	names := m.Instance == o.Instance && m.Rack == o.Rack && m.Client == o.Client
+	wishes := m.Subscription.equal(&o.Subscription) && m.RebalanceMs == o.RebalanceMs && m.Classic == o.Classic
+	epochs := m.Epoch == o.Epoch && m.Previous == o.Previous && m.Away == o.Away
+	partitions := slices.Equal(m.Assigned, o.Assigned) && slices.Equal(m.Revoking, o.Revoking) &&
+		slices.Equal(m.Target, o.Target)
+	return names && wishes && epochs && partitions
+}
+
+// Held returns the partitions that are assigned to the member, and those that it must give back.
+func (m *Member) Held() []Partition {
+	all := Partitions(slices.Concat(m.Assigned, m.Revoking))
+	slices.SortFunc(all, Compare)
+	return all
+}
+
+// holds returns a partition that is assigned to the member, or that it must give back.
+func (m *Member) holds(p Partition) (Owned, bool) {
+	if o, ok := find(m.Assigned, p); ok {
+		return o, true
+	}
+	return find(m.Revoking, p)
+}
+
+func search(members []*Member, id string) (int, bool) {
+	return slices.BinarySearchFunc(members, id, func(m *Member, id string) int { return cmp.Compare(m.ID, id) })
+}
+
+func byID(a, b *Member) int { return cmp.Compare(a.ID, b.ID) }
+
+// Member returns a member by its id, or nil.
+func (g *Group) Member(id string) *Member {
+	if i, ok := search(g.Members, id); ok {
+		return g.Members[i]
+	}
+	return nil
+}
+
+// reached reports whether a member has the epoch and all partitions of the target, and no others.
+func (g *Group) reached(m *Member) bool {
+	same := func(o Owned, p Partition) bool { return o.Partition == p }
+	return m.Epoch == g.TargetEpoch && len(m.Revoking) == 0 && slices.EqualFunc(m.Assigned, m.Target, same)
+}
+
+// Settled reports whether the target is the newest one, and the member has reached it.
+func (g *Group) Settled(m *Member) bool { return g.Epoch == g.TargetEpoch && g.reached(m) }
+
+// State returns the state of the group by Kafka's name.
+func (g *Group) State() string {
+	switch {
+	case len(g.Members) == 0:
+		return "Empty"
+	case g.Kind == Share:
+		return "Stable"
+	case g.Epoch > g.TargetEpoch:
+		return "Assigning"
+	case slices.ContainsFunc(g.Members, func(m *Member) bool { return m.Away || !g.reached(m) }):
+		return "Reconciling"
+	}
+	return "Stable"
+}
+
+// Subscribed returns a function that reports whether a member may subscribe to a topic.
+func (g *Group) Subscribed() func(topic string) bool {
+	all, unresolved := map[string]bool{}, false
+	for _, t := range g.Topics {
+		all[t.Name] = true
+	}
+	for _, m := range g.Members {
+		unresolved = unresolved || m.Expression != "" && g.Epoch > g.TargetEpoch
+		for _, name := range m.Topics {
+			all[name] = true
+		}
+	}
+	return func(topic string) bool { return unresolved || all[topic] }
+}
+
+// isFree reports whether a partition of a member's target may be given to it. Targets do not overlap, so another member
+// can have the partition only outside its own target.
+func (g *Group) isFree(p Partition) bool {
+	if g.Kind == Share {
+		return true
+	}
+	g.once.Do(func() {
+		g.misplaced = map[Partition]bool{}
+		for _, m := range g.Members {
+			for _, list := range [][]Owned{m.Assigned, m.Revoking} {
+				for _, o := range list {
+					if !contains(m.Target, o.Partition) {
+						g.misplaced[o.Partition] = true
+					}
+				}
+			}
+		}
+	})
+	return !g.misplaced[p]
+}

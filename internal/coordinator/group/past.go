@@ -1,0 +1,108 @@
+package group
+
+import (
+	"slices"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group/nextgen"
+	"chronik/internal/coordinator/share/sharestate"
+	"chronik/internal/storage/txnmarker"
+)
+
+// A restore changes the state of a shard before the shard has a Raft group.
+
+// OpenMarkers returns an abort marker for each open transaction.
+func (m *StateMachine) OpenMarkers() []txnmarker.Marker {
+	var ms []txnmarker.Marker
+	m.view().producers.Scan(func(id int64, p *producer) bool {
+		if !p.open.IsZero() {
+			ms = append(ms, txnmarker.Marker{Ticket: p.open, ProducerID: id, Epoch: p.epoch})
+		}
+		return true
+	})
+	return ms
+}
+
+// MarkOffline applies markers to a state that has no Raft group yet.
+func (m *StateMachine) MarkOffline(ms []txnmarker.Marker) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, marker := range ms {
+		m.st.end(marker, m.st.nowMs)
+	}
+}
+
+// Limit lowers the committed offsets and the progress of share groups to the ends of their partitions (rule P5). ends
+// has these by Raft group; a partition that is not named has no limit. Limit deletes the offsets of partitions that img
+// lacks, because a new topic of the same name would get them. It returns the number of lowered and deleted offsets. The
+// pending offsets of open transactions stay.
+func (m *StateMachine) Limit(img *metadata.Image, ends map[ident.GroupID]int64) (lowered, deleted int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s, old := m.st, m.st.clone()
+	old.offsets.Scan(func(key string, o *Offset) bool {
+		k := decodeKey(key)
+		p := img.TopicPartition(k.topic, k.partition)
+		if p == nil {
+			s.deleteCommitted(k, func(*Offset) bool { return true })
+			deleted++
+		} else if end, ok := ends[p.Group]; ok && o.Offset > end {
+			lower := *o
+			lower.Offset, lower.LeaderEpoch = end, -1 // the epoch is that of a record that is lost
+			s.offsets.Set(key, &lower)
+			lowered++
+		}
+		return true
+	})
+	for group, p := range old.progressFrom("") {
+		key := progressKey(group, p.Partition)
+		switch end, ok := ends[p.Partition]; {
+		case ok && p.End() > end:
+			s.progress.Set(key, progressUntil(p.Progress, end))
+			lowered++
+		case isBookmark(p.Partition): // the new cluster may give out the later ids again
+			s.progress.Set(key, progressUntil(p.Progress, int64(img.NextGroup)))
+		case !ok && p.Partition >= img.NextGroup:
+			s.progress.Delete(key)
+			deleted++
+		}
+	}
+	return lowered, deleted
+}
+
+// progressUntil returns the progress without the offsets from end on.
+func progressUntil(p *sharestate.Progress, end int64) *sharestate.Progress {
+	runs := slices.DeleteFunc(slices.Clone(p.Runs), func(r sharestate.Run) bool { return r.First >= end })
+	for i := range runs {
+		runs[i].End = min(runs[i].End, end)
+	}
+	return &sharestate.Progress{Number: p.Number, Start: min(p.Start, end), Runs: runs}
+}
+
+// DropMembers ends all memberships. A consumer that has gone on since the snapshot must join again and read the
+// committed offsets; as a member it could commit its later position. The retention of the offsets begins at now.
+func (m *StateMachine) DropMembers(now time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s := m.st
+	s.nowMs = max(s.nowMs, now.UnixMilli())
+	s.clone().groups.Scan(func(id string, old *groupState) bool {
+		if !old.hasMembers() {
+			return true
+		}
+		g := *old
+		if old.modern != nil {
+			g.modern = nextgen.New(id, old.modern.Kind, old.modern.Epoch+1)
+			g.modern.Version, g.modern.EmptySinceMs = old.modern.Version+1, s.nowMs
+		} else {
+			g.meta = &Group{
+				ID: id, Version: old.meta.Version + 1, Generation: old.meta.Generation + 1,
+				ProtocolType: old.meta.ProtocolType, EmptySinceMs: s.nowMs,
+			}
+		}
+		s.groups.Set(id, &g)
+		return true
+	})
+}

@@ -1,0 +1,215 @@
+package share
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/groupconfig"
+	"chronik/internal/coordinator/share/sharestate"
+	"chronik/internal/storage/partition"
+)
+
+// queue is a share group in one leadership of a partition.
+type queue struct {
+	queueKey
+	all     *Queues
+	name    string // of the partition
+	replica Partition
+	watcher *partition.Watcher
+	outbox  *outbox
+	readers atomic.Int32 // rises only under Queues.mu
+	// answered is notified when a change is stored or refused.
+	answered task.Signal
+
+	mu       sync.Mutex
+	state    *sharestate.Queue // nil: the progress is not known
+	settings groupconfig.Settings
+	waiting  []*Reader // in order of their arrival
+	reading  bool      // a Reader reads the log
+	changes  uint64    // counts the calls of partitionChanged
+	queued   bool      // the queue is in its outbox
+	batch    batchSize // of the last read
+	givenUp  givenUp   // since the last check
+}
+
+// givenUp has records that were rejected or tried too often, for the log.
+type givenUp struct {
+	of      *queue
+	records int64
+	offsets []byte
+}
+
+// maxLoggedBytes bounds the list of offsets in one line of the log.
+const maxLoggedBytes = 400
+
+func (g *givenUp) add(r sharestate.Range) {
+	g.records += r.End - r.First
+	if len(g.offsets) > maxLoggedBytes {
+		return
+	}
+	if len(g.offsets) > 0 {
+		g.offsets = append(g.offsets, ',')
+	}
+	g.offsets = fmt.Append(g.offsets, r.First)
+	if r.End-1 > r.First {
+		g.offsets = fmt.Appendf(g.offsets, "-%d", r.End-1)
+	}
+	if len(g.offsets) > maxLoggedBytes {
+		g.offsets = append(g.offsets, ",..."...)
+	}
+}
+
+// leads reports whether the leadership of the queue lasts.
+func (q *queue) leads() bool {
+	ok, epoch := q.replica.Leader()
+	return ok && epoch == q.epoch
+}
+
+// The methods from here to check need the lock.
+
+func (q *queue) limits() sharestate.Limits {
+	return sharestate.Limits{Tries: q.settings.DeliveryLimit, Locks: q.settings.MaxLocks}
+}
+
+// end returns the end of the records that the group may read.
+func (q *queue) end() int64 {
+	if q.settings.ReadCommitted {
+		return q.replica.LastStable()
+	}
+	return q.replica.HighWatermark()
+}
+
+func (q *queue) isStored() bool { return q.state == nil || q.state.IsStored(q.state.Mark()) }
+
+// flush puts the queue into its outbox if it has changes that are not stored.
+func (q *queue) flush() {
+	if !q.queued && !q.isStored() {
+		q.queued = true
+		q.outbox.add(item{q: q})
+	}
+}
+
+// wakeNext wakes the first Reader in line if it has something to do.
+func (q *queue) wakeNext() {
+	if len(q.waiting) == 0 || q.reading || q.state == nil {
+		return
+	}
+	_, n := q.state.Next(&sharestate.Want{Records: 1, Limits: q.limits()}, q.end())
+	if n > 0 || q.replica.LogStartOffset() > q.state.Start() {
+		first := q.waiting[0]
+		q.leaveLine(first)
+		first.called = true
+		first.wake()
+	}
+}
+
+func (q *queue) wakeAll() {
+	for _, r := range q.waiting {
+		r.waits = false
+		r.wake()
+	}
+	q.waiting = nil
+}
+
+// joinLine puts a Reader at the end of the line. One that was woken in vain keeps its place.
+func (q *queue) joinLine(r *Reader) {
+	switch {
+	case r.waits:
+	case r.called:
+		q.waiting = slices.Insert(q.waiting, 0, r)
+	default:
+		q.waiting = append(q.waiting, r)
+	}
+	r.waits = true
+}
+
+func (q *queue) leaveLine(r *Reader) {
+	if r.waits {
+		r.waits = false
+		q.waiting = slices.DeleteFunc(q.waiting, func(other *Reader) bool { return other == r })
+	}
+}
+
+// replace drops the locks, and goes on with this progress. If it is nil, the next Take asks for it (rule Q3).
+func (q *queue) replace(p *sharestate.Progress) {
+	q.state = nil
+	if p != nil {
+		q.state = sharestate.NewQueue(p)
+	}
+	q.answered.Notify()
+	q.wakeAll()
+}
+
+// check ends the locks whose time is up. The caller holds Queues.mu, so an unused queue gets no Reader.
+func (q *queue) check() (lost givenUp, unused bool) {
+	leads, readers := q.leads(), q.readers.Load()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !leads {
+		q.wakeAll()
+	} else if q.state != nil {
+		q.all.expired.Add(q.state.Expire(q.all.now(), q.limits()))
+		q.flush()
+	}
+	lost, q.givenUp = q.givenUp, givenUp{}
+	lost.of = q
+	return lost, readers == 0 && q.isStored()
+}
+
+func (q *queue) inWork() int64 {
+	leads := q.leads()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.state == nil || !leads {
+		return 0
+	}
+	return q.state.InWork()
+}
+
+// partitionChanged runs on an apply goroutine or a raft worker.
+func (q *queue) partitionChanged() {
+	leads := q.leads()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.changes++
+	if leads {
+		q.wakeNext()
+	} else {
+		q.wakeAll()
+	}
+}
+
+// change returns the changes that are not stored, for a message. ok is false if there are none.
+func (q *queue) change() (it item, ok bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.queued = false
+	if q.isStored() {
+		return it, false
+	}
+	it = item{q: q, order: q.state.Change(), state: q.state, mark: q.state.Mark()}
+	it.order.Group, it.order.Partition = q.group, q.partition
+	return it, true
+}
+
+// stored takes the shard's answer to a change.
+func (q *queue) stored(it *item, a sharestate.Answer) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	switch {
+	case a.Code == sharestate.Same:
+		it.state.Stored(it.mark, func(r sharestate.Range) {
+			q.all.verdicts[r.Verdict].Add(r.End - r.First)
+			if r.Verdict >= sharestate.Reject {
+				q.givenUp.add(r)
+			}
+		})
+		q.answered.Notify()
+		q.wakeNext()
+	case q.state == it.state:
+		q.replace(nil)
+	}
+}

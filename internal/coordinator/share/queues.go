@@ -1,0 +1,177 @@
+package share
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/metric"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/share/sharestate"
+	"chronik/internal/storage/partition"
+)
+
+// Options of Queues. All are needed.
+type Options struct {
+	// Send sends orders to the leader of a coordinator shard, once. It returns an answer for each, or an error.
+	Send func(ctx context.Context, shard ident.GroupID, orders []sharestate.Order) ([]sharestate.Answer, error)
+	// Wall returns the date, for share.auto.offset.reset. Locks do not use it.
+	Wall func() time.Time
+	Log  *slog.Logger
+}
+
+// Partition has the methods of *partition.Partition that a queue uses.
+type Partition interface {
+	Leader() (ok bool, epoch int32)
+	HighWatermark() int64
+	LastStable() int64
+	LogStartOffset() int64
+	LocalStartOffset() int64
+	Read(offset int64, maxBytes int) (partition.ReadResult, error)
+	ReadCommitted(offset int64, maxBytes int) (partition.ReadResult, error)
+	OffsetForTimestamp(ts int64) (partition.RecordAt, error)
+	ReadIndex(ctx context.Context) error
+	Watch(w *partition.Watcher)
+	Unwatch(w *partition.Watcher)
+}
+
+// Queues has the queues of a node. All methods may be called from any goroutine.
+type Queues struct {
+	opt   Options
+	began time.Time // the times of locks count from here
+	life  context.Context
+	end   context.CancelFunc
+
+	mu       sync.Mutex
+	queues   map[queueKey]*queue
+	outboxes map[ident.GroupID]*outbox
+	checks   *time.Timer // runs check while there are queues; nil without
+	holders  sharestate.Holder
+	searches sync.WaitGroup // of Reader.openLater
+
+	delivered, expired atomic.Int64
+	verdicts           [sharestate.Exhausted + 1]atomic.Int64
+}
+
+type queueKey struct {
+	group     string
+	partition ident.GroupID
+	epoch     int32
+}
+
+// New returns Queues without a queue.
+func New(opt Options) *Queues {
+	life, end := context.WithCancel(context.Background())
+	return &Queues{
+		opt: opt, began: time.Now(), life: life, end: end,
+		queues: map[queueKey]*queue{}, outboxes: map[ident.GroupID]*outbox{},
+	}
+}
+
+// Close ends the messages to shards and waits for them. Changes that are not stored are lost, like those of a node that
+// dies.
+func (qs *Queues) Close() {
+	qs.end()
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	if qs.checks != nil {
+		qs.checks.Stop()
+	}
+	qs.searches.Wait()
+	for _, o := range qs.outboxes {
+		o.wait()
+	}
+}
+
+func (qs *Queues) now() int64 { return int64(time.Since(qs.began)) }
+
+// Source names the records that a Reader reads, and its client.
+type Source struct {
+	Group, Member string
+	Shard         ident.GroupID // of the group
+	Of            *metadata.Partition
+	Replica       Partition
+}
+
+// Open returns a Reader for the present leadership of a partition. wake is called when a Take that has found nothing
+// should be repeated. It must not block.
+func (qs *Queues) Open(s Source, wake func()) (*Reader, error) {
+	leads, epoch := s.Replica.Leader()
+	if !leads {
+		return nil, partition.ErrNotLeader
+	}
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	key := queueKey{s.Group, s.Of.Group, epoch}
+	q := qs.queues[key]
+	if q == nil {
+		if qs.outboxes[s.Shard] == nil {
+			qs.outboxes[s.Shard] = &outbox{all: qs, shard: s.Shard}
+		}
+		q = &queue{queueKey: key, all: qs, name: s.Of.Name(), replica: s.Replica, outbox: qs.outboxes[s.Shard]}
+		q.watcher = partition.NewWatcher(q.partitionChanged)
+		s.Replica.Watch(q.watcher)
+		qs.queues[key] = q
+	}
+	if qs.checks == nil && qs.life.Err() == nil {
+		qs.checks = time.AfterFunc(checkEvery, qs.check)
+	}
+	qs.holders++
+	q.readers.Add(1)
+	return &Reader{q: q, holder: qs.holders, member: s.Member, wake: wake}, nil
+}
+
+// checkEvery is how late a lock may end.
+const checkEvery = 500 * time.Millisecond
+
+// check ends the locks whose time is up, removes unused queues, and logs the records that were given up.
+func (qs *Queues) check() {
+	var logs []givenUp
+	qs.mu.Lock()
+	for key, q := range qs.queues {
+		lost, unused := q.check()
+		if lost.records > 0 {
+			logs = append(logs, lost)
+		}
+		if unused {
+			q.replica.Unwatch(q.watcher)
+			delete(qs.queues, key)
+		}
+	}
+	if len(qs.queues) > 0 && qs.life.Err() == nil {
+		qs.checks.Reset(checkEvery)
+	} else {
+		qs.checks = nil
+	}
+	qs.mu.Unlock()
+	for _, l := range logs {
+		qs.opt.Log.Warn("records of a share group were rejected or tried too often", "share_group", l.of.group,
+			"group", l.of.name, "records", l.records, "offsets", string(l.offsets))
+	}
+}
+
+// Collect writes the metrics of the queues.
+func (qs *Queues) Collect(ch chan<- prometheus.Metric) {
+	inWork := int64(0)
+	qs.mu.Lock()
+	for _, q := range qs.queues {
+		inWork += q.inWork()
+	}
+	qs.mu.Unlock()
+	metric.Gauge(ch, "chronik_share_records_in_work",
+		"Records of this leader that share groups have received and not finished.", inWork)
+	metric.Counter(ch, "chronik_share_deliveries_total", "Records that this leader has locked for share groups.",
+		qs.delivered.Load())
+	metric.Counter(ch, "chronik_share_expired_locks_total",
+		"Records that a member has not acknowledged within share.record.lock.duration.ms.", qs.expired.Load())
+	for i, name := range []string{"accepted", "released", "rejected", "exhausted"} {
+		metric.Counter(ch, "chronik_share_outcomes_total{outcome}",
+			"Ends of deliveries: accepted, released, rejected, or exhausted if the last try has failed.",
+			qs.verdicts[int(sharestate.Accept)+i].Load(), name)
+	}
+}

@@ -1,0 +1,268 @@
+package share
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"chronik/internal/cluster/groupconfig"
+	"chronik/internal/coordinator/share/sharestate"
+	"chronik/internal/storage/partition"
+)
+
+// Errors beside those of the packages partition and sharing.
+var (
+	ErrNoShareGroup = errors.New("the group is no share group")
+	ErrReset        = fmt.Errorf("the progress of the group was reset: %w", sharestate.ErrNotLocked)
+)
+
+const (
+	// askAgainAfter is the age at which a Reader renews the shard's answer.
+	askAgainAfter = 10 * time.Second
+	// searchAgainAfter is the pause after a search in the object store has failed.
+	searchAgainAfter = time.Second
+)
+
+// Reader is a share session in a partition. It holds the locks. One goroutine at a time may call its methods.
+type Reader struct {
+	q      *queue
+	holder sharestate.Holder
+	member string
+	wake   func()
+	closed atomic.Bool
+
+	// The other fields are under the queue's lock.
+	waits  bool // it is in the queue's line
+	called bool // it was woken as the first in line, and has not read since
+	asking bool // a question is on its way to the shard
+	// searching: openLater runs. searchErr is the error of its last search, from the time searchedAt.
+	searching  bool
+	searchErr  error
+	searchedAt int64
+	// standing is the shard's last answer, from the time answeredAt.
+	standing   standing
+	answeredAt int64
+}
+
+type standing uint8
+
+const (
+	unknown standing = iota
+	isMember
+	noMember
+	noShareGroup
+)
+
+// Leads reports whether the leadership for which the Reader was opened lasts.
+func (r *Reader) Leads() bool { return r.q.leads() }
+
+// Begin begins a request for records, with the present settings of the group. Rest must follow.
+func (r *Reader) Begin(settings groupconfig.Settings) {
+	r.q.mu.Lock()
+	defer r.q.mu.Unlock()
+	r.q.settings = settings
+	switch {
+	case r.standing != isMember:
+		r.standing = unknown
+	case !r.asking && r.q.state != nil && r.q.all.now()-r.answeredAt > int64(askAgainAfter):
+		r.ask(sharestate.Open, r.q.state.Number(), -1)
+	}
+}
+
+// Rest ends a request for records. The next Reader in line gets the records that this one was woken for.
+func (r *Reader) Rest() {
+	r.q.mu.Lock()
+	defer r.q.mu.Unlock()
+	r.q.leaveLine(r)
+	if r.called {
+		r.called = false
+		r.q.wakeNext()
+	}
+}
+
+// Pause is for a partition that the session does not fetch any more. The locks stay. It reports whether there are any.
+func (r *Reader) Pause() (holds bool) {
+	r.q.mu.Lock()
+	defer r.q.mu.Unlock()
+	r.standing = unknown // the client may leave the group meanwhile
+	return r.q.state != nil && r.q.state.Holds(r.holder)
+}
+
+// Close releases the records of the Reader. After the end of the leadership this counts no try.
+func (r *Reader) Close() {
+	q, leads := r.q, r.q.leads()
+	r.closed.Store(true)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if leads && q.state != nil {
+		q.state.Leave(r.holder, q.limits())
+		q.flush()
+	}
+	q.readers.Add(-1)
+}
+
+// ask sends a question to the shard. The lock is held.
+func (r *Reader) ask(kind sharestate.Kind, number uint64, offset int64) {
+	r.asking = true
+	r.q.outbox.add(item{q: r.q, reader: r, order: sharestate.Order{
+		Kind: kind, Group: r.q.group, Partition: r.q.partition, Member: r.member, Number: number, Offset: offset,
+	}})
+}
+
+// answered takes the shard's answer to a question.
+func (r *Reader) answered(a sharestate.Answer) {
+	q := r.q
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	r.asking, r.standing, r.answeredAt = false, isMember, q.all.now()
+	switch a.Code {
+	case sharestate.Same:
+	case sharestate.Other:
+		if a.Progress == nil || q.state == nil || q.state.Number() != a.Progress.Number {
+			q.replace(a.Progress)
+		}
+	case sharestate.NoMember:
+		r.standing = noMember
+	case sharestate.NoShareGroup:
+		r.standing = noShareGroup
+	}
+	if r.standing != isMember {
+		q.leaveLine(r)
+		q.wakeNext()
+	}
+	r.wake()
+}
+
+// open asks the shard for the membership and the progress. Without progress here, it proposes a beginning (rule Q4).
+func (r *Reader) open() error {
+	q := r.q
+	q.mu.Lock()
+	reset, known := q.settings.Reset, q.state != nil
+	if known {
+		r.ask(sharestate.Open, q.state.Number(), -1)
+	}
+	q.mu.Unlock()
+	if known {
+		return nil
+	}
+	if reset.To == groupconfig.ByDuration && q.replica.LocalStartOffset() > q.replica.LogStartOffset() {
+		return r.openLater(reset)
+	}
+	offset, err := q.beginning(reset)
+	if err != nil {
+		return err
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	r.ask(sharestate.Open, 0, offset)
+	return nil
+}
+
+// openLater searches the beginning on a goroutine of its own. The search may wait for the object store, and the request
+// must serve its other partitions meanwhile.
+func (r *Reader) openLater(reset groupconfig.Reset) error {
+	q := r.q
+	q.all.mu.Lock() // so that no search begins after Close
+	defer q.all.mu.Unlock()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	meanwhile := cmp.Or(r.searchErr, partition.ErrFetching)
+	pauses := r.searchErr != nil && q.all.now()-r.searchedAt < int64(searchAgainAfter)
+	if r.searching || pauses || q.all.life.Err() != nil {
+		return meanwhile
+	}
+	r.searching = true
+	q.all.searches.Go(func() {
+		offset, err := q.beginning(reset)
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		r.searching, r.searchErr, r.searchedAt = false, err, q.all.now()
+		if err != nil {
+			r.wake()
+			return
+		}
+		r.ask(sharestate.Open, 0, offset)
+	})
+	return meanwhile
+}
+
+// beginning returns the offset at which a group without progress begins. In a new partition the shard takes offset 0
+// in its place (rule Q10).
+func (q *queue) beginning(reset groupconfig.Reset) (int64, error) {
+	end := q.replica.HighWatermark()
+	switch reset.To {
+	case groupconfig.Earliest:
+		return q.replica.LogStartOffset(), nil
+	case groupconfig.ByDuration:
+		found, err := q.replica.OffsetForTimestamp(max(0, q.all.opt.Wall().Add(-reset.Ago).UnixMilli()))
+		if err != nil || found.Offset >= 0 {
+			return found.Offset, err
+		}
+	case groupconfig.Latest:
+	}
+	return end, nil
+}
+
+// restart makes progress begin anew if it reaches beyond the end of the log (rule Q8).
+func (r *Reader) restart(ctx context.Context, state *sharestate.Queue) error {
+	q := r.q
+	if err := q.replica.ReadIndex(ctx); err != nil {
+		return err
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if end := q.replica.HighWatermark(); q.state == state && state.End() > end {
+		r.ask(sharestate.Restart, state.Number(), min(state.Start(), end))
+		q.replace(nil)
+	}
+	return nil
+}
+
+// Receipt stands for acknowledgements on their way to the shard.
+type Receipt struct {
+	q     *queue
+	state *sharestate.Queue
+	mark  uint64
+}
+
+// Acknowledge ends locks, as sharestate.Queue.Acknowledge describes, and sends the change to the shard at once (rule
+// Q2).
+func (r *Reader) Acknowledge(ranges []sharestate.Range) (Receipt, error) {
+	q := r.q
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.state == nil {
+		return Receipt{}, sharestate.ErrNotLocked
+	}
+	if err := q.state.Acknowledge(r.holder, ranges, q.limits()); err != nil {
+		return Receipt{}, err
+	}
+	q.flush()
+	return Receipt{q, q.state, q.state.Mark()}, nil
+}
+
+// Wait returns nil once the acknowledgements are stored; at once for the zero Receipt. After the error of ctx they may
+// still be stored.
+func (c Receipt) Wait(ctx context.Context) error {
+	for c.q != nil {
+		c.q.mu.Lock()
+		stored, dropped := c.state.IsStored(c.mark), c.q.state != c.state
+		answered := c.q.answered.Wait()
+		c.q.mu.Unlock()
+		switch {
+		case stored:
+			return nil
+		case dropped:
+			return ErrReset
+		}
+		select {
+		case <-answered:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}

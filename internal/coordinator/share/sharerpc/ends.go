@@ -1,0 +1,70 @@
+package sharerpc
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/raft/transport"
+)
+
+// methodEnds asks a node for the high watermarks of partitions. The answer has those that it leads.
+const methodEnds transport.Method[endsRequest, endsAnswer] = "share.ends"
+
+type endsRequest struct {
+	Partitions []ident.GroupID `json:"partitions"`
+}
+
+type endsAnswer struct {
+	Ends map[ident.GroupID]int64 `json:"ends"`
+}
+
+// endsWait bounds the time for which a silent leader delays the first assignment of a topic.
+const endsWait = 2 * time.Second
+
+// Ends is the group.Options.Ends of this node. Only leaders count, because a follower may be far behind.
+func (l *Link) Ends(ctx context.Context, partitions []*metadata.Partition) map[ident.GroupID]int64 {
+	asked := map[ident.NodeID][]ident.GroupID{}
+	for _, p := range partitions {
+		if leader := l.opt.Leaders.Get(p.Group).Node; leader != 0 {
+			asked[leader] = append(asked[leader], p.Group)
+		}
+	}
+	answers := peers.Each(slices.Sorted(maps.Keys(asked)), func(node ident.NodeID) endsAnswer {
+		if node == l.opt.Peers.Self {
+			return l.endsHere(asked[node])
+		}
+		answer, err := methodEnds.Call(ctx, l.opt.Peers.Within(endsWait), node, endsRequest{asked[node]})
+		if err != nil {
+			return endsAnswer{} // the node is away, or has release 0.6.0
+		}
+		return answer
+	})
+	ends := map[ident.GroupID]int64{}
+	for _, answer := range answers {
+		maps.Copy(ends, answer.Ends)
+	}
+	return ends
+}
+
+func (l *Link) serveEnds(_ context.Context, _ transport.PeerInfo, req endsRequest) (endsAnswer, error) {
+	return l.endsHere(req.Partitions), nil
+}
+
+func (l *Link) endsHere(partitions []ident.GroupID) endsAnswer {
+	ends := map[ident.GroupID]int64{}
+	for _, g := range partitions {
+		p := l.opt.Partitions.Get(g)
+		if p == nil {
+			continue
+		}
+		if leads, _ := p.Leader(); leads {
+			ends[g] = p.HighWatermark()
+		}
+	}
+	return endsAnswer{ends}
+}

@@ -1,0 +1,138 @@
+// Package sharerpc carries the progress of share groups from the leaders of partitions (package share) to the
+// leaders of coordinator shards (package group). It also deletes the progress of partitions that are gone.
+package sharerpc
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"time"
+
+	"chronik/internal/base/codec"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/leaders"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/coordinator/group"
+	"chronik/internal/coordinator/share/sharestate"
+	"chronik/internal/raft/transport"
+	"chronik/internal/storage/replicas"
+)
+
+// Options of a Link. All are needed.
+type Options struct {
+	Metadata     *metadata.Store
+	Leaders      *leaders.Table
+	Partitions   *replicas.Partitions
+	Coordinators *replicas.Table[*group.Coordinator]
+	Peers        peers.Peers
+}
+
+// Link connects the partitions and coordinator shards of this node with those of others.
+type Link struct{ opt Options }
+
+// New returns a Link.
+func New(opt Options) *Link { return &Link{opt} }
+
+// methodOrders gives orders to the leader of a shard. It is called only for share groups, which older releases lack.
+//
+//	request   the shard's group (8 bytes), sharestate.AppendOrders
+//	answer    sharestate.AppendAnswers
+const methodOrders transport.Method[[]byte, []byte] = "share.orders"
+
+// answerWait bounds the wait for a shard whose leader stays the same.
+const answerWait = 5 * time.Second
+
+var (
+	errMessage  = errors.New("malformed message about share groups")
+	errNoLeader = errors.New("the leader of the coordinator shard is unknown")
+	errNotHere  = errors.New("the coordinator shard is not on this node")
+)
+
+// Send is the share.Options.Send of this node. It gives up as soon as the shard has another leader.
+func (l *Link) Send(ctx context.Context, shard ident.GroupID, orders []sharestate.Order) ([]sharestate.Answer, error) {
+	leader := l.opt.Leaders.Get(shard).Node
+	switch leader {
+	case 0:
+		return nil, errNoLeader
+	case l.opt.Peers.Self:
+		return l.orderHere(ctx, shard, orders)
+	}
+	ctx, cancel := l.opt.Leaders.While(ctx, shard, leader)
+	defer cancel()
+	b, err := methodOrders.Call(ctx, l.opt.Peers.Within(answerWait), leader, encodeOrders(shard, orders))
+	if err != nil {
+		return nil, err
+	}
+	r := codec.NewReader(b, errMessage)
+	answers := sharestate.ReadAnswers(&r, len(orders))
+	return answers, r.End()
+}
+
+func (l *Link) orderHere(
+	ctx context.Context, shard ident.GroupID, orders []sharestate.Order,
+) ([]sharestate.Answer, error) {
+	c := l.opt.Coordinators.Get(shard)
+	if c == nil {
+		return nil, fmt.Errorf("group %d: %w", shard, errNotHere)
+	}
+	return c.Order(ctx, orders)
+}
+
+// AddMethods adds the methods that the Link answers.
+func (l *Link) AddMethods(m transport.Methods) {
+	methodOrders.Handle(m, l.serveOrders)
+	methodEnds.Handle(m, l.serveEnds)
+}
+
+func (l *Link) serveOrders(ctx context.Context, _ transport.PeerInfo, req []byte) ([]byte, error) {
+	shard, orders, err := decodeOrders(req)
+	if err != nil {
+		return nil, err
+	}
+	answers, err := l.orderHere(ctx, shard, orders)
+	return sharestate.AppendAnswers(nil, answers), err
+}
+
+func encodeOrders(shard ident.GroupID, orders []sharestate.Order) []byte {
+	return sharestate.AppendOrders(binary.BigEndian.AppendUint64(make([]byte, 0, 256), uint64(shard)), orders)
+}
+
+func decodeOrders(b []byte) (ident.GroupID, []sharestate.Order, error) {
+	r := codec.NewReader(b, errMessage)
+	shard, orders := ident.GroupID(r.U64("shard")), sharestate.ReadOrders(&r, sharestate.Store)
+	return shard, orders, r.End()
+}
+
+// dropEvery is the time after which progress is deleted if its shard had no leader when the topic was deleted.
+const dropEvery = time.Minute
+
+// Run deletes the progress of deleted partitions until ctx ends.
+func (l *Link) Run(ctx context.Context) {
+	seen := l.opt.Metadata.Image()
+	ticker := time.NewTicker(dropEvery)
+	defer ticker.Stop()
+	for {
+		changed := l.opt.Metadata.Changed()
+		img := l.opt.Metadata.Image()
+		if len(metadata.DeletedTopics(seen, img)) > 0 {
+			l.drop(ctx, img)
+		}
+		seen = img
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		case <-ticker.C:
+			l.drop(ctx, img)
+		}
+	}
+}
+
+// drop deletes progress. Only an Image that is newer than a partition can show that it was deleted.
+func (l *Link) drop(ctx context.Context, img *metadata.Image) {
+	for _, c := range l.opt.Coordinators.All() {
+		c.DropProgress(ctx, func(g ident.GroupID) bool { return g < img.NextGroup && img.Partition(g) == nil })
+	}
+}

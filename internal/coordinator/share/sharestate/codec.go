@@ -1,0 +1,144 @@
+package sharestate
+
+import (
+	"encoding/binary"
+	"math"
+
+	"chronik/internal/base/codec"
+	"chronik/internal/base/ident"
+)
+
+// The encodings are described in docs/formats/group.md.
+
+// MaxName is the length of the longest name of a group or a member.
+const MaxName = math.MaxInt16
+
+// Append appends the encoding of the progress.
+func (p *Progress) Append(b []byte) []byte {
+	b = binary.AppendUvarint(b, p.Number)
+	return appendRuns(binary.AppendUvarint(b, uint64(p.Start)), p.Start, p.Runs)
+}
+
+// ReadProgress reads the encoding of Progress.Append.
+func ReadProgress(r *codec.Reader) *Progress {
+	at := r.Offset()
+	p := &Progress{Number: r.Uvarint("number of the progress"), Start: readOffset(r, 0, "start offset")}
+	p.Runs = readRuns(r, p.Start)
+	if p.Number == 0 {
+		r.Fail(at, "progress with the number 0")
+	}
+	if tries, _ := stateAt(p.Runs, p.Start); tries == Finished {
+		r.Fail(at, "the start offset %d is finished", p.Start)
+	}
+	return p
+}
+
+// appendRuns appends runs that begin at the offset from or later. Each has its distance from the one before.
+func appendRuns(b []byte, from int64, runs []Run) []byte {
+	b = binary.AppendUvarint(b, uint64(len(runs)))
+	for _, r := range runs {
+		b = binary.AppendUvarint(b, uint64(r.First-from))
+		b = append(binary.AppendUvarint(b, uint64(r.End-r.First)), r.Tries)
+		from = r.End
+	}
+	return b
+}
+
+func readRuns(r *codec.Reader, from int64) []Run {
+	n := r.CountUvarint(3, "runs")
+	if n == 0 {
+		return nil
+	}
+	runs := make([]Run, n)
+	for i := range runs {
+		at, run := r.Offset(), &runs[i]
+		run.First = readOffset(r, from, "distance of a run")
+		run.End = readOffset(r, run.First, "length of a run")
+		run.Tries = r.U8("tries")
+		if run.End == run.First || run.Tries == 0 {
+			r.Fail(at, "a run of %d offsets with %d tries", run.End-run.First, run.Tries)
+			return nil
+		}
+		from = run.End
+	}
+	return runs
+}
+
+// readOffset reads the distance of an offset from another one.
+func readOffset(r *codec.Reader, from int64, field string) int64 {
+	at := r.Offset()
+	n := r.Uvarint(field)
+	if n > uint64(math.MaxInt64-from) {
+		r.Fail(at, "%s %d is too large", field, n)
+		return from
+	}
+	return from + int64(n)
+}
+
+// Size returns a bound of the bytes that AppendOrders needs for the order.
+func (o *Order) Size() int {
+	const numbers, run = 1 + 6*binary.MaxVarintLen64, 1 + 2*binary.MaxVarintLen64
+	return numbers + len(o.Group) + len(o.Member) + run*len(o.Runs)
+}
+
+// AppendOrders appends the encoding of orders, for a message or an entry.
+func AppendOrders(b []byte, orders []Order) []byte {
+	b = binary.AppendUvarint(b, uint64(len(orders)))
+	for i := range orders {
+		o := &orders[i]
+		b = codec.AppendBytes(append(b, byte(o.Kind)), o.Group)
+		b = codec.AppendBytes(binary.AppendUvarint(b, uint64(o.Partition)), o.Member)
+		b = binary.AppendVarint(binary.AppendUvarint(b, o.Number), o.Offset)
+		b = appendRuns(b, 0, o.Runs)
+	}
+	return b
+}
+
+// ReadOrders reads the encoding of AppendOrders. The kinds up to last are allowed.
+func ReadOrders(r *codec.Reader, last Kind) []Order {
+	var orders []Order
+	for range r.CountUvarint(7, "orders") {
+		at := r.Offset()
+		o := Order{
+			Kind: Kind(r.U8("kind")), Group: string(r.BytesUvarint(MaxName, "group")),
+			Partition: ident.GroupID(r.Uvarint("partition")), Member: string(r.BytesUvarint(MaxName, "member")),
+			Number: r.Uvarint("number of the progress"), Offset: r.Varint("offset"), Runs: readRuns(r, 0),
+		}
+		if o.Kind < Open || o.Kind > last || o.Offset < 0 && o.Kind != Open {
+			r.Fail(at, "an order of kind %d with the offset %d", o.Kind, o.Offset)
+		}
+		if r.Failed() {
+			return nil
+		}
+		orders = append(orders, o)
+	}
+	return orders
+}
+
+// AppendAnswers appends the encoding of answers.
+func AppendAnswers(b []byte, answers []Answer) []byte {
+	for _, a := range answers {
+		if a.Progress == nil {
+			b = append(b, byte(a.Code), 0)
+		} else {
+			b = a.Progress.Append(append(b, byte(a.Code), 1))
+		}
+	}
+	return b
+}
+
+// ReadAnswers reads the encoding of the answers to n orders.
+func ReadAnswers(r *codec.Reader, n int) []Answer {
+	answers := make([]Answer, n)
+	for i := range answers {
+		at, a := r.Offset(), &answers[i]
+		a.Code = Code(r.U8("code"))
+		if r.Flag("progress") {
+			a.Progress = ReadProgress(r)
+		}
+		if a.Code > NoShareGroup {
+			r.Fail(at, "an answer with the code %d", a.Code)
+		}
+	}
+	return answers
+}

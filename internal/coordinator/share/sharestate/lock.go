@@ -1,0 +1,168 @@
+package sharestate
+
+// Want describes the records that a request asks for.
+type Want struct {
+	Holder Holder
+	// Records is rounded up to the end of a batch. It is at least 1.
+	Records int64
+	// Until is the time at which the locks end.
+	Until int64
+	// HasOthers: the response has records of other partitions already.
+	HasOthers bool
+	Limits
+}
+
+// Batch is the offsets of a batch in the log, from First to End, exclusive.
+type Batch struct {
+	First, End int64
+	// Void: the group does not get these records, because they are markers or aborted.
+	Void bool
+}
+
+// Delivery is locked offsets from First to End, exclusive. Count is 1 at their first try.
+type Delivery struct {
+	First, End int64
+	Count      uint8
+}
+
+// portion returns how many of n available records with these tries a request gets. If they have used up half of their
+// tries, they are suspect: they come without other records, in ever smaller portions, and one by one at the last try.
+// So a record that makes its members fail does not use up the tries of its neighbours.
+func (w *Want) portion(n int64, tries uint8) (records int64, suspect bool) {
+	half := (w.Tries + 1) / 2
+	switch {
+	case tries == 0:
+		return n, false
+	case int(tries)+1 >= w.Tries:
+		return 1, true
+	case int(tries) >= half:
+		return max(1, min(n, w.Records)>>(int(tries)-half+1)), true
+	}
+	return n, false
+}
+
+// Next returns the offset from which to read for a request, and about how many records it can get: 0 if none is
+// available in a log with this end.
+func (q *Queue) Next(w *Want, end int64) (offset, records int64) {
+	for i := range q.spans {
+		s := &q.spans[i]
+		if s.phase != available {
+			continue
+		}
+		n, suspect := w.portion(s.end-s.first, s.tries)
+		switch {
+		case s.first >= end, suspect && w.HasOthers:
+			return s.first, 0
+		case suspect:
+			return s.first, n
+		}
+		return s.first, w.Records
+	}
+	return q.next, max(0, min(w.Records, int64(w.Locks)-q.InWork(), end-q.next))
+}
+
+// Lock locks available records in the batches that a read from the offset from has returned. Offsets without a batch
+// are finished (rule Q7). If the read has found no batch, the caller passes a void one up to the end of the log. alone
+// reports that the response must not get other records.
+func (q *Queue) Lock(w *Want, from int64, batches []Batch) (got []Delivery, alone bool) {
+	if from > q.next {
+		return nil, false // the read was for another Queue
+	}
+	p := picker{Want: w, spans: q.spans, next: q.next, inWork: q.InWork()}
+	for _, b := range batches {
+		if !p.pick(Batch{from, b.First, true}) || !p.pick(Batch{max(from, b.First), b.End, b.Void}) {
+			break
+		}
+		from = max(from, b.End)
+	}
+	q.spans = appendSpan(q.spans, span{first: q.next, end: p.next})
+	q.next = p.next
+	changed := false
+	q.update(p.picked, func(s *span, v Verdict) {
+		if v == Gap {
+			q.judge(s, 0, Gap, w.Limits)
+			changed = true
+			return
+		}
+		s.phase, s.holder, s.until = locked, w.Holder, w.Until
+		got = append(got, Delivery{s.first, s.end, s.tries + 1})
+	})
+	if changed {
+		q.changed++
+	}
+	return got, p.alone
+}
+
+// picker chooses the offsets of one read.
+type picker struct {
+	*Want
+	spans         []span // those that are not passed yet
+	next          int64  // the Queue's, after the picked offsets
+	inWork, taken int64
+	// picked has Gap for offsets without a record, and Accept for those to lock.
+	picked []Range
+	alone  bool
+}
+
+// pick picks the available offsets of a batch. It returns false if the request gets no more.
+func (p *picker) pick(b Batch) bool {
+	switch {
+	case b.First >= b.End:
+		return true
+	case !b.Void && p.taken >= p.Records:
+		return false
+	}
+	for len(p.spans) > 0 && p.spans[0].end <= b.First {
+		p.spans = p.spans[1:]
+	}
+	for _, s := range p.spans {
+		if s.first >= b.End {
+			break
+		}
+		if s.phase == available && !p.again(Batch{max(s.first, b.First), min(s.end, b.End), b.Void}, &s) {
+			return false
+		}
+	}
+	return p.next >= b.End || p.fresh(b)
+}
+
+// again picks offsets of an available span.
+func (p *picker) again(b Batch, of *span) bool {
+	n, suspect := p.portion(of.end-of.first, of.tries)
+	if suspect && !b.Void {
+		if p.taken > 0 || p.HasOthers {
+			return false
+		}
+		p.alone, b.End = true, min(b.End, b.First+n)
+	}
+	p.add(b)
+	return !p.alone
+}
+
+// fresh picks the offsets of a batch that were never handed out (rule Q9).
+func (p *picker) fresh(b Batch) bool {
+	end := b.End
+	if !b.Void {
+		if p.inWork >= int64(min(p.Locks, MaxInWork)) {
+			return false
+		}
+		end = p.next + min(end-p.next, MaxInWork-p.inWork)
+		p.inWork += end - p.next
+	}
+	p.add(Batch{p.next, end, b.Void})
+	p.next = end
+	return end == b.End
+}
+
+func (p *picker) add(b Batch) {
+	r := Range{b.First, b.End, Gap}
+	if !b.Void {
+		r.Verdict = Accept
+		p.taken += b.End - b.First
+	}
+	if n := len(p.picked); n > 0 && p.picked[n-1].End == r.First && p.picked[n-1].Verdict == r.Verdict {
+		p.picked[n-1].End = r.End
+		return
+	}
+	p.picked = append(p.picked, r)
+}

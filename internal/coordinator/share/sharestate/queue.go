@@ -1,0 +1,273 @@
+package sharestate
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// Holder identifies the share session that has a lock. It is not 0.
+type Holder uint64
+
+// Verdict is the reason why a record changes its state. The first four are the types of Kafka's acknowledgements.
+type Verdict uint8
+
+// The verdicts. Only Release makes a record available again.
+const (
+	Gap       Verdict = iota // there is no record at the offset
+	Accept                   // the member has processed the record
+	Release                  // the member gives the record back, or its lock has ended
+	Reject                   // the member cannot process the record
+	Exhausted                // the last try has failed
+)
+
+// Range is the offsets from First to End, exclusive, with a verdict.
+type Range struct {
+	First, End int64
+	Verdict    Verdict
+}
+
+// Limits are the settings of a group.
+type Limits struct {
+	Tries int // share.delivery.count.limit; below Finished
+	Locks int // share.partition.max.record.locks
+}
+
+// MaxInWork bounds the records in work. Limits.Locks is rounded up to the end of a batch, but not beyond this.
+const MaxInWork = 1 << 14
+
+// The errors of Acknowledge.
+var (
+	ErrNotLocked = errors.New("the member has no lock on the record")
+	ErrNeverSent = errors.New("the record was never delivered")
+)
+
+type phase uint8
+
+const (
+	available phase = iota
+	locked
+	storing // the verdict is on its way to the shard (rule Q2)
+)
+
+// span is neighbouring offsets that are not finished and have the same state.
+type span struct {
+	first, end int64
+	holder     Holder // of the lock; while storing, the one that has acknowledged
+	until      int64  // locked: the time at which the lock ends
+	mark       uint64 // storing: the Queue's mark of the change
+	phase      phase
+	tries      uint8   // that have failed and are stored
+	verdict    Verdict // storing
+}
+
+// Queue is the state of a share group in a partition, as its leader has it: the progress, the locks, and the changes
+// that are not stored yet. Times are numbers of any clock that does not go back.
+type Queue struct {
+	number uint64
+	// spans has all offsets below next that are not finished, in order. These records are in work. spare is memory
+	// for the next version of the list.
+	spans, spare []span
+	next         int64
+	floor        int64 // all offsets below it are deleted from the log
+	// changed rises with each change that must be stored. The changes up to stored are.
+	changed, stored uint64
+}
+
+// NewQueue returns a Queue without locks.
+func NewQueue(p *Progress) *Queue {
+	q := &Queue{number: p.Number, next: p.Start}
+	for _, r := range p.Runs {
+		q.spans = appendSpan(q.spans, span{first: q.next, end: r.First})
+		if r.Tries != Finished {
+			q.spans = appendSpan(q.spans, span{first: r.First, end: r.End, tries: r.Tries})
+		}
+		q.next = r.End
+	}
+	return q
+}
+
+// appendSpan appends a span unless it is empty, or extends the last one.
+func appendSpan(spans []span, s span) []span {
+	if s.first >= s.end {
+		return spans
+	}
+	if n := len(spans); n > 0 && spans[n-1].end == s.first {
+		joined := s
+		joined.first, joined.end = spans[n-1].first, s.first
+		if joined == spans[n-1] {
+			spans[n-1].end = s.end
+			return spans
+		}
+	}
+	return append(spans, s)
+}
+
+// Number returns the number of the progress.
+func (q *Queue) Number() uint64 { return q.number }
+
+// Start returns the first offset that is not finished.
+func (q *Queue) Start() int64 {
+	if len(q.spans) > 0 {
+		return q.spans[0].first
+	}
+	return q.next
+}
+
+// End returns the offset from which on no record was handed out or finished.
+func (q *Queue) End() int64 { return q.next }
+
+// InWork returns the number of records below End that are not finished.
+func (q *Queue) InWork() int64 {
+	n := int64(0)
+	for i := range q.spans {
+		if s := &q.spans[i]; s.phase != storing || s.holder != 0 || s.verdict != Gap {
+			n += s.end - s.first
+		}
+	}
+	return n
+}
+
+// Holds reports whether a holder has a lock, or an acknowledgement that is not stored yet.
+func (q *Queue) Holds(h Holder) bool {
+	return slices.ContainsFunc(q.spans, func(s span) bool { return s.holder == h })
+}
+
+// update calls change with each part of a span that lies in one of the ranges, which are in order.
+func (q *Queue) update(ranges []Range, change func(*span, Verdict)) {
+	out := q.spare[:0]
+	var part span
+	for _, s := range q.spans {
+		for s.first < s.end {
+			for len(ranges) > 0 && ranges[0].End <= s.first {
+				ranges = ranges[1:]
+			}
+			part = s
+			switch {
+			case len(ranges) == 0:
+			case s.first < ranges[0].First:
+				part.end = min(s.end, ranges[0].First)
+			default:
+				part.end = min(s.end, ranges[0].End)
+				change(&part, ranges[0].Verdict)
+			}
+			out = appendSpan(out, part)
+			s.first = part.end
+		}
+	}
+	q.spans, q.spare = out, q.spans
+}
+
+// judge gives a span a verdict, which is stored with the next change.
+func (q *Queue) judge(s *span, by Holder, v Verdict, l Limits) {
+	if v == Release && int(s.tries)+1 >= l.Tries {
+		v = Exhausted
+	}
+	*s = span{first: s.first, end: s.end, holder: by, mark: q.changed + 1, phase: storing, tries: s.tries, verdict: v}
+}
+
+// Acknowledge ends locks of a holder: all that the ranges name, or none with an error. The ranges are in order and do
+// not overlap. Offsets below the start offset are ignored, and so is a repetition before the shard has answered. The
+// caller answers once Mark is stored (rule Q2).
+func (q *Queue) Acknowledge(h Holder, ranges []Range, l Limits) error {
+	spans, start := q.spans, q.Start()
+	for _, r := range ranges {
+		if r.End > q.next {
+			return fmt.Errorf("offset %d: %w", r.End-1, ErrNeverSent)
+		}
+		for at := max(r.First, start); at < r.End; at = spans[0].end {
+			for len(spans) > 0 && spans[0].end <= at {
+				spans = spans[1:]
+			}
+			if len(spans) == 0 || spans[0].first > at || spans[0].holder != h {
+				return fmt.Errorf("offset %d: %w", at, ErrNotLocked)
+			}
+		}
+	}
+	changed := false
+	q.update(ranges, func(s *span, v Verdict) {
+		if s.phase == locked {
+			q.judge(s, h, v, l)
+			changed = true
+		}
+	})
+	if changed {
+		q.changed++
+	}
+	return nil
+}
+
+// Leave releases all records of a holder. It returns their number.
+func (q *Queue) Leave(h Holder, l Limits) int64 {
+	return q.release(l, func(s *span) bool { return s.holder == h })
+}
+
+// Expire releases the records whose locks have ended. It returns their number.
+func (q *Queue) Expire(now int64, l Limits) int64 {
+	return q.release(l, func(s *span) bool { return s.until <= now })
+}
+
+func (q *Queue) release(l Limits, ends func(*span) bool) (records int64) {
+	for i := range q.spans {
+		if s := &q.spans[i]; s.phase == locked && ends(s) {
+			q.judge(s, 0, Release, l)
+			records += s.end - s.first
+		}
+	}
+	if records > 0 {
+		q.changed++
+	}
+	return records
+}
+
+// SkipTo finishes all offsets below the start of the log (rule Q7).
+func (q *Queue) SkipTo(logStart int64) {
+	if logStart <= q.Start() {
+		return
+	}
+	q.spans = slices.DeleteFunc(q.spans, func(s span) bool { return s.end <= logStart })
+	if len(q.spans) > 0 {
+		q.spans[0].first = max(q.spans[0].first, logStart)
+	}
+	q.floor, q.next = logStart, max(q.next, logStart)
+	q.changed++
+}
+
+// Mark stands for all changes so far.
+func (q *Queue) Mark() uint64 { return q.changed }
+
+// IsStored reports whether the changes up to a mark are stored.
+func (q *Queue) IsStored(mark uint64) bool { return q.stored >= mark }
+
+// Change returns an order with all changes that are not stored, up to Mark. It lacks the group and the partition.
+func (q *Queue) Change() Order {
+	o := Order{Kind: Store, Number: q.number, Offset: q.floor}
+	for i := range q.spans {
+		s := &q.spans[i]
+		switch {
+		case s.phase != storing:
+		case s.verdict == Release:
+			o.Runs = appendRun(o.Runs, Run{s.first, s.end, s.tries + 1})
+		default:
+			o.Runs = appendRun(o.Runs, Run{s.first, s.end, Finished})
+		}
+	}
+	return o
+}
+
+// Stored takes the shard's confirmation of the changes up to a mark. It calls each with their verdicts.
+func (q *Queue) Stored(mark uint64, each func(Range)) {
+	q.stored = max(q.stored, mark)
+	out := q.spare[:0]
+	for _, s := range q.spans {
+		if s.phase == storing && s.mark <= mark {
+			each(Range{s.first, s.end, s.verdict})
+			if s.verdict != Release {
+				continue
+			}
+			s = span{first: s.first, end: s.end, tries: s.tries + 1}
+		}
+		out = appendSpan(out, s)
+	}
+	q.spans, q.spare = out, q.spans
+}

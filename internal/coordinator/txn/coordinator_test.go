@@ -1,0 +1,700 @@
+package txn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/goleak"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/storage/txnmarker"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// world is a shard with three replicas and its participants, all in this process. Participants apply each marker at
+// once and remember it.
+type world struct {
+	t         *testing.T
+	nodes     []*node
+	stats     Stats
+	retention time.Duration // of unused ids
+
+	mu       sync.Mutex
+	lead     int // -1: nobody
+	term     ident.Term
+	index    ident.Index
+	spare    int64
+	log      []raftgroup.Entry
+	entries  []entryKind
+	older    bool                  // a node of an older release is in the cluster
+	lose     bool                  // entries are applied, but their waiters get ErrTimeout
+	hold     bool                  // entries wait
+	waiting  []func()              // entries that wait
+	unmarked map[ident.GroupID]any // participants with an error, or nil for one that does not answer
+	markers  []string
+	// participant plays the participants instead; nil: it does not.
+	participant func(g ident.GroupID, ms []txnmarker.Marker) error
+}
+
+type node struct {
+	w       *world
+	sm      *StateMachine
+	c       *Coordinator
+	readErr error
+	silent  bool // read indexes are not answered
+}
+
+const testCluster = "cluster"
+
+func newWorld(t *testing.T) *world {
+	t.Helper()
+	return newWorldWith(t, 24*time.Hour)
+}
+
+// newWorldWith has another retention of unused ids.
+func newWorldWith(t *testing.T, retention time.Duration) *world {
+	t.Helper()
+	w := &world{t: t, retention: retention, lead: -1, spare: 99, unmarked: map[ident.GroupID]any{}}
+	for range 3 {
+		n := &node{w: w}
+		n.start()
+		w.nodes = append(w.nodes, n)
+	}
+	t.Cleanup(func() {
+		for _, n := range w.nodes {
+			n.c.Close()
+		}
+	})
+	w.elect(0)
+	return w
+}
+
+// start starts the node with an empty disk.
+func (n *node) start() {
+	w := n.w
+	sm, err := Open(nil, "txn-4", nil, nil)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	n.sm = sm.(*StateMachine)
+	n.c = New(n, n.sm, Options{
+		Shard:          4,
+		Cluster:        testCluster,
+		MaxTimeout:     15 * time.Minute,
+		IDRetention:    w.retention,
+		ProposeTimeout: 5 * time.Second,
+		NextProducerID: w.nextProducerID,
+		Mark:           w.mark,
+		Stats:          &w.stats,
+		MayBeginEarly:  func() bool { return !w.older },
+	})
+}
+
+func (w *world) nextProducerID(context.Context) (int64, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.spare++
+	return w.spare, nil
+}
+
+// elect makes a replica the leader and waits until it serves.
+func (w *world) elect(i int) {
+	w.mu.Lock()
+	old := w.lead
+	w.lead = i
+	w.term += 2
+	term := w.term
+	w.mu.Unlock()
+	if old >= 0 {
+		w.nodes[old].sm.RoleChanged(0, term, false)
+	}
+	w.nodes[i].sm.RoleChanged(ident.NodeID(i+1), term, true)
+	synctest.Wait()
+}
+
+func (w *world) leader() *Coordinator { return w.nodes[w.lead].c }
+
+// Propose implements shard.Replica.
+func (n *node) Propose(data []byte, _ raftgroup.ProposeOptions, waiter raftgroup.Waiter) {
+	w := n.w
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.nodes[w.lead] != n {
+		go waiter.Applied(0, 0, nil, raftgroup.ErrNotLeader)
+		return
+	}
+	w.waiting = append(w.waiting, func() { w.apply(data, waiter) })
+	if !w.hold {
+		go w.drain()
+	}
+}
+
+// drain applies the entries that wait, in order, unless they are held.
+func (w *world) drain() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for len(w.waiting) > 0 && !w.hold {
+		next := w.waiting[0]
+		w.waiting = w.waiting[1:]
+		next()
+	}
+}
+
+// apply appends an entry. w.mu is held, and released while the waiter runs.
+func (w *world) apply(data []byte, waiter raftgroup.Waiter) {
+	w.index++
+	e := raftgroup.Entry{Index: w.index, Term: w.term, Data: data}
+	w.log, w.entries = append(w.log, e), append(w.entries, entryKind(data[1]))
+	var res raftgroup.Result
+	for _, n := range w.nodes {
+		rs, err := n.sm.Apply([]raftgroup.Entry{e})
+		if err != nil {
+			panic(err)
+		}
+		res = rs[0]
+	}
+	var err error
+	if w.lose {
+		res, err = nil, raftgroup.ErrTimeout
+	}
+	w.mu.Unlock()
+	waiter.Applied(e.Index, e.Term, res, err)
+	w.mu.Lock()
+}
+
+// ReadIndex implements shard.Replica.
+func (n *node) ReadIndex(_ time.Time, done func(ident.Index, error)) {
+	n.w.mu.Lock()
+	defer n.w.mu.Unlock()
+	if !n.silent {
+		go done(0, n.readErr)
+	}
+}
+
+// mark plays all participants.
+func (w *world) mark(g ident.GroupID, ms []txnmarker.Marker, done func(error)) {
+	if w.participant != nil {
+		go func() { done(w.participant(g, ms)) }()
+		return
+	}
+	w.mu.Lock()
+	answer, fails := w.unmarked[g]
+	if !fails {
+		for _, m := range ms {
+			outcome := "abort"
+			if m.Commit {
+				outcome = "commit"
+			}
+			w.markers = append(w.markers, fmt.Sprintf("%d:%s %d/%d", g, outcome, m.ProducerID, m.Epoch))
+		}
+	}
+	w.mu.Unlock()
+	if !fails {
+		done(nil)
+	} else if err, ok := answer.(error); ok {
+		done(err)
+	}
+}
+
+// set changes the world.
+func (w *world) set(fn func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	fn()
+}
+
+// sent compares the markers since the last call, in any order.
+func (w *world) sent(want ...string) {
+	w.t.Helper()
+	synctest.Wait()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	slices.Sort(w.markers)
+	if !slices.Equal(w.markers, want) {
+		w.t.Errorf("markers %q, want %q", w.markers, want)
+	}
+	w.markers = nil
+}
+
+// logged compares the kinds of entries since the last call.
+func (w *world) logged(want ...entryKind) {
+	w.t.Helper()
+	synctest.Wait()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !slices.Equal(w.entries, want) {
+		w.t.Errorf("entries %v, want %v", w.entries, want)
+	}
+	w.entries = nil
+}
+
+type outcome struct {
+	ticket txnmarker.Ticket
+	Producer
+	err error
+}
+
+// later returns the answer to a request that may still wait for it.
+func later(t *testing.T, request func(reply func(outcome))) func() outcome {
+	answers := make(chan outcome, 2)
+	request(func(o outcome) {
+		if len(answers) > 0 {
+			t.Error("answered twice")
+		}
+		answers <- o
+	})
+	return func() outcome { return <-answers }
+}
+
+// init sends InitProducerId of a new client, or of one that has a producer.
+func (w *world) init(previous ...Producer) func() outcome {
+	req := kmsg.NewPtrInitProducerIDRequest()
+	req.Version, req.TransactionalID, req.TransactionTimeoutMillis = 5, kmsg.StringPtr("a"), 60_000
+	if len(previous) > 0 {
+		req.ProducerID, req.ProducerEpoch = previous[0].ID, previous[0].Epoch
+	}
+	return later(w.t, func(reply func(outcome)) {
+		w.leader().Init(w.t.Context(), req, func(resp *kmsg.InitProducerIDResponse) {
+			reply(outcome{
+				Producer: Producer{resp.ProducerID, resp.ProducerEpoch}, err: kerr.ErrorForCode(resp.ErrorCode),
+			})
+		})
+	})
+}
+
+func (w *world) enlist(p Producer, add bool, gs ...ident.GroupID) func() outcome {
+	return later(w.t, func(reply func(outcome)) {
+		e := Enlist{TransactionalID: "a", ProducerID: p.ID, Epoch: p.Epoch, Groups: gs, Add: add}
+		w.leader().Enlist(w.t.Context(), e, func(t txnmarker.Ticket, err error) { reply(outcome{ticket: t, err: err}) })
+	})
+}
+
+// end sends EndTxn. Version 5 gives the client a new epoch.
+func (w *world) end(version int16, p Producer, commit bool) func() outcome {
+	req := kmsg.NewPtrEndTxnRequest()
+	req.Version = version
+	req.TransactionalID = "a"
+	req.ProducerID = p.ID
+	req.ProducerEpoch = p.Epoch
+	req.Commit = commit
+	return later(w.t, func(reply func(outcome)) {
+		w.leader().End(w.t.Context(), req, func(resp *kmsg.EndTxnResponse) {
+			reply(outcome{
+				Producer: Producer{resp.ProducerID, resp.ProducerEpoch}, err: kerr.ErrorForCode(resp.ErrorCode),
+			})
+		})
+	})
+}
+
+// begin starts a client and its first transaction.
+func (w *world) begin(gs ...ident.GroupID) Producer {
+	w.t.Helper()
+	p := w.init()()
+	if p.err != nil {
+		w.t.Fatal(p.err)
+	}
+	if got := w.enlist(p.Producer, true, gs...)(); got.err != nil || got.ticket.Shard != 4 {
+		w.t.Fatal(got)
+	}
+	return p.Producer
+}
+
+func expect(t *testing.T, got outcome, want error) {
+	t.Helper()
+	if !errors.Is(got.err, want) {
+		t.Errorf("%v, want %v", got.err, want)
+	}
+}
+
+func TestCommitAndAbort(t *testing.T) {
+	for _, version := range []int16{4, 5} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			p := w.begin(7, 9)
+			marked := p.Epoch
+			next := p
+			if version == 5 {
+				marked, next = 1, Producer{p.ID, 1}
+			}
+			expect(t, w.enlist(p, true, 8)(), nil)
+			got := w.end(version, p, true)()
+			expect(t, got, nil)
+			if version == 5 && got.Producer != next {
+				t.Errorf("next producer %v", got.Producer)
+			}
+			w.sent(fmt.Sprintf("7:commit 100/%d", marked), fmt.Sprintf("8:commit 100/%d", marked),
+				fmt.Sprintf("9:commit 100/%d", marked))
+			first := w.enlist(next, true, 7)()
+			second := w.enlist(next, true, 7)() // needs no entry
+			expect(t, first, nil)
+			if first.ticket != second.ticket || !first.ticket.After(txnmarker.Number{Term: 2, Index: 5}) {
+				t.Errorf("tickets %v and %v", first.ticket, second.ticket)
+			}
+			w.logged(kindCluster, kindInit, kindEnlist, kindEnlist, kindEnd, kindEnlist)
+			expect(t, w.end(version, next, false)(), nil)
+			w.sent(fmt.Sprintf("7:abort 100/%d", marked+next.Epoch))
+			time.Sleep(3 * time.Second)
+			w.logged(kindEnd, kindSettled)
+			expect(t, w.end(version, next, false)(), nil) // repeated
+			w.logged(kindEnd)
+		})
+	}
+}
+
+// Rule T2: markers follow a decision that was applied. Rule T5: the next transaction waits for them. Rule T22: no entry
+// is written that a node of an older release does not know.
+func TestMarkersFollowTheDecision(t *testing.T) {
+	for _, older := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) { markersFollowTheDecision(t, older) })
+	}
+}
+
+func markersFollowTheDecision(t *testing.T, older bool) {
+	w := newWorld(t)
+	w.older = older
+	p := w.begin(7, 9)
+	w.set(func() { w.hold, w.unmarked[7] = true, errors.New("no leader") })
+	committed := w.end(4, p, true)
+	w.sent()
+	w.set(func() { w.hold = false })
+	w.drain()
+	expect(t, committed(), nil)
+	w.sent("9:commit 100/0")
+	next := w.enlist(p, true, 9)
+	began := time.Now()
+	expect(t, next(), kerr.ConcurrentTransactions)
+	if took := time.Since(began); took != holdTime {
+		t.Errorf("answered after %v", took)
+	}
+	next = w.enlist(p, true, 9)
+	w.set(func() { clear(w.unmarked) })
+	w.leader().LeadersChanged()
+	expect(t, next(), nil)
+	w.sent("7:commit 100/0")
+	begun := []entryKind{kindEnlistEarly, kindEnlistEarly} // the second request came after holdTime
+	if older {
+		begun = []entryKind{kindEnlist} // it settles the last transaction, too
+	}
+	w.logged(append([]entryKind{kindCluster, kindInit, kindEnlist, kindEnd}, begun...)...)
+}
+
+// The next transaction has begun when a new leader sends the markers of the last one again. Requests about it wait for
+// these. None of them counts as a repeated request about the last one, whose epoch is the same for clients before
+// KIP-890 part 2.
+func TestNewLeaderWithTwoTransactions(t *testing.T) {
+	for _, version := range []int16{4, 5} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			p := w.begin(7)
+			w.set(func() { w.unmarked[7] = errors.New("no leader") })
+			got := w.end(version, p, true)()
+			expect(t, got, nil)
+			if version == 5 {
+				p = got.Producer
+			}
+			enlisted := w.enlist(p, true, 8)
+			synctest.Wait()
+			w.set(func() { clear(w.unmarked) })
+			w.leader().LeadersChanged()
+			next := enlisted()
+			expect(t, next, nil)
+			w.set(func() { w.unmarked[7], w.markers = errors.New("no leader"), nil })
+			w.elect(1)
+			expect(t, w.enlist(p, false, 8)(), kerr.ConcurrentTransactions)
+			w.leader().Ask(t.Context(), []Asked{{8, []txnmarker.Marker{{Ticket: next.ticket, ProducerID: p.ID}}}})
+			w.sent()
+			committed := w.end(version, p, true)
+			synctest.Wait()
+			w.set(func() { clear(w.unmarked) })
+			w.leader().LeadersChanged()
+			expect(t, committed(), nil)
+			epoch := 0
+			if version == 5 {
+				epoch = 1
+			}
+			w.sent(fmt.Sprintf("7:commit 100/%d", epoch), fmt.Sprintf("8:commit 100/%d", 2*epoch))
+		})
+	}
+}
+
+// A transaction that began early ends after its timeout. That counts from the last request for its ticket, also if the
+// participants of the id's last transaction were away for longer.
+func TestTimeoutOfTheNextTransaction(t *testing.T) {
+	for _, returns := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			p := w.begin(7)
+			w.set(func() { w.unmarked[7] = errors.New("no leader") })
+			expect(t, w.end(4, p, true)(), nil)
+			expect(t, w.enlist(p, true, 8)(), kerr.ConcurrentTransactions)
+			time.Sleep(2 * time.Minute)
+			if returns {
+				expect(t, w.enlist(p, true, 8)(), kerr.ConcurrentTransactions)
+			}
+			w.set(func() { clear(w.unmarked) })
+			time.Sleep(30 * time.Second)
+			if !returns {
+				w.sent("7:commit 100/0", "8:abort 100/1")
+				return
+			}
+			w.sent("7:commit 100/0")
+			if got, err := w.leader().Describe("a"); err != nil || got.State() != StateOngoing ||
+				!slices.Equal(got.Left, []ident.GroupID{8}) {
+				t.Errorf("%s, left %v, %v", got.State(), got.Left, err)
+			}
+			time.Sleep(time.Minute)
+			w.sent("8:abort 100/1")
+		})
+	}
+}
+
+func TestMarkersAreRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		p := w.begin(7, 9)
+		w.set(func() { w.unmarked[7], w.unmarked[9] = errors.New("no leader"), ErrGone })
+		expect(t, w.end(4, p, true)(), nil)
+		time.Sleep(time.Minute)
+		w.sent()
+		w.set(func() { clear(w.unmarked) })
+		time.Sleep(maxMarkPause)
+		w.sent("7:commit 100/0") // 9 does not exist any more
+		expect(t, w.enlist(p, true, 7)(), nil)
+	})
+}
+
+// A proposal without an answer may have decided a transaction.
+func TestDecisionWithoutAnAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		p := w.begin(7)
+		w.set(func() { w.lose = true })
+		expect(t, w.end(4, p, true)(), kerr.CoordinatorNotAvailable)
+		w.set(func() { w.lose = false })
+		time.Sleep(2 * choresEvery)
+		w.sent("7:commit 100/0")
+		expect(t, w.end(4, p, true)(), nil)
+	})
+}
+
+func TestNextLeaderSendsTheMarkers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		p := w.begin(7, 9)
+		w.set(func() { w.unmarked[7] = nil }) // it does not answer
+		expect(t, w.end(4, p, true)(), nil)
+		waits := w.enlist(p, true, 7)
+		w.sent("9:commit 100/0")
+		w.set(func() { clear(w.unmarked) })
+		w.elect(1)
+		expect(t, waits(), kerr.NotCoordinator)
+		w.sent("7:commit 100/0", "9:commit 100/0")
+		expect(t, w.enlist(p, true, 7)(), nil)
+	})
+}
+
+func TestNewInstanceFencesTheOldOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		old := w.begin(7)
+		p := w.init()() // answered after the markers
+		expect(t, p, nil)
+		if p.ID != old.ID || p.Epoch <= old.Epoch {
+			t.Error(p)
+		}
+		w.sent("7:abort 100/1")
+		expect(t, w.enlist(old, true, 7)(), kerr.ProducerFenced)
+		expect(t, w.end(1, old, true)(), kerr.InvalidProducerEpoch)
+		expect(t, w.enlist(p.Producer, true, 7)(), nil)
+		w.set(func() { w.unmarked[7] = nil })
+		began := time.Now()
+		expect(t, w.init()(), kerr.ConcurrentTransactions)
+		if took := time.Since(began); took != holdTime {
+			t.Errorf("answered after %v", took)
+		}
+	})
+}
+
+// A client before KIP-890 part 2 adds its participants itself. "No" is certain only after a read index.
+func TestParticipantsThatTheClientAdds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		p := w.begin(7)
+		w.set(func() { w.entries, w.nodes[0].readErr = nil, raftgroup.ErrLeadershipLost })
+		expect(t, w.enlist(p, false, 7)(), nil)
+		expect(t, w.enlist(p, false, 7, 8)(), kerr.NotCoordinator)
+		w.set(func() { w.nodes[0].readErr = nil })
+		expect(t, w.enlist(p, false, 7, 8)(), kerr.InvalidTxnState)
+		expect(t, w.enlist(Producer{p.ID, p.Epoch + 1}, false, 7)(), kerr.ProducerFenced)
+		w.logged()
+	})
+}
+
+// The raft worker that closes a coordinator answers no read index meanwhile.
+func TestCloseDoesNotWaitForAReadIndex(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		p := w.begin(7)
+		w.set(func() { w.nodes[0].silent = true })
+		refused := w.enlist(p, false, 8)
+		w.leader().Ask(t.Context(), []Asked{{7, []txnmarker.Marker{{Ticket: txnmarker.Ticket{Shard: 4}}}}})
+		synctest.Wait()
+		w.leader().Close()
+		expect(t, refused(), kerr.CoordinatorNotAvailable)
+	})
+}
+
+// Rule T16: only a coordinator that certainly leads ends a transaction as over.
+func TestQuestionsOfParticipants(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		p := w.begin(7)
+		open := w.enlist(p, true, 7)().ticket
+		asked := func(n txnmarker.Ticket, g ident.GroupID) {
+			w.leader().Ask(t.Context(), []Asked{{g, []txnmarker.Marker{{Ticket: n, ProducerID: 100}}}})
+		}
+		asked(open, 7)
+		w.sent()
+		expect(t, w.end(4, p, true)(), nil)
+		w.sent("7:commit 100/0")
+		time.Sleep(3 * time.Second)
+		w.set(func() { w.nodes[0].readErr = raftgroup.ErrLeadershipLost })
+		asked(open, 8)
+		w.sent()
+		w.set(func() { w.nodes[0].readErr = nil })
+		asked(open, 8)
+		w.sent("8:commit 100/0") // remembered
+		asked(txnmarker.Ticket{Shard: 4, Number: txnmarker.Number{Term: 1, Index: 1}}, 8)
+		w.sent("8:abort 100/0")
+		asked(txnmarker.Ticket{Shard: 5, Number: txnmarker.Number{Term: 1, Index: 1}}, 8)
+		w.sent()
+	})
+}
+
+// Rule T20: a state from another cluster begins with new producer ids.
+func TestRecoveredCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		p := w.begin(7)
+		w.logged(kindCluster, kindInit, kindEnlist)
+		w.elect(1)
+		w.logged()
+		for _, n := range w.nodes {
+			n.c.opt.Cluster = "recovered"
+		}
+		w.set(func() { w.hold = true })
+		w.elect(2)
+		expect(t, w.enlist(p, true, 7)(), kerr.CoordinatorLoadInProgress)
+		w.set(func() { w.hold = false })
+		w.drain()
+		w.sent("7:abort 100/1")
+		expect(t, w.enlist(p, true, 7)(), kerr.ProducerFenced)
+		if got := w.init()(); got.err != nil || got.ID == p.ID {
+			t.Error(got)
+		}
+	})
+}
+
+func TestInvalidRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		for _, c := range []struct {
+			id      string
+			timeout int32
+			want    error
+		}{
+			{"", 1000, kerr.InvalidRequest}, {"a", 0, kerr.InvalidTransactionTimeout}, {
+				"a", 900_001,
+				kerr.InvalidTransactionTimeout,
+			}, {"a", 900_000, nil},
+		} {
+			req := kmsg.NewPtrInitProducerIDRequest()
+			req.TransactionalID, req.TransactionTimeoutMillis = &c.id, c.timeout
+			w.leader().Init(t.Context(), req, func(resp *kmsg.InitProducerIDResponse) {
+				if err := kerr.ErrorForCode(resp.ErrorCode); !errors.Is(err, c.want) {
+					t.Errorf("%q, %d ms: %v", c.id, c.timeout, err)
+				}
+			})
+		}
+		synctest.Wait()
+		expect(t, w.enlist(Producer{100, 0}, true)(), kerr.InvalidRequest)
+		expect(t, w.end(4, Producer{-1, -1}, true)(), kerr.InvalidRequest)
+	})
+}
+
+func TestAdmin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		c := w.leader()
+		state := func(want string, age time.Duration, left ...ident.GroupID) Status {
+			t.Helper()
+			synctest.Wait()
+			got, err := c.Describe("a")
+			all, listErr := c.List()
+			if err != nil || listErr != nil || !reflect.DeepEqual(all, []Status{got}) {
+				t.Errorf("%+v, %v; the list has %+v, %v", got, err, all, listErr)
+			}
+			if got.State() != want || got.Age != age || !slices.Equal(got.Left, left) {
+				t.Errorf("%s for %v, left %v; want %s for %v, left %v", got.State(), got.Age, got.Left, want, age, left)
+			}
+			unsettled, err := c.Unsettled()
+			if len(left) == 0 {
+				all = nil
+			}
+			if err != nil || len(unsettled) != len(all) || len(all) > 0 && !reflect.DeepEqual(unsettled, all) {
+				t.Errorf("unsettled: %+v, %v", unsettled, err)
+			}
+			return got
+		}
+		stats := func(want ...uint64) { // of all three coordinators
+			t.Helper()
+			if s := &w.stats; !slices.Equal([]uint64{s.Commits.Load(), s.Aborts.Load(), s.Timeouts.Load()}, want) {
+				t.Errorf("%+v, want %v", s, want)
+			}
+		}
+		if _, err := c.Describe("a"); !errors.Is(err, kerr.TransactionalIDNotFound) {
+			t.Error(err)
+		}
+		p := w.init()().Producer
+		state(StateEmpty, 0)
+		expect(t, w.enlist(p, true, 9, 7, 8)(), nil)
+		time.Sleep(3 * time.Second)
+		state(StateOngoing, 3*time.Second, 7, 8, 9)
+		stats(0, 0, 0)
+		w.set(func() { w.unmarked[7], w.unmarked[9] = errors.New("no leader"), nil })
+		expect(t, w.end(4, p, true)(), nil)
+		if state(StatePrepareCommit, 0, 7, 9).Hangs() {
+			t.Error("a transaction hangs right after its decision")
+		}
+		time.Sleep(time.Minute)
+		if !state(StatePrepareCommit, time.Minute, 7, 9).Hangs() {
+			t.Error("a transaction whose markers do not arrive does not hang")
+		}
+		stats(1, 0, 0)
+		w.set(func() { clear(w.unmarked) })
+		w.elect(1)
+		if _, err := c.List(); !errors.Is(err, kerr.NotCoordinator) {
+			t.Error(err)
+		}
+		c = w.leader()
+		state(StateCompleteCommit, time.Minute)
+		stats(1, 0, 0)
+		expect(t, w.enlist(p, true, 7)(), nil)
+		time.Sleep(70 * time.Second)
+		if got, _ := c.Describe("a"); got.State() != StateCompleteAbort {
+			t.Error(got.State())
+		}
+		stats(1, 1, 1)
+	})
+}

@@ -1,0 +1,232 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/segment"
+)
+
+// groups is the node as the archive's Manager sees it.
+type groups struct{ *Backup }
+
+var _ layout.Groups = groups{}
+
+// Led implements layout.Groups.
+func (a groups) Led() []layout.Led {
+	all := a.opt.Host.Replicas()
+	out := make([]layout.Led, 0, len(all))
+	for _, r := range all {
+		if !r.IsLeader() {
+			continue
+		}
+		if l := ledOf(r); l.Term != 0 {
+			out = append(out, l)
+		}
+	}
+	return out
+}
+
+// ledOf describes a replica that leads. The term is 0 if its status shows no leader that serves.
+func ledOf(r *raftgroup.Replica) layout.Led {
+	st := r.Status()
+	l := layout.Led{
+		Group: st.Group, Kind: st.Kind, Name: st.Name, Applied: st.AppliedIndex, Checkpoint: st.SnapshotIndex,
+	}
+	if st.Serving {
+		l.Term = st.Term
+	}
+	return l
+}
+
+// Nodes implements layout.Groups.
+func (a groups) Nodes() map[ident.NodeID]bool {
+	nodes := map[ident.NodeID]bool{}
+	for _, n := range a.opt.Metadata.Image().Brokers() {
+		nodes[n.Node] = n.Node == a.opt.Node || a.opt.Transport.Connected(n.Node)
+	}
+	return nodes
+}
+
+// Count implements layout.Groups.
+func (a groups) Count() (int, int) {
+	img := a.opt.Metadata.Image()
+	return img.GroupCount(), len(img.Brokers())
+}
+
+// DiskShort implements layout.Groups.
+func (a groups) DiskShort() bool { return a.opt.DiskShort() }
+
+// Topic implements layout.Groups.
+func (a groups) Topic(l layout.Led) *layout.Topic {
+	img := a.opt.Metadata.Image()
+	p := img.Partition(l.Group)
+	if p == nil || p.TopicID.IsZero() {
+		return nil
+	}
+	t := img.TopicByID(p.TopicID)
+	if t == nil {
+		return nil
+	}
+	return &layout.Topic{ID: t.ID.String(), Name: t.Name, Partitions: int32(len(t.Partitions)), Configs: t.Configs}
+}
+
+// leader returns the replica if it serves in the term of l.
+func (a groups) leader(l layout.Led) (*raftgroup.Replica, error) {
+	r := a.opt.Host.Replica(l.Group)
+	if r == nil || !r.IsLeader() || r.Status().Term != l.Term {
+		return nil, fmt.Errorf("%s: %w", l.Name, layout.ErrNotLed)
+	}
+	return r, nil
+}
+
+// Confirm implements layout.Groups.
+func (a groups) Confirm(ctx context.Context, l layout.Led) error {
+	if r := a.opt.Host.Replica(l.Group); r != nil && r.LeadsIdleGroup(l.Term) {
+		return nil
+	}
+	_, err := a.askMajority(ctx, l)
+	return err
+}
+
+// askMajority returns the replica after a majority has confirmed that it leads in the term of l.
+func (a groups) askMajority(ctx context.Context, l layout.Led) (*raftgroup.Replica, error) {
+	r, err := a.leader(l)
+	if err != nil {
+		return nil, err
+	}
+	done := make(chan error, 1)
+	r.ReadIndex(time.Time{}, func(_ ident.Index, err error) { done <- err })
+	select {
+	case err = <-done:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w: %w", l.Name, layout.ErrNotLed, err)
+	}
+	return a.leader(l) // a follower gets an answer, too
+}
+
+// applyWithin is the time for which a cleaning pass waits until the leader's entries are applied.
+const applyWithin = 10 * time.Second
+
+// ColdState implements layout.Groups.
+func (a groups) ColdState(ctx context.Context, l layout.Led) (layout.ColdState, error) {
+	r, err := a.askMajority(ctx, l)
+	if err != nil || l.Kind != ident.KindPartition {
+		return layout.ColdState{}, err
+	}
+	// Followers with full disks confirm the leader but store no entries, so an old entry may still name a folder.
+	last, began := r.Status().LastIndex, time.Now()
+	for r.Status().AppliedIndex < last {
+		if time.Since(began) > applyWithin || !task.Sleep(ctx, 10*time.Millisecond) {
+			return layout.ColdState{}, fmt.Errorf("%s: entry %d is not applied", l.Name, last)
+		}
+	}
+	p := a.opt.Partitions.OfReplica(l.Group, r.ID())
+	if p == nil {
+		return layout.ColdState{}, fmt.Errorf("%s: %w", l.Name, layout.ErrNotLed)
+	}
+	segments := p.Segments()
+	st := layout.ColdState{Folders: foldersOf(segments), Index: r.Status().LastIndex}
+	if len(segments) > 0 {
+		st.FirstOffset = segments[0].BaseOffset
+	}
+	_, err = a.leader(l) // a replica that has ended meanwhile may have shown no segments
+	return st, err
+}
+
+// ColdFolders implements layout.Groups.
+func (groups) ColdFolders(blob []byte) ([]string, error) {
+	st, err := partition.ReadState(blob)
+	return foldersOf(st.Segments), err
+}
+
+func foldersOf(segments []segment.Info) (folders []string) {
+	for _, s := range segments {
+		if s.IsCold() {
+			folders = append(folders, s.FolderName())
+		}
+	}
+	return folders
+}
+
+// Capture implements layout.Groups.
+func (a groups) Capture(l layout.Led, done func(layout.Capture, error)) {
+	r := a.opt.Host.Replica(l.Group)
+	if r == nil {
+		done(nil, fmt.Errorf("%s: %w", l.Name, layout.ErrNotLed))
+		return
+	}
+	r.Capture(func(c *raftgroup.Captured, err error) {
+		if err != nil {
+			done(nil, fmt.Errorf("%s: %w: %w", l.Name, layout.ErrNotLed, err))
+			return
+		}
+		done(&capture{Captured: c, b: a.Backup, r: r}, nil)
+	})
+}
+
+// capture implements layout.Capture.
+type capture struct {
+	*raftgroup.Captured
+	b *Backup
+	r *raftgroup.Replica
+	// file has the checkpoint after Open.
+	file []byte
+}
+
+// Open implements layout.Capture.
+func (c *capture) Open(at time.Time) (layout.Info, []checkpoint.DataFile, error) {
+	spec := c.r.Spec()
+	info := layout.Info{
+		Name: spec.Name, Topic: spec.Topic, Partition: spec.Partition, Kind: spec.Kind, Key: spec.Key,
+		LogStartOffset: -1, NextOffset: -1,
+	}
+	var blob bytes.Buffer
+	copyTo := io.Discard
+	if spec.Kind == ident.KindPartition {
+		p := c.b.opt.Metadata.Image().Partition(spec.Group)
+		if p == nil { // its topic was deleted, and a snapshot without the topic's id would hide the older ones
+			return info, nil, fmt.Errorf("%s: %w", spec.Name, layout.ErrNotLed)
+		}
+		info.TopicID, copyTo = p.TopicID.String(), &blob
+	}
+	ck, file, err := c.Encode(at, copyTo)
+	if err == nil && spec.Kind == ident.KindPartition {
+		info.LogStartOffset, info.NextOffset, err = partition.Offsets(blob.Bytes())
+	}
+	if err != nil {
+		return info, nil, fromCaptured(err)
+	}
+	c.file, info.Index, info.Term = file, ck.Point.Index, ck.Point.Term
+	return info, append([]checkpoint.DataFile{{Name: checkpoint.FileName, Size: int64(len(file))}}, ck.Files...), nil
+}
+
+// ReadPinned implements layout.Pinned.
+func (c *capture) ReadPinned(ctx context.Context, file string, p []byte, off int64) error {
+	if file == checkpoint.FileName {
+		copy(p, c.file[off:])
+	} else if err := c.ReadAt(file, p, off); err != nil {
+		return fromCaptured(err)
+	}
+	return c.b.opt.Server.Pace(ctx, len(p))
+}
+
+func fromCaptured(err error) error {
+	if errors.Is(err, raftgroup.ErrReleased) {
+		return layout.ErrReleased
+	}
+	return err
+}

@@ -1,0 +1,156 @@
+// Package backup takes snapshots and copies them to the object store. It also gives the node the bytes of snapshots
+// from there. Package layout has the format and the method of the copies.
+//
+//	backup.go       starts the uploads, and finds bytes for transfers
+//	archive.go      gives package layout the groups of this node
+//	objectstore.go  the content of the object store, and whether it is the right one
+//	snapshots.go    snapshots on request, also on all nodes
+//	now.go          uploads of certain groups on request, on their leaders
+//	deleting.go     saves the last state of topics that are being deleted
+//	ends.go         asks the nodes for the last offsets of these topics
+//	deleted.go      removes deleted topics from the object store, and the past of a topic on request
+//	past.go         lists the moments
+package backup
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/identity"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/snapshot"
+	"chronik/internal/raft/transport"
+	"chronik/internal/storage/replicas"
+)
+
+// Options of a Backup. All but Bucket are needed.
+type Options struct {
+	Node       ident.NodeID
+	Config     *config.Config
+	Log        *slog.Logger
+	FS         vfs.FS
+	Bucket     bucket.Bucket // nil: there is no object store
+	Store      *identity.Store
+	Metadata   *metadata.Store
+	Host       *raftgroup.Host
+	Partitions *replicas.Partitions
+	Server     *snapshot.Server
+	Transport  *transport.Transport
+	Peers      peers.Peers
+	// Wall returns the date.
+	Wall func() time.Time
+	// DiskShort reports whether the node should free disk space.
+	DiskShort func() bool
+	// ReadMetadata returns when the Image is as new as the cluster's was at the call.
+	ReadMetadata func(context.Context) error
+	// Phase returns the present step of the node's start.
+	Phase func() string
+	// Life ends with the node.
+	Life context.Context
+}
+
+// Backup takes and copies the snapshots of one node.
+type Backup struct {
+	opt Options
+	// restsUntil is the time (Unix nanoseconds) until which no transfer uses the store, because it failed.
+	restsUntil atomic.Int64
+	// manager copies snapshots to the store. It is nil before Open, and without a store.
+	manager atomic.Pointer[layout.Manager]
+	// watched and lateNotes belong to deletions of topics.
+	watched   watched
+	lateNotes lateNotes
+}
+
+// New returns a Backup that copies nothing before Open and Run.
+func New(opt Options) *Backup { return &Backup{opt: opt} }
+
+// OpenBucket opens object_store.url. It returns nil if that is empty. No request is sent.
+func OpenBucket(url string, fs vfs.FS) (bucket.Bucket, error) {
+	if url == "" {
+		return nil, nil
+	}
+	st, err := bucket.Open(url, bucket.Options{FS: fs})
+	if err != nil {
+		return nil, &hint.Error{
+			Msg:  "cannot use object_store.url",
+			Err:  err,
+			Hint: "file:///directory, or s3://bucket/prefix?endpoint=http://host:port&region=r",
+		}
+	}
+	return st, nil
+}
+
+// Open prepares the object store, if there is one. The cluster's id is known by now.
+func (b *Backup) Open() error {
+	if b.opt.Bucket == nil {
+		return nil
+	}
+	cl, err := layout.New(b.opt.Bucket).Cluster(b.opt.Metadata.Image().ClusterID)
+	if err != nil {
+		return err
+	}
+	b.manager.Store(layout.NewManager(layout.ManagerOptions{
+		Cluster:       cl,
+		Node:          b.opt.Node,
+		Groups:        groups{b},
+		Keep:          b.opt.Config.ObjectStore.Keep,
+		Count:         b.opt.Config.Snapshot.RetentionCount,
+		Wall:          b.opt.Wall,
+		Interval:      b.opt.Config.ObjectStore.UploadInterval,
+		MaxConcurrent: b.opt.Config.Snapshot.MaxConcurrent,
+		Write:         layout.WriteOptions{Grace: b.opt.Config.ObjectStore.Grace},
+		Memory:        b.storeMemory(cl.ID()),
+		Logger:        b.opt.Log,
+	}))
+	b.opt.Log.Info("keeping snapshots in the object store", "url", b.opt.Bucket.String(), "count",
+		b.opt.Config.Snapshot.RetentionCount, "keep", b.opt.Config.ObjectStore.Keep)
+	return nil
+}
+
+// Run copies the snapshots of the groups that this node leads to the object store until ctx ends. Without an object
+// store, it returns at once.
+func (b *Backup) Run(ctx context.Context) {
+	if m := b.manager.Load(); m != nil {
+		task.Run(ctx, m.Run, b.removeDeleted, b.noteParent, b.storeLateNotes)
+	}
+}
+
+const (
+	// archiveLeast is the size from which a snapshot is looked up in the object store. For smaller ones, the request
+	// takes longer than a transfer.
+	archiveLeast = snapshot.ChunkBytes
+	// archiveRest is the time for which a failed object store is not used: a node comes back with hundreds of groups,
+	// and each would wait for it.
+	archiveRest = 30 * time.Second
+)
+
+// Chunks opens the object store's copy of a group whose snapshot is about to be received. It is raftgroup's
+// Options.Archive.
+func (b *Backup) Chunks(ctx context.Context, g ident.GroupID, size int64) (snapshot.ChunkSource, error) {
+	id := b.opt.Store.ClusterID()
+	if b.opt.Bucket == nil || id == "" || size < archiveLeast ||
+		time.Now().UnixNano() < b.restsUntil.Load() {
+		return nil, nil
+	}
+	cl, err := layout.New(b.opt.Bucket).Cluster(id)
+	if err != nil {
+		return nil, err
+	}
+	src, err := cl.Source(ctx, g)
+	if err != nil && !errors.Is(err, context.Canceled) {
+		b.restsUntil.Store(time.Now().Add(archiveRest).UnixNano())
+	}
+	return src, err
+}

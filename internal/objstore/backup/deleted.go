@@ -1,0 +1,162 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/objstore/layout"
+)
+
+const (
+	// searchEvery is the time between two searches for the folders of deleted groups. A new leader of the metadata
+	// begins with one, at most searchLook after its election.
+	searchEvery = time.Hour
+	searchLook  = 10 * time.Second
+)
+
+// removeDeleted removes the folders of deleted groups from the object store, while this node leads the metadata.
+func (b *Backup) removeDeleted(ctx context.Context) {
+	m := b.manager.Load()
+	var last time.Time
+	for range task.Every(ctx, searchLook) {
+		r, sharing := b.opt.Host.Replica(ident.MetaGroup), m.Stats().Sharing
+		if r == nil || !r.IsLeader() || sharing.Err != nil || time.Since(last) < searchEvery {
+			continue
+		}
+		last = time.Now()
+		removed, err := m.Cluster().RemoveDeleted(ctx, known(b.opt.Metadata.Image()), b.opt.Config.ObjectStore.Keep)
+		if len(removed) > 0 {
+			b.opt.Log.Info("removed deleted topics from the object store", "groups", removed)
+		}
+		if err != nil && ctx.Err() == nil {
+			b.opt.Log.Warn("deleted topics not removed from the object store yet", "err", err)
+		}
+	}
+}
+
+// known describes the groups of an Image. It may be an old one, because a deleted group never comes back.
+func known(img *metadata.Image) layout.Known {
+	sources := map[ident.GroupID]bool{}
+	for p := range img.Groups() {
+		if t := img.TopicByID(p.TopicID); t != nil && t.Origin != nil && t.Origin.Cluster == img.ClusterID {
+			if s := t.Origin.Snapshot(p.Partition); s != nil {
+				sources[s.Group] = true
+			}
+		}
+	}
+	return layout.Known{
+		Next: img.NextGroup, Needed: func(g ident.GroupID) bool { return img.Partition(g) != nil || sources[g] },
+	}
+}
+
+// forgettable is a topic with a past in the object store.
+type forgettable struct {
+	api.Forgotten
+	groups []ident.GroupID
+}
+
+// Forget implements admin.Source.
+func (b *Backup) Forget(ctx context.Context, topic string, dryRun bool) (api.Forgotten, error) {
+	m := b.manager.Load()
+	if m == nil {
+		return api.Forgotten{}, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
+	}
+	if err := b.opt.ReadMetadata(ctx); err != nil {
+		return api.Forgotten{}, fmt.Errorf("%w: %w", api.ErrUnavailable, err)
+	}
+	t, err := findForgettable(ctx, m.Cluster(), b.opt.Metadata.Image(), topic)
+	if err == nil {
+		b.findElsewhere(ctx, &t.Forgotten)
+	}
+	switch {
+	case err != nil || dryRun:
+		return t.Forgotten, err
+	case !t.Deleted:
+		t.FreedBytes, err = b.ForgetPast(ctx, t.groups)
+		return t.Forgotten, err
+	}
+	for _, g := range t.groups {
+		freed, err := m.Cluster().RemoveGroup(ctx, g)
+		t.FreedBytes += freed
+		if err != nil {
+			return t.Forgotten, err
+		}
+	}
+	return t.Forgotten, nil
+}
+
+// findForgettable returns the one existing or deleted topic with this name or id.
+func findForgettable(ctx context.Context, c *layout.Cluster, img *metadata.Image, topic string) (forgettable, error) {
+	byID, err := topicsNamed(ctx, c, img, topic)
+	if err != nil {
+		return forgettable{}, err
+	}
+	ids := slices.Sorted(maps.Keys(byID))
+	if len(ids) == 0 {
+		return forgettable{}, fmt.Errorf("topic %s, also among the deleted ones: %w", topic, api.ErrNotFound)
+	}
+	if len(ids) > 1 {
+		for k, id := range ids {
+			ids[k] = byID[id].Describe()
+		}
+		return forgettable{}, hint.With(fmt.Errorf("%w: several topics have or had this name: %s", api.ErrRefused,
+			strings.Join(ids, "; ")), "name one by its id: chronik snapshot forget -- ID")
+	}
+	t := *byID[ids[0]]
+	for p := range img.Groups() {
+		to := img.TopicByID(p.TopicID)
+		if to != nil && to.Origin != nil && to.Origin.Topic.String() == t.TopicID {
+			return t, hint.With(fmt.Errorf("%w: topic %s still copies its records", api.ErrRefused, to.Name),
+				"wait until 'chronik status' shows no copy, or delete that topic")
+		}
+	}
+	return t, nil
+}
+
+// topicsNamed returns the existing and deleted topics with this name or id, by their ids.
+func topicsNamed(
+	ctx context.Context, c *layout.Cluster, img *metadata.Image, topic string,
+) (map[string]*forgettable, error) {
+	byID := map[string]*forgettable{}
+	add := func(g ident.GroupID, f api.Forgotten) {
+		if f.TopicID == "" || f.Topic != topic && f.TopicID != topic {
+			return
+		}
+		if byID[f.TopicID] == nil {
+			byID[f.TopicID] = &forgettable{Forgotten: f}
+		}
+		t := byID[f.TopicID]
+		t.groups = append(t.groups, g)
+		if f.LastSnapshot.After(t.LastSnapshot) {
+			t.LastSnapshot = f.LastSnapshot
+		}
+	}
+	for p := range img.Groups() {
+		if p.Kind == ident.KindPartition {
+			add(p.Group, api.Forgotten{Topic: p.Topic, TopicID: p.TopicID.String()})
+		}
+	}
+	exists := func(g ident.GroupID) bool { return img.Partition(g) != nil }
+	deleted, err := c.DeletedGroups(ctx, layout.Known{Next: img.NextGroup, Needed: exists})
+	for _, g := range deleted {
+		m, err := c.Newest(ctx, g, nil)
+		if errors.Is(err, layout.ErrNoSnapshot) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		add(g, api.Forgotten{Topic: m.Topic, TopicID: m.TopicID, Deleted: true, LastSnapshot: m.CreatedAt.UTC()})
+	}
+	return byID, err
+}

@@ -1,0 +1,245 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/objstore/layout"
+)
+
+// This file saves the last state of topics that are being deleted:
+//
+//  1. The leaders upload the partitions, the shards of the groups and the metadata, as far as these have changed.
+//  2. The nodes begin to watch their replicas, and report the offsets of the groups (ends.go).
+//  3. The metadata deletes the topics. Until then they take records.
+//  4. The nodes report the ends of the partitions.
+//  5. The object store gets a note with the ends and the offsets. If that fails, this node tries it again later.
+//
+// Each step but the third may fail, and gets only a part of the request's time. So no failure of the store prevents the
+// deletion. A restore calls a partition complete only if a note has its end. So a crash between the steps, or a node of
+// an older release, leads to a needless warning at worst.
+
+const (
+	// lastUploadWithin limits step 1, and lastStepWithin each of the steps 2, 4 and 5.
+	lastUploadWithin = 10 * time.Second
+	lastStepWithin   = 2 * time.Second
+	// A note is tried again each noteEvery. At most maxLateNotes wait.
+	noteEvery    = 10 * time.Second
+	maxLateNotes = 10_000
+	// deletedAtOnce is the number of topics for which step 5 runs at the same time.
+	deletedAtOnce = 16
+)
+
+// partOf returns a context that ends after limit, or after the n-th part of the time that ctx has left.
+func partOf(ctx context.Context, n, limit time.Duration) (context.Context, context.CancelFunc) {
+	if end, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(end)/n)
+	}
+	return context.WithTimeout(ctx, limit)
+}
+
+// lastState is the result of the steps 1, 2 and 4.
+type lastState struct {
+	uploaded map[ident.GroupID]ident.Index
+	// failure is the error of step 1.
+	failure error
+	watchAnswer
+	ends map[ident.GroupID]partitionEnd
+}
+
+// Deleting saves the last state of topics, and calls remove, which deletes them from the metadata. It returns a warning
+// for each deleted topic whose backup is incomplete, or may be so.
+func (b *Backup) Deleting(ctx context.Context, topics []*metadata.Topic, remove func()) map[metadata.TopicID]string {
+	if b.manager.Load() == nil || len(topics) == 0 {
+		remove()
+		return nil
+	}
+	var last lastState
+	last.uploaded, last.failure = b.uploadLast(ctx, topics)
+	last.watchAnswer = b.watchAll(ctx, topics)
+	remove()
+	img := b.opt.Metadata.Image()
+	topics = slices.DeleteFunc(slices.Clone(topics), func(t *metadata.Topic) bool {
+		return img.Partition(t.Partitions[0].Group) != nil
+	})
+	last.ends = b.allEnds(ctx, topics)
+
+	ctx, cancel := partOf(ctx, 2, lastStepWithin)
+	defer cancel()
+	warnings := map[metadata.TopicID]string{}
+	for some := range slices.Chunk(topics, deletedAtOnce) {
+		for i, text := range peers.Each(some, func(t *metadata.Topic) string { return b.conclude(ctx, t, &last) }) {
+			if text != "" {
+				warnings[some[i].ID] = text
+				b.opt.Log.Warn("a deleted topic has no complete backup", "topic", some[i].Name, "reason", text)
+			}
+		}
+	}
+	return warnings
+}
+
+// Replacing is Deleting for a command that may put new topics in the place of others, as those of mirrors do.
+func (b *Backup) Replacing(ctx context.Context, cmd metadata.Command, submit func()) {
+	var replaced []*metadata.Topic
+	if create, ok := cmd.(*metadata.CreateTopics); ok {
+		for _, n := range create.Topics {
+			if old := b.opt.Metadata.Image().Topic(n.Name); old != nil && n.Replaces != 0 {
+				replaced = append(replaced, old)
+			}
+		}
+	}
+	b.Deleting(ctx, replaced, submit)
+}
+
+// uploadLast does step 1. It returns the indexes of the snapshots, also with an error.
+func (b *Backup) uploadLast(ctx context.Context, topics []*metadata.Topic) (map[ident.GroupID]ident.Index, error) {
+	ctx, cancel := partOf(ctx, 2, lastUploadWithin)
+	defer cancel()
+	all, err := b.onLeaders(ctx, uploadRequest{Groups: append(b.sharedGroups(), groupsOf(topics...)...), Changed: true})
+	if err != nil {
+		b.opt.Log.Warn("the last upload before a deletion has failed", "topic", topics[0].Name, "err", err)
+	}
+	indexes := map[ident.GroupID]ident.Index{}
+	for _, s := range all.Snapshots {
+		indexes[s.Group] = s.Index
+	}
+	return indexes, err
+}
+
+// sharedGroups returns the groups that the restore of any topic needs: the metadata and the shards of the offsets.
+func (b *Backup) sharedGroups() []ident.GroupID {
+	all := []ident.GroupID{ident.MetaGroup}
+	for _, p := range b.opt.Metadata.Image().Coordinators {
+		all = append(all, p.Group)
+	}
+	return all
+}
+
+func groupsOf(topics ...*metadata.Topic) (all []ident.GroupID) {
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			all = append(all, p.Group)
+		}
+	}
+	return all
+}
+
+// conclude does step 5 for a topic, and returns its warning.
+func (b *Backup) conclude(ctx context.Context, t *metadata.Topic, last *lastState) string {
+	first := t.Partitions[0].Group
+	note := layout.Deletion{At: b.opt.Wall().UTC(), Offsets: last.Offsets[first]}
+	for _, p := range t.Partitions {
+		end := int64(layout.UnknownEnd)
+		if e := last.ends[p.Group]; e.Led {
+			end = e.Offset
+		}
+		note.Ends = append(note.Ends, end)
+	}
+	noted := b.manager.Load().NoteDeletion(ctx, first, note) == nil
+	if !noted {
+		b.lateNotes.add(first, note)
+	}
+	var gaps []string
+	switch missing, known := b.missingRecords(ctx, t, last); {
+	case !known:
+		gaps = append(gaps, "may lack its last records")
+	case missing == 1:
+		gaps = append(gaps, "lacks its last record")
+	case missing > 1:
+		gaps = append(gaps, fmt.Sprintf("lacks its last %d records", missing))
+	}
+	if slices.ContainsFunc(b.opt.Metadata.Image().Coordinators, func(shard *metadata.Partition) bool {
+		return last.uploaded[shard.Group] == 0 && (!noted || note.Offsets[shard.Group] == nil)
+	}) {
+		gaps = append(gaps, "may lack the last offsets of its groups")
+	}
+	if len(gaps) == 0 {
+		return ""
+	}
+	text := "the backup " + strings.Join(gaps, ", and ")
+	if last.failure != nil {
+		return text + ", because the last upload has failed" // the reason is in the log: it may name the store
+	}
+	return text
+}
+
+// missingRecords returns the number of offsets that a deleted topic had beyond its newest snapshots.
+func (b *Backup) missingRecords(ctx context.Context, t *metadata.Topic, last *lastState) (missing int64, known bool) {
+	for some := range slices.Chunk(groupsOf(t), deletedAtOnce) {
+		counts := peers.Each(some, func(g ident.GroupID) int64 { return b.missingIn(ctx, g, last) })
+		for _, n := range counts {
+			if n < 0 {
+				return 0, false
+			}
+			missing += n
+		}
+	}
+	return missing, true
+}
+
+// missingIn is missingRecords for one partition. It returns -1 if the number is unknown.
+func (b *Backup) missingIn(ctx context.Context, g ident.GroupID, last *lastState) int64 {
+	end := last.ends[g]
+	switch {
+	case !end.Led:
+		return -1
+	case end.Offset == 0 || end.Index <= last.uploaded[g]:
+		return 0
+	}
+	switch m, err := b.manager.Load().Cluster().Newest(ctx, g, nil); {
+	case errors.Is(err, layout.ErrNoSnapshot):
+		return end.Offset - end.Start
+	case err != nil:
+		return -1
+	default:
+		return max(0, end.Offset-max(end.Start, m.NextOffset))
+	}
+}
+
+// lateNotes has the notes of step 5 that are not stored yet, by the group of the topic's first partition.
+type lateNotes struct {
+	mu  sync.Mutex
+	all map[ident.GroupID]layout.Deletion
+}
+
+func (n *lateNotes) add(g ident.GroupID, d layout.Deletion) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.all == nil {
+		n.all = map[ident.GroupID]layout.Deletion{}
+	}
+	if len(n.all) < maxLateNotes {
+		n.all[g] = d
+	}
+}
+
+// storeLateNotes repeats step 5 until the store takes the notes.
+func (b *Backup) storeLateNotes(ctx context.Context) {
+	n := &b.lateNotes
+	for range task.Every(ctx, noteEvery) {
+		n.mu.Lock()
+		all := maps.Clone(n.all)
+		n.mu.Unlock()
+		for g, d := range all {
+			limited, cancel := context.WithTimeout(ctx, time.Minute)
+			err := b.manager.Load().NoteDeletion(limited, g, d)
+			cancel()
+			if err != nil {
+				break
+			}
+			n.mu.Lock()
+			delete(n.all, g)
+			n.mu.Unlock()
+		}
+	}
+}

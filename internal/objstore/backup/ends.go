@@ -1,0 +1,227 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"maps"
+	"sync"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/coordinator/group"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/transport"
+	"chronik/internal/storage/partition"
+)
+
+// This file has the steps 2 and 4 of a deletion (deleting.go). Nodes up to release 0.6.0 know neither of the methods.
+
+const (
+	// methodWatch asks a node to remember its replicas of some topics, and for the offsets in the shards that it leads.
+	methodWatch transport.Method[[]watchedTopic, watchAnswer] = "backup.watch"
+	// methodEnds asks a node for the ends of the watched replicas of these deleted partitions.
+	methodEnds transport.Method[[]ident.GroupID, map[ident.GroupID]partitionEnd] = "backup.ends"
+)
+
+type watchedTopic struct {
+	Name   string          `json:"name"`
+	Groups []ident.GroupID `json:"groups"`
+}
+
+type watchAnswer struct {
+	// Offsets has a []group.Copied for each topic, by the group of its first partition, and for each shard.
+	Offsets map[ident.GroupID]map[ident.GroupID]json.RawMessage `json:"offsets,omitempty"`
+}
+
+func (a *watchAnswer) add(topic, shard ident.GroupID, offsets json.RawMessage) {
+	if a.Offsets == nil {
+		a.Offsets = map[ident.GroupID]map[ident.GroupID]json.RawMessage{}
+	}
+	if a.Offsets[topic] == nil {
+		a.Offsets[topic] = map[ident.GroupID]json.RawMessage{}
+	}
+	a.Offsets[topic][shard] = offsets
+}
+
+// partitionEnd is the last state of a replica.
+type partitionEnd struct {
+	Start  int64       `json:"start"`
+	Offset int64       `json:"offset"`
+	Index  ident.Index `json:"index"`
+	// Led: the replica led its group in step 2. Others may lack records.
+	Led bool `json:"led,omitempty"`
+}
+
+// watchedReplica keeps the offsets of a replica readable after its removal.
+type watchedReplica struct {
+	replica   *raftgroup.Replica
+	partition *partition.Partition
+	led       bool
+	since     time.Time
+}
+
+// watched has the replicas that are about to be deleted.
+type watched struct {
+	mu  sync.Mutex
+	all map[ident.GroupID]watchedReplica
+}
+
+const (
+	// watchFor is longer than any request for a deletion.
+	watchFor = 5 * time.Minute
+	endPause = 5 * time.Millisecond
+)
+
+// askAll calls a method on all nodes, and returns the answers. That of a node that fails is the zero value.
+func askAll[Request, Answer any](
+	ctx context.Context, b *Backup, m transport.Method[Request, Answer],
+	serve func(context.Context, transport.PeerInfo, Request) (Answer, error), req Request,
+) []Answer {
+	ctx, cancel := partOf(ctx, 4, lastStepWithin)
+	defer cancel()
+	return peers.Each(peers.Nodes(b.opt.Metadata.Image(), b.opt.Node), func(node ident.NodeID) (a Answer) {
+		if node == b.opt.Node {
+			a, _ = serve(ctx, transport.PeerInfo{}, req)
+		} else {
+			a, _ = m.Call(ctx, b.opt.Peers.Within(lastStepWithin), node, req)
+		}
+		return a
+	})
+}
+
+// watchAll does step 2.
+func (b *Backup) watchAll(ctx context.Context, topics []*metadata.Topic) (all watchAnswer) {
+	var req []watchedTopic
+	for _, t := range topics {
+		req = append(req, watchedTopic{t.Name, groupsOf(t)})
+	}
+	for _, a := range askAll(ctx, b, methodWatch, b.serveWatch, req) {
+		for topic, shards := range a.Offsets {
+			for shard, offsets := range shards {
+				all.add(topic, shard, offsets)
+			}
+		}
+	}
+	return all
+}
+
+func (b *Backup) serveWatch(ctx context.Context, _ transport.PeerInfo, topics []watchedTopic) (a watchAnswer, _ error) {
+	for _, t := range topics {
+		b.watch(t.Groups)
+	}
+	for _, shard := range b.opt.Metadata.Image().Coordinators {
+		r := b.opt.Host.Replica(shard.Group)
+		if r == nil || !r.IsLeader() {
+			continue
+		}
+		blob, err := blobOf(ctx, r)
+		if err != nil {
+			continue
+		}
+		for _, t := range topics {
+			// The offsets may be gone already if another request has deleted the topic.
+			if ctx.Err() != nil || len(t.Groups) == 0 || b.opt.Metadata.Image().Partition(t.Groups[0]) == nil {
+				continue
+			}
+			offsets, err := group.ReadCopied(blob, t.Name, t.Groups)
+			if err != nil {
+				break
+			}
+			text, _ := json.Marshal(append([]group.Copied{}, offsets...)) // it has only numbers and strings
+			a.add(t.Groups[0], shard.Group, text)
+		}
+	}
+	return a, nil
+}
+
+// watch remembers the replicas of these partitions, and forgets those of deletions that have not happened.
+func (b *Backup) watch(groups []ident.GroupID) {
+	w := &b.watched
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.all == nil {
+		w.all = map[ident.GroupID]watchedReplica{}
+	}
+	maps.DeleteFunc(w.all, func(_ ident.GroupID, r watchedReplica) bool { return time.Since(r.since) > watchFor })
+	for _, g := range groups {
+		r := b.opt.Host.Replica(g)
+		if r == nil {
+			continue
+		}
+		if p := b.opt.Partitions.OfReplica(g, r.ID()); p != nil {
+			w.all[g] = watchedReplica{r, p, r.IsLeader(), time.Now()}
+		}
+	}
+}
+
+// blobOf returns the applied state of a replica.
+func blobOf(ctx context.Context, r *raftgroup.Replica) ([]byte, error) {
+	type answer struct {
+		captured *raftgroup.Captured
+		err      error
+	}
+	got := make(chan answer)
+	r.Capture(func(c *raftgroup.Captured, err error) {
+		go func() { // the apply worker must not wait
+			select {
+			case got <- answer{c, err}:
+			case <-ctx.Done():
+				if err == nil {
+					c.Release()
+				}
+			}
+		}()
+	})
+	select {
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	case a := <-got:
+		if a.err != nil {
+			return nil, a.err
+		}
+		defer a.captured.Release()
+		var blob bytes.Buffer
+		_, _, err := a.captured.Encode(time.Time{}, &blob)
+		return blob.Bytes(), err
+	}
+}
+
+// allEnds does step 4. A follower may have taken over at the last moment, so the highest end counts.
+func (b *Backup) allEnds(ctx context.Context, topics []*metadata.Topic) map[ident.GroupID]partitionEnd {
+	all := map[ident.GroupID]partitionEnd{}
+	for _, a := range askAll(ctx, b, methodEnds, b.serveEnds, groupsOf(topics...)) {
+		for g, e := range a {
+			o := all[g]
+			all[g] = partitionEnd{max(o.Start, e.Start), max(o.Offset, e.Offset), max(o.Index, e.Index), o.Led || e.Led}
+		}
+	}
+	return all
+}
+
+// serveEnds waits until the replicas take no more records.
+func (b *Backup) serveEnds(
+	ctx context.Context, _ transport.PeerInfo, groups []ident.GroupID,
+) (map[ident.GroupID]partitionEnd, error) {
+	ends := map[ident.GroupID]partitionEnd{}
+	for _, g := range groups {
+		b.watched.mu.Lock()
+		w, ok := b.watched.all[g]
+		delete(b.watched.all, g)
+		b.watched.mu.Unlock()
+		if !ok {
+			continue
+		}
+		for b.opt.Metadata.Image().Partition(g) != nil || w.replica.IsLeader() {
+			if !task.Sleep(ctx, endPause) {
+				return ends, nil
+			}
+		}
+		p := w.partition
+		ends[g] = partitionEnd{p.LogStartOffset(), p.HighWatermark(), w.replica.Status().AppliedIndex, w.led}
+	}
+	return ends, nil
+}

@@ -1,0 +1,157 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/raft/transport"
+)
+
+// methodUpload asks a node to upload those of some groups that it leads. Nodes up to release 0.5 do not know it.
+const methodUpload transport.Method[uploadRequest, uploadAnswer] = "backup.upload"
+
+type uploadRequest struct {
+	Groups []ident.GroupID `json:"groups"`
+	// Forget removes all earlier snapshots, too.
+	Forget bool `json:"forget,omitempty"`
+	// Changed spares the groups whose present state is in the store. Nodes of release 0.6.0 ignore it.
+	Changed bool `json:"changed,omitempty"`
+}
+
+type uploadAnswer struct {
+	Snapshots []uploadedSnapshot `json:"snapshots"`
+	// Freed is the size of the objects that Forget has removed.
+	Freed int64 `json:"freed,omitempty"`
+	// Error is the first failure of an upload.
+	Error string `json:"error,omitempty"`
+	// silent is the reason why the node has not answered.
+	silent error
+}
+
+// uploadedSnapshot is an layout.Ref in a message.
+type uploadedSnapshot struct {
+	Group         ident.GroupID `json:"group"`
+	Index         ident.Index   `json:"index"`
+	LeaderTerm    ident.Term    `json:"leader_term"`
+	Object        string        `json:"object"`
+	ManifestBytes int64         `json:"manifest_bytes"`
+	Modified      time.Time     `json:"modified"`
+}
+
+const (
+	// leaderWithin is the time for which UploadNow looks for the leader of a group.
+	leaderWithin = 15 * time.Second
+	leaderPause  = 200 * time.Millisecond
+)
+
+// UploadNow captures groups on their leaders, and returns their snapshots when these are in the object store.
+func (b *Backup) UploadNow(ctx context.Context, groups []ident.GroupID) (map[ident.GroupID]layout.Ref, error) {
+	all, err := b.onLeaders(ctx, uploadRequest{Groups: groups})
+	if err != nil {
+		return nil, err
+	}
+	refs := map[ident.GroupID]layout.Ref{}
+	for _, s := range all.Snapshots {
+		refs[s.Group] = layout.Ref(s)
+	}
+	return refs, nil
+}
+
+// ForgetPast has the leaders of groups upload their present state, and remove everything else from the object store.
+func (b *Backup) ForgetPast(ctx context.Context, groups []ident.GroupID) (freedBytes int64, err error) {
+	all, err := b.onLeaders(ctx, uploadRequest{Groups: groups, Forget: true})
+	return all.Freed, err
+}
+
+// onLeaders sends a request to all nodes at once, and repeats it for the groups that had no leader. It returns the sum
+// of the answers.
+func (b *Backup) onLeaders(ctx context.Context, r uploadRequest) (all uploadAnswer, err error) {
+	if b.manager.Load() == nil {
+		return all, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
+	}
+	r.Groups = slices.Clone(r.Groups)
+	for began := time.Now(); ; {
+		var silent error // of the nodes that have not answered; they may lead none of the groups
+		nodes := peers.Nodes(b.opt.Metadata.Image(), b.opt.Node)
+		for i, a := range peers.Each(nodes, func(node ident.NodeID) uploadAnswer { return b.uploadOn(ctx, node, r) }) {
+			all.Snapshots, all.Freed = append(all.Snapshots, a.Snapshots...), all.Freed+a.Freed
+			if a.Error != "" {
+				err = fmt.Errorf("node %d: %s", nodes[i], a.Error)
+			}
+			if a.silent != nil {
+				silent = errors.Join(silent, fmt.Errorf("node %d: %w", nodes[i], a.silent))
+			}
+		}
+		r.Groups = slices.DeleteFunc(r.Groups, func(g ident.GroupID) bool {
+			return slices.ContainsFunc(all.Snapshots, func(s uploadedSnapshot) bool { return s.Group == g })
+		})
+		switch {
+		case err != nil || len(r.Groups) == 0:
+			return all, err
+		case time.Since(began) >= leaderWithin:
+			return all, errors.Join(fmt.Errorf("no leader of %s has answered", b.groupName(r.Groups[0])), silent)
+		case !task.Sleep(ctx, leaderPause):
+			return all, context.Cause(ctx)
+		}
+	}
+}
+
+func (b *Backup) uploadOn(ctx context.Context, node ident.NodeID, r uploadRequest) (a uploadAnswer) {
+	var err error
+	if node == b.opt.Node {
+		a, err = b.uploadLed(ctx, transport.PeerInfo{}, r)
+	} else {
+		a, err = methodUpload.Call(ctx, b.opt.Peers.Within(snapshotTimeout), node, r)
+	}
+	a.silent = err
+	return a
+}
+
+// uploadLed uploads those of the groups that this node leads. It captures all of them at once.
+func (b *Backup) uploadLed(ctx context.Context, _ transport.PeerInfo, r uploadRequest) (a uploadAnswer, _ error) {
+	m := b.manager.Load()
+	led := slices.DeleteFunc(groups{b}.Led(), func(l layout.Led) bool { return !slices.Contains(r.Groups, l.Group) })
+	if m == nil && len(led) > 0 {
+		return uploadAnswer{}, errors.New("it has no object store, or has not opened it yet")
+	}
+	type result struct {
+		ref   layout.Ref
+		freed int64
+		err   error
+	}
+	for _, res := range peers.Each(led, func(l layout.Led) (res result) {
+		switch {
+		case r.Forget:
+			res.ref, res.freed, res.err = m.Forget(ctx, l)
+		case r.Changed:
+			res.ref, res.err = m.UploadChanged(ctx, l)
+		default:
+			res.ref, res.err = m.Upload(ctx, l)
+		}
+		return res
+	}) {
+		a.Freed += res.freed
+		switch {
+		case res.err == nil:
+			a.Snapshots = append(a.Snapshots, uploadedSnapshot(res.ref))
+		case a.Error == "" && !errors.Is(res.err, layout.ErrNotLed):
+			a.Error = res.err.Error()
+		}
+	}
+	return a, nil
+}
+
+func (b *Backup) groupName(g ident.GroupID) string {
+	if p := b.opt.Metadata.Image().Partition(g); p != nil {
+		return p.Name()
+	}
+	return fmt.Sprintf("group %d", g)
+}

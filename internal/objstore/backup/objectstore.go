@@ -1,0 +1,196 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"strings"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/layout"
+)
+
+// storeFile is in the data directory. It has the directory that the node uses as object store
+// (docs/formats/archive.md).
+const storeFile = "object-store.json"
+
+// usedStore is the content of storeFile.
+type usedStore struct {
+	Cluster string `json:"cluster"`
+	URL     string `json:"url"`
+}
+
+// storeMemory implements layout.Memory with storeFile.
+type storeMemory struct {
+	fs            vfs.FS
+	name, cluster string
+}
+
+// storeMemory returns the memory for object stores that are directories. Others need none: they are never a mount
+// point without its disk.
+func (b *Backup) storeMemory(cluster string) layout.Memory {
+	if !strings.HasPrefix(b.opt.Bucket.String(), "file:") {
+		return nil
+	}
+	return storeMemory{b.opt.FS, path.Join(b.opt.Config.Node.DataDir, storeFile), cluster}
+}
+
+// Used implements layout.Memory. A file of another cluster counts as none.
+func (m storeMemory) Used() (string, error) {
+	b, err := vfs.ReadFile(m.fs, m.name, 64<<10)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	var u usedStore
+	if err == nil {
+		err = json.Unmarshal(b, &u)
+	}
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", m.name, err)
+	}
+	if u.Cluster != m.cluster {
+		return "", nil
+	}
+	return u.URL, nil
+}
+
+// Use implements layout.Memory.
+func (m storeMemory) Use(url string) error {
+	if used, err := m.Used(); err == nil && used == url {
+		return nil
+	}
+	b, err := json.Marshal(usedStore{m.cluster, url})
+	if err != nil {
+		return err
+	}
+	return vfs.WriteFileSync(m.fs, m.name, append(b, '\n'), vfs.CategoryNode)
+}
+
+// ObjectStore implements admin.Source.
+func (b *Backup) ObjectStore() *api.ObjectStore {
+	if b.opt.Bucket == nil {
+		return nil
+	}
+	out := &api.ObjectStore{URL: b.opt.Bucket.String()}
+	m := b.manager.Load()
+	if m == nil {
+		return out
+	}
+	st := m.Stats()
+	out.Behind, out.ClockAheadSeconds = st.Behind, int64(st.ClockAhead/time.Second)
+	out.Backup = progressView(st.Progress)
+	out.Backup.OwnMark, out.Backup.Marks = st.Marks.Own.UTC(), map[int32]time.Time{}
+	for n, date := range st.Marks.Seen {
+		out.Backup.Marks[int32(n)] = date.UTC()
+	}
+	if st.Sharing.Settling && len(st.Sharing.Absent) > 0 {
+		return out
+	}
+	if st.Sharing.Refused() {
+		out.Problem = st.Sharing.Err.Error()
+	} else {
+		out.Problem, out.Advice = bucket.Explain(st.Sharing.Err)
+	}
+	for _, n := range st.Sharing.Absent {
+		out.Absent = append(out.Absent, int32(n))
+	}
+	return out
+}
+
+func progressView(p layout.Progress) *api.BackupProgress {
+	out := &api.BackupProgress{CompleteUpTo: p.UpTo.UTC(), Pending: p.Unknown, Late: p.Late}
+	out.Loss, _ = bucket.Explain(p.Loss)
+	out.Cleaning, _ = bucket.Explain(p.Cleaning)
+	out.Problem, out.Advice = bucket.Explain(p.Err)
+	switch {
+	case !p.AtRisk():
+	case p.Err == nil:
+		out.Problem = "the uploads hang, or take longer than the time between two moments"
+		out.Advice = "check the object store; if it is only slow, raise snapshot.max_concurrent, " +
+			"snapshot.max_bytes_per_second or object_store.upload_interval"
+	case out.Advice == "":
+		out.Advice = "the nodes go on uploading; if this lasts, see their logs"
+	}
+	return out
+}
+
+// Archived implements admin.Source.
+func (b *Backup) Archived(ctx context.Context) api.Archived {
+	out := api.Archived{Snapshots: []api.ArchivedSnapshot{}}
+	if b.opt.Bucket == nil {
+		return out
+	}
+	out.URL = b.opt.Bucket.String()
+	m := b.manager.Load()
+	if m == nil {
+		out.Error = b.opt.Phase()
+		return out
+	}
+	ctx, cancel := context.WithTimeout(ctx, archivedTimeout)
+	defer cancel()
+	refs, omitted, err := newestOfEach(ctx, m.Cluster(), b.opt.Config.Snapshot.RetentionCount)
+	out.Omitted = omitted
+	if err != nil {
+		out.Error = err.Error()
+	}
+	img := b.opt.Metadata.Image()
+	for _, r := range refs {
+		row := api.ArchivedSnapshot{
+			GroupID:    uint64(r.Group),
+			Index:      uint64(r.Index),
+			LeaderTerm: uint64(r.LeaderTerm),
+			Modified:   r.Modified.UTC(),
+			Object:     r.Object,
+		}
+		if p := img.Partition(r.Group); p != nil {
+			row.Group = p.Name()
+		}
+		out.Snapshots = append(out.Snapshots, row)
+	}
+	return out
+}
+
+// maxArchived is the number of snapshots that all groups share in a list. A busy group alone has 1,600.
+const maxArchived = 20_000
+
+// newestOfEach lists the snapshots of each group, up to its share of maxArchived or up to least.
+func newestOfEach(ctx context.Context, c *layout.Cluster, least int) (all []layout.Ref, omitted int, _ error) {
+	groups, err := c.Groups(ctx)
+	if err != nil {
+		return nil, 0, err
+	}
+	for _, g := range groups {
+		refs, err := c.Snapshots(ctx, g)
+		if err != nil {
+			return all, omitted, err
+		}
+		n := min(len(refs), max(least, maxArchived/len(groups)))
+		all, omitted = append(all, refs[:n]...), omitted+len(refs)-n
+	}
+	return all, omitted, nil
+}
+
+// archivedTimeout bounds the time of a query of the object store.
+const archivedTimeout = 20 * time.Second
+
+// LastSuccess returns the Unix time of the last success of the object store, 0 if there was none.
+func (b *Backup) LastSuccess() int64 {
+	if m := b.manager.Load(); m != nil {
+		return m.Stats().LastSuccess
+	}
+	return 0
+}
+
+// WriteFailure returns an error if the node's last write to the object store has failed. It sends no request.
+func (b *Backup) WriteFailure() error {
+	if m := b.manager.Load(); m != nil {
+		return m.WriteFailure()
+	}
+	return nil
+}

@@ -1,0 +1,346 @@
+package bucket_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
+	"go.uber.org/goleak"
+
+	"chronik/internal/base/invariant"
+	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/bucket/buckettest"
+)
+
+// TestMain removes everything from the environment in which a bucket looks for credentials, and lets no test connect to
+// another machine.
+func TestMain(m *testing.M) {
+	for _, v := range os.Environ() {
+		if name, _, _ := strings.Cut(v, "="); strings.HasPrefix(name, "AWS_") || name == "HOME" {
+			_ = os.Unsetenv(name) // the name is valid
+		}
+	}
+	tr := http.DefaultTransport.(*http.Transport)
+	dial := tr.DialContext
+	tr.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		dialed.Store(addr, true)
+		if !strings.HasPrefix(addr, "127.0.0.1:") {
+			return nil, fmt.Errorf("a test tried to connect to %s", addr)
+		}
+		return dial(ctx, network, addr)
+	}
+	goleak.VerifyTestMain(m)
+}
+
+// dialed has the addresses to which the tests of this package have connected.
+var dialed sync.Map
+
+func open(t *testing.T, url string, opt bucket.Options) bucket.Bucket {
+	t.Helper()
+	b, err := bucket.Open(url, opt)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func TestContract(t *testing.T) {
+	t.Run("memory", func(t *testing.T) { buckettest.Run(t, buckettest.NewMem()) })
+	t.Run("memory disk", func(t *testing.T) {
+		buckettest.Run(t, open(t, "file:///deep/store", bucket.Options{FS: vfs.NewCrashableMem()}))
+	})
+	for name, copies := range map[string]bool{"S3": true, "S3 without copies": false} {
+		t.Run(name, func(t *testing.T) {
+			srv := httptest.NewServer(buckettest.S3{Objects: buckettest.NewMem(), NoCopies: !copies})
+			defer srv.Close()
+			buckettest.Run(t, open(t, "s3://bkt/p?endpoint="+srv.URL, bucket.Options{}))
+		})
+	}
+	t.Run("counted", func(t *testing.T) { buckettest.Run(t, bucket.Counted(buckettest.NewMem())) })
+	t.Run("disk", func(t *testing.T) {
+		dir := t.TempDir()
+		buckettest.Run(t, open(t, "file://"+dir+"/store", bucket.Options{}))
+		if left, err := os.ReadDir(dir + "/store/.tmp"); err != nil || len(left) != 0 {
+			t.Fatalf("left in .tmp: %v, %v", left, err)
+		}
+	})
+}
+
+// TestOnlyCreateMakesTheDirectory: a write to a directory that does not exist fails, because its disk may not be
+// mounted.
+func TestOnlyCreateMakesTheDirectory(t *testing.T) {
+	fs := vfs.NewCrashableMem()
+	b := open(t, "file:///mnt/s", bucket.Options{FS: fs})
+	for _, put := range []func(context.Context, string, []byte) error{b.Put, b.PutIfAbsent} {
+		if err := put(t.Context(), "x", nil); !errors.Is(err, os.ErrNotExist) || errors.Is(err, bucket.ErrNotFound) {
+			t.Fatal(err)
+		}
+	}
+	if _, err := fs.Stat("/mnt"); !errors.Is(err, os.ErrNotExist) {
+		t.Fatalf("a write made the directory: %v", err)
+	}
+	if err := errors.Join(b.Create(t.Context()), b.Put(t.Context(), "x", nil)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestPutSurvivesPowerLoss: after Put returns, the object is durable. Before that it is absent or complete.
+func TestPutSurvivesPowerLoss(t *testing.T) {
+	for _, absent := range []bool{false, true} {
+		fs := vfs.NewCrashableMem()
+		b := open(t, "file:///s", bucket.Options{FS: fs})
+		if err := b.Create(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		put := b.Put
+		if absent {
+			put = b.PutIfAbsent
+		}
+		look := func(after vfs.FS) string {
+			p := make([]byte, 10)
+			n, err := open(t, "file:///s", bucket.Options{FS: after}).ReadAt(t.Context(), "d/x", p, 0)
+			if err != nil && !errors.Is(err, bucket.ErrNotFound) {
+				t.Fatal(err)
+			}
+			return string(p[:n])
+		}
+		invariant.SetPointHook(func(name string) {
+			if got := look(fs.CrashClone(vfs.CrashCloneCfg{})); got != "" {
+				t.Errorf("%s: %q", name, got)
+			}
+			if got := look(fs.CrashClone(vfs.CrashCloneCfg{
+				UnsyncedDataPercent: 100,
+				RNG:                 rand.New(rand.NewPCG(1, 1)),
+			})); got != "" && got != "whole" {
+				t.Errorf("%s: %q", name, got)
+			}
+		})
+		err := put(t.Context(), "d/x", []byte("whole"))
+		invariant.SetPointHook(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := look(fs.CrashClone(vfs.CrashCloneCfg{})); got != "whole" {
+			t.Fatalf("after the answer: %q", got)
+		}
+	}
+}
+
+// hung is a file system whose Open blocks until release is closed.
+type hung struct {
+	vfs.FS
+	release chan struct{}
+}
+
+func (h hung) Open(name string, opts ...pebblevfs.OpenOption) (vfs.File, error) {
+	<-h.release
+	return h.FS.Open(name, opts...)
+}
+
+// TestHungDirectory: calls end with their context or without progress, and the number of waiting goroutines is limited.
+func TestHungDirectory(t *testing.T) {
+	h := hung{vfs.NewCrashableMem(), make(chan struct{})}
+	defer close(h.release)
+	b := open(t, "file:///s", bucket.Options{FS: h, Stall: 20 * time.Millisecond})
+	ctx, cancel := context.WithCancel(t.Context())
+	time.AfterFunc(time.Millisecond, cancel)
+	if _, err := b.ReadAt(ctx, "x", make([]byte, 1), 0); !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
+	}
+	for range 20 {
+		if _, err := b.ReadAt(t.Context(), "x", make([]byte, 1), 0); !errors.Is(err, bucket.ErrStalled) {
+			t.Fatal(err)
+		}
+	}
+}
+
+// slow is a file system whose file syncs block until release is closed.
+type slow struct {
+	vfs.FS
+	release, synced chan struct{}
+}
+
+func (s slow) Create(name string, c pebblevfs.DiskWriteCategory) (vfs.File, error) {
+	f, err := s.FS.Create(name, c)
+	return slowFile{f, s}, err
+}
+
+type slowFile struct {
+	vfs.File
+	s slow
+}
+
+func (f slowFile) Sync() error {
+	<-f.s.release
+	defer close(f.s.synced)
+	return f.File.Sync()
+}
+
+// TestGivenUpIsNotWritten: a write that returned an error does not create its object later.
+func TestGivenUpIsNotWritten(t *testing.T) {
+	s := slow{vfs.NewCrashableMem(), make(chan struct{}), make(chan struct{})}
+	if err := vfs.MkdirAllSync(s.FS, "/s"); err != nil {
+		t.Fatal(err)
+	}
+	b := open(t, "file:///s", bucket.Options{FS: s, Stall: 20 * time.Millisecond})
+	if err := b.PutIfAbsent(t.Context(), "d/late", []byte("x")); !errors.Is(err, bucket.ErrStalled) {
+		t.Fatal(err)
+	}
+	close(s.release)
+	<-s.synced
+	for end := time.Now().Add(5 * time.Second); ; time.Sleep(time.Millisecond) {
+		left, err := vfs.List(s.FS, "/s/.tmp")
+		if err != nil || time.Now().After(end) {
+			t.Fatalf("%v is left, %v", left, err)
+		}
+		if len(left) == 0 {
+			break
+		}
+	}
+	if _, err := b.ReadAt(t.Context(), "d/late", make([]byte, 1), 0); !errors.Is(err, bucket.ErrNotFound) {
+		t.Fatalf("it is there: %v", err)
+	}
+}
+
+func TestURLs(t *testing.T) {
+	for url, want := range map[string]string{
+		"file://relative":                 "want file:///directory",
+		"file:///d?x=1":                   "takes no parameters",
+		"gs://b":                          "want file:///directory",
+		"s3://bkt?endpoint=127.0.0.1":     "endpoint",
+		"s3://bkt?endpoint=http://h/path": "endpoint",
+		"s3://bkt?regoin=x":               `unknown parameter "regoin"`,
+		"s3://bkt?style=dns":              "want path or host",
+		"s3://b":                          "shorter than 3",
+		"s3://bkt/" + strings.Repeat("long/", 181): "a prefix of 904 bytes: S3 has room for 900",
+		"s3://bkt?region=":                         "wants one value",
+		"s3://bkt/a//../.x":                        "prefix",
+		"s3://key:secret@bkt":                      "environment",
+	} {
+		_, err := bucket.Open(url, bucket.Options{})
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", url, err)
+		}
+	}
+	for _, url := range []string{ // secrets may have slashes, and characters that make the URL invalid
+		"s3://key:hunter2@bkt", "s3://hunter2@bkt", "s3://key:hunter2/+x@bkt", "s3://key:hunter2%zz@bkt",
+		"s3://bkt?secret_key=hunter2",
+		"s3://bkt?endpoint=https://key:hunter2@h", "s3://bkt/../.x?region=hunter2", "https://h?sig=hunter2",
+		"file:///d?token=hunter2",
+		"s3:key:hunter2@bkt",
+	} {
+		if _, err := bucket.Open(url, bucket.Options{}); err == nil || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: the error tells the secret: %v", url, err)
+		}
+	}
+	b := open(t, "s3://bkt/some/prefix/?endpoint=http://127.0.0.1:1&region=eu-1", bucket.Options{})
+	if !strings.Contains(b.String(), "s3://bkt/some/prefix") {
+		t.Fatal(b)
+	}
+}
+
+// TestS3Answers: an error of a server has the object and the server's message. A call ends if the server stops in the
+// middle.
+func TestS3Answers(t *testing.T) {
+	hang := make(chan struct{})
+	var silent, conflicts atomic.Int32
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case strings.HasSuffix(r.URL.Path, "/denied"):
+			w.WriteHeader(http.StatusForbidden)
+			_, _ = io.WriteString(w, "<Error><Code>AccessDenied</Code><Message>no</Message></Error>")
+		case strings.HasSuffix(r.URL.Path, "/absent"):
+			w.WriteHeader(http.StatusNotFound)
+			_, _ = io.WriteString(w, "<Error><Code>NoSuchKey</Code></Error>")
+		case strings.HasSuffix(r.URL.Path, "/page"): // a proxy that does not reach the object store
+			w.WriteHeader(http.StatusNotFound)
+			_, _ = io.WriteString(w, "<html><body>404 page not found</body></html>")
+		case strings.HasSuffix(r.URL.Path, "/empty"):
+			w.WriteHeader(http.StatusNotFound)
+		case strings.HasSuffix(r.URL.Path, "/conflict"):
+			if conflicts.Add(1) < 3 {
+				w.WriteHeader(http.StatusConflict)
+				_, _ = io.WriteString(w, "<Error><Code>ConditionalRequestConflict</Code></Error>")
+			}
+		case strings.HasSuffix(r.URL.Path, "/silent"):
+			silent.Add(1)
+			_, _ = io.Copy(io.Discard, r.Body)
+			<-hang
+		case strings.HasSuffix(r.URL.Path, "/half"):
+			w.Header().Set("Content-Range", "bytes 0-99/100")
+			w.Header().Set("Content-Length", "100")
+			w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
+			w.WriteHeader(http.StatusPartialContent)
+			_, _ = w.Write(make([]byte, 50))
+			w.(http.Flusher).Flush()
+			<-hang
+		case strings.HasSuffix(r.URL.Path, "/whole"):
+			w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
+			_, _ = w.Write(make([]byte, 100)) // without regard to the requested range
+		}
+	}))
+	defer srv.Close()
+	defer close(hang)
+	defer http.DefaultTransport.(*http.Transport).CloseIdleConnections()
+	b := open(t, "s3://bkt/p?endpoint="+srv.URL, bucket.Options{})
+	hasty := open(t, "s3://bkt/p?endpoint="+srv.URL, bucket.Options{Stall: 50 * time.Millisecond})
+	_, err := b.ReadAt(t.Context(), "denied", make([]byte, 1), 0)
+	if err == nil || !strings.Contains(err.Error(), "denied") || !strings.Contains(err.Error(), "AccessDenied") {
+		t.Fatal(err)
+	}
+	if err := b.Put(t.Context(), "denied", []byte("x")); err == nil || !strings.Contains(err.Error(), "AccessDenied") {
+		t.Fatal(err)
+	}
+	if _, err := hasty.ReadAt(t.Context(), "silent", make([]byte, 1), 0); !errors.Is(err, bucket.ErrStalled) {
+		t.Fatal(err)
+	}
+	if err := hasty.Put(t.Context(), "silent", make([]byte, 1<<20)); !errors.Is(err, bucket.ErrStalled) {
+		t.Fatal(err)
+	}
+	if n := silent.Load(); n != 2 {
+		t.Fatalf("%d requests for two calls that stalled", n)
+	}
+	if err := b.PutIfAbsent(t.Context(), "conflict", []byte("x")); err != nil || conflicts.Load() != 3 {
+		t.Fatalf("%v after %d requests", err, conflicts.Load())
+	}
+	if _, err := hasty.ReadAt(t.Context(), "half", make([]byte, 100), 0); !errors.Is(err, bucket.ErrStalled) {
+		t.Fatal(err)
+	}
+	if _, err := b.ReadAt(t.Context(), "whole", make([]byte, 10), 20); err == nil ||
+		!strings.Contains(err.Error(), "ignores ranges") {
+		t.Fatal(err)
+	}
+	if _, err := b.ReadAt(t.Context(), "absent", make([]byte, 1), 0); !errors.Is(err, bucket.ErrNotFound) {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"page", "empty"} {
+		if _, err := b.ReadAt(t.Context(), name, make([]byte, 1), 0); err == nil ||
+			errors.Is(err, bucket.ErrNotFound) || !strings.Contains(err.Error(), "404") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	addr := l.Addr().String()
+	_ = l.Close()
+	down := open(t, "s3://bkt?endpoint=http://"+addr, bucket.Options{})
+	if _, err := down.ReadAt(t.Context(), "x", make([]byte, 1), 0); err == nil ||
+		!strings.Contains(err.Error(), "refused") {
+		t.Fatal(err)
+	}
+}

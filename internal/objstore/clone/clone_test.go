@@ -1,0 +1,68 @@
+package clone
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"go.uber.org/goleak"
+
+	"chronik/internal/base/testkit"
+)
+
+// The tests with whole nodes are in test/cluster/clone.
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// TestOneRequestForAName has rule K1.
+func TestOneRequestForAName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &creator{busy: map[string]bool{}}
+		release := testkit.Must(c.hold(t.Context(), "a"))
+		testkit.Must(c.hold(t.Context(), "b"))
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		if _, err := c.hold(ended, "a"); !errors.Is(err, context.Canceled) {
+			t.Fatalf("a second request has the name: %v", err)
+		}
+		var holders atomic.Int32
+		for range 2 {
+			go func() {
+				if _, err := c.hold(t.Context(), "a"); err == nil {
+					holders.Add(1)
+				}
+			}()
+		}
+		synctest.Wait()
+		before := holders.Load()
+		release()
+		synctest.Wait()
+		if before != 0 || holders.Load() != 1 {
+			t.Errorf("%d requests have the name before its release, and %d after it", before, holders.Load())
+		}
+	})
+}
+
+func TestEach(t *testing.T) {
+	for _, n := range []int{0, 1, atOnce, 3*atOnce + 1} {
+		var sum atomic.Int64
+		err := each(n, func(i int) error {
+			sum.Add(int64(i + 1))
+			return nil
+		})
+		if err != nil || sum.Load() != int64(n*(n+1)/2) {
+			t.Errorf("%d numbers: the sum is %d, %v", n, sum.Load(), err)
+		}
+	}
+	err := each(40, func(i int) error {
+		if i < 20 {
+			return nil
+		}
+		return fmt.Errorf("number %d", i)
+	})
+	if err == nil || err.Error() != "number 20" {
+		t.Error(err)
+	}
+}

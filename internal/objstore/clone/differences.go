@@ -1,0 +1,98 @@
+package clone
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/objstore/layout"
+)
+
+// This file names the differences between a copy and its source (rule K7).
+
+// replication returns the replication factor of the source, 0 if it is unknown.
+func (s *source) replication() int { return len(s.topic.Partitions[0].TargetNodes()) }
+
+// changes returns the properties that are others in the new topic, which gets this number of replicas.
+func (p *plan) changes(t metadata.NewTopic, replicas int) []api.ConfigChange {
+	then, now := p.img.TopicDefaults(), p.here.TopicDefaults()
+	names := map[string]string{}
+	for _, some := range []map[string]string{then, now, t.Configs} {
+		maps.Copy(names, some)
+	}
+	var all []api.ConfigChange
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		before, after := cmp.Or(p.topic.Configs[name], then[name]), cmp.Or(t.Configs[name], now[name])
+		if before != after && topicconfig.Find(name) != nil {
+			all = append(all, api.ConfigChange{Name: name, Before: before, After: after})
+		}
+	}
+	if had := p.replication(); had != replicas {
+		change := api.ConfigChange{Name: api.ReplicationChange, After: strconv.Itoa(replicas)}
+		if had > 0 {
+			change.Before = strconv.Itoa(had)
+		}
+		all = append(all, change)
+	}
+	return all
+}
+
+// nameGaps describes the records and the offsets that the last snapshots of the source lack, or may lack.
+func (s *source) nameGaps(out *api.Cloned) {
+	var lost, unsure []string
+	var oldest time.Time
+	for i, m := range s.snapshots {
+		info := layout.Info{}
+		if m != nil {
+			info = m.Info
+		}
+		switch end := s.deletion.End(i); {
+		case end == layout.UnknownEnd:
+			if m != nil && (oldest.IsZero() || info.CreatedAt.Before(oldest)) {
+				oldest = info.CreatedAt
+			}
+			unsure = append(unsure, strconv.Itoa(i))
+		case end > info.NextOffset:
+			out.MissingRecords += end - info.NextOffset
+			lost = append(lost, fmt.Sprintf("%d to %d in partition %d", info.NextOffset, end-1, i))
+		}
+	}
+	if len(lost) > 0 {
+		out.Gaps = append(out.Gaps, fmt.Sprintf("the backup lacks the last records of %s, %d in all: the offsets %s",
+			s.topic.Name, out.MissingRecords, firstOf(lost)))
+	}
+	if len(unsure) > 0 {
+		since := "the last records"
+		if !oldest.IsZero() {
+			since = "records after " + layout.MomentText(oldest)
+		}
+		out.Gaps = append(out.Gaps, fmt.Sprintf("the backup may lack %s: it does not have the end of these partitions "+
+			"of %s: %s", since, s.topic.Name, firstOf(unsure)))
+	}
+	if s.oldOffsets {
+		out.Gaps = append(out.Gaps, "the backup may lack the last offsets of groups, so they may repeat records")
+	}
+}
+
+// firstOf joins the first items of a list.
+func firstOf(items []string) string {
+	const shown = 8
+	if more := len(items) - shown; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(items[:shown], ", "), more)
+	}
+	return strings.Join(items, ", ")
+}
+
+// dropGroups names the groups of the source for a copy whose records are written anew.
+func (s *source) dropGroups(out *api.Cloned) {
+	for _, g := range s.groups {
+		out.LeftOut = append(out.LeftOut, api.LeftOutGroup{Group: g.Group, Reason: "the records get other offsets"})
+	}
+}

@@ -1,0 +1,125 @@
+package clone
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/raft/transport"
+)
+
+// This file asks the leaders of the partitions how far they are. A partition that has all its segments never lacks one
+// again, so an old answer is still true.
+
+// methodReport asks a node for the state of its copies.
+const methodReport transport.Method[struct{}, report] = "clone.report"
+
+type report struct {
+	// Begun are the partitions that take records, and Done those that have all their segments.
+	Begun []ident.GroupID `json:"begun,omitempty"`
+	Done  []ident.GroupID `json:"done,omitempty"`
+}
+
+func (c *copier) serveReport(context.Context, transport.PeerInfo, struct{}) (r report, _ error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for g, j := range c.jobs {
+		if begun, _ := j.p.Leader(); begun {
+			r.Begun = append(r.Begun, g)
+		}
+		if j.done() {
+			r.Done = append(r.Done, g)
+		}
+	}
+	return r, nil
+}
+
+const (
+	reportTimeout = 2 * time.Second
+	// finishEvery is the pause between two searches for copies that are done.
+	finishEvery = 500 * time.Millisecond
+	// begunTimeout limits the time for which a request waits until the new topic takes records.
+	begunTimeout = 10 * time.Second
+)
+
+// groupSet is a set of Raft groups.
+type groupSet map[ident.GroupID]bool
+
+func (s groupSet) hasAll(t *metadata.Topic) bool {
+	return !slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return !s[p.Group] })
+}
+
+// gather asks all nodes for their reports. A node that does not answer is left out.
+func (c *Clones) gather(ctx context.Context) (begun, done groupSet) {
+	reports := peers.Each(peers.Nodes(c.opt.Metadata.Image(), c.opt.Node), func(node ident.NodeID) (r report) {
+		if node == c.opt.Node {
+			r, _ = c.serveReport(ctx, transport.PeerInfo{}, struct{}{})
+		} else {
+			r, _ = methodReport.Call(ctx, c.opt.Peers.Within(reportTimeout), node, struct{}{})
+		}
+		return r
+	})
+	begun, done = groupSet{}, groupSet{}
+	for _, r := range reports {
+		for _, g := range r.Begun {
+			begun[g] = true
+		}
+		for _, g := range r.Done {
+			done[g] = true
+		}
+	}
+	return begun, done
+}
+
+// awaitBegun waits until all partitions of a new topic take records, for begunTimeout at most.
+func (c *Clones) awaitBegun(ctx context.Context, t *metadata.Topic) {
+	ctx, cancel := context.WithTimeout(ctx, begunTimeout)
+	defer cancel()
+	for task.Sleep(ctx, askAgain/2) {
+		begun, _ := c.gather(ctx)
+		if now := c.opt.Metadata.Image().TopicByID(t.ID); now == nil || now.Origin == nil || begun.hasAll(t) {
+			return
+		}
+	}
+}
+
+// finish does step 6 until ctx ends, while this node leads the metadata.
+func (c *Clones) finish(ctx context.Context) {
+	for task.Sleep(ctx, finishEvery) {
+		img, err := c.opt.Metadata.WaitUntil(ctx, func(img *metadata.Image) bool {
+			return len(img.Tiers.Ancestors) > 0 || len(unfinished(img)) > 0
+		})
+		if err == nil && c.opt.Leaders.Get(ident.MetaGroup).Node == c.opt.Node {
+			c.clearDone(ctx, img)
+		}
+	}
+}
+
+// clearDone clears the origins of topics that have all their segments, and the ancestors if all topics have. After an
+// error, the next call tries again.
+func (c *Clones) clearDone(ctx context.Context, img *metadata.Image) {
+	_, done := c.gather(ctx)
+	all := true
+	for _, t := range unfinished(img) {
+		whole := done.hasAll(t)
+		all = all && whole
+		if !whole || t.Origin == nil {
+			continue
+		}
+		if _, err := c.opt.Cluster.Submit(ctx, &metadata.ClearOrigin{Topic: t.ID}); err == nil {
+			c.opt.Log.Info("copied all segments of a topic", "topic", t.Name)
+		}
+	}
+	// The folder of this cluster gets the id of the store from that of an ancestor.
+	if !all || len(img.Tiers.Ancestors) == 0 || c.opt.Tiers.Usable() != nil {
+		return
+	}
+	if _, err := c.opt.Cluster.Submit(ctx, &metadata.ClearAncestors{}); err == nil {
+		c.opt.Log.Info("copied all cold segments: this cluster no longer needs the folders of its ancestors",
+			"ancestors", img.Tiers.Ancestors)
+	}
+}

@@ -1,0 +1,346 @@
+package clone
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/schema/registry"
+	"chronik/internal/security/acl"
+	"chronik/internal/storage/partition"
+)
+
+// plan is a request whose source is found.
+type plan struct {
+	*source
+	opt    *Options
+	client *acl.Client
+	// here is the present metadata of this cluster.
+	here *metadata.Image
+	// wanted is the new topic.
+	wanted metadata.NewTopic
+	out    api.Cloned
+}
+
+// Clone makes a copy of a topic for a client. It returns when the new topic takes records, or after a few seconds.
+func (c *Clones) Clone(ctx context.Context, client *acl.Client, req api.CloneRequest) (api.Cloned, error) {
+	p, err := c.opt.plan(ctx, client, req)
+	if err != nil {
+		return api.Cloned{}, err
+	}
+	if p.out.Compacted {
+		return p.out, nil
+	}
+	if req.DryRun {
+		return p.out, p.checkWrites()
+	}
+	t, err := p.create(ctx, c.creator)
+	if err != nil {
+		return api.Cloned{}, err
+	}
+	c.awaitBegun(ctx, t)
+	if req.Wait && p.out.LostSegments == 0 {
+		_, err = c.opt.Metadata.WaitUntil(ctx, func(img *metadata.Image) bool {
+			now := img.TopicByID(t.ID)
+			p.out.Copied = now != nil && now.Origin == nil
+			return now == nil || p.out.Copied
+		})
+	}
+	return p.out, err
+}
+
+// plan does step 1.
+func (o *Options) plan(ctx context.Context, client *acl.Client, req api.CloneRequest) (*plan, error) {
+	if err := o.Cluster.ReadMetadata(ctx); err != nil {
+		return nil, api.Errorf(api.ErrUnavailable, "the metadata cannot be read: %v", err)
+	}
+	p := &plan{opt: o, client: client, here: o.Metadata.Image()}
+	if req.Cluster == "" {
+		req.Cluster = p.here.ClusterID
+	}
+	if err := p.checkRequest(req); err != nil {
+		return nil, err
+	}
+	if o.Bucket == nil {
+		return nil, hint.With(api.Errorf(api.ErrNoObjectStore, "the cluster has no object store"),
+			"a topic is copied through the object store: set object_store.url on all nodes")
+	}
+	if err := p.find(ctx, req); err != nil {
+		return nil, err
+	}
+	p.out = api.Cloned{
+		Topic: req.As, Source: p.topic.Name, SourceID: p.topic.ID.String(), Cluster: req.Cluster, At: p.at.UTC(),
+		Configs: p.topic.Configs, Compacted: o.Settings(p.img, p.topic).Compact, Groups: []string{},
+		ReplicationFactor: p.replication(),
+	}
+	if req.As == "" {
+		p.out.Topic = p.topic.Name
+	}
+	if err := p.checkSource(req); err != nil {
+		return nil, err
+	}
+	if err := p.inspect(ctx); err != nil {
+		return nil, err
+	}
+	if req.Last {
+		p.oldOffsets = p.oldOffsets && !p.out.Compacted
+		p.nameGaps(&p.out)
+	}
+	if p.out.Compacted {
+		p.dropGroups(&p.out)
+		return p, nil
+	}
+	if err := p.checkMembers(ctx); err != nil {
+		return nil, err
+	}
+	p.chooseGroups()
+	return p, p.tryCreate(ctx)
+}
+
+func (p *plan) find(ctx context.Context, req api.CloneRequest) (err error) {
+	folder, err := p.opt.folder(req.Cluster)
+	switch {
+	case err != nil:
+		return api.Errorf(api.ErrInput, "%v", err)
+	case req.Last:
+		p.source, err = atLast(ctx, folder, req.Source, p.here)
+	case req.At.IsZero():
+		p.source, err = p.opt.present(ctx, folder, req.Source)
+	default:
+		p.source, err = atMoment(ctx, folder, req.Source, req.At)
+	}
+	return err
+}
+
+// checkRequest refuses a request before the object store is used for it.
+func (p *plan) checkRequest(req api.CloneRequest) error {
+	live := topicOf(p.here, req.Source)
+	if req.Cluster != p.here.ClusterID {
+		live = nil
+	}
+	if err := p.mayRead(req.Source, live); err != nil {
+		return err
+	}
+	if isInternal(req.Source) || live != nil && live.Internal {
+		return internal(req.Source)
+	}
+	if req.As == "" {
+		return nil
+	}
+	if err := p.mayCreate(req.As); err != nil {
+		return err
+	}
+	// A restore continues the interrupted copy of a compacted topic, so checkSource decides about it.
+	if p.here.Topic(req.As) != nil && req.At.IsZero() && !req.Last {
+		return exists(req.As)
+	}
+	return nil
+}
+
+// checkSource refuses a request whose source is known.
+func (p *plan) checkSource(req api.CloneRequest) error {
+	live := p.here.TopicByID(p.topic.ID)
+	if err := p.mayRead(p.topic.Name, live); err != nil {
+		return err
+	}
+	if p.topic.Internal || isInternal(p.topic.Name) {
+		return internal(p.topic.Name)
+	}
+	if err := p.mayCreate(p.out.Topic); err != nil {
+		return err
+	}
+	switch have := p.here.Topic(p.out.Topic); {
+	case have != nil && req.As == "":
+		return p.nameTaken(have, req)
+	case have != nil && (have == live || !p.out.Compacted):
+		return exists(have.Name)
+	case p.topic.Origin != nil && !req.Last: // the last snapshots are newer than their metadata, so inspect decides
+		return stillCopied(p.topic.Name)
+	}
+	return nil
+}
+
+// nameTaken is the refusal of a restore whose old name belongs to a topic. Its advice keeps the offsets and the groups.
+func (p *plan) nameTaken(have *metadata.Topic, req api.CloneRequest) error {
+	beside, again := "--as gives the copy another name", "run this command again"
+	if req.Last {
+		// After the next deletion, the name stands for two topics.
+		beside, again = "'--at last --as NEW' gives the copy another name", "run 'chronik topic restore "
+		if req.Cluster != p.here.ClusterID {
+			again += "--cluster=" + req.Cluster + " "
+		}
+		again += "-- " + p.topic.ID.String() + "'"
+	}
+	if have.ID == p.topic.ID {
+		return hint.With(exists(have.Name), beside+"; to undo changes of the topic, delete it and then restore it")
+	}
+	advice := "a producer or a consumer creates a missing topic, so stop them first; then delete the new topic, and " +
+		again + "; " + p.recordsIn(have) + ", which then need their own restore: 'chronik topic restore --at last " +
+		"--as OTHER -- " + have.ID.String() + "'; or " + beside
+	if p.out.Compacted {
+		advice += "; --as " + have.Name + " continues an interrupted restore"
+	}
+	return hint.With(api.Errorf(api.ErrRefused,
+		"topic %s already exists, but it is a new topic with the old name", have.Name), advice)
+}
+
+// recordsIn describes the records of a new topic, as far as the replicas on this node show them.
+func (p *plan) recordsIn(t *metadata.Topic) string {
+	var records int64
+	for _, g := range partitionGroups(t.Partitions) {
+		if replica := p.opt.Partitions.Get(g); replica != nil {
+			records += max(0, replica.HighWatermark()-replica.LogStartOffset())
+		}
+	}
+	if records < 2 {
+		return "the new topic may hold acknowledged records"
+	}
+	return fmt.Sprintf("the new topic holds at least %d acknowledged records", records)
+}
+
+// mayRead applies rule K4 to the source. live is nil unless it is a topic of this cluster.
+func (p *plan) mayRead(name string, live *metadata.Topic) error {
+	switch {
+	case live != nil && !p.opt.Rights.May(p.client, acl.Read, acl.Topic, live.Name):
+		return api.Errorf(api.ErrForbidden, "%s needs the operation Read on topic %s", p.client.Principal(), name)
+	case live == nil && !p.opt.Rights.May(p.client, acl.Alter, acl.Cluster, acl.ClusterName):
+		return api.Errorf(api.ErrForbidden, "%s needs the operation Alter on the cluster, because the source %s "+
+			"is no present topic of this cluster", p.client.Principal(), name)
+	}
+	return nil
+}
+
+func (p *plan) mayCreate(name string) error {
+	if err := metadata.CheckTopicName(name); err != nil {
+		return api.Errorf(api.ErrInput, "the new topic: %s", messageOf(err))
+	}
+	if isInternal(name) {
+		return api.Errorf(api.ErrInput, "the name %s is that of an internal topic", name)
+	}
+	if !p.opt.Rights.Sees(p.client, acl.Create, acl.Cluster, acl.ClusterName) &&
+		!p.opt.Rights.May(p.client, acl.Create, acl.Topic, name) {
+		return api.Errorf(api.ErrForbidden, "%s needs the operation Create on topic %s",
+			p.client.Principal(), name)
+	}
+	return nil
+}
+
+func isInternal(name string) bool {
+	return slices.Contains([]string{metadata.OffsetsTopic, metadata.TxnTopic, metadata.MetaTopic, registry.Topic},
+		name)
+}
+
+func internal(name string) error {
+	return hint.With(api.Errorf(api.ErrRefused, "%s is an internal topic", name),
+		"its content comes back with the cluster: 'chronik restore'")
+}
+
+func exists(name string) error {
+	return api.Errorf(api.ErrRefused, "topic %s already exists", name)
+}
+
+// inspect reads the state of each partition, and looks for its objects.
+func (p *plan) inspect(ctx context.Context) error {
+	p.out.Partitions = make([]api.ClonedPartition, len(p.snapshots))
+	err := each(len(p.snapshots), func(i int) error {
+		row := &p.out.Partitions[i]
+		row.Partition = int32(i)
+		if p.snapshots[i] == nil {
+			return nil
+		}
+		err := p.inspectPartition(ctx, p.snapshots[i], row)
+		if layout.IsLoss(err) {
+			return hint.With(api.Errorf(api.ErrRefused, "%s-%d: %v", p.topic.Name, i, err),
+				"'chronik snapshot verify' finds the snapshots that are whole")
+		}
+		return err
+	})
+	for _, row := range p.out.Partitions {
+		p.out.Records += row.Records
+		p.out.Bytes += row.Bytes
+		p.out.OpenTransactions += row.OpenTransactions
+		p.out.LostSegments += row.LostSegments
+	}
+	copying := p.topic.Origin != nil || len(p.img.Tiers.Ancestors) > 0
+	if err == nil && p.out.LostSegments > 0 && copying {
+		return stillCopied(p.topic.Name)
+	}
+	return err
+}
+
+func (p *plan) inspectPartition(ctx context.Context, m *layout.Manifest, row *api.ClonedPartition) error {
+	if err := p.folder.Check(ctx, m); err != nil {
+		return err
+	}
+	blob, err := p.folder.State(ctx, m)
+	if err != nil {
+		return err
+	}
+	st, err := partition.ReadState(blob)
+	if err != nil {
+		return err
+	}
+	row.GroupID, row.Index, row.CreatedAt = uint64(m.Group), uint64(m.Index), m.CreatedAt.UTC()
+	row.LogStartOffset, row.NextOffset, row.Records = st.LogStartOffset, st.NextOffset, st.NextOffset-st.LogStartOffset
+	row.OpenTransactions = st.OpenTransactions
+	for _, i := range st.Segments {
+		row.Bytes += i.Size
+	}
+	lost, err := p.folder.MissingSegments(ctx, m.Group, coldOf(st.Segments))
+	row.LostSegments = len(lost)
+	return err
+}
+
+// checkMembers applies rule K6.
+func (p *plan) checkMembers(ctx context.Context) error {
+	if p.out.Topic != p.topic.Name {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, shardsTimeout)
+	defer cancel()
+	consumers, _ := byKind(p.groups)
+	busy, err := p.opt.askShards(ctx, offsetsRequest{Step: findMembers, Groups: consumers})
+	if err != nil {
+		return api.Errorf(api.ErrUnavailable, "%v", err)
+	}
+	if len(busy) == 0 {
+		return nil
+	}
+	return hint.With(api.Errorf(api.ErrRefused, "groups with offsets in %s have members: %s", p.topic.Name,
+		strings.Join(busy, ", ")), "stop these consumers, because they may still have their positions in the old "+
+		"topic; with --as and another name they can go on")
+}
+
+// chooseGroups keeps the groups that the client may read, and limits their offsets (rule P5).
+func (p *plan) chooseGroups() {
+	p.groups = slices.DeleteFunc(p.groups, func(g group.Copied) bool {
+		if p.opt.Rights.Sees(p.client, acl.Read, acl.Group, g.Group) {
+			return false
+		}
+		p.leaveOut([]string{g.Group}, p.client.Principal()+" needs the operation Read on the group")
+		return true
+	})
+	for _, g := range p.groups {
+		p.out.Groups = append(p.out.Groups, g.Group)
+		for i := range g.Offsets {
+			o := &g.Offsets[i]
+			if end := p.out.Partitions[o.Partition].NextOffset; o.Offset > end {
+				o.Offset, o.LeaderEpoch = end, -1
+			}
+		}
+	}
+	slices.Sort(p.out.Groups)
+}
+
+func (p *plan) leaveOut(groups []string, reason string) {
+	for _, g := range groups {
+		p.out.Groups = slices.DeleteFunc(p.out.Groups, func(id string) bool { return id == g })
+		p.out.LeftOut = append(p.out.LeftOut, api.LeftOutGroup{Group: g, Reason: reason})
+	}
+}

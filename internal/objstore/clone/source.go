@@ -1,0 +1,205 @@
+package clone
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group"
+	"chronik/internal/objstore/layout"
+)
+
+// source is a topic as the object store has it at one time.
+type source struct {
+	folder *layout.Cluster
+	at     time.Time
+	// img is the metadata of that time. It may lack the topic if the topic has existed only for a short time.
+	img   *metadata.Image
+	topic *metadata.Topic
+	// snapshots has the snapshot of each partition, nil for an empty one.
+	snapshots []*layout.Manifest
+	groups    []group.Copied
+	// deletion and oldOffsets belong to the last state of a topic. oldOffsets: groups may have committed later ones.
+	deletion   layout.Deletion
+	oldOffsets bool
+}
+
+// partitionGroups returns the Raft groups of a topic's partitions.
+func partitionGroups(partitions []*metadata.Partition) []ident.GroupID {
+	groups := make([]ident.GroupID, len(partitions))
+	for i, p := range partitions {
+		groups[i] = p.Group
+	}
+	return groups
+}
+
+// topicOf returns the topic with a name or an id, or nil.
+func topicOf(img *metadata.Image, name string) *metadata.Topic {
+	var id metadata.TopicID
+	if t := img.Topic(name); t != nil || id.UnmarshalText([]byte(name)) != nil {
+		return t
+	}
+	return img.TopicByID(id)
+}
+
+// finder returns the snapshot of a group, nil if the group is empty.
+type finder func(context.Context, ident.GroupID) (*layout.Manifest, error)
+
+// readPartitions finds the snapshots of the partitions.
+func (s *source) readPartitions(ctx context.Context, find finder) error {
+	s.snapshots = make([]*layout.Manifest, len(s.topic.Partitions))
+	return each(len(s.snapshots), func(i int) (err error) {
+		if s.snapshots[i], err = find(ctx, s.topic.Partitions[i].Group); err != nil {
+			return &groupError{fmt.Sprintf("%s-%d", s.topic.Name, i), err}
+		}
+		return nil
+	})
+}
+
+// readGroups reads the offsets of the topic in each shard.
+func (s *source) readGroups(read func(shard ident.GroupID) ([]group.Copied, error)) error {
+	all := make([][]group.Copied, len(s.img.Coordinators))
+	err := each(len(all), func(i int) (err error) {
+		if all[i], err = read(s.img.Coordinators[i].Group); err != nil {
+			return &groupError{s.img.Coordinators[i].Name(), err}
+		}
+		return nil
+	})
+	s.groups = slices.Concat(all...)
+	return err
+}
+
+// offsetsIn returns the offsets of the topic in the snapshot of a shard, which may be nil.
+func (s *source) offsetsIn(ctx context.Context, m *layout.Manifest) ([]group.Copied, error) {
+	if m == nil {
+		return nil, nil
+	}
+	blob, err := s.folder.State(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	return group.ReadCopied(blob, s.topic.Name, partitionGroups(s.topic.Partitions))
+}
+
+// read finds the snapshots of the partitions and reads the offsets.
+func (s *source) read(ctx context.Context, find finder) error {
+	if err := s.readPartitions(ctx, find); err != nil {
+		return err
+	}
+	return s.readGroups(func(shard ident.GroupID) ([]group.Copied, error) {
+		m, err := find(ctx, shard)
+		if err != nil {
+			return nil, err
+		}
+		return s.offsetsIn(ctx, m)
+	})
+}
+
+// present uploads a topic of this cluster and the offsets of all groups.
+func (o *Options) present(ctx context.Context, folder *layout.Cluster, name string) (*source, error) {
+	img := o.Metadata.Image()
+	s := &source{folder: folder, img: img, topic: topicOf(img, name)}
+	switch {
+	case s.topic == nil:
+		return nil, hint.With(api.Errorf(api.ErrNotFound, "topic %s does not exist", name),
+			"'chronik topic restore' brings back a deleted topic")
+	case s.topic.Origin != nil:
+		return nil, stillCopied(s.topic.Name)
+	}
+	refs, err := o.Upload(ctx, partitionGroups(slices.Concat(img.Coordinators, s.topic.Partitions)))
+	if err != nil {
+		return nil, fmt.Errorf("upload %s and the offsets of its groups: %w", s.topic.Name, err)
+	}
+	err = s.read(ctx, func(ctx context.Context, g ident.GroupID) (*layout.Manifest, error) {
+		if refs[g].Index == 0 {
+			return nil, nil
+		}
+		return folder.SnapshotOf(ctx, g, refs[g].Index)
+	})
+	s.at = o.Wall()
+	return s, err
+}
+
+// atMoment finds a topic at the moment that belongs to a time.
+func atMoment(ctx context.Context, folder *layout.Cluster, name string, at time.Time) (*source, error) {
+	// ChooseMoment succeeds only right after a call that finds nothing missing, so s is that of the chosen moment.
+	s := &source{folder: folder}
+	_, err := folder.ChooseMoment(ctx, at, func(ctx context.Context, cv *layout.Cover) ([]string, error) {
+		return s.readMoment(ctx, cv, name)
+	})
+	e, uncovered := errors.AsType[*layout.UncoveredError](err)
+	switch {
+	case uncovered && slices.Equal(e.Missing, []string{noTopic}):
+		return nil, hint.With(api.Errorf(api.ErrNotFound, "topic %s did not exist at %s", name,
+			layout.MomentText(e.Cover.At)), "--at last takes the newest snapshots of a deleted topic")
+	case uncovered || errors.Is(err, layout.ErrNoMoments):
+		return nil, hint.With(api.Errorf(api.ErrRefused, "%v", err),
+			cmp.Or(layout.EarlierFolder(ctx, folder, at),
+				"'chronik snapshot list' shows the moments; --at last takes the newest snapshots of the topic"))
+	}
+	return s, err
+}
+
+// noTopic is the missing part of a moment at which the topic did not exist. No group has this name.
+const noTopic = ""
+
+// readMoment fills s from a moment. It returns the names of the groups that the moment lacks.
+func (s *source) readMoment(ctx context.Context, cv *layout.Cover, name string) (missing []string, err error) {
+	m, err := cv.Snapshot(ctx, ident.MetaGroup)
+	if err == nil && m != nil {
+		s.img, err = imageOf(ctx, s.folder, m)
+	}
+	if layout.IsLoss(err) || err == nil && m == nil {
+		return []string{metadata.MetaTopic}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.at, s.topic = cv.At, topicOf(s.img, name)
+	if s.topic == nil {
+		return []string{noTopic}, nil
+	}
+	for _, p := range slices.Concat(s.topic.Partitions, s.img.Coordinators) {
+		if !cv.Covers(p.Group) {
+			missing = append(missing, p.Name())
+		}
+	}
+	if len(missing) > 0 {
+		return missing, nil
+	}
+	err = s.read(ctx, cv.Snapshot)
+	if e, ok := errors.AsType[*groupError](err); ok && layout.IsLoss(err) {
+		return []string{e.name}, nil
+	}
+	return nil, err
+}
+
+// groupError is an error with the snapshot of a Raft group.
+type groupError struct {
+	name string
+	err  error
+}
+
+func (e *groupError) Error() string { return e.name + ": " + e.err.Error() }
+func (e *groupError) Unwrap() error { return e.err }
+
+func imageOf(ctx context.Context, folder *layout.Cluster, m *layout.Manifest) (*metadata.Image, error) {
+	blob, err := folder.State(ctx, m)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", metadata.MetaTopic, err)
+	}
+	return metadata.ReadImage(bytes.NewReader(blob))
+}
+
+func stillCopied(topic string) error {
+	return hint.With(api.Errorf(api.ErrRefused, "the older records of %s are still being copied to it", topic),
+		"try again when 'chronik status' shows no copy any more, and with --at choose a time after that")
+}

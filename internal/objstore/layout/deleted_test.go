@@ -1,0 +1,99 @@
+package layout
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/objstore/bucket/buckettest"
+)
+
+const oneDay = 24 * time.Hour
+
+// deletions is a store with folders of groups, of which those in live exist.
+type deletions struct {
+	t    *testing.T
+	mem  *buckettest.Mem
+	c    *Cluster
+	live []ident.GroupID
+	keep time.Duration
+}
+
+func newDeletions(t *testing.T, groups ...ident.GroupID) *deletions {
+	d := &deletions{t: t, mem: buckettest.NewMem(), live: groups, keep: oneDay}
+	d.c = &Cluster{b: d.mem, id: "c"}
+	for _, g := range groups {
+		for _, c := range []*Cluster{d.c, {b: d.mem, id: "other"}} {
+			for _, name := range []string{objectsDir + "a", manifestsDir + "b", segmentsDir + "0-1.1/0"} {
+				if err := d.mem.Put(t.Context(), c.groupDir(g)+name, []byte("x")); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+	}
+	return d
+}
+
+// search waits, searches with a metadata whose next id is 9, and checks which groups have a folder.
+func (d *deletions) search(after time.Duration, want ...ident.GroupID) {
+	d.t.Helper()
+	time.Sleep(after)
+	k := Known{Next: 9, Needed: func(g ident.GroupID) bool { return slices.Contains(d.live, g) }}
+	_, err := d.c.RemoveDeleted(d.t.Context(), k, d.keep)
+	if got, _ := d.c.Groups(d.t.Context()); err != nil || !slices.Equal(got, want) {
+		d.t.Errorf("the store has the groups %v, want %v: %v", got, want, err)
+	}
+}
+
+// TestDeletedGroupsGo: rules W4, W5 and W6.
+func TestDeletedGroupsGo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDeletions(t, 2, 3, 4, 5, 9)
+		others := d.mem.Names("other/")
+		d.live = []ident.GroupID{3, 4, 5}
+		d.search(0, 2, 3, 4, 5, 9)
+		d.live = []ident.GroupID{4, 5}
+		d.search(30*oneDay, 2, 3, 4, 5, 9)
+		d.search(7*oneDay, 2, 3, 4, 5, 9)
+		d.live = []ident.GroupID{5}
+		d.search(time.Hour, 2, 4, 5, 9)
+		d.keep = 30 * oneDay
+		d.search(31*oneDay, 2, 4, 5, 9)
+		d.search(time.Hour, 2, 5, 9)
+		d.search(99*oneDay, 2, 5, 9)
+		want := []string{"c/deleted/2.stays", "c/deleted/first", "c/deleted/latest"}
+		if got := d.mem.Names("c/deleted/"); !slices.Equal(got, want) || !slices.Equal(d.mem.Names("other/"), others) {
+			t.Errorf("left: %v, and of the other cluster %v", got, d.mem.Names("other/"))
+		}
+	})
+}
+
+// TestInterruptedFirstSearch: the next search is the first one again, so all earlier groups stay (rule W5).
+func TestInterruptedFirstSearch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDeletions(t, 2, 3)
+		d.live = nil
+		d.mem.Fault(func(_ buckettest.Op, name string) error {
+			if strings.HasSuffix(name, "3.stays") {
+				return errors.New("down")
+			}
+			return nil
+		})
+		none := Known{Next: 9, Needed: func(ident.GroupID) bool { return false }}
+		if _, err := d.c.RemoveDeleted(t.Context(), none, oneDay); err == nil {
+			t.Error("no error")
+		}
+		d.mem.Fault(nil)
+		for range 3 {
+			d.search(8*oneDay, 2, 3)
+		}
+		if freed, err := d.c.RemoveGroup(t.Context(), 3); freed != 3 || err != nil {
+			t.Errorf("on request, %d bytes are removed: %v", freed, err)
+		}
+		d.search(0, 2)
+	})
+}

@@ -1,0 +1,264 @@
+package layout
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/raft/checkpoint"
+)
+
+// Led is a group that this node leads.
+type Led struct {
+	Group ident.GroupID
+	Kind  ident.GroupKind
+	// Name is for display.
+	Name string
+	// Term is the term in which this node leads.
+	Term ident.Term
+	// Applied is the index of the last applied entry, and Checkpoint that of the newest durable checkpoint.
+	Applied, Checkpoint ident.Index
+}
+
+// ErrReleased reports that a capture has ended (rule P8).
+var ErrReleased = errors.New("the capture has ended")
+
+// Capture is the state of a group at one entry.
+type Capture interface {
+	Pinned
+	// Index returns the index of the entry.
+	Index() ident.Index
+	// Open encodes the checkpoint with the time at. It returns the description of the snapshot and its files.
+	Open(at time.Time) (Info, []checkpoint.DataFile, error)
+	// Release ends the capture. Any goroutine may call it, also twice. Afterwards Open and the reads of data files
+	// return ErrReleased.
+	Release()
+}
+
+// Groups is the Manager's view of its node.
+type Groups interface {
+	// Led lists the groups that this node leads now.
+	Led() []Led
+	// Nodes returns the registered nodes, in a new map. The value is true if the node runs.
+	Nodes() map[ident.NodeID]bool
+	// Count returns the number of groups in the metadata, and the number of nodes there.
+	Count() (groups, nodes int)
+	// Topic describes the topic of a partition. It returns nil for other groups.
+	Topic(l Led) *Topic
+	// Capture calls done soon with the applied state. Neither of the two blocks.
+	Capture(l Led, done func(Capture, error))
+	// Confirm returns nil if no other node has begun to lead the group before the call. It wakes no idle group.
+	Confirm(ctx context.Context, l Led) error
+	// ColdState returns the cold segments after a majority has confirmed the leader, and all its entries are applied.
+	ColdState(ctx context.Context, l Led) (ColdState, error)
+	// ColdFolders returns the folders of the cold segments in the blob of a partition.
+	ColdFolders(blob []byte) ([]string, error)
+	// DiskShort reports whether the node should free disk space.
+	DiskShort() bool
+}
+
+// ManagerOptions configure a Manager. Zero fields take the default in brackets.
+type ManagerOptions struct {
+	Cluster *Cluster
+	Node    ident.NodeID
+	Groups  Groups
+	// Keep is how far back a restore reaches [1 day]. Count snapshots of a group stay at any age [3].
+	Keep  time.Duration
+	Count int
+	// Interval is the distance of the moments [by rule P9].
+	Interval time.Duration
+	// MaxConcurrent uploads of a moment run at a time, and as many on request and as many cleaning passes [2].
+	MaxConcurrent int
+	// Memory is needed for a store whose disk may not be mounted [none].
+	Memory Memory
+	Write  WriteOptions
+	// Wall returns the date, which may step [time.Now].
+	Wall   func() time.Time
+	Logger *slog.Logger
+}
+
+const (
+	// lookEvery is the interval at which the Manager looks for groups that cannot wait for the next moment.
+	lookEvery = time.Second
+	// promptEvery is the least time between two such uploads of the metadata. A restore needs its newest state.
+	promptEvery = 2 * time.Second
+	// firstWithin is the time in which a new leader, or a partition with its first record, uploads a snapshot.
+	firstWithin = time.Minute
+	// shortHold is the life of a capture while the disk is nearly full, or the store fails again and again.
+	shortHold = 5 * time.Second
+)
+
+// ErrNotLed reports that this node does not lead the group.
+var ErrNotLed = errors.New("this node does not lead the group")
+
+// Manager uploads the state of the groups that this node leads, and cleans their folders. Its failures never harm the
+// node: each is a line in the log and a metric. It holds no lock of the node while it waits.
+type Manager struct {
+	opt   ManagerOptions
+	stats stats
+	marks *marks
+	clock storeClock
+	holds holds
+	// requests has a token for each running upload on request. changed wakes the workers.
+	requests chan struct{}
+	changed  task.Signal
+
+	mu     sync.Mutex
+	groups map[ident.GroupID]*managed
+	// queue has the jobs that wait, in their order.
+	queue []*job
+	// pause follows failures of the store. No group is tried during it.
+	pause pause
+	// emptied is the last value of marks.emptied that the Manager has seen.
+	emptied int64
+	// These are the failures of the store in uploads, notes, audits and writes of the mark.
+	failure, noteFailure, auditFailure, markFailure failure
+	// noted is the time at which a note was last stored.
+	noted time.Time
+	// loss is the cause of the last loss of objects, which was found at lossAt.
+	loss   error
+	lossAt time.Time
+}
+
+// managed is a group that this node leads in one term.
+type managed struct {
+	led  Led           // its indexes are not current
+	turn chan struct{} // has a token during an upload
+
+	// Guarded by Manager.mu.
+	claim  *Claim
+	newest newestOwn
+	// described is the description of the topic in the store.
+	described []byte
+	// jobs is the number of its jobs that wait or run.
+	jobs int
+	// doubts counts the signs that the store has lost objects, and checked those that a listing has followed.
+	doubts, checked int
+	// missed: a state that was due is not in the store.
+	missed bool
+	// tried is the time of the last upload, or of the begin of the leadership.
+	tried time.Time
+	pause pause
+	// cleanAt is the time of the next cleaning pass. It is zero before the claim and during a pass.
+	cleanAt    time.Time
+	cleanPause pause
+	cleanErr   error
+	// audited is the time of the last audit, or of the claim.
+	audited time.Time
+	standing
+}
+
+// NewManager returns a Manager. Call Run.
+func NewManager(opt ManagerOptions) *Manager {
+	if opt.Keep <= 0 {
+		opt.Keep = 24 * time.Hour
+	}
+	if opt.Count <= 0 {
+		opt.Count = 3
+	}
+	if opt.MaxConcurrent <= 0 {
+		opt.MaxConcurrent = 2
+	}
+	if opt.Wall == nil {
+		opt.Wall = time.Now
+	}
+	if opt.Logger == nil {
+		opt.Logger = slog.New(slog.DiscardHandler)
+	}
+	opt.Write.complete()
+	return &Manager{
+		opt: opt, marks: newMarks(opt, time.Now()), requests: make(chan struct{}, opt.MaxConcurrent),
+		groups: map[ident.GroupID]*managed{}, holds: holds{all: map[*hold]bool{}},
+	}
+}
+
+// Cluster returns the archive to which the Manager writes.
+func (m *Manager) Cluster() *Cluster { return m.opt.Cluster }
+
+// Run works until ctx ends. It returns after all its uploads and cleaning passes have ended.
+func (m *Manager) Run(ctx context.Context) {
+	var notes sync.WaitGroup
+	all := []func(context.Context){
+		m.watchMarks, m.watchGroups, m.removeOldMoments, m.auditGroups, m.inherit,
+		func(ctx context.Context) { m.keepMoments(ctx, &notes) },
+		// The metadata has a worker of its own, so it never waits for large partitions.
+		func(ctx context.Context) { m.work(ctx, true) },
+	}
+	for range m.opt.MaxConcurrent {
+		all = append(all, m.cleanGroups, func(ctx context.Context) { m.work(ctx, false) })
+	}
+	task.Run(ctx, all...)
+	m.endJobs(m.replaceQueue(nil))
+	notes.Wait()
+}
+
+// watchGroups queues the uploads that cannot wait for the next moment, and ends captures early (rule P8).
+func (m *Manager) watchGroups(ctx context.Context) {
+	for range task.Every(ctx, lookEvery) {
+		m.mu.Lock()
+		storeFails := time.Until(m.pause.until) > shortHold
+		m.mu.Unlock()
+		if short := m.opt.Groups.DiskShort(); short || storeFails {
+			m.release(func(h *hold) bool { return (short || !h.requested) && time.Since(h.began) >= shortHold })
+		}
+		if !m.marks.state().Refused() {
+			m.queueUrgent(m.opt.Groups.Led())
+			m.changed.Notify()
+		}
+	}
+}
+
+func (m *Manager) queueUrgent(led []Led) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	emptied := m.marks.emptied.Load()
+	seen := make(map[ident.GroupID]bool, len(led))
+	for _, l := range led {
+		seen[l.Group] = true
+		g := m.groupLocked(l)
+		if emptied != m.emptied && g.claim != nil {
+			m.loseLocked(g, nil)
+		}
+		if g.jobs == 0 && !g.pause.lasts() && g.isUrgent(l) {
+			g.jobs++
+			g.owe()
+			m.queue = append(m.queue, &job{g: g})
+		}
+	}
+	m.emptied = emptied
+	for id := range m.groups {
+		if !seen[id] {
+			delete(m.groups, id)
+		}
+	}
+}
+
+// isUrgent reports whether the group needs an upload before the next moment. Manager.mu is held.
+func (g *managed) isUrgent(l Led) bool {
+	since := time.Since(g.tried)
+	switch {
+	case g.missed:
+		return true
+	case l.Applied <= g.newest.Index:
+		return false
+	case l.Kind == ident.KindMetadata:
+		return g.newest.Index == 0 || since >= promptEvery-lookEvery/2
+	case g.newest.Index == 0 || g.newest.empty:
+		return l.Checkpoint > g.newest.Index || since >= firstWithin
+	}
+	return false
+}
+
+// groupLocked returns the state of a group in the term of l.
+func (m *Manager) groupLocked(l Led) *managed {
+	g := m.groups[l.Group]
+	if g == nil || g.led.Term < l.Term {
+		g = &managed{led: l, turn: make(chan struct{}, 1), tried: time.Now()}
+		m.groups[l.Group] = g
+	}
+	return g
+}

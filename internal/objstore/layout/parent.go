@@ -1,0 +1,82 @@
+package layout
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"chronik/internal/base/codec"
+	"chronik/internal/objstore/bucket"
+)
+
+// Parent names the cluster from which the cluster of a folder was restored or recovered. It serves only for advice.
+type Parent struct {
+	Cluster string `json:"cluster"`
+	// At is the date of the restore or recovery, and BackupAt that of the restored state. A recovery has no BackupAt.
+	At       time.Time `json:"at"`
+	BackupAt time.Time `json:"backup_at,omitzero"`
+}
+
+const (
+	parentObject   = "parent"
+	maxParentBytes = 4096
+	// maxParents bounds a chain of parents, which damage could turn into a circle.
+	maxParents = 100
+)
+
+// PutParent writes the parent to the cluster's folder. All nodes write the same bytes.
+func PutParent(ctx context.Context, c *Cluster, p Parent) error {
+	b, err := json.Marshal(p)
+	if err != nil {
+		return err
+	}
+	if err := c.b.PutIfAbsent(ctx, c.id+"/"+parentObject, b); !errors.Is(err, bucket.ErrExists) {
+		return err
+	}
+	return nil
+}
+
+func decodeParent(b []byte) (p Parent, err error) {
+	if err = codec.UnmarshalJSON(b, &p); err == nil && !validCluster(p.Cluster) {
+		err = errors.New("it names no cluster")
+	}
+	return p, err
+}
+
+// Parents returns the parent of the cluster, then the parent of that one, and so on. After an error it returns those
+// that it has found.
+func Parents(ctx context.Context, c *Cluster) (all []Parent, _ error) {
+	b := make([]byte, maxParentBytes)
+	for id := c.id; len(all) < maxParents; {
+		name := id + "/" + parentObject
+		n, err := c.b.ReadAt(ctx, name, b, 0)
+		if errors.Is(err, bucket.ErrNotFound) {
+			break
+		}
+		if err != nil {
+			return all, err
+		}
+		p, err := decodeParent(b[:n])
+		if err != nil {
+			return all, c.corrupt(name, "%v", err)
+		}
+		all, id = append(all, p), p.Cluster
+	}
+	return all, nil
+}
+
+// EarlierFolder returns the advice for a restore of a time before the cluster was restored or recovered. The moments of
+// that time are in the folder of a parent. It returns "" for a later time, or if no parent is known.
+func EarlierFolder(ctx context.Context, c *Cluster, t time.Time) (advice string) {
+	parents, _ := Parents(ctx, c) // the caller has a more important error
+	for _, p := range parents {
+		if !t.Before(p.At) {
+			break
+		}
+		advice = fmt.Sprintf("that time is before cluster %s was restored or recovered: use --cluster %s", c.id,
+			p.Cluster)
+	}
+	return advice
+}

@@ -1,0 +1,106 @@
+package layout
+
+import (
+	"context"
+	"time"
+)
+
+// This file decides which snapshots stay.
+
+// clockSlack is the difference between the clocks of two leaders that thinning allows for.
+const clockSlack = time.Minute
+
+// thin sorts the snapshots into those that stay and those that go. It reads the newest ones and the old ones.
+func (p *pass) thin(ctx context.Context) error {
+	whole, last := 0, Ref{}
+	times := map[string]time.Time{} // of the manifests that were read; zero for damaged ones
+	next := -1                      // the oldest snapshot with a higher index
+	for i, r := range p.refs {
+		if i > 0 && p.refs[i-1].Index > r.Index {
+			next = i - 1
+		}
+		isNewest := whole < p.count
+		if !isNewest && p.age(p.refs[i-1].Modified) <= spareTime+time.Hour {
+			p.unread = append(p.unread, r)
+			continue
+		}
+		m, err := p.read(ctx, r, times)
+		if err != nil {
+			return err
+		}
+		stays := isNewest
+		if m == nil {
+			// A damaged manifest goes in the end, because it keeps all waste lists from being worked off.
+			stays = whole == 0 || p.age(last.Modified) <= p.keep+spareTime
+		} else if !isNewest {
+			if stays, err = p.isShown(ctx, r, next, times); err != nil {
+				return err
+			}
+		}
+		if !stays {
+			p.drop = append(p.drop, r)
+			continue
+		}
+		if err := p.need(ctx, m); err != nil {
+			return err
+		}
+		if m == nil {
+			continue
+		}
+		if isNewest {
+			p.current.addObjects(m)
+		}
+		if len(lostObjects(m, p.there)) == 0 {
+			if r.Index != last.Index { // otherwise it is the same state again
+				whole++
+			}
+			last, p.out.newest = r, max(p.out.newest, r.Index)
+		}
+	}
+	p.out.listed = true
+	return nil
+}
+
+// read returns a manifest, nil if it is damaged. It records the time of the snapshot.
+func (p *pass) read(ctx context.Context, r Ref, times map[string]time.Time) (*Manifest, error) {
+	m, err := p.cl.c.Manifest(ctx, r)
+	switch {
+	case isDamage(err):
+		times[r.Object] = time.Time{}
+		return nil, nil
+	case err == nil:
+		times[r.Object] = m.CreatedAt
+	}
+	return m, err
+}
+
+// isShown reports whether a snapshot is the state of a moment that was offered a day ago (rules P2 and W3). It is the
+// state of all moments up to the snapshot at position next, so its age is that of the next one (rule P6).
+func (p *pass) isShown(ctx context.Context, r Ref, next int, times map[string]time.Time) (bool, error) {
+	if next < 0 {
+		return true, nil
+	}
+	successor := p.refs[next]
+	age := p.age(successor.Modified) - spareTime
+	if _, ok := times[successor.Object]; !ok {
+		if _, err := p.read(ctx, successor, times); err != nil {
+			return false, err
+		}
+	}
+	from, until := times[r.Object], times[successor.Object]
+	if until.IsZero() {
+		return age <= p.keep, nil
+	}
+	if successor.LeaderTerm != r.LeaderTerm {
+		until = until.Add(clockSlack)
+	}
+	// If any moment of the range is offered at this age, then its first one on the grid is.
+	first := nextMultiple(from.Add(-time.Millisecond), gridStep(age))
+	return (first.Before(until) || first.Equal(from)) && Offered(first, first.Add(age), p.keep), nil
+}
+
+// nextMultiple returns the first time after t that is a multiple of step, counted from 1970.
+func nextMultiple(t time.Time, step time.Duration) time.Time {
+	ms := step.Milliseconds()
+	return time.UnixMilli((t.UnixMilli()/ms + 1) * ms).UTC()
+}

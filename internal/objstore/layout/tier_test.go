@@ -1,0 +1,78 @@
+package layout
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"testing"
+
+	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/storage/record"
+	"chronik/internal/storage/segment"
+)
+
+// twoParts returns a cold segment of two parts, and its bytes.
+func twoParts(t *testing.T) (i segment.Info, b []byte) {
+	t.Helper()
+	for i.Size <= segment.PartBytes {
+		var builder record.Builder
+		builder.Append(record.Record{Value: bytes.Repeat([]byte{byte(i.NextOffset)}, 900_000)})
+		batch, err := builder.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		record.Stamp(batch, i.NextOffset, 1)
+		b = append(b, batch...)
+		i.Size, i.NextOffset = int64(len(b)), i.NextOffset+1
+	}
+	i.Folder = segment.Folder{Term: 2, Count: 7}
+	return i, b
+}
+
+func TestColdSegmentObjects(t *testing.T) {
+	mem, ctx := buckettest.NewMem(), t.Context()
+	c := &Cluster{b: mem, id: "c"}
+	i, b := twoParts(t)
+	const folder = "c/groups/5/segments/00000000000000000000-2.7/"
+	mem.Fault(func(_ buckettest.Op, name string) error {
+		if name == folder+"1" {
+			return errors.New("down")
+		}
+		return nil
+	})
+	err := c.PutSegment(ctx, 5, i, bytes.NewReader(b))
+	if mem.Bytes(folder+"index") != nil || err == nil {
+		t.Fatalf("without its last part, the segment counts as complete (rule S20): %v", err)
+	}
+	mem.Fault(nil)
+	err = errors.Join(c.PutSegment(ctx, 5, i, bytes.NewReader(b)), c.VerifySegment(ctx, 5, i))
+	if err != nil {
+		t.Fatalf("%v: %v", mem.Names(""), err)
+	}
+	p := make([]byte, 200)
+	err = c.ReadSegment(ctx, 5, i, p, segment.PartBytes-100)
+	if err != nil || !bytes.Equal(p, b[segment.PartBytes-100:][:200]) {
+		t.Errorf("a read of both parts: %v", err)
+	}
+	for _, damage := range []struct {
+		do     func(name string)
+		object string
+		want   error
+	}{
+		{mem.Lose, "1", ErrIncomplete},
+		{mem.Lose, "index", ErrIncomplete},
+		{func(name string) { mem.Cut(name, 9) }, "1", ErrCorrupt},
+		{func(name string) { mem.Flip(name, 999) }, "0", ErrCorrupt},
+		{func(name string) { mem.Flip(name, 50) }, "index", ErrCorrupt},
+	} {
+		name := folder + damage.object
+		sound := bytes.Clone(mem.Bytes(name))
+		damage.do(name)
+		if err := c.VerifySegment(ctx, 5, i); !errors.Is(err, damage.want) || !strings.Contains(err.Error(), folder) {
+			t.Errorf("%s: %v, want %v", name, err, damage.want)
+		}
+		if err := mem.Put(ctx, name, sound); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

@@ -1,0 +1,321 @@
+package layout
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"chronik/internal/base/invariant"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/snapshot"
+)
+
+const (
+	// maxPieces is the maximal number of extents of a chunk. A chunk that would have more is uploaded as a whole.
+	maxPieces = 16
+	// saltBytes is the length of the random end of an object (rule W7).
+	saltBytes = 16
+	// compareChunks is the number of an earlier leader's chunks that an upload compares with the local files. So a
+	// snapshot loses the bytes of a damaged replica over time, and no upload reads a whole partition.
+	compareChunks = 8
+)
+
+var (
+	// errSlow ends an upload that takes too long.
+	errSlow = errors.New("upload took longer than half the grace time")
+	// errLocal marks the errors of this node and its replica. The store may be well.
+	errLocal = errors.New("read the state")
+)
+
+// Pinned is a state whose files stay during the upload.
+type Pinned interface {
+	// ReadPinned fills p with the bytes of a file from off.
+	ReadPinned(ctx context.Context, file string, p []byte, off int64) error
+}
+
+// Uploaded is the result of an upload.
+type Uploaded struct {
+	Ref Ref
+	// BytesSent went to the object store, without the manifest. BytesReused were there already.
+	BytesSent, BytesReused int64
+	ObjectsSent            int
+}
+
+// upload is the state of a running upload.
+type upload struct {
+	builder
+	cl          *Claim
+	src         Pinned
+	base, draft earlier
+	out         Uploaded
+	// compare is the rest of compareChunks.
+	compare int
+	// saved is the time of the last draft, or of the begin. unsaved: objects were sent since.
+	saved   time.Time
+	unsaved bool
+
+	chunk []byte
+	pack  []byte   // the object being filled
+	hole  []placed // extents that need the number of that object
+}
+
+// placed is the position of an extent in the manifest.
+type placed struct{ file, extent int }
+
+// Upload uploads a state. The first of its files is the checkpoint. Upload takes info.Cluster, Group and LeaderTerm
+// from the claim. It lists nothing.
+func (cl *Claim) Upload(ctx context.Context, info Info, files []checkpoint.DataFile, src Pinned) (Uploaded, error) {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	ctx, cancel := context.WithTimeoutCause(ctx, cl.opt.uploadLimit(), errSlow)
+	defer cancel()
+	info.Cluster, info.Group, info.LeaderTerm = cl.c.id, cl.group, cl.term
+	if info.Index < cl.floor {
+		return Uploaded{}, ErrReleased
+	}
+	if time.Since(cl.draftAt) > draftLife {
+		cl.draft = nil
+	}
+	if cl.draft != nil || cl.baseRef.LeaderTerm != cl.term || info.Index <= cl.baseRef.Index {
+		cl.unsteady(max(info.Index, cl.baseRef.Index))
+	}
+	u := &upload{
+		builder: newBuilder(info), cl: cl, src: src, compare: compareChunks, saved: time.Now(),
+		base: newEarlier(cl.base, cl.lost), draft: newEarlier(cl.draft, nil),
+	}
+	if err := u.run(ctx, files); err != nil {
+		cl.unsteady(info.Index) // the manifest may exist in spite of the error
+		if errors.Is(context.Cause(ctx), errSlow) && !errors.Is(err, errSlow) {
+			err = errors.Join(errSlow, err)
+		}
+		return u.out, fmt.Errorf("upload %s at index %d: %w", info.Name, info.Index, err)
+	}
+	if info.Index >= cl.baseRef.Index {
+		cl.base, cl.baseRef, cl.lost = u.man, u.out.Ref, nil
+		cl.draft = nil
+		left := newEarlier(u.man, nil).files
+		maps.DeleteFunc(cl.compared, func(name string, _ int) bool { return left[name] == nil })
+	}
+	return u.out, nil
+}
+
+// run stores the objects, then the manifest. After a failure it stores a draft.
+func (u *upload) run(ctx context.Context, files []checkpoint.DataFile) error {
+	if err := u.man.check(); err != nil {
+		return err
+	}
+	err := u.addFiles(ctx, files)
+	if err == nil || errors.Is(err, ErrReleased) {
+		if failed := u.flush(ctx); failed != nil {
+			err = failed
+		}
+	}
+	if err == nil {
+		invariant.Point("archive.upload.objects")
+		err = u.writeManifest(ctx)
+	}
+	if err != nil && u.unsaved {
+		_ = u.saveDraft(ctx) // without it, the next upload sends some objects again
+	}
+	return err
+}
+
+// addFiles adds the checkpoint last, because it can still be read after the capture has ended.
+func (u *upload) addFiles(ctx context.Context, files []checkpoint.DataFile) error {
+	for _, f := range files {
+		u.man.Files = append(u.man.Files, File{ManifestFile: snapshot.ManifestFile{Name: f.Name}})
+	}
+	for k := range files {
+		i := (k + 1) % len(files)
+		if err := u.addFile(ctx, i, &snapshot.ManifestFile{Name: files[i].Name, Size: files[i].Size}); err != nil {
+			return fmt.Errorf("file %s: %w", files[i].Name, err)
+		}
+	}
+	return nil
+}
+
+// addFile adds a file. Data files only grow, so it refers to the chunks that the store has without reading them.
+func (u *upload) addFile(ctx context.Context, file int, local *snapshot.ManifestFile) error {
+	from := []*stored{u.draft.open(local.Name), u.base.open(local.Name)}
+	isData := file > 0
+	compared, known := u.cl.compared[local.Name]
+	if isData && !known {
+		if err := u.forgetOthers(ctx, local, from); err != nil {
+			return err
+		}
+		u.cl.compared[local.Name] = 0
+	}
+	for i := range local.Chunks() {
+		_, n := local.Range(i)
+		p := longestPiece(from, i, n)
+		isNext := i == compared && n == snapshot.ChunkBytes
+		if isData && p.n == n {
+			if !isNext || u.compare == 0 {
+				u.addChunk(file, p, nil, p.hash)
+				continue
+			}
+			u.compare--
+		}
+		differs, err := u.readChunk(ctx, file, local, i, p)
+		if err != nil {
+			return err
+		}
+		if isData && isNext {
+			compared++
+			// A chunk that differs is compared again, because this upload may fail.
+			if !differs && u.cl.compared[local.Name] == i {
+				u.cl.compared[local.Name] = compared
+			}
+		}
+	}
+	return nil
+}
+
+// forgetOthers empties the stored files that have only the name in common with the local one. It compares the last
+// chunk that both have.
+func (u *upload) forgetOthers(ctx context.Context, local *snapshot.ManifestFile, from []*stored) error {
+	for _, s := range from {
+		last := s.f.Chunks() - 1
+		if s.f.Size > local.Size {
+			last = int(local.Size/snapshot.ChunkBytes) - 1
+		}
+		if last < 0 {
+			continue
+		}
+		off, n := s.f.Range(last)
+		b, err := u.read(ctx, local.Name, off, n)
+		if err != nil {
+			return err
+		}
+		if sum := sha256.Sum256(b); !bytes.Equal(sum[:], s.f.Hash(last)) {
+			s.f.Size, s.f.Hashes, s.f.Extents = 0, nil, nil
+		}
+	}
+	return nil
+}
+
+func (u *upload) read(ctx context.Context, name string, off int64, n int) ([]byte, error) {
+	u.chunk = slices.Grow(u.chunk[:0], n)[:n]
+	if err := u.src.ReadPinned(ctx, name, u.chunk, off); err != nil {
+		return nil, fmt.Errorf("%w: %w", errLocal, err)
+	}
+	return u.chunk, nil
+}
+
+// readChunk adds chunk i from the local file. If the chunk begins with p, only the rest is sent.
+func (u *upload) readChunk(
+	ctx context.Context, file int, local *snapshot.ManifestFile, i int, p piece,
+) (differs bool, err error) {
+	off, n := local.Range(i)
+	b, err := u.read(ctx, local.Name, off, n)
+	if err != nil {
+		return false, err
+	}
+	h := sha256.New()
+	h.Write(b[:p.n])
+	differs = p.n > 0 && !bytes.Equal(h.Sum(nil), p.hash)
+	h.Write(b[p.n:])
+	if differs || p.n < n && len(p.extents) >= maxPieces {
+		p = piece{}
+	}
+	if len(u.pack)+n-p.n > u.cl.opt.ObjectBytes {
+		if err := u.flush(ctx); err != nil {
+			return false, err
+		}
+		if time.Since(u.saved) >= min(draftEvery, u.cl.opt.uploadLimit()/4) {
+			if err := u.saveDraft(ctx); err != nil {
+				return false, err
+			}
+		}
+	}
+	u.addChunk(file, p, b[p.n:], h.Sum(nil))
+	return differs, nil
+}
+
+// addChunk adds a chunk that consists of p and of rest, which goes into the object that is being filled.
+func (u *upload) addChunk(file int, p piece, rest, hash []byte) {
+	u.reuse(file, p)
+	u.out.BytesReused += int64(p.n)
+	u.endChunk(file, hash, p.n+len(rest))
+	if len(rest) == 0 {
+		return
+	}
+	f := &u.man.Files[file]
+	before := len(f.Extents)
+	f.Extents = addExtent(f.Extents, Extent{filling, uint32(len(u.pack)), uint32(len(rest))})
+	if len(f.Extents) > before {
+		u.hole = append(u.hole, placed{file, before})
+	}
+	if len(u.pack)+len(rest) > cap(u.pack) { // append would copy a large object too often
+		u.pack = slices.Grow(u.pack, min(3*len(u.pack), u.cl.opt.ObjectBytes-len(u.pack))+saltBytes)
+	}
+	u.pack = append(u.pack, rest...)
+}
+
+// flush stores the object that is being filled, and sets its number in the extents that refer to it.
+func (u *upload) flush(ctx context.Context) error {
+	if len(u.pack) == 0 {
+		return nil
+	}
+	var salt [saltBytes]byte
+	_, _ = rand.Read(salt[:]) // never fails since Go 1.24
+	b := append(u.pack, salt[:]...)
+	o := Object{Sum: sha256.Sum256(b), Size: uint32(len(b))}
+	invariant.Point("archive.upload.object")
+	if err := u.cl.c.b.Put(ctx, u.cl.c.objectName(u.cl.group, o.Sum), b); err != nil {
+		return err
+	}
+	u.out.BytesSent += int64(len(u.pack))
+	u.out.ObjectsSent++
+	u.unsaved = true
+	n := u.object(o)
+	for _, p := range u.hole {
+		u.man.Files[p.file].Extents[p.extent].Object = n
+	}
+	u.hole = u.hole[:0]
+	u.pack = b[:0] // after a success the bucket does not read it any more
+	return nil
+}
+
+func (u *upload) writeManifest(ctx context.Context) error {
+	b := u.man.Append(nil)
+	if len(b) > MaxManifestBytes {
+		return fmt.Errorf("manifest of %d bytes, at most %d", len(b), MaxManifestBytes)
+	}
+	sum := b[len(b)-sha256.Size:]
+	m := u.man
+	u.out.Ref = Ref{
+		Group: m.Group, Index: m.Index, LeaderTerm: m.LeaderTerm, ManifestBytes: int64(len(b)), Modified: time.Now(),
+		Object: u.cl.c.groupDir(m.Group) + manifestsDir + refName(m.Index, m.LeaderTerm, sum),
+	}
+	err := u.cl.c.b.PutIfAbsent(ctx, u.out.Ref.Object, b)
+	if errors.Is(err, bucket.ErrExists) {
+		// Its name has its hash, so the same manifest exists already. It is replaced only if it is damaged.
+		if _, err = u.cl.c.Manifest(ctx, u.out.Ref); isDamage(err) {
+			err = u.cl.c.b.Put(ctx, u.out.Ref.Object, b)
+		}
+	}
+	if err == nil {
+		invariant.Point("archive.upload.manifest")
+	}
+	return err
+}
+
+// sleep waits for d, or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) error {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

@@ -1,0 +1,93 @@
+package layout
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	// marksEvery is the interval at which a node checks the marks. marksSoon is the one after a failed check.
+	marksEvery = 30 * time.Second
+	marksSoon  = 5 * time.Second
+	// marksSettle is the time that the nodes of a starting cluster have to write their marks.
+	marksSettle = 10 * time.Second
+	// marksTimeout limits a check on a store that hangs.
+	marksTimeout = time.Minute
+)
+
+// watchMarks checks the marks until ctx ends. It logs a refused store, and nodes that do not use the store, when
+// this lasts for marksSettle.
+func (m *Manager) watchMarks(ctx context.Context) {
+	logged, last, since := "", "", time.Now()
+	for {
+		cctx, cancel := context.WithTimeout(ctx, marksTimeout)
+		st := m.marks.check(cctx)
+		if st.Err == nil {
+			began := time.Now()
+			err := m.clock.measure(cctx, m.marks) // with distant moments, it is the only write
+			m.mu.Lock()
+			m.markFailure.note(began, err)
+			m.mu.Unlock()
+		}
+		cancel()
+		if now := st.problem(); now != last {
+			last, since = now, time.Now()
+		}
+		if last != logged && (last == "" || time.Since(since) >= marksSettle) {
+			m.logSharing(st)
+			logged = last
+		}
+		pause := marksEvery
+		switch {
+		case last != logged:
+			pause = lookEvery
+		case last != "" || st.Err != nil:
+			pause = marksSoon
+		}
+		if sleep(ctx, pause) != nil {
+			return
+		}
+	}
+}
+
+// problem describes a refused store, and nodes that do not use the store. It is empty if there is neither.
+func (s Sharing) problem() string {
+	switch {
+	case s.Refused():
+		return s.Err.Error()
+	case s.Err == nil && len(s.Absent) > 0:
+		return nodeList(s.Absent)
+	}
+	return ""
+}
+
+func (m *Manager) logSharing(st Sharing) {
+	url := m.opt.Cluster.b.String()
+	switch {
+	case st.Refused():
+		m.opt.Logger.Error("uploading no snapshots: the object store is not the one of the cluster", "url", url, "err",
+			st.Err)
+	case len(st.Absent) > 0:
+		m.opt.Logger.Warn("some nodes do not use the object store: snapshots of the groups that they lead are missing",
+			"url", url, "nodes", st.Absent)
+	default:
+		m.opt.Logger.Info("all running nodes use the object store", "url", url)
+	}
+}
+
+// CheckStore checks whether the node may write to the object store. Stats has the result.
+func (m *Manager) CheckStore(ctx context.Context) { _ = m.awaitMarks(ctx) }
+
+// awaitMarks returns nil if the node may write to the store. After its start the others have some time to write
+// their marks.
+func (m *Manager) awaitMarks(ctx context.Context) error {
+	for {
+		err := m.marks.usable(ctx)
+		if st := m.marks.state(); err == nil || len(st.Absent) == 0 || !st.Settling {
+			return err
+		}
+		if err := sleep(ctx, lookEvery/5); err != nil {
+			return err
+		}
+	}
+}

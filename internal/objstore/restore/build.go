@@ -1,0 +1,270 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/identity"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group"
+	"chronik/internal/coordinator/txn"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/raftgroup/salvage"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/segment"
+)
+
+// openers know each kind of group's state machine.
+type openers struct{ handles *segment.Handles }
+
+func (o openers) of(kind ident.GroupKind) raftgroup.OpenFunc {
+	switch kind {
+	case ident.KindMetadata:
+		return metadata.Open(metadata.NewStore())
+	case ident.KindPartition:
+		return partition.Opener{Handles: o.handles}.Open
+	case ident.KindOffsets:
+		return group.Open
+	case ident.KindTxn:
+		return txn.Open
+	}
+	return nil
+}
+
+// target is where a new store is put together: a directory, or, for a dry run, memory.
+type target struct {
+	fs       vfs.FS
+	replicas string
+	bring    func(from, to string, size int64, open bool) error
+	openers  openers
+	store    ident.StoreID
+
+	scratch  *vfs.Scratch // nil: it is real
+	snapshot *snapshotFS  // lends files to scratch in a restore; else nil
+	needed   int64        // bytes that the real run writes at least
+}
+
+func newTarget(d *dir) *target {
+	return &target{
+		fs: d.fs, replicas: d.built("replicas"), bring: d.bring, openers: openers{segment.NewHandles(0)},
+		store: ident.NewStoreID(),
+	}
+}
+
+// rehearse makes t the target of a dry run, which borrows the files of under.
+func (t *target) rehearse(under vfs.FS) {
+	t.scratch = vfs.NewScratch(under)
+	t.fs, t.replicas, t.bring = t.scratch, "/replicas", t.borrow
+}
+
+func (t *target) options(spec raftgroup.Spec) salvage.LoadOptions {
+	return salvage.LoadOptions{
+		FS: t.fs, Dir: raftgroup.ReplicaDir(t.replicas, spec), Bring: t.bring, Open: t.openers.of(spec.Kind),
+	}
+}
+
+// clean removes the files of a failed load.
+func (t *target) clean(spec raftgroup.Spec) error {
+	if t.scratch != nil {
+		t.scratch.Forget()
+		return nil
+	}
+	return t.fs.RemoveAll(raftgroup.ReplicaDir(t.replicas, spec))
+}
+
+// builder makes a new cluster of the groups' states. Recover and Restore find these in different places.
+type builder struct {
+	d      *dir
+	node   ident.NodeID
+	target *target
+	rep    *Report
+	// img is the old cluster's metadata.
+	img *metadata.Image
+	// ids are the new replicas' by group. least lies above every id that may have been given.
+	ids   map[ident.GroupID]ident.ReplicaID
+	least ident.ReplicaID
+	at    ident.Index // of the new Image
+}
+
+// begin completes the report as far as it is known, and returns the id of the new cluster. chosen is the operator's
+// choice; "": a random one.
+func (b *builder) begin(chosen string, rep Report) (cluster string) {
+	cluster = cmp.Or(chosen, identity.NewClusterID())
+	rep.Node, rep.Groups, rep.Nodes = int32(b.node), []Group{}, []int32{}
+	rep.NewCluster, rep.NewStore = cluster, b.target.store.String()
+	if rep.DryRun {
+		rep.NewCluster, rep.NewStore = chosen, "" // they are made when it is done
+	}
+	b.rep = &rep
+	return cluster
+}
+
+// plan takes the metadata from which everything is made.
+func (b *builder) plan(img *metadata.Image, meta *salvage.Loaded) {
+	b.img = img
+	b.ids, _ = img.RecoveredIDs(b.least)
+	b.at, _ = meta.Point()
+}
+
+func (b *builder) spec(p *metadata.Partition) raftgroup.Spec {
+	return p.Spec(metadata.Replica{ID: b.ids[p.Group], Node: b.node, Store: b.target.store, CreatedAt: b.at})
+}
+
+// completeReport adds the parts of the report that are the same for a recovery and a restore.
+func (b *builder) completeReport() {
+	b.rep.Held = topicNames(b.img)
+	b.listNodes()
+	b.dateUsers()
+	b.noteMoves()
+	b.inheritCold()
+}
+
+func topicNames(img *metadata.Image) (names []string) {
+	for t := range img.Topics() {
+		names = append(names, t.Name)
+	}
+	return names
+}
+
+// noteMoves names the groups whose replicas were on their way to other nodes. They get their former nodes again.
+func (b *builder) noteMoves() {
+	var moving []string
+	for p := range b.img.Groups() {
+		if p.Move != nil && len(p.Move.Nodes) > 0 {
+			moving = append(moving, p.Name())
+		}
+	}
+	if len(moving) > 0 {
+		b.rep.note("unfinished moves and changes of the replication factor are dropped: repeat those of %s",
+			strings.Join(moving, ", "))
+	}
+}
+
+// rescue describes this run for the metadata of the new cluster.
+func (b *builder) rescue() metadata.Rescue {
+	r := metadata.Rescue{From: b.rep.OldCluster, At: time.Now().UnixMilli()}
+	if !b.rep.BackupAt.IsZero() {
+		r.BackupAt = b.rep.BackupAt.UnixMilli()
+	}
+	return r
+}
+
+// listNodes adds the nodes that are to join to the report.
+func (b *builder) listNodes() {
+	for _, other := range b.img.Brokers() {
+		if other.Node != b.node {
+			b.rep.Nodes = append(b.rep.Nodes, int32(other.Node))
+		}
+	}
+}
+
+// dateUsers adds the date of the users and ACLs to the report. Users that were removed later have access again.
+func (b *builder) dateUsers() {
+	if at := b.img.Security().ChangedAt; at != 0 {
+		b.rep.Notes = append(b.rep.Notes,
+			fmt.Sprintf("users and ACLs are those of %s: repeat later changes, such as removed users",
+				time.UnixMilli(at).UTC().Format("2006-01-02 15:04:05 UTC")))
+	}
+}
+
+func (b *builder) describe(p *metadata.Partition) *Group {
+	g := &Group{
+		Group: p.Name(), Topic: p.Topic, Partition: p.Partition, Outcome: Lost, NewReplica: uint64(b.ids[p.Group]),
+		LogStart: -1, NextOffset: -1, Others: []Other{}, id: p.Group,
+	}
+	for _, rep := range p.Replicas {
+		if rep.Node != b.node {
+			g.Others = append(g.Others, Other{
+				Replica: uint64(rep.ID), Node: int32(rep.Node), Store: rep.Store.String(), Learner: !rep.Voter(),
+			})
+		}
+	}
+	return g
+}
+
+// fresh makes an empty replica of a group that is lost.
+func (b *builder) fresh(spec raftgroup.Spec, g *Group, term ident.Term) error {
+	term = max(term, b.img.Partition(spec.Group).FirstTerm) // rule M2
+	l, err := salvage.Fresh(spec.Group, term, b.target.options(spec))
+	if err != nil {
+		return err
+	}
+	return b.save(spec, g, l)
+}
+
+// save makes the state durable as the group's new replica, and lets go of it.
+func (b *builder) save(spec raftgroup.Spec, g *Group, l *salvage.Loaded) (err error) {
+	defer func() { err = errors.Join(err, l.Close()) }()
+	if b.target.scratch != nil {
+		defer b.target.scratch.Forget()
+	}
+	g.conf = l.Generation
+	_, term := l.Point()
+	g.NewTerm = uint64(term)
+	if p, ok := l.SM.(*partition.StateMachine); ok {
+		g.LogStart, g.NextOffset = p.Offsets()
+		g.ColdSegments = len(coldOf(p.Segments()))
+		if err := b.verify(p); err != nil {
+			g.note("kept with damage, which nobody can read or copy: %v", err)
+		}
+	}
+	if b.target.scratch != nil {
+		return nil
+	}
+	g.kept, err = l.Save(salvage.SaveOptions{To: spec, Node: b.node, Store: b.target.store, Codec: checkpoint.Zstd})
+	return err
+}
+
+// verify checks the records of a partition. The dry run of a restore has compared their bytes with the hashes of the
+// snapshot, and does not download them a second time.
+func (b *builder) verify(p *partition.StateMachine) error {
+	if b.target.snapshot != nil {
+		return nil
+	}
+	return p.Verify(context.Background())
+}
+
+// saveMeta writes the metadata group's replica with the new Image in place of its state.
+func (b *builder) saveMeta(meta *salvage.Loaded, img *metadata.Image) error {
+	p := img.Partition(ident.MetaGroup)
+	spec := p.Spec(p.Replicas[0])
+	kept, err := meta.SaveAt(b.d.fs, raftgroup.ReplicaDir(b.target.replicas, spec), salvage.SaveOptions{
+		To: spec, Node: b.node, Store: b.target.store, Codec: checkpoint.Zstd, Blob: img.WriteTo,
+	})
+	if err != nil {
+		return err
+	}
+	b.rep.Groups[0].kept = kept
+	return nil
+}
+
+// install builds the new store from the saved replicas and the new cluster's metadata, and puts it in place.
+func (b *builder) install(cluster string, meta *salvage.Loaded, conf map[ident.GroupID]uint64) error {
+	img := b.img.Recovered(metadata.Recovery{
+		ClusterID: cluster, Index: b.at, Node: b.node, Store: b.target.store, NextReplica: b.least, Generations: conf,
+		Ancestors: b.rep.Ancestors,
+	}).WithHolds(b.rescue())
+	if err := b.saveMeta(meta, img); err != nil {
+		return err
+	}
+	kept := make([]salvage.Kept, len(b.rep.Groups))
+	for i := range b.rep.Groups {
+		kept[i] = b.rep.Groups[i].kept
+	}
+	if err := b.d.seed(b.target.store, kept); err != nil {
+		return err
+	}
+	if err := b.d.announce(b.node, b.target.store, cluster); err != nil {
+		return err
+	}
+	aside, err := b.d.finish()
+	b.rep.Aside = aside
+	return err
+}

@@ -1,0 +1,74 @@
+// Package restore makes a new cluster from the remains of an old one, offline: from a
+// stopped node's data directory (Recover) or from an object store (Restore). The new
+// cluster is one node's data directory. Other nodes join it with empty ones, and
+// receive their replicas like any node whose disk was replaced.
+//
+// # The old and the new cluster never mix
+//
+// The result has another cluster id, another store id and other replica ids. A node
+// of the old cluster is refused at its Hello, and its frames name
+// replicas that do not exist in the new one. Topic ids, group ids, offsets, configs and committed offsets stay, so that
+// clients continue where they were. Each group begins in a term above all that are known of it.
+//
+// Cold segments are not downloaded. The new metadata names the old cluster as an ancestor, and the running nodes copy
+// them from its folder (cold.go).
+//
+// # A rescue keeps its records
+//
+// Records and offsets may be older than their retention by now. So each topic of the new metadata has a metadata.Hold,
+// until the operator releases it. The hold is in the first Image, so no node ever runs without it. Package cleaner
+// pauses retention and compaction, package group the expiry of offsets, and package mirror keeps the log start. The
+// folder of the old cluster in the object store stays as it is, because no cluster cleans that of another one.
+//
+// # A restore makes its groups agree
+//
+// Snapshots of different groups are never of exactly the same time. So a restore changes the states before it saves
+// them (joint.go). Package layout has the rules.
+//
+//  1. The coordinators of transactions give the commits that they remember.
+//  2. Each partition ends its open transactions with these outcomes, and aborts the others. Then it forgets its
+//     producers (rule P7).
+//  3. Each shard of the consumer groups ends its transactions, too. Then it lowers offsets to the ends of the
+//     partitions (rule P5).
+//
+// # A restore of the past
+//
+// With a time, the restore takes the snapshots that the notes of one moment name (moment.go). It refuses a moment that
+// lacks a group of its metadata, unless the operator allows older snapshots. It adds no later groups (rule P3), and
+// takes access and the counters for ids from the newest metadata (rule P4). Consumer groups lose their members. The
+// schema registry keeps the ids of later schemas reserved (schemas.go).
+//
+// # Order of a recovery, in one data directory
+//
+//	hold       the LOCK: no node runs there, and no other recovery
+//	clear      removes the files of an earlier attempt that was not announced
+//	build      replicas.recovered: each replica's new state, synced; segments are
+//	           hard links to the old ones, except the one that will be written to
+//	seed       raftlog.recovered: a new raftlog with the creation and install of each replica
+//	announce   store.id.recovered: written last, synced with its name
+//	aside      raftlog, replicas → *.before-recovery-<store>; one directory sync
+//	swap       *.recovered → raftlog, replicas; one directory sync
+//	adopt      store.id is replaced by the content of store.id.recovered, synced; then that is removed
+//
+// The parts are swapped within the directory, because a data directory is often a mount
+// point, which cannot be renamed. A dry run takes the same steps on a file system whose
+// changes stay in memory (dryrun.go).
+//
+// # Why a crash is harmless
+//
+//   - Before announce is durable, the old store is unchanged: its files
+//     are only read (and linked). A node may start on it as before; the next
+//     attempt clears the files of this one.
+//   - From announce on, a node refuses to start there (identity.ErrRecovering), and the
+//     same command continues from the names that it finds. The old files of a part are those with the
+//     name aside. If there are none, they are those with the part's own name, while a successor lies
+//     beside them. Renames that rely on one another have a sync between them.
+//   - When store.id.recovered is gone, the new store is complete. The old one remains, whole, under
+//     other names. A segment with two names is written to under neither, because the last
+//     one of a replica is copied, and a full one is never written again.
+//
+// # Not here
+//
+// The states themselves (package salvage loads and saves them, metadata rewrites the
+// Image). The operator decides whether the other disks are really lost.
+package restore

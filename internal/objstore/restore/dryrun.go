@@ -1,0 +1,157 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/raft/checkpoint"
+)
+
+// A dry run takes the steps of the real run on a vfs.Scratch, and stops before the first replica is saved. Records do
+// not fit into memory. So the Scratch borrows their files: from the old disk in a recovery, and from the object store
+// in a restore.
+
+// borrow is the dry form of dir.bring. It counts the files that the real run copies.
+func (t *target) borrow(from, to string, size int64, open bool) error {
+	if open {
+		t.needed += size
+	}
+	return t.scratch.Borrow(from, to, size)
+}
+
+// checkRoom returns an error if the files that a dry run has counted do not fit on the disk. The real run does not ask,
+// because a file system that compresses may have more room than it reports.
+func (b *builder) checkRoom() error {
+	dir := b.d.path
+	usage, err := b.d.fs.GetDiskUsage(dir)
+	for err != nil && dir != path.Dir(dir) { // a restore makes the directory
+		dir = path.Dir(dir)
+		usage, err = b.d.fs.GetDiskUsage(dir)
+	}
+	if known := err == nil; !known || uint64(b.target.needed) <= usage.AvailBytes {
+		return nil
+	}
+	return &hint.Error{
+		Msg: fmt.Sprintf("%s needs at least %d bytes, and its disk has %d free", b.d.path, b.target.needed,
+			usage.AvailBytes),
+		Hint: "make room, or use a larger disk",
+	}
+}
+
+// discarding is the file system into which a dry run downloads. It keeps only the bytes of checkpoints.
+type discarding struct{ vfs.FS }
+
+// Create implements vfs.FS.
+func (d discarding) Create(name string, category vfs.WriteCategory) (vfs.File, error) {
+	f, err := d.FS.Create(name, category)
+	if err != nil || path.Base(name) == checkpoint.FileName {
+		return f, err
+	}
+	return discardingFile{f}, nil
+}
+
+type discardingFile struct{ vfs.File }
+
+// WriteAt implements vfs.File.
+func (discardingFile) WriteAt(p []byte, _ int64) (int, error) { return len(p), nil }
+
+// snapshotFS has the data files of one snapshot. It reads the parts that a state machine needs to open from the object
+// store again.
+type snapshotFS struct {
+	vfs.FS // has an empty file for each of files
+	files  map[string]snapshotFile
+	// err is the first error of the object store. It does not mean that the snapshot is damaged.
+	err error
+}
+
+func newSnapshotFS() *snapshotFS { return &snapshotFS{FS: vfs.NewCrashableMem()} }
+
+// lend makes the data files of a snapshot appear in a directory of scratch.
+func (s *snapshotFS) lend(
+	ctx context.Context, from *layout.Cluster, m *layout.Manifest, scratch *vfs.Scratch, dir string,
+) error {
+	*s = snapshotFS{FS: vfs.NewCrashableMem(), files: map[string]snapshotFile{}}
+	for i := range m.Files[1:] {
+		f := &m.Files[i+1]
+		bytes, err := layout.OpenAt(ctx, from, m, f.Name)
+		if err != nil {
+			return err
+		}
+		s.files[f.Name] = snapshotFile{fs: s, bytes: bytes, size: f.Size}
+		if err := vfs.WriteFileSync(s.FS, f.Name, nil, vfs.CategorySnapshot); err != nil {
+			return err
+		}
+		if err := scratch.Borrow(f.Name, path.Join(dir, f.Name), f.Size); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// failure returns the first error of the object store. s may be nil.
+func (s *snapshotFS) failure() error {
+	if s == nil {
+		return nil
+	}
+	return s.err
+}
+
+// Open implements vfs.FS.
+func (s *snapshotFS) Open(name string, _ ...vfs.OpenOption) (_ vfs.File, err error) {
+	f := s.files[name]
+	f.File, err = s.FS.Open(name)
+	return f, err
+}
+
+// Stat implements vfs.FS.
+func (s *snapshotFS) Stat(name string) (vfs.FileInfo, error) {
+	info, err := s.FS.Stat(name)
+	return snapshotInfo{info, s.files[name].size}, err
+}
+
+type snapshotInfo struct {
+	vfs.FileInfo
+	size int64
+}
+
+// Size implements vfs.FileInfo.
+func (i snapshotInfo) Size() int64 { return i.size }
+
+type snapshotFile struct {
+	vfs.File
+	fs    *snapshotFS
+	bytes io.ReaderAt
+	size  int64
+}
+
+// ReadAt implements vfs.File.
+func (f snapshotFile) ReadAt(p []byte, off int64) (int, error) {
+	n, err := f.bytes.ReadAt(p, off)
+	if !errors.Is(err, io.EOF) {
+		f.fs.err = cmp.Or(f.fs.err, err)
+	}
+	return n, err
+}
+
+// stage puts the snapshot of a group into dir of the target. A dry run reads and checks every byte, too.
+func (r *restorer) stage(ctx context.Context, g *Group, dir string) (*layout.Manifest, error) {
+	t := r.target
+	if t.scratch == nil {
+		return r.download(ctx, g.id, t.fs, dir)
+	}
+	m, err := r.download(ctx, g.id, discarding{t.fs}, dir)
+	if err != nil {
+		return nil, err
+	}
+	for i := range m.Files {
+		t.needed += m.Files[i].Size
+	}
+	return m, t.snapshot.lend(ctx, r.from, m, t.scratch, dir)
+}

@@ -1,0 +1,95 @@
+package restore
+
+import (
+	"context"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group"
+	"chronik/internal/coordinator/txn"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/raft/raftgroup/salvage"
+	"chronik/internal/schema/registry"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/txnmarker"
+)
+
+// joint has the facts with which a restore makes its groups agree. Their snapshots are never of exactly the same time.
+type joint struct {
+	// committed has the commits that the coordinators remember. aborted has the other transactions that were open.
+	committed, aborted map[txnmarker.Ticket]bool
+	// ends has the offset after the last restored record of each partition that limits committed offsets.
+	ends map[ident.GroupID]int64
+	// lowered and deleted count committed offsets.
+	lowered, deleted int
+}
+
+func newJoint() joint {
+	return joint{
+		committed: map[txnmarker.Ticket]bool{}, aborted: map[txnmarker.Ticket]bool{}, ends: map[ident.GroupID]int64{},
+	}
+}
+
+// adapt changes the state of a snapshot before it is saved.
+func (r *restorer) adapt(ctx context.Context, p *metadata.Partition, m *layout.Manifest, l *salvage.Loaded) error {
+	index, term := l.Point()
+	switch sm := l.SM.(type) {
+	case *txn.StateMachine:
+		for _, n := range sm.Committed() {
+			r.committed[txnmarker.Ticket{Shard: p.Partition, Number: n}] = true
+		}
+	case *partition.StateMachine:
+		_, next := sm.Offsets()
+		r.setEnd(p, next)
+		if ms := r.decide(sm.OpenMarkers()); len(ms) > 0 {
+			if err := sm.MarkOffline(index, term, ms); err != nil {
+				return err
+			}
+		}
+		sm.ForgetProducers() // rule P7
+		if p.Topic == registry.Topic && p.Partition == 0 {
+			return r.reserveSchemaIDs(ctx, p, m, l)
+		}
+	case *group.StateMachine:
+		sm.MarkOffline(r.decide(sm.OpenMarkers()))
+		lowered, deleted := sm.Limit(r.img, r.ends) // rule P5
+		r.lowered, r.deleted = r.lowered+lowered, r.deleted+deleted
+		if r.moment != nil {
+			sm.DropMembers(time.Now())
+		}
+	}
+	return nil
+}
+
+// decide gives the markers of open transactions the outcomes that their coordinators would give. The running cluster
+// would need up to 40 s for a transaction that the snapshot of its coordinator does not list.
+func (j *joint) decide(ms []txnmarker.Marker) []txnmarker.Marker {
+	for i := range ms {
+		if ms[i].Commit = j.committed[ms[i].Ticket]; !ms[i].Commit {
+			j.aborted[ms[i].Ticket] = true
+		}
+	}
+	return ms
+}
+
+// setEnd notes the end of a partition, if it limits offsets.
+func (r *restorer) setEnd(p *metadata.Partition, next int64) {
+	if limitsOffsets(r.img, p, next) {
+		r.ends[p.Group] = next
+	}
+}
+
+// noteJoint reports the changes.
+func (r *restorer) noteJoint() {
+	if n := len(r.aborted); n > 0 {
+		r.rep.note("transactions that were open and are aborted: %d", n)
+	}
+	if r.lowered > 0 {
+		r.rep.note("committed offsets that were beyond the end of their partition and are lowered to it: %d", r.lowered)
+	}
+	if r.deleted > 0 {
+		r.rep.note("committed offsets that are deleted, because their partition is not restored: %d", r.deleted)
+	}
+	r.noteSchemas()
+}

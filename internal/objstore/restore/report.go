@@ -1,0 +1,117 @@
+package restore
+
+import (
+	"fmt"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/salvage"
+)
+
+// Outcome is the result for one group.
+type Outcome string
+
+// Outcomes.
+const (
+	// Kept: the group continues with the state that was found.
+	Kept Outcome = "kept"
+	// Lost: nothing of the group was found. It starts empty.
+	Lost Outcome = "lost"
+	// Damaged: something was found and cannot be read. The group starts empty.
+	Damaged Outcome = "damaged"
+)
+
+// Group is one group's row of a Report.
+type Group struct {
+	Group     string  `json:"group"`
+	Topic     string  `json:"topic"`
+	Partition int32   `json:"partition"`
+	Outcome   Outcome `json:"outcome"`
+	// Replica is the one it was made from, NewReplica the one it becomes.
+	Replica    uint64 `json:"replica,omitempty"`
+	NewReplica uint64 `json:"new_replica"`
+	// FromIndex is the checkpoint's, ToIndex the last entry's that is kept.
+	FromIndex uint64 `json:"from_index"`
+	ToIndex   uint64 `json:"to_index"`
+	// KnownCommit is the highest index that this disk knew to be committed, and
+	// Beyond counts the entries kept behind it: some may never have been acknowledged.
+	KnownCommit uint64 `json:"known_commit"`
+	Beyond      uint64 `json:"entries_beyond_commit"`
+	Term        uint64 `json:"term"`
+	NewTerm     uint64 `json:"new_term"`
+	// LogStart and NextOffset are Kafka's offsets; -1 if the group is not a topic's.
+	LogStart   int64 `json:"log_start_offset"`
+	NextOffset int64 `json:"next_offset"`
+	// ColdSegments are only in the object store. MissingSegments counts those that a restore does not find there.
+	ColdSegments    int `json:"cold_segments,omitempty"`
+	MissingSegments int `json:"missing_segments,omitempty"`
+	// At is the time whose state a restore brings back: the moment, or else the date of the snapshot.
+	At time.Time `json:"at,omitzero"`
+	// Others are the replicas elsewhere, as the group last knew.
+	Others []Other `json:"others"`
+	// Notes list damage and anything unusual.
+	Notes []string `json:"notes,omitempty"`
+
+	id   ident.GroupID
+	conf uint64 // the highest generation of an applied membership change
+	kept salvage.Kept
+}
+
+// Other is a replica on another node.
+type Other struct {
+	Replica uint64 `json:"replica"`
+	Node    int32  `json:"node"`
+	Store   string `json:"store"`
+	Learner bool   `json:"learner,omitempty"`
+}
+
+func (g *Group) note(format string, args ...any) {
+	g.Notes = append(g.Notes, fmt.Sprintf(format, args...))
+}
+
+// Report lists the groups that were found and their outcome.
+type Report struct {
+	DataDir string `json:"data_dir"`
+	// Source is where the bytes came from: the data directory, or a URL.
+	Source string `json:"source"`
+	Node   int32  `json:"node"`
+	DryRun bool   `json:"dry_run"`
+	// At is the moment of a restore of the past.
+	At time.Time `json:"at,omitzero"`
+	// BackupAt is the date of the state that a restore brings back: the moment, or else that of the newest snapshot.
+	BackupAt time.Time `json:"backup_at,omitzero"`
+	// Behind are the groups that the newest moment lacks, and whose snapshots are older. They may lack records.
+	Behind []string `json:"behind_groups,omitempty"`
+	// Resumed: an interrupted run of the command was finished; Groups is empty.
+	Resumed    bool    `json:"resumed,omitempty"`
+	OldCluster string  `json:"old_cluster"`
+	OldStore   string  `json:"old_store,omitempty"`
+	NewCluster string  `json:"new_cluster,omitempty"`
+	NewStore   string  `json:"new_store,omitempty"`
+	Groups     []Group `json:"groups"`
+	// Held are the topics whose records and committed offsets stay until the operator releases them.
+	Held []string `json:"held_topics,omitempty"`
+	// Nodes are the others, to be started with empty directories.
+	Nodes []int32 `json:"other_nodes"`
+	// Ancestors are the clusters from whose folders in the object store the new cluster copies cold segments.
+	Ancestors []string `json:"ancestors,omitempty"`
+	// Aside are the names under which the old files remain, in DataDir.
+	Aside []string `json:"kept_aside,omitempty"`
+	// Notes are about the whole.
+	Notes []string `json:"notes,omitempty"`
+}
+
+func (r *Report) note(format string, args ...any) {
+	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
+}
+
+// Count returns how many groups have the outcome.
+func (r *Report) Count(o Outcome) int {
+	n := 0
+	for i := range r.Groups {
+		if r.Groups[i].Outcome == o {
+			n++
+		}
+	}
+	return n
+}

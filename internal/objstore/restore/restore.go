@@ -1,0 +1,394 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/identity"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/raftgroup/salvage"
+)
+
+// RestoreOptions of Restore.
+type RestoreOptions struct {
+	FS      vfs.FS // nil: the operating system's
+	Archive *layout.Archive
+	// From is the cluster in the archive; "": the only one there.
+	From string
+	// Dir becomes the data directory of node Node. It is empty, or not there.
+	Dir  string
+	Node ident.NodeID
+	// DryRun reads and checks the snapshots as the real run does, and writes nothing.
+	DryRun bool
+	// Cluster is the new cluster's id; "": a random one.
+	Cluster string
+	// At is the time whose state comes back; zero: the newest snapshot of each group.
+	At time.Time
+	// AllowOlder takes an older snapshot of a group that the moment of At lacks. Without it, such a moment is refused.
+	AllowOlder bool
+}
+
+// Restore makes a new cluster of the snapshots in an object store.
+func Restore(ctx context.Context, o RestoreOptions) (rep *Report, err error) {
+	if o.FS == nil {
+		o.FS = vfs.Default
+	}
+	r := &restorer{o: o, builder: builder{d: &dir{fs: o.FS, path: o.Dir}, node: o.Node}, joint: newJoint()}
+	if o.Node <= 0 {
+		return nil, &hint.Error{Msg: "whose data directory is it to be?", Hint: "--node-id says it"}
+	}
+	there, err := r.d.exists(o.Dir)
+	if err != nil {
+		return nil, err
+	}
+	if !there && !o.DryRun {
+		if err := vfs.MkdirPrivateSync(o.FS, o.Dir); err != nil {
+			return nil, err
+		}
+	}
+	if there || !o.DryRun {
+		if r.d.hold, err = identity.Hold(o.FS, o.Dir); err != nil {
+			return nil, holdError(o.Dir, err)
+		}
+		defer func() { err = errors.Join(err, r.d.hold.Close()) }()
+		if rep, err := r.d.resume(o.DryRun); rep != nil || err != nil {
+			return rep, err
+		}
+		if err := r.empty(); err != nil {
+			return nil, err
+		}
+	}
+	r.target = newTarget(r.d)
+	if o.DryRun {
+		r.target.snapshot = newSnapshotFS()
+		r.target.rehearse(r.target.snapshot)
+	}
+	rep, err = r.run(ctx)
+	if errors.Is(err, bucket.ErrArchived) {
+		err = hint.With(err, bucket.ThawAdvice)
+	}
+	if !o.DryRun {
+		err = r.d.abandon(err)
+	}
+	return rep, err
+}
+
+// empty refuses a directory that holds anything but the remains of an attempt, and
+// removes these unless it is a dry run.
+func (r *restorer) empty() error {
+	names, err := vfs.List(r.o.FS, r.o.Dir)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if name != "LOCK" && name != "lost+found" && !strings.Contains(name, identity.RecoveredSuffix) {
+			return &hint.Error{
+				Msg: fmt.Sprintf("%s is not empty: it holds %s", r.o.Dir, name),
+				Hint: "a restore makes a new data directory; if this one is a survivor's, 'chronik cluster recover " +
+					"--dry-run' says what it holds",
+			}
+		}
+	}
+	if r.o.DryRun {
+		return nil
+	}
+	return r.d.clear()
+}
+
+// restorer is one run of Restore.
+type restorer struct {
+	o RestoreOptions
+	builder
+	from *layout.Cluster
+	// newest is each group's newest snapshot that seems whole. chosen has those that are restored.
+	newest, chosen map[ident.GroupID]*layout.Manifest
+	// moment is nil without RestoreOptions.At.
+	moment *moment
+	notes  map[ident.GroupID][]string
+	// archived is the first error of a snapshot that was passed over because it is in an archive class.
+	archived error
+	// terms are the highest that leaders have had there. New terms lie above them,
+	// whether or not the snapshots can be read.
+	terms map[ident.GroupID]ident.Term
+	// added are groups that the archived metadata does not name.
+	added map[ident.GroupID]bool
+	// described has the descriptions of their topics, nil if the store has none.
+	described map[metadata.TopicID]*layout.Topic
+	joint
+}
+
+func (r *restorer) run(ctx context.Context) (*Report, error) {
+	if err := r.choose(ctx); err != nil {
+		return nil, err
+	}
+	cluster := r.begin(r.o.Cluster, Report{
+		DataDir: r.o.Dir, Source: r.o.Archive.String(), DryRun: r.o.DryRun, OldCluster: r.from.ID(),
+	})
+	if err := r.list(ctx); err != nil {
+		return nil, err
+	}
+	meta, err := r.openMeta(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = meta.Close() }() // it holds no files
+	r.raiseTerms()
+	if err := r.restoreGroups(ctx, meta); err != nil {
+		return nil, err
+	}
+	r.dateBackup()
+	r.findBehind(ctx)
+	r.noteJoint()
+	r.noteMoment()
+	r.completeReport()
+	if r.o.DryRun {
+		return r.rep, r.checkRoom()
+	}
+	conf := map[ident.GroupID]uint64{}
+	for i := range r.rep.Groups {
+		conf[r.rep.Groups[i].id] = r.rep.Groups[i].conf
+	}
+	return r.rep, r.install(cluster, meta, conf)
+}
+
+// restoreGroups makes the replicas and their rows. The coordinators of transactions have the outcomes for the
+// participants, and the partitions have the limits for the offsets. That gives the order.
+func (r *restorer) restoreGroups(ctx context.Context, meta *salvage.Loaded) error {
+	survivors := r.img.Survivors()
+	for _, p := range survivors {
+		r.rep.Groups = append(r.rep.Groups, *r.describe(p))
+	}
+	for _, kind := range []ident.GroupKind{ident.KindMetadata, ident.KindTxn, ident.KindPartition, ident.KindOffsets} {
+		for i, p := range survivors {
+			if p.Kind != kind {
+				continue
+			}
+			g := &r.rep.Groups[i]
+			g.Notes = append(g.Notes, r.notes[p.Group]...)
+			if r.added[p.Group] {
+				g.note("put back: the archived metadata is older%s", r.lackedSettings(p))
+			}
+			if kind == ident.KindMetadata {
+				r.describeSnapshot(g, r.chosen[p.Group])
+				_, term := meta.Point()
+				g.NewTerm, g.conf = uint64(term), meta.Generation
+			} else if err := r.restoreGroup(ctx, p, g); err != nil {
+				return fmt.Errorf("%s: %w", p.Name(), err)
+			}
+		}
+	}
+	return nil
+}
+
+// openMeta loads the archived metadata into memory, and chooses the snapshots of all groups.
+func (r *restorer) openMeta(ctx context.Context) (*salvage.Loaded, error) {
+	r.chosen = maps.Clone(r.newest)
+	l, img, err := r.loadMeta(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if r.o.At.IsZero() {
+		if img, err = r.withFound(ctx, img); err != nil {
+			return nil, errors.Join(err, l.Close())
+		}
+		r.plan(img, l)
+		return l, nil
+	}
+	_ = l.Close() // it holds no files
+	if err := r.chooseMoment(ctx, img); err != nil {
+		return nil, err
+	}
+	l, past, err := r.loadMeta(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// Rule P3: no groups are added.
+	r.plan(past.WithNewest(img, slices.Max(slices.Collect(maps.Keys(r.terms)))+1), l)
+	return l, nil
+}
+
+// loadMeta loads the chosen snapshot of the metadata, or the one that takes its place.
+func (r *restorer) loadMeta(ctx context.Context) (*salvage.Loaded, *metadata.Image, error) {
+	scratch := vfs.NewScratch(r.o.FS)
+	m, err := r.download(ctx, ident.MetaGroup, scratch, salvage.Dir("/meta"))
+	if errors.Is(err, layout.ErrNoSnapshot) {
+		return nil, nil, &hint.Error{
+			Msg:  "the archive has no metadata",
+			Err:  err,
+			Hint: "without it nothing says which topics there were; choose another cluster or archive",
+		}
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	r.chosen[ident.MetaGroup] = m
+	l, err := salvage.LoadStaged(r.term(m),
+		salvage.LoadOptions{FS: scratch, Dir: "/meta", Open: r.target.openers.of(ident.KindMetadata)})
+	if err != nil {
+		return nil, nil, err
+	}
+	return l, l.SM.(*metadata.StateMachine).Image(), nil
+}
+
+// withFound adds the groups that are younger than the Image.
+func (r *restorer) withFound(ctx context.Context, img *metadata.Image) (*metadata.Image, error) {
+	var found []metadata.Found
+	r.described = map[metadata.TopicID]*layout.Topic{}
+	for _, g := range slices.Sorted(maps.Keys(r.newest)) {
+		m := r.newest[g]
+		if img.Partition(g) == nil {
+			f := metadata.Found{Group: g, Topic: m.Topic, Partition: m.Partition, Kind: m.Kind}
+			if err := f.TopicID.UnmarshalText([]byte(m.TopicID)); err != nil {
+				f.TopicID = metadata.TopicID{} // WithFound then reports it as missing
+			}
+			if _, asked := r.described[f.TopicID]; !asked && g >= img.NextGroup && !f.TopicID.IsZero() {
+				d, err := layout.Description(ctx, r.from, m.TopicID)
+				if err != nil && !isDamage(err) {
+					return nil, err
+				}
+				r.described[f.TopicID] = d
+			}
+			if d := r.described[f.TopicID]; d != nil {
+				f.Configs = d.Configs
+			}
+			found = append(found, f)
+		}
+	}
+	whole, left := img.WithFound(found)
+	r.added = map[ident.GroupID]bool{}
+	for p := range whole.Groups() {
+		r.added[p.Group] = img.Partition(p.Group) == nil
+	}
+	for _, g := range slices.Sorted(maps.Keys(left)) {
+		m := r.newest[g]
+		r.rep.Notes = append(r.rep.Notes,
+			fmt.Sprintf("left out: %s up to offset %d: %s", cmp.Or(m.Name, fmt.Sprintf("group %d", g)), m.NextOffset,
+				left[g]))
+	}
+	if len(left) > 0 {
+		r.rep.Notes = append(r.rep.Notes, fmt.Sprintf("deleted topics can be written into the new cluster when it "+
+			"runs: 'chronik topic restore --from \"%s\" --cluster %s' lists them",
+			r.o.Archive, r.from.ID()))
+	}
+	return whole, nil
+}
+
+// lackedSettings names the properties that the topic of a group that was put back has lost.
+func (r *restorer) lackedSettings(p *metadata.Partition) string {
+	t, d := r.img.TopicByID(p.TopicID), r.described[p.TopicID]
+	switch {
+	case t == nil:
+		return ""
+	case d == nil:
+		return "; its settings and its number of replicas may be the defaults"
+	}
+	lacked := []string{"its number of replicas"}
+	if int(d.Partitions) > len(t.Partitions) {
+		lacked = append(lacked, fmt.Sprintf("its %d partitions", d.Partitions))
+	}
+	for _, name := range slices.Sorted(maps.Keys(d.Configs)) {
+		if t.Configs[name] != d.Configs[name] {
+			lacked = append(lacked, name+"="+d.Configs[name])
+		}
+	}
+	return "; the topic has the settings that the store describes, but may lack " + strings.Join(lacked, ", ")
+}
+
+// dateBackup adds the date of the restored state to the report.
+func (r *restorer) dateBackup() {
+	for i := range r.rep.Groups {
+		if at := r.rep.Groups[i].At; at.After(r.rep.BackupAt) {
+			r.rep.BackupAt = at
+		}
+	}
+}
+
+// term is the highest known of the snapshot's group.
+func (r *restorer) term(m *layout.Manifest) ident.Term {
+	return max(m.Term, m.LeaderTerm, r.terms[m.Group])
+}
+
+// describeSnapshot fills in the values of the snapshot that a group keeps.
+func (r *restorer) describeSnapshot(g *Group, m *layout.Manifest) {
+	g.Outcome, g.At = Kept, m.CreatedAt
+	if r.moment != nil {
+		r.moment.describe(g, m)
+	}
+	g.FromIndex = uint64(m.Index)
+	g.ToIndex = uint64(m.Index)
+	g.KnownCommit = uint64(m.Index)
+	g.Term = uint64(r.term(m))
+	g.LogStart, g.NextOffset = m.LogStartOffset, m.NextOffset
+}
+
+// restoreGroup makes the group's replica of its chosen snapshot, or of an older one if that is damaged.
+func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *Group) error {
+	spec := r.spec(p)
+	m := r.chosen[p.Group]
+	switch {
+	case m == nil && r.moment.wasEmpty(p.Group):
+		g.Outcome, g.At = Kept, r.moment.At
+	case m == nil && len(r.notes[p.Group]) > 0:
+		g.Outcome = Damaged
+		g.note("no snapshot of it can be used")
+	case m == nil:
+		g.note("no snapshot of it: what it held is lost")
+	}
+	if m == nil {
+		return r.startEmpty(p, g, r.terms[p.Group])
+	}
+	base := raftgroup.ReplicaDir(r.target.replicas, spec)
+	known := len(r.notes[p.Group])
+	m, err := r.stage(ctx, g, salvage.Dir(base))
+	g.Notes = append(g.Notes, r.notes[p.Group][known:]...)
+	if errors.Is(err, layout.ErrNoSnapshot) {
+		g.Outcome = Damaged
+		g.note("%v", err)
+		return r.startEmpty(p, g, r.terms[p.Group])
+	}
+	if err != nil {
+		return err
+	}
+	l, err := salvage.LoadStaged(r.term(m), r.target.options(spec))
+	if _, ok := errors.AsType[syscall.Errno](err); ok {
+		return err // an error of this disk; the snapshot may be sound
+	}
+	if failure := r.target.snapshot.failure(); err != nil && failure != nil {
+		return failure
+	}
+	if err != nil && r.exact() {
+		return damagedMoment(err)
+	}
+	if err != nil {
+		g.Outcome = Damaged
+		g.note("the snapshot at index %d: %v", m.Index, err)
+		return errors.Join(r.target.clean(spec), r.startEmpty(p, g, r.term(m)))
+	}
+	r.describeSnapshot(g, m)
+	if err := r.adapt(ctx, p, m, l); err != nil {
+		return errors.Join(err, l.Close())
+	}
+	if err := r.save(spec, g, l); err != nil || g.ColdSegments == 0 {
+		return err
+	}
+	return r.checkCold(ctx, p, g, m)
+}
+
+// startEmpty makes the replica of a group without a snapshot.
+func (r *restorer) startEmpty(p *metadata.Partition, g *Group, term ident.Term) error {
+	r.setEnd(p, 0)
+	return r.fresh(r.spec(p), g, term)
+}

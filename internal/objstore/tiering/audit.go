@@ -1,0 +1,151 @@
+package tiering
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/storage/segment"
+)
+
+// auditTimeout limits the listing of one partition.
+const auditTimeout = 5 * time.Minute
+
+// audits finds cold segments that cannot be read, before a reader needs them.
+type audits struct {
+	store *store
+	// cold returns the cold segments of each partition that is audited on this node.
+	cold func() map[ident.GroupID][]segment.Info
+
+	mu    sync.Mutex
+	found map[ident.GroupID]audited
+}
+
+// audited is the result of the last audit of a partition.
+type audited struct {
+	at                time.Time
+	missing, archived []segment.Info
+}
+
+func (a audited) failed() bool { return len(a.missing)+len(a.archived) > 0 }
+
+// run audits until ctx ends. Each turn takes the sound partition that has waited longest. Failed partitions follow in
+// the same order, as long as they are found mended. So their reports end soon after the objects are back.
+func (a *audits) run(ctx context.Context) {
+	for objects := 0; task.Sleep(ctx, layout.AuditPause(objects)); {
+		cold := a.cold()
+		sound, failed := a.inOrder(cold)
+		objects = 0
+		for _, groups := range [][]ident.GroupID{sound[:min(len(sound), 1)], failed} {
+			for _, g := range groups {
+				for _, i := range cold[g] {
+					objects += i.Parts() + 1
+				}
+				if !a.audit(ctx, g, cold[g]) {
+					break
+				}
+			}
+		}
+	}
+}
+
+// inOrder returns the partitions by the time of their last audit. It forgets the results of all others.
+func (a *audits) inOrder(cold map[ident.GroupID][]segment.Info) (sound, failed []ident.GroupID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	found := make(map[ident.GroupID]audited, len(cold))
+	for g := range cold {
+		if found[g] = a.found[g]; found[g].failed() {
+			failed = append(failed, g)
+		} else {
+			sound = append(sound, g)
+		}
+	}
+	a.found = found
+	byTime := func(g, h ident.GroupID) int { return found[g].at.Compare(found[h].at) }
+	slices.SortFunc(sound, byTime)
+	slices.SortFunc(failed, byTime)
+	return sound, failed
+}
+
+// audit lists the folder of a partition, and reports whether it has all these segments. A store that fails changes no
+// result. Neither does another store, which lacks the segments without having lost them (rule S30).
+func (a *audits) audit(ctx context.Context, g ident.GroupID, cold []segment.Info) (sound bool) {
+	c, err := a.store.folder(a.store.opt.Metadata.Image().ClusterID)
+	if err != nil || a.store.usable() != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
+	defer cancel()
+	got := audited{at: time.Now()}
+	got.missing, got.archived, err = c.UnreadableSegments(ctx, g, cold)
+	if err != nil || got.failed() && errors.Is(a.store.check(ctx), ErrOtherStore) {
+		return false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if got.failed() && !a.found[g].failed() {
+		a.store.opt.Log.Error("cold segments cannot be read: 'chronik status' names them", "group", uint64(g),
+			"missing", len(got.missing), "archived", len(got.archived))
+	}
+	a.found[g] = got
+	return !got.failed()
+}
+
+// unreadable returns the first segment of a group that has failed its audit, and has offsets from start on.
+func (a *audits) unreadable(g ident.GroupID, start int64) layout.Unreadable {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	needed := func(i segment.Info) bool { return i.NextOffset > start }
+	got := a.found[g]
+	if at := slices.IndexFunc(got.missing, needed); at >= 0 {
+		return layout.Unreadable{Segment: got.missing[at], State: layout.Missing}
+	}
+	if at := slices.IndexFunc(got.archived, needed); at >= 0 {
+		return layout.Unreadable{Segment: got.archived[at], State: layout.Archived}
+	}
+	return layout.Unreadable{}
+}
+
+// failures returns the number of partitions that have failed their last audit.
+func (a *audits) failures() (n int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, got := range a.found {
+		if got.failed() {
+			n++
+		}
+	}
+	return n
+}
+
+// Unreadable returns a cold segment with offsets from start on that an audit has not found in the store, or only in an
+// archive class. Only the leader audits.
+func (t *Tiers) Unreadable(g ident.GroupID, start int64) layout.Unreadable {
+	return t.audits.unreadable(g, start)
+}
+
+// ledCold returns the cold segments of the partitions that this node leads. It leaves out unfinished copies, whose
+// folders lack segments for a good reason.
+func (t *Tiers) ledCold() map[ident.GroupID][]segment.Info {
+	all, img := map[ident.GroupID][]segment.Info{}, t.opt.Metadata.Image()
+	if img.Tiers.IsZero() || len(img.Tiers.Ancestors) > 0 {
+		return all
+	}
+	for _, p := range t.opt.Partitions.Led() {
+		mp := img.Partition(p.Group)
+		if mp == nil || p.Stats().ColdBytes == 0 {
+			continue
+		}
+		if topic := img.TopicByID(mp.TopicID); topic != nil && topic.Origin == nil {
+			isLocal := func(i segment.Info) bool { return !i.IsCold() }
+			all[p.Group] = slices.DeleteFunc(slices.Clone(p.Segments()), isLocal)
+		}
+	}
+	return all
+}

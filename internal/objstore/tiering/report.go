@@ -1,0 +1,124 @@
+package tiering
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/metric"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/raft/transport"
+)
+
+// methodColdTopics asks a node for the topics of which it leads a partition with cold segments.
+const methodColdTopics transport.Method[struct{}, []string] = "tier.cold_topics"
+
+// AddMethods adds the methods that the Tiers answers.
+func (t *Tiers) AddMethods(m transport.Methods) {
+	methodUsable.Handle(m, t.serveUsable)
+	methodColdTopics.Handle(m, func(context.Context, transport.PeerInfo, struct{}) ([]string, error) {
+		return t.ledColdTopics(), nil
+	})
+}
+
+// ColdTopics returns the topics that have cold segments. Partitions whose leaders do not answer are left out.
+func (t *Tiers) ColdTopics(ctx context.Context) []string {
+	img := t.opt.Metadata.Image()
+	if img.Tiers.IsZero() {
+		return nil
+	}
+	return distinct(slices.Concat(peers.Each(peers.Nodes(img, t.opt.Node), func(node ident.NodeID) []string {
+		if node == t.opt.Node {
+			return t.ledColdTopics()
+		}
+		topics, _ := methodColdTopics.Call(ctx, t.opt.Peers.Within(askEvery), node, struct{}{})
+		return topics
+	})...))
+}
+
+func (t *Tiers) ledColdTopics() (topics []string) {
+	img := t.opt.Metadata.Image()
+	for _, p := range t.opt.Partitions.Led() {
+		if mp := img.Partition(p.Group); mp != nil && p.Stats().ColdBytes > 0 {
+			topics = append(topics, mp.Topic)
+		}
+	}
+	return distinct(topics)
+}
+
+func distinct(names []string) []string {
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// Waiting describes the segments of a group that should be cold already. It returns nil if there are none, or if this
+// node does not lead the group.
+func (t *Tiers) Waiting(g ident.GroupID) *api.Waiting { return t.uploads.waiting(g) }
+
+// StaysLocal returns the reason why a tiered topic without overdue segments has records on the disks.
+func (t *Tiers) StaysLocal(img *metadata.Image, topic *metadata.Topic) string {
+	set := t.opt.Settings(img, topic)
+	if ms, bytes := set.LocalRetention(); ms < 0 && bytes < 0 {
+		return "neither local.retention.ms nor local.retention.bytes sets a limit"
+	}
+	return "only whole segments become cold, and each one on the disks has records within the local retention"
+}
+
+// Report describes whether this node can use the store. It returns nil while no partition needs the store.
+func (t *Tiers) Report() *api.Tiers {
+	img := t.opt.Metadata.Image()
+	if !hasTieredTopic(img) && (img.Tiers.IsZero() || t.coldBytes(false) == 0) {
+		return nil
+	}
+	r, err := &api.Tiers{StoreID: img.Tiers.StoreID}, t.Usable()
+	if err == nil || errors.Is(err, ErrUnchecked) {
+		return r
+	}
+	r.Problem, r.Advice = bucket.Explain(err)
+	r.Advice = cmp.Or(r.Advice, "set the same object_store.url on every node, and check that all of them reach it")
+	if errors.Is(err, ErrOtherStore) {
+		r.Advice = fmt.Sprintf("correct object_store.url, or mount its disk. To move a store, copy all its objects. "+
+			"If the old store is lost for good, write %s into the object %s/%s of the new one", r.StoreID,
+			img.ClusterID, layout.StoreObject)
+	}
+	return r
+}
+
+// coldBytes returns the bytes of the cold segments of the partitions on this node, or of those that it leads.
+func (t *Tiers) coldBytes(led bool) (n int64) {
+	for _, p := range t.opt.Partitions.All() {
+		if leads, _ := p.Leader(); leads || !led {
+			n += p.Stats().ColdBytes
+		}
+	}
+	return n
+}
+
+// Collect writes the metrics of the uploads.
+func (t *Tiers) Collect(ch chan<- prometheus.Metric) {
+	c, waiting := t.uploads.totals()
+	r := t.Report()
+	metric.Gauge(ch, "chronik_tier_waiting_bytes",
+		"Segments beyond the local retention that are not cold yet, in the partitions that this node leads.", waiting)
+	metric.Gauge(ch, "chronik_tier_cold_bytes",
+		"Segments that are only in the object store, in the partitions that this node leads.", t.coldBytes(true))
+	metric.Counter(ch, "chronik_tier_uploads_total", "Segments that this node has made cold.", c.segments)
+	metric.Counter(ch, "chronik_tier_upload_bytes_total", "Bytes of the segments that this node has made cold.",
+		c.bytes)
+	metric.Counter(ch, "chronik_tier_upload_failures_total", "Failed attempts to make a segment cold.", c.failures)
+	metric.Gauge(ch, "chronik_tier_unreadable_partitions",
+		"Partitions led here with cold segments that are missing in the object store, or in an archive class.",
+		t.audits.failures())
+	metric.Gauge(ch, "chronik_tier_store_unusable",
+		"1 while tiered topics need an object store that this node does not have.",
+		metric.Bool(r != nil && r.Problem != ""))
+}

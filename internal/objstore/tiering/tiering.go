@@ -1,0 +1,137 @@
+package tiering
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/replicas"
+	"chronik/internal/storage/segment"
+)
+
+// lookEvery is the time between two searches for overdue segments.
+const lookEvery = 500 * time.Millisecond
+
+// Options of a Tiers. All but Bucket are needed.
+type Options struct {
+	Node       ident.NodeID
+	Log        *slog.Logger
+	Wall       func() time.Time
+	Bucket     bucket.Bucket // nil: there is no object store
+	Metadata   *metadata.Store
+	Host       *raftgroup.Host
+	Partitions *replicas.Partitions
+	Peers      peers.Peers
+	// Submit has the metadata leader apply a command, and waits until this node's Image has it.
+	Submit func(context.Context, metadata.Command) (any, error)
+	// Settings returns the settings that hold for a topic.
+	Settings func(*metadata.Image, *metadata.Topic) topicconfig.Values
+	// Older returns the nodes that cannot apply this generation of entries yet.
+	Older func(entries int) []ident.NodeID
+	// Alive reports whether a node can be reached.
+	Alive func(ident.NodeID) bool
+}
+
+// Tiers does the work of this package on one node.
+type Tiers struct {
+	opt     Options
+	store   *store
+	uploads *uploads
+	audits  *audits
+	unfit   unfitNodes
+}
+
+// New returns a Tiers that does nothing before Run, except to answer.
+func New(opt Options) *Tiers {
+	t := &Tiers{opt: opt, store: &store{opt: opt}}
+	t.uploads = newUploads(t.put, opt.Log)
+	t.audits = &audits{store: t.store, cold: t.ledCold}
+	return t
+}
+
+// Run works until ctx ends.
+func (t *Tiers) Run(ctx context.Context) {
+	task.Run(ctx, t.store.watch, t.offload, t.audits.run, t.watchLeaderships)
+}
+
+// Prepare returns nil if this node may write cold segments: all nodes know the entries, the metadata has the id of the
+// store, and this node has that store. It gives the store its id if the cluster has none yet. After that, the cluster
+// cannot go back to an older release.
+func (t *Tiers) Prepare(ctx context.Context) error { return t.store.prepare(ctx) }
+
+// Usable returns why this node must neither write nor read cold segments, or nil (rule S30). It sends no request.
+func (t *Tiers) Usable() error { return t.store.usable() }
+
+// offload hands the overdue segments to the uploads until ctx ends.
+func (t *Tiers) offload(ctx context.Context) {
+	defer t.uploads.wait()
+	var img *metadata.Image
+	var limits map[ident.GroupID]limited
+	for range task.Every(ctx, lookEvery) {
+		if now := t.opt.Metadata.Image(); now != img {
+			img, limits = now, t.limits(now)
+		}
+		var all []overdue
+		for g, l := range limits {
+			p := t.opt.Partitions.Get(g)
+			if p == nil {
+				continue
+			}
+			if leads, _ := p.Leader(); leads {
+				all = append(all, overdue{g, l.name, p, p.Overdue(t.opt.Wall(), l.local)})
+			}
+		}
+		t.uploads.update(ctx, all, t.Usable())
+	}
+}
+
+// limited is a partition with a local retention.
+type limited struct {
+	name  string
+	local partition.Retention
+}
+
+// limits returns the partitions on this node whose segments shall become cold.
+func (t *Tiers) limits(img *metadata.Image) map[ident.GroupID]limited {
+	all := map[ident.GroupID]limited{}
+	for topic := range img.Topics() {
+		if !topic.Tiered() {
+			continue
+		}
+		set := t.opt.Settings(img, topic)
+		ms, bytes := set.LocalRetention()
+		if ms < 0 && bytes < 0 {
+			continue
+		}
+		for _, p := range topic.Partitions {
+			if p.OnNode(t.opt.Node) != nil {
+				all[p.Group] = limited{p.Name(), partition.Retention{Ms: ms, Bytes: bytes}}
+			}
+		}
+	}
+	return all
+}
+
+// put writes a segment to the store. The store must have the cluster's id before and after that (rule S30).
+func (t *Tiers) put(ctx context.Context, g ident.GroupID, i segment.Info, r io.Reader) error {
+	if err := t.store.check(ctx); err != nil {
+		return err
+	}
+	c, err := t.store.folder(t.opt.Metadata.Image().ClusterID)
+	if err != nil {
+		return err
+	}
+	if err := c.PutSegment(ctx, g, i, r); err != nil {
+		return err
+	}
+	return t.store.check(ctx)
+}

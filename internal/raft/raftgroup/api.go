@@ -1,0 +1,397 @@
+package raftgroup
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftlog"
+	"chronik/internal/raft/snapshot"
+	"chronik/internal/raft/transport"
+)
+
+// Entry is a committed entry handed to a state machine: a normal entry with data.
+// Raft's own entries (a leader's empty one, membership changes) are not passed on.
+type Entry struct {
+	Index ident.Index
+	Term  ident.Term
+	Data  []byte // shared and immutable
+}
+
+// Result is the result of applying one entry. The proposer's Waiter gets it.
+type Result any
+
+// Point is a position in a group's log together with the membership there.
+type Point struct {
+	Index     ident.Index
+	Term      ident.Term
+	ConfState []byte   // raft's encoding of the configuration exactly at Index
+	Members   []Member // the replicas of ConfState and where they live
+	// ConfGeneration is the highest generation any applied membership change carried (rule 22).
+	ConfGeneration uint64
+}
+
+// Member binds a replica to the node and store it lives on.
+type Member struct {
+	Replica ident.ReplicaID
+	Node    ident.NodeID
+	Store   ident.StoreID
+	Learner bool
+}
+
+// StateMachine is the state that a Raft group replicates. Apply, Capture and Install are called from one goroutine at
+// a time, in index order. Apply is a pure function of the entries and the state (correctness rule 1): no clock, no
+// configuration.
+type StateMachine interface {
+	// Apply applies committed entries in order and returns one Result each. An error that wraps vfs ENOSPC means that
+	// the state is unchanged. Apply is then called again with the first entry alone, then the second, and so on. If
+	// an entry finds no space, the group waits, and it and the entries after it come again. An error that wraps a
+	// *MissingFile has the same meaning, until the file is here, and so has ErrMisplaced. Any other error halts the
+	// replica.
+	Apply(entries []Entry) ([]Result, error)
+	// Capture pins the state at this moment. O(1): no I/O, no encoding.
+	Capture() (Capture, error)
+	// Install replaces the state by the one staged in dir (all files of the manifest are there, verified and durable;
+	// blob is the captured state). The old directory is removed by the caller afterwards.
+	Install(dir string, blob []byte) error
+	// Close releases files. No call follows.
+	Close() error
+}
+
+// PreparedFile names a complete file of the prepared directory (checkpoint.PreparedDir). Chunks has the SHA-256 of each
+// MiB of the file.
+type PreparedFile struct {
+	Name   string
+	Size   int64
+	Chunks [][32]byte
+}
+
+// Separator is an optional interface of state machines. Apply gets an entry for which Alone returns true in a call of
+// its own, and a checkpoint follows at once.
+type Separator interface {
+	Alone(data []byte) bool
+}
+
+// Placer is an optional interface of state machines that append the data of entries to their files. The raftlog then
+// writes most of a large entry only to its place in such a file. Apply finds it there (raftlog.View.Places). If it lies
+// at a wrong place, Apply returns ErrMisplaced, and gets the entry again when the log has it whole.
+type Placer interface {
+	// Plan returns places for some of the entries that the replica appends to its log. The state has at least the
+	// entries up to applied. Plan and Forget are called on the raft worker, concurrently with Apply.
+	Plan(entries []raftlog.Entry, applied ident.Index) []raftlog.Place
+	// Forget is called if the log changes without Plan. There are no places until all its entries are applied.
+	Forget()
+	// KeptFiles returns the paths of the files that stay only because the log refers to them. RemoveKeptFiles removes
+	// those to which it no longer does. Any goroutine may call the two.
+	KeptFiles() []string
+	RemoveKeptFiles()
+}
+
+// MissingFile is an error of StateMachine.Apply: the entry needs a file that is not in the prepared directory. Apply of
+// this group pauses until the replica has fetched the file from a peer.
+type MissingFile struct{ File PreparedFile }
+
+// Error implements error.
+func (m *MissingFile) Error() string { return "file " + m.File.Name + " is not here yet" }
+
+// Capture is a pinned state. Its methods run on a background goroutine, concurrently with Apply.
+type Capture interface {
+	// Sync makes every byte of Files durable. Any error halts the replica.
+	Sync() error
+	// WriteTo writes the encoded state without the files' contents: the blob that Install and Open get back.
+	WriteTo(w io.Writer) (int64, error)
+	// Files lists the data files that belong to the state, by name within the replica's directory, with the length that
+	// belongs to it. Files only ever grow behind that length; a name is never reused for other bytes.
+	Files() []CaptureFile
+	// Published is called once the checkpoint that names Files is durable:
+	// files that no checkpoint names any more may now be unlinked (rule 12).
+	Published()
+	// Release ends the pin. Called exactly once, also on failure.
+	Release()
+}
+
+// BlobCapture is the Capture of a state that has no files: its immutable copy, which writes itself as the blob.
+type BlobCapture struct{ io.WriterTo }
+
+// Sync implements Capture.
+func (BlobCapture) Sync() error { return nil }
+
+// Files implements Capture.
+func (BlobCapture) Files() []CaptureFile { return nil }
+
+// Published implements Capture.
+func (BlobCapture) Published() {}
+
+// Release implements Capture.
+func (BlobCapture) Release() {}
+
+// CaptureFile is a data file of a captured state.
+type CaptureFile struct {
+	Name string
+	Size int64
+}
+
+// OpenFunc opens a group's state machine in dir. blob is the last durable checkpoint's (nil: a new, empty state) and
+// files are its files: bytes behind their lengths, and other data files in dir, are remains of a crash and are
+// overwritten or removed; the log's entries are applied again.
+type OpenFunc func(fs vfs.FS, dir string, blob []byte, files []CaptureFile) (StateMachine, error)
+
+// RoleWatcher is an optional interface of state machines that need to know about leadership. RoleChanged is called on
+// a raft worker, concurrently with Apply, and must not block. leading is true only once this replica has applied its
+// own term's empty entry, so it may serve (correctness rule 25).
+type RoleWatcher interface {
+	RoleChanged(leader ident.NodeID, term ident.Term, leading bool)
+}
+
+// SpaceFreer is an optional interface of state machines. While apply waits for disk space, FreeAhead is called with the
+// small committed entries that wait. It may free space that the entry will free, if the state after the entry stays the
+// same, and returns true then.
+type SpaceFreer interface {
+	FreeAhead(e Entry) bool
+}
+
+// Waiter receives the outcome of a proposal, exactly once, on an apply worker or a raft worker: it must not block.
+// After an error nothing is known about the entry, except after ErrNotLeader, ErrBusy or ErrTooLarge: then it was
+// never appended. Propose calls it before it returns if the data is too large, or if the replica is stopped,
+// quarantined or over its bound of queued bytes.
+type Waiter interface {
+	Applied(index ident.Index, term ident.Term, res Result, err error)
+}
+
+// ProposeOptions define when a proposal counts as done.
+type ProposeOptions struct {
+	// MinReplicas is the number of voters, the leader included, that must hold the entry durably before the waiter is
+	// released (correctness rule 27). At or below a majority, which a commit implies anyway, it costs nothing.
+	MinReplicas int
+	// Deadline bounds the wait: ErrTimeout while the entry is not applied, ErrNotEnoughReplicasAfterAppend when only
+	// MinReplicas is not reached. Its grain is one heartbeat interval. Zero: no deadline.
+	Deadline time.Time
+	// Term, if set, is the only term in which the entry may be appended. In another one the waiter gets ErrNotLeader.
+	Term ident.Term
+	// Release, if set, is called on the raft worker after raft has copied the data: the proposer may use its bytes
+	// again. It is not called if the data was refused or the replica fails.
+	Release func(data []byte)
+}
+
+// Spec is the durable description of a replica. Its creation record in the raftlog carries it, and the replica can be
+// opened again from it alone.
+type Spec struct {
+	Group   ident.GroupID
+	Replica ident.ReplicaID
+	// Name is for people, logs and metrics: "orders-0".
+	Name string
+	// Key is the group's part of the directory name: "meta", "offsets-3" or
+	// "<topic id>-<partition>". No path separator, at most 200 bytes.
+	Key string
+	// Topic and Partition are the parts of Name.
+	Topic     string
+	Partition int32
+	// Members are the initial voters and learners. Empty: the replica joins a
+	// group that runs and waits for its leader's snapshot.
+	Members []Member
+	// FirstTerm is the term in which a group with Members begins; 0 means 1. Its first leader has a higher one.
+	FirstTerm ident.Term `json:",omitempty"`
+	// CreatedAt is the metadata index that named the replica (0 for genesis).
+	CreatedAt ident.Index
+	// Kind is the group's; OpenFunc is chosen by it.
+	Kind ident.GroupKind
+	// Priority puts the replica on the workers that only such replicas use.
+	Priority bool
+}
+
+// Role is a replica's part in its group.
+type Role uint8
+
+// Roles.
+const (
+	RoleFollower Role = iota
+	RoleCandidate
+	RoleLeader
+	RoleLearner
+)
+
+// State is how far a replica takes part in its group.
+type State uint8
+
+// States.
+const (
+	StateHeld        State = iota // opened, not yet released by Host.Start
+	StateRunning                  // takes part
+	StateReceiving                // takes part, and receives a snapshot
+	StateHalted                   // stores and votes, but has no state machine any more; wants replacement
+	StateQuarantined              // takes no part any more; wants replacement
+	StateStopped                  // closed
+)
+
+// Follower is a leader's view of another replica.
+type Follower struct {
+	Replica ident.ReplicaID
+	Node    ident.NodeID
+	Learner bool
+	// Match is the highest index known to be durable there.
+	Match ident.Index
+	// State is raft's: probe, replicate or snapshot.
+	State string
+	// Lag is the leader's last index minus Match.
+	Lag uint64
+	// LagBytes is the size of those entries, estimated from the mean size of the entries in the leader's log.
+	LagBytes int64
+	// Alive: its node is connected.
+	Alive bool
+	// Halted: it is connected and has reported lately that it is halted, or that it waits for a file.
+	Halted bool
+	// Waits: it has reported lately that Apply waits for a file (MissingFile).
+	Waits bool
+	// Full: its node refuses records, because its disk is full.
+	Full bool
+}
+
+// Status is a replica at one moment. Callers may keep it but not change it.
+type Status struct {
+	Group         ident.GroupID
+	Replica       ident.ReplicaID
+	Name          string
+	Topic         string
+	Partition     int32
+	Kind          ident.GroupKind
+	Role          Role
+	State         State
+	Reason        string // why it is halted or quarantined, or which damage was found
+	Leader        ident.ReplicaID
+	LeaderNode    ident.NodeID // 0: unknown
+	Term          ident.Term
+	FirstIndex    ident.Index
+	LastIndex     ident.Index
+	CommitIndex   ident.Index
+	AppliedIndex  ident.Index
+	SnapshotIndex ident.Index
+	// Serving: leads, and has applied its own term's empty entry.
+	Serving   bool
+	Members   []Member
+	Followers []Follower // on the leader only
+	// ConfGeneration is the highest generation an applied membership change carried.
+	ConfGeneration uint64
+	// Resting: the group is idle as far as this replica knows.
+	Resting bool
+	// Changing: the configuration is joint, or this leader does not serve yet.
+	Changing bool
+
+	// Counters since the process started.
+	SnapshotsCreated      uint64
+	SnapshotsInstalled    uint64
+	SnapshotBytesReceived uint64
+	SnapshotBytesReused   uint64
+	// EntriesReplayed counts the entries applied while catching up: those that
+	// were committed when this replica first heard its group after a start or an install.
+	EntriesReplayed uint64
+}
+
+// Events receives the events of groups, on raft workers and background goroutines. Its methods must not block and
+// must not call back into Host methods that wait (Create, Remove, Stop).
+type Events interface {
+	// LeaderChanged: node 0 means unknown. For this node isMe is true, and the
+	// call comes only once the replica may serve (correctness rule 25).
+	LeaderChanged(group ident.GroupID, replica ident.ReplicaID, leader ident.NodeID, term ident.Term, isMe bool)
+	// Quarantined: the replica's state machine is closed and serves no clients any more. The replica may go on voting.
+	Quarantined(group ident.GroupID, replica ident.ReplicaID, err error)
+	// ReplacementNeeded: the replica lost durable state or cannot read it, and not because a newer release wrote it.
+	ReplacementNeeded(group ident.GroupID, replica ident.ReplicaID, why string)
+	// MembersChanged: a membership change or an install was applied here.
+	MembersChanged(group ident.GroupID, members []Member)
+	// Saw: a peer's frame carried its durable LSN (correctness rule 18).
+	Saw(node ident.NodeID, store ident.StoreID, lsn uint64)
+	// Fatal: the raftlog failed permanently; the process must end.
+	Fatal(err error)
+}
+
+// Options configure a Host. All fields without a default are required.
+type Options struct {
+	Node  ident.NodeID
+	Store ident.StoreID
+	FS    vfs.FS
+	// Dir holds a directory for each replica.
+	Dir string
+	Log *raftlog.Log
+	// Sender carries frames and the snapshot transfer's calls.
+	Sender transport.Sender
+	// Server hands this node's checkpoints to others, Receiver fetches theirs.
+	Server   *snapshot.Server
+	Receiver *snapshot.Receiver
+	Events   Events
+	Logger   *slog.Logger
+	// ElectionTimeout is at least twice HeartbeatInterval. Defaults 1 s, 100 ms.
+	ElectionTimeout   time.Duration
+	HeartbeatInterval time.Duration
+	// NeverQuiesce keeps idle groups awake: they are ticked, and their leaders send heartbeats.
+	NeverQuiesce bool
+	// Workers is the number of raft workers and of apply workers beside the priority ones. Default: GOMAXPROCS.
+	Workers int
+	// MaxInflightBytes bounds the entries sent to a follower and not acknowledged [64 MiB].
+	MaxInflightBytes int64
+	// MaxUnstoredBytes is the approximate bound of the entries of all groups that came from leaders and are not on
+	// disk yet. Beyond it entries are dropped, as on a full disk. Without it, a disk that hangs would cost memory for
+	// each group [256 MiB].
+	MaxUnstoredBytes int64
+	Policy           Policy
+	// Compression of checkpoint blobs. The zero value is none.
+	Compression checkpoint.Compression
+	// DiskReserve is how many bytes a snapshot transfer leaves free.
+	DiskReserve int64
+	// DiskFull, if set, reports whether the disk has no room for more entries of a group. While it returns true, the
+	// group's proposals (own) are refused, and entries from a leader are dropped as if the network had lost them,
+	// except the smallest. Votes, commits and heartbeats go on. Raft workers call it often.
+	DiskFull func(s Spec, own bool) bool
+	// RefusesRecords, if set, reports whether this node refuses clients' records because its disk is full, and will do
+	// so for a while. Its leaderships then go to nodes that have room. Raft workers call it often.
+	RefusesRecords func() bool
+	// ShortOfSpace, if set, reports whether the node should free the disk space that it does not need.
+	ShortOfSpace func() bool
+	// Succession, if set, returns the nodes of a group's voters in the order in which they shall lead it. Elections and
+	// hand-overs follow it where that costs no time. Without it, the order of the membership counts.
+	Succession func(group ident.GroupID) []ident.NodeID
+	// Archive, if set, opens the object store's copy of a group, for a snapshot of the given size that is about to be
+	// received. It returns nil if there is none, or if it is not worth its cost. It is called on the transfer's
+	// goroutine and gets little time. The source is closed after the transfer.
+	Archive func(ctx context.Context, group ident.GroupID, size int64) (snapshot.ChunkSource, error)
+	// MinReplicas, if set, returns the number of replicas for which a write to a partition waits. Snapshots for
+	// partitions that have fewer come first.
+	MinReplicas func(Spec) int
+	// Checksum, if set, returns how many bytes at the end of an entry's data have a CRC-32C, and the CRC-32C. The
+	// raftlog checks it before it stores the entry, so Apply need not.
+	Checksum func(kind ident.GroupKind, data []byte) (size, sum uint32)
+	// Verify, if set, checks a received snapshot before it is installed.
+	Verify VerifyFunc
+	// OnDamage, if set, receives damaged data when it is found. It must not block.
+	OnDamage func(Damage)
+}
+
+// Policy defines when checkpoints are taken and how much of the log is kept behind them. Zero fields take the default
+// in brackets.
+type Policy struct {
+	ThresholdEntries uint64 // [10,000]
+	ThresholdBytes   int64  // [64 MiB]
+	// Interval between checkpoints of a replica that applied anything; jittered; 0: off.
+	Interval time.Duration
+	// KeepEntries are kept in the log behind a checkpoint [a tenth of
+	// ThresholdEntries, at most 5,000], at most 16 MiB. Negative: none.
+	KeepEntries int64
+	// HoldBytes bounds the log kept for a connected follower that lags [64 MiB].
+	HoldBytes int64
+	// MaxConcurrent checkpoints are written at a time [2].
+	MaxConcurrent int
+}
+
+// Verifier is an optional interface of state machines. Verify reads all stored data and returns an error that wraps
+// ErrCorrupt if the data has changed since it was written. It is called concurrently with Apply, and ends soon after
+// ctx.
+type Verifier interface {
+	Verify(ctx context.Context) error
+}
+
+// VerifyFunc reads a staged snapshot as the group's state machine would. It returns an error that wraps ErrCorrupt if
+// the data has changed since it was written. It ends soon after ctx.
+type VerifyFunc func(ctx context.Context, fs vfs.FS, spec Spec, dir string, blob []byte, files []CaptureFile) error

@@ -1,0 +1,67 @@
+package raftgroup
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"chronik/internal/base/ident"
+)
+
+// engine is the part that all replicas of a node share. A replica knows its engine, and only Host knows the replicas.
+type engine struct {
+	opt    Options
+	log    *slog.Logger
+	choose Chooser // Host.mu guards it until the first replica is opened
+	raft   *pool[raftTurn]
+	apply  *pool[applyTurn]
+	bg     *background // writes checkpoints
+	pins   *background // opens checkpoints to offer them; never waits behind a write
+	timers *timers
+	timing timings
+	// unapplied is the size of the entries in the apply queues, in bytes.
+	unapplied atomic.Int64
+	// unstored is the size of the entries that leaders sent and that are not on disk yet, in bytes. Raft workers
+	// add to it, the raftlog subtracts.
+	unstored atomic.Int64
+	// contacts holds the connected peers, ticking the replicas that are not idle.
+	contacts *contacts
+	ticking  ticking
+	dirs     directories
+	ctx      context.Context // ends when Host.Stop has begun to close replicas
+	cancel   context.CancelFunc
+}
+
+// slowInterval is the interval of slow ticks: see slowTick.
+const slowInterval = time.Second
+
+// silence is how long a peer may be silent and still count as in contact. Two lost beats do not end
+// contact. It is one tick shorter than an election timeout: the followers then get the ticks that they missed while
+// idle, so that they stand for election as early as without idling, and a node that is merely late does not wake
+// thousands of groups before an election would begin.
+func (o *Options) silence() time.Duration {
+	return max(o.ElectionTimeout-o.HeartbeatInterval, 3*o.HeartbeatInterval)
+}
+
+// reachable reports whether a node is this one or connected.
+func (h *engine) reachable(node ident.NodeID) bool {
+	return node == h.opt.Node || h.contacts.isConnected(node)
+}
+
+// isFull reports whether a node, this one or a connected one, refuses records because its disk is full.
+func (h *engine) isFull(node ident.NodeID) bool {
+	if node == h.opt.Node {
+		return h.opt.RefusesRecords != nil && h.opt.RefusesRecords()
+	}
+	return h.contacts.isFull(node, h.opt.silence())
+}
+
+// logDamage returns the damage that the raftlog found in a replica's log, nil if there is none.
+func (h *engine) logDamage(id ident.ReplicaID) error {
+	if err := h.opt.Log.Damage(id); err != nil {
+		return fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	return nil
+}

@@ -1,0 +1,112 @@
+package raftgroup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/snapshot"
+)
+
+// install is a snapshot that is staged, and then the replica's state.
+type install struct {
+	index ident.Index
+	term  ident.Term
+	gen   uint64
+	mem   *membership
+	dir   string
+	blob  []byte
+	size  int64 // of its data files
+	// received and reused are its bytes by origin; from lists the sources of those received.
+	received, reused int64
+	from             []snapshot.SourceBytes
+	// started is when the offer arrived, staged when the snapshot was complete.
+	started, staged time.Time
+}
+
+// stage builds the next generation's directory from an offered snapshot. It returns when the snapshot is
+// complete, durable and verified.
+func (r *shared) stage(ctx context.Context, offer snapshot.Offer, gen uint64, voter bool) (*install, error) {
+	h := r.h
+	started := time.Now()
+	if err := r.anchor(); err != nil {
+		return nil, err
+	}
+	// The transfer may link files of these replicas. They give no places meanwhile, but blocks may be on their way.
+	for _, owner := range append(slices.Clone(r.earlier), r) {
+		if err := owner.awaitLog(ctx); err != nil { // rule O13
+			return nil, err
+		}
+	}
+	donors, err := checkpoint.Donors(h.opt.FS, h.opt.Dir, r.spec.Key, r.spec.Replica)
+	if err != nil {
+		r.log.Warn("no donor directories", "err", err)
+	}
+	var more []snapshot.ChunkSource
+	if src := r.archive(ctx, offer.Bytes); src != nil {
+		defer src.Close()
+		more = append(more, src)
+	}
+	staged, err := h.opt.Receiver.Fetch(ctx, offer, snapshot.FetchOptions{
+		Base: r.base, Live: gen, Next: gen + 1, Donors: donors, Reserve: h.opt.DiskReserve,
+		Priority: r.priority(voter, offer), Node: h.opt.Node, More: more,
+	}, h.opt.Sender)
+	if err != nil {
+		return nil, err
+	}
+	stop := h.opt.Receiver.KeepPins(ctx, offer, h.opt.Sender)
+	defer stop()
+	inst, err := r.verifySnapshot(ctx, staged)
+	if err != nil {
+		return nil, staged.Failed(err)
+	}
+	inst.started = started
+	return inst, nil
+}
+
+// verifySnapshot reads a staged snapshot and all its files. On a slow disk that takes long; ctx ends it.
+func (r *shared) verifySnapshot(ctx context.Context, staged *snapshot.Staged) (*install, error) {
+	ck, blob, err := checkpoint.Read(r.h.opt.FS, staged.Dir)
+	if errors.Is(err, checkpoint.ErrCorrupt) {
+		return nil, sentDamage(err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if ck.Group != r.spec.Group {
+		return nil, fmt.Errorf("%w: snapshot of group %d for group %d", ErrCorrupt, ck.Group, r.spec.Group)
+	}
+	if err := r.verifyStaged(ctx, staged.Dir, blob, ck); err != nil {
+		return nil, err
+	}
+	mem, err := checkpointMembership(ck)
+	if err != nil {
+		return nil, err
+	}
+	return &install{
+		index:    ck.Point.Index,
+		term:     ck.Point.Term,
+		gen:      staged.Generation,
+		mem:      mem,
+		dir:      staged.Dir,
+		blob:     blob,
+		size:     sizeOf(captureFiles(ck)),
+		received: staged.BytesReceived,
+		from:     staged.From,
+		reused:   staged.BytesReused,
+	}, nil
+}
+
+// fromText lists the sources and the bytes that each sent: "node 2: 1048576, node 1: 300".
+func fromText(from []snapshot.SourceBytes) string {
+	parts := make([]string, 0, len(from))
+	for _, s := range from {
+		parts = append(parts, fmt.Sprintf("%s: %d", s.Source, s.Bytes))
+	}
+	return strings.Join(parts, ", ")
+}

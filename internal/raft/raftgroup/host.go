@@ -1,0 +1,143 @@
+package raftgroup
+
+import (
+	"fmt"
+	"slices"
+	"sort"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"chronik/internal/base/ident"
+)
+
+// Host drives all replicas of a node.
+type Host struct {
+	engine
+
+	mu sync.RWMutex
+	// byReplica holds every replica here. byGroup holds the newest of each group:
+	// an older one may remain, quarantined, until it is removed.
+	byReplica map[ident.ReplicaID]*Replica
+	byGroup   map[ident.GroupID]*Replica
+	// changes counts the changes of byReplica. listed is the latest result of Replicas.
+	changes  atomic.Uint64
+	listed   atomic.Pointer[listing]
+	stopping bool
+	// leftAt is when leaveWhileFull last looked for leaderships. Only the ticker uses it.
+	leftAt time.Time
+
+	loops sync.WaitGroup // the ticker, the raftlog's watcher
+}
+
+// Replica returns the group's replica here, nil if there is none.
+func (h *Host) Replica(group ident.GroupID) *Replica {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return h.byGroup[group]
+}
+
+func (h *Host) byID(id ident.ReplicaID) *Replica {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return h.byReplica[id]
+}
+
+// ByID returns a replica by its id, nil if it does not live here.
+func (h *Host) ByID(id ident.ReplicaID) *Replica { return h.byID(id) }
+
+// listing is all replicas at one moment.
+type listing struct {
+	changes uint64 // as the Host's
+	all     []*Replica
+}
+
+// Replicas returns all replicas here, by group and id. Callers share the slice and must not change it.
+func (h *Host) Replicas() []*Replica {
+	if l := h.listed.Load(); l != nil && l.changes == h.changes.Load() {
+		return l.all
+	}
+	h.mu.RLock()
+	changes := h.changes.Load()
+	out := make([]*Replica, 0, len(h.byReplica))
+	for _, r := range h.byReplica {
+		out = append(out, r)
+	}
+	h.mu.RUnlock()
+	sort.Slice(out, func(i, j int) bool {
+		if out[i].Group() != out[j].Group() {
+			return out[i].Group() < out[j].Group()
+		}
+		return out[i].ID() < out[j].ID()
+	})
+	h.listed.Store(&listing{changes, out})
+	return out
+}
+
+// insert makes a replica known.
+func (h *Host) insert(r *Replica) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.stopping {
+		return ErrStopped
+	}
+	if h.byReplica[r.ID()] != nil {
+		return fmt.Errorf("%w: replica %d of group %d", ErrExists, r.ID(), r.Group())
+	}
+	h.byReplica[r.ID()] = r
+	h.changes.Add(1)
+	old := h.byGroup[r.Group()]
+	if old != nil { // any third replica of the group shares with old already
+		old.sharesFiles.Store(true)
+		r.sharesFiles.Store(true)
+		r.earlier = append(slices.Clone(old.earlier), &old.shared)
+	}
+	if old == nil || old.ID() < r.ID() {
+		h.byGroup[r.Group()] = r
+	}
+	return nil
+}
+
+// forget makes removed replicas unknown. If one was the newest of its group, the next older one takes its place.
+func (h *Host) forget(gone []*Replica) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	left := map[ident.GroupID][]*Replica{} // of the groups that had several
+	for _, r := range gone {
+		h.ticking.remove(&r.toRaft)
+		delete(h.byReplica, r.ID())
+		if h.byGroup[r.Group()] == r {
+			delete(h.byGroup, r.Group())
+		}
+		if r.sharesFiles.Load() {
+			left[r.Group()] = nil
+		}
+	}
+	h.changes.Add(1)
+	if len(left) == 0 {
+		return
+	}
+	for _, o := range h.byReplica {
+		if others, ok := left[o.Group()]; ok {
+			left[o.Group()] = append(others, o)
+		}
+	}
+	for group, rs := range left {
+		for _, o := range rs {
+			o.sharesFiles.Store(len(rs) > 1)
+			if cur := h.byGroup[group]; cur == nil || cur.ID() < o.ID() {
+				h.byGroup[group] = o
+			}
+		}
+	}
+}
+
+// Timings returns a copy.
+func (h *Host) Timings() Timings {
+	t := &h.timing
+	return Timings{
+		Stall: t.stall.get(), ApplyQuiet: t.applyQuiet.get(), ApplyWriting: t.applyWriting.get(),
+		Created: t.created.get(), CreatedBytes: t.createdBytes.Load(),
+		Received: t.received.get(), Installed: t.installed.get(),
+	}
+}

@@ -1,0 +1,90 @@
+package raftgroup
+
+import (
+	"time"
+
+	"chronik/internal/base/ident"
+)
+
+// idleState is the replica's part in an idle group: its replicas are not ticked and send nothing (correctness rule 30).
+// quiesce.go has the steps.
+//
+// The leader decides that the group is idle when these hold:
+//
+//   - for idleAfter ticks there was no activity but heartbeats;
+//   - every entry is committed and applied;
+//   - every member on a connected node holds the whole log, is in contact and has answered since the last
+//     activity. Those members are a majority;
+//   - no membership change, leadership transfer, read, snapshot or pin is under way;
+//   - no node to which the leader has sent clients is away (recallReaders).
+//
+// The leader sends them a last heartbeat, which carries the commit index, and behind it the request to quiesce. It
+// becomes idle without waiting for their answer. A follower becomes idle after it has applied everything, if the
+// request fits its term, leader and last index, and names the leader's epoch that the follower's node has heard.
+//
+// This happens soon after the last entry: a thousand groups with one entry a second each are idle most of the time.
+//
+// Raft's safety does not depend on ticks, and no read is served on time alone (rule 26). Ticks serve to
+// replace a leader that no member hears, and to make it step down. In an idle group these events do it:
+//
+//   - the leader's node dies or restarts: its connection ends;
+//   - no member hears the leader, or it hears none: contact ends on either side, and both wake;
+//   - the leader alone ends, by quarantine, a lost election or removal: its node raises its epoch;
+//   - a member comes back: its node connects;
+//   - a request to quiesce was lost: a follower that is awake and hears nothing asks the leader to wake, and
+//     each idle replica wakes by itself from time to time, leaders before their followers.
+//
+// Any other message, proposal, read or event wakes the replica too, so an idle replica never steps raft. A cut off
+// leader that has woken steps down (CheckQuorum), and its followers elect another.
+//
+// Without idle groups, 3,000 partitions took 13 % of a core for heartbeats and ticks, now 3 to 4 %. The metadata group
+// is never idle. In clusters of hundreds of nodes, the beats between the nodes (contacts) will be the larger part.
+type idleState struct {
+	on bool
+	// ticks counts a leader's ticks since the last activity other than heartbeats.
+	ticks int
+	// answered are the members that have answered since the last proposal or read, or since this leader woke.
+	answered []uint64
+	// request is the leader's request to quiesce. A follower obeys after it has applied everything. Any other
+	// item from the leader cancels it. Its kind is 0 if there is none.
+	request item
+	// revocable: in this leadership, followers were asked to quiesce. They rely on this leader.
+	revocable bool
+	// ticksUnheard counts a follower's ticks since it heard its leader.
+	ticksUnheard int
+	// ticksWithoutLeader counts a halted follower's ticks since it heard its leader (tickRaft).
+	ticksWithoutLeader int
+	// armed: a timer will set flagRecheck. recheckAt is when the replica wakes by itself.
+	armed     bool
+	recheckAt time.Time
+}
+
+// wakeUp wakes the replicas that have a member on node.
+type wakeUp struct {
+	node ident.NodeID
+	// silent: the node was not heard for Options.silence.
+	silent bool
+}
+
+const (
+	// idleAfter is the number of ticks without activity after which a leader may quiesce: two, so that one whole
+	// interval was idle.
+	idleAfter = 2
+	// askLeaderAfter is the number of ticks after which a follower asks a leader that it does not hear to wake. It must
+	// be less than the ticks of an election timeout to be useful.
+	askLeaderAfter = 5
+	// recheckLeader and recheckFollower bound the cost of a lost message or of a mistake: an idle replica wakes
+	// by itself after that time. Inequality: leaders come first, with room for jitter, so the followers of a
+	// healthy group never reach theirs.
+	recheckLeader   = 30 * time.Second
+	recheckFollower = 75 * time.Second
+)
+
+// revokeQuiesce raises the node's epoch if followers may be idle because this leader asked them to. It ends a
+// leadership.
+func (r *raftCore) revokeQuiesce() {
+	if r.idle.revocable {
+		r.idle.revocable = false
+		r.h.contacts.raiseEpoch()
+	}
+}

@@ -1,0 +1,272 @@
+package raftgroup
+
+import (
+	"sync"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftlog"
+)
+
+// maxTicks is the most ticks that wait in an inbox. A worker that is late does not make up for more.
+const maxTicks = 2
+
+// flag is a set of events that a replica's raft worker must handle.
+type flag uint8
+
+const (
+	flagStart    flag = 1 << iota // released by Host.Start
+	flagPeers                     // a peer's connection came or went
+	flagCampaign                  // the time of an early election has come
+	flagRecheck                   // an idle replica must check on its group
+)
+
+// proposal is a proposal that is not yet stepped.
+type proposal struct {
+	data []byte
+	conf bool
+	opt  ProposeOptions
+	w    Waiter
+}
+
+// localEvent is an event of this node's own storage, or of the apply worker. Events of one replica keep their order.
+type localEvent struct {
+	// durable is the HardState that a completed append carried.
+	durable *raftlog.HardState
+	// conf is an applied membership change, before the response of its entry (rule 22).
+	conf *confApplied
+	// install is a snapshot whose record is durable.
+	install *install
+	// failure ends the replica's state machine, or the replica.
+	failure *failure
+	// fn is for rare events.
+	fn func(r *raftSide, o *outbox)
+	// responses are raft's. They are delivered after the fields above.
+	responses []*pb.Message
+}
+
+// confApplied is a membership change that the apply worker accepted.
+type confApplied struct {
+	index ident.Index
+	cc    *pb.ConfChangeV2
+	after *membership
+}
+
+// mailbox is the way to the raft worker for all other goroutines.
+type mailbox struct {
+	h *engine
+	// side has its turn on the raft worker shard, a place in engine.raft.
+	side  raftTurn
+	shard int
+	// tickAt is the position in engine.ticking, from 1; 0: it is not ticked. The mutex of ticking guards it.
+	tickAt int
+
+	mu sync.Mutex
+	// in is nil while it is empty. The raft worker takes it whole.
+	in *inbox
+	// queued: the replica is in the worker's queue, so the worker will see the inbox.
+	queued bool
+	// closed is why the replica accepts nothing any more; nil while it is open.
+	closed error
+}
+
+// raftTurn is a raftSide for the raft workers.
+type raftTurn interface{ pass(o *outbox) }
+
+// inbox holds the events that wait for a replica's raft worker.
+type inbox struct {
+	items     []item
+	itemBytes int
+	local     []localEvent
+	props     []proposal
+	propBytes int
+	reads     []readRequest
+	downs     []ident.NodeID
+	wakes     []wakeUp
+	ticks     int
+	now       time.Time // of the last tick
+	flags     flag
+}
+
+// inboxes are empty inboxes. A replica has one only while something waits for its worker or is worked on, so
+// the memory of idle groups does not depend on how busy they once were.
+var inboxes = sync.Pool{New: func() any { return new(inbox) }}
+
+// recycle empties the inbox and gives it back.
+func (in *inbox) recycle() {
+	in.reset()
+	inboxes.Put(in)
+}
+
+// reset empties the inbox, keeping arrays unless they have grown large.
+func (in *inbox) reset() {
+	in.items = reuse(in.items)
+	in.local = reuse(in.local)
+	in.props = reuse(in.props)
+	in.reads = reuse(in.reads)
+	in.downs = reuse(in.downs)
+	in.wakes = reuse(in.wakes)
+	in.itemBytes = 0
+	in.propBytes = 0
+	in.ticks = 0
+	in.flags = 0
+	in.now = time.Time{}
+}
+
+func reuse[T any](s []T) []T {
+	if cap(s) > 1024 {
+		return nil
+	}
+	clear(s)
+	return s[:0]
+}
+
+// inboxLocked is the inbox to fill.
+func (b *mailbox) inboxLocked() *inbox {
+	if b.in == nil {
+		b.in = inboxes.Get().(*inbox)
+	}
+	return b.in
+}
+
+// wakeLocked puts the replica in its raft worker's queue, unless it is there.
+func (b *mailbox) wakeLocked() {
+	if !b.queued {
+		b.queued = true
+		b.h.raft.add(b.shard, b.side)
+	}
+}
+
+// update changes the inbox under its lock and wakes the worker. If the replica is closed it returns the reason and does
+// not call change.
+func (b *mailbox) update(change func(in *inbox)) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.closed != nil {
+		return b.closed
+	}
+	change(b.inboxLocked())
+	b.wakeLocked()
+	return nil
+}
+
+// raise gives the worker an event. A closed replica ignores it.
+func (b *mailbox) raise(f flag) { _ = b.update(func(in *inbox) { in.flags |= f }) }
+
+// post delivers an event of this node, also to a replica that is closed: the worker ignores events that no longer
+// matter.
+func (b *mailbox) post(ev localEvent) {
+	b.mu.Lock()
+	b.leaveLocked(ev)
+	b.wakeLocked()
+	b.mu.Unlock()
+}
+
+// leave is post without waking the worker.
+func (b *mailbox) leave(ev localEvent) {
+	b.mu.Lock()
+	b.leaveLocked(ev)
+	b.mu.Unlock()
+}
+
+func (b *mailbox) leaveLocked(ev localEvent) {
+	in := b.inboxLocked()
+	in.local = append(in.local, ev)
+}
+
+// tick is the host's ticker.
+func (b *mailbox) tick(now time.Time) {
+	b.mu.Lock()
+	if b.closed == nil {
+		in := b.inboxLocked()
+		in.ticks = min(in.ticks+1, maxTicks)
+		in.now = now
+		b.wakeLocked()
+	}
+	b.mu.Unlock()
+}
+
+func (b *mailbox) propose(p proposal) {
+	full := false
+	err := b.update(func(in *inbox) {
+		full = in.propBytes > 0 && in.propBytes+len(p.data) > maxInboxBytes
+		if !full {
+			in.propBytes += len(p.data)
+			in.props = append(in.props, p)
+		}
+	})
+	if full {
+		err = ErrBusy
+	}
+	if err != nil {
+		p.w.Applied(0, 0, nil, err)
+	}
+}
+
+// take gives the worker the inbox. The worker returns it by recycle.
+func (b *mailbox) take() *inbox {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.queued = false
+	in := b.inboxLocked()
+	b.in = nil
+	return in
+}
+
+// close makes the replica refuse everything from now on, because of err.
+func (b *mailbox) close(err error) {
+	b.mu.Lock()
+	b.closed = err
+	b.mu.Unlock()
+}
+
+// closedError is why the replica accepts nothing any more, nil while it is open.
+func (b *mailbox) closedError() error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.closed
+}
+
+// postItem delivers a piece of a frame.
+func (r *shared) postItem(it item) {
+	b := &r.toRaft
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.closed != nil {
+		return
+	}
+	in := b.inboxLocked()
+	if it.size > 0 && in.itemBytes+it.size > maxInboxBytes && in.itemBytes > 0 {
+		r.dropped.Add(1)
+		return
+	}
+	in.itemBytes += it.size
+	in.items = append(in.items, it)
+	if !r.canDelay(&it) {
+		b.wakeLocked()
+	}
+}
+
+// onRaftWorker runs fn on the raft worker, also of a replica that is closed.
+func (r *shared) onRaftWorker(fn func(r *raftSide, o *outbox)) { r.toRaft.post(localEvent{fn: fn}) }
+
+// failure is why a replica cannot go on as before.
+type failure struct {
+	err error
+	// log: its log is damaged, so it is quarantined. Else its files are, and it is halted.
+	log bool
+}
+
+// failApply halts the replica, from the apply worker.
+func (r *shared) failApply(err error) {
+	r.dying.Store(true)
+	r.toRaft.post(localEvent{failure: &failure{err: err}})
+}
+
+// failLog quarantines the replica, from any goroutine, because its log is damaged.
+func (r *shared) failLog(err error) {
+	r.dying.Store(true)
+	r.toRaft.post(localEvent{failure: &failure{err: err, log: true}})
+}

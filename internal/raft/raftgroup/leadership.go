@@ -1,0 +1,205 @@
+package raftgroup
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"chronik/internal/base/ident"
+)
+
+// announceLeader reports the leadership if it differs from the one reported last. A replica's own
+// leadership is reported only when it may serve (correctness rule 25).
+func (r *raftCore) announceLeader() {
+	now := leadership{term: r.hs.Term}
+	if r.lead != raft.None {
+		now.node = r.nodeOf(r.lead)
+		now.me = r.lead == uint64(r.spec.Replica)
+	}
+	if now.me && !r.serving.Load() {
+		if !r.announced.me {
+			return
+		}
+		now = leadership{term: r.hs.Term} // lost it and won it again: not yet serving
+	}
+	if now.node == 0 && r.announced.node == 0 || now == r.announced {
+		return
+	}
+	r.announced = now
+	r.log.Debug("leader changed", "leader", now.node, "term", now.term)
+	if w, ok := r.sm.(RoleWatcher); ok && !r.stateless {
+		w.RoleChanged(now.node, now.term, now.me)
+	}
+	r.h.opt.Events.LeaderChanged(r.spec.Group, r.spec.Replica, now.node, now.term, now.me)
+}
+
+// handover is a leader's latest attempt to hand its leadership over.
+type handover struct {
+	*raftCore
+
+	target ident.ReplicaID
+	term   ident.Term
+	since  time.Time
+	// held are the proposals that came during the attempt, in their order. Raft accepts none then. If the attempt
+	// fails they are appended, otherwise they are refused: clients send them to the new leader.
+	held []proposal
+}
+
+// begin records an attempt. A repeated one keeps its start, until raft gives it up after timeout.
+func (t *handover) begin(to ident.ReplicaID, term ident.Term, timeout time.Duration) {
+	if t.target != to || t.term != term || time.Since(t.since) >= timeout {
+		t.target, t.term, t.since = to, term, time.Now()
+	}
+}
+
+// underWay reports whether an attempt to hand over the leadership is under way.
+func (t *handover) underWay() bool {
+	return t.target != 0 && t.term == t.hs.Term && t.rn.BasicStatus().LeadTransferee != raft.None
+}
+
+// hold keeps the proposals of an inbox until the attempt has ended. It returns those that are too many.
+func (t *handover) hold(props []proposal) (rest []proposal) {
+	size := 0
+	for i := range t.held {
+		size += len(t.held[i].data)
+	}
+	for i := range props {
+		size += len(props[i].data)
+		if size > maxInboxBytes && len(t.held) > 0 {
+			return props[i:]
+		}
+		t.held = append(t.held, props[i])
+		props[i].w = nil
+	}
+	return nil
+}
+
+// returnHeld puts the proposals that were held back into the inbox, before those that came later.
+func (t *handover) returnHeld(in *inbox) {
+	if len(t.held) > 0 {
+		in.props, t.held = append(t.held, in.props...), nil
+	}
+}
+
+// refuseHeld answers the proposals that were held: they were not appended.
+func (t *handover) refuseHeld(err error) {
+	held := t.held
+	t.held = nil
+	for i := range held {
+		held[i].w.Applied(0, 0, nil, err)
+	}
+}
+
+// TransferLeadership hands the group's leadership to another voter: to, or if 0 the most advanced one on a connected
+// node. Nothing happens if this replica does not lead, or hands over to another one already.
+func (r *Replica) TransferLeadership(to ident.ReplicaID) {
+	r.onRaftWorker(func(r *raftSide, _ *outbox) { r.handover.transfer(to) })
+}
+
+// NextTerm makes the leader stand for election again, so that clients see a new leader epoch. Nothing happens if this
+// replica does not lead.
+func (r *Replica) NextTerm() { r.onRaftWorker(func(r *raftSide, _ *outbox) { r.nextTerm() }) }
+
+func (r *raftCore) nextTerm() {
+	if r.state != StateRunning || r.role != raft.StateLeader {
+		return
+	}
+	// The higher term ends the leadership. With this type, the voters do not wait for their lease to end.
+	self := uint64(r.spec.Replica)
+	_ = r.rn.Step(&raftpb.Message{ // never fails for a message of a voter
+		Type: raftpb.MsgTimeoutNow.Enum(), From: &self, To: &self, Term: new(r.rn.BasicStatus().GetTerm() + 1),
+	})
+}
+
+func (t *handover) transfer(to ident.ReplicaID) {
+	if t.state != StateRunning && t.state != StateHalted || t.role != raft.StateLeader {
+		return
+	}
+	switch {
+	case to == 0:
+		to = t.bestSuccessor()
+	case t.underWay():
+		return // a second successor would stand for election against the first
+	}
+	if to != 0 && to != t.spec.Replica {
+		t.begin(to, t.hs.Term, t.h.opt.ElectionTimeout)
+		t.rn.TransferLeader(uint64(to))
+	}
+}
+
+// successorLag is the number of entries that the next leader may lack when this one hands over. It gets them within
+// moments.
+const successorLag = 16
+
+// bestSuccessor is the first connected voter in the succession that has nearly all entries that any of them has. A
+// voter that was asked in this term and did not take over is asked again after all others. A voter whose node refuses
+// records is asked only if all others' nodes do too.
+func (t *handover) bestSuccessor() ident.ReplicaID {
+	fs := slices.DeleteFunc(t.followers(), func(f Follower) bool { return f.Learner || !f.keepsUp() })
+	if room := withRoom(fs); len(room) > 0 {
+		fs = room
+	}
+	if len(fs) == 0 {
+		return 0
+	}
+	if t.target != 0 && t.term == t.hs.Term {
+		trying := time.Since(t.since) < t.h.opt.ElectionTimeout // after that raft has given up
+		if trying && slices.ContainsFunc(fs, func(f Follower) bool { return f.Replica == t.target }) {
+			return t.target
+		}
+		if i := slices.IndexFunc(fs, func(f Follower) bool { return f.Replica > t.target }); i >= 0 {
+			return fs[i].Replica
+		}
+		return fs[0].Replica
+	}
+	best := slices.MaxFunc(fs, func(a, b Follower) int { return cmp.Compare(a.Match, b.Match) })
+	for _, m := range t.succession() {
+		if slices.ContainsFunc(fs, func(f Follower) bool {
+			return f.Replica == m.Replica && f.Match+successorLag >= best.Match
+		}) {
+			return m.Replica
+		}
+	}
+	return best.Replica
+}
+
+// succession returns the voters in the order in which they shall lead.
+func (t *handover) succession() []Member {
+	voters := t.mem.voters()
+	if t.h.opt.Succession == nil {
+		return voters
+	}
+	nodes := t.h.opt.Succession(t.spec.Group)
+	place := func(m Member) int {
+		if i := slices.Index(nodes, m.Node); i >= 0 {
+			return i
+		}
+		return len(nodes)
+	}
+	slices.SortStableFunc(voters, func(a, b Member) int { return cmp.Compare(place(a), place(b)) })
+	return voters
+}
+
+// withRoom returns the followers whose nodes accept records.
+func withRoom(fs []Follower) []Follower {
+	return slices.DeleteFunc(slices.Clone(fs), func(f Follower) bool { return f.Full })
+}
+
+// leavePause is the least time between two attempts to hand over a leadership because this node refuses records. During
+// an attempt, the group accepts no entries.
+const leavePause = 10 * time.Second
+
+// leaveFullNode hands the leadership to a voter whose node accepts records, if there is one.
+func (t *handover) leaveFullNode() {
+	if t.role != raft.StateLeader || t.term == t.hs.Term && time.Since(t.since) < leavePause {
+		return
+	}
+	if to := t.bestSuccessor(); to != 0 && !t.h.isFull(t.nodeOf(uint64(to))) {
+		t.log.Info("handing over leadership: the disk of this node is full", "term", uint64(t.hs.Term), "replica",
+			uint64(to))
+		t.transfer(to)
+	}
+}

@@ -1,0 +1,485 @@
+package raftgroup
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"chronik/internal/base/codec"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/invariant"
+	"chronik/internal/base/vfs"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftlog"
+)
+
+const (
+	firstGeneration    = 1
+	maxSpecMembers     = 1 << 10
+	fallbackKeyPattern = "unreadable-%d"
+)
+
+// Creation encodes the spec for the raftlog (JSON: written once a replica, read by people too).
+func (s Spec) Creation() (raftlog.Creation, error) {
+	if err := s.check(); err != nil {
+		return raftlog.Creation{}, err
+	}
+	info, err := json.Marshal(s)
+	if err != nil {
+		return raftlog.Creation{}, fmt.Errorf("raftgroup: encode spec of %s: %w", s.Name, err)
+	}
+	c := raftlog.Creation{Replica: s.Replica, Group: s.Group, CreatedAt: s.CreatedAt, Info: info}
+	if len(s.Members) > 0 {
+		c.First, c.FirstTerm = initialVoterIndex, max(s.FirstTerm, initialVoterTerm)
+	}
+	return c, nil
+}
+
+// specOf decodes a creation.
+func specOf(c raftlog.Creation) (Spec, error) {
+	var s Spec
+	if err := codec.UnmarshalJSON(c.Info, &s); err != nil {
+		return s, fmt.Errorf("%w: creation of replica %d: %w", ErrCorrupt, c.Replica, err)
+	}
+	if s.Group != c.Group || s.Replica != c.Replica || len(s.Members) > maxSpecMembers {
+		return s, fmt.Errorf("%w: creation of replica %d of group %d describes replica %d of group %d",
+			ErrCorrupt, c.Replica, c.Group, s.Replica, s.Group)
+	}
+	return s, s.check()
+}
+
+// open makes a created replica known. If its state cannot be read, it is quarantined. An error is returned only if it
+// is known already, the host stops or the disk is full.
+func (h *Host) open(c raftlog.Creation) error {
+	spec, err := specOf(c)
+	if err != nil {
+		if d := h.logDamage(c.Replica); d != nil {
+			err = d // its creation record is damaged
+		}
+		spec = Spec{
+			Group:   c.Group,
+			Replica: c.Replica,
+			Name:    fmt.Sprintf(fallbackKeyPattern, c.Replica),
+			Key:     fmt.Sprintf(fallbackKeyPattern, c.Replica),
+		}
+	}
+	r := h.newReplica(spec)
+	if err == nil {
+		err = r.load(c)
+	}
+	if vfs.IsNoSpace(err) {
+		return fmt.Errorf("raftgroup: open %s: %w", spec.Name, err)
+	}
+	if err != nil {
+		r.openFailed(err)
+	} else {
+		r.raft.publishStatus()
+	}
+	if ierr := h.insert(r); ierr != nil {
+		if r.apply.open {
+			ierr = errors.Join(ierr, r.sm.Close())
+		}
+		return ierr
+	}
+	switch d := h.logDamage(spec.Replica); {
+	case err != nil:
+		r.noticed(damageAtStart(err), err)
+		h.opt.Events.Quarantined(spec.Group, spec.Replica, err)
+		r.askForReplacement(err)
+	case d != nil:
+		r.failLog(d) // found after load checked, when the replica was not known yet
+	}
+	return nil
+}
+
+func (h *Host) newReplica(spec Spec) *Replica {
+	r := &Replica{}
+	r.h, r.spec = &h.engine, spec
+	r.toRaft.h, r.toRaft.side = &h.engine, &r.raft
+	r.toRaft.shard = h.raft.shardOf(uint64(spec.Replica), spec.Priority)
+	r.apply.shared = &r.shared
+	r.raft.connect(&r.shared)
+	r.toApply.h, r.toApply.side = &h.engine, &r.apply
+	r.toApply.shard = h.apply.shardOf(uint64(spec.Replica), spec.Priority)
+	r.base, r.done = h.baseOf(spec), make(chan struct{})
+	r.log = h.log.With(slog.String("group", spec.Name), slog.Uint64("replica", uint64(spec.Replica)))
+	r.raft.learned = make(map[ident.ReplicaID]Member)
+	r.raft.offers.all = make(map[ident.ReplicaID]*offering)
+	r.raft.mem = initialMembership(spec.Members)
+	r.raft.state = StateRunning
+	r.raft.now = time.Now()
+	r.replayTo.Store(math.MaxUint64)
+	r.status.Store(&Status{
+		Group:     spec.Group,
+		Replica:   spec.Replica,
+		Name:      spec.Name,
+		Topic:     spec.Topic,
+		Partition: spec.Partition,
+		Kind:      spec.Kind,
+	})
+	return r
+}
+
+// connect lets the parts see the layers below them.
+func (r *raftSide) connect(s *shared) {
+	r.shared = s
+	r.reads.raftCore, r.offers.raftCore = &r.raftCore, &r.raftCore
+	r.files.raftCore, r.handover.raftCore = &r.raftCore, &r.raftCore
+	r.install.raftDriver, r.campaign.raftDriver, r.idling.raftDriver = &r.raftDriver, &r.raftDriver, &r.raftDriver
+}
+
+// openFailed makes a quarantined replica that only reports why it cannot be opened.
+func (r *Replica) openFailed(err error) {
+	r.log.Error("quarantined replica", "err", err)
+	r.raft.state, r.raft.reason = StateQuarantined, err
+	r.toRaft.close(fmt.Errorf("%w: %w", ErrQuarantined, err))
+	r.dying.Store(true)
+	r.raft.publishStatus()
+}
+
+// load reads the replica's durable state and starts raft on it.
+func (r *Replica) load(c raftlog.Creation) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("open replica: %v", p)
+		}
+		if err != nil && r.apply.open {
+			r.apply.open = false
+			err = errors.Join(err, r.sm.Close())
+		}
+	}()
+	rs := &r.raft
+	if err := r.readMark(); err != nil {
+		return err
+	}
+	if rs.view = r.h.opt.Log.Replica(r.spec.Replica); rs.view == nil {
+		return fmt.Errorf("%w: the raftlog does not know the replica", ErrCorrupt)
+	}
+	if err := r.h.logDamage(r.spec.Replica); err != nil {
+		return err
+	}
+	rs.gen = firstGeneration
+	if in := rs.view.Install(); in != nil {
+		rs.gen = in.Generation
+	}
+	r.liveGen.Store(rs.gen)
+	if err := r.openState(c); err != nil {
+		return err
+	}
+	return r.startRaft()
+}
+
+// openState opens the state machine of the live generation, if log and checkpoint agree.
+func (r *Replica) openState(c raftlog.Creation) error {
+	fs, a, rs := r.h.opt.FS, &r.apply, &r.raft
+	a.gen, a.dir = rs.gen, checkpoint.GenDir(r.base, rs.gen)
+	if err := checkpoint.RemoveOthers(fs, r.base, rs.gen); err != nil {
+		return err
+	}
+	if err := checkpoint.DistrustPrepared(fs, r.base); err != nil {
+		return err
+	}
+	gens, err := checkpoint.Generations(fs, r.base)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(gens, func(g checkpoint.Generation) bool { return g.Staging }) {
+		rs.recv.step = stepLeftover
+	}
+	ck, blob, err := checkpoint.Read(fs, a.dir)
+	switch {
+	case errors.Is(err, checkpoint.ErrNoCheckpoint) && rs.gen == firstGeneration:
+		if err := fs.MkdirAll(a.dir, 0o755); err != nil {
+			return err
+		}
+		r.made = r.h.dirs.made.Add(1)
+		a.index = c.First
+		a.term = c.FirstTerm
+		a.mem = rs.mem
+		blob = nil
+		ck = checkpoint.Checkpoint{}
+	case err != nil:
+		return err
+	default:
+		if ck.Group != r.spec.Group {
+			return fmt.Errorf("%w: %s is of group %d", ErrCorrupt, a.dir, ck.Group)
+		}
+		if a.mem, err = checkpointMembership(ck); err != nil {
+			return err
+		}
+		a.index, a.term = ck.Point.Index, ck.Point.Term
+		a.ckpt.index, a.ckpt.has = a.index, true
+		r.anchored.Store(true)
+		rs.mem = a.mem
+		rs.ckpt = &checkpointInfo{index: a.index, term: a.term, mem: a.mem, gen: a.gen, size: sizeOf(captureFiles(ck))}
+		r.snapIndex.Store(uint64(a.index))
+	}
+	if !a.ckpt.has {
+		a.ckpt.index = a.index
+	}
+	// This must come first: a state machine removes files that its checkpoint does not name, and a lost checkpoint
+	// names none.
+	if err := r.checkLog(c); err != nil {
+		return err
+	}
+	sm, err := r.h.choose(r.spec)(fs, a.dir, blob, captureFiles(ck))
+	if err != nil {
+		return fmt.Errorf("open state machine in %s: %w", a.dir, err)
+	}
+	r.sm, a.open = sm, true
+	r.placer, _ = sm.(Placer)
+	if r.separator, _ = sm.(Separator); r.separator != nil {
+		rs.files.named = rs.last // a learner's log may have such entries
+	}
+	r.applied.Store(uint64(a.index))
+	return nil
+}
+
+// checkLog compares the log with the checkpoint: the log must reach from at
+// most the entry after the checkpoint to at least the checkpoint.
+func (r *Replica) checkLog(c raftlog.Creation) error {
+	rs, a := &r.raft, &r.apply
+	rs.hs = rs.view.HardState()
+	first, last := rs.view.FirstIndex(), rs.view.LastIndex()
+	last = max(last, first-1)
+	rs.hs.Term = max(rs.hs.Term, c.FirstTerm)
+	// Applied may be ahead of the commit index on disk, never of the log (raft applies only entries that are on this
+	// disk).
+	rs.hs.Commit = max(rs.hs.Commit, c.First, a.index)
+	switch {
+	case a.index+1 < first:
+		return fmt.Errorf("%w: the log begins at %d, the checkpoint is at %d", ErrCorrupt, first, a.index)
+	case rs.hs.Commit > last:
+		return fmt.Errorf("%w: the log ends at %d, committed is %d, the checkpoint is at %d", ErrCorrupt, last,
+			rs.hs.Commit, a.index)
+	}
+	term, err := rs.view.Term(first - 1)
+	if err != nil {
+		return fmt.Errorf("term before the log's first index %d: %w", first, err)
+	}
+	if a.index >= first-1 && a.ckpt.has {
+		t, err := rs.view.Term(a.index)
+		if err != nil {
+			return fmt.Errorf("term at the checkpoint's index %d: %w", a.index, err)
+		}
+		if t != a.term {
+			return fmt.Errorf("%w: the log has term %d at index %d, the checkpoint %d", ErrCorrupt, t, a.index, a.term)
+		}
+	}
+	rs.durable, rs.logged = rs.hs, rs.hs
+	rs.last = last
+	rs.st = &storage{view: rs.view, first: first, firstTerm: term, snapshot: r.raft.snapshotForRaft}
+	return nil
+}
+
+// startRaft makes the RawNode.
+func (r *Replica) startRaft() error {
+	rs, o := &r.raft, &r.h.opt
+	t, v, cm := uint64(rs.hs.Term), uint64(rs.hs.Vote), uint64(rs.hs.Commit)
+	rs.st.hs = &pb.HardState{Term: &t, Vote: &v, Commit: &cm}
+	rs.st.cs = rs.mem.conf
+	rn, err := raft.NewRawNode(&raft.Config{
+		ID:            uint64(r.spec.Replica),
+		ElectionTick:  int((o.ElectionTimeout + o.HeartbeatInterval - 1) / o.HeartbeatInterval),
+		HeartbeatTick: 1,
+		Storage:       rs.st,
+		Applied:       uint64(r.apply.index),
+
+		AsyncStorageWrites:        true,
+		MaxSizePerMsg:             maxSizePerMsg,
+		MaxCommittedSizePerReady:  maxCommittedReady,
+		MaxUncommittedEntriesSize: maxUncommitted,
+		MaxInflightMsgs:           maxInflightMsgs,
+		MaxInflightBytes:          uint64(o.MaxInflightBytes),
+		CheckQuorum:               true,
+		PreVote:                   true,
+		DisableProposalForwarding: true,
+		StepDownOnRemoval:         true,
+		Logger:                    &raftLogger{log: r.log},
+	})
+	if err != nil {
+		return err
+	}
+	rs.rn = rn
+	r.raft.scheduleCheckpoint()
+	return nil
+}
+
+// Chooser returns the function that opens a replica's state machine.
+type Chooser func(Spec) OpenFunc
+
+// OpenAll opens every replica the raftlog has a creation of. A replica whose state cannot be read is quarantined and
+// does not fail the call; a full disk does, since the replica may be undamaged (correctness rule 31). Replicas wait
+// for Start. choose is kept for Create.
+func (h *Host) OpenAll(choose Chooser) error {
+	h.mu.Lock()
+	h.choose = choose
+	h.mu.Unlock()
+	return h.openEach(h.opt.Log.Creations())
+}
+
+// openEach opens replicas, several at a time.
+func (h *Host) openEach(cs []raftlog.Creation) error { return each(cs, 2*h.opt.Workers, h.open) }
+
+// each calls fn with every item, n at a time, and returns all errors.
+func each[T any](items []T, n int, fn func(T) error) error {
+	var (
+		wg   sync.WaitGroup
+		mu   sync.Mutex
+		errs []error
+		next = make(chan T)
+	)
+	for range min(len(items), n) {
+		wg.Go(func() {
+			for it := range next {
+				if err := fn(it); err != nil {
+					mu.Lock()
+					errs = append(errs, err)
+					mu.Unlock()
+				}
+			}
+		})
+	}
+	for _, it := range items {
+		next <- it
+	}
+	close(next)
+	wg.Wait()
+	// the same failures, the same text
+	slices.SortFunc(errs, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
+	return errors.Join(errs...)
+}
+
+// Create makes new replicas durable and opens them; they wait for Start. Specs
+// that exist here already are skipped. It blocks for one raftlog append.
+func (h *Host) Create(specs []Spec) error {
+	var cs []raftlog.Creation
+	for _, s := range specs {
+		if h.byID(s.Replica) != nil {
+			continue
+		}
+		c, err := s.Creation()
+		if err != nil {
+			return err
+		}
+		cs = append(cs, c)
+	}
+	h.mu.RLock()
+	ready := h.choose != nil && !h.stopping
+	h.mu.RUnlock()
+	if !ready {
+		return fmt.Errorf("raftgroup: create: %w", ErrStopped)
+	}
+	var fresh []raftlog.Creation
+	for _, c := range cs {
+		if h.opt.Log.Replica(c.Replica) == nil { // else an earlier Create was durable and opening it failed
+			fresh = append(fresh, c)
+		}
+	}
+	if len(fresh) > 0 {
+		if err := h.opt.Log.Create(fresh); err != nil {
+			return fmt.Errorf("raftgroup: create %d replicas: %w", len(fresh), err)
+		}
+	}
+	return h.openEach(cs)
+}
+
+// check refuses a spec that gives no directory name, or whose replica is not a member.
+func (s *Spec) check() error {
+	switch {
+	case s.Group == 0 || s.Replica == 0:
+		return fmt.Errorf("raftgroup: spec %q has no group or no replica id", s.Name)
+	case s.Key == "" || len(s.Key) > 200 || strings.ContainsAny(s.Key, "/\\") || strings.HasPrefix(s.Key, "."):
+		return fmt.Errorf("raftgroup: key %.250q of group %d is no directory name", s.Key, s.Group)
+	}
+	if len(s.Members) > 0 {
+		for _, m := range s.Members {
+			if m.Replica == s.Replica {
+				return nil
+			}
+		}
+		return fmt.Errorf("raftgroup: replica %d is not among the members of group %d", s.Replica, s.Group)
+	}
+	return nil
+}
+
+// Start releases a replica that OpenAll or Create opened: it ticks, votes and handles messages from now on
+// (correctness rule 18 defines when that is safe).
+func (h *Host) Start(group ident.GroupID) {
+	if r := h.Replica(group); r != nil && !r.released.Swap(true) {
+		h.ticking.add(&r.toRaft)
+		r.toRaft.raise(flagStart)
+	}
+}
+
+// removing is the number of replicas that are removed at a time: their records share one sync of the raftlog.
+const removing = 64
+
+// Remove ends replicas that the metadata has retired, and deletes their logs and files. Their directories are gone
+// when it returns nil. A replica that Create made durable and could not open can be removed too.
+func (h *Host) Remove(ids ...ident.ReplicaID) error {
+	var (
+		mu   sync.Mutex
+		gone []*Replica
+	)
+	err := each(ids, removing, func(id ident.ReplicaID) error {
+		r := h.byID(id)
+		if r == nil {
+			return h.removeUnopened(id)
+		}
+		r.shutdown(ErrStopped)
+		<-r.done
+		if err := r.remove(); err != nil {
+			return fmt.Errorf("raftgroup: remove replica %d: %w", id, err)
+		}
+		mu.Lock()
+		gone = append(gone, r)
+		mu.Unlock()
+		return nil
+	})
+	if serr := vfs.SyncDir(h.opt.FS, h.opt.Dir); serr != nil {
+		return errors.Join(err, fmt.Errorf("raftgroup: remove %d replicas: %w", len(ids), serr))
+	}
+	h.forget(gone)
+	return err
+}
+
+// removeUnopened removes a replica that has a creation in the raftlog but was never opened.
+func (h *Host) removeUnopened(id ident.ReplicaID) error {
+	for _, c := range h.opt.Log.Creations() {
+		if c.Replica != id {
+			continue
+		}
+		spec, err := specOf(c)
+		if err == nil {
+			err = h.newReplica(spec).remove()
+		}
+		if err != nil {
+			return fmt.Errorf("raftgroup: remove replica %d, which was not opened: %w", id, err)
+		}
+	}
+	return nil
+}
+
+// remove deletes the log first: if a start found a trimmed log without the checkpoint, it would treat the replica as
+// corrupt. After a crash in between, the directory belongs to no replica, like a donor's, and the owner of
+// Options.Dir removes the directories of retired replicas.
+func (r *Replica) remove() error {
+	err := r.h.opt.Log.Remove(r.ID())
+	if err != nil && !errors.Is(err, raftlog.ErrUnknownReplica) { // an earlier attempt failed at the files
+		return err
+	}
+	invariant.Point("raftgroup.remove.log")
+	r.bg.Lock()
+	defer r.bg.Unlock()
+	return vfs.RemoveLargeDir(r.h.opt.FS, r.base)
+}

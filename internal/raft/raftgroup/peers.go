@@ -1,0 +1,189 @@
+package raftgroup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftlog"
+	"chronik/internal/raft/snapshot"
+	"chronik/internal/raft/transport"
+)
+
+// HandleFrame handles a raft frame from a peer: the transport's Handler.Frame.
+// The frame is owned by the callee. It never blocks on I/O.
+func (h *Host) HandleFrame(from transport.PeerInfo, frame []byte) error {
+	src, err := decodeFrame(frame, func(it item) {
+		// A contradiction with the Hello of the connection, or a replica that is
+		// not mine: dropped (correctness rule 19).
+		if it.src.node != from.Node || it.src.store != from.Store {
+			return
+		}
+		if it.to == 0 && it.kind == itemStatus {
+			h.onNodeStatus(from.Node, &it)
+			return
+		}
+		if r := h.byID(it.to); r != nil && r.Group() == it.group && r.released.Load() {
+			r.postItem(it)
+		}
+	})
+	if src != nil && src.node == from.Node && src.store == from.Store {
+		h.opt.Events.Saw(src.node, src.store, src.lsn)
+	}
+	if err != nil {
+		return fmt.Errorf("from node %d: %w", from.Node, err)
+	}
+	return nil
+}
+
+// IsFrame reports whether b is a raft frame: other frames share the stream.
+func IsFrame(b []byte) bool { return len(b) > 0 && b[0] == FrameMagic }
+
+// PeerUp must be called when a node is connected.
+func (h *Host) PeerUp(p transport.PeerInfo) {
+	h.contacts.connect(p.Node)
+	h.peersChanged(p.Node, false)
+}
+
+// PeerDown must be called when a node's connection has ended.
+func (h *Host) PeerDown(node ident.NodeID) {
+	h.contacts.disconnect(node)
+	h.peersChanged(node, true)
+}
+
+func (h *Host) peersChanged(node ident.NodeID, down bool) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	for _, r := range h.byReplica {
+		_ = r.toRaft.update(func(in *inbox) { // a closed replica has no peers
+			in.flags |= flagPeers
+			in.wakes = append(in.wakes, wakeUp{node: node})
+			if down {
+				in.downs = append(in.downs, node)
+			}
+		})
+	}
+}
+
+// sendBeats sends the peers their beats, at each tick of the host, and wakes the groups of those with which contact has
+// ended. While a raft worker is stuck it sends none: peers must not rely on groups whose worker stands still. A node
+// with NeverQuiesce sends none either, so no replica becomes idle relying on it. Beside the beats it says whether this
+// node refuses records.
+func (h *Host) sendBeats(now time.Time) {
+	silence := h.opt.silence()
+	beats, lost := h.contacts.check(now, silence)
+	awake, full := !h.opt.NeverQuiesce && !h.raft.stuck(now, silence), h.isFull(h.opt.Node)
+	if awake || full {
+		src := frameSource{node: h.opt.Node, store: h.opt.Store, lsn: h.opt.Log.DurableLSN()}
+		for _, b := range beats {
+			var f frameBuilder
+			f.begin(src)
+			if awake {
+				f.beat(b.epoch, b.echo)
+			}
+			if full {
+				f.full()
+			}
+			h.opt.Sender.Send(b.node, transport.Control, f.take()...) // lost: the next one follows
+		}
+	}
+	for _, node := range lost {
+		h.log.Info("lost contact with node", "peer", node)
+		h.wakeAll(wakeUp{node: node, silent: true})
+	}
+}
+
+// Silent reports whether a connected node has stopped answering: its process stands still, or the network drops
+// all packets. Its connection ends seconds later.
+func (h *Host) Silent(node ident.NodeID) bool { return h.contacts.isSilent(node) }
+
+// Full reports whether a node refuses clients' records because its disk is full, as far as this node knows.
+func (h *Host) Full(node ident.NodeID) bool { return h.isFull(node) }
+
+// onNodeStatus handles what a peer says about itself. States of newer releases are ignored.
+func (h *Host) onNodeStatus(from ident.NodeID, it *item) {
+	switch it.state { //nolint:exhaustive // the others are not a node's
+	case nodeBeat:
+		h.onBeat(from, it)
+	case nodeFull:
+		h.contacts.onFull(from)
+	}
+}
+
+// onBeat handles a peer's beat.
+func (h *Host) onBeat(from ident.NodeID, it *item) {
+	if h.contacts.onBeat(from, uint64(it.term), uint64(it.index)) {
+		h.wakeAll(wakeUp{node: from})
+	}
+}
+
+// wakeAll wakes every idle replica whose group has a member on a node. An idle replica finds out whether it has one
+// only by checking, so all get the event.
+func (h *Host) wakeAll(w wakeUp) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	for _, r := range h.byReplica {
+		_ = r.toRaft.update(func(in *inbox) { in.wakes = append(in.wakes, w) }) // a closed replica stays idle
+	}
+}
+
+// onLogPressure takes a request of the raftlog for room: these replicas' entries keep its oldest file. They trim that
+// file's entries behind their checkpoints, and take a checkpoint if theirs is not beyond the file. For a while, their
+// running transfers keep no log: raftlog.max_bytes limits the log that pins keep. A receiver may then need a second,
+// smaller snapshot. If the request is urgent, they keep no log for followers either, and none behind their checkpoints.
+func (h *Host) onLogPressure(holders []raftlog.Holder, urgent bool) {
+	for _, held := range holders {
+		if r := h.byID(held.Replica); r != nil {
+			r.onRaftWorker(func(r *raftSide, _ *outbox) { r.onLogPressure(held.UpTo, urgent) })
+		}
+	}
+}
+
+// onLogDamage takes the raftlog's report that it cannot read entries that a replica relies on.
+func (h *Host) onLogDamage(id ident.ReplicaID, err error) {
+	if r := h.byID(id); r != nil {
+		r.failLog(fmt.Errorf("%w: %w", ErrCorrupt, err))
+	}
+}
+
+// onDamagedFile handles a local file that was found damaged while it was sent. A checkpoint is written again.
+// Other files cannot be rebuilt here, so the replica is damaged: as a leader it would keep out the followers that
+// need the file.
+func (h *Host) onDamagedFile(s snapshot.DamagedFile) {
+	r := h.byID(s.Replica)
+	switch {
+	case r == nil || r.dying.Load() || s.Dir != checkpoint.GenDir(r.base, r.liveGen.Load()): // it is being removed
+	case errors.Is(s.Err, checkpoint.ErrNoCheckpoint) && r.snapIndex.Load() == 0: // it has not written one yet
+	case s.Name == checkpoint.FileName:
+		r.noticed(DamagedTransfer, s.Err)
+		r.renewCheckpoint(s.Err)
+	case r.standBack(s.Err):
+		r.noticed(DamagedTransfer, s.Err)
+	}
+}
+
+// prepareFile is the snapshot server's Preparer: the leader of a group wants this node's replica to have a file.
+func (h *Host) prepareFile(ctx context.Context, req snapshot.PrepareRequest) (ready bool, err error) {
+	r := h.Replica(req.Group)
+	if r == nil || !r.released.Load() || r.dying.Load() || r.damagedOrHalted.Load() {
+		return false, fmt.Errorf("group %d: %w", req.Group, errNotServing)
+	}
+	return r.prepareFor(ctx, req)
+}
+
+// releaseFile is the snapshot server's Releaser.
+func (h *Host) releaseFile(group ident.GroupID, name string) {
+	if r := h.Replica(group); r != nil {
+		r.dropFile(name)
+	}
+}
+
+// SpaceAvailable makes the replicas that wait for disk space try again at once.
+func (h *Host) SpaceAvailable() {
+	for _, r := range h.Replicas() {
+		r.toApply.resume()
+	}
+}

@@ -1,0 +1,463 @@
+package raftgroup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/snapshot"
+)
+
+// A prepared file is a new data file, for example an output of compaction, that the state does not use yet. The leader
+// writes it, a majority of the voters fetches it (Prepare), and then an entry names it. Each replica uses it at the
+// index of that entry.
+//
+// A file that lies in the prepared directory under its own name is complete, durable, and was checked by this process:
+//
+//   - The leader's state machine writes it and syncs it.
+//   - A follower gets it by Receiver.FetchFile.
+//   - A start renames every prepared file to NAME.part. When an entry needs the file, FetchFile hashes these bytes
+//     and fetches only those that are wrong.
+//
+// An entry may come to a replica that has no such file, because a majority is enough. Its Apply returns a MissingFile.
+// Then only this group pauses on this node, as it does when the disk is full. A leader hands over, the replica reports
+// to its leader that it waits, and any peer may send the file. If the raftlog runs short of space meanwhile, the
+// replica takes no more entries, and a snapshot brings the file.
+
+const (
+	// prepareRetry is the time between two requests to a follower that failed, and the least time between two attempts
+	// to fetch a file.
+	prepareRetry = time.Second
+	// prepareTries is the number of failures in a row after which Prepare gives a follower up.
+	prepareTries = 5
+	// fetchedLasts is how long a replica remembers that it has fetched a file, in case that its answer was lost.
+	fetchedLasts = time.Minute
+)
+
+// preparedFiles is the raft worker's state about prepared files.
+type preparedFiles struct {
+	*raftCore
+
+	// byName has the latest fetch of each file.
+	byName map[string]*fileFetch
+	// named is the last entry in a learner's log that may need a file.
+	named ident.Index
+	// reported: the leader was informed that this replica waits for a file, or may have to.
+	reported bool
+	// removed has the time at which each file was last removed on request.
+	removed map[string]time.Time
+}
+
+// droppedLately reports whether a file was removed a moment ago. A request to fetch it may be older than the one to
+// remove it.
+func (r *preparedFiles) droppedLately(name string) bool {
+	at, ok := r.removed[name]
+	return ok && time.Since(at) < prepareRetry
+}
+
+func (r *preparedFiles) noteDropped(name string) {
+	maps.DeleteFunc(r.removed, func(old string, _ time.Time) bool { return !r.droppedLately(old) })
+	if r.removed == nil {
+		r.removed = map[string]time.Time{}
+	}
+	r.removed[name] = time.Now()
+}
+
+// fileFetch is a fetch of a prepared file.
+type fileFetch struct {
+	// all: the nodes of all other members are asked.
+	all    bool
+	cancel context.CancelFunc
+	done   chan struct{} // closed at the end
+	// err and ended are set before done is closed.
+	err   error
+	ended time.Time
+}
+
+func (f *fileFetch) running() bool {
+	select {
+	case <-f.done:
+		return false
+	default:
+		return true
+	}
+}
+
+// fetch begins to fetch a file into the prepared directory. all means that the nodes are those of all other members. If
+// a fetch of this file runs, or ended a moment ago, it returns that one. nil means that the replica is closed.
+func (r *preparedFiles) fetch(f snapshot.ManifestFile, nodes []ident.NodeID, all bool, p snapshot.Priority) *fileFetch {
+	if r.ended() || r.dying.Load() {
+		return nil
+	}
+	for name, old := range r.byName {
+		if !old.running() && time.Since(old.ended) > fetchedLasts {
+			delete(r.byName, name)
+		}
+	}
+	if ff := r.byName[f.Name]; ff != nil &&
+		(ff.running() || ff.err == nil || time.Since(ff.ended) < prepareRetry) {
+		return ff
+	}
+	if r.byName == nil {
+		r.byName = make(map[string]*fileFetch)
+	}
+	ctx, cancel := context.WithCancel(r.h.ctx)
+	ff := &fileFetch{all: all, cancel: cancel, done: make(chan struct{})}
+	r.byName[f.Name] = ff
+	want := snapshot.FileFetch{
+		Group:    r.spec.Group,
+		File:     f,
+		Base:     r.base,
+		Live:     r.gen,
+		Nodes:    nodes,
+		Reserve:  r.h.opt.DiskReserve,
+		Priority: p,
+	}
+	r.fetches.Go(func() {
+		if ff.err = r.anchor(); ff.err == nil {
+			ff.err = r.h.opt.Receiver.FetchFile(ctx, want, r.h.opt.Sender)
+		}
+		if ff.err != nil && ctx.Err() == nil {
+			r.log.Warn("file not fetched", "file", f.Name, "bytes", f.Size, "err", ff.err)
+		}
+		cancel()
+		ff.ended = time.Now()
+		close(ff.done)
+		if r.waitsForFile.Load() {
+			r.toApply.resume()
+		}
+	})
+	return ff
+}
+
+// cancel ends the fetches of prepared files when the replica closes.
+func (r *preparedFiles) cancel() {
+	for _, ff := range r.byName {
+		ff.cancel()
+	}
+}
+
+// prepareFor answers a leader that asks for a file: see snapshot.Preparer.
+func (r *Replica) prepareFor(ctx context.Context, req snapshot.PrepareRequest) (ready bool, err error) {
+	begun := make(chan *fileFetch, 1)
+	r.onRaftWorker(func(r *raftSide, _ *outbox) {
+		if r.files.droppedLately(req.File.Name) {
+			begun <- nil // the leader asks again if it still wants the file
+			return
+		}
+		begun <- r.files.fetch(req.File, []ident.NodeID{req.Node}, false, snapshot.PriorityLearner)
+	})
+	var ff *fileFetch
+	select {
+	case ff = <-begun:
+	case <-ctx.Done():
+		return false, nil
+	}
+	if ff == nil {
+		return false, errNotServing
+	}
+	select {
+	case <-ff.done:
+		return ff.err == nil, ff.err
+	case <-ctx.Done():
+		return false, nil
+	}
+}
+
+// needFile fetches the file for which Apply waits. Apply tries again when the fetch ends. A leader hands over, since it
+// cannot serve meanwhile. If all other nodes were asked and none has the file, a later pass has replaced it everywhere.
+// Then only a new replica can catch up, by a snapshot, so this one halts.
+func (r *shared) needFile(f PreparedFile) {
+	r.onRaftWorker(func(r *raftSide, o *outbox) {
+		if r.ended() || r.state == StateHalted {
+			return
+		}
+		if r.role == raft.StateLeader {
+			r.handover.transfer(0)
+		}
+		r.files.reportWait(o)
+		if old := r.files.byName[f.Name]; old != nil && !old.running() {
+			if old.all && errors.Is(old.err, snapshot.ErrNoFile) {
+				r.failApply(fmt.Errorf("%w: %w", errFileReplaced, old.err))
+				return
+			}
+			if old.err == nil {
+				delete(r.files.byName, f.Name) // it was removed meanwhile
+			}
+		}
+		nodes, all := r.files.otherNodes()
+		r.files.fetch(f.manifest(), nodes, all, snapshot.PriorityUnderMinISR)
+	})
+}
+
+// otherNodes returns the connected nodes of the other members. all means that no node is missing.
+func (r *preparedFiles) otherNodes() (nodes []ident.NodeID, all bool) {
+	all = true
+	for _, m := range r.mem.members {
+		switch {
+		case m.Node == r.h.opt.Node || slices.Contains(nodes, m.Node):
+		case r.h.reachable(m.Node):
+			nodes = append(nodes, m.Node)
+		default:
+			all = false
+		}
+	}
+	return nodes, all
+}
+
+// expect takes the entries that a learner is about to store. The leader makes it a voter when it has the log. So
+// the learner reports before it acknowledges an entry for which it may lack the file (rule S2).
+func (r *preparedFiles) expect(o *outbox, es []*pb.Entry) {
+	if r.separator == nil || r.votes() {
+		return
+	}
+	if len(es) > 0 {
+		r.named = min(r.named, ident.Index(es[0].GetIndex())-1) // the entries from there on are replaced
+	}
+	for _, e := range es {
+		if r.alone(e) {
+			r.named = ident.Index(e.GetIndex())
+		}
+	}
+	r.reportWait(o)
+}
+
+// lacksFile reports whether Apply waits for a file, or may have to at an entry in a learner's log.
+func (r *preparedFiles) lacksFile() bool {
+	return r.waitsForFile.Load() || !r.votes() && uint64(min(r.named, r.last)) > r.applied.Load()
+}
+
+// reportWait informs the leader when a wait for a file begins or ends.
+func (r *preparedFiles) reportWait(o *outbox) {
+	lacks := r.lacksFile()
+	if lacks == r.reported {
+		return
+	}
+	r.reported = lacks
+	if lacks {
+		r.sendStatus(o, fileMissing, 0)
+	} else {
+		r.sendStatus(o, fileHere, 0)
+	}
+}
+
+// needsSnapshot reports whether the replica takes no more entries: Apply waits for a file, and the raftlog needs the
+// room of the entries before it. The leader then sends a snapshot, which has the file.
+func (r *preparedFiles) needsSnapshot() bool { return r.waitsForFile.Load() && r.pressure.active() }
+
+// manifest returns f as package snapshot describes files.
+func (f PreparedFile) manifest() snapshot.ManifestFile {
+	m := snapshot.ManifestFile{Name: f.Name, Size: f.Size}
+	for i := range f.Chunks {
+		m.Hashes = append(m.Hashes, f.Chunks[i][:]...)
+	}
+	return m
+}
+
+// Prepare returns nil when a majority of the voters, this leader included, has the file on disk, each checked chunk by
+// chunk and synced. So has every learner that has caught up, since it may become a voter soon. Only the leader calls
+// it. It holds no transfer slot while it waits. It fails if a majority cannot have the file, for example because the
+// nodes run an older release.
+func (r *Replica) Prepare(ctx context.Context, f PreparedFile) error {
+	if err := r.checkOwnFile(f); err != nil {
+		return fmt.Errorf("prepare %s: %w", f.Name, err)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(r.h.ctx, cancel)()
+	p := preparation{
+		req:     snapshot.PrepareRequest{Group: r.spec.Group, Node: r.h.opt.Node, File: f.manifest()},
+		answers: make(chan prepared),
+	}
+	p.asked = map[ident.ReplicaID]error{r.spec.Replica: nil}
+	look := time.NewTicker(prepareRetry) // the members may change
+	defer look.Stop()
+	for {
+		view, err := r.leaderView(ctx)
+		if err != nil {
+			return fmt.Errorf("prepare %s: %w", f.Name, err)
+		}
+		if done, err := p.judge(view); done || err != nil {
+			return err
+		}
+		for _, m := range view.followers {
+			if _, ok := p.asked[m.Replica]; !ok {
+				p.asked[m.Replica] = errAsked
+				go r.askToPrepare(ctx, &p, m)
+			}
+		}
+		select {
+		case a := <-p.answers:
+			p.asked[a.by] = a.err
+		case <-look.C:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// checkOwnFile checks that the leader has the file, and makes its name durable.
+func (r *Replica) checkOwnFile(f PreparedFile) error {
+	fs, dir := r.h.opt.FS, checkpoint.PreparedDir(r.base)
+	st, err := fs.Stat(path.Join(dir, f.Name))
+	if err != nil {
+		return err
+	}
+	if m := f.manifest(); st.Size() != f.Size || len(f.Chunks) != m.Chunks() {
+		return fmt.Errorf("%w: the file has %d bytes, the request says %d and has %d hashes", ErrCorrupt, st.Size(),
+			f.Size, len(f.Chunks))
+	}
+	if err := r.anchor(); err != nil {
+		return err
+	}
+	return errors.Join(vfs.SyncDir(fs, dir), vfs.SyncDir(fs, r.base))
+}
+
+// preparation is one call of Prepare.
+type preparation struct {
+	req snapshot.PrepareRequest
+	// asked has each replica that was asked: nil if it has the file, errAsked while it has not answered, or why it is
+	// given up.
+	asked   map[ident.ReplicaID]error
+	answers chan prepared
+}
+
+// prepared is the last answer of a replica.
+type prepared struct {
+	by  ident.ReplicaID
+	err error
+}
+
+var errAsked = errors.New("no answer yet")
+
+// askToPrepare asks a follower until it has the file, or has failed too often.
+func (r *Replica) askToPrepare(ctx context.Context, p *preparation, f Follower) {
+	answer := func(err error) {
+		select {
+		case p.answers <- prepared{f.Replica, err}:
+		case <-ctx.Done():
+		}
+	}
+	for failures := 0; ctx.Err() == nil; {
+		ready, err := snapshot.AskPrepare(ctx, r.h.opt.Sender, f.Node, p.req)
+		switch {
+		case ready:
+			answer(nil)
+			return
+		case err == nil:
+			failures = 0
+			continue // it has waited for a while
+		}
+		failures++
+		if failures == prepareTries {
+			answer(fmt.Errorf("node %d: %w", f.Node, err))
+			return
+		}
+		select {
+		case <-time.After(prepareRetry):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// groupView is a leader's view of its group.
+type groupView struct {
+	mem       *membership
+	followers []Follower
+}
+
+// leaderView returns the membership and the followers, if this replica leads.
+func (r *Replica) leaderView(ctx context.Context) (v groupView, err error) {
+	views := make(chan *groupView, 1)
+	r.onRaftWorker(func(r *raftSide, _ *outbox) {
+		if r.ended() || r.role != raft.StateLeader {
+			views <- nil
+			return
+		}
+		views <- &groupView{mem: r.mem, followers: r.followers()}
+	})
+	select {
+	case v := <-views:
+		if v == nil {
+			return groupView{}, ErrNotLeader
+		}
+		return *v, nil
+	case <-ctx.Done():
+		return v, ctx.Err()
+	}
+}
+
+// judge reports whether enough replicas have the file. It returns an error if that cannot happen any more.
+func (p *preparation) judge(v groupView) (done bool, err error) {
+	has := func(id ident.ReplicaID) bool { e, ok := p.asked[id]; return ok && e == nil }
+	mayHave := func(id ident.ReplicaID) bool { e, ok := p.asked[id]; return !ok || e == nil || errors.Is(e, errAsked) }
+	if !v.mem.majority(mayHave) {
+		var why []error
+		for _, m := range v.mem.members {
+			if !mayHave(m.Replica) {
+				why = append(why, p.asked[m.Replica])
+			}
+		}
+		return false, fmt.Errorf("prepare %s: no majority can have the file: %w", p.req.File.Name, errors.Join(why...))
+	}
+	for _, f := range v.followers {
+		if f.Learner && f.keepsUp() && mayHave(f.Replica) && !has(f.Replica) {
+			return false, nil
+		}
+	}
+	return v.mem.majority(has), nil
+}
+
+// ReleasePrepared removes a prepared file that no entry names, here and on the followers. It must not be called after a
+// proposal that names the file and whose outcome is unknown. A follower that does not hear of it keeps the file until
+// an entry replaces one of the file's inputs.
+func (r *Replica) ReleasePrepared(name string) {
+	r.dropFile(name)
+	for _, m := range r.status.Load().Members {
+		if m.Node == r.h.opt.Node || !r.h.reachable(m.Node) {
+			continue
+		}
+		r.onRaftWorker(func(r *raftSide, _ *outbox) {
+			if r.ended() {
+				return
+			}
+			r.fetches.Go(func() {
+				ctx, cancel := context.WithTimeout(r.h.ctx, 5*time.Second)
+				defer cancel()
+				if err := snapshot.AskRelease(ctx, r.h.opt.Sender, m.Node, r.spec.Group, name); err != nil {
+					r.log.Debug("prepared file not released", "file", name, "peer", m.Node, "err", err)
+				}
+			})
+		})
+	}
+}
+
+// dropFile removes a prepared file of this replica. It ends a fetch of the file before.
+func (r *Replica) dropFile(name string) {
+	r.onRaftWorker(func(r *raftSide, _ *outbox) {
+		if r.ended() {
+			return
+		}
+		ff := r.files.byName[name]
+		delete(r.files.byName, name)
+		r.files.noteDropped(name)
+		r.fetches.Go(func() {
+			if ff != nil {
+				ff.cancel()
+				<-ff.done
+			}
+			if err := checkpoint.RemovePrepared(r.h.opt.FS, r.base, name); err != nil {
+				r.log.Warn("prepared file not removed", "file", name, "err", err)
+			}
+		})
+	})
+}

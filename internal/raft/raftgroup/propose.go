@@ -1,0 +1,119 @@
+package raftgroup
+
+import (
+	"fmt"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"chronik/internal/base/invariant"
+)
+
+// Propose appends data as one entry, if this replica leads and serves. data must not be empty nor larger than
+// MaxEntry, nor modified before opt.Release is called. w gets the outcome.
+func (r *Replica) Propose(data []byte, opt ProposeOptions, w Waiter) {
+	invariant.Check(len(data) > 0, "group %d: empty proposal", r.spec.Group)
+	if len(data) > MaxEntry {
+		w.Applied(0, 0, nil, fmt.Errorf("%w: %d bytes, at most %d are possible", ErrTooLarge, len(data), MaxEntry))
+		return
+	}
+	r.toRaft.propose(proposal{data: data, opt: opt, w: w})
+}
+
+// ProposeConfChange proposes a change of membership. The waiter's error is ErrStaleGeneration or ErrConfChangeRefused
+// when it was committed or proposed without effect. A joint change is applied twice: entering, which the waiter hears,
+// and leaving, which the leader proposes by itself.
+func (r *Replica) ProposeConfChange(c ConfChange, opt ProposeOptions, w Waiter) {
+	data, err := proto.Marshal(c.toRaft())
+	if err != nil {
+		w.Applied(0, 0, nil, err)
+		return
+	}
+	r.toRaft.propose(proposal{data: data, conf: true, opt: opt, w: w})
+}
+
+// stepProposals gives raft everything that was proposed, in runs of at most
+// maxPropBytes, and notes which index each got.
+func (r *raftSide) stepProposals(props []proposal) {
+	if len(props) == 0 {
+		return
+	}
+	if !r.serving.Load() {
+		refuseRun(props, ErrNotLeader)
+		return
+	}
+	if r.lacksSpace(true) {
+		refuseRun(props, ErrBusy)
+		return
+	}
+	if r.handover.underWay() {
+		refuseRun(r.handover.hold(props), ErrBusy)
+		return
+	}
+	for from := 0; from < len(props); {
+		to, size := from, 0
+		for to < len(props) {
+			if to > from && (size+len(props[to].data) > maxPropBytes || props[to].alone() || props[from].alone()) {
+				break
+			}
+			size += len(props[to].data)
+			to++
+		}
+		r.stepRun(props[from:to])
+		from = to
+	}
+}
+
+// alone reports whether a proposal needs a run of its own.
+func (p *proposal) alone() bool { return p.conf || p.opt.Term != 0 }
+
+// refuseRun answers proposals that were not appended. Each waiter is removed first, so that none is called twice
+// after a panic.
+func refuseRun(run []proposal, err error) {
+	for i := range run {
+		w := run[i].w
+		run[i].w = nil
+		w.Applied(0, 0, nil, err)
+	}
+}
+
+func (r *raftSide) stepRun(run []proposal) {
+	if term := run[0].opt.Term; term != 0 && term != r.hs.Term {
+		refuseRun(run, ErrNotLeader)
+		return
+	}
+	bufs := make([]entryBuf, len(run))
+	es := make([]*pb.Entry, len(run))
+	for i, p := range run {
+		typ := pb.EntryNormal
+		if p.conf {
+			typ = pb.EntryConfChangeV2
+		}
+		bufs[i].typ = typ
+		bufs[i].e.Type, bufs[i].e.Data = &bufs[i].typ, p.data
+		es[i] = &bufs[i].e
+	}
+	id := uint64(r.spec.Replica)
+	if err := r.rn.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: &id, Entries: es}); err != nil {
+		refuseRun(run, ErrBusy)
+		return
+	}
+	for i := range run {
+		p := run[i]
+		run[i].w = nil
+		r.last++
+		pd := pending{
+			index:    r.last,
+			term:     r.hs.Term,
+			w:        p.w,
+			size:     len(p.data),
+			min:      p.opt.MinReplicas,
+			conf:     p.conf,
+			deadline: p.opt.Deadline,
+		}
+		r.waiters.add(pd)
+		if p.opt.Release != nil {
+			p.opt.Release(p.data) // Step has copied it: TestProposedDataIsCopied
+		}
+	}
+}

@@ -1,0 +1,274 @@
+package raftgroup
+
+import (
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/invariant"
+	"chronik/internal/raft/transport"
+)
+
+// idling makes the replica idle and wakes it: see idleState.
+type idling struct{ *raftDriver }
+
+// mustWake reports whether anything in the inbox wakes an idle replica.
+func (r *idling) mustWake(in *inbox) bool {
+	// flagCampaign belongs to an election that is over
+	if len(in.props)+len(in.reads)+len(in.local) > 0 || in.flags&flagStart != 0 {
+		return true
+	}
+	if in.flags&flagRecheck != 0 && !time.Now().Before(r.idle.recheckAt) {
+		return true
+	}
+	if slices.ContainsFunc(in.items, func(it item) bool { return !r.allowedWhileIdle(&it) }) {
+		return true
+	}
+	return slices.ContainsFunc(in.wakes, func(w wakeUp) bool { return r.hasMemberOn(w.node) })
+}
+
+// allowedWhileIdle reports whether an idle replica takes an item without waking: an answer to an earlier heartbeat,
+// and its leader's request to quiesce.
+func (r *idling) allowedWhileIdle(it *item) bool {
+	switch it.kind {
+	case itemMessage:
+		return r.role == raft.StateLeader && it.msg.GetType() == pb.MsgHeartbeatResp &&
+			it.msg.GetTerm() == uint64(r.hs.Term) && len(it.msg.GetContext()) == 0
+	case itemQuiesce:
+		return r.lead == uint64(it.from) && it.term == r.hs.Term && it.index == r.last
+	case itemOffer, itemStatus:
+	}
+	return false
+}
+
+// hasMemberOn reports whether a member lives on a node, or may live there.
+func (r *idling) hasMemberOn(node ident.NodeID) bool {
+	if node == 0 || len(r.mem.members) == 0 || len(r.learned) > 0 {
+		return true
+	}
+	return slices.ContainsFunc(r.mem.members, func(m Member) bool { return m.Node == node })
+}
+
+// wakeIfNeeded begins a pass. A follower that wakes by itself asks its leader to wake too. It returns true if
+// the replica woke because it was time to check on the group: a slow tick must follow.
+func (r *idling) wakeIfNeeded(o *outbox, in *inbox) (recheck bool) {
+	q := &r.idle
+	if in.flags&flagRecheck != 0 {
+		q.armed = false
+	}
+	if !q.on {
+		return false
+	}
+	if !r.mustWake(in) {
+		r.armRecheck()
+		return false
+	}
+	r.wake()
+	for _, w := range in.wakes {
+		if w.silent && r.role != raft.StateLeader && r.lead != raft.None && r.nodeOf(r.lead) == w.node {
+			// The ticks that the replica missed while idle. Raft's clock for this leader then stands where it would be
+			// without idling.
+			for range int(r.h.opt.silence() / r.h.opt.HeartbeatInterval) {
+				r.rn.Tick()
+			}
+			break
+		}
+	}
+	if r.role == raft.StateFollower && r.lead != raft.None &&
+		!slices.ContainsFunc(in.items, func(it item) bool { return uint64(it.from) == r.lead }) {
+		r.sendWake(o, r.lead)
+	}
+	if in.flags&flagRecheck == 0 {
+		return false
+	}
+	q.ticks = idleAfter - 1 // it was idle all the time
+	return true
+}
+
+// wake makes an idle replica take part again.
+func (r *idling) wake() {
+	q := &r.idle
+	q.on = false
+	q.ticks = 0
+	q.ticksUnheard = 0
+	q.answered = q.answered[:0]
+	q.request = item{}
+	r.resting.Store(false)
+	r.now = time.Now() // it was the time of the last tick
+	r.answers.expire()
+	r.h.ticking.add(&r.toRaft)
+}
+
+// goIdle ends the replica's ticks and messages. It wakes by itself after the given time.
+func (r *idling) goIdle(recheck time.Duration) {
+	q := &r.idle
+	invariant.Check(r.last == r.hs.Commit, "group %d: idle with last %d, commit %d", r.spec.Group, r.last,
+		r.hs.Commit)
+	q.on, q.request = true, item{}
+	// No tick corrects the status of an idle group. Time alone ends a follower's state of being halted.
+	r.unpublished.status = r.unpublished.status || r.unpublished.followers || len(r.answers.stateless) > 0
+	r.h.ticking.remove(&r.toRaft)
+	now := time.Now()
+	q.recheckAt = now.Add(jitter(recheck, r.spec.Replica))
+	if !r.nextCkpt.IsZero() && r.applied.Load() > r.snapIndex.Load() && r.nextCkpt.Before(q.recheckAt) {
+		q.recheckAt = r.nextCkpt
+	}
+	r.armRecheck()
+}
+
+// armRecheck starts the timer for recheckAt, unless one runs already.
+func (r *idling) armRecheck() {
+	q := &r.idle
+	if q.armed {
+		return
+	}
+	q.armed = true
+	r.h.timers.after(max(time.Until(q.recheckAt), time.Millisecond), func() { r.toRaft.raise(flagRecheck) })
+}
+
+// noteActivity takes every item that a replica receives while it is awake.
+func (r *idling) noteActivity(it *item) {
+	q := &r.idle
+	if uint64(it.from) == r.lead {
+		q.ticksUnheard, q.ticksWithoutLeader, q.request = 0, 0, item{}
+	}
+	if it.kind != itemMessage {
+		q.ticks = 0
+		return
+	}
+	t := it.msg.GetType()
+	plain := len(it.msg.GetContext()) == 0 // else it belongs to a read
+	answer := t == pb.MsgHeartbeatResp || t == pb.MsgAppResp && !it.msg.GetReject()
+	toThisLeader := r.role == raft.StateLeader && it.msg.GetTerm() == uint64(r.hs.Term)
+	if plain && answer && toThisLeader && !slices.Contains(q.answered, uint64(it.from)) {
+		q.answered = append(q.answered, uint64(it.from))
+	}
+	if t != pb.MsgHeartbeat && (t != pb.MsgHeartbeatResp || !plain) {
+		q.ticks = 0
+	}
+}
+
+// idleTick is a tick of a replica that is awake, before raft's tick. It returns true on a leader whose group can
+// quiesce.
+func (r *idling) idleTick(o *outbox, ticks int) bool {
+	q := &r.idle
+	switch r.role {
+	case raft.StateLeader:
+		q.ticks += ticks
+		return q.ticks >= idleAfter && r.mayQuiesce()
+	case raft.StateFollower:
+		if r.lead == raft.None {
+			break
+		}
+		q.ticksUnheard += ticks
+		if q.ticksUnheard >= askLeaderAfter {
+			q.ticksUnheard = 0
+			r.sendWake(o, r.lead)
+		}
+	case raft.StateCandidate, raft.StatePreCandidate:
+	}
+	return false
+}
+
+// mayQuiesce checks the conditions that idleState lists.
+func (r *idling) mayQuiesce() bool {
+	if r.h.opt.NeverQuiesce || r.spec.Priority || r.state != StateRunning {
+		return false
+	}
+	if !r.serving.Load() || !r.nothingPending() || r.namedIsAway() {
+		return false
+	}
+	st := r.rn.BasicStatus()
+	conf := r.mem.conf
+	if st.Applied != uint64(r.last) || st.LeadTransferee != raft.None || len(conf.GetVotersOutgoing()) > 0 ||
+		len(r.offers.all) > 0 {
+		return false
+	}
+	there, all := 0, true
+	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		voter := slices.Contains(conf.GetVoters(), id)
+		if id != uint64(r.spec.Replica) {
+			node := r.nodeOf(id)
+			if node != 0 && !r.h.reachable(node) {
+				return // the group wakes when the node connects
+			}
+			all = all && node != 0 && r.h.contacts.epochOf(node) != 0 && r.hasWholeLog(id, &pr)
+		}
+		if voter {
+			there++
+		}
+	})
+	// the log is trimmed when a pin ends
+	return all && there > len(conf.GetVoters())/2 && len(r.h.opt.Server.Live(r.spec.Group)) == 0
+}
+
+// hasWholeLog reports whether a follower has the whole log and its state, and has answered since the last activity.
+func (r *idling) hasWholeLog(id uint64, pr *tracker.Progress) bool {
+	if pr.Match != uint64(r.last) || pr.State != tracker.StateReplicate {
+		return false
+	}
+	heard := pr.RecentActive || r.answers.ackedRecently(id)
+	_, stateless := r.answers.lacksState(ident.ReplicaID(id))
+	return heard && !stateless && slices.Contains(r.idle.answered, id)
+}
+
+// nothingPending reports, on leader and follower alike, whether the replica has no work left.
+func (r *idling) nothingPending() bool {
+	if r.last != r.hs.Commit || uint64(r.last) != r.applied.Load() {
+		return false
+	}
+	if r.damage.err != nil || r.damage.verifying != nil || r.recv.step != stepIdle {
+		return false
+	}
+	return r.reads.empty() && !r.waiters.waiting() && !r.rn.HasReady()
+}
+
+// quiesce makes the group idle, after the heartbeats of this tick. It does nothing if raft used the tick for something
+// else.
+func (r *idling) quiesce(o *outbox) bool {
+	r.handleReady(o)
+	if r.ended() || r.role != raft.StateLeader || !r.nothingPending() {
+		return false
+	}
+	r.trim()
+	// read before the requests are sent: a follower that hears of a later epoch ignores this one
+	epoch := r.h.contacts.ownEpoch()
+	for _, m := range r.mem.members {
+		if m.Replica == r.spec.Replica || !r.h.reachable(m.Node) {
+			continue
+		}
+		r.idle.revocable = true
+		o.frame(m.Node, transport.Control).quiesce(r.spec.Group, r.spec.Replica, m.Replica, r.hs.Term, r.last, epoch)
+	}
+	r.goIdle(recheckLeader)
+	return true
+}
+
+// goIdleIfAsked obeys the leader's request to quiesce, at the end of a pass. A request that does not fit is not
+// answered: the replica stays awake, hears nothing, and asks the leader to wake.
+func (r *idling) goIdleIfAsked() {
+	q := &r.idle.request
+	if q.kind == 0 {
+		return
+	}
+	if r.h.opt.NeverQuiesce || r.state != StateRunning || !r.fits(q) {
+		*q = item{}
+		return
+	}
+	if r.nothingPending() && r.rn.BasicStatus().Applied == uint64(r.last) {
+		r.goIdle(recheckFollower)
+	}
+}
+
+// fits reports whether a request to quiesce comes from this follower's leader, which is in contact, and whether the
+// follower has the same log.
+func (r *idling) fits(q *item) bool {
+	if r.role != raft.StateFollower || r.lead != uint64(q.from) || q.term != r.hs.Term || q.index != r.last {
+		return false
+	}
+	return q.epoch != 0 && r.h.contacts.epochOf(q.src.node) == q.epoch && r.nodeOf(r.lead) == q.src.node
+}

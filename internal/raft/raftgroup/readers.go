@@ -1,0 +1,92 @@
+package raftgroup
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"chronik/internal/base/ident"
+)
+
+// Clients may read from a follower (rules R4, R6 and R8 in package kafka). Its state machine has only committed
+// entries, so nothing here is needed for safety. It serves to keep the clients' wait short.
+//
+// While clients read and the group is awake, the follower confirms its state by a ReadIndex every few seconds. If one
+// takes too long, the follower is behind and serves no clients until another one succeeds. The ReadIndex also shows
+// the leader that this follower needs each commit index at once. An idle follower has everything, and sends nothing.
+// confirm.go has the steps.
+
+const (
+	// confirmEvery is the time between two confirmations, confirmWithin the longest time that one may take.
+	confirmEvery  = 3 * time.Second
+	confirmWithin = 5 * time.Second
+	// readersStay is how long after a confirmation follower and leader assume that clients read.
+	readersStay = time.Minute
+	// namedAway is the time from the loss of a node to which clients were sent until the leader begins a new term.
+	namedAway = 2 * time.Second
+)
+
+// readerSigns are shared between clients' requests and the raft worker of a follower.
+type readerSigns struct {
+	// wanted: a client has come since the last confirmation began.
+	wanted atomic.Bool
+	// behind: the last confirmation took too long.
+	behind atomic.Bool
+}
+
+// ownReaders is a follower's knowledge of its clients.
+type ownReaders struct {
+	// present: clients have read within readersStay.
+	present bool
+	// asked and term are those of the last confirmation. pending: it has no result yet.
+	asked   time.Time
+	term    ident.Term
+	pending bool
+}
+
+// followerReaders is a leader's knowledge of the clients of its followers, in this leadership.
+type followerReaders struct {
+	// asked has the time of each follower's last ReadIndex.
+	asked map[uint64]time.Time
+	// named are the nodes to which clients were sent. awaySince is when the first one was lost; zero: none was.
+	named     []ident.NodeID
+	awaySince time.Time
+}
+
+// noteReadIndex records a follower's ReadIndex.
+func (r *raftCore) noteReadIndex(from uint64) {
+	if _, ok := r.mem.find(ident.ReplicaID(from)); !ok {
+		return
+	}
+	if r.theirReaders.asked == nil {
+		r.theirReaders.asked = make(map[uint64]time.Time)
+	}
+	r.theirReaders.asked[from] = r.now
+}
+
+// hasReaders reports whether clients read from a follower of this leader.
+func (r *raftCore) hasReaders(follower uint64) bool {
+	asked, ok := r.theirReaders.asked[follower]
+	return ok && r.now.Sub(asked) < readersStay
+}
+
+// namedIsAway reports whether this leader has sent clients to a node that is away, or was.
+func (r *raftCore) namedIsAway() bool {
+	if !r.theirReaders.awaySince.IsZero() {
+		return true
+	}
+	return slices.ContainsFunc(r.theirReaders.named, func(node ident.NodeID) bool {
+		return !r.h.reachable(node) || r.h.contacts.isSilent(node)
+	})
+}
+
+// ServeReaders reports whether this replica is a follower that may serve clients: it has a leader and its state, and
+// is not known to be behind. A caller that waits for records repeats the call every second.
+func (r *Replica) ServeReaders() bool {
+	if !r.signs.wanted.Load() {
+		r.signs.wanted.Store(true)
+	}
+	s := r.status.Load()
+	follows := s.State == StateRunning && s.Role == RoleFollower && s.Leader != 0
+	return follows && !r.dying.Load() && !r.damagedOrHalted.Load() && !r.signs.behind.Load()
+}

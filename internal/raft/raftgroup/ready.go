@@ -1,0 +1,255 @@
+package raftgroup
+
+import (
+	"fmt"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/invariant"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftlog"
+	"chronik/internal/raft/transport"
+)
+
+// handleReady hands on everything that raft has ready: to the raftlog, the apply worker and the peers.
+func (r *raftDriver) handleReady(o *outbox) {
+	for !r.ended() && r.rn.HasReady() {
+		rd := r.rn.Ready()
+		r.unpublished.indexes = true
+		if !raft.IsEmptyHardState(rd.HardState) {
+			r.hs = raftlog.HardState{
+				Term: ident.Term(rd.HardState.GetTerm()), Vote: ident.ReplicaID(rd.HardState.GetVote()),
+				Commit: ident.Index(rd.HardState.GetCommit()),
+			}
+		}
+		if rd.SoftState != nil {
+			r.softState(rd.SoftState)
+		}
+		last := r.last // including the entries of this Ready
+		if n := len(rd.Entries); n > 0 {
+			last = ident.Index(rd.Entries[n-1].GetIndex())
+		}
+		for _, m := range rd.Messages {
+			switch m.GetTo() {
+			case raft.LocalAppendThread:
+				r.storageAppend(m)
+				r.files.expect(o, m.GetEntries())
+			case raft.LocalApplyThread:
+				it := applyItem{entries: m.GetEntries(), responses: m.GetResponses()}
+				patient := r.role != raft.StateLeader && !r.spec.Priority && !r.ownReaders.present
+				r.toApply.postEntries(it, patient, r.snapIndex.Load())
+			default:
+				if r.canSkip(m, last) {
+					continue
+				}
+				r.route(o, m)
+			}
+		}
+		r.reads.answered(rd.ReadStates)
+	}
+}
+
+// softState takes a change of role or leader. When a leadership ends, the outcome of its uncommitted
+// proposals is unknown (rule 4).
+func (r *raftDriver) softState(ss *raft.SoftState) {
+	was := r.role
+	r.lead, r.role = ss.Lead, ss.RaftState
+	if was == raft.StateLeader && r.role != raft.StateLeader {
+		r.leadershipLost()
+	}
+	if r.role == raft.StateLeader && was != raft.StateLeader {
+		r.termStart = 0
+		r.noteCommitted(r.last) // a new leader has to apply everything in its log
+	}
+	r.newLeader = r.lead != raft.None && r.role == raft.StateFollower
+	r.files.reported = false
+	if r.last > initialVoterIndex { // before the first leader, no client has sent a batch
+		r.pausePlaces()
+	}
+}
+
+func (r *raftDriver) leadershipLost() {
+	r.termStart, r.urgentCommit, r.idle.answered = 0, 0, nil
+	r.answers.reset()
+	r.theirReaders = followerReaders{}
+	r.deposed = true
+	r.serving.Store(false)
+	r.waiters.fail(r.hs.Commit, ErrLeadershipLost)
+	r.handover.refuseHeld(ErrNotLeader)
+	r.reads.fail(ErrLeadershipLost)
+	for _, of := range r.offers.all { // a receiver that has begun goes on, and ends its pin
+		r.h.opt.Server.UnpinUnused(of.pin)
+	}
+	clear(r.offers.all)
+	r.revokeQuiesce()
+}
+
+// storageAppend submits one MsgStorageAppend as one frame with the whole latest
+// HardState, changed or not (correctness rule 5).
+func (r *raftDriver) storageAppend(m *pb.Message) {
+	a := &raftlog.Append{Replica: r.spec.Replica, HardState: r.hs}
+	var inst *install
+	if s := m.GetSnapshot(); !raft.IsEmptySnap(s) {
+		inst = r.acceptSnapshot(s)
+		a.Install = &raftlog.Install{
+			Index: inst.index, Term: inst.term,
+			Generation: inst.gen, ConfState: inst.mem.confBytes(),
+		}
+		r.last = inst.index
+		r.st.installed(inst.index, inst.term)
+	}
+	var sent int64 // bytes of entries that a leader sent
+	if es := m.GetEntries(); len(es) > 0 {
+		a.Entries = toLog(es)
+		r.setSums(a.Entries)
+		r.last = a.Entries[len(es)-1].Index
+		if r.role == raft.StateLeader {
+			a.Own = true // raft has copied the proposed data
+			r.ownEntries(es)
+		} else {
+			sent = dataBytes(es)
+			r.h.unstored.Add(sent)
+		}
+	}
+	r.plan(a)
+	responses := m.GetResponses()
+	hs := r.hs
+	a.Done = func(err error) {
+		r.h.unstored.Add(-sent)
+		switch {
+		case err == nil && (len(responses) > 0 || inst != nil):
+			r.toRaft.post(localEvent{durable: &hs, install: inst, responses: responses})
+		case err != nil && r.h.opt.Log.Err() == nil:
+			// The raftlog works and refuses only this replica. If it had failed
+			// permanently, the host would call Events.Fatal.
+			r.failLog(fmt.Errorf("append to the raftlog: %w", err))
+		}
+	}
+	a.Patient = r.isCommitOnly(a, responses)
+	r.logged = hs
+	invariant.Point("raftgroup.append.submit")
+	r.h.opt.Log.Append(a)
+}
+
+// plan gives an append the places of its entries.
+func (r *raftCore) plan(a *raftlog.Append) {
+	switch {
+	case r.placer == nil:
+		return
+	case a.Install != nil || r.recv.installing() || r.sharesFiles.Load() || r.dying.Load(): // rule O13
+		r.placer.Forget()
+		return
+	case len(a.Entries) == 0:
+		return
+	}
+	places := r.placer.Plan(a.Entries, ident.Index(r.applied.Load()))
+	if len(places) == 0 || time.Now().Before(r.placesFrom) {
+		return
+	}
+	gen := r.gen
+	a.Places = places
+	a.SyncFailed = func(err error) {
+		// The replica's successor on this node would link its files.
+		r.h.opt.Receiver.MarkUnsynced(checkpoint.GenDir(r.base, gen))
+		r.failApply(fmt.Errorf("blocks of entries from %d: %w", a.Entries[0].Index, err))
+	}
+}
+
+// acceptSnapshot is called when raft hands the staged snapshot back for storage. It returns the install
+// whose record the caller writes. From now on no entry at or below its index is applied (correctness rule 10).
+func (r *raftDriver) acceptSnapshot(s *pb.Snapshot) *install {
+	inst := r.recv.staged
+	invariant.Check(inst != nil && uint64(inst.index) == s.GetMetadata().GetIndex(),
+		"group %d: raft stores a snapshot at %d that is not staged", r.spec.Group, s.GetMetadata().GetIndex())
+	r.recv.advance(raftAccepted, nil, nil)
+	r.fence.Store(uint64(inst.index))
+	r.log.Info("Installing snapshot for "+r.spec.Name, "topic", r.spec.Topic, "partition", r.spec.Partition,
+		"index", inst.index, "term", inst.term, "bytes", inst.received, "reused", inst.reused, "took",
+		time.Since(inst.started))
+	return inst
+}
+
+// setSums adds the checksums that the raftlog checks.
+func (r *raftDriver) setSums(es []raftlog.Entry) {
+	if r.h.opt.Checksum == nil {
+		return
+	}
+	for i := range es {
+		if e := &es[i]; pb.EntryType(e.Type) == pb.EntryNormal {
+			e.Summed, e.Sum = r.h.opt.Checksum(r.spec.Kind, e.Data)
+		}
+	}
+}
+
+func dataBytes(es []*pb.Entry) (n int64) {
+	for _, e := range es {
+		n += int64(len(e.GetData()))
+	}
+	return n
+}
+
+// ownEntries checks the entries that this leader appends: the first one of its term
+// begins its leadership, the others must be those that were proposed.
+func (r *raftDriver) ownEntries(es []*pb.Entry) {
+	for _, e := range es {
+		if r.termStart == 0 && e.GetTerm() == uint64(r.hs.Term) {
+			r.termStart = ident.Index(e.GetIndex())
+			r.urgentCommit = r.termStart
+		}
+		if e.GetType() != pb.EntryNormal {
+			r.urgentCommit = ident.Index(e.GetIndex())
+		}
+	}
+	r.waiters.check(es)
+}
+
+// setMembers makes an applied membership the replica's.
+func (r *raftCore) setMembers(m *membership) {
+	r.mem = m
+	r.unpublished.status = true
+	for _, mb := range m.members {
+		delete(r.learned, mb.Replica)
+	}
+	r.h.opt.Events.MembersChanged(r.spec.Group, m.members)
+}
+
+// route sends a raft message. Appends keep their order among themselves on the append stream, empty ones too: one
+// that overtakes another would be rejected and sent again. Everything else is small and never waits behind them:
+// answers keep their order on the control stream, and a heartbeat commits only entries that the receiver has
+// acknowledged, so overtaking appends does no harm.
+func (r *raftDriver) route(o *outbox, m *pb.Message) {
+	if m.GetType() == pb.MsgSnap {
+		r.offers.begin(m)
+		return
+	}
+	node := r.nodeOf(m.GetTo())
+	if node == 0 || node == r.h.opt.Node || !sendable(m.GetType()) {
+		return
+	}
+	class := transport.Control
+	if m.GetType() == pb.MsgApp {
+		class = transport.Append
+	}
+	f := o.frame(node, class)
+	f.message(r.spec.Group, m)
+	if m.GetType() == pb.MsgApp {
+		f.sent = append(f.sent, dropNote{r: r.shared, to: m.GetTo()})
+	}
+}
+
+// onDrop handles an append or an offer that the transport dropped: raft must probe the follower again. It may be
+// called on any goroutine.
+func (r *shared) onDrop(d dropNote) {
+	r.onRaftWorker(func(r *raftSide, _ *outbox) {
+		switch {
+		case r.rn == nil:
+		case d.offer:
+			r.offers.failed(ident.ReplicaID(d.to))
+		default:
+			r.rn.ReportUnreachable(d.to)
+		}
+	})
+}

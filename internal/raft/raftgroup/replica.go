@@ -1,0 +1,266 @@
+package raftgroup
+
+import (
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/raft/v3"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftlog"
+)
+
+// Replica is one member of a Raft group on this node. Its methods may be called from any goroutine.
+//
+// Its raft worker owns raftSide, its apply worker owns applySide. All other goroutines use only the shared part. After
+// the replica is open, a side is reached only by its worker and by functions that are given to it: onRaftWorker,
+// onApplyWorker.
+type Replica struct {
+	shared
+	raft  raftSide
+	apply applySide
+}
+
+// shared is the part of a replica that every goroutine may use: the queues to its two workers, atomics, and fields that
+// do not change after the replica is open.
+type shared struct {
+	h    *engine
+	spec Spec
+	log  *slog.Logger
+	// sm is the state machine, nil if it could not be opened. separator and placer are sm, if it is one.
+	sm        StateMachine
+	separator Separator
+	placer    Placer
+
+	toRaft  mailbox
+	toApply applyQueue
+	published
+	applyBounds
+	directory
+	lifecycle
+	waiters waiters
+	signs   readerSigns
+	// allSent: this replica leads, its followers keep up, and everything was sent to them. The raft worker sets it.
+	allSent atomic.Bool
+	count   counters
+	// dropped counts the appends from leaders that found no room.
+	dropped atomic.Uint64
+}
+
+// lifecycle is how far a replica is between its opening and its end.
+type lifecycle struct {
+	// released is set by Host.Start.
+	released atomic.Bool
+	// dying: it is closed or about to be, so nothing more is applied or captured.
+	dying atomic.Bool
+	// damagedOrHalted: Damaged was called, or the replica was halted. It gives no bytes to others.
+	damagedOrHalted atomic.Bool
+	// done is closed after the replica and its files are closed.
+	done chan struct{}
+	// fetches are the goroutines of this replica: they receive snapshots and work on files.
+	fetches sync.WaitGroup
+}
+
+// counters since the process started.
+type counters struct {
+	created, installed, received, reused, replayed atomic.Uint64
+}
+
+// raftSide is the part of a replica that belongs to its raft worker. It has three layers, and a part of each layer sees
+// only the layers below it:
+//
+//	raftSide     the passes of the worker, and the replica's end
+//	             installer, campaign, idling: steps that need raft's answer at once
+//	raftDriver   gives raft's results to the raftlog, the apply worker and the peers
+//	             reads, offers, preparedFiles, handover: requests that raft's results begin or end
+//	raftCore     raft, the log, the leader and the members
+type raftSide struct {
+	raftDriver
+	install  installer
+	campaign campaign
+	idling   idling
+
+	// slowTicks counts the ticks since the last slow tick.
+	slowTicks  int
+	applyDelay applyDelay
+}
+
+// raftDriver is raft and everything that it hands its results to.
+type raftDriver struct {
+	raftCore
+	reads    reads
+	offers   offers
+	files    preparedFiles
+	handover handover
+}
+
+// raftCore is the lowest layer: every part of the raft side sees it.
+type raftCore struct {
+	*shared
+	rn *raft.RawNode
+	logState
+	leaderState
+	memberState
+	checkpointState
+
+	state State
+	// reason is why the replica is halted or quarantined, or the damage that was found.
+	reason error
+	// stateless: the state machine is closed, or its closing is queued. It receives no calls any more.
+	stateless bool
+	// replayEndKnown: the replica has learned, from a leader's append or its own leadership, up to which index
+	// entries were committed while it was away. Until then, and up to that index, applying counts as replay
+	// (applyBounds.replayTo).
+	replayEndKnown bool
+	// now is the time of the last tick.
+	now time.Time
+	// placesFrom is the end of a pause in which no entry gets a place.
+	placesFrom time.Time
+
+	answers     followerContacts
+	recv        receiving
+	idle        idleState
+	damage      ownDamage
+	pressure    logPressure
+	unpublished unpublished
+
+	ownReaders   ownReaders
+	theirReaders followerReaders
+}
+
+// logState is the replica's log as raft and the raftlog see it.
+type logState struct {
+	st   *storage
+	view *raftlog.View
+	// hs is raft's latest HardState: every append carries it (rule 5). logged is the HardState of the latest append
+	// submitted, durable the latest that is known to be on disk.
+	hs, logged, durable raftlog.HardState
+	// last is raft's last index. It is exact whenever no Ready waits.
+	last ident.Index
+}
+
+// leaderState is raft's SoftState and its consequences.
+type leaderState struct {
+	lead uint64
+	role raft.StateType
+	// newLeader: a leader became known in this pass. Its node may be gone already (forgetUnreachableLeader).
+	newLeader bool
+	// deposed: this replica has lost its leadership in this pass (watchSuccession).
+	deposed bool
+	// termStart is the index of this leader's own term's empty entry, 0 before it is known.
+	termStart ident.Index
+	// urgentCommit is the latest entry of this leadership whose commit followers must learn at once: its first,
+	// or a membership change. 0: there is none, or they know.
+	urgentCommit ident.Index
+	// announced is the last leadership that Events and the state machine received.
+	announced leadership
+}
+
+// leadership holds the arguments of Events.LeaderChanged.
+type leadership struct {
+	node ident.NodeID
+	term ident.Term
+	me   bool
+}
+
+// memberState is the group's membership as far as this replica has applied it.
+type memberState struct {
+	mem *membership
+	// learned holds senders that no configuration names yet (rule 19).
+	learned map[ident.ReplicaID]Member
+	// lastConf is the index of the last applied membership change (rule 14).
+	lastConf ident.Index
+}
+
+// checkpointState is the replica's durable state.
+type checkpointState struct {
+	// gen is the live generation.
+	gen uint64
+	// ckpt is the current checkpoint, nil if there is none. nextCkpt is the time of the next periodic one.
+	ckpt     *checkpointInfo
+	nextCkpt time.Time
+}
+
+// Spec returns the spec from which the replica was created.
+func (r *Replica) Spec() Spec { return r.spec }
+
+// Group returns the replica's group.
+func (r *Replica) Group() ident.GroupID { return r.spec.Group }
+
+// ID returns the replica's id.
+func (r *Replica) ID() ident.ReplicaID { return r.spec.Replica }
+
+// ended reports whether nothing is stepped, sent or stored any more. Once quarantined, a
+// replica must not even send the messages that raft made in the same pass.
+func (r *raftCore) ended() bool {
+	return r.state == StateQuarantined || r.state == StateStopped
+}
+
+// votes reports whether this replica is a voter.
+func (r *raftCore) votes() bool {
+	return slices.Contains(r.mem.conf.GetVoters(), uint64(r.spec.Replica))
+}
+
+// nodeOf returns the node on which a replica lives, 0 if it is unknown.
+func (r *raftCore) nodeOf(id uint64) ident.NodeID {
+	if id == uint64(r.spec.Replica) {
+		return r.h.opt.Node
+	}
+	if m, ok := r.mem.find(ident.ReplicaID(id)); ok {
+		return m.Node
+	}
+	return r.learned[ident.ReplicaID(id)].Node
+}
+
+// lacksSpace reports whether the disk has no room for entries of this group (correctness rule 31): a raftlog
+// that cannot write ends the node. own: the entries are this leader's proposals.
+func (r *shared) lacksSpace(own bool) bool {
+	fn := r.h.opt.DiskFull
+	return fn != nil && fn(r.spec, own)
+}
+
+// published is the state that other goroutines read without a lock. Where no other writer is named, the raft worker
+// writes it.
+type published struct {
+	status atomic.Pointer[Status]
+	// commitIndex, lastIndex and firstIndex complete the Status: they change more often than the rest of it.
+	// commitIndex is at most lastIndex whenever it is read before.
+	commitIndex, lastIndex, firstIndex atomic.Uint64
+	// applied is the index of the last entry that the state machine has applied. The apply worker writes it.
+	applied atomic.Uint64
+	// snapIndex is the current checkpoint's index, 0 if there is none.
+	snapIndex atomic.Uint64
+	// liveGen is the live generation.
+	liveGen atomic.Uint64
+	// serving: this replica leads, and has applied its own term's empty entry.
+	serving atomic.Bool
+	// resting: the replica is idle (idleState). It is set after the indexes of the pass that made it idle, and cleared
+	// before later ones.
+	resting atomic.Bool
+	// waitsForFile: Apply waits for a prepared file. The apply worker writes it.
+	waitsForFile atomic.Bool
+}
+
+// unpublished records the changes since the last publication. An idle group has nothing unpublished: no tick would
+// correct it.
+type unpublished struct {
+	// status: a new Status is needed at the end of this pass.
+	status bool
+	// indexes: something was stepped. Often only indexes have changed.
+	indexes bool
+	// followers: the indexes of followers have changed. The next tick publishes them, or the pass that makes the group
+	// idle.
+	followers bool
+}
+
+// checkpointInfo is the durable one of a replica, as the raft worker knows it.
+type checkpointInfo struct {
+	index ident.Index
+	term  ident.Term
+	mem   *membership
+	gen   uint64
+	size  int64 // bytes of its data files
+}

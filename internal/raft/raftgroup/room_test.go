@@ -1,0 +1,117 @@
+package raftgroup
+
+import (
+	"bytes"
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+)
+
+// fullNodes is a set of nodes that refuse records.
+type fullNodes struct{ set sync.Map }
+
+func (f *fullNodes) tune(o *Options) {
+	node := o.Node
+	o.RefusesRecords = func() bool { _, is := f.set.Load(node); return is }
+}
+
+// TestFullNodeHandsItsLeadershipOver: a leader whose node refuses records hands over, also if its group is idle. It
+// does not lead again while another voter can.
+func TestFullNodeHandsItsLeadershipOver(t *testing.T) {
+	for _, idle := range []bool{false, true} {
+		var full fullNodes
+		inCluster(t, 3, func(c *cluster) { c.tune = full.tune }, func(c *cluster) {
+			c.create(3)
+			c.fill("a", 0, 5)
+			l := c.leader()
+			if idle {
+				c.eventually("the group is idle", func() bool { return l.replica().Status().Resting })
+			}
+			full.set.Store(l.id, true)
+			c.within(3*time.Second, "a node with room leads", func() bool { n := c.leads(); return n != nil && n != l })
+			c.fill("b", 0, 5)
+
+			// An orderly stop and a crash: each time the third node leads, not the full one.
+			next := c.leader()
+			if idle {
+				next.stop(context.Background())
+			} else {
+				next.kill(100)
+			}
+			c.within(3*time.Second, "the other node with room leads", func() bool {
+				n := c.leads()
+				return n != nil && n != l
+			})
+			c.fill("c", 0, 5)
+		})
+	}
+}
+
+// TestFullNodesKeepTheirLeaderships: a leadership stays where it is if no other voter's node accepts records, and full
+// nodes can win elections then.
+func TestFullNodesKeepTheirLeaderships(t *testing.T) {
+	var full fullNodes
+	inCluster(t, 3, func(c *cluster) { c.tune = full.tune }, func(c *cluster) {
+		for id := range ident.NodeID(3) {
+			full.set.Store(id+1, true)
+		}
+		c.create(3)
+		c.fill("a", 0, 5)
+		l := c.leader()
+		term := l.replica().Status().Term
+		time.Sleep(30 * time.Second)
+		if st := l.replica().Status(); st.Role != RoleLeader || st.Term != term {
+			t.Errorf("it was leader in term %d, and is %v in term %d", term, st.Role, st.Term)
+		}
+		l.kill(100)
+		c.within(3*time.Second, "another leads", func() bool { return c.leads() != nil })
+		c.fill("b", 0, 5)
+	})
+}
+
+// freesAhead has space again once it has been shown an entry that begins with "free".
+type freesAhead struct{ *fullForSome }
+
+func (s freesAhead) FreeAhead(e Entry) bool {
+	if !bytes.HasPrefix(e.Data, []byte("free")) {
+		return false
+	}
+	s.full.Store(false)
+	return true
+}
+
+// TestSpaceIsFreedAhead: an entry that needs room does not wait for ever for one behind it that frees room. A
+// checkpoint follows although no entry was applied, because files are deleted only after one (correctness rule 12).
+func TestSpaceIsFreedAhead(t *testing.T) {
+	sm := freesAhead{&fullForSome{}}
+	inCluster(t, 1, func(c *cluster) {
+		c.open = func(fs vfs.FS, dir string, blob []byte, files []CaptureFile) (StateMachine, error) {
+			var err error
+			sm.StateMachine, err = OpenMemory(fs, dir, blob, files)
+			return sm, err
+		}
+	}, func(c *cluster) {
+		c.create(1)
+		nd := c.leader()
+		must(t, nd.propose("a=1", ProposeOptions{}).err)
+		taken := make(chan error, 1)
+		nd.replica().TakeCheckpoint(func(_ ident.Index, err error) { taken <- err })
+		must(t, <-taken)
+		created := nd.replica().Status().SnapshotsCreated
+		sm.full.Store(true)
+		take, free := make(waiter, 1), make(waiter, 1)
+		nd.replica().Propose([]byte("take=1"), ProposeOptions{}, take)
+		nd.replica().Propose([]byte("free=1"), ProposeOptions{}, free)
+		must(t, (<-take).err)
+		must(t, (<-free).err)
+		if n := nd.replica().Status().SnapshotsCreated; n != created+1 {
+			t.Errorf("%d checkpoints after the space was freed", n-created)
+		}
+		nd.replica().FreeSpace(func() bool { return true })
+		c.eventually("another checkpoint", func() bool { return nd.replica().Status().SnapshotsCreated > created+1 })
+	})
+}

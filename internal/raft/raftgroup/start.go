@@ -1,0 +1,128 @@
+package raftgroup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+)
+
+// NewHost returns a host without replicas; OpenAll opens them.
+func NewHost(opt Options) (*Host, error) {
+	if err := opt.complete(); err != nil {
+		return nil, err
+	}
+	h := &Host{
+		engine: engine{
+			opt: opt, log: opt.Logger, timers: newTimers(), contacts: newContacts(),
+			bg: newBackground(opt.Policy.MaxConcurrent * checkpointShares), pins: newBackground(1),
+		},
+		byReplica: make(map[ident.ReplicaID]*Replica),
+		byGroup:   make(map[ident.GroupID]*Replica),
+	}
+	h.ctx, h.cancel = context.WithCancel(context.Background())
+	h.raft = newPool(opt.Workers+1, func() func([]raftTurn) {
+		o := newOutbox(&h.engine, func(d dropNote) { d.r.onDrop(d) })
+		return func(rs []raftTurn) { o.run(rs) }
+	})
+	h.apply = newPool(opt.Workers+1, func() func([]applyTurn) {
+		return func(as []applyTurn) {
+			for _, a := range as {
+				a.pass()
+			}
+		}
+	})
+	h.loops.Go(h.tickLoop)
+	h.loops.Go(h.watchLog)
+	opt.Log.OnPressure(h.onLogPressure)
+	opt.Log.OnDamage(h.onLogDamage)
+	opt.Server.SetFinder(h.findCheckpoint)
+	opt.Server.SetPreparer(h.prepareFile, h.releaseFile)
+	opt.Server.OnDamage(h.onDamagedFile)
+	return h, nil
+}
+
+func (o *Options) complete() error {
+	hasFiles := o.FS != nil && o.Dir != "" && o.Log != nil
+	switch {
+	case o.Node == 0 || o.Store.IsZero():
+		return errors.New("raftgroup: Node and Store are required")
+	case !hasFiles || o.Sender == nil || o.Events == nil:
+		return errors.New("raftgroup: FS, Dir, Log, Sender and Events are required")
+	case o.Server == nil || o.Receiver == nil:
+		return errors.New("raftgroup: Server and Receiver are required")
+	}
+	if o.Logger == nil {
+		o.Logger = slog.Default()
+	}
+	if o.HeartbeatInterval <= 0 {
+		o.HeartbeatInterval = 100 * time.Millisecond
+	}
+	if o.ElectionTimeout <= 0 {
+		o.ElectionTimeout = 10 * o.HeartbeatInterval
+	}
+	if o.ElectionTimeout < 2*o.HeartbeatInterval {
+		return fmt.Errorf("raftgroup: ElectionTimeout %v is below twice HeartbeatInterval %v", o.ElectionTimeout,
+			o.HeartbeatInterval)
+	}
+	if o.Workers <= 0 {
+		o.Workers = runtime.GOMAXPROCS(0)
+	}
+	if o.MaxInflightBytes <= 0 {
+		o.MaxInflightBytes = 64 << 20
+	}
+	if o.MaxUnstoredBytes <= 0 {
+		o.MaxUnstoredBytes = 256 << 20
+	}
+	o.MaxInflightBytes = max(o.MaxInflightBytes, maxSizePerMsg) // raft refuses less
+	o.Policy.complete()
+	return vfs.MkdirAllSync(o.FS, o.Dir)
+}
+
+func (p *Policy) complete() {
+	if p.ThresholdEntries == 0 {
+		p.ThresholdEntries = 10_000
+	}
+	if p.ThresholdBytes == 0 {
+		p.ThresholdBytes = 64 << 20
+	}
+	if p.KeepEntries == 0 {
+		p.KeepEntries = int64(defaultKeepEntries(p.ThresholdEntries))
+	}
+	p.KeepEntries = max(p.KeepEntries, 0)
+	if p.HoldBytes == 0 {
+		p.HoldBytes = 64 << 20
+	}
+	if p.MaxConcurrent <= 0 {
+		p.MaxConcurrent = 2
+	}
+}
+
+func (h *Host) tickLoop() {
+	t := time.NewTicker(h.opt.HeartbeatInterval)
+	defer t.Stop()
+	for {
+		select {
+		case now := <-t.C:
+			h.sendBeats(now)
+			h.leaveWhileFull(now)
+			h.ticking.tick(now)
+			h.opt.Log.Nudge()
+		case <-h.ctx.Done():
+			return
+		}
+	}
+}
+
+func (h *Host) watchLog() {
+	select {
+	case <-h.opt.Log.Failed():
+		h.opt.Events.Fatal(h.opt.Log.Err())
+	case <-h.ctx.Done():
+	}
+}

@@ -1,0 +1,85 @@
+package raftgroup
+
+import (
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/invariant"
+)
+
+// logPressure is the raftlog's latest request for room: this replica's entries keep its oldest file.
+// While it is active, pins hold no log. If it is urgent, followers and the checkpoint hold none either.
+type logPressure struct {
+	until time.Time
+	// upTo is the last entry in the file that must become free.
+	upTo   ident.Index
+	urgent bool
+}
+
+// pressureLasts is how long a request of the raftlog is active. The raftlog repeats it.
+const pressureLasts = 10 * time.Second
+
+func (p *logPressure) active() bool { return !time.Now().After(p.until) }
+
+// trim deletes the log behind the checkpoint, but no entry that raft does not know as applied (correctness rule 10).
+// Then it removes the files that only these entries kept.
+func (r *raftCore) trim() {
+	if r.ended() || r.ckpt == nil {
+		return
+	}
+	kept := r.keptFiles()
+	if r.ckpt.index >= r.st.first {
+		r.trimEntries(slices.Max(append(kept, 0)))
+	}
+	if slices.ContainsFunc(kept, func(last ident.Index) bool { return last < r.st.first }) {
+		r.removeKeptFiles()
+	}
+}
+
+// trimEntries is the first part of trim. The entries up to keptFor keep a dropped file, so they stay only for a
+// follower or a transfer that needs them.
+func (r *raftCore) trimEntries(keptFor ident.Index) {
+	in := trimInput{
+		Checkpoint: r.ckpt.index, Applied: ident.Index(r.rn.BasicStatus().Applied), First: r.st.first,
+		KeepEntries: uint64(r.h.opt.Policy.KeepEntries), KeepBytes: keepBytes,
+		HoldBytes: r.h.opt.Policy.HoldBytes, Bytes: r.bytesBetween(),
+	}
+	pressed := r.pressure.active()
+	urgent := pressed && r.pressure.urgent
+	if short := r.h.opt.ShortOfSpace; keptFor > 0 && short != nil && short() {
+		pressed, urgent = true, true // rule O14
+	}
+	in.Yield = keptFor
+	switch {
+	case urgent:
+		in.KeepEntries = 0
+	case pressed:
+		in.Yield = max(in.Yield, r.pressure.upTo)
+	}
+	if r.role == raft.StateLeader && !urgent {
+		for _, f := range r.followers() {
+			if f.Full && f.Match < r.ckpt.index && r.ckpt.size < in.Bytes(f.Match, r.ckpt.index) {
+				in.KeepEntries = 0 // a full disk takes no entries, but perhaps the snapshot, which is smaller
+				continue
+			}
+			in.Followers = append(in.Followers, trimFollower{Alive: f.Alive, Match: f.Match})
+		}
+	}
+	if !pressed {
+		in.Pinned = r.h.opt.Server.Live(r.spec.Group)
+	}
+	to := trimTo(in)
+	if to < r.st.first {
+		return
+	}
+	if err := r.st.trimmed(to); err != nil {
+		r.log.Warn("log not trimmed", "index", to, "err", err)
+		return
+	}
+	invariant.Point("raftgroup.trim")
+	r.h.opt.Log.Trim(r.spec.Replica, to)
+	r.unpublished.status = true
+}

@@ -1,0 +1,271 @@
+package raftgroup
+
+import (
+	"fmt"
+	"runtime/debug"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/invariant"
+)
+
+// passGroups is the number of replicas after which a worker sends its messages: more make
+// fuller frames, fewer make a shorter wait.
+const passGroups = 32
+
+// run gives each replica its turn and sends their messages.
+func (o *outbox) run(rs []raftTurn) {
+	for i, r := range rs {
+		r.pass(o)
+		if (i+1)%passGroups == 0 {
+			o.flush()
+		}
+	}
+	o.flush()
+}
+
+// pass is one turn of a replica on its raft worker: it steps everything in the inbox, then hands on the results of
+// raft (handleReady).
+//
+// Proposals come first: no Ready waits at that moment, so r.last is exact and gives each proposal its index.
+func (r *raftSide) pass(o *outbox) {
+	in := r.toRaft.take()
+	defer in.recycle()
+	defer func() {
+		if p := recover(); p != nil {
+			r.quarantineAfterPanic(p)
+			in.refuse(r.toRaft.closedError())
+		}
+	}()
+	if r.ended() {
+		in.refuse(r.toRaft.closedError())
+		for i := range in.local {
+			r.stepLocal(o, &in.local[i])
+		}
+		return
+	}
+	r.handover.returnHeld(in)
+	if !in.now.IsZero() {
+		r.now = in.now
+	}
+	if r.idling.wakeIfNeeded(o, in) {
+		r.slowTick(o)
+	}
+	if len(in.props)+len(in.reads)+len(in.local) > 0 || in.flags&^(flagPeers|flagRecheck) != 0 {
+		r.idle.ticks = 0
+	}
+	if len(in.props)+len(in.reads) > 0 {
+		r.idle.answered = r.idle.answered[:0]
+	}
+	r.answers.probe, r.answers.skipHeartbeats = false, false
+	r.stepProposals(in.props)
+	reads := in.reads
+	in.reads = nil
+	r.reads.step(reads)
+	for i := range in.items {
+		r.stepItem(o, &in.items[i])
+	}
+	for i := range in.local {
+		r.stepLocal(o, &in.local[i])
+	}
+	if in.flags != 0 || in.ticks > 0 {
+		r.stepClock(o, in)
+	}
+	r.confirmForReaders()
+	r.handleReady(o)
+	r.finishPass(o, in)
+}
+
+// refuse answers the proposals and reads left in a closed replica's inbox.
+func (in *inbox) refuse(err error) {
+	for _, p := range in.props {
+		if p.w != nil {
+			p.w.Applied(0, 0, nil, err)
+		}
+	}
+	for _, q := range in.reads {
+		q.done(0, err)
+	}
+	in.props, in.reads = in.props[:0], in.reads[:0]
+}
+
+// quarantineAfterPanic quarantines the replica after a panic of raft or of this package's
+// own handling. A broken invariant ends the process instead.
+func (r *raftSide) quarantineAfterPanic(p any) {
+	if v, ok := p.(invariant.Violation); ok {
+		panic(v)
+	}
+	err, ok := p.(error)
+	if !ok {
+		err = fmt.Errorf("panic: %v", p)
+	}
+	r.log.Error("raft worker panicked", "err", err, "stack", string(debug.Stack()))
+	// Raft panics if durable state contradicts the group's.
+	r.quarantinePermanently(fmt.Errorf("group %d replica %d: %w", r.spec.Group, r.spec.Replica, err))
+}
+
+// stepLocal handles an event of this node's storage or apply worker.
+func (r *raftSide) stepLocal(o *outbox, ev *localEvent) {
+	if r.ended() {
+		if ev.fn != nil {
+			ev.fn(r, o)
+		}
+		return
+	}
+	if ev.durable != nil {
+		r.durable = *ev.durable
+	}
+	if ev.conf != nil {
+		r.confChanged(o, ev.conf)
+	}
+	if ev.install != nil {
+		r.install.recorded(o, ev.install)
+	}
+	if f := ev.failure; f != nil {
+		r.fail(f)
+	}
+	if ev.fn != nil {
+		ev.fn(r, o)
+	}
+	for _, m := range ev.responses {
+		if m.GetTo() == uint64(r.spec.Replica) {
+			_ = r.rn.Step(m) // an error means that the message no longer matters
+		} else {
+			r.route(o, m)
+		}
+	}
+	r.unpublished.indexes = true
+}
+
+// stepItem handles an item of a peer's frame.
+func (r *raftSide) stepItem(o *outbox, it *item) {
+	if r.ended() || !r.admit(it) {
+		return
+	}
+	r.idling.noteActivity(it)
+	switch it.kind {
+	case itemMessage:
+		r.stepMessage(o, it.msg)
+	case itemOffer:
+		r.install.takeOffer(o, it)
+	case itemStatus:
+		r.offers.transferStatus(it)
+	case itemQuiesce:
+		r.idle.request = *it
+	}
+}
+
+// maxLearned bounds memberState.learned.
+const maxLearned = 64
+
+// admit returns false for an item whose sender is bound to another store. A sender that no configuration names passes,
+// and its answer goes to where it came from (correctness rule 19).
+func (r *raftSide) admit(it *item) bool {
+	known, ok := r.mem.find(it.from)
+	if !ok {
+		known, ok = r.learned[it.from]
+	}
+	if ok {
+		return known.Store.IsZero() || known.Store == it.src.store
+	}
+	if len(r.learned) >= maxLearned {
+		clear(r.learned)
+	}
+	r.learned[it.from] = Member{Replica: it.from, Node: it.src.node, Store: it.src.store}
+	return true
+}
+
+func (r *raftSide) stepMessage(o *outbox, m *pb.Message) {
+	switch m.GetType() { //nolint:exhaustive // the others need no care
+	case pb.MsgHeartbeat:
+		r.applyDelay.heartbeat = true
+		if ident.Index(m.GetCommit()) > r.last && r.quarantineIfLogLost(o, m) {
+			return
+		}
+	case pb.MsgTimeoutNow, pb.MsgVoteResp, pb.MsgPreVoteResp:
+		if r.state == StateHalted {
+			// a leader that hands over gives up after an election timeout and leads on; a halted candidate no longer
+			// wins
+			return
+		}
+	case pb.MsgReadIndex:
+		if r.hs.Commit < r.termStart && len(r.mem.voters()) == 1 {
+			return // as in reads.answered; the learner asks again
+		}
+		r.noteReadIndex(m.GetFrom())
+	case pb.MsgHeartbeatResp, pb.MsgAppResp:
+		r.noteAnswer(m)
+	case pb.MsgApp:
+		if !isSmall(m.GetEntries()) &&
+			(r.h.unstored.Load() > r.h.opt.MaxUnstoredBytes || r.lacksSpace(false) || r.files.needsSnapshot()) {
+			r.dropped.Add(1)
+			return
+		}
+		if m.GetTerm() >= uint64(r.hs.Term) {
+			r.noteCommitted(ident.Index(m.GetCommit()))
+		}
+	}
+	_ = r.rn.Step(m) // an error means that the message no longer matters
+}
+
+// isSmall reports whether a replica accepts entries on a full disk: without them no leader could begin, and no read
+// would finish.
+func isSmall(es []*pb.Entry) bool {
+	for _, e := range es {
+		if e.GetType() == pb.EntryNormal && len(e.GetData()) > smallEntry {
+			return false
+		}
+	}
+	return true
+}
+
+// quarantineIfLogLost handles the one message that makes raft panic: a leader of this term
+// or a later one remembers that this replica held more entries than it does. Its durable
+// state was lost, so it must never vote again under this id.
+func (r *raftSide) quarantineIfLogLost(o *outbox, m *pb.Message) bool {
+	r.handleReady(o) // entries of this pass count
+	if ident.Index(m.GetCommit()) <= r.last || m.GetTerm() < uint64(r.hs.Term) {
+		return false
+	}
+	r.quarantinePermanently(fmt.Errorf("%w: the leader remembers index %d as durable here, the log ends at %d",
+		ErrCorrupt, m.GetCommit(), r.last))
+	return true
+}
+
+// finishPass is the end of a pass: it draws the consequences of all steps and publishes them.
+func (r *raftSide) finishPass(o *outbox, in *inbox) {
+	if r.ended() {
+		return
+	}
+	r.campaign.forgetUnreachableLeader(o)
+	r.campaign.watchSuccession()
+	r.idling.goIdleIfAsked()
+	r.setAwaited()
+	if r.files.reported {
+		r.files.reportWait(o)
+	}
+	mayServe := r.role == raft.StateLeader && r.termStart > 0 && !r.dying.Load()
+	if mayServe && !r.serving.Load() && r.applied.Load() >= uint64(r.termStart) {
+		r.serving.Store(true)
+		r.unpublished.status = true
+	}
+	if len(in.items)+len(in.local)+len(in.props) > 0 {
+		r.updateProgress()
+	}
+	r.reads.finish()
+	r.announceLeader()
+	if r.lead != raft.None {
+		r.campaign.led = true
+	}
+	if r.unpublished.indexes && !r.unpublished.status {
+		r.publishChanges()
+	}
+	if r.unpublished.status {
+		r.publishStatus()
+	}
+	if r.idle.on {
+		r.resting.Store(true)
+	}
+}

@@ -1,0 +1,185 @@
+package raftlog
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"sort"
+
+	"chronik/internal/base/codec"
+	"chronik/internal/base/crc"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+)
+
+// Place is where whole blocks of an entry belong in a file of its replica: Data[From:From+Size] at byte At of File.
+// At and Size are multiples of vfs.BlockBytes. The blocks lie in the part of the entry that Entry.Sum covers.
+type Place struct {
+	Index ident.Index
+	// File is the path of an existing file, below the directory that has Options.Dir.
+	File       string
+	At         int64
+	From, Size uint32
+}
+
+func (p *Place) end() int64 { return p.At + int64(p.Size) }
+
+// reference is a place as a frame stores it, instead of the blocks. Its File is relative to the log's parent directory,
+// so that a data directory can be moved. summed and sum are those of the entry.
+type reference struct {
+	Place
+	summed, sum uint32
+}
+
+// referenceBytes is the size of a stored reference without the name of its file.
+const referenceBytes = 36
+
+// maxNameBytes bounds the name of a file in a reference.
+const maxNameBytes = 4096
+
+// isValid reports whether the reference fits an entry of size bytes, its blocks included.
+func (r *reference) isValid(size int64) bool {
+	aligned := r.At%vfs.BlockBytes == 0 && r.Size%vfs.BlockBytes == 0
+	inFile := r.At >= 0 && r.Size > 0 && r.end() > r.At
+	inEntry := int64(r.From)+int64(r.Size) <= size && size <= maxFrameBytes
+	summed := int64(r.summed) <= size && size-int64(r.summed) <= int64(r.From)
+	return aligned && inFile && inEntry && summed
+}
+
+// isName reports whether a reference may have this name of a file.
+func isName(name string) bool { return len(name) <= maxNameBytes && filepath.IsLocal(name) }
+
+func appendReferences(dst []byte, refs []reference) []byte {
+	be := binary.BigEndian
+	dst = be.AppendUint32(dst, uint32(len(refs)))
+	for i := range refs {
+		r := &refs[i]
+		dst = be.AppendUint64(dst, uint64(r.Index))
+		dst = be.AppendUint64(dst, uint64(r.At))
+		dst = be.AppendUint32(dst, r.From)
+		dst = be.AppendUint32(dst, r.Size)
+		dst = be.AppendUint32(dst, r.summed)
+		dst = be.AppendUint32(dst, r.sum)
+		dst = append(be.AppendUint32(dst, uint32(len(r.File))), r.File...)
+	}
+	return dst
+}
+
+// decodeReferences reads the section. decodeEntries checks each reference against its entry.
+func decodeReferences(r *codec.Reader) []reference {
+	n := r.U32("references")
+	if n == 0 || int64(n)*referenceBytes > int64(r.Len()) {
+		r.Fail(r.Offset(), "%d references in %d bytes", n, r.Len())
+		return nil
+	}
+	refs := make([]reference, n)
+	for i := range refs {
+		ref := &refs[i]
+		ref.Index, ref.At = ident.Index(r.U64("index")), int64(r.U64("position"))
+		ref.From, ref.Size = r.U32("start of the blocks"), r.U32("size of the blocks")
+		ref.summed, ref.sum = r.U32("summed bytes"), r.U32("checksum")
+		ref.File = string(r.Bytes32(maxNameBytes, "file"))
+		if !isName(ref.File) {
+			r.Fail(r.Offset(), "file %q", ref.File)
+		}
+	}
+	return refs
+}
+
+// between returns the references of the entries lo <= index <= hi. refs are ordered by index.
+func between(refs []reference, lo, hi ident.Index) []reference {
+	from := sort.Search(len(refs), func(k int) bool { return refs[k].Index >= lo })
+	to := from
+	for to < len(refs) && refs[to].Index <= hi {
+		to++
+	}
+	return refs[from:to]
+}
+
+// root is the directory to which the names in references are relative.
+func (o *Options) root() string { return filepath.Dir(filepath.Clean(o.Dir)) }
+
+// fill makes a stored entry whole: it reads the blocks to which r refers, and checks them (rule O11). A file that is
+// missing, too short or has other bytes is an ErrCorrupt.
+func (r *reference) fill(o *Options, e *Entry) error {
+	path := filepath.Join(o.root(), r.File)
+	bad := func(what string) error {
+		return &CorruptError{File: path, Offset: r.At, What: fmt.Sprintf("blocks of entry %d: %s", e.Index, what)}
+	}
+	f, err := o.FS.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return bad("the file is missing")
+	}
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }() // read only
+	_ = f.Prefetch(r.end(), maxRead) // a hint: readers go on with the next entries
+	data := make([]byte, len(e.Data)+int(r.Size))
+	copy(data, e.Data[:r.From])
+	copy(data[r.From+r.Size:], e.Data[r.From:])
+	switch err := vfs.ReadFullAt(f, data[r.From:r.From+r.Size], r.At); {
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return bad("the file ends")
+	case err != nil:
+		return fmt.Errorf("raftlog: %s: %w", path, err)
+	case crc.Sum(data[len(data)-int(r.summed):]) != r.sum:
+		return bad("wrong checksum")
+	}
+	e.Data = data
+	return nil
+}
+
+// places are the entries of a replica whose blocks lie outside the log, ordered by index. They are part of the log's
+// index, so they change only with durable frames.
+type places []Place
+
+// from returns the position of the first place with an index of at least i.
+func (ps places) from(i ident.Index) int {
+	return sort.Search(len(ps), func(k int) bool { return ps[k].Index >= i })
+}
+
+// replace makes refs the places of the entries lo <= index <= hi.
+func (ps places) replace(lo, hi ident.Index, refs []reference, root string) places {
+	fresh := make([]Place, len(refs))
+	for i := range refs {
+		fresh[i] = refs[i].Place
+		fresh[i].File = filepath.Join(root, refs[i].File)
+	}
+	return slices.Replace(ps, ps.from(lo), ps.from(hi+1), fresh...)
+}
+
+// lastIn returns the last place in a file, which is also the one that reaches furthest (rule O3). Without one, its
+// Index is 0.
+func (ps places) lastIn(file string) Place {
+	for _, p := range slices.Backward(ps) {
+		if p.File == file {
+			return p
+		}
+	}
+	return Place{}
+}
+
+// Places returns the places of the durable entries lo <= index < hi, ordered by index. The log has all other entries
+// whole.
+func (v *View) Places(lo, hi ident.Index) []Place {
+	v.r.mu.Lock()
+	defer v.r.mu.Unlock()
+	ps := v.r.places
+	if len(ps) == 0 {
+		return nil
+	}
+	return slices.Clone(ps[ps.from(lo):ps.from(hi)])
+}
+
+// LastIn returns the last entry with blocks in a file, 0 if there is none. The file must stay as long as there is one
+// (rule O2). Entries count until the record of their Trim is durable.
+func (v *View) LastIn(file string) ident.Index {
+	v.r.mu.Lock()
+	defer v.r.mu.Unlock()
+	return v.r.places.lastIn(file).Index
+}

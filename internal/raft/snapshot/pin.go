@@ -1,0 +1,467 @@
+package snapshot
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"slices"
+	"time"
+
+	crand "crypto/rand"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/invariant"
+	"chronik/internal/base/vfs"
+	"chronik/internal/raft/checkpoint"
+)
+
+// Pin is a lease on one checkpoint. Until it ends, its files stay readable, and the log after Point.Index
+// stays because the owner of the log asks Live.
+type Pin struct {
+	ID      uint64 // random: a node that knows it may read
+	Group   ident.GroupID
+	Replica ident.ReplicaID
+	To      ident.NodeID
+	Point   checkpoint.Point
+	Bytes   int64 // of all files, the checkpoint included
+	Files   int
+}
+
+// Offer returns the offer of the pin by node self.
+func (p *Pin) Offer(self ident.NodeID) Offer {
+	return Offer{
+		Group: p.Group, Index: p.Point.Index, Term: p.Point.Term, Bytes: p.Bytes, Files: p.Files,
+		Sources: []OfferSource{{Node: self, Pin: p.ID}},
+	}
+}
+
+// servedPin is the Server's side of a Pin. Fields below Pin are guarded by Server.mu, except files and done,
+// which never change.
+type servedPin struct {
+	Pin
+	dir    string
+	files  []pinnedFile
+	byName map[string]int
+	done   chan struct{} // closed when the pin ends
+
+	deadline time.Time
+	served   int64
+	budget   int64 // bytes after which reading does not renew the pin any more
+	slot     bool
+	wake     chan struct{} // closed when the slot is granted; nil while no request waits
+	waiters  int
+	asked    time.Time // last request
+	inflight int
+	ended    bool
+	opened   bool // by its receiver, which does not need the log after it
+	started  time.Time
+	attempts int // 0: unknown
+	meter    meter
+	man      *pinManifest // nil until asked for
+}
+
+type pinnedFile struct {
+	name string
+	size int64
+	f    vfs.File
+}
+
+func (p *servedPin) file(name string) *pinnedFile {
+	if i, ok := p.byName[name]; ok {
+		return &p.files[i]
+	}
+	return nil
+}
+
+// Pin opens the current checkpoint of a generation directory and all its files, for node to. The checkpoint
+// may be replaced at the same time.
+func (s *Server) Pin(group ident.GroupID, replica ident.ReplicaID, dir string, to ident.NodeID) (*Pin, error) {
+	p, err := s.pin(group, replica, dir, to, false)
+	if err != nil {
+		return nil, err
+	}
+	out := p.Pin
+	return &out, nil
+}
+
+// pin is Pin. opened is true if the receiver requested the pin.
+func (s *Server) pin(
+	group ident.GroupID, replica ident.ReplicaID, dir string, to ident.NodeID, opened bool,
+) (*servedPin, error) {
+	const tries = 8
+	var p *servedPin
+	var at string
+	var err error
+	for range tries {
+		// If a newer checkpoint is published just now, a file of the older one may be deleted before it is
+		// opened here. Then the next try reads the newer one.
+		p, at, err = openPin(s.opt.FS, dir)
+		if err == nil || !errors.Is(err, os.ErrNotExist) || errors.Is(err, checkpoint.ErrNoCheckpoint) {
+			break
+		}
+	}
+	if err == nil && p.Group != group {
+		err = errors.Join(fmt.Errorf("%w: checkpoint is of group %d", checkpoint.ErrCorrupt, p.Group), p.closeFiles())
+	}
+	if err != nil {
+		err = fmt.Errorf("pin group %d in %s: %w", group, dir, err)
+		if isDamage(err) {
+			s.reportDamage(replica, dir, at, err)
+		}
+		return nil, err
+	}
+	p.Replica, p.To, p.opened = replica, to, opened
+	if err := s.admit(p); err != nil {
+		return nil, errors.Join(fmt.Errorf("pin group %d in %s: %w", group, dir, err), p.closeFiles())
+	}
+	if opened {
+		s.endOpened(group, to, p.ID)
+	}
+	return p, nil
+}
+
+// openPin opens a checkpoint and its files. at is the file that caused err.
+func openPin(fs vfs.FS, dir string) (_ *servedPin, at string, err error) {
+	at = checkpoint.FileName
+	ck, err := checkpoint.Open(fs, dir)
+	if err != nil {
+		return nil, at, err
+	}
+	p := &servedPin{dir: dir, done: make(chan struct{}), byName: make(map[string]int, 1+len(ck.Files))}
+	add := func(name string, size int64, f vfs.File) {
+		p.byName[name] = len(p.files)
+		p.files = append(p.files, pinnedFile{name: name, size: size, f: f})
+		p.Bytes += size
+	}
+	add(checkpoint.FileName, ck.FileBytes, ck.Handle())
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, p.closeFiles())
+		}
+	}()
+	if n := manifestBytes(ck.Files) + manifestBytes([]checkpoint.DataFile{{
+		Name: checkpoint.FileName,
+		Size: ck.FileBytes,
+	}}); n > MaxManifestBytes {
+		return nil, at, fmt.Errorf("manifest: %w: %d bytes", checkpoint.ErrTooLarge, n)
+	}
+	for _, df := range ck.Files {
+		at = df.Name
+		f, err := fs.Open(path.Join(dir, df.Name))
+		if err != nil {
+			return nil, at, err
+		}
+		add(df.Name, df.Size, f)
+		st, err := f.Stat()
+		if err != nil {
+			return nil, at, err
+		}
+		if st.Size() < df.Size {
+			return nil, at, fmt.Errorf("%s: %w: %d bytes, its checkpoint says %d", path.Join(dir, df.Name),
+				checkpoint.ErrCorrupt, st.Size(), df.Size)
+		}
+	}
+	p.Group, p.Point, p.Pin.Files = ck.Group, ck.Point, len(p.files)
+	return p, checkpoint.FileName, nil
+}
+
+func (p *servedPin) closeFiles() error {
+	var err error
+	for _, f := range p.files {
+		err = errors.Join(err, f.f.Close())
+	}
+	return err
+}
+
+// admit gives p an id and a deadline. It refuses a pin above the limits.
+func (s *Server) admit(p *servedPin) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.closed:
+		return ErrClosed
+	case len(s.pins) >= s.opt.MaxPins:
+		return fmt.Errorf("%w: %d pins", ErrTooManyPins, len(s.pins))
+	case len(s.pins) > 0 && s.files+len(p.files) > s.opt.MaxPinnedFiles:
+		return fmt.Errorf("%w: %d files open", ErrTooManyPins, s.files)
+	}
+	for p.ID == 0 || s.pins[p.ID] != nil {
+		var b [8]byte
+		_, _ = crand.Read(b[:]) // never fails since Go 1.24
+		p.ID = binary.BigEndian.Uint64(b[:])
+	}
+	// Twice the state, and some retries of every chunk in flight.
+	p.budget = 2*p.Bytes + 64*ChunkBytes
+	s.pins[p.ID] = p
+	s.files += len(p.files)
+	s.renewLocked(p)
+	if p.opened {
+		p.deadline = time.Now().Add(min(firstRequest, s.opt.PinExpiry))
+		s.setTimerLocked()
+	}
+	return nil
+}
+
+// firstRequest is how long a pin that its receiver has opened waits for the first request. The receiver sends it at
+// once, unless it has given up before the answer came.
+const firstRequest = 10 * time.Second
+
+// Unpin ends a pin. It has no effect on a pin that has ended.
+func (s *Server) Unpin(id uint64) {
+	s.mu.Lock()
+	p := s.pins[id]
+	var files bool
+	if p != nil {
+		files = s.endLocked(p)
+	}
+	s.mu.Unlock()
+	if files {
+		s.closePinFiles(p)
+	}
+}
+
+// UnpinUnused ends a pin for which no request has come yet.
+func (s *Server) UnpinUnused(id uint64) {
+	s.mu.Lock()
+	p := s.pins[id]
+	unused := p != nil && p.started.IsZero()
+	s.mu.Unlock()
+	if unused {
+		s.Unpin(id)
+	}
+}
+
+// endLocked removes p from the Server's state. It returns true if the caller must close the files. Otherwise
+// the last request in flight closes them.
+func (s *Server) endLocked(p *servedPin) bool {
+	invariant.Check(!p.ended, "pin %016x ended twice", p.ID)
+	p.ended = true
+	close(p.done)
+	delete(s.pins, p.ID)
+	s.files -= len(p.files)
+	if i := slices.Index(s.queue, p); i >= 0 {
+		s.queue = slices.Delete(s.queue, i, i+1)
+	}
+	if p.slot {
+		p.slot = false
+		s.slots += sharesOf(p.Bytes)
+		s.grantLocked()
+	}
+	if len(s.pins) == 0 && s.timer != nil {
+		s.timer.Stop()
+		s.timer = nil
+	}
+	return p.inflight == 0
+}
+
+func (s *Server) closePinFiles(p *servedPin) {
+	if err := p.closeFiles(); err != nil { // harmless: they were only read
+		s.opt.Logger.Warn("Failed to close pinned files", "group", p.Group, "err", err)
+	}
+}
+
+// renew gives the pin a full lease: its receiver is alive but cannot make progress now.
+func (s *Server) renew(id uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.pins[id]
+	if p == nil {
+		return false
+	}
+	s.renewLocked(p)
+	return true
+}
+
+func (s *Server) renewLocked(p *servedPin) {
+	p.deadline = time.Now().Add(s.opt.PinExpiry)
+	if s.timer == nil && !s.closed {
+		s.timer = time.AfterFunc(s.opt.PinExpiry, s.expire)
+	}
+}
+
+// setTimerLocked has expire run at the next deadline.
+func (s *Server) setTimerLocked() {
+	var next time.Time
+	for _, p := range s.pins {
+		if next.IsZero() || p.deadline.Before(next) {
+			next = p.deadline
+		}
+	}
+	switch {
+	case s.timer == nil:
+	case next.IsZero(): // the next pin sets the timer again
+		s.timer.Stop()
+		s.timer = nil
+	default:
+		s.timer.Reset(time.Until(next))
+	}
+}
+
+// credit extends the lease by the time that n bytes take at the minimum rate, at most to the full lease. So
+// the lease of a slower receiver runs out in the end.
+func (s *Server) credit(p *servedPin, n int) {
+	s.bytesSent.Add(int64(n))
+	s.worked.Add(1)
+	now := time.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p.meter.add(now, int64(n))
+	p.served += int64(n)
+	if p.served > p.budget {
+		return
+	}
+	more := time.Duration(float64(n) / float64(s.opt.MinBytesPerSecond) * float64(time.Second))
+	p.deadline = p.deadline.Add(min(more, s.opt.PinExpiry))
+	if full := now.Add(s.opt.PinExpiry); p.deadline.After(full) {
+		p.deadline = full
+	}
+}
+
+// expire ends the pins whose lease is over and sets the timer for the next.
+func (s *Server) expire() {
+	type lapsed struct {
+		p      *servedPin
+		files  bool
+		served int64
+	}
+	var over []lapsed
+	s.mu.Lock()
+	now := time.Now()
+	for _, p := range s.pins {
+		if !p.deadline.After(now) {
+			over = append(over, lapsed{p: p})
+		}
+	}
+	for i := range over {
+		over[i].files, over[i].served = s.endLocked(over[i].p), over[i].p.served
+	}
+	s.setTimerLocked()
+	s.mu.Unlock()
+	for _, o := range over {
+		s.pinsLapsed.Add(1)
+		s.opt.Logger.Warn("Expired snapshot pin", "group", o.p.Group, "peer", o.p.To,
+			"index", o.p.Point.Index, "bytes", o.served)
+		if o.files {
+			s.closePinFiles(o.p)
+		}
+	}
+}
+
+// turn is the hold of a request on a pin.
+type turn struct {
+	*servedPin
+	waiting bool // there is no slot, and the files are not held
+}
+
+// acquire holds the files of a pin for one request. It waits a while for the pin's slot. nil means that there
+// is no such pin.
+func (s *Server) acquire(ctx context.Context, id uint64) *turn {
+	s.mu.Lock()
+	p := s.pins[id]
+	if p == nil {
+		s.mu.Unlock()
+		return nil
+	}
+	p.asked = time.Now()
+	if p.started.IsZero() {
+		p.started = p.asked
+	}
+	if !p.slot {
+		s.renewLocked(p) // it cannot make progress without a slot
+		if !slices.Contains(s.queue, p) {
+			s.queue = append(s.queue, p)
+		}
+		s.grantLocked()
+		if p.opened && !p.slot { // its receiver does not wait, because it has other sources
+			s.queue = slices.DeleteFunc(s.queue, func(q *servedPin) bool { return q == p })
+			s.mu.Unlock()
+			return &turn{servedPin: p, waiting: true}
+		}
+	}
+	if p.slot {
+		defer s.mu.Unlock()
+		return s.holdLocked(p)
+	}
+	if p.wake == nil {
+		p.wake = make(chan struct{})
+	}
+	wake := p.wake
+	p.waiters++
+	s.mu.Unlock()
+
+	timer := time.NewTimer(longPoll)
+	defer timer.Stop()
+	select {
+	case <-wake:
+	case <-p.done:
+	case <-ctx.Done():
+	case <-timer.C:
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p.waiters--
+	switch {
+	case p.ended:
+		return nil
+	case p.slot:
+		return s.holdLocked(p)
+	}
+	p.asked = time.Now()
+	return &turn{servedPin: p, waiting: true}
+}
+
+func (s *Server) holdLocked(p *servedPin) *turn {
+	if p.inflight >= maxInflight {
+		return &turn{servedPin: p, waiting: true}
+	}
+	p.inflight++
+	return &turn{servedPin: p}
+}
+
+// release ends the hold of a request. If the pin has ended, the last release closes its files.
+func (s *Server) release(p *servedPin) {
+	s.mu.Lock()
+	p.inflight--
+	invariant.Check(p.inflight >= 0, "pin %016x released too often", p.ID)
+	p.asked = time.Now()
+	last := p.ended && p.inflight == 0
+	s.mu.Unlock()
+	if last {
+		s.closePinFiles(p)
+	}
+}
+
+// grantLocked gives free slots to the pins in the queue, in order. A pin without recent requests loses its
+// place in the queue, and its slot if other pins wait.
+func (s *Server) grantLocked() {
+	now := time.Now()
+	idle := func(p *servedPin) bool {
+		return p.waiters == 0 && p.inflight == 0 && now.Sub(p.asked) >= slotIdle
+	}
+	s.queue = slices.DeleteFunc(s.queue, idle)
+	wanted := 0
+	for _, p := range s.queue {
+		wanted += sharesOf(p.Bytes)
+	}
+	if s.slots < wanted {
+		for _, p := range s.pins {
+			if p.slot && idle(p) {
+				p.slot = false
+				s.slots += sharesOf(p.Bytes)
+			}
+		}
+	}
+	for len(s.queue) > 0 && s.slots >= sharesOf(s.queue[0].Bytes) {
+		p := s.queue[0]
+		s.queue = s.queue[1:]
+		p.slot = true
+		s.slots -= sharesOf(p.Bytes)
+		if p.wake != nil {
+			close(p.wake)
+			p.wake = nil
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package snapshot
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
+)
+
+// TestThrottle: the rate of a group's snapshots is limited where they are sent and where they are received, as long as
+// the administrator wants it. Other groups are not limited.
+func TestThrottle(t *testing.T) {
+	const size, rate = 4 * mib, 256 << 10 // 16 s
+	var limit atomic.Int64
+	of := func(group ident.GroupID) Throttle {
+		return func(g ident.GroupID) int64 {
+			if g != group {
+				return 0
+			}
+			return limit.Load()
+		}
+	}
+	for _, tc := range []struct {
+		name          string
+		send, receive Throttle
+		ends          time.Duration // of the limit; 0: never
+		low, high     time.Duration
+	}{
+		{"sent", of(testGroup), nil, 0, 15 * time.Second, 20 * time.Second},
+		{"received", nil, of(testGroup), 0, 15 * time.Second, 20 * time.Second},
+		{"both", of(testGroup), of(testGroup), 0, 15 * time.Second, 24 * time.Second},
+		{"another group", of(testGroup + 1), of(testGroup + 1), 0, 0, time.Second},
+		{"sent for some time", of(testGroup), nil, 4 * time.Second, 4 * time.Second, 6 * time.Second},
+		{"received for some time", nil, of(testGroup), 4 * time.Second, 4 * time.Second, 6 * time.Second},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				g := newRig(t, tree{"0.log": testkit.Noise(1, size)}, "0.log")
+				s := NewServer(ServerOptions{FS: g.srcFS, Throttle: tc.send})
+				defer func() { testkit.NoErr(t, s.Close()) }()
+				g.wire.servers[sourceNode] = s
+				g.pin = testkit.Must(s.Pin(testGroup, testReplica, srcDir, sinkNode))
+				g.newReceiver(ReceiverOptions{Throttle: tc.receive})
+				limit.Store(rate)
+				if tc.ends > 0 {
+					time.AfterFunc(tc.ends, func() { limit.Store(0) })
+				}
+				start := time.Now()
+				g.check(g.fs, testkit.Must(g.fetch()).Dir)
+				if d := time.Since(start); d < tc.low || d > tc.high {
+					t.Errorf("took %s", d)
+				}
+			})
+		})
+	}
+}
+
+// TestThrottleOfCancelledTransfers: bytes that were asked for and never came do not delay the next transfer.
+func TestThrottleOfCancelledTransfers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newRig(t, tree{"0.log": testkit.Noise(1, 4*mib)}, "0.log")
+		g.newReceiver(ReceiverOptions{Throttle: func(ident.GroupID) int64 { return mib / 4 }})
+		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		defer cancel()
+		if _, err := g.recv.Fetch(ctx, g.offer(), g.opt, g.wire); err == nil {
+			t.Fatal("not throttled")
+		}
+		start := time.Now()
+		g.check(g.fs, testkit.Must(g.fetch()).Dir)
+		if d := time.Since(start); d < 15*time.Second || d > 17*time.Second {
+			t.Errorf("the next transfer took %s", d)
+		}
+	})
+}
+
+// TestThrottleIsNoStall: with the lowest rate, the transfer is slow, but it neither loses its pin nor ends for lack of
+// progress.
+func TestThrottleIsNoStall(t *testing.T) {
+	const size = 3 * mib // 48 s, which is longer than the expiry of the pin
+	for _, receive := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newRig(t, tree{"0.log": testkit.Noise(1, size)}, "0.log")
+			one := func(ident.GroupID) int64 { return 1 }
+			opt := ServerOptions{FS: g.srcFS, PinExpiry: 40 * time.Second}
+			if receive {
+				g.newReceiver(ReceiverOptions{Throttle: one})
+			} else {
+				opt.Throttle = one
+			}
+			s := NewServer(opt)
+			defer func() { testkit.NoErr(t, s.Close()) }()
+			g.wire.servers[sourceNode] = s
+			g.pin = testkit.Must(s.Pin(testGroup, testReplica, srcDir, sinkNode))
+			start := time.Now()
+			g.check(g.fs, testkit.Must(g.fetch()).Dir)
+			if d, want := time.Since(start), size/leastThrottle*time.Second; d < want-time.Second || d > want*3/2 {
+				t.Errorf("took %s, want %s", d, want)
+			}
+		})
+	}
+}

@@ -1,0 +1,105 @@
+package router
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/schema/registry"
+	"chronik/internal/security/audit"
+)
+
+// cluster implements registry.Cluster.
+type cluster struct {
+	Rights
+	*audit.Log
+	opt *Options
+}
+
+// topic returns the topic and its settings; nil if it does not exist.
+func (c cluster) topic() (*metadata.Topic, topicconfig.Values) {
+	img := c.opt.Metadata.Image()
+	t := img.Topic(registry.Topic)
+	return t, c.opt.Settings(img, cmp.Or(t, &metadata.Topic{}))
+}
+
+func (c cluster) MaxRecord() int {
+	_, settings := c.topic()
+	return settings.MaxMessageBytes
+}
+
+func (c cluster) Findings() (findings []string) {
+	t, settings := c.topic()
+	if t != nil && len(t.Partitions) > 1 {
+		findings = append(findings, fmt.Sprintf("The topic %s has %d partitions, and the registry reads only the "+
+			"first.", t.Name, len(t.Partitions)))
+	}
+	if t != nil && !onlyCompacted(settings) {
+		findings = append(findings, fmt.Sprintf("Retention may remove schemas, because the topic %s lacks "+
+			"cleanup.policy=compact.", t.Name))
+	}
+	return findings
+}
+
+func onlyCompacted(settings topicconfig.Values) bool { return settings.Compact && !settings.Delete }
+
+// Prepare creates the topic, or corrects its policy (rule G16).
+func (c cluster) Prepare(ctx context.Context) error {
+	refuse := registry.NotPermitted.Errorf
+	t, settings := c.topic()
+	switch {
+	case !c.opt.Upgraded(): // an older leader would let producers write
+		return refuse("the registry writes only when all nodes are upgraded")
+	case t == nil:
+		return c.create(ctx)
+	case t.Copy.Live():
+		return refuse("the mirror %s still copies the topic %s: run 'chronik mirror promote' for it first",
+			t.Copy.Mirror, t.Name)
+	case len(t.Partitions) > 1:
+		return refuse("the topic %s has %d partitions, and the registry needs exactly one", t.Name, len(t.Partitions))
+	case onlyCompacted(settings):
+		return nil
+	}
+	res, err := c.opt.Submit(ctx, &metadata.AlterConfigs{Resources: []metadata.AlterResource{{
+		Type: metadata.ResourceTopic, Name: t.Name,
+		Ops: []metadata.ConfigAlterOp{{Name: "cleanup.policy", Op: metadata.OpSet, Value: new("compact")}},
+	}}})
+	if altered, ok := res.(*metadata.AlterConfigsResult); ok && altered.Resources[0].Err != nil {
+		return refuse("the topic %s cannot get cleanup.policy=compact: %v", t.Name, altered.Resources[0].Err)
+	}
+	return again(err)
+}
+
+// create creates the topic. It returns ErrAgain on success, because the request must now go to the topic's leader.
+func (c cluster) create(ctx context.Context) error {
+	if len(c.opt.Claims(ctx, []string{registry.Topic})) > 0 { // rule M21
+		return registry.NotPermitted.Errorf("a mirror is about to copy the topic %s", registry.Topic)
+	}
+	cmd := &metadata.CreateTopics{Topics: []metadata.NewTopic{registry.NewTopic(c.opt.Replication)}}
+	for _, b := range c.opt.Metadata.Image().Brokers() {
+		if !c.opt.Alive(b.Node) {
+			cmd.Avoid = append(cmd.Avoid, b.Node)
+		}
+	}
+	res, err := c.opt.Submit(ctx, cmd)
+	if err != nil {
+		return again(err)
+	}
+	created, ok := res.(*metadata.CreateTopicsResult)
+	if ok && created.Topics[0].Err != nil && created.Topics[0].Err.Code != kerr.TopicAlreadyExists.Code {
+		return fmt.Errorf("the topic cannot be created: %w", created.Topics[0].Err)
+	}
+	return registry.ErrAgain
+}
+
+// again marks the error of a metadata command. Both commands may be repeated, and the request has had no effect yet.
+func again(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %s", registry.ErrAgain, err.Error())
+}

@@ -1,0 +1,160 @@
+package audit
+
+import (
+	"bytes"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/goleak"
+
+	"chronik/internal/security/acl"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+var client = &acl.Client{Listener: "main", Addr: netip.MustParseAddr("10.0.0.9"), User: "a"}
+
+func reads(topic string) acl.Question {
+	return acl.Question{Principal: "User:a", Host: client.Addr, Operation: acl.Read, Resource: acl.Topic, Name: topic}
+}
+
+// Equal refusals give one line at once, and then one line a minute with their number.
+func TestEqualRefusals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out bytes.Buffer
+		l := New(slog.New(slog.NewTextHandler(&out, nil)))
+		lines := func(want ...string) {
+			t.Helper()
+			synctest.Wait()
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			got := strings.Split(strings.TrimSuffix(out.String(), "\n"), "\n")
+			if out.Len() == 0 {
+				got = nil
+			}
+			if len(got) != len(want) {
+				t.Fatalf("%d lines, want %d:\n%s", len(got), len(want), out.String())
+			}
+			for i := range want {
+				if !strings.Contains(got[i], want[i]) {
+					t.Errorf("line %q, want %q", got[i], want[i])
+				}
+			}
+			out.Reset()
+		}
+		denied := acl.ACL{
+			Resource:   acl.Topic,
+			Name:       "ord",
+			Pattern:    acl.Prefixed,
+			Principal:  "User:a",
+			Host:       "*",
+			Operation:  acl.Read,
+			Permission: acl.Deny,
+		}
+		for range 5 {
+			l.Refused(client, reads("orders"), acl.Decision{By: &denied}, true)
+		}
+		lines(`audit=true principal=User:a addr=10.0.0.9 listener=main operation=Read resource=Topic name=orders enforced=true by="Deny User:a Read Topic ord (prefix)" count=1`)
+		time.Sleep(period + time.Second)
+		lines("count=4")
+		time.Sleep(3 * period)
+		lines()
+		l.Refused(client, reads("orders"), acl.Decision{}, true)
+		l.Refused(client, reads("orders"), acl.Decision{}, false)
+		lines(`by="no ACL" count=1`, "enforced=false")
+		for range 3 {
+			l.LoginFailed(client, "b", "PLAIN", "wrong password")
+		}
+		lines("user=b mechanism=PLAIN")
+		time.Sleep(2 * period)
+		lines("count=2")
+	})
+}
+
+// A node that stops writes the counts of this minute. After that, its log gets no line from a timer.
+func TestClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out bytes.Buffer
+		l := New(slog.New(slog.NewTextHandler(&out, nil)))
+		for range 4 {
+			l.Refused(client, reads("orders"), acl.Decision{}, true)
+		}
+		l.Close()
+		if !strings.Contains(out.String(), "count=3") {
+			t.Errorf("the count is missing: %s", out.String())
+		}
+		l.Refused(client, reads("orders"), acl.Decision{}, true)
+		before := out.String()
+		time.Sleep(3 * period)
+		synctest.Wait()
+		if out.String() != before {
+			t.Errorf("a line after the end: %s", strings.TrimPrefix(out.String(), before))
+		}
+	})
+}
+
+// A client asks for very many names: lines, memory and the length of a line stay bounded.
+func TestManyRefusals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out bytes.Buffer
+		l := New(slog.New(slog.NewTextHandler(&out, nil)))
+		for i := range 3 * maxLines {
+			l.Refused(client, reads(fmt.Sprint("a\nlevel=INFO msg=fake", i, strings.Repeat("x", 30_000))),
+				acl.Decision{}, true)
+		}
+		time.Sleep(period + time.Second)
+		synctest.Wait()
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if n := strings.Count(out.String(), "\n"); n != maxLines+1 ||
+			!strings.Contains(out.String(), fmt.Sprint("count=", 2*maxLines)) {
+			t.Errorf("%d lines, the last is %s", n,
+				out.String()[strings.LastIndex(strings.TrimSpace(out.String()), "\n"):])
+		}
+		if out.Len() > maxLines*1000 || len(l.events.known) != maxEvents || l.events.order.Len() != maxEvents {
+			t.Errorf("%d bytes, %d and %d events", out.Len(), len(l.events.known), l.events.order.Len())
+		}
+	})
+}
+
+// The list of refusals has those that an operator still has to decide about.
+func TestDenied(t *testing.T) {
+	l := New(slog.New(slog.DiscardHandler))
+	l.Refused(client, reads("orders"), acl.Decision{}, false)
+	l.Refused(client, reads("bills"), acl.Decision{}, false)
+	l.Refused(client, reads("orders"), acl.Decision{}, false)
+	l.LoginFailed(client, "b", "PLAIN", "wrong password")
+	got := l.Denied(acl.New(nil, nil))
+	if len(got) != 2 || got[0].Name != "orders" || got[1].Name != "bills" {
+		t.Fatalf("%+v", got)
+	}
+	if got[0].Count != 2 || got[0].Last.Before(got[1].Last) {
+		t.Errorf("%+v", got)
+	}
+	allowed := acl.ACL{
+		Resource:   acl.Topic,
+		Name:       "orders",
+		Pattern:    acl.Literal,
+		Principal:  "User:a",
+		Host:       "*",
+		Operation:  acl.Read,
+		Permission: acl.Allow,
+	}
+	if got := l.Denied(acl.New([]acl.ACL{allowed}, nil)); len(got) != 1 || got[0].Name != "bills" {
+		t.Errorf("after the ACL was added: %+v", got)
+	}
+	// An idempotent producer needs the right to write to any topic.
+	idempotent := reads(acl.ClusterName)
+	idempotent.Operation, idempotent.Resource = acl.IdempotentWrite, acl.Cluster
+	l.Refused(client, idempotent, acl.Decision{}, false)
+	writes := allowed
+	writes.Operation = acl.Write
+	if got := l.Denied(acl.New([]acl.ACL{allowed, writes}, nil)); len(got) != 1 || got[0].Name != "bills" {
+		t.Errorf("after the ACL for producers was added: %+v", got)
+	}
+}

@@ -1,0 +1,183 @@
+package audit
+
+import (
+	"container/list"
+	"iter"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"chronik/internal/security/acl"
+)
+
+// kind is the kind of an event.
+type kind int8
+
+const (
+	refused kind = iota
+	loginFailed
+)
+
+// event identifies equal events.
+type event struct {
+	kind      kind
+	principal string // the user's name after a failed login
+	addr      netip.Addr
+	listener  string
+	operation acl.Operation
+	resource  acl.Resource
+	name      string // the mechanism of a failed login
+	reason    string
+	enforced  bool
+}
+
+// entry is an event with its repetitions.
+type entry struct {
+	event
+	by          *acl.ACL
+	first, last time.Time
+	count       int
+	// written is the time of the last line. repeated counts the events since then.
+	written  time.Time
+	repeated int
+}
+
+// events are the last different events. The one that happened last is in front.
+type events struct {
+	order *list.List // of *entry
+	known map[event]*list.Element
+}
+
+func newEvents() events { return events{list.New(), map[event]*list.Element{}} }
+
+// makeRoom removes the event that has not happened for the longest time, if there are too many. It returns the number
+// of its repetitions that no line has counted.
+func (s *events) makeRoom() int {
+	if s.order.Len() < maxEvents {
+		return 0
+	}
+	r := s.order.Remove(s.order.Back()).(*entry)
+	delete(s.known, r.event)
+	return r.repeated
+}
+
+// seen counts an event and returns its entry.
+func (s *events) seen(e event, now time.Time) *entry {
+	at := s.known[e]
+	if at == nil {
+		e = e.clone()
+		at = s.order.PushFront(&entry{event: e, first: now})
+		s.known[e] = at
+	}
+	s.order.MoveToFront(at)
+	r := at.Value.(*entry)
+	r.last = now
+	r.count++
+	return r
+}
+
+// all returns the entries, the latest first.
+func (s *events) all() iter.Seq[*entry] {
+	return func(yield func(*entry) bool) {
+		for at := s.order.Front(); at != nil; at = at.Next() {
+			if !yield(at.Value.(*entry)) {
+				return
+			}
+		}
+	}
+}
+
+// clone copies the texts, because those of a request are only valid until its end.
+func (e event) clone() event {
+	for _, text := range []*string{&e.principal, &e.listener, &e.name, &e.reason} {
+		*text = strings.Clone(*text)
+	}
+	return e
+}
+
+// maxText is the length to which texts of clients are cut. Names of topics have at most 249 bytes.
+const maxText = 256
+
+func cut(text string) string {
+	if len(text) <= maxText {
+		return text
+	}
+	return strings.ToValidUTF8(text[:maxText], "") + "…"
+}
+
+func addrText(a netip.Addr) string {
+	if !a.IsValid() {
+		return "local"
+	}
+	return a.String()
+}
+
+func byText(by *acl.ACL) string {
+	if by == nil {
+		return "no ACL"
+	}
+	return by.String()
+}
+
+// Refusal is a kind of access that the ACLs do not allow, with the number of times that a client has asked for it.
+type Refusal struct {
+	Principal string    `json:"principal"`
+	Address   string    `json:"address"`
+	Listener  string    `json:"listener"`
+	Operation string    `json:"operation"`
+	Resource  string    `json:"resource"`
+	Name      string    `json:"name"`
+	Enforced  bool      `json:"enforced"` // false: the client got it anyway
+	By        string    `json:"by"`
+	Count     int       `json:"count"`
+	First     time.Time `json:"first"`
+	Last      time.Time `json:"last"`
+}
+
+// isSettled reports whether the rules allow the access now, or another one that is enough for the same requests.
+func isSettled(rules *acl.Rules, q acl.Question) bool {
+	other := q
+	switch {
+	case q.Name == "": // any resource is enough
+		return rules.DecideAny(q).Allowed
+	case rules.Decide(q).Allowed:
+		return true
+	case q.Operation == acl.IdempotentWrite:
+		other.Operation, other.Resource = acl.Write, acl.Topic
+		return rules.DecideAny(other).Allowed
+	case q.Operation == acl.Create:
+		other.Resource, other.Name = acl.Cluster, acl.ClusterName
+		return rules.Decide(other).Allowed
+	}
+	return false
+}
+
+// Denied returns the last refusals that these rules still refuse, the latest first.
+func (l *Log) Denied(rules *acl.Rules) []Refusal {
+	if l == nil {
+		return []Refusal{}
+	}
+	l.mu.Lock()
+	var all []entry
+	for r := range l.events.all() {
+		if r.kind == refused {
+			all = append(all, *r)
+		}
+	}
+	l.mu.Unlock()
+	all = slices.DeleteFunc(all, func(r entry) bool {
+		return isSettled(rules, acl.Question{
+			Principal: r.principal, Host: r.addr, Operation: r.operation, Resource: r.resource, Name: r.name,
+		})
+	})
+	list := make([]Refusal, len(all))
+	for i := range all {
+		r := &all[i]
+		list[i] = Refusal{
+			r.principal, addrText(r.addr), r.listener, r.operation.String(), r.resource.String(), r.name, r.enforced,
+			byText(r.by), r.count, r.first, r.last,
+		}
+	}
+	return list
+}

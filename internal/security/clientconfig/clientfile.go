@@ -1,0 +1,272 @@
+package clientconfig
+
+import (
+	"cmp"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/textfile"
+)
+
+// The mechanisms of SASL that a file can name.
+const (
+	Plain       = "PLAIN"
+	ScramSHA256 = "SCRAM-SHA-256"
+	ScramSHA512 = "SCRAM-SHA-512"
+	OAuthBearer = "OAUTHBEARER"
+	AWSMSKIAM   = "AWS_MSK_IAM"
+)
+
+var mechanisms = []string{ScramSHA512, ScramSHA256, Plain, OAuthBearer, AWSMSKIAM}
+
+// mechanismOfModule has the classes of sasl.jaas.config that belong to only one mechanism.
+var mechanismOfModule = map[string]string{
+	"PlainLoginModule": Plain, "OAuthBearerLoginModule": OAuthBearer, "IAMLoginModule": AWSMSKIAM,
+}
+
+// File has the settings of a client.
+type File struct {
+	Path string
+	// Bootstrap is the addresses of brokers, separated by commas. It may be empty.
+	Bootstrap string
+	// TLS is nil for connections without TLS.
+	TLS *tls.Config
+	// CA is the path of the file with the CAs. It is empty if the file names none, or contains them itself.
+	CA string
+	// Mechanism is empty if the client does not log in.
+	Mechanism string
+	User      string
+	Password  string
+	// TokenFile has the token for OAuthBearer. It is read at each login, because tokens end soon.
+	TokenFile string
+	// Extensions go with the token (KIP-342). Confluent Cloud needs some.
+	Extensions map[string]string
+	// AWSProfile names the keys for AWSMSKIAM in the shared credentials file. It may be empty.
+	AWSProfile string
+
+	found properties // for the settings of a schema registry, which are read when they are needed
+
+	once sync.Once
+	http *http.Client
+}
+
+// Read reads the file at path. Errors name the file and the line, and never contain a password.
+func Read(path string) (*File, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, hint.With(fmt.Errorf("cannot read the client file: %w", err), "--client or CHRONIK_CLIENT names it")
+	}
+	text, err := textfile.Decode(data)
+	if at := (*textfile.LineError)(nil); errors.As(err, &at) {
+		return nil, hint.With(fmt.Errorf("%s:%d: %w", path, at.Line, at.Err), "save the file as UTF-8")
+	}
+	found, err := parse(string(text))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	r := &reader{f: &File{Path: path, found: found}, found: found}
+	if err := r.read(); err != nil {
+		return nil, err
+	}
+	return r.f, nil
+}
+
+// reader turns properties into a File.
+type reader struct {
+	f     *File
+	found properties
+	// prefix is the beginning that the names have in the file, and not in found.
+	prefix string
+}
+
+// errorf returns an error about the property name, with its line.
+func (r *reader) errorf(name, advice, format string, args ...any) error {
+	place := r.f.Path
+	if p, ok := r.found[name]; ok {
+		place = fmt.Sprintf("%s:%d", place, p.line)
+	}
+	return hint.With(fmt.Errorf("%s: %s: %w", place, r.prefix+name, fmt.Errorf(format, args...)), advice)
+}
+
+// text returns the first of the named properties that exists, without quotes around it, and its name.
+func (r *reader) text(names ...string) (value, name string, err error) {
+	for _, name := range names {
+		if p, ok := r.found[name]; ok {
+			value, err := config.Plain(p.value)
+			if err != nil {
+				return "", name, r.errorf(name, "", "%w", err)
+			}
+			return value, name, nil
+		}
+	}
+	return "", names[0], nil
+}
+
+func (r *reader) read() (err error) {
+	if r.f.Bootstrap, _, err = r.text("bootstrap.servers", "metadata.broker.list"); err != nil {
+		return err
+	}
+	protocol, _, err := r.text("security.protocol")
+	if err != nil {
+		return err
+	}
+	useTLS, useSASL := false, false
+	switch strings.ToUpper(protocol) {
+	case "", "PLAINTEXT":
+	case "SSL":
+		useTLS = true
+	case "SASL_PLAINTEXT":
+		useSASL = true
+	case "SASL_SSL":
+		useTLS, useSASL = true, true
+	default:
+		return r.errorf("security.protocol", "", "%s: want SASL_SSL, SSL, SASL_PLAINTEXT or PLAINTEXT", protocol)
+	}
+	if protocol == "" {
+		for _, name := range []string{
+			"sasl.jaas.config", "sasl.username", "sasl.mechanism", "ssl.truststore.location", "ssl.ca.location",
+		} {
+			if _, ok := r.found[name]; ok { // other clients would connect in plaintext, which is never meant
+				return r.errorf("security.protocol", "usually it is security.protocol=SASL_SSL",
+					"it is missing, but there is %s", name)
+			}
+		}
+	}
+	if useTLS {
+		if err := r.readTLS(); err != nil {
+			return err
+		}
+	}
+	if useSASL {
+		return r.readLogin()
+	}
+	return nil
+}
+
+// readLogin reads the settings of SASL.
+func (r *reader) readLogin() error {
+	l, err := r.readCredentials()
+	if err != nil {
+		return err
+	}
+	mechanism, name, err := r.text("sasl.mechanism", "sasl.mechanisms")
+	if err != nil {
+		return err
+	}
+	mechanism = strings.ToUpper(mechanism)
+	if mechanism == "" {
+		mechanism = mechanismOfModule[l.module]
+	}
+	if mechanism == "" {
+		mechanism = ScramSHA512
+	}
+	if !slices.Contains(mechanisms, mechanism) {
+		return r.errorf(name, "", "%s: want one of %s", mechanism, strings.Join(mechanisms, ", "))
+	}
+	r.f.Mechanism = mechanism
+	switch {
+	case mechanism == OAuthBearer:
+		return cmp.Or(r.readToken(), r.readExtensions(l))
+	case mechanism == AWSMSKIAM:
+		return r.readMSK(l)
+	case r.f.User == "":
+		return r.errorf("sasl.jaas.config",
+			`it is org.apache.kafka.common.security.scram.ScramLoginModule required username="…" password="…"; or set sasl.username and sasl.password`,
+			"there is no user name")
+	case r.f.Password == "":
+		return r.errorf("sasl.jaas.config", "", "there is no password for the user %s", r.f.User)
+	}
+	return nil
+}
+
+// readCredentials reads the user and the password from the setting of Java, or from those of librdkafka.
+func (r *reader) readCredentials() (login, error) {
+	jaas, name, err := r.text("sasl.jaas.config")
+	if err != nil {
+		return login{}, err
+	}
+	if jaas == "" {
+		r.f.User, _, err = r.text("sasl.username")
+		r.f.Password = r.found["sasl.password"].value // quotes belong to it, as in librdkafka
+		return login{}, err
+	}
+	l, err := parseLogin(jaas)
+	if err != nil {
+		return l, r.errorf(name, "", "%w", err)
+	}
+	r.f.User, r.f.Password = l.options["username"], l.options["password"]
+	return l, nil
+}
+
+func (r *reader) readToken() error {
+	const name = "sasl.oauthbearer.token.endpoint.url"
+	url, _, err := r.text(name)
+	if err != nil {
+		return err
+	}
+	path, ok := strings.CutPrefix(url, "file://")
+	if !ok || !strings.HasPrefix(path, "/") {
+		return r.errorf(name, "write the token to a file and name it: "+name+"=file:///path/of/token",
+			"chronik reads tokens only from a file")
+	}
+	r.f.TokenFile = path
+	return nil
+}
+
+// The forms of an extension's name and value (RFC 7628).
+var (
+	extensionName  = regexp.MustCompile(`^[A-Za-z]+$`)
+	extensionValue = regexp.MustCompile(`^[\x20-\x7e\t\r\n]+$`)
+)
+
+// readExtensions reads the SASL extensions from the options of Java's login, or from the setting of librdkafka.
+func (r *reader) readExtensions(l login) error {
+	text, setting, err := r.text("sasl.oauthbearer.extensions")
+	if err != nil {
+		return err
+	}
+	all := map[string]string{}
+	for _, pair := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' }) {
+		name, value, _ := strings.Cut(pair, "=")
+		all[strings.TrimSpace(name)] = strings.TrimSpace(value)
+	}
+	for option, value := range l.options {
+		if name, ok := strings.CutPrefix(option, "extension_"); ok {
+			all[name], setting = value, "sasl.jaas.config"
+		}
+	}
+	for name, value := range all {
+		if !extensionName.MatchString(name) || name == "auth" || !extensionValue.MatchString(value) {
+			return r.errorf(setting, "",
+				"the extension %q: want a name of letters other than auth, and a value in ASCII", name)
+		}
+	}
+	r.f.Extensions = all
+	return nil
+}
+
+// path returns the path of a file that a property names. A relative one begins in the working directory, as for other
+// clients, or in the directory of the client file.
+func (r *reader) path(name string) string {
+	if filepath.IsAbs(name) {
+		return name
+	}
+	if _, err := os.Stat(name); err == nil {
+		return name
+	}
+	beside := filepath.Join(filepath.Dir(r.f.Path), name)
+	if _, err := os.Stat(beside); err == nil {
+		return beside
+	}
+	return name
+}

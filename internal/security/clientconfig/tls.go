@@ -1,0 +1,138 @@
+package clientconfig
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"os"
+	"strings"
+
+	"chronik/internal/security/certs"
+)
+
+// readTLS reads the certificates. Without a CA, those of the system count, as for other clients.
+func (r *reader) readTLS() error {
+	r.f.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
+	if err := r.readCA(); err != nil {
+		return err
+	}
+	if err := r.readCertificate(); err != nil {
+		return err
+	}
+	algorithm, _, err := r.text("ssl.endpoint.identification.algorithm")
+	if err != nil {
+		return err
+	}
+	if _, set := r.found["ssl.endpoint.identification.algorithm"]; set &&
+		(algorithm == "" || strings.EqualFold(algorithm, "none")) {
+		ignoreNames(r.f.TLS)
+	}
+	verify, _, err := r.text("enable.ssl.certificate.verification")
+	if strings.EqualFold(verify, "false") {
+		r.f.TLS.InsecureSkipVerify, r.f.TLS.VerifyConnection = true, nil // the file asks for it
+	}
+	return err
+}
+
+// ignoreNames makes the client accept a certificate of its CA for another name.
+func ignoreNames(c *tls.Config) {
+	c.InsecureSkipVerify = true // VerifyConnection checks the rest
+	c.VerifyConnection = func(s tls.ConnectionState) error {
+		opts := x509.VerifyOptions{Roots: c.RootCAs, Intermediates: x509.NewCertPool()}
+		for _, cert := range s.PeerCertificates[1:] {
+			opts.Intermediates.AddCert(cert)
+		}
+		_, err := s.PeerCertificates[0].Verify(opts)
+		return err
+	}
+}
+
+// readCA reads the certificates of CAs, from the file itself or from another one.
+func (r *reader) readCA() error {
+	pool := x509.NewCertPool()
+	found, err := r.addCA(pool)
+	if found {
+		r.f.TLS.RootCAs = pool
+	}
+	return err
+}
+
+// addCA adds the CAs of the file to pool, and reports whether there are any.
+func (r *reader) addCA(pool *x509.CertPool) (bool, error) {
+	data, from, err := r.pem([]string{"ssl.truststore.certificates", "ssl.ca.pem"},
+		[]string{"ssl.truststore.location", "ssl.ca.location"})
+	if err != nil || data == nil {
+		return false, err
+	}
+	if !pool.AppendCertsFromPEM(data) {
+		cert, err := x509.ParseCertificate(data) // some tools save one certificate in this form
+		if err != nil {
+			return false, r.errorf(from, r.conversion(from, data), "it has no certificate in the PEM format")
+		}
+		pool.AddCert(cert)
+	}
+	return true, nil
+}
+
+// readCertificate reads the client's own certificate and its key.
+func (r *reader) readCertificate() error {
+	chain, from, err := r.pem([]string{"ssl.keystore.certificate.chain", "ssl.certificate.pem"},
+		[]string{"ssl.keystore.location", "ssl.certificate.location"})
+	if err != nil || chain == nil {
+		return err
+	}
+	key, keyFrom, err := r.pem([]string{"ssl.keystore.key", "ssl.key.pem"}, []string{"ssl.key.location"})
+	if err != nil {
+		return err
+	}
+	if key == nil {
+		key, keyFrom = chain, from // Java has both in one file
+	}
+	pair, err := certs.ParsePair(chain, key)
+	switch {
+	case errors.Is(err, certs.ErrEncrypted):
+		return r.errorf(keyFrom, "decrypt it into a file that only you can read: openssl pkey -in KEY -out NEW",
+			"chronik does not read encrypted keys")
+	case err != nil:
+		return r.errorf(from, r.conversion(from, chain), "%w", err)
+	}
+	r.f.TLS.Certificates = []tls.Certificate{*pair}
+	return nil
+}
+
+// pem returns the content of the first property that exists: the PEM text itself, or the file that the property names.
+// It also returns the property's name. The result is nil if there is none.
+func (r *reader) pem(inline, files []string) (data []byte, name string, err error) {
+	if text, name, err := r.text(inline...); err != nil || text != "" {
+		return []byte(text), name, err
+	}
+	path, name, err := r.text(files...)
+	if err != nil || path == "" || path == "probe" { // librdkafka's word for the certificates of the system
+		return nil, name, err
+	}
+	path = r.path(path)
+	if data, err = os.ReadFile(path); err != nil {
+		if errors.Is(err, os.ErrNotExist) {
+			return nil, name, r.errorf(name,
+				"a relative path begins in the working directory or beside the client file", "%w", err)
+		}
+		return nil, name, r.errorf(name, "", "%w", err)
+	}
+	if name == "ssl.truststore.location" || name == "ssl.ca.location" {
+		r.f.CA = path
+	}
+	return data, name, nil
+}
+
+// conversion returns advice for a file in one of Java's own formats.
+func (r *reader) conversion(name string, data []byte) string {
+	if !certs.IsStore(data) {
+		return ""
+	}
+	if strings.HasPrefix(name, "ssl.truststore") {
+		return "convert the store: keytool -exportcert -rfc -keystore STORE -alias NAME >ca.crt; then set " +
+			r.prefix + name + "=ca.crt and " + r.prefix + "ssl.truststore.type=PEM"
+	}
+	return "convert the store: openssl pkcs12 -in STORE -nodes -out client.pem; then set " + r.prefix + name +
+		"=client.pem and " + r.prefix + "ssl.keystore.type=PEM"
+}

@@ -1,0 +1,235 @@
+package admin
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"chronik/internal/security/acl"
+)
+
+// Access decides about requests with admin.security = "users". The same function decides about requests of Kafka
+// clients (A18).
+type Access interface {
+	// Login checks the certificate, password or token of a request. The error's text is for the client.
+	Login(ctx context.Context, c Credentials) (*acl.Client, error)
+	// May reports whether a client may do something with a resource.
+	May(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool
+	// Superuser reports whether a client is a superuser.
+	Superuser(c *acl.Client) bool
+	// OpenSession checks a password or a token. It returns a key that Login on this node accepts in their place.
+	OpenSession(ctx context.Context, c Credentials) (key string, client *acl.Client, err error)
+	// CloseSession ends a session, if it exists.
+	CloseSession(key string)
+}
+
+// Credentials are those of one request.
+type Credentials struct {
+	Addr netip.Addr
+	// CertUser is the user that the client's certificate names; empty without a certificate.
+	CertUser string
+	// Basic is set if there are a name and a password.
+	Basic          bool
+	User, Password string
+	Token          string
+	// Session is the key of a session of the web console.
+	Session string
+}
+
+// ErrNoLogin is the error of Access.Login without any credentials.
+var ErrNoLogin = errors.New("this port needs a login: a client certificate, a user with password, or a bearer token")
+
+const needsTLS = "admin.security is users: use https://, because a login needs TLS"
+
+// need is the right that a route needs.
+type need int
+
+const (
+	anybody   need = iota // also without TLS
+	loggedIn              // any login, if this address has logins
+	anyUser               // the route sends Kafka requests with the rights of the user
+	describe              // Describe Cluster
+	readTopic             // Describe Cluster, and Read on the topic that the parameter topic names
+	alter                 // Alter Cluster
+	superuser
+	administrator // a superuser; without logins at this address, a client that needs none for Kafka requests either
+)
+
+// guard refuses requests without the right.
+type guard struct {
+	access Access // nil: everything is allowed
+	user   func(*x509.Certificate) string
+	// stranger returns an error if Kafka clients from this address need a login.
+	stranger func(from netip.Addr, tls bool) error
+	names    []string // of the node
+}
+
+// allows reports whether the sender of a request has a right, and returns the sender. Otherwise it returns the status
+// and the text of the answer.
+func (g *guard) allows(r *http.Request, n need) (c *acl.Client, code int, reason string) {
+	if g.access == nil && (n == anyUser || n == administrator) {
+		return g.anonymous(r)
+	}
+	if g.access == nil || n == anybody {
+		return nil, http.StatusOK, ""
+	}
+	if r.TLS == nil {
+		return nil, http.StatusForbidden, needsTLS
+	}
+	by := g.credentials(r)
+	by.Session = sessionOf(r)
+	c, err := g.access.Login(r.Context(), by)
+	if err != nil {
+		return nil, http.StatusUnauthorized, err.Error()
+	}
+	if reason = g.lacks(c, r, n); reason != "" {
+		return nil, http.StatusForbidden, reason
+	}
+	return c, http.StatusOK, ""
+}
+
+// anonymous returns the client of a request without a login. It may do as much as a Kafka client without a login. A web
+// page that gives its own host name the address of this node must not read records through the browser of an operator
+// (see sameOrigin).
+func (g *guard) anonymous(r *http.Request) (c *acl.Client, code int, reason string) {
+	if fromBrowser(r) && !ownHost(g.names, r.Host) {
+		return nil, http.StatusForbidden, notOurName(r.Host)
+	}
+	c = &acl.Client{Listener: acl.MainListener, Addr: addrOf(r), TLS: r.TLS != nil}
+	if g.stranger != nil {
+		if err := g.stranger(c.Addr, c.TLS); err != nil {
+			return nil, http.StatusForbidden, err.Error()
+		}
+	}
+	return c, http.StatusOK, ""
+}
+
+// lacks returns the right that the client lacks; empty if it may send the request.
+func (g *guard) lacks(c *acl.Client, r *http.Request, n need) string {
+	may := func(op acl.Operation, typ acl.Resource, name string) bool { return g.access.May(c, op, typ, name) }
+	switch n {
+	case loggedIn, anyUser:
+	case describe:
+		if !may(acl.Describe, acl.Cluster, acl.ClusterName) {
+			return fmt.Sprintf("%s needs the operation Describe on the cluster", c.Principal())
+		}
+	case readTopic:
+		topic := r.URL.Query().Get("topic")
+		if !may(acl.Describe, acl.Cluster, acl.ClusterName) || !may(acl.Read, acl.Topic, topic) {
+			return fmt.Sprintf("%s needs the operations Describe on the cluster and Read on the topic", c.Principal())
+		}
+	case alter:
+		if !may(acl.Alter, acl.Cluster, acl.ClusterName) {
+			return fmt.Sprintf("%s needs the operation Alter on the cluster", c.Principal())
+		}
+	default:
+		if !g.access.Superuser(c) {
+			return fmt.Sprintf("%s is no superuser", c.Principal())
+		}
+	}
+	return ""
+}
+
+// addrOf returns the address of the sender; the zero value if it is unknown.
+func addrOf(r *http.Request) netip.Addr {
+	at, _ := netip.ParseAddrPort(r.RemoteAddr)
+	return at.Addr().Unmap()
+}
+
+func (g *guard) credentials(r *http.Request) Credentials {
+	c := Credentials{Addr: addrOf(r)}
+	if len(r.TLS.PeerCertificates) > 0 && g.user != nil {
+		c.CertUser = g.user(r.TLS.PeerCertificates[0])
+	}
+	c.User, c.Password, c.Basic = r.BasicAuth()
+	if kind, token, ok := strings.Cut(r.Header.Get("Authorization"), " "); ok && strings.EqualFold(kind, "Bearer") {
+		c.Token = strings.TrimSpace(token)
+	}
+	return c
+}
+
+// protect returns a handler that answers only requests with the right.
+func (g *guard) protect(n need, h http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		c, code, reason := g.allows(r, n)
+		if code == http.StatusUnauthorized {
+			askForLogin(w, r)
+		}
+		if code != http.StatusOK {
+			http.Error(w, reason, code)
+			return
+		}
+		h(w, r.WithContext(context.WithValue(r.Context(), userKey{}, c)))
+	}
+}
+
+type userKey struct{}
+
+// userOf returns the client that sent the request with this context. It is nil if the route needs no user.
+func userOf(ctx context.Context) *acl.Client {
+	c, _ := ctx.Value(userKey{}).(*acl.Client)
+	return c
+}
+
+// fromBrowser reports whether a web page may have caused a request. Every browser sends one of these.
+func fromBrowser(r *http.Request) bool {
+	return r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != "" ||
+		strings.HasPrefix(r.UserAgent(), "Mozilla/")
+}
+
+// sameOrigin refuses changes that a web page of another origin asks for through the browser of an operator (A19). A
+// page can give its own host name the address of this node. Then its origin looks right, so the name must also be one
+// of the node's. Requests of other programs pass.
+func sameOrigin(names []string, h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if reason := otherOrigin(names, r); reason != "" {
+			http.Error(w, reason, http.StatusForbidden)
+			return
+		}
+		h.ServeHTTP(w, r)
+	})
+}
+
+// otherOrigin returns the reason why sameOrigin refuses a request, or "".
+func otherOrigin(names []string, r *http.Request) string {
+	var origin http.CrossOriginProtection
+	safe := r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions
+	if !safe && origin.Check(r) != nil {
+		return "a web page of another origin may change nothing here"
+	}
+	if !safe && fromBrowser(r) && !ownHost(names, r.Host) {
+		return notOurName(r.Host)
+	}
+	return ""
+}
+
+func notOurName(host string) string {
+	return fmt.Sprintf("%q is not a name of this node: use its address, or set admin.advertised", host)
+}
+
+// ownHost reports whether the host of a request is an address, localhost or one of the names.
+func ownHost(names []string, host string) bool {
+	if h, _, err := net.SplitHostPort(host); err == nil {
+		host = h
+	}
+	host = strings.TrimSuffix(strings.Trim(host, "[]"), ".")
+	return net.ParseIP(host) != nil || strings.EqualFold(host, "localhost") ||
+		slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, host) })
+}
+
+// Disconnected is the answer of POST /v1/users/U/disconnect.
+type Disconnected struct {
+	Closed int `json:"closed"`
+	// Silent are the nodes that did not answer.
+	Silent []int32 `json:"silent"`
+}
+
+func disconnect(r *http.Request, src Source) (any, error) {
+	return src.Disconnect(r.Context(), r.PathValue("user"))
+}

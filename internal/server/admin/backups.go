@@ -1,0 +1,55 @@
+package admin
+
+import (
+	"errors"
+	"net/http"
+	"time"
+
+	"chronik/internal/base/api"
+)
+
+func moments(r *http.Request, src Source) (any, error) { return src.Moments(r.Context()) }
+
+func forget(r *http.Request, src Source) (any, error) {
+	dry, err := boolParam(r, "dry_run")
+	if err != nil {
+		return nil, err
+	}
+	topic := r.URL.Query().Get("topic")
+	if topic == "" {
+		return nil, wrong("topic is missing: want the name or the id of a topic")
+	}
+	return src.Forget(r.Context(), topic, dry)
+}
+
+// cloneRequest reads the parameters that both routes have.
+func cloneRequest(r *http.Request) (api.CloneRequest, error) {
+	dry, err1 := boolParam(r, "dry_run")
+	wait, err2 := boolParam(r, "wait")
+	req := api.CloneRequest{Source: r.PathValue("topic"), As: r.URL.Query().Get("as"), DryRun: dry, Wait: wait}
+	return req, errors.Join(err1, err2)
+}
+
+func cloneTopic(r *http.Request, src Source) (any, error) {
+	req, err := cloneRequest(r)
+	if err != nil {
+		return nil, err
+	}
+	if req.As == "" {
+		return nil, wrong("as is missing: want the name of the new topic")
+	}
+	return src.Clone(r.Context(), userOf(r.Context()), req)
+}
+
+func restoreTopic(r *http.Request, src Source) (any, error) {
+	req, err := cloneRequest(r)
+	if err != nil {
+		return nil, err
+	}
+	at := r.URL.Query().Get("at")
+	req.Cluster, req.Last = r.URL.Query().Get("cluster"), at == api.LastMoment
+	if req.At, err = time.Parse(time.RFC3339, at); !req.Last && (err != nil || req.At.IsZero()) {
+		return nil, wrong("at=%.40q: want a time such as 2026-12-24T18:00:00Z, or %s", at, api.LastMoment)
+	}
+	return src.Clone(r.Context(), userOf(r.Context()), req)
+}

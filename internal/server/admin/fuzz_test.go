@@ -1,0 +1,204 @@
+package admin
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/testkit"
+	"chronik/internal/security/acl"
+	"chronik/internal/security/audit"
+	"chronik/internal/server/operate"
+)
+
+// fake is an empty node.
+type fake struct{ t *testing.T }
+
+func (f *fake) Node() int32                       { return 1 }
+func (f *fake) Ready() error                      { return nil }
+func (f *fake) CaughtUp(context.Context) error    { return nil }
+func (f *fake) Warnings() []string                { return nil }
+func (f *fake) Cluster() api.Cluster              { return api.Cluster{} }
+func (f *fake) Replicas() api.Replicas            { return api.Replicas{} }
+func (f *fake) Health(context.Context) api.Health { return api.Health{} }
+
+func (f *fake) Mirrors() (Mirrors, error)             { return nil, api.ErrUnavailable }
+func (f *fake) Audit(*acl.Client, string)             {}
+func (f *fake) Overview(context.Context) api.Overview { return api.Overview{} }
+
+func (f *fake) History(_ context.Context, since int64) api.History {
+	if since < 0 {
+		f.t.Errorf("history since %d", since)
+	}
+	return api.History{}
+}
+
+func (f *fake) LagHistory(context.Context, *string) api.LagHistory { return api.LagHistory{} }
+
+func (f *fake) Kafka(c *acl.Client) (*kgo.Client, error) {
+	if c == nil {
+		f.t.Error("a Kafka client without a user")
+	}
+	return nil, api.ErrUnavailable
+}
+
+func (f *fake) AskRegistry(context.Context, *acl.Client, string, string) (int, []byte) {
+	return http.StatusInternalServerError, []byte(`{"error_code":50004,"message":"no leader"}`)
+}
+
+func (f *fake) Sizes(context.Context) operate.Sizes { return nil }
+
+func (f *fake) TopicStorage(context.Context, string) (api.TopicStorage, error) {
+	return api.TopicStorage{}, nil
+}
+
+func (f *fake) StateOf(_ context.Context, node int32) (api.State, error) {
+	if node < 1 {
+		f.t.Errorf("state of node %d", node)
+	}
+	return api.State{}, nil
+}
+
+func (f *fake) PendingGroups(producer int64) []string {
+	if producer < 0 {
+		f.t.Errorf("groups of producer %d", producer)
+	}
+	return nil
+}
+
+func (f *fake) Transfers() []api.Transfer { return nil }
+
+func (f *fake) Disconnect(context.Context, string) (Disconnected, error) {
+	return Disconnected{}, nil
+}
+
+func (f *fake) Denied() []audit.Refusal { return nil }
+func (f *fake) Security() api.Security  { return api.Security{} }
+
+func (f *fake) Digest(_ string, partition int32, from, to int64) (api.Digest, error) {
+	if partition < 0 || from < -1 || to < -1 {
+		f.t.Errorf("digest of partition %d from %d to %d", partition, from, to)
+	}
+	return api.Digest{}, api.ErrNotFound
+}
+
+func (f *fake) Checkpoints() []api.Checkpoint         { return nil }
+func (f *fake) ObjectStore() *api.ObjectStore         { return nil }
+func (f *fake) Archived(context.Context) api.Archived { return api.Archived{} }
+
+func (f *fake) TakeCheckpoint(_ context.Context, _ string, partition int32, _ bool) ([]api.Checkpoint, error) {
+	if partition < -1 {
+		f.t.Errorf("checkpoint of partition %d", partition)
+	}
+	return nil, nil
+}
+
+func (f *fake) Moments(context.Context) (api.Moments, error) { return api.Moments{}, nil }
+
+func (f *fake) Forget(_ context.Context, topic string, _ bool) (api.Forgotten, error) {
+	return api.Forgotten{Topic: topic}, nil
+}
+
+func (f *fake) TakeCheckpoints(_ context.Context, _ string, partition int32, _ bool) (api.TakenSnapshots, error) {
+	if partition < -1 {
+		f.t.Errorf("checkpoints of partition %d", partition)
+	}
+	return api.TakenSnapshots{}, nil
+}
+
+func (f *fake) Release(context.Context, []string, bool) (api.Release, error) {
+	return api.Release{}, nil
+}
+
+func (f *fake) Rebalance(context.Context, bool) (api.Rebalance, error) {
+	return api.Rebalance{}, api.ErrUnavailable
+}
+
+func (f *fake) Moves(context.Context) api.Moves { return api.Moves{} }
+
+func (f *fake) Drain(_ context.Context, node int32, _, _ bool) (api.Plan, error) {
+	if node < 1 {
+		f.t.Errorf("drain of node %d", node)
+	}
+	return api.Plan{}, nil
+}
+
+func (f *fake) RemoveNode(_ context.Context, node int32) error {
+	if node < 1 {
+		f.t.Errorf("removal of node %d", node)
+	}
+	return hint.With(fmt.Errorf("node %d has replicas: %w", node, api.ErrRefused), "drain it")
+}
+
+func (f *fake) SetReplication(_ context.Context, topic string, factor int, _ bool) (api.Plan, error) {
+	if topic == "" || factor < 1 {
+		f.t.Errorf("%d replicas of topic %q", factor, topic)
+	}
+	return api.Plan{}, nil
+}
+
+func (f *fake) Clone(_ context.Context, _ *acl.Client, req api.CloneRequest) (api.Cloned, error) {
+	if req.As == "" && req.At.IsZero() && !req.Last {
+		f.t.Errorf("a clone without a name: %+v", req)
+	}
+	return api.Cloned{}, nil
+}
+
+func (f *fake) Compact(_ context.Context, topic string, partition int32, _ bool) (api.Compactions, error) {
+	if topic == "" || partition < -1 {
+		f.t.Errorf("compaction of partition %d of topic %q", partition, topic)
+	}
+	return api.Compactions{}, nil
+}
+
+// FuzzRequest: every HTTP request gets a status, and JSON if the status is 200. Only parameters
+// within their limits reach the node.
+func FuzzRequest(f *testing.F) {
+	for _, target := range []string{
+		"GET /healthz", "GET /readyz", "GET /readyz?replicas=caught-up", "GET /v1/cluster", "GET /v1/replicas",
+		"GET /v1/transfers", "GET /v1/denied", "GET /v1/security", "GET /v1/health", "GET /v1/overview",
+		"GET /v1/topics/a/records?from=3", "POST /v1/groups/reset?group=g", "GET /v1/history?since=-3",
+		"GET /v1/state?node=2", "GET /v1/state?node=0", "GET /v1/snapshots?archived=false",
+		"POST /v1/topics/a/settings?config=retention.ms=1&delete_config=b",
+		"GET /v1/groups/settings?group=g", "POST /v1/groups/settings?group=g&config=a=1&dry_run=true",
+		"POST /v1/transactions/abort?transactional_id=a&since=2026-12-24T18:00:00Z",
+		"GET /v1/digest?topic=a&partition=1&from=0&to=10", "GET /v1/digest?partition=-1&from=x",
+		"POST /v1/snapshots?topic=a&partition=0&upload=true", "POST /v1/snapshots?nodes=all",
+		"POST /v1/snapshots?nodes=2",
+		"POST /v1/cluster/rebalance?dry_run=true", "POST /v1/cluster/rebalance?dry_run=1", "GET /v1/cluster/moves",
+		"POST /v1/cluster/nodes/3/drain?cancel=true", "POST /v1/cluster/nodes/-3/drain?cancel=2",
+		"POST /v1/cluster/nodes/3/remove",
+		"POST /v1/topics/a/replication?factor=3&dry_run=true", "POST /v1/topics/a/replication",
+		"POST /v1/topics//replication?factor=0",
+		"POST /v1/topics/a/compact?partition=3&wait=true", "POST /v1/topics/a/compact?partition=-3",
+		"GET /v1/../v1//digest?partition=%zz", "GET /metrics",
+	} {
+		f.Add([]byte(target + " HTTP/1.1\r\nHost: a\r\n\r\n"))
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		defer testkit.Bound(t, len(b))()
+		r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(b)))
+		if err != nil || strings.Contains(r.URL.Path, "/debug/") { // profiles take their time
+			return
+		}
+		w := httptest.NewRecorder()
+		newServer(&fake{t}).http.Handler.ServeHTTP(w, r)
+		if w.Code < 200 || w.Code > 599 {
+			t.Fatalf("status %d", w.Code)
+		}
+		if w.Header().Get("Content-Type") == "application/json" &&
+			(w.Code != http.StatusOK || !json.Valid(w.Body.Bytes())) {
+			t.Fatalf("status %d with %q", w.Code, w.Body)
+		}
+	})
+}

@@ -1,0 +1,105 @@
+package admin
+
+import (
+	"net"
+	"net/http"
+	"time"
+
+	"chronik/internal/security/acl"
+)
+
+// Login is the answer of GET and POST /v1/login.
+type Login struct {
+	// Required is false unless admin.security is users. Then the other fields are empty.
+	Required  bool   `json:"required"`
+	User      string `json:"user,omitempty"`
+	Superuser bool   `json:"superuser,omitempty"`
+	// Session is set if POST /v1/logout ends the login. Otherwise each request has a certificate, password or token.
+	Session bool      `json:"session,omitempty"`
+	Until   time.Time `json:"until,omitzero"`
+}
+
+// loginRoutes are the routes of sessions. Those for anybody check the credentials themselves.
+func (s *Server) loginRoutes() []route {
+	return []route{
+		{"GET /v1/login", loggedIn, s.showLogin},
+		{"POST /v1/login", anybody, s.logIn},
+		{"POST /v1/logout", anybody, s.logOut},
+	}
+}
+
+func (s *Server) showLogin(w http.ResponseWriter, r *http.Request) {
+	c := userOf(r.Context())
+	if c == nil {
+		writeJSON(w, Login{})
+		return
+	}
+	// Only sessions and tokens have an end.
+	writeJSON(w, s.loginOf(c, !c.Until.IsZero() && s.guard.credentials(r).Token == ""))
+}
+
+func (s *Server) loginOf(c *acl.Client, session bool) Login {
+	return Login{
+		Required: true, User: acl.UserName(c.Principal()), Superuser: s.opt.Access.Superuser(c), Session: session,
+		Until: c.Until,
+	}
+}
+
+// logIn exchanges the password or the token in the header Authorization for the cookie of a session.
+func (s *Server) logIn(w http.ResponseWriter, r *http.Request) {
+	switch {
+	case s.opt.Access == nil:
+		http.Error(w, "this address has no logins: admin.security is not users", http.StatusConflict)
+		return
+	case r.TLS == nil:
+		http.Error(w, needsTLS, http.StatusForbidden)
+		return
+	}
+	key, c, err := s.opt.Access.OpenSession(r.Context(), s.guard.credentials(r))
+	if err != nil {
+		askForLogin(w, r)
+		http.Error(w, err.Error(), http.StatusUnauthorized)
+		return
+	}
+	s.opt.Access.CloseSession(sessionOf(r))
+	http.SetCookie(w, sessionCookie(r, key))
+	s.opt.Source.Audit(c, "POST /v1/login")
+	writeJSON(w, s.loginOf(c, true))
+}
+
+func (s *Server) logOut(w http.ResponseWriter, r *http.Request) {
+	if s.opt.Access != nil {
+		s.opt.Access.CloseSession(sessionOf(r))
+	}
+	cookie := sessionCookie(r, "")
+	cookie.MaxAge = -1
+	http.SetCookie(w, cookie)
+	writeJSON(w, Login{Required: s.opt.Access != nil})
+}
+
+// sessionCookie returns a cookie that scripts cannot read, that pages of other sites do not send, and that ends with
+// the browser. Its name has the port, because browsers keep only one cookie of a name for all nodes on a host.
+func sessionCookie(r *http.Request, key string) *http.Cookie {
+	_, port, _ := net.SplitHostPort(r.Host) // the default port is empty
+	return &http.Cookie{
+		Name: "__Host-chronik" + port, Value: key, Path: "/", Secure: true, HttpOnly: true,
+		SameSite: http.SameSiteStrictMode,
+	}
+}
+
+// sessionOf returns the key of the request's session, or "".
+func sessionOf(r *http.Request) string {
+	cookie, err := r.Cookie(sessionCookie(r, "").Name)
+	if err != nil {
+		return ""
+	}
+	return cookie.Value
+}
+
+// askForLogin names the kind of login, except to the console. It has a page for the login, and the browser would cover
+// that with its own dialog.
+func askForLogin(w http.ResponseWriter, r *http.Request) {
+	if r.Header.Get("Sec-Fetch-Site") != "same-origin" || r.Header.Get("Sec-Fetch-Dest") != "empty" {
+		w.Header().Set("WWW-Authenticate", `Basic realm="chronik", charset="UTF-8"`)
+	}
+}

@@ -1,0 +1,165 @@
+package admin
+
+import (
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"chronik/internal/server/operate"
+)
+
+// Limits of the parameters of a search.
+const (
+	maxRecords  = 500
+	maxCutBytes = 1_000_000
+	// maxWholeBytes replaces maxCutBytes for a single record.
+	maxWholeBytes = 64 << 20
+)
+
+// searchOf reads the parameters of GET /v1/topics/T/records.
+func searchOf(r *http.Request, now time.Time) (*operate.Search, error) {
+	v := r.URL.Query()
+	s := &operate.Search{Topic: r.PathValue("topic"), From: operate.Position{Name: "latest"}}
+	partition, err1 := intParam(r, "partition", -1, 0, maxInt32)
+	limit, err2 := intParam(r, "limit", 50, 1, maxRecords)
+	highest := int64(maxCutBytes)
+	if limit == 1 {
+		highest = maxWholeBytes
+	}
+	most, err3 := intParam(r, "max_bytes", 1000, 0, highest)
+	var err4, err5 error
+	s.Live, err4 = boolParam(r, "live")
+	s.Filter, err5 = filterOf(v)
+	err := errors.Join(err1, err2, err3, err4, err5)
+	s.Partition, s.Limit, s.MaxBytes = int32(partition), int(limit), int(most)
+	if s.Live && v.Get("from") != "" {
+		return nil, wrong("live and from exclude each other")
+	}
+	if s.Filter != nil {
+		s.From.Name = "earliest"
+	}
+	if err == nil && v.Get("from") != "" {
+		s.From, err = positionOf(v.Get("from"), now)
+	}
+	if err == nil && v.Get("next") != "" {
+		s.Next, err = operate.ParseOffsets(v.Get("next"))
+	}
+	return s, err
+}
+
+// filterOf reads the conditions of a search. It returns nil if there is none.
+func filterOf(v url.Values) (*operate.Filter, error) {
+	c := operate.Conditions{
+		Contains: v.Get("contains"), Regex: v.Get("regex"), Fields: v["field"], Headers: v["header"],
+	}
+	switch {
+	case v.Has("key") && v.Has("key_base64"):
+		return nil, wrong("key and key_base64 exclude each other")
+	case v.Has("key"):
+		c.Key = []byte(v.Get("key"))
+	case v.Has("key_base64"):
+		key, err := base64.StdEncoding.DecodeString(v.Get("key_base64"))
+		if err != nil {
+			return nil, wrong("key_base64: %v", err)
+		}
+		c.Key, c.ExactKey = key, true
+	}
+	return operate.ParseConditions(c)
+}
+
+// unusedParams returns a sentence for each parameter of a request that has no effect. single and repeatable are the
+// names that the route knows.
+func unusedParams(r *http.Request, single []string, repeatable ...string) []string {
+	var out []string
+	v, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		out = append(out, "A parameter cannot be read: write % as %25, and ; as %3B.")
+	}
+	for _, name := range slices.Sorted(maps.Keys(v)) {
+		switch {
+		case slices.Contains(repeatable, name):
+		case !slices.Contains(single, name):
+			out = append(out, fmt.Sprintf("The parameter %q is not known.", name))
+		case len(slices.Compact(v[name])) > 1:
+			out = append(out, fmt.Sprintf("The parameter %s has several values, and only one is possible.", name))
+		}
+	}
+	return out
+}
+
+func positionOf(text string, now time.Time) (operate.Position, error) {
+	p, err := operate.ParsePosition(text, now)
+	if err != nil {
+		err = fmt.Errorf("position %w", err)
+	}
+	return p, err
+}
+
+// resetOf reads the parameters of POST /v1/groups/reset.
+func resetOf(r *http.Request, now time.Time) (*operate.Reset, error) {
+	v := r.URL.Query()
+	out := &operate.Reset{Group: v.Get("group"), Topic: v.Get("topic")}
+	if !v.Has("group") || out.Topic == "" || v.Get("to") == "" {
+		return nil, wrong("group, topic and to are needed")
+	}
+	var err1, err2 error
+	out.DryRun, err1 = boolParam(r, "dry_run")
+	out.To, err2 = positionOf(v.Get("to"), now)
+	if text := v.Get("partitions"); text != "" {
+		for one := range strings.SplitSeq(text, ",") {
+			n, err := strconv.ParseUint(one, 10, 31)
+			if err != nil {
+				return nil, wrong("partitions=%q: want numbers such as 0,3", text)
+			}
+			out.Partitions = append(out.Partitions, int32(n))
+		}
+	}
+	return out, errors.Join(err1, err2)
+}
+
+// changesOf reads the settings to change in POST /v1/topics/T/settings and /v1/groups/settings.
+func changesOf(r *http.Request) ([]kadm.AlterConfig, error) {
+	var changes []kadm.AlterConfig
+	v := r.URL.Query()
+	for _, text := range v["config"] {
+		name, value, ok := strings.Cut(text, "=")
+		if !ok || name == "" {
+			return nil, wrong("config=%q: want a setting and its value, such as retention.ms=604800000", text)
+		}
+		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: &value})
+	}
+	for _, name := range v["delete_config"] {
+		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name})
+	}
+	if len(changes) == 0 {
+		return nil, wrong("config or delete_config is needed")
+	}
+	return changes, nil
+}
+
+// abortOf reads the parameters of POST /v1/transactions/abort.
+func abortOf(r *http.Request) (id string, since time.Time, err error) {
+	id = r.URL.Query().Get("transactional_id")
+	if id == "" {
+		return "", since, wrong("transactional_id is needed")
+	}
+	text := r.URL.Query().Get("since")
+	if text == "" {
+		return id, since, nil
+	}
+	since, err = time.Parse(time.RFC3339, text)
+	if err != nil {
+		return "", since, wrong("since=%q: want the time at which the transaction began, such as "+
+			"2026-12-24T18:00:00Z", text)
+	}
+	return id, since, nil
+}

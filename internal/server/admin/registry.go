@@ -1,0 +1,55 @@
+package admin
+
+import (
+	"errors"
+	"net/http"
+
+	"chronik/internal/security/acl"
+)
+
+// Registry answers the requests at the address of the schema registry. That address has the TLS, the logins and the
+// protection against web pages of the admin address.
+type Registry interface {
+	// Serve answers the request of a client.
+	Serve(w http.ResponseWriter, r *http.Request, c *acl.Client)
+	// Refuse answers with the status 401 or 403.
+	Refuse(w http.ResponseWriter, r *http.Request, status int, reason string)
+}
+
+// maxRegistryConnections is higher than maxConnections, because each producer and consumer may keep one.
+const maxRegistryConnections = 4096
+
+// NewRegistryServer returns the server of the schema registry. It needs opt.Access, and neither Source nor Metrics.
+func NewRegistryServer(opt Options, registry func() Registry) *Server {
+	s := newGuarded(opt, maxRegistryConnections)
+	s.http.Handler = patient(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		c, status, reason := s.guard.optionalLogin(r)
+		if status == http.StatusOK {
+			registry().Serve(w, r, c)
+			return
+		}
+		if status == http.StatusUnauthorized {
+			askForLogin(w, r)
+		}
+		registry().Refuse(w, r, status, reason)
+	}))
+	return s
+}
+
+// optionalLogin returns the sender of a request. If Kafka clients need no login, it needs none either. Then a login
+// that fails is ignored, because clients may still send the password of their old registry.
+func (g *guard) optionalLogin(r *http.Request) (c *acl.Client, status int, reason string) {
+	if reason := otherOrigin(g.names, r); reason != "" {
+		return nil, http.StatusForbidden, reason
+	}
+	err := errors.New("this registry needs a login, and a login needs TLS: use https://")
+	if r.TLS != nil {
+		if c, err = g.access.Login(r.Context(), g.credentials(r)); err == nil {
+			return c, http.StatusOK, ""
+		}
+	}
+	if g.stranger != nil && g.stranger(addrOf(r), r.TLS != nil) != nil {
+		return nil, http.StatusUnauthorized, err.Error()
+	}
+	return g.anonymous(r)
+}

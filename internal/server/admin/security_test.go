@@ -1,0 +1,43 @@
+package admin
+
+import (
+	"strings"
+	"testing"
+
+	"chronik/internal/base/api"
+)
+
+// TestUnprotected checks which settings leave a way without TLS or without a login.
+func TestUnprotected(t *testing.T) {
+	safe := api.Security{
+		Listeners: []api.Listener{
+			{Name: "main", Accepts: "sasl_ssl"}, {Name: "certs", Accepts: "ssl", ClientCert: "required"},
+		},
+		RaftTLS:       "required",
+		AdminSecurity: "users",
+		ACLMode:       "on",
+	}
+	if got := safe.Unprotected(); len(got) != 0 {
+		t.Errorf("a protected node: %q", got)
+	}
+	for want, change := range map[string]func(*api.Security){
+		"listener main accepts clients without TLS and without a login (plaintext+sasl_ssl)": func(s *api.Security) {
+			s.Listeners = []api.Listener{{Name: "main", Accepts: "plaintext+sasl_ssl"}}
+		},
+		"listener main accepts clients without TLS (sasl_plaintext)": func(s *api.Security) {
+			s.Listeners = []api.Listener{{Name: "main", Accepts: "sasl_plaintext"}}
+		},
+		"listener main accepts clients without a login": func(s *api.Security) {
+			s.Listeners = []api.Listener{{Name: "main", Accepts: "ssl", ClientCert: "optional"}}
+		},
+		"raft.tls is optional":   func(s *api.Security) { s.RaftTLS = "optional" },
+		"admin.security is open": func(s *api.Security) { s.AdminSecurity = "open" },
+		"the ACL mode is audit":  func(s *api.Security) { s.ACLMode = "audit" },
+	} {
+		s := safe
+		change(&s)
+		if got := s.Unprotected(); len(got) != 1 || !strings.HasPrefix(got[0], want) {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}

@@ -1,0 +1,364 @@
+package admin
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/pprof"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/net/netutil"
+
+	"chronik/internal/base/api"
+	"chronik/internal/security/acl"
+	"chronik/internal/security/audit"
+	"chronik/internal/server/console"
+	"chronik/internal/server/operate"
+)
+
+// ErrorHeader is a header of some error responses. Its value names the error for programs.
+const (
+	ErrorHeader   = "Chronik-Error"
+	NoObjectStore = "no-object-store"
+)
+
+// Source is the node whose state a Server shows. Package observe gathers most of it.
+type Source interface {
+	// Node returns the id of the node.
+	Node() int32
+	// Ready returns nil if the node serves and its groups make progress. Otherwise the error has
+	// the reason.
+	Ready() error
+	// CaughtUp returns nil if the replicas of a ready node have caught up. Otherwise the error has the reason.
+	CaughtUp(ctx context.Context) error
+	// Warnings returns problems of a node that serves nevertheless.
+	Warnings() []string
+	Cluster() api.Cluster
+	Replicas() api.Replicas
+	Transfers() []api.Transfer
+	// Denied returns the last requests of clients that the ACLs refuse.
+	Denied() []audit.Refusal
+	// StateOf returns the state of a node. Other nodes are asked over the connections between the nodes, which work
+	// even if their admin addresses are not reachable.
+	StateOf(ctx context.Context, node int32) (api.State, error)
+	// Security returns how the node is protected.
+	Security() api.Security
+	// Health asks all nodes for their state and returns the verdict.
+	Health(ctx context.Context) api.Health
+	// Overview asks all nodes for their state and returns a short form of it.
+	Overview(ctx context.Context) api.Overview
+	// History asks all nodes for the values of the last hour, or for those after a Unix time.
+	History(ctx context.Context, since int64) api.History
+	// Kafka returns a client of the cluster that has the rights of c. Requests to all nodes go through this one.
+	Kafka(c *acl.Client) (*kgo.Client, error)
+	// AskRegistry sends a GET request to the schema registry with the rights of c, also without registry.listen. The
+	// path and the query are escaped. The body is the registry's JSON, also that of an error.
+	AskRegistry(ctx context.Context, c *acl.Client, path, query string) (status int, body []byte)
+	// Sizes asks all nodes for the sizes of the partitions that they lead.
+	Sizes(ctx context.Context) operate.Sizes
+	// TopicStorage asks all nodes where the records of a topic are.
+	TopicStorage(ctx context.Context, topic string) (api.TopicStorage, error)
+	// PendingGroups returns the consumer groups that this node coordinates and for which a producer's open transaction
+	// has offsets.
+	PendingGroups(producer int64) []string
+	// Digest hashes the batches with offsets in [from, to); -1 means from the log start, to the
+	// high watermark.
+	Digest(topic string, partition int32, from, to int64) (api.Digest, error)
+	Checkpoints() []api.Checkpoint
+	// ObjectStore describes the object store as the node sees it, without a request to it. It is nil if there is none.
+	ObjectStore() *api.ObjectStore
+	// Archived lists the cluster's snapshots in the object store.
+	Archived(ctx context.Context) api.Archived
+	// Moments lists the moments that can be restored from the object store.
+	Moments(ctx context.Context) (api.Moments, error)
+	// Forget removes the past of an existing or deleted topic from the object store. topic is its name or its id.
+	Forget(ctx context.Context, topic string, dryRun bool) (api.Forgotten, error)
+	// TakeCheckpoint takes checkpoints of a topic's partition, of a topic (-1), or
+	// of all groups (""), here, and waits until they are durable. With upload it
+	// also uploads those of the groups that this node leads to the object store. The row of a checkpoint
+	// has its error.
+	TakeCheckpoint(ctx context.Context, topic string, partition int32, upload bool) ([]api.Checkpoint, error)
+	// TakeCheckpoints is TakeCheckpoint on all nodes at the same time.
+	TakeCheckpoints(ctx context.Context, topic string, partition int32, upload bool) (api.TakenSnapshots, error)
+	// Rebalance begins moves that give each node an equal number of replicas, as
+	// many as may run at the same time. With dryRun it begins none.
+	Rebalance(ctx context.Context, dryRun bool) (api.Rebalance, error)
+	// Moves asks all nodes for their state and returns the changes of replicas that have not ended.
+	Moves(ctx context.Context) api.Moves
+	// Drain has the cluster give the node's replicas to other nodes. With cancel the node keeps those that it still
+	// has, and takes new ones again. With dryRun nothing changes, as below.
+	Drain(ctx context.Context, node int32, cancel, dryRun bool) (api.Plan, error)
+	// Release ends the holds that a restore or recovery has put on these topics, or on all if there are no names.
+	Release(ctx context.Context, topics []string, dryRun bool) (api.Release, error)
+	// RemoveNode removes a node without replicas from the cluster.
+	RemoveNode(ctx context.Context, node int32) error
+	// Disconnect closes the connections of a user on all nodes.
+	Disconnect(ctx context.Context, user string) (Disconnected, error)
+	// SetReplication gives each partition of the topic this number of replicas.
+	SetReplication(ctx context.Context, topic string, factor int, dryRun bool) (api.Plan, error)
+	// Compact starts to compact the partitions of the topic that this node leads, or one of them (-1: all). With wait
+	// it returns after the passes.
+	Compact(ctx context.Context, topic string, partition int32, wait bool) (api.Compactions, error)
+	// Mirrors returns the cluster's mirrors, or an error while the node starts.
+	Mirrors() (Mirrors, error)
+	// Clone makes a new topic from the snapshots of another one, with the rights of c.
+	Clone(ctx context.Context, c *acl.Client, req api.CloneRequest) (api.Cloned, error)
+	// Audit records a request with which a client has changed something.
+	Audit(c *acl.Client, request string)
+	// LagHistory asks all nodes for the lag of a group in the last hour; with nil, for that of all groups in the last
+	// five minutes.
+	LagHistory(ctx context.Context, group *string) api.LagHistory
+}
+
+// Server serves a Source over HTTP.
+type Server struct {
+	opt   Options
+	guard guard
+	http  *http.Server
+	// connections is the limit of open connections.
+	connections int
+	// operating has a token for each request that package operate answers.
+	operating chan struct{}
+	// pace is that of all searches.
+	pace     *operate.Pace
+	caughtUp caughtUp
+}
+
+// Options of a Server.
+type Options struct {
+	Source  Source
+	Metrics *prometheus.Registry
+	Log     *slog.Logger
+	// TLS is the configuration for connections with TLS. nil: there are none.
+	TLS *tls.Config
+	// User returns the name of the user in a client's certificate.
+	User func(*x509.Certificate) string
+	// Access decides about requests. nil: everything is allowed.
+	Access Access
+	// Stranger returns an error if Kafka clients from an address need a login. Without Access, it decides about
+	// requests for records and consumer groups. nil: none needs one.
+	Stranger func(from netip.Addr, tls bool) error
+	// Cluster returns the id of the node's cluster, "" while it has none. nil: it never has one.
+	Cluster func() string
+	// Names are the host names of the node.
+	Names []string
+}
+
+// route is one row of the table of routes.
+type route struct {
+	pattern string
+	needs   need
+	serve   http.HandlerFunc
+}
+
+// routes returns the table of all routes with the rights that they need.
+func (s *Server) routes() []route {
+	src := s.opt.Source
+	with := func(answer func(*http.Request, Source) (any, error)) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			got, err := answer(r, src)
+			if err != nil {
+				writeError(w, err)
+				return
+			}
+			writeJSON(w, got)
+		}
+	}
+	value := func(get func(context.Context) any) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) { writeJSON(w, get(r.Context())) }
+	}
+	return []route{
+		{"GET /{$}", anybody, http.RedirectHandler(console.Path, http.StatusFound).ServeHTTP},
+		{"GET " + console.Path, anybody, console.Handler().ServeHTTP}, // its files have no data of the cluster
+		{"GET /healthz", anybody, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") }},
+		{"GET /readyz", anybody, s.ready},
+		{"GET /metrics", describe, promhttp.HandlerFor(s.opt.Metrics, promhttp.HandlerOpts{}).ServeHTTP},
+		{"GET /v1/cluster", describe, value(func(context.Context) any { return src.Cluster() })},
+		{"GET /v1/replicas", describe, value(func(context.Context) any { return src.Replicas() })},
+		{
+			"GET /v1/transfers", describe, value(func(context.Context) any {
+				return map[string]any{"transfers": src.Transfers()}
+			}),
+		},
+		{"GET /v1/state", describe, with(state)},
+		{"GET /v1/health", describe, value(func(ctx context.Context) any { return src.Health(ctx) })},
+		{"GET /v1/overview", describe, value(func(ctx context.Context) any { return src.Overview(ctx) })},
+		{"GET /v1/history", describe, with(history)},
+		{"GET /v1/pending-groups", describe, with(pendingGroups)},
+		{"GET /v1/digest", readTopic, with(digest)},
+		{"GET /v1/denied", describe, value(func(context.Context) any { return src.Denied() })},
+		{"GET /v1/security", describe, value(func(context.Context) any { return src.Security() })},
+		{"GET /v1/snapshots", describe, with(snapshots)},
+		{"POST /v1/snapshots", alter, with(takeCheckpoint)},
+		{"GET /v1/snapshots/moments", describe, with(moments)},
+		{"POST /v1/snapshots/forget", alter, with(forget)},
+		{"POST /v1/cluster/rebalance", alter, with(rebalance)},
+		{"POST /v1/cluster/release", alter, with(release)},
+		{"GET /v1/cluster/moves", describe, value(func(ctx context.Context) any { return src.Moves(ctx) })},
+		{"POST /v1/cluster/nodes/{node}/drain", alter, with(drain)},
+		{"POST /v1/cluster/nodes/{node}/remove", alter, with(removeNode)},
+		{"POST /v1/topics/{topic}/replication", alter, with(setReplication)},
+		{"POST /v1/topics/{topic}/compact", alter, with(compact)},
+		{"POST /v1/topics/{topic}/clone", anyUser, with(cloneTopic)},
+		{"POST /v1/topics/{topic}/restore", anyUser, with(restoreTopic)},
+		{"POST /v1/users/{user}/disconnect", alter, with(disconnect)},
+		{"GET /debug/pprof/", superuser, pprof.Index},
+		{"GET /debug/pprof/profile", superuser, pprof.Profile},
+		{"GET /debug/pprof/trace", superuser, pprof.Trace},
+	}
+}
+
+// NewServer returns a server that does nothing before Serve.
+func NewServer(opt Options) *Server {
+	s := newGuarded(opt, maxConnections)
+	s.operating = make(chan struct{}, maxOperating)
+	s.pace = operate.NewPace()
+	mux := http.NewServeMux()
+	for _, r := range slices.Concat(s.routes(), s.operatorRoutes(), s.recordRoutes(), s.mirrorRoutes()) {
+		mux.HandleFunc(r.pattern, s.guard.protect(r.needs, r.serve))
+	}
+	s.http.Handler = patient(addressed(opt.Source.Node(), opt.Cluster, sameOrigin(opt.Names, mux)))
+	return s
+}
+
+func newGuarded(opt Options, connections int) *Server {
+	return &Server{
+		opt: opt, guard: guard{opt.Access, opt.User, opt.Stranger, opt.Names}, connections: connections,
+		http: &http.Server{
+			ReadHeaderTimeout: 5 * time.Second,
+			MaxHeaderBytes:    64 << 10,
+			IdleTimeout:       time.Minute,
+			ErrorLog:          slog.NewLogLogger(opt.Log.Handler(), slog.LevelDebug),
+		},
+	}
+}
+
+// writeWait is how long a client may read nothing of a response.
+const writeWait = time.Minute
+
+// patient sets no limit for the time to make a response, because an upload or a digest may take
+// hours. It limits only how long each write waits for the client.
+func patient(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		rc := http.NewResponseController(w)
+		h.ServeHTTP(&writer{w, rc}, r)
+		_ = rc.SetWriteDeadline(time.Now().Add(writeWait)) // for the buffered bytes; a test's recorder has no deadline
+	})
+}
+
+type writer struct {
+	http.ResponseWriter
+	rc *http.ResponseController
+}
+
+func (w *writer) Write(b []byte) (int, error) {
+	_ = w.rc.SetWriteDeadline(time.Now().Add(writeWait))
+	return w.ResponseWriter.Write(b)
+}
+
+func (w *writer) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// maxConnections limits the open connections, because a node needs its file descriptors for its log
+// and its clients. Further connections wait until another one ends, at most a minute after its last
+// request.
+const maxConnections = 256
+
+// Serve answers on l until Close.
+func (s *Server) Serve(l net.Listener) error {
+	limited := netutil.LimitListener(l, s.connections)
+	if s.opt.TLS != nil {
+		limited = newBoth(limited, s.opt.TLS)
+	}
+	if err := s.http.Serve(limited); !errors.Is(err, http.ErrServerClosed) {
+		return fmt.Errorf("admin: serve %s: %w", l.Addr(), err)
+	}
+	return nil
+}
+
+// Close stops accepting and waits for the current responses until ctx ends.
+func (s *Server) Close(ctx context.Context) error {
+	if err := s.http.Shutdown(ctx); err != nil {
+		return s.http.Close()
+	}
+	return nil
+}
+
+func state(r *http.Request, src Source) (any, error) {
+	node, err := intParam(r, "node", int64(src.Node()), 1, maxInt32)
+	if err != nil {
+		return nil, err
+	}
+	return src.StateOf(r.Context(), int32(node))
+}
+
+func pendingGroups(r *http.Request, src Source) (any, error) {
+	producer, err := intParam(r, "producer_id", -1, 0, maxInt64)
+	if err != nil || producer < 0 {
+		return nil, wrong("want the producer_id of a transaction")
+	}
+	return api.PendingGroups{append([]string{}, src.PendingGroups(producer)...)}, nil
+}
+
+func digest(r *http.Request, src Source) (any, error) {
+	p, err1 := intParam(r, "partition", 0, 0, maxInt32)
+	from, err2 := intParam(r, "from", -1, -1, maxInt64)
+	to, err3 := intParam(r, "to", -1, -1, maxInt64)
+	if err := errors.Join(err1, err2, err3); err != nil {
+		return nil, err
+	}
+	return src.Digest(r.URL.Query().Get("topic"), int32(p), from, to)
+}
+
+// snapshots lists this node's checkpoints and, unless archived=false, the snapshots in the object store.
+func snapshots(r *http.Request, src Source) (any, error) {
+	out := api.Snapshots{Snapshots: src.Checkpoints(), ObjectStore: src.ObjectStore()}
+	if r.URL.Query().Get("archived") != "false" {
+		a := src.Archived(r.Context())
+		out.Archived = &a
+	}
+	return out, nil
+}
+
+func takeCheckpoint(r *http.Request, src Source) (any, error) {
+	p, err1 := intParam(r, "partition", -1, -1, maxInt32)
+	upload, err2 := boolParam(r, "upload")
+	nodes := r.URL.Query().Get("nodes")
+	var err3 error
+	if nodes != "" && nodes != "all" {
+		err3 = wrong("nodes=%q: want all, or nothing for the answering node", nodes)
+	}
+	if err := errors.Join(err1, err2, err3); err != nil {
+		return nil, err
+	}
+	topic := r.URL.Query().Get("topic")
+	if nodes == "all" {
+		return src.TakeCheckpoints(r.Context(), topic, int32(p), upload)
+	}
+	done, err := src.TakeCheckpoint(r.Context(), topic, int32(p), upload)
+	if err != nil {
+		return nil, err
+	}
+	out := map[string]any{"requested": true, "snapshots": done}
+	if st := src.ObjectStore(); st != nil {
+		out["object_store"] = st
+	}
+	return out, nil
+}
+
+func rebalance(r *http.Request, src Source) (any, error) {
+	dry, err := boolParam(r, "dry_run")
+	if err != nil {
+		return nil, err
+	}
+	return src.Rebalance(r.Context(), dry)
+}

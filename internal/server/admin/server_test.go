@@ -1,0 +1,207 @@
+package admin
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chronik/internal/base/api"
+)
+
+// TestConnectionsAreBounded: a connection above the limit waits until another one ends.
+func TestConnectionsAreBounded(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := newServer(&fake{t})
+	served := make(chan error, 1)
+	go func() { served <- s.Serve(l) }()
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		if err := s.Close(ctx); err != nil {
+			t.Error(err)
+		}
+		if err := <-served; err != nil {
+			t.Error(err)
+		}
+	}()
+	answered := func(c net.Conn, within time.Duration) bool {
+		t.Helper()
+		if err := c.SetReadDeadline(time.Now().Add(within)); err != nil {
+			t.Fatal(err)
+		}
+		n, _ := c.Read(make([]byte, 1024))
+		return n > 0
+	}
+	open := func() net.Conn {
+		t.Helper()
+		c, err := net.Dial("tcp", l.Addr().String())
+		if err == nil {
+			_, err = c.Write([]byte("GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n"))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	var all []net.Conn
+	for range maxConnections {
+		c := open()
+		defer func() { _ = c.Close() }()
+		if !answered(c, 10*time.Second) {
+			t.Fatalf("connection %d gets no answer", len(all)+1)
+		}
+		all = append(all, c)
+	}
+	last := open()
+	defer func() { _ = last.Close() }()
+	if answered(last, 200*time.Millisecond) {
+		t.Error("one more is served")
+	}
+	if err := all[0].Close(); err != nil {
+		t.Fatal(err)
+	}
+	if !answered(last, 10*time.Second) {
+		t.Error("it is not served when another ended")
+	}
+}
+
+// slow needs ten minutes for a checkpoint.
+type slow struct{ fake }
+
+func (s *slow) TakeCheckpoint(context.Context, string, int32, bool) ([]api.Checkpoint, error) {
+	time.Sleep(10 * time.Minute) // in a bubble
+	return nil, nil
+}
+
+// pipes is a listener of connections in memory.
+type pipes struct {
+	come chan net.Conn
+	once sync.Once
+}
+
+func (p *pipes) Accept() (net.Conn, error) {
+	c, ok := <-p.come
+	if !ok {
+		return nil, net.ErrClosed
+	}
+	return c, nil
+}
+
+func (p *pipes) Close() error {
+	p.once.Do(func() { close(p.come) })
+	return nil
+}
+
+func (p *pipes) Addr() net.Addr { return &net.TCPAddr{} }
+
+// TestSlowAnswers: a response may take long to make. A client that reads nothing of it is
+// disconnected after a minute.
+func TestSlowAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, l := newServer(&slow{fake{t}}), &pipes{come: make(chan net.Conn)}
+		served := make(chan error, 1)
+		go func() { served <- s.Serve(l) }()
+		ask := func(path string) net.Conn {
+			t.Helper()
+			mine, theirs := net.Pipe()
+			l.come <- theirs
+			if _, err := mine.Write([]byte(path + " HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")); err != nil {
+				t.Fatal(err)
+			}
+			return mine
+		}
+		if b, err := io.ReadAll(ask("POST /v1/snapshots?upload=true")); err != nil ||
+			!bytes.HasPrefix(b, []byte("HTTP/1.1 200")) {
+			t.Errorf("%q, %v", b, err)
+		}
+		c := ask("GET /v1/cluster")
+		time.Sleep(2 * writeWait)
+		if b, err := io.ReadAll(c); err != nil || len(b) > 0 {
+			t.Errorf("after two minutes: %q, %v", b, err)
+		}
+		if err := s.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+		if err := <-served; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// bare is a node without an object store.
+type bare struct{ fake }
+
+func (b *bare) TakeCheckpoint(context.Context, string, int32, bool) ([]api.Checkpoint, error) {
+	return nil, api.ErrNoObjectStore
+}
+
+// TestErrorHeader: a header tells a node without an object store from one without the topic. Both answer 404.
+func TestErrorHeader(t *testing.T) {
+	for _, c := range []struct {
+		src          Source
+		method, path string
+		want         string
+	}{
+		{&bare{fake{t}}, http.MethodPost, "/v1/snapshots?upload=true", NoObjectStore},
+		{&fake{t}, http.MethodGet, "/v1/digest", ""},
+	} {
+		w := httptest.NewRecorder()
+		newServer(c.src).http.Handler.ServeHTTP(w, httptest.NewRequest(c.method, c.path, nil))
+		if w.Code != http.StatusNotFound || w.Header().Get(ErrorHeader) != c.want {
+			t.Errorf("%s: %d, %q, want 404, %q", c.path, w.Code, w.Header().Get(ErrorHeader), c.want)
+		}
+	}
+}
+
+// full is a node that serves although its disk is full.
+type full struct{ fake }
+
+func (f *full) Warnings() []string { return []string{"the disk is full"} }
+
+// TestReadyWithWarnings: a load balancer sees a node that serves as ready, and people see its problem.
+func TestReadyWithWarnings(t *testing.T) {
+	s := newServer(&full{fake{t}})
+	w := httptest.NewRecorder()
+	s.http.Handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/readyz", nil))
+	if w.Code != http.StatusOK || w.Body.String() != "ready\nwarning: the disk is full\n" {
+		t.Errorf("%d %q", w.Code, w.Body.String())
+	}
+}
+
+// TestRefusals: a refused request is answered with 409 and with the advice on a line of its own, and a wrong one with
+// 400.
+func TestRefusals(t *testing.T) {
+	for _, c := range []struct {
+		path string
+		code int
+		body string
+	}{
+		{"/v1/cluster/nodes/3/remove", http.StatusConflict, "node 3 has replicas: refused\nhint: drain it\n"},
+		{"/v1/cluster/nodes/x/remove", http.StatusBadRequest, "node \"x\": want a number from 1 to 2147483647\n"},
+		{"/v1/cluster/nodes/3/drain?dry_run=yes", http.StatusBadRequest, "dry_run=\"yes\": want true or false\n"},
+		{"/v1/cluster/nodes/3/drain?cancel=true", http.StatusOK, ""},
+		{"/v1/snapshots?nodes=2", http.StatusBadRequest, "nodes=\"2\": want all, or nothing for the answering node\n"},
+		{
+			"/v1/topics/a/replication", http.StatusBadRequest,
+			"factor is missing: want the number of replicas of each partition\n",
+		},
+		{"/v1/topics/a/replication?factor=0", http.StatusBadRequest, "factor=\"0\": want a number from 1 to 32767\n"},
+		{"/v1/topics/a/replication?factor=3", http.StatusOK, ""},
+	} {
+		w := httptest.NewRecorder()
+		newServer(&fake{t}).http.Handler.ServeHTTP(w, httptest.NewRequest(http.MethodPost, c.path, nil))
+		if w.Code != c.code || c.body != "" && w.Body.String() != c.body {
+			t.Errorf("%s: %d %q", c.path, w.Code, w.Body.String())
+		}
+	}
+}

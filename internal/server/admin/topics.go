@@ -1,0 +1,98 @@
+package admin
+
+import (
+	"errors"
+	"net/http"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/server/operate"
+)
+
+// This file has the routes that create, extend and delete topics.
+
+func createTopic(c *operate.Cluster, r *http.Request) (any, error) {
+	partitions, err1 := intParam(r, "partitions", -1, 1, maxInt32)
+	replicas, err2 := intParam(r, "replication_factor", -1, 1, maxReplicas)
+	dry, err3 := boolParam(r, "dry_run")
+	configs, err4 := operate.ParseConfigs(r.URL.Query()["config"])
+	if err := errors.Join(err1, err2, err3, err4); err != nil {
+		return nil, err
+	}
+	topic := r.URL.Query().Get("topic")
+	if topic == "" {
+		return nil, wrong("topic is needed")
+	}
+	create := c.CreateTopic
+	if dry {
+		create = c.CheckNewTopic
+	}
+	done, err := create(r.Context(), topic, int32(partitions), int16(replicas), configs)
+	if errors.Is(err, kerr.InvalidTopicException) { // other routes answer 404 for such a name
+		return nil, wrong("%v", err)
+	}
+	return map[string]any{
+		"topic": topic, "dry_run": dry, "partitions": done.NumPartitions, "replication_factor": done.ReplicationFactor,
+	}, err
+}
+
+func addPartitions(c *operate.Cluster, r *http.Request) (any, error) {
+	partitions, err1 := intParam(r, "partitions", 0, 1, maxInt32)
+	dry, err2 := boolParam(r, "dry_run")
+	if err := errors.Join(err1, err2); err != nil {
+		return nil, err
+	}
+	if partitions == 0 {
+		return nil, wrong("partitions is missing: want the new number of partitions")
+	}
+	set := c.SetPartitions
+	if dry {
+		set = c.CheckPartitions
+	}
+	topic := r.PathValue("topic")
+	err := set(r.Context(), topic, int(partitions))
+	return map[string]any{"topic": topic, "dry_run": dry, "partitions": partitions}, err
+}
+
+// deleteTopic answers with the size that the topic had, and with a warning if its backup may be incomplete.
+func deleteTopic(c *operate.Cluster, r *http.Request) (any, error) {
+	dry, err := boolParam(r, "dry_run")
+	if err != nil {
+		return nil, err
+	}
+	topics, err := c.MeasureTopics(r.Context(), r.PathValue("topic"))
+	if err != nil {
+		return nil, err
+	}
+	answer := struct {
+		operate.Topic
+		DryRun  bool   `json:"dry_run"`
+		Warning string `json:"warning,omitempty"`
+	}{Topic: topics[0].Row, DryRun: dry}
+	if dry {
+		return answer, c.CheckDelete(r.Context(), r.PathValue("topic"))
+	}
+	done, err := c.DeleteTopics(r.Context(), topics...)
+	for _, d := range done {
+		answer.Warning, err = d.Warning, errors.Join(err, d.Err)
+	}
+	return answer, err
+}
+
+// topicStorage needs the right to describe the topic.
+func (s *Server) topicStorage(c *operate.Cluster, r *http.Request) (any, error) {
+	topic := r.PathValue("topic")
+	if err := c.CheckTopic(r.Context(), topic); err != nil {
+		return nil, err
+	}
+	return s.opt.Source.TopicStorage(r.Context(), topic)
+}
+
+func compact(r *http.Request, src Source) (any, error) {
+	partition, err1 := intParam(r, "partition", -1, 0, maxInt32)
+	wait, err2 := boolParam(r, "wait")
+	if err := errors.Join(err1, err2); err != nil {
+		return nil, err
+	}
+	return src.Compact(r.Context(), r.PathValue("topic"), int32(partition), wait)
+}

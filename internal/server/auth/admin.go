@@ -1,0 +1,88 @@
+package auth
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"time"
+
+	"chronik/internal/base/config"
+	"chronik/internal/security/acl"
+	"chronik/internal/security/sasl"
+	"chronik/internal/server/admin"
+)
+
+// adminListener is the name of the admin port where others have the name of a listener.
+const adminListener = "admin"
+
+// AdmitStranger returns nil if a Kafka client without a login could connect from this address.
+func AdmitStranger(cfg *config.Config, from netip.Addr, tls bool) error {
+	for _, l := range cfg.AllListeners() {
+		host := hostOf(l.Listen)
+		ip, _ := netip.ParseAddr(host)
+		if (host == "localhost" || ip.IsLoopback()) && !from.IsLoopback() {
+			continue
+		}
+		open := l.Accepts.Plaintext() && !l.Accepts.SASL(false)
+		if tls && l.Accepts.TLS() && !l.Accepts.SASL(true) && cfg.Kafka.ClientCert != "required" {
+			open = true
+		}
+		if open {
+			return nil
+		}
+	}
+	return errors.New("Kafka clients need a login here, and this address has none: set admin.security to users")
+}
+
+func hostOf(addr string) string {
+	host, _, _ := net.SplitHostPort(addr) // valid after Load
+	return host
+}
+
+// Login implements admin.Access. A password takes precedence over a certificate, as on the listeners for Kafka clients.
+func (c *Clients) Login(ctx context.Context, by admin.Credentials) (*acl.Client, error) {
+	client := &acl.Client{Listener: adminListener, Addr: by.Addr, TLS: true, User: by.CertUser}
+	switch {
+	case by.Basic:
+		client.User = by.User
+		return client, c.opt.Logins.Password(ctx, by.Addr, by.User, by.Password)
+	case by.Token != "":
+		return c.token(client, by.Token)
+	case by.Session != "":
+		return c.resume(client, by.Session)
+	case by.CertUser == "":
+		return nil, admin.ErrNoLogin
+	}
+	return client, nil
+}
+
+// resume gives the client the user of a session. After the end of the session, its certificate counts again.
+func (c *Clients) resume(client *acl.Client, key string) (*acl.Client, error) {
+	if one, ok := c.sessions.find(key, c.opt.Metadata.Image().Security(), time.Now()); ok {
+		client.User, client.Until = one.user, one.until
+	} else if client.User == "" {
+		return nil, errSessionOver
+	}
+	return client, nil
+}
+
+func (c *Clients) token(client *acl.Client, token string) (*acl.Client, error) {
+	as := *client
+	var err error
+	if as.User, as.Until, err = c.opt.Logins.Token(token); err != nil {
+		c.opt.Audit.LoginFailed(client, "", sasl.OAuthBearer, err.Error())
+		return nil, errors.New(sasl.ForClient(err, sasl.OAuthBearer))
+	}
+	return &as, nil
+}
+
+// May implements admin.Access. Requests of Kafka clients have the same decision (A18).
+func (c *Clients) May(client *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
+	return c.opt.May(client, op, typ, name)
+}
+
+// Superuser implements admin.Access.
+func (c *Clients) Superuser(client *acl.Client) bool {
+	return c.opt.Metadata.Image().Security().Rules.Superuser(client.Principal())
+}

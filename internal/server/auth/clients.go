@@ -1,0 +1,192 @@
+package auth
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"chronik/internal/base/config"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/metric"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/raft/transport"
+	"chronik/internal/security/acl"
+	"chronik/internal/security/audit"
+	"chronik/internal/server/wire"
+)
+
+// Options of the Clients. All are needed.
+type Options struct {
+	Node         ident.NodeID
+	Config       *config.Config
+	Log          *slog.Logger
+	Wall         func() time.Time
+	Certificates *Certificates
+	Logins       *Logins
+	Audit        *audit.Log
+	Metadata     *metadata.Store
+	Wire         *wire.Server
+	Peers        peers.Peers
+	// May decides whether a client has access.
+	May func(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool
+	// Submit changes the metadata. ReadMetadata returns once the Image here is as new as the call.
+	Submit       func(context.Context, metadata.Command) (any, error)
+	ReadMetadata func(context.Context) error
+}
+
+// Clients has the connections of clients, and ends those of clients that have lost their access.
+type Clients struct {
+	opt      Options
+	closing  sync.WaitGroup
+	sessions sessions
+}
+
+// NewClients returns Clients that watch nothing before Run.
+func NewClients(opt Options) *Clients { return &Clients{opt: opt} }
+
+// Run creates the first superuser and closes connections until ctx ends.
+func (c *Clients) Run(ctx context.Context) {
+	defer c.opt.Metadata.Watch(c.closeDeleted)()
+	tasks := []func(context.Context){c.watchRevoked, c.awaitFirstUser}
+	if t := c.opt.Logins.tokens; t != nil {
+		tasks = append(tasks, t.Keys.Run)
+	}
+	task.Run(ctx, tasks...)
+}
+
+// Wait returns when all connections are closed that Run has begun to close. The metadata must not change any more.
+func (c *Clients) Wait() { c.closing.Wait() }
+
+// methodDisconnect closes a user's connections on a node.
+const methodDisconnect transport.Method[disconnectRequest, disconnectAnswer] = "security.disconnect"
+
+// disconnectWait is the time that a node has for its answer.
+const disconnectWait = 5 * time.Second
+
+type disconnectRequest struct {
+	User string `json:"user"`
+}
+
+type disconnectAnswer struct {
+	Closed int `json:"closed"`
+	err    error
+}
+
+// closeDeleted closes the connections of users that a change of the metadata has deleted (A4). It does not block.
+func (c *Clients) closeDeleted(old, cur *metadata.Image) {
+	before, now := old.Security(), cur.Security()
+	if before == now {
+		return
+	}
+	for name := range before.Users {
+		if now.Users[name] == nil {
+			c.closing.Go(func() { c.opt.Wire.CloseUser(name) })
+		}
+	}
+}
+
+// AddMethods adds the methods that the Clients answer.
+func (c *Clients) AddMethods(m transport.Methods) { methodDisconnect.Handle(m, c.serveDisconnect) }
+
+// serveDisconnect ends a user's connections and sessions on this node. Its Image is then as new as the caller's, so a
+// deleted user cannot log in again.
+func (c *Clients) serveDisconnect(
+	ctx context.Context, _ transport.PeerInfo, r disconnectRequest,
+) (a disconnectAnswer, err error) {
+	err = c.opt.ReadMetadata(ctx)
+	if err == nil {
+		c.sessions.endAllOf(r.User)
+		a.Closed = c.opt.Wire.CloseUser(r.User)
+	}
+	return a, err
+}
+
+// Disconnect closes a user's connections on all nodes. It returns their number and the nodes that did not answer.
+func (c *Clients) Disconnect(ctx context.Context, user string) (closed int, silent []ident.NodeID) {
+	nodes := peers.Nodes(c.opt.Metadata.Image(), c.opt.Node)
+	for i, a := range peers.Each(nodes, func(node ident.NodeID) disconnectAnswer {
+		return c.disconnectOn(ctx, node, user)
+	}) {
+		closed += a.Closed
+		if a.err != nil {
+			c.opt.Log.Warn("a node did not close a user's connections", "peer", int32(nodes[i]), "user", user, "err",
+				a.err)
+			silent = append(silent, nodes[i])
+		}
+	}
+	return closed, silent
+}
+
+func (c *Clients) disconnectOn(ctx context.Context, node ident.NodeID, user string) (a disconnectAnswer) {
+	ctx, cancel := context.WithTimeout(ctx, disconnectWait)
+	defer cancel()
+	r := disconnectRequest{User: user}
+	var err error
+	if node == c.opt.Node {
+		a, err = c.serveDisconnect(ctx, transport.PeerInfo{}, r)
+	} else {
+		a, err = methodDisconnect.Call(ctx, c.opt.Peers.Within(disconnectWait), node, r)
+	}
+	a.err = err
+	return a
+}
+
+// Collect writes the number of clients by listener and protocol, and the counters of their connections.
+func (c *Clients) Collect(ch chan<- prometheus.Metric) {
+	st := c.opt.Wire.Stats()
+	metric.Gauge(ch, "chronik_wire_connections", "Open Kafka connections.", st.Connections)
+	metric.Counter(ch, "chronik_wire_connections_refused_total",
+		"Kafka connections refused because of kafka.max_connections.", st.Refused)
+	metric.Counter(ch, "chronik_wire_connections_stalled_total",
+		"Kafka connections closed because the client was too slow while others waited for memory.", st.StalledClosed)
+	metric.Counter(ch, "chronik_wire_requests_total", "Kafka requests received.", st.Requests)
+	metric.Counter(ch, "chronik_wire_tls_handshakes_failed_total",
+		"TLS handshakes of Kafka clients that failed. The log has the reasons.", st.HandshakesFailed)
+	counts := map[[2]string]int{}
+	for _, client := range c.opt.Wire.Clients() {
+		counts[[2]string{client.Listener, c.opt.Logins.protocol(client)}]++
+	}
+	for key, n := range counts {
+		metric.Gauge(ch, "chronik_wire_clients{listener,protocol}",
+			"Open connections of Kafka clients by listener and protocol.", n, key[0], key[1])
+	}
+}
+
+// protocol returns the protocol of a connection in Kafka's words, or LOCAL.
+func (l *Logins) protocol(c *acl.Client) string {
+	name := "PLAINTEXT"
+	if c.TLS {
+		name = "SSL"
+	}
+	switch {
+	case c.Local:
+		return "LOCAL"
+	case l.Required(c):
+		return "SASL_" + name
+	}
+	return name
+}
+
+// watchRevoked closes the connections of clients whose certificate was revoked.
+func (c *Clients) watchRevoked(ctx context.Context) {
+	closed := 0 // revoked certificates whose connections are closed; none is ever removed
+	for {
+		changed := c.opt.Metadata.Changed()
+		if revoked := c.opt.Metadata.Image().Security().Revoked; len(revoked) > closed {
+			closed = len(revoked)
+			if n := c.opt.Wire.CloseIf(func(client *acl.Client) bool { return revoked[client.Certificate] }); n > 0 {
+				c.opt.Log.Warn("closed connections of clients whose certificate was revoked", "connections", n)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		}
+	}
+}

@@ -1,0 +1,106 @@
+package auth
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"chronik/internal/base/task"
+	"chronik/internal/base/textfile"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/security/sasl"
+)
+
+// firstUserRetry is the pause after a failed attempt to create the first superuser.
+const firstUserRetry = 5 * time.Second
+
+// maxFirstUser bounds the file of auth.first_user.
+const maxFirstUser = 64 << 10
+
+// awaitFirstUser creates the superuser of auth.first_user. While there is a superuser, the setting has no effect:
+// after a restore, the first password of long ago must not work again (A24).
+func (c *Clients) awaitFirstUser(ctx context.Context) {
+	path := c.opt.Config.Auth.FirstUser
+	if path == "" {
+		return
+	}
+	last := ""
+	for ok := true; ok; ok = task.Sleep(ctx, firstUserRetry) {
+		name, err := c.CreateFirstUser(ctx, path)
+		switch {
+		case errors.Is(err, metadata.ErrSuperuserExists):
+			c.opt.Log.Info("auth.first_user has no effect, because there is a superuser")
+			return
+		case err == nil:
+			c.opt.Log.Info("created the first superuser", "user", name)
+			return
+		case ctx.Err() != nil:
+			return
+		case err.Error() != last: // each cause once
+			last = err.Error()
+			c.opt.Log.Error("the first superuser is not created yet", "setting", "auth.first_user", "err", err)
+		}
+	}
+}
+
+// CreateFirstUser creates the superuser that a file names, if there is none.
+func (c *Clients) CreateFirstUser(ctx context.Context, path string) (name string, err error) {
+	for _, u := range c.opt.Metadata.Image().Security().Users {
+		if u.Superuser {
+			return "", metadata.ErrSuperuserExists
+		}
+	}
+	name, password, err := readFirstUser(path)
+	if err != nil {
+		return "", err
+	}
+	set := map[string]metadata.Verifier{}
+	for _, mechanism := range []string{sasl.ScramSHA256, sasl.ScramSHA512} {
+		v, err := sasl.NewVerifier(mechanism, password, sasl.TypedIterations)
+		if err != nil {
+			return "", err
+		}
+		set[mechanism] = metadata.Verifier(v)
+	}
+	// Several nodes may do this at the same time. The command creates one superuser only.
+	res, err := c.opt.Submit(ctx, &metadata.AlterUsers{
+		First: true, Secret: metadata.NewSecret(), At: c.opt.Wall().UnixMilli(),
+		Users: []metadata.UserChange{{Name: name, Superuser: new(true), Set: set}},
+	})
+	if err != nil {
+		return "", err
+	}
+	if r, ok := res.(*metadata.AlterUsersResult); ok && r.Errs[0] != nil {
+		return "", r.Errs[0]
+	}
+	return name, nil
+}
+
+// readFirstUser reads a file with name:password. Its errors do not contain the password.
+func readFirstUser(path string) (name, password string, err error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", "", err
+	}
+	defer func() { _ = f.Close() }()
+	b, err := io.ReadAll(io.LimitReader(textfile.NewReader(f, textfile.Auto), maxFirstUser))
+	if err != nil {
+		return "", "", fmt.Errorf("%s: %w", path, err)
+	}
+	return parseFirstUser(path, string(b))
+}
+
+// parseFirstUser splits the text of the file. A password may contain colons and blanks, but no line end.
+func parseFirstUser(path, text string) (name, password string, err error) {
+	line := strings.Trim(text, "\r\n")
+	name, password, ok := strings.Cut(line, ":")
+	name = strings.TrimSpace(name)
+	if !ok || name == "" || password == "" || strings.ContainsAny(line, "\r\n") {
+		return "", "", fmt.Errorf("%s: want one line with name:password", path)
+	}
+	return name, password, nil
+}

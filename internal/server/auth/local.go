@@ -1,0 +1,46 @@
+package auth
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+)
+
+// localDir is the directory of the local socket, below the data directory.
+const localDir = "local"
+
+// maxSocketPath is the longest path that every system accepts as the address of a socket.
+const maxSocketPath = 100
+
+// ListenLocal opens the socket. Only the owner of the data directory can open its directory. The store is locked, so an
+// existing socket belongs to a process that has ended.
+func ListenLocal(dataDir string) (net.Listener, error) {
+	dir := filepath.Join(dataDir, localDir)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	if err := os.Chmod(dir, 0o700); err != nil { // it may be older
+		return nil, err
+	}
+	path := filepath.Join(dir, "kafka.sock")
+	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, err
+	}
+	if len(path) > maxSocketPath {
+		folder, err := os.Open(dir)
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = folder.Close() }()
+		path = fmt.Sprintf("/proc/self/fd/%d/kafka.sock", folder.Fd())
+	}
+	l, err := (&net.ListenConfig{}).Listen(context.Background(), "unix", path)
+	if err != nil {
+		return nil, err
+	}
+	l.(*net.UnixListener).SetUnlinkOnClose(false) // path may have lost its meaning by then
+	return l, nil
+}

@@ -1,0 +1,70 @@
+package auth
+
+import (
+	"cmp"
+	"os"
+	"slices"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/security/certs"
+)
+
+// Security implements admin.Source.
+func (c *Clients) Security() api.Security {
+	cfg := c.opt.Config
+	got := api.Security{
+		Node: int32(cfg.Node.ID), RaftTLS: cfg.Raft.TLS, AdminSecurity: cfg.Admin.Security,
+		ACLMode:   cmp.Or(string(c.opt.Metadata.Image().Security().Mode), "off"),
+		Listeners: []api.Listener{}, Certificates: []api.Certificate{},
+		CertificateFiles: c.opt.Certificates.Files(), Visitors: c.visitors(),
+	}
+	files := []string{cfg.TLS.Cert}
+	for _, l := range cfg.AllListeners() {
+		got.Listeners = append(got.Listeners, api.Listener{
+			Name: l.Name, Address: l.Advertised, Accepts: string(l.Accepts), ClientCert: cfg.Kafka.ClientCert,
+		})
+		files = append(files, l.Cert)
+	}
+	slices.Sort(files)
+	for _, file := range slices.Compact(files) {
+		if file != "" {
+			got.Certificates = append(got.Certificates, certificateIn(file))
+		}
+	}
+	return got
+}
+
+func certificateIn(file string) api.Certificate {
+	c := api.Certificate{File: file, Names: []string{}}
+	data, err := os.ReadFile(file)
+	if err == nil {
+		if all, perr := certs.Parse(data); perr == nil {
+			c.Names, c.Expires = certs.Names(all[0]), all[0].NotAfter
+		} else {
+			err = perr
+		}
+	}
+	if err != nil {
+		c.Error = err.Error()
+	}
+	return c
+}
+
+// visitors returns the clients without TLS or without a user, the latest first.
+func (c *Clients) visitors() []api.Visitor {
+	all := []api.Visitor{}
+	for v, seen := range c.opt.Wire.Visitors(time.Now()) {
+		addr := ""
+		if v.Addr.IsValid() {
+			addr = v.Addr.String()
+		}
+		all = append(all, api.Visitor{
+			Listener: v.Listener, Address: addr, User: v.User, TLS: v.TLS, ClientID: v.ClientID, Seen: seen,
+		})
+	}
+	slices.SortFunc(all, func(a, b api.Visitor) int {
+		return cmp.Or(b.Seen.Compare(a.Seen), cmp.Compare(a.Address, b.Address), cmp.Compare(a.ClientID, b.ClientID))
+	})
+	return all
+}

@@ -1,0 +1,81 @@
+package auth
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/security/sasl"
+)
+
+func withPassword(user, storedKey string) *metadata.Security {
+	verifiers := map[string]metadata.Verifier{sasl.ScramSHA512: {StoredKey: []byte(storedKey)}}
+	return &metadata.Security{Users: map[string]*metadata.User{user: {Name: user, Verifiers: verifiers}}}
+}
+
+// TestSessionEnds lists the events that end a session. The user of a token need not be known to the cluster.
+func TestSessionEnds(t *testing.T) {
+	began := time.Unix(1000, 0)
+	users, nobody := withPassword("anna", "a"), &metadata.Security{}
+	var s sessions
+	open := func(user, verifiers string) string {
+		return s.add(session{user: user, began: began, until: began.Add(time.Hour), verifiers: verifiers})
+	}
+	password, token := open("anna", verifiersOf(users, "anna")), open("bob", "")
+	closed, disconnected := open("bob", ""), open("carl", "")
+	s.end(closed)
+	s.endAllOf("carl")
+	for _, c := range []struct {
+		name, key string
+		users     *metadata.Security
+		age       time.Duration
+		valid     bool
+	}{
+		{"the last second", password, users, time.Hour - time.Second, true},
+		{"a token", token, nobody, 0, true},
+		{"the time is over", password, users, time.Hour, false},
+		{"a new password", password, withPassword("anna", "b"), 0, false},
+		{"a deleted user", password, nobody, 0, false},
+		{"a logout", closed, users, 0, false},
+		{"a disconnected user", disconnected, users, 0, false},
+		{"no key", "", users, 0, false},
+	} {
+		if _, valid := s.find(c.key, c.users, began.Add(c.age)); valid != c.valid {
+			t.Errorf("%s: valid is %v", c.name, valid)
+		}
+	}
+}
+
+// TestSessionsAreBounded checks that many logins of one user end only the sessions of that user.
+func TestSessionsAreBounded(t *testing.T) {
+	var s sessions
+	now := time.Unix(1000, 0)
+	open := func(user string) string {
+		now = now.Add(time.Second)
+		return s.add(session{user: user, began: now, until: now.Add(sessionLength)})
+	}
+	valid := func(key string) bool {
+		_, ok := s.find(key, nil, now)
+		return ok
+	}
+	other, first, second := open("bob"), open("anna"), open("anna")
+	for range maxSessionsOfUser - 1 {
+		open("anna")
+	}
+	if !valid(other) || valid(first) || !valid(second) {
+		t.Errorf("valid: of another user %v, the first %v, the second %v", valid(other), valid(first), valid(second))
+	}
+	for i := 0; len(s.all) < maxSessions; i++ {
+		s.all[[32]byte{byte(i), byte(i >> 8)}] = session{user: fmt.Sprint(i), began: now, until: now.Add(time.Hour)}
+	}
+	open("carl")
+	if len(s.all) != maxSessions || valid(other) {
+		t.Errorf("%d sessions; the oldest is valid: %v", len(s.all), valid(other))
+	}
+	now = now.Add(sessionLength)
+	open("carl")
+	if len(s.all) != 1 {
+		t.Errorf("%d sessions are kept after their end", len(s.all)-1)
+	}
+}

@@ -1,0 +1,116 @@
+package broker
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"chronik/internal/base/config"
+	"chronik/internal/base/vfs"
+	"chronik/internal/coordinator/txn"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/raft/transport"
+	"chronik/internal/server/admin"
+	"chronik/internal/server/auth"
+	"chronik/internal/server/kafka"
+	"chronik/internal/server/traffic"
+	"chronik/internal/server/wire"
+	"chronik/internal/storage/cleaner"
+)
+
+// Options of a Broker.
+type Options struct {
+	Config  *config.Config
+	Log     *slog.Logger
+	Version string
+	// FS has the data directory. nil means the operating system's file system.
+	FS vfs.FS
+	// Bucket replaces the object store that object_store.url names, for simulations. It may be nil.
+	Bucket bucket.Bucket
+	// Net connects the node with clients and peers. The zero value means the operating system's TCP.
+	Net Net
+	// Wall returns the date. It is for times that are stored or compared on other nodes too. nil means time.Now. It
+	// may step. All waiting uses time.Now, which does not step.
+	Wall func() time.Time
+}
+
+// Net has the network functions that a simulation replaces. Each may be nil.
+type Net struct {
+	Listen func(addr string) (net.Listener, error)
+	Dial   func(ctx context.Context, addr string) (net.Conn, error)
+	// Receive can wrap the node's Handler, to lose, delay or repeat frames.
+	Receive func(transport.Handler) transport.Handler
+	// Send can wrap the Sender of the node's groups, to watch frames as they leave.
+	Send func(transport.Sender) transport.Sender
+}
+
+func (n Net) listen(addr string) (net.Listener, error) {
+	if n.Listen != nil {
+		return n.Listen(addr)
+	}
+	return net.Listen("tcp", addr)
+}
+
+func (n Net) receive(h transport.Handler) transport.Handler {
+	if n.Receive != nil {
+		return n.Receive(h)
+	}
+	return h
+}
+
+func (n Net) send(s transport.Sender) transport.Sender {
+	if n.Send != nil {
+		return n.Send(s)
+	}
+	return s
+}
+
+// metrics are a node's own metrics. Those of a session's parts are read when they are collected.
+type metrics struct {
+	kafka       *kafka.Metrics
+	quarantines prometheus.Counter
+	damage      *cleaner.Damage
+	txns        *txn.Stats
+	loginCounts *prometheus.CounterVec
+}
+
+// Broker is a running node.
+type Broker struct {
+	opt   Options
+	log   *slog.Logger
+	fs    vfs.FS
+	certs *auth.Certificates
+	admin *admin.Server
+	// schemas serves registry.listen.
+	schemas *admin.Server
+	reg     *prometheus.Registry
+	metrics
+	traffic traffic.Traffic
+	// clients describes the addresses for Kafka clients, in the order of config.AllListeners.
+	clients []*wire.Listener
+
+	cur    atomic.Pointer[session]
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+	done   chan struct{} // closed when the node has stopped
+	err    error         // the reason, nil for a clean stop; set before done is closed
+}
+
+// Stop begins a clean stop. Wait returns when it is complete.
+func (b *Broker) Stop() { b.cancel() }
+
+// Wait returns when the node has stopped: nil after a clean stop. When ctx ends the node is stopped.
+func (b *Broker) Wait(ctx context.Context) error {
+	select {
+	case <-b.done:
+	case <-ctx.Done():
+		b.cancel()
+		<-b.done
+	}
+	return b.err
+}

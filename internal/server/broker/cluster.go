@@ -1,0 +1,261 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"time"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/controller"
+	"chronik/internal/cluster/leaders"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/share"
+	"chronik/internal/coordinator/txn"
+	"chronik/internal/server/kafka"
+	"chronik/internal/server/operate"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/txnmarker"
+)
+
+// cluster is the session as the Kafka handlers see it.
+type cluster struct{ s *session }
+
+var _ kafka.Cluster = cluster{}
+
+func (c cluster) Image() *metadata.Image { return c.s.meta.Image() }
+
+// Current implements group.Cluster.
+func (c cluster) Current() bool {
+	select {
+	case <-c.s.metaCurrent:
+		return true
+	default:
+		return false
+	}
+}
+
+// Upgraded implements group.Cluster.
+func (c cluster) Upgraded() bool { return len(c.s.member.Older(metadata.GroupEntries)) == 0 }
+
+// ReadMetadata implements kafka.Cluster.
+func (c cluster) ReadMetadata(ctx context.Context) error {
+	return partition.HideEngine(c.s.controller.ReadMetadata(ctx))
+}
+
+func (c cluster) Self() ident.NodeID { return c.s.node }
+
+// Leader returns the leader that last announced itself, as long as its node can be reached.
+func (c cluster) Leader(g ident.GroupID) (ident.NodeID, int32, bool) {
+	l := c.s.leaders.Get(g)
+	if l.Node == 0 || !c.Alive(l.Node) {
+		return 0, 0, false
+	}
+	return l.Node, int32(l.Term), true
+}
+
+// leaderGap is how long a group may be without a leader while its leadership is handed over, or after the death of its
+// leader's process. After the death of a machine it takes longer, because its connections do not end.
+const leaderGap = 500 * time.Millisecond
+
+// Changing implements kafka.Cluster.
+func (c cluster) Changing(g ident.GroupID) bool {
+	if l := c.s.leaders.Get(g); l.Node != 0 {
+		return c.s.controller.JustLost(l.Node, leaderGap)
+	}
+	return c.s.leaders.Changing(g, leaderGap)
+}
+
+// Alive implements kafka.Cluster.
+func (c cluster) Alive(node ident.NodeID) bool { return c.s.controller.Alive(node) }
+
+// AliveLately implements kafka.Cluster.
+func (c cluster) AliveLately(node ident.NodeID) bool { return c.s.member.ReachedLately(node) }
+
+// Lags implements kafka.Cluster.
+func (c cluster) Lags(g ident.GroupID, node ident.NodeID) bool { return c.s.observe.Lags(g, node) }
+
+// Applies implements kafka.Cluster.
+func (c cluster) Applies(node ident.NodeID, entries int) bool {
+	return c.s.member.Applies(node, entries)
+}
+
+func (c cluster) Changed() (image, leaders <-chan struct{}) {
+	return c.s.changed.Wait(), c.s.leaders.Changed()
+}
+
+func (c cluster) Submit(ctx context.Context, cmd metadata.Command) (any, error) {
+	res, err := c.s.controller.Submit(ctx, cmd)
+	return res, partition.HideEngine(err)
+}
+
+// RemoveNode implements kafka.Cluster.
+func (c cluster) RemoveNode(ctx context.Context, retire metadata.Command, node ident.NodeID) error {
+	err := c.s.controller.RemoveNodeBy(ctx, retire, node)
+	if errors.Is(err, controller.ErrRefused) {
+		return kafka.Refused(err, hint.Of(err))
+	}
+	return partition.HideEngine(err)
+}
+
+// Disconnect implements kafka.Cluster.
+func (c cluster) Disconnect(ctx context.Context, user string) (int, []ident.NodeID) {
+	return c.s.clients.Disconnect(ctx, user)
+}
+
+func (c cluster) ElectPreferred(ctx context.Context, groups []ident.GroupID) map[ident.GroupID]*metadata.Error {
+	return c.s.controller.ElectPreferred(ctx, groups)
+}
+
+// MetaQuorum implements kafka.Cluster.
+func (c cluster) MetaQuorum(ctx context.Context, leader ident.NodeID) (leaders.Quorum, error) {
+	return c.s.observe.MetaQuorum(ctx, leader)
+}
+
+func (c cluster) Partition(g ident.GroupID) kafka.Partition {
+	if p := c.s.served.partitions.Get(g); p != nil {
+		return p
+	}
+	return nil
+}
+
+func (c cluster) Coordinator(g ident.GroupID) kafka.Coordinator {
+	if co := c.s.served.coordinators.Get(g); co != nil {
+		return co
+	}
+	return nil
+}
+
+// TxnCoordinator implements kafka.Cluster.
+func (c cluster) TxnCoordinator(g ident.GroupID) kafka.TxnCoordinator {
+	if co := c.s.served.txnCoordinators.Get(g); co != nil {
+		return co
+	}
+	return nil
+}
+
+// AskCoordinators implements kafka.Cluster.
+func (c cluster) AskCoordinators(ctx context.Context) { c.s.txns.AskAbout(ctx, 0) }
+
+// Enlist implements kafka.Cluster.
+func (c cluster) Enlist(ctx context.Context, e txn.Enlist) (txnmarker.Ticket, error) {
+	return c.s.txns.Enlist(ctx, e)
+}
+
+// Mirrors implements kafka.Cluster.
+func (c cluster) Mirrors() kafka.Mirrors { return c.s.mirrors }
+
+// ColdTopics implements kafka.Cluster.
+func (c cluster) ColdTopics(ctx context.Context) []string { return c.s.tiers.ColdTopics(ctx) }
+
+// Deleting implements kafka.Cluster.
+func (c cluster) Deleting(ctx context.Context, topics []*metadata.Topic, remove func()) map[metadata.TopicID]string {
+	return c.s.backup.Deleting(ctx, topics, remove)
+}
+
+// submitSaving is Submit for mirrors. It saves the last state of the topics that their copies replace.
+func (c cluster) submitSaving(ctx context.Context, cmd metadata.Command) (res any, err error) {
+	c.s.backup.Replacing(ctx, cmd, func() { res, err = c.Submit(ctx, cmd) })
+	return res, err
+}
+
+// Shares implements kafka.Cluster.
+func (c cluster) Shares() *share.Queues { return c.s.shares }
+
+// Spans implements kafka.Cluster.
+func (c cluster) Spans(ctx context.Context, partitions []ident.GroupID) map[ident.GroupID][2]int64 {
+	return c.s.lag.Spans(ctx, partitions)
+}
+
+// ends is the group.Options.Ends of the node.
+func (c cluster) ends(partitions []*metadata.Partition) map[ident.GroupID]int64 {
+	return c.s.shareLink.Ends(c.s.life, partitions)
+}
+
+func (c cluster) DiskBytes() (total, free int64) { return c.s.disk.Size() }
+
+func (c cluster) Full() bool { return c.s.disk.Full() }
+
+func (c cluster) Config() kafka.Config {
+	cfg := c.s.cfg
+	return kafka.Config{
+		AutoCreateTopics:  cfg.Topic.AutoCreate,
+		DefaultPartitions: int32(cfg.Topic.DefaultPartitions),
+		ReplicationFactor: int16(cfg.Cluster.ReplicationFactor),
+		TxnPartitions:     int32(cfg.Txn.Partitions),
+		TopicSettings:     c.s.topicSettings,
+		ObjectStore:       c.s.bucket != nil,
+		MaxFetchSessions:  cfg.Kafka.MaxFetchSessions,
+		DataDir:           cfg.Node.DataDir,
+		LogLevel:          cfg.Log.Level,
+		Node: map[string]string{
+			"admin.listen":                   cfg.Admin.Listen,
+			"admin.advertised":               cfg.AdminAddr(),
+			"connections.max.reauth.ms":      strconv.FormatInt(cfg.Kafka.Reauth.Milliseconds(), 10),
+			"inter.broker.protocol.version":  kafka.Release,
+			"kafka.security":                 string(cfg.Kafka.Security),
+			"log.cleaner.backoff.ms":         strconv.FormatInt(cfg.Log.Cleaner.Backoff.Milliseconds(), 10),
+			"log.cleaner.dedupe.buffer.size": strconv.FormatInt(int64(cfg.Log.Cleaner.DedupeBuffer), 10),
+			"log.cleaner.enable":             strconv.FormatBool(cfg.Log.Cleaner.Enable),
+			"log.cleaner.io.buffer.size":     strconv.FormatInt(int64(cfg.Log.Cleaner.IOBuffer), 10),
+			"log.cleaner.threads":            strconv.Itoa(cfg.Log.Cleaner.Threads),
+			operate.StoreSetting:             strconv.FormatBool(c.s.bucket != nil),
+			"tls.ca":                         absolute(cfg.TLS.CA),
+			"offsets.retention.minutes":      strconv.Itoa(int(cfg.Group.OffsetsRetention.Minutes())),
+		},
+	}
+}
+
+// absolute returns the path for programs with another working directory.
+func absolute(path string) string {
+	if full, err := filepath.Abs(path); err == nil && path != "" {
+		return full
+	}
+	return path
+}
+
+// ownProducers returns the producer ids of this cluster.
+func (s *session) ownProducers() (ids partition.IDRange) {
+	ids.From, ids.To = metadata.ProducerRange(s.store.ClusterID())
+	return ids
+}
+
+// producerIDs has the rest of this node's block of producer ids.
+type producerIDs struct {
+	sync.Mutex
+	next, end int64
+}
+
+// NextProducerID implements kafka.Cluster. It takes an id of this node's block, and requests a new block when the old
+// one is used up. It does so without the lock, so several requests may get a block. All but one of these blocks are
+// dropped after their first id, which is no problem because there are enough.
+func (c cluster) NextProducerID(ctx context.Context) (int64, error) {
+	b := &c.s.producerIDs
+	b.Lock()
+	if b.next < b.end {
+		defer b.Unlock()
+		b.next++
+		return b.next - 1, nil
+	}
+	b.Unlock()
+	cmd := &metadata.AllocateProducerIDs{Node: c.s.node}
+	res, err := c.Submit(ctx, cmd)
+	if err != nil {
+		return 0, err
+	}
+	block, ok := res.(*metadata.ProducerIDBlock)
+	if !ok || block.Count < 1 {
+		return 0, fmt.Errorf("metadata answered %s with %v", cmd.Kind(), res)
+	}
+	first := c.s.ownProducers().From + block.First
+	b.Lock()
+	defer b.Unlock()
+	if b.next >= b.end {
+		b.next, b.end = first+1, first+int64(block.Count)
+	}
+	return first, nil
+}

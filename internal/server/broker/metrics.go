@@ -1,0 +1,67 @@
+package broker
+
+import (
+	"runtime"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+
+	"chronik/internal/coordinator/txn"
+	"chronik/internal/server/auth"
+	"chronik/internal/server/kafka"
+	"chronik/internal/storage/cleaner"
+)
+
+// newMetrics registers the metrics that outlive sessions, and a collector for the others.
+func newMetrics(reg *prometheus.Registry, b *Broker) metrics {
+	m := metrics{
+		txns: &txn.Stats{}, damage: cleaner.NewDamage(reg, b.opt.Config.Node.DataDir, b.opt.Wall),
+		loginCounts: auth.NewLoginCounts(reg), quarantines: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "chronik_raftgroup_quarantines_total", Help: "Replicas that were quarantined.",
+		}),
+	}
+	build := prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "chronik_build_info", Help: "Always 1. The labels have the versions of this node and of Go.",
+		ConstLabels: prometheus.Labels{"version": b.opt.Version, "go_version": runtime.Version()},
+	})
+	build.Set(1)
+	reg.MustRegister(build)
+	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+		m.quarantines, collector{b})
+	var err error
+	if m.kafka, err = kafka.NewMetrics(reg); err != nil {
+		panic(err) // two metrics with the same name: a bug
+	}
+	return m
+}
+
+// collector reads the metrics of the running session when they are asked for.
+type collector struct{ b *Broker }
+
+// Describe implements prometheus.Collector. Which series there are depends on the state of the node.
+func (collector) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (c collector) Collect(ch chan<- prometheus.Metric) {
+	s := c.b.session()
+	if s == nil {
+		return // it is starting
+	}
+	c.b.certs.Collect(ch)
+	s.observe.Collect(ch)
+	s.disk.Collect(ch)
+	s.backup.Collect(ch)
+	s.requests.Collect(ch)
+	s.cold.Collect(ch)
+	s.lag.Collect(ch)
+	s.txns.Collect(ch)
+	s.shares.Collect(ch)
+	s.schemas.Collect(ch)
+	s.mirrors.Collect(ch)
+	s.clones.Collect(ch)
+	s.tiers.Collect(ch)
+	s.upkeep.Collect(ch)
+	if s.serving.Load() {
+		s.clients.Collect(ch)
+	}
+}

@@ -1,0 +1,88 @@
+package broker
+
+import (
+	"context"
+	"errors"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/controller"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/server/observe"
+)
+
+// Drain implements admin.Source.
+func (v view) Drain(ctx context.Context, node int32, cancel, dryRun bool) (api.Plan, error) {
+	return planView(v.b.session().controller.Drain(ctx, ident.NodeID(node), !cancel, dryRun))
+}
+
+// RemoveNode implements admin.Source.
+func (v view) RemoveNode(ctx context.Context, node int32) error {
+	return requestError(v.b.session().controller.RemoveNode(ctx, ident.NodeID(node)))
+}
+
+// SetReplication implements admin.Source.
+func (v view) SetReplication(ctx context.Context, topic string, factor int, dryRun bool) (api.Plan, error) {
+	return planView(v.b.session().controller.SetReplication(ctx, topic, factor, dryRun))
+}
+
+func planView(plan controller.Plan, err error) (api.Plan, error) {
+	out := api.Plan{Changes: []api.Change{}, Blocked: []api.Blocked{}}
+	for _, c := range plan.Changes {
+		out.Changes = append(out.Changes, api.Change{
+			Group:   c.Partition.Name(),
+			GroupID: uint64(c.Partition.Group),
+			From:    observe.NodeIDs(c.Partition.ReplicaNodes()),
+			To:      observe.NodeIDs(c.Nodes),
+			Bytes:   c.Bytes,
+		})
+	}
+	for _, b := range plan.Blocked {
+		out.Blocked = append(out.Blocked, api.Blocked{Group: b.Partition.Name(), Reason: b.Reason})
+	}
+	return out, requestError(err)
+}
+
+// requestError marks an error of the controller for the admin server. A refusal has the same cause on every node. After
+// other errors, another node may be able to carry out the request.
+func requestError(err error) error {
+	refused := (*metadata.Error)(nil)
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, controller.ErrRefused), errors.As(err, &refused):
+		return api.Mark(err, api.ErrRefused)
+	}
+	return api.Mark(err, api.ErrUnavailable)
+}
+
+// Rebalance implements admin.Source.
+func (v view) Rebalance(ctx context.Context, dryRun bool) (api.Rebalance, error) {
+	moves, err := v.b.session().controller.Rebalance(ctx, dryRun)
+	out := api.Rebalance{
+		Begun:       moveViews(moves.Begun),
+		UnderWay:    moveViews(moves.UnderWay),
+		Planned:     moveViews(moves.Planned),
+		Unreachable: observe.NodeIDs(moves.Unreachable),
+		Reordered:   moves.Heirs,
+	}
+	if e := moves.Excess; e != nil {
+		out.Excess = &api.Excess{Node: int32(e.Node), Leads: e.Leads, Mean: e.Mean, Lost: int32(e.Lost)}
+	}
+	for _, m := range moves.Leaders {
+		out.Leaders = append(out.Leaders,
+			api.LeaderMove{Group: m.Partition.Name(), From: int32(m.From), To: int32(m.To)})
+	}
+	return out, requestError(err)
+}
+
+func moveViews(moves []controller.Move) []api.Move {
+	out := make([]api.Move, 0, len(moves))
+	for _, m := range moves {
+		out = append(out, api.Move{
+			Group: m.Partition.Name(), GroupID: uint64(m.Partition.Group), ReplicaID: uint64(m.Replica),
+			From: int32(m.From), To: int32(m.To), Bytes: m.Bytes,
+		})
+	}
+	return out
+}

@@ -1,0 +1,225 @@
+package broker
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"chronik/internal/cluster/leaders"
+	"chronik/internal/cluster/membership"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group"
+	"chronik/internal/objstore/backup"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/raft/raftlog"
+	"chronik/internal/security/audit"
+	"chronik/internal/server/auth"
+	"chronik/internal/server/kafka"
+	"chronik/internal/server/wire"
+	"chronik/internal/storage/diskguard"
+	"chronik/internal/storage/segment"
+)
+
+// responseMemory bounds the bytes of records on their way to Kafka clients.
+const responseMemory = 128 << 20
+
+// open opens the store and the raftlog. So it finds all errors that concern this machine alone.
+func (b *Broker) open(ls *listeners) (_ *session, err error) {
+	cfg := b.opt.Config
+	s := &session{
+		b:           b,
+		cfg:         cfg,
+		log:         b.log,
+		node:        cfg.Node.ID,
+		ls:          ls,
+		meta:        metadata.NewStore(),
+		storage:     storage{handles: segment.NewHandles(0)},
+		clientSide:  clientSide{quota: wire.NewBudget(requestMemory)},
+		fatal:       make(chan error, 4),
+		metaCurrent: make(chan struct{}),
+	}
+	s.served = &served{
+		groupOptions: group.Options{
+			Wall: b.opt.Wall, OffsetsRetention: cfg.Group.OffsetsRetention,
+			Cluster: cluster{s}, NodeMembers: new(atomic.Int64), Ends: cluster{s}.ends,
+		},
+		txnOptions: s.txnOptions,
+	}
+	s.topicSettings = topicSettings(cfg)
+	s.life, s.cancel = context.WithCancel(context.Background())
+	s.setPhase("opening the store")
+	s.leaders, s.lagging = leaders.New(s.node), leaders.NewLagging()
+	if s.bucket, err = backup.OpenBucket(cfg.ObjectStore.URL, b.fs); err != nil {
+		return nil, err
+	}
+	if s.bucket != nil && b.opt.Bucket != nil {
+		s.bucket = b.opt.Bucket
+	}
+	if s.bucket != nil {
+		s.requests = bucket.Counted(s.bucket)
+		s.bucket = s.requests
+	}
+	if s.store, err = openStore(b.fs, cfg); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			_ = s.store.Close() // the first error counts
+		}
+	}()
+	maxLog := s.maxLogBytes()
+	s.disk = diskguard.New(b.fs, cfg.Node.DataDir, s.quota, raftlog.FileBytes(maxLog, int64(cfg.Raftlog.FileBytes)),
+		s.log)
+	if s.rlog, err = s.openLog(maxLog); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			_ = s.rlog.Close()
+		}
+	}()
+	if s.memory, err = membership.OpenMemory(s.rlog); err != nil {
+		return nil, err
+	}
+	s.disk.Look()
+	s.audit = audit.New(s.log)
+	s.logins = auth.NewLogins(cfg, s.meta.Image, s.audit, b.loginCounts, s.log)
+	s.kafka = kafka.NewHandler(kafka.Options{
+		Cluster: cluster{s}, Metrics: b.kafka, Wall: b.opt.Wall, Logger: s.log, Audit: s.audit,
+	})
+	s.wire = wire.NewServer(wire.Options{
+		Handler: b.traffic.Measure(s.kafka),
+		Memory:  s.quota, Responses: wire.NewBudget(responseMemory), Backlog: wire.NewBacklog(requestMemory),
+		MaxConns: s.maxConns(), Logins: s.logins, Admit: s.kafka.Admit, Logger: s.log,
+	})
+	s.inside = newInside(s.kafka, s.log)
+	if err := s.openGroups(); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// run starts the session's work in order. It returns the reason why the session ended.
+func (s *session) run(parent context.Context) error {
+	ctx, cancel := context.WithCancel(parent)
+	context.AfterFunc(s.life, cancel)
+	s.tasks.Go(func() { s.disk.Watch(ctx) })
+	s.tasks.Go(func() { s.space.Run(ctx) })
+	s.tasks.Go(func() { s.history.Run(ctx) })
+	s.tasks.Go(func() { s.lag.Run(ctx) })
+	stopWatch := s.meta.Watch(func(_, _ *metadata.Image) {
+		s.changed.Notify()
+		s.controller.ReconcileSoon()
+	})
+	defer stopWatch()
+	s.tr.Start()
+	s.tasks.Go(func() { s.b.certs.WatchNodes(ctx, s.tr, s.meta) })
+	s.tasks.Go(func() { s.member.Watch(ctx) })
+	s.tasks.Go(func() { s.gossip.Run(ctx) })
+	s.tasks.Go(func() { s.observe.WatchQuorum(ctx) })
+	errs := make(chan error, 1)
+	s.tasks.Go(func() { errs <- s.start(ctx) })
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case err := <-s.fatal:
+			return err
+		case err := <-errs:
+			if err != nil {
+				return err
+			}
+			errs = nil // started
+		}
+	}
+}
+
+// start does all steps from the opened store to serving clients.
+func (s *session) start(ctx context.Context) error {
+	began := time.Now()
+	if err := s.member.Join(ctx); err != nil {
+		return err
+	}
+	if err := s.adoptAll(); err != nil {
+		return err
+	}
+	s.member.ReleaseAll()
+	s.tasks.Go(func() { s.controller.Run(ctx) })
+	s.controller.ReconcileSoon()
+	s.setPhase(phaseMetadata)
+	if err := s.member.AwaitMetadata(ctx); err != nil {
+		return err
+	}
+	s.setPhase("registering")
+	if err := s.member.Register(ctx); err != nil {
+		return err
+	}
+	s.member.PublishListeners(ctx, furtherListeners(s.cfg))
+	s.tasks.Go(func() { s.upkeep.Run(ctx) })
+	s.tasks.Go(func() { s.txns.Run(ctx) })
+	s.tasks.Go(func() { s.shareLink.Run(ctx) })
+	s.tasks.Go(func() { s.mirrors.Run(ctx) })
+	s.tasks.Go(func() { s.member.WatchSuccessor(ctx) })
+	if err := s.backup.Open(); err != nil {
+		return err
+	}
+	s.tasks.Go(func() { s.backup.Run(ctx) })
+	s.tasks.Go(func() { s.tiers.Run(ctx) })
+	s.tasks.Go(func() { s.clones.Run(ctx) })
+	s.startProducers()
+	s.tasks.Go(func() { s.clients.Run(ctx) })
+	s.serveKafka()
+	s.serveLocal()
+	s.tasks.Go(func() { _ = s.inside.server.Serve(s.inside) }) // until stop
+	s.serving.Store(true)
+	s.setPhase("serving")
+	s.log.Info("serving Kafka clients", "addr", s.cfg.Kafka.Listen, "advertised", s.cfg.AdvertisedAddr(), "version",
+		s.b.opt.Version, "took", time.Since(began))
+	return nil
+}
+
+// adoptAll makes the serving side of every replica available.
+func (s *session) adoptAll() error {
+	for _, r := range s.host.Replicas() {
+		if err := s.served.add(r, s.log); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// stop stops everything in order: clients, groups, peers, log.
+func (s *session) stop(ctx context.Context) {
+	s.setPhase("stopping")
+	s.serving.Store(false)
+	short, cancel := context.WithTimeout(ctx, 2*time.Second)
+	_ = s.inside.Close()
+	_ = s.inside.server.Close(short)
+	_ = s.wire.Close(short) // connections that do not end in time are cut
+	cancel()
+	closeAll(s.ls.kafka)
+	s.cold.Close()
+	s.shares.Close()
+	if err := s.host.Stop(ctx); err != nil {
+		s.log.Warn("groups stopped", "err", err)
+	}
+	s.cancel()
+	s.served.close()
+	s.tr.Close()
+	s.txns.Lost(0)
+	s.tasks.Wait()
+	s.member.Wait()
+	s.clients.Wait()
+	s.controller.Wait()
+	if err := s.server.Close(); err != nil {
+		s.log.Warn("snapshot server closed", "err", err)
+	}
+	if s.rlog.Err() == nil {
+		s.memory.Save(nil)
+	}
+	if err := s.rlog.Close(); err != nil {
+		s.log.Error("raftlog closed", "err", err)
+	}
+	s.audit.Close()
+	s.log.Info("stopped")
+}

@@ -1,0 +1,194 @@
+package broker
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"chronik/internal/base/config"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/controller"
+	"chronik/internal/cluster/gossip"
+	"chronik/internal/cluster/identity"
+	"chronik/internal/cluster/leaders"
+	"chronik/internal/cluster/membership"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/coordinator/group"
+	"chronik/internal/coordinator/group/consumerlag"
+	"chronik/internal/coordinator/share"
+	"chronik/internal/coordinator/share/sharerpc"
+	"chronik/internal/coordinator/txn/txnrpc"
+	"chronik/internal/mirror"
+	"chronik/internal/objstore/backup"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/clone"
+	"chronik/internal/objstore/tiering"
+	"chronik/internal/objstore/tiering/remotecache"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/raftlog"
+	"chronik/internal/raft/snapshot"
+	"chronik/internal/raft/transport"
+	"chronik/internal/schema/registry/router"
+	"chronik/internal/security/audit"
+	"chronik/internal/server/auth"
+	"chronik/internal/server/kafka"
+	"chronik/internal/server/observe"
+	"chronik/internal/server/traffic"
+	"chronik/internal/server/wire"
+	"chronik/internal/storage/cleaner"
+	"chronik/internal/storage/diskguard"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/segment"
+)
+
+// requestMemory bounds the bytes of Kafka requests in flight.
+const requestMemory = 256 << 20
+
+// storage has the parts of a session that use the node's disk.
+type storage struct {
+	store   *identity.Store
+	rlog    *raftlog.Log
+	memory  *membership.Memory
+	disk    *diskguard.Disk
+	handles *segment.Handles
+	bucket  bucket.Bucket // nil: there is no object store
+	// requests counts the requests of bucket. It may be nil.
+	requests *bucket.Counter
+	clones   *clone.Clones
+	tiers    *tiering.Tiers
+	cold     *remotecache.Cache // nil: there is no object store
+}
+
+// clientSide has the parts of a session that serve Kafka clients.
+type clientSide struct {
+	quota   *wire.Budget // bytes of Kafka requests in flight
+	wire    *wire.Server
+	inside  *inside
+	logins  *auth.Logins
+	clients *auth.Clients
+	kafka   *kafka.Handler
+	shares  *share.Queues
+	schemas *router.Link
+	audit   *audit.Log
+}
+
+// session is a node with one store identity, from its start to its stop.
+type session struct {
+	b    *Broker
+	cfg  *config.Config
+	log  *slog.Logger
+	node ident.NodeID
+	ls   *listeners
+	// topicSettings are this node's values of topic settings. They hold where neither the topic nor the cluster has
+	// one.
+	topicSettings map[string]string
+
+	storage
+	clientSide
+	tr       *transport.Transport
+	peers    peers.Peers
+	methods  transport.Methods
+	server   *snapshot.Server
+	receiver *snapshot.Receiver
+	host     *raftgroup.Host
+	meta     *metadata.Store
+	leaders  *leaders.Table
+	lagging  *leaders.Lagging
+	served   *served
+
+	// Parts that work with the groups. Their packages describe the work.
+	controller *controller.Controller
+	member     *membership.Member
+	gossip     *gossip.Gossip
+	txns       *txnrpc.Link
+	shareLink  *sharerpc.Link
+	backup     *backup.Backup
+	upkeep     *cleaner.Upkeep
+	mirrors    *mirror.Mirrors
+	space      *diskguard.Space
+	lag        *consumerlag.Lag
+	history    *traffic.History
+	observe    *observe.View
+
+	// producerIDs is the rest of this node's block of producer ids.
+	producerIDs producerIDs
+	// producersAtStart is above the ids of all producers that existed when the node began to serve clients.
+	producersAtStart atomic.Int64
+
+	// changed wakes all that wait for a change of the Image, of leaders or of connections.
+	changed task.Signal
+	phase   atomic.Value // string: the current step of the start
+	serving atomic.Bool  // Kafka clients are served
+	// fatal receives the reason why the session must end.
+	fatal chan error
+
+	// metaCurrent is closed once the Image has been as new as the cluster's.
+	metaCurrent chan struct{}
+
+	// life ends when the session stops, after its groups.
+	life   context.Context
+	cancel context.CancelFunc
+	tasks  sync.WaitGroup
+}
+
+// phaseMetadata is the phase in which starting adds a reason.
+const phaseMetadata = "waiting for the metadata group"
+
+func (s *session) setPhase(what string) { s.phase.Store(what) }
+
+// starting returns the step of the start that the session waits for, "" if it serves clients.
+func (s *session) starting() string {
+	if s.serving.Load() {
+		return ""
+	}
+	phase := s.phase.Load().(string)
+	if phase == phaseMetadata {
+		phase += ": " + s.member.MetadataWait()
+	}
+	return phase
+}
+
+// endWith ends the session with err. The first error counts.
+func (s *session) endWith(err error) {
+	select {
+	case s.fatal <- err:
+	default: // it is ending already
+	}
+}
+
+const settleTime = 20 * time.Millisecond
+
+// settle waits after an event, so that changes that come together are handled in one pass.
+func (s *session) settle(ctx context.Context) { s.controller.Pause(ctx, settleTime) }
+
+// Groups returns the node's groups and their shared log, nil after its end. A simulation compares sent frames with the
+// log, and moves leaderships.
+func (b *Broker) Groups() (*raftgroup.Host, *raftlog.Log) {
+	select {
+	case <-b.done:
+		return nil, nil
+	default:
+		s := b.session()
+		return s.host, s.rlog
+	}
+}
+
+// Coordinator returns the node's replica of a shard of the consumer groups, or nil. A simulation checks its state.
+func (b *Broker) Coordinator(g ident.GroupID) *group.Coordinator {
+	return b.session().served.coordinators.Get(g)
+}
+
+// Partition returns the node's replica of a topic partition, or nil. A simulation checks its segments.
+func (b *Broker) Partition(g ident.GroupID) *partition.Partition {
+	return b.session().served.partitions.Get(g)
+}
+
+// session returns the running session, or the last one.
+func (b *Broker) session() *session { return b.cur.Load() }
+
+// image returns the present metadata.
+func (b *Broker) image() *metadata.Image { return b.session().meta.Image() }

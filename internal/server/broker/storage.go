@@ -1,0 +1,99 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+
+	"chronik/internal/base/codec"
+	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/identity"
+	"chronik/internal/raft/raftlog"
+)
+
+// openStore opens the data directory. Its errors have advice.
+func openStore(fs vfs.FS, cfg *config.Config) (*identity.Store, error) {
+	s, err := identity.OpenStore(fs, cfg.Node.DataDir, cfg.Node.ID)
+	msg, advice := "cannot open the data directory", ""
+	switch {
+	case err == nil:
+		return s, nil
+	case errors.Is(err, identity.ErrInUse):
+		advice = "is the node running already? each node needs its own node.data_dir"
+	case errors.Is(err, identity.ErrWrongNode):
+		advice = "node.id or node.data_dir is wrong"
+	case errors.Is(err, identity.ErrRecovering):
+		advice = "run the same 'chronik cluster recover' or 'chronik restore' again: it finishes what it began"
+	case errors.Is(err, codec.ErrNewer):
+		advice = "the data directory stays as it is"
+	case errors.Is(err, identity.ErrCorrupt):
+		advice = "if the cluster has other nodes, remove the data directory: this node comes back from them"
+	default:
+		msg += " " + cfg.Node.DataDir
+		advice = "node.data_dir must be a writable directory on a disk with space"
+	}
+	return nil, &hint.Error{Msg: msg, Err: err, Hint: advice}
+}
+
+// maxLogBytes returns the limit of the raftlog: raftlog.max_bytes, and at most a quarter of the disk. On a small disk,
+// the log and the reserve for it would otherwise leave no room for records.
+func (s *session) maxLogBytes() int64 {
+	limit := int64(s.cfg.Raftlog.MaxBytes)
+	u, err := s.b.fs.GetDiskUsage(s.cfg.Node.DataDir)
+	if quarter := int64(u.TotalBytes / 4); err == nil && quarter > 0 && quarter < limit {
+		s.log.Info("the raftlog may take a quarter of this small disk", "bytes", quarter, "raftlog.max_bytes", limit)
+		return quarter
+	}
+	return limit
+}
+
+// openLog opens the raftlog. A store without its log, or a log of another store, is lost (correctness rule 9).
+func (s *session) openLog(maxBytes int64) (*raftlog.Log, error) {
+	opts := raftlog.Options{
+		FS: s.b.fs, Dir: s.logDir(), Store: s.store.ID(), Create: s.store.Blank(),
+		MaxBytes: maxBytes, FileBytes: int64(s.cfg.Raftlog.FileBytes), UseReserve: s.disk.MoveBallast, Logger: s.log,
+		WriteOnce: s.cfg.Raftlog.WriteOnceBytes > 0, Convert: true, Crowded: s.disk.Tight,
+	}
+	l, err := raftlog.Open(opts)
+	if errors.Is(err, raftlog.ErrMissing) || errors.Is(err, raftlog.ErrForeign) {
+		s.log.Error("raftlog does not belong to the store: the store is lost and gets a new identity", "err", err)
+		if err := s.renewStore(); err != nil {
+			return nil, err
+		}
+		opts.Store, opts.Create = s.store.ID(), true
+		l, err = raftlog.Open(opts)
+	}
+	if err != nil {
+		advice := "if the disk lost data, remove the data directory: the node comes back from its peers"
+		if errors.Is(err, codec.ErrNewer) { // nothing is lost
+			advice = "the data directory stays as it is"
+		}
+		return nil, &hint.Error{Msg: "cannot open the raftlog in " + opts.Dir, Err: err, Hint: advice}
+	}
+	rec := l.Recovery()
+	s.log.Info("opened raftlog", "files", rec.Files, "scanned", rec.Scanned, "lsn", rec.LastLSN, "took", rec.Took)
+	if rec.Converted {
+		s.log.Info("converted the raftlog to version 1, because raftlog.write_once_bytes is 0")
+	}
+	return l, nil
+}
+
+func (s *session) logDir() string { return path.Join(s.cfg.Node.DataDir, "raftlog") }
+
+// renewStore gives the store a new identity. Its log is renamed, not removed: if this is the last disk of its
+// cluster, 'chronik cluster recover' can still use it.
+func (s *session) renewStore() error {
+	aside := fmt.Sprintf("%s.lost-%s", s.logDir(), s.store.ID())
+	if err := s.store.Renew(); err != nil {
+		return err
+	}
+	if err := s.b.fs.Rename(s.logDir(), aside); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return vfs.SyncDir(s.b.fs, s.cfg.Node.DataDir)
+}
+
+func (s *session) replicasDir() string { return path.Join(s.cfg.Node.DataDir, "replicas") }

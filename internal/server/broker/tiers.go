@@ -1,0 +1,52 @@
+package broker
+
+import (
+	"errors"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/objstore/clone"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/tiering/remotecache"
+	"chronik/internal/raft/snapshot"
+	"chronik/internal/storage/segment"
+)
+
+// makeCold makes the cache for cold segments, if the node has an object store.
+func (s *session) makeCold() {
+	if s.bucket == nil {
+		return
+	}
+	s.cold = remotecache.New(remotecache.Options{
+		Bytes: int64(s.cfg.ObjectStore.CacheBytes), Cluster: s.ownFolder, Segments: s.segmentsOf, Log: s.log,
+		Usable:  func() error { return s.tiers.Usable() }, // s.tiers and s.clones are made later
+		Copying: func(g ident.GroupID, i segment.Info) bool { return s.clones.Copying(g, i) },
+		Yield:   snapshot.NewCalmYield(s.b.traffic.Waits(), int64(s.cfg.Snapshot.YieldBytesPerSecond)).Wait,
+	})
+}
+
+// ownFolder returns the cluster's folder in the object store. Replicas open before a new node knows its cluster.
+func (s *session) ownFolder() (*layout.Cluster, error) {
+	id := s.store.ClusterID()
+	if id == "" {
+		return nil, errors.New("the node does not know its cluster yet")
+	}
+	return layout.New(s.bucket).Cluster(id)
+}
+
+func (s *session) segmentsOf(g ident.GroupID) []segment.Info {
+	if p := s.served.partitions.Get(g); p != nil {
+		return p.Segments()
+	}
+	return nil
+}
+
+// makeClones makes the part that copies topics within the object store.
+func (s *session) makeClones() {
+	s.clones = clone.New(clone.Options{
+		Node: s.node, Log: s.log, Wall: s.b.opt.Wall, Bucket: s.bucket, Metadata: s.meta, Leaders: s.leaders,
+		Partitions: &s.served.partitions, Coordinators: &s.served.coordinators, Peers: s.peers, Cluster: cluster{s},
+		Tiers: s.tiers, Rights: s.kafka, Audit: s.audit,
+		Upload: s.backup.UploadNow, Swept: s.upkeep.Swept, Settings: s.settingsOf, Older: s.member.Older,
+		Replication: int16(s.cfg.Cluster.ReplicationFactor), Life: s.life, WriteFailure: s.backup.WriteFailure,
+	})
+}

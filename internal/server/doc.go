@@ -1,0 +1,9 @@
+// Package server has the ports of a node, and puts the node together from all areas below.
+//
+//	wire, kafka        the connections of Kafka clients; Kafka's API, with one file for each request
+//	auth, traffic      which clients and nodes may connect; how much they send and receive
+//	admin, console     the admin API over HTTP; the files of the web console
+//	operate            the actions of an operator, for the commands and the web console
+//	observe, health    the state and the metrics of a node; the verdict on the cluster
+//	broker             assembles a node, starts it and stops it
+package server

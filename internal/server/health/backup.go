@@ -1,0 +1,222 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"chronik/internal/base/api"
+)
+
+// caused is a problem whose reason other problems may share. Its Text does not have the reason yet.
+type caused struct {
+	api.Problem
+	reason string
+}
+
+// storeProblems reports the backup and the tiers. A store that fails has many effects, and only the worst one names the
+// reason.
+func (v *View) storeProblems(answers []Answer) (all []api.Problem) {
+	found := slices.Concat(v.wrongStores(answers), v.tierProblems(), v.differentStores(answers),
+		v.unusedStores(answers), v.lateBackups(answers), v.backupNotes(answers))
+	slices.SortStableFunc(found, func(a, b caused) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
+	named := map[string]bool{"": true}
+	for _, c := range found {
+		switch {
+		case !named[c.reason]:
+			c.Text += ": " + c.reason
+		case c.reason != "":
+			c.Text += ", for the same reason"
+		}
+		if c.Advice != "" && slices.ContainsFunc(all, func(p api.Problem) bool { return p.Advice == c.Advice }) {
+			c.Advice = ""
+		}
+		named[c.reason], all = true, append(all, c.Problem)
+	}
+	return all
+}
+
+// eachStore calls use for each node that has answered, and has an object store.
+func (v *View) eachStore(answers []Answer, use func(node int32, store *api.ObjectStore)) {
+	for i, a := range answers {
+		if a.State != nil && a.State.Replicas.ObjectStore != nil {
+			use(v.Cluster.Nodes[i].ID, a.State.Replicas.ObjectStore)
+		}
+	}
+}
+
+// unusedStores reports nodes that upload nothing to the cluster's object store.
+func (v *View) unusedStores(answers []Answer) []caused {
+	c := caused{Problem: api.Problem{Kind: ObjectStore, Level: api.LevelWarning}}
+	v.eachStore(answers, func(node int32, store *api.ObjectStore) {
+		if store.Problem == "" {
+			c.Nodes = append(c.Nodes, store.Absent...)
+			return
+		}
+		c.Nodes = append(c.Nodes, node)
+		if c.reason == "" {
+			c.reason, c.Advice = store.Problem, store.Advice
+		}
+	})
+	if len(c.Nodes) == 0 {
+		return nil
+	}
+	slices.Sort(c.Nodes)
+	c.Nodes = slices.Compact(c.Nodes)
+	c.Text = "the backup in the object store is not complete, because of " + nodesText(c.Nodes)
+	if c.Advice != "" { // the store is to blame
+		c.Text = fmt.Sprintf("the backup stands still on %s", nodesText(c.Nodes))
+	}
+	c.reason = cmp.Or(c.reason, "they do not use the store of the others")
+	c.Advice = cmp.Or(c.Advice, "set the same object_store.url on every node, and check that all of them reach it")
+	return []caused{c}
+}
+
+// storeUsers are nodes, and the URLs of their object stores.
+type storeUsers struct {
+	nodes []int32
+	urls  []string
+}
+
+func (u *storeUsers) add(node int32, url string) {
+	u.nodes = append(u.nodes, node)
+	if !slices.Contains(u.urls, url) {
+		u.urls = append(u.urls, url)
+	}
+}
+
+func (u *storeUsers) String() string {
+	return nodesText(u.nodes) + " to " + strings.Join(u.urls, " or ")
+}
+
+// differentStores reports nodes that write to a store and to its copy (rule H5 of package layout). URLs prove
+// nothing: one store may have several, and one path may name a different directory on each machine.
+func (v *View) differentStores(answers []Answer) (found []caused) {
+	v.eachStore(answers, func(writer int32, store *api.ObjectStore) {
+		if store.Backup == nil || found != nil {
+			return
+		}
+		same, other := v.readersOfMark(answers, writer, store.Backup.OwnMark)
+		if len(other.nodes) == 0 {
+			return
+		}
+		found = []caused{{Problem: api.Problem{
+			Kind: ObjectStore, Level: api.LevelWarning,
+			Nodes: slices.Sorted(slices.Values(slices.Concat(same.nodes, other.nodes))),
+			Text: fmt.Sprintf("the nodes write to different object stores, so none has the whole backup: %s, and %s",
+				&same, &other),
+			Advice: "let object_store.url name the same store on every node; then copy the objects that it lacks " +
+				"from the other store, with a command that neither replaces nor deletes",
+		}}}
+	})
+	return found
+}
+
+// readersOfMark returns the nodes that see this date of a writer's mark, and those that see an older one.
+func (v *View) readersOfMark(answers []Answer, writer int32, date time.Time) (same, other storeUsers) {
+	v.eachStore(answers, func(node int32, store *api.ObjectStore) {
+		if store.Backup == nil {
+			return
+		}
+		switch seen, ok := store.Backup.Marks[writer]; {
+		case !ok:
+		case date.Sub(seen) > time.Second: // a gateway may round the dates
+			other.add(node, store.URL)
+		default:
+			same.add(node, store.URL)
+		}
+	})
+	return same, other
+}
+
+// lateBackups reports nodes that use the store, and whose backup is at risk nevertheless.
+func (v *View) lateBackups(answers []Answer) []caused {
+	c := caused{Problem: api.Problem{Kind: Backup, Level: api.LevelWarning}}
+	v.eachStore(answers, func(node int32, store *api.ObjectStore) {
+		b := store.Backup
+		if b == nil || b.Problem == "" || store.Problem != "" {
+			return
+		}
+		c.Nodes, c.Groups = append(c.Nodes, node), append(c.Groups, b.Late...)
+		if c.reason == "" {
+			c.reason, c.Advice = b.Problem, b.Advice
+		}
+	})
+	if len(c.Nodes) == 0 {
+		return nil
+	}
+	slices.Sort(c.Groups)
+	c.Groups = slices.Compact(c.Groups)
+	c.Text = fmt.Sprintf("the backup of %s is not up to date", names(c.Groups))
+	if len(c.Groups) == 0 {
+		c.Text = fmt.Sprintf("%s cannot write or read the backup", nodesText(c.Nodes))
+	}
+	return []caused{c}
+}
+
+// backupNotes reports faults of the store that leave the newest backup whole.
+func (v *View) backupNotes(answers []Answer) (all []caused) {
+	var loss, cleaning string
+	v.eachStore(answers, func(_ int32, store *api.ObjectStore) {
+		if b := store.Backup; b != nil {
+			loss, cleaning = cmp.Or(loss, b.Loss), cmp.Or(cleaning, b.Cleaning)
+		}
+	})
+	if loss != "" {
+		all = append(all, caused{reason: loss, Problem: api.Problem{
+			Kind: BackupRepaired, Level: api.LevelNote,
+			Text: "parts of the backup had to be uploaded again within the last day, and earlier moments may lack them",
+			Advice: "no lifecycle rule of the bucket may archive or expire objects; 'chronik snapshot verify --all' " +
+				"checks the earlier moments",
+		}})
+	}
+	if cleaning != "" {
+		all = append(all, caused{reason: cleaning, Problem: api.Problem{
+			Kind: BackupUncleaned, Level: api.LevelNote, Text: "old snapshots are not removed from the object store",
+			Advice: "the nodes need the right DeleteObject; their logs have the store's whole answer",
+		}})
+	}
+	return all
+}
+
+// backup sums up the backup. It is complete only if the leaders of all partitions report that.
+func (v *View) backup(answers []Answer, problems []api.Problem) (out api.BackupState) {
+	reports := map[int32]*api.BackupProgress{}
+	pending := false
+	v.eachStore(answers, func(node int32, store *api.ObjectStore) {
+		b := store.Backup
+		reports[node] = b
+		if b == nil {
+			return
+		}
+		pending = pending || b.Pending > 0
+		if !b.CompleteUpTo.IsZero() && (out.CompleteUpTo.IsZero() || b.CompleteUpTo.Before(out.CompleteUpTo)) {
+			out.CompleteUpTo = b.CompleteUpTo
+		}
+	})
+	unknown := slices.ContainsFunc(v.partitions(), func(p api.Partition) bool {
+		l := v.leaders[p.Group]
+		return l == nil || reports[l.Node] == nil
+	})
+	has := func(kinds ...string) bool {
+		return slices.ContainsFunc(problems, func(p api.Problem) bool { return slices.Contains(kinds, p.Kind) })
+	}
+	if unknown || pending || has(ColdLost) || v.differentStores(answers) != nil {
+		out = api.BackupState{}
+	}
+	switch {
+	case len(reports) == 0 && len(v.Missing) < len(answers):
+		out.State = api.BackupNone
+	case has(ObjectStore, Backup, ColdLost):
+		out.State = api.BackupAtRisk
+	case unknown || len(reports) == 0:
+		out.State = api.BackupUnknown
+	case out.CompleteUpTo.IsZero():
+		out.State = api.BackupPending
+	default:
+		out.State = api.BackupComplete
+	}
+	return out
+}

@@ -1,0 +1,168 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cluster/metadata"
+)
+
+// few has the partitions that have fewer replicas than they should, by kind of problem.
+type few map[string]*shortage
+
+type shortage struct {
+	groups []string
+	nodes  []int32  // with the existing replicas
+	topics []string // without internal ones
+	wanted int      // the highest number of replicas that one of the topics should have
+}
+
+// fewReplicas reports partitions with fewer replicas than others of their topic, or than new partitions would get.
+// Those with a single replica are a problem of their own kind, because they stop with one node.
+func (v *View) fewReplicas() []api.Problem {
+	nodes, away := 0, 0
+	for _, n := range v.Cluster.Nodes {
+		switch {
+		case n.Draining:
+		case v.isDown(n.ID):
+			away++
+		default:
+			nodes++
+		}
+	}
+	found := few{}
+	for i := range v.Cluster.Internal {
+		p := &v.Cluster.Internal[i]
+		wanted := metadata.MetaVoters(nodes)
+		if p.Group != metaGroup {
+			wanted = min(wanted, v.Cluster.ReplicationFactor)
+		}
+		found.add(v, p, "", wanted)
+	}
+	for _, t := range v.Cluster.Topics {
+		wanted := min(nodes, v.Cluster.ReplicationFactor)
+		for i := range t.Partitions {
+			wanted = max(wanted, len(voterNodes(&t.Partitions[i])))
+		}
+		for i := range t.Partitions {
+			found.add(v, &t.Partitions[i], t.Topic, wanted)
+		}
+	}
+	var out []api.Problem
+	for _, kind := range []string{SingleReplica, FewReplicas} {
+		if s := found[kind]; s != nil {
+			out = append(out, s.problem(kind, nodes, away))
+		}
+	}
+	return out
+}
+
+// add adds the partition if it has fewer replicas than wanted, or a single one in a cluster of several nodes.
+func (f few) add(v *View, p *api.Partition, topic string, wanted int) {
+	nodes := voterNodes(p)
+	have := len(nodes)
+	if p.Move != nil && !p.Move.Cancelled {
+		have = max(have, len(p.Move.Nodes)) // the others are on their way
+	}
+	kind := FewReplicas
+	switch {
+	case v.lacksMajority(p.Group):
+		return // a problem of its own
+	case have == 1 && len(v.Cluster.Nodes) > 1:
+		kind, wanted = SingleReplica, max(wanted, min(3, len(v.Cluster.Nodes)))
+	case have >= wanted:
+		return
+	}
+	s := f[kind]
+	if s == nil {
+		s = &shortage{}
+		f[kind] = s
+	}
+	s.groups, s.nodes, s.wanted = append(s.groups, p.Group), append(s.nodes, nodes...), max(s.wanted, wanted)
+	// the partitions of a topic come one after the other
+	if n := len(s.topics); topic != "" && (n == 0 || s.topics[n-1] != topic) {
+		s.topics = append(s.topics, topic)
+	}
+}
+
+// problem describes the shortage in a cluster in which nodes can have replicas, and others are away.
+func (s *shortage) problem(kind string, nodes, away int) api.Problem {
+	slices.Sort(s.nodes)
+	text := "with fewer replicas than the cluster can give them"
+	switch {
+	case kind == SingleReplica && len(s.groups) == 1:
+		text = "with a single replica, which stops with its node"
+	case kind == SingleReplica:
+		text = "with a single replica each, which stop with its node"
+	}
+	return api.Problem{
+		Kind:   kind,
+		Level:  api.LevelNote,
+		Groups: s.groups,
+		Nodes:  slices.Compact(s.nodes),
+		Advice: s.advice(nodes, away),
+		Text:   fmt.Sprintf("%s %s: %s", count(len(s.groups), "partition"), text, Ranges(s.groups)),
+	}
+}
+
+func (s *shortage) advice(nodes, away int) string {
+	switch {
+	case nodes < 3 && nodes+away >= 3:
+		return "start the nodes that are away; then these partitions can have more replicas"
+	case nodes < 3:
+		return "add nodes: with three of them, each partition can have three replicas, and one node may fail"
+	case len(s.topics) == 0:
+		return "the cluster adds replicas to internal partitions by itself while its nodes answer"
+	}
+	text := fmt.Sprintf("'chronik topic alter %s --replication-factor %d' adds replicas", s.topics[0], s.wanted)
+	if len(s.topics) > 1 {
+		text += "; do the same for " + names(s.topics[1:])
+	}
+	return text
+}
+
+// Ranges lists the groups, but no more than a reader takes in. Three or more consecutive partitions of a topic are one
+// item:
+// "orders-0 to 5".
+func Ranges(groups []string) string {
+	var out []string
+	for i := 0; i < len(groups); {
+		if len(out) >= shownNames {
+			return fmt.Sprintf("%s and %d more", strings.Join(out, ", "), len(groups)-i)
+		}
+		n := run(groups[i:])
+		if n > 2 {
+			_, first := cutPartition(groups[i])
+			out = append(out, fmt.Sprintf("%s to %d", groups[i], first+n-1))
+		} else {
+			n = 1
+			out = append(out, groups[i])
+		}
+		i += n
+	}
+	return strings.Join(out, ", ")
+}
+
+// run returns the number of groups at the beginning that are consecutive partitions of a topic.
+func run(groups []string) int {
+	topic, first := cutPartition(groups[0])
+	n := 1
+	for ; first >= 0 && n < len(groups); n++ {
+		if t, at := cutPartition(groups[n]); t != topic || at != first+n {
+			break
+		}
+	}
+	return n
+}
+
+// cutPartition returns the topic and the partition of a group; -1 if it has none.
+func cutPartition(group string) (topic string, partition int) {
+	at := strings.LastIndexByte(group, '-')
+	if n, err := strconv.Atoi(group[at+1:]); at > 0 && err == nil {
+		return group[:at], n
+	}
+	return group, -1
+}

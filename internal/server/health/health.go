@@ -1,0 +1,358 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+)
+
+// Kinds of problems.
+const (
+	NoMajority         = "no_majority"         // groups whose majority is away or lost
+	NoLeader           = "no_leader"           // groups that have a majority and no leader
+	HangingTransaction = "hanging_transaction" // transactions that should have ended
+	NodeDown           = "node_down"           // a node that is out of reach
+	NotJoined          = "not_joined"          // nodes that have not joined a restored or recovered cluster
+	NodeStarting       = "node_starting"       // a node that does not serve clients yet
+	NodeUnknown        = "node_unknown"        // a node that runs and does not report its state
+	DiskFull           = "disk_full"           // a node that refuses records
+	DiskNearlyFull     = "disk_nearly_full"    // a node that will soon refuse records
+	Damaged            = "damaged"             // halted or quarantined replicas
+	DiskDamage         = "disk_damage"         // nodes that found damaged data recently
+	Receiving          = "receiving"           // replicas that receive a snapshot
+	Behind             = "behind"              // replicas that lack many entries
+	TooFewReplicas     = "too_few_replicas"    // replicas on nodes that are away, or that are being replaced
+	ObjectStore        = "object_store"        // nodes that do not upload to the object store of the others
+	Backup             = "backup"              // uploads that fail or fall behind, snapshots that cannot be read
+	BackupRepaired     = "backup_repaired"     // objects of snapshots that had to be uploaded again
+	BackupUncleaned    = "backup_uncleaned"    // old snapshots that are not removed
+	ColdStalled        = "cold_stalled"        // partitions whose readers wait for an object store that fails
+	FutureRecord       = "future_record"       // partitions whose retention waits for a record with a future time
+	SingleReplica      = "single_replica"      // partitions with one replica, in a cluster of several nodes
+	FewReplicas        = "few_replicas"        // partitions that should have more replicas
+	Draining           = "draining"            // nodes that are being emptied
+	Moving             = "moving"              // partitions whose replicas move
+	Stalled            = "stalled"             // partitions whose replicas should move and cannot
+	CompactionFails    = "compaction_fails"    // partitions that are not compacted because of errors
+	MirrorStopped      = "mirror_stopped"      // topics whose copy needs an operator
+	MirrorWaits        = "mirror_waits"        // partitions that get nothing from their source
+	WrongStore         = "wrong_store"         // nodes that lack the object store with the cold segments
+	ColdLost           = "cold_lost"           // partitions whose cold segments are missing or damaged in the store
+	Overdue            = "overdue"             // partitions whose old segments do not become cold
+	Copying            = "copying"             // partitions whose cold segments are copied from their source
+	Clock              = "clock"               // nodes whose clock differs from that of the object store
+	DifferentVersions  = "different_version"   // nodes with different versions
+	AdminAddress       = "admin_address"       // admin addresses that are only reached on the node's own machine
+)
+
+// States of a replica in the answers of the nodes, and stateUnreachable for those of nodes that do not answer.
+const (
+	stateRunning     = "running"
+	stateReceiving   = "receiving-snapshot"
+	stateUnreachable = "unreachable"
+)
+
+// behindEntries is the number of entries from which a replica is reported as behind. Under load a healthy replica lacks
+// some hundred for a moment.
+const behindEntries = 1000
+
+// judge returns the verdict about v.
+func judge(v *View, answers []Answer) api.Health {
+	h := api.Health{Healthy: true, Problems: []api.Problem{}, Nodes: v.nodes(answers)}
+	add := func(p ...api.Problem) { h.Problems = append(h.Problems, p...) }
+	add(v.withoutMajority()...)
+	add(v.withoutLeader()...)
+	add(v.txnProblems()...)
+	add(notJoined(h.Nodes)...)
+	add(nodeProblems(h.Nodes, answers)...)
+	add(v.replicaProblems()...)
+	add(v.moveProblems()...)
+	add(v.fewReplicas()...)
+	add(v.compactionProblems()...)
+	add(v.mirrorProblems()...)
+	add(problemsBesideCopies(answers)...)
+	add(v.storeProblems(answers)...)
+	add(v.retentionNotes()...)
+	add(v.clockProblems(answers)...)
+	add(damageNotes(answers)...)
+	add(versionNote(h.Nodes)...)
+	add(adminNote(v.Cluster)...)
+	h.Problems = v.withHold(h.Problems)
+	h.Problems = withCertificates(h.Problems, v.Cluster.Nodes, answers)
+	slices.SortStableFunc(h.Problems, func(a, b api.Problem) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
+	n := 0
+	for _, p := range h.Problems {
+		if p.Level != api.LevelNote {
+			n++
+		}
+	}
+	h.Healthy, h.Backup = n == 0, v.backup(answers, h.Problems)
+	h.Summary = fmt.Sprintf("healthy: %s, %s, all replicas are up to date", count(len(h.Nodes), "node"),
+		count(len(v.topicPartitions()), "partition"))
+	if !h.Healthy {
+		h.Summary = "not healthy: " + count(n, "problem")
+	}
+	return h
+}
+
+func rank(level string) int {
+	return slices.Index([]string{api.LevelError, api.LevelWarning, api.LevelNote}, level)
+}
+
+// count returns the number with its noun: "1 node", "2 nodes".
+func count(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// shownNames is the number of names in a text. The fields of the problem have all.
+const shownNames = 5
+
+// names lists groups or nodes.
+func names[T any](all []T) string {
+	var text []string
+	for _, x := range all[:min(len(all), shownNames)] {
+		text = append(text, fmt.Sprint(x))
+	}
+	if more := len(all) - len(text); more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(text, ", "), more)
+	}
+	return strings.Join(text, ", ")
+}
+
+// topicPartitions returns the partitions of all topics, without the internal groups.
+func (v *View) topicPartitions() []api.Partition {
+	var all []api.Partition
+	for _, t := range v.Cluster.Topics {
+		all = append(all, t.Partitions...)
+	}
+	return all
+}
+
+// partitions returns all groups of the metadata.
+func (v *View) partitions() []api.Partition {
+	return append(slices.Clone(v.Cluster.Internal), v.topicPartitions()...)
+}
+
+func (v *View) lacksMajority(group string) bool {
+	_, short := v.shortfalls[group]
+	return short
+}
+
+// nodes returns the state of every node.
+func (v *View) nodes(answers []Answer) []api.NodeHealth {
+	led := map[int32]int{}
+	for _, l := range v.leaders {
+		if l.Topic != "" && !strings.HasPrefix(l.Topic, "__") {
+			led[l.Node]++
+		}
+	}
+	out, awaited := []api.NodeHealth{}, v.Cluster.NotJoined()
+	for i, n := range v.Cluster.Nodes {
+		h := api.NodeHealth{Node: n.ID, State: api.NodeUp, Leaders: led[n.ID], Draining: n.Draining}
+		switch st := answers[i].State; {
+		case st != nil:
+			h.Version, h.Disk, h.Replicas = st.Replicas.Version, st.Replicas.Disk, len(st.Replicas.Replicas)
+			if st.Replicas.Starting != "" {
+				h.State, h.Reason = api.NodeStarting, st.Replicas.Starting
+			}
+		case slices.Contains(awaited, n.ID):
+			h.State, h.Reason = api.NodeUnreachable, ErrNotJoined.Error()
+		case n.Alive:
+			h.State, h.Reason = api.NodeUnknown, errorText(answers[i].Err)
+		default:
+			h.State, h.Reason = api.NodeUnreachable, errorText(answers[i].Err)
+		}
+		out = append(out, h)
+	}
+	return out
+}
+
+func errorText(err error) string {
+	if err == nil {
+		return "no answer"
+	}
+	return err.Error()
+}
+
+// withoutMajority reports groups without a majority: first those whose disks are lost.
+func (v *View) withoutMajority() []api.Problem {
+	groups, nodes := map[bool][]string{}, map[bool][]int32{}
+	for _, f := range v.WithoutQuorum {
+		groups[f.Lost] = append(groups[f.Lost], f.Group)
+		for _, m := range f.Missing {
+			if !slices.Contains(nodes[f.Lost], m.Node) {
+				nodes[f.Lost] = append(nodes[f.Lost], m.Node)
+			}
+		}
+	}
+	var out []api.Problem
+	for _, lost := range []bool{true, false} {
+		if len(groups[lost]) == 0 {
+			continue
+		}
+		slices.Sort(nodes[lost])
+		one, several, advice := "is away", "are away", api.AwayHint
+		if lost {
+			one, several, advice = "has another disk than before", "have other disks than before",
+				api.ShortfallHint(v.WithoutQuorum)
+		}
+		if len(nodes[lost]) == 1 {
+			several = one
+		}
+		out = append(out, api.Problem{
+			Kind: NoMajority, Level: api.LevelError, Groups: groups[lost], Nodes: nodes[lost], Advice: advice,
+			Text: fmt.Sprintf("%s stopped, because a majority of the replicas is missing: %s %s: %s",
+				count(len(groups[lost]), "partition"), nodesText(nodes[lost]), several, names(groups[lost])),
+		})
+	}
+	return out
+}
+
+// withoutLeader reports groups that have a majority and no leader.
+func (v *View) withoutLeader() []api.Problem {
+	var groups []string
+	for _, p := range v.partitions() {
+		if v.isDown(p.Leader) && !v.lacksMajority(p.Group) {
+			groups = append(groups, p.Group)
+		}
+	}
+	if len(groups) == 0 {
+		return nil
+	}
+	return []api.Problem{{
+		Kind: NoLeader, Level: api.LevelError, Groups: groups,
+		Text:   fmt.Sprintf("%s without a leader: %s", count(len(groups), "partition"), names(groups)),
+		Advice: "an election takes about a second; if it takes longer, see the logs of the nodes",
+	}}
+}
+
+// isDown reports whether the node is out of reach for everyone. Node 0 is an unknown leader.
+func (v *View) isDown(node int32) bool {
+	n := v.Cluster.NodeByID(node)
+	return n == nil || !n.Alive && slices.Contains(v.Missing, node)
+}
+
+// nodeProblems reports nodes that do not answer or serve, and their disks.
+func nodeProblems(nodes []api.NodeHealth, answers []Answer) []api.Problem {
+	var out []api.Problem
+	for i, n := range nodes {
+		if Awaited(n) {
+			continue // a problem of its own
+		}
+		p := api.Problem{Level: api.LevelWarning, Nodes: []int32{n.Node}}
+		switch n.State {
+		case api.NodeUnreachable:
+			p.Kind, p.Text = NodeDown, fmt.Sprintf("node %d is down or out of reach: %s", n.Node, n.Reason)
+			p.Advice = "start it; the end of its log has the reason if it stopped by itself"
+		case api.NodeUnknown:
+			p.Kind, p.Text = NodeUnknown, fmt.Sprintf("node %d runs, but its state is unknown: %s", n.Node, n.Reason)
+			if p.Advice = hint.Of(answers[i].Err); p.Advice == "" {
+				p.Advice = "its admin.advertised, or admin.listen, must be reachable from here"
+			}
+		case api.NodeStarting:
+			p.Kind, p.Text = NodeStarting, fmt.Sprintf("node %d does not serve clients yet: %s", n.Node, n.Reason)
+			p.Advice = "if this takes longer than a minute, see its log"
+		}
+		if p.Kind != "" {
+			out = append(out, p)
+		}
+		if n.Disk == nil || n.Disk.State == api.DiskOK || n.Disk.State == "" {
+			continue
+		}
+		p = api.Problem{
+			Kind:  DiskNearlyFull,
+			Level: api.LevelWarning,
+			Nodes: []int32{n.Node},
+			Text:  fmt.Sprintf("node %d: %s", n.Node, n.Disk.Problem),
+		}
+		if n.Disk.State == api.DiskFull {
+			p.Kind, p.Level = DiskFull, api.LevelError
+		}
+		if answers[i].State.Replicas.Tiers != nil {
+			p.Advice = "a lower local.retention.ms or local.retention.bytes of tiered topics frees space and loses " +
+				"no records, as long as the object store works"
+		}
+		out = append(out, p)
+	}
+	return out
+}
+
+// versionNote reports nodes with different versions. Nodes up to release 0.4.0 do not send theirs.
+func versionNote(nodes []api.NodeHealth) []api.Problem {
+	by := map[string][]int32{}
+	var versions []string
+	for _, n := range nodes {
+		if n.State != api.NodeUp {
+			continue
+		}
+		version := cmp.Or(n.Version, "0.4.0 or older")
+		if by[version] == nil {
+			versions = append(versions, version)
+		}
+		by[version] = append(by[version], n.Node)
+	}
+	if len(versions) < 2 {
+		return nil
+	}
+	slices.Sort(versions)
+	var text []string
+	for _, version := range versions {
+		text = append(text, fmt.Sprintf("%s on %s", version, names(by[version])))
+	}
+	return []api.Problem{{
+		Kind: DifferentVersions, Level: api.LevelNote, Text: "the nodes have different versions: " +
+			strings.Join(text, "; "), Advice: "finish the upgrade",
+	}}
+}
+
+// adminNote reports admin addresses that several nodes share, or that other machines do not reach.
+func adminNote(cl *api.Cluster) []api.Problem {
+	users := map[string][]int32{}
+	remote := false
+	for _, n := range cl.Nodes {
+		remote = remote || n.Raft != "" && !isLoopback(n.Raft)
+		if addr := api.Reachable(n.Admin, n.Kafka); addr != "" {
+			users[addr] = append(users[addr], n.ID)
+		}
+	}
+	var out []api.Problem
+	for _, addr := range slices.Sorted(maps.Keys(users)) {
+		p := api.Problem{Kind: AdminAddress, Level: api.LevelNote, Nodes: users[addr]}
+		switch {
+		case len(p.Nodes) > 1:
+			p.Text = fmt.Sprintf("%s have the same admin address, %s: commands reach only one of them there",
+				nodesText(p.Nodes), addr)
+		case remote && len(cl.Nodes) > 1 && isLoopback(addr):
+			p.Text = fmt.Sprintf("the admin address of %s, %s, is reached only on its own machine", nodesText(p.Nodes),
+				addr)
+		default:
+			continue
+		}
+		p.Advice = "set admin.listen or admin.advertised on each node to an address that the others reach, in a " +
+			"private network"
+		out = append(out, p)
+	}
+	return out
+}
+
+func nodesText(ids []int32) string {
+	if len(ids) == 1 {
+		return "node " + names(ids)
+	}
+	return "nodes " + names(ids)
+}
+
+func isLoopback(addr string) bool {
+	host, _, err := net.SplitHostPort(addr)
+	ip := net.ParseIP(host)
+	return err == nil && (host == "localhost" || ip != nil && ip.IsLoopback())
+}

@@ -1,0 +1,322 @@
+package health
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/codec"
+	"chronik/internal/base/hint"
+)
+
+// healthy returns a cluster of three nodes with one topic of one partition, led by node 1, and the nodes' answers.
+func healthy() (*api.Cluster, []Answer) {
+	cl := &api.Cluster{
+		ClusterID: "c",
+		Node:      1,
+		Topics:    []api.Topic{{Topic: "t", Partitions: []api.Partition{{Group: "t-0", Leader: 1, Term: 2}}}},
+	}
+	answers := make([]Answer, 3)
+	leader := api.Replica{
+		Group:        "t-0",
+		Topic:        "t",
+		ReplicaID:    11,
+		Role:         "leader",
+		Term:         2,
+		State:        "running",
+		LastIndex:    5000,
+		AppliedIndex: 5000,
+	}
+	for i := range answers {
+		id := int32(i + 1)
+		cl.Nodes = append(cl.Nodes, api.Node{
+			ID: id, Alive: true, Admin: fmt.Sprintf("10.0.0.%d:9292", id), Raft: fmt.Sprintf("10.0.0.%d:9192", id),
+		})
+		p := &cl.Topics[0].Partitions[0]
+		p.Replicas = append(p.Replicas, api.PartitionReplica{ReplicaID: uint64(10 + id), Node: id})
+		r := api.Replica{
+			Group:        "t-0",
+			Topic:        "t",
+			ReplicaID:    uint64(10 + id),
+			Role:         "follower",
+			Term:         2,
+			State:        "running",
+			LastIndex:    5000,
+			AppliedIndex: 5000,
+		}
+		if id == 1 {
+			r = leader
+		} else {
+			f := api.Follower{
+				ReplicaID: r.ReplicaID,
+				Node:      id,
+				Alive:     true,
+				State:     "StateReplicate",
+				Progress:  api.Progress{MatchIndex: 5000},
+			}
+			leader.Followers = append(leader.Followers, f)
+		}
+		answers[i].State = &api.State{Replicas: api.Replicas{
+			Node:     id,
+			Version:  "0.5.0",
+			Replicas: []api.Replica{r},
+			Disk:     &api.Disk{SizeBytes: 100, FreeBytes: 50, State: api.DiskOK},
+		}}
+	}
+	answers[0].State.Replicas.Replicas[0] = leader
+	return cl, answers
+}
+
+func kinds(h api.Health) (all []string) {
+	for _, p := range h.Problems {
+		all = append(all, p.Kind)
+	}
+	return all
+}
+
+func TestVerdict(t *testing.T) {
+	type state struct {
+		cl      *api.Cluster
+		answers []Answer
+	}
+	row := func(s state, i int) *api.Replica { return &s.answers[i].State.Replicas.Replicas[0] }
+	partition := func(s state) *api.Partition { return &s.cl.Topics[0].Partitions[0] }
+	kill := func(s state, i int) {
+		s.answers[i] = Answer{Err: errors.New("connection refused")}
+		s.cl.Nodes[i].Alive = false
+	}
+	for _, tc := range []struct {
+		name    string
+		change  func(state)
+		kinds   []string
+		healthy bool
+		text    string // in the first problem
+		advice  string // in the first problem
+	}{
+		{name: "nothing is wrong", change: func(state) {}, healthy: true},
+		{
+			name:   "a node is down",
+			change: func(s state) { kill(s, 2) },
+			kinds:  []string{NodeDown, TooFewReplicas},
+			text:   "node 3 is down or out of reach: connection refused",
+			advice: "start it",
+		},
+		{
+			name:   "the leader's node is down",
+			change: func(s state) { kill(s, 0) },
+			kinds:  []string{NoLeader, NodeDown, TooFewReplicas},
+			text:   "1 partition without a leader: t-0",
+		},
+		{
+			name: "a node does not tell its state", change: func(s state) {
+				s.answers[1] = Answer{Err: hint.With(errors.New("node 1 answers there"), "give it another address")}
+			}, kinds: []string{NodeUnknown}, text: "node 2 runs, but its state is unknown: node 1 answers there",
+			advice: "give it another address",
+		},
+		{
+			name: "no majority", change: func(s state) {
+				kill(s, 1)
+				kill(s, 2)
+				partition(s).Leader = 0
+				s.answers[0].State.Replicas.WithoutQuorum = []api.Shortfall{
+					{Group: "t-0", Voters: 3, Present: 1, Missing: []api.MissingVoter{{Node: 3}, {Node: 2}}},
+				}
+			}, kinds: []string{NoMajority, NodeDown, NodeDown}, text: "nodes 2, 3 are away",
+			advice: "start the nodes that are away",
+		},
+		{name: "other disks", change: func(s state) {
+			partition(s).Leader = 0
+			s.answers[0].State.Replicas.WithoutQuorum = []api.Shortfall{
+				{Group: "t-0", Voters: 3, Present: 1, Lost: true, Missing: []api.MissingVoter{{Node: 2}, {Node: 3}}},
+				{Group: "__meta", Lost: true},
+			}
+		}, kinds: []string{NoMajority}, text: "nodes 2, 3 have other disks", advice: "cluster recover --dry-run"},
+		{name: "the disk of a single replica is lost", change: func(s state) {
+			partition(s).Replicas, partition(s).Leader = partition(s).Replicas[1:2], 0
+			s.answers[0].State.Replicas.WithoutQuorum = []api.Shortfall{
+				{Group: "t-0", Voters: 1, Lost: true, Missing: []api.MissingVoter{{Node: 2}}},
+			}
+		}, kinds: []string{NoMajority}, text: "node 2 has another disk", advice: "Only some partitions are lost"},
+		{name: "a snapshot is on its way", change: func(s state) {
+			row(s, 2).State = "receiving-snapshot"
+			s.answers[2].State.Transfers = []api.Transfer{{Group: "t-0", Direction: "in", Target: 3, SecondsLeft: 12}}
+		}, kinds: []string{Receiving}, text: "on node 3: t-0; about 12 s left"},
+		{name: "a disk was replaced", change: func(s state) {
+			partition(s).Replicas[2].Lost = true
+			partition(s).Replicas = append(partition(s).Replicas,
+				api.PartitionReplica{ReplicaID: 20, Node: 3, Joining: true})
+		}, kinds: []string{Receiving}},
+		{name: "a replica moves", change: func(s state) {
+			partition(s).Replicas = append(partition(s).Replicas,
+				api.PartitionReplica{ReplicaID: 20, Node: 3, Joining: true})
+		}, healthy: true},
+		{name: "a replica has missed passes of compaction", change: func(s state) {
+			row(s, 1).State, row(s, 1).Reason = "halted", "apply waits for a file that was replaced: no node has it"
+		}, kinds: []string{Receiving}, advice: "wait"},
+		{name: "a node lacks descriptors", change: func(s state) {
+			row(s, 1).State, row(s, 1).Reason = "halted", "open 0.log: too many open files"
+		}, kinds: []string{Damaged}, advice: "limit of open files"},
+		{name: "a quarantined replica", change: func(s state) {
+			row(s, 1).State, row(s, 1).Reason = "quarantined", "a checksum is wrong"
+		}, kinds: []string{Damaged}, text: "on node 2: t-0: a checksum is wrong", advice: "check the disk"},
+		{
+			name: "a replica of a newer release", change: func(s state) {
+				row(s, 1).State, row(s, 1).Reason = "quarantined", "checkpoint: "+codec.CheckVersion(2, 1).Error()
+			}, kinds: []string{Damaged}, text: "on node 2: t-0: checkpoint: version 2",
+			advice: "its data is intact: a newer release wrote it; run that release",
+		},
+		{name: "a replica lags", change: func(s state) {
+			row(s, 1).AppliedIndex = 1
+			row(s, 0).Followers[0].Progress = api.Progress{MatchIndex: 1, LagEntries: 4999, LagBytes: 4999}
+		}, kinds: []string{Behind}, text: "lags on node 2: t-0"},
+		{name: "a replica has lacked one entry for long", change: func(s state) {
+			row(s, 1).AppliedIndex = 1
+			row(s, 0).Followers[0].Progress = api.Progress{MatchIndex: 1, LagEntries: 1, Late: true}
+		}, kinds: []string{Behind}, text: "lags on node 2: t-0"},
+		{name: "a replica has caught up since the leader looked", change: func(s state) {
+			row(s, 0).Followers[0].Progress = api.Progress{MatchIndex: 1, LagEntries: 4999, LagBytes: 4999}
+		}, healthy: true},
+		{
+			name:   "a missing replica",
+			change: func(s state) { s.answers[1].State.Replicas.Replicas = nil },
+			kinds:  []string{TooFewReplicas},
+			text:   "missing on node 2: t-0",
+		},
+		{
+			name:   "a node starts",
+			change: func(s state) { s.answers[1].State.Replicas.Starting = "waiting for peers" },
+			kinds:  []string{NodeStarting},
+			text:   "node 2 does not serve clients yet: waiting for peers",
+		},
+		{
+			name: "a transaction without an end", change: func(s state) {
+				s.answers[1].State.Replicas.HangingTransactions = []api.Transaction{
+					{TransactionalID: "payments", State: "open", Groups: []string{"t-0"}},
+				}
+			}, kinds: []string{HangingTransaction},
+			text:   "wait in t-0 for 1 transaction open longer than allowed: payments",
+			advice: "'chronik txn abort payments'",
+		},
+		{name: "transactions that a partition does not end", change: func(s state) {
+			s.answers[1].State.Replicas.HangingTransactions = []api.Transaction{
+				{TransactionalID: "payments", State: "committing", Groups: []string{"u-1"}},
+				{TransactionalID: "a", State: "aborting", Groups: []string{"u-1"}},
+			}
+			s.answers[0].State.Replicas.WithoutQuorum = []api.Shortfall{{Group: "u-1"}}
+		}, kinds: []string{NoMajority, HangingTransaction}, text: "u-1"},
+		{name: "a transaction whose coordinator has no leader", change: func(s state) {
+			s.cl.Internal = []api.Partition{
+				{Group: "__transaction_state-3", Replicas: partition(s).Replicas},
+				{Group: "__transaction_state-4", Leader: 1, Replicas: partition(s).Replicas},
+			}
+			row(s, 0).OldestTransaction = &api.OpenTransaction{Coordinator: "__transaction_state-3"}
+		}, kinds: []string{NoLeader, HangingTransaction}, text: "__transaction_state-3"},
+		{
+			name: "compaction fails", change: func(s state) {
+				row(s, 0).Compaction = &api.Compaction{
+					State: api.CompactionFailed, Failures: 3, Reason: "followers do not answer",
+				}
+			}, kinds: []string{CompactionFails},
+			text:   "the compaction of t-0 fails repeatedly: followers do not answer",
+			advice: "'chronik topic describe'",
+		},
+		{name: "a pass of compaction has failed", change: func(s state) {
+			row(s, 0).Compaction = &api.Compaction{
+				State: api.CompactionFailed, Failures: 2, Reason: "the leadership moved",
+			}
+		}, healthy: true},
+		{name: "an open transaction", change: func(s state) {
+			s.cl.Internal = []api.Partition{
+				{Group: "__transaction_state-3", Leader: 1, Replicas: partition(s).Replicas},
+			}
+			row(s, 0).OldestTransaction = &api.OpenTransaction{Coordinator: "__transaction_state-3"}
+		}, healthy: true},
+		{name: "a full disk", change: func(s state) {
+			s.answers[1].State.Replicas.Disk = &api.Disk{State: api.DiskFull, Problem: "the disk is full"}
+			s.answers[2].State.Replicas.Disk = &api.Disk{
+				State: api.DiskNearlyFull, Problem: "the disk is nearly full",
+			}
+		}, kinds: []string{DiskFull, DiskNearlyFull}, text: "node 2: the disk is full"},
+		{
+			name: "an object store that is not shared", change: func(s state) {
+				s.answers[0].State.Replicas.ObjectStore = &api.ObjectStore{Absent: []int32{3}}
+				s.answers[1].State.Replicas.ObjectStore = &api.ObjectStore{Absent: []int32{3}}
+				s.answers[2].State.Replicas.ObjectStore = &api.ObjectStore{Problem: "it has nothing of nodes 1, 2"}
+			}, kinds: []string{ObjectStore}, text: "because of node 3: it has nothing of nodes 1, 2",
+			advice: "object_store.url",
+		},
+		{name: "a node without object store", change: func(s state) {
+			s.answers[0].State.Replicas.ObjectStore = &api.ObjectStore{Absent: []int32{3}}
+		}, kinds: []string{ObjectStore}, text: "because of node 3: they do not use the store of the others"},
+		{
+			name:    "two versions",
+			change:  func(s state) { s.answers[1].State.Replicas.Version = "" },
+			kinds:   []string{DifferentVersions},
+			healthy: true,
+			text:    "0.4.0 or older on 2; 0.5.0 on 1, 3",
+		},
+		{
+			name: "loopback addresses", change: func(s state) {
+				s.cl.Nodes[0].Admin, s.cl.Nodes[1].Admin = "127.0.0.1:9292", "127.0.0.1:9292"
+				s.cl.Nodes[2].Admin = "localhost:9292"
+			}, kinds: []string{AdminAddress, AdminAddress}, healthy: true,
+			text:   "nodes 1, 2 have the same admin address",
+			advice: "admin.listen",
+		},
+		{name: "admin addresses without a host", change: func(s state) {
+			for i := range s.cl.Nodes {
+				s.cl.Nodes[i].Admin, s.cl.Nodes[i].Kafka = "0.0.0.0:9292", fmt.Sprintf("10.0.0.%d:9092", i+1)
+			}
+		}, healthy: true},
+		{name: "everything on one machine", change: func(s state) {
+			for i := range s.cl.Nodes {
+				s.cl.Nodes[i].Admin, s.cl.Nodes[i].Raft = fmt.Sprintf("127.0.0.1:929%d", i),
+					fmt.Sprintf("127.0.0.1:919%d", i)
+			}
+		}, healthy: true},
+		{name: "a node that is cut off", change: func(s state) {
+			s.answers[2].State.Replicas.Starting = "no leader"
+			s.answers[2].State.Replicas.WithoutQuorum = []api.Shortfall{{Group: "t-0", Voters: 3, Present: 1}}
+		}, kinds: []string{NodeStarting}},
+		{
+			name:    "a single replica",
+			change:  func(s state) { partition(s).Replicas = partition(s).Replicas[:1] },
+			kinds:   []string{SingleReplica},
+			healthy: true,
+		},
+	} {
+		cl, answers := healthy()
+		tc.change(state{cl, answers})
+		v := Look(cl, answers)
+		if v.Healthy != tc.healthy || !slices.Equal(kinds(v.Health), tc.kinds) ||
+			strings.HasPrefix(v.Summary, "healthy") != tc.healthy {
+			t.Errorf("%s: %+v", tc.name, v.Health)
+			continue
+		}
+		if len(tc.kinds) > 0 &&
+			(!strings.Contains(v.Problems[0].Text, tc.text) || !strings.Contains(v.Problems[0].Advice, tc.advice)) {
+			t.Errorf("%s: %+v", tc.name, v.Problems[0])
+		}
+	}
+}
+
+// TestOldLeader: a former leader that was cut off still reports its old role. Its successor counts.
+func TestOldLeader(t *testing.T) {
+	cl, answers := healthy()
+	old := &answers[1].State.Replicas.Replicas[0]
+	old.Role, old.Term, old.Followers = "leader", 1, []api.Follower{
+		{ReplicaID: 13, Node: 3, Progress: api.Progress{LagEntries: 3000}},
+	}
+	v := Look(cl, answers)
+	if v.Nodes[0].Leaders != 1 || v.Nodes[1].Leaders != 0 {
+		t.Errorf("%+v", v.Nodes)
+	}
+	for _, r := range v.Replicas {
+		if r.Progress != nil && r.LagEntries > 0 {
+			t.Errorf("%+v lags %d", r, r.LagEntries)
+		}
+	}
+}

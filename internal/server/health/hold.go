@@ -1,0 +1,40 @@
+package health
+
+import (
+	"fmt"
+	"time"
+
+	"chronik/internal/base/api"
+)
+
+// Held is the kind of the note about topics whose retention is paused after a restore or recovery.
+const Held = "held"
+
+// withHold adds the note about held topics. It is no warning, because nothing is at risk. But the hold lets the disks
+// fill, so the problems about disks name it.
+func (v *View) withHold(problems []api.Problem) []api.Problem {
+	r := v.Cluster.Rescue
+	if r == nil {
+		return problems
+	}
+	for i := range problems {
+		if p := &problems[i]; p.Kind == DiskFull || p.Kind == DiskNearlyFull {
+			if p.Advice != "" {
+				p.Advice += ". "
+			}
+			p.Advice += fmt.Sprintf("Retention is paused for %s: 'chronik cluster release --dry-run' shows the "+
+				"space that a release frees. A retention.bytes or retention.ms that you lower on a topic applies "+
+				"at once", count(len(r.Held), "topic"))
+		}
+	}
+	origin := "recovered from cluster " + r.From
+	if !r.BackupAt.IsZero() {
+		origin = fmt.Sprintf("restored from cluster %s as of %s", r.From, r.BackupAt.Format(time.RFC3339))
+	}
+	return append(problems, api.Problem{
+		Kind: Held, Level: api.LevelNote,
+		Text: fmt.Sprintf("retention is paused for %s, %s: %s", count(len(r.Held), "topic"), origin, names(r.Held)),
+		Advice: "their records and committed offsets stay, and the disks fill, until 'chronik cluster release'; " +
+			"with --dry-run it shows how many records go then",
+	})
+}

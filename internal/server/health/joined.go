@@ -1,0 +1,37 @@
+package health
+
+import (
+	"errors"
+	"fmt"
+
+	"chronik/internal/base/api"
+)
+
+// ErrNotJoined is the reason why a node of a restored or recovered cluster has no address and no state.
+var ErrNotJoined = errors.New("it has not joined this cluster yet")
+
+// Awaited reports whether a restored or recovered cluster still waits for the node to join.
+func Awaited(n api.NodeHealth) bool { return n.Reason == ErrNotJoined.Error() }
+
+// notJoined reports the nodes that a restored or recovered cluster waits for.
+func notJoined(nodes []api.NodeHealth) []api.Problem {
+	var ids []int32
+	for _, n := range nodes {
+		if Awaited(n) {
+			ids = append(ids, n.Node)
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	verb, which := "have", "each of them"
+	if len(ids) == 1 {
+		verb, which = "has", "it"
+	}
+	return []api.Problem{{
+		Kind: NotJoined, Level: api.LevelWarning, Nodes: ids,
+		Text: fmt.Sprintf("%s %s not joined since this cluster was restored or recovered", nodesText(ids), verb),
+		Advice: "start " + which + " with an empty data directory, and with the addresses of this cluster in " +
+			"cluster.peers; for a drill that only reads, one node is enough",
+	}}
+}

@@ -1,0 +1,100 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"chronik/internal/base/api"
+)
+
+// mirrorProblems reports copies that have stopped, and those that wait for their source.
+func (v *View) mirrorProblems() (all []api.Problem) {
+	var stopped, waiting []string
+	var first *api.TopicCopy
+	for _, t := range v.Cluster.Topics {
+		if t.Copy != nil && t.Copy.Stopped != "" {
+			stopped, first = append(stopped, t.Topic), cmp.Or(first, t.Copy)
+		}
+	}
+	if first != nil {
+		all = append(all, api.Problem{
+			Kind: MirrorStopped, Level: api.LevelWarning,
+			Text:   fmt.Sprintf("the copy of %s has stopped: %s", names(stopped), first.Stopped),
+			Advice: "'chronik mirror status " + first.Mirror + "' shows the reasons and the commands that go on",
+		})
+	}
+	reasons := map[string]string{}
+	for _, r := range v.leaders {
+		if r.MirrorWaits != "" {
+			waiting, reasons[r.Group] = append(waiting, r.Group), r.MirrorWaits
+		}
+	}
+	slices.Sort(waiting)
+	if len(waiting) > 0 {
+		all = append(all, api.Problem{
+			Kind: MirrorWaits, Level: api.LevelWarning, Groups: waiting,
+			Text:   fmt.Sprintf("the copy of %s waits: %s", names(waiting), reasons[waiting[0]]),
+			Advice: "it goes on by itself; if the source is lost, 'chronik mirror failover' lets clients write here",
+		})
+	}
+	return all
+}
+
+var mirrorAdvice = map[string]string{
+	api.MirrorForwards: "check the source, and the right Write of the mirror's user there",
+	api.MirrorGroups: "stop a group that began without its offsets, and set them with 'chronik group reset'; " +
+		"move a group that still reads in the source to this cluster; give the mirror's user the right Describe " +
+		"for a group whose offsets do not follow. 'chronik mirror status' shows all groups, and " +
+		"'chronik mirror alter --groups' leaves groups out",
+	api.MirrorLate: "move the producers that still write there; 'chronik mirror status' counts these records. " +
+		"This warning ends ten minutes after the last one",
+	api.MirrorSource: "docs/migrating.md lists the rights in the source; 'chronik mirror alter' leaves topics " +
+		"and groups out",
+}
+
+// problemsBesideCopies reports the problems of mirrors that stop no copy: one for each mirror and kind.
+func problemsBesideCopies(answers []Answer) (all []api.Problem) {
+	byKind := map[[2]string][]api.MirrorProblem{}
+	for _, a := range answers {
+		if a.State == nil {
+			continue
+		}
+		for _, p := range a.State.Replicas.MirrorProblems {
+			key := [2]string{p.Mirror, p.Kind}
+			byKind[key] = append(byKind[key], p)
+		}
+	}
+	for key, some := range byKind {
+		slices.SortFunc(some, api.WorstFirst)
+		some = slices.Compact(some)
+		text := fmt.Sprintf("mirror %s: %s%s", key[0], some[0].Text, furtherProblems(some[1:]))
+		all = append(all, api.Problem{
+			Kind: key[1], Level: api.LevelWarning, Text: text, Advice: mirrorAdvice[key[1]],
+		})
+	}
+	slices.SortFunc(all, func(a, b api.Problem) int { return cmp.Compare(a.Text, b.Text) })
+	return all
+}
+
+// shownGroups bounds the further consumer groups that the problem of a mirror names.
+const shownGroups = 10
+
+// furtherProblems returns the end of a text that describes only the worst problem of a kind.
+func furtherProblems(others []api.MirrorProblem) (text string) {
+	var groups []string
+	for _, p := range others {
+		if p.Group != "" && len(groups) < shownGroups {
+			groups = append(groups, strconv.Quote(p.Group))
+		}
+	}
+	if len(groups) > 0 {
+		text = "; other groups with problems: " + strings.Join(groups, ", ")
+	}
+	if len(groups) < len(others) {
+		text += "; there are more problems of this kind"
+	}
+	return text
+}

@@ -1,0 +1,252 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"chronik/internal/base/api"
+)
+
+const (
+	// metaGroup is the name of the metadata group.
+	metaGroup = "__meta"
+	// offsetsTopic and txnTopic begin the names of the coordinators' groups.
+	offsetsTopic = "__consumer_offsets-"
+	txnTopic     = "__transaction_state-"
+)
+
+// moves returns the changes of replicas that have not ended, and the nodes that are being emptied.
+func (v *View) moves() api.Moves {
+	out := api.Moves{Moves: []api.MoveProgress{}, Draining: []api.Draining{}}
+	var sizes map[string]int64
+	var rows map[uint64]*api.Replica
+	for _, p := range v.partitions() {
+		if p.Move == nil {
+			continue
+		}
+		if rows == nil {
+			sizes, rows = v.sizes(), v.rows()
+		}
+		out.Moves = append(out.Moves, v.moveOf(&p, sizes[p.Group], rows))
+	}
+	for _, n := range v.Cluster.Nodes {
+		if n.Draining {
+			out.Draining = append(out.Draining, v.draining(n.ID))
+		}
+	}
+	return out
+}
+
+// moveOf returns the progress of a partition that moves. size is that of one replica.
+func (v *View) moveOf(p *api.Partition, size int64, rows map[uint64]*api.Replica) api.MoveProgress {
+	topic, _ := cutPartition(p.Group)
+	m := api.MoveProgress{
+		Group: p.Group, GroupID: p.GroupID, Topic: topic, From: voterNodes(p), To: p.Move.Nodes, Reason: p.Move.Reason,
+	}
+	if len(m.To) == 0 {
+		m.To = m.From // it is cancelled
+	}
+	var away, receiving []int32
+	for _, node := range m.To {
+		if slices.Contains(m.From, node) {
+			continue
+		}
+		done, rate := v.received(p, node, size, rows)
+		m.BytesTotal += size
+		m.BytesDone += done
+		m.BytesPerSecond += rate
+		if v.isDown(node) {
+			away = append(away, node)
+		} else if rate > 0 || done < size {
+			receiving = append(receiving, node)
+		}
+	}
+	at, short := v.shortfalls[p.Group]
+	switch {
+	case p.Move.Cancelled:
+		m.State = api.MoveCancelling
+		m.WaitsFor = fmt.Sprintf("%s gives up its new replicas", p.Group)
+	case p.Move.Begun:
+		m.State = api.MoveUnderWay
+		m.WaitsFor = fmt.Sprintf("the replicas of %s change places", p.Group)
+		if len(receiving) > 0 {
+			m.WaitsFor = fmt.Sprintf("%s receives %s", nodesText(receiving), p.Group)
+		}
+	default:
+		m.State = api.MoveWaiting
+		m.WaitsFor = fmt.Sprintf("%s waits until other moves have ended", p.Group)
+	}
+	switch {
+	case short:
+		m.WaitsFor, m.Stalled = v.shortfallText(at), true
+	case len(away) > 0 && !p.Move.Cancelled:
+		m.WaitsFor, m.Stalled = fmt.Sprintf("%s moves to %s, which does not answer", p.Group, nodesText(away)), true
+	}
+	return m
+}
+
+// voterNodes returns the nodes of the partition's voters, the preferred leader first.
+func voterNodes(p *api.Partition) []int32 {
+	nodes := []int32{}
+	for _, r := range p.Replicas {
+		if !r.Joining && !r.Learner {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	return nodes
+}
+
+// sizes returns the bytes of each group on the replica that has the most.
+func (v *View) sizes() map[string]int64 {
+	sizes := map[string]int64{}
+	for i := range v.Replicas {
+		r := &v.Replicas[i]
+		sizes[r.Group] = max(sizes[r.Group], r.SizeBytes)
+	}
+	return sizes
+}
+
+// rows returns the reports about the replicas by their id.
+func (v *View) rows() map[uint64]*api.Replica {
+	rows := make(map[uint64]*api.Replica, len(v.Replicas))
+	for i := range v.Replicas {
+		rows[v.Replicas[i].ReplicaID] = &v.Replicas[i]
+	}
+	return rows
+}
+
+// received returns how many of the partition's bytes its new replica on the node has, and how many it gets a second.
+func (v *View) received(
+	p *api.Partition, node int32, size int64, rows map[uint64]*api.Replica,
+) (done int64, rate float64) {
+	for i := range v.Transfers {
+		if t := &v.Transfers[i]; t.Target == node && t.Group == p.Group {
+			return min(size, int64(t.BytesDone)), t.BytesPerSecond
+		}
+	}
+	for _, r := range p.Replicas {
+		if row, ok := rows[r.ReplicaID]; ok && r.Node == node && row.Progress != nil && row.State == stateRunning {
+			return max(0, size-row.LagBytes), 0
+		}
+	}
+	return 0, 0
+}
+
+// shortfallText describes an element of WithoutQuorum.
+func (v *View) shortfallText(at int) string {
+	f := &v.WithoutQuorum[at]
+	var nodes []int32
+	for _, m := range f.Missing {
+		nodes = append(nodes, m.Node)
+	}
+	slices.Sort(nodes)
+	away := "is away"
+	if f.Lost {
+		away = "has another disk than before"
+	}
+	if f.Voters == 1 {
+		return fmt.Sprintf("%s has a single replica, and %s %s", f.Group, nodesText(nodes), away)
+	}
+	if len(nodes) > 1 {
+		away = map[bool]string{false: "are away", true: "have other disks than before"}[f.Lost]
+	}
+	return fmt.Sprintf("%s has no majority: %s %s", f.Group, nodesText(nodes), away)
+}
+
+// draining returns the replicas and leaderships that a node still has, without its replica of the metadata.
+func (v *View) draining(node int32) api.Draining {
+	out := api.Draining{Node: node, Blocked: []api.Blocked{}}
+	for group, l := range v.leaders {
+		if l.Node == node && group != metaGroup {
+			out.Leaders++
+		}
+	}
+	for _, p := range v.partitions() {
+		if p.Group == metaGroup ||
+			!slices.ContainsFunc(p.Replicas, func(r api.PartitionReplica) bool { return r.Node == node }) {
+			continue
+		}
+		out.Replicas++
+		if reason := v.staysOn(&p); reason != "" {
+			out.Blocked = append(out.Blocked, api.Blocked{Group: p.Group, Reason: reason})
+		}
+	}
+	return out
+}
+
+// staysOn returns the reason why a partition cannot leave a draining node, "" if it can.
+func (v *View) staysOn(p *api.Partition) string {
+	if at, short := v.shortfalls[p.Group]; short {
+		return v.shortfallText(at)
+	}
+	others := 0
+	for _, n := range v.Cluster.Nodes {
+		if !n.Draining && !v.isDown(n.ID) {
+			others++
+		}
+	}
+	if strings.HasPrefix(p.Group, offsetsTopic) || strings.HasPrefix(p.Group, txnTopic) {
+		return "" // the cluster gives it fewer replicas if there are too few nodes
+	}
+	if want := len(voterNodes(p)); p.Move == nil && want > others {
+		return fmt.Sprintf("%s has %s, and only %s can have one: add a node, or lower the replication factor", p.Group,
+			count(want, "replica"), count(others, "other node"))
+	}
+	return ""
+}
+
+// moveProblems reports draining nodes and moves. Those that wait for the operator are warnings. A group without a
+// majority is left out there, because it is a problem of its own.
+func (v *View) moveProblems() []api.Problem {
+	var out []api.Problem
+	stalled, known := api.Problem{Kind: Stalled, Level: api.LevelWarning}, map[string]bool{}
+	stall := func(group, reason string) {
+		if v.lacksMajority(group) || known[group] {
+			return
+		}
+		known[group] = true
+		if len(stalled.Groups) == 0 {
+			stalled.Text = reason
+		}
+		stalled.Groups = append(stalled.Groups, group)
+	}
+	for _, d := range v.Moves.Draining {
+		p := api.Problem{Kind: Draining, Level: api.LevelNote, Nodes: []int32{d.Node}}
+		p.Text = fmt.Sprintf("node %d is being emptied: %s and %s are left", d.Node, count(d.Replicas, "replica"),
+			count(d.Leaders, "leadership"))
+		p.Advice = fmt.Sprintf("'chronik cluster drain %d' shows the progress, and with --cancel the node takes "+
+			"replicas again", d.Node)
+		if d.Replicas+d.Leaders == 0 {
+			p.Text = fmt.Sprintf("node %d is empty and gets no replicas", d.Node)
+			p.Advice = fmt.Sprintf("'chronik cluster remove-node %d' removes it; after 'chronik cluster drain %d "+
+				"--cancel' it takes replicas again", d.Node, d.Node)
+		}
+		out = append(out, p)
+		for _, b := range d.Blocked {
+			stall(b.Group, b.Reason)
+		}
+	}
+	moving := api.Problem{Kind: Moving, Level: api.LevelNote}
+	left := int64(0)
+	for _, m := range v.Moves.Moves {
+		moving.Groups = append(moving.Groups, m.Group)
+		left += m.BytesTotal - m.BytesDone
+		if m.Stalled {
+			stall(m.Group, m.WaitsFor)
+		}
+	}
+	if n := len(moving.Groups); n > 0 {
+		moving.Text = fmt.Sprintf("%s with replicas that move: %s", count(n, "partition"), names(moving.Groups))
+		if left >= 1e6 {
+			moving.Text += fmt.Sprintf("; %d MB are left", left/1e6)
+		}
+		out = append(out, moving)
+	}
+	if n := len(stalled.Groups); n > 0 {
+		stalled.Text = fmt.Sprintf("%s with replicas that cannot move: %s", count(n, "partition"), stalled.Text)
+		stalled.Advice = "GET /v1/cluster/moves has the reason for each; the moves go on by themselves when it is gone"
+		out = append(out, stalled)
+	}
+	return out
+}

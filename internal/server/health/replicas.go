@@ -1,0 +1,140 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+
+	"chronik/internal/base/api"
+	"chronik/internal/raft/raftgroup"
+)
+
+// affected has the partitions and nodes with one kind of problem.
+type affected struct {
+	groups []string
+	nodes  []int32
+	reason string // that of the first replica
+}
+
+func (a *affected) add(group string, node int32, reason string) {
+	if n := len(a.groups); n == 0 || a.groups[n-1] != group { // the replicas of a group come one after the other
+		a.groups = append(a.groups, group)
+	}
+	if !slices.Contains(a.nodes, node) {
+		a.nodes = append(a.nodes, node)
+		slices.Sort(a.nodes)
+	}
+	if a.reason == "" {
+		a.reason = reason
+	}
+}
+
+// replicaProblems reports partitions that serve, but not with all their replicas.
+func (v *View) replicaProblems() []api.Problem {
+	rows := v.rows()
+	found := map[string]*affected{Damaged: {}, Receiving: {}, Behind: {}, TooFewReplicas: {}}
+	for _, p := range v.partitions() {
+		if v.lacksMajority(p.Group) {
+			continue
+		}
+		for _, r := range p.Replicas {
+			if r.Joining || r.Learner {
+				continue // the partition is complete without it
+			}
+			row := rows[r.ReplicaID]
+			if kind := v.replicaKind(r, row); kind != "" {
+				reason := ""
+				if row != nil {
+					reason = row.Reason
+				}
+				found[kind].add(p.Group, r.Node, reason)
+			}
+		}
+	}
+	var out []api.Problem
+	for _, kind := range []string{Damaged, TooFewReplicas, Receiving, Behind} {
+		if a := found[kind]; len(a.groups) > 0 {
+			out = append(out, v.replicaProblem(kind, a))
+		}
+	}
+	return out
+}
+
+// replicaKind returns the kind of problem that a voter has, "" if it has none. row is the report of its node, nil
+// if there is none.
+func (v *View) replicaKind(r api.PartitionReplica, row *api.Replica) string {
+	switch {
+	case v.isDown(r.Node):
+		return TooFewReplicas
+	case slices.Contains(v.Missing, r.Node) && !r.Lost:
+		return "" // the node runs, and its state is unknown: that is a problem of its own
+	case r.Lost || row != nil && row.State == stateReceiving:
+		return Receiving
+	case row == nil:
+		return TooFewReplicas
+	case raftgroup.MissedCompaction(row.Reason):
+		return Receiving // it halts to get a snapshot
+	case row.State != stateRunning:
+		return Damaged
+	case row.Role != "leader" && row.Progress != nil && lags(*row.Progress):
+		return Behind
+	}
+	return ""
+}
+
+// lags reports whether a follower lacks many entries, or has lacked some for long. A disk that hangs under a small load
+// shows only in the second way.
+func lags(p api.Progress) bool {
+	return p.LagEntries >= behindEntries || p.Late && p.LagEntries > 0
+}
+
+func (v *View) replicaProblem(kind string, a *affected) api.Problem {
+	p := api.Problem{Kind: kind, Level: api.LevelWarning, Groups: a.groups, Nodes: a.nodes}
+	partitions, on := count(len(a.groups), "partition"), nodesText(a.nodes)
+	switch kind {
+	case Damaged:
+		p.Text = fmt.Sprintf("%s with a damaged replica on %s: %s: %s", partitions, on, names(a.groups), a.reason)
+		p.Advice = damagedAdvice(a.reason)
+	case TooFewReplicas:
+		p.Text = fmt.Sprintf("%s with too few replicas, missing on %s: %s", partitions, on, names(a.groups))
+		p.Advice = "stop no other node until they are complete"
+	case Receiving:
+		p.Text = fmt.Sprintf("%s with a replica that still receives its data on %s: %s%s", partitions, on,
+			names(a.groups), v.timeLeft(a.nodes))
+		p.Advice = "wait; stop no other node until it is complete"
+	case Behind:
+		p.Text = fmt.Sprintf("%s with a replica that lags on %s: %s", partitions, on, names(a.groups))
+		p.Advice = "wait; if the lag grows, the node's disk or network is too slow: see 'chronik status -o wide'"
+	}
+	return p
+}
+
+// timeLeft returns the longest estimate of the transfers to the nodes as text. It is "" if one of them has none,
+// because it may take longer.
+func (v *View) timeLeft(nodes []int32) string {
+	left := 0.0
+	for _, t := range v.Transfers {
+		if !slices.Contains(nodes, t.Target) {
+			continue
+		}
+		if t.SecondsLeft == 0 {
+			return ""
+		}
+		left = max(left, t.SecondsLeft)
+	}
+	if left < 1 {
+		return ""
+	}
+	return fmt.Sprintf("; about %s left", roughly(left))
+}
+
+// roughly returns a time in the units that a reader needs: "85 s", "12 min", "4 h 33 min".
+func roughly(seconds float64) string {
+	minutes := int(seconds+30) / 60
+	switch {
+	case seconds < 90:
+		return fmt.Sprintf("%.0f s", seconds)
+	case minutes < 60:
+		return fmt.Sprintf("%d min", minutes)
+	}
+	return fmt.Sprintf("%d h %d min", minutes/60, minutes%60)
+}

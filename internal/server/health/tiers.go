@@ -1,0 +1,164 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chronik/internal/base/api"
+)
+
+// ClockSeconds is the difference from the clock of the object store at which a node is reported.
+const ClockSeconds = 10
+
+// clockProblems reports nodes whose clock differs from that of the object store. Such a node captures its partitions at
+// another moment than the others.
+func (v *View) clockProblems(answers []Answer) (all []api.Problem) {
+	for i, a := range answers {
+		if a.State == nil || a.State.Replicas.ObjectStore == nil {
+			continue
+		}
+		seconds, direction := a.State.Replicas.ObjectStore.ClockAheadSeconds, "ahead of"
+		if seconds < 0 {
+			seconds, direction = -seconds, "behind"
+		}
+		if seconds >= ClockSeconds {
+			node := v.Cluster.Nodes[i].ID
+			all = append(all, api.Problem{
+				Kind: Clock, Level: api.LevelWarning, Nodes: []int32{node},
+				Text: fmt.Sprintf("the clock of node %d is %d s %s that of the object store", node, seconds, direction),
+				Advice: "synchronize the clocks of the nodes and of the store; else a restore with --at may have " +
+					"only parts of some transactions",
+			})
+		}
+	}
+	return all
+}
+
+// wrongStores reports the nodes that cannot use the store with the cold segments (rule S30).
+func (v *View) wrongStores(answers []Answer) []caused {
+	var nodes []int32
+	var first *api.Tiers
+	level := api.LevelError // until a node is found that has the store
+	for i, a := range answers {
+		if a.State == nil || a.State.Replicas.Tiers == nil {
+			continue
+		}
+		if t := a.State.Replicas.Tiers; t.Problem == "" {
+			level = api.LevelWarning
+		} else {
+			nodes, first = append(nodes, v.Cluster.Nodes[i].ID), cmp.Or(first, t)
+		}
+	}
+	if first == nil {
+		return nil
+	}
+	return []caused{{reason: first.Problem, Problem: api.Problem{
+		Kind: WrongStore, Level: level, Nodes: nodes, Advice: first.Advice,
+		Text: nodesText(nodes) + " can neither write nor read cold segments",
+	}}}
+}
+
+// troubled are partitions with the same trouble, in the order of their names.
+type troubled struct {
+	groups []string
+	bytes  int64
+	// reason and advice are the first ones.
+	reason, advice string
+}
+
+func (t *troubled) add(group string, bytes int64, reason string) {
+	if !slices.Contains(t.groups[max(len(t.groups)-1, 0):], group) {
+		t.groups = append(t.groups, group)
+	}
+	t.bytes, t.reason = t.bytes+bytes, cmp.Or(t.reason, reason)
+}
+
+// tierProblems reports cold segments that cannot be read, segments that do not become cold, and copies.
+func (v *View) tierProblems() (all []caused) {
+	var rows []*api.Replica
+	for i := range v.Replicas {
+		if v.Replicas[i].Tier != nil {
+			rows = append(rows, &v.Replicas[i])
+		}
+	}
+	slices.SortStableFunc(rows, func(a, b *api.Replica) int { return cmp.Compare(a.Group, b.Group) })
+	var lost, stalled, overdue, copying troubled
+	for _, r := range rows {
+		t := r.Tier
+		if t.Lost != "" { // followers serve readers, too
+			lost.add(r.Group, 0, t.Lost)
+			lost.advice = cmp.Or(lost.advice, t.Advice)
+		} else if t.Stalled != "" {
+			stalled.add(r.Group, 0, t.Stalled)
+			stalled.advice = cmp.Or(stalled.advice, t.Advice)
+		}
+		if v.leaders[r.Group] != r {
+			continue
+		}
+		if t.Waiting.Overdue() {
+			overdue.add(r.Group, t.Waiting.Bytes, t.Waiting.Problem)
+		}
+		if t.Copying != nil && (t.Copying.LeftBytes > 0 || !t.Copying.Begun) {
+			copying.add(r.Group, t.Copying.LeftBytes, t.Copying.Problem)
+		}
+	}
+	if len(lost.groups) > 0 {
+		all = append(all, caused{reason: lost.reason, Problem: api.Problem{
+			Kind: ColdLost, Level: api.LevelError, Groups: lost.groups,
+			Text:   fmt.Sprintf("cold records of %s cannot be read", names(lost.groups)),
+			Advice: cmp.Or(lost.advice, "put the objects back; 'chronik snapshot verify' finds all such segments"),
+		}})
+	}
+	if len(stalled.groups) > 0 {
+		all = append(all, caused{reason: stalled.reason, Problem: api.Problem{
+			Kind: ColdStalled, Level: api.LevelError, Groups: stalled.groups, Advice: stalled.advice,
+			Text: fmt.Sprintf("readers of cold records of %s stand still", names(stalled.groups)),
+		}})
+	}
+	if len(overdue.groups) > 0 {
+		reason := cmp.Or(overdue.reason, "the uploads have not caught up yet")
+		all = append(all, caused{reason: reason, Problem: api.Problem{
+			Kind: Overdue, Level: api.LevelWarning, Groups: overdue.groups,
+			Text: fmt.Sprintf("%s of %s should be in the object store already", sizeText(overdue.bytes),
+				names(overdue.groups)),
+			Advice: "the nodes go on trying; meanwhile these records stay on their disks",
+		}})
+	}
+	return append(all, v.copyProblems(copying)...)
+}
+
+// copyProblems reports the partitions of cloned or restored topics, or of a restored cluster, that still need the
+// objects of their source.
+func (v *View) copyProblems(t troubled) []caused {
+	ancestors := v.Cluster.Ancestors
+	if len(t.groups) == 0 && len(ancestors) == 0 {
+		return nil
+	}
+	p := api.Problem{
+		Kind: Copying, Level: api.LevelNote, Groups: t.groups,
+		Text:   fmt.Sprintf("%s of %s are left to copy in the object store", sizeText(t.bytes), names(t.groups)),
+		Advice: "the copy goes on by itself, and readers of old records may have to wait",
+	}
+	if len(t.groups) == 0 {
+		p.Text = "the copy of the cold segments from the old cluster has not ended yet"
+	}
+	if len(ancestors) > 0 {
+		p.Advice = "keep the folder " + strings.Join(ancestors, " and the folder ") +
+			" in the object store at least as long as this is reported. Only there are the moments and the deleted " +
+			"topics from before the restore"
+	}
+	if t.reason != "" {
+		p.Level, p.Text = api.LevelWarning, p.Text+", and the copy is stuck"
+	}
+	return []caused{{Problem: p, reason: t.reason}}
+}
+
+// sizeText writes a size in whole MB, or in GB.
+func sizeText(bytes int64) string {
+	if bytes >= 1e10 {
+		return fmt.Sprintf("%d GB", bytes/1e9)
+	}
+	return fmt.Sprintf("%d MB", (bytes+1e6-1)/1e6)
+}

@@ -1,0 +1,169 @@
+package health
+
+import (
+	"slices"
+
+	"chronik/internal/base/api"
+)
+
+// Answer is the answer of one node.
+type Answer struct {
+	// State is nil if the node did not answer.
+	State *api.State
+	// Err is the reason if State is nil.
+	Err error
+}
+
+// View is the state of a cluster as its nodes report it. 'chronik status --json' prints it.
+type View struct {
+	Cluster  *api.Cluster  `json:"cluster"`
+	Replicas []api.Replica `json:"replicas"`
+	// as seen by the receiving node; by the sending node if the receiver does not answer
+	Transfers []api.Transfer `json:"transfers"`
+	Missing   []int32        `json:"unreachable_nodes"`
+	// WithoutQuorum has the groups without a majority.
+	WithoutQuorum []api.Shortfall `json:"without_quorum"`
+	// Moves are the changes of replicas that have not ended.
+	Moves api.Moves `json:"moves"`
+	// HangingTransactions are transactions that should have ended.
+	HangingTransactions []api.Transaction `json:"hanging_transactions"`
+	api.Health
+
+	leaders    map[string]*api.Replica // by group
+	shortfalls map[string]int          // index in WithoutQuorum by group
+}
+
+// Look combines the answers. answers[i] is that of cl.Nodes[i].
+func Look(cl *api.Cluster, answers []Answer) *View {
+	v := &View{
+		Cluster: cl, Transfers: []api.Transfer{}, Missing: []int32{}, WithoutQuorum: []api.Shortfall{},
+		HangingTransactions: []api.Transaction{}, shortfalls: map[string]int{},
+	}
+	rows := 0
+	for _, a := range answers {
+		if a.State != nil {
+			rows += len(a.State.Replicas.Replicas)
+		}
+	}
+	v.Replicas = make([]api.Replica, 0, rows)
+	for i, n := range cl.Nodes {
+		st := answers[i].State
+		if st == nil {
+			v.Missing = append(v.Missing, n.ID)
+			continue
+		}
+		first := len(v.Replicas)
+		v.Replicas = append(v.Replicas, st.Replicas.Replicas...)
+		for j := first; j < len(v.Replicas); j++ {
+			v.Replicas[j].Node = n.ID
+		}
+		v.HangingTransactions = append(v.HangingTransactions, st.Replicas.HangingTransactions...)
+	}
+	v.leaders = leadersOf(v.Replicas)
+	v.addShortfalls(answers)
+	for _, a := range answers {
+		if a.State == nil {
+			continue
+		}
+		for _, t := range a.State.Transfers {
+			if t.Direction == "in" || slices.Contains(v.Missing, t.Target) {
+				v.Transfers = append(v.Transfers, t)
+			}
+		}
+	}
+	v.addProgress()
+	v.Moves = v.moves()
+	v.Health = judge(v, answers)
+	return v
+}
+
+// addShortfalls adds the groups without a majority. If several nodes report one, the report of a lost disk counts: a
+// node that has just started may not have seen that disk's successor yet. A node that is cut off reports groups that go
+// on without it. They have a leader that does not report them.
+func (v *View) addShortfalls(answers []Answer) {
+	type key struct {
+		node  int32
+		group string
+	}
+	reported := map[key]bool{}
+	for i, a := range answers {
+		if a.State == nil {
+			continue
+		}
+		for _, f := range a.State.Replicas.WithoutQuorum {
+			reported[key{v.Cluster.Nodes[i].ID, f.Group}] = true
+		}
+	}
+	for _, a := range answers {
+		if a.State == nil {
+			continue
+		}
+		for _, f := range a.State.Replicas.WithoutQuorum {
+			if l, ok := v.leaders[f.Group]; ok && !reported[key{l.Node, f.Group}] {
+				continue
+			}
+			at, known := v.shortfalls[f.Group]
+			switch {
+			case !known:
+				v.shortfalls[f.Group] = len(v.WithoutQuorum)
+				v.WithoutQuorum = append(v.WithoutQuorum, f)
+			case f.Lost && !v.WithoutQuorum[at].Lost:
+				v.WithoutQuorum[at] = f
+			}
+		}
+	}
+}
+
+// leadersOf returns the leader of each group. A former leader that was cut off may still report its old role. The
+// highest term counts.
+func leadersOf(replicas []api.Replica) map[string]*api.Replica {
+	leaders := map[string]*api.Replica{}
+	for i := range replicas {
+		r := &replicas[i]
+		if was := leaders[r.Group]; r.Role == "leader" && (was == nil || r.Term > was.Term) {
+			leaders[r.Group] = r
+		}
+	}
+	return leaders
+}
+
+// addProgress adds to each replica its progress as reported by the leader. It also adds the replicas of nodes that do
+// not answer, as their leaders report them.
+func (v *View) addProgress() {
+	at := make(map[uint64]int, len(v.Replicas))
+	for i := range v.Replicas {
+		at[v.Replicas[i].ReplicaID] = i
+	}
+	for _, l := range v.leaders {
+		for _, f := range l.Followers {
+			if i, ok := at[f.ReplicaID]; ok {
+				p := progressNow(l, &v.Replicas[i], f.Progress)
+				v.Replicas[i].Progress = &p
+				continue
+			}
+			if !slices.Contains(v.Missing, f.Node) {
+				continue // the replica is being created or removed
+			}
+			role := "follower"
+			if f.Learner {
+				role = "learner"
+			}
+			v.Replicas = append(v.Replicas, api.Replica{
+				Node: f.Node, Topic: l.Topic, Partition: l.Partition, Group: l.Group, ReplicaID: f.ReplicaID,
+				Role: role, LeaderNode: l.Node, State: stateUnreachable, Progress: &f.Progress,
+			})
+		}
+	}
+}
+
+// progressNow returns the progress of a follower. The leader's figures may be a moment old. Entries that the follower
+// has applied since then do not count as lag.
+func progressNow(leader, follower *api.Replica, p api.Progress) api.Progress {
+	lag := leader.LastIndex - min(leader.LastIndex, follower.AppliedIndex)
+	if lag < p.LagEntries {
+		p.LagBytes = int64(float64(p.LagBytes) * float64(lag) / float64(p.LagEntries))
+		p.LagEntries = lag
+		p.MatchIndex = max(p.MatchIndex, follower.AppliedIndex)
+	}
+	return p
+}

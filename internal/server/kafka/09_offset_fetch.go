@@ -1,0 +1,166 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/security/acl"
+	"chronik/internal/server/wire"
+)
+
+// OffsetFetch: versions 0 to 10.
+//
+//	v2   null asks for all topics; an error of the whole response
+//	v5   leader epochs
+//	v6   flexible
+//	v7   RequireStable: an error for offsets that a transaction is about to change
+//	v8   several groups
+//	v9   a member's id and epoch, for the protocol of KIP-848
+//	v10  topic ids in place of names
+
+func offsetFetch(h *groupRequests, ctx context.Context, r *wire.Request, req *kmsg.OffsetFetchRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
+	if req.Version >= 8 {
+		for i := range req.Groups {
+			resp.Groups = append(resp.Groups, h.fetchOffsets(ctx, r, req, &req.Groups[i]))
+		}
+		return resp
+	}
+	one := kmsg.NewOffsetFetchRequestGroup()
+	one.Group = req.Group
+	if req.Topics != nil {
+		one.Topics = make([]kmsg.OffsetFetchRequestGroupTopic, len(req.Topics))
+		for i := range req.Topics {
+			one.Topics[i].Topic, one.Topics[i].Partitions = req.Topics[i].Topic, req.Topics[i].Partitions
+		}
+	}
+	got := h.fetchOffsets(ctx, r, req, &one)
+	resp.ErrorCode = got.ErrorCode
+	if got.ErrorCode != 0 && req.Version < 2 {
+		got.Topics = failedOffsets(&one, got.ErrorCode) // this version has no other place for the error
+	}
+	resp.Topics = make([]kmsg.OffsetFetchResponseTopic, 0, len(got.Topics))
+	for i := range got.Topics {
+		t := kmsg.NewOffsetFetchResponseTopic()
+		t.Topic = got.Topics[i].Topic
+		t.Partitions = make([]kmsg.OffsetFetchResponseTopicPartition, 0, len(got.Topics[i].Partitions))
+		for _, p := range got.Topics[i].Partitions {
+			wp := kmsg.NewOffsetFetchResponseTopicPartition()
+			wp.Partition = p.Partition
+			wp.Offset = p.Offset
+			wp.LeaderEpoch = p.LeaderEpoch
+			wp.Metadata = p.Metadata
+			wp.ErrorCode = p.ErrorCode
+			t.Partitions = append(t.Partitions, wp)
+		}
+		resp.Topics = append(resp.Topics, t)
+	}
+	return resp
+}
+
+// failedOffsets answers every partition of the request with the same error.
+func failedOffsets(req *kmsg.OffsetFetchRequestGroup, code int16) []kmsg.OffsetFetchResponseGroupTopic {
+	topics := make([]kmsg.OffsetFetchResponseGroupTopic, 0, len(req.Topics))
+	for i := range req.Topics {
+		topics = append(topics, failedTopic(&req.Topics[i], code))
+	}
+	return topics
+}
+
+func failedTopic(req *kmsg.OffsetFetchRequestGroupTopic, code int16) kmsg.OffsetFetchResponseGroupTopic {
+	t := kmsg.NewOffsetFetchResponseGroupTopic()
+	t.Topic, t.TopicID = req.Topic, req.TopicID
+	t.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, 0, len(req.Partitions))
+	for _, n := range req.Partitions {
+		p := kmsg.NewOffsetFetchResponseGroupTopicPartition()
+		p.Partition = n
+		p.Offset = -1
+		p.LeaderEpoch = -1
+		p.Metadata = new(string)
+		p.ErrorCode = code
+		t.Partitions = append(t.Partitions, p)
+	}
+	return t
+}
+
+// fetchOffsets answers for one consumer group.
+func (h *groupRequests) fetchOffsets(
+	ctx context.Context, r *wire.Request, all *kmsg.OffsetFetchRequest, req *kmsg.OffsetFetchRequestGroup,
+) kmsg.OffsetFetchResponseGroup {
+	c, err := h.coordinator(r, req.Group)
+	if err == nil && r.Version >= 9 && (orEmpty(req.MemberID) != "" || req.MemberEpoch > 0) {
+		err = kerr.ErrorForCode(c.MayFetch(req.Group, orEmpty(req.MemberID), req.MemberEpoch))
+	}
+	if err != nil {
+		if errors.Is(err, kerr.CoordinatorNotAvailable) {
+			err = kerr.CoordinatorLoadInProgress // old Java consumers fail on the other code
+		}
+		resp := kmsg.NewOffsetFetchResponseGroup()
+		resp.Group, resp.ErrorCode = req.Group, h.code(r.Key, err)
+		return resp
+	}
+	img := h.cluster.Image()
+	topics, refused := h.describedTopics(r, img, req.Topics)
+	resp := c.Fetch(ctx, req.Group, topics, all.RequireStable)
+	h.counted(r.Key, resp.ErrorCode)
+	if resp.ErrorCode != 0 {
+		return resp
+	}
+	if req.Topics == nil {
+		resp.Topics = h.visibleOffsets(r, img, resp.Topics)
+	}
+	resp.Topics = append(resp.Topics, refused...)
+	return resp
+}
+
+// describedTopics returns the topics whose offsets the client may see, and the answers for the others. It fills in the
+// names of topics, under which offsets are stored. A topic that is named need not exist any more.
+func (h *groupRequests) describedTopics(
+	r *wire.Request, img *metadata.Image, asked []kmsg.OffsetFetchRequestGroupTopic,
+) ([]kmsg.OffsetFetchRequestGroupTopic, []kmsg.OffsetFetchResponseGroupTopic) {
+	if asked == nil {
+		return nil, nil // all topics
+	}
+	topics := make([]kmsg.OffsetFetchRequestGroupTopic, 0, len(asked))
+	var refused []kmsg.OffsetFetchResponseGroupTopic
+	for i := range asked {
+		rt := asked[i]
+		t, err := h.topic(r, img, rt.Topic, rt.TopicID, r.Version >= 10)
+		switch {
+		case err == nil:
+			rt.Topic = t.Name
+		case r.Version < 10 && lookupError(err) == kerr.UnknownTopicOrPartition:
+		default:
+			refused = append(refused, failedTopic(&rt, h.code(r.Key, err)))
+			continue
+		}
+		topics = append(topics, rt)
+	}
+	return topics, refused
+}
+
+// visibleOffsets removes the topics that the client may not describe from an answer about all topics. From version 10
+// on it adds the ids of the others, and removes deleted topics, because they have no id.
+func (h *groupRequests) visibleOffsets(
+	r *wire.Request, img *metadata.Image, all []kmsg.OffsetFetchResponseGroupTopic,
+) []kmsg.OffsetFetchResponseGroupTopic {
+	visible := all[:0]
+	for i := range all {
+		if !h.sees(r.Client(), acl.Describe, acl.Topic, all[i].Topic) {
+			continue
+		}
+		if r.Version >= 10 {
+			t := img.Topic(all[i].Topic)
+			if t == nil {
+				continue
+			}
+			all[i].TopicID = t.ID
+		}
+		visible = append(visible, all[i])
+	}
+	return visible
+}

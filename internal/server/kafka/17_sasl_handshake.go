@@ -1,0 +1,38 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/server/wire"
+)
+
+// SaslHandshake: versions 0 and 1.
+//
+//	v1  SaslAuthenticate follows, in place of bare SASL tokens
+//
+// At an address without logins, the answer is that of a Kafka broker there: no mechanism, and an error after which
+// clients give up.
+
+func saslHandshake(
+	h *connectionRequests, _ context.Context, r *wire.Request, req *kmsg.SASLHandshakeRequest,
+) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.SASLHandshakeResponse)
+	offered, err := []string(nil), wire.ErrNoLogins
+	if r.Conn != nil {
+		offered, err = r.Conn.BeginLogin(req.Mechanism, req.Version == 0)
+	}
+	switch {
+	case errors.Is(err, wire.ErrNoLogins):
+		h.log.Warn("refused a client that wants to log in with SASL: its security.protocol must be PLAINTEXT or SSL",
+			"client", clientHost(r))
+	case err != nil:
+		h.log.Warn("refused a client that wants to log in", "client", clientHost(r), "mechanism", req.Mechanism,
+			"offered", offered, "err", err)
+	}
+	resp.ErrorCode = h.code(r.Key, loginError(err))
+	resp.SupportedMechanisms = append([]string{}, offered...)
+	return resp
+}

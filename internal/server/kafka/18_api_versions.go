@@ -1,0 +1,114 @@
+package kafka
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/server/wire"
+)
+
+// ApiVersions: versions 0 to 5.
+//
+//	v0  librdkafka and kafka-python probe with it
+//	v3  flexible request (the response header never is); name and version of the
+//	    client; features
+//	v4  the same; a feature's least version may be 0
+//	v5  the cluster and the node to which the client wants to connect (KIP-1242)
+//
+// wire answers a version above these with a v0 body, error 35 and this key's range.
+
+const (
+	// transactionVersion is the feature whose version 2 gives clients a new epoch for each transaction (KIP-890).
+	transactionVersion = "transaction.version"
+	// With version 1 of these features, operators see that the new group protocol and share groups are on. Clients go
+	// by the list of APIs. Version 2 of share groups would have dead letters.
+	groupVersion = "group.version"
+	shareVersion = "share.version"
+	// metadataVersion is the feature from which tools learn the release of a cluster. Nothing else depends on it.
+	metadataVersion = "metadata.version"
+	// Release is the release of Kafka that Chronik follows, in the form of metadata.version, and releaseLevel its
+	// number. Older tools look for it in the setting inter.broker.protocol.version.
+	Release      = "4.4-IV2"
+	releaseLevel = 33
+)
+
+func apiVersions(
+	h *connectionRequests, _ context.Context, r *wire.Request, req *kmsg.ApiVersionsRequest,
+) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.ApiVersionsResponse)
+	if req.Version >= 3 && (!softwareName(req.ClientSoftwareName) || !softwareName(req.ClientSoftwareVersion)) {
+		resp.ErrorCode = h.code(r.Key, failf(kerr.InvalidRequest, "the client's software name or version is not one"))
+		return resp
+	}
+	if req.Version >= 5 {
+		if err := h.checkPeer(req); err != nil {
+			resp.ErrorCode = h.code(r.Key, err)
+			return resp
+		}
+	}
+	resp.ApiKeys = make([]kmsg.ApiVersionsResponseApiKey, 0, len(apis))
+	for i := range apis {
+		a := kmsg.NewApiVersionsResponseApiKey()
+		a.ApiKey, a.MaxVersion = apis[i].key.Int16(), apis[i].newest
+		resp.ApiKeys = append(resp.ApiKeys, a)
+	}
+	resp.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{
+		{Name: metadataVersion, MinVersion: releaseLevel, MaxVersion: releaseLevel},
+		{Name: groupVersion, MinVersion: 1, MaxVersion: 1},
+		{Name: shareVersion, MinVersion: 1, MaxVersion: 1},
+	}
+	resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{
+		{Name: metadataVersion, MinVersionLevel: releaseLevel, MaxVersionLevel: releaseLevel},
+		{Name: groupVersion, MinVersionLevel: 1, MaxVersionLevel: 1},
+		{Name: shareVersion, MinVersionLevel: 1, MaxVersionLevel: 1},
+	}
+	resp.FinalizedFeaturesEpoch = 0
+	h.announceTransactions(resp)
+	return resp
+}
+
+// announceTransactions adds the feature once the transaction coordinators exist: then all nodes serve it. Clients look
+// at the features again because their epoch is higher.
+func (h *connectionRequests) announceTransactions(resp *kmsg.ApiVersionsResponse) {
+	shards := h.cluster.Image().TxnCoordinators
+	if len(shards) == 0 {
+		return
+	}
+	if resp.Version >= 4 { // older clients cannot read a feature whose least version is 0
+		resp.SupportedFeatures = append(resp.SupportedFeatures,
+			kmsg.ApiVersionsResponseSupportedFeature{Name: transactionVersion, MaxVersion: 2})
+	}
+	resp.FinalizedFeatures = append(resp.FinalizedFeatures,
+		kmsg.ApiVersionsResponseFinalizedFeature{Name: transactionVersion, MinVersionLevel: 2, MaxVersionLevel: 2})
+	resp.FinalizedFeaturesEpoch = int64(shards[0].CreatedAt)
+}
+
+// checkPeer returns an error if the client expects another cluster or node at this address. The
+// client then asks its first brokers for the nodes again.
+func (h *connectionRequests) checkPeer(req *kmsg.ApiVersionsRequest) error {
+	if (req.ClusterID == nil) != (req.NodeID == -1) {
+		return failf(kerr.InvalidRequest, "a cluster without a node, or a node without a cluster")
+	}
+	cluster := h.cluster.Image().ClusterID // empty before a new node knows its cluster
+	if req.ClusterID == nil || cluster == "" || *req.ClusterID == cluster && req.NodeID == int32(h.cluster.Self()) {
+		return nil
+	}
+	return failf(kerr.RebootstrapRequired, "this is another cluster or node")
+}
+
+// softwareName reports whether s is a valid name of a client's software (KIP-511):
+// letters and digits, with dots and dashes between them.
+func softwareName(s string) bool {
+	for i := 0; i < len(s); i++ {
+		c := s[i]
+		switch {
+		case c >= '0' && c <= '9', c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z':
+		case (c == '-' || c == '.') && i > 0 && i < len(s)-1:
+		default:
+			return false
+		}
+	}
+	return s != ""
+}

@@ -1,0 +1,87 @@
+package kafka
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/server/wire"
+)
+
+// DeleteRecords: versions 0 to 2. Each partition's leader moves its log start
+// offset through the partition's own Raft group, so all replicas agree on it.
+//
+//	v2  flexible
+
+// upToHighWatermark is the offset that deletes all readable records.
+const upToHighWatermark = -1
+
+func deleteRecords(
+	h *offsetRequests, ctx context.Context, r *wire.Request, req *kmsg.DeleteRecordsRequest,
+) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.DeleteRecordsResponse)
+	ctx, cancel := bounded(ctx, req.TimeoutMillis)
+	defer cancel()
+	img := h.cluster.Image()
+	var work []func()
+	resp.Topics = make([]kmsg.DeleteRecordsResponseTopic, len(req.Topics))
+	for i := range req.Topics {
+		rt, wt := &req.Topics[i], &resp.Topics[i]
+		wt.Default()
+		wt.Topic = rt.Topic
+		wt.Partitions = make([]kmsg.DeleteRecordsResponseTopicPartition, len(rt.Partitions))
+		t, err := h.topic(r, img, rt.Topic, metadata.TopicID{}, false)
+		if err == nil {
+			if set := h.settingsOf(t); set.Compact && !set.Delete {
+				err = kerr.PolicyViolation // a compacted topic keeps the last record of each key
+			}
+		}
+		for j := range rt.Partitions {
+			rp, wp := &rt.Partitions[j], &wt.Partitions[j]
+			wp.Default()
+			wp.Partition = rp.Partition
+			if err != nil {
+				wp.ErrorCode, wp.LowWatermark = h.code(r.Key, err), -1
+				continue
+			}
+			work = append(work, func() {
+				low, err := h.deleteBefore(ctx, t, rp)
+				wp.ErrorCode, wp.LowWatermark = h.code(r.Key, err), low
+			})
+		}
+	}
+	parallel(work, deleteParallel)
+	return resp
+}
+
+// deleteParallel is the number of partitions of a request that wait for their group at the same time.
+const deleteParallel = 16
+
+// deleteBefore moves a partition's log start and returns the new one.
+func (h *offsetRequests) deleteBefore(
+	ctx context.Context, t *metadata.Topic, req *kmsg.DeleteRecordsRequestTopicPartition,
+) (int64, error) {
+	_, p, err := h.leader(t, req.Partition)
+	if err != nil {
+		return -1, err
+	}
+	if t.Copy.Live() && !p.MirrorEnded() {
+		defer waits(ctx)()
+		return h.cluster.Mirrors().DeleteRecords(ctx, t, req.Partition, req.Offset)
+	}
+	offset, high := req.Offset, p.HighWatermark()
+	if offset == upToHighWatermark {
+		offset = high
+	}
+	if offset < 0 || offset > high {
+		return -1, kerr.OffsetOutOfRange
+	}
+	if offset > p.LogStartOffset() {
+		if err := p.SetLogStart(ctx, offset); err != nil {
+			return -1, err
+		}
+	}
+	return p.LogStartOffset(), nil
+}

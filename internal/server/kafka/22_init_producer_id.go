@@ -1,0 +1,75 @@
+package kafka
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/security/acl"
+	"chronik/internal/server/wire"
+)
+
+// InitProducerId: versions 0 to 5.
+//
+//	v2  flexible
+//	v3  the producer's own id and epoch: without a transactional id it gets a new id all the same
+//	v4  PRODUCER_FENCED in place of INVALID_PRODUCER_EPOCH
+//	v5  TRANSACTION_ABORTABLE may come back: it does not
+
+// producerIDTimeout limits how long a producer waits for a new id.
+const producerIDTimeout = 10 * time.Second
+
+func initProducerID(
+	h *txnRequests, ctx context.Context, r *wire.Request, req *kmsg.InitProducerIDRequest, reply replyFunc,
+) {
+	ctx, cancel := context.WithTimeout(ctx, producerIDTimeout) // until the id is there; only then is the answer put off
+	defer cancel()
+	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
+	resp.ProducerID, resp.ProducerEpoch = -1, -1
+	err := h.mayInit(r, req.TransactionalID)
+	switch {
+	case err != nil:
+	case (req.ProducerID < 0) != (req.ProducerEpoch < 0):
+		err = failf(kerr.InvalidRequest, "an id without an epoch, or an epoch without an id")
+	case req.TransactionalID != nil:
+		var c TxnCoordinator
+		if c, err = h.txnCoordinator(*req.TransactionalID); err == nil {
+			c.Init(ctx, req, func(resp *kmsg.InitProducerIDResponse) {
+				h.counted(r.Key, resp.ErrorCode)
+				reply(resp)
+			})
+			return
+		}
+	default:
+		resp.ProducerID, resp.ProducerEpoch, err = h.newProducer(ctx)
+		h.sendAwayIfCutOff(r, false)
+	}
+	resp.ErrorCode = h.code(r.Key, err)
+	reply(resp)
+}
+
+// mayInit checks the right to get a producer id. A client that may write to any topic may also do so as an idempotent
+// producer.
+func (h *txnRequests) mayInit(r *wire.Request, transactionalID *string) error {
+	if transactionalID != nil {
+		return h.authorize(r, acl.TransactionalID, *transactionalID)
+	}
+	if h.hasAny(r.Client(), acl.Write, acl.Topic) {
+		return nil
+	}
+	return h.authorizeCluster(r)
+}
+
+// newProducer returns the id and the epoch of a producer without a transactional id.
+func (h *txnRequests) newProducer(ctx context.Context) (id int64, epoch int16, err error) {
+	id, err = h.cluster.NextProducerID(ctx)
+	if err == nil {
+		return id, 0, nil
+	}
+	if k := lookupError(err); k != nil && k.Retriable {
+		err = kerr.CoordinatorLoadInProgress // old Java producers try again after this code only
+	}
+	return -1, -1, err
+}

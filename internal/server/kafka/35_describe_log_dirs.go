@@ -1,0 +1,69 @@
+package kafka
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/server/wire"
+)
+
+// DescribeLogDirs: versions 0 to 5. A node has one directory. The sizes are those of this node's replicas.
+//
+//	v2  flexible
+//	v3  an error of the whole response; before, a client without rights gets an empty list, as in Kafka
+//	v4  the file system's bytes, total and free
+//	v5  whether new replicas avoid the directory: never
+
+func describeLogDirs(
+	h *clusterRequests, _ context.Context, r *wire.Request, req *kmsg.DescribeLogDirsRequest,
+) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.DescribeLogDirsResponse)
+	if err := h.authorizeCluster(r); err != nil {
+		resp.ErrorCode = h.code(r.Key, err)
+		return resp
+	}
+	img := h.cluster.Image()
+	dir := kmsg.NewDescribeLogDirsResponseDir()
+	dir.Dir = h.config.DataDir
+	dir.TotalBytes, dir.UsableBytes = h.cluster.DiskBytes()
+	add := func(t *metadata.Topic, wanted []int32) {
+		wt := kmsg.NewDescribeLogDirsResponseDirTopic()
+		wt.Topic = t.Name
+		asked := map[int32]bool{}
+		for _, n := range wanted {
+			asked[n] = true
+		}
+		for _, mp := range t.Partitions {
+			p := h.cluster.Partition(mp.Group)
+			if p == nil || (wanted != nil && !asked[mp.Partition]) {
+				continue
+			}
+			wp := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
+			wp.Partition, wp.Size = mp.Partition, p.Size()
+			wt.Partitions = append(wt.Partitions, wp)
+		}
+		if len(wt.Partitions) > 0 {
+			dir.Topics = append(dir.Topics, wt)
+		}
+	}
+	if req.Topics == nil {
+		for t := range img.Topics() {
+			add(t, nil)
+		}
+	}
+	for i := range req.Topics {
+		t := img.Topic(req.Topics[i].Topic)
+		if t == nil {
+			continue
+		}
+		wanted := req.Topics[i].Partitions
+		if wanted == nil {
+			wanted = []int32{}
+		}
+		add(t, wanted)
+	}
+	resp.Dirs = append(resp.Dirs, dir)
+	return resp
+}

@@ -1,0 +1,273 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/share"
+	"chronik/internal/coordinator/share/sharestate"
+	"chronik/internal/security/acl"
+	"chronik/internal/security/quota"
+	"chronik/internal/server/wire"
+	"chronik/internal/storage/partition"
+)
+
+// ShareFetch: versions 0 and 1.
+//
+//	v1   MaxRecords, which is rounded up to the end of a batch; AcquisitionLockTimeoutMillis
+//
+// The request is answered as soon as it has a record, so MinBytes and BatchSize have no effect. A client that is no
+// member of the group gets no records and no error: its next heartbeat fails, and an error here would end a Java
+// consumer. See share_request.go and share_session.go.
+
+// oldShareRecords is the MaxRecords of version 0.
+const oldShareRecords = 500
+
+func shareFetch(
+	h *shareRequests, ctx context.Context, r *wire.Request, req *kmsg.ShareFetchRequest, reply replyFunc,
+) {
+	resp := req.ResponseKind().(*kmsg.ShareFetchResponse)
+	f, err := h.beginFetch(ctx, r, req)
+	if err != nil {
+		resp.ErrorCode, resp.ErrorMessage = h.code(r.Key, err), message(err)
+		reply(resp)
+		return
+	}
+	r.GiveBack()
+	go func() {
+		f.fetch(resp)
+		for _, e := range f.finish() {
+			resp.NodeEndpoints = append(resp.NodeEndpoints,
+				kmsg.ShareFetchResponseNodeEndpoint{NodeID: e.node, Host: e.host, Port: e.port, Rack: e.rack})
+		}
+		f.fill(resp)
+		reply(resp)
+	}()
+}
+
+// sharedFetch is a ShareFetch in progress.
+type sharedFetch struct {
+	*shareRequest
+	maxWait time.Duration
+	left    share.Request      // the records that still fit into the response
+	rights  *metadata.Security // by which the client may read the partitions
+}
+
+func (h *shareRequests) beginFetch(
+	ctx context.Context, r *wire.Request, req *kmsg.ShareFetchRequest,
+) (*sharedFetch, error) {
+	f := &sharedFetch{
+		maxWait: min(time.Duration(max(req.MaxWaitMillis, 0))*time.Millisecond, maxFetchWait),
+		rights:  h.cluster.Image().Security(),
+	}
+	of, err := h.member(r, req.GroupID, req.MemberID)
+	if err != nil {
+		return nil, err
+	}
+	named := namedInFetch(req)
+	acknowledges := func(n shareNamed) bool { return n.acknowledges() }
+	if req.ShareSessionEpoch == openEpoch && slices.ContainsFunc(named, acknowledges) {
+		return nil, failf(kerr.InvalidRequest, "the first request of a share session has acknowledgements")
+	}
+	if f.shareRequest, err = h.begin(ctx, r, of, req.ShareSessionEpoch, named, f.maxWait); err != nil {
+		return nil, err
+	}
+	for i := range f.answers {
+		a := &f.answers[i]
+		a.part.fetched = a.part.fetched || a.named
+	}
+	for _, t := range req.ForgottenTopicsData {
+		for _, partition := range t.Partitions {
+			if p := f.session.byKey[shareKey{t.TopicID, partition}]; p != nil {
+				p.fetched = false
+			}
+		}
+	}
+	f.left = share.Request{Records: int64(req.MaxRecords), Bytes: min(int(req.MaxBytes), maxFetchBytes), Memory: f}
+	if req.Version == 0 {
+		f.left.Records = oldShareRecords
+	}
+	if f.closes || h.take(r, quota.ConsumerBytes, 0) > 0 {
+		f.left.Records = 0
+	}
+	return f, nil
+}
+
+func namedInFetch(req *kmsg.ShareFetchRequest) (named []shareNamed) {
+	for i := range req.Topics {
+		t := &req.Topics[i]
+		named = slices.Grow(named, len(t.Partitions))
+		for j := range t.Partitions {
+			n := shareNamed{shareKey: shareKey{t.TopicID, t.Partitions[j].Partition}}
+			for _, b := range t.Partitions[j].AcknowledgementBatches {
+				n.add(b.FirstOffset, b.LastOffset, b.AcknowledgeTypes)
+			}
+			named = append(named, n)
+		}
+	}
+	return named
+}
+
+// fetch locks records for the response, and waits for them if there are none.
+func (f *sharedFetch) fetch(resp *kmsg.ShareFetchResponse) {
+	settings := f.h.cluster.Image().GroupSettings(f.session.group)
+	resp.AcquisitionLockTimeoutMillis = int32(settings.LockDuration.Milliseconds())
+	if f.isFull() {
+		return
+	}
+	var reading []*shareAnswer
+	f.session.first++
+	for i := range f.answers {
+		a := &f.answers[(f.session.first+i)%len(f.answers)]
+		if !a.part.fetched {
+			continue
+		}
+		f.find(a)
+		if a.err == nil && a.part.reader != nil {
+			a.part.reader.Begin(settings)
+			reading = append(reading, a)
+		}
+	}
+	f.wait(reading)
+	for _, a := range reading {
+		a.part.reader.Rest()
+		if a.err == nil {
+			a.err = a.cold
+		}
+	}
+}
+
+func (f *sharedFetch) isFull() bool { return f.left.Records <= 0 || f.left.Bytes <= 0 }
+
+// wait reads until the response has records or an error, or the client's time is up. Then it still waits for the shard.
+// It locks no record after the end of the connection (rule Q6).
+func (f *sharedFetch) wait(reading []*shareAnswer) {
+	timer := time.NewTimer(f.maxWait)
+	defer timer.Stop()
+	failed := func(a shareAnswer) bool { return a.err != nil || a.ackErr != nil }
+	for over := false; f.waiting.Err() == nil; {
+		asking := f.take(reading)
+		if f.left.HasOthers || slices.ContainsFunc(f.answers, failed) || over && !asking {
+			return
+		}
+		began := time.Now()
+		select {
+		case <-f.session.woken:
+		case <-timer.C:
+			over = true
+		case <-f.waiting.Done():
+		}
+		f.r.Waited += time.Since(began)
+	}
+}
+
+// take takes the available records of the partitions. It reports whether one of them waits for the shard.
+func (f *sharedFetch) take(reading []*shareAnswer) (asking bool) {
+	if now := f.h.cluster.Image().Security(); now != f.rights {
+		f.rights = now
+		f.authorizeAgain(reading)
+	}
+	for _, a := range reading {
+		if a.err != nil {
+			continue
+		}
+		t, err := a.part.reader.Take(f.waiting, f.left)
+		if k := lookupError(err); k == kerr.RequestTimedOut || k == kerr.NotEnoughReplicas {
+			err = kerr.OffsetNotAvailable // a consumer fails after the other two
+		}
+		a.cold = nil
+		if errors.Is(err, partition.ErrColdStore) {
+			a.cold = err
+		}
+		if isOfStore(err) {
+			err = nil
+		}
+		a.taken, a.err, asking = t, shareError(err), asking || t.Asking
+		f.r.Hold(t.Buffer)
+		f.left.Records -= t.Records
+		f.left.Bytes -= len(t.Data)
+		f.left.HasOthers = f.left.HasOthers || t.Records > 0
+		if t.Last || f.isFull() {
+			break
+		}
+	}
+	return asking
+}
+
+// authorizeAgain checks the rights of a request that may have waited for minutes.
+func (f *sharedFetch) authorizeAgain(reading []*shareAnswer) {
+	refused := f.h.authorize(f.r, acl.Group, f.session.group)
+	for _, a := range reading {
+		a.err = refused
+		if refused == nil {
+			a.err = f.h.authorize(f.r, acl.Topic, a.mp.Topic)
+		}
+	}
+}
+
+// Reserve implements share.Memory.
+func (f *sharedFetch) Reserve(want int) int {
+	given, short := f.r.RoomUntil(want, f.waiting.Done())
+	if short && f.left.HasOthers {
+		f.r.Settle(given, 0)
+		return 0
+	}
+	if given > 0 {
+		f.h.reads <- struct{}{}
+	}
+	return given
+}
+
+// Settle implements share.Memory.
+func (f *sharedFetch) Settle(given, used int) {
+	<-f.h.reads
+	f.r.Settle(given, used)
+}
+
+// fill fills in the partitions that the request names, and those with records or an error.
+func (f *sharedFetch) fill(resp *kmsg.ShareFetchResponse) {
+	for i := range f.answers {
+		a := &f.answers[i]
+		if !a.named && a.err == nil && a.taken.Records == 0 {
+			continue
+		}
+		if n := len(resp.Topics); n == 0 || resp.Topics[n-1].TopicID != a.topic {
+			resp.Topics = append(resp.Topics, kmsg.ShareFetchResponseTopic{TopicID: a.topic})
+		}
+		p := kmsg.ShareFetchResponseTopicPartition{
+			Partition: a.partition, Records: a.taken.Data, AcquiredRecords: acquired(a.taken.Locked),
+			ErrorCode: f.h.code(f.r.Key, a.err), ErrorMessage: message(a.err),
+			AcknowledgeErrorCode: f.h.code(f.r.Key, a.ackErr), AcknowledgeErrorMessage: message(a.ackErr),
+		}
+		p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = a.leader, a.epoch
+		if p.Records == nil {
+			p.Records = []byte{} // empty, not null
+		}
+		t := &resp.Topics[len(resp.Topics)-1]
+		t.Partitions = append(t.Partitions, p)
+	}
+}
+
+func acquired(locked []sharestate.Delivery) []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord {
+	all := make([]kmsg.ShareFetchResponseTopicPartitionAcquiredRecord, len(locked))
+	for i, d := range locked {
+		all[i].FirstOffset, all[i].LastOffset, all[i].DeliveryCount = d.First, d.End-1, int16(d.Count)
+	}
+	return all
+}
+
+func sharedBytes(resp *kmsg.ShareFetchResponse) int {
+	n := 0
+	for i := range resp.Topics {
+		for j := range resp.Topics[i].Partitions {
+			n += len(resp.Topics[i].Partitions[j].Records)
+		}
+	}
+	return n
+}

@@ -1,0 +1,154 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group"
+	"chronik/internal/coordinator/share/sharestate"
+	"chronik/internal/security/acl"
+	"chronik/internal/server/wire"
+)
+
+// DescribeShareGroupOffsets: versions 0 and 1.
+//
+//	v1   the lag: the offsets that are not finished
+//
+// Without topics, the answer has all partitions with progress that the client may describe. As in Kafka, groups, topics
+// and partitions that do not exist have the start offset -1 and no error.
+
+// ShareProgress has the methods of *group.Coordinator for the progress of share groups. They return Kafka's codes.
+type ShareProgress interface {
+	Progress(ctx context.Context, id string) ([]group.PartitionProgress, int16)
+	ResetProgress(ctx context.Context, id string, starts []group.StartOffset) int16
+	DeleteProgress(ctx context.Context, id string, partitions []ident.GroupID) int16
+}
+
+type (
+	describedStarts    = kmsg.DescribeShareGroupOffsetsResponseGroupTopic
+	describedPartition = kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
+)
+
+func describeShareGroupOffsets(
+	h *shareRequests, ctx context.Context, r *wire.Request, req *kmsg.DescribeShareGroupOffsetsRequest,
+) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.DescribeShareGroupOffsetsResponse)
+	resp.Groups = make([]kmsg.DescribeShareGroupOffsetsResponseGroup, len(req.Groups))
+	seen := map[string]bool{}
+	for i, asked := range req.Groups {
+		g := &resp.Groups[i]
+		g.GroupID = asked.GroupID
+		err := h.authorize(r, acl.Group, asked.GroupID)
+		if err == nil && seen[asked.GroupID] { // a small request would get a huge answer
+			err = errGroupTwice
+		}
+		if err == nil {
+			seen[asked.GroupID] = true
+			g.Topics, err = h.describeStarts(ctx, r, asked)
+		}
+		g.ErrorCode, g.ErrorMessage = h.code(r.Key, err), message(err)
+	}
+	return resp
+}
+
+var errGroupTwice = failf(kerr.InvalidRequest, "the request names the group twice")
+
+// progressOf returns the progress of a group by partition.
+func progressOf(ctx context.Context, c ShareProgress, id string) (map[ident.GroupID]*sharestate.Progress, error) {
+	defer waits(ctx)()
+	list, code := c.Progress(ctx, id)
+	all := make(map[ident.GroupID]*sharestate.Progress, len(list))
+	for _, p := range list {
+		all[p.Partition] = p.Progress
+	}
+	return all, kerr.ErrorForCode(code)
+}
+
+func (h *shareRequests) describeStarts(
+	ctx context.Context, r *wire.Request, asked kmsg.DescribeShareGroupOffsetsRequestGroup,
+) ([]describedStarts, error) {
+	c, err := h.coordinator(r, asked.GroupID)
+	if err != nil {
+		return nil, err
+	}
+	progress, err := progressOf(ctx, c, asked.GroupID)
+	if err != nil {
+		return nil, err
+	}
+	img := h.cluster.Image()
+	known := withProgress(img, progress)
+	if asked.Topics == nil {
+		asked.Topics = h.visibleStarts(r, known)
+	}
+	spans := h.spansOf(ctx, r, known)
+	topics := make([]describedStarts, len(asked.Topics))
+	for i, at := range asked.Topics {
+		t, refused := &topics[i], h.authorize(r, acl.Topic, at.Topic)
+		t.Topic, t.Partitions = at.Topic, make([]describedPartition, len(at.Partitions))
+		if found := img.Topic(at.Topic); found != nil && refused == nil {
+			t.TopicID = found.ID
+		}
+		for j, n := range at.Partitions {
+			p := &t.Partitions[j]
+			*p = describedPartition{Partition: n, StartOffset: -1, LeaderEpoch: -1, Lag: -1}
+			p.ErrorCode = h.code(r.Key, refused)
+			if mp := img.TopicPartition(at.Topic, n); refused == nil && mp != nil && progress[mp.Group] != nil {
+				p.StartOffset = progress[mp.Group].Start
+				if span, ok := spans[mp.Group]; ok {
+					p.Lag = progress[mp.Group].Lag(span[0], span[1])
+				}
+			}
+		}
+	}
+	return topics, nil
+}
+
+// withProgress returns the existing partitions that have progress, by topic and number.
+func withProgress(img *metadata.Image, progress map[ident.GroupID]*sharestate.Progress) (all []*metadata.Partition) {
+	for g := range progress {
+		if mp := img.Partition(g); mp != nil {
+			all = append(all, mp)
+		}
+	}
+	slices.SortFunc(all, func(a, b *metadata.Partition) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return all
+}
+
+// visibleStarts returns the partitions that the client may describe, as a request would name them.
+func (h *shareRequests) visibleStarts(
+	r *wire.Request, all []*metadata.Partition,
+) (topics []kmsg.DescribeShareGroupOffsetsRequestGroupTopic) {
+	for _, mp := range all {
+		if !h.sees(r.Client(), acl.Describe, acl.Topic, mp.Topic) {
+			continue
+		}
+		if n := len(topics); n == 0 || topics[n-1].Topic != mp.Topic {
+			topics = append(topics, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: mp.Topic})
+		}
+		t := &topics[len(topics)-1]
+		t.Partitions = append(t.Partitions, mp.Partition)
+	}
+	return topics
+}
+
+func (h *shareRequests) spansOf(
+	ctx context.Context, r *wire.Request, all []*metadata.Partition,
+) map[ident.GroupID][2]int64 {
+	if r.Version == 0 || len(all) == 0 {
+		return nil
+	}
+	groups := make([]ident.GroupID, len(all))
+	for i, mp := range all {
+		groups[i] = mp.Group
+	}
+	defer waits(ctx)()
+	return h.cluster.Spans(ctx, groups)
+}

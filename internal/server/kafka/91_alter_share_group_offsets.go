@@ -1,0 +1,69 @@
+package kafka
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group"
+	"chronik/internal/server/wire"
+)
+
+// AlterShareGroupOffsets: version 0. The group must have no members, and is created if it does not exist. All valid
+// partitions change in one entry. A start offset beyond the end of the log stands for the end (rule Q8).
+
+func alterShareGroupOffsets(
+	h *shareRequests, ctx context.Context, r *wire.Request, req *kmsg.AlterShareGroupOffsetsRequest,
+) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.AlterShareGroupOffsetsResponse)
+	c, err := h.coordinator(r, req.GroupID)
+	if err == nil {
+		topics, starts := h.newStarts(r, req)
+		done := waits(ctx)
+		err = kerr.ErrorForCode(c.ResetProgress(ctx, req.GroupID, starts))
+		done()
+		if err == nil {
+			resp.Topics = topics
+		}
+		if err == nil && len(starts) > 0 {
+			h.audit.Changed(r.Client(), "reset progress of share group "+req.GroupID)
+		}
+	}
+	resp.ErrorCode, resp.ErrorMessage = h.code(r.Key, err), message(err)
+	return resp
+}
+
+var errNegativeStart = failf(kerr.InvalidRequest, "the start offset is negative")
+
+// newStarts returns the answers for the partitions of a request, and the start offsets of those without an error.
+func (h *shareRequests) newStarts(
+	r *wire.Request, req *kmsg.AlterShareGroupOffsetsRequest,
+) (topics []kmsg.AlterShareGroupOffsetsResponseTopic, starts []group.StartOffset) {
+	img := h.cluster.Image()
+	topics = make([]kmsg.AlterShareGroupOffsetsResponseTopic, len(req.Topics))
+	for i, asked := range req.Topics {
+		t, refused := h.topic(r, img, asked.Topic, metadata.TopicID{}, false)
+		topics[i].Topic = asked.Topic
+		topics[i].Partitions = make([]kmsg.AlterShareGroupOffsetsResponseTopicPartition, len(asked.Partitions))
+		for j, p := range asked.Partitions {
+			var mp *metadata.Partition
+			err := refused
+			if err == nil {
+				topics[i].TopicID = t.ID
+				mp, err = findPartition(t, p.Partition)
+			}
+			if err == nil && p.StartOffset < 0 {
+				err = errNegativeStart
+			}
+			if err == nil {
+				starts = append(starts, group.StartOffset{Partition: mp.Group, Offset: p.StartOffset})
+			}
+			topics[i].Partitions[j] = kmsg.AlterShareGroupOffsetsResponseTopicPartition{
+				Partition: p.Partition, ErrorCode: h.code(r.Key, err), ErrorMessage: message(err),
+			}
+		}
+	}
+	return topics, starts
+}

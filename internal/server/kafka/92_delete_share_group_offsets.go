@@ -1,0 +1,68 @@
+package kafka
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/server/wire"
+)
+
+// DeleteShareGroupOffsets: version 0. The group must have no members. It begins these topics anew, where
+// share.auto.offset.reset decides.
+
+var errNoProgress = failf(kerr.UnknownTopicOrPartition, "the group has no progress in this topic")
+
+func deleteShareGroupOffsets(
+	h *shareRequests, ctx context.Context, r *wire.Request, req *kmsg.DeleteShareGroupOffsetsRequest,
+) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.DeleteShareGroupOffsetsResponse)
+	topics, err := h.deleteStarts(ctx, r, req)
+	if err == nil {
+		resp.Topics = topics
+	}
+	resp.ErrorCode, resp.ErrorMessage = h.code(r.Key, err), message(err)
+	return resp
+}
+
+func (h *shareRequests) deleteStarts(
+	ctx context.Context, r *wire.Request, req *kmsg.DeleteShareGroupOffsetsRequest,
+) ([]kmsg.DeleteShareGroupOffsetsResponseTopic, error) {
+	c, err := h.coordinator(r, req.GroupID)
+	if err != nil {
+		return nil, err
+	}
+	progress, err := progressOf(ctx, c, req.GroupID)
+	if err != nil {
+		return nil, err
+	}
+	img := h.cluster.Image()
+	byTopic := map[string][]ident.GroupID{}
+	for _, mp := range withProgress(img, progress) {
+		byTopic[mp.Topic] = append(byTopic[mp.Topic], mp.Group)
+	}
+	var partitions []ident.GroupID
+	topics := make([]kmsg.DeleteShareGroupOffsetsResponseTopic, len(req.Topics))
+	for i, asked := range req.Topics {
+		t, refused := h.topic(r, img, asked.Topic, metadata.TopicID{}, false)
+		if _, has := byTopic[asked.Topic]; refused == nil && !has {
+			refused = errNoProgress
+		}
+		if refused == nil {
+			topics[i].TopicID = t.ID
+			partitions = append(partitions, byTopic[t.Name]...)
+			byTopic[t.Name] = nil // a request may name a topic many times
+		}
+		topics[i].Topic = asked.Topic
+		topics[i].ErrorCode, topics[i].ErrorMessage = h.code(r.Key, refused), textOf(refused)
+	}
+	defer waits(ctx)()
+	err = kerr.ErrorForCode(c.DeleteProgress(ctx, req.GroupID, partitions))
+	if err == nil && len(partitions) > 0 {
+		h.audit.Changed(r.Client(), "delete progress of share group "+req.GroupID)
+	}
+	return topics, err
+}

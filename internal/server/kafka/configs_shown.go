@@ -1,0 +1,210 @@
+package kafka
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/groupconfig"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/security/acl"
+)
+
+// shownConfig is one setting of a topic, a node or a group with all its values.
+type shownConfig struct {
+	name     string
+	typ      kmsg.ConfigType
+	doc      string
+	readOnly bool
+	// value is the value that holds. It may be lower than the one that was set.
+	value string
+	// values are all values of the setting. The first one holds.
+	values []namedValue
+}
+
+// namedValue is a value with the name of the setting that it comes from.
+type namedValue struct {
+	name string
+	configValue
+}
+
+// shownConfigs returns the settings of a resource that the client may see.
+func (h *configRequests) shownConfigs(
+	c *acl.Client, img *metadata.Image, typ kmsg.ConfigResourceType, name string,
+) ([]shownConfig, error) {
+	switch typ {
+	case kmsg.ConfigResourceTypeTopic:
+		if err := metadata.CheckTopicName(name); err != nil {
+			return nil, err
+		}
+		t, err := findTopic(img, name, metadata.TopicID{}, false)
+		if err != nil {
+			return nil, err
+		}
+		return h.shownTopic(img, t), nil
+	case kmsg.ConfigResourceTypeBroker:
+		if name == "" {
+			defaults := shownDynamic(img.TopicDefaults(), topicconfig.FindBroker,
+				kmsg.ConfigSourceDynamicDefaultBrokerConfig)
+			return append(defaults, h.shownSecurity(c)...), nil
+		}
+		node, err := findBroker(img, name)
+		if err != nil {
+			return nil, err
+		}
+		return h.shownNode(img, node), nil
+	case kmsg.ConfigResourceTypeBrokerLogger:
+		return []shownConfig{h.shownLogger()}, checkFixed(img, typ, name)
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return shownGroup(img, name)
+	case kmsg.ConfigResourceTypeClientMetrics:
+		return nil, checkFixed(img, typ, name) // they have no settings
+	default:
+		return nil, failf(kerr.InvalidRequest, "settings of resource type %d are not served", typ)
+	}
+}
+
+func findBroker(img *metadata.Image, name string) (ident.NodeID, error) {
+	n, err := strconv.ParseInt(name, 10, 32)
+	if err != nil || img.Broker(ident.NodeID(n)) == nil {
+		return 0, failf(kerr.InvalidRequest, "there is no broker %q", name)
+	}
+	return ident.NodeID(n), nil
+}
+
+func (h *configRequests) shownTopic(img *metadata.Image, t *metadata.Topic) []shownConfig {
+	all := make([]shownConfig, len(topicconfig.Table))
+	replicas, defaults := math.MaxInt32, img.TopicDefaults()
+	for _, mp := range t.Partitions { // their numbers differ while the replication factor changes
+		replicas = min(replicas, voters(mp))
+	}
+	for i := range topicconfig.Table {
+		s := &topicconfig.Table[i]
+		all[i] = shownConfig{name: s.Name, typ: s.Type, doc: s.Doc}
+		for _, v := range h.valuesOf(s, defaults, t.Configs) {
+			name := s.Name
+			if v.source != kmsg.ConfigSourceDynamicTopicConfig && s.Broker != "" {
+				name = s.Broker
+			}
+			all[i].values = append(all[i].values, namedValue{name, v})
+		}
+		all[i].value = effective(s, all[i].values[0].value, replicas)
+	}
+	if t.Copy.Live() {
+		via := configValue{strings.Join(t.Copy.Via, ","), kmsg.ConfigSourceDefaultConfig} // so tools do not copy it
+		all = append(all, shownConfig{
+			name: metadata.SourceSetting, typ: kmsg.ConfigTypeList, readOnly: true, value: via.value,
+			doc:    "The topic is a mirror. These are the ids of the clusters through which its records come.",
+			values: []namedValue{{metadata.SourceSetting, via}},
+		})
+	}
+	return all
+}
+
+// shownDynamic returns the settings that clients have given the whole cluster or a node.
+func shownDynamic(
+	set map[string]string, find func(name string) *topicconfig.Setting, source kmsg.ConfigSource,
+) []shownConfig {
+	shown := make([]shownConfig, 0, len(set))
+	for _, name := range slices.Sorted(maps.Keys(set)) {
+		s := find(name)
+		if s == nil {
+			continue
+		}
+		v := configValue{set[name], source}
+		shown = append(shown, shownConfig{
+			name: name, typ: s.Type, doc: s.Doc, value: v.value,
+			values: []namedValue{{name, v}},
+		})
+	}
+	return shown
+}
+
+// shownNode returns the settings of a node. All nodes of a cluster are assumed to have the same settings, so those of
+// this node are shown for any other node. Only the ids, the rack and the data directory are the node's own.
+func (h *configRequests) shownNode(img *metadata.Image, node ident.NodeID) []shownConfig {
+	c := h.config
+	static := map[string]string{}
+	maps.Copy(static, c.Node)
+	static["auto.create.topics.enable"] = strconv.FormatBool(c.AutoCreateTopics)
+	static["broker.id"], static["node.id"] = node.String(), node.String()
+	static["default.replication.factor"] = strconv.Itoa(max(1, img.DefaultReplication(int(c.ReplicationFactor))))
+	static["delete.topic.enable"] = "true"
+	static["num.partitions"] = strconv.Itoa(int(c.DefaultPartitions))
+	if node == h.cluster.Self() && c.DataDir != "" {
+		static["log.dirs"] = c.DataDir
+	}
+	if rack := img.Broker(node).Rack; rack != "" {
+		static["broker.rack"] = rack
+	}
+	shown := make([]shownConfig, 0, len(static)+len(topicconfig.Table))
+	for name, value := range static {
+		v := configValue{value, kmsg.ConfigSourceStaticBrokerConfig}
+		shown = append(shown, shownConfig{
+			name: name, typ: typeOf(value), readOnly: true, value: value,
+			values: []namedValue{{name, v}},
+		})
+	}
+	defaults := img.TopicDefaults()
+	for i := range topicconfig.Table {
+		s := &topicconfig.Table[i]
+		if s.Broker == "" {
+			continue
+		}
+		c := shownConfig{name: s.Broker, typ: s.Type, doc: s.Doc, readOnly: true}
+		for _, v := range h.valuesOf(s, defaults, nil) {
+			c.values = append(c.values, namedValue{s.Broker, v})
+		}
+		c.value = effective(s, c.values[0].value, math.MaxInt32)
+		shown = append(shown, c)
+	}
+	shown = append(shown, shownGroupDefaults()...)
+	// Cruise Control expects that a throttle which is not set is not in the response, not even with a default.
+	shown = append(shown, shownDynamic(img.NodeConfigs(node), topicconfig.FindNode,
+		kmsg.ConfigSourceDynamicBrokerConfig)...)
+	slices.SortFunc(shown, func(a, b shownConfig) int { return strings.Compare(a.name, b.name) })
+	return shown
+}
+
+// shownGroupDefaults returns the defaults of the groups' settings, by the names that they have in Kafka's brokers.
+func shownGroupDefaults() (shown []shownConfig) {
+	for i := range groupconfig.Table {
+		if s := &groupconfig.Table[i]; s.Broker != "" {
+			shown = append(shown, shownConfig{
+				name: s.Broker, typ: s.Type, doc: s.Doc, readOnly: true, value: s.Default,
+				values: []namedValue{{s.Broker, configValue{s.Default, kmsg.ConfigSourceDefaultConfig}}},
+			})
+		}
+	}
+	return shown
+}
+
+// shownLogger returns the level of the node's log, as Kafka's tools expect it of a logger. It is a setting of the node.
+func (h *configRequests) shownLogger() shownConfig {
+	level := strings.ToUpper(h.config.LogLevel)
+	v := configValue{level, kmsg.ConfigSourceDynamicBrokerLoggerConfig}
+	return shownConfig{
+		name: "root", typ: kmsg.ConfigTypeString, readOnly: true, value: level, values: []namedValue{{"root", v}},
+	}
+}
+
+// typeOf guesses the type of a node's setting from its value.
+func typeOf(value string) kmsg.ConfigType {
+	if value == "true" || value == "false" {
+		return kmsg.ConfigTypeBoolean
+	}
+	if _, err := strconv.ParseInt(value, 10, 32); err == nil {
+		return kmsg.ConfigTypeInt
+	}
+	if _, err := strconv.ParseInt(value, 10, 64); err == nil {
+		return kmsg.ConfigTypeLong
+	}
+	return kmsg.ConfigTypeString
+}

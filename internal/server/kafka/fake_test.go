@@ -1,0 +1,394 @@
+package kafka
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/leaders"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group"
+	"chronik/internal/coordinator/txn"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/server/wire"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/txnmarker"
+)
+
+// fakeCluster is a node with the real metadata state machine, which applies commands
+// at once, and partitions in memory. It leads them unless a test changes that.
+type fakeCluster struct {
+	coldTopics []string
+
+	t       testing.TB
+	store   *metadata.Store
+	leaders *leaders.Table
+	cfg     Config
+
+	mu     sync.Mutex
+	sm     raftgroup.StateMachine
+	index  ident.Index
+	parts  map[ident.GroupID]*fakePartition
+	coords map[ident.GroupID]Coordinator
+	txns   map[ident.GroupID]TxnCoordinator
+	// lastProducer is the last producer id; producerErr is the error of NextProducerID, enlistErr that of Enlist.
+	lastProducer           int64
+	producerErr, enlistErr error
+	down                   map[ident.NodeID]bool
+	lately                 map[ident.NodeID]bool // nodes in down that were reached a short time ago
+	lags                   map[ident.NodeID]bool
+	older                  map[ident.NodeID]bool // nodes of an older release
+	full                   bool
+	goOn                   bool // the transactions of producer 7
+	// gap is how long a group counts as one whose leadership is being handed over.
+	gap time.Duration
+	// leaderless: groups get no leader when they are created.
+	leaderless bool
+	// elected has the groups of the last ElectPreferred, notElected its result.
+	elected    []ident.GroupID
+	notElected map[ident.GroupID]*metadata.Error
+	// submitErr is the error of Submit, which then applies nothing.
+	submitErr error
+	// lostAnswers is the number of commands that are applied, but whose answer does not come.
+	lostAnswers int
+	submitted   []metadata.Command
+	// disconnected has the users of Disconnect, silent is its result.
+	disconnected []string
+	silent       []ident.NodeID
+	// onRead is called by ReadMetadata, whose error is readErr.
+	onRead  func()
+	readErr error
+	shares  fakeShares
+}
+
+const fakeSelf ident.NodeID = 1
+
+func newFakeCluster(t testing.TB) *fakeCluster {
+	f := &fakeCluster{
+		t:       t,
+		store:   metadata.NewStore(),
+		leaders: leaders.New(fakeSelf),
+		cfg: Config{
+			AutoCreateTopics:  true,
+			DefaultPartitions: 2,
+			ReplicationFactor: 3,
+			TxnPartitions:     2,
+			TopicSettings:     map[string]string{"min.insync.replicas": "2"},
+			MaxFetchSessions:  3,
+			DataDir:           "/var/lib/chronik",
+		},
+		parts:  map[ident.GroupID]*fakePartition{},
+		coords: map[ident.GroupID]Coordinator{},
+		txns:   map[ident.GroupID]TxnCoordinator{},
+		down:   map[ident.NodeID]bool{},
+	}
+	sm, err := metadata.Open(f.store)(nil, "", nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.sm = sm
+	genesis := &metadata.Genesis{ClusterID: "abcdefghijklmnopqrstuv", Coordinators: 4}
+	for n := ident.NodeID(1); n <= 3; n++ {
+		genesis.Members = append(genesis.Members,
+			metadata.GenesisMember{Node: n, Store: fakeStore(n), Replica: ident.ReplicaID(n)})
+	}
+	f.apply(genesis)
+	for n := ident.NodeID(1); n <= 3; n++ {
+		f.apply(&metadata.RegisterBroker{
+			Node:      n,
+			Store:     fakeStore(n),
+			Previous:  f.Image().StoreOf(n),
+			KafkaHost: fmt.Sprintf("node-%d", n),
+			KafkaPort: 9091 + int32(n),
+			RaftAddr:  "r",
+			AdminAddr: "a",
+			Rack:      fmt.Sprintf("rack-%d", n),
+		})
+	}
+	return f
+}
+
+func fakeStore(n ident.NodeID) ident.StoreID { return ident.StoreID{0: 0xaa, 15: byte(n)} }
+
+// apply applies a command that must not be refused.
+func (f *fakeCluster) apply(cmd metadata.Command) any {
+	f.t.Helper()
+	res, err := f.Submit(context.Background(), cmd)
+	if err != nil {
+		f.t.Fatalf("%s: %v", cmd.Kind(), err)
+	}
+	return res
+}
+
+func (f *fakeCluster) Submit(_ context.Context, cmd metadata.Command) (any, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.submitted = append(f.submitted, cmd)
+	if f.submitErr != nil {
+		return nil, f.submitErr
+	}
+	data, err := metadata.Encode(cmd)
+	if err != nil {
+		return nil, err
+	}
+	f.index++
+	results, err := f.sm.Apply([]raftgroup.Entry{{Index: f.index, Term: 1, Data: data}})
+	if err != nil {
+		return nil, err
+	}
+	for g := range f.store.Image().Groups() {
+		f.host(g)
+	}
+	if f.lostAnswers > 0 {
+		f.lostAnswers--
+		return nil, fmt.Errorf("metadata: %w", partition.ErrLeadershipLost)
+	}
+	r := results[0].(*metadata.Reply)
+	return r.Result, r.Err
+}
+
+// host makes this node the leader of a group it does not know yet. f.mu is held.
+func (f *fakeCluster) host(g *metadata.Partition) {
+	if g.Topic == metadata.OffsetsTopic && f.coords[g.Group] == nil {
+		f.coords[g.Group] = newShard(f.t, f)
+		f.leaders.Set(g.Group, 1, true)
+		return
+	}
+	if g.Kind == ident.KindTxn && f.txns[g.Group] == nil {
+		f.txns[g.Group] = newTxnShard(f.t,
+			txn.Options{Shard: g.Partition, NextProducerID: f.NextProducerID, Mark: f.mark})
+		f.leaders.Set(g.Group, 1, true)
+		return
+	}
+	if g.TopicID.IsZero() || f.parts[g.Group] != nil {
+		return
+	}
+	p := newFakePartition()
+	f.parts[g.Group] = p
+	if f.leaderless {
+		p.leading = false
+		return
+	}
+	f.leaders.Set(g.Group, ident.Term(p.epoch), true)
+}
+
+func (f *fakeCluster) ElectPreferred(_ context.Context, groups []ident.GroupID) map[ident.GroupID]*metadata.Error {
+	f.elected = groups
+	return f.notElected
+}
+
+func (f *fakeCluster) Lags(_ ident.GroupID, node ident.NodeID) bool { return f.lags[node] }
+
+func (f *fakeCluster) Applies(node ident.NodeID, _ int) bool { return !f.older[node] }
+
+func (f *fakeCluster) Changing(g ident.GroupID) bool { return f.leaders.Changing(g, f.gap) }
+
+func (f *fakeCluster) ReadMetadata(context.Context) error {
+	if f.onRead != nil {
+		f.onRead()
+	}
+	return f.readErr
+}
+
+func (f *fakeCluster) Image() *metadata.Image { return f.store.Image() }
+func (f *fakeCluster) Self() ident.NodeID     { return fakeSelf }
+func (f *fakeCluster) Config() Config         { return f.cfg }
+
+func (f *fakeCluster) Leader(g ident.GroupID) (ident.NodeID, int32, bool) {
+	l := f.leaders.Get(g)
+	return l.Node, int32(l.Term), l.Node != 0
+}
+
+func (f *fakeCluster) Alive(n ident.NodeID) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return !f.down[n]
+}
+
+func (f *fakeCluster) AliveLately(n ident.NodeID) bool { return f.lately[n] }
+
+func (f *fakeCluster) Changed() (image, leaders <-chan struct{}) {
+	return f.store.Changed(), f.leaders.Changed()
+}
+
+func (f *fakeCluster) RemoveNode(ctx context.Context, retire metadata.Command, _ ident.NodeID) error {
+	_, err := f.Submit(ctx, retire)
+	return err
+}
+
+func (f *fakeCluster) Disconnect(_ context.Context, user string) (int, []ident.NodeID) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.disconnected = append(f.disconnected, user)
+	return 1, f.silent
+}
+
+func (f *fakeCluster) Partition(g ident.GroupID) Partition {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if p := f.parts[g]; p != nil {
+		return p
+	}
+	return nil
+}
+
+func (f *fakeCluster) Coordinator(g ident.GroupID) Coordinator {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.coords[g]
+}
+
+func (f *fakeCluster) TxnCoordinator(g ident.GroupID) TxnCoordinator {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.txns[g]
+}
+
+func (f *fakeCluster) Enlist(ctx context.Context, e txn.Enlist) (txnmarker.Ticket, error) {
+	if f.enlistErr != nil {
+		return txnmarker.Ticket{}, f.enlistErr
+	}
+	type answer struct {
+		txnmarker.Ticket
+		err error
+	}
+	answers := make(chan answer, 1)
+	f.TxnCoordinator(shardOf(f.Image().TxnCoordinators, e.TransactionalID).Group).Enlist(ctx, e,
+		func(t txnmarker.Ticket, err error) {
+			answers <- answer{t, err}
+		})
+	a := <-answers
+	return a.Ticket, a.err
+}
+
+// AskCoordinators ends the transactions of producer 7, unless they go on.
+func (f *fakeCluster) AskCoordinators(context.Context) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, p := range f.parts {
+		p.mu.Lock()
+		p.over = !f.goOn
+		p.mu.Unlock()
+	}
+}
+
+func (f *fakeCluster) NextProducerID(context.Context) (int64, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.lastProducer++
+	return f.lastProducer, f.producerErr
+}
+
+// mark ends transactions in a partition, which forgets their tickets.
+func (f *fakeCluster) mark(g ident.GroupID, ms []txnmarker.Marker, done func(error)) {
+	if c, ok := f.Coordinator(g).(*group.Coordinator); ok {
+		c.Mark(ms, done)
+		return
+	}
+	if p, ok := f.Partition(g).(*fakePartition); ok {
+		p.mu.Lock()
+		p.markers = append(p.markers, ms...)
+		clear(p.tickets)
+		p.mu.Unlock()
+	}
+	done(nil)
+}
+
+func (f *fakeCluster) DiskBytes() (total, free int64) { return 1 << 40, 1 << 39 }
+
+// Mirrors is never called: test/mirror has the topics of mirrors.
+func (f *fakeCluster) Mirrors() Mirrors { return nil }
+
+func (f *fakeCluster) ColdTopics(context.Context) []string { return f.coldTopics }
+
+func (f *fakeCluster) Deleting(_ context.Context, _ []*metadata.Topic, remove func()) map[metadata.TopicID]string {
+	remove()
+	return nil
+}
+
+func (f *fakeCluster) Full() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.full
+}
+
+// topic creates a topic and returns its partitions in memory.
+func (f *fakeCluster) topic(name string, partitions int32, configs map[string]string) []*fakePartition {
+	f.t.Helper()
+	return f.topicWithID(metadata.NewTopicID(), name, partitions, configs)
+}
+
+func (f *fakeCluster) topicWithID(
+	id metadata.TopicID, name string, partitions int32, configs map[string]string,
+) []*fakePartition {
+	f.t.Helper()
+	res := f.apply(&metadata.CreateTopics{Topics: []metadata.NewTopic{{
+		Name: name, ID: id, Partitions: partitions, ReplicationFactor: 3, Configs: configs,
+	}}}).(*metadata.CreateTopicsResult)
+	if err := res.Topics[0].Err; err != nil {
+		f.t.Fatalf("topic %s: %v", name, err)
+	}
+	var parts []*fakePartition
+	for _, mp := range f.Image().Topic(name).Partitions {
+		parts = append(parts, f.parts[mp.Group])
+	}
+	return parts
+}
+
+// moveLeader makes another node the leader of a partition.
+func (f *fakeCluster) moveLeader(topic string, n int32, to ident.NodeID, term ident.Term) {
+	f.t.Helper()
+	mp := f.Image().TopicPartition(topic, n)
+	f.parts[mp.Group].resign()
+	other := leaders.New(to)
+	if err := f.leaders.Merge(to, other.Set(mp.Group, term, true)); err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+// roundTrip encodes req as a client does and returns the decoded response; nil if there was none.
+func roundTrip[R kmsg.Response](t testing.TB, h *Handler, req kmsg.Request) R {
+	t.Helper()
+	resp, _ := serve(t, h, req).(R)
+	return resp
+}
+
+// serve is roundTrip for any response.
+func serve(t testing.TB, h *Handler, req kmsg.Request) kmsg.Response {
+	t.Helper()
+	replies := make(chan kmsg.Response, 2)
+	h.Serve(t.Context(), request(t, req), func(r kmsg.Response) { replies <- r })
+	return decoded(t, req, <-replies)
+}
+
+// request returns req in the form in which wire passes it to a handler.
+func request(t testing.TB, req kmsg.Request) *wire.Request {
+	t.Helper()
+	body := kmsg.RequestForKey(req.Key())
+	body.SetVersion(req.GetVersion())
+	if err := body.ReadFrom(req.AppendTo(nil)); err != nil {
+		t.Fatalf("%T version %d: request: %v", req, req.GetVersion(), err)
+	}
+	return &wire.Request{Key: req.Key(), Version: req.GetVersion(), ClientID: "test", Body: body}
+}
+
+// decoded encodes a response and decodes it again.
+func decoded(t testing.TB, req kmsg.Request, resp kmsg.Response) kmsg.Response {
+	t.Helper()
+	if resp == nil {
+		return nil
+	}
+	if resp.GetVersion() != req.GetVersion() || resp.Key() != req.Key() {
+		t.Fatalf("%T version %d answered by %T version %d", req, req.GetVersion(), resp, resp.GetVersion())
+	}
+	again := req.ResponseKind()
+	if err := again.ReadFrom(resp.AppendTo(nil)); err != nil {
+		t.Fatalf("%T version %d: response: %v", req, req.GetVersion(), err)
+	}
+	return again
+}

@@ -1,0 +1,149 @@
+package kafka
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/security/acl"
+	"chronik/internal/security/audit"
+	"chronik/internal/security/quota"
+	"chronik/internal/server/wire"
+)
+
+// Options configure a Handler.
+type Options struct {
+	// Cluster is the node and, through it, the cluster. Required.
+	Cluster Cluster
+	// Metrics counts requests and errors; nil counts nothing.
+	Metrics *Metrics
+	// Wall returns the date, for timestamps of records and their limits; nil: time.Now.
+	Wall func() time.Time
+	// Logger gets errors that have no Kafka code; nil discards them.
+	Logger *slog.Logger
+	// Audit records refusals and changes; nil records nothing.
+	Audit *audit.Log
+}
+
+// Handler answers Kafka requests. It implements wire.Handler.
+type Handler struct {
+	cluster Metadata
+	metrics *Metrics
+	log     *slog.Logger
+	access  *access
+	quotas  *quotas
+
+	produce    produceRequests
+	fetch      fetchRequests
+	offsets    offsetRequests
+	topics     topicRequests
+	groups     groupRequests
+	shares     shareRequests
+	txns       txnRequests
+	configs    configRequests
+	security   securityRequests
+	admin      clusterRequests
+	connection connectionRequests
+}
+
+var _ wire.Handler = (*Handler)(nil)
+
+// NewHandler returns a Handler over a cluster.
+func NewHandler(opt Options) *Handler {
+	wall, log := opt.Wall, opt.Logger
+	if wall == nil {
+		wall = time.Now
+	}
+	if log == nil {
+		log = slog.New(slog.DiscardHandler)
+	}
+	cluster, config := waitingCluster{opt.Cluster}, opt.Cluster.Config()
+
+	rights := &access{cluster, opt.Audit}
+	codes := &errorCodes{log, opt.Metrics}
+	view := &nodes{cluster}
+	settings := &topicSettings{cluster, &config}
+	limits := &quotas{cluster: cluster, buckets: quota.NewBuckets()}
+	sender := &commands{cluster, opt.Audit}
+	shards := &coordinators{rights, view, sender, cluster, &config, log}
+	late := &latecomers{log: log}
+	sessions := newFetchSessions(config.MaxFetchSessions, opt.Metrics)
+	shared := &shareSessions{all: map[shareMember]*shareSession{}}
+	recompressions, reads := make(chan struct{}, maxRecompressions), make(chan struct{}, maxReads)
+	return &Handler{
+		cluster: cluster,
+		metrics: opt.Metrics,
+		log:     log,
+		access:  rights,
+		quotas:  limits,
+
+		produce:    produceRequests{rights, codes, view, settings, cluster, wall, recompressions},
+		fetch:      fetchRequests{rights, codes, view, settings, limits, cluster, sessions, opt.Metrics, reads},
+		offsets:    offsetRequests{rights, codes, view, settings, cluster},
+		topics:     topicRequests{rights, codes, view, settings, limits, sender, cluster, &config},
+		groups:     groupRequests{rights, codes, view, sender, shards, cluster},
+		shares:     shareRequests{rights, codes, view, limits, shards, cluster, shared, reads},
+		txns:       txnRequests{rights, codes, shards, late, cluster, wall},
+		configs:    configRequests{rights, codes, settings, sender, cluster, &config, wall},
+		security:   securityRequests{rights, codes, sender, cluster, wall},
+		admin:      clusterRequests{rights, codes, view, sender, cluster, &config, wall},
+		connection: connectionRequests{codes, cluster},
+	}
+}
+
+// Versions returns the range of versions of an API key that are answered. The lowest is always 0, even if Kafka has
+// dropped it: librdkafka detects the features of a broker by exact old versions.
+func (h *Handler) Versions(key int16) (minVersion, maxVersion int16, ok bool) {
+	a := lookup(kmsg.Key(key))
+	if a == nil {
+		return 0, 0, false
+	}
+	return 0, a.newest, true
+}
+
+// May reports whether a client may do something with a resource. It is for requests in other protocols (A18).
+func (h *Handler) May(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
+	return h.access.may(c, op, typ, name)
+}
+
+// Sees is May for an item of a list: a refusal is not recorded.
+func (h *Handler) Sees(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
+	return h.access.sees(c, op, typ, name)
+}
+
+// Admit returns how long a new connection from an address has to wait. It charges the address unless that is longer
+// than wire.MaxPause: such a connection is refused.
+func (h *Handler) Admit(addr netip.Addr) time.Duration { return h.quotas.admit(addr) }
+
+// Serve answers one request. It is called on the connection's reading goroutine and calls reply exactly once, now or
+// later, from any goroutine. ctx ends with the connection.
+func (h *Handler) Serve(ctx context.Context, req *wire.Request, reply func(kmsg.Response)) {
+	a := lookup(kmsg.Key(req.Key))
+	if a == nil || req.Version < 0 || req.Version > a.newest {
+		// wire refuses these. There is no response that could be encoded.
+		h.log.Warn("request refused: no such version", "key", req.Key, "version", req.Version)
+		reply(nil)
+		return
+	}
+	noteRecords(req)
+	if len(h.cluster.Image().Security().Quotas) > 0 {
+		m := h.quotas.meter(req)
+		defer m.served()
+		ctx, reply = context.WithValue(ctx, workingKey{}, &m.work), m.limited(reply)
+	}
+	if h.metrics == nil {
+		a.serve(h, ctx, req, reply)
+		return
+	}
+	received := req.Received
+	if received.IsZero() {
+		received = time.Now()
+	}
+	a.serve(h, ctx, req, func(resp kmsg.Response) {
+		h.metrics.observe(a.slot, time.Since(received))
+		reply(resp)
+	})
+}

@@ -1,0 +1,25 @@
+package kafka
+
+import (
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/storage/partition"
+)
+
+// isCopy reports whether a source still decides about the records of a partition.
+func isCopy(t *metadata.Topic, p Partition) bool {
+	return p.IsMirror() || t.Copy.Live() && !p.MirrorEnded()
+}
+
+// gated is a partition that a mirror has created. Its writes may be refused, wait for the switch, or go to the source.
+type gated struct {
+	Partition
+	mp *metadata.Partition
+	c  *produce
+}
+
+// Append implements Partition.
+func (g gated) Append(batch []byte, opt partition.AppendOptions, done func(partition.AppendResult)) {
+	if g.c.h.cluster.Mirrors().Append(g.mp, batch, opt, done) {
+		g.c.parked = true
+	}
+}

@@ -1,0 +1,95 @@
+package kafka
+
+import (
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/coordinator/txn"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/record"
+	"chronik/internal/storage/txnmarker"
+)
+
+// txnBatch is a checked batch of a transaction, on its way to its partition.
+type txnBatch struct {
+	record.Batch
+	rules writeRules
+	group ident.GroupID
+	p     Partition
+	opt   partition.AppendOptions
+	resp  *kmsg.ProduceResponseTopicPartition
+}
+
+// Versions of Produce.
+const (
+	knowsAbortable = 11 // the first one with TRANSACTION_ABORTABLE
+	joinsByItself  = 12 // the first one with which a partition joins the transaction without AddPartitionsToTxn
+)
+
+// addToTxn puts a batch aside until appendTxn.
+func (c *produce) addToTxn(b txnBatch) error {
+	if c.req.TransactionID == nil {
+		return failf(kerr.TransactionalIDAuthorizationFailed,
+			"the request has records of a transaction, but no transactional id")
+	}
+	if len(c.inTxn) > 0 && (b.ProducerID() != c.inTxn[0].ProducerID() ||
+		b.ProducerEpoch() != c.inTxn[0].ProducerEpoch()) {
+		return failf(kerr.InvalidProducerIDMapping, "the request has records of several producers")
+	}
+	b.opt.AnySequence = c.req.Version < joinsByItself
+	c.inTxn = append(c.inTxn, b)
+	return nil
+}
+
+// appendTxn hands the batches of the transaction to their partitions. Each needs the transaction's ticket, which a
+// partition knows after its first batch.
+func (c *produce) appendTxn() {
+	var without []ident.GroupID
+	for i := range c.inTxn {
+		b, known := &c.inTxn[i], false
+		if b.opt.Ticket, known = b.p.Ticket(b.ProducerID(), b.ProducerEpoch()); !known {
+			without = append(without, b.group)
+		}
+	}
+	var t txnmarker.Ticket
+	var err error
+	if len(without) > 0 {
+		t, err = c.enlist(without)
+	}
+	for i := range c.inTxn {
+		b := &c.inTxn[i]
+		if b.opt.Ticket.IsZero() {
+			b.opt.Ticket = t
+		}
+		if b.opt.Ticket.IsZero() {
+			b.p.Refused(b.Bytes())
+			c.fail(b.resp, err)
+			continue
+		}
+		c.append(b.Batch, &b.rules, b.p, b.opt, b.resp)
+	}
+}
+
+// enlist gets the ticket for partitions from the coordinator. Meanwhile the connection's next requests wait, so that
+// batches keep their order. A V1 client has added the partitions before.
+func (c *produce) enlist(groups []ident.GroupID) (txnmarker.Ticket, error) {
+	first := &c.inTxn[0]
+	t, err := c.h.cluster.Enlist(c.ctx, txn.Enlist{
+		TransactionalID: *c.req.TransactionID, ProducerID: first.ProducerID(), Epoch: first.ProducerEpoch(),
+		Groups: groups, Add: c.req.Version >= joinsByItself,
+	})
+	switch lookupError(err) {
+	case kerr.ProducerFenced: // producers expect this code only from the coordinator
+		err = kerr.InvalidProducerEpoch
+	case kerr.InvalidTxnState:
+		err = failf(kerr.InvalidTxnState, "the partition was not added to the transaction")
+		if c.req.Version >= knowsAbortable {
+			err = failf(kerr.TransactionAbortable, "the partition was not added to the transaction")
+		}
+	case kerr.ConcurrentTransactions, kerr.CoordinatorLoadInProgress, kerr.CoordinatorNotAvailable, kerr.NotCoordinator:
+		// all clients repeat it
+		err = failf(kerr.NotEnoughReplicas, "the transaction's coordinator does not answer yet: %v", err)
+	}
+	return t, err
+}

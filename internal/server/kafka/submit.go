@@ -1,0 +1,75 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/security/acl"
+	"chronik/internal/security/audit"
+	"chronik/internal/storage/partition"
+)
+
+// commands sends commands to the metadata leader.
+type commands struct {
+	cluster Metadata
+	audit   *audit.Log // of changes
+}
+
+// submit sends a command to the metadata leader and returns its result, with the type that the command's docstring
+// names. by is the client that has asked for it, nil for commands of the node itself.
+func submit[T any](ctx context.Context, c *commands, by *acl.Client, cmd metadata.Command) (*T, error) {
+	return submitOrTry[T](ctx, c, by, cmd, false)
+}
+
+// submitOrTry is submit. For validate_only it only returns the result that submit would have now.
+func submitOrTry[T any](ctx context.Context, c *commands, by *acl.Client, cmd metadata.Command, try bool) (*T, error) {
+	res, err := c.send(ctx, by, cmd, try)
+	if err != nil {
+		return nil, err
+	}
+	t, ok := res.(*T)
+	if !ok || t == nil {
+		return nil, errWrongResult(cmd, res)
+	}
+	return t, nil
+}
+
+func (c *commands) send(ctx context.Context, by *acl.Client, cmd metadata.Command, try bool) (any, error) {
+	signed, err := c.signed(by, cmd)
+	if err != nil {
+		return nil, err
+	}
+	if try {
+		r := c.cluster.Image().DryRun(signed)
+		return r.Result, r.Err
+	}
+	res, err := c.cluster.Submit(ctx, signed)
+	if _, ok := cmd.(*metadata.RevokeCertificates); ok {
+		// The revocation can end the connection on which its answer would come. To revoke again does no harm.
+		for again := 0; again < 2 && errors.Is(err, partition.ErrLeadershipLost); again++ {
+			res, err = c.cluster.Submit(ctx, signed)
+		}
+	}
+	return res, forAdministrator(err)
+}
+
+// signed returns a command with the identity of the client that has asked for it, because the metadata decides again
+// about its rights.
+func (c *commands) signed(by *acl.Client, cmd metadata.Command) (metadata.Command, error) {
+	if by == nil || by.Local {
+		return cmd, nil
+	}
+	return c.cluster.Image().ForClient(by.Principal(), by.Addr, cmd)
+}
+
+// forAdministrator replaces the errors of a command whose time was up, or whose outcome is unknown. Administrators do
+// not expect the errors of partitions.
+func forAdministrator(err error) error {
+	if errors.Is(err, partition.ErrNotLeader) || errors.Is(err, partition.ErrBusy) {
+		return &failure{code: kerr.RequestTimedOut, text: err.Error()}
+	}
+	return err
+}

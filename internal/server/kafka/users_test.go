@@ -1,0 +1,209 @@
+package kafka
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/security/acl"
+	"chronik/internal/security/sasl"
+	"chronik/internal/storage/partition"
+)
+
+// upsertion sets a password, salted as clients do it.
+func upsertion(
+	t testing.TB, user string, mechanism int8, iterations int,
+) kmsg.AlterUserSCRAMCredentialsRequestUpsertion {
+	t.Helper()
+	salted, salt, err := sasl.SaltPassword(scramMechanisms[min(max(mechanism, 1), 2)], "secret of "+user, iterations)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
+		Name: user, Mechanism: mechanism, Iterations: int32(iterations), Salt: salt, SaltedPassword: salted,
+	}
+}
+
+func alterUsersOf(
+	deletions []kmsg.AlterUserSCRAMCredentialsRequestDeletion,
+	upsertions ...kmsg.AlterUserSCRAMCredentialsRequestUpsertion,
+) *kmsg.AlterUserSCRAMCredentialsRequest {
+	req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+	req.Deletions, req.Upsertions = deletions, upsertions
+	return req
+}
+
+// describeUsers asks for these users, or for all.
+func describeUsers(names ...string) *kmsg.DescribeUserSCRAMCredentialsRequest {
+	req := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+	for _, n := range names {
+		req.Users = append(req.Users, kmsg.DescribeUserSCRAMCredentialsRequestUser{Name: n})
+	}
+	return req
+}
+
+// These are the requests of a client without a login in a cluster without users.
+func init() {
+	on(func(int16) kmsg.Request { return describeUsers() },
+		func(t *testing.T, _ int16, resp *kmsg.DescribeUserSCRAMCredentialsResponse) {
+			wantCode(t, "users", resp.ErrorCode, nil)
+			if len(resp.Results) != 0 {
+				t.Errorf("a cluster without security has users: %+v", resp.Results)
+			}
+		})
+	on(func(int16) kmsg.Request {
+		return alterUsersOf([]kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: "a", Mechanism: 1}})
+	}, func(t *testing.T, _ int16, resp *kmsg.AlterUserSCRAMCredentialsResponse) {
+		wantCode(t, "a password without TLS", resp.Results[0].ErrorCode, kerr.InvalidRequest)
+	})
+}
+
+// A8: a request with a salted password is accepted only over TLS or from a local client, and the metadata gets neither
+// the password nor the salted password.
+func TestPasswordsNeedTLS(t *testing.T) {
+	h, f := newHandler(t)
+	f.secure(metadata.ACLOff)
+	up := upsertion(t, "a", 1, 4096)
+	for _, tc := range []struct {
+		client *acl.Client
+		want   *kerr.Error
+	}{
+		{adminClient, kerr.InvalidRequest},
+		{&acl.Client{User: "admin", TLS: true}, nil},
+		{localClient, nil},
+		{&acl.Client{TLS: true}, kerr.SecurityDisabled}, // A9
+	} {
+		resp := as[*kmsg.AlterUserSCRAMCredentialsResponse](t, h, tc.client, alterUsersOf(nil, up))
+		wantCode(t, "password", resp.Results[0].ErrorCode, tc.want)
+		if tc.want == kerr.InvalidRequest && !strings.Contains(*resp.Results[0].ErrorMessage, "TLS") {
+			t.Errorf("%s", *resp.Results[0].ErrorMessage)
+		}
+	}
+	v := f.Image().Security().Users["a"].Verifiers[sasl.ScramSHA256]
+	if bytes.Equal(v.StoredKey, up.SaltedPassword) || bytes.Equal(v.ServerKey, up.SaltedPassword) ||
+		!bytes.Equal(v.Salt, up.Salt) {
+		t.Errorf("stored: %+v", v)
+	}
+	var image bytes.Buffer
+	if _, err := f.Image().WriteTo(&image); err != nil || bytes.Contains(image.Bytes(), []byte("secret of a")) {
+		t.Errorf("%v: %s", err, image.Bytes())
+	}
+}
+
+func TestAlterUsers(t *testing.T) {
+	h, f := newHandler(t)
+	f.secure(metadata.ACLOn)
+	may := right{acl.Alter, acl.Cluster}.acl()
+	may.Principal = "User:manager"
+	f.apply(&metadata.AlterACLs{Create: []acl.ACL{may}})
+	up := func(user string, mechanism int8, iterations int) kmsg.AlterUserSCRAMCredentialsRequestUpsertion {
+		return upsertion(t, user, mechanism, iterations)
+	}
+	resp := as[*kmsg.AlterUserSCRAMCredentialsResponse](t, h, &acl.Client{User: "manager", TLS: true}, alterUsersOf(
+		[]kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: "missing", Mechanism: 1}, {Name: "both", Mechanism: 2}},
+		up("both", 2, 4096), up("two", 1, 4096), up("two", 2, 8192), up("few", 1, 4095), up("many", 1, 16385),
+		up("twice", 1, 4096), up("twice", 1, 4096),
+		up("unknown", 3, 4096), up("", 1, 4096), up("admin", 1, 4096),
+	))
+	want := map[string]*kerr.Error{
+		"missing": kerr.ResourceNotFound, "both": kerr.DuplicateResource, "two": nil,
+		"few": kerr.UnacceptableCredential, "many": kerr.UnacceptableCredential,
+		"twice": kerr.DuplicateResource, "unknown": kerr.UnsupportedSaslMechanism, "": kerr.UnacceptableCredential,
+		"admin": kerr.ClusterAuthorizationFailed,
+	}
+	if len(resp.Results) != len(want) {
+		t.Errorf("%d results for %d users", len(resp.Results), len(want))
+	}
+	for _, r := range resp.Results {
+		wantCode(t, r.User, r.ErrorCode, want[r.User])
+	}
+}
+
+func TestDescribeUsers(t *testing.T) {
+	h, f := newHandler(t)
+	f.secure(metadata.ACLOn)
+	f.apply(&metadata.AlterUsers{Users: []metadata.UserChange{{Name: "certificate", Superuser: ptr(true)}}})
+	all := as[*kmsg.DescribeUserSCRAMCredentialsResponse](t, h, adminClient, describeUsers())
+	if len(all.Results) != 1 || all.Results[0].User != "admin" || len(all.Results[0].CredentialInfos) != 1 ||
+		all.Results[0].CredentialInfos[0].Iterations != 4096 {
+		t.Errorf("%+v", all)
+	}
+	some := as[*kmsg.DescribeUserSCRAMCredentialsResponse](t, h, adminClient,
+		describeUsers("admin", "certificate", "x", "y", "x"))
+	want := []*kerr.Error{nil, kerr.ResourceNotFound, kerr.DuplicateResource, kerr.ResourceNotFound}
+	if len(some.Results) != len(want) {
+		t.Fatalf("%+v", some)
+	}
+	for i, r := range some.Results {
+		wantCode(t, r.User, r.ErrorCode, want[i])
+	}
+}
+
+// TestUsersAreRefusedOneByOne: librdkafka crashes if the whole response has an error, and needs a text for each one.
+func TestUsersAreRefusedOneByOne(t *testing.T) {
+	h, f := newHandler(t)
+	stranger := &acl.Client{User: "a"}
+	for _, step := range []struct {
+		name    string
+		prepare func()
+		client  *acl.Client
+		want    *kerr.Error // for each user
+	}{
+		{"no security", func() {}, stranger, kerr.ResourceNotFound},
+		{"ACLs off", func() { f.secure(metadata.ACLOff) }, stranger, kerr.SecurityDisabled},
+		{"ACLs on", func() { f.secure(metadata.ACLOn) }, stranger, kerr.ClusterAuthorizationFailed},
+		{"no metadata", func() { f.readErr = partition.ErrNotLeader }, adminClient, kerr.RequestTimedOut},
+	} {
+		step.prepare()
+		for _, asked := range [][]string{{"x", "y"}, nil} {
+			resp := as[*kmsg.DescribeUserSCRAMCredentialsResponse](t, h, step.client, describeUsers(asked...))
+			wantCode(t, step.name, resp.ErrorCode, nil)
+			names := asked
+			if asked == nil && step.want != kerr.ResourceNotFound {
+				names = []string{allUsers}
+			}
+			if len(resp.Results) != len(names) {
+				t.Fatalf("%s: asked for %q, got %+v", step.name, asked, resp.Results)
+			}
+			for i, r := range resp.Results {
+				wantCode(t, step.name, r.ErrorCode, step.want)
+				if r.User != names[i] || r.ErrorMessage == nil || *r.ErrorMessage == "" {
+					t.Errorf("%s: user %q has the error text %v", step.name, r.User, r.ErrorMessage)
+				}
+			}
+		}
+	}
+}
+
+// A4: the connections of a deleted user are closed before the answer, which names the nodes that did not answer. A new
+// password closes no connection.
+func TestDeletedUserIsDisconnected(t *testing.T) {
+	h, f := newHandler(t)
+	f.secure(metadata.ACLOn)
+	f.silent = []ident.NodeID{3}
+	first, second := kmsg.AlterUserSCRAMCredentialsRequestDeletion{
+		Name:      "a",
+		Mechanism: 1,
+	}, kmsg.AlterUserSCRAMCredentialsRequestDeletion{Name: "a", Mechanism: 2}
+	for _, tc := range []struct {
+		req  *kmsg.AlterUserSCRAMCredentialsRequest
+		gone bool
+	}{
+		{alterUsersOf(nil, upsertion(t, "a", 1, 4096), upsertion(t, "a", 2, 4096)), false},
+		{alterUsersOf([]kmsg.AlterUserSCRAMCredentialsRequestDeletion{first}), false},
+		{alterUsersOf([]kmsg.AlterUserSCRAMCredentialsRequestDeletion{second}), true},
+	} {
+		r := as[*kmsg.AlterUserSCRAMCredentialsResponse](t, h, localClient, tc.req).Results[0]
+		wantCode(t, "change", r.ErrorCode, nil)
+		if got := r.ErrorMessage != nil && strings.Contains(*r.ErrorMessage, "[3]"); got != tc.gone ||
+			slices.Contains(f.disconnected, "a") != tc.gone {
+			t.Errorf("the user is gone: %v; disconnected %v, %v", tc.gone, f.disconnected, r.ErrorMessage)
+		}
+	}
+}

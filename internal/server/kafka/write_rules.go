@@ -1,0 +1,149 @@
+package kafka
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/storage/record"
+)
+
+// writeRules are a topic's settings that decide whether a batch is accepted.
+type writeRules struct {
+	topicconfig.Values
+	topic *metadata.Topic
+	now   int64
+}
+
+func (h *produceRequests) writeRules(t *metadata.Topic) writeRules {
+	return writeRules{Values: h.settingsOf(t), topic: t, now: h.wall().UnixMilli()}
+}
+
+// minISR is how many replicas must have a batch before acks=all is answered: the
+// topic's setting, and never more than there are replicas.
+func (r *writeRules) minISR(mp *metadata.Partition) int {
+	return max(1, min(r.MinInsyncReplicas, voters(mp)))
+}
+
+// check validates the records of one partition and returns the batch to
+// propose, with the current time if the topic has LogAppendTime. The batch is empty if there are no records.
+func (r *writeRules) check(version int16, records []byte) (record.Batch, error) {
+	if len(records) == 0 && version < 3 {
+		return record.Batch{}, nil
+	}
+	b, err := r.oneBatch(version, records)
+	if err != nil {
+		return record.Batch{}, fmt.Errorf("topic %s: %w", r.topic.Name, err)
+	}
+	if err := r.checkHeader(version, b); err != nil {
+		return record.Batch{}, err
+	}
+	if !r.LogAppendTime {
+		return b, r.checkTime(b)
+	}
+	record.SetLogAppendTime(b.Bytes(), r.now)
+	return b, nil
+}
+
+// magicAt is the position of the magic, in messages of magic 0 and 1 and in batches.
+const magicAt = 16
+
+// oneBatch returns the records as one valid batch of magic 2.
+func (r *writeRules) oneBatch(version int16, records []byte) (record.Batch, error) {
+	switch {
+	case len(records) == 0:
+		return record.Batch{}, failf(kerr.InvalidRecord, "a produce request needs one record batch for each partition")
+	case len(records) <= magicAt:
+		return record.Batch{}, failf(kerr.CorruptMessage, "%d bytes are too few for a batch", len(records))
+	}
+	opt := r.validation()
+	magic := int8(records[magicAt])
+	if magic == 0 || magic == 1 {
+		if version >= 3 {
+			return record.Batch{}, failf(kerr.InvalidRecord, "produce version %d takes batches of magic 2, not %d",
+				version, magic)
+		}
+		batch, err := record.UpConvert(records, opt)
+		if err != nil {
+			return record.Batch{}, err
+		}
+		return record.Header(batch)
+	}
+	b, err := record.Validate(records, opt)
+	if errors.Is(err, record.ErrInvalidRecord) && r.Compact {
+		if bad := keyless(records); bad != nil {
+			return b, &recordError{offsets: bad, reason: "a compacted topic takes only records with a key"}
+		}
+	}
+	return b, err
+}
+
+func (r *writeRules) validation() record.ValidateOptions {
+	return record.ValidateOptions{MaxBytes: r.MaxMessageBytes, RequireKeys: r.Compact, LogAppendTime: r.LogAppendTime}
+}
+
+// maxRecompressions is the number of batches that the node compresses anew at the same time. Each needs memory for its
+// records, at most 64 MiB, and for the new batch.
+const maxRecompressions = 8
+
+// recompressed calls use with a batch that check has accepted, or with its copy if the topic's compression.type is
+// another one. The copy is valid only inside use.
+func (h *produceRequests) recompressed(b record.Batch, r *writeRules, use func([]byte)) error {
+	codec, ok := record.CodecOf(r.Compression)
+	if !ok || codec == b.Codec() {
+		use(b.Bytes())
+		return nil
+	}
+	h.recompressions <- struct{}{}
+	defer func() { <-h.recompressions }()
+	anew, err := record.Recompress(b.Bytes(), codec, r.validation())
+	if err != nil {
+		return fmt.Errorf("topic %s: %w", r.topic.Name, err)
+	}
+	use(anew)
+	return nil
+}
+
+// checkHeader refuses batches that a client may not write.
+func (r *writeRules) checkHeader(version int16, b record.Batch) error {
+	switch {
+	case b.IsControl():
+		return failf(kerr.InvalidRecord, "a client may not write control records")
+	case b.Codec() == record.Zstd && version <= produceMaxZstdless && version >= 3:
+		return failf(kerr.UnsupportedCompressionType, "zstd needs produce version 7 or newer")
+	}
+	return nil
+}
+
+// checkTime compares a batch's times with the topic's limits. Validate has checked
+// that the greatest time is that of the records. The lowest is at most the first.
+func (r *writeRules) checkTime(b record.Batch) error {
+	newest, oldest := b.MaxTimestamp(), b.FirstTimestamp()
+	switch {
+	case newest >= 0 && newest-r.now > r.TimestampAfterMs:
+		return failf(kerr.InvalidTimestamp, "a record's time is %d ms ahead of the broker's clock; topic %s allows %d",
+			newest-r.now, r.topic.Name, r.TimestampAfterMs)
+	case oldest >= 0 && r.now-oldest > r.TimestampBeforeMs:
+		return failf(kerr.InvalidTimestamp, "a record's time is %d ms behind the broker's clock; topic %s allows %d",
+			r.now-oldest, r.topic.Name, r.TimestampBeforeMs)
+	}
+	return nil
+}
+
+// keyless returns the offsets of the first hundred records without a key. The batch is valid.
+func keyless(batch []byte) []int32 {
+	var bad []int32
+	err := record.ForEach(batch, func(rec record.Record) error {
+		if rec.Key == nil && len(bad) < 100 {
+			bad = append(bad, rec.OffsetDelta)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil
+	}
+	return bad
+}

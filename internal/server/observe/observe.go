@@ -1,0 +1,90 @@
+// Package observe shows a node and its cluster to operators.
+//
+//	status.go    this node: its replicas, their partitions and transfers
+//	quorum.go    groups without a majority, and the reasons; metaquorum.go has the replicas of the metadata
+//	metrics.go   the metrics of the replicas, the raftlog and the connections with other nodes
+//	storage.go   where the records of a topic are, on all nodes and in the object store
+//	health.go    the state of all nodes; package health has the verdict
+//	overview.go  the same in few bytes, for the web console; brief.go has the messages between the nodes
+//
+// Other packages have metrics of their own, next to the code that counts.
+package observe
+
+import (
+	"log/slog"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/controller"
+	"chronik/internal/cluster/identity"
+	"chronik/internal/cluster/leaders"
+	"chronik/internal/cluster/membership"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/coordinator/group"
+	"chronik/internal/coordinator/group/consumerlag"
+	"chronik/internal/coordinator/txn/txnrpc"
+	"chronik/internal/mirror"
+	"chronik/internal/objstore/backup"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/tiering"
+	"chronik/internal/objstore/tiering/remotecache"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/raftlog"
+	"chronik/internal/raft/snapshot"
+	"chronik/internal/raft/transport"
+	"chronik/internal/security/audit"
+	"chronik/internal/server/auth"
+	"chronik/internal/storage/cleaner"
+	"chronik/internal/storage/diskguard"
+	"chronik/internal/storage/replicas"
+)
+
+// Options of a View. All but Requests and Cold are needed.
+type Options struct {
+	Node         ident.NodeID
+	Version      string
+	Replication  int // cluster.replication_factor
+	Log          *slog.Logger
+	Wall         func() time.Time
+	Store        *identity.Store
+	Raftlog      *raftlog.Log
+	Metadata     *metadata.Store
+	Leaders      *leaders.Table
+	Lagging      *leaders.Lagging
+	Host         *raftgroup.Host
+	Partitions   *replicas.Partitions
+	Coordinators *replicas.Table[*group.Coordinator]
+	Transport    *transport.Transport
+	Peers        peers.Peers
+	Server       *snapshot.Server
+	Receiver     *snapshot.Receiver
+	Controller   *controller.Controller
+	Audit        *audit.Log
+	Certificates *auth.Certificates
+	Member       *membership.Member
+	Disk         *diskguard.Disk
+	Damage       *cleaner.Damage
+	Cleaner      *cleaner.Cleaner
+	Backup       *backup.Backup
+	Txns         *txnrpc.Link
+	Lag          *consumerlag.Lag
+	Mirrors      *mirror.Mirrors
+	Tiers        *tiering.Tiers
+	Requests     *bucket.Counter    // nil: there is no object store
+	Cold         *remotecache.Cache // nil: there is no object store
+	// Copying returns the progress of a group that this node leads and whose cold segments are being copied, or nil.
+	Copying func(ident.GroupID) *api.Copying
+	// Starting returns the step of the start that the node waits for, "" if it serves clients.
+	Starting func() string
+}
+
+// View is a node as operators see it.
+type View struct {
+	opt  Options
+	last lastOverview
+}
+
+// New returns a View.
+func New(opt Options) *View { return &View{opt: opt} }

@@ -1,0 +1,251 @@
+package observe
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/raft/raftgroup"
+)
+
+// States of a voter that does not take part.
+const (
+	voterUnreachable = "unreachable"
+	voterReplaced    = "replaced"
+)
+
+// presence returns the store with which a node is connected now, zero if it is not connected.
+type presence func(ident.NodeID) ident.StoreID
+
+// shortfallOf returns the voters that a group lacks for a majority, nil if it has one. The caller adds the group's
+// name. A voter counts while its node is connected with the voter's store. Another store is another disk, and the
+// voter cannot come back with it.
+func shortfallOf(voters []raftgroup.Member, at presence) *api.Shortfall {
+	present := 0
+	for _, v := range voters {
+		if at(v.Node) == v.Store {
+			present++
+		}
+	}
+	majority := len(voters)/2 + 1
+	if len(voters) == 0 || present >= majority {
+		return nil
+	}
+	f := &api.Shortfall{Voters: len(voters), Present: present, Missing: []api.MissingVoter{}}
+	gone := 0
+	for _, v := range voters {
+		now := at(v.Node)
+		if now == v.Store {
+			continue
+		}
+		m := api.MissingVoter{
+			ReplicaID: uint64(v.Replica), Node: int32(v.Node), Store: v.Store.String(), State: voterUnreachable,
+		}
+		if !now.IsZero() {
+			m.State, m.CurrentStore = voterReplaced, now.String()
+			gone++
+		}
+		f.Missing = append(f.Missing, m)
+	}
+	f.Lost = f.Voters-gone < majority
+	return f
+}
+
+// presence returns the stores that are connected now, and this node's own.
+func (v *View) presence() presence {
+	stores := map[ident.NodeID]ident.StoreID{v.opt.Node: v.opt.Store.ID()}
+	for _, p := range v.opt.Transport.Peers() {
+		if p.Up {
+			stores[p.Node] = p.Info.Store
+		}
+	}
+	return func(n ident.NodeID) ident.StoreID { return stores[n] }
+}
+
+// shortfalls lists the groups without a majority as this node sees them. For groups with a replica here, it uses
+// their logs, for the others the Image.
+func (v *View) shortfalls() []api.Shortfall {
+	at := v.presence()
+	out, here := v.ownShortfalls(at)
+	var voters []raftgroup.Member
+	for p := range v.opt.Metadata.Image().Groups() { // ascending, like here
+		for len(here) > 0 && here[0] < p.Group {
+			here = here[1:]
+		}
+		if len(here) > 0 && here[0] == p.Group {
+			continue
+		}
+		voters = voters[:0]
+		for _, r := range p.Replicas {
+			if r.Voter() {
+				voters = append(voters, raftgroup.Member{Replica: r.ID, Node: r.Node, Store: r.Store})
+			}
+		}
+		if f := shortfallOf(voters, at); f != nil {
+			f.Group = p.Name()
+			out = append(out, *f)
+		}
+	}
+	return out
+}
+
+// ownShortfalls lists the groups here that have no majority, and all groups here in ascending order.
+func (v *View) ownShortfalls(at presence) (out []api.Shortfall, here []ident.GroupID) {
+	out = []api.Shortfall{} // not nil, so that JSON has an empty list
+	var voters []raftgroup.Member
+	for _, r := range v.opt.Host.Replicas() {
+		st := r.Status()
+		if n := len(here); st.State.Ended() || n > 0 && here[n-1] == st.Group {
+			continue
+		}
+		voters = voters[:0]
+		for _, m := range st.Members {
+			if !m.Learner {
+				voters = append(voters, m)
+			}
+		}
+		if len(voters) == 0 {
+			continue // it joins, and does not know its members yet
+		}
+		here = append(here, st.Group)
+		if f := shortfallOf(voters, at); f != nil {
+			f.Group = st.Name
+			out = append(out, *f)
+		}
+	}
+	return out, here
+}
+
+// shortfallText returns one line with the groups and the nodes that they miss.
+func shortfallText(fs []api.Shortfall, names int) string {
+	var groups []string
+	why := map[int32]string{}
+	var nodes []int32
+	for i := range fs {
+		groups = append(groups, fs[i].Group)
+		for _, m := range fs[i].Missing {
+			if why[m.Node] == "" {
+				nodes = append(nodes, m.Node)
+			}
+			if m.State == voterReplaced {
+				why[m.Node] = fmt.Sprintf("node %d is back with another disk (store %.8s, it was %.8s)", m.Node,
+					m.CurrentStore, m.Store)
+			} else if why[m.Node] == "" {
+				why[m.Node] = fmt.Sprintf("node %d is out of reach", m.Node)
+			}
+		}
+	}
+	more := ""
+	if n := len(groups) - names; n > 0 {
+		groups, more = groups[:names], fmt.Sprintf(" and %d more", n)
+	}
+	slices.Sort(nodes)
+	reasons := make([]string, len(nodes))
+	for i, n := range nodes {
+		reasons[i] = why[n]
+	}
+	return fmt.Sprintf("without a majority: %s%s: %s", strings.Join(groups, ", "), more, strings.Join(reasons, ", "))
+}
+
+// adviceOn returns the advice for the operator. If peers cannot connect to this node, that is the likely cause, and
+// advice about lost disks would be dangerous.
+func (v *View) adviceOn(fs []api.Shortfall) string {
+	if text := v.opt.Member.OneWay(); text != "" {
+		return text + ": correct the address"
+	}
+	if text := v.refusedText(); text != "" {
+		return text
+	}
+	return api.ShortfallHint(fs)
+}
+
+// quorumError returns an error with the groups of this node that have no majority, and the reasons, or nil.
+func (v *View) quorumError() error {
+	fs, _ := v.ownShortfalls(v.presence())
+	if len(fs) == 0 {
+		return nil
+	}
+	return errors.New(shortfallText(fs, 10) + "; " + v.adviceOn(fs))
+}
+
+const (
+	quorumEvery = time.Second
+	// quorumNames bounds the number of groups in one log line.
+	quorumNames = 100
+)
+
+// WatchQuorum logs which groups have no majority, once for each change. A state must last for two checks, because
+// nodes come and go at a start.
+func (v *View) WatchQuorum(ctx context.Context) {
+	var w quorumWatch
+	for range task.Every(ctx, quorumEvery) {
+		fs := v.shortfalls()
+		text := ""
+		if len(fs) > 0 {
+			text = shortfallText(fs, quorumNames)
+		}
+		switch w.look(text) {
+		case quorumNothing:
+		case quorumShort:
+			v.opt.Log.Error("groups cannot go on "+text, "groups", len(fs), "hint", v.adviceOn(fs))
+		case quorumBack:
+			v.opt.Log.Info("every group has a majority again")
+		}
+	}
+}
+
+// quorumWatch decides which states are logged.
+type quorumWatch struct{ said, seen string }
+
+type quorumChange uint8
+
+const (
+	quorumNothing quorumChange = iota
+	quorumShort
+	quorumBack
+)
+
+func (w *quorumWatch) look(text string) quorumChange {
+	seen := w.seen
+	w.seen = text
+	switch {
+	case text != seen || text == w.said:
+		return quorumNothing
+	case text == "":
+		w.said = ""
+		return quorumBack
+	}
+	w.said = text
+	return quorumShort
+}
+
+// refusedCertificates returns why this node is not connected with others, if certificates are the reason.
+func (v *View) refusedCertificates() []api.RefusedCertificate {
+	var all []api.RefusedCertificate
+	for _, p := range v.opt.Transport.Peers() {
+		switch c := p.Certificate; {
+		case c == nil || p.Up:
+		case c.ByPeer:
+			all = append(all, api.RefusedCertificate{Node: int32(v.opt.Node), By: int32(p.Node), Reason: c.Reason})
+		default:
+			all = append(all, api.RefusedCertificate{Node: int32(p.Node), By: int32(v.opt.Node), Reason: c.Reason})
+		}
+	}
+	return all
+}
+
+// refusedText explains with advice that certificates are the reason why other nodes are missing; "" if they are not.
+// These nodes run, so the usual advice about nodes that are away would be wrong.
+func (v *View) refusedText() string {
+	text, advice := api.RefusedText(v.refusedCertificates())
+	if text == "" {
+		return ""
+	}
+	return text + "; " + advice
+}

@@ -1,0 +1,360 @@
+package observe
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/snapshot"
+	"chronik/internal/security/audit"
+	"chronik/internal/storage/cleaner"
+	"chronik/internal/storage/partition"
+)
+
+// Node implements admin.Source.
+func (v *View) Node() int32 { return int32(v.opt.Node) }
+
+// Ready implements admin.Source. A node is ready when its Image is current, clients are served, and every group here
+// has a majority and a leader that can be reached.
+func (v *View) Ready() error {
+	short := v.quorumError()
+	switch starting := v.opt.Starting(); {
+	case starting != "" && short != nil && v.opt.Member.OneWay() == "":
+		// else the address is wrong, and advice about lost nodes would mislead
+		return fmt.Errorf("%s; %w", starting, short)
+	case starting != "":
+		return errors.New(starting)
+	case short != nil:
+		return short
+	}
+	for _, r := range v.opt.Host.Replicas() {
+		st := r.Status()
+		switch {
+		case st.State.Ended() || st.Role == raftgroup.RoleLearner:
+		case st.LeaderNode == 0:
+			return fmt.Errorf("%s has no leader", st.Name)
+		case st.LeaderNode != v.opt.Node && !v.opt.Transport.Connected(st.LeaderNode):
+			return fmt.Errorf("%s: leader node %d is out of reach", st.Name, st.LeaderNode)
+		case st.LeaderNode == v.opt.Node && !st.Serving:
+			return fmt.Errorf("%s: leadership is new", st.Name)
+		}
+	}
+	return nil
+}
+
+// Warnings implements admin.Source. A node with a full disk stays ready: it serves reads, and load balancers and
+// Kubernetes cut off a node that is not ready.
+func (v *View) Warnings() []string {
+	if d := v.opt.Disk.Report(); d.State != api.DiskOK {
+		return []string{d.Problem}
+	}
+	return nil
+}
+
+// Cluster implements admin.Source.
+func (v *View) Cluster() api.Cluster {
+	c := api.Cluster{
+		Node:     int32(v.opt.Node),
+		Version:  v.opt.Version,
+		Nodes:    []api.Node{},
+		Topics:   []api.Topic{},
+		Internal: []api.Partition{},
+	}
+	img := v.opt.Metadata.Image()
+	c.ClusterID, c.MetaIndex = img.ClusterID, uint64(img.Index)
+	c.ObjectStore, c.ReplicationFactor = v.opt.Backup.ObjectStore(), v.opt.Replication
+	c.Ancestors, c.Rescue = img.Tiers.Ancestors, cleaner.RescueOf(img)
+	for _, b := range img.ShownBrokers() {
+		c.Nodes = append(c.Nodes, api.Node{
+			ID:       int32(b.Node),
+			Store:    b.Store.String(),
+			Kafka:    b.KafkaAddr(),
+			Raft:     b.RaftAddr,
+			Admin:    b.AdminAddr,
+			Rack:     b.Rack,
+			Alive:    v.opt.Controller.Alive(b.Node),
+			Draining: b.Draining,
+		})
+	}
+	for t := range img.Topics() {
+		at := api.Topic{Topic: t.Name, ID: t.ID.String(), Partitions: []api.Partition{}}
+		if t.Copy != nil {
+			at.Copy = &api.TopicCopy{Mirror: t.Copy.Mirror, Live: t.Copy.Live(), Stopped: t.Copy.Stopped.Text}
+		}
+		for _, p := range t.Partitions {
+			at.Partitions = append(at.Partitions, v.partitionView(p))
+		}
+		c.Topics = append(c.Topics, at)
+	}
+	if img.Meta != nil {
+		c.Internal = append(c.Internal, v.partitionView(img.Meta))
+	}
+	for _, p := range slices.Concat(img.Coordinators, img.TxnCoordinators) {
+		c.Internal = append(c.Internal, v.partitionView(p))
+	}
+	return c
+}
+
+func (v *View) partitionView(p *metadata.Partition) api.Partition {
+	l := v.opt.Leaders.Get(p.Group)
+	ap := api.Partition{
+		Group: p.Name(), GroupID: uint64(p.Group), Partition: p.Partition, Leader: int32(l.Node), Term: uint64(l.Term),
+		Generation: p.Generation, Replicas: []api.PartitionReplica{},
+	}
+	for _, r := range p.Replicas {
+		ap.Replicas = append(ap.Replicas, api.PartitionReplica{
+			ReplicaID: uint64(r.ID), Node: int32(r.Node), Joining: r.Joining, Lost: r.Lost, Learner: r.Learner,
+		})
+	}
+	ap.Move = assignmentView(p.Move)
+	return ap
+}
+
+// Replicas implements admin.Source.
+func (v *View) Replicas() api.Replicas {
+	out := v.replicasHead()
+	out.Replicas = make([]api.Replica, 0, len(v.opt.Host.Replicas()))
+	v.eachRow(func(row *api.Replica, retired bool) {
+		if retired {
+			out.Retired = append(out.Retired, *row)
+		} else {
+			out.Replicas = append(out.Replicas, *row)
+		}
+	})
+	return out
+}
+
+// replicasHead returns all of api.Replicas but the rows of the replicas.
+func (v *View) replicasHead() api.Replicas {
+	return api.Replicas{
+		Node:                v.Node(),
+		Version:             v.opt.Version,
+		Starting:            v.opt.Starting(),
+		Replicas:            []api.Replica{},
+		Retired:             []api.Replica{},
+		WithoutQuorum:       v.shortfalls(),
+		Disk:                v.opt.Disk.Report(),
+		ObjectStore:         v.opt.Backup.ObjectStore(),
+		Tiers:               v.opt.Tiers.Report(),
+		MirrorProblems:      v.opt.Mirrors.Problems(),
+		HangingTransactions: v.opt.Txns.Hanging(),
+		Damage:              v.opt.Damage.Recent(),
+		CertificateFiles:    v.opt.Certificates.Files(),
+		RefusedCertificates: v.refusedCertificates(),
+	}
+}
+
+// eachRow calls use for each replica here. A retired one waits for its removal. The row is valid only during the call,
+// because thousands of them would cost much memory.
+func (v *View) eachRow(use func(row *api.Replica, retired bool)) {
+	img := v.opt.Metadata.Image()
+	transfers := map[ident.GroupID]*api.Transfer{}
+	for _, t := range v.opt.Receiver.Transfers() {
+		transfers[t.Group] = v.transferView(t)
+	}
+	var row api.Replica
+	for _, r := range v.opt.Host.Replicas() {
+		st := r.Status()
+		row = replicaRow(st)
+		for i, f := range st.Followers {
+			row.Followers[i].Late = v.opt.Controller.IsLate(st.Group, f)
+		}
+		if p := v.shownPartition(r, st.State); p != nil {
+			of := p.Stats()
+			row.LogStartOffset = of.LogStartOffset
+			row.HighWatermark = of.HighWatermark
+			row.LastStableOffset = of.LastStable
+			row.SizeBytes = of.Bytes
+			row.OldestTransaction = oldestTxn(p)
+			row.Compaction = v.opt.Cleaner.View(st.Group)
+			row.FutureRecordMs = p.FutureRecord()
+			row.MirrorWaits = v.opt.Mirrors.Waiting(st.Group)
+			if tier := v.tierOf(st.Group, of); tier != (api.ReplicaTier{}) {
+				row.Tier = new(tier)
+			}
+		}
+		row.Transfer = transfers[st.Group]
+		use(&row, img.ClusterID != "" && img.Retired(st.Group, st.Replica))
+	}
+}
+
+// shownPartition returns the partition of a replica, nil if it has none. A replica that was just opened is not in the
+// registry yet, and its size would seem to be 0.
+func (v *View) shownPartition(r *raftgroup.Replica, state raftgroup.State) *partition.Partition {
+	p := v.opt.Partitions.OfReplica(r.Group(), r.ID())
+	if sm, ok := r.StateMachine().(*partition.StateMachine); ok && p == nil && !state.Ended() {
+		return partition.New(r, sm)
+	}
+	return p
+}
+
+func replicaRow(st raftgroup.Status) api.Replica {
+	row := api.Replica{
+		Topic:                 st.Topic,
+		Partition:             st.Partition,
+		Group:                 st.Name,
+		Role:                  st.Role.String(),
+		ReplicaID:             uint64(st.Replica),
+		LeaderNode:            int32(st.LeaderNode),
+		Term:                  uint64(st.Term),
+		FirstIndex:            uint64(st.FirstIndex),
+		LastIndex:             uint64(st.LastIndex),
+		CommitIndex:           uint64(st.CommitIndex),
+		AppliedIndex:          uint64(st.AppliedIndex),
+		SnapshotIndex:         uint64(st.SnapshotIndex),
+		SnapshotsCreated:      st.SnapshotsCreated,
+		SnapshotsInstalled:    st.SnapshotsInstalled,
+		SnapshotBytesReceived: st.SnapshotBytesReceived,
+		SnapshotBytesReused:   st.SnapshotBytesReused,
+		EntriesReplayed:       st.EntriesReplayed,
+		Reason:                st.Reason,
+		Resting:               st.Resting,
+	}
+	if len(st.Followers) > 0 {
+		row.Followers = make([]api.Follower, 0, len(st.Followers))
+	}
+	for _, f := range st.Followers {
+		row.Followers = append(row.Followers, api.Follower{
+			ReplicaID: uint64(f.Replica), Node: int32(f.Node), Learner: f.Learner, Alive: f.Alive, State: f.State,
+			Progress: api.Progress{MatchIndex: uint64(f.Match), LagEntries: f.Lag, LagBytes: f.LagBytes},
+		})
+	}
+	if st.Role == raftgroup.RoleLeader {
+		row.Progress = &api.Progress{MatchIndex: uint64(st.LastIndex)}
+	}
+	switch st.State {
+	case raftgroup.StateHeld:
+		row.State = raftgroup.StateRunning.String()
+	case raftgroup.StateStopped:
+		row.State = raftgroup.StateQuarantined.String()
+	default:
+		row.State = st.State.String()
+	}
+	return row
+}
+
+func (v *View) transferView(t snapshot.Status) *api.Transfer {
+	var from []api.TransferSource
+	for _, b := range t.From {
+		from = append(from, api.TransferSource{Source: b.Source, Bytes: uint64(b.Bytes)})
+	}
+	at := &api.Transfer{
+		Group:          strconv.FormatUint(uint64(t.Group), 10),
+		Direction:      string(t.Direction),
+		State:          t.State,
+		Source:         int32(t.Peer),
+		Target:         int32(v.opt.Node),
+		Index:          uint64(t.Index),
+		Term:           uint64(t.Term),
+		BytesReceived:  uint64(t.BytesReceived),
+		From:           from,
+		BytesDone:      uint64(t.BytesDone),
+		BytesTotal:     uint64(t.BytesTotal),
+		BytesReused:    uint64(t.BytesReused),
+		BytesPerSecond: t.Rate,
+		SecondsLeft:    t.Left().Seconds(),
+		Seconds:        time.Since(t.Started).Seconds(),
+		Attempts:       t.Attempts,
+	}
+	if t.Direction == snapshot.Outgoing {
+		at.Source, at.Target = at.Target, at.Source
+	}
+	if r := v.opt.Host.Replica(t.Group); r != nil { // nil while it is being removed
+		spec := r.Spec()
+		at.Group, at.Topic, at.Partition = spec.Name, spec.Topic, spec.Partition
+	}
+	return at
+}
+
+// Transfers implements admin.Source.
+func (v *View) Transfers() []api.Transfer {
+	out := []api.Transfer{}
+	for _, t := range append(v.opt.Receiver.Transfers(), v.opt.Server.Transfers()...) {
+		out = append(out, *v.transferView(t))
+	}
+	return out
+}
+
+// Denied implements admin.Source.
+func (v *View) Denied() []audit.Refusal {
+	return v.opt.Audit.Denied(v.opt.Metadata.Image().Security().Rules)
+}
+
+// Digest implements admin.Source.
+func (v *View) Digest(topic string, partition int32, from, to int64) (api.Digest, error) {
+	mp := v.opt.Metadata.Image().TopicPartition(topic, partition)
+	if mp == nil {
+		return api.Digest{}, fmt.Errorf("%s-%d: %w", topic, partition, api.ErrNotFound)
+	}
+	p := v.opt.Partitions.Get(mp.Group)
+	if p == nil {
+		return api.Digest{}, fmt.Errorf("%s-%d: no replica on this node: %w", topic, partition, api.ErrNotFound)
+	}
+	if from < 0 {
+		from = p.LogStartOffset()
+	}
+	if to < 0 {
+		to = p.HighWatermark()
+	}
+	d, err := p.Digest(from, to)
+	if err != nil {
+		return api.Digest{}, err
+	}
+	return api.Digest{From: d.From, To: d.To, Records: d.Records, Batches: d.Batches, SHA256: d.SHA256}, nil
+}
+
+// oldestTxn returns the transaction that holds the last stable offset of a partition that this node leads.
+func oldestTxn(p *partition.Partition) *api.OpenTransaction {
+	if leads, _ := p.Leader(); !leads {
+		return nil
+	}
+	t, open := p.Oldest()
+	if !open {
+		return nil
+	}
+	return &api.OpenTransaction{
+		ProducerID:    t.ProducerID,
+		ProducerEpoch: t.Epoch,
+		FirstOffset:   t.FirstOffset,
+		Seconds:       t.Age.Seconds(),
+		Coordinator:   txnCoordinatorName(t.Shard),
+	}
+}
+
+func txnCoordinatorName(shard int32) string { return fmt.Sprintf("%s-%d", metadata.TxnTopic, shard) }
+
+// PendingGroups implements admin.Source.
+func (v *View) PendingGroups(producer int64) []string {
+	var groups []string
+	for _, c := range v.opt.Coordinators.All() {
+		groups = append(groups, c.PendingGroups(producer)...)
+	}
+	slices.Sort(groups)
+	return groups
+}
+
+func assignmentView(m *metadata.Move) *api.Assignment {
+	if m == nil {
+		return nil
+	}
+	return &api.Assignment{Nodes: NodeIDs(m.Nodes), Begun: m.Begun, Cancelled: m.Cancelled, Reason: m.Reason}
+}
+
+// NodeIDs returns the ids of nodes for JSON.
+func NodeIDs(nodes []ident.NodeID) []int32 {
+	out := make([]int32, 0, len(nodes))
+	for _, n := range nodes {
+		out = append(out, int32(n))
+	}
+	return out
+}
+
+// Moves implements admin.Source.
+func (v *View) Moves(ctx context.Context) api.Moves { return v.look(ctx, v.askState).Moves }

@@ -1,0 +1,145 @@
+package observe
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/transport"
+	"chronik/internal/storage/partition"
+)
+
+// methodStorage asks a node where it has the records of a topic.
+const methodStorage transport.Method[metadata.TopicID, nodeStorage] = "admin.storage"
+
+// nodeStorage is the part of one node in an api.TopicStorage.
+type nodeStorage struct {
+	ObjectStore bool         `json:"object_store"`
+	DiskBytes   int64        `json:"disk_bytes"`
+	Requests    api.Counts   `json:"requests"`
+	Led         []ledStorage `json:"led,omitempty"`
+}
+
+// ledStorage is a partition that the node leads in this term.
+type ledStorage struct {
+	api.PartitionStorage
+	Term ident.Term `json:"term"`
+}
+
+// tierOf describes the segments of a group in the object store.
+func (v *View) tierOf(g ident.GroupID, of partition.Stats) api.ReplicaTier {
+	t := api.ReplicaTier{ColdBytes: of.ColdBytes, Waiting: v.opt.Tiers.Waiting(g), Copying: v.opt.Copying(g)}
+	if of.ColdBytes == 0 {
+		return t
+	}
+	bad, stalled := v.opt.Cold.Trouble(g, of.LogStartOffset)
+	bad = cmp.Or(bad, v.opt.Tiers.Unreadable(g, of.LogStartOffset))
+	t.Stalled, t.Advice = bucket.Explain(stalled)
+	if bad.State != "" {
+		t.Lost, t.Advice = bad.String(), bad.Advice()
+	}
+	return t
+}
+
+func (v *View) ownStorage(id metadata.TopicID) nodeStorage {
+	out := nodeStorage{ObjectStore: v.opt.Requests != nil}
+	t := v.opt.Metadata.Image().TopicByID(id)
+	if t == nil {
+		return out
+	}
+	for _, mp := range t.Partitions {
+		out.Requests = out.Requests.Plus(v.opt.Requests.Group(mp.Group)) // also from a time when it had a replica
+		r, p := v.opt.Host.Replica(mp.Group), v.opt.Partitions.Get(mp.Group)
+		if r == nil || p == nil {
+			continue
+		}
+		of := p.Stats()
+		out.DiskBytes += of.Bytes
+		if st := r.Status(); st.Role == raftgroup.RoleLeader {
+			out.Led = append(out.Led, ledStorage{Term: st.Term, PartitionStorage: api.PartitionStorage{
+				Partition: mp.Partition, DiskBytes: of.Bytes, LocalStartOffset: p.LocalStartOffset(),
+				ReplicaTier: v.tierOf(mp.Group, of),
+			}})
+		}
+	}
+	return out
+}
+
+// TopicStorage implements admin.Source.
+func (v *View) TopicStorage(ctx context.Context, topic string) (api.TopicStorage, error) {
+	img := v.opt.Metadata.Image()
+	t := img.Topic(topic)
+	if t == nil {
+		return api.TopicStorage{}, fmt.Errorf("topic %s: %w", topic, api.ErrNotFound)
+	}
+	nodes := peers.Nodes(img, v.opt.Node)
+	answers := peers.Each(nodes, func(node ident.NodeID) *nodeStorage {
+		if node == v.opt.Node {
+			return new(v.ownStorage(t.ID))
+		}
+		if a, err := methodStorage.Call(ctx, v.opt.Peers.Within(stateTimeout), node, t.ID); err == nil {
+			return &a
+		}
+		return nil
+	})
+	out := sumStorage(nodes, answers)
+	out.Tiered, out.Origin = t.Tiered(), originView(img, t.Origin)
+	if out.Tiered && out.DiskBytes > 0 && out.WaitingBytes == 0 {
+		out.StaysLocal = v.opt.Tiers.StaysLocal(img, t)
+	}
+	return out, nil
+}
+
+// sumStorage combines the answers of the nodes. That of a silent node is nil.
+func sumStorage(nodes []ident.NodeID, answers []*nodeStorage) api.TopicStorage {
+	out := api.TopicStorage{Partitions: []api.PartitionStorage{}}
+	led := map[int32]ledStorage{}
+	for i, a := range answers {
+		if a == nil {
+			out.Silent = append(out.Silent, int32(nodes[i]))
+			continue
+		}
+		out.ObjectStore = out.ObjectStore || a.ObjectStore
+		out.AllDiskBytes += a.DiskBytes
+		out.Requests = out.Requests.Plus(a.Requests)
+		for _, p := range a.Led {
+			if p.Term >= led[p.Partition].Term { // a former leader may not know of the next one yet
+				led[p.Partition] = p
+			}
+		}
+	}
+	inOrder := func(a, b ledStorage) int { return cmp.Compare(a.Partition, b.Partition) }
+	for _, p := range slices.SortedFunc(maps.Values(led), inOrder) {
+		out.Partitions = append(out.Partitions, p.PartitionStorage)
+		out.DiskBytes += p.DiskBytes
+		out.ColdBytes += p.ColdBytes
+		if p.Waiting != nil {
+			out.WaitingBytes += p.Waiting.Bytes
+		}
+		if p.Copying != nil {
+			out.CopyLeftBytes += p.Copying.LeftBytes
+		}
+	}
+	out.MonthlyDollars, out.RequestDollars = api.MonthlyDollars(out.ColdBytes), out.Requests.Dollars()
+	return out
+}
+
+func originView(img *metadata.Image, o *metadata.Origin) *api.TopicOrigin {
+	if o == nil {
+		return nil
+	}
+	out := &api.TopicOrigin{ClusterID: o.Cluster, TopicID: o.Topic.String(), At: time.UnixMilli(o.At).UTC()}
+	if t := img.TopicByID(o.Topic); t != nil && o.Cluster == img.ClusterID {
+		out.Topic = t.Name
+	}
+	return out
+}

@@ -1,0 +1,184 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/security/acl"
+)
+
+// Deleted is the result for a topic or a consumer group that shall be deleted.
+type Deleted struct {
+	Name string
+	Err  error
+	// Warning is set if the backup of a deleted topic may be incomplete.
+	Warning string
+}
+
+// DeleteGroups deletes groups without members, and their offsets. Their settings stay.
+func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) ([]Deleted, error) {
+	answers, err := c.adm.DeleteGroups(ctx, names...)
+	var list []Deleted
+	for _, g := range answers.Sorted() {
+		if g.Err != nil {
+			g.Err = fmt.Errorf("delete group %s: %w", g.Group, g.Err)
+		}
+		list = append(list, Deleted{Name: g.Group, Err: g.Err})
+	}
+	return list, err
+}
+
+// DeleteTopics deletes the topics of MeasureTopics with their records, and no topic that has got one of their names
+// since. The cluster first uploads their last state to its object store.
+func (c *Cluster) DeleteTopics(ctx context.Context, topics ...Measured) ([]Deleted, error) {
+	req := kmsg.NewPtrDeleteTopicsRequest()
+	if end, ok := ctx.Deadline(); ok {
+		req.TimeoutMillis = int32(min(time.Until(end), time.Minute).Milliseconds() * 9 / 10)
+	}
+	for _, t := range topics {
+		asked := kmsg.DeleteTopicsRequestTopic{TopicID: t.id}
+		if t.id == (kadm.TopicID{}) {
+			asked.Topic = &t.Row.Topic
+		}
+		req.Topics, req.TopicNames = append(req.Topics, asked), append(req.TopicNames, t.Row.Topic)
+	}
+	resp, err := req.RequestWith(ctx, c.client)
+	if err != nil {
+		return nil, err
+	}
+	var list []Deleted
+	for _, answer := range resp.Topics {
+		d, message := Deleted{Name: valueOf(answer.Topic)}, valueOf(answer.ErrorMessage)
+		at := slices.IndexFunc(topics, func(t Measured) bool { return t.id == answer.TopicID })
+		if d.Name == "" && at >= 0 {
+			d.Name = topics[at].Row.Topic
+		}
+		switch err := kerr.ErrorForCode(answer.ErrorCode); {
+		case err == nil:
+			d.Warning = message
+		case errors.Is(err, kerr.UnknownTopicID):
+			d.Err = api.Errorf(kerr.UnknownTopicOrPartition,
+				"topic %s was deleted meanwhile; a new one with its name stays", d.Name)
+		default:
+			d.Err = topicError("delete", d.Name, acl.Delete, err, message)
+		}
+		list = append(list, d)
+	}
+	return list, nil
+}
+
+// Measured is a topic that may be deleted.
+type Measured struct {
+	Row Topic
+	id  kadm.TopicID
+}
+
+// mirrorSetting is the setting that a topic has while a mirror copies it.
+const mirrorSetting = "mirror.source"
+
+// CheckDelete returns the error that DeleteTopics would have for a topic that exists. Kafka's request has no dry run.
+func (c *Cluster) CheckDelete(ctx context.Context, topic string) error {
+	all, err := c.adm.ListTopics(kadm.WithAuthorizedOps(ctx), topic)
+	if err != nil {
+		return err
+	}
+	if !slices.Contains(all[topic].AuthorizedOperations, kadm.OpDelete) && !c.mayAlterCluster(ctx) {
+		return topicError("delete", topic, acl.Delete, kerr.TopicAuthorizationFailed, "")
+	}
+	if !slices.Contains(all[topic].AuthorizedOperations, kadm.OpDescribeConfigs) {
+		return nil
+	}
+	configs, err := c.topicConfigs(ctx, topic)
+	if slices.ContainsFunc(configs, func(one Config) bool { return one.Name == mirrorSetting }) {
+		return api.Errorf(api.ErrConflict, "%s is a mirror; 'chronik mirror failover' ends the copy", topic)
+	}
+	return err
+}
+
+// mayAlterCluster is true for a user with all operations on the cluster, which cover the deletion of any topic.
+func (c *Cluster) mayAlterCluster(ctx context.Context) bool {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.IncludeClusterAuthorizedOperations = true
+	resp, err := req.RequestWith(ctx, c.client)
+	return err == nil && resp.ClusterAuthorizedOperations&(1<<kmsg.ACLOperationAlter) != 0
+}
+
+// measureTimeout limits the wait for sizes. A topic without a leader can be deleted, too.
+const measureTimeout = 5 * time.Second
+
+// MeasureTopics returns topics that may be deleted, with their sizes: -1 is an unknown one. Without a function for the
+// sizes, that is the size of all cold records. It returns an error if a topic does not exist or is internal.
+func (c *Cluster) MeasureTopics(ctx context.Context, names ...string) ([]Measured, error) {
+	details, err := c.adm.ListTopicsWithInternal(ctx, names...)
+	if err != nil {
+		return nil, err
+	}
+	var wrong []error
+	for _, name := range names {
+		switch t := details[name]; {
+		case errors.Is(t.Err, kerr.UnknownTopicOrPartition):
+			wrong = append(wrong, api.Errorf(t.Err, "no topic %s", name))
+		case t.Err != nil && !kerr.IsRetriable(t.Err):
+			wrong = append(wrong, fmt.Errorf("topic %s: %w", name, t.Err))
+		case t.IsInternal:
+			wrong = append(wrong, api.Errorf(api.ErrConflict, "topic %s is internal", name))
+		}
+	}
+	if len(wrong) > 0 {
+		return nil, hint.With(fmt.Errorf("nothing was deleted: %w", JoinErrors(wrong)),
+			"'chronik topic list' shows the topics")
+	}
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+	sizes, _ := c.sizesOf(ctx, names...)          // without those of silent leaders
+	dirs, _ := c.adm.DescribeAllLogDirs(ctx, nil) // without those of silent nodes
+	bytes := map[string]int64{}                   // of the largest replica of each partition
+	dirs.Each(func(d kadm.DescribedLogDir) {
+		d.Topics.Each(func(p kadm.DescribedLogDirPartition) {
+			name := partitionName(p.Topic, p.Partition)
+			bytes[name] = max(bytes[name], p.Size)
+		})
+	})
+	var local kadm.ListedOffsets
+	if c.sizes == nil {
+		local, _ = c.adm.ListLocalLogStartOffsets(ctx, names...) // without those of silent leaders
+	}
+	var list []Measured
+	for _, name := range names {
+		row := rowOf(details[name])
+		row.Totals = sizes.totals(details[name])
+		if row.Silent > 0 {
+			row.Records = -1
+		}
+		row.SizeBytes = -1
+		for p := range details[name].Partitions {
+			if n, ok := bytes[partitionName(name, p)]; ok {
+				row.SizeBytes = max(row.SizeBytes, 0) + n
+			}
+		}
+		if c.sizes == nil && hasCold(sizes, local[name]) {
+			row.ColdBytes = -1
+		}
+		list = append(list, Measured{row, details[name].ID})
+	}
+	return list, nil
+}
+
+// hasCold reports whether a partition of a topic has records before its first one on the disks.
+func hasCold(sizes Sizes, local map[int32]kadm.ListedOffset) bool {
+	for _, o := range local {
+		if size, ok := sizes.of(o.Topic, o.Partition); ok && o.Err == nil && o.Offset > size.Start {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,278 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/coordinator/group/consumerlag"
+)
+
+// The kinds of groups. Kafka calls them types.
+const (
+	KindClassic  = "classic"  // a member assigns the partitions
+	KindConsumer = "consumer" // the coordinator assigns them (KIP-848)
+	KindShare    = "share"    // the members share them, and acknowledge each record (KIP-932)
+)
+
+// Group is a row of the list of groups.
+type Group struct {
+	Group       string `json:"group"`
+	Kind        string `json:"kind"`
+	State       string `json:"state"`
+	Protocol    string `json:"protocol_type"`
+	Coordinator int32  `json:"coordinator"`
+	// Lag is nil if it is unknown or not wanted.
+	Lag *int64 `json:"lag,omitempty"`
+}
+
+// Groups lists the groups that the user may describe, with their lag if that is wanted.
+func (c *Cluster) Groups(ctx context.Context, withLag bool) ([]Group, error) {
+	all, err := c.listGroups(ctx)
+	missing, err := missingParts(err, true)
+	if err != nil {
+		return nil, err
+	}
+	list := []Group{}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		list = append(list, all[name])
+	}
+	if withLag && len(list) > 0 {
+		c.addLag(ctx, list)
+	}
+	return list, missing
+}
+
+// listGroups asks all nodes. It has the errors of kadm, whose list lacks the kinds.
+func (c *Cluster) listGroups(ctx context.Context) (map[string]Group, error) {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	all, failed := map[string]Group{}, &kadm.ShardErrors{Name: kmsg.ListGroups.Name(), AllFailed: true}
+	for _, shard := range c.client.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest()) {
+		resp, _ := shard.Resp.(*kmsg.ListGroupsResponse)
+		err := shard.Err
+		if err == nil {
+			err = kerr.ErrorForCode(resp.ErrorCode)
+		}
+		if err != nil {
+			failed.Errs = append(failed.Errs, kadm.ShardError{Req: shard.Req, Err: err, Broker: shard.Meta})
+			continue
+		}
+		failed.AllFailed = false
+		for _, g := range resp.Groups {
+			all[g.Group] = Group{
+				Group: g.Group, Kind: cmp.Or(g.GroupType, KindClassic), State: g.GroupState, Protocol: g.ProtocolType,
+				Coordinator: shard.Meta.NodeID,
+			}
+		}
+	}
+	if len(failed.Errs) > 0 {
+		return all, failed
+	}
+	return all, nil
+}
+
+// addLag adds the lag of the groups whose coordinator answers.
+func (c *Cluster) addLag(ctx context.Context, groups []Group) {
+	topics, err := c.adm.ListTopics(ctx)
+	if err != nil {
+		return
+	}
+	byKind := map[string][]string{}
+	for i := range groups {
+		byKind[groups[i].Kind] = append(byKind[groups[i].Kind], groups[i].Group)
+	}
+	sizes, _ := c.sizesOf(ctx, topics.Names()...) // without those of silent leaders
+	lags := map[string]*int64{}
+	for _, kind := range kinds {
+		names := byKind[kind.name]
+		if len(names) == 0 {
+			continue
+		}
+		described, progress := kind.describe(c, ctx, names), kind.progress(c, ctx, names)
+		for _, name := range names {
+			g, at := described[name], progress[name]
+			if g.value == nil || at.value == nil {
+				continue
+			}
+			g.value.addPartitions(at.value, topics, sizes)
+			rows := g.value.Partitions
+			if len(rows) == 0 || slices.ContainsFunc(rows, func(p Committed) bool { return p.Lag >= 0 }) {
+				lags[name] = &g.value.Lag
+			}
+		}
+	}
+	for i := range groups {
+		groups[i].Lag = lags[groups[i].Group]
+	}
+}
+
+// GroupDetail describes a group.
+type GroupDetail struct {
+	Group string `json:"group"`
+	Kind  string `json:"kind"`
+	State string `json:"state"`
+	// Protocol is the assignor.
+	Protocol    string `json:"protocol"`
+	Coordinator int32  `json:"coordinator"`
+	// Epochs is nil for a classic group.
+	Epochs     *Epochs     `json:"epochs,omitempty"`
+	Lag        int64       `json:"lag"` // of all partitions whose lag is known
+	Members    []Member    `json:"members"`
+	Partitions []Committed `json:"partitions"`
+}
+
+// Epochs count the changes of a group.
+type Epochs struct {
+	// Group rises when members, subscriptions or topics change.
+	Group int32 `json:"group"`
+	// Target is the epoch of the group for which the members' targets were computed.
+	Target int32 `json:"target"`
+}
+
+// Member is a member of a group.
+type Member struct {
+	Member     string `json:"member"`
+	ClientID   string `json:"client_id"`
+	Host       string `json:"host"`
+	Instance   string `json:"instance_id,omitempty"`
+	Rack       string `json:"rack,omitempty"`
+	Partitions int    `json:"partitions"` // the number of those in Assignment
+	// Topics and Pattern are its subscription.
+	Topics     []string   `json:"topics,omitempty"`
+	Pattern    string     `json:"pattern,omitempty"`
+	Assignment Assignment `json:"assignment"`
+	// Epoch is nil in a classic group.
+	Epoch *int32 `json:"epoch,omitempty"`
+	// Target has the partitions that it shall have. Only groups of the kind consumer have targets.
+	Target Assignment `json:"target,omitzero"`
+	// Classic: it uses the classic protocol in a group of the kind consumer.
+	Classic bool `json:"classic,omitempty"`
+}
+
+// Assignment has the sorted numbers of partitions by their topics.
+type Assignment map[string][]int32
+
+func (a Assignment) add(topic string, partitions []int32) {
+	if len(partitions) > 0 {
+		a[topic] = slices.Sorted(slices.Values(slices.Concat(a[topic], partitions)))
+	}
+}
+
+// Committed is the progress of a group in a partition.
+type Committed struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	// Committed is -1 if no offset is committed. For a share group it is the start offset: that of the first record
+	// that is not finished.
+	Committed int64 `json:"committed"`
+	End       int64 `json:"high_watermark"` // -1: the leader does not answer
+	Lag       int64 `json:"lag"`            // -1: unknown
+	// Members is the number of members that have the partition. The other fields are empty unless it is 1.
+	Members  int    `json:"members"`
+	Member   string `json:"member"`
+	ClientID string `json:"client_id"`
+	Host     string `json:"host"`
+}
+
+// Group describes a group of any kind.
+func (c *Cluster) Group(ctx context.Context, group string) (*GroupDetail, error) {
+	g, kind, err := c.describe(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	at, err := kind.progressOf(c, ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	var topics kadm.TopicDetails
+	var sizes Sizes
+	if names := g.topics(at); len(names) > 0 {
+		topics, err = c.adm.ListTopics(ctx, names...)
+	}
+	if err == nil && len(topics) > 0 {
+		sizes, err = c.sizesOf(ctx, topics.Names()...)
+	}
+	g.addPartitions(at, topics, sizes)
+	return g, err
+}
+
+// topics returns the topics that the group reads or has read, sorted.
+func (g *GroupDetail) topics(at progress) []string {
+	names := map[string]bool{}
+	for p := range at {
+		names[p.topic] = true
+	}
+	for i := range g.Members {
+		for _, topic := range slices.AppendSeq(slices.Clone(g.Members[i].Topics), maps.Keys(g.Members[i].Assignment)) {
+			names[topic] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(names))
+}
+
+// addPartitions adds the partitions of the group's topics, and the sum of their lag.
+func (g *GroupDetail) addPartitions(at progress, topics kadm.TopicDetails, sizes Sizes) {
+	owners := map[topicPartition][]*Member{}
+	for p := range at {
+		owners[p] = nil
+	}
+	for _, topic := range g.topics(at) {
+		for number := range topics[topic].Partitions {
+			owners[topicPartition{topic, number}] = nil
+		}
+	}
+	for i := range g.Members {
+		for topic, numbers := range g.Members[i].Assignment {
+			for _, number := range numbers {
+				p := topicPartition{topic, number}
+				owners[p] = append(owners[p], &g.Members[i])
+			}
+		}
+	}
+	g.Partitions = []Committed{}
+	for _, p := range slices.SortedFunc(maps.Keys(owners), topicPartition.compare) {
+		row := g.partition(p, at, sizes)
+		row.Members = len(owners[p])
+		if row.Members == 1 {
+			m := owners[p][0]
+			row.Member, row.ClientID, row.Host = m.Member, m.ClientID, m.Host
+		}
+		g.Lag += max(row.Lag, 0)
+		g.Partitions = append(g.Partitions, row)
+	}
+}
+
+// partition returns the offsets and the lag of a partition.
+func (g *GroupDetail) partition(p topicPartition, at progress, sizes Sizes) Committed {
+	place := at.in(p)
+	row := Committed{Topic: p.topic, Partition: p.number, Committed: place.offset, End: -1, Lag: place.lag}
+	size, ok := sizes.of(p.topic, p.number)
+	if ok {
+		row.End = size.End
+	}
+	if ok && g.Kind != KindShare && place.err == nil {
+		row.Lag = size.Lag(place.offset)
+	}
+	return row
+}
+
+// Lag returns the number of records from a committed offset on.
+func (s Size) Lag(committed int64) int64 { return consumerlag.Records(s.Start, s.End, committed) }
+
+// GroupKind returns the kind of a group that exists.
+func (c *Cluster) GroupKind(ctx context.Context, group string) (string, error) {
+	_, kind, err := c.describe(ctx, group)
+	if err != nil {
+		return "", err
+	}
+	return kind.name, nil
+}
+
+func groupError(group string, err error) error { return fmt.Errorf("group %s: %w", group, err) }

@@ -1,0 +1,85 @@
+package operate
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/api"
+	"chronik/internal/security/quota"
+)
+
+// Quotas lists all quotas.
+func (c *Cluster) Quotas(ctx context.Context) ([]api.Quota, error) {
+	resp, err := kmsg.NewPtrDescribeClientQuotasRequest().RequestWith(ctx, c.client)
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("quotas: %w", err)
+	}
+	list := []api.Quota{}
+	for _, e := range resp.Entries {
+		q := api.Quota{Limits: map[string]float64{}}
+		names := quotaNames(&q)
+		for _, part := range e.Entity {
+			if name := names[part.Type]; name != nil {
+				*name = "*"
+				if part.Name != nil {
+					*name = *part.Name
+				}
+			}
+		}
+		for _, v := range e.Values {
+			q.Limits[v.Key] = v.Value
+		}
+		list = append(list, q)
+	}
+	return list, nil
+}
+
+// SetQuota sets the limits of the clients that q names, and removes others.
+func (c *Cluster) SetQuota(ctx context.Context, q *api.Quota, remove ...string) error {
+	entry := kmsg.NewAlterClientQuotasRequestEntry()
+	for typ, name := range quotaNames(q) {
+		one := kmsg.AlterClientQuotasRequestEntryEntity{Type: typ, Name: name}
+		if *name == "*" {
+			one.Name = nil
+		}
+		if *name != "" {
+			entry.Entity = append(entry.Entity, one)
+		}
+	}
+	for limit, value := range q.Limits {
+		entry.Ops = append(entry.Ops, kmsg.AlterClientQuotasRequestEntryOp{Key: limit, Value: value})
+	}
+	for _, limit := range remove {
+		entry.Ops = append(entry.Ops, kmsg.AlterClientQuotasRequestEntryOp{Key: limit, Remove: true})
+	}
+	req := kmsg.NewPtrAlterClientQuotasRequest()
+	req.Entries = append(req.Entries, entry)
+	resp, err := req.RequestWith(ctx, c.client)
+	if err != nil {
+		return err
+	}
+	for _, e := range resp.Entries {
+		if err := ResponseError("quota", e.ErrorCode, e.ErrorMessage); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ListQuotas returns the quotas of any cluster. The error has a text for users.
+func ListQuotas(ctx context.Context, client *kgo.Client) ([]api.Quota, error) {
+	quotas, err := New(client, nil).Quotas(ctx)
+	return quotas, forUsers(err)
+}
+
+// quotaNames returns the fields that name the clients, by their types in Kafka.
+func quotaNames(q *api.Quota) map[string]*string {
+	return map[string]*string{quota.User: &q.User, quota.ClientID: &q.ClientID, quota.IP: &q.IP}
+}

@@ -1,0 +1,392 @@
+package operate
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/base/api"
+	"chronik/internal/storage/record"
+)
+
+// Limits of one search. A search that reaches one of them returns its records so far, and the place where it stopped.
+const (
+	searchTime    = 2 * time.Second
+	maxKept       = 16 << 20 // bytes of keys, values and headers in memory
+	fetchBytes    = 4 << 20  // of a node in one response. A single larger batch comes whole.
+	fetchPartMost = 1 << 20
+	// A search by content reads in smaller steps, which delay other requests less, and reports its progress sooner.
+	stepBytes  = 256 << 10
+	filterTime = time.Second
+	// outcomeTime follows the search. It limits the questions about the transactions of the records that were found.
+	outcomeTime = 4 * time.Second
+)
+
+// Search selects records of a topic.
+type Search struct {
+	Topic string
+	// Partition is -1 for all partitions.
+	Partition int32
+	From      Position
+	// Filter selects records by their key and content; nil: each record is wanted.
+	Filter *Filter
+	// Decoder decodes keys and values for the filter and for the answer. It may be nil.
+	Decoder *Decoder
+	// Pace limits a search by key or content. It may be nil.
+	Pace *Pace
+	// Live wants only new records, and replaces From. Without Next the search finds none, and returns the ends. If
+	// each record is wanted and there are too many new ones, it leaves out the older ones.
+	Live bool
+	// Limit is the number of records, and MaxBytes the length at which each key, value and header is cut.
+	Limit, MaxBytes int
+	// Next continues an earlier search. It has the next offset of each partition, and replaces From.
+	Next Offsets
+}
+
+// selects reports whether only some records are wanted.
+func (q *Search) selects() bool { return q.Filter != nil }
+
+// Records is the answer of a search.
+type Records struct {
+	// Records are in the order of their time; those of the latest position have the newest first.
+	Records []Record `json:"records"`
+	// Scanned is the number of records that were read.
+	Scanned int64 `json:"scanned"`
+	// ScannedBytes is the size of their keys and values.
+	ScannedBytes int64 `json:"scanned_bytes"`
+	// Left is the number of offsets from Next to the ends, and Skipped the number that a live search has left out.
+	Left    int64   `json:"left"`
+	Skipped int64   `json:"skipped,omitempty"`
+	Next    Offsets `json:"next"`
+	// End: there was no further record.
+	End bool `json:"end"`
+	// Errors are those of partitions whose records are missing.
+	Errors []PartitionError `json:"errors,omitempty"`
+	// Warnings name the reasons why the filter may have missed records.
+	Warnings []string `json:"warnings,omitempty"`
+	// Partial: a limit has ended the search for the latest records, so newer ones may be missing.
+	Partial bool `json:"partial,omitempty"`
+	// Doubts count the records that the filter could not check in full.
+	Doubts []Doubt `json:"doubts,omitempty"`
+	// Absent has a sentence for each part of the conditions that none of the scanned records has. A sentence holds for
+	// several answers together if each of them has it.
+	Absent []string `json:"absent,omitempty"`
+	// Schemas: a key or value that was read has a schema.
+	Schemas bool `json:"schemas,omitempty"`
+}
+
+// PartitionError is the reason why a partition cannot be read.
+type PartitionError struct {
+	Partition int32  `json:"partition"`
+	Error     string `json:"error"`
+}
+
+// Record is a record whose key, value and headers may be cut. The fields that end in Bytes have their full lengths. The
+// value null is Kafka's null.
+type Record struct {
+	Partition int32 `json:"partition"`
+	Offset    int64 `json:"offset"`
+	// Time is the zero value if its year has more than four digits, which JSON's times cannot have.
+	Time        time.Time `json:"time"`
+	TimestampMS int64     `json:"timestamp_ms"`
+	Key         []byte    `json:"key"`
+	KeyBytes    int       `json:"key_bytes"`
+	Value       []byte    `json:"value"`
+	ValueBytes  int       `json:"value_bytes"`
+	Headers     []Header  `json:"headers"`
+	// HeaderCount is the number of headers. Headers has at most maxHeaders of them.
+	HeaderCount int `json:"header_count"`
+	// KeyDecoded and ValueDecoded are nil without a Decoder, and for bytes without the id of a schema.
+	KeyDecoded   *Decoded `json:"key_decoded,omitempty"`
+	ValueDecoded *Decoded `json:"value_decoded,omitempty"`
+	// Transaction is empty for a record that a consumer with read_committed gets, or will get.
+	Transaction Outcome `json:"transaction,omitempty"`
+
+	txn  *Txn // nil if the record has no transaction
+	size int  // bytes in memory
+}
+
+// Header is a header of a record.
+type Header struct {
+	Key        string `json:"key"`
+	Value      []byte `json:"value"`
+	ValueBytes int    `json:"value_bytes"`
+}
+
+const maxHeaders = 100
+
+// part is the state of a partition during a search.
+type part struct {
+	id, leader int32
+	next, end  int64
+	found      []Record // in the order of their offsets
+	err        error
+}
+
+func (p *part) unfinished() bool { return p.err == nil && p.next < p.end }
+
+// search is a search in progress.
+type search struct {
+	*Search
+	c     *Cluster
+	topic kadm.TopicDetail
+	parts []*part
+	kept  int // bytes
+	// until is the time after which no further record is compared.
+	until time.Time
+	// late is set when that time is over.
+	late bool
+	// onFound gets each wanted record before it is cut. It may be nil.
+	onFound func(record.Record)
+	out     Records
+}
+
+func (c *Cluster) newSearch(ctx context.Context, q *Search) (*search, error) {
+	t, err := c.find(ctx, q.Topic)
+	if err != nil {
+		return nil, err
+	}
+	s := &search{Search: q, c: c, topic: t, out: Records{Records: []Record{}, Next: Offsets{}}}
+	return s, s.begin(ctx)
+}
+
+// Records searches records.
+func (c *Cluster) Records(ctx context.Context, q *Search) (*Records, error) {
+	s, err := c.newSearch(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	s.until = time.Now().Add(searchTime)
+	if q.Filter != nil {
+		s.until = time.Now().Add(filterTime)
+		q.Filter.Patience = filterTime
+	}
+	out := &s.out
+	switch {
+	case q.Live && !q.selects():
+		out.Records, out.Skipped, _ = s.newest(ctx)
+		slices.Reverse(out.Records)
+	case q.From.Name == "latest" && q.Next == nil && !q.selects():
+		var complete bool
+		out.Records, _, complete = s.newest(ctx)
+		out.Partial = !complete
+	default:
+		out.Records = s.oldest(ctx)
+	}
+	if err := allRefused(s.parts); err != nil {
+		return nil, err
+	}
+	s.mark(ctx, out.Records)
+	s.finish(out)
+	return out, nil
+}
+
+// oldest returns the first wanted records of the partitions, in the order of their time.
+func (s *search) oldest(ctx context.Context) []Record {
+	records := []Record{}
+	for len(records) < s.Limit {
+		if empty := s.empty(); len(empty) > 0 && s.mayRead(ctx) {
+			s.readInTime(ctx, empty, max(1, 2*s.Limit/len(s.parts)))
+			continue
+		}
+		first := s.first()
+		if first == nil {
+			break
+		}
+		records = append(records, first.found[0])
+		first.found = first.found[1:]
+	}
+	return records
+}
+
+// mayRead reports whether the search is within its limits.
+func (s *search) mayRead(ctx context.Context) bool {
+	return s.kept < maxKept && !s.late && ctx.Err() == nil
+}
+
+// readInTime reads once, and notes whether the time of the search is over.
+func (s *search) readInTime(ctx context.Context, parts []*part, most int) {
+	s.read(ctx, parts, most)
+	s.late = time.Now().After(s.until)
+}
+
+// finish adds the place where the search has stopped.
+func (s *search) finish(out *Records) {
+	out.End, out.Schemas = true, s.Decoder != nil && s.Decoder.used
+	if err := s.Decoder.Doubt(); err != nil {
+		out.Warnings = append(out.Warnings,
+			"Keys or values that cannot be decoded were searched as bytes: "+err.Error())
+	}
+	if s.Filter != nil {
+		out.Doubts, out.Absent = s.Filter.Doubts(), s.Filter.Absent()
+	}
+	if out.Partial {
+		out.Warnings = append(out.Warnings, "These records are only a part: newer ones may be missing, because the "+
+			"search has reached its limit of time or memory. A search in one partition needs less.")
+	}
+	if s.late && out.Scanned == 0 && (out.Partial || len(s.empty()) > 0) {
+		out.Warnings = append(out.Warnings,
+			"No records have arrived in time. Old records may still be on their way from the object store.")
+	}
+	for _, p := range s.parts {
+		at := p.next
+		if len(p.found) > 0 {
+			at = p.found[0].Offset
+		}
+		out.Next[p.id] = at
+		if p.err != nil {
+			out.Errors = append(out.Errors, PartitionError{p.id, p.err.Error()})
+		} else if at < p.end {
+			out.End = false
+			out.Left += p.end - at
+		}
+	}
+}
+
+// allRefused returns the error if the user may read no partition.
+func allRefused(parts []*part) error {
+	for _, p := range parts {
+		if !errors.Is(p.err, kerr.TopicAuthorizationFailed) {
+			return nil
+		}
+	}
+	return parts[0].err
+}
+
+var errNoLeader = errors.New("the partition has no leader that answers")
+
+// begin finds the partitions and the offsets at which the search begins.
+func (s *search) begin(ctx context.Context) error {
+	sizes, _ := s.c.sizesOf(ctx, s.Topic) // without those of silent leaders
+	for _, p := range s.topic.Partitions.Sorted() {
+		if s.Partition >= 0 && p.Partition != s.Partition {
+			continue
+		}
+		one := &part{id: p.Partition, leader: p.Leader}
+		if size, ok := sizes.of(s.Topic, p.Partition); ok && p.Leader >= 0 {
+			one.next, one.end = size.Start, size.End
+		} else {
+			one.err = errNoLeader
+		}
+		s.parts = append(s.parts, one)
+	}
+	if len(s.parts) == 0 {
+		return api.Errorf(api.ErrInput, "topic %s has no partition %d: it has %d", s.Topic, s.Partition,
+			len(s.topic.Partitions))
+	}
+	since := kadm.ListedOffsets{}
+	if s.Next == nil && !s.From.Time.IsZero() {
+		var err error
+		if since, err = s.c.adm.ListOffsetsAfterMilli(ctx, s.From.Time.UnixMilli(), s.Topic); err != nil {
+			return fmt.Errorf("topic %q: %w", s.Topic, err)
+		}
+	}
+	for _, p := range s.parts {
+		start := p.next
+		at, continued := s.Next[p.id]
+		switch {
+		case s.Live:
+			p.next = s.liveStart(p, at)
+		case continued:
+			p.next = at
+		case s.From.Name == "latest": // newest finds the beginning
+		case !s.From.Time.IsZero():
+			found, _ := since.Lookup(s.Topic, p.id)
+			p.next, p.err = found.Offset, firstError(p.err, found.Err)
+		default:
+			p.next = s.From.Offset
+		}
+		p.next = max(p.next, start)
+	}
+	if s.Next == nil {
+		s.out.Warnings = s.doubtsAboutStart()
+	}
+	return nil
+}
+
+// doubtsAboutStart returns a warning if the search does not begin as its position suggests.
+func (s *search) doubtsAboutStart() []string {
+	mayReach := func(p *part) bool { return p.err != nil || s.From.Offset <= p.end }
+	switch {
+	case s.From.Name == "latest" && s.selects() && !s.Live:
+		return []string{"A search with a condition cannot begin at the latest records. This one begins at the " +
+			"earliest ones. An age such as 30m begins later."}
+	case !slices.ContainsFunc(s.parts, mayReach):
+		return []string{fmt.Sprintf("The offset %d is beyond the end of each partition that was searched.",
+			s.From.Offset)}
+	}
+	return nil
+}
+
+// unknownEnd is the next offset of a partition whose leader was silent when a live search began.
+const unknownEnd = math.MaxInt64
+
+// liveStart returns the offset at which a live search reads a partition. at is that of Next, so 0 for a new partition.
+func (s *search) liveStart(p *part, at int64) int64 {
+	if s.Next == nil {
+		at = unknownEnd
+	}
+	if at == unknownEnd && p.err == nil {
+		return p.end
+	}
+	return at
+}
+
+// empty returns the partitions whose next record is unknown.
+func (s *search) empty() []*part {
+	var out []*part
+	for _, p := range s.parts {
+		if len(p.found) == 0 && p.unfinished() {
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+// first returns the partition with the earliest of the records that were found; nil if there is none.
+func (s *search) first() *part {
+	var first *part
+	for _, p := range s.parts {
+		if len(p.found) > 0 && (first == nil || p.found[0].TimestampMS < first.found[0].TimestampMS) {
+			first = p
+		}
+	}
+	return first
+}
+
+// Offsets has an offset for each partition. As text it is "0:1500,1:900".
+type Offsets map[int32]int64
+
+// MarshalJSON implements json.Marshaler.
+func (o Offsets) MarshalJSON() ([]byte, error) {
+	var parts []string
+	for _, p := range slices.Sorted(maps.Keys(o)) {
+		parts = append(parts, fmt.Sprintf("%d:%d", p, o[p]))
+	}
+	return json.Marshal(strings.Join(parts, ","))
+}
+
+// ParseOffsets reads the text of offsets.
+func ParseOffsets(text string) (Offsets, error) {
+	out := Offsets{}
+	for one := range strings.SplitSeq(text, ",") {
+		partition, offset, _ := strings.Cut(one, ":")
+		p, err1 := strconv.ParseUint(partition, 10, 31)
+		at, err2 := strconv.ParseUint(offset, 10, 63)
+		if err1 != nil || err2 != nil {
+			return nil, api.Errorf(api.ErrInput, "next=%q: want the value of an earlier answer", text)
+		}
+		out[int32(p)] = int64(at)
+	}
+	return out, nil
+}

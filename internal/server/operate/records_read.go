@@ -1,0 +1,225 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/storage/record"
+)
+
+// read asks the leaders once for the next records of the partitions. At most most records of each are kept.
+func (s *search) read(ctx context.Context, parts []*part, most int) {
+	byLeader := map[int32][]*part{}
+	for _, p := range parts {
+		byLeader[p.leader] = append(byLeader[p.leader], p)
+	}
+	for leader, of := range byLeader {
+		req := newFetch(s.topic, of...)
+		if s.selects() {
+			req.MaxBytes = stepBytes
+		}
+		resp, err := s.c.fetch(ctx, leader, req)
+		for _, p := range of {
+			if err != nil {
+				p.err = err
+			}
+		}
+		if err != nil {
+			continue
+		}
+		size, pace := 0, s.Pace
+		for i := range resp {
+			size += len(resp[i].RecordBatches)
+		}
+		if !s.selects() {
+			pace = nil
+		}
+		pace.step(ctx, size, func() { s.keepAll(ctx, of, resp, most) })
+		if s.late {
+			return
+		}
+	}
+}
+
+// keepAll adds the wanted records of a response to their partitions.
+func (s *search) keepAll(ctx context.Context, parts []*part, resp []kmsg.FetchResponseTopicPartition, most int) {
+	for i := range resp {
+		at := slices.IndexFunc(parts, func(p *part) bool { return p.id == resp[i].Partition })
+		if at < 0 {
+			continue
+		}
+		if err := kerr.ErrorForCode(resp[i].ErrorCode); err != nil {
+			parts[at].err = ExplainFetch(err)
+		} else if s.kept < maxKept {
+			parts[at].err = s.keep(ctx, parts[at], resp[i].RecordBatches, most)
+		}
+	}
+}
+
+// ExplainFetch returns the error of a fetch with a text that fits. Kafka's text for a storage error names only disks.
+func ExplainFetch(err error) error {
+	if errors.Is(err, kerr.KafkaStorageError) {
+		return errors.New("the node cannot read these records from the object store or from its disk " +
+			"(KAFKA_STORAGE_ERROR); 'chronik health' and the node's log have the cause")
+	}
+	return err
+}
+
+// newFetch returns a request for the next records of the partitions.
+func newFetch(topic kadm.TopicDetail, parts ...*part) *kmsg.FetchRequest {
+	req := kmsg.NewPtrFetchRequest()
+	req.MaxBytes, req.SessionEpoch = fetchBytes, -1 // without a fetch session
+	req.MinBytes, req.MaxWaitMillis = 1, 100        // a new leader may not know the end yet
+	t := kmsg.NewFetchRequestTopic()
+	t.Topic, t.TopicID = topic.Topic, topic.ID
+	for _, p := range parts {
+		one := kmsg.NewFetchRequestTopicPartition()
+		one.Partition, one.FetchOffset, one.PartitionMaxBytes = p.id, p.next, fetchPartMost
+		t.Partitions = append(t.Partitions, one)
+	}
+	// Those that got no records because of MaxBytes come first the next time.
+	req.Topics = append(req.Topics, t)
+	return req
+}
+
+func (c *Cluster) fetch(ctx context.Context, leader int32, req *kmsg.FetchRequest,
+) ([]kmsg.FetchResponseTopicPartition, error) {
+	resp, err := c.client.Broker(int(leader)).Request(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	r := resp.(*kmsg.FetchResponse)
+	if err := kerr.ErrorForCode(r.ErrorCode); err != nil || len(r.Topics) == 0 {
+		return nil, err
+	}
+	return r.Topics[0].Partitions, nil
+}
+
+// errEnough ends the walk over a batch.
+var errEnough = errors.New("enough records")
+
+// keep adds the wanted records of b to the partition, at most most of them.
+func (s *search) keep(ctx context.Context, p *part, b []byte, most int) error {
+	txns := Txns{}
+	for len(b) > 0 {
+		h, err := record.Header(b)
+		if err != nil || h.Size() > len(b) {
+			return err // the last batch may be cut
+		}
+		b = b[h.Size():]
+		if h.IsControl() {
+			txns.endAt(h)
+			p.next = max(p.next, h.NextOffset())
+			continue
+		}
+		err = h.ForEach(func(r record.Record) error {
+			if r.Offset < p.next {
+				return nil
+			}
+			if r.Offset >= p.end {
+				p.next = max(p.next, p.end) // compaction may have removed the records before the end
+				return errEnough
+			}
+			if len(p.found) >= most || s.kept >= maxKept || s.late {
+				return errEnough
+			}
+			wanted, err := s.wants(ctx, p, &r)
+			if err != nil {
+				return errEnough // the context has ended, and the next search begins with this record
+			}
+			p.next = r.Offset + 1
+			s.out.Scanned++
+			s.out.ScannedBytes += int64(len(r.Key) + len(r.Value))
+			if !wanted {
+				return nil
+			}
+			found := s.copyOf(ctx, p.id, &r)
+			if h.IsTransactional() {
+				found.txn = txns.Of(p.id, h.ProducerID(), r.Offset)
+			}
+			p.found = append(p.found, found)
+			return nil
+		})
+		if errors.Is(err, errEnough) {
+			txns.endIn(b)
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		p.next = max(p.next, h.NextOffset()) // compaction may have removed the last records
+	}
+	return nil
+}
+
+// wants reports whether a record is wanted. The error is that of the context.
+func (s *search) wants(ctx context.Context, p *part, r *record.Record) (bool, error) {
+	if s.Filter == nil {
+		return true, nil
+	}
+	wanted, err := s.Filter.Matches(ctx, p.id, r, s.Decoder)
+	// One response can take minutes with a regular expression or with schemas. The clock costs more than other checks.
+	if s.Filter.regex != nil || s.Decoder.worked() || s.out.Scanned%64 == 0 {
+		s.late = time.Until(s.until) < 0
+	}
+	if !errors.Is(err, ErrSlowRegex) {
+		return wanted, err
+	}
+	s.out.Warnings = append(s.out.Warnings, fmt.Sprintf("The record at offset %d of partition %d was left out: %v.",
+		r.Offset, p.id, err))
+	return false, nil
+}
+
+// copyOf copies a record, of which each part is cut at MaxBytes.
+func (s *search) copyOf(ctx context.Context, partition int32, r *record.Record) Record {
+	if s.onFound != nil {
+		s.onFound(*r)
+	}
+	before := s.kept
+	decoded := func(part int, b []byte) *Decoded {
+		d := s.Decoder.shown(ctx, part, b, s.MaxBytes)
+		if d != nil {
+			s.kept += len(d.JSON)
+		}
+		return d
+	}
+	part := func(b []byte) []byte {
+		if b == nil {
+			return nil
+		}
+		b = b[:min(len(b), s.MaxBytes)]
+		s.kept += len(b)
+		return append(make([]byte, 0, len(b)), b...)
+	}
+	out := Record{
+		Partition:   partition,
+		Offset:      r.Offset,
+		Time:        time.UnixMilli(r.Timestamp).UTC(),
+		TimestampMS: r.Timestamp,
+		Key:         part(r.Key),
+		KeyBytes:    len(r.Key),
+		Value:       part(r.Value),
+		ValueBytes:  len(r.Value),
+		Headers:     []Header{},
+		HeaderCount: len(r.Headers),
+
+		KeyDecoded:   decoded(partKey, r.Key),
+		ValueDecoded: decoded(partValue, r.Value),
+	}
+	if year := out.Time.Year(); year < 0 || year > 9999 {
+		out.Time = time.Time{}
+	}
+	for _, h := range r.Headers[:min(len(r.Headers), maxHeaders)] {
+		name := part([]byte(h.Key))
+		out.Headers = append(out.Headers, Header{Key: string(name), Value: part(h.Value), ValueBytes: len(h.Value)})
+	}
+	out.size = s.kept - before
+	return out
+}

@@ -1,0 +1,144 @@
+package operate
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/schema"
+	"chronik/internal/schema/schemaclient"
+)
+
+// subjectTime limits the question whether a topic has a subject. The answer is only needed for a warning.
+const subjectTime = 3 * time.Second
+
+const encodeHint = "a producer with a serializer can send the changed record; without the fields that end in " +
+	"_decoded and _schema_id, the bytes are sent as they are"
+
+var partNames = [2]string{partKey: "key", partValue: "value"}
+
+// SchemaCheck compares records with the schemas of their topic before they are sent. Chronik sends only bytes, and does
+// not encode JSON with a schema. Only one goroutine may use a SchemaCheck.
+type SchemaCheck struct {
+	topic    string
+	registry *schemaclient.Client
+	decoder  *schemaclient.Decoder
+	// missing is the reason why there is no registry.
+	missing error
+	// asked: the registry was asked for the subject of the keys, or of the values.
+	asked [2]bool
+}
+
+// NewSchemaCheck returns the check for a topic. If the registry is nil, missing is the reason.
+func NewSchemaCheck(topic string, registry *schemaclient.Client, missing error) *SchemaCheck {
+	return &SchemaCheck{topic: topic, registry: registry, decoder: schemaclient.NewDecoder(registry), missing: missing}
+}
+
+// Check adds the warnings about a record to it. It returns an error if a field that describes the bytes was changed,
+// because the record would be sent without that change.
+func (c *SchemaCheck) Check(ctx context.Context, g *Given) error {
+	for part, b := range [2][]byte{partKey: g.Key, partValue: g.Value} {
+		if g.decoded[part].id != nil || g.decoded[part].json != nil {
+			if err := c.compare(ctx, g, part, b); err != nil {
+				return err
+			}
+		}
+		if c.registry != nil && !c.asked[part] && len(b) > 0 {
+			c.lookUp(ctx, g, part, b)
+		}
+	}
+	return nil
+}
+
+// compare compares the bytes of a key or value with the fields that describe them.
+func (c *SchemaCheck) compare(ctx context.Context, g *Given, part int, b []byte) error {
+	name, given := partNames[part], g.decoded[part]
+	id, _, ok := schema.Split(b)
+	switch {
+	case !ok && given.id == nil && string(given.json) == "null":
+		return nil
+	case !ok && given.json == nil:
+		g.warn("%s_schema_id has no effect: Chronik cannot encode JSON with a schema", name)
+		return nil
+	case !ok:
+		g.warn("%s_decoded has no effect: Chronik cannot encode JSON with a schema", name)
+		return nil
+	case given.id != nil && *given.id != id:
+		return hint.With(fmt.Errorf("%s_schema_id is %d, but the bytes of the %s have the schema %d, and Chronik "+
+			"cannot encode JSON with a schema", name, *given.id, name, id), encodeHint)
+	case given.json == nil:
+		return nil
+	}
+	var text []byte
+	err := c.missing
+	if c.registry != nil {
+		text, _, err = c.decoder.Decode(ctx, c.topic+"-"+name, b)
+	}
+	switch {
+	case err == nil && sameJSON(text, given.json):
+		return nil
+	case err == nil && isRounded(text, given.json):
+		g.warn("%s_decoded differs from the bytes in the last digits of a number, as after jq. The bytes are sent, "+
+			"so a change of that number is lost", name)
+		return nil
+	case err == nil && !shareAField(text, given.json):
+		err = fmt.Errorf("the schema %d of this registry has other fields", id)
+	case err == nil:
+		return hint.With(fmt.Errorf("%s_decoded differs from the bytes of the %s, and Chronik cannot encode JSON "+
+			"with a schema", name, name), encodeHint)
+	}
+	g.warn("the bytes of the %s are sent, and a change in %s_decoded would be lost. They cannot be compared: %s",
+		name, name, schemaclient.Printable(err.Error()))
+	return nil
+}
+
+// isRounded reports whether given is the decoded JSON after a program such as jq has rounded its numbers.
+func isRounded(decoded, given []byte) bool {
+	var value any
+	if json.Unmarshal(decoded, &value) != nil {
+		return false
+	}
+	rounded, err := json.Marshal(value)
+	return err == nil && sameJSON(rounded, given)
+}
+
+// shareAField returns false for two objects without a common field. The registry of another cluster may have another
+// schema with the same id.
+func shareAField(a, b []byte) bool {
+	var x, y map[string]json.RawMessage
+	if json.Unmarshal(a, &x) != nil || json.Unmarshal(b, &y) != nil || len(x) == 0 || len(y) == 0 {
+		return true
+	}
+	for name := range x {
+		if y[name] != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// lookUp adds a warning to a record whose key or value names no schema, if its topic has a subject for that part.
+func (c *SchemaCheck) lookUp(ctx context.Context, g *Given, part int, b []byte) {
+	name := partNames[part]
+	_, _, hasID := schema.Split(b)
+	if hasID || slices.ContainsFunc(g.Headers, func(h kgo.RecordHeader) bool { return h.Key == idHeaders[part] }) {
+		return
+	}
+	c.asked[part] = true
+	ctx, cancel := context.WithTimeout(ctx, subjectTime)
+	defer cancel()
+	subject := c.topic + "-" + name
+	if versions, _ := c.registry.Versions(ctx, subject, false); len(versions) > 0 { // many clusters have no registry
+		form := "has no id of a schema"
+		if looksLikeJSON(b) {
+			form = "is plain JSON"
+		}
+		g.warn("the %s %s, but the topic has the subject %s. Consumers that use its schema cannot read "+
+			"such a record, and Chronik cannot encode JSON with a schema", name, form, subject)
+	}
+}

@@ -1,0 +1,166 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/api"
+	"chronik/internal/storage/record"
+)
+
+// maxSendBytes limits the batch of a record that is sent. With its request, it fits into the 16 MiB that a node takes
+// from its admin address.
+const maxSendBytes = 16_000_000
+
+// Sending names the place for a record.
+type Sending struct {
+	Topic string
+	// Partition is -1 for the partition that Kafka's clients choose for the key, or for any one without a key.
+	Partition int32
+	DryRun    bool
+	// Uncommitted allows a copy of a record whose transaction is not committed. The copy has no transaction.
+	Uncommitted bool
+}
+
+// Sent is the place of a new record. After a dry run, the offset is -1.
+type Sent struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
+	DryRun    bool   `json:"dry_run"`
+	// Warnings name the parts of the input that have no effect, and reasons why consumers may fail to read the record.
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// Send writes one record. Without a time of its own it gets the present one.
+func (c *Cluster) Send(ctx context.Context, to Sending, rec *kgo.Record) (*Sent, error) {
+	t, err := c.find(ctx, to.Topic)
+	if err != nil {
+		return nil, err
+	}
+	switch n := len(t.Partitions); {
+	case int(to.Partition) >= n || n == 0:
+		return nil, api.Errorf(api.ErrInput, "topic %s has no partition %d: it has %d", to.Topic, to.Partition, n)
+	case to.Partition >= 0:
+	case rec.Key == nil:
+		to.Partition = int32(rand.IntN(n))
+	default:
+		to.Partition = int32(kgo.StickyKeyPartitioner(nil).ForTopic(to.Topic).Partition(rec, n))
+	}
+	r := Plain(rec)
+	if rec.Timestamp.IsZero() {
+		r.Timestamp = time.Now().UnixMilli()
+	}
+	return c.write(ctx, t, to, batchOf(r))
+}
+
+// Plain returns the time, the key, the value and the headers of a client's record. They share their bytes with it.
+func Plain(rec *kgo.Record) record.Record {
+	r := record.Record{Timestamp: rec.Timestamp.UnixMilli(), Key: rec.Key, Value: rec.Value}
+	for _, h := range rec.Headers {
+		r.Headers = append(r.Headers, record.HeaderField(h))
+	}
+	return r
+}
+
+func batchOf(r record.Record) *record.Builder {
+	var b record.Builder
+	b.Append(r)
+	return &b
+}
+
+// SendAgain writes a copy of the record at an offset to the end of its partition. The copy has the same key, value and
+// headers, and the present time.
+func (c *Cluster) SendAgain(ctx context.Context, to Sending, offset int64) (*Sent, error) {
+	var batch *record.Builder
+	s, err := c.newSearch(ctx, &Search{Topic: to.Topic, Partition: to.Partition, From: Position{Offset: offset}})
+	if err != nil {
+		return nil, err
+	}
+	s.onFound = func(r record.Record) {
+		if r.Offset == offset {
+			r.Timestamp = time.Now().UnixMilli()
+			batch = batchOf(r)
+		}
+	}
+	p := s.parts[0]
+	for p.next <= offset && p.unfinished() {
+		s.read(ctx, s.parts, 1)
+		p.err = firstError(p.err, ctx.Err())
+	}
+	if p.err != nil {
+		return nil, fmt.Errorf("%s: %w", partitionName(to.Topic, to.Partition), p.err)
+	}
+	if batch == nil {
+		return nil, api.Errorf(api.ErrConflict, "%s has no record at offset %d", partitionName(to.Topic, to.Partition),
+			offset)
+	}
+	s.mark(ctx, p.found)
+	if outcome := p.found[0].Transaction; outcome != OutcomeCommitted && !to.Uncommitted {
+		return nil, api.Errorf(api.ErrConflict,
+			"the record at offset %d of %s belongs to %s. Consumers with read_committed "+
+				"would get the copy like a committed record. uncommitted=true sends it anyway",
+			offset, partitionName(to.Topic, to.Partition), outcome.Describe())
+	}
+	return c.write(ctx, s.topic, to, batch)
+}
+
+// write sends one request and never repeats it, so that the record cannot arrive twice.
+func (c *Cluster) write(ctx context.Context, t kadm.TopicDetail, to Sending, b *record.Builder) (*Sent, error) {
+	batch, err := b.Build()
+	if err != nil || len(batch) > maxSendBytes {
+		return nil, api.Errorf(api.ErrInput, "the record is larger than %d MB: 'chronik produce' can send it",
+			maxSendBytes/1_000_000)
+	}
+	name, leader := partitionName(to.Topic, to.Partition), t.Partitions[to.Partition].Leader
+	if leader < 0 {
+		return nil, fmt.Errorf("%s: %w", name, errNoLeader)
+	}
+	sent := &Sent{Topic: to.Topic, Partition: to.Partition, Offset: -1, DryRun: to.DryRun}
+	if to.DryRun {
+		return sent, nil
+	}
+	req := kmsg.NewPtrProduceRequest()
+	req.Acks, req.TimeoutMillis = -1, int32(listTimeout.Milliseconds())
+	req.Topics = []kmsg.ProduceRequestTopic{{
+		Topic: to.Topic, TopicID: t.ID,
+		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: to.Partition, Records: batch}},
+	}}
+	resp, err := req.RequestWith(ctx, c.client.Broker(int(leader)))
+	if err == nil && (len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1) {
+		err = errors.New("the answer is not about this partition")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: the record may have been written or not: %w", name, err)
+	}
+	answer := resp.Topics[0].Partitions[0]
+	sent.Offset = answer.BaseOffset
+	return sent, sendError(name, ResponseError(name, answer.ErrorCode, answer.ErrorMessage))
+}
+
+// sendError explains the error of a produce request.
+func sendError(name string, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		return api.Errorf(err, "%s: sending needs the operation Write on the topic", name)
+	case errors.Is(err, kerr.MessageTooLarge):
+		return api.Errorf(api.ErrInput, "%s: the record is larger than the topic's max.message.bytes", name)
+	case errors.Is(err, kerr.InvalidRecord), errors.Is(err, kerr.InvalidTimestamp):
+		return api.Errorf(api.ErrInput, "%v", err)
+	case errors.Is(err, kerr.PolicyViolation), errors.Is(err, kerr.InvalidTopicException):
+		return api.Errorf(api.ErrConflict, "%v", err)
+	case kerr.IsRetriable(err):
+		return fmt.Errorf("the record may have been written or not: %w", err)
+	}
+	return err
+}

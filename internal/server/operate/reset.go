@@ -1,0 +1,210 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+)
+
+// Reset sets the committed offsets of a consumer group on a topic, or the start offsets of a share group.
+type Reset struct {
+	Group, Topic string
+	// AllTopics replaces Topic by all topics on which the group has offsets.
+	AllTopics bool
+	To        Position
+	// Shift moves each committed offset by this number of records instead.
+	Shift      *int64
+	Partitions []int32 // empty: all
+	DryRun     bool
+	// Create allows an unknown group.
+	Create bool
+	// Share: the group must be a share group, or is created as one.
+	Share bool
+}
+
+// ResetResult has the offsets before and after a reset.
+type ResetResult struct {
+	Group      string        `json:"group"`
+	Kind       string        `json:"kind"`
+	DryRun     bool          `json:"dry_run"`
+	Partitions []ResetOffset `json:"partitions"`
+}
+
+// ResetOffset is the change of one partition. Before is -1 without a committed offset.
+type ResetOffset struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Before    int64  `json:"before"`
+	After     int64  `json:"after"`
+	End       int64  `json:"high_watermark"`
+}
+
+// Reset carries out r. The group must have no members.
+func (c *Cluster) Reset(ctx context.Context, r *Reset) (*ResetResult, error) {
+	g, kind, err := c.describe(ctx, r.Group)
+	switch unknown := errors.Is(err, kerr.GroupIDNotFound); {
+	case unknown && !r.Create:
+		return nil, hint.With(api.Errorf(err, "there is no group %s", r.Group),
+			"'chronik group list' shows the groups; --create makes a new one")
+	case err != nil && !unknown:
+		return nil, err
+	case unknown && r.Share:
+		kind = shareKind
+	case unknown:
+		kind = classicKind
+	case r.Share && kind != shareKind:
+		return nil, api.Errorf(api.ErrConflict, "group %s is not a share group: its kind is %s", r.Group, kind.name)
+	case len(g.Members) > 0:
+		return nil, fmt.Errorf("reset group %s: it has %d members: %w", r.Group, len(g.Members), kerr.NonEmptyGroup)
+	}
+	list, err := c.planReset(ctx, r, kind)
+	if err != nil {
+		return nil, err
+	}
+	// No partition has the number -1, so the first request changes nothing. But the coordinator checks the group and
+	// the rights as for the second one. So a dry run gets the same verdict, and no reset changes only some topics.
+	trial, offsets := kadm.Offsets{}, kadm.Offsets{}
+	for _, p := range list {
+		trial.Add(kadm.Offset{Topic: p.Topic, Partition: -1, LeaderEpoch: -1})
+		offsets.Add(kadm.Offset{Topic: p.Topic, Partition: p.Partition, At: p.After, LeaderEpoch: -1})
+	}
+	err = r.send(ctx, c, kind, trial)
+	if err == nil && !r.DryRun {
+		err = r.send(ctx, c, kind, offsets)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &ResetResult{Group: r.Group, Kind: kind.name, DryRun: r.DryRun, Partitions: list}, nil
+}
+
+// send sends offsets to the coordinator, and returns its first refusal.
+func (r *Reset) send(ctx context.Context, c *Cluster, kind *kind, offsets kadm.Offsets) error {
+	done, err := kind.reset(c, ctx, r.Group, offsets)
+	topic := ""
+	for _, o := range done.Sorted() {
+		expected := o.Partition < 0 && errors.Is(o.Err, kerr.UnknownTopicOrPartition)
+		if err == nil && !expected {
+			topic, err = o.Topic, o.Err
+		}
+	}
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, kerr.GroupAuthorizationFailed):
+		return api.Errorf(err, "a reset needs the operation Read on the group %q (%s)", r.Group,
+			kerr.GroupAuthorizationFailed.Message)
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		return api.Errorf(err, "a reset needs the operation Read on the topic %q (%s)", topic,
+			kerr.TopicAuthorizationFailed.Message)
+	case errors.Is(err, kerr.UnknownMemberID): // a commit without a member needs an empty group
+		return fmt.Errorf("reset group %s: a member has joined: %w", r.Group, kerr.NonEmptyGroup)
+	}
+	return fmt.Errorf("reset group %s: %w", r.Group, err)
+}
+
+// planReset returns the new offset of each partition.
+func (c *Cluster) planReset(ctx context.Context, r *Reset, kind *kind) ([]ResetOffset, error) {
+	committed, err := kind.progressOf(c, ctx, r.Group)
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, err
+	}
+	topics := []string{r.Topic}
+	if r.AllTopics {
+		topics = committed.topics()
+	}
+	if len(topics) == 0 {
+		return nil, api.Errorf(api.ErrConflict, "group %s has no offsets on any topic", r.Group)
+	}
+	limits, err := c.limitsOf(ctx, r.To, topics)
+	if err != nil {
+		return nil, err
+	}
+	list := []ResetOffset{}
+	for _, topic := range topics {
+		rows, err := r.plan(topic, limits, committed)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, rows...)
+	}
+	if len(list) == 0 {
+		return nil, hint.With(api.Errorf(api.ErrInput, "group %s has no committed offsets there to move", r.Group),
+			"--to sets offsets")
+	}
+	return list, nil
+}
+
+// resetLimits has the first readable offset of partitions, the first one at the target time, and the end.
+type resetLimits struct{ starts, since, ends kadm.ListedOffsets }
+
+func (c *Cluster) limitsOf(ctx context.Context, to Position, topics []string) (*resetLimits, error) {
+	starts, err1 := c.adm.ListStartOffsets(ctx, topics...)
+	ends, err2 := c.adm.ListEndOffsets(ctx, topics...)
+	err := firstError(err1, err2, starts.Error(), ends.Error())
+	since := kadm.ListedOffsets{}
+	if err == nil && !to.Time.IsZero() {
+		since, err = c.adm.ListOffsetsAfterMilli(ctx, to.Time.UnixMilli(), topics...)
+		err = firstError(err, since.Error())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("topic %s: %w", strings.Join(topics, ", "), err)
+	}
+	return &resetLimits{starts, since, ends}, nil
+}
+
+// plan returns the new offsets of a topic.
+func (r *Reset) plan(topic string, limits *resetLimits, committed progress) ([]ResetOffset, error) {
+	ends := limits.ends[topic]
+	for _, p := range r.Partitions {
+		if _, ok := ends[p]; !ok {
+			return nil, hint.With(api.Errorf(api.ErrInput, "topic %s has no partition %d: it has %d", topic, p,
+				len(ends)),
+				"'chronik topic describe "+topic+"' shows them")
+		}
+	}
+	var list []ResetOffset
+	for _, p := range slices.Sorted(maps.Keys(ends)) {
+		if len(r.Partitions) > 0 && !slices.Contains(r.Partitions, p) {
+			continue
+		}
+		before := committed.in(topicPartition{topic, p})
+		if before.err != nil {
+			return nil, groupError(r.Group, before.err)
+		}
+		row := ResetOffset{Topic: topic, Partition: p, Before: before.offset, End: ends[p].Offset}
+		if r.Shift != nil && row.Before < 0 {
+			continue // there is nothing to move
+		}
+		if err := r.move(&row, limits.starts[topic][p].Offset, limits.since[topic][p].Offset); err != nil {
+			return nil, err
+		}
+		list = append(list, row)
+	}
+	return list, nil
+}
+
+// move sets the new offset of a partition. start is the first readable offset, and since the first one at the target
+// time.
+func (r *Reset) move(row *ResetOffset, start, since int64) error {
+	if r.Shift != nil {
+		row.After = max(row.Before+min(*r.Shift, row.End-row.Before), start)
+		return nil
+	}
+	var ok bool
+	if row.After, ok = r.To.in(start, since, row.End); !ok {
+		return hint.With(api.Errorf(api.ErrInput, "offset %d is beyond the end of %s-%d, which is %d", r.To.Offset,
+			row.Topic,
+			row.Partition, row.End), "--partition selects partitions")
+	}
+	return nil
+}

@@ -1,0 +1,158 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/security/acl"
+)
+
+// Settings of the whole cluster.
+const (
+	ACLMode    = "acl.mode"
+	Superusers = "super.users" // principals, separated by semicolons
+)
+
+// Settings returns the settings of a node, or without one those of the whole cluster, as far as the user may see them.
+func (c *Cluster) Settings(ctx context.Context, node ...int32) (map[string]string, error) {
+	described, err := c.adm.DescribeBrokerConfigs(ctx, node...)
+	if err != nil {
+		return nil, err
+	}
+	found := map[string]string{}
+	for _, r := range described {
+		if r.Err != nil {
+			return nil, brokerError("the cluster's settings", r.Err, r.ErrMessage)
+		}
+		for _, one := range r.Configs {
+			if one.Value != nil {
+				found[one.Key] = *one.Value
+			}
+		}
+	}
+	return found, nil
+}
+
+// AlterSetting changes a setting of the whole cluster.
+func (c *Cluster) AlterSetting(ctx context.Context, op kadm.IncrementalOp, name, value string) error {
+	answers, err := c.adm.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Op: op, Name: name, Value: &value}})
+	return firstError(err, alterError(name, answers))
+}
+
+// alterError returns the error of an answer to a change of subject.
+func alterError(subject string, answers kadm.AlterConfigsResponses) error {
+	for _, r := range answers {
+		if r.Err != nil {
+			return brokerError(subject, r.Err, r.ErrMessage)
+		}
+	}
+	return nil
+}
+
+// AlterTopic changes settings of a topic. With dryRun, the cluster only checks the values.
+func (c *Cluster) AlterTopic(
+	ctx context.Context, topic string, changes []kadm.AlterConfig, dryRun bool,
+) ([]api.ConfigChange, error) {
+	subject := "alter topic " + topic
+	described, err := c.adm.DescribeTopicConfigs(ctx, topic)
+	if err == nil && len(described) != 1 {
+		err = kerr.UnknownTopicOrPartition
+	}
+	if err == nil && described[0].Err != nil {
+		err = brokerError(subject, described[0].Err, described[0].ErrMessage)
+	}
+	if err == nil {
+		alter := c.adm.AlterTopicConfigs
+		if dryRun {
+			alter = c.adm.ValidateAlterTopicConfigs
+		}
+		answers, failed := alter(ctx, changes, topic)
+		err = firstError(failed, alterError(subject, answers))
+	}
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return nil, api.Errorf(err, "changing settings needs the operation AlterConfigs on the topic %q", topic)
+	}
+	if err != nil {
+		return nil, err
+	}
+	out := []api.ConfigChange{}
+	for _, change := range changes {
+		out = append(out, changeOf(described[0].Configs, &change))
+	}
+	if !dryRun {
+		c.readLocalRetention(ctx, topic, out)
+	}
+	return out, nil
+}
+
+// readLocalRetention corrects the new values of the local retention of a topic that is not tiered. A cluster does not
+// store them before its first tiered topic.
+func (c *Cluster) readLocalRetention(ctx context.Context, topic string, changes []api.ConfigChange) {
+	named := func(name string) int {
+		return slices.IndexFunc(changes, func(change api.ConfigChange) bool { return change.Name == name })
+	}
+	if named(topicconfig.LocalRetentionMs) < 0 && named(topicconfig.LocalRetentionBytes) < 0 {
+		return
+	}
+	if at := named(topicconfig.RemoteStorage); at >= 0 && changes[at].After == "true" {
+		return
+	}
+	now, _ := c.topicConfigs(ctx, topic) // the change itself has succeeded
+	now = slices.DeleteFunc(now, func(one Config) bool { return !topicconfig.IsTierSetting(one.Name) })
+	if slices.ContainsFunc(now, func(one Config) bool { return one.Source == "topic" }) {
+		return
+	}
+	for _, one := range now {
+		if at := named(one.Name); at >= 0 {
+			changes[at].After = one.Value
+		}
+	}
+}
+
+// changeOf returns the value of a setting before and after a change. Without a value of its own, a topic has the one of
+// the cluster or the default.
+func changeOf(present []kadm.Config, change *kadm.AlterConfig) api.ConfigChange {
+	out := api.ConfigChange{Name: change.Name}
+	for _, one := range present {
+		if one.Key != change.Name {
+			continue
+		}
+		out.Before = one.MaybeValue()
+		for _, other := range one.Synonyms {
+			if other.Source != kmsg.ConfigSourceDynamicTopicConfig && other.Value != nil {
+				out.After = *other.Value
+				break
+			}
+		}
+	}
+	if change.Op == kadm.DeleteConfig {
+		return out
+	}
+	out.After = *change.Value
+	s := topicconfig.Find(change.Name)
+	if s != nil && s.Unstored {
+		out.After = out.Before
+	} else if s != nil {
+		out.After, _ = s.Normalize(*change.Value) // the cluster has accepted the value
+	}
+	return out
+}
+
+// SetPartitions increases the number of partitions of a topic.
+func (c *Cluster) SetPartitions(ctx context.Context, topic string, partitions int) error {
+	answers, err := c.adm.UpdatePartitions(ctx, partitions, topic)
+	return topicError("alter", topic, acl.Alter, firstError(answers[topic].Err, err), answers[topic].ErrMessage)
+}
+
+// CheckPartitions returns the same as SetPartitions, and changes nothing.
+func (c *Cluster) CheckPartitions(ctx context.Context, topic string, partitions int) error {
+	answers, err := c.adm.ValidateUpdatePartitions(ctx, partitions, topic)
+	return topicError("alter", topic, acl.Alter, firstError(answers[topic].Err, err), answers[topic].ErrMessage)
+}

@@ -1,0 +1,164 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/security/acl"
+	"chronik/internal/security/sasl"
+)
+
+// User is a user with a password, or a superuser.
+type User struct {
+	User       string   `json:"user"`
+	Superuser  bool     `json:"superuser"`
+	Mechanisms []string `json:"mechanisms"` // for which the user has a password
+}
+
+// Users lists the users by name. The superusers are in a setting of the cluster.
+func (c *Cluster) Users(ctx context.Context) ([]User, error) {
+	described, err := c.adm.DescribeUserSCRAMs(ctx)
+	if err := firstError(err, described.Error()); err != nil {
+		if errors.Is(err, kerr.SecurityDisabled) { // Kafka's text is misleading
+			return nil, fmt.Errorf("list users: only superusers can do so while the ACL mode is off: %w", err)
+		}
+		return nil, fmt.Errorf("list users: %w", err)
+	}
+	settings, err := c.Settings(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("superusers: %w", err)
+	}
+	users := []User{}
+	for _, u := range described {
+		row := User{User: u.User, Mechanisms: []string{}}
+		for _, info := range u.CredInfos {
+			row.Mechanisms = append(row.Mechanisms, info.Mechanism.String())
+		}
+		users = append(users, row)
+	}
+	for principal := range strings.SplitSeq(settings[Superusers], ";") {
+		name, ok := strings.CutPrefix(strings.TrimSpace(principal), acl.UserPrefix)
+		if !ok || name == "" {
+			continue
+		}
+		at := slices.IndexFunc(users, func(u User) bool { return u.User == name })
+		if at < 0 {
+			at = len(users)
+			users = append(users, User{User: name, Mechanisms: []string{}})
+		}
+		users[at].Superuser = true
+	}
+	slices.SortFunc(users, func(a, b User) int { return strings.Compare(a.User, b.User) })
+	return users, nil
+}
+
+// User returns a user.
+func (c *Cluster) User(ctx context.Context, name string) (*User, error) {
+	users, err := c.Users(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(users, func(u User) bool { return u.User == name }); i >= 0 {
+		return &users[i], nil
+	}
+	return nil, hint.With(fmt.Errorf("no user %s", name), "'chronik user list' shows the users")
+}
+
+// CheckUserName refuses names that are never meant.
+func CheckUserName(name string) error {
+	switch {
+	case strings.HasPrefix(name, acl.UserPrefix):
+		return api.Errorf(api.ErrInput, "want the name without the prefix User:, got %q", name)
+	case name == "" || strings.TrimSpace(name) != name ||
+		strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r == 0x7f }):
+		return api.Errorf(api.ErrInput,
+			"user %q: want a name without blanks at its ends and without control characters", name)
+	case name == "ANONYMOUS":
+		return api.Errorf(api.ErrInput, "ANONYMOUS is the name of clients that do not log in")
+	}
+	return nil
+}
+
+// CheckNewUser returns an error unless a new user can have the name.
+func (c *Cluster) CheckNewUser(ctx context.Context, name string) error {
+	if err := CheckUserName(name); err != nil {
+		return err
+	}
+	users, err := c.Users(ctx)
+	if slices.ContainsFunc(users, func(u User) bool { return u.User == name }) {
+		return hint.With(api.Errorf(api.ErrConflict, "there is a user %s already", name),
+			"'chronik user password "+name+"' sets a new password")
+	}
+	return err
+}
+
+// CreateUser creates a user whose name has passed CheckNewUser.
+func (c *Cluster) CreateUser(ctx context.Context, name, password string, iterations int, super bool) error {
+	if err := c.SetPassword(ctx, name, password, iterations); err != nil || !super {
+		return err
+	}
+	err := c.SetSuperuser(ctx, name, true)
+	if err != nil {
+		_, _ = c.DeletePasswords(ctx, name) // a second attempt must find no user
+	}
+	return err
+}
+
+// SetSuperuser makes a user a superuser, or an ordinary user again.
+func (c *Cluster) SetSuperuser(ctx context.Context, name string, super bool) error {
+	op := kadm.SubtractConfig
+	if super {
+		op = kadm.AppendConfig
+	}
+	return c.AlterSetting(ctx, op, Superusers, acl.User(name))
+}
+
+// scramMechanisms are the mechanisms for which a user gets a password: clients differ in which one they use.
+var scramMechanisms = map[kadm.ScramMechanism]string{
+	kadm.ScramSha256: sasl.ScramSHA256, kadm.ScramSha512: sasl.ScramSHA512,
+}
+
+// SetPassword gives a user a password, and creates the user if it does not exist.
+func (c *Cluster) SetPassword(ctx context.Context, name, password string, iterations int) error {
+	var change []kadm.UpsertSCRAM
+	for m, mechanism := range scramMechanisms {
+		salted, salt, err := sasl.SaltPassword(mechanism, password, iterations)
+		if err != nil {
+			return err
+		}
+		change = append(change, kadm.UpsertSCRAM{
+			User: name, Mechanism: m, Iterations: int32(iterations), Salt: salt, SaltedPassword: salted,
+		})
+	}
+	answers, err := c.adm.AlterUserSCRAMs(ctx, nil, change)
+	if r := answers[name]; err == nil && r.Err != nil {
+		return brokerError("user "+name, r.Err, r.ErrMessage)
+	}
+	return err
+}
+
+// DeletePasswords removes the passwords of a user. It is no error if there are none. The note names nodes on which
+// connections of the user may be open.
+func (c *Cluster) DeletePasswords(ctx context.Context, name string) (note string, err error) {
+	var change []kadm.DeleteSCRAM
+	for m := range scramMechanisms {
+		change = append(change, kadm.DeleteSCRAM{User: name, Mechanism: m})
+	}
+	answers, err := c.adm.AlterUserSCRAMs(ctx, change, nil)
+	if err != nil {
+		return "", err
+	}
+	r := answers[name]
+	if r.Err != nil && !errors.Is(r.Err, kerr.ResourceNotFound) {
+		return "", brokerError("user "+name, r.Err, r.ErrMessage)
+	}
+	return r.ErrMessage, nil
+}

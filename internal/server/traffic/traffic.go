@@ -1,0 +1,218 @@
+// Package traffic counts the records that Kafka clients send and receive, and remembers the last hour.
+package traffic
+
+import (
+	"context"
+	"math/bits"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/server/kafka"
+	"chronik/internal/server/wire"
+	"chronik/internal/storage/record"
+)
+
+// Traffic counts the records of Kafka clients since the start of the process.
+type Traffic struct {
+	bytesIn, bytesOut, recordsIn, recordsOut atomic.Int64
+	// produce has the times to answer Produce requests. fetch has those of Fetch requests that return records, without
+	// the time for which they wait for new records.
+	produce, fetch latencies
+	past           past
+}
+
+// Measure returns a handler that counts the records that h sends and receives.
+func (t *Traffic) Measure(h *kafka.Handler) wire.Handler { return measured{h, t} }
+
+// measured is a kafka.Handler whose requests for records are counted.
+type measured struct {
+	*kafka.Handler
+	t *Traffic
+}
+
+var _ wire.Handler = measured{}
+
+// Serve implements wire.Handler.
+func (m measured) Serve(ctx context.Context, req *wire.Request, reply func(kmsg.Response)) {
+	switch body := req.Body.(type) {
+	case *kmsg.ProduceRequest:
+		bytes, records := sent(body) // the handler gives the frame back
+		m.Handler.Serve(ctx, req, func(resp kmsg.Response) {
+			if !hasErrors(resp) {
+				m.t.bytesIn.Add(bytes)
+				m.t.recordsIn.Add(records)
+				m.t.produce.add(time.Since(req.Received))
+			}
+			reply(resp)
+		})
+	case *kmsg.FetchRequest, *kmsg.ShareFetchRequest:
+		m.Handler.Serve(ctx, req, func(resp kmsg.Response) {
+			if bytes, records := returned(resp); bytes > 0 {
+				m.t.bytesOut.Add(bytes)
+				m.t.recordsOut.Add(records)
+				m.t.fetch.add(time.Since(req.Received) - req.Waited)
+			}
+			reply(resp)
+		})
+	default:
+		m.Handler.Serve(ctx, req, reply)
+	}
+}
+
+// sent returns the size and the number of the records in a request.
+func sent(req *kmsg.ProduceRequest) (bytes, records int64) {
+	for i := range req.Topics {
+		for j := range req.Topics[i].Partitions {
+			b := req.Topics[i].Partitions[j].Records
+			bytes += int64(len(b))
+			records += countRecords(b)
+		}
+	}
+	return bytes, records
+}
+
+// hasErrors reports whether a partition has refused its records.
+func hasErrors(resp kmsg.Response) bool {
+	r, ok := resp.(*kmsg.ProduceResponse)
+	if !ok {
+		return false // acks=0: there is no response
+	}
+	for i := range r.Topics {
+		for j := range r.Topics[i].Partitions {
+			if r.Topics[i].Partitions[j].ErrorCode != 0 {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// returned returns the size and the number of the records in a response.
+func returned(resp kmsg.Response) (bytes, records int64) {
+	if shared, ok := resp.(*kmsg.ShareFetchResponse); ok {
+		return locked(shared)
+	}
+	r, ok := resp.(*kmsg.FetchResponse)
+	if !ok {
+		return 0, 0
+	}
+	for i := range r.Topics {
+		for j := range r.Topics[i].Partitions {
+			b := r.Topics[i].Partitions[j].RecordBatches
+			bytes += int64(len(b))
+			records += countRecords(b)
+		}
+	}
+	return bytes, records
+}
+
+// locked is returned for a share group, which gets only the locked records of the batches.
+func locked(r *kmsg.ShareFetchResponse) (bytes, records int64) {
+	for i := range r.Topics {
+		for j := range r.Topics[i].Partitions {
+			p := &r.Topics[i].Partitions[j]
+			bytes += int64(len(p.Records))
+			for _, a := range p.AcquiredRecords {
+				records += a.LastOffset - a.FirstOffset + 1
+			}
+		}
+	}
+	return bytes, records
+}
+
+// countRecords returns the number of records in a sequence of batches. Those of old message formats do not count.
+func countRecords(b []byte) int64 {
+	n := int64(0)
+	for len(b) > 0 {
+		h, err := record.Header(b)
+		if err != nil || h.Size() > len(b) {
+			break
+		}
+		n += int64(max(0, h.NumRecords()))
+		b = b[h.Size():]
+	}
+	return n
+}
+
+// Each power of two of microseconds has four buckets. The last one has all times from two hours on.
+const latencyBuckets = 4 * 32
+
+// latencies is a histogram of times. A percentile is wrong by at most a quarter.
+type latencies [latencyBuckets]atomic.Uint64
+
+// counts is a copy of a histogram.
+type counts [latencyBuckets]uint64
+
+func (l *latencies) add(d time.Duration) { l[bucketOf(max(0, d.Microseconds()))].Add(1) }
+
+func (l *latencies) load() (c counts) {
+	for i := range l {
+		c[i] = l[i].Load()
+	}
+	return c
+}
+
+func bucketOf(us int64) int {
+	if us < 4 {
+		return int(us)
+	}
+	power := bits.Len64(uint64(us)) - 1
+	return min(4*(power-1)+int(us>>(power-2)&3), latencyBuckets-1)
+}
+
+// startOf returns the lowest number of microseconds in a bucket.
+func startOf(bucket int) float64 {
+	if bucket < 4 {
+		return float64(bucket)
+	}
+	return float64(uint64(4+bucket%4) << (bucket/4 - 1))
+}
+
+// percentile returns the time in milliseconds that a part of the times since before does not exceed; -1 if there are
+// none.
+func (c *counts) percentile(before *counts, part float64) float64 {
+	total := uint64(0)
+	for i := range c {
+		total += c[i] - before[i]
+	}
+	if total == 0 {
+		return -1
+	}
+	rank, seen := part*float64(total), 0.0
+	for i := range c {
+		n := float64(c[i] - before[i])
+		if n > 0 && seen+n >= rank {
+			from, to := startOf(i), startOf(i+1)
+			return (from + (to-from)*(rank-seen)/n) / 1000
+		}
+		seen += n
+	}
+	return startOf(latencyBuckets) / 1000
+}
+
+// fewWrites is the number of answers that are too few for a typical time.
+const fewWrites = 20
+
+// Waits returns a snapshot.Waits: it returns how long producers have waited since its last call that did not return 0.
+func (t *Traffic) Waits() func() time.Duration {
+	var mu sync.Mutex
+	before := t.produce.load()
+	return func() time.Duration {
+		mu.Lock()
+		defer mu.Unlock()
+		now := t.produce.load()
+		n := uint64(0)
+		for i := range now {
+			n += now[i] - before[i]
+		}
+		if n < fewWrites {
+			return 0
+		}
+		ms := now.percentile(&before, 0.9)
+		before = now
+		return time.Duration(ms * float64(time.Millisecond))
+	}
+}

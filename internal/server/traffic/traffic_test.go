@@ -1,0 +1,119 @@
+package traffic
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/raft/transport"
+)
+
+// connected is a transport.Sender that is connected with all nodes.
+type connected struct {
+	transport.Sender
+	answer func(node ident.NodeID, method string, req []byte) ([]byte, error)
+}
+
+func (connected) Connected(ident.NodeID) bool { return true }
+
+func (c connected) Call(_ context.Context, node ident.NodeID, method string, req []byte) ([]byte, error) {
+	return c.answer(node, method, req)
+}
+
+// TestHistoryOfAllNodes: any node shows the traffic of the others, and which of them do not answer.
+func TestHistoryOfAllNodes(t *testing.T) {
+	var own Traffic
+	now := time.Now()
+	earlier := now.Add(-api.HistoryStep)
+	own.past.add(own.totals(earlier.Add(-api.HistoryStep)), earlier, 0)
+	own.recordsIn.Add(5)
+	own.past.add(own.totals(earlier), earlier, 1000)
+	away := errors.New("it is away")
+	h := History{
+		Traffic: &own, Node: 1, Metadata: metadata.NewStore(), Wall: func() time.Time { return now },
+	}
+	methods := transport.Methods{}
+	h.AddMethods(methods)
+	h.Peers.Transport = connected{answer: func(node ident.NodeID, method string, req []byte) ([]byte, error) {
+		if node == 3 {
+			return nil, away
+		}
+		return methods.Call(t.Context(), transport.PeerInfo{}, method, req)
+	}}
+	got := h.Since(t.Context(), earlier.Add(-time.Minute).Unix())
+	if n := got.Nodes[0]; len(got.Nodes) != 1 || len(n.Series) != len(seriesNames) ||
+		slices.Max(n.Series["records_in"]) != 0.5 || slices.Max(n.Series["disk_used_bytes"]) != 1000 {
+		t.Errorf("%+v", got)
+	}
+	if len(got.Times) < 5 || len(got.Times) > 7 {
+		t.Errorf("times %v", got.Times)
+	}
+	step := now.Unix() / stepSeconds
+	if p, err := h.of(t.Context(), 2, step-3, step); err != nil || slices.Max(p.Series[2]) != 0.5 {
+		t.Errorf("node 2: %+v, %v", p, err)
+	}
+	if _, err := h.of(t.Context(), 3, step-3, step); !errors.Is(err, away) {
+		t.Errorf("node 3: %v", err)
+	}
+}
+
+// TestPast: a value belongs to its step. After a step without a value, and before the start, values are missing.
+func TestPast(t *testing.T) {
+	var tr Traffic
+	var p past
+	at := time.Unix(1_000_005, 0)
+	step := at.Unix() / stepSeconds
+	p.add(tr.totals(at), at, 7)
+	tr.bytesIn.Add(1000)
+	for ms := range 100 {
+		tr.produce.add(time.Duration(ms+1) * time.Millisecond)
+	}
+	at = at.Add(api.HistoryStep)
+	p.add(tr.totals(at), at, 7)
+	got := p.since(step-1, step+2)
+	if got.First != step || !slices.Equal(got.Series[0], []float64{-1, 100, -1}) {
+		t.Errorf("%+v", got)
+	}
+	p50, p99, none := got.Series[4][1], got.Series[5][1], got.Series[6][1]
+	within := func(v, least, most float64) bool { return v >= least && v <= most }
+	if !within(p50, 40, 62) || !within(p99, 80, 125) || none != -1 {
+		t.Errorf("p50 %v, p99 %v, fetch %v", p50, p99, none)
+	}
+	if b, err := (api.Series{-1, 100, 0.25}).MarshalJSON(); err != nil || string(b) != "[null,100,0.25]" {
+		t.Errorf("%s, %v", b, err)
+	}
+}
+
+// TestLatencyBuckets: the buckets follow each other without a gap.
+func TestLatencyBuckets(t *testing.T) {
+	for i := range latencyBuckets - 1 {
+		if next := int64(startOf(i + 1)); bucketOf(next) != i+1 || bucketOf(next-1) != i {
+			t.Fatalf("bucket %d ends before %d", i, next)
+		}
+	}
+}
+
+// Waits of producers count once enough of them are there, and only once.
+func TestProducersWait(t *testing.T) {
+	var tr Traffic
+	tr.produce.add(time.Hour) // before the first call
+	waits := tr.Waits()
+	for range fewWrites - 1 {
+		tr.produce.add(10 * time.Millisecond)
+	}
+	if d := waits(); d != 0 {
+		t.Errorf("%v after too few answers", d)
+	}
+	tr.produce.add(time.Second)
+	if d := waits(); d < 8*time.Millisecond || d > 13*time.Millisecond {
+		t.Errorf("%v instead of 10 ms", d)
+	}
+	if d := waits(); d != 0 {
+		t.Errorf("%v without new answers", d)
+	}
+}

@@ -1,0 +1,417 @@
+package wire
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/bytepool"
+	"chronik/internal/base/invariant"
+	"chronik/internal/security/acl"
+)
+
+// Conn is one client connection.
+type Conn struct {
+	srv      *Server
+	listener *Listener
+	nc       net.Conn // below TLS
+	remote   string
+	number   uint64          // by order of acceptance
+	ctx      context.Context // ends with the connection
+	cancel   context.CancelFunc
+	br       *bufio.Reader
+	// client is the identity of the other end. A login replaces it.
+	client atomic.Pointer[acl.Client]
+	login  login
+	// Memory belongs to the handler, which uses it only in Serve, on the reading goroutine.
+	Memory any
+
+	// writing is when the client had taken the last stallPiece of the current write, or when the
+	// write began, in Unix nanoseconds. It is 0 while there is no write.
+	writing atomic.Int64
+	// reading is when the client had sent the last stallPiece of a frame that holds request
+	// memory, or when the frame got the memory. It is 0 while no such frame is read.
+	reading atomic.Int64
+	// pausedUntil is the end of the present pause in Unix nanoseconds; 0 without one.
+	pausedUntil atomic.Int64
+
+	mu sync.Mutex
+	// readable wakes the reader: there may be room for a request. writable wakes the writer:
+	// the head may be answered, or the connection ends.
+	readable, writable *sync.Cond
+	// queue holds the requests without a written response, in arrival order.
+	// The reader appends, the writer removes from the head.
+	queue []*pending
+	// waiting is the approximate size in bytes of the answers in queue.
+	waiting int64
+	// draining: no further request is read, and the connection closes when queue is empty.
+	draining bool
+	dead     bool
+	// secured is the TLS connection on top of below, which is on top of nc. The reader sets both before the first
+	// request; nil without TLS.
+	secured *tls.Conn
+	below   *belowTLS
+
+	// noted is the client when note last looked, visitor is its result. See visitors.go.
+	noted   atomic.Pointer[acl.Client]
+	visitor atomic.Pointer[Visitor]
+}
+
+// pending is a request in progress. It has a slot in its connection's queue.
+type pending struct {
+	c       *Conn
+	key     int16
+	version int16
+	id      int32
+	held    int64 // bytes of Options.Memory; under c.mu once it is in the queue
+	room    int64 // bytes of Options.Responses
+	work    *work // of Options.Backlog, until it is answered
+	bytes   int64 // approximate size of the response, once it is answered
+	resp    kmsg.Response
+	// buffers hold records of resp. They go back to the pool after the write.
+	buffers [][]byte
+	// answered: reply was called. Under c.mu.
+	answered bool
+}
+
+func newConn(s *Server, nc net.Conn, l *Listener) *Conn {
+	c := &Conn{srv: s, listener: l, nc: nc, remote: nc.RemoteAddr().String(), br: bufio.NewReaderSize(nc, 4<<10)}
+	c.client.Store(&acl.Client{Listener: l.Name, Addr: addrOf(nc.RemoteAddr()), Local: isLocal(nc)})
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.readable, c.writable = sync.NewCond(&c.mu), sync.NewCond(&c.mu)
+	return c
+}
+
+// RemoteAddr is the client's address.
+func (c *Conn) RemoteAddr() net.Addr { return c.nc.RemoteAddr() }
+
+// Close ends the connection now and drops the answers that were not written. A handler calls it where the protocol has
+// no other way to report an error: after a failed produce request with acks=0.
+func (c *Conn) Close() { c.close() }
+
+// close implements Close.
+func (c *Conn) close() {
+	c.mu.Lock()
+	if c.dead {
+		c.mu.Unlock()
+		return
+	}
+	c.dead = true
+	var held, room int64
+	for _, p := range c.queue {
+		if p.answered { // the others release theirs in answer
+			held += p.takeHeld()
+			room += p.room
+		}
+	}
+	c.queue, c.waiting = nil, 0
+	c.readable.Broadcast()
+	c.writable.Broadcast()
+	secured, below := c.secured, c.below
+	c.mu.Unlock()
+	c.cancel()
+	if secured != nil {
+		below.closing.Store(true)
+		_ = secured.Close() // closes nc; without an alert if a write is in progress
+	} else {
+		_ = c.nc.Close()
+	}
+	c.srv.opt.Memory.release(held)
+	c.srv.opt.Responses.release(room)
+	c.srv.strangers.remove(c)
+	c.srv.remove(c)
+}
+
+// Drain reads no further request, and closes the connection when those in flight are answered.
+func (c *Conn) Drain() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.draining = true
+	_ = c.nc.SetReadDeadline(time.Unix(1, 0)) // a failure means it is closed
+	c.readable.Broadcast()
+	c.writable.Broadcast()
+}
+
+// awaitRoom blocks until the next request may be read. It returns false if the connection ends instead.
+func (c *Conn) awaitRoom() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for !c.dead && !c.draining &&
+		(len(c.queue) >= c.srv.opt.MaxInflight || c.waiting > int64(c.srv.opt.MaxPendingBytes)) {
+		c.readable.Wait()
+	}
+	return !c.dead && !c.draining
+}
+
+// push reserves the next slot. It returns false if the connection is dead.
+func (c *Conn) push(p *pending) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.dead {
+		return false
+	}
+	c.queue = append(c.queue, p)
+	return true
+}
+
+// reply is the callback of a handler: it answers the request.
+func (p *pending) reply(resp kmsg.Response) {
+	if resp != nil {
+		if resp.Key() != p.key {
+			invariant.Check(false, "request key %d answered with key %d", p.key, resp.Key())
+		}
+		resp.SetVersion(p.version)
+	}
+	p.answer(resp)
+}
+
+// answer fills the slot.
+func (p *pending) answer(resp kmsg.Response) {
+	var bytes int64
+	if resp != nil {
+		bytes = int64(sizeHint(resp))
+	}
+	c := p.c
+	c.srv.opt.Backlog.release(p.work)
+	c.mu.Lock()
+	if p.answered {
+		c.mu.Unlock()
+		invariant.Check(false, "request key %d version %d of %s answered twice", p.key, p.version, c.remote)
+	}
+	p.answered = true
+	if c.dead {
+		held := p.takeHeld()
+		c.mu.Unlock()
+		c.srv.opt.Memory.release(held)
+		c.srv.opt.Responses.release(p.room)
+		return
+	}
+	p.resp, p.bytes = resp, bytes
+	c.waiting += bytes
+	if c.queue[0] == p {
+		c.writable.Signal()
+	}
+	c.mu.Unlock()
+}
+
+// takeHeld returns the bytes of Options.Memory that the request still holds. The
+// caller must release them. c.mu is held.
+func (p *pending) takeHeld() int64 {
+	held := p.held
+	p.held = 0
+	return held
+}
+
+// take waits for an answer at the head of the queue and appends it to batch, with the answers that
+// follow it without a gap. It appends none when the connection is dead or drained.
+func (c *Conn) take(batch []*pending) []*pending {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for {
+		if c.dead || c.draining && len(c.queue) == 0 {
+			return batch
+		}
+		if len(c.queue) > 0 && c.queue[0].answered {
+			break
+		}
+		c.writable.Wait()
+	}
+	var bytes int64
+	for _, p := range c.queue {
+		if !p.answered || bytes > maxWrite {
+			break
+		}
+		bytes += p.bytes
+		batch = append(batch, p)
+	}
+	return batch
+}
+
+// done removes the written head of the queue.
+func (c *Conn) done(batch []*pending) {
+	var held, room int64
+	for _, p := range batch { // written: the buffers are free
+		for _, b := range p.buffers {
+			bytepool.Put(b)
+		}
+		p.buffers = nil
+	}
+	c.mu.Lock()
+	if !c.dead { // otherwise close has released the memory
+		for _, p := range batch {
+			held += p.takeHeld()
+			room += p.room
+			c.waiting -= p.bytes
+		}
+		n := copy(c.queue, c.queue[len(batch):])
+		clear(c.queue[n:])
+		c.queue = c.queue[:n]
+		c.readable.Signal()
+	}
+	c.mu.Unlock()
+	c.srv.opt.Memory.release(held)
+	c.srv.opt.Responses.release(room)
+}
+
+// writeLoop writes answers in order until the connection ends, and closes it.
+func (c *Conn) writeLoop() {
+	defer c.srv.wg.Done()
+	defer c.close()
+	var batch []*pending
+	var g gather
+	for {
+		batch = c.take(batch[:0])
+		if len(batch) == 0 {
+			return
+		}
+		buf := getBuffer(minBuffer)
+		g.reset(*buf)
+		for _, p := range batch {
+			g.response(p)
+			p.resp = nil // its records are in g
+		}
+		err := c.write(&g)
+		*buf = g.out
+		g.reset(nil)
+		putBuffer(buf)
+		if err != nil {
+			// The garbage collector gets the buffers of the records: the connection may have been
+			// closed while the write still read them.
+			if !errors.Is(err, net.ErrClosed) {
+				c.srv.log.Debug("connection lost", "peer", c.remote, "err", err)
+			}
+			return
+		}
+		c.done(batch)
+		clear(batch)
+	}
+}
+
+// write sends all of g. It fails if the client takes no byte for the idle timeout.
+func (c *Conn) write(g *gather) error {
+	parts := g.slices()
+	p := c.newProgress()
+	c.writing.Store(p.now.UnixNano())
+	defer c.writing.Store(0)
+	if c.secured != nil {
+		return writeSecured(c.secured, parts)
+	}
+	for left := g.size(); left > 0; {
+		n, err := p.turn(func() (int, error) { return g.send(c.nc, parts, writeMost) })
+		if err != nil {
+			return err
+		}
+		parts = skip(parts, n)
+		left -= n
+	}
+	return nil
+}
+
+// readLoop serves requests until the connection ends. When the server drains, the writer closes the connection.
+func (c *Conn) readLoop() {
+	defer c.srv.wg.Done()
+	c.awaitPause() // before the TLS handshake and the login, which cost the most
+	err := c.secure()
+	if err == nil {
+		c.arrived()
+	}
+	for err == nil && c.awaitRoom() {
+		err = c.serveOne()
+	}
+	var bad *protocolError
+	switch {
+	case err == nil, c.isDraining():
+		return
+	case errors.As(err, &bad):
+		c.srv.protocolErrors.Add(1)
+		c.srv.logRefusal(c, bad.reason)
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		c.srv.idleConnsGone.Add(1)
+		c.srv.log.Debug("closed idle connection", "peer", c.remote, "took", c.srv.opt.IdleTimeout)
+	case !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed):
+		c.srv.log.Debug("connection lost", "peer", c.remote, "err", err)
+	}
+	c.close()
+}
+
+func (c *Conn) isDraining() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.draining && !c.dead
+}
+
+// serveOne reads one request and gives it to the handler.
+func (c *Conn) serveOne() error {
+	if c.login.failed {
+		return c.awaitReader()
+	}
+	if c.login.bare {
+		return c.serveToken()
+	}
+	f, err := c.readFrame()
+	if err != nil {
+		return err
+	}
+	p := &pending{c: c, key: f.key, version: f.version, id: f.correlationID, held: f.held}
+	if f.refusal != nil {
+		if c.push(p) {
+			p.answer(f.refusal)
+		} else {
+			c.srv.opt.Memory.release(p.held)
+		}
+		return nil
+	}
+	req := &Request{
+		Conn: c, ConnNumber: c.number, Key: f.key, Version: f.version, CorrelationID: f.correlationID,
+		Size: f.size, Received: time.Now(), client: c.client.Load(), p: p, buf: f.buf,
+	}
+	if err = f.decode(req, c.srv.opt.MaxFrame, p, c.srv.opt.Memory); err != nil {
+		c.srv.opt.Memory.release(p.held)
+		return err
+	}
+	if f.key == keyProduce {
+		// The frame is complete, so a slow sender does not keep others waiting.
+		if p.work = c.srv.opt.Backlog.acquire(req.client.User, int64(f.size), c.ctx.Done()); p.work == nil {
+			c.srv.opt.Memory.release(p.held)
+			return net.ErrClosed
+		}
+	}
+	if !c.push(p) {
+		c.srv.opt.Backlog.drop(p.work)
+		c.srv.opt.Memory.release(p.held)
+		return net.ErrClosed
+	}
+	c.srv.requests.Add(1)
+	c.note(req)
+	c.srv.opt.Handler.Serve(c.ctx, req, p.reply)
+	return nil
+}
+
+// setReadDeadline starts the idle timeout for the next bytes. It fails if the connection is draining.
+func (c *Conn) setReadDeadline() error { return c.readWithin(c.srv.opt.IdleTimeout) }
+
+// readWithin gives the client this time for the next bytes. It fails if the connection is draining.
+func (c *Conn) readWithin(d time.Duration) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.draining {
+		return os.ErrDeadlineExceeded
+	}
+	return c.nc.SetReadDeadline(time.Now().Add(d))
+}
+
+// busy reports whether a request is in flight.
+func (c *Conn) busy() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.queue) > 0
+}

@@ -1,0 +1,340 @@
+package wire
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/security/acl"
+)
+
+// Request is one decoded request.
+type Request struct {
+	Conn          *Conn
+	ConnNumber    uint64 // a connection that was accepted later has a higher one; 0 without a socket
+	Key           int16
+	Version       int16
+	CorrelationID int32
+	ClientID      string // empty if null
+	Body          kmsg.Request
+	Size          int       // the frame's bytes, without the size field
+	Received      time.Time // when its last byte was here
+	// Waited is how long a Fetch request has waited for new records. The handler sets it before it replies.
+	Waited time.Duration
+
+	client *acl.Client // nil without a socket
+	p      *pending    // nil without a socket
+	buf    *[]byte     // the frame, if Release may give it back
+}
+
+// Handler serves requests.
+type Handler interface {
+	// Serve is called on the connection's reading goroutine, in arrival order. It must call reply exactly once, now or
+	// later, from any goroutine; nil means that no response is sent (acks=0). While Serve blocks, the connection's next
+	// request waits. Responses leave in request order. ctx ends with the connection. req.Body's byte slices alias the
+	// frame, which is the handler's until it calls req.Release.
+	Serve(ctx context.Context, req *Request, reply func(kmsg.Response))
+	// Versions returns the versions of a key that are served. Requests of other versions never reach Serve: ApiVersions
+	// is answered with error 35 and its own range, any other request closes the connection.
+	Versions(key int16) (minVersion, maxVersion int16, ok bool)
+}
+
+// Options configure a Server. Handler is required.
+type Options struct {
+	Handler         Handler
+	MaxFrame        int      // largest request in bytes
+	MaxInflight     int      // requests of one connection that wait for their response
+	MaxPendingBytes int      // responses that wait for a slow peer before its next request is read
+	Memory          *Budget  // for requests in flight; several servers may share it; nil: unlimited
+	Responses       *Budget  // for responses whose handlers call Room, until they are written; nil: unlimited
+	Backlog         *Backlog // for Produce requests in progress; nil: unlimited
+	// a connection without a request in flight, or a peer that takes no byte, for this long is closed
+	IdleTimeout time.Duration
+	MaxConns    int    // 0: unlimited
+	Logins      Logins // checks logins; nil: no address needs one
+	// Admit returns how long a new connection from an address has to wait before the node reads from it. A connection
+	// that would wait for longer than MaxPause is closed. Nil: none waits.
+	Admit  func(netip.Addr) time.Duration
+	Logger *slog.Logger
+}
+
+// ErrServerClosed is the error of Serve after Close.
+var ErrServerClosed = errors.New("wire: server closed")
+
+// Server accepts connections and serves them.
+type Server struct {
+	opt Options
+	log *slog.Logger
+
+	mu        sync.Mutex
+	closed    bool
+	stop      chan struct{} // closed with closed
+	listeners map[net.Listener]struct{}
+	conns     map[*Conn]struct{}
+	strangers strangers
+	// receiversChecked and sendersChecked are when connections were last checked for progress.
+	receiversChecked, sendersChecked time.Time
+	// lastRefused is when a refusal was last logged.
+	lastRefused time.Time
+	// explained is when the reason for a closed connection was last logged, by the client's address and the reason.
+	explained map[string]time.Time
+	wg        sync.WaitGroup // two a connection
+	visitors  visitors
+
+	accepted, refused             atomic.Uint64
+	requests                      atomic.Uint64
+	protocolErrors, idleConnsGone atomic.Uint64
+	stalledConnsGone              atomic.Uint64
+	expired                       atomic.Uint64
+	handshakesFailed              atomic.Uint64
+}
+
+// Stats are counters since start, but Connections, which is a gauge.
+type Stats struct {
+	Connections    int
+	Accepted       uint64
+	Refused        uint64 // over MaxConns, or refused by Admit
+	ProtocolErrors uint64 // connections closed because of an invalid request
+	IdleClosed     uint64
+	StalledClosed  uint64 // took no response, or sent no request, while the node was short of memory
+	Requests       uint64
+	LoginsEnded    uint64 // connections closed because the client did not log in again
+	// HandshakesFailed are the TLS handshakes that failed.
+	HandshakesFailed uint64
+}
+
+// NewServer returns a server. Zero options get their defaults.
+func NewServer(opt Options) *Server {
+	if opt.MaxFrame <= 0 {
+		opt.MaxFrame = DefaultMaxFrame
+	}
+	if opt.MaxInflight <= 0 {
+		opt.MaxInflight = DefaultMaxInflight
+	}
+	if opt.MaxPendingBytes <= 0 {
+		opt.MaxPendingBytes = DefaultMaxPendingBytes
+	}
+	if opt.IdleTimeout <= 0 {
+		opt.IdleTimeout = DefaultIdleTimeout
+	}
+	if opt.Logger == nil {
+		opt.Logger = slog.Default()
+	}
+	return &Server{
+		opt: opt, log: opt.Logger, stop: make(chan struct{}),
+		listeners: map[net.Listener]struct{}{}, conns: map[*Conn]struct{}{}, explained: map[string]time.Time{},
+	}
+}
+
+// Stats returns the server's counters.
+func (s *Server) Stats() Stats {
+	s.mu.Lock()
+	n := len(s.conns)
+	s.mu.Unlock()
+	return Stats{
+		Connections:      n,
+		Accepted:         s.accepted.Load(),
+		Refused:          s.refused.Load(),
+		ProtocolErrors:   s.protocolErrors.Load(),
+		IdleClosed:       s.idleConnsGone.Load(),
+		StalledClosed:    s.stalledConnsGone.Load(),
+		Requests:         s.requests.Load(),
+		LoginsEnded:      s.expired.Load(),
+		HandshakesFailed: s.handshakesFailed.Load(),
+	}
+}
+
+// ServeAs accepts connections from l until Close, which makes it return
+// ErrServerClosed, or until l fails. It closes l. as must not change.
+func (s *Server) ServeAs(l net.Listener, as *Listener) error {
+	defer func() { _ = l.Close() }()
+	s.mu.Lock()
+	if s.closed {
+		s.mu.Unlock()
+		return ErrServerClosed
+	}
+	s.listeners[l] = struct{}{}
+	s.mu.Unlock()
+	defer func() {
+		s.mu.Lock()
+		delete(s.listeners, l)
+		s.mu.Unlock()
+	}()
+	var pause time.Duration
+	for {
+		nc, err := l.Accept()
+		switch {
+		case err == nil:
+			pause = 0
+			s.add(nc, as)
+			continue
+		case s.isClosed():
+			return ErrServerClosed
+		case !retryable(err):
+			return err
+		}
+		// Out of file descriptors, most likely: others will be closed.
+		pause = min(max(2*pause, 5*time.Millisecond), time.Second)
+		s.log.Warn("accept failed, will retry", "took", pause, "err", err)
+		timer := time.NewTimer(pause)
+		select {
+		case <-timer.C:
+		case <-s.stop:
+			timer.Stop()
+			return ErrServerClosed
+		}
+	}
+}
+
+func retryable(err error) bool {
+	var ne net.Error
+	//nolint:staticcheck // the kernel's passing shortages are reported by nothing else
+	return errors.As(err, &ne) && ne.Temporary()
+}
+
+func (s *Server) isClosed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.closed
+}
+
+// add starts a connection, or refuses it.
+func (s *Server) add(nc net.Conn, as *Listener) {
+	if tc, ok := nc.(*net.TCPConn); ok {
+		_ = tc.SetNoDelay(true) // a failure shows in the first read
+	}
+	addr, wait := addrOf(nc.RemoteAddr()), time.Duration(0)
+	if s.opt.Admit != nil && addr.IsValid() {
+		wait = s.opt.Admit(addr)
+	}
+	if wait > MaxPause {
+		s.refuse(nc, "too many new connections from this address (quota connection_creation_rate)")
+		return
+	}
+	s.mu.Lock()
+	switch {
+	case s.closed:
+		s.mu.Unlock()
+		_ = nc.Close()
+		return
+	case s.opt.MaxConns > 0 && len(s.conns) >= s.opt.MaxConns:
+		s.mu.Unlock()
+		s.refuse(nc, "too many connections (kafka.max_connections)", "limit", s.opt.MaxConns)
+		return
+	}
+	c := newConn(s, nc, as)
+	if wait > 0 {
+		c.Pause(wait)
+	}
+	c.number = s.accepted.Add(1)
+	s.conns[c] = struct{}{}
+	s.wg.Add(2)
+	s.mu.Unlock()
+	go c.readLoop()
+	go c.writeLoop()
+}
+
+// refuse closes a new connection. A client that comes again and again does not fill the log.
+func (s *Server) refuse(nc net.Conn, reason string, more ...any) {
+	now := time.Now()
+	s.mu.Lock()
+	quiet := now.Sub(s.lastRefused) < refusalsEvery
+	if !quiet {
+		s.lastRefused = now
+	}
+	s.mu.Unlock()
+	n := s.refused.Add(1)
+	if !quiet { // log first: when the client sees the closed connection, the reason is in the log
+		s.log.Warn("refused connection",
+			append([]any{"peer", nc.RemoteAddr().String(), "reason", reason, "refused", n}, more...)...)
+	}
+	_ = nc.Close()
+}
+
+// logRefusal logs why a connection is closed. A client that connects again and again with the same error gives one line
+// a minute.
+func (s *Server) logRefusal(c *Conn, reason string) {
+	key, now := c.client.Load().Addr.String()+" "+reason, time.Now()
+	s.mu.Lock()
+	last, known := s.explained[key]
+	quiet := known && now.Sub(last) < explainEvery
+	if !quiet {
+		if len(s.explained) >= maxExplained {
+			clear(s.explained)
+		}
+		s.explained[key] = now
+	}
+	s.mu.Unlock()
+	if !quiet {
+		s.log.Warn("closed connection", "peer", c.remote, "reason", reason)
+	}
+}
+
+func (s *Server) remove(c *Conn) {
+	s.mu.Lock()
+	delete(s.conns, c)
+	s.mu.Unlock()
+}
+
+// Close stops accepting and reading, waits until the requests in flight are answered and their responses written, and
+// closes the connections. When ctx ends first, connections are closed as they are and ctx's error is returned; a
+// handler may then still be running.
+func (s *Server) Close(ctx context.Context) error {
+	s.mu.Lock()
+	if !s.closed {
+		s.closed = true
+		close(s.stop)
+	}
+	for l := range s.listeners {
+		_ = l.Close()
+	}
+	conns := s.snapshot()
+	s.mu.Unlock()
+	for _, c := range conns {
+		c.Drain()
+	}
+	done := make(chan struct{})
+	go func() {
+		s.wg.Wait()
+		close(done)
+	}()
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+	}
+	s.mu.Lock()
+	conns = s.snapshot()
+	s.mu.Unlock()
+	for _, c := range conns {
+		c.close()
+	}
+	return ctx.Err()
+}
+
+// CloseIf ends the connections whose clients match, and returns their number.
+func (s *Server) CloseIf(match func(*acl.Client) bool) int {
+	n := 0
+	for _, c := range s.open() {
+		if match(c.client.Load()) {
+			c.close()
+			n++
+		}
+	}
+	return n
+}
+
+func (s *Server) snapshot() []*Conn {
+	out := make([]*Conn, 0, len(s.conns))
+	for c := range s.conns {
+		out = append(out, c)
+	}
+	return out
+}

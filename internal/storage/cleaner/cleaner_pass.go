@@ -1,0 +1,159 @@
+package cleaner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/segment"
+)
+
+// due reports whether the partition needs a pass.
+func (p *cleaning) due(now time.Time) bool {
+	d := p.dirty
+	switch {
+	case !p.running.IsZero() || now.Before(p.retry):
+		return false
+	case p.asked:
+		return true
+	case p.held:
+		return false
+	}
+	return d.Tombstones || d.Bytes > 0 && (p.overdue || d.Ratio() > p.minRatio)
+}
+
+// startDue starts passes until all threads are busy. mu is held.
+func (c *Cleaner) startDue(ctx context.Context, now time.Time) {
+	all := make([]*cleaning, 0, len(c.parts))
+	for _, p := range c.parts {
+		all = append(all, p)
+	}
+	for _, p := range next(all, c.opt.Config.Log.Cleaner.Threads, now) {
+		c.start(ctx, p, now)
+	}
+}
+
+// next returns the partitions whose passes begin now, if at most threads may run. Partitions that no pass has ever
+// covered come one at a time: after an upgrade there may be many large ones.
+func next(all []*cleaning, threads int, now time.Time) []*cleaning {
+	var due, chosen []*cleaning
+	first := false
+	for _, p := range all {
+		if !p.running.IsZero() {
+			threads--
+			first = first || p.dirty.First
+		} else if p.due(now) {
+			due = append(due, p)
+		}
+	}
+	slices.SortFunc(due, func(a, b *cleaning) int {
+		return cmp.Or(before(a.asked, b.asked), before(a.overdue, b.overdue),
+			cmp.Compare(b.dirty.Ratio(), a.dirty.Ratio()), cmp.Compare(a.group, b.group))
+	})
+	for _, p := range due {
+		if len(chosen) >= threads || p.dirty.First && first {
+			continue
+		}
+		first = first || p.dirty.First
+		chosen = append(chosen, p)
+	}
+	return chosen
+}
+
+// before orders true before false.
+func before(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
+}
+
+func (c *Cleaner) start(ctx context.Context, p *cleaning, now time.Time) {
+	ctx, p.stop = context.WithCancel(ctx)
+	p.running, p.granted, p.asked = now, p.asked, false
+	part, options := p.partition, p.options
+	c.passes.Go(func() {
+		res, err := part.Compact(ctx, options)
+		c.finish(p, res, err)
+	})
+}
+
+// finish records the result of a pass, and starts the next ones.
+func (c *Cleaner) finish(p *cleaning, res partition.CompactResult, err error) {
+	defer c.wake.Notify()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	took := now.Sub(p.running)
+	p.stop()
+	p.running, p.stop = time.Time{}, nil
+	c.stats.busy += took
+	c.stats.removed += res.BytesBefore - res.BytesAfter
+	log := c.opt.Log.With("topic", p.topic, "partition", p.number, "took", took)
+	failed := p.record(err, now, c.opt.Config.Log.Cleaner.Backoff)
+	switch {
+	case err == nil:
+		c.stats.passes++
+		p.last = &finishedPass{res, now, took}
+		log.Info("compacted", "from", res.From, "to", res.To, "keys", res.Keys, "segments", res.SegmentsBefore,
+			"outputs", res.SegmentsAfter,
+			"bytes_before", res.BytesBefore, "bytes_after", res.BytesAfter)
+	case failed:
+		c.stats.failures++
+		log.Warn("compaction failed and will be repeated", "err", err, "after", p.retry.Sub(now), "failures",
+			p.failures)
+	default:
+		log.Debug("compaction ended early", "err", err)
+		p.asked = p.asked || p.granted
+	}
+	p.dirty = p.partition.Dirty(p.options)
+	if !p.asked || failed { // else the pass that was asked for comes next
+		p.ended.Notify()
+	}
+}
+
+// record sets when the next pass may begin. It reports whether this one failed. A change of the leader or of the
+// segments is no failure, and neither is the end of the replica.
+func (p *cleaning) record(err error, now time.Time, backoff time.Duration) (failed bool) {
+	switch {
+	case err == nil:
+		p.failures, p.err, p.retry = 0, nil, time.Time{}
+		return false
+	case errors.Is(err, context.Canceled) || errors.Is(err, partition.ErrNotLeader) ||
+		errors.Is(err, partition.ErrSegmentsChanged) ||
+		errors.Is(err, segment.ErrClosed):
+		p.retry = now.Add(backoff)
+		return false
+	}
+	p.failures++
+	p.err = err
+	p.retry = now.Add(min(backoff<<min(p.failures-1, 20), max(longestRetry, backoff)))
+	return true
+}
+
+// wait limits the rate of all passes of this node.
+func (c *Cleaner) wait(ctx context.Context, n int) error {
+	if c.opt.DiskTight() {
+		return errDiskTight
+	}
+	c.bytes.Add(uint64(n))
+	if err := c.yield.Wait(ctx, n); err != nil || c.limit == nil {
+		return cmp.Or(err, ctx.Err())
+	}
+	for n > 0 {
+		part := min(n, c.limit.Burst())
+		if err := c.limit.WaitN(ctx, part); err != nil {
+			return err
+		}
+		n -= part
+	}
+	return nil
+}
+
+var errDiskTight = errors.New("the disk is full")

@@ -1,0 +1,171 @@
+package cleaner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"sync"
+	"testing"
+	"time"
+
+	"chronik/internal/base/config"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/raft/snapshot"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/replicas"
+)
+
+var noon = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
+
+// TestQuietPartitionIsSealed: the active segment is sealed if no record comes and a pass is due with it, or if it is
+// overdue.
+func TestQuietPartitionIsSealed(t *testing.T) {
+	set := topicconfig.Values{MinDirtyRatio: 0.5, MaxCompactionLagMs: time.Hour.Milliseconds()}
+	quiet := noon.Add(-time.Minute)
+	fresh := partition.Dirty{Total: 100, Active: 200, ActiveSince: quiet, Sealable: true}
+	small := fresh
+	overdue := fresh
+	open := fresh
+	asked := fresh
+	small.Active = 90
+	overdue.ActiveSince, overdue.Sealable = noon.Add(-2*time.Hour), false
+	open.Sealable = false
+	asked.Active = 1
+	for name, c := range map[string]struct {
+		part *cleaning
+		want bool
+	}{
+		"quiet":                  {&cleaning{dirty: fresh, quiet: quiet}, true},
+		"a record came lately":   {&cleaning{dirty: fresh, quiet: noon.Add(-time.Second)}, false},
+		"a small share":          {&cleaning{dirty: small, quiet: quiet}, false},
+		"an open transaction":    {&cleaning{dirty: open, quiet: quiet}, false},
+		"overdue":                {&cleaning{dirty: overdue, quiet: noon}, true},
+		"a pass runs":            {&cleaning{dirty: overdue, quiet: quiet, running: noon}, false},
+		"asked for":              {&cleaning{dirty: asked, quiet: noon, asked: true}, true},
+		"asked for, but nothing": {&cleaning{dirty: partition.Dirty{Total: 9, Sealable: true}, asked: true}, false},
+	} {
+		if got := c.part.shouldSeal(set, noon, 15*time.Second); got != c.want {
+			t.Errorf("%s: sealed %v", name, got)
+		}
+	}
+}
+
+// TestNextPartitions: overdue partitions come first, then those with the largest share of dirty records. Of those that
+// were never compacted, only one runs at a time.
+func TestNextPartitions(t *testing.T) {
+	part := func(group, dirty int) *cleaning {
+		return &cleaning{
+			topic:    fmt.Sprint(group),
+			minRatio: 0.5,
+			dirty:    partition.Dirty{Bytes: int64(dirty), Total: 100},
+		}
+	}
+	clean := part(1, 10)
+	low := part(2, 60)
+	high := part(3, 80)
+	overdue := part(4, 1)
+	failed := part(5, 100)
+	tombs := part(6, 0)
+	overdue.overdue, failed.retry, tombs.dirty.Tombstones = true, noon.Add(time.Second), true
+	want := func(threads int, all []*cleaning, topics ...string) {
+		t.Helper()
+		var got []string
+		for _, p := range next(all, threads, noon) {
+			got = append(got, p.topic)
+		}
+		if fmt.Sprint(got) != fmt.Sprint(topics) {
+			t.Errorf("with %d threads: %v, want %v", threads, got, topics)
+		}
+	}
+	all := []*cleaning{clean, low, high, overdue, failed, tombs}
+	want(9, all, "4", "3", "2", "6")
+	want(2, all, "4", "3")
+	high.running = noon
+	want(2, all, "4")
+	low.dirty.First, overdue.dirty.First = true, true
+	want(9, all, "4", "6")
+	high.dirty.First = true
+	want(9, all, "6")
+}
+
+// TestFailedPassIsRepeated: a failed pass is repeated after growing delays, without an end (rule S16).
+func TestFailedPassIsRepeated(t *testing.T) {
+	p := &cleaning{minRatio: 0.5, dirty: partition.Dirty{Bytes: 9, Total: 9}}
+	last := time.Duration(0)
+	for n := range 100 {
+		if !p.record(errors.New("broken"), noon, 15*time.Second) || p.failures != n+1 {
+			t.Fatalf("%+v", p)
+		}
+		delay := p.retry.Sub(noon)
+		grows := delay > 0 && delay >= last && delay <= longestRetry
+		if !grows || p.due(noon) || !p.due(noon.Add(delay)) {
+			t.Fatalf("failure %d: %v after %v", n, delay, last)
+		}
+		last = delay
+	}
+	if last != longestRetry || p.record(partition.ErrNotLeader, noon, time.Second) || p.failures != 100 {
+		t.Errorf("after %v: %+v", last, p)
+	}
+	p.record(nil, noon, time.Second)
+	if p.failures != 0 || p.err != nil || !p.due(noon) {
+		t.Errorf("after a good pass: %+v", p)
+	}
+	if d := milliseconds(math.MaxInt64); d < 200*365*24*time.Hour {
+		t.Errorf("the longest setting is %v", d)
+	}
+}
+
+// fakePartition has no records.
+type fakePartition struct{}
+
+func (fakePartition) Dirty(partition.CompactOptions) partition.Dirty { return partition.Dirty{} }
+
+func (fakePartition) Seal(context.Context) error { return nil }
+
+func (fakePartition) Compact(context.Context, partition.CompactOptions) (partition.CompactResult, error) {
+	return partition.CompactResult{}, nil
+}
+
+// TestRequestEnds: the wait for a pass ends when the pass will not come, because another node leads the partition now.
+// If the segments change during the pass, it is repeated.
+func TestRequestEnds(t *testing.T) {
+	cfg := config.Default()
+	c := newCleaner(Options{
+		Config: cfg, Log: slog.New(slog.DiscardHandler), Metadata: metadata.NewStore(),
+		Partitions: &replicas.Partitions{},
+		Older:      func(int) []ident.NodeID { return nil },
+		DiskTight:  func() bool { return false },
+		Yield:      func() *snapshot.Yield { return nil },
+	})
+	isOpen := func(ch <-chan struct{}) bool {
+		select {
+		case <-ch:
+			return false
+		default:
+			return true
+		}
+	}
+	part := &cleaning{partition: fakePartition{}, running: noon, granted: true, stop: func() {}}
+	c.parts[1] = part
+	waiting := part.ended.Wait()
+	c.finish(part, partition.CompactResult{}, partition.ErrSegmentsChanged)
+	if !isOpen(waiting) || !part.asked || part.due(time.Now()) || !part.due(time.Now().Add(cfg.Log.Cleaner.Backoff)) {
+		t.Errorf("after a pass that was interrupted: %+v", part)
+	}
+	waiting = c.ask(1)
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { c.run(ctx) })
+	defer running.Wait()
+	defer cancel()
+	if err := c.lookNow(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if isOpen(waiting) || c.View(1) != nil {
+		t.Error("the partition of another node is still waited for")
+	}
+}

@@ -1,0 +1,55 @@
+package cleaner
+
+import (
+	"context"
+	"slices"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+)
+
+// forgetDeleted removes the committed offsets of deleted topics. It handles each Image as it comes and, unlike
+// upkeep, does not wait in between. Otherwise it would miss a topic that is created and deleted between two passes.
+// Offsets that are committed after the pass that handles a deletion stay, because they belong to a new topic with the
+// same name.
+func (u *Upkeep) forgetDeleted(ctx context.Context) {
+	seen := u.opt.Metadata.Image() // at the last pass
+	for {
+		changed := u.opt.Metadata.Changed()
+		img := u.opt.Metadata.Image()
+		u.dropOffsets(seen, img)
+		seen = img
+		u.swept.Store(uint64(img.Index))
+		u.sweptMore.Notify()
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		}
+	}
+}
+
+// Swept waits until forgetDeleted has handled the Image at an index. Offsets that are committed afterwards stay.
+func (u *Upkeep) Swept(ctx context.Context, index ident.Index) error {
+	for {
+		more := u.sweptMore.Wait()
+		if u.swept.Load() >= uint64(index) {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-more:
+		}
+	}
+}
+
+// dropOffsets removes the offsets committed for deleted topics. A topic counts as deleted only if an earlier Image
+// had it: a topic that is missing in this Image may be too new for it.
+func (u *Upkeep) dropOffsets(old, cur *metadata.Image) {
+	gone := metadata.DeletedTopics(old, cur)
+	if len(gone) == 0 {
+		return
+	}
+	u.opt.DropOffsets(func(topic string) bool { return slices.Contains(gone, topic) })
+}

@@ -1,0 +1,141 @@
+package cleaner
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/raft/transport"
+	"chronik/internal/storage/replicas"
+)
+
+// methodSurplus asks a node for the data that only holds keep in the groups that it leads.
+const methodSurplus transport.Method[struct{}, surplus] = "upkeep.surplus"
+
+// surplusTimeout is the time that another node has for its answer.
+const surplusTimeout = 3 * time.Second
+
+// surplus has an element for each partition of a held topic, and for each shard of the consumer groups. The inner key
+// is the name of a topic.
+type surplus map[ident.GroupID]map[string]api.Surplus
+
+// AddMethods adds the methods that other nodes call.
+func (u *Upkeep) AddMethods(m transport.Methods) {
+	methodSurplus.Handle(m, func(context.Context, transport.PeerInfo, struct{}) (surplus, error) {
+		return u.ownSurplus(), nil
+	})
+}
+
+// Release ends the holds of topics, or all holds if names is empty. It returns the data that goes because of it. A
+// leader that does not answer prevents nothing: its disk may be full because of the hold.
+func (u *Upkeep) Release(ctx context.Context, names []string, dryRun bool) (api.Release, error) {
+	if err := u.opt.ReadMetadata(ctx); err != nil {
+		return api.Release{}, fmt.Errorf("%w: %w", api.ErrUnavailable, err)
+	}
+	img := u.opt.Metadata.Image()
+	held, err := chooseHeld(img, names)
+	out := api.Release{DryRun: dryRun, Topics: []api.ReleasedTopic{}}
+	if err != nil || len(held) == 0 {
+		return out, err
+	}
+	if older := u.opt.Older(metadata.HoldEntries); len(older) > 0 {
+		return out, hint.With(fmt.Errorf("%w: nodes of older releases are in the cluster: %v", api.ErrRefused, older),
+			"finish the upgrade")
+	}
+	u.count(ctx, img, held, &out)
+	if dryRun {
+		return out, nil
+	}
+	cmd := &metadata.ReleaseTopics{}
+	for _, t := range held {
+		cmd.Topics = append(cmd.Topics, t.ID)
+	}
+	if _, err := u.opt.Submit(ctx, cmd); err != nil {
+		return out, fmt.Errorf("%w: %w", api.ErrUnavailable, err)
+	}
+	for _, t := range out.Topics {
+		u.opt.Log.Info("released a topic: its retention goes on", "topic", t.Topic, "removed_records", t.RemovedRecords,
+			"expired_offsets", t.ExpiredOffsets)
+	}
+	return out, nil
+}
+
+// chooseHeld returns those of the named topics that are held, or all held ones without names.
+func chooseHeld(img *metadata.Image, names []string) ([]*metadata.Topic, error) {
+	for _, name := range names {
+		if img.Topic(name) == nil {
+			return nil, hint.With(fmt.Errorf("%w: topic %q does not exist", api.ErrRefused, name),
+				"'chronik cluster release --dry-run' lists the held topics")
+		}
+	}
+	return slices.DeleteFunc(img.Held(), func(t *metadata.Topic) bool {
+		return len(names) > 0 && !slices.Contains(names, t.Name)
+	}), nil
+}
+
+// count asks all nodes, and adds a row for each held topic to out.
+func (u *Upkeep) count(ctx context.Context, img *metadata.Image, held []*metadata.Topic, out *api.Release) {
+	all := surplus{}
+	for _, answer := range peers.Each(peers.Nodes(img, u.opt.Peers.Self), func(node ident.NodeID) surplus {
+		if node == u.opt.Peers.Self {
+			return u.ownSurplus()
+		}
+		s, _ := methodSurplus.Call(ctx, u.opt.Peers.Within(surplusTimeout), node, struct{}{}) // see Uncounted
+		return s
+	}) {
+		for g, part := range answer {
+			all[g] = part
+		}
+	}
+	groups := slices.Clone(img.Coordinators)
+	for _, t := range held {
+		row := api.ReleasedTopic{Topic: t.Name, Compacted: u.opt.Settings(img, t).Compact}
+		for _, p := range slices.Concat(t.Partitions, img.Coordinators) {
+			row.Add(all[p.Group][t.Name])
+		}
+		out.Topics, groups = append(out.Topics, row), append(groups, t.Partitions...)
+	}
+	for _, p := range groups {
+		if _, answered := all[p.Group]; !answered {
+			out.Uncounted = append(out.Uncounted, p.Name())
+		}
+	}
+}
+
+func (u *Upkeep) ownSurplus() surplus {
+	own, img, now := surplus{}, u.opt.Metadata.Image(), u.opt.Wall()
+	u.opt.led(img, func(p replicas.LedPartition, topic string, set topicconfig.Values) {
+		if img.Topic(topic).Hold == nil {
+			return
+		}
+		start, end := p.LogStartOffset(), p.HighWatermark()
+		from := p.RetainedFrom(now, limitsOf(set))
+		if p.IsMirror() {
+			from = u.opt.SourceStart(p.Group)
+			if from < 0 {
+				return
+			}
+		}
+		s := api.Surplus{Records: end - start, RemovedRecords: max(0, min(from, end)-start)}
+		for _, i := range p.Segments() {
+			if i.NextOffset <= from {
+				s.RemovedBytes += i.Size
+			}
+		}
+		own[p.Group] = map[string]api.Surplus{topic: s}
+	})
+	for g, expired := range u.opt.HeldOffsets() {
+		own[g] = map[string]api.Surplus{}
+		for topic, n := range expired {
+			own[g][topic] = api.Surplus{ExpiredOffsets: n}
+		}
+	}
+	return own
+}

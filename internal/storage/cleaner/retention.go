@@ -1,0 +1,121 @@
+package cleaner
+
+import (
+	"context"
+	"time"
+
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/replicas"
+	"chronik/internal/storage/segment"
+)
+
+// Intervals of work that no event starts.
+const (
+	retentionEvery = 30 * time.Second
+	settingsEvery  = 5 * time.Second
+)
+
+// followSettings applies retention and changed topic settings to the partitions that this node leads.
+func (u *Upkeep) followSettings(ctx context.Context) {
+	retention := time.NewTicker(retentionEvery)
+	settings := time.NewTicker(settingsEvery)
+	defer retention.Stop()
+	defer settings.Stop()
+	for {
+		image, leaders := u.opt.Metadata.Changed(), u.opt.Leaders.Changed()
+		u.proposeSettings(ctx, u.opt.Metadata.Image())
+		select {
+		case <-ctx.Done():
+			return
+		case <-settings.C:
+		case <-image:
+			u.opt.Settle(ctx)
+		case <-leaders:
+			u.opt.Settle(ctx)
+		case <-retention.C:
+			u.ApplyRetention()
+			if err := u.RemoveRetired(u.opt.Metadata.Image()); err != nil {
+				u.opt.Log.Warn("old replica directories not removed yet", "err", err)
+			}
+		}
+	}
+}
+
+// ApplyRetention has the partitions that this node leads remove old records. A record's age is the difference between
+// this node's date and the record's.
+func (u *Upkeep) ApplyRetention() {
+	now, img := u.opt.Wall(), u.opt.Metadata.Image()
+	u.opt.led(img, func(p replicas.LedPartition, topic string, set topicconfig.Values) {
+		if !set.Delete {
+			return
+		}
+		if start, proposed := p.Retain(now, u.opt.retention(img, img.Topic(topic), set)); proposed {
+			u.opt.Log.Info("proposed a new log start", "topic", topic, "group", uint64(p.Group), "offset", start)
+		}
+	})
+}
+
+// proposeSettings proposes changed settings to a partition's group. Apply uses these settings, so they must come as
+// an entry, never from the configuration (correctness rule 1).
+func (u *Upkeep) proposeSettings(ctx context.Context, img *metadata.Image) {
+	u.opt.led(img, func(p replicas.LedPartition, topic string, set topicconfig.Values) {
+		want := p.Config()
+		want.SegmentBytes, want.SegmentMs = segmentLimits(set)
+		if set.RemoteStorage {
+			want = localLimits(want, set, p.Stats().Segments)
+		}
+		if want == p.Config() {
+			return
+		}
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		if err := p.SetConfig(ctx, want); err != nil && ctx.Err() == nil {
+			u.opt.Log.Warn("settings not applied yet", "topic", topic, "group", uint64(p.Group), "err", err)
+		}
+	})
+}
+
+// smallestSegment and shortestSegment bound the limits that follow from the retention, so that there are not too many
+// files.
+const (
+	smallestSegment = 1 << 20
+	shortestSegment = time.Minute
+)
+
+// segmentLimits returns the size and the time after which a partition begins a new segment. Only whole segments are
+// removed, so none holds more than the retention. Otherwise a partition whose records are all in its newest segment
+// would free nothing until that one is full.
+func segmentLimits(set topicconfig.Values) (bytes, ms int64) {
+	bytes, ms = set.SegmentBytes, set.SegmentMs
+	if !set.Delete || set.Compact {
+		return bytes, ms
+	}
+	if set.RetentionBytes >= 0 {
+		bytes = min(bytes, max(set.RetentionBytes, smallestSegment))
+	}
+	if set.RetentionMs >= 0 {
+		ms = min(ms, max(set.RetentionMs, shortestSegment.Milliseconds()))
+	}
+	return bytes, ms
+}
+
+// segmentsPerDoubling is the number of segments of a tiered partition after which the bounds double. Its log may be
+// many thousand times as large as its local retention, and must fit into segment.MaxSegments. With 25,000 segments, the
+// bounds have reached 1 GiB and 17 hours.
+const segmentsPerDoubling = 2500
+
+// localLimits lowers the limits of a tiered partition with so many segments to its local retention. Only whole segments
+// become cold.
+func localLimits(c partition.Config, set topicconfig.Values, segments int) partition.Config {
+	ms, bytes := set.LocalRetention()
+	doublings := min(segments, segment.MaxSegments) / segmentsPerDoubling
+	if bytes >= 0 {
+		c.SegmentBytes = min(c.SegmentBytes, max(bytes, smallestSegment<<doublings))
+	}
+	if ms >= 0 {
+		c.SegmentMs = min(c.SegmentMs, max(ms, shortestSegment.Milliseconds()<<doublings))
+	}
+	return c
+}

@@ -1,0 +1,61 @@
+package cleaner
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"strconv"
+	"strings"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/metadata"
+)
+
+// RemoveRetired removes directories of replicas that were here under an earlier store id. They served as sources of
+// bytes until the metadata retired them. Directories that this Image has not retired stay, and so do unknown ones.
+// The Image must have caught up with the cluster once since the start.
+func (u *Upkeep) RemoveRetired(img *metadata.Image) error {
+	names, err := vfs.List(u.opt.FS, u.opt.ReplicasDir)
+	if err != nil {
+		return err
+	}
+	live := map[ident.ReplicaID]bool{}
+	for _, c := range u.opt.Raftlog.Creations() {
+		live[c.Replica] = true
+	}
+	var groups map[string]ident.GroupID // by key; made when first needed
+	var errs []error
+	for _, name := range names {
+		key, id, ok := splitReplicaDir(name)
+		if !ok || live[id] {
+			continue
+		}
+		if groups == nil {
+			groups = map[string]ident.GroupID{"meta": ident.MetaGroup}
+			for p := range img.Groups() {
+				groups[p.Key()] = p.Group
+			}
+		}
+		group, known := groups[key]
+		if known && !img.Retired(group, id) || !known && id >= img.NextReplica {
+			continue
+		}
+		if err := vfs.RemoveLargeDir(u.opt.FS, path.Join(u.opt.ReplicasDir, name)); err != nil {
+			errs = append(errs, fmt.Errorf("remove %s: %w", name, err))
+			continue
+		}
+		u.opt.Log.Info("removed the directory of a retired replica", "replica", uint64(id), "dir", name)
+	}
+	return errors.Join(errs...)
+}
+
+// splitReplicaDir splits a directory's name: "<group key>.<replica id>".
+func splitReplicaDir(name string) (key string, id ident.ReplicaID, ok bool) {
+	i := strings.LastIndexByte(name, '.')
+	if i < 0 {
+		return "", 0, false
+	}
+	n, err := strconv.ParseUint(name[i+1:], 10, 64)
+	return name[:i], ident.ReplicaID(n), err == nil && n > 0
+}

@@ -1,0 +1,68 @@
+package cleaner
+
+import (
+	"context"
+	"errors"
+	"math/bits"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/replicas"
+	"chronik/internal/storage/segment"
+)
+
+// scrubLook is the time between two looks for replicas whose turn has come.
+const scrubLook = time.Minute
+
+// scrub reads the records of each topic partition on this node once in node.scrub_interval and checks them. So it finds
+// damage in records that no client reads, while other replicas still have them. The engine then replaces the replica.
+//
+// Each replica has its own time within the interval, which follows from its id. So the work is spread evenly, the
+// replicas of a partition are read at different times, and nothing has to be stored. A node that is down at that time
+// reads the replica in the next interval.
+func (u *Upkeep) scrub(ctx context.Context) {
+	every := u.opt.Config.Node.ScrubInterval
+	if every == 0 {
+		return
+	}
+	yield := u.opt.Yield()
+	limit := func(ctx context.Context, n int) error {
+		u.opt.Damage.read.Add(float64(n))
+		return yield.Wait(ctx, n)
+	}
+	for last := u.opt.Wall(); task.Sleep(ctx, max(min(scrubLook, every), time.Second)); {
+		now := u.opt.Wall()
+		for _, p := range u.opt.Partitions.List() {
+			if scrubTurn(p.Replica, every, last) != scrubTurn(p.Replica, every, now) {
+				u.scrubReplica(ctx, p, limit)
+			}
+		}
+		last = now
+	}
+}
+
+func (u *Upkeep) scrubReplica(ctx context.Context, p replicas.Entry[*partition.Partition], limit segment.Limit) {
+	log, began := u.opt.Log.With("replica", uint64(p.Replica)), time.Now()
+	u.opt.Damage.scrubs(p.Replica)
+	err := p.Serves.Scrub(ctx, limit)
+	u.opt.Damage.scrubs(0)
+	switch {
+	case err == nil:
+		log.Debug("checked the records of a replica", "bytes", p.Serves.Size(), "took", time.Since(began))
+	case ctx.Err() != nil || errors.Is(err, segment.ErrClosed): // the node ends, or the replica was removed
+	case errors.Is(err, raftgroup.ErrCorrupt) || errors.Is(err, segment.ErrUnreadable): // the engine has logged it
+	default:
+		log.Warn("failed to check the records of a replica", "err", err)
+	}
+}
+
+// scrubTurn numbers the times at which a replica is read. Multiples of the golden ratio, without the whole part, spread
+// replicas with successive ids evenly over the interval.
+func scrubTurn(id ident.ReplicaID, every time.Duration, at time.Time) int64 {
+	const golden = 0x9E3779B97F4A7C15 // its fraction, times 2^64
+	shift, _ := bits.Mul64(uint64(id)*golden, uint64(every))
+	return (at.UnixNano() + int64(shift)) / int64(every)
+}

@@ -1,0 +1,106 @@
+// Package cleaner removes data that is not needed any more, and checks the rest:
+//
+//	retention.go  old records, and changed settings of topics
+//	cleaner.go    superseded records of compacted topics; the other files with this name belong to it
+//	hold.go       the pause of retention and compaction after a restore or recovery; release.go ends it
+//	offsets.go    committed offsets of deleted topics
+//	retired.go    directories of replicas that were replaced
+//	scrub.go      damage in records that no client reads; damage.go counts it
+//
+// Retention and compaction are work of the node that leads a partition, the rest is work of every node.
+package cleaner
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"chronik/internal/base/config"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/leaders"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/raft/raftlog"
+	"chronik/internal/raft/snapshot"
+	"chronik/internal/storage/replicas"
+)
+
+// Options of an Upkeep. All are needed.
+type Options struct {
+	Config      *config.Config
+	Log         *slog.Logger
+	Wall        func() time.Time
+	FS          vfs.FS
+	ReplicasDir string
+	Raftlog     *raftlog.Log
+	Metadata    *metadata.Store
+	Leaders     *leaders.Table
+	Partitions  *replicas.Partitions
+	Damage      *Damage
+	Peers       peers.Peers
+	// Submit applies a metadata command. ReadMetadata waits until the Image is current.
+	Submit       func(context.Context, metadata.Command) (any, error)
+	ReadMetadata func(context.Context) error
+	// DropOffsets removes the offsets that consumer groups have committed for some topics.
+	DropOffsets func(gone func(topic string) bool)
+	// HeldOffsets counts the offsets that only a hold keeps, by topic, for each shard that this node coordinates.
+	HeldOffsets func() map[ident.GroupID]map[string]int
+	// SourceStart returns the log start of the source of a mirror's partition; -1 if it is unknown.
+	SourceStart func(ident.GroupID) int64
+	// Settings returns the settings that hold for a topic.
+	Settings func(*metadata.Image, *metadata.Topic) topicconfig.Values
+	// Older returns the nodes that cannot apply this generation of entries yet.
+	Older func(entries int) []ident.NodeID
+	// DiskTight reports whether the remaining space is reserved for the raftlog.
+	DiskTight func() bool
+	// Yield returns a new limit for reads and writes, which gives way to producers.
+	Yield func() *snapshot.Yield
+	// Settle waits after an event, so that changes that come together are handled in one pass.
+	Settle func(context.Context)
+}
+
+// Upkeep does the work of this package on one node.
+type Upkeep struct {
+	opt     Options
+	Cleaner *Cleaner
+	// swept is the index of the last Image that forgetDeleted has handled.
+	swept     atomic.Uint64
+	sweptMore task.Signal
+}
+
+// New returns an Upkeep that does nothing before Run.
+func New(opt Options) *Upkeep { return &Upkeep{opt: opt, Cleaner: newCleaner(opt)} }
+
+// Run works until ctx ends.
+func (u *Upkeep) Run(ctx context.Context) {
+	task.Run(ctx, u.followSettings, u.forgetDeleted, u.Cleaner.run, u.scrub)
+}
+
+// led calls fn for each topic partition this node leads, with its topic's name and settings.
+func (o *Options) led(img *metadata.Image, fn func(replicas.LedPartition, string, topicconfig.Values)) {
+	known := map[*metadata.Topic]topicconfig.Values{} // the key nil is for all topics without settings
+	for _, p := range o.Partitions.Led() {
+		named := img.Partition(p.Group)
+		if named == nil {
+			continue
+		}
+		t := img.Topic(named.Topic)
+		if t == nil {
+			continue
+		}
+		sets := t
+		if len(t.Configs) == 0 {
+			sets = nil
+		}
+		set, ok := known[sets]
+		if !ok {
+			set = o.Settings(img, t)
+			known[sets] = set
+		}
+		fn(p, t.Name, set)
+	}
+}

@@ -1,0 +1,10 @@
+// Package storage keeps the records of topic partitions on the disk of a node.
+//
+//	record      Kafka's record batches
+//	segment     the files of committed batches, with their indexes
+//	partition   the state machine of a partition: offsets, idempotent producers, open transactions
+//	txnmarker   the numbers and markers with which a transaction begins and ends in a partition
+//	replicas    finds the partition or coordinator that serves a replica of this node
+//	cleaner     retention, compaction, and the regular check of all records
+//	diskguard   what a node with a full disk refuses, and how it frees space
+package storage

@@ -1,0 +1,242 @@
+package partition
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"chronik/internal/base/vfs"
+	"chronik/internal/storage/record"
+	"chronik/internal/storage/segment"
+)
+
+// CompactOptions are the settings of one pass.
+type CompactOptions struct {
+	// DeleteRetention is delete.retention.ms.
+	DeleteRetention time.Duration
+	// MinLag is min.compaction.lag.ms.
+	MinLag time.Duration
+	// Deletes reports whether retention also removes segments. Then an output spans at most segment.ms.
+	Deletes bool
+	// KeyBytes limits the memory for keys.
+	KeyBytes int64
+	// Wait limits the rate of reads and writes; nil: no limit.
+	Wait segment.Limit
+}
+
+// CompactResult describes a pass.
+type CompactResult struct {
+	// From and To are the surveyed range. If they are equal, no record was dirty.
+	From, To int64
+	Keys     int // in the surveyed range
+	// Of the segments that the pass has replaced, and of their outputs.
+	SegmentsBefore, SegmentsAfter int
+	BytesBefore, BytesAfter       int64
+}
+
+// Compact runs one pass on the leader. It removes records that later ones supersede, and old tombstones. Groups of
+// segments that were replaced before an error stay replaced. Errors: ErrNotLeader, ErrSegmentsChanged, ErrCold, that of
+// ctx, and those of files.
+func (p *Partition) Compact(ctx context.Context, o CompactOptions) (CompactResult, error) {
+	if !p.compacting.CompareAndSwap(false, true) {
+		return CompactResult{}, ErrCompacting
+	}
+	defer p.compacting.Store(false)
+	lead := p.leading()
+	if lead == nil {
+		return CompactResult{}, ErrNotLeader
+	}
+	if p.sm.view.Load().log.Tiers().ColdSize() > 0 {
+		return CompactResult{}, ErrCold
+	}
+	c := &pass{p: p, o: o, lead: lead}
+	err := p.read(func(v *view) error { return c.run(ctx, v) })
+	return c.res, err
+}
+
+// ErrCompacting means that a pass runs already.
+var ErrCompacting = errors.New("the partition is being compacted")
+
+// pass is one run of compaction.
+type pass struct {
+	p    *Partition
+	o    CompactOptions
+	lead *role
+	res  CompactResult
+	decision
+	// clean is the clean offset of the segments after the pass. If the last batch of the log stays whole, it lies
+	// above.
+	clean int64
+	// end is the end of the segments that the pass may change. The survey ends before it if its table was full.
+	end int64
+}
+
+func (c *pass) run(ctx context.Context, v *view) error {
+	todo, err := c.look(ctx, v)
+	if err != nil {
+		return err
+	}
+	maxMs := int64(math.MaxInt64)
+	if c.o.Deletes {
+		maxMs = v.cfg.SegmentMs
+	}
+	for _, group := range groups(todo, v.cfg.SegmentBytes, maxMs) {
+		if err := c.cleanGroup(ctx, v, group); err != nil {
+			return err
+		}
+	}
+	if c.to == c.end {
+		c.p.covered.Store(c.end)
+	}
+	if c.tombstones > v.marks.swept() {
+		return c.p.command(ctx, KindSwept, binary.BigEndian.AppendUint64(nil, uint64(c.tombstones)))
+	}
+	return nil
+}
+
+// look surveys the dirty range and returns the segments that may have records to remove.
+func (c *pass) look(ctx context.Context, v *view) ([]segment.Info, error) {
+	pin := v.log.Capture()
+	defer pin.Release()
+	todo := newPlan(pin.SealedFiles(), pin.StartOffset, v.stable, latest(c.o.MinLag))
+	s, err := readKeys(ctx, pin, todo.from, todo.to, c.o.KeyBytes, c.o.Wait)
+	if err != nil {
+		return nil, err
+	}
+	c.survey, c.end = s, todo.to
+	c.res.From, c.res.To, c.res.Keys = s.from, s.to, s.keys.used
+	c.tombstones = v.marks.removable(c.lead.stamp(time.Now()), c.o.DeleteRetention.Milliseconds())
+	if err := c.findLast(ctx, pin, todo, v.stable); err != nil {
+		return nil, err
+	}
+	c.clean = s.to
+	if c.whole >= 0 {
+		c.clean = min(s.to, c.whole)
+	}
+	n := 0
+	for n < len(todo.segments) && todo.segments[n].BaseOffset < s.to {
+		n++
+	}
+	return todo.segments[:n], nil
+}
+
+// latest returns the largest time that the records of a pass may have, ms.
+func latest(minLag time.Duration) int64 {
+	if minLag <= 0 {
+		return math.MaxInt64
+	}
+	return time.Now().Add(-minLag).UnixMilli()
+}
+
+// findLast finds the record before the last stable offset, if the plan has it. Applications wait until they have read
+// up to this offset, or to the end of the log, which is the same without an open transaction (rule S12). The batch of a
+// marker or of a committed transaction stays whole. Aborted records go: an open transaction follows them, and readers
+// go on when it ends.
+func (c *pass) findLast(ctx context.Context, pin *segment.Pin, todo plan, stable int64) error {
+	c.last, c.whole = -1, -1
+	if len(todo.segments) == 0 || todo.to < stable {
+		return nil
+	}
+	return pin.EachBatch(ctx, todo.to-1, todo.to, nil, func(b record.Batch, committed bool) error {
+		switch {
+		case committed && !b.IsTransactional():
+			c.last = todo.to - 1
+		case committed || b.IsControl():
+			c.whole = b.BaseOffset()
+		}
+		return nil
+	})
+}
+
+// cleanGroup removes records from neighbouring segments on all replicas.
+func (c *pass) cleanGroup(ctx context.Context, v *view, group []segment.Info) error {
+	pin := v.log.Capture()
+	defer pin.Release()
+	if !pin.Has(group) {
+		return fmt.Errorf("%w: %s", ErrSegmentsChanged, group[0].Name())
+	}
+	removes, err := false, error(nil)
+	// else the pass before has found the same
+	if !allClean(group, c.clean) || c.keys.used > 0 || c.tombstones > v.marks.swept() {
+		if removes, err = c.removes(ctx, pin, group, c.o.Wait); err != nil {
+			return err
+		}
+	}
+	entry := cleaned{clean: c.clean, retention: c.o.DeleteRetention.Milliseconds(), inputs: group}
+	if !removes && !worthJoining(group) {
+		if allClean(group, c.clean) {
+			return nil
+		}
+		return c.propose(ctx, entry)
+	}
+	out, err := c.write(ctx, pin, group)
+	if err != nil {
+		return err
+	}
+	entry.out = &out
+	if err := c.name(ctx, entry); err != nil {
+		return err
+	}
+	c.res.SegmentsBefore += len(group)
+	c.res.SegmentsAfter++
+	for _, i := range group {
+		c.res.BytesBefore += i.Size
+	}
+	c.res.BytesAfter += out.Info.Size
+	return nil
+}
+
+func allClean(group []segment.Info, to int64) bool {
+	for _, i := range group {
+		if i.Clean < to {
+			return false
+		}
+	}
+	return true
+}
+
+// write writes the output of a group into the directory of prepared files.
+func (c *pass) write(ctx context.Context, pin *segment.Pin, group []segment.Info) (segment.Output, error) {
+	sm := c.p.sm
+	dir := sm.preparedDir()
+	if err := vfs.MkdirAllSync(sm.fs, dir); err != nil {
+		return segment.Output{}, err
+	}
+	return pin.Rewrite(ctx, segment.Rewrite{
+		Inputs: group, Dir: dir, Term: int64(c.lead.epoch), Count: sm.outputs.Add(1), Clean: c.clean,
+		Keep: c.keep, Whole: c.whole, Limit: c.o.Wait,
+	})
+}
+
+// name prepares the output on a majority of the voters and then names it in an entry (rule S2). The file is released
+// only if it is certain that no entry names it.
+func (c *pass) name(ctx context.Context, entry cleaned) error {
+	file := preparedFile(*entry.out)
+	err := c.p.replica.Prepare(ctx, file)
+	if err == nil {
+		if err = c.propose(ctx, entry); err == nil || !refused(err) {
+			return err
+		}
+	}
+	c.p.replica.ReleasePrepared(file.Name)
+	return fmt.Errorf("segment %s: %w", file.Name, err)
+}
+
+// refused reports whether an entry was not appended or had no effect.
+func refused(err error) bool {
+	unknown := errors.Is(err, ErrLeadershipLost) || errors.Is(err, ErrTimeout)
+	return errors.Is(err, ErrSegmentsChanged) || errors.Is(err, ErrBusy) || errors.Is(err, ErrNotLeader) && !unknown
+}
+
+func (c *pass) propose(ctx context.Context, entry cleaned) error {
+	if now := c.p.leading(); now == nil || now.epoch != c.lead.epoch {
+		return ErrNotLeader // the numbers of outputs count in one term
+	}
+	return c.p.command(ctx, KindCleaned, entry.encode())
+}
+
+// Seal makes the next record begin a new segment on all replicas, so that a pass can cover all records.
+func (p *Partition) Seal(ctx context.Context) error { return p.command(ctx, KindSealed, nil) }

@@ -1,0 +1,148 @@
+package partition
+
+import (
+	"context"
+	"encoding/binary"
+	"math"
+	"time"
+
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/storage/segment"
+)
+
+// Retention has the limits of a log: retention.ms and retention.bytes.
+// Negative values mean no limit.
+type Retention struct {
+	Ms    int64
+	Bytes int64
+}
+
+// Retain removes the segments beyond the limits of r on all replicas, cold ones and local ones (rule S23).
+// Only a serving leader
+// proposes it, and apply does it (correctness rule 1 and invariant 9). Retain returns at once;
+// proposed reports whether there was a segment to remove. A mirror follows its source instead.
+func (p *Partition) Retain(now time.Time, r Retention) (start int64, proposed bool) {
+	p.future.Store(&sighting{futureRecord(p, now.UnixMilli(), r), time.Now()})
+	if ok, _ := p.Leader(); !ok || p.IsMirror() {
+		return p.LogStartOffset(), false
+	}
+	v := p.sm.view.Load()
+	start = retained(v.log.Segments(), r, now.UnixMilli(), func(i segment.Info) int64 { return p.sm.written(v.dir, i) })
+	if start <= v.start {
+		return v.start, false
+	}
+	p.propose(context.Background(), KindLogStart, binary.BigEndian.AppendUint64(nil, uint64(start)),
+		func(raftgroup.Result, error) {})
+	return start, true
+}
+
+// futureValid is the time for which the finding of a Retain holds. The topic may have lost its retention since.
+const futureValid = 5 * time.Minute
+
+// FutureRecord returns the time of a record, in ms, that the last Retain found in the future, and that keeps it from
+// removing a segment. It returns 0 if there is none, or if this replica does not lead.
+func (p *Partition) FutureRecord() int64 {
+	seen := p.future.Load()
+	if leads, _ := p.Leader(); !leads || seen == nil || time.Since(seen.at) > futureValid {
+		return 0
+	}
+	return seen.value
+}
+
+// futureRecord looks at the oldest segment. Retention keeps a record up to its own time and r.Ms, as in Kafka.
+func futureRecord(p *Partition, now int64, r Retention) int64 {
+	v := p.sm.view.Load()
+	all := v.log.Segments()
+	if r.Ms < 0 || len(all) == 0 || p.IsMirror() {
+		return 0
+	}
+	if all[0].MaxTimestamp <= now || now-p.sm.written(v.dir, all[0]) <= r.Ms {
+		return 0
+	}
+	return all[0].MaxTimestamp
+}
+
+// written returns when this replica last wrote to the file of a segment, ms; the largest int64 if that is unknown.
+func (s *StateMachine) written(dir string, i segment.Info) int64 {
+	if i.IsCold() {
+		return i.Written
+	}
+	st, err := s.fs.Stat(s.fs.PathJoin(dir, i.Name()))
+	if err != nil {
+		return math.MaxInt64
+	}
+	return st.ModTime().UnixMilli()
+}
+
+// retained returns the offset after the segments to remove, oldest first; 0 if
+// there are none. A segment is removed when its newest record is too old, or when the
+// log is large enough without it. If its records have no time, the one of written counts.
+func retained(segments []segment.Info, r Retention, now int64, written func(segment.Info) int64) (start int64) {
+	return beyond(segments, r, now, written, 0)
+}
+
+// beyond is retained. With segmentBytes, the size of new segments, r is a local retention. That loses no records, so it
+// has two more rules. The time of written also replaces one in the future. And a larger segment goes as soon as one of
+// that size would.
+func beyond(
+	segments []segment.Info, r Retention, now int64, written func(segment.Info) int64, segmentBytes int64,
+) (start int64) {
+	var size int64
+	for _, s := range segments {
+		size += s.Size
+	}
+	for _, s := range segments {
+		newest, weight := s.MaxTimestamp, s.Size
+		isLocal := segmentBytes > 0
+		if isLocal {
+			weight = min(weight, segmentBytes)
+		}
+		if r.Ms >= 0 && (newest < 0 || isLocal && newest > now) {
+			newest = written(s)
+		}
+		old := r.Ms >= 0 && now-newest > r.Ms
+		if surplus := r.Bytes >= 0 && size-weight >= r.Bytes; !old && !surplus {
+			break
+		}
+		size -= s.Size
+		start = s.NextOffset
+	}
+	return start
+}
+
+// Stats has the sizes and counters of a partition. Counters begin with the process.
+type Stats struct {
+	LogStartOffset int64
+	HighWatermark  int64
+	LastStable     int64
+	Bytes          int64 // on the disk
+	ColdBytes      int64 // only in the object store
+	Segments       int
+	Producers      int
+	OpenTxns       int
+
+	// Applied on this replica, including the replay after a start.
+	Batches, Records, AppendedBytes    uint64
+	Duplicates, OutOfOrder, StaleEpoch uint64
+}
+
+// Stats returns the current sizes and counters.
+func (p *Partition) Stats() Stats {
+	v, c := p.sm.view.Load(), &p.sm.stats
+	return Stats{
+		LogStartOffset: v.start,
+		HighWatermark:  v.next,
+		LastStable:     v.stable,
+		Bytes:          v.log.Size(),
+		ColdBytes:      v.log.Tiers().ColdSize(),
+		Segments:       len(v.log.Segments()),
+		Producers:      v.producers,
+		OpenTxns:       v.open,
+		Batches:        c.batches.Load(),
+		Records:        c.records.Load(),
+		AppendedBytes:  c.bytes.Load(),
+		Duplicates:     c.duplicates.Load(),
+		OutOfOrder:     c.outOfOrder.Load(),
+		StaleEpoch:     c.staleEpoch.Load(),
+	}
+}

@@ -1,0 +1,398 @@
+package segment
+
+import (
+	"fmt"
+	"math"
+	"sort"
+	"sync"
+
+	"chronik/internal/base/invariant"
+	"chronik/internal/base/vfs"
+	"chronik/internal/storage/record"
+)
+
+// maxKeptBuffer bounds the write buffers that are kept for reuse.
+const maxKeptBuffer = 4 << 20
+
+// writeBackStep is how many bytes are appended before the kernel is asked to
+// start writing them, so that the sync of a checkpoint finds little left to do:
+// after 128 MiB on ext4 it took 1 ms instead of 52 ms, and appends took no longer.
+const writeBackStep = 1 << 20
+
+var buffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// staging holds the batches between Stage and Flush. The log itself is
+// unchanged until all writes have succeeded.
+type staging struct {
+	// vec is the input of Flush's writes, in order: parts of buf, and the callers' batches.
+	vec [][]byte
+	// buf holds the stamped bytes: the headers of large batches, and small batches
+	// whole. buf[mark:] is not yet in vec.
+	buf    *[]byte
+	mark   int
+	pieces []piece
+	writes []write
+	// start is the start of the log once flushed, if larger than the current one.
+	start int64
+	// roll: everything staged so far lies before start, so the next batch begins a segment.
+	roll bool
+	// jump: the first piece replaces all segments.
+	jump bool
+	// before are the cold segments in front of the first piece of a jump.
+	before []listed
+}
+
+// piece is the part of a staging that goes into one segment.
+type piece struct {
+	seg   *segment
+	isNew bool
+	// placed: it has a batch whose blocks are in the file already.
+	placed bool
+	view   indexer
+}
+
+// write is a run of neighbouring bytes of a file. It ends where a piece does, and before blocks that are in place.
+type write struct {
+	seg  *segment
+	from int   // in vec; the write ends where the next one starts
+	at   int64 // in the file
+}
+
+// copyBelow is the size below which a batch is copied beside its neighbours. A
+// piece of its own costs the kernel more than that.
+const copyBelow = 4 << 10
+
+// Stage stamps a batch with its offset and leaderEpoch, adds it to the next Flush, behind
+// the end of the log, and returns the offset. b holds exactly
+// one valid batch. It is not changed here, and must not change before Flush or
+// Discard: only the stamped header of a large one is copied.
+//
+// stable is the last stable offset as of the entries before b. If b begins a segment, the one before keeps it. Replicas
+// stage different numbers of batches at once, so any later value would differ between them.
+func (l *Log) Stage(b []byte, leaderEpoch int32, stable int64) (baseOffset int64) {
+	baseOffset, _ = l.StagePlaced(b, leaderEpoch, stable, Blocks{}) // without blocks there is no error
+	return baseOffset
+}
+
+// StagePlaced is Stage for a batch whose blocks were written before. Flush writes only the rest. If they are not those
+// of the batch's file and position, the error is ErrMisplaced, and the caller must Discard (rule O8).
+func (l *Log) StagePlaced(b []byte, leaderEpoch int32, stable int64, placed Blocks) (baseOffset int64, err error) {
+	h, err := record.Header(b)
+	invariant.Check(err == nil && h.Size() == len(b), "segment %s: stage %d bytes that are no batch: %v", l.dir, len(b),
+		err)
+	p := l.pieceFor(h, stable)
+	base := p.view.next
+	if l.stage.buf == nil {
+		l.stage.buf = buffers.Get().(*[]byte)
+	}
+	switch placed {
+	case Blocks{}:
+		l.stage.add(b, base, leaderEpoch)
+	case BlocksOf(p.seg.path, p.view.size, int64(len(b))):
+		l.stage.add(b[:placed.From], base, leaderEpoch)
+		l.stage.beginWrite(p.seg, placed.At+placed.Size)
+		*l.stage.buf = append(*l.stage.buf, b[placed.From+placed.Size:]...)
+		p.placed = true
+	default:
+		return 0, ErrMisplaced
+	}
+	p.view.add(h, base)
+	return base, nil
+}
+
+// beginWrite makes the following bytes go to byte at of a segment.
+func (st *staging) beginWrite(seg *segment, at int64) {
+	st.cut()
+	st.writes = append(st.writes, write{seg: seg, from: len(st.vec), at: at})
+}
+
+func (st *staging) add(b []byte, base int64, leaderEpoch int32) {
+	own := len(b)
+	if own >= copyBelow {
+		own = record.HeaderSize
+	}
+	buf := append(*st.buf, b[:own]...)
+	*st.buf = buf
+	record.Stamp(buf[len(buf)-own:], base, leaderEpoch)
+	if own < len(b) {
+		st.cut()
+		st.vec = append(st.vec, b[own:])
+	}
+}
+
+// cut moves the bytes copied so far to vec. buf may move when it grows; the parts already in
+// vec stay where they are.
+func (st *staging) cut() {
+	if st.buf == nil || st.mark == len(*st.buf) {
+		return
+	}
+	st.vec = append(st.vec, (*st.buf)[st.mark:])
+	st.mark = len(*st.buf)
+}
+
+// StagedOffset is the offset the next staged batch gets.
+func (l *Log) StagedOffset() int64 {
+	if n := len(l.stage.pieces); n > 0 {
+		return l.stage.pieces[n-1].view.next
+	}
+	return l.NextOffset()
+}
+
+// StageStart makes offset the first readable one when the next Flush succeeds,
+// as DropBefore does at once. Batches staged later may not go where they would
+// have gone: dropping the active segment begins a new one.
+func (l *Log) StageStart(offset int64) {
+	next := l.StagedOffset()
+	invariant.Check(offset <= next, "segment %s: start %d beyond the end %d", l.dir, offset, next)
+	if offset <= max(l.stage.start, l.start.Load()) {
+		return
+	}
+	l.stage.start = offset
+	l.stage.roll = offset == next
+}
+
+// StageJump makes the log go on at an offset beyond its end, from the next Flush on. All earlier batches are dropped,
+// also the staged ones.
+func (l *Log) StageJump(offset int64) {
+	next := l.StagedOffset()
+	invariant.Check(offset > next, "segment %s: jump to %d from the end %d", l.dir, offset, next)
+	l.Discard()
+	l.stage.start, l.stage.jump = offset, true
+	l.beginSegment(offset)
+}
+
+// Seal makes the next staged batch begin a new segment, and its segment exists from the next Flush on, without a file.
+// So the last batches of a quiet topic can be compacted. stable is that of Stage. Seal does nothing if the active
+// segment is empty, or if the log has MaxSegments segments.
+func (l *Log) Seal(stable int64) {
+	if p := l.lastPiece(); p.view.size > 0 && !l.stage.roll && !l.hasMaxSegments() {
+		l.nextPiece(stable)
+	}
+}
+
+// pieceFor returns the piece the batch goes into, rolling first if it is due.
+func (l *Log) pieceFor(h record.Batch, stable int64) *piece {
+	st := &l.stage
+	p := l.lastPiece()
+	if !st.roll && !l.rollDue(p.view.fill(p.seg.base), GrowthOf(h)) {
+		return p
+	}
+	st.roll = false
+	if p.view.size == 0 {
+		return p
+	}
+	return l.nextPiece(stable)
+}
+
+// lastPiece returns the piece of the last segment, which is the active one if nothing is staged.
+func (l *Log) lastPiece() *piece {
+	st := &l.stage
+	if len(st.pieces) == 0 {
+		seg := l.active()
+		view := indexer{published: *seg.pub.Load()}
+		st.pieces = append(st.pieces, piece{seg: seg, view: view})
+		st.beginWrite(seg, view.size)
+	}
+	return &st.pieces[len(st.pieces)-1]
+}
+
+// nextPiece begins a new segment. The one before keeps stable.
+func (l *Log) nextPiece(stable int64) *piece {
+	p := &l.stage.pieces[len(l.stage.pieces)-1]
+	p.view.stable = stable
+	return l.beginSegment(p.view.next)
+}
+
+// beginSegment adds the piece of a new segment, whose first batch has the offset base.
+func (l *Log) beginSegment(base int64) *piece {
+	st := &l.stage
+	seg := l.emptySegment(base).segment
+	st.beginWrite(seg, 0)
+	st.pieces = append(st.pieces, piece{seg: seg, isNew: true, view: indexer{published: *seg.pub.Load()}})
+	return &st.pieces[len(st.pieces)-1]
+}
+
+// rollDue reports whether the batch starts a new segment. It depends only on
+// the log's own batches and limits, so every replica decides alike.
+func (l *Log) rollDue(f fill, g Growth) bool {
+	return f.size > 0 && (f.overflows(g) || l.limits.reached(f, g) && !l.hasMaxSegments())
+}
+
+// fill is the part of a segment's state that decides when it ends.
+type fill struct {
+	size, offsets int64
+	firstTime     int64
+	aborted       int
+}
+
+func (p *published) fill(base int64) fill {
+	return fill{size: p.size, offsets: p.next - base, firstTime: p.firstTime, aborted: len(p.index.aborted)}
+}
+
+// overflows reports whether the segment would grow beyond what its index can describe.
+func (f fill) overflows(g Growth) bool {
+	return f.size+g.Bytes > MaxSegmentBytes || f.offsets+g.Offsets-1 > math.MaxInt32
+}
+
+// limits are those of SetLimits, and MaxAborted but for tests.
+type limits struct {
+	bytes, ms int64
+	aborted   int
+}
+
+// reached reports whether a segment would grow beyond one of the limits.
+func (l limits) reached(f fill, g Growth) bool {
+	// The difference of two timestamps a producer chose may overflow.
+	age := g.MaxTimestamp - f.firstTime
+	tooOld := g.MaxTimestamp > f.firstTime && (age > l.ms || age < 0)
+	return tooOld || f.size+g.Bytes > l.bytes || f.aborted >= l.aborted
+}
+
+// hasMaxSegments reports whether the log, with the staged batches, has as many segments as the limits may make. It does
+// not depend on how much was staged at once, because replicas apply in different steps.
+func (l *Log) hasMaxSegments() bool {
+	st := &l.stage
+	sealed := (*l.list.Load())
+	sealed = sealed[:len(sealed)-1] // the active one is the first piece
+	if len(sealed)+len(st.pieces) < l.maxSegments {
+		return false
+	}
+	n := len(sealed) - sort.Search(len(sealed), func(k int) bool { return sealed[k].pub.Load().next > st.start })
+	for k := range st.pieces {
+		if st.pieces[k].view.next > st.start {
+			n++
+		}
+	}
+	return n >= l.maxSegments
+}
+
+// Flush writes the staged batches, one write for each segment and one more for each batch whose
+// blocks are in place, and makes them readable. It syncs nothing. On error nothing is appended: the log is
+// as it was before the first Stage, and any bytes that reached the files lie behind their
+// lengths.
+func (l *Log) Flush() error {
+	st := &l.stage
+	defer l.Discard()
+	st.cut()
+	for k := range st.writes {
+		if err := l.write(k); err != nil {
+			return err
+		}
+	}
+	for k := range st.pieces {
+		p := &st.pieces[k]
+		view := p.view.published
+		p.seg.pub.Store(&view)
+		switch old := *l.list.Load(); {
+		case k == 0 && st.jump:
+			// First the start, so that no reader looks for an older offset in the new list.
+			l.start.Store(min(st.start, p.seg.base))
+			l.exchange(append(st.before, listed{segment: p.seg}), old)
+		case p.isNew:
+			// A fresh array: readers and pins hold the old one.
+			list := append(old[:len(old):len(old)], listed{segment: p.seg})
+			l.list.Store(&list)
+		}
+	}
+	for k := range st.pieces {
+		p := &st.pieces[k]
+		if p.placed {
+			p.seg.started = p.view.size // the syncs of the next blocks write the few bytes between them
+		}
+		l.startWriteBack(p.seg)
+	}
+	l.DropBefore(st.start)
+	return nil
+}
+
+// Discard drops the staged batches.
+func (l *Log) Discard() {
+	st := &l.stage
+	if st.buf != nil {
+		if cap(*st.buf) <= maxKeptBuffer {
+			*st.buf = (*st.buf)[:0]
+			buffers.Put(st.buf)
+		}
+		st.buf = nil
+	}
+	clear(st.pieces)
+	clear(st.writes)
+	st.writes = st.writes[:0]
+	clear(st.vec)
+	st.vec = st.vec[:0]
+	st.mark = 0
+	st.pieces = st.pieces[:0]
+	st.start = 0
+	st.roll, st.jump, st.before = false, false, nil
+}
+
+// Append is Stage and Flush of one batch without a transaction.
+func (l *Log) Append(b []byte, leaderEpoch int32) (baseOffset int64, err error) {
+	baseOffset = l.Stage(b, leaderEpoch, l.NextOffset())
+	return baseOffset, l.Flush()
+}
+
+func (l *Log) write(k int) error {
+	st := &l.stage
+	p := &st.writes[k]
+	data := st.vec[p.from:]
+	if k+1 < len(st.writes) {
+		data = st.vec[p.from:st.writes[k+1].from]
+	}
+	if len(data) == 0 {
+		return nil // the first batch began a new segment, or the last one ends with its blocks
+	}
+	w, err := l.writer(p.seg)
+	if err != nil {
+		return fmt.Errorf("append: %w", err)
+	}
+	if err := vfs.WriteVec(w, data, p.at); err != nil {
+		return fmt.Errorf("append to %s at byte %d: %w", p.seg.path, p.at, err)
+	}
+	return nil
+}
+
+// writer returns the segment's write handle, creating the file for its first batch.
+func (l *Log) writer(s *segment) (*refFile, error) {
+	if w := s.w.Load(); w != nil {
+		return w, nil
+	}
+	f, err := l.fs.OpenReadWrite(s.path, vfs.CategorySegment)
+	if err != nil {
+		return nil, err
+	}
+	if s.pub.Load().size == 0 {
+		l.created.Add(1)
+	}
+	w := newRefFile(f)
+	s.w.Store(w)
+	return w, nil
+}
+
+// startWriteBack lets the kernel begin to write a segment's new bytes once there
+// are enough of them. It never waits: at most one goroutine of a log and a few of
+// a node do this, and if none is free the bytes are left to the next step.
+func (l *Log) startWriteBack(s *segment) {
+	size := s.pub.Load().size
+	if size-s.started < writeBackStep || !l.writeBack.CompareAndSwap(false, true) {
+		return
+	}
+	w := s.w.Load()
+	select {
+	case l.handles.writeBack <- struct{}{}:
+	default:
+		w = nil
+	}
+	if w == nil || !w.acquire() {
+		l.writeBack.Store(false)
+		return
+	}
+	from := s.started
+	s.started = size
+	l.wg.Go(func() {
+		vfs.StartWriteBack(w, from, size-from)
+		w.release()
+		<-l.handles.writeBack
+		l.writeBack.Store(false)
+	})
+}

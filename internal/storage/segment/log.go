@@ -1,0 +1,436 @@
+package segment
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sort"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"chronik/internal/base/vfs"
+)
+
+// Errors. They come wrapped with the place.
+var (
+	// ErrCorrupt: a file's bytes have changed since they were written. The message names file
+	// and byte. Nothing is removed: the replica is quarantined.
+	ErrCorrupt = errors.New("corrupt segment")
+	// ErrUnreadable: the device cannot read a part of a file any more.
+	ErrUnreadable = errors.New("unreadable segment")
+	// ErrOutOfRange: the offset lies before the log's start or behind its end.
+	ErrOutOfRange = errors.New("offset out of range")
+	// ErrClosed: the log is closed.
+	ErrClosed = errors.New("segment log closed")
+)
+
+// Limits of segments.
+const (
+	// MaxSegmentBytes is the largest size a segment is rolled at.
+	MaxSegmentBytes = math.MaxInt32
+	// MaxSegments is how many segments the limits of size and age make. A log that has them goes on in
+	// the last, up to MaxSegmentBytes: a checkpoint names at most checkpoint.MaxFiles (65,536), and
+	// without one the Raft log is never trimmed again. Part of the format, like the defaults below.
+	MaxSegments = 60_000
+	// MaxAborted is how many aborted transactions may end in a segment before the next one begins. It bounds the memory
+	// for their index. Part of the format.
+	MaxAborted = 1 << 16
+	// DefaultSegmentBytes and DefaultSegmentMs are the limits before SetLimits.
+	// They are part of the format: changed, replicas would roll apart.
+	DefaultSegmentBytes = 1 << 30
+	DefaultSegmentMs    = 7 * 24 * 3600 * 1000
+)
+
+// Options are the place of a log and its content as of a checkpoint.
+type Options struct {
+	FS  vfs.FS
+	Dir string
+	// Segments are the checkpoint's, in order of offset; none is an empty log.
+	Segments []Info
+	// StartOffset is the first readable offset; NextOffset the one the next batch
+	// gets, which must agree with the last segment if there is one.
+	StartOffset int64
+	NextOffset  int64
+	// SegmentBytes and SegmentMs are the limits as of the checkpoint; 0 = the defaults.
+	SegmentBytes int64
+	SegmentMs    int64
+	// Sealed: the last segment takes no more batches. The next one begins a new segment.
+	Sealed bool
+	// Handles is the node's cache of open files; nil = an own one.
+	Handles *Handles
+	// Referred reports whether the Raft log refers to blocks in the file with this path; nil: it refers to none. Such a
+	// file is not removed. It may be called from any goroutine, and does no I/O.
+	Referred func(path string) bool
+	// Store has the cold segments; nil: reading them fails.
+	Store Store
+}
+
+// Log is one partition's applied batches. Stage, StageStart, StageJump, Flush, Discard,
+// SetLimits, DropBefore, Capture and Close belong to one goroutine, the
+// applier. All other methods may be called from any goroutine at any time and hold no
+// lock across I/O.
+type Log struct {
+	fs       vfs.FS
+	dir      string
+	handles  *Handles
+	referred func(path string) bool
+	store    Store
+
+	// list is never empty; its last segment is the active one, which may be empty
+	// and then has no file. The applier replaces the list, never changes one.
+	list  atomic.Pointer[[]listed]
+	start atomic.Int64 // first readable offset
+
+	maxSegments int     // MaxSegments, but for tests
+	limits      limits  // the applier's
+	stage       staging // the applier's
+
+	created   atomic.Uint64 // files created here so far
+	writeBack atomic.Bool   // a write-back goroutine runs
+	closing   atomic.Bool
+	wg        sync.WaitGroup
+
+	// syncMu serializes Pin.Sync. It guards dirSynced and failed.
+	syncMu    sync.Mutex
+	dirSynced uint64 // created as of the last directory sync
+	failed    error  // the first failed sync; never retried
+
+	mu        sync.Mutex // guards the fields below; never held across I/O
+	seq       uint64     // counts captures and drops
+	publishes uint64     // highest seq of a published capture
+	pins      map[*Pin]struct{}
+	drops     []*segment // dropped, and a checkpoint or a pin may still name them
+	kept      []*segment // dropped, and the Raft log may still refer to them
+}
+
+// Open opens the log of a checkpoint. Bytes behind a segment's length, and
+// segment files that the checkpoint does not name, are remains of a crash: the bytes
+// are overwritten, the files removed unless the Raft log refers to them. A missing or short file, or a bad
+// batch at the end of the last one, is ErrCorrupt and changes nothing on disk.
+func Open(o Options) (*Log, error) {
+	if o.Handles == nil {
+		o.Handles = NewHandles(0)
+	}
+	if o.Referred == nil {
+		o.Referred = func(string) bool { return false }
+	}
+	l := &Log{
+		referred:    o.Referred,
+		store:       o.Store,
+		fs:          o.FS,
+		dir:         o.Dir,
+		handles:     o.Handles,
+		pins:        make(map[*Pin]struct{}),
+		maxSegments: MaxSegments,
+		limits:      limits{aborted: MaxAborted},
+	}
+	l.SetLimits(o.SegmentBytes, o.SegmentMs)
+	if err := checkInfos(&o); err != nil {
+		return nil, fmt.Errorf("segments in %s: %w", o.Dir, err)
+	}
+	if err := vfs.MkdirAllSync(o.FS, o.Dir); err != nil {
+		return nil, fmt.Errorf("segments in %s: %w", o.Dir, err)
+	}
+	list := make([]listed, 0, len(o.Segments)+1)
+	for _, i := range o.Segments {
+		s, err := l.openSegment(i)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, listed{s, i.Clean})
+	}
+	if len(list) > 0 && !list[len(list)-1].isCold() {
+		if err := l.openActive(list[len(list)-1].segment); err != nil {
+			return nil, err
+		}
+	}
+	if len(list) == 0 || o.Sealed {
+		list = append(list, l.emptySegment(o.NextOffset))
+	}
+	if err := l.removeUnknown(list, o.NextOffset); err != nil {
+		return nil, fmt.Errorf("segments in %s: %w", o.Dir, err)
+	}
+	l.start.Store(o.StartOffset)
+	l.list.Store(&list)
+	return l, nil
+}
+
+// checkInfos verifies that the segments follow each other without a gap.
+func checkInfos(o *Options) error {
+	for k, i := range o.Segments {
+		if i.BaseOffset < 0 || i.NextOffset <= i.BaseOffset || i.Size <= 0 {
+			return fmt.Errorf("%w: checkpoint: segment %+v", ErrCorrupt, i)
+		}
+		if k > 0 && o.Segments[k-1].NextOffset != i.BaseOffset {
+			return fmt.Errorf("%w: checkpoint: no segment for offset %d", ErrCorrupt, o.Segments[k-1].NextOffset)
+		}
+		active := k == len(o.Segments)-1 && !o.Sealed
+		if i.LastStable < 0 || i.LastStable > i.NextOffset || active && i.LastStable != 0 {
+			return fmt.Errorf("%w: checkpoint: last stable offset of segment %+v", ErrCorrupt, i)
+		}
+		if i.IsCold() && (active || k > 0 && !o.Segments[k-1].IsCold()) {
+			return fmt.Errorf("%w: checkpoint: segment %+v cannot be cold", ErrCorrupt, i)
+		}
+	}
+	if o.Sealed && len(o.Segments) == 0 {
+		return fmt.Errorf("%w: checkpoint: the last segment is sealed, but there is none", ErrCorrupt)
+	}
+	base := o.NextOffset
+	if n := len(o.Segments); n > 0 {
+		base = o.Segments[0].BaseOffset
+		if next := o.Segments[n-1].NextOffset; o.NextOffset != next {
+			return fmt.Errorf("%w: checkpoint: next offset %d, the segments end at %d", ErrCorrupt, o.NextOffset, next)
+		}
+	}
+	if o.StartOffset < base || o.StartOffset > o.NextOffset {
+		return fmt.Errorf("%w: checkpoint: start offset %d of [%d,%d]", ErrCorrupt, o.StartOffset, base, o.NextOffset)
+	}
+	return nil
+}
+
+func (l *Log) openSegment(i Info) (*segment, error) {
+	s := storedSegment(l.fs, l.dir, i)
+	if i.IsCold() {
+		return s, nil
+	}
+	st, err := l.fs.Stat(s.path)
+	if err != nil {
+		if isNotExist(err) {
+			err = corrupt(s.path, 0, err)
+		}
+		return nil, err
+	}
+	if st.Size() < i.Size {
+		return nil, corrupt(s.path, st.Size(), fmt.Errorf("file ends, the checkpoint says %d bytes", i.Size))
+	}
+	return s, nil
+}
+
+// storedSegment returns a segment whose bytes are durable.
+func storedSegment(fs vfs.FS, dir string, i Info) *segment {
+	s := newSegment(fs, dir, i)
+	s.pub.Store(&published{
+		size:        i.Size,
+		next:        i.NextOffset,
+		firstTime:   i.FirstTimestamp,
+		maxTime:     i.MaxTimestamp,
+		stable:      i.LastStable,
+		indexOnDisk: true,
+	})
+	s.synced.Store(i.Size)
+	s.started = i.Size
+	return s
+}
+
+// openActive loads the index of the segment that is appended to, and proves its end.
+func (l *Log) openActive(s *segment) error {
+	f, err := l.fs.Open(s.path)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }() // read only
+	p := s.pub.Load()
+	x, indexed := l.loadIndex(s, p.size)
+	last, err := extendIndex(f, s, x, p)
+	if err != nil && indexed > 0 {
+		// The index may be wrong, not the file: only the batches decide.
+		x, indexed = newIndexer(s.base), 0
+		last, err = extendIndex(f, s, x, p)
+	}
+	if err != nil {
+		return err
+	}
+	if err := verifyBatch(f, s.path, last, p.size); err != nil {
+		return err
+	}
+	s.indexed.Store(indexed)
+	s.pub.Store(&x.published)
+	return nil
+}
+
+// loadIndex returns the part of the index file that covers the segment's first size bytes.
+func (l *Log) loadIndex(s *segment, size int64) (x *indexer, indexed int64) {
+	x = newIndexer(s.base)
+	saved, err := readIndexFile(l.fs, l.idxPath(s), s.base)
+	if err != nil {
+		return x, 0
+	}
+	x.index, x.size, x.next = saved.index, saved.size, saved.next
+	if x.size > size { // written for a checkpoint that was not published
+		n := sort.Search(len(saved.entries), func(i int) bool { return saved.entries[i].pos >= size })
+		x.size, x.next = saved.entries[n-1].pos, saved.entries[n-1].offset
+		x.index = index{entries: saved.entries[:n:n], aborted: endedBefore(saved.aborted, x.next)}
+	}
+	return x, x.size
+}
+
+// newIndexer returns the index of a segment without batches.
+func newIndexer(base int64) *indexer {
+	return &indexer{published: published{next: base, firstTime: math.MinInt64, maxTime: math.MinInt64}}
+}
+
+// extendIndex walks from the last entry of x to the end of p, adds the
+// missing entries to x and returns the position of the last batch.
+func extendIndex(f vfs.File, s *segment, x *indexer, p *published) (last int64, err error) {
+	covered := x.size
+	from := entry{offset: s.base}
+	if n := len(x.index.entries); n > 0 {
+		from = x.index.entries[n-1]
+	}
+	sc := newScanner(f, s.path, from.pos, p.size, from.offset, 64<<10)
+	maxTime := from.maxBefore
+	if len(x.index.entries) == 0 {
+		maxTime = math.MinInt64
+	}
+	for sc.pos < p.size {
+		if err := sc.next(); err != nil {
+			return 0, err
+		}
+		last = sc.start
+		if sc.start >= covered {
+			if sc.h.IsControl() {
+				if err := sc.whole(); err != nil {
+					return 0, err
+				}
+			}
+			x.maxTime = maxTime
+			x.add(sc.h, sc.h.BaseOffset())
+		}
+		maxTime = max(maxTime, sc.h.MaxTimestamp())
+	}
+	if sc.want != p.next {
+		return 0, corrupt(s.path, last, fmt.Errorf("ends at offset %d, the checkpoint says %d", sc.want, p.next))
+	}
+	x.size = p.size
+	x.next = p.next
+	x.firstTime = p.firstTime
+	x.maxTime = p.maxTime
+	x.stable = p.stable
+	return last, nil
+}
+
+// verifyBatch checks the CRC of the batch from pos to end.
+func verifyBatch(f vfs.File, path string, pos, end int64) error {
+	b := make([]byte, end-pos)
+	if n, err := f.ReadAt(b, pos); n < len(b) {
+		return readError(path, pos, len(b), n, err)
+	}
+	return checkCRC(path, pos, b)
+}
+
+// removeUnknown removes the files that the checkpoint does not name. The removals need no
+// directory sync: after a crash they are made again.
+func (l *Log) removeUnknown(list []listed, next int64) error {
+	names, err := vfs.List(l.fs, l.dir)
+	if err != nil {
+		return err
+	}
+	known := make(map[string]bool, 2*len(list))
+	for _, s := range list {
+		if s.pub.Load().size > 0 && !s.isCold() {
+			known[s.name], known[idxName(s.name)] = true, true
+		}
+	}
+	for _, name := range names {
+		ours := strings.HasSuffix(name, segSuffix) || strings.HasSuffix(name, idxSuffix) ||
+			strings.HasSuffix(name, idxSuffix+tmpSuffix)
+		if ours && !known[name] && !l.keepReferred(name, next) {
+			if err := vfs.RemoveLarge(l.fs, l.fs.PathJoin(l.dir, name)); err != nil && !isNotExist(err) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (l *Log) idxPath(s *segment) string { return l.fs.PathJoin(l.dir, idxName(s.name)) }
+
+// SetLimits sets when segments roll: before a batch that would make one larger
+// than segmentBytes, or whose max timestamp is more than segmentMs after that of the
+// segment's first batch. 0 or less is the default. Replicas roll at the same
+// offsets because both come from entries of the log.
+func (l *Log) SetLimits(segmentBytes, segmentMs int64) {
+	if segmentBytes <= 0 {
+		segmentBytes = DefaultSegmentBytes
+	}
+	if segmentMs <= 0 {
+		segmentMs = DefaultSegmentMs
+	}
+	l.limits.bytes, l.limits.ms = min(segmentBytes, MaxSegmentBytes), segmentMs
+}
+
+// emptySegment returns a new active segment, whose first batch will have the offset base.
+func (l *Log) emptySegment(base int64) listed {
+	return listed{segment: newSegment(l.fs, l.dir, Info{BaseOffset: base})}
+}
+
+func (l *Log) active() *segment {
+	list := *l.list.Load()
+	return list[len(list)-1].segment
+}
+
+// NextOffset is the offset the next batch gets.
+func (l *Log) NextOffset() int64 { return l.active().pub.Load().next }
+
+// StartOffset is the first readable offset.
+func (l *Log) StartOffset() int64 { return l.start.Load() }
+
+// Size is the number of bytes of the segments that have a file.
+func (l *Log) Size() int64 {
+	list := *l.list.Load()
+	return sizeOf(list[firstLocal(list):])
+}
+
+func sizeOf(list []listed) (n int64) {
+	for _, s := range list {
+		n += s.pub.Load().size
+	}
+	return n
+}
+
+// Segments lists the segments that have batches, the cold ones first.
+func (l *Log) Segments() []Info { return infos(*l.list.Load(), nil) }
+
+// infos describes list; last stands for the last segment's view if not nil.
+func infos(list []listed, last *published) []Info {
+	out := make([]Info, 0, len(list))
+	for k, s := range list {
+		p := s.pub.Load()
+		if k == len(list)-1 && last != nil {
+			p = last
+		}
+		if p.size > 0 {
+			out = append(out, s.info(p))
+		}
+	}
+	return out
+}
+
+// find returns the segment that holds offset: the last one that starts at or before it.
+func find(list []listed, offset int64) int {
+	return max(sort.Search(len(list), func(i int) bool { return list[i].base > offset })-1, 0)
+}
+
+// Close closes the files. Reads that run end as they would have; pins stay valid
+// to release. No other call may follow.
+func (l *Log) Close() error {
+	l.Discard()
+	l.closing.Store(true)
+	l.wg.Wait()
+	l.mu.Lock()
+	all := slices.Concat(l.drops, l.kept)
+	for _, s := range *l.list.Load() {
+		all = append(all, s.segment)
+	}
+	l.drops, l.kept = nil, nil
+	l.mu.Unlock()
+	for _, s := range all {
+		if w := s.w.Swap(nil); w != nil {
+			w.release()
+		}
+		l.handles.forget(s, nil)
+	}
+	return nil
+}

@@ -1,0 +1,163 @@
+package segment
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"chronik/internal/storage/record"
+)
+
+const (
+	// PartBytes is the size of each object of a cold segment but the last. Part of the format.
+	PartBytes = 16 << 20
+	// coldIndexInterval is the indexInterval of a cold segment. Its index comes over the network, so it is coarser.
+	coldIndexInterval = 64 << 10
+)
+
+// Parts is the number of objects with the bytes of the segment when it is cold.
+func (i Info) Parts() int { return int((i.Size + PartBytes - 1) / PartBytes) }
+
+// Index is the index of a cold segment. It is immutable.
+type Index struct{ index index }
+
+// Bytes is the memory that the index needs.
+func (x *Index) Bytes() int64 {
+	return int64(len(x.index.entries)*idxEntrySize + len(x.index.aborted)*idxAbortedSize)
+}
+
+// DecodeIndex decodes the index that Split has made for the segment i. Its errors wrap ErrCorrupt.
+func DecodeIndex(b []byte, i Info) (*Index, error) {
+	x, err := decodeIndex(b, i.BaseOffset)
+	if err == nil && (x.size != i.Size || x.next != i.NextOffset) {
+		err = fmt.Errorf("the index has %d bytes up to offset %d, the segment %d up to %d", x.size, x.next, i.Size,
+			i.NextOffset)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	return &Index{x.index}, nil
+}
+
+// Split reads the segment i from r, calls put with each of its parts in order, and returns its index. It checks the CRC
+// and the order of each batch before put gets it. b is valid during the call; after an error of put, it never changes.
+func Split(r io.Reader, i Info, put func(part int, b []byte) error) ([]byte, error) {
+	x := newIndexer(i.BaseOffset)
+	x.interval = coldIndexInterval
+	buf := make([]byte, 0, min(i.Size, PartBytes+PartBytes/8))
+	for part := 0; x.size < i.Size; {
+		var err error
+		if buf, err = appendBatch(buf, r, i, x); err != nil {
+			return nil, err
+		}
+		for len(buf) >= PartBytes || len(buf) > 0 && x.size == i.Size {
+			n := min(len(buf), PartBytes)
+			if err := put(part, buf[:n]); err != nil {
+				return nil, err
+			}
+			buf, part = buf[:copy(buf, buf[n:])], part+1
+		}
+	}
+	if x.next != i.NextOffset {
+		return nil, corrupt(i.Name(), x.size, fmt.Errorf("ends at offset %d, want %d", x.next, i.NextOffset))
+	}
+	return encodeIndex(i.BaseOffset, &x.published), nil
+}
+
+// appendBatch reads the next batch of the segment i, checks it, and adds it to buf and to x.
+func appendBatch(buf []byte, r io.Reader, i Info, x *indexer) ([]byte, error) {
+	name, at := i.Name(), len(buf)
+	readUpTo := func(size int) error {
+		from := len(buf)
+		buf = slices.Grow(buf, at+size-from)[:at+size]
+		n, err := io.ReadFull(r, buf[from:])
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			return corrupt(name, x.size, errShort(size, int64(from-at+n)))
+		}
+		return err
+	}
+	if err := readUpTo(record.HeaderSize); err != nil {
+		return nil, err
+	}
+	h, err := checkHeader(name, x.size, buf[at:], i.Size, x.next)
+	if err != nil {
+		return nil, err
+	}
+	if err := readUpTo(h.Size()); err != nil {
+		return nil, err
+	}
+	if h, _, err = record.ParseBatch(buf[at:]); err != nil {
+		return nil, corrupt(name, x.size, err)
+	}
+	x.add(h, h.BaseOffset())
+	return buf, nil
+}
+
+// Reader reads a sealed segment from its file, and checks each batch. It keeps no file from being deleted.
+type Reader struct {
+	sc    *scanner
+	check func(record.Batch) error
+	rest  []byte // of the current batch
+	err   error
+}
+
+// NewReader returns a Reader of the sealed segment with the name of i. It calls check with each batch. ok is false if
+// the log has no file of such a segment.
+func (t Tiers) NewReader(i Info, check func(record.Batch) error) (r *Reader, ok bool) {
+	list := *t.l.list.Load()
+	k, ok := neighbours(list, []Info{i})
+	if !ok {
+		return nil, false
+	}
+	s := list[k].segment
+	return &Reader{sc: newScanner(reopened{t.l, s}, s.path, 0, s.pub.Load().size, s.base, 1<<20), check: check}, true
+}
+
+// Read implements io.Reader.
+func (r *Reader) Read(p []byte) (int, error) {
+	if len(r.rest) == 0 && r.err == nil {
+		r.err = r.next()
+	}
+	if r.err != nil {
+		return 0, r.err
+	}
+	n := copy(p, r.rest)
+	r.rest = r.rest[n:]
+	return n, nil
+}
+
+func (r *Reader) next() error {
+	if err := r.sc.next(); err != nil {
+		return err
+	}
+	if err := r.sc.whole(); err != nil {
+		return err
+	}
+	r.rest = r.sc.h.Bytes()
+	return r.check(r.sc.h)
+}
+
+// Err returns the error that has stopped the Reader before the end of the segment.
+func (r *Reader) Err() error {
+	if errors.Is(r.err, io.EOF) {
+		return nil
+	}
+	return r.err
+}
+
+// reopened has a segment's file open only during a read.
+type reopened struct {
+	l *Log
+	s *segment
+}
+
+// ReadAt implements io.ReaderAt.
+func (f reopened) ReadAt(p []byte, off int64) (int, error) {
+	h, err := f.l.open(f.s)
+	if err != nil {
+		return 0, err
+	}
+	defer f.l.handles.release(h)
+	return h.file.ReadAt(p, off)
+}

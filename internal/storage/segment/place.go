@@ -1,0 +1,117 @@
+package segment
+
+import (
+	"errors"
+	"strings"
+
+	"chronik/internal/base/vfs"
+	"chronik/internal/storage/record"
+)
+
+// Blocks are the bytes from At to At+Size of a segment file. They are whole blocks with the bytes of one batch, from
+// its byte From on, which lies behind its header. The zero value means none.
+type Blocks struct {
+	File           string // the path
+	At, From, Size int64
+}
+
+// BlocksOf returns the blocks of a batch of size bytes that begins at byte at of a file. They do not have the header,
+// because Stage stamps it. The batch shares its first and its last block with its neighbours, so Flush writes these
+// (rule O4).
+func BlocksOf(file string, at, size int64) Blocks {
+	const mask = vfs.BlockBytes - 1
+	from, to := (at+record.HeaderSize+mask)&^mask, (at+size)&^mask
+	if to <= from {
+		return Blocks{}
+	}
+	return Blocks{File: file, At: from, From: from - at, Size: to - from}
+}
+
+// ErrMisplaced means that blocks of a batch lie elsewhere than where the batch belongs.
+var ErrMisplaced = errors.New("the blocks of a batch are not at its place")
+
+// Growth is the most that some batches add to a segment.
+type Growth struct {
+	Bytes, Offsets int64
+	MaxTimestamp   int64
+	// Markers counts those that may abort a transaction.
+	Markers int
+}
+
+// GrowthOf returns the growth by one batch that is no marker.
+func GrowthOf(h record.Batch) Growth {
+	return Growth{Bytes: int64(h.Size()), Offsets: int64(h.LastOffsetDelta()) + 1, MaxTimestamp: h.MaxTimestamp()}
+}
+
+// End is the end of the active segment at one moment. It is immutable.
+type End struct {
+	seg    *segment
+	view   *published
+	limits limits
+}
+
+// End returns the end of the log after the last Flush. The applier calls it.
+func (l *Log) End() End {
+	s := l.active()
+	return End{seg: s, view: s.pub.Load(), limits: l.limits}
+}
+
+// Forecast follows the end of a segment over batches that are not appended yet.
+type Forecast struct {
+	file   string
+	limits limits
+	fill   fill
+}
+
+// Forecast begins a forecast at the end.
+func (e End) Forecast() Forecast {
+	return Forecast{file: e.seg.path, limits: e.limits, fill: e.view.fill(e.seg.base)}
+}
+
+// Add assumes that batches are appended, and returns the file and the position of the first. ok is false if they may
+// begin a file, and then the forecast is over.
+func (f *Forecast) Add(g Growth) (file string, at int64, ok bool) {
+	at = f.fill.size
+	f.fill.aborted += max(g.Markers-1, 0) // one of them may be the last of the segment
+	if at == 0 || f.fill.overflows(g) || f.limits.reached(f.fill, g) {
+		f.fill.size = 0
+		return "", 0, false
+	}
+	f.fill.size += g.Bytes
+	f.fill.offsets += g.Offsets
+	f.fill.aborted += min(g.Markers, 1)
+	return f.file, at, true
+}
+
+// keepReferred reports whether a file that the checkpoint does not name must stay, because the Raft log refers to it
+// (rule O7). A file at or behind next began after the checkpoint, and the entries that are applied again continue it.
+// One before next was dropped, and goes when the Raft log no longer needs it.
+func (l *Log) keepReferred(name string, next int64) bool {
+	i, ok := ParseName(name)
+	if !ok || !strings.HasSuffix(name, segSuffix) || !l.referred(l.fs.PathJoin(l.dir, name)) {
+		return false
+	}
+	if i.BaseOffset < next {
+		l.kept = append(l.kept, newSegment(l.fs, l.dir, i))
+	}
+	return true
+}
+
+// Kept returns the paths of the dropped files that stay only because the Raft log refers to them.
+func (l *Log) Kept() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var paths []string
+	for _, s := range l.kept {
+		paths = append(paths, s.path)
+	}
+	return paths
+}
+
+// RemoveKept removes the files of Kept to which the Raft log no longer refers.
+func (l *Log) RemoveKept() {
+	l.mu.Lock()
+	gone := l.unlinkable()
+	l.mu.Unlock()
+	l.unlink(gone)
+}

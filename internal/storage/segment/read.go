@@ -1,0 +1,338 @@
+package segment
+
+import (
+	"errors"
+	"fmt"
+	"math"
+
+	"chronik/internal/base/bytepool"
+	"chronik/internal/storage/record"
+)
+
+// errStop ends an iteration early.
+var errStop = errors.New("stop")
+
+// Read returns whole batches from the one that holds offset from: as many as fit
+// into maxBytes, at least one, none that reaches beyond limit (exclusive), all of
+// one segment, and no empty one. It returns nil if there is no batch before limit. The bytes are the caller's.
+// Every CRC is checked. Errors: ErrOutOfRange, ErrCorrupt, ErrClosed. Read never waits for a cold segment: it returns
+// ErrFetching or ErrStore.
+func (l *Log) Read(from int64, maxBytes int, limit int64) ([]byte, error) {
+	b, err := l.ReadBuffer(from, maxBytes, limit)
+	return b.Data, err
+}
+
+// Batches are whole batches in a reused buffer.
+type Batches struct {
+	Data    []byte    // the batches; nil if there are none
+	Buffer  []byte    // the buffer of Data, for bytepool.Put after its last use
+	Aborted []Aborted // of ReadCommitted: the transactions in Data whose records do not count
+}
+
+// ReadBuffer is Read with a reused buffer.
+func (l *Log) ReadBuffer(from int64, maxBytes int, limit int64) (b Batches, err error) {
+	err = l.withList(func(list []listed) error {
+		b, err = l.read(list, from, maxBytes, limit, false)
+		return err
+	})
+	return b, err
+}
+
+// ReadCommitted is ReadBuffer with the aborted transactions. Both come from the same files: compaction removes aborted
+// records together with the index of their transactions. limit is at most the last stable offset.
+func (l *Log) ReadCommitted(from int64, maxBytes int, limit int64) (b Batches, err error) {
+	err = l.withList(func(list []listed) error {
+		b, err = l.read(list, from, maxBytes, limit, false)
+		if err != nil || len(b.Data) == 0 {
+			return err
+		}
+		end, err := endOf(b.Data)
+		if err == nil {
+			b.Aborted, err = l.aborted(list, from, end)
+		}
+		if err != nil {
+			bytepool.Put(b.Buffer)
+			b = Batches{}
+		}
+		return err
+	})
+	return b, err
+}
+
+// endOf returns the offset after the last of the batches in b.
+func endOf(b []byte) (end int64, err error) {
+	for len(b) > 0 {
+		h, err := record.Header(b)
+		if err != nil {
+			return 0, err
+		}
+		b, end = b[h.Size():], h.NextOffset()
+	}
+	return end, nil
+}
+
+// errReplaced: the file of a segment is gone, because compaction has replaced it, or because it is cold now.
+var errReplaced = errors.New("segment is replaced")
+
+// withList calls fn with the list of segments. If fn finds that a segment was replaced, it is called again with the new
+// list, which has the segment's offsets in another file.
+func (l *Log) withList(fn func([]listed) error) error {
+	for {
+		if err := fn(*l.list.Load()); !errors.Is(err, errReplaced) {
+			return err
+		}
+	}
+}
+
+// read is ReadBuffer for the segments in list. Where compaction has removed the last records of a segment, it goes on
+// in the next one: an empty answer would make clients believe that they have reached the end of the log.
+func (l *Log) read(list []listed, from int64, maxBytes int, limit int64, wait bool) (b Batches, err error) {
+	next := list[len(list)-1].pub.Load().next
+	if start := l.start.Load(); from < start || from > next {
+		return b, fmt.Errorf("%w: %d, the log has [%d,%d)", ErrOutOfRange, from, start, next)
+	}
+	for end := min(next, limit); from < end && len(b.Data) == 0; from = next {
+		s := list[find(list, from)].segment
+		if s.isCold() {
+			maxBytes = min(maxBytes, coldReadBytes)
+		}
+		err = l.withIndex(s, wait, func(f source, p *published, x index) error {
+			b, next, err = readBatches(f, s, p, x.entries, from, maxBytes, limit)
+			return err
+		})
+		if err != nil {
+			return Batches{}, err
+		}
+	}
+	return b, nil
+}
+
+// withIndex calls fn with a segment's open file, a view and its index. When fn
+// finds that file and index contradict each other, the index is built again once.
+// wait is that of Store.
+func (l *Log) withIndex(s *segment, wait bool, fn func(source, *published, index) error) error {
+	if s.isCold() {
+		return l.Tiers().withColdIndex(s, wait, fn)
+	}
+	h, err := l.open(s)
+	if err != nil {
+		return err
+	}
+	defer l.handles.release(h)
+	p := s.pub.Load()
+	if !p.indexOnDisk {
+		return fn(h.file, p, p.index)
+	}
+	h.indexOnce.Do(func() { h.index, h.indexErr = l.sealedIndex(h, p, false) })
+	err = h.indexErr
+	if err == nil {
+		err = fn(h.file, p, h.index)
+	} else if !errors.Is(err, ErrCorrupt) {
+		l.handles.forget(s, h) // the device failed: the next reader tries again
+	}
+	if !errors.Is(err, ErrCorrupt) || !s.rebuilt.CompareAndSwap(false, true) {
+		return err
+	}
+	l.handles.forget(s, h)
+	x, err := l.sealedIndex(h, p, true)
+	if err != nil {
+		return err
+	}
+	return fn(h.file, p, x)
+}
+
+// open returns the segment's file for reading.
+func (l *Log) open(s *segment) (*handle, error) {
+	h, err := l.handles.acquire(l.fs, s)
+	if l.closing.Load() {
+		if err == nil {
+			l.handles.forget(s, h)
+			l.handles.release(h)
+		}
+		return nil, ErrClosed
+	}
+	if err != nil {
+		if s.replaced.Load() {
+			return nil, errReplaced
+		}
+		if s.dropped.Load() {
+			return nil, fmt.Errorf("%w: %s is dropped", ErrOutOfRange, s.name)
+		}
+		if isNotExist(err) {
+			return nil, corrupt(s.path, 0, err)
+		}
+		return nil, err
+	}
+	return h, nil
+}
+
+// sealedIndex loads the index of a sealed segment, or builds it from the batches
+// and writes it again.
+func (l *Log) sealedIndex(h *handle, p *published, rebuild bool) (index, error) {
+	s := h.seg
+	if !rebuild {
+		saved, err := readIndexFile(l.fs, l.idxPath(s), s.base)
+		if err == nil && saved.size == p.size && saved.next == p.next {
+			return saved.index, nil
+		}
+	}
+	x := newIndexer(s.base)
+	if _, err := extendIndex(h.file, s, x, p); err != nil {
+		return index{}, err
+	}
+	l.saveIndex(s, &x.published)
+	return x.index, nil
+}
+
+// saveIndex writes the index file. Failure is no harm: it is built again when needed.
+func (l *Log) saveIndex(s *segment, p *published) {
+	if s.dropped.Load() {
+		return
+	}
+	if err := writeIndexFile(l.fs, l.idxPath(s), s.base, p); err == nil {
+		s.indexed.Store(p.size)
+	}
+}
+
+// readAhead is how far behind the end of a segment a reader must be before the kernel is
+// asked to read ahead for it. A reader near the end finds the next bytes in the page cache.
+const readAhead = 4 << 20
+
+// readBatches returns batches of one segment. Without any, next is the offset to go on from: the one after an empty
+// batch, or limit.
+func readBatches(
+	f source, s *segment, p *published, index []entry, from int64, maxBytes int, limit int64,
+) (b Batches, next int64, err error) {
+	e, nextPos := findOffset(index, from, p.size)
+	// The batch of from starts before nextPos, so maxBytes of batches fit behind it.
+	n := min(nextPos-e.pos+int64(max(maxBytes, record.HeaderSize)), p.size-e.pos)
+	buf, err := readAt(f, s, e.pos, n)
+	if err != nil {
+		return b, 0, err
+	}
+	if p.size-e.pos-n >= readAhead {
+		// While these bytes are on their way to a client the disk gets the next.
+		_ = f.Prefetch(e.pos+n, n) // a hint
+	}
+	r, err := findSpan(s, p, e, buf, from, maxBytes, limit)
+	if err == nil && r.end > len(buf) { // one batch larger than maxBytes
+		bytepool.Put(buf)
+		e.pos += int64(r.start)
+		r.start, r.end = 0, r.end-r.start
+		buf, err = readAt(f, s, e.pos, int64(r.end))
+		if err != nil {
+			return b, 0, err
+		}
+	}
+	var batches []byte
+	if err == nil && r.end > r.start {
+		batches, err = checked(s, e.pos+int64(r.start), buf[r.start:r.end:r.end])
+	}
+	if err != nil || len(batches) == 0 || r.hidden {
+		bytepool.Put(buf)
+		return b, r.next, err
+	}
+	return Batches{Data: batches, Buffer: buf}, r.next, nil
+}
+
+// span is a part of a buffer with whole batches. next is that of readBatches.
+type span struct {
+	start, end int
+	next       int64
+	// hidden: the first batch is empty, or reaches beyond the limit of the read.
+	hidden bool
+}
+
+// findSpan finds the batches to return in buf, which holds those from e on: from the one of
+// offset from, as many as fit. The end is beyond buf if the first does not lie in it. The CRC of a
+// hidden one must be right nevertheless: damage could hide records.
+func findSpan(
+	s *segment, p *published, e entry, buf []byte, from int64, maxBytes int, limit int64,
+) (span, error) {
+	header := func(at int, want int64) (record.Batch, error) {
+		return checkHeader(s.path, e.pos+int64(at), buf[at:], p.size, want)
+	}
+	start := 0
+	b, err := header(0, e.offset)
+	for err == nil && b.NextOffset() <= from {
+		start += b.Size()
+		b, err = header(min(start, len(buf)), b.NextOffset())
+	}
+	if err != nil {
+		return span{}, err
+	}
+	r := span{start: start, end: start + b.Size(), next: b.NextOffset()}
+	if r.next > limit || b.NumRecords() == 0 {
+		r.next, r.hidden = min(r.next, limit), true
+		return r, nil
+	}
+	for r.end+record.HeaderSize <= len(buf) {
+		b, err = header(r.end, r.next)
+		if err != nil {
+			return r, err
+		}
+		end := r.end + b.Size()
+		if b.NextOffset() > limit || end > len(buf) || end-start > maxBytes {
+			break
+		}
+		r.end, r.next = end, b.NextOffset()
+	}
+	return r, nil
+}
+
+// checked verifies the CRC of each batch in b, which lies at pos. It returns the batches that have records, moved
+// together in b.
+func checked(s *segment, pos int64, b []byte) ([]byte, error) {
+	kept := 0
+	for at := 0; at < len(b); {
+		h, n, err := record.ParseBatch(b[at:])
+		if err != nil {
+			return nil, corrupt(s.path, pos+int64(at), err)
+		}
+		if h.NumRecords() > 0 {
+			if kept < at {
+				copy(b[kept:], h.Bytes())
+			}
+			kept += n
+		}
+		at += n
+	}
+	return b[:kept:kept], nil
+}
+
+// readAt returns n bytes of a segment in a buffer of their own.
+func readAt(f source, s *segment, pos, n int64) ([]byte, error) {
+	b := bytepool.Get(int(n))
+	if got, err := f.ReadAt(b, pos); got < len(b) {
+		bytepool.Put(b)
+		return nil, readError(s.path, pos, len(b), got, err)
+	}
+	return b, nil
+}
+
+// EachBatch calls fn with each batch that holds an offset of [from, to), whole
+// and in order. The batch is valid during the call. It waits for cold segments.
+func (l *Log) EachBatch(from, to int64, fn func(record.Batch) error) error {
+	for from < to {
+		var read Batches
+		err := l.withList(func(list []listed) (err error) {
+			read, err = l.read(list, from, 1<<20, math.MaxInt64, true)
+			return err
+		})
+		if err != nil || len(read.Data) == 0 {
+			return err
+		}
+		for b := read.Data; len(b) > 0 && from < to; {
+			h, err := record.Header(b)
+			if err != nil {
+				return err
+			}
+			if err := fn(h); err != nil {
+				return err
+			}
+			from, b = h.NextOffset(), b[h.Size():]
+		}
+		bytepool.Put(read.Buffer)
+	}
+	return nil
+}

@@ -1,0 +1,162 @@
+package repo
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// decoderName matches the names of functions that read bytes or text from a disk, a peer or a user.
+var decoderName = regexp.MustCompile(`^(?i:decode|parse|unmarshal|unpack|split)`)
+
+// notFuzzed names decoders without a fuzz target, with the reason.
+var notFuzzed = map[string]string{
+	"checkpoint.ParseCompression": "compares a setting with two words",
+	"compact.parsedSize":          "config.ParseSize does the work, and has a target",
+	"snapshot.parseSize":          "config.ParseSize does the work, and has a target",
+	"snapshot.splitPage":          "reads docs/benchmarks.md, which belongs to the caller",
+	"ident.UnmarshalText":         "encoding/json calls it; FuzzParseStoreID covers ParseStoreID, which does the work",
+	"metadata.UnmarshalText":      "encoding/json calls it in FuzzDecodeCommand",
+}
+
+// isDecoder is what the functions that decoderName matches use besides real names.
+const isDecoder = "(decoder)"
+
+// pkgNames maps the name of each function, method, variable and type of a package to the names that it uses.
+type pkgNames map[string]map[string]bool
+
+// TestEveryDecoderIsFuzzed checks that a fuzz target of the same package reaches each decoder. It follows names
+// only, so a name that stands for two things counts for both.
+func TestEveryDecoderIsFuzzed(t *testing.T) {
+	pkgs := map[string]pkgNames{}
+	for _, root := range []string{"internal", "cmd"} {
+		if err := readNames(root, pkgs); err != nil {
+			t.Fatal(err)
+		}
+	}
+	targets, decoders := 0, 0
+	for dir, names := range pkgs {
+		reached := map[string]bool{}
+		for name := range names {
+			if strings.HasPrefix(name, "Fuzz") {
+				targets++
+				names.reach(name, reached)
+			}
+		}
+		for name := range names {
+			if !names[name][isDecoder] {
+				continue
+			}
+			decoders++
+			full := filepath.Base(dir) + "." + name
+			if exempt := notFuzzed[full] != ""; exempt == reached[name] {
+				t.Errorf("%s: called by a fuzz target of its package: %v, exempt in notFuzzed: %v; one of them must "+
+					"be true",
+					full, reached[name], exempt)
+			}
+		}
+	}
+	if targets < 50 || decoders < 60 {
+		t.Errorf("found only %d fuzz targets and %d decoders", targets, decoders)
+	}
+}
+
+// reach adds name and everything that it uses, directly or not, to reached.
+func (p pkgNames) reach(name string, reached map[string]bool) {
+	if reached[name] || p[name] == nil {
+		return
+	}
+	reached[name] = true
+	for used := range p[name] {
+		p.reach(used, reached)
+	}
+}
+
+// readNames adds the packages below root to pkgs, with their tests: a target may call helpers.
+func readNames(root string, pkgs map[string]pkgNames) error {
+	return filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") {
+			return err
+		}
+		f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+		if err != nil {
+			return err
+		}
+		names := pkgs[filepath.Dir(path)]
+		if names == nil {
+			names = pkgNames{}
+			pkgs[filepath.Dir(path)] = names
+		}
+		for _, decl := range f.Decls {
+			switch decl := decl.(type) {
+			case *ast.FuncDecl:
+				names.add(decl.Name, decl)
+				if decoderName.MatchString(decl.Name.Name) && !strings.HasSuffix(path, "_test.go") {
+					names[decl.Name.Name][isDecoder] = true
+				}
+			case *ast.GenDecl:
+				for _, spec := range decl.Specs {
+					switch spec := spec.(type) {
+					case *ast.ValueSpec:
+						for _, name := range spec.Names {
+							names.add(name, spec)
+						}
+					case *ast.TypeSpec:
+						names.add(spec.Name, spec)
+					}
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// add notes that name uses all identifiers below node.
+func (p pkgNames) add(name *ast.Ident, node ast.Node) {
+	if p[name.Name] == nil {
+		p[name.Name] = map[string]bool{}
+	}
+	ast.Inspect(node, func(n ast.Node) bool {
+		if id, ok := n.(*ast.Ident); ok {
+			p[name.Name][id.Name] = true
+		}
+		return true
+	})
+}
+
+// TestEveryTargetHasACorpus checks that inputs of each fuzz target are kept, so that 'go test' runs them.
+func TestEveryTargetHasACorpus(t *testing.T) {
+	target := regexp.MustCompile(`(?m)^func (Fuzz\w+)\(`)
+	found := 0
+	for _, root := range []string{"internal", "cmd"} {
+		err := filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
+			if err != nil || !strings.HasSuffix(path, "_test.go") {
+				return err
+			}
+			src, err := os.ReadFile(path)
+			if err != nil {
+				return err
+			}
+			for _, m := range target.FindAllStringSubmatch(string(src), -1) {
+				found++
+				kept, err := filepath.Glob(filepath.Join(filepath.Dir(path), "testdata", "fuzz", m[1], "*"))
+				if err != nil || len(kept) == 0 {
+					t.Errorf("%s: no inputs of %s are kept: run 'make fuzz-corpus'", path, m[1])
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if found < 50 {
+		t.Errorf("found only %d fuzz targets", found)
+	}
+}

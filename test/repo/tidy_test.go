@@ -1,0 +1,106 @@
+package repo
+
+import (
+	"bytes"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const (
+	maxFileLines = 800
+	maxFuncLines = 80
+	maxFields    = 40
+	maxMethods   = 70
+)
+
+// TestTidy limits the length of files, functions and structs and the methods of types, so that a reader can keep one in
+// mind, and finds notes that must not stay in the code.
+func TestTidy(t *testing.T) {
+	methods := map[string]int{} // by package and type
+	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if d.IsDir() && strings.HasPrefix(d.Name(), ".") && d.Name() != "." {
+			return filepath.SkipDir
+		}
+		if !strings.HasSuffix(path, ".go") {
+			return nil
+		}
+		src, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		if n := bytes.Count(src, []byte("\n")); n > maxFileLines {
+			t.Errorf("%s has %d lines, at most %d are allowed", path, n, maxFileLines)
+		}
+		for _, word := range []string{"TO" + "DO", "FIX" + "ME", "XX" + "X"} {
+			if bytes.Contains(src, []byte(word)) {
+				t.Errorf("%s contains %s", path, word)
+			}
+		}
+		return checkSizes(t, path, src, methods)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, n := range methods {
+		if n > maxMethods {
+			t.Errorf("%s has %d methods, at most %d are allowed", name, n, maxMethods)
+		}
+	}
+}
+
+// checkSizes also counts the methods of each type.
+func checkSizes(t *testing.T, path string, src []byte, methods map[string]int) error {
+	t.Helper()
+	if strings.HasSuffix(path, "_test.go") {
+		return nil
+	}
+	fset := token.NewFileSet()
+	f, err := parser.ParseFile(fset, path, src, 0)
+	if err != nil {
+		return err
+	}
+	ast.Inspect(f, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.FuncDecl:
+			if n.Recv != nil {
+				methods[filepath.ToSlash(filepath.Dir(path))+"."+receiver(n.Recv.List[0].Type)]++
+			}
+			if lines := fset.Position(n.End()).Line - fset.Position(n.Pos()).Line + 1; lines > maxFuncLines {
+				t.Errorf("%s: %s has %d lines, at most %d are allowed", fset.Position(n.Pos()), n.Name.Name, lines,
+					maxFuncLines)
+			}
+		case *ast.StructType:
+			if fields := n.Fields.NumFields(); fields > maxFields {
+				t.Errorf("%s: a struct has %d fields, at most %d are allowed", fset.Position(n.Pos()), fields,
+					maxFields)
+			}
+		}
+		return true
+	})
+	return nil
+}
+
+// receiver returns the name of the type that a method belongs to.
+func receiver(e ast.Expr) string {
+	switch e := e.(type) {
+	case *ast.StarExpr:
+		return receiver(e.X)
+	case *ast.IndexExpr: // a generic type
+		return receiver(e.X)
+	case *ast.IndexListExpr:
+		return receiver(e.X)
+	case *ast.Ident:
+		return e.Name
+	default:
+		return ""
+	}
+}

@@ -15,8 +15,8 @@ import (
 	"chronik/internal/server/operate"
 )
 
-// outcomePatience is how long consume asks for the outcome of a transaction. It is enough for a change of the leader.
-const outcomePatience = 15 * time.Second
+// outcomeTimeout is how long consume asks for the outcome of a transaction. It is enough for a change of the leader.
+const outcomeTimeout = 15 * time.Second
 
 // ends returns the offsets up to which the command can read now. It warns if --exit-at-end stops before the last record
 // because of an open transaction.
@@ -126,7 +126,7 @@ func (r *reading) warnOfUnended(ctx context.Context) {
 	if u == nil || len(u.printed) == 0 || ctx.Err() != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, outcomePatience)
+	ctx, cancel := context.WithTimeout(ctx, outcomeTimeout)
 	defer cancel()
 	cl, err := r.b.client(ctx)
 	if err != nil {
@@ -164,7 +164,7 @@ func outcomeOf(ctx context.Context, outcomes *operate.Outcomes, t *operate.Txn) 
 	if t.Settled() {
 		return t.Outcome
 	}
-	ctx, cancel := context.WithTimeout(ctx, outcomePatience)
+	ctx, cancel := context.WithTimeout(ctx, outcomeTimeout)
 	defer cancel()
 	for {
 		outcome, err := outcomes.Of(ctx, t)

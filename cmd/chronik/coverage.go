@@ -22,7 +22,7 @@ type nodeStore struct {
 
 // askStores asks every node for its object store. The nodes that upload come first.
 func askStores(ctx context.Context, cl *api.Cluster) []nodeStore {
-	answers, _ := askEach[api.Snapshots](ctx, cl, "/v1/snapshots?archived=false") // a silent node has no store
+	answers, _ := askEach[api.CheckpointList](ctx, cl, "/v1/snapshots?archived=false") // a silent node has no store
 	nodes := make([]nodeStore, len(cl.Nodes))
 	for i, n := range cl.Nodes {
 		nodes[i] = nodeStore{n, answers[i].ObjectStore}
@@ -80,7 +80,7 @@ func storeProblems(nodes []nodeStore) []error {
 
 // incomplete returns the reasons why the snapshots in rows are not a backup of the whole cluster: nodes that do not
 // use the object store, and groups without a snapshot.
-func incomplete(ctx context.Context, s *archiveFlags, rows []verifiedSnapshot) []error {
+func incomplete(ctx context.Context, s *archiveFlags, rows []verifiedBackup) []error {
 	errs := storeProblems(s.stores)
 	missing := withoutSnapshot(ctx, s.running, rows)
 	if n := len(missing); n > 0 {
@@ -95,15 +95,15 @@ func incomplete(ctx context.Context, s *archiveFlags, rows []verifiedSnapshot) [
 }
 
 // withoutSnapshot returns the names of the cluster's groups that rows lack. It leaves out empty partitions.
-func withoutSnapshot(ctx context.Context, cl *api.Cluster, rows []verifiedSnapshot) []string {
+func withoutSnapshot(ctx context.Context, cl *api.Cluster, rows []verifiedBackup) []string {
 	saved := map[uint64]bool{}
 	for _, r := range rows {
-		saved[r.GroupID] = true
+		saved[r.RaftGroupID] = true
 	}
 	var missing []api.Partition
 	add := func(ps []api.Partition) {
 		for _, p := range ps {
-			if p.GroupID != 0 && !saved[p.GroupID] { // older nodes do not send the id
+			if p.RaftGroupID != 0 && !saved[p.RaftGroupID] { // older nodes do not send the id
 				missing = append(missing, p)
 			}
 		}
@@ -116,11 +116,11 @@ func withoutSnapshot(ctx context.Context, cl *api.Cluster, rows []verifiedSnapsh
 	if internal < len(missing) {
 		empty := emptyPartitions(ctx, cl)
 		missing = append(missing[:internal:internal],
-			slices.DeleteFunc(missing[internal:], func(p api.Partition) bool { return empty[p.Group] })...)
+			slices.DeleteFunc(missing[internal:], func(p api.Partition) bool { return empty[p.RaftGroup] })...)
 	}
 	names := make([]string, len(missing))
 	for i, p := range missing {
-		names[i] = p.Group
+		names[i] = p.RaftGroup
 	}
 	return names
 }
@@ -130,7 +130,7 @@ func emptyPartitions(ctx context.Context, cl *api.Cluster) map[string]bool {
 	empty := map[string]bool{}
 	for _, r := range viewOf(ctx, cl).Replicas {
 		if r.LeaderNode == r.Node && r.HighWatermark == 0 {
-			empty[r.Group] = true
+			empty[r.RaftGroup] = true
 		}
 	}
 	return empty

@@ -87,12 +87,16 @@ func TestChooseStored(t *testing.T) {
 // of groups, so nothing is known about these.
 func TestWithoutSnapshot(t *testing.T) {
 	cl := &api.Cluster{
-		Internal: []api.Partition{{Group: "__meta", GroupID: 1}, {Group: "__consumer_offsets-0", GroupID: 2}},
+		Internal: []api.Partition{
+			{RaftGroup: "__meta", RaftGroupID: 1}, {RaftGroup: "__consumer_offsets-0", RaftGroupID: 2},
+		},
 		Topics: []api.Topic{
-			{Partitions: []api.Partition{{Group: "a-0", GroupID: 3}, {Group: "a-1", GroupID: 4}, {Group: "old-0"}}},
+			{Partitions: []api.Partition{
+				{RaftGroup: "a-0", RaftGroupID: 3}, {RaftGroup: "a-1", RaftGroupID: 4}, {RaftGroup: "old-0"},
+			}},
 		},
 	}
-	rows := []verifiedSnapshot{{GroupID: 1}, {GroupID: 3}}
+	rows := []verifiedBackup{{RaftGroupID: 1}, {RaftGroupID: 3}}
 	if got := strings.Join(withoutSnapshot(t.Context(), cl, rows), " "); got != "__consumer_offsets-0 a-1" {
 		t.Error(got)
 	}

@@ -28,7 +28,7 @@ const (
 	demoRecord    = 128 << 10 // in records of this size
 	demoRate      = 6 << 20   // limit for snapshots in bytes per second: slow enough to watch
 	demoCalm      = 3 * time.Second
-	demoPatience  = 4 * time.Second // limit for writing large records
+	demoTimeout   = 4 * time.Second // limit for writing large records
 	demoNode      = 3               // the node that is killed
 )
 
@@ -191,7 +191,7 @@ func (d *demo) steps(ctx context.Context) error {
 	}
 	d.view.say("topic %s: one partition, three replicas, a snapshot every %d entries", demoTopic, demoThreshold)
 	d.step = "first records"
-	if err := d.load.write(ctx, 1, demoFirst, demoFirstSize, demoPatience); err != nil {
+	if err := d.load.write(ctx, 1, demoFirst, demoFirstSize, demoTimeout); err != nil {
 		return err
 	}
 	d.view.say("%d records acknowledged, one a request, %s", demoFirst, size(d.load.acked()))
@@ -236,7 +236,7 @@ func (d *demo) killAndRestart(ctx context.Context, wipe bool) (from, to time.Tim
 	}
 	d.view.say("kill -9 of node 3, which holds replica %d up to index %d", before.ReplicaID, before.LastIndex)
 	was := d.load.acked()
-	if err := d.load.write(ctx, 4, demoAway/demoRecord, demoRecord, demoPatience); err != nil {
+	if err := d.load.write(ctx, 4, demoAway/demoRecord, demoRecord, demoTimeout); err != nil {
 		return from, to, err
 	}
 	ret.BytesMissing = d.load.acked() - was
@@ -311,7 +311,7 @@ func (d *demo) awaitCaughtUp(ctx context.Context, target int64, ret *demoReturn)
 			return false, nil //nolint:nilerr // the node is starting
 		}
 		for _, t := range all.Transfers {
-			if t.Group != demoGroup || t.Direction != "in" {
+			if t.RaftGroup != demoGroup || t.Direction != "in" {
 				continue
 			}
 			ret.Source = t.Source
@@ -354,7 +354,7 @@ func (d *demo) replica(ctx context.Context, id int32) (api.Replica, error) {
 		return api.Replica{}, fmt.Errorf("node %d: %w", id, err)
 	}
 	for _, r := range rs.Replicas {
-		if r.Group == demoGroup {
+		if r.RaftGroup == demoGroup {
 			return r, nil
 		}
 	}

@@ -103,7 +103,7 @@ func newChaCha() *rand.ChaCha8 {
 
 // write produces n records of size bytes, one per request, with parallel requests at a time. On a slow machine, the
 // records that remain after patience are short.
-func (l *demoLoad) write(ctx context.Context, parallel, n, size int, patience time.Duration) error {
+func (l *demoLoad) write(ctx context.Context, parallel, n, size int, waitTimeout time.Duration) error {
 	errs := make([]error, parallel)
 	began := time.Now()
 	var wg sync.WaitGroup
@@ -112,7 +112,7 @@ func (l *demoLoad) write(ctx context.Context, parallel, n, size int, patience ti
 			rng := newChaCha()
 			for k := i; k < n && errs[i] == nil; k += parallel {
 				long := size
-				if time.Since(began) > patience {
+				if time.Since(began) > waitTimeout {
 					long = min(size, 100)
 				}
 				_, errs[i] = l.produce(ctx, l.bulk, rng, long)

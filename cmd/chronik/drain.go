@@ -142,7 +142,7 @@ func (d *drain) left(all *api.Moves) (string, []api.MoveProgress, error) {
 		}
 	}
 	for _, b := range n.Blocked {
-		moves = append(moves, api.MoveProgress{Group: b.Group, WaitsFor: b.Reason, Stalled: true})
+		moves = append(moves, api.MoveProgress{RaftGroup: b.RaftGroup, WaitsFor: b.Reason, Stalled: true})
 	}
 	return fmt.Sprintf("replicas left: %d, leaderships left: %d", n.Replicas, n.Leaders), moves, nil
 }

@@ -47,7 +47,7 @@ func introduceGroup(w io.Writer, g *operate.GroupDetail) {
 	fmt.Fprintf(w, "group %s: %s, %d members, coordinator %d\n", g.Group, g.State, len(g.Members), g.Coordinator)
 	if g.Epochs != nil {
 		fmt.Fprintf(w, "kind %s, assignor %s, group epoch %d, target epoch %d\n", g.Kind, orDash(g.Protocol),
-			g.Epochs.Group, g.Epochs.Target)
+			g.Epochs.Group, g.Epochs.Assignment)
 	}
 }
 
@@ -87,7 +87,7 @@ func describeMembers(w io.Writer, l *listing, g *operate.GroupDetail) error {
 			row[2] = fmt.Sprint(*m.Epoch)
 		}
 		if g.Kind == operate.KindConsumer {
-			row = append(row, assignmentText(m.Target))
+			row = append(row, assignmentText(m.TargetAssignment))
 		}
 		topics := m.Topics
 		if m.Pattern != "" {

@@ -56,8 +56,8 @@ func (o *operator) lags() map[string]int64 {
 	return lags
 }
 
-// beat sends a heartbeat of a member of the group billing. The member never gives a partition back.
-func (o *operator) beat(cl *kgo.Client, member string, epoch int32) *kmsg.ConsumerGroupHeartbeatResponse {
+// heartbeat sends a heartbeat of a member of the group billing. The member never gives a partition back.
+func (o *operator) heartbeat(cl *kgo.Client, member string, epoch int32) *kmsg.ConsumerGroupHeartbeatResponse {
 	o.t.Helper()
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	req.Group, req.MemberID, req.MemberEpoch = "billing", member, epoch
@@ -85,11 +85,11 @@ func TestGroupOfTheKindConsumer(t *testing.T) {
 	o.shows("group alter billing --config consumer.assignment.interval.ms=0")
 	var epoch int32
 	o.await("the first member has partitions", func() bool {
-		resp := o.beat(cl, "a", epoch)
+		resp := o.heartbeat(cl, "a", epoch)
 		epoch = resp.MemberEpoch
 		return resp.Assignment != nil && len(resp.Assignment.Topics) > 0
 	})
-	o.beat(cl, "b", 0)
+	o.heartbeat(cl, "b", 0)
 	o.awaitText("group describe billing --members", " orders:0-1 orders:0\n")
 	o.shows("group describe billing --members -o wide", " - orders:1 consumer ", " orders\n")
 	o.shows("group describe billing", "group billing: Reconciling, 2 members",
@@ -97,14 +97,14 @@ func TestGroupOfTheKindConsumer(t *testing.T) {
 	o.shows("group list -o wide", "billing Reconciling 1 consumer consumer")
 	var g operate.GroupDetail
 	o.get("/v1/groups/describe?group=billing", &g)
-	if a := g.Members[0]; *a.Epoch != epoch || a.Partitions != 2 || g.Epochs.Target <= epoch || g.Lag != 5 {
+	if a := g.Members[0]; *a.Epoch != epoch || a.Partitions != 2 || g.Epochs.Assignment <= epoch || g.Lag != 5 {
 		t.Errorf("the first member has the epoch %d: %+v, %+v", epoch, g, g.Epochs)
 	}
 	o.refuses("group reset billing --topic orders", "it has 2 members")
 	o.refuses("group delete billing", "NON_EMPTY_GROUP")
 
-	o.beat(cl, "a", -1)
-	o.beat(cl, "b", -1)
+	o.heartbeat(cl, "a", -1)
+	o.heartbeat(cl, "b", -1)
 	o.shows("group reset billing --topic orders --partition 0 --to 1", "orders 0 - 1 5")
 	o.shows("consume orders --group billing --max 2", "b\nc\n")
 	o.awaitText("group describe billing", "0 members")

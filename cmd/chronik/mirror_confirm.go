@@ -56,8 +56,8 @@ func (m *mirrorOf) confirm(
 	return ask(c.Context(), c.InOrStdin(), c.ErrOrStderr(), question(topics), errors.New("nothing was changed"))
 }
 
-// switchQuestion returns the question before topics switch.
-func switchQuestion(verb, more string) func([]string) string {
+// cutoverQuestion returns the question before topics cut over.
+func cutoverQuestion(verb, more string) func([]string) string {
 	return func(topics []string) string {
 		return "there is no way back to the source: " + verb + " " +
 			either(len(topics) > 0, someOf(topics), "all topics") + more

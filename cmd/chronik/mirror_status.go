@@ -72,10 +72,10 @@ func listMirrors(c *cobra.Command, m *mirrorOf, l *listing) error {
 	return nil
 }
 
-// copyStates are the states of topics in the order of the summary.
-var copyStates = []string{
-	api.CopyMirroring, api.CopyCopying, api.CopyPaused, api.CopyStopped,
-	api.CopyPromoting, api.CopyPromoted, api.CopyFailedOver,
+// mirrorStates are the states of topics in the order of the summary.
+var mirrorStates = []string{
+	api.MirrorStateMirroring, api.MirrorStateCopying, api.MirrorStatePaused, api.MirrorStateStopped,
+	api.MirrorStatePromoting, api.MirrorStatePromoted, api.MirrorStateFailedOver,
 }
 
 // linesOfState is the number of topics of one state that the summary names.
@@ -90,7 +90,7 @@ func printMirror(w io.Writer, m *api.Mirror, wide bool) error {
 		counted(len(m.Topics), "topic"), counted(partitions, "partition"), size(int64(m.BytesPerSecond)),
 		either(m.Forward, "  forwarding", ""))
 	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	for _, state := range copyStates {
+	for _, state := range mirrorStates {
 		topics := slices.DeleteFunc(slices.Clone(m.Topics), func(t api.MirrorTopic) bool { return t.State != state })
 		if len(topics) > 0 {
 			fmt.Fprintf(tw, "%5d %s\t%s\n", len(topics), state, strings.Join(stateLines(m, topics), "\n\t"))
@@ -126,7 +126,7 @@ func stateLines(m *api.Mirror, topics []api.MirrorTopic) (lines []string) {
 		lines = append(lines[:linesOfState], fmt.Sprintf("and %d more; -o wide lists all", more))
 	}
 	switch {
-	case topics[0].State == api.CopyMirroring:
+	case topics[0].State == api.MirrorStateMirroring:
 		return slices.Insert(lines, 0, fmt.Sprintf("lag %.1f s at most", lag))
 	case len(plain) > 0:
 		return slices.Insert(lines, 0, someOf(plain))
@@ -144,7 +144,7 @@ var stopAdvice = map[string]string{
 // topicNote returns the facts about a topic that its state does not show.
 func topicNote(m *api.Mirror, t *api.MirrorTopic) string {
 	var notes []string
-	if t.State == api.CopyCopying {
+	if t.State == api.MirrorStateCopying {
 		notes = append(notes, fmt.Sprintf("%.0f %%", t.Percent)+
 			either(t.SecondsLeft >= 1, ", "+shortTime(t.SecondsLeft)+" left", ""))
 	}
@@ -239,8 +239,8 @@ func printMirrorTopic(w io.Writer, m *api.Mirror, t *api.MirrorTopic) error {
 		end, age := sourceEndOf(p)
 		rows = append(rows, []string{
 			fmt.Sprint(p.Partition), either(p.Node > 0, fmt.Sprint(p.Node), "-"), fmt.Sprint(p.End), end,
-			either(p.Switched, "-", age), fmt.Sprint(p.Lag()),
-			either(p.Switched, "switched", either(p.OpenTransaction, "open transaction", orDash(p.Problem))),
+			either(p.CutOver, "-", age), fmt.Sprint(p.Lag()),
+			either(p.CutOver, "switched", either(p.OpenTransaction, "open transaction", orDash(p.Problem))),
 		})
 		if t.LateRecords > 0 && p.SourceEnd > p.End {
 			const command = "  chronik consume %s --bootstrap %s --client %s --partition %d --offset %d --exit-at-end\n"

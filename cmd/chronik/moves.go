@@ -193,7 +193,7 @@ func (w *workload) text(moves []api.MoveProgress, now time.Time) string {
 	}
 	left := int64(0)
 	for _, m := range moves {
-		w.total[m.Group] = max(w.total[m.Group], m.BytesTotal)
+		w.total[m.RaftGroup] = max(w.total[m.RaftGroup], m.BytesTotal)
 		left += m.BytesTotal - m.BytesDone
 	}
 	all := int64(0)
@@ -277,7 +277,7 @@ const reasonsAbove = "the lines above have the reasons and what helps"
 func printChanges(w io.Writer, changes []api.Change) error {
 	var rows [][]string
 	for _, c := range changes {
-		rows = append(rows, []string{c.Group, nodeList(c.From), nodeList(c.To), size(c.Bytes)})
+		rows = append(rows, []string{c.RaftGroup, nodeList(c.From), nodeList(c.To), size(c.Bytes)})
 	}
 	return table(w, []string{"GROUP", "FROM", "TO", "BYTES"}, rows)
 }
@@ -293,7 +293,7 @@ func blockedError(errw io.Writer, blocked []api.Blocked, advice string) error {
 		if groups[b.Reason] == nil {
 			reasons = append(reasons, b.Reason)
 		}
-		groups[b.Reason] = append(groups[b.Reason], b.Group)
+		groups[b.Reason] = append(groups[b.Reason], b.RaftGroup)
 	}
 	for _, reason := range reasons {
 		fmt.Fprintf(errw, "chronik: %s: %s\n", health.Ranges(groups[reason]), reason)

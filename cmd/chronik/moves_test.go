@@ -24,7 +24,7 @@ type drainedNode struct {
 func (d *drainedNode) Drain(context.Context, int32, bool, bool) (api.Plan, error) {
 	d.asked++
 	return api.Plan{Changes: []api.Change{{
-		Group: "t-0", From: []int32{3, 1}, To: []int32{1, 2},
+		RaftGroup: "t-0", From: []int32{3, 1}, To: []int32{1, 2},
 		Bytes: 2e6,
 	}}}, d.drain
 }
@@ -43,8 +43,8 @@ func (d *drainedNode) Rebalance(context.Context, bool) (api.Rebalance, error) {
 		return api.Rebalance{}, nil
 	}
 	return api.Rebalance{Begun: []api.Move{
-		{Group: "a-0", GroupID: 1, From: 1, To: 2},
-		{Group: "b-0", GroupID: 2, From: 1, To: 2},
+		{RaftGroup: "a-0", RaftGroupID: 1, From: 1, To: 2},
+		{RaftGroup: "b-0", RaftGroupID: 2, From: 1, To: 2},
 	}}, nil
 }
 
@@ -52,7 +52,7 @@ func (d *drainedNode) Rebalance(context.Context, bool) (api.Rebalance, error) {
 func TestRebalanceMoves(t *testing.T) {
 	f := &drainedNode{fakeNode: fakeNode{id: 1}, moves: []api.Moves{{}}}
 	cl := &api.Cluster{Nodes: []api.Node{{ID: 1, Admin: serveNode(t, f)}}}
-	plan := &api.Rebalance{Planned: []api.Move{{Group: "a-0", GroupID: 1, From: 1, To: 2}}}
+	plan := &api.Rebalance{Planned: []api.Move{{RaftGroup: "a-0", RaftGroupID: 1, From: 1, To: 2}}}
 	if moved, err := rebalance(t.Context(), t.Output(), cl, plan, 0); err != nil || len(moved) != 2 {
 		t.Errorf("%+v, %v", moved, err)
 	}
@@ -90,7 +90,7 @@ func TestDrainProgress(t *testing.T) {
 	f := &drainedNode{fakeNode: fakeNode{id: 1}, moves: []api.Moves{
 		{}, // from before the request
 		moves(1, api.MoveProgress{
-			Group:      "t-0",
+			RaftGroup:  "t-0",
 			From:       []int32{3},
 			To:         []int32{1},
 			State:      api.MoveUnderWay,
@@ -134,8 +134,8 @@ func TestDrainProgress(t *testing.T) {
 func TestWorkload(t *testing.T) {
 	var w workload
 	now := time.Unix(0, 0)
-	a := api.MoveProgress{Group: "a", BytesTotal: 10e6, BytesDone: 0}
-	b := api.MoveProgress{Group: "b", BytesTotal: 30e6, BytesDone: 10e6}
+	a := api.MoveProgress{RaftGroup: "a", BytesTotal: 10e6, BytesDone: 0}
+	b := api.MoveProgress{RaftGroup: "b", BytesTotal: 30e6, BytesDone: 10e6}
 	for _, step := range []struct {
 		moves []api.MoveProgress
 		want  string
@@ -171,9 +171,9 @@ func TestBlocked(t *testing.T) {
 	var out, errs strings.Builder
 	plan := &api.Plan{
 		Blocked: []api.Blocked{
-			{Group: "t-0", Reason: "too few nodes"},
-			{Group: "t-1", Reason: "too few nodes"},
-			{Group: "u-0", Reason: "no majority"},
+			{RaftGroup: "t-0", Reason: "too few nodes"},
+			{RaftGroup: "t-1", Reason: "too few nodes"},
+			{RaftGroup: "u-0", Reason: "no majority"},
 		},
 	}
 	err := showPlan(&out, &errs, plan, false, true, "add a node")
@@ -219,11 +219,13 @@ func TestDryRunNamesItsOutcome(t *testing.T) {
 
 // TestSnapshotsWithoutALeader: 'snapshot create --upload' names a group that no node has uploaded.
 func TestSnapshotsWithoutALeader(t *testing.T) {
-	var rows []createdSnapshot
+	var rows []createdCheckpoint
 	for _, c := range []api.Checkpoint{
-		{Group: "t-0", Index: 5, Uploaded: 5}, {Group: "t-0", Index: 5}, {Group: "t-1", Index: 5}, {Group: "t-2"},
+		{RaftGroup: "t-0", Index: 5, Uploaded: 5}, {RaftGroup: "t-0", Index: 5}, {
+			RaftGroup: "t-1", Index: 5,
+		}, {RaftGroup: "t-2"},
 	} {
-		rows = append(rows, createdSnapshot{Checkpoint: c})
+		rows = append(rows, createdCheckpoint{Checkpoint: c})
 	}
 	if got := fmt.Sprint(notUploaded(rows)); got != "[t-1]" {
 		t.Error(got)

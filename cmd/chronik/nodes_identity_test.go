@@ -45,8 +45,8 @@ func TestNodeOfAnotherCluster(t *testing.T) {
 		var own, foreign atomic.Int32
 		other := releasedNode(t, &api.Cluster{ClusterID: "original", Node: 2}, &foreign)
 		first := releasedNode(t, &api.Cluster{
-			ClusterID: "drill", Node: 1, Internal: []api.Partition{{Group: "__meta", Leader: 1, Replicas: members}},
-			Nodes: []api.Node{{ID: 1, Store: "a", Alive: true}, {ID: 2, Store: "b", Admin: other}},
+			ClusterID: "drill", Node: 1, Internal: []api.Partition{{RaftGroup: "__meta", Leader: 1, Replicas: members}},
+			Nodes: []api.Node{{ID: 1, DirectoryID: "a", Alive: true}, {ID: 2, DirectoryID: "b", Admin: other}},
 		}, &own)
 		cl, err := clusterAt(t.Context(), []string{first})
 		if err != nil {
@@ -62,7 +62,7 @@ func TestNodeOfAnotherCluster(t *testing.T) {
 			t.Errorf("%s: verify: %v", want, err)
 		}
 		for _, n := range cl.Nodes {
-			if err := postJSON(t.Context(), n, "/v1/snapshots", &api.Snapshots{}); (err == nil) != (n.ID == 1) {
+			if err := postJSON(t.Context(), n, "/v1/snapshots", &api.CheckpointList{}); (err == nil) != (n.ID == 1) {
 				t.Errorf("%s: a change on node %d: %v", want, n.ID, err)
 			}
 		}

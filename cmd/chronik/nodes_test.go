@@ -33,7 +33,7 @@ func (f *fakeNode) Replicas() api.Replicas {
 	return api.Replicas{
 		Node: f.id,
 		Replicas: []api.Replica{
-			{Topic: "t", Group: "t-0", ReplicaID: uint64(f.id), Role: f.role, Term: 1, State: "running"},
+			{Topic: "t", RaftGroup: "t-0", ReplicaID: uint64(f.id), Role: f.role, Term: 1, State: "running"},
 		},
 	}
 }
@@ -115,7 +115,7 @@ func TestSharedAdminAddress(t *testing.T) {
 		if _, err := digestOf(t.Context(), cl, "t", 0, 1, -1, -1); err != nil {
 			t.Errorf("%s: verify of the node that answers: %v", name, err)
 		}
-		if err := postJSON(t.Context(), cl.Nodes[1], "/v1/snapshots", &api.Snapshots{}); err == nil ||
+		if err := postJSON(t.Context(), cl.Nodes[1], "/v1/snapshots", &api.CheckpointList{}); err == nil ||
 			f.snapshots > 0 {
 			t.Errorf("%s: a snapshot was taken on the wrong node: %v, %d", name, err, f.snapshots)
 		}

@@ -50,9 +50,9 @@ func (t *txnFlags) options(c *cobra.Command, f *produceFlags) ([]kgo.Opt, error)
 // upgradeHint is the advice if a node is of an older release.
 const upgradeHint = "finish the upgrade of all nodes; 'chronik status' shows their versions"
 
-// coordinatorPatience is how long a transaction waits for its coordinator. The first transaction of a cluster creates
+// coordinatorTimeout is how long a transaction waits for its coordinator. The first transaction of a cluster creates
 // it.
-const coordinatorPatience = 15 * time.Second
+const coordinatorTimeout = 15 * time.Second
 
 // check returns an error if the cluster has no coordinator for the transaction. The client would drop the reason that
 // a node sends.
@@ -60,7 +60,7 @@ func (t *txnFlags) check(ctx context.Context, cl *kgo.Client) error {
 	if t.id == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, coordinatorPatience)
+	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
 	defer cancel()
 	for last := error(nil); ; {
 		req := kmsg.NewPtrFindCoordinatorRequest()

@@ -46,7 +46,7 @@ func newRebalance() *cobra.Command {
 			case f.dry && l.asJSON():
 				return l.print(w, plan, nil, nil)
 			case len(plan.UnderWay)+len(plan.Planned)+len(plan.Leaders)+plan.Reordered == 0 && !l.asJSON():
-				fmt.Fprintln(w, nothingToMove(plan.Excess))
+				fmt.Fprintln(w, nothingToMove(plan.LeaderImbalance))
 				return nil
 			case !l.asJSON():
 				if err := printRebalance(w, &l, plan); err != nil || f.dry {
@@ -75,7 +75,7 @@ func newRebalance() *cobra.Command {
 }
 
 // nothingToMove is the message if the plan is empty.
-func nothingToMove(e *api.Excess) string {
+func nothingToMove(e *api.LeaderImbalance) string {
 	switch {
 	case e == nil:
 		return "nothing to move: the replicas and leaderships are even"
@@ -95,7 +95,7 @@ func printRebalance(w io.Writer, l *listing, plan *api.Rebalance) error {
 		var rows [][]string
 		for _, m := range moves {
 			rows = append(rows, []string{
-				m.Group, nodeText(m.From), nodeText(m.To), size(m.Bytes), fmt.Sprint(m.GroupID),
+				m.RaftGroup, nodeText(m.From), nodeText(m.To), size(m.Bytes), fmt.Sprint(m.RaftGroupID),
 				fmt.Sprint(m.ReplicaID),
 			})
 		}
@@ -115,7 +115,7 @@ func printRebalance(w io.Writer, l *listing, plan *api.Rebalance) error {
 	}
 	var rows [][]string
 	for _, m := range plan.Leaders {
-		rows = append(rows, []string{m.Group, nodeText(m.From), nodeText(m.To)})
+		rows = append(rows, []string{m.RaftGroup, nodeText(m.From), nodeText(m.To)})
 	}
 	return table(w, []string{"LEADER OF", "FROM", "TO"}, rows)
 }
@@ -161,7 +161,7 @@ func rebalance(
 		}
 		for _, m := range got.Begun {
 			if !slices.ContainsFunc(moved, func(o api.Move) bool {
-				return o.GroupID == m.GroupID && o.To == m.To && o.From == m.From
+				return o.RaftGroupID == m.RaftGroupID && o.To == m.To && o.From == m.From
 			}) {
 				moved = append(moved, m)
 			}
@@ -176,7 +176,7 @@ func rebalance(
 		case time.Since(leadersSince) > leadersTimeout:
 			return moved, hint.With(fmt.Errorf("node %d does not take the leadership of %s from node %d, and %d "+
 				"others wait, too",
-				got.Leaders[0].To, got.Leaders[0].Group, got.Leaders[0].From, len(got.Leaders)-1),
+				got.Leaders[0].To, got.Leaders[0].RaftGroup, got.Leaders[0].From, len(got.Leaders)-1),
 				"is that node healthy, and has it caught up? See 'chronik status'")
 		}
 		if err := f.wait(ctx); err != nil {

@@ -95,30 +95,30 @@ func printGroups(w io.Writer, l *listing, rep *restore.Report) {
 	wide := []string{"TERM", "NEW-TERM", "REPLICA", "NEW", "OTHERS", "AT"}
 	at, atColumn := "", len(header)+len(wide)-1
 	if !rep.At.IsZero() {
-		at, atColumn = " as of "+momentText(rep.At), len(header)
+		at, atColumn = " as of "+restorePointText(rep.At), len(header)
 		header, wide = append(header, "AT"), wide[:len(wide)-1]
 	}
 	fmt.Fprintf(w, "from %s: cluster %s%s, for node %d\n\n", rep.Source, rep.OldCluster, at, rep.Node)
 	var rows [][]string
-	for i := range rep.Groups {
-		g := &rep.Groups[i]
+	for i := range rep.RaftGroups {
+		g := &rep.RaftGroups[i]
 		var others []string
 		for _, o := range g.Others {
 			others = append(others, strconv.Itoa(int(o.Node)))
 		}
 		row := []string{
-			g.Group, string(g.Outcome), fmt.Sprint(g.FromIndex), fmt.Sprint(g.ToIndex), fmt.Sprint(g.KnownCommit),
+			g.RaftGroup, string(g.Outcome), fmt.Sprint(g.FromIndex), fmt.Sprint(g.ToIndex), fmt.Sprint(g.KnownCommit),
 			fmt.Sprint(g.Beyond), offsetText(g.LogStart), offsetText(g.NextOffset), fmt.Sprint(g.Term),
 			fmt.Sprint(g.NewTerm), fmt.Sprint(g.Replica), fmt.Sprint(g.NewReplica), orDash(strings.Join(others, ",")),
 		}
-		rows = append(rows, slices.Insert(row, atColumn, momentText(g.At)))
+		rows = append(rows, slices.Insert(row, atColumn, restorePointText(g.At)))
 	}
 	// output remembers a failed write
 	_ = l.table(w, header, wide, rows)
 	fmt.Fprintln(w)
-	for i := range rep.Groups {
-		for _, n := range rep.Groups[i].Notes {
-			fmt.Fprintf(w, "%s: %s\n", rep.Groups[i].Group, n)
+	for i := range rep.RaftGroups {
+		for _, n := range rep.RaftGroups[i].Notes {
+			fmt.Fprintf(w, "%s: %s\n", rep.RaftGroups[i].RaftGroup, n)
 		}
 	}
 	for _, n := range rep.Notes {
@@ -136,7 +136,7 @@ func printGroups(w io.Writer, l *listing, rep *restore.Report) {
 // printKept prints the age of the backup, and the topics that are held.
 func printKept(w io.Writer, rep *restore.Report, now time.Time) {
 	if !rep.BackupAt.IsZero() {
-		fmt.Fprintf(w, "the backup is of %s: it is %s old\n", momentText(rep.BackupAt.Truncate(time.Second)),
+		fmt.Fprintf(w, "the backup is of %s: it is %s old\n", restorePointText(rep.BackupAt.Truncate(time.Second)),
 			ageText(now.Sub(rep.BackupAt)))
 	}
 	if len(rep.Behind) > 0 {
@@ -149,8 +149,8 @@ func printKept(w io.Writer, rep *restore.Report, now time.Time) {
 		return
 	}
 	var records int64
-	for i := range rep.Groups {
-		records += rep.Groups[i].NextOffset - rep.Groups[i].LogStart
+	for i := range rep.RaftGroups {
+		records += rep.RaftGroups[i].NextOffset - rep.RaftGroups[i].LogStart
 	}
 	fmt.Fprintf(w, "retention is paused for %s with %s, and for the committed offsets in them: %s\n",
 		counted(len(rep.Held), "topic"), counted(records, "record"), someOf(rep.Held))
@@ -163,12 +163,12 @@ func ageText(age time.Duration) string {
 	return shortTime(max(0, age.Seconds()))
 }
 
-// momentText returns a time as --at reads it, and a dash for an unknown one.
-func momentText(t time.Time) string {
+// restorePointText returns a time as --at reads it, and a dash for an unknown one.
+func restorePointText(t time.Time) string {
 	if t.IsZero() {
 		return "-"
 	}
-	return layout.MomentText(t)
+	return layout.RestorePointText(t)
 }
 
 // offsetText returns an offset as text, and a dash for an unknown one.

@@ -8,7 +8,7 @@ import (
 	"chronik/internal/objstore/restore"
 )
 
-// The age of the newest snapshot does not hold for the groups that the newest moment lacks.
+// The age of the newest snapshot does not hold for the groups that the newest restore point lacks.
 func TestRestoreNamesGroupsThatAreBehind(t *testing.T) {
 	var out strings.Builder
 	now := time.Now()

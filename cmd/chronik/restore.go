@@ -39,7 +39,7 @@ func newRestore() *cobra.Command {
 			}
 			var err error
 			if c.Flags().Changed("at") {
-				if o.At, err = momentOfAt(at, time.Now()); err != nil {
+				if o.At, err = restorePointOfAt(at, time.Now()); err != nil {
 					return err
 				}
 			} else if o.AllowOlder {
@@ -75,9 +75,9 @@ func newRestore() *cobra.Command {
 	return c
 }
 
-// momentOfAt reads the value of --at: a time as 'group reset --to' reads it, or a time of day. That is
+// restorePointOfAt reads the value of --at: a time as 'group reset --to' reads it, or a time of day. That is
 // the last one before now.
-func momentOfAt(text string, now time.Time) (time.Time, error) {
+func restorePointOfAt(text string, now time.Time) (time.Time, error) {
 	for _, day := range []time.Time{now, now.AddDate(0, 0, -1)} {
 		if t, ok := parseLocal(day.Format(time.DateOnly)+" "+text, now.Location()); ok && !t.After(now) {
 			return t, nil

@@ -98,7 +98,9 @@ func examine(ctx context.Context, cl *api.Cluster, since time.Time) *securityRep
 		for _, text := range endings(&s, time.Now()) {
 			r.Ending = add(r.Ending, n.ID, text)
 		}
-		s.Visitors = slices.DeleteFunc(s.Visitors, func(v api.Visitor) bool { return v.Seen.Before(since) })
+		s.InsecureClients = slices.DeleteFunc(s.InsecureClients, func(v api.InsecureClient) bool {
+			return v.Seen.Before(since)
+		})
 		r.Nodes = append(r.Nodes, s)
 	}
 	return r
@@ -136,7 +138,7 @@ func add(all []finding, node int32, text string) []finding {
 func (r *securityReport) clients() int {
 	n := 0
 	for _, s := range r.Nodes {
-		n += len(s.Visitors)
+		n += len(s.InsecureClients)
 	}
 	return n
 }
@@ -151,7 +153,7 @@ func (r *securityReport) print(w io.Writer, now time.Time) error {
 		for _, c := range s.Certificates {
 			certs = append(certs, []string{node, c.File, expiry(c, now), orDash(strings.Join(c.Names, ","))})
 		}
-		for _, v := range s.Visitors {
+		for _, v := range s.InsecureClients {
 			clients = append(clients, []string{
 				node, v.Listener, orDash(v.Address), orDash(v.ClientID), orDash(v.User), either(v.TLS, "yes", "no"),
 				v.Seen.Local().Format(time.DateTime),

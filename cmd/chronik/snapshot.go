@@ -50,7 +50,7 @@ func (s *archiveFlags) registerStore(c *cobra.Command) {
 }
 
 // open returns the object store and the part of it that belongs to the cluster.
-func (s *archiveFlags) open(ctx context.Context) (*layout.Archive, *layout.Cluster, error) {
+func (s *archiveFlags) open(ctx context.Context) (*layout.Store, *layout.Cluster, error) {
 	id := s.cluster
 	if s.from == "" {
 		cl, err := s.b.cluster(ctx)
@@ -96,17 +96,17 @@ func (s *archiveFlags) open(ctx context.Context) (*layout.Archive, *layout.Clust
 }
 
 // groupNamed returns the id of a group, given its id or its name.
-func groupNamed(ctx context.Context, cl *layout.Cluster, name string) (ident.GroupID, error) {
+func groupNamed(ctx context.Context, cl *layout.Cluster, name string) (ident.RaftGroupID, error) {
 	if id, err := strconv.ParseUint(name, 10, 64); err == nil {
-		return ident.GroupID(id), nil
+		return ident.RaftGroupID(id), nil
 	}
-	ids, err := cl.Groups(ctx)
+	ids, err := cl.RaftGroups(ctx)
 	if err != nil {
 		return 0, err
 	}
 	for i := len(ids) - 1; i >= 0; i-- { // backwards: if a topic was deleted and created again, the later one is meant
 		m, err := cl.Newest(ctx, ids[i], nil)
-		if errors.Is(err, layout.ErrNoSnapshot) {
+		if errors.Is(err, layout.ErrNoBackup) {
 			continue
 		}
 		if err != nil {
@@ -121,8 +121,8 @@ func groupNamed(ctx context.Context, cl *layout.Cluster, name string) (ident.Gro
 }
 
 // snapshotsOf returns the snapshot of a group at one index, or all its snapshots, newest first.
-func snapshotsOf(ctx context.Context, cl *layout.Cluster, g ident.GroupID, index uint64) ([]layout.Ref, error) {
-	refs, err := cl.Snapshots(ctx, g)
+func snapshotsOf(ctx context.Context, cl *layout.Cluster, g ident.RaftGroupID, index uint64) ([]layout.Ref, error) {
+	refs, err := cl.Backups(ctx, g)
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func snapshotsOf(ctx context.Context, cl *layout.Cluster, g ident.GroupID, index
 		refs = slices.DeleteFunc(refs, func(r layout.Ref) bool { return uint64(r.Index) != index })
 	}
 	if len(refs) == 0 {
-		return nil, hint.With(fmt.Errorf("group %d: %w", g, layout.ErrNoSnapshot),
+		return nil, hint.With(fmt.Errorf("group %d: %w", g, layout.ErrNoBackup),
 			"'chronik snapshot list' shows the snapshots")
 	}
 	return refs, nil

@@ -18,8 +18,8 @@ import (
 	"chronik/internal/server/operate"
 )
 
-// createdSnapshot is a row of 'chronik snapshot create'.
-type createdSnapshot struct {
+// createdCheckpoint is a row of 'chronik snapshot create'.
+type createdCheckpoint struct {
 	Node int32 `json:"node"`
 	api.Checkpoint
 }
@@ -50,7 +50,7 @@ func newSnapshotCreate() *cobra.Command {
 			}
 			ctx, cancel := context.WithTimeout(c.Context(), limit)
 			defer cancel()
-			return createSnapshots(ctx, c.OutOrStdout(), &b, &l, q)
+			return createCheckpoints(ctx, c.OutOrStdout(), &b, &l, q)
 		},
 	}
 	b.register(c)
@@ -62,14 +62,14 @@ func newSnapshotCreate() *cobra.Command {
 	return c
 }
 
-func createSnapshots(ctx context.Context, w io.Writer, b *bootstrap, l *listing, q url.Values) error {
+func createCheckpoints(ctx context.Context, w io.Writer, b *bootstrap, l *listing, q url.Values) error {
 	cl, err := b.cluster(ctx)
 	if err != nil {
 		return err
 	}
-	answers, errs := make([]api.Snapshots, len(cl.Nodes)), make([]error, len(cl.Nodes))
+	answers, errs := make([]api.CheckpointList, len(cl.Nodes)), make([]error, len(cl.Nodes))
 	atOnce(cl, func(i int) { errs[i] = postJSON(ctx, cl.Nodes[i], "/v1/snapshots?"+q.Encode(), &answers[i]) })
-	rows := []createdSnapshot{}
+	rows := []createdCheckpoint{}
 	var text [][]string
 	var failed []error
 	var stores []nodeStore
@@ -82,18 +82,18 @@ func createSnapshots(ctx context.Context, w io.Writer, b *bootstrap, l *listing,
 		if errs[i] != nil {
 			failed = append(failed, fmt.Errorf("node %d: %w", n.ID, errs[i]))
 		}
-		for _, r := range answers[i].Snapshots {
-			rows = append(rows, createdSnapshot{Node: n.ID, Checkpoint: r})
+		for _, r := range answers[i].Checkpoints {
+			rows = append(rows, createdCheckpoint{Node: n.ID, Checkpoint: r})
 			uploaded := "-"
 			if r.Uploaded > 0 {
 				uploaded = fmt.Sprint(r.Uploaded)
 			}
 			text = append(text, []string{
-				r.Group, fmt.Sprint(n.ID), fmt.Sprint(r.Index), either(r.Leader, "leader", "-"),
+				r.RaftGroup, fmt.Sprint(n.ID), fmt.Sprint(r.Index), either(r.Leader, "leader", "-"),
 				uploaded, orDash(r.Error),
 			})
 			if r.Error != "" && (stores[i].store == nil || r.Error != stores[i].store.Problem) {
-				failed = append(failed, fmt.Errorf("%s on node %d: %s", r.Group, n.ID, r.Error))
+				failed = append(failed, fmt.Errorf("%s on node %d: %s", r.RaftGroup, n.ID, r.Error))
 			}
 		}
 	}
@@ -118,11 +118,11 @@ func createSnapshots(ctx context.Context, w io.Writer, b *bootstrap, l *listing,
 }
 
 // notUploaded returns the groups that have a state, and of which no node has uploaded a snapshot.
-func notUploaded(rows []createdSnapshot) []string {
+func notUploaded(rows []createdCheckpoint) []string {
 	uploaded := map[string]bool{}
 	for _, r := range rows {
 		if r.Index > 0 {
-			uploaded[r.Group] = uploaded[r.Group] || r.Uploaded > 0
+			uploaded[r.RaftGroup] = uploaded[r.RaftGroup] || r.Uploaded > 0
 		}
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(uploaded)), func(g string) bool { return uploaded[g] })

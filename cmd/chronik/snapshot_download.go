@@ -38,7 +38,7 @@ func newSnapshotDownload() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			m, err := downloadSnapshot(c, cl, g, index, dir)
+			m, err := downloadBackup(c, cl, g, index, dir)
 			if errors.Is(err, layout.ErrExists) {
 				return hint.With(err, "--to needs a directory that does not exist yet")
 			}
@@ -59,8 +59,8 @@ func newSnapshotDownload() *cobra.Command {
 	return c
 }
 
-func downloadSnapshot(
-	c *cobra.Command, cl *layout.Cluster, g ident.GroupID, index uint64, dir string,
+func downloadBackup(
+	c *cobra.Command, cl *layout.Cluster, g ident.RaftGroupID, index uint64, dir string,
 ) (*layout.Manifest, error) {
 	ctx := c.Context()
 	if index == 0 {

@@ -16,15 +16,15 @@ import (
 )
 
 // objectStoreOf returns the content of the object store, from the first node that answers.
-func objectStoreOf(ctx context.Context, nodes []nodeStore) (*api.Archived, error) {
+func objectStoreOf(ctx context.Context, nodes []nodeStore) (*api.BackupList, error) {
 	var errs []error
 	for _, n := range nodes {
-		var got api.Snapshots
+		var got api.CheckpointList
 		actx, cancel := context.WithTimeout(ctx, adminTimeout)
 		err := getJSON(actx, n.node, "/v1/snapshots", &got)
 		cancel()
-		if err == nil && got.Archived != nil {
-			return got.Archived, nil
+		if err == nil && got.Backups != nil {
+			return got.Backups, nil
 		}
 		errs = append(errs, fmt.Errorf("node %d: %w", n.node.ID, err))
 	}
@@ -33,31 +33,31 @@ func objectStoreOf(ctx context.Context, nodes []nodeStore) (*api.Archived, error
 
 // listedSnapshot is a row of 'chronik snapshot list'.
 type listedSnapshot struct {
-	Where      string    `json:"where"` // "node 1" or "object store"
-	Group      string    `json:"group"`
-	GroupID    uint64    `json:"group_id"`
-	Index      uint64    `json:"index"`
-	Leader     bool      `json:"leader,omitempty"`
-	LeaderTerm uint64    `json:"leader_term,omitempty"`
-	Modified   time.Time `json:"modified,omitzero"`
-	Object     string    `json:"object,omitempty"`
+	Where       string    `json:"where"` // "node 1" or "object store"
+	RaftGroup   string    `json:"group"`
+	RaftGroupID uint64    `json:"group_id"`
+	Index       uint64    `json:"index"`
+	Leader      bool      `json:"leader,omitempty"`
+	LeaderTerm  uint64    `json:"leader_term,omitempty"`
+	Modified    time.Time `json:"modified,omitzero"`
+	Object      string    `json:"object,omitempty"`
 }
 
 func newSnapshotList() *cobra.Command {
 	var s archiveFlags
 	var l listing
-	var onlyMoments bool
+	var onlyRestorePoints bool
 	c := &cobra.Command{
 		Use:   "list [TOPIC]",
 		Short: "list the snapshots on every node and in the object store, and the moments that can be restored",
 		Args:  cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			if onlyMoments {
-				ms, err := listMoments(c.Context(), &s)
+			if onlyRestorePoints {
+				ms, err := listRestorePoints(c.Context(), &s)
 				if err != nil {
 					return err
 				}
-				return l.print(c.OutOrStdout(), ms, momentColumns, momentRows(ms))
+				return l.print(c.OutOrStdout(), ms, restorePointColumns, restorePointRows(ms))
 			}
 			rows, err := listSnapshots(c, &s, args)
 			if err != nil {
@@ -66,16 +66,16 @@ func newSnapshotList() *cobra.Command {
 			if isTerminal(c.OutOrStdout()) && !l.asJSON() {
 				rows = newestOf(rows, c.ErrOrStderr())
 			}
-			ms, _ := listMoments(c.Context(), &s) // older nodes have none, and the list has named a failed store
+			ms, _ := listRestorePoints(c.Context(), &s) // older nodes have none, and the list has named a failed store
 			if err := printSnapshots(c.OutOrStdout(), &l, rows, ms); err != nil || l.asJSON() {
 				return err
 			}
-			return printMomentsAside(c.ErrOrStderr(), ms)
+			return printRestorePointsAside(c.ErrOrStderr(), ms)
 		},
 	}
 	s.register(c)
 	l.register(c)
-	c.Flags().BoolVar(&onlyMoments, "moments", false, "list only the moments, which is much faster")
+	c.Flags().BoolVar(&onlyRestorePoints, "moments", false, "list only the moments, which is much faster")
 	return c
 }
 
@@ -88,11 +88,12 @@ func listSnapshots(c *cobra.Command, s *archiveFlags, args []string) (rows []lis
 	}
 	if len(args) > 0 {
 		rows = slices.DeleteFunc(rows, func(r listedSnapshot) bool {
-			return r.Group != args[0] && topicOf(r.Group) != args[0]
+			return r.RaftGroup != args[0] && topicOf(r.RaftGroup) != args[0]
 		})
 	}
 	slices.SortStableFunc(rows, func(a, b listedSnapshot) int {
-		return cmp.Or(cmp.Compare(a.GroupID, b.GroupID), cmp.Compare(a.Where, b.Where), cmp.Compare(b.Index, a.Index))
+		return cmp.Or(cmp.Compare(a.RaftGroupID, b.RaftGroupID), cmp.Compare(a.Where, b.Where),
+			cmp.Compare(b.Index, a.Index))
 	})
 	return rows, err
 }
@@ -104,7 +105,7 @@ const shownOfGroup = 3
 func newestOf(rows []listedSnapshot, note io.Writer) (newest []listedSnapshot) {
 	for k, r := range rows {
 		before := k - shownOfGroup
-		if before < 0 || rows[before].GroupID != r.GroupID || rows[before].Where != r.Where {
+		if before < 0 || rows[before].RaftGroupID != r.RaftGroupID || rows[before].Where != r.Where {
 			newest = append(newest, r)
 		}
 	}
@@ -122,7 +123,7 @@ func topicOf(group string) string {
 	return group
 }
 
-func printSnapshots(w io.Writer, l *listing, rows []listedSnapshot, ms api.Moments) error {
+func printSnapshots(w io.Writer, l *listing, rows []listedSnapshot, ms api.RestorePoints) error {
 	text := make([][]string, 0, len(rows))
 	for _, r := range rows {
 		modified, term := "-", "-"
@@ -130,14 +131,15 @@ func printSnapshots(w io.Writer, l *listing, rows []listedSnapshot, ms api.Momen
 			modified, term = r.Modified.Format(time.RFC3339), fmt.Sprint(r.LeaderTerm)
 		}
 		text = append(text, []string{
-			orDash(r.Group), r.Where, fmt.Sprint(r.Index), either(r.Leader, "leader", "-"), modified,
-			fmt.Sprint(r.GroupID), term, orDash(r.Object),
+			orDash(r.RaftGroup), r.Where, fmt.Sprint(r.Index), either(r.Leader, "leader", "-"), modified,
+			fmt.Sprint(r.RaftGroupID), term, orDash(r.Object),
 		})
 	}
 	if rows == nil {
 		rows = []listedSnapshot{}
 	}
-	return l.printWide(w, map[string]any{"snapshots": rows, "moments": append([]api.MomentRange{}, ms.Moments...)},
+	return l.printWide(w,
+		map[string]any{"snapshots": rows, "moments": append([]api.RestorePointRange{}, ms.RestorePoints...)},
 		[]string{"GROUP", "WHERE", "INDEX", "LEADER", "MODIFIED"}, []string{"ID", "TERM", "OBJECT"}, text)
 }
 
@@ -147,19 +149,19 @@ func listNodes(ctx context.Context, s *archiveFlags, warn io.Writer) ([]listedSn
 	if err != nil {
 		return nil, err
 	}
-	answers, errs := askEach[api.Snapshots](ctx, cl, "/v1/snapshots?archived=false")
+	answers, errs := askEach[api.CheckpointList](ctx, cl, "/v1/snapshots?archived=false")
 	var rows []listedSnapshot
 	for i, n := range cl.Nodes {
 		if errs[i] != nil {
 			fmt.Fprintf(warn, "chronik: node %d does not answer: %v\n", n.ID, errs[i])
 		}
-		for _, c := range answers[i].Snapshots {
+		for _, c := range answers[i].Checkpoints {
 			rows = append(rows, listedSnapshot{
-				Where:   fmt.Sprintf("node %d", n.ID),
-				Group:   c.Group,
-				GroupID: c.GroupID,
-				Index:   c.Index,
-				Leader:  c.Leader,
+				Where:       fmt.Sprintf("node %d", n.ID),
+				RaftGroup:   c.RaftGroup,
+				RaftGroupID: c.RaftGroupID,
+				Index:       c.Index,
+				Leader:      c.Leader,
 			})
 		}
 	}
@@ -173,15 +175,15 @@ func listNodes(ctx context.Context, s *archiveFlags, warn io.Writer) ([]listedSn
 	if a.Omitted > 0 {
 		fmt.Fprintf(warn, "chronik: %d older snapshots are left out; --from URL lists all\n", a.Omitted)
 	}
-	for _, r := range a.Snapshots {
+	for _, r := range a.Backups {
 		rows = append(rows, listedSnapshot{
-			Where:      "object store",
-			Group:      r.Group,
-			GroupID:    r.GroupID,
-			Index:      r.Index,
-			LeaderTerm: r.LeaderTerm,
-			Modified:   r.Modified,
-			Object:     r.Object,
+			Where:       "object store",
+			RaftGroup:   r.RaftGroup,
+			RaftGroupID: r.RaftGroupID,
+			Index:       r.Index,
+			LeaderTerm:  r.LeaderTerm,
+			Modified:    r.Modified,
+			Object:      r.Object,
 		})
 	}
 	return rows, nil
@@ -193,13 +195,13 @@ func listStore(ctx context.Context, s *archiveFlags) ([]listedSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	ids, err := cl.Groups(ctx)
+	ids, err := cl.RaftGroups(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var rows []listedSnapshot
 	for _, g := range ids {
-		refs, err := cl.Snapshots(ctx, g)
+		refs, err := cl.Backups(ctx, g)
 		if err != nil {
 			return nil, err
 		}
@@ -209,13 +211,13 @@ func listStore(ctx context.Context, s *archiveFlags) ([]listedSnapshot, error) {
 		}
 		for _, r := range refs {
 			rows = append(rows, listedSnapshot{
-				Where:      "object store",
-				Group:      name,
-				GroupID:    uint64(g),
-				Index:      uint64(r.Index),
-				LeaderTerm: uint64(r.LeaderTerm),
-				Modified:   r.Modified.UTC(),
-				Object:     r.Object,
+				Where:       "object store",
+				RaftGroup:   name,
+				RaftGroupID: uint64(g),
+				Index:       uint64(r.Index),
+				LeaderTerm:  uint64(r.LeaderTerm),
+				Modified:    r.Modified.UTC(),
+				Object:      r.Object,
 			})
 		}
 	}

@@ -11,12 +11,12 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-// shownSnapshot is the output of 'chronik snapshot show'.
-type shownSnapshot struct {
+// shownBackup is the output of 'chronik snapshot show'.
+type shownBackup struct {
 	Object         string      `json:"object"`
 	Cluster        string      `json:"cluster"`
-	Group          string      `json:"group"`
-	GroupID        uint64      `json:"group_id"`
+	RaftGroup      string      `json:"group"`
+	RaftGroupID    uint64      `json:"group_id"`
 	Topic          string      `json:"topic"`
 	TopicID        string      `json:"topic_id"`
 	Partition      int32       `json:"partition"`
@@ -61,7 +61,7 @@ func newSnapshotShow() *cobra.Command {
 			if err != nil {
 				return hint.With(err, "--index selects an older snapshot; 'chronik snapshot list' shows them")
 			}
-			return printSnapshot(c.OutOrStdout(), &l, refs[0], m)
+			return printBackup(c.OutOrStdout(), &l, refs[0], m)
 		},
 	}
 	s.register(c)
@@ -70,12 +70,12 @@ func newSnapshotShow() *cobra.Command {
 	return c
 }
 
-func printSnapshot(w io.Writer, l *listing, r layout.Ref, m *layout.Manifest) error {
-	v := shownSnapshot{
+func printBackup(w io.Writer, l *listing, r layout.Ref, m *layout.Manifest) error {
+	v := shownBackup{
 		Object:         r.Object,
 		Cluster:        m.Cluster,
-		Group:          m.Name,
-		GroupID:        uint64(m.Group),
+		RaftGroup:      m.Name,
+		RaftGroupID:    uint64(m.RaftGroup),
 		Topic:          m.Topic,
 		TopicID:        m.TopicID,
 		Partition:      m.Partition,
@@ -98,7 +98,7 @@ func printSnapshot(w io.Writer, l *listing, r layout.Ref, m *layout.Manifest) er
 	rows := [][]string{
 		{"object", v.Object},
 		{"cluster", v.Cluster},
-		{"group", fmt.Sprintf("%s (%d)", v.Group, v.GroupID)},
+		{"group", fmt.Sprintf("%s (%d)", v.RaftGroup, v.RaftGroupID)},
 		{"index", fmt.Sprintf("%d, term %d", v.Index, v.Term)},
 		{"uploaded by", fmt.Sprintf("node %d, leader in term %d", v.Node, v.LeaderTerm)},
 		{"created", v.CreatedAt.Format(time.RFC3339)},

@@ -9,9 +9,9 @@ import (
 func TestTerminalShowsTheNewestSnapshots(t *testing.T) {
 	var rows []listedSnapshot
 	for group := range uint64(2) {
-		rows = append(rows, listedSnapshot{Where: "node 1", GroupID: group, Index: 1})
+		rows = append(rows, listedSnapshot{Where: "node 1", RaftGroupID: group, Index: 1})
 		for older := range 2 + 3*group {
-			rows = append(rows, listedSnapshot{Where: "object store", GroupID: group, Index: 9 - older})
+			rows = append(rows, listedSnapshot{Where: "object store", RaftGroupID: group, Index: 9 - older})
 		}
 	}
 	var note, shown strings.Builder

@@ -18,16 +18,16 @@ import (
 	"chronik/internal/storage/segment"
 )
 
-// verifiedSnapshot is a row of 'chronik snapshot verify'.
-type verifiedSnapshot struct {
-	Group   string `json:"group"`
-	GroupID uint64 `json:"group_id"`
-	Index   uint64 `json:"index"`
-	Bytes   int64  `json:"bytes"`
-	// ColdBytes is the size of the cold segments that the snapshot names.
-	ColdBytes int64    `json:"cold_bytes,omitempty"`
-	Good      bool     `json:"good"`
-	Errors    []string `json:"errors,omitempty"`
+// verifiedBackup is a row of 'chronik snapshot verify'.
+type verifiedBackup struct {
+	RaftGroup   string `json:"group"`
+	RaftGroupID uint64 `json:"group_id"`
+	Index       uint64 `json:"index"`
+	Bytes       int64  `json:"bytes"`
+	// RemoteBytes is the size of the remote segments that the snapshot names.
+	RemoteBytes int64    `json:"cold_bytes,omitempty"`
+	Good        bool     `json:"good"`
+	Errors      []string `json:"errors,omitempty"`
 }
 
 func newSnapshotVerify() *cobra.Command {
@@ -41,7 +41,7 @@ func newSnapshotVerify() *cobra.Command {
 			if all && index > 0 || index > 0 && len(args) == 0 {
 				return usagef("--index wants a group, and no --all")
 			}
-			rows, err := verifySnapshots(c.Context(), &s, args, index, all)
+			rows, err := verifyBackups(c.Context(), &s, args, index, all)
 			if err != nil {
 				return err
 			}
@@ -52,11 +52,12 @@ func newSnapshotVerify() *cobra.Command {
 				if !r.Good {
 					verdict = strings.Join(r.Errors, "; ")
 					bad = append(bad,
-						fmt.Errorf("%s at index %d: %s", cmp.Or(r.Group, fmt.Sprint(r.GroupID)), r.Index, verdict))
+						fmt.Errorf("%s at index %d: %s", cmp.Or(r.RaftGroup, fmt.Sprint(r.RaftGroupID)), r.Index,
+							verdict))
 				}
-				bytes := r.Bytes + r.ColdBytes
+				bytes := r.Bytes + r.RemoteBytes
 				text = append(text, []string{
-					orDash(r.Group), fmt.Sprint(r.GroupID), fmt.Sprint(r.Index), fmt.Sprint(bytes), verdict,
+					orDash(r.RaftGroup), fmt.Sprint(r.RaftGroupID), fmt.Sprint(r.Index), fmt.Sprint(bytes), verdict,
 				})
 			}
 			if err := l.print(c.OutOrStdout(), map[string]any{"snapshots": rows},
@@ -85,25 +86,25 @@ func newSnapshotVerify() *cobra.Command {
 	return c
 }
 
-func verifySnapshots(
+func verifyBackups(
 	ctx context.Context, s *archiveFlags, args []string, index uint64, all bool,
-) ([]verifiedSnapshot, error) {
+) ([]verifiedBackup, error) {
 	a, cl, err := s.open(ctx)
 	if err != nil {
 		return nil, err
 	}
-	ids, err := cl.Groups(ctx)
+	ids, err := cl.RaftGroups(ctx)
 	if len(args) > 0 && err == nil {
-		ids = make([]ident.GroupID, 1)
+		ids = make([]ident.RaftGroupID, 1)
 		ids[0], err = groupNamed(ctx, cl, args[0])
 	}
 	if err != nil {
 		return nil, err
 	}
-	rows := []verifiedSnapshot{}
+	rows := []verifiedBackup{}
 	for _, g := range ids {
 		refs, err := snapshotsOf(ctx, cl, g, index)
-		if errors.Is(err, layout.ErrNoSnapshot) && len(args) == 0 {
+		if errors.Is(err, layout.ErrNoBackup) && len(args) == 0 {
 			continue
 		}
 		if err != nil {
@@ -112,9 +113,9 @@ func verifySnapshots(
 		if !all {
 			refs = refs[:1]
 		}
-		cold := coldVerdicts{}
+		remote := remoteVerdicts{}
 		for _, r := range refs {
-			row, err := verifySnapshot(ctx, cl, r, cold)
+			row, err := verifyBackup(ctx, cl, r, remote)
 			if err != nil {
 				return nil, err
 			}
@@ -132,10 +133,10 @@ func verifySnapshots(
 // maxDamages limits the list of damaged chunks of a snapshot.
 const maxDamages = 10
 
-func verifySnapshot(
-	ctx context.Context, cl *layout.Cluster, r layout.Ref, cold coldVerdicts,
-) (verifiedSnapshot, error) {
-	row := verifiedSnapshot{GroupID: uint64(r.Group), Index: uint64(r.Index)}
+func verifyBackup(
+	ctx context.Context, cl *layout.Cluster, r layout.Ref, remote remoteVerdicts,
+) (verifiedBackup, error) {
+	row := verifiedBackup{RaftGroupID: uint64(r.RaftGroup), Index: uint64(r.Index)}
 	m, err := cl.Manifest(ctx, r)
 	if errors.Is(err, layout.ErrCorrupt) || errors.Is(err, layout.ErrIncomplete) {
 		row.Errors = []string{err.Error()}
@@ -144,7 +145,7 @@ func verifySnapshot(
 	if err != nil {
 		return row, err
 	}
-	row.Group, row.Bytes = m.Name, m.Bytes()
+	row.RaftGroup, row.Bytes = m.Name, m.Bytes()
 	v, err := cl.Verify(ctx, m, func(d layout.Damage) {
 		if len(row.Errors) < maxDamages {
 			row.Errors = append(row.Errors, d.Err.Error())
@@ -154,19 +155,19 @@ func verifySnapshot(
 		row.Errors = append(row.Errors, fmt.Sprintf("and %d more chunks", more))
 	}
 	if err == nil && v.Damaged == 0 && m.Kind == ident.KindPartition {
-		err = cold.verify(ctx, cl, m, &row)
+		err = remote.verify(ctx, cl, m, &row)
 	}
 	row.Good = len(row.Errors) == 0
 	return row, err
 }
 
-// coldVerdicts has the damage of each cold segment of a group that was read, by its folder; nil if it is good. Many
+// remoteVerdicts has the damage of each remote segment of a group that was read, by its folder; nil if it is good. Many
 // snapshots name the same segments.
-type coldVerdicts map[string]error
+type remoteVerdicts map[string]error
 
-// verify reads the cold segments of a partition's snapshot. It returns an error only if the store does not answer.
-func (known coldVerdicts) verify(
-	ctx context.Context, cl *layout.Cluster, m *layout.Manifest, row *verifiedSnapshot,
+// verify reads the remote segments of a partition's snapshot. It returns an error only if the store does not answer.
+func (known remoteVerdicts) verify(
+	ctx context.Context, cl *layout.Cluster, m *layout.Manifest, row *verifiedBackup,
 ) error {
 	blob, err := cl.State(ctx, m)
 	if err != nil {
@@ -177,16 +178,16 @@ func (known coldVerdicts) verify(
 		row.Errors = append(row.Errors, err.Error())
 	}
 	damaged := 0
-	for _, i := range slices.DeleteFunc(st.Segments, func(i segment.Info) bool { return !i.IsCold() }) {
+	for _, i := range slices.DeleteFunc(st.Segments, func(i segment.Info) bool { return !i.IsRemote() }) {
 		damage, ok := known[i.FolderName()]
 		if !ok {
-			damage = cl.VerifySegment(ctx, m.Group, i)
+			damage = cl.VerifySegment(ctx, m.RaftGroup, i)
 			if damage != nil && !errors.Is(damage, layout.ErrCorrupt) && !errors.Is(damage, layout.ErrIncomplete) {
 				return damage
 			}
 			known[i.FolderName()] = damage
 		}
-		row.ColdBytes += i.Size
+		row.RemoteBytes += i.Size
 		if damage == nil {
 			continue
 		}

@@ -21,10 +21,10 @@ func TestVerifyWithoutANode(t *testing.T) {
 			{
 				Topic: "t",
 				Partitions: []api.Partition{
-					{Group: "t-0", Replicas: []api.PartitionReplica{{Node: 1}, {Node: 2}, {Node: 3}}},
+					{RaftGroup: "t-0", Replicas: []api.PartitionReplica{{Node: 1}, {Node: 2}, {Node: 3}}},
 				},
 			},
-			{Topic: "u", Partitions: []api.Partition{{Group: "u-0", Replicas: []api.PartitionReplica{{Node: 1}}}}},
+			{Topic: "u", Partitions: []api.Partition{{RaftGroup: "u-0", Replicas: []api.PartitionReplica{{Node: 1}}}}},
 		},
 	}
 	missed := leaveOutAway(t.Context(), cl, []*api.Topic{cl.Topic("t")})
@@ -53,9 +53,9 @@ func TestStatusText(t *testing.T) {
 			Topic: "t",
 			Partitions: []api.Partition{
 				{
-					Group:    "t-0",
-					Leader:   2,
-					Replicas: []api.PartitionReplica{{ReplicaID: 1, Node: 1}, {ReplicaID: 2, Node: 2}},
+					RaftGroup: "t-0",
+					Leader:    2,
+					Replicas:  []api.PartitionReplica{{ReplicaID: 1, Node: 1}, {ReplicaID: 2, Node: 2}},
 				},
 			},
 		},
@@ -63,7 +63,8 @@ func TestStatusText(t *testing.T) {
 	answers := make([]health.Answer, 2)
 	for i := range answers {
 		r := api.Replica{
-			Group: "t-0", Topic: "t", ReplicaID: uint64(i + 1), Role: "leader", Term: uint64(i + 1), State: "running",
+			RaftGroup: "t-0", Topic: "t", ReplicaID: uint64(i + 1), Role: "leader",
+			Term: uint64(i + 1), State: "running",
 		}
 		answers[i].State = &api.State{Replicas: api.Replicas{Node: int32(i + 1), Replicas: []api.Replica{r}}}
 	}
@@ -91,10 +92,10 @@ func TestConfigCheckWarns(t *testing.T) {
 
 // TestRecoverySummary: the summary speaks of empty groups only if there are any.
 func TestRecoverySummary(t *testing.T) {
-	rep := &restore.Report{Groups: []restore.Group{{Group: "t-0", Outcome: restore.Kept}}}
+	rep := &restore.Report{RaftGroups: []restore.RaftGroup{{RaftGroup: "t-0", Outcome: restore.Kept}}}
 	var kept, lost bytes.Buffer
 	printGroups(&kept, &listing{}, rep)
-	rep.Groups = append(rep.Groups, restore.Group{Group: "t-1", Outcome: restore.Lost})
+	rep.RaftGroups = append(rep.RaftGroups, restore.RaftGroup{RaftGroup: "t-1", Outcome: restore.Lost})
 	printGroups(&lost, &listing{}, rep)
 	if strings.Contains(kept.String(), "empty") ||
 		!strings.Contains(lost.String(),

@@ -45,7 +45,7 @@ func printCompaction(w io.Writer, l *listing, v *health.View) error {
 			continue
 		}
 		if l.wide() || c.State == api.CompactionRunning || c.State == api.CompactionFailed {
-			rows = append(rows, append([]string{r.Group, fmt.Sprint(r.Node)}, compactionRow(c)...))
+			rows = append(rows, append([]string{r.RaftGroup, fmt.Sprint(r.Node)}, compactionRow(c)...))
 		}
 	}
 	if len(rows) == 0 {
@@ -72,7 +72,7 @@ func printNodes(w io.Writer, l *listing, v *health.View) error {
 		n := v.Cluster.Nodes[i]
 		row := []string{
 			fmt.Sprint(n.ID), h.State, orDash(h.Version), diskText(h.Disk), fmt.Sprint(h.Leaders),
-			fmt.Sprint(h.Replicas), orDash(n.Kafka), orDash(n.Admin), orDash(n.Rack), n.Store,
+			fmt.Sprint(h.Replicas), orDash(n.Kafka), orDash(n.Admin), orDash(n.Rack), n.DirectoryID,
 		}
 		if h.State == api.NodeUnreachable || h.State == api.NodeUnknown {
 			row[4], row[5] = "-", "-"
@@ -106,7 +106,7 @@ func printTransfers(w io.Writer, all []api.Transfer) error {
 	var rows [][]string
 	for _, t := range all {
 		rows = append(rows, []string{
-			t.Group, fmt.Sprint(t.Source), fmt.Sprint(t.Target), t.State, size(int64(t.BytesDone)),
+			t.RaftGroup, fmt.Sprint(t.Source), fmt.Sprint(t.Target), t.State, size(int64(t.BytesDone)),
 			size(int64(t.BytesTotal)), size(int64(t.BytesReused)),
 			size(int64(t.BytesPerSecond)) + "/s", timeLeft(t), fmt.Sprint(t.Attempts),
 		})
@@ -126,13 +126,15 @@ func printWithoutQuorum(w io.Writer, v *health.View) error {
 		for _, m := range f.Missing {
 			if m.State == "replaced" {
 				why = append(why,
-					fmt.Sprintf("node %d: another disk (store %.8s, it was %.8s)", m.Node, m.CurrentStore, m.Store))
+					fmt.Sprintf("node %d: another disk (store %.8s, it was %.8s)", m.Node,
+						m.CurrentDirectoryID, m.DirectoryID))
 			} else {
-				why = append(why, fmt.Sprintf("node %d: %s (store %.8s)", m.Node, m.State, m.Store))
+				why = append(why, fmt.Sprintf("node %d: %s (store %.8s)", m.Node, m.State, m.DirectoryID))
 			}
 		}
 		rows = append(rows, []string{
-			f.Group, fmt.Sprintf("%d of %d", f.Present, f.Voters), strconv.FormatBool(f.Lost), strings.Join(why, ", "),
+			f.RaftGroup, fmt.Sprintf("%d of %d", f.Present, f.Voters), strconv.FormatBool(f.Lost),
+			strings.Join(why, ", "),
 		})
 	}
 	err := table(w, []string{"WITHOUT A MAJORITY", "PRESENT", "LOST", "MISSING"}, rows)
@@ -148,7 +150,8 @@ func printMoves(w io.Writer, moves []api.MoveProgress) error {
 	var rows [][]string
 	for _, m := range moves {
 		rows = append(rows, []string{
-			m.Group, nodeList(m.From), nodeList(m.To), m.State, size(m.BytesDone), size(m.BytesTotal), orDash(m.Reason),
+			m.RaftGroup, nodeList(m.From), nodeList(m.To), m.State, size(m.BytesDone),
+			size(m.BytesTotal), orDash(m.Reason),
 			m.WaitsFor,
 		})
 	}
@@ -166,9 +169,9 @@ func printReplicas(w io.Writer, v *health.View) error {
 	})
 	commits, terms := map[string]uint64{}, map[string]uint64{}
 	for _, r := range v.Replicas {
-		commits[r.Group] = max(commits[r.Group], r.CommitIndex)
+		commits[r.RaftGroup] = max(commits[r.RaftGroup], r.CommitIndex)
 		if r.Role == "leader" {
-			terms[r.Group] = max(terms[r.Group], r.Term)
+			terms[r.RaftGroup] = max(terms[r.RaftGroup], r.Term)
 		}
 	}
 	header := []string{
@@ -178,17 +181,18 @@ func printReplicas(w io.Writer, v *health.View) error {
 	var rows [][]string
 	for _, r := range v.Replicas {
 		// If the leader does not answer, the highest commit index of the other replicas is the best estimate.
-		lag, match, lagBytes := commits[r.Group]-min(commits[r.Group], r.AppliedIndex), "-", "-"
+		lag, match, lagBytes := commits[r.RaftGroup]-min(commits[r.RaftGroup], r.AppliedIndex), "-", "-"
 		if p := r.Progress; p != nil {
 			lag, match, lagBytes = p.LagEntries, fmt.Sprint(p.MatchIndex), fmt.Sprint(p.LagBytes)
 		}
 		role := r.Role
-		if role == "leader" && r.Term < terms[r.Group] {
+		if role == "leader" && r.Term < terms[r.RaftGroup] {
 			role = "old leader" // it does not know its successor yet, and commits nothing
 		}
 		row := []string{
-			r.Group, fmt.Sprint(r.Node), role, r.State, fmt.Sprint(r.Term), fmt.Sprint(r.AppliedIndex), fmt.Sprint(lag),
-			fmt.Sprint(r.SnapshotIndex),
+			r.RaftGroup, fmt.Sprint(r.Node), role, r.State, fmt.Sprint(r.Term),
+			fmt.Sprint(r.AppliedIndex), fmt.Sprint(lag),
+			fmt.Sprint(r.CheckpointIndex),
 			fmt.Sprint(r.LogStartOffset), fmt.Sprint(r.HighWatermark), transferText(r.Transfer),
 			fmt.Sprint(r.ReplicaID), fmt.Sprint(r.FirstIndex), fmt.Sprint(r.LastIndex), fmt.Sprint(r.CommitIndex),
 			fmt.Sprint(r.SnapshotsInstalled), fmt.Sprint(r.SnapshotBytesReceived), fmt.Sprint(r.SnapshotBytesReused),

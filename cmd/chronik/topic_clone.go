@@ -121,7 +121,8 @@ func (f *cloneFlags) rewriteCompacted(
 	}}
 	for _, p := range got.Partitions {
 		if p.Index != 0 {
-			t.Parts = append(t.Parts, layout.Info{Group: ident.GroupID(p.GroupID), Index: ident.Index(p.Index)})
+			t.Parts = append(t.Parts,
+				layout.Info{RaftGroup: ident.RaftGroupID(p.RaftGroupID), Index: ident.Index(p.Index)})
 		}
 	}
 	k := &copier{b: b, to: got.Topic, source: got, dry: f.dry}
@@ -130,7 +131,7 @@ func (f *cloneFlags) rewriteCompacted(
 		k.again = "delete " + got.Topic + ", and run the command again"
 	}
 	err = k.copyTopic(c, from, t, func(ctx context.Context, p layout.Info) (*layout.Manifest, error) {
-		m, err := from.SnapshotOf(ctx, p.Group, p.Index)
+		m, err := from.BackupOf(ctx, p.RaftGroup, p.Index)
 		if err != nil {
 			return nil, needsStore(err)
 		}
@@ -139,7 +140,7 @@ func (f *cloneFlags) rewriteCompacted(
 	if err != nil {
 		return err
 	}
-	got.Records, got.Copied = k.total, !f.dry
+	got.Records, got.SegmentsCopied = k.total, !f.dry
 	fmt.Fprintln(w, got.Source, "is compacted, so its records are written anew: from offset 0, without the offsets "+
 		"of groups")
 	k.summary(w, t, either(action == "clone", "cloned", "restored"))
@@ -176,7 +177,7 @@ func printCloned(w io.Writer, got *api.Cloned, now time.Time) {
 	switch {
 	case got.ID == "":
 		fmt.Fprintf(w, "dry run: topic %s is not created\n", got.Topic)
-	case got.Copied:
+	case got.SegmentsCopied:
 		fmt.Fprintf(w, "created topic %s and copied its %s\n", got.Topic, size(got.Bytes))
 	default:
 		fmt.Fprintf(w, "created topic %s, which can be used now; the nodes copy its %s, and "+

@@ -36,7 +36,7 @@ func newTopicDelete(b *bootstrap) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				addColdBytes(ctx, b, topics)
+				addRemoteBytes(ctx, b, topics)
 				return listDoomed(c.ErrOrStderr(), topics)
 			})
 			if err != nil {
@@ -66,29 +66,29 @@ func newTopicDelete(b *bootstrap) *cobra.Command {
 	return c
 }
 
-// addColdBytes asks for the unknown sizes of cold records. They stay unknown if no admin address answers.
-func addColdBytes(ctx context.Context, b *bootstrap, topics []operate.Measured) {
+// addRemoteBytes asks for the unknown sizes of remote records. They stay unknown if no admin address answers.
+func addRemoteBytes(ctx context.Context, b *bootstrap, topics []operate.Measured) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for _, measured := range topics {
 		t := measured.Row
-		if t.ColdBytes >= 0 {
+		if t.RemoteBytes >= 0 {
 			continue
 		}
 		if s, err := storageOf(ctx, b, t.Topic); err == nil && len(s.Partitions) == t.Partitions {
-			t.ColdBytes = s.ColdBytes
+			t.RemoteBytes = s.RemoteBytes
 		}
 	}
 }
 
-// listDoomed prints the sizes of topics that will be deleted, with their cold records.
+// listDoomed prints the sizes of topics that will be deleted, with their remote records.
 func listDoomed(w io.Writer, topics []operate.Measured) error {
 	var rows [][]string
 	for _, measured := range topics {
 		t := measured.Row
 		rows = append(rows, []string{
 			t.Topic, fmt.Sprint(t.Partitions), either(t.Records < 0, "unknown", fmt.Sprint(t.Records)),
-			either(min(t.SizeBytes, t.ColdBytes) < 0, "unknown", fmt.Sprint(t.SizeBytes+t.ColdBytes)),
+			either(min(t.SizeBytes, t.RemoteBytes) < 0, "unknown", fmt.Sprint(t.SizeBytes+t.RemoteBytes)),
 		})
 	}
 	return table(w, []string{"TOPIC", "PARTITIONS", "RECORDS", "BYTES"}, rows)

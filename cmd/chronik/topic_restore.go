@@ -52,7 +52,7 @@ func newTopicRestore(b *bootstrap) *cobra.Command {
 			if !c.Flags().Changed("at") && !oldName {
 				return f.rewrite(c, b, args)
 			}
-			at, err := f.moment(c, args)
+			at, err := f.restorePoint(c, args)
 			if err != nil {
 				return err
 			}
@@ -68,22 +68,22 @@ func newTopicRestore(b *bootstrap) *cobra.Command {
 	return c
 }
 
-// moment checks the flags of a restore that the nodes carry out. It returns the parameter at of its route.
-func (f *topicRestore) moment(c *cobra.Command, args []string) (string, error) {
+// restorePoint checks the flags of a restore that the nodes carry out. It returns the parameter at of its route.
+func (f *topicRestore) restorePoint(c *cobra.Command, args []string) (string, error) {
 	switch {
 	case len(args) == 0:
 		return "", usagef("--at needs a topic; 'chronik topic restore' without --at lists them")
 	case f.store.from != "":
 		return "", usagef("--from needs --as and excludes --at: the nodes restore offsets only from their own object " +
 			"store, in which --cluster chooses another cluster")
-	case !c.Flags().Changed("at") || f.at == api.LastMoment:
-		return api.LastMoment, nil
+	case !c.Flags().Changed("at") || f.at == api.LastRestorePoint:
+		return api.LastRestorePoint, nil
 	}
-	at, err := momentOfAt(f.at, time.Now())
+	at, err := restorePointOfAt(f.at, time.Now())
 	if err != nil {
 		return "", usagef("%w, or last", err)
 	}
-	return layout.MomentText(at), nil
+	return layout.RestorePointText(at), nil
 }
 
 // rewrite lists the topics in the object store, or writes the records of one into a new topic.
@@ -124,7 +124,7 @@ func (f *topicRestore) writeAnew(
 	}
 	k := &copier{b: b, to: f.as, source: &source, dry: f.dry, again: "run the command again: it continues"}
 	err = k.copyTopic(c, from, t, func(ctx context.Context, p layout.Info) (*layout.Manifest, error) {
-		return from.NewestComplete(ctx, p.Group)
+		return from.NewestComplete(ctx, p.RaftGroup)
 	})
 	if err != nil {
 		return err

@@ -57,7 +57,7 @@ func printStorage(w io.Writer, s *api.TopicStorage) error {
 		return nil
 	}
 	fmt.Fprintln(w)
-	if s.Tiered || s.ColdBytes > 0 {
+	if s.Tiered || s.RemoteBytes > 0 {
 		if err := printPartitionStorage(w, s.Partitions); err != nil {
 			return err
 		}
@@ -68,13 +68,14 @@ func printStorage(w io.Writer, s *api.TopicStorage) error {
 	if s.StaysLocal != "" {
 		fmt.Fprintf(w, "nothing is to upload: %s\n", s.StaysLocal)
 	}
-	fmt.Fprintf(w, "only in the object store: %s, %s a month at list prices, without backups\n", size(s.ColdBytes),
+	fmt.Fprintf(w, "only in the object store: %s, %s a month at list prices, without backups\n", size(s.RemoteBytes),
 		dollars(s.MonthlyDollars))
 	fmt.Fprintf(w, "requests since the nodes started: %d (%d get, %d put, %d copy, %d list, %d delete), %s\n",
 		n.Requests(), n.Get, n.Put, n.Copy, n.List, n.Delete, dollars(s.RequestDollars))
 	if o := s.Origin; o != nil {
 		source := cmp.Or(o.Topic, fmt.Sprintf("topic %s of cluster %s", o.TopicID, o.ClusterID))
-		fmt.Fprintf(w, "unfinished copy of %s as of %s: %s left\n", source, momentText(o.At), size(s.CopyLeftBytes))
+		fmt.Fprintf(w, "unfinished copy of %s as of %s: %s left\n", source, restorePointText(o.At),
+			size(s.CloneLeftBytes))
 	}
 	if len(s.Silent) > 0 {
 		fmt.Fprintf(w, "these figures lack the nodes that do not answer: %s\n", nodeList(s.Silent))
@@ -85,11 +86,11 @@ func printStorage(w io.Writer, s *api.TopicStorage) error {
 func printPartitionStorage(w io.Writer, all []api.PartitionStorage) error {
 	var rows [][]string
 	for _, p := range all {
-		waiting, copying := cmp.Or(p.Waiting, &api.Waiting{}), cmp.Or(p.Copying, &api.Copying{})
-		problem := strings.ReplaceAll(cmp.Or(p.Lost, p.Stalled, copying.Problem, waiting.Problem), "\n", " ")
+		waiting, cloning := cmp.Or(p.Waiting, &api.Waiting{}), cmp.Or(p.Cloning, &api.CloneProgress{})
+		problem := strings.ReplaceAll(cmp.Or(p.Lost, p.Stalled, cloning.Problem, waiting.Problem), "\n", " ")
 		rows = append(rows, []string{
-			fmt.Sprint(p.Partition), fmt.Sprint(p.LocalStartOffset), size(p.DiskBytes), size(p.ColdBytes),
-			size(waiting.Bytes), size(copying.LeftBytes), orDash(problem),
+			fmt.Sprint(p.Partition), fmt.Sprint(p.LocalStartOffset), size(p.DiskBytes), size(p.RemoteBytes),
+			size(waiting.Bytes), size(cloning.LeftBytes), orDash(problem),
 		})
 	}
 	header := []string{"PARTITION", "LOCAL START", "ON DISK", "IN STORE", "TO UPLOAD", "TO COPY", "PROBLEM"}

@@ -50,8 +50,8 @@ func (o *operator) Allows(c *acl.Client) error {
 type action struct {
 	verb string
 	// possible reports whether the action suits a Copy, also if it has had its effect already.
-	possible func(*metadata.Copy) bool
-	edit     func(*metadata.Copy)
+	possible func(*metadata.Mirroring) bool
+	edit     func(*metadata.Mirroring)
 }
 
 // choose returns the topics of an action. If it does not suit a named one, the error is for all.
@@ -66,11 +66,11 @@ func (o *operator) choose(ctx context.Context, name string, req api.MirrorAction
 	names := []string{}
 	for _, t := range topics {
 		switch {
-		case a.possible(t.Copy):
+		case a.possible(t.Mirroring):
 			names = append(names, t.Name)
 		case !req.All:
 			return nil, conflict("'chronik mirror status "+name+" "+t.Name+"' shows its state",
-				"cannot %s topic %s: it is %s", a.verb, t.Name, stateOf(t.Copy, true))
+				"cannot %s topic %s: it is %s", a.verb, t.Name, stateOf(t.Mirroring, true))
 		}
 	}
 	return names, nil
@@ -83,9 +83,9 @@ func (o *operator) act(
 	if err != nil || req.DryRun {
 		return api.MirrorChanged{Topics: names, DryRun: req.DryRun}, err
 	}
-	changed, err := o.opt.change(ctx, name, names, func(t *metadata.Topic, c *metadata.CopyChange) bool {
-		a.edit(&c.Copy)
-		return a.possible(t.Copy)
+	changed, err := o.opt.change(ctx, name, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
+		a.edit(&c.Mirroring)
+		return a.possible(t.Mirroring)
 	})
 	if len(changed) > 0 {
 		o.opt.Log.Info("mirror changed", "mirror", name, "action", a.verb, "topics", list(changed))
@@ -93,26 +93,26 @@ func (o *operator) act(
 	return api.MirrorChanged{Topics: orEmpty(changed)}, forOperator(err)
 }
 
-// beforeSwitch reports whether no partition of the topic can have taken writes of clients.
-func beforeSwitch(c *metadata.Copy) bool { return c.Live() && c.State != metadata.Switching }
+// beforeCutover reports whether no partition of the topic can have taken writes of clients.
+func beforeCutover(c *metadata.Mirroring) bool { return c.Live() && c.State != metadata.CuttingOver }
 
 // Pause stops the copy of topics until Resume.
 func (o *operator) Pause(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
-	return o.act(ctx, name, req, action{"pause", beforeSwitch, func(c *metadata.Copy) {
+	return o.act(ctx, name, req, action{"pause", beforeCutover, func(c *metadata.Mirroring) {
 		c.State, c.Promotion = metadata.Paused, metadata.Promotion{}
 	}})
 }
 
-// Resume lets paused and stopped topics go on, and cancels promotions that have not switched a partition yet.
+// Resume lets paused and stopped topics go on, and cancels promotions that have not cut over a partition yet.
 func (o *operator) Resume(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
 	var warnings []string
-	done, err := o.act(ctx, name, req, action{"resume", (*metadata.Copy).Live, func(c *metadata.Copy) {
+	done, err := o.act(ctx, name, req, action{"resume", (*metadata.Mirroring).Live, func(c *metadata.Mirroring) {
 		if c.Stopped.Reason == tooOld && !req.All { // the operator has accepted the risk for this topic
-			c.InStepAt = o.opt.Wall().UnixMilli()
+			c.CaughtUpAt = o.opt.Wall().UnixMilli()
 			warnings = []string{"keys that the source has deleted may stay here; 'chronik mirror verify' finds them"}
 		}
 		c.Stopped = metadata.Stop{}
-		if c.State != metadata.Switching {
+		if c.State != metadata.CuttingOver {
 			c.State, c.Promotion = metadata.Following, metadata.Promotion{}
 		}
 	}})
@@ -120,9 +120,9 @@ func (o *operator) Resume(ctx context.Context, name string, req api.MirrorAction
 	return done, err
 }
 
-// Promote begins the switch of topics. The manager does the rest.
+// Promote begins the cutover of topics. The manager does the rest.
 func (o *operator) Promote(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
-	possible := func(c *metadata.Copy) bool { return copies(c) || c.State == metadata.Promoted }
+	possible := func(c *metadata.Mirroring) bool { return isFetching(c) || c.State == metadata.Promoted }
 	names, err := o.choose(ctx, name, req, action{verb: "promote", possible: possible})
 	if err != nil {
 		return api.MirrorChanged{}, err
@@ -134,7 +134,7 @@ func (o *operator) Promote(ctx context.Context, name string, req api.MirrorActio
 	if req.DryRun {
 		warnings = append(warnings, o.warnOfObstacles(ctx, name, names, req.AbortOpen)...)
 	}
-	done, err := o.act(ctx, name, req, action{"promote", possible, func(c *metadata.Copy) {
+	done, err := o.act(ctx, name, req, action{"promote", possible, func(c *metadata.Mirroring) {
 		if c.State == metadata.Following {
 			c.State = metadata.Promoting
 		}
@@ -148,7 +148,7 @@ func (o *operator) Promote(ctx context.Context, name string, req api.MirrorActio
 		img := o.opt.Metadata.Image()
 		promoted := func(name string) bool {
 			t := img.Topic(name)
-			return t != nil && t.Copy != nil && t.Copy.State == metadata.Promoted
+			return t != nil && t.Mirroring != nil && t.Mirroring.State == metadata.Promoted
 		}
 		done.AlreadyPromoted = only(done.Topics, promoted)
 		done.Topics = slices.DeleteFunc(done.Topics, promoted)
@@ -158,13 +158,13 @@ func (o *operator) Promote(ctx context.Context, name string, req api.MirrorActio
 
 // Failover makes topics ordinary ones at once, with the records that they have.
 func (o *operator) Failover(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
-	possible := func(c *metadata.Copy) bool { return c.State != metadata.Promoted }
+	possible := func(c *metadata.Mirroring) bool { return c.State != metadata.Promoted }
 	names, err := o.choose(ctx, name, req, action{verb: "fail over", possible: possible})
 	if err != nil {
 		return api.MirrorChanged{}, err
 	}
 	warnings := o.warnOfFailover(ctx, name, names)
-	done, err := o.act(ctx, name, req, action{"fail over", possible, func(c *metadata.Copy) {
+	done, err := o.act(ctx, name, req, action{"fail over", possible, func(c *metadata.Mirroring) {
 		c.State, c.Promotion, c.Stopped = metadata.FailedOver, metadata.Promotion{}, metadata.Stop{}
 	}})
 	if err == nil {
@@ -175,8 +175,8 @@ func (o *operator) Failover(ctx context.Context, name string, req api.MirrorActi
 
 // Recopy deletes the copies of topics and begins new ones. With All, these are the stopped topics.
 func (o *operator) Recopy(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
-	names, err := o.choose(ctx, name, req, action{verb: "recopy", possible: func(c *metadata.Copy) bool {
-		return beforeSwitch(c) && (!req.All || c.Stopped.Reason != "")
+	names, err := o.choose(ctx, name, req, action{verb: "recopy", possible: func(c *metadata.Mirroring) bool {
+		return beforeCutover(c) && (!req.All || c.Stopped.Reason != "")
 	}})
 	if err != nil || len(names) == 0 {
 		return api.MirrorChanged{Topics: names, DryRun: req.DryRun}, err
@@ -186,7 +186,7 @@ func (o *operator) Recopy(ctx context.Context, name string, req api.MirrorAction
 		return api.MirrorChanged{}, forOperator(errStarting)
 	}
 	s := &survey{opt: o.opt, src: l.src, mirror: l.settings(), img: img, replaces: func(t *metadata.Topic) bool {
-		return beforeSwitch(t.Copy) && t.Copy.Mirror == name
+		return beforeCutover(t.Mirroring) && t.Mirroring.Mirror == name
 	}}
 	layout, err := l.src.Layout(ctx, names)
 	if err == nil {
@@ -213,9 +213,9 @@ func (o *operator) Recopy(ctx context.Context, name string, req api.MirrorAction
 	return done, forOperator(err)
 }
 
-// Delete deletes a mirror. The result has the topics that have not switched before: they do so now, as in a failover.
+// Delete deletes a mirror. The result has the topics that have not cut over before: they do so now, as in a failover.
 func (o *operator) Delete(ctx context.Context, name string, dry bool) (api.MirrorChanged, error) {
-	live, err := o.choose(ctx, name, api.MirrorAction{All: true}, action{possible: (*metadata.Copy).Live})
+	live, err := o.choose(ctx, name, api.MirrorAction{All: true}, action{possible: (*metadata.Mirroring).Live})
 	if err != nil {
 		return api.MirrorChanged{}, err
 	}
@@ -243,7 +243,7 @@ const activeWithin = time.Hour
 func (o *operator) serveOldProducers(context.Context, transport.PeerInfo, struct{}) (topics []string, _ error) {
 	img := o.opt.Metadata.Image()
 	for _, p := range o.opt.Partitions.Led() {
-		mp := img.Partition(p.Group)
+		mp := img.Partition(p.RaftGroup)
 		if mp == nil || mp.FirstTerm != 0 {
 			continue
 		}

@@ -22,7 +22,7 @@ import (
 // promises has the leaderships in which a consumer was allowed to stay ahead of the copy.
 type promises struct {
 	mu sync.Mutex
-	of map[ident.GroupID]promise
+	of map[ident.RaftGroupID]promise
 }
 
 type promise struct {
@@ -31,7 +31,7 @@ type promise struct {
 }
 
 // update changes the entry of a leadership and returns it.
-func (p *promises) update(group ident.GroupID, term int32, change func(*promise)) promise {
+func (p *promises) update(group ident.RaftGroupID, term int32, change func(*promise)) promise {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	one := p.of[group]
@@ -43,19 +43,19 @@ func (p *promises) update(group ident.GroupID, term int32, change func(*promise)
 	}
 	change(&one)
 	if p.of == nil {
-		p.of = map[ident.GroupID]promise{}
+		p.of = map[ident.RaftGroupID]promise{}
 	}
 	p.of[group] = one
 	return one
 }
 
 // make notes a promise. It returns false if the mirror is about to end.
-func (p *promises) make(group ident.GroupID, term int32) bool {
+func (p *promises) make(group ident.RaftGroupID, term int32) bool {
 	return !p.update(group, term, func(one *promise) { one.made = one.made || !one.closed }).closed
 }
 
 // close allows no further promise in a leadership. It reports whether one was made.
-func (p *promises) close(group ident.GroupID, term int32) bool {
+func (p *promises) close(group ident.RaftGroupID, term int32) bool {
 	return p.update(group, term, func(one *promise) { one.closed = true }).made
 }
 
@@ -64,7 +64,7 @@ func (p *promises) keepOnly(img *metadata.Image) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for group := range p.of {
-		if img.Partition(group) == nil && group < img.NextGroup {
+		if img.Partition(group) == nil && group < img.NextRaftGroup {
 			delete(p.of, group)
 		}
 	}
@@ -75,12 +75,12 @@ func (m *Mirrors) promise(mp *metadata.Partition) (*link, bool) {
 	if mp == nil {
 		return nil, false
 	}
-	t, p := m.opt.Metadata.Image().Topic(mp.Topic), m.opt.Partitions.Get(mp.Group)
-	if t == nil || p == nil || !t.Copy.Live() {
+	t, p := m.opt.Metadata.Image().Topic(mp.Topic), m.opt.Partitions.Get(mp.RaftGroup)
+	if t == nil || p == nil || !t.Mirroring.Live() {
 		return nil, false
 	}
 	_, term := p.Leader()
-	return m.link(t.Copy.Mirror), m.promises.make(mp.Group, term)
+	return m.link(t.Mirroring.Mirror), m.promises.make(mp.RaftGroup, term)
 }
 
 // maxDoubts bounds the offsets of a partition about which the source is asked.
@@ -127,12 +127,12 @@ func (m *Mirrors) Ahead(mp *metadata.Partition, offset int64) (bool, error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	f := l.followers[mp.Group]
+	f := l.partitions[mp.RaftGroup]
 	if f == nil || offset <= f.end {
 		return true, nil
 	}
 	// An old answer of the source was one for another consumer.
-	return !f.ahead.refuted(offset) || time.Since(latest(f.heardAt, f.ahead.at)) > inStepWithin, nil
+	return !f.ahead.refuted(offset) || time.Since(latest(f.heardAt, f.ahead.at)) > caughtUpWithin, nil
 }
 
 const (
@@ -146,7 +146,7 @@ const (
 func (m *Mirrors) EpochEnds(ctx context.Context, all []*partition.EpochEnd) {
 	byLink := map[*link][]*partition.EpochEnd{}
 	for _, e := range all {
-		l, ok := m.promise(m.opt.Metadata.Image().Partition(e.Group))
+		l, ok := m.promise(m.opt.Metadata.Image().Partition(e.RaftGroup))
 		if !ok {
 			e.Err = kerr.NotLeaderForPartition
 			continue
@@ -171,7 +171,7 @@ func (l *link) askEpochs(ctx context.Context, all []*partition.EpochEnd) {
 	var of []*partition.EpochEnd
 	l.mu.Lock()
 	for _, e := range all {
-		if f := l.followers[e.Group]; f != nil && f.fetcher != nil && f.fetcher.failure.err == nil && f.sameLog {
+		if f := l.partitions[e.RaftGroup]; f != nil && f.fetcher != nil && f.fetcher.failure.err == nil && f.sameLog {
 			asks, epochs, of = append(asks, f.ask()), append(epochs, e.Asked), append(of, e)
 		}
 	}

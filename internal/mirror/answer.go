@@ -29,8 +29,8 @@ type marks struct {
 	rate    meter // of offsets
 }
 
-func (m *marks) inStep(now time.Time) bool {
-	return !m.reachedAt.IsZero() && now.Sub(m.reachedAt) <= inStepWithin
+func (m *marks) caughtUp(now time.Time) bool {
+	return !m.reachedAt.IsZero() && now.Sub(m.reachedAt) <= caughtUpWithin
 }
 
 // reach notes that all offsets before next are proposed.
@@ -56,12 +56,12 @@ type heard struct {
 
 // proposal is an answer on its way to the partition.
 type proposal struct {
-	f *follower
+	f *fetchedPartition
 	partition.Fetched
 }
 
 // answered checks an answer. If it returns a proposal, the caller must propose it, without the lock.
-func (f *follower) answered(a *source.Answer, h heard) (proposal, bool) {
+func (f *fetchedPartition) answered(a *source.Answer, h heard) (proposal, bool) {
 	switch {
 	case errors.Is(a.Err, kerr.OffsetOutOfRange):
 		f.outOfRange, f.sameLog = true, false // a topic without an id may be another one, and grow past this offset
@@ -81,7 +81,7 @@ func (f *follower) answered(a *source.Answer, h heard) (proposal, bool) {
 		return proposal{}, false
 	}
 	p := proposal{f, partition.Fetched{From: f.next, Start: start, Batches: a.Batches}}
-	p.InStep = f.inStep(h.asked) || f.topic.Copy.Complete
+	p.CaughtUp = f.caughtUp(h.asked) || f.topic.Mirroring.Complete
 	metAt := h.asked
 	switch from := f.ask().Offset; {
 	case h.full && len(a.Batches) > 0: // the source's log start may free space
@@ -114,10 +114,10 @@ func (f *follower) answered(a *source.Answer, h heard) (proposal, bool) {
 func longerWait(last time.Duration) time.Duration { return min(2*max(last, fetchWait), slowWait) }
 
 // empty reports whether the copy has no records, or will lose them all when it follows the source's log start.
-func (f *follower) empty() bool { return max(f.p.LogStartOffset(), f.start) >= f.next }
+func (f *fetchedPartition) empty() bool { return max(f.p.LogStartOffset(), f.start) >= f.next }
 
 // advance notes that the log will end at next.
-func (f *follower) advance(next int64) {
+func (f *fetchedPartition) advance(next int64) {
 	f.rate.add(max(0, next-max(f.next, f.start)))
 	if next > f.next {
 		f.movedAt = time.Now()
@@ -128,7 +128,7 @@ func (f *follower) advance(next int64) {
 	f.next = next
 	was := f.fetcher != nil && !f.fetcher.behind
 	f.reach(next)
-	if was != f.inStep(time.Now()) {
+	if was != f.caughtUp(time.Now()) {
 		f.steer()
 	}
 }
@@ -167,11 +167,11 @@ func tombstoneTime(retentionMs int64) time.Duration {
 
 // mayCrossGap reports whether the records that the source has removed can have been of no use here (rule M6). They were
 // missing at the time metAt.
-func (f *follower) mayCrossGap(h heard, metAt time.Time) bool {
+func (f *fetchedPartition) mayCrossGap(h heard, metAt time.Time) bool {
 	if f.empty() {
 		return true // no key and no open transaction of the copy stays
 	}
-	behind := f.link.opt.Wall().Sub(time.UnixMilli(f.topic.Copy.InStepAt))
+	behind := f.link.opt.Wall().Sub(time.UnixMilli(f.topic.Mirroring.CaughtUpAt))
 	if safe := latest(f.reachedAt, f.emptyAt); !safe.IsZero() {
 		behind = min(behind, time.Since(safe))
 	}
@@ -251,7 +251,7 @@ func (p *proposal) proposePart() (next int64, err error) {
 }
 
 // settle takes the result of a proposal.
-func (f *follower) settle(err error) {
+func (f *fetchedPartition) settle(err error) {
 	f.pending--
 	switch {
 	case errors.Is(err, partition.ErrSourceEpoch):
@@ -302,7 +302,7 @@ func (g *gapSearch) stalled(h heard, compacted bool) (end int64, metAt time.Time
 func (g *gapSearch) due(now time.Time) bool { return !g.probeAt.IsZero() && !now.Before(g.probeAt) }
 
 // probed takes the answer of a fetch for this partition alone.
-func (f *follower) probed(a *source.Answer, throttled bool) {
+func (f *fetchedPartition) probed(a *source.Answer, throttled bool) {
 	g, now := &f.gap, time.Now()
 	if !a.Known || throttled || len(a.Batches) > 0 || a.High <= f.ask().Offset {
 		*g = gapSearch{}

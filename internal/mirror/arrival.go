@@ -77,7 +77,7 @@ func (m *Mirrors) mayJoin(ctx context.Context, mirror *metadata.Mirror, id strin
 		return l.groups.mayJoin(ctx, id, topics)
 	}
 	copied := func(t *metadata.Topic) bool { return slices.Contains(topics, t.Name) }
-	return !slices.ContainsFunc(m.opt.Metadata.Image().Copies(mirror.Name), copied) // its link starts in a moment
+	return !slices.ContainsFunc(m.opt.Metadata.Image().MirroredTopics(mirror.Name), copied) // its link starts soon
 }
 
 // mayJoin reports whether a consumer with this subscription may join now. It stores the source's last offsets first.
@@ -90,7 +90,7 @@ func (g *groups) mayJoin(ctx context.Context, id string, subscribed []string) bo
 		}
 	}
 	subscribed = slices.DeleteFunc(slices.Clone(subscribed), func(topic string) bool {
-		c := g.copyOf(img, topic)
+		c := g.mirroringOf(img, topic)
 		return c == nil || c.State == metadata.FailedOver
 	})
 	if len(subscribed) > 0 && p.Silent && len(p.Offsets) == 0 {
@@ -98,7 +98,7 @@ func (g *groups) mayJoin(ctx context.Context, id string, subscribed []string) bo
 	}
 	if p.Here {
 		g.noteBlindStart(p, subscribed, true)
-		subscribed = slices.DeleteFunc(subscribed, func(topic string) bool { return !g.copyOf(img, topic).Live() })
+		subscribed = slices.DeleteFunc(subscribed, func(topic string) bool { return !g.mirroringOf(img, topic).Live() })
 	}
 	switch {
 	case len(subscribed) == 0 || p.Members > 0:
@@ -139,7 +139,7 @@ func (g *groups) arrive(ctx context.Context, id string, subscribed []string) str
 		overdue = time.Since(n.since).Milliseconds() >= l.settings().GroupWaitMs
 		g.saw(id, n, there)
 	})
-	live := slices.ContainsFunc(subscribed, func(topic string) bool { return g.copyOf(img, topic).Live() })
+	live := slices.ContainsFunc(subscribed, func(topic string) bool { return g.mirroringOf(img, topic).Live() })
 	sourceRuns := live && !p.stranger || kerr.IsRetriable(there.Err) // such an error comes from one of its brokers
 	needsAnswer := sourceRuns && !p.Here && !overdue
 	switch {
@@ -172,7 +172,7 @@ func (g *groups) arrive(ctx context.Context, id string, subscribed []string) str
 // lacking returns a partition that has an offset in the source, and is so new that the copy does not have it.
 func (g *groups) lacking(img *metadata.Image, there look, subscribed []string) (source.Key, bool) {
 	for key := range there.Offsets {
-		copied := slices.Contains(subscribed, key.Topic) && copies(g.copyOf(img, key.Topic))
+		copied := slices.Contains(subscribed, key.Topic) && isFetching(g.mirroringOf(img, key.Topic))
 		if copied && img.TopicPartition(key.Topic, key.Partition) == nil {
 			return key, true
 		}
@@ -193,12 +193,12 @@ func (g *groups) takeOffsets(ctx context.Context, p local, there look, subscribe
 		if !known {
 			return fmt.Sprintf("%s has no leader", mp.Name())
 		}
-		if copies(g.copyOf(img, key.Topic)) && c.Offset > end && !g.beyondSource(ctx, key, c.Offset) {
+		if isFetching(g.mirroringOf(img, key.Topic)) && c.Offset > end && !g.beyondSource(ctx, key, c.Offset) {
 			return fmt.Sprintf("the copy of %s has not reached its offset %d", mp.Name(), c.Offset)
 		}
 	}
 	if changes := g.changes(img, p, there, ends); len(changes) > 0 {
-		if err := p.c.Follow(ctx, p.id, changes, p.stranger); err != nil && !errors.Is(err, group.ErrHere) {
+		if err := p.c.Follow(ctx, p.id, changes, p.stranger); err != nil && !errors.Is(err, group.ErrGroupIsLocal) {
 			return fmt.Sprintf("its offsets are not stored yet: %v", err)
 		}
 	}

@@ -114,19 +114,19 @@ func only(names []string, cond func(string) bool) []string {
 }
 
 // watchClosing closes promoted topics in the source, if the operator has asked for it.
-func (s *manager) watchClosing(ctx context.Context) {
+func (mg *manager) watchClosing(ctx context.Context) {
 	var tried []string
 	var triedAt, repairAt time.Time
-	s.poll(ctx, func() bool {
-		names := s.topics(func(c *metadata.Copy) bool {
+	mg.poll(ctx, func() bool {
+		names := mg.topics(func(c *metadata.Mirroring) bool {
 			return c.State == metadata.Promoted && c.Promotion.CloseSource
 		})
 		if !slices.Equal(names, tried) || time.Since(triedAt) >= lateEvery {
 			tried, triedAt = names, time.Now()
-			s.closeSources(ctx, names)
+			mg.closeSources(ctx, names)
 		}
 		if time.Now().After(repairAt) {
-			repairAt = time.Now().Add(s.repairClosed(ctx))
+			repairAt = time.Now().Add(mg.repairClosed(ctx))
 		}
 		return false
 	})
@@ -135,28 +135,28 @@ func (s *manager) watchClosing(ctx context.Context) {
 var errLagging = errors.New("it is closed when its replicas there are in sync")
 
 // closeSources closes topics, and commits that. A topic that the source has deleted needs no closing.
-func (s *manager) closeSources(ctx context.Context, names []string) {
-	errs := s.tryClosing(ctx, names)
-	_, err := s.link.opt.change(ctx, s.link.name, names, func(t *metadata.Topic, c *metadata.CopyChange) bool {
-		c.Copy.Promotion.CloseSource = false
+func (mg *manager) closeSources(ctx context.Context, names []string) {
+	errs := mg.tryClosing(ctx, names)
+	_, err := mg.link.opt.change(ctx, mg.link.name, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
+		c.Mirroring.Promotion.CloseSource = false
 		return errs[t.Name] == nil || errors.Is(errs[t.Name], errDeleted)
 	})
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	mg.mu.Lock()
+	defer mg.mu.Unlock()
 	closing := map[string]failure{}
 	for _, name := range names {
-		f := s.closing[name]
+		f := mg.closing[name]
 		f.set(cmp.Or(errs[name], err))
 		closing[name] = f
 	}
-	s.closing = closing
+	mg.closing = closing
 }
 
 // tryClosing closes the topics that may be closed now, and returns the errors of the others.
-func (s *manager) tryClosing(ctx context.Context, names []string) map[string]error {
+func (mg *manager) tryClosing(ctx context.Context, names []string) map[string]error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	l, errs := s.link, map[string]error{}
+	l, errs := mg.link, map[string]error{}
 	before, _ := l.src.Settings(ctx, names) // only for the log
 	others, layout, err := l.identify(ctx, names)
 	for _, name := range names {
@@ -180,11 +180,11 @@ func (s *manager) tryClosing(ctx context.Context, names []string) map[string]err
 
 // repairClosed closes those promoted topics anew whose limit in the source refuses markers. It returns the time until
 // the next look.
-func (s *manager) repairClosed(ctx context.Context) time.Duration {
+func (mg *manager) repairClosed(ctx context.Context) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	l := s.link
-	names := s.topics(func(c *metadata.Copy) bool { return c.State == metadata.Promoted })
+	l := mg.link
+	names := mg.topics(func(c *metadata.Mirroring) bool { return c.State == metadata.Promoted })
 	img := l.opt.Metadata.Image()
 	names = only(names, func(name string) bool {
 		t := img.Topic(name)
@@ -204,9 +204,9 @@ func (s *manager) repairClosed(ctx context.Context) time.Duration {
 				"its brokers if some still hang", "topic", name)
 		}
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.harmful = errs
+	mg.mu.Lock()
+	defer mg.mu.Unlock()
+	mg.harmful = errs
 	if len(errs) > 0 || cmp.Or(unread, err) != nil {
 		return topicsEvery
 	}

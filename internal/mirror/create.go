@@ -90,7 +90,7 @@ func (o *operator) Alter(ctx context.Context, name string, set api.MirrorSetting
 	}
 	var left []string
 	for _, t := range topics {
-		if t.Copy.Live() && !m.Selects(t.Name) {
+		if t.Mirroring.Live() && !m.Selects(t.Name) {
 			left = append(left, t.Name)
 		}
 	}
@@ -293,7 +293,7 @@ func (o *operator) carryOut(
 	defer src.Close()
 	s := &survey{opt: o.opt, src: src, mirror: m, img: o.opt.Metadata.Image()}
 	if req.Replace {
-		s.replaces = func(t *metadata.Topic) bool { return !t.Copy.Live() }
+		s.replaces = func(t *metadata.Topic) bool { return !t.Mirroring.Live() }
 	}
 	layout, err := src.LayoutWithRights(ctx, nil)
 	if err == nil {

@@ -1,21 +1,21 @@
 // Package mirror copies the topics of another cluster, the source, and takes them over (ADR 37 and 38).
 //
-//	producer ──▶ source ──fetch──▶ fetcher ──▶ follower ──entry──▶ partition ──▶ consumer
+//	producer ──▶ source ──fetch──▶ fetcher ──▶ fetchedPartition ──entry──▶ partition ──▶ consumer
 //
-// The metadata has the wanted state of each topic (metadata.Copy). The log of each partition has the real one: how far
-// the copy reaches, and whether it has ended. Nothing else is stored, so every node goes on after any crash.
+// The metadata has the wanted state of each topic (metadata.Mirroring). The log of each partition has the real one: how
+// far the copy reaches, and whether it has ended. Nothing else is stored, so every node goes on after any crash.
 //
 // # Where to look
 //
 //	mirrors    the work of a node: one link for each mirror, and the end of mirrors without a source
 //	link       a node's part of one mirror: the partitions that it leads, and their leaders in the source
 //	fetcher    one connection to a broker of the source, with its fetch session
-//	follower   one partition: it checks each answer and proposes it
+//	partition  one fetched partition: it checks each answer and proposes it
 //	ahead      answers for consumers that are ahead of the copy
-//	writes     writes of clients: refused, held until the switch, or forwarded (forward)
+//	writes     writes of clients: refused, held until the cutover, or forwarded (forward)
 //	groups     consumer groups: offsets follow, members that join here wait (arrival), and offsets go back (writeback)
-//	manager    the work of the node that leads the metadata: new topics (survey), settings, and the switch (promote)
-//	closing    the settings with which the source refuses producers after the switch
+//	manager    the work of the node that leads the metadata: new topics (survey), settings, and the cutover (promote)
+//	closing    the settings with which the source refuses producers after the cutover
 //	identity   whether a name in the source still stands for the topic that was copied
 //	problems   the faults that stop no copy, for status and health
 //	create, actions, status, verify   the requests of operators; plan, warnings and readers name their effects first
@@ -24,18 +24,18 @@
 //
 // # Ownership
 //
-// One lock of a link guards its followers and fetchers. No request and no proposal is made under it. A fetcher is one
-// goroutine. A follower belongs to one fetcher at a time. Its turn changes when an answer on its way has become
-// useless.
+// One lock of a link guards its fetched partitions and fetchers. No request and no proposal is made under it. A fetcher
+// is one goroutine. A fetched partition belongs to one fetcher at a time. Its turn changes when an answer on its way
+// has become useless.
 //
-// # The switch
+// # The cutover
 //
 //  1. Promoting is committed. Writes wait from now on, unless they are forwarded.
-//  2. The manager sees all partitions in step, without open transactions and without direct writes for 10 s. It takes
-//     the source's settings and commits Switching. If that does not happen in time, it commits Following again.
+//  2. The manager sees all partitions caught up, without open transactions and without direct writes for 10 s. It takes
+//     the source's settings and commits CuttingOver. If that does not happen in time, it commits Following again.
 //  3. Each leader waits for its forwarded writes, asks for the source's end, copies up to it, and ends its mirror with
 //     an entry that names the end of the log. The waiting writes are appended.
-//  4. The manager commits Promoted, with the offset at which each partition has switched.
+//  4. The manager commits Promoted, with the offset at which each partition has cut over.
 //
 // A failover commits FailedOver, and each leader ends its mirror wherever the log ends.
 //
@@ -47,16 +47,16 @@
 //     would go on after an unclean election, and keep records that the source has replaced.
 //   - M5: If the logs have diverged, or the source's topic was deleted or created anew, the copy stops. Only an
 //     operator replaces it, because it may have the only records that are left.
-//   - M6: A compacted topic stops at a gap if it was not in step for longer than delete.retention.ms. The gap may have
-//     had a tombstone. The copy of a Chronik source also stops at a gap while a transaction is open, because the
+//   - M6: A compacted topic stops at a gap if it was not caught up for longer than delete.retention.ms. The gap may
+//     have had a tombstone. The copy of a Chronik source also stops at a gap while a transaction is open, because the
 //     compaction there removes markers at once.
 //   - M7: An empty answer is a gap at the end of a compacted log only if it names the partition, has no error and no
 //     throttle time, and this repeats for a minute. A quota or a slow disk causes empty answers, too.
 //   - M8: The source decides whether an offset beyond the copy is out of range, and where the last epochs end.
 //     Otherwise a consumer that moves here would begin again. After such an answer, a failover begins a new term.
 //   - M10: A forwarded write is answered when the copy has its records. Otherwise an old leader could answer a write
-//     that came to the source after the switch.
-//   - M11: Writes that wait for the switch or the source have a budget of their own, so other topics never wait.
+//     that came to the source after the cutover.
+//   - M11: Writes that wait for the cutover or the source have a budget of their own, so other topics never wait.
 //   - M12: The forwarded batches of a producer always use the same connection, so none overtakes another.
 //   - M15: Each consumer group belongs to one side. Only those of the source get its offsets, and consumers that join
 //     here wait while it has members there.
@@ -67,7 +67,7 @@
 //     clients to read the copies.
 //   - M19: ACLs are only printed, never copied. One for all topics would hold for the other topics here, too.
 //   - M21: Metadata requests create no topic in the source, and none here that the source has.
-//   - M22: After the switch, the source's end is watched. Late writes are reported, and never appended here.
+//   - M22: After the cutover, the source's end is watched. Late writes are reported, and never appended here.
 //   - M23: Offsets are written back without a leader epoch. The source's epochs are lower than those here.
 //   - M24: Each new connection checks the cluster id. The source's names may lead to this cluster one day.
 //   - M25: A closed topic of the source still takes the source's own writes. Otherwise a marker is refused, and the

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// fetchWait is how long the source holds a fetch without records. It is switchWait while partitions switch.
-	fetchWait  = 500 * time.Millisecond
-	switchWait = 20 * time.Millisecond
+	// fetchWait is how long the source holds a fetch without records. It is cutoverWait while partitions cut over.
+	fetchWait   = 500 * time.Millisecond
+	cutoverWait = 20 * time.Millisecond
 	// slowWait is the longest wait for records that the source has and does not send. Kafka 3.6 and 3.7 cancel a read
 	// of tiered storage at the end of the wait.
 	slowWait = 10 * time.Second
@@ -59,7 +59,8 @@ func (n *inFlight) room(ctx context.Context, limit int64) bool {
 	}
 }
 
-// fetcherKey names a fetcher. Partitions that catch up have fetchers of their own, so they do not delay those in step.
+// fetcherKey names a fetcher. Partitions that catch up have fetchers of their own, so they do not delay those caught
+// up.
 type fetcherKey struct {
 	addr   string
 	behind bool
@@ -72,10 +73,10 @@ type fetcher struct {
 	wake chan struct{}
 
 	// The link's lock guards these.
-	followers []*follower
-	failure   failure
-	idle      bool      // it waits for wake
-	gotAt     time.Time // of the last answer with records
+	partitions []*fetchedPartition
+	failure    failure
+	idle       bool      // it waits for wake
+	gotAt      time.Time // of the last answer with records
 
 	// Only the fetcher's goroutine uses these.
 	conn    *source.Conn
@@ -85,40 +86,41 @@ type fetcher struct {
 
 // fetcherFor returns a fetcher, and starts it if it is new. The lock is held.
 func (l *link) fetcherFor(key fetcherKey) *fetcher {
-	ln := l.fetchers[key]
-	if ln == nil {
-		ln = &fetcher{fetcherKey: key, link: l, wake: make(chan struct{}, 1)}
-		l.fetchers[key] = ln
-		l.start(ln.run)
+	fr := l.fetchers[key]
+	if fr == nil {
+		fr = &fetcher{fetcherKey: key, link: l, wake: make(chan struct{}, 1)}
+		l.fetchers[key] = fr
+		l.start(fr.run)
 	}
-	return ln
+	return fr
 }
 
 // nudge ends the wait of an idle fetcher. The lock is held.
-func (ln *fetcher) nudge() {
-	if ln != nil && ln.idle {
-		ln.idle = false
-		ln.wake <- struct{}{}
+func (fr *fetcher) nudge() {
+	if fr != nil && fr.idle {
+		fr.idle = false
+		fr.wake <- struct{}{}
 	}
 }
 
-func (ln *fetcher) remove(f *follower) {
-	ln.followers = slices.DeleteFunc(ln.followers, func(other *follower) bool { return other == f })
+func (fr *fetcher) remove(f *fetchedPartition) {
+	fr.partitions = slices.DeleteFunc(fr.partitions, func(other *fetchedPartition) bool { return other == f })
 }
 
-// job is a follower's part in a request. The answer is useless if the follower has another turn by then.
+// job is a fetched partition's part in a request. The answer is useless if the fetched partition has another turn by
+// then.
 type job struct {
-	*follower
+	*fetchedPartition
 	turnThen int
 }
 
-// jobs are the followers of one request, and their asks.
+// jobs are the fetched partitions of one request, and their asks.
 type jobs struct {
 	of   []job
 	asks []source.Ask
 }
 
-func (j *jobs) add(f *follower) {
+func (j *jobs) add(f *fetchedPartition) {
 	j.of, j.asks = append(j.of, job{f, f.turn}), append(j.asks, f.ask())
 }
 
@@ -142,89 +144,89 @@ func (r *round) empty() bool {
 	return len(r.compare.of)+len(r.bounds.of)+len(r.probe.of)+len(r.fetch.of) == 0
 }
 
-// run works until the fetcher has had no followers for a while.
-func (ln *fetcher) run() {
-	l := ln.link
-	defer ln.disconnect()
-	for l.ctx.Err() == nil && ln.plan() {
-		if ln.round.empty() {
+// run works until the fetcher has had no fetched partitions for a while.
+func (fr *fetcher) run() {
+	l := fr.link
+	defer fr.disconnect()
+	for l.ctx.Err() == nil && fr.plan() {
+		if fr.round.empty() {
 			continue
 		}
-		err := ln.ask(l.ctx)
+		err := fr.ask(l.ctx)
 		l.mu.Lock()
-		l.note(&ln.failure, "the source's broker "+ln.addr+" does not answer", err)
+		l.note(&fr.failure, "the source's broker "+fr.addr+" does not answer", err)
 		l.mu.Unlock()
 		if err != nil {
-			ln.disconnect()
+			fr.disconnect()
 			l.wantLayout()
 			task.Sleep(l.ctx, retryAfter)
 		}
 	}
 }
 
-func (ln *fetcher) disconnect() {
-	if ln.conn != nil {
-		_ = ln.conn.Close() // nothing is on its way
+func (fr *fetcher) disconnect() {
+	if fr.conn != nil {
+		_ = fr.conn.Close() // nothing is on its way
 	}
-	ln.conn = nil
+	fr.conn = nil
 }
 
-// fetcherLife is how long a fetcher without followers keeps its connection.
+// fetcherLife is how long a fetcher without fetched partitions keeps its connection.
 const fetcherLife = 30 * time.Second
 
 // plan collects the next round. If there is nothing to ask, it waits a while. It returns false at the end.
-func (ln *fetcher) plan() bool {
-	l := ln.link
+func (fr *fetcher) plan() bool {
+	l := fr.link
 	l.mu.Lock()
-	ln.round.reset()
+	fr.round.reset()
 	now := time.Now()
-	for _, f := range ln.followers {
-		f.plan(&ln.round, now)
+	for _, f := range fr.partitions {
+		f.plan(&fr.round, now)
 	}
-	wait, empty := layoutSoon, len(ln.followers) == 0
+	wait, empty := layoutSoon, len(fr.partitions) == 0
 	if empty {
-		wait, ln.failure = fetcherLife, failure{}
+		wait, fr.failure = fetcherLife, failure{}
 	}
-	if left := l.resumeAt.Sub(now); left > 0 && ln.behind && !empty {
+	if left := l.resumeAt.Sub(now); left > 0 && fr.behind && !empty {
 		wait = min(wait, left)
 	}
-	ln.idle = ln.round.empty()
+	fr.idle = fr.round.empty()
 	l.mu.Unlock()
-	if !ln.round.empty() {
+	if !fr.round.empty() {
 		return true
 	}
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	select {
-	case <-ln.wake:
+	case <-fr.wake:
 		return true
 	case <-l.ctx.Done():
 	case <-timer.C:
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !ln.idle {
-		<-ln.wake
+	if !fr.idle {
+		<-fr.wake
 	}
-	ln.idle = false
-	if empty && len(ln.followers) == 0 {
-		delete(l.fetchers, ln.fetcherKey)
+	fr.idle = false
+	if empty && len(fr.partitions) == 0 {
+		delete(l.fetchers, fr.fetcherKey)
 		return false
 	}
 	return true
 }
 
 // ask sends the requests of the round.
-func (ln *fetcher) ask(ctx context.Context) (err error) {
-	if ln.conn != nil && ln.conn.Worn() {
-		ln.disconnect()
+func (fr *fetcher) ask(ctx context.Context) (err error) {
+	if fr.conn != nil && fr.conn.Worn() {
+		fr.disconnect()
 	}
-	if ln.conn == nil {
-		if ln.conn, err = ln.link.src.Dial(ctx, ln.addr); err != nil {
+	if fr.conn == nil {
+		if fr.conn, err = fr.link.src.Dial(ctx, fr.addr); err != nil {
 			return err
 		}
 	}
-	for _, step := range []func(context.Context) error{ln.compare, ln.bounds, ln.probe, ln.fetch} {
+	for _, step := range []func(context.Context) error{fr.compare, fr.bounds, fr.probe, fr.fetch} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -233,19 +235,19 @@ func (ln *fetcher) ask(ctx context.Context) (err error) {
 }
 
 // each calls f under the lock for the jobs whose answers still count.
-func (ln *fetcher) each(j *jobs, f func(i int, of *follower)) {
-	ln.link.mu.Lock()
-	defer ln.link.mu.Unlock()
+func (fr *fetcher) each(j *jobs, f func(i int, of *fetchedPartition)) {
+	fr.link.mu.Lock()
+	defer fr.link.mu.Unlock()
 	for i, job := range j.of {
 		if job.turn == job.turnThen {
-			f(i, job.follower)
+			f(i, job.fetchedPartition)
 		}
 	}
 }
 
 // compare asks where the last epoch of each copy ends in the source (rule M4).
-func (ln *fetcher) compare(ctx context.Context) error {
-	j := &ln.round.compare
+func (fr *fetcher) compare(ctx context.Context) error {
+	j := &fr.round.compare
 	if len(j.of) == 0 {
 		return nil
 	}
@@ -253,77 +255,77 @@ func (ln *fetcher) compare(ctx context.Context) error {
 	for i, job := range j.of {
 		last[i] = job.p.LastEpoch()
 	}
-	ends, err := source.EpochEnds(ctx, ln.conn, j.asks, last)
+	ends, err := source.EpochEnds(ctx, fr.conn, j.asks, last)
 	if err != nil {
 		return err
 	}
 	from := make([]int64, len(j.of))
 	for i, job := range j.of {
-		from[i] = divergence(ctx, ln.conn, job.p, j.asks[i], &ends[i])
+		from[i] = divergence(ctx, fr.conn, job.p, j.asks[i], &ends[i])
 	}
-	ln.each(j, func(i int, f *follower) { f.compared(last[i], ends[i], from[i]) })
+	fr.each(j, func(i int, f *fetchedPartition) { f.compared(last[i], ends[i], from[i]) })
 	return nil
 }
 
 // bounds asks for both ends of the source's logs.
-func (ln *fetcher) bounds(ctx context.Context) error {
-	j, asked := &ln.round.bounds, time.Now()
+func (fr *fetcher) bounds(ctx context.Context) error {
+	j, asked := &fr.round.bounds, time.Now()
 	if len(j.of) == 0 {
 		return nil
 	}
-	starts, err := source.Offsets(ctx, ln.conn, j.asks, source.Earliest)
+	starts, err := source.Offsets(ctx, fr.conn, j.asks, source.Earliest)
 	if err != nil {
 		return err
 	}
-	ends, err := source.Offsets(ctx, ln.conn, j.asks, source.Latest)
+	ends, err := source.Offsets(ctx, fr.conn, j.asks, source.Latest)
 	if err != nil {
 		return err
 	}
-	ln.each(j, func(i int, f *follower) { f.bounded(starts[i], ends[i], asked) })
+	fr.each(j, func(i int, f *fetchedPartition) { f.bounded(starts[i], ends[i], asked) })
 	return nil
 }
 
 // probe fetches single partitions that lack records and get none (rule M7).
-func (ln *fetcher) probe(ctx context.Context) error {
-	j := &ln.round.probe
+func (fr *fetcher) probe(ctx context.Context) error {
+	j := &fr.round.probe
 	for i, job := range j.of {
-		got, err := source.FetchOne(ctx, ln.conn, j.asks[i], source.Limits{Bytes: 1, PartitionBytes: 1})
+		got, err := source.FetchOne(ctx, fr.conn, j.asks[i], source.Limits{Bytes: 1, PartitionBytes: 1})
 		if err != nil {
 			return err
 		}
-		ln.link.mu.Lock()
+		fr.link.mu.Lock()
 		if job.turn == job.turnThen {
 			job.probed(&got.Answers[0], got.Throttle > 0)
 		}
-		ln.link.mu.Unlock()
+		fr.link.mu.Unlock()
 	}
 	return nil
 }
 
-func (ln *fetcher) fetch(ctx context.Context) error {
-	l, j := ln.link, &ln.round.fetch
+func (fr *fetcher) fetch(ctx context.Context) error {
+	l, j := fr.link, &fr.round.fetch
 	limit := int64(maxInFlight)
-	if ln.behind {
+	if fr.behind {
 		limit /= 2
 	}
 	if len(j.of) == 0 || !l.inFlight.room(ctx, limit) {
 		return nil
 	}
-	lim := source.Limits{Wait: ln.round.wait, Bytes: fetchBytes, PartitionBytes: partitionBytes}
-	if lim.Wait == fetchWait && ln.behind {
-		lim.Wait = max(lim.Wait, ln.round.slow)
+	lim := source.Limits{Wait: fr.round.wait, Bytes: fetchBytes, PartitionBytes: partitionBytes}
+	if lim.Wait == fetchWait && fr.behind {
+		lim.Wait = max(lim.Wait, fr.round.slow)
 	}
 	rate := l.firstCopyRate()
-	if rate > 0 && ln.round.firstCopies {
+	if rate > 0 && fr.round.firstCopies {
 		lim.Bytes = int32(min(max(rate/4, 1), fetchBytes))
 	}
 	asked := time.Now()
-	got, err := ln.session.Fetch(ctx, ln.conn, j.asks, lim)
+	got, err := fr.session.Fetch(ctx, fr.conn, j.asks, lim)
 	if err != nil {
 		return err
 	}
-	ln.take(&got, heard{asked: asked, roomLeft: got.Bytes < int(lim.Bytes)/2, chronik: ln.conn.IsChronik()}, rate)
-	if ln.behind && got.Bytes > 0 {
+	fr.take(&got, heard{asked: asked, roomLeft: got.Bytes < int(lim.Bytes)/2, chronik: fr.conn.IsChronik()}, rate)
+	if fr.behind && got.Bytes > 0 {
 		_ = l.yield.Wait(ctx, got.Bytes) // fails only at the end of the link
 	}
 	if got.Throttle > 0 {
@@ -332,16 +334,16 @@ func (ln *fetcher) fetch(ctx context.Context) error {
 	return nil
 }
 
-// take hands the answers of a fetch to their followers. rate is that of first copies; 0: no limit.
-func (ln *fetcher) take(got *source.Fetched, h heard, rate int64) {
-	l := ln.link
+// take hands the answers of a fetch to their fetched partitions. rate is that of first copies; 0: no limit.
+func (fr *fetcher) take(got *source.Fetched, h heard, rate int64) {
+	l := fr.link
 	var all []proposal
 	h.full = l.opt.DiskFull()
-	ln.each(&ln.round.fetch, func(i int, f *follower) {
+	fr.each(&fr.round.fetch, func(i int, f *fetchedPartition) {
 		bytes := int64(len(got.Answers[i].Batches))
 		l.rate.add(bytes)
 		if bytes > 0 {
-			ln.gotAt = time.Now()
+			fr.gotAt = time.Now()
 		}
 		if rate > 0 && f.firstCopy() {
 			l.resumeAt = latest(l.resumeAt, h.asked).Add(time.Duration(bytes) * time.Second / time.Duration(rate))

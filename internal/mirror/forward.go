@@ -30,7 +30,7 @@ const (
 // forwardedWrite is a write between its client and the copy.
 type forwardedWrite struct {
 	*write
-	f     *follower
+	f     *fetchedPartition
 	by    senderKey
 	began time.Time
 	// before is the end of the copy when the write came.
@@ -54,11 +54,11 @@ type sender struct {
 	conn  *source.Conn
 }
 
-// forward sends a write to the source. It returns false if the write must wait for the switch instead.
+// forward sends a write to the source. It returns false if the write must wait for the cutover instead.
 func (l *link) forward(w *write) bool {
 	l.mu.Lock()
-	f := l.followers[w.mp.Group]
-	if f != nil && f.topic.Copy.State == metadata.Switching {
+	f := l.partitions[w.mp.RaftGroup]
+	if f != nil && f.topic.Mirroring.State == metadata.CuttingOver {
 		l.mu.Unlock()
 		return false
 	}
@@ -71,11 +71,11 @@ func (l *link) forward(w *write) bool {
 }
 
 // enqueue hands a write to the sender of its producer (rule M12). f may be nil. The lock is held.
-func (l *link) enqueue(f *follower, w *write) error {
-	if f == nil || f.fetcher == nil || !f.inStep(time.Now()) || f.doubtsSource() {
+func (l *link) enqueue(f *fetchedPartition, w *write) error {
+	if f == nil || f.fetcher == nil || !f.caughtUp(time.Now()) || f.doubtsSource() {
 		return repeat("the copy of %s is not in step with its source", w.mp.Name())
 	}
-	key := senderKey{f.leader.Addr, uint64(f.mp.Group) % sendersPerBroker}
+	key := senderKey{f.leader.Addr, uint64(f.mp.RaftGroup) % sendersPerBroker}
 	if id := w.batch.ProducerID(); id >= 0 {
 		key.number = uint64(id) % sendersPerBroker
 	}
@@ -104,7 +104,7 @@ func (l *link) enqueue(f *follower, w *write) error {
 
 // checkOrder returns an error if a write could overtake an earlier one of its producer. The source would not notice
 // that: it takes any sequence from a producer that it does not know.
-func (f *follower) checkOrder(w *write, by senderKey) error {
+func (f *fetchedPartition) checkOrder(w *write, by senderKey) error {
 	id := w.batch.ProducerID()
 	overtakes := w.p.Overtakes(w.batch) && w.batch.BaseSequence() > 0
 	for _, earlier := range f.forwarded {
@@ -305,7 +305,7 @@ func (fw *forwardedWrite) outcome(late bool) func() {
 	// The copy may have had these offsets before: the batch is a repeated one, or the logs have diverged.
 	same := fw.base >= fw.before || !f.heardAt.Before(fw.storedAt)
 	switch end := fw.base + int64(fw.batch.NumRecords()); {
-	case fw.base >= 0 && same && f.p.Copied(f.mp.FirstTerm) >= end:
+	case fw.base >= 0 && same && f.p.MirroredEnd(f.mp.FirstTerm) >= end:
 		return func() {
 			fw.done(partition.AppendResult{
 				BaseOffset: fw.base, LogAppendTimeMs: fw.stamp, LogStartOffset: f.p.LogStartOffset(),
@@ -337,17 +337,17 @@ type seenBatch struct {
 	at             time.Time
 }
 
-// noteWrites looks for direct writes in an answer. The follower still has the marks of the answer before.
-func (f *follower) noteWrites(a *source.Answer, at time.Time) {
+// noteWrites looks for direct writes in an answer. The fetched partition still has the marks of the answer before.
+func (f *fetchedPartition) noteWrites(a *source.Answer, at time.Time) {
 	now := time.Now()
 	forwards := f.link.mirror.Forward || len(f.forwarded) > 0
-	if f.heardAt.IsZero() || a.High > f.end && !(forwards && f.inStep(at)) {
+	if f.heardAt.IsZero() || a.High > f.end && !(forwards && f.caughtUp(at)) {
 		f.writtenAt = now
 	}
 	for h := range wholeBatches(a.Batches) {
 		f.sawTransactions = f.sawTransactions || h.IsTransactional()
 		stored := func(fw *forwardedWrite) bool { return !fw.storedAt.IsZero() && fw.base == h.BaseOffset() }
-		if f.inStep(at) && !slices.ContainsFunc(f.forwarded, stored) {
+		if f.caughtUp(at) && !slices.ContainsFunc(f.forwarded, stored) {
 			f.unclear = append(f.unclear, seenBatch{h.BaseOffset(), h.ProducerID(), now})
 		}
 	}
@@ -367,18 +367,18 @@ func (d *direct) explain(base int64) {
 }
 
 // finish ends a forwarded write.
-func (f *follower) finish(fw *forwardedWrite) {
+func (f *fetchedPartition) finish(fw *forwardedWrite) {
 	f.forwarded = slices.DeleteFunc(f.forwarded, func(other *forwardedWrite) bool { return other == fw })
 	f.explain(-1)
 }
 
 // DeleteRecords removes records of a mirror in its source, if the mirror forwards writes. The copy follows by itself.
 func (m *Mirrors) DeleteRecords(ctx context.Context, t *metadata.Topic, number int32, before int64) (int64, error) {
-	l := m.link(t.Copy.Mirror)
+	l := m.link(t.Mirroring.Mirror)
 	switch {
-	case t.Copy.State == metadata.Switching: // the copy might not follow any more
+	case t.Mirroring.State == metadata.CuttingOver: // the copy might not follow any more
 		return -1, repeat("the switch of %s is under way", t.Name)
-	case l == nil || !l.settings().Forward || !copies(t.Copy) || t.Hold != nil:
+	case l == nil || !l.settings().Forward || !isFetching(t.Mirroring) || t.Hold != nil:
 		return -1, t.Mirrored()
 	}
 	others, _, err := l.identify(ctx, []string{t.Name}) // rule M26

@@ -90,7 +90,7 @@ func (o *Options) coordinator(img *metadata.Image, id string) *group.Coordinator
 	if len(img.Coordinators) == 0 {
 		return nil
 	}
-	c := o.Coordinators.Get(img.Coordinators[metadata.ShardOf(id, int32(len(img.Coordinators)))].Group)
+	c := o.Coordinators.Get(img.Coordinators[metadata.ShardOf(id, int32(len(img.Coordinators)))].RaftGroup)
 	if c == nil || !c.Ready() {
 		return nil
 	}
@@ -124,7 +124,7 @@ func (g *groups) position(img *metadata.Image, id string) (p local, ok bool) {
 	}
 	p.Position, ok = p.c.Position(id)
 	p.Offsets = slices.DeleteFunc(p.Offsets, func(o group.PartitionOffset) bool {
-		return g.copyOf(img, o.Topic) == nil
+		return g.mirroringOf(img, o.Topic) == nil
 	})
 	if p.Here && p.Members == 0 && len(p.Offsets) == 0 {
 		p.Here, p.stranger = false, true
@@ -132,10 +132,10 @@ func (g *groups) position(img *metadata.Image, id string) (p local, ok bool) {
 	return p, ok
 }
 
-// copyOf returns the Copy of a topic of this mirror; nil for other topics.
-func (g *groups) copyOf(img *metadata.Image, topic string) *metadata.Copy {
-	if t := img.Topic(topic); t != nil && t.Copy != nil && t.Copy.Mirror == g.link.name {
-		return t.Copy
+// mirroringOf returns the Copy of a topic of this mirror; nil for other topics.
+func (g *groups) mirroringOf(img *metadata.Image, topic string) *metadata.Mirroring {
+	if t := img.Topic(topic); t != nil && t.Mirroring != nil && t.Mirroring.Mirror == g.link.name {
+		return t.Mirroring
 	}
 	return nil
 }
@@ -179,7 +179,7 @@ func (g *groups) keepAlive(ctx context.Context, img *metadata.Image) {
 	before := opt.Wall().Add(-min(opt.OffsetsRetention/4, 24*time.Hour)).UnixMilli()
 	for _, p := range g.stored(img) {
 		old := slices.DeleteFunc(slices.Clone(p.Offsets), func(o group.PartitionOffset) bool {
-			return o.CommitMs > before || !g.copyOf(img, o.Topic).Live()
+			return o.CommitMs > before || !g.mirroringOf(img, o.Topic).Live()
 		})
 		if !p.Here && len(old) > 0 {
 			g.store(ctx, p, old, false, seen)
@@ -197,7 +197,7 @@ func (g *groups) store(ctx context.Context, p local, offsets []group.PartitionOf
 		return
 	}
 	err := p.c.Follow(ctx, p.id, offsets, giveBack || p.stranger)
-	if err != nil && !errors.Is(err, group.ErrHere) {
+	if err != nil && !errors.Is(err, group.ErrGroupIsLocal) {
 		g.notes(p.id, func(n *groupNotes) { n.problem.set(err) })
 	}
 }
@@ -206,7 +206,7 @@ func (g *groups) store(ctx context.Context, p local, offsets []group.PartitionOf
 func (g *groups) followAll(ctx context.Context) bool {
 	l, img := g.link, g.link.opt.Metadata.Image()
 	mirror := l.settings()
-	if len(mirror.Groups) == 0 || !slices.ContainsFunc(img.Copies(l.name), followsOffsets) {
+	if len(mirror.Groups) == 0 || !slices.ContainsFunc(img.MirroredTopics(l.name), followsOffsets) {
 		return false
 	}
 	ids, err := g.list(ctx, mirror)
@@ -233,12 +233,12 @@ func (g *groups) followAll(ctx context.Context) bool {
 		}
 	}
 	return !slices.ContainsFunc(img.Coordinators, func(p *metadata.Partition) bool {
-		return l.opt.Leaders.Get(p.Group).Node == 0
+		return l.opt.Leaders.Get(p.RaftGroup).Node == 0
 	})
 }
 
 // followsOffsets reports whether the source's offsets of a topic still have a meaning here.
-func followsOffsets(t *metadata.Topic) bool { return t.Copy.State != metadata.FailedOver }
+func followsOffsets(t *metadata.Topic) bool { return t.Mirroring.State != metadata.FailedOver }
 
 // list returns the source's consumer groups that the mirror selects. It creates the coordinators for the first one.
 func (g *groups) list(ctx context.Context, mirror *metadata.Mirror) (map[string]bool, error) {
@@ -313,7 +313,7 @@ func (g *groups) changes(
 	img *metadata.Image, p local, there look, ends map[source.Key]int64,
 ) (all []group.PartitionOffset) {
 	follows := func(topic string) bool {
-		c := g.copyOf(img, topic)
+		c := g.mirroringOf(img, topic)
 		same := c != nil && there.others[topic] == nil && c.Stopped.Reason != deleted && c.Stopped.Reason != replaced
 		return same && c.State != metadata.FailedOver
 	}
@@ -321,7 +321,7 @@ func (g *groups) changes(
 	for _, o := range p.Offsets {
 		key := source.Key{Topic: o.Topic, Partition: o.Partition}
 		here[key] = o.Offset
-		if _, ok := there.Offsets[key]; !ok && follows(o.Topic) && g.copyOf(img, o.Topic).Live() && !p.Here {
+		if _, ok := there.Offsets[key]; !ok && follows(o.Topic) && g.mirroringOf(img, o.Topic).Live() && !p.Here {
 			o.Offset.Offset = -1
 			all = append(all, o)
 		}
@@ -349,13 +349,15 @@ func (g *groups) report(img *metadata.Image) (all []api.MirrorGroup, problem err
 	seen := map[string]bool{}
 	add := func(p local) {
 		row := api.MirrorGroup{Group: p.id, Here: p.Here, MembersHere: p.Members, Topics: p.topics()}
-		writesBack := slices.ContainsFunc(row.Topics, func(topic string) bool { return g.copyOf(img, topic).Live() })
+		writesBack := slices.ContainsFunc(row.Topics, func(topic string) bool {
+			return g.mirroringOf(img, topic).Live()
+		})
 		g.notes(p.id, func(n *groupNotes) {
 			row.MembersThere, row.Problem = n.there.Members, g.problem(img, n, writesBack)
 			if n.recent() {
 				row.Waiting = n.reason
 			}
-			copied := only(n.there.Topics, func(topic string) bool { return g.copyOf(img, topic) != nil })
+			copied := only(n.there.Topics, func(topic string) bool { return g.mirroringOf(img, topic) != nil })
 			row.Topics = orEmpty(slices.Compact(slices.Sorted(slices.Values(append(row.Topics, copied...)))))
 		})
 		all, seen[p.id] = append(all, row), true

@@ -7,9 +7,9 @@ import (
 )
 
 // startToCopy returns the log start that the copy takes. It is that of the source, unless the topic is held after a
-// rescue: the copy may then have the only records that are left. If the source has removed records after the end of the
-// copy, the copy can only go on without all of its own. Then it waits for the release, and ok is false.
-func (f *follower) startToCopy() (start int64, ok bool) {
+// restore or recovery: the copy may then have the only records that are left. If the source has removed records after
+// the end of the copy, the copy can only go on without all of its own. Then it waits for the release, and ok is false.
+func (f *fetchedPartition) startToCopy() (start int64, ok bool) {
 	own := f.p.LogStartOffset()
 	switch {
 	case f.topic.Hold == nil || own >= f.next:
@@ -24,23 +24,23 @@ func (f *follower) startToCopy() (start int64, ok bool) {
 }
 
 // SourceStart returns the log start of the source of a partition that this node leads; -1 if it is unknown.
-func (m *Mirrors) SourceStart(group ident.GroupID) int64 {
+func (m *Mirrors) SourceStart(group ident.RaftGroupID) int64 {
 	img := m.opt.Metadata.Image()
 	mp := img.Partition(group)
 	if mp == nil {
 		return -1
 	}
 	t := img.TopicByID(mp.TopicID)
-	if t == nil || t.Copy == nil {
+	if t == nil || t.Mirroring == nil {
 		return -1
 	}
-	l := m.link(t.Copy.Mirror)
+	l := m.link(t.Mirroring.Mirror)
 	if l == nil {
 		return -1
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if f := l.followers[group]; f != nil {
+	if f := l.partitions[group]; f != nil {
 		return f.start
 	}
 	return -1

@@ -21,7 +21,7 @@ var (
 )
 
 // identity returns nil if t is still the topic that was copied. The error matches errDeleted if it never will be again.
-func identity(c *metadata.Copy, t *source.Topic) error {
+func identity(c *metadata.Mirroring, t *source.Topic) error {
 	switch {
 	case t == nil:
 		return errors.New("the source has not answered for the topic")
@@ -40,7 +40,7 @@ func identity(c *metadata.Copy, t *source.Topic) error {
 func (l *link) identify(ctx context.Context, names []string) (map[string]error, source.Layout, error) {
 	img := l.opt.Metadata.Image()
 	names = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(names))), func(name string) bool {
-		return l.groups.copyOf(img, name) == nil
+		return l.groups.mirroringOf(img, name) == nil
 	})
 	if len(names) == 0 {
 		return nil, source.Layout{}, nil
@@ -53,8 +53,8 @@ func (l *link) identify(ctx context.Context, names []string) (map[string]error, 
 	var leaders *reports
 	for _, name := range names {
 		t := img.Topic(name)
-		err := identity(t.Copy, layout.Topics[name])
-		if err == nil && t.Copy.SourceID.IsZero() && t.Copy.Live() {
+		err := identity(t.Mirroring, layout.Topics[name])
+		if err == nil && t.Mirroring.SourceID.IsZero() && t.Mirroring.Live() {
 			if leaders == nil {
 				leaders = new(l.groups.operator.gather(ctx, l.name, false))
 			}
@@ -69,11 +69,11 @@ func (l *link) identify(ctx context.Context, names []string) (map[string]error, 
 
 // identity judges a topic without an id by the leaders' comparisons of the logs.
 func (r *reports) identity(t *metadata.Topic) error {
-	if reason := t.Copy.Stopped.Reason; reason == deleted || reason == replaced || reason == diverged {
+	if reason := t.Mirroring.Stopped.Reason; reason == deleted || reason == replaced || reason == diverged {
 		return errRenewed
 	}
 	for _, mp := range t.Partitions {
-		if p := r.byGroup[mp.Group]; p == nil || p.Unsure {
+		if p := r.byGroup[mp.RaftGroup]; p == nil || p.Unsure {
 			return errUnsure
 		}
 	}
@@ -81,7 +81,7 @@ func (r *reports) identity(t *metadata.Topic) error {
 }
 
 // doubtsSource reports whether the source's partition of this name may be another one than that which is copied.
-func (f *follower) doubtsSource() bool {
+func (f *fetchedPartition) doubtsSource() bool {
 	return f.active() && (!f.sameLog || f.trouble.Reason == deleted || f.trouble.Reason == replaced)
 }
 

@@ -41,16 +41,16 @@ type link struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
-	// stale has a token if a follower needs the source's layout.
+	// stale has a token if a fetched partition needs the source's layout.
 	stale chan struct{}
 	// progress is notified when the source has answered a fetch, and when a partition has applied an answer.
 	progress task.Signal
 
-	mu        sync.Mutex
-	mirror    *metadata.Mirror
-	followers map[ident.GroupID]*follower
-	fetchers  map[fetcherKey]*fetcher
-	senders   map[senderKey]*sender
+	mu         sync.Mutex
+	mirror     *metadata.Mirror
+	partitions map[ident.RaftGroupID]*fetchedPartition
+	fetchers   map[fetcherKey]*fetcher
+	senders    map[senderKey]*sender
 	// stopping has the topics whose stop is on its way to the metadata.
 	stopping map[string]bool
 	// layout is the failure of the last question for the layout.
@@ -76,8 +76,9 @@ func newLink(ctx context.Context, m *Mirrors, mirror *metadata.Mirror) (*link, e
 	}
 	l := &link{
 		name: mirror.Name, opt: &m.opt, log: m.opt.Log.With("mirror", mirror.Name), src: src, inFlight: &m.inFlight,
-		yield: m.opt.Yield(), stale: make(chan struct{}, 1), mirror: mirror, followers: map[ident.GroupID]*follower{},
-		fetchers: map[fetcherKey]*fetcher{}, senders: map[senderKey]*sender{}, stopping: map[string]bool{},
+		yield: m.opt.Yield(), stale: make(chan struct{}, 1), mirror: mirror,
+		partitions: map[ident.RaftGroupID]*fetchedPartition{},
+		fetchers:   map[fetcherKey]*fetcher{}, senders: map[senderKey]*sender{}, stopping: map[string]bool{},
 		cutOff: map[ident.NodeID]time.Time{},
 	}
 	l.ctx, l.cancel = context.WithCancel(ctx)
@@ -90,7 +91,7 @@ func newLink(ctx context.Context, m *Mirrors, mirror *metadata.Mirror) (*link, e
 func (l *link) run() {
 	task.Run(l.ctx, l.followLayout, l.watchReach, l.groups.run, l.manager.run)
 	l.mu.Lock() // a start that has seen the living context is over after this
-	clear(l.followers)
+	clear(l.partitions)
 	l.mu.Unlock()
 	l.tasks.Wait()
 	l.src.Close()
@@ -116,22 +117,22 @@ func (l *link) lead(mirror *metadata.Mirror, led []ledPartition) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mirror = mirror
-	kept := make(map[ident.GroupID]*follower, len(led))
+	kept := make(map[ident.RaftGroupID]*fetchedPartition, len(led))
 	for _, p := range led {
-		f := l.followers[p.mp.Group]
+		f := l.partitions[p.mp.RaftGroup]
 		if _, term := p.p.Leader(); f == nil || f.p != p.p || f.term != term {
-			f = newFollower(l, p, term)
+			f = newFetchedPartition(l, p, term)
 		}
 		f.setTopic(p.topic)
-		kept[p.mp.Group] = f
+		kept[p.mp.RaftGroup] = f
 	}
-	for group, f := range l.followers {
+	for group, f := range l.partitions {
 		if kept[group] != f {
 			f.gone = true
 			f.steer()
 		}
 	}
-	l.followers = kept
+	l.partitions = kept
 	for _, f := range kept {
 		f.steer()
 	}
@@ -145,7 +146,7 @@ func (l *link) wantLayout() {
 	}
 }
 
-// followLayout keeps the source's leader of each follower up to date.
+// followLayout keeps the source's leader of each fetched partition up to date.
 func (l *link) followLayout(ctx context.Context) {
 	for {
 		select {
@@ -162,12 +163,12 @@ func (l *link) followLayout(ctx context.Context) {
 	}
 }
 
-// locate asks for the leaders of the topics that are copied. It reports whether all followers have one now.
+// locate asks for the leaders of the topics that are copied. It reports whether all fetched partitions have one now.
 func (l *link) locate(ctx context.Context) bool {
-	var asked []*follower
+	var asked []*fetchedPartition
 	topics := map[string]bool{}
 	l.mu.Lock()
-	for _, f := range l.followers {
+	for _, f := range l.partitions {
 		if f.active() {
 			asked, topics[f.key.Topic] = append(asked, f), true
 		}
@@ -241,17 +242,17 @@ func forbidden(err error) bool {
 		errors.Is(err, kerr.GroupAuthorizationFailed)
 }
 
-// stop commits that the copy of a follower's topic needs an operator (rule M5). The lock is held. If the command
-// fails, the follower finds the cause again.
-func (l *link) stop(f *follower, stop metadata.Stop) {
+// stop commits that the copy of a fetched partition's topic needs an operator (rule M5). The lock is held. If the
+// command fails, the fetched partition finds the cause again.
+func (l *link) stop(f *fetchedPartition, stop metadata.Stop) {
 	topic := f.key.Topic
 	if l.stopping[topic] {
 		return
 	}
 	l.stopping[topic] = true
-	edit := func(t *metadata.Topic, c *metadata.CopyChange) bool {
-		c.Copy.Stopped = stop
-		return copies(t.Copy) && t.CreatedAt == f.createdAt
+	edit := func(t *metadata.Topic, c *metadata.MirroringChange) bool {
+		c.Mirroring.Stopped = stop
+		return isFetching(t.Mirroring) && t.CreatedAt == f.createdAt
 	}
 	l.start(func() {
 		changed, err := l.opt.change(l.ctx, l.name, []string{topic}, edit)
@@ -261,7 +262,7 @@ func (l *link) stop(f *follower, stop metadata.Stop) {
 		case err != nil && l.ctx.Err() == nil:
 			l.log.Warn("mirror not stopped yet", "topic", topic, "cause", stop.Text, "err", err)
 		}
-		task.Sleep(l.ctx, passEvery) // until the followers have the new state
+		task.Sleep(l.ctx, passEvery) // until the fetched partitions have the new state
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		delete(l.stopping, topic)

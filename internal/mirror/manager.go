@@ -34,28 +34,28 @@ type manager struct {
 	// hidden has the patterns for which the source may hide consumer groups.
 	hidden  []string
 	failure failure
-	// sourceEnds has the source's ends of the partitions that have switched (rule M22).
+	// sourceEnds has the source's ends of the partitions that have cut over (rule M22).
 	sourceEnds map[source.Key]int64
 	// lateTopic is the topic in which the newest late records were found, at lateAt.
 	lateTopic string
 	lateAt    time.Time
-	// renewed are the topics that the source has created anew after the switch.
+	// renewed are the topics that the source has created anew after the cutover.
 	renewed []string
 	// closing has the errors of the attempts to close topics in the source, and harmful those of repairClosed.
 	closing map[string]failure
 	harmful map[string]error
 }
 
-func (s *manager) leads() bool {
-	return s.link.opt.Leaders.Get(ident.MetaGroup).Node == s.link.opt.Node
+func (mg *manager) leads() bool {
+	return mg.link.opt.Leaders.Get(ident.MetaRaftGroup).Node == mg.link.opt.Node
 }
 
 // run has a goroutine for each kind of work, so that a slow answer of the source delays no other kind.
-func (s *manager) run(ctx context.Context) {
-	task.Run(ctx, s.watchSource, s.watchPromotions, s.watchCopies, s.watchClosing)
+func (mg *manager) run(ctx context.Context) {
+	task.Run(ctx, mg.watchSource, mg.watchPromotions, mg.watchTopics, mg.watchClosing)
 }
 
-func (s *manager) watchSource(ctx context.Context) {
+func (mg *manager) watchSource(ctx context.Context) {
 	var topics, settings, late time.Time // of the last questions
 	var seen *metadata.Mirror
 	due := func(last *time.Time, every time.Duration) bool {
@@ -66,33 +66,33 @@ func (s *manager) watchSource(ctx context.Context) {
 		return true
 	}
 	for range task.Every(ctx, passEvery) {
-		if !s.leads() {
+		if !mg.leads() {
 			continue
 		}
-		if mirror := s.link.settings(); due(&topics, topicsEvery) || mirror != seen {
+		if mirror := mg.link.settings(); due(&topics, topicsEvery) || mirror != seen {
 			seen = mirror
-			err := s.followTopics(ctx, nil)
+			err := mg.followTopics(ctx, nil)
 			if err == nil && due(&settings, settingsEvery) {
-				err = s.followSettings(ctx)
+				err = mg.followSettings(ctx)
 			}
-			s.mu.Lock()
-			s.link.note(&s.failure, "new topics and settings do not follow", err)
-			s.mu.Unlock()
+			mg.mu.Lock()
+			mg.link.note(&mg.failure, "new topics and settings do not follow", err)
+			mg.mu.Unlock()
 			if err == nil {
-				s.watchHidden(ctx, mirror)
+				mg.watchHidden(ctx, mirror)
 			}
 		}
 		if due(&late, lateEvery) {
-			s.watchLate(ctx)
+			mg.watchLate(ctx)
 		}
 	}
 }
 
 // followTopics creates the topics and partitions that are new in the source. With names, it looks only at these.
-func (s *manager) followTopics(ctx context.Context, names []string) error {
+func (mg *manager) followTopics(ctx context.Context, names []string) error {
 	ctx, cancel := context.WithTimeout(ctx, 4*askTimeout)
 	defer cancel()
-	l := s.link
+	l := mg.link
 	layout, err := l.src.Layout(ctx, names)
 	if err != nil {
 		return err
@@ -107,58 +107,58 @@ func (s *manager) followTopics(ctx context.Context, names []string) error {
 	}
 	_, err = sv.submit(ctx)
 	if names == nil {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.skipped, s.unreadable = sv.skipped, sv.unreadable
+		mg.mu.Lock()
+		defer mg.mu.Unlock()
+		mg.skipped, mg.unreadable = sv.skipped, sv.unreadable
 	}
 	return err
 }
 
 // watchHidden asks whether the source shows all consumer groups that the mirror selects.
-func (s *manager) watchHidden(ctx context.Context, mirror *metadata.Mirror) {
+func (mg *manager) watchHidden(ctx context.Context, mirror *metadata.Mirror) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	if hidden, err := s.link.src.HiddenGroups(ctx, mirror.Groups); err == nil {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.hidden = hidden
+	if hidden, err := mg.link.src.HiddenGroups(ctx, mirror.Groups); err == nil {
+		mg.mu.Lock()
+		defer mg.mu.Unlock()
+		mg.hidden = hidden
 	}
 }
 
 // topics returns the names of the mirror's topics whose Copy meets a condition.
-func (s *manager) topics(cond func(*metadata.Copy) bool) (names []string) {
-	for _, t := range s.link.opt.Metadata.Image().Copies(s.link.name) {
-		if cond(t.Copy) {
+func (mg *manager) topics(cond func(*metadata.Mirroring) bool) (names []string) {
+	for _, t := range mg.link.opt.Metadata.Image().MirroredTopics(mg.link.name) {
+		if cond(t.Mirroring) {
 			names = append(names, t.Name)
 		}
 	}
 	return names
 }
 
-func (s *manager) followSettings(ctx context.Context) error {
+func (mg *manager) followSettings(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	names := s.topics(copies)
-	configs, _, err := s.readSettings(ctx, names)
+	names := mg.topics(isFetching)
+	configs, _, err := mg.readSettings(ctx, names)
 	if err != nil {
 		return err
 	}
-	_, err = s.link.opt.change(ctx, s.link.name, names, func(t *metadata.Topic, c *metadata.CopyChange) bool {
+	_, err = mg.link.opt.change(ctx, mg.link.name, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
 		c.Configs = configs[t.Name]
-		return c.Configs != nil && copies(t.Copy) && !t.SameSettings(c.Configs)
+		return c.Configs != nil && isFetching(t.Mirroring) && !t.SameSettings(c.Configs)
 	})
 	return err
 }
 
 // readSettings returns the settings that the copies should have, and the source's layout. Topics that the source has
 // deleted or replaced have no settings.
-func (s *manager) readSettings(
+func (mg *manager) readSettings(
 	ctx context.Context, names []string,
 ) (configs map[string]map[string]string, layout source.Layout, err error) {
 	if len(names) == 0 {
 		return nil, layout, nil
 	}
-	l := s.link
+	l := mg.link
 	all, err := l.src.Settings(ctx, names)
 	if err != nil {
 		return nil, layout, err
@@ -169,21 +169,21 @@ func (s *manager) readSettings(
 	img, configs := l.opt.Metadata.Image(), map[string]map[string]string{}
 	for name, settings := range all {
 		t := img.Topic(name)
-		if t != nil && t.Copy != nil && identity(t.Copy, layout.Topics[name]) == nil && settings.Err == nil {
+		if t != nil && t.Mirroring != nil && identity(t.Mirroring, layout.Topics[name]) == nil && settings.Err == nil {
 			configs[name] = l.opt.configs(settings)
 		}
 	}
 	return configs, layout, nil
 }
 
-// watchLate asks for the source's ends of the topics that have switched (rule M22).
-func (s *manager) watchLate(ctx context.Context) {
+// watchLate asks for the source's ends of the topics that have cut over (rule M22).
+func (mg *manager) watchLate(ctx context.Context) {
 	var asks []source.Ask
-	var atSwitch []int64
-	for _, t := range s.link.opt.Metadata.Image().Copies(s.link.name) {
-		for i, end := range t.Copy.Ends {
+	var atCutover []int64
+	for _, t := range mg.link.opt.Metadata.Image().MirroredTopics(mg.link.name) {
+		for i, end := range t.Mirroring.Ends {
 			asks = append(asks, source.Ask{Key: source.Key{Topic: t.Name, Partition: int32(i)}, Epoch: -1})
-			atSwitch = append(atSwitch, end)
+			atCutover = append(atCutover, end)
 		}
 	}
 	if len(asks) == 0 {
@@ -191,26 +191,26 @@ func (s *manager) watchLate(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	ends, _ := source.Offsets(ctx, s.link.src, asks, source.Latest) // the old cluster may be switched off
-	names := s.topics(func(c *metadata.Copy) bool { return len(c.Ends) > 0 })
-	others, _, err := s.link.identify(ctx, names) // rule M26
+	ends, _ := source.Offsets(ctx, mg.link.src, asks, source.Latest) // the old cluster may be switched off
+	names := mg.topics(func(c *metadata.Mirroring) bool { return len(c.Ends) > 0 })
+	others, _, err := mg.link.identify(ctx, names) // rule M26
 	if err != nil {
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.renewed = only(names, func(name string) bool { return errors.Is(others[name], errRenewed) })
+	mg.mu.Lock()
+	defer mg.mu.Unlock()
+	mg.renewed = only(names, func(name string) bool { return errors.Is(others[name], errRenewed) })
 	known := make(map[source.Key]int64, len(asks))
 	for i, ask := range asks {
-		known[ask.Key] = s.sourceEnds[ask.Key]
+		known[ask.Key] = mg.sourceEnds[ask.Key]
 		if ends[i].Err == nil && others[ask.Topic] == nil {
 			known[ask.Key] = ends[i].Offset
 		}
-		if known[ask.Key] > max(atSwitch[i], s.sourceEnds[ask.Key]) {
-			s.lateTopic, s.lateAt = ask.Topic, time.Now()
+		if known[ask.Key] > max(atCutover[i], mg.sourceEnds[ask.Key]) {
+			mg.lateTopic, mg.lateAt = ask.Topic, time.Now()
 		}
 	}
-	s.sourceEnds = known
+	mg.sourceEnds = known
 }
 
 // managerReport is the part of a report that only the manager has.
@@ -221,41 +221,41 @@ type managerReport struct {
 	// SourceEnds has the source's ends of the topics with late writes. Closing has the errors of topics that stay open.
 	SourceEnds map[string][]int64 `json:"source_ends,omitempty"`
 	Closing    map[string]string  `json:"closing,omitempty"`
-	// Notes has further problems of topics that have switched. Hidden has patterns of consumer groups.
+	// Notes has further problems of topics that have cut over. Hidden has patterns of consumer groups.
 	Notes  map[string]string `json:"notes,omitempty"`
 	Hidden []string          `json:"hidden,omitempty"`
 }
 
 // report returns nil unless this node is the manager.
-func (s *manager) report(img *metadata.Image) *managerReport {
-	if !s.leads() {
+func (mg *manager) report(img *metadata.Image) *managerReport {
+	if !mg.leads() {
 		return nil
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	mg.mu.Lock()
+	defer mg.mu.Unlock()
 	r := &managerReport{
-		Software: s.link.src.Software(), SourceEnds: map[string][]int64{}, Closing: map[string]string{},
-		Skipped: slices.Clone(s.skipped), Notes: map[string]string{}, Hidden: s.hidden,
+		Software: mg.link.src.Software(), SourceEnds: map[string][]int64{}, Closing: map[string]string{},
+		Skipped: slices.Clone(mg.skipped), Notes: map[string]string{}, Hidden: mg.hidden,
 	}
-	for _, name := range s.renewed {
+	for _, name := range mg.renewed {
 		r.Notes[name] = "the source has a new topic of this name, whose records are neither copied nor counted"
 	}
-	for name, err := range s.harmful {
+	for name, err := range mg.harmful {
 		r.Notes[name] = harmfulText(err)
 	}
-	if err := s.failure.err; err != nil {
+	if err := mg.failure.err; err != nil {
 		r.Problem = "new topics and settings do not follow: " + err.Error()
 	}
-	for _, t := range img.Copies(s.link.name) {
-		ends := slices.Clone(t.Copy.Ends)
+	for _, t := range img.MirroredTopics(mg.link.name) {
+		ends := slices.Clone(t.Mirroring.Ends)
 		for i := range ends {
-			ends[i] = max(ends[i], s.sourceEnds[source.Key{Topic: t.Name, Partition: int32(i)}])
+			ends[i] = max(ends[i], mg.sourceEnds[source.Key{Topic: t.Name, Partition: int32(i)}])
 		}
-		if !slices.Equal(ends, t.Copy.Ends) {
+		if !slices.Equal(ends, t.Mirroring.Ends) {
 			r.SourceEnds[t.Name] = ends
 		}
-		f := s.closing[t.Name]
-		if f.err != nil && t.Copy.Promotion.CloseSource && (!errors.Is(f.err, errLagging) || f.lasts(patience)) {
+		f := mg.closing[t.Name]
+		if f.err != nil && t.Mirroring.Promotion.CloseSource && (!errors.Is(f.err, errLagging) || f.lasts(stopDelay)) {
 			r.Closing[t.Name] = f.err.Error()
 		}
 	}

@@ -40,7 +40,7 @@ type Options struct {
 	Clients string
 	// Dial connects to a broker of a source; nil: TCP.
 	Dial         func(ctx context.Context, addr string) (net.Conn, error)
-	Metadata     *metadata.Store
+	Metadata     *metadata.Cache
 	Leaders      *leaders.Table
 	Partitions   *replicas.Partitions
 	Coordinators *replicas.Table[*group.Coordinator]
@@ -56,7 +56,7 @@ type Options struct {
 	Replication int16
 	// OffsetsRetention is the time after which unused offsets of consumer groups expire.
 	OffsetsRetention time.Duration
-	// HeldBytes bounds the writes that wait for a switch or for a source.
+	// HeldBytes bounds the writes that wait for a cutover or for a source.
 	HeldBytes int64
 	// DiskFull reports whether the node refuses records.
 	DiskFull func() bool
@@ -82,15 +82,15 @@ type Mirrors struct {
 	mu    sync.Mutex
 	links map[string]*link
 	// ending has the groups for which abandon runs.
-	ending map[ident.GroupID]bool
+	ending map[ident.RaftGroupID]bool
 	tasks  sync.WaitGroup
 }
 
 // New returns Mirrors that copy nothing before Run.
 func New(opt Options) *Mirrors {
-	m := &Mirrors{opt: opt, links: map[string]*link{}, ending: map[ident.GroupID]bool{}, promises: &promises{}}
+	m := &Mirrors{opt: opt, links: map[string]*link{}, ending: map[ident.RaftGroupID]bool{}, promises: &promises{}}
 	m.operator = &operator{opt: &m.opt, link: m.link}
-	m.gates = &gates{opt: &m.opt, link: m.link, of: map[ident.GroupID]*gate{}}
+	m.gates = &gates{opt: &m.opt, link: m.link, of: map[ident.RaftGroupID]*gate{}}
 	return m
 }
 
@@ -148,17 +148,17 @@ func (m *Mirrors) pass(ctx context.Context, img *metadata.Image) (busy bool) {
 	m.keepLinks(ctx, img)
 	led := map[string][]ledPartition{}
 	for _, p := range m.opt.Partitions.Led() {
-		mp := img.Partition(p.Group)
+		mp := img.Partition(p.RaftGroup)
 		if mp == nil || mp.FirstTerm == 0 {
 			continue
 		}
 		t := img.Topic(mp.Topic)
-		if p.IsMirror() && !t.Copy.Live() {
+		if p.IsMirror() && !t.Mirroring.Live() {
 			m.abandon(ctx, p)
 			busy = true
 		}
-		if t.Copy != nil {
-			led[t.Copy.Mirror] = append(led[t.Copy.Mirror], ledPartition{p.Partition, mp, t})
+		if t.Mirroring != nil {
+			led[t.Mirroring.Mirror] = append(led[t.Mirroring.Mirror], ledPartition{p.Partition, mp, t})
 		}
 	}
 	for _, l := range m.allLinks() {
@@ -207,25 +207,25 @@ func (m *Mirrors) abandon(ctx context.Context, p replicas.LedPartition) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	_, term := p.Leader()
-	if m.ending[p.Group] {
+	if m.ending[p.RaftGroup] {
 		return
 	}
-	if m.promises.close(p.Group, term) {
-		if r := m.opt.Host.Replica(p.Group); r != nil {
+	if m.promises.close(p.RaftGroup, term) {
+		if r := m.opt.Host.Replica(p.RaftGroup); r != nil {
 			r.NextTerm()
 		}
 		return
 	}
-	m.ending[p.Group] = true
+	m.ending[p.RaftGroup] = true
 	m.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 		defer cancel()
 		if err := p.AbandonMirror(ctx, term); err != nil && ctx.Err() == nil {
-			m.opt.Log.Debug("mirror not ended yet", "group", uint64(p.Group), "err", err) // the next pass repeats it
+			m.opt.Log.Debug("mirror not ended yet", "group", uint64(p.RaftGroup), "err", err) // the next pass retries
 		}
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		delete(m.ending, p.Group)
+		delete(m.ending, p.RaftGroup)
 	})
 }
 
@@ -266,7 +266,7 @@ const changesAtOnce = 500
 // change lets edit change the Copy of each named topic, and commits the changes. edit returns false to leave a topic as
 // it is. It is called again if another change came first. The result has the changed topics.
 func (o *Options) change(
-	ctx context.Context, mirror string, topics []string, edit func(*metadata.Topic, *metadata.CopyChange) bool,
+	ctx context.Context, mirror string, topics []string, edit func(*metadata.Topic, *metadata.MirroringChange) bool,
 ) (changed []string, err error) {
 	for some := range slices.Chunk(topics, changesAtOnce) {
 		cmd := o.edited(mirror, some, edit)
@@ -290,22 +290,22 @@ func (o *Options) change(
 }
 
 func (o *Options) edited(
-	mirror string, topics []string, edit func(*metadata.Topic, *metadata.CopyChange) bool,
+	mirror string, topics []string, edit func(*metadata.Topic, *metadata.MirroringChange) bool,
 ) *metadata.MirrorTopics {
 	img, cmd := o.Metadata.Image(), &metadata.MirrorTopics{}
 	for _, name := range topics {
 		t := img.Topic(name)
-		if t == nil || t.Copy == nil || t.Copy.Mirror != mirror {
+		if t == nil || t.Mirroring == nil || t.Mirroring.Mirror != mirror {
 			continue
 		}
-		if c := (metadata.CopyChange{Name: name, Copy: *t.Copy}); edit(t, &c) {
+		if c := (metadata.MirroringChange{Name: name, Mirroring: *t.Mirroring}); edit(t, &c) {
 			cmd.Topics = append(cmd.Topics, c)
 		}
 	}
 	return cmd
 }
 
-// copies reports whether the leaders of a topic fetch from the source.
-func copies(c *metadata.Copy) bool {
+// isFetching reports whether the leaders of a topic fetch from the source.
+func isFetching(c *metadata.Mirroring) bool {
 	return c.Live() && c.State != metadata.Paused && c.Stopped == metadata.Stop{}
 }

@@ -45,7 +45,7 @@ func hasRecords(ctx context.Context, p *partition.Partition, from int64) (bool, 
 	defer cancel()
 	res, err := readWaiting(ctx, p, func() (partition.ReadResult, error) { return p.Read(from, 1) })
 	bytepool.Put(res.Buffer)
-	if errors.Is(err, partition.ErrColdStore) || ctx.Err() != nil {
+	if errors.Is(err, partition.ErrRemoteStore) || ctx.Err() != nil {
 		return false, fmt.Errorf("the object store does not deliver the copy's records: %w", cmp.Or(err, ctx.Err()))
 	}
 	return err != nil || len(res.Data) > 0, nil

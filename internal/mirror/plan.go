@@ -33,7 +33,7 @@ func (s *survey) describe(ctx context.Context, layout source.Layout, after *meta
 			warn("the source has no topic for the pattern %q, or the mirror's user may not describe it", pattern)
 		}
 	}
-	if slices.ContainsFunc(s.create, func(t metadata.NewTopic) bool { return t.Copy.SourceID.IsZero() }) {
+	if slices.ContainsFunc(s.create, func(t metadata.NewTopic) bool { return t.Mirroring.SourceID.IsZero() }) {
 		warn("the source has no topic ids: if a topic is deleted there and created anew, the copy may not notice it")
 	}
 	s.warnOfTombstones(plan)
@@ -41,8 +41,8 @@ func (s *survey) describe(ctx context.Context, layout source.Layout, after *meta
 	s.describeGroups(ctx, plan)
 }
 
-// tierSwitches are the settings that turn on tiered storage in Apache Kafka, Confluent's servers and Redpanda.
-var tierSwitches = []string{topicconfig.RemoteStorage, "confluent.tier.enable", "redpanda.remote.write"}
+// tierSettings are the settings that turn on tiered storage in Apache Kafka, Confluent's servers and Redpanda.
+var tierSettings = []string{topicconfig.RemoteStorage, "confluent.tier.enable", "redpanda.remote.write"}
 
 // describeTopics lists the planned topics with their sizes.
 func (s *survey) describeTopics(ctx context.Context, plan *api.MirrorPlan) {
@@ -50,11 +50,11 @@ func (s *survey) describeTopics(ctx context.Context, plan *api.MirrorPlan) {
 	defer cancel()
 	isTiered := func(topic string) bool {
 		on := func(name string) bool { return s.settings[topic].Values[name].Value == "true" }
-		return slices.ContainsFunc(tierSwitches, on)
+		return slices.ContainsFunc(tierSettings, on)
 	}
 	sizes, _ := s.src.Sizes(ctx) // older releases of Kafka refuse with an empty answer
-	cold := slices.DeleteFunc(slices.Clone(s.create), func(t metadata.NewTopic) bool { return !isTiered(t.Name) })
-	partly := s.addColdBytes(ctx, cold, sizes)
+	remote := slices.DeleteFunc(slices.Clone(s.create), func(t metadata.NewTopic) bool { return !isTiered(t.Name) })
+	partly := s.addRemoteBytes(ctx, remote, sizes)
 	var tiered, unknown []string
 	for _, t := range s.create {
 		row := api.PlannedTopic{
@@ -86,9 +86,9 @@ func (s *survey) describeTopics(ctx context.Context, plan *api.MirrorPlan) {
 	}
 }
 
-// addColdBytes raises the sizes of tiered partitions, as if all offsets were as large as those on the source's disks.
+// addRemoteBytes raises the sizes of tiered partitions, as if all offsets were as large as those on the source's disks.
 // It returns the topics for which that is not possible.
-func (s *survey) addColdBytes(ctx context.Context, topics []metadata.NewTopic, sizes map[source.Key]int64) []string {
+func (s *survey) addRemoteBytes(ctx context.Context, topics []metadata.NewTopic, sizes map[source.Key]int64) []string {
 	starts, ends := s.offsets(ctx, topics, source.Earliest), s.offsets(ctx, topics, source.Latest)
 	locals := s.offsets(ctx, topics, source.EarliestLocal)
 	var partly []string

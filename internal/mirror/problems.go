@@ -20,7 +20,7 @@ import (
 
 const (
 	// alarmAfter is how long an error that may pass by itself must last until the cluster is not healthy.
-	alarmAfter = 2 * patience
+	alarmAfter = 2 * stopDelay
 	// maxProblems bounds the problems of one mirror in the state of a node.
 	maxProblems = 20
 )
@@ -29,7 +29,9 @@ const (
 func (m *Mirrors) Problems() (all []api.MirrorProblem) {
 	img := m.opt.Metadata.Image()
 	for _, l := range m.allLinks() {
-		copying := slices.ContainsFunc(img.Copies(l.name), func(t *metadata.Topic) bool { return copies(t.Copy) })
+		copying := slices.ContainsFunc(img.MirroredTopics(l.name), func(t *metadata.Topic) bool {
+			return isFetching(t.Mirroring)
+		})
 		for kind, some := range map[string][]api.MirrorProblem{
 			api.MirrorForwards: problemsOf(l.failingForwards()),
 			api.MirrorGroups:   l.groups.alarms(img, copying),
@@ -60,13 +62,13 @@ func problemsOf(texts []string) (all []api.MirrorProblem) {
 const stalledAfter = 10 * time.Minute
 
 // stalled reports whether the copy lacks records and gets none, although there is no error.
-func (f *follower) stalled(now time.Time) bool {
+func (f *fetchedPartition) stalled(now time.Time) bool {
 	since := latest(f.movedAt, f.began)
 	if f.firstCopy() {
 		since = latest(since, f.link.resumeAt)
 	}
 	switch {
-	case f.inStep(now) || !f.gap.emptySince.IsZero(): // the search for a gap ends by itself
+	case f.caughtUp(now) || !f.gap.emptySince.IsZero(): // the search for a gap ends by itself
 		return false
 	case f.fetcher != nil && now.Sub(f.fetcher.gotAt) < alarmAfter:
 		return now.Sub(since) >= stalledAfter
@@ -105,7 +107,7 @@ func (f *forwardFailure) shown() bool {
 func (l *link) failingForwards() (all []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, f := range l.followers {
+	for _, f := range l.partitions {
 		if l.mirror.Forward && f.active() && f.forwarding.shown() {
 			all = append(all, fmt.Sprintf("forwarded writes to %s fail in the source: %v", f.key.Topic,
 				f.forwarding.err))
@@ -125,27 +127,27 @@ func harmfulText(err error) string {
 }
 
 // alarms returns the manager's problems. copying is true if some topic of the mirror is copied.
-func (s *manager) alarms(img *metadata.Image, copying bool) (all []string) {
-	if !s.leads() {
+func (mg *manager) alarms(img *metadata.Image, copying bool) (all []string) {
+	if !mg.leads() {
 		return nil
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if copying && s.failure.lasts(alarmAfter) {
-		all = append(all, "new topics and settings do not follow: "+s.failure.err.Error())
+	mg.mu.Lock()
+	defer mg.mu.Unlock()
+	if copying && mg.failure.lasts(alarmAfter) {
+		all = append(all, "new topics and settings do not follow: "+mg.failure.err.Error())
 	}
-	if copying && len(s.hidden) > 0 {
-		all = append(all, hiddenGroupsText(s.hidden))
+	if copying && len(mg.hidden) > 0 {
+		all = append(all, hiddenGroupsText(mg.hidden))
 	}
-	if len(s.unreadable) > 0 && s.failure.err == nil {
-		all = append(all, "the mirror's user lacks the rights to copy "+list(s.unreadable))
+	if len(mg.unreadable) > 0 && mg.failure.err == nil {
+		all = append(all, "the mirror's user lacks the rights to copy "+list(mg.unreadable))
 	}
-	for name, f := range s.closing {
-		if c := s.link.groups.copyOf(img, name); c != nil && c.Promotion.CloseSource && f.lasts(alarmAfter) {
+	for name, f := range mg.closing {
+		if c := mg.link.groups.mirroringOf(img, name); c != nil && c.Promotion.CloseSource && f.lasts(alarmAfter) {
 			all = append(all, fmt.Sprintf("the source still takes writes to %s: %v", name, f.err))
 		}
 	}
-	for name, err := range s.harmful {
+	for name, err := range mg.harmful {
 		all = append(all, name+": "+harmfulText(err))
 	}
 	return all
@@ -154,17 +156,17 @@ func (s *manager) alarms(img *metadata.Image, copying bool) (all []string) {
 // lateShownFor is how long the cluster is not healthy after the source has got a late record.
 const lateShownFor = 10 * time.Minute
 
-// lateWrites reports a topic that has switched, and to which producers still write in the source.
-func (s *manager) lateWrites() []string {
-	if !s.leads() {
+// lateWrites reports a topic that has cut over, and to which producers still write in the source.
+func (mg *manager) lateWrites() []string {
+	if !mg.leads() {
 		return nil
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.lateAt.IsZero() || time.Since(s.lateAt) >= lateShownFor {
+	mg.mu.Lock()
+	defer mg.mu.Unlock()
+	if mg.lateAt.IsZero() || time.Since(mg.lateAt) >= lateShownFor {
 		return nil
 	}
-	return []string{"the source has got records for " + s.lateTopic + " after the switch, which are not copied"}
+	return []string{"the source has got records for " + mg.lateTopic + " after the switch, which are not copied"}
 }
 
 const (
@@ -266,7 +268,7 @@ func (g *groups) noteBlindStart(p local, subscribed []string, answered bool) {
 // leftBehind describes a consumer group that still reads promoted topics in the source; "" for other ones.
 func (g *groups) leftBehind(img *metadata.Image, n *groupNotes) string {
 	topics := only(n.there.Topics, func(topic string) bool {
-		c := g.copyOf(img, topic)
+		c := g.mirroringOf(img, topic)
 		return c != nil && c.State == metadata.Promoted
 	})
 	if len(topics) == 0 || time.Since(n.seenAt) > lookCountsFor {

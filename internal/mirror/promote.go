@@ -13,85 +13,86 @@ import (
 	"chronik/internal/cluster/metadata"
 )
 
-// This file has the manager's part of the switch. doc.go has the order of its steps.
+// This file has the manager's part of the cutover. doc.go has the order of its steps.
 
 const (
-	// quietFor is how long the source must have had no direct write before a topic switches.
+	// quietFor is how long the source must have had no direct write before a topic cuts over.
 	quietFor = 10 * time.Second
-	// switchEvery is the time between two looks at the partitions while a topic switches, and recordEvery that at other
-	// times.
-	switchEvery = 200 * time.Millisecond
-	recordEvery = 5 * time.Second
+	// cutoverEvery is the time between two looks at the partitions while a topic cuts over, and recordEvery that at
+	// other times.
+	cutoverEvery = 200 * time.Millisecond
+	recordEvery  = 5 * time.Second
 )
 
 // poll calls step while this node is the manager: often if step reports work, and after changes of the metadata.
-func (s *manager) poll(ctx context.Context, step func() (busy bool)) {
+func (mg *manager) poll(ctx context.Context, step func() (busy bool)) {
 	for {
-		changed := s.link.opt.Metadata.Changed()
+		changed := mg.link.opt.Metadata.Changed()
 		pause := passEvery
-		if s.leads() && step() {
-			pause = switchEvery
+		if mg.leads() && step() {
+			pause = cutoverEvery
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(pause):
 		case <-changed:
-			task.Sleep(ctx, switchEvery/4)
+			task.Sleep(ctx, cutoverEvery/4)
 		}
 	}
 }
 
-// watchPromotions lets topics switch when they are ready.
-func (s *manager) watchPromotions(ctx context.Context) {
-	s.poll(ctx, func() bool {
-		names := s.topics(func(c *metadata.Copy) bool { return c.State == metadata.Promoting })
+// watchPromotions lets topics cut over when they are ready.
+func (mg *manager) watchPromotions(ctx context.Context) {
+	mg.poll(ctx, func() bool {
+		names := mg.topics(func(c *metadata.Mirroring) bool { return c.State == metadata.Promoting })
 		if len(names) > 0 {
-			s.decide(ctx, names)
+			mg.decide(ctx, names)
 		}
 		return len(names) > 0
 	})
 }
 
-// watchCopies records the progress of the partitions. It never asks the source, so a failover does not wait for it.
-func (s *manager) watchCopies(ctx context.Context) {
+// watchTopics records the progress of the partitions. It never asks the source, so a failover does not wait for it.
+func (mg *manager) watchTopics(ctx context.Context) {
 	var looked time.Time
-	s.poll(ctx, func() bool {
-		busy := len(s.topics(ending)) > 0
-		if busy || time.Since(looked) >= recordEvery && s.dueToRecord() {
+	mg.poll(ctx, func() bool {
+		busy := len(mg.topics(ending)) > 0
+		if busy || time.Since(looked) >= recordEvery && mg.dueToRecord() {
 			looked = time.Now()
-			s.record(ctx)
+			mg.record(ctx)
 		}
 		return busy
 	})
 }
 
 // ending reports whether the leaders end their mirrors, and the metadata does not know yet that all have.
-func ending(c *metadata.Copy) bool {
-	return c.State == metadata.Switching || c.State == metadata.FailedOver && len(c.Ends) == 0
+func ending(c *metadata.Mirroring) bool {
+	return c.State == metadata.CuttingOver || c.State == metadata.FailedOver && len(c.Ends) == 0
 }
 
-// dueToRecord reports whether the metadata should learn that a topic is in step.
-func (s *manager) dueToRecord() bool {
-	return slices.ContainsFunc(s.link.opt.Metadata.Image().Copies(s.link.name), s.staleInStep)
+// dueToRecord reports whether the metadata should learn that a topic is caught up.
+func (mg *manager) dueToRecord() bool {
+	return slices.ContainsFunc(mg.link.opt.Metadata.Image().MirroredTopics(mg.link.name), mg.staleCaughtUp)
 }
 
-// staleInStep reports whether a new leader would need a newer InStepAt: for its rate, and for rule M6.
-func (s *manager) staleInStep(t *metadata.Topic) bool {
-	if !copies(t.Copy) {
+// staleCaughtUp reports whether a new leader would need a newer CaughtUpAt: for its rate, and for rule M6.
+func (mg *manager) staleCaughtUp(t *metadata.Topic) bool {
+	if !isFetching(t.Mirroring) {
 		return false
 	}
-	set := s.link.opt.Settings(t.Configs)
-	age := s.link.opt.Wall().Sub(time.UnixMilli(t.Copy.InStepAt))
-	return !t.Copy.Complete || set.Compact && age > tombstoneTime(set.DeleteRetentionMs)/4
+	set := mg.link.opt.Settings(t.Configs)
+	age := mg.link.opt.Wall().Sub(time.UnixMilli(t.Mirroring.CaughtUpAt))
+	return !t.Mirroring.Complete || set.Compact && age > tombstoneTime(set.DeleteRetentionMs)/4
 }
 
 // commit changes those of the named topics that still are as in img. The reports about the others are too old.
-func (s *manager) commit(
-	ctx context.Context, img *metadata.Image, names []string, edit func(*metadata.Topic, *metadata.CopyChange) bool,
+func (mg *manager) commit(
+	ctx context.Context, img *metadata.Image, names []string,
+	edit func(*metadata.Topic, *metadata.MirroringChange) bool,
 ) {
-	l := s.link
-	_, err := l.opt.change(ctx, l.name, names, func(t *metadata.Topic, c *metadata.CopyChange) bool {
+	l := mg.link
+	_, err := l.opt.change(ctx, l.name, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
 		old := img.Topic(t.Name)
 		return old != nil && old.Revision() == t.Revision() && edit(t, c)
 	})
@@ -100,51 +101,53 @@ func (s *manager) commit(
 	}
 }
 
-// decide commits Switching for the topics that are ready, and Following for those whose time is over.
-func (s *manager) decide(ctx context.Context, names []string) {
-	img, now := s.link.opt.Metadata.Image(), s.link.opt.Wall()
-	all := s.operator.gather(ctx, s.link.name, false)
+// decide commits CuttingOver for the topics that are ready, and Following for those whose time is over.
+func (mg *manager) decide(ctx context.Context, names []string) {
+	img, now := mg.link.opt.Metadata.Image(), mg.link.opt.Wall()
+	all := mg.operator.gather(ctx, mg.link.name, false)
 	ready := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		t := img.Topic(name)
-		return t == nil || t.Copy == nil || len(obstacles(t.Copy, all.partitions(t))) > 0
+		return t == nil || t.Mirroring == nil || len(obstacles(t.Mirroring, all.partitions(t))) > 0
 	})
-	configs, hindrance := s.lastLook(ctx, ready)
-	s.commit(ctx, img, names, func(t *metadata.Topic, c *metadata.CopyChange) bool {
+	configs, hindrance := mg.lastLook(ctx, ready)
+	mg.commit(ctx, img, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
 		switch {
-		case t.Copy.State != metadata.Promoting:
+		case t.Mirroring.State != metadata.Promoting:
 			return false
 		case configs[t.Name] != nil:
-			c.Copy.State, c.Configs = metadata.Switching, configs[t.Name]
+			c.Mirroring.State, c.Configs = metadata.CuttingOver, configs[t.Name]
 			return true
 		}
-		why := append(obstacles(t.Copy, all.partitions(t)), hindrance[t.Name]...)
-		c.Copy.State, c.Copy.Promotion = metadata.Following, metadata.Promotion{Failure: strings.Join(why, "; ")}
-		return now.UnixMilli() >= t.Copy.Promotion.Until
-	})
-}
-
-// record commits which topics have switched, and which are in step.
-func (s *manager) record(ctx context.Context) {
-	img, now := s.link.opt.Metadata.Image(), s.link.opt.Wall()
-	all := s.operator.gather(ctx, s.link.name, false)
-	names := s.topics(func(c *metadata.Copy) bool { return ending(c) || copies(c) })
-	s.commit(ctx, img, names, func(t *metadata.Topic, c *metadata.CopyChange) bool {
-		if ending(t.Copy) {
-			return complete(&c.Copy, all.partitions(t))
+		why := append(obstacles(t.Mirroring, all.partitions(t)), hindrance[t.Name]...)
+		c.Mirroring.State, c.Mirroring.Promotion = metadata.Following, metadata.Promotion{
+			Failure: strings.Join(why, "; "),
 		}
-		return s.staleInStep(t) && recordInStep(&c.Copy, all.partitions(t), now)
+		return now.UnixMilli() >= t.Mirroring.Promotion.Until
 	})
 }
 
-// lastLook takes the source's last changes of topics that are ready to switch. It returns the settings of those that
-// may switch now, and the reasons of the others.
-func (s *manager) lastLook(
+// record commits which topics have cut over, and which are caught up.
+func (mg *manager) record(ctx context.Context) {
+	img, now := mg.link.opt.Metadata.Image(), mg.link.opt.Wall()
+	all := mg.operator.gather(ctx, mg.link.name, false)
+	names := mg.topics(func(c *metadata.Mirroring) bool { return ending(c) || isFetching(c) })
+	mg.commit(ctx, img, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
+		if ending(t.Mirroring) {
+			return complete(&c.Mirroring, all.partitions(t))
+		}
+		return mg.staleCaughtUp(t) && recordCaughtUp(&c.Mirroring, all.partitions(t), now)
+	})
+}
+
+// lastLook takes the source's last changes of topics that are ready to cut over. It returns the settings of those that
+// may cut over now, and the reasons of the others.
+func (mg *manager) lastLook(
 	ctx context.Context, ready []string,
 ) (configs map[string]map[string]string, hindrance map[string][]string) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	configs, layout, err := s.readSettings(ctx, ready)
-	img, hindrance := s.link.opt.Metadata.Image(), map[string][]string{}
+	configs, layout, err := mg.readSettings(ctx, ready)
+	img, hindrance := mg.link.opt.Metadata.Image(), map[string][]string{}
 	for _, name := range ready {
 		switch t := img.Topic(name); {
 		case err != nil:
@@ -154,39 +157,39 @@ func (s *manager) lastLook(
 		case len(layout.Topics[name].Leaders) > len(t.Partitions):
 			delete(configs, name)
 			hindrance[name] = []string{"the topic has new partitions in the source"}
-			_ = s.followTopics(ctx, []string{name}) // the next look repeats it
+			_ = mg.followTopics(ctx, []string{name}) // the next look repeats it
 		}
 	}
 	return configs, hindrance
 }
 
-// complete notes where the partitions have switched, if all have.
-func complete(c *metadata.Copy, parts []api.MirrorPartition) bool {
+// complete notes where the partitions have cut over, if all have.
+func complete(c *metadata.Mirroring, parts []api.MirrorPartition) bool {
 	c.Ends = nil
 	for i := range parts {
-		if !parts[i].Switched {
+		if !parts[i].CutOver {
 			return false
 		}
 		c.Ends = append(c.Ends, parts[i].End)
 	}
 	c.Stopped = metadata.Stop{}
-	if c.State == metadata.Switching {
+	if c.State == metadata.CuttingOver {
 		c.State = metadata.Promoted
 	}
 	return true
 }
 
-// recordInStep notes that all partitions are in step, if they are. The reports were asked for after now.
-func recordInStep(c *metadata.Copy, parts []api.MirrorPartition, now time.Time) bool {
-	if slices.ContainsFunc(parts, func(p api.MirrorPartition) bool { return !p.InStep }) {
+// recordCaughtUp notes that all partitions are caught up, if they are. The reports were asked for after now.
+func recordCaughtUp(c *metadata.Mirroring, parts []api.MirrorPartition, now time.Time) bool {
+	if slices.ContainsFunc(parts, func(p api.MirrorPartition) bool { return !p.CaughtUp }) {
 		return false
 	}
-	c.Complete, c.InStepAt = true, now.Add(-inStepWithin).UnixMilli()
+	c.Complete, c.CaughtUpAt = true, now.Add(-caughtUpWithin).UnixMilli()
 	return true
 }
 
-// obstacles returns the events for which the switch of a topic waits.
-func obstacles(c *metadata.Copy, parts []api.MirrorPartition) (all []string) {
+// obstacles returns the events for which the cutover of a topic waits.
+func obstacles(c *metadata.Mirroring, parts []api.MirrorPartition) (all []string) {
 	if c.Stopped.Reason != "" {
 		return []string{"the copy has stopped: " + c.Stopped.Text}
 	}
@@ -195,9 +198,9 @@ func obstacles(c *metadata.Copy, parts []api.MirrorPartition) (all []string) {
 	for i := range parts {
 		p := &parts[i]
 		switch {
-		case p.Switched:
+		case p.CutOver:
 			continue
-		case !p.InStep:
+		case !p.CaughtUp:
 			behind = append(behind, fmt.Sprint(p.Partition))
 			continue
 		case p.OpenTransaction && !c.Promotion.AbortOpen:

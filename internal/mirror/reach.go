@@ -59,10 +59,10 @@ func (l *link) reach(ctx context.Context, addr string) error {
 }
 
 // CutOff reports whether a node should not lead a group, because it does not reach the source of the group's mirror.
-func (m *Mirrors) CutOff(group ident.GroupID, node ident.NodeID) bool {
+func (m *Mirrors) CutOff(group ident.RaftGroupID, node ident.NodeID) bool {
 	for _, l := range m.allLinks() {
 		l.mu.Lock()
-		f, asked := l.followers[group], l.cutOff[node]
+		f, asked := l.partitions[group], l.cutOff[node]
 		cutOff := f != nil && f.active() && time.Since(asked) < cutOffFor
 		l.mu.Unlock()
 		if cutOff {
@@ -76,7 +76,7 @@ func (m *Mirrors) CutOff(group ident.GroupID, node ident.NodeID) bool {
 // other nodes until it reaches the source again, so that the leaderships stay away.
 func (l *link) watchReach(ctx context.Context) {
 	onlyOthers := map[string]bool{} // the addresses that other nodes reach, and this one does not
-	tried := map[ident.GroupID]ident.ReplicaID{}
+	tried := map[ident.RaftGroupID]ident.ReplicaID{}
 	for range task.Every(ctx, cutOffAfter/3) {
 		all := l.unreached()
 		if len(all) == 0 {
@@ -98,11 +98,11 @@ func (l *link) watchReach(ctx context.Context) {
 }
 
 // unreached returns the groups by the address that does not answer; by "" if no broker names their leaders.
-func (l *link) unreached() map[string][]ident.GroupID {
+func (l *link) unreached() map[string][]ident.RaftGroupID {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	all := map[string][]ident.GroupID{}
-	for group, f := range l.followers {
+	all := map[string][]ident.RaftGroupID{}
+	for group, f := range l.partitions {
 		switch {
 		case f.fetcher != nil && f.fetcher.failure.lasts(cutOffAfter):
 			all[f.fetcher.addr] = append(all[f.fetcher.addr], group)
@@ -132,7 +132,7 @@ func (l *link) nodesThatReach(ctx context.Context, addr string) (reaching []iden
 
 // handOver gives each group to a successor. tried has the last one of each group, so that the next try takes another.
 func (l *link) handOver(
-	addr string, groups []ident.GroupID, reaching []ident.NodeID, tried map[ident.GroupID]ident.ReplicaID,
+	addr string, groups []ident.RaftGroupID, reaching []ident.NodeID, tried map[ident.RaftGroupID]ident.ReplicaID,
 ) {
 	img := l.opt.Metadata.Image()
 	moved := 0
@@ -153,8 +153,8 @@ func (l *link) handOver(
 }
 
 // successors returns the voters on the nodes that can lead and copy at once.
-func successors(img *metadata.Image, followers []raftgroup.Follower, nodes []ident.NodeID) (fit []ident.ReplicaID) {
-	for _, f := range followers {
+func successors(img *metadata.Image, partitions []raftgroup.Follower, nodes []ident.NodeID) (fit []ident.ReplicaID) {
+	for _, f := range partitions {
 		b := img.Broker(f.Node)
 		wanted := b != nil && !b.Draining && slices.Contains(nodes, f.Node)
 		hindered := f.Learner || f.Halted || f.Waits || f.Full

@@ -42,8 +42,8 @@ type report struct {
 }
 
 type partitionReport struct {
-	Group ident.GroupID `json:"group"`
-	Term  int32         `json:"term"`
+	RaftGroup ident.RaftGroupID `json:"group"`
+	Term      int32             `json:"term"`
 	// Unsure: the source's partition of this name may be another one than that which is copied.
 	Unsure bool `json:"unsure,omitempty"`
 	api.MirrorPartition
@@ -59,7 +59,7 @@ func (o *operator) ownReport(req reportRequest) (r report) {
 		return r
 	}
 	l.mu.Lock()
-	for group, f := range l.followers {
+	for group, f := range l.partitions {
 		r.Partitions = append(r.Partitions, partitionReport{group, f.term, f.doubtsSource(), f.describe(time.Now())})
 	}
 	r.BytesPerSecond = l.rate.perSecond()
@@ -75,20 +75,20 @@ func (o *operator) ownReport(req reportRequest) (r report) {
 	return r
 }
 
-func (f *follower) describe(now time.Time) api.MirrorPartition {
+func (f *fetchedPartition) describe(now time.Time) api.MirrorPartition {
 	p := api.MirrorPartition{
 		Partition: f.key.Partition, Node: int32(f.link.opt.Node), SourceStart: f.start, SourceEnd: f.end,
-		HeardSeconds: -1, Writer: f.writer, Switched: f.p.MirrorEnded() || !f.topic.Copy.Live() && !f.p.IsMirror(),
+		HeardSeconds: -1, Writer: f.writer, CutOver: f.p.MirrorEnded() || !f.topic.Mirroring.Live() && !f.p.IsMirror(),
 	}
-	p.End = f.p.Copied(f.mp.FirstTerm) // after Switched, so that it is final then
+	p.End = f.p.MirroredEnd(f.mp.FirstTerm) // after Switched, so that it is final then
 	if !f.heardAt.IsZero() {
 		p.HeardSeconds, p.QuietSeconds = now.Sub(f.heardAt).Seconds(), max(0, f.heardAt.Sub(f.writtenAt).Seconds())
 	}
-	if p.Switched {
+	if p.CutOver {
 		return p
 	}
-	p.InStep, p.OpenTransaction, p.Rate = f.active() && f.inStep(now), f.openTransaction(), f.rate.perSecond()
-	if !p.InStep || p.Lag() > 0 {
+	p.CaughtUp, p.OpenTransaction, p.Rate = f.active() && f.caughtUp(now), f.openTransaction(), f.rate.perSecond()
+	if !p.CaughtUp || p.Lag() > 0 {
 		p.LagSeconds = now.Sub(latest(f.reachedAt, f.began)).Seconds()
 	}
 	switch {
@@ -108,13 +108,13 @@ func (f *follower) describe(now time.Time) api.MirrorPartition {
 // reports has the reports of all nodes that have answered.
 type reports struct {
 	all     []report
-	byGroup map[ident.GroupID]*partitionReport
+	byGroup map[ident.RaftGroupID]*partitionReport
 }
 
 // gather asks all nodes for their reports.
 func (o *operator) gather(ctx context.Context, mirror string, whole bool) reports {
 	req := reportRequest{mirror, whole}
-	got := reports{byGroup: map[ident.GroupID]*partitionReport{}}
+	got := reports{byGroup: map[ident.RaftGroupID]*partitionReport{}}
 	got.all = peers.Each(peers.Nodes(o.opt.Metadata.Image(), o.opt.Node), func(node ident.NodeID) report {
 		if node == o.opt.Node {
 			return o.ownReport(req)
@@ -125,8 +125,8 @@ func (o *operator) gather(ctx context.Context, mirror string, whole bool) report
 	})
 	for _, r := range got.all {
 		for i := range r.Partitions {
-			if p, old := &r.Partitions[i], got.byGroup[r.Partitions[i].Group]; old == nil || old.Term < p.Term {
-				got.byGroup[p.Group] = p
+			if p, old := &r.Partitions[i], got.byGroup[r.Partitions[i].RaftGroup]; old == nil || old.Term < p.Term {
+				got.byGroup[p.RaftGroup] = p
 			}
 		}
 	}
@@ -137,18 +137,18 @@ func (o *operator) gather(ctx context.Context, mirror string, whole bool) report
 func (r *reports) partitions(t *metadata.Topic) (all []api.MirrorPartition) {
 	for i, mp := range t.Partitions {
 		if mp.FirstTerm == 0 {
-			break // it was added after the switch
+			break // it was added after the cutover
 		}
 		p := api.MirrorPartition{
 			Partition: mp.Partition, SourceStart: -1, SourceEnd: -1, HeardSeconds: -1, Writer: -1,
 		}
-		if got := r.byGroup[mp.Group]; got != nil {
+		if got := r.byGroup[mp.RaftGroup]; got != nil {
 			p = got.MirrorPartition
-		} else if t.Copy.Live() {
+		} else if t.Mirroring.Live() {
 			p.Problem = "it has no leader here"
 		}
-		if i < len(t.Copy.Ends) {
-			p.End, p.Switched = t.Copy.Ends[i], true
+		if i < len(t.Mirroring.Ends) {
+			p.End, p.CutOver = t.Mirroring.Ends[i], true
 		}
 		all = append(all, p)
 	}
@@ -158,9 +158,9 @@ func (r *reports) partitions(t *metadata.Topic) (all []api.MirrorPartition) {
 // ends returns the offset after the source's records for each partition whose leader answers.
 func (o *operator) ends(ctx context.Context, mirror string) map[source.Key]int64 {
 	all, ends := o.gather(ctx, mirror, false), map[source.Key]int64{}
-	for _, t := range o.opt.Metadata.Image().Copies(mirror) {
+	for _, t := range o.opt.Metadata.Image().MirroredTopics(mirror) {
 		for _, p := range all.partitions(t) {
-			if p.Node != 0 || p.Switched {
+			if p.Node != 0 || p.CutOver {
 				ends[source.Key{Topic: t.Name, Partition: p.Partition}] = p.End
 			}
 		}
@@ -202,14 +202,14 @@ func (o *operator) Status(ctx context.Context, name string, topics []string, det
 	status.Software = manager.Software
 	status.Skipped = slices.DeleteFunc(manager.Skipped, func(s api.SkippedTopic) bool {
 		t := img.Topic(s.Topic)
-		return t != nil && t.Copy != nil && t.Copy.Mirror == name
+		return t != nil && t.Mirroring != nil && t.Mirroring.Mirror == name
 	})
 	if manager.Problem != "" {
 		status.Problems = append(status.Problems, manager.Problem)
 	}
 	var held []string
 	for _, t := range chosen {
-		if t.Hold != nil && t.Copy.Live() {
+		if t.Hold != nil && t.Mirroring.Live() {
 			held = append(held, t.Name)
 		}
 	}
@@ -242,12 +242,12 @@ func (o *operator) find(name string, topics []string) (*metadata.Mirror, []*meta
 		return nil, nil, notFound(fmt.Errorf("there is no mirror %q", name), "'chronik mirror status' lists them")
 	}
 	if len(topics) == 0 {
-		return m, img.Copies(name), nil
+		return m, img.MirroredTopics(name), nil
 	}
 	var chosen []*metadata.Topic
 	for _, topic := range slices.Compact(slices.Sorted(slices.Values(topics))) {
 		t := img.Topic(topic)
-		if t == nil || t.Copy == nil || t.Copy.Mirror != name {
+		if t == nil || t.Mirroring == nil || t.Mirroring.Mirror != name {
 			return nil, nil, notFound(fmt.Errorf("the mirror %s has no topic %q", name, topic),
 				"'chronik mirror status "+name+"' shows its topics, and those that it cannot copy")
 		}
@@ -257,10 +257,10 @@ func (o *operator) find(name string, topics []string) (*metadata.Mirror, []*meta
 }
 
 func describeTopic(t *metadata.Topic, parts []api.MirrorPartition, manager *managerReport) api.MirrorTopic {
-	c := t.Copy
+	c := t.Mirroring
 	row := api.MirrorTopic{
 		Topic: t.Name, Partitions: len(parts), Reason: c.Stopped.Reason, Problem: c.Stopped.Text, Percent: 100,
-		Failure: c.Promotion.Failure, Switched: len(c.Ends) > 0, Details: parts,
+		Failure: c.Promotion.Failure, CutOver: len(c.Ends) > 0, Details: parts,
 		Closing: c.State == metadata.Promoted && c.Promotion.CloseSource,
 	}
 	if !c.Live() {
@@ -270,17 +270,17 @@ func describeTopic(t *metadata.Topic, parts []api.MirrorPartition, manager *mana
 		row.Problem = "the source still takes writes: " + text
 	}
 	var all int64
-	inStep := true
+	caughtUp := true
 	for i := range parts {
 		p := &parts[i]
 		if ends := manager.SourceEnds[t.Name]; i < len(ends) {
 			p.SourceEnd = ends[i]
 			row.LateRecords += ends[i] - p.End
 		}
-		if p.Switched {
+		if p.CutOver {
 			continue
 		}
-		inStep, all = inStep && p.InStep, all+max(0, p.SourceEnd-p.SourceStart)
+		caughtUp, all = caughtUp && p.CaughtUp, all+max(0, p.SourceEnd-p.SourceStart)
 		row.LagRecords, row.LagSeconds = row.LagRecords+p.Lag(), max(row.LagSeconds, p.LagSeconds)
 		if p.Rate > 0 {
 			row.SecondsLeft = max(row.SecondsLeft, float64(p.Lag())/p.Rate)
@@ -289,43 +289,43 @@ func describeTopic(t *metadata.Topic, parts []api.MirrorPartition, manager *mana
 			row.Problem = fmt.Sprintf("partition %d waits: %s", p.Partition, p.Problem)
 		}
 	}
-	if !inStep {
+	if !caughtUp {
 		row.Percent = 100 * float64(all-row.LagRecords) / float64(max(all, 1))
 	}
-	if row.State = stateOf(c, inStep); row.State == api.CopyPromoting {
+	if row.State = stateOf(c, caughtUp); row.State == api.MirrorStatePromoting {
 		row.Obstacles = obstacles(c, parts)
 	}
 	return row
 }
 
-func stateOf(c *metadata.Copy, inStep bool) string {
+func stateOf(c *metadata.Mirroring, caughtUp bool) string {
 	switch {
 	case c.State == metadata.Promoted:
-		return api.CopyPromoted
+		return api.MirrorStatePromoted
 	case c.State == metadata.FailedOver:
-		return api.CopyFailedOver
+		return api.MirrorStateFailedOver
 	case c.Stopped.Reason != "":
-		return api.CopyStopped
+		return api.MirrorStateStopped
 	case c.State == metadata.Paused:
-		return api.CopyPaused
+		return api.MirrorStatePaused
 	case c.State != metadata.Following:
-		return api.CopyPromoting
-	case inStep:
-		return api.CopyMirroring
+		return api.MirrorStatePromoting
+	case caughtUp:
+		return api.MirrorStateMirroring
 	}
-	return api.CopyCopying
+	return api.MirrorStateCopying
 }
 
-// Waiting returns why the copy of a partition that this node leads has not been in step for a while; "" if it has.
-func (m *Mirrors) Waiting(group ident.GroupID) string {
+// Waiting returns why the copy of a partition that this node leads has not been caught up for a while; "" if it has.
+func (m *Mirrors) Waiting(group ident.RaftGroupID) string {
 	for _, l := range m.allLinks() {
 		l.mu.Lock()
 		var p api.MirrorPartition
-		if f := l.followers[group]; f != nil {
+		if f := l.partitions[group]; f != nil {
 			p = f.describe(time.Now())
 		}
 		l.mu.Unlock()
-		if p.Problem != "" && p.LagSeconds > 2*patience.Seconds() {
+		if p.Problem != "" && p.LagSeconds > 2*stopDelay.Seconds() {
 			return p.Problem
 		}
 	}
@@ -338,15 +338,15 @@ func (m *Mirrors) Collect(ch chan<- prometheus.Metric) {
 	for _, l := range m.allLinks() {
 		lag, stopped := 0.0, map[string]int{diverged: 0, deleted: 0, replaced: 0, tooOld: 0, refused: 0, damaged: 0}
 		for _, p := range m.ownReport(reportRequest{Mirror: l.name}).Partitions {
-			mp := img.Partition(p.Group)
-			if mp == nil || p.Switched || img.Topic(mp.Topic).Copy == nil {
+			mp := img.Partition(p.RaftGroup)
+			if mp == nil || p.CutOver || img.Topic(mp.Topic).Mirroring == nil {
 				continue
 			}
 			metric.Gauge(ch, "chronik_mirror_lag_records{mirror,topic,partition}",
 				"Offsets of the source that are known to be missing in a partition that this node leads.", p.Lag(),
 				l.name, mp.Topic, metric.Label(mp.Partition))
 			lag = max(lag, p.LagSeconds)
-			if reason := img.Topic(mp.Topic).Copy.Stopped.Reason; reason != "" {
+			if reason := img.Topic(mp.Topic).Mirroring.Stopped.Reason; reason != "" {
 				stopped[reason]++
 			}
 		}
@@ -368,7 +368,7 @@ func lateRecords(img *metadata.Image, r *managerReport) (n int64) {
 	}
 	for topic, ends := range r.SourceEnds {
 		for i, end := range ends {
-			n += end - img.Topic(topic).Copy.Ends[i]
+			n += end - img.Topic(topic).Mirroring.Ends[i]
 		}
 	}
 	return n

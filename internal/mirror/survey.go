@@ -91,7 +91,7 @@ func (s *survey) look(ctx context.Context, layout source.Layout) error {
 func (s *survey) wants(t *source.Topic) bool {
 	here := s.img.Topic(t.Name)
 	replace := here != nil && s.replaces != nil && s.replaces(here)
-	ours := here != nil && here.Copy != nil && here.Copy.Mirror == s.mirror.Name
+	ours := here != nil && here.Mirroring != nil && here.Mirroring.Mirror == s.mirror.Name
 	switch {
 	case ours && !replace:
 		s.noteGrowth(here, t)
@@ -109,8 +109,9 @@ func (s *survey) wants(t *source.Topic) bool {
 }
 
 func (s *survey) noteGrowth(here *metadata.Topic, t *source.Topic) {
-	c := here.Copy
-	if !copies(c) || c.State == metadata.Switching || identity(c, t) != nil || len(t.Leaders) <= len(here.Partitions) {
+	c := here.Mirroring
+	if !isFetching(c) || c.State == metadata.CuttingOver || identity(c, t) != nil ||
+		len(t.Leaders) <= len(here.Partitions) {
 		return
 	}
 	if first := firstTerm(t, nil); first != 0 {
@@ -152,9 +153,9 @@ func (s *survey) plan(t *source.Topic, settings source.Settings) {
 	n := metadata.NewTopic{
 		Name: t.Name, ID: t.ID, Partitions: int32(len(t.Leaders)), ReplicationFactor: s.opt.Replication,
 		ClampReplication: true, Configs: s.opt.configs(settings), FirstTerm: firstTerm(t, here),
-		Copy: &metadata.Copy{
+		Mirroring: &metadata.Mirroring{
 			Mirror: s.mirror.Name, SourceID: t.ID, Via: via, State: metadata.Following,
-			InStepAt: s.opt.Wall().UnixMilli(),
+			CaughtUpAt: s.opt.Wall().UnixMilli(),
 		},
 	}
 	if n.ID.IsZero() {
@@ -326,8 +327,8 @@ func (m *Mirrors) Claims(ctx context.Context, topics []string) (claimed []string
 		}
 		layout, err := l.src.Layout(ctx, selected)
 		if err != nil {
-			// After the last switch, the old cluster may be switched off.
-			if all := img.Copies(mirror.Name); len(all) == 0 || slices.ContainsFunc(all, isLive) {
+			// After the last cutover, the old cluster may be switched off.
+			if all := img.MirroredTopics(mirror.Name); len(all) == 0 || slices.ContainsFunc(all, isLive) {
 				claimed = append(claimed, selected...)
 			}
 			continue
@@ -344,4 +345,4 @@ func (m *Mirrors) Claims(ctx context.Context, topics []string) (claimed []string
 	return claimed
 }
 
-func isLive(t *metadata.Topic) bool { return t.Copy.Live() }
+func isLive(t *metadata.Topic) bool { return t.Mirroring.Live() }

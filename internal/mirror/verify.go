@@ -40,14 +40,14 @@ func (o *operator) Verify(ctx context.Context, name, topic string) ([]api.Verifi
 	defer src.Close()
 	t, all := topics[0], []api.Verified{}
 	for _, mp := range t.Partitions {
-		p := o.opt.Partitions.Get(mp.Group)
+		p := o.opt.Partitions.Get(mp.RaftGroup)
 		if p == nil || mp.FirstTerm == 0 {
 			continue
 		}
 		if leads, _ := p.Leader(); !leads {
 			continue
 		}
-		there := &sourceLog{src: src, copy: t.Copy, key: source.Key{Topic: t.Name, Partition: mp.Partition}}
+		there := &sourceLog{src: src, copy: t.Mirroring, key: source.Key{Topic: t.Name, Partition: mp.Partition}}
 		there.compacted = o.opt.Settings(t.Configs).Compact
 		c := comparison{
 			result: api.Verified{Partition: mp.Partition}, compacted: there.compacted,
@@ -56,7 +56,7 @@ func (o *operator) Verify(ctx context.Context, name, topic string) ([]api.Verifi
 				{name: "in the source", bounds: there.read, read: there.readRecords},
 			},
 		}
-		if err := c.run(ctx, p.Copied(mp.FirstTerm)); err != nil {
+		if err := c.run(ctx, p.MirroredEnd(mp.FirstTerm)); err != nil {
 			c.result.Error = err.Error()
 		}
 		there.close()
@@ -91,7 +91,7 @@ func readHere(p *partition.Partition) func(context.Context, int64) (piece, error
 // sourceLog reads a partition of the source.
 type sourceLog struct {
 	src  *source.Client
-	copy *metadata.Copy
+	copy *metadata.Mirroring
 	key  source.Key
 	conn *source.Conn
 	// compacted: the log may end with a gap. wait is that of a fetch.

@@ -48,7 +48,7 @@ func (o *operator) checkPromotion(
 	_, topics, err := o.find(name, nil)
 	var left []string
 	for _, t := range topics {
-		if req.All && t.Copy.Live() && !copies(t.Copy) {
+		if req.All && t.Mirroring.Live() && !isFetching(t.Mirroring) {
 			left = append(left, t.Name)
 		}
 	}
@@ -58,10 +58,10 @@ func (o *operator) checkPromotion(
 	return warnings, err
 }
 
-// checkIdentity returns an error if the source has deleted a topic whose copy has not stopped yet. It cannot switch.
+// checkIdentity returns an error if the source has deleted a topic whose copy has not stopped yet. It cannot cut over.
 func (l *link) checkIdentity(ctx context.Context, names []string) error {
 	img := l.opt.Metadata.Image()
-	names = only(names, func(name string) bool { return beforeSwitch(l.groups.copyOf(img, name)) })
+	names = only(names, func(name string) bool { return beforeCutover(l.groups.mirroringOf(img, name)) })
 	others, _, _ := l.identify(ctx, names) // the look at the consumer groups reports a source that does not answer
 	for _, name := range names {
 		if errors.Is(others[name], errDeleted) {
@@ -91,11 +91,11 @@ func (l *link) warnOfReaders(ctx context.Context, names []string) (warnings []st
 // warnOfObstacles names the events for which a promotion of the topics would wait now.
 func (o *operator) warnOfObstacles(ctx context.Context, name string, names []string, abortOpen bool) (all []string) {
 	img, leaders := o.opt.Metadata.Image(), o.gather(ctx, name, false)
-	for _, t := range img.Copies(name) {
-		if !t.Copy.Live() || !slices.Contains(names, t.Name) {
+	for _, t := range img.MirroredTopics(name) {
+		if !t.Mirroring.Live() || !slices.Contains(names, t.Name) {
 			continue
 		}
-		c := *t.Copy
+		c := *t.Mirroring
 		c.State, c.Promotion.AbortOpen = metadata.Promoting, c.Promotion.AbortOpen || abortOpen
 		if why := obstacles(&c, leaders.partitions(t)); len(why) > 0 {
 			all = append(all, t.Name+" would wait: "+strings.Join(why, "; "))
@@ -114,15 +114,15 @@ func (o *operator) warnOfFailover(ctx context.Context, name string, names []stri
 	img, leaders := o.opt.Metadata.Image(), o.gather(ctx, name, false)
 	var answering []string
 	var missing int64
-	for _, t := range img.Copies(name) {
-		if !t.Copy.Live() || !slices.Contains(names, t.Name) {
+	for _, t := range img.MirroredTopics(name) {
+		if !t.Mirroring.Live() || !slices.Contains(names, t.Name) {
 			continue
 		}
 		parts := leaders.partitions(t)
 		for i := range parts {
 			missing += parts[i].Lag()
 		}
-		if slices.ContainsFunc(parts, func(p api.MirrorPartition) bool { return p.InStep && p.Problem == "" }) {
+		if slices.ContainsFunc(parts, func(p api.MirrorPartition) bool { return p.CaughtUp && p.Problem == "" }) {
 			answering = append(answering, t.Name)
 		}
 	}
@@ -136,7 +136,7 @@ func (o *operator) warnOfFailover(ctx context.Context, name string, names []stri
 	return warnings
 }
 
-// warnOfDeletion describes the effects of the end of a mirror. live are its topics that have not switched.
+// warnOfDeletion describes the effects of the end of a mirror. live are its topics that have not cut over.
 func (o *operator) warnOfDeletion(ctx context.Context, name string, live []string) (warnings []string) {
 	if len(live) > 0 {
 		warnings = o.warnOfFailover(ctx, name, live)
@@ -169,7 +169,7 @@ func (o *operator) checkForwarding(
 ) error {
 	var names []string
 	for _, t := range topics {
-		if t.Copy.Live() {
+		if t.Mirroring.Live() {
 			names = append(names, t.Name)
 		}
 	}

@@ -147,7 +147,7 @@ func (g *groups) unwritten(img *metadata.Image, p local) map[source.Key]source.C
 		if img.Topic(o.Topic).Hold != nil { // rule M27
 			continue
 		}
-		if c := g.copyOf(img, o.Topic); o.CommitMs > written && c.Live() && c.Stopped.Reason == "" {
+		if c := g.mirroringOf(img, o.Topic); o.CommitMs > written && c.Live() && c.Stopped.Reason == "" {
 			key := source.Key{Topic: o.Topic, Partition: o.Partition}
 			offsets[key] = source.Committed{Offset: o.Offset.Offset, Metadata: o.Metadata}
 		}

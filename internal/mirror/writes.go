@@ -14,7 +14,7 @@ import (
 	"chronik/internal/storage/record"
 )
 
-// holdFor is how long a write waits for the switch. Then the client gets an error after which it repeats the write.
+// holdFor is how long a write waits for the cutover. Then the client gets an error after which it repeats the write.
 const holdFor = 10 * time.Second
 
 // write is a client's batch for a partition that is or was a mirror.
@@ -54,15 +54,15 @@ const (
 	redirect
 )
 
-// gates decides about the writes of clients, and has those that wait for a switch.
+// gates decides about the writes of clients, and has those that wait for a cutover.
 type gates struct {
 	opt  *Options
 	link func(name string) *link
-	// held counts the bytes of the writes that wait for a switch or for a source.
+	// held counts the bytes of the writes that wait for a cutover or for a source.
 	held atomic.Int64
 
 	mu sync.Mutex
-	of map[ident.GroupID]*gate
+	of map[ident.RaftGroupID]*gate
 }
 
 // gate has the writes of one partition, in their order. It exists until the last one has left.
@@ -78,30 +78,30 @@ func (g *gates) wayOf(w *write) (way, *metadata.Topic) {
 		return redirect, t
 	case w.p.MirrorEnded():
 		return appendHere, t
-	case !t.Copy.Live() && !w.p.IsMirror():
+	case !t.Mirroring.Live() && !w.p.IsMirror():
 		return appendHere, t
-	case !t.Copy.Live() || t.Copy.State == metadata.Switching:
+	case !t.Mirroring.Live() || t.Mirroring.State == metadata.CuttingOver:
 		return hold, t
-	case img.Mirror(t.Copy.Mirror).Forward && !w.batch.IsTransactional() && t.Hold == nil: // rule M27
+	case img.Mirror(t.Mirroring.Mirror).Forward && !w.batch.IsTransactional() && t.Hold == nil: // rule M27
 		return forward, t
-	case t.Copy.State == metadata.Promoting:
+	case t.Mirroring.State == metadata.Promoting:
 		return hold, t
 	}
 	return refuse, t
 }
 
-// Append is Partition.Append for a partition that is or was a mirror. It reports whether the write waits for a switch
+// Append is Partition.Append for a partition that is or was a mirror. It reports whether the write waits for a cutover
 // or for the source.
 func (g *gates) Append(
 	mp *metadata.Partition, batch []byte, opt partition.AppendOptions, done func(partition.AppendResult),
 ) (waits bool) {
-	w := &write{mp: mp, p: g.opt.Partitions.Get(mp.Group), opt: opt, done: done}
+	w := &write{mp: mp, p: g.opt.Partitions.Get(mp.RaftGroup), opt: opt, done: done}
 	var err error
 	if w.batch, err = record.Header(batch); err != nil || w.p == nil {
 		done(failed(partition.ErrNotLeader, -1))
 		return false
 	}
-	if way, t := g.wayOf(w); way != hold && way != forward && !g.hasQueue(mp.Group) {
+	if way, t := g.wayOf(w); way != hold && way != forward && !g.hasQueue(mp.RaftGroup) {
 		g.pass(w, way, t)
 		return false
 	}
@@ -109,13 +109,13 @@ func (g *gates) Append(
 		w.fail(repeat("too many writes wait for the source of %s", mp.Topic)) // rule M11
 		return false
 	}
-	if g.hasQueue(mp.Group) || !g.send(w) {
+	if g.hasQueue(mp.RaftGroup) || !g.send(w) {
 		g.enqueue(w)
 	}
 	return true
 }
 
-func (g *gates) hasQueue(group ident.GroupID) bool {
+func (g *gates) hasQueue(group ident.RaftGroupID) bool {
 	if g.held.Load() == 0 {
 		return false
 	}
@@ -158,10 +158,10 @@ func (g *gates) pass(w *write, way way, t *metadata.Topic) bool {
 	case redirect:
 		w.fail(partition.ErrNotLeader)
 	case forward:
-		if l := g.link(t.Copy.Mirror); l != nil {
+		if l := g.link(t.Mirroring.Mirror); l != nil {
 			return l.forward(w)
 		}
-		w.fail(repeat("the mirror %s is starting", t.Copy.Mirror))
+		w.fail(repeat("the mirror %s is starting", t.Mirroring.Mirror))
 	case hold:
 		return false
 	}
@@ -171,17 +171,17 @@ func (g *gates) pass(w *write, way way, t *metadata.Topic) bool {
 func (g *gates) enqueue(w *write) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	q := g.of[w.mp.Group]
+	q := g.of[w.mp.RaftGroup]
 	if q == nil {
 		q = &gate{}
-		g.of[w.mp.Group] = q
-		go g.drain(g.opt.Life, w.mp.Group, q, w.p)
+		g.of[w.mp.RaftGroup] = q
+		go g.drain(g.opt.Life, w.mp.RaftGroup, q, w.p)
 	}
 	q.queue = append(q.queue, w)
 }
 
 // drain sends the writes of a gate when they may go on. It ends after the last one.
-func (g *gates) drain(ctx context.Context, group ident.GroupID, q *gate, p *partition.Partition) {
+func (g *gates) drain(ctx context.Context, group ident.RaftGroupID, q *gate, p *partition.Partition) {
 	moved := make(chan struct{}, 1)
 	watcher := partition.NewWatcher(func() {
 		select {
@@ -212,7 +212,7 @@ func (g *gates) drain(ctx context.Context, group ident.GroupID, q *gate, p *part
 }
 
 // head returns the first write of a gate, after it has removed the one before. Without one, it removes the gate.
-func (g *gates) head(group ident.GroupID, q *gate, next bool) *write {
+func (g *gates) head(group ident.RaftGroupID, q *gate, next bool) *write {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if next {

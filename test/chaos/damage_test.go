@@ -38,8 +38,8 @@ func damagedCluster(t *testing.T) (c *harness.Cluster, leader int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.SnapshotIndex < 200 {
-		t.Fatalf("snapshot index %d", r.SnapshotIndex)
+	if r.CheckpointIndex < 200 {
+		t.Fatalf("snapshot index %d", r.CheckpointIndex)
 	}
 	flipEarly(t, c.Node(leader).Dir)
 	return c, leader

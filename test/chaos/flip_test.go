@@ -67,8 +67,8 @@ func TestLongFlippedBits(t *testing.T) {
 	e.healed("whole at the beginning")
 	e.c.Eventually(20*time.Second, "every replica has a checkpoint", func() error {
 		for id := 1; id <= 3; id++ {
-			if r, err := c.Replica(id, "load-1"); err != nil || r.SnapshotIndex == 0 {
-				return fmt.Errorf("node %d: snapshot index %d, %w", id, r.SnapshotIndex, err)
+			if r, err := c.Replica(id, "load-1"); err != nil || r.CheckpointIndex == 0 {
+				return fmt.Errorf("node %d: snapshot index %d, %w", id, r.CheckpointIndex, err)
 			}
 		}
 		return nil

@@ -76,8 +76,8 @@ func resting(c *harness.Cluster) error {
 			return err
 		}
 		for _, r := range rs.Replicas {
-			if r.Group != metadata.MetaTopic && !r.Resting {
-				return fmt.Errorf("node %d: %s is awake", n.ID, r.Group)
+			if r.RaftGroup != metadata.MetaTopic && !r.Idle {
+				return fmt.Errorf("node %d: %s is awake", n.ID, r.RaftGroup)
 			}
 		}
 	}

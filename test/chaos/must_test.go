@@ -172,7 +172,7 @@ func ledBeside(c *harness.Cluster, id int) error {
 		return err
 	}
 	if r.Role == "leader" {
-		return fmt.Errorf("node %d says it leads %s", id, r.Group)
+		return fmt.Errorf("node %d says it leads %s", id, r.RaftGroup)
 	}
 	return nil
 }

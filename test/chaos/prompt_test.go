@@ -118,7 +118,7 @@ func ledByOthers(c *harness.Cluster, id int) error {
 		}
 		for _, r := range rs.Replicas {
 			if r.LeaderNode == 0 || int(r.LeaderNode) == id {
-				return fmt.Errorf("node %d: %s is led by %d", n.ID, r.Group, r.LeaderNode)
+				return fmt.Errorf("node %d: %s is led by %d", n.ID, r.RaftGroup, r.LeaderNode)
 			}
 		}
 	}

@@ -85,7 +85,7 @@ func (ti *tiered) clone() {
 	})
 }
 
-// judge checks that the topic has cold segments, and that the clone equals its beginning. The load checks the topic
+// judge checks that the topic has remote segments, and that the clone equals its beginning. The load checks the topic
 // itself, from offset 0.
 func (ti *tiered) judge() []check.Violation {
 	ti.t.Helper()

@@ -90,12 +90,12 @@ func takeSnapshots(c *harness.Cluster, p *page) {
 	p.tb.Helper()
 	index := func(group string) uint64 {
 		p.tb.Helper()
-		var all api.Snapshots
+		var all api.CheckpointList
 		if err := c.Get(1, "/v1/snapshots?archived=false", &all); err != nil {
 			p.tb.Fatal(err)
 		}
-		for _, s := range all.Snapshots {
-			if s.Group == group {
+		for _, s := range all.Checkpoints {
+			if s.RaftGroup == group {
 				return s.Index
 			}
 		}

@@ -46,10 +46,10 @@ func TestLongMirror(t *testing.T) {
 
 	p.press("Pause carts")
 	p.waitFor("Pause carts?", "chronik mirror pause old carts")
-	state("carts", api.CopyMirroring)
+	state("carts", api.MirrorStateMirroring)
 	p.confirm("Paused 1 topic.", "1 paused")
-	state("carts", api.CopyPaused)
-	state("orders", api.CopyMirroring)
+	state("carts", api.MirrorStatePaused)
+	state("orders", api.MirrorStateMirroring)
 	if focused := p.value("document.activeElement.ariaLabel ?? ''"); focused != "Resume carts" {
 		t.Errorf("after the pause, the focus is on %q", focused)
 	}
@@ -68,7 +68,7 @@ func TestLongMirror(t *testing.T) {
 
 	p.click("All mirrors")
 	p.waitFor("1 paused", "1 promoted", shown)
-	state("orders", api.CopyPromoted)
+	state("orders", api.MirrorStatePromoted)
 	p.press("Resume all topics of old")
 	p.waitFor("chronik mirror resume old --all")
 	p.confirm("Resumed 1 topic.", "1 mirroring")
@@ -141,19 +141,19 @@ func troubledMirror() api.Mirror {
 	}
 	for i := range 5000 {
 		name := fmt.Sprintf("healthy-%04d", i)
-		m.Topics = append(m.Topics, api.MirrorTopic{Topic: name, State: api.CopyMirroring, Partitions: 1})
+		m.Topics = append(m.Topics, api.MirrorTopic{Topic: name, State: api.MirrorStateMirroring, Partitions: 1})
 		m.Groups = append(m.Groups, api.MirrorGroup{Group: name, Topics: []string{name}})
 	}
 	m.Topics = append(m.Topics, []api.MirrorTopic{
-		{Topic: "clicks", State: api.CopyCopying, LagRecords: 1234567, Percent: 61.7, SecondsLeft: 7200},
-		{Topic: "carts", State: api.CopyStopped, Reason: "deleted", Problem: "it is gone " + markup},
-		{Topic: "stock", State: api.CopyStopped, Reason: "diverged", Problem: "the logs differ at offset 7"},
-		{Topic: "wages", State: api.CopyStopped, Reason: "refused", Problem: "the source refuses to read"},
-		{Topic: "bills", State: api.CopyPromoting, Obstacles: []string{"a transaction is open"}},
-		{Topic: strings.Repeat("long", 60), State: api.CopyMirroring, Failure: "the time was up"},
+		{Topic: "clicks", State: api.MirrorStateCopying, LagRecords: 1234567, Percent: 61.7, SecondsLeft: 7200},
+		{Topic: "carts", State: api.MirrorStateStopped, Reason: "deleted", Problem: "it is gone " + markup},
+		{Topic: "stock", State: api.MirrorStateStopped, Reason: "diverged", Problem: "the logs differ at offset 7"},
+		{Topic: "wages", State: api.MirrorStateStopped, Reason: "refused", Problem: "the source refuses to read"},
+		{Topic: "bills", State: api.MirrorStatePromoting, Obstacles: []string{"a transaction is open"}},
+		{Topic: strings.Repeat("long", 60), State: api.MirrorStateMirroring, Failure: "the time was up"},
 		{
-			Topic: "orders", State: api.CopyPromoted, Switched: true, LateRecords: 2,
-			Details: []api.MirrorPartition{{Partition: 4, End: 10, SourceEnd: 12, Switched: true}},
+			Topic: "orders", State: api.MirrorStatePromoted, CutOver: true, LateRecords: 2,
+			Details: []api.MirrorPartition{{Partition: 4, End: 10, SourceEnd: 12, CutOver: true}},
 		},
 	}...)
 	m.Groups = append(m.Groups, []api.MirrorGroup{

@@ -34,8 +34,9 @@ func TestValues(t *testing.T) {
 		"aclModes":          {"unknown", "off", string(metadata.ACLAudit), string(metadata.ACLOn)},
 		"adminSecurities":   strings.Split(securities[1], "`, `"),
 		"copyStates": {
-			api.CopyCopying, api.CopyMirroring, api.CopyPaused, api.CopyStopped, api.CopyPromoting,
-			api.CopyPromoted, api.CopyFailedOver,
+			api.MirrorStateCopying, api.MirrorStateMirroring, api.MirrorStatePaused, api.MirrorStateStopped,
+			api.MirrorStatePromoting,
+			api.MirrorStatePromoted, api.MirrorStateFailedOver,
 		},
 	}
 	source, err := os.ReadFile("../../console/src/types.ts")

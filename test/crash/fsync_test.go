@@ -137,14 +137,14 @@ func TestFsyncIsReal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.SnapshotIndex < 2*threshold || r.FirstIndex <= r.SnapshotIndex/2 {
+	if r.CheckpointIndex < 2*threshold || r.FirstIndex <= r.CheckpointIndex/2 {
 		t.Errorf("no checkpoints were taken, or no log trimmed: %+v", r)
 	}
 	if n := c.segments(0); n < 2*partitions {
 		t.Errorf("%d segments: none has rolled", n)
 	}
-	t.Logf("%d cuts, %d records; %s is at index %d, checkpoint %d, log from %d", in.n, len(in.l.sofar()), r.Group,
-		r.LastIndex, r.SnapshotIndex, r.FirstIndex)
+	t.Logf("%d cuts, %d records; %s is at index %d, checkpoint %d, log from %d", in.n, len(in.l.sofar()), r.RaftGroup,
+		r.LastIndex, r.CheckpointIndex, r.FirstIndex)
 }
 
 // faults are the kinds of sync, each left out by all three disks. If a cluster loses nothing

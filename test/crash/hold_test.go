@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// patience is how long a test waits for an event that must not happen.
-const patience = 150 * time.Millisecond
+// quietTime is how long a test waits for an event that must not happen.
+const quietTime = 150 * time.Millisecond
 
 // TestNoAckWhileTwoDisksSync lets the fsyncs of two disks hang. No record may be
 // acknowledged until they return. If only a follower's disk hangs, records are acknowledged.
@@ -58,7 +58,7 @@ func TestNoAckWhileTwoDisksSync(t *testing.T) {
 		case err := <-done:
 			t.Errorf("all disks but %d hang, and a record was answered: %v", free+1, err)
 			done = produce("again")
-		case <-time.After(patience):
+		case <-time.After(quietTime):
 		}
 		releaseA()
 		releaseB()

@@ -160,17 +160,17 @@ func (f *life) load(n int, between func()) {
 func (f *life) upload() {
 	t := f.c.t
 	t.Helper()
-	now := map[ident.GroupID]ident.Index{}
+	now := map[ident.RaftGroupID]ident.Index{}
 	f.c.eventually("checkpoints are uploaded", func() error { // an upload should end within its grace time
-		var done api.Snapshots
+		var done api.CheckpointList
 		if err := f.c.post(0, "/v1/snapshots?upload=true&topic="+topic, &done); err != nil {
 			return err
 		}
-		for _, s := range done.Snapshots {
+		for _, s := range done.Checkpoints {
 			if s.Error != "" {
 				return errors.New(s.Error)
 			}
-			now[ident.GroupID(s.GroupID)] = ident.Index(s.Index)
+			now[ident.RaftGroupID(s.RaftGroupID)] = ident.Index(s.Index)
 		}
 		return nil
 	})

@@ -269,7 +269,7 @@ func (c *cluster) onlyHalted(node int, before [][partitions]api.Replica) {
 			takesPart := r.State == "running" || r.State == "receiving-snapshot"
 			if !replaced && (r.ReplicaID != before[i][p].ReplicaID || !takesPart) {
 				c.t.Errorf("node %d had replica %d of %s, and has %d, which is %s", i+1, before[i][p].ReplicaID,
-					r.Group, r.ReplicaID, r.State)
+					r.RaftGroup, r.ReplicaID, r.State)
 			}
 		}
 	}

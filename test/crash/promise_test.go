@@ -23,7 +23,7 @@ import (
 
 // The one group of this file: replicas 11, 12, 13 on nodes 1, 2, 3.
 const (
-	promiseGroup = ident.GroupID(7)
+	promiseGroup = ident.RaftGroupID(7)
 	firstReplica = ident.ReplicaID(11)
 )
 
@@ -52,7 +52,7 @@ type host struct {
 	ready chan struct{}
 }
 
-func storeID(i int) ident.StoreID { return ident.StoreID{byte(i + 1), 1} }
+func dirID(i int) ident.DirectoryID { return ident.DirectoryID{byte(i + 1), 1} }
 
 func (tr *trio) boot(net *transporttest.Network, i int) *host {
 	tr.t.Helper()
@@ -62,20 +62,20 @@ func (tr *trio) boot(net *transporttest.Network, i int) *host {
 	must(tr.t, vfs.MkdirAllSync(fs, dataDir))
 	var err error
 	h.log, err = raftlog.Open(raftlog.Options{
-		FS:        fs,
-		Dir:       dataDir + "/raftlog",
-		Store:     storeID(i),
-		Create:    true,
-		FileBytes: fileBytes,
-		MaxBytes:  logBytes,
-		Logger:    quiet,
+		FS:          fs,
+		Dir:         dataDir + "/raftlog",
+		DirectoryID: dirID(i),
+		Create:      true,
+		FileBytes:   fileBytes,
+		MaxBytes:    logBytes,
+		Logger:      quiet,
 	})
 	must(tr.t, err)
 	h.srv = snapshot.NewServer(snapshot.ServerOptions{FS: fs, Logger: quiet})
 	h.end = net.Join(ident.NodeID(i+1), h)
 	h.host, err = raftgroup.NewHost(raftgroup.Options{
 		Node:              ident.NodeID(i + 1),
-		Store:             storeID(i),
+		DirectoryID:       dirID(i),
 		FS:                fs,
 		Dir:               dataDir + "/replicas",
 		Log:               h.log,
@@ -158,12 +158,12 @@ func (tr *trio) durable(nodes ...int) (last []ident.Index, hs []raftlog.HardStat
 	for k, mem := range tr.power.cut(disks, 0) {
 		last, hs = append(last, 0), append(hs, raftlog.HardState{})
 		l, err := raftlog.Open(raftlog.Options{
-			FS:        mem,
-			Dir:       dataDir + "/raftlog",
-			Store:     storeID(nodes[k]),
-			FileBytes: fileBytes,
-			MaxBytes:  logBytes,
-			Logger:    slog.New(slog.DiscardHandler),
+			FS:          mem,
+			Dir:         dataDir + "/raftlog",
+			DirectoryID: dirID(nodes[k]),
+			FileBytes:   fileBytes,
+			MaxBytes:    logBytes,
+			Logger:      slog.New(slog.DiscardHandler),
 		})
 		if err != nil {
 			continue // nothing is durable there
@@ -209,7 +209,7 @@ func (tr *trio) checkCommit(m raftmsg.Message) error {
 }
 
 func (h *host) Hello() []byte {
-	b, _ := json.Marshal(transport.PeerInfo{Node: ident.NodeID(h.i + 1), Store: storeID(h.i)}) // plain fields
+	b, _ := json.Marshal(transport.PeerInfo{Node: ident.NodeID(h.i + 1), DirectoryID: dirID(h.i)}) // plain fields
 	return b
 }
 
@@ -236,12 +236,12 @@ func (h *host) PeerDown(n ident.NodeID)     { <-h.ready; h.host.PeerDown(n) }
 // noEvents ignores all events.
 type noEvents struct{}
 
-func (noEvents) LeaderChanged(ident.GroupID, ident.ReplicaID, ident.NodeID, ident.Term, bool) {}
-func (noEvents) Quarantined(ident.GroupID, ident.ReplicaID, error)                            {}
-func (noEvents) ReplacementNeeded(ident.GroupID, ident.ReplicaID, string)                     {}
-func (noEvents) MembersChanged(ident.GroupID, []raftgroup.Member)                             {}
-func (noEvents) Saw(ident.NodeID, ident.StoreID, uint64)                                      {}
-func (noEvents) Fatal(error)                                                                  {}
+func (noEvents) LeaderChanged(ident.RaftGroupID, ident.ReplicaID, ident.NodeID, ident.Term, bool) {}
+func (noEvents) Quarantined(ident.RaftGroupID, ident.ReplicaID, error)                            {}
+func (noEvents) ReplacementNeeded(ident.RaftGroupID, ident.ReplicaID, string)                     {}
+func (noEvents) MembersChanged(ident.RaftGroupID, []raftgroup.Member)                             {}
+func (noEvents) Saw(ident.NodeID, ident.DirectoryID, uint64)                                      {}
+func (noEvents) Fatal(error)                                                                      {}
 
 // counter is a state machine that counts its entries.
 type counter struct{ n uint64 }
@@ -293,7 +293,9 @@ func runTrio(t *testing.T, judge func(*disk, string, bool) verdict) *trio {
 		d.lag, d.judge = 2*time.Millisecond, judge
 		tr.disks = append(tr.disks, d)
 		members = append(members,
-			raftgroup.Member{Replica: firstReplica + ident.ReplicaID(i), Node: ident.NodeID(i + 1), Store: storeID(i)})
+			raftgroup.Member{
+				Replica: firstReplica + ident.ReplicaID(i), Node: ident.NodeID(i + 1), DirectoryID: dirID(i),
+			})
 	}
 	for i := range 3 {
 		tr.nodes = append(tr.nodes, tr.boot(net, i))

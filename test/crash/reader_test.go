@@ -11,7 +11,7 @@ import (
 )
 
 // read reads a node's disk in the same way as a starting node, but without a node. It changes
-// mem, which must be a clone for it alone. store has the cold segments, and may be nil.
+// mem, which must be a clone for it alone. store has the remote segments, and may be nil.
 func read(node ident.NodeID, mem *vfs.MemFS, store bucket.Bucket) offline.Holding {
 	return offline.Read(mem, offline.Options{
 		Node: node, Dir: dataDir, Topic: topic, FileBytes: fileBytes,
@@ -23,7 +23,7 @@ func read(node ident.NodeID, mem *vfs.MemFS, store bucket.Bucket) offline.Holdin
 // acknowledged: each must be on a majority of them, at its offset.
 func verdictOf(left []*vfs.MemFS, acks []acked) error { return verdictWith(nil, left, acks) }
 
-// verdictWith is verdictOf for a tiered topic. A disk also holds the records of the cold segments that it names.
+// verdictWith is verdictOf for a tiered topic. A disk also holds the records of the remote segments that it names.
 func verdictWith(store bucket.Bucket, left []*vfs.MemFS, acks []acked) error {
 	var held []map[offline.Place]string
 	var lost []error

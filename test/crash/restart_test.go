@@ -158,7 +158,7 @@ func (c *cluster) installed(i int) error {
 			return err
 		}
 		if r.SnapshotsInstalled == 0 {
-			return fmt.Errorf("%s is at index %d without a snapshot", r.Group, r.AppliedIndex)
+			return fmt.Errorf("%s is at index %d without a snapshot", r.RaftGroup, r.AppliedIndex)
 		}
 	}
 	return nil

@@ -23,7 +23,7 @@ var notWalked = map[string]string{
 	"objstore/restore":              "objstore/restore: TestLongRecoverCrash",
 
 	"objstore/layout/download.go":                  "objstore/layout: TestDownloadDies",
-	"server/broker/storage.go renewStore":          "the store has a new id: no node needs the old log again",
+	"server/broker/storage.go renewDataDir":        "the store has a new id: no node needs the old log again",
 	"raft/checkpoint/generation.go DiscardStaging": "raft/checkpoint: TestDiscardStagingCrash",
 	"raft/checkpoint/write.go flush": "it only shortens the sync at the end of the file, which other syncs " +
 		"wait for",
@@ -40,7 +40,7 @@ var notWalked = map[string]string{
 // redundant are functions whose syncs the walk through a node's life does not need, with the reason.
 var redundant = map[string]string{
 	"objstore/bucket/dir.go Delete": "an object that reappears has no effect alone, and is collected again: archive: " +
-		"TestIncompleteSnapshotsDoNotCount",
+		"TestIncompleteBackupsDoNotCount",
 	"raft/raftgroup/start.go complete": "the store becomes a member after it, which syncs the same directory",
 	"raft/raftgroup/open.go Remove": "the log no longer names the replica, and the next start removes a " +
 		"directory that reappears",

@@ -94,7 +94,7 @@ func tiersStory(t *testing.T, tune func(*disk)) *walk {
 	return f.w
 }
 
-// tiersHold checks that each record is in a file or in a cold segment that the disk names (rule S20).
+// tiersHold checks that each record is in a file or in a remote segment that the disk names (rule S20).
 func tiersHold(s shot) error {
 	store, err := bucket.Open(bucketURL, bucket.Options{FS: s.left[0]})
 	if err != nil {
@@ -230,7 +230,7 @@ func (f *life) ends() (ends [partitions]int64) {
 // follow moves the leaderships of the topic away from node i.
 func (c *cluster) follow(i int) {
 	c.t.Helper()
-	host, _ := c.nodes[i].Groups()
+	host, _ := c.nodes[i].RaftGroups()
 	c.eventually("the node leads no partition", func() error {
 		for _, r := range host.Replicas() {
 			if st := r.Status(); r.Spec().Topic == topic && r.IsLeader() && len(st.Followers) > 0 {

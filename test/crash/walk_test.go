@@ -67,7 +67,7 @@ type promise struct {
 	begins [partitions]int64
 	// the object store has snapshots of the cluster, each up to an index.
 	cluster  string
-	uploaded map[ident.GroupID]ident.Index // replaced, never changed
+	uploaded map[ident.RaftGroupID]ident.Index // replaced, never changed
 	// transactions are those whose end was answered: true for a commit.
 	transactions map[string]bool // replaced, never changed
 	// keys has the last acknowledged number of each key of a compacted topic.
@@ -292,7 +292,7 @@ func sum(disks []*vfs.MemFS) uint64 {
 // readable is the usual check of a walk: it reads the disks without a node.
 func readable(s shot) error { return readableWith(nil, s) }
 
-// readableWith is readable with a store that has the cold segments.
+// readableWith is readable with a store that has the remote segments.
 func readableWith(store bucket.Bucket, s shot) error {
 	acks := make([]acked, 0, len(s.acks))
 	for _, a := range s.acks {

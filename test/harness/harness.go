@@ -562,7 +562,7 @@ func (c *Cluster) Replica(id int, group string) (api.Replica, error) {
 		return api.Replica{}, err
 	}
 	for _, r := range rs.Replicas {
-		if r.Group == group {
+		if r.RaftGroup == group {
 			return r, nil
 		}
 	}
@@ -602,15 +602,16 @@ func (c *Cluster) DigestsEqual(topic string, partition int, to int64) error {
 	return nil
 }
 
-// patience multiplies the limits of Eventually. Limits are for an idle machine, and only 'make nightly' judges times.
-const patience = 4
+// timeoutFactor multiplies the limits of Eventually. Limits are for an idle machine, and only 'make nightly' judges
+// times.
+const timeoutFactor = 4
 
 // Eventually waits until f returns nil. It calls f every 20 ms, or less often if f is slow: then it leaves most of a
 // processor to the nodes. It fails the test after limit, which is longer on machines that may be busy.
 func (c *Cluster) Eventually(limit time.Duration, what string, f func() error) time.Duration {
 	c.TB.Helper()
 	if !judgesTimes() {
-		limit *= patience
+		limit *= timeoutFactor
 	}
 	for began := time.Now(); ; {
 		asked := time.Now()

@@ -49,7 +49,7 @@ func (x *pair) epochEnd(epoch int32) int64 {
 	return answer.EndOffset
 }
 
-func TestSourceDecidesAboutOffsetsBeyondTheCopy(t *testing.T) {
+func TestSourceDecidesAboutOffsetsBeyondTheMirror(t *testing.T) {
 	pairOptions{}.run(t, func(x *pair) {
 		x.old.Throttle(100 * time.Millisecond) // the copy does not learn of the new records
 		x.p.Append("d=1", "e=1")

@@ -58,9 +58,9 @@ func TestSourceThatAnOlderReleaseHasClosedIsRepaired(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		x.expectClosed()
 
-		x.do("delete") // a new copy of the closed topic must take writes after its switch
+		x.do("delete") // a new copy of the closed topic must take writes after its cutover
 		x.create(x.old.Addrs(), "replace=true")
-		x.await("orders", api.CopyMirroring)
+		x.await("orders", api.MirrorStateMirroring)
 		x.promote()
 		x.expectStored(x.send(sent{value: "a record that is larger than a marker"}), 3)
 	})
@@ -79,7 +79,7 @@ func TestSourceWithFixedCompressionIsClosedBySize(t *testing.T) {
 			return model.Action{}
 		})
 		mentions(x.t, x.do("promote", "topic=orders", "close_source=true").Warnings, "up to 10 bytes")
-		x.await("orders", api.CopyPromoted)
+		x.await("orders", api.MirrorStatePromoted)
 		x.awaitClosed()
 		x.expectError(x.sendTo(x.old.Addr(1), "orders", 0, sent{value: "eleven byte"}), kerr.MessageTooLarge)
 	})
@@ -96,7 +96,7 @@ func TestPromoteChecksTheRightToCloseFirst(t *testing.T) {
 			}
 			mentions(x.t, err, "--operation AlterConfigs --topic orders")
 		}
-		x.await("orders", api.CopyMirroring)
+		x.await("orders", api.MirrorStateMirroring)
 		x.old.Forbid(false, alter)
 		x.do("promote", "topic=orders", "close_source=true")
 		x.old.Forbid(true, alter)
@@ -124,7 +124,7 @@ func TestDryRunsWarnAndChangeNothing(t *testing.T) {
 		}
 		mentions(x.t, x.do("promote", "all=true", "dry_run=true").Warnings, "have an open transaction")
 		time.Sleep(15 * time.Second)
-		if got, err := x.topic("orders"); got.State != api.CopyMirroring || len(x.orders.Settings()) > 0 {
+		if got, err := x.topic("orders"); got.State != api.MirrorStateMirroring || len(x.orders.Settings()) > 0 {
 			x.t.Fatalf("%+v, %v; the source has the settings %v", got, err, x.orders.Settings())
 		}
 	})

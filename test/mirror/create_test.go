@@ -229,7 +229,7 @@ func TestAlterKeepsTheSourceAndTheTopics(t *testing.T) {
 		mentions(t, wrong.Nodes, "another cluster answers there")
 		must(t, s.post("alter", &moved, "from="+old.Addr(2), "topics=carts"))
 		mentions(t, moved.Warnings, "still copied: orders")
-		s.await("carts", api.CopyMirroring)
+		s.await("carts", api.MirrorStateMirroring)
 		p.Append("a=1")
 		r.Eventually(time.Minute, "the copy", func() error { return s.Compare(old, "orders", 0) })
 		if status, err := s.status(); err != nil || wrong.Done || !slices.Equal(status.From, old.Addrs()[1:]) {

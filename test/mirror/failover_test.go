@@ -9,13 +9,13 @@ import (
 	"chronik/internal/base/api"
 )
 
-// failOver fails "orders" over, and waits until all partitions have switched.
+// failOver fails "orders" over, and waits until all partitions have cut over.
 func (x *takeover) failOver() api.MirrorTopic {
 	x.t.Helper()
 	began := time.Now()
 	x.do("failover", "topic=orders")
 	got := x.awaitOrders("the failover", func(got api.MirrorTopic) bool {
-		return got.State == api.CopyFailedOver && got.Switched
+		return got.State == api.MirrorStateFailedOver && got.CutOver
 	})
 	if took := time.Since(began); took > 3*time.Second {
 		x.t.Fatalf("the failover has taken %v", took)
@@ -46,8 +46,8 @@ func TestFailoverWithoutTheSource(t *testing.T) {
 
 func TestFailoverOfTopicsThatAreNotCopied(t *testing.T) {
 	for state, cause := range map[string]func(x *takeover){
-		api.CopyPaused:  func(x *takeover) { x.do("pause", "topic=orders") },
-		api.CopyStopped: func(x *takeover) { x.old.DeleteTopic("orders") },
+		api.MirrorStatePaused:  func(x *takeover) { x.do("pause", "topic=orders") },
+		api.MirrorStateStopped: func(x *takeover) { x.old.DeleteTopic("orders") },
 	} {
 		takeoverOptions{}.run(t, func(x *takeover) {
 			cause(x)
@@ -61,9 +61,9 @@ func TestFailoverOfTopicsThatAreNotCopied(t *testing.T) {
 	}
 }
 
-func TestFailoverOfAHalfSwitchedTopic(t *testing.T) {
+func TestFailoverOfAHalfCutOverTopic(t *testing.T) {
 	takeoverOptions{partitions: 2}.run(t, func(x *takeover) {
-		x.holdSwitch(1)
+		x.holdCutover(1)
 		x.expectStored(x.send(sent{value: "c"}), 2)
 		x.do("resume", "topic=orders") // there is no way back
 		x.switchOffSource()

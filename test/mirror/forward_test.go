@@ -44,7 +44,7 @@ func TestForwardedWritesGetTheTimeOfTheSource(t *testing.T) {
 }
 
 // Rule M10.
-func TestForwardedWriteIsAnsweredWhenTheCopyHasIt(t *testing.T) {
+func TestForwardedWriteIsAnsweredWhenTheMirrorHasIt(t *testing.T) {
 	takeoverOptions{forward: true}.run(t, func(x *takeover) {
 		p := x.orders.Partition(0)
 		p.Withhold(true)
@@ -57,20 +57,20 @@ func TestForwardedWriteIsAnsweredWhenTheCopyHasIt(t *testing.T) {
 		time.Sleep(time.Second)
 		x.expectError(x.send(sent{value: "not in step"}), kerr.NotEnoughReplicas)
 		p.Withhold(false)
-		x.await("orders", api.CopyMirroring)
+		x.await("orders", api.MirrorStateMirroring)
 		x.expectStored(x.send(sent{"d", 7, 1}), 3)
 		x.expectValues(0, "a", "b", "c", "d")
 	})
 }
 
-// Rule M10: the source stores the batch of an old leader after the next one has switched.
-func TestOldLeaderAnswersNoWriteAfterTheSwitch(t *testing.T) {
+// Rule M10: the source stores the batch of an old leader after the next one has cut over.
+func TestOldLeaderAnswersNoWriteAfterTheCutover(t *testing.T) {
 	takeoverOptions{nodes: 3, forward: true}.run(t, func(x *takeover) {
-		switched := make(chan struct{})
-		release := sync.OnceFunc(func() { close(switched) })
+		cutOver := make(chan struct{})
+		release := sync.OnceFunc(func() { close(cutOver) })
 		defer release()
 		x.onRequest(kmsg.Produce, func(model.Call) model.Action {
-			<-switched
+			<-cutOver
 			return model.Action{}
 		})
 		old := x.leader("orders", 0)
@@ -81,7 +81,7 @@ func TestOldLeaderAnswersNoWriteAfterTheSwitch(t *testing.T) {
 		x.r.Eventually(time.Minute, "the switch", func() error {
 			var status api.Mirror
 			err := x.Get(old%3+1, "/v1/mirrors/old", &status)
-			if err == nil && status.Topics[0].State != api.CopyPromoted {
+			if err == nil && status.Topics[0].State != api.MirrorStatePromoted {
 				err = fmt.Errorf("%+v", status.Topics[0])
 			}
 			return err
@@ -179,8 +179,8 @@ func TestErrorsOfTheSourceReachTheProducer(t *testing.T) {
 	})
 }
 
-// The source stores a forwarded batch, and its answer is lost. The client repeats the batch after the switch.
-func TestForwardedBatchIsRecognizedAfterTheSwitch(t *testing.T) {
+// The source stores a forwarded batch, and its answer is lost. The client repeats the batch after the cutover.
+func TestForwardedBatchIsRecognizedAfterTheCutover(t *testing.T) {
 	takeoverOptions{forward: true}.run(t, func(x *takeover) {
 		x.onRequest(kmsg.Produce, func(model.Call) model.Action { return model.Action{DropAnswer: true} })
 		x.expectError(x.send(sent{"c", 7, 0}), kerr.RequestTimedOut)
@@ -248,7 +248,7 @@ func TestPromoteUnderForwardedLoad(t *testing.T) {
 			x.expectObstacle("the producer ids 42")
 		}
 		began := time.Now()
-		x.await("orders", api.CopyPromoted)
+		x.await("orders", api.MirrorStatePromoted)
 		if took := time.Since(began); took > 4*time.Second {
 			x.t.Fatalf("the switch came %v after the last direct write", 8*time.Second+took)
 		}

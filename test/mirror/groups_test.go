@@ -251,7 +251,7 @@ func TestConsumerGroupBelongsToOneSide(t *testing.T) {
 }
 
 // Rule M16.
-func TestFollowedOffsetsAreNotBeyondTheCopy(t *testing.T) {
+func TestFollowedOffsetsAreNotBeyondTheMirror(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.coordinator()
 		x.orders.Partition(0).Withhold(true)
@@ -377,7 +377,7 @@ func TestNextCoordinatorKnowsTheSideOfAConsumerGroup(t *testing.T) {
 	})
 }
 
-func TestConsumersDoNotWaitForTheSourceAfterTheSwitch(t *testing.T) {
+func TestConsumersDoNotWaitForTheSourceAfterTheCutover(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.promote()
 		x.orders.Partition(0).Append("late")
@@ -443,7 +443,7 @@ func TestConsumerWaitsUntilLostMembersAreRemoved(t *testing.T) {
 	})
 }
 
-func TestConsumerWaitsForACoordinatorOfTheSourceAfterTheSwitch(t *testing.T) {
+func TestConsumerWaitsForACoordinatorOfTheSourceAfterTheCutover(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.promote()
 		x.commitThere(1)

@@ -78,9 +78,9 @@ func TestNewTopicOfTheSourceIsLeftAlone(t *testing.T) {
 		if got := x.orders.Partition(0).State(); got.Start != 0 || got.End != 3 {
 			x.t.Fatalf("the new topic is %+v", got)
 		}
-		x.await("orders", api.CopyStopped)
+		x.await("orders", api.MirrorStateStopped)
 		x.do("recopy", "topic=orders")
-		x.await("orders", api.CopyMirroring)
+		x.await("orders", api.MirrorStateMirroring)
 		x.promote()
 
 		x.renew()

@@ -102,7 +102,7 @@ func TestProducersMoveDuringCrashes(t *testing.T) {
 					time.Sleep(time.Duration(random.IntN(14_000)) * time.Millisecond)
 					x.disturb(random)
 				}
-				x.await("orders", api.CopyPromoted)
+				x.await("orders", api.MirrorStatePromoted)
 				time.Sleep(time.Second)
 				stop()
 			})

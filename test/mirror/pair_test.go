@@ -50,7 +50,7 @@ func (o pairOptions) start(t *testing.T, test func(x *pair)) {
 	})
 }
 
-// run runs a test as soon as the copy is in step.
+// run runs a test as soon as the copy is caught up.
 func (o pairOptions) run(t *testing.T, test func(x *pair)) {
 	o.start(t, func(x *pair) {
 		x.equal()
@@ -58,7 +58,7 @@ func (o pairOptions) run(t *testing.T, test func(x *pair)) {
 	})
 }
 
-// equal waits until the first partition of orders equals the source, and is in step.
+// equal waits until the first partition of orders equals the source, and is caught up.
 func (x *pair) equal(lenient ...rig.Leniency) {
 	x.t.Helper()
 	x.equalAt("orders", 0, lenient...)
@@ -69,7 +69,7 @@ func (x *pair) equalAt(topic string, partition int32, lenient ...rig.Leniency) {
 	x.r.Eventually(3*time.Minute, "the copy of "+topic, func() error {
 		return x.Compare(x.old, topic, partition, lenient...)
 	})
-	x.await(topic, api.CopyMirroring)
+	x.await(topic, api.MirrorStateMirroring)
 }
 
 // paused makes changes while orders is paused.
@@ -84,7 +84,7 @@ func (x *pair) paused(change func()) {
 // stops waits until orders has stopped, and checks the reason and the end of the copy.
 func (x *pair) stops(reason string, end int64) {
 	x.t.Helper()
-	if got := x.await("orders", api.CopyStopped); got.Reason != reason {
+	if got := x.await("orders", api.MirrorStateStopped); got.Reason != reason {
 		x.t.Fatalf("the copy has stopped as %q, want %q: %s", got.Reason, reason, got.Problem)
 	}
 	x.endsAt(end)

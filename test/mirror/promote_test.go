@@ -31,7 +31,7 @@ func TestWritesAreRefusedThenHeldThenAppended(t *testing.T) {
 			}
 		}
 		x.expectValues(0, "a", "b", "txn", "c", "d", "e", "f")
-		if got := x.await("orders", api.CopyPromoted); got.Details[0].End != 4 || !got.Switched {
+		if got := x.await("orders", api.MirrorStatePromoted); got.Details[0].End != 4 || !got.CutOver {
 			x.t.Fatalf("%+v", got)
 		}
 	})
@@ -46,7 +46,7 @@ func TestPromoteWaitsForDirectWriters(t *testing.T) {
 			x.expectObstacle("the producer ids 42")
 		}
 		began := time.Now()
-		x.await("orders", api.CopyPromoted)
+		x.await("orders", api.MirrorStatePromoted)
 		if took := time.Since(began); took > 4*time.Second {
 			x.t.Fatalf("the switch came %v after the last write", 9*time.Second+took)
 		}
@@ -66,7 +66,7 @@ func TestPromoteWaitsForOpenTransactions(t *testing.T) {
 	})
 }
 
-func TestPromoteWaitsUntilAllPartitionsAreInStep(t *testing.T) {
+func TestPromoteWaitsUntilAllPartitionsAreCaughtUp(t *testing.T) {
 	takeoverOptions{partitions: 2}.run(t, func(x *takeover) {
 		x.orders.Partition(1).Withhold(true)
 		x.orders.Partition(1).Append("c")
@@ -76,7 +76,7 @@ func TestPromoteWaitsUntilAllPartitionsAreInStep(t *testing.T) {
 		x.expectObstacle("not in step: 1")
 		x.expectError(x.send(sent{value: "d"}), kerr.NotEnoughReplicas)
 		x.orders.Partition(1).Withhold(false)
-		x.await("orders", api.CopyPromoted)
+		x.await("orders", api.MirrorStatePromoted)
 		x.expectValues(1, "a", "b", "c")
 	})
 }
@@ -101,7 +101,7 @@ func TestPromoteEndsAtItsTimeoutOrByResume(t *testing.T) {
 		x.do("promote", "topic=orders", "timeout_seconds=15")
 		time.Sleep(10 * time.Second)
 		x.expectError(x.send(sent{value: "held"}), kerr.PolicyViolation)
-		if got := x.await("orders", api.CopyMirroring); !strings.Contains(got.Failure, "open transaction") {
+		if got := x.await("orders", api.MirrorStateMirroring); !strings.Contains(got.Failure, "open transaction") {
 			x.t.Fatalf("%+v", got)
 		}
 		x.do("promote", "topic=orders")
@@ -111,18 +111,18 @@ func TestPromoteEndsAtItsTimeoutOrByResume(t *testing.T) {
 		x.expectError(held, kerr.PolicyViolation)
 		commit()
 		time.Sleep(30 * time.Second)
-		if got, err := x.topic("orders"); got.State != api.CopyMirroring || got.Failure != "" {
+		if got, err := x.topic("orders"); got.State != api.MirrorStateMirroring || got.Failure != "" {
 			x.t.Fatalf("%+v, %v", got, err)
 		}
 		x.expectValues(0, "a", "b", "txn")
 	})
 }
 
-// A source that does not answer the request to close a topic must not delay the switch of another one.
-func TestClosingDelaysNoOtherSwitch(t *testing.T) {
+// A source that does not answer the request to close a topic must not delay the cutover of another one.
+func TestClosingDelaysNoOtherCutover(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.old.CreateTopic("carts", 1)
-		x.await("carts", api.CopyMirroring)
+		x.await("carts", api.MirrorStateMirroring)
 		x.onRequest(kmsg.IncrementalAlterConfigs, func(c model.Call) model.Action {
 			if c.Request.(*kmsg.IncrementalAlterConfigsRequest).ValidateOnly {
 				return model.Action{}
@@ -133,25 +133,25 @@ func TestClosingDelaysNoOtherSwitch(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		x.do("failover", "topic=carts")
 		time.Sleep(2 * time.Second)
-		if got, err := x.topic("carts"); !got.Switched {
+		if got, err := x.topic("carts"); !got.CutOver {
 			x.t.Fatalf("%+v, %v", got, err)
 		}
 	})
 }
 
 // The source stores a record after the manager's last look, and the fetches are slow to bring it.
-func TestSwitchCopiesUpToTheEndOfTheSource(t *testing.T) {
+func TestCutoverCopiesUpToTheEndOfTheSource(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
-		x.holdSwitch(0)
+		x.holdCutover(0)
 		x.expectError(x.send(sent{value: "c"}), kerr.NotEnoughReplicas)
 		x.orders.Partition(0).Withhold(false)
-		x.await("orders", api.CopyPromoted)
+		x.await("orders", api.MirrorStatePromoted)
 		x.expectValues(0, "a", "b", "last")
 	})
 }
 
-// holdSwitch promotes "orders". One partition cannot switch, because the source withholds its record "last".
-func (x *takeover) holdSwitch(partition int32) {
+// holdCutover promotes "orders". One partition cannot cut over, because the source withholds its record "last".
+func (x *takeover) holdCutover(partition int32) {
 	x.t.Helper()
 	time.Sleep(12 * time.Second)
 	looked := make(chan struct{})
@@ -168,7 +168,7 @@ func (x *takeover) holdSwitch(partition int32) {
 }
 
 // The source has stored a batch, and its answer was lost. The client repeats the batch here.
-func TestBatchOfTheSourceIsRecognizedAfterTheSwitch(t *testing.T) {
+func TestBatchOfTheSourceIsRecognizedAfterTheCutover(t *testing.T) {
 	takeoverOptions{nodes: 3}.run(t, func(x *takeover) {
 		x.expectStored(x.sendTo(x.old.Addr(1), "orders", 0, sent{"c", 7, 0}), 2)
 		x.promote()
@@ -205,7 +205,7 @@ func TestPromotedTopicThatIsDeletedIsNotCopiedAgain(t *testing.T) {
 		must(x.t, err)
 		must(x.t, kerr.ErrorForCode(resp.(*kmsg.DeleteTopicsResponse).Topics[0].ErrorCode))
 		x.old.CreateTopic("carts", 1)
-		x.await("carts", api.CopyMirroring)
+		x.await("carts", api.MirrorStateMirroring)
 		if got, err := x.topic("orders"); err == nil {
 			x.t.Fatalf("%+v", got)
 		}
@@ -264,8 +264,8 @@ func TestHeldWritesHaveABudget(t *testing.T) {
 	})
 }
 
-// Each case cuts the power at one step of the switch. The source's requests mark the steps.
-func TestSwitchSurvivesCrashes(t *testing.T) {
+// Each case cuts the power at one step of the cutover. The source's requests mark the steps.
+func TestCutoverSurvivesCrashes(t *testing.T) {
 	steps := []struct {
 		name  string
 		key   kmsg.Key
@@ -296,7 +296,7 @@ func TestSwitchSurvivesCrashes(t *testing.T) {
 						x.Start(ids...)
 						x.AwaitReady()
 					}
-					x.await("orders", api.CopyPromoted)
+					x.await("orders", api.MirrorStatePromoted)
 					x.expectValues(1, "a", "b")
 					again := x.send(sent{"c", 7, 0}, sent{"d", 7, 1})
 					x.expectStored(again, 2)
@@ -330,7 +330,7 @@ func (x *takeover) awaitRequest(key kmsg.Key) {
 func (x *takeover) manager() int {
 	x.t.Helper()
 	for _, id := range x.Running() {
-		if host, _ := x.Broker(id).Groups(); host.Replica(ident.MetaGroup).IsLeader() {
+		if host, _ := x.Broker(id).RaftGroups(); host.Replica(ident.MetaRaftGroup).IsLeader() {
 			return id
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"chronik/test/mirror/rig/model"
 )
 
-// TestRandomCopy disturbs both sides. The copy is always a beginning of the source, and never stops.
-func TestRandomCopy(t *testing.T) {
+// TestRandomMirror disturbs both sides. The copy is always a beginning of the source, and never stops.
+func TestRandomMirror(t *testing.T) {
 	seeds := 3
 	if os.Getenv("CHRONIK_FULL") != "" {
 		seeds = 40
@@ -42,7 +42,7 @@ func TestRandomCopy(t *testing.T) {
 	}
 }
 
-// walk makes the steps of TestRandomCopy.
+// walk makes the steps of TestRandomMirror.
 type walk struct {
 	*pair
 	random   *rand.Rand

@@ -56,10 +56,10 @@ func TestGroupThatBeganWithoutItsOffsetsIsNamed(t *testing.T) {
 	})
 }
 
-func TestGroupThatAddsACopyLaterIsNamed(t *testing.T) {
+func TestGroupThatAddsAMirrorLaterIsNamed(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.old.CreateTopic("carts", 1).Partition(0).Append("a", "b")
-		x.await("carts", api.CopyMirroring)
+		x.await("carts", api.MirrorStateMirroring)
 		x.commitHere(2)
 		x.old.SetOffset("billing", "carts", 0, model.Offset{At: 1})
 		x.awaitLook()

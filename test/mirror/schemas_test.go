@@ -71,13 +71,13 @@ func TestSchemasMoveWithTheirTopic(t *testing.T) {
 		old.CreateTopic("_schemas", 1, "cleanup.policy=delete").Partition(0).Append(
 			string(first.Key) + "=" + string(first.Value))
 		s := mirrorOf(r, 1, old.Addrs())
-		s.await("_schemas", api.CopyMirroring)
+		s.await("_schemas", api.MirrorStateMirroring)
 		var text string
 		must(r.T, s.Registry(http.MethodGet, 1, "/schemas/ids/1/schema", "", &text))
 		expectText(r.T, s.takeOverSchemas(1), "chronik mirror promote")
 
 		s.do("promote", "topic=_schemas")
-		s.await("_schemas", api.CopyPromoted)
+		s.await("_schemas", api.MirrorStatePromoted)
 		producer := s.Client()
 		must(r.T, producer.ProduceSync(r.T.Context(), oldRecord(2)).FirstErr())
 		must(r.T, s.takeOverSchemas(1))

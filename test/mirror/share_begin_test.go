@@ -25,7 +25,7 @@ func TestShareGroupGetsAllRecordsAfterItsFirstAssignment(t *testing.T) {
 				must(x.t, client.ProduceSync(ctx, r).FirstErr())
 			}
 		}
-		beat := func(epoch int32) {
+		heartbeat := func(epoch int32) {
 			var answer error
 			x.r.Eventually(time.Minute, "the coordinator has loaded", func() error {
 				resp, err := (&kmsg.ShareGroupHeartbeatRequest{
@@ -44,8 +44,8 @@ func TestShareGroupGetsAllRecordsAfterItsFirstAssignment(t *testing.T) {
 		_, err := kadm.NewClient(client).CreateTopic(ctx, 6, -1, nil, "work")
 		must(x.t, err)
 		produce("old", 6)
-		beat(0)
-		beat(-1)
+		heartbeat(0)
+		heartbeat(-1)
 		_, err = kadm.NewClient(client).UpdatePartitions(ctx, 7, "work")
 		must(x.t, err)
 		time.Sleep(10 * time.Second)

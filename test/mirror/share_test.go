@@ -51,7 +51,7 @@ func (x *takeover) expectGroups(want int) {
 	})
 }
 
-func TestShareGroupReadsACopyAndGoesOnAfterTheSwitch(t *testing.T) {
+func TestShareGroupReadsAMirrorAndGoesOnAfterTheCutover(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		if got := x.share("orders"); !slices.Equal(got, []string{"a", "b"}) {
 			x.t.Fatalf("the copy: %q", got)

@@ -20,7 +20,7 @@ func TestSourceWithSlowTiersIsCopiedAndCompared(t *testing.T) {
 	}}.run(t, func(x *pair) { x.checkVerified("orders", 3, "") })
 }
 
-func TestCopyWithoutProgressIsNamed(t *testing.T) {
+func TestMirrorWithoutProgressIsNamed(t *testing.T) {
 	pairOptions{}.run(t, func(x *pair) {
 		for _, stall := range []func(on bool){
 			x.p.Withhold,

@@ -19,7 +19,7 @@ func (x *pair) replaceEnd() {
 }
 
 // Rules M4 and M5.
-func TestUncleanElectionStopsTheCopy(t *testing.T) {
+func TestUncleanElectionStopsTheMirror(t *testing.T) {
 	eachFlavour(t, func(x *pair) {
 		before := x.log()
 		x.paused(x.replaceEnd)
@@ -32,7 +32,7 @@ func TestUncleanElectionStopsTheCopy(t *testing.T) {
 		x.p.ElectUnclean(3)
 		x.stops("diverged", 4)
 		x.do("failover", "topic=orders")
-		x.await("orders", api.CopyFailedOver)
+		x.await("orders", api.MirrorStateFailedOver)
 		x.endsAt(4)
 	})
 }
@@ -56,7 +56,7 @@ func TestNewLeaderComparesTheLogs(t *testing.T) {
 	})
 }
 
-func TestHarmlessElectionsDoNotStopTheCopy(t *testing.T) {
+func TestHarmlessElectionsDoNotStopTheMirror(t *testing.T) {
 	eachFlavour(t, func(x *pair) {
 		x.p.MoveLeader(2)
 		x.p.Append("d=1")
@@ -75,7 +75,7 @@ func TestHarmlessElectionsDoNotStopTheCopy(t *testing.T) {
 }
 
 // Rule M5.
-func TestDeletedTopicStopsTheCopy(t *testing.T) {
+func TestDeletedTopicStopsTheMirror(t *testing.T) {
 	eachFlavour(t, func(x *pair) {
 		before := x.log()
 		x.old.DeleteTopic("orders")
@@ -84,7 +84,7 @@ func TestDeletedTopicStopsTheCopy(t *testing.T) {
 	})
 }
 
-func TestReplacedTopicStopsTheCopy(t *testing.T) {
+func TestReplacedTopicStopsTheMirror(t *testing.T) {
 	pairOptions{}.run(t, func(x *pair) {
 		x.old.CreateTopic("orders", 1).Partition(0).Append("w=1", "x=1", "y=1", "z=1")
 		x.stops("replaced", 3)
@@ -93,7 +93,7 @@ func TestReplacedTopicStopsTheCopy(t *testing.T) {
 	})
 }
 
-func TestReplacedTopicWithoutAnIDStopsTheCopy(t *testing.T) {
+func TestReplacedTopicWithoutAnIDStopsTheMirror(t *testing.T) {
 	pairOptions{source: model.Options{Flavour: model.Kafka22}}.run(t, func(x *pair) {
 		p := x.old.CreateTopic("orders", 1).Partition(0)
 		time.Sleep(5 * time.Second)
@@ -109,7 +109,7 @@ func TestReplacedTopicWithoutAnIDStopsTheCopy(t *testing.T) {
 	})
 }
 
-func TestOldMetadataOfOneBrokerDoesNotStopTheCopy(t *testing.T) {
+func TestOldMetadataOfOneBrokerDoesNotStopTheMirror(t *testing.T) {
 	pairOptions{source: model.Options{Brokers: 3}, before: func(x *pair) {
 		x.old.DeleteTopic("orders")
 		x.old.StaleMetadata(3, true)
@@ -144,12 +144,12 @@ func TestCompactedTopicStopsAtAGapAfterALongPause(t *testing.T) {
 		})
 		x.stops("too old", 3)
 		x.do("resume", "topic=orders")
-		x.await("orders", api.CopyMirroring)
+		x.await("orders", api.MirrorStateMirroring)
 		x.endsAt(5)
 	})
 }
 
-func TestNewLeaderKnowsTheAgeOfACompactedCopy(t *testing.T) {
+func TestNewLeaderKnowsTheAgeOfACompactedMirror(t *testing.T) {
 	compactedPair.run(t, func(x *pair) {
 		restartAfter := func(d time.Duration) {
 			x.Crash(1)
@@ -168,7 +168,7 @@ func TestNewLeaderKnowsTheAgeOfACompactedCopy(t *testing.T) {
 	})
 }
 
-func TestOldCopyThatLosesAllRecordsCrossesGaps(t *testing.T) {
+func TestOldMirrorThatLosesAllRecordsCrossesGaps(t *testing.T) {
 	compactedPair.run(t, func(x *pair) {
 		x.paused(func() {
 			x.deleteKey()
@@ -230,7 +230,7 @@ func TestGapAtTheEndIsCrossedAfterAMinute(t *testing.T) {
 	})
 }
 
-func TestNewRecordsWithinACopiedGapStopTheCopy(t *testing.T) {
+func TestNewRecordsWithinACopiedGapStopTheMirror(t *testing.T) {
 	pairOptions{settings: []string{"cleanup.policy=compact"}}.run(t, func(x *pair) {
 		x.trailingGap()
 		x.paused(func() {
@@ -242,7 +242,7 @@ func TestNewRecordsWithinACopiedGapStopTheCopy(t *testing.T) {
 	})
 }
 
-func TestUnreadableBatchStopsTheCopy(t *testing.T) {
+func TestUnreadableBatchStopsTheMirror(t *testing.T) {
 	for name, add := range map[string]func(*model.Partition){
 		"checksum": func(p *model.Partition) { p.AppendBatch(model.Batch{Records: model.Parse("x"), Damaged: true}) },
 		"magic 1":  func(p *model.Partition) { p.AppendRaw(model.OldMessage(model.Parse("x")[0]), 1) },

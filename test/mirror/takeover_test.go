@@ -18,7 +18,7 @@ import (
 	"chronik/test/mirror/rig/model"
 )
 
-// takeover is a cluster whose copy of the topic "orders" is in step. Each partition begins with the records a and b.
+// takeover is a cluster whose copy of the topic "orders" is caught up. Each partition begins with the records a and b.
 type takeover struct {
 	*site
 	t      *testing.T
@@ -50,7 +50,7 @@ func (o takeoverOptions) run(t *testing.T, test func(x *takeover)) {
 		if o.forward {
 			must(r.T, x.post("alter", nil, "forward=true"))
 		}
-		x.await("orders", api.CopyMirroring)
+		x.await("orders", api.MirrorStateMirroring)
 		x.awaitCopy(0)
 		test(x)
 	})
@@ -65,7 +65,7 @@ func (x *takeover) awaitCopy(partition int32) {
 func (x *takeover) promote(params ...string) api.MirrorTopic {
 	x.t.Helper()
 	x.do("promote", append(params, "topic=orders")...)
-	return x.await("orders", api.CopyPromoted)
+	return x.await("orders", api.MirrorStatePromoted)
 }
 
 // awaitOrders waits until the status of "orders" meets a condition.
@@ -85,7 +85,7 @@ func (x *takeover) awaitOrders(goal string, met func(api.MirrorTopic) bool) (got
 func (x *takeover) expectObstacle(text string) {
 	x.t.Helper()
 	got, err := x.topic("orders")
-	if got.State != api.CopyPromoting || !strings.Contains(strings.Join(got.Obstacles, "; "), text) {
+	if got.State != api.MirrorStatePromoting || !strings.Contains(strings.Join(got.Obstacles, "; "), text) {
 		x.t.Fatalf("want the obstacle %q: %+v, %v", text, got, err)
 	}
 }

@@ -139,7 +139,7 @@ func TestHealthAndMetricsNameProblems(t *testing.T) {
 				return nil
 			})
 		}
-		s.await("orders", api.CopyMirroring)
+		s.await("orders", api.MirrorStateMirroring)
 		await("/v1/health", `"healthy":true`)
 		old.DeleteTopic("carts")
 		await("/v1/health", "the copy of carts has stopped: the topic was deleted in the source")

@@ -29,10 +29,10 @@ func (x *takeover) member(group, topic string, opts ...kgo.Opt) *kgo.Client {
 func (x *takeover) addCarts() {
 	x.t.Helper()
 	x.old.CreateTopic("carts", 1).Partition(0).Append("a", "b")
-	x.await("carts", api.CopyMirroring)
+	x.await("carts", api.MirrorStateMirroring)
 }
 
-func TestReplacingACopyNamesItsRunningConsumers(t *testing.T) {
+func TestReplacingAMirrorNamesItsRunningConsumers(t *testing.T) {
 	takeoverOptions{nodes: 3}.run(t, func(x *takeover) {
 		x.addCarts()
 		x.consume("a", "b") // billing has left
@@ -41,13 +41,13 @@ func TestReplacingACopyNamesItsRunningConsumers(t *testing.T) {
 		defer x.member("modern", "orders", kgo.ServerSideBalancer()).Close()
 		const warning = "read orders here: audit, modern. Stop them first"
 		x.renew()
-		x.await("orders", api.CopyStopped)
+		x.await("orders", api.MirrorStateStopped)
 		for _, action := range []string{"recopy", "recopy/dry-run"} {
 			mentions(x.t, x.answer(action, "topic=orders", "dry_run=true"), warning)
 		}
-		x.await("orders", api.CopyStopped)
+		x.await("orders", api.MirrorStateStopped)
 		mentions(x.t, x.do("recopy", "topic=orders").Warnings, warning)
-		x.await("orders", api.CopyMirroring)
+		x.await("orders", api.MirrorStateMirroring)
 		x.do("delete")
 		for _, dry := range []string{"dry_run=true", "dry_run=false"} {
 			mentions(x.t, x.plan(x.old.Addrs(), "topics=orders", "replace=true", dry).Warnings, warning)
@@ -59,7 +59,7 @@ func TestFailoverAndDeletionWarnWithoutADryRun(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.addCarts()
 		mentions(x.t, x.do("failover", "topic=orders").Warnings, "the source still answers for orders")
-		x.awaitOrders("the switch", func(t api.MirrorTopic) bool { return t.Switched })
+		x.awaitOrders("the switch", func(t api.MirrorTopic) bool { return t.CutOver })
 		x.orders.Partition(0).Append("late")
 		x.awaitOrders("a late record", func(t api.MirrorTopic) bool { return t.LateRecords > 0 })
 		x.switchOffSource()

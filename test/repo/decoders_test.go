@@ -21,7 +21,7 @@ var notFuzzed = map[string]string{
 	"compact.parsedSize":          "config.ParseSize does the work, and has a target",
 	"snapshot.parseSize":          "config.ParseSize does the work, and has a target",
 	"snapshot.splitPage":          "reads docs/benchmarks.md, which belongs to the caller",
-	"ident.UnmarshalText":         "encoding/json calls it; FuzzParseStoreID covers ParseStoreID, which does the work",
+	"ident.UnmarshalText":         "encoding/json calls it; FuzzParseDirectoryID covers the function that it calls",
 	"metadata.UnmarshalText":      "encoding/json calls it in FuzzDecodeCommand",
 }
 

@@ -26,13 +26,14 @@ func TestFolderOfTheOldClusterIsNamed(t *testing.T) {
 		o := restore.RestoreOptions{FS: vfs.NewCrashableMem(), Archive: layout.New(s.store), Dir: testDir, Node: 1}
 		_, err := restore.Restore(s.ctx, o)
 		s.mentions(strings.Join(strings.Fields(err.Error()), " "), "holds 2 clusters",
-			restored+" "+layout.MomentText(second)+" 2: later, orders "+s.old.ID()+" as of "+layout.MomentText(first)+
-				" "+s.old.ID()+" "+layout.MomentText(first)+" 1: orders -")
+			restored+" "+layout.RestorePointText(second)+" 2: later, orders "+s.old.ID()+" as of "+
+				layout.RestorePointText(first)+
+				" "+s.old.ID()+" "+layout.RestorePointText(first)+" 1: orders -")
 
 		o.From, o.At = restored, first
 		_, err = restore.Restore(s.ctx, o)
 		s.mentions(hint.Of(err), "--cluster "+s.old.ID())
-		s.mentions(s.Post(1, "/v1/topics/orders/restore?as=copy&at="+layout.MomentText(first), nil),
+		s.mentions(s.Post(1, "/v1/topics/orders/restore?as=copy&at="+layout.RestorePointText(first), nil),
 			"--cluster "+s.old.ID())
 
 		var answer string

@@ -20,8 +20,8 @@ func verdict(rep *restore.Report, err error) string {
 		return "an error"
 	}
 	text := fmt.Sprintln(rep.Notes)
-	for _, g := range rep.Groups {
-		text += fmt.Sprintln(g.Group, g.Outcome, g.ToIndex, g.NewTerm, g.LogStart, g.NextOffset, len(g.Notes))
+	for _, g := range rep.RaftGroups {
+		text += fmt.Sprintln(g.RaftGroup, g.Outcome, g.ToIndex, g.NewTerm, g.LogStart, g.NextOffset, len(g.Notes))
 	}
 	return text
 }
@@ -47,10 +47,10 @@ func TestDryRunOfARestoreHasTheSameVerdict(t *testing.T) {
 		}
 		compare("an open transaction", "are aborted: 1")
 
-		_, ms := s.snapshots("orders-0")
+		_, ms := s.backups("orders-0")
 		extents := ms[0].Files[1].Extents
 		last := extents[len(extents)-1]
-		object := fmt.Sprintf("%s/groups/%d/objects/%s", s.old.ID(), ms[0].Group, ms[0].Objects[last.Object].Sum)
+		object := fmt.Sprintf("%s/groups/%d/objects/%s", s.old.ID(), ms[0].RaftGroup, ms[0].Objects[last.Object].Sum)
 		s.store.Flip(object, int(last.Off))
 		compare("damaged records", " 0 1 1\n")
 		s.store.Flip(object, int(last.Off))
@@ -64,7 +64,7 @@ func TestDryRunOfARestoreHasTheSameVerdict(t *testing.T) {
 		compare("an object that is listed and cannot be read", "an error")
 
 		s.store.Fault(nil)
-		s.store.Archive(object, true) // no older snapshot may take its place
+		s.store.Archive(object, true) // no older backup may take its place
 		compare("an object in an archive class", "an error")
 		_, err := s.try(restore.RestoreOptions{At: at, AllowOlder: true})
 		s.mentions(hint.Of(err), bucket.ThawAdvice)

@@ -48,7 +48,7 @@ func (s *site) problem(kind string) (healthy bool, _ api.Problem) {
 	return h.Healthy, api.Problem{}
 }
 
-// rescues are the ways in which a site that has been down comes back. at is its last moment.
+// restores or recoveries are the ways in which a site that has been down comes back. at is its last restore point.
 var rescues = map[string]func(s *site, at time.Time){
 	"restore":      func(s *site, _ time.Time) { s.replace(restore.RestoreOptions{}) },
 	"restore --at": func(s *site, at time.Time) { s.replace(restore.RestoreOptions{At: at}) },
@@ -73,7 +73,7 @@ func (s *site) down(d time.Duration) {
 }
 
 // Records and offsets that are older than their retention stay until the release, which counts them before.
-func TestRescueKeepsOldRecordsUntilTheRelease(t *testing.T) {
+func TestRestoreKeepsOldRecordsUntilTheRelease(t *testing.T) {
 	for name, rescue := range rescues {
 		t.Run(name, func(t *testing.T) {
 			withSite(t, func(s *site) {
@@ -109,11 +109,11 @@ func (s *site) checkRelease() {
 	if len(dry.Topics) != 2 || len(dry.Uncounted) > 0 {
 		s.t.Fatalf("%+v", dry)
 	}
-	cold, orders := dry.Topics[0], dry.Topics[1]
-	if cold.RemovedRecords != 6 || cold.RemovedBytes < 30_000 || orders.RemovedRecords != 3 {
+	remote, orders := dry.Topics[0], dry.Topics[1]
+	if remote.RemovedRecords != 6 || remote.RemovedBytes < 30_000 || orders.RemovedRecords != 3 {
 		s.t.Errorf("%+v", dry)
 	}
-	if cold.ExpiredOffsets != 0 || orders.ExpiredOffsets != 1 {
+	if remote.ExpiredOffsets != 0 || orders.ExpiredOffsets != 1 {
 		s.t.Errorf("%+v", dry)
 	}
 	s.mentions(s.Post(1, "/v1/cluster/release?topic=orders&topic=odrers", nil), "409", `"odrers" does not exist`)

@@ -153,8 +153,8 @@ func (s *site) replace(o restore.RestoreOptions) *restore.Report {
 	return rep
 }
 
-// snapshots returns the manifests of the groups with this name, in the order of their ids, each group's newest first.
-func (s *site) snapshots(name string) (refs []layout.Ref, ms []*layout.Manifest) {
+// backups returns the manifests of the groups with this name, in the order of their ids, each group's newest first.
+func (s *site) backups(name string) (refs []layout.Ref, ms []*layout.Manifest) {
 	for _, ref := range testkit.Must(s.old.All(s.ctx)) {
 		if m := testkit.Must(s.old.Manifest(s.ctx, ref)); m.Name == name {
 			refs, ms = append(refs, ref), append(ms, m)
@@ -163,9 +163,9 @@ func (s *site) snapshots(name string) (refs []layout.Ref, ms []*layout.Manifest)
 	return refs, ms
 }
 
-// loseAfter removes a group's snapshots after a time.
+// loseAfter removes a group's backups after a time.
 func (s *site) loseAfter(name string, t time.Time) {
-	refs, ms := s.snapshots(name)
+	refs, ms := s.backups(name)
 	for i, m := range ms {
 		if m.CreatedAt.After(t) {
 			s.store.Lose(refs[i].Object)
@@ -184,11 +184,11 @@ func (s *site) mentions(text any, parts ...string) {
 }
 
 // rowOf returns the row of a group in a report.
-func rowOf(t *testing.T, rep *restore.Report, group string) restore.Group {
+func rowOf(t *testing.T, rep *restore.Report, group string) restore.RaftGroup {
 	t.Helper()
-	k := slices.IndexFunc(rep.Groups, func(g restore.Group) bool { return g.Group == group })
+	k := slices.IndexFunc(rep.RaftGroups, func(g restore.RaftGroup) bool { return g.RaftGroup == group })
 	if k < 0 {
-		t.Fatalf("no %s in %+v", group, rep.Groups)
+		t.Fatalf("no %s in %+v", group, rep.RaftGroups)
 	}
-	return rep.Groups[k]
+	return rep.RaftGroups[k]
 }

@@ -15,8 +15,8 @@ import (
 	"chronik/internal/server/health"
 )
 
-// TestBackupAtRisk: the cluster is not healthy while its store refuses writes, although no moment comes and no segment
-// is overdue.
+// TestBackupAtRisk: the cluster is not healthy while its store refuses writes, although no restore point comes and no
+// segment is overdue.
 func TestBackupAtRisk(t *testing.T) {
 	withSite(t, "local.retention.bytes", "1000000", func(s *site) {
 		var h struct {

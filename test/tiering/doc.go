@@ -1,3 +1,3 @@
-// Package tiering tests how segments become cold in a whole cluster, in virtual time: their files, full disks, nodes
+// Package tiering tests how segments become remote in a whole cluster, in virtual time: their files, full disks, nodes
 // with another store, and the reports for operators.
 package tiering

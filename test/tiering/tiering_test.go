@@ -116,13 +116,13 @@ func TestQuietPartition(t *testing.T) {
 		var got api.TopicStorage
 		var list struct{ Topics []operate.Topic }
 		s.must(errors.Join(s.c.Get(2, "/v1/topics/t/storage", &got), s.c.Get(2, "/v1/topics", &list)))
-		if !got.Tiered || got.AllDiskBytes != 0 || got.ColdBytes < 5000 || got.Partitions[0].LocalStartOffset != 5 {
+		if !got.Tiered || got.AllDiskBytes != 0 || got.RemoteBytes < 5000 || got.Partitions[0].LocalStartOffset != 5 {
 			s.T.Errorf("the storage is %+v", got)
 		}
 		if got.Requests.Put < 10 || got.RequestDollars <= 0 || got.MonthlyDollars <= 0 {
 			s.T.Errorf("the costs are %+v", got)
 		}
-		if sum := list.Topics[0].Totals; sum.ColdBytes != got.ColdBytes || sum.SizeBytes != 0 || sum.Records != 5 {
+		if sum := list.Topics[0].Totals; sum.RemoteBytes != got.RemoteBytes || sum.SizeBytes != 0 || sum.Records != 5 {
 			s.T.Errorf("the list of topics has %+v", sum)
 		}
 		changes := []kadm.AlterConfig{
@@ -135,7 +135,7 @@ func TestQuietPartition(t *testing.T) {
 	})
 }
 
-// TestFullFollower: a node that takes no entries frees the segments that are cold on the others (rule S29).
+// TestFullFollower: a node that takes no entries frees the segments that are remote on the others (rule S29).
 func TestFullFollower(t *testing.T) {
 	withSite(t, "local.retention.bytes", "1000", func(s *site) {
 		s.store.ReadOnly(true)

@@ -5,17 +5,17 @@ import (
 	"time"
 )
 
-// Snapshots is the answer of GET /v1/snapshots.
-type Snapshots struct {
-	Snapshots []Checkpoint `json:"snapshots"` // of this node
-	Archived  *Archived    `json:"archived,omitempty"`
+// CheckpointList is the answer of GET /v1/snapshots.
+type CheckpointList struct {
+	Checkpoints []Checkpoint `json:"snapshots"` // of this node
+	Backups     *BackupList  `json:"archived,omitempty"`
 	// ObjectStore is nil if the node has none. The answer of POST has it, too.
 	ObjectStore *ObjectStore `json:"object_store,omitempty"`
 }
 
-// TakenSnapshots is the answer of POST /v1/snapshots?nodes=all.
-type TakenSnapshots struct {
-	Snapshots []Checkpoint `json:"snapshots"` // of all nodes
+// TakenCheckpoints is the answer of POST /v1/snapshots?nodes=all.
+type TakenCheckpoints struct {
+	Checkpoints []Checkpoint `json:"snapshots"` // of all nodes
 	// Failed are the nodes that took none.
 	Failed []FailedNode `json:"failed_nodes"`
 }
@@ -29,36 +29,36 @@ type FailedNode struct {
 // Checkpoint is a checkpoint on a node.
 type Checkpoint struct {
 	// Node is the node. It is absent if this is the answering one.
-	Node      int32  `json:"node,omitempty"`
-	Group     string `json:"group"`
-	GroupID   uint64 `json:"group_id"`
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Index     uint64 `json:"index"`
-	Leader    bool   `json:"leader"`
+	Node        int32  `json:"node,omitempty"`
+	RaftGroup   string `json:"group"`
+	RaftGroupID uint64 `json:"group_id"`
+	Topic       string `json:"topic"`
+	Partition   int32  `json:"partition"`
+	Index       uint64 `json:"index"`
+	Leader      bool   `json:"leader"`
 	// Uploaded is the index in the object store after a POST with upload; 0 without upload, or if
 	// this node does not lead the group.
 	Uploaded uint64 `json:"uploaded,omitempty"`
 	Error    string `json:"error,omitempty"`
 }
 
-// Archived has the cluster's snapshots in the object store.
-type Archived struct {
-	URL       string             `json:"url"`             // empty: none is set
-	Error     string             `json:"error,omitempty"` // why the list is not complete
-	Snapshots []ArchivedSnapshot `json:"snapshots"`
-	// Omitted counts the older snapshots that a very long list leaves out.
+// BackupList has the cluster's backups in the object store.
+type BackupList struct {
+	URL     string         `json:"url"`             // empty: none is set
+	Error   string         `json:"error,omitempty"` // why the list is not complete
+	Backups []StoredBackup `json:"snapshots"`
+	// Omitted counts the older backups that a very long list leaves out.
 	Omitted int `json:"omitted,omitempty"`
 }
 
-// ArchivedSnapshot is a snapshot in the object store.
-type ArchivedSnapshot struct {
-	Group      string    `json:"group"` // empty if it is not in the metadata
-	GroupID    uint64    `json:"group_id"`
-	Index      uint64    `json:"index"`
-	LeaderTerm uint64    `json:"leader_term"`
-	Modified   time.Time `json:"modified"`
-	Object     string    `json:"object"` // its manifest
+// StoredBackup is a backup in the object store.
+type StoredBackup struct {
+	RaftGroup   string    `json:"group"` // empty if it is not in the metadata
+	RaftGroupID uint64    `json:"group_id"`
+	Index       uint64    `json:"index"`
+	LeaderTerm  uint64    `json:"leader_term"`
+	Modified    time.Time `json:"modified"`
+	Object      string    `json:"object"` // its manifest
 }
 
 // BackupProgress describes the backup of the groups that a node leads.
@@ -75,7 +75,7 @@ type BackupProgress struct {
 	Advice  string `json:"advice,omitempty"`
 	// Loss is the cause of the last loss of objects, for a day. The node uploads them again.
 	Loss string `json:"loss,omitempty"`
-	// Cleaning is the reason why old snapshots are not removed.
+	// Cleaning is the reason why old backups are not removed.
 	Cleaning string `json:"cleaning_problem,omitempty"`
 	// Marks has the dates of the nodes' marks in the store. It is absent if the node has not listed them lately.
 	Marks map[int32]time.Time `json:"marks,omitempty"`
@@ -104,18 +104,18 @@ type BackupState struct {
 	CompleteUpTo time.Time `json:"complete_up_to,omitzero"`
 }
 
-// Moments is the answer of GET /v1/snapshots/moments.
-type Moments struct {
-	Moments []MomentRange `json:"moments"` // the oldest first
+// RestorePoints is the answer of GET /v1/snapshots/moments.
+type RestorePoints struct {
+	RestorePoints []RestorePointRange `json:"moments"` // the oldest first
 }
 
-// MomentRange is a series of moments that can be restored, at equal distances.
-type MomentRange struct {
+// RestorePointRange is a series of restore points that can be restored, at equal distances.
+type RestorePointRange struct {
 	From         time.Time `json:"from"`
 	To           time.Time `json:"to"`
-	EverySeconds float64   `json:"every_seconds"` // 0 if it is one moment
-	// MissingGroups is the highest number of groups that one of the moments lacks.
-	MissingGroups int `json:"missing_groups"`
+	EverySeconds float64   `json:"every_seconds"` // 0 if it is one restore point
+	// MissingRaftGroups is the highest number of groups that one of the restore points lacks.
+	MissingRaftGroups int `json:"missing_groups"`
 }
 
 // Forgotten is the answer of POST /v1/snapshots/forget.
@@ -123,9 +123,9 @@ type Forgotten struct {
 	Topic   string `json:"topic"`
 	TopicID string `json:"topic_id"`
 	Deleted bool   `json:"deleted"`
-	// LastSnapshot is the date of the newest snapshot of a deleted topic.
-	LastSnapshot time.Time `json:"last_snapshot,omitzero"`
-	FreedBytes   int64     `json:"freed_bytes"`
+	// LastBackup is the date of the newest backup of a deleted topic.
+	LastBackup time.Time `json:"last_snapshot,omitzero"`
+	FreedBytes int64     `json:"freed_bytes"`
 	// OtherClusters are those whose folders in the same object store still have the topic. SearchError is the reason
 	// why there may be more.
 	OtherClusters []string `json:"other_clusters,omitempty"`
@@ -136,7 +136,7 @@ type Forgotten struct {
 func (f Forgotten) Describe() string {
 	if f.Deleted {
 		return fmt.Sprintf("the deleted topic %s (id %s, last snapshot %s)", f.Topic, f.TopicID,
-			f.LastSnapshot.Format(time.RFC3339))
+			f.LastBackup.Format(time.RFC3339))
 	}
 	return fmt.Sprintf("the existing topic %s (id %s)", f.Topic, f.TopicID)
 }

@@ -8,8 +8,8 @@ type CloneRequest struct {
 	Source, Cluster string
 	// As is the name of the new topic; empty: that of the source.
 	As string
-	// At chooses a moment of the past, and Last the newest snapshots in the object store. Without both, the source is
-	// uploaded now.
+	// At chooses a restore point of the past, and Last the newest backups in the object store. Without both, the source
+	// is uploaded now.
 	At   time.Time
 	Last bool
 	// DryRun makes all checks, and creates nothing. Wait delays the answer until all segments are copied.
@@ -37,15 +37,15 @@ type Cloned struct {
 	// MissingRecords is the number of offsets that it is known to lack.
 	Gaps           []string `json:"gaps,omitempty"`
 	MissingRecords int64    `json:"missing_records,omitempty"`
-	// Compacted means that no topic was created: the client must write the records of these snapshots anew.
+	// Compacted means that no topic was created: the client must write the records of these backups anew.
 	Compacted  bool              `json:"compacted"`
 	Partitions []ClonedPartition `json:"partitions"`
 	ClonedCounts
 	// Groups have their offsets in the new topic, and the groups in LeftOut do not.
 	Groups  []string       `json:"groups"`
 	LeftOut []LeftOutGroup `json:"left_out_groups,omitempty"`
-	// Copied is set if the request has waited until all segments were copied.
-	Copied bool `json:"copied"`
+	// SegmentsCopied is set if the request has waited until all segments were copied.
+	SegmentsCopied bool `json:"copied"`
 }
 
 // ReplicationChange is the name of the replication factor in Cloned.Changes.
@@ -58,7 +58,7 @@ type ClonedCounts struct {
 	Bytes   int64 `json:"bytes"`
 	// OpenTransactions are aborted in the new topic. A transaction counts in each of its partitions.
 	OpenTransactions int `json:"open_transactions"`
-	// LostSegments are cold segments of the source that the object store lacks.
+	// LostSegments are remote segments of the source that the object store lacks.
 	LostSegments int `json:"lost_segments"`
 }
 
@@ -68,10 +68,10 @@ type ClonedPartition struct {
 	LogStartOffset int64 `json:"log_start_offset"`
 	NextOffset     int64 `json:"next_offset"`
 	ClonedCounts
-	// GroupID, Index and CreatedAt describe its snapshot. They are zero if it has none.
-	GroupID   uint64    `json:"group_id,omitempty"`
-	Index     uint64    `json:"index,omitempty"`
-	CreatedAt time.Time `json:"created_at,omitzero"`
+	// RaftGroupID, Index and CreatedAt describe its backup. They are zero if it has none.
+	RaftGroupID uint64    `json:"group_id,omitempty"`
+	Index       uint64    `json:"index,omitempty"`
+	CreatedAt   time.Time `json:"created_at,omitzero"`
 }
 
 // LeftOutGroup is a group whose offsets are not copied.
@@ -80,5 +80,5 @@ type LeftOutGroup struct {
 	Reason string `json:"reason"`
 }
 
-// LastMoment is the value of the parameter at that stands for the newest snapshots of a topic.
-const LastMoment = "last"
+// LastRestorePoint is the value of the parameter at that stands for the newest backups of a topic.
+const LastRestorePoint = "last"

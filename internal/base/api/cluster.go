@@ -19,10 +19,10 @@ type Cluster struct {
 	ReplicationFactor int `json:"replication_factor,omitempty"`
 	// ObjectStore is nil if the node has none.
 	ObjectStore *ObjectStore `json:"object_store,omitempty"`
-	// Ancestors are the clusters from whose folders in the object store this one still copies cold segments.
+	// Ancestors are the clusters from whose folders in the object store this one still copies remote segments.
 	Ancestors []string `json:"ancestors,omitempty"`
-	// Rescue is nil unless topics are held after a restore or a recovery.
-	Rescue *Rescue `json:"rescue,omitempty"`
+	// RestoreInfo is nil unless topics are held after a restore or a recovery.
+	RestoreInfo *RestoreInfo `json:"rescue,omitempty"`
 }
 
 // ObjectStore is the object store as the answering node sees it.
@@ -45,13 +45,13 @@ type ObjectStore struct {
 
 // Node is a registered node. Alive is the view of the node that answers. A node that has not joined has no addresses.
 type Node struct {
-	ID    int32  `json:"id"`
-	Store string `json:"store"`
-	Kafka string `json:"kafka"`
-	Raft  string `json:"raft"`
-	Admin string `json:"admin"`
-	Rack  string `json:"rack,omitempty"`
-	Alive bool   `json:"alive"`
+	ID          int32  `json:"id"`
+	DirectoryID string `json:"store"`
+	Kafka       string `json:"kafka"`
+	Raft        string `json:"raft"`
+	Admin       string `json:"admin"`
+	Rack        string `json:"rack,omitempty"`
+	Alive       bool   `json:"alive"`
 	// Draining: its replicas move to other nodes, and it gets no new ones.
 	Draining bool `json:"draining,omitempty"`
 	// Cluster is the id of the cluster that a command expects at the node's addresses.
@@ -74,19 +74,19 @@ type Topic struct {
 	Topic      string      `json:"topic"`
 	ID         string      `json:"id"`
 	Partitions []Partition `json:"partitions"`
-	// Copy is set if a mirror has created the topic.
-	Copy *TopicCopy `json:"copy,omitempty"`
+	// Mirroring is set if a mirror has created the topic.
+	Mirroring *TopicMirroring `json:"copy,omitempty"`
 }
 
 // Partition is a group and its replicas in the metadata.
 type Partition struct {
-	Group      string             `json:"group"`
-	GroupID    uint64             `json:"group_id"`
-	Partition  int32              `json:"partition"`
-	Leader     int32              `json:"leader_node"` // 0 if none is known
-	Term       uint64             `json:"term"`
-	Generation uint64             `json:"generation"`
-	Replicas   []PartitionReplica `json:"replicas"`
+	RaftGroup   string             `json:"group"`
+	RaftGroupID uint64             `json:"group_id"`
+	Partition   int32              `json:"partition"`
+	Leader      int32              `json:"leader_node"` // 0 if none is known
+	Term        uint64             `json:"term"`
+	Generation  uint64             `json:"generation"`
+	Replicas    []PartitionReplica `json:"replicas"`
 	// Move is the assignment to which the replicas are on their way; nil if there is none.
 	Move *Assignment `json:"move,omitempty"`
 }
@@ -132,14 +132,14 @@ func (c *Cluster) NodeByID(id int32) *Node {
 // NotJoined returns the nodes that a restored or recovered cluster knows only from the old one. They have no replica of
 // the metadata group.
 func (c *Cluster) NotJoined() []int32 {
-	meta := slices.IndexFunc(c.Internal, func(p Partition) bool { return p.Group == "__meta" })
+	meta := slices.IndexFunc(c.Internal, func(p Partition) bool { return p.RaftGroup == "__meta" })
 	if meta < 0 {
 		return nil
 	}
 	var nodes []int32
 	for _, n := range c.Nodes {
 		here := func(r PartitionReplica) bool { return r.Node == n.ID }
-		if n.Store != "" && !slices.ContainsFunc(c.Internal[meta].Replicas, here) {
+		if n.DirectoryID != "" && !slices.ContainsFunc(c.Internal[meta].Replicas, here) {
 			nodes = append(nodes, n.ID)
 		}
 	}

@@ -36,9 +36,9 @@ type Problem struct {
 	Level  string `json:"level"`
 	Text   string `json:"text"`
 	Advice string `json:"advice,omitempty"`
-	// Nodes and Groups are those that have the problem.
-	Nodes  []int32  `json:"nodes,omitempty"`
-	Groups []string `json:"groups,omitempty"`
+	// Nodes and RaftGroups are those that have the problem.
+	Nodes      []int32  `json:"nodes,omitempty"`
+	RaftGroups []string `json:"groups,omitempty"`
 }
 
 // States of a NodeHealth.

@@ -7,13 +7,13 @@ import (
 
 // States of a mirror's topic.
 const (
-	CopyCopying    = "copying" // not in step
-	CopyMirroring  = "mirroring"
-	CopyPaused     = "paused"
-	CopyStopped    = "stopped" // it needs an operator
-	CopyPromoting  = "promoting"
-	CopyPromoted   = "promoted"
-	CopyFailedOver = "failed over"
+	MirrorStateCopying    = "copying" // not caught up
+	MirrorStateMirroring  = "mirroring"
+	MirrorStatePaused     = "paused"
+	MirrorStateStopped    = "stopped" // it needs an operator
+	MirrorStatePromoting  = "promoting"
+	MirrorStatePromoted   = "promoted"
+	MirrorStateFailedOver = "failed over"
 )
 
 // MirrorSettings are the settings of a mirror that a request names. The others are nil.
@@ -151,10 +151,10 @@ type MirrorTopic struct {
 	// Obstacles are the events for which a promotion waits. Failure is why the last one has given up.
 	Obstacles []string `json:"obstacles,omitempty"`
 	Failure   string   `json:"failure,omitempty"`
-	// Switched is true when all partitions take the writes of clients. Closing: the source still takes them, too.
-	Switched bool `json:"switched"`
-	Closing  bool `json:"closing,omitempty"`
-	// LateRecords counts the source's offsets after the switch.
+	// CutOver is true when all partitions take the writes of clients. Closing: the source still takes them, too.
+	CutOver bool `json:"switched"`
+	Closing bool `json:"closing,omitempty"`
+	// LateRecords counts the source's offsets after the cutover.
 	LateRecords int64 `json:"late_records"`
 	// Details has each partition, if the request asks for them.
 	Details []MirrorPartition `json:"details,omitempty"`
@@ -170,7 +170,7 @@ type MirrorPartition struct {
 	SourceStart  int64   `json:"source_start"`
 	SourceEnd    int64   `json:"source_end"`
 	HeardSeconds float64 `json:"heard_seconds"`
-	InStep       bool    `json:"in_step"`
+	CaughtUp     bool    `json:"in_step"`
 	LagSeconds   float64 `json:"lag_seconds"`
 	// Rate is the number of offsets that are copied in a second.
 	Rate float64 `json:"rate,omitempty"`
@@ -179,7 +179,7 @@ type MirrorPartition struct {
 	QuietSeconds    float64 `json:"quiet_seconds"`
 	Writer          int64   `json:"writer"`
 	OpenTransaction bool    `json:"open_transaction,omitempty"`
-	Switched        bool    `json:"switched,omitempty"`
+	CutOver         bool    `json:"switched,omitempty"`
 	Problem         string  `json:"problem,omitempty"`
 }
 
@@ -225,7 +225,7 @@ const (
 	MirrorForwards = "mirror_forwards" // forwarded writes that fail in the source
 	MirrorGroups   = "mirror_groups"   // consumer groups that may skip records, or get none
 	MirrorSource   = "mirror_source"   // rights and settings in the source
-	MirrorLate     = "mirror_late"     // records that the source has got after the switch
+	MirrorLate     = "mirror_late"     // records that the source has got after the cutover
 )
 
 // MirrorProblem is a problem that stops no copy, as one node knows it.
@@ -251,8 +251,8 @@ type Verified struct {
 	Error      string `json:"error,omitempty"`
 }
 
-// TopicCopy is the part of a Topic that a mirror has created.
-type TopicCopy struct {
+// TopicMirroring is the part of a Topic that a mirror has created.
+type TopicMirroring struct {
 	Mirror string `json:"mirror"`
 	// Live is true while the source owns the topic.
 	Live bool `json:"live"`

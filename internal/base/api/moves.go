@@ -16,12 +16,12 @@ type Rebalance struct {
 	// Reordered is the number of partitions whose replicas get another order. They keep their leader, but other nodes
 	// will lead them when its node dies.
 	Reordered int `json:"reordered,omitempty"`
-	// Excess is set if nothing can be moved and the leaderships are not even.
-	Excess *Excess `json:"excess,omitempty"`
+	// LeaderImbalance is set if nothing can be moved and the leaderships are not even.
+	LeaderImbalance *LeaderImbalance `json:"excess,omitempty"`
 }
 
-// Excess is a node that leads far more partitions than the others.
-type Excess struct {
+// LeaderImbalance is a node that leads far more partitions than the others.
+type LeaderImbalance struct {
 	Node  int32 `json:"node"`
 	Leads int   `json:"leads"`
 	Mean  int   `json:"mean"` // of all nodes that can lead
@@ -31,19 +31,19 @@ type Excess struct {
 
 // Move takes a replica from one node to another.
 type Move struct {
-	Group     string `json:"group"`
-	GroupID   uint64 `json:"group_id"`
-	ReplicaID uint64 `json:"replica_id"` // the replica that moves; 0: an additional one
-	From      int32  `json:"from_node"`  // 0: the replica is an additional one
-	To        int32  `json:"to_node"`    // 0: the replica is removed
-	Bytes     int64  `json:"bytes"`      // to transfer; 0 if unknown
+	RaftGroup   string `json:"group"`
+	RaftGroupID uint64 `json:"group_id"`
+	ReplicaID   uint64 `json:"replica_id"` // the replica that moves; 0: an additional one
+	From        int32  `json:"from_node"`  // 0: the replica is an additional one
+	To          int32  `json:"to_node"`    // 0: the replica is removed
+	Bytes       int64  `json:"bytes"`      // to transfer; 0 if unknown
 }
 
 // LeaderMove takes the leadership of a partition from one node to another.
 type LeaderMove struct {
-	Group string `json:"group"`
-	From  int32  `json:"from_node"`
-	To    int32  `json:"to_node"`
+	RaftGroup string `json:"group"`
+	From      int32  `json:"from_node"`
+	To        int32  `json:"to_node"`
 }
 
 // Plan is the answer of the POST requests that drain a node or change a replication factor.
@@ -55,17 +55,17 @@ type Plan struct {
 
 // Change is the planned assignment of a partition.
 type Change struct {
-	Group   string  `json:"group"`
-	GroupID uint64  `json:"group_id"`
-	From    []int32 `json:"from_nodes"` // the preferred leader first
-	To      []int32 `json:"to_nodes"`
-	Bytes   int64   `json:"bytes"` // to transfer; 0 if unknown
+	RaftGroup   string  `json:"group"`
+	RaftGroupID uint64  `json:"group_id"`
+	From        []int32 `json:"from_nodes"` // the preferred leader first
+	To          []int32 `json:"to_nodes"`
+	Bytes       int64   `json:"bytes"` // to transfer; 0 if unknown
 }
 
 // Blocked is a partition that cannot be changed. The reason includes the remedy.
 type Blocked struct {
-	Group  string `json:"group"`
-	Reason string `json:"reason"`
+	RaftGroup string `json:"group"`
+	Reason    string `json:"reason"`
 }
 
 // Moves is the answer of GET /v1/cluster/moves. Package health makes it.
@@ -85,13 +85,13 @@ const (
 
 // MoveProgress is the progress of the change of a partition's replicas.
 type MoveProgress struct {
-	Group   string  `json:"group"`
-	GroupID uint64  `json:"group_id"`
-	Topic   string  `json:"topic"`
-	From    []int32 `json:"from_nodes"` // the present replicas, the preferred leader first
-	To      []int32 `json:"to_nodes"`
-	State   string  `json:"state"`
-	Reason  string  `json:"reason,omitempty"` // why the partition changes
+	RaftGroup   string  `json:"group"`
+	RaftGroupID uint64  `json:"group_id"`
+	Topic       string  `json:"topic"`
+	From        []int32 `json:"from_nodes"` // the present replicas, the preferred leader first
+	To          []int32 `json:"to_nodes"`
+	State       string  `json:"state"`
+	Reason      string  `json:"reason,omitempty"` // why the partition changes
 	// BytesDone of BytesTotal are on the new nodes.
 	BytesDone      int64   `json:"bytes_done"`
 	BytesTotal     int64   `json:"bytes_total"`

@@ -18,17 +18,17 @@ type Overview struct {
 	Nodes      []NodeOverview `json:"nodes"`
 	Topics     int            `json:"topics"`
 	Partitions int            `json:"partitions"`
-	Returning  Returning      `json:"returning"`
+	CatchingUp CatchingUp     `json:"returning"`
 	// Lag has the consumer groups that lag: those whose lag grows first, then the highest lag.
 	Lag []GroupLag `json:"lag"`
 	// Backup is nil without an object store.
-	Backup *Backup `json:"backup,omitempty"`
+	Backup *BackupSummary `json:"backup,omitempty"`
 }
 
 // ShortProblem is a Problem of which Groups has only the first groups.
 type ShortProblem struct {
 	Problem
-	GroupCount int `json:"group_count"`
+	RaftGroupCount int `json:"group_count"`
 }
 
 // NodeOverview is a node with its addresses.
@@ -39,8 +39,8 @@ type NodeOverview struct {
 	Rack  string `json:"rack,omitempty"`
 }
 
-// Returning describes the replicas that are not up to date.
-type Returning struct {
+// CatchingUp describes the replicas that are not up to date.
+type CatchingUp struct {
 	// Replicas receive a snapshot or lack many entries. LagBytes is the estimated size of these entries.
 	Replicas int   `json:"replicas"`
 	LagBytes int64 `json:"lag_bytes"`
@@ -63,8 +63,8 @@ type GroupLag struct {
 	Growing bool  `json:"growing"`
 }
 
-// Backup is the state of the cluster's snapshots in the object store.
-type Backup struct {
+// BackupSummary is the state of the cluster's snapshots in the object store.
+type BackupSummary struct {
 	URL     string  `json:"url"`
 	Problem string  `json:"problem,omitempty"`
 	Absent  []int32 `json:"absent_nodes,omitempty"`

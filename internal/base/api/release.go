@@ -2,8 +2,8 @@ package api
 
 import "time"
 
-// Rescue describes the restore or recovery that has made a cluster.
-type Rescue struct {
+// RestoreInfo describes the restore or recovery that has made a cluster.
+type RestoreInfo struct {
 	// From is the id of the old cluster.
 	From string    `json:"from"`
 	At   time.Time `json:"at"`

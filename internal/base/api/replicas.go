@@ -9,14 +9,14 @@ type Replicas struct {
 	Replicas []Replica `json:"replicas"`
 	Retired  []Replica `json:"retired"`
 	// WithoutQuorum has the groups without a majority, in the view of this node.
-	WithoutQuorum []Shortfall `json:"without_quorum"`
+	WithoutQuorum []MissingQuorum `json:"without_quorum"`
 	// Disk is the disk of the answering node. It is nil while the node starts, and in the answers of old releases.
 	Disk *Disk `json:"disk,omitempty"`
 	// Damage describes damaged data that the node found on its disk recently. It is empty if there was none.
 	Damage string `json:"damage,omitempty"`
 	// ObjectStore is nil if the node has none.
 	ObjectStore *ObjectStore `json:"object_store,omitempty"`
-	// Tiers is nil while no partition needs the object store for cold segments.
+	// Tiers is nil while no partition needs the object store for remote segments.
 	Tiers *Tiers `json:"tiers,omitempty"`
 	// MirrorProblems are those that this node knows.
 	MirrorProblems []MirrorProblem `json:"mirror_problems,omitempty"`
@@ -58,12 +58,12 @@ const (
 		"are lost' in docs/operating.md"
 )
 
-// ShortfallHint returns the advice about groups without a majority.
-func ShortfallHint(fs []Shortfall) string {
+// MissingQuorumHint returns the advice about groups without a majority.
+func MissingQuorumHint(fs []MissingQuorum) string {
 	hint := AwayHint
 	for i := range fs {
 		switch {
-		case fs[i].Lost && fs[i].Group == "__meta":
+		case fs[i].Lost && fs[i].RaftGroup == "__meta":
 			return LostHint
 		case fs[i].Lost:
 			hint = PartlyLostHint
@@ -72,51 +72,51 @@ func ShortfallHint(fs []Shortfall) string {
 	return hint
 }
 
-// Shortfall is a group whose majority the answering node cannot reach.
-type Shortfall struct {
-	Group   string         `json:"group"`
-	Voters  int            `json:"voters"`
-	Present int            `json:"present"`
-	Missing []MissingVoter `json:"missing"`
+// MissingQuorum is a group whose majority the answering node cannot reach.
+type MissingQuorum struct {
+	RaftGroup string         `json:"group"`
+	Voters    int            `json:"voters"`
+	Present   int            `json:"present"`
+	Missing   []MissingVoter `json:"missing"`
 	// Lost: so many disks are lost that the others can never be a majority.
 	Lost bool `json:"lost"`
 }
 
 // MissingVoter is a voter that does not take part.
 type MissingVoter struct {
-	ReplicaID uint64 `json:"replica_id"`
-	Node      int32  `json:"node"`
-	Store     string `json:"store"`
+	ReplicaID   uint64 `json:"replica_id"`
+	Node        int32  `json:"node"`
+	DirectoryID string `json:"store"`
 	// State is unreachable or replaced. Replaced means that the node has another disk now.
 	State string `json:"state"`
-	// CurrentStore is the store that a replaced voter's node has now.
-	CurrentStore string `json:"current_store,omitempty"`
+	// CurrentDirectoryID is the store that a replaced voter's node has now.
+	CurrentDirectoryID string `json:"current_store,omitempty"`
 }
 
 // Replica is a replica on the answering node. Counters are since process start.
 type Replica struct {
-	Node           int32  `json:"node,omitempty"`
-	Topic          string `json:"topic"`
-	Partition      int32  `json:"partition"`
-	Group          string `json:"group"`
-	ReplicaID      uint64 `json:"replica_id"`
-	Role           string `json:"role"`
-	LeaderNode     int32  `json:"leader_node"`
-	Term           uint64 `json:"term"`
-	FirstIndex     uint64 `json:"first_index"`
-	LastIndex      uint64 `json:"last_index"`
-	CommitIndex    uint64 `json:"commit_index"`
-	AppliedIndex   uint64 `json:"applied_index"`
-	SnapshotIndex  uint64 `json:"snapshot_index"`
-	LogStartOffset int64  `json:"log_start_offset"`
-	HighWatermark  int64  `json:"high_watermark"`
+	Node            int32  `json:"node,omitempty"`
+	Topic           string `json:"topic"`
+	Partition       int32  `json:"partition"`
+	RaftGroup       string `json:"group"`
+	ReplicaID       uint64 `json:"replica_id"`
+	Role            string `json:"role"`
+	LeaderNode      int32  `json:"leader_node"`
+	Term            uint64 `json:"term"`
+	FirstIndex      uint64 `json:"first_index"`
+	LastIndex       uint64 `json:"last_index"`
+	CommitIndex     uint64 `json:"commit_index"`
+	AppliedIndex    uint64 `json:"applied_index"`
+	CheckpointIndex uint64 `json:"snapshot_index"`
+	LogStartOffset  int64  `json:"log_start_offset"`
+	HighWatermark   int64  `json:"high_watermark"`
 	// consumers with read_committed get the records before it
 	LastStableOffset      int64     `json:"last_stable_offset"`
 	SizeBytes             int64     `json:"size_bytes"` // of the records on the disk
 	State                 string    `json:"state"`
 	Reason                string    `json:"reason,omitempty"` // the reason if it is halted, quarantined or damaged
-	Resting               bool      `json:"resting"`          // the group is idle and sends no heartbeats
-	SnapshotsCreated      uint64    `json:"snapshots_created"`
+	Idle                  bool      `json:"resting"`          // the group is idle and sends no heartbeats
+	CheckpointsCreated    uint64    `json:"snapshots_created"`
 	SnapshotsInstalled    uint64    `json:"snapshots_installed"`
 	SnapshotBytesReceived uint64    `json:"snapshot_bytes_received"`
 	SnapshotBytesReused   uint64    `json:"snapshot_bytes_reused"`
@@ -125,7 +125,7 @@ type Replica struct {
 	// OldestTransaction is open and holds the last stable offset. Only the leader has it.
 	OldestTransaction *OpenTransaction `json:"oldest_transaction,omitempty"`
 	Compaction        *Compaction      `json:"compaction,omitempty"`
-	// MirrorWaits is the reason why the copy of a mirror's partition has not been in step for a while.
+	// MirrorWaits is the reason why the copy of a mirror's partition has not been caught up for a while.
 	MirrorWaits string `json:"mirror_waits,omitempty"`
 	// FutureRecordMs is the time of a record, in Unix milliseconds, that keeps retention from removing old ones.
 	FutureRecordMs int64 `json:"future_record_ms,omitempty"`
@@ -163,7 +163,7 @@ type Follower struct {
 
 // Transfer is a transfer of a snapshot.
 type Transfer struct {
-	Group          string  `json:"group"`
+	RaftGroup      string  `json:"group"`
 	Topic          string  `json:"topic"`
 	Partition      int32   `json:"partition"`
 	Direction      string  `json:"direction"` // in or out

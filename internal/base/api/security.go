@@ -19,8 +19,8 @@ type Security struct {
 	Certificates  []Certificate `json:"certificates"`
 	// CertificateFiles has the files with CAs, too. Nodes up to release 0.5.0 do not send it.
 	CertificateFiles []CertificateFile `json:"certificate_files,omitempty"`
-	// Visitors are clients that connected without TLS or without a user since the node started.
-	Visitors []Visitor `json:"visitors"`
+	// InsecureClients are clients that connected without TLS or without a user since the node started.
+	InsecureClients []InsecureClient `json:"visitors"`
 }
 
 // Listener is an address for Kafka clients.
@@ -39,8 +39,8 @@ type Certificate struct {
 	Error   string    `json:"error,omitempty"` // the file cannot be read
 }
 
-// Visitor is a client without TLS or without a user.
-type Visitor struct {
+// InsecureClient is a client without TLS or without a user.
+type InsecureClient struct {
 	Listener string    `json:"listener"`
 	Address  string    `json:"address"`
 	User     string    `json:"user"`

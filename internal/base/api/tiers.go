@@ -2,34 +2,34 @@ package api
 
 import "time"
 
-// Tiers describes whether a node can use the object store that has the cold segments.
+// Tiers describes whether a node can use the object store that has the remote segments.
 type Tiers struct {
 	// StoreID is the id of that store in the metadata; empty until a node has written it.
 	StoreID string `json:"store_id,omitempty"`
-	// Problem is the reason why the node neither offloads nor reads cold segments, and Advice is the remedy.
+	// Problem is the reason why the node neither offloads nor reads remote segments, and Advice is the remedy.
 	Problem string `json:"problem,omitempty"`
 	Advice  string `json:"advice,omitempty"`
 }
 
 // ReplicaTier describes the segments of a replica that are in the object store, or on their way there.
 type ReplicaTier struct {
-	// ColdBytes are only in the object store.
-	ColdBytes int64 `json:"cold_bytes"`
-	// Waiting has the segments that should be cold already. Only the leader reports it.
+	// RemoteBytes are only in the object store.
+	RemoteBytes int64 `json:"cold_bytes"`
+	// Waiting has the segments that should be remote already. Only the leader reports it.
 	Waiting *Waiting `json:"waiting,omitempty"`
-	// Copying is set while segments are copied from another topic or cluster. Only the leader reports it.
-	Copying *Copying `json:"copying,omitempty"`
-	// Lost describes a cold segment that is missing, damaged or in an archive class.
+	// Cloning is set while segments are copied from another topic or cluster. Only the leader reports it.
+	Cloning *CloneProgress `json:"copying,omitempty"`
+	// Lost describes a remote segment that is missing, damaged or in an archive class.
 	Lost string `json:"lost,omitempty"`
-	// Stalled is the reason why readers of cold records stand still, if the store fails.
+	// Stalled is the reason why readers of remote records stand still, if the store fails.
 	Stalled string `json:"stalled,omitempty"`
 	// Advice is the remedy for Lost, or else for Stalled.
 	Advice string `json:"advice,omitempty"`
 }
 
-// IsQuiet reports whether there is nothing to report but the cold bytes. t may be nil.
+// IsQuiet reports whether there is nothing to report but the remote bytes. t may be nil.
 func (t *ReplicaTier) IsQuiet() bool {
-	return t == nil || t.Lost+t.Stalled == "" && t.Copying == nil && !t.Waiting.Overdue()
+	return t == nil || t.Lost+t.Stalled == "" && t.Cloning == nil && !t.Waiting.Overdue()
 }
 
 // Waiting describes the segments of a partition that are beyond the local retention and still on the disk.
@@ -47,8 +47,8 @@ const OverdueSeconds = 60
 // Overdue reports whether the segments have been waiting for too long. w may be nil.
 func (w *Waiting) Overdue() bool { return w != nil && w.Seconds >= OverdueSeconds }
 
-// Copying is the progress of a partition whose cold segments are copied from another folder of the store.
-type Copying struct {
+// CloneProgress is the progress of a partition whose remote segments are copied from another folder of the store.
+type CloneProgress struct {
 	// Begun: the partition has the state of its origin and takes records.
 	Begun     bool  `json:"begun"`
 	LeftBytes int64 `json:"left_bytes"`
@@ -74,19 +74,20 @@ type TopicStorage struct {
 	// DiskBytes are on the disks of the leaders, and AllDiskBytes on those of all replicas.
 	DiskBytes    int64 `json:"disk_bytes"`
 	AllDiskBytes int64 `json:"all_disk_bytes"`
-	// ColdBytes are only in the object store. MonthlyDollars is their price, without the backups of the other records.
-	ColdBytes      int64   `json:"cold_bytes"`
+	// RemoteBytes are only in the object store. MonthlyDollars is their price, without the backups of the other
+	// records.
+	RemoteBytes    int64   `json:"cold_bytes"`
 	MonthlyDollars float64 `json:"monthly_dollars"`
-	// WaitingBytes should be cold already.
+	// WaitingBytes should be remote already.
 	WaitingBytes int64 `json:"waiting_bytes"`
 	// StaysLocal is the reason why a tiered topic has bytes on the disks, and none that wait.
 	StaysLocal string `json:"stays_local,omitempty"`
-	// Requests are those that the nodes have sent since their start, for backups and for cold segments.
+	// Requests are those that the nodes have sent since their start, for backups and for remote segments.
 	Requests       Counts  `json:"requests"`
 	RequestDollars float64 `json:"request_dollars"`
-	// Origin is set while the topic is an unfinished copy. CopyLeftBytes also counts in a restored cluster.
-	Origin        *TopicOrigin `json:"origin,omitempty"`
-	CopyLeftBytes int64        `json:"copy_left_bytes"`
+	// Origin is set while the topic is an unfinished copy. CloneLeftBytes also counts in a restored cluster.
+	Origin         *TopicOrigin `json:"origin,omitempty"`
+	CloneLeftBytes int64        `json:"copy_left_bytes"`
 	// Partitions has those whose leader answers. Silent are the nodes that do not answer; their part is missing.
 	Partitions []PartitionStorage `json:"partitions"`
 	Silent     []int32            `json:"silent_nodes,omitempty"`

@@ -10,8 +10,8 @@ type Transaction struct {
 	Seconds        float64 `json:"seconds"`
 	TimeoutSeconds float64 `json:"timeout_seconds"`
 	Coordinator    string  `json:"coordinator"` // the group __transaction_state-N
-	// Groups are the partitions and the shards of consumer groups in which it has not ended.
-	Groups []string `json:"groups"`
+	// RaftGroups are the partitions and the shards of consumer groups in which it has not ended.
+	RaftGroups []string `json:"groups"`
 }
 
 // OpenTransaction is a transaction as a partition sees it.

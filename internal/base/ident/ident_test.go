@@ -6,16 +6,16 @@ import (
 	"chronik/internal/base/testkit"
 )
 
-func FuzzParseStoreID(f *testing.F) {
-	f.Add(NewStoreID().String())
+func FuzzParseDirectoryID(f *testing.F) {
+	f.Add(NewDirectoryID().String())
 	f.Add("01")
 	f.Fuzz(func(t *testing.T, s string) {
 		defer testkit.Bound(t, len(s))()
-		id, err := ParseStoreID(s)
+		id, err := ParseDirectoryID(s)
 		if err != nil {
 			return
 		}
-		if again, err := ParseStoreID(id.String()); err != nil || again != id {
+		if again, err := ParseDirectoryID(id.String()); err != nil || again != id {
 			t.Fatalf("%q: %s, then %s, %v", s, id, again, err)
 		}
 	})

@@ -32,7 +32,7 @@ type Broker interface {
 	// Adopt is called for each new replica: the node makes it known to clients and lets it take part in its group.
 	Adopt(r *raftgroup.Replica) error
 	// Forget is called before a replica is removed.
-	Forget(group ident.GroupID, replica ident.ReplicaID)
+	Forget(group ident.RaftGroupID, replica ident.ReplicaID)
 	// ReplicasChanged is called after some replicas were created or removed.
 	ReplicasChanged()
 	// Serving reports whether the node serves clients.
@@ -40,16 +40,17 @@ type Broker interface {
 	// Led lists the partitions whose groups this node leads.
 	Led() []Led
 	// CutOff reports whether a node does not reach the source of the mirror to which a group belongs, or lacks
-	// the object store that has the group's cold segments.
-	CutOff(group ident.GroupID, node ident.NodeID) bool
+	// the object store that has the group's remote segments.
+	CutOff(group ident.RaftGroupID, node ident.NodeID) bool
 	// Registration returns the command that registers this node in the metadata.
 	Registration() (*metadata.RegisterBroker, error)
 
 	// Older returns the nodes that cannot apply this generation of entries yet, because they have an older release.
 	Older(entries int) []ident.NodeID
 
-	// CreatedUpTo returns the highest metadata index of a replica's creation that was ever durable on this store
-	// (correctness rule 8), CreationDurable raises it, and PersistCreations returns once it is durable itself.
+	// CreatedUpTo returns the highest metadata index of a replica's creation that was ever durable on this data
+	// directory (correctness rule 8), CreationDurable raises it, and PersistCreations returns once it is durable
+	// itself.
 	CreatedUpTo() ident.Index
 	CreationDurable(at ident.Index)
 	PersistCreations() error
@@ -59,12 +60,12 @@ type Broker interface {
 type Options struct {
 	Node      ident.NodeID
 	Broker    Broker
-	Store     *identity.Store
+	DataDir   *identity.DataDir
 	Log       *raftlog.Log
 	Host      *raftgroup.Host
 	Transport *transport.Transport
 	// Metadata has this node's Image, Leaders the last known leader of each group.
-	Metadata *metadata.Store
+	Metadata *metadata.Cache
 	Leaders  *leaders.Table
 	// Current is closed by Run when the Image has been as new as the cluster's for the first time.
 	Current chan struct{}
@@ -118,7 +119,7 @@ func New(opt Options) *Controller {
 	c := &Controller{view: v, work: w, opt: opt, inSync: newSyncState(), dialed: map[ident.NodeID]string{}}
 	c.leaderships = &leaderships{view: v, peers: c, balance: opt.BalanceLeaders, sources: opt.Broker}
 	c.replicas = &replicas{
-		view: v, work: w, commands: c, broker: opt.Broker, store: opt.Store, raftlog: opt.Log, host: opt.Host,
+		view: v, work: w, commands: c, broker: opt.Broker, dataDir: opt.DataDir, raftlog: opt.Log, host: opt.Host,
 		current: opt.Current,
 	}
 	p := &planner{
@@ -171,17 +172,19 @@ func (v *view) Pause(ctx context.Context, least time.Duration) {
 // foundCluster proposes the first command of a new metadata group. Each leader of the group proposes it until one
 // proposal is applied. Its content is the genesis, so all proposals are equal.
 func (c *Controller) foundCluster(ctx context.Context) {
-	if c.opt.Metadata.Image().ClusterID != "" || c.opt.Leaders.Get(ident.MetaGroup).Node != c.opt.Node {
+	if c.opt.Metadata.Image().ClusterID != "" || c.opt.Leaders.Get(ident.MetaRaftGroup).Node != c.opt.Node {
 		return
 	}
-	g := c.opt.Store.Genesis()
+	g := c.opt.DataDir.Genesis()
 	if g == nil {
 		return
 	}
 	cmd := &metadata.Genesis{ClusterID: g.ClusterID, Coordinators: c.opt.Coordinators}
 	for _, m := range g.Members {
 		cmd.Members = append(cmd.Members,
-			metadata.GenesisMember{Node: m.Node, Store: m.Store, Replica: m.MetaReplica, Learner: m.Learner})
+			metadata.GenesisMember{
+				Node: m.Node, DirectoryID: m.DirectoryID, Replica: m.MetaReplica, Learner: m.Learner,
+			})
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -219,7 +222,7 @@ func (c *Controller) learnAddresses(img *metadata.Image) {
 }
 
 // leaveRemoved closes the connections with nodes that were removed from the cluster, and does not dial them any more,
-// also if cluster.peers names them. Such a node may connect again with another store, to join as a new one.
+// also if cluster.peers names them. Such a node may connect again with another data directory, to join as a new one.
 func (c *Controller) leaveRemoved(img *metadata.Image) {
 	removed := img.RemovedNodes()
 	for _, n := range removed {

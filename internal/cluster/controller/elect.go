@@ -55,21 +55,23 @@ func because(kind *metadata.Error, format string, args ...any) *metadata.Error {
 }
 
 // elections are the outcomes of elections by group. Nil means that the preferred leader has taken over.
-type elections map[ident.GroupID]*metadata.Error
+type elections map[ident.RaftGroupID]*metadata.Error
 
 // ElectPreferred hands the leadership of each group to its preferred leader, and waits until these lead or ctx ends.
 // The result has an error, one of those above, for each group whose leader did not change.
-func (l *leaderships) ElectPreferred(ctx context.Context, groups []ident.GroupID) map[ident.GroupID]*metadata.Error {
+func (l *leaderships) ElectPreferred(
+	ctx context.Context, groups []ident.RaftGroupID,
+) map[ident.RaftGroupID]*metadata.Error {
 	return l.electAll(ctx, groups, preferredLeader)
 }
 
 // electAll hands the leadership of each group to the node that want returns.
 func (l *leaderships) electAll(
-	ctx context.Context, groups []ident.GroupID, want func(*metadata.Partition) ident.NodeID,
+	ctx context.Context, groups []ident.RaftGroupID, want func(*metadata.Partition) ident.NodeID,
 ) elections {
 	out := l.electReady(ctx, groups, want)
 	for until := time.Now().Add(readyMost); time.Now().Before(until); {
-		var again []ident.GroupID
+		var again []ident.RaftGroupID
 		for g, err := range out {
 			if errors.Is(err, ErrPreferredNotReady) {
 				again = append(again, g)
@@ -88,16 +90,16 @@ func (l *leaderships) electAll(
 
 // electReady is electAll for the groups that are ready for it now.
 func (l *leaderships) electReady(
-	ctx context.Context, groups []ident.GroupID, want func(*metadata.Partition) ident.NodeID,
+	ctx context.Context, groups []ident.RaftGroupID, want func(*metadata.Partition) ident.NodeID,
 ) elections {
 	out := elections{}
-	byLeader := map[ident.NodeID][]ident.GroupID{}
+	byLeader := map[ident.NodeID][]ident.RaftGroupID{}
 	img := l.metadata.Image()
 	for _, g := range groups {
 		p, leader := img.Partition(g), l.leaders.Get(g).Node
 		switch {
 		case p == nil:
-			out[g] = metadata.ErrUnknownGroup
+			out[g] = metadata.ErrUnknownRaftGroup
 		case !l.Alive(want(p)):
 			out[g] = unavailable("node %d is not connected", want(p))
 		case leader == want(p):
@@ -125,7 +127,7 @@ func (l *leaderships) electReady(
 		})
 	}
 	wg.Wait()
-	maps.DeleteFunc(out, func(_ ident.GroupID, err *metadata.Error) bool { return err == nil })
+	maps.DeleteFunc(out, func(_ ident.RaftGroupID, err *metadata.Error) bool { return err == nil })
 	return out
 }
 
@@ -145,7 +147,7 @@ func (l *leaderships) await(ctx context.Context, done func() bool) bool {
 }
 
 // electAt has a node hand over the leaderships of groups that it leads.
-func (c *Controller) electAt(ctx context.Context, leader ident.NodeID, groups []ident.GroupID) elections {
+func (c *Controller) electAt(ctx context.Context, leader ident.NodeID, groups []ident.RaftGroupID) elections {
 	if leader == c.opt.Node {
 		return c.elect(ctx, groups)
 	}
@@ -165,13 +167,13 @@ func (c *Controller) electAt(ctx context.Context, leader ident.NodeID, groups []
 
 // serveElect answers methodElect with an error for each group whose leader did not change.
 func (c *Controller) serveElect(
-	ctx context.Context, _ transport.PeerInfo, groups []ident.GroupID,
+	ctx context.Context, _ transport.PeerInfo, groups []ident.RaftGroupID,
 ) (elections, error) {
 	return c.elect(ctx, groups), nil
 }
 
 // elect hands over leaderships of this node to the preferred leaders and waits until these lead.
-func (l *leaderships) elect(ctx context.Context, groups []ident.GroupID) elections {
+func (l *leaderships) elect(ctx context.Context, groups []ident.RaftGroupID) elections {
 	img := l.metadata.Image()
 	check, out := l.newFitness(ctx, img), elections{}
 	var due []handOver

@@ -42,11 +42,13 @@ type behind struct {
 func newSyncState() *syncState { return &syncState{behind: map[leaders.Voter]*behind{}} }
 
 // begin records a new leadership. Followers for which lags returns true are not in sync until they have caught up.
-func (s *syncState) begin(group ident.GroupID, followers []ident.NodeID, lags func(ident.NodeID) bool, now time.Time) {
+func (s *syncState) begin(
+	group ident.RaftGroupID, followers []ident.NodeID, lags func(ident.NodeID) bool, now time.Time,
+) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, node := range followers {
-		v := leaders.Voter{Group: group, Node: node}
+		v := leaders.Voter{RaftGroup: group, Node: node}
 		delete(s.behind, v)
 		if lags(node) {
 			s.behind[v] = &behind{lags: true, end: never, since: now, led: now}
@@ -66,7 +68,7 @@ func (s *syncState) look(st *raftgroup.Status, away func(ident.NodeID) bool, now
 		if f.Learner || f.Node == 0 {
 			continue
 		}
-		v := leaders.Voter{Group: st.Group, Node: f.Node}
+		v := leaders.Voter{RaftGroup: st.Group, Node: f.Node}
 		out := away(f.Node) || f.Halted || f.State == "StateSnapshot"
 		b := s.behind[v]
 		switch {
@@ -107,21 +109,21 @@ func (s *syncState) lagging(now time.Time) []leaders.Voter {
 
 // isLate reports whether a follower has lacked entries for lagAfter, and still lacks one that the log had at the last
 // look. Unlike the list of lagging voters, this ends as soon as the follower has caught up.
-func (s *syncState) isLate(group ident.GroupID, f raftgroup.Follower, now time.Time) bool {
+func (s *syncState) isLate(group ident.RaftGroupID, f raftgroup.Follower, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b := s.behind[leaders.Voter{Group: group, Node: f.Node}]
+	b := s.behind[leaders.Voter{RaftGroup: group, Node: f.Node}]
 	return b != nil && !f.Learner && now.Sub(b.since) >= lagAfter && f.Match < b.end
 }
 
 // IsLate reports whether a voter of a group that this node leads has not caught up for 10 s.
-func (c *Controller) IsLate(group ident.GroupID, f raftgroup.Follower) bool {
+func (c *Controller) IsLate(group ident.RaftGroupID, f raftgroup.Follower) bool {
 	return c.inSync.isLate(group, f, time.Now())
 }
 
 // BeginLeadership records that this node leads a group now. known: it has known an earlier leader, and so the voters
 // that lagged, which lags returns. Otherwise no follower is in sync before it has caught up.
-func (c *Controller) BeginLeadership(group ident.GroupID, known bool, lags func(leaders.Voter) bool) {
+func (c *Controller) BeginLeadership(group ident.RaftGroupID, known bool, lags func(leaders.Voter) bool) {
 	r := c.opt.Host.Replica(group)
 	if r == nil {
 		return // it is being removed
@@ -135,7 +137,7 @@ func (c *Controller) BeginLeadership(group ident.GroupID, known bool, lags func(
 	}
 	c.inSync.begin(group, followers, func(node ident.NodeID) bool {
 		if known {
-			return lags(leaders.Voter{Group: group, Node: node})
+			return lags(leaders.Voter{RaftGroup: group, Node: node})
 		}
 		return st.LastIndex > nearlyEmpty
 	}, time.Now())

@@ -49,7 +49,7 @@ func TestInSync(t *testing.T) {
 				Followers: []raftgroup.Follower{{Replica: 12, Node: 2, State: c.state, Match: c.match(at)}},
 			}
 			s.look(&st, func(ident.NodeID) bool { return slices.Contains(c.away, at) }, now)
-			if slices.Equal(s.lagging(now), []leaders.Voter{{Group: 7, Node: 2}}) {
+			if slices.Equal(s.lagging(now), []leaders.Voter{{RaftGroup: 7, Node: 2}}) {
 				got = append(got, at)
 			}
 		}
@@ -66,7 +66,7 @@ func TestLostLeadership(t *testing.T) {
 		Group: 7, LastIndex: 100, Followers: []raftgroup.Follower{{Node: 2, Match: 100}, {Node: 3, Match: 100}},
 	}
 	s.look(&st, func(n ident.NodeID) bool { return n == 3 }, now)
-	if got := s.lagging(now.Add(keepLost)); !slices.Equal(got, []leaders.Voter{{Group: 7, Node: 3}}) {
+	if got := s.lagging(now.Add(keepLost)); !slices.Equal(got, []leaders.Voter{{RaftGroup: 7, Node: 3}}) {
 		t.Errorf("%v", got)
 	}
 	if got := s.lagging(now.Add(keepLost + 1)); len(got) != 0 || len(s.behind) != 0 {

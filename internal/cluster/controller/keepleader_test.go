@@ -32,7 +32,7 @@ func TestLeadershipMovesOnce(t *testing.T) {
 			p.Move = &metadata.Move{Nodes: c.target, Begun: true}
 		}
 		step := metadata.Step{Kind: metadata.StepChangeVoters, Add: []metadata.Replica{replica(4)}, Remove: c.remove}
-		got := keepLeader(p, step, metadata.GroupStatus{Leader: c.leader})
+		got := keepLeader(p, step, metadata.RaftGroupStatus{Leader: c.leader})
 		if fmt.Sprint(got.Remove) != c.want || len(got.Add) != 1 {
 			t.Errorf("%s: %+v, want to remove %s", c.name, got, c.want)
 		}
@@ -42,7 +42,7 @@ func TestLeadershipMovesOnce(t *testing.T) {
 		Replicas: []metadata.Replica{replica(1), replica(2), replica(4)},
 		Move:     &metadata.Move{Nodes: []ident.NodeID{4, 2}, Begun: true},
 	}
-	if got := keepLeader(p, second, metadata.GroupStatus{Leader: 1}); len(got.Remove) != 1 {
+	if got := keepLeader(p, second, metadata.RaftGroupStatus{Leader: 1}); len(got.Remove) != 1 {
 		t.Errorf("the leader never leaves: %+v", got)
 	}
 }

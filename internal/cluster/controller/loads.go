@@ -25,14 +25,14 @@ const (
 
 // Led is a partition whose group this node leads.
 type Led struct {
-	Group   ident.GroupID
-	Size    func() int64 // bytes of one replica
-	Traffic uint64       // bytes that clients have written and read here since the start of the node
+	RaftGroup ident.RaftGroupID
+	Size      func() int64 // bytes of one replica
+	Traffic   uint64       // bytes that clients have written and read here since the start of the node
 }
 
 // load has the size and the rate of one group, from its leader.
 type load struct {
-	group ident.GroupID
+	group ident.RaftGroupID
 	size  int64 // bytes of one replica; 0: not asked for
 	rate  int64 // bytes a second that clients write and read
 }
@@ -40,9 +40,9 @@ type load struct {
 // traffic has the rates of the groups that this node leads and whose clients are active. Idle groups take no memory.
 type traffic struct {
 	mu    sync.Mutex
-	at    time.Time                // of the last measurement
-	total map[ident.GroupID]uint64 // Led.Traffic at that time
-	rate  map[ident.GroupID]int64
+	at    time.Time                    // of the last measurement
+	total map[ident.RaftGroupID]uint64 // Led.Traffic at that time
+	rate  map[ident.RaftGroupID]int64
 }
 
 // measure computes the rates from the traffic since the last measurement. Half of each rate is the one before, so that
@@ -51,22 +51,22 @@ func (t *traffic) measure(now time.Time, led []Led) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	seconds := now.Sub(t.at).Seconds()
-	total, rate := map[ident.GroupID]uint64{}, map[ident.GroupID]int64{}
+	total, rate := map[ident.RaftGroupID]uint64{}, map[ident.RaftGroupID]int64{}
 	for _, l := range led {
 		if l.Traffic == 0 {
 			continue
 		}
-		total[l.Group] = l.Traffic
-		before, known := t.total[l.Group]
+		total[l.RaftGroup] = l.Traffic
+		before, known := t.total[l.RaftGroup]
 		if !known || l.Traffic < before || seconds <= 0 {
 			continue
 		}
 		r := int64(float64(l.Traffic-before) / seconds)
-		if old, ok := t.rate[l.Group]; ok {
+		if old, ok := t.rate[l.RaftGroup]; ok {
 			r = (r + old) / 2
 		}
 		if r > 0 {
-			rate[l.Group] = r
+			rate[l.RaftGroup] = r
 		}
 	}
 	t.at, t.total, t.rate = now, total, rate
@@ -78,7 +78,7 @@ func (t *traffic) loads(led []Led, sizes bool) []load {
 	defer t.mu.Unlock()
 	var out []load
 	for _, g := range led {
-		l := load{group: g.Group, rate: t.rate[g.Group]}
+		l := load{group: g.RaftGroup, rate: t.rate[g.RaftGroup]}
 		if sizes {
 			l.size = g.Size()
 		}
@@ -94,7 +94,7 @@ func (t *traffic) loads(led []Led, sizes bool) []load {
 // and the rate, as unsigned varints.
 func encodeLoads(loads []load) []byte {
 	var b []byte
-	last := ident.GroupID(0)
+	last := ident.RaftGroupID(0)
 	for _, l := range loads {
 		b = binary.AppendUvarint(b, uint64(l.group-last))
 		b = binary.AppendUvarint(b, uint64(l.size))
@@ -106,7 +106,7 @@ func encodeLoads(loads []load) []byte {
 
 func decodeLoads(b []byte) ([]load, error) {
 	var out []load
-	last := ident.GroupID(0)
+	last := ident.RaftGroupID(0)
 	for at := 0; at < len(b); {
 		var v [3]uint64
 		for i := range v {
@@ -116,7 +116,7 @@ func decodeLoads(b []byte) ([]load, error) {
 			}
 			at += n
 		}
-		group := last + ident.GroupID(v[0])
+		group := last + ident.RaftGroupID(v[0])
 		if group <= last {
 			return nil, fmt.Errorf("%s: group %d after group %d", methodLoads, group, last)
 		}
@@ -135,7 +135,7 @@ func (c *Controller) serveLoads(_ context.Context, _ transport.PeerInfo, req []b
 // leader's rate stays for a while.
 type knownLoads struct {
 	mu  sync.Mutex
-	all map[ident.GroupID]knownLoad
+	all map[ident.RaftGroupID]knownLoad
 }
 
 type knownLoad struct {
@@ -151,7 +151,7 @@ func (k *knownLoads) learn(img *metadata.Image, loads []load, sizes bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.all == nil {
-		k.all = map[ident.GroupID]knownLoad{}
+		k.all = map[ident.RaftGroupID]knownLoad{}
 	}
 	now := time.Now()
 	for _, l := range loads {
@@ -165,14 +165,14 @@ func (k *knownLoads) learn(img *metadata.Image, loads []load, sizes bool) {
 		}
 		k.all[l.group] = known
 	}
-	maps.DeleteFunc(k.all, func(g ident.GroupID, _ knownLoad) bool { return img.Partition(g) == nil })
+	maps.DeleteFunc(k.all, func(g ident.RaftGroupID, _ knownLoad) bool { return img.Partition(g) == nil })
 }
 
 // now returns the loads that hold at this moment. Plans need values that do not change.
-func (k *knownLoads) now() map[ident.GroupID]load {
+func (k *knownLoads) now() map[ident.RaftGroupID]load {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	out := make(map[ident.GroupID]load, len(k.all))
+	out := make(map[ident.RaftGroupID]load, len(k.all))
 	for g, l := range k.all {
 		if time.Since(l.rated) > rateHolds {
 			l.rate = 0
@@ -193,7 +193,7 @@ func (k *knownLoads) busy() bool {
 }
 
 // size returns the size of one replica of a group, 0 if it is unknown.
-func (k *knownLoads) size(g ident.GroupID) int64 {
+func (k *knownLoads) size(g ident.RaftGroupID) int64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.all[g].size

@@ -9,8 +9,8 @@ import (
 	"chronik/internal/base/testkit"
 )
 
-func led(g ident.GroupID, size int64, traffic uint64) Led {
-	return Led{Group: g, Size: func() int64 { return size }, Traffic: traffic}
+func led(g ident.RaftGroupID, size int64, traffic uint64) Led {
+	return Led{RaftGroup: g, Size: func() int64 { return size }, Traffic: traffic}
 }
 
 // TestTrafficRates: a rate needs two measurements of the same leader, follows changes, and ends with the traffic.
@@ -44,7 +44,7 @@ func TestTrafficRates(t *testing.T) {
 func TestKnownLoads(t *testing.T) {
 	m := newModel(t, 1)
 	m.topic("t", 2, 1)
-	g := m.img().Topic("t").Partitions[0].Group
+	g := m.img().Topic("t").Partitions[0].RaftGroup
 	var k knownLoads
 	k.learn(m.img(), []load{{g, 5000, 70}, {g + 100, 1, 1}}, true)
 	k.learn(m.img(), []load{{g, 0, 80}}, false)

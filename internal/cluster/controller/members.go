@@ -18,7 +18,7 @@ func (c *Controller) reconcileMembers(ctx context.Context, img *metadata.Image) 
 		if !r.IsLeader() {
 			continue
 		}
-		if r.Group() == ident.MetaGroup {
+		if r.Group() == ident.MetaRaftGroup {
 			if swap := metadata.PlanMetaSwap(img, c.unfitToVote(img)); swap != nil {
 				c.submitInBackground(ctx, swap)
 			}
@@ -52,8 +52,8 @@ func (v *view) unfitToVote(img *metadata.Image) func(ident.NodeID) time.Duration
 func isLearner(m raftgroup.Member) bool { return m.Learner }
 
 // groupStatus converts a leader's status for metadata.Plan.
-func groupStatus(st raftgroup.Status) metadata.GroupStatus {
-	gs := metadata.GroupStatus{
+func groupStatus(st raftgroup.Status) metadata.RaftGroupStatus {
+	gs := metadata.RaftGroupStatus{
 		Leader: st.Replica, Changing: st.Changing, ConfGeneration: st.ConfGeneration, Commit: st.CommitIndex,
 		Progress: map[ident.ReplicaID]metadata.Progress{},
 	}
@@ -80,7 +80,7 @@ func (c *Controller) takeStep(ctx context.Context, r *raftgroup.Replica, step me
 	}
 	change := raftgroup.ConfChange{Generation: step.Generation, Demote: step.Demote, Remove: step.Remove}
 	for _, a := range step.Add {
-		m := raftgroup.Member{Replica: a.ID, Node: a.Node, Store: a.Store}
+		m := raftgroup.Member{Replica: a.ID, Node: a.Node, DirectoryID: a.DirectoryID}
 		switch step.Kind {
 		case metadata.StepAddLearner:
 			change.AddLearner = append(change.AddLearner, m)

@@ -120,7 +120,7 @@ func (m *mover) leadersDue(ctx context.Context, img *metadata.Image, calm bool) 
 // mayMove reports whether this node is the one that carries out moves now. While nodes of older releases are in the
 // cluster, none does: they do not know the commands.
 func (m *mover) mayMove() bool {
-	return m.leaders.Get(ident.MetaGroup).Node == m.node && m.metadata.Image().ClusterID != "" &&
+	return m.leaders.Get(ident.MetaRaftGroup).Node == m.node && m.metadata.Image().ClusterID != "" &&
 		len(m.broker.Older(metadata.MoveEntries)) == 0
 }
 
@@ -149,32 +149,32 @@ func (p *planner) state(img *metadata.Image) rebalance.State {
 		Image: img,
 		Alive: func(n ident.NodeID) bool { return alive[n] },
 		Full:  func(n ident.NodeID) bool { return full[n] },
-		Size:  func(g ident.GroupID) int64 { return loads[g].size },
-		Load:  func(g ident.GroupID) int64 { return loads[g].rate },
+		Size:  func(g ident.RaftGroupID) int64 { return loads[g].size },
+		Load:  func(g ident.RaftGroupID) int64 { return loads[g].rate },
 	}
 }
 
 // steps are the results of one pass of the mover.
 type steps struct {
 	assign []metadata.NewAssignment
-	begin  []ident.GroupID // stored moves
-	notes  []string        // reasons why replicas cannot move
+	begin  []ident.RaftGroupID // stored moves
+	notes  []string            // reasons why replicas cannot move
 }
 
 // next returns the next steps. It is a pure function.
 func (s situation) next() steps {
 	var out steps
-	planned := map[ident.GroupID]bool{} // one assignment for each group in a pass
+	planned := map[ident.RaftGroupID]bool{} // one assignment for each group in a pass
 	add := func(reason string, changes []rebalance.Change) {
 		for _, c := range changes {
-			if !planned[c.Partition.Group] {
-				planned[c.Partition.Group] = true
+			if !planned[c.Partition.RaftGroup] {
+				planned[c.Partition.RaftGroup] = true
 				out.assign = append(out.assign, c.Assignment(reason))
 			}
 		}
 	}
 	moving := false
-	for p := range s.Image.Groups() {
+	for p := range s.Image.RaftGroups() {
 		moving = moving || p.Move != nil
 		if s.outdated(p) {
 			add(ReasonEnded, []rebalance.Change{{Partition: p}})
@@ -202,10 +202,10 @@ func (s situation) next() steps {
 	case s.calm():
 		add(ReasonRebalance, s.Leaders())
 	default:
-		add(ReasonRebalance, s.Heirs())
+		add(ReasonRebalance, s.InterimLeaders())
 	}
 	if moving {
-		out.begin = slices.DeleteFunc(s.MayBegin(s.atOnce()), func(g ident.GroupID) bool { return planned[g] })
+		out.begin = slices.DeleteFunc(s.MayBegin(s.atOnce()), func(g ident.RaftGroupID) bool { return planned[g] })
 	}
 	return out
 }
@@ -242,7 +242,7 @@ func (s situation) wanted(nodes []ident.NodeID) bool {
 	if len(nodes) == 0 {
 		return false
 	}
-	for p := range s.Image.Groups() {
+	for p := range s.Image.RaftGroups() {
 		if p.Kind != ident.KindMetadata &&
 			slices.ContainsFunc(p.TargetNodes(), func(n ident.NodeID) bool { return slices.Contains(nodes, n) }) {
 			return true
@@ -355,7 +355,7 @@ func (m *mover) carryOut(ctx context.Context, s steps) {
 	m.rest = 0
 	if err == nil && len(s.begin) > 0 {
 		began := time.Now()
-		if _, err = m.Submit(ctx, &metadata.BeginMoves{Groups: s.begin}); err == nil {
+		if _, err = m.Submit(ctx, &metadata.BeginMoves{RaftGroups: s.begin}); err == nil {
 			m.rest = restAfter(time.Since(began))
 			m.log.Info("replicas begin to move", "groups", len(s.begin), "rest", m.rest)
 		}
@@ -376,7 +376,7 @@ func (m *mover) carryOut(ctx context.Context, s steps) {
 func (p *planner) assign(ctx context.Context, all []metadata.NewAssignment, accepted func(i int)) error {
 	done := 0
 	for part := range slices.Chunk(all, assignAtOnce) {
-		res, err := p.Submit(ctx, &metadata.AssignReplicas{Groups: part})
+		res, err := p.Submit(ctx, &metadata.AssignReplicas{RaftGroups: part})
 		if err != nil {
 			return err
 		}
@@ -389,7 +389,7 @@ func (p *planner) assign(ctx context.Context, all []metadata.NewAssignment, acce
 				accepted(done + i)
 				continue
 			}
-			p.log.Info("replicas not assigned", "group", uint64(part[i].Group), "err", refused)
+			p.log.Info("replicas not assigned", "group", uint64(part[i].RaftGroup), "err", refused)
 		}
 		done += len(part)
 	}

@@ -18,7 +18,7 @@ import (
 type model struct {
 	t     testing.TB
 	sm    raftgroup.StateMachine
-	store *metadata.Store
+	cache *metadata.Cache
 	index ident.Index
 	situation
 	down  map[ident.NodeID]time.Duration // nodes that are away, and for how long
@@ -28,15 +28,15 @@ type model struct {
 // newModel returns a cluster with nodes 1 to n. Its coordinators have a replica on node 1 only.
 func newModel(t testing.TB, n int) *model {
 	t.Helper()
-	m := &model{t: t, store: metadata.NewStore(), down: map[ident.NodeID]time.Duration{}}
-	sm, err := metadata.Open(m.store)(nil, "g1", nil, nil)
+	m := &model{t: t, cache: metadata.NewCache(), down: map[ident.NodeID]time.Duration{}}
+	sm, err := metadata.Open(m.cache)(nil, "g1", nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	m.sm = sm
 	m.do(&metadata.Genesis{
 		ClusterID:    "c",
-		Members:      []metadata.GenesisMember{{Node: 1, Store: ident.StoreID{1}, Replica: 1}},
+		Members:      []metadata.GenesisMember{{Node: 1, DirectoryID: ident.DirectoryID{1}, Replica: 1}},
 		Coordinators: 4,
 		Level:        1,
 	})
@@ -56,7 +56,8 @@ func newModel(t testing.TB, n int) *model {
 func (m *model) join(node int) {
 	m.t.Helper()
 	m.do(&metadata.RegisterBroker{
-		Node: ident.NodeID(node), Store: ident.StoreID{byte(node)}, KafkaHost: "h", KafkaPort: 9092, RaftAddr: "r",
+		Node: ident.NodeID(node), DirectoryID: ident.DirectoryID{byte(node)}, KafkaHost: "h",
+		KafkaPort: 9092, RaftAddr: "r",
 	})
 }
 
@@ -79,7 +80,7 @@ func (m *model) do(c metadata.Command) any {
 	return reply.Result
 }
 
-func (m *model) img() *metadata.Image { return m.store.Image() }
+func (m *model) img() *metadata.Image { return m.cache.Image() }
 
 func (m *model) topic(name string, partitions int32, replication int16) {
 	m.t.Helper()
@@ -94,14 +95,16 @@ func (m *model) pass() (steps, bool) {
 	m.Image = m.img()
 	s := m.next()
 	if len(s.assign) > 0 {
-		for i, err := range m.do(&metadata.AssignReplicas{Groups: s.assign}).(*metadata.AssignReplicasResult).Errors {
+		for i, err := range m.do(&metadata.AssignReplicas{
+			RaftGroups: s.assign,
+		}).(*metadata.AssignReplicasResult).Errors {
 			if err != nil {
 				m.t.Fatalf("%+v: %v", s.assign[i], err)
 			}
 		}
 	}
 	if len(s.begin) > 0 {
-		m.do(&metadata.BeginMoves{Groups: s.begin})
+		m.do(&metadata.BeginMoves{RaftGroups: s.begin})
 	}
 	return s, len(s.assign)+len(s.begin) > 0
 }
@@ -110,7 +113,7 @@ func (m *model) pass() (steps, bool) {
 func (m *model) carry() {
 	m.t.Helper()
 	under := 0
-	for p := range m.img().Groups() {
+	for p := range m.img().RaftGroups() {
 		if p.Move == nil || !p.Move.Begun {
 			continue
 		}
@@ -124,7 +127,7 @@ func (m *model) carry() {
 			}
 		}
 		if ready {
-			m.do(&metadata.ReportMembership{Group: p.Group, Generation: p.Generation, Voters: voters})
+			m.do(&metadata.ReportMembership{RaftGroup: p.RaftGroup, Generation: p.Generation, Voters: voters})
 		}
 	}
 	m.moved = max(m.moved, under)
@@ -292,7 +295,7 @@ func TestLeadersWaitForNodes(t *testing.T) {
 	m.do(&metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", ID: metadata.TopicID{1}, Assignments: nodes}}})
 	first := func() map[ident.NodeID]int {
 		n := map[ident.NodeID]int{}
-		for p := range m.img().Groups() {
+		for p := range m.img().RaftGroups() {
 			if p.Kind != ident.KindMetadata {
 				n[p.ReplicaNodes()[0]]++
 			}
@@ -336,9 +339,9 @@ func BenchmarkIdlePass(b *testing.B) {
 	}
 }
 
-// TestHeirsOfADeadNode: apply has made node 4 the first follower of all partitions of node 3. Soon after the death of
-// node 3, the others share its leaderships. No preferred leader changes, because node 3 may only restart.
-func TestHeirsOfADeadNode(t *testing.T) {
+// TestInterimLeadersOfADeadNode: apply has made node 4 the first follower of all partitions of node 3. Soon after the
+// death of node 3, the others share its leaderships. No preferred leader changes, because node 3 may only restart.
+func TestInterimLeadersOfADeadNode(t *testing.T) {
 	m := newModel(t, 4)
 	m.settle()
 	m.topic("a", 100, 3)

@@ -54,11 +54,11 @@ type Moves struct {
 	UnderWay, Planned []Move
 	// Leaders are the leaderships that are not where they should be.
 	Leaders []LeaderMove
-	// Heirs is the number of groups that get another order of voters, and whose preferred leader stays. So other nodes
-	// will lead them after its death.
-	Heirs int
-	// Excess is the worst difference that no move can remove, nil if the leaderships are even.
-	Excess *rebalance.Excess
+	// InterimLeaders is the number of groups that get another order of voters, and whose preferred leader stays. So
+	// other nodes will lead them after its death.
+	InterimLeaders int
+	// LeaderImbalance is the worst difference that no move can remove, nil if the leaderships are even.
+	LeaderImbalance *rebalance.LeaderImbalance
 	// Unreachable nodes take no part.
 	Unreachable []ident.NodeID
 }
@@ -100,17 +100,17 @@ func (r *requests) Rebalance(ctx context.Context, dryRun bool) (Moves, error) {
 	}
 	out.UnderWay, out.Planned = r.known.stored(img)
 	s := r.state(img)
-	planned := map[ident.GroupID][]ident.NodeID{}
+	planned := map[ident.RaftGroupID][]ident.NodeID{}
 	for _, change := range s.Even() {
 		out.Planned = append(out.Planned, r.known.movesOf(change)...)
-		planned[change.Partition.Group] = change.Nodes
+		planned[change.Partition.RaftGroup] = change.Nodes
 		if len(change.New()) == 0 && change.Nodes[0] == change.Partition.ReplicaNodes()[0] {
-			out.Heirs++
+			out.InterimLeaders++
 		}
 	}
 	out.Leaders = r.misled(s, planned)
 	if len(planned) == 0 {
-		out.Excess = s.Excess()
+		out.LeaderImbalance = s.LeaderImbalance()
 	}
 	for _, b := range img.Brokers() {
 		if !s.Alive(b.Node) {
@@ -131,9 +131,9 @@ func (l *leaderships) lead(ctx context.Context, moves []LeaderMove) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, electTimeout)
 	defer cancel()
-	groups := make([]ident.GroupID, 0, len(moves))
+	groups := make([]ident.RaftGroupID, 0, len(moves))
 	for _, m := range moves {
-		groups = append(groups, m.Partition.Group)
+		groups = append(groups, m.Partition.RaftGroup)
 	}
 	first := func(p *metadata.Partition) ident.NodeID { return l.firstOf(p.ReplicaNodes()) }
 	if failed := l.electAll(ctx, groups, first); len(failed) > 0 {
@@ -143,18 +143,18 @@ func (l *leaderships) lead(ctx context.Context, moves []LeaderMove) {
 
 // misled lists the groups that another node leads than should. planned has the nodes of the groups that get others, or
 // another order.
-func (r *requests) misled(s rebalance.State, planned map[ident.GroupID][]ident.NodeID) []LeaderMove {
+func (r *requests) misled(s rebalance.State, planned map[ident.RaftGroupID][]ident.NodeID) []LeaderMove {
 	var out []LeaderMove
-	for p := range s.Image.Groups() {
+	for p := range s.Image.RaftGroups() {
 		nodes := p.ReplicaNodes()
 		if p.Kind == ident.KindMetadata || p.Move != nil || len(nodes) == 0 {
 			continue
 		}
 		want := r.firstOf(nodes)
-		if next := planned[p.Group]; next != nil {
+		if next := planned[p.RaftGroup]; next != nil {
 			want = r.firstOf(next)
 		}
-		leader := r.leaders.Get(p.Group).Node
+		leader := r.leaders.Get(p.RaftGroup).Node
 		if leader != 0 && leader != want && s.Alive(want) && slices.Contains(nodes, want) {
 			out = append(out, LeaderMove{Partition: p, From: leader, To: want})
 		}
@@ -186,7 +186,7 @@ func assignments(changes []rebalance.Change, reason string) []metadata.NewAssign
 
 // stored lists the moves in the metadata: those under way, also from nodes of an older release, and those that wait.
 func (k *knownLoads) stored(img *metadata.Image) (underWay, waiting []Move) {
-	for p := range img.Groups() {
+	for p := range img.RaftGroups() {
 		if p.Move != nil && !p.Move.Cancelled {
 			moves := k.movesOf(rebalance.Change{Partition: p, Nodes: p.Move.Nodes})
 			if p.Move.Begun {
@@ -199,7 +199,7 @@ func (k *knownLoads) stored(img *metadata.Image) (underWay, waiting []Move) {
 		for _, r := range p.Replicas {
 			if old := p.Replica(r.Replaces); r.Joining && old != nil && old.Node != r.Node {
 				underWay = append(underWay,
-					Move{Partition: p, Replica: old.ID, From: old.Node, To: r.Node, Bytes: k.size(p.Group)})
+					Move{Partition: p, Replica: old.ID, From: old.Node, To: r.Node, Bytes: k.size(p.RaftGroup)})
 			}
 		}
 	}
@@ -222,7 +222,7 @@ func (k *knownLoads) movesOf(change rebalance.Change) []Move {
 		if i == len(out) {
 			out = append(out, Move{Partition: p})
 		}
-		out[i].To, out[i].Bytes = n, k.size(p.Group)
+		out[i].To, out[i].Bytes = n, k.size(p.RaftGroup)
 	}
 	return out
 }
@@ -321,7 +321,7 @@ func (r *requests) Drain(ctx context.Context, node ident.NodeID, on, dryRun bool
 // stays lists the groups that leave a node only because it drains, with their present nodes.
 func (s situation) stays(node ident.NodeID) []rebalance.Change {
 	var out []rebalance.Change
-	for p := range s.Image.Groups() {
+	for p := range s.Image.RaftGroups() {
 		if p.Move != nil && p.Move.Reason == ReasonDrain && p.OnNode(node) != nil &&
 			!slices.Contains(p.Move.Nodes, node) {
 			out = append(out, rebalance.Change{Partition: p, Nodes: p.ReplicaNodes()})
@@ -418,7 +418,7 @@ func onlyVoter(img *metadata.Image, node ident.NodeID) bool {
 // keepLeader lets a leader that leaves stay for one more change if the replica that shall lead after the move gets its
 // vote only now. Then the leadership moves once. Without that, an old voter would lead for a few seconds, and clients
 // would wait for a new leader twice.
-func keepLeader(p *metadata.Partition, step metadata.Step, st metadata.GroupStatus) metadata.Step {
+func keepLeader(p *metadata.Partition, step metadata.Step, st metadata.RaftGroupStatus) metadata.Step {
 	moves := p != nil && p.Move != nil && p.Move.Begun
 	if !moves || step.Kind != metadata.StepChangeVoters || !slices.Contains(step.Remove, st.Leader) {
 		return step
@@ -435,10 +435,10 @@ func keepLeader(p *metadata.Partition, step metadata.Step, st metadata.GroupStat
 // election timeout for a new leader. The new leader takes the step. It returns false if there is nothing to transfer or
 // no voter is close enough to the end of the log.
 func (c *Controller) handOverLeadership(
-	r *raftgroup.Replica, p *metadata.Partition, step metadata.Step, st metadata.GroupStatus,
+	r *raftgroup.Replica, p *metadata.Partition, step metadata.Step, st metadata.RaftGroupStatus,
 ) bool {
 	target := transferTarget(p, step, st)
-	if target == 0 || r.Group() == ident.MetaGroup {
+	if target == 0 || r.Group() == ident.MetaRaftGroup {
 		return false
 	}
 	r.TransferLeadership(target)
@@ -449,7 +449,7 @@ func (c *Controller) handOverLeadership(
 
 // transferTarget returns the voter that should lead when step removes the leader, 0 if there is none. It is the first
 // in the order that the group will have, so that the leadership need not move again soon.
-func transferTarget(p *metadata.Partition, step metadata.Step, st metadata.GroupStatus) ident.ReplicaID {
+func transferTarget(p *metadata.Partition, step metadata.Step, st metadata.RaftGroupStatus) ident.ReplicaID {
 	if step.Kind != metadata.StepChangeVoters || !slices.Contains(step.Remove, st.Leader) {
 		return 0
 	}

@@ -21,7 +21,7 @@ func TestTransferTarget(t *testing.T) {
 		},
 		Move: &metadata.Move{Nodes: []ident.NodeID{4, 3, 2}, Begun: true},
 	}
-	st := metadata.GroupStatus{
+	st := metadata.RaftGroupStatus{
 		Voters: []ident.ReplicaID{1, 2, 3}, Commit: 1000,
 		Progress: map[ident.ReplicaID]metadata.Progress{
 			1: {Match: 1010, Active: true}, 2: {Match: 1000, Active: true}, 3: {Match: 900, Active: true},
@@ -40,7 +40,7 @@ func TestTransferTarget(t *testing.T) {
 	for name, c := range map[string]struct {
 		leader ident.ReplicaID
 		step   metadata.Step
-		st     metadata.GroupStatus
+		st     metadata.RaftGroupStatus
 		want   ident.ReplicaID
 	}{
 		"the next in the order": {1, out, st, 3},
@@ -48,10 +48,10 @@ func TestTransferTarget(t *testing.T) {
 		"only a learner goes": {
 			1, metadata.Step{Kind: metadata.StepRemoveLearner, Remove: []ident.ReplicaID{1}}, st, 0,
 		},
-		"all far or away":    {1, out, metadata.GroupStatus{Voters: st.Voters, Commit: 1000, Progress: far}, 0},
-		"one that is halted": {1, out, metadata.GroupStatus{Voters: st.Voters, Commit: 1000, Progress: halted}, 2},
+		"all far or away":    {1, out, metadata.RaftGroupStatus{Voters: st.Voters, Commit: 1000, Progress: far}, 0},
+		"one that is halted": {1, out, metadata.RaftGroupStatus{Voters: st.Voters, Commit: 1000, Progress: halted}, 2},
 		"alone": {
-			1, out, metadata.GroupStatus{Voters: []ident.ReplicaID{1}, Commit: 1000, Progress: st.Progress}, 0,
+			1, out, metadata.RaftGroupStatus{Voters: []ident.ReplicaID{1}, Commit: 1000, Progress: st.Progress}, 0,
 		},
 	} {
 		c.st.Leader = c.leader

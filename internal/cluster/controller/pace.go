@@ -23,7 +23,7 @@ const (
 )
 
 // beginNow returns those moves that begin now, of all that may begin. atOnce is how many may be under way.
-func beginNow(may []ident.GroupID, atOnce int) []ident.GroupID {
+func beginNow(may []ident.RaftGroupID, atOnce int) []ident.RaftGroupID {
 	return may[:min(len(may), max(1, atOnce/startShare))]
 }
 

@@ -9,7 +9,7 @@ import (
 
 // TestPaceOfMoves: few moves begin together, and a slow cluster begins them less often.
 func TestPaceOfMoves(t *testing.T) {
-	may := []ident.GroupID{5, 6, 7, 8, 9, 10}
+	may := []ident.RaftGroupID{5, 6, 7, 8, 9, 10}
 	for _, c := range []struct{ atOnce, want int }{{1, 1}, {2, 1}, {10, 2}, {16, 4}, {100, 6}} {
 		if got := beginNow(may, c.atOnce); len(got) != c.want || got[0] != 5 {
 			t.Errorf("at most %d under way: %v begin, want the first %d", c.atOnce, got, c.want)

@@ -45,14 +45,14 @@ type leaderships struct {
 	peers
 	balance bool // Options.BalanceLeaders
 	sources interface {
-		CutOff(ident.GroupID, ident.NodeID) bool
+		CutOff(ident.RaftGroupID, ident.NodeID) bool
 	}
 }
 
 // peers asks other nodes.
 type peers interface {
 	askPeers(ctx context.Context, method transport.Method[struct{}, []byte]) map[ident.NodeID]nodeSet
-	electAt(ctx context.Context, leader ident.NodeID, groups []ident.GroupID) elections
+	electAt(ctx context.Context, leader ident.NodeID, groups []ident.RaftGroupID) elections
 }
 
 // followPreferred transfers leaderships of this node to the preferred leader of each group, the first node of
@@ -63,7 +63,7 @@ type peers interface {
 // reaches. Nor does it with a full disk: a node that refuses records gets no leadership. Nor with a
 // node that does not reach the source of a mirror, or lacks the object store of a tiered topic.
 func (l *leaderships) followPreferred(ctx context.Context) {
-	tried := map[ident.GroupID]handOvers{}
+	tried := map[ident.RaftGroupID]handOvers{}
 	var returned time.Time // when leaderships returned last
 	for range task.Every(ctx, preferredEvery) {
 		img := l.metadata.Image()
@@ -132,7 +132,7 @@ func (l *leaderships) misplaced(ctx context.Context, img *metadata.Image, leave 
 }
 
 // mayReturn reports whether a node may get the leadership of a group back.
-func (l *leaderships) mayReturn(group ident.GroupID, node ident.NodeID) bool {
+func (l *leaderships) mayReturn(group ident.RaftGroupID, node ident.NodeID) bool {
 	return l.away.connectedFor(node) >= settleAfter && !l.sources.CutOff(group, node)
 }
 

@@ -29,11 +29,11 @@ const (
 // view reads this node's knowledge of the cluster. It changes nothing there.
 type view struct {
 	node     ident.NodeID
-	metadata *metadata.Store
+	metadata *metadata.Cache
 	leaders  *leaders.Table
 	groups   interface {
 		Replicas() []*raftgroup.Replica
-		Replica(group ident.GroupID) *raftgroup.Replica
+		Replica(group ident.RaftGroupID) *raftgroup.Replica
 		Silent(node ident.NodeID) bool
 		Full(node ident.NodeID) bool
 	}
@@ -55,7 +55,7 @@ type nodeSet map[ident.NodeID]bool
 // the network is repaired, followPreferred returns it. A dead node changes nothing, because no node reaches it. If no
 // node reaches all members, the one that reaches most of them leads.
 func (l *leaderships) watchReach(ctx context.Context) {
-	tried := map[ident.GroupID]handOvers{}
+	tried := map[ident.RaftGroupID]handOvers{}
 	for range task.Every(ctx, reachEvery) {
 		led := l.ledWithAway()
 		if len(led) == 0 {

@@ -25,7 +25,7 @@ type replicas struct {
 	*work
 	commands
 	broker  Broker
-	store   *identity.Store
+	dataDir *identity.DataDir
 	raftlog *raftlog.Log
 	host    *raftgroup.Host
 	current <-chan struct{} // Options.Current
@@ -40,7 +40,7 @@ func (rs *replicas) reconcileReplicas(ctx context.Context, img *metadata.Image) 
 	if img == rs.placed && time.Since(rs.placedAt) < placeEvery {
 		return nil
 	}
-	plan := metadata.CreateLocal(img, rs.node, rs.store.ID(), rs.locals(), rs.broker.CreatedUpTo())
+	plan := metadata.CreateLocal(img, rs.node, rs.dataDir.ID(), rs.locals(), rs.broker.CreatedUpTo())
 	rs.placed = nil
 	if len(plan.Create)+len(plan.Retired)+len(plan.Lost) == 0 {
 		rs.placed, rs.placedAt = img, time.Now()
@@ -55,7 +55,7 @@ func (rs *replicas) reconcileReplicas(ctx context.Context, img *metadata.Image) 
 	for _, w := range plan.Lost {
 		rs.log.Error("replica is lost", "topic", w.Partition.Topic, "partition", w.Partition.Partition, "replica",
 			uint64(w.Replica.ID))
-		rs.RequestReplacement(ctx, w.Partition.Group, w.Replica.ID, "absent from its node's log")
+		rs.RequestReplacement(ctx, w.Partition.RaftGroup, w.Replica.ID, "absent from its node's log")
 	}
 	return errors.Join(errs...)
 }
@@ -65,8 +65,10 @@ func (rs *replicas) locals() func(yield func(metadata.Local) bool) {
 	return func(yield func(metadata.Local) bool) {
 		for _, r := range rs.raftlog.Creations() {
 			// The metadata group's own replica is opened by boot and by replace, not by reconcileReplicas.
-			unopened := r.Group != ident.MetaGroup && rs.host.ByID(r.Replica) == nil
-			if !yield(metadata.Local{Replica: r.Replica, Group: r.Group, CreatedAt: r.CreatedAt, Unopened: unopened}) {
+			unopened := r.Group != ident.MetaRaftGroup && rs.host.ByID(r.Replica) == nil
+			if !yield(metadata.Local{
+				Replica: r.Replica, RaftGroup: r.Group, CreatedAt: r.CreatedAt, Unopened: unopened,
+			}) {
 				return
 			}
 		}
@@ -102,7 +104,7 @@ func (rs *replicas) retire(ls []metadata.Local) error {
 	}
 	ids := make([]ident.ReplicaID, 0, len(ls))
 	for _, l := range ls {
-		rs.broker.Forget(l.Group, l.Replica)
+		rs.broker.Forget(l.RaftGroup, l.Replica)
 		ids = append(ids, l.Replica)
 	}
 	err := rs.host.Remove(ids...)
@@ -110,9 +112,9 @@ func (rs *replicas) retire(ls []metadata.Local) error {
 		if rs.host.ByID(l.Replica) != nil || rs.raftlog.Replica(l.Replica) != nil {
 			continue // err has the reason
 		}
-		rs.log.Info("removed retired replica", "group", uint64(l.Group), "replica", uint64(l.Replica))
-		if rs.metadata.Image().Partition(l.Group) == nil {
-			rs.leaders.Forget(l.Group)
+		rs.log.Info("removed retired replica", "group", uint64(l.RaftGroup), "replica", uint64(l.Replica))
+		if rs.metadata.Image().Partition(l.RaftGroup) == nil {
+			rs.leaders.Forget(l.RaftGroup)
 		}
 	}
 	rs.broker.ReplicasChanged()
@@ -121,21 +123,23 @@ func (rs *replicas) retire(ls []metadata.Local) error {
 
 // RequestReplacement has the metadata name a new replica in the place of one on this node that is lost or quarantined.
 // It returns at once. The request is repeated until the Image shows the new replica or ctx ends.
-func (rs *replicas) RequestReplacement(ctx context.Context, group ident.GroupID, replica ident.ReplicaID, why string) {
+func (rs *replicas) RequestReplacement(
+	ctx context.Context, group ident.RaftGroupID, replica ident.ReplicaID, why string,
+) {
 	key := fmt.Sprintf("replace %d", replica)
 	if !rs.begin(key) {
 		return
 	}
 	rs.tasks.Go(func() {
 		defer rs.end(key)
-		if group != ident.MetaGroup {
+		if group != ident.MetaRaftGroup {
 			select { // an Image as old as this node's checkpoint may not name the replica yet
 			case <-ctx.Done():
 			case <-rs.current:
 			}
 		}
 		for ctx.Err() == nil && !rs.isReplaced(group, replica) {
-			err := rs.replace(ctx, &metadata.ReplaceReplica{Group: group, Replica: replica, Reason: why})
+			err := rs.replace(ctx, &metadata.ReplaceReplica{RaftGroup: group, Replica: replica, Reason: why})
 			if err == nil {
 				rs.log.Info("asked for a replacement", "group", uint64(group), "replica", uint64(replica), "err", why)
 				rs.ReconcileSoon()
@@ -148,7 +152,7 @@ func (rs *replicas) RequestReplacement(ctx context.Context, group ident.GroupID,
 }
 
 // isReplaced reports whether the Image already names a successor of the replica, or does not know the replica.
-func (rs *replicas) isReplaced(group ident.GroupID, replica ident.ReplicaID) bool {
+func (rs *replicas) isReplaced(group ident.RaftGroupID, replica ident.ReplicaID) bool {
 	img := rs.metadata.Image()
 	p := img.Partition(group)
 	if p == nil {
@@ -161,7 +165,7 @@ func (rs *replicas) isReplaced(group ident.GroupID, replica ident.ReplicaID) boo
 // replace has cmd applied. Without a metadata replica this node receives no new Image. So the successor of the metadata
 // replica is created from the answer.
 func (rs *replicas) replace(ctx context.Context, cmd *metadata.ReplaceReplica) error {
-	if cmd.Group != ident.MetaGroup {
+	if cmd.RaftGroup != ident.MetaRaftGroup {
 		_, err := rs.Submit(ctx, cmd)
 		return err
 	}
@@ -174,7 +178,7 @@ func (rs *replicas) replace(ctx context.Context, cmd *metadata.ReplaceReplica) e
 	if err != nil {
 		return err
 	}
-	// Without CreatedAt: the index has no meaning for other replicas of this store.
+	// Without CreatedAt: the index has no meaning for other replicas of this data directory.
 	if err := rs.host.Create([]raftgroup.Spec{MetaSpec(next)}); err != nil {
 		return err
 	}
@@ -187,7 +191,7 @@ func (rs *replicas) replace(ctx context.Context, cmd *metadata.ReplaceReplica) e
 // MetaSpec describes a replica of the metadata group that joins the group: it knows no other member.
 func MetaSpec(replica ident.ReplicaID) raftgroup.Spec {
 	return raftgroup.Spec{
-		Group: ident.MetaGroup, Replica: replica, Name: metadata.MetaTopic, Key: "meta", Topic: metadata.MetaTopic,
+		Group: ident.MetaRaftGroup, Replica: replica, Name: metadata.MetaTopic, Key: "meta", Topic: metadata.MetaTopic,
 		Kind: ident.KindMetadata, Priority: true,
 	}
 }
@@ -202,20 +206,20 @@ func (rs *replicas) metaSuccessor(ctx context.Context, cmd *metadata.ReplaceRepl
 		return 0, err
 	}
 	res, ok := reply.Result.(*metadata.ReplaceReplicaResult)
-	if !ok || res.Store != rs.store.ID() {
+	if !ok || res.DirectoryID != rs.dataDir.ID() {
 		return 0, fmt.Errorf("the metadata replica's successor is not for this store: %+v", reply.Result)
 	}
 	return res.Replica, nil
 }
 
-// registeredMeta finds out which metadata replica this store has, by registering the store again. It is needed when
-// the answer that named a successor was lost: the metadata does not know a replaced learner any more.
+// registeredMeta finds out which metadata replica this data directory has, by registering the data directory again. It
+// is needed when the answer that named a successor was lost: the metadata does not know a replaced learner any more.
 func (rs *replicas) registeredMeta(ctx context.Context) (ident.ReplicaID, error) {
 	cmd, err := rs.broker.Registration()
 	if err != nil {
 		return 0, err
 	}
-	cmd.ClusterID, cmd.Previous = rs.store.ClusterID(), cmd.Store
+	cmd.ClusterID, cmd.Previous = rs.dataDir.ClusterID(), cmd.DirectoryID
 	reply, err := rs.Propose(ctx, cmd)
 	if err == nil {
 		err = reply.Err

@@ -22,7 +22,7 @@ const (
 	// methodServing asks the same, but a peer that serves no clients answers with an error.
 	methodServing transport.Method[struct{}, []byte] = "peers.serving"
 	// methodElect asks a peer to hand over leaderships to their preferred leaders.
-	methodElect transport.Method[[]ident.GroupID, elections] = "leaders.elect"
+	methodElect transport.Method[[]ident.RaftGroupID, elections] = "leaders.elect"
 	// methodLoads asks a peer for the sizes and loads of the groups that it leads.
 	methodLoads transport.Method[[]byte, []byte] = "groups.loads"
 )
@@ -105,7 +105,7 @@ func (c *Controller) proposeOnce(ctx context.Context, cmd metadata.Command) (*me
 	if err != nil {
 		return nil, err
 	}
-	leader := c.opt.Leaders.Get(ident.MetaGroup)
+	leader := c.opt.Leaders.Get(ident.MetaRaftGroup)
 	switch leader.Node {
 	case 0:
 		return nil, fmt.Errorf("%w: no metadata leader is known", ErrNotProposed)
@@ -163,7 +163,7 @@ func (c *Controller) serveSubmit(ctx context.Context, _ transport.PeerInfo, data
 
 // proposeHere proposes an encoded command on this node, the metadata leader.
 func (c *Controller) proposeHere(ctx context.Context, data []byte) (*metadata.Reply, error) {
-	r := c.opt.Host.Replica(ident.MetaGroup)
+	r := c.opt.Host.Replica(ident.MetaRaftGroup)
 	if r == nil {
 		return nil, fmt.Errorf("%w: no metadata replica here", ErrNotProposed)
 	}
@@ -228,7 +228,7 @@ func (c *Controller) submitInBackground(ctx context.Context, cmd metadata.Comman
 // ReadMetadata returns once this node's Image is as new as the cluster's was at the call, or with an error when ctx
 // ends. Without a deadline in ctx it waits for SubmitTimeout at most.
 func (c *Controller) ReadMetadata(ctx context.Context) error {
-	r := c.opt.Host.Replica(ident.MetaGroup)
+	r := c.opt.Host.Replica(ident.MetaRaftGroup)
 	if r == nil {
 		return errors.New("no metadata replica here")
 	}

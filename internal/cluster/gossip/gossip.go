@@ -36,8 +36,8 @@ type Options struct {
 	Controller *controller.Controller
 	// Applies reports whether a connected node applies this generation of entries.
 	Applies func(node ident.NodeID, entries int) bool
-	// Saw records the position up to which the log of a peer's store is durable.
-	Saw func(store ident.StoreID, lsn uint64)
+	// Saw records the position up to which the log of a peer's data directory is durable.
+	Saw func(dirID ident.DirectoryID, lsn uint64)
 }
 
 // Gossip sends and receives these messages.
@@ -97,13 +97,13 @@ func (g *Gossip) Frame(from transport.PeerInfo, frame []byte) error {
 		if len(body) != 8 {
 			return fmt.Errorf("LSN frame of %d bytes", len(body))
 		}
-		g.opt.Saw(from.Store, binary.BigEndian.Uint64(body))
+		g.opt.Saw(from.DirectoryID, binary.BigEndian.Uint64(body))
 		return nil
 	}
 }
 
 // LeaderChanged records and sends a change of the leader of a group here.
-func (g *Gossip) LeaderChanged(group ident.GroupID, leader ident.NodeID, term ident.Term, isMe bool) {
+func (g *Gossip) LeaderChanged(group ident.RaftGroupID, leader ident.NodeID, term ident.Term, isMe bool) {
 	if isMe {
 		g.opt.Controller.BeginLeadership(group, g.opt.Leaders.Get(group).Term > 0, g.opt.Lagging.Has)
 		g.lagChanged.Notify()
@@ -113,7 +113,7 @@ func (g *Gossip) LeaderChanged(group ident.GroupID, leader ident.NodeID, term id
 		g.opt.Leaders.Observe(group, term, leader)
 	}
 	g.broadcast(frameLeaders, delta)
-	if isMe || group == ident.MetaGroup {
+	if isMe || group == ident.MetaRaftGroup {
 		// with a leader of the metadata, the controller can learn whether the Image is current
 		g.opt.Controller.ReconcileSoon()
 	}

@@ -15,7 +15,7 @@ func FuzzFrame(f *testing.F) {
 	l := leaders.New(2)
 	f.Add(append([]byte{frameLeaders}, l.Set(7, 3, true)...))
 	f.Add(append([]byte{frameLeaders}, l.All()...))
-	f.Add(append([]byte{frameLagging}, leaders.EncodeVoters([]leaders.Voter{{Group: 7, Node: 3}})...))
+	f.Add(append([]byte{frameLagging}, leaders.EncodeVoters([]leaders.Voter{{RaftGroup: 7, Node: 3}})...))
 	f.Add(binary.BigEndian.AppendUint64([]byte{frameLSN}, 77))
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -23,9 +23,12 @@ func FuzzFrame(f *testing.F) {
 		if !IsFrame(b) {
 			return
 		}
-		g := New(Options{Leaders: leaders.New(1), Lagging: leaders.NewLagging(), Saw: func(ident.StoreID, uint64) {}})
+		g := New(Options{
+			Leaders: leaders.New(1), Lagging: leaders.NewLagging(), Saw: func(ident.DirectoryID, uint64) {},
+		})
 		g.opt.Leaders.Set(7, 3, true)
-		if err := g.Frame(transport.PeerInfo{Node: 2, Store: ident.StoreID{2}}, b); err == nil && len(b) == 2 {
+		if err := g.Frame(transport.PeerInfo{Node: 2, DirectoryID: ident.DirectoryID{2}},
+			b); err == nil && len(b) == 2 {
 			t.Fatal("a frame of one byte passes")
 		}
 	})

@@ -29,15 +29,15 @@ type ActionKind uint8
 const (
 	// ActWait: nothing can be done before something changes. Missing names the awaited nodes.
 	ActWait ActionKind = iota
-	// ActPropose: make a Genesis of the Live stores, Prepare it here, then have every other founder Prepare it. When
-	// all have, Commit it here and on the other founders. It may replace a Genesis of this store's own that has
-	// become void: Unprepare that first.
+	// ActPropose: make a Genesis of the Live data directories, Prepare it here, then have every other founder Prepare
+	// it. When all have, Commit it here and on the other founders. It may replace a Genesis of this data directory's
+	// own that has become void: Unprepare that first.
 	ActPropose
-	// ActResume: the same with the Genesis this store is prepared with.
+	// ActResume: the same with the Genesis this data directory is prepared with.
 	ActResume
-	// ActCommit: a member of this store's Genesis is connected, so this store becomes a member too.
+	// ActCommit: a member of this data directory's Genesis is connected, so this data directory becomes a member too.
 	ActCommit
-	// ActUnprepare: the Genesis this store agreed to can never be committed.
+	// ActUnprepare: the Genesis this data directory agreed to can never be committed.
 	ActUnprepare
 	// ActJoin: ask node Via, a member, to be registered.
 	ActJoin
@@ -52,12 +52,12 @@ type Action struct {
 	Why string
 }
 
-// Decide returns the next step of a store that is no member (correctness rule 20).
+// Decide returns the next step of a data directory that is no member (correctness rule 20).
 //
 // Only the lowest configured node proposes, and only while it has the Hello of every configured peer, none of them a
-// member or prepared by another store, and all with the same list. It commits only the last Genesis that it made, and
-// only when every founder's store has prepared that one. So while a store holds a Genesis, that Genesis may be
-// committed somewhere, unless its proposer's store has made a newer one or is gone.
+// member or prepared by another data directory, and all with the same list. It commits only the last Genesis that it
+// made, and only when every founder's data directory has prepared that one. So while a data directory holds a Genesis,
+// that Genesis may be committed somewhere, unless its proposer's data directory has made a newer one or is gone.
 func Decide(s Situation) Action {
 	decided := decideJoin
 	if s.Me.State == Prepared {
@@ -79,8 +79,8 @@ func wait(missing []ident.NodeID, why string, args ...any) Action {
 	return Action{Kind: ActWait, Missing: missing, Why: fmt.Sprintf(why, args...)}
 }
 
-// decidePrepared decides for a store that holds a Genesis, by the Hellos of the connected founders. It returns false
-// if this store is the proposer and must continue the founding.
+// decidePrepared decides for a data directory that holds a Genesis, by the Hellos of the connected founders. It returns
+// false if this data directory is the proposer and must continue the founding.
 func decidePrepared(s Situation) (Action, bool) {
 	g := s.Me.Genesis
 	for _, n := range sortedNodes(s.Live) {
@@ -88,13 +88,14 @@ func decidePrepared(s Situation) (Action, bool) {
 			return Action{Kind: ActCommit, Via: n, Why: fmt.Sprintf("node %d is a member of the cluster", n)}, true
 		}
 	}
-	// A founder's store that is in another cluster never held g or gave it up correctly, and will not hold it again.
+	// A founder's data directory that is in another cluster never held g or gave it up correctly, and will not hold it
+	// again.
 	for _, n := range sortedNodes(s.Live) {
-		if h := s.Live[n]; h.State == Member && g.Names(h.Store) {
+		if h := s.Live[n]; h.State == Member && g.Names(h.DirectoryID) {
 			return Action{Kind: ActUnprepare, Why: fmt.Sprintf("founder node %d is in cluster %s", n, h.Cluster)}, true
 		}
 	}
-	if g.Proposer == s.Me.Store {
+	if g.Proposer == s.Me.DirectoryID {
 		if founders(s)[0] != s.Node || len(s.Peers) > 0 && !slices.Contains(s.Peers, s.Node) {
 			return Action{
 				Kind: ActUnprepare,
@@ -105,10 +106,10 @@ func decidePrepared(s Situation) (Action, bool) {
 	}
 	// Has the proposer made a newer Genesis? Its Hellos after a restart are newer than g.
 	proposer := g.Members[0].Node
-	if h := s.Live[proposer]; h.Store == g.Proposer && h.Boot > g.boot() && !h.Genesis.Equal(g) {
+	if h := s.Live[proposer]; h.DirectoryID == g.Proposer && h.Boot > g.boot() && !h.Genesis.Equal(g) {
 		return Action{Kind: ActUnprepare, Why: fmt.Sprintf("node %d no longer proposes this", proposer)}, true
 	}
-	// Is the proposer's store gone? Then g is not committed if none of the other founders is a member.
+	// Is the proposer's data directory gone? Then g is not committed if none of the other founders is a member.
 	named := slices.Clone(s.Peers)
 	for _, m := range g.Members {
 		named = append(named, m.Node)
@@ -116,7 +117,7 @@ func decidePrepared(s Situation) (Action, bool) {
 	if missing := absent(s, named); len(missing) > 0 {
 		return wait(missing, "agreed to found cluster %s: waiting for nodes %v", g.ClusterID, missing), true
 	}
-	if s.Live[proposer].Store != g.Proposer {
+	if s.Live[proposer].DirectoryID != g.Proposer {
 		return Action{Kind: ActUnprepare, Why: fmt.Sprintf("node %d, which proposed, has lost its store", proposer)},
 			true
 	}
@@ -124,8 +125,8 @@ func decidePrepared(s Situation) (Action, bool) {
 		proposer), true
 }
 
-// decideJoin decides for a store that holds no Genesis and sees a member. Configured peers come first. Among the
-// members of that cluster, those through which joining failed come last, in the order of their failures.
+// decideJoin decides for a data directory that holds no Genesis and sees a member. Configured peers come first. Among
+// the members of that cluster, those through which joining failed come last, in the order of their failures.
 func decideJoin(s Situation) (Action, bool) {
 	nodes := slices.DeleteFunc(sortedNodes(s.Live), func(n ident.NodeID) bool {
 		h := s.Live[n]
@@ -154,11 +155,11 @@ func listed(s Situation, n ident.NodeID) int {
 func decideFounding(s Situation) Action {
 	nodes := founders(s)
 	lowest := nodes[0]
-	stores := map[ident.StoreID]ident.NodeID{s.Me.Store: s.Node}
+	dirIDs := map[ident.DirectoryID]ident.NodeID{s.Me.DirectoryID: s.Node}
 	for _, n := range others(s) {
 		h := s.Live[n]
-		twin, taken := stores[h.Store]
-		stores[h.Store] = n
+		twin, taken := dirIDs[h.DirectoryID]
+		dirIDs[h.DirectoryID] = n
 		switch {
 		case h.PeersHash != s.Me.PeersHash:
 			return wait([]ident.NodeID{n}, "node %d has another list of peers: correct the one or the other", n)
@@ -177,7 +178,7 @@ func decideFounding(s Situation) Action {
 		if h.State != Prepared {
 			continue
 		}
-		if h.Genesis.Proposer != s.Me.Store {
+		if h.Genesis.Proposer != s.Me.DirectoryID {
 			return wait([]ident.NodeID{n}, "waiting for node %d to give up an older proposal", n)
 		}
 		late = late || s.Me.State == Prepared && !h.Genesis.Equal(s.Me.Genesis) && h.Genesis.Round >= s.Me.Genesis.Round
@@ -190,7 +191,7 @@ func decideFounding(s Situation) Action {
 	}
 	held := make([]ident.NodeID, 0, len(s.Me.Genesis.Members))
 	for _, m := range s.Me.Genesis.Members {
-		if stores[m.Store] == m.Node {
+		if dirIDs[m.DirectoryID] == m.Node {
 			held = append(held, m.Node)
 		}
 	}

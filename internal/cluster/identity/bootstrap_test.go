@@ -23,14 +23,14 @@ func say(a Action) string {
 
 // TestDecide tests correctness rule 20.
 func TestDecide(t *testing.T) {
-	s1 := ident.StoreID{1}
-	s2 := ident.StoreID{2}
-	s3 := ident.StoreID{3}
-	s9 := ident.StoreID{9}
+	s1 := ident.DirectoryID{1}
+	s2 := ident.DirectoryID{2}
+	s3 := ident.DirectoryID{3}
+	s9 := ident.DirectoryID{9}
 	g := genesisOf(1, s1, s2, s3)
 	all := []ident.NodeID{1, 2, 3}
-	hello := func(n ident.NodeID, st ident.StoreID, state State) Hello {
-		h := Hello{Node: n, Store: st, State: state, PeersHash: "all"}
+	hello := func(n ident.NodeID, st ident.DirectoryID, state State) Hello {
+		h := Hello{Node: n, DirectoryID: st, State: state, PeersHash: "all"}
 		if state == Prepared {
 			h.Genesis = g
 		}
@@ -39,7 +39,7 @@ func TestDecide(t *testing.T) {
 		}
 		return h
 	}
-	blank := func(n ident.NodeID, st ident.StoreID) Hello { return hello(n, st, Blank) }
+	blank := func(n ident.NodeID, st ident.DirectoryID) Hello { return hello(n, st, Blank) }
 	with := func(h Hello, f func(*Hello)) Hello { f(&h); return h }
 	elsewhere := func(h *Hello) { h.State, h.Cluster, h.Genesis = Member, "elsewhere", nil }
 	for _, c := range []struct {
@@ -253,7 +253,7 @@ func TestDecide(t *testing.T) {
 func TestJoinsThroughAnother(t *testing.T) {
 	live := map[ident.NodeID]Hello{}
 	for n, cluster := range map[ident.NodeID]string{2: "ours", 3: "ours", 4: "another", 5: "ours"} {
-		live[n] = Hello{Node: n, Store: ident.StoreID{byte(n)}, State: Member, Cluster: cluster}
+		live[n] = Hello{Node: n, DirectoryID: ident.DirectoryID{byte(n)}, State: Member, Cluster: cluster}
 	}
 	for _, c := range []struct {
 		failed []ident.NodeID
@@ -269,7 +269,7 @@ func TestJoinsThroughAnother(t *testing.T) {
 		s := Situation{
 			Node:   1,
 			Peers:  []ident.NodeID{1, 2, 3, 4},
-			Me:     Hello{Node: 1, Store: ident.StoreID{1}, State: Blank},
+			Me:     Hello{Node: 1, DirectoryID: ident.DirectoryID{1}, State: Blank},
 			Live:   live,
 			Failed: c.failed,
 		}
@@ -283,18 +283,19 @@ func TestNewGenesis(t *testing.T) {
 	live := map[ident.NodeID]Hello{}
 	peers := []ident.NodeID{1}
 	for n := ident.NodeID(2); n <= 4; n++ {
-		live[n] = Hello{Node: n, Store: ident.StoreID{byte(n)}, RaftAddr: fmt.Sprint("h:", n)}
+		live[n] = Hello{Node: n, DirectoryID: ident.DirectoryID{byte(n)}, RaftAddr: fmt.Sprint("h:", n)}
 		peers = append(peers, n)
 	}
-	live[9] = Hello{Node: 9, Store: ident.StoreID{9}} // not a configured peer
+	live[9] = Hello{Node: 9, DirectoryID: ident.DirectoryID{9}} // not a configured peer
 	s := Situation{
-		Node: 1, Peers: peers, Me: Hello{Node: 1, Store: ident.StoreID{1}, Boot: 2, RaftAddr: "h:1"}, Live: live,
+		Node: 1, Peers: peers, Me: Hello{Node: 1, DirectoryID: ident.DirectoryID{1}, Boot: 2, RaftAddr: "h:1"},
+		Live: live,
 	}
 	g := NewGenesis(s, 3)
-	if err := g.check(1, ident.StoreID{1}); err != nil {
+	if err := g.check(1, ident.DirectoryID{1}); err != nil {
 		t.Fatal(err)
 	}
-	if len(g.Members) != 4 || g.Names(ident.StoreID{9}) {
+	if len(g.Members) != 4 || g.Names(ident.DirectoryID{9}) {
 		t.Fatalf("genesis %+v", g)
 	}
 	if g.Members[2].Learner || !g.Members[3].Learner || g.Members[3].RaftAddr != "h:4" {

@@ -1,6 +1,6 @@
 // Package identity has the identity of a data directory (store.id), the Hello in which nodes introduce themselves to
-// each other, the Witness that remembers the Hellos of other stores, and the decision how a new cluster starts
-// (Decide). It does no network I/O: the caller transports Hellos and Proposals.
+// each other, the Witness that remembers the Hellos of other data directories, and the decision how a new cluster
+// starts (Decide). It does no network I/O: the caller transports Hellos and Proposals.
 //
 // # store.id
 //
@@ -9,29 +9,29 @@
 //
 // The file is replaced as a whole (temporary file, sync, rename, directory sync).
 //
-// # Why an old copy cannot pass for the store
+// # Why an old copy cannot pass for the data directory
 //
 // Each open raises the boot counter durably before the node sends a Hello. Peers remember, durably, the highest boot
-// of each store with its random run id, and the highest LSN that the store reported as durable. An older copy comes
-// back with a lower LSN, with a lower boot, or with a known boot under another run id. A power loss has none of these
-// signs, because everything that was reported as durable is still there. One case stays undetected: the only
-// witnesses of a copy lost their memory too.
+// of each data directory with its random run id, and the highest LSN that the data directory reported as durable. An
+// older copy comes back with a lower LSN, with a lower boot, or with a known boot under another run id. A power loss
+// has none of these signs, because everything that was reported as durable is still there. One case stays undetected:
+// the only witnesses of a copy lost their memory too.
 //
 // # Why two clusters cannot be founded
 //
-// The node with the lowest id proposes a Genesis that names the store of every listed peer. It commits the Genesis
-// only after each of those stores holds it durably. A store holds at most one Genesis at a time. It accepts another
-// only from the same proposer and of a later round. It gives its Genesis up only when that cannot be committed any
-// more: the proposer's store has made a newer one, or it is gone and every other founder reports that it is no
-// member. A node that sees a member joins it and never proposes. TestFounding checks this against crashes, wipes,
-// cuts and late or repeated calls.
+// The node with the lowest id proposes a Genesis that names the data directory of every listed peer. It commits the
+// Genesis only after each of those data directories holds it durably. A data directory holds at most one Genesis at a
+// time. It accepts another only from the same proposer and of a later round. It gives its Genesis up only when that
+// cannot be committed any more: the proposer's data directory has made a newer one, or it is gone and every other
+// founder reports that it is no member. A node that sees a member joins it and never proposes. TestFounding checks this
+// against crashes, wipes, cuts and late or repeated calls.
 //
 // The caller has three duties:
 //
-//   - A node sends a new Hello when its store was committed, unprepared, joined or renewed, or it has every founder
-//     commit too.
-//   - Prepare is called only for the proposer's store, which is connected now, and Commit only for a founder that is a
-//     member.
+//   - A node sends a new Hello when its data directory was committed, unprepared, joined or renewed, or it has every
+//     founder commit too.
+//   - Prepare is called only for the proposer's data directory, which is connected now, and Commit only for a founder
+//     that is a member.
 //   - An acknowledgement counts only for the Genesis and the process that asked for it.
 //
 // Non-goals: the decision which node may join (the metadata group has it), authentication.

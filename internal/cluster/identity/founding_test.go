@@ -10,8 +10,8 @@ import (
 	"chronik/internal/base/vfs"
 )
 
-// world simulates a few nodes on their way into a cluster. The stores are real. Their disks lose unsynced data, calls
-// are lost, late or repeated, and nodes crash, are wiped or cut off. Each node follows Decide.
+// world simulates a few nodes on their way into a cluster. The data directories are real. Their disks lose unsynced
+// data, calls are lost, late or repeated, and nodes crash, are wiped or cut off. Each node follows Decide.
 type world struct {
 	t     fataler
 	nodes map[ident.NodeID]*founder
@@ -31,11 +31,11 @@ type fataler interface {
 type founder struct {
 	id    ident.NodeID
 	fs    *vfs.MemFS
-	st    *Store
+	st    *DataDir
 	peers []ident.NodeID
 	// life counts the processes of a node. An answer to an earlier process is lost.
 	life int
-	// round is the genesis for which this process asks consent, acks the stores that gave it.
+	// round is the genesis for which this process asks consent, acks the data directories that gave it.
 	round *Genesis
 	acks  map[ident.NodeID]bool
 }
@@ -44,7 +44,7 @@ type call struct {
 	what     string // prepare, ack, commit
 	from, to ident.NodeID
 	life     int // of the proposer, for an ack
-	store    ident.StoreID
+	dirID    ident.DirectoryID
 	g        *Genesis
 }
 
@@ -88,7 +88,7 @@ func (w *world) reconnected(f *founder) {
 }
 
 func (w *world) start(f *founder) {
-	st, err := OpenStore(f.fs, "/data", f.id)
+	st, err := OpenDataDir(f.fs, "/data", f.id)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -103,7 +103,7 @@ func (f *founder) hello() Hello {
 		hash[p] = ""
 	}
 	h := Hello{
-		Node: f.id, Store: f.st.ID(), State: f.st.State(), JoinOnly: f.st.JoinOnly(), Cluster: f.st.ClusterID(),
+		Node: f.id, DirectoryID: f.st.ID(), State: f.st.State(), JoinOnly: f.st.JoinOnly(), Cluster: f.st.ClusterID(),
 		Genesis: f.st.Genesis(), PeersHash: PeersHash(hash), Boot: f.st.Boot(), Run: f.st.Run(),
 	}
 	b, err := h.Encode()
@@ -184,7 +184,7 @@ func (w *world) commit(f *founder) {
 	f.round = nil
 	for _, m := range g.Members {
 		if m.Node != f.id {
-			w.calls = append(w.calls, call{what: "commit", from: f.id, to: m.Node, store: f.st.ID(), g: g})
+			w.calls = append(w.calls, call{what: "commit", from: f.id, to: m.Node, dirID: f.st.ID(), g: g})
 		}
 	}
 }
@@ -202,8 +202,8 @@ func (w *world) deliver(c call) {
 			w.commit(f)
 		}
 	case "commit":
-		// The receiver accepts it only from the proposer's store, while that is connected.
-		if w.nodes[c.from].st.ID() == c.store {
+		// The receiver accepts it only from the proposer's data directory, while that is connected.
+		if w.nodes[c.from].st.ID() == c.dirID {
 			_ = f.st.CommitTo(c.g.ClusterID) // refused if it holds something else
 			w.says(f)
 		}
@@ -225,8 +225,8 @@ func (w *world) clusters() []string {
 	return out
 }
 
-// checkConsent: while a cluster has a member, every founder's store holds its genesis. A founder that gave it up
-// could only join, and the others may be too few to let it.
+// checkConsent: while a cluster has a member, every founder's data directory holds its genesis. A founder that gave it
+// up could only join, and the others may be too few to let it.
 func (w *world) checkConsent() {
 	for _, id := range w.ids {
 		g := w.nodes[id].st.Genesis()
@@ -234,7 +234,7 @@ func (w *world) checkConsent() {
 			continue
 		}
 		for _, m := range g.Members {
-			if st := w.nodes[m.Node].st; st.ID() == m.Store && !st.Genesis().Equal(g) {
+			if st := w.nodes[m.Node].st; st.ID() == m.DirectoryID && !st.Genesis().Equal(g) {
 				w.t.Fatalf("node %d is a member of %s, founder %d let go of it and is %s", id, g.ClusterID, m.Node,
 					st.State())
 			}

@@ -15,14 +15,14 @@ import (
 
 // Hello introduces a node to a peer when a connection opens.
 type Hello struct {
-	Version int           `json:"v"` // version of this encoding: 1
-	Cluster string        `json:"cluster,omitempty"`
-	Node    ident.NodeID  `json:"node"`
-	Store   ident.StoreID `json:"store"`
-	State   State         `json:"state"`
-	// JoinOnly is set for a store that was renewed. It never founds a cluster.
+	Version     int               `json:"v"` // version of this encoding: 1
+	Cluster     string            `json:"cluster,omitempty"`
+	Node        ident.NodeID      `json:"node"`
+	DirectoryID ident.DirectoryID `json:"store"`
+	State       State             `json:"state"`
+	// JoinOnly is set for a data directory that was renewed. It never founds a cluster.
 	JoinOnly bool `json:"join_only,omitempty"`
-	// Genesis is set while the store is prepared.
+	// Genesis is set while the data directory is prepared.
 	Genesis *Genesis `json:"genesis,omitempty"`
 	// PeersHash is the digest of the configured peers. All founders must have the same list.
 	PeersHash string `json:"peers"`
@@ -31,7 +31,7 @@ type Hello struct {
 	// LSN is the highest durable LSN of the node's raftlog when it was opened.
 	LSN      uint64 `json:"lsn"`
 	RaftAddr string `json:"raft_addr"`
-	// Seen has the highest boot and LSN that the node saw of each store, also of the receiver's.
+	// Seen has the highest boot and LSN that the node saw of each data directory, also of the receiver's.
 	Seen []Sighting `json:"seen,omitempty"`
 	// Entries is the newest generation of entries that the node can apply. Releases up to 0.4.0 do not send it.
 	Entries int `json:"entries,omitempty"`
@@ -55,15 +55,15 @@ func DecodeHello(b []byte) (Hello, error) {
 	if err := codec.CheckVersion(h.Version, helloVersion); err != nil {
 		return h, fmt.Errorf("hello of %w", err)
 	}
-	if h.Node <= 0 || h.Store.IsZero() {
-		return h, fmt.Errorf("hello of node %d, store %s: out of range", h.Node, h.Store)
+	if h.Node <= 0 || h.DirectoryID.IsZero() {
+		return h, fmt.Errorf("hello of node %d, store %s: out of range", h.Node, h.DirectoryID)
 	}
 	if len(h.Seen) > maxSightings {
 		return h, fmt.Errorf("hello of node %d: %d sightings, limit %d", h.Node, len(h.Seen), maxSightings)
 	}
 	var err error
 	if h.Genesis != nil {
-		err = h.Genesis.check(h.Node, h.Store)
+		err = h.Genesis.check(h.Node, h.DirectoryID)
 	}
 	switch {
 	case err != nil:
@@ -79,7 +79,7 @@ func DecodeHello(b []byte) (Hello, error) {
 }
 
 // PeersHash returns a digest of the configured peers' ids in any order. Addresses are not part of it: the founders
-// are nodes and their stores, and the same node may have different addresses for different peers.
+// are nodes and their data directories, and the same node may have different addresses for different peers.
 func PeersHash(peers map[ident.NodeID]string) string {
 	list := make([]string, 0, len(peers))
 	for _, n := range slices.Sorted(maps.Keys(peers)) {

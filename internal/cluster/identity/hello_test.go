@@ -10,27 +10,27 @@ import (
 )
 
 func TestHelloRoundTrip(t *testing.T) {
-	st := ident.StoreID{7}
+	st := ident.DirectoryID{7}
 	for _, h := range []Hello{
 		{
-			Node:      1,
-			Store:     st,
-			State:     Blank,
-			PeersHash: "x",
-			Boot:      3,
-			Run:       1 << 63,
-			LSN:       1<<63 + 1,
-			RaftAddr:  "h:1",
-			Entries:   1,
+			Node:        1,
+			DirectoryID: st,
+			State:       Blank,
+			PeersHash:   "x",
+			Boot:        3,
+			Run:         1 << 63,
+			LSN:         1<<63 + 1,
+			RaftAddr:    "h:1",
+			Entries:     1,
 		},
-		{Node: 1, Store: st, State: Prepared, Genesis: genesisOf(4, st, ident.StoreID{8})},
+		{Node: 1, DirectoryID: st, State: Prepared, Genesis: genesisOf(4, st, ident.DirectoryID{8})},
 		{
-			Node:     1,
-			Store:    st,
-			State:    Member,
-			Cluster:  NewClusterID(),
-			JoinOnly: true,
-			Seen:     []Sighting{{Store: st, Boot: 1, Run: 2, LSN: 3}},
+			Node:        1,
+			DirectoryID: st,
+			State:       Member,
+			Cluster:     NewClusterID(),
+			JoinOnly:    true,
+			Seen:        []Sighting{{DirectoryID: st, Boot: 1, Run: 2, LSN: 3}},
 		},
 	} {
 		b, err := h.Encode()
@@ -46,17 +46,17 @@ func TestHelloRoundTrip(t *testing.T) {
 }
 
 func TestDecodeHelloRefuses(t *testing.T) {
-	st := ident.StoreID{7}
+	st := ident.DirectoryID{7}
 	for want, h := range map[string]Hello{
-		"node 0":            {Store: st, State: Blank},
+		"node 0":            {DirectoryID: st, State: Blank},
 		"out of range":      {Node: 1, State: Blank},
-		`state "x"`:         {Node: 1, Store: st, State: "x"},
-		`state "prepared"`:  {Node: 1, Store: st, State: Prepared},
-		`state "member"`:    {Node: 1, Store: st, State: Member},
-		`state "blank"`:     {Node: 1, Store: st, State: Blank, Genesis: genesisOf(1, st)},
-		"does not name":     {Node: 1, Store: st, State: Prepared, Genesis: genesisOf(1, ident.StoreID{8})},
-		"4097 sightings":    {Node: 1, Store: st, State: Blank, Seen: make([]Sighting, maxSightings+1)},
-		"hello of version ": {Node: 1, Store: st, State: Blank},
+		`state "x"`:         {Node: 1, DirectoryID: st, State: "x"},
+		`state "prepared"`:  {Node: 1, DirectoryID: st, State: Prepared},
+		`state "member"`:    {Node: 1, DirectoryID: st, State: Member},
+		`state "blank"`:     {Node: 1, DirectoryID: st, State: Blank, Genesis: genesisOf(1, st)},
+		"does not name":     {Node: 1, DirectoryID: st, State: Prepared, Genesis: genesisOf(1, ident.DirectoryID{8})},
+		"4097 sightings":    {Node: 1, DirectoryID: st, State: Blank, Seen: make([]Sighting, maxSightings+1)},
+		"hello of version ": {Node: 1, DirectoryID: st, State: Blank},
 	} {
 		b, err := h.Encode()
 		if err != nil {
@@ -89,7 +89,8 @@ func TestPeersHash(t *testing.T) {
 }
 
 func FuzzDecodeHello(f *testing.F) {
-	b, err := Hello{Node: 1, Store: ident.StoreID{7}, State: Prepared, Genesis: genesisOf(4, ident.StoreID{7})}.Encode()
+	b, err := Hello{Node: 1, DirectoryID: ident.DirectoryID{7}, State: Prepared, Genesis: genesisOf(4,
+		ident.DirectoryID{7})}.Encode()
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -12,16 +12,16 @@ import (
 	"chronik/internal/base/vfs"
 )
 
-// A data directory gets another store offline, in these steps. Package restore does the steps between Announce and
-// Adopt:
+// A data directory gets another data directory offline, in these steps. Package restore does the steps between Announce
+// and Adopt:
 //
 //	Hold            takes the LOCK, so that no node runs in the directory
-//	Announce        writes store.id.recovered: all files of the new store are durable beside the old ones
+//	Announce        writes store.id.recovered: all files of the new data directory are durable beside the old ones
 //	                … the other files are exchanged …
 //	Adopt           writes the content of store.id.recovered to store.id, then removes store.id.recovered
 //
 // Before Announce nothing has changed. After it, only a program that continues these steps can open the directory:
-// OpenStore refuses it. The old store.id stays under another name.
+// OpenDataDir refuses it. The old store.id stays under another name.
 
 // ErrRecovering means that a recovery of the directory was begun and not finished.
 var ErrRecovering = errors.New("a recovery of the data directory was interrupted")
@@ -29,27 +29,27 @@ var ErrRecovering = errors.New("a recovery of the data directory was interrupted
 const (
 	// RecoveredSuffix marks a file that will replace the file with the name before the suffix.
 	RecoveredSuffix = ".recovered"
-	// BeforeSuffix marks a file that a recovery has replaced. The old store's id follows.
+	// BeforeSuffix marks a file that a recovery has replaced. The old data directory's id follows.
 	BeforeSuffix = ".before-recovery-"
 )
 
 // Identity is the content of store.id.
 type Identity struct {
-	Node    ident.NodeID
-	Store   ident.StoreID
-	Cluster string
-	State   State
+	Node        ident.NodeID
+	DirectoryID ident.DirectoryID
+	Cluster     string
+	State       State
 }
 
-// Holding is a data directory that is locked, so that no node runs in it.
-type Holding struct {
+// LockedDataDir is a data directory that is locked, so that no node runs in it.
+type LockedDataDir struct {
 	fs   vfs.FS
 	dir  string
 	lock io.Closer
 }
 
 // Hold locks dir, which must exist, and changes nothing else.
-func Hold(fsys vfs.FS, dir string) (*Holding, error) {
+func Hold(fsys vfs.FS, dir string) (*LockedDataDir, error) {
 	if _, err := fsys.Stat(dir); err != nil {
 		return nil, err
 	}
@@ -57,30 +57,30 @@ func Hold(fsys vfs.FS, dir string) (*Holding, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Holding{fs: fsys, dir: dir, lock: lock}, nil
+	return &LockedDataDir{fs: fsys, dir: dir, lock: lock}, nil
 }
 
 // Close unlocks the directory.
-func (h *Holding) Close() error { return h.lock.Close() }
+func (h *LockedDataDir) Close() error { return h.lock.Close() }
 
 // Identity reads store.id. It returns fs.ErrNotExist if there is none.
-func (h *Holding) Identity() (Identity, error) { return h.identity(fileName) }
+func (h *LockedDataDir) Identity() (Identity, error) { return h.identity(fileName) }
 
 // Announced reads store.id.recovered. It returns fs.ErrNotExist if there is none.
-func (h *Holding) Announced() (Identity, error) { return h.identity(fileName + RecoveredSuffix) }
+func (h *LockedDataDir) Announced() (Identity, error) { return h.identity(fileName + RecoveredSuffix) }
 
-func (h *Holding) identity(name string) (Identity, error) {
+func (h *LockedDataDir) identity(name string) (Identity, error) {
 	c, err := read(h.fs, path.Join(h.dir, name))
 	if err != nil {
 		return Identity{}, err
 	}
-	return Identity{Node: c.Node, Store: c.Store, Cluster: c.Cluster, State: c.State}, nil
+	return Identity{Node: c.Node, DirectoryID: c.DirectoryID, Cluster: c.Cluster, State: c.State}, nil
 }
 
-// Announce makes it durable that the directory will become a store of a new cluster, whose only member it is at
-// first.
-func (h *Holding) Announce(node ident.NodeID, store ident.StoreID, cluster string) error {
-	c := content{Node: node, Store: store, State: Member, Cluster: cluster}
+// Announce makes it durable that the directory will become a data directory of a new cluster, whose only member it is
+// at first.
+func (h *LockedDataDir) Announce(node ident.NodeID, dirID ident.DirectoryID, cluster string) error {
+	c := content{Node: node, DirectoryID: dirID, State: Member, Cluster: cluster}
 	if err := c.check(); err != nil {
 		return err
 	}
@@ -91,9 +91,9 @@ func (h *Holding) Announce(node ident.NodeID, store ident.StoreID, cluster strin
 	return vfs.WriteFileSync(h.fs, path.Join(h.dir, fileName+RecoveredSuffix), b, vfs.CategoryNode)
 }
 
-// Adopt makes the announced store the directory's store. The marker file is removed last, so the step can be repeated
-// after a crash.
-func (h *Holding) Adopt() error {
+// Adopt makes the announced identity that of the directory. The marker file is removed last, so the step can be
+// repeated after a crash.
+func (h *LockedDataDir) Adopt() error {
 	name := path.Join(h.dir, fileName)
 	next, err := read(h.fs, name+RecoveredSuffix)
 	if err != nil {
@@ -103,8 +103,8 @@ func (h *Holding) Adopt() error {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return err
-	case old.Store != next.Store:
-		if err := h.keep(name, name+BeforeSuffix+old.Store.String()); err != nil {
+	case old.DirectoryID != next.DirectoryID:
+		if err := h.keep(name, name+BeforeSuffix+old.DirectoryID.String()); err != nil {
 			return err
 		}
 	}
@@ -123,7 +123,7 @@ func (h *Holding) Adopt() error {
 }
 
 // keep gives a file a second name, unless an interrupted Adopt has done that.
-func (h *Holding) keep(name, second string) error {
+func (h *LockedDataDir) keep(name, second string) error {
 	if _, err := h.fs.Stat(second); err == nil {
 		return nil
 	}
@@ -134,7 +134,7 @@ func (h *Holding) keep(name, second string) error {
 	return vfs.WriteFileSync(h.fs, second, b, vfs.CategoryNode)
 }
 
-// recovering reports whether dir has an announced store that is not adopted yet.
+// recovering reports whether dir has an announced data directory that is not adopted yet.
 func recovering(fsys vfs.FS, dir string) error {
 	_, err := fsys.Stat(path.Join(dir, fileName+RecoveredSuffix))
 	switch {

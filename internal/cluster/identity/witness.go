@@ -10,18 +10,18 @@ import (
 	"chronik/internal/base/ident"
 )
 
-// Sighting is the newest state that a node has seen of a store.
+// Sighting is the newest state that a node has seen of a data directory.
 type Sighting struct {
-	Store ident.StoreID `json:"store"`
+	DirectoryID ident.DirectoryID `json:"store"`
 	// Boot is the highest boot counter, Run the run id that came with it.
 	Boot uint64 `json:"boot"`
 	Run  uint64 `json:"run"`
-	// LSN is the highest LSN that the store reported as durable.
+	// LSN is the highest LSN that the data directory reported as durable.
 	LSN uint64 `json:"lsn"`
 }
 
-// Behind returns why a store with this boot, run and LSN at its opening is older than the Sighting, "" if it is not.
-// Such a store is a restored copy, or a second process on a copy (correctness rule 18).
+// Behind returns why a data directory with this boot, run and LSN at its opening is older than the Sighting, "" if it
+// is not. Such a data directory is a restored copy, or a second process on a copy (correctness rule 18).
 func (s Sighting) Behind(boot, run, lsn uint64) string {
 	switch {
 	case s.Run != 0 && run == s.Run:
@@ -36,43 +36,43 @@ func (s Sighting) Behind(boot, run, lsn uint64) string {
 	return ""
 }
 
-// Witness remembers the newest state of each store. It is safe for concurrent use.
+// Witness remembers the newest state of each data directory. It is safe for concurrent use.
 type Witness struct {
 	mu   sync.Mutex
-	seen map[ident.StoreID]Sighting
+	seen map[ident.DirectoryID]Sighting
 }
 
 // maxSightings bounds a decoded Witness.
 const maxSightings = 4096
 
 // NewWitness returns a Witness without sightings.
-func NewWitness() *Witness { return &Witness{seen: map[ident.StoreID]Sighting{}} }
+func NewWitness() *Witness { return &Witness{seen: map[ident.DirectoryID]Sighting{}} }
 
-// Greeted records a store's Hello. If the store is older than its Sighting, it changes nothing and returns the
-// reason.
+// Greeted records a data directory's Hello. If the data directory is older than its Sighting, it changes nothing and
+// returns the reason.
 func (w *Witness) Greeted(h Hello) (behind string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	s := w.seen[h.Store]
+	s := w.seen[h.DirectoryID]
 	if why := s.Behind(h.Boot, h.Run, h.LSN); why != "" {
 		return why
 	}
-	w.seen[h.Store] = Sighting{Store: h.Store, Boot: h.Boot, Run: h.Run, LSN: max(h.LSN, s.LSN)}
+	w.seen[h.DirectoryID] = Sighting{DirectoryID: h.DirectoryID, Boot: h.Boot, Run: h.Run, LSN: max(h.LSN, s.LSN)}
 	return ""
 }
 
-// Saw records a newer durable LSN of a store.
-func (w *Witness) Saw(store ident.StoreID, lsn uint64) {
+// Saw records a newer durable LSN of a data directory.
+func (w *Witness) Saw(dirID ident.DirectoryID, lsn uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if s, ok := w.seen[store]; ok && lsn > s.LSN {
+	if s, ok := w.seen[dirID]; ok && lsn > s.LSN {
 		s.LSN = lsn
-		w.seen[store] = s
+		w.seen[dirID] = s
 	}
 }
 
-// Forget removes the stores for which keep returns false: those that were replaced.
-func (w *Witness) Forget(keep func(ident.StoreID) bool) {
+// Forget removes the data directories for which keep returns false: those that were replaced.
+func (w *Witness) Forget(keep func(ident.DirectoryID) bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for id := range w.seen {
@@ -82,7 +82,7 @@ func (w *Witness) Forget(keep func(ident.StoreID) bool) {
 	}
 }
 
-// Sightings returns all sightings, by store id.
+// Sightings returns all sightings, by directory id.
 func (w *Witness) Sightings() []Sighting {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -90,7 +90,7 @@ func (w *Witness) Sightings() []Sighting {
 	for _, s := range w.seen {
 		out = append(out, s)
 	}
-	slices.SortFunc(out, func(a, b Sighting) int { return slices.Compare(a.Store[:], b.Store[:]) })
+	slices.SortFunc(out, func(a, b Sighting) int { return slices.Compare(a.DirectoryID[:], b.DirectoryID[:]) })
 	return out
 }
 
@@ -116,7 +116,7 @@ func (w *Witness) Decode(b []byte) error {
 	defer w.mu.Unlock()
 	clear(w.seen)
 	for _, s := range all {
-		w.seen[s.Store] = s
+		w.seen[s.DirectoryID] = s
 	}
 	return nil
 }

@@ -10,11 +10,11 @@ import (
 )
 
 func TestWitness(t *testing.T) {
-	a, b := ident.StoreID{1}, ident.StoreID{2}
+	a, b := ident.DirectoryID{1}, ident.DirectoryID{2}
 	w := NewWitness()
 	greet := func(boot, run, lsn uint64, want string) {
 		t.Helper()
-		if got := w.Greeted(Hello{Store: a, Boot: boot, Run: run, LSN: lsn}); got != want {
+		if got := w.Greeted(Hello{DirectoryID: a, Boot: boot, Run: run, LSN: lsn}); got != want {
 			t.Errorf("boot %d run %d LSN %d: %q, want %q", boot, run, lsn, got, want)
 		}
 	}
@@ -29,28 +29,28 @@ func TestWitness(t *testing.T) {
 	greet(6, 60, 2000, "") // a clean restart
 	greet(5, 50, 9000, "boot 5, seen 6")
 	greet(7, 70, 1999, "durable LSN 1999, seen 2000")
-	if got := fmt.Sprint(w.Sightings()); got != fmt.Sprint([]Sighting{{Store: a, Boot: 6, Run: 60, LSN: 2000}}) {
+	if got := fmt.Sprint(w.Sightings()); got != fmt.Sprint([]Sighting{{DirectoryID: a, Boot: 6, Run: 60, LSN: 2000}}) {
 		t.Errorf("sightings %s", got)
 	}
-	w.Greeted(Hello{Store: b, Boot: 1, Run: 1})
+	w.Greeted(Hello{DirectoryID: b, Boot: 1, Run: 1})
 	again := NewWitness()
 	if err := again.Decode(w.Encode()); err != nil || fmt.Sprint(again.Sightings()) != fmt.Sprint(w.Sightings()) {
 		t.Errorf("decoded %v, %v", again.Sightings(), err)
 	}
-	again.Forget(func(s ident.StoreID) bool { return s == b })
-	if got := again.Sightings(); len(got) != 1 || got[0].Store != b {
+	again.Forget(func(s ident.DirectoryID) bool { return s == b })
+	if got := again.Sightings(); len(got) != 1 || got[0].DirectoryID != b {
 		t.Errorf("kept %v", got)
 	}
 }
 
 func TestWitnessConcurrent(t *testing.T) {
 	w := NewWitness()
-	w.Greeted(Hello{Store: ident.StoreID{1}, Boot: 1, Run: 1})
+	w.Greeted(Hello{DirectoryID: ident.DirectoryID{1}, Boot: 1, Run: 1})
 	var wg sync.WaitGroup
 	for i := range uint64(8) {
 		wg.Go(func() {
 			for j := range uint64(100) {
-				w.Saw(ident.StoreID{1}, i*100+j)
+				w.Saw(ident.DirectoryID{1}, i*100+j)
 				w.Encode()
 			}
 		})

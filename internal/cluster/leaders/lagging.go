@@ -12,8 +12,8 @@ import (
 
 // Voter is a group's voter on a node.
 type Voter struct {
-	Group ident.GroupID
-	Node  ident.NodeID
+	RaftGroup ident.RaftGroupID
+	Node      ident.NodeID
 }
 
 // Lagging has the voters that are not in sync: they lack records, or are away. Each node sends the others the complete
@@ -95,7 +95,7 @@ func EncodeVoters(voters []Voter) []byte {
 	b = append(b, votersVersion)
 	b = binary.AppendUvarint(b, uint64(len(voters)))
 	for _, v := range voters {
-		b = binary.AppendUvarint(b, uint64(v.Group))
+		b = binary.AppendUvarint(b, uint64(v.RaftGroup))
 		b = binary.AppendUvarint(b, uint64(v.Node))
 	}
 	return b
@@ -112,7 +112,7 @@ func decodeVoters(b []byte) ([]Voter, error) {
 		if node == 0 || node > 1<<31-1 {
 			r.Fail(at, "node %d", node)
 		}
-		voters = append(voters, Voter{ident.GroupID(group), ident.NodeID(node)})
+		voters = append(voters, Voter{ident.RaftGroupID(group), ident.NodeID(node)})
 	}
 	return voters, r.End()
 }

@@ -26,11 +26,11 @@ type Leader struct {
 // claims of other nodes (Merge) change it. The newest term wins; within a term only the
 // claims of its leader count. Reads take no lock.
 type Table struct {
-	groups sync.Map // ident.GroupID → *known; written with mu held
+	groups sync.Map // ident.RaftGroupID → *known; written with mu held
 
 	mu      sync.Mutex
-	mine    map[ident.GroupID]ident.Term                // the groups that this node leads
-	led     map[ident.NodeID]map[ident.GroupID]struct{} // the groups of each leader
+	mine    map[ident.RaftGroupID]ident.Term                // the groups that this node leads
+	led     map[ident.NodeID]map[ident.RaftGroupID]struct{} // the groups of each leader
 	self    ident.NodeID
 	changed chan struct{} // closed at the next change; nil: no call waits
 }
@@ -45,13 +45,13 @@ type known struct {
 func New(self ident.NodeID) *Table {
 	return &Table{
 		self: self,
-		mine: map[ident.GroupID]ident.Term{},
-		led:  map[ident.NodeID]map[ident.GroupID]struct{}{},
+		mine: map[ident.RaftGroupID]ident.Term{},
+		led:  map[ident.NodeID]map[ident.RaftGroupID]struct{}{},
 	}
 }
 
 // Get returns the leader of a group; the zero Leader if none is known.
-func (l *Table) Get(group ident.GroupID) Leader {
+func (l *Table) Get(group ident.RaftGroupID) Leader {
 	if v, ok := l.groups.Load(group); ok {
 		return v.(*known).Leader
 	}
@@ -59,14 +59,14 @@ func (l *Table) Get(group ident.GroupID) Leader {
 }
 
 // Changing reports whether the group's leader has resigned within the time lately and the next one is not known yet.
-func (l *Table) Changing(group ident.GroupID, lately time.Duration) bool {
+func (l *Table) Changing(group ident.RaftGroupID, lately time.Duration) bool {
 	v, ok := l.groups.Load(group)
 	return ok && v.(*known).Node == 0 && time.Since(v.(*known).ended) < lately
 }
 
 // Set records whether this node leads a group in a term. It returns a delta for the
 // other nodes, nil if nothing changed.
-func (l *Table) Set(group ident.GroupID, term ident.Term, leading bool) []byte {
+func (l *Table) Set(group ident.RaftGroupID, term ident.Term, leading bool) []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := claim{group, term, leading}
@@ -89,7 +89,7 @@ func (l *Table) Set(group ident.GroupID, term ident.Term, leading bool) []byte {
 
 // Observe records a leader that a local replica has learned from Raft. It never replaces
 // the leader's own claim in that term.
-func (l *Table) Observe(group ident.GroupID, term ident.Term, node ident.NodeID) {
+func (l *Table) Observe(group ident.RaftGroupID, term ident.Term, node ident.NodeID) {
 	if node == 0 || node == l.self || l.Get(group).Term >= term {
 		return
 	}
@@ -101,7 +101,7 @@ func (l *Table) Observe(group ident.GroupID, term ident.Term, node ident.NodeID)
 }
 
 // Forget drops a deleted group.
-func (l *Table) Forget(group ident.GroupID) {
+func (l *Table) Forget(group ident.RaftGroupID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.mine, group)
@@ -144,7 +144,7 @@ func (l *Table) Merge(from ident.NodeID, frame []byte) error {
 		changed = l.put(from, c) || changed
 	}
 	if kind == claimAll {
-		said := make(map[ident.GroupID]struct{}, len(claims))
+		said := make(map[ident.RaftGroupID]struct{}, len(claims))
 		for _, c := range claims {
 			said[c.group] = struct{}{}
 		}
@@ -172,7 +172,7 @@ func (l *Table) Changed() <-chan struct{} {
 }
 
 // Wait waits until all groups have a known leader.
-func (l *Table) Wait(ctx context.Context, groups ...ident.GroupID) error {
+func (l *Table) Wait(ctx context.Context, groups ...ident.RaftGroupID) error {
 	known := func() bool {
 		for _, g := range groups {
 			if l.Get(g).Node == 0 {
@@ -213,7 +213,7 @@ func (l *Table) put(from ident.NodeID, c claim) bool {
 	delete(l.led[cur.Node], c.group)
 	if c.leading {
 		if l.led[from] == nil {
-			l.led[from] = map[ident.GroupID]struct{}{}
+			l.led[from] = map[ident.RaftGroupID]struct{}{}
 		}
 		l.led[from][c.group] = struct{}{}
 	}
@@ -239,7 +239,7 @@ const (
 )
 
 type claim struct {
-	group   ident.GroupID
+	group   ident.RaftGroupID
 	term    ident.Term
 	leading bool
 }
@@ -270,7 +270,7 @@ func decodeClaims(b []byte) (kind byte, claims []claim, err error) {
 	count := r.CountUvarint(claimMinBytes, "claims")
 	claims = make([]claim, 0, count)
 	for range count {
-		c := claim{group: ident.GroupID(r.Uvarint("group")), term: ident.Term(r.Uvarint("term"))}
+		c := claim{group: ident.RaftGroupID(r.Uvarint("group")), term: ident.Term(r.Uvarint("term"))}
 		at := r.Offset()
 		leading := r.U8("leading")
 		if leading > 1 {

@@ -24,7 +24,7 @@ func TestNewestTermWins(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	want := func(l *Table, g ident.GroupID, node ident.NodeID, term ident.Term) {
+	want := func(l *Table, g ident.RaftGroupID, node ident.NodeID, term ident.Term) {
 		t.Helper()
 		if got := l.Get(g); got != (Leader{node, term}) {
 			t.Fatalf("group %d: %+v, want node %d term %d", g, got, node, term)
@@ -56,7 +56,7 @@ func TestNewestTermWins(t *testing.T) {
 
 func TestAllClears(t *testing.T) {
 	a, b := New(1), New(2)
-	for g := ident.GroupID(1); g <= 3; g++ {
+	for g := ident.RaftGroupID(1); g <= 3; g++ {
 		a.Set(g, 1, true)
 	}
 	if err := b.Merge(1, a.All()); err != nil {
@@ -68,7 +68,7 @@ func TestAllClears(t *testing.T) {
 		t.Fatal(err)
 	}
 	for g, want := range []Leader{{}, {1, 1}, {0, 1}, {3, 9}} {
-		if got := b.Get(ident.GroupID(g)); got != want {
+		if got := b.Get(ident.RaftGroupID(g)); got != want {
 			t.Errorf("group %d: %+v, want %+v", g, got, want)
 		}
 	}
@@ -78,10 +78,10 @@ func TestAllClears(t *testing.T) {
 func TestConverge(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		nodes := []*Table{New(1), New(2), New(3)}
-		terms := map[ident.GroupID]ident.Term{}
-		leads := map[ident.GroupID]int{}
+		terms := map[ident.RaftGroupID]ident.Term{}
+		leads := map[ident.RaftGroupID]int{}
 		for range rapid.IntRange(0, 60).Draw(rt, "steps") {
-			g := ident.GroupID(rapid.IntRange(1, 4).Draw(rt, "group"))
+			g := ident.RaftGroupID(rapid.IntRange(1, 4).Draw(rt, "group"))
 			if old, ok := leads[g]; ok {
 				nodes[old].Set(g, terms[g]+1, false)
 			}

@@ -28,8 +28,8 @@ const (
 	methodJoin transport.Method[[]byte, []byte] = "boot.join"
 )
 
-// bootstrapper brings a store that is no member into a cluster. It founds a cluster with all configured peers, or
-// joins a running one. identity.Decide makes the decisions.
+// bootstrapper brings a data directory that is no member into a cluster. It founds a cluster with all configured peers,
+// or joins a running one. identity.Decide makes the decisions.
 type bootstrapper struct {
 	*Member
 	peers []ident.NodeID
@@ -78,11 +78,11 @@ func (b *bootstrapper) situation() identity.Situation {
 // bootRetry is the time after which the situation is checked again without an event.
 const bootRetry = 200 * time.Millisecond
 
-// becomeMember returns once the store is a member and its metadata replica exists.
+// becomeMember returns once the data directory is a member and its metadata replica exists.
 func (b *bootstrapper) becomeMember(ctx context.Context) error {
 	// the last logged state by member, so that each is logged once
-	said, before := map[ident.NodeID]string{}, b.opt.Store.State()
-	for b.opt.Store.State() != identity.Member {
+	said, before := map[ident.NodeID]string{}, b.opt.DataDir.State()
+	for b.opt.DataDir.State() != identity.Member {
 		if err := b.CheckForeignCluster(); err != nil { // a peer refuses only once, perhaps while another was away
 			return err
 		}
@@ -117,12 +117,12 @@ func (b *bootstrapper) becomeMember(ctx context.Context) error {
 }
 
 // announceFounding commits the genesis on the other founders. The proposer does that too. But it may
-// lose its store when only one founder has the commit. The others know this node only as prepared, from its Hello,
-// and would give the genesis up.
+// lose its data directory when only one founder has the commit. The others know this node only as prepared, from its
+// Hello, and would give the genesis up.
 func (b *bootstrapper) announceFounding() {
-	g := b.opt.Store.Genesis()
+	g := b.opt.DataDir.Genesis()
 	if g == nil {
-		return // this store joined
+		return // this data directory joined
 	}
 	for _, m := range g.Members {
 		if m.Node == b.opt.Node {
@@ -148,12 +148,12 @@ const foundersHear = 5 * time.Second
 // greetOthers sends new Hellos if a node is connected that is no founder. That node waits for a member and knows this
 // node's old state.
 func (b *bootstrapper) greetOthers() {
-	g := b.opt.Store.Genesis()
+	g := b.opt.DataDir.Genesis()
 	if g == nil {
-		return // this store joined, so there were other members to see
+		return // this data directory joined, so there were other members to see
 	}
 	for _, h := range b.situation().Live {
-		if !g.Names(h.Store) {
+		if !g.Names(h.DirectoryID) {
 			b.opt.Transport.Rehello()
 			return
 		}
@@ -172,7 +172,7 @@ func (b *bootstrapper) describe(act identity.Action, err error) string {
 }
 
 func (b *bootstrapper) carryOut(ctx context.Context, sit identity.Situation, act identity.Action) error {
-	st := b.opt.Store
+	st := b.opt.DataDir
 	switch act.Kind {
 	case identity.ActPropose:
 		if err := st.Unprepare(); err != nil {
@@ -210,7 +210,7 @@ func (b *bootstrapper) propose(ctx context.Context, g *identity.Genesis) error {
 	if err := tell(ctx, b, g, methodPrepare, *g); err != nil {
 		return fmt.Errorf("founding: %w", err)
 	}
-	if err := b.opt.Store.Commit(); err != nil {
+	if err := b.opt.DataDir.Commit(); err != nil {
 		return err
 	}
 	b.opt.Log.Info("founded cluster", "cluster", g.ClusterID, "nodes", len(g.Members))
@@ -238,49 +238,50 @@ func tell[Request any](
 func (b *bootstrapper) servePrepare(
 	_ context.Context, from transport.PeerInfo, g identity.Genesis,
 ) (done struct{}, err error) {
-	if g.Proposer != from.Store {
-		return done, fmt.Errorf("store %s sends the genesis of store %s", from.Store, g.Proposer)
+	if g.Proposer != from.DirectoryID {
+		return done, fmt.Errorf("store %s sends the genesis of store %s", from.DirectoryID, g.Proposer)
 	}
-	return done, b.opt.Store.Prepare(&g)
+	return done, b.opt.DataDir.Prepare(&g)
 }
 
 func (b *bootstrapper) serveCommit(
 	_ context.Context, from transport.PeerInfo, cluster []byte,
 ) (done struct{}, err error) {
-	if g := b.opt.Store.Genesis(); g != nil && !g.Names(from.Store) {
-		return done, fmt.Errorf("store %s commits the genesis of store %s and is no founder", from.Store, g.Proposer)
+	if g := b.opt.DataDir.Genesis(); g != nil && !g.Names(from.DirectoryID) {
+		return done, fmt.Errorf("store %s commits the genesis of store %s and is no founder",
+			from.DirectoryID, g.Proposer)
 	}
 	defer b.changed.Notify()
-	return done, b.opt.Store.CommitTo(string(cluster))
+	return done, b.opt.DataDir.CommitTo(string(cluster))
 }
 
-// ensureMeta creates a founder's metadata replica, unless it was created before. A store that joined has created its
-// own before it became a member.
+// ensureMeta creates a founder's metadata replica, unless it was created before. A data directory that joined has
+// created its own before it became a member.
 func (b *bootstrapper) ensureMeta() error {
-	g := b.opt.Store.Genesis()
-	if b.opt.Host.Replica(ident.MetaGroup) != nil {
-		if g != nil && !b.opt.Store.Founded() {
-			return b.opt.Store.SetFounded() // a crash came between the two steps
+	g := b.opt.DataDir.Genesis()
+	if b.opt.Host.Replica(ident.MetaRaftGroup) != nil {
+		if g != nil && !b.opt.DataDir.Founded() {
+			return b.opt.DataDir.SetFounded() // a crash came between the two steps
 		}
 		return nil
 	}
-	if g == nil || b.opt.Store.Founded() {
+	if g == nil || b.opt.DataDir.Founded() {
 		return &hint.Error{
 			Msg:  "the metadata replica of this member is lost",
 			Hint: "remove the data directory: the node comes back from its peers",
 		}
 	}
-	i := slices.IndexFunc(g.Members, func(m identity.GenesisMember) bool { return m.Store == b.opt.Store.ID() })
+	i := slices.IndexFunc(g.Members, func(m identity.GenesisMember) bool { return m.DirectoryID == b.opt.DataDir.ID() })
 	if i < 0 {
 		return &hint.Error{Msg: "this store is not among the founders of its own genesis"}
 	}
 	spec := controller.MetaSpec(g.Members[i].MetaReplica)
 	for _, m := range g.Members {
 		spec.Members = append(spec.Members,
-			raftgroup.Member{Replica: m.MetaReplica, Node: m.Node, Store: m.Store, Learner: m.Learner})
+			raftgroup.Member{Replica: m.MetaReplica, Node: m.Node, DirectoryID: m.DirectoryID, Learner: m.Learner})
 	}
 	if err := b.opt.Host.Create([]raftgroup.Spec{spec}); err != nil {
 		return err
 	}
-	return b.opt.Store.SetFounded()
+	return b.opt.DataDir.SetFounded()
 }

@@ -14,20 +14,20 @@ import (
 
 // Hello returns this node's current Hello.
 func (m *Member) Hello() identity.Hello {
-	st := m.opt.Store
+	st := m.opt.DataDir
 	h := identity.Hello{
-		Cluster:   st.ClusterID(),
-		Node:      m.opt.Node,
-		Store:     st.ID(),
-		State:     st.State(),
-		JoinOnly:  st.JoinOnly(),
-		PeersHash: m.boot.hash,
-		Boot:      st.Boot(),
-		Run:       st.Run(),
-		LSN:       m.opt.Memory.opened,
-		RaftAddr:  m.raftAddr(),
-		Seen:      m.opt.Memory.Witness.Sightings(),
-		Entries:   KnownEntries,
+		Cluster:     st.ClusterID(),
+		Node:        m.opt.Node,
+		DirectoryID: st.ID(),
+		State:       st.State(),
+		JoinOnly:    st.JoinOnly(),
+		PeersHash:   m.boot.hash,
+		Boot:        st.Boot(),
+		Run:         st.Run(),
+		LSN:         m.opt.Memory.opened,
+		RaftAddr:    m.raftAddr(),
+		Seen:        m.opt.Memory.Witness.Sightings(),
+		Entries:     KnownEntries,
 	}
 	if h.State == identity.Prepared {
 		h.Genesis = st.Genesis()
@@ -35,25 +35,25 @@ func (m *Member) Hello() identity.Hello {
 	return h
 }
 
-// otherStore returns the store with which node is connected, if that is not the given one.
-func (m *Member) otherStore(node ident.NodeID, store ident.StoreID) ident.StoreID {
+// otherDirID returns the data directory with which node is connected, if that is not the given one.
+func (m *Member) otherDirID(node ident.NodeID, dirID ident.DirectoryID) ident.DirectoryID {
 	for _, p := range m.opt.Transport.Peers() {
-		if p.Node == node && p.Up && p.Info.Store != store {
-			return p.Info.Store
+		if p.Node == node && p.Up && p.Info.DirectoryID != dirID {
+			return p.Info.DirectoryID
 		}
 	}
-	return ident.StoreID{}
+	return ident.DirectoryID{}
 }
 
-// checkOwnStore compares this store with the newest state of it that a peer has seen. If the store is older, it is a
-// restored copy and the session ends.
-func (m *Member) checkOwnStore(h identity.Hello) {
-	me := m.opt.Store.ID()
+// checkOwnDataDir compares this data directory with the newest state of it that a peer has seen. If the data directory
+// is older, it is a restored copy and the session ends.
+func (m *Member) checkOwnDataDir(h identity.Hello) {
+	me := m.opt.DataDir.ID()
 	for _, seen := range h.Seen {
-		if seen.Store != me {
+		if seen.DirectoryID != me {
 			continue
 		}
-		if behind := seen.Behind(m.opt.Store.Boot(), m.opt.Store.Run(), m.opt.Memory.opened); behind != "" {
+		if behind := seen.Behind(m.opt.DataDir.Boot(), m.opt.DataDir.Run(), m.opt.Memory.opened); behind != "" {
 			m.gate.shut()        // before another peer's connection releases replicas that must not vote
 			m.opt.Host.Silence() // already released replicas must not vote while the session ends
 			m.opt.End(fmt.Errorf("%w: node %d says: %s", ErrRestored, h.Node, behind))
@@ -63,7 +63,7 @@ func (m *Member) checkOwnStore(h identity.Hello) {
 
 // claimGrace is the time for which a peer must claim that another process has this node's id. The peer notices the
 // end of a process when its connections end, or after 3 s without an answer to keepalives. Until then it refuses a
-// successor on another store.
+// successor on another data directory.
 const claimGrace = 5 * time.Second
 
 // watchClaim ends the session if node still refuses it after claimGrace because another process has this node's id.
@@ -123,8 +123,8 @@ func (m *Member) AcceptHello(b []byte) (transport.PeerInfo, error) {
 	if err != nil {
 		return transport.PeerInfo{}, err
 	}
-	info := transport.PeerInfo{Node: hello.Node, Store: hello.Store, Addr: hello.RaftAddr}
-	mine := m.opt.Store.ClusterID()
+	info := transport.PeerInfo{Node: hello.Node, DirectoryID: hello.DirectoryID, Addr: hello.RaftAddr}
+	mine := m.opt.DataDir.ClusterID()
 	switch {
 	case hello.Node == m.opt.Node:
 		return info, fmt.Errorf("node %d is my own id: two nodes are configured with it", hello.Node)
@@ -132,11 +132,11 @@ func (m *Member) AcceptHello(b []byte) (transport.PeerInfo, error) {
 		return info, refuse(refusedForeignCluster, "node %d is of cluster %s, I am of cluster %s", hello.Node,
 			hello.Cluster, mine)
 	}
-	if node := m.opt.Metadata.Image().Removed(hello.Store); node != 0 {
-		return info, refuse(refusedRemoved, "node %d with store %s", node, hello.Store)
+	if node := m.opt.Metadata.Image().Removed(hello.DirectoryID); node != 0 {
+		return info, refuse(refusedRemoved, "node %d with store %s", node, hello.DirectoryID)
 	}
-	m.checkOwnStore(hello)
-	if alive := m.otherStore(hello.Node, hello.Store); alive != (ident.StoreID{}) {
+	m.checkOwnDataDir(hello)
+	if alive := m.otherDirID(hello.Node, hello.DirectoryID); alive != (ident.DirectoryID{}) {
 		return info, refuse(refusedNodeTaken, "node %d is running with store %s", hello.Node, alive)
 	}
 	behind, err := m.opt.Memory.greeted(hello)
@@ -144,7 +144,7 @@ func (m *Member) AcceptHello(b []byte) (transport.PeerInfo, error) {
 	case err != nil:
 		return info, err
 	case behind != "":
-		return info, fmt.Errorf("store %s of node %d is a restored copy: %s", hello.Store, hello.Node, behind)
+		return info, fmt.Errorf("store %s of node %d is a restored copy: %s", hello.DirectoryID, hello.Node, behind)
 	}
 	m.boot.greeted(hello)
 	m.upgrades.greeted(hello)
@@ -162,7 +162,7 @@ func (m *Member) Refused(node ident.NodeID, reason transport.Refusal) {
 		return
 	}
 	m.opt.Log.Warn("refused by a peer", "peer", int32(node), "err", reason.Text)
-	if m.opt.Store.State() == identity.Member {
+	if m.opt.DataDir.State() == identity.Member {
 		return // it may get a majority without these peers: AwaitMetadata checks that after a while
 	}
 	if err := m.CheckForeignCluster(); err != nil {
@@ -176,7 +176,7 @@ const (
 	refusedNodeTaken uint8 = 1
 	// refusedForeignCluster: the node's data belongs to another cluster.
 	refusedForeignCluster uint8 = 2
-	// refusedRemoved: the node was removed from the cluster with this store.
+	// refusedRemoved: the node was removed from the cluster with this data directory.
 	refusedRemoved uint8 = 3
 )
 

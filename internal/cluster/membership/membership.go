@@ -4,7 +4,7 @@
 //	rejoin.go     how a new, wiped or restored node joins a running cluster
 //	register.go   the node's addresses in the metadata
 //	hello.go      which nodes may connect, and the reasons why others may not
-//	memory.go     the durable memory of other stores, which unmasks restored copies of disks
+//	memory.go     the durable memory of other data directories, which unmasks restored copies of disks
 //	release.go    when the replicas here may take part in their groups
 //	successor.go  another disk or process has taken this node's place
 //	upgrades.go   nodes of older releases
@@ -30,7 +30,7 @@ import (
 	"chronik/internal/raft/transport"
 )
 
-// ErrRestored ends a node whose store is a restored copy.
+// ErrRestored ends a node whose data directory is a restored copy.
 var ErrRestored = errors.New("store is behind what its peers saw of it")
 
 // Options of a Member. All are needed.
@@ -38,9 +38,9 @@ type Options struct {
 	Node       ident.NodeID
 	Config     *config.Config
 	Log        *slog.Logger
-	Store      *identity.Store
+	DataDir    *identity.DataDir
 	Memory     *Memory
-	Metadata   *metadata.Store
+	Metadata   *metadata.Cache
 	Host       *raftgroup.Host
 	Transport  *transport.Transport
 	Controller *controller.Controller
@@ -71,7 +71,7 @@ func New(opt Options) *Member {
 	return m
 }
 
-// Join returns once the store is a member and its metadata replica exists.
+// Join returns once the data directory is a member and its metadata replica exists.
 func (m *Member) Join(ctx context.Context) error { return m.boot.becomeMember(ctx) }
 
 // lookEvery is the time between two looks at the other nodes.
@@ -111,7 +111,7 @@ func (m *Member) ReachedLately(node ident.NodeID) bool {
 
 // AddMethods adds the methods that the Member answers.
 func (m *Member) AddMethods(methods transport.Methods) {
-	methodStoreOf.Handle(methods, m.serveStoreOf)
+	methodDirIDOf.Handle(methods, m.serveDirIDOf)
 	methodPrepare.Handle(methods, m.boot.servePrepare)
 	methodCommit.Handle(methods, m.boot.serveCommit)
 	methodJoin.Handle(methods, m.serveJoin)

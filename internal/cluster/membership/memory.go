@@ -14,15 +14,16 @@ import (
 )
 
 // Memory is the state that a node keeps outside of its groups, in the raftlog's node record: the highest boot and LSN
-// that it saw of each store (correctness rule 18), and the highest creation that was ever durable here (rule 8).
+// that it saw of each data directory (correctness rule 18), and the highest creation that was ever durable here (rule
+// 8).
 //
 //	0  1  version, 1
-//	1  8  highest metadata index of any creation on this store, big-endian
+//	1  8  highest metadata index of any creation on this data directory, big-endian
 //	9  …  identity.Witness' encoding
 type Memory struct {
 	log    *raftlog.Log
 	opened uint64 // durable LSN of the log when it was opened
-	// Witness has the newest states of other stores that this node has seen.
+	// Witness has the newest states of other data directories that this node has seen.
 	Witness *identity.Witness
 
 	mu      sync.Mutex
@@ -31,18 +32,18 @@ type Memory struct {
 	// births is the content of the record without LSNs, at the time when it was written.
 	births string
 	at     time.Time
-	// kept has the boot and run of each store that the log's durable record holds.
-	kept map[ident.StoreID]life
+	// kept has the boot and run of each data directory that the log's durable record holds.
+	kept map[ident.DirectoryID]life
 }
 
-// life identifies one run of a store.
+// life identifies one run of a data directory.
 type life struct{ boot, run uint64 }
 
 const memoryVersion = 1
 
 // OpenMemory reads the record in the raftlog.
 func OpenMemory(log *raftlog.Log) (*Memory, error) {
-	m := &Memory{log: log, opened: log.DurableLSN(), Witness: identity.NewWitness(), kept: map[ident.StoreID]life{}}
+	m := &Memory{log: log, opened: log.DurableLSN(), Witness: identity.NewWitness(), kept: map[ident.DirectoryID]life{}}
 	blob := log.NodeBlob()
 	if len(blob) > 0 {
 		if err := codec.CheckVersion(int(blob[0]), memoryVersion); err != nil {
@@ -57,7 +58,7 @@ func OpenMemory(log *raftlog.Log) (*Memory, error) {
 		}
 		m.written = string(blob)
 		for _, s := range m.Witness.Sightings() {
-			m.kept[s.Store] = life{s.Boot, s.Run}
+			m.kept[s.DirectoryID] = life{s.Boot, s.Run}
 		}
 	}
 	for _, c := range log.Creations() {
@@ -80,19 +81,19 @@ func (m *Memory) Created(index ident.Index) {
 	m.upTo = max(m.upTo, index)
 }
 
-// greeted records a peer's Hello and returns once this run of the peer's store is durable here. From now on the peer
-// may acknowledge entries with this node as the only witness. If this node then forgot the run, it would accept an
-// older copy of the peer's disk, and the two would be a majority without the acknowledged entries. If the store is
-// older than its last known state, greeted changes nothing and returns the reason. So the start of a node costs each
-// peer one sync. LSNs are saved later (lsnEvery), so an older copy that was taken within the same run may stay
-// unnoticed.
+// greeted records a peer's Hello and returns once this run of the peer's data directory is durable here. From now on
+// the peer may acknowledge entries with this node as the only witness. If this node then forgot the run, it would
+// accept an older copy of the peer's disk, and the two would be a majority without the acknowledged entries. If the
+// data directory is older than its last known state, greeted changes nothing and returns the reason. So the start of a
+// node costs each peer one sync. LSNs are saved later (lsnEvery), so an older copy that was taken within the same run
+// may stay unnoticed.
 func (m *Memory) greeted(h identity.Hello) (behind string, err error) {
 	if behind := m.Witness.Greeted(h); behind != "" {
 		return behind, nil
 	}
 	now := life{h.Boot, h.Run}
 	m.mu.Lock()
-	known := m.kept[h.Store] == now
+	known := m.kept[h.DirectoryID] == now
 	m.mu.Unlock()
 	if known {
 		return "", nil
@@ -102,7 +103,7 @@ func (m *Memory) greeted(h identity.Hello) (behind string, err error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.kept[h.Store] = now
+	m.kept[h.DirectoryID] = now
 	return "", nil
 }
 
@@ -124,11 +125,11 @@ func (m *Memory) Save(done func(error)) {
 // two idle nodes would cause each other's records forever.
 const lsnEvery = 10 * time.Second
 
-// saveIfDue saves the record at once if a store or a boot is new, otherwise after lsnEvery.
+// saveIfDue saves the record at once if a data directory or a boot is new, otherwise after lsnEvery.
 func (m *Memory) saveIfDue() {
 	births := ""
 	for _, s := range m.Witness.Sightings() {
-		births += fmt.Sprintf("%s %d %d,", s.Store, s.Boot, s.Run)
+		births += fmt.Sprintf("%s %d %d,", s.DirectoryID, s.Boot, s.Run)
 	}
 	m.mu.Lock()
 	births += fmt.Sprint(m.upTo)
@@ -149,21 +150,22 @@ func (m *Memory) Persist() error {
 	return <-done
 }
 
-// manySightings is the number of remembered stores above which replaced ones are forgotten.
+// manySightings is the number of remembered data directories above which replaced ones are forgotten.
 const manySightings = 1024
 
-// Forget forgets stores that the metadata has replaced, once there are many. Their replicas are retired, so
-// they can break no promise if they come back. A node that comes back with such a store learns that it was replaced.
+// Forget forgets data directories that the metadata has replaced, once there are many. Their replicas are retired, so
+// they can break no promise if they come back. A node that comes back with such a data directory learns that it was
+// replaced.
 func (m *Memory) Forget(img *metadata.Image) {
 	if img.ClusterID == "" || len(m.Witness.Sightings()) <= manySightings {
 		return
 	}
-	named := map[ident.StoreID]bool{}
+	named := map[ident.DirectoryID]bool{}
 	for _, b := range img.Brokers() {
-		named[b.Store] = true
+		named[b.DirectoryID] = true
 		for _, r := range img.PartitionsOn(b.Node) {
-			named[r.Store] = true // lost ones count until they are replaced
+			named[r.DirectoryID] = true // lost ones count until they are replaced
 		}
 	}
-	m.Witness.Forget(func(id ident.StoreID) bool { return named[id] })
+	m.Witness.Forget(func(id ident.DirectoryID) bool { return named[id] })
 }

@@ -14,8 +14,8 @@ import (
 )
 
 // Register puts this node's addresses into the metadata, if they are not there. Its Image has been current: if the
-// Image has another store for this node, a successor has joined. The replica here may still have been a voter at that
-// time, with a leader. It is removed, hears no leader any more, and must not register over its successor.
+// Image has another data directory for this node, a successor has joined. The replica here may still have been a voter
+// at that time, with a leader. It is removed, hears no leader any more, and must not register over its successor.
 func (m *Member) Register(ctx context.Context) error {
 	cmd, err := m.Registration()
 	if err != nil {
@@ -23,8 +23,8 @@ func (m *Member) Register(ctx context.Context) error {
 	}
 	for {
 		img := m.opt.Metadata.Image()
-		cmd.ClusterID, cmd.Previous = img.ClusterID, img.StoreOf(m.opt.Node)
-		if !cmd.Previous.IsZero() && cmd.Previous != cmd.Store {
+		cmd.ClusterID, cmd.Previous = img.ClusterID, img.DirectoryIDOf(m.opt.Node)
+		if !cmd.Previous.IsZero() && cmd.Previous != cmd.DirectoryID {
 			return m.replacedError("the metadata replica here", cmd.Previous)
 		}
 		if b := img.Broker(m.opt.Node); b != nil && sameRegistration(b, cmd) {
@@ -69,7 +69,7 @@ func (m *Member) Registration() (*metadata.RegisterBroker, error) {
 		return nil, fmt.Errorf("kafka.advertised: %w", err)
 	}
 	return &metadata.RegisterBroker{
-		Node: m.opt.Node, Store: m.opt.Store.ID(), KafkaHost: host, KafkaPort: int32(n),
+		Node: m.opt.Node, DirectoryID: m.opt.DataDir.ID(), KafkaHost: host, KafkaPort: int32(n),
 		RaftAddr: m.raftAddr(), AdminAddr: m.opt.Config.AdminAddr(), Rack: m.opt.Config.Node.Rack,
 	}, nil
 }
@@ -87,7 +87,7 @@ func (m *Member) raftAddr() string {
 
 func sameRegistration(b *metadata.Broker, c *metadata.RegisterBroker) bool {
 	known := *c
-	known.Store = b.Store
+	known.DirectoryID = b.DirectoryID
 	known.KafkaHost = b.KafkaHost
 	known.KafkaPort = b.KafkaPort
 	known.RaftAddr = b.RaftAddr

@@ -16,13 +16,13 @@ import (
 // registers the node's new directory id in the metadata. Package controller then replaces the lost replicas, and each
 // new replica gets a snapshot (package snapshot).
 
-// join has a member register this store, and creates the store's metadata replica.
+// join has a member register this data directory, and creates the data directory's metadata replica.
 func (b *bootstrapper) join(ctx context.Context, via ident.NodeID) error {
 	cmd, err := b.Registration()
 	if err != nil {
 		return err
 	}
-	cmd.ClusterID = b.opt.Store.ClusterID()
+	cmd.ClusterID = b.opt.DataDir.ClusterID()
 	data, err := metadata.Encode(cmd)
 	if err != nil {
 		return err
@@ -54,13 +54,13 @@ func (b *bootstrapper) join(ctx context.Context, via ident.NodeID) error {
 	if err := b.opt.Host.Create([]raftgroup.Spec{spec}); err != nil {
 		return err
 	}
-	b.opt.Memory.Created(0) // its index has no meaning for other replicas of this store
+	b.opt.Memory.Created(0) // its index has no meaning for other replicas of this data directory
 	b.opt.Log.Info("joined cluster", "cluster", res.ClusterID, "replica", uint64(res.MetaReplica), "lost", res.Lost)
-	return b.opt.Store.Join(res.ClusterID)
+	return b.opt.DataDir.Join(res.ClusterID)
 }
 
-// serveJoin registers a node that has no metadata yet. While the node's registered store is connected, another store
-// is refused.
+// serveJoin registers a node that has no metadata yet. While the node's registered data directory is connected, another
+// data directory is refused.
 func (m *Member) serveJoin(ctx context.Context, from transport.PeerInfo, data []byte) ([]byte, error) {
 	cmd, err := metadata.Decode(data)
 	if err != nil {
@@ -76,7 +76,7 @@ func (m *Member) serveJoin(ctx context.Context, from transport.PeerInfo, data []
 		return nil, errors.New("the metadata here is not current yet")
 	}
 	img := m.opt.Metadata.Image()
-	reg.Previous = img.StoreOf(reg.Node)
+	reg.Previous = img.DirectoryIDOf(reg.Node)
 	if reg.ClusterID != "" && reg.ClusterID != img.ClusterID {
 		return nil, fmt.Errorf("node %d belongs to cluster %s, this is %s", from.Node, reg.ClusterID, img.ClusterID)
 	}

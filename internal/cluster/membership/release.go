@@ -9,11 +9,12 @@ import (
 )
 
 // releaseGate decides whether a replica may take part in its group (correctness rule 18): the nodes of a majority of
-// its voters must have sent a Hello since the start, and none of them may have seen a newer state of this store.
+// its voters must have sent a Hello since the start, and none of them may have seen a newer state of this data
+// directory.
 type releaseGate struct {
 	mu       sync.Mutex
 	greeted  map[ident.NodeID]bool // this node, and peers whose Hello was accepted since the start
-	restored bool                  // a peer has seen a newer state of this store
+	restored bool                  // a peer has seen a newer state of this data directory
 }
 
 func newReleaseGate(self ident.NodeID) *releaseGate {
@@ -27,7 +28,7 @@ func (g *releaseGate) greet(node ident.NodeID) {
 	g.greeted[node] = true
 }
 
-// shut closes the gate permanently, because this store is a restored copy.
+// shut closes the gate permanently, because this data directory is a restored copy.
 func (g *releaseGate) shut() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -53,7 +54,7 @@ func (g *releaseGate) allows(members []raftgroup.Member) bool {
 
 // ReleaseAll releases every replica that the gate allows.
 func (m *Member) ReleaseAll() {
-	if m.opt.Store.State() != identity.Member {
+	if m.opt.DataDir.State() != identity.Member {
 		return
 	}
 	for _, r := range m.opt.Host.Replicas() {
@@ -62,7 +63,7 @@ func (m *Member) ReleaseAll() {
 }
 
 // Release lets this node's replica of the group take part in it, if the gate allows that.
-func (m *Member) Release(group ident.GroupID) {
+func (m *Member) Release(group ident.RaftGroupID) {
 	if r := m.opt.Host.Replica(group); r != nil && m.gate.allows(r.Status().Members) {
 		m.opt.Host.Start(group)
 	}

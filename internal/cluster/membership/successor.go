@@ -14,9 +14,9 @@ import (
 	"chronik/internal/raft/transport"
 )
 
-// methodStoreOf asks a member which store the metadata has for a node (4 bytes, big-endian). The answer is the
-// store's id, zero for none. It is at least as new as the call.
-const methodStoreOf transport.Method[[]byte, []byte] = "meta.store_of"
+// methodDirIDOf asks a member which directory id the metadata has for a node (4 bytes, big-endian). The answer
+// is that id, zero for none. It is at least as new as the call.
+const methodDirIDOf transport.Method[[]byte, []byte] = "meta.store_of"
 
 // The time that a node waits for its own metadata replica before it asks the others whether it was replaced, and the
 // time between two such questions.
@@ -26,8 +26,8 @@ const (
 )
 
 // AwaitMetadata returns once this node's Image has been as new as the cluster's. A disk that was replaced and then
-// put back has members as peers, but no leader sends to its replica any more. Then the session ends, and the store
-// gets a new identity like any copy.
+// put back has members as peers, but no leader sends to its replica any more. Then the session ends, and the data
+// directory gets a new identity like any copy.
 func (m *Member) AwaitMetadata(ctx context.Context) error {
 	doubt := time.NewTimer(doubtAfter)
 	defer doubt.Stop()
@@ -57,7 +57,7 @@ func (m *Member) AwaitMetadata(ctx context.Context) error {
 // MetadataWait returns the reason why this node's Image is not current yet.
 func (m *Member) MetadataWait() string {
 	why := "it has no replica here yet"
-	if r := m.opt.Host.Replica(ident.MetaGroup); r != nil {
+	if r := m.opt.Host.Replica(ident.MetaRaftGroup); r != nil {
 		switch st := r.Status(); {
 		case st.State.Ended():
 			why = fmt.Sprintf("its replica here is %s: %s", st.State, st.Reason)
@@ -82,7 +82,7 @@ func (m *Member) MetadataWait() string {
 		m.OneWay())
 }
 
-// WatchSuccessor ends the session when the metadata has another store for this node. That happens when another
+// WatchSuccessor ends the session when the metadata has another data directory for this node. That happens when another
 // process took this node's place while this one was frozen or cut off. Without this check the old process would
 // continue: no leader sends to it, and it keeps the node's id from its successor. It asks when its metadata replica
 // has no leader.
@@ -90,7 +90,7 @@ func (m *Member) WatchSuccessor(ctx context.Context) {
 	silent := time.Duration(0)
 	for range task.Every(ctx, doubtEvery) {
 		silent += doubtEvery
-		if r := m.opt.Host.Replica(ident.MetaGroup); r != nil && r.Status().LeaderNode != 0 {
+		if r := m.opt.Host.Replica(ident.MetaRaftGroup); r != nil && r.Status().LeaderNode != 0 {
 			silent = 0
 		}
 		if silent < doubtAfter {
@@ -103,18 +103,18 @@ func (m *Member) WatchSuccessor(ctx context.Context) {
 	}
 }
 
-// checkReplaced returns an error if a member reports that another store has replaced this one.
+// checkReplaced returns an error if a member reports that another data directory has replaced this one.
 func (m *Member) checkReplaced(ctx context.Context) error {
-	if store, by := m.askStore(ctx); store != (ident.StoreID{}) && store != m.opt.Store.ID() {
-		return m.replacedError(fmt.Sprintf("node %d", by), store)
+	if dirID, by := m.askDirID(ctx); dirID != (ident.DirectoryID{}) && dirID != m.opt.DataDir.ID() {
+		return m.replacedError(fmt.Sprintf("node %d", by), dirID)
 	}
 	return nil
 }
 
-// replacedError returns the error that ends a session because its node has another store. source is the source of
-// that information.
-func (m *Member) replacedError(source string, store ident.StoreID) error {
-	return fmt.Errorf("%w: %s says that node %d has had store %s since", ErrRestored, source, m.opt.Node, store)
+// replacedError returns the error that ends a session because its node has another data directory. source is the source
+// of that information.
+func (m *Member) replacedError(source string, dirID ident.DirectoryID) error {
+	return fmt.Errorf("%w: %s says that node %d has had store %s since", ErrRestored, source, m.opt.Node, dirID)
 }
 
 // removedError returns the error that ends a node which was removed from the cluster.
@@ -125,8 +125,8 @@ func (m *Member) removedError() error {
 	}
 }
 
-// askStore asks the connected peers which store this node has. It returns zero if none of them knows.
-func (m *Member) askStore(ctx context.Context) (ident.StoreID, ident.NodeID) {
+// askDirID asks the connected peers which directory id this node has. It returns zero if none of them knows.
+func (m *Member) askDirID(ctx context.Context) (ident.DirectoryID, ident.NodeID) {
 	ctx, cancel := context.WithTimeout(ctx, doubtAfter)
 	defer cancel()
 	req := binary.BigEndian.AppendUint32(nil, uint32(m.opt.Node))
@@ -134,27 +134,27 @@ func (m *Member) askStore(ctx context.Context) (ident.StoreID, ident.NodeID) {
 		if !p.Up {
 			continue
 		}
-		var store ident.StoreID
-		if b, err := methodStoreOf.Call(ctx, m.opt.Transport, p.Node, req); err == nil &&
-			copy(store[:], b) == len(store) &&
-			store != (ident.StoreID{}) {
-			return store, p.Node
+		var dirID ident.DirectoryID
+		if b, err := methodDirIDOf.Call(ctx, m.opt.Transport, p.Node, req); err == nil &&
+			copy(dirID[:], b) == len(dirID) &&
+			dirID != (ident.DirectoryID{}) {
+			return dirID, p.Node
 		}
 	}
-	return ident.StoreID{}, 0
+	return ident.DirectoryID{}, 0
 }
 
-// serveStoreOf answers methodStoreOf. It reads through the metadata leader, because an older Image may not have the
-// store with which the asking node has just joined.
-func (m *Member) serveStoreOf(ctx context.Context, _ transport.PeerInfo, req []byte) ([]byte, error) {
+// serveDirIDOf answers methodDirIDOf. It reads through the metadata leader, because an older Image may not have the
+// data directory with which the asking node has just joined.
+func (m *Member) serveDirIDOf(ctx context.Context, _ transport.PeerInfo, req []byte) ([]byte, error) {
 	if len(req) != 4 {
-		return nil, fmt.Errorf("%s: %d bytes", methodStoreOf, len(req))
+		return nil, fmt.Errorf("%s: %d bytes", methodDirIDOf, len(req))
 	}
 	ctx, cancel := context.WithTimeout(ctx, doubtAfter)
 	defer cancel()
 	if err := m.opt.Controller.ReadMetadata(ctx); err != nil {
 		return nil, err
 	}
-	store := m.opt.Metadata.Image().StoreOf(ident.NodeID(binary.BigEndian.Uint32(req)))
-	return store[:], nil
+	dirID := m.opt.Metadata.Image().DirectoryIDOf(ident.NodeID(binary.BigEndian.Uint32(req)))
+	return dirID[:], nil
 }

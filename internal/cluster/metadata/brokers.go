@@ -7,35 +7,35 @@ import (
 	"chronik/internal/base/ident"
 )
 
-// StoreOf returns the store of a node: that of its registration or, before the first
+// DirectoryIDOf returns the data directory of a node: that of its registration or, before the first
 // one, that of its metadata replica. It is zero for an unknown node.
-func (i *Image) StoreOf(node ident.NodeID) ident.StoreID {
+func (i *Image) DirectoryIDOf(node ident.NodeID) ident.DirectoryID {
 	if b := i.Broker(node); b != nil {
-		return b.Store
+		return b.DirectoryID
 	}
 	if i.Meta != nil {
 		if r := i.Meta.OnNode(node); r != nil {
-			return r.Store
+			return r.DirectoryID
 		}
 	}
-	return ident.StoreID{}
+	return ident.DirectoryID{}
 }
 
-// RegisterBroker adds a node or updates its addresses. If its store is another one than
-// before, all replicas on the old store are marked lost, and fresh ones are named on the
-// new store (correctness rule 21). Result: *RegisterResult.
+// RegisterBroker adds a node or updates its addresses. If its data directory is another one than
+// before, all replicas on the old data directory are marked lost, and fresh ones are named on the
+// new data directory (correctness rule 21). Result: *RegisterResult.
 type RegisterBroker struct {
-	ClusterID string        `json:"cluster_id,omitempty"` // "" = not checked
-	Node      ident.NodeID  `json:"node"`
-	Store     ident.StoreID `json:"store"`
-	// Previous is the node's store in the proposer's Image (StoreOf), zero for none. The
-	// command is refused if the node has got yet another store since.
-	Previous  ident.StoreID `json:"previous,omitzero"`
-	KafkaHost string        `json:"kafka_host"`
-	KafkaPort int32         `json:"kafka_port"`
-	RaftAddr  string        `json:"raft_addr"`
-	AdminAddr string        `json:"admin_addr"`
-	Rack      string        `json:"rack,omitempty"`
+	ClusterID   string            `json:"cluster_id,omitempty"` // "" = not checked
+	Node        ident.NodeID      `json:"node"`
+	DirectoryID ident.DirectoryID `json:"store"`
+	// Previous is the node's data directory in the proposer's Image (DirectoryIDOf), zero for none. The
+	// command is refused if the node has got yet another data directory since.
+	Previous  ident.DirectoryID `json:"previous,omitzero"`
+	KafkaHost string            `json:"kafka_host"`
+	KafkaPort int32             `json:"kafka_port"`
+	RaftAddr  string            `json:"raft_addr"`
+	AdminAddr string            `json:"admin_addr"`
+	Rack      string            `json:"rack,omitempty"`
 }
 
 // Kind implements Command.
@@ -45,7 +45,7 @@ func (*RegisterBroker) Kind() string { return "register_broker" }
 // the replica starts empty.
 type RegisterResult struct {
 	ClusterID string `json:"cluster_id"`
-	// MetaReplica is the node's replica of the metadata group on its store.
+	// MetaReplica is the node's replica of the metadata group on its data directory.
 	MetaReplica ident.ReplicaID `json:"meta_replica"`
 	// CreatedAt is the index that named MetaReplica; its creation record contains it.
 	CreatedAt ident.Index `json:"created_at"`
@@ -56,13 +56,13 @@ type RegisterResult struct {
 	Members []MetaMember `json:"members"`
 }
 
-// MetaMember is a replica of the metadata group with its node and store.
+// MetaMember is a replica of the metadata group with its node and data directory.
 type MetaMember struct {
-	Replica  ident.ReplicaID `json:"replica"`
-	Node     ident.NodeID    `json:"node"`
-	Store    ident.StoreID   `json:"store"`
-	Learner  bool            `json:"learner,omitempty"`
-	RaftAddr string          `json:"raft_addr,omitempty"` // "" = not registered yet
+	Replica     ident.ReplicaID   `json:"replica"`
+	Node        ident.NodeID      `json:"node"`
+	DirectoryID ident.DirectoryID `json:"store"`
+	Learner     bool              `json:"learner,omitempty"`
+	RaftAddr    string            `json:"raft_addr,omitempty"` // "" = not registered yet
 }
 
 func (w *work) register(c *RegisterBroker) (*RegisterResult, *Error) {
@@ -70,25 +70,25 @@ func (w *work) register(c *RegisterBroker) (*RegisterResult, *Error) {
 	case c.ClusterID != "" && c.ClusterID != w.img.ClusterID:
 		return nil, ErrClusterMismatch.with("node %d is of cluster %s, this is %s", c.Node, c.ClusterID,
 			w.img.ClusterID)
-	case c.Node <= 0 || c.Store.IsZero():
+	case c.Node <= 0 || c.DirectoryID.IsZero():
 		return nil, ErrBadCommand.with("register: node and store are needed")
 	case len(c.KafkaHost) > maxAddr || len(c.RaftAddr) > maxAddr || len(c.AdminAddr) > maxAddr || len(c.Rack) > maxAddr:
 		return nil, ErrBadCommand.with("register: an address or rack has more than %d bytes", maxAddr)
 	}
-	if node := w.img.tree.removed.get(string(c.Store[:])); node != 0 {
+	if node := w.img.tree.removed.get(string(c.DirectoryID[:])); node != 0 {
 		return nil, ErrRemoved.with("node %d was removed from the cluster", node)
 	}
-	known := w.img.StoreOf(c.Node)
-	if known != c.Store && known != c.Previous {
+	known := w.img.DirectoryIDOf(c.Node)
+	if known != c.DirectoryID && known != c.Previous {
 		return nil, ErrStaleRegistration.with("node %d is store %s now", c.Node, known)
 	}
 	for _, b := range w.img.tree.brokers.all() {
-		if b.Store == c.Store && b.Node != c.Node {
-			return nil, ErrStaleRegistration.with("store %s belongs to node %d", c.Store, b.Node)
+		if b.DirectoryID == c.DirectoryID && b.Node != c.Node {
+			return nil, ErrStaleRegistration.with("store %s belongs to node %d", c.DirectoryID, b.Node)
 		}
 	}
 	b := &Broker{
-		Node: c.Node, Store: c.Store, KafkaHost: c.KafkaHost, KafkaPort: c.KafkaPort,
+		Node: c.Node, DirectoryID: c.DirectoryID, KafkaHost: c.KafkaHost, KafkaPort: c.KafkaPort,
 		RaftAddr: c.RaftAddr, AdminAddr: c.AdminAddr, Rack: c.Rack, RegisteredAt: w.img.Index,
 	}
 	if old := w.img.Broker(c.Node); old != nil {
@@ -96,8 +96,8 @@ func (w *work) register(c *RegisterBroker) (*RegisterResult, *Error) {
 	}
 	w.img.tree.brokers.m.Set(b.Node, b)
 	lost := 0
-	if known != c.Store {
-		lost = w.loseStores(c.Node, c.Store)
+	if known != c.DirectoryID {
+		lost = w.loseDataDirs(c.Node, c.DirectoryID)
 	}
 	r := w.ensureMetaReplica(b)
 	w.balanceMeta()
@@ -120,7 +120,7 @@ func (i *Image) MetaMembers() []MetaMember {
 	}
 	ms := make([]MetaMember, 0, len(i.Meta.Replicas))
 	for _, r := range i.Meta.Replicas {
-		m := MetaMember{Replica: r.ID, Node: r.Node, Store: r.Store, Learner: !r.Voter()}
+		m := MetaMember{Replica: r.ID, Node: r.Node, DirectoryID: r.DirectoryID, Learner: !r.Voter()}
 		if b := i.Broker(r.Node); b != nil {
 			m.RaftAddr = b.RaftAddr
 		}
@@ -129,13 +129,13 @@ func (i *Image) MetaMembers() []MetaMember {
 	return ms
 }
 
-// loseStores marks the replicas of node on all stores except keep as lost, and names a
+// loseDataDirs marks the replicas of node on all data directories except keep as lost, and names a
 // fresh replica on keep for each. It returns the number of lost replicas.
-func (w *work) loseStores(node ident.NodeID, keep ident.StoreID) int {
-	var hit []ident.GroupID
+func (w *work) loseDataDirs(node ident.NodeID, keep ident.DirectoryID) int {
+	var hit []ident.RaftGroupID
 	for p, r := range w.img.PartitionsOn(node) {
-		if r.Store != keep && (len(hit) == 0 || hit[len(hit)-1] != p.Group) {
-			hit = append(hit, p.Group)
+		if r.DirectoryID != keep && (len(hit) == 0 || hit[len(hit)-1] != p.RaftGroup) {
+			hit = append(hit, p.RaftGroup)
 		}
 	}
 	slices.Sort(hit)
@@ -144,7 +144,7 @@ func (w *work) loseStores(node ident.NodeID, keep ident.StoreID) int {
 		p := w.img.Partition(g).clone()
 		changed := 0
 		for _, r := range append([]Replica(nil), p.Replicas...) {
-			if r.Node == node && r.Store != keep && w.markLost(p, r.ID, node, keep) {
+			if r.Node == node && r.DirectoryID != keep && w.markLost(p, r.ID, node, keep) {
 				changed++
 			}
 		}
@@ -157,7 +157,7 @@ func (w *work) loseStores(node ident.NodeID, keep ident.StoreID) int {
 	return lost
 }
 
-// markLost marks replica id of p as lost and names a fresh one at (node, store), unless another
+// markLost marks replica id of p as lost and names a fresh one at (node, data directory), unless another
 // replica already joins in its place. The caller has cloned p. It reports whether p changed.
 //
 //	voter           → marked Lost, still counted; a fresh replica joins in its place
@@ -166,10 +166,10 @@ func (w *work) loseStores(node ident.NodeID, keep ident.StoreID) int {
 //	joining replica → dropped and to be removed; a fresh one joins in the same place
 //	learner         → dropped and to be removed; a fresh learner
 func (w *work) markLost(
-	p *Partition, id ident.ReplicaID, node ident.NodeID, store ident.StoreID,
+	p *Partition, id ident.ReplicaID, node ident.NodeID, dirID ident.DirectoryID,
 ) bool {
 	r := p.Replica(id)
-	fresh := Replica{Node: node, Store: store, CreatedAt: w.img.Index}
+	fresh := Replica{Node: node, DirectoryID: dirID, CreatedAt: w.img.Index}
 	switch {
 	case r.Voter():
 		known := r.Lost
@@ -212,7 +212,7 @@ func (p *Partition) startRemoval(id ident.ReplicaID) {
 // of the metadata group. Result: nil.
 type RetireBroker struct {
 	Node ident.NodeID `json:"node"`
-	// Forever: the node's store cannot register again. The node may return with an empty data directory.
+	// Forever: the node's data directory cannot register again. The node may return with an empty data directory.
 	Forever bool `json:"forever,omitempty"`
 }
 
@@ -229,7 +229,7 @@ func (w *work) retire(c *RetireBroker) *Error {
 			return ErrBrokerInUse.with("node %d still holds %s", c.Node, p.Name())
 		}
 	}
-	for p := range w.img.Groups() {
+	for p := range w.img.RaftGroups() {
 		if p.Move != nil && slices.Contains(p.Move.Nodes, c.Node) {
 			return ErrBrokerInUse.with("%s is about to move to node %d", p.Name(), c.Node)
 		}
@@ -238,7 +238,7 @@ func (w *work) retire(c *RetireBroker) *Error {
 		return err
 	}
 	if c.Forever {
-		w.img.tree.removed.m.Set(string(b.Store[:]), c.Node)
+		w.img.tree.removed.m.Set(string(b.DirectoryID[:]), c.Node)
 	}
 	w.img.tree.brokers.m.Delete(c.Node)
 	w.img.tree.configs.m.Delete(c.Node)

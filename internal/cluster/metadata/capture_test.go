@@ -20,7 +20,7 @@ func manyPartitions(t testing.TB, n int) *meta {
 			},
 		})
 	}
-	if got := m.sm.Image().GroupCount(); got < n {
+	if got := m.sm.Image().RaftGroupCount(); got < n {
 		t.Fatalf("%d groups, want %d", got, n)
 	}
 	return m

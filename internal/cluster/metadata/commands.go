@@ -130,7 +130,7 @@ func Entries(c Command) int {
 		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.usesTiers() }) {
 			return TierEntries
 		}
-		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.Copy != nil }) {
+		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.Mirroring != nil }) {
 			return MirrorEntries
 		}
 	case *CreatePartitions:

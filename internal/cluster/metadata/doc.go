@@ -1,6 +1,6 @@
-// Package metadata is the state machine of the metadata group, __meta: nodes and their stores, topics, partitions and
-// their replicas, settings, producer ids, users, ACLs, quotas, revoked certificates, mirrors and the id of the object
-// store. Every node has a replica of it and reads from its own Image.
+// Package metadata is the state machine of the metadata group, __meta: nodes and their data directories, topics,
+// partitions and their replicas, settings, producer ids, users, ACLs, quotas, revoked certificates, mirrors and the id
+// of the object store. Every node has a replica of it and reads from its own Image.
 //
 //	proposer ──Command──▶ raftgroup ──entry──▶ StateMachine.Apply ──▶ Image N+1
 //	                                                                    │
@@ -8,7 +8,7 @@
 //
 // # Contents
 //
-//   - Image, an immutable value of copy-on-write trees; Store, the node's current Image
+//   - Image, an immutable value of copy-on-write trees; Cache, the node's current Image
 //   - Command and Reply with their encodings, the StateMachine that applies them, and the
 //     encoding of the Image (docs/formats/metadata.md). commands.go lists all commands
 //   - pure functions of an Image that return the next steps: Plan for the leader of a group
@@ -23,11 +23,11 @@
 //
 // # Identity
 //
-// A replica id is bound to one store and never reused; NextReplica and
-// NextGroup only rise. When a node registers with another store, each replica on
+// A replica id is bound to one data directory and never reused; NextReplica and
+// NextRaftGroup only rise. When a node registers with another data directory, each replica on
 // the old one is marked lost and a fresh id joins in its place:
 //
-//	voter A on the old store   {A, lost}  {N, joining, replaces A}
+//	voter A on the old data directory   {A, lost}  {N, joining, replaces A}
 //	leader of the group        add N as learner; N catches up; one joint change: +N -A
 //	ReportMembership           {N}
 //

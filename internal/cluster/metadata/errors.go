@@ -64,7 +64,7 @@ var (
 	ErrInvalidAssignment  = sentinel("invalid_assignment", kerr.InvalidReplicaAssignment)
 	ErrInvalidConfig      = sentinel("invalid_config", kerr.InvalidConfig)
 	ErrInvalidRequest     = sentinel("invalid_request", kerr.InvalidRequest)
-	ErrUnknownGroup       = sentinel("unknown_group", kerr.UnknownTopicOrPartition)
+	ErrUnknownRaftGroup   = sentinel("unknown_group", kerr.UnknownTopicOrPartition)
 	ErrUnknownReplica     = sentinel("unknown_replica", kerr.ReplicaNotAvailable) // retired or never given
 	ErrStaleGeneration    = sentinel("stale_generation", kerr.InvalidUpdateVersion)
 	ErrNoMove             = sentinel("no_move", kerr.NoReassignmentInProgress)

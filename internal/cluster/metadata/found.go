@@ -11,10 +11,10 @@ import (
 	"chronik/internal/cluster/topicconfig"
 )
 
-// Found is a group that has a snapshot but is missing in an Image.
+// Found is a group that has a backup but is missing in an Image.
 type Found struct {
-	Group ident.GroupID
-	Kind  ident.GroupKind
+	RaftGroup ident.RaftGroupID
+	Kind      ident.RaftGroupKind
 	// Topic and TopicID are of the topic, if it is a partition of one.
 	Topic     string
 	TopicID   TopicID
@@ -25,30 +25,31 @@ type Found struct {
 
 // WithFound returns the Image with the groups of found that are younger than the Image:
 // topics and partitions that were created after it was captured. Their names and ids come
-// from their snapshots. left has the reason for each group that is not added.
-func (i *Image) WithFound(found []Found) (img *Image, left map[ident.GroupID]string) {
+// from their backups. left has the reason for each group that is not added.
+func (i *Image) WithFound(found []Found) (img *Image, left map[ident.RaftGroupID]string) {
 	a := &adding{
-		work: newWork(i), left: map[ident.GroupID]string{}, first: i.NextGroup, known: map[ident.GroupID]bool{},
+		work: newWork(i), left: map[ident.RaftGroupID]string{}, first: i.NextRaftGroup,
+		known: map[ident.RaftGroupID]bool{},
 	}
 	topics := map[foundTopic][]Found{}
 	var order []foundTopic
 	for _, f := range found {
-		a.known[f.Group] = true
+		a.known[f.RaftGroup] = true
 		switch {
-		case i.Partition(f.Group) != nil:
+		case i.Partition(f.RaftGroup) != nil:
 			continue
-		case f.Group < i.NextGroup:
-			a.left[f.Group] = "its topic was deleted before the metadata's snapshot"
+		case f.RaftGroup < i.NextRaftGroup:
+			a.left[f.RaftGroup] = "its topic was deleted before the metadata's snapshot"
 			continue
 		case f.Kind == ident.KindOffsets:
 			f.Topic, f.TopicID = OffsetsTopic, TopicID{}
 		case f.Kind == ident.KindTxn:
 			f.Topic, f.TopicID = TxnTopic, TopicID{}
 		case f.Kind != ident.KindPartition:
-			a.left[f.Group] = fmt.Sprintf("its snapshot is of a group of the unknown kind %d", f.Kind)
+			a.left[f.RaftGroup] = fmt.Sprintf("its snapshot is of a group of the unknown kind %d", f.Kind)
 			continue
 		case f.TopicID.IsZero() || f.Topic == "":
-			a.left[f.Group] = "its snapshot does not say of which topic it is"
+			a.left[f.RaftGroup] = "its snapshot does not say of which topic it is"
 			continue
 		}
 		t := foundTopic{f.Kind, f.TopicID}
@@ -63,7 +64,7 @@ func (i *Image) WithFound(found []Found) (img *Image, left map[ident.GroupID]str
 	for _, t := range order {
 		if why := a.add(t, topics[t]); why != "" {
 			for _, f := range topics[t] {
-				a.left[f.Group] = why
+				a.left[f.RaftGroup] = why
 			}
 		}
 	}
@@ -72,19 +73,19 @@ func (i *Image) WithFound(found []Found) (img *Image, left map[ident.GroupID]str
 
 // foundTopic is a topic, or all coordinator shards of one kind. Those have no id.
 type foundTopic struct {
-	kind ident.GroupKind
+	kind ident.RaftGroupKind
 	id   TopicID
 }
 
 // adding is the state of WithFound.
 type adding struct {
 	work  *work
-	left  map[ident.GroupID]string
-	first ident.GroupID // the lowest id that the Image had not given
-	known map[ident.GroupID]bool
+	left  map[ident.RaftGroupID]string
+	first ident.RaftGroupID // the lowest id that the Image had not given
+	known map[ident.RaftGroupID]bool
 }
 
-// maxFound bounds the partitions that are added because of one snapshot.
+// maxFound bounds the partitions that are added because of one backup.
 const maxFound = 100_000
 
 // add puts the groups of one topic, or the coordinators of one kind, into the Image, or returns why it cannot.
@@ -124,10 +125,10 @@ func (a *adding) add(t foundTopic, fs []Found) string {
 	}
 	for k, g := range groups {
 		a.work.setPartition(&Partition{
-			Group: g, Kind: t.kind, Topic: last.Topic, TopicID: t.id, Partition: int32(have + k), Generation: 1,
+			RaftGroup: g, Kind: t.kind, Topic: last.Topic, TopicID: t.id, Partition: int32(have + k), Generation: 1,
 			CreatedAt: img.Index, Replicas: a.seats(k),
 		})
-		img.NextGroup = max(img.NextGroup, g+1)
+		img.NextRaftGroup = max(img.NextRaftGroup, g+1)
 	}
 	return ""
 }
@@ -146,14 +147,14 @@ func (a *adding) settings(configs map[string]string) map[string]string {
 
 // groups returns the group ids of partitions have to count-1. The ids of partitions that
 // were not found follow from the others, since ids are given in order of partition.
-func (a *adding) groups(fs []Found, have, count int) ([]ident.GroupID, string) {
-	out := make([]ident.GroupID, count-have)
+func (a *adding) groups(fs []Found, have, count int) ([]ident.RaftGroupID, string) {
+	out := make([]ident.RaftGroupID, count-have)
 	said := make([]bool, len(out))
 	for _, f := range fs {
 		if int(f.Partition) < have || out[int(f.Partition)-have] != 0 {
 			return nil, fmt.Sprintf("partition %d has two groups", f.Partition)
 		}
-		out[int(f.Partition)-have], said[int(f.Partition)-have] = f.Group, true
+		out[int(f.Partition)-have], said[int(f.Partition)-have] = f.RaftGroup, true
 	}
 	for k := len(out) - 2; k >= 0; k-- {
 		if out[k] == 0 && out[k+1] != 0 {
@@ -176,7 +177,7 @@ func (a *adding) groups(fs []Found, have, count int) ([]ident.GroupID, string) {
 func (a *adding) seats(turn int) []Replica {
 	brokers := a.work.img.Brokers()
 	n := min(3, len(brokers))
-	for p := range a.work.img.Groups() {
+	for p := range a.work.img.RaftGroups() {
 		if p.Kind != ident.KindMetadata {
 			n = max(n, min(len(p.ReplicaNodes()), len(brokers)))
 		}
@@ -184,7 +185,7 @@ func (a *adding) seats(turn int) []Replica {
 	var seats []Replica
 	for k := range n {
 		b := brokers[(turn+k)%len(brokers)]
-		seats = append(seats, Replica{ID: a.work.nextReplica(), Node: b.Node, Store: b.Store})
+		seats = append(seats, Replica{ID: a.work.nextReplica(), Node: b.Node, DirectoryID: b.DirectoryID})
 	}
 	return seats
 }

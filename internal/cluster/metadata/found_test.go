@@ -10,7 +10,7 @@ import (
 	"chronik/internal/base/ident"
 )
 
-// TestWithFound: groups that are younger than an Image are added from their snapshots;
+// TestWithFound: groups that are younger than an Image are added from their backups;
 // the others are left out, with a reason.
 func TestWithFound(t *testing.T) {
 	m := cluster(t, 3)
@@ -18,35 +18,35 @@ func TestWithFound(t *testing.T) {
 	gone := m.topic("gone", 1, 1)
 	m.must(&DeleteTopics{Topics: []TopicRef{{Name: "gone"}}})
 	img := m.img()
-	next := img.NextGroup
+	next := img.NextRaftGroup
 	whole := func() []Found {
 		return []Found{
-			// 0 and 1 have no snapshot
-			{Group: next + 2, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70), Partition: 2},
-			{Group: next + 3, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70), Partition: 3},
-			{Group: next + 4, Kind: ident.KindPartition, Topic: "old", TopicID: old.ID, Partition: 2}, // added later
-			{Group: next + 6, Kind: ident.KindOffsets, Partition: 1},
-			{Group: next + 8, Kind: ident.KindTxn, Partition: 1},
+			// 0 and 1 have no backup
+			{RaftGroup: next + 2, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70), Partition: 2},
+			{RaftGroup: next + 3, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70), Partition: 3},
+			{RaftGroup: next + 4, Kind: ident.KindPartition, Topic: "old", TopicID: old.ID, Partition: 2}, // newer
+			{RaftGroup: next + 6, Kind: ident.KindOffsets, Partition: 1},
+			{RaftGroup: next + 8, Kind: ident.KindTxn, Partition: 1},
 		}
 	}
 	for _, tc := range []struct {
 		name  string
 		found []Found
 		added []string
-		left  map[ident.GroupID]string
+		left  map[ident.RaftGroupID]string
 	}{
 		{"nothing", nil, nil, nil},
 		{
 			"known", []Found{{
-				Group: old.Partitions[0].Group, Kind: ident.KindPartition, Topic: "x",
+				RaftGroup: old.Partitions[0].RaftGroup, Kind: ident.KindPartition, Topic: "x",
 				TopicID: topicID(71),
 			}}, nil, nil,
 		},
 		{
 			"deleted", []Found{{
-				Group: gone.Partitions[0].Group, Kind: ident.KindPartition, Topic: "gone",
+				RaftGroup: gone.Partitions[0].RaftGroup, Kind: ident.KindPartition, Topic: "gone",
 				TopicID: gone.ID,
-			}}, nil, map[ident.GroupID]string{gone.Partitions[0].Group: "deleted"},
+			}}, nil, map[ident.RaftGroupID]string{gone.Partitions[0].RaftGroup: "deleted"},
 		},
 		{
 			"younger", whole(),
@@ -58,75 +58,75 @@ func TestWithFound(t *testing.T) {
 		},
 		{
 			"a name that is taken",
-			[]Found{{Group: next, Kind: ident.KindPartition, Topic: "old", TopicID: topicID(72)}},
+			[]Found{{RaftGroup: next, Kind: ident.KindPartition, Topic: "old", TopicID: topicID(72)}},
 			nil,
-			map[ident.GroupID]string{next: "another topic old"},
+			map[ident.RaftGroupID]string{next: "another topic old"},
 		},
 		{
 			"no id for the partition before",
-			[]Found{{Group: next, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70), Partition: 1}},
+			[]Found{{RaftGroup: next, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70), Partition: 1}},
 			nil,
-			map[ident.GroupID]string{next: "partition 0 has no snapshot"},
+			map[ident.RaftGroupID]string{next: "partition 0 has no snapshot"},
 		},
 		{
 			"the id before is another's",
 			[]Found{
-				{Group: next + 1, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70), Partition: 1},
-				{Group: next, Kind: ident.KindPartition, Topic: "other", TopicID: topicID(73)},
+				{RaftGroup: next + 1, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70), Partition: 1},
+				{RaftGroup: next, Kind: ident.KindPartition, Topic: "other", TopicID: topicID(73)},
 			},
 			[]string{"other-0"},
-			map[ident.GroupID]string{next + 1: "partition 0 has no snapshot"},
+			map[ident.RaftGroupID]string{next + 1: "partition 0 has no snapshot"},
 		},
 		{
 			"falling ids",
 			[]Found{
-				{Group: next + 1, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70)},
-				{Group: next, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70), Partition: 1},
+				{RaftGroup: next + 1, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70)},
+				{RaftGroup: next, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70), Partition: 1},
 			},
 			nil,
-			map[ident.GroupID]string{next: "partition 1", next + 1: "partition 1"},
+			map[ident.RaftGroupID]string{next: "partition 1", next + 1: "partition 1"},
 		},
 		{
 			"twice",
 			[]Found{
-				{Group: next, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70)},
-				{Group: next + 1, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70)},
+				{RaftGroup: next, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70)},
+				{RaftGroup: next + 1, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70)},
 			},
 			nil,
-			map[ident.GroupID]string{next: "two groups", next + 1: "two groups"},
+			map[ident.RaftGroupID]string{next: "two groups", next + 1: "two groups"},
 		},
 		{
 			"unknown kind",
-			[]Found{{Group: next, Kind: 9, Topic: "young", TopicID: topicID(70)}},
+			[]Found{{RaftGroup: next, Kind: 9, Topic: "young", TopicID: topicID(70)}},
 			nil,
-			map[ident.GroupID]string{next: "unknown kind 9"},
+			map[ident.RaftGroupID]string{next: "unknown kind 9"},
 		},
 		{
 			"no topic",
-			[]Found{{Group: next, Kind: ident.KindPartition}},
+			[]Found{{RaftGroup: next, Kind: ident.KindPartition}},
 			nil,
-			map[ident.GroupID]string{next: "of which topic"},
+			map[ident.RaftGroupID]string{next: "of which topic"},
 		},
 		{
 			"too many shards",
-			[]Found{{Group: next + 9, Kind: ident.KindOffsets, Partition: 2}},
+			[]Found{{RaftGroup: next + 9, Kind: ident.KindOffsets, Partition: 2}},
 			nil,
-			map[ident.GroupID]string{next + 9: "shard 2 of 2"},
+			map[ident.RaftGroupID]string{next + 9: "shard 2 of 2"},
 		},
 		{
 			"absurd partition",
 			[]Found{{
-				Group: 1 << 60, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70),
+				RaftGroup: 1 << 60, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70),
 				Partition: 1<<31 - 1,
 			}},
 			nil,
-			map[ident.GroupID]string{1 << 60: "partition 2147483647"},
+			map[ident.RaftGroupID]string{1 << 60: "partition 2147483647"},
 		},
 		{
 			"partition below those known",
-			[]Found{{Group: next, Kind: ident.KindPartition, Topic: "old", TopicID: old.ID, Partition: 1}},
+			[]Found{{RaftGroup: next, Kind: ident.KindPartition, Topic: "old", TopicID: old.ID, Partition: 1}},
 			nil,
-			map[ident.GroupID]string{next: "partition 1 of a topic that has 2"},
+			map[ident.RaftGroupID]string{next: "partition 1 of a topic that has 2"},
 		},
 	} {
 		got, left := img.WithFound(tc.found)
@@ -139,8 +139,8 @@ func TestWithFound(t *testing.T) {
 			t.Errorf("%s: left out %v", tc.name, slices.Collect(maps.Keys(left)))
 		}
 		var added []string
-		for p := range got.Groups() {
-			if img.Partition(p.Group) == nil {
+		for p := range got.RaftGroups() {
+			if img.Partition(p.RaftGroup) == nil {
 				added = append(added, p.Name())
 				if nodes := p.ReplicaNodes(); len(nodes) != 3 || nodes[0] == nodes[1] {
 					t.Errorf("%s: %s on nodes %v", tc.name, p.Name(), nodes)
@@ -153,13 +153,13 @@ func TestWithFound(t *testing.T) {
 			t.Errorf("%s: added %v, want %v", tc.name, added, tc.added)
 		}
 		// It is an Image like any other, also after a recovery.
-		rec := got.Recovered(Recovery{ClusterID: "new", Index: 99, Node: 7, Store: storeID(9)})
+		rec := got.Recovered(Recovery{ClusterID: "new", Index: 99, Node: 7, DirectoryID: dirID(9)})
 		if _, err := ReadImage(bytes.NewReader(encoded(t, rec))); err != nil {
 			t.Errorf("%s: %v", tc.name, err)
 		}
 	}
-	if got, _ := img.WithFound(whole()); got.Topic("young").Partitions[2].Group != next+2 ||
-		got.Topic("young").Partitions[0].Group != next || got.NextGroup != next+9 {
+	if got, _ := img.WithFound(whole()); got.Topic("young").Partitions[2].RaftGroup != next+2 ||
+		got.Topic("young").Partitions[0].RaftGroup != next || got.NextRaftGroup != next+9 {
 		t.Errorf("group ids: %+v", got.Topic("young"))
 	}
 }

@@ -18,10 +18,10 @@ func (*Genesis) Kind() string { return "genesis" }
 
 // GenesisMember is a node's metadata replica when the cluster is created.
 type GenesisMember struct {
-	Node    ident.NodeID    `json:"node"`
-	Store   ident.StoreID   `json:"store"`
-	Replica ident.ReplicaID `json:"replica"`
-	Learner bool            `json:"learner,omitempty"`
+	Node        ident.NodeID      `json:"node"`
+	DirectoryID ident.DirectoryID `json:"store"`
+	Replica     ident.ReplicaID   `json:"replica"`
+	Learner     bool              `json:"learner,omitempty"`
 }
 
 // GenesisResult answers Genesis.
@@ -37,16 +37,17 @@ func (w *work) genesis(c *Genesis) (*GenesisResult, *Error) {
 		return nil, ErrBadCommand.with("genesis: cluster id, members and 1 to %d coordinators are needed",
 			maxCoordinators)
 	}
-	p := &Partition{Group: ident.MetaGroup, Kind: ident.KindMetadata, Topic: MetaTopic, Generation: 1}
+	p := &Partition{RaftGroup: ident.MetaRaftGroup, Kind: ident.KindMetadata, Topic: MetaTopic, Generation: 1}
 	next := ident.ReplicaID(1)
 	for _, m := range c.Members {
-		given := m.Node > 0 && m.Replica != 0 && !m.Store.IsZero()
+		given := m.Node > 0 && m.Replica != 0 && !m.DirectoryID.IsZero()
 		if !given || p.Replica(m.Replica) != nil || p.OnNode(m.Node) != nil {
 			return nil, ErrBadCommand.with("genesis: member on node %d: ids must be given and distinct", m.Node)
 		}
-		p.Replicas = append(p.Replicas, Replica{ID: m.Replica, Node: m.Node, Store: m.Store, Learner: m.Learner})
+		p.Replicas = append(p.Replicas,
+			Replica{ID: m.Replica, Node: m.Node, DirectoryID: m.DirectoryID, Learner: m.Learner})
 		if !m.Learner {
-			p.Founders = append(p.Founders, Founder{m.Replica, m.Node, m.Store})
+			p.Founders = append(p.Founders, Founder{m.Replica, m.Node, m.DirectoryID})
 		}
 		next = max(next, m.Replica+1)
 	}
@@ -57,7 +58,7 @@ func (w *work) genesis(c *Genesis) (*GenesisResult, *Error) {
 	w.img.CoordinatorCount = c.Coordinators
 	w.img.Level = c.Level
 	w.img.NextReplica = next
-	w.img.NextGroup = ident.MetaGroup + 1
+	w.img.NextRaftGroup = ident.MetaRaftGroup + 1
 	w.setPartition(p)
 	return &GenesisResult{ClusterID: c.ClusterID}, nil
 }

@@ -11,8 +11,8 @@ import (
 	"chronik/internal/raft/raftgroup"
 )
 
-func storeID(n int) ident.StoreID {
-	var s ident.StoreID
+func dirID(n int) ident.DirectoryID {
+	var s ident.DirectoryID
 	s[0], s[1], s[15] = byte(n>>8), byte(n), 1
 	return s
 }
@@ -27,26 +27,26 @@ func topicID(n int) TopicID {
 type meta struct {
 	t     testing.TB
 	sm    *StateMachine
-	store *Store
+	cache *Cache
 	index ident.Index
 }
 
 func newMeta(t testing.TB) *meta {
 	t.Helper()
-	store := NewStore()
-	sm, err := Open(store)(nil, "g1", nil, nil)
+	cache := NewCache()
+	sm, err := Open(cache)(nil, "g1", nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &meta{t: t, sm: sm.(*StateMachine), store: store}
+	return &meta{t: t, sm: sm.(*StateMachine), cache: cache}
 }
 
 // founders returns the first members of the metadata group on the given nodes. Replica ids start at 1 in order of node
 // id, and the lowest nodes vote.
-func founders(stores map[ident.NodeID]ident.StoreID) []GenesisMember {
-	ms := make([]GenesisMember, 0, len(stores))
-	for node, store := range stores {
-		ms = append(ms, GenesisMember{Node: node, Store: store})
+func founders(dirIDs map[ident.NodeID]ident.DirectoryID) []GenesisMember {
+	ms := make([]GenesisMember, 0, len(dirIDs))
+	for node, dirID := range dirIDs {
+		ms = append(ms, GenesisMember{Node: node, DirectoryID: dirID})
 	}
 	slices.SortFunc(ms, func(a, b GenesisMember) int { return cmp.Compare(a.Node, b.Node) })
 	for i := range ms {
@@ -56,28 +56,28 @@ func founders(stores map[ident.NodeID]ident.StoreID) []GenesisMember {
 	return ms
 }
 
-// cluster returns a metadata group with nodes 1 to n registered on stores 1 to n.
+// cluster returns a metadata group with nodes 1 to n registered on data directories 1 to n.
 func cluster(t testing.TB, n int) *meta {
 	t.Helper()
 	m := newMeta(t)
-	stores := map[ident.NodeID]ident.StoreID{}
+	dirIDs := map[ident.NodeID]ident.DirectoryID{}
 	for i := 1; i <= n; i++ {
-		stores[ident.NodeID(i)] = storeID(i)
+		dirIDs[ident.NodeID(i)] = dirID(i)
 	}
-	m.must(&Genesis{ClusterID: "c", Members: founders(stores), Coordinators: 2, Level: 1})
+	m.must(&Genesis{ClusterID: "c", Members: founders(dirIDs), Coordinators: 2, Level: 1})
 	for i := 1; i <= n; i++ {
 		m.must(registration(i, i, 0))
 	}
 	return m
 }
 
-// registration is of node on the store of that number, where prev is known.
-func registration(node, store, prev int) *RegisterBroker {
+// registration is of node on the data directory of that number, where prev is known.
+func registration(node, dir, prev int) *RegisterBroker {
 	c := &RegisterBroker{
-		Node: ident.NodeID(node), Store: storeID(store), KafkaHost: "h", KafkaPort: int32(9091 + node), RaftAddr: "r",
+		Node: ident.NodeID(node), DirectoryID: dirID(dir), KafkaHost: "h", KafkaPort: int32(9091 + node), RaftAddr: "r",
 	}
 	if prev != 0 {
-		c.Previous = storeID(prev)
+		c.Previous = dirID(prev)
 	}
 	return c
 }
@@ -127,7 +127,7 @@ func codeOf(err error) int16 {
 	return e.Code
 }
 
-func (m *meta) img() *Image { return m.store.Image() }
+func (m *meta) img() *Image { return m.cache.Image() }
 
 func encoded(t testing.TB, i *Image) []byte {
 	t.Helper()

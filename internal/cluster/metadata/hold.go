@@ -2,24 +2,26 @@ package metadata
 
 import "errors"
 
-// Rescue describes the restore or recovery that has made a cluster.
-type Rescue struct {
+// RestoreInfo describes the restore or recovery that has made a cluster.
+type RestoreInfo struct {
 	// From is the id of the old cluster.
 	From string `json:"from"`
-	// At is the date of the rescue, and BackupAt that of the restored state, in Unix milliseconds. BackupAt is 0 for a
-	// recovery from a disk.
+	// At is the date of the restore or recovery, and BackupAt that of the restored state, in Unix milliseconds.
+	// BackupAt is 0 for a recovery from a disk.
 	At       int64 `json:"at"`
 	BackupAt int64 `json:"backup_at,omitempty"`
 }
 
-// Hold keeps the records of a topic, and the offsets that groups have committed in it, after a rescue. They may be
-// older than their retention, and consumers have had no chance to read them. Only ReleaseTopics ends a hold.
+// Hold keeps the records of a topic, and the offsets that groups have committed in it, after a restore or recovery.
+// They may be older than their retention, and consumers have had no chance to read them. Only ReleaseTopics ends a
+// hold.
 //
-// Nothing else in the Image comes from the rescue. So release 0.6.0 can read it again when the last hold has ended.
+// Nothing else in the Image comes from the restore or recovery. So release 0.6.0 can read it again when the last hold
+// has ended.
 type Hold struct {
-	Rescue
-	// Configs are the settings of the topic at the rescue. A limit that an operator sets below them applies in spite of
-	// the hold.
+	RestoreInfo
+	// Configs are the settings of the topic at the restore or recovery. A limit that an operator sets below them
+	// applies in spite of the hold.
 	Configs map[string]string `json:"configs,omitempty"`
 }
 
@@ -32,37 +34,37 @@ func (h *Hold) check() error {
 }
 
 // WithHolds returns the Image with a new hold on each topic.
-func (i *Image) WithHolds(r Rescue) *Image {
+func (i *Image) WithHolds(r RestoreInfo) *Image {
 	w := newWork(i)
 	for t := range i.Topics() {
 		own := w.ownTopic(t)
-		own.Hold, own.Copy = &Hold{Rescue: r, Configs: t.Configs}, t.Copy.afterRescue()
+		own.Hold, own.Mirroring = &Hold{RestoreInfo: r, Configs: t.Configs}, t.Mirroring.afterRescue()
 	}
 	return w.done()
 }
 
-// heldMirrors returns the rescue of each mirror that has a held topic.
-func (i *Image) heldMirrors() map[string]Rescue {
-	all := map[string]Rescue{}
+// heldMirrors returns the restore or recovery of each mirror that has a held topic.
+func (i *Image) heldMirrors() map[string]RestoreInfo {
+	all := map[string]RestoreInfo{}
 	for _, t := range i.Held() {
-		if t.Copy != nil {
-			all[t.Copy.Mirror] = t.Hold.Rescue
+		if t.Mirroring != nil {
+			all[t.Mirroring.Mirror] = t.Hold.RestoreInfo
 		}
 	}
 	return all
 }
 
 // inheritHold holds a new topic of one of the heldMirrors. Otherwise a drill would write to its source.
-func (t *Topic) inheritHold(mirrors map[string]Rescue) {
-	if t.Copy == nil {
+func (t *Topic) inheritHold(mirrors map[string]RestoreInfo) {
+	if t.Mirroring == nil {
 		return
 	}
-	if r, held := mirrors[t.Copy.Mirror]; held {
-		t.Hold = &Hold{Rescue: r, Configs: t.Configs}
+	if r, held := mirrors[t.Mirroring.Mirror]; held {
+		t.Hold = &Hold{RestoreInfo: r, Configs: t.Configs}
 	}
 }
 
-// Held returns the topics that have a hold, in the order of their names. All holds are of the same rescue.
+// Held returns the topics that have a hold, in the order of their names. All holds are of the same restore or recovery.
 func (i *Image) Held() (held []*Topic) {
 	for t := range i.Topics() {
 		if t.Hold != nil {

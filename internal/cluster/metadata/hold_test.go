@@ -10,7 +10,7 @@ func TestReleaseLeavesNoTraceOfTheRescue(t *testing.T) {
 	m := cluster(t, 3)
 	first, second := m.placed("first", 1), m.placed("second", 2)
 	before := m.img()
-	img := before.WithHolds(Rescue{From: "old", At: 1})
+	img := before.WithHolds(RestoreInfo{From: "old", At: 1})
 	for k, p := range []*Partition{first, second} {
 		if len(img.Held()) != 2-k || img.version() != imageVersion {
 			t.Fatalf("version %d with the holds %v", img.version(), img.Held())

@@ -53,7 +53,7 @@ const (
 )
 
 // Image is the cluster's metadata at one applied index. It is immutable: a change makes a
-// new Image that shares the unchanged parts. Store.Image returns it without a lock.
+// new Image that shares the unchanged parts. Cache.Image returns it without a lock.
 //
 // Lookups return nil if there is no such item. Callers never modify a returned item.
 type Image struct {
@@ -82,8 +82,8 @@ type Image struct {
 	// Tiers describes the object store of tiered topics. Its slice never changes: a new one takes its place.
 	Tiers Tiers
 
-	// NextGroup is the lowest group id never given. Only rises.
-	NextGroup ident.GroupID
+	// NextRaftGroup is the lowest group id never given. Only rises.
+	NextRaftGroup ident.RaftGroupID
 	// NextReplica is the lowest replica id never given. Only rises.
 	NextReplica ident.ReplicaID
 	// NextProducerID is the first producer id not handed out, counted from the start of the ProducerRange. Only rises.
@@ -92,13 +92,13 @@ type Image struct {
 
 // Broker is a registered node.
 type Broker struct {
-	Node      ident.NodeID  `json:"node"`
-	Store     ident.StoreID `json:"store"`
-	KafkaHost string        `json:"kafka_host"`
-	KafkaPort int32         `json:"kafka_port"`
-	RaftAddr  string        `json:"raft_addr"`
-	AdminAddr string        `json:"admin_addr"`
-	Rack      string        `json:"rack,omitempty"` // "" = none
+	Node        ident.NodeID      `json:"node"`
+	DirectoryID ident.DirectoryID `json:"store"`
+	KafkaHost   string            `json:"kafka_host"`
+	KafkaPort   int32             `json:"kafka_port"`
+	RaftAddr    string            `json:"raft_addr"`
+	AdminAddr   string            `json:"admin_addr"`
+	Rack        string            `json:"rack,omitempty"` // "" = none
 	// Draining brokers get no new replicas.
 	Draining bool `json:"draining,omitempty"`
 	// RegisteredAt is the metadata index of the latest registration.
@@ -123,11 +123,12 @@ type Topic struct {
 	Partitions []*Partition
 	// Configs has the settings of the topic by Kafka's name, without defaults.
 	Configs map[string]string
-	// Copy is nil unless a mirror has created the topic. It never changes: a new one takes its place.
-	Copy *Copy
+	// Mirroring is nil unless a mirror has created the topic. It never changes: a new one takes its place.
+	Mirroring *Mirroring
 	// Origin is nil unless the topic was restored or cloned, and its segments are still being copied. It never changes.
 	Origin *Origin
-	// Hold is nil unless a rescue has brought the topic back, and no operator has released it. It never changes.
+	// Hold is nil unless a restore or recovery has brought the topic back, and no operator has released it. It never
+	// changes.
 	Hold *Hold
 	// CreatedAt is the metadata index that created the topic.
 	CreatedAt ident.Index
@@ -136,9 +137,9 @@ type Topic struct {
 // Partition is a Raft group: a topic partition, a coordinator shard or the
 // metadata group.
 type Partition struct {
-	Group ident.GroupID
+	RaftGroup ident.RaftGroupID
 	// Kind never changes. Only partitions of topics have a TopicID.
-	Kind      ident.GroupKind
+	Kind      ident.RaftGroupKind
 	Topic     string // topic name, OffsetsTopic, TxnTopic or MetaTopic
 	TopicID   TopicID
 	Partition int32
@@ -177,23 +178,23 @@ type Move struct {
 	Reason    string         `json:"reason,omitempty"`
 }
 
-// Founder is one of a group's first voters, with its node and store.
+// Founder is one of a group's first voters, with its node and data directory.
 type Founder struct {
-	Replica ident.ReplicaID `json:"id"`
-	Node    ident.NodeID    `json:"node"`
-	Store   ident.StoreID   `json:"store"`
+	Replica     ident.ReplicaID   `json:"id"`
+	Node        ident.NodeID      `json:"node"`
+	DirectoryID ident.DirectoryID `json:"store"`
 }
 
 // Replica is a replica of a partition as the metadata wants it.
 type Replica struct {
-	ID    ident.ReplicaID `json:"id"`
-	Node  ident.NodeID    `json:"node"`
-	Store ident.StoreID   `json:"store"`
+	ID          ident.ReplicaID   `json:"id"`
+	Node        ident.NodeID      `json:"node"`
+	DirectoryID ident.DirectoryID `json:"store"`
 	// Joining: a learner that becomes a voter in one joint change, which removes Replaces.
 	Joining bool `json:"joining,omitempty"`
 	// Replaces is the replica whose place this one takes; 0: it is an additional one.
 	Replaces ident.ReplicaID `json:"replaces,omitempty"`
-	// Lost: bound to a store that is gone or quarantined; counts in the quorum until replaced.
+	// Lost: bound to a data directory that is gone or quarantined; counts in the quorum until replaced.
 	Lost bool `json:"lost,omitempty"`
 	// Learner: stays a learner (metadata group on nodes beyond its voters).
 	Learner bool `json:"learner,omitempty"`
@@ -286,7 +287,7 @@ func (p *Partition) Name() string {
 
 // unknownKind is the violation of a Partition that was made without a kind.
 func unknownKind(p *Partition) invariant.Violation {
-	return invariant.Violation{What: fmt.Sprintf("group %d has the unknown kind %d", p.Group, p.Kind)}
+	return invariant.Violation{What: fmt.Sprintf("group %d has the unknown kind %d", p.RaftGroup, p.Kind)}
 }
 
 // clone returns a deep copy that may be modified.

@@ -46,5 +46,7 @@ func (b *Broker) KafkaAddr() string {
 }
 
 func (b *Broker) withoutAddresses() *Broker {
-	return &Broker{Node: b.Node, Store: b.Store, Rack: b.Rack, Draining: b.Draining, RegisteredAt: b.RegisteredAt}
+	return &Broker{
+		Node: b.Node, DirectoryID: b.DirectoryID, Rack: b.Rack, Draining: b.Draining, RegisteredAt: b.RegisteredAt,
+	}
 }

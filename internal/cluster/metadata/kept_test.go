@@ -108,12 +108,12 @@ func fullImage(t *testing.T) *Image {
 			{Type: ResourceBroker, Name: "3", Ops: []ConfigAlterOp{op(topicconfig.SendRate, OpSet, "5")}},
 		},
 	})
-	m.place(begun.Group, 2, 3, 4)
-	m.place(waits.Group, 2)
-	m.place(cancelled.Group, 3)
-	m.begin(begun.Group)
-	m.begin(cancelled.Group)
-	m.place(cancelled.Group)
+	m.place(begun.RaftGroup, 2, 3, 4)
+	m.place(waits.RaftGroup, 2)
+	m.place(cancelled.RaftGroup, 3)
+	m.begin(begun.RaftGroup)
+	m.begin(cancelled.RaftGroup)
+	m.place(cancelled.RaftGroup)
 	m.superuser("admin")
 	m.must(&AlterUsers{
 		Users: []UserChange{{Name: "CN=a,OU=ä\"<b>", Set: map[string]Verifier{"SCRAM-SHA-512": verifier(64)}}}, At: 7,
@@ -136,13 +136,13 @@ func fullImage(t *testing.T) *Image {
 		MaxRate:     11,
 		GroupWaitMs: 12, Forward: true,
 	}})
-	if err := m.copy("orders", 0); err != nil {
+	if err := m.mirrored("orders", 0); err != nil {
 		t.Fatal(err)
 	}
-	full := m.change("orders", Switching)
-	c := &full.Topics[0].Copy
+	full := m.change("orders", CuttingOver)
+	c := &full.Topics[0].Mirroring
 	c.SourceID, c.Stopped, c.Ends = topicID(13), Stop{"refused", "a text"}, []int64{14, 15}
-	c.Complete, c.InStepAt, c.Promotion = true, 16, Promotion{17, "a failure", true, true}
+	c.Complete, c.CaughtUpAt, c.Promotion = true, 16, Promotion{17, "a failure", true, true}
 	m.must(full)
 	m.configure("billing \"ä\"", op("share.auto.offset.reset", OpSet, "earliest"), op("of.a.later.release", OpSet, "1"))
 	m.must(&SetObjectStore{ID: "store-1"})
@@ -151,5 +151,5 @@ func fullImage(t *testing.T) *Image {
 	}
 	img := *m.img()
 	img.Tiers.Ancestors = []string{"second", "first"}
-	return img.WithHolds(Rescue{From: "second", At: 20, BackupAt: 19})
+	return img.WithHolds(RestoreInfo{From: "second", At: 20, BackupAt: 19})
 }

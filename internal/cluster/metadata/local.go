@@ -11,7 +11,7 @@ import (
 // Local is a replica that has a creation record in this node's raftlog.
 type Local struct {
 	Replica   ident.ReplicaID
-	Group     ident.GroupID
+	RaftGroup ident.RaftGroupID
 	CreatedAt ident.Index
 	// Unopened: there is only the creation record, because the replica could not be opened when it was created.
 	Unopened bool
@@ -38,26 +38,26 @@ type LocalPlan struct {
 	Retired []Local
 }
 
-// CreateLocal compares the replicas that img names on (node, store) with those
+// CreateLocal compares the replicas that img names on (node, data directory) with those
 // that exist there. createdUpTo is the highest CreatedAt of all creations that were ever
-// durable on this store, including removed replicas. A missing replica that was named
+// durable on this data directory, including removed replicas. A missing replica that was named
 // before it was lost; one that was named at or after it must still be created.
 //
 // The Image must have caught up with the cluster at least once since the start: an old one
 // can name replicas that were retired and removed here.
 func CreateLocal(
-	img *Image, node ident.NodeID, store ident.StoreID, locals iter.Seq[Local], createdUpTo ident.Index,
+	img *Image, node ident.NodeID, dirID ident.DirectoryID, locals iter.Seq[Local], createdUpTo ident.Index,
 ) LocalPlan {
 	var plan LocalPlan
 	have := map[ident.ReplicaID]Local{}
 	for l := range locals {
 		have[l.Replica] = l
 		createdUpTo = max(createdUpTo, l.CreatedAt)
-		if img.Retired(l.Group, l.Replica) {
+		if img.Retired(l.RaftGroup, l.Replica) {
 			plan.Retired = append(plan.Retired, l)
 		}
 	}
-	for p, r := range img.ReplicasOn(node, store) {
+	for p, r := range img.ReplicasOn(node, dirID) {
 		w := Wanted{Partition: p, Replica: r, Founder: p.Founder(r.ID)}
 		l, made := have[r.ID]
 		switch {

@@ -18,16 +18,16 @@ func MetaVoters(n int) int {
 	return n
 }
 
-// ensureMetaReplica returns the replica of the metadata group on b's store. If there is
+// ensureMetaReplica returns the replica of the metadata group on b's data directory. If there is
 // none, it adds a learner.
 func (w *work) ensureMetaReplica(b *Broker) Replica {
 	for _, r := range w.img.Meta.Replicas {
-		if r.Node == b.Node && r.Store == b.Store && !r.Lost {
+		if r.Node == b.Node && r.DirectoryID == b.DirectoryID && !r.Lost {
 			return r
 		}
 	}
 	p := w.img.Meta.clone()
-	r := Replica{ID: w.nextReplica(), Node: b.Node, Store: b.Store, Learner: true, CreatedAt: w.img.Index}
+	r := Replica{ID: w.nextReplica(), Node: b.Node, DirectoryID: b.DirectoryID, Learner: true, CreatedAt: w.img.Index}
 	p.Replicas = append(p.Replicas, r)
 	p.Generation++
 	w.setPartition(p)

@@ -63,35 +63,36 @@ func matches(pattern, name string) bool {
 // SourceSetting is the read-only setting with which clients see the Via of a topic that is still copied.
 const SourceSetting = "mirror.source"
 
-// CopyState is the wanted state of a mirror's topic. The log of each partition has the real one.
-type CopyState string
+// MirrorState is the wanted state of a mirror's topic. The log of each partition has the real one.
+type MirrorState string
 
 // The states of a mirror's topic.
 const (
-	Following  CopyState = "following"   // the leaders copy
-	Paused     CopyState = "paused"      // they do not
-	Promoting  CopyState = "promoting"   // they copy, and writes wait. The topic may return to Following
-	Switching  CopyState = "switching"   // each leader copies the rest and ends its mirror. There is no way back
-	Promoted   CopyState = "promoted"    // all have done that
-	FailedOver CopyState = "failed over" // each leader ends its mirror without the source
+	Following   MirrorState = "following"   // the leaders copy
+	Paused      MirrorState = "paused"      // they do not
+	Promoting   MirrorState = "promoting"   // they copy, and writes wait. The topic may return to Following
+	CuttingOver MirrorState = "switching"   // each leader copies the rest and ends its mirror. There is no way back
+	Promoted    MirrorState = "promoted"    // all have done that
+	FailedOver  MirrorState = "failed over" // each leader ends its mirror without the source
 )
 
-// Copy describes a topic that a mirror has created.
-type Copy struct {
+// Mirroring describes a topic that a mirror has created.
+type Mirroring struct {
 	Mirror string `json:"mirror"`
 	// SourceID is the id of the source's topic; zero if the source has no topic ids.
 	SourceID TopicID `json:"source_id,omitzero"`
 	// Via has the ids of the clusters through which the records come, the source last.
-	Via   []string  `json:"via"`
-	State CopyState `json:"state"`
+	Via   []string    `json:"via"`
+	State MirrorState `json:"state"`
 	// Stopped is set if the copy cannot go on without an operator.
 	Stopped Stop `json:"stopped,omitzero"`
-	// Complete: all partitions have been in step. InStepAt is a date at which they were, or that of the creation, ms.
-	Complete bool  `json:"complete,omitempty"`
-	InStepAt int64 `json:"in_step_at"`
+	// Complete: all partitions have been caught up. CaughtUpAt is a date at which they were, or that of the creation,
+	// ms.
+	Complete   bool  `json:"complete,omitempty"`
+	CaughtUpAt int64 `json:"in_step_at"`
 	// Promotion has the wishes of the last 'mirror promote'.
 	Promotion Promotion `json:"promotion,omitzero"`
-	// Ends has, for each partition, the offset after the source's records. It is empty until all have switched.
+	// Ends has, for each partition, the offset after the source's records. It is empty until all have cut over.
 	Ends []int64 `json:"ends,omitempty"`
 	// ChangedAt is the metadata index of the last change.
 	ChangedAt ident.Index `json:"changed_at,omitempty"`
@@ -103,23 +104,23 @@ type Stop struct {
 	Text   string `json:"text"`
 }
 
-// Promotion describes how a topic shall switch.
+// Promotion describes how a topic shall cut over.
 type Promotion struct {
 	// Until is the date at which a topic that still is Promoting returns to Following, ms. Failure is the reason then.
 	Until   int64  `json:"until"`
 	Failure string `json:"failure,omitempty"`
-	// AbortOpen: open transactions of the source do not delay the switch.
+	// AbortOpen: open transactions of the source do not delay the cutover.
 	AbortOpen bool `json:"abort_open,omitempty"`
-	// CloseSource: the source's topic shall refuse writes after the switch. It is cleared when it does.
+	// CloseSource: the source's topic shall refuse writes after the cutover. It is cleared when it does.
 	CloseSource bool `json:"close_source,omitempty"`
 }
 
 // Live reports whether the source still owns the topic, or some of its partitions. c may be nil.
-func (c *Copy) Live() bool { return c != nil && c.State != Promoted && c.State != FailedOver }
+func (c *Mirroring) Live() bool { return c != nil && c.State != Promoted && c.State != FailedOver }
 
-// afterRescue returns the Copy for a restored cluster, which may be a drill beside the running one. It has no promotion
-// that still waits, and no wish to close the source. c may be nil.
-func (c *Copy) afterRescue() *Copy {
+// afterRescue returns the Mirroring for a restored cluster, which may be a drill beside the running one. It has no
+// promotion that still waits, and no wish to close the source. c may be nil.
+func (c *Mirroring) afterRescue() *Mirroring {
 	if c == nil || c.State != Promoting && !c.Promotion.CloseSource {
 		return c
 	}
@@ -132,12 +133,12 @@ func (c *Copy) afterRescue() *Copy {
 	return &after
 }
 
-// Revision returns the metadata index of the topic's creation, or of the last change of its Copy.
+// Revision returns the metadata index of the topic's creation, or of the last change of its Mirroring.
 func (t *Topic) Revision() ident.Index {
-	if t.Copy == nil {
+	if t.Mirroring == nil {
 		return t.CreatedAt
 	}
-	return t.Copy.ChangedAt
+	return t.Mirroring.ChangedAt
 }
 
 // Mirror returns the mirror of that name, or nil.
@@ -146,11 +147,11 @@ func (i *Image) Mirror(name string) *Mirror { return i.tree.mirrors.get(name) }
 // Mirrors returns all mirrors by name.
 func (i *Image) Mirrors() []*Mirror { return i.tree.mirrors.m.Values() }
 
-// Copies returns the topics of a mirror by name.
-func (i *Image) Copies(mirror string) []*Topic {
+// MirroredTopics returns the topics of a mirror by name.
+func (i *Image) MirroredTopics(mirror string) []*Topic {
 	var all []*Topic
 	for t := range i.Topics() {
-		if t.Copy != nil && t.Copy.Mirror == mirror {
+		if t.Mirroring != nil && t.Mirroring.Mirror == mirror {
 			all = append(all, t)
 		}
 	}
@@ -220,25 +221,25 @@ func (w *work) deleteMirror(c *DeleteMirror) *Error {
 	if _, ok := w.img.tree.mirrors.m.Delete(c.Name); !ok {
 		return ErrUnknownMirror.with("mirror %s does not exist", c.Name)
 	}
-	for _, t := range w.img.Copies(c.Name) {
-		w.ownTopic(t).Copy = nil
+	for _, t := range w.img.MirroredTopics(c.Name) {
+		w.ownTopic(t).Mirroring = nil
 	}
 	return nil
 }
 
 // MirrorTopics changes topics of mirrors: all of them, or none. No result.
 type MirrorTopics struct {
-	Topics []CopyChange `json:"topics"`
+	Topics []MirroringChange `json:"topics"`
 }
 
 // Kind implements Command.
 func (*MirrorTopics) Kind() string { return "mirror_topics" }
 
-// CopyChange has the next Copy and the next settings of a topic. The ChangedAt of Copy must be that of the stored one.
-// So the proposer decides which changes are possible.
-type CopyChange struct {
-	Name string `json:"name"`
-	Copy Copy   `json:"copy"`
+// MirroringChange has the next Mirroring and the next settings of a topic. The ChangedAt of Mirroring must be that of
+// the stored one. So the proposer decides which changes are possible.
+type MirroringChange struct {
+	Name      string    `json:"name"`
+	Mirroring Mirroring `json:"copy"`
 	// Configs replace the settings of the topic, except its OwnSettings. nil: they stay.
 	Configs map[string]string `json:"configs,omitzero"`
 }
@@ -247,7 +248,8 @@ func (w *work) mirrorTopics(c *MirrorTopics) *Error {
 	for i := range c.Topics {
 		ch := &c.Topics[i]
 		t := w.img.Topic(ch.Name)
-		if t == nil || t.Copy == nil || t.Copy.ChangedAt != ch.Copy.ChangedAt || t.Copy.Mirror != ch.Copy.Mirror {
+		if t == nil || t.Mirroring == nil || t.Mirroring.ChangedAt != ch.Mirroring.ChangedAt ||
+			t.Mirroring.Mirror != ch.Mirroring.Mirror {
 			return ErrStaleGeneration.with("topic %s has changed meanwhile", ch.Name)
 		}
 		if err := checkTopicConfigs(ch.Configs); err != nil {
@@ -256,8 +258,8 @@ func (w *work) mirrorTopics(c *MirrorTopics) *Error {
 	}
 	for _, ch := range c.Topics {
 		t := w.ownTopic(w.img.Topic(ch.Name))
-		ch.Copy.ChangedAt = w.img.Index
-		t.Copy = &ch.Copy
+		ch.Mirroring.ChangedAt = w.img.Index
+		t.Mirroring = &ch.Mirroring
 		if ch.Configs != nil {
 			t.Configs = withOwn(ch.Configs, t.Configs, OwnSettings)
 		}
@@ -291,23 +293,23 @@ func (t *Topic) SameSettings(settings map[string]string) bool {
 func (t *Topic) Mirrored() error { return asError(t.mirrored()) }
 
 func (t *Topic) mirrored() *Error {
-	if !t.Copy.Live() {
+	if !t.Mirroring.Live() {
 		return nil
 	}
 	if t.Hold != nil {
 		return ErrMirrored.with("%s is a mirror of %s; write there. It was restored, so no write is forwarded before "+
-			"'chronik cluster release'", t.Name, t.Copy.Mirror)
+			"'chronik cluster release'", t.Name, t.Mirroring.Mirror)
 	}
-	return ErrMirrored.with("%s is a mirror of %s; write there", t.Name, t.Copy.Mirror)
+	return ErrMirrored.with("%s is a mirror of %s; write there", t.Name, t.Mirroring.Mirror)
 }
 
-// checkCopy returns why a mirror cannot create a topic. old is the topic that the new one replaces, or nil.
-func (w *work) checkCopy(n *NewTopic) (old *Topic, err *Error) {
-	if n.Copy == nil {
+// checkMirroring returns why a mirror cannot create a topic. old is the topic that the new one replaces, or nil.
+func (w *work) checkMirroring(n *NewTopic) (old *Topic, err *Error) {
+	if n.Mirroring == nil {
 		return nil, nil
 	}
-	if w.img.Mirror(n.Copy.Mirror) == nil {
-		return nil, ErrUnknownMirror.with("mirror %s does not exist", n.Copy.Mirror)
+	if w.img.Mirror(n.Mirroring.Mirror) == nil {
+		return nil, ErrUnknownMirror.with("mirror %s does not exist", n.Mirroring.Mirror)
 	}
 	if n.Replaces == 0 {
 		return nil, nil
@@ -320,8 +322,8 @@ func (w *work) checkCopy(n *NewTopic) (old *Topic, err *Error) {
 
 // exclude keeps the mirror of a deleted topic from copying it again.
 func (w *work) exclude(t *Topic) {
-	if t.Copy != nil {
-		m := *w.img.Mirror(t.Copy.Mirror)
+	if t.Mirroring != nil {
+		m := *w.img.Mirror(t.Mirroring.Mirror)
 		m.Exclude = append(slices.Clip(m.Exclude), t.Name)
 		w.setMirror(m)
 	}

@@ -15,32 +15,32 @@ import (
 	"chronik/internal/cluster/topicconfig"
 )
 
-const firstTermOfCopies = 1_000_007
+const firstTermOfMirrors = 1_000_007
 
 // mirrored returns a cluster with the mirror "old" and its topic "orders".
 func mirrored(t *testing.T) *meta {
 	m := cluster(t, 3)
 	m.must(&PutMirror{Mirror{Name: "old", From: []string{"a:1"}, Cluster: "source", Topics: []string{"*"}}})
-	if err := m.copy("orders", 0); err != nil {
+	if err := m.mirrored("orders", 0); err != nil {
 		t.Fatal(err)
 	}
 	return m
 }
 
-// copy creates a topic of the mirror "old". It replaces the one with this revision.
-func (m *meta) copy(name string, replaces int) *Error {
+// mirrored creates a topic of the mirror "old". It replaces the one with this revision.
+func (m *meta) mirrored(name string, replaces int) *Error {
 	return m.must(&CreateTopics{Topics: []NewTopic{{
-		Name: name, ID: topicID(900 + len(name)), Partitions: 2, ReplicationFactor: 3, FirstTerm: firstTermOfCopies,
+		Name: name, ID: topicID(900 + len(name)), Partitions: 2, ReplicationFactor: 3, FirstTerm: firstTermOfMirrors,
 		Configs: map[string]string{"retention.ms": "5"}, Replaces: ident.Index(replaces),
-		Copy: &Copy{Mirror: "old", Via: []string{"source"}, State: Following},
+		Mirroring: &Mirroring{Mirror: "old", Via: []string{"source"}, State: Following},
 	}}}).(*CreateTopicsResult).Topics[0].Err
 }
 
 // change returns the command that gives a topic another state.
-func (m *meta) change(name string, state CopyState) *MirrorTopics {
-	c := *m.img().Topic(name).Copy
+func (m *meta) change(name string, state MirrorState) *MirrorTopics {
+	c := *m.img().Topic(name).Mirroring
 	c.State = state
-	return &MirrorTopics{Topics: []CopyChange{{Name: name, Copy: c}}}
+	return &MirrorTopics{Topics: []MirroringChange{{Name: name, Mirroring: c}}}
 }
 
 func TestPatterns(t *testing.T) {
@@ -98,17 +98,17 @@ func TestThrottlesOfAMirrorStay(t *testing.T) {
 
 func TestOldDecisionsAboutMirrorsChangeNothing(t *testing.T) {
 	m := mirrored(t)
-	if err := m.copy("carts", 0); err != nil {
+	if err := m.mirrored("carts", 0); err != nil {
 		t.Fatal(err)
 	}
 	seen, mirror := m.img().Topic("orders").Revision(), *m.img().Mirror("old")
 	both := &MirrorTopics{Topics: slices.Concat(m.change("carts", Paused).Topics, m.change("orders", Paused).Topics)}
-	m.must(m.change("orders", Switching))
+	m.must(m.change("orders", CuttingOver))
 	m.must(&PutMirror{mirror})
 	grow := &CreatePartitions{Topics: []MorePartitions{{Name: "orders", Count: 3, FirstTerm: 5, Revision: seen}}}
 	for what, err := range map[string]error{
 		"states":     m.do(both).Err,
-		"recopy":     asError(m.copy("orders", int(seen))),
+		"recopy":     asError(m.mirrored("orders", int(seen))),
 		"partitions": asError(m.must(grow).(*CreatePartitionsResult).Topics[0].Err),
 		"mirror":     m.do(&PutMirror{mirror}).Err,
 	} {
@@ -116,37 +116,37 @@ func TestOldDecisionsAboutMirrorsChangeNothing(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if state := m.img().Topic("carts").Copy.State; state != Following {
+	if state := m.img().Topic("carts").Mirroring.State; state != Following {
 		t.Errorf("a part of the refused command has made carts %s", state)
 	}
 }
 
-func TestCopyReplacesATopic(t *testing.T) {
+func TestMirroredTopicReplacesATopic(t *testing.T) {
 	m := mirrored(t)
 	before := m.img()
-	if err := m.copy("orders", 0); !errors.Is(asError(err), ErrTopicExists) {
+	if err := m.mirrored("orders", 0); !errors.Is(asError(err), ErrTopicExists) {
 		t.Fatalf("without the revision: %v", err)
 	}
 	old := before.Topic("orders")
-	if err := m.copy("orders", int(old.Revision())); err != nil {
+	if err := m.mirrored("orders", int(old.Revision())); err != nil {
 		t.Fatal(err)
 	}
 	now, gone := m.img().Topic("orders"), old.Partitions[0]
-	if now.ID != old.ID || !m.img().Retired(gone.Group, gone.Replicas[0].ID) {
-		t.Errorf("the topic has the id %s and the group %d", now.ID, now.Partitions[0].Group)
+	if now.ID != old.ID || !m.img().Retired(gone.RaftGroup, gone.Replicas[0].ID) {
+		t.Errorf("the topic has the id %s and the group %d", now.ID, now.Partitions[0].RaftGroup)
 	}
 	if names := DeletedTopics(before, m.img()); len(names) > 0 {
 		t.Errorf("the consumer groups would lose their offsets of %v", names)
 	}
 	p := now.Partitions[1]
 	founder := Wanted{Partition: p, Replica: p.Replicas[0], Founder: true}
-	if term := founder.Spec().FirstTerm; term != firstTermOfCopies {
+	if term := founder.Spec().FirstTerm; term != firstTermOfMirrors {
 		t.Errorf("a founder begins in term %d", term) // rule M2
 	}
 
 	m.must(m.change("orders", FailedOver))
 	before = m.img()
-	if err := m.copy("orders", int(before.Topic("orders").Revision())); err != nil {
+	if err := m.mirrored("orders", int(before.Topic("orders").Revision())); err != nil {
 		t.Fatal(err)
 	}
 	if names := DeletedTopics(before, m.img()); len(names) != 1 {
@@ -159,10 +159,10 @@ func TestTopicsOutliveTheirMirror(t *testing.T) {
 	m := mirrored(t)
 	m.must(&DeleteMirror{Name: "old"})
 	b := encoded(t, m.img())
-	if m.img().Topic("orders").Copy != nil || !bytes.Contains(b, []byte(`"version":5`)) {
+	if m.img().Topic("orders").Mirroring != nil || !bytes.Contains(b, []byte(`"version":5`)) {
 		t.Errorf("the Image is\n%s", b)
 	}
-	if err := m.copy("carts", 0); !errors.Is(asError(err), ErrUnknownMirror) {
+	if err := m.mirrored("carts", 0); !errors.Is(asError(err), ErrUnknownMirror) {
 		t.Errorf("a topic of the deleted mirror: %v", err)
 	}
 	m.must(&DeleteTopics{Topics: []TopicRef{{Name: "orders"}}})

@@ -94,7 +94,7 @@ func sameNodes(a, b []ident.NodeID) bool {
 // refused and the next accepted. If only the order differs, it changes at once. Otherwise the assignment is stored as
 // the group's Move. Result: *AssignReplicasResult.
 type AssignReplicas struct {
-	Groups []NewAssignment `json:"groups"`
+	RaftGroups []NewAssignment `json:"groups"`
 }
 
 // Kind implements Command.
@@ -102,7 +102,7 @@ func (*AssignReplicas) Kind() string { return "assign_replicas" }
 
 // NewAssignment is the wanted assignment of one group.
 type NewAssignment struct {
-	Group ident.GroupID `json:"group"`
+	RaftGroup ident.RaftGroupID `json:"group"`
 	// Generation, if it is not 0, is the group's in the Image of the planner. If it has changed: ErrStaleGeneration.
 	Generation uint64 `json:"generation,omitempty"`
 	// Nodes are the nodes of the voters, the preferred leader first. Empty: the group's move is cancelled.
@@ -116,18 +116,18 @@ type AssignReplicasResult struct {
 }
 
 func (w *work) assignReplicas(c *AssignReplicas) *AssignReplicasResult {
-	res := &AssignReplicasResult{Errors: make([]*Error, len(c.Groups))}
-	for i := range c.Groups {
-		res.Errors[i] = w.assign(&c.Groups[i])
+	res := &AssignReplicasResult{Errors: make([]*Error, len(c.RaftGroups))}
+	for i := range c.RaftGroups {
+		res.Errors[i] = w.assign(&c.RaftGroups[i])
 	}
 	return res
 }
 
 func (w *work) assign(a *NewAssignment) *Error {
-	old := w.img.Partition(a.Group)
+	old := w.img.Partition(a.RaftGroup)
 	switch {
 	case old == nil:
-		return ErrUnknownGroup.with("group %d", a.Group)
+		return ErrUnknownRaftGroup.with("group %d", a.RaftGroup)
 	case old.Kind == ident.KindMetadata:
 		return ErrInvalidRequest.with("the replicas of %s follow from the nodes of the cluster and cannot be assigned",
 			MetaTopic)
@@ -224,7 +224,7 @@ func (p *Partition) adoptReplacement() (bool, *Error) {
 // BeginMoves names the new replicas of stored moves. The leader of the metadata group decides when, so that only a few
 // replicas move at once. Groups without a move that waits are skipped. Result: nil.
 type BeginMoves struct {
-	Groups []ident.GroupID `json:"groups"`
+	RaftGroups []ident.RaftGroupID `json:"groups"`
 }
 
 // Kind implements Command.
@@ -232,7 +232,7 @@ func (*BeginMoves) Kind() string { return "begin_moves" }
 
 // beginMoves names the new replicas of stored moves.
 func (w *work) beginMoves(c *BeginMoves) *Error {
-	for _, g := range c.Groups {
+	for _, g := range c.RaftGroups {
 		if p := w.img.Partition(g); p != nil && p.Move != nil && !p.Move.Begun {
 			w.beginMove(p.clone())
 		}
@@ -250,7 +250,8 @@ func (w *work) beginMove(p *Partition) {
 	for _, n := range move.Nodes {
 		if p.OnNode(n) == nil {
 			p.Replicas = append(p.Replicas, Replica{
-				ID: w.nextReplica(), Node: n, Store: w.img.Broker(n).Store, Joining: true, CreatedAt: w.img.Index,
+				ID: w.nextReplica(), Node: n, DirectoryID: w.img.Broker(n).DirectoryID, Joining: true,
+				CreatedAt: w.img.Index,
 			})
 		}
 	}
@@ -305,7 +306,7 @@ func (w *work) undoMove(p *Partition, c *ReportMembership) {
 	p.Move = nil
 	for _, r := range slices.Clone(p.Replicas) {
 		if r.Voter() && (r.Lost || !slices.Contains(c.Voters, r.ID)) && p.Successor(r.ID) == nil {
-			w.markLost(p, r.ID, r.Node, w.img.StoreOf(r.Node))
+			w.markLost(p, r.ID, r.Node, w.img.DirectoryIDOf(r.Node))
 		}
 	}
 }

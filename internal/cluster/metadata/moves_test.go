@@ -31,16 +31,16 @@ func (m *meta) placed(name string, ns ...int) *Partition {
 }
 
 // assign submits one assignment and returns its error.
-func (m *meta) assign(g ident.GroupID, ns ...int) *Error {
+func (m *meta) assign(g ident.RaftGroupID, ns ...int) *Error {
 	m.t.Helper()
-	return m.must(&AssignReplicas{Groups: []NewAssignment{{
-		Group: g,
-		Nodes: nodes(ns...),
+	return m.must(&AssignReplicas{RaftGroups: []NewAssignment{{
+		RaftGroup: g,
+		Nodes:     nodes(ns...),
 	}}}).(*AssignReplicasResult).Errors[0]
 }
 
 // place submits an assignment that must be accepted.
-func (m *meta) place(g ident.GroupID, ns ...int) {
+func (m *meta) place(g ident.RaftGroupID, ns ...int) {
 	m.t.Helper()
 	if err := m.assign(g, ns...); err != nil {
 		m.t.Fatal(err)
@@ -48,9 +48,9 @@ func (m *meta) place(g ident.GroupID, ns ...int) {
 }
 
 // begin begins the group's move.
-func (m *meta) begin(g ident.GroupID) *Partition {
+func (m *meta) begin(g ident.RaftGroupID) *Partition {
 	m.t.Helper()
-	m.must(&BeginMoves{Groups: []ident.GroupID{g}})
+	m.must(&BeginMoves{RaftGroups: []ident.RaftGroupID{g}})
 	return m.img().Partition(g)
 }
 
@@ -77,20 +77,22 @@ func TestAssignRefusesWithTheReason(t *testing.T) {
 		a    NewAssignment
 		want *Error
 	}{
-		"unknown group":      {NewAssignment{Group: 999, Nodes: nodes(1)}, ErrUnknownGroup},
-		"the metadata group": {NewAssignment{Group: ident.MetaGroup, Nodes: nodes(1)}, ErrInvalidRequest},
-		"unknown node":       {NewAssignment{Group: p.Group, Nodes: nodes(1, 2, 9)}, ErrInvalidAssignment},
-		"named twice":        {NewAssignment{Group: p.Group, Nodes: nodes(1, 2, 1)}, ErrInvalidAssignment},
-		"a drained node":     {NewAssignment{Group: p.Group, Nodes: nodes(1, 2, 5)}, ErrInvalidAssignment},
-		"an old plan":        {NewAssignment{Group: p.Group, Generation: 7, Nodes: nodes(1, 2, 4)}, ErrStaleGeneration},
-		"nothing to cancel":  {NewAssignment{Group: p.Group}, ErrNoMove},
+		"unknown group":      {NewAssignment{RaftGroup: 999, Nodes: nodes(1)}, ErrUnknownRaftGroup},
+		"the metadata group": {NewAssignment{RaftGroup: ident.MetaRaftGroup, Nodes: nodes(1)}, ErrInvalidRequest},
+		"unknown node":       {NewAssignment{RaftGroup: p.RaftGroup, Nodes: nodes(1, 2, 9)}, ErrInvalidAssignment},
+		"named twice":        {NewAssignment{RaftGroup: p.RaftGroup, Nodes: nodes(1, 2, 1)}, ErrInvalidAssignment},
+		"a drained node":     {NewAssignment{RaftGroup: p.RaftGroup, Nodes: nodes(1, 2, 5)}, ErrInvalidAssignment},
+		"an old plan": {
+			NewAssignment{RaftGroup: p.RaftGroup, Generation: 7, Nodes: nodes(1, 2, 4)}, ErrStaleGeneration,
+		},
+		"nothing to cancel": {NewAssignment{RaftGroup: p.RaftGroup}, ErrNoMove},
 	} {
-		res := m.must(&AssignReplicas{Groups: []NewAssignment{tc.a}}).(*AssignReplicasResult)
+		res := m.must(&AssignReplicas{RaftGroups: []NewAssignment{tc.a}}).(*AssignReplicasResult)
 		if err := res.Errors[0]; err == nil || !errors.Is(err, tc.want) || err.Message == "" {
 			t.Errorf("%s: %v, want %v", name, err, tc.want)
 		}
 	}
-	if m.img().Partition(p.Group) != p {
+	if m.img().Partition(p.RaftGroup) != p {
 		t.Error("a refused assignment changed the group")
 	}
 }
@@ -98,7 +100,7 @@ func TestAssignRefusesWithTheReason(t *testing.T) {
 func TestOrderChangesAtOnce(t *testing.T) {
 	t.Parallel()
 	m := cluster(t, 4)
-	g := m.placed("a", 1, 2, 3).Group
+	g := m.placed("a", 1, 2, 3).RaftGroup
 	if err := m.assign(g, 4, 2, 3); err != nil {
 		t.Fatal(err)
 	}
@@ -137,10 +139,10 @@ func TestMoves(t *testing.T) {
 			old := m.placed("a", tc.from...)
 			s := newSim(old)
 			s.moves = true
-			if err := m.assign(old.Group, tc.to...); err != nil {
+			if err := m.assign(old.RaftGroup, tc.to...); err != nil {
 				t.Fatal(err)
 			}
-			m.begin(old.Group)
+			m.begin(old.RaftGroup)
 			s.settle(m, all)
 			if s.taken != tc.steps {
 				t.Errorf("steps %q, want %q", s.taken, tc.steps)
@@ -213,7 +215,7 @@ func TestDuringAMove(t *testing.T) {
 		}, []int{1, 2, 3}},
 		{"only the order is new", func(m *meta, s *sim) { m.place(s.group, 5, 1, 4) }, []int{5, 1, 4}},
 		{"a replica is quarantined", func(m *meta, s *sim) {
-			m.must(&ReplaceReplica{Group: s.group, Replica: m.img().Partition(s.group).OnNode(4).ID})
+			m.must(&ReplaceReplica{RaftGroup: s.group, Replica: m.img().Partition(s.group).OnNode(4).ID})
 		}, []int{1, 4, 5}},
 	} {
 		for _, steps := range []int{0, 1, 2} {
@@ -234,7 +236,7 @@ func TestDuringAMove(t *testing.T) {
 				}
 				s.settle(m, func(id ident.ReplicaID) bool {
 					r := m.img().Partition(s.group).Replica(id)
-					return r != nil && r.Store == m.img().StoreOf(r.Node)
+					return r != nil && r.DirectoryID == m.img().DirectoryIDOf(r.Node)
 				})
 				m.checkPlaced(s, want...)
 			})
@@ -263,17 +265,17 @@ func TestMoveWaitsForAMajority(t *testing.T) {
 func TestMovedTopicGrows(t *testing.T) {
 	t.Parallel()
 	m := cluster(t, 3)
-	m.place(m.placed("a", 1).Group, 1, 2, 3)
+	m.place(m.placed("a", 1).RaftGroup, 1, 2, 3)
 	m.must(&CreatePartitions{Topics: []MorePartitions{{Name: "a", Count: 2}}})
 	if got := len(m.img().Topic("a").Partitions[1].Replicas); got != 3 {
 		t.Errorf("%d replicas", got)
 	}
 }
 
-func TestRemovedStoreCannotReturn(t *testing.T) {
+func TestRemovedDataDirCannotReturn(t *testing.T) {
 	t.Parallel()
 	m := cluster(t, 4)
-	g := m.placed("a", 1).Group
+	g := m.placed("a", 1).RaftGroup
 	remove := &RetireBroker{Node: 4, Forever: true}
 	version := func(v int) {
 		t.Helper()
@@ -295,7 +297,7 @@ func TestRemovedStoreCannotReturn(t *testing.T) {
 	if r := m.do(registration(4, 4, 0)); !errors.Is(r.Err, ErrRemoved) {
 		t.Errorf("the store returns: %v", r.Err)
 	}
-	if m.img().Removed(storeID(4)) != 0 {
+	if m.img().Removed(dirID(4)) != 0 {
 		t.Error("removed before the metadata group has let it go")
 	}
 	newSim(m.img().Meta).settle(m, all)
@@ -303,11 +305,11 @@ func TestRemovedStoreCannotReturn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if img.Removed(storeID(4)) != 4 || img.Removed(storeID(1)) != 0 || !slices.Equal(img.RemovedNodes(), nodes(4)) {
+	if img.Removed(dirID(4)) != 4 || img.Removed(dirID(1)) != 0 || !slices.Equal(img.RemovedNodes(), nodes(4)) {
 		t.Errorf("removed: %v", img.RemovedNodes())
 	}
 	m.must(registration(4, 44, 0))
-	if m.img().Broker(4) == nil || len(m.img().RemovedNodes()) != 0 || m.img().Removed(storeID(4)) != 4 {
+	if m.img().Broker(4) == nil || len(m.img().RemovedNodes()) != 0 || m.img().Removed(dirID(4)) != 4 {
 		t.Error("with an empty data directory it joins again")
 	}
 }

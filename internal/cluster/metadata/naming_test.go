@@ -23,9 +23,9 @@ func TestGroupsAreNamedByID(t *testing.T) {
 	again := m.topic("orders", 2, 3)
 	for i, p := range again.Partitions {
 		o := old.Partitions[i]
-		if p.Group == o.Group || p.Key() == o.Key() || p.Replicas[0].ID == o.Replicas[0].ID {
+		if p.RaftGroup == o.RaftGroup || p.Key() == o.Key() || p.Replicas[0].ID == o.Replicas[0].ID {
 			t.Errorf("partition %d: group %d, key %s, replica %d; the deleted topic's were %d, %s, %d",
-				i, p.Group, p.Key(), p.Replicas[0].ID, o.Group, o.Key(), o.Replicas[0].ID)
+				i, p.RaftGroup, p.Key(), p.Replicas[0].ID, o.RaftGroup, o.Key(), o.Replicas[0].ID)
 		}
 		if strings.Contains(p.Key(), "orders") {
 			t.Errorf("key %s holds the topic's name", p.Key())

@@ -10,10 +10,10 @@ import (
 // quotas and revoked certificates of the newest Image, its counters for ids, and the id of the object store.
 // nextGroup lies above all groups that are known from other sources, because even the newest Image may be older than a
 // topic.
-func (i *Image) WithNewest(newest *Image, nextGroup ident.GroupID) *Image {
+func (i *Image) WithNewest(newest *Image, nextGroup ident.RaftGroupID) *Image {
 	img := *i
 	img.security = newest.security
-	img.NextGroup = max(i.NextGroup, newest.NextGroup, nextGroup)
+	img.NextRaftGroup = max(i.NextRaftGroup, newest.NextRaftGroup, nextGroup)
 	img.NextReplica = max(i.NextReplica, newest.NextReplica)
 	img.NextProducerID = max(i.NextProducerID, newest.NextProducerID)
 	img.Tiers.StoreID = cmp.Or(newest.Tiers.StoreID, i.Tiers.StoreID)

@@ -68,7 +68,7 @@ func (c *ForClient) with(cmd Command) Command {
 func newSpreader(img *Image, avoid []ident.NodeID, coming [][]ident.NodeID) *placer {
 	p := newPlacer(img, avoid)
 	p.successions = map[succession]int{}
-	for g := range img.Groups() {
+	for g := range img.RaftGroups() {
 		if nodes := g.TargetNodes(); g.Kind != ident.KindMetadata && len(nodes) > 1 {
 			p.successions[succession{nodes[0], nodes[1]}]++
 		}

@@ -24,7 +24,7 @@ type succession struct{ leader, next ident.NodeID }
 
 type placeNode struct {
 	id       ident.NodeID
-	store    ident.StoreID
+	dirID    ident.DirectoryID
 	rack     string
 	avoid    bool
 	replicas int
@@ -42,14 +42,14 @@ func newPlacer(img *Image, avoid []ident.NodeID) *placer {
 		}
 		at[b.Node] = len(p.nodes)
 		p.nodes = append(p.nodes,
-			placeNode{id: b.Node, store: b.Store, rack: b.Rack, avoid: slices.Contains(avoid, b.Node)})
+			placeNode{id: b.Node, dirID: b.DirectoryID, rack: b.Rack, avoid: slices.Contains(avoid, b.Node)})
 		racks[b.Rack] = true
 		anyRack = anyRack || b.Rack != ""
 	}
 	if anyRack {
 		p.racks = len(racks)
 	}
-	for g := range img.Groups() {
+	for g := range img.RaftGroups() {
 		if g.Kind == ident.KindMetadata {
 			continue
 		}
@@ -161,7 +161,7 @@ func checkAssignments(img *Image, assignments [][]ident.NodeID, replication int)
 			if b == nil || slices.ContainsFunc(all[i], func(o *placeNode) bool { return o.id == n }) {
 				return nil, ErrInvalidAssignment.with("assignment %d: node %d is unknown or named twice", i, n)
 			}
-			all[i] = append(all[i], &placeNode{id: n, store: b.Store})
+			all[i] = append(all[i], &placeNode{id: n, dirID: b.DirectoryID})
 		}
 	}
 	return all, nil
@@ -169,12 +169,12 @@ func checkAssignments(img *Image, assignments [][]ident.NodeID, replication int)
 
 // newGroup creates a group with one founder on each node. p names its kind, topic and partition.
 func (w *work) newGroup(p Partition, nodes []*placeNode) {
-	p.Group, p.Generation, p.CreatedAt = w.nextGroup(), 1, w.img.Index
+	p.RaftGroup, p.Generation, p.CreatedAt = w.nextGroup(), 1, w.img.Index
 	p.Replicas, p.Founders = make([]Replica, 0, len(nodes)), make([]Founder, 0, len(nodes))
 	for _, n := range nodes {
 		id := w.nextReplica()
-		p.Replicas = append(p.Replicas, Replica{ID: id, Node: n.id, Store: n.store, CreatedAt: w.img.Index})
-		p.Founders = append(p.Founders, Founder{id, n.id, n.store})
+		p.Replicas = append(p.Replicas, Replica{ID: id, Node: n.id, DirectoryID: n.dirID, CreatedAt: w.img.Index})
+		p.Founders = append(p.Founders, Founder{id, n.id, n.dirID})
 	}
 	w.setPartition(&p)
 }

@@ -217,8 +217,8 @@ func TestCoordinatorsAreCreatedOnce(t *testing.T) {
 	m := cluster(t, 2)
 	first := m.must(&CreateCoordinators{ReplicationFactor: 3}).(*CreateCoordinatorsResult)
 	again := m.must(&CreateCoordinators{ReplicationFactor: 1}).(*CreateCoordinatorsResult)
-	if len(first.Groups) != 2 || !slices.Equal(first.Groups, again.Groups) {
-		t.Fatalf("%v then %v", first.Groups, again.Groups)
+	if len(first.RaftGroups) != 2 || !slices.Equal(first.RaftGroups, again.RaftGroups) {
+		t.Fatalf("%v then %v", first.RaftGroups, again.RaftGroups)
 	}
 	p := m.img().Coordinators[1]
 	if p.Key() != "offsets-1" || p.Name() != "__consumer_offsets-1" || len(p.Replicas) != 2 {

@@ -10,8 +10,8 @@ import (
 // becomes a voter.
 const CatchUpEntries = 256
 
-// GroupStatus is a group's Raft membership as its leader has applied it.
-type GroupStatus struct {
+// RaftGroupStatus is a group's Raft membership as its leader has applied it.
+type RaftGroupStatus struct {
 	Leader   ident.ReplicaID // the replica whose status this is
 	Voters   []ident.ReplicaID
 	Learners []ident.ReplicaID
@@ -64,7 +64,7 @@ type Step struct {
 // Plan returns the next steps of a group's leader towards the membership that img names: at
 // most a report and one membership change, in that order. It returns none if the membership
 // is complete, if the leader must wait, and if img is older than the group's last change.
-func Plan(img *Image, group ident.GroupID, st GroupStatus) []Step {
+func Plan(img *Image, group ident.RaftGroupID, st RaftGroupStatus) []Step {
 	p := img.Partition(group)
 	if p == nil || st.Changing || len(st.Voters) == 0 || st.ConfGeneration > p.Generation {
 		return nil
@@ -105,7 +105,7 @@ func sorted(ids []ident.ReplicaID) []ident.ReplicaID {
 type planner struct {
 	img *Image
 	p   *Partition
-	st  GroupStatus
+	st  RaftGroupStatus
 }
 
 func (pl *planner) voter(id ident.ReplicaID) bool   { return slices.Contains(pl.st.Voters, id) }
@@ -114,12 +114,13 @@ func (pl *planner) learner(id ident.ReplicaID) bool { return slices.Contains(pl.
 // unwanted reports whether id must leave the group. An id that is newer than img is not
 // unwanted.
 func (pl *planner) unwanted(id ident.ReplicaID) bool {
-	return slices.Contains(pl.p.Removing, id) || pl.img.Retired(pl.p.Group, id)
+	return slices.Contains(pl.p.Removing, id) || pl.img.Retired(pl.p.RaftGroup, id)
 }
 
 func (pl *planner) report() Step {
 	return Step{Kind: StepReport, Generation: pl.p.Generation, Report: &ReportMembership{
-		Group: pl.p.Group, Generation: pl.p.Generation, Voters: sorted(pl.st.Voters), Learners: sorted(pl.st.Learners),
+		RaftGroup: pl.p.RaftGroup, Generation: pl.p.Generation, Voters: sorted(pl.st.Voters),
+		Learners: sorted(pl.st.Learners),
 	}}
 }
 

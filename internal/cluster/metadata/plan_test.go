@@ -40,10 +40,10 @@ func describe(steps []Step) string {
 func planImage(removing rids, replicas ...Replica) *Image {
 	img := emptyImage()
 	w := newWork(img)
-	w.img.NextReplica, w.img.NextGroup = 100, 10
+	w.img.NextReplica, w.img.NextRaftGroup = 100, 10
 	w.putTopic(&Topic{ID: topicID(1), Name: "t"})
 	w.setPartition(&Partition{
-		Group:      5,
+		RaftGroup:  5,
 		Kind:       ident.KindPartition,
 		TopicID:    topicID(1),
 		Topic:      "t",
@@ -70,98 +70,98 @@ func TestPlan(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		img  *Image
-		st   GroupStatus
+		st   RaftGroupStatus
 		want string
 	}{
-		{"nothing to do", planImage(nil, a, b, c), GroupStatus{Voters: rids{1, 2, 3}, Progress: near}, ""},
+		{"nothing to do", planImage(nil, a, b, c), RaftGroupStatus{Voters: rids{1, 2, 3}, Progress: near}, ""},
 		{
 			"newcomer unknown", planImage(nil, a, b, lost(c), joins(4, 3)),
-			GroupStatus{Voters: rids{1, 2, 3}, Progress: near},
+			RaftGroupStatus{Voters: rids{1, 2, 3}, Progress: near},
 			"learner[4] ",
 		},
 		{
 			"newcomer far behind", planImage(nil, a, b, lost(c), joins(4, 3)),
-			GroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4}, Progress: far},
+			RaftGroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4}, Progress: far},
 			"",
 		},
 		{
 			"newcomer away", planImage(nil, a, b, lost(c), joins(4, 3)),
-			GroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4}, Progress: away},
+			RaftGroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4}, Progress: away},
 			"",
 		},
 		{
 			"newcomer halted", planImage(nil, a, b, lost(c), joins(4, 3)),
-			GroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4}, Progress: halted},
+			RaftGroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4}, Progress: halted},
 			"",
 		},
 		{
 			"newcomer caught up", planImage(nil, a, b, lost(c), joins(4, 3)),
-			GroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4}, Progress: near},
+			RaftGroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4}, Progress: near},
 			"voters+[4]-[3] demote[] ",
 		},
 		{
 			"a change is under way", planImage(nil, a, b, lost(c), joins(4, 3)),
-			GroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4}, Progress: near, Changing: true},
+			RaftGroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4}, Progress: near, Changing: true},
 			"",
 		},
 		{
 			"image older than the group", planImage(nil, a, b, lost(c), joins(4, 3)),
-			GroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4}, Progress: near, ConfGeneration: 8},
+			RaftGroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4}, Progress: near, ConfGeneration: 8},
 			"",
 		},
 		{
 			"done, not reported", planImage(nil, a, b, lost(c), joins(4, 3)),
-			GroupStatus{Voters: rids{1, 2, 4}, Progress: near},
+			RaftGroupStatus{Voters: rids{1, 2, 4}, Progress: near},
 			"report ",
 		},
 		{
 			"newcomer lost as a learner", planImage(rids{4}, a, b, lost(c), joins(5, 3)),
-			GroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4}, Progress: near},
+			RaftGroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4}, Progress: near},
 			"learner[5] ",
 		},
 		{
 			"newcomer lost, next one far", planImage(rids{4}, a, b, lost(c), joins(5, 3)),
-			GroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4, 5}, Progress: far},
+			RaftGroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4, 5}, Progress: far},
 			"drop[4] ",
 		},
 		{
 			"newcomer lost, next one near", planImage(rids{4}, a, b, lost(c), joins(5, 3)),
-			GroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4, 5}, Progress: near},
+			RaftGroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4, 5}, Progress: near},
 			"voters+[5]-[3] demote[] ",
 		},
 		{
 			"newcomer lost as an unreported voter", planImage(rids{4}, a, b, lost(c), joins(5, 3)),
-			GroupStatus{Voters: rids{1, 2, 4}, Progress: near},
+			RaftGroupStatus{Voters: rids{1, 2, 4}, Progress: near},
 			"learner[5] ",
 		},
 		{
 			"its heir caught up", planImage(rids{4}, a, b, lost(c), joins(5, 3)),
-			GroupStatus{Voters: rids{1, 2, 4}, Learners: rids{5}, Progress: near},
+			RaftGroupStatus{Voters: rids{1, 2, 4}, Learners: rids{5}, Progress: near},
 			"voters+[5]-[4] demote[] ",
 		},
 		{
 			"its heir took over", planImage(rids{4}, a, b, lost(c), joins(5, 3)),
-			GroupStatus{Voters: rids{1, 2, 5}, Progress: near},
+			RaftGroupStatus{Voters: rids{1, 2, 5}, Progress: near},
 			"report ",
 		},
 		{
 			"removed, not reported", planImage(rids{4}, a, b, c),
-			GroupStatus{Voters: rids{1, 2, 3}, Progress: near},
+			RaftGroupStatus{Voters: rids{1, 2, 3}, Progress: near},
 			"report ",
 		},
 		{
 			"stray learner of a retired id", planImage(nil, a, b, c),
-			GroupStatus{Voters: rids{1, 2, 3}, Learners: rids{50}, Progress: near},
+			RaftGroupStatus{Voters: rids{1, 2, 3}, Learners: rids{50}, Progress: near},
 			"drop[50] ",
 		},
 		{
 			"learner younger than the image", planImage(nil, a, b, c),
-			GroupStatus{Voters: rids{1, 2, 3}, Learners: rids{500}, Progress: near},
+			RaftGroupStatus{Voters: rids{1, 2, 3}, Learners: rids{500}, Progress: near},
 			"",
 		},
 		{
 			"majority lost", planImage(nil, a, lost(b), lost(c), joins(4, 2), joins(5, 3)),
-			GroupStatus{
+			RaftGroupStatus{
 				Voters: rids{1, 2, 3}, Learners: rids{4},
 				Progress: prog{1: {1000, true, false}, 4: {1000, true, false}},
 			},
@@ -169,32 +169,32 @@ func TestPlan(t *testing.T) {
 		},
 		{
 			"majority lost but back", planImage(nil, a, lost(b), lost(c), joins(4, 2), joins(5, 3)),
-			GroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4}, Progress: near},
+			RaftGroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4}, Progress: near},
 			"voters+[4]-[2] demote[] ",
 		},
 		{
 			"majority lost, first one done", planImage(nil, a, lost(b), lost(c), joins(4, 2), joins(5, 3)),
-			GroupStatus{Voters: rids{1, 4, 3}, Progress: near},
+			RaftGroupStatus{Voters: rids{1, 4, 3}, Progress: near},
 			"report learner[5] ",
 		},
 		{
 			"newcomer votes beside the old one", planImage(nil, a, b, c, joins(4, 3)),
-			GroupStatus{Voters: rids{1, 2, 3, 4}, Progress: near},
+			RaftGroupStatus{Voters: rids{1, 2, 3, 4}, Progress: near},
 			"voters+[]-[3] demote[] ",
 		},
 		{
 			"a move", planImage(nil, a, b, c, joins(4, 1)),
-			GroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4}, Progress: near},
+			RaftGroupStatus{Voters: rids{1, 2, 3}, Learners: rids{4}, Progress: near},
 			"voters+[4]-[1] demote[] ",
 		},
-		{"group deleted", planImage(nil, a, b, c), GroupStatus{}, ""},
+		{"group deleted", planImage(nil, a, b, c), RaftGroupStatus{}, ""},
 	} {
 		tc.st.Commit = 1000
 		if got := describe(Plan(tc.img, 5, tc.st)); got != tc.want {
 			t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
 		}
 	}
-	for _, s := range Plan(planImage(nil, a, b, lost(c), joins(4, 3)), 5, GroupStatus{Voters: rids{1, 2, 3}}) {
+	for _, s := range Plan(planImage(nil, a, b, lost(c), joins(4, 3)), 5, RaftGroupStatus{Voters: rids{1, 2, 3}}) {
 		if s.Generation != 7 {
 			t.Errorf("step without the generation: %+v", s)
 		}
@@ -203,7 +203,7 @@ func TestPlan(t *testing.T) {
 
 // sim is the Raft configuration of one group that follows Plan.
 type sim struct {
-	group            ident.GroupID
+	group            ident.RaftGroupID
 	voters, learners rids
 	generation       uint64
 	// grows: the group was recovered with one voter and gets others one by one.
@@ -215,7 +215,7 @@ type sim struct {
 }
 
 func newSim(p *Partition) *sim {
-	s := &sim{group: p.Group}
+	s := &sim{group: p.RaftGroup}
 	for _, r := range p.Replicas {
 		if r.Voter() {
 			s.voters = append(s.voters, r.ID)
@@ -226,8 +226,8 @@ func newSim(p *Partition) *sim {
 	return s
 }
 
-func (s *sim) status(active func(ident.ReplicaID) bool) GroupStatus {
-	st := GroupStatus{
+func (s *sim) status(active func(ident.ReplicaID) bool) RaftGroupStatus {
+	st := RaftGroupStatus{
 		Leader: s.leads(),
 		Voters: slices.Clone(s.voters), Learners: slices.Clone(s.learners),
 		ConfGeneration: s.generation, Commit: 100, Progress: prog{},
@@ -303,10 +303,10 @@ func (s *sim) apply(t fataler, st Step) {
 	if s.moves {
 		return
 	}
-	if s.group != ident.MetaGroup && !s.grows && len(s.voters) != len(before) {
+	if s.group != ident.MetaRaftGroup && !s.grows && len(s.voters) != len(before) {
 		t.Fatalf("voters %v became %v", before, s.voters)
 	}
-	if kept < len(before)/2+1 && len(before) > 1 && s.group != ident.MetaGroup {
+	if kept < len(before)/2+1 && len(before) > 1 && s.group != ident.MetaRaftGroup {
 		t.Fatalf("voters %v became %v: no majority of the old ones is left", before, s.voters)
 	}
 }
@@ -502,7 +502,7 @@ func TestSettledHasNoPlan(t *testing.T) {
 			})
 		}
 		img := planImage(nil, replicas...)
-		st := GroupStatus{
+		st := RaftGroupStatus{
 			Voters:         some("voters"),
 			Commit:         100,
 			ConfGeneration: uint64(rapid.IntRange(5, 9).Draw(t, "generation")),

@@ -17,25 +17,25 @@ type Recovery struct {
 	ClusterID string
 	// Index is the applied index of the new Image.
 	Index ident.Index
-	// Node and Store are the member that is left.
-	Node  ident.NodeID
-	Store ident.StoreID
+	// Node and DirectoryID are the member that is left.
+	Node        ident.NodeID
+	DirectoryID ident.DirectoryID
 	// NextReplica is a replica id above all ids on the node's disk.
 	NextReplica ident.ReplicaID
 	// Generations are the highest generations of the membership changes that were applied
 	// on this disk, by group. The Image may be older than they are.
-	Generations map[ident.GroupID]uint64
+	Generations map[ident.RaftGroupID]uint64
 	// Ancestors becomes Tiers.Ancestors.
 	Ancestors []string
 }
 
 // RecoveredIDs gives each group, also the metadata group, a fresh replica id on the
 // recovering node, in order of group. It also returns the next unused id.
-func (i *Image) RecoveredIDs(least ident.ReplicaID) (map[ident.GroupID]ident.ReplicaID, ident.ReplicaID) {
+func (i *Image) RecoveredIDs(least ident.ReplicaID) (map[ident.RaftGroupID]ident.ReplicaID, ident.ReplicaID) {
 	next := max(i.NextReplica, least)
-	ids := make(map[ident.GroupID]ident.ReplicaID, i.GroupCount())
-	for p := range i.Groups() {
-		ids[p.Group] = next
+	ids := make(map[ident.RaftGroupID]ident.ReplicaID, i.RaftGroupCount())
+	for p := range i.RaftGroups() {
+		ids[p.RaftGroup] = next
 		next++
 	}
 	return ids, next
@@ -43,7 +43,7 @@ func (i *Image) RecoveredIDs(least ident.ReplicaID) (map[ident.GroupID]ident.Rep
 
 // Recovered returns the Image of the new cluster. Topics, settings and group ids stay. In
 // each group only the node's fresh replica (RecoveredIDs) exists. The replicas of other nodes
-// are listed as lost, so that each is replaced when its node registers with another store.
+// are listed as lost, so that each is replaced when its node registers with another data directory.
 // The metadata group lists none of them: each node that registers gets a learner there.
 // No node keeps its addresses, because the old cluster may still run at them.
 func (i *Image) Recovered(r Recovery) *Image {
@@ -55,15 +55,15 @@ func (i *Image) Recovered(r Recovery) *Image {
 	for _, old := range i.Brokers() {
 		b := old.withoutAddresses()
 		if b.Node == r.Node {
-			b.Store, b.RegisteredAt = r.Store, r.Index
+			b.DirectoryID, b.RegisteredAt = r.DirectoryID, r.Index
 		}
 		w.img.tree.brokers.m.Set(b.Node, b)
 	}
-	for p := range i.Groups() {
+	for p := range i.RaftGroups() {
 		n := p.clone()
-		own := Replica{ID: ids[p.Group], Node: r.Node, Store: r.Store, CreatedAt: r.Index}
+		own := Replica{ID: ids[p.RaftGroup], Node: r.Node, DirectoryID: r.DirectoryID, CreatedAt: r.Index}
 		n.Replicas, n.Removing, n.Move = p.recoveredSeats(own), nil, nil
-		n.Generation = max(p.Generation, r.Generations[p.Group]) + 1
+		n.Generation = max(p.Generation, r.Generations[p.RaftGroup]) + 1
 		w.setPartition(n)
 	}
 	return w.done()
@@ -97,11 +97,11 @@ func (p *Partition) recoveredSeats(own Replica) []Replica {
 	return seats
 }
 
-// Survivors returns the groups in order of importance: the metadata group, the coordinators of
+// RaftGroupsByImportance returns the groups in order of importance: the metadata group, the coordinators of
 // consumer groups, those of transactions, then topics by name and partition.
-func (i *Image) Survivors() []*Partition {
-	ps := make([]*Partition, 0, i.GroupCount())
-	for p := range i.Groups() {
+func (i *Image) RaftGroupsByImportance() []*Partition {
+	ps := make([]*Partition, 0, i.RaftGroupCount())
+	for p := range i.RaftGroups() {
 		ps = append(ps, p)
 	}
 	rank := func(p *Partition) int {

@@ -18,7 +18,7 @@ func recovered(m *meta, node int, r Recovery) *meta {
 	r.ClusterID = "new"
 	r.Index = m.index + 1
 	r.Node = ident.NodeID(node)
-	r.Store = storeID(newStore)
+	r.DirectoryID = dirID(newStore)
 	var b bytes.Buffer
 	if _, err := m.img().Recovered(r).WriteTo(&b); err != nil {
 		m.t.Fatal(err)
@@ -32,16 +32,16 @@ func recovered(m *meta, node int, r Recovery) *meta {
 }
 
 // sims are the Raft configurations of the recovered groups: one voter each.
-func sims(img *Image) map[ident.GroupID]*sim {
-	out := map[ident.GroupID]*sim{}
-	for p := range img.Groups() {
+func sims(img *Image) map[ident.RaftGroupID]*sim {
+	out := map[ident.RaftGroupID]*sim{}
+	for p := range img.RaftGroups() {
 		own := p.Replicas[slices.IndexFunc(p.Replicas, func(r Replica) bool { return !r.Lost })]
-		out[p.Group] = &sim{group: p.Group, voters: rids{own.ID}, generation: p.Generation - 1, grows: true}
+		out[p.RaftGroup] = &sim{group: p.RaftGroup, voters: rids{own.ID}, generation: p.Generation - 1, grows: true}
 	}
 	return out
 }
 
-func settleAll(m *meta, groups map[ident.GroupID]*sim) {
+func settleAll(m *meta, groups map[ident.RaftGroupID]*sim) {
 	for range 3 { // one group's report may cause a step of the metadata group
 		for _, s := range groups {
 			s.settle(m, all)
@@ -50,7 +50,7 @@ func settleAll(m *meta, groups map[ident.GroupID]*sim) {
 }
 
 // TestRecovered: only the remaining node's fresh replicas exist. Those of other nodes are
-// lost until their node registers with another store, and are then replaced.
+// lost until their node registers with another data directory, and are then replaced.
 func TestRecovered(t *testing.T) {
 	m := cluster(t, 4)
 	three, elsewhere := m.topic("three", 2, 3), m.topic("elsewhere", 6, 2)
@@ -64,29 +64,30 @@ func TestRecovered(t *testing.T) {
 	old := m.img()
 	n := recovered(m, 1, Recovery{
 		NextReplica: 500,
-		Generations: map[ident.GroupID]uint64{three.Partitions[0].Group: 77},
+		Generations: map[ident.RaftGroupID]uint64{three.Partitions[0].RaftGroup: 77},
 	})
 	img := n.img()
-	if img.ClusterID != "new" || img.Broker(1).Store != storeID(newStore) || img.Broker(2).Store != storeID(2) ||
+	if img.ClusterID != "new" || img.Broker(1).DirectoryID != dirID(newStore) ||
+		img.Broker(2).DirectoryID != dirID(2) ||
 		img.NextProducerID < old.NextProducerID+producerIDGap {
 		t.Fatalf("%+v", img)
 	}
 	if len(img.Meta.Replicas) != 1 || !img.Meta.Replicas[0].Voter() ||
-		img.Partition(three.Partitions[0].Group).Generation != 78 {
+		img.Partition(three.Partitions[0].RaftGroup).Generation != 78 {
 		t.Fatalf("%+v", img.Meta)
 	}
 	if img.TopicByID(three.ID) == nil || img.Topic("three").Configs["retention.ms"] != "1000" ||
 		img.Topic("elsewhere").ID != elsewhere.ID {
 		t.Fatal("topics changed")
 	}
-	for p := range img.Groups() {
-		before := old.Partition(p.Group)
+	for p := range img.RaftGroups() {
+		before := old.Partition(p.RaftGroup)
 		own := p.OnNode(1)
 		fresh := own != nil && own.ID >= 500 && own.CreatedAt == n.index
 		if !fresh || own.Lost || p.Founder(own.ID) {
 			t.Fatalf("%s: %+v", p.Name(), p)
 		}
-		if p.Group != ident.MetaGroup && len(p.Replicas) != len(before.Replicas) {
+		if p.RaftGroup != ident.MetaRaftGroup && len(p.Replicas) != len(before.Replicas) {
 			t.Fatalf("%s: %d seats, there were %d", p.Name(), len(p.Replicas), len(before.Replicas))
 		}
 		for _, r := range p.Replicas {
@@ -94,17 +95,17 @@ func TestRecovered(t *testing.T) {
 				t.Fatalf("%s: %+v", p.Name(), r)
 			}
 		}
-		if before.OnNode(1) != nil && p.Group != ident.MetaGroup &&
+		if before.OnNode(1) != nil && p.RaftGroup != ident.MetaRaftGroup &&
 			!slices.Equal(p.ReplicaNodes(), before.ReplicaNodes()) {
 			t.Fatalf("%s: nodes %v were %v", p.Name(), p.ReplicaNodes(), before.ReplicaNodes())
 		}
 	}
 	// The remaining node finds all of its replicas and creates or loses none.
 	var locals []Local
-	for p, r := range img.ReplicasOn(1, storeID(newStore)) {
-		locals = append(locals, Local{Replica: r.ID, Group: p.Group, CreatedAt: r.CreatedAt})
+	for p, r := range img.ReplicasOn(1, dirID(newStore)) {
+		locals = append(locals, Local{Replica: r.ID, RaftGroup: p.RaftGroup, CreatedAt: r.CreatedAt})
 	}
-	if plan := CreateLocal(img, 1, storeID(newStore), slices.Values(locals),
+	if plan := CreateLocal(img, 1, dirID(newStore), slices.Values(locals),
 		n.index); len(plan.Create)+len(plan.Lost)+len(plan.Retired) > 0 {
 		t.Fatalf("%+v", plan)
 	}
@@ -122,21 +123,21 @@ func TestRecovered(t *testing.T) {
 	}
 	checkFull(t, n.img(), groups)
 	got := metaRoles(n.img())
-	if len(groups[ident.MetaGroup].voters) != 3 {
-		t.Fatalf("metadata group %s, raft %v", got, groups[ident.MetaGroup].voters)
+	if len(groups[ident.MetaRaftGroup].voters) != 3 {
+		t.Fatalf("metadata group %s, raft %v", got, groups[ident.MetaRaftGroup].voters)
 	}
 }
 
 // checkFull checks that each group has exactly the replicas that its Raft configuration has as voters.
-func checkFull(t fataler, img *Image, groups map[ident.GroupID]*sim) {
-	for p := range img.Groups() {
-		if p.Group == ident.MetaGroup {
+func checkFull(t fataler, img *Image, groups map[ident.RaftGroupID]*sim) {
+	for p := range img.RaftGroups() {
+		if p.RaftGroup == ident.MetaRaftGroup {
 			continue
 		}
-		got := sorted(groups[p.Group].voters)
-		if want := sorted(ids(p.Replicas)); !slices.Equal(got, want) || len(groups[p.Group].learners) > 0 ||
+		got := sorted(groups[p.RaftGroup].voters)
+		if want := sorted(ids(p.Replicas)); !slices.Equal(got, want) || len(groups[p.RaftGroup].learners) > 0 ||
 			len(p.Removing) > 0 {
-			t.Fatalf("%s: raft has %v and learners %v, the image %+v", p.Name(), got, groups[p.Group].learners, p)
+			t.Fatalf("%s: raft has %v and learners %v, the image %+v", p.Name(), got, groups[p.RaftGroup].learners, p)
 		}
 		for _, r := range p.Replicas {
 			if r.Lost || r.Joining {
@@ -152,17 +153,17 @@ func TestRecoveredModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		m := cluster(t, rapid.IntRange(2, 5).Draw(rt, "nodes"))
 		nodes := len(m.img().Brokers())
-		stores := map[int]int{}
+		dirs := map[int]int{}
 		for i := 1; i <= nodes; i++ {
-			stores[i] = i
+			dirs[i] = i
 		}
 		m.topic("a", 3, int16(rapid.IntRange(1, min(3, nodes)).Draw(rt, "replication")))
 		m.must(&CreateCoordinators{ReplicationFactor: 3})
 		next := 10
 		wipe := func(m *meta, label string) {
 			node := rapid.IntRange(1, nodes).Draw(rt, label)
-			m.must(registration(node, next, stores[node]))
-			stores[node] = next
+			m.must(registration(node, next, dirs[node]))
+			dirs[node] = next
 			next++
 		}
 		for range rapid.IntRange(0, 4).Draw(rt, "wiped before") {
@@ -171,30 +172,30 @@ func TestRecoveredModel(t *testing.T) {
 		for range rapid.IntRange(0, 3).Draw(rt, "moves") {
 			p := m.img().Topic("a").Partitions[rapid.IntRange(0, 2).Draw(rt, "moved")]
 			m.do(&ReplaceReplica{
-				Group:   p.Group,
-				Replica: p.Replicas[0].ID,
-				Node:    ident.NodeID(rapid.IntRange(1, nodes).Draw(rt, "to")),
-				Move:    true,
+				RaftGroup: p.RaftGroup,
+				Replica:   p.Replicas[0].ID,
+				Node:      ident.NodeID(rapid.IntRange(1, nodes).Draw(rt, "to")),
+				Move:      true,
 			})
 		}
 		for range rapid.IntRange(0, 3).Draw(rt, "assignments") {
 			p := m.img().Topic("a").Partitions[rapid.IntRange(0, 2).Draw(rt, "assigned")]
-			_ = m.assign(p.Group,
+			_ = m.assign(p.RaftGroup,
 				rapid.SliceOfNDistinct(rapid.IntRange(1, nodes), 0, 3, rapid.ID[int]).Draw(rt, "nodes")...)
 			if rapid.Bool().Draw(rt, "begun") {
-				m.begin(p.Group)
+				m.begin(p.RaftGroup)
 			}
 		}
 		survivor := rapid.IntRange(1, nodes).Draw(rt, "survivor")
 		n := recovered(m, survivor, Recovery{})
-		stores[survivor] = newStore
+		dirs[survivor] = newStore
 		next = newStore + 1
 		groups := sims(n.img())
 		for range rapid.IntRange(0, 8).Draw(rt, "events") {
 			if node := rapid.IntRange(1, nodes).Draw(rt, "back"); node != survivor &&
 				dispensable(n.img(), groups, ident.NodeID(node)) {
-				n.must(registration(node, next, stores[node]))
-				stores[node] = next
+				n.must(registration(node, next, dirs[node]))
+				dirs[node] = next
 				next++
 			}
 			if rapid.Bool().Draw(rt, "time passes") {
@@ -202,9 +203,9 @@ func TestRecoveredModel(t *testing.T) {
 			}
 		}
 		for node := 1; node <= nodes; node++ {
-			if node != survivor && stores[node] < newStore {
-				n.must(registration(node, next, stores[node]))
-				stores[node] = next
+			if node != survivor && dirs[node] < newStore {
+				n.must(registration(node, next, dirs[node]))
+				dirs[node] = next
 				next++
 			}
 		}
@@ -213,13 +214,13 @@ func TestRecoveredModel(t *testing.T) {
 	})
 }
 
-// dispensable reports whether every group keeps a majority without node's store.
-func dispensable(img *Image, groups map[ident.GroupID]*sim, node ident.NodeID) bool {
+// dispensable reports whether every group keeps a majority without node's data directory.
+func dispensable(img *Image, groups map[ident.RaftGroupID]*sim, node ident.NodeID) bool {
 	for _, s := range groups {
 		left := 0
 		for _, id := range s.voters {
 			if r := img.Partition(s.group).Replica(id); r != nil && r.Node != node &&
-				r.Store == img.Broker(r.Node).Store {
+				r.DirectoryID == img.Broker(r.Node).DirectoryID {
 				left++
 			}
 		}
@@ -230,13 +231,13 @@ func dispensable(img *Image, groups map[ident.GroupID]*sim, node ident.NodeID) b
 	return true
 }
 
-// settleLive is settleAll, but only replicas on their node's current store answer.
-func settleLive(m *meta, groups map[ident.GroupID]*sim) {
+// settleLive is settleAll, but only replicas on their node's current data directory answer.
+func settleLive(m *meta, groups map[ident.RaftGroupID]*sim) {
 	for range 3 {
 		for _, s := range groups {
 			s.settle(m, func(id ident.ReplicaID) bool {
 				r := m.img().Partition(s.group).Replica(id)
-				return r != nil && r.Store == m.img().Broker(r.Node).Store
+				return r != nil && r.DirectoryID == m.img().Broker(r.Node).DirectoryID
 			})
 		}
 	}

@@ -19,13 +19,13 @@ func TestWipedDiskGetsFreshIDs(t *testing.T) {
 	if res.Lost != 3 { // two partitions and the metadata group
 		t.Fatalf("lost %d", res.Lost)
 	}
-	p := m.img().Partition(p0.Group)
+	p := m.img().Partition(p0.RaftGroup)
 	if p.Generation != p0.Generation+1 || len(p.Replicas) != 4 || !p.Replica(old.ID).Lost {
 		t.Fatalf("%+v", p)
 	}
 	fresh := p.OnNode(2)
 	want := Replica{
-		ID: fresh.ID, Node: 2, Store: storeID(22), Joining: true, Replaces: old.ID, CreatedAt: m.index,
+		ID: fresh.ID, Node: 2, DirectoryID: dirID(22), Joining: true, Replaces: old.ID, CreatedAt: m.index,
 	}
 	if fresh.ID == old.ID || *fresh != want {
 		t.Fatalf("fresh replica %+v", fresh)
@@ -33,7 +33,7 @@ func TestWipedDiskGetsFreshIDs(t *testing.T) {
 	if p.Founder(fresh.ID) || !p.Founder(old.ID) {
 		t.Fatal("founders changed")
 	}
-	if m.img().Retired(p.Group, old.ID) || m.img().Retired(p.Group, m.img().NextReplica) {
+	if m.img().Retired(p.RaftGroup, old.ID) || m.img().Retired(p.RaftGroup, m.img().NextReplica) {
 		t.Fatal("retired too early")
 	}
 	if got := p.ReplicaNodes(); len(got) != 3 {
@@ -41,17 +41,17 @@ func TestWipedDiskGetsFreshIDs(t *testing.T) {
 	}
 	s := newSim(p0)
 	s.settle(m, func(id ident.ReplicaID) bool { return id != old.ID })
-	p = m.img().Partition(p.Group)
+	p = m.img().Partition(p.RaftGroup)
 	if len(p.Replicas) != 3 || p.Replica(old.ID) != nil || p.OnNode(2).Joining {
 		t.Fatalf("after the replacement: %+v", p)
 	}
 	if slices.Index(p.ReplicaNodes(), 2) != slices.Index(p0.ReplicaNodes(), 2) {
 		t.Fatal("the newcomer did not take over the place in the order")
 	}
-	if !m.img().Retired(p.Group, old.ID) {
+	if !m.img().Retired(p.RaftGroup, old.ID) {
 		t.Fatal("not retired")
 	}
-	// The same store again: nothing is lost.
+	// The same data directory again: nothing is lost.
 	if res := m.must(registration(2, 22, 2)).(*RegisterResult); res.Lost != 0 ||
 		res.MetaReplica != m.img().Meta.OnNode(2).ID {
 		t.Fatalf("%+v", res)
@@ -86,38 +86,38 @@ func TestQuarantineMoveAndRepeats(t *testing.T) {
 	first := p.Replicas[0]
 	taken := p.Replicas[1].Node
 	for name, c := range map[string]*ReplaceReplica{
-		"move to itself":        {Group: p.Group, Replica: first.ID, Move: true},
-		"to a node that has it": {Group: p.Group, Replica: first.ID, Node: taken, Move: true},
-		"unknown node":          {Group: p.Group, Replica: first.ID, Node: 77},
-		"unknown replica":       {Group: p.Group, Replica: 9999},
-		"meta moves":            {Group: ident.MetaGroup, Replica: 1, Node: 2, Move: true},
+		"move to itself":        {RaftGroup: p.RaftGroup, Replica: first.ID, Move: true},
+		"to a node that has it": {RaftGroup: p.RaftGroup, Replica: first.ID, Node: taken, Move: true},
+		"unknown node":          {RaftGroup: p.RaftGroup, Replica: first.ID, Node: 77},
+		"unknown replica":       {RaftGroup: p.RaftGroup, Replica: 9999},
+		"meta moves":            {RaftGroup: ident.MetaRaftGroup, Replica: 1, Node: 2, Move: true},
 	} {
 		if r := m.do(c); r.Err == nil {
 			t.Errorf("%s: accepted", name)
 		}
 	}
-	move := &ReplaceReplica{Group: p.Group, Replica: first.ID, Node: free, Move: true}
+	move := &ReplaceReplica{RaftGroup: p.RaftGroup, Replica: first.ID, Node: free, Move: true}
 	res := m.must(move).(*ReplaceReplicaResult)
 	if again := m.must(move).(*ReplaceReplicaResult); *again != *res {
 		t.Fatalf("asked twice: %+v then %+v", res, again)
 	}
-	if p := m.img().Partition(p.Group); p.Replica(first.ID).Lost {
+	if p := m.img().Partition(p.RaftGroup); p.Replica(first.ID).Lost {
 		t.Fatal("a move marks the old replica lost")
 	}
 	// The old replica is quarantined during the move: the move's target stays.
-	quarantine := &ReplaceReplica{Group: p.Group, Replica: first.ID, Node: free}
+	quarantine := &ReplaceReplica{RaftGroup: p.RaftGroup, Replica: first.ID, Node: free}
 	if r := m.do(quarantine); r.Err != nil {
 		t.Fatal(r.Err)
 	}
 	// The new replica is quarantined: a fresh id takes its place.
-	target := m.img().Partition(p.Group).Successor(first.ID).ID
-	res = m.must(&ReplaceReplica{Group: p.Group, Replica: target}).(*ReplaceReplicaResult)
-	q := m.img().Partition(p.Group)
+	target := m.img().Partition(p.RaftGroup).Successor(first.ID).ID
+	res = m.must(&ReplaceReplica{RaftGroup: p.RaftGroup, Replica: target}).(*ReplaceReplicaResult)
+	q := m.img().Partition(p.RaftGroup)
 	removed := q.Replica(target) == nil && slices.Contains(q.Removing, target)
 	if !removed || res.Replica == target || res.Node != free || q.Replica(res.Replica).Replaces != first.ID {
 		t.Fatalf("%+v in %+v", res, q)
 	}
-	if m.img().Retired(p.Group, target) {
+	if m.img().Retired(p.RaftGroup, target) {
 		t.Fatal("a replica that may still be in the group is not retired")
 	}
 }
@@ -131,21 +131,21 @@ type world struct {
 	images  []*Image // recent ones, oldest first
 	reports []*ReportMembership
 	nextDsk int
-	events  []int                             // the cases of step to draw from
-	given   map[ident.ReplicaID]ident.StoreID // every id ever seen and its store
+	events  []int                                 // the cases of step to draw from
+	given   map[ident.ReplicaID]ident.DirectoryID // every id ever seen and its data directory
 }
 
 func (w *world) note() {
 	img := w.m.img()
 	w.images = append(w.images, img)
 	checkImage(w.t, img)
-	for p := range img.Groups() {
+	for p := range img.RaftGroups() {
 		for _, r := range p.Replicas {
-			if s, ok := w.given[r.ID]; ok && s != r.Store {
-				w.t.Fatalf("replica %d moved from store %s to %s", r.ID, s, r.Store)
+			if s, ok := w.given[r.ID]; ok && s != r.DirectoryID {
+				w.t.Fatalf("replica %d moved from store %s to %s", r.ID, s, r.DirectoryID)
 			}
-			w.given[r.ID] = r.Store
-			if img.Retired(p.Group, r.ID) {
+			w.given[r.ID] = r.DirectoryID
+			if img.Retired(p.RaftGroup, r.ID) {
 				w.t.Fatalf("replica %d is named and retired", r.ID)
 			}
 		}
@@ -172,7 +172,7 @@ func (w *world) leaderActs(s *sim) {
 			if to := p.begun(); to != nil {
 				least = min(least, len(to))
 			}
-			if s.group != ident.MetaGroup && len(s.voters) < min(len(before), least) {
+			if s.group != ident.MetaRaftGroup && len(s.voters) < min(len(before), least) {
 				w.t.Fatalf("%s: voters %v became %v by %s, with %+v %+v", p.Name(), before, s.voters,
 					describe([]Step{st}), p, p.Move)
 			}
@@ -186,14 +186,14 @@ func (w *world) step() {
 		node := ident.NodeID(rapid.IntRange(1, 5).Draw(w.t, "node"))
 		w.nextDsk++
 		c := registration(int(node), w.nextDsk, 0)
-		c.Previous = w.m.img().StoreOf(node)
+		c.Previous = w.m.img().DirectoryIDOf(node)
 		w.m.must(c)
 	case 2:
 		s := w.sims[rapid.IntRange(0, len(w.sims)-1).Draw(w.t, "group")]
 		p := w.m.img().Partition(s.group)
 		r := p.Replicas[rapid.IntRange(0, len(p.Replicas)-1).Draw(w.t, "replica")]
 		w.m.do(&ReplaceReplica{
-			Group: p.Group, Replica: r.ID, Move: rapid.Bool().Draw(w.t, "move"),
+			RaftGroup: p.RaftGroup, Replica: r.ID, Move: rapid.Bool().Draw(w.t, "move"),
 			Node: ident.NodeID(rapid.IntRange(0, 5).Draw(w.t, "to")),
 		})
 	case 3:
@@ -246,7 +246,7 @@ func TestMoveModel(t *testing.T) {
 func checkWorld(t *testing.T, rt *rapid.T, partitions int32, steps int, events ...int) {
 	m := cluster(t, 5)
 	topic := m.topic("a", partitions, 3)
-	w := &world{m: m, t: rt, nextDsk: 100, given: map[ident.ReplicaID]ident.StoreID{}, events: events}
+	w := &world{m: m, t: rt, nextDsk: 100, given: map[ident.ReplicaID]ident.DirectoryID{}, events: events}
 	w.sims = append(w.sims, newSim(m.img().Meta))
 	for _, p := range topic.Partitions {
 		s := newSim(p)
@@ -262,7 +262,7 @@ func checkWorld(t *testing.T, rt *rapid.T, partitions int32, steps int, events .
 		w.note()
 		p := m.img().Partition(s.group)
 		want := MetaVoters(5)
-		if s.group != ident.MetaGroup {
+		if s.group != ident.MetaRaftGroup {
 			target := p.TargetNodes()
 			m.begin(s.group)
 			s.settle(m, all)

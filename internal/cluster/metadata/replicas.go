@@ -9,9 +9,9 @@ import (
 // ReplaceReplica replaces a replica by a fresh one, because it is lost or quarantined, or
 // because it moves to another node. Result: *ReplaceReplicaResult.
 type ReplaceReplica struct {
-	Group   ident.GroupID   `json:"group"`
-	Replica ident.ReplicaID `json:"replica"`
-	// Node gets the new replica on its registered store; 0 = the node of the old one.
+	RaftGroup ident.RaftGroupID `json:"group"`
+	Replica   ident.ReplicaID   `json:"replica"`
+	// Node gets the new replica on its registered data directory; 0 = the node of the old one.
 	Node ident.NodeID `json:"node,omitempty"`
 	// Move: the old replica works and serves until the new one has replaced it.
 	// Without Move it is marked lost.
@@ -24,15 +24,15 @@ func (*ReplaceReplica) Kind() string { return "replace_replica" }
 
 // ReplaceReplicaResult answers ReplaceReplica.
 type ReplaceReplicaResult struct {
-	Replica ident.ReplicaID `json:"replica"`
-	Node    ident.NodeID    `json:"node"`
-	Store   ident.StoreID   `json:"store"`
+	Replica     ident.ReplicaID   `json:"replica"`
+	Node        ident.NodeID      `json:"node"`
+	DirectoryID ident.DirectoryID `json:"store"`
 }
 
 func (w *work) replaceReplica(c *ReplaceReplica) (*ReplaceReplicaResult, *Error) {
-	p := w.img.Partition(c.Group)
+	p := w.img.Partition(c.RaftGroup)
 	if p == nil {
-		return nil, ErrUnknownGroup.with("group %d", c.Group)
+		return nil, ErrUnknownRaftGroup.with("group %d", c.RaftGroup)
 	}
 	r := p.Replica(c.Replica)
 	if r == nil {
@@ -50,15 +50,16 @@ func (w *work) replaceReplica(c *ReplaceReplica) (*ReplaceReplicaResult, *Error)
 		return nil, err
 	}
 	next := p.Successor(r.ID)
-	exists := next != nil && next.Node == node && next.Store == b.Store
+	exists := next != nil && next.Node == node && next.DirectoryID == b.DirectoryID
 	if exists && (c.Move || r.Lost) { // the command is repeated
-		return &ReplaceReplicaResult{Replica: next.ID, Node: next.Node, Store: next.Store}, nil
+		return &ReplaceReplicaResult{Replica: next.ID, Node: next.Node, DirectoryID: next.DirectoryID}, nil
 	}
 	p = p.clone()
-	fresh := p.replace(r.ID, c.Move, Replica{ID: w.nextReplica(), Node: node, Store: b.Store, CreatedAt: w.img.Index})
+	fresh := p.replace(r.ID, c.Move,
+		Replica{ID: w.nextReplica(), Node: node, DirectoryID: b.DirectoryID, CreatedAt: w.img.Index})
 	p.Generation++
 	w.setPartition(p)
-	return &ReplaceReplicaResult{Replica: fresh.ID, Node: fresh.Node, Store: fresh.Store}, nil
+	return &ReplaceReplicaResult{Replica: fresh.ID, Node: fresh.Node, DirectoryID: fresh.DirectoryID}, nil
 }
 
 // mayReplace returns why r may not be replaced by a replica on node, or nil.
@@ -107,7 +108,7 @@ func (p *Partition) replace(id ident.ReplicaID, move bool, fresh Replica) Replic
 // ReportMembership is the Raft configuration that a group's leader has applied. It ends
 // the replacements that the configuration contains, and forgets removed ids. Result: *ReportResult.
 type ReportMembership struct {
-	Group ident.GroupID `json:"group"`
+	RaftGroup ident.RaftGroupID `json:"group"`
 	// Generation is the one that the leader has seen. If it has changed: ErrStaleGeneration.
 	Generation uint64            `json:"generation"`
 	Voters     []ident.ReplicaID `json:"voters"`
@@ -127,10 +128,10 @@ type ReportResult struct {
 // applied. Within one generation a group's configuration only approaches the wanted one,
 // so a late report of the same generation is still true.
 func (w *work) reportMembership(c *ReportMembership) (*ReportResult, *Error) {
-	old := w.img.Partition(c.Group)
+	old := w.img.Partition(c.RaftGroup)
 	switch {
 	case old == nil:
-		return nil, ErrUnknownGroup.with("group %d", c.Group)
+		return nil, ErrUnknownRaftGroup.with("group %d", c.RaftGroup)
 	case old.Generation != c.Generation:
 		return nil, ErrStaleGeneration.with("%s is at generation %d, not %d", old.Name(), old.Generation, c.Generation)
 	case len(c.Voters) == 0:
@@ -152,7 +153,7 @@ func (w *work) reportMembership(c *ReportMembership) (*ReportResult, *Error) {
 	if p.Kind == ident.KindMetadata {
 		w.balanceMeta()
 	}
-	return &ReportResult{Generation: w.img.Partition(c.Group).Generation}, nil
+	return &ReportResult{Generation: w.img.Partition(c.RaftGroup).Generation}, nil
 }
 
 // hasJoined reports whether r was joining and has taken its place in a configuration.
@@ -179,7 +180,7 @@ func (p *Partition) endReplacements(voters, learners []ident.ReplicaID) bool {
 		switch {
 		case replaced == 0 || old == nil:
 		case p.Kind == ident.KindMetadata && !old.Lost:
-			old.Learner = true // it has lost its seat, but its store exists
+			old.Learner = true // it has lost its seat, but its data directory exists
 		default:
 			p.Replicas = slices.DeleteFunc(p.Replicas, func(o Replica) bool { return o.ID == r.ID })
 			*p.Replica(replaced) = r

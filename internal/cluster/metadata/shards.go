@@ -37,7 +37,7 @@ func (*CreateCoordinators) Kind() string { return "create_coordinators" }
 
 // CreateCoordinatorsResult answers CreateCoordinators and CreateTxnCoordinators.
 type CreateCoordinatorsResult struct {
-	Groups []ident.GroupID `json:"groups"`
+	RaftGroups []ident.RaftGroupID `json:"groups"`
 }
 
 func (w *work) createCoordinators(c *CreateCoordinators) (*CreateCoordinatorsResult, *Error) {
@@ -95,7 +95,7 @@ func (w *work) createShards(
 func groupsOf(shards []*Partition) *CreateCoordinatorsResult {
 	res := &CreateCoordinatorsResult{}
 	for _, p := range shards {
-		res.Groups = append(res.Groups, p.Group)
+		res.RaftGroups = append(res.RaftGroups, p.RaftGroup)
 	}
 	return res
 }

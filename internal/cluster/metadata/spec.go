@@ -8,7 +8,7 @@ import (
 // Spec describes a replica of p that is no founder.
 func (p *Partition) Spec(r Replica) raftgroup.Spec {
 	return raftgroup.Spec{
-		Group: p.Group, Replica: r.ID, Name: p.Name(), Key: p.Key(), Topic: p.Topic, Partition: p.Partition,
+		Group: p.RaftGroup, Replica: r.ID, Name: p.Name(), Key: p.Key(), Topic: p.Topic, Partition: p.Partition,
 		CreatedAt: r.CreatedAt, Kind: p.Kind, Priority: p.Kind == ident.KindMetadata,
 	}
 }
@@ -19,7 +19,8 @@ func (w Wanted) Spec() raftgroup.Spec {
 	if w.Founder {
 		spec.FirstTerm = w.Partition.FirstTerm
 		for _, f := range w.Partition.Founders {
-			spec.Members = append(spec.Members, raftgroup.Member{Replica: f.Replica, Node: f.Node, Store: f.Store})
+			spec.Members = append(spec.Members,
+				raftgroup.Member{Replica: f.Replica, Node: f.Node, DirectoryID: f.DirectoryID})
 		}
 	}
 	return spec

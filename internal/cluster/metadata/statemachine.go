@@ -15,16 +15,16 @@ import (
 // StateMachine is the state machine of the metadata group. Its state is one Image.
 type StateMachine struct {
 	img   *Image // after the last applied entry
-	store *Store
+	cache *Cache
 }
 
 var _ raftgroup.StateMachine = (*StateMachine)(nil)
 
 // Open returns the function that opens the metadata group's state machine; it
-// publishes its Images to store.
-func Open(store *Store) raftgroup.OpenFunc {
+// publishes its Images to cache.
+func Open(cache *Cache) raftgroup.OpenFunc {
 	return func(_ vfs.FS, dir string, blob []byte, _ []raftgroup.CaptureFile) (raftgroup.StateMachine, error) {
-		m := &StateMachine{img: emptyImage(), store: store}
+		m := &StateMachine{img: emptyImage(), cache: cache}
 		if blob != nil {
 			if err := m.Install(dir, blob); err != nil {
 				return nil, err
@@ -57,7 +57,7 @@ func (m *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 		results[i] = r
 	}
 	m.img = w.done()
-	m.store.publish(m.img)
+	m.cache.publish(m.img)
 	return results, nil
 }
 
@@ -85,7 +85,7 @@ func (m *StateMachine) Install(dir string, blob []byte) error {
 		return fmt.Errorf("%s: %w", dir, err)
 	}
 	m.img = img
-	m.store.publish(img)
+	m.cache.publish(img)
 	return nil
 }
 
@@ -134,16 +134,16 @@ func asError(err *Error) error {
 
 // setPartition puts a new version of a group into all trees and lists of the Image.
 func (w *work) setPartition(p *Partition) {
-	if old := w.img.Partition(p.Group); old != nil {
+	if old := w.img.Partition(p.RaftGroup); old != nil {
 		for _, r := range old.Replicas {
 			w.img.tree.byNode.m.Delete(nodeKey(r.Node, r.ID))
 		}
 	}
 	for _, r := range p.Replicas {
-		w.img.tree.byNode.m.Set(nodeKey(r.Node, r.ID), p.Group)
+		w.img.tree.byNode.m.Set(nodeKey(r.Node, r.ID), p.RaftGroup)
 	}
-	w.img.tree.groups.m.Set(p.Group, p)
-	invariant.Check(p.Kind != 0, "group %d has no kind", p.Group)
+	w.img.tree.groups.m.Set(p.RaftGroup, p)
+	invariant.Check(p.Kind != 0, "group %d has no kind", p.RaftGroup)
 	switch p.Kind {
 	case ident.KindMetadata:
 		w.img.Meta = p
@@ -166,7 +166,7 @@ func (w *work) dropPartition(p *Partition) {
 	for _, r := range p.Replicas {
 		w.img.tree.byNode.m.Delete(nodeKey(r.Node, r.ID))
 	}
-	w.img.tree.groups.m.Delete(p.Group)
+	w.img.tree.groups.m.Delete(p.RaftGroup)
 }
 
 // ownTopic returns a copy of t that this work may modify.
@@ -193,8 +193,8 @@ func (w *work) nextReplica() ident.ReplicaID {
 	return id
 }
 
-func (w *work) nextGroup() ident.GroupID {
-	id := w.img.NextGroup
-	w.img.NextGroup++
+func (w *work) nextGroup() ident.RaftGroupID {
+	id := w.img.NextRaftGroup
+	w.img.NextRaftGroup++
 	return id
 }

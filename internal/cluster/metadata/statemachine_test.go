@@ -24,7 +24,7 @@ func TestGenesisOnceAndFirst(t *testing.T) {
 		t.Fatalf("register before genesis: %v", r.Err)
 	}
 	g := &Genesis{
-		ClusterID: "c", Members: founders(map[ident.NodeID]ident.StoreID{1: storeID(1)}), Coordinators: 1,
+		ClusterID: "c", Members: founders(map[ident.NodeID]ident.DirectoryID{1: dirID(1)}), Coordinators: 1,
 	}
 	m.must(g)
 	if r := m.do(g); !errors.Is(r.Err, ErrClusterExists) {
@@ -38,10 +38,10 @@ func TestGenesisOnceAndFirst(t *testing.T) {
 		"no voter": {
 			ClusterID:    "c",
 			Coordinators: 1,
-			Members:      []GenesisMember{{Node: 1, Store: storeID(1), Replica: 1, Learner: true}},
+			Members:      []GenesisMember{{Node: 1, DirectoryID: dirID(1), Replica: 1, Learner: true}},
 		},
 		"twice": {ClusterID: "c", Coordinators: 1, Members: []GenesisMember{
-			{Node: 1, Store: storeID(1), Replica: 1}, {Node: 2, Store: storeID(2), Replica: 1},
+			{Node: 1, DirectoryID: dirID(1), Replica: 1}, {Node: 2, DirectoryID: dirID(2), Replica: 1},
 		}},
 		"no coordinators": {ClusterID: "c", Members: g.Members},
 	} {
@@ -68,9 +68,9 @@ func TestRefusedCommandChangesNothing(t *testing.T) {
 		},
 		&AlterConfigs{Resources: []AlterResource{{Type: ResourceBroker, Name: "9"}}},
 		&AllocateProducerIDs{Node: 9},
-		&ReplaceReplica{Group: 99, Replica: 1},
-		&ReplaceReplica{Group: 2, Replica: 99},
-		&ReportMembership{Group: 2, Generation: 7, Voters: []ident.ReplicaID{1}},
+		&ReplaceReplica{RaftGroup: 99, Replica: 1},
+		&ReplaceReplica{RaftGroup: 2, Replica: 99},
+		&ReportMembership{RaftGroup: 2, Generation: 7, Voters: []ident.ReplicaID{1}},
 		&SwapMetaVoter{Generation: 99},
 		&RetireBroker{Node: 1},
 		&RetireBroker{Node: 9},
@@ -126,7 +126,7 @@ func drawCommand(t *rapid.T, img *Image, seq *int) Command {
 	*seq++
 	node := ident.NodeID(rapid.IntRange(1, 6).Draw(t, "node"))
 	name := rapid.SampledFrom([]string{"a", "b", "c.d", "c_d", "e"}).Draw(t, "topic")
-	groups := slices.Collect(img.Groups())
+	groups := slices.Collect(img.RaftGroups())
 	group := func() *Partition { return groups[rapid.IntRange(0, len(groups)-1).Draw(t, "group")] }
 	replica := func(p *Partition) ident.ReplicaID {
 		return p.Replicas[rapid.IntRange(0, len(p.Replicas)-1).Draw(t, "replica")].ID
@@ -136,7 +136,7 @@ func drawCommand(t *rapid.T, img *Image, seq *int) Command {
 		return drawSecurity(t)
 	case 0, 1:
 		c := registration(int(node), rapid.IntRange(1, 20).Draw(t, "store"), 0)
-		c.Previous = img.StoreOf(node)
+		c.Previous = img.DirectoryIDOf(node)
 		c.Rack = rapid.SampledFrom([]string{"", "x", "y"}).Draw(t, "rack")
 		return c
 	case 2, 3:
@@ -175,7 +175,9 @@ func drawCommand(t *rapid.T, img *Image, seq *int) Command {
 		return &CreateCoordinators{ReplicationFactor: 3}
 	case 9:
 		p := group()
-		return &ReplaceReplica{Group: p.Group, Replica: replica(p), Node: node, Move: rapid.Bool().Draw(t, "move")}
+		return &ReplaceReplica{
+			RaftGroup: p.RaftGroup, Replica: replica(p), Node: node, Move: rapid.Bool().Draw(t, "move"),
+		}
 	case 10:
 		p := group()
 		var voters []ident.ReplicaID
@@ -184,14 +186,14 @@ func drawCommand(t *rapid.T, img *Image, seq *int) Command {
 				voters = append(voters, r.ID)
 			}
 		}
-		return &ReportMembership{Group: p.Group, Generation: p.Generation, Voters: voters}
+		return &ReportMembership{RaftGroup: p.RaftGroup, Generation: p.Generation, Voters: voters}
 	case 11:
-		return &AssignReplicas{Groups: []NewAssignment{{
-			Group: group().Group, Nodes: rapid.SliceOfN(rapid.Map(rapid.IntRange(1, 5),
+		return &AssignReplicas{RaftGroups: []NewAssignment{{
+			RaftGroup: group().RaftGroup, Nodes: rapid.SliceOfN(rapid.Map(rapid.IntRange(1, 5),
 				func(n int) ident.NodeID { return ident.NodeID(n) }), 0, 3).Draw(t, "assignment"),
 		}}}
 	case 12:
-		return &BeginMoves{Groups: []ident.GroupID{group().Group, group().Group, 999}}
+		return &BeginMoves{RaftGroups: []ident.RaftGroupID{group().RaftGroup, group().RaftGroup, 999}}
 	default:
 		if rapid.Bool().Draw(t, "retire") {
 			return &RetireBroker{Node: node, Forever: rapid.Bool().Draw(t, "forever")}
@@ -243,9 +245,9 @@ type fataler interface{ Fatalf(string, ...any) }
 func checkImage(t fataler, img *Image) {
 	seen := map[ident.ReplicaID]bool{}
 	onNodes := 0
-	for p := range img.Groups() {
-		if read := (&groupLine{
-			Group: p.Group, Txn: p.Kind == ident.KindTxn,
+	for p := range img.RaftGroups() {
+		if read := (&raftGroupLine{
+			RaftGroup: p.RaftGroup, Txn: p.Kind == ident.KindTxn,
 			TopicID: p.TopicID,
 		}).kind(); read != p.Kind {
 			t.Fatalf("%s has kind %d, which is read back as %d", p.Name(), p.Kind, read)
@@ -274,8 +276,8 @@ func checkImage(t fataler, img *Image) {
 			}
 		}
 		onNodes += len(p.Replicas)
-		if p.Group >= img.NextGroup {
-			t.Fatalf("%s: group id %d never given", p.Name(), p.Group)
+		if p.RaftGroup >= img.NextRaftGroup {
+			t.Fatalf("%s: group id %d never given", p.Name(), p.RaftGroup)
 		}
 	}
 	indexed := 0
@@ -289,7 +291,7 @@ func checkImage(t fataler, img *Image) {
 	groups := 1 + len(img.Coordinators) + len(img.TxnCoordinators)
 	for _, shards := range [][]*Partition{img.Coordinators, img.TxnCoordinators} {
 		for i, p := range shards {
-			if img.Partition(p.Group) != p || int(p.Partition) != i {
+			if img.Partition(p.RaftGroup) != p || int(p.Partition) != i {
 				t.Fatalf("%s is not the group's", p.Name())
 			}
 		}
@@ -299,16 +301,16 @@ func checkImage(t fataler, img *Image) {
 			t.Fatalf("topic %s by id differs", tp.Name)
 		}
 		for i, p := range tp.Partitions {
-			if img.Partition(p.Group) != p || int(p.Partition) != i {
+			if img.Partition(p.RaftGroup) != p || int(p.Partition) != i {
 				t.Fatalf("%s is not the group's", p.Name())
 			}
 		}
 		groups += len(tp.Partitions)
 	}
-	if groups != img.GroupCount() {
-		t.Fatalf("%d groups by owner, %d by id", groups, img.GroupCount())
+	if groups != img.RaftGroupCount() {
+		t.Fatalf("%d groups by owner, %d by id", groups, img.RaftGroupCount())
 	}
-	if img.Meta != img.Partition(ident.MetaGroup) {
+	if img.Meta != img.Partition(ident.MetaRaftGroup) {
 		t.Fatalf("Meta is not group 1")
 	}
 }
@@ -328,7 +330,7 @@ func TestPublishedImageNeverChanges(t *testing.T) {
 	}
 }
 
-func TestSnapshotOfTenThousandPartitions(t *testing.T) {
+func TestCheckpointOfTenThousandPartitions(t *testing.T) {
 	if testkit.Racing {
 		t.Skip("a large image and one goroutine: slow, and no races to find")
 	}
@@ -395,15 +397,15 @@ func TestUnreadableImageDoesNotOpen(t *testing.T) {
 	m.topic("a", 2, 3)
 	good := encoded(t, m.img())
 	bad := good[:len(good)/2]
-	store := NewStore()
-	if sm, err := Open(store)(nil, "g1", bad, nil); !errors.Is(err, ErrCorruptImage) {
+	cache := NewCache()
+	if sm, err := Open(cache)(nil, "g1", bad, nil); !errors.Is(err, ErrCorruptImage) {
 		t.Errorf("opened %v, %v", sm, err)
 	}
 	before := m.img()
 	if err := m.sm.Install("g2", bad); !errors.Is(err, ErrCorruptImage) {
 		t.Errorf("installed: %v", err)
 	}
-	if m.img() != before || m.sm.Image() != before || store.Image().Index != 0 {
+	if m.img() != before || m.sm.Image() != before || cache.Image().Index != 0 {
 		t.Error("an image changed")
 	}
 }
@@ -416,9 +418,9 @@ func FuzzReadImage(f *testing.F) {
 	f.Add(encoded(f, m.img()))
 	m.must(registration(4, 4, 0))
 	p := m.placed("b", 1, 2)
-	m.place(p.Group, 1, 4)
-	m.begin(p.Group)
-	m.place(p.Group, 2)
+	m.place(p.RaftGroup, 1, 4)
+	m.begin(p.RaftGroup)
+	m.place(p.RaftGroup, 2)
 	m.must(registration(5, 5, 0))
 	m.must(&RetireBroker{Node: 5, Forever: true})
 	f.Add(encoded(f, m.img()))
@@ -459,7 +461,9 @@ func FuzzReadImage(f *testing.F) {
 func FuzzDecodeCommand(f *testing.F) {
 	v := "compact"
 	for _, c := range []Command{
-		&Genesis{ClusterID: "c", Members: []GenesisMember{{Node: 1, Store: storeID(1), Replica: 1}}, Coordinators: 1},
+		&Genesis{
+			ClusterID: "c", Members: []GenesisMember{{Node: 1, DirectoryID: dirID(1), Replica: 1}}, Coordinators: 1,
+		},
 		registration(1, 2, 1),
 		&CreateTopics{
 			Topics: []NewTopic{
@@ -480,11 +484,13 @@ func FuzzDecodeCommand(f *testing.F) {
 		},
 		&AllocateProducerIDs{Node: 1}, &CreateCoordinators{ReplicationFactor: 3},
 		&CreateTxnCoordinators{Partitions: 2, ReplicationFactor: 3},
-		&ReplaceReplica{Group: 2, Replica: 3, Node: 1, Move: true}, &SwapMetaVoter{1, 2, 3},
-		&ReportMembership{Group: 2, Generation: 3, Voters: []ident.ReplicaID{1}}, &RetireBroker{1, true},
+		&ReplaceReplica{RaftGroup: 2, Replica: 3, Node: 1, Move: true}, &SwapMetaVoter{1, 2, 3},
+		&ReportMembership{RaftGroup: 2, Generation: 3, Voters: []ident.ReplicaID{1}}, &RetireBroker{1, true},
 		&DrainBroker{1, true},
-		&AssignReplicas{Groups: []NewAssignment{{Group: 2, Generation: 1, Nodes: []ident.NodeID{3}}, {Group: 2}}},
-		&BeginMoves{Groups: []ident.GroupID{2}},
+		&AssignReplicas{
+			RaftGroups: []NewAssignment{{RaftGroup: 2, Generation: 1, Nodes: []ident.NodeID{3}}, {RaftGroup: 2}},
+		},
+		&BeginMoves{RaftGroups: []ident.RaftGroupID{2}},
 		&AlterUsers{
 			Users: []UserChange{
 				{Name: "a", Superuser: new(true), Set: map[string]Verifier{"SCRAM-SHA-256": verifier(32)}},
@@ -501,7 +507,9 @@ func FuzzDecodeCommand(f *testing.F) {
 		&RevokeCertificates{Serials: []string{"1f"}},
 		&SetListeners{Node: 1, Listeners: []Listener{{"outside", "h", 9094}}},
 		&SetObjectStore{ID: "s"}, &ClearAncestors{}, &ClearOrigin{Topic: topicID(1)},
-		&CreateTopics{Topics: []NewTopic{cloneOf(&Topic{ID: topicID(1), Partitions: []*Partition{{Group: 2}}}, "c")}},
+		&CreateTopics{
+			Topics: []NewTopic{cloneOf(&Topic{ID: topicID(1), Partitions: []*Partition{{RaftGroup: 2}}}, "c")},
+		},
 		forClient(f, "a", &DeleteTopics{Topics: []TopicRef{{Name: "a"}}}),
 	} {
 		b, err := Encode(c)
@@ -547,8 +555,10 @@ func TestRepliesSurviveForwarding(t *testing.T) {
 		&CreateCoordinators{ReplicationFactor: 1},
 		&CreateTxnCoordinators{ReplicationFactor: 1},
 		&CreateTxnCoordinators{Partitions: 2, ReplicationFactor: 1},
-		&AssignReplicas{Groups: []NewAssignment{{Group: ident.MetaGroup}, {Group: 3, Nodes: []ident.NodeID{2}}}},
-		&BeginMoves{Groups: []ident.GroupID{3}},
+		&AssignReplicas{
+			RaftGroups: []NewAssignment{{RaftGroup: ident.MetaRaftGroup}, {RaftGroup: 3, Nodes: []ident.NodeID{2}}},
+		},
+		&BeginMoves{RaftGroups: []ident.RaftGroupID{3}},
 		&AlterUsers{Users: []UserChange{{Name: "a", Superuser: new(true)}, {Name: ""}}, Secret: NewSecret()},
 		&AlterACLs{Create: []acl.ACL{allow("a", "x"), {}}},
 		&AlterACLs{

@@ -15,12 +15,12 @@ const (
 	maxClusterID     = 64
 )
 
-// Tiers describes the object store that has the cold segments. It is empty until the first topic is tiered.
+// Tiers describes the object store that has the remote segments. It is empty until the first topic is tiered.
 type Tiers struct {
 	// StoreID is the id of the object store. It never changes. A node with another store does not use it (rule S30).
 	StoreID string `json:"store_id,omitempty"`
 	// Ancestors has the ids of the clusters from which this one was restored or recovered, the newest first. It is
-	// empty when all cold segments have been copied from their folders.
+	// empty when all remote segments have been copied from their folders.
 	Ancestors []string `json:"ancestors,omitempty"`
 }
 
@@ -40,31 +40,31 @@ func (t Tiers) check() error {
 // isClusterID reports whether id can be the name of a cluster's folder in an object store.
 func isClusterID(id string) bool { return len(id) <= maxClusterID && checkTopicName(id) == nil }
 
-// Origin names the snapshots in the object store with which the partitions of a restored or cloned topic begin.
+// Origin names the backups in the object store with which the partitions of a restored or cloned topic begin.
 type Origin struct {
 	// Cluster and Topic are the ids of the source.
 	Cluster string  `json:"cluster"`
 	Topic   TopicID `json:"topic"`
-	// At is the moment of the snapshots, in Unix milliseconds.
+	// At is the moment of the backups, in Unix milliseconds.
 	At int64 `json:"at"`
-	// Snapshots has one element for each partition that the topic had at its creation.
-	Snapshots []OriginSnapshot `json:"snapshots"`
+	// Backups has one element for each partition that the topic had at its creation.
+	Backups []OriginBackup `json:"snapshots"`
 }
 
-// OriginSnapshot names one snapshot of a group of the source. Index is 0 if the partition begins empty.
-type OriginSnapshot struct {
-	Group      ident.GroupID `json:"group"`
-	Index      ident.Index   `json:"index,omitempty"`
-	LeaderTerm ident.Term    `json:"leader_term,omitempty"`
+// OriginBackup names one backup of a group of the source. Index is 0 if the partition begins empty.
+type OriginBackup struct {
+	RaftGroup  ident.RaftGroupID `json:"group"`
+	Index      ident.Index       `json:"index,omitempty"`
+	LeaderTerm ident.Term        `json:"leader_term,omitempty"`
 }
 
-// Snapshot returns the snapshot with which a partition begins. It returns nil if the partition was added later, or if
+// Backup returns the backup with which a partition begins. It returns nil if the partition was added later, or if
 // o is nil.
-func (o *Origin) Snapshot(partition int32) *OriginSnapshot {
-	if o == nil || partition < 0 || int(partition) >= len(o.Snapshots) {
+func (o *Origin) Backup(partition int32) *OriginBackup {
+	if o == nil || partition < 0 || int(partition) >= len(o.Backups) {
 		return nil
 	}
-	return &o.Snapshots[partition]
+	return &o.Backups[partition]
 }
 
 // check returns why a topic with so many partitions cannot have the origin. o may be nil.
@@ -74,8 +74,8 @@ func (o *Origin) check(partitions int) *Error {
 		return nil
 	case !isClusterID(o.Cluster) || o.Topic.IsZero():
 		return ErrBadCommand.with("the origin lacks a valid cluster id or topic id")
-	case len(o.Snapshots) == 0 || len(o.Snapshots) > partitions:
-		return ErrBadCommand.with("the origin has %d snapshots for %d partitions", len(o.Snapshots), partitions)
+	case len(o.Backups) == 0 || len(o.Backups) > partitions:
+		return ErrBadCommand.with("the origin has %d snapshots for %d partitions", len(o.Backups), partitions)
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func (w *work) setObjectStore(c *SetObjectStore) *Error {
 	return nil
 }
 
-// ClearAncestors notes that all cold segments of a restored cluster are in its own folder. No result.
+// ClearAncestors notes that all remote segments of a restored cluster are in its own folder. No result.
 type ClearAncestors struct{}
 
 // Kind implements Command.

@@ -13,14 +13,14 @@ import (
 
 const remote = topicconfig.RemoteStorage
 
-// cloneOf returns a topic "copy" that begins with the snapshots of a topic of that cluster.
+// cloneOf returns a topic "copy" that begins with the backups of a topic of that cluster.
 func cloneOf(source *Topic, cluster string) NewTopic {
 	o := &Origin{Cluster: cluster, Topic: source.ID, At: 60_000}
 	for _, p := range source.Partitions {
-		o.Snapshots = append(o.Snapshots, OriginSnapshot{Group: p.Group, Index: 5, LeaderTerm: 2})
+		o.Backups = append(o.Backups, OriginBackup{RaftGroup: p.RaftGroup, Index: 5, LeaderTerm: 2})
 	}
 	return NewTopic{
-		Name: "copy", ID: topicID(800), Partitions: int32(len(o.Snapshots)), ReplicationFactor: 1, FirstTerm: 3,
+		Name: "copy", ID: topicID(800), Partitions: int32(len(o.Backups)), ReplicationFactor: 1, FirstTerm: 3,
 		Configs: map[string]string{remote: "true"}, Origin: o,
 	}
 }
@@ -81,14 +81,14 @@ func TestOriginStaysUntilItIsCleared(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := before.Topic("copy")
-	if s := c.Origin.Snapshot(1); s == nil || s.Group != before.Topic("a").Partitions[1].Group {
+	if s := c.Origin.Backup(1); s == nil || s.RaftGroup != before.Topic("a").Partitions[1].RaftGroup {
 		t.Errorf("partition 1 begins with %+v", s)
 	}
-	if c.Origin.Snapshot(2) != nil || c.Partitions[1].FirstTerm != 3 {
+	if c.Origin.Backup(2) != nil || c.Partitions[1].FirstTerm != 3 {
 		t.Errorf("the added partition has a snapshot, or the first term is %d", c.Partitions[1].FirstTerm)
 	}
 	m.must(&ClearOrigin{Topic: c.ID})
-	if o := m.img().Topic("copy").Origin; o != nil || o.Snapshot(0) != nil {
+	if o := m.img().Topic("copy").Origin; o != nil || o.Backup(0) != nil {
 		t.Errorf("the origin is still %+v", o)
 	}
 	if err := m.do(&ClearOrigin{Topic: topicID(77)}).Err; !errors.Is(err, ErrUnknownTopicID) {
@@ -102,7 +102,7 @@ func TestRefusedOrigins(t *testing.T) {
 	for name, change := range map[string]func(*NewTopic){
 		"a path as cluster id": func(n *NewTopic) { n.Origin.Cluster = "../x" },
 		"no topic id":          func(n *NewTopic) { n.Origin.Topic = TopicID{} },
-		"no snapshots":         func(n *NewTopic) { n.Origin.Snapshots = nil },
+		"no snapshots":         func(n *NewTopic) { n.Origin.Backups = nil },
 		"too few partitions":   func(n *NewTopic) { n.Partitions = 1 },
 	} {
 		n := cloneOf(source, "c")
@@ -181,7 +181,7 @@ func TestAMirrorKeepsItsSettingsForTiers(t *testing.T) {
 	if got := m.img().Topic("orders").Configs; !maps.Equal(got, map[string]string{remote: "true"}) {
 		t.Errorf("after a change in the source, the settings are %v", got)
 	}
-	err := m.copy("orders", int(m.img().Topic("orders").Revision()))
+	err := m.mirrored("orders", int(m.img().Topic("orders").Revision()))
 	if err != nil || !m.img().Topic("orders").Tiered() {
 		t.Errorf("after a new copy, the settings are %v: %v", m.img().Topic("orders").Configs, err)
 	}

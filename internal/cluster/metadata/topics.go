@@ -67,9 +67,9 @@ type NewTopic struct {
 	Assignments [][]ident.NodeID  `json:"assignments,omitempty"`
 	Configs     map[string]string `json:"configs,omitempty"`
 	Internal    bool              `json:"internal,omitempty"`
-	// Copy and FirstTerm are set if a mirror creates the topic. It may take the place of the topic of the same name,
-	// if Replaces is the Revision of that one.
-	Copy      *Copy       `json:"copy,omitempty"`
+	// Mirroring and FirstTerm are set if a mirror creates the topic. It may take the place of the topic of the same
+	// name, if Replaces is the Revision of that one.
+	Mirroring *Mirroring  `json:"copy,omitempty"`
 	FirstTerm ident.Term  `json:"first_term,omitempty"`
 	Replaces  ident.Index `json:"replaces,omitempty"`
 	// Origin and FirstTerm are set if the topic is restored or cloned. No Kafka request can set them (rule K4).
@@ -104,9 +104,9 @@ func (c *CreateTopics) needs(i *Image) [][]access {
 func (w *work) createTopics(c *CreateTopics) *CreateTopicsResult {
 	res := &CreateTopicsResult{}
 	pl := &lazyPlacer{img: w.img, avoid: c.Avoid}
-	var rescued map[string]Rescue
-	if slices.ContainsFunc(c.Topics, func(n NewTopic) bool { return n.Copy != nil }) {
-		rescued = w.img.heldMirrors()
+	var restored map[string]RestoreInfo
+	if slices.ContainsFunc(c.Topics, func(n NewTopic) bool { return n.Mirroring != nil }) {
+		restored = w.img.heldMirrors()
 	}
 	for i := range c.Topics {
 		n := &c.Topics[i]
@@ -114,7 +114,7 @@ func (w *work) createTopics(c *CreateTopics) *CreateTopicsResult {
 		if t, err := w.createTopic(n, pl); err != nil {
 			out.Err = err
 		} else {
-			t.inheritHold(rescued)
+			t.inheritHold(restored)
 			out.ID = t.ID
 			out.Partitions = int32(len(t.Partitions)) // at most MaxPartitions
 			out.ReplicationFactor = int16(len(t.Partitions[0].Replicas))
@@ -139,7 +139,7 @@ func (l *lazyPlacer) get() *placer {
 }
 
 func (w *work) createTopic(n *NewTopic, pl *lazyPlacer) (*Topic, *Error) {
-	old, err := w.checkCopy(n)
+	old, err := w.checkMirroring(n)
 	if err == nil {
 		err = w.checkNewTopic(n, old)
 	}
@@ -163,9 +163,9 @@ func (w *work) createTopic(n *NewTopic, pl *lazyPlacer) (*Topic, *Error) {
 		return nil, err
 	}
 	t.Partitions = make([]*Partition, 0, len(all))
-	if n.Copy != nil {
-		c := *n.Copy
-		c.ChangedAt, t.Copy = w.img.Index, &c
+	if n.Mirroring != nil {
+		c := *n.Mirroring
+		c.ChangedAt, t.Mirroring = w.img.Index, &c
 	}
 	if old != nil {
 		if topicconfig.HasTierSetting(old.Configs) {
@@ -276,7 +276,7 @@ func (w *work) morePartitions(m *MorePartitions, pl *lazyPlacer) *Error {
 	}
 	have := int32(len(t.Partitions)) // at most MaxPartitions
 	switch {
-	case m.FirstTerm == 0 && t.Copy.Live():
+	case m.FirstTerm == 0 && t.Mirroring.Live():
 		return t.mirrored()
 	case m.FirstTerm != 0 && m.Revision != t.Revision():
 		return ErrStaleGeneration.with("topic %s has changed meanwhile", m.Name)
@@ -348,10 +348,10 @@ func (w *work) deleteTopics(c *DeleteTopics) *DeleteTopicsResult {
 			t = w.img.TopicByID(ref.ID)
 		}
 		switch {
-		case t != nil && t.Copy.Live():
+		case t != nil && t.Mirroring.Live():
 			out.Name, out.ID = t.Name, t.ID
 			out.Err = ErrMirrored.with("%s is a mirror of %s; 'chronik mirror failover' ends the copy", t.Name,
-				t.Copy.Mirror)
+				t.Mirroring.Mirror)
 		case t != nil:
 			out.Name, out.ID = t.Name, t.ID
 			w.exclude(t)

@@ -16,7 +16,7 @@ type tree[K interface{ ~int32 | ~uint64 | ~string }, V any] struct {
 	m btree.Map[K, V]
 }
 
-// clone returns an independent tree in O(1) without writing to t. btree's Copy writes to
+// clone returns an independent tree in O(1) without writing to t. btree's Mirroring writes to
 // its receiver, so it is called on a local copy.
 func (t *tree[K, V]) clone() tree[K, V] {
 	local := t.m
@@ -36,13 +36,13 @@ func (t *tree[K, V]) all() iter.Seq2[K, V] {
 // into a cloned tree.
 type imageTree struct {
 	brokers    tree[ident.NodeID, *Broker]
-	removed    tree[string, ident.NodeID]      // by the 16 bytes of the store: the nodes that were removed forever
-	topics     tree[string, *Topic]            // by name
-	topicIDs   tree[string, *Topic]            // by the id's 16 bytes
-	normalized tree[string, string]            // name with '.' as '_' → name, for collisions
-	groups     tree[ident.GroupID, *Partition] // every group: topics, coordinators, meta
-	byNode     tree[string, ident.GroupID]     // nodeKey(node, replica) → group
-	mirrors    tree[string, *Mirror]           // by name
+	removed    tree[string, ident.NodeID]          // by the 16 bytes of the directory id: the nodes removed forever
+	topics     tree[string, *Topic]                // by name
+	topicIDs   tree[string, *Topic]                // by the id's 16 bytes
+	normalized tree[string, string]                // name with '.' as '_' → name, for collisions
+	groups     tree[ident.RaftGroupID, *Partition] // every group: topics, coordinators, meta
+	byNode     tree[string, ident.RaftGroupID]     // nodeKey(node, replica) → group
+	mirrors    tree[string, *Mirror]               // by name
 	// configs has the settings for the whole cluster, under the key allNodes, and those of single nodes.
 	configs tree[ident.NodeID, map[string]string]
 	// groupConfigs has the settings of consumer groups and share groups, by their ids.
@@ -90,12 +90,12 @@ func (i *Image) Brokers() []*Broker {
 	return bs
 }
 
-// Removed returns the node that had this store and was removed from the cluster forever, 0 if there is none. While the
-// metadata group still counts on the node's replica, the node is not removed yet.
-func (i *Image) Removed(store ident.StoreID) ident.NodeID {
-	node := i.tree.removed.get(string(store[:]))
+// Removed returns the node that had this data directory and was removed from the cluster forever, 0 if there is none.
+// While the metadata group still counts on the node's replica, the node is not removed yet.
+func (i *Image) Removed(dirID ident.DirectoryID) ident.NodeID {
+	node := i.tree.removed.get(string(dirID[:]))
 	if node == 0 || len(i.Meta.Removing) > 0 ||
-		slices.ContainsFunc(i.Meta.Replicas, func(r Replica) bool { return r.Store == store }) {
+		slices.ContainsFunc(i.Meta.Replicas, func(r Replica) bool { return r.DirectoryID == dirID }) {
 		return 0
 	}
 	return node
@@ -105,7 +105,7 @@ func (i *Image) Removed(store ident.StoreID) ident.NodeID {
 func (i *Image) RemovedNodes() []ident.NodeID {
 	var nodes []ident.NodeID
 	for k, n := range i.tree.removed.all() {
-		if i.Broker(n) == nil && i.Removed(ident.StoreID([]byte(k))) != 0 {
+		if i.Broker(n) == nil && i.Removed(ident.DirectoryID([]byte(k))) != 0 {
 			nodes = append(nodes, n)
 		}
 	}
@@ -128,11 +128,11 @@ func (i *Image) Topics() iter.Seq[*Topic] {
 // TopicCount is how many topics there are.
 func (i *Image) TopicCount() int { return i.tree.topics.m.Len() }
 
-// GroupCount is how many groups there are, the metadata group and coordinators included.
-func (i *Image) GroupCount() int { return i.tree.groups.m.Len() }
+// RaftGroupCount is how many groups there are, the metadata group and coordinators included.
+func (i *Image) RaftGroupCount() int { return i.tree.groups.m.Len() }
 
 // Partition returns a group of any kind, or nil.
-func (i *Image) Partition(group ident.GroupID) *Partition { return i.tree.groups.get(group) }
+func (i *Image) Partition(group ident.RaftGroupID) *Partition { return i.tree.groups.get(group) }
 
 // TopicPartition returns a partition of a topic, or nil.
 func (i *Image) TopicPartition(topic string, partition int32) *Partition {
@@ -143,18 +143,18 @@ func (i *Image) TopicPartition(topic string, partition int32) *Partition {
 	return t.Partitions[partition]
 }
 
-// Groups iterates over all groups by id.
-func (i *Image) Groups() iter.Seq[*Partition] {
+// RaftGroups iterates over all groups by id.
+func (i *Image) RaftGroups() iter.Seq[*Partition] {
 	return func(yield func(*Partition) bool) {
-		i.tree.groups.m.Scan(func(_ ident.GroupID, p *Partition) bool { return yield(p) })
+		i.tree.groups.m.Scan(func(_ ident.RaftGroupID, p *Partition) bool { return yield(p) })
 	}
 }
 
 // PartitionsOn iterates over a node's replicas by replica id, also lost ones and those on
-// earlier stores. Its cost depends on the node's replicas, not on the cluster's.
+// earlier data directories. Its cost depends on the node's replicas, not on the cluster's.
 func (i *Image) PartitionsOn(node ident.NodeID) iter.Seq2[*Partition, Replica] {
 	return func(yield func(*Partition, Replica) bool) {
-		i.tree.byNode.m.Ascend(nodeKey(node, 0), func(k string, g ident.GroupID) bool {
+		i.tree.byNode.m.Ascend(nodeKey(node, 0), func(k string, g ident.RaftGroupID) bool {
 			n, id := splitNodeKey(k)
 			if n != node {
 				return false
@@ -165,11 +165,11 @@ func (i *Image) PartitionsOn(node ident.NodeID) iter.Seq2[*Partition, Replica] {
 	}
 }
 
-// ReplicasOn is PartitionsOn for one store of the node.
-func (i *Image) ReplicasOn(node ident.NodeID, store ident.StoreID) iter.Seq2[*Partition, Replica] {
+// ReplicasOn is PartitionsOn for one data directory of the node.
+func (i *Image) ReplicasOn(node ident.NodeID, dirID ident.DirectoryID) iter.Seq2[*Partition, Replica] {
 	return func(yield func(*Partition, Replica) bool) {
 		for p, r := range i.PartitionsOn(node) {
-			if r.Store == store && !yield(p, r) {
+			if r.DirectoryID == dirID && !yield(p, r) {
 				return
 			}
 		}
@@ -179,13 +179,13 @@ func (i *Image) ReplicasOn(node ident.NodeID, store ident.StoreID) iter.Seq2[*Pa
 // Retired reports whether a replica is permanently gone: the Image is new enough to contain
 // the id and does not, not even in Removing. Only then may its data be deleted
 // (correctness rule 21).
-func (i *Image) Retired(group ident.GroupID, replica ident.ReplicaID) bool {
+func (i *Image) Retired(group ident.RaftGroupID, replica ident.ReplicaID) bool {
 	if replica >= i.NextReplica {
 		return false // the id is newer than this Image
 	}
 	p := i.Partition(group)
 	if p == nil {
-		return group < i.NextGroup
+		return group < i.NextRaftGroup
 	}
 	if p.Replica(replica) != nil {
 		return false
@@ -207,11 +207,11 @@ func (i *Image) Retired(group ident.GroupID, replica ident.ReplicaID) bool {
 func DeletedTopics(old, cur *Image) []string {
 	var names []string
 	// a new topic takes group ids
-	if old.Index > cur.Index || old.NextGroup == cur.NextGroup && old.TopicCount() == cur.TopicCount() {
+	if old.Index > cur.Index || old.NextRaftGroup == cur.NextRaftGroup && old.TopicCount() == cur.TopicCount() {
 		return nil
 	}
 	for t := range old.Topics() {
-		if now := cur.TopicByID(t.ID); now == nil || now.CreatedAt != t.CreatedAt && !t.Copy.Live() {
+		if now := cur.TopicByID(t.ID); now == nil || now.CreatedAt != t.CreatedAt && !t.Mirroring.Live() {
 			names = append(names, t.Name)
 		}
 	}

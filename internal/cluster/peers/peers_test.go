@@ -26,7 +26,7 @@ func TestEach(t *testing.T) {
 
 // TestNodes: a node that does not know its cluster yet asks itself.
 func TestNodes(t *testing.T) {
-	if got := Nodes(metadata.NewStore().Image(), 7); !slices.Equal(got, []ident.NodeID{7}) {
+	if got := Nodes(metadata.NewCache().Image(), 7); !slices.Equal(got, []ident.NodeID{7}) {
 		t.Errorf("%v", got)
 	}
 }

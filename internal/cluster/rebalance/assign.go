@@ -44,15 +44,15 @@ func (s State) Evacuate(nodes ...ident.NodeID) ([]Change, []Blocked) {
 // most. So no living replica is removed while one that is away stays.
 func (s State) Replication(groups []*metadata.Partition, n int) ([]Change, []Blocked) {
 	pl := newPlan(s)
-	wanted := map[ident.GroupID]bool{}
+	wanted := map[ident.RaftGroupID]bool{}
 	for _, p := range groups {
-		wanted[p.Group] = true
+		wanted[p.RaftGroup] = true
 	}
 	var blocked []Blocked
 	for i := range pl.groups {
 		g := &pl.groups[i]
 		switch {
-		case !wanted[g.p.Group] || len(g.seats) == n:
+		case !wanted[g.p.RaftGroup] || len(g.seats) == n:
 		case n < 1:
 			blocked = append(blocked, Blocked{g.p, "a partition needs at least one replica"})
 		case !s.hasMajority(g.p):

@@ -100,10 +100,10 @@ func TestEvacuateEvenly(t *testing.T) {
 	m.must(&metadata.DrainBroker{Node: 2, Draining: true})
 	plan, blocked := s.Evacuate(2)
 	m.store(plan)
-	for p := range m.Image().Groups() {
+	for p := range m.Image().RaftGroups() {
 		if p.Move != nil {
-			m.must(&metadata.BeginMoves{Groups: []ident.GroupID{p.Group}})
-			m.complete(p.Group)
+			m.must(&metadata.BeginMoves{RaftGroups: []ident.RaftGroupID{p.RaftGroup}})
+			m.complete(p.RaftGroup)
 		}
 	}
 	replicas, leaders := held(m.Image()), preferred(m.Image())
@@ -212,7 +212,7 @@ func TestRepair(t *testing.T) {
 	m.store([]Change{
 		{Partition: parts[0], Nodes: []ident.NodeID{4, 2, 3}}, {Partition: parts[1], Nodes: []ident.NodeID{1, 2, 4}},
 	})
-	m.must(&metadata.BeginMoves{Groups: []ident.GroupID{parts[0].Group}})
+	m.must(&metadata.BeginMoves{RaftGroups: []ident.RaftGroupID{parts[0].RaftGroup}})
 	m.must(&metadata.DrainBroker{Node: 1, Draining: true})
 	dead := func(n ident.NodeID) bool { return n == 4 }
 	s := State{Image: m.Image(), Alive: everyone}
@@ -244,10 +244,10 @@ func TestRepairWithoutNode(t *testing.T) {
 	m.create("a", three, three)
 	parts := m.Image().Topic("a").Partitions
 	m.store([]Change{{Partition: parts[0], Nodes: four}, {Partition: parts[1], Nodes: four}})
-	m.must(&metadata.BeginMoves{Groups: []ident.GroupID{parts[0].Group}})
+	m.must(&metadata.BeginMoves{RaftGroups: []ident.RaftGroupID{parts[0].RaftGroup}})
 	s := State{Image: m.Image(), Alive: everyone}
 	plan := s.Repair(func(n ident.NodeID) bool { return n == 4 })
-	if len(plan) != 1 || plan[0].Partition.Group != parts[0].Group || len(plan[0].New()) > 0 ||
+	if len(plan) != 1 || plan[0].Partition.RaftGroup != parts[0].RaftGroup || len(plan[0].New()) > 0 ||
 		len(plan[0].Nodes) != 3 {
 		t.Errorf("%+v", plan)
 	}

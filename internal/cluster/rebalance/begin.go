@@ -10,7 +10,7 @@ import (
 
 // candidate is a stored move that may begin.
 type candidate struct {
-	group   ident.GroupID
+	group   ident.RaftGroupID
 	to      []ident.NodeID // the new nodes
 	missing int            // voters that are not alive
 }
@@ -21,10 +21,10 @@ type candidate struct {
 // A move waits while its group replaces a lost replica, has no living majority, or would get a replica on a node that
 // is not alive or has a full disk. A move to such a node that has begun does not count: it costs nothing, and it would
 // block the others.
-func (s State) MayBegin(atOnce int) []ident.GroupID {
+func (s State) MayBegin(atOnce int) []ident.RaftGroupID {
 	receives := map[ident.NodeID]int{} // moves under way to a node
 	var waiting []candidate
-	for p := range s.Image.Groups() {
+	for p := range s.Image.RaftGroups() {
 		switch to := arriving(p); {
 		case p.Kind == ident.KindMetadata: // it has small replicas, on all nodes
 		case len(to) > 0 || p.Move != nil && p.Move.Begun:
@@ -33,11 +33,11 @@ func (s State) MayBegin(atOnce int) []ident.GroupID {
 				count(receives, to)
 			}
 		case p.Move != nil && s.ready(p):
-			waiting = append(waiting, candidate{p.Group, newNodes(p, p.Move.Nodes), s.missing(p)})
+			waiting = append(waiting, candidate{p.RaftGroup, newNodes(p, p.Move.Nodes), s.missing(p)})
 		}
 	}
 	slices.SortStableFunc(waiting, func(a, b candidate) int { return cmp.Compare(b.missing, a.missing) })
-	var out []ident.GroupID
+	var out []ident.RaftGroupID
 	for len(out) < atOnce && len(waiting) > 0 {
 		i := leastBusy(waiting, receives)
 		count(receives, waiting[i].to)

@@ -15,7 +15,7 @@ func (m *cluster) store(changes []Change) {
 	m.t.Helper()
 	c := &metadata.AssignReplicas{}
 	for _, v := range changes {
-		c.Groups = append(c.Groups, v.Assignment("test"))
+		c.RaftGroups = append(c.RaftGroups, v.Assignment("test"))
 	}
 	for i, err := range m.must(c).(*metadata.AssignReplicasResult).Errors {
 		if err != nil {
@@ -25,7 +25,7 @@ func (m *cluster) store(changes []Change) {
 }
 
 // complete reports that the group's move has taken place, as its leader does.
-func (m *cluster) complete(g ident.GroupID) {
+func (m *cluster) complete(g ident.RaftGroupID) {
 	m.t.Helper()
 	p := m.Image().Partition(g)
 	var voters []ident.ReplicaID
@@ -34,15 +34,15 @@ func (m *cluster) complete(g ident.GroupID) {
 			voters = append(voters, r.ID)
 		}
 	}
-	m.must(&metadata.ReportMembership{Group: g, Generation: p.Generation, Voters: voters})
+	m.must(&metadata.ReportMembership{RaftGroup: g, Generation: p.Generation, Voters: voters})
 }
 
 // begun returns the groups that move now.
-func (m *cluster) begun() []ident.GroupID {
-	var out []ident.GroupID
-	for p := range m.Image().Groups() {
+func (m *cluster) begun() []ident.RaftGroupID {
+	var out []ident.RaftGroupID
+	for p := range m.Image().RaftGroups() {
 		if p.Move != nil && p.Move.Begun {
-			out = append(out, p.Group)
+			out = append(out, p.RaftGroup)
 		}
 	}
 	return out
@@ -66,7 +66,7 @@ func TestCarriedOut(t *testing.T) {
 			if again := state().Even(); len(again) > 0 {
 				rt.Fatalf("%d changes beside a stored plan", len(again))
 			}
-			m.must(&metadata.BeginMoves{Groups: state().MayBegin(atOnce)})
+			m.must(&metadata.BeginMoves{RaftGroups: state().MayBegin(atOnce)})
 			begun := m.begun()
 			if len(begun) > atOnce {
 				rt.Fatalf("%d groups move, allowed are %d", len(begun), atOnce)
@@ -78,7 +78,7 @@ func TestCarriedOut(t *testing.T) {
 				m.complete(g)
 			}
 		}
-		for p := range m.Image().Groups() {
+		for p := range m.Image().RaftGroups() {
 			if p.Move != nil {
 				rt.Fatalf("%s still waits: %+v", p.Name(), p.Move)
 			}
@@ -96,24 +96,24 @@ func TestMayBegin(t *testing.T) {
 	m := newCluster(t, 6)
 	m.create("a", []ident.NodeID{1, 2, 3}, []ident.NodeID{1, 2, 3}, []ident.NodeID{1, 2, 3}, []ident.NodeID{1, 2, 6},
 		[]ident.NodeID{1, 2, 3}, []ident.NodeID{1, 2, 3})
-	assign := func(partition int, nodes ...ident.NodeID) ident.GroupID {
+	assign := func(partition int, nodes ...ident.NodeID) ident.RaftGroupID {
 		p := m.Image().Topic("a").Partitions[partition]
 		m.store([]Change{{Partition: p, Nodes: nodes}})
-		return p.Group
+		return p.RaftGroup
 	}
 	toFour, alsoToFour, toFive := assign(0, 1, 2, 4), assign(1, 1, 2, 4), assign(2, 1, 2, 5)
 	urgent, toDead, fewer := assign(3, 1, 2, 4), assign(4, 1, 2, 6), assign(5, 1, 2)
 	s := State{Image: m.Image(), Alive: func(n ident.NodeID) bool { return n != 6 }}
 	if got, want := s.MayBegin(10),
-		[]ident.GroupID{urgent, toFive, fewer, toFour, alsoToFour}; !slices.Equal(got, want) {
+		[]ident.RaftGroupID{urgent, toFive, fewer, toFour, alsoToFour}; !slices.Equal(got, want) {
 		t.Errorf("%v may begin, want %v", got, want)
 	}
-	if got, want := s.MayBegin(2), []ident.GroupID{urgent, toFive}; !slices.Equal(got, want) {
+	if got, want := s.MayBegin(2), []ident.RaftGroupID{urgent, toFive}; !slices.Equal(got, want) {
 		t.Errorf("%v may begin, want %v", got, want)
 	}
-	m.must(&metadata.BeginMoves{Groups: []ident.GroupID{toFour, toDead}})
+	m.must(&metadata.BeginMoves{RaftGroups: []ident.RaftGroupID{toFour, toDead}})
 	s.Image = m.Image()
-	if got, want := s.MayBegin(2), []ident.GroupID{urgent}; !slices.Equal(got, want) {
+	if got, want := s.MayBegin(2), []ident.RaftGroupID{urgent}; !slices.Equal(got, want) {
 		t.Errorf("beside a move to node 4 and one to a dead node %v may begin, want %v", got, want)
 	}
 	s.Alive = func(n ident.NodeID) bool { return n > 2 }

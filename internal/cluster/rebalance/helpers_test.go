@@ -14,7 +14,7 @@ import (
 
 // cluster is a metadata group of one replica. Commands are applied at once.
 type cluster struct {
-	*metadata.Store
+	*metadata.Cache
 	t  testing.TB
 	sm raftgroup.StateMachine
 }
@@ -22,8 +22,8 @@ type cluster struct {
 // newCluster returns a cluster with nodes 1 to n.
 func newCluster(t testing.TB, n int) *cluster {
 	t.Helper()
-	m := &cluster{Store: metadata.NewStore(), t: t}
-	sm, err := metadata.Open(m.Store)(nil, "", nil, nil)
+	m := &cluster{Cache: metadata.NewCache(), t: t}
+	sm, err := metadata.Open(m.Cache)(nil, "", nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,8 @@ func newCluster(t testing.TB, n int) *cluster {
 	genesis := &metadata.Genesis{ClusterID: "c", Coordinators: 2, Level: 1}
 	for i := 1; i <= n; i++ {
 		genesis.Members = append(genesis.Members, metadata.GenesisMember{
-			Node: ident.NodeID(i), Store: storeID(i), Replica: ident.ReplicaID(i), Learner: i > metadata.MetaVoters(n),
+			Node: ident.NodeID(i), DirectoryID: dirID(i), Replica: ident.ReplicaID(i),
+			Learner: i > metadata.MetaVoters(n),
 		})
 	}
 	m.must(genesis)
@@ -41,11 +42,11 @@ func newCluster(t testing.TB, n int) *cluster {
 	return m
 }
 
-func storeID(n int) ident.StoreID { return ident.StoreID{byte(n), 1} }
+func dirID(n int) ident.DirectoryID { return ident.DirectoryID{byte(n), 1} }
 
 func registration(node int) *metadata.RegisterBroker {
 	return &metadata.RegisterBroker{
-		Node: ident.NodeID(node), Store: storeID(node), KafkaHost: "h", KafkaPort: 9092, RaftAddr: "r",
+		Node: ident.NodeID(node), DirectoryID: dirID(node), KafkaHost: "h", KafkaPort: 9092, RaftAddr: "r",
 	}
 }
 
@@ -95,8 +96,8 @@ func held(img *metadata.Image) map[ident.NodeID]int {
 	for _, b := range img.Brokers() {
 		out[b.Node] = 0
 	}
-	for p := range img.Groups() {
-		if p.Group != ident.MetaGroup {
+	for p := range img.RaftGroups() {
+		if p.RaftGroup != ident.MetaRaftGroup {
 			for _, r := range p.Replicas {
 				out[r.Node]++
 			}

@@ -17,8 +17,8 @@ type layout struct {
 	dead   ident.NodeID       // 0: none
 	drain  ident.NodeID       // 0: none
 	topics [][][]ident.NodeID // for each topic the nodes of each partition
-	size   map[ident.GroupID]int64
-	load   map[ident.GroupID]int64
+	size   map[ident.RaftGroupID]int64
+	load   map[ident.RaftGroupID]int64
 }
 
 // state returns the layout as the planner gets it.
@@ -39,8 +39,8 @@ func (l layout) state(t testing.TB) State {
 	return State{
 		Image: m.Image(),
 		Alive: func(n ident.NodeID) bool { return n != l.dead },
-		Size:  func(g ident.GroupID) int64 { return l.size[g] },
-		Load:  func(g ident.GroupID) int64 { return l.load[g] },
+		Size:  func(g ident.RaftGroupID) int64 { return l.size[g] },
+		Load:  func(g ident.RaftGroupID) int64 { return l.load[g] },
 	}
 }
 
@@ -88,7 +88,7 @@ type drawing struct{ nodes, topics, partitions int }
 
 // draw returns a random layout.
 func (d drawing) draw(rt *rapid.T, racks ...string) layout {
-	l := layout{size: map[ident.GroupID]int64{}, load: map[ident.GroupID]int64{}}
+	l := layout{size: map[ident.RaftGroupID]int64{}, load: map[ident.RaftGroupID]int64{}}
 	nodes := rapid.IntRange(1, d.nodes).Draw(rt, "nodes")
 	var ids []ident.NodeID
 	for i := range nodes {
@@ -104,7 +104,7 @@ func (d drawing) draw(rt *rapid.T, racks ...string) layout {
 		}
 		l.topics = append(l.topics, parts)
 	}
-	for g := range ident.GroupID(d.topics*d.partitions + 2) {
+	for g := range ident.RaftGroupID(d.topics*d.partitions + 2) {
 		l.size[g] = int64(rapid.SampledFrom([]int{0, 1, 1, 2, 5, 50}).Draw(rt, "GiB")) << 30
 		l.load[g] = int64(rapid.SampledFrom([]int{0, 1, 1, 2, 5, 50}).Draw(rt, "MiB/s")) << 20
 	}

@@ -19,7 +19,7 @@ func (pl *plan) evenLeaders() bool {
 	o := newOrders(pl)
 	changed := false
 	loose, tight := o.bounds()
-	for o.evenCounts(loose, tight) || o.evenLoads(loose) || o.evenHeirs() { // each can make room for the others
+	for o.evenCounts(loose, tight) || o.evenLoads(loose) || o.evenInterimLeaders() { // each can make room for others
 		changed = true
 	}
 	return changed

@@ -9,7 +9,7 @@ import (
 // leaderships, and no order of the voters helps. The number of replicas on each node stays, and so do the preferred
 // leaders. It reports whether it moved any.
 func (pl *plan) mixSeats() bool {
-	m := &mixer{heirs: newHeirs(&orders{plan: pl}), ledBy: make([][]int, len(pl.nodes))}
+	m := &mixer{interimLeaders: newInterimLeaders(&orders{plan: pl}), ledBy: make([][]int, len(pl.nodes))}
 	for g := range pl.groups {
 		if gr := &pl.groups[g]; !gr.fixed {
 			m.ledBy[gr.seats[0]] = append(m.ledBy[gr.seats[0]], g)
@@ -27,35 +27,35 @@ func (pl *plan) mixSeats() bool {
 	return changed
 }
 
-// mixer moves replicas so that the groups of each leader have different heirs.
+// mixer moves replicas so that the groups of each leader have different interim leaders.
 type mixer struct {
-	*heirs
+	*interimLeaders
 	ledBy [][]int // the groups that each node leads
 	bytes int64   // mean bytes of the nodes
 }
 
 // tooMany returns the number of leaderships above which replicas are moved.
-func (h *heirs) tooMany(f int) int {
+func (h *interimLeaders) tooMany(f int) int {
 	best, _ := h.limits(f)
 	return max(best+2, best*5/4)
 }
 
-// relieve finds other heirs for groups of node f until no node would lead too many after its death. It reports whether
-// it moved any replica.
+// relieve finds other interim leaders for groups of node f until no node would lead too many after its death. It
+// reports whether it moved any replica.
 func (m *mixer) relieve(f int) bool {
 	most := m.tooMany(f)
 	changed := false
 	for t := range m.nodes {
-		for m.inherits(f, t) && m.nodes[t].gets() && m.total(f, t) > most && m.replaceHeir(f, t) {
+		for m.inherits(f, t) && m.nodes[t].gets() && m.total(f, t) > most && m.replaceInterimLeader(f, t) {
 			changed = true
 		}
 	}
 	return changed
 }
 
-// replaceHeir gives a group of node f a replica on another node in place of the one on node t, its heir. It tries first
-// the node that leads the fewest groups after the death of f.
-func (m *mixer) replaceHeir(f, t int) bool {
+// replaceInterimLeader gives a group of node f a replica on another node in place of the one on node t, its interim
+// leader. It tries first the node that leads the fewest groups after the death of f.
+func (m *mixer) replaceInterimLeader(f, t int) bool {
 	var nodes []int
 	for y := range m.nodes {
 		if y != f && m.nodes[y].gets() && m.gain(f, t, y) > 0 {
@@ -84,12 +84,12 @@ func (m *mixer) replace(g, from, to int) {
 	m.count(g, 1)
 }
 
-// smallest returns the smallest group that node f leads, whose heir is node t, and whose replica there may move to node
-// y.
+// smallest returns the smallest group that node f leads, whose interim leader is node t, and whose replica there may
+// move to node y.
 func (m *mixer) smallest(f, t, y int) int {
 	best := -1
 	for _, g := range m.ledBy[f] {
-		if m.heir(g) == t && m.mayMove(g, t, y) && (best < 0 || m.groups[g].size < m.groups[best].size) {
+		if m.interimLeader(g) == t && m.mayMove(g, t, y) && (best < 0 || m.groups[g].size < m.groups[best].size) {
 			best = g
 		}
 	}
@@ -97,7 +97,7 @@ func (m *mixer) smallest(f, t, y int) int {
 }
 
 // counterpart returns the group that moves a replica from node y to node t when group out moves one from t to y: the
-// smallest one, but first those that thereby also get a better heir. It returns -1 if there is none.
+// smallest one, but first those that thereby also get a better interim leader. It returns -1 if there is none.
 func (m *mixer) counterpart(out, t, y int) int {
 	best, helps := -1, false
 	gain := m.gain(m.groups[out].seats[0], t, y)
@@ -107,7 +107,7 @@ func (m *mixer) counterpart(out, t, y int) int {
 			if gr.seats[0] == y || !m.mayMove(g, y, t) || !m.bytesStay(t, y, gr.size-m.groups[out].size) {
 				continue
 			}
-			if m.heir(g) == y {
+			if m.interimLeader(g) == y {
 				more = m.gain(gr.seats[0], y, t)
 			}
 			smaller := best < 0 || gr.size < m.groups[best].size

@@ -54,7 +54,7 @@ func newPlan(s State) *plan {
 		pl.racks = pl.racks || b.Rack != ""
 	}
 	topics := map[string]int{}
-	for p := range s.Image.Groups() {
+	for p := range s.Image.RaftGroups() {
 		if p.Kind == ident.KindMetadata {
 			continue
 		}
@@ -63,7 +63,8 @@ func newPlan(s State) *plan {
 			topic = len(topics)
 			topics[p.Topic] = topic
 		}
-		g := group{p: p, topic: topic, size: valueOf(s.Size, p.Group), load: valueOf(s.Load, p.Group), fixed: moves(p)}
+		g := group{p: p, topic: topic, size: valueOf(s.Size, p.RaftGroup), load: valueOf(s.Load,
+			p.RaftGroup), fixed: moves(p)}
 		for _, id := range targets(p) {
 			n, ok := at[id]
 			if !ok { // a node without registration
@@ -94,7 +95,7 @@ func newPlan(s State) *plan {
 	return pl
 }
 
-func valueOf(f func(ident.GroupID) int64, g ident.GroupID) int64 {
+func valueOf(f func(ident.RaftGroupID) int64, g ident.RaftGroupID) int64 {
 	if f == nil {
 		return 0
 	}

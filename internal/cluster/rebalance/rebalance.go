@@ -24,9 +24,9 @@ type State struct {
 	// Full reports whether the disk of a node is full. Such a node gets no replicas and no leaderships. It may be nil.
 	Full func(ident.NodeID) bool
 	// Size is the number of bytes of one replica, 0 if it is unknown. It may be nil.
-	Size func(ident.GroupID) int64
+	Size func(ident.RaftGroupID) int64
 	// Load is the number of bytes a second that clients write and read, 0 if it is unknown. It may be nil.
-	Load func(ident.GroupID) int64
+	Load func(ident.RaftGroupID) int64
 }
 
 // full reports whether a node has no room for replicas.
@@ -48,7 +48,7 @@ type Change struct {
 // since it was planned.
 func (c Change) Assignment(reason string) metadata.NewAssignment {
 	return metadata.NewAssignment{
-		Group: c.Partition.Group, Generation: c.Partition.Generation, Nodes: c.Nodes, Reason: reason,
+		RaftGroup: c.Partition.RaftGroup, Generation: c.Partition.Generation, Nodes: c.Nodes, Reason: reason,
 	}
 }
 

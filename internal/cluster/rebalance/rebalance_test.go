@@ -38,7 +38,7 @@ func TestEven(t *testing.T) {
 				rt.Fatalf("%s: from %v to %v with %d dead and %d draining", c.Partition.Name(), before, c.Nodes, l.dead,
 					l.drain)
 			}
-			if c.Bytes != int64(len(added))*l.size[c.Partition.Group] {
+			if c.Bytes != int64(len(added))*l.size[c.Partition.RaftGroup] {
 				rt.Fatalf("%d bytes for %d new replicas", c.Bytes, len(added))
 			}
 		}
@@ -229,7 +229,7 @@ func TestLeaders(t *testing.T) {
 		if again := next.Leaders(); len(again) > 0 {
 			rt.Fatalf("a second plan of %d changes", len(again))
 		}
-		for p := range next.Image.Groups() {
+		for p := range next.Image.RaftGroups() {
 			nodes := p.ReplicaNodes()
 			other := slices.ContainsFunc(nodes, func(n ident.NodeID) bool { return n != l.drain && n != l.dead })
 			if p.Kind == ident.KindPartition && nodes[0] == l.drain && other && next.hasMajority(p) {
@@ -244,8 +244,8 @@ func threeNodes(leaders ...ident.NodeID) layout {
 	l := layout{
 		racks:  make([]string, 3),
 		topics: make([][][]ident.NodeID, 1),
-		size:   map[ident.GroupID]int64{},
-		load:   map[ident.GroupID]int64{},
+		size:   map[ident.RaftGroupID]int64{},
+		load:   map[ident.RaftGroupID]int64{},
 	}
 	for _, n := range leaders {
 		l.topics[0] = append(l.topics[0], []ident.NodeID{n, n%3 + 1, (n+1)%3 + 1})
@@ -289,17 +289,17 @@ func TestLeadersByLoad(t *testing.T) {
 		}
 		l := threeNodes(on...)
 		const mib = 1 << 20
-		for g := range ident.GroupID(62) {
+		for g := range ident.RaftGroupID(62) {
 			l.load[g] = mib
 		}
-		for g := range ident.GroupID(12) { // all on node 1
+		for g := range ident.RaftGroupID(12) { // all on node 1
 			l.load[g+2] = int64(rapid.IntRange(5, 30).Draw(rt, "load")) * mib
 		}
 		plan := l.state(t).Leaders()
 		l = l.after(plan)
 		loads := make([]int64, 3)
 		for i, p := range l.topics[0] {
-			loads[p[0]-1] += l.load[ident.GroupID(i+2)]
+			loads[p[0]-1] += l.load[ident.RaftGroupID(i+2)]
 		}
 		_, counts := l.counts()
 		mean := (loads[0] + loads[1] + loads[2]) / 3
@@ -312,8 +312,8 @@ func TestLeadersByLoad(t *testing.T) {
 		}
 		steady := l.load
 		for range 10 {
-			l.load = map[ident.GroupID]int64{}
-			for g := range ident.GroupID(62) {
+			l.load = map[ident.RaftGroupID]int64{}
+			for g := range ident.RaftGroupID(62) {
 				l.load[g] = steady[g] * int64(rapid.IntRange(92, 108).Draw(rt, "percent")) / 100
 			}
 			if again := l.state(t).Leaders(); len(again) > 0 {
@@ -326,20 +326,20 @@ func TestLeadersByLoad(t *testing.T) {
 // Large partitions change places with small ones until no node has far more bytes than the others.
 func TestEvenBytes(t *testing.T) {
 	t.Parallel()
-	l := layout{racks: make([]string, 3), topics: make([][][]ident.NodeID, 1), size: map[ident.GroupID]int64{}}
+	l := layout{racks: make([]string, 3), topics: make([][][]ident.NodeID, 1), size: map[ident.RaftGroupID]int64{}}
 	const gib = 1 << 30
 	for i := range 30 {
 		n := ident.NodeID(i/10 + 1)
 		l.topics[0] = append(l.topics[0], []ident.NodeID{n})
-		l.size[ident.GroupID(i+2)] = gib
+		l.size[ident.RaftGroupID(i+2)] = gib
 		if n == 1 {
-			l.size[ident.GroupID(i+2)] = 20 * gib
+			l.size[ident.RaftGroupID(i+2)] = 20 * gib
 		}
 	}
 	plan := l.state(t).Even()
 	bytes, moved := make([]int64, 3), int64(0)
 	for i, p := range l.after(plan).topics[0] {
-		bytes[p[0]-1] += l.size[ident.GroupID(i+2)] / gib
+		bytes[p[0]-1] += l.size[ident.RaftGroupID(i+2)] / gib
 	}
 	for _, c := range plan {
 		moved += c.Bytes / gib
@@ -417,7 +417,7 @@ func benchmarkCluster(b *testing.B, used, topics int) State {
 	for n := used + 1; n <= 20; n++ {
 		m.must(registration(n))
 	}
-	size := func(g ident.GroupID) int64 { return int64(g%100) << 26 }
+	size := func(g ident.RaftGroupID) int64 { return int64(g%100) << 26 }
 	return State{Image: m.Image(), Alive: everyone, Size: size, Load: size}
 }
 

@@ -34,8 +34,8 @@ func HasTierSetting(settings map[string]string) bool {
 	})
 }
 
-// LocalRetention returns the age and the size beyond which the segments of a partition become cold; -1 is no limit.
-// A mirror can get compaction from its source while it is tiered. Then no further segments become cold.
+// LocalRetention returns the age and the size beyond which the segments of a partition become remote; -1 is no limit.
+// A mirror can get compaction from its source while it is tiered. Then no further segments become remote.
 func (v *Values) LocalRetention() (ms, bytes int64) {
 	if !v.RemoteStorage || v.Compact {
 		return -1, -1

@@ -31,9 +31,9 @@ func (c *adminRequests) list(states, types []string) ([]kmsg.ListGroupsResponseG
 	put := func(id string, stored *groupState) {
 		g := kmsg.NewListGroupsResponseGroup()
 		g.Group, g.GroupType = id, "classic"
-		switch modern, live := c.live.modernOf(id, stored), c.live.groups[id]; {
-		case modern != nil:
-			g.GroupType, g.ProtocolType, g.GroupState = modern.Kind.String(), modern.Kind.String(), modern.State()
+		switch nextGen, live := c.live.nextGenOf(id, stored), c.live.groups[id]; {
+		case nextGen != nil:
+			g.GroupType, g.ProtocolType, g.GroupState = nextGen.Kind.String(), nextGen.Kind.String(), nextGen.State()
 		case live != nil:
 			g.ProtocolType, g.GroupState = live.protocolType, string(live.state)
 		default:
@@ -64,7 +64,7 @@ func chooses(names []string, name string) bool {
 }
 
 // Describe answers for one consumer group of a DescribeGroups request. One that does
-// not exist or is a modern group is Dead, without an error.
+// not exist or is a next-generation group is Dead, without an error.
 func (c *adminRequests) Describe(group string) kmsg.DescribeGroupsResponseGroup {
 	d := kmsg.NewDescribeGroupsResponseGroup()
 	d.Group = group
@@ -78,7 +78,7 @@ func (c *adminRequests) describe(group string, d *kmsg.DescribeGroupsResponseGro
 	}
 	d.State = string(Dead)
 	switch g, stored := c.live.groups[group], c.sm.group(group); {
-	case c.live.modernOf(group, stored) != nil:
+	case c.live.nextGenOf(group, stored) != nil:
 	case g != nil && (len(g.members) > 0 || stored != nil):
 		g.describe(d)
 	case stored != nil:
@@ -112,7 +112,7 @@ func (c *adminRequests) Delete(_ context.Context, group string, reply func(code 
 		code := c.refuse()
 		switch {
 		case code != 0:
-		case g != nil && len(g.members) > 0 || c.live.modern[group] != nil:
+		case g != nil && len(g.members) > 0 || c.live.nextGen[group] != nil:
 			code = errNonEmpty
 		case c.sm.group(group) == nil:
 			code = errGroupNotFound

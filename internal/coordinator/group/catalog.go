@@ -16,7 +16,7 @@ type Cluster interface {
 	Image() *metadata.Image
 	// Current is false from the start of the node until Image has been as new as the cluster's.
 	Current() bool
-	// Upgraded reports whether all nodes know modern groups (metadata.GroupEntries).
+	// Upgraded reports whether all nodes know next-generation groups (metadata.GroupEntries).
 	Upgraded() bool
 }
 

@@ -9,15 +9,16 @@ import (
 	"chronik/internal/coordinator/group/nextgen"
 )
 
-// This file serves the classic members of a modern group. The coordinator assigns their partitions, so none of them
-// leads, and none waits for the others. REBALANCE_IN_PROGRESS asks one of them to take its next step with JoinGroup.
+// This file serves the classic members of a next-generation group. The coordinator assigns their partitions, so none of
+// them leads, and none waits for the others. REBALANCE_IN_PROGRESS asks one of them to take its next step with
+// JoinGroup.
 
 // join handles JoinGroup. It returns the code of a refusal, or 0 if n.join is or will be called.
-func (g *modernGroup) join(n *member, version int16) int16 {
+func (g *nextGenGroup) join(n *member, version int16) int16 {
 	if g.kind == nextgen.Share || n.protocolType != consumerProtocol || len(n.protocols) == 0 {
 		return errInconsistentProtocol
 	}
-	m := n.asModern(catalog{g.c.cluster.Image()})
+	m := n.asNextGen(catalog{g.c.cluster.Image()})
 	if m == nil || !n.encodable() || len(n.id) > maxString {
 		return errInconsistentProtocol
 	}
@@ -60,7 +61,7 @@ func codeOfAnswer(a nextgen.Answer) int16 {
 }
 
 // ask notes since when a classic member has to take a step; zero: it has taken it.
-func (g *modernGroup) ask(member string, since time.Time) {
+func (g *nextGenGroup) ask(member string, since time.Time) {
 	if s := g.sessions[member]; s != nil {
 		s.askedSince = since
 	}
@@ -75,7 +76,7 @@ func classicRequest(op nextgen.Op, id string, instance *string, generation int32
 }
 
 // sync handles SyncGroup. It keeps no bytes of req.
-func (g *modernGroup) sync(req *kmsg.SyncGroupRequest, answer func(syncResult)) {
+func (g *nextGenGroup) sync(req *kmsg.SyncGroupRequest, answer func(syncResult)) {
 	r := classicRequest(nextgen.Verify, req.MemberID, req.InstanceID, req.Generation)
 	protocolType, name := req.ProtocolType, req.Protocol
 	g.submit(&waiting{Request: r, reply: func(_ *nextgen.Group, a nextgen.Answer) {
@@ -97,7 +98,7 @@ func (g *modernGroup) sync(req *kmsg.SyncGroupRequest, answer func(syncResult)) 
 }
 
 // heartbeat handles Heartbeat.
-func (g *modernGroup) heartbeat(req *kmsg.HeartbeatRequest, answer func(code int16)) {
+func (g *nextGenGroup) heartbeat(req *kmsg.HeartbeatRequest, answer func(code int16)) {
 	r := classicRequest(nextgen.Verify, req.MemberID, req.InstanceID, req.Generation)
 	g.submit(&waiting{Request: r, reply: func(now *nextgen.Group, a nextgen.Answer) {
 		code := codeOfAnswer(a)
@@ -112,7 +113,7 @@ func (g *modernGroup) heartbeat(req *kmsg.HeartbeatRequest, answer func(code int
 }
 
 // leave handles LeaveGroup for members of both protocols. done gets the code for each of them.
-func (g *modernGroup) leave(all []kmsg.LeaveGroupRequestMember, done func(codes []int16)) {
+func (g *nextGenGroup) leave(all []kmsg.LeaveGroupRequestMember, done func(codes []int16)) {
 	codes, open := make([]int16, len(all)), len(all)
 	for i, l := range all {
 		r := classicRequest(nextgen.Leave, l.MemberID, l.InstanceID, 0)

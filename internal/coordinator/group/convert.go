@@ -12,22 +12,23 @@ import (
 )
 
 // This file changes the protocol of a consumer group while it works. Its first member with the new protocol makes it a
-// modern group. The classic members stay in it (classic_member.go). When only they are left, it is classic again.
+// next-generation group. The classic members stay in it (classic_member.go). When only they are left, it is classic
+// again.
 
-// convert turns a classic group into a modern one. The entry of the member that joins stores it.
-func (c *liveGroups) convert(classic *liveGroup) (*modernGroup, BeatAnswer) {
+// convert turns a classic group into a next-generation one. The entry of the member that joins stores it.
+func (c *liveGroups) convert(classic *liveGroup) (*nextGenGroup, HeartbeatAnswer) {
 	if len(classic.members) > 0 && classic.protocolType != consumerProtocol {
 		return nil, refusal(kerr.GroupIDNotFound, "the members of this group are no consumers")
 	}
 	topics := catalog{c.cluster.Image()}
 	var all []*nextgen.Member
 	for _, m := range classic.inOrder() {
-		modern := m.asModern(topics)
-		if modern == nil {
+		nextGen := m.asNextGen(topics)
+		if nextGen == nil {
 			return nil, refusal(kerr.GroupIDNotFound,
 				"the group cannot change its protocol, because its classic members have a custom assignor")
 		}
-		all = append(all, modern)
+		all = append(all, nextGen)
 	}
 	converted, ok := nextgen.FromClassic(classic.id, classic.generation, topics.subscribed(all), all)
 	if !ok {
@@ -39,9 +40,9 @@ func (c *liveGroups) convert(classic *liveGroup) (*modernGroup, BeatAnswer) {
 	}
 	c.forget(classic)
 	c.log.Info("group changes to the consumer protocol", "group", classic.id, "members", len(all))
-	g := c.openModern(classic.id, nextgen.Consumer)
+	g := c.openNextGen(classic.id, nextgen.Consumer)
 	g.converted = converted
-	return g, BeatAnswer{}
+	return g, HeartbeatAnswer{}
 }
 
 // subscribed returns the topics that members name, in order.
@@ -63,15 +64,15 @@ func sortedSet(names []string) []string {
 	return slices.Compact(names)
 }
 
-// asModern returns a classic member in the form of package nextgen, with its last assignment. It returns nil if the
+// asNextGen returns a classic member in the form of package nextgen, with its last assignment. It returns nil if the
 // subscription or the assignment is not that of a standard assignor.
-func (m *member) asModern(topics catalog) *nextgen.Member {
+func (m *member) asNextGen(topics catalog) *nextgen.Member {
 	sub, err := readSubscription(m.protocols[0].metadata)
 	assigned, standard := readAssignment(m.assignment)
 	if err != nil || !standard {
 		return nil
 	}
-	modern := &nextgen.Member{
+	nextGen := &nextgen.Member{
 		ID: m.id, Rack: sub.rack, Client: nextgen.Client{ID: m.clientID, Host: m.clientHost},
 		Subscription: nextgen.Subscription{Topics: sortedSet(sub.topics)},
 		RebalanceMs:  int32(m.rebalance.Milliseconds()),
@@ -79,32 +80,32 @@ func (m *member) asModern(topics catalog) *nextgen.Member {
 		Assigned:     topics.partitions(assigned), Revoking: topics.partitions(sub.owned),
 	}
 	if m.instance != nil {
-		modern.Instance = *m.instance
+		nextGen.Instance = *m.instance
 	}
 	for _, p := range m.protocols {
 		same := nextgen.Protocol{Name: p.name, Metadata: p.metadata}
-		modern.Classic.Protocols = append(modern.Classic.Protocols, same)
+		nextGen.Classic.Protocols = append(nextGen.Classic.Protocols, same)
 	}
-	return modern
+	return nextGen
 }
 
-// becomeClassic turns a modern group with only classic members into a classic one, which begins a rebalance. No member
-// leads it before that. So a coordinator that loads this generation begins a rebalance, too.
-func (g *modernGroup) becomeClassic(last *nextgen.Group) {
-	delete(g.c.modern, g.id)
+// becomeClassic turns a next-generation group with only classic members into a classic one, which begins a rebalance.
+// No member leads it before that. So a coordinator that loads this generation begins a rebalance, too.
+func (g *nextGenGroup) becomeClassic(last *nextgen.Group) {
+	delete(g.c.nextGen, g.id)
 	classic := newLiveGroup(g.id, &g.c.rebalancing)
 	classic.state, classic.generation, classic.protocolType = Stable, last.Members[0].Epoch, consumerProtocol
-	for _, modern := range last.Members {
+	for _, nextGen := range last.Members {
 		m := &member{
-			id: modern.ID, clientID: modern.Client.ID, clientHost: modern.Client.Host,
-			session:      time.Duration(modern.Classic.SessionMs) * time.Millisecond,
-			rebalance:    time.Duration(modern.RebalanceMs) * time.Millisecond,
-			protocolType: consumerProtocol, assignment: g.assignmentOf(modern), synced: true,
+			id: nextGen.ID, clientID: nextGen.Client.ID, clientHost: nextGen.Client.Host,
+			session:      time.Duration(nextGen.Classic.SessionMs) * time.Millisecond,
+			rebalance:    time.Duration(nextGen.RebalanceMs) * time.Millisecond,
+			protocolType: consumerProtocol, assignment: g.assignmentOf(nextGen), synced: true,
 		}
-		if modern.Instance != "" {
-			m.instance = &modern.Instance
+		if nextGen.Instance != "" {
+			m.instance = &nextGen.Instance
 		}
-		for _, p := range modern.Classic.Protocols {
+		for _, p := range nextGen.Classic.Protocols {
 			m.protocols = append(m.protocols, protocol{p.Name, p.Metadata})
 		}
 		classic.add(m)
@@ -118,7 +119,7 @@ func (g *modernGroup) becomeClassic(last *nextgen.Group) {
 }
 
 // assignmentOf returns the partitions of a classic member, as its leader would have sent them.
-func (g *modernGroup) assignmentOf(m *nextgen.Member) []byte {
+func (g *nextGenGroup) assignmentOf(m *nextgen.Member) []byte {
 	img, a := g.c.cluster.Image(), kmsg.NewConsumerMemberAssignment()
 	for id, numbers := range nextgen.ByTopic(nextgen.Partitions(m.Assigned)) {
 		if t := img.TopicByID(id); t != nil {

@@ -70,12 +70,12 @@ func (m *classicConsumer) step() {
 
 // disjoint fails the test at each step at which both members have the same partition.
 type disjoint struct {
-	old    *classicConsumer
-	modern *consumer
+	old     *classicConsumer
+	nextGen *consumer
 }
 
 func (d disjoint) step() {
-	for _, p := range d.modern.Owned {
+	for _, p := range d.nextGen.Owned {
 		if slices.Contains(d.old.owned, p.Number) {
 			d.old.s.t.Fatalf("both members have partition %d", p.Number)
 		}
@@ -86,19 +86,19 @@ func TestGroupChangesItsProtocolAndBack(t *testing.T) {
 	runScene(t, func(s *scene) {
 		old := s.classicConsumer()
 		s.expect("classic Stable")
-		modern := s.consumer("m")
-		work(3*time.Second, modern)
-		modern.expectOwned("")
+		nextGen := s.consumer("m")
+		work(3*time.Second, nextGen)
+		nextGen.expectOwned("")
 		s.wantCode(commitCode(commit(t, s.c, old.id, old.generation, tp{"t", 1, 5})), nil)
 		s.failOver()
-		work(aRebalance, old, modern, disjoint{old, modern})
+		work(aRebalance, old, nextGen, disjoint{old, nextGen})
 		s.expect("consumer Stable")
-		if len(old.owned) != 1 || len(modern.Owned) != 1 || groupStateOf(s.c) != Dead {
-			t.Fatalf("the members have %v and %v", old.owned, modern.Owned)
+		if len(old.owned) != 1 || len(nextGen.Owned) != 1 || groupStateOf(s.c) != Dead {
+			t.Fatalf("the members have %v and %v", old.owned, nextGen.Owned)
 		}
 		s.wantCode(commitCode(s.commit(old.id, old.generation+1, old.owned[0])), kerr.IllegalGeneration)
 
-		modern.leave()
+		nextGen.leave()
 		s.expect("classic PreparingRebalance")
 		s.failOver()
 		s.expect("classic PreparingRebalance") // else one partition would have no owner
@@ -111,31 +111,31 @@ func TestGroupChangesItsProtocolAndBack(t *testing.T) {
 	})
 }
 
-func TestClassicMemberJoinsAModernGroup(t *testing.T) {
+func TestClassicMemberJoinsANextGenGroup(t *testing.T) {
 	runScene(t, func(s *scene) {
-		modern := s.consumer("m")
-		work(aRebalance, modern)
+		nextGen := s.consumer("m")
+		work(aRebalance, nextGen)
 		old := s.classicConsumer()
-		work(aRebalance, old, modern, disjoint{old, modern})
+		work(aRebalance, old, nextGen, disjoint{old, nextGen})
 		s.expect("consumer Stable")
 		other := subscribe(3, "", nil, subscription(0, "t"))
 		other.Protocols[0].Name = "other"
 		s.wantCode(join(t, s.c, other).get().ErrorCode, kerr.InconsistentGroupProtocol)
 		s.wantCode(join(t, s.c, joinReq(3, "", nil)).get().ErrorCode, kerr.InconsistentGroupProtocol)
-		s.wantCode(heartbeat(s.c, "m", modern.Epoch), kerr.UnknownMemberID)
-		work(15*time.Second, modern) // the classic member has a session of 10 s
-		modern.expectOwned("t0 t1")
+		s.wantCode(heartbeat(s.c, "m", nextGen.Epoch), kerr.UnknownMemberID)
+		work(15*time.Second, nextGen) // the classic member has a session of 10 s
+		nextGen.expectOwned("t0 t1")
 	})
 }
 
 func TestClassicMemberThatDoesNotRejoinIsRemoved(t *testing.T) {
 	runScene(t, func(s *scene) {
-		old, modern := s.classicConsumer(), s.consumer("m")
+		old, nextGen := s.classicConsumer(), s.consumer("m")
 		for range 70 { // its rebalance timeout is a minute
-			work(time.Second, modern)
+			work(time.Second, nextGen)
 			old.heartbeat()
 		}
-		modern.expectOwned("t0 t1")
+		nextGen.expectOwned("t0 t1")
 		s.wantCode(old.heartbeat(), kerr.UnknownMemberID)
 	})
 }
@@ -144,9 +144,9 @@ func TestChangeOfProtocolDuringARebalance(t *testing.T) {
 	runScene(t, func(s *scene) {
 		old := s.classicConsumer()
 		waits := join(t, s.c, subscribe(3, "", nil, subscription(0, "t")))
-		modern := s.consumer("m").beat()
+		nextGen := s.consumer("m").sendHeartbeat()
 		s.wantCode(waits.get().ErrorCode, kerr.RebalanceInProgress)
-		work(20*time.Second, old, modern, disjoint{old, modern})
+		work(20*time.Second, old, nextGen, disjoint{old, nextGen})
 		s.expect("consumer Stable")
 	})
 }
@@ -163,7 +163,7 @@ func TestLateClassicEntryIsIgnored(t *testing.T) {
 		s.release()
 		joined.get()
 		s.failOver()
-		g, _ := s.c.Modern("g")
+		g, _ := s.c.NextGenGroup("g")
 		if g == nil || len(g.Member(old.id).Assigned) != 2 {
 			t.Fatalf("rule C9: %+v", g)
 		}
@@ -177,7 +177,7 @@ func TestCustomAssignorPreventsTheChange(t *testing.T) {
 		s.consumer("m").expectError(kerr.GroupIDNotFound)
 		s.wantCode(old.heartbeat(), nil)
 		s.wantCode(leave(s.c, old.id, nil), nil)
-		s.consumer("m").beat().leave() // an empty group takes any protocol
+		s.consumer("m").sendHeartbeat().leave() // an empty group takes any protocol
 		s.expect("consumer Empty")
 		if next := s.classicConsumer(); next.generation <= old.generation {
 			t.Errorf("the generation went from %d to %d", old.generation, next.generation)
@@ -186,14 +186,14 @@ func TestCustomAssignorPreventsTheChange(t *testing.T) {
 	})
 }
 
-func TestModernMembersKeepAGroupHere(t *testing.T) {
+func TestNextGenMembersKeepAGroupHere(t *testing.T) {
 	runScene(t, func(s *scene) {
 		offsets := []PartitionOffset{{Topic: "t", Offset: Offset{Offset: 3}}}
 		if err := s.c.Follow(context.Background(), "g", offsets, false); err != nil {
 			t.Fatal(err)
 		}
-		a := s.consumer("a").beat()
-		if err := s.c.Follow(context.Background(), "g", offsets, true); !errors.Is(err, ErrHere) {
+		a := s.consumer("a").sendHeartbeat()
+		if err := s.c.Follow(context.Background(), "g", offsets, true); !errors.Is(err, ErrGroupIsLocal) {
 			t.Fatal(err)
 		}
 		expect := func(silent bool) {
@@ -205,18 +205,18 @@ func TestModernMembersKeepAGroupHere(t *testing.T) {
 		expect(false)
 		s.failOver()
 		expect(true)
-		a.beat()
+		a.sendHeartbeat()
 		expect(false)
 	})
 }
 
-// modernEntries returns examples of the entries of modern groups.
-func modernEntries() [][]byte {
+// nextGenEntries returns examples of the entries of next-generation groups.
+func nextGenEntries() [][]byte {
 	c, _ := nextgen.Next(nextgen.New("g", nextgen.Consumer, 0), []*nextgen.Request{{Op: nextgen.Join, Member: "a"}}, 1)
 	c.Version = 1
 	e := &memberCommit{member: "a", epoch: 1, topics: []nextgen.TopicID{{1}}}
 	e.group, e.offsets = "g", []committed{{topic: "t"}}
 	plain := encodeMemberCommit(1, e)
-	e.ticket = txn{1, 1}.ticket()
+	e.txnRef = txn{1, 1}.txnRef()
 	return [][]byte{encodeChange(1, c), plain, encodeMemberCommit(1, e)}
 }

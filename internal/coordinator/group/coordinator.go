@@ -32,12 +32,12 @@ type Options struct {
 	// Wall returns the date for commits and their expiry; nil: time.Now. Sessions do not use it.
 	Wall   func() time.Time
 	Logger *slog.Logger
-	// Cluster has the topics and the settings of modern groups. Only these need it.
+	// Cluster has the topics and the settings of next-generation groups. Only these need it.
 	Cluster Cluster
 	// Ends asks the leaders of partitions for their high watermarks, and leaves out those that do not answer soon. With
 	// nil, a share group begins at the end that a partition has at its first fetch.
-	Ends func([]*metadata.Partition) map[ident.GroupID]int64
-	// NodeMembers counts the members of modern groups in all coordinators of a node; nil: only in this one.
+	Ends func([]*metadata.Partition) map[ident.RaftGroupID]int64
+	// NodeMembers counts the members of next-generation groups in all coordinators of a node; nil: only in this one.
 	NodeMembers *atomic.Int64
 }
 
@@ -82,7 +82,7 @@ type Coordinator struct {
 	adminRequests
 	sweeper
 	following
-	progressRequests
+	shareStateRequests
 	sm *StateMachine
 }
 
@@ -100,19 +100,19 @@ func New(r shard.Replica, sm *StateMachine, opt Options) *Coordinator {
 	live := &liveGroups{
 		rebalancing: rebalancing{leadership: lead, initialDelay: opt.InitialDelay, maxMembers: opt.MaxMembers},
 		sm:          sm, minSession: opt.MinSession, maxSession: opt.MaxSession, groups: map[string]*liveGroup{},
-		modernGroups: modernGroups{
-			cluster: opt.Cluster, modern: map[string]*modernGroup{}, nodeMembers: opt.NodeMembers,
+		nextGenGroups: nextGenGroups{
+			cluster: opt.Cluster, nextGen: map[string]*nextGenGroup{}, nodeMembers: opt.NodeMembers,
 			planTurn: make(chan struct{}, 1), ends: opt.Ends,
 		},
 	}
 	commits := committer{lead, opt.MaxMetadata}
 	c := &Coordinator{
 		leadership: lead, liveGroups: live, sm: sm,
-		offsetRequests:   offsetRequests{commits, sm, live},
-		txnRequests:      txnRequests{committer: commits, sm: sm, live: live},
-		adminRequests:    adminRequests{lead, sm, live},
-		following:        following{lead, sm, live},
-		progressRequests: progressRequests{lead, sm, live},
+		offsetRequests:     offsetRequests{commits, sm, live},
+		txnRequests:        txnRequests{committer: commits, sm: sm, live: live},
+		adminRequests:      adminRequests{lead, sm, live},
+		following:          following{lead, sm, live},
+		shareStateRequests: shareStateRequests{lead, sm, live},
 		sweeper: sweeper{
 			leadership: lead, sm: sm, live: live, retention: opt.OffsetsRetention, interval: opt.RetentionInterval,
 			turn: make(chan struct{}, 1),
@@ -137,8 +137,8 @@ func (c *Coordinator) load(term ident.Term) {
 		c.version = max(c.version, g.version())
 		switch {
 		case !g.hasMembers():
-		case g.modern != nil:
-			c.openModern(id, g.modern.Kind).updateSessions(g.modern.Whole())
+		case g.nextGen != nil:
+			c.openNextGen(id, g.nextGen.Kind).updateSessions(g.nextGen.Whole())
 		default:
 			c.groups[id] = restore(g.meta, &c.rebalancing, now)
 		}
@@ -160,10 +160,10 @@ func (c *Coordinator) unload() {
 		g.state = Dead
 	}
 	clear(c.groups)
-	for _, g := range c.modern {
+	for _, g := range c.nextGen {
 		g.fail(errNotCoordinator)
 	}
-	clear(c.modern)
+	clear(c.nextGen)
 	c.countMembers(0)
 	c.ticking = false
 	c.openFrom = nil

@@ -11,9 +11,9 @@
 // assign partitions, and hands out the assignments. Subscription and assignment bytes pass through unchanged, so eager
 // and cooperative assignors both work.
 //
-// In a modern group (KIP-848, and share groups), the coordinator assigns the partitions. Package nextgen decides, and
-// has the rules C1 to C11. The files modern*.go bring its changes into the log. A consumer group changes between both
-// protocols while it works (convert.go).
+// In a next-generation group (KIP-848, and share groups), the coordinator assigns the partitions. Package nextgen
+// decides, and has the rules C1 to C11. The files nextgen*.go bring its changes into the log. A consumer group changes
+// between both protocols while it works (convert.go).
 //
 // # Ownership
 //
@@ -25,7 +25,7 @@
 //
 //	leadership      the lock, the timers and the log, for all parts
 //	liveGroup       the rebalances of one consumer group: it reaches no other one and no replicated state
-//	modernGroup     the waiting requests, the sessions and the entry on its way of one modern group
+//	nextGenGroup    the waiting requests, the sessions and the entry on its way of one next-generation group
 //	liveGroups      the requests of members; it decides what members allow the parts below
 //	offsetRequests  committed offsets, and txnRequests those of transactions
 //	adminRequests   answers for operators
@@ -36,17 +36,18 @@
 //
 // Committed offsets, and each generation with its members and assignments. They are replicated before a client receives
 // them. The next leader gives every member a full session timeout: members continue in their generation and notice only
-// NOT_COORDINATOR and another node. A classic rebalance that was in progress starts again, and a modern one goes on.
+// NOT_COORDINATOR and another node. A classic rebalance that was in progress starts again, and a next-generation one
+// goes on.
 //
 // # Share groups
 //
-// The shard also stores the progress of share groups (progress.go). The leaders of the partitions have the locks, and
-// send their changes as orders. Package sharestate has the rules. The shard decides where a group begins in a new
-// partition (beginnings.go).
+// The shard also stores the share-partition state of share groups (share.go). The leaders of the partitions have the
+// locks, and send their changes as state updates. Package sharestate has the rules. The shard decides where a group
+// begins in a new partition (subscription_marks.go).
 //
 // # Transactions
 //
-// The offsets of a transaction are pending until its marker. They come with the transaction's ticket, and apply refuses
+// The offsets of a transaction are pending until its marker. They come with the transaction's TxnRef, and apply refuses
 // them once the marker was applied, so a late request has no effect. Apply also compares the generation: between the
 // check in the leader's memory and the entry, the partitions may have got a new owner. A commit without a transaction
 // and a deletion remove pending offsets, so no transaction brings back an older offset.

@@ -24,11 +24,11 @@ const (
 	kindForget      entryKind = 8 // producers without an open transaction
 	// kindFollow is written only if all nodes know it (metadata.MirrorEntries).
 	kindFollow entryKind = 9 // offsets of one consumer group in the source of a mirror
-	// The kinds of modern groups are written only if all nodes know them (metadata.GroupEntries).
-	kindChange       entryKind = 10 // a change of a modern group
-	kindMemberCommit entryKind = 11 // offsets of a member of a modern group
-	kindProgress     entryKind = 12 // progress of share groups
-	lastKind                   = kindProgress
+	// The kinds of next-generation groups are written only if all nodes know them (metadata.GroupEntries).
+	kindChange       entryKind = 10 // a change of a next-generation group
+	kindMemberCommit entryKind = 11 // offsets of a member of a next-generation group
+	kindShareState   entryKind = 12 // share-partition state of share groups
+	lastKind                   = kindShareState
 )
 
 // Offset is a committed offset.

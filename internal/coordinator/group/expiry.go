@@ -11,8 +11,8 @@ func (c *sweeper) scheduleRetention(now time.Time) {
 	})
 }
 
-// held returns a function that reports whether a topic is held after a rescue. Its offsets do not expire, because the
-// groups could not commit while the cluster was lost. A node that has no metadata yet must assume it.
+// held returns a function that reports whether a topic is held after a restore or recovery. Its offsets do not expire,
+// because the groups could not commit while the cluster was lost. A node that has no metadata yet must assume it.
 func (c *sweeper) held() func(topic string) bool {
 	if c.live.cluster == nil {
 		return func(string) bool { return false }
@@ -80,8 +80,8 @@ func (c *sweeper) expired() verdict {
 
 // subscribed returns a function that reports whether a member may subscribe to a topic.
 func (g *groupState) subscribed() func(topic string) bool {
-	if g.modern != nil {
-		return g.modern.Subscribed()
+	if g.nextGen != nil {
+		return g.nextGen.Subscribed()
 	}
 	metadata := make([][]byte, len(g.meta.Members))
 	for i := range g.meta.Members {

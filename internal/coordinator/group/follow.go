@@ -14,8 +14,8 @@ import (
 // This file lets a consumer group follow the offsets that it commits in the source of a mirror. A consumer group
 // belongs to one side (rule M15 in package mirror). Its first member or commit here ends the following.
 
-// ErrHere is the error of Follow for a consumer group that belongs to this cluster.
-var ErrHere = errors.New("group: the consumer group belongs to this cluster")
+// ErrGroupIsLocal is the error of Follow for a consumer group that belongs to this cluster.
+var ErrGroupIsLocal = errors.New("group: the consumer group belongs to this cluster")
 
 // PartitionOffset is the committed offset of a partition. A negative offset stands for none.
 type PartitionOffset struct {
@@ -52,7 +52,7 @@ func (c *following) Position(group string) (p Position, ok bool) {
 				heard = heard || m.heard
 			}
 		}
-		if g := c.live.modern[group]; g != nil {
+		if g := c.live.nextGen[group]; g != nil {
 			p.Members = len(g.sessions)
 			for _, s := range g.sessions {
 				heard = heard || s.heard
@@ -73,8 +73,9 @@ func (c *following) Position(group string) (p Position, ok bool) {
 // Stored returns the ids of the consumer groups that the shard has stored.
 func (c *following) Stored() []string { return c.sm.view().groups.Keys() }
 
-// Follow stores offsets of the source, and returns when they are replicated. It returns ErrHere for a consumer group of
-// this cluster. With giveBack, such a one belongs to the source again, unless it has members or an open transaction.
+// Follow stores offsets of the source, and returns when they are replicated. It returns ErrGroupIsLocal for a consumer
+// group of this cluster. With giveBack, such a one belongs to the source again, unless it has members or an open
+// transaction.
 func (c *following) Follow(ctx context.Context, group string, offsets []PartitionOffset, giveBack bool) error {
 	cs := make([]committed, len(offsets))
 	for i, o := range offsets {
@@ -90,8 +91,8 @@ func (c *following) Follow(ctx context.Context, group string, offsets []Partitio
 			done <- c.shard.Err()
 		case len(group) > maxString:
 			done <- raftgroup.ErrTooLarge
-		case g != nil && len(g.members) > 0 || c.live.modern[group] != nil:
-			done <- ErrHere
+		case g != nil && len(g.members) > 0 || c.live.nextGen[group] != nil:
+			done <- ErrGroupIsLocal
 		default:
 			c.propose(encodeFollow(c.nowMs(), group, cs, giveBack), func(err error) { done <- err })
 		}
@@ -115,7 +116,7 @@ func encodeFollow(nowMs int64, group string, cs []committed, giveBack bool) []by
 // follow applies an entry of kindFollow.
 func (s *state) follow(group string, cs []committed, giveBack bool) error {
 	if g := s.group(group); g != nil && (g.inUse() || !g.followed && !giveBack) {
-		return ErrHere
+		return ErrGroupIsLocal
 	}
 	for i := range cs {
 		if cs[i].offset.Offset < 0 {

@@ -124,11 +124,11 @@ func TestUseEndsTheFollowing(t *testing.T) {
 				}
 				expect(false, 5, nil)
 				if end := use(t, c); end != nil {
-					expect(true, 1, ErrHere)
+					expect(true, 1, ErrGroupIsLocal)
 					end()
 					synctest.Wait()
 				}
-				expect(false, 2, ErrHere)
+				expect(false, 2, ErrGroupIsLocal)
 				expectSide(t, c, true, "a-0=5 ")
 				expect(true, 3, nil)
 				expect(false, 4, nil)
@@ -148,7 +148,7 @@ func TestJoiningMemberEndsTheFollowing(t *testing.T) {
 		if p, _ := c.Position("g"); !p.Here || p.Members != 1 {
 			t.Errorf("%+v", p)
 		}
-		if err := follow(c, true, tp{"a", 0, 1}); !errors.Is(err, ErrHere) {
+		if err := follow(c, true, tp{"a", 0, 1}); !errors.Is(err, ErrGroupIsLocal) {
 			t.Error(err)
 		}
 	})

@@ -37,9 +37,9 @@ func TestCommitMayNameThePartitionOfAnotherMember(t *testing.T) {
 
 func TestClassicMemberOfAMixedGroupMayNameThePartitionOfAnotherMember(t *testing.T) {
 	runScene(t, func(s *scene) {
-		old, modern := s.classicConsumer(), s.consumer("m")
-		work(2*aRebalance, old, modern)
-		both := []tp{{"t", old.owned[0], 4}, {"t", modern.Owned[0].Number, 1}}
+		old, nextGen := s.classicConsumer(), s.consumer("m")
+		work(2*aRebalance, old, nextGen)
+		both := []tp{{"t", old.owned[0], 4}, {"t", nextGen.Owned[0].Number, 1}}
 		s.wantCode(commitCode(commit(s.t, s.c, old.id, old.generation-1, both...)), kerr.IllegalGeneration)
 		s.wantCode(commitCode(commit(s.t, s.c, old.id, old.generation, both...)), nil)
 	})

@@ -16,19 +16,19 @@ type liveGroups struct {
 	rebalancing
 	sm                     *StateMachine
 	minSession, maxSession time.Duration
-	// groups are the classic ones, by id. No id is also in modern.
+	// groups are the classic ones, by id. No id is also in next-generation.
 	groups map[string]*liveGroup
-	modernGroups
+	nextGenGroups
 }
 
-// modernGroups are the modern groups in memory, and their common parts.
-type modernGroups struct {
+// nextGenGroups are the next-generation groups in memory, and their common parts.
+type nextGenGroups struct {
 	cluster  Cluster
-	modern   map[string]*modernGroup // by id
-	planTurn chan struct{}           // has one place: for the assignor that runs
-	ticking  bool                    // a timer is set
+	nextGen  map[string]*nextGenGroup // by id
+	planTurn chan struct{}            // has one place: for the assignor that runs
+	ticking  bool                     // a timer is set
 	// ends is Options.Ends.
-	ends func([]*metadata.Partition) map[ident.GroupID]int64
+	ends func([]*metadata.Partition) map[ident.RaftGroupID]int64
 	// counted is the part of nodeMembers that belongs to this shard.
 	nodeMembers *atomic.Int64
 	counted     int
@@ -43,7 +43,7 @@ func (c *liveGroups) memberCount() int {
 	for _, g := range c.groups {
 		n += len(g.members)
 	}
-	for _, g := range c.modern {
+	for _, g := range c.nextGen {
 		n += len(g.sessions)
 	}
 	return n
@@ -89,8 +89,8 @@ func (c *liveGroups) delete(id string, ifBare bool, done func(code int16)) {
 
 // unchanged reports whether a consumer group has the same members as in an earlier state, and none joins or leaves.
 func (c *liveGroups) unchanged(id string, st *state) bool {
-	if modern := c.modern[id]; modern != nil {
-		return len(modern.busy) == 0 && st.group(id).hasMembers() && modern.stored() == st.modern(id)
+	if nextGen := c.nextGen[id]; nextGen != nil {
+		return len(nextGen.busy) == 0 && st.group(id).hasMembers() && nextGen.stored() == st.nextGen(id)
 	}
 	g, meta := c.groups[id], st.meta(id)
 	if meta == nil || len(meta.Members) == 0 {
@@ -129,8 +129,8 @@ func (c *liveGroups) mayCommit(req *kmsg.OffsetCommitRequest) int16 {
 	if code := c.refuse(); code != 0 {
 		return code
 	}
-	if modern := c.modern[req.Group]; modern != nil {
-		return modern.mayCommit(req.MemberID, req.Version >= 9)
+	if nextGen := c.nextGen[req.Group]; nextGen != nil {
+		return nextGen.mayCommit(req.MemberID, req.Version >= 9)
 	}
 	if c.sm.group(req.Group).isShare() {
 		return errGroupNotFound
@@ -179,15 +179,15 @@ func (c *liveGroups) mayTxnCommit(req *kmsg.TxnOffsetCommitRequest) int16 {
 	if code := c.refuse(); code != 0 {
 		return code
 	}
-	g, modern := c.groups[req.Group], c.modern[req.Group]
-	empty := modern == nil && (g == nil || len(g.members) == 0)
+	g, nextGen := c.groups[req.Group], c.nextGen[req.Group]
+	empty := nextGen == nil && (g == nil || len(g.members) == 0)
 	switch {
 	case c.sm.group(req.Group).isShare():
 		return errGroupNotFound
 	case req.Generation < 0 && (empty || req.MemberID == "" && req.InstanceID == nil):
 		return 0
-	case modern != nil:
-		return modern.mayCommit(req.MemberID, true)
+	case nextGen != nil:
+		return nextGen.mayCommit(req.MemberID, true)
 	}
 	return c.memberMayCommit(req.Group, req.MemberID, req.InstanceID, req.Generation)
 }
@@ -199,11 +199,11 @@ func (c *liveGroups) mayDeleteOffsets(group string) (code int16, subscribed func
 		return code, nil
 	}
 	g, stored := c.groups[group], c.sm.group(group)
-	switch modern := c.modernOf(group, stored); {
+	switch nextGen := c.nextGenOf(group, stored); {
 	case stored.isShare():
 		return errGroupNotFound, nil
-	case modern != nil:
-		return 0, modern.Subscribed()
+	case nextGen != nil:
+		return 0, nextGen.Subscribed()
 	case g == nil && stored == nil:
 		return errGroupNotFound, nil
 	case g == nil || len(g.members) == 0:

@@ -77,9 +77,9 @@ func (c *liveGroups) join(req *kmsg.JoinGroupRequest, clientID, clientHost strin
 		n.rebalance = min(time.Duration(req.RebalanceTimeoutMillis)*time.Millisecond, maxRebalance)
 	}
 	g := c.groups[req.Group]
-	switch modern := c.modern[req.Group]; {
-	case modern != nil:
-		return modern.join(n, req.Version)
+	switch nextGen := c.nextGen[req.Group]; {
+	case nextGen != nil:
+		return nextGen.join(n, req.Version)
 	case c.sm.group(req.Group).isShare():
 		return errInconsistentProtocol
 	case g == nil && req.MemberID != "":

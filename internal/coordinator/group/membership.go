@@ -18,8 +18,8 @@ func (c *liveGroups) Heartbeat(_ context.Context, req *kmsg.HeartbeatRequest, re
 		reply(resp)
 	}
 	c.shard.Do(func() {
-		if modern := c.modern[req.Group]; modern != nil {
-			modern.heartbeat(req, answer)
+		if nextGen := c.nextGen[req.Group]; nextGen != nil {
+			nextGen.heartbeat(req, answer)
 			return
 		}
 		g, m, code := c.findMember(req.Group, req.MemberID, req.InstanceID, req.Generation)
@@ -53,13 +53,13 @@ func (c *liveGroups) Leave(_ context.Context, req *kmsg.LeaveGroupRequest, reply
 	}
 	c.shard.Do(func() {
 		var codes []int16
-		switch modern := c.modern[req.Group]; {
+		switch nextGen := c.nextGen[req.Group]; {
 		case req.Group == "":
 			resp.ErrorCode = errInvalidGroup
 		case c.refuse() != 0:
 			resp.ErrorCode = c.refuse()
-		case modern != nil && modern.kind == nextgen.Consumer && len(leaving) > 0:
-			modern.leave(leaving, answer)
+		case nextGen != nil && nextGen.kind == nextgen.Consumer && len(leaving) > 0:
+			nextGen.leave(leaving, answer)
 			return
 		default:
 			for _, l := range leaving {

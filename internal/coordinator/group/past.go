@@ -18,7 +18,7 @@ func (m *StateMachine) OpenMarkers() []txnmarker.Marker {
 	var ms []txnmarker.Marker
 	m.view().producers.Scan(func(id int64, p *producer) bool {
 		if !p.open.IsZero() {
-			ms = append(ms, txnmarker.Marker{Ticket: p.open, ProducerID: id, Epoch: p.epoch})
+			ms = append(ms, txnmarker.Marker{TxnRef: p.open, ProducerID: id, Epoch: p.epoch})
 		}
 		return true
 	})
@@ -34,11 +34,11 @@ func (m *StateMachine) MarkOffline(ms []txnmarker.Marker) {
 	}
 }
 
-// Limit lowers the committed offsets and the progress of share groups to the ends of their partitions (rule P5). ends
-// has these by Raft group; a partition that is not named has no limit. Limit deletes the offsets of partitions that img
-// lacks, because a new topic of the same name would get them. It returns the number of lowered and deleted offsets. The
-// pending offsets of open transactions stay.
-func (m *StateMachine) Limit(img *metadata.Image, ends map[ident.GroupID]int64) (lowered, deleted int) {
+// Limit lowers the committed offsets and the share-partition state of share groups to the ends of their partitions
+// (rule P5). ends has these by Raft group; a partition that is not named has no limit. Limit deletes the offsets of
+// partitions that img lacks, because a new topic of the same name would get them. It returns the number of lowered and
+// deleted offsets. The pending offsets of open transactions stay.
+func (m *StateMachine) Limit(img *metadata.Image, ends map[ident.RaftGroupID]int64) (lowered, deleted int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s, old := m.st, m.st.clone()
@@ -48,7 +48,7 @@ func (m *StateMachine) Limit(img *metadata.Image, ends map[ident.GroupID]int64) 
 		if p == nil {
 			s.deleteCommitted(k, func(*Offset) bool { return true })
 			deleted++
-		} else if end, ok := ends[p.Group]; ok && o.Offset > end {
+		} else if end, ok := ends[p.RaftGroup]; ok && o.Offset > end {
 			lower := *o
 			lower.Offset, lower.LeaderEpoch = end, -1 // the epoch is that of a record that is lost
 			s.offsets.Set(key, &lower)
@@ -56,29 +56,29 @@ func (m *StateMachine) Limit(img *metadata.Image, ends map[ident.GroupID]int64) 
 		}
 		return true
 	})
-	for group, p := range old.progressFrom("") {
-		key := progressKey(group, p.Partition)
+	for group, p := range old.shareStateFrom("") {
+		key := shareStateKey(group, p.Partition)
 		switch end, ok := ends[p.Partition]; {
 		case ok && p.End() > end:
-			s.progress.Set(key, progressUntil(p.Progress, end))
+			s.shareState.Set(key, shareStateUntil(p.State, end))
 			lowered++
-		case isBookmark(p.Partition): // the new cluster may give out the later ids again
-			s.progress.Set(key, progressUntil(p.Progress, int64(img.NextGroup)))
-		case !ok && p.Partition >= img.NextGroup:
-			s.progress.Delete(key)
+		case isSubscriptionMark(p.Partition): // the new cluster may give out the later ids again
+			s.shareState.Set(key, shareStateUntil(p.State, int64(img.NextRaftGroup)))
+		case !ok && p.Partition >= img.NextRaftGroup:
+			s.shareState.Delete(key)
 			deleted++
 		}
 	}
 	return lowered, deleted
 }
 
-// progressUntil returns the progress without the offsets from end on.
-func progressUntil(p *sharestate.Progress, end int64) *sharestate.Progress {
+// shareStateUntil returns the share-partition state without the offsets from end on.
+func shareStateUntil(p *sharestate.State, end int64) *sharestate.State {
 	runs := slices.DeleteFunc(slices.Clone(p.Runs), func(r sharestate.Run) bool { return r.First >= end })
 	for i := range runs {
 		runs[i].End = min(runs[i].End, end)
 	}
-	return &sharestate.Progress{Number: p.Number, Start: min(p.Start, end), Runs: runs}
+	return &sharestate.State{Number: p.Number, Start: min(p.Start, end), Runs: runs}
 }
 
 // DropMembers ends all memberships. A consumer that has gone on since the snapshot must join again and read the
@@ -93,9 +93,9 @@ func (m *StateMachine) DropMembers(now time.Time) {
 			return true
 		}
 		g := *old
-		if old.modern != nil {
-			g.modern = nextgen.New(id, old.modern.Kind, old.modern.Epoch+1)
-			g.modern.Version, g.modern.EmptySinceMs = old.modern.Version+1, s.nowMs
+		if old.nextGen != nil {
+			g.nextGen = nextgen.New(id, old.nextGen.Kind, old.nextGen.Epoch+1)
+			g.nextGen.Version, g.nextGen.EmptySinceMs = old.nextGen.Version+1, s.nowMs
 		} else {
 			g.meta = &Group{
 				ID: id, Version: old.meta.Version + 1, Generation: old.meta.Generation + 1,

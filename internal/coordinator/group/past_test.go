@@ -21,25 +21,25 @@ func reread(m *StateMachine) *state {
 }
 
 // Rule P5 for share groups: records that get the offsets of lost ones are not finished.
-func TestProgressEndsWithItsPartition(t *testing.T) {
-	before := sharestate.Progress{Number: 3, Start: 10, Runs: []sharestate.Run{
-		{First: 12, End: 16, Tries: sharestate.Finished}, {First: 18, End: 20, Tries: 2},
+func TestShareStateEndsWithItsPartition(t *testing.T) {
+	before := sharestate.State{Number: 3, Start: 10, Runs: []sharestate.Run{
+		{First: 12, End: 16, FailedDeliveries: sharestate.Finished}, {First: 18, End: 20, FailedDeliveries: 2},
 	}}
-	for end, want := range map[int64]sharestate.Progress{
+	for end, want := range map[int64]sharestate.State{
 		7:  {Number: 3, Start: 7},
 		12: {Number: 3, Start: 10},
-		14: {Number: 3, Start: 10, Runs: []sharestate.Run{{First: 12, End: 14, Tries: sharestate.Finished}}},
+		14: {Number: 3, Start: 10, Runs: []sharestate.Run{{First: 12, End: 14, FailedDeliveries: sharestate.Finished}}},
 		20: before,
 	} {
 		m := &StateMachine{st: newState()}
 		share := nextgen.New("s", nextgen.Share, 1)
 		share.Version = 1
-		m.st.groups.Set("s", &groupState{modern: share})
-		m.st.progress.Set(progressKey("s", 5), &before)
-		m.Limit(&metadata.Image{}, map[ident.GroupID]int64{5: end})
-		got := reread(m).progressOf("s")[0]
+		m.st.groups.Set("s", &groupState{nextGen: share})
+		m.st.shareState.Set(shareStateKey("s", 5), &before)
+		m.Limit(&metadata.Image{}, map[ident.RaftGroupID]int64{5: end})
+		got := reread(m).shareStateOf("s")[0]
 		if got.Number != 3 || got.Start != want.Start || !slices.Equal(got.Runs, want.Runs) {
-			t.Errorf("end %d: %+v, want %+v", end, got.Progress, want)
+			t.Errorf("end %d: %+v, want %+v", end, got.State, want)
 		}
 	}
 }
@@ -47,13 +47,13 @@ func TestProgressEndsWithItsPartition(t *testing.T) {
 func TestDropMembers(t *testing.T) {
 	m := &StateMachine{st: newState()}
 	m.st.put(&Group{ID: "classic", Version: 4, Generation: 7, Leader: "a", Members: []Member{{ID: "a"}}})
-	modern := nextgen.New("modern", nextgen.Consumer, 7)
-	modern.Version, modern.Members = 4, []*nextgen.Member{{ID: "a", Epoch: 7}}
-	m.st.groups.Set("modern", &groupState{modern: modern})
+	nextGen := nextgen.New("modern", nextgen.Consumer, 7)
+	nextGen.Version, nextGen.Members = 4, []*nextgen.Member{{ID: "a", Epoch: 7}}
+	m.st.groups.Set("modern", &groupState{nextGen: nextGen})
 	m.DropMembers(time.UnixMilli(1234))
 	for _, id := range []string{"classic", "modern"} {
 		if g := reread(m).group(id); g.hasMembers() || g.generation() != 8 || g.emptySinceMs() != 1234 {
-			t.Errorf("%s: %+v, %+v", id, g.meta, g.modern)
+			t.Errorf("%s: %+v, %+v", id, g.meta, g.nextGen)
 		}
 	}
 }
@@ -63,11 +63,11 @@ func TestNewPartitionsInheritNothingAfterALoss(t *testing.T) {
 	m := &StateMachine{st: newState()}
 	share := nextgen.New("s", nextgen.Share, 1)
 	share.Version = 1
-	m.st.groups.Set("s", &groupState{modern: share})
-	m.st.progress.Set(progressKey("s", 20), &sharestate.Progress{Number: 1, Start: 500})
-	m.st.progress.Set(progressKey("s", bookmarkKey("t")), &sharestate.Progress{Number: 1, Start: 21})
-	m.Limit(&metadata.Image{NextGroup: 20}, nil)
-	if got := reread(m).progressOf("s"); len(got) != 1 || got[0].Start != 20 {
+	m.st.groups.Set("s", &groupState{nextGen: share})
+	m.st.shareState.Set(shareStateKey("s", 20), &sharestate.State{Number: 1, Start: 500})
+	m.st.shareState.Set(shareStateKey("s", subscriptionMarkKey("t")), &sharestate.State{Number: 1, Start: 21})
+	m.Limit(&metadata.Image{NextRaftGroup: 20}, nil)
+	if got := reread(m).shareStateOf("s"); len(got) != 1 || got[0].Start != 20 {
 		t.Errorf("%+v", got)
 	}
 }

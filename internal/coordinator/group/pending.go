@@ -12,7 +12,7 @@ import (
 // producer is the state of a transactional producer in a shard. It is immutable.
 type producer struct {
 	// open is the producer's open transaction in this shard; zero: none. epoch is the producer's epoch in it.
-	open  txnmarker.Ticket
+	open  txnmarker.TxnRef
 	epoch int16
 	// ended is the highest number of its transactions that have ended here; zero: none.
 	ended txnmarker.Number
@@ -38,14 +38,14 @@ func (s *state) hold(e *txnCommit, nowMs int64) error {
 		p = *old
 	}
 	switch meta := s.meta(e.group); {
-	case !e.ticket.After(p.ended):
+	case !e.txnRef.After(p.ended):
 		return errEnded
-	case !p.open.IsZero() && p.open != e.ticket:
+	case !p.open.IsZero() && p.open != e.txnRef:
 		return errOtherOpen
 	case e.generation >= 0 && (meta == nil || e.generation < meta.Generation): // correctness rule T13
 		return errOldGeneration
 	}
-	p.open, p.epoch, p.activeMs = e.ticket, e.epoch, nowMs
+	p.open, p.epoch, p.activeMs = e.txnRef, e.epoch, nowMs
 	s.producers.Set(e.producer, &p)
 	for i := range e.offsets {
 		c := &e.offsets[i]
@@ -112,8 +112,8 @@ func (s *state) end(m txnmarker.Marker, nowMs int64) {
 		return
 	}
 	if !p.open.IsZero() && !p.open.After(m.Number) {
-		s.settle(m.ProducerID, m.Commit && p.open == m.Ticket)
-		p.open, p.epoch = txnmarker.Ticket{}, 0
+		s.settle(m.ProducerID, m.Commit && p.open == m.TxnRef)
+		p.open, p.epoch = txnmarker.TxnRef{}, 0
 	}
 	p.ended, p.activeMs = m.Number, nowMs
 	s.producers.Set(m.ProducerID, &p)
@@ -171,7 +171,7 @@ func (s *state) forget(id int64, ended txnmarker.Number) {
 
 // txnCommit is the content of a kindPending entry.
 type txnCommit struct {
-	ticket   txnmarker.Ticket
+	txnRef   txnmarker.TxnRef
 	producer int64
 	epoch    int16
 	// generation is the committing member's; -1: the client names no member.
@@ -185,7 +185,7 @@ func encodeTxnCommit(nowMs int64, e *txnCommit) []byte {
 }
 
 func appendTxnCommit(b []byte, e *txnCommit) []byte {
-	b = e.ticket.Append(b)
+	b = e.txnRef.Append(b)
 	b = binary.BigEndian.AppendUint64(b, uint64(e.producer))
 	b = binary.BigEndian.AppendUint16(b, uint16(e.epoch))
 	b = binary.AppendVarint(b, int64(e.generation))
@@ -193,7 +193,7 @@ func appendTxnCommit(b []byte, e *txnCommit) []byte {
 }
 
 func decodeTxnCommit(r *reader, nowMs int64) *txnCommit {
-	e := &txnCommit{ticket: txnmarker.Read(&r.Reader)}
+	e := &txnCommit{txnRef: txnmarker.Read(&r.Reader)}
 	e.producer, e.epoch = readProducer(r)
 	e.generation = r.int32("generation")
 	e.group, e.offsets = readCommits(r, nowMs)

@@ -9,7 +9,7 @@ import (
 func (c *following) Readers(topics []string) map[string][]string {
 	all := map[string][]string{}
 	c.shard.Do(func() {
-		for _, id := range slices.AppendSeq(slices.Collect(maps.Keys(c.live.groups)), maps.Keys(c.live.modern)) {
+		for _, id := range slices.AppendSeq(slices.Collect(maps.Keys(c.live.groups)), maps.Keys(c.live.nextGen)) {
 			code, subscribed := c.live.mayDeleteOffsets(id) // it refuses groups whose members are no consumers
 			for _, topic := range topics {
 				if code == 0 && subscribed(topic) {

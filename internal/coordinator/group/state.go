@@ -26,8 +26,8 @@ type state struct {
 	// is empty. pendingOf has the same by producerKey.
 	pending   *btree.Map[string, []pendingOffset]
 	pendingOf *btree.Set[string]
-	// progress is that of share groups, by progressKey.
-	progress *btree.Map[string, *sharestate.Progress]
+	// shareState is that of share groups, by shareStateKey.
+	shareState *btree.Map[string, *sharestate.State]
 	// index is that of the entry that is being applied. It is not part of a checkpoint.
 	index ident.Index
 	// nowMs is the highest leader's time of any entry: time never goes back.
@@ -37,9 +37,10 @@ type state struct {
 // groupState is a consumer group: its metadata, if it ever had members, and the numbers of
 // its partitions with a committed and with a pending offset.
 type groupState struct {
-	// It has meta if it is classic, and modern if it is a modern group. Both are nil if it never had members.
+	// It has meta if it is classic, and next-generation if it is a next-generation group. Both are nil if it never had
+	// members.
 	meta             *Group
-	modern           *nextgen.Group
+	nextGen          *nextgen.Group
 	offsets, pending int
 	// followed: it has offsets, and they are those of a mirror's source.
 	followed bool
@@ -50,28 +51,28 @@ func (g *groupState) inUse() bool { return g.pending > 0 || g.hasMembers() }
 
 // hasMembers reports whether the group has members of any kind (rule C10). g may be nil.
 func (g *groupState) hasMembers() bool {
-	if g != nil && g.modern != nil {
-		return len(g.modern.Members) > 0
+	if g != nil && g.nextGen != nil {
+		return len(g.nextGen.Members) > 0
 	}
 	return g != nil && g.meta != nil && len(g.meta.Members) > 0
 }
 
-// version returns the version of a classic or a modern group, or 0 (rule C9). g may be nil.
+// version returns the version of a classic or a next-generation group, or 0 (rule C9). g may be nil.
 func (g *groupState) version() uint64 {
 	switch {
-	case g != nil && g.modern != nil:
-		return g.modern.Version
+	case g != nil && g.nextGen != nil:
+		return g.nextGen.Version
 	case g != nil && g.meta != nil:
 		return g.meta.Version
 	}
 	return 0
 }
 
-// generation returns the generation of a classic group, the epoch of a modern one, or 0. g may be nil.
+// generation returns the generation of a classic group, the epoch of a next-generation one, or 0. g may be nil.
 func (g *groupState) generation() int32 {
 	switch {
-	case g != nil && g.modern != nil:
-		return g.modern.Epoch
+	case g != nil && g.nextGen != nil:
+		return g.nextGen.Epoch
 	case g != nil && g.meta != nil:
 		return g.meta.Generation
 	}
@@ -81,8 +82,8 @@ func (g *groupState) generation() int32 {
 // emptySinceMs returns the time at which the last member has left, or 0.
 func (g *groupState) emptySinceMs() int64 {
 	switch {
-	case g.modern != nil:
-		return g.modern.EmptySinceMs
+	case g.nextGen != nil:
+		return g.nextGen.EmptySinceMs
 	case g.meta != nil:
 		return g.meta.EmptySinceMs
 	}
@@ -98,18 +99,18 @@ func (g *groupState) protocolType() string {
 
 func newState() *state {
 	return &state{
-		groups:    btree.NewMap[string, *groupState](0),
-		offsets:   btree.NewMap[string, *Offset](0),
-		producers: btree.NewMap[int64, *producer](0),
-		pending:   btree.NewMap[string, []pendingOffset](0),
-		pendingOf: &btree.Set[string]{},
-		progress:  btree.NewMap[string, *sharestate.Progress](0),
+		groups:     btree.NewMap[string, *groupState](0),
+		offsets:    btree.NewMap[string, *Offset](0),
+		producers:  btree.NewMap[int64, *producer](0),
+		pending:    btree.NewMap[string, []pendingOffset](0),
+		pendingOf:  &btree.Set[string]{},
+		shareState: btree.NewMap[string, *sharestate.State](0),
 	}
 }
 
 func (s *state) clone() *state {
 	return &state{
-		groups: s.groups.Copy(), offsets: s.offsets.Copy(), progress: s.progress.Copy(),
+		groups: s.groups.Copy(), offsets: s.offsets.Copy(), shareState: s.shareState.Copy(),
 		producers: s.producers.Copy(), pending: s.pending.Copy(), pendingOf: s.pendingOf.Copy(), nowMs: s.nowMs,
 	}
 }
@@ -208,7 +209,7 @@ func (s *state) put(meta *Group) {
 		}
 		g = *old
 	}
-	g.meta, g.modern = meta, nil
+	g.meta, g.nextGen = meta, nil
 	g.followed = g.followed && !g.hasMembers()
 	s.groups.Set(meta.ID, &g)
 }
@@ -220,7 +221,7 @@ func (s *state) deleteGroup(id string, ifBare bool) bool {
 	switch {
 	case g == nil:
 		return true
-	case g.hasMembers() || ifBare && (g.offsets+g.pending > 0 || s.hasProgress(id)):
+	case g.hasMembers() || ifBare && (g.offsets+g.pending > 0 || s.hasShareState(id)):
 		return false
 	}
 	old := s.clone()
@@ -230,7 +231,7 @@ func (s *state) deleteGroup(id string, ifBare bool) bool {
 	for k := range ofGroup(old.pending, id) {
 		s.dropPending(k, math.MaxInt64)
 	}
-	s.deleteProgress(id)
+	s.deleteShareState(id)
 	s.groups.Delete(id)
 	return true
 }
@@ -259,7 +260,7 @@ func (s *state) deleteCommitted(k offsetKey, match func(*Offset) bool) {
 }
 
 // apply applies one entry. An entry that does not decode changes nothing. One that the state does not allow
-// changes only the time and returns errKept, errEnded, errOtherOpen, errOldGeneration, ErrHere,
+// changes only the time and returns errKept, errEnded, errOtherOpen, errOldGeneration, ErrGroupIsLocal,
 // nextgen.ErrConflict or the error of a refused commit.
 func (s *state) apply(data []byte) error {
 	r := newReader(data)
@@ -322,8 +323,8 @@ func (s *state) apply(data []byte) error {
 		if err = r.End(); err == nil {
 			refused = s.follow(group, cs, giveBack)
 		}
-	case kindChange, kindMemberCommit, kindProgress:
-		refused = s.applyModern(kind, &r, nowMs)
+	case kindChange, kindMemberCommit, kindShareState:
+		refused = s.applyNextGen(kind, &r, nowMs)
 		err = r.Err()
 	}
 	if err != nil {
@@ -333,9 +334,9 @@ func (s *state) apply(data []byte) error {
 	return refused
 }
 
-// applyModern applies an entry of a modern group, and returns the reason why it is refused. If it does not decode, r
-// has the error.
-func (s *state) applyModern(kind entryKind, r *reader, nowMs int64) error {
+// applyNextGen applies an entry of a next-generation group, and returns the reason why it is refused. If it does not
+// decode, r has the error.
+func (s *state) applyNextGen(kind entryKind, r *reader, nowMs int64) error {
 	switch kind { //nolint:exhaustive // apply has the others
 	case kindChange:
 		c := nextgen.DecodeChange(&r.Reader)
@@ -347,10 +348,10 @@ func (s *state) applyModern(kind entryKind, r *reader, nowMs int64) error {
 		if r.End() == nil {
 			return s.commitOfMember(e, nowMs)
 		}
-	case kindProgress:
-		e := decodeProgress(r)
+	case kindShareState:
+		e := decodeShareState(r)
 		if r.End() == nil {
-			return s.order(e, nowMs)
+			return s.update(e, nowMs)
 		}
 	}
 	return nil

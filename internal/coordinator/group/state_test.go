@@ -21,8 +21,8 @@ import (
 	"chronik/internal/storage/txnmarker"
 )
 
-func drawTicket(t *rapid.T) txnmarker.Ticket {
-	return txnmarker.Ticket{Number: txnmarker.Number{
+func drawTxnRef(t *rapid.T) txnmarker.TxnRef {
+	return txnmarker.TxnRef{Number: txnmarker.Number{
 		Term:  1,
 		Index: ident.Index(rapid.Uint64Range(1, 5).Draw(t, "number")),
 	}}
@@ -46,7 +46,7 @@ func drawOffsets(t *rapid.T) []committed {
 // refused reports whether the entry was decoded, but the state did not allow it.
 func refused(err error) bool {
 	refusals := []error{
-		errKept, errEnded, errOtherOpen, errOldGeneration, ErrHere,
+		errKept, errEnded, errOtherOpen, errOldGeneration, ErrGroupIsLocal,
 		nextgen.ErrConflict, kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.StaleMemberEpoch,
 	}
 	return slices.ContainsFunc(refusals, func(refusal error) bool { return errors.Is(err, refusal) })
@@ -86,7 +86,7 @@ func drawEntry(t *rapid.T, version uint64) []byte {
 			now, ds)
 	case 5, 6:
 		return encodeTxnCommit(now, &txnCommit{
-			ticket:     drawTicket(t),
+			txnRef:     drawTxnRef(t),
 			producer:   rapid.Int64Range(0, 2).Draw(t, "producer"),
 			epoch:      rapid.Int16Range(0, 3).Draw(t, "epoch"),
 			generation: rapid.Int32Range(-1, 3).Draw(t, "generation"),
@@ -97,14 +97,14 @@ func drawEntry(t *rapid.T, version uint64) []byte {
 		var ms []txnmarker.Marker
 		for range rapid.IntRange(0, 2).Draw(t, "n") {
 			ms = append(ms, txnmarker.Marker{
-				Ticket:     drawTicket(t),
+				TxnRef:     drawTxnRef(t),
 				ProducerID: rapid.Int64Range(0, 2).Draw(t, "producer"),
 				Commit:     rapid.Bool().Draw(t, "commit"),
 			})
 		}
 		return encodeMarkers(now, ms)
 	case 8:
-		return encodeForget(now, []forgotten{{rapid.Int64Range(0, 2).Draw(t, "producer"), drawTicket(t).Number}})
+		return encodeForget(now, []forgotten{{rapid.Int64Range(0, 2).Draw(t, "producer"), drawTxnRef(t).Number}})
 	case 9, 10:
 		return encodeFollow(now, group, drawOffsets(t), rapid.Bool().Draw(t, "give back"))
 	default:
@@ -359,11 +359,11 @@ func FuzzApply(f *testing.F) {
 	f.Add(encodeDeleteGroup(1, "g", true))
 	f.Add([]byte(keptFollowEntry))
 	f.Add(encodeFollow(1, "g", []committed{{topic: "t", offset: Offset{Offset: -1}}}, true))
-	for _, b := range slices.Concat(txnEntries(), modernEntries()) {
+	for _, b := range slices.Concat(txnEntries(), nextGenEntries()) {
 		f.Add(b)
 	}
 	f.Add(encodeDeleteOffsets(kindDropOffsets, 1, []deleted{{offsetKey{"g", "t", 0}, 1}}))
-	f.Add(encodeForget(1, []forgotten{{7, txn{7, 1}.ticket().Number}}))
+	f.Add(encodeForget(1, []forgotten{{7, txn{7, 1}.txnRef().Number}}))
 	f.Add(encodeDeleteOffsets(kindDeleteOffsets, 1, []deleted{{offsetKey{"g", "t", 0}, -1}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()

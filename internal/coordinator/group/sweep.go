@@ -162,13 +162,13 @@ func (c *sweeper) forgetProducers(st *state) {
 func (c *sweeper) sweepGroups(st *state) int {
 	n, emptyBeforeMs := 0, c.nowMs()-c.retention.Milliseconds()
 	st.groups.Scan(func(id string, g *groupState) bool {
-		if g.hasMembers() || g.offsets+g.pending > 0 || st.keptByProgress(id, emptyBeforeMs) {
+		if g.hasMembers() || g.offsets+g.pending > 0 || st.keptByShareState(id, emptyBeforeMs) {
 			return true
 		}
 		c.shard.Do(func() {
 			if c.shard.Err() == nil && c.live.unchanged(id, st) {
 				n++
-				c.live.dropBookmarks(st, id)
+				c.live.dropSubscriptionMarks(st, id)
 				c.live.delete(id, true, func(int16) {})
 			}
 		})

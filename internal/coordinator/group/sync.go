@@ -39,8 +39,8 @@ func (c *liveGroups) Sync(_ context.Context, req *kmsg.SyncGroupRequest, reply f
 }
 
 func (c *liveGroups) sync(req *kmsg.SyncGroupRequest, answer func(syncResult)) int16 {
-	if modern := c.modern[req.Group]; modern != nil {
-		modern.sync(req, answer)
+	if nextGen := c.nextGen[req.Group]; nextGen != nil {
+		nextGen.sync(req, answer)
 		return 0
 	}
 	g, m, code := c.findMember(req.Group, req.MemberID, req.InstanceID, req.Generation)

@@ -16,20 +16,20 @@ type txnRequests struct {
 	committer
 	sm       *StateMachine
 	live     *liveGroups                    // decides which members may commit
-	openFrom map[txnmarker.Ticket]time.Time // since when Open knows each open transaction
+	openFrom map[txnmarker.TxnRef]time.Time // since when Open knows each open transaction
 }
 
-// Ticket returns the ticket of a producer's open transaction in this shard. There is none before the first
+// TxnRef returns the TxnRef of a producer's open transaction in this shard. There is none before the first
 // TxnCommit and after the marker, nor while the Coordinator does not serve: its state may lack a marker then.
-func (c *txnRequests) Ticket(producerID int64, epoch int16) (txnmarker.Ticket, bool) {
+func (c *txnRequests) TxnRef(producerID int64, epoch int16) (txnmarker.TxnRef, bool) {
 	if !c.Ready() {
-		return txnmarker.Ticket{}, false
+		return txnmarker.TxnRef{}, false
 	}
 	c.sm.mu.RLock()
 	defer c.sm.mu.RUnlock()
 	p, ok := c.sm.st.producers.Get(producerID)
 	if !ok || p.open.IsZero() || p.epoch != epoch {
-		return txnmarker.Ticket{}, false
+		return txnmarker.TxnRef{}, false
 	}
 	return p.open, true
 }
@@ -37,12 +37,12 @@ func (c *txnRequests) Ticket(producerID int64, epoch int16) (txnmarker.Ticket, b
 // TxnCommit answers a TxnOffsetCommit request once the offsets are replicated. They are pending until the
 // marker of the transaction t.
 func (c *txnRequests) TxnCommit(
-	_ context.Context, req *kmsg.TxnOffsetCommitRequest, t txnmarker.Ticket, reply func(*kmsg.TxnOffsetCommitResponse),
+	_ context.Context, req *kmsg.TxnOffsetCommitRequest, t txnmarker.TxnRef, reply func(*kmsg.TxnOffsetCommitResponse),
 ) {
 	c.shard.Do(func() {
 		code := c.live.mayTxnCommit(req)
 		e := &txnCommit{
-			ticket:     t,
+			txnRef:     t,
 			producer:   req.ProducerID,
 			epoch:      req.ProducerEpoch,
 			generation: max(req.Generation, -1),
@@ -134,7 +134,7 @@ func (c *txnRequests) Open(olderThan time.Duration) []txnmarker.Marker {
 		if c.shard.Err() != nil {
 			return
 		}
-		now, seen := time.Now(), map[txnmarker.Ticket]time.Time{}
+		now, seen := time.Now(), map[txnmarker.TxnRef]time.Time{}
 		c.sm.view().producers.Scan(func(id int64, p *producer) bool {
 			if p.open.IsZero() {
 				return true
@@ -145,7 +145,7 @@ func (c *txnRequests) Open(olderThan time.Duration) []txnmarker.Marker {
 			}
 			seen[p.open] = since
 			if now.Sub(since) >= olderThan {
-				old = append(old, txnmarker.Marker{Ticket: p.open, ProducerID: id, Epoch: p.epoch})
+				old = append(old, txnmarker.Marker{TxnRef: p.open, ProducerID: id, Epoch: p.epoch})
 			}
 			return true
 		})

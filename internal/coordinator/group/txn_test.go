@@ -23,12 +23,12 @@ type txn struct {
 	n        ident.Index
 }
 
-func (x txn) ticket() txnmarker.Ticket {
-	return txnmarker.Ticket{Shard: 1, Number: txnmarker.Number{Term: 2, Index: x.n}}
+func (x txn) txnRef() txnmarker.TxnRef {
+	return txnmarker.TxnRef{Shard: 1, Number: txnmarker.Number{Term: 2, Index: x.n}}
 }
 
 func (x txn) marker(commit bool) txnmarker.Marker {
-	return txnmarker.Marker{Ticket: x.ticket(), ProducerID: x.producer, Commit: commit, Coordinator: 2}
+	return txnmarker.Marker{TxnRef: x.txnRef(), ProducerID: x.producer, Commit: commit, Coordinator: 2}
 }
 
 // txnReq is a TxnOffsetCommit of a member; with a generation of -1 of a client that names none.
@@ -57,7 +57,7 @@ func txnCommitOf(
 	t *testing.T, c *Coordinator, x txn, req *kmsg.TxnOffsetCommitRequest,
 ) answer[*kmsg.TxnOffsetCommitResponse] {
 	a := newAnswer[*kmsg.TxnOffsetCommitResponse](t)
-	c.TxnCommit(context.Background(), req, x.ticket(), a.reply)
+	c.TxnCommit(context.Background(), req, x.txnRef(), a.reply)
 	return a
 }
 
@@ -103,16 +103,16 @@ func TestOffsetsOfATransaction(t *testing.T) {
 		c := s.elect(0)
 		commit(t, c, "", -1, tp{"a", 0, 10}).get()
 		first := txn{7, 1}
-		if _, ok := c.Ticket(7, 0); ok {
+		if _, ok := c.TxnRef(7, 0); ok {
 			t.Error("a ticket before the first commit")
 		}
 		if code := pend(t, c, first, "", -1, tp{"a", 0, 20}, tp{"a", 1, 21}); code != 0 {
 			t.Fatal(code)
 		}
-		if tk, ok := c.Ticket(7, 0); !ok || tk != first.ticket() {
+		if tk, ok := c.TxnRef(7, 0); !ok || tk != first.txnRef() {
 			t.Errorf("ticket %v, %v", tk, ok)
 		}
-		if _, ok := c.Ticket(7, 1); ok {
+		if _, ok := c.TxnRef(7, 1); ok {
 			t.Error("a ticket for another epoch")
 		}
 		if got := fetchAll(c, "g"); got != "a-0=10 " {
@@ -124,7 +124,7 @@ func TestOffsetsOfATransaction(t *testing.T) {
 		if got := fetchStable(c); got != "-88 -88 " {
 			t.Errorf("with RequireStable: %s", got)
 		}
-		if _, ok := s.nodes[1].c.Ticket(7, 0); ok {
+		if _, ok := s.nodes[1].c.TxnRef(7, 0); ok {
 			t.Error("a ticket of a follower, which may not have applied the marker")
 		}
 		c = s.elect(1) // another leader has the pending offsets, too
@@ -135,7 +135,7 @@ func TestOffsetsOfATransaction(t *testing.T) {
 		if got := fetchStable(c); got != "20 21 " {
 			t.Errorf("committed: %s", got)
 		}
-		if _, ok := c.Ticket(7, 0); ok {
+		if _, ok := c.TxnRef(7, 0); ok {
 			t.Error("a ticket after the marker")
 		}
 		second := txn{7, 5}
@@ -402,7 +402,7 @@ func TestOnlyPendingOffsetsKeepAGroup(t *testing.T) {
 	for _, b := range [][]byte{
 		encodePutGroup(1, &Group{ID: "g", Version: 1, Generation: 4}),
 		encodeTxnCommit(1, &txnCommit{
-			ticket: x.ticket(), producer: 7, generation: 4, group: "g", offsets: []committed{{topic: "a"}},
+			txnRef: x.txnRef(), producer: 7, generation: 4, group: "g", offsets: []committed{{topic: "a"}},
 		}),
 	} {
 		if err := st.apply(b); err != nil {
@@ -426,7 +426,7 @@ func TestTheLastCommitWins(t *testing.T) {
 		st := newState()
 		for i, x := range []txn{old, newer} {
 			e := &txnCommit{
-				ticket:     x.ticket(),
+				txnRef:     x.txnRef(),
 				producer:   x.producer,
 				generation: -1,
 				group:      "g",
@@ -495,7 +495,7 @@ func TestOpen(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		if got := c.Open(time.Minute); len(got) != 1 ||
-			got[0] != (txnmarker.Marker{Ticket: old.ticket(), ProducerID: 7}) {
+			got[0] != (txnmarker.Marker{TxnRef: old.txnRef(), ProducerID: 7}) {
 			t.Errorf("%+v", got)
 		}
 		if got := s.nodes[1].c.Open(0); len(got) != 0 {
@@ -535,7 +535,7 @@ func txnEntries() [][]byte {
 	var out [][]byte
 	for _, x := range []txn{{7, 1}, {8, 2}} {
 		out = append(out, encodeTxnCommit(1, &txnCommit{
-			ticket:     x.ticket(),
+			txnRef:     x.txnRef(),
 			producer:   x.producer,
 			epoch:      3,
 			generation: -1,

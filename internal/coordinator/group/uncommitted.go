@@ -37,8 +37,8 @@ func (s *state) topicsOf(id string, g *groupState) []string {
 	for k := range ofGroup(s.offsets, id) {
 		names[k.topic] = true
 	}
-	if g.modern != nil {
-		for _, t := range g.modern.Topics {
+	if g.nextGen != nil {
+		for _, t := range g.nextGen.Topics {
 			names[t.Name] = true
 		}
 	}

@@ -29,12 +29,12 @@ func TestWorstInputs(t *testing.T) {
 	for ; len(offsets)+32 < mib; n++ {
 		offsets = append(binary.AppendVarint(append(offsets, 1, 'g', 0), int64(n)), 2, 0, 0, 2, 0)
 	}
-	open := txnmarker.Ticket{Number: txnmarker.Number{Term: 1, Index: 1}}
-	txn := string(encodeTxnCommit(1, &txnCommit{ticket: open, generation: -1, group: "g"}))
+	open := txnmarker.TxnRef{Number: txnmarker.Number{Term: 1, Index: 1}}
+	txn := string(encodeTxnCommit(1, &txnCommit{txnRef: open, generation: -1, group: "g"}))
 	txn = txn[:len(txn)-1]
 	markers := encodeMarkers(1, nil)
 	for i := range (mib - 14) / txnmarker.MarkerSize {
-		markers = txnmarker.Marker{Ticket: open, ProducerID: int64(i)}.Append(markers)
+		markers = txnmarker.Marker{TxnRef: open, ProducerID: int64(i)}.Append(markers)
 	}
 	binary.BigEndian.PutUint32(markers[shard.HeaderBytes:], (mib-14)/txnmarker.MarkerSize)
 	ended := []byte{}

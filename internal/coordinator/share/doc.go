@@ -8,7 +8,7 @@
 //
 // A queue belongs to one leadership of its partition. It lives while it has Readers, or changes that are not stored.
 // Each Reader first asks the shard whether its client is a member (rule Q5), and asks again while it is in use. The
-// answer also shows whether an operator has reset the progress.
+// answer also shows whether an operator has reset the share-partition state.
 //
 // An outbox has one message on its way, with the changes of all its queues. So the number of entries depends on the
 // time of a commit, not on the number of records or members. It repeats a message until the shard answers.
@@ -23,6 +23,6 @@
 //
 // # Crash argument
 //
-// The package writes no files. The next leader reads the progress from the shard, and delivers the unfinished records
-// again.
+// The package writes no files. The next leader reads the share-partition state from the shard, and delivers the
+// unfinished records again.
 package share

@@ -10,16 +10,16 @@ import (
 )
 
 const (
-	// messageBytes is the size from which a message gets no more orders.
+	// messageBytes is the size from which a message gets no more state updates.
 	messageBytes = 1 << 20
 	// repeatAfter is the pause after a message that has failed.
 	repeatAfter = 50 * time.Millisecond
 )
 
-// outbox has the orders that wait for one shard.
+// outbox has the state updates that wait for one shard.
 type outbox struct {
 	all   *Queues
-	shard ident.GroupID
+	shard ident.RaftGroupID
 
 	mu      sync.Mutex
 	waiting []item
@@ -31,10 +31,10 @@ type outbox struct {
 type item struct {
 	q      *queue
 	reader *Reader
-	// order, state and mark of a queue are set when its message is made.
-	order sharestate.Order
-	state *sharestate.Queue
-	mark  uint64
+	// update, state and mark of a queue are set when its message is made.
+	update sharestate.Update
+	state  *sharestate.Queue
+	mark   uint64
 }
 
 func (o *outbox) add(it item) {
@@ -77,7 +77,7 @@ func (o *outbox) run() {
 	}
 }
 
-// nextMessage makes the orders of the first items, and leaves out those that are not needed any more.
+// nextMessage makes the state updates of the first items, and leaves out those that are not needed any more.
 func nextMessage(items []item) (message, rest []item) {
 	for size := 0; len(items) > 0 && size < messageBytes; items = items[1:] {
 		it, needed := items[0], false
@@ -88,7 +88,7 @@ func nextMessage(items []item) (message, rest []item) {
 		}
 		if needed {
 			message = append(message, it)
-			size += it.order.Size()
+			size += it.update.Size()
 		}
 	}
 	return message, items
@@ -99,11 +99,11 @@ func (o *outbox) send(message []item) {
 	if len(message) == 0 {
 		return
 	}
-	orders := make([]sharestate.Order, len(message))
+	updates := make([]sharestate.Update, len(message))
 	for i := range message {
-		orders[i] = message[i].order
+		updates[i] = message[i].update
 	}
-	answers, err := o.all.opt.Send(o.all.life, o.shard, orders)
+	answers, err := o.all.opt.Send(o.all.life, o.shard, updates)
 	if err != nil {
 		o.all.opt.Log.Debug("progress of share groups is sent again", "group", uint64(o.shard), "err", err)
 		task.Sleep(o.all.life, repeatAfter)

@@ -25,7 +25,7 @@ type queue struct {
 	answered task.Signal
 
 	mu       sync.Mutex
-	state    *sharestate.Queue // nil: the progress is not known
+	state    *sharestate.Queue // nil: the share-partition state is not known
 	settings groupconfig.Settings
 	waiting  []*Reader // in order of their arrival
 	reading  bool      // a Reader reads the log
@@ -71,7 +71,7 @@ func (q *queue) leads() bool {
 // The methods from here to check need the lock.
 
 func (q *queue) limits() sharestate.Limits {
-	return sharestate.Limits{Tries: q.settings.DeliveryLimit, Locks: q.settings.MaxLocks}
+	return sharestate.Limits{DeliveryLimit: q.settings.DeliveryLimit, MaxLocks: q.settings.MaxLocks}
 }
 
 // end returns the end of the records that the group may read.
@@ -97,7 +97,7 @@ func (q *queue) wakeNext() {
 	if len(q.waiting) == 0 || q.reading || q.state == nil {
 		return
 	}
-	_, n := q.state.Next(&sharestate.Want{Records: 1, Limits: q.limits()}, q.end())
+	_, n := q.state.Next(&sharestate.AcquireRequest{Records: 1, Limits: q.limits()}, q.end())
 	if n > 0 || q.replica.LogStartOffset() > q.state.Start() {
 		first := q.waiting[0]
 		q.leaveLine(first)
@@ -133,8 +133,9 @@ func (q *queue) leaveLine(r *Reader) {
 	}
 }
 
-// replace drops the locks, and goes on with this progress. If it is nil, the next Take asks for it (rule Q3).
-func (q *queue) replace(p *sharestate.Progress) {
+// replace drops the locks, and goes on with this share-partition state. If it is nil, the next Take asks for it (rule
+// Q3).
+func (q *queue) replace(p *sharestate.State) {
 	q.state = nil
 	if p != nil {
 		q.state = sharestate.NewQueue(p)
@@ -159,14 +160,14 @@ func (q *queue) check() (lost givenUp, unused bool) {
 	return lost, readers == 0 && q.isStored()
 }
 
-func (q *queue) inWork() int64 {
+func (q *queue) inFlight() int64 {
 	leads := q.leads()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.state == nil || !leads {
 		return 0
 	}
-	return q.state.InWork()
+	return q.state.InFlight()
 }
 
 // partitionChanged runs on an apply goroutine or a raft worker.
@@ -190,8 +191,8 @@ func (q *queue) change() (it item, ok bool) {
 	if q.isStored() {
 		return it, false
 	}
-	it = item{q: q, order: q.state.Change(), state: q.state, mark: q.state.Mark()}
-	it.order.Group, it.order.Partition = q.group, q.partition
+	it = item{q: q, update: q.state.Change(), state: q.state, mark: q.state.Mark()}
+	it.update.Group, it.update.Partition = q.group, q.partition
 	return it, true
 }
 
@@ -202,8 +203,8 @@ func (q *queue) stored(it *item, a sharestate.Answer) {
 	switch {
 	case a.Code == sharestate.Same:
 		it.state.Stored(it.mark, func(r sharestate.Range) {
-			q.all.verdicts[r.Verdict].Add(r.End - r.First)
-			if r.Verdict >= sharestate.Reject {
+			q.all.verdicts[r.AckType].Add(r.End - r.First)
+			if r.AckType >= sharestate.Reject {
 				q.givenUp.add(r)
 			}
 		})

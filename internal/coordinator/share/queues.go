@@ -18,8 +18,8 @@ import (
 
 // Options of Queues. All are needed.
 type Options struct {
-	// Send sends orders to the leader of a coordinator shard, once. It returns an answer for each, or an error.
-	Send func(ctx context.Context, shard ident.GroupID, orders []sharestate.Order) ([]sharestate.Answer, error)
+	// Send sends state updates to the leader of a coordinator shard, once. It returns an answer for each, or an error.
+	Send func(ctx context.Context, shard ident.RaftGroupID, updates []sharestate.Update) ([]sharestate.Answer, error)
 	// Wall returns the date, for share.auto.offset.reset. Locks do not use it.
 	Wall func() time.Time
 	Log  *slog.Logger
@@ -49,7 +49,7 @@ type Queues struct {
 
 	mu       sync.Mutex
 	queues   map[queueKey]*queue
-	outboxes map[ident.GroupID]*outbox
+	outboxes map[ident.RaftGroupID]*outbox
 	checks   *time.Timer // runs check while there are queues; nil without
 	holders  sharestate.Holder
 	searches sync.WaitGroup // of Reader.openLater
@@ -60,7 +60,7 @@ type Queues struct {
 
 type queueKey struct {
 	group     string
-	partition ident.GroupID
+	partition ident.RaftGroupID
 	epoch     int32
 }
 
@@ -69,7 +69,7 @@ func New(opt Options) *Queues {
 	life, end := context.WithCancel(context.Background())
 	return &Queues{
 		opt: opt, began: time.Now(), life: life, end: end,
-		queues: map[queueKey]*queue{}, outboxes: map[ident.GroupID]*outbox{},
+		queues: map[queueKey]*queue{}, outboxes: map[ident.RaftGroupID]*outbox{},
 	}
 }
 
@@ -93,7 +93,7 @@ func (qs *Queues) now() int64 { return int64(time.Since(qs.began)) }
 // Source names the records that a Reader reads, and its client.
 type Source struct {
 	Group, Member string
-	Shard         ident.GroupID // of the group
+	Shard         ident.RaftGroupID // of the group
 	Of            *metadata.Partition
 	Replica       Partition
 }
@@ -107,7 +107,7 @@ func (qs *Queues) Open(s Source, wake func()) (*Reader, error) {
 	}
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	key := queueKey{s.Group, s.Of.Group, epoch}
+	key := queueKey{s.Group, s.Of.RaftGroup, epoch}
 	q := qs.queues[key]
 	if q == nil {
 		if qs.outboxes[s.Shard] == nil {
@@ -157,14 +157,14 @@ func (qs *Queues) check() {
 
 // Collect writes the metrics of the queues.
 func (qs *Queues) Collect(ch chan<- prometheus.Metric) {
-	inWork := int64(0)
+	inFlight := int64(0)
 	qs.mu.Lock()
 	for _, q := range qs.queues {
-		inWork += q.inWork()
+		inFlight += q.inFlight()
 	}
 	qs.mu.Unlock()
 	metric.Gauge(ch, "chronik_share_records_in_work",
-		"Records of this leader that share groups have received and not finished.", inWork)
+		"Records of this leader that share groups have received and not finished.", inFlight)
 	metric.Counter(ch, "chronik_share_deliveries_total", "Records that this leader has locked for share groups.",
 		qs.delivered.Load())
 	metric.Counter(ch, "chronik_share_expired_locks_total",

@@ -107,7 +107,7 @@ func (r *Reader) Close() {
 // ask sends a question to the shard. The lock is held.
 func (r *Reader) ask(kind sharestate.Kind, number uint64, offset int64) {
 	r.asking = true
-	r.q.outbox.add(item{q: r.q, reader: r, order: sharestate.Order{
+	r.q.outbox.add(item{q: r.q, reader: r, update: sharestate.Update{
 		Kind: kind, Group: r.q.group, Partition: r.q.partition, Member: r.member, Number: number, Offset: offset,
 	}})
 }
@@ -121,8 +121,8 @@ func (r *Reader) answered(a sharestate.Answer) {
 	switch a.Code {
 	case sharestate.Same:
 	case sharestate.Other:
-		if a.Progress == nil || q.state == nil || q.state.Number() != a.Progress.Number {
-			q.replace(a.Progress)
+		if a.State == nil || q.state == nil || q.state.Number() != a.State.Number {
+			q.replace(a.State)
 		}
 	case sharestate.NoMember:
 		r.standing = noMember
@@ -136,7 +136,8 @@ func (r *Reader) answered(a sharestate.Answer) {
 	r.wake()
 }
 
-// open asks the shard for the membership and the progress. Without progress here, it proposes a beginning (rule Q4).
+// open asks the shard for the membership and the share-partition state. Without share-partition state here, it proposes
+// a beginning (rule Q4).
 func (r *Reader) open() error {
 	q := r.q
 	q.mu.Lock()
@@ -189,8 +190,8 @@ func (r *Reader) openLater(reset groupconfig.Reset) error {
 	return meanwhile
 }
 
-// beginning returns the offset at which a group without progress begins. In a new partition the shard takes offset 0
-// in its place (rule Q10).
+// beginning returns the offset at which a group without share-partition state begins. In a new partition the shard
+// takes offset 0 in its place (rule Q10).
 func (q *queue) beginning(reset groupconfig.Reset) (int64, error) {
 	end := q.replica.HighWatermark()
 	switch reset.To {
@@ -206,7 +207,7 @@ func (q *queue) beginning(reset groupconfig.Reset) (int64, error) {
 	return end, nil
 }
 
-// restart makes progress begin anew if it reaches beyond the end of the log (rule Q8).
+// restart makes share-partition state begin anew if it reaches beyond the end of the log (rule Q8).
 func (r *Reader) restart(ctx context.Context, state *sharestate.Queue) error {
 	q := r.q
 	if err := q.replica.ReadIndex(ctx); err != nil {

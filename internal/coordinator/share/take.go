@@ -56,7 +56,7 @@ const (
 // plan has all that a read needs from the queue.
 type plan struct {
 	state     *sharestate.Queue
-	want      sharestate.Want
+	want      sharestate.AcquireRequest
 	from      int64
 	bytes     int
 	committed bool
@@ -67,7 +67,7 @@ type plan struct {
 const maxEmptyReads = 16
 
 // Take locks available records and returns them. It does not wait for records: without any, the Reader is woken later.
-// Errors: ErrNoShareGroup, and those of package partition. After ErrFetching and ErrColdStore, it is woken, too.
+// Errors: ErrNoShareGroup, and those of package partition. After ErrFetching and ErrRemoteStore, it is woken, too.
 func (r *Reader) Take(ctx context.Context, req Request) (t Taken, err error) {
 	for range maxEmptyReads {
 		if !r.q.leads() {
@@ -114,7 +114,7 @@ func (r *Reader) plan(req *Request) (step, plan) {
 	}
 	q.state.SkipTo(q.replica.LogStartOffset())
 	q.flush()
-	p := plan{state: q.state, committed: q.settings.ReadCommitted, want: sharestate.Want{
+	p := plan{state: q.state, committed: q.settings.ReadCommitted, want: sharestate.AcquireRequest{
 		Holder: r.holder, Records: req.Records, HasOthers: req.HasOthers, Limits: q.limits(),
 	}}
 	var records int64
@@ -166,7 +166,7 @@ func (r *Reader) read(p *plan, req *Request) (t Taken, err error) {
 	}
 	if err == nil && !t.Last && q.state == p.state {
 		p.want.Until = q.all.now() + int64(q.settings.LockDuration)
-		t.Locked, t.Last = q.state.Lock(&p.want, p.from, batches)
+		t.Locked, t.Last = q.state.Acquire(&p.want, p.from, batches)
 		q.flush()
 	}
 	q.reading = false
@@ -187,7 +187,7 @@ func (r *Reader) read(p *plan, req *Request) (t Taken, err error) {
 // passTurn wakes the next Reader after a read. If the object store has not delivered the records, the next one would
 // fail, too. So r waits at the front until the partition has news. The lock is held.
 func (q *queue) passTurn(r *Reader, p *plan, err error) {
-	if errors.Is(err, partition.ErrFetching) || errors.Is(err, partition.ErrColdStore) {
+	if errors.Is(err, partition.ErrFetching) || errors.Is(err, partition.ErrRemoteStore) {
 		r.waits, q.waiting = true, slices.Insert(q.waiting, 0, r)
 		if q.changes == p.changes {
 			return

@@ -51,7 +51,7 @@ type Status struct {
 	// Age is the time for which it has been in this state.
 	Age time.Duration
 	// Left has the participants in which the transaction has not ended.
-	Left []ident.GroupID
+	Left []ident.RaftGroupID
 }
 
 // hangsAfter is how long the end of a transaction may take after its timeout or its decision.
@@ -68,7 +68,7 @@ func (s Status) Hangs() bool {
 // statuses returns the state of some transactional ids.
 func (c *Coordinator) statuses(of func(*state) iter.Seq[*Txn]) ([]Status, error) {
 	var err error
-	left := map[txnmarker.Number][]ident.GroupID{} // with an item for each transaction whose markers were sent
+	left := map[txnmarker.Number][]ident.RaftGroupID{} // with an item for each transaction whose markers were sent
 	// before the view, so that a later decision counts as left in all participants
 	c.shard.Do(func() {
 		err = c.err()

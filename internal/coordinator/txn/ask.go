@@ -9,7 +9,7 @@ import (
 
 // Asked names transactions that a participant has had open for long.
 type Asked struct {
-	Group ident.GroupID
+	RaftGroup ident.RaftGroupID
 	// Markers has a marker for each of them. Its outcome has no meaning yet.
 	Markers []txnmarker.Marker
 }
@@ -42,7 +42,7 @@ func (c *Coordinator) over(asked []Asked) []Asked {
 	committed := map[txnmarker.Number]bool{}
 	var over []Asked
 	for _, o := range asked {
-		ended := Asked{Group: o.Group}
+		ended := Asked{RaftGroup: o.RaftGroup}
 		for _, m := range o.Markers {
 			if m.Shard == c.opt.Shard && st.numbered(m.Number) == nil && !next[m.Number] {
 				committed[m.Number] = false
@@ -75,10 +75,10 @@ func (c *Coordinator) endAsked(over []Asked) {
 			return
 		}
 		for _, o := range over {
-			c.log.Warn("a participant had transactions open that are over", "participant", uint64(o.Group),
+			c.log.Warn("a participant had transactions open that are over", "participant", uint64(o.RaftGroup),
 				"transactions", len(o.Markers))
 			for _, m := range o.Markers {
-				c.mark(o.Group, m)
+				c.mark(o.RaftGroup, m)
 			}
 		}
 	})

@@ -65,16 +65,16 @@ func (r *reader) number(optional bool) txnmarker.Number {
 }
 
 // participants reads ids of Raft groups, which ascend.
-func (r *reader) participants() []ident.GroupID {
+func (r *reader) participants() []ident.RaftGroupID {
 	at := r.Offset()
 	n := r.CountUvarint(1, "participants")
 	if n == 0 {
 		return nil
 	}
-	gs := make([]ident.GroupID, n)
-	last := ident.GroupID(0)
+	gs := make([]ident.RaftGroupID, n)
+	last := ident.RaftGroupID(0)
 	for i := range gs {
-		gs[i] = last + ident.GroupID(r.Uvarint("participant"))
+		gs[i] = last + ident.RaftGroupID(r.Uvarint("participant"))
 		if gs[i] <= last {
 			r.Fail(at, "participants do not ascend")
 			return nil
@@ -100,9 +100,9 @@ func appendNumber(b []byte, n txnmarker.Number) []byte {
 }
 
 // appendParticipants stores the first id and the distances between the others.
-func appendParticipants(b []byte, gs []ident.GroupID) []byte {
+func appendParticipants(b []byte, gs []ident.RaftGroupID) []byte {
 	b = binary.AppendUvarint(b, uint64(len(gs)))
-	last := ident.GroupID(0)
+	last := ident.RaftGroupID(0)
 	for _, g := range gs {
 		b = binary.AppendUvarint(b, uint64(g-last))
 		last = g

@@ -36,7 +36,7 @@ type Options struct {
 	NextProducerID func(ctx context.Context) (int64, error)
 	// Mark sends markers to the leader of a participant, on any node. done is called once: with nil after all are
 	// applied, with ErrGone if the participant was deleted. Neither may block.
-	Mark func(g ident.GroupID, ms []txnmarker.Marker, done func(error))
+	Mark func(g ident.RaftGroupID, ms []txnmarker.Marker, done func(error))
 	// MayBeginEarly reports whether all nodes know kindEnlistEarly.
 	MayBeginEarly func() bool
 	Stats         *Stats
@@ -59,7 +59,7 @@ type Coordinator struct {
 	// marking has the decided transactions whose markers this leader has sent. An item stays until the
 	// transaction is settled in the log, too.
 	marking map[txnmarker.Number]*marking
-	markers map[ident.GroupID]*outbox
+	markers map[ident.RaftGroupID]*outbox
 	held    map[string][]*call // requests that wait, by transactional id
 	chores  bool               // the timer of doChores is set
 	// leadership ends with the leadership, by resign.
@@ -78,7 +78,7 @@ func New(r shard.Replica, sm *StateMachine, opt Options) *Coordinator {
 	}
 	c := &Coordinator{
 		sm: sm, opt: opt, log: opt.Logger,
-		marking: map[txnmarker.Number]*marking{}, markers: map[ident.GroupID]*outbox{}, held: map[string][]*call{},
+		marking: map[txnmarker.Number]*marking{}, markers: map[ident.RaftGroupID]*outbox{}, held: map[string][]*call{},
 	}
 	c.shard = shard.New(r, &sm.Role,
 		shard.Options{Load: c.load, Unload: c.unload, Timeout: opt.ProposeTimeout, Logger: opt.Logger})
@@ -151,7 +151,7 @@ type call struct {
 	entry func(settled txnmarker.Number) []byte
 	// patient: nothing can come of the request while a transaction of the id is decided and not settled.
 	patient bool
-	// enlists is the entry of a request for a ticket, else nil.
+	// enlists is the entry of a request for a TxnRef, else nil.
 	enlists *enlistEntry
 	reply   func(result)
 	until   time.Time // it is held until then; zero: it was never held
@@ -207,7 +207,7 @@ func (c *Coordinator) done(q *call, applied raftgroup.Result, err error) {
 	if serving && res.txn != nil {
 		c.follow(res.txn)
 	}
-	waits := q.enlists != nil && res.err == nil && res.txn.Phase.Decided() // for the ticket of the next transaction
+	waits := q.enlists != nil && res.err == nil && res.txn.Phase.Decided() // for the TxnRef of the next transaction
 	switch {
 	case !waits && !errors.Is(res.err, kerr.ConcurrentTransactions):
 		c.answer(q, res)
@@ -246,34 +246,34 @@ func (c *Coordinator) setHeld(id string, calls []*call) {
 	c.held[id] = calls
 }
 
-// Enlist asks for the ticket of a transaction.
+// Enlist asks for the TxnRef of a transaction.
 type Enlist struct {
 	TransactionalID string
 	ProducerID      int64
 	Epoch           int16
-	// Groups are the participants: ids of the Raft groups of partitions and of shards of the consumer groups.
-	Groups []ident.GroupID
+	// RaftGroups are the participants: ids of the Raft groups of partitions and of shards of the consumer groups.
+	RaftGroups []ident.RaftGroupID
 	// Add: participants that are missing are added. Otherwise they must be there already: clients before KIP-890 part 2
 	// add them themselves.
 	Add bool
 }
 
-// Enlist returns the ticket of the open transaction, and begins one if necessary.
-func (c *Coordinator) Enlist(ctx context.Context, e Enlist, reply func(txnmarker.Ticket, error)) {
-	groups := slices.Clone(e.Groups)
+// Enlist returns the TxnRef of the open transaction, and begins one if necessary.
+func (c *Coordinator) Enlist(ctx context.Context, e Enlist, reply func(txnmarker.TxnRef, error)) {
+	groups := slices.Clone(e.RaftGroups)
 	slices.Sort(groups)
 	groups = slices.Compact(groups)
 	if e.TransactionalID == "" || e.ProducerID < 0 || e.Epoch < 0 || len(groups) == 0 {
-		reply(txnmarker.Ticket{}, kerr.InvalidRequest)
+		reply(txnmarker.TxnRef{}, kerr.InvalidRequest)
 		return
 	}
 	producer := Producer{e.ProducerID, e.Epoch}
 	answer := func(res result) {
 		if res.err != nil {
-			reply(txnmarker.Ticket{}, res.err)
+			reply(txnmarker.TxnRef{}, res.err)
 			return
 		}
-		reply(txnmarker.Ticket{Shard: c.opt.Shard, Number: res.txn.Number}, nil)
+		reply(txnmarker.TxnRef{Shard: c.opt.Shard, Number: res.txn.Number}, nil)
 	}
 	c.shard.Do(func() {
 		entry := &enlistEntry{producer: producer, participants: groups}
@@ -295,7 +295,7 @@ func (c *Coordinator) Enlist(ctx context.Context, e Enlist, reply func(txnmarker
 }
 
 // has reports whether the transaction of this producer is open and has these participants.
-func (t *Txn) has(p Producer, groups []ident.GroupID) bool {
+func (t *Txn) has(p Producer, groups []ident.RaftGroupID) bool {
 	if t.check(p) != nil || t.Phase != PhaseOpen {
 		return false
 	}
@@ -303,8 +303,8 @@ func (t *Txn) has(p Producer, groups []ident.GroupID) bool {
 }
 
 // contains reports whether all groups are among the participants, which ascend.
-func contains(participants, groups []ident.GroupID) bool {
-	return !slices.ContainsFunc(groups, func(g ident.GroupID) bool {
+func contains(participants, groups []ident.RaftGroupID) bool {
+	return !slices.ContainsFunc(groups, func(g ident.RaftGroupID) bool {
 		_, found := slices.BinarySearch(participants, g)
 		return !found
 	})
@@ -324,7 +324,7 @@ func (c *Coordinator) confirm(ctx context.Context, then func(error)) {
 }
 
 // refuse answers a client that has not added its participants. err is the result of confirm.
-func (c *Coordinator) refuse(q *call, p Producer, groups []ident.GroupID, err error) {
+func (c *Coordinator) refuse(q *call, p Producer, groups []ident.RaftGroupID, err error) {
 	c.shard.Do(func() {
 		t, _ := c.current(q.id)
 		switch {

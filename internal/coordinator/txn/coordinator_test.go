@@ -37,14 +37,14 @@ type world struct {
 	spare    int64
 	log      []raftgroup.Entry
 	entries  []entryKind
-	older    bool                  // a node of an older release is in the cluster
-	lose     bool                  // entries are applied, but their waiters get ErrTimeout
-	hold     bool                  // entries wait
-	waiting  []func()              // entries that wait
-	unmarked map[ident.GroupID]any // participants with an error, or nil for one that does not answer
+	older    bool                      // a node of an older release is in the cluster
+	lose     bool                      // entries are applied, but their waiters get ErrTimeout
+	hold     bool                      // entries wait
+	waiting  []func()                  // entries that wait
+	unmarked map[ident.RaftGroupID]any // participants with an error, or nil for one that does not answer
 	markers  []string
 	// participant plays the participants instead; nil: it does not.
-	participant func(g ident.GroupID, ms []txnmarker.Marker) error
+	participant func(g ident.RaftGroupID, ms []txnmarker.Marker) error
 }
 
 type node struct {
@@ -65,7 +65,7 @@ func newWorld(t *testing.T) *world {
 // newWorldWith has another retention of unused ids.
 func newWorldWith(t *testing.T, retention time.Duration) *world {
 	t.Helper()
-	w := &world{t: t, retention: retention, lead: -1, spare: 99, unmarked: map[ident.GroupID]any{}}
+	w := &world{t: t, retention: retention, lead: -1, spare: 99, unmarked: map[ident.RaftGroupID]any{}}
 	for range 3 {
 		n := &node{w: w}
 		n.start()
@@ -183,7 +183,7 @@ func (n *node) ReadIndex(_ time.Time, done func(ident.Index, error)) {
 }
 
 // mark plays all participants.
-func (w *world) mark(g ident.GroupID, ms []txnmarker.Marker, done func(error)) {
+func (w *world) mark(g ident.RaftGroupID, ms []txnmarker.Marker, done func(error)) {
 	if w.participant != nil {
 		go func() { done(w.participant(g, ms)) }()
 		return
@@ -240,7 +240,7 @@ func (w *world) logged(want ...entryKind) {
 }
 
 type outcome struct {
-	ticket txnmarker.Ticket
+	txnRef txnmarker.TxnRef
 	Producer
 	err error
 }
@@ -273,10 +273,10 @@ func (w *world) init(previous ...Producer) func() outcome {
 	})
 }
 
-func (w *world) enlist(p Producer, add bool, gs ...ident.GroupID) func() outcome {
+func (w *world) enlist(p Producer, add bool, gs ...ident.RaftGroupID) func() outcome {
 	return later(w.t, func(reply func(outcome)) {
-		e := Enlist{TransactionalID: "a", ProducerID: p.ID, Epoch: p.Epoch, Groups: gs, Add: add}
-		w.leader().Enlist(w.t.Context(), e, func(t txnmarker.Ticket, err error) { reply(outcome{ticket: t, err: err}) })
+		e := Enlist{TransactionalID: "a", ProducerID: p.ID, Epoch: p.Epoch, RaftGroups: gs, Add: add}
+		w.leader().Enlist(w.t.Context(), e, func(t txnmarker.TxnRef, err error) { reply(outcome{txnRef: t, err: err}) })
 	})
 }
 
@@ -298,13 +298,13 @@ func (w *world) end(version int16, p Producer, commit bool) func() outcome {
 }
 
 // begin starts a client and its first transaction.
-func (w *world) begin(gs ...ident.GroupID) Producer {
+func (w *world) begin(gs ...ident.RaftGroupID) Producer {
 	w.t.Helper()
 	p := w.init()()
 	if p.err != nil {
 		w.t.Fatal(p.err)
 	}
-	if got := w.enlist(p.Producer, true, gs...)(); got.err != nil || got.ticket.Shard != 4 {
+	if got := w.enlist(p.Producer, true, gs...)(); got.err != nil || got.txnRef.Shard != 4 {
 		w.t.Fatal(got)
 	}
 	return p.Producer
@@ -338,8 +338,8 @@ func TestCommitAndAbort(t *testing.T) {
 			first := w.enlist(next, true, 7)()
 			second := w.enlist(next, true, 7)() // needs no entry
 			expect(t, first, nil)
-			if first.ticket != second.ticket || !first.ticket.After(txnmarker.Number{Term: 2, Index: 5}) {
-				t.Errorf("tickets %v and %v", first.ticket, second.ticket)
+			if first.txnRef != second.txnRef || !first.txnRef.After(txnmarker.Number{Term: 2, Index: 5}) {
+				t.Errorf("tickets %v and %v", first.txnRef, second.txnRef)
 			}
 			w.logged(kindCluster, kindInit, kindEnlist, kindEnlist, kindEnd, kindEnlist)
 			expect(t, w.end(version, next, false)(), nil)
@@ -412,7 +412,7 @@ func TestNewLeaderWithTwoTransactions(t *testing.T) {
 			w.set(func() { w.unmarked[7], w.markers = errors.New("no leader"), nil })
 			w.elect(1)
 			expect(t, w.enlist(p, false, 8)(), kerr.ConcurrentTransactions)
-			w.leader().Ask(t.Context(), []Asked{{8, []txnmarker.Marker{{Ticket: next.ticket, ProducerID: p.ID}}}})
+			w.leader().Ask(t.Context(), []Asked{{8, []txnmarker.Marker{{TxnRef: next.txnRef, ProducerID: p.ID}}}})
 			w.sent()
 			committed := w.end(version, p, true)
 			synctest.Wait()
@@ -428,7 +428,7 @@ func TestNewLeaderWithTwoTransactions(t *testing.T) {
 	}
 }
 
-// A transaction that began early ends after its timeout. That counts from the last request for its ticket, also if the
+// A transaction that began early ends after its timeout. That counts from the last request for its TxnRef, also if the
 // participants of the id's last transaction were away for longer.
 func TestTimeoutOfTheNextTransaction(t *testing.T) {
 	for _, returns := range []bool{false, true} {
@@ -450,7 +450,7 @@ func TestTimeoutOfTheNextTransaction(t *testing.T) {
 			}
 			w.sent("7:commit 100/0")
 			if got, err := w.leader().Describe("a"); err != nil || got.State() != StateOngoing ||
-				!slices.Equal(got.Left, []ident.GroupID{8}) {
+				!slices.Equal(got.Left, []ident.RaftGroupID{8}) {
 				t.Errorf("%s, left %v, %v", got.State(), got.Left, err)
 			}
 			time.Sleep(time.Minute)
@@ -548,7 +548,7 @@ func TestCloseDoesNotWaitForAReadIndex(t *testing.T) {
 		p := w.begin(7)
 		w.set(func() { w.nodes[0].silent = true })
 		refused := w.enlist(p, false, 8)
-		w.leader().Ask(t.Context(), []Asked{{7, []txnmarker.Marker{{Ticket: txnmarker.Ticket{Shard: 4}}}}})
+		w.leader().Ask(t.Context(), []Asked{{7, []txnmarker.Marker{{TxnRef: txnmarker.TxnRef{Shard: 4}}}}})
 		synctest.Wait()
 		w.leader().Close()
 		expect(t, refused(), kerr.CoordinatorNotAvailable)
@@ -560,9 +560,9 @@ func TestQuestionsOfParticipants(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		p := w.begin(7)
-		open := w.enlist(p, true, 7)().ticket
-		asked := func(n txnmarker.Ticket, g ident.GroupID) {
-			w.leader().Ask(t.Context(), []Asked{{g, []txnmarker.Marker{{Ticket: n, ProducerID: 100}}}})
+		open := w.enlist(p, true, 7)().txnRef
+		asked := func(n txnmarker.TxnRef, g ident.RaftGroupID) {
+			w.leader().Ask(t.Context(), []Asked{{g, []txnmarker.Marker{{TxnRef: n, ProducerID: 100}}}})
 		}
 		asked(open, 7)
 		w.sent()
@@ -575,9 +575,9 @@ func TestQuestionsOfParticipants(t *testing.T) {
 		w.set(func() { w.nodes[0].readErr = nil })
 		asked(open, 8)
 		w.sent("8:commit 100/0") // remembered
-		asked(txnmarker.Ticket{Shard: 4, Number: txnmarker.Number{Term: 1, Index: 1}}, 8)
+		asked(txnmarker.TxnRef{Shard: 4, Number: txnmarker.Number{Term: 1, Index: 1}}, 8)
 		w.sent("8:abort 100/0")
-		asked(txnmarker.Ticket{Shard: 5, Number: txnmarker.Number{Term: 1, Index: 1}}, 8)
+		asked(txnmarker.TxnRef{Shard: 5, Number: txnmarker.Number{Term: 1, Index: 1}}, 8)
 		w.sent()
 	})
 }
@@ -637,7 +637,7 @@ func TestAdmin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		c := w.leader()
-		state := func(want string, age time.Duration, left ...ident.GroupID) Status {
+		state := func(want string, age time.Duration, left ...ident.RaftGroupID) Status {
 			t.Helper()
 			synctest.Wait()
 			got, err := c.Describe("a")

@@ -18,14 +18,14 @@
 // KIP-890 part 2 gets a new epoch with each end of a transaction. When the epochs of a producer id are used up, the
 // client gets another producer id.
 //
-// Code and tests name these rules "rule T3". A ticket (shard and number) lets a batch open the transaction in a
+// Code and tests name these rules "rule T3". A TxnRef (shard and number) lets a batch open the transaction in a
 // participant, which is a partition or a shard of consumer groups. A marker ends it there.
 //
 //   - T1: The first entry in the coordinator's log that ends a transaction decides its outcome.
 //   - T2: A marker is sent only for a decision that is applied.
 //   - T3: A batch opens a transaction only if its number is above that of the producer's last ended one.
 //   - T4: Numbers are positions in a log, so no failover repeats them.
-//   - T5: An id's next transaction gets its ticket only when every participant has applied the marker of the last one.
+//   - T5: An id's next transaction gets its TxnRef only when every participant has applied the marker of the last one.
 //   - T6: A marker whose transaction has ended already is answered like one that is applied.
 //   - T7: After a marker, a producer's next sequence is known, but none of its batches counts as a duplicate.
 //   - T8: A marker stores its number also where the transaction wrote nothing. It then appends no record.

@@ -47,7 +47,7 @@ func (s *state) enlist(e *enlistEntry, at position) result {
 }
 
 // union returns the participants of both lists in ascending order.
-func union(a, b []ident.GroupID) []ident.GroupID {
+func union(a, b []ident.RaftGroupID) []ident.RaftGroupID {
 	all := append(slices.Clone(a), b...)
 	slices.Sort(all)
 	return slices.Compact(all)

@@ -63,8 +63,8 @@ type initEntry struct {
 type enlistEntry struct {
 	request
 	producer     Producer
-	participants []ident.GroupID // they ascend; at least one
-	early        bool            // kindEnlistEarly
+	participants []ident.RaftGroupID // they ascend; at least one
+	early        bool                // kindEnlistEarly
 }
 
 // endEntry is an EndTxn request.

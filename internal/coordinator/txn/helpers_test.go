@@ -41,7 +41,7 @@ func (l *shardLog) init(previous Producer) result {
 		&initEntry{request: request{id: "a"}, previous: previous, timeoutMs: 60_000, spare: l.spare}))
 }
 
-func (l *shardLog) enlist(p Producer, gs ...ident.GroupID) result {
+func (l *shardLog) enlist(p Producer, gs ...ident.RaftGroupID) result {
 	l.t.Helper()
 	return l.apply(encodeEnlist(l.ms, &enlistEntry{request: request{id: "a"}, producer: p, participants: gs}))
 }

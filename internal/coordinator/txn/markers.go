@@ -54,7 +54,7 @@ func (c *Coordinator) isSettled(n txnmarker.Number) bool {
 }
 
 // mark sends a marker to a participant.
-func (c *Coordinator) mark(g ident.GroupID, m txnmarker.Marker) {
+func (c *Coordinator) mark(g ident.RaftGroupID, m txnmarker.Marker) {
 	o := c.markers[g]
 	if o == nil {
 		o = &outbox{}
@@ -65,7 +65,7 @@ func (c *Coordinator) mark(g ident.GroupID, m txnmarker.Marker) {
 }
 
 // sendMarkers sends the markers that wait for a participant, unless a batch is on its way or is repeated later.
-func (c *Coordinator) sendMarkers(g ident.GroupID, o *outbox) {
+func (c *Coordinator) sendMarkers(g ident.RaftGroupID, o *outbox) {
 	if o.sending || o.pausing || len(o.waiting) == 0 {
 		return
 	}
@@ -84,7 +84,7 @@ func (c *Coordinator) sendMarkers(g ident.GroupID, o *outbox) {
 }
 
 // marked handles the result of a batch.
-func (c *Coordinator) marked(g ident.GroupID, o *outbox, ms []txnmarker.Marker, err error) {
+func (c *Coordinator) marked(g ident.RaftGroupID, o *outbox, ms []txnmarker.Marker, err error) {
 	o.sending = false
 	if err != nil && !errors.Is(err, ErrGone) {
 		c.repeatLater(g, o, err)
@@ -117,7 +117,7 @@ func (c *Coordinator) applied(n txnmarker.Number) {
 	}
 }
 
-func (c *Coordinator) repeatLater(g ident.GroupID, o *outbox, err error) {
+func (c *Coordinator) repeatLater(g ident.RaftGroupID, o *outbox, err error) {
 	pause := min(max(2*o.pause, minMarkPause), maxMarkPause)
 	if pause == maxMarkPause && o.pause < pause {
 		c.log.Warn("a participant does not end its transactions yet", "participant", uint64(g), "markers",

@@ -145,7 +145,7 @@ func (r *rules) tidy(w *modelWorld) {
 			x.end = undecided
 			x.nextEpoch = 0
 			if r.careless && !r.lateBatches {
-				x.batches, x.tickets = 0, [modelParts]numberSet{}
+				x.batches, x.txnRefs = 0, [modelParts]numberSet{}
 			}
 		}
 		for conn := range modelConns {
@@ -159,9 +159,9 @@ func (r *rules) tidy(w *modelWorld) {
 		}
 		for p := range w.parts {
 			if x.epoch < w.parts[p].epoch {
-				x.tickets[p] = 0
+				x.txnRefs[p] = 0
 			} else if !r.opensAgain {
-				x.tickets[p] &^= 1<<(w.parts[p].last+1) - 1
+				x.txnRefs[p] &^= 1<<(w.parts[p].last+1) - 1
 			}
 		}
 	}

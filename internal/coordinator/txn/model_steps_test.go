@@ -88,7 +88,9 @@ func (c *modelCoordinator) encode(req modelRequest) []byte {
 		return encodeInit(0, &initEntry{request: r, previous: previous, spare: modelProducer})
 	case kindEnlist:
 		return encodeEnlist(0, &enlistEntry{
-			request: r, producer: p, participants: []ident.GroupID{ident.GroupID(req.part) + 1}, early: req.early,
+			request: r, producer: p, participants: []ident.RaftGroupID{
+				ident.RaftGroupID(req.part) + 1,
+			}, early: req.early,
 		})
 	case kindEnd:
 		return encodeEnd(0, &endEntry{request: r, producer: p, commit: req.commit, bump: req.bump, spare: -1})
@@ -120,16 +122,16 @@ func (c *modelCoordinator) txn() Txn {
 	return t
 }
 
-func (s partSet) groups() (gs []ident.GroupID) {
+func (s partSet) groups() (gs []ident.RaftGroupID) {
 	for p := range modelParts {
 		if s&only(p) != 0 {
-			gs = append(gs, ident.GroupID(p)+1)
+			gs = append(gs, ident.RaftGroupID(p)+1)
 		}
 	}
 	return gs
 }
 
-func partsOf(gs []ident.GroupID) (s partSet) {
+func partsOf(gs []ident.RaftGroupID) (s partSet) {
 	for _, g := range gs {
 		s |= only(int(g) - 1)
 	}
@@ -152,8 +154,8 @@ func (c *modelCoordinator) load(t *Txn) {
 // isSettled reports whether the leader knows that the last transaction has ended in all participants.
 func (c *modelCoordinator) isSettled() bool { return c.phase.Decided() && c.applied == c.participants }
 
-// enlist returns the ticket of a transaction. The next one may begin before the last one is settled. The client then
-// gets no ticket yet, and asks again.
+// enlist returns the TxnRef of a transaction. The next one may begin before the last one is settled. The client then
+// gets no TxnRef yet, and asks again.
 func (r *rules) enlist(w *modelWorld, epoch int8, p int) (number int8, err error) {
 	c := &w.coordinator
 	if epoch == c.epoch && c.next&only(p) != 0 && (c.isSettled() || r.begins) {
@@ -290,7 +292,7 @@ type modelTxn struct {
 	commits   uint8               // EndTxn, a bit for each connection
 	aborts    uint8
 	batches   partSet               // Produce
-	tickets   [modelParts]numberSet // batches that have got a ticket and are not appended yet
+	txnRefs   [modelParts]numberSet // batches that have got a TxnRef and are not appended yet
 	added     partSet               // answers
 	appended  partSet
 	end       modelOutcome
@@ -375,11 +377,11 @@ func (r *rules) batchSteps(w *modelWorld, k int, f visit) {
 	for p := range modelParts {
 		x := &w.txns[k]
 		if x.batches&only(p) != 0 {
-			if n := *w; r.getTicket(&n, k, p) || n.coordinator != w.coordinator {
+			if n := *w; r.getTxnRef(&n, k, p) || n.coordinator != w.coordinator {
 				f(n, "the leader of partition %[2]d asks for a ticket for the client's transaction %[1]d", k+1, p)
 			}
 		}
-		for set := x.tickets[p]; set != 0; set &= set - 1 {
+		for set := x.txnRefs[p]; set != 0; set &= set - 1 {
 			number := int8(bits.TrailingZeros8(uint8(set)))
 			n := *w
 			good := n.parts[p].append(r, number, k, x.epoch, x.sequences[p])
@@ -392,27 +394,27 @@ func (r *rules) batchSteps(w *modelWorld, k int, f visit) {
 	}
 }
 
-// getTicket lets a partition's leader ask the coordinator. A V1 client has added the partition itself. For it, a
+// getTxnRef lets a partition's leader ask the coordinator. A V1 client has added the partition itself. For it, a
 // deposed coordinator may answer from its old state.
-func (r *rules) getTicket(w *modelWorld, k, p int) bool {
+func (r *rules) getTxnRef(w *modelWorld, k, p int) bool {
 	c, x := &w.coordinator, &w.txns[k]
 	if !r.v1 {
 		number, err := r.enlist(w, x.epoch, p)
 		if err == nil {
-			x.tickets[p] |= 1 << number
+			x.txnRefs[p] |= 1 << number
 		}
 		return err == nil
 	}
 	for i, m := range w.markers {
 		if m.participants&only(p) != 0 {
-			x.tickets[p] |= 2 << i
+			x.txnRefs[p] |= 2 << i
 		}
 	}
 	if c.epoch == x.epoch && c.phase == PhaseOpen && c.participants&only(p) != 0 {
-		x.tickets[p] |= 1 << c.number
+		x.txnRefs[p] |= 1 << c.number
 	}
 	if c.epoch == x.epoch && c.next&only(p) != 0 && w.ended(c.number) {
-		x.tickets[p] |= 2 << c.number
+		x.txnRefs[p] |= 2 << c.number
 	}
-	return x.tickets[p] != 0
+	return x.txnRefs[p] != 0
 }

@@ -34,7 +34,7 @@ type rules struct {
 	// Each of these breaks a rule of the protocol.
 	opensAgain    bool // T3: a batch opens its transaction also after the marker
 	begins        bool // T5: the next transaction begins before the last one is settled
-	hasty         bool // T5: the next transaction waits in the log, but its client gets the ticket at once
+	hasty         bool // T5: the next transaction waits in the log, but its client gets the TxnRef at once
 	remembers     bool // T7: batches of ended transactions count as duplicates
 	ignoresEmpty  bool // T8: a marker that finds no open transaction stores no number
 	anyConnection bool // T21: requests of older connections are accepted

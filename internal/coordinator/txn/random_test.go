@@ -23,9 +23,9 @@ type partitions struct {
 	t  *testing.T
 	mu sync.Mutex
 	// of has a partition's part of each producer id.
-	of map[ident.GroupID]map[int64]*part
+	of map[ident.RaftGroupID]map[int64]*part
 	// outcomes has the partitions in which each value was committed or aborted.
-	outcomes map[string]map[ident.GroupID]bool
+	outcomes map[string]map[ident.RaftGroupID]bool
 }
 
 type part struct {
@@ -34,7 +34,7 @@ type part struct {
 	value string
 }
 
-func (p *partitions) part(g ident.GroupID, producer int64) *part {
+func (p *partitions) part(g ident.RaftGroupID, producer int64) *part {
 	if p.of[g] == nil {
 		p.of[g] = map[int64]*part{}
 	}
@@ -45,7 +45,7 @@ func (p *partitions) part(g ident.GroupID, producer int64) *part {
 }
 
 // write returns false if the transaction has ended.
-func (p *partitions) write(g ident.GroupID, producer int64, n txnmarker.Number, value string) bool {
+func (p *partitions) write(g ident.RaftGroupID, producer int64, n txnmarker.Number, value string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	in := p.part(g, producer)
@@ -59,7 +59,7 @@ func (p *partitions) write(g ident.GroupID, producer int64, n txnmarker.Number, 
 	return true
 }
 
-func (p *partitions) mark(g ident.GroupID, ms []txnmarker.Marker) {
+func (p *partitions) mark(g ident.RaftGroupID, ms []txnmarker.Marker) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, m := range ms {
@@ -72,7 +72,7 @@ func (p *partitions) mark(g ident.GroupID, ms []txnmarker.Marker) {
 				p.t.Errorf("partition %d: the marker of %v ends %v", g, m.Number, in.open)
 			}
 			if p.outcomes[in.value] == nil {
-				p.outcomes[in.value] = map[ident.GroupID]bool{}
+				p.outcomes[in.value] = map[ident.RaftGroupID]bool{}
 			}
 			p.outcomes[in.value][g] = m.Commit
 		}
@@ -89,7 +89,7 @@ type randomClient struct {
 	version int16 // of EndTxn
 	Producer
 	// written has the partitions of each value, committed the values whose commit was answered.
-	written   map[string][]ident.GroupID
+	written   map[string][]ident.RaftGroupID
 	committed []string
 }
 
@@ -126,13 +126,15 @@ func (c *randomClient) begin() {
 // transact writes a value to some partitions and ends the transaction. After an error the client starts again.
 func (c *randomClient) transact(value string) error {
 	for range 1 + c.rand.IntN(3) {
-		g := ident.GroupID(1 + c.rand.IntN(4))
+		g := ident.RaftGroupID(1 + c.rand.IntN(4))
 		got, err := repeat(c, func(l *Coordinator, reply func(outcome)) {
-			e := Enlist{TransactionalID: c.id, ProducerID: c.ID, Epoch: c.Epoch, Groups: []ident.GroupID{g}, Add: true}
-			l.Enlist(c.world.t.Context(), e, func(t txnmarker.Ticket,
+			e := Enlist{
+				TransactionalID: c.id, ProducerID: c.ID, Epoch: c.Epoch, RaftGroups: []ident.RaftGroupID{g}, Add: true,
+			}
+			l.Enlist(c.world.t.Context(), e, func(t txnmarker.TxnRef,
 				err error,
 			) {
-				reply(outcome{ticket: t, err: err})
+				reply(outcome{txnRef: t, err: err})
 			})
 		}, func(o outcome) error { return o.err })
 		if err != nil {
@@ -141,7 +143,7 @@ func (c *randomClient) transact(value string) error {
 		if c.rand.IntN(20) == 0 {
 			time.Sleep(3 * time.Second) // it lasts too long
 		}
-		if !c.write(g, c.ID, got.ticket.Number, value) {
+		if !c.write(g, c.ID, got.txnRef.Number, value) {
 			return errors.New("written too late")
 		}
 		if !slices.Contains(c.written[value], g) {
@@ -174,11 +176,11 @@ func TestRandomFaults(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t)
 			p := &partitions{
-				t: t, of: map[ident.GroupID]map[int64]*part{}, outcomes: map[string]map[ident.GroupID]bool{},
+				t: t, of: map[ident.RaftGroupID]map[int64]*part{}, outcomes: map[string]map[ident.RaftGroupID]bool{},
 			}
 			faults := rand.New(rand.NewPCG(seed, 0))
 			var calm bool
-			w.participant = func(g ident.GroupID, ms []txnmarker.Marker) (err error) {
+			w.participant = func(g ident.RaftGroupID, ms []txnmarker.Marker) (err error) {
 				w.mu.Lock()
 				dice := faults.IntN(10)
 				if calm {
@@ -218,7 +220,7 @@ func TestRandomFaults(t *testing.T) {
 					rand:       rand.New(rand.NewPCG(seed, uint64(i+1))),
 					id:         fmt.Sprint("client", i),
 					version:    int16(4 + i%2),
-					written:    map[string][]ident.GroupID{},
+					written:    map[string][]ident.RaftGroupID{},
 				}
 				all[i] = c
 				clients.Go(func() {

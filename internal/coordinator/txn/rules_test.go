@@ -95,12 +95,12 @@ func TestATransactionKeepsItsNumberAndStart(t *testing.T) {
 	number, start := txnmarker.Number{Term: 1, Index: l.index}, l.ms
 	l.term, l.ms = 2, l.ms+10
 	x := l.enlist(p, 3, 9).txn
-	if x.Number != number || x.SinceMs != start || !slices.Equal(x.Participants, []ident.GroupID{3, 5, 9}) {
+	if x.Number != number || x.SinceMs != start || !slices.Equal(x.Participants, []ident.RaftGroupID{3, 5, 9}) {
 		t.Errorf("%+v", x)
 	}
 	x = l.end(p, true, false).txn
 	want := txnmarker.Marker{
-		Ticket: txnmarker.Ticket{Shard: 4, Number: number}, ProducerID: p.ID, Epoch: p.Epoch, Commit: true,
+		TxnRef: txnmarker.TxnRef{Shard: 4, Number: number}, ProducerID: p.ID, Epoch: p.Epoch, Commit: true,
 		Coordinator: 2,
 	}
 	if m := x.Marker(4); m != want {
@@ -140,7 +140,9 @@ func TestTheNextRequestSettles(t *testing.T) {
 	p := l.init(noProducer).txn.Producer
 	l.enlist(p, 5)
 	first := l.end(p, true, true).txn
-	e := &enlistEntry{request: request{"a", first.Number}, producer: first.Producer, participants: []ident.GroupID{6}}
+	e := &enlistEntry{
+		request: request{"a", first.Number}, producer: first.Producer, participants: []ident.RaftGroupID{6},
+	}
 	if res := l.apply(encodeEnlist(l.ms, e)); res.err != nil || res.txn.Phase != PhaseOpen ||
 		!res.txn.Number.After(first.Number) {
 		t.Errorf("%+v, %v", res.txn, res.err)
@@ -185,7 +187,7 @@ func TestAnotherClusterGetsNewProducerIDs(t *testing.T) {
 }
 
 // TestTimeOfTheNextTransaction: if leaders die, the log may learn late that the next transaction could begin. Its
-// timeout does not wait for that, but it begins after the client can have the ticket.
+// timeout does not wait for that, but it begins after the client can have the TxnRef.
 func TestTimeOfTheNextTransaction(t *testing.T) {
 	for late, want := range map[int64]int64{
 		100: 100, longestWait.Milliseconds(): longestWait.Milliseconds(), 60_000: longestWait.Milliseconds(),
@@ -195,7 +197,7 @@ func TestTimeOfTheNextTransaction(t *testing.T) {
 		l.enlist(p, 5)
 		last := l.end(p, true, true).txn
 		l.apply(encodeEnlist(l.ms, &enlistEntry{
-			request: request{id: "a"}, producer: last.Producer, participants: []ident.GroupID{6}, early: true,
+			request: request{id: "a"}, producer: last.Producer, participants: []ident.RaftGroupID{6}, early: true,
 		}))
 		asked := l.ms
 		l.ms += late
@@ -221,7 +223,7 @@ func TestAnotherClusterAbortsTheNextTransaction(t *testing.T) {
 	last := l.end(p, true, true).txn
 	next := l.apply(encodeEnlist(l.ms,
 		&enlistEntry{
-			request: request{id: "a"}, producer: last.Producer, participants: []ident.GroupID{6},
+			request: request{id: "a"}, producer: last.Producer, participants: []ident.RaftGroupID{6},
 			early: true,
 		})).txn.next
 	l.apply(encodeCluster(l.ms, "new"))

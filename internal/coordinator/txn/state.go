@@ -45,7 +45,7 @@ type Txn struct {
 	// Committed is the outcome of the transaction Number, after it was decided.
 	Committed bool
 	// Participants ascend. They are nil if the id is idle.
-	Participants []ident.GroupID
+	Participants []ident.RaftGroupID
 	// markedAs and coordinator are the producer and the coordinator's term in the markers of a decided transaction.
 	markedAs    Producer
 	coordinator int32
@@ -56,15 +56,15 @@ type Txn struct {
 	answered answered
 }
 
-// nextTxn is a transaction that waits until the id's last one is settled. Until then nobody has its ticket (correctness
+// nextTxn is a transaction that waits until the id's last one is settled. Until then nobody has its TxnRef (correctness
 // rule T5).
 type nextTxn struct {
 	number       txnmarker.Number // zero: there is none
-	askedMs      int64            // the shard's time of the last entry that asks for its ticket
-	participants []ident.GroupID
+	askedMs      int64            // the shard's time of the last entry that asks for its TxnRef
+	participants []ident.RaftGroupID
 }
 
-// longestWait bounds the time between the last entry that asks for the ticket of a next transaction and the ticket. A
+// longestWait bounds the time between the last entry that asks for the TxnRef of a next transaction and the TxnRef. A
 // client waits for holdTime, and a later request makes a new entry if the last one is that old.
 const longestWait = 2 * holdTime
 
@@ -107,7 +107,7 @@ const (
 // Marker returns the marker that ends a decided transaction in its participants. shard is the number of the shard.
 func (t *Txn) Marker(shard int32) txnmarker.Marker {
 	return txnmarker.Marker{
-		Ticket:     txnmarker.Ticket{Shard: shard, Number: t.Number},
+		TxnRef:     txnmarker.TxnRef{Shard: shard, Number: t.Number},
 		ProducerID: t.markedAs.ID, Epoch: t.markedAs.Epoch, Commit: t.Committed, Coordinator: t.coordinator,
 	}
 }

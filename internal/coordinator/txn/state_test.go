@@ -49,7 +49,7 @@ func drawEntry(t *rapid.T, st *state) []byte {
 		slices.Sort(gs)
 		e := &enlistEntry{request: r, producer: p, early: rapid.Bool().Draw(t, "early")}
 		for _, g := range gs {
-			e.participants = append(e.participants, ident.GroupID(g))
+			e.participants = append(e.participants, ident.RaftGroupID(g))
 		}
 		return encodeEnlist(now, e)
 	case 5, 6, 7:
@@ -260,9 +260,9 @@ func FuzzApply(f *testing.F) {
 	p := Producer{100, 0}
 	a := request{id: "a", settled: txnmarker.Number{Term: 1, Index: 2}}
 	f.Add(encodeInit(1, &initEntry{request: a, previous: p, timeoutMs: 1, spare: 7}))
-	f.Add(encodeEnlist(1, &enlistEntry{request: a, producer: p, participants: []ident.GroupID{7, 9}}))
+	f.Add(encodeEnlist(1, &enlistEntry{request: a, producer: p, participants: []ident.RaftGroupID{7, 9}}))
 	f.Add(encodeEnlist(1, &enlistEntry{
-		request: request{id: "a"}, producer: Producer{100, 1}, participants: []ident.GroupID{7}, early: true,
+		request: request{id: "a"}, producer: Producer{100, 1}, participants: []ident.RaftGroupID{7}, early: true,
 	}))
 	f.Add(encodeEnd(1, &endEntry{request: a, producer: p, commit: true, bump: true, spare: 7}))
 	f.Add(encodeExpire(1, &expireEntry{"a", a.settled}))

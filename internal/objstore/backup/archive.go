@@ -18,11 +18,11 @@ import (
 )
 
 // groups is the node as the archive's Manager sees it.
-type groups struct{ *Backup }
+type groups struct{ *Service }
 
-var _ layout.Groups = groups{}
+var _ layout.RaftGroups = groups{}
 
-// Led implements layout.Groups.
+// Led implements layout.RaftGroups.
 func (a groups) Led() []layout.Led {
 	all := a.opt.Host.Replicas()
 	out := make([]layout.Led, 0, len(all))
@@ -41,7 +41,7 @@ func (a groups) Led() []layout.Led {
 func ledOf(r *raftgroup.Replica) layout.Led {
 	st := r.Status()
 	l := layout.Led{
-		Group: st.Group, Kind: st.Kind, Name: st.Name, Applied: st.AppliedIndex, Checkpoint: st.SnapshotIndex,
+		RaftGroup: st.Group, Kind: st.Kind, Name: st.Name, Applied: st.AppliedIndex, Checkpoint: st.CheckpointIndex,
 	}
 	if st.Serving {
 		l.Term = st.Term
@@ -49,7 +49,7 @@ func ledOf(r *raftgroup.Replica) layout.Led {
 	return l
 }
 
-// Nodes implements layout.Groups.
+// Nodes implements layout.RaftGroups.
 func (a groups) Nodes() map[ident.NodeID]bool {
 	nodes := map[ident.NodeID]bool{}
 	for _, n := range a.opt.Metadata.Image().Brokers() {
@@ -58,19 +58,19 @@ func (a groups) Nodes() map[ident.NodeID]bool {
 	return nodes
 }
 
-// Count implements layout.Groups.
+// Count implements layout.RaftGroups.
 func (a groups) Count() (int, int) {
 	img := a.opt.Metadata.Image()
-	return img.GroupCount(), len(img.Brokers())
+	return img.RaftGroupCount(), len(img.Brokers())
 }
 
-// DiskShort implements layout.Groups.
+// DiskShort implements layout.RaftGroups.
 func (a groups) DiskShort() bool { return a.opt.DiskShort() }
 
-// Topic implements layout.Groups.
+// Topic implements layout.RaftGroups.
 func (a groups) Topic(l layout.Led) *layout.Topic {
 	img := a.opt.Metadata.Image()
-	p := img.Partition(l.Group)
+	p := img.Partition(l.RaftGroup)
 	if p == nil || p.TopicID.IsZero() {
 		return nil
 	}
@@ -83,16 +83,16 @@ func (a groups) Topic(l layout.Led) *layout.Topic {
 
 // leader returns the replica if it serves in the term of l.
 func (a groups) leader(l layout.Led) (*raftgroup.Replica, error) {
-	r := a.opt.Host.Replica(l.Group)
+	r := a.opt.Host.Replica(l.RaftGroup)
 	if r == nil || !r.IsLeader() || r.Status().Term != l.Term {
 		return nil, fmt.Errorf("%s: %w", l.Name, layout.ErrNotLed)
 	}
 	return r, nil
 }
 
-// Confirm implements layout.Groups.
+// Confirm implements layout.RaftGroups.
 func (a groups) Confirm(ctx context.Context, l layout.Led) error {
-	if r := a.opt.Host.Replica(l.Group); r != nil && r.LeadsIdleGroup(l.Term) {
+	if r := a.opt.Host.Replica(l.RaftGroup); r != nil && r.LeadsIdleGroup(l.Term) {
 		return nil
 	}
 	_, err := a.askMajority(ctx, l)
@@ -121,25 +121,25 @@ func (a groups) askMajority(ctx context.Context, l layout.Led) (*raftgroup.Repli
 // applyWithin is the time for which a cleaning pass waits until the leader's entries are applied.
 const applyWithin = 10 * time.Second
 
-// ColdState implements layout.Groups.
-func (a groups) ColdState(ctx context.Context, l layout.Led) (layout.ColdState, error) {
+// RemoteState implements layout.RaftGroups.
+func (a groups) RemoteState(ctx context.Context, l layout.Led) (layout.RemoteState, error) {
 	r, err := a.askMajority(ctx, l)
 	if err != nil || l.Kind != ident.KindPartition {
-		return layout.ColdState{}, err
+		return layout.RemoteState{}, err
 	}
 	// Followers with full disks confirm the leader but store no entries, so an old entry may still name a folder.
 	last, began := r.Status().LastIndex, time.Now()
 	for r.Status().AppliedIndex < last {
 		if time.Since(began) > applyWithin || !task.Sleep(ctx, 10*time.Millisecond) {
-			return layout.ColdState{}, fmt.Errorf("%s: entry %d is not applied", l.Name, last)
+			return layout.RemoteState{}, fmt.Errorf("%s: entry %d is not applied", l.Name, last)
 		}
 	}
-	p := a.opt.Partitions.OfReplica(l.Group, r.ID())
+	p := a.opt.Partitions.OfReplica(l.RaftGroup, r.ID())
 	if p == nil {
-		return layout.ColdState{}, fmt.Errorf("%s: %w", l.Name, layout.ErrNotLed)
+		return layout.RemoteState{}, fmt.Errorf("%s: %w", l.Name, layout.ErrNotLed)
 	}
 	segments := p.Segments()
-	st := layout.ColdState{Folders: foldersOf(segments), Index: r.Status().LastIndex}
+	st := layout.RemoteState{Folders: foldersOf(segments), Index: r.Status().LastIndex}
 	if len(segments) > 0 {
 		st.FirstOffset = segments[0].BaseOffset
 	}
@@ -147,24 +147,24 @@ func (a groups) ColdState(ctx context.Context, l layout.Led) (layout.ColdState, 
 	return st, err
 }
 
-// ColdFolders implements layout.Groups.
-func (groups) ColdFolders(blob []byte) ([]string, error) {
+// RemoteFolders implements layout.RaftGroups.
+func (groups) RemoteFolders(blob []byte) ([]string, error) {
 	st, err := partition.ReadState(blob)
 	return foldersOf(st.Segments), err
 }
 
 func foldersOf(segments []segment.Info) (folders []string) {
 	for _, s := range segments {
-		if s.IsCold() {
+		if s.IsRemote() {
 			folders = append(folders, s.FolderName())
 		}
 	}
 	return folders
 }
 
-// Capture implements layout.Groups.
+// Capture implements layout.RaftGroups.
 func (a groups) Capture(l layout.Led, done func(layout.Capture, error)) {
-	r := a.opt.Host.Replica(l.Group)
+	r := a.opt.Host.Replica(l.RaftGroup)
 	if r == nil {
 		done(nil, fmt.Errorf("%s: %w", l.Name, layout.ErrNotLed))
 		return
@@ -174,14 +174,14 @@ func (a groups) Capture(l layout.Led, done func(layout.Capture, error)) {
 			done(nil, fmt.Errorf("%s: %w: %w", l.Name, layout.ErrNotLed, err))
 			return
 		}
-		done(&capture{Captured: c, b: a.Backup, r: r}, nil)
+		done(&capture{Captured: c, b: a.Service, r: r}, nil)
 	})
 }
 
 // capture implements layout.Capture.
 type capture struct {
 	*raftgroup.Captured
-	b *Backup
+	b *Service
 	r *raftgroup.Replica
 	// file has the checkpoint after Open.
 	file []byte
@@ -198,7 +198,7 @@ func (c *capture) Open(at time.Time) (layout.Info, []checkpoint.DataFile, error)
 	copyTo := io.Discard
 	if spec.Kind == ident.KindPartition {
 		p := c.b.opt.Metadata.Image().Partition(spec.Group)
-		if p == nil { // its topic was deleted, and a snapshot without the topic's id would hide the older ones
+		if p == nil { // its topic was deleted, and a backup without the topic's id would hide the older ones
 			return info, nil, fmt.Errorf("%s: %w", spec.Name, layout.ErrNotLed)
 		}
 		info.TopicID, copyTo = p.TopicID.String(), &blob

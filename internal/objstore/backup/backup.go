@@ -1,15 +1,15 @@
-// Package backup takes snapshots and copies them to the object store. It also gives the node the bytes of snapshots
+// Package backup takes checkpoints and copies them to the object store. It also gives the node the bytes of backups
 // from there. Package layout has the format and the method of the copies.
 //
 //	backup.go       starts the uploads, and finds bytes for transfers
 //	archive.go      gives package layout the groups of this node
 //	objectstore.go  the content of the object store, and whether it is the right one
-//	snapshots.go    snapshots on request, also on all nodes
+//	checkpoints.go  checkpoints on request, also on all nodes
 //	now.go          uploads of certain groups on request, on their leaders
 //	deleting.go     saves the last state of topics that are being deleted
 //	ends.go         asks the nodes for the last offsets of these topics
 //	deleted.go      removes deleted topics from the object store, and the past of a topic on request
-//	past.go         lists the moments
+//	past.go         lists the restore points
 package backup
 
 import (
@@ -35,15 +35,15 @@ import (
 	"chronik/internal/storage/replicas"
 )
 
-// Options of a Backup. All but Bucket are needed.
+// Options of a Service. All but Bucket are needed.
 type Options struct {
 	Node       ident.NodeID
 	Config     *config.Config
 	Log        *slog.Logger
 	FS         vfs.FS
 	Bucket     bucket.Bucket // nil: there is no object store
-	Store      *identity.Store
-	Metadata   *metadata.Store
+	DataDir    *identity.DataDir
+	Metadata   *metadata.Cache
 	Host       *raftgroup.Host
 	Partitions *replicas.Partitions
 	Server     *snapshot.Server
@@ -61,20 +61,20 @@ type Options struct {
 	Life context.Context
 }
 
-// Backup takes and copies the snapshots of one node.
-type Backup struct {
+// Service takes and copies the backups of one node.
+type Service struct {
 	opt Options
 	// restsUntil is the time (Unix nanoseconds) until which no transfer uses the store, because it failed.
 	restsUntil atomic.Int64
-	// manager copies snapshots to the store. It is nil before Open, and without a store.
+	// manager copies backups to the store. It is nil before Open, and without a store.
 	manager atomic.Pointer[layout.Manager]
 	// watched and lateNotes belong to deletions of topics.
 	watched   watched
 	lateNotes lateNotes
 }
 
-// New returns a Backup that copies nothing before Open and Run.
-func New(opt Options) *Backup { return &Backup{opt: opt} }
+// New returns a Service that copies nothing before Open and Run.
+func New(opt Options) *Service { return &Service{opt: opt} }
 
 // OpenBucket opens object_store.url. It returns nil if that is empty. No request is sent.
 func OpenBucket(url string, fs vfs.FS) (bucket.Bucket, error) {
@@ -93,7 +93,7 @@ func OpenBucket(url string, fs vfs.FS) (bucket.Bucket, error) {
 }
 
 // Open prepares the object store, if there is one. The cluster's id is known by now.
-func (b *Backup) Open() error {
+func (b *Service) Open() error {
 	if b.opt.Bucket == nil {
 		return nil
 	}
@@ -104,7 +104,7 @@ func (b *Backup) Open() error {
 	b.manager.Store(layout.NewManager(layout.ManagerOptions{
 		Cluster:       cl,
 		Node:          b.opt.Node,
-		Groups:        groups{b},
+		RaftGroups:    groups{b},
 		Keep:          b.opt.Config.ObjectStore.Keep,
 		Count:         b.opt.Config.Snapshot.RetentionCount,
 		Wall:          b.opt.Wall,
@@ -119,16 +119,16 @@ func (b *Backup) Open() error {
 	return nil
 }
 
-// Run copies the snapshots of the groups that this node leads to the object store until ctx ends. Without an object
+// Run copies the backups of the groups that this node leads to the object store until ctx ends. Without an object
 // store, it returns at once.
-func (b *Backup) Run(ctx context.Context) {
+func (b *Service) Run(ctx context.Context) {
 	if m := b.manager.Load(); m != nil {
 		task.Run(ctx, m.Run, b.removeDeleted, b.noteParent, b.storeLateNotes)
 	}
 }
 
 const (
-	// archiveLeast is the size from which a snapshot is looked up in the object store. For smaller ones, the request
+	// archiveLeast is the size from which a backup is looked up in the object store. For smaller ones, the request
 	// takes longer than a transfer.
 	archiveLeast = snapshot.ChunkBytes
 	// archiveRest is the time for which a failed object store is not used: a node comes back with hundreds of groups,
@@ -136,10 +136,10 @@ const (
 	archiveRest = 30 * time.Second
 )
 
-// Chunks opens the object store's copy of a group whose snapshot is about to be received. It is raftgroup's
+// Chunks opens the object store's copy of a group whose backup is about to be received. It is raftgroup's
 // Options.Archive.
-func (b *Backup) Chunks(ctx context.Context, g ident.GroupID, size int64) (snapshot.ChunkSource, error) {
-	id := b.opt.Store.ClusterID()
+func (b *Service) Chunks(ctx context.Context, g ident.RaftGroupID, size int64) (snapshot.ChunkSource, error) {
+	id := b.opt.DataDir.ClusterID()
 	if b.opt.Bucket == nil || id == "" || size < archiveLeast ||
 		time.Now().UnixNano() < b.restsUntil.Load() {
 		return nil, nil

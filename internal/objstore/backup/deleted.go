@@ -25,11 +25,11 @@ const (
 )
 
 // removeDeleted removes the folders of deleted groups from the object store, while this node leads the metadata.
-func (b *Backup) removeDeleted(ctx context.Context) {
+func (b *Service) removeDeleted(ctx context.Context) {
 	m := b.manager.Load()
 	var last time.Time
 	for range task.Every(ctx, searchLook) {
-		r, sharing := b.opt.Host.Replica(ident.MetaGroup), m.Stats().Sharing
+		r, sharing := b.opt.Host.Replica(ident.MetaRaftGroup), m.Stats().StoreCheck
 		if r == nil || !r.IsLeader() || sharing.Err != nil || time.Since(last) < searchEvery {
 			continue
 		}
@@ -46,27 +46,29 @@ func (b *Backup) removeDeleted(ctx context.Context) {
 
 // known describes the groups of an Image. It may be an old one, because a deleted group never comes back.
 func known(img *metadata.Image) layout.Known {
-	sources := map[ident.GroupID]bool{}
-	for p := range img.Groups() {
+	sources := map[ident.RaftGroupID]bool{}
+	for p := range img.RaftGroups() {
 		if t := img.TopicByID(p.TopicID); t != nil && t.Origin != nil && t.Origin.Cluster == img.ClusterID {
-			if s := t.Origin.Snapshot(p.Partition); s != nil {
-				sources[s.Group] = true
+			if s := t.Origin.Backup(p.Partition); s != nil {
+				sources[s.RaftGroup] = true
 			}
 		}
 	}
 	return layout.Known{
-		Next: img.NextGroup, Needed: func(g ident.GroupID) bool { return img.Partition(g) != nil || sources[g] },
+		Next: img.NextRaftGroup, Needed: func(g ident.RaftGroupID) bool {
+			return img.Partition(g) != nil || sources[g]
+		},
 	}
 }
 
 // forgettable is a topic with a past in the object store.
 type forgettable struct {
 	api.Forgotten
-	groups []ident.GroupID
+	groups []ident.RaftGroupID
 }
 
 // Forget implements admin.Source.
-func (b *Backup) Forget(ctx context.Context, topic string, dryRun bool) (api.Forgotten, error) {
+func (b *Service) Forget(ctx context.Context, topic string, dryRun bool) (api.Forgotten, error) {
 	m := b.manager.Load()
 	if m == nil {
 		return api.Forgotten{}, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
@@ -86,7 +88,7 @@ func (b *Backup) Forget(ctx context.Context, topic string, dryRun bool) (api.For
 		return t.Forgotten, err
 	}
 	for _, g := range t.groups {
-		freed, err := m.Cluster().RemoveGroup(ctx, g)
+		freed, err := m.Cluster().RemoveRaftGroup(ctx, g)
 		t.FreedBytes += freed
 		if err != nil {
 			return t.Forgotten, err
@@ -113,7 +115,7 @@ func findForgettable(ctx context.Context, c *layout.Cluster, img *metadata.Image
 			strings.Join(ids, "; ")), "name one by its id: chronik snapshot forget -- ID")
 	}
 	t := *byID[ids[0]]
-	for p := range img.Groups() {
+	for p := range img.RaftGroups() {
 		to := img.TopicByID(p.TopicID)
 		if to != nil && to.Origin != nil && to.Origin.Topic.String() == t.TopicID {
 			return t, hint.With(fmt.Errorf("%w: topic %s still copies its records", api.ErrRefused, to.Name),
@@ -128,7 +130,7 @@ func topicsNamed(
 	ctx context.Context, c *layout.Cluster, img *metadata.Image, topic string,
 ) (map[string]*forgettable, error) {
 	byID := map[string]*forgettable{}
-	add := func(g ident.GroupID, f api.Forgotten) {
+	add := func(g ident.RaftGroupID, f api.Forgotten) {
 		if f.TopicID == "" || f.Topic != topic && f.TopicID != topic {
 			return
 		}
@@ -137,26 +139,26 @@ func topicsNamed(
 		}
 		t := byID[f.TopicID]
 		t.groups = append(t.groups, g)
-		if f.LastSnapshot.After(t.LastSnapshot) {
-			t.LastSnapshot = f.LastSnapshot
+		if f.LastBackup.After(t.LastBackup) {
+			t.LastBackup = f.LastBackup
 		}
 	}
-	for p := range img.Groups() {
+	for p := range img.RaftGroups() {
 		if p.Kind == ident.KindPartition {
-			add(p.Group, api.Forgotten{Topic: p.Topic, TopicID: p.TopicID.String()})
+			add(p.RaftGroup, api.Forgotten{Topic: p.Topic, TopicID: p.TopicID.String()})
 		}
 	}
-	exists := func(g ident.GroupID) bool { return img.Partition(g) != nil }
-	deleted, err := c.DeletedGroups(ctx, layout.Known{Next: img.NextGroup, Needed: exists})
+	exists := func(g ident.RaftGroupID) bool { return img.Partition(g) != nil }
+	deleted, err := c.DeletedRaftGroups(ctx, layout.Known{Next: img.NextRaftGroup, Needed: exists})
 	for _, g := range deleted {
 		m, err := c.Newest(ctx, g, nil)
-		if errors.Is(err, layout.ErrNoSnapshot) {
+		if errors.Is(err, layout.ErrNoBackup) {
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		add(g, api.Forgotten{Topic: m.Topic, TopicID: m.TopicID, Deleted: true, LastSnapshot: m.CreatedAt.UTC()})
+		add(g, api.Forgotten{Topic: m.Topic, TopicID: m.TopicID, Deleted: true, LastBackup: m.CreatedAt.UTC()})
 	}
 	return byID, err
 }

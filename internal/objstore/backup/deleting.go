@@ -50,16 +50,16 @@ func partOf(ctx context.Context, n, limit time.Duration) (context.Context, conte
 
 // lastState is the result of the steps 1, 2 and 4.
 type lastState struct {
-	uploaded map[ident.GroupID]ident.Index
+	uploaded map[ident.RaftGroupID]ident.Index
 	// failure is the error of step 1.
 	failure error
 	watchAnswer
-	ends map[ident.GroupID]partitionEnd
+	ends map[ident.RaftGroupID]partitionEnd
 }
 
 // Deleting saves the last state of topics, and calls remove, which deletes them from the metadata. It returns a warning
 // for each deleted topic whose backup is incomplete, or may be so.
-func (b *Backup) Deleting(ctx context.Context, topics []*metadata.Topic, remove func()) map[metadata.TopicID]string {
+func (b *Service) Deleting(ctx context.Context, topics []*metadata.Topic, remove func()) map[metadata.TopicID]string {
 	if b.manager.Load() == nil || len(topics) == 0 {
 		remove()
 		return nil
@@ -70,7 +70,7 @@ func (b *Backup) Deleting(ctx context.Context, topics []*metadata.Topic, remove 
 	remove()
 	img := b.opt.Metadata.Image()
 	topics = slices.DeleteFunc(slices.Clone(topics), func(t *metadata.Topic) bool {
-		return img.Partition(t.Partitions[0].Group) != nil
+		return img.Partition(t.Partitions[0].RaftGroup) != nil
 	})
 	last.ends = b.allEnds(ctx, topics)
 
@@ -89,7 +89,7 @@ func (b *Backup) Deleting(ctx context.Context, topics []*metadata.Topic, remove 
 }
 
 // Replacing is Deleting for a command that may put new topics in the place of others, as those of mirrors do.
-func (b *Backup) Replacing(ctx context.Context, cmd metadata.Command, submit func()) {
+func (b *Service) Replacing(ctx context.Context, cmd metadata.Command, submit func()) {
 	var replaced []*metadata.Topic
 	if create, ok := cmd.(*metadata.CreateTopics); ok {
 		for _, n := range create.Topics {
@@ -101,46 +101,47 @@ func (b *Backup) Replacing(ctx context.Context, cmd metadata.Command, submit fun
 	b.Deleting(ctx, replaced, submit)
 }
 
-// uploadLast does step 1. It returns the indexes of the snapshots, also with an error.
-func (b *Backup) uploadLast(ctx context.Context, topics []*metadata.Topic) (map[ident.GroupID]ident.Index, error) {
+// uploadLast does step 1. It returns the indexes of the backups, also with an error.
+func (b *Service) uploadLast(ctx context.Context, topics []*metadata.Topic) (map[ident.RaftGroupID]ident.Index, error) {
 	ctx, cancel := partOf(ctx, 2, lastUploadWithin)
 	defer cancel()
-	all, err := b.onLeaders(ctx, uploadRequest{Groups: append(b.sharedGroups(), groupsOf(topics...)...), Changed: true})
+	all, err := b.onLeaders(ctx,
+		uploadRequest{RaftGroups: append(b.sharedGroups(), groupsOf(topics...)...), Changed: true})
 	if err != nil {
 		b.opt.Log.Warn("the last upload before a deletion has failed", "topic", topics[0].Name, "err", err)
 	}
-	indexes := map[ident.GroupID]ident.Index{}
-	for _, s := range all.Snapshots {
-		indexes[s.Group] = s.Index
+	indexes := map[ident.RaftGroupID]ident.Index{}
+	for _, s := range all.Backups {
+		indexes[s.RaftGroup] = s.Index
 	}
 	return indexes, err
 }
 
 // sharedGroups returns the groups that the restore of any topic needs: the metadata and the shards of the offsets.
-func (b *Backup) sharedGroups() []ident.GroupID {
-	all := []ident.GroupID{ident.MetaGroup}
+func (b *Service) sharedGroups() []ident.RaftGroupID {
+	all := []ident.RaftGroupID{ident.MetaRaftGroup}
 	for _, p := range b.opt.Metadata.Image().Coordinators {
-		all = append(all, p.Group)
+		all = append(all, p.RaftGroup)
 	}
 	return all
 }
 
-func groupsOf(topics ...*metadata.Topic) (all []ident.GroupID) {
+func groupsOf(topics ...*metadata.Topic) (all []ident.RaftGroupID) {
 	for _, t := range topics {
 		for _, p := range t.Partitions {
-			all = append(all, p.Group)
+			all = append(all, p.RaftGroup)
 		}
 	}
 	return all
 }
 
 // conclude does step 5 for a topic, and returns its warning.
-func (b *Backup) conclude(ctx context.Context, t *metadata.Topic, last *lastState) string {
-	first := t.Partitions[0].Group
+func (b *Service) conclude(ctx context.Context, t *metadata.Topic, last *lastState) string {
+	first := t.Partitions[0].RaftGroup
 	note := layout.Deletion{At: b.opt.Wall().UTC(), Offsets: last.Offsets[first]}
 	for _, p := range t.Partitions {
 		end := int64(layout.UnknownEnd)
-		if e := last.ends[p.Group]; e.Led {
+		if e := last.ends[p.RaftGroup]; e.Led {
 			end = e.Offset
 		}
 		note.Ends = append(note.Ends, end)
@@ -159,7 +160,7 @@ func (b *Backup) conclude(ctx context.Context, t *metadata.Topic, last *lastStat
 		gaps = append(gaps, fmt.Sprintf("lacks its last %d records", missing))
 	}
 	if slices.ContainsFunc(b.opt.Metadata.Image().Coordinators, func(shard *metadata.Partition) bool {
-		return last.uploaded[shard.Group] == 0 && (!noted || note.Offsets[shard.Group] == nil)
+		return last.uploaded[shard.RaftGroup] == 0 && (!noted || note.Offsets[shard.RaftGroup] == nil)
 	}) {
 		gaps = append(gaps, "may lack the last offsets of its groups")
 	}
@@ -173,10 +174,10 @@ func (b *Backup) conclude(ctx context.Context, t *metadata.Topic, last *lastStat
 	return text
 }
 
-// missingRecords returns the number of offsets that a deleted topic had beyond its newest snapshots.
-func (b *Backup) missingRecords(ctx context.Context, t *metadata.Topic, last *lastState) (missing int64, known bool) {
+// missingRecords returns the number of offsets that a deleted topic had beyond its newest backups.
+func (b *Service) missingRecords(ctx context.Context, t *metadata.Topic, last *lastState) (missing int64, known bool) {
 	for some := range slices.Chunk(groupsOf(t), deletedAtOnce) {
-		counts := peers.Each(some, func(g ident.GroupID) int64 { return b.missingIn(ctx, g, last) })
+		counts := peers.Each(some, func(g ident.RaftGroupID) int64 { return b.missingIn(ctx, g, last) })
 		for _, n := range counts {
 			if n < 0 {
 				return 0, false
@@ -188,7 +189,7 @@ func (b *Backup) missingRecords(ctx context.Context, t *metadata.Topic, last *la
 }
 
 // missingIn is missingRecords for one partition. It returns -1 if the number is unknown.
-func (b *Backup) missingIn(ctx context.Context, g ident.GroupID, last *lastState) int64 {
+func (b *Service) missingIn(ctx context.Context, g ident.RaftGroupID, last *lastState) int64 {
 	end := last.ends[g]
 	switch {
 	case !end.Led:
@@ -197,7 +198,7 @@ func (b *Backup) missingIn(ctx context.Context, g ident.GroupID, last *lastState
 		return 0
 	}
 	switch m, err := b.manager.Load().Cluster().Newest(ctx, g, nil); {
-	case errors.Is(err, layout.ErrNoSnapshot):
+	case errors.Is(err, layout.ErrNoBackup):
 		return end.Offset - end.Start
 	case err != nil:
 		return -1
@@ -209,14 +210,14 @@ func (b *Backup) missingIn(ctx context.Context, g ident.GroupID, last *lastState
 // lateNotes has the notes of step 5 that are not stored yet, by the group of the topic's first partition.
 type lateNotes struct {
 	mu  sync.Mutex
-	all map[ident.GroupID]layout.Deletion
+	all map[ident.RaftGroupID]layout.Deletion
 }
 
-func (n *lateNotes) add(g ident.GroupID, d layout.Deletion) {
+func (n *lateNotes) add(g ident.RaftGroupID, d layout.Deletion) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.all == nil {
-		n.all = map[ident.GroupID]layout.Deletion{}
+		n.all = map[ident.RaftGroupID]layout.Deletion{}
 	}
 	if len(n.all) < maxLateNotes {
 		n.all[g] = d
@@ -224,7 +225,7 @@ func (n *lateNotes) add(g ident.GroupID, d layout.Deletion) {
 }
 
 // storeLateNotes repeats step 5 until the store takes the notes.
-func (b *Backup) storeLateNotes(ctx context.Context) {
+func (b *Service) storeLateNotes(ctx context.Context) {
 	n := &b.lateNotes
 	for range task.Every(ctx, noteEvery) {
 		n.mu.Lock()

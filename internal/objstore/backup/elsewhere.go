@@ -10,10 +10,10 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-// findElsewhere adds to t the other clusters in the object store that have snapshots of the topic. A cluster removes
+// findElsewhere adds to t the other clusters in the object store that have backups of the topic. A cluster removes
 // nothing in the folder of another one (rule W6), so the operator must learn of them. A restored cluster has the same
 // topic ids. In the folders of this cluster's own past the name counts, too, because 'topic restore' gives a new id.
-func (b *Backup) findElsewhere(ctx context.Context, t *api.Forgotten) {
+func (b *Service) findElsewhere(ctx context.Context, t *api.Forgotten) {
 	own, store := b.manager.Load().Cluster(), layout.New(b.opt.Bucket)
 	ids, err := store.Clusters(ctx)
 	parents, perr := layout.Parents(ctx, own)
@@ -38,7 +38,7 @@ func (b *Backup) findElsewhere(ctx context.Context, t *api.Forgotten) {
 	}
 }
 
-func topicsOf(ctx context.Context, store *layout.Archive, id string) ([]layout.StoredTopic, error) {
+func topicsOf(ctx context.Context, store *layout.Store, id string) ([]layout.StoredTopic, error) {
 	c, err := store.Cluster(id)
 	if err != nil {
 		return nil, err

@@ -24,25 +24,25 @@ const (
 	// methodWatch asks a node to remember its replicas of some topics, and for the offsets in the shards that it leads.
 	methodWatch transport.Method[[]watchedTopic, watchAnswer] = "backup.watch"
 	// methodEnds asks a node for the ends of the watched replicas of these deleted partitions.
-	methodEnds transport.Method[[]ident.GroupID, map[ident.GroupID]partitionEnd] = "backup.ends"
+	methodEnds transport.Method[[]ident.RaftGroupID, map[ident.RaftGroupID]partitionEnd] = "backup.ends"
 )
 
 type watchedTopic struct {
-	Name   string          `json:"name"`
-	Groups []ident.GroupID `json:"groups"`
+	Name       string              `json:"name"`
+	RaftGroups []ident.RaftGroupID `json:"groups"`
 }
 
 type watchAnswer struct {
-	// Offsets has a []group.Copied for each topic, by the group of its first partition, and for each shard.
-	Offsets map[ident.GroupID]map[ident.GroupID]json.RawMessage `json:"offsets,omitempty"`
+	// Offsets has a []group.ClonedGroup for each topic, by the group of its first partition, and for each shard.
+	Offsets map[ident.RaftGroupID]map[ident.RaftGroupID]json.RawMessage `json:"offsets,omitempty"`
 }
 
-func (a *watchAnswer) add(topic, shard ident.GroupID, offsets json.RawMessage) {
+func (a *watchAnswer) add(topic, shard ident.RaftGroupID, offsets json.RawMessage) {
 	if a.Offsets == nil {
-		a.Offsets = map[ident.GroupID]map[ident.GroupID]json.RawMessage{}
+		a.Offsets = map[ident.RaftGroupID]map[ident.RaftGroupID]json.RawMessage{}
 	}
 	if a.Offsets[topic] == nil {
-		a.Offsets[topic] = map[ident.GroupID]json.RawMessage{}
+		a.Offsets[topic] = map[ident.RaftGroupID]json.RawMessage{}
 	}
 	a.Offsets[topic][shard] = offsets
 }
@@ -67,7 +67,7 @@ type watchedReplica struct {
 // watched has the replicas that are about to be deleted.
 type watched struct {
 	mu  sync.Mutex
-	all map[ident.GroupID]watchedReplica
+	all map[ident.RaftGroupID]watchedReplica
 }
 
 const (
@@ -78,7 +78,7 @@ const (
 
 // askAll calls a method on all nodes, and returns the answers. That of a node that fails is the zero value.
 func askAll[Request, Answer any](
-	ctx context.Context, b *Backup, m transport.Method[Request, Answer],
+	ctx context.Context, b *Service, m transport.Method[Request, Answer],
 	serve func(context.Context, transport.PeerInfo, Request) (Answer, error), req Request,
 ) []Answer {
 	ctx, cancel := partOf(ctx, 4, lastStepWithin)
@@ -94,7 +94,7 @@ func askAll[Request, Answer any](
 }
 
 // watchAll does step 2.
-func (b *Backup) watchAll(ctx context.Context, topics []*metadata.Topic) (all watchAnswer) {
+func (b *Service) watchAll(ctx context.Context, topics []*metadata.Topic) (all watchAnswer) {
 	var req []watchedTopic
 	for _, t := range topics {
 		req = append(req, watchedTopic{t.Name, groupsOf(t)})
@@ -109,12 +109,14 @@ func (b *Backup) watchAll(ctx context.Context, topics []*metadata.Topic) (all wa
 	return all
 }
 
-func (b *Backup) serveWatch(ctx context.Context, _ transport.PeerInfo, topics []watchedTopic) (a watchAnswer, _ error) {
+func (b *Service) serveWatch(
+	ctx context.Context, _ transport.PeerInfo, topics []watchedTopic,
+) (a watchAnswer, _ error) {
 	for _, t := range topics {
-		b.watch(t.Groups)
+		b.watch(t.RaftGroups)
 	}
 	for _, shard := range b.opt.Metadata.Image().Coordinators {
-		r := b.opt.Host.Replica(shard.Group)
+		r := b.opt.Host.Replica(shard.RaftGroup)
 		if r == nil || !r.IsLeader() {
 			continue
 		}
@@ -124,29 +126,29 @@ func (b *Backup) serveWatch(ctx context.Context, _ transport.PeerInfo, topics []
 		}
 		for _, t := range topics {
 			// The offsets may be gone already if another request has deleted the topic.
-			if ctx.Err() != nil || len(t.Groups) == 0 || b.opt.Metadata.Image().Partition(t.Groups[0]) == nil {
+			if ctx.Err() != nil || len(t.RaftGroups) == 0 || b.opt.Metadata.Image().Partition(t.RaftGroups[0]) == nil {
 				continue
 			}
-			offsets, err := group.ReadCopied(blob, t.Name, t.Groups)
+			offsets, err := group.ReadClonedGroups(blob, t.Name, t.RaftGroups)
 			if err != nil {
 				break
 			}
-			text, _ := json.Marshal(append([]group.Copied{}, offsets...)) // it has only numbers and strings
-			a.add(t.Groups[0], shard.Group, text)
+			text, _ := json.Marshal(append([]group.ClonedGroup{}, offsets...)) // it has only numbers and strings
+			a.add(t.RaftGroups[0], shard.RaftGroup, text)
 		}
 	}
 	return a, nil
 }
 
 // watch remembers the replicas of these partitions, and forgets those of deletions that have not happened.
-func (b *Backup) watch(groups []ident.GroupID) {
+func (b *Service) watch(groups []ident.RaftGroupID) {
 	w := &b.watched
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.all == nil {
-		w.all = map[ident.GroupID]watchedReplica{}
+		w.all = map[ident.RaftGroupID]watchedReplica{}
 	}
-	maps.DeleteFunc(w.all, func(_ ident.GroupID, r watchedReplica) bool { return time.Since(r.since) > watchFor })
+	maps.DeleteFunc(w.all, func(_ ident.RaftGroupID, r watchedReplica) bool { return time.Since(r.since) > watchFor })
 	for _, g := range groups {
 		r := b.opt.Host.Replica(g)
 		if r == nil {
@@ -190,9 +192,9 @@ func blobOf(ctx context.Context, r *raftgroup.Replica) ([]byte, error) {
 	}
 }
 
-// allEnds does step 4. A follower may have taken over at the last moment, so the highest end counts.
-func (b *Backup) allEnds(ctx context.Context, topics []*metadata.Topic) map[ident.GroupID]partitionEnd {
-	all := map[ident.GroupID]partitionEnd{}
+// allEnds does step 4. A follower may have taken over at the last restore point, so the highest end counts.
+func (b *Service) allEnds(ctx context.Context, topics []*metadata.Topic) map[ident.RaftGroupID]partitionEnd {
+	all := map[ident.RaftGroupID]partitionEnd{}
 	for _, a := range askAll(ctx, b, methodEnds, b.serveEnds, groupsOf(topics...)) {
 		for g, e := range a {
 			o := all[g]
@@ -203,10 +205,10 @@ func (b *Backup) allEnds(ctx context.Context, topics []*metadata.Topic) map[iden
 }
 
 // serveEnds waits until the replicas take no more records.
-func (b *Backup) serveEnds(
-	ctx context.Context, _ transport.PeerInfo, groups []ident.GroupID,
-) (map[ident.GroupID]partitionEnd, error) {
-	ends := map[ident.GroupID]partitionEnd{}
+func (b *Service) serveEnds(
+	ctx context.Context, _ transport.PeerInfo, groups []ident.RaftGroupID,
+) (map[ident.RaftGroupID]partitionEnd, error) {
+	ends := map[ident.RaftGroupID]partitionEnd{}
 	for _, g := range groups {
 		b.watched.mu.Lock()
 		w, ok := b.watched.all[g]

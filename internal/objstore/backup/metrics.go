@@ -7,7 +7,7 @@ import (
 )
 
 // Collect writes the counters of the archive's Manager, if there is an object store.
-func (b *Backup) Collect(ch chan<- prometheus.Metric) {
+func (b *Service) Collect(ch chan<- prometheus.Metric) {
 	m := b.manager.Load()
 	if m == nil {
 		return
@@ -20,7 +20,7 @@ func (b *Backup) Collect(ch chan<- prometheus.Metric) {
 		"Bytes of uploaded snapshots that the object store already had.", st.BytesReused)
 	metric.Counter(ch, "chronik_archive_objects_total", "Objects sent to the object store.", st.ObjectsSent)
 	metric.Counter(ch, "chronik_archive_removed_snapshots_total", "Snapshots removed from the object store.",
-		st.SnapshotsRemoved)
+		st.BackupsRemoved)
 	metric.Counter(ch, "chronik_archive_removed_objects_total", "Objects removed from the object store.",
 		st.ObjectsRemoved)
 	metric.Counter(ch, "chronik_archive_removed_bytes_total", "Bytes removed from the object store.", st.BytesFreed)
@@ -34,7 +34,7 @@ func (b *Backup) Collect(ch chan<- prometheus.Metric) {
 	metric.Gauge(ch, "chronik_archive_interval_seconds", "Time between two moments at which all groups are captured.",
 		st.Interval.Seconds())
 	metric.Gauge(ch, "chronik_archive_last_moment_timestamp_seconds",
-		"The last moment whose uploads this node has finished, as Unix time; 0 if there was none.", st.LastMoment)
+		"The last moment whose uploads this node has finished, as Unix time; 0 if there was none.", st.LastRestorePoint)
 	metric.Gauge(ch, "chronik_archive_capture_spread_seconds",
 		"Time from the last moment to the last capture of a group for it.", st.Spread.Seconds())
 	metric.Counter(ch, "chronik_archive_missed_captures_total",
@@ -49,11 +49,11 @@ func (b *Backup) Collect(ch chan<- prometheus.Metric) {
 		"Unix time up to which the object store has all groups led here; 0 if there are none, or if it is not known.",
 		max(st.Progress.UpTo.Unix(), 0))
 	shared := 0.0
-	if st.Sharing.Err == nil && !st.Sharing.At.IsZero() {
+	if st.StoreCheck.Err == nil && !st.StoreCheck.At.IsZero() {
 		shared = 1
 	}
 	metric.Gauge(ch, "chronik_archive_shared",
 		"1 if the running nodes use the same object store as this one; otherwise it uploads nothing.", shared)
 	metric.Gauge(ch, "chronik_archive_absent_nodes", "Running nodes that do not use the object store of this node.",
-		len(st.Sharing.Absent))
+		len(st.StoreCheck.Absent))
 }

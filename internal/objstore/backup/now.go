@@ -19,15 +19,15 @@ import (
 const methodUpload transport.Method[uploadRequest, uploadAnswer] = "backup.upload"
 
 type uploadRequest struct {
-	Groups []ident.GroupID `json:"groups"`
-	// Forget removes all earlier snapshots, too.
+	RaftGroups []ident.RaftGroupID `json:"groups"`
+	// Forget removes all earlier backups, too.
 	Forget bool `json:"forget,omitempty"`
 	// Changed spares the groups whose present state is in the store. Nodes of release 0.6.0 ignore it.
 	Changed bool `json:"changed,omitempty"`
 }
 
 type uploadAnswer struct {
-	Snapshots []uploadedSnapshot `json:"snapshots"`
+	Backups []uploadedBackup `json:"snapshots"`
 	// Freed is the size of the objects that Forget has removed.
 	Freed int64 `json:"freed,omitempty"`
 	// Error is the first failure of an upload.
@@ -36,14 +36,14 @@ type uploadAnswer struct {
 	silent error
 }
 
-// uploadedSnapshot is an layout.Ref in a message.
-type uploadedSnapshot struct {
-	Group         ident.GroupID `json:"group"`
-	Index         ident.Index   `json:"index"`
-	LeaderTerm    ident.Term    `json:"leader_term"`
-	Object        string        `json:"object"`
-	ManifestBytes int64         `json:"manifest_bytes"`
-	Modified      time.Time     `json:"modified"`
+// uploadedBackup is an layout.Ref in a message.
+type uploadedBackup struct {
+	RaftGroup     ident.RaftGroupID `json:"group"`
+	Index         ident.Index       `json:"index"`
+	LeaderTerm    ident.Term        `json:"leader_term"`
+	Object        string            `json:"object"`
+	ManifestBytes int64             `json:"manifest_bytes"`
+	Modified      time.Time         `json:"modified"`
 }
 
 const (
@@ -52,37 +52,37 @@ const (
 	leaderPause  = 200 * time.Millisecond
 )
 
-// UploadNow captures groups on their leaders, and returns their snapshots when these are in the object store.
-func (b *Backup) UploadNow(ctx context.Context, groups []ident.GroupID) (map[ident.GroupID]layout.Ref, error) {
-	all, err := b.onLeaders(ctx, uploadRequest{Groups: groups})
+// UploadNow captures groups on their leaders, and returns their backups when these are in the object store.
+func (b *Service) UploadNow(ctx context.Context, groups []ident.RaftGroupID) (map[ident.RaftGroupID]layout.Ref, error) {
+	all, err := b.onLeaders(ctx, uploadRequest{RaftGroups: groups})
 	if err != nil {
 		return nil, err
 	}
-	refs := map[ident.GroupID]layout.Ref{}
-	for _, s := range all.Snapshots {
-		refs[s.Group] = layout.Ref(s)
+	refs := map[ident.RaftGroupID]layout.Ref{}
+	for _, s := range all.Backups {
+		refs[s.RaftGroup] = layout.Ref(s)
 	}
 	return refs, nil
 }
 
 // ForgetPast has the leaders of groups upload their present state, and remove everything else from the object store.
-func (b *Backup) ForgetPast(ctx context.Context, groups []ident.GroupID) (freedBytes int64, err error) {
-	all, err := b.onLeaders(ctx, uploadRequest{Groups: groups, Forget: true})
+func (b *Service) ForgetPast(ctx context.Context, groups []ident.RaftGroupID) (freedBytes int64, err error) {
+	all, err := b.onLeaders(ctx, uploadRequest{RaftGroups: groups, Forget: true})
 	return all.Freed, err
 }
 
 // onLeaders sends a request to all nodes at once, and repeats it for the groups that had no leader. It returns the sum
 // of the answers.
-func (b *Backup) onLeaders(ctx context.Context, r uploadRequest) (all uploadAnswer, err error) {
+func (b *Service) onLeaders(ctx context.Context, r uploadRequest) (all uploadAnswer, err error) {
 	if b.manager.Load() == nil {
 		return all, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
 	}
-	r.Groups = slices.Clone(r.Groups)
+	r.RaftGroups = slices.Clone(r.RaftGroups)
 	for began := time.Now(); ; {
 		var silent error // of the nodes that have not answered; they may lead none of the groups
 		nodes := peers.Nodes(b.opt.Metadata.Image(), b.opt.Node)
 		for i, a := range peers.Each(nodes, func(node ident.NodeID) uploadAnswer { return b.uploadOn(ctx, node, r) }) {
-			all.Snapshots, all.Freed = append(all.Snapshots, a.Snapshots...), all.Freed+a.Freed
+			all.Backups, all.Freed = append(all.Backups, a.Backups...), all.Freed+a.Freed
 			if a.Error != "" {
 				err = fmt.Errorf("node %d: %s", nodes[i], a.Error)
 			}
@@ -90,35 +90,37 @@ func (b *Backup) onLeaders(ctx context.Context, r uploadRequest) (all uploadAnsw
 				silent = errors.Join(silent, fmt.Errorf("node %d: %w", nodes[i], a.silent))
 			}
 		}
-		r.Groups = slices.DeleteFunc(r.Groups, func(g ident.GroupID) bool {
-			return slices.ContainsFunc(all.Snapshots, func(s uploadedSnapshot) bool { return s.Group == g })
+		r.RaftGroups = slices.DeleteFunc(r.RaftGroups, func(g ident.RaftGroupID) bool {
+			return slices.ContainsFunc(all.Backups, func(s uploadedBackup) bool { return s.RaftGroup == g })
 		})
 		switch {
-		case err != nil || len(r.Groups) == 0:
+		case err != nil || len(r.RaftGroups) == 0:
 			return all, err
 		case time.Since(began) >= leaderWithin:
-			return all, errors.Join(fmt.Errorf("no leader of %s has answered", b.groupName(r.Groups[0])), silent)
+			return all, errors.Join(fmt.Errorf("no leader of %s has answered", b.groupName(r.RaftGroups[0])), silent)
 		case !task.Sleep(ctx, leaderPause):
 			return all, context.Cause(ctx)
 		}
 	}
 }
 
-func (b *Backup) uploadOn(ctx context.Context, node ident.NodeID, r uploadRequest) (a uploadAnswer) {
+func (b *Service) uploadOn(ctx context.Context, node ident.NodeID, r uploadRequest) (a uploadAnswer) {
 	var err error
 	if node == b.opt.Node {
 		a, err = b.uploadLed(ctx, transport.PeerInfo{}, r)
 	} else {
-		a, err = methodUpload.Call(ctx, b.opt.Peers.Within(snapshotTimeout), node, r)
+		a, err = methodUpload.Call(ctx, b.opt.Peers.Within(checkpointTimeout), node, r)
 	}
 	a.silent = err
 	return a
 }
 
 // uploadLed uploads those of the groups that this node leads. It captures all of them at once.
-func (b *Backup) uploadLed(ctx context.Context, _ transport.PeerInfo, r uploadRequest) (a uploadAnswer, _ error) {
+func (b *Service) uploadLed(ctx context.Context, _ transport.PeerInfo, r uploadRequest) (a uploadAnswer, _ error) {
 	m := b.manager.Load()
-	led := slices.DeleteFunc(groups{b}.Led(), func(l layout.Led) bool { return !slices.Contains(r.Groups, l.Group) })
+	led := slices.DeleteFunc(groups{b}.Led(), func(l layout.Led) bool {
+		return !slices.Contains(r.RaftGroups, l.RaftGroup)
+	})
 	if m == nil && len(led) > 0 {
 		return uploadAnswer{}, errors.New("it has no object store, or has not opened it yet")
 	}
@@ -141,7 +143,7 @@ func (b *Backup) uploadLed(ctx context.Context, _ transport.PeerInfo, r uploadRe
 		a.Freed += res.freed
 		switch {
 		case res.err == nil:
-			a.Snapshots = append(a.Snapshots, uploadedSnapshot(res.ref))
+			a.Backups = append(a.Backups, uploadedBackup(res.ref))
 		case a.Error == "" && !errors.Is(res.err, layout.ErrNotLed):
 			a.Error = res.err.Error()
 		}
@@ -149,7 +151,7 @@ func (b *Backup) uploadLed(ctx context.Context, _ transport.PeerInfo, r uploadRe
 	return a, nil
 }
 
-func (b *Backup) groupName(g ident.GroupID) string {
+func (b *Service) groupName(g ident.RaftGroupID) string {
 	if p := b.opt.Metadata.Image().Partition(g); p != nil {
 		return p.Name()
 	}

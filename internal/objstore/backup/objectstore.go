@@ -34,7 +34,7 @@ type storeMemory struct {
 
 // storeMemory returns the memory for object stores that are directories. Others need none: they are never a mount
 // point without its disk.
-func (b *Backup) storeMemory(cluster string) layout.Memory {
+func (b *Service) storeMemory(cluster string) layout.Memory {
 	if !strings.HasPrefix(b.opt.Bucket.String(), "file:") {
 		return nil
 	}
@@ -73,7 +73,7 @@ func (m storeMemory) Use(url string) error {
 }
 
 // ObjectStore implements admin.Source.
-func (b *Backup) ObjectStore() *api.ObjectStore {
+func (b *Service) ObjectStore() *api.ObjectStore {
 	if b.opt.Bucket == nil {
 		return nil
 	}
@@ -89,15 +89,15 @@ func (b *Backup) ObjectStore() *api.ObjectStore {
 	for n, date := range st.Marks.Seen {
 		out.Backup.Marks[int32(n)] = date.UTC()
 	}
-	if st.Sharing.Settling && len(st.Sharing.Absent) > 0 {
+	if st.StoreCheck.Settling && len(st.StoreCheck.Absent) > 0 {
 		return out
 	}
-	if st.Sharing.Refused() {
-		out.Problem = st.Sharing.Err.Error()
+	if st.StoreCheck.Refused() {
+		out.Problem = st.StoreCheck.Err.Error()
 	} else {
-		out.Problem, out.Advice = bucket.Explain(st.Sharing.Err)
+		out.Problem, out.Advice = bucket.Explain(st.StoreCheck.Err)
 	}
-	for _, n := range st.Sharing.Absent {
+	for _, n := range st.StoreCheck.Absent {
 		out.Absent = append(out.Absent, int32(n))
 	}
 	return out
@@ -120,9 +120,9 @@ func progressView(p layout.Progress) *api.BackupProgress {
 	return out
 }
 
-// Archived implements admin.Source.
-func (b *Backup) Archived(ctx context.Context) api.Archived {
-	out := api.Archived{Snapshots: []api.ArchivedSnapshot{}}
+// Backups implements admin.Source.
+func (b *Service) Backups(ctx context.Context) api.BackupList {
+	out := api.BackupList{Backups: []api.StoredBackup{}}
 	if b.opt.Bucket == nil {
 		return out
 	}
@@ -141,32 +141,32 @@ func (b *Backup) Archived(ctx context.Context) api.Archived {
 	}
 	img := b.opt.Metadata.Image()
 	for _, r := range refs {
-		row := api.ArchivedSnapshot{
-			GroupID:    uint64(r.Group),
-			Index:      uint64(r.Index),
-			LeaderTerm: uint64(r.LeaderTerm),
-			Modified:   r.Modified.UTC(),
-			Object:     r.Object,
+		row := api.StoredBackup{
+			RaftGroupID: uint64(r.RaftGroup),
+			Index:       uint64(r.Index),
+			LeaderTerm:  uint64(r.LeaderTerm),
+			Modified:    r.Modified.UTC(),
+			Object:      r.Object,
 		}
-		if p := img.Partition(r.Group); p != nil {
-			row.Group = p.Name()
+		if p := img.Partition(r.RaftGroup); p != nil {
+			row.RaftGroup = p.Name()
 		}
-		out.Snapshots = append(out.Snapshots, row)
+		out.Backups = append(out.Backups, row)
 	}
 	return out
 }
 
-// maxArchived is the number of snapshots that all groups share in a list. A busy group alone has 1,600.
+// maxArchived is the number of backups that all groups share in a list. A busy group alone has 1,600.
 const maxArchived = 20_000
 
-// newestOfEach lists the snapshots of each group, up to its share of maxArchived or up to least.
+// newestOfEach lists the backups of each group, up to its share of maxArchived or up to least.
 func newestOfEach(ctx context.Context, c *layout.Cluster, least int) (all []layout.Ref, omitted int, _ error) {
-	groups, err := c.Groups(ctx)
+	groups, err := c.RaftGroups(ctx)
 	if err != nil {
 		return nil, 0, err
 	}
 	for _, g := range groups {
-		refs, err := c.Snapshots(ctx, g)
+		refs, err := c.Backups(ctx, g)
 		if err != nil {
 			return all, omitted, err
 		}
@@ -180,7 +180,7 @@ func newestOfEach(ctx context.Context, c *layout.Cluster, least int) (all []layo
 const archivedTimeout = 20 * time.Second
 
 // LastSuccess returns the Unix time of the last success of the object store, 0 if there was none.
-func (b *Backup) LastSuccess() int64 {
+func (b *Service) LastSuccess() int64 {
 	if m := b.manager.Load(); m != nil {
 		return m.Stats().LastSuccess
 	}
@@ -188,7 +188,7 @@ func (b *Backup) LastSuccess() int64 {
 }
 
 // WriteFailure returns an error if the node's last write to the object store has failed. It sends no request.
-func (b *Backup) WriteFailure() error {
+func (b *Service) WriteFailure() error {
 	if m := b.manager.Load(); m != nil {
 		return m.WriteFailure()
 	}

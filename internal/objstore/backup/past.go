@@ -8,24 +8,26 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-// Moments implements admin.Source.
-func (b *Backup) Moments(ctx context.Context) (api.Moments, error) {
+// RestorePoints implements admin.Source.
+func (b *Service) RestorePoints(ctx context.Context) (api.RestorePoints, error) {
 	m := b.manager.Load()
 	if m == nil {
-		return api.Moments{}, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
+		return api.RestorePoints{}, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
 	}
 	ctx, cancel := context.WithTimeout(ctx, archivedTimeout)
 	defer cancel()
-	return MomentsIn(ctx, m.Cluster())
+	return RestorePointsIn(ctx, m.Cluster())
 }
 
-// MomentsIn returns the moments that can be restored from a cluster's folder.
-func MomentsIn(ctx context.Context, c *layout.Cluster) (api.Moments, error) {
-	ms, err := c.Moments(ctx)
-	out := api.Moments{Moments: []api.MomentRange{}}
+// RestorePointsIn returns the restore points that can be restored from a cluster's folder.
+func RestorePointsIn(ctx context.Context, c *layout.Cluster) (api.RestorePoints, error) {
+	ms, err := c.RestorePoints(ctx)
+	out := api.RestorePoints{RestorePoints: []api.RestorePointRange{}}
 	for _, r := range ms.Ranges() {
-		out.Moments = append(out.Moments,
-			api.MomentRange{From: r.From, To: r.To, EverySeconds: r.Every.Seconds(), MissingGroups: r.Missing})
+		out.RestorePoints = append(out.RestorePoints,
+			api.RestorePointRange{
+				From: r.From, To: r.To, EverySeconds: r.Every.Seconds(), MissingRaftGroups: r.Missing,
+			})
 	}
 	return out, err
 }

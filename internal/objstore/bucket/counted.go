@@ -17,17 +17,19 @@ import (
 const pageObjects = 1000
 
 // Counter is a Bucket that counts its calls. A call counts as one request, also if the bucket below repeats it, or
-// reads and writes the bytes of a copy. Total, Group and Collect also work on nil, which stands for no store.
+// reads and writes the bytes of a copy. Total, RaftGroup and Collect also work on nil, which stands for no store.
 type Counter struct {
 	Bucket
 
 	mu     sync.Mutex
 	total  api.Counts
-	groups map[ident.GroupID]api.Counts
+	groups map[ident.RaftGroupID]api.Counts
 }
 
 // Counted returns a Counter for b.
-func Counted(b Bucket) *Counter { return &Counter{Bucket: b, groups: map[ident.GroupID]api.Counts{}} }
+func Counted(b Bucket) *Counter {
+	return &Counter{Bucket: b, groups: map[ident.RaftGroupID]api.Counts{}}
+}
 
 // Total returns the counts of all requests.
 func (c *Counter) Total() api.Counts {
@@ -39,9 +41,9 @@ func (c *Counter) Total() api.Counts {
 	return c.total
 }
 
-// Group returns the counts of the requests for names that begin with <cluster id>/groups/<g>/. A copy counts for the
-// group that gets it.
-func (c *Counter) Group(g ident.GroupID) api.Counts {
+// RaftGroup returns the counts of the requests for names that begin with <cluster id>/groups/<g>/. A copy counts for
+// the group that gets it.
+func (c *Counter) RaftGroup(g ident.RaftGroupID) api.Counts {
 	if c == nil {
 		return api.Counts{}
 	}
@@ -60,12 +62,12 @@ func (c *Counter) count(name string, n api.Counts) {
 	}
 }
 
-func groupOf(name string) (ident.GroupID, bool) {
+func groupOf(name string) (ident.RaftGroupID, bool) {
 	_, name, _ = strings.Cut(name, "/")
 	name, inGroups := strings.CutPrefix(name, "groups/")
 	id, _, _ := strings.Cut(name, "/")
 	g, err := strconv.ParseUint(id, 10, 64)
-	return ident.GroupID(g), inGroups && err == nil
+	return ident.RaftGroupID(g), inGroups && err == nil
 }
 
 // ReadAt implements Bucket.

@@ -30,10 +30,10 @@ func TestCounted(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range [][2]api.Counts{
-		{b.Group(7), {Get: 1, Put: 2, ReadBytes: 3, WrittenBytes: 5}},
-		{b.Group(9), {Copy: 1, List: 2, Delete: 1}},
+		{b.RaftGroup(7), {Get: 1, Put: 2, ReadBytes: 3, WrittenBytes: 5}},
+		{b.RaftGroup(9), {Copy: 1, List: 2, Delete: 1}},
 		{b.Total(), {Get: 1, Put: 3, Copy: 1, List: 3, Delete: 1, ReadBytes: 3, WrittenBytes: 6}},
-		{(*bucket.Counter)(nil).Group(7), {}},
+		{(*bucket.Counter)(nil).RaftGroup(7), {}},
 	} {
 		if c[0] != c[1] {
 			t.Errorf("%+v, want %+v", c[0], c[1])

@@ -23,7 +23,7 @@ import (
 
 const (
 	s3Tries         = 3
-	idleConnections = 64 // cold reads run side by side, and each new connection costs a handshake
+	idleConnections = 64 // remote reads run side by side, and each new connection costs a handshake
 	defaultRegion   = "us-east-1"
 	defaultEndpoint = "https://s3.amazonaws.com"
 

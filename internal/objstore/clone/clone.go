@@ -27,7 +27,7 @@ type Options struct {
 	Log          *slog.Logger
 	Wall         func() time.Time
 	Bucket       bucket.Bucket // nil: there is no object store
-	Metadata     *metadata.Store
+	Metadata     *metadata.Cache
 	Leaders      *leaders.Table
 	Partitions   *replicas.Partitions
 	Coordinators *replicas.Table[*group.Coordinator]
@@ -36,8 +36,8 @@ type Options struct {
 	Tiers        Tiers
 	Rights       Rights
 	Audit        *audit.Log
-	// Upload captures groups on their leaders, and returns when the snapshots are in the object store.
-	Upload func(ctx context.Context, groups []ident.GroupID) (map[ident.GroupID]layout.Ref, error)
+	// Upload captures groups on their leaders, and returns when the backups are in the object store.
+	Upload func(ctx context.Context, groups []ident.RaftGroupID) (map[ident.RaftGroupID]layout.Ref, error)
 	// WriteFailure returns an error if this node knows that it cannot write to the object store.
 	WriteFailure func() error
 	// Swept returns when this node has begun to remove the offsets of all topics that were deleted up to an index.
@@ -61,7 +61,7 @@ type Cluster interface {
 	Alive(ident.NodeID) bool
 }
 
-// Tiers decides whether the cluster can have cold segments.
+// Tiers decides whether the cluster can have remote segments.
 type Tiers interface {
 	// Prepare returns an error unless a tiered topic can be created.
 	Prepare(ctx context.Context) error
@@ -120,7 +120,7 @@ const askAgain = 100 * time.Millisecond
 
 // askLeader calls a method on the leader of a group until it succeeds or ctx ends. serve answers on this node.
 func askLeader[Request, Answer any](
-	ctx context.Context, o *Options, g ident.GroupID, m transport.Method[Request, Answer],
+	ctx context.Context, o *Options, g ident.RaftGroupID, m transport.Method[Request, Answer],
 	serve func(context.Context, transport.PeerInfo, Request) (Answer, error), req Request,
 ) (answer Answer, err error) {
 	ask := func() (Answer, error) {
@@ -143,7 +143,7 @@ func askLeader[Request, Answer any](
 	}
 }
 
-// atOnce is the number of snapshots that a node opens at the same time.
+// atOnce is the number of backups that a node opens at the same time.
 const atOnce = 16
 
 // each calls do for the numbers below n, atOnce at a time, and returns the error of the lowest one.

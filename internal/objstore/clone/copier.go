@@ -42,18 +42,18 @@ type copier struct {
 	work           task.Signal
 
 	mu     sync.Mutex // also guards the jobs
-	jobs   map[ident.GroupID]*job
+	jobs   map[ident.RaftGroupID]*job
 	copied int64 // bytes
 }
 
 func newCopier(opt *Options) *copier {
 	return &copier{
-		opt: opt, jobs: map[ident.GroupID]*job{},
+		opt: opt, jobs: map[ident.RaftGroupID]*job{},
 		opening: make(chan struct{}, atOnce), parts: make(chan struct{}, partsAtOnce),
 	}
 }
 
-// unfinished returns the topics that may lack cold segments.
+// unfinished returns the topics that may lack remote segments.
 func unfinished(img *metadata.Image) (topics []*metadata.Topic) {
 	for t := range img.Topics() {
 		if t.Origin != nil || len(img.Tiers.Ancestors) > 0 {
@@ -101,24 +101,24 @@ func (c *copier) pass(ctx context.Context, img *metadata.Image, topics []*metada
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	old := c.jobs
-	c.jobs = make(map[ident.GroupID]*job, len(old))
+	c.jobs = make(map[ident.RaftGroupID]*job, len(old))
 	for _, t := range topics {
 		for _, mp := range t.Partitions {
-			p := c.opt.Partitions.Get(mp.Group)
+			p := c.opt.Partitions.Get(mp.RaftGroup)
 			epoch, leads := leadership(p)
 			if !leads {
 				continue
 			}
-			j := old[mp.Group]
+			j := old[mp.RaftGroup]
 			if j != nil && j.p == p && j.epoch == epoch {
-				delete(old, mp.Group)
+				delete(old, mp.RaftGroup)
 				j.forgetRemoved()
 			} else {
 				j = &job{opt: c.opt, img: img, origin: t.Origin, mp: mp, p: p, epoch: epoch}
 				j.ctx, j.cancel = context.WithCancel(ctx)
 				started = append(started, j)
 			}
-			c.jobs[mp.Group] = j
+			c.jobs[mp.RaftGroup] = j
 		}
 	}
 	for _, j := range old {
@@ -220,7 +220,7 @@ func (c *copier) settle(j *job, it *item, err error) {
 }
 
 // Copying reports whether a missing segment may still be copied. The leader then copies it before others.
-func (c *copier) Copying(g ident.GroupID, i segment.Info) bool {
+func (c *copier) Copying(g ident.RaftGroupID, i segment.Info) bool {
 	img := c.opt.Metadata.Image()
 	mp := img.Partition(g)
 	if mp == nil {
@@ -237,7 +237,7 @@ func (c *copier) Copying(g ident.GroupID, i segment.Info) bool {
 
 // Progress returns the state of a copy. It is nil unless this node leads the partition, and its topic has an origin or
 // the cluster has ancestors.
-func (c *copier) Progress(g ident.GroupID) *api.Copying {
+func (c *copier) Progress(g ident.RaftGroupID) *api.CloneProgress {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if j := c.jobs[g]; j != nil {

@@ -37,8 +37,8 @@ const methodCreate transport.Method[createRequest, createAnswer] = "clone.create
 type createRequest struct {
 	Topic metadata.NewTopic `json:"topic"`
 	// Groups are the consumer groups. NeedsShards is also set if there are only share groups.
-	Groups      []group.Copied `json:"groups,omitempty"`
-	NeedsShards bool           `json:"needs_shards,omitempty"`
+	Groups      []group.ClonedGroup `json:"groups,omitempty"`
+	NeedsShards bool                `json:"needs_shards,omitempty"`
 	// Principal and Host are those of the client.
 	Principal string     `json:"principal"`
 	Host      netip.Addr `json:"host"`
@@ -93,7 +93,7 @@ func (c *creator) serveCreate(ctx context.Context, _ transport.PeerInfo, req cre
 		return createAnswer{}, err
 	}
 	defer release()
-	leader := o.Leaders.Get(ident.MetaGroup)
+	leader := o.Leaders.Get(ident.MetaRaftGroup)
 	if leader.Node != o.Node {
 		return createAnswer{}, errNotLeader
 	}
@@ -118,13 +118,13 @@ func (c *creator) serveCreate(ctx context.Context, _ transport.PeerInfo, req cre
 // create does both steps in a term of the metadata. If the topic is certainly not created, it removes the offsets.
 func (c *creator) create(ctx context.Context, term ident.Term, req createRequest) (answer createAnswer, err error) {
 	o := c.opt
-	replace := func(ctx context.Context, groups []group.Copied) ([]string, error) {
+	replace := func(ctx context.Context, groups []group.ClonedGroup) ([]string, error) {
 		ctx, cancel := context.WithTimeout(ctx, shardsTimeout)
 		defer cancel()
 		return o.askShards(ctx, offsetsRequest{Step: replaceOffsets, Topic: req.Topic.Name, Term: term, Groups: groups})
 	}
 	answer.Others, err = replace(ctx, req.Groups)
-	if err == nil && o.Leaders.Get(ident.MetaGroup).Term != term {
+	if err == nil && o.Leaders.Get(ident.MetaRaftGroup).Term != term {
 		err = errNotLeader
 	}
 	if err == nil {
@@ -185,19 +185,19 @@ type step string
 const (
 	findMembers    step = "members"  // answers with the groups that have members
 	replaceOffsets step = "offsets"  // group.Coordinator.ReplaceOffsets
-	copyProgress   step = "progress" // group.Coordinator.CopyProgress
+	copyProgress   step = "progress" // group.Coordinator.CloneShareState
 )
 
 type offsetsRequest struct {
-	Step   step           `json:"step"`
-	Shard  ident.GroupID  `json:"shard"`
-	Groups []group.Copied `json:"groups,omitempty"`
+	Step   step                `json:"step"`
+	Shard  ident.RaftGroupID   `json:"shard"`
+	Groups []group.ClonedGroup `json:"groups,omitempty"`
 	// Topic and Term, the term of the metadata's leader, are for replaceOffsets. With a Topic, copyProgress is
 	// group.Coordinator.ExpectTopic.
 	Topic string     `json:"topic,omitempty"`
 	Term  ident.Term `json:"term,omitempty"`
 	// Partitions are for copyProgress.
-	Partitions []ident.GroupID `json:"partitions,omitempty"`
+	Partitions []ident.RaftGroupID `json:"partitions,omitempty"`
 }
 
 type offsetsAnswer struct {
@@ -208,14 +208,14 @@ type offsetsAnswer struct {
 // topic, so all take part in replaceOffsets.
 func (o *Options) askShards(ctx context.Context, req offsetsRequest) ([]string, error) {
 	shards := o.Metadata.Image().Coordinators
-	groups, answers := map[int32][]group.Copied{}, make([][]string, len(shards))
+	groups, answers := map[int32][]group.ClonedGroup{}, make([][]string, len(shards))
 	for _, g := range req.Groups {
 		n := metadata.ShardOf(g.Group, int32(len(shards)))
 		groups[n] = append(groups[n], g)
 	}
 	err := each(len(shards), func(i int) error {
 		req := req
-		req.Shard, req.Groups = shards[i].Group, groups[int32(i)]
+		req.Shard, req.Groups = shards[i].RaftGroup, groups[int32(i)]
 		if len(req.Groups) == 0 && req.Step != replaceOffsets {
 			return nil
 		}
@@ -253,7 +253,7 @@ func (o *Options) serveOffsets(
 		if req.Topic != "" { // before the topic exists. Release 0.6.0 finds no partitions, and does nothing
 			return answer, shard.ExpectTopic(ctx, req.Topic, req.Groups)
 		}
-		answer.Groups, err = shard.CopyProgress(ctx, req.Groups, req.Partitions)
+		answer.Groups, err = shard.CloneShareState(ctx, req.Groups, req.Partitions)
 	default:
 		err = fmt.Errorf("unknown step %.40q", req.Step)
 	}
@@ -269,7 +269,7 @@ func (o *Options) replace(ctx context.Context, shard *group.Coordinator, req off
 	if err := o.Swept(ctx, o.Metadata.Image().Index); err != nil {
 		return nil, err
 	}
-	if o.Leaders.Get(ident.MetaGroup).Term > req.Term { // the new leader may handle another request for the name
+	if o.Leaders.Get(ident.MetaRaftGroup).Term > req.Term { // the new leader may handle another request for the name
 		return nil, errors.New("the metadata has a new leader")
 	}
 	others, err := shard.ReplaceOffsets(ctx, req.Topic, req.Groups)

@@ -44,11 +44,11 @@ func (p *plan) changes(t metadata.NewTopic, replicas int) []api.ConfigChange {
 	return all
 }
 
-// nameGaps describes the records and the offsets that the last snapshots of the source lack, or may lack.
+// nameGaps describes the records and the offsets that the last backups of the source lack, or may lack.
 func (s *source) nameGaps(out *api.Cloned) {
 	var lost, unsure []string
 	var oldest time.Time
-	for i, m := range s.snapshots {
+	for i, m := range s.backups {
 		info := layout.Info{}
 		if m != nil {
 			info = m.Info
@@ -71,7 +71,7 @@ func (s *source) nameGaps(out *api.Cloned) {
 	if len(unsure) > 0 {
 		since := "the last records"
 		if !oldest.IsZero() {
-			since = "records after " + layout.MomentText(oldest)
+			since = "records after " + layout.RestorePointText(oldest)
 		}
 		out.Gaps = append(out.Gaps, fmt.Sprintf("the backup may lack %s: it does not have the end of these partitions "+
 			"of %s: %s", since, s.topic.Name, firstOf(unsure)))

@@ -1,18 +1,18 @@
-// Package clone makes a new topic from the snapshots of another one in the object store, with the same offsets, epochs
-// and times. It serves 'chronik topic clone' and 'chronik topic restore --at'. It also copies the cold segments of a
+// Package clone makes a new topic from the backups of another one in the object store, with the same offsets, epochs
+// and times. It serves 'chronik topic clone' and 'chronik topic restore --at'. It also copies the remote segments of a
 // restored cluster from the folders of its ancestors.
 //
 // # Steps
 //
-//  1. The node that gets the request finds the snapshots of the source and the offsets of its groups (source.go), and
+//  1. The node that gets the request finds the backups of the source and the offsets of its groups (source.go), and
 //     checks the rights and the rules (plan.go). For a clone, it has them uploaded first. A dry run ends here.
 //  2. The leader of the metadata has each shard replace its offsets in the new topic, which does not exist yet.
-//  3. The same leader creates the topic, whose metadata.Origin names the snapshots (create.go). Until a partition has
+//  3. The same leader creates the topic, whose metadata.Origin names the backups (create.go). Until a partition has
 //     begun, it answers like one without a leader.
-//  4. The leader of each partition proposes the state of its snapshot (partition.Begin). All segments are cold now, and
+//  4. The leader of each partition proposes the state of its backup (partition.Begin). All segments are remote now, and
 //     the partition takes records.
 //  5. That leader copies the segments into the group's folder (copier.go): first those for which a reader waits, then
-//     the newest. The store itself copies the cold segments of the source. The others pass through the node.
+//     the newest. The store itself copies the remote segments of the source. The others pass through the node.
 //  6. When all partitions have all their segments, the leader of the metadata clears the origin (finish.go).
 //
 // A restored cluster does steps 5 and 6 for all partitions, and clears metadata.Tiers.Ancestors. It only reads in the
@@ -22,13 +22,13 @@
 //
 // Before step 3, only offsets in a missing topic have changed. A request that fails removes them. If it cannot, they
 // expire, or the next request for this name replaces them. From step 3 on, the origin is all that a new leader needs:
-// it lists the group's folder, and copies each cold segment of its state that has no index there. Two leaders that copy
-// the same segment write the same bytes. A segment that retention removes meanwhile is no longer copied, and the
+// it lists the group's folder, and copies each remote segment of its state that has no index there. Two leaders that
+// copy the same segment write the same bytes. A segment that retention removes meanwhile is no longer copied, and the
 // cleaning of the store removes its objects.
 //
-// The progress of share groups is stored by Raft group, so it can only follow step 3. It takes the place of any
-// progress that members have made by then. If the node dies just before, these groups begin at the first record,
-// because they have got their bookmarks before step 3 (rule Q10).
+// The share-partition state of share groups is stored by Raft group, so it can only follow step 3. It takes the place
+// of any share-partition state that members have made by then. If the node dies just before, these groups begin at the
+// first record, because they have got their subscription marks before step 3 (rule Q10).
 //
 // # Rules
 //
@@ -54,5 +54,5 @@
 //
 // # Not here
 //
-// A compacted topic cannot have cold segments. The answer names its snapshots, and the command writes the records anew.
+// A compacted topic cannot have remote segments. The answer names its backups, and the command writes the records anew.
 package clone

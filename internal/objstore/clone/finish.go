@@ -20,8 +20,8 @@ const methodReport transport.Method[struct{}, report] = "clone.report"
 
 type report struct {
 	// Begun are the partitions that take records, and Done those that have all their segments.
-	Begun []ident.GroupID `json:"begun,omitempty"`
-	Done  []ident.GroupID `json:"done,omitempty"`
+	Begun []ident.RaftGroupID `json:"begun,omitempty"`
+	Done  []ident.RaftGroupID `json:"done,omitempty"`
 }
 
 func (c *copier) serveReport(context.Context, transport.PeerInfo, struct{}) (r report, _ error) {
@@ -47,10 +47,10 @@ const (
 )
 
 // groupSet is a set of Raft groups.
-type groupSet map[ident.GroupID]bool
+type groupSet map[ident.RaftGroupID]bool
 
 func (s groupSet) hasAll(t *metadata.Topic) bool {
-	return !slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return !s[p.Group] })
+	return !slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return !s[p.RaftGroup] })
 }
 
 // gather asks all nodes for their reports. A node that does not answer is left out.
@@ -93,7 +93,7 @@ func (c *Clones) finish(ctx context.Context) {
 		img, err := c.opt.Metadata.WaitUntil(ctx, func(img *metadata.Image) bool {
 			return len(img.Tiers.Ancestors) > 0 || len(unfinished(img)) > 0
 		})
-		if err == nil && c.opt.Leaders.Get(ident.MetaGroup).Node == c.opt.Node {
+		if err == nil && c.opt.Leaders.Get(ident.MetaRaftGroup).Node == c.opt.Node {
 			c.clearDone(ctx, img)
 		}
 	}

@@ -30,7 +30,7 @@ type job struct {
 	epoch  int32
 
 	reading  sync.Mutex
-	manifest *layout.Manifest // of the origin's snapshot, once it was read
+	manifest *layout.Manifest // of the origin's backup, once it was read
 
 	// The lock of the copier guards the rest.
 	listed bool    // left is known
@@ -55,31 +55,31 @@ type item struct {
 // beginTimeout limits the wait for the entry with which a partition begins.
 const beginTimeout = 10 * time.Second
 
-// open does step 4 unless it is done, and returns the cold segments that the group's folder lacks.
+// open does step 4 unless it is done, and returns the remote segments that the group's folder lacks.
 func (j *job) open() ([]segment.Info, error) {
 	if j.p.Awaiting() {
 		if err := j.begin(); err != nil {
 			return nil, err
 		}
 	}
-	// Only a leader has all cold segments in its state. The listing comes later, so it has all that were offloaded.
+	// Only a leader has all remote segments in its state. The listing comes later, so it has all that were offloaded.
 	if leads, _ := j.p.Leader(); !leads {
 		return nil, partition.ErrNotLeader
 	}
-	cold := coldOf(j.p.Segments())
-	if len(cold) == 0 {
+	remote := remoteOf(j.p.Segments())
+	if len(remote) == 0 {
 		return nil, nil
 	}
 	own, err := j.folder(j.img.ClusterID)
 	if err != nil {
 		return nil, err
 	}
-	return own.MissingSegments(j.ctx, j.mp.Group, cold)
+	return own.MissingSegments(j.ctx, j.mp.RaftGroup, remote)
 }
 
-// coldOf returns the cold segments of a list, which are its first ones.
-func coldOf(list []segment.Info) []segment.Info {
-	if at := slices.IndexFunc(list, func(i segment.Info) bool { return !i.IsCold() }); at >= 0 {
+// remoteOf returns the remote segments of a list, which are its first ones.
+func remoteOf(list []segment.Info) []segment.Info {
+	if at := slices.IndexFunc(list, func(i segment.Info) bool { return !i.IsRemote() }); at >= 0 {
 		return list[:at]
 	}
 	return list
@@ -88,7 +88,7 @@ func coldOf(list []segment.Info) []segment.Info {
 func (j *job) begin() error {
 	var blob []byte
 	if j.source().Index != 0 {
-		from, m, err := j.snapshot()
+		from, m, err := j.backup()
 		if err == nil {
 			blob, err = from.State(j.ctx, m)
 		}
@@ -104,13 +104,13 @@ func (j *job) begin() error {
 	return nil
 }
 
-// source names the snapshot with which the partition begins. Its Index is 0 if the partition begins empty, as those do
+// source names the backup with which the partition begins. Its Index is 0 if the partition begins empty, as those do
 // that were added later.
-func (j *job) source() metadata.OriginSnapshot {
-	if s := j.origin.Snapshot(j.mp.Partition); s != nil {
+func (j *job) source() metadata.OriginBackup {
+	if s := j.origin.Backup(j.mp.Partition); s != nil {
 		return *s
 	}
-	return metadata.OriginSnapshot{}
+	return metadata.OriginBackup{}
 }
 
 // folder returns the folder of a cluster, if this node has the right object store.
@@ -124,15 +124,15 @@ func (j *job) folder(cluster string) (*layout.Cluster, error) {
 	return j.opt.folder(cluster)
 }
 
-// snapshot returns the snapshot that source names.
-func (j *job) snapshot() (from *layout.Cluster, m *layout.Manifest, err error) {
+// backup returns the backup that source names.
+func (j *job) backup() (from *layout.Cluster, m *layout.Manifest, err error) {
 	if from, err = j.folder(j.origin.Cluster); err != nil {
 		return nil, nil, err
 	}
 	j.reading.Lock()
 	defer j.reading.Unlock()
 	if j.manifest == nil {
-		j.manifest, err = from.SnapshotOf(j.ctx, j.source().Group, j.source().Index)
+		j.manifest, err = from.BackupOf(j.ctx, j.source().RaftGroup, j.source().Index)
 	}
 	return from, j.manifest, err
 }
@@ -153,25 +153,25 @@ func (j *job) copySegment(i segment.Info, parts chan struct{}) error {
 		}
 		var from *layout.Cluster
 		if from, err = j.folder(ancestor); err == nil {
-			err = own.CopySegment(j.ctx, j.mp.Group, i, from, j.mp.Group, parts)
+			err = own.CopySegment(j.ctx, j.mp.RaftGroup, i, from, j.mp.RaftGroup, parts)
 		}
 	}
 	return err
 }
 
 func (j *job) copyFromOrigin(own *layout.Cluster, i segment.Info, parts chan struct{}) error {
-	if i.Folder.Term < int64(j.mp.FirstTerm) { // the folder is from the source, where the segment is cold (rule K2)
+	if i.Folder.Term < int64(j.mp.FirstTerm) { // the folder is from the source, where the segment is remote (rule K2)
 		from, err := j.folder(j.origin.Cluster)
 		if err != nil {
 			return err
 		}
-		return own.CopySegment(j.ctx, j.mp.Group, i, from, j.source().Group, parts)
+		return own.CopySegment(j.ctx, j.mp.RaftGroup, i, from, j.source().RaftGroup, parts)
 	}
-	from, m, err := j.snapshot()
+	from, m, err := j.backup()
 	if err != nil {
 		return err
 	}
-	return own.CopyFile(j.ctx, j.mp.Group, i, from, m)
+	return own.CopyFile(j.ctx, j.mp.RaftGroup, i, from, m)
 }
 
 // The methods below need the lock of the copier.
@@ -235,10 +235,10 @@ func (j *job) next(now time.Time) *item {
 
 func (j *job) done() bool { return j.listed && len(j.left) == 0 }
 
-func (j *job) progress() (p api.Copying) {
+func (j *job) progress() (p api.CloneProgress) {
 	p.Begun, _ = j.p.Leader()
 	if !j.listed {
-		p.LeftBytes = j.p.Stats().ColdBytes
+		p.LeftBytes = j.p.Stats().RemoteBytes
 	}
 	if j.failures >= quietFailures && !j.done() {
 		p.Problem, _ = bucket.Explain(j.failure)

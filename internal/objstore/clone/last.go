@@ -16,9 +16,9 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-// This file finds the last state of a topic. It needs no notes of moments, because deleted topics stay longer than
-// these. The partitions come from their newest snapshots. The offsets went with the topic, so they come from the note
-// of its deletion. Without one, they come from the last snapshots before the deletion.
+// This file finds the last state of a topic. It needs no notes of restore points, because deleted topics stay longer
+// than these. The partitions come from their newest backups. The offsets went with the topic, so they come from the
+// note of its deletion. Without one, they come from the last backups before the deletion.
 
 // atLast finds the last state of a topic, which is usually a deleted one. here is the present metadata.
 func atLast(ctx context.Context, folder *layout.Cluster, name string, here *metadata.Image) (*source, error) {
@@ -52,7 +52,7 @@ func lastOf(ctx context.Context, folder *layout.Cluster, stored layout.StoredTop
 	if s.topic, err = described(stored); err != nil {
 		return nil, err
 	}
-	err = s.readPartitions(ctx, func(ctx context.Context, g ident.GroupID) (*layout.Manifest, error) {
+	err = s.readPartitions(ctx, func(ctx context.Context, g ident.RaftGroupID) (*layout.Manifest, error) {
 		if g == noGroup {
 			return nil, nil
 		}
@@ -61,32 +61,32 @@ func lastOf(ctx context.Context, folder *layout.Cluster, stored layout.StoredTop
 	if err != nil {
 		return nil, err
 	}
-	end, err := findEnd(ctx, folder, stored.Parts[0].Group)
+	end, err := findEnd(ctx, folder, stored.Parts[0].RaftGroup)
 	if err != nil {
 		return nil, err
 	}
 	s.img = end.img
 	if known := s.img.TopicByID(s.topic.ID); known != nil {
 		s.topic.Configs, s.topic.Internal, s.topic.Origin = known.Configs, known.Internal, known.Origin
-		added := s.topic.Partitions[min(len(known.Partitions), len(s.snapshots)):]
+		added := s.topic.Partitions[min(len(known.Partitions), len(s.backups)):]
 		s.topic.Partitions = slices.Concat(known.Partitions, added)
-		s.snapshots = append(s.snapshots, make([]*layout.Manifest, len(s.topic.Partitions)-len(s.snapshots))...)
+		s.backups = append(s.backups, make([]*layout.Manifest, len(s.topic.Partitions)-len(s.backups))...)
 	}
 	return s, s.readDeletion(ctx, end)
 }
 
 // readDeletion reads the note of the deletion, and the offsets. A damaged note is like a missing one.
 func (s *source) readDeletion(ctx context.Context, end ending) (err error) {
-	if first := s.topic.Partitions[0].Group; first != noGroup {
+	if first := s.topic.Partitions[0].RaftGroup; first != noGroup {
 		if s.deletion, err = layout.ReadDeletion(ctx, s.folder, first); err != nil && !layout.IsLoss(err) {
 			return err
 		}
 	}
 	noted := s.notedOffsets()
 	s.oldOffsets = s.deletion.At.IsZero() || slices.ContainsFunc(s.img.Coordinators, func(p *metadata.Partition) bool {
-		return noted[p.Group] == nil
+		return noted[p.RaftGroup] == nil
 	})
-	err = s.readGroups(func(shard ident.GroupID) ([]group.Copied, error) {
+	err = s.readGroups(func(shard ident.RaftGroupID) ([]group.ClonedGroup, error) {
 		// If the metadata lacks the topic, the offsets under its name may be those of an earlier one.
 		if noted[shard] != nil || s.img.TopicByID(s.topic.ID) == nil {
 			return nil, nil
@@ -100,16 +100,16 @@ func (s *source) readDeletion(ctx context.Context, end ending) (err error) {
 }
 
 // notedOffsets returns the offsets from the note of the deletion, by shard. It may have shards that img lacks.
-func (s *source) notedOffsets() map[ident.GroupID][]group.Copied {
-	all := map[ident.GroupID][]group.Copied{}
+func (s *source) notedOffsets() map[ident.RaftGroupID][]group.ClonedGroup {
+	all := map[ident.RaftGroupID][]group.ClonedGroup{}
 	for shard, text := range s.deletion.Offsets {
-		var groups []group.Copied
+		var groups []group.ClonedGroup
 		if codec.UnmarshalJSON(text, &groups) != nil {
 			continue
 		}
 		for i := range groups {
-			groups[i].Offsets = slices.DeleteFunc(groups[i].Offsets, func(o group.CopiedOffset) bool {
-				return o.Partition < 0 || int(o.Partition) >= len(s.snapshots)
+			groups[i].Offsets = slices.DeleteFunc(groups[i].Offsets, func(o group.ClonedOffset) bool {
+				return o.Partition < 0 || int(o.Partition) >= len(s.backups)
 			})
 		}
 		all[shard] = groups
@@ -117,8 +117,8 @@ func (s *source) notedOffsets() map[ident.GroupID][]group.Copied {
 	return all
 }
 
-// noGroup stands for the Raft group of a partition that has no snapshot.
-const noGroup = ^ident.GroupID(0)
+// noGroup stands for the Raft group of a partition that has no backup.
+const noGroup = ^ident.RaftGroupID(0)
 
 // described returns the topic as far as the object store describes it.
 func described(stored layout.StoredTopic) (*metadata.Topic, error) {
@@ -128,10 +128,10 @@ func described(stored layout.StoredTopic) (*metadata.Topic, error) {
 			stored.Partitions)
 	}
 	for range stored.Partitions {
-		t.Partitions = append(t.Partitions, &metadata.Partition{Group: noGroup})
+		t.Partitions = append(t.Partitions, &metadata.Partition{RaftGroup: noGroup})
 	}
 	for _, p := range stored.Parts {
-		t.Partitions[p.Partition].Group = p.Group
+		t.Partitions[p.Partition].RaftGroup = p.RaftGroup
 	}
 	return t, t.ID.UnmarshalText([]byte(stored.ID))
 }
@@ -145,10 +145,10 @@ type ending struct {
 	after time.Time
 }
 
-// findEnd bisects the snapshots of the metadata for the deletion of a Raft group.
-func findEnd(ctx context.Context, folder *layout.Cluster, g ident.GroupID) (ending, error) {
-	end := ending{img: metadata.NewStore().Image(), after: time.UnixMilli(1 << 60)}
-	refs, err := folder.Snapshots(ctx, ident.MetaGroup)
+// findEnd bisects the backups of the metadata for the deletion of a Raft group.
+func findEnd(ctx context.Context, folder *layout.Cluster, g ident.RaftGroupID) (ending, error) {
+	end := ending{img: metadata.NewCache().Image(), after: time.UnixMilli(1 << 60)}
+	refs, err := folder.Backups(ctx, ident.MetaRaftGroup)
 	for err == nil && len(refs) > 0 {
 		mid := len(refs) / 2
 		var m *layout.Manifest
@@ -160,7 +160,7 @@ func findEnd(ctx context.Context, folder *layout.Cluster, g ident.GroupID) (endi
 		case layout.IsLoss(err):
 			refs, err = slices.Delete(refs, mid, mid+1), nil
 		case err != nil:
-		case g < img.NextGroup && img.Partition(g) == nil:
+		case g < img.NextRaftGroup && img.Partition(g) == nil:
 			end.after, refs = m.CreatedAt, refs[mid+1:]
 		default:
 			end.img, end.before, refs = img, m.CreatedAt, refs[:mid]
@@ -172,12 +172,12 @@ func findEnd(ctx context.Context, folder *layout.Cluster, g ident.GroupID) (endi
 // uploadedSoon is the time within which the object store learns of a deletion.
 const uploadedSoon = 5 * time.Second
 
-// lastOffsets returns the offsets of the topic in the last snapshot of a shard that is from before the deletion. A
-// snapshot from just before end.after may have lost them already. Then the one before it counts.
-func (s *source) lastOffsets(ctx context.Context, shard ident.GroupID, end ending) ([]group.Copied, error) {
+// lastOffsets returns the offsets of the topic in the last backup of a shard that is from before the deletion. A
+// backup from just before end.after may have lost them already. Then the one before it counts.
+func (s *source) lastOffsets(ctx context.Context, shard ident.RaftGroupID, end ending) ([]group.ClonedGroup, error) {
 	for before := end.after; ; {
-		m, err := s.folder.SnapshotAt(ctx, shard, before.Add(-time.Millisecond))
-		if errors.Is(err, layout.ErrNoSnapshot) {
+		m, err := s.folder.BackupAt(ctx, shard, before.Add(-time.Millisecond))
+		if errors.Is(err, layout.ErrNoBackup) {
 			return nil, nil
 		}
 		if err != nil {

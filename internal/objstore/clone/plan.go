@@ -48,8 +48,8 @@ func (c *Clones) Clone(ctx context.Context, client *acl.Client, req api.CloneReq
 	if req.Wait && p.out.LostSegments == 0 {
 		_, err = c.opt.Metadata.WaitUntil(ctx, func(img *metadata.Image) bool {
 			now := img.TopicByID(t.ID)
-			p.out.Copied = now != nil && now.Origin == nil
-			return now == nil || p.out.Copied
+			p.out.SegmentsCopied = now != nil && now.Origin == nil
+			return now == nil || p.out.SegmentsCopied
 		})
 	}
 	return p.out, err
@@ -113,7 +113,7 @@ func (p *plan) find(ctx context.Context, req api.CloneRequest) (err error) {
 	case req.At.IsZero():
 		p.source, err = p.opt.present(ctx, folder, req.Source)
 	default:
-		p.source, err = atMoment(ctx, folder, req.Source, req.At)
+		p.source, err = atRestorePoint(ctx, folder, req.Source, req.At)
 	}
 	return err
 }
@@ -160,7 +160,7 @@ func (p *plan) checkSource(req api.CloneRequest) error {
 		return p.nameTaken(have, req)
 	case have != nil && (have == live || !p.out.Compacted):
 		return exists(have.Name)
-	case p.topic.Origin != nil && !req.Last: // the last snapshots are newer than their metadata, so inspect decides
+	case p.topic.Origin != nil && !req.Last: // the last backups are newer than their metadata, so inspect decides
 		return stillCopied(p.topic.Name)
 	}
 	return nil
@@ -247,14 +247,14 @@ func exists(name string) error {
 
 // inspect reads the state of each partition, and looks for its objects.
 func (p *plan) inspect(ctx context.Context) error {
-	p.out.Partitions = make([]api.ClonedPartition, len(p.snapshots))
-	err := each(len(p.snapshots), func(i int) error {
+	p.out.Partitions = make([]api.ClonedPartition, len(p.backups))
+	err := each(len(p.backups), func(i int) error {
 		row := &p.out.Partitions[i]
 		row.Partition = int32(i)
-		if p.snapshots[i] == nil {
+		if p.backups[i] == nil {
 			return nil
 		}
-		err := p.inspectPartition(ctx, p.snapshots[i], row)
+		err := p.inspectPartition(ctx, p.backups[i], row)
 		if layout.IsLoss(err) {
 			return hint.With(api.Errorf(api.ErrRefused, "%s-%d: %v", p.topic.Name, i, err),
 				"'chronik snapshot verify' finds the snapshots that are whole")
@@ -286,13 +286,13 @@ func (p *plan) inspectPartition(ctx context.Context, m *layout.Manifest, row *ap
 	if err != nil {
 		return err
 	}
-	row.GroupID, row.Index, row.CreatedAt = uint64(m.Group), uint64(m.Index), m.CreatedAt.UTC()
+	row.RaftGroupID, row.Index, row.CreatedAt = uint64(m.RaftGroup), uint64(m.Index), m.CreatedAt.UTC()
 	row.LogStartOffset, row.NextOffset, row.Records = st.LogStartOffset, st.NextOffset, st.NextOffset-st.LogStartOffset
 	row.OpenTransactions = st.OpenTransactions
 	for _, i := range st.Segments {
 		row.Bytes += i.Size
 	}
-	lost, err := p.folder.MissingSegments(ctx, m.Group, coldOf(st.Segments))
+	lost, err := p.folder.MissingSegments(ctx, m.RaftGroup, remoteOf(st.Segments))
 	row.LostSegments = len(lost)
 	return err
 }
@@ -319,7 +319,7 @@ func (p *plan) checkMembers(ctx context.Context) error {
 
 // chooseGroups keeps the groups that the client may read, and limits their offsets (rule P5).
 func (p *plan) chooseGroups() {
-	p.groups = slices.DeleteFunc(p.groups, func(g group.Copied) bool {
+	p.groups = slices.DeleteFunc(p.groups, func(g group.ClonedGroup) bool {
 		if p.opt.Rights.Sees(p.client, acl.Read, acl.Group, g.Group) {
 			return false
 		}

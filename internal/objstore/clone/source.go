@@ -24,19 +24,19 @@ type source struct {
 	// img is the metadata of that time. It may lack the topic if the topic has existed only for a short time.
 	img   *metadata.Image
 	topic *metadata.Topic
-	// snapshots has the snapshot of each partition, nil for an empty one.
-	snapshots []*layout.Manifest
-	groups    []group.Copied
+	// backups has the backup of each partition, nil for an empty one.
+	backups []*layout.Manifest
+	groups  []group.ClonedGroup
 	// deletion and oldOffsets belong to the last state of a topic. oldOffsets: groups may have committed later ones.
 	deletion   layout.Deletion
 	oldOffsets bool
 }
 
 // partitionGroups returns the Raft groups of a topic's partitions.
-func partitionGroups(partitions []*metadata.Partition) []ident.GroupID {
-	groups := make([]ident.GroupID, len(partitions))
+func partitionGroups(partitions []*metadata.Partition) []ident.RaftGroupID {
+	groups := make([]ident.RaftGroupID, len(partitions))
 	for i, p := range partitions {
-		groups[i] = p.Group
+		groups[i] = p.RaftGroup
 	}
 	return groups
 }
@@ -50,14 +50,14 @@ func topicOf(img *metadata.Image, name string) *metadata.Topic {
 	return img.TopicByID(id)
 }
 
-// finder returns the snapshot of a group, nil if the group is empty.
-type finder func(context.Context, ident.GroupID) (*layout.Manifest, error)
+// finder returns the backup of a group, nil if the group is empty.
+type finder func(context.Context, ident.RaftGroupID) (*layout.Manifest, error)
 
-// readPartitions finds the snapshots of the partitions.
+// readPartitions finds the backups of the partitions.
 func (s *source) readPartitions(ctx context.Context, find finder) error {
-	s.snapshots = make([]*layout.Manifest, len(s.topic.Partitions))
-	return each(len(s.snapshots), func(i int) (err error) {
-		if s.snapshots[i], err = find(ctx, s.topic.Partitions[i].Group); err != nil {
+	s.backups = make([]*layout.Manifest, len(s.topic.Partitions))
+	return each(len(s.backups), func(i int) (err error) {
+		if s.backups[i], err = find(ctx, s.topic.Partitions[i].RaftGroup); err != nil {
 			return &groupError{fmt.Sprintf("%s-%d", s.topic.Name, i), err}
 		}
 		return nil
@@ -65,10 +65,10 @@ func (s *source) readPartitions(ctx context.Context, find finder) error {
 }
 
 // readGroups reads the offsets of the topic in each shard.
-func (s *source) readGroups(read func(shard ident.GroupID) ([]group.Copied, error)) error {
-	all := make([][]group.Copied, len(s.img.Coordinators))
+func (s *source) readGroups(read func(shard ident.RaftGroupID) ([]group.ClonedGroup, error)) error {
+	all := make([][]group.ClonedGroup, len(s.img.Coordinators))
 	err := each(len(all), func(i int) (err error) {
-		if all[i], err = read(s.img.Coordinators[i].Group); err != nil {
+		if all[i], err = read(s.img.Coordinators[i].RaftGroup); err != nil {
 			return &groupError{s.img.Coordinators[i].Name(), err}
 		}
 		return nil
@@ -77,8 +77,8 @@ func (s *source) readGroups(read func(shard ident.GroupID) ([]group.Copied, erro
 	return err
 }
 
-// offsetsIn returns the offsets of the topic in the snapshot of a shard, which may be nil.
-func (s *source) offsetsIn(ctx context.Context, m *layout.Manifest) ([]group.Copied, error) {
+// offsetsIn returns the offsets of the topic in the backup of a shard, which may be nil.
+func (s *source) offsetsIn(ctx context.Context, m *layout.Manifest) ([]group.ClonedGroup, error) {
 	if m == nil {
 		return nil, nil
 	}
@@ -86,15 +86,15 @@ func (s *source) offsetsIn(ctx context.Context, m *layout.Manifest) ([]group.Cop
 	if err != nil {
 		return nil, err
 	}
-	return group.ReadCopied(blob, s.topic.Name, partitionGroups(s.topic.Partitions))
+	return group.ReadClonedGroups(blob, s.topic.Name, partitionGroups(s.topic.Partitions))
 }
 
-// read finds the snapshots of the partitions and reads the offsets.
+// read finds the backups of the partitions and reads the offsets.
 func (s *source) read(ctx context.Context, find finder) error {
 	if err := s.readPartitions(ctx, find); err != nil {
 		return err
 	}
-	return s.readGroups(func(shard ident.GroupID) ([]group.Copied, error) {
+	return s.readGroups(func(shard ident.RaftGroupID) ([]group.ClonedGroup, error) {
 		m, err := find(ctx, shard)
 		if err != nil {
 			return nil, err
@@ -118,29 +118,30 @@ func (o *Options) present(ctx context.Context, folder *layout.Cluster, name stri
 	if err != nil {
 		return nil, fmt.Errorf("upload %s and the offsets of its groups: %w", s.topic.Name, err)
 	}
-	err = s.read(ctx, func(ctx context.Context, g ident.GroupID) (*layout.Manifest, error) {
+	err = s.read(ctx, func(ctx context.Context, g ident.RaftGroupID) (*layout.Manifest, error) {
 		if refs[g].Index == 0 {
 			return nil, nil
 		}
-		return folder.SnapshotOf(ctx, g, refs[g].Index)
+		return folder.BackupOf(ctx, g, refs[g].Index)
 	})
 	s.at = o.Wall()
 	return s, err
 }
 
-// atMoment finds a topic at the moment that belongs to a time.
-func atMoment(ctx context.Context, folder *layout.Cluster, name string, at time.Time) (*source, error) {
-	// ChooseMoment succeeds only right after a call that finds nothing missing, so s is that of the chosen moment.
+// atRestorePoint finds a topic at the restore point that belongs to a time.
+func atRestorePoint(ctx context.Context, folder *layout.Cluster, name string, at time.Time) (*source, error) {
+	// ChooseRestorePoint succeeds only right after a call that finds nothing missing, so s is that of the chosen
+	// restore point.
 	s := &source{folder: folder}
-	_, err := folder.ChooseMoment(ctx, at, func(ctx context.Context, cv *layout.Cover) ([]string, error) {
-		return s.readMoment(ctx, cv, name)
+	_, err := folder.ChooseRestorePoint(ctx, at, func(ctx context.Context, cv *layout.Cover) ([]string, error) {
+		return s.readRestorePoint(ctx, cv, name)
 	})
 	e, uncovered := errors.AsType[*layout.UncoveredError](err)
 	switch {
 	case uncovered && slices.Equal(e.Missing, []string{noTopic}):
 		return nil, hint.With(api.Errorf(api.ErrNotFound, "topic %s did not exist at %s", name,
-			layout.MomentText(e.Cover.At)), "--at last takes the newest snapshots of a deleted topic")
-	case uncovered || errors.Is(err, layout.ErrNoMoments):
+			layout.RestorePointText(e.Cover.At)), "--at last takes the newest snapshots of a deleted topic")
+	case uncovered || errors.Is(err, layout.ErrNoRestorePoints):
 		return nil, hint.With(api.Errorf(api.ErrRefused, "%v", err),
 			cmp.Or(layout.EarlierFolder(ctx, folder, at),
 				"'chronik snapshot list' shows the moments; --at last takes the newest snapshots of the topic"))
@@ -148,12 +149,12 @@ func atMoment(ctx context.Context, folder *layout.Cluster, name string, at time.
 	return s, err
 }
 
-// noTopic is the missing part of a moment at which the topic did not exist. No group has this name.
+// noTopic is the missing part of a restore point at which the topic did not exist. No group has this name.
 const noTopic = ""
 
-// readMoment fills s from a moment. It returns the names of the groups that the moment lacks.
-func (s *source) readMoment(ctx context.Context, cv *layout.Cover, name string) (missing []string, err error) {
-	m, err := cv.Snapshot(ctx, ident.MetaGroup)
+// readRestorePoint fills s from a restore point. It returns the names of the groups that the restore point lacks.
+func (s *source) readRestorePoint(ctx context.Context, cv *layout.Cover, name string) (missing []string, err error) {
+	m, err := cv.Backup(ctx, ident.MetaRaftGroup)
 	if err == nil && m != nil {
 		s.img, err = imageOf(ctx, s.folder, m)
 	}
@@ -168,21 +169,21 @@ func (s *source) readMoment(ctx context.Context, cv *layout.Cover, name string) 
 		return []string{noTopic}, nil
 	}
 	for _, p := range slices.Concat(s.topic.Partitions, s.img.Coordinators) {
-		if !cv.Covers(p.Group) {
+		if !cv.Covers(p.RaftGroup) {
 			missing = append(missing, p.Name())
 		}
 	}
 	if len(missing) > 0 {
 		return missing, nil
 	}
-	err = s.read(ctx, cv.Snapshot)
+	err = s.read(ctx, cv.Backup)
 	if e, ok := errors.AsType[*groupError](err); ok && layout.IsLoss(err) {
 		return []string{e.name}, nil
 	}
 	return nil, err
 }
 
-// groupError is an error with the snapshot of a Raft group.
+// groupError is an error with the backup of a Raft group.
 type groupError struct {
 	name string
 	err  error

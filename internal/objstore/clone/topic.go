@@ -21,14 +21,14 @@ import (
 
 // This file makes the new topic of a plan.
 
-// termsAhead is the distance between the terms in the snapshots and the first term of the copy (rule K2). The source
+// termsAhead is the distance between the terms in the backups and the first term of the copy (rule K2). The source
 // may have had many more leaders since, and clients remember their epochs under the topic's name.
 const termsAhead = 10_000
 
 // newTopic returns the topic of step 3. It keeps all records: the retention of the source may be over for the old ones.
 func (p *plan) newTopic() (metadata.NewTopic, error) {
 	t := metadata.NewTopic{
-		Name: p.out.Topic, ID: metadata.NewTopicID(), Partitions: int32(len(p.snapshots)),
+		Name: p.out.Topic, ID: metadata.NewTopicID(), Partitions: int32(len(p.backups)),
 		ReplicationFactor: p.opt.Replication, ClampReplication: true,
 		Configs: map[string]string{},
 		Origin:  &metadata.Origin{Cluster: p.folder.ID(), Topic: p.topic.ID, At: p.at.UnixMilli()},
@@ -42,13 +42,13 @@ func (p *plan) newTopic() (metadata.NewTopic, error) {
 		t.Configs["cleanup.policy"] = "delete"
 	}
 	var highest ident.Term
-	for _, m := range p.snapshots {
-		var s metadata.OriginSnapshot
+	for _, m := range p.backups {
+		var s metadata.OriginBackup
 		if m != nil {
-			s = metadata.OriginSnapshot{Group: m.Group, Index: m.Index, LeaderTerm: m.LeaderTerm}
+			s = metadata.OriginBackup{RaftGroup: m.RaftGroup, Index: m.Index, LeaderTerm: m.LeaderTerm}
 			highest = max(highest, m.LeaderTerm, m.Term)
 		}
-		t.Origin.Snapshots = append(t.Origin.Snapshots, s)
+		t.Origin.Backups = append(t.Origin.Backups, s)
 	}
 	if highest > math.MaxInt32-2*termsAhead {
 		return t, api.Errorf(api.ErrRefused, "the leader epoch %d of %s leaves no room for higher ones", highest,
@@ -113,7 +113,7 @@ func (p *plan) request() createRequest {
 	}
 }
 
-// create has the leader of the metadata do steps 2 and 3, and gives the share groups their progress.
+// create has the leader of the metadata do steps 2 and 3, and gives the share groups their share-partition state.
 func (p *plan) create(ctx context.Context, here *creator) (*metadata.Topic, error) {
 	ctx, cancel := context.WithTimeout(ctx, createTimeout)
 	defer cancel()
@@ -128,14 +128,14 @@ func (p *plan) create(ctx context.Context, here *creator) (*metadata.Topic, erro
 	if err != nil {
 		return nil, api.Errorf(api.ErrUnavailable, "prepare the share groups of topic %s: %v", wanted.Name, err)
 	}
-	answer, err := askLeader(ctx, p.opt, ident.MetaGroup, methodCreate, here.serveCreate, p.request())
+	answer, err := askLeader(ctx, p.opt, ident.MetaRaftGroup, methodCreate, here.serveCreate, p.request())
 	if err == nil && answer.Refused != "" {
 		return nil, api.Errorf(api.ErrRefused, "%s", answer.Refused)
 	}
 	var img *metadata.Image
 	if err == nil {
 		p.opt.Audit.Changed(p.client, fmt.Sprintf("create topic %s from topic %s (%s) of cluster %s at %s",
-			wanted.Name, p.out.Source, p.out.SourceID, p.out.Cluster, layout.MomentText(p.at)))
+			wanted.Name, p.out.Source, p.out.SourceID, p.out.Cluster, layout.RestorePointText(p.at)))
 		img, err = p.opt.Metadata.WaitFor(ctx, answer.Index)
 	}
 	if err != nil {
@@ -148,7 +148,7 @@ func (p *plan) create(ctx context.Context, here *creator) (*metadata.Topic, erro
 	}
 	p.out.ID = t.ID.String()
 	p.leaveOut(answer.Others, "it is a share group by now")
-	p.copyProgress(ctx, t, shares)
+	p.cloneShareState(ctx, t, shares)
 	return t, nil
 }
 
@@ -167,7 +167,7 @@ func (p *plan) prepareTiers(ctx context.Context) error {
 	}
 }
 
-func (p *plan) copyProgress(ctx context.Context, t *metadata.Topic, shares []group.Copied) {
+func (p *plan) cloneShareState(ctx context.Context, t *metadata.Topic, shares []group.ClonedGroup) {
 	others, err := p.opt.askShards(ctx,
 		offsetsRequest{Step: copyProgress, Groups: shares, Partitions: partitionGroups(t.Partitions)})
 	p.leaveOut(others, "it is a consumer group by now")
@@ -179,7 +179,7 @@ func (p *plan) copyProgress(ctx context.Context, t *metadata.Topic, shares []gro
 	}
 }
 
-func byKind(groups []group.Copied) (consumers, shares []group.Copied) {
+func byKind(groups []group.ClonedGroup) (consumers, shares []group.ClonedGroup) {
 	for _, g := range groups {
 		if g.Share {
 			shares = append(shares, g)

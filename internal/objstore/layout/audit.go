@@ -9,7 +9,7 @@ import (
 	"chronik/internal/objstore/bucket"
 )
 
-// An audit finds out whether the newest snapshot of a group can still be read (rule H3). It lists the group's objects,
+// An audit finds out whether the newest backup of a group can still be read (rule H3). It lists the group's objects,
 // and reads one byte of the manifest.
 
 const (
@@ -87,9 +87,9 @@ func (m *Manager) takeUnaudited(before time.Time) (first *managed, _ newestOwn) 
 	return first, first.newest
 }
 
-// audit returns an error that wraps ErrIncomplete if the store lacks a part of the snapshot.
+// audit returns an error that wraps ErrIncomplete if the store lacks a part of the backup.
 func audit(ctx context.Context, c *Cluster, n newestOwn) (objects int, _ error) {
-	there, err := c.objects(ctx, n.Group)
+	there, err := c.objects(ctx, n.RaftGroup)
 	if err == nil {
 		err = checkListed(c, n.manifest, there)
 	}
@@ -102,7 +102,7 @@ func audit(ctx context.Context, c *Cluster, n newestOwn) (objects int, _ error) 
 	return len(there), err
 }
 
-// loseLocked makes the leader list its snapshots again, and upload the bytes that the store lacks. err may be nil.
+// loseLocked makes the leader list its backups again, and upload the bytes that the store lacks. err may be nil.
 func (m *Manager) loseLocked(g *managed, err error) {
 	g.doubts++
 	g.missed, g.described = true, nil

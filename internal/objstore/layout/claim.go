@@ -40,17 +40,17 @@ func (o *WriteOptions) uploadLimit() time.Duration { return min(o.Grace/2, longe
 // Claim is the knowledge of a leader about its group's folder. With it, an upload needs no listing.
 type Claim struct {
 	c     *Cluster
-	group ident.GroupID
+	group ident.RaftGroupID
 	term  ident.Term
 	node  ident.NodeID
 	opt   WriteOptions
 	// uncleaned is the time from the last cleaning pass to the claim.
 	uncleaned time.Duration
-	// steadyAfter: each snapshot of this term with a higher index names only new objects, and those of the one before.
+	// steadyAfter: each backup of this term with a higher index names only new objects, and those of the one before.
 	steadyAfter atomic.Uint64
 
 	mu sync.Mutex // one upload or refresh at a time
-	// base is the newest snapshot, nil if there is none. lost has those of its objects that the store lacks.
+	// base is the newest backup, nil if there is none. lost has those of its objects that the store lacks.
 	base    *Manifest
 	baseRef Ref
 	lost    map[Sum]bool
@@ -64,10 +64,10 @@ type Claim struct {
 	compared map[string]int
 }
 
-// Claim claims the group for node, its leader in this term, and lists its snapshots. It returns ErrDeposed if there is
+// Claim claims the group for node, its leader in this term, and lists its backups. It returns ErrDeposed if there is
 // a claim of a higher term.
 func (c *Cluster) Claim(
-	ctx context.Context, g ident.GroupID, term ident.Term, node ident.NodeID, opt WriteOptions,
+	ctx context.Context, g ident.RaftGroupID, term ident.Term, node ident.NodeID, opt WriteOptions,
 ) (*Claim, error) {
 	opt.complete()
 	cl := &Claim{c: c, group: g, term: term, node: node, opt: opt, compared: map[string]int{}}
@@ -82,7 +82,7 @@ func (c *Cluster) Claim(
 	return cl, nil
 }
 
-// refresh lists the snapshots again, so that the next upload replaces lost objects.
+// refresh lists the backups again, so that the next upload replaces lost objects.
 func (cl *Claim) refresh(ctx context.Context) error {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
@@ -102,7 +102,7 @@ func (cl *Claim) survey(ctx context.Context) (terms claims, there map[Sum]int64,
 	if err != nil {
 		return terms, nil, err
 	}
-	refs, err := cl.c.Snapshots(ctx, cl.group)
+	refs, err := cl.c.Backups(ctx, cl.group)
 	if err != nil {
 		return terms, nil, err
 	}
@@ -118,7 +118,7 @@ func (cl *Claim) survey(ctx context.Context) (terms claims, there map[Sum]int64,
 // baseTries is the number of manifests in which a leader looks for a base.
 const baseTries = 3
 
-// findBase chooses the newest readable snapshot. It prefers a complete one of the same index, which is its repair.
+// findBase chooses the newest readable backup. It prefers a complete one of the same index, which is its repair.
 func (cl *Claim) findBase(ctx context.Context, refs []Ref, there map[Sum]int64) error {
 	var base *Manifest
 	var ref Ref
@@ -156,12 +156,12 @@ func lostObjects(m *Manifest, there map[Sum]int64) map[Sum]bool {
 	return lost
 }
 
-// unsteady records that a snapshot up to this index may name old objects that the one before it does not name.
+// unsteady records that a backup up to this index may name old objects that the one before it does not name.
 func (cl *Claim) unsteady(index ident.Index) {
 	cl.steadyAfter.Store(max(cl.steadyAfter.Load(), uint64(index)))
 }
 
-// newestOwn is the newest complete snapshot that a leader has uploaded.
+// newestOwn is the newest complete backup that a leader has uploaded.
 type newestOwn struct {
 	Ref
 	// at is its time. empty: it is of a partition that never had a record.
@@ -226,7 +226,9 @@ func (c *claims) check(cl *Claim) error {
 }
 
 // claims calls fn for every claim of the group. It returns the first error of fn.
-func (c *Cluster) claims(ctx context.Context, g ident.GroupID, fn func(o bucket.Object, term ident.Term) error) error {
+func (c *Cluster) claims(
+	ctx context.Context, g ident.RaftGroupID, fn func(o bucket.Object, term ident.Term) error,
+) error {
 	return c.b.List(ctx, c.groupDir(g)+termsDir, func(o bucket.Object) error {
 		if term, ok := parseTerm(o); ok {
 			return fn(o, term)
@@ -241,10 +243,10 @@ func parseTerm(o bucket.Object) (ident.Term, bool) {
 	return ident.Term(term), err == nil
 }
 
-// HighestTerm returns the highest term in which a leader claimed the group or uploaded a snapshot, readable
+// HighestTerm returns the highest term in which a leader claimed the group or uploaded a backup, readable
 // or not. It is 0 if there is none.
-func (c *Cluster) HighestTerm(ctx context.Context, g ident.GroupID) (highest ident.Term, err error) {
-	refs, err := c.Snapshots(ctx, g)
+func (c *Cluster) HighestTerm(ctx context.Context, g ident.RaftGroupID) (highest ident.Term, err error) {
+	refs, err := c.Backups(ctx, g)
 	if err != nil {
 		return 0, err
 	}

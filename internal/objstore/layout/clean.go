@@ -19,31 +19,31 @@ const (
 	confirmEvery = 10 * time.Second
 )
 
-// ColdState has the cold segments of a confirmed leader.
-type ColdState struct {
+// RemoteState has the remote segments of a confirmed leader.
+type RemoteState struct {
 	// Folders has the names of their folders.
 	Folders []string
 	// Index is at least that of the state.
 	Index ident.Index
-	// FirstOffset is the base offset of the first segment, cold or local.
+	// FirstOffset is the base offset of the first segment, remote or local.
 	FirstOffset int64
 }
 
 // cleanOptions are the input of a cleaning pass.
 type cleanOptions struct {
-	// keep is how far back a restore reaches. count complete snapshots stay at any age.
+	// keep is how far back a restore reaches. count complete backups stay at any age.
 	keep   time.Duration
 	count  int
 	led    Led
-	groups Groups
+	groups RaftGroups
 }
 
 // cleaned is the result of a cleaning pass.
 type cleaned struct {
-	// snapshots, objects and segments are the numbers of removed ones. bytes is the size of the latter two.
-	snapshots, objects, segments int
-	bytes                        int64
-	// newest is the highest index of a complete snapshot, 0 if there is none. It is known only if listed is true.
+	// backups, objects and segments are the numbers of removed ones. bytes is the size of the latter two.
+	backups, objects, segments int
+	bytes                      int64
+	// newest is the highest index of a complete backup, 0 if there is none. It is known only if listed is true.
 	newest ident.Index
 	listed bool
 }
@@ -53,27 +53,27 @@ type pass struct {
 	cleanOptions
 	cl *Claim
 	listing
-	state     ColdState
+	state     RemoteState
 	confirmed time.Time
 	out       cleaned
 
-	// due has the waste lists whose time has come. waiting has the names on the others.
-	due     []wasteList
+	// due has the garbage lists whose time has come. waiting has the names on the others.
+	due     []garbageList
 	waiting names
-	// current has the names that the state, the drafts and the newest snapshots need. needed also has those of the
-	// other snapshots that were read. If one that stays cannot be read, needed is not complete: unsure.
+	// current has the names that the state, the drafts and the newest backups need. needed also has those of the
+	// other backups that were read. If one that stays cannot be read, needed is not complete: unsure.
 	current, needed names
 	unsure          bool
-	// unread has the snapshots that stay and were not read. drop has the manifests that go.
+	// unread has the backups that stay and were not read. drop has the manifests that go.
 	unread, drop []Ref
 }
 
-// clean removes old snapshots, writes a waste list, and works off the old ones. It may run during an upload, and may be
+// clean removes old backups, writes a garbage list, and works off the old ones. It may run during an upload, and may be
 // interrupted anywhere.
 func (cl *Claim) clean(ctx context.Context, opt cleanOptions) (cleaned, error) {
 	p := &pass{cleanOptions: opt, cl: cl, waiting: names{}, current: names{}, needed: names{}}
 	for _, step := range []func(context.Context) error{
-		p.list, p.confirm, p.readLists, p.readDrafts, p.thin, p.readKept, p.writeList, p.removeSnapshots, p.workOff,
+		p.list, p.confirm, p.readLists, p.readDrafts, p.thin, p.readKept, p.writeList, p.removeBackups, p.workOff,
 		p.removeClaims,
 	} {
 		if err := step(ctx); err != nil {
@@ -89,7 +89,7 @@ type listing struct {
 	refs          []Ref // newest first
 	there         map[Sum]int64
 	drafts, lists []bucket.Object
-	// folders has the objects of each cold segment, by the name of its folder.
+	// folders has the objects of each remote segment, by the name of its folder.
 	folders map[string][]bucket.Object
 }
 
@@ -116,7 +116,7 @@ func (p *pass) add(o bucket.Object) error {
 		}
 	case manifestsDir:
 		if r, ok := parseRef(o); ok {
-			r.Group = p.cl.group
+			r.RaftGroup = p.cl.group
 			p.refs = append(p.refs, r)
 		}
 	case objectsDir:
@@ -129,7 +129,7 @@ func (p *pass) add(o bucket.Object) error {
 		}
 	case draftsDir:
 		p.drafts = append(p.drafts, o)
-	case wasteDir:
+	case garbageDir:
 		p.lists = append(p.lists, o)
 	}
 	return nil
@@ -142,7 +142,7 @@ func (p *pass) age(date time.Time) time.Duration { return p.terms.now.Sub(date) 
 // folder in it.
 func (p *pass) confirm(ctx context.Context) (err error) {
 	p.confirmed = time.Now()
-	if p.state, err = p.groups.ColdState(ctx, p.led); err != nil {
+	if p.state, err = p.groups.RemoteState(ctx, p.led); err != nil {
 		return fmt.Errorf("%w: %w", errLocal, err)
 	}
 	p.current.addFolders(p.state.Folders)
@@ -165,13 +165,13 @@ func (p *pass) readDrafts(ctx context.Context) error {
 	return nil
 }
 
-// removeSnapshots removes the manifests that go, and old drafts.
-func (p *pass) removeSnapshots(ctx context.Context) error {
+// removeBackups removes the manifests that go, and old drafts.
+func (p *pass) removeBackups(ctx context.Context) error {
 	for _, r := range p.drop {
 		if err := p.remove(ctx, r.Object); err != nil {
 			return err
 		}
-		p.out.snapshots++
+		p.out.backups++
 	}
 	for _, o := range p.drafts {
 		if p.age(o.Modified) <= spareTime {

@@ -16,26 +16,26 @@ import (
 
 const day = 24 * time.Hour
 
-// dueAfter is the time after which a waste list is worked off, if keep is an hour.
+// dueAfter is the time after which a garbage list is worked off, if keep is an hour.
 const dueAfter = time.Hour + day + time.Hour + time.Second
 
-// times returns the times of the snapshots of testGroup, the oldest first.
+// times returns the times of the backups of testGroup, the oldest first.
 func (s *site) times() (times []time.Time) {
-	for _, r := range slices.Backward(testkit.Must(s.c.Snapshots(s.t.Context(), testGroup))) {
+	for _, r := range slices.Backward(testkit.Must(s.c.Backups(s.t.Context(), testGroup))) {
 		times = append(times, testkit.Must(s.c.Manifest(s.t.Context(), r)).CreatedAt)
 	}
 	return times
 }
 
-// wantComplete checks that there are so many snapshots, and that none lacks an object.
-func (s *site) wantComplete(snapshots int) {
+// wantComplete checks that there are so many backups, and that none lacks an object.
+func (s *site) wantComplete(backups int) {
 	s.t.Helper()
-	refs := testkit.Must(s.c.Snapshots(s.t.Context(), testGroup))
+	refs := testkit.Must(s.c.Backups(s.t.Context(), testGroup))
 	for _, r := range refs {
 		testkit.NoErr(s.t, s.c.Check(s.t.Context(), testkit.Must(s.c.Manifest(s.t.Context(), r))))
 	}
-	if len(refs) != snapshots {
-		s.t.Fatalf("%d snapshots, want %d", len(refs), snapshots)
+	if len(refs) != backups {
+		s.t.Fatalf("%d snapshots, want %d", len(refs), backups)
 	}
 }
 
@@ -46,7 +46,7 @@ func (s *site) wantCount(dir string, want int) {
 	}
 }
 
-// Rules P2 and W3: a snapshot stays if it has the state of a moment that was offered a day ago. Few others stay.
+// Rules P2 and W3: a backup stays if it has the state of a restore point that was offered a day ago. Few others stay.
 func TestThinning(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
 		const keep, step = 30 * time.Hour, 5 * time.Minute
@@ -64,7 +64,7 @@ func TestThinning(t *testing.T) {
 		s.clean(keep, 3)
 		stay, needed := s.times(), 0
 		for at := begin; at.Before(time.Now()); at = at.Add(step) {
-			if !Offered(at, time.Now().Add(-day), keep) {
+			if !IsRetained(at, time.Now().Add(-day), keep) {
 				continue
 			}
 			state := at
@@ -76,7 +76,7 @@ func TestThinning(t *testing.T) {
 			}
 			needed++
 		}
-		// 25 hours of moments, 23 of quarters, 6 full hours; the ends of each range count a little longer.
+		// 25 hours of restore points, 23 of quarters, 6 full hours; the ends of each range count a little longer.
 		if needed != 300+92+6 || len(stay) > needed-300/7+8 {
 			t.Errorf("%d snapshots stay for %d moments", len(stay), needed)
 		}
@@ -84,8 +84,8 @@ func TestThinning(t *testing.T) {
 	})
 }
 
-// Rule P6: the age of a snapshot is that of the next one.
-func TestOnlySnapshotOfAQuietTimeStays(t *testing.T) {
+// Rule P6: the age of a backup is that of the next one.
+func TestOnlyBackupOfAQuietTimeStays(t *testing.T) {
 	inSite(t, func(_ *testing.T, s *site) {
 		s.put()
 		time.Sleep(10 * day)
@@ -100,7 +100,7 @@ func TestOnlySnapshotOfAQuietTimeStays(t *testing.T) {
 	})
 }
 
-// The newest snapshots stay at any age. Waste goes after keep, a day and the grace time (rule W3).
+// The newest backups stay at any age. Garbage goes after keep, a day and the grace time (rule W3).
 func TestRetention(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
 		for range 5 {
@@ -110,10 +110,10 @@ func TestRetention(t *testing.T) {
 		}
 		s.clean(time.Hour, 2)
 		time.Sleep(dueAfter - time.Second)
-		if got := s.clean(time.Hour, 2); got.snapshots != 3 || got.objects != 0 {
+		if got := s.clean(time.Hour, 2); got.backups != 3 || got.objects != 0 {
 			t.Fatalf("%+v", got)
 		}
-		s.wantCount(wasteDir, 1)
+		s.wantCount(garbageDir, 1)
 		time.Sleep(time.Second)
 		if got := s.clean(time.Hour, 2); got.objects != 3 || got.bytes < 300 {
 			t.Fatalf("%+v", got)
@@ -136,7 +136,7 @@ func TestClockJumpsAhead(t *testing.T) {
 			s.pass(time.Second)
 		}
 		s.pass(3 * time.Hour)
-		s.wantCount(wasteDir, 1)
+		s.wantCount(garbageDir, 1)
 		s.wantComplete(5)
 	})
 }
@@ -155,18 +155,18 @@ func TestStoreHasItsOwnTime(t *testing.T) {
 	})
 }
 
-// Rule W2: only the state of a confirmed leader decides about cold segments.
-func TestColdSegmentsOfTheState(t *testing.T) {
+// Rule W2: only the state of a confirmed leader decides about remote segments.
+func TestRemoteSegmentsOfTheState(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
 		s.put()
 		s.putFolder("0-6.1")
 		s.putFolder("9-6.2")
-		s.apply(testGroup, func(st *fakeState) { st.cold = []string{"0-6.1"} }) // no snapshot names it
+		s.apply(testGroup, func(st *fakeState) { st.remote = []string{"0-6.1"} }) // no backup names it
 		time.Sleep(3 * time.Hour)
 		s.deposed.Store(true)
 		_, err := s.cl.clean(t.Context(), cleanOptions{count: 1, led: s.state(testGroup).Led, groups: s.fakeNode})
 		testkit.WantErr(t, err, ErrNotLed)
-		s.wantCount(wasteDir, 0)
+		s.wantCount(garbageDir, 0)
 		s.deposed.Store(false)
 		s.clean(time.Hour, 1)
 		time.Sleep(dueAfter)
@@ -179,29 +179,29 @@ func TestColdSegmentsOfTheState(t *testing.T) {
 }
 
 // Rule W9: a folder that is being uploaded gets on no list. It may be named later, and dropped later.
-func TestYoungFolderIsNoWaste(t *testing.T) {
+func TestYoungFolderIsNoGarbage(t *testing.T) {
 	inSite(t, func(_ *testing.T, s *site) {
 		s.put()
 		s.putFolder("0-6.1")
 		time.Sleep(59 * time.Minute)
 		s.clean(time.Hour, 1)
-		s.apply(testGroup, func(st *fakeState) { st.cold = []string{"0-6.1"} })
+		s.apply(testGroup, func(st *fakeState) { st.remote = []string{"0-6.1"} })
 		s.put()
 		time.Sleep(dueAfter)
-		s.apply(testGroup, func(st *fakeState) { st.cold = nil })
+		s.apply(testGroup, func(st *fakeState) { st.remote = nil })
 		s.put()
 		s.clean(time.Hour, 1)
 		s.wantCount(segmentsDir, 2)
 	})
 }
 
-// Rule W9: the last snapshots of a quiet group keep the folders that they name, and no others.
-func TestOldSnapshotKeepsItsFolders(t *testing.T) {
+// Rule W9: the last backups of a quiet group keep the folders that they name, and no others.
+func TestOldBackupKeepsItsFolders(t *testing.T) {
 	inSite(t, func(_ *testing.T, s *site) {
 		s.putFolder("0-6.1")
 		s.putFolder("9-6.2")
-		for _, cold := range [][]string{{"0-6.1", "9-6.2"}, {"9-6.2"}, nil} {
-			s.apply(testGroup, func(st *fakeState) { st.cold = cold })
+		for _, remote := range [][]string{{"0-6.1", "9-6.2"}, {"9-6.2"}, nil} {
+			s.apply(testGroup, func(st *fakeState) { st.remote = remote })
 			s.put()
 		}
 		for range 3 {
@@ -213,8 +213,8 @@ func TestOldSnapshotKeepsItsFolders(t *testing.T) {
 	})
 }
 
-// Rule W8: an object gets on a list while it is uploaded. When the list is due, only an older snapshot needs it. The
-// pass finds that snapshot without reading all of them, whether they are its own leader's or not.
+// Rule W8: an object gets on a list while it is uploaded. When the list is due, only an older backup needs it. The
+// pass finds that backup without reading all of them, whether they are its own leader's or not.
 func TestListedObjectIsNeededAgain(t *testing.T) {
 	for _, newLeader := range []bool{false, true} {
 		inSite(t, func(t *testing.T, s *site) {
@@ -228,7 +228,7 @@ func TestListedObjectIsNeededAgain(t *testing.T) {
 			})
 			s.put()
 			s.b.Fault(nil)
-			s.wantCount(wasteDir, 1)
+			s.wantCount(garbageDir, 1)
 			time.Sleep(dueAfter)
 			for range 50 {
 				s.expire(testGroup)
@@ -272,8 +272,8 @@ func TestPassStaysInItsFolder(t *testing.T) {
 		for _, name := range others {
 			testkit.NoErr(t, s.b.Put(t.Context(), name, []byte("x")))
 		}
-		list := encodeWaste(0, time.Now(), []string{"../../../" + others[0], others[1], objectsDir + Sum{}.String()})
-		testkit.NoErr(t, s.b.Put(t.Context(), s.c.groupDir(testGroup)+wasteDir+"1", list))
+		list := encodeGarbage(0, time.Now(), []string{"../../../" + others[0], others[1], objectsDir + Sum{}.String()})
+		testkit.NoErr(t, s.b.Put(t.Context(), s.c.groupDir(testGroup)+garbageDir+"1", list))
 		s.b.Fault(func(_ buckettest.Op, name string) error {
 			if !strings.HasPrefix(name, s.c.groupDir(testGroup)) || strings.Contains(name, "..") {
 				t.Errorf("request for %s", name)
@@ -283,7 +283,7 @@ func TestPassStaysInItsFolder(t *testing.T) {
 		s.put()
 		time.Sleep(dueAfter)
 		s.clean(time.Hour, 1)
-		s.wantCount(wasteDir, 0)
+		s.wantCount(garbageDir, 0)
 	})
 }
 
@@ -296,7 +296,7 @@ func TestUnreadableManifestKeepsAll(t *testing.T) {
 		s.clean(time.Hour, 1)
 		s.b.Flip(up.Ref.Object, 100)
 		time.Sleep(dueAfter)
-		if got := s.clean(time.Hour, 1); got.objects+got.snapshots != 0 || got.newest >= up.Ref.Index {
+		if got := s.clean(time.Hour, 1); got.objects+got.backups != 0 || got.newest >= up.Ref.Index {
 			t.Fatalf("%+v", got)
 		}
 		s.elect()
@@ -306,12 +306,12 @@ func TestUnreadableManifestKeepsAll(t *testing.T) {
 			s.clean(time.Hour, 1)
 		}
 		s.wantComplete(1)
-		s.wantCount(wasteDir, 0)
+		s.wantCount(garbageDir, 0)
 	})
 }
 
-// Incomplete snapshots are not in the number of snapshots that stay.
-func TestIncompleteSnapshotsDoNotCount(t *testing.T) {
+// Incomplete backups are not in the number of backups that stay.
+func TestIncompleteBackupsDoNotCount(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
 		s.put()
 		s.expire(testGroup)
@@ -325,26 +325,26 @@ func TestIncompleteSnapshotsDoNotCount(t *testing.T) {
 			}
 		}
 		time.Sleep(dueAfter)
-		if got := s.clean(time.Hour, 1); got.snapshots != 1 || got.newest != complete {
+		if got := s.clean(time.Hour, 1); got.backups != 1 || got.newest != complete {
 			t.Fatalf("%+v", got)
 		}
 	})
 }
 
-// A damaged waste list is replaced. One of a newer release ends the pass.
-func TestBadWasteLists(t *testing.T) {
+// A damaged garbage list is replaced. One of a newer release ends the pass.
+func TestBadGarbageLists(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
 		s.put()
 		s.expire(testGroup)
 		s.put()
 		s.clean(time.Hour, 1)
-		s.b.Flip(s.names(wasteDir)[0], 40)
+		s.b.Flip(s.names(garbageDir)[0], 40)
 		for range 2 {
 			time.Sleep(dueAfter)
 			s.clean(time.Hour, 1)
 		}
 		s.wantCount("", 3)
-		testkit.NoErr(t, s.b.Put(t.Context(), s.c.groupDir(testGroup)+wasteDir+"1", []byte(wasteMagic+"\x02")))
+		testkit.NoErr(t, s.b.Put(t.Context(), s.c.groupDir(testGroup)+garbageDir+"1", []byte(garbageMagic+"\x02")))
 		_, err := s.cl.clean(t.Context(), cleanOptions{count: 1, led: s.state(testGroup).Led, groups: s.fakeNode})
 		testkit.WantErr(t, err, codec.ErrNewer)
 	})
@@ -370,7 +370,7 @@ func TestBesideOlderLeaders(t *testing.T) {
 			return nil
 		})
 		opt := cleanOptions{count: 1, led: s.state(testGroup).Led, groups: s.fakeNode}
-		if got, err := s.cl.clean(t.Context(), opt); !errors.Is(err, ErrNotLed) || got.snapshots != 10 {
+		if got, err := s.cl.clean(t.Context(), opt); !errors.Is(err, ErrNotLed) || got.backups != 10 {
 			t.Fatalf("%+v, %v", got, err)
 		}
 		s.deposed.Store(false)
@@ -382,7 +382,7 @@ func TestBesideOlderLeaders(t *testing.T) {
 	})
 }
 
-// Forget leaves one snapshot without any old byte, the folders of the state, and one that is being uploaded.
+// Forget leaves one backup without any old byte, the folders of the state, and one that is being uploaded.
 func TestForget(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
 		m := s.manage(ManagerOptions{})
@@ -392,7 +392,7 @@ func TestForget(t *testing.T) {
 		for _, folder := range []string{"0-5.1", "10-5.2", "20-5.3"} {
 			s.putFolder(folder)
 		}
-		s.apply(testGroup, func(st *fakeState) { st.files, st.cold, st.first = st.files[1:], []string{"10-5.2"}, 10 })
+		s.apply(testGroup, func(st *fakeState) { st.files, st.remote, st.first = st.files[1:], []string{"10-5.2"}, 10 })
 		_, freed, err := m.Forget(t.Context(), s.state(testGroup).Led)
 		if err != nil || freed < int64(len(secret)) {
 			t.Fatalf("freed %d bytes, %v", freed, err)
@@ -409,8 +409,8 @@ func TestForget(t *testing.T) {
 	})
 }
 
-func FuzzWaste(f *testing.F) {
-	example := encodeWaste(7, time.UnixMilli(9), []string{"segments/0-1.1"})
+func FuzzGarbage(f *testing.F) {
+	example := encodeGarbage(7, time.UnixMilli(9), []string{"segments/0-1.1"})
 	const want = "6368726f6e7773740100000000000000070000000000000009000000010e7365676d656e74732f302d312e319e65062d"
 	if got := fmt.Sprintf("%x", example); got != want {
 		f.Errorf("the format has changed: %s", got)
@@ -418,11 +418,11 @@ func FuzzWaste(f *testing.F) {
 	f.Add(example)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()
-		l, err := decodeWaste(b)
+		l, err := decodeGarbage(b)
 		if err != nil {
 			return
 		}
-		again, err := decodeWaste(encodeWaste(l.index, time.Time{}, l.names))
+		again, err := decodeGarbage(encodeGarbage(l.index, time.Time{}, l.names))
 		if len(l.names) > 0 && (err != nil || again.index != l.index || !slices.Equal(again.names, l.names)) {
 			t.Fatalf("%+v became %+v, %v", l, again, err)
 		}

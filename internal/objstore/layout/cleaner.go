@@ -20,8 +20,8 @@ const (
 	dueEvery = 10 * time.Second
 	// leastKeep is how far back the metadata and the consumer groups reach at least (rule P10).
 	leastKeep = 7 * 24 * time.Hour
-	// momentsEvery is the interval at which the leader of the metadata removes the notes of old moments.
-	momentsEvery = time.Hour
+	// restorePointsEvery is the interval at which the leader of the metadata removes the notes of old restore points.
+	restorePointsEvery = time.Hour
 )
 
 // cleanGroups runs the cleaning passes that are due, until ctx ends.
@@ -52,14 +52,14 @@ func (m *Manager) takeUncleaned() (first *managed) {
 	return first
 }
 
-// cleanGroup runs a pass. It has the group uploaded again if the store has lost a part of its newest snapshot.
+// cleanGroup runs a pass. It has the group uploaded again if the store has lost a part of its newest backup.
 func (m *Manager) cleanGroup(ctx context.Context, g *managed) {
 	limited, cancel := context.WithTimeout(ctx, cleanLimit)
 	defer cancel()
 	m.mu.Lock()
 	cl, uploaded := g.claim, g.newest.Index
 	m.mu.Unlock()
-	opt := cleanOptions{keep: m.opt.Keep, count: m.opt.Count, led: g.led, groups: m.opt.Groups}
+	opt := cleanOptions{keep: m.opt.Keep, count: m.opt.Count, led: g.led, groups: m.opt.RaftGroups}
 	if g.led.Kind == ident.KindMetadata || g.led.Kind == ident.KindOffsets {
 		opt.keep = max(opt.keep, leastKeep)
 	}
@@ -72,9 +72,9 @@ func (m *Manager) cleanGroup(ctx context.Context, g *managed) {
 		err = m.describe(limited, g)
 	}
 	m.stats.cleaned(got)
-	if got.snapshots+got.objects+got.segments > 0 {
+	if got.backups+got.objects+got.segments > 0 {
 		m.opt.Logger.Info("removed old snapshots from the object store", "group", g.led.Name,
-			"snapshots", got.snapshots, "objects", got.objects, "segments", got.segments, "bytes", got.bytes)
+			"snapshots", got.backups, "objects", got.objects, "segments", got.segments, "bytes", got.bytes)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -97,19 +97,19 @@ func (m *Manager) cleanGroup(ctx context.Context, g *managed) {
 	}
 }
 
-// removeOldMoments removes the notes of old moments while this node leads the metadata, until ctx ends.
-func (m *Manager) removeOldMoments(ctx context.Context) {
-	next := time.Now().Add(momentsEvery / 4) // a node that restarts often must get to it, too
+// removeOldRestorePoints removes the notes of old restore points while this node leads the metadata, until ctx ends.
+func (m *Manager) removeOldRestorePoints(ctx context.Context) {
+	next := time.Now().Add(restorePointsEvery / 4) // a node that restarts often must get to it, too
 	for range task.Every(ctx, time.Minute) {
 		if time.Now().Before(next) || m.marks.state().Refused() {
 			continue
 		}
-		if !slices.ContainsFunc(m.opt.Groups.Led(), func(l Led) bool { return l.Kind == ident.KindMetadata }) {
+		if !slices.ContainsFunc(m.opt.RaftGroups.Led(), func(l Led) bool { return l.Kind == ident.KindMetadata }) {
 			continue
 		}
-		next = time.Now().Add(momentsEvery)
-		limited, cancel := context.WithTimeout(ctx, momentsEvery)
-		err := m.opt.Cluster.RemoveOldMoments(limited, m.opt.Keep)
+		next = time.Now().Add(restorePointsEvery)
+		limited, cancel := context.WithTimeout(ctx, restorePointsEvery)
+		err := m.opt.Cluster.RemoveOldRestorePoints(limited, m.opt.Keep)
 		cancel()
 		if err != nil && ctx.Err() == nil {
 			m.stats.failures.Add(1)

@@ -23,11 +23,11 @@ import (
 
 // IsLoss reports whether an error means that objects are missing or damaged, and not that the store does not answer.
 func IsLoss(err error) bool {
-	return isDamage(err) || errors.Is(err, ErrNoSnapshot) || errors.Is(err, bucket.ErrNotFound) ||
+	return isDamage(err) || errors.Is(err, ErrNoBackup) || errors.Is(err, bucket.ErrNotFound) ||
 		errors.Is(err, segment.ErrCorrupt)
 }
 
-// State returns the blob in the checkpoint of a snapshot: the state of the group's state machine.
+// State returns the blob in the checkpoint of a backup: the state of the group's state machine.
 func (c *Cluster) State(ctx context.Context, m *Manifest) ([]byte, error) {
 	r, err := c.Open(ctx, m, m.Files[0].Name)
 	if err != nil {
@@ -45,10 +45,10 @@ func (c *Cluster) State(ctx context.Context, m *Manifest) ([]byte, error) {
 	return blob, err
 }
 
-// SnapshotOf returns a snapshot of a group at an index. Those of different leaders have the same state. The error is
-// ErrNoSnapshot if none can be read.
-func (c *Cluster) SnapshotOf(ctx context.Context, g ident.GroupID, index ident.Index) (*Manifest, error) {
-	refs, err := c.Snapshots(ctx, g)
+// BackupOf returns a backup of a group at an index. Those of different leaders have the same state. The error is
+// ErrNoBackup if none can be read.
+func (c *Cluster) BackupOf(ctx context.Context, g ident.RaftGroupID, index ident.Index) (*Manifest, error) {
+	refs, err := c.Backups(ctx, g)
 	if err != nil {
 		return nil, err
 	}
@@ -60,13 +60,14 @@ func (c *Cluster) SnapshotOf(ctx context.Context, g ident.GroupID, index ident.I
 			return m, err
 		}
 	}
-	return nil, fmt.Errorf("object store %s: cluster %s, group %d: %w at index %d", c.b, c.id, g, ErrNoSnapshot, index)
+	return nil, fmt.Errorf("object store %s: cluster %s, group %d: %w at index %d", c.b, c.id, g, ErrNoBackup, index)
 }
 
-// CopySegment has the store copy a cold segment of the group source in the cluster from to the group g. The index comes
-// last (rule K5). Each part that is under way has a token in slots.
+// CopySegment has the store copy a remote segment of the group source in the cluster from to the group g. The index
+// comes last (rule K5). Each part that is under way has a token in slots.
 func (c *Cluster) CopySegment(
-	ctx context.Context, g ident.GroupID, i segment.Info, from *Cluster, source ident.GroupID, slots chan struct{},
+	ctx context.Context, g ident.RaftGroupID, i segment.Info, from *Cluster, source ident.RaftGroupID,
+	slots chan struct{},
 ) error {
 	parts, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -90,8 +91,8 @@ func (c *Cluster) CopySegment(
 	return c.b.Copy(ctx, from.indexName(source, i), c.indexName(g, i))
 }
 
-// CopyFile makes a cold segment of the group g from the file that it has in a snapshot of the cluster from.
-func (c *Cluster) CopyFile(ctx context.Context, g ident.GroupID, i segment.Info, from *Cluster, m *Manifest) error {
+// CopyFile makes a remote segment of the group g from the file that it has in a backup of the cluster from.
+func (c *Cluster) CopyFile(ctx context.Context, g ident.RaftGroupID, i segment.Info, from *Cluster, m *Manifest) error {
 	r, err := from.Open(ctx, m, i.Name())
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrIncomplete, err)
@@ -99,7 +100,7 @@ func (c *Cluster) CopyFile(ctx context.Context, g ident.GroupID, i segment.Info,
 	return c.PutSegment(ctx, g, i, r)
 }
 
-// Newest returns the date of the topic's newest snapshot.
+// Newest returns the date of the topic's newest backup.
 func (t *StoredTopic) Newest() (newest time.Time) {
 	for _, p := range t.Parts {
 		if p.CreatedAt.After(newest) {
@@ -109,7 +110,7 @@ func (t *StoredTopic) Newest() (newest time.Time) {
 	return newest
 }
 
-// Records returns the number of offsets in the topic's newest snapshots.
+// Records returns the number of offsets in the topic's newest backups.
 func (t *StoredTopic) Records() (n int64) {
 	for _, p := range t.Parts {
 		n += max(0, p.NextOffset-max(0, p.LogStartOffset))
@@ -120,7 +121,9 @@ func (t *StoredTopic) Records() (n int64) {
 // generations splits a topic whose id was used more than once, oldest first. A mirror gives each copy the id of its
 // source, also one that replaces an earlier copy. The groups of a topic have rising ids.
 func (t StoredTopic) generations() (all []StoredTopic) {
-	parts := slices.SortedFunc(slices.Values(t.Parts), func(a, b Info) int { return cmp.Compare(a.Group, b.Group) })
+	parts := slices.SortedFunc(slices.Values(t.Parts), func(a, b Info) int {
+		return cmp.Compare(a.RaftGroup, b.RaftGroup)
+	})
 	t.Parts = nil
 	for _, p := range parts {
 		if n := len(t.Parts); n > 0 && p.Partition <= t.Parts[n-1].Partition {

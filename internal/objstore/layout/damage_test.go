@@ -14,7 +14,7 @@ import (
 )
 
 // TestDamage changes, cuts and removes stored objects. Verify names the object and the bytes. A download uses
-// the snapshot before and reports the damaged one.
+// the backup before and reports the damaged one.
 func TestDamage(t *testing.T) {
 	for _, d := range []struct {
 		name   string
@@ -92,11 +92,11 @@ func TestDamagedManifest(t *testing.T) {
 	}
 }
 
-// TestNothingThere: no snapshot and no answer are two different errors.
+// TestNothingThere: no backup and no answer are two different errors.
 func TestNothingThere(t *testing.T) {
 	r := newRig(t)
 	_, err := r.c.Newest(t.Context(), testGroup, nil)
-	testkit.WantErr(t, err, ErrNoSnapshot)
+	testkit.WantErr(t, err, ErrNoBackup)
 	src, err := r.c.Source(t.Context(), testGroup)
 	if src != nil || err != nil {
 		t.Fatalf("source %v, %v", src, err)
@@ -114,7 +114,7 @@ func TestNothingThere(t *testing.T) {
 	testkit.WantErr(t, err, down)
 }
 
-// TestList lists clusters, groups and snapshots, and leaves out foreign objects.
+// TestList lists clusters, groups and backups, and leaves out foreign objects.
 func TestList(t *testing.T) {
 	r := newRig(t)
 	r.append("0.log", testkit.Noise(1, 10))
@@ -130,10 +130,10 @@ func TestList(t *testing.T) {
 	if got := fmt.Sprint(testkit.Must(a.Clusters(t.Context()))); got != "["+testCluster+"]" {
 		t.Fatal(got)
 	}
-	if got := fmt.Sprint(testkit.Must(r.c.Groups(t.Context()))); got != "[7]" {
+	if got := fmt.Sprint(testkit.Must(r.c.RaftGroups(t.Context()))); got != "[7]" {
 		t.Fatal(got)
 	}
-	refs := testkit.Must(r.c.Snapshots(t.Context(), testGroup))
+	refs := testkit.Must(r.c.Backups(t.Context(), testGroup))
 	if len(refs) != 2 || refs[0].Index != 30 || refs[1].Index != 20 || refs[0].LeaderTerm != 5 {
 		t.Fatalf("%+v", refs)
 	}
@@ -142,7 +142,7 @@ func TestList(t *testing.T) {
 	}
 }
 
-// TestSource: a source finds chunks by place and hash. Where the newest snapshot is damaged it uses the one before.
+// TestSource: a source finds chunks by place and hash. Where the newest backup is damaged it uses the one before.
 func TestSource(t *testing.T) {
 	r := newRig(t)
 	r.append("0.log", testkit.Noise(1, 2*mib+1000))

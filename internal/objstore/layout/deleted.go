@@ -33,25 +33,27 @@ const (
 // Known describes the groups in the metadata of a cluster.
 type Known struct {
 	// Next is the lowest id that the metadata has not given yet.
-	Next ident.GroupID
+	Next ident.RaftGroupID
 	// Needed reports whether a group exists, or is the source of an unfinished copy.
-	Needed func(ident.GroupID) bool
+	Needed func(ident.RaftGroupID) bool
 }
 
-// DeletedGroups returns the groups that have a folder, and are not needed any more.
-func (c *Cluster) DeletedGroups(ctx context.Context, k Known) ([]ident.GroupID, error) {
-	groups, err := c.Groups(ctx)
-	return slices.DeleteFunc(groups, func(g ident.GroupID) bool { return g >= k.Next || k.Needed(g) }), err
+// DeletedRaftGroups returns the groups that have a folder, and are not needed any more.
+func (c *Cluster) DeletedRaftGroups(ctx context.Context, k Known) ([]ident.RaftGroupID, error) {
+	groups, err := c.RaftGroups(ctx)
+	return slices.DeleteFunc(groups, func(g ident.RaftGroupID) bool { return g >= k.Next || k.Needed(g) }), err
 }
 
 func (c *Cluster) deletedName(name string) string { return c.id + "/" + deletedDir + name }
 
-func groupText(g ident.GroupID) string { return strconv.FormatUint(uint64(g), 10) }
+func groupText(g ident.RaftGroupID) string { return strconv.FormatUint(uint64(g), 10) }
 
 // RemoveDeleted notes the groups that were deleted since the last call, and removes those that have waited long enough.
 // keep is object_store.keep. It returns the removed groups, also with an error.
-func (c *Cluster) RemoveDeleted(ctx context.Context, k Known, keep time.Duration) (removed []ident.GroupID, _ error) {
-	deleted, err := c.DeletedGroups(ctx, k)
+func (c *Cluster) RemoveDeleted(
+	ctx context.Context, k Known, keep time.Duration,
+) (removed []ident.RaftGroupID, _ error) {
+	deleted, err := c.DeletedRaftGroups(ctx, k)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +72,7 @@ func (c *Cluster) RemoveDeleted(ctx context.Context, k Known, keep time.Duration
 		case !noted:
 			err = c.b.Put(ctx, c.deletedName(groupText(g)), nil)
 		case dates[latestSearch].Sub(since) > wait: // rule W1
-			if _, err = c.RemoveGroup(ctx, g); err == nil {
+			if _, err = c.RemoveRaftGroup(ctx, g); err == nil {
 				removed = append(removed, g)
 			}
 		}
@@ -95,7 +97,7 @@ func (c *Cluster) deletedDates(ctx context.Context) (map[string]time.Time, error
 }
 
 // noteFirstSearch lets the groups stay that were deleted when the store kept them for ever (rule W5).
-func (c *Cluster) noteFirstSearch(ctx context.Context, deleted []ident.GroupID) error {
+func (c *Cluster) noteFirstSearch(ctx context.Context, deleted []ident.RaftGroupID) error {
 	for _, g := range deleted {
 		if err := c.b.Put(ctx, c.deletedName(groupText(g)+staysSuffix), nil); err != nil {
 			return err
@@ -104,14 +106,14 @@ func (c *Cluster) noteFirstSearch(ctx context.Context, deleted []ident.GroupID) 
 	return c.b.Put(ctx, c.deletedName(firstSearch), nil)
 }
 
-// RemoveGroup removes the folder of a deleted group, and the description of its topic. It returns the number of removed
-// bytes. The manifests go first, so that an interrupted call leaves no snapshot that lacks objects.
-func (c *Cluster) RemoveGroup(ctx context.Context, g ident.GroupID) (freed int64, _ error) {
+// RemoveRaftGroup removes the folder of a deleted group, and the description of its topic. It returns the number of
+// removed bytes. The manifests go first, so that an interrupted call leaves no backup that lacks objects.
+func (c *Cluster) RemoveRaftGroup(ctx context.Context, g ident.RaftGroupID) (freed int64, _ error) {
 	m, err := c.Newest(ctx, g, nil)
 	if err == nil && m.TopicID != "" {
 		err = c.b.Delete(ctx, c.topicObject(m.TopicID))
 	}
-	if err != nil && !errors.Is(err, ErrNoSnapshot) {
+	if err != nil && !errors.Is(err, ErrNoBackup) {
 		return 0, err
 	}
 	for _, dir := range []string{c.groupDir(g) + manifestsDir, c.groupDir(g)} {

@@ -19,11 +19,11 @@ type deletions struct {
 	t    *testing.T
 	mem  *buckettest.Mem
 	c    *Cluster
-	live []ident.GroupID
+	live []ident.RaftGroupID
 	keep time.Duration
 }
 
-func newDeletions(t *testing.T, groups ...ident.GroupID) *deletions {
+func newDeletions(t *testing.T, groups ...ident.RaftGroupID) *deletions {
 	d := &deletions{t: t, mem: buckettest.NewMem(), live: groups, keep: oneDay}
 	d.c = &Cluster{b: d.mem, id: "c"}
 	for _, g := range groups {
@@ -39,12 +39,12 @@ func newDeletions(t *testing.T, groups ...ident.GroupID) *deletions {
 }
 
 // search waits, searches with a metadata whose next id is 9, and checks which groups have a folder.
-func (d *deletions) search(after time.Duration, want ...ident.GroupID) {
+func (d *deletions) search(after time.Duration, want ...ident.RaftGroupID) {
 	d.t.Helper()
 	time.Sleep(after)
-	k := Known{Next: 9, Needed: func(g ident.GroupID) bool { return slices.Contains(d.live, g) }}
+	k := Known{Next: 9, Needed: func(g ident.RaftGroupID) bool { return slices.Contains(d.live, g) }}
 	_, err := d.c.RemoveDeleted(d.t.Context(), k, d.keep)
-	if got, _ := d.c.Groups(d.t.Context()); err != nil || !slices.Equal(got, want) {
+	if got, _ := d.c.RaftGroups(d.t.Context()); err != nil || !slices.Equal(got, want) {
 		d.t.Errorf("the store has the groups %v, want %v: %v", got, want, err)
 	}
 }
@@ -54,12 +54,12 @@ func TestDeletedGroupsGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDeletions(t, 2, 3, 4, 5, 9)
 		others := d.mem.Names("other/")
-		d.live = []ident.GroupID{3, 4, 5}
+		d.live = []ident.RaftGroupID{3, 4, 5}
 		d.search(0, 2, 3, 4, 5, 9)
-		d.live = []ident.GroupID{4, 5}
+		d.live = []ident.RaftGroupID{4, 5}
 		d.search(30*oneDay, 2, 3, 4, 5, 9)
 		d.search(7*oneDay, 2, 3, 4, 5, 9)
-		d.live = []ident.GroupID{5}
+		d.live = []ident.RaftGroupID{5}
 		d.search(time.Hour, 2, 4, 5, 9)
 		d.keep = 30 * oneDay
 		d.search(31*oneDay, 2, 4, 5, 9)
@@ -83,7 +83,7 @@ func TestInterruptedFirstSearch(t *testing.T) {
 			}
 			return nil
 		})
-		none := Known{Next: 9, Needed: func(ident.GroupID) bool { return false }}
+		none := Known{Next: 9, Needed: func(ident.RaftGroupID) bool { return false }}
 		if _, err := d.c.RemoveDeleted(t.Context(), none, oneDay); err == nil {
 			t.Error("no error")
 		}
@@ -91,7 +91,7 @@ func TestInterruptedFirstSearch(t *testing.T) {
 		for range 3 {
 			d.search(8*oneDay, 2, 3)
 		}
-		if freed, err := d.c.RemoveGroup(t.Context(), 3); freed != 3 || err != nil {
+		if freed, err := d.c.RemoveRaftGroup(t.Context(), 3); freed != 3 || err != nil {
 			t.Errorf("on request, %d bytes are removed: %v", freed, err)
 		}
 		d.search(0, 2)

@@ -16,9 +16,9 @@ type Deletion struct {
 	At time.Time `json:"at"`
 	// Ends has the offset after the last record of each partition, or UnknownEnd.
 	Ends []int64 `json:"ends"`
-	// Offsets has the last offsets of the topic's groups, for each shard that has answered. The snapshots of the shards
+	// Offsets has the last offsets of the topic's groups, for each shard that has answered. The backups of the shards
 	// have them, too, but are thinned long before the topic's folder is removed. Package group defines the values.
-	Offsets map[ident.GroupID]json.RawMessage `json:"offsets,omitempty"`
+	Offsets map[ident.RaftGroupID]json.RawMessage `json:"offsets,omitempty"`
 }
 
 // UnknownEnd is the end of a partition whose leader has not answered.
@@ -30,7 +30,7 @@ const (
 )
 
 // NoteDeletion stores the note about a topic whose first partition is the group g.
-func (m *Manager) NoteDeletion(ctx context.Context, g ident.GroupID, d Deletion) error {
+func (m *Manager) NoteDeletion(ctx context.Context, g ident.RaftGroupID, d Deletion) error {
 	if err := m.marks.usable(ctx); err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func (m *Manager) NoteDeletion(ctx context.Context, g ident.GroupID, d Deletion)
 }
 
 // ReadDeletion returns the note about a topic whose first partition is the group g, or the zero value if there is none.
-func ReadDeletion(ctx context.Context, c *Cluster, g ident.GroupID) (Deletion, error) {
+func ReadDeletion(ctx context.Context, c *Cluster, g ident.RaftGroupID) (Deletion, error) {
 	name := c.groupDir(g) + deletionName
 	for size := 64 << 10; size <= maxDeletionBytes; size *= 4 {
 		b := make([]byte, size)

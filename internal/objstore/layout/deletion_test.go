@@ -29,23 +29,23 @@ func TestDeletionFixture(t *testing.T) {
 // TestChooseAmongTopicsOfOneName: a mirror gives its copy the id of the topic that it replaces, and clients create a
 // deleted topic again.
 func TestChooseAmongTopicsOfOneName(t *testing.T) {
-	topic := func(id string, records int64, groups ...ident.GroupID) StoredTopic {
+	topic := func(id string, records int64, groups ...ident.RaftGroupID) StoredTopic {
 		stored := StoredTopic{Topic: Topic{ID: id, Name: "orders", Partitions: 2}}
 		for i, g := range groups {
-			stored.Parts = append(stored.Parts, Info{Group: g, Partition: int32(i % 2), NextOffset: records})
+			stored.Parts = append(stored.Parts, Info{RaftGroup: g, Partition: int32(i % 2), NextOffset: records})
 		}
 		return stored
 	}
 	for name, c := range map[string]struct {
 		topics []StoredTopic
-		want   ident.GroupID
+		want   ident.RaftGroupID
 	}{
 		"replaced":             {[]StoredTopic{topic("live", 1, 10, 11, 20, 21, 30, 31)}, 20},
 		"replaced and deleted": {[]StoredTopic{topic("a", 1, 10, 11, 20, 21)}, 20},
 		"an empty one":         {[]StoredTopic{topic("a", 0, 20), topic("b", 1, 10, 11), topic("live", 1, 30)}, 10},
 	} {
 		got, err := ChooseTopic(c.topics, "orders", func(id string) bool { return id == "live" })
-		if err != nil || len(got.Parts) != 2 || got.Parts[0].Group != c.want {
+		if err != nil || len(got.Parts) != 2 || got.Parts[0].RaftGroup != c.want {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}

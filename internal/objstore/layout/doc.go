@@ -1,5 +1,5 @@
-// Package layout keeps snapshots in an object store. It uploads the new bytes of a group's state, lists, verifies and
-// downloads snapshots, and removes old ones.
+// Package layout keeps backups in an object store. It uploads the new bytes of a group's state, lists, verifies and
+// downloads backups, and removes old ones.
 //
 // # Names in the object store
 //
@@ -8,17 +8,17 @@
 //	topics/<topic id>                                        the name and settings of a topic
 //	nodes/<node id>                                          the mark of a node
 //	store                                                    the id of the store (storeid.go)
-//	moments/<moment>-<node>-…                                a node's note of a moment (moments_note.go)
+//	moments/<moment>-<node>-…                                a node's note of a restore point (restorepoints_note.go)
 //	deleted/…                                                the dates of deleted groups (deleted.go)
-//	groups/<group id>/manifests/<index>-<leader term>-<hash> the contents of a snapshot
-//	groups/<group id>/objects/<SHA-256>                      bytes of snapshots, about 16 MiB at most
-//	groups/<group id>/segments/<folder>/…                    a cold segment (tier.go)
+//	groups/<group id>/manifests/<index>-<leader term>-<hash> the contents of a backup
+//	groups/<group id>/objects/<SHA-256>                      bytes of backups, about 16 MiB at most
+//	groups/<group id>/segments/<folder>/…                    a remote segment (tier.go)
 //	groups/<group id>/terms/<leader term>                    the claim of a leader
 //	groups/<group id>/drafts/<leader term>                   the progress of an interrupted upload
 //	groups/<group id>/deletion                               the end of a deleted topic (deletion.go)
 //	groups/<group id>/waste/<hash>                           a waste list
 //
-// A manifest lists the files of the snapshot as the manifest of package snapshot does, with a SHA-256 for every 1 MiB
+// A manifest lists the files of the backup as the manifest of package backup does, with a SHA-256 for every 1 MiB
 // chunk. For each file it also has the extents of objects that make it up, in order.
 //
 // # The nodes must share the store
@@ -35,25 +35,27 @@
 // its store in its data directory and refuses such a directory. It makes the top directory only at its first
 // use of any store.
 //
-// # Moments
+// # RestorePoints
 //
 // At each multiple of the interval, a node captures the groups that it leads and that have changed. It uploads them,
-// and then writes a note with the groups whose state of that moment is in the store (rounds.go). Some uploads do not
-// wait for a moment (isUrgent): those of the metadata, of a new leader, of a partition's first record, and those that
-// make up for a failure. They have their real time, like uploads on request.
+// and then writes a note with the groups whose state of that restore point is in the store (rounds.go). Some uploads do
+// not wait for a restore point (isUrgent): those of the metadata, of a new leader, of a partition's first record, and
+// those that make up for a failure. They have their real time, like uploads on request.
 //
-//   - P1. All nodes capture at the same moments, before any upload begins. Otherwise each transaction of the seconds
-//     between two captures would be restored in only one of its partitions. A capture that comes late covers no moment.
-//   - P2. All groups keep the same moments, and a restore takes only these (Offered).
-//   - P3. A restore to a moment adds no groups that the metadata of that moment does not know.
+//   - P1. All nodes capture at the same restore points, before any upload begins. Otherwise each transaction of the
+//     seconds between two captures would be restored in only one of its partitions. A capture that comes late covers no
+//     restore point.
+//   - P2. All groups keep the same restore points, and a restore takes only these (IsRetained).
+//   - P3. A restore to a restore point adds no groups that the metadata of that restore point does not know.
 //   - P4. Access and the counters for ids come from the newest metadata. Otherwise a restore would bring back a removed
 //     password, or give out ids twice.
 //   - P5. A restored offset is never beyond the end of its partition. Otherwise its consumer would skip a record.
-//   - P6. The age of a snapshot is that of the next one. Otherwise a quiet topic would lose its only snapshot.
+//   - P6. The age of a backup is that of the next one. Otherwise a quiet topic would lose its only backup.
 //   - P7. A restored partition forgets its producers, except those with an open transaction. Otherwise it would refuse
 //     the next batch of a producer that still runs.
-//   - P8. A capture ends when its upload has failed four times, when the next moment comes, or after some seconds of a
-//     nearly full disk or a failing store. Otherwise a store that hangs would keep removed segments on the disk.
+//   - P8. A capture ends when its upload has failed four times, when the next restore point comes, or after some
+//     seconds of a nearly full disk or a failing store. Otherwise a store that hangs would keep removed segments on the
+//     disk.
 //   - P9. The interval follows from the number of groups and nodes in the metadata. So all nodes choose the same, and
 //     many partitions do not cost many more requests.
 //   - P10. The metadata and the shards of consumer groups reach back at least 7 days, like the folder of a deleted
@@ -68,7 +70,7 @@
 //	once in a term:  claim → list → read the newest manifest and the draft
 //	each time:       capture → confirm → objects → manifest
 //
-// Before the manifest exists, no snapshot refers to the new objects. So an upload may be interrupted anywhere.
+// Before the manifest exists, no backup refers to the new objects. So an upload may be interrupted anywhere.
 //
 // The leader remembers the newest manifest, its base. Data files only grow, and all replicas have the same bytes. So an
 // upload refers to the base's chunks without reading them. If the last chunk of a file has grown, its beginning is
@@ -80,7 +82,7 @@
 // draft's chunks like to those of the base. So the first upload of a large partition ends in spite of P8.
 //
 // An upload does not notice lost objects. So a leader lists again for an upload on request, when an audit or a pass
-// finds the newest snapshot incomplete, and when its node's mark has disappeared. Then it sends the lost chunks again.
+// finds the newest backup incomplete, and when its node's mark has disappeared. Then it sends the lost chunks again.
 // An object in an archive class counts as lost.
 //
 // # Is the backup at risk?
@@ -93,8 +95,8 @@
 //     failures are normal. The failures of the store count across leaderships, because these may change more often.
 //     After a start, one failed upload is enough if none has succeeded and the backup is older than H1 allows.
 //   - H3. A node audits one of its groups every 15 s (audit.go). A group with a loss is late until it is repaired.
-//   - H4. A new leader does not know how far the backup of its group reaches. Until its first upload, the newest moment
-//     that lacks no group counts.
+//   - H4. A new leader does not know how far the backup of its group reaches. Until its first upload, the newest
+//     restore point that lacks no group counts.
 //   - H5. A node writes its mark at its start and every 5 minutes, and reports the dates of all marks (split.go). If
 //     another node still sees an older date of that mark 75 s later, the two use different stores. Package health
 //     compares the reports. Only dates of stores are compared, so the clocks of the nodes do not matter.
@@ -106,14 +108,14 @@
 //
 //	claim → list → confirm → new waste list → remove old manifests → work off old lists → remove lower claims
 //
-// The new list has the names that neither the state, nor a draft, nor the newest snapshots need. A list is due after
+// The new list has the names that neither the state, nor a draft, nor the newest backups need. A list is due after
 // keep, a day and the grace time. All dates are in the store, also that of the last pass, which is the date of the
 // oldest claim. So a new leader does not begin to count anew.
 //
 //   - W1. Ages are differences between dates that the store gave. Otherwise a node whose clock jumps would delete the
 //     whole past. A pass writes its claim again to learn the store's time.
-//   - W2. A cold segment is waste only if the state of a confirmed leader does not name it. No manifest lists cold
-//     segments, and a deposed leader does not know the newest ones.
+//   - W2. A remote segment is garbage only if the state of a confirmed leader does not name it. No manifest lists
+//     remote segments, and a deposed leader does not know the newest ones.
 //   - W3. Everything stays a day longer than a restore offers it, because a restore or a copy may be reading it.
 //   - W4. The leader of the metadata removes the folders of deleted groups after 7 days, or later if keep is longer. It
 //     passes over ids that its metadata has not given yet.
@@ -121,12 +123,12 @@
 //   - W6. A cluster never writes or deletes in the folder of another one. A pass deletes only names of its own listing.
 //   - W7. The name of an object is never used again: each new object ends with random bytes. S3 cannot tie a deletion
 //     to a leader, and the request may arrive an hour late.
-//   - W8. A due list removes only names that no remaining snapshot and no draft needs. An object gets on a list if its
+//   - W8. A due list removes only names that no remaining backup and no draft needs. An object gets on a list if its
 //     upload runs during a pass. A manifest that cannot be read keeps all lists waiting.
 //   - W9. A folder gets on a list only after twice the hour of rule S21. Then no later state names it. An earlier state
-//     may, so the pass reads the states of the remaining snapshots below the list's index.
+//     may, so the pass reads the states of the remaining backups below the list's index.
 //
-// A pass cannot see the snapshots that are written after its listing. They lose nothing either: such a snapshot names
+// A pass cannot see the backups that are written after its listing. They lose nothing either: such a backup names
 // only new objects, and those of a base or a draft. An upload ends within hours of its confirmation, a draft is used
 // for hours, and each base and draft stays for more than a day. TestModel tests all this.
 //
@@ -134,13 +136,13 @@
 //
 // # Beside release 0.5
 //
-// Its leaders keep only the newest snapshots, remove objects after the grace time, and use unreferenced objects again.
+// Its leaders keep only the newest backups, remove objects after the grace time, and use unreferenced objects again.
 // They stop when they see a higher claim, so a leader still claims before its first upload. An upload takes at most
 // half the grace time, so it ends before such a successor removes its base's objects. A pass deletes only within 10 s
 // of a confirmation, for which such a successor waits.
 //
-// If all this fails, because a process stops for hours within one call, a snapshot may lack an object. Readers report
-// that and use the snapshot before it, and the next pass has it repaired.
+// If all this fails, because a process stops for hours within one call, a backup may lack an object. Readers report
+// that and use the backup before it, and the next pass has it repaired.
 //
 // # Ownership and memory
 //
@@ -153,5 +155,5 @@
 // # Non-goals
 //
 // An object stays whole as long as a part of it is needed; nothing is repacked. The state machine gives the blob of a
-// checkpoint its meaning. No node waits for another one at a moment, and no transaction is paused.
+// checkpoint its meaning. No node waits for another one at a restore point, and no transaction is paused.
 package layout

@@ -15,10 +15,10 @@ import (
 	"chronik/internal/raft/checkpoint"
 )
 
-// Download writes a snapshot into dir, which must not exist: the checkpoint and the data files, ready for
+// Download writes a backup into dir, which must not exist: the checkpoint and the data files, ready for
 // checkpoint.Read and the state machine. It builds everything in dir+".staging". It checks each chunk by its
 // hash, syncs each file, and compares the checkpoint with the manifest. Then one rename makes it visible, so
-// a crash never leaves a part of a snapshot in dir.
+// a crash never leaves a part of a backup in dir.
 func (c *Cluster) Download(ctx context.Context, m *Manifest, fs vfs.FS, dir string) error {
 	if err := c.download(ctx, m, fs, dir); err != nil {
 		return fmt.Errorf("download %s at index %d into %s: %w", m.Name, m.Index, dir, err)
@@ -53,7 +53,7 @@ func (c *Cluster) download(ctx context.Context, m *Manifest, fs vfs.FS, dir stri
 		return err
 	}
 	if err := checkStaged(m, fs, staging); err != nil {
-		// Every byte had the right hash. If the operating system fails to read it back, the snapshot is not
+		// Every byte had the right hash. If the operating system fails to read it back, the backup is not
 		// damaged, even if the reader returns ErrCorrupt.
 		if errno, ok := errors.AsType[syscall.Errno](err); ok {
 			return fmt.Errorf("read back what was written: %w: %s", errno, err.Error())
@@ -109,7 +109,7 @@ func checkStaged(m *Manifest, fs vfs.FS, dir string) error {
 		return err
 	}
 	defer func() { _ = f.Close() }() // only read
-	if f.Group != m.Group || f.Point.Index != m.Index || f.Point.Term != m.Term {
+	if f.Group != m.RaftGroup || f.Point.Index != m.Index || f.Point.Term != m.Term {
 		return fmt.Errorf("%w: its checkpoint is of group %d at index %d, term %d", ErrCorrupt, f.Group, f.Point.Index,
 			f.Point.Term)
 	}
@@ -123,10 +123,10 @@ func checkStaged(m *Manifest, fs vfs.FS, dir string) error {
 	return f.Verify()
 }
 
-// DownloadNewest downloads the newest complete snapshot of a group. skipped, if set, receives newer ones that
+// DownloadNewest downloads the newest complete backup of a group. skipped, if set, receives newer ones that
 // are damaged, with the reason.
 func (c *Cluster) DownloadNewest(
-	ctx context.Context, g ident.GroupID, fs vfs.FS, dir string, skipped func(Ref, error),
+	ctx context.Context, g ident.RaftGroupID, fs vfs.FS, dir string, skipped func(Ref, error),
 ) (m *Manifest, err error) {
 	err = c.TryNewest(ctx, g, func(r Ref) (err error) {
 		if m, err = c.Manifest(ctx, r); err == nil {

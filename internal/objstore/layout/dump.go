@@ -45,7 +45,7 @@ func Dump(fs vfs.FS, name string, w io.Writer) error {
 	p("file", "%s", name)
 	p("version", "%d", manVersion)
 	p("cluster", "%s", m.Cluster)
-	p("group", "%d %s, kind %d", m.Group, m.Name, m.Kind)
+	p("group", "%d %s, kind %d", m.RaftGroup, m.Name, m.Kind)
 	p("topic", "%q, id %q, partition %d, key %q", m.Topic, m.TopicID, m.Partition, m.Key)
 	p("index", "%d", m.Index)
 	p("term", "%d", m.Term)

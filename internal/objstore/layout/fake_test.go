@@ -21,12 +21,12 @@ import (
 	"chronik/internal/raft/checkpoint"
 )
 
-// fakeState is the state of a group. Its blob has the names of the cold folders.
+// fakeState is the state of a group. Its blob has the names of the remote folders.
 type fakeState struct {
 	Led
-	files []fakeFile
-	cold  []string
-	first int64
+	files  []fakeFile
+	remote []string
+	first  int64
 }
 
 type fakeFile struct {
@@ -34,7 +34,7 @@ type fakeFile struct {
 	data []byte
 }
 
-// fakeNode implements Groups.
+// fakeNode implements RaftGroups.
 type fakeNode struct {
 	mu     sync.Mutex
 	states []fakeState
@@ -51,27 +51,27 @@ type fakeNode struct {
 }
 
 // lead adds a group, or gives it a new term.
-func (n *fakeNode) lead(g ident.GroupID, kind ident.GroupKind, term ident.Term) {
+func (n *fakeNode) lead(g ident.RaftGroupID, kind ident.RaftGroupKind, term ident.Term) {
 	n.mu.Lock()
-	if !slices.ContainsFunc(n.states, func(s fakeState) bool { return s.Group == g }) {
-		n.states = append(n.states, fakeState{Led: Led{Group: g, Kind: kind, Name: fmt.Sprintf("orders-%d", g)}})
+	if !slices.ContainsFunc(n.states, func(s fakeState) bool { return s.RaftGroup == g }) {
+		n.states = append(n.states, fakeState{Led: Led{RaftGroup: g, Kind: kind, Name: fmt.Sprintf("orders-%d", g)}})
 	}
 	n.mu.Unlock()
 	n.apply(g, func(s *fakeState) { s.Term = term })
 }
 
 // apply changes a group by one entry.
-func (n *fakeNode) apply(g ident.GroupID, change func(*fakeState)) {
+func (n *fakeNode) apply(g ident.RaftGroupID, change func(*fakeState)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	s := &n.states[slices.IndexFunc(n.states, func(s fakeState) bool { return s.Group == g })]
+	s := &n.states[slices.IndexFunc(n.states, func(s fakeState) bool { return s.RaftGroup == g })]
 	s.Applied++
-	s.files, s.cold = slices.Clone(s.files), slices.Clone(s.cold) // captures keep the old ones
+	s.files, s.remote = slices.Clone(s.files), slices.Clone(s.remote) // captures keep the old ones
 	change(s)
 }
 
 // write appends bytes to the last file of a group.
-func (n *fakeNode) write(g ident.GroupID, size int) {
+func (n *fakeNode) write(g ident.RaftGroupID, size int) {
 	n.apply(g, func(s *fakeState) {
 		if len(s.files) == 0 {
 			s.files = []fakeFile{{name: fmt.Sprintf("%d.log", s.Applied)}}
@@ -82,15 +82,15 @@ func (n *fakeNode) write(g ident.GroupID, size int) {
 }
 
 // expire removes all records of a group, and writes new ones.
-func (n *fakeNode) expire(g ident.GroupID) {
+func (n *fakeNode) expire(g ident.RaftGroupID) {
 	n.apply(g, func(s *fakeState) { s.files = nil })
 	n.write(g, 100)
 }
 
-func (n *fakeNode) state(g ident.GroupID) fakeState {
+func (n *fakeNode) state(g ident.RaftGroupID) fakeState {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.states[slices.IndexFunc(n.states, func(s fakeState) bool { return s.Group == g })]
+	return n.states[slices.IndexFunc(n.states, func(s fakeState) bool { return s.RaftGroup == g })]
 }
 
 func (n *fakeNode) wall() time.Time { return time.Now().Add(time.Duration(n.ahead.Load())) }
@@ -118,24 +118,24 @@ func (n *fakeNode) Topic(Led) *Topic { return &Topic{ID: "tid", Name: "orders"} 
 func (n *fakeNode) DiskShort() bool  { return n.short.Load() }
 
 func (n *fakeNode) Confirm(_ context.Context, l Led) error {
-	if n.deposed.Load() || n.state(l.Group).Term != l.Term {
+	if n.deposed.Load() || n.state(l.RaftGroup).Term != l.Term {
 		return ErrNotLed
 	}
 	return nil
 }
 
-func (n *fakeNode) ColdState(ctx context.Context, l Led) (ColdState, error) {
-	s := n.state(l.Group)
-	return ColdState{Folders: s.cold, Index: s.Applied, FirstOffset: s.first}, n.Confirm(ctx, l)
+func (n *fakeNode) RemoteState(ctx context.Context, l Led) (RemoteState, error) {
+	s := n.state(l.RaftGroup)
+	return RemoteState{Folders: s.remote, Index: s.Applied, FirstOffset: s.first}, n.Confirm(ctx, l)
 }
 
-func (n *fakeNode) ColdFolders(blob []byte) ([]string, error) {
+func (n *fakeNode) RemoteFolders(blob []byte) ([]string, error) {
 	return strings.Fields(string(blob)), nil
 }
 
-func (n *fakeNode) Capture(l Led, done func(Capture, error)) { done(n.capture(l.Group), nil) }
+func (n *fakeNode) Capture(l Led, done func(Capture, error)) { done(n.capture(l.RaftGroup), nil) }
 
-func (n *fakeNode) capture(g ident.GroupID) *fakeCapture {
+func (n *fakeNode) capture(g ident.RaftGroupID) *fakeCapture {
 	n.captures.Add(1)
 	n.held.Add(1)
 	return &fakeCapture{fakeState: n.state(g), n: n}
@@ -160,11 +160,12 @@ func (c *fakeCapture) Open(at time.Time) (Info, []checkpoint.DataFile, error) {
 	if c.released.Load() {
 		return Info{}, nil, ErrReleased
 	}
-	ck := checkpoint.Checkpoint{Group: c.Group, Point: checkpoint.Point{Index: c.Applied, Term: 1}, CreatedAt: at}
+	ck := checkpoint.Checkpoint{Group: c.RaftGroup, Point: checkpoint.Point{Index: c.Applied, Term: 1}, CreatedAt: at}
 	for _, f := range c.files {
 		ck.Files = append(ck.Files, checkpoint.DataFile{Name: f.name, Size: int64(len(f.data))})
 	}
-	c.file = testkit.Must(checkpoint.Encode(ck, checkpoint.None, strings.NewReader(strings.Join(c.cold, " ")).WriteTo))
+	c.file = testkit.Must(checkpoint.Encode(ck, checkpoint.None,
+		strings.NewReader(strings.Join(c.remote, " ")).WriteTo))
 	info := Info{Name: c.Name, Kind: c.Kind, Index: c.Applied, Term: 1, CreatedAt: at, NextOffset: int64(len(c.files))}
 	return info, append([]checkpoint.DataFile{{Name: checkpoint.FileName, Size: int64(len(c.file))}}, ck.Files...), nil
 }
@@ -182,7 +183,7 @@ func (c *fakeCapture) ReadPinned(_ context.Context, file string, p []byte, off i
 	return nil
 }
 
-// upload uploads the capture as a snapshot of the time at.
+// upload uploads the capture as a backup of the time at.
 func (c *fakeCapture) upload(ctx context.Context, cl *Claim, at time.Time) (Uploaded, error) {
 	defer c.Release()
 	info, files, err := c.Open(at)
@@ -237,7 +238,7 @@ func inSite(t *testing.T, test func(t *testing.T, s *site)) {
 
 // manage runs the Manager of node 1 until the test ends. Then no capture may be left.
 func (s *site) manage(opt ManagerOptions) *Manager {
-	opt.Cluster, opt.Node, opt.Groups = s.c, 1, s.fakeNode
+	opt.Cluster, opt.Node, opt.RaftGroups = s.c, 1, s.fakeNode
 	opt.Wall, opt.Logger = s.wall, slog.New(slog.NewTextHandler(&s.log, nil))
 	m := NewManager(opt)
 	ctx, cancel := context.WithCancel(s.t.Context())
@@ -283,15 +284,15 @@ func (s *site) clean(keep time.Duration, count int) cleaned {
 // names returns the objects in a directory of testGroup.
 func (s *site) names(dir string) []string { return s.b.Names(s.c.groupDir(testGroup) + dir) }
 
-// putFolder writes the objects of a cold segment of testGroup.
+// putFolder writes the objects of a remote segment of testGroup.
 func (s *site) putFolder(folder string) {
 	for _, name := range []string{"0", indexObject} {
 		testkit.NoErr(s.t, s.b.Put(s.t.Context(), s.c.groupDir(testGroup)+segmentsDir+folder+"/"+name, []byte("x")))
 	}
 }
 
-// stored reports whether the newest snapshot of a group is complete and has the present state.
-func (s *site) stored(g ident.GroupID) bool {
+// stored reports whether the newest backup of a group is complete and has the present state.
+func (s *site) stored(g ident.RaftGroupID) bool {
 	want := s.state(g)
 	m, err := s.c.NewestComplete(s.t.Context(), g)
 	if err != nil || m.Index != want.Applied {
@@ -303,16 +304,16 @@ func (s *site) stored(g ident.GroupID) bool {
 	})
 }
 
-func (s *site) wantStored(g ident.GroupID) {
+func (s *site) wantStored(g ident.RaftGroupID) {
 	s.t.Helper()
 	if !s.stored(g) {
 		s.t.Fatalf("the store lacks the state of group %d at %s\n%s", g, time.Now().UTC(), s.log.String())
 	}
 }
 
-// noted returns the groups that the notes of a moment name.
-func (s *site) noted(at time.Time) map[ident.GroupID]ident.Index {
-	all, _, err := s.c.listMoments(s.t.Context())
+// noted returns the groups that the notes of a restore point name.
+func (s *site) noted(at time.Time) map[ident.RaftGroupID]ident.Index {
+	all, _, err := s.c.listRestorePoints(s.t.Context())
 	testkit.NoErr(s.t, err)
 	for _, m := range all {
 		if m.At.Equal(at) {

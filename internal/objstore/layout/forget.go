@@ -11,11 +11,11 @@ import (
 )
 
 // Forget uploads the present state of a group that this node leads, and removes everything else from the group's folder
-// at once. It returns the snapshot and the size of the removed objects. It sends all bytes again, because the old
+// at once. It returns the backup and the size of the removed objects. It sends all bytes again, because the old
 // objects may also have removed records.
 func (m *Manager) Forget(ctx context.Context, l Led) (ref Ref, freed int64, err error) {
 	ref, err = m.request(ctx, l, func(ctx context.Context, j *job) (ref Ref, err error) {
-		if err := m.opt.Groups.Confirm(ctx, l); err != nil {
+		if err := m.opt.RaftGroups.Confirm(ctx, l); err != nil {
 			return ref, err
 		}
 		cl, err := m.claim(ctx, j.g)
@@ -32,7 +32,7 @@ func (m *Manager) Forget(ctx context.Context, l Led) (ref Ref, freed int64, err 
 		if ref, err = m.run(ctx, j); err != nil {
 			return ref, err
 		}
-		got, err := cl.removeAllBut(ctx, ref, cleanOptions{led: l, groups: m.opt.Groups})
+		got, err := cl.removeAllBut(ctx, ref, cleanOptions{led: l, groups: m.opt.RaftGroups})
 		m.stats.cleaned(got)
 		freed = got.bytes
 		return ref, err
@@ -52,7 +52,7 @@ func (cl *Claim) forgetBase(c Capture) {
 	cl.unsteady(cl.floor)
 }
 
-// removeAllBut removes everything that neither the state nor one snapshot needs. No upload of this leader may run.
+// removeAllBut removes everything that neither the state nor one backup needs. No upload of this leader may run.
 func (cl *Claim) removeAllBut(ctx context.Context, keep Ref, opt cleanOptions) (cleaned, error) {
 	p := &pass{cleanOptions: opt, cl: cl, current: names{}}
 	for _, step := range []func(context.Context) error{
@@ -65,7 +65,7 @@ func (cl *Claim) removeAllBut(ctx context.Context, keep Ref, opt cleanOptions) (
 	return p.out, nil
 }
 
-// keepOnly makes the names of one snapshot current, and drops the other snapshots.
+// keepOnly makes the names of one backup current, and drops the other backups.
 func (p *pass) keepOnly(ctx context.Context, keep Ref) error {
 	m, err := p.cl.c.Manifest(ctx, keep)
 	if err != nil {
@@ -83,14 +83,14 @@ func (p *pass) keepOnly(ctx context.Context, keep Ref) error {
 	if err != nil {
 		return err
 	}
-	folders, err := p.groups.ColdFolders(blob)
+	folders, err := p.groups.RemoteFolders(blob)
 	p.current.addFolders(folders)
 	return err
 }
 
-// removeRest removes the dropped snapshots, the drafts, the names that are not current, and the waste lists.
+// removeRest removes the dropped backups, the drafts, the names that are not current, and the garbage lists.
 func (p *pass) removeRest(ctx context.Context) error {
-	if err := p.removeSnapshots(ctx); err != nil {
+	if err := p.removeBackups(ctx); err != nil {
 		return err
 	}
 	for _, o := range slices.Concat(p.drafts, p.lists) {
@@ -98,13 +98,13 @@ func (p *pass) removeRest(ctx context.Context) error {
 			return err
 		}
 	}
-	for name := range p.waste(func(folder string, objects []bucket.Object) bool {
+	for name := range p.garbage(func(folder string, objects []bucket.Object) bool {
 		// No entry can name the folder of a segment that has left the log (rule S22).
 		digits, _, _ := strings.Cut(strings.TrimPrefix(folder, segmentsDir), "-")
 		base, err := strconv.ParseInt(digits, 10, 64)
 		return err == nil && base < p.state.FirstOffset || p.hasSettled(folder, objects)
 	}) {
-		if err := p.removeWaste(ctx, name); err != nil {
+		if err := p.removeGarbage(ctx, name); err != nil {
 			return err
 		}
 	}

@@ -53,7 +53,7 @@ func checkClaims(t *testing.T, c *Cluster, name string) {
 	if err != nil && !errors.Is(err, ErrDeposed) {
 		t.Fatal(err)
 	}
-	dir := c.groupDir(ident.GroupID(7)) + termsDir
+	dir := c.groupDir(ident.RaftGroupID(7)) + termsDir
 	if (err != nil || len(lower) > 0) && !strings.HasPrefix(c.id+"/"+name, dir) {
 		t.Fatalf("%q counts as a claim: %v %v", name, lower, err)
 	}

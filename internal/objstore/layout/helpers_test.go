@@ -23,7 +23,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const (
 	testCluster = "AbCdEfGhIjKlMnOpQrStUv"
-	testGroup   = ident.GroupID(7)
+	testGroup   = ident.RaftGroupID(7)
 	mib         = snapshot.ChunkBytes
 )
 
@@ -145,7 +145,7 @@ func (r *rig) put(index ident.Index) Uploaded {
 	return up
 }
 
-// fetch downloads the newest snapshot. It also returns the errors of the skipped ones.
+// fetch downloads the newest backup. It also returns the errors of the skipped ones.
 func (r *rig) fetch() (*Manifest, vfs.FS, []error) {
 	r.t.Helper()
 	fs := vfs.NewCrashableMem()

@@ -23,7 +23,7 @@ func (hs *holds) has(h *hold) bool {
 // hold is a capture that was asked for. It may end before it has arrived.
 type hold struct {
 	began time.Time
-	// requested: a caller waits for the upload, so the next moment does not end the capture.
+	// requested: a caller waits for the upload, so the next restore point does not end the capture.
 	requested bool
 	// ready is closed when capture, err and at are set. at is the date of the capture.
 	ready   chan struct{}
@@ -38,7 +38,7 @@ func (m *Manager) capture(l Led, requested bool) *hold {
 	m.holds.mu.Lock()
 	m.holds.all[h] = true
 	m.holds.mu.Unlock()
-	m.opt.Groups.Capture(l, func(c Capture, err error) {
+	m.opt.RaftGroups.Capture(l, func(c Capture, err error) {
 		at := m.opt.Wall()
 		m.holds.mu.Lock()
 		wanted := m.holds.all[h]

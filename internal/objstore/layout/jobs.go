@@ -13,10 +13,10 @@ import (
 // job is an upload of a group.
 type job struct {
 	g *managed
-	// round is nil for an upload between the moments. Such a job gets its hold when it begins.
+	// round is nil for an upload between the restore points. Such a job gets its hold when it begins.
 	round *round
 	hold  *hold
-	// began is the time of its last attempt, and at the date of its snapshot.
+	// began is the time of its last attempt, and at the date of its backup.
 	began, at time.Time
 	// covered: the note of its round names the group.
 	covered bool
@@ -47,10 +47,12 @@ func (m *Manager) work(ctx context.Context, metadata bool) {
 	}
 }
 
-// roundTries is the number of failures in a row up to which an upload of a moment is repeated with the same capture.
+// roundTries is the number of failures in a row up to which an upload of a restore point is repeated with the same
+// capture.
 const roundTries = 3
 
-// requeue gives the upload of a moment another try, so that a short failure of the store does not lose the moment.
+// requeue gives the upload of a restore point another try, so that a short failure of the store does not lose the
+// restore point.
 func (m *Manager) requeue(j *job) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -129,7 +131,7 @@ func (m *Manager) run(ctx context.Context, j *job) (ref Ref, err error) {
 	if err := m.marks.usable(ctx); err != nil {
 		return ref, err
 	}
-	if err := m.opt.Groups.Confirm(ctx, g.led); err != nil {
+	if err := m.opt.RaftGroups.Confirm(ctx, g.led); err != nil {
 		return ref, err
 	}
 	cl, err := m.claim(ctx, g)
@@ -148,7 +150,7 @@ func (m *Manager) run(ctx context.Context, j *job) (ref Ref, err error) {
 	j.at = at
 	if onTime {
 		j.covered = true
-		j.round.cover(g.led.Group, ref.Index)
+		j.round.cover(g.led.RaftGroup, ref.Index)
 	}
 	return ref, m.describe(ctx, g)
 }
@@ -160,7 +162,7 @@ func (m *Manager) claim(ctx context.Context, g *managed) (cl *Claim, err error) 
 	m.mu.Unlock()
 	switch {
 	case cl == nil:
-		cl, err = m.opt.Cluster.Claim(ctx, g.led.Group, g.led.Term, m.opt.Node, m.opt.Write)
+		cl, err = m.opt.Cluster.Claim(ctx, g.led.RaftGroup, g.led.Term, m.opt.Node, m.opt.Write)
 	case doubts != checked:
 		err = cl.refresh(ctx)
 	}
@@ -200,7 +202,7 @@ func (m *Manager) upload(ctx context.Context, g *managed, cl *Claim, c Capture, 
 }
 
 // Upload uploads the present state of a group that this node leads, without regard to the interval and to earlier
-// failures. It lists the group's folder first, so the snapshot is complete even if the store has lost objects.
+// failures. It lists the group's folder first, so the backup is complete even if the store has lost objects.
 func (m *Manager) Upload(ctx context.Context, l Led) (Ref, error) { return m.request(ctx, l, m.run) }
 
 // request captures a group now, and calls run with the group's turn.

@@ -14,16 +14,16 @@ import (
 func TestKeptObjects(t *testing.T) {
 	const note = "6368726f6e6d6f6d01000000020000000000000001000000000000000700000000000000090000000000000000d5b12d" +
 		"d9"
-	const waste = "6368726f6e77737401000000000000000500000000000003e8000000020a6f626a656374732f61620e7365676d656e74" +
+	const garbage = "6368726f6e77737401000000000000000500000000000003e8000000020a6f626a656374732f61620e7365676d656e74" +
 		"732f302d322e313027ba0f"
-	groups, listed := map[ident.GroupID]ident.Index{1: 7, 9: 0}, []string{"objects/ab", "segments/0-2.1"}
+	groups, listed := map[ident.RaftGroupID]ident.Index{1: 7, 9: 0}, []string{"objects/ab", "segments/0-2.1"}
 	b := encodeNote(groups)
 	if got, err := decodeNote(b); hex.EncodeToString(b) != note || !maps.Equal(got, groups) {
 		t.Errorf("the note %x is read as %v: %v", b, got, err)
 	}
-	b = encodeWaste(5, time.UnixMilli(1000), listed)
-	got, err := decodeWaste(b)
-	if hex.EncodeToString(b) != waste || got.index != 5 || !slices.Equal(got.names, listed) {
+	b = encodeGarbage(5, time.UnixMilli(1000), listed)
+	got, err := decodeGarbage(b)
+	if hex.EncodeToString(b) != garbage || got.index != 5 || !slices.Equal(got.names, listed) {
 		t.Errorf("the waste list %x is read as %+v: %v", b, got, err)
 	}
 }

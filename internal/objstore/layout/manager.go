@@ -14,8 +14,8 @@ import (
 
 // Led is a group that this node leads.
 type Led struct {
-	Group ident.GroupID
-	Kind  ident.GroupKind
+	RaftGroup ident.RaftGroupID
+	Kind      ident.RaftGroupKind
 	// Name is for display.
 	Name string
 	// Term is the term in which this node leads.
@@ -32,15 +32,15 @@ type Capture interface {
 	Pinned
 	// Index returns the index of the entry.
 	Index() ident.Index
-	// Open encodes the checkpoint with the time at. It returns the description of the snapshot and its files.
+	// Open encodes the checkpoint with the time at. It returns the description of the backup and its files.
 	Open(at time.Time) (Info, []checkpoint.DataFile, error)
 	// Release ends the capture. Any goroutine may call it, also twice. Afterwards Open and the reads of data files
 	// return ErrReleased.
 	Release()
 }
 
-// Groups is the Manager's view of its node.
-type Groups interface {
+// RaftGroups is the Manager's view of its node.
+type RaftGroups interface {
 	// Led lists the groups that this node leads now.
 	Led() []Led
 	// Nodes returns the registered nodes, in a new map. The value is true if the node runs.
@@ -53,25 +53,26 @@ type Groups interface {
 	Capture(l Led, done func(Capture, error))
 	// Confirm returns nil if no other node has begun to lead the group before the call. It wakes no idle group.
 	Confirm(ctx context.Context, l Led) error
-	// ColdState returns the cold segments after a majority has confirmed the leader, and all its entries are applied.
-	ColdState(ctx context.Context, l Led) (ColdState, error)
-	// ColdFolders returns the folders of the cold segments in the blob of a partition.
-	ColdFolders(blob []byte) ([]string, error)
+	// RemoteState returns the remote segments after a majority has confirmed the leader, and all its entries are
+	// applied.
+	RemoteState(ctx context.Context, l Led) (RemoteState, error)
+	// RemoteFolders returns the folders of the remote segments in the blob of a partition.
+	RemoteFolders(blob []byte) ([]string, error)
 	// DiskShort reports whether the node should free disk space.
 	DiskShort() bool
 }
 
 // ManagerOptions configure a Manager. Zero fields take the default in brackets.
 type ManagerOptions struct {
-	Cluster *Cluster
-	Node    ident.NodeID
-	Groups  Groups
-	// Keep is how far back a restore reaches [1 day]. Count snapshots of a group stay at any age [3].
+	Cluster    *Cluster
+	Node       ident.NodeID
+	RaftGroups RaftGroups
+	// Keep is how far back a restore reaches [1 day]. Count backups of a group stay at any age [3].
 	Keep  time.Duration
 	Count int
-	// Interval is the distance of the moments [by rule P9].
+	// Interval is the distance of the restore points [by rule P9].
 	Interval time.Duration
-	// MaxConcurrent uploads of a moment run at a time, and as many on request and as many cleaning passes [2].
+	// MaxConcurrent uploads of a restore point run at a time, and as many on request and as many cleaning passes [2].
 	MaxConcurrent int
 	// Memory is needed for a store whose disk may not be mounted [none].
 	Memory Memory
@@ -82,11 +83,11 @@ type ManagerOptions struct {
 }
 
 const (
-	// lookEvery is the interval at which the Manager looks for groups that cannot wait for the next moment.
+	// lookEvery is the interval at which the Manager looks for groups that cannot wait for the next restore point.
 	lookEvery = time.Second
 	// promptEvery is the least time between two such uploads of the metadata. A restore needs its newest state.
 	promptEvery = 2 * time.Second
-	// firstWithin is the time in which a new leader, or a partition with its first record, uploads a snapshot.
+	// firstWithin is the time in which a new leader, or a partition with its first record, uploads a backup.
 	firstWithin = time.Minute
 	// shortHold is the life of a capture while the disk is nearly full, or the store fails again and again.
 	shortHold = 5 * time.Second
@@ -108,7 +109,7 @@ type Manager struct {
 	changed  task.Signal
 
 	mu     sync.Mutex
-	groups map[ident.GroupID]*managed
+	groups map[ident.RaftGroupID]*managed
 	// queue has the jobs that wait, in their order.
 	queue []*job
 	// pause follows failures of the store. No group is tried during it.
@@ -172,7 +173,7 @@ func NewManager(opt ManagerOptions) *Manager {
 	opt.Write.complete()
 	return &Manager{
 		opt: opt, marks: newMarks(opt, time.Now()), requests: make(chan struct{}, opt.MaxConcurrent),
-		groups: map[ident.GroupID]*managed{}, holds: holds{all: map[*hold]bool{}},
+		groups: map[ident.RaftGroupID]*managed{}, holds: holds{all: map[*hold]bool{}},
 	}
 }
 
@@ -183,8 +184,8 @@ func (m *Manager) Cluster() *Cluster { return m.opt.Cluster }
 func (m *Manager) Run(ctx context.Context) {
 	var notes sync.WaitGroup
 	all := []func(context.Context){
-		m.watchMarks, m.watchGroups, m.removeOldMoments, m.auditGroups, m.inherit,
-		func(ctx context.Context) { m.keepMoments(ctx, &notes) },
+		m.watchMarks, m.watchGroups, m.removeOldRestorePoints, m.auditGroups, m.inherit,
+		func(ctx context.Context) { m.keepRestorePoints(ctx, &notes) },
 		// The metadata has a worker of its own, so it never waits for large partitions.
 		func(ctx context.Context) { m.work(ctx, true) },
 	}
@@ -196,17 +197,17 @@ func (m *Manager) Run(ctx context.Context) {
 	notes.Wait()
 }
 
-// watchGroups queues the uploads that cannot wait for the next moment, and ends captures early (rule P8).
+// watchGroups queues the uploads that cannot wait for the next restore point, and ends captures early (rule P8).
 func (m *Manager) watchGroups(ctx context.Context) {
 	for range task.Every(ctx, lookEvery) {
 		m.mu.Lock()
 		storeFails := time.Until(m.pause.until) > shortHold
 		m.mu.Unlock()
-		if short := m.opt.Groups.DiskShort(); short || storeFails {
+		if short := m.opt.RaftGroups.DiskShort(); short || storeFails {
 			m.release(func(h *hold) bool { return (short || !h.requested) && time.Since(h.began) >= shortHold })
 		}
 		if !m.marks.state().Refused() {
-			m.queueUrgent(m.opt.Groups.Led())
+			m.queueUrgent(m.opt.RaftGroups.Led())
 			m.changed.Notify()
 		}
 	}
@@ -216,9 +217,9 @@ func (m *Manager) queueUrgent(led []Led) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	emptied := m.marks.emptied.Load()
-	seen := make(map[ident.GroupID]bool, len(led))
+	seen := make(map[ident.RaftGroupID]bool, len(led))
 	for _, l := range led {
-		seen[l.Group] = true
+		seen[l.RaftGroup] = true
 		g := m.groupLocked(l)
 		if emptied != m.emptied && g.claim != nil {
 			m.loseLocked(g, nil)
@@ -237,7 +238,7 @@ func (m *Manager) queueUrgent(led []Led) {
 	}
 }
 
-// isUrgent reports whether the group needs an upload before the next moment. Manager.mu is held.
+// isUrgent reports whether the group needs an upload before the next restore point. Manager.mu is held.
 func (g *managed) isUrgent(l Led) bool {
 	since := time.Since(g.tried)
 	switch {
@@ -255,10 +256,10 @@ func (g *managed) isUrgent(l Led) bool {
 
 // groupLocked returns the state of a group in the term of l.
 func (m *Manager) groupLocked(l Led) *managed {
-	g := m.groups[l.Group]
+	g := m.groups[l.RaftGroup]
 	if g == nil || g.led.Term < l.Term {
 		g = &managed{led: l, turn: make(chan struct{}, 1), tried: time.Now()}
-		m.groups[l.Group] = g
+		m.groups[l.RaftGroup] = g
 	}
 	return g
 }

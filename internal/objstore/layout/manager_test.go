@@ -19,7 +19,7 @@ import (
 // minute returns the last full minute.
 func minute() time.Time { return time.Now().Truncate(time.Minute) }
 
-// slow makes each write of an object with snapshot bytes take some time.
+// slow makes each write of an object with backup bytes take some time.
 func (s *site) slow(d time.Duration) {
 	s.b.Fault(func(op buckettest.Op, name string) error {
 		if op == buckettest.OpPut && strings.Contains(name, objectsDir) {
@@ -31,9 +31,9 @@ func (s *site) slow(d time.Duration) {
 
 // Rule P1: all changed groups are captured at the full minute, however long their uploads wait. The note also names
 // the idle groups, which are not captured.
-func TestMoments(t *testing.T) {
+func TestRestorePoints(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
-		busy := []ident.GroupID{testGroup, 8, 9, 10, 11}
+		busy := []ident.RaftGroupID{testGroup, 8, 9, 10, 11}
 		for _, g := range append(busy[1:], 12) {
 			s.lead(g, ident.KindPartition, 5)
 		}
@@ -41,7 +41,7 @@ func TestMoments(t *testing.T) {
 		m := s.manage(ManagerOptions{})
 		s.slow(3 * time.Second)
 		s.pass(93 * time.Second)
-		want := map[ident.GroupID]ident.Index{12: 1}
+		want := map[ident.RaftGroupID]ident.Index{12: 1}
 		for _, g := range busy {
 			s.write(g, 100)
 			want[g] = s.state(g).Applied
@@ -61,7 +61,7 @@ func TestMoments(t *testing.T) {
 				t.Errorf("group %d: %+v", g, man.Info)
 			}
 		}
-		if st := m.Stats(); st.LastMoment != minute().Unix() || st.Missed+st.Failures != 0 || st.Behind != 0 {
+		if st := m.Stats(); st.LastRestorePoint != minute().Unix() || st.Missed+st.Failures != 0 || st.Behind != 0 {
 			t.Errorf("%+v", st)
 		}
 	})
@@ -97,12 +97,12 @@ func TestRequestsOfABusyMinute(t *testing.T) {
 	})
 }
 
-// Rule P9: more partitions get fewer moments, unless the interval is set.
+// Rule P9: more partitions get fewer restore points, unless the interval is set.
 func TestIntervalFollowsThePartitions(t *testing.T) {
 	s := newSite(t)
 	s.nodes = []ident.NodeID{1, 2, 3}
-	auto := NewManager(ManagerOptions{Cluster: s.c, Groups: s.fakeNode})
-	set := NewManager(ManagerOptions{Cluster: s.c, Groups: s.fakeNode, Interval: 7 * time.Second})
+	auto := NewManager(ManagerOptions{Cluster: s.c, RaftGroups: s.fakeNode})
+	set := NewManager(ManagerOptions{Cluster: s.c, RaftGroups: s.fakeNode, Interval: 7 * time.Second})
 	for total, want := range map[int]time.Duration{
 		900: time.Minute, 903: 5 * time.Minute, 4500: 5 * time.Minute, 10_000: 15 * time.Minute, 13_503: time.Hour,
 	} {
@@ -113,16 +113,16 @@ func TestIntervalFollowsThePartitions(t *testing.T) {
 	}
 }
 
-// The metadata, a new leader and a partition's first record do not wait for a distant moment. Other changes do.
-func TestUploadsBetweenMoments(t *testing.T) {
+// The metadata, a new leader and a partition's first record do not wait for a distant restore point. Other changes do.
+func TestUploadsBetweenRestorePoints(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
-		s.lead(ident.MetaGroup, ident.KindMetadata, 5)
+		s.lead(ident.MetaRaftGroup, ident.KindMetadata, 5)
 		s.lead(8, ident.KindPartition, 5)
 		s.manage(ManagerOptions{Interval: time.Hour})
 		for range 3 {
-			s.apply(ident.MetaGroup, func(*fakeState) {})
+			s.apply(ident.MetaRaftGroup, func(*fakeState) {})
 			s.pass(promptEvery)
-			s.wantStored(ident.MetaGroup)
+			s.wantStored(ident.MetaRaftGroup)
 		}
 		s.pass(firstWithin)
 		s.wantStored(testGroup)
@@ -158,7 +158,7 @@ func TestDeposedLeaderVouchesForNothing(t *testing.T) {
 	})
 }
 
-// A capture that comes late is uploaded with its real time, and does not cover the moment.
+// A capture that comes late is uploaded with its real time, and does not cover the restore point.
 func TestLateCapture(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
 		m := s.manage(ManagerOptions{})
@@ -176,10 +176,10 @@ func TestLateCapture(t *testing.T) {
 	})
 }
 
-// Rule P8: while the store hangs, no capture outlasts the next moment, or some seconds of a nearly full disk.
+// Rule P8: while the store hangs, no capture outlasts the next restore point, or some seconds of a nearly full disk.
 func TestCapturesEnd(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
-		for g := range ident.GroupID(5) {
+		for g := range ident.RaftGroupID(5) {
 			s.lead(10+g, ident.KindPartition, 5)
 		}
 		s.manage(ManagerOptions{})
@@ -200,7 +200,7 @@ func TestCapturesEnd(t *testing.T) {
 // Rule P8: captures do not wait for a store that fails again and again.
 func TestCapturesEndWhileTheStoreFails(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
-		for g := range ident.GroupID(30) {
+		for g := range ident.RaftGroupID(30) {
 			s.lead(10+g, ident.KindPartition, 5)
 		}
 		s.manage(ManagerOptions{})
@@ -235,7 +235,7 @@ func TestSlowUploadEnds(t *testing.T) {
 			}
 			s.pass(2 * time.Minute)
 			s.wantStored(testGroup)
-			small := len(testkit.Must(s.c.Snapshots(t.Context(), 8)))
+			small := len(testkit.Must(s.c.Backups(t.Context(), 8)))
 			if st := m.Stats(); st.BytesSent > 9*mib && !newLeaders || st.BytesSent > 13*mib || small < 2 {
 				t.Errorf("%d snapshots of the small group, %+v", small, st)
 			}
@@ -243,8 +243,8 @@ func TestSlowUploadEnds(t *testing.T) {
 	}
 }
 
-// The store fails in several ways. Each try is one line in the log, the pauses grow, and no moment is noted. After the
-// store works again, so does the Manager.
+// The store fails in several ways. Each try is one line in the log, the pauses grow, and no restore point is noted.
+// After the store works again, so does the Manager.
 func TestManagerAndBadStores(t *testing.T) {
 	for name, err := range map[string]error{
 		"fails": errors.New("out of order"), "hangs": buckettest.ErrHang, "is read-only": nil,
@@ -260,7 +260,7 @@ func TestManagerAndBadStores(t *testing.T) {
 				if lines == 0 || lines > 30 || int64(lines) != st.Failures || st.Behind != 1 {
 					t.Fatalf("%+v\n%s", st, s.log.String())
 				}
-				if notes := s.b.Names(s.c.momentsDir()); len(notes) > 0 {
+				if notes := s.b.Names(s.c.restorePointsDir()); len(notes) > 0 {
 					t.Fatalf("notes: %v", notes)
 				}
 				s.b.Fault(nil)
@@ -314,12 +314,12 @@ func TestLostObjectsAreReplaced(t *testing.T) {
 	})
 }
 
-// Leaders that change each hour still clean, and the waste of a quiet group goes. Rule P10: the past of the metadata
+// Leaders that change each hour still clean, and the garbage of a quiet group goes. Rule P10: the past of the metadata
 // and of the consumer groups stays longer.
 func TestCleaningHappens(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
-		kinds := map[ident.GroupID]ident.GroupKind{
-			testGroup: ident.KindPartition, ident.MetaGroup: ident.KindMetadata, 2: ident.KindOffsets,
+		kinds := map[ident.RaftGroupID]ident.RaftGroupKind{
+			testGroup: ident.KindPartition, ident.MetaRaftGroup: ident.KindMetadata, 2: ident.KindOffsets,
 		}
 		for g, kind := range kinds {
 			s.lead(g, kind, 5)
@@ -327,7 +327,7 @@ func TestCleaningHappens(t *testing.T) {
 		s.elect()
 		first := s.put().Ref.Object
 		objects := s.names(objectsDir)
-		for _, g := range []ident.GroupID{ident.MetaGroup, 2} {
+		for _, g := range []ident.RaftGroupID{ident.MetaRaftGroup, 2} {
 			cl := testkit.Must(s.c.Claim(t.Context(), g, 5, 1, WriteOptions{}))
 			for range 2 {
 				s.expire(g)
@@ -340,23 +340,23 @@ func TestCleaningHappens(t *testing.T) {
 			s.lead(testGroup, ident.KindPartition, 7+term)
 			s.pass(time.Hour)
 		}
-		s.wantCount(wasteDir, 1)
+		s.wantCount(garbageDir, 1)
 		s.pass(dueAfter + cleanEvery)
 		if s.b.Bytes(first) != nil || s.b.Bytes(objects[0]) != nil {
 			t.Errorf("the first snapshot is still there: %v", s.names(""))
 		}
-		for _, g := range []ident.GroupID{ident.MetaGroup, 2} {
-			if refs := testkit.Must(s.c.Snapshots(t.Context(), g)); len(refs) < 2 {
+		for _, g := range []ident.RaftGroupID{ident.MetaRaftGroup, 2} {
+			if refs := testkit.Must(s.c.Backups(t.Context(), g)); len(refs) < 2 {
 				t.Errorf("group %d has %d snapshots", g, len(refs))
 			}
 		}
-		if notes := s.b.Names(s.c.momentsDir()); len(notes) > 3 {
+		if notes := s.b.Names(s.c.restorePointsDir()); len(notes) > 3 {
 			t.Errorf("%d notes", len(notes))
 		}
 	})
 }
 
-// An upload on request has its real time, and does not displace the capture of a moment that still waits.
+// An upload on request has its real time, and does not displace the capture of a restore point that still waits.
 func TestUploadOnRequest(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
 		s.lead(6, ident.KindPartition, 5)
@@ -364,7 +364,7 @@ func TestUploadOnRequest(t *testing.T) {
 		s.slow(10 * time.Second)
 		m := s.manage(ManagerOptions{MaxConcurrent: 1})
 		s.pass(time.Minute + time.Second)
-		atMoment := s.state(testGroup).Applied
+		atRestorePoint := s.state(testGroup).Applied
 		s.write(testGroup, 100)
 		asked := time.Now()
 		ref := testkit.Must(m.Upload(t.Context(), s.state(testGroup).Led))
@@ -372,7 +372,7 @@ func TestUploadOnRequest(t *testing.T) {
 		s.wantStored(testGroup)
 		s.wantComplete(2)
 		times := s.times()
-		if ref.Index != atMoment+1 || !times[1].Equal(asked) || s.noted(minute())[testGroup] != atMoment {
+		if ref.Index != atRestorePoint+1 || !times[1].Equal(asked) || s.noted(minute())[testGroup] != atRestorePoint {
 			t.Fatalf("%+v, times %v, note %v", ref, times, s.noted(minute()))
 		}
 		s.b.Fault(func(buckettest.Op, string) error { return buckettest.ErrHang })

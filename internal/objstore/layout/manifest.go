@@ -56,15 +56,15 @@ const (
 // object and the byte.
 var ErrCorrupt = checkpoint.ErrCorrupt
 
-// Info describes a snapshot.
+// Info describes a backup.
 type Info struct {
-	Cluster string
-	Group   ident.GroupID
+	Cluster   string
+	RaftGroup ident.RaftGroupID
 	// Name is for display: "orders-0". Key is the group's part of directory names.
 	Name, Topic, TopicID, Key string
 	Partition                 int32
 	// Kind is the kind of the group.
-	Kind ident.GroupKind
+	Kind ident.RaftGroupKind
 	// Index and Term are the position of the checkpoint in the log.
 	Index ident.Index
 	Term  ident.Term
@@ -83,7 +83,7 @@ type Sum [sha256.Size]byte
 // String returns 64 hexadecimal digits.
 func (s Sum) String() string { return hex.EncodeToString(s[:]) }
 
-// Object is an object of a snapshot.
+// Object is an object of a backup.
 type Object struct {
 	Sum  Sum
 	Size uint32
@@ -92,13 +92,13 @@ type Object struct {
 // Extent is Len bytes from Off of Objects[Object].
 type Extent struct{ Object, Off, Len uint32 }
 
-// File is a file of the snapshot. Its extents, one after the other, are its bytes.
+// File is a file of the backup. Its extents, one after the other, are its bytes.
 type File struct {
 	snapshot.ManifestFile
 	Extents []Extent
 }
 
-// Manifest lists the files of a snapshot and the places of their bytes. Files[0] is the checkpoint file.
+// Manifest lists the files of a backup and the places of their bytes. Files[0] is the checkpoint file.
 type Manifest struct {
 	Info
 	Objects []Object
@@ -126,7 +126,7 @@ func (m *Manifest) Append(dst []byte) []byte {
 		created = m.CreatedAt.UnixMilli()
 	}
 	for _, v := range []uint64{
-		uint64(m.Group), uint64(m.Index), uint64(m.Term), uint64(m.LeaderTerm), uint64(created),
+		uint64(m.RaftGroup), uint64(m.Index), uint64(m.Term), uint64(m.LeaderTerm), uint64(created),
 		uint64(m.LogStartOffset), uint64(m.NextOffset),
 	} {
 		dst = be.AppendUint64(dst, v)
@@ -208,12 +208,12 @@ type decoder struct{ codec.Reader }
 func (d *decoder) text(field string) string { return string(d.Bytes8(field)) }
 
 func (d *decoder) info(i *Info) {
-	i.Kind = ident.GroupKind(d.U8("kind"))
+	i.Kind = ident.RaftGroupKind(d.U8("kind"))
 	if d.U16("padding") != 0 {
 		d.Fail(10, "padding is not zero")
 	}
 	i.Node = ident.NodeID(d.U32("node"))
-	i.Group = ident.GroupID(d.U64("group"))
+	i.RaftGroup = ident.RaftGroupID(d.U64("group"))
 	i.Index = ident.Index(d.U64("index"))
 	i.Term = ident.Term(d.U64("term"))
 	i.LeaderTerm = ident.Term(d.U64("leader term"))

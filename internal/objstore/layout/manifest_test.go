@@ -23,7 +23,7 @@ func sample() *Manifest {
 	return &Manifest{
 		Info: Info{
 			Cluster:        testCluster,
-			Group:          7,
+			RaftGroup:      7,
 			Name:           "orders-0",
 			Topic:          "orders",
 			TopicID:        "0102",

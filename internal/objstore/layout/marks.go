@@ -29,8 +29,8 @@ type Memory interface {
 	Use(url string) error
 }
 
-// Sharing is the result of a check of the marks.
-type Sharing struct {
+// StoreCheck is the result of a check of the marks.
+type StoreCheck struct {
 	// Err is the reason why the node uploads nothing, nil if it uploads.
 	Err error
 	// Absent has the running nodes that do not use this object store.
@@ -42,7 +42,7 @@ type Sharing struct {
 }
 
 // Refused reports whether the node may not use the store, although the store answers.
-func (s Sharing) Refused() bool {
+func (s StoreCheck) Refused() bool {
 	return errors.Is(s.Err, ErrNotShared) || errors.Is(s.Err, ErrEmptied)
 }
 
@@ -64,7 +64,7 @@ type marks struct {
 	dates    markDates
 
 	mu         sync.Mutex
-	last       Sharing
+	last       StoreCheck
 	remembered bool // memory has the URL of this store
 }
 
@@ -72,7 +72,7 @@ func newMarks(opt ManagerOptions, began time.Time) *marks {
 	return &marks{
 		c:      opt.Cluster,
 		node:   opt.Node,
-		nodes:  opt.Groups.Nodes,
+		nodes:  opt.RaftGroups.Nodes,
 		began:  began,
 		memory: opt.Memory,
 		turn:   make(chan struct{}, 1),
@@ -86,7 +86,7 @@ const (
 )
 
 // state returns the result of the last check.
-func (k *marks) state() Sharing {
+func (k *marks) state() StoreCheck {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	st := k.last
@@ -113,9 +113,9 @@ func (k *marks) usable(ctx context.Context) error {
 }
 
 // check writes this node's mark if it is missing, and looks for the marks of the others.
-func (k *marks) check(ctx context.Context) Sharing {
+func (k *marks) check(ctx context.Context) StoreCheck {
 	absent, err := k.look(ctx)
-	now := Sharing{Err: err, Absent: absent, At: time.Now()}
+	now := StoreCheck{Err: err, Absent: absent, At: time.Now()}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !errors.Is(ctx.Err(), context.Canceled) { // a caller that has left shows nothing about the store
@@ -248,7 +248,7 @@ const maxClaimGroups = 64
 
 // addClaimants adds the nodes whose claims are in the store.
 func (c *Cluster) addClaimants(ctx context.Context, to map[ident.NodeID]bool) error {
-	groups, err := c.Groups(ctx)
+	groups, err := c.RaftGroups(ctx)
 	if err != nil {
 		return err
 	}

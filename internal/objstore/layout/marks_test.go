@@ -24,15 +24,15 @@ func (k *kept) Use(url string) error  { k.url = url; return nil }
 // marksOf returns the marks of a node in a cluster of nodes that all run, but for those below 0.
 func marksOf(b bucket.Bucket, node ident.NodeID, memory Memory, nodes ...ident.NodeID) *marks {
 	return newMarks(ManagerOptions{
-		Cluster: testkit.Must(New(b).Cluster(testCluster)),
-		Node:    node,
-		Memory:  memory,
-		Groups:  fixedNodes{nodes: nodes},
+		Cluster:    testkit.Must(New(b).Cluster(testCluster)),
+		Node:       node,
+		Memory:     memory,
+		RaftGroups: fixedNodes{nodes: nodes},
 	}, time.Time{})
 }
 
 type fixedNodes struct {
-	Groups
+	RaftGroups
 	nodes []ident.NodeID
 }
 
@@ -128,7 +128,7 @@ func TestRefusedStoreGetsNothing(t *testing.T) {
 		if names := s.b.Names(""); len(names) != 1 {
 			t.Fatalf("it has written more than its mark: %v", names)
 		}
-		if st := m.Stats(); !st.Sharing.Refused() || st.Behind != 1 || st.Failures != 0 {
+		if st := m.Stats(); !st.StoreCheck.Refused() || st.Behind != 1 || st.Failures != 0 {
 			t.Fatalf("%+v", st)
 		}
 		if log := s.log.String(); strings.Count(log, "\n") != 1 || !strings.Contains(log, "nodes 2, 3") {

@@ -11,7 +11,7 @@ import (
 	"chronik/internal/storage/segment"
 )
 
-// States of a cold segment that cannot be read. A missing one need not be lost: the store may be in the middle of a
+// States of a remote segment that cannot be read. A missing one need not be lost: the store may be in the middle of a
 // move.
 const (
 	Missing  = "missing in the object store"
@@ -19,7 +19,7 @@ const (
 	Damaged  = "damaged"
 )
 
-// Unreadable is a cold segment that cannot be read. The zero value stands for none.
+// Unreadable is a remote segment that cannot be read. The zero value stands for none.
 type Unreadable struct {
 	Segment segment.Info
 	State   string
@@ -45,20 +45,22 @@ func (u Unreadable) Advice() string {
 		"back from a copy or an earlier version. 'chronik snapshot verify' finds all such segments"
 }
 
-// MissingSegments returns those cold segments of a group that cannot be read: both results of UnreadableSegments.
-func (c *Cluster) MissingSegments(ctx context.Context, g ident.GroupID, cold []segment.Info) ([]segment.Info, error) {
-	missing, archived, err := c.UnreadableSegments(ctx, g, cold)
+// MissingSegments returns those remote segments of a group that cannot be read: both results of UnreadableSegments.
+func (c *Cluster) MissingSegments(
+	ctx context.Context, g ident.RaftGroupID, remote []segment.Info,
+) ([]segment.Info, error) {
+	missing, archived, err := c.UnreadableSegments(ctx, g, remote)
 	all := append(missing, archived...)
 	slices.SortFunc(all, func(a, b segment.Info) int { return cmp.Compare(a.BaseOffset, b.BaseOffset) })
 	return all, err
 }
 
-// UnreadableSegments returns those cold segments of a group whose folders lack the index or bytes of a part, and the
+// UnreadableSegments returns those remote segments of a group whose folders lack the index or bytes of a part, and the
 // complete ones with an object in an archive class. It needs one listing, and reads no object.
 func (c *Cluster) UnreadableSegments(
-	ctx context.Context, g ident.GroupID, cold []segment.Info,
+	ctx context.Context, g ident.RaftGroupID, remote []segment.Info,
 ) (missing, archived []segment.Info, err error) {
-	if len(cold) == 0 {
+	if len(remote) == 0 {
 		return nil, nil, nil
 	}
 	sizes := map[string]int64{}
@@ -69,7 +71,7 @@ func (c *Cluster) UnreadableSegments(
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, i := range cold {
+	for _, i := range remote {
 		index := sizes[c.indexName(g, i)]
 		stored, isArchived := int64(0), index < 0
 		for part := range i.Parts() {

@@ -24,8 +24,8 @@ var (
 
 // TestModel runs the leaders of a partition for days. Each uploads, offloads and cleans at the same time, and goes on
 // after it is deposed until a confirmation fails. Requests are slow, fail, or take effect an hour after they have
-// failed. No snapshot in the store may ever lack an object or a cold segment, and none may go within a day of the next
-// one. When the partition has become quiet, all waste must go.
+// failed. No backup in the store may ever lack an object or a remote segment, and none may go within a day of the next
+// one. When the partition has become quiet, all garbage must go.
 func TestModel(t *testing.T) { runModels(t, *modelFrom, *modelSeeds) }
 
 // TestNightlyModel makes more runs.
@@ -40,7 +40,7 @@ func runModels(t *testing.T, from uint64, n int) {
 	t.Helper()
 	for seed := from; seed < from+uint64(n) && !t.Failed(); seed++ {
 		inSite(t, func(_ *testing.T, s *site) {
-			m := &model{site: s, seed: seed, needs: map[string]snapshotNeeds{}, coldAt: map[ident.Index][]string{}}
+			m := &model{site: s, seed: seed, needs: map[string]backupNeeds{}, remoteAt: map[ident.Index][]string{}}
 			m.run()
 		})
 	}
@@ -55,13 +55,13 @@ type model struct {
 	actors sync.WaitGroup
 
 	guard sync.Mutex
-	// needs has the manifests in the store, and coldAt the folders of the captured states.
-	needs  map[string]snapshotNeeds
-	coldAt map[ident.Index][]string
+	// needs has the manifests in the store, and remoteAt the folders of the captured states.
+	needs    map[string]backupNeeds
+	remoteAt map[ident.Index][]string
 }
 
-// snapshotNeeds has the names of all objects that a snapshot needs.
-type snapshotNeeds struct {
+// backupNeeds has the names of all objects that a backup needs.
+type backupNeeds struct {
 	index   ident.Index
 	written time.Time
 	objects []string
@@ -96,7 +96,7 @@ func (m *model) run() {
 		m.clean(modelKeep, 1)
 	}
 	m.wantStored(testGroup)
-	want := 2 + len(testkit.Must(m.c.Newest(m.t.Context(), testGroup, nil)).Objects) + 2*len(m.state(testGroup).cold)
+	want := 2 + len(testkit.Must(m.c.Newest(m.t.Context(), testGroup, nil)).Objects) + 2*len(m.state(testGroup).remote)
 	if left := m.names(""); len(left) != want {
 		m.fail("%d objects are left of a quiet partition, want %d: %v", len(left), want, left)
 	}
@@ -132,7 +132,7 @@ func (m *model) upload(rnd *rand.Rand, cl *Claim) {
 		case 0:
 			s.files = s.files[min(len(s.files)-1, 2):]
 		case 1:
-			s.cold = s.cold[min(len(s.cold), 2):]
+			s.remote = s.remote[min(len(s.remote), 2):]
 		case 2, 3:
 			s.files = append(s.files, fakeFile{name: fmt.Sprintf("%d.log", s.Applied)})
 		}
@@ -140,7 +140,7 @@ func (m *model) upload(rnd *rand.Rand, cl *Claim) {
 	m.write(testGroup, 20)
 	c := m.capture(testGroup)
 	m.guard.Lock()
-	m.coldAt[c.Applied] = c.cold
+	m.remoteAt[c.Applied] = c.remote
 	m.guard.Unlock()
 	if rnd.IntN(20) == 0 {
 		_ = cl.refresh(context.Background())
@@ -156,7 +156,7 @@ func (m *model) offload(rnd *rand.Rand, l Led) {
 	time.Sleep(between(rnd, 0, time.Hour))
 	m.apply(testGroup, func(s *fakeState) {
 		if s.Term == l.Term {
-			s.cold = append(s.cold, folder)
+			s.remote = append(s.remote, folder)
 		}
 	})
 }
@@ -174,7 +174,7 @@ func (m *model) written(name string, b []byte) {
 	m.guard.Lock()
 	defer m.guard.Unlock()
 	man := testkit.Must(DecodeManifest(b))
-	n := snapshotNeeds{index: man.Index, written: time.Now(), objects: m.folderObjects(m.coldAt[man.Index])}
+	n := backupNeeds{index: man.Index, written: time.Now(), objects: m.folderObjects(m.remoteAt[man.Index])}
 	for _, o := range man.Objects {
 		n.objects = append(n.objects, m.c.objectName(testGroup, o.Sum))
 	}
@@ -192,7 +192,7 @@ func (m *model) deleted(name string) {
 	defer m.guard.Unlock()
 	gone, isManifest := m.needs[name]
 	delete(m.needs, name)
-	if slices.Contains(m.folderObjects(m.state(testGroup).cold), name) {
+	if slices.Contains(m.folderObjects(m.state(testGroup).remote), name) {
 		m.fail("the state has lost %s", name)
 	}
 	replaced := false

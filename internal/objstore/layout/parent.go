@@ -67,8 +67,8 @@ func Parents(ctx context.Context, c *Cluster) (all []Parent, _ error) {
 	return all, nil
 }
 
-// EarlierFolder returns the advice for a restore of a time before the cluster was restored or recovered. The moments of
-// that time are in the folder of a parent. It returns "" for a later time, or if no parent is known.
+// EarlierFolder returns the advice for a restore of a time before the cluster was restored or recovered. The restore
+// points of that time are in the folder of a parent. It returns "" for a later time, or if no parent is known.
 func EarlierFolder(ctx context.Context, c *Cluster, t time.Time) (advice string) {
 	parents, _ := Parents(ctx, c) // the caller has a more important error
 	for _, p := range parents {

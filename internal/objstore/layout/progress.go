@@ -18,7 +18,7 @@ const (
 	leastDelay = 45 * time.Second
 	// lossShown is the time for which a repaired loss is reported.
 	lossShown = 24 * time.Hour
-	// inheritEvery is the least time between two listings of the moments for new leaderships.
+	// inheritEvery is the least time between two listings of the restore points for new leaderships.
 	inheritEvery = 2 * time.Second
 )
 
@@ -72,7 +72,7 @@ type standing struct {
 	// due and lastDue are the oldest and the newest time at which an upload became due that has not succeeded.
 	due, lastDue time.Time
 	failure      failure
-	// lost is the reason why the newest snapshot cannot be read.
+	// lost is the reason why the newest backup cannot be read.
 	lost error
 }
 
@@ -147,7 +147,7 @@ func (m *Manager) WriteFailure() error {
 	return nil
 }
 
-// inherit gives the groups of a new leader the newest moment that lacks no group, until ctx ends (rule H4).
+// inherit gives the groups of a new leader the newest restore point that lacks no group, until ctx ends (rule H4).
 func (m *Manager) inherit(ctx context.Context) {
 	for range task.Every(ctx, inheritEvery) {
 		var heirs []*managed
@@ -161,7 +161,7 @@ func (m *Manager) inherit(ctx context.Context) {
 		if len(heirs) == 0 {
 			continue
 		}
-		at := m.newestWholeMoment(ctx)
+		at := m.newestWholeRestorePoint(ctx)
 		m.mu.Lock()
 		for _, g := range heirs {
 			if g.upTo.IsZero() && g.lost == nil {
@@ -172,14 +172,14 @@ func (m *Manager) inherit(ctx context.Context) {
 	}
 }
 
-// newestWholeMoment returns zero if there is none, or if the store fails. The first upload then sets the date.
-func (m *Manager) newestWholeMoment(ctx context.Context) time.Time {
+// newestWholeRestorePoint returns zero if there is none, or if the store fails. The first upload then sets the date.
+func (m *Manager) newestWholeRestorePoint(ctx context.Context) time.Time {
 	ctx, cancel := context.WithTimeout(ctx, failingFor)
 	defer cancel()
-	all, _, _ := m.opt.Cluster.listMoments(ctx)
-	for _, moment := range slices.Backward(all) {
-		if moment.Missing == 0 {
-			return moment.At
+	all, _, _ := m.opt.Cluster.listRestorePoints(ctx)
+	for _, point := range slices.Backward(all) {
+		if point.Missing == 0 {
+			return point.At
 		}
 	}
 	return time.Time{}

@@ -35,7 +35,7 @@ func failing(kind buckettest.Op, text string, err error) func(buckettest.Op, str
 	}
 }
 
-// Rules H1 and H2: each of these faults is reported a minute after the next moment, until the store is mended.
+// Rules H1 and H2: each of these faults is reported a minute after the next restore point, until the store is mended.
 func TestBackupAtRisk(t *testing.T) {
 	for name, tc := range map[string]struct {
 		fault   func(s *site)
@@ -135,7 +135,7 @@ func TestNoFalseAlarm(t *testing.T) {
 func TestArchivedObjectsAreUploadedAgain(t *testing.T) {
 	for _, dir := range []string{objectsDir, manifestsDir, ""} {
 		inSite(t, func(t *testing.T, s *site) {
-			groups := []ident.GroupID{testGroup, 8, 9, 10}
+			groups := []ident.RaftGroupID{testGroup, 8, 9, 10}
 			for _, g := range groups[1:] {
 				s.lead(g, ident.KindPartition, 5)
 			}
@@ -168,17 +168,18 @@ func TestArchivedObjectsAreUploadedAgain(t *testing.T) {
 	}
 }
 
-// A store that fails for five seconds, from the moment or from the end of its uploads on, does not lose the moment.
-func TestShortFailureKeepsTheMoment(t *testing.T) {
-	for _, text := range []string{"", momentsDir} {
+// A store that fails for five seconds, from the restore point or from the end of its uploads on, does not lose the
+// restore point.
+func TestShortFailureKeepsTheRestorePoint(t *testing.T) {
+	for _, text := range []string{"", restorePointsDir} {
 		inSite(t, func(t *testing.T, s *site) {
-			for g := range ident.GroupID(19) {
+			for g := range ident.RaftGroupID(19) {
 				s.lead(10+g, ident.KindPartition, 5)
 			}
 			m := s.manage(ManagerOptions{})
 			s.pass(2*time.Minute - time.Second)
 			for _, l := range s.Led() {
-				s.write(l.Group, 100)
+				s.write(l.RaftGroup, 100)
 			}
 			s.b.Fault(failing(buckettest.OpPut, text, errors.New("SlowDown")))
 			s.staysSafe(m, 6*time.Second)
@@ -202,7 +203,7 @@ func TestTopicIsDescribedOnce(t *testing.T) {
 			return nil
 		})
 		m := s.manage(ManagerOptions{})
-		for g := range ident.GroupID(12) {
+		for g := range ident.RaftGroupID(12) {
 			s.lead(10+g, ident.KindPartition, 5)
 			testkit.Must(m.Upload(t.Context(), s.state(10+g).Led))
 		}

@@ -18,7 +18,7 @@ const readers = 4
 // readExtents fills buf from extents of m's objects.
 func (c *Cluster) readExtents(ctx context.Context, m *Manifest, extents []Extent, buf []byte) error {
 	for _, e := range extents {
-		name := c.objectName(m.Group, m.Objects[e.Object].Sum)
+		name := c.objectName(m.RaftGroup, m.Objects[e.Object].Sum)
 		n, err := c.b.ReadAt(ctx, name, buf[:e.Len], int64(e.Off))
 		switch {
 		case isUnreadable(err):
@@ -42,7 +42,7 @@ func (c *Cluster) readChunk(ctx context.Context, m *Manifest, f *File, i int, bu
 	buf = buf[:n]
 	extents := f.chunkExtents(i)
 	var err error
-	for range 2 { // wrong bytes may come from the network once; damage would cost the whole snapshot
+	for range 2 { // wrong bytes may come from the network once; damage would cost the whole backup
 		if err = c.readExtents(ctx, m, extents, buf); err != nil && !errors.Is(err, ErrCorrupt) {
 			break
 		}
@@ -61,7 +61,7 @@ func (c *Cluster) readChunk(ctx context.Context, m *Manifest, f *File, i int, bu
 func (c *Cluster) blame(ctx context.Context, m *Manifest, extents []Extent) error {
 	for _, e := range extents {
 		o := m.Objects[e.Object]
-		name := c.objectName(m.Group, o.Sum)
+		name := c.objectName(m.RaftGroup, o.Sum)
 		buf := make([]byte, o.Size)
 		n, err := c.b.ReadAt(ctx, name, buf, 0)
 		if err != nil {
@@ -72,7 +72,7 @@ func (c *Cluster) blame(ctx context.Context, m *Manifest, extents []Extent) erro
 		}
 	}
 	e := extents[0]
-	return c.corrupt(c.objectName(m.Group, m.Objects[e.Object].Sum),
+	return c.corrupt(c.objectName(m.RaftGroup, m.Objects[e.Object].Sum),
 		"bytes %d to %d were wrong when read before, or the manifest's hash of them is", e.Off, e.Off+e.Len)
 }
 
@@ -116,7 +116,7 @@ func (c *Cluster) eachChunk(ctx context.Context, m *Manifest, do func(r chunkRef
 	return context.Cause(ctx)
 }
 
-// Damage is a damaged part of a snapshot.
+// Damage is a damaged part of a backup.
 type Damage struct {
 	File  string
 	Chunk int
@@ -131,7 +131,7 @@ type Verified struct {
 	Damaged                int
 }
 
-// Verify reads every byte of a snapshot and compares the hashes. It calls found for each damaged chunk, one
+// Verify reads every byte of a backup and compares the hashes. It calls found for each damaged chunk, one
 // call at a time, and continues. It returns an error only if the store does not answer.
 func (c *Cluster) Verify(ctx context.Context, m *Manifest, found func(Damage)) (Verified, error) {
 	v := Verified{Files: len(m.Files), Objects: len(m.Objects)}
@@ -154,9 +154,9 @@ func (c *Cluster) Verify(ctx context.Context, m *Manifest, found func(Damage)) (
 	return v, err
 }
 
-// Source returns the newest snapshots of the group as a source of chunks, nil if the store has no readable one.
-func (c *Cluster) Source(ctx context.Context, g ident.GroupID) (snapshot.ChunkSource, error) {
-	refs, err := c.Snapshots(ctx, g)
+// Source returns the newest backups of the group as a source of chunks, nil if the store has no readable one.
+func (c *Cluster) Source(ctx context.Context, g ident.RaftGroupID) (snapshot.ChunkSource, error) {
+	refs, err := c.Backups(ctx, g)
 	if err != nil {
 		return nil, err
 	}

@@ -9,9 +9,9 @@ import (
 	"chronik/internal/base/ident"
 )
 
-// A round is this node's work for one moment: the captures, their uploads, and the note.
+// A round is this node's work for one restore point: the captures, their uploads, and the note.
 
-// maxLate is the time after its moment within which a capture must be taken to belong to it.
+// maxLate is the time after its restore point within which a capture must be taken to belong to it.
 const maxLate = 5 * time.Second
 
 // round is the state of a round.
@@ -20,19 +20,19 @@ type round struct {
 
 	mu   sync.Mutex
 	note Note
-	// spread is the time from the moment to its last capture.
+	// spread is the time from the restore point to its last capture.
 	spread time.Duration
 }
 
-// cover adds a group whose state of the moment is in the store.
-func (r *round) cover(g ident.GroupID, index ident.Index) {
+// cover adds a group whose state of the restore point is in the store.
+func (r *round) cover(g ident.RaftGroupID, index ident.Index) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.note.Groups[g] = index
+	r.note.RaftGroups[g] = index
 }
 
-// accepts reports whether a capture of that date shows the moment. A process may have stood still, or its clock may
-// have stepped.
+// accepts reports whether a capture of that date shows the restore point. A process may have stood still, or its clock
+// may have stepped.
 func (r *round) accepts(at time.Time) bool {
 	late := at.Sub(r.note.At).Abs()
 	r.mu.Lock()
@@ -41,9 +41,9 @@ func (r *round) accepts(at time.Time) bool {
 	return late < min(maxLate, r.note.Every)
 }
 
-// interval returns the distance of the moments. It depends only on the metadata, so all nodes agree (rule P9).
+// interval returns the distance of the restore points. It depends only on the metadata, so all nodes agree (rule P9).
 func (m *Manager) interval() time.Duration {
-	groups, nodes := m.opt.Groups.Count()
+	groups, nodes := m.opt.RaftGroups.Count()
 	switch each := groups / max(nodes, 1); {
 	case m.opt.Interval > 0:
 		return m.opt.Interval
@@ -57,8 +57,8 @@ func (m *Manager) interval() time.Duration {
 	return time.Minute
 }
 
-// keepMoments begins a round at each multiple of the interval (rule P1), until ctx ends.
-func (m *Manager) keepMoments(ctx context.Context, notes *sync.WaitGroup) {
+// keepRestorePoints begins a round at each multiple of the interval (rule P1), until ctx ends.
+func (m *Manager) keepRestorePoints(ctx context.Context, notes *sync.WaitGroup) {
 	var last time.Time
 	for {
 		every, now := m.interval(), m.opt.Wall()
@@ -80,7 +80,7 @@ func (m *Manager) keepMoments(ctx context.Context, notes *sync.WaitGroup) {
 	}
 }
 
-// unchanged is a group whose newest snapshot has its state of a moment.
+// unchanged is a group whose newest backup has its state of a restore point.
 type unchanged struct {
 	led   Led
 	index ident.Index
@@ -89,9 +89,10 @@ type unchanged struct {
 
 // beginRound captures the groups that have changed, and queues their uploads in place of those that still wait.
 func (m *Manager) beginRound(at time.Time, every time.Duration) (*round, []unchanged) {
-	total, _ := m.opt.Groups.Count()
+	total, _ := m.opt.RaftGroups.Count()
 	r := &round{note: Note{
-		At: at, Node: m.opt.Node, Every: every, Keep: m.opt.Keep, Total: total, Groups: map[ident.GroupID]ident.Index{},
+		At: at, Node: m.opt.Node, Every: every, Keep: m.opt.Keep, Total: total,
+		RaftGroups: map[ident.RaftGroupID]ident.Index{},
 	}}
 	began := time.Now()
 	jobs, same := m.changedGroups(r)
@@ -108,7 +109,7 @@ func (m *Manager) beginRound(at time.Time, every time.Duration) (*round, []uncha
 
 // changedGroups returns a job for each group whose state is not in the store, and the other groups.
 func (m *Manager) changedGroups(r *round) (jobs []*job, same []unchanged) {
-	led := m.opt.Groups.Led()
+	led := m.opt.RaftGroups.Led()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, l := range led {
@@ -125,7 +126,7 @@ func (m *Manager) changedGroups(r *round) (jobs []*job, same []unchanged) {
 	return jobs, same
 }
 
-// shows reports whether the snapshot has the state at an index, and is not later than at.
+// shows reports whether the backup has the state at an index, and is not later than at.
 func (n newestOwn) shows(index ident.Index, at time.Time) bool {
 	return n.Index != 0 && n.Index == index && !n.at.After(at)
 }
@@ -142,11 +143,11 @@ func (m *Manager) replaceQueue(jobs []*job) []*job {
 }
 
 // endRound writes the note when the uploads have ended. It names only groups whose leadership was confirmed after the
-// moment (rule P11).
+// restore point (rule P11).
 func (m *Manager) endRound(ctx context.Context, r *round, same []unchanged) {
 	for _, u := range same {
-		if m.opt.Groups.Confirm(ctx, u.led) == nil {
-			r.cover(u.led.Group, u.index)
+		if m.opt.RaftGroups.Confirm(ctx, u.led) == nil {
+			r.cover(u.led.RaftGroup, u.index)
 		}
 	}
 	m.advance(r, same)
@@ -155,26 +156,26 @@ func (m *Manager) endRound(ctx context.Context, r *round, same []unchanged) {
 	note, spread := r.note, r.spread
 	r.mu.Unlock()
 	m.stats.spread.Store(int64(spread))
-	if len(note.Groups) > 0 {
+	if len(note.RaftGroups) > 0 {
 		m.writeNote(ctx, note)
 	}
 }
 
-// advance moves the date of the unchanged groups that the round covers to its moment.
+// advance moves the date of the unchanged groups that the round covers to its restore point.
 func (m *Manager) advance(r *round, same []unchanged) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, u := range same {
-		if _, covered := r.note.Groups[u.led.Group]; covered {
+		if _, covered := r.note.RaftGroups[u.led.RaftGroup]; covered {
 			u.g.reach(r.note.At)
 		}
 	}
 }
 
-// writeNote tries to store a note until the next moment, and at least for a minute. So notes do not pile up while the
-// store fails.
+// writeNote tries to store a note until the next restore point, and at least for a minute. So notes do not pile up
+// while the store fails.
 func (m *Manager) writeNote(life context.Context, note Note) {
 	ctx, cancel := context.WithTimeout(life, max(note.Every, time.Minute))
 	defer cancel()
@@ -189,7 +190,8 @@ func (m *Manager) writeNote(life context.Context, note Note) {
 		}
 		if life.Err() == nil {
 			m.stats.failures.Add(1)
-			m.opt.Logger.Warn("a moment is missing in the object store", "moment", MomentText(note.At), "err", err)
+			m.opt.Logger.Warn("a moment is missing in the object store", "moment",
+				RestorePointText(note.At), "err", err)
 		}
 		return
 	}
@@ -199,7 +201,7 @@ func (m *Manager) tryNote(ctx context.Context, note Note) error {
 	began := time.Now()
 	limited, cancel := context.WithTimeout(ctx, failingFor)
 	defer cancel()
-	err := m.opt.Cluster.NoteMoment(limited, note)
+	err := m.opt.Cluster.NoteRestorePoint(limited, note)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err == nil || began.After(m.noted) { // otherwise a later attempt has succeeded meanwhile
@@ -207,7 +209,7 @@ func (m *Manager) tryNote(ctx context.Context, note Note) error {
 	}
 	if err == nil {
 		m.noted = time.Now()
-		m.stats.moment.Store(max(m.stats.moment.Load(), note.At.Unix()))
+		m.stats.restorePoint.Store(max(m.stats.restorePoint.Load(), note.At.Unix()))
 		m.stats.ok.Store(time.Now().Unix())
 	}
 	return err

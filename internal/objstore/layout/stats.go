@@ -9,14 +9,14 @@ import (
 type Stats struct {
 	Uploads, Failures                   int64
 	BytesSent, BytesReused, ObjectsSent int64
-	SnapshotsRemoved, ObjectsRemoved    int64
+	BackupsRemoved, ObjectsRemoved      int64
 	SegmentsRemoved, BytesFreed         int64
-	// Missed counts the captures of moments that have not reached the store.
+	// Missed counts the captures of restore points that have not reached the store.
 	Missed int64
-	// Interval is the distance of the moments. Spread is the time from the last one to its last capture.
+	// Interval is the distance of the restore points. Spread is the time from the last one to its last capture.
 	Interval, Spread time.Duration
-	// LastMoment is the last moment with a note of this node, in Unix seconds; 0: none.
-	LastMoment int64
+	// LastRestorePoint is the last restore point with a note of this node, in Unix seconds; 0: none.
+	LastRestorePoint int64
 	// ClockAhead is the node's clock minus the store's; 0 if it is unknown.
 	ClockAhead time.Duration
 	// LastSuccess is Unix seconds; 0: never.
@@ -24,15 +24,15 @@ type Stats struct {
 	// Led is the number of groups that this node leads. Behind of them have a checkpoint that is not uploaded yet,
 	// or their last upload has not succeeded.
 	Led, Behind int
-	Sharing     Sharing
+	StoreCheck  StoreCheck
 	Marks       MarkDates
 	Progress    Progress
 }
 
 type stats struct {
 	uploads, failures, bytesSent, bytesReused, objectsSent atomic.Int64
-	snapshotsRemoved, objectsRemoved, bytesFreed, ok       atomic.Int64
-	segmentsRemoved, missed, spread, moment                atomic.Int64
+	backupsRemoved, objectsRemoved, bytesFreed, ok         atomic.Int64
+	segmentsRemoved, missed, spread, restorePoint          atomic.Int64
 }
 
 func (s *stats) sent(u Uploaded) {
@@ -42,7 +42,7 @@ func (s *stats) sent(u Uploaded) {
 }
 
 func (s *stats) cleaned(c cleaned) {
-	s.snapshotsRemoved.Add(int64(c.snapshots))
+	s.backupsRemoved.Add(int64(c.backups))
 	s.objectsRemoved.Add(int64(c.objects))
 	s.segmentsRemoved.Add(int64(c.segments))
 	s.bytesFreed.Add(c.bytes)
@@ -57,20 +57,20 @@ func (m *Manager) Stats() Stats {
 		BytesSent:        s.bytesSent.Load(),
 		BytesReused:      s.bytesReused.Load(),
 		ObjectsSent:      s.objectsSent.Load(),
-		SnapshotsRemoved: s.snapshotsRemoved.Load(),
+		BackupsRemoved:   s.backupsRemoved.Load(),
 		ObjectsRemoved:   s.objectsRemoved.Load(),
 		BytesFreed:       s.bytesFreed.Load(),
 		SegmentsRemoved:  s.segmentsRemoved.Load(),
 		Missed:           s.missed.Load(),
 		Interval:         m.interval(),
 		Spread:           time.Duration(s.spread.Load()),
-		LastMoment:       s.moment.Load(),
+		LastRestorePoint: s.restorePoint.Load(),
 		ClockAhead:       m.clock.ahead(m.opt.Wall()),
 		LastSuccess:      s.ok.Load(),
-		Sharing:          m.marks.state(),
+		StoreCheck:       m.marks.state(),
 		Marks:            m.marks.dates.report(m.opt.Node),
 	}
-	led := m.opt.Groups.Led()
+	led := m.opt.RaftGroups.Led()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	groups := make([]*managed, len(led))

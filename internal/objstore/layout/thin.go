@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// This file decides which snapshots stay.
+// This file decides which backups stay.
 
 // clockSlack is the difference between the clocks of two leaders that thinning allows for.
 const clockSlack = time.Minute
 
-// thin sorts the snapshots into those that stay and those that go. It reads the newest ones and the old ones.
+// thin sorts the backups into those that stay and those that go. It reads the newest ones and the old ones.
 func (p *pass) thin(ctx context.Context) error {
 	whole, last := 0, Ref{}
 	times := map[string]time.Time{} // of the manifests that were read; zero for damaged ones
-	next := -1                      // the oldest snapshot with a higher index
+	next := -1                      // the oldest backup with a higher index
 	for i, r := range p.refs {
 		if i > 0 && p.refs[i-1].Index > r.Index {
 			next = i - 1
@@ -30,7 +30,7 @@ func (p *pass) thin(ctx context.Context) error {
 		}
 		stays := isNewest
 		if m == nil {
-			// A damaged manifest goes in the end, because it keeps all waste lists from being worked off.
+			// A damaged manifest goes in the end, because it keeps all garbage lists from being worked off.
 			stays = whole == 0 || p.age(last.Modified) <= p.keep+spareTime
 		} else if !isNewest {
 			if stays, err = p.isShown(ctx, r, next, times); err != nil {
@@ -61,7 +61,7 @@ func (p *pass) thin(ctx context.Context) error {
 	return nil
 }
 
-// read returns a manifest, nil if it is damaged. It records the time of the snapshot.
+// read returns a manifest, nil if it is damaged. It records the time of the backup.
 func (p *pass) read(ctx context.Context, r Ref, times map[string]time.Time) (*Manifest, error) {
 	m, err := p.cl.c.Manifest(ctx, r)
 	switch {
@@ -74,8 +74,8 @@ func (p *pass) read(ctx context.Context, r Ref, times map[string]time.Time) (*Ma
 	return m, err
 }
 
-// isShown reports whether a snapshot is the state of a moment that was offered a day ago (rules P2 and W3). It is the
-// state of all moments up to the snapshot at position next, so its age is that of the next one (rule P6).
+// isShown reports whether a backup is the state of a restore point that was offered a day ago (rules P2 and W3). It is
+// the state of all restore points up to the backup at position next, so its age is that of the next one (rule P6).
 func (p *pass) isShown(ctx context.Context, r Ref, next int, times map[string]time.Time) (bool, error) {
 	if next < 0 {
 		return true, nil
@@ -94,9 +94,9 @@ func (p *pass) isShown(ctx context.Context, r Ref, next int, times map[string]ti
 	if successor.LeaderTerm != r.LeaderTerm {
 		until = until.Add(clockSlack)
 	}
-	// If any moment of the range is offered at this age, then its first one on the grid is.
+	// If any restore point of the range is offered at this age, then its first one on the grid is.
 	first := nextMultiple(from.Add(-time.Millisecond), gridStep(age))
-	return (first.Before(until) || first.Equal(from)) && Offered(first, first.Add(age), p.keep), nil
+	return (first.Before(until) || first.Equal(from)) && IsRetained(first, first.Add(age), p.keep), nil
 }
 
 // nextMultiple returns the first time after t that is a multiple of step, counted from 1970.

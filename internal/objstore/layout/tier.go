@@ -14,7 +14,7 @@ import (
 	"chronik/internal/storage/segment"
 )
 
-// This file has the objects of cold segments. The state of a partition lists the ones that exist.
+// This file has the objects of remote segments. The state of a partition lists the ones that exist.
 
 const (
 	segmentsDir = "segments/"
@@ -23,22 +23,22 @@ const (
 	indexStep = 512 << 10
 )
 
-// folderDir returns the directory with the objects of a cold segment.
-func (c *Cluster) folderDir(g ident.GroupID, i segment.Info) string {
+// folderDir returns the directory with the objects of a remote segment.
+func (c *Cluster) folderDir(g ident.RaftGroupID, i segment.Info) string {
 	return c.groupDir(g) + segmentsDir + i.FolderName() + "/"
 }
 
-func (c *Cluster) partName(g ident.GroupID, i segment.Info, part int) string {
+func (c *Cluster) partName(g ident.RaftGroupID, i segment.Info, part int) string {
 	return c.folderDir(g, i) + strconv.Itoa(part)
 }
 
-func (c *Cluster) indexName(g ident.GroupID, i segment.Info) string {
+func (c *Cluster) indexName(g ident.RaftGroupID, i segment.Info) string {
 	return c.folderDir(g, i) + indexObject
 }
 
 // PutSegment writes the segment that r has to the folder of i: its parts, and then its index. So a folder with an index
 // is complete. If a batch is damaged, the error wraps segment.ErrCorrupt.
-func (c *Cluster) PutSegment(ctx context.Context, g ident.GroupID, i segment.Info, r io.Reader) error {
+func (c *Cluster) PutSegment(ctx context.Context, g ident.RaftGroupID, i segment.Info, r io.Reader) error {
 	index, err := segment.Split(r, i, func(part int, b []byte) error {
 		return c.b.Put(ctx, c.partName(g, i, part), b)
 	})
@@ -49,9 +49,9 @@ func (c *Cluster) PutSegment(ctx context.Context, g ident.GroupID, i segment.Inf
 	return c.b.Put(ctx, c.indexName(g, i), index)
 }
 
-// ReadSegment fills p with the bytes of a cold segment from off on, with one request for each part. The error wraps
+// ReadSegment fills p with the bytes of a remote segment from off on, with one request for each part. The error wraps
 // bucket.ErrNotFound if a part is missing, and ErrCorrupt if it is too short.
-func (c *Cluster) ReadSegment(ctx context.Context, g ident.GroupID, i segment.Info, p []byte, off int64) error {
+func (c *Cluster) ReadSegment(ctx context.Context, g ident.RaftGroupID, i segment.Info, p []byte, off int64) error {
 	for len(p) > 0 {
 		name, at := c.partName(g, i, int(off/segment.PartBytes)), off%segment.PartBytes
 		want := int(min(int64(len(p)), segment.PartBytes-at))
@@ -67,8 +67,8 @@ func (c *Cluster) ReadSegment(ctx context.Context, g ident.GroupID, i segment.In
 	return nil
 }
 
-// SegmentIndex reads the index of a cold segment. The errors are those of ReadSegment.
-func (c *Cluster) SegmentIndex(ctx context.Context, g ident.GroupID, i segment.Info) (*segment.Index, error) {
+// SegmentIndex reads the index of a remote segment. The errors are those of ReadSegment.
+func (c *Cluster) SegmentIndex(ctx context.Context, g ident.RaftGroupID, i segment.Info) (*segment.Index, error) {
 	b, err := c.readIndex(ctx, g, i)
 	if err != nil {
 		return nil, err
@@ -80,7 +80,7 @@ func (c *Cluster) SegmentIndex(ctx context.Context, g ident.GroupID, i segment.I
 	return x, nil
 }
 
-func (c *Cluster) readIndex(ctx context.Context, g ident.GroupID, i segment.Info) ([]byte, error) {
+func (c *Cluster) readIndex(ctx context.Context, g ident.RaftGroupID, i segment.Info) ([]byte, error) {
 	step := int(min(indexStep, i.Size+1024)) // most small segments have a much smaller index
 	for b := []byte(nil); len(b) <= bucket.MaxObjectBytes; step = indexStep {
 		b = slices.Grow(b, step)
@@ -93,8 +93,8 @@ func (c *Cluster) readIndex(ctx context.Context, g ident.GroupID, i segment.Info
 	return nil, c.corrupt(c.indexName(g, i), "it has more than %d bytes", bucket.MaxObjectBytes)
 }
 
-// OpenSegment returns a reader of a cold segment's bytes. It does not check them.
-func (c *Cluster) OpenSegment(ctx context.Context, g ident.GroupID, i segment.Info) io.Reader {
+// OpenSegment returns a reader of a remote segment's bytes. It does not check them.
+func (c *Cluster) OpenSegment(ctx context.Context, g ident.RaftGroupID, i segment.Info) io.Reader {
 	read := func(p []byte, off int64) error { return c.ReadSegment(ctx, g, i, p, off) }
 	return &segmentReader{size: i.Size, read: read}
 }
@@ -124,10 +124,10 @@ func (r *segmentReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// VerifySegment reads every batch of a cold segment, and compares its index with them. The error wraps ErrIncomplete if
-// an object is missing or in an archive class, and ErrCorrupt if one is damaged. Other errors mean that the store does
-// not answer.
-func (c *Cluster) VerifySegment(ctx context.Context, g ident.GroupID, i segment.Info) error {
+// VerifySegment reads every batch of a remote segment, and compares its index with them. The error wraps ErrIncomplete
+// if an object is missing or in an archive class, and ErrCorrupt if one is damaged. Other errors mean that the store
+// does not answer.
+func (c *Cluster) VerifySegment(ctx context.Context, g ident.RaftGroupID, i segment.Info) error {
 	want, err := segment.Split(c.OpenSegment(ctx, g, i), i, func(int, []byte) error { return nil })
 	var got []byte
 	if err == nil {

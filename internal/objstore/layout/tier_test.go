@@ -11,7 +11,7 @@ import (
 	"chronik/internal/storage/segment"
 )
 
-// twoParts returns a cold segment of two parts, and its bytes.
+// twoParts returns a remote segment of two parts, and its bytes.
 func twoParts(t *testing.T) (i segment.Info, b []byte) {
 	t.Helper()
 	for i.Size <= segment.PartBytes {
@@ -29,7 +29,7 @@ func twoParts(t *testing.T) (i segment.Info, b []byte) {
 	return i, b
 }
 
-func TestColdSegmentObjects(t *testing.T) {
+func TestRemoteSegmentObjects(t *testing.T) {
 	mem, ctx := buckettest.NewMem(), t.Context()
 	c := &Cluster{b: mem, id: "c"}
 	i, b := twoParts(t)

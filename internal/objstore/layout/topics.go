@@ -14,7 +14,7 @@ import (
 	"chronik/internal/objstore/bucket"
 )
 
-// Topic describes a topic whose partitions have snapshots, so that it can be made again after it was deleted.
+// Topic describes a topic whose partitions have backups, so that it can be made again after it was deleted.
 type Topic struct {
 	ID         string `json:"id"`
 	Name       string `json:"name"`
@@ -31,7 +31,7 @@ func (c *Cluster) topicObject(id string) string { return c.id + "/" + topicsDir 
 // describe stores the description of the topic, unless the store has it and nothing has changed. The leaders of
 // all partitions store the same description.
 func (m *Manager) describe(ctx context.Context, g *managed) error {
-	t := m.opt.Groups.Topic(g.led)
+	t := m.opt.RaftGroups.Topic(g.led)
 	if t == nil {
 		return nil
 	}
@@ -68,25 +68,25 @@ func putUnlessEqual(ctx context.Context, store bucket.Bucket, name string, b []b
 	return nil
 }
 
-// StoredTopic is a topic whose partitions have snapshots.
+// StoredTopic is a topic whose partitions have backups.
 type StoredTopic struct {
 	Topic
 	// Described is false if the store has no description of the topic. Then the settings are unknown.
 	Described bool
-	// Parts has the newest readable snapshot of each partition, by partition. Partitions without snapshot are missing.
+	// Parts has the newest readable backup of each partition, by partition. Partitions without backup are missing.
 	Parts []Info
 }
 
-// Topics lists the topics that have snapshots, by name. It reads one manifest of each group.
+// Topics lists the topics that have backups, by name. It reads one manifest of each group.
 func (c *Cluster) Topics(ctx context.Context) ([]StoredTopic, error) {
-	groups, err := c.Groups(ctx)
+	groups, err := c.RaftGroups(ctx)
 	if err != nil {
 		return nil, err
 	}
 	topics := map[string]*StoredTopic{}
 	for _, g := range groups {
 		m, err := c.Newest(ctx, g, nil)
-		if errors.Is(err, ErrNoSnapshot) {
+		if errors.Is(err, ErrNoBackup) {
 			continue
 		}
 		if err != nil {
@@ -135,7 +135,7 @@ func (c *Cluster) readDescription(ctx context.Context, t *StoredTopic) error {
 	return nil
 }
 
-// fileReader reads a file of a snapshot from its begin to its end.
+// fileReader reads a file of a backup from its begin to its end.
 type fileReader struct {
 	ctx  context.Context
 	c    *Cluster
@@ -164,7 +164,7 @@ func (r *fileReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// Open returns the bytes of a file of a snapshot. Each chunk is checked by its hash.
+// Open returns the bytes of a file of a backup. Each chunk is checked by its hash.
 func (c *Cluster) Open(ctx context.Context, m *Manifest, name string) (io.Reader, error) {
 	f := m.file(name)
 	if f == nil {

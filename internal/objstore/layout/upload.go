@@ -23,7 +23,7 @@ const (
 	// saltBytes is the length of the random end of an object (rule W7).
 	saltBytes = 16
 	// compareChunks is the number of an earlier leader's chunks that an upload compares with the local files. So a
-	// snapshot loses the bytes of a damaged replica over time, and no upload reads a whole partition.
+	// backup loses the bytes of a damaged replica over time, and no upload reads a whole partition.
 	compareChunks = 8
 )
 
@@ -69,14 +69,14 @@ type upload struct {
 // placed is the position of an extent in the manifest.
 type placed struct{ file, extent int }
 
-// Upload uploads a state. The first of its files is the checkpoint. Upload takes info.Cluster, Group and LeaderTerm
+// Upload uploads a state. The first of its files is the checkpoint. Upload takes info.Cluster, RaftGroup and LeaderTerm
 // from the claim. It lists nothing.
 func (cl *Claim) Upload(ctx context.Context, info Info, files []checkpoint.DataFile, src Pinned) (Uploaded, error) {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
 	ctx, cancel := context.WithTimeoutCause(ctx, cl.opt.uploadLimit(), errSlow)
 	defer cancel()
-	info.Cluster, info.Group, info.LeaderTerm = cl.c.id, cl.group, cl.term
+	info.Cluster, info.RaftGroup, info.LeaderTerm = cl.c.id, cl.group, cl.term
 	if info.Index < cl.floor {
 		return Uploaded{}, ErrReleased
 	}
@@ -292,8 +292,9 @@ func (u *upload) writeManifest(ctx context.Context) error {
 	sum := b[len(b)-sha256.Size:]
 	m := u.man
 	u.out.Ref = Ref{
-		Group: m.Group, Index: m.Index, LeaderTerm: m.LeaderTerm, ManifestBytes: int64(len(b)), Modified: time.Now(),
-		Object: u.cl.c.groupDir(m.Group) + manifestsDir + refName(m.Index, m.LeaderTerm, sum),
+		RaftGroup: m.RaftGroup, Index: m.Index, LeaderTerm: m.LeaderTerm, ManifestBytes: int64(len(b)),
+		Modified: time.Now(),
+		Object:   u.cl.c.groupDir(m.RaftGroup) + manifestsDir + refName(m.Index, m.LeaderTerm, sum),
 	}
 	err := u.cl.c.b.PutIfAbsent(ctx, u.out.Ref.Object, b)
 	if errors.Is(err, bucket.ErrExists) {

@@ -103,7 +103,7 @@ func TestChangedFileIsSentWhole(t *testing.T) {
 	r.check(fs, "/d/g1")
 }
 
-// TestUploadFailsAtAnyCall: the n-th call to the bucket fails, for every n. The snapshot before stays complete, and the
+// TestUploadFailsAtAnyCall: the n-th call to the bucket fails, for every n. The backup before stays complete, and the
 // next upload succeeds.
 func TestUploadFailsAtAnyCall(t *testing.T) {
 	refused := errors.New("refused")
@@ -170,7 +170,7 @@ func diesAt(prefix string, n int, f func()) (at string) {
 	return ""
 }
 
-// TestUploaderDies: an upload is interrupted at each of its steps. The existing snapshots stay complete, and the
+// TestUploaderDies: an upload is interrupted at each of its steps. The existing backups stay complete, and the
 // next leader's upload succeeds.
 func TestUploaderDies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -24,7 +24,7 @@ func (m *Manager) watchMarks(ctx context.Context) {
 		st := m.marks.check(cctx)
 		if st.Err == nil {
 			began := time.Now()
-			err := m.clock.measure(cctx, m.marks) // with distant moments, it is the only write
+			err := m.clock.measure(cctx, m.marks) // with distant restore points, it is the only write
 			m.mu.Lock()
 			m.markFailure.note(began, err)
 			m.mu.Unlock()
@@ -51,7 +51,7 @@ func (m *Manager) watchMarks(ctx context.Context) {
 }
 
 // problem describes a refused store, and nodes that do not use the store. It is empty if there is neither.
-func (s Sharing) problem() string {
+func (s StoreCheck) problem() string {
 	switch {
 	case s.Refused():
 		return s.Err.Error()
@@ -61,7 +61,7 @@ func (s Sharing) problem() string {
 	return ""
 }
 
-func (m *Manager) logSharing(st Sharing) {
+func (m *Manager) logSharing(st StoreCheck) {
 	url := m.opt.Cluster.b.String()
 	switch {
 	case st.Refused():

@@ -37,7 +37,7 @@ func TestWrongOnce(t *testing.T) {
 	r.check(fs, "/d/g1")
 }
 
-// TestReplacedWhileRead: a running cluster removes a listed snapshot before or while it is read. Readers then use the
+// TestReplacedWhileRead: a running cluster removes a listed backup before or while it is read. Readers then use the
 // newer one.
 func TestReplacedWhileRead(t *testing.T) {
 	for _, what := range []string{"/manifests/", "/objects/"} {
@@ -85,7 +85,7 @@ func TestListedSizes(t *testing.T) {
 	r.put(10)
 	for _, size := range []int64{-1, 0, 50, MaxManifestBytes + 1, 1 << 62, -1 << 63} {
 		c := testkit.Must(New(listed{r.b, size}).Cluster(testCluster))
-		if _, err := c.Newest(t.Context(), testGroup, nil); !errors.Is(err, ErrNoSnapshot) {
+		if _, err := c.Newest(t.Context(), testGroup, nil); !errors.Is(err, ErrNoBackup) {
 			t.Errorf("%d bytes: %v", size, err)
 		}
 	}

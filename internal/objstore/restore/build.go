@@ -24,10 +24,10 @@ import (
 // openers know each kind of group's state machine.
 type openers struct{ handles *segment.Handles }
 
-func (o openers) of(kind ident.GroupKind) raftgroup.OpenFunc {
+func (o openers) of(kind ident.RaftGroupKind) raftgroup.OpenFunc {
 	switch kind {
 	case ident.KindMetadata:
-		return metadata.Open(metadata.NewStore())
+		return metadata.Open(metadata.NewCache())
 	case ident.KindPartition:
 		return partition.Opener{Handles: o.handles}.Open
 	case ident.KindOffsets:
@@ -38,23 +38,23 @@ func (o openers) of(kind ident.GroupKind) raftgroup.OpenFunc {
 	return nil
 }
 
-// target is where a new store is put together: a directory, or, for a dry run, memory.
+// target is where a new data directory is put together: a directory, or, for a dry run, memory.
 type target struct {
 	fs       vfs.FS
 	replicas string
 	bring    func(from, to string, size int64, open bool) error
 	openers  openers
-	store    ident.StoreID
+	dirID    ident.DirectoryID
 
-	scratch  *vfs.Scratch // nil: it is real
-	snapshot *snapshotFS  // lends files to scratch in a restore; else nil
-	needed   int64        // bytes that the real run writes at least
+	scratch *vfs.Scratch // nil: it is real
+	backup  *backupFS    // lends files to scratch in a restore; else nil
+	needed  int64        // bytes that the real run writes at least
 }
 
 func newTarget(d *dir) *target {
 	return &target{
 		fs: d.fs, replicas: d.built("replicas"), bring: d.bring, openers: openers{segment.NewHandles(0)},
-		store: ident.NewStoreID(),
+		dirID: ident.NewDirectoryID(),
 	}
 }
 
@@ -88,7 +88,7 @@ type builder struct {
 	// img is the old cluster's metadata.
 	img *metadata.Image
 	// ids are the new replicas' by group. least lies above every id that may have been given.
-	ids   map[ident.GroupID]ident.ReplicaID
+	ids   map[ident.RaftGroupID]ident.ReplicaID
 	least ident.ReplicaID
 	at    ident.Index // of the new Image
 }
@@ -97,10 +97,10 @@ type builder struct {
 // choice; "": a random one.
 func (b *builder) begin(chosen string, rep Report) (cluster string) {
 	cluster = cmp.Or(chosen, identity.NewClusterID())
-	rep.Node, rep.Groups, rep.Nodes = int32(b.node), []Group{}, []int32{}
-	rep.NewCluster, rep.NewStore = cluster, b.target.store.String()
+	rep.Node, rep.RaftGroups, rep.Nodes = int32(b.node), []RaftGroup{}, []int32{}
+	rep.NewCluster, rep.NewDirectoryID = cluster, b.target.dirID.String()
 	if rep.DryRun {
-		rep.NewCluster, rep.NewStore = chosen, "" // they are made when it is done
+		rep.NewCluster, rep.NewDirectoryID = chosen, "" // they are made when it is done
 	}
 	b.rep = &rep
 	return cluster
@@ -114,7 +114,7 @@ func (b *builder) plan(img *metadata.Image, meta *salvage.Loaded) {
 }
 
 func (b *builder) spec(p *metadata.Partition) raftgroup.Spec {
-	return p.Spec(metadata.Replica{ID: b.ids[p.Group], Node: b.node, Store: b.target.store, CreatedAt: b.at})
+	return p.Spec(metadata.Replica{ID: b.ids[p.RaftGroup], Node: b.node, DirectoryID: b.target.dirID, CreatedAt: b.at})
 }
 
 // completeReport adds the parts of the report that are the same for a recovery and a restore.
@@ -123,7 +123,7 @@ func (b *builder) completeReport() {
 	b.listNodes()
 	b.dateUsers()
 	b.noteMoves()
-	b.inheritCold()
+	b.inheritRemote()
 }
 
 func topicNames(img *metadata.Image) (names []string) {
@@ -136,7 +136,7 @@ func topicNames(img *metadata.Image) (names []string) {
 // noteMoves names the groups whose replicas were on their way to other nodes. They get their former nodes again.
 func (b *builder) noteMoves() {
 	var moving []string
-	for p := range b.img.Groups() {
+	for p := range b.img.RaftGroups() {
 		if p.Move != nil && len(p.Move.Nodes) > 0 {
 			moving = append(moving, p.Name())
 		}
@@ -147,9 +147,9 @@ func (b *builder) noteMoves() {
 	}
 }
 
-// rescue describes this run for the metadata of the new cluster.
-func (b *builder) rescue() metadata.Rescue {
-	r := metadata.Rescue{From: b.rep.OldCluster, At: time.Now().UnixMilli()}
+// restoreInfo describes this run for the metadata of the new cluster.
+func (b *builder) restoreInfo() metadata.RestoreInfo {
+	r := metadata.RestoreInfo{From: b.rep.OldCluster, At: time.Now().UnixMilli()}
 	if !b.rep.BackupAt.IsZero() {
 		r.BackupAt = b.rep.BackupAt.UnixMilli()
 	}
@@ -174,15 +174,17 @@ func (b *builder) dateUsers() {
 	}
 }
 
-func (b *builder) describe(p *metadata.Partition) *Group {
-	g := &Group{
-		Group: p.Name(), Topic: p.Topic, Partition: p.Partition, Outcome: Lost, NewReplica: uint64(b.ids[p.Group]),
-		LogStart: -1, NextOffset: -1, Others: []Other{}, id: p.Group,
+func (b *builder) describe(p *metadata.Partition) *RaftGroup {
+	g := &RaftGroup{
+		RaftGroup: p.Name(), Topic: p.Topic, Partition: p.Partition, Outcome: Lost,
+		NewReplica: uint64(b.ids[p.RaftGroup]),
+		LogStart:   -1, NextOffset: -1, Others: []Other{}, id: p.RaftGroup,
 	}
 	for _, rep := range p.Replicas {
 		if rep.Node != b.node {
 			g.Others = append(g.Others, Other{
-				Replica: uint64(rep.ID), Node: int32(rep.Node), Store: rep.Store.String(), Learner: !rep.Voter(),
+				Replica: uint64(rep.ID), Node: int32(rep.Node), DirectoryID: rep.DirectoryID.String(),
+				Learner: !rep.Voter(),
 			})
 		}
 	}
@@ -190,7 +192,7 @@ func (b *builder) describe(p *metadata.Partition) *Group {
 }
 
 // fresh makes an empty replica of a group that is lost.
-func (b *builder) fresh(spec raftgroup.Spec, g *Group, term ident.Term) error {
+func (b *builder) fresh(spec raftgroup.Spec, g *RaftGroup, term ident.Term) error {
 	term = max(term, b.img.Partition(spec.Group).FirstTerm) // rule M2
 	l, err := salvage.Fresh(spec.Group, term, b.target.options(spec))
 	if err != nil {
@@ -200,7 +202,7 @@ func (b *builder) fresh(spec raftgroup.Spec, g *Group, term ident.Term) error {
 }
 
 // save makes the state durable as the group's new replica, and lets go of it.
-func (b *builder) save(spec raftgroup.Spec, g *Group, l *salvage.Loaded) (err error) {
+func (b *builder) save(spec raftgroup.Spec, g *RaftGroup, l *salvage.Loaded) (err error) {
 	defer func() { err = errors.Join(err, l.Close()) }()
 	if b.target.scratch != nil {
 		defer b.target.scratch.Forget()
@@ -210,7 +212,7 @@ func (b *builder) save(spec raftgroup.Spec, g *Group, l *salvage.Loaded) (err er
 	g.NewTerm = uint64(term)
 	if p, ok := l.SM.(*partition.StateMachine); ok {
 		g.LogStart, g.NextOffset = p.Offsets()
-		g.ColdSegments = len(coldOf(p.Segments()))
+		g.RemoteSegments = len(remoteOf(p.Segments()))
 		if err := b.verify(p); err != nil {
 			g.note("kept with damage, which nobody can read or copy: %v", err)
 		}
@@ -218,14 +220,16 @@ func (b *builder) save(spec raftgroup.Spec, g *Group, l *salvage.Loaded) (err er
 	if b.target.scratch != nil {
 		return nil
 	}
-	g.kept, err = l.Save(salvage.SaveOptions{To: spec, Node: b.node, Store: b.target.store, Codec: checkpoint.Zstd})
+	g.kept, err = l.Save(salvage.SaveOptions{
+		To: spec, Node: b.node, DirectoryID: b.target.dirID, Codec: checkpoint.Zstd,
+	})
 	return err
 }
 
 // verify checks the records of a partition. The dry run of a restore has compared their bytes with the hashes of the
-// snapshot, and does not download them a second time.
+// backup, and does not download them a second time.
 func (b *builder) verify(p *partition.StateMachine) error {
-	if b.target.snapshot != nil {
+	if b.target.backup != nil {
 		return nil
 	}
 	return p.Verify(context.Background())
@@ -233,35 +237,36 @@ func (b *builder) verify(p *partition.StateMachine) error {
 
 // saveMeta writes the metadata group's replica with the new Image in place of its state.
 func (b *builder) saveMeta(meta *salvage.Loaded, img *metadata.Image) error {
-	p := img.Partition(ident.MetaGroup)
+	p := img.Partition(ident.MetaRaftGroup)
 	spec := p.Spec(p.Replicas[0])
 	kept, err := meta.SaveAt(b.d.fs, raftgroup.ReplicaDir(b.target.replicas, spec), salvage.SaveOptions{
-		To: spec, Node: b.node, Store: b.target.store, Codec: checkpoint.Zstd, Blob: img.WriteTo,
+		To: spec, Node: b.node, DirectoryID: b.target.dirID, Codec: checkpoint.Zstd, Blob: img.WriteTo,
 	})
 	if err != nil {
 		return err
 	}
-	b.rep.Groups[0].kept = kept
+	b.rep.RaftGroups[0].kept = kept
 	return nil
 }
 
-// install builds the new store from the saved replicas and the new cluster's metadata, and puts it in place.
-func (b *builder) install(cluster string, meta *salvage.Loaded, conf map[ident.GroupID]uint64) error {
+// install builds the new data directory from the saved replicas and the new cluster's metadata, and puts it in place.
+func (b *builder) install(cluster string, meta *salvage.Loaded, conf map[ident.RaftGroupID]uint64) error {
 	img := b.img.Recovered(metadata.Recovery{
-		ClusterID: cluster, Index: b.at, Node: b.node, Store: b.target.store, NextReplica: b.least, Generations: conf,
+		ClusterID: cluster, Index: b.at, Node: b.node, DirectoryID: b.target.dirID,
+		NextReplica: b.least, Generations: conf,
 		Ancestors: b.rep.Ancestors,
-	}).WithHolds(b.rescue())
+	}).WithHolds(b.restoreInfo())
 	if err := b.saveMeta(meta, img); err != nil {
 		return err
 	}
-	kept := make([]salvage.Kept, len(b.rep.Groups))
-	for i := range b.rep.Groups {
-		kept[i] = b.rep.Groups[i].kept
+	kept := make([]salvage.Kept, len(b.rep.RaftGroups))
+	for i := range b.rep.RaftGroups {
+		kept[i] = b.rep.RaftGroups[i].kept
 	}
-	if err := b.d.seed(b.target.store, kept); err != nil {
+	if err := b.d.seed(b.target.dirID, kept); err != nil {
 		return err
 	}
-	if err := b.d.announce(b.node, b.target.store, cluster); err != nil {
+	if err := b.d.announce(b.node, b.target.dirID, cluster); err != nil {
 		return err
 	}
 	aside, err := b.d.finish()

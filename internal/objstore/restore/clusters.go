@@ -49,7 +49,7 @@ func (r *restorer) choose(ctx context.Context) (err error) {
 
 // DescribeClusters returns a table with the facts by which an operator chooses among the clusters in an object store.
 // The newest backup comes first.
-func DescribeClusters(ctx context.Context, a *layout.Archive, ids []string) string {
+func DescribeClusters(ctx context.Context, a *layout.Store, ids []string) string {
 	all := make([]folder, len(ids))
 	for i, id := range ids {
 		all[i] = folder{id: id, topics: "-", origin: "-"}
@@ -72,7 +72,7 @@ func dateText(t time.Time) string {
 	if t.IsZero() {
 		return "-"
 	}
-	return layout.MomentText(t.Truncate(time.Second))
+	return layout.RestorePointText(t.Truncate(time.Second))
 }
 
 // folder is a row of DescribeClusters.
@@ -81,7 +81,7 @@ type folder struct {
 	newest             time.Time
 }
 
-func (f *folder) read(ctx context.Context, a *layout.Archive) error {
+func (f *folder) read(ctx context.Context, a *layout.Store) error {
 	c, err := a.Cluster(f.id)
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func (f *folder) read(ctx context.Context, a *layout.Archive) error {
 	if f.newest, err = newestBackup(ctx, c); err != nil {
 		return err
 	}
-	m, err := c.NewestComplete(ctx, ident.MetaGroup)
+	m, err := c.NewestComplete(ctx, ident.MetaRaftGroup)
 	if err != nil {
 		return err
 	}
@@ -106,16 +106,17 @@ func (f *folder) read(ctx context.Context, a *layout.Archive) error {
 	return err
 }
 
-// newestBackup returns the last moment of a cluster. Without moments, it returns the date of the newest snapshot.
+// newestBackup returns the last restore point of a cluster. Without restore points, it returns the date of the newest
+// backup.
 func newestBackup(ctx context.Context, c *layout.Cluster) (newest time.Time, _ error) {
-	moments, err := c.Moments(ctx)
+	points, err := c.RestorePoints(ctx)
 	if err != nil {
 		return newest, err
 	}
-	if len(moments) > 0 {
-		return moments[len(moments)-1].At, nil
+	if len(points) > 0 {
+		return points[len(points)-1].At, nil
 	}
-	groups, err := c.Groups(ctx)
+	groups, err := c.RaftGroups(ctx)
 	for _, g := range groups {
 		m, err := c.Newest(ctx, g, nil) // the dates of the objects are new if the store was copied
 		if err != nil && !isDamage(err) {

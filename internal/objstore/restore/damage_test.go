@@ -167,7 +167,7 @@ func TestRecoverRefuses(t *testing.T) {
 	again := done.CrashClone(vfs.CrashCloneCfg{})
 	oldAgain(t, again)
 	noErr(t, vfs.MkdirAllSync(again,
-		path.Join(testDir, "raftlog.before-recovery-"+identityOf(t, again).Store.String())))
+		path.Join(testDir, "raftlog.before-recovery-"+identityOf(t, again).DirectoryID.String())))
 	for _, tc := range []struct {
 		name string
 		disk vfs.FS

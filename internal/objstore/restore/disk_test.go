@@ -69,7 +69,7 @@ func TestFailedAttemptTakesNoSpace(t *testing.T) {
 }
 
 // TestRecoverOnAFailingDisk fails every change of the disk in turn. The command then returns an error, and the old
-// store is untouched or the same command, run again, finishes.
+// data directory is untouched or the same command, run again, finishes.
 func TestRecoverOnAFailingDisk(t *testing.T) {
 	t.Parallel()
 	first, records := survivor(t, false)
@@ -117,7 +117,7 @@ func TestRestoreOnAFailingDisk(t *testing.T) {
 }
 
 // TestRestoreAndAnErrorOfTheDisk fails each operation on the new replicas' files in turn, reads too. Such an error does
-// not mean that a snapshot is damaged. The command fails, and does not start a partition empty.
+// not mean that a backup is damaged. The command fails, and does not start a partition empty.
 func TestRestoreAndAnErrorOfTheDisk(t *testing.T) {
 	t.Parallel()
 	old, records := survivor(t, true)
@@ -141,7 +141,7 @@ func TestRestoreAndAnErrorOfTheDisk(t *testing.T) {
 		}
 		if err == nil { // the failed operation was not needed
 			if rep.Count(Kept) != 4 {
-				t.Fatalf("operation %d failed: %+v", n, rep.Groups)
+				t.Fatalf("operation %d failed: %+v", n, rep.RaftGroups)
 			}
 			continue
 		}

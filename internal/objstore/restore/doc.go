@@ -5,15 +5,15 @@
 //
 // # The old and the new cluster never mix
 //
-// The result has another cluster id, another store id and other replica ids. A node
+// The result has another cluster id, another directory id and other replica ids. A node
 // of the old cluster is refused at its Hello, and its frames name
 // replicas that do not exist in the new one. Topic ids, group ids, offsets, configs and committed offsets stay, so that
 // clients continue where they were. Each group begins in a term above all that are known of it.
 //
-// Cold segments are not downloaded. The new metadata names the old cluster as an ancestor, and the running nodes copy
-// them from its folder (cold.go).
+// Remote segments are not downloaded. The new metadata names the old cluster as an ancestor, and the running nodes copy
+// them from its folder (remote.go).
 //
-// # A rescue keeps its records
+// # A restore or recovery keeps its records
 //
 // Records and offsets may be older than their retention by now. So each topic of the new metadata has a metadata.Hold,
 // until the operator releases it. The hold is in the first Image, so no node ever runs without it. Package cleaner
@@ -33,10 +33,10 @@
 //
 // # A restore of the past
 //
-// With a time, the restore takes the snapshots that the notes of one moment name (moment.go). It refuses a moment that
-// lacks a group of its metadata, unless the operator allows older snapshots. It adds no later groups (rule P3), and
-// takes access and the counters for ids from the newest metadata (rule P4). Consumer groups lose their members. The
-// schema registry keeps the ids of later schemas reserved (schemas.go).
+// With a time, the restore takes the backups that the notes of one restore point name (restorepoint.go). It refuses a
+// restore point that lacks a group of its metadata, unless the operator allows older backups. It adds no later groups
+// (rule P3), and takes access and the counters for ids from the newest metadata (rule P4). Consumer groups lose their
+// members. The schema registry keeps the ids of later schemas reserved (schemas.go).
 //
 // # Order of a recovery, in one data directory
 //
@@ -56,14 +56,14 @@
 //
 // # Why a crash is harmless
 //
-//   - Before announce is durable, the old store is unchanged: its files
+//   - Before announce is durable, the old data directory is unchanged: its files
 //     are only read (and linked). A node may start on it as before; the next
 //     attempt clears the files of this one.
 //   - From announce on, a node refuses to start there (identity.ErrRecovering), and the
 //     same command continues from the names that it finds. The old files of a part are those with the
 //     name aside. If there are none, they are those with the part's own name, while a successor lies
 //     beside them. Renames that rely on one another have a sync between them.
-//   - When store.id.recovered is gone, the new store is complete. The old one remains, whole, under
+//   - When store.id.recovered is gone, the new data directory is complete. The old one remains, whole, under
 //     other names. A segment with two names is written to under neither, because the last
 //     one of a replica is copied, and a full one is never written again.
 //

@@ -62,29 +62,29 @@ type discardingFile struct{ vfs.File }
 // WriteAt implements vfs.File.
 func (discardingFile) WriteAt(p []byte, _ int64) (int, error) { return len(p), nil }
 
-// snapshotFS has the data files of one snapshot. It reads the parts that a state machine needs to open from the object
+// backupFS has the data files of one backup. It reads the parts that a state machine needs to open from the object
 // store again.
-type snapshotFS struct {
+type backupFS struct {
 	vfs.FS // has an empty file for each of files
-	files  map[string]snapshotFile
-	// err is the first error of the object store. It does not mean that the snapshot is damaged.
+	files  map[string]backupFile
+	// err is the first error of the object store. It does not mean that the backup is damaged.
 	err error
 }
 
-func newSnapshotFS() *snapshotFS { return &snapshotFS{FS: vfs.NewCrashableMem()} }
+func newBackupFS() *backupFS { return &backupFS{FS: vfs.NewCrashableMem()} }
 
-// lend makes the data files of a snapshot appear in a directory of scratch.
-func (s *snapshotFS) lend(
+// lend makes the data files of a backup appear in a directory of scratch.
+func (s *backupFS) lend(
 	ctx context.Context, from *layout.Cluster, m *layout.Manifest, scratch *vfs.Scratch, dir string,
 ) error {
-	*s = snapshotFS{FS: vfs.NewCrashableMem(), files: map[string]snapshotFile{}}
+	*s = backupFS{FS: vfs.NewCrashableMem(), files: map[string]backupFile{}}
 	for i := range m.Files[1:] {
 		f := &m.Files[i+1]
 		bytes, err := layout.OpenAt(ctx, from, m, f.Name)
 		if err != nil {
 			return err
 		}
-		s.files[f.Name] = snapshotFile{fs: s, bytes: bytes, size: f.Size}
+		s.files[f.Name] = backupFile{fs: s, bytes: bytes, size: f.Size}
 		if err := vfs.WriteFileSync(s.FS, f.Name, nil, vfs.CategorySnapshot); err != nil {
 			return err
 		}
@@ -96,7 +96,7 @@ func (s *snapshotFS) lend(
 }
 
 // failure returns the first error of the object store. s may be nil.
-func (s *snapshotFS) failure() error {
+func (s *backupFS) failure() error {
 	if s == nil {
 		return nil
 	}
@@ -104,35 +104,35 @@ func (s *snapshotFS) failure() error {
 }
 
 // Open implements vfs.FS.
-func (s *snapshotFS) Open(name string, _ ...vfs.OpenOption) (_ vfs.File, err error) {
+func (s *backupFS) Open(name string, _ ...vfs.OpenOption) (_ vfs.File, err error) {
 	f := s.files[name]
 	f.File, err = s.FS.Open(name)
 	return f, err
 }
 
 // Stat implements vfs.FS.
-func (s *snapshotFS) Stat(name string) (vfs.FileInfo, error) {
+func (s *backupFS) Stat(name string) (vfs.FileInfo, error) {
 	info, err := s.FS.Stat(name)
-	return snapshotInfo{info, s.files[name].size}, err
+	return backupInfo{info, s.files[name].size}, err
 }
 
-type snapshotInfo struct {
+type backupInfo struct {
 	vfs.FileInfo
 	size int64
 }
 
 // Size implements vfs.FileInfo.
-func (i snapshotInfo) Size() int64 { return i.size }
+func (i backupInfo) Size() int64 { return i.size }
 
-type snapshotFile struct {
+type backupFile struct {
 	vfs.File
-	fs    *snapshotFS
+	fs    *backupFS
 	bytes io.ReaderAt
 	size  int64
 }
 
 // ReadAt implements vfs.File.
-func (f snapshotFile) ReadAt(p []byte, off int64) (int, error) {
+func (f backupFile) ReadAt(p []byte, off int64) (int, error) {
 	n, err := f.bytes.ReadAt(p, off)
 	if !errors.Is(err, io.EOF) {
 		f.fs.err = cmp.Or(f.fs.err, err)
@@ -140,8 +140,8 @@ func (f snapshotFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// stage puts the snapshot of a group into dir of the target. A dry run reads and checks every byte, too.
-func (r *restorer) stage(ctx context.Context, g *Group, dir string) (*layout.Manifest, error) {
+// stage puts the backup of a group into dir of the target. A dry run reads and checks every byte, too.
+func (r *restorer) stage(ctx context.Context, g *RaftGroup, dir string) (*layout.Manifest, error) {
 	t := r.target
 	if t.scratch == nil {
 		return r.download(ctx, g.id, t.fs, dir)
@@ -153,5 +153,5 @@ func (r *restorer) stage(ctx context.Context, g *Group, dir string) (*layout.Man
 	for i := range m.Files {
 		t.needed += m.Files[i].Size
 	}
-	return m, t.snapshot.lend(ctx, r.from, m, t.scratch, dir)
+	return m, t.backup.lend(ctx, r.from, m, t.scratch, dir)
 }

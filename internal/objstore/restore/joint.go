@@ -15,29 +15,30 @@ import (
 	"chronik/internal/storage/txnmarker"
 )
 
-// joint has the facts with which a restore makes its groups agree. Their snapshots are never of exactly the same time.
+// joint has the facts with which a restore makes its groups agree. Their backups are never of exactly the same time.
 type joint struct {
 	// committed has the commits that the coordinators remember. aborted has the other transactions that were open.
-	committed, aborted map[txnmarker.Ticket]bool
+	committed, aborted map[txnmarker.TxnRef]bool
 	// ends has the offset after the last restored record of each partition that limits committed offsets.
-	ends map[ident.GroupID]int64
+	ends map[ident.RaftGroupID]int64
 	// lowered and deleted count committed offsets.
 	lowered, deleted int
 }
 
 func newJoint() joint {
 	return joint{
-		committed: map[txnmarker.Ticket]bool{}, aborted: map[txnmarker.Ticket]bool{}, ends: map[ident.GroupID]int64{},
+		committed: map[txnmarker.TxnRef]bool{}, aborted: map[txnmarker.TxnRef]bool{},
+		ends: map[ident.RaftGroupID]int64{},
 	}
 }
 
-// adapt changes the state of a snapshot before it is saved.
+// adapt changes the state of a backup before it is saved.
 func (r *restorer) adapt(ctx context.Context, p *metadata.Partition, m *layout.Manifest, l *salvage.Loaded) error {
 	index, term := l.Point()
 	switch sm := l.SM.(type) {
 	case *txn.StateMachine:
 		for _, n := range sm.Committed() {
-			r.committed[txnmarker.Ticket{Shard: p.Partition, Number: n}] = true
+			r.committed[txnmarker.TxnRef{Shard: p.Partition, Number: n}] = true
 		}
 	case *partition.StateMachine:
 		_, next := sm.Offsets()
@@ -55,7 +56,7 @@ func (r *restorer) adapt(ctx context.Context, p *metadata.Partition, m *layout.M
 		sm.MarkOffline(r.decide(sm.OpenMarkers()))
 		lowered, deleted := sm.Limit(r.img, r.ends) // rule P5
 		r.lowered, r.deleted = r.lowered+lowered, r.deleted+deleted
-		if r.moment != nil {
+		if r.restorePoint != nil {
 			sm.DropMembers(time.Now())
 		}
 	}
@@ -63,11 +64,11 @@ func (r *restorer) adapt(ctx context.Context, p *metadata.Partition, m *layout.M
 }
 
 // decide gives the markers of open transactions the outcomes that their coordinators would give. The running cluster
-// would need up to 40 s for a transaction that the snapshot of its coordinator does not list.
+// would need up to 40 s for a transaction that the backup of its coordinator does not list.
 func (j *joint) decide(ms []txnmarker.Marker) []txnmarker.Marker {
 	for i := range ms {
-		if ms[i].Commit = j.committed[ms[i].Ticket]; !ms[i].Commit {
-			j.aborted[ms[i].Ticket] = true
+		if ms[i].Commit = j.committed[ms[i].TxnRef]; !ms[i].Commit {
+			j.aborted[ms[i].TxnRef] = true
 		}
 	}
 	return ms
@@ -76,7 +77,7 @@ func (j *joint) decide(ms []txnmarker.Marker) []txnmarker.Marker {
 // setEnd notes the end of a partition, if it limits offsets.
 func (r *restorer) setEnd(p *metadata.Partition, next int64) {
 	if limitsOffsets(r.img, p, next) {
-		r.ends[p.Group] = next
+		r.ends[p.RaftGroup] = next
 	}
 }
 

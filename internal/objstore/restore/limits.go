@@ -9,16 +9,16 @@ import (
 
 // limitOffsets lowers the offsets in a shard of groups to the ends of the recovered partitions, whose rows are in the
 // report by now. Otherwise a group would skip the new records that get the offsets of lost ones.
-func (r *recoverer) limitOffsets(g *Group, l *salvage.Loaded) {
+func (r *recoverer) limitOffsets(g *RaftGroup, l *salvage.Loaded) {
 	sm, ok := l.SM.(*group.StateMachine)
 	if !ok {
 		return
 	}
-	ends := map[ident.GroupID]int64{}
-	for i := range r.rep.Groups {
-		row := &r.rep.Groups[i]
+	ends := map[ident.RaftGroupID]int64{}
+	for i := range r.rep.RaftGroups {
+		row := &r.rep.RaftGroups[i]
 		if p := r.img.Partition(row.id); limitsOffsets(r.img, p, row.NextOffset) {
-			ends[p.Group] = row.NextOffset
+			ends[p.RaftGroup] = row.NextOffset
 		}
 	}
 	lowered, deleted := sm.Limit(r.img, ends)
@@ -34,5 +34,5 @@ func (r *recoverer) limitOffsets(g *Group, l *salvage.Loaded) {
 // with the offsets of a mirror's source or of its origin.
 func limitsOffsets(img *metadata.Image, p *metadata.Partition, next int64) bool {
 	t := img.TopicByID(p.TopicID)
-	return t != nil && (next > 0 || !t.Copy.Live() && t.Origin.Snapshot(p.Partition) == nil)
+	return t != nil && (next > 0 || !t.Mirroring.Live() && t.Origin.Backup(p.Partition) == nil)
 }

@@ -58,8 +58,8 @@ func cutting(disk *vfs.MemFS, from int, links bool) (vfs.FS, *[]cut) {
 	})), &cuts
 }
 
-// TestRecoverPowerCuts: cut before any change, a store is the old one, untouched, or one that the command, run again,
-// finishes.
+// TestRecoverPowerCuts: cut before any change, a data directory is the old one, untouched, or one that the command, run
+// again, finishes.
 func TestRecoverPowerCuts(t *testing.T) {
 	t.Parallel()
 	first, records := survivor(t, false)

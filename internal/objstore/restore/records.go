@@ -15,11 +15,11 @@ import (
 	"chronik/internal/storage/segment"
 )
 
-// errGap reports records that are missing between two batches of a snapshot.
+// errGap reports records that are missing between two batches of a backup.
 var errGap = errors.New("records are missing")
 
 // Records reads the records of an archived partition for a copy. The copy has no transactions, so the records of those
-// that were aborted, or open when the snapshot was taken, are left out.
+// that were aborted, or open when the backup was taken, are left out.
 type Records struct {
 	from *layout.Cluster
 	m    *layout.Manifest
@@ -40,7 +40,7 @@ type Records struct {
 // span is a transaction: its batches have offsets from first to before end.
 type span struct{ first, end int64 }
 
-// ReadRecords opens a snapshot. If the partition had transactions, it reads all segments to find their outcomes.
+// ReadRecords opens a backup. If the partition had transactions, it reads all segments to find their outcomes.
 func ReadRecords(ctx context.Context, from *layout.Cluster, m *layout.Manifest) (*Records, error) {
 	r := &Records{from: from, m: m, leftOut: map[int64][]span{}}
 	blob, err := from.State(ctx, m)
@@ -179,10 +179,10 @@ func (r *Records) eachBatch(ctx context.Context, offset int64, do func(record.Ba
 	return nil
 }
 
-// open returns the bytes of a segment. A cold one is not among the files of the snapshot.
+// open returns the bytes of a segment. A remote one is not among the files of the backup.
 func (r *Records) open(ctx context.Context, i segment.Info) (io.Reader, error) {
-	if i.IsCold() {
-		return r.from.OpenSegment(ctx, r.m.Group, i), nil
+	if i.IsRemote() {
+		return r.from.OpenSegment(ctx, r.m.RaftGroup, i), nil
 	}
 	file, err := r.from.Open(ctx, r.m, i.Name())
 	if err != nil {

@@ -19,13 +19,13 @@ import (
 	"chronik/internal/storage/record"
 )
 
-// archivedOrders uploads a disk and returns the snapshot of orders-0.
+// archivedOrders uploads a disk and returns the backup of orders-0.
 func archivedOrders(t *testing.T, disk *vfs.MemFS) (*layout.Cluster, *layout.Manifest) {
 	t.Helper()
 	b := buckettest.NewMem()
 	upload(t, disk, b, everything)
 	cl := must(layout.New(b).Cluster(archived))
-	for _, g := range must(cl.Groups(t.Context())) {
+	for _, g := range must(cl.RaftGroups(t.Context())) {
 		if m := must(cl.Newest(t.Context(), g, nil)); m.Kind == ident.KindPartition && m.Partition == 0 {
 			return cl, m
 		}

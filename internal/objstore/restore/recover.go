@@ -65,7 +65,7 @@ func Recover(ctx context.Context, o Options) (rep *Report, err error) {
 			Hint: "choose a node that was a member and kept its disk",
 		}
 	}
-	if err := d.free(id.Store); err != nil {
+	if err := d.free(id.DirectoryID); err != nil {
 		return nil, err
 	}
 	r := &recoverer{o: o, id: id, builder: builder{d: d, node: id.Node, target: newTarget(d)}}
@@ -83,12 +83,12 @@ func Recover(ctx context.Context, o Options) (rep *Report, err error) {
 	return rep, err
 }
 
-// renewed reports whether a start gave the store a new identity, because its raftlog was missing or it was a copy. The
-// store still has its old data.
+// renewed reports whether a start gave the data directory a new identity, because its raftlog was missing or it was a
+// copy. The data directory still has its old data.
 func (r *recoverer) renewed() bool { return r.id.State != identity.Member }
 
-// openLogs opens the raftlog. For a store that was renewed, it opens the logs that starts put aside, because its own is
-// new. If none can be read, loss is the reason.
+// openLogs opens the raftlog. For a data directory that was renewed, it opens the logs that starts put aside, because
+// its own is new. If none can be read, loss is the reason.
 func (r *recoverer) openLogs() (logs []*raftlog.Log, loss, err error) {
 	names, err := r.logNames()
 	if err != nil {
@@ -98,7 +98,7 @@ func (r *recoverer) openLogs() (logs []*raftlog.Log, loss, err error) {
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		log, err := raftlog.Open(raftlog.Options{
 			// so large that no file is freed
-			FS: r.o.FS, Dir: r.d.join(name), Store: names[name], MaxBytes: 1 << 50, Logger: r.o.Log,
+			FS: r.o.FS, Dir: r.d.join(name), DirectoryID: names[name], MaxBytes: 1 << 50, Logger: r.o.Log,
 		})
 		switch {
 		case err == nil:
@@ -119,22 +119,22 @@ func (r *recoverer) openLogs() (logs []*raftlog.Log, loss, err error) {
 	return logs, loss, nil
 }
 
-// lostLog is the name of a log that a start put aside; its store's id follows.
+// lostLog is the name of a log that a start put aside; its data directory's id follows.
 const lostLog = "raftlog.lost-"
 
 // logNames returns the directories of raftlogs, and whose they should be.
-func (r *recoverer) logNames() (map[string]ident.StoreID, error) {
+func (r *recoverer) logNames() (map[string]ident.DirectoryID, error) {
 	if !r.renewed() {
-		return map[string]ident.StoreID{"raftlog": r.id.Store}, nil
+		return map[string]ident.DirectoryID{"raftlog": r.id.DirectoryID}, nil
 	}
 	all, err := vfs.List(r.o.FS, r.o.Dir)
 	if err != nil {
 		return nil, err
 	}
-	names := map[string]ident.StoreID{}
+	names := map[string]ident.DirectoryID{}
 	for _, name := range all {
 		store, ok := strings.CutPrefix(name, lostLog)
-		if id, err := ident.ParseStoreID(store); ok && err == nil {
+		if id, err := ident.ParseDirectoryID(store); ok && err == nil {
 			names[name] = id
 		}
 	}
@@ -174,18 +174,18 @@ func (d *dir) resume(dry bool) (*Report, error) {
 		return nil, err
 	}
 	rep := &Report{
-		DataDir:    d.path,
-		Source:     d.path,
-		Node:       int32(id.Node),
-		DryRun:     dry,
-		Resumed:    true,
-		NewCluster: id.Cluster,
-		NewStore:   id.Store.String(),
-		Groups:     []Group{},
-		Nodes:      []int32{},
+		DataDir:        d.path,
+		Source:         d.path,
+		Node:           int32(id.Node),
+		DryRun:         dry,
+		Resumed:        true,
+		NewCluster:     id.Cluster,
+		NewDirectoryID: id.DirectoryID.String(),
+		RaftGroups:     []RaftGroup{},
+		Nodes:          []int32{},
 	}
 	if old, err := d.hold.Identity(); err == nil {
-		rep.OldCluster, rep.OldStore = old.Cluster, old.Store.String()
+		rep.OldCluster, rep.OldDirectoryID = old.Cluster, old.DirectoryID.String()
 	}
 	if dry {
 		return rep, nil
@@ -200,13 +200,14 @@ type recoverer struct {
 	id identity.Identity
 	builder
 
-	remains map[ident.GroupID][]*salvage.Remains // the best first
+	remains map[ident.RaftGroupID][]*salvage.Remains // the best first
 }
 
 // run does the work. Without a log, whose loss is why, each group ends at its checkpoint.
 func (r *recoverer) run(ctx context.Context, logs []*raftlog.Log, loss error) (*Report, error) {
 	cluster := r.begin(r.o.Cluster, Report{
-		DataDir: r.o.Dir, Source: r.o.Dir, DryRun: r.o.DryRun, OldCluster: r.id.Cluster, OldStore: r.id.Store.String(),
+		DataDir: r.o.Dir, Source: r.o.Dir, DryRun: r.o.DryRun, OldCluster: r.id.Cluster,
+		OldDirectoryID: r.id.DirectoryID.String(),
 	})
 	if !r.o.DryRun {
 		if err := r.d.clear(); err != nil {
@@ -226,22 +227,22 @@ func (r *recoverer) run(ctx context.Context, logs []*raftlog.Log, loss error) (*
 	}
 	defer func() { _ = meta.Close() }() // it holds no files
 	r.nameRemains()
-	conf := map[ident.GroupID]uint64{}
-	for _, p := range slices.Backward(r.img.Survivors()) { // the partitions first, for limitOffsets
+	conf := map[ident.RaftGroupID]uint64{}
+	for _, p := range slices.Backward(r.img.RaftGroupsByImportance()) { // the partitions first, for limitOffsets
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
 		g := r.describe(p)
-		if p.Group != ident.MetaGroup {
+		if p.RaftGroup != ident.MetaRaftGroup {
 			if err := r.recoverGroup(p, g); err != nil {
 				return nil, fmt.Errorf("%s: %w", p.Name(), err)
 			}
-			conf[p.Group] = g.conf
+			conf[p.RaftGroup] = g.conf
 		}
-		r.rep.Groups = append(r.rep.Groups, *g)
+		r.rep.RaftGroups = append(r.rep.RaftGroups, *g)
 	}
-	slices.Reverse(r.rep.Groups)
-	conf[ident.MetaGroup] = meta.Generation
+	slices.Reverse(r.rep.RaftGroups)
+	conf[ident.MetaRaftGroup] = meta.Generation
 	r.reportMeta(meta)
 	r.noteDeleted()
 	r.completeReport()
@@ -251,10 +252,10 @@ func (r *recoverer) run(ctx context.Context, logs []*raftlog.Log, loss error) (*
 	return r.rep, r.install(cluster, meta, conf)
 }
 
-// survey lists the remains of each group, the most advanced replica first. Replicas that are in no log, of a store
-// without one, are found by their files.
+// survey lists the remains of each group, the most advanced replica first. Replicas that are in no log, of a data
+// directory without one, are found by their files.
 func (r *recoverer) survey(logs []*raftlog.Log) error {
-	r.remains = map[ident.GroupID][]*salvage.Remains{}
+	r.remains = map[ident.RaftGroupID][]*salvage.Remains{}
 	var all []*salvage.Remains
 	for _, log := range logs {
 		all = append(all, salvage.Survey(r.o.FS, r.d.join("replicas"), log)...)
@@ -280,7 +281,7 @@ func (r *recoverer) survey(logs []*raftlog.Log) error {
 	}
 	for _, m := range all {
 		if m.Spec.Group == 0 && m.Spec.Key == "meta" {
-			m.Spec.Group = ident.MetaGroup
+			m.Spec.Group = ident.MetaRaftGroup
 		}
 		r.remains[m.Spec.Group] = append(r.remains[m.Spec.Group], m)
 		r.least = max(r.least, m.Spec.Replica+1)
@@ -296,9 +297,9 @@ func (r *recoverer) survey(logs []*raftlog.Log) error {
 func (r *recoverer) nameRemains() {
 	unnamed := r.remains[0]
 	delete(r.remains, 0)
-	groups := map[string]ident.GroupID{}
-	for p := range r.img.Groups() {
-		groups[p.Key()] = p.Group
+	groups := map[string]ident.RaftGroupID{}
+	for p := range r.img.RaftGroups() {
+		groups[p.Key()] = p.RaftGroup
 	}
 	for _, m := range unnamed {
 		m.Spec.Group = groups[m.Spec.Key] // 0: its topic was deleted
@@ -330,7 +331,7 @@ func boolInt(b bool) int {
 // openMeta loads the metadata. Without it, the list of groups is unknown.
 func (r *recoverer) openMeta() (*salvage.Loaded, error) {
 	var errs []error
-	for _, m := range r.remains[ident.MetaGroup] {
+	for _, m := range r.remains[ident.MetaRaftGroup] {
 		scratch := vfs.NewScratch(r.o.FS) // it has no files of its own
 		l, err := m.Load(salvage.LoadOptions{
 			FS:    scratch,
@@ -355,10 +356,10 @@ func (r *recoverer) openMeta() (*salvage.Loaded, error) {
 }
 
 // recoverGroup makes the group's new replica of the best that can be read, or an empty one.
-func (r *recoverer) recoverGroup(p *metadata.Partition, g *Group) error {
+func (r *recoverer) recoverGroup(p *metadata.Partition, g *RaftGroup) error {
 	spec := r.spec(p)
 	term := ident.Term(0)
-	for _, m := range r.remains[p.Group] {
+	for _, m := range r.remains[p.RaftGroup] {
 		term = max(term, m.Term)
 		if m.Empty() {
 			g.note("replica %d here had received nothing yet", m.Spec.Replica)
@@ -368,7 +369,7 @@ func (r *recoverer) recoverGroup(p *metadata.Partition, g *Group) error {
 		if err == nil {
 			g.Outcome, g.Replica = Kept, uint64(m.Spec.Replica)
 			g.found(m, l)
-			if r.img.Retired(p.Group, m.Spec.Replica) {
+			if r.img.Retired(p.RaftGroup, m.Spec.Replica) {
 				g.note("replica %d had left the group: its state may be old", m.Spec.Replica)
 			}
 			r.limitOffsets(g, l)
@@ -390,7 +391,7 @@ func (r *recoverer) recoverGroup(p *metadata.Partition, g *Group) error {
 }
 
 // found fills in the remains of a group.
-func (g *Group) found(m *salvage.Remains, l *salvage.Loaded) {
+func (g *RaftGroup) found(m *salvage.Remains, l *salvage.Loaded) {
 	g.FromIndex, g.ToIndex, g.KnownCommit = uint64(m.From), uint64(l.Index), uint64(m.Commit)
 	if l.Index > m.Commit {
 		g.Beyond = uint64(l.Index - m.Commit)
@@ -413,8 +414,8 @@ func (g *Group) found(m *salvage.Remains, l *salvage.Loaded) {
 
 // reportMeta completes the metadata group's row, which is the first.
 func (r *recoverer) reportMeta(l *salvage.Loaded) {
-	g := &r.rep.Groups[0]
-	for _, m := range r.remains[ident.MetaGroup] {
+	g := &r.rep.RaftGroups[0]
+	for _, m := range r.remains[ident.MetaRaftGroup] {
 		if m.Spec.Replica == l.Replica {
 			g.Outcome, g.Replica = Kept, uint64(l.Replica)
 			g.found(m, l)

@@ -108,7 +108,7 @@ func holds(t *testing.T, disk vfs.FS, cluster string, records int64) *Report {
 		t.Fatalf("%+v", rep)
 	}
 	found := 0
-	for _, g := range rep.Groups {
+	for _, g := range rep.RaftGroups {
 		if g.Outcome != Kept || len(g.Notes) > 0 {
 			t.Fatalf("%+v", g)
 		}
@@ -119,8 +119,8 @@ func holds(t *testing.T, disk vfs.FS, cluster string, records int64) *Report {
 			}
 		}
 	}
-	if found != 1 || len(rep.Groups) != 4 {
-		t.Fatalf("%+v", rep.Groups)
+	if found != 1 || len(rep.RaftGroups) != 4 {
+		t.Fatalf("%+v", rep.RaftGroups)
 	}
 	return rep
 }
@@ -146,11 +146,12 @@ func TestRecover(t *testing.T) {
 	old := contents(t, disk, testDir)
 	rep, err := Recover(t.Context(), Options{FS: disk, Dir: testDir})
 	noErr(t, err)
-	if rep.NewCluster == rep.OldCluster || rep.NewStore == rep.OldStore || rep.Count(Kept) != 4 || len(rep.Aside) != 2 {
+	if rep.NewCluster == rep.OldCluster || rep.NewDirectoryID == rep.OldDirectoryID || rep.Count(Kept) != 4 ||
+		len(rep.Aside) != 2 {
 		t.Fatalf("%+v", rep)
 	}
-	for i, g := range rep.Groups {
-		if b := before.Groups[i]; g.ToIndex != b.ToIndex || g.NewTerm <= b.Term || g.NewReplica != b.NewReplica ||
+	for i, g := range rep.RaftGroups {
+		if b := before.RaftGroups[i]; g.ToIndex != b.ToIndex || g.NewTerm <= b.Term || g.NewReplica != b.NewReplica ||
 			g.NextOffset != b.NextOffset {
 			t.Fatalf("made %+v, the dry run said %+v", g, b)
 		}
@@ -205,8 +206,9 @@ func TestRecover(t *testing.T) {
 	}
 }
 
-// TestRecoverAfterARenewal: a survivor that was started once when its raftlog was gone, or was another store's, has a
-// new identity and no log of its own, and all it had. A log that a start put aside is taken up, if it was this store's.
+// TestRecoverAfterARenewal: a survivor that was started once when its raftlog was gone, or was another data
+// directory's, has a new identity and no log of its own, and all it had. A log that a start put aside is taken up, if
+// it was this data directory's.
 func TestRecoverAfterARenewal(t *testing.T) {
 	for what, c := range map[string]struct {
 		damage func(fsys vfs.FS) error
@@ -218,12 +220,12 @@ func TestRecoverAfterARenewal(t *testing.T) {
 				return err
 			}
 			l, err := raftlog.Open(raftlog.Options{
-				FS:        fsys,
-				Dir:       testDir + "/raftlog",
-				Store:     ident.NewStoreID(),
-				Create:    true,
-				FileBytes: 256 << 10,
-				MaxBytes:  8 << 20,
+				FS:          fsys,
+				Dir:         testDir + "/raftlog",
+				DirectoryID: ident.NewDirectoryID(),
+				Create:      true,
+				FileBytes:   256 << 10,
+				MaxBytes:    8 << 20,
 			})
 			if err != nil {
 				return err
@@ -231,7 +233,7 @@ func TestRecoverAfterARenewal(t *testing.T) {
 			return l.Close()
 		}, true},
 		"put aside": {func(fsys vfs.FS) error {
-			return fsys.Rename(testDir+"/raftlog", testDir+"/raftlog.lost-"+identityOf(t, fsys).Store.String())
+			return fsys.Rename(testDir+"/raftlog", testDir+"/raftlog.lost-"+identityOf(t, fsys).DirectoryID.String())
 		}, false},
 	} {
 		t.Run(what, func(t *testing.T) {
@@ -239,7 +241,7 @@ func TestRecoverAfterARenewal(t *testing.T) {
 			old := identityOf(t, disk)
 			noErr(t, c.damage(disk))
 			renew(t, disk)
-			if id := identityOf(t, disk); id.Store == old.Store || id.State != identity.Blank {
+			if id := identityOf(t, disk); id.DirectoryID == old.DirectoryID || id.State != identity.Blank {
 				t.Fatalf("not renewed: %+v", id)
 			}
 			rep, err := Recover(t.Context(), Options{FS: disk, Dir: testDir})
@@ -253,7 +255,7 @@ func TestRecoverAfterARenewal(t *testing.T) {
 	}
 }
 
-// renew starts a node until its store has a new identity.
+// renew starts a node until its data directory has a new identity.
 func renew(t *testing.T, fsys vfs.FS) {
 	t.Helper()
 	_, stop := node(t, fsys)
@@ -289,7 +291,7 @@ func segments(t *testing.T, disk vfs.FS, part string) int {
 }
 
 // TestLongRecoverCrash cuts the power on both sides of every durable step, and keeps some, all or none of the
-// unsynced bytes. The directory is then the old store, untouched; or the new store; or
+// unsynced bytes. The directory is then the old data directory, untouched; or the new data directory; or
 // it cannot be opened until the same command has finished it.
 func TestLongRecoverCrash(t *testing.T) {
 	testkit.Long(t)
@@ -341,7 +343,7 @@ func testRecoverCrash(t *testing.T, stopped bool) {
 	}
 }
 
-// mustBe is the expected store after a crash at a point; "": either one.
+// mustBe is the expected data directory after a crash at a point; "": either one.
 func mustBe(point string) string {
 	switch point {
 	case "recovery.seed", "recovery.announce":
@@ -364,7 +366,7 @@ func crashed(t *testing.T, disk *vfs.MemFS, old identity.Identity, records int64
 	switch {
 	case err == nil:
 		kind = "under way"
-		if _, err := identity.OpenStore(disk, testDir, old.Node); !errors.Is(err, identity.ErrRecovering) {
+		if _, err := identity.OpenDataDir(disk, testDir, old.Node); !errors.Is(err, identity.ErrRecovering) {
 			t.Fatalf("a store in mid-recovery was opened: %v", err)
 		}
 		rep, err := Recover(t.Context(), Options{FS: disk, Dir: testDir})
@@ -374,7 +376,7 @@ func crashed(t *testing.T, disk *vfs.MemFS, old identity.Identity, records int64
 		}
 	case !errors.Is(err, fs.ErrNotExist):
 		t.Fatal(err)
-	case identityOf(t, disk).Store == old.Store:
+	case identityOf(t, disk).DirectoryID == old.DirectoryID:
 		kind = "old"
 		holds(t, disk, old.Cluster, records)
 		rep, err := Recover(t.Context(), Options{FS: disk, Dir: testDir})
@@ -383,13 +385,13 @@ func crashed(t *testing.T, disk *vfs.MemFS, old identity.Identity, records int64
 			t.Fatalf("%+v", rep)
 		}
 	}
-	// In every case a power cut now leaves the new store whole, and the old one aside.
+	// In every case a power cut now leaves the new data directory whole, and the old one aside.
 	disk = disk.CrashClone(vfs.CrashCloneCfg{})
 	if finishing(t, disk) { // that it was finished was not durable
 		must(Recover(t.Context(), Options{FS: disk, Dir: testDir}))
 	}
 	now := identityOf(t, disk)
-	if now.Store == old.Store || now.State != identity.Member {
+	if now.DirectoryID == old.DirectoryID || now.State != identity.Member {
 		t.Fatalf("%+v", now)
 	}
 	holds(t, disk, now.Cluster, records)
@@ -398,7 +400,7 @@ func crashed(t *testing.T, disk *vfs.MemFS, old identity.Identity, records int64
 	return kind
 }
 
-// finishing reports whether a store is announced.
+// finishing reports whether a data directory is announced.
 func finishing(t *testing.T, disk vfs.FS) bool {
 	t.Helper()
 	h := must(identity.Hold(disk, testDir))
@@ -448,15 +450,15 @@ func TestRecoverPrefersWhatCanBeRead(t *testing.T) {
 			noErr(t, disk.Rename(testDir+"/replicas/"+n, testDir+"/replicas/"+n[:i+1]+strconv.Itoa(id+50)))
 		}
 	}
-	noErr(t, disk.Rename(testDir+"/raftlog", testDir+"/raftlog.lost-"+old.Store.String()))
+	noErr(t, disk.Rename(testDir+"/raftlog", testDir+"/raftlog.lost-"+old.DirectoryID.String()))
 	renew(t, disk)
 	rep, err := Recover(t.Context(), Options{FS: disk, Dir: testDir, DryRun: true})
 	noErr(t, err)
-	for _, g := range rep.Groups {
-		if strings.HasPrefix(g.Group, "orders-") && (g.Outcome != Kept || g.NextOffset < records/2) {
+	for _, g := range rep.RaftGroups {
+		if strings.HasPrefix(g.RaftGroup, "orders-") && (g.Outcome != Kept || g.NextOffset < records/2) {
 			t.Errorf("%d records; %+v", records, g)
 		}
-		if strings.HasPrefix(g.Group, "orders-") &&
+		if strings.HasPrefix(g.RaftGroup, "orders-") &&
 			!strings.Contains(strings.Join(g.Notes, "\n"), "what came after the checkpoint is lost") {
 			t.Errorf("nothing says that what came after the checkpoint is lost: %+v", g)
 		}

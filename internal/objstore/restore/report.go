@@ -21,9 +21,9 @@ const (
 	Damaged Outcome = "damaged"
 )
 
-// Group is one group's row of a Report.
-type Group struct {
-	Group     string  `json:"group"`
+// RaftGroup is one group's row of a Report.
+type RaftGroup struct {
+	RaftGroup string  `json:"group"`
 	Topic     string  `json:"topic"`
 	Partition int32   `json:"partition"`
 	Outcome   Outcome `json:"outcome"`
@@ -42,30 +42,30 @@ type Group struct {
 	// LogStart and NextOffset are Kafka's offsets; -1 if the group is not a topic's.
 	LogStart   int64 `json:"log_start_offset"`
 	NextOffset int64 `json:"next_offset"`
-	// ColdSegments are only in the object store. MissingSegments counts those that a restore does not find there.
-	ColdSegments    int `json:"cold_segments,omitempty"`
+	// RemoteSegments are only in the object store. MissingSegments counts those that a restore does not find there.
+	RemoteSegments  int `json:"cold_segments,omitempty"`
 	MissingSegments int `json:"missing_segments,omitempty"`
-	// At is the time whose state a restore brings back: the moment, or else the date of the snapshot.
+	// At is the time whose state a restore brings back: the restore point, or else the date of the backup.
 	At time.Time `json:"at,omitzero"`
 	// Others are the replicas elsewhere, as the group last knew.
 	Others []Other `json:"others"`
 	// Notes list damage and anything unusual.
 	Notes []string `json:"notes,omitempty"`
 
-	id   ident.GroupID
+	id   ident.RaftGroupID
 	conf uint64 // the highest generation of an applied membership change
 	kept salvage.Kept
 }
 
 // Other is a replica on another node.
 type Other struct {
-	Replica uint64 `json:"replica"`
-	Node    int32  `json:"node"`
-	Store   string `json:"store"`
-	Learner bool   `json:"learner,omitempty"`
+	Replica     uint64 `json:"replica"`
+	Node        int32  `json:"node"`
+	DirectoryID string `json:"store"`
+	Learner     bool   `json:"learner,omitempty"`
 }
 
-func (g *Group) note(format string, args ...any) {
+func (g *RaftGroup) note(format string, args ...any) {
 	g.Notes = append(g.Notes, fmt.Sprintf(format, args...))
 }
 
@@ -76,24 +76,25 @@ type Report struct {
 	Source string `json:"source"`
 	Node   int32  `json:"node"`
 	DryRun bool   `json:"dry_run"`
-	// At is the moment of a restore of the past.
+	// At is the restore point of a restore of the past.
 	At time.Time `json:"at,omitzero"`
-	// BackupAt is the date of the state that a restore brings back: the moment, or else that of the newest snapshot.
+	// BackupAt is the date of the state that a restore brings back: the restore point, or else that of the newest
+	// backup.
 	BackupAt time.Time `json:"backup_at,omitzero"`
-	// Behind are the groups that the newest moment lacks, and whose snapshots are older. They may lack records.
+	// Behind are the groups that the newest restore point lacks, and whose backups are older. They may lack records.
 	Behind []string `json:"behind_groups,omitempty"`
-	// Resumed: an interrupted run of the command was finished; Groups is empty.
-	Resumed    bool    `json:"resumed,omitempty"`
-	OldCluster string  `json:"old_cluster"`
-	OldStore   string  `json:"old_store,omitempty"`
-	NewCluster string  `json:"new_cluster,omitempty"`
-	NewStore   string  `json:"new_store,omitempty"`
-	Groups     []Group `json:"groups"`
+	// Resumed: an interrupted run of the command was finished; RaftGroups is empty.
+	Resumed        bool        `json:"resumed,omitempty"`
+	OldCluster     string      `json:"old_cluster"`
+	OldDirectoryID string      `json:"old_store,omitempty"`
+	NewCluster     string      `json:"new_cluster,omitempty"`
+	NewDirectoryID string      `json:"new_store,omitempty"`
+	RaftGroups     []RaftGroup `json:"groups"`
 	// Held are the topics whose records and committed offsets stay until the operator releases them.
 	Held []string `json:"held_topics,omitempty"`
 	// Nodes are the others, to be started with empty directories.
 	Nodes []int32 `json:"other_nodes"`
-	// Ancestors are the clusters from whose folders in the object store the new cluster copies cold segments.
+	// Ancestors are the clusters from whose folders in the object store the new cluster copies remote segments.
 	Ancestors []string `json:"ancestors,omitempty"`
 	// Aside are the names under which the old files remain, in DataDir.
 	Aside []string `json:"kept_aside,omitempty"`
@@ -108,8 +109,8 @@ func (r *Report) note(format string, args ...any) {
 // Count returns how many groups have the outcome.
 func (r *Report) Count(o Outcome) int {
 	n := 0
-	for i := range r.Groups {
-		if r.Groups[i].Outcome == o {
+	for i := range r.RaftGroups {
+		if r.RaftGroups[i].Outcome == o {
 			n++
 		}
 	}

@@ -25,23 +25,24 @@ import (
 // RestoreOptions of Restore.
 type RestoreOptions struct {
 	FS      vfs.FS // nil: the operating system's
-	Archive *layout.Archive
+	Archive *layout.Store
 	// From is the cluster in the archive; "": the only one there.
 	From string
 	// Dir becomes the data directory of node Node. It is empty, or not there.
 	Dir  string
 	Node ident.NodeID
-	// DryRun reads and checks the snapshots as the real run does, and writes nothing.
+	// DryRun reads and checks the backups as the real run does, and writes nothing.
 	DryRun bool
 	// Cluster is the new cluster's id; "": a random one.
 	Cluster string
-	// At is the time whose state comes back; zero: the newest snapshot of each group.
+	// At is the time whose state comes back; zero: the newest backup of each group.
 	At time.Time
-	// AllowOlder takes an older snapshot of a group that the moment of At lacks. Without it, such a moment is refused.
+	// AllowOlder takes an older backup of a group that the restore point of At lacks. Without it, such a restore point
+	// is refused.
 	AllowOlder bool
 }
 
-// Restore makes a new cluster of the snapshots in an object store.
+// Restore makes a new cluster of the backups in an object store.
 func Restore(ctx context.Context, o RestoreOptions) (rep *Report, err error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -73,8 +74,8 @@ func Restore(ctx context.Context, o RestoreOptions) (rep *Report, err error) {
 	}
 	r.target = newTarget(r.d)
 	if o.DryRun {
-		r.target.snapshot = newSnapshotFS()
-		r.target.rehearse(r.target.snapshot)
+		r.target.backup = newBackupFS()
+		r.target.rehearse(r.target.backup)
 	}
 	rep, err = r.run(ctx)
 	if errors.Is(err, bucket.ErrArchived) {
@@ -113,18 +114,18 @@ type restorer struct {
 	o RestoreOptions
 	builder
 	from *layout.Cluster
-	// newest is each group's newest snapshot that seems whole. chosen has those that are restored.
-	newest, chosen map[ident.GroupID]*layout.Manifest
-	// moment is nil without RestoreOptions.At.
-	moment *moment
-	notes  map[ident.GroupID][]string
-	// archived is the first error of a snapshot that was passed over because it is in an archive class.
+	// newest is each group's newest backup that seems whole. chosen has those that are restored.
+	newest, chosen map[ident.RaftGroupID]*layout.Manifest
+	// restorePoint is nil without RestoreOptions.At.
+	restorePoint *restorePoint
+	notes        map[ident.RaftGroupID][]string
+	// archived is the first error of a backup that was passed over because it is in an archive class.
 	archived error
 	// terms are the highest that leaders have had there. New terms lie above them,
-	// whether or not the snapshots can be read.
-	terms map[ident.GroupID]ident.Term
+	// whether or not the backups can be read.
+	terms map[ident.RaftGroupID]ident.Term
 	// added are groups that the archived metadata does not name.
-	added map[ident.GroupID]bool
+	added map[ident.RaftGroupID]bool
 	// described has the descriptions of their topics, nil if the store has none.
 	described map[metadata.TopicID]*layout.Topic
 	joint
@@ -152,14 +153,14 @@ func (r *restorer) run(ctx context.Context) (*Report, error) {
 	r.dateBackup()
 	r.findBehind(ctx)
 	r.noteJoint()
-	r.noteMoment()
+	r.noteRestorePoint()
 	r.completeReport()
 	if r.o.DryRun {
 		return r.rep, r.checkRoom()
 	}
-	conf := map[ident.GroupID]uint64{}
-	for i := range r.rep.Groups {
-		conf[r.rep.Groups[i].id] = r.rep.Groups[i].conf
+	conf := map[ident.RaftGroupID]uint64{}
+	for i := range r.rep.RaftGroups {
+		conf[r.rep.RaftGroups[i].id] = r.rep.RaftGroups[i].conf
 	}
 	return r.rep, r.install(cluster, meta, conf)
 }
@@ -167,22 +168,24 @@ func (r *restorer) run(ctx context.Context) (*Report, error) {
 // restoreGroups makes the replicas and their rows. The coordinators of transactions have the outcomes for the
 // participants, and the partitions have the limits for the offsets. That gives the order.
 func (r *restorer) restoreGroups(ctx context.Context, meta *salvage.Loaded) error {
-	survivors := r.img.Survivors()
+	survivors := r.img.RaftGroupsByImportance()
 	for _, p := range survivors {
-		r.rep.Groups = append(r.rep.Groups, *r.describe(p))
+		r.rep.RaftGroups = append(r.rep.RaftGroups, *r.describe(p))
 	}
-	for _, kind := range []ident.GroupKind{ident.KindMetadata, ident.KindTxn, ident.KindPartition, ident.KindOffsets} {
+	for _, kind := range []ident.RaftGroupKind{
+		ident.KindMetadata, ident.KindTxn, ident.KindPartition, ident.KindOffsets,
+	} {
 		for i, p := range survivors {
 			if p.Kind != kind {
 				continue
 			}
-			g := &r.rep.Groups[i]
-			g.Notes = append(g.Notes, r.notes[p.Group]...)
-			if r.added[p.Group] {
+			g := &r.rep.RaftGroups[i]
+			g.Notes = append(g.Notes, r.notes[p.RaftGroup]...)
+			if r.added[p.RaftGroup] {
 				g.note("put back: the archived metadata is older%s", r.lackedSettings(p))
 			}
 			if kind == ident.KindMetadata {
-				r.describeSnapshot(g, r.chosen[p.Group])
+				r.describeBackup(g, r.chosen[p.RaftGroup])
 				_, term := meta.Point()
 				g.NewTerm, g.conf = uint64(term), meta.Generation
 			} else if err := r.restoreGroup(ctx, p, g); err != nil {
@@ -193,7 +196,7 @@ func (r *restorer) restoreGroups(ctx context.Context, meta *salvage.Loaded) erro
 	return nil
 }
 
-// openMeta loads the archived metadata into memory, and chooses the snapshots of all groups.
+// openMeta loads the archived metadata into memory, and chooses the backups of all groups.
 func (r *restorer) openMeta(ctx context.Context) (*salvage.Loaded, error) {
 	r.chosen = maps.Clone(r.newest)
 	l, img, err := r.loadMeta(ctx)
@@ -208,7 +211,7 @@ func (r *restorer) openMeta(ctx context.Context) (*salvage.Loaded, error) {
 		return l, nil
 	}
 	_ = l.Close() // it holds no files
-	if err := r.chooseMoment(ctx, img); err != nil {
+	if err := r.chooseRestorePoint(ctx, img); err != nil {
 		return nil, err
 	}
 	l, past, err := r.loadMeta(ctx)
@@ -220,11 +223,11 @@ func (r *restorer) openMeta(ctx context.Context) (*salvage.Loaded, error) {
 	return l, nil
 }
 
-// loadMeta loads the chosen snapshot of the metadata, or the one that takes its place.
+// loadMeta loads the chosen backup of the metadata, or the one that takes its place.
 func (r *restorer) loadMeta(ctx context.Context) (*salvage.Loaded, *metadata.Image, error) {
 	scratch := vfs.NewScratch(r.o.FS)
-	m, err := r.download(ctx, ident.MetaGroup, scratch, salvage.Dir("/meta"))
-	if errors.Is(err, layout.ErrNoSnapshot) {
+	m, err := r.download(ctx, ident.MetaRaftGroup, scratch, salvage.Dir("/meta"))
+	if errors.Is(err, layout.ErrNoBackup) {
 		return nil, nil, &hint.Error{
 			Msg:  "the archive has no metadata",
 			Err:  err,
@@ -234,7 +237,7 @@ func (r *restorer) loadMeta(ctx context.Context) (*salvage.Loaded, *metadata.Ima
 	if err != nil {
 		return nil, nil, err
 	}
-	r.chosen[ident.MetaGroup] = m
+	r.chosen[ident.MetaRaftGroup] = m
 	l, err := salvage.LoadStaged(r.term(m),
 		salvage.LoadOptions{FS: scratch, Dir: "/meta", Open: r.target.openers.of(ident.KindMetadata)})
 	if err != nil {
@@ -250,11 +253,11 @@ func (r *restorer) withFound(ctx context.Context, img *metadata.Image) (*metadat
 	for _, g := range slices.Sorted(maps.Keys(r.newest)) {
 		m := r.newest[g]
 		if img.Partition(g) == nil {
-			f := metadata.Found{Group: g, Topic: m.Topic, Partition: m.Partition, Kind: m.Kind}
+			f := metadata.Found{RaftGroup: g, Topic: m.Topic, Partition: m.Partition, Kind: m.Kind}
 			if err := f.TopicID.UnmarshalText([]byte(m.TopicID)); err != nil {
 				f.TopicID = metadata.TopicID{} // WithFound then reports it as missing
 			}
-			if _, asked := r.described[f.TopicID]; !asked && g >= img.NextGroup && !f.TopicID.IsZero() {
+			if _, asked := r.described[f.TopicID]; !asked && g >= img.NextRaftGroup && !f.TopicID.IsZero() {
 				d, err := layout.Description(ctx, r.from, m.TopicID)
 				if err != nil && !isDamage(err) {
 					return nil, err
@@ -268,9 +271,9 @@ func (r *restorer) withFound(ctx context.Context, img *metadata.Image) (*metadat
 		}
 	}
 	whole, left := img.WithFound(found)
-	r.added = map[ident.GroupID]bool{}
-	for p := range whole.Groups() {
-		r.added[p.Group] = img.Partition(p.Group) == nil
+	r.added = map[ident.RaftGroupID]bool{}
+	for p := range whole.RaftGroups() {
+		r.added[p.RaftGroup] = img.Partition(p.RaftGroup) == nil
 	}
 	for _, g := range slices.Sorted(maps.Keys(left)) {
 		m := r.newest[g]
@@ -309,23 +312,23 @@ func (r *restorer) lackedSettings(p *metadata.Partition) string {
 
 // dateBackup adds the date of the restored state to the report.
 func (r *restorer) dateBackup() {
-	for i := range r.rep.Groups {
-		if at := r.rep.Groups[i].At; at.After(r.rep.BackupAt) {
+	for i := range r.rep.RaftGroups {
+		if at := r.rep.RaftGroups[i].At; at.After(r.rep.BackupAt) {
 			r.rep.BackupAt = at
 		}
 	}
 }
 
-// term is the highest known of the snapshot's group.
+// term is the highest known of the backup's group.
 func (r *restorer) term(m *layout.Manifest) ident.Term {
-	return max(m.Term, m.LeaderTerm, r.terms[m.Group])
+	return max(m.Term, m.LeaderTerm, r.terms[m.RaftGroup])
 }
 
-// describeSnapshot fills in the values of the snapshot that a group keeps.
-func (r *restorer) describeSnapshot(g *Group, m *layout.Manifest) {
+// describeBackup fills in the values of the backup that a group keeps.
+func (r *restorer) describeBackup(g *RaftGroup, m *layout.Manifest) {
 	g.Outcome, g.At = Kept, m.CreatedAt
-	if r.moment != nil {
-		r.moment.describe(g, m)
+	if r.restorePoint != nil {
+		r.restorePoint.describe(g, m)
 	}
 	g.FromIndex = uint64(m.Index)
 	g.ToIndex = uint64(m.Index)
@@ -334,61 +337,61 @@ func (r *restorer) describeSnapshot(g *Group, m *layout.Manifest) {
 	g.LogStart, g.NextOffset = m.LogStartOffset, m.NextOffset
 }
 
-// restoreGroup makes the group's replica of its chosen snapshot, or of an older one if that is damaged.
-func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *Group) error {
+// restoreGroup makes the group's replica of its chosen backup, or of an older one if that is damaged.
+func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *RaftGroup) error {
 	spec := r.spec(p)
-	m := r.chosen[p.Group]
+	m := r.chosen[p.RaftGroup]
 	switch {
-	case m == nil && r.moment.wasEmpty(p.Group):
-		g.Outcome, g.At = Kept, r.moment.At
-	case m == nil && len(r.notes[p.Group]) > 0:
+	case m == nil && r.restorePoint.wasEmpty(p.RaftGroup):
+		g.Outcome, g.At = Kept, r.restorePoint.At
+	case m == nil && len(r.notes[p.RaftGroup]) > 0:
 		g.Outcome = Damaged
 		g.note("no snapshot of it can be used")
 	case m == nil:
 		g.note("no snapshot of it: what it held is lost")
 	}
 	if m == nil {
-		return r.startEmpty(p, g, r.terms[p.Group])
+		return r.startEmpty(p, g, r.terms[p.RaftGroup])
 	}
 	base := raftgroup.ReplicaDir(r.target.replicas, spec)
-	known := len(r.notes[p.Group])
+	known := len(r.notes[p.RaftGroup])
 	m, err := r.stage(ctx, g, salvage.Dir(base))
-	g.Notes = append(g.Notes, r.notes[p.Group][known:]...)
-	if errors.Is(err, layout.ErrNoSnapshot) {
+	g.Notes = append(g.Notes, r.notes[p.RaftGroup][known:]...)
+	if errors.Is(err, layout.ErrNoBackup) {
 		g.Outcome = Damaged
 		g.note("%v", err)
-		return r.startEmpty(p, g, r.terms[p.Group])
+		return r.startEmpty(p, g, r.terms[p.RaftGroup])
 	}
 	if err != nil {
 		return err
 	}
 	l, err := salvage.LoadStaged(r.term(m), r.target.options(spec))
 	if _, ok := errors.AsType[syscall.Errno](err); ok {
-		return err // an error of this disk; the snapshot may be sound
+		return err // an error of this disk; the backup may be sound
 	}
-	if failure := r.target.snapshot.failure(); err != nil && failure != nil {
+	if failure := r.target.backup.failure(); err != nil && failure != nil {
 		return failure
 	}
 	if err != nil && r.exact() {
-		return damagedMoment(err)
+		return damagedRestorePoint(err)
 	}
 	if err != nil {
 		g.Outcome = Damaged
 		g.note("the snapshot at index %d: %v", m.Index, err)
 		return errors.Join(r.target.clean(spec), r.startEmpty(p, g, r.term(m)))
 	}
-	r.describeSnapshot(g, m)
+	r.describeBackup(g, m)
 	if err := r.adapt(ctx, p, m, l); err != nil {
 		return errors.Join(err, l.Close())
 	}
-	if err := r.save(spec, g, l); err != nil || g.ColdSegments == 0 {
+	if err := r.save(spec, g, l); err != nil || g.RemoteSegments == 0 {
 		return err
 	}
-	return r.checkCold(ctx, p, g, m)
+	return r.checkRemote(ctx, p, g, m)
 }
 
-// startEmpty makes the replica of a group without a snapshot.
-func (r *restorer) startEmpty(p *metadata.Partition, g *Group, term ident.Term) error {
+// startEmpty makes the replica of a group without a backup.
+func (r *restorer) startEmpty(p *metadata.Partition, g *RaftGroup, term ident.Term) error {
 	r.setEnd(p, 0)
 	return r.fresh(r.spec(p), g, term)
 }

@@ -48,11 +48,11 @@ func (p pinned) ReadPinned(_ context.Context, file string, b []byte, off int64) 
 func upload(t *testing.T, disk vfs.FS, b bucket.Bucket, want func(raftgroup.Spec) bool) {
 	t.Helper()
 	log := must(raftlog.Open(raftlog.Options{
-		FS: disk, Dir: path.Join(testDir, "raftlog"), Store: identityOf(t, disk).Store, MaxBytes: 1 << 40,
+		FS: disk, Dir: path.Join(testDir, "raftlog"), DirectoryID: identityOf(t, disk).DirectoryID, MaxBytes: 1 << 40,
 	}))
 	cl := must(layout.New(b).Cluster(archived))
 	replicas := path.Join(testDir, "replicas")
-	img := metadata.NewStore()
+	img := metadata.NewCache()
 	for _, m := range salvage.Survey(disk, replicas, log) {
 		if !want(m.Spec) {
 			continue
@@ -97,15 +97,15 @@ func restore(t *testing.T, disk vfs.FS, b bucket.Bucket, dry bool) (*Report, err
 	return Restore(t.Context(), RestoreOptions{FS: disk, Archive: layout.New(b), Dir: testDir, Node: 1, DryRun: dry})
 }
 
-func rowOf(t *testing.T, rep *Report, group string) Group {
+func rowOf(t *testing.T, rep *Report, group string) RaftGroup {
 	t.Helper()
-	for _, g := range rep.Groups {
-		if g.Group == group {
+	for _, g := range rep.RaftGroups {
+		if g.RaftGroup == group {
 			return g
 		}
 	}
-	t.Fatalf("no %s in %+v", group, rep.Groups)
-	return Group{}
+	t.Fatalf("no %s in %+v", group, rep.RaftGroups)
+	return RaftGroup{}
 }
 
 // serves runs the restored node and checks its records and the committed offset.
@@ -152,13 +152,13 @@ func TestRestore(t *testing.T) {
 	}
 	rep, err := restore(t, disk, b, false)
 	noErr(t, err)
-	whole := rep.Count(Kept) == 4 && len(rep.Groups) == 4 && len(rep.Notes) == 0
+	whole := rep.Count(Kept) == 4 && len(rep.RaftGroups) == 4 && len(rep.Notes) == 0
 	if !whole || rep.OldCluster != archived || rep.NewCluster == archived {
 		t.Fatalf("%+v", rep)
 	}
-	for i, g := range rep.Groups {
-		d := dry.Groups[i]
-		same := d.Group == g.Group && d.Outcome == g.Outcome && d.ToIndex == g.ToIndex
+	for i, g := range rep.RaftGroups {
+		d := dry.RaftGroups[i]
+		same := d.RaftGroup == g.RaftGroup && d.Outcome == g.Outcome && d.ToIndex == g.ToIndex
 		if !same || d.NewTerm != g.NewTerm || d.NewReplica != g.NewReplica {
 			t.Fatalf("made %+v, the dry run said %+v", g, d)
 		}
@@ -195,8 +195,8 @@ func TestRestoreAsAnotherNode(t *testing.T) {
 	}
 }
 
-// TestRestoreWithoutATopicsSnapshot: the metadata names the topic, so it starts empty.
-func TestRestoreWithoutATopicsSnapshot(t *testing.T) {
+// TestRestoreWithoutATopicsBackup: the metadata names the topic, so it starts empty.
+func TestRestoreWithoutATopicsBackup(t *testing.T) {
 	old, _ := survivor(t, true)
 	b := buckettest.NewMem()
 	upload(t, old, b, func(s raftgroup.Spec) bool { return s.Kind != ident.KindPartition })
@@ -210,7 +210,7 @@ func TestRestoreWithoutATopicsSnapshot(t *testing.T) {
 	serves(t, disk, 0, 0) // rule P5
 }
 
-// TestRestoreOfOlderMetadata: topics that were created after the metadata's snapshot are restored too.
+// TestRestoreOfOlderMetadata: topics that were created after the metadata's backup are restored too.
 func TestRestoreOfOlderMetadata(t *testing.T) {
 	first := vfs.NewCrashableMem()
 	cl, stop := node(t, first)
@@ -233,7 +233,7 @@ func TestRestoreOfOlderMetadata(t *testing.T) {
 	serves(t, disk, records, 150)
 }
 
-// TestRestoreFallsBack: a damaged newest snapshot is passed over for the one before, and named.
+// TestRestoreFallsBack: a damaged newest backup is passed over for the one before, and named.
 func TestRestoreFallsBack(t *testing.T) {
 	old, _ := survivor(t, true)
 	b := buckettest.NewMem()
@@ -278,7 +278,7 @@ func TestRestoreFallsBack(t *testing.T) {
 	}
 }
 
-// TestRestoreOfANewerRelease: a snapshot that a newer release wrote is not damaged, and no older one stands for it.
+// TestRestoreOfANewerRelease: a backup that a newer release wrote is not damaged, and no older one stands for it.
 func TestRestoreOfANewerRelease(t *testing.T) {
 	old, _ := survivor(t, true)
 	b := buckettest.NewMem()
@@ -304,7 +304,7 @@ func TestRestoreOfANewerRelease(t *testing.T) {
 	}
 }
 
-// TestRestoreGoesOnAboveEveryTerm: the new terms lie above every term that a leader had, also if its snapshot
+// TestRestoreGoesOnAboveEveryTerm: the new terms lie above every term that a leader had, also if its backup
 // cannot be read or it uploaded none. Clients drop records with a lower leader epoch than they have seen.
 func TestRestoreGoesOnAboveEveryTerm(t *testing.T) {
 	old, _ := survivor(t, true)
@@ -312,7 +312,7 @@ func TestRestoreGoesOnAboveEveryTerm(t *testing.T) {
 	upload(t, old, b, everything)
 	const last = 5000
 	cl := must(layout.New(b).Cluster(archived))
-	for _, g := range must(cl.Groups(t.Context())) {
+	for _, g := range must(cl.RaftGroups(t.Context())) {
 		must(cl.Claim(t.Context(), g, last, 1, layout.WriteOptions{}))
 	}
 	check := func(outcome Outcome) {
@@ -322,9 +322,9 @@ func TestRestoreGoesOnAboveEveryTerm(t *testing.T) {
 			if g := rowOf(t, rep, "orders-0"); g.Outcome != outcome {
 				t.Fatalf("%+v", g)
 			}
-			for _, g := range rep.Groups {
+			for _, g := range rep.RaftGroups {
 				if g.NewTerm != last+salvage.Terms {
-					t.Errorf("%s begins in term %d, dry %v", g.Group, g.NewTerm, dry)
+					t.Errorf("%s begins in term %d, dry %v", g.RaftGroup, g.NewTerm, dry)
 				}
 			}
 		}
@@ -431,13 +431,13 @@ func TestRestoreRefuses(t *testing.T) {
 	}
 }
 
-func TestRestoreOfAStoreWithoutMoments(t *testing.T) {
+func TestRestoreOfAStoreWithoutRestorePoints(t *testing.T) {
 	old, _ := survivor(t, true)
 	b := buckettest.NewMem()
 	upload(t, old, b, everything)
 	_, err := Restore(t.Context(),
 		RestoreOptions{FS: vfs.NewCrashableMem(), Archive: layout.New(b), Dir: testDir, Node: 1, At: time.Now()})
-	if !errors.Is(err, layout.ErrNoMoments) {
+	if !errors.Is(err, layout.ErrNoRestorePoints) {
 		t.Errorf("got %v", err)
 	}
 }

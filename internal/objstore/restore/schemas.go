@@ -17,12 +17,13 @@ import (
 
 const schemaAdvice = "restart the clients of the schema registry, because they remember ids"
 
-// reserveSchemaIDs keeps the registry from giving the ids that the newest snapshot has and the restored one lacks.
+// reserveSchemaIDs keeps the registry from giving the ids that the newest backup has and the restored one lacks.
 func (r *restorer) reserveSchemaIDs(
 	ctx context.Context, p *metadata.Partition, m *layout.Manifest, l *salvage.Loaded,
 ) error {
-	newest := r.newest[p.Group]
-	if r.moment == nil || newest == nil || newest.Index <= m.Index || r.img.TopicByID(p.TopicID).Copy.Live() {
+	newest := r.newest[p.RaftGroup]
+	if r.restorePoint == nil || newest == nil || newest.Index <= m.Index ||
+		r.img.TopicByID(p.TopicID).Mirroring.Live() {
 		return nil
 	}
 	ids, err := r.schemaIDs(ctx, m)
@@ -64,10 +65,10 @@ func (r *restorer) schemaIDs(ctx context.Context, m *layout.Manifest) (registry.
 func (r *restorer) noteSchemas() {
 	p := r.img.TopicPartition(registry.Topic, 0)
 	switch {
-	case p != nil && r.chosen[p.Group] != nil && r.newest[p.Group] != nil:
+	case p != nil && r.chosen[p.RaftGroup] != nil && r.newest[p.RaftGroup] != nil:
 		r.rep.note("ids of schemas that were registered after %s, the newest snapshot of %s, will be given again: if "+
-			"there are any, %s", layout.MomentText(r.newest[p.Group].CreatedAt), p.Topic, schemaAdvice)
-	case p != nil || r.moment != nil && r.moment.newest.Topic(registry.Topic) != nil:
+			"there are any, %s", layout.RestorePointText(r.newest[p.RaftGroup].CreatedAt), p.Topic, schemaAdvice)
+	case p != nil || r.restorePoint != nil && r.restorePoint.newest.Topic(registry.Topic) != nil:
 		r.rep.note("the schema registry starts empty, and gives all ids again: %s", schemaAdvice)
 	}
 }

@@ -13,10 +13,10 @@ import (
 // TestDateOfUsers holds rule A24 of the design of security: the report has the date of the users and ACLs that were
 // kept.
 func TestDateOfUsers(t *testing.T) {
-	store := metadata.NewStore()
-	sm := must(metadata.Open(store)(nil, "", nil, nil))
-	members := []metadata.GenesisMember{{Node: 1, Store: ident.NewStoreID(), Replica: 1}}
-	k := &builder{img: store.Image(), rep: &Report{}}
+	cache := metadata.NewCache()
+	sm := must(metadata.Open(cache)(nil, "", nil, nil))
+	members := []metadata.GenesisMember{{Node: 1, DirectoryID: ident.NewDirectoryID(), Replica: 1}}
+	k := &builder{img: cache.Image(), rep: &Report{}}
 	k.dateUsers()
 	if len(k.rep.Notes) > 0 {
 		t.Errorf("without users: %q", k.rep.Notes)
@@ -34,7 +34,7 @@ func TestDateOfUsers(t *testing.T) {
 		res := must(sm.Apply([]raftgroup.Entry{{Index: ident.Index(i + 1), Data: must(metadata.Encode(cmd))}}))
 		noErr(t, res[0].(*metadata.Reply).Err)
 	}
-	k.img = store.Image()
+	k.img = cache.Image()
 	k.dateUsers()
 	if len(k.rep.Notes) != 1 || !strings.Contains(k.rep.Notes[0], "2026-03-01 12:30:00 UTC") {
 		t.Errorf("%q", k.rep.Notes)

@@ -19,11 +19,11 @@ import (
 // parts are the directories below a data directory that change places.
 var parts = []string{"raftlog", "replicas"}
 
-// dir is a data directory that is being given a new store.
+// dir is a data directory that is being given a new data directory.
 type dir struct {
 	fs   vfs.FS
 	path string
-	hold *identity.Holding
+	hold *identity.LockedDataDir
 }
 
 func (d *dir) join(name string) string { return path.Join(d.path, name) }
@@ -68,10 +68,11 @@ func (d *dir) abandon(err error) error {
 const seedFileBytes = 256 << 10
 
 // seed makes the new raftlog with the replicas kept.
-func (d *dir) seed(store ident.StoreID, kept []salvage.Kept) error {
+func (d *dir) seed(dirID ident.DirectoryID, kept []salvage.Kept) error {
 	invariant.Point("recovery.seed")
 	log, err := raftlog.Open(raftlog.Options{
-		FS: d.fs, Dir: d.built("raftlog"), Store: store, Create: true, FileBytes: seedFileBytes, MaxBytes: 1 << 50,
+		FS: d.fs, Dir: d.built("raftlog"), DirectoryID: dirID, Create: true,
+		FileBytes: seedFileBytes, MaxBytes: 1 << 50,
 	})
 	if err != nil {
 		return err
@@ -79,17 +80,17 @@ func (d *dir) seed(store ident.StoreID, kept []salvage.Kept) error {
 	return errors.Join(salvage.Seed(log, kept), log.Close())
 }
 
-// announce makes the new store the one that counts: from here on it is finished, never undone.
-func (d *dir) announce(node ident.NodeID, store ident.StoreID, cluster string) error {
+// announce makes the new data directory the one that counts: from here on it is finished, never undone.
+func (d *dir) announce(node ident.NodeID, dirID ident.DirectoryID, cluster string) error {
 	invariant.Point("recovery.announce") // the parts' names are durable since they were made
-	if err := d.hold.Announce(node, store, cluster); err != nil {
+	if err := d.hold.Announce(node, dirID, cluster); err != nil {
 		return err
 	}
 	invariant.Point("recovery.announced")
 	return nil
 }
 
-// finish puts the announced store in place. It may be repeated after a crash in it.
+// finish puts the announced data directory in place. It may be repeated after a crash in it.
 // It returns the names under which the old files remain.
 //
 // The old parts get their other names first, durably. From then on files with a
@@ -99,7 +100,7 @@ func (d *dir) finish() ([]string, error) {
 	suffix := ""
 	switch old, err := d.hold.Identity(); {
 	case err == nil:
-		suffix = identity.BeforeSuffix + old.Store.String()
+		suffix = identity.BeforeSuffix + old.DirectoryID.String()
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	}
@@ -157,7 +158,7 @@ func (d *dir) putAside(part, suffix string) (bool, error) {
 }
 
 // free refuses a directory in which the names for the old parts are taken.
-func (d *dir) free(old ident.StoreID) error {
+func (d *dir) free(old ident.DirectoryID) error {
 	for _, part := range parts {
 		name := d.join(part + identity.BeforeSuffix + old.String())
 		if taken, err := d.exists(name); err != nil {
@@ -172,7 +173,7 @@ func (d *dir) free(old ident.StoreID) error {
 	return nil
 }
 
-// bring puts a file of the old store into the new one: linked if it is not written to any
+// bring puts a file of the old data directory into the new one: linked if it is not written to any
 // more, else copied. Where links are refused everything is copied.
 func (d *dir) bring(from, to string, size int64, open bool) error {
 	if !open && d.fs.Link(from, to) == nil {

@@ -81,7 +81,7 @@ func recoverTransactions(t *testing.T, renew func(*testing.T, *vfs.MemFS) (*vfs.
 	stop()
 
 	disk, rep := renew(t, crashed)
-	if rep.Count(Kept) != len(rep.Groups) {
+	if rep.Count(Kept) != len(rep.RaftGroups) {
 		t.Fatalf("%+v", rep)
 	}
 	cl, stop = node(t, disk)

@@ -16,14 +16,14 @@ import (
 // auditTimeout limits the listing of one partition.
 const auditTimeout = 5 * time.Minute
 
-// audits finds cold segments that cannot be read, before a reader needs them.
+// audits finds remote segments that cannot be read, before a reader needs them.
 type audits struct {
 	store *store
-	// cold returns the cold segments of each partition that is audited on this node.
-	cold func() map[ident.GroupID][]segment.Info
+	// remote returns the remote segments of each partition that is audited on this node.
+	remote func() map[ident.RaftGroupID][]segment.Info
 
 	mu    sync.Mutex
-	found map[ident.GroupID]audited
+	found map[ident.RaftGroupID]audited
 }
 
 // audited is the result of the last audit of a partition.
@@ -38,15 +38,15 @@ func (a audited) failed() bool { return len(a.missing)+len(a.archived) > 0 }
 // the same order, as long as they are found mended. So their reports end soon after the objects are back.
 func (a *audits) run(ctx context.Context) {
 	for objects := 0; task.Sleep(ctx, layout.AuditPause(objects)); {
-		cold := a.cold()
-		sound, failed := a.inOrder(cold)
+		remote := a.remote()
+		sound, failed := a.inOrder(remote)
 		objects = 0
-		for _, groups := range [][]ident.GroupID{sound[:min(len(sound), 1)], failed} {
+		for _, groups := range [][]ident.RaftGroupID{sound[:min(len(sound), 1)], failed} {
 			for _, g := range groups {
-				for _, i := range cold[g] {
+				for _, i := range remote[g] {
 					objects += i.Parts() + 1
 				}
-				if !a.audit(ctx, g, cold[g]) {
+				if !a.audit(ctx, g, remote[g]) {
 					break
 				}
 			}
@@ -55,11 +55,11 @@ func (a *audits) run(ctx context.Context) {
 }
 
 // inOrder returns the partitions by the time of their last audit. It forgets the results of all others.
-func (a *audits) inOrder(cold map[ident.GroupID][]segment.Info) (sound, failed []ident.GroupID) {
+func (a *audits) inOrder(remote map[ident.RaftGroupID][]segment.Info) (sound, failed []ident.RaftGroupID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	found := make(map[ident.GroupID]audited, len(cold))
-	for g := range cold {
+	found := make(map[ident.RaftGroupID]audited, len(remote))
+	for g := range remote {
 		if found[g] = a.found[g]; found[g].failed() {
 			failed = append(failed, g)
 		} else {
@@ -67,7 +67,7 @@ func (a *audits) inOrder(cold map[ident.GroupID][]segment.Info) (sound, failed [
 		}
 	}
 	a.found = found
-	byTime := func(g, h ident.GroupID) int { return found[g].at.Compare(found[h].at) }
+	byTime := func(g, h ident.RaftGroupID) int { return found[g].at.Compare(found[h].at) }
 	slices.SortFunc(sound, byTime)
 	slices.SortFunc(failed, byTime)
 	return sound, failed
@@ -75,7 +75,7 @@ func (a *audits) inOrder(cold map[ident.GroupID][]segment.Info) (sound, failed [
 
 // audit lists the folder of a partition, and reports whether it has all these segments. A store that fails changes no
 // result. Neither does another store, which lacks the segments without having lost them (rule S30).
-func (a *audits) audit(ctx context.Context, g ident.GroupID, cold []segment.Info) (sound bool) {
+func (a *audits) audit(ctx context.Context, g ident.RaftGroupID, remote []segment.Info) (sound bool) {
 	c, err := a.store.folder(a.store.opt.Metadata.Image().ClusterID)
 	if err != nil || a.store.usable() != nil {
 		return false
@@ -83,7 +83,7 @@ func (a *audits) audit(ctx context.Context, g ident.GroupID, cold []segment.Info
 	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
 	got := audited{at: time.Now()}
-	got.missing, got.archived, err = c.UnreadableSegments(ctx, g, cold)
+	got.missing, got.archived, err = c.UnreadableSegments(ctx, g, remote)
 	if err != nil || got.failed() && errors.Is(a.store.check(ctx), ErrOtherStore) {
 		return false
 	}
@@ -98,7 +98,7 @@ func (a *audits) audit(ctx context.Context, g ident.GroupID, cold []segment.Info
 }
 
 // unreadable returns the first segment of a group that has failed its audit, and has offsets from start on.
-func (a *audits) unreadable(g ident.GroupID, start int64) layout.Unreadable {
+func (a *audits) unreadable(g ident.RaftGroupID, start int64) layout.Unreadable {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	needed := func(i segment.Info) bool { return i.NextOffset > start }
@@ -124,27 +124,27 @@ func (a *audits) failures() (n int) {
 	return n
 }
 
-// Unreadable returns a cold segment with offsets from start on that an audit has not found in the store, or only in an
-// archive class. Only the leader audits.
-func (t *Tiers) Unreadable(g ident.GroupID, start int64) layout.Unreadable {
+// Unreadable returns a remote segment with offsets from start on that an audit has not found in the store, or only in
+// an archive class. Only the leader audits.
+func (t *Tiers) Unreadable(g ident.RaftGroupID, start int64) layout.Unreadable {
 	return t.audits.unreadable(g, start)
 }
 
-// ledCold returns the cold segments of the partitions that this node leads. It leaves out unfinished copies, whose
+// ledRemote returns the remote segments of the partitions that this node leads. It leaves out unfinished copies, whose
 // folders lack segments for a good reason.
-func (t *Tiers) ledCold() map[ident.GroupID][]segment.Info {
-	all, img := map[ident.GroupID][]segment.Info{}, t.opt.Metadata.Image()
+func (t *Tiers) ledRemote() map[ident.RaftGroupID][]segment.Info {
+	all, img := map[ident.RaftGroupID][]segment.Info{}, t.opt.Metadata.Image()
 	if img.Tiers.IsZero() || len(img.Tiers.Ancestors) > 0 {
 		return all
 	}
 	for _, p := range t.opt.Partitions.Led() {
-		mp := img.Partition(p.Group)
-		if mp == nil || p.Stats().ColdBytes == 0 {
+		mp := img.Partition(p.RaftGroup)
+		if mp == nil || p.Stats().RemoteBytes == 0 {
 			continue
 		}
 		if topic := img.TopicByID(mp.TopicID); topic != nil && topic.Origin == nil {
-			isLocal := func(i segment.Info) bool { return !i.IsCold() }
-			all[p.Group] = slices.DeleteFunc(slices.Clone(p.Segments()), isLocal)
+			isLocal := func(i segment.Info) bool { return !i.IsRemote() }
+			all[p.RaftGroup] = slices.DeleteFunc(slices.Clone(p.Segments()), isLocal)
 		}
 	}
 	return all

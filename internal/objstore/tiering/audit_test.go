@@ -25,7 +25,9 @@ func TestAudits(t *testing.T) {
 			c.must(store.Put(t.Context(), folder+"index", []byte("x")))
 		}
 		put()
-		n.audits.cold = func() map[ident.GroupID][]segment.Info { return map[ident.GroupID][]segment.Info{7: {i}} }
+		n.audits.remote = func() map[ident.RaftGroupID][]segment.Info {
+			return map[ident.RaftGroupID][]segment.Info{7: {i}}
+		}
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { n.audits.run(ctx) })

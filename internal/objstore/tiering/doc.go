@@ -4,7 +4,7 @@
 //	tiering.go   finds the partitions with segments beyond their local retention
 //	uploads.go   decides which segments are uploaded when
 //	store.go     the id of the object store
-//	audit.go     finds cold segments that the store lacks, or has in an archive class
+//	audit.go     finds remote segments that the store lacks, or has in an archive class
 //	handover.go  gives leaderships to nodes that have the right store
 //	report.go    metrics, and answers for operators and other nodes
 //
@@ -12,7 +12,7 @@
 //
 // The leader of a partition uploads. Partitions take turns, one segment each. Several segments of a partition may be on
 // their way at the same time, so that a single busy partition is not limited by the time of one request. They become
-// cold in the order of their offsets. Nothing here is durable: a new leader finds the same segments overdue.
+// remote in the order of their offsets. Nothing here is durable: a new leader finds the same segments overdue.
 //
 // # The id of the store (rule S30)
 //
@@ -21,7 +21,7 @@
 //	the marks show that the nodes share the store → the object, if absent → SetObjectStore → the first upload
 //
 // Each step may be repeated, by any node. A node offloads and reads only after it has found the metadata's id in its
-// own store. It looks again at intervals, and before and after each upload. So no segment becomes cold in the mount
+// own store. It looks again at intervals, and before and after each upload. So no segment becomes remote in the mount
 // point of a missing disk. A store that does not answer keeps its last verdict.
 //
 // Once the metadata has the id, no node writes the object again: an empty store must not pass for the one with the

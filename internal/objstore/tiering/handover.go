@@ -15,15 +15,15 @@ import (
 	"chronik/internal/raft/transport"
 )
 
-// methodUsable asks a node whether it has the store with the cold segments. Only a node that lacks it asks.
+// methodUsable asks a node whether it has the store with the remote segments. Only a node that lacks it asks.
 const methodUsable transport.Method[struct{}, bool] = "tier.usable"
 
 const (
 	// askEvery is the time between two questions of such a node. The others return no leadership to it for unfitFor.
 	askEvery = 2 * time.Second
 	unfitFor = 3 * askEvery
-	// patience is how long a node keeps its leaderships while its store has never answered.
-	patience = 10 * time.Second
+	// firstAnswerTimeout is how long a node keeps its leaderships while its store has never answered.
+	firstAnswerTimeout = 10 * time.Second
 )
 
 // unfitNodes has the time at which each node has last reported that it lacks the store.
@@ -49,12 +49,12 @@ func (u *unfitNodes) has(node ident.NodeID) bool {
 }
 
 // CutOff reports whether a node should not lead a group, because it lacks the store that the group needs.
-func (t *Tiers) CutOff(g ident.GroupID, node ident.NodeID) bool {
+func (t *Tiers) CutOff(g ident.RaftGroupID, node ident.NodeID) bool {
 	return t.unfit.has(node) && t.needsStore(t.opt.Metadata.Image(), g)
 }
 
-// needsStore reports whether a group is a partition that has cold segments here, or will get some.
-func (t *Tiers) needsStore(img *metadata.Image, g ident.GroupID) bool {
+// needsStore reports whether a group is a partition that has remote segments here, or will get some.
+func (t *Tiers) needsStore(img *metadata.Image, g ident.RaftGroupID) bool {
 	mp := img.Partition(g)
 	if mp == nil || mp.Kind != ident.KindPartition {
 		return false
@@ -80,7 +80,7 @@ func (t *Tiers) watchLeaderships(ctx context.Context) {
 			continue
 		}
 		certain := errors.Is(err, ErrOtherStore) || errors.Is(err, ErrNoStore)
-		if !certain && time.Since(known) < patience {
+		if !certain && time.Since(known) < firstAnswerTimeout {
 			continue
 		}
 		// The store may just have returned for all nodes.

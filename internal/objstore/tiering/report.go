@@ -19,36 +19,36 @@ import (
 	"chronik/internal/raft/transport"
 )
 
-// methodColdTopics asks a node for the topics of which it leads a partition with cold segments.
-const methodColdTopics transport.Method[struct{}, []string] = "tier.cold_topics"
+// methodRemoteTopics asks a node for the topics of which it leads a partition with remote segments.
+const methodRemoteTopics transport.Method[struct{}, []string] = "tier.cold_topics"
 
 // AddMethods adds the methods that the Tiers answers.
 func (t *Tiers) AddMethods(m transport.Methods) {
 	methodUsable.Handle(m, t.serveUsable)
-	methodColdTopics.Handle(m, func(context.Context, transport.PeerInfo, struct{}) ([]string, error) {
-		return t.ledColdTopics(), nil
+	methodRemoteTopics.Handle(m, func(context.Context, transport.PeerInfo, struct{}) ([]string, error) {
+		return t.ledRemoteTopics(), nil
 	})
 }
 
-// ColdTopics returns the topics that have cold segments. Partitions whose leaders do not answer are left out.
-func (t *Tiers) ColdTopics(ctx context.Context) []string {
+// RemoteTopics returns the topics that have remote segments. Partitions whose leaders do not answer are left out.
+func (t *Tiers) RemoteTopics(ctx context.Context) []string {
 	img := t.opt.Metadata.Image()
 	if img.Tiers.IsZero() {
 		return nil
 	}
 	return distinct(slices.Concat(peers.Each(peers.Nodes(img, t.opt.Node), func(node ident.NodeID) []string {
 		if node == t.opt.Node {
-			return t.ledColdTopics()
+			return t.ledRemoteTopics()
 		}
-		topics, _ := methodColdTopics.Call(ctx, t.opt.Peers.Within(askEvery), node, struct{}{})
+		topics, _ := methodRemoteTopics.Call(ctx, t.opt.Peers.Within(askEvery), node, struct{}{})
 		return topics
 	})...))
 }
 
-func (t *Tiers) ledColdTopics() (topics []string) {
+func (t *Tiers) ledRemoteTopics() (topics []string) {
 	img := t.opt.Metadata.Image()
 	for _, p := range t.opt.Partitions.Led() {
-		if mp := img.Partition(p.Group); mp != nil && p.Stats().ColdBytes > 0 {
+		if mp := img.Partition(p.RaftGroup); mp != nil && p.Stats().RemoteBytes > 0 {
 			topics = append(topics, mp.Topic)
 		}
 	}
@@ -60,9 +60,9 @@ func distinct(names []string) []string {
 	return slices.Compact(names)
 }
 
-// Waiting describes the segments of a group that should be cold already. It returns nil if there are none, or if this
+// Waiting describes the segments of a group that should be remote already. It returns nil if there are none, or if this
 // node does not lead the group.
-func (t *Tiers) Waiting(g ident.GroupID) *api.Waiting { return t.uploads.waiting(g) }
+func (t *Tiers) Waiting(g ident.RaftGroupID) *api.Waiting { return t.uploads.waiting(g) }
 
 // StaysLocal returns the reason why a tiered topic without overdue segments has records on the disks.
 func (t *Tiers) StaysLocal(img *metadata.Image, topic *metadata.Topic) string {
@@ -76,7 +76,7 @@ func (t *Tiers) StaysLocal(img *metadata.Image, topic *metadata.Topic) string {
 // Report describes whether this node can use the store. It returns nil while no partition needs the store.
 func (t *Tiers) Report() *api.Tiers {
 	img := t.opt.Metadata.Image()
-	if !hasTieredTopic(img) && (img.Tiers.IsZero() || t.coldBytes(false) == 0) {
+	if !hasTieredTopic(img) && (img.Tiers.IsZero() || t.remoteBytes(false) == 0) {
 		return nil
 	}
 	r, err := &api.Tiers{StoreID: img.Tiers.StoreID}, t.Usable()
@@ -93,11 +93,11 @@ func (t *Tiers) Report() *api.Tiers {
 	return r
 }
 
-// coldBytes returns the bytes of the cold segments of the partitions on this node, or of those that it leads.
-func (t *Tiers) coldBytes(led bool) (n int64) {
+// remoteBytes returns the bytes of the remote segments of the partitions on this node, or of those that it leads.
+func (t *Tiers) remoteBytes(led bool) (n int64) {
 	for _, p := range t.opt.Partitions.All() {
 		if leads, _ := p.Leader(); leads || !led {
-			n += p.Stats().ColdBytes
+			n += p.Stats().RemoteBytes
 		}
 	}
 	return n
@@ -110,7 +110,7 @@ func (t *Tiers) Collect(ch chan<- prometheus.Metric) {
 	metric.Gauge(ch, "chronik_tier_waiting_bytes",
 		"Segments beyond the local retention that are not cold yet, in the partitions that this node leads.", waiting)
 	metric.Gauge(ch, "chronik_tier_cold_bytes",
-		"Segments that are only in the object store, in the partitions that this node leads.", t.coldBytes(true))
+		"Segments that are only in the object store, in the partitions that this node leads.", t.remoteBytes(true))
 	metric.Counter(ch, "chronik_tier_uploads_total", "Segments that this node has made cold.", c.segments)
 	metric.Counter(ch, "chronik_tier_upload_bytes_total", "Bytes of the segments that this node has made cold.",
 		c.bytes)

@@ -13,7 +13,7 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-// Reasons why a node does not use its object store for cold segments.
+// Reasons why a node does not use its object store for remote segments.
 var (
 	// ErrNoStore means that object_store.url is not set.
 	ErrNoStore = errors.New("this node has no object store: object_store.url is not set")

@@ -19,23 +19,24 @@ import (
 // cluster is the metadata of the cluster "c" with the nodes 1 to 3, which all run.
 type cluster struct {
 	t     *testing.T
-	meta  *metadata.Store
+	meta  *metadata.Cache
 	sm    raftgroup.StateMachine
 	older []ident.NodeID
 }
 
 func newCluster(t *testing.T) *cluster {
-	c := &cluster{t: t, meta: metadata.NewStore()}
+	c := &cluster{t: t, meta: metadata.NewCache()}
 	sm, err := metadata.Open(c.meta)(nil, "", nil, nil)
 	c.must(err)
 	c.sm = sm
-	first := metadata.GenesisMember{Node: 1, Store: ident.StoreID{1}, Replica: 1}
+	first := metadata.GenesisMember{Node: 1, DirectoryID: ident.DirectoryID{1}, Replica: 1}
 	_, err = c.submit(t.Context(),
 		&metadata.Genesis{ClusterID: "c", Members: []metadata.GenesisMember{first}, Coordinators: 1, Level: 1})
 	c.must(err)
 	for node := range byte(3) {
 		_, err = c.submit(t.Context(), &metadata.RegisterBroker{
-			Node: ident.NodeID(node + 1), Store: ident.StoreID{node + 1}, KafkaHost: "h", KafkaPort: 1, RaftAddr: "r",
+			Node: ident.NodeID(node + 1), DirectoryID: ident.DirectoryID{node + 1}, KafkaHost: "h",
+			KafkaPort: 1, RaftAddr: "r",
 		})
 		c.must(err)
 	}
@@ -87,7 +88,7 @@ func (c *cluster) restore(ancestors ...string) {
 	var blob bytes.Buffer
 	img := c.meta.Image()
 	_, err := img.Recovered(metadata.Recovery{
-		ClusterID: "new", Index: img.Index + 1, Node: 1, Store: ident.StoreID{9}, Ancestors: ancestors,
+		ClusterID: "new", Index: img.Index + 1, Node: 1, DirectoryID: ident.DirectoryID{9}, Ancestors: ancestors,
 	}).WriteTo(&blob)
 	c.must(errors.Join(err, c.sm.Install("", blob.Bytes())))
 }

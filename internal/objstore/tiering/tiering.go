@@ -27,7 +27,7 @@ type Options struct {
 	Log        *slog.Logger
 	Wall       func() time.Time
 	Bucket     bucket.Bucket // nil: there is no object store
-	Metadata   *metadata.Store
+	Metadata   *metadata.Cache
 	Host       *raftgroup.Host
 	Partitions *replicas.Partitions
 	Peers      peers.Peers
@@ -54,7 +54,7 @@ type Tiers struct {
 func New(opt Options) *Tiers {
 	t := &Tiers{opt: opt, store: &store{opt: opt}}
 	t.uploads = newUploads(t.put, opt.Log)
-	t.audits = &audits{store: t.store, cold: t.ledCold}
+	t.audits = &audits{store: t.store, remote: t.ledRemote}
 	return t
 }
 
@@ -63,19 +63,19 @@ func (t *Tiers) Run(ctx context.Context) {
 	task.Run(ctx, t.store.watch, t.offload, t.audits.run, t.watchLeaderships)
 }
 
-// Prepare returns nil if this node may write cold segments: all nodes know the entries, the metadata has the id of the
-// store, and this node has that store. It gives the store its id if the cluster has none yet. After that, the cluster
-// cannot go back to an older release.
+// Prepare returns nil if this node may write remote segments: all nodes know the entries, the metadata has the id of
+// the store, and this node has that store. It gives the store its id if the cluster has none yet. After that, the
+// cluster cannot go back to an older release.
 func (t *Tiers) Prepare(ctx context.Context) error { return t.store.prepare(ctx) }
 
-// Usable returns why this node must neither write nor read cold segments, or nil (rule S30). It sends no request.
+// Usable returns why this node must neither write nor read remote segments, or nil (rule S30). It sends no request.
 func (t *Tiers) Usable() error { return t.store.usable() }
 
 // offload hands the overdue segments to the uploads until ctx ends.
 func (t *Tiers) offload(ctx context.Context) {
 	defer t.uploads.wait()
 	var img *metadata.Image
-	var limits map[ident.GroupID]limited
+	var limits map[ident.RaftGroupID]limited
 	for range task.Every(ctx, lookEvery) {
 		if now := t.opt.Metadata.Image(); now != img {
 			img, limits = now, t.limits(now)
@@ -100,9 +100,9 @@ type limited struct {
 	local partition.Retention
 }
 
-// limits returns the partitions on this node whose segments shall become cold.
-func (t *Tiers) limits(img *metadata.Image) map[ident.GroupID]limited {
-	all := map[ident.GroupID]limited{}
+// limits returns the partitions on this node whose segments shall become remote.
+func (t *Tiers) limits(img *metadata.Image) map[ident.RaftGroupID]limited {
+	all := map[ident.RaftGroupID]limited{}
 	for topic := range img.Topics() {
 		if !topic.Tiered() {
 			continue
@@ -114,7 +114,7 @@ func (t *Tiers) limits(img *metadata.Image) map[ident.GroupID]limited {
 		}
 		for _, p := range topic.Partitions {
 			if p.OnNode(t.opt.Node) != nil {
-				all[p.Group] = limited{p.Name(), partition.Retention{Ms: ms, Bytes: bytes}}
+				all[p.RaftGroup] = limited{p.Name(), partition.Retention{Ms: ms, Bytes: bytes}}
 			}
 		}
 	}
@@ -122,7 +122,7 @@ func (t *Tiers) limits(img *metadata.Image) map[ident.GroupID]limited {
 }
 
 // put writes a segment to the store. The store must have the cluster's id before and after that (rule S30).
-func (t *Tiers) put(ctx context.Context, g ident.GroupID, i segment.Info, r io.Reader) error {
+func (t *Tiers) put(ctx context.Context, g ident.RaftGroupID, i segment.Info, r io.Reader) error {
 	if err := t.store.check(ctx); err != nil {
 		return err
 	}

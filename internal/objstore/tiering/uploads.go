@@ -28,7 +28,7 @@ const (
 	longestPause = 16 * time.Second
 )
 
-// errEarlierFailed ends the upload of a segment that cannot become cold, because the one before it has not.
+// errEarlierFailed ends the upload of a segment that cannot become remote, because the one before it has not.
 var errEarlierFailed = errors.New("the segment before it has not become cold")
 
 // offloader is a partition that this node leads.
@@ -37,11 +37,11 @@ type offloader interface {
 }
 
 // putFunc writes a segment of a group to the store.
-type putFunc func(context.Context, ident.GroupID, segment.Info, io.Reader) error
+type putFunc func(context.Context, ident.RaftGroupID, segment.Info, io.Reader) error
 
 // overdue is a partition that this node leads, with its segments beyond the local retention, the oldest first.
 type overdue struct {
-	group    ident.GroupID
+	group    ident.RaftGroupID
 	name     string
 	p        offloader
 	segments []segment.Info
@@ -58,8 +58,8 @@ type line struct {
 	last    *upload
 	// broken: one of these uploads has failed, so all later ones would be in vain.
 	broken bool
-	// cold is the end of the last segment that has become cold. A search may be older than that.
-	cold int64
+	// remote is the end of the last segment that has become remote. A search may be older than that.
+	remote int64
 	// since has, by base offset, when each of the segments was first found overdue.
 	since    map[int64]time.Time
 	pause    time.Duration // after the last failure; 0 after a success
@@ -75,14 +75,14 @@ type upload struct {
 	err     error
 }
 
-// uploads makes overdue segments cold, a few at a time.
+// uploads makes overdue segments remote, a few at a time.
 type uploads struct {
 	put   putFunc
 	log   *slog.Logger
 	tasks sync.WaitGroup
 
 	mu    sync.Mutex
-	lines map[ident.GroupID]*line
+	lines map[ident.RaftGroupID]*line
 	// turns has the same lines. The first one that can begin an upload does so, and goes to the end.
 	turns    []*line
 	memory   int64 // of the uploads on their way
@@ -94,7 +94,7 @@ type uploads struct {
 type counts struct{ segments, bytes, failures int64 }
 
 func newUploads(put putFunc, log *slog.Logger) *uploads {
-	return &uploads{put: put, log: log, lines: map[ident.GroupID]*line{}}
+	return &uploads{put: put, log: log, lines: map[ident.RaftGroupID]*line{}}
 }
 
 // wait returns when all uploads have ended. The context of update must have ended.
@@ -133,7 +133,7 @@ func (u *uploads) update(ctx context.Context, all []overdue, unusable error) {
 
 // take replaces the waiting segments.
 func (l *line) take(segments []segment.Info) {
-	l.segments = slices.DeleteFunc(segments, func(i segment.Info) bool { return i.BaseOffset < l.cold })
+	l.segments = slices.DeleteFunc(segments, func(i segment.Info) bool { return i.BaseOffset < l.remote })
 	since, now := make(map[int64]time.Time, len(l.segments)), time.Now()
 	for _, i := range l.segments {
 		at, known := l.since[i.BaseOffset]
@@ -184,7 +184,7 @@ func (u *uploads) begin() {
 	}
 }
 
-// run makes one segment cold.
+// run makes one segment remote.
 func (u *uploads) run(l *line, up *upload) {
 	up.err = l.p.Offload(l.ctx, up.segment, func(ctx context.Context, i segment.Info, r io.Reader) error {
 		if err := u.put(ctx, l.group, i, r); err != nil {
@@ -205,7 +205,7 @@ func (u *uploads) run(l *line, up *upload) {
 	u.begin()
 }
 
-// awaitTurn waits until the segment before this one is cold. Only the oldest local segment can become cold.
+// awaitTurn waits until the segment before this one is remote. Only the oldest local segment can become remote.
 func (up *upload) awaitTurn() error {
 	if up.before == nil {
 		return nil
@@ -225,7 +225,7 @@ func (u *uploads) ended(l *line, up *upload) (failed bool) {
 	l.broken = l.started > 0 && (l.broken || up.err != nil)
 	switch {
 	case up.err == nil:
-		l.cold, l.pause, l.problem = up.segment.NextOffset, 0, nil
+		l.remote, l.pause, l.problem = up.segment.NextOffset, 0, nil
 		l.take(l.segments)
 		u.counts.segments++
 		u.counts.bytes += up.segment.Size
@@ -253,7 +253,7 @@ func overtaken(err error) bool {
 }
 
 // waiting describes the overdue segments of a group. It returns nil if there are none.
-func (u *uploads) waiting(g ident.GroupID) *api.Waiting {
+func (u *uploads) waiting(g ident.RaftGroupID) *api.Waiting {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	l := u.lines[g]

@@ -19,12 +19,12 @@ import (
 
 var errDown = errors.New("the store is down")
 
-// fakePartition has segments of one record each. As in a real one, only the oldest local segment can become cold.
+// fakePartition has segments of one record each. As in a real one, only the oldest local segment can become remote.
 type fakePartition struct {
 	size int64
 
-	mu        sync.Mutex
-	cold, end int64
+	mu          sync.Mutex
+	remote, end int64
 }
 
 func (p *fakePartition) Offload(
@@ -35,17 +35,17 @@ func (p *fakePartition) Offload(
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if i.BaseOffset != p.cold {
+	if i.BaseOffset != p.remote {
 		return partition.ErrSegmentsChanged
 	}
-	p.cold++
+	p.remote++
 	return nil
 }
 
 func (p *fakePartition) local() (all []segment.Info) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for base := p.cold; base < p.end; base++ {
+	for base := p.remote; base < p.end; base++ {
 		all = append(all, segment.Info{BaseOffset: base, NextOffset: base + 1, Size: p.size})
 	}
 	return all
@@ -65,12 +65,12 @@ type node struct {
 
 // withNode runs a test in virtual time. put returns the duration and the result of each upload.
 func withNode(
-	t *testing.T, put func(g ident.GroupID, base int64) (time.Duration, error), test func(*testing.T, *node),
+	t *testing.T, put func(g ident.RaftGroupID, base int64) (time.Duration, error), test func(*testing.T, *node),
 ) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		n := &node{ctx: ctx}
-		n.uploads = newUploads(func(ctx context.Context, g ident.GroupID, i segment.Info, _ io.Reader) error {
+		n.uploads = newUploads(func(ctx context.Context, g ident.RaftGroupID, i segment.Info, _ io.Reader) error {
 			n.mu.Lock()
 			takes, err := put(g, i.BaseOffset)
 			n.began, n.running = append(n.began, time.Now()), n.running+1
@@ -95,7 +95,7 @@ func (n *node) run(d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end); {
 		var all []overdue
 		for g, p := range n.partitions {
-			all = append(all, overdue{ident.GroupID(g), "t", p, p.local()})
+			all = append(all, overdue{ident.RaftGroupID(g), "t", p, p.local()})
 		}
 		n.update(n.ctx, all, n.unusable)
 		time.Sleep(lookEvery)
@@ -103,11 +103,11 @@ func (n *node) run(d time.Duration) {
 	}
 }
 
-func oneSecond(ident.GroupID, int64) (time.Duration, error) { return time.Second, nil }
+func oneSecond(ident.RaftGroupID, int64) (time.Duration, error) { return time.Second, nil }
 
 // A single partition uses all the memory, although later uploads end before earlier ones.
-func TestSegmentsBecomeColdInOrder(t *testing.T) {
-	laterIsFaster := func(_ ident.GroupID, base int64) (time.Duration, error) {
+func TestSegmentsBecomeRemoteInOrder(t *testing.T) {
+	laterIsFaster := func(_ ident.RaftGroupID, base int64) (time.Duration, error) {
 		return time.Second - time.Duration(base%4)*time.Millisecond, nil
 	}
 	for size, most := range map[int64]int{1 << 30: 4, 1 << 20: 16} {
@@ -143,7 +143,7 @@ func TestPartitionsTakeTurns(t *testing.T) {
 
 func TestPausesGrowAfterFailures(t *testing.T) {
 	failure := errDown
-	put := func(ident.GroupID, int64) (time.Duration, error) { return time.Millisecond, failure }
+	put := func(ident.RaftGroupID, int64) (time.Duration, error) { return time.Millisecond, failure }
 	withNode(t, put, func(t *testing.T, n *node) {
 		n.partitions = []*fakePartition{{size: 1 << 30, end: 10}}
 		n.run(time.Minute)
@@ -167,10 +167,10 @@ func TestPausesGrowAfterFailures(t *testing.T) {
 	})
 }
 
-// The uploads behind a failed one are in vain. If further ones kept joining them, no segment would ever become cold.
+// The uploads behind a failed one are in vain. If further ones kept joining them, no segment would ever become remote.
 func TestOneFailureEndsItsFollowers(t *testing.T) {
 	failed := false
-	put := func(_ ident.GroupID, base int64) (time.Duration, error) {
+	put := func(_ ident.RaftGroupID, base int64) (time.Duration, error) {
 		if base == 1 && !failed {
 			failed = true
 			return time.Millisecond, errDown
@@ -187,7 +187,7 @@ func TestOneFailureEndsItsFollowers(t *testing.T) {
 }
 
 func TestAFailingPartitionDelaysNoOther(t *testing.T) {
-	put := func(g ident.GroupID, _ int64) (time.Duration, error) {
+	put := func(g ident.RaftGroupID, _ int64) (time.Duration, error) {
 		if g == 0 {
 			return time.Millisecond, partition.ErrStorage
 		}
@@ -205,7 +205,7 @@ func TestAFailingPartitionDelaysNoOther(t *testing.T) {
 }
 
 func TestUploadsEndWithTheLeadership(t *testing.T) {
-	hangs := func(ident.GroupID, int64) (time.Duration, error) { return time.Hour, nil }
+	hangs := func(ident.RaftGroupID, int64) (time.Duration, error) { return time.Hour, nil }
 	withNode(t, hangs, func(t *testing.T, n *node) {
 		n.partitions = []*fakePartition{{size: 1 << 30, end: 10}}
 		n.run(lookEvery)

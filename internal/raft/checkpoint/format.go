@@ -77,7 +77,7 @@ type DataFile struct {
 
 // Checkpoint is the durable state of a replica at Point, without the blob.
 type Checkpoint struct {
-	Group ident.GroupID
+	Group ident.RaftGroupID
 	Point Point
 	Files []DataFile
 	// CreatedAt is from the clock of the creator, in milliseconds. It is only for display.
@@ -232,7 +232,7 @@ func decodeHeader(b []byte) (Checkpoint, Compression, error) {
 		r.Fail(9, "unknown %s", comp)
 	}
 	r.Bytes(6, "padding and header length")
-	c.Group = ident.GroupID(r.U64("group"))
+	c.Group = ident.RaftGroupID(r.U64("group"))
 	c.Point.Index = ident.Index(r.U64("index"))
 	c.Point.Term = ident.Term(r.U64("term"))
 	c.Point.ConfGeneration = r.U64("configuration generation")

@@ -35,12 +35,12 @@ type Point struct {
 	ConfGeneration uint64
 }
 
-// Member binds a replica to the node and store it lives on.
+// Member binds a replica to the node and data directory it lives on.
 type Member struct {
-	Replica ident.ReplicaID
-	Node    ident.NodeID
-	Store   ident.StoreID
-	Learner bool
+	Replica     ident.ReplicaID
+	Node        ident.NodeID
+	DirectoryID ident.DirectoryID `json:"Store"`
+	Learner     bool
 }
 
 // StateMachine is the state that a Raft group replicates. Apply, Capture and Install are called from one goroutine at
@@ -180,7 +180,7 @@ type ProposeOptions struct {
 // Spec is the durable description of a replica. Its creation record in the raftlog carries it, and the replica can be
 // opened again from it alone.
 type Spec struct {
-	Group   ident.GroupID
+	Group   ident.RaftGroupID
 	Replica ident.ReplicaID
 	// Name is for people, logs and metrics: "orders-0".
 	Name string
@@ -198,7 +198,7 @@ type Spec struct {
 	// CreatedAt is the metadata index that named the replica (0 for genesis).
 	CreatedAt ident.Index
 	// Kind is the group's; OpenFunc is chosen by it.
-	Kind ident.GroupKind
+	Kind ident.RaftGroupKind
 	// Priority puts the replica on the workers that only such replicas use.
 	Priority bool
 }
@@ -252,36 +252,36 @@ type Follower struct {
 
 // Status is a replica at one moment. Callers may keep it but not change it.
 type Status struct {
-	Group         ident.GroupID
-	Replica       ident.ReplicaID
-	Name          string
-	Topic         string
-	Partition     int32
-	Kind          ident.GroupKind
-	Role          Role
-	State         State
-	Reason        string // why it is halted or quarantined, or which damage was found
-	Leader        ident.ReplicaID
-	LeaderNode    ident.NodeID // 0: unknown
-	Term          ident.Term
-	FirstIndex    ident.Index
-	LastIndex     ident.Index
-	CommitIndex   ident.Index
-	AppliedIndex  ident.Index
-	SnapshotIndex ident.Index
+	Group           ident.RaftGroupID
+	Replica         ident.ReplicaID
+	Name            string
+	Topic           string
+	Partition       int32
+	Kind            ident.RaftGroupKind
+	Role            Role
+	State           State
+	Reason          string // why it is halted or quarantined, or which damage was found
+	Leader          ident.ReplicaID
+	LeaderNode      ident.NodeID // 0: unknown
+	Term            ident.Term
+	FirstIndex      ident.Index
+	LastIndex       ident.Index
+	CommitIndex     ident.Index
+	AppliedIndex    ident.Index
+	CheckpointIndex ident.Index
 	// Serving: leads, and has applied its own term's empty entry.
 	Serving   bool
 	Members   []Member
 	Followers []Follower // on the leader only
 	// ConfGeneration is the highest generation an applied membership change carried.
 	ConfGeneration uint64
-	// Resting: the group is idle as far as this replica knows.
-	Resting bool
+	// Idle: the group is idle as far as this replica knows.
+	Idle bool
 	// Changing: the configuration is joint, or this leader does not serve yet.
 	Changing bool
 
 	// Counters since the process started.
-	SnapshotsCreated      uint64
+	CheckpointsCreated    uint64
 	SnapshotsInstalled    uint64
 	SnapshotBytesReceived uint64
 	SnapshotBytesReused   uint64
@@ -295,24 +295,24 @@ type Status struct {
 type Events interface {
 	// LeaderChanged: node 0 means unknown. For this node isMe is true, and the
 	// call comes only once the replica may serve (correctness rule 25).
-	LeaderChanged(group ident.GroupID, replica ident.ReplicaID, leader ident.NodeID, term ident.Term, isMe bool)
+	LeaderChanged(group ident.RaftGroupID, replica ident.ReplicaID, leader ident.NodeID, term ident.Term, isMe bool)
 	// Quarantined: the replica's state machine is closed and serves no clients any more. The replica may go on voting.
-	Quarantined(group ident.GroupID, replica ident.ReplicaID, err error)
+	Quarantined(group ident.RaftGroupID, replica ident.ReplicaID, err error)
 	// ReplacementNeeded: the replica lost durable state or cannot read it, and not because a newer release wrote it.
-	ReplacementNeeded(group ident.GroupID, replica ident.ReplicaID, why string)
+	ReplacementNeeded(group ident.RaftGroupID, replica ident.ReplicaID, why string)
 	// MembersChanged: a membership change or an install was applied here.
-	MembersChanged(group ident.GroupID, members []Member)
+	MembersChanged(group ident.RaftGroupID, members []Member)
 	// Saw: a peer's frame carried its durable LSN (correctness rule 18).
-	Saw(node ident.NodeID, store ident.StoreID, lsn uint64)
+	Saw(node ident.NodeID, dirID ident.DirectoryID, lsn uint64)
 	// Fatal: the raftlog failed permanently; the process must end.
 	Fatal(err error)
 }
 
 // Options configure a Host. All fields without a default are required.
 type Options struct {
-	Node  ident.NodeID
-	Store ident.StoreID
-	FS    vfs.FS
+	Node        ident.NodeID
+	DirectoryID ident.DirectoryID
+	FS          vfs.FS
 	// Dir holds a directory for each replica.
 	Dir string
 	Log *raftlog.Log
@@ -352,17 +352,17 @@ type Options struct {
 	ShortOfSpace func() bool
 	// Succession, if set, returns the nodes of a group's voters in the order in which they shall lead it. Elections and
 	// hand-overs follow it where that costs no time. Without it, the order of the membership counts.
-	Succession func(group ident.GroupID) []ident.NodeID
+	Succession func(group ident.RaftGroupID) []ident.NodeID
 	// Archive, if set, opens the object store's copy of a group, for a snapshot of the given size that is about to be
 	// received. It returns nil if there is none, or if it is not worth its cost. It is called on the transfer's
 	// goroutine and gets little time. The source is closed after the transfer.
-	Archive func(ctx context.Context, group ident.GroupID, size int64) (snapshot.ChunkSource, error)
+	Archive func(ctx context.Context, group ident.RaftGroupID, size int64) (snapshot.ChunkSource, error)
 	// MinReplicas, if set, returns the number of replicas for which a write to a partition waits. Snapshots for
 	// partitions that have fewer come first.
 	MinReplicas func(Spec) int
 	// Checksum, if set, returns how many bytes at the end of an entry's data have a CRC-32C, and the CRC-32C. The
 	// raftlog checks it before it stores the entry, so Apply need not.
-	Checksum func(kind ident.GroupKind, data []byte) (size, sum uint32)
+	Checksum func(kind ident.RaftGroupKind, data []byte) (size, sum uint32)
 	// Verify, if set, checks a received snapshot before it is installed.
 	Verify VerifyFunc
 	// OnDamage, if set, receives damaged data when it is found. It must not block.

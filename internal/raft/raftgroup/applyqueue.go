@@ -77,19 +77,19 @@ func (q *applyQueue) post(it applyItem) {
 	q.mu.Unlock()
 }
 
-// postEntries is post for committed entries. If patient, they may wait for more entries (see patience.go), unless the
+// postEntries is post for committed entries. If lazy, they may wait for more entries (see lazy.go), unless the
 // next checkpoint is due, which follows the one at the index checkpoint.
-func (q *applyQueue) postEntries(it applyItem, patient bool, checkpoint uint64) {
+func (q *applyQueue) postEntries(it applyItem, lazy bool, checkpoint uint64) {
 	size := 0
 	due := checkpoint + q.h.opt.Policy.ThresholdEntries
 	for _, e := range it.entries {
 		size += len(e.GetData()) + entryOverhead
-		patient = patient && e.GetType() == pb.EntryNormal && e.GetIndex() < due
+		lazy = lazy && e.GetType() == pb.EntryNormal && e.GetIndex() < due
 	}
 	q.mu.Lock()
 	q.items = append(q.items, it)
 	q.size += size
-	if total := q.h.unapplied.Add(int64(size)); !patient || q.size >= maxUnapplied || total >= maxUnappliedAll {
+	if total := q.h.unapplied.Add(int64(size)); !lazy || q.size >= maxUnapplied || total >= maxUnappliedAll {
 		q.wakeLocked()
 	}
 	q.mu.Unlock()
@@ -145,7 +145,7 @@ func (q *applyQueue) resume() {
 }
 
 // reportApplied gives the raft worker the response for raft to applied entries, with or without waking it
-// (patience.go).
+// (lazy.go).
 func (a *applySide) reportApplied(it *applyItem) {
 	change := false
 	for _, m := range it.responses {
@@ -211,7 +211,7 @@ func (r *raftSide) applyDelayed(ticks int) {
 
 // applyBounds are indexes that the raft worker sets for the apply worker.
 type applyBounds struct {
-	// awaited is the applied index from which on the raft worker wants to be woken (see patience.go).
+	// awaited is the applied index from which on the raft worker wants to be woken (see lazy.go).
 	awaited atomic.Uint64
 	// fence: entries at or below it belong to an installed snapshot and are not
 	// applied, yet their responses are delivered (rule 10).

@@ -84,7 +84,7 @@ func (c *Captured) Release() {
 // replica. It relies on time, so no read of a client may depend on it (correctness rule 26).
 func (r *Replica) LeadsIdleGroup(term ident.Term) bool {
 	st := r.Status()
-	if !st.Resting || !r.IsLeader() || st.Term != term || st.Changing {
+	if !st.Idle || !r.IsLeader() || st.Term != term || st.Changing {
 		return false
 	}
 	current := r.h.contacts.isCurrent(r.h.opt.silence())

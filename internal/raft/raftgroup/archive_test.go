@@ -50,7 +50,7 @@ func TestCapture(t *testing.T) {
 		if ck.Point.Index != st.AppliedIndex || keys != 5 || len(mem.members) != 3 || !bytes.Equal(read, blob.Bytes()) {
 			c.t.Fatalf("%+v with %d keys", ck, keys)
 		}
-		if n := l.replica().Status().SnapshotsCreated; n != 0 {
+		if n := l.replica().Status().CheckpointsCreated; n != 0 {
 			c.t.Errorf("%d checkpoints", n)
 		}
 		captured.Release()

@@ -43,9 +43,9 @@ func (n *benchNode) Frame(p transport.PeerInfo, _ transport.Class, f []byte) {
 func (n *benchNode) Call(context.Context, transport.PeerInfo, string, []byte) ([]byte, error) {
 	return nil, context.Canceled
 }
-func (n *benchNode) PeerUp(p transport.PeerInfo)             { <-n.ready; n.host.PeerUp(p) }
-func (n *benchNode) PeerDown(p ident.NodeID)                 { <-n.ready; n.host.PeerDown(p) }
-func (n *benchNode) Saw(ident.NodeID, ident.StoreID, uint64) {}
+func (n *benchNode) PeerUp(p transport.PeerInfo)                 { <-n.ready; n.host.PeerUp(p) }
+func (n *benchNode) PeerDown(p ident.NodeID)                     { <-n.ready; n.host.PeerDown(p) }
+func (n *benchNode) Saw(ident.NodeID, ident.DirectoryID, uint64) {}
 
 type countdown struct {
 	sem chan struct{}
@@ -79,25 +79,25 @@ func benchPropose(b *testing.B, groups, size int) {
 		id := ident.NodeID(i + 1)
 		n := &benchNode{
 			recorder: newRecorder(),
-			info:     transport.PeerInfo{Node: id, Store: storeOf(id, 0)},
+			info:     transport.PeerInfo{Node: id, DirectoryID: dirIDOf(id, 0)},
 			ready:    make(chan struct{}),
 		}
 		fs := vfs.NewCrashableMem()
 		must(b, fs.MkdirAll("/d", 0o755))
-		log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "/d/log", Store: n.info.Store, Create: true})
+		log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "/d/log", DirectoryID: n.info.DirectoryID, Create: true})
 		must(b, err)
 		srv := snapshot.NewServer(snapshot.ServerOptions{FS: fs})
 		n.host, err = NewHost(Options{
-			Node:     id,
-			Store:    n.info.Store,
-			FS:       fs,
-			Dir:      "/d/r",
-			Log:      log,
-			Sender:   net.Join(id, n),
-			Server:   srv,
-			Receiver: snapshot.NewReceiver(snapshot.ReceiverOptions{FS: fs}),
-			Events:   n,
-			Logger:   slog.New(slog.DiscardHandler),
+			Node:        id,
+			DirectoryID: n.info.DirectoryID,
+			FS:          fs,
+			Dir:         "/d/r",
+			Log:         log,
+			Sender:      net.Join(id, n),
+			Server:      srv,
+			Receiver:    snapshot.NewReceiver(snapshot.ReceiverOptions{FS: fs}),
+			Events:      n,
+			Logger:      slog.New(slog.DiscardHandler),
 		})
 		must(b, err)
 		close(n.ready)
@@ -138,7 +138,7 @@ func benchGroups(b *testing.B, nodes []*benchNode, groups int) []*Replica {
 		}
 		for i, n := range nodes {
 			s := specFor(ms[i], ms)
-			s.Group, s.Key = ident.GroupID(100+g), fmt.Sprintf("g-%d", g)
+			s.Group, s.Key = ident.RaftGroupID(100+g), fmt.Sprintf("g-%d", g)
 			must(b, n.host.Create([]Spec{s}))
 			n.host.Start(s.Group)
 		}

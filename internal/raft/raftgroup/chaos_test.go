@@ -73,7 +73,7 @@ func (x *chaos) run() {
 func (x *chaos) boot(id ident.NodeID) {
 	disk := x.down[id]
 	delete(x.down, id)
-	x.c.boot(id, storeOf(id, 0), disk)
+	x.c.boot(id, dirIDOf(id, 0), disk)
 }
 
 func (x *chaos) step() {

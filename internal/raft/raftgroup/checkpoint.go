@@ -197,7 +197,7 @@ func (j *checkpointJob) write() (info checkpoint.WriteInfo, syncErr, err error) 
 }
 
 // header describes the checkpoint of a capture with these files.
-func (c *checkpointInfo) header(g ident.GroupID, files []CaptureFile, at time.Time) checkpoint.Checkpoint {
+func (c *checkpointInfo) header(g ident.RaftGroupID, files []CaptureFile, at time.Time) checkpoint.Checkpoint {
 	ck := checkpoint.Checkpoint{
 		Group: g,
 		Point: checkpoint.Point{

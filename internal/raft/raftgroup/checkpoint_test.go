@@ -47,7 +47,7 @@ func TestOneCheckpointForAFollower(t *testing.T) {
 		c.create(3)
 		c.fill("k", 0, 10)
 		l := c.leader().replica()
-		created := func() uint64 { return l.Status().SnapshotsCreated }
+		created := func() uint64 { return l.Status().CheckpointsCreated }
 		before := created()
 		shut.Store(true)
 		ask := func() {

@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 }
 
 const (
-	testGroup   = ident.GroupID(7)
+	testGroup   = ident.RaftGroupID(7)
 	testTimeout = time.Minute // of a synctest bubble's clock
 )
 
@@ -61,7 +61,7 @@ type cluster struct {
 type node struct {
 	c     *cluster
 	id    ident.NodeID
-	store ident.StoreID
+	dirID ident.DirectoryID
 	fs    *vfs.MemFS
 	end   *transporttest.Node
 	log   *raftlog.Log
@@ -117,20 +117,20 @@ func newRecorder() *recorder {
 	}
 }
 
-func (e *recorder) LeaderChanged(_ ident.GroupID, _ ident.ReplicaID, n ident.NodeID, t ident.Term, me bool) {
+func (e *recorder) LeaderChanged(_ ident.RaftGroupID, _ ident.ReplicaID, n ident.NodeID, t ident.Term, me bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.leaders = append(e.leaders, leadership{n, t, me})
 }
 
-func (e *recorder) Quarantined(_ ident.GroupID, r ident.ReplicaID, err error) {
+func (e *recorder) Quarantined(_ ident.RaftGroupID, r ident.ReplicaID, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.quarantined[r] = err
 	e.told++
 }
 
-func (e *recorder) ReplacementNeeded(_ ident.GroupID, r ident.ReplicaID, why string) {
+func (e *recorder) ReplacementNeeded(_ ident.RaftGroupID, r ident.ReplicaID, why string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.replace[r] = why
@@ -152,13 +152,13 @@ func (e *recorder) wantDamage(t *testing.T, want ...DamageKind) {
 	}
 }
 
-func (e *recorder) MembersChanged(_ ident.GroupID, ms []Member) {
+func (e *recorder) MembersChanged(_ ident.RaftGroupID, ms []Member) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.members = ms
 }
 
-func (e *recorder) Saw(n ident.NodeID, _ ident.StoreID, lsn uint64) {
+func (e *recorder) Saw(n ident.NodeID, _ ident.DirectoryID, lsn uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.saw[n] = max(e.saw[n], lsn)
@@ -191,7 +191,7 @@ func inCluster(t *testing.T, n int, prepare func(*cluster), test func(c *cluster
 			prepare(c)
 		}
 		for i := range n {
-			c.boot(ident.NodeID(i+1), storeOf(ident.NodeID(i+1), 0), vfs.NewCrashableMem())
+			c.boot(ident.NodeID(i+1), dirIDOf(ident.NodeID(i+1), 0), vfs.NewCrashableMem())
 		}
 		defer func() {
 			for _, nd := range c.nodes {
@@ -210,18 +210,19 @@ func startAll(h *Host) {
 	}
 }
 
-func storeOf(n ident.NodeID, life byte) ident.StoreID { return ident.StoreID{byte(n), life, 1} }
+func dirIDOf(n ident.NodeID, life byte) ident.DirectoryID { return ident.DirectoryID{byte(n), life, 1} }
 
 // boot starts a node on a disk.
-func (c *cluster) boot(id ident.NodeID, store ident.StoreID, fs *vfs.MemFS) *node {
+func (c *cluster) boot(id ident.NodeID, dirID ident.DirectoryID, fs *vfs.MemFS) *node {
 	c.t.Helper()
-	nd := &node{c: c, id: id, store: store, fs: fs, ready: make(chan struct{}), ev: newRecorder()}
+	nd := &node{c: c, id: id, dirID: dirID, fs: fs, ready: make(chan struct{}), ev: newRecorder()}
 	c.nodes[id] = nd
 	log := c.log.With("at", id)
 	must(c.t, vfs.MkdirAllSync(fs, "/data"))
 	var err error
 	nd.log, err = raftlog.Open(raftlog.Options{
-		FS: fs, Dir: "/data/raftlog", Store: store, Create: true, FileBytes: 256 << 10, MaxBytes: 8 << 20, Logger: log,
+		FS: fs, Dir: "/data/raftlog", DirectoryID: dirID, Create: true, FileBytes: 256 << 10,
+		MaxBytes: 8 << 20, Logger: log,
 	})
 	must(c.t, err)
 	nd.srv = snapshot.NewServer(snapshot.ServerOptions{FS: fs, Logger: log})
@@ -229,7 +230,7 @@ func (c *cluster) boot(id ident.NodeID, store ident.StoreID, fs *vfs.MemFS) *nod
 	nd.end = c.net.Join(id, nd)
 	o := Options{
 		Node:              id,
-		Store:             store,
+		DirectoryID:       dirID,
 		FS:                fs,
 		Dir:               "/data/replicas",
 		Log:               nd.log,
@@ -283,7 +284,7 @@ func (nd *node) kill(keep int) *vfs.MemFS {
 // The node is its transport's Handler.
 
 func (nd *node) Hello() []byte {
-	b, err := json.Marshal(transport.PeerInfo{Node: nd.id, Store: nd.store})
+	b, err := json.Marshal(transport.PeerInfo{Node: nd.id, DirectoryID: nd.dirID})
 	must(nd.c.t, err)
 	return b
 }
@@ -376,7 +377,7 @@ func members(n int) []Member {
 	var ms []Member
 	for i := range n {
 		id := ident.NodeID(i + 1)
-		ms = append(ms, Member{Replica: ident.ReplicaID(10 + i + 1), Node: id, Store: storeOf(id, 0)})
+		ms = append(ms, Member{Replica: ident.ReplicaID(10 + i + 1), Node: id, DirectoryID: dirIDOf(id, 0)})
 	}
 	return ms
 }

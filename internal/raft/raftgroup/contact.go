@@ -11,10 +11,10 @@ import (
 // contacts records this node's contact with its connected peers: whether they hear it and it hears them, now. Idle
 // groups (idleState) rely on it, because they send nothing themselves.
 //
-// Every heartbeat interval each node sends each connected peer a beat: its own epoch, and
+// Every heartbeat interval each node sends each connected peer a node heartbeat: its own epoch, and
 // the epoch that it last heard from the peer, 0 if it heard none within silence. A peer is in contact while it is
-// connected, was heard within silence, and its beats show that it hears this node. Releases before 0.4 ignore beats
-// and send none, so groups become idle only after the last node is upgraded.
+// connected, was heard within silence, and its node heartbeats show that it hears this node. Releases before 0.4 ignore
+// node heartbeats and send none, so groups become idle only after the last node is upgraded.
 //
 // Two events always wake every group with a member on the peer: contact that
 // ends, and an epoch that changes. Both are recorded here before the wakes are posted. So a replica that reads
@@ -22,7 +22,7 @@ import (
 type contacts struct {
 	mu sync.RWMutex
 	// epoch is this node's. It differs after every start, and is raised when a leader whose followers are idle loses
-	// its leadership: they learn that from the next beat, even if all other messages were lost.
+	// its leadership: they learn that from the next node heartbeat, even if all other messages were lost.
 	epoch uint64
 	peers map[ident.NodeID]*contact
 	// checked is when check last ran.
@@ -31,8 +31,8 @@ type contacts struct {
 
 // contact is one connected peer.
 type contact struct {
-	heard time.Time // the last beat
-	epoch uint64    // the peer's, 0: no beat yet
+	heard time.Time // the last node heartbeat
+	epoch uint64    // the peer's, 0: no node heartbeat yet
 	hears bool      // the peer hears this node
 	full  time.Time // when the peer last said that it refuses records
 	// inContact: there was contact at the last check, everInContact: at any. Only check sets them.
@@ -83,7 +83,7 @@ func (c *contacts) isCurrent(silence time.Duration) bool {
 }
 
 // isSilent reports whether a connected peer was in contact and is not any more. It returns false for a peer that never
-// was, or not since this process stood still: such a peer may be one that sends no beats.
+// was, or not since this process stood still: such a peer may be one that sends no node heartbeats.
 func (c *contacts) isSilent(node ident.NodeID) bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -120,28 +120,28 @@ func (c *contacts) raiseEpoch() {
 	c.mu.Unlock()
 }
 
-// onBeat records a beat. It reports whether the peer's epoch changed.
-func (c *contacts) onBeat(node ident.NodeID, epoch, echo uint64) bool {
+// onHeartbeat records a node heartbeat. It reports whether the peer's epoch changed.
+func (c *contacts) onHeartbeat(node ident.NodeID, epoch, echo uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.peers[node]
 	if p == nil {
-		return false // a beat from before the connection, or after it
+		return false // a node heartbeat from before the connection, or after it
 	}
 	changed := p.epoch != 0 && p.epoch != epoch
 	p.heard, p.epoch, p.hears = time.Now(), epoch, echo != 0
 	return changed
 }
 
-// beat is a beat to send to a peer.
-type beat struct {
+// nodeHeartbeat is a node heartbeat to send to a peer.
+type nodeHeartbeat struct {
 	node        ident.NodeID
 	epoch, echo uint64
 }
 
-// check updates every peer. It returns the beats to send and the peers with which contact has ended. If the time
-// between two checks is as long as silence, this process stood still: then nothing is known of any peer.
-func (c *contacts) check(now time.Time, silence time.Duration) (beats []beat, lost []ident.NodeID) {
+// check updates every peer. It returns the node heartbeats to send and the peers with which contact has ended. If the
+// time between two checks is as long as silence, this process stood still: then nothing is known of any peer.
+func (c *contacts) check(now time.Time, silence time.Duration) (heartbeats []nodeHeartbeat, lost []ident.NodeID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	stood := !c.checked.IsZero() && now.Sub(c.checked) >= silence
@@ -151,18 +151,18 @@ func (c *contacts) check(now time.Time, silence time.Duration) (beats []beat, lo
 			p.heard, p.hears, p.everInContact = time.Time{}, false, false
 		}
 		lately := p.epoch != 0 && now.Sub(p.heard) < silence
-		b := beat{node: node, epoch: c.epoch}
+		b := nodeHeartbeat{node: node, epoch: c.epoch}
 		if lately {
 			b.echo = p.epoch
 		}
-		beats = append(beats, b)
+		heartbeats = append(heartbeats, b)
 		good := lately && p.hears
 		if p.inContact && !good {
 			lost = append(lost, node)
 		}
 		p.inContact, p.everInContact = good, p.everInContact || good
 	}
-	slices.SortFunc(beats, func(a, b beat) int { return int(a.node) - int(b.node) })
+	slices.SortFunc(heartbeats, func(a, b nodeHeartbeat) int { return int(a.node) - int(b.node) })
 	slices.Sort(lost)
-	return beats, lost
+	return heartbeats, lost
 }

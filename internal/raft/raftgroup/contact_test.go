@@ -15,7 +15,7 @@ func TestNobodyIsSilentAfterAStandstill(t *testing.T) {
 	for _, step := range []time.Duration{silence / 2, 3 * silence} {
 		c := newContacts()
 		c.connect(2)
-		c.onBeat(2, 7, c.ownEpoch())
+		c.onHeartbeat(2, 7, c.ownEpoch())
 		now := time.Now()
 		c.check(now, silence)
 		for range 3 {
@@ -29,7 +29,7 @@ func TestNobodyIsSilentAfterAStandstill(t *testing.T) {
 }
 
 // A node whose messages are lost is silent, and the others are silent to it, until messages arrive again. Its
-// connection stays. A node that sends no beats never counts as silent.
+// connection stays. A node that sends no node heartbeats never counts as silent.
 func TestSilentPeer(t *testing.T) {
 	inCluster(t, 3, func(c *cluster) { c.tune = func(o *Options) { o.NeverQuiesce = o.Node == 3 } }, func(c *cluster) {
 		a, b := c.nodes[1].host, c.nodes[2].host
@@ -56,22 +56,22 @@ func TestContacts(t *testing.T) {
 	c := newContacts()
 	c.connect(2)
 	look := func(d time.Duration) []ident.NodeID { _, lost := c.check(at(d), silence); return lost }
-	if c.onBeat(3, 1, 1) || c.epochOf(3) != 0 {
+	if c.onHeartbeat(3, 1, 1) || c.epochOf(3) != 0 {
 		t.Error("an unknown peer counts")
 	}
 	look(0)
 	if c.epochOf(2) != 0 {
 		t.Error("in contact without a beat")
 	}
-	if c.onBeat(2, 7, 0) {
+	if c.onHeartbeat(2, 7, 0) {
 		t.Error("the first epoch is taken for a change")
 	}
 	c.peers[2].heard = at(0)
-	beats, _ := c.check(at(100*time.Millisecond), silence)
-	if c.epochOf(2) != 0 || len(beats) != 1 || beats[0].echo != 7 {
-		t.Errorf("in contact with one that does not hear us, or %+v", beats)
+	heartbeats, _ := c.check(at(100*time.Millisecond), silence)
+	if c.epochOf(2) != 0 || len(heartbeats) != 1 || heartbeats[0].echo != 7 {
+		t.Errorf("in contact with one that does not hear us, or %+v", heartbeats)
 	}
-	c.onBeat(2, 7, c.ownEpoch())
+	c.onHeartbeat(2, 7, c.ownEpoch())
 	c.peers[2].heard = at(100 * time.Millisecond)
 	if c.epochOf(2) != 0 {
 		t.Error("contact before the next check")
@@ -79,7 +79,7 @@ func TestContacts(t *testing.T) {
 	if lost := look(200 * time.Millisecond); len(lost) != 0 || c.epochOf(2) != 7 {
 		t.Errorf("lost %v, contact %d", lost, c.epochOf(2))
 	}
-	if !c.onBeat(2, 8, c.ownEpoch()) {
+	if !c.onHeartbeat(2, 8, c.ownEpoch()) {
 		t.Error("a change of the epoch is not reported")
 	}
 	c.peers[2].heard = at(200 * time.Millisecond)
@@ -88,10 +88,10 @@ func TestContacts(t *testing.T) {
 	if lost := look(700 * time.Millisecond); len(lost) != 1 || c.epochOf(2) != 0 {
 		t.Errorf("silent for 500 ms: lost %v, contact %d", lost, c.epochOf(2))
 	}
-	if beats, _ := c.check(at(800*time.Millisecond), silence); beats[0].echo != 0 {
+	if heartbeats, _ := c.check(at(800*time.Millisecond), silence); heartbeats[0].echo != 0 {
 		t.Error("a beat names the epoch of a silent peer")
 	}
-	c.onBeat(2, 8, c.ownEpoch())
+	c.onHeartbeat(2, 8, c.ownEpoch())
 	c.peers[2].heard = at(900 * time.Millisecond)
 	look(time.Second)
 	if c.epochOf(2) != 8 {
@@ -102,13 +102,13 @@ func TestContacts(t *testing.T) {
 		t.Errorf("after standing still for 500 ms: lost %v, contact %d", lost, c.epochOf(2))
 	}
 	c.disconnect(2)
-	if c.epochOf(2) != 0 || c.onBeat(2, 9, 1) {
+	if c.epochOf(2) != 0 || c.onHeartbeat(2, 9, 1) {
 		t.Error("a disconnected peer counts")
 	}
 }
 
-// A node whose raft worker is stuck sends no beats.
-func TestNoBeatsWhileStuck(t *testing.T) {
+// A node whose raft worker is stuck sends no node heartbeats.
+func TestNoHeartbeatsWhileStuck(t *testing.T) {
 	inCluster(t, 2, nil, func(c *cluster) {
 		c.create(2)
 		c.waitIdle()
@@ -117,7 +117,7 @@ func TestNoBeatsWhileStuck(t *testing.T) {
 		release := sync.OnceFunc(func() { close(until) })
 		defer release()
 		l.replica().onRaftWorker(func(_ *raftSide, _ *outbox) { <-until })
-		c.within(2*time.Second, "the follower wakes", func() bool { return !f.replica().Status().Resting })
+		c.within(2*time.Second, "the follower wakes", func() bool { return !f.replica().Status().Idle })
 		release()
 		c.waitIdle()
 	})

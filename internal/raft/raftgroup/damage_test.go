@@ -168,7 +168,7 @@ func TestHaltedReplicaVotes(t *testing.T) {
 					t.Fatalf("the halted one asked for %d votes", n)
 				}
 
-				fresh := Member{Replica: 99, Node: 4, Store: storeOf(4, 0)}
+				fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 				must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
 				c.nodes[4].host.Start(testGroup)
 				c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 5, ProposeOptions{}, w) })
@@ -186,10 +186,10 @@ func TestHaltedReplicaVotes(t *testing.T) {
 				})
 
 				// A restart restores it from its log.
-				id, store := hurt.id, hurt.store
+				id, dirID := hurt.id, hurt.dirID
 				disk := hurt.kill(0)
 				bad.Store(nil)
-				hurt = c.boot(id, store, disk)
+				hurt = c.boot(id, dirID, disk)
 				c.eventually("it has it all", func() bool {
 					return at(hurt) == 40 && hurt.replica().Status().AppliedIndex > applied
 				})
@@ -261,7 +261,7 @@ func TestHaltedReplicaForgetsItsLeader(t *testing.T) {
 			c.fill("k", 0, 10)
 			lead, hurt := c.leader(), c.follower()
 			hurt.replica().failApply(syscall.EIO)
-			fresh := Member{Replica: 99, Node: 4, Store: storeOf(4, 0)}
+			fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 			must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
 			c.nodes[4].host.Start(testGroup)
 			c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 5, ProposeOptions{}, w) })
@@ -291,7 +291,7 @@ func TestLostCheckpointLeavesTheFiles(t *testing.T) {
 		disk := nd.kill(0)
 		must(c.t, disk.Remove(checkpoint.GenDir(dir, firstGeneration)+"/checkpoint"))
 		before := opened.Load()
-		nd = c.boot(nd.id, nd.store, disk)
+		nd = c.boot(nd.id, nd.dirID, disk)
 		isErr(c.t, nd.ev.quarantine(id), ErrCorrupt)
 		nd.ev.wantDamage(t, DamagedCheckpoint)
 		if n := opened.Load() - before; n != 0 {
@@ -362,7 +362,7 @@ func TestDamagedSnapshotIsNotInstalled(t *testing.T) {
 		hurt := c.trimmedLeader(last + 1)
 		fs := vfs.FS(hurt.fs)
 		bad.Store(&fs)
-		back := c.boot(away.id, away.store, disk)
+		back := c.boot(away.id, away.dirID, disk)
 		c.eventually("the damaged one stands back", func() bool {
 			l := c.leads()
 			return hurt.replica().Status().Reason != "" && l != nil && l != hurt
@@ -436,7 +436,7 @@ func TestRule13SuccessorOfAFailedSync(t *testing.T) {
 		<-time.After(3 * time.Second)
 		hurt.replica().TakeCheckpoint(nil)
 		c.eventually("halted", func() bool { return hurt.replica().Status().State == StateHalted })
-		fresh := Member{Replica: 99, Node: 2, Store: storeOf(2, 0)}
+		fresh := Member{Replica: 99, Node: 2, DirectoryID: dirIDOf(2, 0)}
 		must(t, hurt.host.Create([]Spec{specFor(fresh, nil)}))
 		hurt.host.Start(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 1, ProposeOptions{}, w) })
@@ -515,10 +515,10 @@ func TestLeaderThatCannotSendIsReplaced(t *testing.T) {
 					o.Server = nd.srv
 				}
 			}, func(c *cluster) {
-				id, store, disk := c.away()
+				id, dirID, disk := c.away()
 				hurt := c.leader()
 				must(t, spoil(hurt.fs, hurt.replica().base+"/g1/"+machineFile, &deaf[hurt.id]))
-				back := c.boot(id, store, disk)
+				back := c.boot(id, dirID, disk)
 				c.eventually("installed from another", func() bool {
 					return back.replica().Status().SnapshotsInstalled == 1
 				})
@@ -543,17 +543,17 @@ func TestDamagedCheckpointIsWrittenAgain(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			inCluster(t, 3, smallSteps, func(c *cluster) {
-				id, store, disk := c.away()
+				id, dirID, disk := c.away()
 				l := c.leader()
 				c.eventually("nothing is due", func() bool {
 					st := l.replica().Status()
-					return st.SnapshotIndex == st.AppliedIndex
+					return st.CheckpointIndex == st.AppliedIndex
 				})
 				name := path.Join(l.replica().base, "g1", checkpoint.FileName)
 				b, err := vfs.ReadFile(l.fs, name, 1<<20)
 				must(t, err)
 				must(t, vfs.WriteFileSync(l.fs, name, spoil(b), vfs.CategorySnapshot))
-				c.boot(id, store, disk)
+				c.boot(id, dirID, disk)
 				c.converge(90)
 				if l != c.leader() {
 					t.Error("another node leads")
@@ -573,7 +573,7 @@ func TestDamageOnTheWay(t *testing.T) {
 	intact, changed := []byte("intact"), []byte("INTACT")
 	inCluster(t, 3, func(c *cluster) {
 		c.tune = func(o *Options) {
-			o.Checksum = func(_ ident.GroupKind, data []byte) (size, sum uint32) {
+			o.Checksum = func(_ ident.RaftGroupKind, data []byte) (size, sum uint32) {
 				was := bytes.ReplaceAll(data, changed, intact)
 				return uint32(len(data)), crc32.Checksum(was, crc32.MakeTable(crc32.Castagnoli))
 			}

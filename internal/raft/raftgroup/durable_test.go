@@ -128,7 +128,7 @@ func TestRule14ConfStateIsThatAtTheIndex(t *testing.T) {
 		r.TakeCheckpoint(func(i ident.Index, err error) { must(t, err); done <- i })
 		<-at
 		c.change(func(l *Replica, w Waiter) {
-			l.AddLearner(Member{Replica: 99, Node: 4, Store: storeOf(4, 0)}, 3, ProposeOptions{}, w)
+			l.AddLearner(Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}, 3, ProposeOptions{}, w)
 		})
 		close(gate)
 		index := <-done
@@ -145,17 +145,17 @@ func TestRule14ConfStateIsThatAtTheIndex(t *testing.T) {
 
 // away makes a follower whose log ends before the leader's begins, and that has no checkpoint yet. It returns a
 // function that boots the follower again.
-func (c *cluster) away() (id ident.NodeID, store ident.StoreID, disk *vfs.MemFS) {
+func (c *cluster) away() (id ident.NodeID, dirID ident.DirectoryID, disk *vfs.MemFS) {
 	c.t.Helper()
 	c.create(3)
 	c.fill("k", 0, 10)
 	f := c.follower()
-	id, store, disk = f.id, f.store, f.kill(0)
+	id, dirID, disk = f.id, f.dirID, f.kill(0)
 	c.fill("k", 10, 90)
 	c.trimmedLeader(60)
 	left := c.follower() // it may become leader
 	c.eventually("the follower's log is trimmed too", func() bool { return left.replica().Status().FirstIndex > 60 })
-	return id, store, disk
+	return id, dirID, disk
 }
 
 // A full disk delays an install like any entry: later entries wait for it.
@@ -195,16 +195,16 @@ func TestRule13StateFollowsTheRecord(t *testing.T) {
 		smallSteps(c)
 		c.openHooked(hooked{install: func() error { check(); return nil }})
 	}, func(c *cluster) {
-		id, store, disk := c.away()
+		id, dirID, disk := c.away()
 		found := make(chan ident.Index, 1)
-		check = func() { found <- installedOn(t, powerCut(disk), store, members(3)[id-1].Replica) }
+		check = func() { found <- installedOn(t, powerCut(disk), dirID, members(3)[id-1].Replica) }
 		invariant.SetPointHook(func(point string) {
 			if point == "raftlog/batch-encoded" {
 				time.Sleep(20 * time.Millisecond)
 			}
 		})
 		defer invariant.SetPointHook(nil)
-		c.boot(id, store, disk)
+		c.boot(id, dirID, disk)
 		if got := <-found; got < 60 {
 			t.Fatalf("the disk has an install at %d", got)
 		}
@@ -215,7 +215,7 @@ func TestRule13StateFollowsTheRecord(t *testing.T) {
 // would leave the receiver with it.
 func TestRule16DoneIsDurable(t *testing.T) {
 	inCluster(t, 3, smallSteps, func(c *cluster) {
-		id, store, disk := c.away()
+		id, dirID, disk := c.away()
 		var done atomic.Int32
 		for _, nd := range c.nodes {
 			nd.setFilter(func(_ transport.PeerInfo, it item) bool {
@@ -223,13 +223,13 @@ func TestRule16DoneIsDurable(t *testing.T) {
 					return false
 				}
 				done.Add(1)
-				if got := installedOn(t, powerCut(disk), store, it.from); got < it.index {
+				if got := installedOn(t, powerCut(disk), dirID, it.from); got < it.index {
 					t.Errorf("done at index %d, the disk has %d", it.index, got)
 				}
 				return false
 			})
 		}
-		c.boot(id, store, disk)
+		c.boot(id, dirID, disk)
 		c.converge(90)
 		time.Sleep(time.Second)
 		if n := done.Load(); n != 1 {
@@ -239,9 +239,9 @@ func TestRule16DoneIsDurable(t *testing.T) {
 }
 
 // installedOn returns the index of a replica's install record on a disk, 0 if there is none.
-func installedOn(t *testing.T, fs *vfs.MemFS, store ident.StoreID, r ident.ReplicaID) (index ident.Index) {
+func installedOn(t *testing.T, fs *vfs.MemFS, dirID ident.DirectoryID, r ident.ReplicaID) (index ident.Index) {
 	l, err := raftlog.Open(raftlog.Options{
-		FS: fs, Dir: "/data/raftlog", Store: store, FileBytes: 1 << 20, MaxBytes: 8 << 20,
+		FS: fs, Dir: "/data/raftlog", DirectoryID: dirID, FileBytes: 1 << 20, MaxBytes: 8 << 20,
 	})
 	if err != nil {
 		t.Error(err)
@@ -293,7 +293,7 @@ func TestRule15AcknowledgesWhatIsDurable(t *testing.T) {
 				group: testGroup,
 				term:  r.hs.Term,
 				offer: body.encode(),
-				src:   &frameSource{node: l.id, store: l.store},
+				src:   &frameSource{node: l.id, dirID: l.dirID},
 			})
 			done <- r.durable.Commit
 		})
@@ -318,7 +318,9 @@ func TestRule10MembershipChangeBelowTheFence(t *testing.T) {
 		r.onRaftWorker(func(r *raftSide, o *outbox) {
 			defer close(done)
 			before, at := r.rn.Status().Config.String(), r.hs.Commit
-			cc := ConfChange{Generation: 1, AddLearner: []Member{{Replica: 99, Node: 4, Store: storeOf(4, 0)}}}.toRaft()
+			cc := ConfChange{
+				Generation: 1, AddLearner: []Member{{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}},
+			}.toRaft()
 			after, err := r.mem.next(proto.CloneOf(cc), at)
 			if err != nil {
 				t.Error(err)
@@ -343,7 +345,7 @@ func TestRule15QueuedReceiverLives(t *testing.T) {
 		c.tune = func(o *Options) {
 			tune(o)
 			// asked before the slot is
-			o.Archive = func(ctx context.Context, _ ident.GroupID, _ int64) (snapshot.ChunkSource, error) {
+			o.Archive = func(ctx context.Context, _ ident.RaftGroupID, _ int64) (snapshot.ChunkSource, error) {
 				<-ctx.Done() // archiveTimeout is twice the transfer's
 				return nil, ctx.Err()
 			}
@@ -389,7 +391,7 @@ func TestCrashInRemove(t *testing.T) {
 				t.Fatal("no point was passed")
 			}
 			nd.kill(0)
-			back := c.boot(1, nd.store, left)
+			back := c.boot(1, nd.dirID, left)
 			if err := back.ev.quarantine(id); err != nil {
 				t.Errorf("%d %% left: %v", keep, err)
 			}
@@ -409,8 +411,8 @@ func TestFirstDirectoryIsDurable(t *testing.T) {
 				c.create(1)
 				c.fill("k", 0, 100)
 				c.trimmedLeader(50)
-				id, store := nd.id, nd.store
-				nd = c.boot(id, store, nd.kill(0))
+				id, dirID := nd.id, nd.dirID
+				nd = c.boot(id, dirID, nd.kill(0))
 				if err := nd.ev.quarantine(nd.replica().ID()); err != nil {
 					t.Fatal(err)
 				}

@@ -37,7 +37,7 @@ type engine struct {
 // slowInterval is the interval of slow ticks: see slowTick.
 const slowInterval = time.Second
 
-// silence is how long a peer may be silent and still count as in contact. Two lost beats do not end
+// silence is how long a peer may be silent and still count as in contact. Two lost node heartbeats do not end
 // contact. It is one tick shorter than an election timeout: the followers then get the ticks that they missed while
 // idle, so that they stand for election as early as without idling, and a node that is merely late does not wake
 // thousands of groups before an election would begin.

@@ -16,7 +16,7 @@ import (
 //	0       1     magic 0xC7 (FrameMagic)
 //	1       1     version 1
 //	2       4     sender's node id, little endian
-//	6       16    sender's store id
+//	6       16    sender's directory id
 //	22      8     sender's durable LSN, little endian (correctness rule 18)
 //	30            items until the end
 //
@@ -33,9 +33,9 @@ import (
 // A status with state 4 asks a replica to wake. One with state 5, between group 0's replicas 0, is the node's own
 // (contact.go): its epoch in the place of the term, and in the place of the index the receiver's epoch that it last
 // heard. One with state 6 reports that a follower is halted. One with state 7, between group 0's replicas 0, follows
-// the beats of a node that refuses records, because its disk is full. One with state 8 reports that a follower waits
-// for a file, or may have to, and one with state 9 that it does not any more. Programs that do not know these states
-// drop them.
+// the node heartbeats of a node that refuses records, because its disk is full. One with state 8 reports that a
+// follower waits for a file, or may have to, and one with state 9 that it does not any more. Programs that do not know
+// these states drop them.
 const (
 	// FrameMagic is the first byte of every raft frame, so that they can share a stream with other frames.
 	FrameMagic   byte = 0xC7
@@ -76,7 +76,7 @@ const (
 	transferDone
 	transferDamaged // failed, because the leader's own files are damaged
 	wakeAsked       // not of a transfer: the sender is awake and asks the receiver to wake
-	nodeBeat        // not of a transfer: a node's beat
+	heartbeatPart   // not of a transfer: a node's heartbeat
 	haltedHere      // not of a transfer: the sender is halted
 	nodeFull        // not of a transfer: the node refuses records
 	fileMissing     // not of a transfer: the sender's Apply waits for a file, or may have to at an entry in its log
@@ -86,7 +86,7 @@ const (
 // item is a decoded piece of a frame.
 type item struct {
 	kind  itemKind
-	group ident.GroupID
+	group ident.RaftGroupID
 	from  ident.ReplicaID
 	to    ident.ReplicaID
 	src   *frameSource
@@ -103,7 +103,7 @@ type item struct {
 // frameSource is the sender of a frame. Its items share it.
 type frameSource struct {
 	node  ident.NodeID
-	store ident.StoreID
+	dirID ident.DirectoryID
 	lsn   uint64
 }
 
@@ -120,7 +120,7 @@ func (f *frameBuilder) begin(src frameSource) {
 	f.cur = make([]byte, frameHeader, 512)
 	f.cur[0], f.cur[1] = FrameMagic, frameVersion
 	binary.LittleEndian.PutUint32(f.cur[2:], uint32(src.node))
-	copy(f.cur[6:], src.store[:])
+	copy(f.cur[6:], src.dirID[:])
 	binary.LittleEndian.PutUint64(f.cur[22:], src.lsn)
 }
 
@@ -134,7 +134,7 @@ func (f *frameBuilder) cut() {
 	}
 }
 
-func (f *frameBuilder) item(k itemKind, g ident.GroupID, from, to ident.ReplicaID) {
+func (f *frameBuilder) item(k itemKind, g ident.RaftGroupID, from, to ident.ReplicaID) {
 	b := append(f.cur, byte(k))
 	b = binary.AppendUvarint(b, uint64(g))
 	b = binary.AppendUvarint(b, uint64(from))
@@ -142,7 +142,7 @@ func (f *frameBuilder) item(k itemKind, g ident.GroupID, from, to ident.ReplicaI
 }
 
 // message appends a raft message. Only small payloads are copied.
-func (f *frameBuilder) message(g ident.GroupID, m *pb.Message) {
+func (f *frameBuilder) message(g ident.RaftGroupID, m *pb.Message) {
 	f.item(itemMessage, g, ident.ReplicaID(m.GetFrom()), ident.ReplicaID(m.GetTo()))
 	var present byte
 	set := func(ok bool, bit byte) {
@@ -202,7 +202,7 @@ func (f *frameBuilder) entries(es []*pb.Entry) {
 	}
 }
 
-func (f *frameBuilder) offer(g ident.GroupID, from, to ident.ReplicaID, term ident.Term, body []byte) {
+func (f *frameBuilder) offer(g ident.RaftGroupID, from, to ident.ReplicaID, term ident.Term, body []byte) {
 	f.item(itemOffer, g, from, to)
 	f.cur = binary.AppendUvarint(f.cur, uint64(term))
 	f.cur = binary.AppendUvarint(f.cur, uint64(len(body)))
@@ -210,7 +210,7 @@ func (f *frameBuilder) offer(g ident.GroupID, from, to ident.ReplicaID, term ide
 }
 
 func (f *frameBuilder) status(
-	g ident.GroupID, from, to ident.ReplicaID, term ident.Term, index ident.Index, st transferState,
+	g ident.RaftGroupID, from, to ident.ReplicaID, term ident.Term, index ident.Index, st transferState,
 ) {
 	f.item(itemStatus, g, from, to)
 	f.cur = binary.AppendUvarint(f.cur, uint64(term))
@@ -219,7 +219,7 @@ func (f *frameBuilder) status(
 }
 
 func (f *frameBuilder) quiesce(
-	g ident.GroupID, from, to ident.ReplicaID, term ident.Term, last ident.Index, epoch uint64,
+	g ident.RaftGroupID, from, to ident.ReplicaID, term ident.Term, last ident.Index, epoch uint64,
 ) {
 	f.item(itemQuiesce, g, from, to)
 	f.cur = binary.AppendUvarint(f.cur, uint64(term))
@@ -227,8 +227,8 @@ func (f *frameBuilder) quiesce(
 	f.cur = binary.AppendUvarint(f.cur, epoch)
 }
 
-func (f *frameBuilder) beat(epoch, echo uint64) {
-	f.status(0, 0, 0, ident.Term(epoch), ident.Index(echo), nodeBeat)
+func (f *frameBuilder) heartbeat(epoch, echo uint64) {
+	f.status(0, 0, 0, ident.Term(epoch), ident.Index(echo), heartbeatPart)
 }
 
 func (f *frameBuilder) full() { f.status(0, 0, 0, 0, 0, nodeFull) }
@@ -246,13 +246,13 @@ func decodeFrame(frame []byte, fn func(item)) (*frameSource, error) {
 		return nil, fmt.Errorf("%w: no header of version %d in %d bytes", ErrBadFrame, frameVersion, len(frame))
 	}
 	src := &frameSource{node: ident.NodeID(binary.LittleEndian.Uint32(frame[2:]))}
-	copy(src.store[:], frame[6:])
+	copy(src.dirID[:], frame[6:])
 	src.lsn = binary.LittleEndian.Uint64(frame[22:])
 	r := codec.NewReader(frame[frameHeader:], ErrBadFrame)
 	for r.Len() > 0 {
 		at := frameHeader + r.Offset()
 		it := item{kind: itemKind(r.U8("kind")), src: src}
-		it.group = ident.GroupID(r.Uvarint("group"))
+		it.group = ident.RaftGroupID(r.Uvarint("group"))
 		it.from = ident.ReplicaID(r.Uvarint("sender"))
 		it.to = ident.ReplicaID(r.Uvarint("receiver"))
 		switch it.kind {

@@ -48,7 +48,7 @@ func sampleFrame(t testing.TB) ([]byte, []*pb.Message) {
 		},
 	}
 	var f frameBuilder
-	f.begin(frameSource{node: 5, store: ident.StoreID{9}, lsn: 77})
+	f.begin(frameSource{node: 5, dirID: ident.DirectoryID{9}, lsn: 77})
 	for _, m := range msgs {
 		f.message(8, m)
 	}
@@ -68,7 +68,7 @@ func TestFrameRoundTrip(t *testing.T) {
 	var got []item
 	src, err := decodeFrame(frame, func(it item) { got = append(got, it) })
 	must(t, err)
-	if src.node != 5 || src.store != (ident.StoreID{9}) || src.lsn != 77 {
+	if src.node != 5 || src.dirID != (ident.DirectoryID{9}) || src.lsn != 77 {
 		t.Fatalf("source %+v", src)
 	}
 	if len(got) != 5 {
@@ -108,7 +108,7 @@ func numbersOf(m *pb.Message) [8]uint64 {
 
 // itemNumbers are the numbers that every item has.
 type itemNumbers struct {
-	group    ident.GroupID
+	group    ident.RaftGroupID
 	from, to ident.ReplicaID
 	term     ident.Term
 	index    ident.Index
@@ -134,17 +134,17 @@ func TestFrameCutAnywhereIsRefused(t *testing.T) {
 	}
 }
 
-// An older program reads a beat as a status for a replica that does not exist.
-func TestBeatIsAStatusOfNobody(t *testing.T) {
+// An older program reads a node heartbeat as a status for a replica that does not exist.
+func TestNodeHeartbeatIsAStatusOfNobody(t *testing.T) {
 	var fb frameBuilder
-	fb.begin(frameSource{node: 1, store: storeOf(1, 0), lsn: 9})
-	fb.beat(1<<60, 7)
+	fb.begin(frameSource{node: 1, dirID: dirIDOf(1, 0), lsn: 9})
+	fb.heartbeat(1<<60, 7)
 	frame := join(fb.take())
 	n := 0
 	_, err := decodeFrame(frame, func(it item) {
 		n++
 		want := itemNumbers{term: 1 << 60, index: 7}
-		if it.kind != itemStatus || it.state != nodeBeat || numbersOfItem(it) != want {
+		if it.kind != itemStatus || it.state != heartbeatPart || numbersOfItem(it) != want {
 			t.Errorf("%+v", it)
 		}
 	})
@@ -158,8 +158,8 @@ func FuzzDecodeFrame(f *testing.F) {
 	f.Add(frame)
 	f.Add(frame[:frameHeader])
 	var fb frameBuilder
-	fb.begin(frameSource{node: 1, store: storeOf(1, 0), lsn: 9})
-	fb.beat(1<<60, 1<<59)
+	fb.begin(frameSource{node: 1, dirID: dirIDOf(1, 0), lsn: 9})
+	fb.heartbeat(1<<60, 1<<59)
 	fb.quiesce(7, 11, 12, 3, 50, 1<<60)
 	f.Add(join(fb.take()))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -199,7 +199,7 @@ func TestRule31CheckpointsGoOn(t *testing.T) {
 				first := <-free
 				must(t, first.err)
 				c.within(20*time.Second, "a checkpoint of what frees room, and the log trimmed", func() bool {
-					return nd.replica().Status().SnapshotIndex == first.index
+					return nd.replica().Status().CheckpointIndex == first.index
 				})
 				sm.full.Store(false)
 				must(t, (<-take).err)

@@ -71,7 +71,9 @@ func FuzzSpec(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, group, replica uint64, info []byte) {
 		defer testkit.Bound(t, len(info))()
-		s, err := specOf(raftlog.Creation{Group: ident.GroupID(group), Replica: ident.ReplicaID(replica), Info: info})
+		s, err := specOf(raftlog.Creation{
+			Group: ident.RaftGroupID(group), Replica: ident.ReplicaID(replica), Info: info,
+		})
 		if err != nil {
 			return
 		}

@@ -19,7 +19,7 @@ type Host struct {
 	// byReplica holds every replica here. byGroup holds the newest of each group:
 	// an older one may remain, quarantined, until it is removed.
 	byReplica map[ident.ReplicaID]*Replica
-	byGroup   map[ident.GroupID]*Replica
+	byGroup   map[ident.RaftGroupID]*Replica
 	// changes counts the changes of byReplica. listed is the latest result of Replicas.
 	changes  atomic.Uint64
 	listed   atomic.Pointer[listing]
@@ -31,7 +31,7 @@ type Host struct {
 }
 
 // Replica returns the group's replica here, nil if there is none.
-func (h *Host) Replica(group ident.GroupID) *Replica {
+func (h *Host) Replica(group ident.RaftGroupID) *Replica {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return h.byGroup[group]
@@ -102,7 +102,7 @@ func (h *Host) insert(r *Replica) error {
 func (h *Host) forget(gone []*Replica) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	left := map[ident.GroupID][]*Replica{} // of the groups that had several
+	left := map[ident.RaftGroupID][]*Replica{} // of the groups that had several
 	for _, r := range gone {
 		h.ticking.remove(&r.toRaft)
 		delete(h.byReplica, r.ID())

@@ -57,8 +57,8 @@ func TestManyReplicasTakeFewSyncs(t *testing.T) {
 		nd := c.nodes[1]
 		var specs []Spec
 		var ids []ident.ReplicaID
-		for i := range ident.GroupID(many) {
-			m := Member{Replica: ident.ReplicaID(100 + i), Node: 1, Store: nd.store}
+		for i := range ident.RaftGroupID(many) {
+			m := Member{Replica: ident.ReplicaID(100 + i), Node: 1, DirectoryID: nd.dirID}
 			specs = append(specs, Spec{
 				Group:   100 + i,
 				Replica: m.Replica,

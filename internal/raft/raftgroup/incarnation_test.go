@@ -32,8 +32,8 @@ func (l *late) keep(to ident.NodeID) func(transport.PeerInfo, []byte) {
 	}
 }
 
-// arrive delivers the frames that were sent from or to a node twice: as from the sender's present store, and as from
-// the store that sent them.
+// arrive delivers the frames that were sent from or to a node twice: as from the sender's present data directory, and
+// as from the data directory that sent them.
 func (l *late) arrive(c *cluster, id ident.NodeID) (n int) {
 	l.mu.Lock()
 	frames := slices.Clone(l.frames)
@@ -45,7 +45,7 @@ func (l *late) arrive(c *cluster, id ident.NodeID) (n int) {
 		}
 		n++
 		must(c.t, nd.host.HandleFrame(f.from, f.bytes))
-		must(c.t, nd.host.HandleFrame(transport.PeerInfo{Node: sender.id, Store: sender.store}, f.bytes))
+		must(c.t, nd.host.HandleFrame(transport.PeerInfo{Node: sender.id, DirectoryID: sender.dirID}, f.bytes))
 	}
 	return n
 }
@@ -100,9 +100,9 @@ func TestDelayedFramesOfAnOldIncarnation(t *testing.T) {
 			c.fill("k", keys, keys+5)
 			keys += 5
 		}
-		store := storeOf(id, 1)
-		nd := c.boot(id, store, vfs.NewCrashableMem())
-		fresh := Member{Replica: 99, Node: id, Store: store}
+		dirID := dirIDOf(id, 1)
+		nd := c.boot(id, dirID, vfs.NewCrashableMem())
+		fresh := Member{Replica: 99, Node: id, DirectoryID: dirID}
 		must(c.t, nd.host.Create([]Spec{specFor(fresh, nil)}))
 		nd.host.Start(testGroup)
 		calm("blank")

@@ -81,7 +81,7 @@ func (cut cutAt) run(t *testing.T) []string {
 	var mu sync.Mutex
 	var passed []string
 	inCluster(t, 3, func(c *cluster) { smallSteps(c); c.open = openFileMachine }, func(c *cluster) {
-		id, store, disk := c.away()
+		id, dirID, disk := c.away()
 		var left *vfs.MemFS
 		begun, n := false, 0
 		invariant.SetPointHook(func(point string) {
@@ -105,7 +105,7 @@ func (cut cutAt) run(t *testing.T) []string {
 		defer invariant.SetPointHook(nil)
 		clone := func() *vfs.MemFS { mu.Lock(); defer mu.Unlock(); return left }
 		wasCut := func() bool { return clone() != nil }
-		back := c.boot(id, store, disk)
+		back := c.boot(id, dirID, disk)
 		c.eventually("a cut at "+cut.point, func() bool {
 			return wasCut() || cut.times > 1 && back.replica().Status().SnapshotsInstalled > 0
 		})
@@ -116,7 +116,7 @@ func (cut cutAt) run(t *testing.T) []string {
 		back.kill(0)
 		c.net.HealAll()
 		c.hold = true
-		back = c.boot(id, store, clone())
+		back = c.boot(id, dirID, clone())
 		c.oldOrNew(back)
 		startAll(back.host)
 		c.same(awayBytes)
@@ -164,7 +164,7 @@ func (c *cluster) oldOrNew(nd *node) {
 			c.t.Fatalf("the old generation with another log: %+v", st)
 		}
 	default:
-		at := st.SnapshotIndex
+		at := st.CheckpointIndex
 		begins := st.AppliedIndex == at && st.FirstIndex == at+1 && st.LastIndex >= at
 		if !begins || at < 60 || size < 60*4 {
 			c.t.Fatalf("the new generation is not the snapshot: %+v, %d bytes", st, size)
@@ -201,14 +201,14 @@ func TestOneSnapshotAnAbsenceUnderLoad(t *testing.T) {
 		for round := range 3 {
 			c.mu.Lock()
 			f := c.follower()
-			id, store := f.id, f.store
+			id, dirID := f.id, f.dirID
 			disk := f.kill(0)
 			c.mu.Unlock()
 			gone := written.Load()
 			c.eventually("away for long", func() bool { return written.Load() > gone+100 })
 			c.trimmedLeader(f.replica().Status().LastIndex + 20)
 			c.mu.Lock()
-			back := c.boot(id, store, disk)
+			back := c.boot(id, dirID, disk)
 			c.mu.Unlock()
 			trims := c.leader().replica().Status().FirstIndex
 			c.eventually("installed", func() bool { return back.replica().Status().SnapshotsInstalled > 0 })
@@ -272,8 +272,8 @@ func TestRule13LateCleanUp(t *testing.T) {
 		if !slices.Equal(names, []string{"g3"}) {
 			t.Errorf("left %v", names)
 		}
-		id, store := f.id, f.store
-		f = c.boot(id, store, f.kill(100))
+		id, dirID := f.id, f.dirID
+		f = c.boot(id, dirID, f.kill(100))
 		if err := f.ev.quarantine(f.replica().ID()); err != nil {
 			t.Error(err)
 		}

@@ -26,7 +26,7 @@ func TestRule18HeldReplicaDoesNotTick(t *testing.T) {
 		c.create(3)
 		var asked int
 		c.nodes[1].setFilter(func(_ transport.PeerInfo, it item) bool {
-			if it.to != 0 { // beats belong to the node, not to a replica
+			if it.to != 0 { // node heartbeats belong to the node, not to a replica
 				asked++
 			}
 			return false
@@ -50,14 +50,14 @@ func TestRule19FramesOfOthersSayNothing(t *testing.T) {
 		c.create(1)
 		c.leader()
 		nd := c.nodes[1]
-		two, three := transport.PeerInfo{Node: 2, Store: storeOf(2, 0)}, transport.PeerInfo{
-			Node:  3,
-			Store: storeOf(3, 0),
+		two, three := transport.PeerInfo{Node: 2, DirectoryID: dirIDOf(2, 0)}, transport.PeerInfo{
+			Node:        3,
+			DirectoryID: dirIDOf(3, 0),
 		}
 		from, to, term := uint64(50), uint64(11), uint64(1000)
-		heartbeat := func(g ident.GroupID) []byte {
+		heartbeat := func(g ident.RaftGroupID) []byte {
 			var f frameBuilder
-			f.begin(frameSource{node: 2, store: two.Store, lsn: 77})
+			f.begin(frameSource{node: 2, dirID: two.DirectoryID, lsn: 77})
 			f.message(g, &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: &from, To: &to, Term: &term})
 			return join(f.take())
 		}
@@ -88,14 +88,14 @@ func TestRule8MessagesCreateNothing(t *testing.T) {
 		term := uint64(1000)
 		one := uint64(1)
 		var f frameBuilder
-		f.begin(frameSource{node: 2, store: storeOf(2, 0), lsn: 77})
+		f.begin(frameSource{node: 2, dirID: dirIDOf(2, 0), lsn: 77})
 		for _, typ := range []pb.MessageType{pb.MsgApp, pb.MsgHeartbeat, pb.MsgPreVote, pb.MsgVote, pb.MsgTimeoutNow} {
 			f.message(testGroup+1, &pb.Message{
 				Type: typ.Enum(), From: &from, To: &to, Term: &term, Index: &one, LogTerm: &one, Commit: &one,
 			})
 		}
 		f.offer(testGroup+1, ident.ReplicaID(from), ident.ReplicaID(to), ident.Term(term), nil)
-		must(t, nd.host.HandleFrame(transport.PeerInfo{Node: 2, Store: storeOf(2, 0)}, join(f.take())))
+		must(t, nd.host.HandleFrame(transport.PeerInfo{Node: 2, DirectoryID: dirIDOf(2, 0)}, join(f.take())))
 		time.Sleep(time.Second)
 		if n := len(nd.log.Creations()); n != 1 || len(nd.host.Replicas()) != 1 {
 			t.Errorf("the log has %d creations, the host %d replicas", n, len(nd.host.Replicas()))
@@ -108,7 +108,7 @@ func TestRule27LearnersDoNotCount(t *testing.T) {
 	inCluster(t, 4, nil, func(c *cluster) {
 		c.create(3)
 		c.fill("k", 0, 2)
-		fresh := Member{Replica: 99, Node: 4, Store: storeOf(4, 0)}
+		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 		must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
 		c.nodes[4].host.Start(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 1, ProposeOptions{}, w) })
@@ -167,7 +167,7 @@ func TestRule29OwnVoteGoesFirst(t *testing.T) {
 		}
 		start := time.Now()
 		for id, d := range disks {
-			c.boot(id, storeOf(id, 0), d)
+			c.boot(id, dirIDOf(id, 0), d)
 		}
 		if l := c.leader(); l.id != 3 || time.Since(start) > campaignFirst {
 			t.Fatalf("node %d leads after %v", l.id, time.Since(start))
@@ -190,7 +190,7 @@ func TestHintsWaitForVotes(t *testing.T) {
 			c.net.SetDelay(delay*time.Millisecond, delay*time.Millisecond*5/4)
 			start := time.Now()
 			for id, d := range disks {
-				c.boot(id, storeOf(id, 0), d)
+				c.boot(id, dirIDOf(id, 0), d)
 			}
 			l := c.leader()
 			if after := l.replica().Status().Term; after > before+1 {
@@ -207,7 +207,7 @@ func TestRule29SoleVoterAtOnce(t *testing.T) {
 		c.create(1)
 		c.leader()
 		disk := c.nodes[1].kill(0)
-		c.boot(1, storeOf(1, 0), disk)
+		c.boot(1, dirIDOf(1, 0), disk)
 		c.leader()
 		if took := time.Since(start); took >= campaignFirst {
 			t.Fatalf("leads after %v", took)
@@ -231,8 +231,10 @@ func TestRule31FullDiskAtStart(t *testing.T) {
 		c.put("a", "1")
 		nd := c.nodes[1]
 		ms := members(1)
-		spec := specFor(Member{Replica: 50, Node: 1, Store: nd.store}, nil)
-		spec.Group, spec.Key, spec.Members = testGroup+1, "bb-0", []Member{{Replica: 50, Node: 1, Store: ms[0].Store}}
+		spec := specFor(Member{Replica: 50, Node: 1, DirectoryID: nd.dirID}, nil)
+		spec.Group, spec.Key, spec.Members = testGroup+1, "bb-0", []Member{
+			{Replica: 50, Node: 1, DirectoryID: ms[0].DirectoryID},
+		}
 		full = true
 		isErr(t, nd.host.Create([]Spec{spec}), syscall.ENOSPC)
 		if err := nd.ev.quarantine(50); err != nil {
@@ -259,7 +261,7 @@ func TestRule31RemoveOfAReplicaThatDidNotOpen(t *testing.T) {
 	}, func(c *cluster) {
 		c.create(1)
 		nd := c.nodes[1]
-		spec := specFor(Member{Replica: 50, Node: 1, Store: nd.store}, nil)
+		spec := specFor(Member{Replica: 50, Node: 1, DirectoryID: nd.dirID}, nil)
 		spec.Group, spec.Key = testGroup+1, "bb-0"
 		full = true
 		isErr(t, nd.host.Create([]Spec{spec}), syscall.ENOSPC)
@@ -281,13 +283,13 @@ func TestFailedLogIsTheNodes(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {
 		c.tune = func(o *Options) {
 			l, err := raftlog.Open(raftlog.Options{
-				FS:        broken,
-				Dir:       "/other",
-				Store:     o.Store,
-				Create:    true,
-				FileBytes: 1 << 20,
-				MaxBytes:  8 << 20,
-				Logger:    c.log,
+				FS:          broken,
+				Dir:         "/other",
+				DirectoryID: o.DirectoryID,
+				Create:      true,
+				FileBytes:   1 << 20,
+				MaxBytes:    8 << 20,
+				Logger:      c.log,
 			})
 			must(t, err)
 			must(t, o.Log.Close())
@@ -411,7 +413,7 @@ func TestRule26SoleVoterAfterACrash(t *testing.T) {
 			key := fmt.Sprint("k", k)
 			c.put(key, "1")
 			nd := c.nodes[1]
-			nd = c.boot(1, nd.store, nd.kill(0))
+			nd = c.boot(1, nd.dirID, nd.kill(0))
 			for read := errors.New("none yet"); read != nil; {
 				done := make(chan error, 1)
 				nd.replica().ReadIndex(time.Now().Add(time.Minute), func(_ ident.Index, err error) { done <- err })
@@ -481,17 +483,17 @@ func TestCheckpointBeyondTheLogQuarantines(t *testing.T) {
 		c.create(3)
 		c.fill("k", 0, 5)
 		f := c.follower()
-		id, store, replica := f.id, f.store, f.replica().ID()
+		id, dirID, replica := f.id, f.dirID, f.replica().ID()
 		older := f.fs.CrashClone(vfs.CrashCloneCfg{})
 		c.fill("k", 5, 60)
-		c.eventually("checkpoint", func() bool { return f.replica().Status().SnapshotIndex > 40 })
+		c.eventually("checkpoint", func() bool { return f.replica().Status().CheckpointIndex > 40 })
 		newer := f.kill(0)
 		dir := "/data/replicas/" + dirName(specFor(Member{Replica: replica}, nil))
 		must(t, older.RemoveAll(dir))
 		if ok, err := pebble.Clone(newer, older, dir, dir, pebble.CloneSync); !ok || err != nil {
 			t.Fatalf("copied %v: %v", ok, err)
 		}
-		nd := c.boot(id, store, older)
+		nd := c.boot(id, dirID, older)
 		isErr(t, nd.ev.quarantine(replica), ErrCorrupt)
 		if st := nd.replica().Status(); st.State != StateQuarantined || nd.ev.replace[replica] == "" {
 			t.Errorf("%+v", st)
@@ -505,11 +507,11 @@ func TestLostOfferIsMadeAgain(t *testing.T) {
 		c.create(3)
 		c.fill("k", 0, 10)
 		f := c.follower()
-		id, store := f.id, f.store
+		id, dirID := f.id, f.dirID
 		disk := f.kill(0)
 		c.fill("k", 10, 100)
 		c.hold = true
-		back := c.boot(id, store, disk)
+		back := c.boot(id, dirID, disk)
 		var lost atomic.Bool
 		back.setFilter(func(_ transport.PeerInfo, it item) bool {
 			return it.kind == itemOffer && lost.CompareAndSwap(false, true)
@@ -529,23 +531,23 @@ func TestLogEndsAtTheInstalledSnapshot(t *testing.T) {
 		c.create(3)
 		c.fill("k", 0, 10)
 		f := c.follower()
-		id, store, replica := f.id, f.store, f.replica().ID()
+		id, dirID, replica := f.id, f.dirID, f.replica().ID()
 		disk := f.kill(0)
 		c.fill("k", 10, 60)
 		l := c.leader()
 		done := make(chan ident.Index, 1)
 		l.replica().TakeCheckpoint(func(i ident.Index, _ error) { done <- i })
 		<-done
-		back := c.boot(id, store, disk)
+		back := c.boot(id, dirID, disk)
 		c.converge(60)
 		time.Sleep(5 * time.Second)
 		st := back.replica().Status()
 		if err := back.ev.quarantine(replica); err != nil || st.SnapshotsInstalled != 1 {
 			t.Fatalf("quarantined %v, %d installed", err, st.SnapshotsInstalled)
 		}
-		if want := l.replica().Status().CommitIndex; st.LastIndex != want || st.SnapshotIndex != want ||
+		if want := l.replica().Status().CommitIndex; st.LastIndex != want || st.CheckpointIndex != want ||
 			st.FirstIndex != want+1 {
-			t.Fatalf("snapshot at %d, log from %d to %d, the group is at %d", st.SnapshotIndex, st.FirstIndex,
+			t.Fatalf("snapshot at %d, log from %d to %d, the group is at %d", st.CheckpointIndex, st.FirstIndex,
 				st.LastIndex, want)
 		}
 	})

@@ -32,7 +32,7 @@ type ConfChange struct {
 }
 
 // toRaft encodes the change. Its Context carries two things that raft does not: the generation and the newcomers'
-// nodes and stores. A change without steps only raises the generation.
+// nodes and data directories. A change without steps only raises the generation.
 func (c ConfChange) toRaft() *pb.ConfChangeV2 {
 	cc := &pb.ConfChangeV2{Context: encodeConfContext(confContext{
 		generation: c.Generation, added: slices.Concat(c.AddLearner, c.AddVoter, c.Withdraw), demoted: c.Demote,
@@ -73,7 +73,7 @@ type confContext struct {
 }
 
 // encodeConfContext writes 1 (version), then uvarints: generation, number of added; for each: replica, node, 16 bytes
-// of store id, 1 if learner; number of demoted, each replica.
+// of directory id, 1 if learner; number of demoted, each replica.
 func encodeConfContext(c confContext) []byte {
 	b := binary.AppendUvarint([]byte{1}, c.generation)
 	b = appendMembers(b, c.added)
@@ -89,7 +89,7 @@ func appendMembers(b []byte, members []Member) []byte {
 	for _, m := range members {
 		b = binary.AppendUvarint(b, uint64(m.Replica))
 		b = binary.AppendUvarint(b, uint64(uint32(m.Node)))
-		b = append(b, m.Store[:]...)
+		b = append(b, m.DirectoryID[:]...)
 		b = append(b, boolByte(m.Learner))
 	}
 	return b
@@ -108,7 +108,7 @@ func decodeMembers(r *codec.Reader) []Member {
 		m := &out[i]
 		m.Replica = ident.ReplicaID(r.Uvarint("replica"))
 		m.Node = ident.NodeID(uint32(r.Uvarint("node")))
-		copy(m.Store[:], r.Bytes(16, "store"))
+		copy(m.DirectoryID[:], r.Bytes(16, "store"))
 		m.Learner = r.U8("learner") == 1
 	}
 	return out

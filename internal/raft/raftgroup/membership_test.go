@@ -46,7 +46,7 @@ func (c *cluster) refused(want error, do func(l *Replica, w Waiter)) {
 func TestRule22StaleGenerationIsRefused(t *testing.T) {
 	inCluster(t, 4, nil, func(c *cluster) {
 		c.create(3)
-		fresh := Member{Replica: 99, Node: 4, Store: storeOf(4, 0)}
+		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 		must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
 		c.nodes[4].host.Start(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 9, ProposeOptions{}, w) })
@@ -78,7 +78,7 @@ func TestRule22Withdraw(t *testing.T) {
 		c.create(3)
 		var fresh []Member
 		for n := ident.NodeID(4); n <= 5; n++ {
-			m := Member{Replica: ident.ReplicaID(95 + n), Node: n, Store: storeOf(n, 0)}
+			m := Member{Replica: ident.ReplicaID(95 + n), Node: n, DirectoryID: dirIDOf(n, 0)}
 			must(t, c.nodes[n].host.Create([]Spec{specFor(m, nil)}))
 			c.nodes[n].host.Start(testGroup)
 			fresh = append(fresh, m)
@@ -114,7 +114,7 @@ func TestRule22IdleGroupLeavesJoint(t *testing.T) {
 	inCluster(t, 4, nil, func(c *cluster) {
 		c.create(3)
 		c.leader()
-		fresh := Member{Replica: 99, Node: 4, Store: storeOf(4, 0)}
+		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 		must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
 		c.nodes[4].host.Start(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.ReplaceVoter(fresh, 12, 3, ProposeOptions{}, w) })
@@ -130,7 +130,7 @@ func TestRemovedLeaderIsFollowedSoon(t *testing.T) {
 	inCluster(t, 4, nil, func(c *cluster) {
 		c.create(3)
 		c.fill("k", 0, 5)
-		fresh := Member{Replica: 99, Node: 4, Store: storeOf(4, 0)}
+		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 		must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
 		c.nodes[4].host.Start(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 1, ProposeOptions{}, w) })

@@ -19,12 +19,12 @@ func TestReplicaOfNewerReleaseIsKept(t *testing.T) {
 				c.create(copies)
 				c.fill("k", 0, 20)
 				nd := c.leader()
-				id, store, replica := nd.id, nd.store, nd.replica().ID()
+				id, dirID, replica := nd.id, nd.dirID, nd.replica().ID()
 				open := c.open
 				c.open = func(vfs.FS, string, []byte, []CaptureFile) (StateMachine, error) {
 					return nil, fmt.Errorf("%w: %w", ErrCorrupt, codec.CheckVersion(2, 1))
 				}
-				old := c.boot(id, store, nd.kill(0))
+				old := c.boot(id, dirID, nd.kill(0))
 				isErr(t, old.ev.quarantine(replica), codec.ErrNewer)
 				if copies > 1 {
 					c.put("meanwhile", "1")
@@ -34,7 +34,7 @@ func TestReplicaOfNewerReleaseIsKept(t *testing.T) {
 					t.Errorf("asks for a replacement: %s", why)
 				}
 				c.open = open
-				back := c.boot(id, store, old.kill(0))
+				back := c.boot(id, dirID, old.kill(0))
 				c.put("after", "1")
 				c.eventually("the replica has all entries", func() bool {
 					return back.sm().Get("k19") != "" && back.sm().Get("after") == "1"

@@ -160,7 +160,7 @@ func (r *offers) transferStatus(it *item) {
 		r.h.opt.Server.Unpin(of.pin)
 		of.pin = 0
 		r.rn.ReportSnapshot(uint64(it.from), raft.SnapshotFinish)
-	case wakeAsked, nodeBeat, nodeFull, haltedHere, fileMissing, fileHere: // not of a transfer
+	case wakeAsked, heartbeatPart, nodeFull, haltedHere, fileMissing, fileHere: // not of a transfer
 	}
 }
 

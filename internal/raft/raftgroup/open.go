@@ -414,7 +414,7 @@ func (s *Spec) check() error {
 
 // Start releases a replica that OpenAll or Create opened: it ticks, votes and handles messages from now on
 // (correctness rule 18 defines when that is safe).
-func (h *Host) Start(group ident.GroupID) {
+func (h *Host) Start(group ident.RaftGroupID) {
 	if r := h.Replica(group); r != nil && !r.released.Swap(true) {
 		h.ticking.add(&r.toRaft)
 		r.toRaft.raise(flagStart)

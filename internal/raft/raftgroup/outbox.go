@@ -45,7 +45,7 @@ func (o *outbox) frame(node ident.NodeID, class transport.Class) *outFrame {
 	}
 	if f == nil {
 		f = &outFrame{}
-		f.begin(frameSource{node: o.h.opt.Node, store: o.h.opt.Store, lsn: o.h.opt.Log.DurableLSN()})
+		f.begin(frameSource{node: o.h.opt.Node, dirID: o.h.opt.DirectoryID, lsn: o.h.opt.Log.DurableLSN()})
 		o.frames[k] = f
 	}
 	return f

@@ -19,7 +19,7 @@ func (h *Host) HandleFrame(from transport.PeerInfo, frame []byte) error {
 	src, err := decodeFrame(frame, func(it item) {
 		// A contradiction with the Hello of the connection, or a replica that is
 		// not mine: dropped (correctness rule 19).
-		if it.src.node != from.Node || it.src.store != from.Store {
+		if it.src.node != from.Node || it.src.dirID != from.DirectoryID {
 			return
 		}
 		if it.to == 0 && it.kind == itemStatus {
@@ -30,8 +30,8 @@ func (h *Host) HandleFrame(from transport.PeerInfo, frame []byte) error {
 			r.postItem(it)
 		}
 	})
-	if src != nil && src.node == from.Node && src.store == from.Store {
-		h.opt.Events.Saw(src.node, src.store, src.lsn)
+	if src != nil && src.node == from.Node && src.dirID == from.DirectoryID {
+		h.opt.Events.Saw(src.node, src.dirID, src.lsn)
 	}
 	if err != nil {
 		return fmt.Errorf("from node %d: %w", from.Node, err)
@@ -68,21 +68,21 @@ func (h *Host) peersChanged(node ident.NodeID, down bool) {
 	}
 }
 
-// sendBeats sends the peers their beats, at each tick of the host, and wakes the groups of those with which contact has
-// ended. While a raft worker is stuck it sends none: peers must not rely on groups whose worker stands still. A node
-// with NeverQuiesce sends none either, so no replica becomes idle relying on it. Beside the beats it says whether this
-// node refuses records.
-func (h *Host) sendBeats(now time.Time) {
+// sendHeartbeats sends the peers their node heartbeats, at each tick of the host, and wakes the groups of those with
+// which contact has ended. While a raft worker is stuck it sends none: peers must not rely on groups whose worker
+// stands still. A node with NeverQuiesce sends none either, so no replica becomes idle relying on it. Beside the node
+// heartbeats it says whether this node refuses records.
+func (h *Host) sendHeartbeats(now time.Time) {
 	silence := h.opt.silence()
-	beats, lost := h.contacts.check(now, silence)
+	heartbeats, lost := h.contacts.check(now, silence)
 	awake, full := !h.opt.NeverQuiesce && !h.raft.stuck(now, silence), h.isFull(h.opt.Node)
 	if awake || full {
-		src := frameSource{node: h.opt.Node, store: h.opt.Store, lsn: h.opt.Log.DurableLSN()}
-		for _, b := range beats {
+		src := frameSource{node: h.opt.Node, dirID: h.opt.DirectoryID, lsn: h.opt.Log.DurableLSN()}
+		for _, b := range heartbeats {
 			var f frameBuilder
 			f.begin(src)
 			if awake {
-				f.beat(b.epoch, b.echo)
+				f.heartbeat(b.epoch, b.echo)
 			}
 			if full {
 				f.full()
@@ -106,16 +106,16 @@ func (h *Host) Full(node ident.NodeID) bool { return h.isFull(node) }
 // onNodeStatus handles what a peer says about itself. States of newer releases are ignored.
 func (h *Host) onNodeStatus(from ident.NodeID, it *item) {
 	switch it.state { //nolint:exhaustive // the others are not a node's
-	case nodeBeat:
-		h.onBeat(from, it)
+	case heartbeatPart:
+		h.onHeartbeat(from, it)
 	case nodeFull:
 		h.contacts.onFull(from)
 	}
 }
 
-// onBeat handles a peer's beat.
-func (h *Host) onBeat(from ident.NodeID, it *item) {
-	if h.contacts.onBeat(from, uint64(it.term), uint64(it.index)) {
+// onHeartbeat handles a peer's heartbeat.
+func (h *Host) onHeartbeat(from ident.NodeID, it *item) {
+	if h.contacts.onHeartbeat(from, uint64(it.term), uint64(it.index)) {
 		h.wakeAll(wakeUp{node: from})
 	}
 }
@@ -175,7 +175,7 @@ func (h *Host) prepareFile(ctx context.Context, req snapshot.PrepareRequest) (re
 }
 
 // releaseFile is the snapshot server's Releaser.
-func (h *Host) releaseFile(group ident.GroupID, name string) {
+func (h *Host) releaseFile(group ident.RaftGroupID, name string) {
 	if r := h.Replica(group); r != nil {
 		r.dropFile(name)
 	}

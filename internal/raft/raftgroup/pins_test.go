@@ -16,12 +16,12 @@ func TestPinsEndAfterALeaderChange(t *testing.T) {
 				c.create(3)
 				c.fill("k", 0, 20)
 				f := c.follower()
-				id, store := f.id, f.store
+				id, dirID := f.id, f.dirID
 				disk := f.kill(0)
 				c.fill("k", 20, 90)
 				l := c.trimmedLeader(80)
 				c.net.SetDelay(100*time.Millisecond, 150*time.Millisecond)
-				back := c.boot(id, store, disk)
+				back := c.boot(id, dirID, disk)
 				if !heard {
 					back.setFilter(func(_ transport.PeerInfo, it item) bool { return it.kind == itemOffer })
 				}

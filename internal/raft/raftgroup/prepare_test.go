@@ -221,8 +221,8 @@ func TestApplyWaitsForAMissingFile(t *testing.T) {
 // leader knows that as soon as the learner has acknowledged the entry.
 func TestLearnerMayLackAFile(t *testing.T) {
 	inFileCluster(t, nil, func(c *cluster, l *node, f PreparedFile, _ []byte, sum string) {
-		fresh := Member{Replica: 99, Node: 4, Store: storeOf(4, 0)}
-		learner := c.boot(4, storeOf(4, 0), vfs.NewCrashableMem())
+		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
+		learner := c.boot(4, dirIDOf(4, 0), vfs.NewCrashableMem())
 		must(t, learner.host.Create([]Spec{specFor(fresh, nil)}))
 		learner.host.Start(testGroup)
 		learner.setRefuse(func(method string) error {
@@ -361,7 +361,7 @@ func TestPreparedFilesAreHashedAfterARestart(t *testing.T) {
 		disk := late.kill(0)
 		must(t, vfs.WriteFileSync(disk, name, testkit.Flip(b, 1<<20+5), vfs.CategorySegment))
 		c.put("use:"+fileName, "")
-		late = c.boot(late.id, late.store, disk)
+		late = c.boot(late.id, late.dirID, disk)
 		c.eventually("the file is used everywhere", func() bool { return c.used(sum) })
 		if got := late.rcv.Stats().BytesReceived; got != 1<<20 {
 			t.Fatalf("fetched %d bytes, want the damaged chunk alone", got)

@@ -94,13 +94,13 @@ func (c *cluster) logsOn(disks map[ident.NodeID]*heldSync) {
 	c.tune = func(o *Options) {
 		disks[o.Node] = &heldSync{FS: o.FS}
 		l, err := raftlog.Open(raftlog.Options{
-			FS:        disks[o.Node],
-			Dir:       "/slow",
-			Store:     o.Store,
-			Create:    true,
-			FileBytes: 1 << 20,
-			MaxBytes:  8 << 20,
-			Logger:    c.log,
+			FS:          disks[o.Node],
+			Dir:         "/slow",
+			DirectoryID: o.DirectoryID,
+			Create:      true,
+			FileBytes:   1 << 20,
+			MaxBytes:    8 << 20,
+			Logger:      c.log,
 		})
 		must(c.t, err)
 		must(c.t, o.Log.Close())

@@ -21,7 +21,7 @@ func (c *cluster) waitIdle() {
 
 func (c *cluster) allIdle() bool {
 	for _, nd := range c.nodes {
-		if r := nd.replica(); r != nil && !r.Status().Resting {
+		if r := nd.replica(); r != nil && !r.Status().Idle {
 			return false
 		}
 	}
@@ -38,7 +38,7 @@ func (c *cluster) within(d time.Duration, what string, ok func() bool) time.Dura
 		}
 		if time.Since(start) > d {
 			for _, nd := range c.nodes {
-				c.t.Logf("node %d: resting %v, %+v", nd.id, nd.replica().Status().Resting, nd.replica().Status())
+				c.t.Logf("node %d: resting %v, %+v", nd.id, nd.replica().Status().Idle, nd.replica().Status())
 			}
 			c.t.Fatalf("not in %v: %s", d, what)
 		}
@@ -161,12 +161,12 @@ func TestRule30SoleAndPriority(t *testing.T) {
 		s.Replica = 80
 		s.Key = "bb-0"
 		s.Priority = true
-		s.Members = []Member{{Replica: 80, Node: 1, Store: storeOf(1, 0)}}
+		s.Members = []Member{{Replica: 80, Node: 1, DirectoryID: dirIDOf(1, 0)}}
 		must(t, c.nodes[1].host.Create([]Spec{s}))
 		c.nodes[1].host.Start(8)
 		c.waitIdle()
 		time.Sleep(10 * time.Second)
-		if c.nodes[1].host.Replica(8).Status().Resting {
+		if c.nodes[1].host.Replica(8).Status().Idle {
 			t.Error("a replica with priority is idle")
 		}
 	})
@@ -176,15 +176,15 @@ func TestRule30SoleAndPriority(t *testing.T) {
 		c.fill("k", 0, 5)
 		time.Sleep(10 * time.Second)
 		for _, nd := range c.nodes {
-			if nd.replica().Status().Resting {
+			if nd.replica().Status().Idle {
 				t.Errorf("node %d is idle though node 2 never is", nd.id)
 			}
 		}
 	})
 }
 
-// No group becomes idle with a member on a node that sends no beats, as nodes of an older release do.
-func TestRule30NotWithoutBeats(t *testing.T) {
+// No group becomes idle with a member on a node that sends no node heartbeats, as nodes of an older release do.
+func TestRule30NotWithoutHeartbeats(t *testing.T) {
 	inCluster(t, 3, nil, func(c *cluster) {
 		c.create(3)
 		for _, nd := range c.nodes {
@@ -196,7 +196,7 @@ func TestRule30NotWithoutBeats(t *testing.T) {
 		for range 100 {
 			time.Sleep(100 * time.Millisecond)
 			for _, nd := range c.nodes {
-				if nd.replica().Status().Resting {
+				if nd.replica().Status().Idle {
 					t.Fatalf("node %d is idle", nd.id)
 				}
 			}
@@ -215,7 +215,7 @@ func TestRule30LeaderDies(t *testing.T) {
 			disk := l.kill(0)
 			c.within(600*time.Millisecond, "a new leader", func() bool { return c.leads() != nil })
 			c.waitIdle() // without the dead node
-			c.boot(l.id, l.store, disk)
+			c.boot(l.id, l.dirID, disk)
 			c.within(time.Second, "the returned node knows the leader", func() bool {
 				return c.nodes[l.id].replica().Status().LeaderNode == c.leads().id
 			})
@@ -270,10 +270,10 @@ func TestRule30CutOffFollower(t *testing.T) {
 		c.waitIdle()
 		l, f := c.leader(), c.follower()
 		c.net.Drop(l.id, f.id, true)
-		c.within(2*time.Second, "the leader wakes", func() bool { return !l.replica().Status().Resting })
+		c.within(2*time.Second, "the leader wakes", func() bool { return !l.replica().Status().Idle })
 		time.Sleep(5 * time.Second)
-		if c.leads() != l || l.replica().Status().Resting {
-			t.Errorf("leader %v, resting %v", c.leads(), l.replica().Status().Resting)
+		if c.leads() != l || l.replica().Status().Idle {
+			t.Errorf("leader %v, resting %v", c.leads(), l.replica().Status().Idle)
 		}
 		c.net.HealAll()
 		c.fill("k", 5, 6)
@@ -290,8 +290,8 @@ func TestRule30LeaderIsQuarantined(t *testing.T) {
 		c.waitIdle()
 		l := c.leader()
 		l.replica().failLog(errors.New("a file of it cannot be read"))
-		// They learn it from a beat. Then raft's election timeout runs, and again if both voted for themselves.
-		// Without the beat they would wake after more than a minute.
+		// They learn it from a node heartbeat. Then raft's election timeout runs, and again if both voted for
+		// themselves. Without the node heartbeat they would wake after more than a minute.
 		c.within(10*time.Second, "another one leads", func() bool { n := c.leads(); return n != nil && n != l })
 	})
 }
@@ -305,8 +305,8 @@ func TestRule30FollowerIsQuarantined(t *testing.T) {
 		l, f := c.leader(), c.follower()
 		f.replica().failLog(errors.New("a file of it cannot be read"))
 		time.Sleep(recheckLeader + 10*time.Second)
-		if c.leads() != l || l.replica().Status().Resting {
-			t.Errorf("leader %v, idle: %v", c.leads(), l.replica().Status().Resting)
+		if c.leads() != l || l.replica().Status().Idle {
+			t.Errorf("leader %v, idle: %v", c.leads(), l.replica().Status().Idle)
 		}
 	})
 }
@@ -329,7 +329,7 @@ func TestRule30EpochIsEnough(t *testing.T) {
 		})
 		c.within(time.Second, "everybody wakes", func() bool {
 			for _, nd := range c.nodes {
-				if nd.replica().Status().Resting {
+				if nd.replica().Status().Idle {
 					return false
 				}
 			}
@@ -389,7 +389,7 @@ func TestRule30FollowerIsBehind(t *testing.T) {
 		c.put("more", "1")
 		for range 50 {
 			time.Sleep(100 * time.Millisecond)
-			if l.replica().Status().Resting {
+			if l.replica().Status().Idle {
 				t.Fatal("the leader is idle")
 			}
 		}
@@ -415,7 +415,7 @@ func TestRule30RequestMustFit(t *testing.T) {
 			group: testGroup,
 			from:  st.Replica,
 			to:    f.replica().ID(),
-			src:   &frameSource{node: l.id, store: l.store},
+			src:   &frameSource{node: l.id, dirID: l.dirID},
 			term:  st.Term,
 			index: st.LastIndex,
 			epoch: l.host.contacts.ownEpoch(),
@@ -425,7 +425,7 @@ func TestRule30RequestMustFit(t *testing.T) {
 			done := make(chan struct{})
 			f.replica().postItem(it)
 			time.Sleep(time.Millisecond)
-			idle = f.replica().Status().Resting
+			idle = f.replica().Status().Idle
 			f.replica().onRaftWorker(func(_ *raftSide, _ *outbox) { close(done) }) // and awake again
 			<-done
 			return idle
@@ -463,9 +463,9 @@ func TestRule30RestartedFollowerIsHeard(t *testing.T) {
 		disk := f.kill(0)
 		c.within(5*time.Second, "the others are idle", c.allIdle)
 		c.hold = true // released later than it is connected
-		nd := c.boot(f.id, f.store, disk)
+		nd := c.boot(f.id, f.dirID, disk)
 		time.Sleep(3 * time.Second)
-		if l.replica().Status().Resting {
+		if l.replica().Status().Idle {
 			t.Error("the leader is idle though a member has sent nothing")
 		}
 		nd.host.Start(testGroup)

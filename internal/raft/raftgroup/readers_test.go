@@ -147,7 +147,7 @@ func TestRuleR8NewTermRecallsReaders(t *testing.T) {
 				} else if tc.returns {
 					disk := f.kill(100)
 					time.Sleep(namedAway / 4)
-					c.boot(f.id, f.store, disk)
+					c.boot(f.id, f.dirID, disk)
 				} else {
 					f.kill(100)
 				}

@@ -34,7 +34,7 @@ func TestRule26AnswerToAFormerProcess(t *testing.T) {
 		c.eventually("f knows the leader", knowsLeader)
 		f.replica().ReadIndex(time.Time{}, func(ident.Index, error) {})
 		time.Sleep(20 * time.Millisecond)
-		f = c.boot(f.id, f.store, f.kill(100))
+		f = c.boot(f.id, f.dirID, f.kill(100))
 		f.setFilter(heartbeats)
 		c.eventually("connected", func() bool { return l.host.reachable(f.id) && f.host.reachable(l.id) })
 		time.Sleep(5 * time.Millisecond)

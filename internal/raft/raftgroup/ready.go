@@ -39,8 +39,8 @@ func (r *raftDriver) handleReady(o *outbox) {
 				r.files.expect(o, m.GetEntries())
 			case raft.LocalApplyThread:
 				it := applyItem{entries: m.GetEntries(), responses: m.GetResponses()}
-				patient := r.role != raft.StateLeader && !r.spec.Priority && !r.ownReaders.present
-				r.toApply.postEntries(it, patient, r.snapIndex.Load())
+				lazy := r.role != raft.StateLeader && !r.spec.Priority && !r.ownReaders.present
+				r.toApply.postEntries(it, lazy, r.snapIndex.Load())
 			default:
 				if r.canSkip(m, last) {
 					continue
@@ -128,7 +128,7 @@ func (r *raftDriver) storageAppend(m *pb.Message) {
 			r.failLog(fmt.Errorf("append to the raftlog: %w", err))
 		}
 	}
-	a.Patient = r.isCommitOnly(a, responses)
+	a.Lazy = r.isCommitOnly(a, responses)
 	r.logged = hs
 	invariant.Point("raftgroup.append.submit")
 	r.h.opt.Log.Append(a)

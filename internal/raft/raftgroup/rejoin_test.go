@@ -14,18 +14,18 @@ func TestRejoinWithDiskThroughSnapshot(t *testing.T) {
 		c.create(3)
 		c.fill("k", 0, 50)
 		f := c.follower()
-		id, store := f.id, f.store
+		id, dirID := f.id, f.dirID
 		disk := f.kill(0)
 		c.fill("k", 50, 150)
 		l := c.trimmedLeader(100)
-		back := c.boot(id, store, disk)
+		back := c.boot(id, dirID, disk)
 		c.converge(150)
 		st := back.replica().Status()
 		if st.SnapshotsInstalled != 1 {
 			t.Fatalf("%d snapshots installed, want 1", st.SnapshotsInstalled)
 		}
-		if st.FirstIndex != st.SnapshotIndex+1 {
-			t.Fatalf("first index %d, snapshot index %d", st.FirstIndex, st.SnapshotIndex)
+		if st.FirstIndex != st.CheckpointIndex+1 {
+			t.Fatalf("first index %d, snapshot index %d", st.FirstIndex, st.CheckpointIndex)
 		}
 		if st.EntriesReplayed > 60 {
 			t.Fatalf("%d entries replayed", st.EntriesReplayed)
@@ -50,7 +50,7 @@ func TestRejoinWithDiskThroughSnapshot(t *testing.T) {
 		// And the installed generation survives a power cut.
 		disk = back.kill(0)
 		c.fill("k", 160, 165)
-		c.boot(id, store, disk)
+		c.boot(id, dirID, disk)
 		c.converge(165)
 	})
 }
@@ -65,9 +65,9 @@ func TestRejoinWipedThroughFreshReplica(t *testing.T) {
 		id := f.id
 		f.kill(0)
 		c.fill("k", 60, 80)
-		store := storeOf(id, 1)
-		nd := c.boot(id, store, vfs.NewCrashableMem())
-		fresh := Member{Replica: 99, Node: id, Store: store}
+		dirID := dirIDOf(id, 1)
+		nd := c.boot(id, dirID, vfs.NewCrashableMem())
+		fresh := Member{Replica: 99, Node: id, DirectoryID: dirID}
 		must(t, nd.host.Create([]Spec{specFor(fresh, nil)}))
 		nd.host.Start(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 5, ProposeOptions{}, w) })
@@ -98,16 +98,16 @@ func TestRule14SnapshotHoldsTheNewcomer(t *testing.T) {
 		c.fill("k", 0, 45)
 		l := c.leader()
 		c.eventually("trimmed", func() bool { return l.replica().Status().FirstIndex > 10 })
-		before := l.replica().Status().SnapshotIndex
-		fresh := Member{Replica: 99, Node: 4, Store: storeOf(4, 0)}
+		before := l.replica().Status().CheckpointIndex
+		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 		must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
 		c.nodes[4].host.Start(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 1, ProposeOptions{}, w) })
 		c.eventually("the learner has it all", func() bool { return c.nodes[4].sm().Len() == 45 })
 		st := c.nodes[4].replica().Status()
-		if st.SnapshotIndex <= before || st.SnapshotsInstalled != 1 {
+		if st.CheckpointIndex <= before || st.SnapshotsInstalled != 1 {
 			t.Fatalf("installed %d snapshots, at %d; the one from before the change was at %d", st.SnapshotsInstalled,
-				st.SnapshotIndex, before)
+				st.CheckpointIndex, before)
 		}
 	})
 }

@@ -188,7 +188,7 @@ type checkpointState struct {
 func (r *Replica) Spec() Spec { return r.spec }
 
 // Group returns the replica's group.
-func (r *Replica) Group() ident.GroupID { return r.spec.Group }
+func (r *Replica) Group() ident.RaftGroupID { return r.spec.Group }
 
 // ID returns the replica's id.
 func (r *Replica) ID() ident.ReplicaID { return r.spec.Replica }

@@ -29,7 +29,7 @@ func TestFullNodeHandsItsLeadershipOver(t *testing.T) {
 			c.fill("a", 0, 5)
 			l := c.leader()
 			if idle {
-				c.eventually("the group is idle", func() bool { return l.replica().Status().Resting })
+				c.eventually("the group is idle", func() bool { return l.replica().Status().Idle })
 			}
 			full.set.Store(l.id, true)
 			c.within(3*time.Second, "a node with room leads", func() bool { n := c.leads(); return n != nil && n != l })
@@ -101,17 +101,17 @@ func TestSpaceIsFreedAhead(t *testing.T) {
 		taken := make(chan error, 1)
 		nd.replica().TakeCheckpoint(func(_ ident.Index, err error) { taken <- err })
 		must(t, <-taken)
-		created := nd.replica().Status().SnapshotsCreated
+		created := nd.replica().Status().CheckpointsCreated
 		sm.full.Store(true)
 		take, free := make(waiter, 1), make(waiter, 1)
 		nd.replica().Propose([]byte("take=1"), ProposeOptions{}, take)
 		nd.replica().Propose([]byte("free=1"), ProposeOptions{}, free)
 		must(t, (<-take).err)
 		must(t, (<-free).err)
-		if n := nd.replica().Status().SnapshotsCreated; n != created+1 {
+		if n := nd.replica().Status().CheckpointsCreated; n != created+1 {
 			t.Errorf("%d checkpoints after the space was freed", n-created)
 		}
 		nd.replica().FreeSpace(func() bool { return true })
-		c.eventually("another checkpoint", func() bool { return nd.replica().Status().SnapshotsCreated > created+1 })
+		c.eventually("another checkpoint", func() bool { return nd.replica().Status().CheckpointsCreated > created+1 })
 	})
 }

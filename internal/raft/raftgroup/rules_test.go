@@ -32,7 +32,7 @@ func TestLeaderKilledIsReplacedSoon(t *testing.T) {
 			if took := time.Since(start); took > 600*time.Millisecond {
 				t.Fatalf("a new leader after %v", took)
 			}
-			c.boot(l.id, l.store, disk)
+			c.boot(l.id, l.dirID, disk)
 		}
 		c.fill("k", 5, 10)
 		c.converge(10)
@@ -52,7 +52,7 @@ func TestRule29AllKilledLeadSoon(t *testing.T) {
 			time.Sleep(time.Second)
 			start := time.Now()
 			for id, d := range disks {
-				c.boot(id, storeOf(id, 0), d)
+				c.boot(id, dirIDOf(id, 0), d)
 			}
 			c.leader()
 			if took := time.Since(start); took > time.Second {
@@ -125,7 +125,7 @@ func TestRule25LeaderServesAfterOwnEntry(t *testing.T) {
 		<-w
 		nd.kill(0)
 		gate = make(chan struct{})
-		nd = c.boot(1, storeOf(1, 0), snap)
+		nd = c.boot(1, dirIDOf(1, 0), snap)
 		c.eventually("raft leads", func() bool { return nd.replica().Status().Role == RoleLeader })
 		if nd.replica().IsLeader() {
 			close(gate) // else the cleanup waits endlessly
@@ -232,7 +232,7 @@ func TestRule28AliveFollowerHoldsTheLog(t *testing.T) {
 		})
 		c.fill("k", 10, 60)
 		l.replica().TakeCheckpoint(nil)
-		c.eventually("checkpoint", func() bool { return l.replica().Status().SnapshotIndex > 50 })
+		c.eventually("checkpoint", func() bool { return l.replica().Status().CheckpointIndex > 50 })
 		time.Sleep(3 * time.Second)
 		if st := l.replica().Status(); st.FirstIndex > 20 {
 			t.Fatalf("log begins at %d although a live follower needs index 13", st.FirstIndex)

@@ -21,9 +21,9 @@ func must(t *testing.T, err error) {
 }
 
 // salvageDisk replaces the raftlog and the replicas of a disk by those of the salvaged group.
-func salvageDisk(t *testing.T, fs *vfs.MemFS, store, fresh ident.StoreID) raftgroup.Salvaged {
+func salvageDisk(t *testing.T, fs *vfs.MemFS, dirID, fresh ident.DirectoryID) raftgroup.Salvaged {
 	t.Helper()
-	old, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "/data/raftlog", Store: store, MaxBytes: 1 << 40})
+	old, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "/data/raftlog", DirectoryID: dirID, MaxBytes: 1 << 40})
 	must(t, err)
 	all := salvage.Survey(fs, "/data/replicas", old)
 	if len(all) != 1 {
@@ -36,11 +36,11 @@ func salvageDisk(t *testing.T, fs *vfs.MemFS, store, fresh ident.StoreID) raftgr
 		Bring: func(from, _ string, _ int64, _ bool) error { return fmt.Errorf("%s: this state has no files", from) },
 	})
 	must(t, err)
-	kept, err := l.Save(salvage.SaveOptions{To: to, Node: 1, Store: fresh})
+	kept, err := l.Save(salvage.SaveOptions{To: to, Node: 1, DirectoryID: fresh})
 	must(t, err)
 	must(t, l.Close())
 	must(t, old.Close())
-	log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "/new/raftlog", Store: fresh, Create: true})
+	log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "/new/raftlog", DirectoryID: fresh, Create: true})
 	must(t, err)
 	must(t, salvage.Seed(log, []salvage.Kept{kept}))
 	must(t, log.Close())

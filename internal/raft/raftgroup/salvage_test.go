@@ -20,7 +20,7 @@ type Salvaged struct {
 
 // Salvage makes a group of one replica from the test group's remains on a disk, on the same disk. Package
 // salvage imports this one, so a test of the external test package sets it.
-var Salvage func(t *testing.T, fs *vfs.MemFS, old, fresh ident.StoreID) Salvaged
+var Salvage func(t *testing.T, fs *vfs.MemFS, old, fresh ident.DirectoryID) Salvaged
 
 // TestSalvage: of three disks only one follower's is left. Its replica becomes a group of its own with every
 // acknowledged entry, also one that this disk does not know as committed. Its term lies above the old ones
@@ -69,8 +69,8 @@ func testSalvage(c *cluster, checkpoint bool) {
 	for _, nd := range c.nodes {
 		nd.kill(0)
 	}
-	fresh := storeOf(1, 9)
-	m := Salvage(t, disk, storeOf(1, 0), fresh)
+	fresh := dirIDOf(1, 9)
+	m := Salvage(t, disk, dirIDOf(1, 0), fresh)
 	if m.Commit != was.CommitIndex || m.Last != was.LastIndex || m.Last <= m.Commit || m.Cut != nil {
 		t.Fatalf("found commit %d and last %d (%v), the replica had %d and %d", m.Commit, m.Last, m.Cut,
 			was.CommitIndex, was.LastIndex)
@@ -84,19 +84,20 @@ func testSalvage(c *cluster, checkpoint bool) {
 	if nd.sm().Get("last") != "acknowledged" || nd.sm().Len() != 11 {
 		t.Fatalf("%d keys, last %q", nd.sm().Len(), nd.sm().Get("last"))
 	}
-	if st.Replica != 99 || len(st.Members) != 1 || st.Members[0] != (Member{Replica: 99, Node: 1, Store: fresh}) ||
+	if st.Replica != 99 || len(st.Members) != 1 ||
+		st.Members[0] != (Member{Replica: 99, Node: 1, DirectoryID: fresh}) ||
 		st.Term <= was.Term {
 		t.Fatalf("the new group: %+v", st)
 	}
 	c.put("more", "v")
-	two := c.boot(2, storeOf(2, 9), vfs.NewCrashableMem())
+	two := c.boot(2, dirIDOf(2, 9), vfs.NewCrashableMem())
 	must(t, two.host.Create([]Spec{
 		{Group: testGroup, Replica: 100, Name: "orders-0", Key: "aa-0", Topic: "orders", CreatedAt: 8},
 	}))
 	two.host.Start(testGroup)
 	w := make(waiter, 1)
 	nd.replica().ProposeConfChange(ConfChange{
-		Generation: 1, AddLearner: []Member{{Replica: 100, Node: 2, Store: storeOf(2, 9)}},
+		Generation: 1, AddLearner: []Member{{Replica: 100, Node: 2, DirectoryID: dirIDOf(2, 9)}},
 	}, ProposeOptions{Deadline: time.Now().Add(5 * time.Second)}, w)
 	must(t, (<-w).err)
 	c.converge(12)

@@ -88,7 +88,7 @@ func TestSnapshotsAreLogged(t *testing.T) {
 		c.fill("k", 30, 80)
 		c.trimmedLeader(last + 1)
 		refuse.Store(true)
-		nd := c.boot(f.id, f.store, disk)
+		nd := c.boot(f.id, f.dirID, disk)
 		const failed = "Failed to install snapshot for orders-0"
 		c.eventually("refused", func() bool { return len(c.linesOf(failed)) > 0 })
 		refuse.Store(false)

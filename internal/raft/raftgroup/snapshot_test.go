@@ -33,7 +33,7 @@ func TestReusedIDIsQuarantined(t *testing.T) {
 		id, r := f.id, f.replica().ID()
 		l := c.leader()
 		f.kill(0)
-		nd := c.boot(id, storeOf(id, 0), vfs.NewCrashableMem())
+		nd := c.boot(id, dirIDOf(id, 0), vfs.NewCrashableMem())
 		ms := members(3)
 		must(t, nd.host.Create([]Spec{specFor(ms[id-1], ms)}))
 		nd.host.Start(testGroup)
@@ -49,7 +49,7 @@ func TestReusedIDIsQuarantined(t *testing.T) {
 		}
 		c.put("more", "1")
 		// A quarantined replica never votes, not even after a restart.
-		nd = c.boot(id, storeOf(id, 0), nd.kill(0))
+		nd = c.boot(id, dirIDOf(id, 0), nd.kill(0))
 		if st := nd.replica().Status(); st.State != StateQuarantined {
 			t.Fatalf("status after a restart %+v", st)
 		}
@@ -143,7 +143,7 @@ func TestRule10DroppedMembershipChange(t *testing.T) {
 	stuckCluster(t, 4, func(c *cluster, stick func(*node), release func()) {
 		c.create(3)
 		c.fill("k", 0, 5)
-		fresh := Member{Replica: 99, Node: 4, Store: storeOf(4, 0)}
+		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 		must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
 		c.nodes[4].host.Start(testGroup)
 		f := c.nodes[c.leader().id%3+1]
@@ -235,7 +235,7 @@ func TestRule13StaleCheckpointIsNotPublished(t *testing.T) {
 			r.adoptCheckpoint(&checkpointInfo{index: at + 3, mem: r.mem, gen: r.gen + 1})
 		})
 		<-done
-		if got := r.Status().SnapshotIndex; got != at {
+		if got := r.Status().CheckpointIndex; got != at {
 			t.Fatalf("snapshot index %d, want %d", got, at)
 		}
 	})
@@ -279,12 +279,12 @@ func TestRule16LeaderChangesInTransfer(t *testing.T) {
 		c.create(3)
 		c.fill("k", 0, 20)
 		f := c.follower()
-		id, store := f.id, f.store
+		id, dirID := f.id, f.dirID
 		disk := f.kill(0)
 		c.fill("k", 20, 90)
 		l := c.trimmedLeader(80)
 		c.net.SetDelay(100*time.Millisecond, 150*time.Millisecond)
-		back := c.boot(id, store, disk)
+		back := c.boot(id, dirID, disk)
 		c.eventually("receiving", func() bool { return back.replica().Status().State == StateReceiving })
 		for _, o := range c.nodes {
 			if o != l && o != back {
@@ -304,18 +304,18 @@ func TestSourceDiesInTransfer(t *testing.T) {
 		c.create(3)
 		c.fill("k", 0, 20)
 		f := c.follower()
-		id, store := f.id, f.store
+		id, dirID := f.id, f.dirID
 		disk := f.kill(0)
 		c.fill("k", 20, 90)
 		l := c.trimmedLeader(80)
 		c.net.SetDelay(50*time.Millisecond, 80*time.Millisecond)
-		back := c.boot(id, store, disk)
+		back := c.boot(id, dirID, disk)
 		c.eventually("receiving", func() bool { return back.replica().Status().State == StateReceiving })
 		ldisk := l.kill(0)
 		// With the newcomer behind, only the third can lead, and needs its vote.
 		c.converge(90)
 		c.put("k0", "w")
-		c.boot(l.id, l.store, ldisk)
+		c.boot(l.id, l.dirID, ldisk)
 		c.converge(90)
 	})
 }
@@ -354,11 +354,11 @@ func TestLeftStagingIsRemoved(t *testing.T) {
 		c.fill("k", 0, 5)
 		f := c.follower()
 		dir := checkpoint.StagingDir(f.replica().base, 2)
-		id, store := f.id, f.store
+		id, dirID := f.id, f.dirID
 		disk := f.kill(100)
 		must(t, disk.MkdirAll(dir, 0o755))
 		c.fill("k", 5, 10)
-		f = c.boot(id, store, disk)
+		f = c.boot(id, dirID, disk)
 		gone := func() bool { _, err := f.fs.Stat(dir); return errors.Is(err, os.ErrNotExist) }
 		c.waitIdle()
 		if !gone() {
@@ -390,15 +390,15 @@ func TestRule19ContradictionsAreDropped(t *testing.T) {
 		done := make(chan struct{})
 		r.onRaftWorker(func(r *raftSide, _ *outbox) {
 			defer close(done)
-			a, b := &frameSource{node: 2, store: storeOf(2, 0)}, &frameSource{node: 3, store: storeOf(3, 0)}
+			a, b := &frameSource{node: 2, dirID: dirIDOf(2, 0)}, &frameSource{node: 3, dirID: dirIDOf(3, 0)}
 			if !r.admit(&item{from: 50, src: a}) || r.nodeOf(50) != 2 {
 				t.Error("an unknown sender was not admitted and bound")
 			}
 			if r.admit(&item{from: 50, src: b}) {
 				t.Error("a replica id from another store was admitted")
 			}
-			// Its node with an empty disk is another store, and so another replica.
-			if r.admit(&item{from: 50, src: &frameSource{node: 2, store: storeOf(2, 1)}}) {
+			// Its node with an empty disk is another data directory, and so another replica.
+			if r.admit(&item{from: 50, src: &frameSource{node: 2, dirID: dirIDOf(2, 1)}}) {
 				t.Error("a replica id from its node's next store was admitted")
 			}
 			if r.admit(&item{from: 11, src: b}) {
@@ -408,15 +408,15 @@ func TestRule19ContradictionsAreDropped(t *testing.T) {
 		<-done
 		// A frame that names another sender than the connection's Hello.
 		var f frameBuilder
-		f.begin(frameSource{node: 2, store: storeOf(2, 0)})
+		f.begin(frameSource{node: 2, dirID: dirIDOf(2, 0)})
 		from, to, term := uint64(50), uint64(11), uint64(1000)
 		f.message(testGroup, &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: &from, To: &to, Term: &term})
-		must(t, c.nodes[1].host.HandleFrame(transport.PeerInfo{Node: 3, Store: storeOf(3, 0)}, join(f.take())))
+		must(t, c.nodes[1].host.HandleFrame(transport.PeerInfo{Node: 3, DirectoryID: dirIDOf(3, 0)}, join(f.take())))
 		time.Sleep(time.Second)
 		if got := r.Status().Term; got >= 1000 {
 			t.Fatalf("term %d: a contradictory frame was heard", got)
 		}
-		must(t, c.nodes[1].host.HandleFrame(transport.PeerInfo{Node: 2, Store: storeOf(2, 0)}, join(f.take())))
+		must(t, c.nodes[1].host.HandleFrame(transport.PeerInfo{Node: 2, DirectoryID: dirIDOf(2, 0)}, join(f.take())))
 		c.eventually("the stranger is heard", func() bool { return r.Status().Term >= 1000 })
 	})
 }
@@ -457,7 +457,7 @@ func TestUnreadableCheckpointQuarantines(t *testing.T) {
 		must(t, err)
 		b[len(b)/2] ^= 0xFF
 		must(t, vfs.WriteFileSync(disk, name, b, vfs.CategorySnapshot))
-		nd = c.boot(1, storeOf(1, 0), disk)
+		nd = c.boot(1, dirIDOf(1, 0), disk)
 		if st := nd.replica().Status(); st.State != StateQuarantined || nd.ev.replace[11] == "" {
 			t.Fatalf("status %+v", st)
 		}
@@ -482,7 +482,7 @@ func TestDamagedCreationQuarantines(t *testing.T) {
 		nd := c.leader()
 		disk := nd.kill(100)
 		damage(t, disk, "/data/raftlog", "orders-0")
-		nd = c.boot(1, storeOf(1, 0), disk)
+		nd = c.boot(1, dirIDOf(1, 0), disk)
 		if st := nd.replica().Status(); st.State != StateQuarantined ||
 			!strings.Contains(st.Reason, "frame checksum") || nd.ev.replace[11] == "" {
 			t.Fatalf("status %+v", st)
@@ -533,7 +533,7 @@ func TestPressureTakesCheckpoint(t *testing.T) {
 		c.fill("k", 0, 5)
 		nd := c.nodes[1]
 		nd.host.onLogPressure([]raftlog.Holder{{Replica: 11, UpTo: 6}, {Replica: 12}}, false)
-		c.eventually("checkpoint", func() bool { return nd.replica().Status().SnapshotIndex >= 6 })
+		c.eventually("checkpoint", func() bool { return nd.replica().Status().CheckpointIndex >= 6 })
 	})
 }
 
@@ -555,19 +555,19 @@ func TestUrgentPressureKeepsNothing(t *testing.T) {
 			time.Sleep(time.Second)
 			return r.Status()
 		}
-		if st := press(false); st.FirstIndex > 4 || st.SnapshotIndex < 60 {
-			t.Fatalf("first index %d, snapshot %d", st.FirstIndex, st.SnapshotIndex)
+		if st := press(false); st.FirstIndex > 4 || st.CheckpointIndex < 60 {
+			t.Fatalf("first index %d, snapshot %d", st.FirstIndex, st.CheckpointIndex)
 		}
-		if st := press(true); st.FirstIndex != st.SnapshotIndex+1 {
-			t.Fatalf("urgent: first index %d, snapshot %d", st.FirstIndex, st.SnapshotIndex)
+		if st := press(true); st.FirstIndex != st.CheckpointIndex+1 {
+			t.Fatalf("urgent: first index %d, snapshot %d", st.FirstIndex, st.CheckpointIndex)
 		}
 		f.setFilter(nil)
 		time.Sleep(pressureLasts)
 		c.fill("l", 0, 60)
 		c.converge(121)
 		time.Sleep(time.Second)
-		if st := r.Status(); st.FirstIndex != st.SnapshotIndex-9 {
-			t.Fatalf("after it: first index %d, snapshot %d", st.FirstIndex, st.SnapshotIndex)
+		if st := r.Status(); st.FirstIndex != st.CheckpointIndex-9 {
+			t.Fatalf("after it: first index %d, snapshot %d", st.FirstIndex, st.CheckpointIndex)
 		}
 	})
 }
@@ -597,15 +597,15 @@ func TestCheckpointByInterval(t *testing.T) {
 		c.fill("k", 0, 5)
 		time.Sleep(8 * time.Minute)
 		r := c.nodes[1].replica()
-		if got := r.Status().SnapshotsCreated; got != 0 {
+		if got := r.Status().CheckpointsCreated; got != 0 {
 			t.Fatalf("%d checkpoints before the interval", got)
 		}
 		time.Sleep(4 * time.Minute)
-		if got := r.Status().SnapshotsCreated; got != 1 {
+		if got := r.Status().CheckpointsCreated; got != 1 {
 			t.Fatalf("%d checkpoints after the interval", got)
 		}
 		time.Sleep(time.Hour)
-		if got := r.Status().SnapshotsCreated; got != 1 {
+		if got := r.Status().CheckpointsCreated; got != 1 {
 			t.Fatalf("%d checkpoints although nothing was applied", got)
 		}
 	})
@@ -623,10 +623,10 @@ func TestManyGroups(t *testing.T) {
 			ms[0], ms[g%3] = ms[g%3], ms[0]
 			for _, m := range ms {
 				must(t, c.nodes[m.Node].host.Create([]Spec{{
-					Group: ident.GroupID(100 + g), Replica: m.Replica, Name: fmt.Sprintf("many-%d",
+					Group: ident.RaftGroupID(100 + g), Replica: m.Replica, Name: fmt.Sprintf("many-%d",
 						g), Key: fmt.Sprintf("bb-%d", g), Members: ms,
 				}}))
-				c.nodes[m.Node].host.Start(ident.GroupID(100 + g))
+				c.nodes[m.Node].host.Start(ident.RaftGroupID(100 + g))
 			}
 		}
 		led := make(map[ident.NodeID]int)

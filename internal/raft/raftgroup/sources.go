@@ -41,7 +41,7 @@ func (r *raftCore) peersFor(to ident.ReplicaID, index ident.Index) []ident.NodeI
 // findCheckpoint is the snapshot server's Finder: another node's follower wants this node's bytes of a group. A
 // checkpoint below index is replaced by a newer one if that takes no longer than ctx allows.
 func (h *Host) findCheckpoint(
-	ctx context.Context, group ident.GroupID, index ident.Index,
+	ctx context.Context, group ident.RaftGroupID, index ident.Index,
 ) (string, ident.ReplicaID, error) {
 	r := h.Replica(group)
 	if r == nil {
@@ -106,7 +106,7 @@ func (r *shared) archive(ctx context.Context, size int64) snapshot.ChunkSource {
 func (r *shared) priority(voter bool, offer snapshot.Offer) snapshot.Priority {
 	need := r.h.opt.MinReplicas
 	switch {
-	case r.spec.Group == ident.MetaGroup:
+	case r.spec.Group == ident.MetaRaftGroup:
 		return snapshot.PriorityMeta
 	case r.spec.Priority:
 		return snapshot.PriorityCoordinator

@@ -132,12 +132,12 @@ func TestFollowersGiveTheBytes(t *testing.T) {
 		c.create(4)
 		c.write(0, 4)
 		f := c.follower()
-		id, store := f.id, f.store
+		id, dirID := f.id, f.dirID
 		disk := f.kill(0)
 		c.write(4, 100)
 		l := c.trimmedLeader(80)
 		before := l.srv.Stats().BytesSent
-		back := c.boot(id, store, disk)
+		back := c.boot(id, dirID, disk)
 		c.same(100 * entryBytes)
 		total := int64(96 * entryBytes)
 		st := back.rcv.Stats()
@@ -169,7 +169,7 @@ type archiveOf struct {
 	closed *atomic.Int32
 }
 
-func (a archiveOf) open(context.Context, ident.GroupID) (snapshot.ChunkSource, error) {
+func (a archiveOf) open(context.Context, ident.RaftGroupID) (snapshot.ChunkSource, error) {
 	a.opened.Add(1)
 	return a, nil
 }
@@ -197,7 +197,7 @@ func TestArchiveGivesTheBytes(t *testing.T) {
 		tune := c.tune
 		c.tune = func(o *Options) {
 			tune(o)
-			o.Archive = func(ctx context.Context, g ident.GroupID, _ int64) (snapshot.ChunkSource, error) {
+			o.Archive = func(ctx context.Context, g ident.RaftGroupID, _ int64) (snapshot.ChunkSource, error) {
 				return a.open(ctx, g)
 			}
 		}
@@ -205,11 +205,11 @@ func TestArchiveGivesTheBytes(t *testing.T) {
 		c.create(3)
 		c.write(0, 4)
 		f := c.follower()
-		id, store := f.id, f.store
+		id, dirID := f.id, f.dirID
 		disk := f.kill(0)
 		c.write(4, 100)
 		a.nd = c.trimmedLeader(80)
-		back := c.boot(id, store, disk)
+		back := c.boot(id, dirID, disk)
 		c.same(100 * entryBytes)
 		var fromStore int64
 		for _, s := range back.rcv.Stats().From {
@@ -228,7 +228,7 @@ func TestArchiveGivesTheBytes(t *testing.T) {
 func TestPeersFor(t *testing.T) {
 	inCluster(t, 5, smallSteps, func(c *cluster) {
 		c.create(4)
-		fresh := Member{Replica: 99, Node: 5, Store: storeOf(5, 0)}
+		fresh := Member{Replica: 99, Node: 5, DirectoryID: dirIDOf(5, 0)}
 		must(t, c.nodes[5].host.Create([]Spec{specFor(fresh, nil)}))
 		c.nodes[5].host.Start(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 1, ProposeOptions{}, w) })
@@ -307,7 +307,7 @@ func TestPriority(t *testing.T) {
 		peers int
 		want  snapshot.Priority
 	}{
-		{Spec{Group: ident.MetaGroup, Priority: true}, true, 0, snapshot.PriorityMeta},
+		{Spec{Group: ident.MetaRaftGroup, Priority: true}, true, 0, snapshot.PriorityMeta},
 		{Spec{Group: 5, Priority: true}, true, 0, snapshot.PriorityCoordinator},
 		{Spec{Group: 5}, true, 0, snapshot.PriorityUnderMinISR},
 		{Spec{Group: 5}, true, 1, snapshot.PriorityVoter},
@@ -329,7 +329,7 @@ func TestPriority(t *testing.T) {
 func lateTransfers(c *cluster) {
 	c.tune = func(o *Options) {
 		o.Policy = Policy{ThresholdEntries: 20, KeepEntries: 2, HoldBytes: 1}
-		o.Archive = func(context.Context, ident.GroupID, int64) (snapshot.ChunkSource, error) {
+		o.Archive = func(context.Context, ident.RaftGroupID, int64) (snapshot.ChunkSource, error) {
 			c.accepted.Store(true)
 			time.Sleep(5 * time.Second)
 			return nil, nil
@@ -348,12 +348,12 @@ func TestRule15StagedSnapshotServesANewLeader(t *testing.T) {
 		c.create(3)
 		c.fill("k", 0, 20)
 		f := c.follower()
-		id, store := f.id, f.store
+		id, dirID := f.id, f.dirID
 		disk := f.kill(0)
 		c.fill("k", 20, 90)
 		old := c.trimmedLeader(80)
 		c.hold = true
-		back := c.boot(id, store, disk)
+		back := c.boot(id, dirID, disk)
 		back.setFilter(c.untilTransfer)
 		startAll(back.host)
 		c.eventually("staged", func() bool { return back.rcv.Stats().Completed == 1 })
@@ -402,12 +402,12 @@ func TestRule15RetargetsAndKeepsChunks(t *testing.T) {
 		c.create(4)
 		c.write(0, 2)
 		f := c.follower()
-		id, store := f.id, f.store
+		id, dirID := f.id, f.dirID
 		disk := f.kill(0)
 		c.write(2, 100)
 		old := c.trimmedLeader(80)
 		c.hold = true
-		back := c.boot(id, store, disk)
+		back := c.boot(id, dirID, disk)
 		back.setFilter(c.untilTransfer)
 		startAll(back.host)
 		c.eventually("staged", func() bool { return back.rcv.Stats().Completed == 1 })
@@ -439,12 +439,12 @@ func TestRule15OldLeaderDiesInTransfer(t *testing.T) {
 		c.create(4)
 		c.write(0, 2)
 		f := c.follower()
-		id, store := f.id, f.store
+		id, dirID := f.id, f.dirID
 		disk := f.kill(0)
 		c.write(2, 100)
 		old := c.trimmedLeader(80)
 		var offers, failed atomic.Int32
-		back := c.boot(id, store, disk)
+		back := c.boot(id, dirID, disk)
 		back.setFilter(func(_ transport.PeerInfo, it item) bool {
 			if it.kind == itemOffer {
 				offers.Add(1)
@@ -484,15 +484,15 @@ func TestPinYieldsToPressure(t *testing.T) {
 		c.fill("k", 0, 30)
 		nd := c.nodes[1]
 		r := nd.replica()
-		c.eventually("checkpoint", func() bool { return r.Status().SnapshotIndex > 10 })
+		c.eventually("checkpoint", func() bool { return r.Status().CheckpointIndex > 10 })
 		pin, err := nd.srv.Pin(testGroup, r.ID(), checkpoint.GenDir(r.base, 1), 3)
 		must(t, err)
 		c.fill("m", 0, 60)
 		time.Sleep(3 * time.Second)
 		// one is due every 20 entries
 		if st := r.Status(); st.FirstIndex != pin.Point.Index+1 && st.FirstIndex > pin.Point.Index ||
-			st.SnapshotIndex < 70 {
-			t.Fatalf("pin at %d: first index %d, snapshot %d", pin.Point.Index, st.FirstIndex, st.SnapshotIndex)
+			st.CheckpointIndex < 70 {
+			t.Fatalf("pin at %d: first index %d, snapshot %d", pin.Point.Index, st.FirstIndex, st.CheckpointIndex)
 		}
 		nd.host.onLogPressure([]raftlog.Holder{{Replica: r.ID(), UpTo: r.Status().LastIndex}}, false)
 		time.Sleep(100 * time.Millisecond)

@@ -23,7 +23,7 @@ func NewHost(opt Options) (*Host, error) {
 			bg: newBackground(opt.Policy.MaxConcurrent * checkpointShares), pins: newBackground(1),
 		},
 		byReplica: make(map[ident.ReplicaID]*Replica),
-		byGroup:   make(map[ident.GroupID]*Replica),
+		byGroup:   make(map[ident.RaftGroupID]*Replica),
 	}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	h.raft = newPool(opt.Workers+1, func() func([]raftTurn) {
@@ -50,7 +50,7 @@ func NewHost(opt Options) (*Host, error) {
 func (o *Options) complete() error {
 	hasFiles := o.FS != nil && o.Dir != "" && o.Log != nil
 	switch {
-	case o.Node == 0 || o.Store.IsZero():
+	case o.Node == 0 || o.DirectoryID.IsZero():
 		return errors.New("raftgroup: Node and Store are required")
 	case !hasFiles || o.Sender == nil || o.Events == nil:
 		return errors.New("raftgroup: FS, Dir, Log, Sender and Events are required")
@@ -109,7 +109,7 @@ func (h *Host) tickLoop() {
 	for {
 		select {
 		case now := <-t.C:
-			h.sendBeats(now)
+			h.sendHeartbeats(now)
 			h.leaveWhileFull(now)
 			h.ticking.tick(now)
 			h.opt.Log.Nudge()

@@ -137,9 +137,9 @@ func (r *Replica) Status() Status {
 	s.LastIndex = ident.Index(r.lastIndex.Load())
 	s.FirstIndex = ident.Index(r.firstIndex.Load())
 	s.AppliedIndex = ident.Index(r.applied.Load())
-	s.SnapshotIndex = ident.Index(r.snapIndex.Load())
-	s.Resting = resting && r.resting.Load() // otherwise the indexes may be newer
-	s.SnapshotsCreated = r.count.created.Load()
+	s.CheckpointIndex = ident.Index(r.snapIndex.Load())
+	s.Idle = resting && r.resting.Load() // otherwise the indexes may be newer
+	s.CheckpointsCreated = r.count.created.Load()
 	s.SnapshotsInstalled = r.count.installed.Load()
 	s.SnapshotBytesReceived = r.count.received.Load()
 	s.SnapshotBytesReused = r.count.reused.Load()

@@ -112,7 +112,7 @@ func TestStatusOfIdleGroupForgetsHaltedFollower(t *testing.T) {
 			f.replica().failApply(errors.New("its files fail"))
 			c.eventually("the leader sees it", halted)
 			time.Sleep(70 * time.Millisecond)
-			c.boot(f.id, f.store, f.kill(0))
+			c.boot(f.id, f.dirID, f.kill(0))
 			c.eventually("it still counts as halted", halted)
 			c.waitIdle()
 			if halted() {
@@ -135,7 +135,7 @@ func TestStatusOfIdleGroupFollowsEvents(t *testing.T) {
 		disk := f.kill(0)
 		c.within(100*time.Millisecond, "the node is gone", func() bool { return !alive() && l.replica().Alive() == 2 })
 		c.waitIdle()
-		c.boot(f.id, f.store, disk)
+		c.boot(f.id, f.dirID, disk)
 		c.within(100*time.Millisecond, "the node is back", func() bool { return alive() && l.replica().Alive() == 3 })
 		c.waitIdle()
 		done := make(chan error, 1)
@@ -143,7 +143,7 @@ func TestStatusOfIdleGroupFollowsEvents(t *testing.T) {
 		must(t, <-done)
 		c.within(100*time.Millisecond, "the checkpoint is shown, and the log is trimmed", func() bool {
 			st := l.replica().Status()
-			return st.SnapshotIndex == st.LastIndex && st.FirstIndex == st.LastIndex+1
+			return st.CheckpointIndex == st.LastIndex && st.FirstIndex == st.LastIndex+1
 		})
 	})
 }

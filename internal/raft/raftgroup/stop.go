@@ -41,7 +41,7 @@ func (h *Host) Stop(ctx context.Context) error {
 }
 
 // Silence stops all replicas at once: they send no vote and no acknowledgement any more, and hand nothing over. Call
-// Stop afterwards. It is for a store that turns out to be a restored copy (correctness rule 18).
+// Stop afterwards. It is for a data directory that turns out to be a restored copy (correctness rule 18).
 func (h *Host) Silence() {
 	for _, r := range h.Replicas() {
 		r.shutdown(ErrStopped)
@@ -92,7 +92,7 @@ func (h *Host) lastCheckpoints(ctx context.Context) {
 	n := 0
 	for _, r := range all {
 		st := r.Status()
-		if (st.State == StateRunning || st.State == StateReceiving) && st.AppliedIndex > st.SnapshotIndex &&
+		if (st.State == StateRunning || st.State == StateReceiving) && st.AppliedIndex > st.CheckpointIndex &&
 			!r.toApply.waits() {
 			r.TakeCheckpoint(func(ident.Index, error) { done <- struct{}{} })
 			n++

@@ -19,7 +19,7 @@ func TestSuccession(t *testing.T) {
 		} {
 			t.Run(fmt.Sprint(order, how), func(t *testing.T) {
 				prepare := func(c *cluster) {
-					c.tune = func(o *Options) { o.Succession = func(ident.GroupID) []ident.NodeID { return order } }
+					c.tune = func(o *Options) { o.Succession = func(ident.RaftGroupID) []ident.NodeID { return order } }
 				}
 				inCluster(t, 3, prepare, func(c *cluster) {
 					c.create(3)

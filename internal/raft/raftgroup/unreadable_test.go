@@ -34,7 +34,7 @@ func TestDamageFoundByTheRaftlog(t *testing.T) {
 					Replica: 900,
 					Name:    "other",
 					Key:     "99",
-					Members: []Member{{Replica: 900, Node: hurt.id, Store: hurt.store}},
+					Members: []Member{{Replica: 900, Node: hurt.id, DirectoryID: hurt.dirID}},
 				},
 			}))
 			hurt.host.Start(99)

@@ -31,13 +31,13 @@ func TestHangingDiskHoldsLittle(t *testing.T) {
 				return nil
 			}))
 			l, err := raftlog.Open(raftlog.Options{
-				FS:        slow,
-				Dir:       "/slow",
-				Store:     o.Store,
-				Create:    true,
-				FileBytes: 1 << 20,
-				MaxBytes:  8 << 20,
-				Logger:    c.log,
+				FS:          slow,
+				Dir:         "/slow",
+				DirectoryID: o.DirectoryID,
+				Create:      true,
+				FileBytes:   1 << 20,
+				MaxBytes:    8 << 20,
+				Logger:      c.log,
 			})
 			must(t, err)
 			must(t, o.Log.Close())
@@ -45,7 +45,7 @@ func TestHangingDiskHoldsLittle(t *testing.T) {
 			c.nodes[3].log = l
 		}
 	}, func(c *cluster) {
-		group := func(i int) ident.GroupID { return ident.GroupID(100 + i) }
+		group := func(i int) ident.RaftGroupID { return ident.RaftGroupID(100 + i) }
 		for i := range groups {
 			ms := members(3)
 			for j := range ms {

@@ -14,7 +14,7 @@ import (
 // Rule 4: in one pass a leader hears of its successor, loses the entry it had at an index, and learns that the
 // successor's is committed there. The index alone would acknowledge an entry that was never committed.
 func TestRule4AnotherTermsEntryIsNoAnswer(t *testing.T) {
-	added := Member{Replica: 98, Node: 4, Store: storeOf(4, 0)}
+	added := Member{Replica: 98, Node: 4, DirectoryID: dirIDOf(4, 0)}
 	change := func(m Member, generation uint64) []byte {
 		b, err := proto.Marshal(ConfChange{Generation: generation, AddLearner: []Member{m}}.toRaft())
 		must(t, err)
@@ -35,7 +35,7 @@ func TestRule4AnotherTermsEntryIsNoAnswer(t *testing.T) {
 		},
 		{
 			"membership change", func(r *Replica, w Waiter) { r.AddLearner(added, 1, ProposeOptions{}, w) },
-			pb.EntryConfChangeV2, change(Member{Replica: 99, Node: 5, Store: storeOf(5, 0)}, 2),
+			pb.EntryConfChangeV2, change(Member{Replica: 99, Node: 5, DirectoryID: dirIDOf(5, 0)}, 2),
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -70,7 +70,7 @@ func TestRule30PinsEndFirst(t *testing.T) {
 		must(t, err)
 		c.put("k5", "v")
 		<-time.After(10 * time.Second)
-		if l.replica().Status().Resting {
+		if l.replica().Status().Idle {
 			t.Error("the leader is idle while a checkpoint is pinned")
 		}
 		l.srv.Unpin(p.ID)
@@ -87,7 +87,7 @@ func TestRule30TransferWakes(t *testing.T) {
 		l, f := c.leader(), c.follower()
 		f.setFilter(func(transport.PeerInfo, item) bool { return true })
 		l.replica().TransferLeadership(f.replica().ID())
-		c.within(50*time.Millisecond, "the leader wakes", func() bool { return !l.replica().Status().Resting })
+		c.within(50*time.Millisecond, "the leader wakes", func() bool { return !l.replica().Status().Idle })
 		f.setFilter(nil)
 		c.put("after", "1")
 		c.waitIdle()
@@ -101,7 +101,7 @@ func TestRule30MembershipChanges(t *testing.T) {
 		c.fill("k", 0, 5)
 		c.waitIdle()
 		l, f := c.leader(), c.follower()
-		fresh := Member{Replica: 99, Node: 4, Store: storeOf(4, 0)}
+		fresh := Member{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}
 		must(t, c.nodes[4].host.Create([]Spec{specFor(fresh, nil)}))
 		c.nodes[4].host.Start(testGroup)
 		c.change(func(l *Replica, w Waiter) { l.AddLearner(fresh, 1, ProposeOptions{}, w) })
@@ -151,7 +151,7 @@ func TestRule30CheckpointsComeDue(t *testing.T) {
 			c.waitIdle()
 			c.within(8*time.Second, "a checkpoint each", func() bool {
 				for _, nd := range c.nodes {
-					if nd.replica().Status().SnapshotIndex < 6 {
+					if nd.replica().Status().CheckpointIndex < 6 {
 						return false
 					}
 				}

@@ -160,20 +160,20 @@ func (r *raftSide) stepItem(o *outbox, it *item) {
 // maxLearned bounds memberState.learned.
 const maxLearned = 64
 
-// admit returns false for an item whose sender is bound to another store. A sender that no configuration names passes,
-// and its answer goes to where it came from (correctness rule 19).
+// admit returns false for an item whose sender is bound to another data directory. A sender that no configuration names
+// passes, and its answer goes to where it came from (correctness rule 19).
 func (r *raftSide) admit(it *item) bool {
 	known, ok := r.mem.find(it.from)
 	if !ok {
 		known, ok = r.learned[it.from]
 	}
 	if ok {
-		return known.Store.IsZero() || known.Store == it.src.store
+		return known.DirectoryID.IsZero() || known.DirectoryID == it.src.dirID
 	}
 	if len(r.learned) >= maxLearned {
 		clear(r.learned)
 	}
-	r.learned[it.from] = Member{Replica: it.from, Node: it.src.node, Store: it.src.store}
+	r.learned[it.from] = Member{Replica: it.from, Node: it.src.node, DirectoryID: it.src.dirID}
 	return true
 }
 

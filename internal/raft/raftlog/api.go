@@ -50,8 +50,8 @@ type Append struct {
 	// ones. Their blocks go through the page cache, because consumers will read them.
 	Own     bool
 	Install *Install
-	// Patient: no caller waits for this append. It is written with the next batch, or by Nudge.
-	Patient bool
+	// Lazy: no caller waits for this append. It is written with the next batch, or by Nudge.
+	Lazy bool
 	// Done runs once, after the frame is durable (nil) or when it can never be. After an
 	// ErrFailed the log accepts nothing more and the node must stop; with
 	// ErrUnknownReplica, ErrQuarantined or ErrTooLarge only this record was
@@ -67,7 +67,7 @@ func (a *Append) entry(i ident.Index) *Entry { return &a.Entries[i-a.Entries[0].
 // again. It is a live record until Remove.
 type Creation struct {
 	Replica ident.ReplicaID
-	Group   ident.GroupID
+	Group   ident.RaftGroupID
 	// CreatedAt is the metadata index that named the replica (0 for genesis).
 	CreatedAt ident.Index
 	// First, FirstTerm: the log starts after this point: (1,1) for an initial

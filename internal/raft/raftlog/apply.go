@@ -10,7 +10,7 @@ func (e damageError) Error() string { return string(e) }
 func (e damageError) Is(target error) bool { return target == ErrCorrupt }
 
 // addReplica makes an empty replica known to the sync loop.
-func (l *Log) addReplica(id ident.ReplicaID, group ident.GroupID) *replica {
+func (l *Log) addReplica(id ident.ReplicaID, group ident.RaftGroupID) *replica {
 	r := &replica{id: id, group: group}
 	r.view = View{l: l, r: r}
 	l.repMu.Lock()

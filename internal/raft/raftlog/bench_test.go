@@ -22,7 +22,7 @@ func BenchmarkAppend(b *testing.B) {
 }
 
 func benchAppend(b *testing.B, replicas, size int) {
-	l, err := Open(Options{FS: vfs.Default, Dir: b.TempDir() + "/log", Store: testStore, Create: true})
+	l, err := Open(Options{FS: vfs.Default, Dir: b.TempDir() + "/log", DirectoryID: testDirID, Create: true})
 	check(b, err)
 	var cs []Creation
 	for i := range replicas {
@@ -92,7 +92,7 @@ func BenchmarkCache(b *testing.B) {
 
 // BenchmarkOpen opens a log of about 512 MiB in sealed files.
 func BenchmarkOpen(b *testing.B) {
-	o := Options{FS: vfs.Default, Dir: b.TempDir() + "/log", Store: testStore, Create: true, MaxBytes: 1 << 30}
+	o := Options{FS: vfs.Default, Dir: b.TempDir() + "/log", DirectoryID: testDirID, Create: true, MaxBytes: 1 << 30}
 	l, err := Open(o)
 	check(b, err)
 	const replicas, frames = 100, 125_000

@@ -33,7 +33,7 @@ func (f *logFile) dump(w io.Writer) error {
 	}
 	data = data[:min(int64(len(data)), f.size)]
 	p.f("file %d store %s epoch %016x size %d first-lsn %d previous-lsn %d version %d\n",
-		f.number, f.store, f.epoch, f.size, f.firstLSN, f.prevLast, f.version)
+		f.number, f.dirID, f.epoch, f.size, f.firstLSN, f.prevLast, f.version)
 	res := scan(data, &f.fileHeader)
 	durable := max(res.durable, f.prevLast)
 	s, sealed := seal{}, false

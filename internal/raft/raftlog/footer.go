@@ -42,7 +42,7 @@ const maxFooterRecord = 1 + 10*(1+2+1+2+1+1+1+1+3*maxFooterSpans)
 // footReplica is the previous record of a replica. The next one is encoded relative to it.
 type footReplica struct {
 	replica ident.ReplicaID
-	group   ident.GroupID
+	group   ident.RaftGroupID
 	hs      HardState
 	last    ident.Index
 	term    ident.Term
@@ -145,7 +145,9 @@ func decodeFooter(b []byte, firstLSN uint64, end int64, fn func(*footFrame) erro
 		}
 		if tag&footNew != 0 {
 			replicas = append(replicas,
-				footReplica{replica: ident.ReplicaID(r.Uvarint("replica")), group: ident.GroupID(r.Uvarint("group"))})
+				footReplica{
+					replica: ident.ReplicaID(r.Uvarint("replica")), group: ident.RaftGroupID(r.Uvarint("group")),
+				})
 		}
 		of := &replicas[i]
 		size := r.Uvarint("frame size")

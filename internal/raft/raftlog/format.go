@@ -62,7 +62,7 @@ var errFormat = errors.New("malformed")
 // fileHeader is the first block of a file.
 type fileHeader struct {
 	version uint32
-	store   ident.StoreID
+	dirID   ident.DirectoryID
 	number  uint64
 	// epoch is random for each use of a file and repeated in each of its frames.
 	epoch uint64
@@ -78,7 +78,7 @@ func (h *fileHeader) encode() []byte {
 	b = append(b, fileMagic...)
 	b = binary.BigEndian.AppendUint32(b, h.version)
 	b = binary.BigEndian.AppendUint32(b, 0)
-	b = append(b, h.store[:]...)
+	b = append(b, h.dirID[:]...)
 	b = binary.BigEndian.AppendUint64(b, h.number)
 	b = binary.BigEndian.AppendUint64(b, h.epoch)
 	b = binary.BigEndian.AppendUint64(b, uint64(h.size))
@@ -100,7 +100,7 @@ func decodeFileHeader(b []byte) (fileHeader, error) {
 	if err := codec.CheckVersion(int(h.version), formatVersion); err != nil && h.version != wholeVersion {
 		return h, fmt.Errorf("%w: file format %w", errFormat, err)
 	}
-	copy(h.store[:], b[16:32])
+	copy(h.dirID[:], b[16:32])
 	h.number = binary.BigEndian.Uint64(b[32:])
 	h.epoch = binary.BigEndian.Uint64(b[40:])
 	h.size = int64(binary.BigEndian.Uint64(b[48:]))
@@ -166,7 +166,7 @@ type frame struct {
 	durable     uint64 // durable_upto
 	off         int64  // in its file
 	size        int64  // with padding
-	group       ident.GroupID
+	group       ident.RaftGroupID
 	replica     ident.ReplicaID
 	first       ident.Index // of the entries; 0 if none
 	n           uint32      // number of entries
@@ -361,7 +361,7 @@ func decodeFrameHeader(b []byte, epoch uint64) (f frame, body int64, err error) 
 	f.n = be.Uint32(b[12:])
 	f.lsn = be.Uint64(b[16:])
 	f.durable = be.Uint64(b[24:])
-	f.group = ident.GroupID(be.Uint64(b[40:]))
+	f.group = ident.RaftGroupID(be.Uint64(b[40:]))
 	f.replica = ident.ReplicaID(be.Uint64(b[48:]))
 	f.first = ident.Index(be.Uint64(b[56:]))
 	f.lastTerm = ident.Term(be.Uint64(b[64:]))

@@ -23,11 +23,11 @@ const (
 	testMaxBytes = 8 * testFile
 )
 
-var testStore = ident.StoreID{1, 2, 3}
+var testDirID = ident.DirectoryID{1, 2, 3}
 
 func testOptions(fs vfs.FS) Options {
 	return Options{
-		FS: fs, Dir: testDir, Store: testStore, Create: true,
+		FS: fs, Dir: testDir, DirectoryID: testDirID, Create: true,
 		MaxBytes: testMaxBytes, FileBytes: testFile, CacheBytes: 16 << 10,
 	}
 }
@@ -80,7 +80,7 @@ func settled(t testing.TB, l *Log) Stats {
 // voter is a creation at (1,1).
 func voter(id ident.ReplicaID) Creation {
 	return Creation{
-		Replica: id, Group: ident.GroupID(id + 100), CreatedAt: 7, First: 1, FirstTerm: 1,
+		Replica: id, Group: ident.RaftGroupID(id + 100), CreatedAt: 7, First: 1, FirstTerm: 1,
 		Info: fmt.Appendf(nil, "info %d", id),
 	}
 }

@@ -111,13 +111,13 @@ func (l *Log) enqueue(o op) {
 // queue hands o to the sync loop. mu is held.
 func (l *Log) queue(o *op) {
 	l.waiting = append(l.waiting, *o)
-	if o.kind != opAppend || !o.app.Patient {
+	if o.kind != opAppend || !o.app.Lazy {
 		l.wake = true
 		l.cond.Signal()
 	}
 }
 
-// Nudge has the log write the patient appends. It returns before they are written.
+// Nudge has the log write the lazy appends. It returns before they are written.
 func (l *Log) Nudge() {
 	l.mu.Lock()
 	if len(l.waiting) > 0 && !l.wake {

@@ -298,7 +298,7 @@ func TestMissingAndForeign(t *testing.T) {
 	closeLog(t, l)
 	o.FS = fs
 	closeLog(t, openWith(t, o))
-	o.Store = ident.StoreID{9}
+	o.DirectoryID = ident.DirectoryID{9}
 	o.Create = true
 	if _, err := Open(o); !errors.Is(err, ErrForeign) {
 		t.Fatal(err)
@@ -439,15 +439,15 @@ func TestSmallerFile(t *testing.T) {
 	wantEntries(t, open(t, crash(mem, 0, 1)), 5, want)
 }
 
-// A patient append waits for the next batch or for Nudge, and keeps its place.
-func TestPatientAppend(t *testing.T) {
+// A lazy append waits for the next batch or for Nudge, and keeps its place.
+func TestLazyAppend(t *testing.T) {
 	l := open(t, vfs.NewCrashableMem())
 	check(t, l.Create([]Creation{voter(1), voter(2)}))
 	check(t, add(l, 1, HardState{1, 0, 1}, run(1, 2, 3, 1, 10)))
 	var order []string
 	done := make(chan struct{}, 3)
-	put := func(name string, patient bool, hs HardState, es []Entry) {
-		l.Append(&Append{Replica: 1, HardState: hs, Entries: es, Patient: patient, Done: func(err error) {
+	put := func(name string, lazy bool, hs HardState, es []Entry) {
+		l.Append(&Append{Replica: 1, HardState: hs, Entries: es, Lazy: lazy, Done: func(err error) {
 			if err != nil {
 				t.Error(err)
 			}
@@ -471,7 +471,7 @@ func TestPatientAppend(t *testing.T) {
 		t.Fatal(got)
 	}
 	put("commit 4", true, HardState{1, 0, 4}, nil)
-	check(t, l.Close()) // writes the patient append too
+	check(t, l.Close()) // writes the lazy append too
 	<-done
 }
 

@@ -12,10 +12,10 @@ import (
 
 // Errors of this package. All may be wrapped with a place.
 var (
-	// ErrMissing: the directory holds no log although one is expected. The store
+	// ErrMissing: the directory holds no log although one is expected. The data directory
 	// is lost (correctness rule 9).
 	ErrMissing = errors.New("raftlog: no log here")
-	// ErrForeign: the log belongs to another store.
+	// ErrForeign: the log belongs to another data directory.
 	ErrForeign = errors.New("raftlog: log of another store")
 	// ErrCorrupt: bytes that were durable once have changed. See CorruptError.
 	ErrCorrupt = errors.New("raftlog: corrupt")
@@ -74,8 +74,8 @@ const (
 type Options struct {
 	FS  vfs.FS
 	Dir string
-	// Store must be the store the log was created for.
-	Store ident.StoreID
+	// DirectoryID must be that of the data directory that the log was created for.
+	DirectoryID ident.DirectoryID
 	// Create makes a new log if Dir holds none; without it that is ErrMissing.
 	Create bool
 	// MaxBytes is the limit for all files together, as far as Trim calls allow it.
@@ -164,7 +164,7 @@ type Recovery struct {
 // durable is unreadable. Group is 0 if unknown.
 type Damage struct {
 	Replica ident.ReplicaID
-	Group   ident.GroupID
+	Group   ident.RaftGroupID
 	Err     error
 }
 

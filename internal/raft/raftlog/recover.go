@@ -14,7 +14,7 @@ import (
 )
 
 // Open opens the log in opts.Dir, or makes it if opts.Create is set and there is
-// none. ErrMissing: there is none. ErrForeign: it belongs to another store.
+// none. ErrMissing: there is none. ErrForeign: it belongs to another data directory.
 // ErrCorrupt: the damage is not limited to replicas that can be quarantined.
 // The files are not changed by a failed Open, except that leftovers of the
 // making of files are removed.
@@ -134,8 +134,9 @@ func (l *Log) recover(numbers []uint64) error {
 			return err
 		}
 		w.files = append(w.files, f)
-		if f.store != l.opts.Store {
-			return fmt.Errorf("%w: %s is of store %s, this is store %s", ErrForeign, f.path, f.store, l.opts.Store)
+		if f.dirID != l.opts.DirectoryID {
+			return fmt.Errorf("%w: %s is of store %s, this is store %s", ErrForeign, f.path,
+				f.dirID, l.opts.DirectoryID)
 		}
 		if i := len(w.files) - 1; i > 0 {
 			if err := checkChain(w.files[i-1], f); err != nil {
@@ -363,7 +364,7 @@ func (l *Log) damageAt(f *logFile, spot *badSpot) error {
 }
 
 // applyDamage marks a replica as damaged, from the place in the log on where the damage is.
-func (l *Log) applyDamage(f *logFile, group ident.GroupID, id ident.ReplicaID, err error) {
+func (l *Log) applyDamage(f *logFile, group ident.RaftGroupID, id ident.ReplicaID, err error) {
 	if id == 0 { // a node record: a later one makes good for it
 		l.w.nodeDamage = err
 		return

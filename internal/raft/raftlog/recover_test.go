@@ -243,7 +243,7 @@ func TestBitFlips(t *testing.T) {
 			if at >= offs[n]+padded(file[offs[n]:]) {
 				id = 0 // padding
 			}
-			found := len(q) == 1 && q[0].Replica == id && q[0].Group == ident.GroupID(id+100)
+			found := len(q) == 1 && q[0].Replica == id && q[0].Group == ident.RaftGroupID(id+100)
 			if id == 0 && len(q) != 0 || id != 0 && !found {
 				t.Fatalf("byte %d in frame %d: quarantined %+v", at, n, q)
 			}
@@ -535,7 +535,7 @@ func TestFrameOutOfOrderIsNone(t *testing.T) {
 // handmade is a file with these frames; LSNs and sizes are given here.
 func handmade(t *testing.T, frames []frame) *vfs.MemFS {
 	t.Helper()
-	h := fileHeader{version: formatVersion, store: testStore, number: 1, epoch: fuzzEpoch, size: testFile, firstLSN: 1}
+	h := fileHeader{version: formatVersion, dirID: testDirID, number: 1, epoch: fuzzEpoch, size: testFile, firstLSN: 1}
 	b := make([]byte, dataOffset)
 	copy(b, h.encode())
 	for i := range frames {

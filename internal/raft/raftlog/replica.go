@@ -38,7 +38,7 @@ func (e *entryRef) last() ident.Index { return e.first + ident.Index(e.n) - 1 }
 // fields that readers use. Trim moves base, under mu.
 type replica struct {
 	id    ident.ReplicaID
-	group ident.GroupID
+	group ident.RaftGroupID
 	view  View
 
 	mu sync.Mutex

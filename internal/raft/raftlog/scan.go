@@ -15,7 +15,7 @@ type badSpot struct {
 	// headerOK: the frame's header is intact, and has the owner and the place of the next frame.
 	headerOK bool
 	kind     uint8
-	group    ident.GroupID
+	group    ident.RaftGroupID
 	replica  ident.ReplicaID
 	// started: the bytes begin like a frame of this file's present use. Otherwise
 	// the log may simply end here.

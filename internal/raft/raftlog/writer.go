@@ -392,7 +392,7 @@ func (l *Log) roll(size int64) {
 		}
 	}
 	h := fileHeader{
-		version: l.opts.version(), store: l.opts.Store, number: 1, epoch: newEpoch(), size: l.opts.FileBytes,
+		version: l.opts.version(), dirID: l.opts.DirectoryID, number: 1, epoch: newEpoch(), size: l.opts.FileBytes,
 		firstLSN: w.lsn + 1, prevLast: l.durable.Load(),
 	}
 	if n := len(w.files); n > 0 {

@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 }
 
 const (
-	testGroup   = ident.GroupID(7)
+	testGroup   = ident.RaftGroupID(7)
 	testReplica = ident.ReplicaID(70)
 	sourceNode  = ident.NodeID(1)
 	sinkNode    = ident.NodeID(3)

@@ -17,7 +17,7 @@ import (
 // Finder returns the directory of a group's newest checkpoint on this node. It may wait, until ctx ends, for
 // a checkpoint that reaches index, and it may return an older one. The error is an fs.ErrNotExist if the node has no
 // replica of the group.
-type Finder func(ctx context.Context, group ident.GroupID, index ident.Index) (dir string, replica ident.ReplicaID,
+type Finder func(ctx context.Context, group ident.RaftGroupID, index ident.Index) (dir string, replica ident.ReplicaID,
 	err error)
 
 // SetFinder makes the Server answer MethodOpen. nil ends that.
@@ -29,7 +29,7 @@ func (s *Server) SetFinder(f Finder) {
 
 // openRequest asks for a pin: 1 version, 8 group, 8 index, 4 node that requests it.
 type openRequest struct {
-	group ident.GroupID
+	group ident.RaftGroupID
 	index ident.Index
 	node  ident.NodeID
 }
@@ -46,7 +46,7 @@ func (r openRequest) encode() []byte {
 func decodeOpenRequest(b []byte) (openRequest, error) {
 	d := codec.NewReader(b, checkpoint.ErrCorrupt)
 	d.Version(reqVersion)
-	r := openRequest{group: ident.GroupID(d.U64("group")), index: ident.Index(d.U64("index")), node: readNode(&d)}
+	r := openRequest{group: ident.RaftGroupID(d.U64("group")), index: ident.Index(d.U64("index")), node: readNode(&d)}
 	if err := d.End(); err != nil {
 		return openRequest{}, fmt.Errorf("snapshot request: %w", err)
 	}
@@ -113,7 +113,7 @@ func (s *Server) openReply(ctx context.Context, r openRequest) []byte {
 }
 
 // endOpened ends the pins that node opened in a group, except one.
-func (s *Server) endOpened(group ident.GroupID, node ident.NodeID, but uint64) {
+func (s *Server) endOpened(group ident.RaftGroupID, node ident.NodeID, but uint64) {
 	var old []uint64
 	s.mu.Lock()
 	for id, p := range s.pins {

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// otherPatience is the part of the progress timeout that a ChunkSource may take for a chunk. The rest is
+	// otherTimeoutShare is the part of the progress timeout that a ChunkSource may take for a chunk. The rest is
 	// for the offer's sources, before the watchdog ends the Fetch.
-	otherPatience = 4
+	otherTimeoutShare = 4
 	// otherStrikes is the number of failures in a row after which a ChunkSource rests.
 	otherStrikes = 2
 	// firstRest is the first pause after failures. It doubles each time, up to maxRest.
@@ -114,7 +114,7 @@ func (t *fetch) restFromPeers(f *ManifestFile, i int, buf []byte, prefix int) bo
 		if !ok || !o.available() {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(t.ctx, t.r.opt.ProgressTimeout/otherPatience)
+		ctx, cancel := context.WithTimeout(t.ctx, t.r.opt.ProgressTimeout/otherTimeoutShare)
 		b, err := p.readChunk(ctx, f, i, buf, prefix)
 		cancel()
 		if err != nil {
@@ -147,7 +147,7 @@ func (t *fetch) recordFailure(o *other, f *ManifestFile, err error) {
 
 // askOther fetches a chunk from o in limited time and compares its hash.
 func (t *fetch) askOther(o *other, f *ManifestFile, i int, buf []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(t.ctx, t.r.opt.ProgressTimeout/otherPatience)
+	ctx, cancel := context.WithTimeout(t.ctx, t.r.opt.ProgressTimeout/otherTimeoutShare)
 	defer cancel()
 	b, err := o.ReadChunk(ctx, f, i, buf)
 	if err != nil {

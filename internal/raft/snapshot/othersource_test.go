@@ -54,7 +54,7 @@ func (g *rig) follower(node ident.NodeID, index ident.Index, files tree, names .
 	files.Write(g.t, fs, dir)
 	state(g.t, fs, dir, index, []byte("its own"), listed(files, names...))
 	s := NewServer(ServerOptions{FS: fs})
-	s.SetFinder(func(_ context.Context, group ident.GroupID, _ ident.Index) (string, ident.ReplicaID, error) {
+	s.SetFinder(func(_ context.Context, group ident.RaftGroupID, _ ident.Index) (string, ident.ReplicaID, error) {
 		if group != testGroup {
 			return "", 0, errors.New("no such group")
 		}
@@ -257,7 +257,7 @@ func TestFollowerFails(t *testing.T) {
 	files := tree{"0.log": testkit.Noise(1, 3*mib)}
 	for name, fail := range map[string]func(g *rig, s *Server){
 		"no group": func(_ *rig, s *Server) {
-			s.SetFinder(func(context.Context, ident.GroupID, ident.Index) (string, ident.ReplicaID, error) {
+			s.SetFinder(func(context.Context, ident.RaftGroupID, ident.Index) (string, ident.ReplicaID, error) {
 				return "", 0, errors.New("no replica")
 			})
 		},

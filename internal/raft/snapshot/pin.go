@@ -22,7 +22,7 @@ import (
 // stays because the owner of the log asks Live.
 type Pin struct {
 	ID      uint64 // random: a node that knows it may read
-	Group   ident.GroupID
+	Group   ident.RaftGroupID
 	Replica ident.ReplicaID
 	To      ident.NodeID
 	Point   checkpoint.Point
@@ -78,7 +78,7 @@ func (p *servedPin) file(name string) *pinnedFile {
 
 // Pin opens the current checkpoint of a generation directory and all its files, for node to. The checkpoint
 // may be replaced at the same time.
-func (s *Server) Pin(group ident.GroupID, replica ident.ReplicaID, dir string, to ident.NodeID) (*Pin, error) {
+func (s *Server) Pin(group ident.RaftGroupID, replica ident.ReplicaID, dir string, to ident.NodeID) (*Pin, error) {
 	p, err := s.pin(group, replica, dir, to, false)
 	if err != nil {
 		return nil, err
@@ -89,7 +89,7 @@ func (s *Server) Pin(group ident.GroupID, replica ident.ReplicaID, dir string, t
 
 // pin is Pin. opened is true if the receiver requested the pin.
 func (s *Server) pin(
-	group ident.GroupID, replica ident.ReplicaID, dir string, to ident.NodeID, opened bool,
+	group ident.RaftGroupID, replica ident.ReplicaID, dir string, to ident.NodeID, opened bool,
 ) (*servedPin, error) {
 	const tries = 8
 	var p *servedPin

@@ -30,9 +30,9 @@ const (
 	leastGuess = 1 << 10
 	// prefixTries is the number of failures after which a Fetch sends no more such requests.
 	prefixTries = 2
-	// prefixPatience is the part of the progress timeout that an answer may take. The rest is for the chunk
+	// prefixTimeoutShare is the part of the progress timeout that an answer may take. The rest is for the chunk
 	// itself, before the watchdog ends the Fetch.
-	prefixPatience = 4
+	prefixTimeoutShare = 4
 	// prefixBlock is how much a source reads at a time.
 	prefixBlock = 64 << 10
 )
@@ -263,7 +263,7 @@ func (t *fetch) askPrefixes(j job, lengths []int) []byte {
 		return nil
 	}
 	req := prefixRequest{pin: t.offer.Sources[i].Pin, chunk: uint32(j.chunk), name: j.f.mf.Name, lengths: lengths}
-	b, err := t.exchange(i, MethodPrefixHash, req.encode(), nil, t.r.opt.ProgressTimeout/prefixPatience)
+	b, err := t.exchange(i, MethodPrefixHash, req.encode(), nil, t.r.opt.ProgressTimeout/prefixTimeoutShare)
 	if err == nil && len(b) != len(lengths)*sha256.Size {
 		err = fmt.Errorf("%w: %d bytes of hashes for %d lengths", checkpoint.ErrCorrupt, len(b), len(lengths))
 	}

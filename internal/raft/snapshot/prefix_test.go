@@ -195,7 +195,7 @@ func TestPrefixHangs(t *testing.T) {
 		}
 		start := time.Now()
 		g.check(g.fs, testkit.Must(g.fetch()).Dir)
-		if d, limit := time.Since(start), prefixTries*10*time.Second/prefixPatience; d > limit {
+		if d, limit := time.Since(start), prefixTries*10*time.Second/prefixTimeoutShare; d > limit {
 			t.Fatalf("took %s", d)
 		}
 	})

@@ -27,7 +27,7 @@ const namedReads = 8
 
 // PrepareRequest asks a node to have a file on disk.
 type PrepareRequest struct {
-	Group ident.GroupID
+	Group ident.RaftGroupID
 	Node  ident.NodeID // the leader, which has the file
 	File  ManifestFile
 }
@@ -37,7 +37,7 @@ type PrepareRequest struct {
 type Preparer func(ctx context.Context, r PrepareRequest) (ready bool, err error)
 
 // Releaser removes a prepared file of a group that no entry will name.
-type Releaser func(group ident.GroupID, name string)
+type Releaser func(group ident.RaftGroupID, name string)
 
 // SetPreparer sets the functions that answer requests to prepare and to release files. nil refuses them.
 func (s *Server) SetPreparer(prepare Preparer, release Releaser) {
@@ -57,7 +57,7 @@ func (r PrepareRequest) encode() []byte {
 func decodePrepareRequest(b []byte) (PrepareRequest, error) {
 	d := codec.NewReader(b, checkpoint.ErrCorrupt)
 	d.Version(reqVersion)
-	r := PrepareRequest{Group: ident.GroupID(d.U64("group")), Node: readNode(&d)}
+	r := PrepareRequest{Group: ident.RaftGroupID(d.U64("group")), Node: readNode(&d)}
 	r.File.Name = checkpoint.ReadName(&d)
 	r.File.Size = checkpoint.ReadSize(&d, "size")
 	r.File.Hashes = d.Bytes(uint64(r.File.Chunks())*sha256.Size, "hashes")
@@ -80,7 +80,7 @@ func AskPrepare(ctx context.Context, src Source, node ident.NodeID, r PrepareReq
 }
 
 // AskRelease asks a node to remove a prepared file.
-func AskRelease(ctx context.Context, src Source, node ident.NodeID, group ident.GroupID, name string) error {
+func AskRelease(ctx context.Context, src Source, node ident.NodeID, group ident.RaftGroupID, name string) error {
 	b, err := src.Call(ctx, node, MethodRelease, request{pin: uint64(group), name: name}.encode())
 	if err == nil {
 		_, err = replyBody(b, MethodRelease, "node "+node.String())
@@ -106,7 +106,7 @@ func (s *Server) prepareReply(ctx context.Context, r PrepareRequest) []byte {
 	return []byte{byte(statusOK)}
 }
 
-func (s *Server) releaseReply(group ident.GroupID, name string) []byte {
+func (s *Server) releaseReply(group ident.RaftGroupID, name string) []byte {
 	s.mu.Lock()
 	release := s.releaser
 	s.mu.Unlock()
@@ -128,7 +128,7 @@ func (s *Server) namedReply(ctx context.Context, r request) []byte {
 	case <-ctx.Done():
 		return waitReply(s.worked.Load())
 	}
-	group := ident.GroupID(r.pin)
+	group := ident.RaftGroupID(r.pin)
 	f, size, err := s.openNamed(ctx, group, r.name)
 	if errors.Is(err, os.ErrNotExist) {
 		return textReply(statusGone, err.Error())
@@ -156,7 +156,7 @@ func (s *Server) namedReply(ctx context.Context, r request) []byte {
 }
 
 // openNamed opens a file of a group on this node.
-func (s *Server) openNamed(ctx context.Context, group ident.GroupID, name string) (vfs.File, int64, error) {
+func (s *Server) openNamed(ctx context.Context, group ident.RaftGroupID, name string) (vfs.File, int64, error) {
 	s.mu.Lock()
 	find := s.finder
 	s.mu.Unlock()
@@ -183,7 +183,7 @@ func (s *Server) openNamed(ctx context.Context, group ident.GroupID, name string
 
 // FileFetch is a file that other nodes have, and the replica that needs it.
 type FileFetch struct {
-	Group ident.GroupID
+	Group ident.RaftGroupID
 	File  ManifestFile
 	// Base is the replica's directory, and Live its live generation. The file goes to PreparedDir(Base).
 	Base string

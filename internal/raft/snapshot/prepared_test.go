@@ -51,7 +51,7 @@ func newNamedRig(t *testing.T) *namedRig {
 		tree{output: g.bytes}.Write(t, disk, checkpoint.PreparedDir("/src"))
 		s := NewServer(ServerOptions{FS: disk})
 		t.Cleanup(func() { testkit.NoErr(t, s.Close()) })
-		s.SetFinder(func(context.Context, ident.GroupID, ident.Index) (string, ident.ReplicaID, error) {
+		s.SetFinder(func(context.Context, ident.RaftGroupID, ident.Index) (string, ident.ReplicaID, error) {
 			return checkpoint.GenDir("/src", 3), testReplica, nil
 		})
 		g.disks[n], g.wire.servers[n] = disk, s
@@ -154,7 +154,7 @@ func TestFetchFileThatNobodyHas(t *testing.T) {
 		g := newNamedRig(t)
 		g.ff.File.Name = "9-1.1.seg"
 		if c.find != nil {
-			g.wire.servers[2].SetFinder(func(context.Context, ident.GroupID, ident.Index) (string, ident.ReplicaID,
+			g.wire.servers[2].SetFinder(func(context.Context, ident.RaftGroupID, ident.Index) (string, ident.ReplicaID,
 				error,
 			) {
 				return "", 0, c.find

@@ -132,7 +132,7 @@ type OfferSource struct {
 
 // Offer is the message of a leader that has a snapshot for a follower. It has no bytes of the snapshot.
 type Offer struct {
-	Group ident.GroupID
+	Group ident.RaftGroupID
 	Index ident.Index
 	Term  ident.Term
 	// Bytes and Files are the size of the whole snapshot.
@@ -178,7 +178,7 @@ func DecodeOffer(b []byte) (Offer, error) {
 	d := codec.NewReader(b, checkpoint.ErrCorrupt)
 	d.Version(reqVersion)
 	o := Offer{
-		Group: ident.GroupID(d.U64("group")),
+		Group: ident.RaftGroupID(d.U64("group")),
 		Index: ident.Index(d.U64("index")),
 		Term:  ident.Term(d.U64("term")),
 		Bytes: checkpoint.ReadSize(&d, "bytes"),

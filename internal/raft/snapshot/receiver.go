@@ -103,7 +103,7 @@ type Receiver struct {
 	mu       sync.Mutex
 	from     ledger            // bytes that came over the network
 	live     map[string]*fetch // by Base
-	attempts map[ident.GroupID]int
+	attempts map[ident.RaftGroupID]int
 	reserved int64           // bytes that running Fetches will still write
 	unsynced map[string]bool // paths whose sync failed; they are also marked on the disk
 }
@@ -130,7 +130,7 @@ func NewReceiver(opt ReceiverOptions) *Receiver {
 		slots:    slots{free: shares * opt.MaxConcurrent},
 		named:    slots{free: shares * opt.MaxConcurrent},
 		live:     make(map[string]*fetch),
-		attempts: make(map[ident.GroupID]int),
+		attempts: make(map[ident.RaftGroupID]int),
 		unsynced: make(map[string]bool),
 	}
 }
@@ -280,7 +280,7 @@ func (r *Receiver) renew(ctx context.Context, offer Offer, src Source) {
 
 // Discard removes fetched generations of a replica that never became live, complete or not. It returns
 // ErrBusy while a Fetch into base runs.
-func (r *Receiver) Discard(group ident.GroupID, base string, live uint64) error {
+func (r *Receiver) Discard(group ident.RaftGroupID, base string, live uint64) error {
 	r.mu.Lock()
 	busy := r.live[base] != nil
 	if !busy {

@@ -140,7 +140,7 @@ func (s *Server) Stats() ServerStats {
 
 // Live returns the indexes of a group's offered pins. The log after each of them is still needed, so the
 // owner does not trim it. Pins that a receiver opened here as a peer keep files only.
-func (s *Server) Live(group ident.GroupID) []ident.Index {
+func (s *Server) Live(group ident.RaftGroupID) []ident.Index {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var at []ident.Index
@@ -216,7 +216,7 @@ func (s *Server) Handle(ctx context.Context, method string, req []byte) ([]byte,
 	case MethodNamedChunk:
 		return s.namedReply(ctx, r), nil
 	case MethodRelease:
-		return s.releaseReply(ident.GroupID(r.pin), r.name), nil
+		return s.releaseReply(ident.RaftGroupID(r.pin), r.name), nil
 	case MethodRenew:
 		if !s.renew(r.pin) {
 			return goneReply(r.pin), nil
@@ -330,7 +330,7 @@ func (s *Server) throttle(ctx context.Context, n int) int {
 }
 
 // throttleGroup is throttle for the limit of a group's snapshots.
-func (s *Server) throttleGroup(ctx context.Context, group ident.GroupID, n int) int {
+func (s *Server) throttleGroup(ctx context.Context, group ident.RaftGroupID, n int) int {
 	if s.opt.Throttle == nil {
 		return n
 	}

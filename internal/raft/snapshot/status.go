@@ -27,7 +27,7 @@ const (
 
 // Status is the status of a running transfer, for status pages.
 type Status struct {
-	Group     ident.GroupID
+	Group     ident.RaftGroupID
 	Direction Direction
 	State     string
 	Peer      ident.NodeID

@@ -9,7 +9,7 @@ import (
 
 // Throttle returns the highest rate in bytes a second at which this node may send, or receive, snapshots of a group; 0
 // is no limit. Administrators may change it at any time.
-type Throttle func(group ident.GroupID) int64
+type Throttle func(group ident.RaftGroupID) int64
 
 const (
 	// leastThrottle is the lowest rate that counts. With less, transfers would end because of no progress.

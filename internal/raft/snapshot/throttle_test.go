@@ -16,8 +16,8 @@ import (
 func TestThrottle(t *testing.T) {
 	const size, rate = 4 * mib, 256 << 10 // 16 s
 	var limit atomic.Int64
-	of := func(group ident.GroupID) Throttle {
-		return func(g ident.GroupID) int64 {
+	of := func(group ident.RaftGroupID) Throttle {
+		return func(g ident.RaftGroupID) int64 {
 			if g != group {
 				return 0
 			}
@@ -63,7 +63,7 @@ func TestThrottle(t *testing.T) {
 func TestThrottleOfCancelledTransfers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, tree{"0.log": testkit.Noise(1, 4*mib)}, "0.log")
-		g.newReceiver(ReceiverOptions{Throttle: func(ident.GroupID) int64 { return mib / 4 }})
+		g.newReceiver(ReceiverOptions{Throttle: func(ident.RaftGroupID) int64 { return mib / 4 }})
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		defer cancel()
 		if _, err := g.recv.Fetch(ctx, g.offer(), g.opt, g.wire); err == nil {
@@ -84,7 +84,7 @@ func TestThrottleIsNoStall(t *testing.T) {
 	for _, receive := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newRig(t, tree{"0.log": testkit.Noise(1, size)}, "0.log")
-			one := func(ident.GroupID) int64 { return 1 }
+			one := func(ident.RaftGroupID) int64 { return 1 }
 			opt := ServerOptions{FS: g.srcFS, PinExpiry: 40 * time.Second}
 			if receive {
 				g.newReceiver(ReceiverOptions{Throttle: one})

@@ -14,7 +14,7 @@ import (
 func TestOpenedPinWithoutRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, _, _ := source(t, ServerOptions{})
-		s.SetFinder(func(context.Context, ident.GroupID, ident.Index) (string, ident.ReplicaID, error) {
+		s.SetFinder(func(context.Context, ident.RaftGroupID, ident.Index) (string, ident.ReplicaID, error) {
 			return srcDir, testReplica, nil
 		})
 		testkit.Must(s.Pin(testGroup, testReplica, srcDir, sinkNode)) // offered: its receiver may wait for a slot

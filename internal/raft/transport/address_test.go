@@ -56,7 +56,7 @@ func testAddressOfAnotherServer(t *testing.T, reads bool) {
 	}
 	tr.Start()
 	t.Cleanup(tr.Close)
-	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(10 * time.Millisecond) {
 		mine, theirs := tr.Peers(), two.t.Peers()
 		if len(mine) == 1 && len(theirs) == 1 {
 			oneWay := mine[0].OneWay > 0 && !mine[0].Up && theirs[0].OneWay == 0

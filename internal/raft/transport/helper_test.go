@@ -22,13 +22,13 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// patience bounds how long a test waits for an expected event.
-const patience = 10 * time.Second
+// waitTimeout bounds how long a test waits for an expected event.
+const waitTimeout = 10 * time.Second
 
 // host is a Handler that records its calls.
 type host struct {
 	node  ident.NodeID
-	store ident.StoreID
+	dirID ident.DirectoryID
 	addr  string
 
 	mu      sync.Mutex
@@ -49,7 +49,7 @@ type host struct {
 
 func newHost(node ident.NodeID) *host {
 	return &host{
-		node: node, store: ident.StoreID{byte(node)}, changed: make(chan struct{}),
+		node: node, dirID: ident.DirectoryID{byte(node)}, changed: make(chan struct{}),
 		frames: make(map[Class][]string), log: slog.New(slog.DiscardHandler),
 	}
 }
@@ -85,7 +85,7 @@ func listen(tb testing.TB, addr string) net.Listener {
 func (h *host) Hello() []byte {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return fmt.Appendf(nil, "%d %s %s", h.node, h.store, h.addr)
+	return fmt.Appendf(nil, "%d %s %s", h.node, h.dirID, h.addr)
 }
 
 func (h *host) AcceptHello(b []byte) (PeerInfo, error) {
@@ -96,11 +96,11 @@ func (h *host) AcceptHello(b []byte) (PeerInfo, error) {
 	if _, err := fmt.Sscanf(string(b), "%d %s %s", &p.Node, &store, &p.Addr); err != nil {
 		return p, err
 	}
-	id, err := ident.ParseStoreID(store)
+	id, err := ident.ParseDirectoryID(store)
 	if err != nil {
 		return p, err
 	}
-	p.Store = id
+	p.DirectoryID = id
 	h.mu.Lock()
 	accept := h.accept
 	h.mu.Unlock()
@@ -153,7 +153,7 @@ func (h *host) Call(ctx context.Context, from PeerInfo, method string, req []byt
 // await blocks until cond, called with h locked, is true.
 func (h *host) await(tb testing.TB, what string, cond func() bool) {
 	tb.Helper()
-	deadline := time.NewTimer(patience)
+	deadline := time.NewTimer(waitTimeout)
 	defer deadline.Stop()
 	for {
 		h.mu.Lock()

@@ -13,8 +13,8 @@ import (
 
 // peer is one other node: the streams of both directions, and whether the node is connected.
 //
-// It is up while its Control stream to us and ours to it are open and both name one store. When either ends, every
-// stream of both directions is closed and opened again, so that nothing of a half-dead connection is left.
+// It is up while its Control stream to us and ours to it are open and both name one data directory. When either ends,
+// every stream of both directions is closed and opened again, so that nothing of a half-dead connection is left.
 //
 // The two streams for calls belong together, because an answer travels on either of them. The one for short messages is
 // opened first, and when one of them ends, both do.
@@ -335,8 +335,8 @@ func (p *peer) leave(c Class, s *inStream) {
 func (p *peer) updateUp() {
 	out, in := p.out[Control], p.in[Control]
 	both := out != nil && in != nil && in.live
-	if both && out.info.Store != in.info.Store {
-		// One of the two streams is older than a change of the store.
+	if both && out.info.DirectoryID != in.info.DirectoryID {
+		// One of the two streams is older than a change of the data directory.
 		both = false
 		if out.serial < in.serial {
 			p.endOut(Control)
@@ -350,7 +350,7 @@ func (p *peer) updateUp() {
 		p.up, p.info = true, in.info
 		info := in.info
 		p.notify(func(h Handler) {
-			p.t.log.Info("connected with node", "peer", p.node, "store", info.Store)
+			p.t.log.Info("connected with node", "peer", p.node, "store", info.DirectoryID)
 			h.PeerUp(info)
 		})
 	case !both && p.up:

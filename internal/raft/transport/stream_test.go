@@ -22,7 +22,7 @@ import (
 // sendUntilTaken sends a frame until the queue has room for it.
 func sendUntilTaken(t *testing.T, h *host, to ident.NodeID, frame string) {
 	t.Helper()
-	for end := time.Now().Add(patience); !h.t.Send(to, Append, []byte(frame)); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); !h.t.Send(to, Append, []byte(frame)); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("no room for a frame")
 		}
@@ -163,7 +163,7 @@ func dialAsNode(t *testing.T, h *host, first []byte) (net.Conn, []byte) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
-	_ = c.SetDeadline(time.Now().Add(patience))
+	_ = c.SetDeadline(time.Now().Add(waitTimeout))
 	b := binary.BigEndian.AppendUint32([]byte(streamPreface), uint32(len(first)))
 	if _, err := c.Write(append(b, first...)); err != nil {
 		t.Fatal(err)
@@ -240,7 +240,7 @@ func TestStreamRefusalIsTold(t *testing.T) {
 	}
 	b.note(func() { b.accept = func(PeerInfo) error { return errors.New("enough of it") } })
 	s.end() // and Control goes on
-	for end := time.Now().Add(patience); !strings.Contains(lines.String(),
+	for end := time.Now().Add(waitTimeout); !strings.Contains(lines.String(),
 		"enough of it"); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("nothing said:\n%s", lines.String())
@@ -320,7 +320,7 @@ func TestStreamSilenceOfTheOtherEnd(t *testing.T) {
 		t.Errorf("not accepted: %v", err)
 	}
 	<-done
-	if took := ended.Sub(began); took < quiet || took > quiet+patience {
+	if took := ended.Sub(began); took < quiet || took > quiet+waitTimeout {
 		t.Errorf("given up after %v", took)
 	}
 }

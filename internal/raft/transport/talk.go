@@ -86,7 +86,7 @@ func (s *talk) listen(handle func(kind byte, id uint64, r *frameReader, n int) e
 	done := make(chan struct{})
 	defer close(done)
 	go s.sendSigns(done)
-	for r := newFrameReader(impatient{s.conn}); ; {
+	for r := newFrameReader(readTimeoutConn{s.conn}); ; {
 		n, err := r.length()
 		if err != nil {
 			return err
@@ -105,11 +105,11 @@ func (s *talk) listen(handle func(kind byte, id uint64, r *frameReader, n int) e
 	}
 }
 
-// impatient is a connection from which a read fails if the other end is silent for too long.
-type impatient struct{ net.Conn }
+// readTimeoutConn is a connection from which a read fails if the other end is silent for too long.
+type readTimeoutConn struct{ net.Conn }
 
 // Read implements io.Reader.
-func (c impatient) Read(b []byte) (int, error) {
+func (c readTimeoutConn) Read(b []byte) (int, error) {
 	_ = c.SetReadDeadline(time.Now().Add(quiet)) // if it fails, the read fails too
 	return c.Conn.Read(b)
 }

@@ -64,7 +64,7 @@ func TestShortBesideLong(t *testing.T) {
 		t.Fatal(err)
 	}
 	// b counts the stream as open a moment after a has its answer. Until then it would send chunks on the other one.
-	for p, end := b.t.peer(1), time.Now().Add(patience); p.outlet(&inStream{live: true}, 4<<20) == nil; {
+	for p, end := b.t.peer(1), time.Now().Add(waitTimeout); p.outlet(&inStream{live: true}, 4<<20) == nil; {
 		if time.Now().After(end) {
 			t.Fatal("b has no stream for long answers")
 		}
@@ -81,7 +81,7 @@ func TestShortBesideLong(t *testing.T) {
 	}
 	<-full
 	for range 100 {
-		wait, stop := context.WithTimeout(t.Context(), patience)
+		wait, stop := context.WithTimeout(t.Context(), waitTimeout)
 		answer, err := a.t.Call(wait, 2, "ask", make([]byte, 100))
 		stop()
 		if err != nil || string(answer) != "short" {
@@ -107,7 +107,7 @@ func testCallEnds(t *testing.T, a, b *host) {
 	pairOf(t, a, b)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 	go func() {
-		if got := <-left; got > time.Hour || got < time.Hour-patience {
+		if got := <-left; got > time.Hour || got < time.Hour-waitTimeout {
 			t.Errorf("%v left", got)
 		}
 		cancel()

@@ -91,8 +91,8 @@ func (r Refusal) Error() string { return r.Text }
 
 // PeerInfo identifies a peer. AcceptHello reads it from the peer's Hello.
 type PeerInfo struct {
-	Node  ident.NodeID
-	Store ident.StoreID
+	Node        ident.NodeID
+	DirectoryID ident.DirectoryID
 	// Addr is the address at which the peer can be dialed, "" if its Hello has none.
 	Addr string
 }

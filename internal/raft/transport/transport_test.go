@@ -34,7 +34,7 @@ func TestOrderAndPacking(t *testing.T) {
 		defer b.mu.Unlock()
 		var i int
 		if _, err := fmt.Sscanf(string(f[:10]), "%010d", &i); err != nil || i != next[c] || from.Node != 1 ||
-			from.Store != (ident.StoreID{1}) {
+			from.DirectoryID != (ident.DirectoryID{1}) {
 			done <- fmt.Errorf("%s frame %q of %+v where %d is next: %w", c, f[:10], from, next[c], err)
 		}
 		next[c]++
@@ -132,7 +132,7 @@ func TestRefusalCode(t *testing.T) {
 		refuse := func(PeerInfo) error { return fmt.Errorf("%w", want) }
 		check := func(stream string, a *host) {
 			t.Helper()
-			for end := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
+			for end := time.Now().Add(waitTimeout); ; time.Sleep(time.Millisecond) {
 				st := a.t.Peers()[0]
 				if st.RefusedLast && st.Refusal == want && st.LastError == want.Text {
 					return
@@ -169,7 +169,7 @@ func TestOwnRefusalIsNotThePeers(t *testing.T) {
 	a.accept = func(PeerInfo) error { return Refusal{Code: 1, Text: "node id is taken"} }
 	b.start(t, nil, nil)
 	a.start(t, nil, map[ident.NodeID]string{2: b.addr})
-	for end := time.Now().Add(patience); a.t.Peers()[0].LastError == "" && time.Now().Before(end); {
+	for end := time.Now().Add(waitTimeout); a.t.Peers()[0].LastError == "" && time.Now().Before(end); {
 		time.Sleep(time.Millisecond)
 	}
 	if st := a.t.Peers()[0]; st.RefusedLast || st.Refusal != (Refusal{}) ||
@@ -242,11 +242,11 @@ func testRestart(t *testing.T, a, b *host) {
 		t.Error("a frame was taken for a node that is down")
 	}
 	b2 := newHost(2)
-	b2.store = ident.StoreID{22}
+	b2.dirID = ident.DirectoryID{22}
 	b2.start(t, listen(t, b.addr), map[ident.NodeID]string{1: a.addr})
 	a.awaitEvents(t, "up 2", "down 2", "up 2")
 	b2.awaitEvents(t, "up 1")
-	if got := a.t.Peers()[0].Info.Store; got != b2.store {
+	if got := a.t.Peers()[0].Info.DirectoryID; got != b2.dirID {
 		t.Errorf("store %s, want the new one", got)
 	}
 	a.t.Send(2, Append, []byte("x"))
@@ -257,11 +257,11 @@ func TestRehello(t *testing.T) { alsoOlder(t, testRehello) }
 
 func testRehello(t *testing.T, a, b *host) {
 	pairOf(t, a, b)
-	b.note(func() { b.store = ident.StoreID{9} })
+	b.note(func() { b.dirID = ident.DirectoryID{9} })
 	b.t.Rehello()
 	a.awaitEvents(t, "up 2", "down 2", "up 2")
 	b.awaitEvents(t, "up 1", "down 1", "up 1")
-	if got := a.t.Peers()[0].Info.Store; got != (ident.StoreID{9}) {
+	if got := a.t.Peers()[0].Info.DirectoryID; got != (ident.DirectoryID{9}) {
 		t.Errorf("store %s after Rehello", got)
 	}
 }
@@ -286,7 +286,7 @@ func TestSetPeer(t *testing.T) {
 	b.await(t, "down 1 and refused 1", func() bool {
 		return slices.Contains(b.events, "down 1") && slices.Contains(b.events, "refused 1: removed")
 	})
-	// A node moves: same store, new address.
+	// A node moves: same data directory, new address.
 	c := newHost(3).start(t, nil, map[ident.NodeID]string{1: a.addr})
 	a.awaitEvents(t, "up 2", "down 2", "up 3")
 	c.awaitEvents(t, "up 1")
@@ -475,7 +475,7 @@ func testSilentLoss(t *testing.T, a, b *host) {
 	begin = time.Now()
 	a.t.Close()
 	b.t.Close()
-	if took := time.Since(begin); took > patience/2 {
+	if took := time.Since(begin); took > waitTimeout/2 {
 		t.Errorf("silent connections delay Close by %s", took)
 	}
 }
@@ -558,7 +558,7 @@ func testUpDownAlternate(t *testing.T, a, b *host) {
 		h.mu.Unlock()
 	}
 	// The last fault may not have taken effect yet.
-	for arrived, deadline := false, time.Now().Add(patience); !arrived; runtime.Gosched() {
+	for arrived, deadline := false, time.Now().Add(waitTimeout); !arrived; runtime.Gosched() {
 		a.t.Send(2, Append, []byte("after all"))
 		b.mu.Lock()
 		arrived = len(b.frames[Append]) > 0
@@ -663,7 +663,7 @@ func TestCallInto(t *testing.T) {
 			if len(resp) != 1<<20 || resp[0] != byte(i) {
 				t.Fatalf("call %d: %d bytes of %d given back", i, len(resp), resp[0])
 			}
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatalf("call %d: the response was not given back", i)
 		}
 	}

@@ -11,7 +11,7 @@
 //
 // # Ownership
 //
-// Only the Keeper's goroutine replaces the content of an Identity or of CAs. Any goroutine may read it. A certificate
+// Only the Reloader's goroutine replaces the content of an Identity or of CAs. Any goroutine may read it. A certificate
 // that was returned never changes.
 //
 // # Non-goals

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// Times of the Keeper.
+// Times of the Reloader.
 const (
 	// readEvery is how often the files are read. File events are not used, because one can be missed (A23).
 	readEvery = 10 * time.Second
@@ -24,8 +24,8 @@ const (
 	expiresSoon = 7 * 24 * time.Hour
 )
 
-// Keeper reads certificate files now and again. Its zero value is not usable.
-type Keeper struct {
+// Reloader reads certificate files now and again. Its zero value is not usable.
+type Reloader struct {
 	log *slog.Logger
 	now func() time.Time
 
@@ -33,12 +33,12 @@ type Keeper struct {
 	files []*file
 }
 
-// NewKeeper returns a Keeper. now returns the date; nil means time.Now.
-func NewKeeper(log *slog.Logger, now func() time.Time) *Keeper {
+// NewReloader returns a Reloader. now returns the date; nil means time.Now.
+func NewReloader(log *slog.Logger, now func() time.Time) *Reloader {
 	if now == nil {
 		now = time.Now
 	}
-	return &Keeper{log: log, now: now}
+	return &Reloader{log: log, now: now}
 }
 
 // file is one setting whose files are read again.
@@ -48,7 +48,7 @@ type file struct {
 	read    func() error
 	valid   func() (from, until time.Time) // of the certificates in use
 
-	// The next fields are under Keeper.mu.
+	// The next fields are under Reloader.mu.
 	problem  string // why the files are not used, or that the certificate soon expires
 	ending   bool   // problem is only that the certificate soon expires
 	reported time.Time
@@ -60,8 +60,8 @@ type Identity struct {
 	doubt   string
 }
 
-// Doubt returns why others may refuse the first certificate; empty if nothing is known against it.
-func (p *Identity) Doubt() string { return p.doubt }
+// Warning returns why others may refuse the first certificate; empty if nothing is known against it.
+func (p *Identity) Warning() string { return p.doubt }
 
 // Certificate returns the certificate to use now.
 func (p *Identity) Certificate() *tls.Certificate { return p.current.Load() }
@@ -104,7 +104,7 @@ type IdentityFiles struct {
 // Identity reads a certificate and its key. It returns an error if they cannot be used. An expired certificate is no
 // error here:
 // the node starts, reports it, and uses the next one as soon as it is there.
-func (k *Keeper) Identity(f IdentityFiles) (*Identity, error) {
+func (k *Reloader) Identity(f IdentityFiles) (*Identity, error) {
 	p := &Identity{}
 	first, err := readPair(f.Cert, f.Key)
 	if err == nil {
@@ -126,7 +126,7 @@ func (k *Keeper) Identity(f IdentityFiles) (*Identity, error) {
 
 // renew reads the files of an identity again. It returns an error if the new pair cannot be used, or the one in use has
 // expired.
-func (k *Keeper) renew(p *Identity, f IdentityFiles) error {
+func (k *Reloader) renew(p *Identity, f IdentityFiles) error {
 	next, err := readPair(f.Cert, f.Key)
 	if err != nil {
 		return err
@@ -146,7 +146,7 @@ func (k *Keeper) renew(p *Identity, f IdentityFiles) error {
 }
 
 // CAs reads the certificates of CAs.
-func (k *Keeper) CAs(setting, name string) (*CAs, error) {
+func (k *Reloader) CAs(setting, name string) (*CAs, error) {
 	c := &CAs{file: name}
 	read := func() error {
 		all, err := readFile(name, Parse)
@@ -176,14 +176,14 @@ func (k *Keeper) CAs(setting, name string) (*CAs, error) {
 	return c, nil
 }
 
-func (k *Keeper) add(f *file) {
+func (k *Reloader) add(f *file) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.files = append(k.files, f)
 }
 
 // Run reads the files until ctx ends. It returns at once if there are none.
-func (k *Keeper) Run(ctx context.Context) {
+func (k *Reloader) Run(ctx context.Context) {
 	if len(k.Status()) == 0 {
 		return
 	}
@@ -201,7 +201,7 @@ func (k *Keeper) Run(ctx context.Context) {
 }
 
 // Read reads all files once. A file that cannot be used changes nothing and is reported.
-func (k *Keeper) Read() {
+func (k *Reloader) Read() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := k.now()
@@ -241,7 +241,7 @@ type Status struct {
 }
 
 // Status returns the state of all settings.
-func (k *Keeper) Status() []Status {
+func (k *Reloader) Status() []Status {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	all := make([]Status, len(k.files))
@@ -252,7 +252,7 @@ func (k *Keeper) Status() []Status {
 	return all
 }
 
-func (k *Keeper) expired(c *x509.Certificate) error {
+func (k *Reloader) expired(c *x509.Certificate) error {
 	switch now := k.now(); {
 	case now.After(c.NotAfter):
 		return fmt.Errorf("the certificate expired at %s", c.NotAfter.Format(time.RFC3339))

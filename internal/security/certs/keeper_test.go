@@ -22,11 +22,11 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// keeper returns a Keeper whose clock and log the test has.
-func keeper() (k *certs.Keeper, now *time.Time, log *bytes.Buffer) {
+// reloader returns a Reloader whose clock and log the test has.
+func reloader() (k *certs.Reloader, now *time.Time, log *bytes.Buffer) {
 	now, log = new(time.Time), &bytes.Buffer{}
 	*now = time.Now()
-	return certs.NewKeeper(slog.New(slog.NewTextHandler(log, nil)), func() time.Time { return *now }), now, log
+	return certs.NewReloader(slog.New(slog.NewTextHandler(log, nil)), func() time.Time { return *now }), now, log
 }
 
 func copyFile(t *testing.T, from, to string) {
@@ -43,7 +43,7 @@ func copyFile(t *testing.T, from, to string) {
 // A23: the node keeps its certificate if the new files do not fit together, have expired or lack a name.
 func TestReplacedCertificate(t *testing.T) {
 	ca := certstest.New(t)
-	k, now, log := keeper()
+	k, now, log := reloader()
 	cert, key := ca.Issue("served", certs.Request{Node: 1, Names: []string{"a.example.com"}})
 	id, err := k.Identity(certs.IdentityFiles{
 		Setting: "tls.cert", Cert: cert, Key: key, Names: []string{"a.example.com"},
@@ -110,7 +110,7 @@ func TestReplacedCertificate(t *testing.T) {
 // A node with an expired certificate starts, and uses the next one.
 func TestExpiredAtStart(t *testing.T) {
 	ca := certstest.New(t)
-	k, now, log := keeper()
+	k, now, log := reloader()
 	cert, key := ca.Issue("n",
 		certs.Request{Node: 1, Names: []string{"a"}, From: now.Add(-48 * time.Hour), Until: now.Add(-time.Hour)})
 	id, err := k.Identity(certs.IdentityFiles{Setting: "tls.cert", Cert: cert, Key: key})
@@ -156,7 +156,7 @@ func TestUnusableFiles(t *testing.T) {
 		{dir, key, "directory"},
 		{clientCert, clientKey, "does not allow use by a server"},
 	} {
-		k, _, _ := keeper()
+		k, _, _ := reloader()
 		_, err := k.Identity(certs.IdentityFiles{
 			Setting: "tls.cert", Cert: tc.cert, Key: tc.key, Uses: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		})
@@ -187,7 +187,7 @@ func TestUnusualFiles(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		k, _, _ := keeper()
+		k, _, _ := reloader()
 		id, err := k.Identity(certs.IdentityFiles{
 			Setting: "tls.cert", Cert: file, Key: file, Names: []string{"localhost"},
 		})
@@ -201,7 +201,7 @@ func TestUnusualFiles(t *testing.T) {
 
 func TestReplacedCAs(t *testing.T) {
 	old, next := certstest.New(t), certstest.New(t)
-	k, _, log := keeper()
+	k, _, log := reloader()
 	cas, err := k.CAs("tls.ca", old.File)
 	if err != nil {
 		t.Fatal(err)
@@ -219,7 +219,7 @@ func TestReplacedCAs(t *testing.T) {
 }
 
 func TestRunEnds(t *testing.T) {
-	k, _, _ := keeper()
+	k, _, _ := reloader()
 	k.Run(t.Context()) // has no files
 	if _, err := k.CAs("tls.ca", certstest.New(t).File); err != nil {
 		t.Fatal(err)
@@ -233,7 +233,7 @@ func TestRunEnds(t *testing.T) {
 func TestExplain(t *testing.T) {
 	ca, foreign := certstest.New(t), certstest.New(t)
 	pool := func(c *certstest.CA) *x509.CertPool {
-		k, _, _ := keeper()
+		k, _, _ := reloader()
 		cas, err := k.CAs("tls.ca", c.File)
 		if err != nil {
 			t.Fatal(err)

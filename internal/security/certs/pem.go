@@ -101,13 +101,13 @@ func parseBlocks(data []byte) ([]*pem.Block, error) {
 
 // First bytes of files that are not PEM.
 const (
-	javaStore = "\xfe\xed\xfe\xed"
-	binary    = "\x30" // PKCS #12, and single certificates
+	javaKeystore = "\xfe\xed\xfe\xed"
+	binary       = "\x30" // PKCS #12, and single certificates
 )
 
-// IsStore reports whether a file begins as a keystore of Java does.
-func IsStore(data []byte) bool {
-	return bytes.HasPrefix(data, []byte(javaStore)) || bytes.HasPrefix(data, []byte(binary))
+// IsKeystore reports whether a file begins as a keystore of Java does.
+func IsKeystore(data []byte) bool {
+	return bytes.HasPrefix(data, []byte(javaKeystore)) || bytes.HasPrefix(data, []byte(binary))
 }
 
 // notPEM names the format of a file that is not PEM, as far as its first bytes show it.
@@ -115,7 +115,7 @@ func notPEM(data []byte) string {
 	switch {
 	case len(bytes.TrimSpace(data)) == 0:
 		return "the file is empty"
-	case bytes.HasPrefix(data, []byte(javaStore)):
+	case bytes.HasPrefix(data, []byte(javaKeystore)):
 		return "this is a Java keystore, not PEM: convert it with 'keytool -importkeystore -deststoretype pkcs12', " +
 			"then with 'openssl pkcs12 -nodes'"
 	case bytes.HasPrefix(data, []byte(binary)):

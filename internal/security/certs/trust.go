@@ -109,7 +109,7 @@ func (t *Trust) leadsWhere(chain []*x509.Certificate, cas *authorities, err erro
 }
 
 // depend lets the CAs stay as they are while the node's own certificate needs them.
-func (t *Trust) depend(k *Keeper, p *Identity, f IdentityFiles) {
+func (t *Trust) depend(k *Reloader, p *Identity, f IdentityFiles) {
 	t.CAs.hasSigned = func(ca *x509.Certificate) bool {
 		path := signedBy(chainOf(p.Certificate()))
 		return slices.ContainsFunc(path, func(c *x509.Certificate) bool { return c.CheckSignatureFrom(ca) == nil })
@@ -132,7 +132,7 @@ func (t *Trust) depend(k *Keeper, p *Identity, f IdentityFiles) {
 
 // checkFirst returns an error if the first pair of an identity cannot work between nodes. Another doubt is only
 // reported: the node may have worked with this pair before.
-func (k *Keeper) checkFirst(p *Identity, f IdentityFiles, pair *tls.Certificate) error {
+func (k *Reloader) checkFirst(p *Identity, f IdentityFiles, pair *tls.Certificate) error {
 	if f.Trust == nil {
 		return nil
 	}
@@ -149,7 +149,7 @@ func (k *Keeper) checkFirst(p *Identity, f IdentityFiles, pair *tls.Certificate)
 }
 
 // checkNext returns an error if others accept the old pair and would refuse the next one.
-func (k *Keeper) checkNext(f IdentityFiles, old, next *tls.Certificate) error {
+func (k *Reloader) checkNext(f IdentityFiles, old, next *tls.Certificate) error {
 	if lacksIssuer(old, next) {
 		return fmt.Errorf("%s lacks the certificate of the CA %s, which the file before had: "+
 			"clients would refuse this node", f.Cert, next.Leaf.Issuer)

@@ -12,10 +12,10 @@ import (
 	"chronik/internal/security/certs/certstest"
 )
 
-// own are the files of a node's certificate and CAs, as a Keeper reads them.
+// own are the files of a node's certificate and CAs, as a Reloader reads them.
 type own struct {
 	t             *testing.T
-	k             *certs.Keeper
+	k             *certs.Reloader
 	log           *bytes.Buffer
 	cert, key, ca string
 	trust         certs.Trust
@@ -24,7 +24,7 @@ type own struct {
 }
 
 func newOwn(t *testing.T) *own {
-	k, _, log := keeper()
+	k, _, log := reloader()
 	dir := t.TempDir()
 	return &own{
 		t:     t,
@@ -164,7 +164,7 @@ func TestFirstCertificateMustLeadToCA(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := o.id.Doubt(); tc.doubt == "" && got != "" || !strings.Contains(got, tc.doubt) {
+			if got := o.id.Warning(); tc.doubt == "" && got != "" || !strings.Contains(got, tc.doubt) {
 				t.Errorf("doubt %q, want %q", got, tc.doubt)
 			}
 		})

@@ -126,7 +126,7 @@ func (r *reader) pem(inline, files []string) (data []byte, name string, err erro
 
 // conversion returns advice for a file in one of Java's own formats.
 func (r *reader) conversion(name string, data []byte) string {
-	if !certs.IsStore(data) {
+	if !certs.IsKeystore(data) {
 		return ""
 	}
 	if strings.HasPrefix(name, "ssl.truststore") {

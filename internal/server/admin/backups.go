@@ -8,7 +8,7 @@ import (
 	"chronik/internal/base/api"
 )
 
-func moments(r *http.Request, src Source) (any, error) { return src.Moments(r.Context()) }
+func restorePoints(r *http.Request, src Source) (any, error) { return src.RestorePoints(r.Context()) }
 
 func forget(r *http.Request, src Source) (any, error) {
 	dry, err := boolParam(r, "dry_run")
@@ -47,9 +47,9 @@ func restoreTopic(r *http.Request, src Source) (any, error) {
 		return nil, err
 	}
 	at := r.URL.Query().Get("at")
-	req.Cluster, req.Last = r.URL.Query().Get("cluster"), at == api.LastMoment
+	req.Cluster, req.Last = r.URL.Query().Get("cluster"), at == api.LastRestorePoint
 	if req.At, err = time.Parse(time.RFC3339, at); !req.Last && (err != nil || req.At.IsZero()) {
-		return nil, wrong("at=%.40q: want a time such as 2026-12-24T18:00:00Z, or %s", at, api.LastMoment)
+		return nil, wrong("at=%.40q: want a time such as 2026-12-24T18:00:00Z, or %s", at, api.LastRestorePoint)
 	}
 	return src.Clone(r.Context(), userOf(r.Context()), req)
 }

@@ -51,7 +51,7 @@
 //	GET /v1/snapshots[?archived=false]  this node's checkpoints, and the snapshots in the object store
 //	POST /v1/snapshots[?topic=T&partition=P&upload=true]  take checkpoints on this node and wait for them; upload those of groups that it leads
 //	POST /v1/snapshots?nodes=all[&topic=T&partition=P&upload=true]  the same on all nodes
-//	GET /v1/snapshots/moments  the moments that can be restored from the object store
+//	GET /v1/snapshots/moments  the restore points that can be restored from the object store
 //	POST /v1/snapshots/forget?topic=T[&dry_run=true]  remove the past of a topic, by name or id, from the object store
 //	GET /v1/cluster/moves  the changes of replicas that have not ended, with the event that each waits for, and draining nodes
 //	POST /v1/cluster/rebalance[?dry_run=true]  spread replicas and leaderships evenly; list the current and the planned moves

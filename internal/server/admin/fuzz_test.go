@@ -92,9 +92,9 @@ func (f *fake) Digest(_ string, partition int32, from, to int64) (api.Digest, er
 	return api.Digest{}, api.ErrNotFound
 }
 
-func (f *fake) Checkpoints() []api.Checkpoint         { return nil }
-func (f *fake) ObjectStore() *api.ObjectStore         { return nil }
-func (f *fake) Archived(context.Context) api.Archived { return api.Archived{} }
+func (f *fake) Checkpoints() []api.Checkpoint          { return nil }
+func (f *fake) ObjectStore() *api.ObjectStore          { return nil }
+func (f *fake) Backups(context.Context) api.BackupList { return api.BackupList{} }
 
 func (f *fake) TakeCheckpoint(_ context.Context, _ string, partition int32, _ bool) ([]api.Checkpoint, error) {
 	if partition < -1 {
@@ -103,17 +103,19 @@ func (f *fake) TakeCheckpoint(_ context.Context, _ string, partition int32, _ bo
 	return nil, nil
 }
 
-func (f *fake) Moments(context.Context) (api.Moments, error) { return api.Moments{}, nil }
+func (f *fake) RestorePoints(context.Context) (api.RestorePoints, error) {
+	return api.RestorePoints{}, nil
+}
 
 func (f *fake) Forget(_ context.Context, topic string, _ bool) (api.Forgotten, error) {
 	return api.Forgotten{Topic: topic}, nil
 }
 
-func (f *fake) TakeCheckpoints(_ context.Context, _ string, partition int32, _ bool) (api.TakenSnapshots, error) {
+func (f *fake) TakeCheckpoints(_ context.Context, _ string, partition int32, _ bool) (api.TakenCheckpoints, error) {
 	if partition < -1 {
 		f.t.Errorf("checkpoints of partition %d", partition)
 	}
-	return api.TakenSnapshots{}, nil
+	return api.TakenCheckpoints{}, nil
 }
 
 func (f *fake) Release(context.Context, []string, bool) (api.Release, error) {

@@ -38,7 +38,7 @@ func TestLoginsOfTheRegistry(t *testing.T) {
 	} {
 		for refusal, want := range map[error]string{nil: c.whenOpen, errors.New("log in"): c.whenSecured} {
 			opt := optionsOf(nil)
-			opt.Access, opt.Stranger = rights{}, func(netip.Addr, bool) error { return refusal }
+			opt.Access, opt.Unauthenticated = rights{}, func(netip.Addr, bool) error { return refusal }
 			r := httptest.NewRequest(http.MethodPost, "http://localhost/subjects/a/versions", nil)
 			r.Header.Set("Origin", c.origin)
 			if c.tls {

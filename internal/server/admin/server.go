@@ -77,10 +77,10 @@ type Source interface {
 	Checkpoints() []api.Checkpoint
 	// ObjectStore describes the object store as the node sees it, without a request to it. It is nil if there is none.
 	ObjectStore() *api.ObjectStore
-	// Archived lists the cluster's snapshots in the object store.
-	Archived(ctx context.Context) api.Archived
-	// Moments lists the moments that can be restored from the object store.
-	Moments(ctx context.Context) (api.Moments, error)
+	// Backups lists the cluster's snapshots in the object store.
+	Backups(ctx context.Context) api.BackupList
+	// RestorePoints lists the restore points that can be restored from the object store.
+	RestorePoints(ctx context.Context) (api.RestorePoints, error)
 	// Forget removes the past of an existing or deleted topic from the object store. topic is its name or its id.
 	Forget(ctx context.Context, topic string, dryRun bool) (api.Forgotten, error)
 	// TakeCheckpoint takes checkpoints of a topic's partition, of a topic (-1), or
@@ -89,7 +89,7 @@ type Source interface {
 	// has its error.
 	TakeCheckpoint(ctx context.Context, topic string, partition int32, upload bool) ([]api.Checkpoint, error)
 	// TakeCheckpoints is TakeCheckpoint on all nodes at the same time.
-	TakeCheckpoints(ctx context.Context, topic string, partition int32, upload bool) (api.TakenSnapshots, error)
+	TakeCheckpoints(ctx context.Context, topic string, partition int32, upload bool) (api.TakenCheckpoints, error)
 	// Rebalance begins moves that give each node an equal number of replicas, as
 	// many as may run at the same time. With dryRun it begins none.
 	Rebalance(ctx context.Context, dryRun bool) (api.Rebalance, error)
@@ -145,9 +145,9 @@ type Options struct {
 	User func(*x509.Certificate) string
 	// Access decides about requests. nil: everything is allowed.
 	Access Access
-	// Stranger returns an error if Kafka clients from an address need a login. Without Access, it decides about
+	// Unauthenticated returns an error if Kafka clients from an address need a login. Without Access, it decides about
 	// requests for records and consumer groups. nil: none needs one.
-	Stranger func(from netip.Addr, tls bool) error
+	Unauthenticated func(from netip.Addr, tls bool) error
 	// Cluster returns the id of the node's cluster, "" while it has none. nil: it never has one.
 	Cluster func() string
 	// Names are the host names of the node.
@@ -200,7 +200,7 @@ func (s *Server) routes() []route {
 		{"GET /v1/security", describe, value(func(context.Context) any { return src.Security() })},
 		{"GET /v1/snapshots", describe, with(snapshots)},
 		{"POST /v1/snapshots", alter, with(takeCheckpoint)},
-		{"GET /v1/snapshots/moments", describe, with(moments)},
+		{"GET /v1/snapshots/moments", describe, with(restorePoints)},
 		{"POST /v1/snapshots/forget", alter, with(forget)},
 		{"POST /v1/cluster/rebalance", alter, with(rebalance)},
 		{"POST /v1/cluster/release", alter, with(release)},
@@ -227,13 +227,13 @@ func NewServer(opt Options) *Server {
 	for _, r := range slices.Concat(s.routes(), s.operatorRoutes(), s.recordRoutes(), s.mirrorRoutes()) {
 		mux.HandleFunc(r.pattern, s.guard.protect(r.needs, r.serve))
 	}
-	s.http.Handler = patient(addressed(opt.Source.Node(), opt.Cluster, sameOrigin(opt.Names, mux)))
+	s.http.Handler = withoutWriteTimeout(addressed(opt.Source.Node(), opt.Cluster, sameOrigin(opt.Names, mux)))
 	return s
 }
 
 func newGuarded(opt Options, connections int) *Server {
 	return &Server{
-		opt: opt, guard: guard{opt.Access, opt.User, opt.Stranger, opt.Names}, connections: connections,
+		opt: opt, guard: guard{opt.Access, opt.User, opt.Unauthenticated, opt.Names}, connections: connections,
 		http: &http.Server{
 			ReadHeaderTimeout: 5 * time.Second,
 			MaxHeaderBytes:    64 << 10,
@@ -246,9 +246,9 @@ func newGuarded(opt Options, connections int) *Server {
 // writeWait is how long a client may read nothing of a response.
 const writeWait = time.Minute
 
-// patient sets no limit for the time to make a response, because an upload or a digest may take
+// withoutWriteTimeout sets no limit for the time to make a response, because an upload or a digest may take
 // hours. It limits only how long each write waits for the client.
-func patient(h http.Handler) http.Handler {
+func withoutWriteTimeout(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rc := http.NewResponseController(w)
 		h.ServeHTTP(&writer{w, rc}, r)
@@ -321,10 +321,10 @@ func digest(r *http.Request, src Source) (any, error) {
 
 // snapshots lists this node's checkpoints and, unless archived=false, the snapshots in the object store.
 func snapshots(r *http.Request, src Source) (any, error) {
-	out := api.Snapshots{Snapshots: src.Checkpoints(), ObjectStore: src.ObjectStore()}
+	out := api.CheckpointList{Checkpoints: src.Checkpoints(), ObjectStore: src.ObjectStore()}
 	if r.URL.Query().Get("archived") != "false" {
-		a := src.Archived(r.Context())
-		out.Archived = &a
+		a := src.Backups(r.Context())
+		out.Backups = &a
 	}
 	return out, nil
 }

@@ -16,8 +16,8 @@ import (
 // adminListener is the name of the admin port where others have the name of a listener.
 const adminListener = "admin"
 
-// AdmitStranger returns nil if a Kafka client without a login could connect from this address.
-func AdmitStranger(cfg *config.Config, from netip.Addr, tls bool) error {
+// AdmitUnauthenticated returns nil if a Kafka client without a login could connect from this address.
+func AdmitUnauthenticated(cfg *config.Config, from netip.Addr, tls bool) error {
 	for _, l := range cfg.AllListeners() {
 		host := hostOf(l.Listen)
 		ip, _ := netip.ParseAddr(host)

@@ -28,7 +28,7 @@ func TestStrangers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := AdmitStranger(cfg, c.from, false); (err == nil) != c.want {
+		if err := AdmitUnauthenticated(cfg, c.from, false); (err == nil) != c.want {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

@@ -40,8 +40,8 @@ type Certificates struct {
 	cfg   *config.Config
 	wall  func() time.Time
 	image func() *metadata.Image
-	// Keeper reads the files again when they change.
-	Keeper *certs.Keeper
+	// Reloader reads the files again when they change.
+	Reloader *certs.Reloader
 	// Identity is the certificate in tls.cert. It is nil if there is none.
 	Identity *certs.Identity
 	// cas and clientCAs sign the certificates of nodes and of clients. They are nil if the settings are empty.
@@ -54,7 +54,7 @@ type Certificates struct {
 func OpenCertificates(
 	cfg *config.Config, log *slog.Logger, wall func() time.Time, image func() *metadata.Image,
 ) (*Certificates, error) {
-	return openCertificates(&Certificates{cfg: cfg, wall: wall, image: image, Keeper: certs.NewKeeper(log, wall)},
+	return openCertificates(&Certificates{cfg: cfg, wall: wall, image: image, Reloader: certs.NewReloader(log, wall)},
 		false)
 }
 
@@ -74,13 +74,13 @@ func openCertificates(c *Certificates, strict bool) (*Certificates, error) {
 		return nil, hint.With(fmt.Errorf("auth.principal: %w", err), "DEFAULT takes the whole name of the certificate")
 	}
 	if cfg.TLS.CA != "" { // before the certificate, which is checked against it
-		if c.cas, err = c.Keeper.CAs("tls.ca", cfg.TLS.CA); err != nil {
+		if c.cas, err = c.Reloader.CAs("tls.ca", cfg.TLS.CA); err != nil {
 			return fail(err)
 		}
 		c.clientCAs = c.cas
 	}
 	if cfg.TLS.Cert != "" {
-		c.Identity, err = c.Keeper.Identity(certs.IdentityFiles{
+		c.Identity, err = c.Reloader.Identity(certs.IdentityFiles{
 			Setting: "tls.cert",
 			Cert:    cfg.TLS.Cert,
 			Key:     cfg.TLS.Key,
@@ -93,7 +93,7 @@ func openCertificates(c *Certificates, strict bool) (*Certificates, error) {
 		}
 	}
 	if cfg.TLS.ClientCA != "" {
-		if c.clientCAs, err = c.Keeper.CAs("tls.client_ca", cfg.TLS.ClientCA); err != nil {
+		if c.clientCAs, err = c.Reloader.CAs("tls.client_ca", cfg.TLS.ClientCA); err != nil {
 			return fail(err)
 		}
 	}
@@ -161,7 +161,7 @@ func certificateUses(cfg *config.Config) []x509.ExtKeyUsage {
 // certificate; usually empty.
 func CheckCertificates(cfg *config.Config) (doubt string, err error) {
 	c, err := openCertificates(&Certificates{
-		cfg: cfg, Keeper: certs.NewKeeper(slog.New(slog.DiscardHandler), time.Now),
+		cfg: cfg, Reloader: certs.NewReloader(slog.New(slog.DiscardHandler), time.Now),
 	}, true)
 	if err != nil {
 		return "", err
@@ -169,8 +169,8 @@ func CheckCertificates(cfg *config.Config) (doubt string, err error) {
 	if _, err := c.ForClients(); err != nil {
 		return "", err
 	}
-	c.Keeper.Read()
-	for _, s := range c.Keeper.Status() {
+	c.Reloader.Read()
+	for _, s := range c.Reloader.Status() {
 		if s.Problem != "" && !s.Ending {
 			return "", &hint.Error{
 				Msg: s.Setting + ": " + s.Problem, Hint: "replace the files, for example with 'chronik cert node'",
@@ -178,14 +178,14 @@ func CheckCertificates(cfg *config.Config) (doubt string, err error) {
 		}
 	}
 	if c.Identity != nil {
-		doubt = c.Identity.Doubt()
+		doubt = c.Identity.Warning()
 	}
 	return doubt, nil
 }
 
 // Collect writes the state of the certificate files (A23).
 func (c *Certificates) Collect(ch chan<- prometheus.Metric) {
-	for _, s := range c.Keeper.Status() {
+	for _, s := range c.Reloader.Status() {
 		if !s.Expires.IsZero() {
 			metric.Gauge(ch, "chronik_broker_certificate_expiry_timestamp_seconds{setting}",
 				"Unix time at which the certificate in use expires.", s.Expires.Unix(), s.Setting)
@@ -199,7 +199,7 @@ func (c *Certificates) Collect(ch chan<- prometheus.Metric) {
 // Files returns the files with certificates that this node uses.
 func (c *Certificates) Files() []api.CertificateFile {
 	var all []api.CertificateFile
-	for _, s := range c.Keeper.Status() {
+	for _, s := range c.Reloader.Status() {
 		left := s.Expires.Sub(c.wall())
 		f := api.CertificateFile{
 			Setting: s.Setting, File: s.File, Expires: s.Expires.UTC(),

@@ -29,7 +29,7 @@ type Options struct {
 	Certificates *Certificates
 	Logins       *Logins
 	Audit        *audit.Log
-	Metadata     *metadata.Store
+	Metadata     *metadata.Cache
 	Wire         *wire.Server
 	Peers        peers.Peers
 	// May decides whether a client has access.

@@ -15,8 +15,8 @@ const localDir = "local"
 // maxSocketPath is the longest path that every system accepts as the address of a socket.
 const maxSocketPath = 100
 
-// ListenLocal opens the socket. Only the owner of the data directory can open its directory. The store is locked, so an
-// existing socket belongs to a process that has ended.
+// ListenLocal opens the socket. Only the owner of the data directory can open its directory. The data directory is
+// locked, so an existing socket belongs to a process that has ended.
 func ListenLocal(dataDir string) (net.Listener, error) {
 	dir := filepath.Join(dataDir, localDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {

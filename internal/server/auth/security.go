@@ -17,7 +17,7 @@ func (c *Clients) Security() api.Security {
 		Node: int32(cfg.Node.ID), RaftTLS: cfg.Raft.TLS, AdminSecurity: cfg.Admin.Security,
 		ACLMode:   cmp.Or(string(c.opt.Metadata.Image().Security().Mode), "off"),
 		Listeners: []api.Listener{}, Certificates: []api.Certificate{},
-		CertificateFiles: c.opt.Certificates.Files(), Visitors: c.visitors(),
+		CertificateFiles: c.opt.Certificates.Files(), InsecureClients: c.insecureClients(),
 	}
 	files := []string{cfg.TLS.Cert}
 	for _, l := range cfg.AllListeners() {
@@ -51,19 +51,19 @@ func certificateIn(file string) api.Certificate {
 	return c
 }
 
-// visitors returns the clients without TLS or without a user, the latest first.
-func (c *Clients) visitors() []api.Visitor {
-	all := []api.Visitor{}
-	for v, seen := range c.opt.Wire.Visitors(time.Now()) {
+// insecureClients returns the clients without TLS or without a user, the latest first.
+func (c *Clients) insecureClients() []api.InsecureClient {
+	all := []api.InsecureClient{}
+	for v, seen := range c.opt.Wire.InsecureClients(time.Now()) {
 		addr := ""
 		if v.Addr.IsValid() {
 			addr = v.Addr.String()
 		}
-		all = append(all, api.Visitor{
+		all = append(all, api.InsecureClient{
 			Listener: v.Listener, Address: addr, User: v.User, TLS: v.TLS, ClientID: v.ClientID, Seen: seen,
 		})
 	}
-	slices.SortFunc(all, func(a, b api.Visitor) int {
+	slices.SortFunc(all, func(a, b api.InsecureClient) int {
 		return cmp.Or(b.Seen.Compare(a.Seen), cmp.Compare(a.Address, b.Address), cmp.Compare(a.ClientID, b.ClientID))
 	})
 	return all

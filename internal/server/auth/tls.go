@@ -31,7 +31,7 @@ func (c *Certificates) ForClients() ([]*wire.Listener, error) {
 		if l.Cert != c.cfg.TLS.Cert {
 			host, _, _ := net.SplitHostPort(l.Advertised) // valid after Load
 			var err error
-			own, err = c.Keeper.Identity(certs.IdentityFiles{
+			own, err = c.Reloader.Identity(certs.IdentityFiles{
 				Setting: "kafka.listeners, " + l.Name,
 				Cert:    l.Cert,
 				Key:     l.Key,
@@ -127,7 +127,7 @@ func (c *Certificates) User(cert *x509.Certificate) string {
 }
 
 // ForNodes returns the protection of the connections between nodes; nil if raft.tls is off.
-func (c *Certificates) ForNodes(meta *metadata.Store) *transport.TLS {
+func (c *Certificates) ForNodes(meta *metadata.Cache) *transport.TLS {
 	if !tlsBetweenNodes(c.cfg) {
 		return nil
 	}
@@ -145,7 +145,7 @@ func (c *Certificates) ForNodes(meta *metadata.Store) *transport.TLS {
 }
 
 // WatchNodes closes the connections to nodes whose certificates are revoked, or whose CA is not trusted any more.
-func (c *Certificates) WatchNodes(ctx context.Context, tr *transport.Transport, meta *metadata.Store) {
+func (c *Certificates) WatchNodes(ctx context.Context, tr *transport.Transport, meta *metadata.Cache) {
 	if !tlsBetweenNodes(c.cfg) {
 		return
 	}

@@ -56,7 +56,7 @@ func standalone(t *testing.T, cfg *config.Config, fs vfs.FS) *Broker {
 	return b
 }
 
-// unopened returns a node whose store and ports are not open yet.
+// unopened returns a node whose data directory and ports are not open yet.
 func unopened(t *testing.T, cfg *config.Config, fs vfs.FS) *Broker {
 	t.Helper()
 	b, err := newBroker(Options{Config: cfg, Log: slog.New(slog.DiscardHandler), Version: "test", FS: fs})
@@ -79,8 +79,8 @@ func client(t *testing.T, cfg *config.Config, opts ...kgo.Opt) *kgo.Client {
 	return cl
 }
 
-// patience is how long a test waits for anything. A busy machine may need long, mostly with the race detector.
-const patience = time.Minute
+// waitTimeout is how long a test waits for anything. A busy machine may need long, mostly with the race detector.
+const waitTimeout = time.Minute
 
 // eventually waits until f returns nil.
 func eventually(t *testing.T, what string, f func() error) {
@@ -88,12 +88,12 @@ func eventually(t *testing.T, what string, f func() error) {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	var err error
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); <-tick.C {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); <-tick.C {
 		if err = f(); err == nil {
 			return
 		}
 	}
-	t.Fatalf("%s: not within %v: %v", what, patience, err)
+	t.Fatalf("%s: not within %v: %v", what, waitTimeout, err)
 }
 
 // TestFullDiskRefusesRecordsAndRecovers holds correctness rule 31.

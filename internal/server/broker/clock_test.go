@@ -31,7 +31,7 @@ func (d *date) step(by time.Duration) { d.ahead.Add(int64(by)) }
 type clocks struct {
 	*trio
 	date   [4]date
-	groups map[string]ident.GroupID // by topic, one partition each
+	groups map[string]ident.RaftGroupID // by topic, one partition each
 }
 
 // partition is a topic's serving side on a node.
@@ -56,7 +56,7 @@ func (c *clocks) create(name string, configs map[string]string) {
 	if err := res.(*metadata.CreateTopicsResult).Topics[0].Err; err != nil {
 		c.t.Fatal(err)
 	}
-	c.groups[name] = s.meta.Image().TopicPartition(name, 0).Group
+	c.groups[name] = s.meta.Image().TopicPartition(name, 0).RaftGroup
 }
 
 // lead makes a node the leader of all groups.
@@ -160,7 +160,7 @@ func put(p *partition.Partition, batch []byte) (int64, error) {
 // uses the leader's. Correctness rule 1.
 func TestClocksDifferAndStep(t *testing.T) {
 	t.Parallel()
-	c := &clocks{trio: newTrio(t), groups: map[string]ident.GroupID{}}
+	c := &clocks{trio: newTrio(t), groups: map[string]ident.RaftGroupID{}}
 	for i := 1; i <= 3; i++ {
 		c.date[i].step(time.Duration(i-2) * 2 * day)
 		c.wall[i] = c.date[i].now
@@ -184,9 +184,9 @@ func TestClocksDifferAndStep(t *testing.T) {
 		eventually(t, "a commit", func() error { return adm.CommitAllOffsets(t.Context(), group, os) })
 	}
 	commit("once", 1)
-	for g := range c.b[2].session().meta.Image().Groups() {
+	for g := range c.b[2].session().meta.Image().RaftGroups() {
 		if g.Topic == metadata.OffsetsTopic { // the one shard
-			c.groups[g.Topic] = g.Group
+			c.groups[g.Topic] = g.RaftGroup
 		}
 	}
 
@@ -297,7 +297,7 @@ func (c *clocks) goOn() (stop func() int) {
 func (c *clocks) whole(n int) {
 	c.t.Helper()
 	cl := client(c.t, c.cfg[1], kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), waitTimeout)
 	defer cancel()
 	if end := c.partition(1, "t").HighWatermark(); end != int64(n) || n == 0 {
 		c.t.Fatalf("%d records, %d were acknowledged", end, n)

@@ -50,7 +50,7 @@ func (c cluster) ReadMetadata(ctx context.Context) error {
 func (c cluster) Self() ident.NodeID { return c.s.node }
 
 // Leader returns the leader that last announced itself, as long as its node can be reached.
-func (c cluster) Leader(g ident.GroupID) (ident.NodeID, int32, bool) {
+func (c cluster) Leader(g ident.RaftGroupID) (ident.NodeID, int32, bool) {
 	l := c.s.leaders.Get(g)
 	if l.Node == 0 || !c.Alive(l.Node) {
 		return 0, 0, false
@@ -63,7 +63,7 @@ func (c cluster) Leader(g ident.GroupID) (ident.NodeID, int32, bool) {
 const leaderGap = 500 * time.Millisecond
 
 // Changing implements kafka.Cluster.
-func (c cluster) Changing(g ident.GroupID) bool {
+func (c cluster) Changing(g ident.RaftGroupID) bool {
 	if l := c.s.leaders.Get(g); l.Node != 0 {
 		return c.s.controller.JustLost(l.Node, leaderGap)
 	}
@@ -77,7 +77,7 @@ func (c cluster) Alive(node ident.NodeID) bool { return c.s.controller.Alive(nod
 func (c cluster) AliveLately(node ident.NodeID) bool { return c.s.member.ReachedLately(node) }
 
 // Lags implements kafka.Cluster.
-func (c cluster) Lags(g ident.GroupID, node ident.NodeID) bool { return c.s.observe.Lags(g, node) }
+func (c cluster) Lags(g ident.RaftGroupID, node ident.NodeID) bool { return c.s.observe.Lags(g, node) }
 
 // Applies implements kafka.Cluster.
 func (c cluster) Applies(node ident.NodeID, entries int) bool {
@@ -107,7 +107,7 @@ func (c cluster) Disconnect(ctx context.Context, user string) (int, []ident.Node
 	return c.s.clients.Disconnect(ctx, user)
 }
 
-func (c cluster) ElectPreferred(ctx context.Context, groups []ident.GroupID) map[ident.GroupID]*metadata.Error {
+func (c cluster) ElectPreferred(ctx context.Context, groups []ident.RaftGroupID) map[ident.RaftGroupID]*metadata.Error {
 	return c.s.controller.ElectPreferred(ctx, groups)
 }
 
@@ -116,14 +116,14 @@ func (c cluster) MetaQuorum(ctx context.Context, leader ident.NodeID) (leaders.Q
 	return c.s.observe.MetaQuorum(ctx, leader)
 }
 
-func (c cluster) Partition(g ident.GroupID) kafka.Partition {
+func (c cluster) Partition(g ident.RaftGroupID) kafka.Partition {
 	if p := c.s.served.partitions.Get(g); p != nil {
 		return p
 	}
 	return nil
 }
 
-func (c cluster) Coordinator(g ident.GroupID) kafka.Coordinator {
+func (c cluster) Coordinator(g ident.RaftGroupID) kafka.Coordinator {
 	if co := c.s.served.coordinators.Get(g); co != nil {
 		return co
 	}
@@ -131,7 +131,7 @@ func (c cluster) Coordinator(g ident.GroupID) kafka.Coordinator {
 }
 
 // TxnCoordinator implements kafka.Cluster.
-func (c cluster) TxnCoordinator(g ident.GroupID) kafka.TxnCoordinator {
+func (c cluster) TxnCoordinator(g ident.RaftGroupID) kafka.TxnCoordinator {
 	if co := c.s.served.txnCoordinators.Get(g); co != nil {
 		return co
 	}
@@ -142,15 +142,15 @@ func (c cluster) TxnCoordinator(g ident.GroupID) kafka.TxnCoordinator {
 func (c cluster) AskCoordinators(ctx context.Context) { c.s.txns.AskAbout(ctx, 0) }
 
 // Enlist implements kafka.Cluster.
-func (c cluster) Enlist(ctx context.Context, e txn.Enlist) (txnmarker.Ticket, error) {
+func (c cluster) Enlist(ctx context.Context, e txn.Enlist) (txnmarker.TxnRef, error) {
 	return c.s.txns.Enlist(ctx, e)
 }
 
 // Mirrors implements kafka.Cluster.
 func (c cluster) Mirrors() kafka.Mirrors { return c.s.mirrors }
 
-// ColdTopics implements kafka.Cluster.
-func (c cluster) ColdTopics(ctx context.Context) []string { return c.s.tiers.ColdTopics(ctx) }
+// RemoteTopics implements kafka.Cluster.
+func (c cluster) RemoteTopics(ctx context.Context) []string { return c.s.tiers.RemoteTopics(ctx) }
 
 // Deleting implements kafka.Cluster.
 func (c cluster) Deleting(ctx context.Context, topics []*metadata.Topic, remove func()) map[metadata.TopicID]string {
@@ -167,12 +167,12 @@ func (c cluster) submitSaving(ctx context.Context, cmd metadata.Command) (res an
 func (c cluster) Shares() *share.Queues { return c.s.shares }
 
 // Spans implements kafka.Cluster.
-func (c cluster) Spans(ctx context.Context, partitions []ident.GroupID) map[ident.GroupID][2]int64 {
+func (c cluster) Spans(ctx context.Context, partitions []ident.RaftGroupID) map[ident.RaftGroupID][2]int64 {
 	return c.s.lag.Spans(ctx, partitions)
 }
 
 // ends is the group.Options.Ends of the node.
-func (c cluster) ends(partitions []*metadata.Partition) map[ident.GroupID]int64 {
+func (c cluster) ends(partitions []*metadata.Partition) map[ident.RaftGroupID]int64 {
 	return c.s.shareLink.Ends(c.s.life, partitions)
 }
 
@@ -220,7 +220,7 @@ func absolute(path string) string {
 
 // ownProducers returns the producer ids of this cluster.
 func (s *session) ownProducers() (ids partition.IDRange) {
-	ids.From, ids.To = metadata.ProducerRange(s.store.ClusterID())
+	ids.From, ids.To = metadata.ProducerRange(s.dataDir.ClusterID())
 	return ids
 }
 

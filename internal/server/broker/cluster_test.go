@@ -166,7 +166,7 @@ func (c *trio) produce(from, n int) {
 		c.t.Fatal(err)
 	}
 	defer cl.Close()
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), waitTimeout)
 	defer cancel()
 	for i := from; i < from+n; i++ {
 		r := kgo.StringRecord(fmt.Sprint(i))
@@ -191,7 +191,7 @@ func (c *trio) records(i, n int) {
 		if p == nil {
 			return errors.New("no topic")
 		}
-		part := s.served.partitions.Get(p.Group)
+		part := s.served.partitions.Get(p.RaftGroup)
 		if part == nil {
 			return errors.New("no replica")
 		}

@@ -39,7 +39,7 @@ func TestCompactByRequest(t *testing.T) {
 	}
 	s := b.session()
 	for p, want := range []int64{1, 5} {
-		d, err := s.served.partitions.Get(s.meta.Image().TopicPartition("t", int32(p)).Group).Digest(-1, -1)
+		d, err := s.served.partitions.Get(s.meta.Image().TopicPartition("t", int32(p)).RaftGroup).Digest(-1, -1)
 		if err != nil || d.Records != want || d.To != 5 {
 			t.Errorf("partition %d: %+v, %v, want %d records", p, d, err, want)
 		}

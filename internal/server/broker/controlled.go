@@ -18,7 +18,7 @@ func (c controlled) Adopt(r *raftgroup.Replica) error {
 	return err
 }
 
-func (c controlled) Forget(group ident.GroupID, replica ident.ReplicaID) {
+func (c controlled) Forget(group ident.RaftGroupID, replica ident.ReplicaID) {
 	c.s.served.remove(group, replica)
 }
 
@@ -29,12 +29,12 @@ func (c controlled) Led() []controller.Led {
 	led := c.s.served.partitions.Led()
 	out := make([]controller.Led, 0, len(led))
 	for _, p := range led {
-		out = append(out, controller.Led{Group: p.Group, Size: p.Size, Traffic: p.Traffic()})
+		out = append(out, controller.Led{RaftGroup: p.RaftGroup, Size: p.Size, Traffic: p.Traffic()})
 	}
 	return out
 }
 
-func (c controlled) CutOff(group ident.GroupID, node ident.NodeID) bool {
+func (c controlled) CutOff(group ident.RaftGroupID, node ident.NodeID) bool {
 	return c.s.mirrors.CutOff(group, node) || c.s.tiers.CutOff(group, node)
 }
 

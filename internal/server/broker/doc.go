@@ -9,7 +9,7 @@
 //	source, moves, inside       the node as its admin port sees it
 //	cluster                     the node as the handlers of Kafka requests see it
 //	groups, controlled, peers   the node as its groups, its controller and the other nodes see it
-//	tiers                       connects the parts for cold segments and copies of topics
+//	tiers                       connects the parts for remote segments and copies of topics
 //	metrics                     all metrics
 //	parts                       makes and connects the parts
 //	run                         starts a session and stops it
@@ -17,10 +17,10 @@
 //
 // # Sessions
 //
-// A Broker supervises one session after another. A session is a node with one store identity. It ends when the
-// process is stopped, when the node must stop because the shared log failed, or when peers prove that its store is a
-// restored copy. In the last case the store gets a new identity and a new session begins, with the old files as
-// sources of bytes (correctness rules 9 and 18).
+// A Broker supervises one session after another. A session is a node with one directory id. It ends when the
+// process is stopped, when the node must stop because the shared log failed, or when peers prove that its data
+// directory is a restored copy. In the last case the data directory gets a new identity and a new session begins, with
+// the old files as sources of bytes (correctness rules 9 and 18).
 //
 // Order of a session's start, where each step needs the one before:
 //
@@ -38,7 +38,7 @@
 //
 // The data directory:
 //
-//	store.id                      the identity of this store; boot counter
+//	store.id                      the identity of this data directory; boot counter
 //	object-store.json             the directory that the node uses as object store
 //	LOCK                          held by the running process
 //	ballast                       space for the raftlog's next file
@@ -49,6 +49,6 @@
 //	  g<generation>/*.seg         record batches
 //	  prepared/                   compacted files that the log does not name yet
 //	*.recovered                   an unfinished recovery
-//	*.before-recovery-<store>     the files before a recovery
-//	raftlog.lost-<store>          a raftlog that a start put aside when it gave the store a new identity
+//	*.before-recovery-<id>        the files before a recovery
+//	raftlog.lost-<id>             a raftlog that a start put aside when it gave the data directory a new identity
 package broker

@@ -79,8 +79,8 @@ func TestSweepDonors(t *testing.T) {
 	})
 }
 
-// TestForgetStores forgets only replaced stores, and only when there are many.
-func TestForgetStores(t *testing.T) {
+// TestForgetDataDirs forgets only replaced data directories, and only when there are many.
+func TestForgetDataDirs(t *testing.T) {
 	cfg := testConfig(t, nil)
 	b := standalone(t, cfg, vfs.NewCrashableMem())
 	var s *session
@@ -90,22 +90,22 @@ func TestForgetStores(t *testing.T) {
 		}
 		return nil
 	})
-	const manySightings = 1024 // from there on, replaced stores are forgotten
+	const manySightings = 1024 // from there on, replaced data directories are forgotten
 	w := s.memory.Witness
-	greet := func(id ident.StoreID) {
-		w.Greeted(identity.Hello{Node: 7, Store: id, Boot: 1, Run: 1})
+	greet := func(id ident.DirectoryID) {
+		w.Greeted(identity.Hello{Node: 7, DirectoryID: id, Boot: 1, Run: 1})
 	}
-	greet(s.store.ID()) // a store that the metadata names
+	greet(s.dataDir.ID()) // a data directory that the metadata names
 	for range manySightings - 1 {
-		greet(ident.NewStoreID())
+		greet(ident.NewDirectoryID())
 	}
 	s.memory.Forget(s.meta.Image())
 	if n := len(w.Sightings()); n != manySightings {
 		t.Fatalf("%d of %d sightings left", n, manySightings)
 	}
-	greet(ident.NewStoreID())
+	greet(ident.NewDirectoryID())
 	s.memory.Forget(s.meta.Image())
-	if left := w.Sightings(); len(left) != 1 || left[0].Store != s.store.ID() {
+	if left := w.Sightings(); len(left) != 1 || left[0].DirectoryID != s.dataDir.ID() {
 		t.Fatalf("%d sightings left", len(left))
 	}
 }

@@ -45,7 +45,7 @@ func (d *fakePeer) AcceptHello(b []byte) (transport.PeerInfo, error) {
 	if d.refuses != nil {
 		err = d.refuses
 	}
-	return transport.PeerInfo{Node: h.Node, Store: h.Store, Addr: h.RaftAddr}, err
+	return transport.PeerInfo{Node: h.Node, DirectoryID: h.DirectoryID, Addr: h.RaftAddr}, err
 }
 
 func (d *fakePeer) Refused(ident.NodeID, transport.Refusal) {}
@@ -118,19 +118,19 @@ func underFakeLeader(
 	})
 	addr := testkit.Addr(t)
 	hello := identity.Hello{
-		Cluster:  s.store.ClusterID(),
-		Node:     9,
-		Store:    ident.NewStoreID(),
-		State:    identity.Member,
-		Boot:     1,
-		Run:      1,
-		RaftAddr: addr,
+		Cluster:     s.dataDir.ClusterID(),
+		Node:        9,
+		DirectoryID: ident.NewDirectoryID(),
+		State:       identity.Member,
+		Boot:        1,
+		Run:         1,
+		RaftAddr:    addr,
 	}
 	d := fake(t, hello, cfg.Raft.Listen, answer)
 	s.tr.SetPeer(9, addr)
 	<-d.up
 	other := leaders.New(9)
-	other.Set(ident.MetaGroup, 1000, true)
+	other.Set(ident.MetaRaftGroup, 1000, true)
 	if err := s.leaders.Merge(9, other.All()); err != nil {
 		t.Fatal(err)
 	}

@@ -56,7 +56,7 @@ func TestLongFullNodeLeadsNothing(t *testing.T) {
 	c.serving(1, 2, 3)
 	c.produce(0, 5)
 	s := c.b[1].session()
-	g := s.meta.Image().TopicPartition("t", 0).Group
+	g := s.meta.Image().TopicPartition("t", 0).RaftGroup
 	full := s.leaders.Get(g).Node
 	c.fs[full].TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: logFile, UsedBytes: 1<<40 - logFile})
 	c.produce(5, 5)
@@ -124,7 +124,8 @@ func TestReplicasMadeOnAFullDisk(t *testing.T) {
 	eventually(t, "the other topic serves", func() error {
 		for i := range int32(2) {
 			p := img.TopicPartition("stays", i)
-			if r := s.host.Replica(p.Group); r == nil || s.served.partitions.Get(p.Group) == nil || !r.IsLeader() {
+			if r := s.host.Replica(p.RaftGroup); r == nil || s.served.partitions.Get(p.RaftGroup) == nil ||
+				!r.IsLeader() {
 				return fmt.Errorf("partition %d does not", i)
 			}
 		}

@@ -25,14 +25,14 @@ func TestHelloIsKeptBeforeItCounts(t *testing.T) {
 		return nil
 	})
 	h := identity.Hello{
-		Cluster:  s.store.ClusterID(),
-		Node:     9,
-		Store:    ident.NewStoreID(),
-		State:    identity.Member,
-		Boot:     4,
-		Run:      8,
-		LSN:      100,
-		RaftAddr: "127.0.0.1:1",
+		Cluster:     s.dataDir.ClusterID(),
+		Node:        9,
+		DirectoryID: ident.NewDirectoryID(),
+		State:       identity.Member,
+		Boot:        4,
+		Run:         8,
+		LSN:         100,
+		RaftAddr:    "127.0.0.1:1",
 	}
 	enc, err := h.Encode()
 	if err != nil {
@@ -53,7 +53,7 @@ func TestHelloIsKeptBeforeItCounts(t *testing.T) {
 	}
 	defer func() {
 		again.stop(t.Context())
-		if err := again.store.Close(); err != nil {
+		if err := again.dataDir.Close(); err != nil {
 			t.Error(err)
 		}
 	}()

@@ -32,7 +32,7 @@ func verifyStaged(
 }
 
 // checksum is raftgroup.Options.Checksum: the entries of partitions contain batches, which have checksums.
-func checksum(kind ident.GroupKind, data []byte) (size, sum uint32) {
+func checksum(kind ident.RaftGroupKind, data []byte) (size, sum uint32) {
 	if kind != ident.KindPartition {
 		return 0, 0
 	}
@@ -55,7 +55,7 @@ func (s *session) minReplicas(spec raftgroup.Spec) int {
 
 // succession returns the nodes that shall lead a group, in the order of its replicas. The metadata group has no such
 // order.
-func (s *session) succession(group ident.GroupID) []ident.NodeID {
+func (s *session) succession(group ident.RaftGroupID) []ident.NodeID {
 	p := s.meta.Image().Partition(group)
 	if p == nil || p.Kind == ident.KindMetadata {
 		return nil
@@ -79,7 +79,7 @@ func (s *session) openFunc(spec raftgroup.Spec) raftgroup.OpenFunc {
 			Awaits:    func() bool { return s.hasOrigin(spec.Group) },
 			Compacts:  func() bool { return s.compacts(spec.Topic) },
 			Log:       s.rlog.Replica(spec.Replica),
-			Store:     s.coldStore(spec),
+			Store:     s.remoteStore(spec),
 			PlaceFrom: int(s.cfg.Raftlog.WriteOnceBytes),
 		}.Open
 	case ident.KindOffsets:
@@ -106,7 +106,7 @@ const txnProposeTimeout = 5 * time.Second
 func (s *session) txnOptions(shard int32) txn.Options {
 	return txn.Options{
 		Shard:          shard,
-		Cluster:        s.store.ClusterID(),
+		Cluster:        s.dataDir.ClusterID(),
 		MaxTimeout:     s.cfg.Txn.MaxTimeout,
 		IDRetention:    s.cfg.Txn.IDRetention,
 		ProposeTimeout: txnProposeTimeout,
@@ -121,7 +121,7 @@ func (s *session) txnOptions(shard int32) txn.Options {
 // throttle returns the limit that administrators set with Kafka's tools for snapshots that this node sends or receives.
 // rate is topicconfig.SendRate or ReceiveRate. Only partitions of topics have such a limit.
 func (s *session) throttle(rate string) snapshot.Throttle {
-	return func(group ident.GroupID) int64 {
+	return func(group ident.RaftGroupID) int64 {
 		img := s.meta.Image()
 		own := img.NodeConfigs(s.node)
 		if len(own) == 0 {
@@ -186,21 +186,21 @@ func (s *session) olderProducers() func() int64 {
 // startProducers records the producers that exist when the node begins to serve clients.
 func (s *session) startProducers() { s.producersAtStart.Store(s.meta.Image().NextProducerID) }
 
-// coldStore returns partition.Opener.Store for a replica.
-func (s *session) coldStore(spec raftgroup.Spec) func(wake func()) segment.Store {
-	if s.cold == nil {
+// remoteStore returns partition.Opener.Store for a replica.
+func (s *session) remoteStore(spec raftgroup.Spec) func(wake func()) segment.Store {
+	if s.remote == nil {
 		return nil
 	}
-	return func(wake func()) segment.Store { return s.cold.Stream(spec.Group, spec.Name, wake) }
+	return func(wake func()) segment.Store { return s.remote.Stream(spec.Group, spec.Name, wake) }
 }
 
 // hasOrigin reports whether a partition begins with the snapshot of another one.
-func (s *session) hasOrigin(g ident.GroupID) bool {
+func (s *session) hasOrigin(g ident.RaftGroupID) bool {
 	img := s.meta.Image()
 	p := img.Partition(g)
 	if p == nil {
 		return false
 	}
 	t := img.TopicByID(p.TopicID)
-	return t != nil && t.Origin.Snapshot(p.Partition) != nil
+	return t != nil && t.Origin.Backup(p.Partition) != nil
 }

@@ -143,13 +143,13 @@ func foreignPeersOneByOne(t *testing.T, current bool, refusal func(of string) er
 	join := func(n ident.NodeID, why error) *fakePeer {
 		t.Helper()
 		h := identity.Hello{
-			Node:     n,
-			Store:    ident.NewStoreID(),
-			State:    identity.Member,
-			Cluster:  identity.NewClusterID(),
-			Boot:     1,
-			Run:      1,
-			RaftAddr: addrs[n],
+			Node:        n,
+			DirectoryID: ident.NewDirectoryID(),
+			State:       identity.Member,
+			Cluster:     identity.NewClusterID(),
+			Boot:        1,
+			Run:         1,
+			RaftAddr:    addrs[n],
 		}
 		d := fakeThat(t, why, h, addrs[1], nil)
 		await(n, "the peer refuses", func(p transport.PeerStatus) bool {
@@ -173,13 +173,13 @@ func foreignPeersOneByOne(t *testing.T, current bool, refusal func(of string) er
 			if err == nil {
 				t.Error("the node ends without an error")
 			}
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Error("the node does not end")
 		}
 	}
 }
 
-// unstarted returns a session with open store, log and ports whose work has not begun. It ends with the test.
+// unstarted returns a session with open data directory, log and ports whose work has not begun. It ends with the test.
 func unstarted(t *testing.T, cfg *config.Config) *session {
 	t.Helper()
 	b := unopened(t, cfg, vfs.NewCrashableMem())
@@ -193,7 +193,7 @@ func unstarted(t *testing.T, cfg *config.Config) *session {
 	}
 	t.Cleanup(func() {
 		s.stop(context.Background())
-		if err := s.store.Close(); err != nil {
+		if err := s.dataDir.Close(); err != nil {
 			t.Error(err)
 		}
 	})
@@ -218,20 +218,20 @@ func TestFoundingNeedsEveryConsent(t *testing.T) {
 	}
 	defer func() {
 		s.stop(t.Context())
-		if err := s.store.Close(); err != nil {
+		if err := s.dataDir.Close(); err != nil {
 			t.Error(err)
 		}
 	}()
 	s.tr.Start()
 	var consents atomic.Bool
 	hello := identity.Hello{
-		Node:      2,
-		Store:     ident.NewStoreID(),
-		State:     identity.Blank,
-		PeersHash: s.member.Hello().PeersHash,
-		Boot:      1,
-		Run:       1,
-		RaftAddr:  other,
+		Node:        2,
+		DirectoryID: ident.NewDirectoryID(),
+		State:       identity.Blank,
+		PeersHash:   s.member.Hello().PeersHash,
+		Boot:        1,
+		Run:         1,
+		RaftAddr:    other,
 	}
 	d := fake(t, hello, mine, func(_ *fakePeer, _ context.Context, method string) ([]byte, error) {
 		if method == "boot.prepare" && !consents.Load() {
@@ -239,7 +239,7 @@ func TestFoundingNeedsEveryConsent(t *testing.T) {
 		}
 		return nil, nil
 	})
-	hello.Node, hello.Store, hello.RaftAddr = 3, ident.NewStoreID(), third
+	hello.Node, hello.DirectoryID, hello.RaftAddr = 3, ident.NewDirectoryID(), third
 	// with node 1 a majority
 	e := fake(t, hello, mine, func(*fakePeer, context.Context, string) ([]byte, error) { return nil, nil })
 	<-d.up
@@ -252,24 +252,24 @@ func TestFoundingNeedsEveryConsent(t *testing.T) {
 		}
 		return nil
 	})
-	if st := s.store.State(); st != identity.Prepared {
+	if st := s.dataDir.State(); st != identity.Prepared {
 		t.Errorf("refused by node 2, the store is %s", st)
 	}
 	consents.Store(true)
-	if err := <-joined; err != nil || s.store.State() != identity.Member {
-		t.Errorf("node 2 holds it: %v, the store is %s", err, s.store.State())
+	if err := <-joined; err != nil || s.dataDir.State() != identity.Member {
+		t.Errorf("node 2 holds it: %v, the store is %s", err, s.dataDir.State())
 	}
 }
 
 // commit handles the message of a founder that the cluster is founded.
-func (s *session) commit(founder ident.StoreID, cluster string) error {
-	_, err := s.methods.Call(s.life, transport.PeerInfo{Store: founder}, "boot.commit", []byte(cluster))
+func (s *session) commit(founder ident.DirectoryID, cluster string) error {
+	_, err := s.methods.Call(s.life, transport.PeerInfo{DirectoryID: founder}, "boot.commit", []byte(cluster))
 	return err
 }
 
 // TestFoundersHearFromEachOther: the proposer of a genesis loses its disk after only one of the other founders has
 // the commit. That founder announces it to the third. Otherwise the third would give the genesis up when the proposer
-// comes back without its store, and the metadata group of the two founders would never have a majority.
+// comes back without its data directory, and the metadata group of the two founders would never have a majority.
 func TestFoundersHearFromEachOther(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)
@@ -285,14 +285,14 @@ func TestFoundersHearFromEachOther(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "3 is a member", func() error {
-		if st := c.b[3].session().store.State(); st != identity.Member {
+		if st := c.b[3].session().dataDir.State(); st != identity.Member {
 			return fmt.Errorf("it is %s", st)
 		}
 		return nil
 	})
 	c.start(1)
 	c.serving(1, 2, 3)
-	if err := c.b[3].session().commit(ident.NewStoreID(), g.ClusterID); err == nil {
+	if err := c.b[3].session().commit(ident.NewDirectoryID(), g.ClusterID); err == nil {
 		t.Error("a store that is no founder commits the genesis")
 	}
 }
@@ -300,24 +300,25 @@ func TestFoundersHearFromEachOther(t *testing.T) {
 // prepare makes new nodes hold one genesis, as if node 1 had proposed it and then lost its disk.
 func (c *trio) prepare() *identity.Genesis {
 	c.t.Helper()
-	var stores []*identity.Store
+	var dataDirs []*identity.DataDir
 	for i := 1; i <= 3; i++ {
-		s, err := identity.OpenStore(c.fs[i], "/data", ident.NodeID(i))
+		s, err := identity.OpenDataDir(c.fs[i], "/data", ident.NodeID(i))
 		if err != nil {
 			c.t.Fatal(err)
 		}
-		stores = append(stores, s)
+		dataDirs = append(dataDirs, s)
 	}
-	g := &identity.Genesis{ClusterID: identity.NewClusterID(), Proposer: stores[0].ID(), Round: 1}
-	for i, s := range stores {
+	g := &identity.Genesis{ClusterID: identity.NewClusterID(), Proposer: dataDirs[0].ID(), Round: 1}
+	for i, s := range dataDirs {
 		id := ident.NodeID(i + 1)
 		g.Members = append(g.Members, identity.GenesisMember{
-			Node: id, Store: s.ID(), MetaReplica: ident.ReplicaID(id), RaftAddr: c.cfg[id].Raft.Listen,
+			Node: id, DirectoryID: s.ID(), MetaReplica: ident.ReplicaID(id), RaftAddr: c.cfg[id].Raft.Listen,
 		})
 	}
-	for i, s := range stores {
+	for i, s := range dataDirs {
 		log, err := raftlog.Open(raftlog.Options{
-			FS: c.fs[i+1], Dir: "/data/raftlog", Store: s.ID(), Create: true, FileBytes: 1 << 20, MaxBytes: 8 << 20,
+			FS: c.fs[i+1], Dir: "/data/raftlog", DirectoryID: s.ID(), Create: true,
+			FileBytes: 1 << 20, MaxBytes: 8 << 20,
 		})
 		if err != nil {
 			c.t.Fatal(err)

@@ -127,7 +127,7 @@ func TestCertificateIsReplacedUnderLoad(t *testing.T) {
 	}()
 	for range 5 {
 		ca.Issue("served", certs.Request{Node: 1, Names: []string{"127.0.0.1"}})
-		b.certs.Keeper.Read()
+		b.certs.Reloader.Read()
 		if err := produce(); err != nil {
 			t.Fatal(err)
 		}
@@ -166,7 +166,7 @@ func TestClientCertificates(t *testing.T) {
 			return err
 		}
 		defer func() { _ = conn.Close() }()
-		_ = conn.SetDeadline(time.Now().Add(patience))
+		_ = conn.SetDeadline(time.Now().Add(waitTimeout))
 		_, err = conn.Read(make([]byte, 1))
 		return err
 	}

@@ -12,20 +12,20 @@ import (
 	"chronik/internal/raft/raftlog"
 )
 
-// TestStoreWithoutItsLogIsLost: the store and its raftlog name each other. If the log is gone, or belongs to another
-// store, the store gets a new identity, and the old log is renamed (correctness rule 9).
-func TestStoreWithoutItsLogIsLost(t *testing.T) {
+// TestDataDirWithoutItsLogIsLost: the data directory and its raftlog name each other. If the log is gone, or belongs to
+// another data directory, the data directory gets a new identity, and the old log is renamed (correctness rule 9).
+func TestDataDirWithoutItsLogIsLost(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	cfg := testConfig(t, nil)
 	const dir = "/data/raftlog"
-	run := func() ident.StoreID {
+	run := func() ident.DirectoryID {
 		t.Helper()
 		b, err := Start(context.Background(),
 			Options{Config: cfg, Log: slog.New(slog.DiscardHandler), Version: "test", FS: fs})
 		if err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the node runs", func() error { // a lost store may only join, so the test waits for no cluster
+		eventually(t, "the node runs", func() error { // a lost directory may only join, so no cluster is awaited
 			if b.session() == nil {
 				return errors.New("no session yet")
 			}
@@ -35,7 +35,7 @@ func TestStoreWithoutItsLogIsLost(t *testing.T) {
 		if err := b.Wait(context.Background()); err != nil {
 			t.Fatal(err)
 		}
-		s, err := openStore(fs, cfg)
+		s, err := openDataDir(fs, cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -43,7 +43,9 @@ func TestStoreWithoutItsLogIsLost(t *testing.T) {
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
-		log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: dir, Store: id, FileBytes: 1 << 20, MaxBytes: 8 << 20})
+		log, err := raftlog.Open(raftlog.Options{
+			FS: fs, Dir: dir, DirectoryID: id, FileBytes: 1 << 20, MaxBytes: 8 << 20,
+		})
 		if err != nil {
 			t.Fatalf("the raftlog is not that of store %s: %v", id, err)
 		}
@@ -80,7 +82,7 @@ func TestStoreWithoutItsLogIsLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	foreign, err := raftlog.Open(raftlog.Options{
-		FS: fs, Dir: dir, Store: first, Create: true, FileBytes: 1 << 20, MaxBytes: 8 << 20,
+		FS: fs, Dir: dir, DirectoryID: first, Create: true, FileBytes: 1 << 20, MaxBytes: 8 << 20,
 	})
 	if err != nil {
 		t.Fatal(err)

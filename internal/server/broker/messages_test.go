@@ -21,7 +21,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 	c.start(1)
 	c.serving(1)
 	s := c.b[1].session()
-	from := transport.PeerInfo{Node: s.node, Store: s.store.ID()}
+	from := transport.PeerInfo{Node: s.node, DirectoryID: s.dataDir.ID()}
 	cluster := s.meta.Image().ClusterID
 	versions := "\x00\x00\x00\x0b\x00\x12\x00\x00\x00\x00\x00\x07\x00\x01a" // ApiVersions with correlation id 7
 	for _, m := range []struct{ method, request, answer string }{
@@ -30,8 +30,9 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 		{"peers.serving", "", "\x00\x00\x00\x01"},
 		{"leaders.elect", `[7]`, `{"7":{"`},
 		{"groups.loads", "\x01", ""},
-		{"meta.store_of", "\x00\x00\x00\x01", string(from.Store[:])},
-		{"boot.prepare", `{"cluster_id":"c"}`, "error: store " + from.Store.String() + " sends the genesis of store "},
+		{"meta.store_of", "\x00\x00\x00\x01", string(from.DirectoryID[:])},
+		{"boot.prepare", `{"cluster_id":"c"}`, "error: store " + from.DirectoryID.String() +
+			" sends the genesis of store "},
 		{"boot.commit", cluster, ""},
 		{"boot.join", "", "error: "},
 		{"partition.log_starts", "", ""},

@@ -37,8 +37,8 @@ func damagedMetadataReplica(t *testing.T, damage func(t *testing.T, fs vfs.FS, i
 	c.produce(0, 3)
 	c.records(3, 3)
 	before := c.b[3].session()
-	old := before.host.Replica(ident.MetaGroup).ID()
-	topic := before.host.Replica(before.meta.Image().TopicPartition("t", 0).Group).ID()
+	old := before.host.Replica(ident.MetaRaftGroup).ID()
+	topic := before.host.Replica(before.meta.Image().TopicPartition("t", 0).RaftGroup).ID()
 	c.stop(3)
 	damage(t, c.fs[3], old)
 	c.produce(3, 3)
@@ -48,7 +48,7 @@ func damagedMetadataReplica(t *testing.T, damage func(t *testing.T, fs vfs.FS, i
 		if s == nil {
 			return errors.New("no session")
 		}
-		r := s.host.Replica(ident.MetaGroup)
+		r := s.host.Replica(ident.MetaRaftGroup)
 		if r == nil || r.ID() == old {
 			return errors.New("the old one")
 		}
@@ -67,7 +67,7 @@ func damagedMetadataReplica(t *testing.T, damage func(t *testing.T, fs vfs.FS, i
 	// No other file was changed: unreadable metadata is no reason to delete data (docs/architecture.md).
 	s := c.b[3].session()
 	p := s.meta.Image().TopicPartition("t", 0)
-	if r := s.host.Replica(p.Group); r.ID() != topic || r.Status().SnapshotsInstalled != 0 {
+	if r := s.host.Replica(p.RaftGroup); r.ID() != topic || r.Status().SnapshotsInstalled != 0 {
 		t.Errorf("the topic's replica is %d, was %d, with %d installs", r.ID(), topic, r.Status().SnapshotsInstalled)
 	}
 }
@@ -78,7 +78,7 @@ func TestLostAnswerAboutAMetadataLearner(t *testing.T) {
 	c := newPair(t)
 	c.start(1, 2)
 	c.serving(1, 2)
-	r := c.b[2].session().host.Replica(ident.MetaGroup)
+	r := c.b[2].session().host.Replica(ident.MetaRaftGroup)
 	old, role := r.ID(), r.Status().Role
 	if role != raftgroup.RoleLearner {
 		t.Fatalf("node 2's metadata replica is a %v", role)
@@ -86,12 +86,12 @@ func TestLostAnswerAboutAMetadataLearner(t *testing.T) {
 	c.stop(2)
 	flip(t, c.fs[2], fmt.Sprintf("/data/replicas/meta.%d/g1/checkpoint", old), nil)
 	if _, err := c.b[1].session().controller.Submit(t.Context(),
-		&metadata.ReplaceReplica{Group: ident.MetaGroup, Replica: old, Reason: "damaged"}); err != nil {
+		&metadata.ReplaceReplica{RaftGroup: ident.MetaRaftGroup, Replica: old, Reason: "damaged"}); err != nil {
 		t.Fatal(err)
 	}
 	c.start(2)
 	c.serving(2)
-	if id, want := c.b[2].session().host.Replica(ident.MetaGroup).ID(),
+	if id, want := c.b[2].session().host.Replica(ident.MetaRaftGroup).ID(),
 		c.b[1].session().meta.Image().Meta.OnNode(2).ID; id != want || id == old {
 		t.Errorf("node 2 has metadata replica %d, the metadata names %d", id, want)
 	}
@@ -162,7 +162,7 @@ func TestReplacementWaitsForACurrentImage(t *testing.T) {
 	close(s.metaCurrent)
 	<-ended // now the Image shows that the replica is unknown
 	s.stop(t.Context())
-	if err := s.store.Close(); err != nil {
+	if err := s.dataDir.Close(); err != nil {
 		t.Error(err)
 	}
 }

@@ -52,7 +52,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	s.disk.Collect(ch)
 	s.backup.Collect(ch)
 	s.requests.Collect(ch)
-	s.cold.Collect(ch)
+	s.remote.Collect(ch)
 	s.lag.Collect(ch)
 	s.txns.Collect(ch)
 	s.shares.Collect(ch)

@@ -20,7 +20,7 @@ import (
 )
 
 // place creates topic t with replicas on these nodes, the preferred leader first.
-func (c *trio) place(nodes ...ident.NodeID) ident.GroupID {
+func (c *trio) place(nodes ...ident.NodeID) ident.RaftGroupID {
 	c.t.Helper()
 	cmd := &metadata.CreateTopics{
 		Topics: []metadata.NewTopic{{Name: "t", ID: metadata.TopicID{1}, Assignments: [][]ident.NodeID{nodes}}},
@@ -36,8 +36,8 @@ func (c *trio) move(nodes ...ident.NodeID) {
 	c.t.Helper()
 	g := c.group()
 	for _, cmd := range []metadata.Command{
-		&metadata.AssignReplicas{Groups: []metadata.NewAssignment{{Group: g, Nodes: nodes}}},
-		&metadata.BeginMoves{Groups: []ident.GroupID{g}},
+		&metadata.AssignReplicas{RaftGroups: []metadata.NewAssignment{{RaftGroup: g, Nodes: nodes}}},
+		&metadata.BeginMoves{RaftGroups: []ident.RaftGroupID{g}},
 	} {
 		if r, ok := c.submit(cmd).(*metadata.AssignReplicasResult); ok && r.Errors[0] != nil {
 			c.t.Fatal(r.Errors[0])
@@ -187,9 +187,9 @@ func TestLongCancelledMovesLeaveNothing(t *testing.T) {
 	move, cancel := &metadata.AssignReplicas{}, &metadata.AssignReplicas{}
 	var begin [2]metadata.BeginMoves
 	for i, p := range image().Topic("t").Partitions {
-		move.Groups = append(move.Groups, metadata.NewAssignment{Group: p.Group, Nodes: to})
-		begin[i%2].Groups = append(begin[i%2].Groups, p.Group)
-		cancel.Groups = append(cancel.Groups, metadata.NewAssignment{Group: p.Group})
+		move.RaftGroups = append(move.RaftGroups, metadata.NewAssignment{RaftGroup: p.RaftGroup, Nodes: to})
+		begin[i%2].RaftGroups = append(begin[i%2].RaftGroups, p.RaftGroup)
+		cancel.RaftGroups = append(cancel.RaftGroups, metadata.NewAssignment{RaftGroup: p.RaftGroup})
 	}
 	c.submit(move)
 	c.submit(&begin[0])

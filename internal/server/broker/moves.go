@@ -30,15 +30,15 @@ func planView(plan controller.Plan, err error) (api.Plan, error) {
 	out := api.Plan{Changes: []api.Change{}, Blocked: []api.Blocked{}}
 	for _, c := range plan.Changes {
 		out.Changes = append(out.Changes, api.Change{
-			Group:   c.Partition.Name(),
-			GroupID: uint64(c.Partition.Group),
-			From:    observe.NodeIDs(c.Partition.ReplicaNodes()),
-			To:      observe.NodeIDs(c.Nodes),
-			Bytes:   c.Bytes,
+			RaftGroup:   c.Partition.Name(),
+			RaftGroupID: uint64(c.Partition.RaftGroup),
+			From:        observe.NodeIDs(c.Partition.ReplicaNodes()),
+			To:          observe.NodeIDs(c.Nodes),
+			Bytes:       c.Bytes,
 		})
 	}
 	for _, b := range plan.Blocked {
-		out.Blocked = append(out.Blocked, api.Blocked{Group: b.Partition.Name(), Reason: b.Reason})
+		out.Blocked = append(out.Blocked, api.Blocked{RaftGroup: b.Partition.Name(), Reason: b.Reason})
 	}
 	return out, requestError(err)
 }
@@ -64,14 +64,16 @@ func (v view) Rebalance(ctx context.Context, dryRun bool) (api.Rebalance, error)
 		UnderWay:    moveViews(moves.UnderWay),
 		Planned:     moveViews(moves.Planned),
 		Unreachable: observe.NodeIDs(moves.Unreachable),
-		Reordered:   moves.Heirs,
+		Reordered:   moves.InterimLeaders,
 	}
-	if e := moves.Excess; e != nil {
-		out.Excess = &api.Excess{Node: int32(e.Node), Leads: e.Leads, Mean: e.Mean, Lost: int32(e.Lost)}
+	if e := moves.LeaderImbalance; e != nil {
+		out.LeaderImbalance = &api.LeaderImbalance{
+			Node: int32(e.Node), Leads: e.Leads, Mean: e.Mean, Lost: int32(e.Lost),
+		}
 	}
 	for _, m := range moves.Leaders {
 		out.Leaders = append(out.Leaders,
-			api.LeaderMove{Group: m.Partition.Name(), From: int32(m.From), To: int32(m.To)})
+			api.LeaderMove{RaftGroup: m.Partition.Name(), From: int32(m.From), To: int32(m.To)})
 	}
 	return out, requestError(err)
 }
@@ -80,7 +82,7 @@ func moveViews(moves []controller.Move) []api.Move {
 	out := make([]api.Move, 0, len(moves))
 	for _, m := range moves {
 		out = append(out, api.Move{
-			Group: m.Partition.Name(), GroupID: uint64(m.Partition.Group), ReplicaID: uint64(m.Replica),
+			RaftGroup: m.Partition.Name(), RaftGroupID: uint64(m.Partition.RaftGroup), ReplicaID: uint64(m.Replica),
 			From: int32(m.From), To: int32(m.To), Bytes: m.Bytes,
 		})
 	}

@@ -52,7 +52,7 @@ func TestNodesWithTLS(t *testing.T) {
 		return nil
 	})
 	ca.Node(2) // replaces the files
-	c.b[2].certs.Keeper.Read()
+	c.b[2].certs.Reloader.Read()
 	eventually(t, "the new certificate connects the nodes", func() error {
 		if !s.tr.Connected(2) {
 			return errors.New("node 2 is not connected")
@@ -119,7 +119,7 @@ func TestAdminPortWithUsers(t *testing.T) {
 			t.Fatal(err)
 		}
 		client := http.Client{
-			Timeout: patience,
+			Timeout: waitTimeout,
 			Transport: &http.Transport{
 				DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: pool, Certificates: cert},
 			},

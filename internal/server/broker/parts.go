@@ -30,14 +30,14 @@ import (
 	"chronik/internal/storage/diskguard"
 )
 
-// openGroups makes all parts that need the store, and opens the groups. Nothing is sent yet, and no replica takes part
-// in its group.
+// openGroups makes all parts that need the data directory, and opens the groups. Nothing is sent yet, and no replica
+// takes part in its group.
 func (s *session) openGroups() error {
 	if err := s.makeTransport(); err != nil {
 		return err
 	}
 	s.makeTransfers()
-	s.makeCold()
+	s.makeRemote()
 	if err := s.makeHost(); err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (s *session) makeHost() error {
 		keep = -1 // raftgroup uses its default for 0
 	}
 	s.host, err = raftgroup.NewHost(raftgroup.Options{
-		Node: s.node, Store: s.store.ID(), FS: s.b.fs, Dir: s.replicasDir(), Log: s.rlog,
+		Node: s.node, DirectoryID: s.dataDir.ID(), FS: s.b.fs, Dir: s.replicasDir(), Log: s.rlog,
 		Sender: s.b.opt.Net.send(s.tr), Server: s.server, Receiver: s.receiver, Events: s, OnDamage: s.b.damage.Add,
 		Logger: s.log, ElectionTimeout: s.cfg.Raft.ElectionTimeout, HeartbeatInterval: s.cfg.Raft.HeartbeatInterval,
 		Workers: runtime.GOMAXPROCS(0), MaxInflightBytes: int64(s.cfg.Raft.MaxInflightBytes),
@@ -94,7 +94,7 @@ func (s *session) makeHost() error {
 		DiskReserve: s.disk.Reserve(), DiskFull: s.disk.Refuse(s.rlog), RefusesRecords: s.disk.StaysFull,
 		ShortOfSpace: s.disk.Short,
 		MinReplicas:  s.minReplicas,
-		Archive: func(ctx context.Context, g ident.GroupID, size int64) (snapshot.ChunkSource, error) {
+		Archive: func(ctx context.Context, g ident.RaftGroupID, size int64) (snapshot.ChunkSource, error) {
 			return s.backup.Chunks(ctx, g, size)
 		},
 		Succession: s.succession,
@@ -163,13 +163,13 @@ func (s *session) makeSchemas() {
 // makeRooms makes the parts that work with the groups.
 func (s *session) makeRooms() {
 	s.controller = controller.New(controller.Options{
-		Node: s.node, Broker: controlled{s}, Store: s.store, Log: s.rlog, Host: s.host, Transport: s.tr,
+		Node: s.node, Broker: controlled{s}, DataDir: s.dataDir, Log: s.rlog, Host: s.host, Transport: s.tr,
 		Metadata: s.meta, Leaders: s.leaders, Current: s.metaCurrent, Coordinators: int32(s.cfg.Group.Partitions),
 		BalanceLeaders: s.cfg.Cluster.BalanceLeaders, ReplaceAfter: s.cfg.Cluster.ReplaceAfter,
 		Replication: s.cfg.Cluster.ReplicationFactor, Logger: s.log,
 	})
 	s.member = membership.New(membership.Options{
-		Node: s.node, Config: s.cfg, Log: s.log, Store: s.store, Memory: s.memory, Metadata: s.meta, Host: s.host,
+		Node: s.node, Config: s.cfg, Log: s.log, DataDir: s.dataDir, Memory: s.memory, Metadata: s.meta, Host: s.host,
 		Transport: s.tr, Controller: s.controller, Current: s.metaCurrent, Phase: s.setPhase, End: s.endWith,
 		Life: s.life,
 	})
@@ -186,7 +186,7 @@ func (s *session) makeRooms() {
 		ReadMetadata: s.controller.ReadMetadata, Settle: s.settle, Life: s.life,
 	})
 	s.backup = backup.New(backup.Options{
-		Node: s.node, Config: s.cfg, Log: s.log, FS: s.b.fs, Bucket: s.bucket, Store: s.store, Metadata: s.meta,
+		Node: s.node, Config: s.cfg, Log: s.log, FS: s.b.fs, Bucket: s.bucket, DataDir: s.dataDir, Metadata: s.meta,
 		Host: s.host, Partitions: &s.served.partitions, Server: s.server, Transport: s.tr, Peers: s.peers, Life: s.life,
 		Phase: func() string { return s.phase.Load().(string) }, Wall: s.b.opt.Wall, DiskShort: s.disk.Short,
 		ReadMetadata: s.controller.ReadMetadata,
@@ -221,12 +221,13 @@ func (s *session) makeRooms() {
 	s.makeClones()
 	s.observe = observe.New(observe.Options{
 		Node: s.node, Version: s.b.opt.Version, Replication: s.cfg.Cluster.ReplicationFactor, Log: s.log,
-		Wall: s.b.opt.Wall, Store: s.store, Raftlog: s.rlog, Metadata: s.meta, Leaders: s.leaders, Lagging: s.lagging,
+		Wall: s.b.opt.Wall, DataDir: s.dataDir, Raftlog: s.rlog, Metadata: s.meta,
+		Leaders: s.leaders, Lagging: s.lagging,
 		Host: s.host, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators, Transport: s.tr,
 		Peers: s.peers, Server: s.server, Receiver: s.receiver,
 		Controller: s.controller, Audit: s.audit, Certificates: s.b.certs, Member: s.member, Disk: s.disk,
 		Damage: s.b.damage, Cleaner: s.upkeep.Cleaner, Backup: s.backup, Txns: s.txns, Lag: s.lag, Starting: s.starting,
-		Mirrors: s.mirrors, Tiers: s.tiers, Requests: s.requests, Cold: s.cold,
-		Copying: s.clones.Progress,
+		Mirrors: s.mirrors, Tiers: s.tiers, Requests: s.requests, Remote: s.remote,
+		Cloning: s.clones.Progress,
 	})
 }

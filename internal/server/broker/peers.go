@@ -114,13 +114,13 @@ func (h peerHandler) PeerDown(node ident.NodeID) {
 
 // LeaderChanged implements raftgroup.Events.
 func (s *session) LeaderChanged(
-	group ident.GroupID, _ ident.ReplicaID, leader ident.NodeID, term ident.Term, isMe bool,
+	group ident.RaftGroupID, _ ident.ReplicaID, leader ident.NodeID, term ident.Term, isMe bool,
 ) {
 	s.gossip.LeaderChanged(group, leader, term, isMe)
 }
 
 // Quarantined implements raftgroup.Events.
-func (s *session) Quarantined(group ident.GroupID, replica ident.ReplicaID, err error) {
+func (s *session) Quarantined(group ident.RaftGroupID, replica ident.ReplicaID, err error) {
 	if !raftgroup.MissedCompaction(err.Error()) {
 		s.b.quarantines.Inc()
 	}
@@ -129,16 +129,16 @@ func (s *session) Quarantined(group ident.GroupID, replica ident.ReplicaID, err 
 }
 
 // ReplacementNeeded implements raftgroup.Events.
-func (s *session) ReplacementNeeded(group ident.GroupID, replica ident.ReplicaID, why string) {
+func (s *session) ReplacementNeeded(group ident.RaftGroupID, replica ident.ReplicaID, why string) {
 	s.controller.RequestReplacement(s.life, group, replica, why)
 }
 
 // MembersChanged implements raftgroup.Events.
-func (s *session) MembersChanged(ident.GroupID, []raftgroup.Member) { s.controller.ReconcileSoon() }
+func (s *session) MembersChanged(ident.RaftGroupID, []raftgroup.Member) { s.controller.ReconcileSoon() }
 
 // Saw implements raftgroup.Events.
-func (s *session) Saw(_ ident.NodeID, store ident.StoreID, lsn uint64) {
-	s.memory.Witness.Saw(store, lsn)
+func (s *session) Saw(_ ident.NodeID, dirID ident.DirectoryID, lsn uint64) {
+	s.memory.Witness.Saw(dirID, lsn)
 }
 
 // Fatal implements raftgroup.Events.

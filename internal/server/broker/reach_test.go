@@ -53,7 +53,7 @@ func TestLeadershipGoesToWhoReachesAll(t *testing.T) {
 	c.produce(0, 4)
 	var leader ident.NodeID
 	eventually(t, "a metadata leader", func() error {
-		leader = c.b[1].session().leaders.Get(ident.MetaGroup).Node
+		leader = c.b[1].session().leaders.Get(ident.MetaRaftGroup).Node
 		if leader == 0 {
 			return errors.New("none")
 		}

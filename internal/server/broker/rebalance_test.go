@@ -19,7 +19,7 @@ import (
 )
 
 // uneven makes topic t of nine partitions on nodes 1 and 2, and returns their groups.
-func uneven(t *testing.T, s *session) []ident.GroupID {
+func uneven(t *testing.T, s *session) []ident.RaftGroupID {
 	t.Helper()
 	nt := metadata.NewTopic{Name: "t", ID: metadata.TopicID{7}}
 	for range 9 {
@@ -32,9 +32,9 @@ func uneven(t *testing.T, s *session) []ident.GroupID {
 	if err := res.(*metadata.CreateTopicsResult).Topics[0].Err; err != nil {
 		t.Fatal(err)
 	}
-	var groups []ident.GroupID
+	var groups []ident.RaftGroupID
 	for _, p := range s.meta.Image().Topic("t").Partitions {
-		groups = append(groups, p.Group)
+		groups = append(groups, p.RaftGroup)
 	}
 	return groups
 }
@@ -59,7 +59,7 @@ func TestRebalanceMovesReplicas(t *testing.T) {
 		dry.Planned[0].Bytes == 0 {
 		t.Fatalf("%+v", dry)
 	}
-	for p := range s.meta.Image().Groups() {
+	for p := range s.meta.Image().RaftGroups() {
 		if p.Move != nil {
 			t.Fatalf("a dry run has stored a move of %s", p.Name())
 		}
@@ -106,8 +106,8 @@ func rebalance(t *testing.T, b *Broker, dryRun bool) (got api.Rebalance) {
 func leadByMovers(t *testing.T, c *trio, moves []api.Move) {
 	t.Helper()
 	for _, m := range moves {
-		g, id := ident.GroupID(m.GroupID), ident.ReplicaID(m.ReplicaID)
-		eventually(t, m.Group+" is led by who moves", func() error {
+		g, id := ident.RaftGroupID(m.RaftGroupID), ident.ReplicaID(m.ReplicaID)
+		eventually(t, m.RaftGroup+" is led by who moves", func() error {
 			if r := c.b[m.From].session().host.Replica(g); r != nil && r.IsLeader() {
 				return nil
 			}
@@ -124,7 +124,7 @@ func leadByMovers(t *testing.T, c *trio, moves []api.Move) {
 // spreadRecords writes record i into each of the nine partitions.
 func spreadRecords(t *testing.T, cl *kgo.Client, i int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	var rs []*kgo.Record
 	for p := range int32(9) {
@@ -141,7 +141,7 @@ func spreadRecords(t *testing.T, cl *kgo.Client, i int) {
 }
 
 // holds returns nil if the node has n replicas of groups.
-func holds(s *session, groups []ident.GroupID, n int) error {
+func holds(s *session, groups []ident.RaftGroupID, n int) error {
 	got := 0
 	for _, g := range groups {
 		if s.host.Replica(g) != nil {
@@ -155,7 +155,7 @@ func holds(s *session, groups []ident.GroupID, n int) error {
 }
 
 // equal returns nil if two nodes have the group, with the same records.
-func equal(c *trio, g ident.GroupID, records int) error {
+func equal(c *trio, g ident.RaftGroupID, records int) error {
 	var seen []string
 	for i := 1; i <= 3; i++ {
 		p := c.b[i].session().served.partitions.Get(g)
@@ -319,5 +319,7 @@ func TestNodeIsReplaced(t *testing.T) {
 	c.records(1, 3)
 	c.start(4)
 	c.serving(4)
-	eventually(t, "node 4 is empty", func() error { return holds(c.b[4].session(), []ident.GroupID{part().Group}, 0) })
+	eventually(t, "node 4 is empty", func() error {
+		return holds(c.b[4].session(), []ident.RaftGroupID{part().RaftGroup}, 0)
+	})
 }

@@ -34,13 +34,13 @@ func TestSurvivorRestartsBesideForeignNodes(t *testing.T) {
 	}
 	for _, n := range []ident.NodeID{2, 3} {
 		h := identity.Hello{
-			Node:     n,
-			Store:    ident.NewStoreID(),
-			State:    identity.Member,
-			Cluster:  identity.NewClusterID(),
-			Boot:     1,
-			Run:      1,
-			RaftAddr: addrs[n],
+			Node:        n,
+			DirectoryID: ident.NewDirectoryID(),
+			State:       identity.Member,
+			Cluster:     identity.NewClusterID(),
+			Boot:        1,
+			Run:         1,
+			RaftAddr:    addrs[n],
 		}
 		fakeThat(t, transport.Refusal{Code: refusedForeignCluster, Text: "another cluster"}, h, addrs[1], nil)
 	}

@@ -35,7 +35,7 @@ func TestForeignCertificateBetweenNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c.b[2].certs.Keeper.Read()
+	c.b[2].certs.Reloader.Read()
 	files := c.b[2].certs.Files()
 	if len(files) != 2 || !strings.Contains(files[1].Problem, c.cfg[2].TLS.Cert) {
 		t.Errorf("%+v", files)
@@ -91,7 +91,7 @@ func TestStartWhileCAIsReplaced(t *testing.T) {
 	}
 	c.start(1, 2)
 	c.serving(1, 2)
-	if c.b[2].certs.Identity.Doubt() == "" {
+	if c.b[2].certs.Identity.Warning() == "" {
 		t.Error("no doubt is reported")
 	}
 }

@@ -33,7 +33,7 @@ func TestRemovedNode(t *testing.T) {
 		if i > 0 {
 			c.start(3)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		err := c.b[3].Wait(ctx)
 		cancel()
 		if err == nil || !strings.Contains(err.Error(), "node 3 was removed from the cluster") ||
@@ -56,8 +56,8 @@ func (c *trio) vacate(node ident.NodeID, others ...ident.NodeID) {
 	assign, begin := &metadata.AssignReplicas{}, &metadata.BeginMoves{}
 	for p := range c.b[others[0]].session().meta.Image().PartitionsOn(node) {
 		if p.Kind != ident.KindMetadata {
-			assign.Groups = append(assign.Groups, metadata.NewAssignment{Group: p.Group, Nodes: others})
-			begin.Groups = append(begin.Groups, p.Group)
+			assign.RaftGroups = append(assign.RaftGroups, metadata.NewAssignment{RaftGroup: p.RaftGroup, Nodes: others})
+			begin.RaftGroups = append(begin.RaftGroups, p.RaftGroup)
 		}
 	}
 	for _, cmd := range []metadata.Command{assign, begin} {

@@ -15,8 +15,8 @@ import (
 	"chronik/internal/raft/transport"
 )
 
-// TestReplacedDiskComesBack puts a disk back whose store was replaced while it was away. The disk is not older than
-// any state of it that a peer saw.
+// TestReplacedDiskComesBack puts a disk back whose data directory was replaced while it was away. The disk is not older
+// than any state of it that a peer saw.
 func TestReplacedDiskComesBack(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)
@@ -47,15 +47,15 @@ func TestReplacedDiskIsStillAVoter(t *testing.T) {
 	c.start(1, 2, 3)
 	c.serving(1, 2, 3)
 	c.produce(0, 3)
-	first := c.b[3].session().store.ID()
+	first := c.b[3].session().dataDir.ID()
 	c.stop(3)
-	successor := ident.StoreID{1, 2, 3}
+	successor := ident.DirectoryID{1, 2, 3}
 	reg, err := c.b[1].session().member.Registration()
 	if err != nil {
 		t.Fatal(err)
 	}
 	reg.ClusterID, reg.Node, reg.RaftAddr = c.b[1].session().meta.Image().ClusterID, 3, c.cfg[3].Raft.Listen
-	reg.Store, reg.Previous = successor, first
+	reg.DirectoryID, reg.Previous = successor, first
 	if _, err := c.b[1].session().controller.Submit(t.Context(), reg); err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func TestReplacedDiskIsStillAVoter(t *testing.T) {
 	c.produce(3, 3)
 	c.records(3, 6)
 	for n := 1; n <= 3; n++ {
-		if got, own := c.b[n].session().meta.Image().StoreOf(3), c.b[3].session().store.ID(); got != own ||
+		if got, own := c.b[n].session().meta.Image().DirectoryIDOf(3), c.b[3].session().dataDir.ID(); got != own ||
 			own == first || own == successor {
 			t.Errorf("node %d has store %s for node 3, which is %s and was %s", n, got, own, first)
 		}
@@ -120,13 +120,13 @@ func TestTakenNodeID(t *testing.T) {
 			}))
 			s.tr.Start()
 			h := identity.Hello{
-				Node:     2,
-				Store:    ident.NewStoreID(),
-				State:    identity.Member,
-				Cluster:  identity.NewClusterID(),
-				Boot:     1,
-				Run:      1,
-				RaftAddr: addrs[2],
+				Node:        2,
+				DirectoryID: ident.NewDirectoryID(),
+				State:       identity.Member,
+				Cluster:     identity.NewClusterID(),
+				Boot:        1,
+				Run:         1,
+				RaftAddr:    addrs[2],
 			}
 			fakeThat(t, refusal, h, addrs[1], nil)
 			select {
@@ -134,7 +134,7 @@ func TestTakenNodeID(t *testing.T) {
 				if !strings.Contains(hint.Of(err), "choose another node.id") {
 					t.Errorf("ended with %v, hint %q", err, hint.Of(err))
 				}
-			case <-time.After(patience):
+			case <-time.After(waitTimeout):
 				t.Error("the node does not end")
 			}
 		})

@@ -18,8 +18,8 @@ import (
 )
 
 // states returns the states of a node's replicas, by group.
-func states(s *session) map[ident.GroupID]raftgroup.State {
-	all := map[ident.GroupID]raftgroup.State{}
+func states(s *session) map[ident.RaftGroupID]raftgroup.State {
+	all := map[ident.RaftGroupID]raftgroup.State{}
 	for _, r := range s.host.Replicas() {
 		all[r.Group()] = r.Status().State
 	}
@@ -43,13 +43,13 @@ func TestRestoredCopyGetsANewIdentity(t *testing.T) {
 			c.serving(3)
 			c.produce(5, 5)
 			c.records(3, 10)
-			store := c.b[3].session().store.ID()
+			dirID := c.b[3].session().dataDir.ID()
 			c.stop(1, 2, 3)
 			c.fs[3] = older
 			c.start(append(witnesses, 3)...)
 			eventually(t, "node 3 has a new identity", func() error {
 				s := c.b[3].session()
-				if s == nil || s.store.ID() == store {
+				if s == nil || s.dataDir.ID() == dirID {
 					return errors.New("the old one")
 				}
 				return nil
@@ -61,7 +61,7 @@ func TestRestoredCopyGetsANewIdentity(t *testing.T) {
 			c.records(3, 10)
 			eventually(t, "no replica is on the old store", func() error {
 				p := c.b[1].session().meta.Image().TopicPartition("t", 0)
-				if slices.ContainsFunc(p.Replicas, func(r metadata.Replica) bool { return r.Store == store }) {
+				if slices.ContainsFunc(p.Replicas, func(r metadata.Replica) bool { return r.DirectoryID == dirID }) {
 					return fmt.Errorf("%+v", p.Replicas)
 				}
 				return nil
@@ -133,16 +133,17 @@ func TestRestoredCopyIsNotReleased(t *testing.T) {
 		}
 		h := peerHandler{s}
 		hello := identity.Hello{
-			Cluster: s.store.ClusterID(), Node: 1, Store: ident.NewStoreID(), State: identity.Member, Boot: 1, Run: 1,
+			Cluster: s.dataDir.ClusterID(), Node: 1, DirectoryID: ident.NewDirectoryID(),
+			State: identity.Member, Boot: 1, Run: 1,
 		}
 		if restored {
-			hello.Seen = []identity.Sighting{{Store: s.store.ID(), Boot: s.store.Boot() + 1, Run: 7}}
+			hello.Seen = []identity.Sighting{{DirectoryID: s.dataDir.ID(), Boot: s.dataDir.Boot() + 1, Run: 7}}
 		}
 		said, err := hello.Encode()
 		if err != nil {
 			t.Fatal(err)
 		}
-		arrive := func() { h.PeerUp(transport.PeerInfo{Node: 2, Store: ident.NewStoreID()}) }
+		arrive := func() { h.PeerUp(transport.PeerInfo{Node: 2, DirectoryID: ident.NewDirectoryID()}) }
 		if verdict.late {
 			arrive()
 			settle(t, s)
@@ -167,7 +168,7 @@ func TestRestoredCopyIsNotReleased(t *testing.T) {
 			t.Errorf("%+v: the session ends: %v", verdict, got)
 		}
 		s.stop(t.Context())
-		if err := s.store.Close(); err != nil {
+		if err := s.dataDir.Close(); err != nil {
 			t.Error(err)
 		}
 	}
@@ -200,14 +201,14 @@ func TestAcceptHello(t *testing.T) {
 			"another cluster: node 3", 2,
 		},
 		{
-			"a second process on another store", func(h *identity.Hello) { h.Store = ident.NewStoreID() },
+			"a second process on another store", func(h *identity.Hello) { h.DirectoryID = ident.NewDirectoryID() },
 			"node id is taken: node 3 is running with store", 1,
 		},
 		{"an older boot", func(h *identity.Hello) { h.Run, h.Boot = h.Run+2, h.Boot-1 }, "is a restored copy: boot", 0},
 		{"the same boot in another run", func(h *identity.Hello) { h.Run += 2 }, "is a restored copy: boot", 0},
 		{"a blank newcomer", func(h *identity.Hello) {
 			h.Node = 4
-			h.Store = ident.NewStoreID()
+			h.DirectoryID = ident.NewDirectoryID()
 			h.Cluster = ""
 			h.State = identity.Blank
 		}, "", 0},
@@ -267,7 +268,7 @@ func TestAcceptHello(t *testing.T) {
 	})
 	// A durable LSN that a peer reports later counts too, and is in the next Hello.
 	lsn := three.rlog.DurableLSN() + 1<<40
-	s.Saw(3, three.store.ID(), lsn)
+	s.Saw(3, three.dataDir.ID(), lsn)
 	h := good
 	h.Boot, h.Run = h.Boot+1, h.Run+2
 	b, err := h.Encode()
@@ -278,14 +279,14 @@ func TestAcceptHello(t *testing.T) {
 		t.Errorf("an older LSN: %v", err)
 	}
 	if !slices.ContainsFunc(s.member.Hello().Seen, func(g identity.Sighting) bool {
-		return g.Store == three.store.ID() && g.LSN == lsn
+		return g.DirectoryID == three.dataDir.ID() && g.LSN == lsn
 	}) {
 		t.Errorf("the Hello does not tell what was seen: %+v", s.member.Hello().Seen)
 	}
 }
 
-// TestWitnessIsDurable: a written sighting of a store survives this node's power loss, and an older record never
-// replaces a newer one.
+// TestWitnessIsDurable: a written sighting of a data directory survives this node's power loss, and an older record
+// never replaces a newer one.
 func TestWitnessIsDurable(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	cfg := testConfig(t, nil)
@@ -297,7 +298,7 @@ func TestWitnessIsDurable(t *testing.T) {
 		}
 		return nil
 	})
-	h := identity.Hello{Node: 9, Store: ident.NewStoreID(), Boot: 4, Run: 8, LSN: 100}
+	h := identity.Hello{Node: 9, DirectoryID: ident.NewDirectoryID(), Boot: 4, Run: 8, LSN: 100}
 	s.memory.Witness.Greeted(h)
 	s.memory.Created(77)
 	if err := s.memory.Persist(); err != nil {
@@ -316,7 +317,7 @@ func TestWitnessIsDurable(t *testing.T) {
 	}
 	defer func() {
 		again.stop(t.Context())
-		if err := again.store.Close(); err != nil {
+		if err := again.dataDir.Close(); err != nil {
 			t.Error(err)
 		}
 	}()

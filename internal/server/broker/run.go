@@ -23,7 +23,7 @@ import (
 // responseMemory bounds the bytes of records on their way to Kafka clients.
 const responseMemory = 128 << 20
 
-// open opens the store and the raftlog. So it finds all errors that concern this machine alone.
+// open opens the data directory and the raftlog. So it finds all errors that concern this machine alone.
 func (b *Broker) open(ls *listeners) (_ *session, err error) {
 	cfg := b.opt.Config
 	s := &session{
@@ -32,7 +32,7 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 		log:         b.log,
 		node:        cfg.Node.ID,
 		ls:          ls,
-		meta:        metadata.NewStore(),
+		meta:        metadata.NewCache(),
 		storage:     storage{handles: segment.NewHandles(0)},
 		clientSide:  clientSide{quota: wire.NewBudget(requestMemory)},
 		fatal:       make(chan error, 4),
@@ -59,12 +59,12 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 		s.requests = bucket.Counted(s.bucket)
 		s.bucket = s.requests
 	}
-	if s.store, err = openStore(b.fs, cfg); err != nil {
+	if s.dataDir, err = openDataDir(b.fs, cfg); err != nil {
 		return nil, err
 	}
 	defer func() {
 		if err != nil {
-			_ = s.store.Close() // the first error counts
+			_ = s.dataDir.Close() // the first error counts
 		}
 	}()
 	maxLog := s.maxLogBytes()
@@ -134,7 +134,7 @@ func (s *session) run(parent context.Context) error {
 	}
 }
 
-// start does all steps from the opened store to serving clients.
+// start does all steps from the opened data directory to serving clients.
 func (s *session) start(ctx context.Context) error {
 	began := time.Now()
 	if err := s.member.Join(ctx); err != nil {
@@ -198,7 +198,7 @@ func (s *session) stop(ctx context.Context) {
 	_ = s.wire.Close(short) // connections that do not end in time are cut
 	cancel()
 	closeAll(s.ls.kafka)
-	s.cold.Close()
+	s.remote.Close()
 	s.shares.Close()
 	if err := s.host.Stop(ctx); err != nil {
 		s.log.Warn("groups stopped", "err", err)

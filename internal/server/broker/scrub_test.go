@@ -23,7 +23,7 @@ func TestScrubFindsDamage(t *testing.T) {
 	c.produce(0, 10)
 	c.records(2, 10)
 	s := c.b[2].session()
-	group := s.meta.Image().TopicPartition("t", 0).Group
+	group := s.meta.Image().TopicPartition("t", 0).RaftGroup
 	damaged := s.host.Replica(group).ID()
 	flipLastByte(t, c.fs[2], s.replicasDir())
 	eventually(t, "another replica", func() error {

@@ -68,7 +68,7 @@ func (s *served) addSchemas(r *raftgroup.Replica, p *partition.Partition) {
 
 // remove ends the object of a replica that is removed or quarantined. Close waits for goroutines that may look for
 // participants here, so no lock is held.
-func (s *served) remove(id ident.GroupID, replica ident.ReplicaID) {
+func (s *served) remove(id ident.RaftGroupID, replica ident.ReplicaID) {
 	s.partitions.Take(id, replica)
 	if c, ok := s.coordinators.Take(id, replica); ok {
 		c.Close()
@@ -89,8 +89,8 @@ func (s *served) dropOffsets(gone func(topic string) bool) {
 }
 
 // heldOffsets counts the offsets that only a hold keeps, by topic, for each shard that this node coordinates.
-func (s *served) heldOffsets() map[ident.GroupID]map[string]int {
-	held := map[ident.GroupID]map[string]int{}
+func (s *served) heldOffsets() map[ident.RaftGroupID]map[string]int {
+	held := map[ident.RaftGroupID]map[string]int{}
 	for shard, c := range s.coordinators.All() {
 		if expired, serves := c.HeldOffsets(); serves {
 			held[shard] = expired

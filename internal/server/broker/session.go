@@ -50,7 +50,7 @@ const requestMemory = 256 << 20
 
 // storage has the parts of a session that use the node's disk.
 type storage struct {
-	store   *identity.Store
+	dataDir *identity.DataDir
 	rlog    *raftlog.Log
 	memory  *membership.Memory
 	disk    *diskguard.Disk
@@ -60,7 +60,7 @@ type storage struct {
 	requests *bucket.Counter
 	clones   *clone.Clones
 	tiers    *tiering.Tiers
-	cold     *remotecache.Cache // nil: there is no object store
+	remote   *remotecache.Cache // nil: there is no object store
 }
 
 // clientSide has the parts of a session that serve Kafka clients.
@@ -76,7 +76,7 @@ type clientSide struct {
 	audit   *audit.Log
 }
 
-// session is a node with one store identity, from its start to its stop.
+// session is a node with one directory id, from its start to its stop.
 type session struct {
 	b    *Broker
 	cfg  *config.Config
@@ -95,7 +95,7 @@ type session struct {
 	server   *snapshot.Server
 	receiver *snapshot.Receiver
 	host     *raftgroup.Host
-	meta     *metadata.Store
+	meta     *metadata.Cache
 	leaders  *leaders.Table
 	lagging  *leaders.Lagging
 	served   *served
@@ -106,7 +106,7 @@ type session struct {
 	gossip     *gossip.Gossip
 	txns       *txnrpc.Link
 	shareLink  *sharerpc.Link
-	backup     *backup.Backup
+	backup     *backup.Service
 	upkeep     *cleaner.Upkeep
 	mirrors    *mirror.Mirrors
 	space      *diskguard.Space
@@ -165,9 +165,9 @@ const settleTime = 20 * time.Millisecond
 // settle waits after an event, so that changes that come together are handled in one pass.
 func (s *session) settle(ctx context.Context) { s.controller.Pause(ctx, settleTime) }
 
-// Groups returns the node's groups and their shared log, nil after its end. A simulation compares sent frames with the
-// log, and moves leaderships.
-func (b *Broker) Groups() (*raftgroup.Host, *raftlog.Log) {
+// RaftGroups returns the node's groups and their shared log, nil after its end. A simulation compares sent frames with
+// the log, and moves leaderships.
+func (b *Broker) RaftGroups() (*raftgroup.Host, *raftlog.Log) {
 	select {
 	case <-b.done:
 		return nil, nil
@@ -178,12 +178,12 @@ func (b *Broker) Groups() (*raftgroup.Host, *raftlog.Log) {
 }
 
 // Coordinator returns the node's replica of a shard of the consumer groups, or nil. A simulation checks its state.
-func (b *Broker) Coordinator(g ident.GroupID) *group.Coordinator {
+func (b *Broker) Coordinator(g ident.RaftGroupID) *group.Coordinator {
 	return b.session().served.coordinators.Get(g)
 }
 
 // Partition returns the node's replica of a topic partition, or nil. A simulation checks its segments.
-func (b *Broker) Partition(g ident.GroupID) *partition.Partition {
+func (b *Broker) Partition(g ident.RaftGroupID) *partition.Partition {
 	return b.session().served.partitions.Get(g)
 }
 

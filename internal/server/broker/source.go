@@ -57,10 +57,10 @@ func (v view) History(ctx context.Context, since int64) api.History {
 
 func (v view) ObjectStore() *api.ObjectStore { return v.b.session().backup.ObjectStore() }
 
-func (v view) Archived(ctx context.Context) api.Archived { return v.b.session().backup.Archived(ctx) }
+func (v view) Backups(ctx context.Context) api.BackupList { return v.b.session().backup.Backups(ctx) }
 
-func (v view) Moments(ctx context.Context) (api.Moments, error) {
-	return v.b.session().backup.Moments(ctx)
+func (v view) RestorePoints(ctx context.Context) (api.RestorePoints, error) {
+	return v.b.session().backup.RestorePoints(ctx)
 }
 
 func (v view) Forget(ctx context.Context, topic string, dryRun bool) (api.Forgotten, error) {
@@ -75,7 +75,7 @@ func (v view) TakeCheckpoint(ctx context.Context, topic string, part int32, uplo
 
 func (v view) TakeCheckpoints(
 	ctx context.Context, topic string, part int32, upload bool,
-) (api.TakenSnapshots, error) {
+) (api.TakenCheckpoints, error) {
 	return v.b.session().backup.TakeCheckpoints(ctx, topic, part, upload)
 }
 

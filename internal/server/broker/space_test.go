@@ -26,7 +26,7 @@ func TestRemovedRecordsFreeAFullDisk(t *testing.T) {
 	c.produce(0, 30)
 	s := c.b[1].session()
 	full := 1
-	if s.leaders.Get(s.meta.Image().TopicPartition("t", 0).Group).Node == 1 {
+	if s.leaders.Get(s.meta.Image().TopicPartition("t", 0).RaftGroup).Node == 1 {
 		full = 2
 	}
 	c.records(full, 30)
@@ -64,9 +64,9 @@ func TestRemovedRecordsFreeAFullDisk(t *testing.T) {
 	})
 }
 
-// TestSnapshotFreesAFullDisk: all records of a full node are in the newest segment. The group removes them, and the
+// TestCheckpointFreesAFullDisk: all records of a full node are in the newest segment. The group removes them, and the
 // node has no room for the entries before that. It gets the snapshot, which is smaller, while its disk is still full.
-func TestSnapshotFreesAFullDisk(t *testing.T) {
+func TestCheckpointFreesAFullDisk(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)
 	c.start(1, 2, 3)
@@ -163,14 +163,14 @@ func (c *trio) hasFewFiles(i int) error {
 }
 
 // group returns the group of partition 0 of topic t.
-func (c *trio) group() ident.GroupID {
-	return c.b[1].session().meta.Image().TopicPartition("t", 0).Group
+func (c *trio) group() ident.RaftGroupID {
+	return c.b[1].session().meta.Image().TopicPartition("t", 0).RaftGroup
 }
 
 // partition returns a node's replica of partition 0 of topic t, nil if there is none.
 func (c *trio) partition(i int) *partition.Partition {
 	if p := c.b[i].session().meta.Image().TopicPartition("t", 0); p != nil {
-		return c.b[i].session().served.partitions.Get(p.Group)
+		return c.b[i].session().served.partitions.Get(p.RaftGroup)
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ func TestReplicaBeforeItServes(t *testing.T) {
 	c.produce(0, 3)
 	c.records(1, 3)
 	s := c.b[1].session()
-	group := s.meta.Image().TopicPartition("t", 0).Group
+	group := s.meta.Image().TopicPartition("t", 0).RaftGroup
 	s.served.remove(group, s.host.Replica(group).ID())
 	rows := c.b[1].Source().Replicas().Replicas
 	i := slices.IndexFunc(rows, func(r api.Replica) bool { return r.Topic == "t" })

@@ -14,9 +14,9 @@ import (
 	"chronik/internal/raft/raftlog"
 )
 
-// openStore opens the data directory. Its errors have advice.
-func openStore(fs vfs.FS, cfg *config.Config) (*identity.Store, error) {
-	s, err := identity.OpenStore(fs, cfg.Node.DataDir, cfg.Node.ID)
+// openDataDir opens the data directory. Its errors have advice.
+func openDataDir(fs vfs.FS, cfg *config.Config) (*identity.DataDir, error) {
+	s, err := identity.OpenDataDir(fs, cfg.Node.DataDir, cfg.Node.ID)
 	msg, advice := "cannot open the data directory", ""
 	switch {
 	case err == nil:
@@ -50,20 +50,21 @@ func (s *session) maxLogBytes() int64 {
 	return limit
 }
 
-// openLog opens the raftlog. A store without its log, or a log of another store, is lost (correctness rule 9).
+// openLog opens the raftlog. A data directory without its log, or a log of another data directory, is lost (correctness
+// rule 9).
 func (s *session) openLog(maxBytes int64) (*raftlog.Log, error) {
 	opts := raftlog.Options{
-		FS: s.b.fs, Dir: s.logDir(), Store: s.store.ID(), Create: s.store.Blank(),
+		FS: s.b.fs, Dir: s.logDir(), DirectoryID: s.dataDir.ID(), Create: s.dataDir.Blank(),
 		MaxBytes: maxBytes, FileBytes: int64(s.cfg.Raftlog.FileBytes), UseReserve: s.disk.MoveBallast, Logger: s.log,
 		WriteOnce: s.cfg.Raftlog.WriteOnceBytes > 0, Convert: true, Crowded: s.disk.Tight,
 	}
 	l, err := raftlog.Open(opts)
 	if errors.Is(err, raftlog.ErrMissing) || errors.Is(err, raftlog.ErrForeign) {
 		s.log.Error("raftlog does not belong to the store: the store is lost and gets a new identity", "err", err)
-		if err := s.renewStore(); err != nil {
+		if err := s.renewDataDir(); err != nil {
 			return nil, err
 		}
-		opts.Store, opts.Create = s.store.ID(), true
+		opts.DirectoryID, opts.Create = s.dataDir.ID(), true
 		l, err = raftlog.Open(opts)
 	}
 	if err != nil {
@@ -83,11 +84,11 @@ func (s *session) openLog(maxBytes int64) (*raftlog.Log, error) {
 
 func (s *session) logDir() string { return path.Join(s.cfg.Node.DataDir, "raftlog") }
 
-// renewStore gives the store a new identity. Its log is renamed, not removed: if this is the last disk of its
-// cluster, 'chronik cluster recover' can still use it.
-func (s *session) renewStore() error {
-	aside := fmt.Sprintf("%s.lost-%s", s.logDir(), s.store.ID())
-	if err := s.store.Renew(); err != nil {
+// renewDataDir gives the data directory a new identity. Its log is renamed, not removed: if this is the last disk of
+// its cluster, 'chronik cluster recover' can still use it.
+func (s *session) renewDataDir() error {
+	aside := fmt.Sprintf("%s.lost-%s", s.logDir(), s.dataDir.ID())
+	if err := s.dataDir.Renew(); err != nil {
 		return err
 	}
 	if err := s.b.fs.Rename(s.logDir(), aside); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -15,9 +15,9 @@ import (
 	"chronik/internal/server/auth"
 )
 
-// Start opens the ports and the store and begins to serve. It returns once these are open. The rest of the start,
-// such as waiting for peers, is visible in the log and in /readyz. To stop the node, end ctx or call Stop; then call
-// Wait.
+// Start opens the ports and the data directory and begins to serve. It returns once these are open. The rest of the
+// start, such as waiting for peers, is visible in the log and in /readyz. To stop the node, end ctx or call Stop; then
+// call Wait.
 func Start(ctx context.Context, opt Options) (*Broker, error) {
 	b, err := newBroker(opt)
 	if err != nil {
@@ -35,7 +35,7 @@ func Start(ctx context.Context, opt Options) (*Broker, error) {
 	b.cur.Store(s)
 	b.admin, b.schemas = admin.NewServer(b.adminOptions()), b.newRegistryServer()
 	ctx, b.cancel = context.WithCancel(ctx)
-	b.wg.Go(func() { b.certs.Keeper.Run(ctx) })
+	b.wg.Go(func() { b.certs.Reloader.Run(ctx) })
 	b.serveHTTP("admin", b.admin, ls.admin)
 	b.serveHTTP("registry", b.schemas, ls.registry)
 	b.wg.Go(func() { b.supervise(ctx, s) })
@@ -88,7 +88,7 @@ func (b *Broker) supervise(ctx context.Context, s *session) {
 				continue
 			}
 		} else {
-			cerr := s.store.Close()
+			cerr := s.dataDir.Close()
 			if err == nil {
 				err = cerr
 			}
@@ -104,9 +104,9 @@ func (b *Broker) supervise(ctx context.Context, s *session) {
 	_ = b.schemas.Close(stopCtx)
 }
 
-// renew gives the store of an ended session a new identity and opens it again.
+// renew gives the data directory of an ended session a new identity and opens it again.
 func (b *Broker) renew(old *session) (*session, error) {
-	if err := errors.Join(old.renewStore(), old.store.Close()); err != nil {
+	if err := errors.Join(old.renewDataDir(), old.dataDir.Close()); err != nil {
 		return nil, err
 	}
 	ls, err := b.listenAgain()
@@ -121,8 +121,8 @@ func (b *Broker) adminOptions() admin.Options {
 	cfg := b.opt.Config
 	opt := admin.Options{
 		Source: b.Source(), Metrics: b.reg, Log: b.log, TLS: b.certs.ForAdmin(), User: b.certs.User,
-		Stranger: func(from netip.Addr, tls bool) error { return auth.AdmitStranger(cfg, from, tls) },
-		Cluster:  func() string { return b.session().store.ClusterID() },
+		Unauthenticated: func(from netip.Addr, tls bool) error { return auth.AdmitUnauthenticated(cfg, from, tls) },
+		Cluster:         func() string { return b.session().dataDir.ClusterID() },
 	}
 	for _, l := range cfg.AllListeners() {
 		opt.Names = append(opt.Names, hostOf(l.Advertised))

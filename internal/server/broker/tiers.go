@@ -11,29 +11,29 @@ import (
 	"chronik/internal/storage/segment"
 )
 
-// makeCold makes the cache for cold segments, if the node has an object store.
-func (s *session) makeCold() {
+// makeRemote makes the cache for remote segments, if the node has an object store.
+func (s *session) makeRemote() {
 	if s.bucket == nil {
 		return
 	}
-	s.cold = remotecache.New(remotecache.Options{
+	s.remote = remotecache.New(remotecache.Options{
 		Bytes: int64(s.cfg.ObjectStore.CacheBytes), Cluster: s.ownFolder, Segments: s.segmentsOf, Log: s.log,
 		Usable:  func() error { return s.tiers.Usable() }, // s.tiers and s.clones are made later
-		Copying: func(g ident.GroupID, i segment.Info) bool { return s.clones.Copying(g, i) },
+		Cloning: func(g ident.RaftGroupID, i segment.Info) bool { return s.clones.Copying(g, i) },
 		Yield:   snapshot.NewCalmYield(s.b.traffic.Waits(), int64(s.cfg.Snapshot.YieldBytesPerSecond)).Wait,
 	})
 }
 
 // ownFolder returns the cluster's folder in the object store. Replicas open before a new node knows its cluster.
 func (s *session) ownFolder() (*layout.Cluster, error) {
-	id := s.store.ClusterID()
+	id := s.dataDir.ClusterID()
 	if id == "" {
 		return nil, errors.New("the node does not know its cluster yet")
 	}
 	return layout.New(s.bucket).Cluster(id)
 }
 
-func (s *session) segmentsOf(g ident.GroupID) []segment.Info {
+func (s *session) segmentsOf(g ident.RaftGroupID) []segment.Info {
 	if p := s.served.partitions.Get(g); p != nil {
 		return p.Segments()
 	}

@@ -25,7 +25,7 @@ func TestLargeAssignmentIsRefused(t *testing.T) {
 	c.produce(0, 1)
 	cl := client(t, c.cfg[1], kgo.BrokerMaxWriteBytes(100<<20), kgo.RetryTimeout(15*time.Second),
 		kgo.MaxVersions(kversion.V3_0_0()))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	join := kmsg.NewPtrJoinGroupRequest()
 	join.Group = "big"

@@ -58,7 +58,7 @@ func TestDefaultsReachPartitions(t *testing.T) {
 		t.Helper()
 		eventually(t, "the size of segments", func() error {
 			s := b.session()
-			p := s.served.partitions.Get(s.meta.Image().TopicPartition("t", 0).Group)
+			p := s.served.partitions.Get(s.meta.Image().TopicPartition("t", 0).RaftGroup)
 			if got := p.Config().SegmentBytes; got != want {
 				return fmt.Errorf("%d bytes, want %d", got, want)
 			}

@@ -65,7 +65,7 @@ func newTxnCluster(t *testing.T) *txnCluster {
 }
 
 // create makes a topic of one partition on the given nodes.
-func (c *txnCluster) create(name string, nodes ...ident.NodeID) ident.GroupID {
+func (c *txnCluster) create(name string, nodes ...ident.NodeID) ident.RaftGroupID {
 	c.t.Helper()
 	c.topics++
 	s := c.b[1].session()
@@ -77,11 +77,11 @@ func (c *txnCluster) create(name string, nodes ...ident.NodeID) ident.GroupID {
 	if err := res.(*metadata.CreateTopicsResult).Topics[0].Err; err != nil {
 		c.t.Fatal(err)
 	}
-	return s.meta.Image().TopicPartition(name, 0).Group
+	return s.meta.Image().TopicPartition(name, 0).RaftGroup
 }
 
 // lead makes a node the leader of a group.
-func (c *txnCluster) lead(g ident.GroupID, node int) {
+func (c *txnCluster) lead(g ident.RaftGroupID, node int) {
 	c.t.Helper()
 	eventually(c.t, "another leader", func() error {
 		heir := c.b[node].session().host.Replica(g)
@@ -230,7 +230,7 @@ func TestLongNextCoordinatorCompletesTheTransaction(t *testing.T) {
 	if err := c.transact(cl, "begin", kgo.TryCommit, "a"); err != nil {
 		t.Fatal(err)
 	}
-	shard := c.b[1].session().meta.Image().TxnCoordinators[0].Group
+	shard := c.b[1].session().meta.Image().TxnCoordinators[0].RaftGroup
 	want := []string{"begin"}
 	for _, stage := range []struct {
 		name      string
@@ -278,7 +278,7 @@ func TestLongParticipantWithoutALeader(t *testing.T) {
 		if err := c.transact(cl, "1", kgo.TryCommit, "a", "b"); err != nil {
 			t.Fatal(err)
 		}
-		shard := c.b[1].session().meta.Image().TxnCoordinators[0].Group
+		shard := c.b[1].session().meta.Image().TxnCoordinators[0].RaftGroup
 		c.lead(shard, 1)
 		c.settled(1)
 		c.loseMarkers.Store(true)
@@ -323,7 +323,7 @@ func TestForgottenTransactionsEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.lead(g, 1)
-	c.lead(c.b[1].session().meta.Image().TxnCoordinators[0].Group, 2)
+	c.lead(c.b[1].session().meta.Image().TxnCoordinators[0].RaftGroup, 2)
 	s := c.b[1].session()
 	p := s.served.partitions.Get(g)
 	for i, shard := range []int32{0, 7} {
@@ -336,7 +336,7 @@ func TestForgottenTransactionsEnd(t *testing.T) {
 		}
 		done := make(chan error, 1)
 		opt := partition.AppendOptions{
-			Acks: -1, Ticket: txnmarker.Ticket{Shard: shard, Number: txnmarker.Number{Term: 1, Index: 1}},
+			Acks: -1, TxnRef: txnmarker.TxnRef{Shard: shard, Number: txnmarker.Number{Term: 1, Index: 1}},
 		}
 		p.Append(batch, opt, func(res partition.AppendResult) { done <- res.Err })
 		if err := <-done; err != nil {
@@ -376,12 +376,12 @@ func TestMarkersForDeletedParticipants(t *testing.T) {
 	if _, err := adm.CreateTopic(t.Context(), 1, 1, nil, "a"); err != nil {
 		t.Fatal(err)
 	}
-	deleted := s.meta.Image().TopicPartition("a", 0).Group
+	deleted := s.meta.Image().TopicPartition("a", 0).RaftGroup
 	if _, err := adm.DeleteTopic(t.Context(), "a"); err != nil {
 		t.Fatal(err)
 	}
-	next := s.meta.Image().NextGroup
-	for g, gone := range map[ident.GroupID]bool{deleted: true, next: false} {
+	next := s.meta.Image().NextRaftGroup
+	for g, gone := range map[ident.RaftGroupID]bool{deleted: true, next: false} {
 		s.txns.Mark(g, nil, func(err error) {
 			if err == nil || errors.Is(err, txn.ErrGone) != gone {
 				t.Errorf("group %d of %d: %v, deleted %v", g, next, err, gone)

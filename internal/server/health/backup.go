@@ -139,7 +139,7 @@ func (v *View) lateBackups(answers []Answer) []caused {
 		if b == nil || b.Problem == "" || store.Problem != "" {
 			return
 		}
-		c.Nodes, c.Groups = append(c.Nodes, node), append(c.Groups, b.Late...)
+		c.Nodes, c.RaftGroups = append(c.Nodes, node), append(c.RaftGroups, b.Late...)
 		if c.reason == "" {
 			c.reason, c.Advice = b.Problem, b.Advice
 		}
@@ -147,10 +147,10 @@ func (v *View) lateBackups(answers []Answer) []caused {
 	if len(c.Nodes) == 0 {
 		return nil
 	}
-	slices.Sort(c.Groups)
-	c.Groups = slices.Compact(c.Groups)
-	c.Text = fmt.Sprintf("the backup of %s is not up to date", names(c.Groups))
-	if len(c.Groups) == 0 {
+	slices.Sort(c.RaftGroups)
+	c.RaftGroups = slices.Compact(c.RaftGroups)
+	c.Text = fmt.Sprintf("the backup of %s is not up to date", names(c.RaftGroups))
+	if len(c.RaftGroups) == 0 {
 		c.Text = fmt.Sprintf("%s cannot write or read the backup", nodesText(c.Nodes))
 	}
 	return []caused{c}
@@ -197,19 +197,19 @@ func (v *View) backup(answers []Answer, problems []api.Problem) (out api.BackupS
 		}
 	})
 	unknown := slices.ContainsFunc(v.partitions(), func(p api.Partition) bool {
-		l := v.leaders[p.Group]
+		l := v.leaders[p.RaftGroup]
 		return l == nil || reports[l.Node] == nil
 	})
 	has := func(kinds ...string) bool {
 		return slices.ContainsFunc(problems, func(p api.Problem) bool { return slices.Contains(kinds, p.Kind) })
 	}
-	if unknown || pending || has(ColdLost) || v.differentStores(answers) != nil {
+	if unknown || pending || has(RemoteLost) || v.differentStores(answers) != nil {
 		out = api.BackupState{}
 	}
 	switch {
 	case len(reports) == 0 && len(v.Missing) < len(answers):
 		out.State = api.BackupNone
-	case has(ObjectStore, Backup, ColdLost):
+	case has(ObjectStore, Backup, RemoteLost):
 		out.State = api.BackupAtRisk
 	case unknown || len(reports) == 0:
 		out.State = api.BackupUnknown

@@ -19,8 +19,8 @@ func TestRefusedCertificates(t *testing.T) {
 	}
 	cl.Topics[0].Partitions[0].Leader = 0
 	rs := &answers[0].State.Replicas
-	rs.WithoutQuorum = []api.Shortfall{
-		{Group: "t-0", Voters: 3, Present: 1, Missing: []api.MissingVoter{{Node: 3}, {Node: 2}}},
+	rs.WithoutQuorum = []api.MissingQuorum{
+		{RaftGroup: "t-0", Voters: 3, Present: 1, Missing: []api.MissingVoter{{Node: 3}, {Node: 2}}},
 	}
 	rs.RefusedCertificates = []api.RefusedCertificate{
 		{Node: 2, By: 1, Reason: "signed by nobody"}, {Node: 3, By: 1, Reason: "signed by nobody"},

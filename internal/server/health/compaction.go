@@ -17,8 +17,8 @@ func (v *View) compactionProblems() []api.Problem {
 	reasons := map[string]string{}
 	for _, r := range v.leaders {
 		if c := r.Compaction; c != nil && c.State == api.CompactionFailed && c.Failures >= failedPasses {
-			groups = append(groups, r.Group)
-			reasons[r.Group] = c.Reason
+			groups = append(groups, r.RaftGroup)
+			reasons[r.RaftGroup] = c.Reason
 		}
 	}
 	if len(groups) == 0 {
@@ -26,7 +26,7 @@ func (v *View) compactionProblems() []api.Problem {
 	}
 	slices.Sort(groups)
 	return []api.Problem{{
-		Kind: CompactionFails, Level: api.LevelWarning, Groups: groups,
+		Kind: CompactionFails, Level: api.LevelWarning, RaftGroups: groups,
 		Text:   fmt.Sprintf("the compaction of %s fails repeatedly: %s", names(groups), reasons[groups[0]]),
 		Advice: "these partitions grow until a pass succeeds; 'chronik topic describe' shows the next attempt",
 	}}

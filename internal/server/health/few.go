@@ -37,7 +37,7 @@ func (v *View) fewReplicas() []api.Problem {
 	for i := range v.Cluster.Internal {
 		p := &v.Cluster.Internal[i]
 		wanted := metadata.MetaVoters(nodes)
-		if p.Group != metaGroup {
+		if p.RaftGroup != metaGroup {
 			wanted = min(wanted, v.Cluster.ReplicationFactor)
 		}
 		found.add(v, p, "", wanted)
@@ -69,7 +69,7 @@ func (f few) add(v *View, p *api.Partition, topic string, wanted int) {
 	}
 	kind := FewReplicas
 	switch {
-	case v.lacksMajority(p.Group):
+	case v.lacksMajority(p.RaftGroup):
 		return // a problem of its own
 	case have == 1 && len(v.Cluster.Nodes) > 1:
 		kind, wanted = SingleReplica, max(wanted, min(3, len(v.Cluster.Nodes)))
@@ -81,7 +81,7 @@ func (f few) add(v *View, p *api.Partition, topic string, wanted int) {
 		s = &shortage{}
 		f[kind] = s
 	}
-	s.groups, s.nodes, s.wanted = append(s.groups, p.Group), append(s.nodes, nodes...), max(s.wanted, wanted)
+	s.groups, s.nodes, s.wanted = append(s.groups, p.RaftGroup), append(s.nodes, nodes...), max(s.wanted, wanted)
 	// the partitions of a topic come one after the other
 	if n := len(s.topics); topic != "" && (n == 0 || s.topics[n-1] != topic) {
 		s.topics = append(s.topics, topic)
@@ -99,12 +99,12 @@ func (s *shortage) problem(kind string, nodes, away int) api.Problem {
 		text = "with a single replica each, which stop with its node"
 	}
 	return api.Problem{
-		Kind:   kind,
-		Level:  api.LevelNote,
-		Groups: s.groups,
-		Nodes:  slices.Compact(s.nodes),
-		Advice: s.advice(nodes, away),
-		Text:   fmt.Sprintf("%s %s: %s", count(len(s.groups), "partition"), text, Ranges(s.groups)),
+		Kind:       kind,
+		Level:      api.LevelNote,
+		RaftGroups: s.groups,
+		Nodes:      slices.Compact(s.nodes),
+		Advice:     s.advice(nodes, away),
+		Text:       fmt.Sprintf("%s %s: %s", count(len(s.groups), "partition"), text, Ranges(s.groups)),
 	}
 }
 

@@ -32,7 +32,7 @@ const (
 	Backup             = "backup"              // uploads that fail or fall behind, snapshots that cannot be read
 	BackupRepaired     = "backup_repaired"     // objects of snapshots that had to be uploaded again
 	BackupUncleaned    = "backup_uncleaned"    // old snapshots that are not removed
-	ColdStalled        = "cold_stalled"        // partitions whose readers wait for an object store that fails
+	RemoteStalled      = "cold_stalled"        // partitions whose readers wait for an object store that fails
 	FutureRecord       = "future_record"       // partitions whose retention waits for a record with a future time
 	SingleReplica      = "single_replica"      // partitions with one replica, in a cluster of several nodes
 	FewReplicas        = "few_replicas"        // partitions that should have more replicas
@@ -42,10 +42,10 @@ const (
 	CompactionFails    = "compaction_fails"    // partitions that are not compacted because of errors
 	MirrorStopped      = "mirror_stopped"      // topics whose copy needs an operator
 	MirrorWaits        = "mirror_waits"        // partitions that get nothing from their source
-	WrongStore         = "wrong_store"         // nodes that lack the object store with the cold segments
-	ColdLost           = "cold_lost"           // partitions whose cold segments are missing or damaged in the store
-	Overdue            = "overdue"             // partitions whose old segments do not become cold
-	Copying            = "copying"             // partitions whose cold segments are copied from their source
+	WrongStore         = "wrong_store"         // nodes that lack the object store with the remote segments
+	RemoteLost         = "cold_lost"           // partitions whose remote segments are missing or damaged in the store
+	Overdue            = "overdue"             // partitions whose old segments do not become remote
+	Cloning            = "copying"             // partitions whose remote segments are copied from their source
 	Clock              = "clock"               // nodes whose clock differs from that of the object store
 	DifferentVersions  = "different_version"   // nodes with different versions
 	AdminAddress       = "admin_address"       // admin addresses that are only reached on the node's own machine
@@ -76,7 +76,7 @@ func judge(v *View, answers []Answer) api.Health {
 	add(v.fewReplicas()...)
 	add(v.compactionProblems()...)
 	add(v.mirrorProblems()...)
-	add(problemsBesideCopies(answers)...)
+	add(otherMirrorProblems(answers)...)
 	add(v.storeProblems(answers)...)
 	add(v.retentionNotes()...)
 	add(v.clockProblems(answers)...)
@@ -143,7 +143,7 @@ func (v *View) partitions() []api.Partition {
 }
 
 func (v *View) lacksMajority(group string) bool {
-	_, short := v.shortfalls[group]
+	_, short := v.missingQuorums[group]
 	return short
 }
 
@@ -187,7 +187,7 @@ func errorText(err error) string {
 func (v *View) withoutMajority() []api.Problem {
 	groups, nodes := map[bool][]string{}, map[bool][]int32{}
 	for _, f := range v.WithoutQuorum {
-		groups[f.Lost] = append(groups[f.Lost], f.Group)
+		groups[f.Lost] = append(groups[f.Lost], f.RaftGroup)
 		for _, m := range f.Missing {
 			if !slices.Contains(nodes[f.Lost], m.Node) {
 				nodes[f.Lost] = append(nodes[f.Lost], m.Node)
@@ -203,13 +203,13 @@ func (v *View) withoutMajority() []api.Problem {
 		one, several, advice := "is away", "are away", api.AwayHint
 		if lost {
 			one, several, advice = "has another disk than before", "have other disks than before",
-				api.ShortfallHint(v.WithoutQuorum)
+				api.MissingQuorumHint(v.WithoutQuorum)
 		}
 		if len(nodes[lost]) == 1 {
 			several = one
 		}
 		out = append(out, api.Problem{
-			Kind: NoMajority, Level: api.LevelError, Groups: groups[lost], Nodes: nodes[lost], Advice: advice,
+			Kind: NoMajority, Level: api.LevelError, RaftGroups: groups[lost], Nodes: nodes[lost], Advice: advice,
 			Text: fmt.Sprintf("%s stopped, because a majority of the replicas is missing: %s %s: %s",
 				count(len(groups[lost]), "partition"), nodesText(nodes[lost]), several, names(groups[lost])),
 		})
@@ -221,15 +221,15 @@ func (v *View) withoutMajority() []api.Problem {
 func (v *View) withoutLeader() []api.Problem {
 	var groups []string
 	for _, p := range v.partitions() {
-		if v.isDown(p.Leader) && !v.lacksMajority(p.Group) {
-			groups = append(groups, p.Group)
+		if v.isDown(p.Leader) && !v.lacksMajority(p.RaftGroup) {
+			groups = append(groups, p.RaftGroup)
 		}
 	}
 	if len(groups) == 0 {
 		return nil
 	}
 	return []api.Problem{{
-		Kind: NoLeader, Level: api.LevelError, Groups: groups,
+		Kind: NoLeader, Level: api.LevelError, RaftGroups: groups,
 		Text:   fmt.Sprintf("%s without a leader: %s", count(len(groups), "partition"), names(groups)),
 		Advice: "an election takes about a second; if it takes longer, see the logs of the nodes",
 	}}

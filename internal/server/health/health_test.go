@@ -17,11 +17,11 @@ func healthy() (*api.Cluster, []Answer) {
 	cl := &api.Cluster{
 		ClusterID: "c",
 		Node:      1,
-		Topics:    []api.Topic{{Topic: "t", Partitions: []api.Partition{{Group: "t-0", Leader: 1, Term: 2}}}},
+		Topics:    []api.Topic{{Topic: "t", Partitions: []api.Partition{{RaftGroup: "t-0", Leader: 1, Term: 2}}}},
 	}
 	answers := make([]Answer, 3)
 	leader := api.Replica{
-		Group:        "t-0",
+		RaftGroup:    "t-0",
 		Topic:        "t",
 		ReplicaID:    11,
 		Role:         "leader",
@@ -38,7 +38,7 @@ func healthy() (*api.Cluster, []Answer) {
 		p := &cl.Topics[0].Partitions[0]
 		p.Replicas = append(p.Replicas, api.PartitionReplica{ReplicaID: uint64(10 + id), Node: id})
 		r := api.Replica{
-			Group:        "t-0",
+			RaftGroup:    "t-0",
 			Topic:        "t",
 			ReplicaID:    uint64(10 + id),
 			Role:         "follower",
@@ -121,28 +121,32 @@ func TestVerdict(t *testing.T) {
 				kill(s, 1)
 				kill(s, 2)
 				partition(s).Leader = 0
-				s.answers[0].State.Replicas.WithoutQuorum = []api.Shortfall{
-					{Group: "t-0", Voters: 3, Present: 1, Missing: []api.MissingVoter{{Node: 3}, {Node: 2}}},
+				s.answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{
+					{RaftGroup: "t-0", Voters: 3, Present: 1, Missing: []api.MissingVoter{{Node: 3}, {Node: 2}}},
 				}
 			}, kinds: []string{NoMajority, NodeDown, NodeDown}, text: "nodes 2, 3 are away",
 			advice: "start the nodes that are away",
 		},
 		{name: "other disks", change: func(s state) {
 			partition(s).Leader = 0
-			s.answers[0].State.Replicas.WithoutQuorum = []api.Shortfall{
-				{Group: "t-0", Voters: 3, Present: 1, Lost: true, Missing: []api.MissingVoter{{Node: 2}, {Node: 3}}},
-				{Group: "__meta", Lost: true},
+			s.answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{
+				{RaftGroup: "t-0", Voters: 3, Present: 1, Lost: true, Missing: []api.MissingVoter{
+					{Node: 2}, {Node: 3},
+				}},
+				{RaftGroup: "__meta", Lost: true},
 			}
 		}, kinds: []string{NoMajority}, text: "nodes 2, 3 have other disks", advice: "cluster recover --dry-run"},
 		{name: "the disk of a single replica is lost", change: func(s state) {
 			partition(s).Replicas, partition(s).Leader = partition(s).Replicas[1:2], 0
-			s.answers[0].State.Replicas.WithoutQuorum = []api.Shortfall{
-				{Group: "t-0", Voters: 1, Lost: true, Missing: []api.MissingVoter{{Node: 2}}},
+			s.answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{
+				{RaftGroup: "t-0", Voters: 1, Lost: true, Missing: []api.MissingVoter{{Node: 2}}},
 			}
 		}, kinds: []string{NoMajority}, text: "node 2 has another disk", advice: "Only some partitions are lost"},
 		{name: "a snapshot is on its way", change: func(s state) {
 			row(s, 2).State = "receiving-snapshot"
-			s.answers[2].State.Transfers = []api.Transfer{{Group: "t-0", Direction: "in", Target: 3, SecondsLeft: 12}}
+			s.answers[2].State.Transfers = []api.Transfer{
+				{RaftGroup: "t-0", Direction: "in", Target: 3, SecondsLeft: 12},
+			}
 		}, kinds: []string{Receiving}, text: "on node 3: t-0; about 12 s left"},
 		{name: "a disk was replaced", change: func(s state) {
 			partition(s).Replicas[2].Lost = true
@@ -194,7 +198,7 @@ func TestVerdict(t *testing.T) {
 		{
 			name: "a transaction without an end", change: func(s state) {
 				s.answers[1].State.Replicas.HangingTransactions = []api.Transaction{
-					{TransactionalID: "payments", State: "open", Groups: []string{"t-0"}},
+					{TransactionalID: "payments", State: "open", RaftGroups: []string{"t-0"}},
 				}
 			}, kinds: []string{HangingTransaction},
 			text:   "wait in t-0 for 1 transaction open longer than allowed: payments",
@@ -202,15 +206,15 @@ func TestVerdict(t *testing.T) {
 		},
 		{name: "transactions that a partition does not end", change: func(s state) {
 			s.answers[1].State.Replicas.HangingTransactions = []api.Transaction{
-				{TransactionalID: "payments", State: "committing", Groups: []string{"u-1"}},
-				{TransactionalID: "a", State: "aborting", Groups: []string{"u-1"}},
+				{TransactionalID: "payments", State: "committing", RaftGroups: []string{"u-1"}},
+				{TransactionalID: "a", State: "aborting", RaftGroups: []string{"u-1"}},
 			}
-			s.answers[0].State.Replicas.WithoutQuorum = []api.Shortfall{{Group: "u-1"}}
+			s.answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{{RaftGroup: "u-1"}}
 		}, kinds: []string{NoMajority, HangingTransaction}, text: "u-1"},
 		{name: "a transaction whose coordinator has no leader", change: func(s state) {
 			s.cl.Internal = []api.Partition{
-				{Group: "__transaction_state-3", Replicas: partition(s).Replicas},
-				{Group: "__transaction_state-4", Leader: 1, Replicas: partition(s).Replicas},
+				{RaftGroup: "__transaction_state-3", Replicas: partition(s).Replicas},
+				{RaftGroup: "__transaction_state-4", Leader: 1, Replicas: partition(s).Replicas},
 			}
 			row(s, 0).OldestTransaction = &api.OpenTransaction{Coordinator: "__transaction_state-3"}
 		}, kinds: []string{NoLeader, HangingTransaction}, text: "__transaction_state-3"},
@@ -230,7 +234,7 @@ func TestVerdict(t *testing.T) {
 		}, healthy: true},
 		{name: "an open transaction", change: func(s state) {
 			s.cl.Internal = []api.Partition{
-				{Group: "__transaction_state-3", Leader: 1, Replicas: partition(s).Replicas},
+				{RaftGroup: "__transaction_state-3", Leader: 1, Replicas: partition(s).Replicas},
 			}
 			row(s, 0).OldestTransaction = &api.OpenTransaction{Coordinator: "__transaction_state-3"}
 		}, healthy: true},
@@ -279,7 +283,7 @@ func TestVerdict(t *testing.T) {
 		}, healthy: true},
 		{name: "a node that is cut off", change: func(s state) {
 			s.answers[2].State.Replicas.Starting = "no leader"
-			s.answers[2].State.Replicas.WithoutQuorum = []api.Shortfall{{Group: "t-0", Voters: 3, Present: 1}}
+			s.answers[2].State.Replicas.WithoutQuorum = []api.MissingQuorum{{RaftGroup: "t-0", Voters: 3, Present: 1}}
 		}, kinds: []string{NodeStarting}},
 		{
 			name:    "a single replica",

@@ -13,7 +13,7 @@ const Held = "held"
 // withHold adds the note about held topics. It is no warning, because nothing is at risk. But the hold lets the disks
 // fill, so the problems about disks name it.
 func (v *View) withHold(problems []api.Problem) []api.Problem {
-	r := v.Cluster.Rescue
+	r := v.Cluster.RestoreInfo
 	if r == nil {
 		return problems
 	}

@@ -13,10 +13,10 @@ import (
 // mirrorProblems reports copies that have stopped, and those that wait for their source.
 func (v *View) mirrorProblems() (all []api.Problem) {
 	var stopped, waiting []string
-	var first *api.TopicCopy
+	var first *api.TopicMirroring
 	for _, t := range v.Cluster.Topics {
-		if t.Copy != nil && t.Copy.Stopped != "" {
-			stopped, first = append(stopped, t.Topic), cmp.Or(first, t.Copy)
+		if t.Mirroring != nil && t.Mirroring.Stopped != "" {
+			stopped, first = append(stopped, t.Topic), cmp.Or(first, t.Mirroring)
 		}
 	}
 	if first != nil {
@@ -29,13 +29,13 @@ func (v *View) mirrorProblems() (all []api.Problem) {
 	reasons := map[string]string{}
 	for _, r := range v.leaders {
 		if r.MirrorWaits != "" {
-			waiting, reasons[r.Group] = append(waiting, r.Group), r.MirrorWaits
+			waiting, reasons[r.RaftGroup] = append(waiting, r.RaftGroup), r.MirrorWaits
 		}
 	}
 	slices.Sort(waiting)
 	if len(waiting) > 0 {
 		all = append(all, api.Problem{
-			Kind: MirrorWaits, Level: api.LevelWarning, Groups: waiting,
+			Kind: MirrorWaits, Level: api.LevelWarning, RaftGroups: waiting,
 			Text:   fmt.Sprintf("the copy of %s waits: %s", names(waiting), reasons[waiting[0]]),
 			Advice: "it goes on by itself; if the source is lost, 'chronik mirror failover' lets clients write here",
 		})
@@ -55,8 +55,8 @@ var mirrorAdvice = map[string]string{
 		"and groups out",
 }
 
-// problemsBesideCopies reports the problems of mirrors that stop no copy: one for each mirror and kind.
-func problemsBesideCopies(answers []Answer) (all []api.Problem) {
+// otherMirrorProblems reports the problems of mirrors that stop no copy: one for each mirror and kind.
+func otherMirrorProblems(answers []Answer) (all []api.Problem) {
 	byKind := map[[2]string][]api.MirrorProblem{}
 	for _, a := range answers {
 		if a.State == nil {

@@ -28,7 +28,7 @@ func (v *View) moves() api.Moves {
 		if rows == nil {
 			sizes, rows = v.sizes(), v.rows()
 		}
-		out.Moves = append(out.Moves, v.moveOf(&p, sizes[p.Group], rows))
+		out.Moves = append(out.Moves, v.moveOf(&p, sizes[p.RaftGroup], rows))
 	}
 	for _, n := range v.Cluster.Nodes {
 		if n.Draining {
@@ -40,9 +40,10 @@ func (v *View) moves() api.Moves {
 
 // moveOf returns the progress of a partition that moves. size is that of one replica.
 func (v *View) moveOf(p *api.Partition, size int64, rows map[uint64]*api.Replica) api.MoveProgress {
-	topic, _ := cutPartition(p.Group)
+	topic, _ := cutPartition(p.RaftGroup)
 	m := api.MoveProgress{
-		Group: p.Group, GroupID: p.GroupID, Topic: topic, From: voterNodes(p), To: p.Move.Nodes, Reason: p.Move.Reason,
+		RaftGroup: p.RaftGroup, RaftGroupID: p.RaftGroupID, Topic: topic, From: voterNodes(p), To: p.Move.Nodes,
+		Reason: p.Move.Reason,
 	}
 	if len(m.To) == 0 {
 		m.To = m.From // it is cancelled
@@ -62,26 +63,26 @@ func (v *View) moveOf(p *api.Partition, size int64, rows map[uint64]*api.Replica
 			receiving = append(receiving, node)
 		}
 	}
-	at, short := v.shortfalls[p.Group]
+	at, short := v.missingQuorums[p.RaftGroup]
 	switch {
 	case p.Move.Cancelled:
 		m.State = api.MoveCancelling
-		m.WaitsFor = fmt.Sprintf("%s gives up its new replicas", p.Group)
+		m.WaitsFor = fmt.Sprintf("%s gives up its new replicas", p.RaftGroup)
 	case p.Move.Begun:
 		m.State = api.MoveUnderWay
-		m.WaitsFor = fmt.Sprintf("the replicas of %s change places", p.Group)
+		m.WaitsFor = fmt.Sprintf("the replicas of %s change places", p.RaftGroup)
 		if len(receiving) > 0 {
-			m.WaitsFor = fmt.Sprintf("%s receives %s", nodesText(receiving), p.Group)
+			m.WaitsFor = fmt.Sprintf("%s receives %s", nodesText(receiving), p.RaftGroup)
 		}
 	default:
 		m.State = api.MoveWaiting
-		m.WaitsFor = fmt.Sprintf("%s waits until other moves have ended", p.Group)
+		m.WaitsFor = fmt.Sprintf("%s waits until other moves have ended", p.RaftGroup)
 	}
 	switch {
 	case short:
 		m.WaitsFor, m.Stalled = v.shortfallText(at), true
 	case len(away) > 0 && !p.Move.Cancelled:
-		m.WaitsFor, m.Stalled = fmt.Sprintf("%s moves to %s, which does not answer", p.Group, nodesText(away)), true
+		m.WaitsFor, m.Stalled = fmt.Sprintf("%s moves to %s, which does not answer", p.RaftGroup, nodesText(away)), true
 	}
 	return m
 }
@@ -102,7 +103,7 @@ func (v *View) sizes() map[string]int64 {
 	sizes := map[string]int64{}
 	for i := range v.Replicas {
 		r := &v.Replicas[i]
-		sizes[r.Group] = max(sizes[r.Group], r.SizeBytes)
+		sizes[r.RaftGroup] = max(sizes[r.RaftGroup], r.SizeBytes)
 	}
 	return sizes
 }
@@ -121,7 +122,7 @@ func (v *View) received(
 	p *api.Partition, node int32, size int64, rows map[uint64]*api.Replica,
 ) (done int64, rate float64) {
 	for i := range v.Transfers {
-		if t := &v.Transfers[i]; t.Target == node && t.Group == p.Group {
+		if t := &v.Transfers[i]; t.Target == node && t.RaftGroup == p.RaftGroup {
 			return min(size, int64(t.BytesDone)), t.BytesPerSecond
 		}
 	}
@@ -146,12 +147,12 @@ func (v *View) shortfallText(at int) string {
 		away = "has another disk than before"
 	}
 	if f.Voters == 1 {
-		return fmt.Sprintf("%s has a single replica, and %s %s", f.Group, nodesText(nodes), away)
+		return fmt.Sprintf("%s has a single replica, and %s %s", f.RaftGroup, nodesText(nodes), away)
 	}
 	if len(nodes) > 1 {
 		away = map[bool]string{false: "are away", true: "have other disks than before"}[f.Lost]
 	}
-	return fmt.Sprintf("%s has no majority: %s %s", f.Group, nodesText(nodes), away)
+	return fmt.Sprintf("%s has no majority: %s %s", f.RaftGroup, nodesText(nodes), away)
 }
 
 // draining returns the replicas and leaderships that a node still has, without its replica of the metadata.
@@ -163,13 +164,13 @@ func (v *View) draining(node int32) api.Draining {
 		}
 	}
 	for _, p := range v.partitions() {
-		if p.Group == metaGroup ||
+		if p.RaftGroup == metaGroup ||
 			!slices.ContainsFunc(p.Replicas, func(r api.PartitionReplica) bool { return r.Node == node }) {
 			continue
 		}
 		out.Replicas++
 		if reason := v.staysOn(&p); reason != "" {
-			out.Blocked = append(out.Blocked, api.Blocked{Group: p.Group, Reason: reason})
+			out.Blocked = append(out.Blocked, api.Blocked{RaftGroup: p.RaftGroup, Reason: reason})
 		}
 	}
 	return out
@@ -177,7 +178,7 @@ func (v *View) draining(node int32) api.Draining {
 
 // staysOn returns the reason why a partition cannot leave a draining node, "" if it can.
 func (v *View) staysOn(p *api.Partition) string {
-	if at, short := v.shortfalls[p.Group]; short {
+	if at, short := v.missingQuorums[p.RaftGroup]; short {
 		return v.shortfallText(at)
 	}
 	others := 0
@@ -186,11 +187,12 @@ func (v *View) staysOn(p *api.Partition) string {
 			others++
 		}
 	}
-	if strings.HasPrefix(p.Group, offsetsTopic) || strings.HasPrefix(p.Group, txnTopic) {
+	if strings.HasPrefix(p.RaftGroup, offsetsTopic) || strings.HasPrefix(p.RaftGroup, txnTopic) {
 		return "" // the cluster gives it fewer replicas if there are too few nodes
 	}
 	if want := len(voterNodes(p)); p.Move == nil && want > others {
-		return fmt.Sprintf("%s has %s, and only %s can have one: add a node, or lower the replication factor", p.Group,
+		return fmt.Sprintf("%s has %s, and only %s can have one: add a node, or lower the replication factor",
+			p.RaftGroup,
 			count(want, "replica"), count(others, "other node"))
 	}
 	return ""
@@ -206,10 +208,10 @@ func (v *View) moveProblems() []api.Problem {
 			return
 		}
 		known[group] = true
-		if len(stalled.Groups) == 0 {
+		if len(stalled.RaftGroups) == 0 {
 			stalled.Text = reason
 		}
-		stalled.Groups = append(stalled.Groups, group)
+		stalled.RaftGroups = append(stalled.RaftGroups, group)
 	}
 	for _, d := range v.Moves.Draining {
 		p := api.Problem{Kind: Draining, Level: api.LevelNote, Nodes: []int32{d.Node}}
@@ -224,26 +226,26 @@ func (v *View) moveProblems() []api.Problem {
 		}
 		out = append(out, p)
 		for _, b := range d.Blocked {
-			stall(b.Group, b.Reason)
+			stall(b.RaftGroup, b.Reason)
 		}
 	}
 	moving := api.Problem{Kind: Moving, Level: api.LevelNote}
 	left := int64(0)
 	for _, m := range v.Moves.Moves {
-		moving.Groups = append(moving.Groups, m.Group)
+		moving.RaftGroups = append(moving.RaftGroups, m.RaftGroup)
 		left += m.BytesTotal - m.BytesDone
 		if m.Stalled {
-			stall(m.Group, m.WaitsFor)
+			stall(m.RaftGroup, m.WaitsFor)
 		}
 	}
-	if n := len(moving.Groups); n > 0 {
-		moving.Text = fmt.Sprintf("%s with replicas that move: %s", count(n, "partition"), names(moving.Groups))
+	if n := len(moving.RaftGroups); n > 0 {
+		moving.Text = fmt.Sprintf("%s with replicas that move: %s", count(n, "partition"), names(moving.RaftGroups))
 		if left >= 1e6 {
 			moving.Text += fmt.Sprintf("; %d MB are left", left/1e6)
 		}
 		out = append(out, moving)
 	}
-	if n := len(stalled.Groups); n > 0 {
+	if n := len(stalled.RaftGroups); n > 0 {
 		stalled.Text = fmt.Sprintf("%s with replicas that cannot move: %s", count(n, "partition"), stalled.Text)
 		stalled.Advice = "GET /v1/cluster/moves has the reason for each; the moves go on by themselves when it is gone"
 		out = append(out, stalled)

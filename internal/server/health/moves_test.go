@@ -18,8 +18,10 @@ func moving() (*api.Cluster, []Answer) {
 	for i := range answers {
 		answers[i].State.Replicas.Replicas[0].SizeBytes = 1000
 	}
-	r := api.Replica{Group: "t-0", Topic: "t", ReplicaID: 14, Role: "learner", Term: 2, State: "receiving-snapshot"}
-	in := api.Transfer{Group: "t-0", Direction: "in", Target: 4, BytesDone: 300, BytesTotal: 900, BytesPerSecond: 100}
+	r := api.Replica{RaftGroup: "t-0", Topic: "t", ReplicaID: 14, Role: "learner", Term: 2, State: "receiving-snapshot"}
+	in := api.Transfer{
+		RaftGroup: "t-0", Direction: "in", Target: 4, BytesDone: 300, BytesTotal: 900, BytesPerSecond: 100,
+	}
 	answers = append(answers, Answer{State: &api.State{
 		Replicas:  api.Replicas{Node: 4, Version: "0.5.0", Replicas: []api.Replica{r}},
 		Transfers: []api.Transfer{in},
@@ -71,8 +73,8 @@ func TestMoves(t *testing.T) {
 			waits:  "t-0 gives up its new replicas",
 		},
 		{name: "no majority", change: func(s state) {
-			s.answers[0].State.Replicas.WithoutQuorum = []api.Shortfall{
-				{Group: "t-0", Voters: 3, Present: 1, Missing: []api.MissingVoter{{Node: 3}, {Node: 2}}},
+			s.answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{
+				{RaftGroup: "t-0", Voters: 3, Present: 1, Missing: []api.MissingVoter{{Node: 3}, {Node: 2}}},
 			}
 		}, state: api.MoveUnderWay, done: 300, waits: "t-0 has no majority: nodes 2, 3 are away", stalled: true},
 	} {
@@ -98,8 +100,8 @@ func TestDraining(t *testing.T) {
 	cl.Nodes[0].Draining = true
 	cl.Internal = []api.Partition{
 		{
-			Group:  "__meta",
-			Leader: 1,
+			RaftGroup: "__meta",
+			Leader:    1,
 			Replicas: []api.PartitionReplica{
 				{ReplicaID: 1, Node: 1}, {ReplicaID: 2, Node: 2}, {ReplicaID: 3, Node: 3},
 			},
@@ -137,8 +139,8 @@ func TestDraining(t *testing.T) {
 // TestStalledOnce: a move of a partition without a majority is no second problem.
 func TestStalledOnce(t *testing.T) {
 	cl, answers := moving()
-	answers[0].State.Replicas.WithoutQuorum = []api.Shortfall{
-		{Group: "t-0", Voters: 3, Present: 1, Missing: []api.MissingVoter{{Node: 2}, {Node: 3}}},
+	answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{
+		{RaftGroup: "t-0", Voters: 3, Present: 1, Missing: []api.MissingVoter{{Node: 2}, {Node: 3}}},
 	}
 	if got := kinds(Look(cl, answers).Health); len(got) != 2 || got[0] != NoMajority || got[1] != Moving {
 		t.Errorf("%v", got)
@@ -243,16 +245,16 @@ func TestFewReplicas(t *testing.T) {
 	} {
 		cl := cluster(tc.nodes, tc.factor)
 		if tc.meta != nil {
-			cl.Internal = append(cl.Internal, api.Partition{Group: "__meta", Replicas: replicas(tc.meta...)})
+			cl.Internal = append(cl.Internal, api.Partition{RaftGroup: "__meta", Replicas: replicas(tc.meta...)})
 		}
 		if tc.offsets != nil {
 			cl.Internal = append(cl.Internal,
-				api.Partition{Group: "__consumer_offsets-0", Replicas: replicas(tc.offsets...)})
+				api.Partition{RaftGroup: "__consumer_offsets-0", Replicas: replicas(tc.offsets...)})
 		}
 		topic := api.Topic{Topic: "t"}
 		for i, nodes := range tc.topic {
 			topic.Partitions = append(topic.Partitions,
-				api.Partition{Group: "t-" + string(rune('0'+i)), Replicas: replicas(nodes...)})
+				api.Partition{RaftGroup: "t-" + string(rune('0'+i)), Replicas: replicas(nodes...)})
 		}
 		if tc.move != nil {
 			topic.Partitions[0].Move = &api.Assignment{Nodes: tc.move}

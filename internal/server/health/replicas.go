@@ -33,7 +33,7 @@ func (v *View) replicaProblems() []api.Problem {
 	rows := v.rows()
 	found := map[string]*affected{Damaged: {}, Receiving: {}, Behind: {}, TooFewReplicas: {}}
 	for _, p := range v.partitions() {
-		if v.lacksMajority(p.Group) {
+		if v.lacksMajority(p.RaftGroup) {
 			continue
 		}
 		for _, r := range p.Replicas {
@@ -46,7 +46,7 @@ func (v *View) replicaProblems() []api.Problem {
 				if row != nil {
 					reason = row.Reason
 				}
-				found[kind].add(p.Group, r.Node, reason)
+				found[kind].add(p.RaftGroup, r.Node, reason)
 			}
 		}
 	}
@@ -88,7 +88,7 @@ func lags(p api.Progress) bool {
 }
 
 func (v *View) replicaProblem(kind string, a *affected) api.Problem {
-	p := api.Problem{Kind: kind, Level: api.LevelWarning, Groups: a.groups, Nodes: a.nodes}
+	p := api.Problem{Kind: kind, Level: api.LevelWarning, RaftGroups: a.groups, Nodes: a.nodes}
 	partitions, on := count(len(a.groups), "partition"), nodesText(a.nodes)
 	switch kind {
 	case Damaged:

@@ -59,11 +59,11 @@ func TestLongestText(t *testing.T) {
 		"no majority": func(cl *api.Cluster, answers []Answer) {
 			for _, topic := range cl.Topics {
 				answers[0].State.Replicas.WithoutQuorum = append(answers[0].State.Replicas.WithoutQuorum,
-					api.Shortfall{
-						Group:   topic.Partitions[0].Group,
-						Voters:  3,
-						Present: 1,
-						Missing: []api.MissingVoter{{Node: 2}, {Node: 3}},
+					api.MissingQuorum{
+						RaftGroup: topic.Partitions[0].RaftGroup,
+						Voters:    3,
+						Present:   1,
+						Missing:   []api.MissingVoter{{Node: 2}, {Node: 3}},
 					})
 			}
 		},
@@ -81,13 +81,13 @@ func TestLongestText(t *testing.T) {
 			topic := fmt.Sprintf("a-topic-with-a-name-of-usual-length-%d", i*2)
 			cl.Topics = append(cl.Topics, api.Topic{
 				Topic:      topic,
-				Partitions: []api.Partition{{Group: topic + "-0", Leader: 1, Term: 2, Replicas: replicas}},
+				Partitions: []api.Partition{{RaftGroup: topic + "-0", Leader: 1, Term: 2, Replicas: replicas}},
 			})
 		}
 		change(cl, answers)
 		all := 0
 		for _, p := range Look(cl, answers).Problems {
-			all = max(all, len(p.Groups))
+			all = max(all, len(p.RaftGroups))
 			for _, text := range []string{p.Text, p.Advice} {
 				if len(text) > screen || strings.Contains(text, "\n") {
 					t.Errorf("%s: %d bytes: %.300s", name, len(text), text)

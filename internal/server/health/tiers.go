@@ -36,7 +36,7 @@ func (v *View) clockProblems(answers []Answer) (all []api.Problem) {
 	return all
 }
 
-// wrongStores reports the nodes that cannot use the store with the cold segments (rule S30).
+// wrongStores reports the nodes that cannot use the store with the remote segments (rule S30).
 func (v *View) wrongStores(answers []Answer) []caused {
 	var nodes []int32
 	var first *api.Tiers
@@ -75,7 +75,7 @@ func (t *troubled) add(group string, bytes int64, reason string) {
 	t.bytes, t.reason = t.bytes+bytes, cmp.Or(t.reason, reason)
 }
 
-// tierProblems reports cold segments that cannot be read, segments that do not become cold, and copies.
+// tierProblems reports remote segments that cannot be read, segments that do not become remote, and copies.
 func (v *View) tierProblems() (all []caused) {
 	var rows []*api.Replica
 	for i := range v.Replicas {
@@ -83,61 +83,61 @@ func (v *View) tierProblems() (all []caused) {
 			rows = append(rows, &v.Replicas[i])
 		}
 	}
-	slices.SortStableFunc(rows, func(a, b *api.Replica) int { return cmp.Compare(a.Group, b.Group) })
-	var lost, stalled, overdue, copying troubled
+	slices.SortStableFunc(rows, func(a, b *api.Replica) int { return cmp.Compare(a.RaftGroup, b.RaftGroup) })
+	var lost, stalled, overdue, cloning troubled
 	for _, r := range rows {
 		t := r.Tier
 		if t.Lost != "" { // followers serve readers, too
-			lost.add(r.Group, 0, t.Lost)
+			lost.add(r.RaftGroup, 0, t.Lost)
 			lost.advice = cmp.Or(lost.advice, t.Advice)
 		} else if t.Stalled != "" {
-			stalled.add(r.Group, 0, t.Stalled)
+			stalled.add(r.RaftGroup, 0, t.Stalled)
 			stalled.advice = cmp.Or(stalled.advice, t.Advice)
 		}
-		if v.leaders[r.Group] != r {
+		if v.leaders[r.RaftGroup] != r {
 			continue
 		}
 		if t.Waiting.Overdue() {
-			overdue.add(r.Group, t.Waiting.Bytes, t.Waiting.Problem)
+			overdue.add(r.RaftGroup, t.Waiting.Bytes, t.Waiting.Problem)
 		}
-		if t.Copying != nil && (t.Copying.LeftBytes > 0 || !t.Copying.Begun) {
-			copying.add(r.Group, t.Copying.LeftBytes, t.Copying.Problem)
+		if t.Cloning != nil && (t.Cloning.LeftBytes > 0 || !t.Cloning.Begun) {
+			cloning.add(r.RaftGroup, t.Cloning.LeftBytes, t.Cloning.Problem)
 		}
 	}
 	if len(lost.groups) > 0 {
 		all = append(all, caused{reason: lost.reason, Problem: api.Problem{
-			Kind: ColdLost, Level: api.LevelError, Groups: lost.groups,
+			Kind: RemoteLost, Level: api.LevelError, RaftGroups: lost.groups,
 			Text:   fmt.Sprintf("cold records of %s cannot be read", names(lost.groups)),
 			Advice: cmp.Or(lost.advice, "put the objects back; 'chronik snapshot verify' finds all such segments"),
 		}})
 	}
 	if len(stalled.groups) > 0 {
 		all = append(all, caused{reason: stalled.reason, Problem: api.Problem{
-			Kind: ColdStalled, Level: api.LevelError, Groups: stalled.groups, Advice: stalled.advice,
+			Kind: RemoteStalled, Level: api.LevelError, RaftGroups: stalled.groups, Advice: stalled.advice,
 			Text: fmt.Sprintf("readers of cold records of %s stand still", names(stalled.groups)),
 		}})
 	}
 	if len(overdue.groups) > 0 {
 		reason := cmp.Or(overdue.reason, "the uploads have not caught up yet")
 		all = append(all, caused{reason: reason, Problem: api.Problem{
-			Kind: Overdue, Level: api.LevelWarning, Groups: overdue.groups,
+			Kind: Overdue, Level: api.LevelWarning, RaftGroups: overdue.groups,
 			Text: fmt.Sprintf("%s of %s should be in the object store already", sizeText(overdue.bytes),
 				names(overdue.groups)),
 			Advice: "the nodes go on trying; meanwhile these records stay on their disks",
 		}})
 	}
-	return append(all, v.copyProblems(copying)...)
+	return append(all, v.cloneProblems(cloning)...)
 }
 
-// copyProblems reports the partitions of cloned or restored topics, or of a restored cluster, that still need the
+// cloneProblems reports the partitions of cloned or restored topics, or of a restored cluster, that still need the
 // objects of their source.
-func (v *View) copyProblems(t troubled) []caused {
+func (v *View) cloneProblems(t troubled) []caused {
 	ancestors := v.Cluster.Ancestors
 	if len(t.groups) == 0 && len(ancestors) == 0 {
 		return nil
 	}
 	p := api.Problem{
-		Kind: Copying, Level: api.LevelNote, Groups: t.groups,
+		Kind: Cloning, Level: api.LevelNote, RaftGroups: t.groups,
 		Text:   fmt.Sprintf("%s of %s are left to copy in the object store", sizeText(t.bytes), names(t.groups)),
 		Advice: "the copy goes on by itself, and readers of old records may have to wait",
 	}

@@ -24,7 +24,7 @@ func TestTierProblems(t *testing.T) {
 		{clock(9), ""},
 		{clock(10), "warning clock: the clock of node 2 is 10 s ahead of that of the object store"},
 		{clock(-12), "warning clock: the clock of node 2 is 12 s behind"},
-		{tier(1, api.ReplicaTier{ColdBytes: 5, Waiting: &api.Waiting{Bytes: 1, Seconds: 59}}), ""},
+		{tier(1, api.ReplicaTier{RemoteBytes: 5, Waiting: &api.Waiting{Bytes: 1, Seconds: 59}}), ""},
 		{
 			tier(1, api.ReplicaTier{Waiting: &api.Waiting{Bytes: 2e10, Seconds: 60, Problem: "it is down"}}),
 			"warning overdue: 20 GB of t-0 should be in the object store already: it is down",
@@ -33,13 +33,13 @@ func TestTierProblems(t *testing.T) {
 			tier(3, api.ReplicaTier{Lost: "segment 7 is lost"}),
 			"error cold_lost: cold records of t-0 cannot be read: segment 7 is lost",
 		},
-		{tier(1, api.ReplicaTier{Copying: &api.Copying{Begun: true}}), ""},
+		{tier(1, api.ReplicaTier{Cloning: &api.CloneProgress{Begun: true}}), ""},
 		{
-			tier(1, api.ReplicaTier{Copying: &api.Copying{Begun: true, LeftBytes: 3e6}}),
+			tier(1, api.ReplicaTier{Cloning: &api.CloneProgress{Begun: true, LeftBytes: 3e6}}),
 			"note copying: 3 MB of t-0 are left to copy",
 		},
 		{
-			tier(1, api.ReplicaTier{Copying: &api.Copying{LeftBytes: 1, Problem: "it is down"}}),
+			tier(1, api.ReplicaTier{Cloning: &api.CloneProgress{LeftBytes: 1, Problem: "it is down"}}),
 			"warning copying: 1 MB of t-0 are left to copy in the object store, and the copy is stuck: it is down",
 		},
 		{

@@ -31,24 +31,24 @@ func (v *View) txnProblems() []api.Problem {
 	var late, unapplied, lost waiting
 	for _, t := range v.HangingTransactions {
 		if t.State == txnOpen {
-			late.add(t.TransactionalID, t.Groups...)
+			late.add(t.TransactionalID, t.RaftGroups...)
 		} else {
-			unapplied.add(t.TransactionalID, t.Groups...)
+			unapplied.add(t.TransactionalID, t.RaftGroups...)
 		}
 	}
 	stopped := map[string]bool{}
 	for _, p := range v.Cluster.Internal {
-		stopped[p.Group] = v.lacksMajority(p.Group) || v.isDown(p.Leader)
+		stopped[p.RaftGroup] = v.lacksMajority(p.RaftGroup) || v.isDown(p.Leader)
 	}
 	for _, r := range v.leaders {
 		if t := r.OldestTransaction; t != nil && stopped[t.Coordinator] {
-			lost.add(t.Coordinator, r.Group)
+			lost.add(t.Coordinator, r.RaftGroup)
 		}
 	}
 	var out []api.Problem
 	report := func(w waiting, text, advice string) {
 		out = append(out, api.Problem{
-			Kind: HangingTransaction, Level: api.LevelError, Groups: sorted(w.groups), Text: text, Advice: advice,
+			Kind: HangingTransaction, Level: api.LevelError, RaftGroups: sorted(w.groups), Text: text, Advice: advice,
 		})
 	}
 	if ids := sorted(late.on); len(ids) > 0 {

@@ -22,22 +22,22 @@ type View struct {
 	Transfers []api.Transfer `json:"transfers"`
 	Missing   []int32        `json:"unreachable_nodes"`
 	// WithoutQuorum has the groups without a majority.
-	WithoutQuorum []api.Shortfall `json:"without_quorum"`
+	WithoutQuorum []api.MissingQuorum `json:"without_quorum"`
 	// Moves are the changes of replicas that have not ended.
 	Moves api.Moves `json:"moves"`
 	// HangingTransactions are transactions that should have ended.
 	HangingTransactions []api.Transaction `json:"hanging_transactions"`
 	api.Health
 
-	leaders    map[string]*api.Replica // by group
-	shortfalls map[string]int          // index in WithoutQuorum by group
+	leaders        map[string]*api.Replica // by group
+	missingQuorums map[string]int          // index in WithoutQuorum by group
 }
 
 // Look combines the answers. answers[i] is that of cl.Nodes[i].
 func Look(cl *api.Cluster, answers []Answer) *View {
 	v := &View{
-		Cluster: cl, Transfers: []api.Transfer{}, Missing: []int32{}, WithoutQuorum: []api.Shortfall{},
-		HangingTransactions: []api.Transaction{}, shortfalls: map[string]int{},
+		Cluster: cl, Transfers: []api.Transfer{}, Missing: []int32{}, WithoutQuorum: []api.MissingQuorum{},
+		HangingTransactions: []api.Transaction{}, missingQuorums: map[string]int{},
 	}
 	rows := 0
 	for _, a := range answers {
@@ -91,7 +91,7 @@ func (v *View) addShortfalls(answers []Answer) {
 			continue
 		}
 		for _, f := range a.State.Replicas.WithoutQuorum {
-			reported[key{v.Cluster.Nodes[i].ID, f.Group}] = true
+			reported[key{v.Cluster.Nodes[i].ID, f.RaftGroup}] = true
 		}
 	}
 	for _, a := range answers {
@@ -99,13 +99,13 @@ func (v *View) addShortfalls(answers []Answer) {
 			continue
 		}
 		for _, f := range a.State.Replicas.WithoutQuorum {
-			if l, ok := v.leaders[f.Group]; ok && !reported[key{l.Node, f.Group}] {
+			if l, ok := v.leaders[f.RaftGroup]; ok && !reported[key{l.Node, f.RaftGroup}] {
 				continue
 			}
-			at, known := v.shortfalls[f.Group]
+			at, known := v.missingQuorums[f.RaftGroup]
 			switch {
 			case !known:
-				v.shortfalls[f.Group] = len(v.WithoutQuorum)
+				v.missingQuorums[f.RaftGroup] = len(v.WithoutQuorum)
 				v.WithoutQuorum = append(v.WithoutQuorum, f)
 			case f.Lost && !v.WithoutQuorum[at].Lost:
 				v.WithoutQuorum[at] = f
@@ -120,8 +120,8 @@ func leadersOf(replicas []api.Replica) map[string]*api.Replica {
 	leaders := map[string]*api.Replica{}
 	for i := range replicas {
 		r := &replicas[i]
-		if was := leaders[r.Group]; r.Role == "leader" && (was == nil || r.Term > was.Term) {
-			leaders[r.Group] = r
+		if was := leaders[r.RaftGroup]; r.Role == "leader" && (was == nil || r.Term > was.Term) {
+			leaders[r.RaftGroup] = r
 		}
 	}
 	return leaders
@@ -149,7 +149,7 @@ func (v *View) addProgress() {
 				role = "learner"
 			}
 			v.Replicas = append(v.Replicas, api.Replica{
-				Node: f.Node, Topic: l.Topic, Partition: l.Partition, Group: l.Group, ReplicaID: f.ReplicaID,
+				Node: f.Node, Topic: l.Topic, Partition: l.Partition, RaftGroup: l.RaftGroup, ReplicaID: f.ReplicaID,
 				Role: role, LeaderNode: l.Node, State: stateUnreachable, Progress: &f.Progress,
 			})
 		}

@@ -167,7 +167,7 @@ func (c *produce) partition(
 		MinISR:  rules.minISR(mp),
 	}
 	if batch.IsTransactional() {
-		if err := c.addToTxn(txnBatch{batch, *rules, mp.Group, p, opt, resp}); err != nil {
+		if err := c.addToTxn(txnBatch{batch, *rules, mp.RaftGroup, p, opt, resp}); err != nil {
 			c.refused(t, req)
 			c.fail(resp, err)
 		}
@@ -197,7 +197,7 @@ func (c *produce) refused(t *metadata.Topic, req *kmsg.ProduceRequestTopicPartit
 		return
 	}
 	if mp, err := findPartition(t, req.Partition); err == nil {
-		if p := c.h.cluster.Partition(mp.Group); p != nil {
+		if p := c.h.cluster.Partition(mp.RaftGroup); p != nil {
 			p.Refused(req.Records)
 		}
 	}
@@ -282,7 +282,7 @@ func (c *produce) nameLeaders() {
 		return
 	}
 	c.eachMoved(func(mp *metadata.Partition, wp *kmsg.ProduceResponseTopicPartition) {
-		if node, epoch, ok := c.h.cluster.Leader(mp.Group); ok {
+		if node, epoch, ok := c.h.cluster.Leader(mp.RaftGroup); ok {
 			wp.CurrentLeader.LeaderID, wp.CurrentLeader.LeaderEpoch = int32(node), epoch
 		}
 	})

@@ -40,7 +40,7 @@ import (
 //
 // Consumers with read_committed get the records up to the last stable offset, and a list of the aborted transactions
 // among them. They leave these records out themselves. From v4 on, all consumers get the markers that end transactions.
-// The limits are in fetch_limits.go. fetch_cold.go has the records that are only in the object store.
+// The limits are in fetch_limits.go. fetch_remote.go has the records that are only in the object store.
 
 // fetch is one request in progress. Only the goroutine of Serve uses it.
 type fetch struct {
@@ -97,8 +97,8 @@ type fetchPart struct {
 	watched Partition
 	// seen is the end of the readable records at the last read; -1 before the first.
 	seen int64
-	// cold is the error of the object store at the last read.
-	cold error
+	// remote is the error of the object store at the last read.
+	remote error
 
 	code              int16
 	high, stable, low int64 // watermarks; -1 with an error
@@ -137,7 +137,7 @@ func fetchRecords(h *fetchRequests, ctx context.Context, r *wire.Request, req *k
 		if !f.enough() && req.MaxWaitMillis > 0 {
 			f.wait(ctx)
 		}
-		f.failCold()
+		f.failRemote()
 	}
 	f.nameLeaders(ctx)
 	f.referToLeaders()
@@ -290,7 +290,7 @@ func (f *fetch) nameLeaders(ctx context.Context) {
 		if !fp.hasMoved() || f.req.Version < 12 {
 			continue
 		}
-		if node, epoch, ok := f.h.cluster.Leader(fp.mp.Group); ok {
+		if node, epoch, ok := f.h.cluster.Leader(fp.mp.RaftGroup); ok {
 			fp.leaderNode, fp.leaderEpoch = int32(node), epoch
 		}
 	}
@@ -348,8 +348,8 @@ func (f *fetch) readPart(ctx context.Context, fp *fetchPart) error {
 	if end == fp.seen {
 		return nil
 	}
-	isCopy := f.isCopy(fp)
-	if !isCopy {
+	isMirrored := f.isMirrored(fp)
+	if !isMirrored {
 		if err := f.catchUp(ctx, fp); err != nil {
 			return err
 		}
@@ -358,7 +358,7 @@ func (f *fetch) readPart(ctx context.Context, fp *fetchPart) error {
 		return nil
 	}
 	offset := fp.ask.offset
-	if isCopy && offset > fp.p.HighWatermark() {
+	if isMirrored && offset > fp.p.HighWatermark() {
 		fp.marks()
 		if waits, err := f.h.cluster.Mirrors().Ahead(fp.mp, offset); waits || err != nil { // rule M8
 			return err
@@ -382,9 +382,9 @@ func (f *fetch) readPart(ctx context.Context, fp *fetchPart) error {
 	return f.take(fp)
 }
 
-// isCopy reports whether a source still decides about the records of the partition.
-func (f *fetch) isCopy(fp *fetchPart) bool {
-	return fp.mp.FirstTerm != 0 && isCopy(f.img.Topic(fp.mp.Topic), fp.p)
+// isMirrored reports whether a source still decides about the records of the partition.
+func (f *fetch) isMirrored(fp *fetchPart) bool {
+	return fp.mp.FirstTerm != 0 && isMirrored(f.img.Topic(fp.mp.Topic), fp.p)
 }
 
 // take reads as many batches as fit into the response, in the format of the request's version. The first batch of the
@@ -412,7 +412,7 @@ func (f *fetch) take(fp *fetchPart) error {
 		f.room.Settle(given, 0)
 		return fp.waitForStore(err)
 	}
-	fp.cold = nil
+	fp.remote = nil
 	fp.high, fp.stable, fp.low = res.HighWatermark, res.LastStableOffset, res.LogStartOffset
 	fp.seen = fp.high
 	if f.committed {
@@ -479,7 +479,7 @@ func (f *fetch) diverges(fp *fetchPart) bool {
 	if last < 0 || last < partition.FirstEpoch && fp.mp.FirstTerm == 0 { // rule M3
 		return false
 	}
-	if f.isCopy(fp) && last >= fp.p.LastEpoch() {
+	if f.isMirrored(fp) && last >= fp.p.LastEpoch() {
 		return false // the epoch may go on in the source (rule M8)
 	}
 	epoch, end := fp.p.EpochEndOffset(last)

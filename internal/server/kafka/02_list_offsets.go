@@ -26,7 +26,7 @@ import (
 //	v11  timestamp -6: the first offset that tiered storage lacks
 //
 // The latest offset is confirmed with a majority first (correctness rule 26). A search by time may wait for the
-// object store. So the searches in partitions with cold segments come last, and none begins after the timeout.
+// object store. So the searches in partitions with remote segments come last, and none begins after the timeout.
 
 // Special timestamps and their meaning.
 const (
@@ -72,7 +72,7 @@ func listOffsets(h *offsetRequests, ctx context.Context, r *wire.Request, req *k
 				continue
 			}
 			list := &work
-			if h.searchesCold(t, rp) {
+			if h.searchesRemote(t, rp) {
 				list = &slow
 			}
 			*list = append(*list, func() { h.listOffset(ctx, req, t, rp, wp) })
@@ -82,17 +82,17 @@ func listOffsets(h *offsetRequests, ctx context.Context, r *wire.Request, req *k
 	return resp
 }
 
-// searchesCold reports whether the answer for a partition may need the object store.
-func (h *offsetRequests) searchesCold(t *metadata.Topic, req *kmsg.ListOffsetsRequestTopicPartition) bool {
+// searchesRemote reports whether the answer for a partition may need the object store.
+func (h *offsetRequests) searchesRemote(t *metadata.Topic, req *kmsg.ListOffsetsRequestTopicPartition) bool {
 	if req.Timestamp < 0 && req.Timestamp != askMaxTimestamp {
 		return false
 	}
 	_, p, err := h.leader(t, req.Partition)
-	return err == nil && hasCold(p)
+	return err == nil && hasRemote(p)
 }
 
-// hasCold reports whether readable records are only in the object store.
-func hasCold(p Partition) bool { return p.LocalStartOffset() > p.LogStartOffset() }
+// hasRemote reports whether readable records are only in the object store.
+func hasRemote(p Partition) bool { return p.LocalStartOffset() > p.LogStartOffset() }
 
 func listOffsetsFail(h *offsetRequests, key int16, resp *kmsg.ListOffsetsResponseTopicPartition, err error) {
 	resp.ErrorCode = h.code(key, err)
@@ -112,7 +112,7 @@ func (h *offsetRequests) listOffset(
 	if err == nil {
 		at, err = findOffset(ctx, p, req.Timestamp, all.IsolationLevel == readCommitted)
 	}
-	if errors.Is(err, partition.ErrColdStore) && all.Version < listOffsetsKnowsStorageError {
+	if errors.Is(err, partition.ErrRemoteStore) && all.Version < listOffsetsKnowsStorageError {
 		err = kerr.NotLeaderForPartition
 	}
 	if err != nil {
@@ -165,9 +165,9 @@ func findOffset(ctx context.Context, p Partition, timestamp int64, committed boo
 	if timestamp < askNotTiered {
 		return offsetAt{}, errUnknownTimestamp
 	}
-	if hasCold(p) {
+	if hasRemote(p) {
 		if ctx.Err() != nil {
-			return offsetAt{}, partition.ErrColdStore // other partitions have used up the time
+			return offsetAt{}, partition.ErrRemoteStore // other partitions have used up the time
 		}
 		defer waits(ctx)()
 	}

@@ -168,7 +168,7 @@ func (m *metadataAnswer) partition(mp *metadata.Partition, wp *kmsg.MetadataResp
 	wp.Default()
 	wp.Partition = mp.Partition
 	wp.Leader, wp.LeaderEpoch = -1, -1
-	node, epoch, ok := m.h.cluster.Leader(mp.Group)
+	node, epoch, ok := m.h.cluster.Leader(mp.RaftGroup)
 	if ok && m.h.isLive(m.img, node) {
 		wp.Leader, wp.LeaderEpoch = int32(node), epoch
 	} else {
@@ -194,7 +194,7 @@ func (m *metadataAnswer) partition(mp *metadata.Partition, wp *kmsg.MetadataResp
 		switch {
 		case !live:
 			wp.OfflineReplicas = append(wp.OfflineReplicas, int32(r.Node))
-		case !m.h.cluster.Lags(mp.Group, r.Node):
+		case !m.h.cluster.Lags(mp.RaftGroup, r.Node):
 			wp.ISR = append(wp.ISR, int32(r.Node))
 		}
 	}

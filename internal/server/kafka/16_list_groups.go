@@ -23,7 +23,7 @@ func listGroups(h *groupRequests, _ context.Context, r *wire.Request, req *kmsg.
 	resp := req.ResponseKind().(*kmsg.ListGroupsResponse)
 	resp.Groups = []kmsg.ListGroupsResponseGroup{}
 	for _, shard := range h.cluster.Image().Coordinators {
-		c := h.cluster.Coordinator(shard.Group)
+		c := h.cluster.Coordinator(shard.RaftGroup)
 		if c == nil {
 			continue
 		}

@@ -67,7 +67,7 @@ func (h *offsetRequests) deleteBefore(
 	if err != nil {
 		return -1, err
 	}
-	if t.Copy.Live() && !p.MirrorEnded() {
+	if t.Mirroring.Live() && !p.MirrorEnded() {
 		defer waits(ctx)()
 		return h.cluster.Mirrors().DeleteRecords(ctx, t, req.Partition, req.Offset)
 	}

@@ -71,8 +71,8 @@ func (h *offsetRequests) epochEnd(
 		e.Err = err
 		return true
 	}
-	if mp.FirstTerm != 0 && isCopy(t, p) && e.Asked >= max(p.LastEpoch(), 0) {
-		e.Group = mp.Group
+	if mp.FirstTerm != 0 && isMirrored(t, p) && e.Asked >= max(p.LastEpoch(), 0) {
+		e.RaftGroup = mp.RaftGroup
 		return false
 	}
 	e.Epoch, e.End = p.EpochEndOffset(e.Asked)

@@ -124,13 +124,13 @@ func (h *txnRequests) addPartitions(
 		TransactionalID: t.TransactionalID, ProducerID: t.ProducerID, Epoch: t.ProducerEpoch, Add: !t.VerifyOnly,
 	}
 	for _, gs := range groups {
-		e.Groups = append(e.Groups, gs...)
+		e.RaftGroups = append(e.RaftGroups, gs...)
 	}
-	if err != nil || len(e.Groups) == 0 {
+	if err != nil || len(e.RaftGroups) == 0 {
 		answer(err)
 		return
 	}
-	c.Enlist(ctx, e, func(_ txnmarker.Ticket, err error) {
+	c.Enlist(ctx, e, func(_ txnmarker.TxnRef, err error) {
 		if t.VerifyOnly && lookupError(err) == kerr.InvalidTxnState {
 			err = kerr.TransactionAbortable
 		}
@@ -142,11 +142,11 @@ func (h *txnRequests) addPartitions(
 // refused has the error codes of the topics; it is nil if there is no such partition. Brokers may write to all topics.
 func (h *txnRequests) findGroups(
 	r *wire.Request, topics []kmsg.AddPartitionsToTxnRequestTransactionTopic,
-) (groups [][]ident.GroupID, refused []int16) {
+) (groups [][]ident.RaftGroupID, refused []int16) {
 	img, all := h.cluster.Image(), true
-	groups, refused = make([][]ident.GroupID, len(topics)), make([]int16, len(topics))
+	groups, refused = make([][]ident.RaftGroupID, len(topics)), make([]int16, len(topics))
 	for i := range topics {
-		groups[i] = make([]ident.GroupID, len(topics[i].Partitions))
+		groups[i] = make([]ident.RaftGroupID, len(topics[i].Partitions))
 		if r.Version < addPartitionsOfBrokers {
 			if _, err := h.topic(r, img, topics[i].Topic, metadata.TopicID{}, false); err != nil {
 				refused[i], all = h.code(r.Key, err), false
@@ -155,7 +155,7 @@ func (h *txnRequests) findGroups(
 		}
 		for j, n := range topics[i].Partitions {
 			if mp := img.TopicPartition(topics[i].Topic, n); mp != nil {
-				groups[i][j] = mp.Group
+				groups[i][j] = mp.RaftGroup
 			} else {
 				refused[i], all = h.code(r.Key, kerr.UnknownTopicOrPartition), false
 			}

@@ -24,7 +24,7 @@ import (
 func addOffsetsToTxn(
 	h *txnRequests, ctx context.Context, r *wire.Request, req *kmsg.AddOffsetsToTxnRequest, reply replyFunc,
 ) {
-	answer := func(_ txnmarker.Ticket, err error) {
+	answer := func(_ txnmarker.TxnRef, err error) {
 		resp := req.ResponseKind().(*kmsg.AddOffsetsToTxnResponse)
 		resp.ErrorCode = h.code(r.Key, fencing(err, req.Version))
 		reply(resp)
@@ -34,7 +34,7 @@ func addOffsetsToTxn(
 		err = h.authorize(r, acl.Group, req.Group)
 	}
 	if err != nil {
-		answer(txnmarker.Ticket{}, err)
+		answer(txnmarker.TxnRef{}, err)
 		return
 	}
 	if h.dropLate(r, req.TransactionalID, req.ProducerID, req.ProducerEpoch) {
@@ -43,7 +43,7 @@ func addOffsetsToTxn(
 	}
 	c, err := h.txnCoordinator(req.TransactionalID)
 	if err != nil {
-		answer(txnmarker.Ticket{}, err)
+		answer(txnmarker.TxnRef{}, err)
 		return
 	}
 	// The client asks for the consumer group's coordinator only later, and perhaps it is the first to need one.
@@ -51,13 +51,13 @@ func addOffsetsToTxn(
 	shard := shardOf(shards, req.Group)
 	switch {
 	case err != nil:
-		answer(txnmarker.Ticket{}, err)
+		answer(txnmarker.TxnRef{}, err)
 	case shard == nil:
-		answer(txnmarker.Ticket{}, kerr.CoordinatorNotAvailable)
+		answer(txnmarker.TxnRef{}, kerr.CoordinatorNotAvailable)
 	default:
 		c.Enlist(ctx, txn.Enlist{
 			TransactionalID: req.TransactionalID, ProducerID: req.ProducerID, Epoch: req.ProducerEpoch,
-			Groups: []ident.GroupID{shard.Group}, Add: true,
+			RaftGroups: []ident.RaftGroupID{shard.RaftGroup}, Add: true,
 		}, answer)
 	}
 }

@@ -51,7 +51,7 @@ func writeTxnMarkers(
 	if !h.has(r.Client(), acl.ClusterAction, acl.Cluster, acl.ClusterName) {
 		refused = h.authorizeCluster(r)
 	}
-	led := map[ident.GroupID]*markedPartition{}
+	led := map[ident.RaftGroupID]*markedPartition{}
 	if refused == nil {
 		led = h.markedPartitions(req)
 		h.awaitMarkers(ctx, led)
@@ -80,11 +80,11 @@ func writeTxnMarkers(
 
 // markerOutcome returns nil if the producer has no open transaction in a partition. mp is nil if there is no such
 // partition.
-func markerOutcome(led map[ident.GroupID]*markedPartition, mp *metadata.Partition, producer int64) error {
+func markerOutcome(led map[ident.RaftGroupID]*markedPartition, mp *metadata.Partition, producer int64) error {
 	if mp == nil {
 		return kerr.UnknownTopicOrPartition
 	}
-	at := led[mp.Group]
+	at := led[mp.RaftGroup]
 	switch {
 	case at == nil:
 		return kerr.NotLeaderForPartition
@@ -95,8 +95,8 @@ func markerOutcome(led map[ident.GroupID]*markedPartition, mp *metadata.Partitio
 }
 
 // markedPartitions returns the partitions of the request that this node leads.
-func (h *txnRequests) markedPartitions(req *kmsg.WriteTxnMarkersRequest) map[ident.GroupID]*markedPartition {
-	img, led := h.cluster.Image(), map[ident.GroupID]*markedPartition{}
+func (h *txnRequests) markedPartitions(req *kmsg.WriteTxnMarkersRequest) map[ident.RaftGroupID]*markedPartition {
+	img, led := h.cluster.Image(), map[ident.RaftGroupID]*markedPartition{}
 	for i := range req.Markers {
 		for _, topic := range req.Markers[i].Topics {
 			for _, n := range topic.Partitions {
@@ -104,17 +104,17 @@ func (h *txnRequests) markedPartitions(req *kmsg.WriteTxnMarkersRequest) map[ide
 				if mp == nil {
 					continue
 				}
-				if led[mp.Group] == nil {
-					p := h.cluster.Partition(mp.Group)
+				if led[mp.RaftGroup] == nil {
+					p := h.cluster.Partition(mp.RaftGroup)
 					if p == nil {
 						continue
 					}
 					if leads, _ := p.Leader(); !leads {
 						continue
 					}
-					led[mp.Group] = &markedPartition{p, map[int64]bool{}}
+					led[mp.RaftGroup] = &markedPartition{p, map[int64]bool{}}
 				}
-				led[mp.Group].open[req.Markers[i].ProducerID] = true
+				led[mp.RaftGroup].open[req.Markers[i].ProducerID] = true
 			}
 		}
 	}
@@ -122,7 +122,7 @@ func (h *txnRequests) markedPartitions(req *kmsg.WriteTxnMarkersRequest) map[ide
 }
 
 // awaitMarkers asks the coordinators, and waits until no transaction of the request is open, at most for markersWait.
-func (h *txnRequests) awaitMarkers(ctx context.Context, led map[ident.GroupID]*markedPartition) {
+func (h *txnRequests) awaitMarkers(ctx context.Context, led map[ident.RaftGroupID]*markedPartition) {
 	ctx, cancel := context.WithTimeout(ctx, markersWait)
 	defer cancel()
 	for asked := false; ; asked = true {

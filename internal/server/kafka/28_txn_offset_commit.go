@@ -69,7 +69,7 @@ func txnOffsetCommit(
 		answer(nil)
 		return
 	}
-	var t txnmarker.Ticket
+	var t txnmarker.TxnRef
 	if err == nil {
 		t, err = h.txnOfOffsets(ctx, c, req)
 	}
@@ -115,20 +115,20 @@ func (h *txnRequests) existingOffsets(
 	return &known, refused
 }
 
-// txnOfOffsets returns the ticket of the client's transaction. The coordinator of the consumer group knows it after the
+// txnOfOffsets returns the TxnRef of the client's transaction. The coordinator of the consumer group knows it after the
 // first commit. Before that, the coordinator of the transaction gives it. Meanwhile the connection's next requests
 // wait.
 func (h *txnRequests) txnOfOffsets(
 	ctx context.Context, c Coordinator, req *kmsg.TxnOffsetCommitRequest,
-) (txnmarker.Ticket, error) {
-	if t, ok := c.Ticket(req.ProducerID, req.ProducerEpoch); ok {
+) (txnmarker.TxnRef, error) {
+	if t, ok := c.TxnRef(req.ProducerID, req.ProducerEpoch); ok {
 		return t, nil
 	}
 	t, err := h.cluster.Enlist(ctx, txn.Enlist{
 		TransactionalID: req.TransactionalID,
 		ProducerID:      req.ProducerID,
 		Epoch:           req.ProducerEpoch,
-		Groups:          []ident.GroupID{shardOf(h.cluster.Image().Coordinators, req.Group).Group},
+		RaftGroups:      []ident.RaftGroupID{shardOf(h.cluster.Image().Coordinators, req.Group).RaftGroup},
 		Add:             req.Version >= txnCommitJoinsByItself,
 	})
 	switch lookupError(err) {

@@ -36,7 +36,7 @@ func describeLogDirs(
 			asked[n] = true
 		}
 		for _, mp := range t.Partitions {
-			p := h.cluster.Partition(mp.Group)
+			p := h.cluster.Partition(mp.RaftGroup)
 			if p == nil || (wanted != nil && !asked[mp.Partition]) {
 				continue
 			}

@@ -139,17 +139,17 @@ func needed(topics []kmsg.ElectLeadersResponseTopic) []kmsg.ElectLeadersResponse
 
 // electPreferred makes the preferred leaders lead. It returns a function with the outcome of each partition.
 func (h *clusterRequests) electPreferred(ctx context.Context, all []election) func(*metadata.Partition) error {
-	var groups []ident.GroupID
-	seen := map[ident.GroupID]bool{}
+	var groups []ident.RaftGroupID
+	seen := map[ident.RaftGroupID]bool{}
 	for _, e := range all {
-		if !seen[e.mp.Group] {
-			seen[e.mp.Group] = true
-			groups = append(groups, e.mp.Group)
+		if !seen[e.mp.RaftGroup] {
+			seen[e.mp.RaftGroup] = true
+			groups = append(groups, e.mp.RaftGroup)
 		}
 	}
 	failed := h.cluster.ElectPreferred(ctx, groups)
 	return func(mp *metadata.Partition) error {
-		if err := failed[mp.Group]; err != nil {
+		if err := failed[mp.RaftGroup]; err != nil {
 			return err
 		}
 		return nil
@@ -158,7 +158,7 @@ func (h *clusterRequests) electPreferred(ctx context.Context, all []election) fu
 
 // uncleanOutcome returns the reason for which a partition gets no leader by force.
 func (h *clusterRequests) uncleanOutcome(mp *metadata.Partition) error {
-	if _, _, ok := h.cluster.Leader(mp.Group); ok {
+	if _, _, ok := h.cluster.Leader(mp.RaftGroup); ok {
 		return kerr.ElectionNotNeeded
 	}
 	return failf(kerr.EligibleLeadersNotAvailable, "%s gets a leader when a majority of its replicas is there; "+

@@ -52,14 +52,14 @@ func alterPartitionReassignments(
 				continue
 			}
 			named[mp] = true
-			cmd.Groups = append(cmd.Groups, metadata.NewAssignment{
-				Group: mp.Group, Nodes: toNodes(rt.Partitions[j].Replicas), Reason: "reassigned by a client",
+			cmd.RaftGroups = append(cmd.RaftGroups, metadata.NewAssignment{
+				RaftGroup: mp.RaftGroup, Nodes: toNodes(rt.Partitions[j].Replicas), Reason: "reassigned by a client",
 			})
 			slots = append(slots, wp)
 		}
 	}
-	for groups := range slices.Chunk(cmd.Groups, assignAtOnce) {
-		h.submitAssignments(ctx, r, &metadata.AssignReplicas{Groups: groups}, slots[:len(groups)])
+	for groups := range slices.Chunk(cmd.RaftGroups, assignAtOnce) {
+		h.submitAssignments(ctx, r, &metadata.AssignReplicas{RaftGroups: groups}, slots[:len(groups)])
 		slots = slots[len(groups):]
 	}
 	return resp
@@ -118,7 +118,7 @@ func (h *clusterRequests) submitAssignments(
 	slots []*kmsg.AlterPartitionAssignmentsResponseTopicPartition,
 ) {
 	assigned, err := submit[metadata.AssignReplicasResult](ctx, h.commands, r.Client(), cmd)
-	if err == nil && len(assigned.Errors) != len(cmd.Groups) {
+	if err == nil && len(assigned.Errors) != len(cmd.RaftGroups) {
 		err = errWrongResult(cmd, assigned)
 	}
 	for i, wp := range slots {
@@ -130,7 +130,7 @@ func (h *clusterRequests) submitAssignments(
 			wp.ErrorCode, wp.ErrorMessage = h.code(r.Key, perr), message(perr)
 			continue
 		}
-		if mp := h.cluster.Image().Partition(cmd.Groups[i].Group); mp != nil {
+		if mp := h.cluster.Image().Partition(cmd.RaftGroups[i].RaftGroup); mp != nil {
 			h.audit.Changed(r.Client(), fmt.Sprintf("move %s to nodes %v", mp.Name(), mp.TargetNodes()))
 		}
 	}

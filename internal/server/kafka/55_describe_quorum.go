@@ -56,7 +56,7 @@ func describeQuorum(
 
 // metaQuorum asks the leader of the metadata group. After an error, Kafka's clients ask again.
 func (h *clusterRequests) metaQuorum(ctx context.Context) (leaders.Quorum, error) {
-	leader, _, ok := h.cluster.Leader(ident.MetaGroup)
+	leader, _, ok := h.cluster.Leader(ident.MetaRaftGroup)
 	if !ok {
 		return leaders.Quorum{}, failf(kerr.NotLeaderForPartition, "the metadata has no leader")
 	}
@@ -83,7 +83,7 @@ func showQuorum(
 			state.LogEndOffset = -1 // it has not answered this leader yet
 		}
 		if known := img.Meta.Replica(r.ID); known != nil {
-			state.ReplicaDirectoryID = known.Store
+			state.ReplicaDirectoryID = known.DirectoryID
 		}
 		if r.Connected {
 			state.LastFetchTimestamp = now

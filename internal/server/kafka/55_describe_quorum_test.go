@@ -53,7 +53,8 @@ func TestDescribeQuorum(t *testing.T) {
 	h, f := newHandler(t)
 	for _, b := range f.Image().Brokers() {
 		f.apply(&metadata.RegisterBroker{
-			Node: b.Node, Store: b.Store, Previous: b.Store, KafkaHost: "k", KafkaPort: 1, RaftAddr: "raft:7000",
+			Node: b.Node, DirectoryID: b.DirectoryID, Previous: b.DirectoryID, KafkaHost: "k", KafkaPort: 1,
+			RaftAddr: "raft:7000",
 		})
 	}
 	f.leadMeta(1, 4)
@@ -68,7 +69,7 @@ func TestDescribeQuorum(t *testing.T) {
 	}
 	type state struct {
 		node              int32
-		store             ident.StoreID
+		dirID             ident.DirectoryID
 		end               int64
 		fetched, caughtUp bool
 	}
@@ -109,8 +110,8 @@ func TestDescribeQuorum(t *testing.T) {
 func (f *fakeCluster) leadMeta(node ident.NodeID, term ident.Term) {
 	f.t.Helper()
 	if node == fakeSelf {
-		f.leaders.Set(ident.MetaGroup, term, true)
-	} else if err := f.leaders.Merge(node, leaders.New(node).Set(ident.MetaGroup, term, true)); err != nil {
+		f.leaders.Set(ident.MetaRaftGroup, term, true)
+	} else if err := f.leaders.Merge(node, leaders.New(node).Set(ident.MetaRaftGroup, term, true)); err != nil {
 		f.t.Fatal(err)
 	}
 }

@@ -20,7 +20,7 @@ func describeProducers(
 ) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
 	img := h.cluster.Image()
-	seen := map[ident.GroupID]bool{}
+	seen := map[ident.RaftGroupID]bool{}
 	for i := range req.Topics {
 		rt := &req.Topics[i]
 		wt := kmsg.NewDescribeProducersResponseTopic()
@@ -33,17 +33,17 @@ func describeProducers(
 			if err == nil {
 				mp, perr = findPartition(t, n)
 			}
-			if perr == nil && seen[mp.Group] {
+			if perr == nil && seen[mp.RaftGroup] {
 				continue
 			}
 			wp := kmsg.NewDescribeProducersResponseTopicPartition()
 			wp.Partition = n
 			if perr != nil {
 				wp.ErrorCode = h.code(r.Key, perr)
-			} else if p := h.cluster.Partition(mp.Group); p == nil {
+			} else if p := h.cluster.Partition(mp.RaftGroup); p == nil {
 				wp.ErrorCode = h.code(r.Key, kerr.NotLeaderForPartition)
 			} else {
-				seen[mp.Group] = true
+				seen[mp.RaftGroup] = true
 				wp.ActiveProducers = h.producersOf(p)
 			}
 			wt.Partitions = append(wt.Partitions, wp)

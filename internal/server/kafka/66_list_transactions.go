@@ -71,7 +71,7 @@ func listTransactions(
 		return resp
 	}
 	for _, shard := range h.cluster.Image().TxnCoordinators {
-		c := h.cluster.TxnCoordinator(shard.Group)
+		c := h.cluster.TxnCoordinator(shard.RaftGroup)
 		if c == nil {
 			continue
 		}

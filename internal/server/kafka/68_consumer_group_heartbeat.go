@@ -23,8 +23,8 @@ import (
 func consumerGroupHeartbeat(
 	h *groupRequests, ctx context.Context, r *wire.Request, req *kmsg.ConsumerGroupHeartbeatRequest, reply replyFunc,
 ) {
-	b := consumerBeat(r, req)
-	h.beat(ctx, r, b, checkConsumerHeartbeat(req), func(a group.BeatAnswer, err error) {
+	b := consumerHeartbeat(r, req)
+	h.sendHeartbeat(ctx, r, b, checkConsumerHeartbeat(req), func(a group.HeartbeatAnswer, err error) {
 		if a.Late {
 			reply(nil)
 			return
@@ -48,8 +48,8 @@ func consumerGroupHeartbeat(
 	})
 }
 
-func consumerBeat(r *wire.Request, req *kmsg.ConsumerGroupHeartbeatRequest) *group.Beat {
-	b := &group.Beat{Group: req.Group, Kind: nextgen.Consumer, Request: nextgen.Request{
+func consumerHeartbeat(r *wire.Request, req *kmsg.ConsumerGroupHeartbeatRequest) *group.NextGenHeartbeat {
+	b := &group.NextGenHeartbeat{Group: req.Group, Kind: nextgen.Consumer, Request: nextgen.Request{
 		Member: req.MemberID, Epoch: req.MemberEpoch, Instance: orEmpty(req.InstanceID), Rack: orEmpty(req.RackID),
 		RebalanceMs: req.RebalanceTimeoutMillis, Topics: req.SubscribedTopicNames,
 		Expression: req.SubscribedTopicRegex, Assignor: req.ServerAssignor,
@@ -92,7 +92,7 @@ func checkConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) error {
 }
 
 // awaitArrival holds a consumer that joins while its consumer group works in the source of a mirror.
-func (h *groupRequests) awaitArrival(ctx context.Context, r *wire.Request, b *group.Beat) error {
+func (h *groupRequests) awaitArrival(ctx context.Context, r *wire.Request, b *group.NextGenHeartbeat) error {
 	img := h.cluster.Image()
 	if len(img.Mirrors()) == 0 {
 		return nil
@@ -100,7 +100,7 @@ func (h *groupRequests) awaitArrival(ctx context.Context, r *wire.Request, b *gr
 	topics := slices.Clone(b.Topics)
 	if matches, err := nextgen.Matcher(orEmpty(b.Expression)); err == nil {
 		for t := range img.Topics() {
-			if t.Copy != nil && matches(t.Name) && h.sees(r.Client(), acl.Describe, acl.Topic, t.Name) {
+			if t.Mirroring != nil && matches(t.Name) && h.sees(r.Client(), acl.Describe, acl.Topic, t.Name) {
 				topics = append(topics, t.Name)
 			}
 		}

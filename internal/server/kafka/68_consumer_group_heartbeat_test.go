@@ -16,12 +16,12 @@ import (
 )
 
 type (
-	consumerBeatRequest  = kmsg.ConsumerGroupHeartbeatRequest
-	consumerBeatResponse = kmsg.ConsumerGroupHeartbeatResponse
+	consumerHeartbeatRequest  = kmsg.ConsumerGroupHeartbeatRequest
+	consumerHeartbeatResponse = kmsg.ConsumerGroupHeartbeatResponse
 )
 
-func consumerJoin(version int16) *consumerBeatRequest {
-	return &consumerBeatRequest{
+func consumerJoin(version int16) *consumerHeartbeatRequest {
+	return &consumerHeartbeatRequest{
 		Version: version, Group: "modern", MemberID: "a", RebalanceTimeoutMillis: 60_000,
 		SubscribedTopicNames: []string{"orders"}, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{},
 	}
@@ -34,12 +34,13 @@ func shareJoin(version int16) *kmsg.ShareGroupHeartbeatRequest {
 }
 
 func init() {
-	on(func(v int16) kmsg.Request { return consumerJoin(v) }, func(t *testing.T, _ int16, resp *consumerBeatResponse) {
-		wantCode(t, "join", resp.ErrorCode, nil)
-		if orEmpty(resp.MemberID) != "a" || resp.MemberEpoch != 1 || resp.Assignment == nil {
-			t.Errorf("%+v", resp)
-		}
-	})
+	on(func(v int16) kmsg.Request { return consumerJoin(v) },
+		func(t *testing.T, _ int16, resp *consumerHeartbeatResponse) {
+			wantCode(t, "join", resp.ErrorCode, nil)
+			if orEmpty(resp.MemberID) != "a" || resp.MemberEpoch != 1 || resp.Assignment == nil {
+				t.Errorf("%+v", resp)
+			}
+		})
 	on(func(v int16) kmsg.Request { return shareJoin(v) },
 		func(t *testing.T, _ int16, resp *kmsg.ShareGroupHeartbeatResponse) {
 			wantCode(t, "join", resp.ErrorCode, nil)
@@ -77,25 +78,29 @@ func TestMalformedConsumerHeartbeats(t *testing.T) {
 	for _, c := range []struct {
 		want   *kerr.Error
 		reason string
-		change func(*consumerBeatRequest)
+		change func(*consumerHeartbeatRequest)
 	}{
-		{kerr.InvalidRequest, "group id", func(r *consumerBeatRequest) { r.Group = "" }},
-		{kerr.InvalidRequest, "member id", func(r *consumerBeatRequest) { r.MemberID = " " }},
-		{kerr.InvalidRequest, "instance id", func(r *consumerBeatRequest) { r.InstanceID = new("") }},
-		{kerr.InvalidRequest, "rebalance timeout", func(r *consumerBeatRequest) { r.RebalanceTimeoutMillis = -1 }},
-		{kerr.InvalidRequest, "needs topics", func(r *consumerBeatRequest) { r.SubscribedTopicNames = nil }},
-		{kerr.InvalidRequest, "list of partitions", func(r *consumerBeatRequest) { r.Topics = nil }},
-		{kerr.InvalidRequest, "epoch is -3", func(r *consumerBeatRequest) { r.MemberEpoch = -3 }},
-		{kerr.InvalidRequest, "32767 bytes", func(r *consumerBeatRequest) { r.RackID = &long }},
-		{kerr.InvalidRequest, "32767 bytes", func(r *consumerBeatRequest) { r.SubscribedTopicRegex = &long }},
-		{kerr.InvalidRequest, "32767 bytes", func(r *consumerBeatRequest) { r.SubscribedTopicNames[0] = long }},
-		{kerr.UnsupportedAssignor, "uniform and range", func(r *consumerBeatRequest) { r.ServerAssignor = new("x") }},
-		{kerr.InvalidRegularExpression, "missing", func(r *consumerBeatRequest) { r.SubscribedTopicRegex = new("a(") }},
-		{kerr.UnknownMemberID, "", func(r *consumerBeatRequest) { r.MemberEpoch = 4 }},
+		{kerr.InvalidRequest, "group id", func(r *consumerHeartbeatRequest) { r.Group = "" }},
+		{kerr.InvalidRequest, "member id", func(r *consumerHeartbeatRequest) { r.MemberID = " " }},
+		{kerr.InvalidRequest, "instance id", func(r *consumerHeartbeatRequest) { r.InstanceID = new("") }},
+		{kerr.InvalidRequest, "rebalance timeout", func(r *consumerHeartbeatRequest) { r.RebalanceTimeoutMillis = -1 }},
+		{kerr.InvalidRequest, "needs topics", func(r *consumerHeartbeatRequest) { r.SubscribedTopicNames = nil }},
+		{kerr.InvalidRequest, "list of partitions", func(r *consumerHeartbeatRequest) { r.Topics = nil }},
+		{kerr.InvalidRequest, "epoch is -3", func(r *consumerHeartbeatRequest) { r.MemberEpoch = -3 }},
+		{kerr.InvalidRequest, "32767 bytes", func(r *consumerHeartbeatRequest) { r.RackID = &long }},
+		{kerr.InvalidRequest, "32767 bytes", func(r *consumerHeartbeatRequest) { r.SubscribedTopicRegex = &long }},
+		{kerr.InvalidRequest, "32767 bytes", func(r *consumerHeartbeatRequest) { r.SubscribedTopicNames[0] = long }},
+		{kerr.UnsupportedAssignor, "uniform and range", func(r *consumerHeartbeatRequest) {
+			r.ServerAssignor = new("x")
+		}},
+		{kerr.InvalidRegularExpression, "missing", func(r *consumerHeartbeatRequest) {
+			r.SubscribedTopicRegex = new("a(")
+		}},
+		{kerr.UnknownMemberID, "", func(r *consumerHeartbeatRequest) { r.MemberEpoch = 4 }},
 	} {
 		req := consumerJoin(1)
 		c.change(req)
-		resp := roundTrip[*consumerBeatResponse](t, h, req)
+		resp := roundTrip[*consumerHeartbeatResponse](t, h, req)
 		wantCode(t, c.reason, resp.ErrorCode, c.want)
 		if !strings.Contains(orEmpty(resp.ErrorMessage), c.reason) {
 			t.Errorf("the message %q lacks %q", orEmpty(resp.ErrorMessage), c.reason)
@@ -112,7 +117,7 @@ func TestFirstVersionOfTheHeartbeatGetsAMemberID(t *testing.T) {
 	prepare(t, f)
 	req := consumerJoin(0)
 	req.MemberID = ""
-	if resp := roundTrip[*consumerBeatResponse](t, h, req); resp.ErrorCode != 0 || orEmpty(resp.MemberID) == "" {
+	if resp := roundTrip[*consumerHeartbeatResponse](t, h, req); resp.ErrorCode != 0 || orEmpty(resp.MemberID) == "" {
 		t.Errorf("%+v", resp)
 	}
 }
@@ -136,7 +141,7 @@ func TestExpressionHasTheRightsOfItsUser(t *testing.T) {
 		expect := func(topics ...string) {
 			t.Helper()
 			for range 3 {
-				resp := as[*consumerBeatResponse](t, h, userClient, req)
+				resp := as[*consumerHeartbeatResponse](t, h, userClient, req)
 				wantCode(t, "heartbeat", resp.ErrorCode, nil)
 				req.MemberEpoch = resp.MemberEpoch
 				time.Sleep(2 * time.Second)

@@ -27,14 +27,14 @@ func consumerGroupDescribe(
 		seen[id] = true
 		d := kmsg.NewConsumerGroupDescribeResponseGroup()
 		d.Group = id
-		g, err := h.modern(r, id, nextgen.Consumer)
+		g, err := h.nextGen(r, id, nextgen.Consumer)
 		if err != nil {
 			d.ErrorCode, d.ErrorMessage = h.code(r.Key, err), message(err)
 			resp.Groups = append(resp.Groups, d)
 			continue
 		}
 		d.State, d.AssignorName = g.State(), g.Assignor
-		d.Epoch, d.AssignmentEpoch = g.Epoch, g.TargetEpoch
+		d.Epoch, d.AssignmentEpoch = g.Epoch, g.AssignmentEpoch
 		for _, m := range g.Members {
 			d.Members = append(d.Members, describedConsumer(img, m))
 		}
@@ -51,7 +51,7 @@ func describedConsumer(img *metadata.Image, m *nextgen.Member) kmsg.ConsumerGrou
 		MemberID: m.ID, InstanceID: orNil(m.Instance), RackID: orNil(m.Rack), MemberEpoch: m.Epoch,
 		ClientID: m.Client.ID, ClientHost: m.Client.Host,
 		SubscribedTopics: m.Topics, SubscribedTopicRegex: &m.Expression,
-		Assignment: assignmentOf(img, m.Held()), TargetAssignment: assignmentOf(img, m.Target),
+		Assignment: assignmentOf(img, m.Held()), TargetAssignment: assignmentOf(img, m.TargetAssignment),
 	}
 	if m.Classic == nil {
 		d.MemberType = 1

@@ -16,10 +16,10 @@ import (
 func shareGroupHeartbeat(
 	h *groupRequests, ctx context.Context, r *wire.Request, req *kmsg.ShareGroupHeartbeatRequest, reply replyFunc,
 ) {
-	b := &group.Beat{Group: req.GroupID, Kind: nextgen.Share, Request: nextgen.Request{
+	b := &group.NextGenHeartbeat{Group: req.GroupID, Kind: nextgen.Share, Request: nextgen.Request{
 		Member: req.MemberID, Epoch: req.MemberEpoch, Rack: orEmpty(req.RackID), Topics: req.SubscribedTopicNames,
 	}}
-	h.beat(ctx, r, b, checkShareHeartbeat(req), func(a group.BeatAnswer, err error) {
+	h.sendHeartbeat(ctx, r, b, checkShareHeartbeat(req), func(a group.HeartbeatAnswer, err error) {
 		if a.Late {
 			reply(nil)
 			return

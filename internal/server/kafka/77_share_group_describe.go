@@ -25,14 +25,14 @@ func shareGroupDescribe(
 		seen[id] = true
 		d := kmsg.NewShareGroupDescribeResponseGroup()
 		d.GroupID = id
-		g, err := h.modern(r, id, nextgen.Share)
+		g, err := h.nextGen(r, id, nextgen.Share)
 		if err != nil {
 			d.ErrorCode, d.ErrorMessage = h.code(r.Key, err), message(err)
 			resp.Groups = append(resp.Groups, d)
 			continue
 		}
 		d.GroupState, d.Assignor = g.State(), g.Assignor
-		d.GroupEpoch, d.AssignmentEpoch = g.Epoch, g.TargetEpoch
+		d.GroupEpoch, d.AssignmentEpoch = g.Epoch, g.AssignmentEpoch
 		for _, m := range g.Members {
 			d.Members = append(d.Members, describedSharer(img, m))
 		}

@@ -138,7 +138,7 @@ func (f *sharedFetch) fetch(resp *kmsg.ShareFetchResponse) {
 	for _, a := range reading {
 		a.part.reader.Rest()
 		if a.err == nil {
-			a.err = a.cold
+			a.err = a.remote
 		}
 	}
 }
@@ -181,9 +181,9 @@ func (f *sharedFetch) take(reading []*shareAnswer) (asking bool) {
 		if k := lookupError(err); k == kerr.RequestTimedOut || k == kerr.NotEnoughReplicas {
 			err = kerr.OffsetNotAvailable // a consumer fails after the other two
 		}
-		a.cold = nil
-		if errors.Is(err, partition.ErrColdStore) {
-			a.cold = err
+		a.remote = nil
+		if errors.Is(err, partition.ErrRemoteStore) {
+			a.remote = err
 		}
 		if isOfStore(err) {
 			err = nil

@@ -209,14 +209,14 @@ func TestResetIsNotUndoneByALateAcknowledgement(t *testing.T) {
 		r.produce(4)
 		a := r.join("a")
 		r.want(a.fetch(), "0-3x1")
-		a.beat(-1)
+		a.sendHeartbeat(-1)
 		r.reset(0, nil)
 		r.want(a.acknowledge(ackOf(0, 3, accept)), "INVALID_RECORD_STATE")
 		b := r.join("b")
 		r.want(b.fetch(), "0-3x1")
 		r.want(b.fetch(ackOf(0, 3, accept)), "")
 
-		b.beat(-1) // its session keeps the queue, which has nothing to deliver
+		b.sendHeartbeat(-1) // its session keeps the queue, which has nothing to deliver
 		r.reset(2, nil)
 		r.want(r.join("c").fetch(), "2-3x1")
 	})
@@ -252,10 +252,10 @@ func TestOnlyMembersGetSharedRecords(t *testing.T) {
 		r.want(a.fetch(), "0-0x1")
 		r.produce(1)
 		r.want(x.fetch(), "")
-		x.beat(0)
+		x.sendHeartbeat(0)
 		r.want(x.fetch(), "1-1x1")
 
-		x.beat(-1)
+		x.sendHeartbeat(-1)
 		time.Sleep(11 * time.Second)
 		r.want(x.fetch(ackOf(1, 1, accept)), "")
 		r.produce(1)
@@ -331,7 +331,7 @@ func TestSharedOffsetsWithoutARecord(t *testing.T) {
 }
 
 // Rule Q8.
-func TestProgressBeyondTheEndBeginsAtTheEnd(t *testing.T) {
+func TestShareStateBeyondTheEndBeginsAtTheEnd(t *testing.T) {
 	withShareGroup(t, func(t *testing.T, r *shareRig) {
 		r.produce(2)
 		r.reset(10, nil)

@@ -20,14 +20,15 @@ import (
 //
 //	v1   the lag: the offsets that are not finished
 //
-// Without topics, the answer has all partitions with progress that the client may describe. As in Kafka, groups, topics
-// and partitions that do not exist have the start offset -1 and no error.
+// Without topics, the answer has all partitions with share-partition state that the client may describe. As in Kafka,
+// groups, topics and partitions that do not exist have the start offset -1 and no error.
 
-// ShareProgress has the methods of *group.Coordinator for the progress of share groups. They return Kafka's codes.
-type ShareProgress interface {
-	Progress(ctx context.Context, id string) ([]group.PartitionProgress, int16)
-	ResetProgress(ctx context.Context, id string, starts []group.StartOffset) int16
-	DeleteProgress(ctx context.Context, id string, partitions []ident.GroupID) int16
+// ShareStates has the methods of *group.Coordinator for the share-partition state of share groups. They return Kafka's
+// codes.
+type ShareStates interface {
+	ShareState(ctx context.Context, id string) ([]group.PartitionShareState, int16)
+	ResetShareState(ctx context.Context, id string, starts []group.StartOffset) int16
+	DeleteShareState(ctx context.Context, id string, partitions []ident.RaftGroupID) int16
 }
 
 type (
@@ -59,13 +60,13 @@ func describeShareGroupOffsets(
 
 var errGroupTwice = failf(kerr.InvalidRequest, "the request names the group twice")
 
-// progressOf returns the progress of a group by partition.
-func progressOf(ctx context.Context, c ShareProgress, id string) (map[ident.GroupID]*sharestate.Progress, error) {
+// shareStateOf returns the share-partition state of a group by partition.
+func shareStateOf(ctx context.Context, c ShareStates, id string) (map[ident.RaftGroupID]*sharestate.State, error) {
 	defer waits(ctx)()
-	list, code := c.Progress(ctx, id)
-	all := make(map[ident.GroupID]*sharestate.Progress, len(list))
+	list, code := c.ShareState(ctx, id)
+	all := make(map[ident.RaftGroupID]*sharestate.State, len(list))
 	for _, p := range list {
-		all[p.Partition] = p.Progress
+		all[p.Partition] = p.State
 	}
 	return all, kerr.ErrorForCode(code)
 }
@@ -77,12 +78,12 @@ func (h *shareRequests) describeStarts(
 	if err != nil {
 		return nil, err
 	}
-	progress, err := progressOf(ctx, c, asked.GroupID)
+	shareState, err := shareStateOf(ctx, c, asked.GroupID)
 	if err != nil {
 		return nil, err
 	}
 	img := h.cluster.Image()
-	known := withProgress(img, progress)
+	known := withShareState(img, shareState)
 	if asked.Topics == nil {
 		asked.Topics = h.visibleStarts(r, known)
 	}
@@ -98,10 +99,10 @@ func (h *shareRequests) describeStarts(
 			p := &t.Partitions[j]
 			*p = describedPartition{Partition: n, StartOffset: -1, LeaderEpoch: -1, Lag: -1}
 			p.ErrorCode = h.code(r.Key, refused)
-			if mp := img.TopicPartition(at.Topic, n); refused == nil && mp != nil && progress[mp.Group] != nil {
-				p.StartOffset = progress[mp.Group].Start
-				if span, ok := spans[mp.Group]; ok {
-					p.Lag = progress[mp.Group].Lag(span[0], span[1])
+			if mp := img.TopicPartition(at.Topic, n); refused == nil && mp != nil && shareState[mp.RaftGroup] != nil {
+				p.StartOffset = shareState[mp.RaftGroup].Start
+				if span, ok := spans[mp.RaftGroup]; ok {
+					p.Lag = shareState[mp.RaftGroup].Lag(span[0], span[1])
 				}
 			}
 		}
@@ -109,9 +110,11 @@ func (h *shareRequests) describeStarts(
 	return topics, nil
 }
 
-// withProgress returns the existing partitions that have progress, by topic and number.
-func withProgress(img *metadata.Image, progress map[ident.GroupID]*sharestate.Progress) (all []*metadata.Partition) {
-	for g := range progress {
+// withShareState returns the existing partitions that have share-partition state, by topic and number.
+func withShareState(
+	img *metadata.Image, shareState map[ident.RaftGroupID]*sharestate.State,
+) (all []*metadata.Partition) {
+	for g := range shareState {
 		if mp := img.Partition(g); mp != nil {
 			all = append(all, mp)
 		}
@@ -141,13 +144,13 @@ func (h *shareRequests) visibleStarts(
 
 func (h *shareRequests) spansOf(
 	ctx context.Context, r *wire.Request, all []*metadata.Partition,
-) map[ident.GroupID][2]int64 {
+) map[ident.RaftGroupID][2]int64 {
 	if r.Version == 0 || len(all) == 0 {
 		return nil
 	}
-	groups := make([]ident.GroupID, len(all))
+	groups := make([]ident.RaftGroupID, len(all))
 	for i, mp := range all {
-		groups[i] = mp.Group
+		groups[i] = mp.RaftGroup
 	}
 	defer waits(ctx)()
 	return h.cluster.Spans(ctx, groups)

@@ -65,7 +65,7 @@ func (r *shareRig) reset(offset int64, want *kerr.Error) {
 	wantCode(r.t, "reset", resp.ErrorCode, want)
 }
 
-func TestOperatorResetsAndDeletesProgress(t *testing.T) {
+func TestOperatorResetsAndDeletesShareState(t *testing.T) {
 	withShareGroup(t, func(t *testing.T, r *shareRig) {
 		remove := func(topic string) *kmsg.DeleteShareGroupOffsetsResponse {
 			return roundTrip[*kmsg.DeleteShareGroupOffsetsResponse](t, r.h, deleteStartsOf(topic))
@@ -89,7 +89,7 @@ func TestOperatorResetsAndDeletesProgress(t *testing.T) {
 		r.want(a.fetch(), "1-4x1")
 		r.reset(0, kerr.NonEmptyGroup)
 		wantCode(t, "with members", remove("orders").ErrorCode, kerr.NonEmptyGroup)
-		a.beat(-1)
+		a.sendHeartbeat(-1)
 		wantCode(t, "unknown topic", remove("absent").Topics[0].ErrorCode, kerr.UnknownTopicOrPartition)
 		wantCode(t, "delete", remove("orders").Topics[0].ErrorCode, nil)
 		wantCode(t, "again", remove("orders").Topics[0].ErrorCode, kerr.UnknownTopicOrPartition)
@@ -98,7 +98,7 @@ func TestOperatorResetsAndDeletesProgress(t *testing.T) {
 	})
 }
 
-func TestProgressOfForbiddenTopicsIsHidden(t *testing.T) {
+func TestShareStateOfForbiddenTopicsIsHidden(t *testing.T) {
 	withShareGroup(t, func(t *testing.T, r *shareRig) {
 		r.reset(0, nil)
 		r.f.secure(metadata.ACLOn)
@@ -120,9 +120,9 @@ func TestJobsOfANewPartitionAreDelivered(t *testing.T) {
 		r.produce(2)
 		a := r.join("a")
 		r.want(a.fetch(), "")
-		a.beat(-1)
+		a.sendHeartbeat(-1)
 		r.f.apply(&metadata.CreatePartitions{Topics: []metadata.MorePartitions{{Name: "orders", Count: 4}}})
-		appendRecords(t, r.f.parts[r.f.Image().TopicPartition("orders", 3).Group], 0, 0, 0)
+		appendRecords(t, r.f.parts[r.f.Image().TopicPartition("orders", 3).RaftGroup], 0, 0, 0)
 		described := roundTrip[*kmsg.DescribeShareGroupOffsetsResponse](t, r.h, describeStartsOf("orders", 3))
 		if p := described.Groups[0].Topics[0].Partitions[0]; p.StartOffset != 0 || p.Lag != 3 {
 			t.Errorf("%+v", p)

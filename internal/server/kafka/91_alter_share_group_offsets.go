@@ -22,7 +22,7 @@ func alterShareGroupOffsets(
 	if err == nil {
 		topics, starts := h.newStarts(r, req)
 		done := waits(ctx)
-		err = kerr.ErrorForCode(c.ResetProgress(ctx, req.GroupID, starts))
+		err = kerr.ErrorForCode(c.ResetShareState(ctx, req.GroupID, starts))
 		done()
 		if err == nil {
 			resp.Topics = topics
@@ -58,7 +58,7 @@ func (h *shareRequests) newStarts(
 				err = errNegativeStart
 			}
 			if err == nil {
-				starts = append(starts, group.StartOffset{Partition: mp.Group, Offset: p.StartOffset})
+				starts = append(starts, group.StartOffset{Partition: mp.RaftGroup, Offset: p.StartOffset})
 			}
 			topics[i].Partitions[j] = kmsg.AlterShareGroupOffsetsResponseTopicPartition{
 				Partition: p.Partition, ErrorCode: h.code(r.Key, err), ErrorMessage: message(err),

@@ -14,7 +14,7 @@ import (
 // DeleteShareGroupOffsets: version 0. The group must have no members. It begins these topics anew, where
 // share.auto.offset.reset decides.
 
-var errNoProgress = failf(kerr.UnknownTopicOrPartition, "the group has no progress in this topic")
+var errNoShareState = failf(kerr.UnknownTopicOrPartition, "the group has no progress in this topic")
 
 func deleteShareGroupOffsets(
 	h *shareRequests, ctx context.Context, r *wire.Request, req *kmsg.DeleteShareGroupOffsetsRequest,
@@ -35,21 +35,21 @@ func (h *shareRequests) deleteStarts(
 	if err != nil {
 		return nil, err
 	}
-	progress, err := progressOf(ctx, c, req.GroupID)
+	shareState, err := shareStateOf(ctx, c, req.GroupID)
 	if err != nil {
 		return nil, err
 	}
 	img := h.cluster.Image()
-	byTopic := map[string][]ident.GroupID{}
-	for _, mp := range withProgress(img, progress) {
-		byTopic[mp.Topic] = append(byTopic[mp.Topic], mp.Group)
+	byTopic := map[string][]ident.RaftGroupID{}
+	for _, mp := range withShareState(img, shareState) {
+		byTopic[mp.Topic] = append(byTopic[mp.Topic], mp.RaftGroup)
 	}
-	var partitions []ident.GroupID
+	var partitions []ident.RaftGroupID
 	topics := make([]kmsg.DeleteShareGroupOffsetsResponseTopic, len(req.Topics))
 	for i, asked := range req.Topics {
 		t, refused := h.topic(r, img, asked.Topic, metadata.TopicID{}, false)
 		if _, has := byTopic[asked.Topic]; refused == nil && !has {
-			refused = errNoProgress
+			refused = errNoShareState
 		}
 		if refused == nil {
 			topics[i].TopicID = t.ID
@@ -60,7 +60,7 @@ func (h *shareRequests) deleteStarts(
 		topics[i].ErrorCode, topics[i].ErrorMessage = h.code(r.Key, refused), textOf(refused)
 	}
 	defer waits(ctx)()
-	err = kerr.ErrorForCode(c.DeleteProgress(ctx, req.GroupID, partitions))
+	err = kerr.ErrorForCode(c.DeleteShareState(ctx, req.GroupID, partitions))
 	if err == nil && len(partitions) > 0 {
 		h.audit.Changed(r.Client(), "delete progress of share group "+req.GroupID)
 	}

@@ -162,7 +162,7 @@ func TestCreateTopicsWaitsForLeaders(t *testing.T) {
 		began := time.Now()
 		go h.Serve(t.Context(), request(t, createOf(newTopicRequest("t", 1, 1))), func(r kmsg.Response) { done <- r })
 		time.Sleep(300 * time.Millisecond)
-		f.leaders.Set(f.Image().TopicPartition("t", 0).Group, 2, true)
+		f.leaders.Set(f.Image().TopicPartition("t", 0).RaftGroup, 2, true)
 		<-done
 		if took := time.Since(began); took != 300*time.Millisecond {
 			t.Errorf("took %v", took)

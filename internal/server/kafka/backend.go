@@ -26,7 +26,7 @@ type Cluster interface {
 	Disk
 	Admin
 	Mirroring
-	Sharing
+	ShareGroups
 	Tiers
 	Backups
 	// Config returns the node's settings. They do not change; NewHandler calls it once.
@@ -50,16 +50,16 @@ type Leaders interface {
 	// Self is this node.
 	Self() ident.NodeID
 	// Leader returns the leader of a group and its epoch, as known to this node.
-	Leader(g ident.GroupID) (node ident.NodeID, epoch int32, ok bool)
+	Leader(g ident.RaftGroupID) (node ident.NodeID, epoch int32, ok bool)
 	// Changing reports whether a group's leadership has ended a moment ago and the next leader is not known yet.
-	Changing(g ident.GroupID) bool
+	Changing(g ident.RaftGroupID) bool
 	// Alive reports whether a node can be reached. Clients are only sent to such nodes.
 	Alive(node ident.NodeID) bool
 	// AliveLately reports whether a node could be reached a short time ago, and then closed its connections, as it does
 	// when it restarts. Clients still see such a node.
 	AliveLately(node ident.NodeID) bool
 	// Lags reports whether a group's voter on a node that can be reached is not in sync.
-	Lags(g ident.GroupID, node ident.NodeID) bool
+	Lags(g ident.RaftGroupID, node ident.NodeID) bool
 	// Applies reports whether the release of a connected node knows a generation of entries.
 	Applies(node ident.NodeID, entries int) bool
 	// Changed returns channels that are closed at the next change of Image and of Leader. A
@@ -70,18 +70,18 @@ type Leaders interface {
 // Replicas has the replicas on this node.
 type Replicas interface {
 	// Partition is the local replica of a topic partition; nil if there is none.
-	Partition(g ident.GroupID) Partition
+	Partition(g ident.RaftGroupID) Partition
 	// Coordinator is the local replica of a coordinator shard; nil if there is none.
-	Coordinator(g ident.GroupID) Coordinator
+	Coordinator(g ident.RaftGroupID) Coordinator
 	// TxnCoordinator is the local replica of a shard of the transactional ids; nil if there is none.
-	TxnCoordinator(g ident.GroupID) TxnCoordinator
+	TxnCoordinator(g ident.RaftGroupID) TxnCoordinator
 }
 
 // Transactions asks the coordinators of transactions, on any node.
 type Transactions interface {
-	// Enlist gets the ticket of the open transaction from the coordinator of its transactional id, on any node. It
+	// Enlist gets the TxnRef of the open transaction from the coordinator of its transactional id, on any node. It
 	// waits for a moment if no coordinator serves. Errors are of type *kerr.Error.
-	Enlist(ctx context.Context, e txn.Enlist) (txnmarker.Ticket, error)
+	Enlist(ctx context.Context, e txn.Enlist) (txnmarker.TxnRef, error)
 	// AskCoordinators asks whether the transactions that are open in this node's partitions are over. Those that are
 	// get their markers a little later.
 	AskCoordinators(ctx context.Context)
@@ -99,15 +99,15 @@ type Admin interface {
 	Disconnect(ctx context.Context, user string) (closed int, silent []ident.NodeID)
 	// ElectPreferred hands the leadership of each group to its preferred leader, and waits until these lead or ctx
 	// ends. The result has an error for each group whose leader did not change.
-	ElectPreferred(ctx context.Context, groups []ident.GroupID) map[ident.GroupID]*metadata.Error
+	ElectPreferred(ctx context.Context, groups []ident.RaftGroupID) map[ident.RaftGroupID]*metadata.Error
 	// MetaQuorum asks a node for the replication of the metadata group. The answer is empty unless this node leads it.
 	MetaQuorum(ctx context.Context, leader ident.NodeID) (leaders.Quorum, error)
 }
 
 // Tiers knows which records are only in the object store.
 type Tiers interface {
-	// ColdTopics asks all nodes for the topics that have cold segments.
-	ColdTopics(ctx context.Context) []string
+	// RemoteTopics asks all nodes for the topics that have remote segments.
+	RemoteTopics(ctx context.Context) []string
 }
 
 // Backups keeps the state of topics in the object store.
@@ -167,8 +167,8 @@ type Config struct {
 
 // Partition is a local replica of a topic partition. It has the methods of *partition.Partition that the handlers use.
 type Partition interface {
-	// Ticket returns the ticket of a producer's open transaction, if it is known here.
-	Ticket(producerID int64, epoch int16) (txnmarker.Ticket, bool)
+	// TxnRef returns the TxnRef of a producer's open transaction, if it is known here.
+	TxnRef(producerID int64, epoch int16) (txnmarker.TxnRef, bool)
 	Append(batch []byte, opt partition.AppendOptions, done func(partition.AppendResult))
 	Refused(batch []byte)
 	Read(offset int64, maxBytes int) (partition.ReadResult, error)
@@ -199,14 +199,14 @@ type Partition interface {
 // Coordinator is the local replica of a coordinator shard. It has the methods of
 // *group.Coordinator that the handlers use. It answers NOT_COORDINATOR unless it leads.
 type Coordinator interface {
-	ShareProgress
+	ShareStates
 	Join(ctx context.Context, req *kmsg.JoinGroupRequest, clientID, clientHost string,
 		reply func(*kmsg.JoinGroupResponse))
 	Sync(ctx context.Context, req *kmsg.SyncGroupRequest, reply func(*kmsg.SyncGroupResponse))
 	Heartbeat(ctx context.Context, req *kmsg.HeartbeatRequest, reply func(*kmsg.HeartbeatResponse))
 	Leave(ctx context.Context, req *kmsg.LeaveGroupRequest, reply func(*kmsg.LeaveGroupResponse))
-	Beat(ctx context.Context, b *group.Beat, reply func(group.BeatAnswer))
-	Modern(group string) (*nextgen.Group, int16)
+	NextGenHeartbeat(ctx context.Context, b *group.NextGenHeartbeat, reply func(group.HeartbeatAnswer))
+	NextGenGroup(group string) (*nextgen.Group, int16)
 	MayFetch(group, member string, epoch int32) int16
 	Commit(ctx context.Context, req *kmsg.OffsetCommitRequest, reply func(*kmsg.OffsetCommitResponse))
 	Fetch(ctx context.Context, group string, topics []kmsg.OffsetFetchRequestGroupTopic,
@@ -215,9 +215,9 @@ type Coordinator interface {
 	Describe(group string) kmsg.DescribeGroupsResponseGroup
 	Delete(ctx context.Context, group string, reply func(code int16))
 	DeleteOffsets(ctx context.Context, req *kmsg.OffsetDeleteRequest, reply func(*kmsg.OffsetDeleteResponse))
-	// Ticket returns the ticket of a producer's open transaction, if it is known here.
-	Ticket(producerID int64, epoch int16) (txnmarker.Ticket, bool)
-	TxnCommit(ctx context.Context, req *kmsg.TxnOffsetCommitRequest, t txnmarker.Ticket,
+	// TxnRef returns the TxnRef of a producer's open transaction, if it is known here.
+	TxnRef(producerID int64, epoch int16) (txnmarker.TxnRef, bool)
+	TxnCommit(ctx context.Context, req *kmsg.TxnOffsetCommitRequest, t txnmarker.TxnRef,
 		reply func(*kmsg.TxnOffsetCommitResponse))
 }
 
@@ -225,7 +225,7 @@ type Coordinator interface {
 // the handlers use. It answers NOT_COORDINATOR unless it leads.
 type TxnCoordinator interface {
 	Init(ctx context.Context, req *kmsg.InitProducerIDRequest, reply func(*kmsg.InitProducerIDResponse))
-	Enlist(ctx context.Context, e txn.Enlist, reply func(txnmarker.Ticket, error))
+	Enlist(ctx context.Context, e txn.Enlist, reply func(txnmarker.TxnRef, error))
 	End(ctx context.Context, req *kmsg.EndTxnRequest, reply func(*kmsg.EndTxnResponse))
 	List() ([]txn.Status, error)
 	Describe(id string) (txn.Status, error)

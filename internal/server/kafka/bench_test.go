@@ -27,7 +27,7 @@ type oneFake struct {
 	p Partition
 }
 
-func (o *oneFake) Partition(ident.GroupID) Partition { return o.p }
+func (o *oneFake) Partition(ident.RaftGroupID) Partition { return o.p }
 
 // BenchmarkProduce is the handler's own cost for one batch of 16 KiB: lookup,
 // validation, response.

@@ -39,7 +39,7 @@ func listenWith(t *testing.T, opt wire.Options, f *fakeCluster) string {
 	addr := l.Addr().(*net.TCPAddr)
 	for n := fakeSelf; n <= 3; n++ {
 		f.apply(&metadata.RegisterBroker{
-			Node: n, Store: fakeStore(n), Previous: f.Image().StoreOf(n),
+			Node: n, DirectoryID: fakeStore(n), Previous: f.Image().DirectoryIDOf(n),
 			KafkaHost: "127.0.0.1", KafkaPort: int32(addr.Port), RaftAddr: "r", AdminAddr: "a",
 		})
 	}

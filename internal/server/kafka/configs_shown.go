@@ -97,8 +97,8 @@ func (h *configRequests) shownTopic(img *metadata.Image, t *metadata.Topic) []sh
 		}
 		all[i].value = effective(s, all[i].values[0].value, replicas)
 	}
-	if t.Copy.Live() {
-		via := configValue{strings.Join(t.Copy.Via, ","), kmsg.ConfigSourceDefaultConfig} // so tools do not copy it
+	if t.Mirroring.Live() {
+		via := configValue{strings.Join(t.Mirroring.Via, ","), kmsg.ConfigSourceDefaultConfig} // so no tool copies it
 		all = append(all, shownConfig{
 			name: metadata.SourceSetting, typ: kmsg.ConfigTypeList, readOnly: true, value: via.value,
 			doc:    "The topic is a mirror. These are the ids of the clusters through which its records come.",

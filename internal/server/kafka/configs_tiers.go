@@ -93,18 +93,18 @@ func (h *configRequests) checkAlteredTiers(ctx context.Context, img *metadata.Im
 			}
 		}
 	}
-	return h.checkNotCold(ctx, compacted)
+	return h.checkNotRemote(ctx, compacted)
 }
 
-// checkNotCold returns an error if one of the topics still has cold segments, from a time when it was tiered.
-func (h *configRequests) checkNotCold(ctx context.Context, topics []string) error {
+// checkNotRemote returns an error if one of the topics still has remote segments, from a time when it was tiered.
+func (h *configRequests) checkNotRemote(ctx context.Context, topics []string) error {
 	if len(topics) == 0 {
 		return nil
 	}
-	for _, cold := range h.cluster.ColdTopics(ctx) {
-		if slices.Contains(topics, cold) {
+	for _, remote := range h.cluster.RemoteTopics(ctx) {
+		if slices.Contains(topics, remote) {
 			return failf(kerr.InvalidConfig, "topic %s cannot be compacted while some of its records are only in the "+
-				"object store; wait until the retention has removed them, or delete them", cold)
+				"object store; wait until the retention has removed them, or delete them", remote)
 		}
 	}
 	return nil

@@ -106,16 +106,16 @@ func TestTierSettingsAreStoredFromTheFirstTieredTopic(t *testing.T) {
 	wantAnswer(t, alterWith(t, h, "first", "segment.ms=1000"), "") // the new default does not block other changes
 }
 
-func TestColdTopicsAreNotCompacted(t *testing.T) {
+func TestRemoteTopicsAreNotCompacted(t *testing.T) {
 	h, f := newHandler(t)
 	f.topic("was-tiered", 1, nil)
 	f.topic("plain", 1, nil)
 	f.apply(&metadata.SetObjectStore{ID: "s"})
-	f.coldTopics = []string{"was-tiered"}
+	f.remoteTopics = []string{"was-tiered"}
 	const refusal = "INVALID_CONFIG: topic was-tiered cannot be compacted"
 	wantAnswer(t, alterWith(t, h, "was-tiered", "cleanup.policy=compact"), refusal)
 	wantAnswer(t, alterWith(t, h, "", "log.cleanup.policy=compact"), refusal)
 	wantAnswer(t, alterWith(t, h, "plain", "cleanup.policy=compact"), "")
-	f.coldTopics = nil
+	f.remoteTopics = nil
 	wantAnswer(t, alterWith(t, h, "was-tiered", "cleanup.policy=compact"), "")
 }

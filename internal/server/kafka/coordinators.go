@@ -37,7 +37,7 @@ func (cs *coordinators) coordinator(r *wire.Request, id string) (Coordinator, er
 	if shard == nil {
 		return nil, kerr.CoordinatorNotAvailable
 	}
-	if local := cs.cluster.Coordinator(shard.Group); local != nil {
+	if local := cs.cluster.Coordinator(shard.RaftGroup); local != nil {
 		return local, nil
 	}
 	return nil, kerr.NotCoordinator
@@ -99,7 +99,7 @@ func (cs *coordinators) coordinatorOf(shards []*metadata.Partition, key string) 
 		return nil, kerr.CoordinatorNotAvailable
 	}
 	img := cs.cluster.Image()
-	node, _, ok := cs.cluster.Leader(shard.Group)
+	node, _, ok := cs.cluster.Leader(shard.RaftGroup)
 	if !ok || !cs.isLive(img, node) {
 		return nil, kerr.CoordinatorNotAvailable
 	}
@@ -113,7 +113,7 @@ func (cs *coordinators) txnCoordinator(id string) (TxnCoordinator, error) {
 	if shard == nil {
 		return nil, kerr.CoordinatorNotAvailable
 	}
-	if local := cs.cluster.TxnCoordinator(shard.Group); local != nil {
+	if local := cs.cluster.TxnCoordinator(shard.RaftGroup); local != nil {
 		return local, nil
 	}
 	return nil, kerr.NotCoordinator

@@ -35,8 +35,8 @@ func TestElectLeaders(t *testing.T) {
 	h, f := newHandler(t)
 	f.topic("a", 3, nil)
 	f.topic("b", 1, nil)
-	group := func(topic string, n int32) ident.GroupID { return f.Image().TopicPartition(topic, n).Group }
-	f.notElected = map[ident.GroupID]*metadata.Error{
+	group := func(topic string, n int32) ident.RaftGroupID { return f.Image().TopicPartition(topic, n).RaftGroup }
+	f.notElected = map[ident.RaftGroupID]*metadata.Error{
 		group("a", 1): {Name: "x", Code: kerr.ElectionNotNeeded.Code},
 		group("a", 2): {Name: "y", Code: kerr.PreferredLeaderNotAvailable.Code, Message: "node 3 is not connected"},
 	}
@@ -53,7 +53,7 @@ func TestElectLeaders(t *testing.T) {
 	if got := ask(); !slices.Equal(got, []string{late, "a-1 ELECTION_NOT_NEEDED", late}) {
 		t.Errorf("named: %q", got)
 	}
-	if want := []ident.GroupID{group("a", 2), group("a", 1)}; !slices.Equal(f.elected, want) {
+	if want := []ident.RaftGroupID{group("a", 2), group("a", 1)}; !slices.Equal(f.elected, want) {
 		t.Errorf("elections of %v, want %v", f.elected, want)
 	}
 	req.Topics = []kmsg.ElectLeadersRequestTopic{}

@@ -42,7 +42,7 @@ var errorTable = []struct {
 	{partition.ErrConcurrentTransactions, kerr.NotEnoughReplicas}, // as after ErrBusy
 	{partition.ErrNotEnoughReplicasAfterAppend, kerr.NotEnoughReplicasAfterAppend},
 	{partition.ErrNotEnoughReplicas, kerr.NotEnoughReplicas},
-	{partition.ErrColdStore, kerr.KafkaStorageError},
+	{partition.ErrRemoteStore, kerr.KafkaStorageError},
 	{partition.ErrFetching, kerr.KafkaStorageError},
 	{partition.ErrStorage, kerr.KafkaStorageError},
 	{context.DeadlineExceeded, kerr.RequestTimedOut},

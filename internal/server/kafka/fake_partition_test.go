@@ -40,8 +40,8 @@ type fakePartition struct {
 	hold bool
 	held []func()
 	opts []partition.AppendOptions
-	// tickets are those of the last appends, by producer id. markers ended their transactions.
-	tickets map[int64]txnmarker.Ticket
+	// txnRefs are those of the last appends, by producer id. markers ended their transactions.
+	txnRefs map[int64]txnmarker.TxnRef
 	markers []txnmarker.Marker
 	// over: the transaction of producer 7 has ended.
 	over bool
@@ -52,9 +52,9 @@ type fakePartition struct {
 	sentTo []ident.NodeID
 	// replicates: as a follower it takes appends, as if they came from the leader.
 	replicates bool
-	// The records before local are cold. Reads of them fail with coldErr, and searches after searchTime.
+	// The records before local are remote. Reads of them fail with remoteErr, and searches after searchTime.
 	local      int64
-	coldErr    error
+	remoteErr  error
 	searchTime time.Duration
 }
 
@@ -64,15 +64,15 @@ func newFakePartition() *fakePartition {
 		leading:  true,
 		watchers: map[*partition.Watcher]bool{},
 		open:     map[int64]int64{},
-		tickets:  map[int64]txnmarker.Ticket{},
+		txnRefs:  map[int64]txnmarker.TxnRef{},
 	}
 }
 
 func (p *fakePartition) Append(batch []byte, opt partition.AppendOptions, done func(partition.AppendResult)) {
 	p.mu.Lock()
 	p.opts = append(p.opts, opt)
-	if b, err := record.Header(batch); err == nil && !opt.Ticket.IsZero() {
-		p.tickets[b.ProducerID()] = opt.Ticket
+	if b, err := record.Header(batch); err == nil && !opt.TxnRef.IsZero() {
+		p.txnRefs[b.ProducerID()] = opt.TxnRef
 	}
 	run := func() { done(p.apply(batch)) }
 	if p.hold {
@@ -84,10 +84,10 @@ func (p *fakePartition) Append(batch []byte, opt partition.AppendOptions, done f
 	run()
 }
 
-func (p *fakePartition) Ticket(producerID int64, _ int16) (txnmarker.Ticket, bool) {
+func (p *fakePartition) TxnRef(producerID int64, _ int16) (txnmarker.TxnRef, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	t, ok := p.tickets[producerID]
+	t, ok := p.txnRefs[producerID]
 	return t, ok
 }
 
@@ -205,8 +205,8 @@ func (p *fakePartition) read(offset int64, maxBytes int, end int64) (partition.R
 	if offset < p.start || offset > p.next {
 		return res, partition.ErrOffsetOutOfRange
 	}
-	if offset < p.local && p.coldErr != nil {
-		return res, p.coldErr
+	if offset < p.local && p.remoteErr != nil {
+		return res, p.remoteErr
 	}
 	for _, raw := range p.batches {
 		b, _ := record.Header(raw)
@@ -264,11 +264,11 @@ func (p *fakePartition) LocalStartOffset() int64 {
 	return max(p.start, p.local)
 }
 
-// setCold makes all records cold, and sets the result of their reads.
-func (p *fakePartition) setCold(err error) {
+// setRemote makes all records remote, and sets the result of their reads.
+func (p *fakePartition) setRemote(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.local, p.coldErr = p.next, err
+	p.local, p.remoteErr = p.next, err
 	p.wake()
 }
 
@@ -276,8 +276,8 @@ func (p *fakePartition) find(ok func(record.Record) bool) (partition.RecordAt, e
 	time.Sleep(p.searchTime)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if errors.Is(p.coldErr, partition.ErrColdStore) {
-		return partition.RecordAt{}, p.coldErr
+	if errors.Is(p.remoteErr, partition.ErrRemoteStore) {
+		return partition.RecordAt{}, p.remoteErr
 	}
 	offset, ts := int64(-1), int64(-1)
 	for _, raw := range p.batches {

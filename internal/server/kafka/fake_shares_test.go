@@ -51,14 +51,14 @@ func (f *fakeCluster) Shares() *share.Queues {
 	s := &f.shares
 	s.once.Do(func() {
 		log := slog.New(slog.NewTextHandler(s, nil))
-		s.queues = share.New(share.Options{Send: f.order, Wall: time.Now, Log: log})
+		s.queues = share.New(share.Options{Send: f.update, Wall: time.Now, Log: log})
 		f.t.Cleanup(s.queues.Close)
 	})
 	return s.queues
 }
 
-func (f *fakeCluster) order(
-	ctx context.Context, shard ident.GroupID, all []sharestate.Order,
+func (f *fakeCluster) update(
+	ctx context.Context, shard ident.RaftGroupID, all []sharestate.Update,
 ) ([]sharestate.Answer, error) {
 	var down bool
 	var held chan struct{}
@@ -72,11 +72,11 @@ func (f *fakeCluster) order(
 	if down {
 		return nil, errors.New("the shard has no leader")
 	}
-	return f.Coordinator(shard).(*group.Coordinator).Order(ctx, all)
+	return f.Coordinator(shard).(*group.Coordinator).UpdateShareState(ctx, all)
 }
 
-func (f *fakeCluster) Spans(_ context.Context, partitions []ident.GroupID) map[ident.GroupID][2]int64 {
-	all := map[ident.GroupID][2]int64{}
+func (f *fakeCluster) Spans(_ context.Context, partitions []ident.RaftGroupID) map[ident.RaftGroupID][2]int64 {
+	all := map[ident.RaftGroupID][2]int64{}
 	for _, g := range partitions {
 		all[g] = [2]int64{f.Partition(g).LogStartOffset(), f.Partition(g).HighWatermark()}
 	}
@@ -159,11 +159,11 @@ func (r *shareRig) stranger(id string) *sharer {
 
 func (r *shareRig) join(id string) *sharer {
 	m := r.stranger(id)
-	m.beat(0)
+	m.sendHeartbeat(0)
 	return m
 }
 
-func (m *sharer) beat(epoch int32) {
+func (m *sharer) sendHeartbeat(epoch int32) {
 	m.t.Helper()
 	resp := as[*kmsg.ShareGroupHeartbeatResponse](m.t, m.h, localClient, &kmsg.ShareGroupHeartbeatRequest{
 		Version: 1, GroupID: "jobs", MemberID: m.id, MemberEpoch: epoch, SubscribedTopicNames: []string{"orders"},
@@ -173,7 +173,7 @@ func (m *sharer) beat(epoch int32) {
 
 type shareAck = kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch
 
-func ackOf(first, last int64, types ...sharestate.Verdict) shareAck {
+func ackOf(first, last int64, types ...sharestate.AckType) shareAck {
 	a := shareAck{FirstOffset: first, LastOffset: last}
 	for _, v := range types {
 		a.AcknowledgeTypes = append(a.AcknowledgeTypes, int8(v))

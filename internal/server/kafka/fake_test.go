@@ -23,19 +23,19 @@ import (
 // fakeCluster is a node with the real metadata state machine, which applies commands
 // at once, and partitions in memory. It leads them unless a test changes that.
 type fakeCluster struct {
-	coldTopics []string
+	remoteTopics []string
 
 	t       testing.TB
-	store   *metadata.Store
+	cache   *metadata.Cache
 	leaders *leaders.Table
 	cfg     Config
 
 	mu     sync.Mutex
 	sm     raftgroup.StateMachine
 	index  ident.Index
-	parts  map[ident.GroupID]*fakePartition
-	coords map[ident.GroupID]Coordinator
-	txns   map[ident.GroupID]TxnCoordinator
+	parts  map[ident.RaftGroupID]*fakePartition
+	coords map[ident.RaftGroupID]Coordinator
+	txns   map[ident.RaftGroupID]TxnCoordinator
 	// lastProducer is the last producer id; producerErr is the error of NextProducerID, enlistErr that of Enlist.
 	lastProducer           int64
 	producerErr, enlistErr error
@@ -50,8 +50,8 @@ type fakeCluster struct {
 	// leaderless: groups get no leader when they are created.
 	leaderless bool
 	// elected has the groups of the last ElectPreferred, notElected its result.
-	elected    []ident.GroupID
-	notElected map[ident.GroupID]*metadata.Error
+	elected    []ident.RaftGroupID
+	notElected map[ident.RaftGroupID]*metadata.Error
 	// submitErr is the error of Submit, which then applies nothing.
 	submitErr error
 	// lostAnswers is the number of commands that are applied, but whose answer does not come.
@@ -71,7 +71,7 @@ const fakeSelf ident.NodeID = 1
 func newFakeCluster(t testing.TB) *fakeCluster {
 	f := &fakeCluster{
 		t:       t,
-		store:   metadata.NewStore(),
+		cache:   metadata.NewCache(),
 		leaders: leaders.New(fakeSelf),
 		cfg: Config{
 			AutoCreateTopics:  true,
@@ -82,12 +82,12 @@ func newFakeCluster(t testing.TB) *fakeCluster {
 			MaxFetchSessions:  3,
 			DataDir:           "/var/lib/chronik",
 		},
-		parts:  map[ident.GroupID]*fakePartition{},
-		coords: map[ident.GroupID]Coordinator{},
-		txns:   map[ident.GroupID]TxnCoordinator{},
+		parts:  map[ident.RaftGroupID]*fakePartition{},
+		coords: map[ident.RaftGroupID]Coordinator{},
+		txns:   map[ident.RaftGroupID]TxnCoordinator{},
 		down:   map[ident.NodeID]bool{},
 	}
-	sm, err := metadata.Open(f.store)(nil, "", nil, nil)
+	sm, err := metadata.Open(f.cache)(nil, "", nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,25 +95,25 @@ func newFakeCluster(t testing.TB) *fakeCluster {
 	genesis := &metadata.Genesis{ClusterID: "abcdefghijklmnopqrstuv", Coordinators: 4}
 	for n := ident.NodeID(1); n <= 3; n++ {
 		genesis.Members = append(genesis.Members,
-			metadata.GenesisMember{Node: n, Store: fakeStore(n), Replica: ident.ReplicaID(n)})
+			metadata.GenesisMember{Node: n, DirectoryID: fakeStore(n), Replica: ident.ReplicaID(n)})
 	}
 	f.apply(genesis)
 	for n := ident.NodeID(1); n <= 3; n++ {
 		f.apply(&metadata.RegisterBroker{
-			Node:      n,
-			Store:     fakeStore(n),
-			Previous:  f.Image().StoreOf(n),
-			KafkaHost: fmt.Sprintf("node-%d", n),
-			KafkaPort: 9091 + int32(n),
-			RaftAddr:  "r",
-			AdminAddr: "a",
-			Rack:      fmt.Sprintf("rack-%d", n),
+			Node:        n,
+			DirectoryID: fakeStore(n),
+			Previous:    f.Image().DirectoryIDOf(n),
+			KafkaHost:   fmt.Sprintf("node-%d", n),
+			KafkaPort:   9091 + int32(n),
+			RaftAddr:    "r",
+			AdminAddr:   "a",
+			Rack:        fmt.Sprintf("rack-%d", n),
 		})
 	}
 	return f
 }
 
-func fakeStore(n ident.NodeID) ident.StoreID { return ident.StoreID{0: 0xaa, 15: byte(n)} }
+func fakeStore(n ident.NodeID) ident.DirectoryID { return ident.DirectoryID{0: 0xaa, 15: byte(n)} }
 
 // apply applies a command that must not be refused.
 func (f *fakeCluster) apply(cmd metadata.Command) any {
@@ -141,7 +141,7 @@ func (f *fakeCluster) Submit(_ context.Context, cmd metadata.Command) (any, erro
 	if err != nil {
 		return nil, err
 	}
-	for g := range f.store.Image().Groups() {
+	for g := range f.cache.Image().RaftGroups() {
 		f.host(g)
 	}
 	if f.lostAnswers > 0 {
@@ -154,39 +154,41 @@ func (f *fakeCluster) Submit(_ context.Context, cmd metadata.Command) (any, erro
 
 // host makes this node the leader of a group it does not know yet. f.mu is held.
 func (f *fakeCluster) host(g *metadata.Partition) {
-	if g.Topic == metadata.OffsetsTopic && f.coords[g.Group] == nil {
-		f.coords[g.Group] = newShard(f.t, f)
-		f.leaders.Set(g.Group, 1, true)
+	if g.Topic == metadata.OffsetsTopic && f.coords[g.RaftGroup] == nil {
+		f.coords[g.RaftGroup] = newShard(f.t, f)
+		f.leaders.Set(g.RaftGroup, 1, true)
 		return
 	}
-	if g.Kind == ident.KindTxn && f.txns[g.Group] == nil {
-		f.txns[g.Group] = newTxnShard(f.t,
+	if g.Kind == ident.KindTxn && f.txns[g.RaftGroup] == nil {
+		f.txns[g.RaftGroup] = newTxnShard(f.t,
 			txn.Options{Shard: g.Partition, NextProducerID: f.NextProducerID, Mark: f.mark})
-		f.leaders.Set(g.Group, 1, true)
+		f.leaders.Set(g.RaftGroup, 1, true)
 		return
 	}
-	if g.TopicID.IsZero() || f.parts[g.Group] != nil {
+	if g.TopicID.IsZero() || f.parts[g.RaftGroup] != nil {
 		return
 	}
 	p := newFakePartition()
-	f.parts[g.Group] = p
+	f.parts[g.RaftGroup] = p
 	if f.leaderless {
 		p.leading = false
 		return
 	}
-	f.leaders.Set(g.Group, ident.Term(p.epoch), true)
+	f.leaders.Set(g.RaftGroup, ident.Term(p.epoch), true)
 }
 
-func (f *fakeCluster) ElectPreferred(_ context.Context, groups []ident.GroupID) map[ident.GroupID]*metadata.Error {
+func (f *fakeCluster) ElectPreferred(
+	_ context.Context, groups []ident.RaftGroupID,
+) map[ident.RaftGroupID]*metadata.Error {
 	f.elected = groups
 	return f.notElected
 }
 
-func (f *fakeCluster) Lags(_ ident.GroupID, node ident.NodeID) bool { return f.lags[node] }
+func (f *fakeCluster) Lags(_ ident.RaftGroupID, node ident.NodeID) bool { return f.lags[node] }
 
 func (f *fakeCluster) Applies(node ident.NodeID, _ int) bool { return !f.older[node] }
 
-func (f *fakeCluster) Changing(g ident.GroupID) bool { return f.leaders.Changing(g, f.gap) }
+func (f *fakeCluster) Changing(g ident.RaftGroupID) bool { return f.leaders.Changing(g, f.gap) }
 
 func (f *fakeCluster) ReadMetadata(context.Context) error {
 	if f.onRead != nil {
@@ -195,11 +197,11 @@ func (f *fakeCluster) ReadMetadata(context.Context) error {
 	return f.readErr
 }
 
-func (f *fakeCluster) Image() *metadata.Image { return f.store.Image() }
+func (f *fakeCluster) Image() *metadata.Image { return f.cache.Image() }
 func (f *fakeCluster) Self() ident.NodeID     { return fakeSelf }
 func (f *fakeCluster) Config() Config         { return f.cfg }
 
-func (f *fakeCluster) Leader(g ident.GroupID) (ident.NodeID, int32, bool) {
+func (f *fakeCluster) Leader(g ident.RaftGroupID) (ident.NodeID, int32, bool) {
 	l := f.leaders.Get(g)
 	return l.Node, int32(l.Term), l.Node != 0
 }
@@ -213,7 +215,7 @@ func (f *fakeCluster) Alive(n ident.NodeID) bool {
 func (f *fakeCluster) AliveLately(n ident.NodeID) bool { return f.lately[n] }
 
 func (f *fakeCluster) Changed() (image, leaders <-chan struct{}) {
-	return f.store.Changed(), f.leaders.Changed()
+	return f.cache.Changed(), f.leaders.Changed()
 }
 
 func (f *fakeCluster) RemoveNode(ctx context.Context, retire metadata.Command, _ ident.NodeID) error {
@@ -228,7 +230,7 @@ func (f *fakeCluster) Disconnect(_ context.Context, user string) (int, []ident.N
 	return 1, f.silent
 }
 
-func (f *fakeCluster) Partition(g ident.GroupID) Partition {
+func (f *fakeCluster) Partition(g ident.RaftGroupID) Partition {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if p := f.parts[g]; p != nil {
@@ -237,33 +239,33 @@ func (f *fakeCluster) Partition(g ident.GroupID) Partition {
 	return nil
 }
 
-func (f *fakeCluster) Coordinator(g ident.GroupID) Coordinator {
+func (f *fakeCluster) Coordinator(g ident.RaftGroupID) Coordinator {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.coords[g]
 }
 
-func (f *fakeCluster) TxnCoordinator(g ident.GroupID) TxnCoordinator {
+func (f *fakeCluster) TxnCoordinator(g ident.RaftGroupID) TxnCoordinator {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.txns[g]
 }
 
-func (f *fakeCluster) Enlist(ctx context.Context, e txn.Enlist) (txnmarker.Ticket, error) {
+func (f *fakeCluster) Enlist(ctx context.Context, e txn.Enlist) (txnmarker.TxnRef, error) {
 	if f.enlistErr != nil {
-		return txnmarker.Ticket{}, f.enlistErr
+		return txnmarker.TxnRef{}, f.enlistErr
 	}
 	type answer struct {
-		txnmarker.Ticket
+		txnmarker.TxnRef
 		err error
 	}
 	answers := make(chan answer, 1)
-	f.TxnCoordinator(shardOf(f.Image().TxnCoordinators, e.TransactionalID).Group).Enlist(ctx, e,
-		func(t txnmarker.Ticket, err error) {
+	f.TxnCoordinator(shardOf(f.Image().TxnCoordinators, e.TransactionalID).RaftGroup).Enlist(ctx, e,
+		func(t txnmarker.TxnRef, err error) {
 			answers <- answer{t, err}
 		})
 	a := <-answers
-	return a.Ticket, a.err
+	return a.TxnRef, a.err
 }
 
 // AskCoordinators ends the transactions of producer 7, unless they go on.
@@ -284,8 +286,8 @@ func (f *fakeCluster) NextProducerID(context.Context) (int64, error) {
 	return f.lastProducer, f.producerErr
 }
 
-// mark ends transactions in a partition, which forgets their tickets.
-func (f *fakeCluster) mark(g ident.GroupID, ms []txnmarker.Marker, done func(error)) {
+// mark ends transactions in a partition, which forgets their TxnRefs.
+func (f *fakeCluster) mark(g ident.RaftGroupID, ms []txnmarker.Marker, done func(error)) {
 	if c, ok := f.Coordinator(g).(*group.Coordinator); ok {
 		c.Mark(ms, done)
 		return
@@ -293,7 +295,7 @@ func (f *fakeCluster) mark(g ident.GroupID, ms []txnmarker.Marker, done func(err
 	if p, ok := f.Partition(g).(*fakePartition); ok {
 		p.mu.Lock()
 		p.markers = append(p.markers, ms...)
-		clear(p.tickets)
+		clear(p.txnRefs)
 		p.mu.Unlock()
 	}
 	done(nil)
@@ -304,7 +306,7 @@ func (f *fakeCluster) DiskBytes() (total, free int64) { return 1 << 40, 1 << 39 
 // Mirrors is never called: test/mirror has the topics of mirrors.
 func (f *fakeCluster) Mirrors() Mirrors { return nil }
 
-func (f *fakeCluster) ColdTopics(context.Context) []string { return f.coldTopics }
+func (f *fakeCluster) RemoteTopics(context.Context) []string { return f.remoteTopics }
 
 func (f *fakeCluster) Deleting(_ context.Context, _ []*metadata.Topic, remove func()) map[metadata.TopicID]string {
 	remove()
@@ -335,7 +337,7 @@ func (f *fakeCluster) topicWithID(
 	}
 	var parts []*fakePartition
 	for _, mp := range f.Image().Topic(name).Partitions {
-		parts = append(parts, f.parts[mp.Group])
+		parts = append(parts, f.parts[mp.RaftGroup])
 	}
 	return parts
 }
@@ -344,9 +346,9 @@ func (f *fakeCluster) topicWithID(
 func (f *fakeCluster) moveLeader(topic string, n int32, to ident.NodeID, term ident.Term) {
 	f.t.Helper()
 	mp := f.Image().TopicPartition(topic, n)
-	f.parts[mp.Group].resign()
+	f.parts[mp.RaftGroup].resign()
 	other := leaders.New(to)
-	if err := f.leaders.Merge(to, other.Set(mp.Group, term, true)); err != nil {
+	if err := f.leaders.Merge(to, other.Set(mp.RaftGroup, term, true)); err != nil {
 		f.t.Fatal(err)
 	}
 }

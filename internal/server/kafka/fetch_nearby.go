@@ -49,7 +49,7 @@ func (f *fetch) replica(fp *fetchPart, t *metadata.Topic) (err error) {
 	if err == nil || !f.near || fp.mp == nil {
 		return err
 	}
-	p := f.h.nodes.cluster.Partition(fp.mp.Group)
+	p := f.h.nodes.cluster.Partition(fp.mp.RaftGroup)
 	if p == nil || !p.ServeReaders() {
 		return err
 	}
@@ -114,7 +114,7 @@ func (f *fetch) referToFollower(fp *fetchPart) bool {
 		return false
 	}
 	node := f.nearest(fp.mp)
-	if node == 0 || !memoryOf(f.room).referrals.add(fp.mp.Group, fp.ask.offset, time.Now()) {
+	if node == 0 || !memoryOf(f.room).referrals.add(fp.mp.RaftGroup, fp.ask.offset, time.Now()) {
 		return false
 	}
 	fp.p.SentReaders(node) // rule R8
@@ -129,7 +129,7 @@ func (f *fetch) nearest(mp *metadata.Partition) ident.NodeID {
 	fit := buf[:0]
 	for i := range mp.Replicas {
 		r := &mp.Replicas[i]
-		if !f.inRack(r.Node) || !r.Voter() || r.Lost || f.h.cluster.Lags(mp.Group, r.Node) {
+		if !f.inRack(r.Node) || !r.Voter() || r.Lost || f.h.cluster.Lags(mp.RaftGroup, r.Node) {
 			continue
 		}
 		if f.canRefer(r.Node) && f.h.cluster.Applies(r.Node, metadata.GroupEntries) {
@@ -142,7 +142,7 @@ func (f *fetch) nearest(mp *metadata.Partition) ident.NodeID {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(f.room.ClientID)) // never fails
 	_, _ = h.Write(f.room.Client().Addr.AsSlice())
-	return fit[(uint64(h.Sum32())+uint64(mp.Group))%uint64(len(fit))]
+	return fit[(uint64(h.Sum32())+uint64(mp.RaftGroup))%uint64(len(fit))]
 }
 
 // canRefer reports whether a node is another one that is connected and has an address for the client.
@@ -162,7 +162,7 @@ func (f *fetch) referToLeaders() {
 		if fp.mp == nil || fp.code != kerr.NotLeaderForPartition.Code {
 			continue
 		}
-		node, epoch, ok := f.h.cluster.Leader(fp.mp.Group)
+		node, epoch, ok := f.h.cluster.Leader(fp.mp.RaftGroup)
 		if !ok || !f.canRefer(node) || fp.ask.epoch >= partition.FirstEpoch && fp.ask.epoch < epoch {
 			f.h.counted(f.req.Key(), fp.code)
 			continue
@@ -175,7 +175,7 @@ func (f *fetch) referToLeaders() {
 
 // referrals are the partitions for which the leader has sent the client of a connection to a follower (rule R2).
 type referrals struct {
-	byGroup map[ident.GroupID]referral
+	byGroup map[ident.RaftGroupID]referral
 	swept   time.Time
 }
 
@@ -188,7 +188,7 @@ type referral struct {
 
 // add notes that the client is sent away with this offset. It returns false if the leader must serve the client. A
 // client with another offset than before has reached the follower, or has moved: it may go again.
-func (r *referrals) add(g ident.GroupID, offset int64, now time.Time) bool {
+func (r *referrals) add(g ident.RaftGroupID, offset int64, now time.Time) bool {
 	last, known := r.byGroup[g]
 	switch {
 	case !known && !r.makeRoom(now):
@@ -206,11 +206,11 @@ func (r *referrals) add(g ident.GroupID, offset int64, now time.Time) bool {
 // makeRoom reports whether there is room for one more partition. It removes old ones at most once a minute.
 func (r *referrals) makeRoom(now time.Time) bool {
 	if r.byGroup == nil {
-		r.byGroup = make(map[ident.GroupID]referral)
+		r.byGroup = make(map[ident.RaftGroupID]referral)
 	}
 	if now.Sub(r.swept) >= returnWithin {
 		r.swept = now
-		maps.DeleteFunc(r.byGroup, func(_ ident.GroupID, old referral) bool { return !now.Before(old.until) })
+		maps.DeleteFunc(r.byGroup, func(_ ident.RaftGroupID, old referral) bool { return !now.Before(old.until) })
 	}
 	return len(r.byGroup) < maxReferrals
 }

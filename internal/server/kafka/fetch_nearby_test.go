@@ -81,7 +81,8 @@ func (c *racked) want(what string, req *kmsg.FetchRequest, want string) {
 // register changes the rack of a node.
 func (c *racked) register(node ident.NodeID, rack string) {
 	c.f.apply(&metadata.RegisterBroker{
-		Node: node, Store: fakeStore(node), Previous: c.f.Image().StoreOf(node), KafkaHost: "h", KafkaPort: 9092,
+		Node: node, DirectoryID: fakeStore(node), Previous: c.f.Image().DirectoryIDOf(node),
+		KafkaHost: "h", KafkaPort: 9092,
 		RaftAddr: "r", AdminAddr: "a", Rack: rack,
 	})
 }
@@ -194,7 +195,7 @@ func TestRuleR2ClientThatComesBackStays(t *testing.T) {
 func TestReferralsAreBounded(t *testing.T) {
 	var r referrals
 	now := time.Now()
-	for g := range ident.GroupID(maxReferrals + 1) {
+	for g := range ident.RaftGroupID(maxReferrals + 1) {
 		if added := r.add(g, 0, now); added != (g < maxReferrals) {
 			t.Fatalf("partition %d: added is %v", g, added)
 		}

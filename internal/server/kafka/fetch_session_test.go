@@ -425,7 +425,8 @@ func TestFetchSessionModel(t *testing.T) {
 			case 2:
 				parts[i].mu.Lock()
 				parts[i].leading = !parts[i].leading
-				f.leaders.Set(f.Image().TopicPartition(topic, n).Group, ident.Term(parts[i].epoch), parts[i].leading)
+				f.leaders.Set(f.Image().TopicPartition(topic, n).RaftGroup,
+					ident.Term(parts[i].epoch), parts[i].leading)
 				parts[i].mu.Unlock()
 			case 3:
 				if _, ok := asked[i]; ok {

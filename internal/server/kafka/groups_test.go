@@ -268,14 +268,15 @@ func TestGroupLife(t *testing.T) {
 	prepare(t, f)
 	member, generation := joined(t, h)
 
-	beat := kmsg.NewPtrHeartbeatRequest()
-	beat.Version = 4
-	beat.Group = "readers"
-	beat.MemberID = member
-	beat.Generation = generation
-	wantCode(t, "heartbeat", roundTrip[*kmsg.HeartbeatResponse](t, h, beat).ErrorCode, nil)
-	beat.Generation++
-	wantCode(t, "another generation", roundTrip[*kmsg.HeartbeatResponse](t, h, beat).ErrorCode, kerr.IllegalGeneration)
+	heartbeat := kmsg.NewPtrHeartbeatRequest()
+	heartbeat.Version = 4
+	heartbeat.Group = "readers"
+	heartbeat.MemberID = member
+	heartbeat.Generation = generation
+	wantCode(t, "heartbeat", roundTrip[*kmsg.HeartbeatResponse](t, h, heartbeat).ErrorCode, nil)
+	heartbeat.Generation++
+	wantCode(t, "another generation", roundTrip[*kmsg.HeartbeatResponse](t, h, heartbeat).ErrorCode,
+		kerr.IllegalGeneration)
 
 	commit := commitOf(9, "readers")
 	commit.MemberID, commit.Generation = member, generation

@@ -190,8 +190,8 @@ func TestMetadataCreationWaitsForLeaders(t *testing.T) {
 		go h.Serve(t.Context(), request(t, req), func(r kmsg.Response) { done <- r })
 		synctest.Wait()
 		for _, mp := range f.Image().Topic("late").Partitions {
-			f.parts[mp.Group].leading = true
-			f.leaders.Set(mp.Group, 3, true)
+			f.parts[mp.RaftGroup].leading = true
+			f.leaders.Set(mp.RaftGroup, 3, true)
 		}
 		resp := decoded(t, req, <-done).(*kmsg.MetadataResponse)
 		if took := time.Since(began); took != autoCreateWait {
@@ -208,7 +208,7 @@ func TestMetadataWaitsForTheNextLeader(t *testing.T) {
 		h, f := newHandler(t)
 		f.topic("orders", 2, nil)
 		f.gap = time.Second
-		f.leaders.Set(f.Image().TopicPartition("orders", 1).Group, 5, false)
+		f.leaders.Set(f.Image().TopicPartition("orders", 1).RaftGroup, 5, false)
 		time.AfterFunc(50*time.Millisecond, func() { f.moveLeader("orders", 1, 3, 6) })
 		began := time.Now()
 		byID := metadataOf(12)
@@ -229,7 +229,7 @@ func TestFindCoordinatorWaitsForTheNextLeader(t *testing.T) {
 		h, f := newHandler(t)
 		withShards(t, f)
 		f.gap = time.Second
-		shard := shardOf(f.Image().Coordinators, "g").Group
+		shard := shardOf(f.Image().Coordinators, "g").RaftGroup
 		f.leaders.Set(shard, 1, false)
 		time.AfterFunc(50*time.Millisecond, func() { f.leaders.Set(shard, 2, true) })
 		req := kmsg.NewPtrFindCoordinatorRequest()

@@ -5,12 +5,12 @@ import (
 	"chronik/internal/storage/partition"
 )
 
-// isCopy reports whether a source still decides about the records of a partition.
-func isCopy(t *metadata.Topic, p Partition) bool {
-	return p.IsMirror() || t.Copy.Live() && !p.MirrorEnded()
+// isMirrored reports whether a source still decides about the records of a partition.
+func isMirrored(t *metadata.Topic, p Partition) bool {
+	return p.IsMirror() || t.Mirroring.Live() && !p.MirrorEnded()
 }
 
-// gated is a partition that a mirror has created. Its writes may be refused, wait for the switch, or go to the source.
+// gated is a partition that a mirror has created. Its writes may be refused, wait for the cutover, or go to the source.
 type gated struct {
 	Partition
 	mp *metadata.Partition

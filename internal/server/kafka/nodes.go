@@ -54,14 +54,14 @@ func (n *nodes) anyMoves(partitions []*metadata.Partition) bool {
 
 // moves reports whether a partition that this node does not lead will have a leader in a moment.
 func (n *nodes) moves(mp *metadata.Partition) bool {
-	node, _, ok := n.cluster.Leader(mp.Group)
+	node, _, ok := n.cluster.Leader(mp.RaftGroup)
 	if !ok {
-		return n.cluster.Changing(mp.Group)
+		return n.cluster.Changing(mp.RaftGroup)
 	}
 	if node != n.cluster.Self() {
 		return false
 	}
-	p := n.cluster.Partition(mp.Group)
+	p := n.cluster.Partition(mp.RaftGroup)
 	if p == nil {
 		return false
 	}
@@ -76,7 +76,7 @@ func (n *nodes) leader(t *metadata.Topic, partition int32) (*metadata.Partition,
 	if err != nil {
 		return nil, nil, err
 	}
-	p := n.cluster.Partition(mp.Group)
+	p := n.cluster.Partition(mp.RaftGroup)
 	if p == nil {
 		return mp, nil, kerr.NotLeaderForPartition
 	}
@@ -173,7 +173,7 @@ func (n *nodes) isLive(img *metadata.Image, node ident.NodeID) bool {
 // led reports whether every group has a leader that can be reached.
 func (n *nodes) led(groups []*metadata.Partition) bool {
 	for _, mp := range groups {
-		if node, _, ok := n.cluster.Leader(mp.Group); !ok || !n.alive(node) {
+		if node, _, ok := n.cluster.Leader(mp.RaftGroup); !ok || !n.alive(node) {
 			return false
 		}
 	}

@@ -19,12 +19,12 @@ import (
 // connection afterwards. Tools that ask once see no difference, and partitions that are led here go on.
 
 const (
-	// vainPatience is how long a client may ask in vain. Most elections end sooner. It is also how long a connection
+	// noLeaderTimeout is how long a client may ask in vain. Most elections end sooner. It is also how long a connection
 	// must have been without requests for records.
-	vainPatience = 2 * time.Second
-	// busyPatience is that time for a connection with requests for records. It is long, because clients wait up to 10 s
-	// before they connect again if connections end often.
-	busyPatience = 30 * time.Second
+	noLeaderTimeout = 2 * time.Second
+	// busyNoLeaderTimeout is that time for a connection with requests for records. It is long, because clients wait up
+	// to 10 s before they connect again if connections end often.
+	busyNoLeaderTimeout = 30 * time.Second
 	// vainGap is the pause after which a question begins a new series. Clients that wait for a leader ask more often.
 	vainGap = 15 * time.Second
 )
@@ -60,7 +60,7 @@ func (n *nodes) sendAwayIfCutOff(r *wire.Request, leaderless bool) {
 		*v = vainQuestions{}
 		return
 	}
-	leader, _, known := n.cluster.Leader(ident.MetaGroup)
+	leader, _, known := n.cluster.Leader(ident.MetaRaftGroup)
 	cutOff := !known || !n.alive(leader)
 	if !cutOff && !leaderless {
 		return
@@ -70,8 +70,8 @@ func (n *nodes) sendAwayIfCutOff(r *wire.Request, leaderless bool) {
 		*v = vainQuestions{first: now}
 	}
 	v.last = now
-	waited, idle := now.Sub(v.first), now.Sub(v.records) >= vainPatience
-	if idle && waited >= vainPatience || cutOff && waited >= busyPatience {
+	waited, idle := now.Sub(v.first), now.Sub(v.records) >= noLeaderTimeout
+	if idle && waited >= noLeaderTimeout || cutOff && waited >= busyNoLeaderTimeout {
 		r.Conn.Drain()
 	}
 }

@@ -90,7 +90,7 @@ func TestCutOffNodeSendsClientsAway(t *testing.T) {
 func (f *fakeCluster) ledBy(node ident.NodeID, groups ...*metadata.Partition) {
 	f.t.Helper()
 	for _, p := range groups {
-		if err := f.leaders.Merge(node, leaders.New(node).Set(p.Group, 99, true)); err != nil {
+		if err := f.leaders.Merge(node, leaders.New(node).Set(p.RaftGroup, 99, true)); err != nil {
 			f.t.Fatal(err)
 		}
 	}

@@ -19,7 +19,7 @@ func TestRestoredClusterNamesOnlyItsOwnNodes(t *testing.T) {
 	f.index++
 	var image bytes.Buffer
 	if _, err := f.Image().Recovered(metadata.Recovery{
-		ClusterID: "new", Index: f.index, Node: fakeSelf, Store: fakeStore(11),
+		ClusterID: "new", Index: f.index, Node: fakeSelf, DirectoryID: fakeStore(11),
 	}).WriteTo(&image); err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func TestRestoredClusterNamesOnlyItsOwnNodes(t *testing.T) {
 	if err := f.sm.Install("g2", []byte(old)); err != nil || f.Image().Broker(2).KafkaHost == "" {
 		t.Fatalf("%v: %+v", err, f.Image().Broker(2))
 	}
-	f.apply(&metadata.RegisterBroker{Node: fakeSelf, Store: fakeStore(11), KafkaHost: "drill-1", KafkaPort: 1})
+	f.apply(&metadata.RegisterBroker{Node: fakeSelf, DirectoryID: fakeStore(11), KafkaHost: "drill-1", KafkaPort: 1})
 	f.moveLeader("orders", 0, 2, 99)
 	f.ledBy(2, f.Image().Coordinators...)
 	f.down[3] = true
@@ -51,7 +51,7 @@ func TestRestoredClusterNamesOnlyItsOwnNodes(t *testing.T) {
 		t.Errorf("the responses of the keys %v name a node of the old cluster", keys)
 	}
 	f.apply(&metadata.RegisterBroker{
-		Node: 2, Store: fakeStore(12), Previous: fakeStore(2), KafkaHost: "drill-2", KafkaPort: 1,
+		Node: 2, DirectoryID: fakeStore(12), Previous: fakeStore(2), KafkaHost: "drill-2", KafkaPort: 1,
 	})
 	if keys := naming("drill-2"); len(keys) != 5 {
 		t.Errorf("only the responses of the keys %v name the node that has joined", keys)

@@ -145,7 +145,7 @@ var refusals = []struct {
 		}, kerr.NotLeaderForPartition,
 	},
 	{"leader lost after the check", func(_ *testing.T, f *fakeCluster, _ *kmsg.ProduceRequest) {
-		f.parts[f.Image().TopicPartition("orders", 0).Group].appendErr = partition.ErrNotLeader
+		f.parts[f.Image().TopicPartition("orders", 0).RaftGroup].appendErr = partition.ErrNotLeader
 	}, kerr.NotLeaderForPartition},
 }
 
@@ -380,7 +380,7 @@ func TestProduceWaitsForTheNextLeader(t *testing.T) {
 		batch := batchOf(t, record.None, now())
 		mp := f.Image().TopicPartition("orders", 0)
 		parts[0].resign()
-		f.leaders.Set(mp.Group, 5, false)
+		f.leaders.Set(mp.RaftGroup, 5, false)
 		time.AfterFunc(50*time.Millisecond, func() { f.moveLeader("orders", 0, 3, 6) })
 		began := time.Now()
 		got := roundTrip[*kmsg.ProduceResponse](t, h, produceOf("orders", -1, batch, batch)).Topics[0].Partitions
@@ -391,8 +391,8 @@ func TestProduceWaitsForTheNextLeader(t *testing.T) {
 			t.Errorf("after %v: %+v", time.Since(began), l)
 		}
 		other := leaders.New(3)
-		other.Set(mp.Group, 6, true)
-		if err := f.leaders.Merge(3, other.Set(mp.Group, 6, false)); err != nil {
+		other.Set(mp.RaftGroup, 6, true)
+		if err := f.leaders.Merge(3, other.Set(mp.RaftGroup, 6, false)); err != nil {
 			t.Fatal(err)
 		}
 		for _, want := range []time.Duration{handOverWait, 0} { // no leader comes: only the first answers wait

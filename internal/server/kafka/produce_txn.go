@@ -15,7 +15,7 @@ import (
 type txnBatch struct {
 	record.Batch
 	rules writeRules
-	group ident.GroupID
+	group ident.RaftGroupID
 	p     Partition
 	opt   partition.AppendOptions
 	resp  *kmsg.ProduceResponseTopicPartition
@@ -42,27 +42,27 @@ func (c *produce) addToTxn(b txnBatch) error {
 	return nil
 }
 
-// appendTxn hands the batches of the transaction to their partitions. Each needs the transaction's ticket, which a
+// appendTxn hands the batches of the transaction to their partitions. Each needs the transaction's TxnRef, which a
 // partition knows after its first batch.
 func (c *produce) appendTxn() {
-	var without []ident.GroupID
+	var without []ident.RaftGroupID
 	for i := range c.inTxn {
 		b, known := &c.inTxn[i], false
-		if b.opt.Ticket, known = b.p.Ticket(b.ProducerID(), b.ProducerEpoch()); !known {
+		if b.opt.TxnRef, known = b.p.TxnRef(b.ProducerID(), b.ProducerEpoch()); !known {
 			without = append(without, b.group)
 		}
 	}
-	var t txnmarker.Ticket
+	var t txnmarker.TxnRef
 	var err error
 	if len(without) > 0 {
 		t, err = c.enlist(without)
 	}
 	for i := range c.inTxn {
 		b := &c.inTxn[i]
-		if b.opt.Ticket.IsZero() {
-			b.opt.Ticket = t
+		if b.opt.TxnRef.IsZero() {
+			b.opt.TxnRef = t
 		}
-		if b.opt.Ticket.IsZero() {
+		if b.opt.TxnRef.IsZero() {
 			b.p.Refused(b.Bytes())
 			c.fail(b.resp, err)
 			continue
@@ -71,13 +71,13 @@ func (c *produce) appendTxn() {
 	}
 }
 
-// enlist gets the ticket for partitions from the coordinator. Meanwhile the connection's next requests wait, so that
+// enlist gets the TxnRef for partitions from the coordinator. Meanwhile the connection's next requests wait, so that
 // batches keep their order. A V1 client has added the partitions before.
-func (c *produce) enlist(groups []ident.GroupID) (txnmarker.Ticket, error) {
+func (c *produce) enlist(groups []ident.RaftGroupID) (txnmarker.TxnRef, error) {
 	first := &c.inTxn[0]
 	t, err := c.h.cluster.Enlist(c.ctx, txn.Enlist{
 		TransactionalID: *c.req.TransactionID, ProducerID: first.ProducerID(), Epoch: first.ProducerEpoch(),
-		Groups: groups, Add: c.req.Version >= joinsByItself,
+		RaftGroups: groups, Add: c.req.Version >= joinsByItself,
 	})
 	switch lookupError(err) {
 	case kerr.ProducerFenced: // producers expect this code only from the coordinator

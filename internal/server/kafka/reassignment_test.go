@@ -28,29 +28,29 @@ func reassign(topic string, partition int32, nodes []int32) *kmsg.AlterPartition
 }
 
 // placed creates a topic with one partition on nodes 1, 2 and 3. Nodes 4 and 5 are free.
-func placed(f *fakeCluster, name string) ident.GroupID {
+func placed(f *fakeCluster, name string) ident.RaftGroupID {
 	for n := ident.NodeID(4); n <= 5; n++ {
 		f.apply(&metadata.RegisterBroker{
-			Node:      n,
-			Store:     fakeStore(n),
-			Previous:  f.Image().StoreOf(n),
-			KafkaHost: "h",
-			KafkaPort: 9,
-			RaftAddr:  "r",
-			AdminAddr: "a",
+			Node:        n,
+			DirectoryID: fakeStore(n),
+			Previous:    f.Image().DirectoryIDOf(n),
+			KafkaHost:   "h",
+			KafkaPort:   9,
+			RaftAddr:    "r",
+			AdminAddr:   "a",
 		})
 	}
 	f.apply(&metadata.CreateTopics{
 		Topics: []metadata.NewTopic{{Name: name, ID: metadata.NewTopicID(), Assignments: [][]ident.NodeID{{1, 2, 3}}}},
 	})
-	return f.Image().TopicPartition(name, 0).Group
+	return f.Image().TopicPartition(name, 0).RaftGroup
 }
 
 // finishMove reports the configuration that the group's move leads to.
-func finishMove(f *fakeCluster, group ident.GroupID) {
-	f.apply(&metadata.BeginMoves{Groups: []ident.GroupID{group}})
+func finishMove(f *fakeCluster, group ident.RaftGroupID) {
+	f.apply(&metadata.BeginMoves{RaftGroups: []ident.RaftGroupID{group}})
 	p := f.Image().Partition(group)
-	report := &metadata.ReportMembership{Group: group, Generation: p.Generation}
+	report := &metadata.ReportMembership{RaftGroup: group, Generation: p.Generation}
 	for _, r := range p.Replicas {
 		if slices.Contains(p.Move.Nodes, r.Node) {
 			report.Voters = append(report.Voters, r.ID)
@@ -110,7 +110,7 @@ func TestReassignment(t *testing.T) {
 		{
 			"more replicas",
 			[]int32{2, 3, 1, 4},
-			func() { f.apply(&metadata.BeginMoves{Groups: []ident.GroupID{group}}) },
+			func() { f.apply(&metadata.BeginMoves{RaftGroups: []ident.RaftGroupID{group}}) },
 			shown{
 				replicas: []int32{2, 3, 1, 4},
 				adding:   []int32{4},
@@ -171,7 +171,7 @@ func TestMinInsyncWhileTheFactorChanges(t *testing.T) {
 	}
 	wantCode(t, "move", roundTrip[*kmsg.AlterPartitionAssignmentsResponse](t, h,
 		reassign("orders", 1, []int32{2})).Topics[0].Partitions[0].ErrorCode, nil)
-	finishMove(f, f.Image().TopicPartition("orders", 1).Group)
+	finishMove(f, f.Image().TopicPartition("orders", 1).RaftGroup)
 	if v := describedValue(t, h, "orders", "min.insync.replicas"); v != "1" {
 		t.Errorf("one partition has one replica: %s", v)
 	}
@@ -256,7 +256,7 @@ func TestReassignmentsOfOtherNodes(t *testing.T) {
 		f.onRead = func() {
 			f.onRead = nil
 			f.apply(&metadata.AssignReplicas{
-				Groups: []metadata.NewAssignment{{Group: group, Nodes: []ident.NodeID{4}}},
+				RaftGroups: []metadata.NewAssignment{{RaftGroup: group, Nodes: []ident.NodeID{4}}},
 			})
 		}
 		if cancel {

@@ -26,15 +26,15 @@ import (
 // gives up after 5 s.
 const shardWait = 4 * time.Second
 
-// Sharing has the records and the lag of share groups.
-type Sharing interface {
+// ShareGroups has the records and the lag of share groups.
+type ShareGroups interface {
 	// Shares returns the queues of the partitions that this node leads.
 	Shares() *share.Queues
 	// Spans asks the leaders of partitions for their log starts and high watermarks. Unknown ones are left out.
-	Spans(ctx context.Context, partitions []ident.GroupID) map[ident.GroupID][2]int64
+	Spans(ctx context.Context, partitions []ident.RaftGroupID) map[ident.RaftGroupID][2]int64
 }
 
-// shareRequests is for the records of share groups and for their progress.
+// shareRequests is for the records of share groups and for their share-partition state.
 type shareRequests struct {
 	*access
 	*errorCodes
@@ -44,7 +44,7 @@ type shareRequests struct {
 	cluster interface {
 		Metadata
 		Leaders
-		Sharing
+		ShareGroups
 	}
 	sessions *shareSessions
 	reads    chan struct{} // those of fetchRequests
@@ -75,21 +75,21 @@ func (n *shareNamed) add(first, last int64, types []int8) {
 	case slices.Min(types) < 0 || slices.Max(types) > int8(sharestate.Reject):
 		n.err = failf(kerr.InvalidRequest, "the types of acknowledgements are 0 to %d", sharestate.Reject)
 	case len(types) == 1:
-		n.addRange(sharestate.Range{First: first, End: last + 1, Verdict: sharestate.Verdict(types[0])})
+		n.addRange(sharestate.Range{First: first, End: last + 1, AckType: sharestate.AckType(types[0])})
 	default:
 		for i := 0; i < len(types) && n.err == nil; i++ {
 			at := first + int64(i)
-			n.addRange(sharestate.Range{First: at, End: at + 1, Verdict: sharestate.Verdict(types[i])})
+			n.addRange(sharestate.Range{First: at, End: at + 1, AckType: sharestate.AckType(types[i])})
 		}
 	}
 }
 
 func (n *shareNamed) addRange(r sharestate.Range) {
 	switch last := len(n.ranges) - 1; {
-	case last >= 0 && n.ranges[last].End == r.First && n.ranges[last].Verdict == r.Verdict:
+	case last >= 0 && n.ranges[last].End == r.First && n.ranges[last].AckType == r.AckType:
 		n.ranges[last].End = r.End
-	case len(n.ranges) == sharestate.MaxInWork:
-		n.ranges, n.err = nil, failf(kerr.InvalidRequest, "more than %d acknowledgements", sharestate.MaxInWork)
+	case len(n.ranges) == sharestate.MaxInFlight:
+		n.ranges, n.err = nil, failf(kerr.InvalidRequest, "more than %d acknowledgements", sharestate.MaxInFlight)
 	default:
 		n.ranges = append(n.ranges, r)
 	}
@@ -119,8 +119,8 @@ type shareAnswer struct {
 	err, ackErr error
 	receipt     share.Receipt
 	taken       share.Taken
-	// cold is the error of the object store at the last read. It does not end the wait (see fetch_cold.go).
-	cold error
+	// remote is the error of the object store at the last read. It does not end the wait (see fetch_remote.go).
+	remote error
 	// leader and epoch are those of the new leader; -1 if it is not in the response.
 	leader, epoch int32
 }
@@ -197,7 +197,7 @@ func (q *shareRequest) find(a *shareAnswer) {
 	}
 	if shard := shardOf(img.Coordinators, s.group); err == nil && a.part.reader == nil && shard != nil {
 		a.part.reader, err = q.h.cluster.Shares().Open(share.Source{
-			Group: s.group, Member: s.member, Shard: shard.Group, Of: a.mp, Replica: replica,
+			Group: s.group, Member: s.member, Shard: shard.RaftGroup, Of: a.mp, Replica: replica,
 		}, s.wake)
 	}
 	a.err = err
@@ -265,7 +265,7 @@ func (q *shareRequest) finish() []endpoint {
 		if !a.hasMoved() {
 			continue
 		}
-		if node, epoch, ok := q.h.cluster.Leader(a.mp.Group); ok {
+		if node, epoch, ok := q.h.cluster.Leader(a.mp.RaftGroup); ok {
 			a.leader, a.epoch = int32(node), epoch
 			nodes = append(nodes, a.leader)
 		}

@@ -75,7 +75,7 @@ func (c *txnClient) end(version int16, commit bool) *kmsg.EndTxnResponse {
 }
 
 func (c *txnClient) partition(n int32) *fakePartition {
-	return c.f.parts[c.f.Image().TopicPartition("orders", n).Group]
+	return c.f.parts[c.f.Image().TopicPartition("orders", n).RaftGroup]
 }
 
 func TestTransactionOfAnOldClient(t *testing.T) {
@@ -92,13 +92,13 @@ func TestTransactionOfAnOldClient(t *testing.T) {
 			}
 		}
 		opts := c.partition(1).opts
-		if a, b := opts[len(opts)-2], opts[len(opts)-1]; a.Ticket.IsZero() || a.Ticket != b.Ticket || !a.AnySequence {
+		if a, b := opts[len(opts)-2], opts[len(opts)-1]; a.TxnRef.IsZero() || a.TxnRef != b.TxnRef || !a.AnySequence {
 			t.Errorf("options %+v, then %+v", a, b)
 		}
 		end := c.end(3, commit)
 		wantCode(t, "end", end.ErrorCode, nil)
 		if ms := c.partition(1).markers; len(ms) == 0 || ms[len(ms)-1].Commit != commit ||
-			ms[len(ms)-1].Ticket != opts[len(opts)-1].Ticket {
+			ms[len(ms)-1].TxnRef != opts[len(opts)-1].TxnRef {
 			t.Errorf("markers %+v", ms)
 		}
 	}
@@ -121,7 +121,7 @@ func TestTransactionOfANewClient(t *testing.T) {
 		}
 		c.epoch = end.ProducerEpoch
 	}
-	if opt := c.partition(0).opts[0]; opt.AnySequence || opt.Ticket == c.partition(0).opts[1].Ticket {
+	if opt := c.partition(0).opts[0]; opt.AnySequence || opt.TxnRef == c.partition(0).opts[1].TxnRef {
 		t.Errorf("options %+v", c.partition(0).opts)
 	}
 }

@@ -60,7 +60,9 @@ func (c waitingCluster) Disconnect(ctx context.Context, user string) (int, []ide
 	return c.Cluster.Disconnect(ctx, user)
 }
 
-func (c waitingCluster) ElectPreferred(ctx context.Context, groups []ident.GroupID) map[ident.GroupID]*metadata.Error {
+func (c waitingCluster) ElectPreferred(
+	ctx context.Context, groups []ident.RaftGroupID,
+) map[ident.RaftGroupID]*metadata.Error {
 	defer waits(ctx)()
 	return c.Cluster.ElectPreferred(ctx, groups)
 }
@@ -70,7 +72,7 @@ func (c waitingCluster) MetaQuorum(ctx context.Context, leader ident.NodeID) (le
 	return c.Cluster.MetaQuorum(ctx, leader)
 }
 
-func (c waitingCluster) Enlist(ctx context.Context, e txn.Enlist) (txnmarker.Ticket, error) {
+func (c waitingCluster) Enlist(ctx context.Context, e txn.Enlist) (txnmarker.TxnRef, error) {
 	defer waits(ctx)()
 	return c.Cluster.Enlist(ctx, e)
 }

@@ -27,9 +27,9 @@ type brief struct {
 	// Ordinary has ordinaryFields numbers for each ordinary replica: its id, its term and its applied index; then 1,
 	// the first offset, the high watermark and the size if it leads, and otherwise zeros.
 	Ordinary []uint64 `json:"ordinary"`
-	// Cold has the cold bytes of the ordinary replicas that lead and have some, by their ids.
-	Cold map[uint64]int64 `json:"cold,omitempty"`
-	Lag  []api.GroupLag   `json:"lag"`
+	// Remote has the remote bytes of the ordinary replicas that lead and have some, by their ids.
+	Remote map[uint64]int64 `json:"cold,omitempty"`
+	Lag    []api.GroupLag   `json:"lag"`
 	// LastUpload is the Unix time of the last success of the object store; 0: there was none.
 	LastUpload int64 `json:"last_upload"`
 	// Tag stays the same while package health sees the same state. It is 0 if the state is large or has no tag.
@@ -42,12 +42,12 @@ const ordinaryFields = 7
 
 // brief returns the state of this node.
 func (v *View) brief() *brief {
-	b := &brief{Ordinary: []uint64{}, Cold: map[uint64]int64{}}
+	b := &brief{Ordinary: []uint64{}, Remote: map[uint64]int64{}}
 	b.State = state{Replicas: v.replicasHead(), Transfers: v.Transfers()}
 	b.Lag = v.opt.Lag.Worst()
 	b.LastUpload = v.opt.Backup.LastSuccess()
 	moving := map[string]bool{}
-	for p := range v.opt.Metadata.Image().Groups() {
+	for p := range v.opt.Metadata.Image().RaftGroups() {
 		if p.Move != nil {
 			moving[p.Name()] = true
 		}
@@ -57,13 +57,13 @@ func (v *View) brief() *brief {
 		switch {
 		case retired:
 			rs.Retired = append(rs.Retired, *r)
-		case !isOrdinary(r) || moving[r.Group]:
+		case !isOrdinary(r) || moving[r.RaftGroup]:
 			rs.Replicas = append(rs.Replicas, *r)
 		case r.Role == "leader":
 			b.Ordinary = append(b.Ordinary, r.ReplicaID, r.Term, r.AppliedIndex, 1, uint64(r.LogStartOffset),
 				uint64(r.HighWatermark), uint64(r.SizeBytes))
 			if r.Tier != nil {
-				b.Cold[r.ReplicaID] = r.Tier.ColdBytes
+				b.Remote[r.ReplicaID] = r.Tier.RemoteBytes
 			}
 		default:
 			b.Ordinary = append(b.Ordinary, r.ReplicaID, r.Term, r.AppliedIndex, 0, 0, 0, 0)

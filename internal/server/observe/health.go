@@ -114,7 +114,7 @@ func (v *View) CaughtUp(ctx context.Context) error {
 		return nil
 	}
 	for p, r := range v.opt.Metadata.Image().PartitionsOn(v.opt.Node) {
-		if r.Voter() && v.Lags(p.Group, v.opt.Node) {
+		if r.Voter() && v.Lags(p.RaftGroup, v.opt.Node) {
 			return fmt.Errorf("the replica of %s has not caught up with its leader", p.Name())
 		}
 	}
@@ -123,6 +123,6 @@ func (v *View) CaughtUp(ctx context.Context) error {
 
 // Lags reports whether the replica of a group on a node is not in sync. A leader has all committed records, even if it
 // lagged behind the one before.
-func (v *View) Lags(g ident.GroupID, node ident.NodeID) bool {
-	return v.opt.Leaders.Get(g).Node != node && v.opt.Lagging.Has(leaders.Voter{Group: g, Node: node})
+func (v *View) Lags(g ident.RaftGroupID, node ident.NodeID) bool {
+	return v.opt.Leaders.Get(g).Node != node && v.opt.Lagging.Has(leaders.Voter{RaftGroup: g, Node: node})
 }

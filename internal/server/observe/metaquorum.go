@@ -21,7 +21,7 @@ func (v *View) MetaQuorum(ctx context.Context, leader ident.NodeID) (leaders.Quo
 }
 
 func (v *View) ownQuorum() leaders.Quorum {
-	r := v.opt.Host.Replica(ident.MetaGroup)
+	r := v.opt.Host.Replica(ident.MetaRaftGroup)
 	if r == nil {
 		return leaders.Quorum{}
 	}

@@ -23,7 +23,7 @@ func (v *View) Collect(ch chan<- prometheus.Metric) {
 	v.collectTransfers(ch)
 	v.collectSources(ch)
 	short := map[bool]int{}
-	for _, f := range v.shortfalls() {
+	for _, f := range v.missingQuorums() {
 		short[f.Lost]++
 	}
 	for _, lost := range []bool{false, true} {
@@ -83,7 +83,7 @@ func (v *View) collectReplicas(ch chan<- prometheus.Metric) {
 		st := r.Status()
 		row := replicaRow(st)
 		count[key{row.Role, row.State}]++
-		if st.Resting {
+		if st.Idle {
 			resting++
 		}
 		if slices.ContainsFunc(st.Followers, isBehind) {
@@ -122,7 +122,7 @@ func (v *View) collectReplica(
 	metric.Gauge(ch, "chronik_raftgroup_last_index{topic,partition}", "Last index of a replica's Raft log.",
 		st.LastIndex, st.Topic, part)
 	metric.Gauge(ch, "chronik_raftgroup_snapshot_index{topic,partition}",
-		"Index of a replica's latest snapshot, 0 if it has none.", st.SnapshotIndex, st.Topic, part)
+		"Index of a replica's latest snapshot, 0 if it has none.", st.CheckpointIndex, st.Topic, part)
 	for node, f := range newestByNode(st.Followers) {
 		metric.Gauge(ch, "chronik_raftgroup_replication_lag_entries{topic,partition,node}",
 			"Entries that a follower lacks, as its leader sees it.", f.Lag, st.Topic, part, node.String())

@@ -41,16 +41,16 @@ import (
 	"chronik/internal/storage/replicas"
 )
 
-// Options of a View. All but Requests and Cold are needed.
+// Options of a View. All but Requests and Remote are needed.
 type Options struct {
 	Node         ident.NodeID
 	Version      string
 	Replication  int // cluster.replication_factor
 	Log          *slog.Logger
 	Wall         func() time.Time
-	Store        *identity.Store
+	DataDir      *identity.DataDir
 	Raftlog      *raftlog.Log
-	Metadata     *metadata.Store
+	Metadata     *metadata.Cache
 	Leaders      *leaders.Table
 	Lagging      *leaders.Lagging
 	Host         *raftgroup.Host
@@ -67,15 +67,15 @@ type Options struct {
 	Disk         *diskguard.Disk
 	Damage       *cleaner.Damage
 	Cleaner      *cleaner.Cleaner
-	Backup       *backup.Backup
+	Backup       *backup.Service
 	Txns         *txnrpc.Link
 	Lag          *consumerlag.Lag
 	Mirrors      *mirror.Mirrors
 	Tiers        *tiering.Tiers
 	Requests     *bucket.Counter    // nil: there is no object store
-	Cold         *remotecache.Cache // nil: there is no object store
-	// Copying returns the progress of a group that this node leads and whose cold segments are being copied, or nil.
-	Copying func(ident.GroupID) *api.Copying
+	Remote       *remotecache.Cache // nil: there is no object store
+	// Cloning returns the progress of a group that this node leads and whose remote segments are being copied, or nil.
+	Cloning func(ident.RaftGroupID) *api.CloneProgress
 	// Starting returns the step of the start that the node waits for, "" if it serves clients.
 	Starting func() string
 }

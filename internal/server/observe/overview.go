@@ -58,13 +58,13 @@ func (b *brief) complete(names map[uint64]named) api.State {
 			role = "leader"
 		}
 		var tier *api.ReplicaTier
-		if cold := b.Cold[f[0]]; cold > 0 {
-			tier = &api.ReplicaTier{ColdBytes: cold}
+		if remote := b.Remote[f[0]]; remote > 0 {
+			tier = &api.ReplicaTier{RemoteBytes: remote}
 		}
 		rs.Replicas = append(rs.Replicas, api.Replica{
 			Topic:            n.topic,
 			Partition:        n.p.Partition,
-			Group:            n.p.Group,
+			RaftGroup:        n.p.RaftGroup,
 			ReplicaID:        f[0],
 			Role:             role,
 			Term:             f[1],
@@ -95,11 +95,11 @@ func (v *View) Sizes(ctx context.Context) operate.Sizes {
 	sizes, terms := operate.Sizes{}, map[string]uint64{}
 	for _, st := range states {
 		for _, r := range st.Replicas.Replicas {
-			if r.Role == "leader" && r.Term >= terms[r.Group] { // a former leader may not know of the next one yet
-				terms[r.Group] = r.Term
-				sizes[r.Group] = operate.Size{
+			if r.Role == "leader" && r.Term >= terms[r.RaftGroup] { // a former leader may not know of the next one yet
+				terms[r.RaftGroup] = r.Term
+				sizes[r.RaftGroup] = operate.Size{
 					Start: r.LogStartOffset, End: r.HighWatermark, Stable: r.LastStableOffset, Bytes: r.SizeBytes,
-					ColdBytes: cmp.Or(r.Tier, &api.ReplicaTier{}).ColdBytes,
+					RemoteBytes: cmp.Or(r.Tier, &api.ReplicaTier{}).RemoteBytes,
 				}
 			}
 		}
@@ -180,8 +180,8 @@ func (v *View) situation(briefs map[int32]briefAnswer) uint64 {
 			b = binary.BigEndian.AppendUint64(b, a.brief.Tag)
 		}
 	}
-	for p := range img.Groups() {
-		l := v.opt.Leaders.Get(p.Group)
+	for p := range img.RaftGroups() {
+		l := v.opt.Leaders.Get(p.RaftGroup)
 		b = binary.BigEndian.AppendUint64(b, uint64(l.Node))
 		b = binary.BigEndian.AppendUint64(b, uint64(l.Term))
 	}
@@ -206,14 +206,14 @@ func (v *View) judge(briefs map[int32]briefAnswer) api.Overview {
 	h := health.Look(&cl, answers)
 	out := api.Overview{
 		ClusterID: cl.ClusterID, Node: v.Node(), Healthy: h.Healthy, Summary: h.Summary,
-		Problems: []api.ShortProblem{}, Topics: len(cl.Topics), Returning: returning(h),
+		Problems: []api.ShortProblem{}, Topics: len(cl.Topics), CatchingUp: returning(h),
 	}
 	for _, t := range cl.Topics {
 		out.Partitions += len(t.Partitions)
 	}
 	for _, p := range h.Problems {
-		short := api.ShortProblem{Problem: p, GroupCount: len(p.Groups)}
-		short.Groups = p.Groups[:min(len(p.Groups), maxShownGroups)]
+		short := api.ShortProblem{Problem: p, RaftGroupCount: len(p.RaftGroups)}
+		short.RaftGroups = p.RaftGroups[:min(len(p.RaftGroups), maxShownGroups)]
 		out.Problems = append(out.Problems, short)
 	}
 	for i, n := range h.Nodes {
@@ -245,8 +245,8 @@ const (
 )
 
 // returning sums up the replicas that are not up to date.
-func returning(h *health.View) api.Returning {
-	out := api.Returning{Transfers: h.Transfers[:min(len(h.Transfers), maxShownTransfers)]}
+func returning(h *health.View) api.CatchingUp {
+	out := api.CatchingUp{Transfers: h.Transfers[:min(len(h.Transfers), maxShownTransfers)]}
 	for i := range h.Replicas {
 		switch r := &h.Replicas[i]; {
 		case r.State == "receiving-snapshot":
@@ -266,8 +266,8 @@ func returning(h *health.View) api.Returning {
 }
 
 // backupOf sums up the object store in the view of all nodes; nil if none of them has one.
-func backupOf(nodes []api.NodeOverview, briefs map[int32]briefAnswer) *api.Backup {
-	out := &api.Backup{}
+func backupOf(nodes []api.NodeOverview, briefs map[int32]briefAnswer) *api.BackupSummary {
+	out := &api.BackupSummary{}
 	last := int64(0)
 	for i := range nodes {
 		b := briefs[nodes[i].Node].brief

@@ -20,16 +20,16 @@ const (
 	voterReplaced    = "replaced"
 )
 
-// presence returns the store with which a node is connected now, zero if it is not connected.
-type presence func(ident.NodeID) ident.StoreID
+// presence returns the data directory with which a node is connected now, zero if it is not connected.
+type presence func(ident.NodeID) ident.DirectoryID
 
 // shortfallOf returns the voters that a group lacks for a majority, nil if it has one. The caller adds the group's
-// name. A voter counts while its node is connected with the voter's store. Another store is another disk, and the
-// voter cannot come back with it.
-func shortfallOf(voters []raftgroup.Member, at presence) *api.Shortfall {
+// name. A voter counts while its node is connected with the voter's data directory. Another data directory is another
+// disk, and the voter cannot come back with it.
+func shortfallOf(voters []raftgroup.Member, at presence) *api.MissingQuorum {
 	present := 0
 	for _, v := range voters {
-		if at(v.Node) == v.Store {
+		if at(v.Node) == v.DirectoryID {
 			present++
 		}
 	}
@@ -37,18 +37,19 @@ func shortfallOf(voters []raftgroup.Member, at presence) *api.Shortfall {
 	if len(voters) == 0 || present >= majority {
 		return nil
 	}
-	f := &api.Shortfall{Voters: len(voters), Present: present, Missing: []api.MissingVoter{}}
+	f := &api.MissingQuorum{Voters: len(voters), Present: present, Missing: []api.MissingVoter{}}
 	gone := 0
 	for _, v := range voters {
 		now := at(v.Node)
-		if now == v.Store {
+		if now == v.DirectoryID {
 			continue
 		}
 		m := api.MissingVoter{
-			ReplicaID: uint64(v.Replica), Node: int32(v.Node), Store: v.Store.String(), State: voterUnreachable,
+			ReplicaID: uint64(v.Replica), Node: int32(v.Node), DirectoryID: v.DirectoryID.String(),
+			State: voterUnreachable,
 		}
 		if !now.IsZero() {
-			m.State, m.CurrentStore = voterReplaced, now.String()
+			m.State, m.CurrentDirectoryID = voterReplaced, now.String()
 			gone++
 		}
 		f.Missing = append(f.Missing, m)
@@ -57,38 +58,38 @@ func shortfallOf(voters []raftgroup.Member, at presence) *api.Shortfall {
 	return f
 }
 
-// presence returns the stores that are connected now, and this node's own.
+// presence returns the data directories that are connected now, and this node's own.
 func (v *View) presence() presence {
-	stores := map[ident.NodeID]ident.StoreID{v.opt.Node: v.opt.Store.ID()}
+	dirIDs := map[ident.NodeID]ident.DirectoryID{v.opt.Node: v.opt.DataDir.ID()}
 	for _, p := range v.opt.Transport.Peers() {
 		if p.Up {
-			stores[p.Node] = p.Info.Store
+			dirIDs[p.Node] = p.Info.DirectoryID
 		}
 	}
-	return func(n ident.NodeID) ident.StoreID { return stores[n] }
+	return func(n ident.NodeID) ident.DirectoryID { return dirIDs[n] }
 }
 
-// shortfalls lists the groups without a majority as this node sees them. For groups with a replica here, it uses
+// missingQuorums lists the groups without a majority as this node sees them. For groups with a replica here, it uses
 // their logs, for the others the Image.
-func (v *View) shortfalls() []api.Shortfall {
+func (v *View) missingQuorums() []api.MissingQuorum {
 	at := v.presence()
 	out, here := v.ownShortfalls(at)
 	var voters []raftgroup.Member
-	for p := range v.opt.Metadata.Image().Groups() { // ascending, like here
-		for len(here) > 0 && here[0] < p.Group {
+	for p := range v.opt.Metadata.Image().RaftGroups() { // ascending, like here
+		for len(here) > 0 && here[0] < p.RaftGroup {
 			here = here[1:]
 		}
-		if len(here) > 0 && here[0] == p.Group {
+		if len(here) > 0 && here[0] == p.RaftGroup {
 			continue
 		}
 		voters = voters[:0]
 		for _, r := range p.Replicas {
 			if r.Voter() {
-				voters = append(voters, raftgroup.Member{Replica: r.ID, Node: r.Node, Store: r.Store})
+				voters = append(voters, raftgroup.Member{Replica: r.ID, Node: r.Node, DirectoryID: r.DirectoryID})
 			}
 		}
 		if f := shortfallOf(voters, at); f != nil {
-			f.Group = p.Name()
+			f.RaftGroup = p.Name()
 			out = append(out, *f)
 		}
 	}
@@ -96,8 +97,8 @@ func (v *View) shortfalls() []api.Shortfall {
 }
 
 // ownShortfalls lists the groups here that have no majority, and all groups here in ascending order.
-func (v *View) ownShortfalls(at presence) (out []api.Shortfall, here []ident.GroupID) {
-	out = []api.Shortfall{} // not nil, so that JSON has an empty list
+func (v *View) ownShortfalls(at presence) (out []api.MissingQuorum, here []ident.RaftGroupID) {
+	out = []api.MissingQuorum{} // not nil, so that JSON has an empty list
 	var voters []raftgroup.Member
 	for _, r := range v.opt.Host.Replicas() {
 		st := r.Status()
@@ -115,7 +116,7 @@ func (v *View) ownShortfalls(at presence) (out []api.Shortfall, here []ident.Gro
 		}
 		here = append(here, st.Group)
 		if f := shortfallOf(voters, at); f != nil {
-			f.Group = st.Name
+			f.RaftGroup = st.Name
 			out = append(out, *f)
 		}
 	}
@@ -123,19 +124,19 @@ func (v *View) ownShortfalls(at presence) (out []api.Shortfall, here []ident.Gro
 }
 
 // shortfallText returns one line with the groups and the nodes that they miss.
-func shortfallText(fs []api.Shortfall, names int) string {
+func shortfallText(fs []api.MissingQuorum, names int) string {
 	var groups []string
 	why := map[int32]string{}
 	var nodes []int32
 	for i := range fs {
-		groups = append(groups, fs[i].Group)
+		groups = append(groups, fs[i].RaftGroup)
 		for _, m := range fs[i].Missing {
 			if why[m.Node] == "" {
 				nodes = append(nodes, m.Node)
 			}
 			if m.State == voterReplaced {
 				why[m.Node] = fmt.Sprintf("node %d is back with another disk (store %.8s, it was %.8s)", m.Node,
-					m.CurrentStore, m.Store)
+					m.CurrentDirectoryID, m.DirectoryID)
 			} else if why[m.Node] == "" {
 				why[m.Node] = fmt.Sprintf("node %d is out of reach", m.Node)
 			}
@@ -155,14 +156,14 @@ func shortfallText(fs []api.Shortfall, names int) string {
 
 // adviceOn returns the advice for the operator. If peers cannot connect to this node, that is the likely cause, and
 // advice about lost disks would be dangerous.
-func (v *View) adviceOn(fs []api.Shortfall) string {
+func (v *View) adviceOn(fs []api.MissingQuorum) string {
 	if text := v.opt.Member.OneWay(); text != "" {
 		return text + ": correct the address"
 	}
 	if text := v.refusedText(); text != "" {
 		return text
 	}
-	return api.ShortfallHint(fs)
+	return api.MissingQuorumHint(fs)
 }
 
 // quorumError returns an error with the groups of this node that have no majority, and the reasons, or nil.
@@ -185,7 +186,7 @@ const (
 func (v *View) WatchQuorum(ctx context.Context) {
 	var w quorumWatch
 	for range task.Every(ctx, quorumEvery) {
-		fs := v.shortfalls()
+		fs := v.missingQuorums()
 		text := ""
 		if len(fs) > 0 {
 			text = shortfallText(fs, quorumNames)

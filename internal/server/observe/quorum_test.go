@@ -12,12 +12,12 @@ import (
 )
 
 func TestShortfall(t *testing.T) {
-	store := func(n byte) ident.StoreID { return ident.StoreID{n} }
+	dirID := func(n byte) ident.DirectoryID { return ident.DirectoryID{n} }
 	voter := func(n byte) raftgroup.Member {
-		return raftgroup.Member{Replica: ident.ReplicaID(n), Node: ident.NodeID(n), Store: store(n)}
+		return raftgroup.Member{Replica: ident.ReplicaID(n), Node: ident.NodeID(n), DirectoryID: dirID(n)}
 	}
 	three := []raftgroup.Member{voter(1), voter(2), voter(3)}
-	type stores map[ident.NodeID]ident.StoreID
+	type stores map[ident.NodeID]ident.DirectoryID
 	for _, tc := range []struct {
 		name    string
 		voters  []raftgroup.Member
@@ -27,33 +27,33 @@ func TestShortfall(t *testing.T) {
 		present int
 		says    string
 	}{
-		{"all there", three, stores{1: store(1), 2: store(2), 3: store(3)}, false, false, 0, ""},
-		{"one away", three, stores{1: store(1), 3: store(3)}, false, false, 0, ""},
-		{"one replaced", three, stores{1: store(1), 2: store(9), 3: store(3)}, false, false, 0, ""},
-		{"two away", three, stores{1: store(1)}, true, false, 1, "node 2 is out of reach, node 3 is out of reach"},
+		{"all there", three, stores{1: dirID(1), 2: dirID(2), 3: dirID(3)}, false, false, 0, ""},
+		{"one away", three, stores{1: dirID(1), 3: dirID(3)}, false, false, 0, ""},
+		{"one replaced", three, stores{1: dirID(1), 2: dirID(9), 3: dirID(3)}, false, false, 0, ""},
+		{"two away", three, stores{1: dirID(1)}, true, false, 1, "node 2 is out of reach, node 3 is out of reach"},
 		{
 			"one away, one replaced", three,
-			stores{1: store(1), 2: store(9)},
+			stores{1: dirID(1), 2: dirID(9)},
 			true, false, 1,
 			"node 2 is back with another disk (store 09000000, it was 02000000), node 3 is out of reach",
 		},
 		{
 			"two replaced", three,
-			stores{1: store(1), 2: store(9), 3: store(8)},
+			stores{1: dirID(1), 2: dirID(9), 3: dirID(8)},
 			true, true, 1,
 			"node 3 is back with another disk",
 		},
 		{
 			"two replaced, the third away", three,
-			stores{2: store(9), 3: store(8)},
+			stores{2: dirID(9), 3: dirID(8)},
 			true, true, 0,
 			"node 1 is out of reach",
 		},
-		{"one of two replaced", three[:2], stores{1: store(1), 2: store(9)}, true, true, 1, "node 2"},
-		{"alone", three[:1], stores{1: store(1)}, false, false, 0, ""},
-		{"nobody known", nil, stores{1: store(1)}, false, false, 0, ""},
+		{"one of two replaced", three[:2], stores{1: dirID(1), 2: dirID(9)}, true, true, 1, "node 2"},
+		{"alone", three[:1], stores{1: dirID(1)}, false, false, 0, ""},
+		{"nobody known", nil, stores{1: dirID(1)}, false, false, 0, ""},
 	} {
-		f := shortfallOf(tc.voters, func(n ident.NodeID) ident.StoreID { return tc.at[n] })
+		f := shortfallOf(tc.voters, func(n ident.NodeID) ident.DirectoryID { return tc.at[n] })
 		if f == nil != !tc.short {
 			t.Errorf("%s: %+v", tc.name, f)
 			continue
@@ -61,21 +61,22 @@ func TestShortfall(t *testing.T) {
 		if f == nil {
 			continue
 		}
-		text := shortfallText([]api.Shortfall{*f}, 10)
+		text := shortfallText([]api.MissingQuorum{*f}, 10)
 		if f.Lost != tc.lost || f.Present != tc.present || f.Present+len(f.Missing) != f.Voters ||
 			!strings.Contains(text, tc.says) {
 			t.Errorf("%s: %+v, %q", tc.name, f, text)
 		}
 		// Recovery is proposed only after other disks were seen in the place of the lost ones.
-		f.Group = metadata.MetaTopic
-		if hint := api.ShortfallHint([]api.Shortfall{*f}); tc.lost != strings.Contains(hint, "cluster recover") {
+		f.RaftGroup = metadata.MetaTopic
+		if hint := api.MissingQuorumHint([]api.MissingQuorum{*f}); tc.lost != strings.Contains(hint,
+			"cluster recover") {
 			t.Errorf("%s: hint %q", tc.name, hint)
 		}
 	}
 }
 
 func TestShortfallTextIsBounded(t *testing.T) {
-	fs := []api.Shortfall{{Group: "a"}, {Group: "b"}, {Group: "c"}}
+	fs := []api.MissingQuorum{{RaftGroup: "a"}, {RaftGroup: "b"}, {RaftGroup: "c"}}
 	if got := shortfallText(fs, 2); !strings.Contains(got, "a, b and 1 more") || strings.Contains(got, "c:") {
 		t.Fatal(got)
 	}

@@ -70,23 +70,25 @@ func (v *View) Cluster() api.Cluster {
 	img := v.opt.Metadata.Image()
 	c.ClusterID, c.MetaIndex = img.ClusterID, uint64(img.Index)
 	c.ObjectStore, c.ReplicationFactor = v.opt.Backup.ObjectStore(), v.opt.Replication
-	c.Ancestors, c.Rescue = img.Tiers.Ancestors, cleaner.RescueOf(img)
+	c.Ancestors, c.RestoreInfo = img.Tiers.Ancestors, cleaner.RestoreInfoOf(img)
 	for _, b := range img.ShownBrokers() {
 		c.Nodes = append(c.Nodes, api.Node{
-			ID:       int32(b.Node),
-			Store:    b.Store.String(),
-			Kafka:    b.KafkaAddr(),
-			Raft:     b.RaftAddr,
-			Admin:    b.AdminAddr,
-			Rack:     b.Rack,
-			Alive:    v.opt.Controller.Alive(b.Node),
-			Draining: b.Draining,
+			ID:          int32(b.Node),
+			DirectoryID: b.DirectoryID.String(),
+			Kafka:       b.KafkaAddr(),
+			Raft:        b.RaftAddr,
+			Admin:       b.AdminAddr,
+			Rack:        b.Rack,
+			Alive:       v.opt.Controller.Alive(b.Node),
+			Draining:    b.Draining,
 		})
 	}
 	for t := range img.Topics() {
 		at := api.Topic{Topic: t.Name, ID: t.ID.String(), Partitions: []api.Partition{}}
-		if t.Copy != nil {
-			at.Copy = &api.TopicCopy{Mirror: t.Copy.Mirror, Live: t.Copy.Live(), Stopped: t.Copy.Stopped.Text}
+		if t.Mirroring != nil {
+			at.Mirroring = &api.TopicMirroring{
+				Mirror: t.Mirroring.Mirror, Live: t.Mirroring.Live(), Stopped: t.Mirroring.Stopped.Text,
+			}
 		}
 		for _, p := range t.Partitions {
 			at.Partitions = append(at.Partitions, v.partitionView(p))
@@ -103,9 +105,10 @@ func (v *View) Cluster() api.Cluster {
 }
 
 func (v *View) partitionView(p *metadata.Partition) api.Partition {
-	l := v.opt.Leaders.Get(p.Group)
+	l := v.opt.Leaders.Get(p.RaftGroup)
 	ap := api.Partition{
-		Group: p.Name(), GroupID: uint64(p.Group), Partition: p.Partition, Leader: int32(l.Node), Term: uint64(l.Term),
+		RaftGroup: p.Name(), RaftGroupID: uint64(p.RaftGroup), Partition: p.Partition, Leader: int32(l.Node),
+		Term:       uint64(l.Term),
 		Generation: p.Generation, Replicas: []api.PartitionReplica{},
 	}
 	for _, r := range p.Replicas {
@@ -139,7 +142,7 @@ func (v *View) replicasHead() api.Replicas {
 		Starting:            v.opt.Starting(),
 		Replicas:            []api.Replica{},
 		Retired:             []api.Replica{},
-		WithoutQuorum:       v.shortfalls(),
+		WithoutQuorum:       v.missingQuorums(),
 		Disk:                v.opt.Disk.Report(),
 		ObjectStore:         v.opt.Backup.ObjectStore(),
 		Tiers:               v.opt.Tiers.Report(),
@@ -155,7 +158,7 @@ func (v *View) replicasHead() api.Replicas {
 // because thousands of them would cost much memory.
 func (v *View) eachRow(use func(row *api.Replica, retired bool)) {
 	img := v.opt.Metadata.Image()
-	transfers := map[ident.GroupID]*api.Transfer{}
+	transfers := map[ident.RaftGroupID]*api.Transfer{}
 	for _, t := range v.opt.Receiver.Transfers() {
 		transfers[t.Group] = v.transferView(t)
 	}
@@ -199,7 +202,7 @@ func replicaRow(st raftgroup.Status) api.Replica {
 	row := api.Replica{
 		Topic:                 st.Topic,
 		Partition:             st.Partition,
-		Group:                 st.Name,
+		RaftGroup:             st.Name,
 		Role:                  st.Role.String(),
 		ReplicaID:             uint64(st.Replica),
 		LeaderNode:            int32(st.LeaderNode),
@@ -208,14 +211,14 @@ func replicaRow(st raftgroup.Status) api.Replica {
 		LastIndex:             uint64(st.LastIndex),
 		CommitIndex:           uint64(st.CommitIndex),
 		AppliedIndex:          uint64(st.AppliedIndex),
-		SnapshotIndex:         uint64(st.SnapshotIndex),
-		SnapshotsCreated:      st.SnapshotsCreated,
+		CheckpointIndex:       uint64(st.CheckpointIndex),
+		CheckpointsCreated:    st.CheckpointsCreated,
 		SnapshotsInstalled:    st.SnapshotsInstalled,
 		SnapshotBytesReceived: st.SnapshotBytesReceived,
 		SnapshotBytesReused:   st.SnapshotBytesReused,
 		EntriesReplayed:       st.EntriesReplayed,
 		Reason:                st.Reason,
-		Resting:               st.Resting,
+		Idle:                  st.Idle,
 	}
 	if len(st.Followers) > 0 {
 		row.Followers = make([]api.Follower, 0, len(st.Followers))
@@ -246,7 +249,7 @@ func (v *View) transferView(t snapshot.Status) *api.Transfer {
 		from = append(from, api.TransferSource{Source: b.Source, Bytes: uint64(b.Bytes)})
 	}
 	at := &api.Transfer{
-		Group:          strconv.FormatUint(uint64(t.Group), 10),
+		RaftGroup:      strconv.FormatUint(uint64(t.Group), 10),
 		Direction:      string(t.Direction),
 		State:          t.State,
 		Source:         int32(t.Peer),
@@ -268,7 +271,7 @@ func (v *View) transferView(t snapshot.Status) *api.Transfer {
 	}
 	if r := v.opt.Host.Replica(t.Group); r != nil { // nil while it is being removed
 		spec := r.Spec()
-		at.Group, at.Topic, at.Partition = spec.Name, spec.Topic, spec.Partition
+		at.RaftGroup, at.Topic, at.Partition = spec.Name, spec.Topic, spec.Partition
 	}
 	return at
 }
@@ -293,7 +296,7 @@ func (v *View) Digest(topic string, partition int32, from, to int64) (api.Digest
 	if mp == nil {
 		return api.Digest{}, fmt.Errorf("%s-%d: %w", topic, partition, api.ErrNotFound)
 	}
-	p := v.opt.Partitions.Get(mp.Group)
+	p := v.opt.Partitions.Get(mp.RaftGroup)
 	if p == nil {
 		return api.Digest{}, fmt.Errorf("%s-%d: no replica on this node: %w", topic, partition, api.ErrNotFound)
 	}

@@ -36,12 +36,12 @@ type ledStorage struct {
 }
 
 // tierOf describes the segments of a group in the object store.
-func (v *View) tierOf(g ident.GroupID, of partition.Stats) api.ReplicaTier {
-	t := api.ReplicaTier{ColdBytes: of.ColdBytes, Waiting: v.opt.Tiers.Waiting(g), Copying: v.opt.Copying(g)}
-	if of.ColdBytes == 0 {
+func (v *View) tierOf(g ident.RaftGroupID, of partition.Stats) api.ReplicaTier {
+	t := api.ReplicaTier{RemoteBytes: of.RemoteBytes, Waiting: v.opt.Tiers.Waiting(g), Cloning: v.opt.Cloning(g)}
+	if of.RemoteBytes == 0 {
 		return t
 	}
-	bad, stalled := v.opt.Cold.Trouble(g, of.LogStartOffset)
+	bad, stalled := v.opt.Remote.Trouble(g, of.LogStartOffset)
 	bad = cmp.Or(bad, v.opt.Tiers.Unreadable(g, of.LogStartOffset))
 	t.Stalled, t.Advice = bucket.Explain(stalled)
 	if bad.State != "" {
@@ -57,8 +57,8 @@ func (v *View) ownStorage(id metadata.TopicID) nodeStorage {
 		return out
 	}
 	for _, mp := range t.Partitions {
-		out.Requests = out.Requests.Plus(v.opt.Requests.Group(mp.Group)) // also from a time when it had a replica
-		r, p := v.opt.Host.Replica(mp.Group), v.opt.Partitions.Get(mp.Group)
+		out.Requests = out.Requests.Plus(v.opt.Requests.RaftGroup(mp.RaftGroup)) // also for an earlier replica here
+		r, p := v.opt.Host.Replica(mp.RaftGroup), v.opt.Partitions.Get(mp.RaftGroup)
 		if r == nil || p == nil {
 			continue
 		}
@@ -67,7 +67,7 @@ func (v *View) ownStorage(id metadata.TopicID) nodeStorage {
 		if st := r.Status(); st.Role == raftgroup.RoleLeader {
 			out.Led = append(out.Led, ledStorage{Term: st.Term, PartitionStorage: api.PartitionStorage{
 				Partition: mp.Partition, DiskBytes: of.Bytes, LocalStartOffset: p.LocalStartOffset(),
-				ReplicaTier: v.tierOf(mp.Group, of),
+				ReplicaTier: v.tierOf(mp.RaftGroup, of),
 			}})
 		}
 	}
@@ -121,15 +121,15 @@ func sumStorage(nodes []ident.NodeID, answers []*nodeStorage) api.TopicStorage {
 	for _, p := range slices.SortedFunc(maps.Values(led), inOrder) {
 		out.Partitions = append(out.Partitions, p.PartitionStorage)
 		out.DiskBytes += p.DiskBytes
-		out.ColdBytes += p.ColdBytes
+		out.RemoteBytes += p.RemoteBytes
 		if p.Waiting != nil {
 			out.WaitingBytes += p.Waiting.Bytes
 		}
-		if p.Copying != nil {
-			out.CopyLeftBytes += p.Copying.LeftBytes
+		if p.Cloning != nil {
+			out.CloneLeftBytes += p.Cloning.LeftBytes
 		}
 	}
-	out.MonthlyDollars, out.RequestDollars = api.MonthlyDollars(out.ColdBytes), out.Requests.Dollars()
+	out.MonthlyDollars, out.RequestDollars = api.MonthlyDollars(out.RemoteBytes), out.Requests.Dollars()
 	return out
 }
 

@@ -116,7 +116,7 @@ func (c *Cluster) mayAlterCluster(ctx context.Context) bool {
 const measureTimeout = 5 * time.Second
 
 // MeasureTopics returns topics that may be deleted, with their sizes: -1 is an unknown one. Without a function for the
-// sizes, that is the size of all cold records. It returns an error if a topic does not exist or is internal.
+// sizes, that is the size of all remote records. It returns an error if a topic does not exist or is internal.
 func (c *Cluster) MeasureTopics(ctx context.Context, names ...string) ([]Measured, error) {
 	details, err := c.adm.ListTopicsWithInternal(ctx, names...)
 	if err != nil {
@@ -165,16 +165,16 @@ func (c *Cluster) MeasureTopics(ctx context.Context, names ...string) ([]Measure
 				row.SizeBytes = max(row.SizeBytes, 0) + n
 			}
 		}
-		if c.sizes == nil && hasCold(sizes, local[name]) {
-			row.ColdBytes = -1
+		if c.sizes == nil && hasRemote(sizes, local[name]) {
+			row.RemoteBytes = -1
 		}
 		list = append(list, Measured{row, details[name].ID})
 	}
 	return list, nil
 }
 
-// hasCold reports whether a partition of a topic has records before its first one on the disks.
-func hasCold(sizes Sizes, local map[int32]kadm.ListedOffset) bool {
+// hasRemote reports whether a partition of a topic has records before its first one on the disks.
+func hasRemote(sizes Sizes, local map[int32]kadm.ListedOffset) bool {
 	for _, o := range local {
 		if size, ok := sizes.of(o.Topic, o.Partition); ok && o.Err == nil && o.Offset > size.Start {
 			return true

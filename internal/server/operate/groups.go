@@ -95,9 +95,9 @@ func (c *Cluster) addLag(ctx context.Context, groups []Group) {
 		if len(names) == 0 {
 			continue
 		}
-		described, progress := kind.describe(c, ctx, names), kind.progress(c, ctx, names)
+		described, shareState := kind.describe(c, ctx, names), kind.shareState(c, ctx, names)
 		for _, name := range names {
-			g, at := described[name], progress[name]
+			g, at := described[name], shareState[name]
 			if g.value == nil || at.value == nil {
 				continue
 			}
@@ -132,8 +132,8 @@ type GroupDetail struct {
 type Epochs struct {
 	// Group rises when members, subscriptions or topics change.
 	Group int32 `json:"group"`
-	// Target is the epoch of the group for which the members' targets were computed.
-	Target int32 `json:"target"`
+	// Assignment is the epoch of the group for which the members' targets were computed.
+	Assignment int32 `json:"target"`
 }
 
 // Member is a member of a group.
@@ -150,8 +150,8 @@ type Member struct {
 	Assignment Assignment `json:"assignment"`
 	// Epoch is nil in a classic group.
 	Epoch *int32 `json:"epoch,omitempty"`
-	// Target has the partitions that it shall have. Only groups of the kind consumer have targets.
-	Target Assignment `json:"target,omitzero"`
+	// TargetAssignment has the partitions that it shall have. Only groups of the kind consumer have targets.
+	TargetAssignment Assignment `json:"target,omitzero"`
 	// Classic: it uses the classic protocol in a group of the kind consumer.
 	Classic bool `json:"classic,omitempty"`
 }
@@ -187,7 +187,7 @@ func (c *Cluster) Group(ctx context.Context, group string) (*GroupDetail, error)
 	if err != nil {
 		return nil, err
 	}
-	at, err := kind.progressOf(c, ctx, group)
+	at, err := kind.shareStateOf(c, ctx, group)
 	if err != nil {
 		return nil, err
 	}
@@ -204,7 +204,7 @@ func (c *Cluster) Group(ctx context.Context, group string) (*GroupDetail, error)
 }
 
 // topics returns the topics that the group reads or has read, sorted.
-func (g *GroupDetail) topics(at progress) []string {
+func (g *GroupDetail) topics(at shareState) []string {
 	names := map[string]bool{}
 	for p := range at {
 		names[p.topic] = true
@@ -218,7 +218,7 @@ func (g *GroupDetail) topics(at progress) []string {
 }
 
 // addPartitions adds the partitions of the group's topics, and the sum of their lag.
-func (g *GroupDetail) addPartitions(at progress, topics kadm.TopicDetails, sizes Sizes) {
+func (g *GroupDetail) addPartitions(at shareState, topics kadm.TopicDetails, sizes Sizes) {
 	owners := map[topicPartition][]*Member{}
 	for p := range at {
 		owners[p] = nil
@@ -250,7 +250,7 @@ func (g *GroupDetail) addPartitions(at progress, topics kadm.TopicDetails, sizes
 }
 
 // partition returns the offsets and the lag of a partition.
-func (g *GroupDetail) partition(p topicPartition, at progress, sizes Sizes) Committed {
+func (g *GroupDetail) partition(p topicPartition, at shareState, sizes Sizes) Committed {
 	place := at.in(p)
 	row := Committed{Topic: p.topic, Partition: p.number, Committed: place.offset, End: -1, Lag: place.lag}
 	size, ok := sizes.of(p.topic, p.number)

@@ -16,8 +16,8 @@ import (
 type kind struct {
 	name string
 	// describe returns groups without their partitions. A group of another kind has the error GroupIDNotFound.
-	describe func(*Cluster, context.Context, []string) answers[*GroupDetail]
-	progress func(*Cluster, context.Context, []string) answers[progress]
+	describe   func(*Cluster, context.Context, []string) answers[*GroupDetail]
+	shareState func(*Cluster, context.Context, []string) answers[shareState]
 	// reset sets the offsets of a group without members.
 	reset func(*Cluster, context.Context, string, kadm.Offsets) (kadm.OffsetResponses, error)
 }
@@ -144,7 +144,7 @@ func (c *Cluster) describeConsumers(ctx context.Context, groups []string) answer
 				members = append(members, Member{
 					Member: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost, Instance: valueOf(m.InstanceID),
 					Rack: valueOf(m.RackID), Topics: m.SubscribedTopics, Pattern: valueOf(m.SubscribedTopicRegex),
-					Assignment: assignmentOf(m.Assignment), Target: assignmentOf(m.TargetAssignment),
+					Assignment: assignmentOf(m.Assignment), TargetAssignment: assignmentOf(m.TargetAssignment),
 					Epoch: &m.MemberEpoch, Classic: m.MemberType == classicMember,
 				})
 			}

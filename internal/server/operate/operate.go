@@ -44,10 +44,10 @@ func New(client *kgo.Client, sizes func(context.Context) Sizes) *Cluster {
 
 // Size describes the records of a partition, as its leader reports them.
 type Size struct {
-	Start, End int64 // the first offset, and the one after the last record
-	Stable     int64 // the last stable offset
-	Bytes      int64 // on the disk
-	ColdBytes  int64 // only in the object store
+	Start, End  int64 // the first offset, and the one after the last record
+	Stable      int64 // the last stable offset
+	Bytes       int64 // on the disk
+	RemoteBytes int64 // only in the object store
 }
 
 // Sizes has the partitions whose leader answers, by the names of their groups, such as "orders-0".

@@ -21,10 +21,10 @@ func (a topicPartition) compare(b topicPartition) int {
 	return cmp.Or(strings.Compare(a.topic, b.topic), cmp.Compare(a.number, b.number))
 }
 
-// progress has the committed offsets of a consumer group, or the start offsets of a share group.
-type progress map[topicPartition]place
+// shareState has the committed offsets of a consumer group, or the start offsets of a share group.
+type shareState map[topicPartition]place
 
-// place is the progress of a group in a partition. -1 is an unknown number.
+// place is the share-partition state of a group in a partition. -1 is an unknown number.
 type place struct {
 	offset int64
 	// lag is known for share groups only. Finished records after the start offset do not count.
@@ -33,7 +33,7 @@ type place struct {
 	err error
 }
 
-func (at progress) in(p topicPartition) place {
+func (at shareState) in(p topicPartition) place {
 	if found, ok := at[p]; ok {
 		return found
 	}
@@ -41,7 +41,7 @@ func (at progress) in(p topicPartition) place {
 }
 
 // topics returns the topics with an offset, sorted.
-func (at progress) topics() []string {
+func (at shareState) topics() []string {
 	names := map[string]bool{}
 	for p, place := range at {
 		if place.offset >= 0 || place.err != nil {
@@ -51,19 +51,19 @@ func (at progress) topics() []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// progressOf returns the progress of one group.
-func (k *kind) progressOf(c *Cluster, ctx context.Context, group string) (progress, error) {
-	a := k.progress(c, ctx, []string{group})[group]
+// shareStateOf returns the share-partition state of one group.
+func (k *kind) shareStateOf(c *Cluster, ctx context.Context, group string) (shareState, error) {
+	a := k.shareState(c, ctx, []string{group})[group]
 	if a.err != nil {
 		return nil, groupError(group, a.err)
 	}
 	return a.value, nil
 }
 
-func (c *Cluster) commits(ctx context.Context, groups []string) answers[progress] {
-	all := answers[progress]{}
+func (c *Cluster) commits(ctx context.Context, groups []string) answers[shareState] {
+	all := answers[shareState]{}
 	for name, g := range c.adm.FetchManyOffsets(ctx, groups...) {
-		at := progress{}
+		at := shareState{}
 		for _, o := range g.Fetched.Sorted() {
 			at[topicPartition{o.Topic, o.Partition}] = place{o.At, -1, o.Err}
 		}
@@ -76,14 +76,14 @@ func (c *Cluster) commit(ctx context.Context, group string, offsets kadm.Offsets
 	return c.adm.CommitOffsets(ctx, group, offsets)
 }
 
-func (c *Cluster) startOffsets(ctx context.Context, groups []string) answers[progress] {
-	all, req := answers[progress]{}, kmsg.NewPtrDescribeShareGroupOffsetsRequest()
+func (c *Cluster) startOffsets(ctx context.Context, groups []string) answers[shareState] {
+	all, req := answers[shareState]{}, kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	for _, group := range groups {
 		req.Groups = append(req.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: group}) // all its topics
 	}
 	err := askCoordinators(ctx, c, req, func(_ int32, resp *kmsg.DescribeShareGroupOffsetsResponse) {
 		for _, g := range resp.Groups {
-			at := progress{}
+			at := shareState{}
 			for _, t := range g.Topics {
 				for _, p := range t.Partitions {
 					found := place{p.StartOffset, p.Lag, kerr.ErrorForCode(p.ErrorCode)}

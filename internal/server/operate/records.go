@@ -169,7 +169,7 @@ func (c *Cluster) Records(ctx context.Context, q *Search) (*Records, error) {
 	s.until = time.Now().Add(searchTime)
 	if q.Filter != nil {
 		s.until = time.Now().Add(filterTime)
-		q.Filter.Patience = filterTime
+		q.Filter.RegexTimeout = filterTime
 	}
 	out := &s.out
 	switch {

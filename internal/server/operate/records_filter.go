@@ -37,8 +37,8 @@ const (
 // Filter checks Conditions. The web console and 'chronik consume' both use it, so they find the same records. It also
 // notes why it finds none (records_doubts.go). Only one goroutine may use it.
 type Filter struct {
-	// Patience limits the time of the regular expression for one record. 0: only the context limits it.
-	Patience time.Duration
+	// RegexTimeout limits the time of the regular expression for one record. 0: only the context limits it.
+	RegexTimeout time.Duration
 
 	key       *key
 	contains  phrase
@@ -167,7 +167,7 @@ func (f *Filter) compare(ctx context.Context, r *record.Record, d *Decoder) (boo
 	if f.regex == nil {
 		return true, problem, nil
 	}
-	found, err := f.regex.inAny(ctx, texts, f.Patience)
+	found, err := f.regex.inAny(ctx, texts, f.RegexTimeout)
 	f.regexMet = f.regexMet || found
 	return found, problem, err
 }

@@ -145,11 +145,11 @@ func TestDecoder(t *testing.T) {
 func TestSlowRegex(t *testing.T) {
 	f := testkit.Must(ParseConditions(Conditions{Regex: "a{0,1000}a{0,1000}$"}))
 	r := &record.Record{Value: bytes.Repeat([]byte("a"), 10e6)}
-	f.Patience = time.Millisecond
+	f.RegexTimeout = time.Millisecond
 	if got, err := f.Matches(t.Context(), 0, r, nil); got || !errors.Is(err, ErrSlowRegex) {
 		t.Errorf("with a limit: %v, %v", got, err)
 	}
-	f.Patience = 0
+	f.RegexTimeout = 0
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
 	if got, err := f.Matches(ctx, 0, r, nil); got || !errors.Is(err, context.DeadlineExceeded) {

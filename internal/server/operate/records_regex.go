@@ -127,8 +127,8 @@ func literalOf(tree *syntax.Regexp) (longest literal) {
 }
 
 // inAny reports whether one of the texts has a match, as it is or in the plain spelling of JSON. A nil text has none.
-func (e *expression) inAny(ctx context.Context, texts [][]byte, patience time.Duration) (bool, error) {
-	m := matching{patience: patience}
+func (e *expression) inAny(ctx context.Context, texts [][]byte, regexTimeout time.Duration) (bool, error) {
+	m := matching{regexTimeout: regexTimeout}
 	for _, text := range texts {
 		found, err := m.match(ctx, e, text)
 		if !found && err == nil && e.mayMatchPlain(text) {
@@ -150,9 +150,9 @@ func (e *expression) mayMatchPlain(text []byte) bool {
 
 // matching counts the work of an expression for one record.
 type matching struct {
-	patience time.Duration
-	steps    int64
-	slow     *interruptible
+	regexTimeout time.Duration
+	steps        int64
+	slow         *interruptible
 }
 
 func (m *matching) match(ctx context.Context, e *expression, text []byte) (bool, error) {
@@ -164,7 +164,7 @@ func (m *matching) match(ctx context.Context, e *expression, text []byte) (bool,
 		return e.Match(text), nil
 	}
 	if m.slow == nil {
-		m.slow = &interruptible{ctx: ctx, began: time.Now(), patience: m.patience}
+		m.slow = &interruptible{ctx: ctx, began: time.Now(), regexTimeout: m.regexTimeout}
 	}
 	m.slow.text = text
 	// After an interruption, the expression has taken that place for the end of the text.
@@ -174,19 +174,19 @@ func (m *matching) match(ctx context.Context, e *expression, text []byte) (bool,
 
 // interruptible gives a text to a regular expression. It ends the text early if the time is over.
 type interruptible struct {
-	ctx      context.Context
-	began    time.Time
-	patience time.Duration
-	text     []byte
-	calls    int
-	err      error
+	ctx          context.Context
+	began        time.Time
+	regexTimeout time.Duration
+	text         []byte
+	calls        int
+	err          error
 }
 
 // ReadRune implements io.RuneReader.
 func (in *interruptible) ReadRune() (r rune, size int, err error) {
 	if in.calls%256 == 0 {
 		in.err = in.ctx.Err()
-		if in.patience > 0 && time.Since(in.began) > in.patience {
+		if in.regexTimeout > 0 && time.Since(in.began) > in.regexTimeout {
 			in.err = ErrSlowRegex
 		}
 	}

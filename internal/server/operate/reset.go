@@ -114,7 +114,7 @@ func (r *Reset) send(ctx context.Context, c *Cluster, kind *kind, offsets kadm.O
 
 // planReset returns the new offset of each partition.
 func (c *Cluster) planReset(ctx context.Context, r *Reset, kind *kind) ([]ResetOffset, error) {
-	committed, err := kind.progressOf(c, ctx, r.Group)
+	committed, err := kind.shareStateOf(c, ctx, r.Group)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, err
 	}
@@ -163,7 +163,7 @@ func (c *Cluster) limitsOf(ctx context.Context, to Position, topics []string) (*
 }
 
 // plan returns the new offsets of a topic.
-func (r *Reset) plan(topic string, limits *resetLimits, committed progress) ([]ResetOffset, error) {
+func (r *Reset) plan(topic string, limits *resetLimits, committed shareState) ([]ResetOffset, error) {
 	ends := limits.ends[topic]
 	for _, p := range r.Partitions {
 		if _, ok := ends[p]; !ok {

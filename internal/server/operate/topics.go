@@ -33,10 +33,10 @@ type Topic struct {
 
 // Totals are the records of a topic in the partitions whose leader answers.
 type Totals struct {
-	Records   int64 `json:"records"`
-	SizeBytes int64 `json:"size_bytes"`
-	ColdBytes int64 `json:"cold_bytes,omitempty"`        // only in the object store, and not part of SizeBytes
-	Silent    int   `json:"silent_partitions,omitempty"` // the number of the other partitions
+	Records     int64 `json:"records"`
+	SizeBytes   int64 `json:"size_bytes"`
+	RemoteBytes int64 `json:"cold_bytes,omitempty"`        // only in the object store, and not part of SizeBytes
+	Silent      int   `json:"silent_partitions,omitempty"` // the number of the other partitions
 }
 
 // Topics lists the topics that the user may describe.
@@ -80,7 +80,7 @@ func (s Sizes) totals(t kadm.TopicDetail) *Totals {
 		if size, ok := s.of(t.Topic, p); ok {
 			sum.Records += size.End - size.Start
 			sum.SizeBytes += size.Bytes
-			sum.ColdBytes += size.ColdBytes
+			sum.RemoteBytes += size.RemoteBytes
 		} else {
 			sum.Silent++
 		}
@@ -112,8 +112,8 @@ type Partition struct {
 	Stable int64 `json:"last_stable_offset"`
 	// SizeBytes is nil if the cluster has no function for the sizes.
 	SizeBytes *int64 `json:"size_bytes,omitempty"`
-	// ColdBytes are only in the object store, and not part of SizeBytes.
-	ColdBytes int64 `json:"cold_bytes,omitempty"`
+	// RemoteBytes are only in the object store, and not part of SizeBytes.
+	RemoteBytes int64 `json:"cold_bytes,omitempty"`
 	// OpenTransaction is there after AddOpenTransactions.
 	OpenTransaction *OpenTransaction `json:"open_transaction,omitempty"`
 }
@@ -167,7 +167,7 @@ func (c *Cluster) Topic(ctx context.Context, topic string) (*TopicDetail, error)
 		}
 		row := Partition{
 			Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: p.ISR,
-			Start: s.Start, End: s.End, Stable: s.Stable, ColdBytes: s.ColdBytes,
+			Start: s.Start, End: s.End, Stable: s.Stable, RemoteBytes: s.RemoteBytes,
 		}
 		if c.sizes != nil {
 			row.SizeBytes = &s.Bytes

@@ -112,7 +112,7 @@ func rounded(v float64) float64 { return math.Round(v*100) / 100 }
 type History struct {
 	Traffic  *Traffic // of this node
 	Node     ident.NodeID
-	Metadata *metadata.Store
+	Metadata *metadata.Cache
 	Wall     func() time.Time
 	Peers    peers.Peers
 	// DiskSize returns the size of the disk and its free bytes, -1 if unknown.

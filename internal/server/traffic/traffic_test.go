@@ -35,7 +35,7 @@ func TestHistoryOfAllNodes(t *testing.T) {
 	own.past.add(own.totals(earlier), earlier, 1000)
 	away := errors.New("it is away")
 	h := History{
-		Traffic: &own, Node: 1, Metadata: metadata.NewStore(), Wall: func() time.Time { return now },
+		Traffic: &own, Node: 1, Metadata: metadata.NewCache(), Wall: func() time.Time { return now },
 	}
 	methods := transport.Methods{}
 	h.AddMethods(methods)

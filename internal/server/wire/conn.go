@@ -61,9 +61,9 @@ type Conn struct {
 	secured *tls.Conn
 	below   *belowTLS
 
-	// noted is the client when note last looked, visitor is its result. See visitors.go.
-	noted   atomic.Pointer[acl.Client]
-	visitor atomic.Pointer[Visitor]
+	// noted is the client when note last looked, visitor is its result. See insecure.go.
+	noted          atomic.Pointer[acl.Client]
+	insecureClient atomic.Pointer[InsecureClient]
 }
 
 // pending is a request in progress. It has a slot in its connection's queue.

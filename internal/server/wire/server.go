@@ -84,9 +84,9 @@ type Server struct {
 	// lastRefused is when a refusal was last logged.
 	lastRefused time.Time
 	// explained is when the reason for a closed connection was last logged, by the client's address and the reason.
-	explained map[string]time.Time
-	wg        sync.WaitGroup // two a connection
-	visitors  visitors
+	explained       map[string]time.Time
+	wg              sync.WaitGroup // two a connection
+	insecureClients insecureClients
 
 	accepted, refused             atomic.Uint64
 	requests                      atomic.Uint64

@@ -37,7 +37,7 @@ type Cleaner struct {
 	passes sync.WaitGroup
 
 	mu    sync.Mutex
-	parts map[ident.GroupID]*cleaning
+	parts map[ident.RaftGroupID]*cleaning
 	stats cleanerStats
 }
 
@@ -58,7 +58,7 @@ type compacted interface {
 // cleaning is the state of one partition. mu of the cleaner guards it.
 type cleaning struct {
 	partition compacted
-	group     ident.GroupID
+	group     ident.RaftGroupID
 	topic     string
 	number    int32
 	options   partition.CompactOptions
@@ -67,7 +67,7 @@ type cleaning struct {
 	looked, quiet time.Time
 	overdue       bool
 	minRatio      float64
-	held          bool // after a rescue: only an administrator starts a pass
+	held          bool // after a restore or recovery: only an administrator starts a pass
 
 	asked    bool      // by an administrator, for the next pass
 	granted  bool      // the running pass is the one that was asked for
@@ -99,7 +99,7 @@ const compactEntries = 5
 
 func newCleaner(opt Options) *Cleaner {
 	c := &Cleaner{
-		opt: opt, looks: make(chan (chan<- struct{})), parts: map[ident.GroupID]*cleaning{}, yield: opt.Yield(),
+		opt: opt, looks: make(chan (chan<- struct{})), parts: map[ident.RaftGroupID]*cleaning{}, yield: opt.Yield(),
 	}
 	if most := int64(opt.Config.Log.Cleaner.IORate); most > 0 {
 		c.limit = rate.NewLimiter(rate.Limit(most), int(min(most, math.MaxInt32)))
@@ -130,14 +130,14 @@ func (c *Cleaner) run(ctx context.Context) {
 
 // look updates the state of all partitions, seals active segments, and starts passes.
 func (c *Cleaner) look(ctx context.Context, now time.Time) {
-	led := map[ident.GroupID]bool{}
+	led := map[ident.RaftGroupID]bool{}
 	img := c.opt.Metadata.Image()
 	c.opt.led(img, func(p replicas.LedPartition, topic string, set topicconfig.Values) {
 		if !set.Compact {
 			return
 		}
-		led[p.Group] = true
-		c.update(ctx, img.Partition(p.Group), p, set, c.opt.holdsCompaction(img, img.Topic(topic), set), now)
+		led[p.RaftGroup] = true
+		c.update(ctx, img.Partition(p.RaftGroup), p, set, c.opt.holdsCompaction(img, img.Topic(topic), set), now)
 	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -191,7 +191,7 @@ func (c *Cleaner) update(
 	}
 	dirty := p.Dirty(o)
 	c.mu.Lock()
-	part := c.parts[p.Group]
+	part := c.parts[p.RaftGroup]
 	if part == nil || part.partition != p.Partition {
 		if part != nil { // of a replica that was replaced
 			if part.stop != nil {
@@ -200,13 +200,13 @@ func (c *Cleaner) update(
 			part.ended.Notify()
 		}
 		part = &cleaning{quiet: now}
-		c.parts[p.Group] = part
+		c.parts[p.RaftGroup] = part
 	}
 	if dirty.End != part.dirty.End {
 		part.quiet = now
 	}
 	part.partition = p.Partition
-	part.group = p.Group
+	part.group = p.RaftGroup
 	part.topic = mp.Topic
 	part.held = held
 	part.number = mp.Partition

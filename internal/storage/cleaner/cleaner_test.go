@@ -135,7 +135,7 @@ func (fakePartition) Compact(context.Context, partition.CompactOptions) (partiti
 func TestRequestEnds(t *testing.T) {
 	cfg := config.Default()
 	c := newCleaner(Options{
-		Config: cfg, Log: slog.New(slog.DiscardHandler), Metadata: metadata.NewStore(),
+		Config: cfg, Log: slog.New(slog.DiscardHandler), Metadata: metadata.NewCache(),
 		Partitions: &replicas.Partitions{},
 		Older:      func(int) []ident.NodeID { return nil },
 		DiskTight:  func() bool { return false },

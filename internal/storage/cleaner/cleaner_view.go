@@ -15,7 +15,7 @@ import (
 )
 
 // View describes a partition; nil if this node does not lead it or its topic is not compacted.
-func (c *Cleaner) View(group ident.GroupID) *api.Compaction {
+func (c *Cleaner) View(group ident.RaftGroupID) *api.Compaction {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.parts[group]
@@ -61,7 +61,7 @@ func (c *Cleaner) View(group ident.GroupID) *api.Compaction {
 
 // ask has the cleaner start a pass soon, for any share of dirty records. It returns a channel that is closed when a
 // pass has ended; nil if the cleaner does not know the partition.
-func (c *Cleaner) ask(group ident.GroupID) <-chan struct{} {
+func (c *Cleaner) ask(group ident.RaftGroupID) <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.parts[group]
@@ -101,7 +101,7 @@ func (c *Cleaner) Compact(ctx context.Context, topic string, partition int32, wa
 	}
 	ended := make([]<-chan struct{}, len(parts))
 	for i, p := range parts {
-		ended[i] = c.ask(p.Group)
+		ended[i] = c.ask(p.RaftGroup)
 	}
 	c.wake.Notify()
 	for i, p := range parts {
@@ -115,7 +115,7 @@ func (c *Cleaner) Compact(ctx context.Context, topic string, partition int32, wa
 				return out, context.Cause(ctx)
 			}
 		}
-		if v := c.View(p.Group); v != nil {
+		if v := c.View(p.RaftGroup); v != nil {
 			out.Partitions = append(out.Partitions, api.PartitionCompaction{Partition: p.Partition, Compaction: *v})
 		}
 	}

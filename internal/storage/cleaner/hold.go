@@ -13,8 +13,8 @@ import (
 )
 
 // A topic with a metadata.Hold loses no record by age or size, and is not compacted by itself. An operator whose disk
-// fills must still be able to free space. So a limit applies if it is lower than at the rescue. A higher one does not:
-// it was raised to keep records, and may still be too low for an old backup.
+// fills must still be able to free space. So a limit applies if it is lower than at the restore or recovery. A higher
+// one does not: it was raised to keep records, and may still be too low for an old backup.
 //
 // A node whose Image is behind is on the safe side, because the first Image of a cluster has all its holds.
 
@@ -24,7 +24,7 @@ func (o *Options) retention(img *metadata.Image, t *metadata.Topic, set topiccon
 	if t.Hold == nil {
 		return r
 	}
-	was := limitsOf(o.settingsAtRescue(img, t))
+	was := limitsOf(o.settingsAtRestore(img, t))
 	if !isLower(r.Ms, was.Ms) {
 		r.Ms = noLimit
 	}
@@ -51,28 +51,29 @@ func (o *Options) holdsCompaction(img *metadata.Image, t *metadata.Topic, set to
 	if t.Hold == nil {
 		return false
 	}
-	was := o.settingsAtRescue(img, t)
+	was := o.settingsAtRestore(img, t)
 	sooner := set.MinCompactionLagMs < was.MinCompactionLagMs || set.MaxCompactionLagMs < was.MaxCompactionLagMs
 	more := set.DeleteRetentionMs < was.DeleteRetentionMs || set.MinDirtyRatio < was.MinDirtyRatio
 	return was.Compact && !sooner && !more
 }
 
-// settingsAtRescue returns the settings that a held topic would have without the changes since the rescue. They have
-// the present defaults of the cluster and the node, so that only a change of the topic itself counts.
-func (o *Options) settingsAtRescue(img *metadata.Image, t *metadata.Topic) topicconfig.Values {
+// settingsAtRestore returns the settings that a held topic would have without the changes since the restore or
+// recovery. They have the present defaults of the cluster and the node, so that only a change of the topic itself
+// counts.
+func (o *Options) settingsAtRestore(img *metadata.Image, t *metadata.Topic) topicconfig.Values {
 	was := *t
 	was.Configs = t.Hold.Configs
 	return o.Settings(img, &was)
 }
 
-// RescueOf describes the rescue of a cluster; nil if no topic is held.
-func RescueOf(img *metadata.Image) *api.Rescue {
+// RestoreInfoOf describes the restore or recovery of a cluster; nil if no topic is held.
+func RestoreInfoOf(img *metadata.Image) *api.RestoreInfo {
 	held := img.Held()
 	if len(held) == 0 {
 		return nil
 	}
 	r := held[0].Hold
-	out := &api.Rescue{From: r.From, At: time.UnixMilli(r.At).UTC()}
+	out := &api.RestoreInfo{From: r.From, At: time.UnixMilli(r.At).UTC()}
 	if r.BackupAt != 0 {
 		out.BackupAt = time.UnixMilli(r.BackupAt).UTC()
 	}

@@ -24,7 +24,7 @@ const surplusTimeout = 3 * time.Second
 
 // surplus has an element for each partition of a held topic, and for each shard of the consumer groups. The inner key
 // is the name of a topic.
-type surplus map[ident.GroupID]map[string]api.Surplus
+type surplus map[ident.RaftGroupID]map[string]api.Surplus
 
 // AddMethods adds the methods that other nodes call.
 func (u *Upkeep) AddMethods(m transport.Methods) {
@@ -98,12 +98,12 @@ func (u *Upkeep) count(ctx context.Context, img *metadata.Image, held []*metadat
 	for _, t := range held {
 		row := api.ReleasedTopic{Topic: t.Name, Compacted: u.opt.Settings(img, t).Compact}
 		for _, p := range slices.Concat(t.Partitions, img.Coordinators) {
-			row.Add(all[p.Group][t.Name])
+			row.Add(all[p.RaftGroup][t.Name])
 		}
 		out.Topics, groups = append(out.Topics, row), append(groups, t.Partitions...)
 	}
 	for _, p := range groups {
-		if _, answered := all[p.Group]; !answered {
+		if _, answered := all[p.RaftGroup]; !answered {
 			out.Uncounted = append(out.Uncounted, p.Name())
 		}
 	}
@@ -118,7 +118,7 @@ func (u *Upkeep) ownSurplus() surplus {
 		start, end := p.LogStartOffset(), p.HighWatermark()
 		from := p.RetainedFrom(now, limitsOf(set))
 		if p.IsMirror() {
-			from = u.opt.SourceStart(p.Group)
+			from = u.opt.SourceStart(p.RaftGroup)
 			if from < 0 {
 				return
 			}
@@ -129,7 +129,7 @@ func (u *Upkeep) ownSurplus() surplus {
 				s.RemovedBytes += i.Size
 			}
 		}
-		own[p.Group] = map[string]api.Surplus{topic: s}
+		own[p.RaftGroup] = map[string]api.Surplus{topic: s}
 	})
 	for g, expired := range u.opt.HeldOffsets() {
 		own[g] = map[string]api.Surplus{}

@@ -52,7 +52,7 @@ func (u *Upkeep) ApplyRetention() {
 			return
 		}
 		if start, proposed := p.Retain(now, u.opt.retention(img, img.Topic(topic), set)); proposed {
-			u.opt.Log.Info("proposed a new log start", "topic", topic, "group", uint64(p.Group), "offset", start)
+			u.opt.Log.Info("proposed a new log start", "topic", topic, "group", uint64(p.RaftGroup), "offset", start)
 		}
 	})
 }
@@ -72,7 +72,7 @@ func (u *Upkeep) proposeSettings(ctx context.Context, img *metadata.Image) {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
 		if err := p.SetConfig(ctx, want); err != nil && ctx.Err() == nil {
-			u.opt.Log.Warn("settings not applied yet", "topic", topic, "group", uint64(p.Group), "err", err)
+			u.opt.Log.Warn("settings not applied yet", "topic", topic, "group", uint64(p.RaftGroup), "err", err)
 		}
 	})
 }
@@ -107,7 +107,7 @@ func segmentLimits(set topicconfig.Values) (bytes, ms int64) {
 const segmentsPerDoubling = 2500
 
 // localLimits lowers the limits of a tiered partition with so many segments to its local retention. Only whole segments
-// become cold.
+// become remote.
 func localLimits(c partition.Config, set topicconfig.Values, segments int) partition.Config {
 	ms, bytes := set.LocalRetention()
 	doublings := min(segments, segment.MaxSegments) / segmentsPerDoubling

@@ -12,7 +12,7 @@ import (
 	"chronik/internal/cluster/metadata"
 )
 
-// RemoveRetired removes directories of replicas that were here under an earlier store id. They served as sources of
+// RemoveRetired removes directories of replicas that were here under an earlier directory id. They served as sources of
 // bytes until the metadata retired them. Directories that this Image has not retired stay, and so do unknown ones.
 // The Image must have caught up with the cluster once since the start.
 func (u *Upkeep) RemoveRetired(img *metadata.Image) error {
@@ -24,7 +24,7 @@ func (u *Upkeep) RemoveRetired(img *metadata.Image) error {
 	for _, c := range u.opt.Raftlog.Creations() {
 		live[c.Replica] = true
 	}
-	var groups map[string]ident.GroupID // by key; made when first needed
+	var groups map[string]ident.RaftGroupID // by key; made when first needed
 	var errs []error
 	for _, name := range names {
 		key, id, ok := splitReplicaDir(name)
@@ -32,9 +32,9 @@ func (u *Upkeep) RemoveRetired(img *metadata.Image) error {
 			continue
 		}
 		if groups == nil {
-			groups = map[string]ident.GroupID{"meta": ident.MetaGroup}
-			for p := range img.Groups() {
-				groups[p.Key()] = p.Group
+			groups = map[string]ident.RaftGroupID{"meta": ident.MetaRaftGroup}
+			for p := range img.RaftGroups() {
+				groups[p.Key()] = p.RaftGroup
 			}
 		}
 		group, known := groups[key]

@@ -37,7 +37,7 @@ type Options struct {
 	FS          vfs.FS
 	ReplicasDir string
 	Raftlog     *raftlog.Log
-	Metadata    *metadata.Store
+	Metadata    *metadata.Cache
 	Leaders     *leaders.Table
 	Partitions  *replicas.Partitions
 	Damage      *Damage
@@ -48,9 +48,9 @@ type Options struct {
 	// DropOffsets removes the offsets that consumer groups have committed for some topics.
 	DropOffsets func(gone func(topic string) bool)
 	// HeldOffsets counts the offsets that only a hold keeps, by topic, for each shard that this node coordinates.
-	HeldOffsets func() map[ident.GroupID]map[string]int
+	HeldOffsets func() map[ident.RaftGroupID]map[string]int
 	// SourceStart returns the log start of the source of a mirror's partition; -1 if it is unknown.
-	SourceStart func(ident.GroupID) int64
+	SourceStart func(ident.RaftGroupID) int64
 	// Settings returns the settings that hold for a topic.
 	Settings func(*metadata.Image, *metadata.Topic) topicconfig.Values
 	// Older returns the nodes that cannot apply this generation of entries yet.
@@ -84,7 +84,7 @@ func (u *Upkeep) Run(ctx context.Context) {
 func (o *Options) led(img *metadata.Image, fn func(replicas.LedPartition, string, topicconfig.Values)) {
 	known := map[*metadata.Topic]topicconfig.Values{} // the key nil is for all topics without settings
 	for _, p := range o.Partitions.Led() {
-		named := img.Partition(p.Group)
+		named := img.Partition(p.RaftGroup)
 		if named == nil {
 			continue
 		}

@@ -1,5 +1,5 @@
 // Package diskguard keeps a node alive whose disk is full. disk.go decides which writes are refused, space.go frees
-// space, and cold.go that of segments which are in the object store.
+// space, and remote.go that of segments which are in the object store.
 package diskguard
 
 import (

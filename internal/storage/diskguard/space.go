@@ -101,7 +101,7 @@ func (s *Space) freeBefore(b []byte) error {
 		return fmt.Errorf("%s: answer of %d bytes", methodLogStarts, len(b))
 	}
 	for ; len(b) > 0; b = b[logStartBytes:] {
-		group, start := ident.GroupID(binary.BigEndian.Uint64(b)), int64(binary.BigEndian.Uint64(b[8:]))
+		group, start := ident.RaftGroupID(binary.BigEndian.Uint64(b)), int64(binary.BigEndian.Uint64(b[8:]))
 		p := s.Partitions.Get(group)
 		if p == nil || start <= p.LogStartOffset() {
 			continue
@@ -116,7 +116,7 @@ func (s *Space) freeBefore(b []byte) error {
 }
 
 // freeInPartition runs free on the apply worker of a partition, and logs the message if it has removed segments.
-func (s *Space) freeInPartition(group ident.GroupID, message string, free func(*partition.StateMachine) bool) {
+func (s *Space) freeInPartition(group ident.RaftGroupID, message string, free func(*partition.StateMachine) bool) {
 	r := s.Host.Replica(group)
 	if r == nil {
 		return
@@ -137,7 +137,7 @@ func (s *Space) freeInPartition(group ident.GroupID, message string, free func(*
 // AddMethods adds the methods that the Space answers.
 func (s *Space) AddMethods(m transport.Methods) {
 	methodLogStarts.Handle(m, s.logStarts)
-	methodColdSegments.Handle(m, s.coldSegments)
+	methodRemoteSegments.Handle(m, s.remoteSegments)
 }
 
 func (s *Space) logStarts(context.Context, transport.PeerInfo, struct{}) ([]byte, error) {

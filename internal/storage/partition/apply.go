@@ -230,7 +230,7 @@ func (s *StateMachine) applyBatch(b entryBatch, epoch int32, o *outcome, add *ta
 	}
 	if !b.of.IsZero() {
 		s.transactional = true
-		s.tickets.remove(h.ProducerID()) // the table has it now
+		s.txnRefs.remove(h.ProducerID()) // the table has it now
 	}
 	return nil
 }
@@ -269,7 +269,7 @@ func (s *StateMachine) applyMarker(m txnmarker.Marker, date int64, epoch int32, 
 	// T8).
 	if txn.isOpen() {
 		// An older transaction is only open if this partition is older than its coordinator, after a recovery.
-		commit := m.Commit && txn.open == m.Ticket
+		commit := m.Commit && txn.open == m.TxnRef
 		s.stageMarker(record.Marker{
 			ProducerID: m.ProducerID, Epoch: m.Epoch, Commit: commit, Coordinator: m.Coordinator, Timestamp: date,
 			First: txn.first, // of this state, not of the leader's when it proposed (rule T11)
@@ -277,7 +277,7 @@ func (s *StateMachine) applyMarker(m txnmarker.Marker, date int64, epoch int32, 
 	}
 	s.producers.change(m.ProducerID, p.end(m, s.maxTime))
 	s.arrivals.remove(m.ProducerID)
-	s.tickets.remove(m.ProducerID)
+	s.txnRefs.remove(m.ProducerID)
 	s.transactional = true
 }
 

@@ -16,7 +16,7 @@ import (
 // ErrBegun means that a partition cannot begin with the state of another one, because it has begun before.
 var ErrBegun = errors.New("the partition has begun already")
 
-// State describes the state in a snapshot.
+// State describes the state in a backup.
 type State struct {
 	Segments       []segment.Info
 	LogStartOffset int64
@@ -25,7 +25,7 @@ type State struct {
 	OpenTransactions int
 }
 
-// ReadState decodes the blob of a partition's snapshot.
+// ReadState decodes the blob of a partition's backup.
 func ReadState(blob []byte) (State, error) {
 	s, err := decodeState(blob)
 	if err != nil {
@@ -47,8 +47,8 @@ func (s *StateMachine) waitsForOrigin() bool {
 // other method.
 func (p *Partition) Awaiting() bool { return p.elected() != nil && p.sm.waitsForOrigin() }
 
-// Begin gives an empty partition the records of another one on all replicas. blob is the state in a snapshot of that
-// one; nil: it was empty. All its segments are cold here, and the caller copies them. Open transactions are aborted.
+// Begin gives an empty partition the records of another one on all replicas. blob is the state in a backup of that
+// one; nil: it was empty. All its segments are remote here, and the caller copies them. Open transactions are aborted.
 // Errors: ErrBegun, ErrSourceEpoch, ErrCorrupt, and those of Append.
 func (p *Partition) Begin(ctx context.Context, blob []byte) error {
 	lead := p.elected()
@@ -60,8 +60,8 @@ func (p *Partition) Begin(ctx context.Context, blob []byte) error {
 		return err
 	}
 	date := p.sm.wall().UnixMilli()
-	st := source.forCopy(lead.epoch, date)
-	if err := segment.CheckCold(st.segments, st.start, st.next); err != nil {
+	st := source.forClone(lead.epoch, date)
+	if err := segment.CheckRemote(st.segments, st.start, st.next); err != nil {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err) // in apply, this would stop all replicas
 	}
 	payload := bytes.NewBuffer(binary.BigEndian.AppendUint64(nil, uint64(date)))
@@ -71,9 +71,9 @@ func (p *Partition) Begin(ctx context.Context, blob []byte) error {
 	return p.commandOf(ctx, lead, KindBegun, payload.Bytes())
 }
 
-// forCopy returns the part of s with which a copy begins. A segment that is not cold in s gets a folder with the count
-// 0, which Offload never uses.
-func (s *state) forCopy(term int32, date int64) *state {
+// forClone returns the part of s with which a copy begins. A segment that is not remote in s gets a folder with the
+// count 0, which Offload never uses.
+func (s *state) forClone(term int32, date int64) *state {
 	c := newState()
 	c.start, c.next, c.epochs = s.start, s.next, s.epochs
 	c.transactional, c.sealed, c.begun = s.transactional, len(s.segments) > 0, true
@@ -88,7 +88,7 @@ func (s *state) forCopy(term int32, date int64) *state {
 		if k == len(s.segments)-1 && !s.sealed {
 			i.LastStable = stable
 		}
-		if !i.IsCold() {
+		if !i.IsRemote() {
 			i.Folder, i.Written = segment.Folder{Term: int64(term)}, date
 		}
 		i.Clean = 0
@@ -135,7 +135,7 @@ func (s *StateMachine) applyBegun(payload []byte, term int32, o *outcome, start 
 	return nil
 }
 
-// ForgetProducers removes all producers but those with an open transaction. A replica that is made of a snapshot lacks
+// ForgetProducers removes all producers but those with an open transaction. A replica that is made of a backup lacks
 // their newest batches, so it would refuse their next ones (rule P7). No replica may run with the state machine yet.
 func (s *StateMachine) ForgetProducers() {
 	for _, id := range s.table.Keys() {

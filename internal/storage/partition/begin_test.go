@@ -18,8 +18,8 @@ import (
 	"chronik/internal/storage/txnmarker"
 )
 
-// newCopy returns a partition that waits for Begin, and the state of source.
-func newCopy(source *tiered) (p *tiered, blob []byte) {
+// newClone returns a partition that waits for Begin, and the state of source.
+func newClone(source *tiered) (p *tiered, blob []byte) {
 	blob, _ = takeCheckpoint(source.t, source.sm)
 	p = newTiered(source.t, newMemStore())
 	p.awaits = true
@@ -29,7 +29,7 @@ func newCopy(source *tiered) (p *tiered, blob []byte) {
 
 // copyFrom copies the segments with which p has begun.
 func (p *tiered) copyFrom(source *tiered) {
-	for _, i := range slices.DeleteFunc(p.Segments(), func(i segment.Info) bool { return !i.IsCold() }) {
+	for _, i := range slices.DeleteFunc(p.Segments(), func(i segment.Info) bool { return !i.IsRemote() }) {
 		b := source.store.bytes[i.FolderName()]
 		if b == nil {
 			var err error
@@ -40,8 +40,8 @@ func (p *tiered) copyFrom(source *tiered) {
 	}
 }
 
-// TestCopyEqualsItsSource: the copy is its source after all open transactions were aborted.
-func TestCopyEqualsItsSource(t *testing.T) {
+// TestCloneEqualsItsSource: the copy is its source after all open transactions were aborted.
+func TestCloneEqualsItsSource(t *testing.T) {
 	opens := 0
 	for seed := range uint64(15) {
 		rng := rand.New(rand.NewPCG(seed, 1))
@@ -50,7 +50,7 @@ func TestCopyEqualsItsSource(t *testing.T) {
 			source.must(source.apply(next(source.HighWatermark())))
 		}
 		source.offload(rng.IntN(len(source.sealed()) + 1))
-		p, blob := newCopy(source)
+		p, blob := newClone(source)
 		st, err := ReadState(blob)
 		p.must(errors.Join(err, p.Begin(background(), blob)))
 		p.copyFrom(source)
@@ -66,7 +66,7 @@ func TestCopyEqualsItsSource(t *testing.T) {
 		}
 		for _, id := range source.sm.open.Values() {
 			of, _ := source.sm.table.Get(id)
-			source.must(source.apply(markerEntry(1, txnmarker.Marker{Ticket: of.txn.open, ProducerID: id})))
+			source.must(source.apply(markerEntry(1, txnmarker.Marker{TxnRef: of.txn.open, ProducerID: id})))
 		}
 		for offset := st.LogStartOffset; offset < st.NextOffset; offset++ {
 			got, err := p.ReadCommitted(offset, 1)
@@ -83,8 +83,8 @@ func TestCopyEqualsItsSource(t *testing.T) {
 	}
 }
 
-func TestCopyHasNoLeaderUntilItBegins(t *testing.T) {
-	p, _ := newCopy(newTiered(t, nil))
+func TestCloneHasNoLeaderUntilItBegins(t *testing.T) {
+	p, _ := newClone(newTiered(t, nil))
 	leads, _ := p.Leader()
 	_, err := p.Read(5, 100)
 	_, errOfFollower := p.ReadApplied(5, 100, false)
@@ -106,7 +106,7 @@ func TestCopyHasNoLeaderUntilItBegins(t *testing.T) {
 // TestBegunWithoutEffect: rules K2 and K3.
 func TestBegunWithoutEffect(t *testing.T) {
 	source := newTiered(t, nil).fill(5)
-	p, blob := newCopy(source)
+	p, blob := newClone(source)
 	p.r.lead(source.r.term)
 	if err := p.Begin(background(), blob); !errors.Is(err, ErrSourceEpoch) || !p.Awaiting() {
 		t.Errorf("in the term of the source: %v", err)
@@ -127,7 +127,7 @@ func TestBegunWithoutEffect(t *testing.T) {
 func TestBegunOnAFullDisk(t *testing.T) {
 	source := newTiered(t, nil).fill(5)
 	source.must(source.apply(openingEntry(7)))
-	p, blob := newCopy(source)
+	p, blob := newClone(source)
 	disk := &fullDisk{FS: p.fs, full: true}
 	p.fs = disk
 	p.restart()
@@ -188,7 +188,7 @@ func FuzzBegun(f *testing.F) {
 	blob, _ := takeCheckpoint(f, source.sm)
 	st, _ := decodeState(blob)
 	seed := bytes.NewBuffer(make([]byte, 8))
-	_, _ = st.forCopy(2, 1).writeTo(seed)
+	_, _ = st.forClone(2, 1).writeTo(seed)
 	f.Add(seed.Bytes())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if _, _, err := decodeBegun(b); err != nil {

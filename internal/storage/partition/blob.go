@@ -74,7 +74,7 @@ type state struct {
 func (s *state) version() byte {
 	passed := func(i segment.Info) bool { return i.Term != 0 || i.Count != 0 || i.Clean != 0 }
 	switch {
-	case s.begun || slices.ContainsFunc(s.segments, segment.Info.IsCold):
+	case s.begun || slices.ContainsFunc(s.segments, segment.Info.IsRemote):
 		return blobTiered
 	case s.origin != ownRecords:
 		return blobMirror
@@ -340,7 +340,7 @@ func (s *state) decodeSegments(r *blobReader, version int) error {
 		}
 		if version >= blobTiered {
 			i.Folder, i.Written = segment.Folder{Term: r.i64(), Count: r.i64()}, r.i64()
-			if min(i.Folder.Term, i.Folder.Count) < 0 || !i.IsCold() && (i.Folder.Count != 0 || i.Written != 0) {
+			if min(i.Folder.Term, i.Folder.Count) < 0 || !i.IsRemote() && (i.Folder.Count != 0 || i.Written != 0) {
 				return fmt.Errorf("%w: blob: byte %d: folder of segment %+v", ErrCorrupt, r.at, i)
 			}
 		}
@@ -425,7 +425,7 @@ func (s *state) decodeTransactions(r *blobReader, id int64, p *producer) bool {
 	t := &transactions{}
 	p.txn = t
 	if kind == blobOpen {
-		t.open = txnmarker.Ticket{Shard: r.i32(), Number: r.number()}
+		t.open = txnmarker.TxnRef{Shard: r.i32(), Number: r.number()}
 		t.first, t.since = r.i64(), r.i64()
 		_, twice := s.open.Set(t.first, id)
 		inLog := t.first >= 0 && t.first < s.next

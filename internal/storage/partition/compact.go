@@ -38,8 +38,8 @@ type CompactResult struct {
 }
 
 // Compact runs one pass on the leader. It removes records that later ones supersede, and old tombstones. Groups of
-// segments that were replaced before an error stay replaced. Errors: ErrNotLeader, ErrSegmentsChanged, ErrCold, that of
-// ctx, and those of files.
+// segments that were replaced before an error stay replaced. Errors: ErrNotLeader, ErrSegmentsChanged, ErrRemote, that
+// of ctx, and those of files.
 func (p *Partition) Compact(ctx context.Context, o CompactOptions) (CompactResult, error) {
 	if !p.compacting.CompareAndSwap(false, true) {
 		return CompactResult{}, ErrCompacting
@@ -49,8 +49,8 @@ func (p *Partition) Compact(ctx context.Context, o CompactOptions) (CompactResul
 	if lead == nil {
 		return CompactResult{}, ErrNotLeader
 	}
-	if p.sm.view.Load().log.Tiers().ColdSize() > 0 {
-		return CompactResult{}, ErrCold
+	if p.sm.view.Load().log.Tiers().RemoteSize() > 0 {
+		return CompactResult{}, ErrRemote
 	}
 	c := &pass{p: p, o: o, lead: lead}
 	err := p.read(func(v *view) error { return c.run(ctx, v) })

@@ -222,10 +222,10 @@ func TestCompactTransactions(t *testing.T) {
 		t.Helper()
 		number++
 		must(t, appendTo(t, p, txnBatchOf(t, id, records...),
-			AppendOptions{Acks: -1, Ticket: txnOf(number), AnySequence: true}).Err)
+			AppendOptions{Acks: -1, TxnRef: txnOf(number), AnySequence: true}).Err)
 		if end != "" {
 			done := make(chan error, 1)
-			p.Mark([]txnmarker.Marker{{Ticket: txnOf(number), ProducerID: id, Commit: end == "commit"}},
+			p.Mark([]txnmarker.Marker{{TxnRef: txnOf(number), ProducerID: id, Commit: end == "commit"}},
 				func(err error) { done <- err })
 			must(t, <-done)
 		}
@@ -241,7 +241,7 @@ func TestCompactTransactions(t *testing.T) {
 	compact(t, p, CompactOptions{})
 	wantRecords(t, p, map[int64]string{0: "a=1", 2: "c=1", 5: "b=2"})
 	done := make(chan error, 1)
-	p.Mark([]txnmarker.Marker{{Ticket: txnOf(number), ProducerID: 7, Commit: true}}, func(err error) { done <- err })
+	p.Mark([]txnmarker.Marker{{TxnRef: txnOf(number), ProducerID: 7, Commit: true}}, func(err error) { done <- err })
 	must(t, <-done)
 	compact(t, p, CompactOptions{})
 	wantRecords(t, p, map[int64]string{5: "b=2", 7: "c=2", 8: "a=3", 9: "x=1"})
@@ -252,11 +252,11 @@ func TestCompactTransactions(t *testing.T) {
 func TestAbortedRecordBeforeAnOpenTransaction(t *testing.T) {
 	p, _ := newPartition(t)
 	write := func(id int64, r string) {
-		opt := AppendOptions{Acks: -1, Ticket: txnOf(ident.Index(id))}
+		opt := AppendOptions{Acks: -1, TxnRef: txnOf(ident.Index(id))}
 		must(t, appendTo(t, p, txnBatchOf(t, id, r), opt).Err)
 	}
 	end := func(id int64, commit bool) {
-		p.Mark([]txnmarker.Marker{{Ticket: txnOf(ident.Index(id)), ProducerID: id, Commit: commit}},
+		p.Mark([]txnmarker.Marker{{TxnRef: txnOf(ident.Index(id)), ProducerID: id, Commit: commit}},
 			func(err error) { must(t, err) })
 	}
 	mustAppend(t, p, batchOf(t, "a=1", "a=2"))

@@ -13,18 +13,18 @@ import (
 func TestProducers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newPartition(t)
-		first := txnmarker.Ticket{Number: txnmarker.Number{Term: 1, Index: 5}}
-		write := func(b []byte, of txnmarker.Ticket) {
+		first := txnmarker.TxnRef{Number: txnmarker.Number{Term: 1, Index: 5}}
+		write := func(b []byte, of txnmarker.TxnRef) {
 			t.Helper()
-			if r := appendTo(t, p, b, AppendOptions{Ticket: of}); r.Err != nil {
+			if r := appendTo(t, p, b, AppendOptions{TxnRef: of}); r.Err != nil {
 				t.Fatal(r.Err)
 			}
 		}
-		write(build(t, 3, 1, 1, 4, 2, 0), txnmarker.Ticket{})
+		write(build(t, 3, 1, 1, 4, 2, 0), txnmarker.TxnRef{})
 		write(txnBatch(t, 5, 0, 0, 2), first)
 		write(txnBatch(t, 6, 0, 0, 2), first)
 		time.Sleep(time.Minute)
-		p.Mark([]txnmarker.Marker{{Ticket: first, ProducerID: 6, Epoch: 1}, {Ticket: first, ProducerID: 7}},
+		p.Mark([]txnmarker.Marker{{TxnRef: first, ProducerID: 6, Epoch: 1}, {TxnRef: first, ProducerID: 7}},
 			func(error) {})
 		want := []Producer{
 			{ID: 4, Epoch: 2, LastSequence: 2, Idle: time.Minute, FirstOffset: -1},

@@ -8,14 +8,14 @@
 //	  2: a Config, JSON
 //	  3: a new log start offset, 8 bytes
 //	  4: like 1; the producer may have been forgotten
-//	  5: a ticket, and a batch of its transaction
+//	  5: a TxnRef, and a batch of its transaction
 //	  6: markers, each of which ends a transaction
 //	  7: the result of a pass of compaction
 //	  8: the active segment is sealed
 //	  9: the tombstones below an offset are gone
 //	 10: batches of a mirror's source, and its log start
 //	 11: a mirror begins or ends
-//	 12: a sealed segment is cold
+//	 12: a sealed segment is remote
 //	 13: the state of another partition, with which this one begins
 //
 // Apply appends the batches of committed entries to the segments that consumers read. It uses only
@@ -30,7 +30,7 @@
 // # Transactions
 //
 // A transaction has a number, which its coordinator gives (package txnmarker). Each of its batches
-// comes with a ticket, and a marker ends it. Both are entries of this group, which orders them. A
+// comes with a TxnRef, and a marker ends it. Both are entries of this group, which orders them. A
 // batch that comes after the marker of its transaction is refused on every replica, so a late batch
 // cannot open the transaction again. Apply compares numbers and asks no clock and no coordinator.
 // Below the last stable offset, all transactions have ended.
@@ -54,12 +54,12 @@
 //
 // # Tiers and copies
 //
-// A cold segment is only in the object store. The state lists the cold segments, and only entries change this list.
+// A remote segment is only in the object store. The state lists the remote segments, and only entries change this list.
 // They are always the oldest ones. The leader uploads a sealed segment to a new folder, and then an entry names the
 // folder (tier.go). Checkpoints and snapshots have only the local files, so a new replica receives only these.
 //
-// The copy of a topic begins with the state of its source, in which all segments are cold (begin.go). Until then it has
-// no leader for clients. Package clone copies the objects, and has the rules.
+// The copy of a topic begins with the state of its source, in which all segments are remote (begin.go). Until then it
+// has no leader for clients. Package clone copies the objects, and has the rules.
 //
 // # Ownership
 //
@@ -133,7 +133,7 @@
 //   - S22: The entry has no effect unless its segment is a sealed one of the log. Otherwise a segment that retention
 //     has removed would come back.
 //   - S23: Retention counts each segment once, wherever it is.
-//   - S24: A cold read holds no lock, and no slot of the node's reads. Otherwise a few readers of old records would
+//   - S24: A remote read holds no lock, and no slot of the node's reads. Otherwise a few readers of old records would
 //     stop all others.
 //   - S25: The fetch of a piece continues after its request. It may take longer than any request waits.
 //   - S26: Room in the cache is given piece by piece, in the order of the requests. A piece stays until its reader has
@@ -144,7 +144,7 @@
 //   - S29: On a full disk, a committed entry frees its file ahead of its turn, as a log start does. The replica needs
 //     this room for the entries before it.
 //   - S30: The metadata has the id of the store. A node with another store does not use it. Otherwise a changed URL
-//     would split the cold segments between two stores.
+//     would split the remote segments between two stores.
 //
 // # Rules of mirrors
 //
@@ -159,6 +159,6 @@
 //   - M13: Each cluster gives out producer ids of its own range. Otherwise the first batch of one producer could look
 //     like a repeated batch of another.
 //   - M14: An unknown producer of another range counts as forgotten, and has no effect on the ids of this cluster.
-//   - M20: Until the copy is in step, it remembers only producers with young records or an open transaction. A year of
-//     records may have millions.
+//   - M20: Until the copy is caught up, it remembers only producers with young records or an open transaction. A year
+//     of records may have millions.
 package partition

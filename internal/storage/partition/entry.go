@@ -22,7 +22,7 @@ const (
 	KindConfig    Kind = 2  // a Config as JSON
 	KindLogStart  Kind = 3  // the new log start offset, 8 bytes
 	KindResumed   Kind = 4  // like KindBatch; an unknown producer may begin at any sequence
-	KindTxnBatch  Kind = 5  // flags, a ticket, and one record batch of its transaction
+	KindTxnBatch  Kind = 5  // flags, a TxnRef, and one record batch of its transaction
 	KindMarkers   Kind = 6  // a date and markers
 	KindCleaned   Kind = 7  // a pass of compaction has replaced segments, or found nothing to remove
 	KindSealed    Kind = 8  // the active segment takes no more batches
@@ -89,7 +89,7 @@ func (k Kind) hasBatch() bool { return k == KindBatch || k == KindResumed || k =
 type entryBatch struct {
 	bytes   []byte
 	resumed bool             // an unknown producer may begin at any sequence
-	of      txnmarker.Ticket // zero: the batch belongs to no transaction
+	of      txnmarker.TxnRef // zero: the batch belongs to no transaction
 	// placed are its blocks that the raftlog has written to a segment. They are not part of the entry's format.
 	placed segment.Blocks
 }

@@ -33,7 +33,7 @@ var (
 	// ErrInvalidProducerEpoch: a newer incarnation of the producer has written.
 	ErrInvalidProducerEpoch = errors.New("invalid producer epoch")
 	// ErrInvalidTxnState: a batch without a transaction from a producer that has one open here, or a batch whose header
-	// and ticket disagree on whether it belongs to a transaction.
+	// and TxnRef disagree on whether it belongs to a transaction.
 	ErrInvalidTxnState = errors.New("invalid transaction state")
 	// ErrLateBatch: the batch's transaction has ended here.
 	ErrLateBatch = errors.New("the batch's transaction has ended")
@@ -115,7 +115,7 @@ func (h *hidden) Unwrap() error { return h.is }
 // fromSegment returns the error that a reader gets for one of the segments.
 func fromSegment(err error) error {
 	switch {
-	case err == nil || errors.Is(err, ErrFetching) || errors.Is(err, ErrColdStore):
+	case err == nil || errors.Is(err, ErrFetching) || errors.Is(err, ErrRemoteStore):
 		return err
 	case errors.Is(err, segment.ErrOutOfRange):
 		return fmt.Errorf("%w: %w", ErrOffsetOutOfRange, err)

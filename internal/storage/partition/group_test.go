@@ -20,7 +20,7 @@ import (
 	"chronik/internal/raft/transport/transporttest"
 )
 
-const orders ident.GroupID = 7
+const orders ident.RaftGroupID = 7
 
 // node is a node's process with one replica of orders-0, over a crashable disk
 // and an in-memory network.
@@ -56,7 +56,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func storeOf(id ident.NodeID) ident.StoreID { return ident.StoreID{byte(id), 1} }
+func dirIDOf(id ident.NodeID) ident.DirectoryID { return ident.DirectoryID{byte(id), 1} }
 
 // startGroup starts three nodes with a new group. stop stops those that are in nodes then.
 func startGroup(
@@ -66,7 +66,8 @@ func startGroup(
 	net, nodes = transporttest.NewNetwork(1), map[ident.NodeID]*node{}
 	var members []raftgroup.Member
 	for id := ident.NodeID(1); id <= 3; id++ {
-		members = append(members, raftgroup.Member{Replica: ident.ReplicaID(10 + id), Node: id, Store: storeOf(id)})
+		members = append(members,
+			raftgroup.Member{Replica: ident.ReplicaID(10 + id), Node: id, DirectoryID: dirIDOf(id)})
 	}
 	for _, m := range members {
 		n := boot(t, net, m.Node, vfs.NewCrashableMem())
@@ -93,24 +94,24 @@ func boot(t *testing.T, net *transporttest.Network, id ident.NodeID, fs *vfs.Mem
 	must(t, vfs.MkdirAllSync(fs, "/data"))
 	var err error
 	n.log, err = raftlog.Open(raftlog.Options{
-		FS:        testkit.Watched{FS: fs, Before: n.see},
-		WriteOnce: true,
-		Dir:       "/data/raftlog",
-		Store:     storeOf(id),
-		Create:    true,
-		FileBytes: 1 << 20,
-		MaxBytes:  8 << 20,
-		Logger:    logger,
+		FS:          testkit.Watched{FS: fs, Before: n.see},
+		WriteOnce:   true,
+		Dir:         "/data/raftlog",
+		DirectoryID: dirIDOf(id),
+		Create:      true,
+		FileBytes:   1 << 20,
+		MaxBytes:    8 << 20,
+		Logger:      logger,
 	})
 	must(t, err)
 	n.srv = snapshot.NewServer(snapshot.ServerOptions{FS: fs, Logger: logger})
 	n.end = net.Join(id, n)
 	n.host, err = raftgroup.NewHost(raftgroup.Options{
-		Node: id, Store: storeOf(id), FS: fs, Dir: "/data/replicas", Log: n.log, Sender: n.end, Server: n.srv,
+		Node: id, DirectoryID: dirIDOf(id), FS: fs, Dir: "/data/replicas", Log: n.log, Sender: n.end, Server: n.srv,
 		Receiver: snapshot.NewReceiver(snapshot.ReceiverOptions{FS: fs, Logger: logger}), Events: n, Logger: logger,
 		ElectionTimeout: time.Second, HeartbeatInterval: 100 * time.Millisecond, Workers: 2,
 		Policy: raftgroup.Policy{ThresholdEntries: 50, KeepEntries: 10}, ShortOfSpace: n.short.Load,
-		Checksum: func(_ ident.GroupKind, data []byte) (size, sum uint32) { return Checksum(data) },
+		Checksum: func(_ ident.RaftGroupKind, data []byte) (size, sum uint32) { return Checksum(data) },
 	})
 	must(t, err)
 	close(n.ready)
@@ -150,7 +151,7 @@ func (n *node) partition() *Partition {
 // The transport's Handler.
 
 func (n *node) Hello() []byte {
-	b, err := json.Marshal(transport.PeerInfo{Node: n.id, Store: storeOf(n.id)})
+	b, err := json.Marshal(transport.PeerInfo{Node: n.id, DirectoryID: dirIDOf(n.id)})
 	must(n.t, err)
 	return b
 }
@@ -178,15 +179,15 @@ func (n *node) PeerDown(peer ident.NodeID)  { <-n.ready; n.host.PeerDown(peer) }
 
 // The engine's Events.
 
-func (n *node) LeaderChanged(ident.GroupID, ident.ReplicaID, ident.NodeID, ident.Term, bool) {}
-func (n *node) ReplacementNeeded(ident.GroupID, ident.ReplicaID, string)                     {}
-func (n *node) MembersChanged(ident.GroupID, []raftgroup.Member)                             {}
-func (n *node) Saw(ident.NodeID, ident.StoreID, uint64)                                      {}
+func (n *node) LeaderChanged(ident.RaftGroupID, ident.ReplicaID, ident.NodeID, ident.Term, bool) {}
+func (n *node) ReplacementNeeded(ident.RaftGroupID, ident.ReplicaID, string)                     {}
+func (n *node) MembersChanged(ident.RaftGroupID, []raftgroup.Member)                             {}
+func (n *node) Saw(ident.NodeID, ident.DirectoryID, uint64)                                      {}
 func (n *node) Fatal(err error) {
 	n.t.Errorf("node %d: %v", n.id, err)
 }
 
-func (n *node) Quarantined(_ ident.GroupID, _ ident.ReplicaID, err error) {
+func (n *node) Quarantined(_ ident.RaftGroupID, _ ident.ReplicaID, err error) {
 	if !n.mayHalt.Load() {
 		n.t.Errorf("node %d: quarantined: %v", n.id, err)
 	}

@@ -53,12 +53,12 @@ func startEntry(ms, offset int64) []byte {
 	return encodeEntry(KindLogStart, ms, binary.BigEndian.AppendUint64(nil, uint64(offset)))
 }
 
-// txnOf returns the ticket of the transaction with this number; 0: the zero ticket.
-func txnOf(number ident.Index) txnmarker.Ticket {
+// txnOf returns the TxnRef of the transaction with this number; 0: the zero TxnRef.
+func txnOf(number ident.Index) txnmarker.TxnRef {
 	if number == 0 {
-		return txnmarker.Ticket{}
+		return txnmarker.TxnRef{}
 	}
-	return txnmarker.Ticket{Shard: 3, Number: txnmarker.Number{Term: 2, Index: number}}
+	return txnmarker.TxnRef{Shard: 3, Number: txnmarker.Number{Term: 2, Index: number}}
 }
 
 func markerEntry(ms int64, markers ...txnmarker.Marker) []byte {

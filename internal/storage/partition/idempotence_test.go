@@ -124,7 +124,7 @@ func (s step) entry(t fataler, at int64) []byte {
 	of := txnOf(s.txn)
 	if s.end != "" {
 		return markerEntry(at, txnmarker.Marker{
-			Ticket: of, ProducerID: s.id, Epoch: s.epoch,
+			TxnRef: of, ProducerID: s.id, Epoch: s.epoch,
 			Commit: s.end == "commit",
 		})
 	}

@@ -25,15 +25,15 @@ const (
 	formerMirror        // the source's records, then its own
 )
 
-// ofSource is the ticket of every transaction of the source. No coordinator here gives it.
-var ofSource = txnmarker.Ticket{Number: txnmarker.Number{Term: math.MaxInt64, Index: math.MaxInt64}}
+// ofSource is the TxnRef of every transaction of the source. No coordinator here gives it.
+var ofSource = txnmarker.TxnRef{Number: txnmarker.Number{Term: math.MaxInt64, Index: math.MaxInt64}}
 
 // mirrored is the payload of a KindMirrored.
 type mirrored struct {
-	from   int64 // where the log must end before
-	start  int64 // the source's log start
-	inStep bool
-	sum    uint32 // the CRC-32C of batches
+	from     int64 // where the log must end before
+	start    int64 // the source's log start
+	caughtUp bool
+	sum      uint32 // the CRC-32C of batches
 	// batches follow each other without a gap. They begin at from, or after it if the source has removed all before.
 	batches []byte
 }
@@ -41,7 +41,7 @@ type mirrored struct {
 const (
 	// mirroredHeader is the size of the fields before the batches.
 	mirroredHeader = 8 + 8 + 1 + 4
-	flagInStep     = 1
+	flagCaughtUp   = 1
 )
 
 // putHeader writes the fields before the batches into b.
@@ -50,8 +50,8 @@ func (m *mirrored) putHeader(b []byte) {
 	be.PutUint64(b, uint64(m.from))
 	be.PutUint64(b[8:], uint64(m.start))
 	b[16] = 0
-	if m.inStep {
-		b[16] = flagInStep
+	if m.caughtUp {
+		b[16] = flagCaughtUp
 	}
 	be.PutUint32(b[17:], m.sum)
 }
@@ -61,10 +61,10 @@ func decodeMirrored(payload []byte) (mirrored, error) {
 	r := codec.NewReader(payload, ErrCorrupt)
 	m := mirrored{from: int64(r.U64("from")), start: int64(r.U64("log start"))}
 	at, flags := r.Offset(), r.U8("flags")
-	if flags > flagInStep {
+	if flags > flagCaughtUp {
 		r.Fail(at, "flags %x: %w", flags, codec.ErrNewer)
 	}
-	m.inStep, m.sum = flags == flagInStep, r.U32("checksum")
+	m.caughtUp, m.sum = flags == flagCaughtUp, r.U32("checksum")
 	m.batches = r.Bytes(uint64(r.Len()), "batches")
 	return m, r.End()
 }
@@ -154,7 +154,7 @@ func (s *StateMachine) applyMirrored(
 			return raftgroup.ErrMisplaced
 		}
 		s.staged(h, base, epoch, add)
-		s.noteSourceProducer(h, m.inStep)
+		s.noteSourceProducer(h, m.caughtUp)
 	}
 	s.applyLogStart(m.start, o, start)
 	return nil
@@ -187,19 +187,19 @@ func (s *StateMachine) jump(offset int64) {
 }
 
 // noteSourceProducer adds a batch to the producer table. It checks no sequence, because the source has done that.
-func (s *StateMachine) noteSourceProducer(h record.Batch, inStep bool) {
+func (s *StateMachine) noteSourceProducer(h record.Batch, caughtUp bool) {
 	if !hasProducer(h) {
 		return
 	}
 	s.arrivals.remove(h.ProducerID())
 	p := s.producers.get(h.ProducerID(), s.maxTime)
-	fresh := inStep || h.MaxTimestamp() > s.maxTime-s.cfg.ProducerMaxAgeMs // rule M20
+	fresh := caughtUp || h.MaxTimestamp() > s.maxTime-s.cfg.ProducerMaxAgeMs // rule M20
 	switch {
 	case h.IsTransactional():
 		s.producers.add(h, ofSource, h.BaseOffset(), s.maxTime)
 		s.transactional = true
 	case fresh || p.transactions().isOpen():
-		s.producers.add(h, txnmarker.Ticket{}, h.BaseOffset(), s.maxTime)
+		s.producers.add(h, txnmarker.TxnRef{}, h.BaseOffset(), s.maxTime)
 	case p != nil: // its next sequence would be wrong
 		s.producers.change(h.ProducerID(), nil)
 	}

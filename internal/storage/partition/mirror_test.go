@@ -226,7 +226,7 @@ func TestFirstBatchBeginsEarlier(t *testing.T) {
 	wantOffsets(t, p, 102, 103, 105, 106)
 }
 
-// TestSourceProducersGoOn: after the switch, a repeated batch is recognized, and the next one is stored. Old records
+// TestSourceProducersGoOn: after the cutover, a repeated batch is recognized, and the next one is stored. Old records
 // bring no producers into memory (rule M20).
 func TestSourceProducersGoOn(t *testing.T) {
 	p, _ := newMirror(t)
@@ -238,7 +238,7 @@ func TestSourceProducersGoOn(t *testing.T) {
 	}
 	f := answer(5, 0, foreign{base: 5, next: 6, producer: 4, seq: 3, old: true},
 		foreign{base: 6, next: 9, offsets: []int64{6}, producer: 5, seq: 0})
-	f.InStep = true
+	f.CaughtUp = true
 	must(t, copyOf(p, f))
 	must(t, p.EndMirror(t.Context(), 9))
 	if r := appendTo(t, p, build(t, 2, 5, 1, 1, 0, 40), AppendOptions{}); !errors.Is(r.Err, ErrDuplicateSequence) {
@@ -281,14 +281,14 @@ func TestMirrorRefusesClients(t *testing.T) {
 		t.Errorf("a coordinator is asked for %+v", open)
 	}
 	oldest, _ := p.Oldest()
-	p.Mark([]txnmarker.Marker{{Ticket: oldest.Ticket, ProducerID: 1}}, func(err error) { must(t, err) })
+	p.Mark([]txnmarker.Marker{{TxnRef: oldest.TxnRef, ProducerID: 1}}, func(err error) { must(t, err) })
 	if s := p.Stats(); s.LogStartOffset != 0 || s.LastStable != 1 || s.HighWatermark != 2 {
 		t.Errorf("%+v", s)
 	}
 }
 
-// TestSwitch: a mirror begins only in a new partition, ends only once, and aborts the open transactions then.
-func TestSwitch(t *testing.T) {
+// TestCutover: a mirror begins only in a new partition, ends only once, and aborts the open transactions then.
+func TestCutover(t *testing.T) {
 	ctx := t.Context()
 	own, _ := newPartition(t)
 	wantErr(t, "an answer in an ordinary partition", copyOf(own, answer(0, 0, foreign{next: 1})), ErrNoMirror)
@@ -390,7 +390,7 @@ func TestFailedApplyOfMirror(t *testing.T) {
 }
 
 // TestMirrorInAGroup: three replicas begin in a high term. The leader is killed, misses a jump, and returns through a
-// snapshot. After the switch all have the same records, and the leader's epoch is above those of the source.
+// snapshot. After the cutover all have the same records, and the leader's epoch is above those of the source.
 func TestMirrorInAGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net, nodes, stop := startGroup(t, mirrorTerm)

@@ -75,8 +75,8 @@ type AppendOptions struct {
 	Timeout time.Duration
 	// MinISR is min.insync.replicas, for Acks -1.
 	MinISR int
-	// Ticket is that of the batch's transaction; zero: it belongs to none.
-	Ticket txnmarker.Ticket
+	// TxnRef is that of the batch's transaction; zero: it belongs to none.
+	TxnRef txnmarker.TxnRef
 	// AnySequence lets a transaction's producer begin at any sequence if the partition may have forgotten it. Clients
 	// before KIP-890 part 2 need this, because they do not start again at 0 with each transaction.
 	AnySequence bool
@@ -149,8 +149,8 @@ func (p *Partition) append(batch []byte, opt AppendOptions, epoch int32, done fu
 	case len(batch) > MaxBatch:
 		fail(fmt.Errorf("%w: %d bytes, at most %d are possible", record.ErrTooLarge, len(batch), MaxBatch))
 		return
-	case h.IsTransactional() == opt.Ticket.IsZero():
-		fail(fmt.Errorf("%w: transactional is %v, the ticket %v", ErrInvalidTxnState, h.IsTransactional(), opt.Ticket))
+	case h.IsTransactional() == opt.TxnRef.IsZero():
+		fail(fmt.Errorf("%w: transactional is %v, the ticket %v", ErrInvalidTxnState, h.IsTransactional(), opt.TxnRef))
 		return
 	}
 	lead := p.leading()
@@ -164,11 +164,11 @@ func (p *Partition) append(batch []byte, opt AppendOptions, epoch int32, done fu
 	}
 	now := time.Now()
 	ms := lead.stamp(now)
-	if !opt.Ticket.IsZero() {
-		p.Remember(h.ProducerID(), h.ProducerEpoch(), opt.Ticket)
+	if !opt.TxnRef.IsZero() {
+		p.Remember(h.ProducerID(), h.ProducerEpoch(), opt.TxnRef)
 	}
-	resumed := p.sm.resumes(h, ms) && (opt.Ticket.IsZero() || opt.AnySequence)
-	b := entryBatch{bytes: batch, resumed: resumed, of: opt.Ticket}
+	resumed := p.sm.resumes(h, ms) && (opt.TxnRef.IsZero() || opt.AnySequence)
+	b := entryBatch{bytes: batch, resumed: resumed, of: opt.TxnRef}
 	po := raftgroup.ProposeOptions{Term: ident.Term(epoch), Release: releaseEntry}
 	if opt.Timeout > 0 {
 		po.Deadline = now.Add(opt.Timeout)
@@ -262,7 +262,7 @@ type ReadResult struct {
 // Read returns whole batches, beginning with the one that contains offset: as many as fit into
 // maxBytes, at least one, all below the high watermark. At the high watermark it returns none.
 // Errors: ErrNotLeader; ErrOffsetOutOfRange, which the caller must confirm by ReadIndex if offset
-// is above the high watermark (correctness rule 26); ErrStorage; for cold records ErrFetching and ErrColdStore.
+// is above the high watermark (correctness rule 26); ErrStorage; for remote records ErrFetching and ErrRemoteStore.
 func (p *Partition) Read(offset int64, maxBytes int) (ReadResult, error) {
 	leads, epoch := p.Leader()
 	return p.readRecords(offset, maxBytes, false, leads, epoch)

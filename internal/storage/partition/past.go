@@ -17,14 +17,14 @@ func (s *StateMachine) OpenMarkers() []txnmarker.Marker {
 	s.open.Scan(func(_, id int64) bool {
 		p, _ := s.table.Get(id)
 		if open := p.transactions().open; open != ofSource {
-			ms = append(ms, txnmarker.Marker{Ticket: open, ProducerID: id, Epoch: p.epoch})
+			ms = append(ms, txnmarker.Marker{TxnRef: open, ProducerID: id, Epoch: p.epoch})
 		}
 		return true
 	})
 	return ms
 }
 
-// Segments returns the segments of the log, the cold ones first.
+// Segments returns the segments of the log, the remote ones first.
 func (s *StateMachine) Segments() []segment.Info { return s.view.Load().log.Segments() }
 
 // MarkOffline applies markers to a state that has no group yet.

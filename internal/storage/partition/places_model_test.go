@@ -86,7 +86,7 @@ func newLife(t *testing.T, left map[string]int) *life {
 // open opens the replica on a disk, as of the last checkpoint.
 func (h *life) open(logFS, fs vfs.FS) (*raftlog.Log, *StateMachine) {
 	log, err := raftlog.Open(raftlog.Options{
-		FS: logFS, Dir: "/raftlog", Store: storeOf(1), Create: true, FileBytes: 64 << 10, MaxBytes: 1 << 20,
+		FS: logFS, Dir: "/raftlog", DirectoryID: dirIDOf(1), Create: true, FileBytes: 64 << 10, MaxBytes: 1 << 20,
 		CacheBytes: 1, WriteOnce: true,
 	})
 	h.must(err)
@@ -178,7 +178,7 @@ func (h *life) do(step string) {
 	case "refused":
 		h.appendData(encodeEntry(KindBatch, 1, largeBatch(seed, h.date, 5, 7, false)))
 	case "marker": // only the first one finds an open transaction
-		h.appendData(markerEntry(1, txnmarker.Marker{ProducerID: 9, Ticket: txnOf(1)}))
+		h.appendData(markerEntry(1, txnmarker.Marker{ProducerID: 9, TxnRef: txnOf(1)}))
 	case "clock jumps":
 		h.date += 8 * 24 * 3600 * 1000
 	case "small segments":

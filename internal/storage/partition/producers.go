@@ -93,9 +93,9 @@ func (t *producers) expired(p *producer, now int64) bool {
 
 // check accepts or refuses a batch of an idempotent producer as Kafka's broker does
 // (KIP-98), except that an unknown producer must begin at sequence 0 unless resumed is
-// set (correctness rule 3). With ErrDuplicateSequence it returns the original batch. The zero ticket is that of a
+// set (correctness rule 3). With ErrDuplicateSequence it returns the original batch. The zero TxnRef is that of a
 // batch without a transaction.
-func (t *producers) check(h record.Batch, of txnmarker.Ticket, resumed bool, now int64) (batchRef, error) {
+func (t *producers) check(h record.Batch, of txnmarker.TxnRef, resumed bool, now int64) (batchRef, error) {
 	p := t.get(h.ProducerID(), now)
 	txn := p.transactions()
 	if err := txn.admit(of); err != nil {
@@ -165,8 +165,8 @@ func (t *producers) copy() *btree.Map[int64, *producer] {
 	return t.table.Copy()
 }
 
-// add adds a batch to the table. If it has a ticket, it opens the transaction.
-func (t *producers) add(h record.Batch, of txnmarker.Ticket, baseOffset, now int64) {
+// add adds a batch to the table. If it has a TxnRef, it opens the transaction.
+func (t *producers) add(h record.Batch, of txnmarker.TxnRef, baseOffset, now int64) {
 	p := t.get(h.ProducerID(), now).with(h.ProducerEpoch(),
 		batchRef{h.BaseSequence(), h.LastSequence(), baseOffset, now})
 	if txn := p.transactions(); !of.IsZero() && !txn.isOpen() {

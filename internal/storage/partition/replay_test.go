@@ -54,7 +54,7 @@ func history(t *rapid.T) []raftgroup.Entry {
 				id := rapid.Int64Range(5, 7).Draw(t, "producer")
 				number := numbers[id] + rapid.SampledFrom([]ident.Index{0, 0, 1}).Draw(t, "transaction")
 				ms = append(ms, txnmarker.Marker{
-					Ticket:     txnOf(number + 1),
+					TxnRef:     txnOf(number + 1),
 					ProducerID: id,
 					Epoch:      rapid.Int16Range(0, 1).Draw(t, "epoch"),
 					Commit:     number%2 == 0,

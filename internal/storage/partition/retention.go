@@ -17,7 +17,7 @@ type Retention struct {
 	Bytes int64
 }
 
-// Retain removes the segments beyond the limits of r on all replicas, cold ones and local ones (rule S23).
+// Retain removes the segments beyond the limits of r on all replicas, remote ones and local ones (rule S23).
 // Only a serving leader
 // proposes it, and apply does it (correctness rule 1 and invariant 9). Retain returns at once;
 // proposed reports whether there was a segment to remove. A mirror follows its source instead.
@@ -64,7 +64,7 @@ func futureRecord(p *Partition, now int64, r Retention) int64 {
 
 // written returns when this replica last wrote to the file of a segment, ms; the largest int64 if that is unknown.
 func (s *StateMachine) written(dir string, i segment.Info) int64 {
-	if i.IsCold() {
+	if i.IsRemote() {
 		return i.Written
 	}
 	st, err := s.fs.Stat(s.fs.PathJoin(dir, i.Name()))
@@ -116,7 +116,7 @@ type Stats struct {
 	HighWatermark  int64
 	LastStable     int64
 	Bytes          int64 // on the disk
-	ColdBytes      int64 // only in the object store
+	RemoteBytes    int64 // only in the object store
 	Segments       int
 	Producers      int
 	OpenTxns       int
@@ -134,7 +134,7 @@ func (p *Partition) Stats() Stats {
 		HighWatermark:  v.next,
 		LastStable:     v.stable,
 		Bytes:          v.log.Size(),
-		ColdBytes:      v.log.Tiers().ColdSize(),
+		RemoteBytes:    v.log.Tiers().RemoteSize(),
 		Segments:       len(v.log.Segments()),
 		Producers:      v.producers,
 		OpenTxns:       v.open,

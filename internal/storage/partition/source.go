@@ -38,8 +38,8 @@ type Fetched struct {
 	Batches []byte
 	// GapTo is an offset below which the source has no further records. It counts only without Batches.
 	GapTo int64
-	// InStep is true if the copy has reached the source's end a moment ago.
-	InStep bool
+	// CaughtUp is true if the copy has reached the source's end a moment ago.
+	CaughtUp bool
 }
 
 // IsMirror reports whether the partition takes only the records of a source.
@@ -48,8 +48,8 @@ func (p *Partition) IsMirror() bool { return p.sm.view.Load().origin == mirrorin
 // MirrorEnded reports whether the partition was a mirror, and takes the records of clients now.
 func (p *Partition) MirrorEnded() bool { return p.sm.view.Load().origin == formerMirror }
 
-// Copied returns the offset after the records of the source. first is the term in which the group has begun.
-func (p *Partition) Copied(first ident.Term) int64 {
+// MirroredEnd returns the offset after the records of the source. first is the term in which the group has begun.
+func (p *Partition) MirroredEnd(first ident.Term) int64 {
 	v := p.sm.view.Load()
 	for _, e := range v.epochs {
 		if e.epoch >= epochOf(first) {
@@ -84,8 +84,8 @@ func (p *Partition) AbandonMirror(ctx context.Context, term int32) error {
 
 // EpochEnd is a consumer's question for the end of an epoch of the source, with its answer.
 type EpochEnd struct {
-	Group ident.GroupID
-	Asked int32
+	RaftGroup ident.RaftGroupID
+	Asked     int32
 	// Epoch is the newest one up to Asked, and End the offset after it.
 	Epoch int32
 	End   int64
@@ -164,7 +164,7 @@ func (f *Fetched) encode(ms int64) (data []byte, next int64, err error) {
 		}
 		data, b, next = more, b[size:], max(next, h.NextOffset())
 	}
-	m := mirrored{from: f.From, start: f.Start, inStep: f.InStep, sum: crc.Sum(data[header:])}
+	m := mirrored{from: f.From, start: f.Start, caughtUp: f.CaughtUp, sum: crc.Sum(data[header:])}
 	m.putHeader(data[entryHeader:])
 	return data, next, nil
 }

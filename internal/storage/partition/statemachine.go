@@ -44,7 +44,7 @@ type Opener struct {
 	Log Log
 	// PlaceFrom is the size of the smallest entry that gets a place, if there is a Log; 0: none does.
 	PlaceFrom int
-	// Store returns the reader of the cold segments, which calls wake when a read should be repeated; nil: none.
+	// Store returns the reader of the remote segments, which calls wake when a read should be repeated; nil: none.
 	Store func(wake func()) segment.Store
 	// Awaits reports whether the topic is a copy whose partitions may not have begun; nil: no. Apply does not use it.
 	Awaits func() bool
@@ -123,9 +123,9 @@ func sameFiles(infos []segment.Info, files []raftgroup.CaptureFile) error {
 	return nil
 }
 
-// withFiles returns the segments that are not cold.
+// withFiles returns the segments that are not remote.
 func withFiles(infos []segment.Info) []segment.Info {
-	return infos[sort.Search(len(infos), func(k int) bool { return !infos[k].IsCold() }):]
+	return infos[sort.Search(len(infos), func(k int) bool { return !infos[k].IsRemote() }):]
 }
 
 // StateMachine is the replicated state of a topic partition: the batches, and the tables of
@@ -160,7 +160,7 @@ type StateMachine struct {
 	begun         bool // with the state of another partition
 
 	arrivals arrivals
-	tickets  tickets
+	txnRefs  txnRefs
 	// view is the state for other goroutines. The apply goroutine replaces it after each commit.
 	view     atomic.Pointer[view]
 	role     atomic.Pointer[role]

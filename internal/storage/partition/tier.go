@@ -18,15 +18,15 @@ import (
 	"chronik/internal/storage/segment"
 )
 
-// This file makes segments cold. doc.go has the rules.
+// This file makes segments remote. doc.go has the rules.
 
 var (
-	// ErrFetching means that cold records are on their way. The Watchers are notified when a read should be repeated.
+	// ErrFetching means that remote records are on their way. The Watchers are notified when a read should be repeated.
 	ErrFetching = segment.ErrFetching
-	// ErrColdStore means that the object store cannot deliver cold records now. The replica is sound.
-	ErrColdStore = segment.ErrStore
-	// ErrCold means that a partition cannot be compacted, because it has cold segments.
-	ErrCold = errors.New("the partition has segments that are only in the object store")
+	// ErrRemoteStore means that the object store cannot deliver remote records now. The replica is sound.
+	ErrRemoteStore = segment.ErrStore
+	// ErrRemote means that a partition cannot be compacted, because it has remote segments.
+	ErrRemote = errors.New("the partition has segments that are only in the object store")
 )
 
 const (
@@ -37,13 +37,13 @@ const (
 	sealAfter = 10 * time.Second
 )
 
-// LocalStartOffset returns the first readable offset that is not in a cold segment.
+// LocalStartOffset returns the first readable offset that is not in a remote segment.
 func (p *Partition) LocalStartOffset() int64 {
 	v := p.sm.view.Load()
-	return min(max(v.log.Tiers().ColdEnd(), v.start), v.next)
+	return min(max(v.log.Tiers().RemoteEnd(), v.start), v.next)
 }
 
-// Segments lists all segments, the cold ones first.
+// Segments lists all segments, the remote ones first.
 func (p *Partition) Segments() []segment.Info { return p.sm.view.Load().log.Segments() }
 
 // Overdue returns the sealed local segments beyond the limits of r, oldest first. If the active segment is too old or
@@ -94,8 +94,8 @@ func neverEnds(p *Partition, active segment.Info, now time.Time, segmentMs int64
 	return now.Sub(seen.at).Milliseconds() >= segmentMs
 }
 
-// Offload makes the oldest local segment cold on all replicas. put gets the segment with the name of a new folder, and
-// its bytes. It returns when parts and index are durable there (rule S20). Errors: ErrNotLeader, ErrCompacting,
+// Offload makes the oldest local segment remote on all replicas. put gets the segment with the name of a new folder,
+// and its bytes. It returns when parts and index are durable there (rule S20). Errors: ErrNotLeader, ErrCompacting,
 // ErrSegmentsChanged, those of put, and those of Append.
 func (p *Partition) Offload(
 	ctx context.Context, i segment.Info, put func(context.Context, segment.Info, io.Reader) error,
@@ -115,7 +115,7 @@ func (p *Partition) Offload(
 	i.Written = min(p.sm.written(v.dir, i), p.sm.wall().UnixMilli())
 	err := put(ctx, i, r)
 	switch {
-	case err != nil && p.sm.view.Load().log.Tiers().ColdEnd() > i.BaseOffset:
+	case err != nil && p.sm.view.Load().log.Tiers().RemoteEnd() > i.BaseOffset:
 		return fmt.Errorf("%w: %s", ErrSegmentsChanged, i.Name()) // its file is gone
 	case r.Err() != nil:
 		return p.report(fromSegment(r.Err()))
@@ -177,7 +177,7 @@ func decodeOffloaded(payload []byte) (segment.Info, error) {
 	return i, r.End()
 }
 
-// applyOffloaded makes a segment cold. Nothing is staged.
+// applyOffloaded makes a segment remote. Nothing is staged.
 func (s *StateMachine) applyOffloaded(payload []byte, o *outcome) error {
 	i, err := decodeOffloaded(payload)
 	if err == nil && !s.log.Tiers().Offload(i) {
@@ -186,18 +186,18 @@ func (s *StateMachine) applyOffloaded(payload []byte, o *outcome) error {
 	return err
 }
 
-// OffloadAhead makes segments cold before this replica has applied their entries, to make room for the entries before
+// OffloadAhead makes segments remote before this replica has applied their entries, to make room for the entries before
 // them (rule S29). The group must have committed them: they come from a waiting entry, or from the state of another
 // replica. It runs on the apply worker, and returns false if no file is freed.
 //
 // The result is the same as in turn. If two entries name folders for one segment, the later one counts everywhere. The
 // exception for compacted topics is that of FreeBefore.
-func (s *StateMachine) OffloadAhead(cold ...segment.Info) (freed bool) {
+func (s *StateMachine) OffloadAhead(remote ...segment.Info) (freed bool) {
 	if s.compacts() || len(s.marks) > 0 {
 		return false
 	}
-	for _, i := range cold {
-		if i.IsCold() && i.BaseOffset >= s.log.Tiers().ColdEnd() && s.log.Tiers().Offload(i) {
+	for _, i := range remote {
+		if i.IsRemote() && i.BaseOffset >= s.log.Tiers().RemoteEnd() && s.log.Tiers().Offload(i) {
 			freed = true
 		}
 	}

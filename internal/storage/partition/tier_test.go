@@ -22,7 +22,7 @@ import (
 	"chronik/internal/storage/txnmarker"
 )
 
-// memStore has cold segments by the names of their folders.
+// memStore has remote segments by the names of their folders.
 type memStore struct {
 	bytes, indexes map[string][]byte
 	err            error // the answer to every read
@@ -157,7 +157,7 @@ func randomEntries(t testing.TB, rng *rand.Rand) func(end int64) []byte {
 			return startEntry(1, rng.Int64N(end/2+1))
 		case n < 4:
 			txn[id] += 3
-			return markerEntry(1, txnmarker.Marker{Ticket: txnOf(txn[id] - 3), ProducerID: int64(id), Commit: n == 1})
+			return markerEntry(1, txnmarker.Marker{TxnRef: txnOf(txn[id] - 3), ProducerID: int64(id), Commit: n == 1})
 		case n < 12:
 			b := record.Builder{Transactional: true}
 			b.SetProducer(int64(id), 0, seq[id])
@@ -170,8 +170,8 @@ func randomEntries(t testing.TB, rng *rand.Rand) func(end int64) []byte {
 	}
 }
 
-// TestColdReadsLikeLocal: no reader sees a difference between a tiered partition and one with the same entries.
-func TestColdReadsLikeLocal(t *testing.T) {
+// TestRemoteReadsLikeLocal: no reader sees a difference between a tiered partition and one with the same entries.
+func TestRemoteReadsLikeLocal(t *testing.T) {
 	for seed := range uint64(15) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		local, p, next := newTiered(t, nil), newTiered(t, newMemStore()), randomEntries(t, rng)
@@ -191,7 +191,7 @@ func TestColdReadsLikeLocal(t *testing.T) {
 			t.Fatalf("seed %d: the tiered partition answers\n%s\nthe local one\n%s", seed, got, want)
 		}
 		st := p.Stats()
-		if st.ColdBytes == 0 || st.Bytes+st.ColdBytes != local.Size() || len(p.files()) != 1 {
+		if st.RemoteBytes == 0 || st.Bytes+st.RemoteBytes != local.Size() || len(p.files()) != 1 {
 			t.Errorf("seed %d: %+v and the files %v, of %d bytes", seed, st, p.files(), local.Size())
 		}
 		p.must(p.sm.Verify(background()))
@@ -271,7 +271,7 @@ func TestOffloadedWithoutEffect(t *testing.T) {
 	refused("not the oldest", all[2])
 	p.offload(len(p.sealed()))
 	refused("the active one", all[len(all)-1])
-	if _, err := p.Compact(background(), CompactOptions{KeyBytes: 1 << 20}); !errors.Is(err, ErrCold) {
+	if _, err := p.Compact(background(), CompactOptions{KeyBytes: 1 << 20}); !errors.Is(err, ErrRemote) {
 		t.Errorf("compaction: %v", err)
 	}
 	late := cleaned{clean: 1, inputs: all[1:2]}
@@ -280,8 +280,8 @@ func TestOffloadedWithoutEffect(t *testing.T) {
 	}
 }
 
-// TestRetentionOfColdSegments: rule S23, and records without a time.
-func TestRetentionOfColdSegments(t *testing.T) {
+// TestRetentionOfRemoteSegments: rule S23, and records without a time.
+func TestRetentionOfRemoteSegments(t *testing.T) {
 	p := newTiered(t, newMemStore())
 	for range 13 {
 		mustAppend(t, p.Partition, build(t, 1, 60, -1, -1, -1, -1))
@@ -310,12 +310,12 @@ func TestFailedStoreIsNoDamage(t *testing.T) {
 		damaged bool
 	}{
 		"slow":          {func(m *memStore, _ string) { m.err = ErrFetching }, ErrFetching, false},
-		"lost sector":   {func(m *memStore, _ string) { m.err = syscall.EIO }, ErrColdStore, false},
-		"short":         {func(m *memStore, _ string) { m.err = io.EOF }, ErrColdStore, false},
-		"wrong index":   {func(m *memStore, name string) { m.indexes[name][20] ^= 1 }, ErrColdStore, false},
-		"wrong offset":  {flip(7), ErrColdStore, true},
-		"wrong epoch":   {flip(15), ErrColdStore, true},
-		"wrong records": {flip(70), ErrColdStore, true},
+		"lost sector":   {func(m *memStore, _ string) { m.err = syscall.EIO }, ErrRemoteStore, false},
+		"short":         {func(m *memStore, _ string) { m.err = io.EOF }, ErrRemoteStore, false},
+		"wrong index":   {func(m *memStore, name string) { m.indexes[name][20] ^= 1 }, ErrRemoteStore, false},
+		"wrong offset":  {flip(7), ErrRemoteStore, true},
+		"wrong epoch":   {flip(15), ErrRemoteStore, true},
+		"wrong records": {flip(70), ErrRemoteStore, true},
 	} {
 		p := newTiered(t, newMemStore()).fill(9).offload(1)
 		c.fault(p.store, p.Segments()[0].FolderName())
@@ -434,7 +434,7 @@ func TestSegmentThatBeginsInTheFutureEnds(t *testing.T) {
 }
 
 // A quiet partition that gets a local retention gives up its large segment.
-func TestLargeQuietSegmentBecomesCold(t *testing.T) {
+func TestLargeQuietSegmentBecomesRemote(t *testing.T) {
 	p, later := newTiered(t, newMemStore()), time.Now().Add(time.Hour)
 	p.must(p.SetConfig(background(), Config{}))
 	p.fill(20).must(p.SetConfig(background(), Config{SegmentBytes: 400}))
@@ -448,7 +448,7 @@ func TestLargeQuietSegmentBecomesCold(t *testing.T) {
 func FuzzOffloaded(f *testing.F) {
 	f.Add(encodeOffloaded(segment.Info{BaseOffset: 7, Size: 99, Written: 5, Folder: segment.Folder{Term: 2, Count: 1}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if i, err := decodeOffloaded(b); err == nil && (!i.IsCold() || !bytes.Equal(encodeOffloaded(i), b)) {
+		if i, err := decodeOffloaded(b); err == nil && (!i.IsRemote() || !bytes.Equal(encodeOffloaded(i), b)) {
 			t.Errorf("%x is read as %+v", b, i)
 		}
 	})

@@ -10,7 +10,7 @@ import (
 // transactions is the part of a producer's state that its transactions need. It is immutable.
 type transactions struct {
 	ended txnmarker.Number // the newest that has ended here
-	open  txnmarker.Ticket // zero: none is open
+	open  txnmarker.TxnRef // zero: none is open
 	first int64            // the offset of the open transaction's first record
 	since int64            // the leader time of that record, ms
 }
@@ -27,8 +27,8 @@ func (p *producer) transactions() *transactions {
 	return p.txn
 }
 
-// admit checks the ticket of a batch. The zero ticket is that of a batch without a transaction.
-func (t *transactions) admit(of txnmarker.Ticket) error {
+// admit checks the TxnRef of a batch. The zero TxnRef is that of a batch without a transaction.
+func (t *transactions) admit(of txnmarker.TxnRef) error {
 	switch {
 	case of.IsZero():
 		if t.isOpen() {
@@ -58,7 +58,7 @@ func (p *producer) end(m txnmarker.Marker, now int64) *producer {
 // txnFlagResumed is the flag of a KindTxnBatch whose producer may begin at any sequence if it is unknown.
 const txnFlagResumed = 1
 
-// txnBatchHeader is the size of the flags and the ticket before the batch.
+// txnBatchHeader is the size of the flags and the TxnRef before the batch.
 const txnBatchHeader = 1 + txnmarker.Size
 
 func encodeTxnBatch(ms int64, b entryBatch) []byte {

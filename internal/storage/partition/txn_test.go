@@ -156,7 +156,7 @@ func txnBatch(t testing.TB, id int64, epoch int16, seq int32, n int) []byte {
 // inTxn appends one record of a transaction.
 func inTxn(t testing.TB, p *Partition, number ident.Index, id int64, seq int32) int64 {
 	t.Helper()
-	r := appendTo(t, p, txnBatch(t, id, 0, seq, 1), AppendOptions{Acks: -1, Ticket: txnOf(number)})
+	r := appendTo(t, p, txnBatch(t, id, 0, seq, 1), AppendOptions{Acks: -1, TxnRef: txnOf(number)})
 	if r.Err != nil {
 		t.Fatalf("append: %v", r.Err)
 	}
@@ -178,11 +178,11 @@ func mark(t testing.TB, p *Partition, ms ...txnmarker.Marker) {
 }
 
 func aborted(number ident.Index, id int64) txnmarker.Marker {
-	return txnmarker.Marker{Ticket: txnOf(number), ProducerID: id}
+	return txnmarker.Marker{TxnRef: txnOf(number), ProducerID: id}
 }
 
 func committed(number ident.Index, id int64) txnmarker.Marker {
-	return txnmarker.Marker{Ticket: txnOf(number), ProducerID: id, Commit: true}
+	return txnmarker.Marker{TxnRef: txnOf(number), ProducerID: id, Commit: true}
 }
 
 // TestLastStableOffset: it is the first record of the oldest open transaction, the high watermark if there is none, and
@@ -228,7 +228,7 @@ func TestOneView(t *testing.T) {
 		defer close(done)
 		for k := range int32(transactions) {
 			number := ident.Index(k + 1)
-			p.Append(txnBatch(t, 7, 0, k, 1), AppendOptions{Ticket: txnOf(number)}, func(AppendResult) {})
+			p.Append(txnBatch(t, 7, 0, k, 1), AppendOptions{TxnRef: txnOf(number)}, func(AppendResult) {})
 			p.Mark([]txnmarker.Marker{committed(number, 7)}, func(error) {})
 		}
 	}()
@@ -258,7 +258,7 @@ func TestMarkerKnowsTheFirstRecord(t *testing.T) {
 	p, r := newPartition(t)
 	mustAppend(t, p, plain(t, 5, 1))
 	r.hold = true
-	p.Append(txnBatch(t, 7, 0, 0, 2), AppendOptions{Ticket: txnOf(1)}, func(AppendResult) {})
+	p.Append(txnBatch(t, 7, 0, 0, 2), AppendOptions{TxnRef: txnOf(1)}, func(AppendResult) {})
 	p.Mark([]txnmarker.Marker{aborted(1, 7)}, func(error) {})
 	r.release()
 	res, err := p.ReadCommitted(5, 1<<20)
@@ -296,7 +296,7 @@ func TestMarkersOnACrowdedDisk(t *testing.T) {
 	p, _ := leading(t, Opener{Crowded: func() bool { return crowded }})
 	inTxn(t, p, 1, 7, 0)
 	crowded = true
-	if r := appendTo(t, p, txnBatch(t, 7, 0, 1, 1), AppendOptions{Ticket: txnOf(1)}); !errors.Is(r.Err, ErrStorage) {
+	if r := appendTo(t, p, txnBatch(t, 7, 0, 1, 1), AppendOptions{TxnRef: txnOf(1)}); !errors.Is(r.Err, ErrStorage) {
 		t.Fatalf("a record: %v", r.Err)
 	}
 	mark(t, p, committed(1, 7))
@@ -340,12 +340,12 @@ func TestSegmentsKeepTheirLastStableOffset(t *testing.T) {
 	}
 }
 
-// TestTickets: a leader knows the ticket of a transaction until that ends here.
-func TestTickets(t *testing.T) {
+// TestTxnRefs: a leader knows the TxnRef of a transaction until that ends here.
+func TestTxnRefs(t *testing.T) {
 	p, r := newPartition(t)
 	check := func(what string, epoch int16, want ident.Index) {
 		t.Helper()
-		if got, ok := p.Ticket(7, epoch); got != txnOf(want) || ok != (want != 0) {
+		if got, ok := p.TxnRef(7, epoch); got != txnOf(want) || ok != (want != 0) {
 			t.Fatalf("%s: %v %v, want %v", what, got, ok, txnOf(want))
 		}
 	}
@@ -355,7 +355,7 @@ func TestTickets(t *testing.T) {
 	check("another epoch", 1, 0)
 	inTxn(t, p, 1, 7, 0)
 	check("open", 0, 1)
-	if n := len(r.sm.tickets.of); n != 0 {
+	if n := len(r.sm.txnRefs.of); n != 0 {
 		t.Errorf("%d tickets are kept twice", n)
 	}
 	r.lead(2) // with the state of another leader
@@ -366,25 +366,25 @@ func TestTickets(t *testing.T) {
 	check("remembered too late", 0, 0)
 	p.Remember(7, 0, txnOf(2))
 	mark(t, p, aborted(2, 7))
-	if n := len(r.sm.tickets.of); n != 0 {
+	if n := len(r.sm.txnRefs.of); n != 0 {
 		t.Errorf("%d tickets are kept after their marker", n)
 	}
 	r.hold = true
-	p.Append(txnBatch(t, 7, 0, 1, 1), AppendOptions{Ticket: txnOf(3)}, func(AppendResult) {})
+	p.Append(txnBatch(t, 7, 0, 1, 1), AppendOptions{TxnRef: txnOf(3)}, func(AppendResult) {})
 	check("in flight", 0, 3)
 	r.release()
 }
 
-// TestTicketsAreForgottenFirst: a ticket that came after the marker of its transaction is not used when the partition
+// TestTxnRefsAreForgottenFirst: a TxnRef that came after the marker of its transaction is not used when the partition
 // has forgotten the producer, and with it the marker (rule T3).
-func TestTicketsAreForgottenFirst(t *testing.T) {
+func TestTxnRefsAreForgottenFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := leading(t, Opener{})
 		mark(t, p, aborted(1, 7))
 		p.Remember(7, 0, txnOf(1))
 		time.Sleep(3 * 24 * time.Hour)
 		mustAppend(t, p, build(t, 1, 5, 1, 3, 0, 0)) // removes the producer
-		if got, ok := p.Ticket(7, 0); ok {
+		if got, ok := p.TxnRef(7, 0); ok {
 			t.Fatalf("%v", got)
 		}
 	})
@@ -396,7 +396,7 @@ func TestOldClientsGoOn(t *testing.T) {
 	p, r := newPartition(t)
 	send := func(seq int32, anySequence bool) error {
 		return appendTo(t, p, txnBatch(t, 7, 0, seq, 1),
-			AppendOptions{Acks: -1, MinISR: 2, Ticket: txnOf(2), AnySequence: anySequence}).Err
+			AppendOptions{Acks: -1, MinISR: 2, TxnRef: txnOf(2), AnySequence: anySequence}).Err
 	}
 	mark(t, p, aborted(1, 7))
 	if err := send(41, false); !errors.Is(err, ErrOutOfOrderSequence) {
@@ -423,8 +423,8 @@ func TestOpenTransactions(t *testing.T) {
 		inTxn(t, p, 5, 3, 0)
 		time.Sleep(10 * time.Second)
 		inTxn(t, p, 2, 9, 1) // activity makes it no younger
-		old := OpenTxn{Ticket: txnOf(2), ProducerID: 9, FirstOffset: 4, Age: 30 * time.Second}
-		young := OpenTxn{Ticket: txnOf(5), ProducerID: 3, FirstOffset: 5, Age: 10 * time.Second}
+		old := OpenTxn{TxnRef: txnOf(2), ProducerID: 9, FirstOffset: 4, Age: 30 * time.Second}
+		young := OpenTxn{TxnRef: txnOf(5), ProducerID: 3, FirstOffset: 5, Age: 10 * time.Second}
 		if got := p.Open(0); !slices.Equal(got, []OpenTxn{old, young}) {
 			t.Errorf("%+v", got)
 		}
@@ -447,12 +447,12 @@ func TestOpenTransactions(t *testing.T) {
 	})
 }
 
-// TestTicketAndBatchAgree: a batch has a ticket if, and only if, it is transactional by its header.
-func TestTicketAndBatchAgree(t *testing.T) {
+// TestTxnRefAndBatchAgree: a batch has a TxnRef if, and only if, it is transactional by its header.
+func TestTxnRefAndBatchAgree(t *testing.T) {
 	p, _ := newPartition(t)
 	for name, r := range map[string]AppendResult{
 		"no ticket":      appendTo(t, p, txnBatch(t, 7, 0, 0, 1), AppendOptions{}),
-		"no transaction": appendTo(t, p, build(t, 1, 5, 1, 7, 0, 0), AppendOptions{Ticket: txnOf(1)}),
+		"no transaction": appendTo(t, p, build(t, 1, 5, 1, 7, 0, 0), AppendOptions{TxnRef: txnOf(1)}),
 	} {
 		if !errors.Is(r.Err, ErrInvalidTxnState) {
 			t.Errorf("%s: %v", name, r.Err)

@@ -16,7 +16,7 @@ import (
 // an empty table.
 type Table[T any] struct {
 	mu sync.RWMutex
-	of map[ident.GroupID]Entry[T]
+	of map[ident.RaftGroupID]Entry[T]
 }
 
 // Entry is the object that serves a replica.
@@ -26,14 +26,14 @@ type Entry[T any] struct {
 }
 
 // Get returns the object of a Raft group, nil if there is none.
-func (t *Table[T]) Get(id ident.GroupID) T {
+func (t *Table[T]) Get(id ident.RaftGroupID) T {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.of[id].Serves
 }
 
 // OfReplica returns the object of a Raft group, nil if there is none or it belongs to another replica.
-func (t *Table[T]) OfReplica(id ident.GroupID, replica ident.ReplicaID) (serves T) {
+func (t *Table[T]) OfReplica(id ident.RaftGroupID, replica ident.ReplicaID) (serves T) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	if e := t.of[id]; e.Replica == replica {
@@ -47,7 +47,7 @@ func (t *Table[T]) Put(r *raftgroup.Replica, serves T) (old T) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.of == nil {
-		t.of = map[ident.GroupID]Entry[T]{}
+		t.of = map[ident.RaftGroupID]Entry[T]{}
 	}
 	old = t.of[r.Group()].Serves
 	t.of[r.Group()] = Entry[T]{r.ID(), serves}
@@ -55,7 +55,7 @@ func (t *Table[T]) Put(r *raftgroup.Replica, serves T) (old T) {
 }
 
 // Take removes the object of a replica and returns it, if it is there.
-func (t *Table[T]) Take(id ident.GroupID, replica ident.ReplicaID) (serves T, ok bool) {
+func (t *Table[T]) Take(id ident.RaftGroupID, replica ident.ReplicaID) (serves T, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if had, ok := t.of[id]; ok && had.Replica == replica {
@@ -73,10 +73,10 @@ func (t *Table[T]) List() []Entry[T] {
 }
 
 // All returns the objects by Raft group.
-func (t *Table[T]) All() map[ident.GroupID]T {
+func (t *Table[T]) All() map[ident.RaftGroupID]T {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	all := make(map[ident.GroupID]T, len(t.of))
+	all := make(map[ident.RaftGroupID]T, len(t.of))
 	for id, had := range t.of {
 		all[id] = had.Serves
 	}
@@ -89,7 +89,7 @@ type Partitions struct{ Table[*partition.Partition] }
 // LedPartition is a topic partition that this node leads.
 type LedPartition struct {
 	*partition.Partition
-	Group ident.GroupID
+	RaftGroup ident.RaftGroupID
 }
 
 // Led returns the topic partitions that this node leads.

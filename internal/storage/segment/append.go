@@ -38,7 +38,7 @@ type staging struct {
 	roll bool
 	// jump: the first piece replaces all segments.
 	jump bool
-	// before are the cold segments in front of the first piece of a jump.
+	// before are the remote segments in front of the first piece of a jump.
 	before []listed
 }
 

@@ -49,7 +49,7 @@ func (l *Log) exchange(list, gone []listed) {
 	defer l.mu.Unlock()
 	l.seq++
 	for _, s := range gone {
-		if !s.isCold() {
+		if !s.isRemote() {
 			s.dropSeq = l.seq
 			l.drops = append(l.drops, s.segment)
 		}
@@ -105,7 +105,7 @@ func (l *Log) Capture() *Pin {
 	return p
 }
 
-// Files describes the pinned segments, also the cold ones.
+// Files describes the pinned segments, also the remote ones.
 func (p *Pin) Files() []Info { return infos(p.list, &p.last) }
 
 // SealedFiles describes the pinned segments that take no more batches.

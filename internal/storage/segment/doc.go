@@ -60,9 +60,9 @@
 // takes the new list and looks again. Offsets stay dense: a batch begins where the one before ended, also where records
 // are missing.
 //
-// # Cold segments
+// # Remote segments
 //
-// The oldest segments of the list may have no file. Tiers.Offload exchanges a segment for a cold one with the same
+// The oldest segments of the list may have no file. Tiers.Offload exchanges a segment for a remote one with the same
 // bytes, as Replace does, and reads then go to the log's Store. They check each batch like a local one. Reads for
 // fetches never wait for the Store. Searches by time and EachBatch do, because they may need more bytes than its cache
 // keeps.

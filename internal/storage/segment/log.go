@@ -63,7 +63,7 @@ type Options struct {
 	// Referred reports whether the Raft log refers to blocks in the file with this path; nil: it refers to none. Such a
 	// file is not removed. It may be called from any goroutine, and does no I/O.
 	Referred func(path string) bool
-	// Store has the cold segments; nil: reading them fails.
+	// Store has the remote segments; nil: reading them fails.
 	Store Store
 }
 
@@ -141,7 +141,7 @@ func Open(o Options) (*Log, error) {
 		}
 		list = append(list, listed{s, i.Clean})
 	}
-	if len(list) > 0 && !list[len(list)-1].isCold() {
+	if len(list) > 0 && !list[len(list)-1].isRemote() {
 		if err := l.openActive(list[len(list)-1].segment); err != nil {
 			return nil, err
 		}
@@ -170,7 +170,7 @@ func checkInfos(o *Options) error {
 		if i.LastStable < 0 || i.LastStable > i.NextOffset || active && i.LastStable != 0 {
 			return fmt.Errorf("%w: checkpoint: last stable offset of segment %+v", ErrCorrupt, i)
 		}
-		if i.IsCold() && (active || k > 0 && !o.Segments[k-1].IsCold()) {
+		if i.IsRemote() && (active || k > 0 && !o.Segments[k-1].IsRemote()) {
 			return fmt.Errorf("%w: checkpoint: segment %+v cannot be cold", ErrCorrupt, i)
 		}
 	}
@@ -192,7 +192,7 @@ func checkInfos(o *Options) error {
 
 func (l *Log) openSegment(i Info) (*segment, error) {
 	s := storedSegment(l.fs, l.dir, i)
-	if i.IsCold() {
+	if i.IsRemote() {
 		return s, nil
 	}
 	st, err := l.fs.Stat(s.path)
@@ -329,7 +329,7 @@ func (l *Log) removeUnknown(list []listed, next int64) error {
 	}
 	known := make(map[string]bool, 2*len(list))
 	for _, s := range list {
-		if s.pub.Load().size > 0 && !s.isCold() {
+		if s.pub.Load().size > 0 && !s.isRemote() {
 			known[s.name], known[idxName(s.name)] = true, true
 		}
 	}
@@ -390,7 +390,7 @@ func sizeOf(list []listed) (n int64) {
 	return n
 }
 
-// Segments lists the segments that have batches, the cold ones first.
+// Segments lists the segments that have batches, the remote ones first.
 func (l *Log) Segments() []Info { return infos(*l.list.Load(), nil) }
 
 // infos describes list; last stands for the last segment's view if not nil.

@@ -30,20 +30,20 @@ type Info struct {
 	Term, Count int64
 	// Clean is the segment's clean offset: no record below it supersedes a record of the segment. 0: nothing is known.
 	Clean int64
-	// Folder is set if the segment is cold: it has no file, and its bytes are only in the object store.
+	// Folder is set if the segment is remote: it has no file, and its bytes are only in the object store.
 	Folder Folder
-	// Written is when the file of a cold segment was last written, ms. Retention uses it for records without a time.
+	// Written is when the file of a remote segment was last written, ms. Retention uses it for records without a time.
 	Written int64
 }
 
-// Folder is part of the name under which the object store has a cold segment: the term of the leader that wrote it, and
-// its number in that term. No name is used twice (rule S21).
+// Folder is part of the name under which the object store has a remote segment: the term of the leader that wrote it,
+// and its number in that term. No name is used twice (rule S21).
 type Folder struct{ Term, Count int64 }
 
-// IsCold reports whether the segment is only in the object store.
-func (i Info) IsCold() bool { return i.Folder.Term != 0 }
+// IsRemote reports whether the segment is only in the object store.
+func (i Info) IsRemote() bool { return i.Folder.Term != 0 }
 
-// FolderName is the name of a cold segment's folder.
+// FolderName is the name of a remote segment's folder.
 func (i Info) FolderName() string {
 	return fmt.Sprintf("%0*d-%d.%d", baseDigits, i.BaseOffset, i.Folder.Term, i.Folder.Count)
 }

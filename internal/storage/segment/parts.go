@@ -10,16 +10,16 @@ import (
 )
 
 const (
-	// PartBytes is the size of each object of a cold segment but the last. Part of the format.
+	// PartBytes is the size of each object of a remote segment but the last. Part of the format.
 	PartBytes = 16 << 20
-	// coldIndexInterval is the indexInterval of a cold segment. Its index comes over the network, so it is coarser.
-	coldIndexInterval = 64 << 10
+	// remoteIndexInterval is the indexInterval of a remote segment. Its index comes over the network, so it is coarser.
+	remoteIndexInterval = 64 << 10
 )
 
-// Parts is the number of objects with the bytes of the segment when it is cold.
+// Parts is the number of objects with the bytes of the segment when it is remote.
 func (i Info) Parts() int { return int((i.Size + PartBytes - 1) / PartBytes) }
 
-// Index is the index of a cold segment. It is immutable.
+// Index is the index of a remote segment. It is immutable.
 type Index struct{ index index }
 
 // Bytes is the memory that the index needs.
@@ -44,7 +44,7 @@ func DecodeIndex(b []byte, i Info) (*Index, error) {
 // and the order of each batch before put gets it. b is valid during the call; after an error of put, it never changes.
 func Split(r io.Reader, i Info, put func(part int, b []byte) error) ([]byte, error) {
 	x := newIndexer(i.BaseOffset)
-	x.interval = coldIndexInterval
+	x.interval = remoteIndexInterval
 	buf := make([]byte, 0, min(i.Size, PartBytes+PartBytes/8))
 	for part := 0; x.size < i.Size; {
 		var err error

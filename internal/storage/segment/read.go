@@ -15,7 +15,7 @@ var errStop = errors.New("stop")
 // Read returns whole batches from the one that holds offset from: as many as fit
 // into maxBytes, at least one, none that reaches beyond limit (exclusive), all of
 // one segment, and no empty one. It returns nil if there is no batch before limit. The bytes are the caller's.
-// Every CRC is checked. Errors: ErrOutOfRange, ErrCorrupt, ErrClosed. Read never waits for a cold segment: it returns
+// Every CRC is checked. Errors: ErrOutOfRange, ErrCorrupt, ErrClosed. Read never waits for a remote segment: it returns
 // ErrFetching or ErrStore.
 func (l *Log) Read(from int64, maxBytes int, limit int64) ([]byte, error) {
 	b, err := l.ReadBuffer(from, maxBytes, limit)
@@ -71,7 +71,7 @@ func endOf(b []byte) (end int64, err error) {
 	return end, nil
 }
 
-// errReplaced: the file of a segment is gone, because compaction has replaced it, or because it is cold now.
+// errReplaced: the file of a segment is gone, because compaction has replaced it, or because it is remote now.
 var errReplaced = errors.New("segment is replaced")
 
 // withList calls fn with the list of segments. If fn finds that a segment was replaced, it is called again with the new
@@ -93,8 +93,8 @@ func (l *Log) read(list []listed, from int64, maxBytes int, limit int64, wait bo
 	}
 	for end := min(next, limit); from < end && len(b.Data) == 0; from = next {
 		s := list[find(list, from)].segment
-		if s.isCold() {
-			maxBytes = min(maxBytes, coldReadBytes)
+		if s.isRemote() {
+			maxBytes = min(maxBytes, remoteReadBytes)
 		}
 		err = l.withIndex(s, wait, func(f source, p *published, x index) error {
 			b, next, err = readBatches(f, s, p, x.entries, from, maxBytes, limit)
@@ -111,8 +111,8 @@ func (l *Log) read(list []listed, from int64, maxBytes int, limit int64, wait bo
 // finds that file and index contradict each other, the index is built again once.
 // wait is that of Store.
 func (l *Log) withIndex(s *segment, wait bool, fn func(source, *published, index) error) error {
-	if s.isCold() {
-		return l.Tiers().withColdIndex(s, wait, fn)
+	if s.isRemote() {
+		return l.Tiers().withRemoteIndex(s, wait, fn)
 	}
 	h, err := l.open(s)
 	if err != nil {
@@ -311,7 +311,7 @@ func readAt(f source, s *segment, pos, n int64) ([]byte, error) {
 }
 
 // EachBatch calls fn with each batch that holds an offset of [from, to), whole
-// and in order. The batch is valid during the call. It waits for cold segments.
+// and in order. The batch is valid during the call. It waits for remote segments.
 func (l *Log) EachBatch(from, to int64, fn func(record.Batch) error) error {
 	for from < to {
 		var read Batches

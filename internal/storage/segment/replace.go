@@ -54,7 +54,7 @@ func neighbours(list []listed, inputs []Info) (k int, ok bool) {
 	k = find(list, inputs[0].BaseOffset)
 	return k, len(list)-1-k >= len(inputs) &&
 		slices.EqualFunc(list[k:k+len(inputs)], inputs, func(s listed, i Info) bool {
-			return s.base == i.BaseOffset && s.term == i.Term && s.count == i.Count && !s.isCold()
+			return s.base == i.BaseOffset && s.term == i.Term && s.count == i.Count && !s.isRemote()
 		})
 }
 

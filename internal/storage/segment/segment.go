@@ -6,7 +6,7 @@ import (
 	"chronik/internal/base/vfs"
 )
 
-// segment is one file, or a cold segment. Only the apply goroutine appends to it and only while it
+// segment is one file, or a remote segment. Only the apply goroutine appends to it and only while it
 // is the last of the list; everybody reads through pub.
 type segment struct {
 	base        int64
@@ -37,7 +37,7 @@ type segment struct {
 	rebuilt atomic.Bool
 
 	dropped atomic.Bool
-	// replaced: the segment is dropped, and its offsets are in an output of compaction or in a cold segment.
+	// replaced: the segment is dropped, and its offsets are in an output of compaction or in a remote segment.
 	replaced atomic.Bool
 	dropSeq  uint64 // Log.seq of the drop; under Log.mu
 }
@@ -81,7 +81,7 @@ func (s listed) info(p *published) Info {
 	}
 }
 
-func (s *segment) isCold() bool { return s.folder.Term != 0 }
+func (s *segment) isRemote() bool { return s.folder.Term != 0 }
 
 // listed is a segment in a log's list.
 type listed struct {

@@ -13,7 +13,7 @@ import (
 type RecordAt struct{ Offset, Timestamp int64 }
 
 // OffsetForTimestamp finds the first record, in order of offset, whose timestamp
-// is ts or later, among those from the log's start to limit (exclusive). It waits for cold segments.
+// is ts or later, among those from the log's start to limit (exclusive). It waits for remote segments.
 func (l *Log) OffsetForTimestamp(ts, limit int64) (r RecordAt, ok bool, err error) {
 	err = l.withList(func(list []listed) error {
 		r, ok, err = l.offsetForTimestamp(list, ts, limit)

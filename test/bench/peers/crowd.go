@@ -101,8 +101,8 @@ type beater struct {
 	answered atomic.Int64 // the time of the first answer over its present connection
 }
 
-// beat sends a heartbeat and returns the time until the next one.
-func (m *beater) beat(l *link, addr string) (time.Duration, error) {
+// heartbeat sends a heartbeat and returns the time until the next one.
+func (m *beater) heartbeat(l *link, addr string) (time.Duration, error) {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	req.Version, req.Group = 1, m.group
 	req.MemberID, req.MemberEpoch = m.id, m.epoch
@@ -169,7 +169,7 @@ func (m *beater) run(ctx context.Context, seeds []string, n int) {
 		addr, err := m.coordinator(&l, seeds[n%len(seeds)])
 		for answers := 0; err == nil && ctx.Err() == nil; answers++ {
 			var wait time.Duration
-			if wait, err = m.beat(&l, addr); err != nil {
+			if wait, err = m.heartbeat(&l, addr); err != nil {
 				break
 			}
 			if answers == 0 {
@@ -341,7 +341,7 @@ func joinLarge(ctx context.Context, n *node, group string, topics []string) erro
 			return err
 		}
 		for _, m := range members {
-			if _, err := m.beat(&l, n.addr); err != nil {
+			if _, err := m.heartbeat(&l, n.addr); err != nil {
 				return err
 			}
 		}

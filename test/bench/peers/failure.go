@@ -205,7 +205,7 @@ func missed(ctx context.Context, c *cluster, n *node, topic string) error {
 // caughtUp waits until the node follows again. With Kafka, the node is then in every in-sync set, which it
 // left while it was away. Chronik's Metadata lists live replicas, so there each of the node's own replicas must
 // reach the high watermark that its leader had when the node first answered. A follower applies entries up to
-// 0.8 s late (package raftgroup, patience.go), so under this load twelve followers hardly ever reach the current end at
+// 0.8 s late (package raftgroup, lazy.go), so under this load twelve followers hardly ever reach the current end at
 // the same moment.
 func caughtUp(ctx context.Context, c *cluster, n *node, topic string) error {
 	cl, err := client(c.without(n))

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	coldReaders = 50
+	remoteReaders = 50
 	// A measurement has so many windows, and takes the median of their p99. So one stall of the disk does not decide.
 	windows = 7
 	window  = 2 * time.Second
@@ -30,8 +30,8 @@ const (
 	interval = time.Millisecond
 )
 
-// besideColdReaders compares the delays of new records without cold readers and with them.
-func besideColdReaders(t *testing.T, c *harness.Cluster, topic string, local map[int32]int64) {
+// besideRemoteReaders compares the delays of new records without remote readers and with them.
+func besideRemoteReaders(t *testing.T, c *harness.Cluster, topic string, local map[int32]int64) {
 	c.CreateTopic("new", 6)
 	syscall.Sync() // the disk would still write the topic
 	var acked, arrived delays
@@ -51,16 +51,16 @@ func besideColdReaders(t *testing.T, c *harness.Cluster, topic string, local map
 
 	details, err := kadm.NewClient(producer).ListTopics(ctx, topic)
 	testkit.NoErr(t, err)
-	read := make([]atomic.Int64, coldReaders)
+	read := make([]atomic.Int64, remoteReaders)
 	reading, endReading := context.WithCancel(ctx)
 	defer endReading()
-	for n := range coldReaders {
+	for n := range remoteReaders {
 		p := int32(n % partitions)
-		r := coldReader{
+		r := remoteReader{
 			leader: c.Client().Broker(int(details[topic].Partitions[p].Leader)), topic: details[topic], partition: p,
 			end: local[p], bytes: &read[n],
 		}
-		clients.Go(func() { r.run(reading, t, r.end*int64(n)/coldReaders) })
+		clients.Go(func() { r.run(reading, t, r.end*int64(n)/remoteReaders) })
 	}
 	began := time.Now()
 	during := medianP99(&acked, &arrived)
@@ -146,9 +146,9 @@ func produceToAll(t *testing.T, cl *kgo.Client, topic string) {
 	testkit.NoErr(t, cl.ProduceSync(t.Context(), all...).FirstErr())
 }
 
-// coldReader reads the cold records of a partition again and again. It does not decode them, because it shares the
+// remoteReader reads the remote records of a partition again and again. It does not decode them, because it shares the
 // processors with the nodes.
-type coldReader struct {
+type remoteReader struct {
 	leader    *kgo.Broker
 	topic     kadm.TopicDetail
 	partition int32
@@ -156,7 +156,7 @@ type coldReader struct {
 	bytes     *atomic.Int64
 }
 
-func (r coldReader) run(ctx context.Context, t *testing.T, offset int64) {
+func (r remoteReader) run(ctx context.Context, t *testing.T, offset int64) {
 	for {
 		req, ask := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
 		req.MinBytes, req.MaxWaitMillis, req.SessionEpoch = 1, 500, -1

@@ -59,11 +59,11 @@ func start(t *testing.T) *harness.Cluster {
 	return harness.Start(t, harness.Options{Set: []string{url, "object_store.upload_interval=1h"}})
 }
 
-// fill creates a topic, writes so many bytes, and waits until they are cold. It returns the first local offsets.
+// fill creates a topic, writes so many bytes, and waits until they are remote. It returns the first local offsets.
 func fill(c *harness.Cluster, topic bench.Topic, bytes int64) map[int32]int64 {
 	topic.Brokers, topic.Replicas, topic.RecordBytes = c.Bootstrap(), 3, recordBytes
 	testkit.NoErr(c.TB, topic.Fill(c.TB.Context(), bytes))
-	local, err := topic.AwaitCold(c.TB.Context())
+	local, err := topic.AwaitRemote(c.TB.Context())
 	testkit.NoErr(c.TB, err)
 	return local
 }
@@ -79,7 +79,7 @@ func (w distant) Write(p []byte) (int, error) {
 	return w.ResponseWriter.Write(p)
 }
 
-func TestColdRead(t *testing.T) {
+func TestRemoteRead(t *testing.T) {
 	bytes := size(t)
 	objects := testkit.Must(bucket.Open("file://"+t.TempDir(), bucket.Options{}))
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -114,7 +114,7 @@ func TestLocalDiskAndNewReplica(t *testing.T) {
 	limit, stored := topic.LocalBytes+2*topic.SegmentBytes, storageOf(c, topic.Name)
 	report("local disk", fmt.Sprintf("%.1f MB and the raftlog", float64(limit)/1e6), most <= limit,
 		"%.1f MB and %.0f MB of raftlog, with %.0f MB in the store", float64(most)/1e6, float64(log)/1e6,
-		float64(stored.ColdBytes)/1e6)
+		float64(stored.RemoteBytes)/1e6)
 
 	leader, _, err := c.Leader("long-0")
 	testkit.NoErr(t, err)
@@ -139,13 +139,13 @@ func TestLocalDiskAndNewReplica(t *testing.T) {
 		"its node receives %.1f MB: %.1f %% of the local part", received/1e6, 100*ratio)
 }
 
-func TestColdReadersAndClone(t *testing.T) {
+func TestRemoteReadersAndClone(t *testing.T) {
 	bytes := size(t) * 100 / 64
 	c := start(t)
 	topic := bench.Topic{Name: "wide", Partitions: partitions, SegmentBytes: segmentBytes(bytes)}
 	topic.LocalBytes = topic.SegmentBytes
 	local := fill(c, topic, bytes)
-	t.Run("readers", func(t *testing.T) { besideColdReaders(t, c, topic.Name, local) })
+	t.Run("readers", func(t *testing.T) { besideRemoteReaders(t, c, topic.Name, local) })
 	t.Run("clone", func(t *testing.T) {
 		cl := c.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(50*time.Millisecond))
 		began := time.Now()
@@ -154,7 +154,7 @@ func TestColdReadersAndClone(t *testing.T) {
 		writable := time.Since(began)
 		c.Eventually(10*time.Minute, "the clone is copied", func() error {
 			if s := storageOf(c, "copy"); s.Origin != nil {
-				return fmt.Errorf("%d bytes are left", s.CopyLeftBytes)
+				return fmt.Errorf("%d bytes are left", s.CloneLeftBytes)
 			}
 			return nil
 		})

@@ -50,7 +50,7 @@ type Options struct {
 	Topic string
 	// FileBytes and MaxBytes are the raftlog's settings.
 	FileBytes, MaxBytes int64
-	// Store has the cold segments. It may be nil if the topic has none.
+	// Store has the remote segments. It may be nil if the topic has none.
 	Store bucket.Bucket
 }
 
@@ -58,7 +58,7 @@ type Options struct {
 func Read(mem *vfs.MemFS, opt Options) (h Holding) {
 	h.Records = map[Place]string{}
 	fail := func(err error) Holding { h.Lost = append(h.Lost, fmt.Errorf("node %d: %w", opt.Node, err)); return h }
-	st, err := identity.OpenStore(mem, opt.Dir, opt.Node)
+	st, err := identity.OpenDataDir(mem, opt.Dir, opt.Node)
 	if err != nil {
 		return fail(err)
 	}
@@ -67,12 +67,12 @@ func Read(mem *vfs.MemFS, opt Options) (h Holding) {
 		return fail(fmt.Errorf("%w: the store is %s", ErrNotMember, st.State()))
 	}
 	log, err := raftlog.Open(raftlog.Options{
-		FS:        mem,
-		Dir:       path.Join(opt.Dir, "raftlog"),
-		Store:     st.ID(),
-		FileBytes: opt.FileBytes,
-		MaxBytes:  opt.MaxBytes,
-		Logger:    slog.New(slog.DiscardHandler),
+		FS:          mem,
+		Dir:         path.Join(opt.Dir, "raftlog"),
+		DirectoryID: st.ID(),
+		FileBytes:   opt.FileBytes,
+		MaxBytes:    opt.MaxBytes,
+		Logger:      slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		return fail(err)
@@ -161,7 +161,7 @@ func (r *replica) read(mem *vfs.MemFS, data string, v *raftlog.View, c raftlog.C
 		return err
 	}
 	defer capt.Release()
-	return errors.Join(r.readCold(capt), r.readFiles(mem, dir, capt))
+	return errors.Join(r.readRemote(capt), r.readFiles(mem, dir, capt))
 }
 
 // normalEntry is raft's EntryType of the entries for state machines.
@@ -228,8 +228,8 @@ func (r *replica) readFiles(fs vfs.FS, dir string, capt raftgroup.Capture) error
 	return nil
 }
 
-// readCold adds every record of the state's cold segments.
-func (r *replica) readCold(capt raftgroup.Capture) error {
+// readRemote adds every record of the state's remote segments.
+func (r *replica) readRemote(capt raftgroup.Capture) error {
 	if r.store == nil {
 		return nil
 	}
@@ -246,7 +246,7 @@ func (r *replica) readCold(capt raftgroup.Capture) error {
 		return err
 	}
 	for _, i := range state.Segments {
-		if !i.IsCold() {
+		if !i.IsRemote() {
 			break
 		}
 		ctx, b := context.Background(), make([]byte, i.Size)

@@ -27,16 +27,16 @@ type Message struct {
 	Reject              bool
 }
 
-// header is the length of a frame's header, and storeAt the place of the sender's store in it
+// header is the length of a frame's header, and dirIDAt the place of the sender's data directory in it
 // (internal/raft/raftgroup/frame.go draws both, and the items after them).
 const (
 	header  = 30
-	storeAt = 6
+	dirIDAt = 6
 )
 
-// Store returns the sender's store.
-func Store(frame []byte) (s ident.StoreID) {
-	copy(s[:], frame[storeAt:])
+// DirectoryID returns the sender's data directory.
+func DirectoryID(frame []byte) (s ident.DirectoryID) {
+	copy(s[:], frame[dirIDAt:])
 	return s
 }
 

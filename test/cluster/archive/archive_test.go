@@ -16,8 +16,8 @@ import (
 	"chronik/test/harness"
 )
 
-// noMoments is the setting of tests that count snapshots: no moment adds one while they run.
-const noMoments = "object_store.upload_interval=365d"
+// noRestorePoints is the setting of tests that count snapshots: no restore point adds one while they run.
+const noRestorePoints = "object_store.upload_interval=365d"
 
 // records returns lines from..to.
 func records(from, to int) string {
@@ -90,7 +90,7 @@ func TestObjectStore(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "store")
 	url := "file://" + dir
-	c := harness.Start(t, harness.Options{Threshold: 1000, Set: []string{"object_store.url=" + url, noMoments}})
+	c := harness.Start(t, harness.Options{Threshold: 1000, Set: []string{"object_store.url=" + url, noRestorePoints}})
 	c.CreateTopic("orders", 1)
 	out, err := c.CLIInput(records(1, 500), "produce", "orders")
 	must(t, out, err)

@@ -63,7 +63,7 @@ func TestLongForget(t *testing.T) {
 		}
 		return err
 	})
-	awaitMoment(t, c)
+	awaitRestorePoint(t, c)
 	if out := cli("snapshot", "list", "--moments", "--from", "file://"+dir); !strings.Contains(out, "MISSING GROUPS") {
 		t.Errorf("%s", out)
 	}

@@ -136,13 +136,13 @@ func even(t *testing.T, c *harness.Cluster) []int {
 	var mine []int
 	for _, p := range append(cl.Internal, cl.Topic("orders").Partitions...) {
 		for _, r := range p.Replicas {
-			if p.Group != "__meta" {
+			if p.RaftGroup != "__meta" {
 				counts[r.Node]++
 			}
 			if r.Joining || r.Lost || len(p.Replicas) < 3 {
-				t.Errorf("%s: %+v", p.Group, p.Replicas)
+				t.Errorf("%s: %+v", p.RaftGroup, p.Replicas)
 			}
-			if r.Node == 4 && strings.HasPrefix(p.Group, "orders-") {
+			if r.Node == 4 && strings.HasPrefix(p.RaftGroup, "orders-") {
 				mine = append(mine, int(p.Partition))
 			}
 		}

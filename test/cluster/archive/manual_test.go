@@ -36,18 +36,18 @@ func manualCommands(t *testing.T) (lines []string) {
 	return lines
 }
 
-// awaitMoment returns a complete moment that is later than the call.
-func awaitMoment(t *testing.T, c *harness.Cluster) (at time.Time) {
+// awaitRestorePoint returns a complete restore point that is later than the call.
+func awaitRestorePoint(t *testing.T, c *harness.Cluster) (at time.Time) {
 	t.Helper()
 	after := time.Now()
 	c.Eventually(time.Minute, "a complete moment", func() error {
-		var ms api.Moments
+		var ms api.RestorePoints
 		out, err := c.CLI("snapshot", "list", "--moments", "--json")
 		if err := errors.Join(err, json.Unmarshal([]byte(out), &ms)); err != nil {
 			return err
 		}
-		for _, r := range ms.Moments {
-			if r.MissingGroups == 0 && r.To.After(after) {
+		for _, r := range ms.RestorePoints {
+			if r.MissingRaftGroups == 0 && r.To.After(after) {
 				at = r.To
 				return nil
 			}
@@ -77,7 +77,7 @@ func startNode(t *testing.T, c *harness.Cluster, args []string, adminPort int) {
 	})
 }
 
-// TestLongManual runs the commands of the manual for a drill, tiers, clones and moments.
+// TestLongManual runs the commands of the manual for a drill, tiers, clones and restore points.
 func TestLongManual(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
@@ -87,7 +87,7 @@ func TestLongManual(t *testing.T) {
 	out, err := c.CLIInput(records(1, 100), "produce", "orders")
 	must(t, out, err)
 	base := harness.FreeBase(t, 1)
-	actual := strings.NewReplacer("'2026-12-22 14:29'", layout.MomentText(awaitMoment(t, c)), "URL", url,
+	actual := strings.NewReplacer("'2026-12-22 14:29'", layout.RestorePointText(awaitRestorePoint(t, c)), "URL", url,
 		"DIR", filepath.Join(t.TempDir(), "restored"), "drill-1", filepath.Join(t.TempDir(), "drill"),
 		"19092", fmt.Sprint(base), "19192", fmt.Sprint(base+100), "19292", fmt.Sprint(base+200))
 	left := manualCommands(t)
@@ -125,7 +125,7 @@ func TestLongManual(t *testing.T) {
 	run("topic restore orders --at", "100 records", "--wait")
 	run("restore", "orders-1")
 	run("snapshot forget", "removed the past")
-	awaitMoment(t, c)
+	awaitRestorePoint(t, c)
 	out, err = c.CLI("topic", "delete", "orders")
 	must(t, out, err)
 	run("topic restore orders", "100 records")

@@ -20,9 +20,9 @@ var (
 	spreadInterval   = flag.Duration("spread.interval", time.Minute, "the distance of its moments")
 )
 
-// TestNightlyManyCaptures measures a moment on a node that leads many busy partitions: the time until the last capture,
-// and the latency of producers, without and with an object store. The goals are 10 ms, and a p99 that is at most 5 %
-// higher. The figures are in its log (go test -v).
+// TestNightlyManyCaptures measures a restore point on a node that leads many busy partitions: the time until the last
+// capture, and the latency of producers, without and with an object store. The goals are 10 ms, and a p99 that is at
+// most 5 % higher. The figures are in its log (go test -v).
 func TestNightlyManyCaptures(t *testing.T) {
 	harness.Nightly(t)
 	var p99 [2]time.Duration

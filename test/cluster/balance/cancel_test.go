@@ -136,7 +136,7 @@ func still(c *harness.Cluster) error {
 			if p.Move != nil || slices.ContainsFunc(p.Replicas, func(r api.PartitionReplica) bool {
 				return r.Joining || r.Learner || r.Lost
 			}) {
-				return fmt.Errorf("node %d: %s has %+v and moves to %+v", n.ID, p.Group, p.Replicas, p.Move)
+				return fmt.Errorf("node %d: %s has %+v and moves to %+v", n.ID, p.RaftGroup, p.Replicas, p.Move)
 			}
 		}
 	}
@@ -156,7 +156,7 @@ func exact(t *testing.T, c *harness.Cluster) error {
 		for _, g := range groups {
 			for _, r := range g.Replicas {
 				if int(r.Node) == n.ID {
-					want = append(want, fmt.Sprintf("%s.%d", g.Group, r.ReplicaID))
+					want = append(want, fmt.Sprintf("%s.%d", g.RaftGroup, r.ReplicaID))
 				}
 			}
 		}
@@ -166,9 +166,9 @@ func exact(t *testing.T, c *harness.Cluster) error {
 		}
 		var runs []string
 		for _, r := range rs.Replicas {
-			runs = append(runs, fmt.Sprintf("%s.%d", r.Group, r.ReplicaID))
-			if r.State != "running" || r.Role == "learner" && r.Group != "__meta" { // which has an odd number of voters
-				return fmt.Errorf("node %d: %s is a %s, %s %s", n.ID, r.Group, r.Role, r.State, r.Reason)
+			runs = append(runs, fmt.Sprintf("%s.%d", r.RaftGroup, r.ReplicaID))
+			if r.State != "running" || r.Role == "learner" && r.RaftGroup != "__meta" { // its number of voters is odd
+				return fmt.Errorf("node %d: %s is a %s, %s %s", n.ID, r.RaftGroup, r.Role, r.State, r.Reason)
 			}
 		}
 		slices.Sort(want)

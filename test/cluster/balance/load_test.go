@@ -217,7 +217,7 @@ func (l *load) read() {
 func (l *load) compare() {
 	l.t.Helper()
 	for _, p := range view(l.t, l.c).Topic(topic).Partitions {
-		l.c.Eventually(20*time.Second, "equal replicas of "+p.Group, func() error {
+		l.c.Eventually(20*time.Second, "equal replicas of "+p.RaftGroup, func() error {
 			var all []check.Digest
 			for _, r := range p.Replicas {
 				var d api.Digest
@@ -227,7 +227,7 @@ func (l *load) compare() {
 				}
 				all = append(all, check.Digest{Node: int(r.Node), End: d.To, Sum: d.SHA256})
 			}
-			if bad := check.Replicas(p.Group, all); len(bad) > 0 || all[0].End != int64(l.sent[p.Partition]) {
+			if bad := check.Replicas(p.RaftGroup, all); len(bad) > 0 || all[0].End != int64(l.sent[p.Partition]) {
 				return fmt.Errorf("%v: %v, want %d records", bad, all, l.sent[p.Partition])
 			}
 			return nil

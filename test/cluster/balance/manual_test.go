@@ -38,7 +38,7 @@ func TestLongManual(t *testing.T) {
 	m.do("Change the replication factor")
 	for _, p := range view(t, m.c).Topic(topic).Partitions {
 		if len(p.Replicas) != 3 {
-			t.Errorf("%s has the replicas %+v", p.Group, p.Replicas)
+			t.Errorf("%s has the replicas %+v", p.RaftGroup, p.Replicas)
 		}
 	}
 	m.do("Restart the nodes one by one")

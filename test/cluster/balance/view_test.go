@@ -97,7 +97,7 @@ func even(t *testing.T, c *harness.Cluster, limit time.Duration, nodes ...int32)
 		}
 		for _, p := range v.Topic(topic).Partitions {
 			if p.Move != nil {
-				return fmt.Errorf("%s moves to %v", p.Group, p.Move.Nodes)
+				return fmt.Errorf("%s moves to %v", p.RaftGroup, p.Move.Nodes)
 			}
 		}
 		if err := within10("replicas", replicas); err != nil {

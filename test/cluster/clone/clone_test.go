@@ -54,7 +54,7 @@ func TestCloneEqualsItsSource(t *testing.T) {
 			t.Fatalf("a dry run has had an effect: %+v", got)
 		}
 		got := s.copy("orders/clone?as=test&wait=true")
-		if !got.Copied || got.OpenTransactions != 1 || !slices.Equal(got.Groups, []string{"audit", "billing"}) {
+		if !got.SegmentsCopied || got.OpenTransactions != 1 || !slices.Equal(got.Groups, []string{"audit", "billing"}) {
 			t.Fatalf("%+v", got)
 		}
 		s.expectOffsets("billing", "test", 4, 3)
@@ -177,7 +177,7 @@ func TestLeadersDie(t *testing.T) {
 func (s *shop) replaceLeader(topic string, meanwhile func()) {
 	s.t.Helper()
 	var old int
-	s.r.Eventually(patience, "a leader", func() (err error) {
+	s.r.Eventually(waitTimeout, "a leader", func() (err error) {
 		old, err = s.Leader(topic, 0)
 		return err
 	})
@@ -197,7 +197,7 @@ func TestNodesDieBeforeTheTopicExists(t *testing.T) {
 		s.create("orders", 1)
 		s.write("orders", 0, 5)
 		s.commit("billing", "orders", 3)
-		at := s.moment()
+		at := s.restorePoint()
 		leader := int(s.Broker(1).Source().Cluster().Internal[0].Leader)
 		asked, source := leader%3+1, s.folder("orders", 0)
 		// The request reads the source before step 2. From then on, it cannot reach the leader.
@@ -229,7 +229,7 @@ func TestChangesDuringTheCopy(t *testing.T) {
 		s.hold()
 		s.copy("orders/clone?as=test")
 		s.refuses("test/clone?as=second", http.StatusConflict, "still being copied")
-		s.refuses("test/restore?as=second&at="+s.moment(), http.StatusConflict, "still being copied")
+		s.refuses("test/restore?as=second&at="+s.restorePoint(), http.StatusConflict, "still being copied")
 		_, err := s.admin.CreatePartitions(ctx, 1, "test")
 		must(t, err)
 		s.write("test", 1, 1)
@@ -266,8 +266,8 @@ func TestWantedSegmentComesFirst(t *testing.T) {
 		var mu sync.Mutex
 		var begun []string
 		s.store.Fault(func(op buckettest.Op, name string) error {
-			_, folder, cold := strings.Cut(name, "/segments/")
-			if !cold || op == buckettest.OpRead || op == buckettest.OpList {
+			_, folder, remote := strings.Cut(name, "/segments/")
+			if !remote || op == buckettest.OpRead || op == buckettest.OpList {
 				return nil
 			}
 			mu.Lock()

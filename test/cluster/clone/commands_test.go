@@ -53,8 +53,8 @@ func (o operator) produce(args, lines string) {
 	}
 }
 
-// moment waits until the object store has a moment from after the call, and returns it.
-func (o operator) moment() string {
+// restorePoint waits until the object store has a restore point from after the call, and returns it.
+func (o operator) restorePoint() string {
 	o.t.Helper()
 	began, at := time.Now(), ""
 	o.Eventually(time.Minute, "a moment", func() error {
@@ -93,7 +93,7 @@ func TestLongCommands(t *testing.T) {
 	})
 	o.produce("prices --key-separator =", "a=1\nb=2\n")
 	o.prints("group reset billing --topic orders --to 3 --create")
-	at := o.moment()
+	at := o.restorePoint()
 	o.produce("prices --key-separator =", "c=3\n")
 
 	o.prints("topic clone orders test --dry-run", "PARTITION", "dry run: topic test is not created")
@@ -111,7 +111,7 @@ func TestLongCommands(t *testing.T) {
 	o.refuses("topic restore orders --at yesterday", "want a time")
 	o.refuses("topic restore orders --at last --from file:///elsewhere", "excludes --at")
 	o.prints("topic delete orders")
-	o.prints("topic restore orders --as anew", "restored orders as anew: 1 partitions, 4 records") // from cold segments
+	o.prints("topic restore orders --as anew", "restored orders as anew: 1 partitions, 4 records") // they are remote
 	must(t, o.CheckRecords("anew", 0, 4, value))
 	var got api.Cloned
 	must(t, json.Unmarshal([]byte(o.prints("topic restore orders -o json")), &got))
@@ -147,7 +147,7 @@ func TestLongDryRuns(t *testing.T) {
 	if out := o.prints("topic list"); !regexp.MustCompile(`anew +1 +2\n`).MatchString(out) {
 		t.Errorf("the copy has another replication factor:\n%s", out)
 	}
-	// All records of the restored topic are cold.
+	// All records of the restored topic are remote.
 	out, err := exec.Command(o.Exe, "topic", "delete", "orders", "--bootstrap", o.Bootstrap()[0]).CombinedOutput()
 	if !regexp.MustCompile(`orders +1 +2 +[1-9]`).Match(out) {
 		t.Errorf("%v\n%s", err, out)

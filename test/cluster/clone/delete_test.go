@@ -48,7 +48,7 @@ func TestDeletionSavesTheLastState(t *testing.T) {
 		s.create("orders", 2)
 		s.write("orders", 0, 5)
 		s.commit("billing", "orders", 1, 0)
-		s.moment()
+		s.restorePoint()
 		s.write("orders", 0, 3)
 		s.write("orders", 1, 2)
 		s.commit("billing", "orders", 7, 1)
@@ -60,7 +60,7 @@ func TestDeletionSavesTheLastState(t *testing.T) {
 		// The cleaning of the store thins the snapshots of the shards after a day.
 		cluster := s.Broker(1).Source().Cluster()
 		for _, g := range cluster.Internal[1:] {
-			s.lose(fmt.Sprintf("%s/groups/%d/manifests/", cluster.ClusterID, g.GroupID))
+			s.lose(fmt.Sprintf("%s/groups/%d/manifests/", cluster.ClusterID, g.RaftGroupID))
 		}
 		if got := s.answers("orders/restore?at=last", `"records": 10`); strings.Contains(got, "gaps") {
 			s.t.Error(got)
@@ -78,7 +78,7 @@ func TestDeletionUnderAProducer(t *testing.T) {
 		s.create("orders", 2)
 		s.write("orders", 0, 5)
 		s.commit("billing", "orders", 4)
-		s.moment()
+		s.restorePoint()
 		s.write("orders", 0, 1)
 		id, folder := s.copy("orders/restore?at=last&as=x&dry_run=true").SourceID, s.folder("orders", 0)
 		var written atomic.Bool
@@ -109,7 +109,7 @@ func TestDeletionWithADeadStore(t *testing.T) {
 			run(t, 1, func(s *shop) {
 				s.create("orders", 1)
 				s.write("orders", 0, 5)
-				s.moment()
+				s.restorePoint()
 				s.write("orders", 0, 3)
 				s.commit("billing", "orders", 4)
 				s.store.Fault(func(buckettest.Op, string) error { return fault })
@@ -137,7 +137,7 @@ func TestMirrorSavesTheTopicThatItReplaces(t *testing.T) {
 		old := s.r.Kafka("old", model.Options{Brokers: 1})
 		old.CreateTopic("orders", 1).Partition(0).Append("a")
 		s.create("orders", 1)
-		s.moment()
+		s.restorePoint()
 		s.write("orders", 0, 3)
 		s.commit("billing", "orders", 2)
 		want := s.log("orders", 0)
@@ -155,7 +155,7 @@ func TestMirrorSavesTheTopicThatItReplaces(t *testing.T) {
 func TestUploadOfATopicHasItsGroups(t *testing.T) {
 	run(t, 1, func(s *shop) {
 		s.create("orders", 1)
-		s.moment()
+		s.restorePoint()
 		s.write("orders", 0, 3)
 		s.commit("billing", "orders", 2)
 		start := &kmsg.AlterShareGroupOffsetsRequest{GroupID: "jobs", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
@@ -168,8 +168,8 @@ func TestUploadOfATopicHasItsGroups(t *testing.T) {
 	})
 }
 
-// TestDryRunOfACopy has rule K7.
-func TestDryRunOfACopy(t *testing.T) {
+// TestDryRunOfAClone has rule K7.
+func TestDryRunOfAClone(t *testing.T) {
 	run(t, 1, func(s *shop) {
 		s.create("orders", 1, "retention.ms=600000")
 		s.create("prices", 1, "cleanup.policy=compact")

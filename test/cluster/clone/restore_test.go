@@ -24,18 +24,18 @@ import (
 	"chronik/internal/server/operate"
 )
 
-// TestRestoreAtAMoment has rules P5 and K6, and the refusals of times and names.
-func TestRestoreAtAMoment(t *testing.T) {
+// TestRestoreAtARestorePoint has rules P5 and K6, and the refusals of times and names.
+func TestRestoreAtARestorePoint(t *testing.T) {
 	run(t, 1, func(s *shop) {
 		s.create("orders", 2, "retention.ms=600000")
 		s.write("orders", 0, 5)
 		s.commit("billing", "orders", 3, 9) // the second one is beyond the end
-		want, at, source := s.log("orders", 0), s.moment(), s.folder("orders", 0)
+		want, at, source := s.log("orders", 0), s.restorePoint(), s.folder("orders", 0)
 		s.write("orders", 0, 5)
 		s.commit("billing", "orders", 10, 0)
 		s.commit("later", "orders", 8)
 		s.create("newer", 1)
-		s.moment()
+		s.restorePoint()
 
 		s.refuses("orders/restore?at="+at, http.StatusConflict, "--as gives the copy another name")
 		s.refuses("orders/restore?as=newer&at="+at, http.StatusConflict, "topic newer already exists")
@@ -75,13 +75,13 @@ func TestRestoreTheLastState(t *testing.T) {
 		s.create("orders", 2, "max.message.bytes=900000")
 		s.write("orders", 0, 5)
 		s.commit("billing", "orders", 1)
-		s.moment()
+		s.restorePoint()
 		s.commit("billing", "orders", 4)
 		want, folder := s.log("orders", 0), s.folder("orders", 0)
-		s.moment()
+		s.restorePoint()
 		time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute - 100*time.Millisecond)))
 		s.delete("orders")
-		s.moment()
+		s.restorePoint()
 		s.expectOffsets("billing", "orders")
 		s.lose(folder + "deletion") // as if an older release had deleted the topic
 
@@ -90,7 +90,7 @@ func TestRestoreTheLastState(t *testing.T) {
 		s.expectOffsets("billing", "orders", 4)
 		s.expectSettings("orders", "max.message.bytes=900000")
 		s.write("orders", 0, 1)
-		s.moment()
+		s.restorePoint()
 		s.delete("orders")
 		s.refuses("orders/restore?at=last", http.StatusConflict, first.SourceID+" (until 2000-01-01T")
 		s.refuses("other/restore?at=last", http.StatusConflict, "the object store has no topic other")
@@ -104,15 +104,15 @@ func TestRestoreTheLastState(t *testing.T) {
 func TestTwoRequestsForOneName(t *testing.T) {
 	run(t, 1, func(s *shop) {
 		s.create("orders", 1)
-		var moments []string
+		var points []string
 		for i := range int64(4) {
 			s.write("orders", 0, 1)
 			s.commit("billing", "orders", i+1)
-			moments = append(moments, s.moment())
+			points = append(points, s.restorePoint())
 		}
 		var asking sync.WaitGroup
-		errs := make([]error, len(moments))
-		for i, at := range moments {
+		errs := make([]error, len(points))
+		for i, at := range points {
 			asking.Go(func() { _, errs[i] = s.ask("orders/restore?as=test&at=" + at) })
 		}
 		asking.Wait()
@@ -140,7 +140,7 @@ func TestTopicOfAnotherCluster(t *testing.T) {
 		s.create("orders", 1, tiered...)
 		s.fill("orders", 0, 2)
 		s.commit("billing", "orders", 1)
-		want, at, id := s.log("orders", 0), s.moment(), s.Broker(1).Source().Cluster().ClusterID
+		want, at, id := s.log("orders", 0), s.restorePoint(), s.Broker(1).Source().Cluster().ClusterID
 		s.client.Close()
 		s.Stop(1)
 		before := s.store.Names(id)
@@ -159,7 +159,7 @@ func TestTopicOfAnotherCluster(t *testing.T) {
 // restoreCluster replaces the cluster of one node by one that is restored from the object store. It returns the old id.
 func (s *shop) restoreCluster() string {
 	s.t.Helper()
-	s.moment()
+	s.restorePoint()
 	old := s.Broker(1).Source().Cluster().ClusterID
 	s.client.Close()
 	s.Stop(1)
@@ -173,9 +173,9 @@ func (s *shop) restoreCluster() string {
 	return old
 }
 
-// TestRestoredClusterCopiesItsColdSegments: the cluster is restored again before it has copied a segment, and one of
+// TestRestoredClusterCopiesItsRemoteSegments: the cluster is restored again before it has copied a segment, and one of
 // its topics is an unfinished clone. It only reads in the folders of its ancestors (rule W6).
-func TestRestoredClusterCopiesItsColdSegments(t *testing.T) {
+func TestRestoredClusterCopiesItsRemoteSegments(t *testing.T) {
 	run(t, 1, func(s *shop) {
 		s.create("orders", 1, tiered...)
 		s.fill("orders", 0, 3)
@@ -218,7 +218,7 @@ func TestRights(t *testing.T) {
 		}
 		s.commit("billing", "orders", 1)
 		s.commit("secret", "orders", 2)
-		s.moment()
+		s.restorePoint()
 		s.delete("deleted")
 		s.create("deleted", 1) // the right for the new topic is none for the old one
 		root := testkit.Must(node.Kafka(&acl.Client{User: "root"}))

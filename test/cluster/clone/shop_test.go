@@ -29,8 +29,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// patience is the limit for everything that must happen.
-const patience = 2 * time.Minute
+// waitTimeout is the limit for everything that must happen.
+const waitTimeout = 2 * time.Minute
 
 // shop is a cluster with an object store.
 type shop struct {
@@ -59,7 +59,7 @@ func (s *shop) connect() {
 	s.admin = kadm.NewClient(s.client)
 }
 
-// tiered are the settings of a topic whose segments are small, and become cold at once.
+// tiered are the settings of a topic whose segments are small, and become remote at once.
 var tiered = []string{"remote.storage.enable=true", "local.retention.bytes=1", "segment.bytes=1048576"}
 
 func (s *shop) create(topic string, partitions int32, settings ...string) {
@@ -87,7 +87,7 @@ func (s *shop) write(topic string, partition int32, n int) {
 	}
 }
 
-// fill appends n records of which no two fit into a segment, and waits until all but the last are cold.
+// fill appends n records of which no two fit into a segment, and waits until all but the last are remote.
 func (s *shop) fill(topic string, partition int32, n int) {
 	s.t.Helper()
 	client := s.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()),
@@ -99,7 +99,7 @@ func (s *shop) fill(topic string, partition int32, n int) {
 		last = &kgo.Record{Topic: topic, Partition: partition, Value: []byte(strings.Repeat(fmt.Sprint(i%10), 530_000))}
 		must(s.t, client.ProduceSync(context.Background(), last).FirstErr())
 	}
-	s.r.Eventually(patience, "cold segments", func() error {
+	s.r.Eventually(waitTimeout, "cold segments", func() error {
 		return expectLocalStart(s.admin, topic, partition, last.Offset)
 	})
 }
@@ -165,17 +165,17 @@ func (s *shop) refuses(path string, status int, text string) {
 	}
 }
 
-// moment lets the next full minute pass, and returns it as the parameter at reads it.
-func (s *shop) moment() string {
+// restorePoint lets the next full minute pass, and returns it as the parameter at reads it.
+func (s *shop) restorePoint() string {
 	at := time.Now().Truncate(time.Minute).Add(time.Minute)
 	time.Sleep(time.Until(at) + 5*time.Second)
 	return at.UTC().Format(time.RFC3339)
 }
 
-// log returns all records of a partition, also the cold ones.
+// log returns all records of a partition, also the remote ones.
 func (s *shop) log(topic string, partition int32) (log rig.Log) {
 	s.t.Helper()
-	s.r.Eventually(patience, "the records of "+topic, func() (err error) {
+	s.r.Eventually(waitTimeout, "the records of "+topic, func() (err error) {
 		log, err = s.Read(topic, partition)
 		if n := int64(len(log.Records)); err == nil && n != log.End-log.Start {
 			err = fmt.Errorf("%d records between the offsets %d and %d", n, log.Start, log.End)
@@ -214,7 +214,7 @@ func (s *shop) awaitCopied(topic string) {
 
 func (s *shop) await(goal string, reached func() bool) {
 	s.t.Helper()
-	s.r.Eventually(patience, goal, func() error {
+	s.r.Eventually(waitTimeout, goal, func() error {
 		if !reached() {
 			return errors.New("not yet")
 		}
@@ -225,7 +225,7 @@ func (s *shop) await(goal string, reached func() bool) {
 // folder returns the beginning of the names of a partition's objects.
 func (s *shop) folder(topic string, partition int) string {
 	cluster := s.Broker(s.Running()[0]).Source().Cluster()
-	return fmt.Sprintf("%s/groups/%d/", cluster.ClusterID, cluster.Topic(topic).Partitions[partition].GroupID)
+	return fmt.Sprintf("%s/groups/%d/", cluster.ClusterID, cluster.Topic(topic).Partitions[partition].RaftGroupID)
 }
 
 // lose removes the objects whose names have a prefix.
@@ -235,7 +235,7 @@ func (s *shop) lose(prefix string) {
 	}
 }
 
-// hold makes the writes of cold segments fail.
+// hold makes the writes of remote segments fail.
 func (s *shop) hold() {
 	s.store.Fault(func(op buckettest.Op, name string) error {
 		if (op == buckettest.OpCopy || op == buckettest.OpPut) && strings.Contains(name, "/segments/") {

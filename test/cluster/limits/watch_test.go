@@ -78,7 +78,7 @@ func terms(c *harness.Cluster) map[string]uint64 {
 			c.TB.Fatal(err)
 		}
 		for _, r := range rs.Replicas {
-			all[fmt.Sprintf("node %d %s", n.ID, r.Group)] = r.Term
+			all[fmt.Sprintf("node %d %s", n.ID, r.RaftGroup)] = r.Term
 		}
 	}
 	return all

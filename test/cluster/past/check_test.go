@@ -23,7 +23,7 @@ type restored struct {
 
 // read reads both topics from node 1, and the offsets of the copiers.
 func read(t *testing.T, c *harness.Cluster) *restored {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	cl := testkit.Must(kgo.NewClient(kgo.SeedBrokers(c.Node(1).Kafka), kgo.ConsumeTopics(source, target),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.FetchMaxWait(200*time.Millisecond),
@@ -33,7 +33,7 @@ func read(t *testing.T, c *harness.Cluster) *restored {
 	r := &restored{ends: map[int32]int64{}, offsets: map[int32]int64{}, copies: map[string]int{}}
 	var ends kadm.ListedOffsets
 	// The metadata also names the nodes that have not joined yet, and the client may ask one of them.
-	c.Eventually(patience, "the offsets", func() (err error) {
+	c.Eventually(waitTimeout, "the offsets", func() (err error) {
 		ends, err = adm.ListEndOffsets(ctx, source, target)
 		offsets, fetchErr := adm.FetchOffsets(ctx, copiers)
 		offsets.Each(func(o kadm.OffsetResponse) { r.offsets[o.Partition] = o.At })
@@ -66,7 +66,8 @@ func (r *restored) add(t *testing.T, rec *kgo.Record) {
 	}
 }
 
-// check compares the cluster of a moment with the history, and returns the numbers of whole and of half transactions.
+// check compares the cluster of a restore point with the history, and returns the numbers of whole and of half
+// transactions.
 func (r *restored) check(t *testing.T, l *load, at time.Time) (whole, halves int) {
 	for p, acked := range l.acked {
 		end, offset := r.ends[int32(p)], r.offsets[int32(p)]

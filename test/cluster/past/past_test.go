@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	patience = 2 * time.Minute
+	waitTimeout = 2 * time.Minute
 	// A run has two topics, two shards for each kind of coordinator, and the metadata.
 	partitions = 4
 	groups     = 2*partitions + 2*2 + 1
@@ -29,7 +29,7 @@ func TestLongPast(t *testing.T) {
 	play(t, plan{tiered: true, rounds: 1, commits: 10, restores: 1})
 }
 
-// TestNightlyPast restores random moments of a cluster with faults, and the moments at which the clients paused.
+// TestNightlyPast restores random restore points of a cluster with faults, and the moments at which the clients paused.
 func TestNightlyPast(t *testing.T) {
 	harness.Nightly(t)
 	for run := range 4 {
@@ -52,7 +52,7 @@ func TestNightlyAllDisksLost(t *testing.T) {
 	s.lose(l)
 	rep := testkit.Must(s.restore())
 	var lost time.Duration
-	for _, g := range rep.Groups {
+	for _, g := range rep.RaftGroups {
 		if g.Topic != source {
 			continue
 		}
@@ -70,7 +70,7 @@ type plan struct {
 	tiered bool
 	// commits is the number of transactions between two events.
 	rounds, commits int
-	// restores is the number of random moments.
+	// restores is the number of random restore points.
 	restores int
 }
 
@@ -87,23 +87,23 @@ func play(t *testing.T, p plan) {
 	l.copy("second")
 	work := func() {
 		since := time.Now()
-		s.Eventually(patience, "the clients commit", func() error { return l.commitsAfter(since, p.commits) })
+		s.Eventually(waitTimeout, "the clients commit", func() error { return l.commitsAfter(since, p.commits) })
 	}
 	work()
-	began := s.nextMoment()
+	began := s.nextRestorePoint()
 	var pauses []time.Time
 	for range p.rounds {
 		victim := 1 + rand.IntN(3)
 		s.Kill(victim)
 		s.store.Down(true)
-		since := time.Now() // the copiers may need cold records, so only the writer shows progress
-		s.Eventually(patience, "the writer goes on", func() error { return l.writesAfter(since, p.commits) })
+		since := time.Now() // the copiers may need remote records, so only the writer shows progress
+		s.Eventually(waitTimeout, "the writer goes on", func() error { return l.writesAfter(since, p.commits) })
 		s.store.Mend()
 		work()
 		s.Restart(victim)
-		s.nextMoment()
+		s.nextRestorePoint()
 		if p.tiered {
-			s.Eventually(patience, "segments are cold", s.hasCold)
+			s.Eventually(waitTimeout, "segments are cold", s.hasRemote)
 		}
 		pauses = append(pauses, s.pause(l))
 	}
@@ -129,7 +129,7 @@ func start(t *testing.T, settings ...string) *site {
 	s := &site{t: t, store: harness.NewStore(t)}
 	s.Cluster = harness.Start(t, harness.Options{Set: append(settings, s.store.Setting())})
 	all := layout.New(s.store.Mem)
-	s.Eventually(patience, "the cluster has a folder", func() error {
+	s.Eventually(waitTimeout, "the cluster has a folder", func() error {
 		ids := testkit.Must(all.Clusters(t.Context()))
 		if len(ids) == 0 {
 			return errors.New("the store is empty")
@@ -140,18 +140,18 @@ func start(t *testing.T, settings ...string) *site {
 	return s
 }
 
-func (s *site) hasCold() error {
+func (s *site) hasRemote() error {
 	if len(s.store.Matching("/index")) < 8 {
 		return errors.New("too few are in the store")
 	}
 	return nil
 }
 
-// nextMoment waits for a complete moment after now.
-func (s *site) nextMoment() (at time.Time) {
+// nextRestorePoint waits for a complete restore point after now.
+func (s *site) nextRestorePoint() (at time.Time) {
 	since := time.Now()
-	s.Eventually(patience, "a complete moment", func() error {
-		for _, m := range testkit.Must(s.old.Moments(s.t.Context())) {
+	s.Eventually(waitTimeout, "a complete moment", func() error {
+		for _, m := range testkit.Must(s.old.RestorePoints(s.t.Context())) {
 			if m.At.After(since) && s.complete(m) {
 				at = m.At
 				return nil
@@ -163,15 +163,15 @@ func (s *site) nextMoment() (at time.Time) {
 }
 
 // complete reports whether the notes name all groups of a run.
-func (s *site) complete(m layout.Moment) bool {
-	return len(testkit.Must(s.old.ReadMoment(s.t.Context(), m)).Groups) == groups
+func (s *site) complete(m layout.RestorePoint) bool {
+	return len(testkit.Must(s.old.ReadRestorePoint(s.t.Context(), m)).RaftGroups) == groups
 }
 
-// pause returns a moment at which no transaction runs.
+// pause returns a restore point at which no transaction runs.
 func (s *site) pause(l *load) time.Time {
 	l.pause.Lock()
 	defer l.pause.Unlock()
-	return s.nextMoment()
+	return s.nextRestorePoint()
 }
 
 // lose ends all nodes and the clients, and empties the disk of the node that will be restored.
@@ -197,32 +197,33 @@ func (s *site) restore(args ...string) (*restore.Report, error) {
 	return rep, json.Unmarshal([]byte(out), rep)
 }
 
-// judge restores a moment, checks it, and returns the number of half transactions.
-func (s *site) judge(l *load, at time.Time, cold bool) int {
-	rep, err := s.restore("--at=" + layout.MomentText(at))
+// judge restores a restore point, checks it, and returns the number of half transactions.
+func (s *site) judge(l *load, at time.Time, remote bool) int {
+	rep, err := s.restore("--at=" + layout.RestorePointText(at))
 	testkit.NoErr(s.t, err)
 	segments := 0
-	for _, g := range rep.Groups {
+	for _, g := range rep.RaftGroups {
 		if g.Outcome != restore.Kept || !g.At.Equal(at) || len(g.Notes) > 0 {
 			s.t.Errorf("restore of %v: %+v", at, g)
 		}
-		segments += g.ColdSegments
+		segments += g.RemoteSegments
 	}
-	if cold && segments == 0 {
+	if remote && segments == 0 {
 		s.t.Errorf("%v has no cold segments", at)
 	}
 	s.Restart(1)
-	s.Eventually(patience, "the restored node serves", func() error { return s.Ready(1) })
+	s.Eventually(waitTimeout, "the restored node serves", func() error { return s.Ready(1) })
 	whole, halves := read(s.t, s.Cluster).check(s.t, l, at)
-	s.t.Logf("%s: %d whole transactions, %d halves, %d cold segments", layout.MomentText(at), whole, halves, segments)
+	s.t.Logf("%s: %d whole transactions, %d halves, %d cold segments", layout.RestorePointText(at),
+		whole, halves, segments)
 	s.Kill(1)
 	s.Wipe(1)
 	return halves
 }
 
-// judgeRandom restores n complete moments outside the pauses. One that lacks groups must be refused.
+// judgeRandom restores n complete restore points outside the pauses. One that lacks groups must be refused.
 func (s *site) judgeRandom(l *load, from time.Time, pauses []time.Time, n int) {
-	all := testkit.Must(s.old.Moments(s.t.Context()))
+	all := testkit.Must(s.old.RestorePoints(s.t.Context()))
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	restored, refused, halves := 0, 0, 0
 	for _, m := range all {
@@ -230,7 +231,7 @@ func (s *site) judgeRandom(l *load, from time.Time, pauses []time.Time, n int) {
 		case m.At.Before(from) || slices.ContainsFunc(pauses, m.At.Equal):
 		case !s.complete(m) && refused < n:
 			refused++
-			_, err := s.restore("--at=" + layout.MomentText(m.At))
+			_, err := s.restore("--at=" + layout.RestorePointText(m.At))
 			if err == nil || !strings.Contains(err.Error(), "the nearest complete moment") {
 				s.t.Fatalf("restore of %v, which lacks groups: %v", m.At, err)
 			}

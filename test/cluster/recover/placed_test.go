@@ -79,7 +79,7 @@ func (l *largeTopic) checkDryRun(dry *restore.Report) {
 }
 
 // checkKept checks that a recovery reports all records, and returns the partition's row.
-func (l *largeTopic) checkKept(rep *restore.Report) restore.Group {
+func (l *largeTopic) checkKept(rep *restore.Report) restore.RaftGroup {
 	l.t.Helper()
 	g := row(l.t, rep, "large-0")
 	if g.Outcome != restore.Kept || g.NextOffset != int64(l.end) {

@@ -66,15 +66,15 @@ func report(t *testing.T, c *harness.Cluster, args ...string) *restore.Report {
 	return rep
 }
 
-func row(t *testing.T, rep *restore.Report, group string) restore.Group {
+func row(t *testing.T, rep *restore.Report, group string) restore.RaftGroup {
 	t.Helper()
-	for _, g := range rep.Groups {
-		if g.Group == group {
+	for _, g := range rep.RaftGroups {
+		if g.RaftGroup == group {
 			return g
 		}
 	}
-	t.Fatalf("no %s in %+v", group, rep.Groups)
-	return restore.Group{}
+	t.Fatalf("no %s in %+v", group, rep.RaftGroups)
+	return restore.RaftGroup{}
 }
 
 // full returns nil once every node is ready and every group has all its replicas.
@@ -95,7 +95,7 @@ func full(c *harness.Cluster) error {
 	for _, p := range parts {
 		for _, r := range p.Replicas {
 			if r.Joining || r.Lost {
-				return fmt.Errorf("%s: replica %d is not there yet", p.Group, r.ReplicaID)
+				return fmt.Errorf("%s: replica %d is not there yet", p.RaftGroup, r.ReplicaID)
 			}
 		}
 	}
@@ -166,7 +166,7 @@ func TestLongTwoOfThreeDisksLost(t *testing.T) {
 	large.checkDryRun(dry)
 	made := report(t, c)
 	large.checkKept(made)
-	if made.Count(restore.Kept) != len(dry.Groups) || made.NewCluster == dry.OldCluster ||
+	if made.Count(restore.Kept) != len(dry.RaftGroups) || made.NewCluster == dry.OldCluster ||
 		row(t, made, "orders-1").NextOffset != 20 {
 		t.Errorf("%+v", made)
 	}
@@ -199,7 +199,7 @@ func waits(c *harness.Cluster) error {
 		if !f.Lost || f.Present != 1 || len(f.Missing) != 2 || f.Missing[0].State != "replaced" {
 			return fmt.Errorf("%+v", f)
 		}
-		groups[f.Group] = true
+		groups[f.RaftGroup] = true
 	}
 	log := c.NodeLog(1)
 	at := strings.LastIndex(log, "groups cannot go on")

@@ -20,7 +20,7 @@ func TestEveryDiskLost(t *testing.T) {
 	t.Parallel()
 	url := "file://" + filepath.Join(t.TempDir(), "store")
 	c := harness.Start(t, harness.Options{Threshold: 50, Set: []string{
-		"object_store.url=" + url, "object_store.upload_interval=365d", // no moment adds a snapshot
+		"object_store.url=" + url, "object_store.upload_interval=365d", // no restore point adds a snapshot
 	}})
 	c.CreateTopic("orders", 2)
 	cl := c.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
@@ -45,7 +45,7 @@ func TestEveryDiskLost(t *testing.T) {
 	}
 	rep := &restore.Report{}
 	noErr(t, json.Unmarshal([]byte(must(c.CLI(append(args, "--json")...))), rep))
-	if rep.Count(restore.Kept) != len(rep.Groups) || row(t, rep, "orders-0").NextOffset != 230 ||
+	if rep.Count(restore.Kept) != len(rep.RaftGroups) || row(t, rep, "orders-0").NextOffset != 230 ||
 		row(t, rep, "orders-1").NextOffset != 20 {
 		t.Errorf("%+v", rep)
 	}

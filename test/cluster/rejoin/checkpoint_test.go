@@ -71,7 +71,8 @@ func TestLongSpoiledCheckpoints(t *testing.T) {
 	before := make([]api.Replica, parts)
 	c.Eventually(10*time.Second, "node 3 has checkpoints", func() (err error) {
 		for p := range parts {
-			if before[p], err = c.Replica(3, fmt.Sprintf("orders-%d", p)); err == nil && before[p].SnapshotIndex == 0 {
+			if before[p], err = c.Replica(3, fmt.Sprintf("orders-%d", p)); err == nil &&
+				before[p].CheckpointIndex == 0 {
 				err = fmt.Errorf("orders-%d has none", p)
 			}
 			if err != nil {
@@ -155,7 +156,7 @@ func checkpointOf(t *testing.T, c *harness.Cluster, r api.Replica) string {
 	found, err := filepath.Glob(filepath.Join(c.Node(3).Dir, "replicas",
 		fmt.Sprintf("*-%d.%d", r.Partition, r.ReplicaID), "g*", "checkpoint"))
 	if err != nil || len(found) != 1 {
-		t.Fatalf("checkpoints of %s: %v, %v", r.Group, found, err)
+		t.Fatalf("checkpoints of %s: %v, %v", r.RaftGroup, found, err)
 	}
 	return found[0]
 }

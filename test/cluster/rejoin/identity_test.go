@@ -370,7 +370,7 @@ func (w twin) follows(n int) error {
 	}
 	for _, r := range rs.Replicas {
 		if r.State != "running" || r.Role == "learner" {
-			return fmt.Errorf("replica of %s: %s %s", r.Group, r.Role, r.State)
+			return fmt.Errorf("replica of %s: %s %s", r.RaftGroup, r.Role, r.State)
 		}
 	}
 	const digest = "/v1/digest?topic=orders&partition=0"

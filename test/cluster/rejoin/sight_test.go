@@ -63,7 +63,7 @@ func TestLongTransferInSight(t *testing.T) {
 		return nil
 	})
 	for source, tr := range map[int]api.Transfer{leader: in, giver: out} {
-		if tr.Group != group || tr.Topic != "orders" || tr.Partition != 0 {
+		if tr.RaftGroup != group || tr.Topic != "orders" || tr.Partition != 0 {
 			t.Errorf("the partition of %+v", tr)
 		}
 		if int(tr.Source) != source || tr.Target != 3 || tr.State != "transferring" || tr.Attempts != 1 {
@@ -144,7 +144,7 @@ func status(t *testing.T, c *harness.Cluster) (v statusView) {
 func rowOf(v statusView, node int32) api.Replica {
 	for _, r := range v.Replicas {
 		known := r.State == "unreachable" || r.LastIndex > 0 || r.Transfer != nil
-		if r.Group == group && r.Node == node && known {
+		if r.RaftGroup == group && r.Node == node && known {
 			return r
 		}
 	}
@@ -159,7 +159,7 @@ func transferOf(c *harness.Cluster, id int, direction string) (api.Transfer, err
 		return api.Transfer{}, err
 	}
 	for _, tr := range all.Transfers {
-		if tr.Group == group && tr.Direction == direction {
+		if tr.RaftGroup == group && tr.Direction == direction {
 			return tr, nil
 		}
 	}

@@ -74,8 +74,8 @@ func (s *site) check(topic string, n int) {
 	})
 }
 
-// moment waits until the store has a moment that is later than now, and returns it.
-func (s *site) moment() string {
+// restorePoint waits until the store has a restore point that is later than now, and returns it.
+func (s *site) restorePoint() string {
 	s.t.Helper()
 	at := time.Now().Truncate(minute).Add(minute).UTC().Format(time.RFC3339)
 	s.Eventually(30*time.Second, "the store has the moment "+at, func() error {
@@ -89,7 +89,7 @@ func (s *site) moment() string {
 	return at
 }
 
-// indexes returns the files with the indexes of all cold segments.
+// indexes returns the files with the indexes of all remote segments.
 func (s *site) indexes() []string {
 	return testkit.Must(filepath.Glob(filepath.Join(s.dir, "*", "groups", "*", "segments", "*", "index")))
 }
@@ -105,7 +105,7 @@ func (s *site) awaitIndexes(n int) {
 }
 
 // TestTiersAndThePast offloads segments and reads them, makes a clone, restores a topic and the whole cluster as of an
-// earlier moment, and forgets a deleted topic.
+// earlier restore point, and forgets a deleted topic.
 func TestTiersAndThePast(t *testing.T) {
 	t.Setenv("TZ", "UTC")
 	format, dir := server(t)
@@ -118,7 +118,7 @@ func TestTiersAndThePast(t *testing.T) {
 	s.produce("orders", 0, firstRecords)
 	s.awaitIndexes(2)
 	s.check("orders", firstRecords)
-	at := s.moment()
+	at := s.restorePoint()
 	s.produce("orders", firstRecords, firstRecords+laterRecords)
 
 	s.must("topic", "clone", "orders", "staging")
@@ -154,7 +154,8 @@ func (s *site) awaitCopied(topic string) {
 	})
 }
 
-// restore replaces the cluster by that of a moment. When that has copied the cold segments, the old folder can go.
+// restore replaces the cluster by that of a restore point. When that has copied the remote segments, the old folder can
+// go.
 func (s *site) restore(at string) {
 	s.t.Helper()
 	for id := 1; id <= 3; id++ {

@@ -22,7 +22,7 @@ func TestLongConsumeNamesALostObject(t *testing.T) {
 	c.Eventually(30*time.Second, "a segment is cold", func() error {
 		var got api.TopicStorage
 		_, err := c.CLIInput(strings.Repeat("x", 1000), "produce", "old")
-		if err := errors.Join(err, c.Get(1, "/v1/topics/old/storage", &got)); err != nil || got.ColdBytes > 0 {
+		if err := errors.Join(err, c.Get(1, "/v1/topics/old/storage", &got)); err != nil || got.RemoteBytes > 0 {
 			return err
 		}
 		return errors.New("none is")

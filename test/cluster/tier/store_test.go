@@ -34,7 +34,7 @@ func TestLongFailingStore(t *testing.T) {
 	s.awaitOffloaded(topic)
 
 	s.store.Down(true)
-	cold := s.localStart(topic)
+	remote := s.localStart(topic)
 	s.restartAll() // the nodes forget the pieces that they have fetched
 	old := s.read(0)
 	s.write(500)
@@ -43,7 +43,7 @@ func TestLongFailingStore(t *testing.T) {
 		t.Errorf("the leader answers with %d bytes of a store that is down", n)
 	}
 	if _, r, err := s.Leader(group); err == nil && r.SizeBytes < 500*recordBytes {
-		t.Errorf("the leader has only %d bytes, and the store has the records below %d", r.SizeBytes, cold)
+		t.Errorf("the leader has only %d bytes, and the store has the records below %d", r.SizeBytes, remote)
 	}
 	s.store.Mend()
 	old.await(s.end)

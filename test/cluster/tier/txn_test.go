@@ -13,8 +13,8 @@ import (
 	"chronik/test/harness"
 )
 
-// TestNightlyTransactions reads with read_committed while transactions begin in one cold segment and end in another.
-// The last stable offset limits cold reads, too.
+// TestNightlyTransactions reads with read_committed while transactions begin in one remote segment and end in another.
+// The last stable offset limits remote reads, too.
 func TestNightlyTransactions(t *testing.T) {
 	harness.Nightly(t)
 	t.Parallel()
@@ -68,7 +68,7 @@ func TestNightlyTransactions(t *testing.T) {
 
 	testkit.NoErr(t, long.EndTransaction(t.Context(), kgo.TryAbort))
 	check(topic, want)
-	shorts("third") // the marker becomes cold, too
+	shorts("third") // the marker becomes remote, too
 	s.awaitOffloaded(topic)
 	s.restartAll()
 	check(topic, want)

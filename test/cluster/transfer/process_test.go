@@ -32,7 +32,7 @@ const roleEnv = "CHRONIK_TEST_TRANSFER_ROLE"
 const (
 	sourceNode = ident.NodeID(1)
 	sinkNode   = ident.NodeID(2)
-	group      = ident.GroupID(7)
+	group      = ident.RaftGroupID(7)
 )
 
 func TestMain(m *testing.M) {
@@ -70,7 +70,7 @@ type peer struct {
 }
 
 func (p *peer) Hello() []byte {
-	b, err := json.Marshal(transport.PeerInfo{Node: p.node, Store: ident.StoreID{byte(p.node)}, Addr: p.addr})
+	b, err := json.Marshal(transport.PeerInfo{Node: p.node, DirectoryID: ident.DirectoryID{byte(p.node)}, Addr: p.addr})
 	check(err)
 	return b
 }

@@ -97,7 +97,7 @@ type newcomers struct {
 	c       *harness.Cluster
 	admin   *kadm.Client
 	working []*exact
-	modern  *exact
+	nextGen *exact
 	sharing *exact
 }
 
@@ -145,15 +145,15 @@ func (n *newcomers) goOn(when string) {
 
 // wait starts the groups while a node is older. franz-go takes the classic protocol in place of the new one.
 func (n *newcomers) wait() {
-	n.modern, n.sharing = newExact(n.t, "the new group"), newExact(n.t, "the share group")
-	n.sharing.late, n.sharing.repeats, n.modern.repeats = true, true, true
-	n.startModern()
+	n.nextGen, n.sharing = newExact(n.t, "the new group"), newExact(n.t, "the share group")
+	n.sharing.late, n.sharing.repeats, n.nextGen.repeats = true, true, true
+	n.startNextGen()
 	n.sharing.start(n.c, kgo.ShareGroup("sharing"))
-	n.working = append(n.working, n.modern)
+	n.working = append(n.working, n.nextGen)
 }
 
-func (n *newcomers) startModern() {
-	n.modern.start(n.c, kgo.ConsumerGroup("modern"), kgo.ServerSideBalancer(), kgo.DisableAutoCommit(),
+func (n *newcomers) startNextGen() {
+	n.nextGen.start(n.c, kgo.ConsumerGroup("modern"), kgo.ServerSideBalancer(), kgo.DisableAutoCommit(),
 		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) {
 			n.t.Logf("the new group has lost %v", lost)
 		}))
@@ -201,16 +201,16 @@ func (n *newcomers) refused(upgraded int) {
 // upgraded checks that the groups work with the new protocols now, and that followers serve.
 func (n *newcomers) upgraded() {
 	n.t.Helper()
-	n.modern.stop()
+	n.nextGen.stop()
 	var offsets kadm.Offsets
-	for p, next := range n.modern.next {
+	for p, next := range n.nextGen.next {
 		offsets.AddOffset(rolled, p, next, -1)
 	}
 	n.c.Eventually(time.Minute, "the classic group is empty and has its offsets", func() error {
 		return n.admin.CommitAllOffsets(n.t.Context(), "modern", offsets)
 	})
-	n.modern.repeats = false
-	n.startModern()
+	n.nextGen.repeats = false
+	n.startNextGen()
 	n.c.Eventually(time.Minute, "the share group has begun in all partitions", func() error {
 		n.sharing.mu.Lock()
 		defer n.sharing.mu.Unlock()

@@ -102,9 +102,9 @@ func (k *keptGroups) ok(code int16) { k.t.Helper(); testkit.NoErr(k.t, kerr.Erro
 
 // join sends the first heartbeat of a member. The result sends the next one, and reports whether the member has
 // confirmed exactly one partition.
-func (k *keptGroups) join(req kmsg.ConsumerGroupHeartbeatRequest) (beat func() bool) {
+func (k *keptGroups) join(req kmsg.ConsumerGroupHeartbeatRequest) (heartbeat func() bool) {
 	req.RebalanceTimeoutMillis, req.Topics = 300_000, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-	beat = func() bool {
+	heartbeat = func() bool {
 		had := len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1
 		resp := testkit.Must(req.RequestWith(k.ctx, k.cl))
 		k.ok(resp.ErrorCode)
@@ -118,8 +118,8 @@ func (k *keptGroups) join(req kmsg.ConsumerGroupHeartbeatRequest) (beat func() b
 		}
 		return had
 	}
-	beat()
-	return beat
+	heartbeat()
+	return heartbeat
 }
 
 func (k *keptGroups) describe(kind string) kmsg.ConsumerGroupDescribeResponseGroup {
@@ -200,12 +200,12 @@ func (k *keptGroups) joinClassic(id string) string {
 
 func (k *keptGroups) writeMixed() {
 	classic := k.joinClassic("")
-	beat := k.join(kmsg.ConsumerGroupHeartbeatRequest{
+	heartbeat := k.join(kmsg.ConsumerGroupHeartbeatRequest{
 		Group: k.topic + "-mixed", MemberID: "z", SubscribedTopicNames: []string{k.topic},
 	})
 	k.until("the mixed group is stable", func() bool {
 		k.joinClassic(classic)
-		return beat() && k.describe("-mixed").State == "Stable"
+		return heartbeat() && k.describe("-mixed").State == "Stable"
 	})
 }
 
@@ -227,11 +227,11 @@ func (k *keptGroups) writeShare() {
 	for i := range 6 {
 		testkit.NoErr(k.t, k.cl.ProduceSync(k.ctx, &kgo.Record{Topic: k.topic, Value: []byte(value(i))}).FirstErr())
 	}
-	beat := kmsg.ShareGroupHeartbeatRequest{GroupID: group, MemberID: "s", SubscribedTopicNames: []string{k.topic}}
+	heartbeat := kmsg.ShareGroupHeartbeatRequest{GroupID: group, MemberID: "s", SubscribedTopicNames: []string{k.topic}}
 	k.until("the share group has a target", func() bool {
-		resp := testkit.Must(beat.RequestWith(k.ctx, k.cl))
+		resp := testkit.Must(heartbeat.RequestWith(k.ctx, k.cl))
 		k.ok(resp.ErrorCode)
-		beat.MemberEpoch = resp.MemberEpoch
+		heartbeat.MemberEpoch = resp.MemberEpoch
 		return resp.Assignment != nil && len(resp.Assignment.TopicPartitions) > 0
 	})
 	_, session := k.acquire(6)
@@ -242,7 +242,7 @@ func (k *keptGroups) writeShare() {
 		},
 	}}
 	ack := kmsg.ShareAcknowledgeRequest{
-		GroupID: &group, MemberID: &beat.MemberID, ShareSessionEpoch: session,
+		GroupID: &group, MemberID: &heartbeat.MemberID, ShareSessionEpoch: session,
 		Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: k.id, Partitions: partitions}},
 	}
 	resp := testkit.Must(ack.RequestWith(k.ctx, k.cl.Broker(1)))
@@ -302,8 +302,10 @@ func (k *keptGroups) check() {
 
 	g = k.describe("-mixed")
 	k.checkMembers(g, "uniform", 0, 1)
-	beat := kmsg.HeartbeatRequest{Group: g.Group, MemberID: g.Members[0].MemberID, Generation: g.Members[0].MemberEpoch}
-	k.ok(testkit.Must(beat.RequestWith(k.ctx, k.cl)).ErrorCode)
+	heartbeat := kmsg.HeartbeatRequest{
+		Group: g.Group, MemberID: g.Members[0].MemberID, Generation: g.Members[0].MemberEpoch,
+	}
+	k.ok(testkit.Must(heartbeat.RequestWith(k.ctx, k.cl)).ErrorCode)
 	k.checkShare()
 }
 

@@ -105,7 +105,7 @@ func (p *process) checkMirror(t *testing.T) {
 	p.awaitOutput(t, "0 here, 2 in the source", "mirror", "status", "old")
 	var status api.Mirror
 	testkit.NoErr(t, json.Unmarshal([]byte(p.do(t, "mirror", "status", "old", "--json")), &status))
-	if len(status.Topics) != 2 || status.Topics[0].State != api.CopyPaused || !status.Topics[1].Switched {
+	if len(status.Topics) != 2 || status.Topics[0].State != api.MirrorStatePaused || !status.Topics[1].CutOver {
 		t.Errorf("the topics are %+v", status.Topics)
 	}
 	check := func(topic, isolation string, want ...string) {

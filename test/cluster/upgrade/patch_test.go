@@ -68,7 +68,7 @@ func releaseRestored(t *testing.T) (dir string) {
 	return dir
 }
 
-func TestReleaseOfARestoredStore(t *testing.T) {
+func TestReleaseOfARestoredDataDir(t *testing.T) {
 	t.Parallel()
 	releaseRestored(t)
 }

@@ -266,11 +266,11 @@ func caughtUp(c *harness.Cluster) error {
 			return err
 		}
 		if len(r.Followers) != 2 {
-			return fmt.Errorf("%s has %d followers", r.Group, len(r.Followers))
+			return fmt.Errorf("%s has %d followers", r.RaftGroup, len(r.Followers))
 		}
 		for _, f := range r.Followers {
 			if f.LagEntries > 200 {
-				return fmt.Errorf("%s: a follower is %d entries behind", r.Group, f.LagEntries)
+				return fmt.Errorf("%s: a follower is %d entries behind", r.RaftGroup, f.LagEntries)
 			}
 		}
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // TestFixtureOfTiers writes a data directory and an object store with a tiered topic and its clone, or checks all that
-// are kept. The checkpoints name some cold segments, and the raftlog the others and the beginning of the clone.
+// are kept. The checkpoints name some remote segments, and the raftlog the others and the beginning of the clone.
 func TestFixtureOfTiers(t *testing.T) {
 	if *write != "" {
 		s := site(t.TempDir())
@@ -47,18 +47,18 @@ func writeTiers(t *testing.T, s site) {
 	p.do(t, "topic", "create", savedTopic, "--partitions", "1", "--config", "retention.ms=-1", "--config",
 		"segment.bytes=50000", "--config", "remote.storage.enable=true", "--config", "local.retention.bytes=1")
 	p.save(t, savedTopic, 0, savedRecords/2)
-	p.awaitCold(t, savedRecords/4)
+	p.awaitRemote(t, savedRecords/4)
 	p.upload(t, harness.Binary(t))
 	p.save(t, savedTopic, savedRecords/2, savedRecords)
-	p.awaitCold(t, savedRecords*3/4)
+	p.awaitRemote(t, savedRecords*3/4)
 	p.do(t, "topic", "clone", savedTopic, "cloned")
 	p.checkRecords(t, "cloned", savedRecords, savedValue)
 	time.Sleep(5 * time.Second) // for the notes of two moments
 	p.kill()
 }
 
-// awaitCold waits until the records below an offset are only in the store.
-func (p *process) awaitCold(t *testing.T, offset int64) {
+// awaitRemote waits until the records below an offset are only in the store.
+func (p *process) awaitRemote(t *testing.T, offset int64) {
 	t.Helper()
 	adm := kadm.NewClient(p.client(t))
 	for began := time.Now(); ; <-time.After(50 * time.Millisecond) {

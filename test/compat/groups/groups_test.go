@@ -32,7 +32,7 @@ const (
 
 const (
 	work    = "work"
-	modern  = "group.protocol=consumer"
+	nextGen = "group.protocol=consumer"
 	classic = "group.protocol=classic heartbeat.interval.ms=300"
 )
 
@@ -105,7 +105,7 @@ func (s *scene) play(victims ...int) {
 
 	s.removeReplica()
 	s.fill("logs-2", ledBy2, ledBy3)
-	s.replaceMember(modern, "consumer")
+	s.replaceMember(nextGen, "consumer")
 	s.restartStaticMembers()
 	s.reach("all consumers go on", 3)
 	for _, id := range victims {
@@ -125,7 +125,7 @@ func (s *scene) play(victims ...int) {
 			s.elect()
 		}
 	}
-	s.replaceMember(modern, "consumer")
+	s.replaceMember(nextGen, "consumer")
 	s.replaceMember(classic, "consumer")
 	s.replaceMember(classic, "classic")
 	s.end()
@@ -156,18 +156,18 @@ func (s *scene) begin() {
 		if library == aiokafka || library == shopify {
 			continue // they have only the classic protocol
 		}
-		s.pair(s.reader(library, "pattern", "pattern", "logs-.*"), modern)
+		s.pair(s.reader(library, "pattern", "pattern", "logs-.*"), nextGen)
 		s.pair(s.reader(library, "change", "group", work), classic)
 		static := s.reader(library, "static", "group", work)
-		s.join(static, modern, "group.instance.id=a")
-		s.join(static, modern, "group.instance.id=b")
+		s.join(static, nextGen, "group.instance.id=a")
+		s.join(static, nextGen, "group.instance.id=b")
 		sharing := s.reader(library, "share", "share", work)
 		s.configure(sharing.name, "share.auto.offset.reset=earliest", "share.record.lock.duration.ms=15000")
 		s.pair(sharing)
 		if library == java {
 			copying := s.reader(library, "copy", "copy", work)
 			s.create(copying.name, fourPartitions...)
-			s.pair(copying, modern, "enable.auto.commit=false", "group.remote.assignor=range")
+			s.pair(copying, nextGen, "enable.auto.commit=false", "group.remote.assignor=range")
 		}
 	}
 }
@@ -263,7 +263,7 @@ func (s *scene) restartStaticMembers() {
 	before := others()
 	s.leave(1, groups...)
 	for _, r := range groups {
-		s.join(r, modern, "group.instance.id=a")
+		s.join(r, nextGen, "group.instance.id=a")
 	}
 	s.settle("the static members are back")
 	if after := others(); !slices.Equal(after, before) {

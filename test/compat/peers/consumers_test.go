@@ -37,8 +37,8 @@ func (m *member) request() *heartbeat {
 	return req
 }
 
-// beat sends a heartbeat with some changes, and follows the answer.
-func (m *member) beat(changes ...func(*heartbeat)) *kmsg.ConsumerGroupHeartbeatResponse {
+// heartbeat sends a heartbeat with some changes, and follows the answer.
+func (m *member) heartbeat(changes ...func(*heartbeat)) *kmsg.ConsumerGroupHeartbeatResponse {
 	m.s.t.Helper()
 	req := m.request()
 	for _, change := range changes {
@@ -65,7 +65,7 @@ func withEpoch(epoch int32) func(*heartbeat) { return func(r *heartbeat) { r.Mem
 func (m *member) settle(n int) *member {
 	m.s.t.Helper()
 	m.s.await(fmt.Sprintf("%s has %d partitions", m.id, n), func() bool {
-		must(m.s.t, kerr.ErrorForCode(m.beat().ErrorCode))
+		must(m.s.t, kerr.ErrorForCode(m.heartbeat().ErrorCode))
 		return len(m.has) == n
 	})
 	return m
@@ -73,7 +73,7 @@ func (m *member) settle(n int) *member {
 
 func (m *member) leave(step string, epoch int32) {
 	m.s.t.Helper()
-	resp := m.beat(withEpoch(epoch))
+	resp := m.heartbeat(withEpoch(epoch))
 	m.s.note(step, "%s, epoch %d", codes(resp), resp.MemberEpoch)
 }
 
@@ -202,7 +202,7 @@ func malformedHeartbeats(s *story) {
 		{"empty subscription", func(r *heartbeat) { r.SubscribedTopicNames = []string{} }},
 		{"unknown topic", func(r *heartbeat) { r.SubscribedTopicNames = []string{"absent"} }},
 	} {
-		s.note(c.step, "%s", codes(s.member(c.step).beat(c.change)))
+		s.note(c.step, "%s", codes(s.member(c.step).heartbeat(c.change)))
 	}
 	resp := s.ask(0, s.member("").request()).(*kmsg.ConsumerGroupHeartbeatResponse)
 	s.note("version 0 without a member id", "%s, gets one: %v", codes(resp),
@@ -213,50 +213,51 @@ func malformedHeartbeats(s *story) {
 
 func rebalance(s *story) {
 	a, b := s.member("a"), s.member("b")
-	resp := a.beat(func(r *heartbeat) { r.RackID = new("r") })
+	resp := a.heartbeat(func(r *heartbeat) { r.RackID = new("r") })
 	s.note("join", "%s, member %s, has an epoch: %v, has an assignment: %v", codes(resp), text(resp.MemberID),
 		resp.MemberEpoch > 0, resp.Assignment != nil)
-	a.settle(2).beat()
-	s.note("nothing changes", "has an assignment: %v", a.beat(func(r *heartbeat) { r.Topics = nil }).Assignment != nil)
-	s.note("all fields again", "has an assignment: %v", a.beat(func(r *heartbeat) {
+	a.settle(2).heartbeat()
+	s.note("nothing changes", "has an assignment: %v",
+		a.heartbeat(func(r *heartbeat) { r.Topics = nil }).Assignment != nil)
+	s.note("all fields again", "has an assignment: %v", a.heartbeat(func(r *heartbeat) {
 		r.RebalanceTimeoutMillis, r.SubscribedTopicNames = 300_000, []string{s.name}
 	}).Assignment != nil)
 	s.describe("one member")
 	s.list("list")
 	s.list("list consumer groups", "Consumer")
 	s.list("list other groups", "classic", "share")
-	s.note("unknown member", "%s", codes(s.member("c").beat(withEpoch(1))))
-	s.note("leave of an unknown member", "%s", codes(s.member("c").beat(withEpoch(-1))))
-	s.note("newer epoch", "%s", codes(a.beat(withEpoch(a.epoch+1))))
+	s.note("unknown member", "%s", codes(s.member("c").heartbeat(withEpoch(1))))
+	s.note("leave of an unknown member", "%s", codes(s.member("c").heartbeat(withEpoch(-1))))
+	s.note("newer epoch", "%s", codes(a.heartbeat(withEpoch(a.epoch+1))))
 
 	before := a.epoch
-	b.beat()
+	b.heartbeat()
 	a.settle(1)
 	s.note("must give back", "epoch %s", epochBeside(a.epoch, before))
-	s.await("b has the newest epoch", func() bool { return b.beat().MemberEpoch > before })
+	s.await("b has the newest epoch", func() bool { return b.heartbeat().MemberEpoch > before })
 	s.note("waits for a partition", "has %d", len(b.has))
-	a.beat(func(r *heartbeat) { r.Topics = nil })
+	a.heartbeat(func(r *heartbeat) { r.Topics = nil })
 	s.note("heartbeat without a list", "epoch %s", epochBeside(a.epoch, before))
 	s.describe("during the change")
-	a.beat()
+	a.heartbeat()
 	s.note("has given back", "epoch %s", epochBeside(a.epoch, before))
-	b.settle(1).beat()
+	b.settle(1).heartbeat()
 	s.describe("two members")
-	s.note("previous epoch", "%s, epoch %s", codes(a.beat(withEpoch(before))), epochBeside(a.epoch, before))
-	s.note("previous epoch with both partitions", "%s", codes(a.beat(withEpoch(before),
+	s.note("previous epoch", "%s, epoch %s", codes(a.heartbeat(withEpoch(before))), epochBeside(a.epoch, before))
+	s.note("previous epoch with both partitions", "%s", codes(a.heartbeat(withEpoch(before),
 		func(r *heartbeat) { r.Topics[0].Partitions = []int32{0, 1} })))
-	s.note("previous epoch without a list", "%s", codes(a.beat(withEpoch(before), func(r *heartbeat) {
+	s.note("previous epoch without a list", "%s", codes(a.heartbeat(withEpoch(before), func(r *heartbeat) {
 		r.Topics = nil
 	})))
 	s.deleteGroup("delete with members")
 	b.leave("leave", -1)
 	a.settle(2)
 	a.epoch, a.has = 0, nil
-	s.note("join again", "%s, has %v", codes(a.beat()), a.has)
+	s.note("join again", "%s, has %v", codes(a.heartbeat()), a.has)
 	s.try("LeaveGroup", 5, &kmsg.LeaveGroupRequest{
 		Group: s.name, Members: []kmsg.LeaveGroupRequestMember{{MemberID: "a"}, {MemberID: "c"}},
 	})
-	s.note("after LeaveGroup", "%s", codes(a.beat()))
+	s.note("after LeaveGroup", "%s", codes(a.heartbeat()))
 	s.list("list without members")
 	s.deleteGroup("delete without members")
 	s.describe("deleted")
@@ -276,18 +277,18 @@ func commitsOfMembers(s *story) {
 	s.fetchOffsets("fetch of an unknown member", new("c"), a.epoch)
 	s.fetchOffsets("fetch without a member", nil, -1)
 	s.deleteOffset("delete an offset of a subscribed topic")
-	b.beat()
+	b.heartbeat()
 	a.settle(1)
 	s.commit("while it gives back", 9, "a", a.epoch, 0, 1)
-	a.beat()
+	a.heartbeat()
 	b.settle(1)
 	s.commit("older epoch, a partition that it has kept", 9, "a", first, a.has...)
 	s.commit("older epoch, a partition that it gave back", 9, "a", first, b.has...)
 	s.commit("epoch before the assignment", 9, "b", first, b.has...)
 	s.commit("right epoch, the partition of another member", 9, "a", a.epoch, b.has...)
 	s.fetchOffsets("fetch with an older epoch", &a.id, first)
-	a.beat(withEpoch(-1))
-	b.beat(withEpoch(-1))
+	a.heartbeat(withEpoch(-1))
+	b.heartbeat(withEpoch(-1))
 	s.commit("member that has left", 9, "a", first, 0)
 	s.commit("no member, empty group", 9, "", -1, 0)
 	s.commit("no member, empty group, version 8", 8, "", -1, 0)
@@ -302,16 +303,16 @@ func staticMembers(s *story) {
 		return m
 	}
 	a := instance("a", "i").settle(2)
-	epoch := a.beat().MemberEpoch
-	s.note("instance id in use", "%s", codes(instance("b", "i").beat()))
-	s.note("heartbeat of another member", "%s", codes(instance("b", "i").beat(withEpoch(epoch))))
-	s.note("leave of another member", "%s", codes(instance("b", "i").beat(withEpoch(-2))))
-	s.note("unknown instance id", "%s", codes(a.beat(func(r *heartbeat) { r.InstanceID = new("j") })))
+	epoch := a.heartbeat().MemberEpoch
+	s.note("instance id in use", "%s", codes(instance("b", "i").heartbeat()))
+	s.note("heartbeat of another member", "%s", codes(instance("b", "i").heartbeat(withEpoch(epoch))))
+	s.note("leave of another member", "%s", codes(instance("b", "i").heartbeat(withEpoch(-2))))
+	s.note("unknown instance id", "%s", codes(a.heartbeat(func(r *heartbeat) { r.InstanceID = new("j") })))
 	a.leave("leave for a while", -2)
 	s.describe("away")
 	b := instance("b", "i")
-	s.note("return", "%s, has %v, epoch %s", codes(b.beat()), b.has, epochBeside(b.epoch, epoch))
-	s.note("the old member", "%s", codes(a.beat(withEpoch(epoch))))
+	s.note("return", "%s, has %v, epoch %s", codes(b.heartbeat()), b.has, epochBeside(b.epoch, epoch))
+	s.note("the old member", "%s", codes(a.heartbeat(withEpoch(epoch))))
 	s.describe("back")
 	b.leave("leave for good", -1)
 	instance("c", "i").settle(2)
@@ -323,15 +324,15 @@ func staticMembers(s *story) {
 
 func expressions(s *story) {
 	a := s.member("a")
-	a.beat(func(r *heartbeat) {
+	a.heartbeat(func(r *heartbeat) {
 		r.SubscribedTopicNames, r.SubscribedTopicRegex, r.ServerAssignor = nil, new("expr.*n|sett"), new("range")
 	})
 	a.settle(2)
-	s.await("the group is stable", func() bool { return a.beat().ErrorCode == 0 && s.stable() })
+	s.await("the group is stable", func() bool { return a.heartbeat().ErrorCode == 0 && s.stable() })
 	s.describe("the whole name must match")
 	s.deleteOffset("delete an offset of a topic that matches")
-	a.beat(func(r *heartbeat) { r.SubscribedTopicRegex = new("") })
-	s.await("the group is stable", func() bool { return a.beat().ErrorCode == 0 && len(a.has) == 0 && s.stable() })
+	a.heartbeat(func(r *heartbeat) { r.SubscribedTopicRegex = new("") })
+	s.await("the group is stable", func() bool { return a.heartbeat().ErrorCode == 0 && len(a.has) == 0 && s.stable() })
 	s.describe("without the expression")
 }
 
@@ -379,8 +380,8 @@ func (s *story) classicMember(userData []byte) *kmsg.JoinGroupResponse {
 
 func otherKinds(s *story) {
 	classic := s.classicMember([]byte("of a custom assignor"))
-	s.note("join of a classic group with a custom assignor", "%s", codes(s.member("a").beat()))
-	s.note("share heartbeat in a classic group", "%s", codes(s.sharer("s").beat()))
+	s.note("join of a classic group with a custom assignor", "%s", codes(s.member("a").heartbeat()))
+	s.note("share heartbeat in a classic group", "%s", codes(s.sharer("s").heartbeat()))
 	s.describe("describe a classic group")
 	s.ask(5, &kmsg.LeaveGroupRequest{
 		Group: s.name, Members: []kmsg.LeaveGroupRequestMember{{MemberID: classic.MemberID}},
@@ -388,7 +389,7 @@ func otherKinds(s *story) {
 	s.commit("commit in the empty classic group", 9, "", -1, 0)
 	a := s.member("a").settle(2)
 	s.fetchOffsets("the offsets stay", &a.id, a.epoch)
-	s.note("share heartbeat in a consumer group", "%s", codes(s.sharer("s").beat()))
+	s.note("share heartbeat in a consumer group", "%s", codes(s.sharer("s").heartbeat()))
 	s.try("DescribeGroups 5", 5, &kmsg.DescribeGroupsRequest{Groups: []string{s.name}})
 	s.try("DescribeGroups 6", 6, &kmsg.DescribeGroupsRequest{Groups: []string{s.name}})
 	s.describeShare("ShareGroupDescribe")
@@ -400,25 +401,25 @@ func otherKinds(s *story) {
 	connect := s.classicJoin("")
 	connect.ProtocolType = "connect"
 	s.try("classic join of another type", 3, connect)
-	a.beat(withEpoch(-1))
+	a.heartbeat(withEpoch(-1))
 	s.classicMember(nil)
 	s.list("classic again")
 }
 
 func changeOfProtocol(s *story) {
 	joined := s.classicMember(nil)
-	beat := func() string {
+	heartbeat := func() string {
 		return codes(s.ask(4,
 			&kmsg.HeartbeatRequest{Group: s.name, MemberID: joined.MemberID, Generation: joined.Generation}))
 	}
 	a := s.member("a")
-	s.note("join of a classic group", "%s, has %d", codes(a.beat()), len(a.has))
+	s.note("join of a classic group", "%s, has %d", codes(a.heartbeat()), len(a.has))
 	s.try("DescribeGroups", 6, &kmsg.DescribeGroupsRequest{Groups: []string{s.name}})
 	s.commit("commit of the classic member", 8, joined.MemberID, joined.Generation, 0)
 	s.commit("commit with a newer generation", 8, joined.MemberID, joined.Generation+9, 0)
 	s.await("the classic member must join again", func() bool {
-		a.beat()
-		return strings.Contains(beat(), kerr.RebalanceInProgress.Message)
+		a.heartbeat()
+		return strings.Contains(heartbeat(), kerr.RebalanceInProgress.Message)
 	})
 	joined = s.ask(9, s.classicJoin(joined.MemberID)).(*kmsg.JoinGroupResponse)
 	s.note("classic join", "%s, protocol %s, leader %q, %d members", codes(joined), text(joined.Protocol),
@@ -431,8 +432,8 @@ func changeOfProtocol(s *story) {
 	var got kmsg.ConsumerMemberAssignment
 	must(s.t, got.ReadFrom(synced.MemberAssignment))
 	s.note("sync", "%s, has %d", codes(synced), len(got.Topics[0].Partitions))
-	a.settle(1).beat()
-	s.note("classic heartbeat", "%s", beat())
+	a.settle(1).heartbeat()
+	s.note("classic heartbeat", "%s", heartbeat())
 	s.describe("both protocols")
 	other := s.classicJoin("")
 	other.Protocols[0].Name = "other"
@@ -441,6 +442,6 @@ func changeOfProtocol(s *story) {
 	s.await("the group is classic again", func() bool {
 		return codes(s.ask(6, &kmsg.DescribeGroupsRequest{Groups: []string{s.name}})) == "done"
 	})
-	s.note("classic heartbeat after the change back", "%s", beat())
+	s.note("classic heartbeat after the change back", "%s", heartbeat())
 	s.fetchOffsets("the offsets stay", nil, -1)
 }

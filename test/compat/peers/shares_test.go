@@ -37,7 +37,7 @@ func (s *story) sharer(letter string) *sharer {
 	return &sharer{s: s, conn: dial(s.t, s.addr), id: letter + strings.Repeat("A", 21)}
 }
 
-func (m *sharer) beat(changes ...func(*shareHeartbeat)) *kmsg.ShareGroupHeartbeatResponse {
+func (m *sharer) heartbeat(changes ...func(*shareHeartbeat)) *kmsg.ShareGroupHeartbeatResponse {
 	m.s.t.Helper()
 	req := &shareHeartbeat{GroupID: m.s.name, MemberID: m.id, MemberEpoch: m.epoch}
 	if m.epoch == 0 {
@@ -68,7 +68,7 @@ func withShareEpoch(epoch int32) func(*shareHeartbeat) {
 func (m *sharer) settle() *sharer {
 	m.s.t.Helper()
 	m.s.await(m.id+" has partitions", func() bool {
-		must(m.s.t, kerr.ErrorForCode(m.beat().ErrorCode))
+		must(m.s.t, kerr.ErrorForCode(m.heartbeat().ErrorCode))
 		return m.has > 0
 	})
 	return m
@@ -248,21 +248,21 @@ func shareMembers(s *story) {
 		{"heartbeat in an unknown group", withShareEpoch(1)},
 		{"leave of an unknown group", withShareEpoch(-1)},
 	} {
-		s.note(c.step, "%s", codes(s.sharer("x").beat(c.change)))
+		s.note(c.step, "%s", codes(s.sharer("x").heartbeat(c.change)))
 	}
 	s.describeShare("describe an unknown group")
 	a := s.sharer("a")
-	resp := a.beat(func(r *shareHeartbeat) { r.RackID = new("r") })
+	resp := a.heartbeat(func(r *shareHeartbeat) { r.RackID = new("r") })
 	s.note("join", "%s, member %s, has an epoch: %v", codes(resp), text(resp.MemberID), resp.MemberEpoch > 0)
 	a.settle()
-	s.note("nothing changes", "has an assignment: %v", a.beat().Assignment != nil)
+	s.note("nothing changes", "has an assignment: %v", a.heartbeat().Assignment != nil)
 	s.describeShare("one member")
 	s.list("list")
 	s.list("list share groups", "share")
-	s.note("unknown member", "%s", codes(s.sharer("x").beat(withShareEpoch(1))))
-	s.note("leave of an unknown member", "%s", codes(s.sharer("x").beat(withShareEpoch(-1))))
-	s.note("newer epoch", "%s", codes(a.beat(withShareEpoch(a.epoch+1))))
-	s.note("heartbeat of a consumer", "%s", codes(s.member("c").beat()))
+	s.note("unknown member", "%s", codes(s.sharer("x").heartbeat(withShareEpoch(1))))
+	s.note("leave of an unknown member", "%s", codes(s.sharer("x").heartbeat(withShareEpoch(-1))))
+	s.note("newer epoch", "%s", codes(a.heartbeat(withShareEpoch(a.epoch+1))))
+	s.note("heartbeat of a consumer", "%s", codes(s.member("c").heartbeat()))
 	s.try("classic join", 3, s.classicJoin(""))
 	s.try("LeaveGroup", 5,
 		&kmsg.LeaveGroupRequest{Group: s.name, Members: []kmsg.LeaveGroupRequestMember{{MemberID: "x"}}})
@@ -272,10 +272,10 @@ func shareMembers(s *story) {
 	s.fetchOffsets("OffsetFetch", nil, -1)
 	s.deleteOffset("OffsetDelete")
 	s.deleteGroup("delete with members")
-	resp = a.beat(withShareEpoch(-1))
+	resp = a.heartbeat(withShareEpoch(-1))
 	s.note("leave", "%s, epoch %d", codes(resp), resp.MemberEpoch)
 	s.list("list without members")
-	s.note("heartbeat of a consumer in the empty group", "%s", codes(s.member("c").beat()))
+	s.note("heartbeat of a consumer in the empty group", "%s", codes(s.member("c").heartbeat()))
 	s.commit("OffsetCommit in the empty group", 9, "", -1, 0)
 	s.deleteGroup("delete without members")
 	s.describeShare("deleted")
@@ -384,7 +384,7 @@ func shareOffsets(s *story) {
 	s.alterStart("alter with members", s.name, 0, 0)
 	s.deleteStart("delete with members", s.name)
 	a.acknowledgeIn(-1)
-	a.beat(withShareEpoch(-1))
+	a.heartbeat(withShareEpoch(-1))
 	s.alterStart("alter without members", s.name, 0, 0)
 	s.note("after the change", "%s", s.starts(s.name, s.name, 0))
 	s.deleteStart("delete an unknown topic", "absent")

@@ -29,8 +29,8 @@ import (
 	"chronik/test/harness"
 )
 
-// patience is a little less than the time for which a node waits for a leader before it refuses a request.
-const patience = 3500 * time.Millisecond
+// waitTimeout is a little less than the time for which a node waits for a leader before it refuses a request.
+const waitTimeout = 3500 * time.Millisecond
 
 // A client is a library with the values that it has written.
 type client struct {
@@ -134,7 +134,7 @@ func (c *client) do(cmd command, urls []string) (a answer) {
 	for range 5 {
 		began := time.Now()
 		a = c.run(cmd)
-		if a.Error == "" || a.Status/100 == 4 || time.Since(began) < patience {
+		if a.Error == "" || a.Status/100 == 4 || time.Since(began) < waitTimeout {
 			break
 		}
 		c.t.Logf("%s repeats a command on %s after %v: %s", c.library, cmd.Topic, time.Since(began), a.Error)

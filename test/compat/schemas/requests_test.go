@@ -108,7 +108,7 @@ func (r *registry) send(request string) (status int, body string) {
 	for range 5 {
 		began := time.Now()
 		status, body = r.sendOnce(request)
-		if status < 500 || time.Since(began) < patience {
+		if status < 500 || time.Since(began) < waitTimeout {
 			break
 		}
 		r.t.Logf("%.100s is repeated after %v: %s", request, time.Since(began), body)

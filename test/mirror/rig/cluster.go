@@ -151,7 +151,7 @@ func (c *Cluster) Start(ids ...int) {
 func (c *Cluster) AwaitReady() {
 	c.rig.T.Helper()
 	for _, id := range c.Running() {
-		c.rig.Eventually(patience, c.Host(id)+" is ready", func() error { return c.Get(id, "/readyz", nil) })
+		c.rig.Eventually(waitTimeout, c.Host(id)+" is ready", func() error { return c.Get(id, "/readyz", nil) })
 	}
 }
 
@@ -229,7 +229,7 @@ func (c *Cluster) do(method, url string, body io.Reader, into any) error {
 		return err
 	}
 	transport := &http.Transport{DialContext: c.rig.tester.DialContext, DisableKeepAlives: true}
-	resp, err := (&http.Client{Transport: transport, Timeout: 3 * patience}).Do(req)
+	resp, err := (&http.Client{Transport: transport, Timeout: 3 * waitTimeout}).Do(req)
 	if err != nil {
 		return err
 	}

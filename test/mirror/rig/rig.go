@@ -34,8 +34,8 @@ import (
 // Tester is the name of the host from which the clients and requests of a test come.
 const Tester = "tester"
 
-// patience limits single requests and the start of nodes.
-const patience = 5 * time.Minute
+// waitTimeout limits single requests and the start of nodes.
+const waitTimeout = 5 * time.Minute
 
 // Rig is a network with everything on it.
 type Rig struct {
@@ -160,7 +160,7 @@ func (r *Rig) Request(addr string, req kmsg.Request) (kmsg.Response, error) {
 
 // Request sends a request in the version that it has, and waits for the answer.
 func (c *Conn) Request(req kmsg.Request) (kmsg.Response, error) {
-	_ = c.SetDeadline(time.Now().Add(patience))
+	_ = c.SetDeadline(time.Now().Add(waitTimeout))
 	formatter := kmsg.NewRequestFormatter(kmsg.FormatterClientID(Tester))
 	if _, err := c.Write(formatter.AppendRequest(nil, req, 1)); err != nil {
 		return nil, err

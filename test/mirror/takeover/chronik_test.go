@@ -50,7 +50,7 @@ func TestLongWayBack(t *testing.T) {
 
 	back := &mirror{first, "second"}
 	back.run("create", "--from", s.bootstrap(), "--replace")
-	back.await(api.CopyMirroring, loaded...)
+	back.await(api.MirrorStateMirroring, loaded...)
 	s.scouts.move(first.site)
 	back.promote(func() { move(first.site, s.writers()...) })
 	s.progress()

@@ -25,14 +25,14 @@ import (
 )
 
 // TestClients moves applications with the usual clients from Kafka to Chronik. None may get an error. There is no
-// forwarding, so the first writes in Chronik wait for the switch.
+// forwarding, so the first writes in Chronik wait for the cutover.
 func TestClients(t *testing.T) {
 	needKafka(t)
 	k := startKafka(t, apache.Options{Nodes: 1})
 	writers, teams := startApplications(k.site, t.Error)
 	old := &mirror{startChronik(t, harness.Options{}), "old"}
 	old.run("create", "--from", k.bootstrap())
-	old.await(api.CopyMirroring)
+	old.await(api.MirrorStateMirroring)
 	for _, m := range teams {
 		m.works()
 		m.move(old.site)
@@ -60,7 +60,7 @@ func TestSameAddresses(t *testing.T) {
 	old := &mirror{startChronik(t, harness.Options{}), "old"}
 	// The groups have members in Kafka until their sessions end, but these get no records.
 	old.run("create", "--from", public.bootstrap(), "--resolve", relayHost+"=127.0.0.1", "--group-wait", "1s")
-	old.await(api.CopyMirroring)
+	old.await(api.MirrorStateMirroring)
 	for _, m := range teams {
 		m.works()
 	}

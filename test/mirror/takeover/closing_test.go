@@ -84,7 +84,7 @@ func (k *kafka) mirrorWithFewRights(v apache.Version) *mirror {
 	old.awaitPlan(k, "would copy 3 topics", "--open")
 	old.awaitPlan(k, "--operation Read --group '*'", "--open")
 	old.run("create", "--from", k.bootstrap(), "--open", "--exclude", "other")
-	old.await(api.CopyMirroring)
+	old.await(api.MirrorStateMirroring)
 	refused := func(right string, args ...string) {
 		out, err := old.try(args[0], args[1:]...)
 		if err == nil || !strings.Contains(fmt.Sprint(out, err), "--operation "+right) {

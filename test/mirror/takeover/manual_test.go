@@ -47,7 +47,7 @@ func TestManual(t *testing.T) {
 	m.next("3. Create users and rights")
 	m.run("chronik quota list", "billing")
 	m.next("4. Copy and compare", "created mirror old")
-	old.await(api.CopyMirroring)
+	old.await(api.MirrorStateMirroring)
 	m.next("4. Copy and compare", "no difference in 5 records")
 	if out := m.next("5. Move the consumers"); !strings.HasPrefix(out, "paid-3\npaid-4\n") {
 		t.Error("the group has not gone on at its offset")
@@ -125,7 +125,7 @@ func TestManualOfSecondSite(t *testing.T) {
 	east.create("orders", 1)
 	testkit.NoErr(t, east.write("orders", "east-", 2))
 	m.next(secondSite)
-	(&mirror{west, "east"}).await(api.CopyMirroring)
+	(&mirror{west, "east"}).await(api.MirrorStateMirroring)
 	m.run("chronik consume orders --from-beginning --max 2 --bootstrap west1:9092")
 	east.Kill(1)
 	m.next(secondSite, "failed over 1 topic")

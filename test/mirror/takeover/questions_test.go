@@ -47,7 +47,7 @@ func TestLongQuestions(t *testing.T) {
 	}
 	west := &mirror{startChronik(t, harness.Options{Nodes: 1}), "east"}
 	west.run("create", "--from", east.bootstrap())
-	west.await(api.CopyMirroring)
+	west.await(api.MirrorStateMirroring)
 	for line, warning := range map[string]string{
 		"promote --all --close-source": "no way back", "failover a": "the source still answers",
 		"delete": "not promoted", "recopy a": "delete the copies of a",
@@ -62,13 +62,13 @@ func TestLongQuestions(t *testing.T) {
 	if out := west.run("promote", "--all", "--dry-run"); !strings.Contains(out, "would promote 4 topics") {
 		t.Fatal(out)
 	}
-	west.await(api.CopyMirroring, "a", "b", "c", "d")
+	west.await(api.MirrorStateMirroring, "a", "b", "c", "d")
 	_, err := west.atTerminal("yes", "failover", "a")
 	testkit.NoErr(t, err)
 	_, err = west.atTerminal("no", "failover", "b", "--yes")
 	testkit.NoErr(t, err)
 	west.run("failover", "c")
-	west.await(api.CopyFailedOver, "a", "b", "c")
+	west.await(api.MirrorStateFailedOver, "a", "b", "c")
 	west.run("delete")
 }
 
@@ -81,7 +81,7 @@ func TestLongLateRecords(t *testing.T) {
 	east.create("pay", 1)
 	west := &mirror{startChronik(t, harness.Options{Nodes: 1}), "east"}
 	west.run("create", "--from", east.bootstrap())
-	west.await(api.CopyMirroring)
+	west.await(api.MirrorStateMirroring)
 	west.run("failover", "pay")
 	testkit.NoErr(t, east.write("pay", "late-", 1))
 	var command string

@@ -33,7 +33,7 @@ func TestRightsInOldKafka(t *testing.T) {
 	old := &mirror{startChronik(t, harness.Options{Nodes: 1, Set: []string{"mirror.clients=" + clients}}), "old"}
 	old.awaitPlan(k, "would copy 1 topic", "--open")
 	old.run("create", "--from", k.bootstrap(), "--open")
-	old.await(api.CopyMirroring)
+	old.await(api.MirrorStateMirroring)
 	old.run("forward", "on")
 	testkit.NoErr(t, old.write("orders", "forwarded-", 3))
 	old.run("promote", "orders", "--close-source")

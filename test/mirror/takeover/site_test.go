@@ -20,8 +20,8 @@ import (
 	"chronik/test/harness"
 )
 
-// patience limits each wait. Nothing takes so long unless it hangs.
-const patience = 3 * time.Minute
+// waitTimeout limits each wait. Nothing takes so long unless it hangs.
+const waitTimeout = 3 * time.Minute
 
 func needKafka(t *testing.T) {
 	t.Helper()
@@ -35,8 +35,8 @@ func eventually(t *testing.T, event string, f func() error) {
 	t.Helper()
 	began := time.Now()
 	for err := f(); err != nil; err = f() {
-		if time.Since(began) > patience {
-			t.Fatalf("%s: not within %v: %v", event, patience, err)
+		if time.Since(began) > waitTimeout {
+			t.Fatalf("%s: not within %v: %v", event, waitTimeout, err)
 		}
 		time.Sleep(200 * time.Millisecond)
 	}
@@ -57,8 +57,8 @@ func background(t *testing.T, f func(stopping context.Context)) (stop func()) {
 		cancel()
 		select {
 		case <-ended:
-		case <-time.After(patience):
-			t.Fatalf("a client has not ended within %v", patience)
+		case <-time.After(waitTimeout):
+			t.Fatalf("a client has not ended within %v", waitTimeout)
 		}
 	}
 }
@@ -126,7 +126,7 @@ func (s *site) create(topic string, partitions int32, settings ...string) {
 func (s *site) write(topic, prefix string, n int, opts ...kgo.Opt) error {
 	cl := s.client(append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	defer cl.Close()
-	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), waitTimeout)
 	defer cancel()
 	records := make([]*kgo.Record, n)
 	for i := range records {
@@ -166,7 +166,7 @@ func (s *site) read(level kgo.IsolationLevel, topics ...string) map[part][]*kgo.
 	}
 	cl := s.client(kgo.ConsumeTopics(topics...), kgo.FetchIsolationLevel(level), kgo.KeepControlRecords())
 	defer cl.Close()
-	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), waitTimeout)
 	defer cancel()
 	for len(unread) > 0 {
 		fetches := cl.PollFetches(ctx)
@@ -261,7 +261,7 @@ func (m *mirror) await(state string, topics ...string) {
 			if len(topics) > 0 && !slices.Contains(topics, topic.Topic) {
 				continue
 			}
-			if topic.State == api.CopyStopped && state != api.CopyStopped {
+			if topic.State == api.MirrorStateStopped && state != api.MirrorStateStopped {
 				m.t.Fatalf("the copy of %s has stopped: %s: %s", topic.Topic, topic.Reason, topic.Problem)
 			}
 			if topic.State != state {
@@ -287,7 +287,7 @@ func (m *mirror) promote(meanwhile func(), flags ...string) {
 	})
 	eventually(m.t, "the promotion has begun", func() error {
 		status, err := m.try("status")
-		if err != nil || !strings.Contains(status, api.CopyPromoting) {
+		if err != nil || !strings.Contains(status, api.MirrorStatePromoting) {
 			return errors.Join(err, errors.New(status))
 		}
 		return nil
@@ -297,5 +297,5 @@ func (m *mirror) promote(meanwhile func(), flags ...string) {
 	if err != nil {
 		m.t.Fatalf("%v\n%s", err, out)
 	}
-	m.await(api.CopyPromoted)
+	m.await(api.MirrorStatePromoted)
 }

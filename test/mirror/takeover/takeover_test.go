@@ -67,7 +67,7 @@ func newScene(t *testing.T, source *site) *scene {
 	})
 	s.firstOffsets = s.settlers.offsets()
 	s.run("create", "--from", source.bootstrap(), throughRelay)
-	s.await(api.CopyMirroring)
+	s.await(api.MirrorStateMirroring)
 	return s
 }
 
@@ -198,14 +198,14 @@ func (s *scene) renew() {
 // repair expects that the copy of a topic stops with its old records, and copies it again.
 func (s *scene) repair(topic string, records int) {
 	s.t.Helper()
-	s.await(api.CopyStopped, topic)
+	s.await(api.MirrorStateStopped, topic)
 	s.run("status")
 	kept := s.read(kgo.ReadUncommitted(), topic)[part{topic, 0}]
 	if len(kept) != records || string(kept[records-1].Value[:4]) != "old-" {
 		s.t.Fatalf("the stopped copy of %s has %d records, want the %d old ones", topic, len(kept), records)
 	}
 	s.run("recopy", topic)
-	s.await(api.CopyMirroring, topic)
+	s.await(api.MirrorStateMirroring, topic)
 	s.catchUp(topic)
 	sameRecords(s.source, s.site, nil, topic)
 }
@@ -213,7 +213,7 @@ func (s *scene) repair(topic string, records int) {
 // takeOver promotes all topics, moves the other clients, and judges.
 func (s *scene) takeOver() {
 	s.t.Helper()
-	s.await(api.CopyMirroring)
+	s.await(api.MirrorStateMirroring)
 	s.promote(func() { move(s.site, s.late...) }, "--close-source")
 	s.progress()
 	s.settlers.move(s.site)
@@ -231,7 +231,7 @@ func (s *scene) takeOver() {
 }
 
 // failOver loses the source, with records that the copy lacks. All clients go on in Chronik. The result has the offsets
-// at which the partitions have switched.
+// at which the partitions have cut over.
 func (s *scene) failOver(killSource func()) map[part]int64 {
 	s.t.Helper()
 	s.scouts.move(s.site)

@@ -22,7 +22,7 @@ func TestNightlyPromoteOfManyPartitions(t *testing.T) {
 	old.create("wide", partitions)
 	old.writeToEach("wide", partitions)
 	here.run("create", "--from", old.bootstrap())
-	here.await(api.CopyMirroring)
+	here.await(api.MirrorStateMirroring)
 
 	old.writeToEach("wide", partitions)
 	last := time.Now()
@@ -45,7 +45,7 @@ func (s *site) writeToEach(topic string, partitions int32) {
 	s.t.Helper()
 	cl := s.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	defer cl.Close()
-	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), waitTimeout)
 	defer cancel()
 	var records []*kgo.Record
 	for p := range partitions {

@@ -162,16 +162,16 @@ func (c *checker) replica(n *node, r *run, row api.Replica) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if row.State != "quarantined" &&
-		(row.AppliedIndex > row.CommitIndex || row.CommitIndex > max(row.LastIndex, row.SnapshotIndex)) {
+		(row.AppliedIndex > row.CommitIndex || row.CommitIndex > max(row.LastIndex, row.CheckpointIndex)) {
 		w.fail("applied ≤ commit ≤ last", "node %d: %+v", n.id, row)
 	}
 	if row.State == "running" && !r.ended() {
 		c.joins(n, row)
 		c.start(n, row)
 	}
-	if row.Resting {
+	if row.Idle {
 		w.count("replicas seen at rest", 1)
-		if row.Group == metadata.MetaTopic || row.State != "running" || row.Role == "candidate" ||
+		if row.RaftGroup == metadata.MetaTopic || row.State != "running" || row.Role == "candidate" ||
 			row.CommitIndex != row.LastIndex {
 			w.fail("only what is whole rests", "node %d: %+v", n.id, row)
 		}
@@ -186,7 +186,7 @@ func (c *checker) replica(n *node, r *run, row api.Replica) {
 		w.fail("a quarantined replica never leads", "node %d: %+v", n.id, row)
 	}
 	if row.Role == "leader" {
-		key := row.Group + "/" + strconv.FormatUint(row.Term, 10)
+		key := row.RaftGroup + "/" + strconv.FormatUint(row.Term, 10)
 		if was, ok := c.leads[key]; ok && was != row.ReplicaID {
 			w.fail("one leader a term", "%s: replicas %d and %d", key, was, row.ReplicaID)
 		}
@@ -195,7 +195,8 @@ func (c *checker) replica(n *node, r *run, row api.Replica) {
 		// it is detected.
 		home := fmt.Sprintf("node %d disk %d", n.id, n.disk.number())
 		if was, ok := c.homes[row.ReplicaID]; ok && was != home {
-			w.fail("a replica id is of one disk", "replica %d of %s: %s, then %s", row.ReplicaID, row.Group, was, home)
+			w.fail("a replica id is of one disk", "replica %d of %s: %s, then %s", row.ReplicaID,
+				row.RaftGroup, was, home)
 		}
 		c.homes[row.ReplicaID] = home
 	}
@@ -219,10 +220,10 @@ func (c *checker) replica(n *node, r *run, row api.Replica) {
 
 // joins checks that a replica with a snapshot has the log from the snapshot's index on, or from before it.
 func (c *checker) joins(n *node, row api.Replica) {
-	if row.SnapshotIndex == 0 {
+	if row.CheckpointIndex == 0 {
 		return // none yet
 	}
-	if row.FirstIndex > row.SnapshotIndex+1 || row.SnapshotIndex > row.LastIndex {
+	if row.FirstIndex > row.CheckpointIndex+1 || row.CheckpointIndex > row.LastIndex {
 		c.w.fail("the log joins its snapshot", "node %d: %+v", n.id, row)
 	}
 }
@@ -237,7 +238,7 @@ func (c *checker) start(n *node, row api.Replica) {
 	if int32(n.id) == c.filled.Load() {
 		return // it removes records before it has applied the entry (ADR 33)
 	}
-	key := row.Group + "/" + strconv.FormatUint(row.AppliedIndex, 10)
+	key := row.RaftGroup + "/" + strconv.FormatUint(row.AppliedIndex, 10)
 	was, ok := c.starts[key]
 	switch {
 	case !ok:
@@ -245,14 +246,14 @@ func (c *checker) start(n *node, row api.Replica) {
 	case was.offset != row.LogStartOffset:
 		c.w.fail("log start moves only by apply",
 			"node %d: replica %d of %s has log start %d at index %d, replica %d had %d",
-			n.id, row.ReplicaID, row.Group, row.LogStartOffset, row.AppliedIndex, was.replica, was.offset)
+			n.id, row.ReplicaID, row.RaftGroup, row.LogStartOffset, row.AppliedIndex, was.replica, was.offset)
 	case was.replica != row.ReplicaID && was.offset > 0:
 		c.w.count("moved log starts compared", 1)
 	}
 }
 
-// patience is how long a connected follower may wait for a snapshot without progress.
-const patience = 40 * time.Second
+// waitTimeout is how long a connected follower may wait for a snapshot without progress.
+const waitTimeout = 40 * time.Second
 
 // watch checks that a follower in StateSnapshot has a running transfer, or a watchdog that ends the state.
 func (c *checker) watch(row api.Replica, f api.Follower) {
@@ -264,8 +265,8 @@ func (c *checker) watch(row api.Replica, f api.Follower) {
 	since, ok := c.stuck[key]
 	if !ok {
 		c.stuck[key] = time.Now()
-	} else if time.Since(since) > patience {
-		c.w.fail("a snapshot comes to something", "%s: follower %s in StateSnapshot for %v", row.Group, key,
+	} else if time.Since(since) > waitTimeout {
+		c.w.fail("a snapshot comes to something", "%s: follower %s in StateSnapshot for %v", row.RaftGroup, key,
 			time.Since(since))
 	}
 }
@@ -367,7 +368,7 @@ func (c *checker) members() {
 			for _, r := range p.Replicas {
 				ids = append(ids, fmt.Sprint(r.ReplicaID, r.Learner))
 			}
-			named[p.Group] = fmt.Sprint(slices.Sorted(slices.Values(ids)))
+			named[p.RaftGroup] = fmt.Sprint(slices.Sorted(slices.Values(ids)))
 		}
 		for _, n := range c.w.nodes {
 			for _, row := range n.source().Replicas().Replicas {
@@ -378,10 +379,11 @@ func (c *checker) members() {
 				for _, f := range row.Followers {
 					ids = append(ids, fmt.Sprint(f.ReplicaID, f.Learner))
 				}
-				if got := fmt.Sprint(slices.Sorted(slices.Values(ids))); got != named[row.Group] {
-					return fmt.Errorf("%s has the members %s, the metadata names %s", row.Group, got, named[row.Group])
+				if got := fmt.Sprint(slices.Sorted(slices.Values(ids))); got != named[row.RaftGroup] {
+					return fmt.Errorf("%s has the members %s, the metadata names %s", row.RaftGroup, got,
+						named[row.RaftGroup])
 				}
-				delete(named, row.Group)
+				delete(named, row.RaftGroup)
 			}
 		}
 		if len(named) > 0 {
@@ -395,7 +397,7 @@ func (c *checker) members() {
 // snapshot, others by their log, and it must be the same, producers included.
 func (c *checker) states() {
 	type point struct {
-		group ident.GroupID
+		group ident.RaftGroupID
 		index ident.Index
 	}
 	states := map[point][]byte{}
@@ -580,8 +582,8 @@ func (c *checker) rest() {
 				return fmt.Errorf("node %d is down", n.id)
 			}
 			for _, r := range src.Replicas().Replicas {
-				if r.Group != metadata.MetaTopic && !r.Resting {
-					return fmt.Errorf("node %d: %s is awake: %+v", n.id, r.Group, r)
+				if r.RaftGroup != metadata.MetaTopic && !r.Idle {
+					return fmt.Errorf("node %d: %s is awake: %+v", n.id, r.RaftGroup, r)
 				}
 			}
 		}

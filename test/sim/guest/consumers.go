@@ -132,7 +132,7 @@ func (c *consumers) step() {
 		return
 	}
 	for _, s := range c.w.shards() {
-		if g, _ := s.Modern(consumersGroup); g != nil {
+		if g, _ := s.NextGenGroup(consumersGroup); g != nil {
 			c.w.checkEpochs(s, g)
 			c.checkOwners(s, g)
 		}
@@ -143,7 +143,7 @@ func (c *consumers) step() {
 func (w *world) checkEpochs(s shard, g *nextgen.Group) {
 	w.count(fmt.Sprintf("states of %s groups checked", g.Kind), 1)
 	for _, m := range g.Members {
-		if m.Epoch > g.TargetEpoch || g.TargetEpoch > g.Epoch {
+		if m.Epoch > g.AssignmentEpoch || g.AssignmentEpoch > g.Epoch {
 			w.fail("member ≤ target ≤ group epoch", "node %d: %+v in %+v", s.node, m, g.Head)
 		}
 	}

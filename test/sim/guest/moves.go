@@ -182,7 +182,7 @@ func (w *world) home() error {
 		for _, p := range t.Partitions {
 			if p.Move == nil && len(p.Replicas) != replicas && (t.Topic == topic || t.Topic == cloned) {
 				_, err := src.SetReplication(ctx, t.Topic, replicas, false)
-				return fmt.Errorf("%s had %d replicas: %w", p.Group, len(p.Replicas), err)
+				return fmt.Errorf("%s had %d replicas: %w", p.RaftGroup, len(p.Replicas), err)
 			}
 		}
 	}
@@ -196,8 +196,8 @@ func (w *world) placed(c api.Cluster) error {
 		groups = append(groups, t.Partitions...)
 	}
 	for _, p := range groups {
-		if p.Move != nil || p.Group != metadata.MetaTopic && len(p.Replicas) != replicas {
-			return fmt.Errorf("%s moves, or has too few replicas: %+v %+v", p.Group, p.Replicas, p.Move)
+		if p.Move != nil || p.RaftGroup != metadata.MetaTopic && len(p.Replicas) != replicas {
+			return fmt.Errorf("%s moves, or has too few replicas: %+v %+v", p.RaftGroup, p.Replicas, p.Move)
 		}
 	}
 	return nil

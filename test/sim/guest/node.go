@@ -84,7 +84,7 @@ func (r *run) groups() (*raftgroup.Host, *raftlog.Log) {
 	if b == nil {
 		return nil, nil
 	}
-	return b.Groups()
+	return b.RaftGroups()
 }
 
 // look checks the node's halted and quarantined replicas.

@@ -117,12 +117,12 @@ func (p *promises) acked(log *raftlog.Log, frame []byte, m raftmsg.Message) {
 		return
 	}
 	opt := raftlog.Options{
-		FS:        mem,
-		Dir:       "data/raftlog",
-		Store:     raftmsg.Store(frame),
-		FileBytes: logFileBytes,
-		MaxBytes:  1 << 20,
-		Logger:    slog.New(slog.DiscardHandler),
+		FS:          mem,
+		Dir:         "data/raftlog",
+		DirectoryID: raftmsg.DirectoryID(frame),
+		FileBytes:   logFileBytes,
+		MaxBytes:    1 << 20,
+		Logger:      slog.New(slog.DiscardHandler),
 	}
 	left, err := raftlog.Open(opt)
 	if err != nil {

@@ -40,7 +40,7 @@ type shares struct {
 	checked [partitions]int64
 	// term is the newest one of the shard, and latest the progress that its leader had last.
 	term   ident.Term
-	latest [partitions]*sharestate.Progress
+	latest [partitions]*sharestate.State
 }
 
 // newShares returns nil if the run has no share group.
@@ -159,24 +159,24 @@ func (s *shares) step() {
 		s.term = max(s.term, sh.term)
 	}
 	for _, sh := range shards {
-		if g, _ := sh.Modern(shareGroup); g != nil {
+		if g, _ := sh.NextGenGroup(shareGroup); g != nil {
 			s.w.checkEpochs(sh, g)
 		}
-		for _, pp := range sh.AllProgress() {
+		for _, pp := range sh.AllShareState() {
 			p, ok := s.w.partitionOf(pp.Partition)
 			if !ok {
 				continue
 			}
-			s.checkFinished(p, pp.Progress)
+			s.checkFinished(p, pp.State)
 			if sh.leads && sh.term == s.term {
-				s.checkStored(sh, p, pp.Progress)
+				s.checkStored(sh, p, pp.State)
 			}
 		}
 	}
 }
 
 // partitionOf returns the partition of the load that a group holds.
-func (w *world) partitionOf(g ident.GroupID) (int32, bool) {
+func (w *world) partitionOf(g ident.RaftGroupID) (int32, bool) {
 	for _, n := range w.nodes {
 		for _, r := range n.replicas() {
 			if r.Group() == g {
@@ -188,15 +188,15 @@ func (w *world) partitionOf(g ident.GroupID) (int32, bool) {
 }
 
 // checkFinished checks that each finished record was accepted, rejected, tried too often or deleted.
-func (s *shares) checkFinished(p int32, progress *sharestate.Progress) {
+func (s *shares) checkFinished(p int32, progress *sharestate.State) {
 	deleted := s.w.load.deletedTo(p)
-	runs := append([]sharestate.Run{{First: s.checked[p], End: progress.Start, Tries: sharestate.Finished}},
+	runs := append([]sharestate.Run{{First: s.checked[p], End: progress.Start, FailedDeliveries: sharestate.Finished}},
 		progress.Runs...)
 	for _, run := range runs {
 		for offset := max(run.First, deleted); offset < run.End; offset++ {
 			at := place{p, offset}
-			if run.Tries != sharestate.Finished {
-				s.tries[at] = max(s.tries[at], int(run.Tries))
+			if run.FailedDeliveries != sharestate.Finished {
+				s.tries[at] = max(s.tries[at], int(run.FailedDeliveries))
 			} else if !s.decided[at] && s.tries[at] < deliveryLimit-unseenTries {
 				s.w.fail("no record is finished without a reason", "%v after %d tries: %+v", at, s.tries[at], progress)
 			}
@@ -206,7 +206,7 @@ func (s *shares) checkFinished(p int32, progress *sharestate.Progress) {
 }
 
 // checkStored checks that the newest leader of the shard has all progress that members or its predecessors have seen.
-func (s *shares) checkStored(sh shard, p int32, progress *sharestate.Progress) {
+func (s *shares) checkStored(sh shard, p int32, progress *sharestate.State) {
 	if was := s.latest[p]; was != nil && (progress.Start < was.Start || progress.Number != was.Number) {
 		s.w.fail("progress never goes back", "node %d, partition %d: %+v after %+v", sh.node, p, progress, was)
 	}

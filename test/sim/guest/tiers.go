@@ -20,18 +20,18 @@ import (
 )
 
 // tiers gives the nodes an object store, and makes the topics of the load and of transactions tiered. So the checks of
-// all other parts cover cold segments, too. In most runs it is nil, and the methods change nothing.
+// all other parts cover remote segments, too. In most runs it is nil, and the methods change nothing.
 type tiers struct {
 	w     *world
 	store *store
 	// clone is the copy of the load's topic; nil: the run has none.
 	clone *clone
-	// found has the cold segments that were read from the store, with the number of its deletions at that time.
-	found map[coldSegment]int
+	// found has the remote segments that were read from the store, with the number of its deletions at that time.
+	found map[remoteSegment]int
 }
 
-type coldSegment struct {
-	group  ident.GroupID
+type remoteSegment struct {
+	group  ident.RaftGroupID
 	folder string
 }
 
@@ -39,15 +39,15 @@ const tiersEvery = 8 // seeds
 
 // These counters are in the result of every run, so that a sweep notices if they stay 0.
 const (
-	coldSegments = "cold segments"
-	clonesDone   = "clones compared"
+	remoteSegments = "cold segments"
+	clonesDone     = "clones compared"
 )
 
 func newTiers(w *world) *tiers {
 	if !w.has("tiers", tiersEvery) {
 		return nil
 	}
-	t := &tiers{w: w, store: newStore(w), found: map[coldSegment]int{}}
+	t := &tiers{w: w, store: newStore(w), found: map[remoteSegment]int{}}
 	if w.has("clone", 2) {
 		t.clone = &clone{w: w, acked: map[place]string{}}
 	}
@@ -165,12 +165,12 @@ func (t *tiers) step() {
 	}
 }
 
-// look reads a cold segment from the store, if it is new or objects were deleted since the last time.
-func (t *tiers) look(n *node, g ident.GroupID, name string, partition int32, i segment.Info) error {
-	if !i.IsCold() {
+// look reads a remote segment from the store, if it is new or objects were deleted since the last time.
+func (t *tiers) look(n *node, g ident.RaftGroupID, name string, partition int32, i segment.Info) error {
+	if !i.IsRemote() {
 		return nil
 	}
-	key, deletions := coldSegment{g, i.FolderName()}, t.store.deleted()
+	key, deletions := remoteSegment{g, i.FolderName()}, t.store.deleted()
 	was, known := t.found[key]
 	if known && was == deletions {
 		return nil
@@ -188,7 +188,7 @@ func (t *tiers) look(n *node, g ident.GroupID, name string, partition int32, i s
 		return err
 	}
 	if !known {
-		t.w.count(coldSegments, 1)
+		t.w.count(remoteSegments, 1)
 	}
 	t.found[key] = deletions
 	next := i.BaseOffset
@@ -217,7 +217,7 @@ func (t *tiers) end() {
 				if p == nil || r.Spec().Topic != topic {
 					continue
 				}
-				if all := p.Segments(); len(all) > 2 && !all[len(all)-3].IsCold() {
+				if all := p.Segments(); len(all) > 2 && !all[len(all)-3].IsRemote() {
 					return fmt.Errorf("node %d: %s has %+v", n.id, r.Spec().Name, all)
 				}
 			}
@@ -233,10 +233,10 @@ func (t *tiers) end() {
 }
 
 // clean lets days pass in the store. After each jump all groups get new leaders, which clean their folders. The checks
-// that follow need the cold segments.
+// that follow need the remote segments.
 func (t *tiers) clean() {
 	const passBegins = 11 * time.Second
-	for range 3 { // the first pass lists the waste, and later ones remove it
+	for range 3 { // the first pass lists the garbage, and later ones remove it
 		t.store.jump()
 		var led []*raftgroup.Replica
 		for _, n := range t.w.nodes {

@@ -79,7 +79,7 @@ func newWorld(opt options) *world {
 		log:     opt.log.With("at", 0),
 		trace:   newTrace(),
 		streams: map[string]*rand.Rand{},
-		counts:  map[string]int64{placedBytes: 0, misplacedBytes: 0, coldSegments: 0, clonesDone: 0, risksSeen: 0},
+		counts:  map[string]int64{placedBytes: 0, misplacedBytes: 0, remoteSegments: 0, clonesDone: 0, risksSeen: 0},
 	}
 	w.net = newNetwork(w)
 	w.check = newChecker(w)
@@ -289,17 +289,17 @@ func (w *world) whole() error {
 		for _, p := range c.Internal {
 			for _, r := range p.Replicas {
 				if r.Lost || r.Joining {
-					return fmt.Errorf("node %d: replica %d of %s is not whole: %+v", n.id, r.ReplicaID, p.Group, r)
+					return fmt.Errorf("node %d: replica %d of %s is not whole: %+v", n.id, r.ReplicaID, p.RaftGroup, r)
 				}
 			}
 		}
 		for _, r := range src.Replicas().Replicas {
 			if r.State != "running" || r.Transfer != nil {
-				return fmt.Errorf("node %d: %s is %s", n.id, r.Group, r.State)
+				return fmt.Errorf("node %d: %s is %s", n.id, r.RaftGroup, r.State)
 			}
 			for _, f := range r.Followers {
 				if !f.Alive || f.State != "StateReplicate" {
-					return fmt.Errorf("node %d: %s: follower %d is %s", n.id, r.Group, f.ReplicaID, f.State)
+					return fmt.Errorf("node %d: %s: follower %d is %s", n.id, r.RaftGroup, f.ReplicaID, f.State)
 				}
 			}
 		}

@@ -266,10 +266,10 @@ func (b *cluster) caughtUp(ctx context.Context, id int) (bool, error) {
 		}
 		for _, r := range rs {
 			if r.Role == "leader" {
-				leaders[r.Group] = r
+				leaders[r.RaftGroup] = r
 			}
 			if n == id {
-				mine[r.Group] = r
+				mine[r.RaftGroup] = r
 			}
 		}
 	}
@@ -290,14 +290,14 @@ func checkCaughtUp(p api.Partition, id int32, mine, leaders map[string]api.Repli
 		if r.Node != id {
 			continue
 		}
-		m, ok := mine[p.Group]
+		m, ok := mine[p.RaftGroup]
 		switch {
 		case r.Joining || r.Lost:
-			return fmt.Errorf("%s: replica %d is not a voter yet", p.Group, r.ReplicaID)
+			return fmt.Errorf("%s: replica %d is not a voter yet", p.RaftGroup, r.ReplicaID)
 		case !ok || m.State != "running":
-			return fmt.Errorf("%s: no replica runs", p.Group)
-		case m.LeaderNode == 0 || m.AppliedIndex+256 < leaders[p.Group].CommitIndex:
-			return fmt.Errorf("%s: applied %d of %d", p.Group, m.AppliedIndex, leaders[p.Group].CommitIndex)
+			return fmt.Errorf("%s: no replica runs", p.RaftGroup)
+		case m.LeaderNode == 0 || m.AppliedIndex+256 < leaders[p.RaftGroup].CommitIndex:
+			return fmt.Errorf("%s: applied %d of %d", p.RaftGroup, m.AppliedIndex, leaders[p.RaftGroup].CommitIndex)
 		}
 	}
 	return nil

@@ -181,7 +181,7 @@ func (b *cluster) snapshotDone(ctx context.Context, leader int, topic string) er
 		return api.Replica{}, err
 	}
 	before, err := look()
-	if err != nil || before.SnapshotIndex >= before.AppliedIndex && before.SnapshotIndex > 0 {
+	if err != nil || before.CheckpointIndex >= before.AppliedIndex && before.CheckpointIndex > 0 {
 		return err
 	}
 	if err := b.snapshot(ctx, topic); err != nil {
@@ -190,7 +190,7 @@ func (b *cluster) snapshotDone(ctx context.Context, leader int, topic string) er
 	return wait(ctx, 5*time.Minute, "no snapshot of "+topic, func() (bool, error) {
 		// No snapshot is created if the last one contains everything applied. The first look may have missed that one.
 		now, err := look()
-		return now.SnapshotsCreated > before.SnapshotsCreated || now.SnapshotIndex >= before.AppliedIndex, err
+		return now.CheckpointsCreated > before.CheckpointsCreated || now.CheckpointIndex >= before.AppliedIndex, err
 	})
 }
 

@@ -111,7 +111,7 @@ func offsetsMachine() (raftgroup.StateMachine, func(int) []byte, error) {
 // partitionsMachine returns the state machine of the metadata group with a hundred topics of a hundred
 // partitions, and entries that change them: most change a setting, every sixteenth adds a partition.
 func partitionsMachine() (raftgroup.StateMachine, func(int) []byte, error) {
-	sm, err := metadata.Open(metadata.NewStore())(vfs.Default, "", nil, nil)
+	sm, err := metadata.Open(metadata.NewCache())(vfs.Default, "", nil, nil)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -120,10 +120,11 @@ func partitionsMachine() (raftgroup.StateMachine, func(int) []byte, error) {
 	genesis := &metadata.Genesis{ClusterID: "bench", Coordinators: 1, Level: 1}
 	cmds := []metadata.Command{genesis}
 	for n := ident.NodeID(1); n <= 3; n++ {
-		s := random[ident.StoreID]()
-		member := metadata.GenesisMember{Node: n, Store: s, Replica: ident.ReplicaID(n)}
+		s := random[ident.DirectoryID]()
+		member := metadata.GenesisMember{Node: n, DirectoryID: s, Replica: ident.ReplicaID(n)}
 		genesis.Members = append(genesis.Members, member)
-		cmds = append(cmds, &metadata.RegisterBroker{Node: n, Store: s, KafkaHost: "h", KafkaPort: 1, RaftAddr: "h:1"})
+		cmds = append(cmds,
+			&metadata.RegisterBroker{Node: n, DirectoryID: s, KafkaHost: "h", KafkaPort: 1, RaftAddr: "h:1"})
 	}
 	for n := range stallTopic / each {
 		t := metadata.NewTopic{Name: name(n), ID: random[metadata.TopicID](), Partitions: each, ReplicationFactor: 3}

@@ -139,7 +139,7 @@ func (f *flags) busyRound(
 			return 0, false, err
 		}
 		for _, t := range ts.Transfers {
-			if t.Group == coldTopic+"-0" && t.Direction == "in" {
+			if t.RaftGroup == coldTopic+"-0" && t.Direction == "in" {
 				return float64(t.BytesDone), true, nil
 			}
 		}
@@ -302,8 +302,8 @@ func (b *cluster) leaders(ctx context.Context) (map[string]string, error) {
 			return nil, err
 		}
 		for _, r := range rs {
-			if r.Role == "leader" && strings.HasPrefix(r.Group, benchTopic+"-") {
-				leads[r.Group] = fmt.Sprintf("node %d, term %d", id, r.Term)
+			if r.Role == "leader" && strings.HasPrefix(r.RaftGroup, benchTopic+"-") {
+				leads[r.RaftGroup] = fmt.Sprintf("node %d, term %d", id, r.Term)
 			}
 		}
 	}

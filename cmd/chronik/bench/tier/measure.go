@@ -69,7 +69,7 @@ func (f *flags) measure(ctx context.Context, progress io.Writer) (r Result, err 
 	return f.compare(ctx, t, store, folder, progress)
 }
 
-// compare fills the topic, and reads its cold segments in both ways.
+// compare fills the topic, and reads its remote segments in both ways.
 func (f *flags) compare(
 	ctx context.Context, t Topic, store bucket.Bucket, folder string, progress io.Writer,
 ) (Result, error) {
@@ -78,7 +78,7 @@ func (f *flags) compare(
 		return Result{}, err
 	}
 	fmt.Fprintln(progress, "waiting until the segments are in the object store")
-	ends, err := t.AwaitCold(ctx)
+	ends, err := t.AwaitRemote(ctx)
 	if err != nil {
 		return Result{}, err
 	}
@@ -86,7 +86,7 @@ func (f *flags) compare(
 	if err != nil {
 		return Result{}, err
 	}
-	consumed := int64(0) // less than size, if a last segment has become cold meanwhile
+	consumed := int64(0) // less than size, if a last segment has become remote meanwhile
 	for _, records := range ends {
 		consumed += records * t.RecordBytes
 	}
@@ -119,7 +119,7 @@ func (f *flags) speed(bytes int64, read func() error) (float64, error) {
 	return float64(bytes) / time.Since(began).Seconds(), err
 }
 
-// partsIn returns the names of the parts of all cold segments of a cluster, and their size.
+// partsIn returns the names of the parts of all remote segments of a cluster, and their size.
 func partsIn(ctx context.Context, store bucket.Bucket, folder string) (names []string, size int64, err error) {
 	err = store.List(ctx, folder, func(o bucket.Object) error {
 		if strings.Contains(o.Name, "/segments/") && path.Base(o.Name) != "index" {

@@ -24,7 +24,7 @@ type flags struct {
 
 // Result has the speeds in bytes a second. They are those of the round with the median Ratio.
 type Result struct {
-	Bytes   int64 `json:"bytes"` // of the cold segments
+	Bytes   int64 `json:"bytes"` // of the remote segments
 	Objects int   `json:"objects"`
 	// Plain is the speed of parallel requests for whole objects, and Cold that of the consumer.
 	Plain float64 `json:"plain_bytes_per_second"`

@@ -58,9 +58,9 @@ func (t Topic) Fill(ctx context.Context, bytes int64) error {
 	return errors.Join(cl.Flush(ctx), context.Cause(ctx))
 }
 
-// AwaitCold waits until at most the local retention and a segment of each partition are not cold. It returns the first
-// local offset of each partition.
-func (t Topic) AwaitCold(ctx context.Context) (map[int32]int64, error) {
+// AwaitRemote waits until at most the local retention and a segment of each partition are not remote. It returns the
+// first local offset of each partition.
+func (t Topic) AwaitRemote(ctx context.Context) (map[int32]int64, error) {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(t.Brokers...))
 	if err != nil {
 		return nil, err

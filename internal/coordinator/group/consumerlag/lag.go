@@ -30,7 +30,7 @@ import (
 type Options struct {
 	Node         ident.NodeID
 	Log          *slog.Logger
-	Metadata     *metadata.Store
+	Metadata     *metadata.Cache
 	Leaders      *leaders.Table
 	Partitions   *replicas.Partitions
 	Coordinators *replicas.Table[*group.Coordinator]
@@ -50,8 +50,8 @@ func New(opt Options) *Lag { return &Lag{opt: opt} }
 // place is the place of a group in a partition.
 type place struct {
 	group.CommittedOffset
-	partition ident.GroupID
-	share     *sharestate.Progress // nil for a consumer group
+	partition ident.RaftGroupID
+	share     *sharestate.State // nil for a consumer group
 }
 
 // lag uses the same computations as the description of a group.
@@ -71,9 +71,9 @@ func Records(start, end, committed int64) int64 { return max(end-max(committed, 
 func (l *Lag) places(yield func(place) bool) {
 	img, coords := l.opt.Metadata.Image(), l.opt.Coordinators.All()
 	shards := slices.Sorted(maps.Keys(coords))
-	goesOn := func(o group.CommittedOffset, share *sharestate.Progress) bool {
+	goesOn := func(o group.CommittedOffset, share *sharestate.State) bool {
 		p := img.TopicPartition(o.Topic, o.Partition)
-		return p == nil || yield(place{o, p.Group, share})
+		return p == nil || yield(place{o, p.RaftGroup, share})
 	}
 	for _, id := range shards {
 		for _, o := range coords[id].Committed() {
@@ -81,13 +81,13 @@ func (l *Lag) places(yield func(place) bool) {
 				return
 			}
 		}
-		for name, pp := range coords[id].AllShownProgress() {
+		for name, pp := range coords[id].AllShownShareState() {
 			p := img.Partition(pp.Partition)
 			if p == nil {
 				continue
 			}
 			o := group.CommittedOffset{Group: name, Topic: p.Topic, Partition: p.Partition, Offset: pp.Start}
-			if !goesOn(o, pp.Progress) {
+			if !goesOn(o, pp.State) {
 				return
 			}
 		}

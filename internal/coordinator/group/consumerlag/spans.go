@@ -22,10 +22,10 @@ type span struct{ start, end int64 }
 // spans has the last answers of the leaders, only for partitions that groups here read.
 type spans struct {
 	mu sync.Mutex
-	of map[ident.GroupID]span
+	of map[ident.RaftGroupID]span
 }
 
-func (s *spans) get(g ident.GroupID) (span, bool) {
+func (s *spans) get(g ident.RaftGroupID) (span, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	told, ok := s.of[g]
@@ -33,7 +33,7 @@ func (s *spans) get(g ident.GroupID) (span, bool) {
 }
 
 // keep forgets the partitions that are not in the set.
-func (s *spans) keep(set map[ident.GroupID]struct{}) {
+func (s *spans) keep(set map[ident.RaftGroupID]struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for g := range s.of {
@@ -43,11 +43,11 @@ func (s *spans) keep(set map[ident.GroupID]struct{}) {
 	}
 }
 
-func (s *spans) put(told map[ident.GroupID]span) {
+func (s *spans) put(told map[ident.RaftGroupID]span) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.of == nil {
-		s.of = map[ident.GroupID]span{}
+		s.of = map[ident.RaftGroupID]span{}
 	}
 	for g, of := range told {
 		s.of[g] = of
@@ -56,7 +56,7 @@ func (s *spans) put(told map[ident.GroupID]span) {
 
 // span returns the span of a partition, false if it is not known. A replica here may be far behind its leader, for
 // instance while it receives a snapshot. Both offsets only grow, so the higher ones are the newer ones.
-func (l *Lag) span(g ident.GroupID) (of span, ok bool) {
+func (l *Lag) span(g ident.RaftGroupID) (of span, ok bool) {
 	of, ok = l.spans.get(g)
 	if p := l.opt.Partitions.Get(g); p != nil {
 		return span{max(of.start, p.LogStartOffset()), max(of.end, p.HighWatermark())}, true
@@ -66,7 +66,7 @@ func (l *Lag) span(g ident.GroupID) (of span, ok bool) {
 
 // askSpans asks the leaders, all at the same time. If one does not answer, the last known spans of its partitions stay.
 func (l *Lag) askSpans(ctx context.Context) {
-	set, all := map[ident.GroupID]struct{}{}, []ident.GroupID{}
+	set, all := map[ident.RaftGroupID]struct{}{}, []ident.RaftGroupID{}
 	for p := range l.places {
 		if _, ok := set[p.partition]; !ok {
 			set[p.partition], all = struct{}{}, append(all, p.partition)
@@ -77,9 +77,9 @@ func (l *Lag) askSpans(ctx context.Context) {
 }
 
 // Spans asks the leaders of partitions now, and returns the start and the end of those that are known.
-func (l *Lag) Spans(ctx context.Context, partitions []ident.GroupID) map[ident.GroupID][2]int64 {
+func (l *Lag) Spans(ctx context.Context, partitions []ident.RaftGroupID) map[ident.RaftGroupID][2]int64 {
 	l.ask(ctx, partitions)
-	all := make(map[ident.GroupID][2]int64, len(partitions))
+	all := make(map[ident.RaftGroupID][2]int64, len(partitions))
 	for _, g := range partitions {
 		if of, ok := l.span(g); ok {
 			all[g] = [2]int64{of.start, of.end}
@@ -88,8 +88,8 @@ func (l *Lag) Spans(ctx context.Context, partitions []ident.GroupID) map[ident.G
 	return all
 }
 
-func (l *Lag) ask(ctx context.Context, partitions []ident.GroupID) {
-	asked := map[ident.NodeID][]ident.GroupID{}
+func (l *Lag) ask(ctx context.Context, partitions []ident.RaftGroupID) {
+	asked := map[ident.NodeID][]ident.RaftGroupID{}
 	for _, g := range partitions {
 		if leader := l.opt.Leaders.Get(g).Node; leader != 0 && leader != l.opt.Node {
 			asked[leader] = append(asked[leader], g)
@@ -127,7 +127,7 @@ const maxSpans = 100_000
 
 var errSpans = errors.New("malformed message about the offsets of partitions")
 
-func encodeSpansRequest(gs []ident.GroupID) []byte {
+func encodeSpansRequest(gs []ident.RaftGroupID) []byte {
 	var b []byte
 	for _, g := range gs[:min(len(gs), maxSpans)] {
 		b = binary.AppendUvarint(b, uint64(g))
@@ -146,7 +146,7 @@ func (l *Lag) serveSpans(_ context.Context, _ transport.PeerInfo, req []byte) ([
 	var b []byte
 	for n := 0; r.Len() > 0 && !r.Failed(); n++ {
 		at := r.Offset()
-		g := ident.GroupID(r.Uvarint("group"))
+		g := ident.RaftGroupID(r.Uvarint("group"))
 		if n == maxSpans {
 			r.Fail(at, "more than %d partitions", maxSpans)
 		}
@@ -157,16 +157,16 @@ func (l *Lag) serveSpans(_ context.Context, _ transport.PeerInfo, req []byte) ([
 	return b, r.Err()
 }
 
-func appendSpan(b []byte, g ident.GroupID, of span) []byte {
+func appendSpan(b []byte, g ident.RaftGroupID, of span) []byte {
 	b = binary.AppendUvarint(b, uint64(g))
 	return binary.AppendUvarint(binary.AppendUvarint(b, uint64(of.start)), uint64(of.end))
 }
 
-func decodeSpans(b []byte) (map[ident.GroupID]span, error) {
+func decodeSpans(b []byte) (map[ident.RaftGroupID]span, error) {
 	r := codec.NewReader(b, errSpans)
-	told := map[ident.GroupID]span{}
+	told := map[ident.RaftGroupID]span{}
 	for r.Len() > 0 && !r.Failed() {
-		g := ident.GroupID(r.Uvarint("group"))
+		g := ident.RaftGroupID(r.Uvarint("group"))
 		at := r.Offset()
 		start, end := r.Uvarint("start"), r.Uvarint("end")
 		if end > math.MaxInt64 || start > end {

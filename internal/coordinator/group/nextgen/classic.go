@@ -2,7 +2,8 @@ package nextgen
 
 import "slices"
 
-// This file lets a consumer group change its protocol while it works. In between, a modern group has classic members.
+// This file lets a consumer group change its protocol while it works. In between, a next-generation group has classic
+// members.
 
 // Classic has the parts of a member that only the classic protocol knows.
 type Classic struct {
@@ -47,8 +48,8 @@ func (g *Group) MustRejoin(m *Member) bool {
 	return len(m.Revoking) > 0 || !next.equal(m)
 }
 
-// FromClassic returns the modern group for a classic one; ok is false if it is too large. The caller gives up the
-// members. Assigned has their last assignments, and Revoking the partitions that they had when they last joined.
+// FromClassic returns the next-generation group for a classic one; ok is false if it is too large. The caller gives up
+// the members. Assigned has their last assignments, and Revoking the partitions that they had when they last joined.
 func FromClassic(id string, generation int32, topics []Topic, all []*Member) (g *Group, ok bool) {
 	g = New(id, Consumer, generation)
 	g.Topics, g.Members = topics, all
@@ -65,7 +66,7 @@ func FromClassic(id string, generation int32, topics []Topic, all []*Member) (g 
 	}
 	for _, m := range all {
 		m.Epoch, m.Assigned = g.Epoch, claim(m.Assigned)
-		m.Target = Partitions(m.Assigned)
+		m.TargetAssignment = Partitions(m.Assigned)
 		bytes += m.bytes()
 	}
 	for _, m := range all {

@@ -16,7 +16,7 @@ const MaxString = math.MaxInt16
 func (c *Change) Append(b []byte) []byte {
 	b = append(codec.AppendBytes(b, c.ID), byte(c.Kind))
 	b = binary.AppendUvarint(binary.AppendUvarint(b, c.Base), c.Version)
-	b = appendNumbers(b, c.Epoch, c.TargetEpoch)
+	b = appendNumbers(b, c.Epoch, c.AssignmentEpoch)
 	b = binary.BigEndian.AppendUint32(codec.AppendBytes(b, c.Assignor), c.Matches)
 	b = appendFlag(binary.AppendVarint(b, c.EmptySinceMs), c.HasTopics)
 	if c.HasTopics {
@@ -45,9 +45,9 @@ func (m *Member) append(b []byte) []byte {
 		}
 	}
 	b = appendOwned(appendOwned(b, m.Assigned), m.Revoking)
-	b = binary.AppendUvarint(b, uint64(len(m.Target)))
-	for i, p := range m.Target {
-		b = appendPartition(b, p, i == 0 || p.Topic != m.Target[i-1].Topic)
+	b = binary.AppendUvarint(b, uint64(len(m.TargetAssignment)))
+	for i, p := range m.TargetAssignment {
+		b = appendPartition(b, p, i == 0 || p.Topic != m.TargetAssignment[i-1].Topic)
 	}
 	return b
 }
@@ -125,11 +125,11 @@ func DecodeChange(from *codec.Reader) *Change {
 	at := r.Offset()
 	c.ID, c.Kind = r.str("group"), Kind(r.U8("kind of the group"))
 	c.Base, c.Version = r.Uvarint("base version"), r.Uvarint("version")
-	c.Epoch, c.TargetEpoch = r.number("epoch"), r.number("epoch of the target")
+	c.Epoch, c.AssignmentEpoch = r.number("epoch"), r.number("epoch of the target")
 	c.Assignor, c.Matches = r.str("assignor"), r.U32("checksum of the matches")
 	c.EmptySinceMs, c.HasTopics = r.Varint("time without members"), r.Flag("topics follow")
-	if c.Kind != Consumer && c.Kind != Share || c.TargetEpoch > c.Epoch {
-		r.Fail(at, "a group of kind %d with the epochs %d and %d", c.Kind, c.Epoch, c.TargetEpoch)
+	if c.Kind != Consumer && c.Kind != Share || c.AssignmentEpoch > c.Epoch {
+		r.Fail(at, "a group of kind %d with the epochs %d and %d", c.Kind, c.Epoch, c.AssignmentEpoch)
 	}
 	if c.HasTopics {
 		for range r.CountUvarint(18, "topics") {
@@ -173,11 +173,11 @@ func (r reader) member() *Member {
 		}
 	}
 	m.Assigned, m.Revoking = r.owned(), r.owned()
-	m.Target = make([]Partition, r.CountUvarint(2, "partitions"))
+	m.TargetAssignment = make([]Partition, r.CountUvarint(2, "partitions"))
 	last := first
-	for i := range m.Target {
+	for i := range m.TargetAssignment {
 		last = r.partition(last)
-		m.Target[i] = last
+		m.TargetAssignment[i] = last
 	}
 	return m
 }

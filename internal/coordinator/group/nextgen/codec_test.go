@@ -20,13 +20,13 @@ func decode(b []byte) (*Change, error) {
 func exampleChange() *Change {
 	t := TopicID{15: 7}
 	return &Change{
-		Head: Head{ID: "g", Kind: Consumer, Version: 9, Epoch: 4, TargetEpoch: 3, Assignor: Range, Matches: 5},
+		Head: Head{ID: "g", Kind: Consumer, Version: 9, Epoch: 4, AssignmentEpoch: 3, Assignor: Range, Matches: 5},
 		Base: 8, HasTopics: true, Topics: []Topic{{t, "t", 3}}, Removed: []string{"c"},
 		Put: []*Member{{
 			ID: "a", Instance: "i", Rack: "r", Client: Client{"c", "/h", "User:u"},
 			Subscription: Subscription{[]string{"t"}, "x.*", Range}, RebalanceMs: 60, Epoch: 2, Previous: 1, Away: true,
 			Assigned: []Owned{{Partition{t, 0}, 1}, {Partition{t, 1}, 2}}, Revoking: []Owned{{Partition{t, 2}, 1}},
-			Target: []Partition{{t, 0}, {t, 1}},
+			TargetAssignment: []Partition{{t, 0}, {t, 1}},
 		}, {
 			ID: "b", Epoch: 3, Classic: &Classic{SessionMs: 10, Protocols: []Protocol{{"p", []byte{1}}}},
 		}},
@@ -58,9 +58,9 @@ func TestListsOutOfOrderAreRefused(t *testing.T) {
 	for name, spoil := range map[string]func(*Change){
 		"members":    func(c *Change) { c.Put[1].ID = "a" },
 		"topics":     func(c *Change) { c.Put[0].Topics = []string{"b", "a"} },
-		"partitions": func(c *Change) { c.Put[0].Target[1].Number = 0 },
+		"partitions": func(c *Change) { c.Put[0].TargetAssignment[1].Number = 0 },
 		"protocols":  func(c *Change) { c.Put[1].Classic.Protocols = nil },
-		"epochs":     func(c *Change) { c.TargetEpoch = 5 },
+		"epochs":     func(c *Change) { c.AssignmentEpoch = 5 },
 	} {
 		c := exampleChange()
 		spoil(c)

@@ -1,5 +1,5 @@
-// Package nextgen is the state of a modern group, and all decisions about it. A modern group is a consumer group with
-// the protocol of KIP-848, or a share group (KIP-932). Its coordinator assigns the partitions.
+// Package nextgen is the state of a next-generation group, and all decisions about it. A next-generation group is a
+// consumer group with the protocol of KIP-848, or a share group (KIP-932). Its coordinator assigns the partitions.
 //
 //	heartbeats ──Next──┐
 //	                   ├──▶ Change ──entry──▶ Apply ──▶ the next Group ──▶ answers
@@ -9,11 +9,12 @@
 //
 // # Epochs
 //
-// The epoch of a group rises when its members, their subscriptions or the topics change. A target names the partitions
-// that each member shall have, as of such an epoch. A member moves to the target with its own heartbeats:
+// The epoch of a group rises when its members, their subscriptions or the topics change. A target assignment names the
+// partitions that each member shall have, as of such an epoch. A member moves to the target assignment with its own
+// heartbeats:
 //
 //  1. It gives back the partitions that it shall not have, and lists the others in a heartbeat.
-//  2. It gets the epoch of the target, and the new partitions that no other member has.
+//  2. It gets the epoch of the target assignment, and the new partitions that no other member has.
 //  3. It gets each further partition when the last owner has given it back. Then the member is settled.
 //
 // Several members of a share group may have the same partition, so they take all steps at once. A member with the

@@ -8,7 +8,7 @@ import (
 	"sync"
 )
 
-// Kind is the kind of a modern group.
+// Kind is the kind of a next-generation group.
 type Kind byte
 
 // Kinds.
@@ -28,7 +28,7 @@ func (k Kind) String() string {
 // TopicID is the id of a topic.
 type TopicID = [16]byte
 
-// Topic is a topic as a target has seen it.
+// Topic is a topic as a target assignment has seen it.
 type Topic struct {
 	ID         TopicID
 	Name       string
@@ -99,20 +99,20 @@ type Head struct {
 	Kind Kind
 	// Version orders the Changes of a group. It is 0 before the first one.
 	Version uint64
-	// Epoch is at least TargetEpoch, which is at least the epoch of each member.
-	Epoch, TargetEpoch int32
-	// Assignor has computed the target.
+	// Epoch is at least AssignmentEpoch, which is at least the epoch of each member.
+	Epoch, AssignmentEpoch int32
+	// Assignor has computed the target assignment.
 	Assignor string
-	// Matches is a checksum of the topics that the members' expressions have matched for the target.
+	// Matches is a checksum of the topics that the members' expressions have matched for the target assignment.
 	Matches uint32
 	// EmptySinceMs is the time at which the last member has left; 0 while there are members.
 	EmptySinceMs int64
 }
 
-// Group is a modern group. It is immutable.
+// Group is a next-generation group. It is immutable.
 type Group struct {
 	Head
-	// Topics are those of the target, by name.
+	// Topics are those of the target assignment, by name.
 	Topics []Topic
 	// Members are ordered by id.
 	Members []*Member
@@ -124,7 +124,7 @@ type Group struct {
 // New returns a group without members that is not stored yet. Its epochs go on from an earlier one.
 func New(id string, kind Kind, epoch int32) *Group {
 	epoch = max(epoch, 1) // 0 is the epoch of a join
-	g := &Group{Head: Head{ID: id, Kind: kind, Epoch: epoch, TargetEpoch: epoch, Assignor: Uniform}}
+	g := &Group{Head: Head{ID: id, Kind: kind, Epoch: epoch, AssignmentEpoch: epoch, Assignor: Uniform}}
 	if kind == Share {
 		g.Assignor = Simple
 	}
@@ -138,7 +138,7 @@ type Client struct {
 	User string
 }
 
-// Subscription has the wishes of a member. A change of it needs a new target.
+// Subscription has the wishes of a member. A change of it needs a new target assignment.
 type Subscription struct {
 	Topics     []string // in order
 	Expression string   // a regular expression for more topics; empty: none
@@ -166,8 +166,8 @@ type Member struct {
 	Away bool
 	// Assigned are its partitions. It also still has those in Revoking, and must give them back.
 	Assigned, Revoking []Owned
-	// Target are the partitions that it shall have.
-	Target []Partition
+	// TargetAssignment are the partitions that it shall have.
+	TargetAssignment []Partition
 }
 
 func (m *Member) equal(o *Member) bool {
@@ -175,7 +175,7 @@ func (m *Member) equal(o *Member) bool {
 	wishes := m.Subscription.equal(&o.Subscription) && m.RebalanceMs == o.RebalanceMs && m.Classic == o.Classic
 	epochs := m.Epoch == o.Epoch && m.Previous == o.Previous && m.Away == o.Away
 	partitions := slices.Equal(m.Assigned, o.Assigned) && slices.Equal(m.Revoking, o.Revoking) &&
-		slices.Equal(m.Target, o.Target)
+		slices.Equal(m.TargetAssignment, o.TargetAssignment)
 	return names && wishes && epochs && partitions
 }
 
@@ -208,14 +208,15 @@ func (g *Group) Member(id string) *Member {
 	return nil
 }
 
-// reached reports whether a member has the epoch and all partitions of the target, and no others.
+// reached reports whether a member has the epoch and all partitions of the target assignment, and no others.
 func (g *Group) reached(m *Member) bool {
 	same := func(o Owned, p Partition) bool { return o.Partition == p }
-	return m.Epoch == g.TargetEpoch && len(m.Revoking) == 0 && slices.EqualFunc(m.Assigned, m.Target, same)
+	return m.Epoch == g.AssignmentEpoch && len(m.Revoking) == 0 && slices.EqualFunc(m.Assigned,
+		m.TargetAssignment, same)
 }
 
-// Settled reports whether the target is the newest one, and the member has reached it.
-func (g *Group) Settled(m *Member) bool { return g.Epoch == g.TargetEpoch && g.reached(m) }
+// Settled reports whether the target assignment is the newest one, and the member has reached it.
+func (g *Group) Settled(m *Member) bool { return g.Epoch == g.AssignmentEpoch && g.reached(m) }
 
 // State returns the state of the group by Kafka's name.
 func (g *Group) State() string {
@@ -224,7 +225,7 @@ func (g *Group) State() string {
 		return "Empty"
 	case g.Kind == Share:
 		return "Stable"
-	case g.Epoch > g.TargetEpoch:
+	case g.Epoch > g.AssignmentEpoch:
 		return "Assigning"
 	case slices.ContainsFunc(g.Members, func(m *Member) bool { return m.Away || !g.reached(m) }):
 		return "Reconciling"
@@ -239,7 +240,7 @@ func (g *Group) Subscribed() func(topic string) bool {
 		all[t.Name] = true
 	}
 	for _, m := range g.Members {
-		unresolved = unresolved || m.Expression != "" && g.Epoch > g.TargetEpoch
+		unresolved = unresolved || m.Expression != "" && g.Epoch > g.AssignmentEpoch
 		for _, name := range m.Topics {
 			all[name] = true
 		}
@@ -247,8 +248,8 @@ func (g *Group) Subscribed() func(topic string) bool {
 	return func(topic string) bool { return unresolved || all[topic] }
 }
 
-// isFree reports whether a partition of a member's target may be given to it. Targets do not overlap, so another member
-// can have the partition only outside its own target.
+// isFree reports whether a partition of a member's target assignment may be given to it. Target assignments do not
+// overlap, so another member can have the partition only outside its own target assignment.
 func (g *Group) isFree(p Partition) bool {
 	if g.Kind == Share {
 		return true
@@ -258,7 +259,7 @@ func (g *Group) isFree(p Partition) bool {
 		for _, m := range g.Members {
 			for _, list := range [][]Owned{m.Assigned, m.Revoking} {
 				for _, o := range list {
-					if !contains(m.Target, o.Partition) {
+					if !contains(m.TargetAssignment, o.Partition) {
 						g.misplaced[o.Partition] = true
 					}
 				}

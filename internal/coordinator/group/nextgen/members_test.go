@@ -64,8 +64,8 @@ func (s *stored) join(id string, names ...string) Answer {
 	return s.ask(Request{Op: Join, Member: id, Topics: names})
 }
 
-// beat sends a heartbeat that lists the assigned partitions.
-func (s *stored) beat(id string) Answer {
+// heartbeat sends a heartbeat that lists the assigned partitions.
+func (s *stored) heartbeat(id string) Answer {
 	m := s.Member(id)
 	return s.ask(Request{Member: id, Epoch: m.Epoch, RebalanceMs: -1, Owned: Partitions(m.Assigned)})
 }
@@ -80,7 +80,7 @@ func (s *stored) settle() {
 	s.plan()
 	for range 3 {
 		for _, m := range s.Members {
-			s.beat(m.ID)
+			s.heartbeat(m.ID)
 		}
 	}
 }
@@ -116,18 +116,18 @@ func TestStepsOfARebalance(t *testing.T) {
 	s.join("b", "t")
 	s.plan()
 	before := s.Member("a").Epoch
-	if a := s.beat("a"); !a.Assign || a.Member.Epoch != before || len(a.Member.Revoking) != 1 {
+	if a := s.heartbeat("a"); !a.Assign || a.Member.Epoch != before || len(a.Member.Revoking) != 1 {
 		t.Fatalf("a must first give a partition back: %+v", a.Member)
 	}
 	s.ask(Request{Member: "a", Epoch: before, RebalanceMs: -1}) // without a list, it has them as before
-	s.beat("b")
+	s.heartbeat("b")
 	s.expect(t, "Reconciling", "a: t0; b:")
-	s.beat("a")
-	s.beat("b")
+	s.heartbeat("a")
+	s.heartbeat("b")
 	s.expect(t, "Stable", "a: t0; b: t1")
 	s.ask(Request{Op: Leave, Member: "a"})
 	s.ask(Request{Op: Leave, Member: "b"})
-	if s.State() != "Empty" || s.EmptySinceMs != 77 || s.TargetEpoch != s.Epoch {
+	if s.State() != "Empty" || s.EmptySinceMs != 77 || s.AssignmentEpoch != s.Epoch {
 		t.Fatalf("%+v", s.Head)
 	}
 }
@@ -147,7 +147,7 @@ func TestMemberThatMissesAnswersIsNotFenced(t *testing.T) {
 	s := newStored(Consumer, topics{"t": 4})
 	s.join("a", "t")
 	s.settle()
-	known := Request{Member: "a", Epoch: s.Member("a").Epoch, RebalanceMs: -1, Owned: s.Member("a").Target}
+	known := Request{Member: "a", Epoch: s.Member("a").Epoch, RebalanceMs: -1, Owned: s.Member("a").TargetAssignment}
 	for _, other := range []string{"b", "c", "d"} { // each one raises the epoch, and each answer to a is lost
 		s.join(other, "x")
 		s.plan()
@@ -172,7 +172,7 @@ func TestWhichCommitsAreAccepted(t *testing.T) {
 	first := s.Member("a").Epoch
 	s.join("b", "t")
 	s.plan()
-	s.beat("a")
+	s.heartbeat("a")
 	expect := func(want *kerr.Error, id string, epoch, partition int32) {
 		t.Helper()
 		if got := s.MayCommit(id, epoch, slices.Values([]Partition{part(partition)})); got != want {
@@ -225,7 +225,7 @@ func TestTargetFollowsAStaticMemberThatHasReturnedMeanwhile(t *testing.T) {
 	p := NewPlan(s.Group, s.topics)
 	s.ask(Request{Op: Join, Member: "b", Instance: "i", Topics: []string{"t"}, Replaces: "a"})
 	s.apply(Install(s.Group, p))
-	s.beat("b")
+	s.heartbeat("b")
 	s.expect(t, "Stable", "b: t0 t1")
 }
 
@@ -244,7 +244,7 @@ func TestTargetsFollowTopics(t *testing.T) {
 	s.settle()
 	s.expect(t, "Stable", "a: v0 w0")
 	s.ask(Request{Member: "a", Epoch: s.Epoch, Topics: []string{}})
-	s.expect(t, "Assigning", "a: w0") // it does not wait for the next target
+	s.expect(t, "Assigning", "a: w0") // it does not wait for the next target assignment
 }
 
 func TestExpressions(t *testing.T) {
@@ -277,7 +277,7 @@ func TestMembersOfAShareGroupShareAPartition(t *testing.T) {
 	s.settle()
 	s.join("b", "t")
 	s.plan()
-	s.beat("b")
+	s.heartbeat("b")
 	s.expect(t, "Stable", "a: t0; b: t0")
 }
 
@@ -292,8 +292,8 @@ func TestGroupFitsIntoAnEntry(t *testing.T) {
 	}
 }
 
-// Requests come in batches, and targets are installed late. No partition ever has two owners, and in the end each has
-// one.
+// Requests come in batches, and target assignments are installed late. No partition ever has two owners, and in the end
+// each has one.
 func TestRandomRequests(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := newStored(Consumer, topics{"t": 5, "u": 2})
@@ -331,12 +331,12 @@ func randomRequest(g *Group) *rapid.Generator[*Request] {
 	return rapid.Custom(func(t *rapid.T) *Request {
 		names := rapid.SampledFrom([]string{"a", "b", "c", "d"})
 		r := &Request{
-			Op:     rapid.SampledFrom([]Op{Beat, Beat, Beat, Join, Join, Leave, Pause}).Draw(t, "op"),
+			Op:     rapid.SampledFrom([]Op{Heartbeat, Heartbeat, Heartbeat, Join, Join, Leave, Pause}).Draw(t, "op"),
 			Member: names.Draw(t, "member"), Replaces: names.Draw(t, "replaces"),
 			Instance: rapid.SampledFrom([]string{"", "", "i", "j"}).Draw(t, "instance"),
 			Topics:   rapid.SampledFrom([][]string{nil, {"t"}, {"t"}, {"t", "u"}}).Draw(t, "topics"),
 		}
-		if m := g.Member(r.Member); m != nil && r.Op == Beat {
+		if m := g.Member(r.Member); m != nil && r.Op == Heartbeat {
 			r.Epoch, r.Instance = m.Epoch, m.Instance
 			if rapid.Bool().Draw(t, "lists") {
 				r.Owned = Partitions(m.Assigned)

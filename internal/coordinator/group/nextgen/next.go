@@ -12,11 +12,11 @@ type Op byte
 
 // Ops.
 const (
-	Beat   Op = iota // a heartbeat of a member
-	Join             // the first heartbeat of a member, the first one after it was fenced, or JoinGroup
-	Leave            // the member leaves, or is removed
-	Pause            // a static member leaves, and its partitions wait for it
-	Verify           // Heartbeat or SyncGroup of a classic member: it changes nothing
+	Heartbeat Op = iota // a heartbeat of a member
+	Join                // the first heartbeat of a member, the first one after it was fenced, or JoinGroup
+	Leave               // the member leaves, or is removed
+	Pause               // a static member leaves, and its partitions wait for it
+	Verify              // Heartbeat or SyncGroup of a classic member: it changes nothing
 )
 
 // MaxBytes bounds the members of a group without their partitions, so that the whole group fits into an entry.
@@ -61,7 +61,7 @@ type draft struct {
 	g *Group
 	// changed has the members that differ from those of g; nil for one that is removed.
 	changed map[string]*Member
-	// newEpoch is true if the group needs a new target.
+	// newEpoch is true if the group needs a new target assignment.
 	newEpoch bool
 	bytes    int // of all members; 0: not counted yet
 }
@@ -69,7 +69,7 @@ type draft struct {
 // Quick answers a request without a Change. ok is false if the request needs one, or must wait for the Change that is
 // on its way. That may be nil.
 func Quick(g *Group, onItsWay *Change, r *Request) (a Answer, ok bool) {
-	if r.Op != Beat && r.Op != Verify {
+	if r.Op != Heartbeat && r.Op != Verify {
 		return a, false
 	}
 	if onItsWay != nil && onItsWay.Touches(r.Member) { // rule C3
@@ -99,7 +99,7 @@ func Next(g *Group, requests []*Request, nowMs int64) (*Change, []Answer) {
 	case len(merge(g.Members, c)) > 0:
 		c.EmptySinceMs = 0
 	case len(g.Members) > 0 || d.newEpoch:
-		c.TargetEpoch, c.Matches, c.EmptySinceMs = c.Epoch, 0, nowMs
+		c.AssignmentEpoch, c.Matches, c.EmptySinceMs = c.Epoch, 0, nowMs
 		c.HasTopics, c.Topics = true, nil
 	}
 	if g.Version == 0 { // it is not stored yet
@@ -243,7 +243,8 @@ func (d *draft) join(r *Request) Answer {
 	return d.update(old, r)
 }
 
-// update stores the wishes of a request, and moves its member towards the target. old is nil for a new member.
+// update stores the wishes of a request, and moves its member towards the target assignment. old is nil for a new
+// member.
 func (d *draft) update(old *Member, r *Request) Answer {
 	var m Member
 	if old != nil {
@@ -257,7 +258,7 @@ func (d *draft) update(old *Member, r *Request) Answer {
 	if otherWishes {
 		d.newEpoch = true
 		if old != nil {
-			m.Target = stillWanted(m.Target, d.g.Topics, &old.Subscription, &m.Subscription)
+			m.TargetAssignment = stillWanted(m.TargetAssignment, d.g.Topics, &old.Subscription, &m.Subscription)
 		}
 	}
 	if r.Op == Join || r.Epoch == m.Epoch { // else it first gets the answer that it has missed (rule C8)
@@ -298,7 +299,7 @@ func (m *Member) take(r *Request) {
 	}
 }
 
-// sameWishes reports whether a target for one member is right for the other one.
+// sameWishes reports whether a target assignment for one member is right for the other one.
 func (m *Member) sameWishes(o *Member) bool {
 	sameRights := m.Client.User == o.Client.User && m.Client.Host == o.Client.Host
 	return m.Instance == o.Instance && m.Subscription.equal(&o.Subscription) && (m.Expression == "" || sameRights)
@@ -333,7 +334,7 @@ func (d *draft) fits(old, m *Member) bool {
 	return true
 }
 
-// stillWanted returns the partitions of a target for one subscription that are surely in another one, too.
+// stillWanted returns the partitions of a target assignment for one subscription that are surely in another one, too.
 func stillWanted(target []Partition, topics []Topic, was, now *Subscription) []Partition {
 	wanted := map[TopicID]bool{}
 	for _, t := range topics {
@@ -344,14 +345,14 @@ func stillWanted(target []Partition, topics []Topic, was, now *Subscription) []P
 	return slices.DeleteFunc(slices.Clone(target), func(p Partition) bool { return !wanted[p.Topic] })
 }
 
-// reconcile takes the steps towards the target that are possible for a member now.
+// reconcile takes the steps towards the target assignment that are possible for a member now.
 func (g *Group) reconcile(m *Member, r *Request) {
 	if g.reached(m) || slices.ContainsFunc(m.Revoking, r.owns) {
 		return
 	}
 	var kept, lost []Owned
 	for _, o := range m.Assigned {
-		if contains(m.Target, o.Partition) {
+		if contains(m.TargetAssignment, o.Partition) {
 			kept = append(kept, o)
 		} else {
 			lost = append(lost, o)
@@ -362,13 +363,13 @@ func (g *Group) reconcile(m *Member, r *Request) {
 		m.Revoking = lost
 		return
 	}
-	for _, p := range m.Target {
+	for _, p := range m.TargetAssignment {
 		if _, has := find(kept, p); !has && g.isFree(p) {
-			m.Assigned = append(m.Assigned, Owned{p, g.TargetEpoch})
+			m.Assigned = append(m.Assigned, Owned{p, g.AssignmentEpoch})
 		}
 	}
 	slices.SortFunc(m.Assigned, compareOwned)
-	if m.Epoch != g.TargetEpoch {
-		m.Previous, m.Epoch = m.Epoch, g.TargetEpoch
+	if m.Epoch != g.AssignmentEpoch {
+		m.Previous, m.Epoch = m.Epoch, g.AssignmentEpoch
 	}
 }

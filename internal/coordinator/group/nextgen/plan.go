@@ -28,7 +28,7 @@ type Catalog interface {
 	Topics(c Client) iter.Seq[Topic]
 }
 
-// Plan is a target that is not stored yet.
+// Plan is a target assignment that is not stored yet.
 type Plan struct {
 	from     *Group
 	assignor string
@@ -37,7 +37,8 @@ type Plan struct {
 	targets  [][]Partition // for each member of from
 }
 
-// NewPlan computes the next target of a group. It returns nil if the present one is still right. It may take long.
+// NewPlan computes the next target assignment of a group. It returns nil if the present one is still right. It may take
+// long.
 func NewPlan(g *Group, catalog Catalog) *Plan {
 	r := resolver{catalog: catalog, topics: map[string]Topic{}, matched: map[matchKey][]string{}}
 	for _, m := range g.Members {
@@ -49,7 +50,7 @@ func NewPlan(g *Group, catalog Catalog) *Plan {
 			p.topics = append(p.topics, t)
 		}
 	}
-	if g.Epoch == g.TargetEpoch && p.matches == g.Matches && slices.Equal(p.topics, g.Topics) {
+	if g.Epoch == g.AssignmentEpoch && p.matches == g.Matches && slices.Equal(p.topics, g.Topics) {
 		return nil
 	}
 	p.assign(&r)
@@ -144,7 +145,7 @@ func inputOf(m *Member, matched []string, byName map[string]int32, byID map[Topi
 	}
 	slices.Sort(in.Topics)
 	in.Topics = slices.Compact(in.Topics)
-	for _, p := range m.Target {
+	for _, p := range m.TargetAssignment {
 		if i, ok := byID[p.Topic]; ok {
 			in.Has = append(in.Has, assign.Partition{Topic: i, Number: p.Number})
 		}
@@ -155,17 +156,17 @@ func inputOf(m *Member, matched []string, byName map[string]int32, byID map[Topi
 	return in
 }
 
-// Install returns the Change that makes a Plan the target of a group, which may have changed since. It returns nil if
-// the Plan is of no use any more.
+// Install returns the Change that makes a Plan the target assignment of a group, which may have changed since. It
+// returns nil if the Plan is of no use any more.
 func Install(g *Group, p *Plan) *Change {
 	c := &Change{Head: g.Head, Base: g.Version, HasTopics: true, Topics: p.topics}
 	c.Assignor, c.Matches = p.assignor, p.matches
 	switch {
-	case p.from.Epoch > g.TargetEpoch:
-		c.TargetEpoch = p.from.Epoch
+	case p.from.Epoch > g.AssignmentEpoch:
+		c.AssignmentEpoch = p.from.Epoch
 	case p.from.Epoch == g.Epoch: // only the topics have changed
 		c.Epoch++
-		c.TargetEpoch = c.Epoch
+		c.AssignmentEpoch = c.Epoch
 	default:
 		return nil
 	}
@@ -183,16 +184,16 @@ func Install(g *Group, p *Plan) *Change {
 		if planned {
 			target = p.targetFor(at, m)
 		}
-		if !slices.Equal(target, m.Target) {
+		if !slices.Equal(target, m.TargetAssignment) {
 			next := *m
-			next.Target = target
+			next.TargetAssignment = target
 			c.Put = append(c.Put, &next)
 		}
 	}
 	return c
 }
 
-// targetFor returns the target of the member at a position, which is m by now.
+// targetFor returns the target assignment of the member at a position, which is m by now.
 func (p *Plan) targetFor(at int, m *Member) []Partition {
 	if was := &p.from.Members[at].Subscription; !was.equal(&m.Subscription) {
 		return stillWanted(p.targets[at], p.topics, was, &m.Subscription)

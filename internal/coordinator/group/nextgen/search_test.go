@@ -9,7 +9,8 @@ import (
 )
 
 // This file searches all orders of events for one partition and two members: requests that are lost, repeated and late,
-// a deposed coordinator, an ended session and new targets. The decisions are those of Quick, Next, Install and Apply.
+// a deposed coordinator, an ended session and new target assignments. The decisions are those of Quick, Next, Install
+// and Apply.
 
 var theOne = Partition{Topic: TopicID{1}}
 
@@ -17,7 +18,7 @@ var theOne = Partition{Topic: TopicID{1}}
 type phase uint8
 
 const (
-	beats phase = iota
+	heartbeats phase = iota
 	joins
 	syncs
 )
@@ -224,7 +225,7 @@ func (c client) after(r reply, classic bool) client {
 	case classic && c.phase == joins:
 		c.phase = syncs
 	case classic && c.phase == syncs:
-		c.phase, c.owns = beats, r.owns
+		c.phase, c.owns = heartbeats, r.owns
 	case classic && r.rejoin:
 		c.phase = joins
 	}
@@ -264,7 +265,7 @@ func (s *exhaustive) deliver(w world, i int, m message, awaited bool, take step)
 	}
 }
 
-// coordinatorSteps proposes the end of a session, or a target.
+// coordinatorSteps proposes the end of a session, or a target assignment.
 func (s *exhaustive) coordinatorSteps(w world, take step) {
 	g := s.groups[w.applied]
 	for at, m := range g.Members {
@@ -276,7 +277,7 @@ func (s *exhaustive) coordinatorSteps(w world, take step) {
 			n.clients[i].expired, n.replies[i].old = true, w.replies[i].sent
 			take(m.ID+" expires", n)
 		}
-		if w.targets > 0 && len(m.Target) == 0 {
+		if w.targets > 0 && len(m.TargetAssignment) == 0 {
 			p := &Plan{from: g, targets: make([][]Partition, len(g.Members))}
 			p.targets[at] = []Partition{theOne}
 			n := w
@@ -311,7 +312,7 @@ func (s *exhaustive) fault(w world) string {
 	g, holders := s.groups[w.applied], 0
 	for _, m := range g.Members {
 		holders += len(m.Assigned) + len(m.Revoking)
-		if m.Epoch > g.TargetEpoch || g.TargetEpoch > g.Epoch {
+		if m.Epoch > g.AssignmentEpoch || g.AssignmentEpoch > g.Epoch {
 			return "epochs out of order"
 		}
 	}

@@ -16,22 +16,22 @@ import (
 const methodEnds transport.Method[endsRequest, endsAnswer] = "share.ends"
 
 type endsRequest struct {
-	Partitions []ident.GroupID `json:"partitions"`
+	Partitions []ident.RaftGroupID `json:"partitions"`
 }
 
 type endsAnswer struct {
-	Ends map[ident.GroupID]int64 `json:"ends"`
+	Ends map[ident.RaftGroupID]int64 `json:"ends"`
 }
 
 // endsWait bounds the time for which a silent leader delays the first assignment of a topic.
 const endsWait = 2 * time.Second
 
 // Ends is the group.Options.Ends of this node. Only leaders count, because a follower may be far behind.
-func (l *Link) Ends(ctx context.Context, partitions []*metadata.Partition) map[ident.GroupID]int64 {
-	asked := map[ident.NodeID][]ident.GroupID{}
+func (l *Link) Ends(ctx context.Context, partitions []*metadata.Partition) map[ident.RaftGroupID]int64 {
+	asked := map[ident.NodeID][]ident.RaftGroupID{}
 	for _, p := range partitions {
-		if leader := l.opt.Leaders.Get(p.Group).Node; leader != 0 {
-			asked[leader] = append(asked[leader], p.Group)
+		if leader := l.opt.Leaders.Get(p.RaftGroup).Node; leader != 0 {
+			asked[leader] = append(asked[leader], p.RaftGroup)
 		}
 	}
 	answers := peers.Each(slices.Sorted(maps.Keys(asked)), func(node ident.NodeID) endsAnswer {
@@ -44,7 +44,7 @@ func (l *Link) Ends(ctx context.Context, partitions []*metadata.Partition) map[i
 		}
 		return answer
 	})
-	ends := map[ident.GroupID]int64{}
+	ends := map[ident.RaftGroupID]int64{}
 	for _, answer := range answers {
 		maps.Copy(ends, answer.Ends)
 	}
@@ -55,8 +55,8 @@ func (l *Link) serveEnds(_ context.Context, _ transport.PeerInfo, req endsReques
 	return l.endsHere(req.Partitions), nil
 }
 
-func (l *Link) endsHere(partitions []ident.GroupID) endsAnswer {
-	ends := map[ident.GroupID]int64{}
+func (l *Link) endsHere(partitions []ident.RaftGroupID) endsAnswer {
+	ends := map[ident.RaftGroupID]int64{}
 	for _, g := range partitions {
 		p := l.opt.Partitions.Get(g)
 		if p == nil {

@@ -1,5 +1,6 @@
-// Package sharerpc carries the progress of share groups from the leaders of partitions (package share) to the
-// leaders of coordinator shards (package group). It also deletes the progress of partitions that are gone.
+// Package sharerpc carries the share-partition state of share groups from the leaders of partitions (package share) to
+// the leaders of coordinator shards (package group). It also deletes the share-partition state of partitions that are
+// gone.
 package sharerpc
 
 import (
@@ -22,7 +23,7 @@ import (
 
 // Options of a Link. All are needed.
 type Options struct {
-	Metadata     *metadata.Store
+	Metadata     *metadata.Cache
 	Leaders      *leaders.Table
 	Partitions   *replicas.Partitions
 	Coordinators *replicas.Table[*group.Coordinator]
@@ -35,11 +36,12 @@ type Link struct{ opt Options }
 // New returns a Link.
 func New(opt Options) *Link { return &Link{opt} }
 
-// methodOrders gives orders to the leader of a shard. It is called only for share groups, which older releases lack.
+// methodUpdates gives state updates to the leader of a shard. It is called only for share groups, which older releases
+// lack.
 //
-//	request   the shard's group (8 bytes), sharestate.AppendOrders
+//	request   the shard's group (8 bytes), sharestate.AppendUpdates
 //	answer    sharestate.AppendAnswers
-const methodOrders transport.Method[[]byte, []byte] = "share.orders"
+const methodUpdates transport.Method[[]byte, []byte] = "share.orders"
 
 // answerWait bounds the wait for a shard whose leader stays the same.
 const answerWait = 5 * time.Second
@@ -51,64 +53,67 @@ var (
 )
 
 // Send is the share.Options.Send of this node. It gives up as soon as the shard has another leader.
-func (l *Link) Send(ctx context.Context, shard ident.GroupID, orders []sharestate.Order) ([]sharestate.Answer, error) {
+func (l *Link) Send(
+	ctx context.Context, shard ident.RaftGroupID, updates []sharestate.Update,
+) ([]sharestate.Answer, error) {
 	leader := l.opt.Leaders.Get(shard).Node
 	switch leader {
 	case 0:
 		return nil, errNoLeader
 	case l.opt.Peers.Self:
-		return l.orderHere(ctx, shard, orders)
+		return l.updateHere(ctx, shard, updates)
 	}
 	ctx, cancel := l.opt.Leaders.While(ctx, shard, leader)
 	defer cancel()
-	b, err := methodOrders.Call(ctx, l.opt.Peers.Within(answerWait), leader, encodeOrders(shard, orders))
+	b, err := methodUpdates.Call(ctx, l.opt.Peers.Within(answerWait), leader, encodeUpdates(shard, updates))
 	if err != nil {
 		return nil, err
 	}
 	r := codec.NewReader(b, errMessage)
-	answers := sharestate.ReadAnswers(&r, len(orders))
+	answers := sharestate.ReadAnswers(&r, len(updates))
 	return answers, r.End()
 }
 
-func (l *Link) orderHere(
-	ctx context.Context, shard ident.GroupID, orders []sharestate.Order,
+func (l *Link) updateHere(
+	ctx context.Context, shard ident.RaftGroupID, updates []sharestate.Update,
 ) ([]sharestate.Answer, error) {
 	c := l.opt.Coordinators.Get(shard)
 	if c == nil {
 		return nil, fmt.Errorf("group %d: %w", shard, errNotHere)
 	}
-	return c.Order(ctx, orders)
+	return c.UpdateShareState(ctx, updates)
 }
 
 // AddMethods adds the methods that the Link answers.
 func (l *Link) AddMethods(m transport.Methods) {
-	methodOrders.Handle(m, l.serveOrders)
+	methodUpdates.Handle(m, l.serveUpdates)
 	methodEnds.Handle(m, l.serveEnds)
 }
 
-func (l *Link) serveOrders(ctx context.Context, _ transport.PeerInfo, req []byte) ([]byte, error) {
-	shard, orders, err := decodeOrders(req)
+func (l *Link) serveUpdates(ctx context.Context, _ transport.PeerInfo, req []byte) ([]byte, error) {
+	shard, updates, err := decodeUpdates(req)
 	if err != nil {
 		return nil, err
 	}
-	answers, err := l.orderHere(ctx, shard, orders)
+	answers, err := l.updateHere(ctx, shard, updates)
 	return sharestate.AppendAnswers(nil, answers), err
 }
 
-func encodeOrders(shard ident.GroupID, orders []sharestate.Order) []byte {
-	return sharestate.AppendOrders(binary.BigEndian.AppendUint64(make([]byte, 0, 256), uint64(shard)), orders)
+func encodeUpdates(shard ident.RaftGroupID, updates []sharestate.Update) []byte {
+	return sharestate.AppendUpdates(binary.BigEndian.AppendUint64(make([]byte, 0, 256), uint64(shard)), updates)
 }
 
-func decodeOrders(b []byte) (ident.GroupID, []sharestate.Order, error) {
+func decodeUpdates(b []byte) (ident.RaftGroupID, []sharestate.Update, error) {
 	r := codec.NewReader(b, errMessage)
-	shard, orders := ident.GroupID(r.U64("shard")), sharestate.ReadOrders(&r, sharestate.Store)
-	return shard, orders, r.End()
+	shard, updates := ident.RaftGroupID(r.U64("shard")), sharestate.ReadUpdates(&r, sharestate.Write)
+	return shard, updates, r.End()
 }
 
-// dropEvery is the time after which progress is deleted if its shard had no leader when the topic was deleted.
+// dropEvery is the time after which share-partition state is deleted if its shard had no leader when the topic was
+// deleted.
 const dropEvery = time.Minute
 
-// Run deletes the progress of deleted partitions until ctx ends.
+// Run deletes the share-partition state of deleted partitions until ctx ends.
 func (l *Link) Run(ctx context.Context) {
 	seen := l.opt.Metadata.Image()
 	ticker := time.NewTicker(dropEvery)
@@ -130,9 +135,11 @@ func (l *Link) Run(ctx context.Context) {
 	}
 }
 
-// drop deletes progress. Only an Image that is newer than a partition can show that it was deleted.
+// drop deletes share-partition state. Only an Image that is newer than a partition can show that it was deleted.
 func (l *Link) drop(ctx context.Context, img *metadata.Image) {
 	for _, c := range l.opt.Coordinators.All() {
-		c.DropProgress(ctx, func(g ident.GroupID) bool { return g < img.NextGroup && img.Partition(g) == nil })
+		c.DropShareState(ctx, func(g ident.RaftGroupID) bool {
+			return g < img.NextRaftGroup && img.Partition(g) == nil
+		})
 	}
 }

@@ -13,16 +13,16 @@ import (
 // MaxName is the length of the longest name of a group or a member.
 const MaxName = math.MaxInt16
 
-// Append appends the encoding of the progress.
-func (p *Progress) Append(b []byte) []byte {
+// Append appends the encoding of the share-partition state.
+func (p *State) Append(b []byte) []byte {
 	b = binary.AppendUvarint(b, p.Number)
 	return appendRuns(binary.AppendUvarint(b, uint64(p.Start)), p.Start, p.Runs)
 }
 
-// ReadProgress reads the encoding of Progress.Append.
-func ReadProgress(r *codec.Reader) *Progress {
+// ReadState reads the encoding of State.Append.
+func ReadState(r *codec.Reader) *State {
 	at := r.Offset()
-	p := &Progress{Number: r.Uvarint("number of the progress"), Start: readOffset(r, 0, "start offset")}
+	p := &State{Number: r.Uvarint("number of the progress"), Start: readOffset(r, 0, "start offset")}
 	p.Runs = readRuns(r, p.Start)
 	if p.Number == 0 {
 		r.Fail(at, "progress with the number 0")
@@ -38,7 +38,7 @@ func appendRuns(b []byte, from int64, runs []Run) []byte {
 	b = binary.AppendUvarint(b, uint64(len(runs)))
 	for _, r := range runs {
 		b = binary.AppendUvarint(b, uint64(r.First-from))
-		b = append(binary.AppendUvarint(b, uint64(r.End-r.First)), r.Tries)
+		b = append(binary.AppendUvarint(b, uint64(r.End-r.First)), r.FailedDeliveries)
 		from = r.End
 	}
 	return b
@@ -54,9 +54,9 @@ func readRuns(r *codec.Reader, from int64) []Run {
 		at, run := r.Offset(), &runs[i]
 		run.First = readOffset(r, from, "distance of a run")
 		run.End = readOffset(r, run.First, "length of a run")
-		run.Tries = r.U8("tries")
-		if run.End == run.First || run.Tries == 0 {
-			r.Fail(at, "a run of %d offsets with %d tries", run.End-run.First, run.Tries)
+		run.FailedDeliveries = r.U8("tries")
+		if run.End == run.First || run.FailedDeliveries == 0 {
+			r.Fail(at, "a run of %d offsets with %d tries", run.End-run.First, run.FailedDeliveries)
 			return nil
 		}
 		from = run.End
@@ -75,17 +75,17 @@ func readOffset(r *codec.Reader, from int64, field string) int64 {
 	return from + int64(n)
 }
 
-// Size returns a bound of the bytes that AppendOrders needs for the order.
-func (o *Order) Size() int {
+// Size returns a bound of the bytes that AppendUpdates needs for the state update.
+func (o *Update) Size() int {
 	const numbers, run = 1 + 6*binary.MaxVarintLen64, 1 + 2*binary.MaxVarintLen64
 	return numbers + len(o.Group) + len(o.Member) + run*len(o.Runs)
 }
 
-// AppendOrders appends the encoding of orders, for a message or an entry.
-func AppendOrders(b []byte, orders []Order) []byte {
-	b = binary.AppendUvarint(b, uint64(len(orders)))
-	for i := range orders {
-		o := &orders[i]
+// AppendUpdates appends the encoding of state updates, for a message or an entry.
+func AppendUpdates(b []byte, updates []Update) []byte {
+	b = binary.AppendUvarint(b, uint64(len(updates)))
+	for i := range updates {
+		o := &updates[i]
 		b = codec.AppendBytes(append(b, byte(o.Kind)), o.Group)
 		b = codec.AppendBytes(binary.AppendUvarint(b, uint64(o.Partition)), o.Member)
 		b = binary.AppendVarint(binary.AppendUvarint(b, o.Number), o.Offset)
@@ -94,14 +94,14 @@ func AppendOrders(b []byte, orders []Order) []byte {
 	return b
 }
 
-// ReadOrders reads the encoding of AppendOrders. The kinds up to last are allowed.
-func ReadOrders(r *codec.Reader, last Kind) []Order {
-	var orders []Order
+// ReadUpdates reads the encoding of AppendUpdates. The kinds up to last are allowed.
+func ReadUpdates(r *codec.Reader, last Kind) []Update {
+	var updates []Update
 	for range r.CountUvarint(7, "orders") {
 		at := r.Offset()
-		o := Order{
+		o := Update{
 			Kind: Kind(r.U8("kind")), Group: string(r.BytesUvarint(MaxName, "group")),
-			Partition: ident.GroupID(r.Uvarint("partition")), Member: string(r.BytesUvarint(MaxName, "member")),
+			Partition: ident.RaftGroupID(r.Uvarint("partition")), Member: string(r.BytesUvarint(MaxName, "member")),
 			Number: r.Uvarint("number of the progress"), Offset: r.Varint("offset"), Runs: readRuns(r, 0),
 		}
 		if o.Kind < Open || o.Kind > last || o.Offset < 0 && o.Kind != Open {
@@ -110,31 +110,31 @@ func ReadOrders(r *codec.Reader, last Kind) []Order {
 		if r.Failed() {
 			return nil
 		}
-		orders = append(orders, o)
+		updates = append(updates, o)
 	}
-	return orders
+	return updates
 }
 
 // AppendAnswers appends the encoding of answers.
 func AppendAnswers(b []byte, answers []Answer) []byte {
 	for _, a := range answers {
-		if a.Progress == nil {
+		if a.State == nil {
 			b = append(b, byte(a.Code), 0)
 		} else {
-			b = a.Progress.Append(append(b, byte(a.Code), 1))
+			b = a.State.Append(append(b, byte(a.Code), 1))
 		}
 	}
 	return b
 }
 
-// ReadAnswers reads the encoding of the answers to n orders.
+// ReadAnswers reads the encoding of the answers to n state updates.
 func ReadAnswers(r *codec.Reader, n int) []Answer {
 	answers := make([]Answer, n)
 	for i := range answers {
 		at, a := r.Offset(), &answers[i]
 		a.Code = Code(r.U8("code"))
 		if r.Flag("progress") {
-			a.Progress = ReadProgress(r)
+			a.State = ReadState(r)
 		}
 		if a.Code > NoShareGroup {
 			r.Fail(at, "an answer with the code %d", a.Code)

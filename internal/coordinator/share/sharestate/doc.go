@@ -1,7 +1,7 @@
 // Package sharestate has the rules of share groups (KIP-932) for the records of one partition. It only computes: it has
 // no clock, no lock and no goroutine.
 //
-//	member ──ShareFetch──▶ Queue ──Order──▶ Progress
+//	member ──ShareFetch──▶ Queue ──Update──▶ State
 //	                       locks, in the    start offset and runs, in the
 //	                       memory of the    log of the group's coordinator
 //	                       leader  ◀─Answer─ shard
@@ -16,21 +16,21 @@
 //     repeated.
 //   - Q2: Acknowledgements are sent to the shard before their request waits for records. They are answered only after
 //     the shard has stored them. Until then no member gets their records.
-//   - Q3: Progress has a number: the index of the entry that began it. A change for another number is refused. The
-//     leader then drops its Queue and reads the progress again.
+//   - Q3: State has a number: the index of the entry that began it. A change for another number is refused. The
+//     leader then drops its Queue and reads the share-partition state again.
 //   - Q4: The first beginning that is stored counts. Before that, no record is handed out.
 //   - Q5: Before a leader locks records for a share session, the shard confirms that the client is a member.
 //   - Q6: Nothing is locked for a request whose connection has ended.
 //   - Q7: Offsets without a record (compaction, markers, aborted records with read_committed) are finished when a read
 //     meets them, and all offsets below the log start, too.
-//   - Q8: If the progress reaches beyond the end of the log, it begins anew, at the latest at this end. A read index
-//     confirms the end first.
-//   - Q9: No new batch is handed out while Limits.Locks records are in work, and no new record while MaxInWork are.
-//     This also bounds the runs of the progress.
+//   - Q8: If the share-partition state reaches beyond the end of the log, it begins anew, at the latest at this end. A
+//     read index confirms the end first.
+//   - Q9: No new batch is handed out while Limits.MaxLocks records are in flight, and no new record while MaxInFlight
+//     are. This also bounds the runs of the share-partition state.
 //   - Q10: share.auto.offset.reset counts only for the partitions that exist when a group first subscribes to the name
 //     of their topic. In all later ones the group begins at offset 0, also in those of a new topic with this name. If
 //     it begins at the end, the shard asks the leaders for their ends before a member gets the partitions.
 //
-// Package share runs the Queues of a node, package group stores the Progress and has rule Q10, and package kafka has
+// Package share runs the Queues of a node, package group stores the State and has rule Q10, and package kafka has
 // rule Q6.
 package sharestate

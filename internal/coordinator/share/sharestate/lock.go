@@ -1,7 +1,7 @@
 package sharestate
 
-// Want describes the records that a request asks for.
-type Want struct {
+// AcquireRequest describes the records that a request asks for.
+type AcquireRequest struct {
 	Holder Holder
 	// Records is rounded up to the end of a batch. It is at least 1.
 	Records int64
@@ -28,12 +28,12 @@ type Delivery struct {
 // portion returns how many of n available records with these tries a request gets. If they have used up half of their
 // tries, they are suspect: they come without other records, in ever smaller portions, and one by one at the last try.
 // So a record that makes its members fail does not use up the tries of its neighbours.
-func (w *Want) portion(n int64, tries uint8) (records int64, suspect bool) {
-	half := (w.Tries + 1) / 2
+func (w *AcquireRequest) portion(n int64, tries uint8) (records int64, suspect bool) {
+	half := (w.DeliveryLimit + 1) / 2
 	switch {
 	case tries == 0:
 		return n, false
-	case int(tries)+1 >= w.Tries:
+	case int(tries)+1 >= w.DeliveryLimit:
 		return 1, true
 	case int(tries) >= half:
 		return max(1, min(n, w.Records)>>(int(tries)-half+1)), true
@@ -43,7 +43,7 @@ func (w *Want) portion(n int64, tries uint8) (records int64, suspect bool) {
 
 // Next returns the offset from which to read for a request, and about how many records it can get: 0 if none is
 // available in a log with this end.
-func (q *Queue) Next(w *Want, end int64) (offset, records int64) {
+func (q *Queue) Next(w *AcquireRequest, end int64) (offset, records int64) {
 	for i := range q.spans {
 		s := &q.spans[i]
 		if s.phase != available {
@@ -58,17 +58,17 @@ func (q *Queue) Next(w *Want, end int64) (offset, records int64) {
 		}
 		return s.first, w.Records
 	}
-	return q.next, max(0, min(w.Records, int64(w.Locks)-q.InWork(), end-q.next))
+	return q.next, max(0, min(w.Records, int64(w.MaxLocks)-q.InFlight(), end-q.next))
 }
 
-// Lock locks available records in the batches that a read from the offset from has returned. Offsets without a batch
+// Acquire locks available records in the batches that a read from the offset from has returned. Offsets without a batch
 // are finished (rule Q7). If the read has found no batch, the caller passes a void one up to the end of the log. alone
 // reports that the response must not get other records.
-func (q *Queue) Lock(w *Want, from int64, batches []Batch) (got []Delivery, alone bool) {
+func (q *Queue) Acquire(w *AcquireRequest, from int64, batches []Batch) (got []Delivery, alone bool) {
 	if from > q.next {
 		return nil, false // the read was for another Queue
 	}
-	p := picker{Want: w, spans: q.spans, next: q.next, inWork: q.InWork()}
+	p := picker{AcquireRequest: w, spans: q.spans, next: q.next, inFlight: q.InFlight()}
 	for _, b := range batches {
 		if !p.pick(Batch{from, b.First, true}) || !p.pick(Batch{max(from, b.First), b.End, b.Void}) {
 			break
@@ -78,7 +78,7 @@ func (q *Queue) Lock(w *Want, from int64, batches []Batch) (got []Delivery, alon
 	q.spans = appendSpan(q.spans, span{first: q.next, end: p.next})
 	q.next = p.next
 	changed := false
-	q.update(p.picked, func(s *span, v Verdict) {
+	q.update(p.picked, func(s *span, v AckType) {
 		if v == Gap {
 			q.judge(s, 0, Gap, w.Limits)
 			changed = true
@@ -95,10 +95,10 @@ func (q *Queue) Lock(w *Want, from int64, batches []Batch) (got []Delivery, alon
 
 // picker chooses the offsets of one read.
 type picker struct {
-	*Want
-	spans         []span // those that are not passed yet
-	next          int64  // the Queue's, after the picked offsets
-	inWork, taken int64
+	*AcquireRequest
+	spans           []span // those that are not passed yet
+	next            int64  // the Queue's, after the picked offsets
+	inFlight, taken int64
 	// picked has Gap for offsets without a record, and Accept for those to lock.
 	picked []Range
 	alone  bool
@@ -143,11 +143,11 @@ func (p *picker) again(b Batch, of *span) bool {
 func (p *picker) fresh(b Batch) bool {
 	end := b.End
 	if !b.Void {
-		if p.inWork >= int64(min(p.Locks, MaxInWork)) {
+		if p.inFlight >= int64(min(p.MaxLocks, MaxInFlight)) {
 			return false
 		}
-		end = p.next + min(end-p.next, MaxInWork-p.inWork)
-		p.inWork += end - p.next
+		end = p.next + min(end-p.next, MaxInFlight-p.inFlight)
+		p.inFlight += end - p.next
 	}
 	p.add(Batch{p.next, end, b.Void})
 	p.next = end
@@ -157,10 +157,10 @@ func (p *picker) fresh(b Batch) bool {
 func (p *picker) add(b Batch) {
 	r := Range{b.First, b.End, Gap}
 	if !b.Void {
-		r.Verdict = Accept
+		r.AckType = Accept
 		p.taken += b.End - b.First
 	}
-	if n := len(p.picked); n > 0 && p.picked[n-1].End == r.First && p.picked[n-1].Verdict == r.Verdict {
+	if n := len(p.picked); n > 0 && p.picked[n-1].End == r.First && p.picked[n-1].AckType == r.AckType {
 		p.picked[n-1].End = r.End
 		return
 	}

@@ -9,12 +9,12 @@ import (
 // Holder identifies the share session that has a lock. It is not 0.
 type Holder uint64
 
-// Verdict is the reason why a record changes its state. The first four are the types of Kafka's acknowledgements.
-type Verdict uint8
+// AckType is the reason why a record changes its state. The first four are the types of Kafka's acknowledgements.
+type AckType uint8
 
 // The verdicts. Only Release makes a record available again.
 const (
-	Gap       Verdict = iota // there is no record at the offset
+	Gap       AckType = iota // there is no record at the offset
 	Accept                   // the member has processed the record
 	Release                  // the member gives the record back, or its lock has ended
 	Reject                   // the member cannot process the record
@@ -24,17 +24,17 @@ const (
 // Range is the offsets from First to End, exclusive, with a verdict.
 type Range struct {
 	First, End int64
-	Verdict    Verdict
+	AckType    AckType
 }
 
 // Limits are the settings of a group.
 type Limits struct {
-	Tries int // share.delivery.count.limit; below Finished
-	Locks int // share.partition.max.record.locks
+	DeliveryLimit int // share.delivery.count.limit; below Finished
+	MaxLocks      int // share.partition.max.record.locks
 }
 
-// MaxInWork bounds the records in work. Limits.Locks is rounded up to the end of a batch, but not beyond this.
-const MaxInWork = 1 << 14
+// MaxInFlight bounds the records in flight. Limits.MaxLocks is rounded up to the end of a batch, but not beyond this.
+const MaxInFlight = 1 << 14
 
 // The errors of Acknowledge.
 var (
@@ -58,14 +58,14 @@ type span struct {
 	mark       uint64 // storing: the Queue's mark of the change
 	phase      phase
 	tries      uint8   // that have failed and are stored
-	verdict    Verdict // storing
+	verdict    AckType // storing
 }
 
-// Queue is the state of a share group in a partition, as its leader has it: the progress, the locks, and the changes
-// that are not stored yet. Times are numbers of any clock that does not go back.
+// Queue is the state of a share group in a partition, as its leader has it: the share-partition state, the locks, and
+// the changes that are not stored yet. Times are numbers of any clock that does not go back.
 type Queue struct {
 	number uint64
-	// spans has all offsets below next that are not finished, in order. These records are in work. spare is memory
+	// spans has all offsets below next that are not finished, in order. These records are in flight. spare is memory
 	// for the next version of the list.
 	spans, spare []span
 	next         int64
@@ -75,12 +75,12 @@ type Queue struct {
 }
 
 // NewQueue returns a Queue without locks.
-func NewQueue(p *Progress) *Queue {
+func NewQueue(p *State) *Queue {
 	q := &Queue{number: p.Number, next: p.Start}
 	for _, r := range p.Runs {
 		q.spans = appendSpan(q.spans, span{first: q.next, end: r.First})
-		if r.Tries != Finished {
-			q.spans = appendSpan(q.spans, span{first: r.First, end: r.End, tries: r.Tries})
+		if r.FailedDeliveries != Finished {
+			q.spans = appendSpan(q.spans, span{first: r.First, end: r.End, tries: r.FailedDeliveries})
 		}
 		q.next = r.End
 	}
@@ -103,7 +103,7 @@ func appendSpan(spans []span, s span) []span {
 	return append(spans, s)
 }
 
-// Number returns the number of the progress.
+// Number returns the number of the share-partition state.
 func (q *Queue) Number() uint64 { return q.number }
 
 // Start returns the first offset that is not finished.
@@ -117,8 +117,8 @@ func (q *Queue) Start() int64 {
 // End returns the offset from which on no record was handed out or finished.
 func (q *Queue) End() int64 { return q.next }
 
-// InWork returns the number of records below End that are not finished.
-func (q *Queue) InWork() int64 {
+// InFlight returns the number of records below End that are not finished.
+func (q *Queue) InFlight() int64 {
 	n := int64(0)
 	for i := range q.spans {
 		if s := &q.spans[i]; s.phase != storing || s.holder != 0 || s.verdict != Gap {
@@ -134,7 +134,7 @@ func (q *Queue) Holds(h Holder) bool {
 }
 
 // update calls change with each part of a span that lies in one of the ranges, which are in order.
-func (q *Queue) update(ranges []Range, change func(*span, Verdict)) {
+func (q *Queue) update(ranges []Range, change func(*span, AckType)) {
 	out := q.spare[:0]
 	var part span
 	for _, s := range q.spans {
@@ -149,7 +149,7 @@ func (q *Queue) update(ranges []Range, change func(*span, Verdict)) {
 				part.end = min(s.end, ranges[0].First)
 			default:
 				part.end = min(s.end, ranges[0].End)
-				change(&part, ranges[0].Verdict)
+				change(&part, ranges[0].AckType)
 			}
 			out = appendSpan(out, part)
 			s.first = part.end
@@ -159,8 +159,8 @@ func (q *Queue) update(ranges []Range, change func(*span, Verdict)) {
 }
 
 // judge gives a span a verdict, which is stored with the next change.
-func (q *Queue) judge(s *span, by Holder, v Verdict, l Limits) {
-	if v == Release && int(s.tries)+1 >= l.Tries {
+func (q *Queue) judge(s *span, by Holder, v AckType, l Limits) {
+	if v == Release && int(s.tries)+1 >= l.DeliveryLimit {
 		v = Exhausted
 	}
 	*s = span{first: s.first, end: s.end, holder: by, mark: q.changed + 1, phase: storing, tries: s.tries, verdict: v}
@@ -185,7 +185,7 @@ func (q *Queue) Acknowledge(h Holder, ranges []Range, l Limits) error {
 		}
 	}
 	changed := false
-	q.update(ranges, func(s *span, v Verdict) {
+	q.update(ranges, func(s *span, v AckType) {
 		if s.phase == locked {
 			q.judge(s, h, v, l)
 			changed = true
@@ -239,9 +239,9 @@ func (q *Queue) Mark() uint64 { return q.changed }
 // IsStored reports whether the changes up to a mark are stored.
 func (q *Queue) IsStored(mark uint64) bool { return q.stored >= mark }
 
-// Change returns an order with all changes that are not stored, up to Mark. It lacks the group and the partition.
-func (q *Queue) Change() Order {
-	o := Order{Kind: Store, Number: q.number, Offset: q.floor}
+// Change returns a state update with all changes that are not stored, up to Mark. It lacks the group and the partition.
+func (q *Queue) Change() Update {
+	o := Update{Kind: Write, Number: q.number, Offset: q.floor}
 	for i := range q.spans {
 		s := &q.spans[i]
 		switch {

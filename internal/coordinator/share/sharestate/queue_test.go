@@ -12,18 +12,18 @@ import (
 // rig is a Queue with its shard and its log.
 type rig struct {
 	*Queue
-	progress *Progress
-	log      []Batch
-	limits   Limits
+	state  *State
+	log    []Batch
+	limits Limits
 }
 
 func newRig(l Limits, log ...Batch) *rig {
-	p := &Progress{Number: 1}
+	p := &State{Number: 1}
 	return &rig{NewQueue(p), p, log, l}
 }
 
 func (r *rig) take(h Holder, records int64) []Delivery {
-	w := &Want{Holder: h, Records: records, Until: int64(h), Limits: r.limits}
+	w := &AcquireRequest{Holder: h, Records: records, Until: int64(h), Limits: r.limits}
 	from, n := r.Next(w, r.log[len(r.log)-1].End)
 	if n == 0 {
 		return nil
@@ -32,13 +32,13 @@ func (r *rig) take(h Holder, records int64) []Delivery {
 	for batches[0].End <= from {
 		batches = batches[1:]
 	}
-	got, _ := r.Lock(w, from, batches)
+	got, _ := r.Acquire(w, from, batches)
 	return got
 }
 
 func (r *rig) store() {
 	o := r.Change()
-	r.progress = r.progress.Apply(2, &o)
+	r.state = r.state.Apply(2, &o)
 	r.Stored(r.Mark(), func(Range) {})
 }
 
@@ -66,8 +66,8 @@ func TestReleasedRecordsComeAgainOnceTheirTryIsStored(t *testing.T) {
 	expect(t, r.take(3, 10))
 	r.store()
 	expect(t, r.take(3, 10), Delivery{1, 3, 2})
-	if want := (&Progress{1, 1, []Run{{1, 3, 1}, {3, 4, Finished}}}); !reflect.DeepEqual(r.progress, want) {
-		t.Fatalf("%+v, want %+v", r.progress, want)
+	if want := (&State{1, 1, []Run{{1, 3, 1}, {3, 4, Finished}}}); !reflect.DeepEqual(r.state, want) {
+		t.Fatalf("%+v, want %+v", r.state, want)
 	}
 }
 
@@ -97,20 +97,20 @@ func TestOffsetsWithoutARecordAreFinished(t *testing.T) {
 	expect(t, r.take(1, 10), Delivery{12, 14, 1}, Delivery{1 << 40, 1<<40 + 1, 1})
 	r.ack(t, 1, Range{12, 14, Accept})
 	r.store()
-	if r.progress.Start != 1<<40 {
-		t.Fatalf("%+v", r.progress)
+	if r.state.Start != 1<<40 {
+		t.Fatalf("%+v", r.state)
 	}
 }
 
 // Rule Q9.
-func TestRecordsInWorkAreLimited(t *testing.T) {
+func TestRecordsInFlightAreLimited(t *testing.T) {
 	r := newRig(Limits{5, 5}, Batch{First: 0, End: 4}, Batch{First: 4, End: 8}, Batch{First: 8, End: 1 << 30})
 	expect(t, r.take(1, 100), Delivery{0, 8, 1})
 	expect(t, r.take(2, 100))
 	r.ack(t, 1, Range{1, 8, Accept})
 	expect(t, r.take(2, 100))
 	r.store()
-	expect(t, r.take(2, 100), Delivery{8, 7 + MaxInWork, 1})
+	expect(t, r.take(2, 100), Delivery{8, 7 + MaxInFlight, 1})
 }
 
 func TestBadRecordDoesNotUseUpTheTriesOfItsNeighbours(t *testing.T) {
@@ -129,8 +129,8 @@ func TestBadRecordDoesNotUseUpTheTriesOfItsNeighbours(t *testing.T) {
 			}
 			r.store()
 		}
-		if accepted != 199 || failed != tries || r.progress.Start != 200 {
-			t.Errorf("%d tries: %d accepted, %d failed, %+v", tries, accepted, failed, r.progress)
+		if accepted != 199 || failed != tries || r.state.Start != 200 {
+			t.Errorf("%d tries: %d accepted, %d failed, %+v", tries, accepted, failed, r.state)
 		}
 	}
 }
@@ -146,7 +146,7 @@ type queueModel struct {
 
 func (m *queueModel) takes(t *rapid.T, h Holder) bool {
 	got := m.take(h, rapid.Int64Range(1, 9).Draw(t, "records"))
-	stored := triesOf(m.progress.Start, m.progress.Runs)
+	stored := triesOf(m.state.Start, m.state.Runs)
 	for _, d := range got {
 		for o := d.First; o < d.End; o++ {
 			if !m.isRecord[o] || m.holder[o] != 0 || stored[o] != m.tries[o] || int(d.Count) != int(m.tries[o])+1 {
@@ -158,15 +158,15 @@ func (m *queueModel) takes(t *rapid.T, h Holder) bool {
 	return len(got) > 0
 }
 
-func (m *queueModel) ended(o int, v Verdict) {
+func (m *queueModel) ended(o int, v AckType) {
 	m.holder[o] = 0
 	m.tries[o]++
-	if v != Release || int(m.tries[o]) >= m.limits.Tries {
+	if v != Release || int(m.tries[o]) >= m.limits.DeliveryLimit {
 		m.tries[o] = Finished
 	}
 }
 
-func (m *queueModel) acknowledges(t *rapid.T, h Holder, verdicts ...Verdict) {
+func (m *queueModel) acknowledges(t *rapid.T, h Holder, verdicts ...AckType) {
 	var ranges []Range
 	for o := range m.holder {
 		if v := rapid.SampledFrom(verdicts).Draw(t, "verdict"); m.holder[o] == h && v != Exhausted {
@@ -208,8 +208,8 @@ func TestQueueAgreesWithAModel(t *testing.T) {
 			"expire":      func(t *rapid.T) { m.expires(holder(t)) },
 			"store":       func(*rapid.T) { m.store() },
 			"new leader": func(*rapid.T) {
-				m.Queue, m.holder = NewQueue(m.progress), [modelOffsets]Holder{}
-				m.tries = triesOf(m.progress.Start, m.progress.Runs)
+				m.Queue, m.holder = NewQueue(m.state), [modelOffsets]Holder{}
+				m.tries = triesOf(m.state.Start, m.state.Runs)
 			},
 		})
 		m.expires(3)
@@ -220,8 +220,8 @@ func TestQueueAgreesWithAModel(t *testing.T) {
 			}
 		}
 		for o, isRecord := range m.isRecord {
-			if isRecord && m.tries[o] != Finished || m.progress.Start != modelOffsets {
-				t.Fatalf("offset %d has %d tries; %+v", o, m.tries[o], m.progress)
+			if isRecord && m.tries[o] != Finished || m.state.Start != modelOffsets {
+				t.Fatalf("offset %d has %d tries; %+v", o, m.tries[o], m.state)
 			}
 		}
 	})

@@ -12,22 +12,23 @@ import (
 // world is one state of the search: a partition with one record, two members, up to three leaders one after another,
 // and one reset by an operator. Each message may be delayed, repeated or lost.
 type world struct {
-	progress *Progress
-	leaders  []*Queue // nil: the leader has not read the progress
-	sent     []message
-	// done has the numbers of the progress under which a member has finished the record, or its last try has failed.
+	state   *State
+	leaders []*Queue // nil: the leader has not read the share-partition state
+	sent    []message
+	// done has the numbers of the share-partition state under which a member has finished the record, or its last try
+	// has failed.
 	done   []uint64
 	resets int
 }
 
 type message struct {
-	order  Order
+	update Update
 	leader int
 	mark   uint64
 }
 
 func (w *world) clone() *world {
-	c := &world{w.progress, slices.Clone(w.leaders), slices.Clone(w.sent), slices.Clone(w.done), w.resets}
+	c := &world{w.state, slices.Clone(w.leaders), slices.Clone(w.sent), slices.Clone(w.done), w.resets}
 	for i, q := range c.leaders {
 		if q != nil {
 			copied := *q
@@ -39,7 +40,7 @@ func (w *world) clone() *world {
 }
 
 func (w *world) key() string {
-	b := fmt.Append(nil, *w.progress, w.sent, w.done, w.resets)
+	b := fmt.Append(nil, *w.state, w.sent, w.done, w.resets)
 	for _, q := range w.leaders {
 		if q == nil {
 			b = append(b, '-')
@@ -50,20 +51,22 @@ func (w *world) key() string {
 	return string(b)
 }
 
-var searchLimits = Limits{Tries: 2, Locks: 10}
+var searchLimits = Limits{DeliveryLimit: 2, MaxLocks: 10}
 
-// send sends the changes of a leader. It replaces this leader's earlier message of the same progress, which it contains
-// or which is stored.
+// send sends the changes of a leader. It replaces this leader's earlier message of the same share-partition state,
+// which it contains or which is stored.
 func (w *world) send(leader int) {
 	q := w.leaders[leader]
 	m := message{q.Change(), leader, q.Mark()}
-	if len(m.order.Runs) == 0 {
+	if len(m.update.Runs) == 0 {
 		return
 	}
-	w.sent = slices.DeleteFunc(w.sent, func(o message) bool { return o.leader == leader && o.order.Number == q.number })
+	w.sent = slices.DeleteFunc(w.sent, func(o message) bool {
+		return o.leader == leader && o.update.Number == q.number
+	})
 	w.sent = append(w.sent, m)
 	slices.SortStableFunc(w.sent, func(a, b message) int { return a.leader - b.leader })
-	if m.order.Runs[0].Tries == Finished && !slices.Contains(w.done, q.number) {
+	if m.update.Runs[0].FailedDeliveries == Finished && !slices.Contains(w.done, q.number) {
 		w.done = append(w.done, q.number)
 		slices.Sort(w.done)
 	}
@@ -78,7 +81,7 @@ type bounds struct {
 // steps calls try with each step that can follow.
 func (w *world) steps(b bounds, try func(step func(*world))) {
 	if w.resets == 0 {
-		try(func(w *world) { w.progress, w.resets = w.progress.Apply(2, &Order{Kind: Reset}), 1 })
+		try(func(w *world) { w.state, w.resets = w.state.Apply(2, &Update{Kind: Reset}), 1 })
 	}
 	if len(w.leaders) < 3 {
 		try(func(w *world) {
@@ -88,22 +91,22 @@ func (w *world) steps(b bounds, try func(step func(*world))) {
 	}
 	for i := max(0, len(w.leaders)-b.serving); i < len(w.leaders); i++ {
 		if w.leaders[i] == nil {
-			try(func(w *world) { w.leaders[i] = NewQueue(w.progress) })
+			try(func(w *world) { w.leaders[i] = NewQueue(w.state) })
 		} else {
 			memberSteps(i, try)
 		}
 	}
 	for _, m := range w.sent {
 		if !b.checksNumber {
-			m.order.Number = w.progress.Number
+			m.update.Number = w.state.Number
 		}
-		try(func(w *world) { w.progress = w.progress.Apply(ident.Index(9), &m.order) }) // the answer is lost
+		try(func(w *world) { w.state = w.state.Apply(ident.Index(9), &m.update) }) // the answer is lost
 		try(func(w *world) {
-			w.progress = w.progress.Apply(ident.Index(9), &m.order)
-			if q := w.leaders[m.leader]; q == nil || q.number != m.order.Number {
+			w.state = w.state.Apply(ident.Index(9), &m.update)
+			if q := w.leaders[m.leader]; q == nil || q.number != m.update.Number {
 				return
 			}
-			if w.progress.Answer(&m.order).Code == Same {
+			if w.state.Answer(&m.update).Code == Same {
 				w.leaders[m.leader].Stored(m.mark, func(Range) {})
 			} else {
 				w.leaders[m.leader] = nil
@@ -115,7 +118,8 @@ func (w *world) steps(b bounds, try func(step func(*world))) {
 func memberSteps(leader int, try func(step func(*world))) {
 	for _, h := range []Holder{1, 2} {
 		try(func(w *world) {
-			w.leaders[leader].Lock(&Want{Holder: h, Records: 1, Limits: searchLimits}, 0, []Batch{{First: 0, End: 1}})
+			w.leaders[leader].Acquire(&AcquireRequest{Holder: h, Records: 1, Limits: searchLimits}, 0,
+				[]Batch{{First: 0, End: 1}})
 		})
 		try(func(w *world) {
 			if w.leaders[leader].Acknowledge(h, []Range{{0, 1, Accept}}, searchLimits) == nil {
@@ -131,11 +135,11 @@ func memberSteps(leader int, try func(step func(*world))) {
 
 // violation checks a step from w to next.
 func (w *world) violation(next *world) string {
-	p := next.progress
+	p := next.state
 	if p.Start > 0 && !slices.Contains(next.done, p.Number) {
 		return "the record is lost"
 	}
-	if p.Number == w.progress.Number && (p.Start < w.progress.Start || p.End() < w.progress.End()) {
+	if p.Number == w.state.Number && (p.Start < w.state.Start || p.End() < w.state.End()) {
 		return "the progress goes back"
 	}
 	for _, q := range next.leaders {
@@ -147,7 +151,7 @@ func (w *world) violation(next *world) string {
 }
 
 func search(b bounds) (states int, violation string) {
-	first := &world{progress: (*Progress)(nil).Apply(1, &Order{Kind: Open})}
+	first := &world{state: (*State)(nil).Apply(1, &Update{Kind: Open})}
 	seen, open := map[string]bool{first.key(): true}, []*world{first}
 	for ; len(open) > 0 && violation == ""; open = open[1:] {
 		open[0].steps(b, func(step func(*world)) {

@@ -26,27 +26,27 @@ const maxTransactionalID = 1<<15 - 1
 
 // enlisted is the answer of a coordinator.
 type enlisted struct {
-	ticket txnmarker.Ticket
+	txnRef txnmarker.TxnRef
 	err    error
 }
 
 // Enlist asks the coordinator of a transactional id whether a producer may write. It searches for a coordinator that
 // serves, for at most enlistWait.
-func (l *Link) Enlist(ctx context.Context, e txn.Enlist) (txnmarker.Ticket, error) {
+func (l *Link) Enlist(ctx context.Context, e txn.Enlist) (txnmarker.TxnRef, error) {
 	ctx, cancel := context.WithTimeout(ctx, enlistWait)
 	defer cancel()
 	for {
 		changed := l.opt.Leaders.Changed()
 		got := l.enlist(ctx, e)
 		if !txn.IsElsewhere(got.err) {
-			return got.ticket, got.err
+			return got.txnRef, got.err
 		}
 		pause := time.NewTimer(enlistPause)
 		select {
 		case <-changed:
 		case <-pause.C:
 		case <-ctx.Done():
-			return txnmarker.Ticket{}, got.err
+			return txnmarker.TxnRef{}, got.err
 		}
 		pause.Stop()
 	}
@@ -58,13 +58,13 @@ func (l *Link) enlist(ctx context.Context, e txn.Enlist) enlisted {
 	if len(shards) == 0 {
 		return enlisted{err: kerr.CoordinatorNotAvailable}
 	}
-	group := shards[metadata.ShardOf(e.TransactionalID, int32(len(shards)))].Group
+	group := shards[metadata.ShardOf(e.TransactionalID, int32(len(shards)))].RaftGroup
 	answers := make(chan enlisted, 1)
 	switch leader := l.opt.Leaders.Get(group).Node; leader {
 	case 0:
 		return enlisted{err: kerr.CoordinatorNotAvailable}
 	case l.opt.Node:
-		l.enlistHere(ctx, group, e, func(t txnmarker.Ticket, err error) { answers <- enlisted{t, err} })
+		l.enlistHere(ctx, group, e, func(t txnmarker.TxnRef, err error) { answers <- enlisted{t, err} })
 	default:
 		l.questions.ask(leader, questionEnlist, encodeEnlist(group, e), func(answer []byte, err error) {
 			if err != nil {
@@ -83,12 +83,14 @@ func (l *Link) enlist(ctx context.Context, e txn.Enlist) enlisted {
 }
 
 // enlistHere gives the request to the coordinator on this node.
-func (l *Link) enlistHere(ctx context.Context, group ident.GroupID, e txn.Enlist, reply func(txnmarker.Ticket, error)) {
+func (l *Link) enlistHere(
+	ctx context.Context, group ident.RaftGroupID, e txn.Enlist, reply func(txnmarker.TxnRef, error),
+) {
 	if c := l.opt.TxnCoordinators.Get(group); c != nil {
 		c.Enlist(ctx, e, reply)
 		return
 	}
-	reply(txnmarker.Ticket{}, kerr.NotCoordinator)
+	reply(txnmarker.TxnRef{}, kerr.NotCoordinator)
 }
 
 // serveEnlist answers a question of another node.
@@ -97,13 +99,13 @@ func (l *Link) serveEnlist(body []byte, answer func([]byte)) error {
 	if err != nil {
 		return err
 	}
-	l.enlistHere(l.opt.Life, group, e, func(t txnmarker.Ticket, err error) { answer(encodeEnlisted(enlisted{t, err})) })
+	l.enlistHere(l.opt.Life, group, e, func(t txnmarker.TxnRef, err error) { answer(encodeEnlisted(enlisted{t, err})) })
 	return nil
 }
 
 // encodeEnlist encodes a request: the coordinator's group (8 bytes), the transactional id with its length (a varint),
 // the producer id (8) and epoch (2), 1 if the participants are added (1), and the participants' groups (8 each).
-func encodeEnlist(group ident.GroupID, e txn.Enlist) []byte {
+func encodeEnlist(group ident.RaftGroupID, e txn.Enlist) []byte {
 	b := binary.BigEndian.AppendUint64(nil, uint64(group))
 	b = binary.AppendUvarint(b, uint64(len(e.TransactionalID)))
 	b = append(b, e.TransactionalID...)
@@ -114,30 +116,30 @@ func encodeEnlist(group ident.GroupID, e txn.Enlist) []byte {
 	} else {
 		b = append(b, 0)
 	}
-	for _, g := range e.Groups {
+	for _, g := range e.RaftGroups {
 		b = binary.BigEndian.AppendUint64(b, uint64(g))
 	}
 	return b
 }
 
-func decodeEnlist(b []byte) (ident.GroupID, txn.Enlist, error) {
+func decodeEnlist(b []byte) (ident.RaftGroupID, txn.Enlist, error) {
 	r := codec.NewReader(b, errQuestion)
-	group := ident.GroupID(r.U64("coordinator"))
+	group := ident.RaftGroupID(r.U64("coordinator"))
 	e := txn.Enlist{
 		TransactionalID: string(r.BytesUvarint(maxTransactionalID, "transactional id")),
 		ProducerID:      int64(r.U64("producer id")), Epoch: int16(r.U16("epoch")), Add: r.U8("add") == 1,
 	}
-	e.Groups = make([]ident.GroupID, 0, r.Len()/8)
+	e.RaftGroups = make([]ident.RaftGroupID, 0, r.Len()/8)
 	for r.Len() > 0 {
-		e.Groups = append(e.Groups, ident.GroupID(r.U64("participant")))
+		e.RaftGroups = append(e.RaftGroups, ident.RaftGroupID(r.U64("participant")))
 	}
 	return group, e, r.End()
 }
 
-// encodeEnlisted encodes an answer: Kafka's error code (2 bytes) or 0, and then the ticket.
+// encodeEnlisted encodes an answer: Kafka's error code (2 bytes) or 0, and then the TxnRef.
 func encodeEnlisted(a enlisted) []byte {
 	if a.err == nil {
-		return a.ticket.Append([]byte{0, 0})
+		return a.txnRef.Append([]byte{0, 0})
 	}
 	code := kerr.UnknownServerError.Code
 	var k *kerr.Error

@@ -32,7 +32,7 @@ import (
 type Options struct {
 	Node            ident.NodeID
 	Log             *slog.Logger
-	Metadata        *metadata.Store
+	Metadata        *metadata.Cache
 	Leaders         *leaders.Table
 	Partitions      *replicas.Partitions
 	Coordinators    *replicas.Table[*group.Coordinator]
@@ -137,21 +137,21 @@ func (l *Link) endForgotten(ctx context.Context) {
 }
 
 // AskAbout asks about all transactions that are open for longer than the given time. A question is a frame with the
-// coordinator's group (8 bytes) and the orders that takeOrders describes. It has no answer: the coordinator sends the
+// coordinator's group (8 bytes) and the orders that takeRequests describes. It has no answer: the coordinator sends the
 // markers of transactions that are over.
 func (l *Link) AskAbout(ctx context.Context, olderThan time.Duration) {
-	open := map[int32][]markOrder{} // by shard
-	add := func(g ident.GroupID, m txnmarker.Marker) {
-		orders := open[m.Shard]
-		if n := len(orders); n > 0 && orders[n-1].group == g {
-			orders[n-1].markers = append(orders[n-1].markers, m)
+	open := map[int32][]markRequest{} // by shard
+	add := func(g ident.RaftGroupID, m txnmarker.Marker) {
+		requests := open[m.Shard]
+		if n := len(requests); n > 0 && requests[n-1].group == g {
+			requests[n-1].markers = append(requests[n-1].markers, m)
 			return
 		}
-		open[m.Shard] = append(orders, markOrder{group: g, markers: []txnmarker.Marker{m}})
+		open[m.Shard] = append(requests, markRequest{group: g, markers: []txnmarker.Marker{m}})
 	}
 	for _, p := range l.opt.Partitions.Led() {
 		for _, o := range p.Open(olderThan) {
-			add(p.Group, txnmarker.Marker{Ticket: o.Ticket, ProducerID: o.ProducerID, Epoch: o.Epoch})
+			add(p.RaftGroup, txnmarker.Marker{TxnRef: o.TxnRef, ProducerID: o.ProducerID, Epoch: o.Epoch})
 		}
 	}
 	for g, c := range l.opt.Coordinators.All() {
@@ -159,22 +159,22 @@ func (l *Link) AskAbout(ctx context.Context, olderThan time.Duration) {
 			add(g, m)
 		}
 	}
-	for shard, orders := range open {
+	for shard, requests := range open {
 		if shards := l.opt.Metadata.Image().TxnCoordinators; int(shard) < len(shards) {
-			l.ask(shards[shard].Group, orders)
+			l.ask(shards[shard].RaftGroup, requests)
 		} else {
-			l.abortLost(ctx, shard, orders)
+			l.abortLost(ctx, shard, requests)
 		}
 	}
 }
 
 // abortLost aborts transactions whose shard does not exist any more. This happens after a recovery that did not find
 // the shard. An Image that is too old for a new shard looks the same, so it must be current.
-func (l *Link) abortLost(ctx context.Context, shard int32, orders []markOrder) {
+func (l *Link) abortLost(ctx context.Context, shard int32, requests []markRequest) {
 	if err := l.opt.ReadMetadata(ctx); err != nil || int(shard) < len(l.opt.Metadata.Image().TxnCoordinators) {
 		return // the next interval repeats it
 	}
-	for _, o := range orders {
+	for _, o := range requests {
 		l.opt.Log.Warn("transactions of a lost coordinator are aborted", "group", uint64(o.group), "transactions",
 			len(o.markers))
 		l.markHere(o.group, o.markers, func(error) {})
@@ -182,10 +182,10 @@ func (l *Link) abortLost(ctx context.Context, shard int32, orders []markOrder) {
 }
 
 // ask sends questions to a coordinator, wherever it is. If one is lost, the next interval repeats it.
-func (l *Link) ask(coordinator ident.GroupID, orders []markOrder) {
+func (l *Link) ask(coordinator ident.RaftGroupID, requests []markRequest) {
 	leader := l.opt.Leaders.Get(coordinator).Node
-	for q := (&markQueue{waiting: orders}); len(q.waiting) > 0; {
-		_, body := takeOrders(q)
+	for q := (&markQueue{waiting: requests}); len(q.waiting) > 0; {
+		_, body := takeRequests(q)
 		frame := append(binary.BigEndian.AppendUint64(nil, uint64(coordinator)), body...)
 		if leader != l.opt.Node {
 			l.opt.Send(leader, []byte{FrameOpen}, frame)
@@ -198,18 +198,18 @@ func (l *Link) ask(coordinator ident.GroupID, orders []markOrder) {
 // serveOpenTxns gives questions to the coordinator on this node.
 func (l *Link) serveOpenTxns(frame []byte) error {
 	r := codec.NewReader(frame, errQuestion)
-	group := ident.GroupID(r.U64("coordinator"))
+	group := ident.RaftGroupID(r.U64("coordinator"))
 	if r.Failed() {
 		return r.Err()
 	}
-	orders, err := decodeOrders(frame[r.Offset():])
+	requests, err := decodeRequests(frame[r.Offset():])
 	if err != nil {
 		return err
 	}
 	if c := l.opt.TxnCoordinators.Get(group); c != nil {
-		asked := make([]txn.Asked, len(orders))
-		for i, o := range orders {
-			asked[i] = txn.Asked{Group: o.group, Markers: o.markers}
+		asked := make([]txn.Asked, len(requests))
+		for i, o := range requests {
+			asked[i] = txn.Asked{RaftGroup: o.group, Markers: o.markers}
 		}
 		c.Ask(l.opt.Life, asked)
 	}

@@ -119,7 +119,7 @@ func markers(n int, index ident.Index) []txnmarker.Marker {
 	ms := make([]txnmarker.Marker, n)
 	for i := range ms {
 		ms[i] = txnmarker.Marker{
-			Ticket: txnmarker.Ticket{Shard: 1, Number: txnmarker.Number{Term: 2, Index: index}}, ProducerID: int64(i),
+			TxnRef: txnmarker.TxnRef{Shard: 1, Number: txnmarker.Number{Term: 2, Index: index}}, ProducerID: int64(i),
 		}
 	}
 	return ms
@@ -127,8 +127,8 @@ func markers(n int, index ident.Index) []txnmarker.Marker {
 
 // markBody is the body of a message with markers for two participants.
 func markBody() []byte {
-	_, body := takeOrders(&markQueue{
-		waiting: []markOrder{{group: 4, markers: markers(2, 3)}, {group: 5, markers: markers(1, 3)}},
+	_, body := takeRequests(&markQueue{
+		waiting: []markRequest{{group: 4, markers: markers(2, 3)}, {group: 5, markers: markers(1, 3)}},
 	})
 	return body
 }
@@ -138,11 +138,11 @@ func TestMarkersShareMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLine()
 		m := newMarkSender(l.questions)
-		applied := map[ident.GroupID]bool{}
-		send := func(g ident.GroupID, n int) {
-			m.send(2, markOrder{g, markers(n, ident.Index(g)), func(err error) { applied[g] = err == nil }})
+		applied := map[ident.RaftGroupID]bool{}
+		send := func(g ident.RaftGroupID, n int) {
+			m.send(2, markRequest{g, markers(n, ident.Index(g)), func(err error) { applied[g] = err == nil }})
 		}
-		for g := range ident.GroupID(markUnanswered + 3) {
+		for g := range ident.RaftGroupID(markUnanswered + 3) {
 			send(g+1, 1)
 		}
 		var answers []func(...byte)
@@ -155,15 +155,15 @@ func TestMarkersShareMessages(t *testing.T) {
 		}
 		answers[1](1)
 		_, body, answer := l.next(t)
-		orders, err := decodeOrders(body)
-		if err != nil || len(orders) != 3 || orders[2].group != markUnanswered+3 ||
-			!slices.Equal(orders[2].markers, markers(1, markUnanswered+3)) {
-			t.Errorf("%+v, %v", orders, err)
+		requests, err := decodeRequests(body)
+		if err != nil || len(requests) != 3 || requests[2].group != markUnanswered+3 ||
+			!slices.Equal(requests[2].markers, markers(1, markUnanswered+3)) {
+			t.Errorf("%+v, %v", requests, err)
 		}
 		answer(1, 0, 1)
 		answers[0](0)
 		l.lost(2)
-		want := map[ident.GroupID]bool{1: false, 2: true, 3: false, 4: false, 5: true, 6: false, 7: true}
+		want := map[ident.RaftGroupID]bool{1: false, 2: true, 3: false, 4: false, 5: true, 6: false, 7: true}
 		for g, ok := range want {
 			if got, answered := applied[g]; !answered || got != ok {
 				t.Errorf("participant %d: %v, answered %v", g, got, answered)
@@ -207,9 +207,9 @@ func TestMarkAnswerIsNotLate(t *testing.T) {
 
 // FuzzTxnMessages decodes messages between nodes about transactions.
 func FuzzTxnMessages(f *testing.F) {
-	e := txn.Enlist{TransactionalID: "a", ProducerID: 7, Epoch: 1, Groups: []ident.GroupID{4, 9}, Add: true}
+	e := txn.Enlist{TransactionalID: "a", ProducerID: 7, Epoch: 1, RaftGroups: []ident.RaftGroupID{4, 9}, Add: true}
 	f.Add(encodeEnlist(5, e))
-	f.Add(encodeEnlisted(enlisted{ticket: txnmarker.Ticket{Shard: 1, Number: txnmarker.Number{Term: 2, Index: 3}}}))
+	f.Add(encodeEnlisted(enlisted{txnRef: txnmarker.TxnRef{Shard: 1, Number: txnmarker.Number{Term: 2, Index: 3}}}))
 	f.Add(encodeEnlisted(enlisted{err: kerr.ProducerFenced}))
 	f.Add(markBody())
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -220,8 +220,9 @@ func FuzzTxnMessages(f *testing.F) {
 		if a := decodeEnlisted(b); a.err == nil && !slices.Equal(encodeEnlisted(a), b) {
 			t.Error("an answer changes")
 		}
-		if orders, err := decodeOrders(b); err == nil {
-			if _, again := takeOrders(&markQueue{waiting: orders}); len(again) < markBytes && !slices.Equal(again, b) {
+		if requests, err := decodeRequests(b); err == nil {
+			if _, again := takeRequests(&markQueue{waiting: requests}); len(again) < markBytes &&
+				!slices.Equal(again, b) {
 				t.Error("orders change")
 			}
 		}

@@ -27,9 +27,9 @@ var (
 	errNotApplied = errors.New("the participant has not applied the markers yet")
 )
 
-// markOrder asks for the markers of one participant. done is called with nil once they are applied.
-type markOrder struct {
-	group   ident.GroupID
+// markRequest asks for the markers of one participant. done is called with nil once they are applied.
+type markRequest struct {
+	group   ident.RaftGroupID
 	markers []txnmarker.Marker
 	done    func(error)
 }
@@ -44,7 +44,7 @@ type markSender struct {
 
 // markQueue has the orders that wait for a node, and the number of messages that it has not answered.
 type markQueue struct {
-	waiting    []markOrder
+	waiting    []markRequest
 	unanswered int
 }
 
@@ -52,7 +52,7 @@ func newMarkSender(q *questions) *markSender {
 	return &markSender{ask: q.ask, nodes: map[ident.NodeID]*markQueue{}}
 }
 
-func (m *markSender) send(node ident.NodeID, o markOrder) {
+func (m *markSender) send(node ident.NodeID, o markRequest) {
 	m.mu.Lock()
 	q := m.nodes[node]
 	if q == nil {
@@ -71,22 +71,22 @@ func (m *markSender) sendWaiting(node ident.NodeID, q *markQueue) {
 		m.mu.Unlock()
 		return
 	}
-	orders, body := takeOrders(q)
+	requests, body := takeRequests(q)
 	q.unanswered++
 	m.mu.Unlock()
 	m.ask(node, questionMark, body, func(answer []byte, err error) {
 		m.mu.Lock()
 		q.unanswered--
 		m.mu.Unlock()
-		finishOrders(orders, answer, err)
+		finishRequests(requests, answer, err)
 		m.sendWaiting(node, q)
 	})
 }
 
-// takeOrders removes the first orders of a queue and encodes them:
+// takeRequests removes the first orders of a queue and encodes them:
 //
 //	for each order   the participant's group (8 bytes), txnmarker.AppendMarkers
-func takeOrders(q *markQueue) ([]markOrder, []byte) {
+func takeRequests(q *markQueue) ([]markRequest, []byte) {
 	var body []byte
 	n := 0
 	for n < len(q.waiting) && len(body) < markBytes {
@@ -94,14 +94,14 @@ func takeOrders(q *markQueue) ([]markOrder, []byte) {
 		body = txnmarker.AppendMarkers(binary.BigEndian.AppendUint64(body, uint64(o.group)), o.markers)
 		n++
 	}
-	orders := q.waiting[:n:n]
+	requests := q.waiting[:n:n]
 	q.waiting = q.waiting[n:]
-	return orders, body
+	return requests, body
 }
 
-// finishOrders hands out an answer, which has a byte for each order: 1 if its markers are applied.
-func finishOrders(orders []markOrder, answer []byte, err error) {
-	for i, o := range orders {
+// finishRequests hands out an answer, which has a byte for each order: 1 if its markers are applied.
+func finishRequests(requests []markRequest, answer []byte, err error) {
+	for i, o := range requests {
 		switch {
 		case err != nil:
 			o.done(err)
@@ -113,13 +113,14 @@ func finishOrders(orders []markOrder, answer []byte, err error) {
 	}
 }
 
-func decodeOrders(body []byte) ([]markOrder, error) {
+func decodeRequests(body []byte) ([]markRequest, error) {
 	r := codec.NewReader(body, errQuestion)
-	var orders []markOrder
+	var requests []markRequest
 	for r.Len() > 0 {
-		orders = append(orders, markOrder{group: ident.GroupID(r.U64("group")), markers: txnmarker.ReadMarkers(&r)})
+		requests = append(requests,
+			markRequest{group: ident.RaftGroupID(r.U64("group")), markers: txnmarker.ReadMarkers(&r)})
 	}
-	return orders, r.End()
+	return requests, r.End()
 }
 
 // markAnswer collects the results of one message.
@@ -132,16 +133,16 @@ type markAnswer struct {
 
 // newMarkAnswer returns the answer to a number of orders. It is sent when all are finished, at the latest after
 // markWait.
-func newMarkAnswer(orders int, send func([]byte)) *markAnswer {
-	a := &markAnswer{applied: make([]byte, orders), open: orders, send: send}
+func newMarkAnswer(requests int, send func([]byte)) *markAnswer {
+	a := &markAnswer{applied: make([]byte, requests), open: requests, send: send}
 	time.AfterFunc(markWait, a.answer)
 	return a
 }
 
-func (a *markAnswer) finished(order int, err error) {
+func (a *markAnswer) finished(request int, err error) {
 	a.mu.Lock()
 	if err == nil && a.send != nil {
-		a.applied[order] = 1
+		a.applied[request] = 1
 	}
 	a.open--
 	last := a.open == 0
@@ -163,19 +164,19 @@ func (a *markAnswer) answer() {
 
 // serveMarks applies markers that another node has sent.
 func (l *Link) serveMarks(body []byte, answer func([]byte)) error {
-	orders, err := decodeOrders(body)
-	if err != nil || len(orders) == 0 {
+	requests, err := decodeRequests(body)
+	if err != nil || len(requests) == 0 {
 		return err
 	}
-	a := newMarkAnswer(len(orders), answer)
-	for i, o := range orders {
+	a := newMarkAnswer(len(requests), answer)
+	for i, o := range requests {
 		l.markHere(o.group, o.markers, func(err error) { a.finished(i, err) })
 	}
 	return nil
 }
 
 // markHere applies markers to a participant whose leader is on this node.
-func (l *Link) markHere(g ident.GroupID, ms []txnmarker.Marker, done func(error)) {
+func (l *Link) markHere(g ident.RaftGroupID, ms []txnmarker.Marker, done func(error)) {
 	if p := l.opt.Partitions.Get(g); p != nil {
 		p.Mark(ms, done)
 	} else if c := l.opt.Coordinators.Get(g); c != nil {
@@ -187,8 +188,8 @@ func (l *Link) markHere(g ident.GroupID, ms []txnmarker.Marker, done func(error)
 
 // Mark is the txn.Options.Mark of this node's coordinators. Only an Image that is newer than the participant can show
 // that it was deleted (rule T15).
-func (l *Link) Mark(g ident.GroupID, ms []txnmarker.Marker, done func(error)) {
-	if img := l.opt.Metadata.Image(); img.Partition(g) == nil && g < img.NextGroup {
+func (l *Link) Mark(g ident.RaftGroupID, ms []txnmarker.Marker, done func(error)) {
+	if img := l.opt.Metadata.Image(); img.Partition(g) == nil && g < img.NextRaftGroup {
 		done(txn.ErrGone)
 		return
 	}
@@ -198,6 +199,6 @@ func (l *Link) Mark(g ident.GroupID, ms []txnmarker.Marker, done func(error)) {
 	case l.opt.Node:
 		l.markHere(g, ms, done)
 	default:
-		l.marks.send(leader, markOrder{g, ms, done})
+		l.marks.send(leader, markRequest{g, ms, done})
 	}
 }

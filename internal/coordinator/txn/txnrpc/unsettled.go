@@ -22,7 +22,7 @@ type coordinated struct {
 func (l *Link) unsettled() []coordinated {
 	var all []coordinated
 	for _, p := range l.opt.Metadata.Image().TxnCoordinators {
-		c := l.opt.TxnCoordinators.Get(p.Group)
+		c := l.opt.TxnCoordinators.Get(p.RaftGroup)
 		if c == nil {
 			continue
 		}
@@ -54,11 +54,11 @@ func (l *Link) Hanging() []api.Transaction {
 			Seconds:         t.Age.Seconds(),
 			TimeoutSeconds:  (time.Duration(t.TimeoutMs) * time.Millisecond).Seconds(),
 			Coordinator:     t.coordinator,
-			Groups:          []string{},
+			RaftGroups:      []string{},
 		}
 		for _, g := range t.Left {
 			if p := img.Partition(g); p != nil { // else it was deleted, and no longer counts in a moment
-				at.Groups = append(at.Groups, p.Name())
+				at.RaftGroups = append(at.RaftGroups, p.Name())
 			}
 		}
 		out = append(out, at)

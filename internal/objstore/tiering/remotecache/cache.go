@@ -34,11 +34,11 @@ type Options struct {
 	Cluster func() (*layout.Cluster, error)
 	// Usable returns an error unless the node's store is that of the cluster (rule S30). Each fetch asks it first.
 	Usable func() error
-	// Copying reports whether a segment may still be on its way into the group's folder, so that a missing object is no
+	// Cloning reports whether a segment may still be on its way into the group's folder, so that a missing object is no
 	// loss. The Cache calls it each time it misses an object.
-	Copying func(g ident.GroupID, i segment.Info) bool
+	Cloning func(g ident.RaftGroupID, i segment.Info) bool
 	// Segments lists the segments of a group. Without it, reading ahead ends with a segment.
-	Segments func(g ident.GroupID) []segment.Info
+	Segments func(g ident.RaftGroupID) []segment.Info
 	// Yield returns when n more bytes may be fetched without harm to producers.
 	Yield func(ctx context.Context, n int) error
 	Log   *slog.Logger
@@ -78,7 +78,7 @@ type place struct {
 
 const theIndex = -1
 
-// segmentName names the objects of a cold segment within its group. It never stands for other bytes (rule S21).
+// segmentName names the objects of a remote segment within its group. It never stands for other bytes (rule S21).
 type segmentName struct {
 	base   int64
 	folder segment.Folder
@@ -151,7 +151,7 @@ func (c *Cache) tick() {
 	now := time.Now()
 	for _, r := range slices.Concat(c.holders, c.line) {
 		switch quiet := now.Sub(r.asked); {
-		case quiet >= keptFor, r.inLine && quiet >= patience:
+		case quiet >= keptFor, r.inLine && quiet >= idleTimeout:
 			c.remove(r)
 		case !r.answered:
 			c.wakeSoon(r.stream)
@@ -160,17 +160,17 @@ func (c *Cache) tick() {
 	c.removeIndexes(now.Add(-keptFor), func() bool { return false })
 	maps.DeleteFunc(c.failures, func(_ place, f *failure) bool { return now.Sub(f.asked) >= keptFor })
 	for at, f := range c.failures {
-		if now.Sub(f.asked) < patience {
+		if now.Sub(f.asked) < idleTimeout {
 			c.wakeSoon(at.stream)
 		}
 	}
 	c.admit(now)
 }
 
-// Trouble describes why readers of a group get no cold records with offsets from start on. bad is the first segment
+// Trouble describes why readers of a group get no remote records with offsets from start on. bad is the first segment
 // that a reader has needed in the last minutes, and that cannot be read. stalled is the error of a store for which a
 // reader has waited for long, and still waits. It accepts nil.
-func (c *Cache) Trouble(g ident.GroupID, start int64) (bad layout.Unreadable, stalled error) {
+func (c *Cache) Trouble(g ident.RaftGroupID, start int64) (bad layout.Unreadable, stalled error) {
 	if c == nil {
 		return bad, nil
 	}
@@ -190,7 +190,7 @@ func (c *Cache) Trouble(g ident.GroupID, start int64) (bad layout.Unreadable, st
 	return bad, stalled
 }
 
-// Collect writes the metrics of cold reads. It accepts nil.
+// Collect writes the metrics of remote reads. It accepts nil.
 func (c *Cache) Collect(ch chan<- prometheus.Metric) {
 	if c == nil {
 		return

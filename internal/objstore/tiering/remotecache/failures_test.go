@@ -103,7 +103,7 @@ func TestLostPartStopsOnlyItsReaders(t *testing.T) {
 }
 
 // bad describes the first segment that cannot be read.
-func (r *rig) bad(g ident.GroupID, start int64) string {
+func (r *rig) bad(g ident.RaftGroupID, start int64) string {
 	bad, _ := r.Trouble(g, start)
 	return bad.String()
 }
@@ -169,7 +169,7 @@ func TestDamagedBytesAreFetchedAgainAfterAPause(t *testing.T) {
 
 func TestSegmentThatIsBeingCopiedIsNotLost(t *testing.T) {
 	var copied func() bool
-	withCache(t, Options{Bytes: 16 * mib, Copying: func(ident.GroupID, segment.Info) bool { return !copied() }},
+	withCache(t, Options{Bytes: 16 * mib, Cloning: func(ident.RaftGroupID, segment.Info) bool { return !copied() }},
 		func(r *rig) {
 			p, began := r.partition(), time.Now()
 			copied = func() bool { // the copy ends between a request and the question

@@ -167,8 +167,8 @@ func (c *Cache) request(
 	}
 	began := time.Now()
 	err = read(cl)
-	if errors.Is(err, bucket.ErrNotFound) && c.opt.Copying != nil {
-		if c.opt.Copying(s.group, i) {
+	if errors.Is(err, bucket.ErrNotFound) && c.opt.Cloning != nil {
+		if c.opt.Cloning(s.group, i) {
 			return errCopying
 		}
 		err = read(cl) // the copy may have ended after the first request

@@ -92,7 +92,7 @@ type rig struct {
 	store   *store
 	cluster *layout.Cluster
 	log     logBuffer
-	groups  ident.GroupID
+	groups  ident.RaftGroupID
 }
 
 // withCache runs a test. Afterwards the Cache must forget everything.
@@ -126,7 +126,7 @@ func (r *rig) errorsOf(c cause) int64 {
 	return r.errors[c]
 }
 
-// part is a partition with cold segments.
+// part is a partition with remote segments.
 type part struct {
 	*Stream
 	r    *rig

@@ -32,7 +32,7 @@ type reader struct {
 	since   time.Time
 	ahead   int // the number of pieces to read ahead
 
-	// followers are the next cold segments.
+	// followers are the next remote segments.
 	followers      []segment.Info
 	knowsFollowers bool
 }
@@ -131,10 +131,10 @@ func (r *reader) needsFollowers() bool {
 	return !r.knowsFollowers && r.segment.Size-r.end < maxAhead*PieceBytes
 }
 
-// followersOf returns the cold segments behind i, as many as a reader may need.
+// followersOf returns the remote segments behind i, as many as a reader may need.
 func followersOf(i segment.Info, all []segment.Info) (next []segment.Info) {
 	k := sort.Search(len(all), func(k int) bool { return all[k].BaseOffset > i.BaseOffset })
-	for ; k < len(all) && all[k].IsCold() && len(next) < maxAhead; k++ {
+	for ; k < len(all) && all[k].IsRemote() && len(next) < maxAhead; k++ {
 		next = append(next, all[k])
 	}
 	return next

@@ -37,7 +37,7 @@ func TestReadingAheadGrowsFromOneToEightPieces(t *testing.T) {
 
 func TestReadingAheadReachesTheNextSegments(t *testing.T) {
 	var all []segment.Info
-	list := func(ident.GroupID) []segment.Info {
+	list := func(ident.RaftGroupID) []segment.Info {
 		return append(all[:len(all):len(all)], segment.Info{BaseOffset: 99})
 	}
 	withCache(t, Options{Bytes: 16 * mib, Segments: list}, func(r *rig) {

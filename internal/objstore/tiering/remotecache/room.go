@@ -11,8 +11,8 @@ import (
 
 // This file has rule S26. All its functions need the lock of the Cache.
 
-// patience is how long a reader keeps pieces without using them, while others need the room.
-const patience = 5 * time.Second
+// idleTimeout is how long a reader keeps pieces without using them, while others need the room.
+const idleTimeout = 5 * time.Second
 
 // piece is the bytes of a segment between two positions.
 type piece struct {
@@ -91,20 +91,20 @@ func (c *Cache) grant(r *reader, now time.Time) bool {
 	return true
 }
 
-func (r *reader) isQuiet(now time.Time) bool { return now.Sub(r.asked) >= patience }
+func (r *reader) isQuiet(now time.Time) bool { return now.Sub(r.asked) >= idleTimeout }
 
 // isDone reports whether the reader has read all its pieces.
 func (r *reader) isDone() bool { return r.isAtEnd() && len(r.own()) == len(r.pieces) }
 
 // lingers reports whether the reader is so slow that it would keep the line waiting for a long time.
-func (r *reader) lingers(now time.Time) bool { return r.answered && now.Sub(r.since) >= patience }
+func (r *reader) lingers(now time.Time) bool { return r.answered && now.Sub(r.since) >= idleTimeout }
 
 // makeRoom removes unused indexes, and then readers that yield, until so many bytes are free. It reports whether they
 // are.
 func (c *Cache) makeRoom(bytes int64, now time.Time, yields func(*reader) bool) bool {
 	fits := func() bool { return bytes == 0 || c.used()+bytes <= c.opt.Bytes }
 	if !fits() {
-		c.removeIndexes(now.Add(-patience), fits)
+		c.removeIndexes(now.Add(-idleTimeout), fits)
 	}
 	for !fits() {
 		k := slices.IndexFunc(c.holders, yields)

@@ -60,13 +60,13 @@ func TestRuleS26WhenAReaderLosesItsPiece(t *testing.T) {
 			time.Sleep(time.Second)
 			p.scan(i, 0, 4*mib)
 		}, time.Second + latency},
-		"it asks no more": {func(*part, segment.Info) {}, patience},
+		"it asks no more": {func(*part, segment.Info) {}, idleTimeout},
 		"it is very slow": {func(p *part, i segment.Info) {
 			for off := range int64(9) {
 				time.Sleep(900 * time.Millisecond)
 				_ = p.try(i, off, 10) // it loses the piece on the way
 			}
-		}, patience},
+		}, idleTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withCache(t, Options{Bytes: PieceBytes}, func(r *rig) {
@@ -118,7 +118,7 @@ func TestIndexesStayWhileTheyAreUsed(t *testing.T) {
 			}
 			return p.try(all[0], 0, 10)
 		}))
-		time.Sleep(patience)
+		time.Sleep(idleTimeout)
 		p.mustRead(all[1], 0, 10)
 		if got := r.usedNow(); got > 1000 {
 			r.t.Errorf("unused indexes keep %d bytes", got)

@@ -21,11 +21,11 @@ var (
 	errSlow   = fmt.Errorf("the object store has not answered within %v", maxWait)
 )
 
-// Stream reads the cold segments of one partition. It implements segment.Store. It needs no closing, because the Cache
-// forgets a Stream that is not called.
+// Stream reads the remote segments of one partition. It implements segment.Store. It needs no closing, because the
+// Cache forgets a Stream that is not called.
 type Stream struct {
 	c     *Cache
-	group ident.GroupID
+	group ident.RaftGroupID
 	name  string
 	wake  func()
 
@@ -40,7 +40,7 @@ type Stream struct {
 
 // Stream returns the Stream of a partition. name is for the log. wake is called when a call that has returned
 // segment.ErrFetching should be repeated. It must not block.
-func (c *Cache) Stream(g ident.GroupID, name string, wake func()) *Stream {
+func (c *Cache) Stream(g ident.RaftGroupID, name string, wake func()) *Stream {
 	return &Stream{c: c, group: g, name: name, wake: wake}
 }
 

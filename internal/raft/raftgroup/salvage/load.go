@@ -45,7 +45,7 @@ type Loaded struct {
 	// compacted one, and no record depends on them.
 	Skipped int
 
-	group      ident.GroupID
+	group      ident.RaftGroupID
 	highest    ident.Term // that is known of the group
 	dir        string
 	fs         vfs.FS
@@ -56,7 +56,7 @@ type Loaded struct {
 }
 
 // Fresh returns an empty state, for a group of which at most a term is known.
-func Fresh(group ident.GroupID, term ident.Term, o LoadOptions) (*Loaded, error) {
+func Fresh(group ident.RaftGroupID, term ident.Term, o LoadOptions) (*Loaded, error) {
 	l := &Loaded{group: group, highest: term, fs: o.FS, dir: Dir(o.Dir), membership: raftgroup.Founders(nil)}
 	return l, l.open(o.Open, nil, checkpoint.Checkpoint{})
 }

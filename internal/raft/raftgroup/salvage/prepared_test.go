@@ -60,18 +60,18 @@ func TestSalvageSkipsAMissingFile(t *testing.T) {
 		{"absent", "other", fileBytes, []string{"a", "b"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			fs, store := vfs.NewCrashableMem(), ident.StoreID{1}
+			fs, dirID := vfs.NewCrashableMem(), ident.DirectoryID{1}
 			spec := raftgroup.Spec{
 				Group:   5,
 				Replica: 11,
 				Name:    "orders-0",
 				Key:     "aa-0",
-				Members: []raftgroup.Member{{Replica: 11, Node: 1, Store: store}},
+				Members: []raftgroup.Member{{Replica: 11, Node: 1, DirectoryID: dirID}},
 			}
 			prepared := checkpoint.PreparedDir(raftgroup.ReplicaDir("/data/replicas", spec))
 			must(t, vfs.MkdirAllSync(fs, prepared))
 			must(t, vfs.WriteFileSync(fs, path.Join(prepared, c.file), c.bytes, vfs.CategorySegment))
-			log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "/data/raftlog", Store: store, Create: true})
+			log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "/data/raftlog", DirectoryID: dirID, Create: true})
 			must(t, err)
 			creation, err := spec.Creation()
 			must(t, err)

@@ -56,13 +56,13 @@ func (c capture) Release()                       {}
 
 // TestSalvageStopsAtDamage: the entries before one that cannot be applied are kept, and Cut names it.
 func TestSalvageStopsAtDamage(t *testing.T) {
-	fs, store := vfs.NewCrashableMem(), ident.StoreID{1}
+	fs, dirID := vfs.NewCrashableMem(), ident.DirectoryID{1}
 	must(t, vfs.MkdirAllSync(fs, "/data/replicas"))
-	log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "/data/raftlog", Store: store, Create: true})
+	log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "/data/raftlog", DirectoryID: dirID, Create: true})
 	must(t, err)
 	spec := raftgroup.Spec{
 		Group: 5, Replica: 11, Name: "orders-0", Key: "aa-0", Topic: "orders", CreatedAt: 7,
-		Members: []raftgroup.Member{{Replica: 11, Node: 1, Store: store}},
+		Members: []raftgroup.Member{{Replica: 11, Node: 1, DirectoryID: dirID}},
 	}
 	c, err := spec.Creation()
 	must(t, err)
@@ -98,7 +98,7 @@ func TestSalvageStopsAtDamage(t *testing.T) {
 	if index, term := l.Point(); index != 5 || term != 3+Terms {
 		t.Fatalf("the new group begins at (%d,%d)", index, term)
 	}
-	_, err = l.Save(SaveOptions{To: to, Node: 1, Store: ident.StoreID{2}})
+	_, err = l.Save(SaveOptions{To: to, Node: 1, DirectoryID: ident.DirectoryID{2}})
 	must(t, err)
 	must(t, errors.Join(l.Close(), log.Close()))
 

@@ -31,9 +31,9 @@ type Kept struct {
 // SaveOptions describe the replica that a state becomes.
 type SaveOptions struct {
 	// To is the replica. It has no Members: its checkpoint lists them.
-	To    raftgroup.Spec
-	Node  ident.NodeID
-	Store ident.StoreID
+	To          raftgroup.Spec
+	Node        ident.NodeID
+	DirectoryID ident.DirectoryID
 	// Blob writes the state in place of the state machine's own capture.
 	Blob  func(io.Writer) (int64, error)
 	Codec checkpoint.Compression
@@ -46,7 +46,7 @@ func (l *Loaded) Save(o SaveOptions) (Kept, error) {
 		return Kept{}, fmt.Errorf("salvage: save %s: founders are given by the checkpoint", o.To.Name)
 	}
 	index, term := l.Point()
-	sole := raftgroup.Founders([]raftgroup.Member{{Replica: o.To.Replica, Node: o.Node, Store: o.Store}})
+	sole := raftgroup.Founders([]raftgroup.Member{{Replica: o.To.Replica, Node: o.Node, DirectoryID: o.DirectoryID}})
 	ck := checkpoint.Checkpoint{Group: o.To.Group, CreatedAt: time.Now(), Point: sole.Point(index, term, l.Generation)}
 	if err := l.write(ck, o); err != nil {
 		return Kept{}, fmt.Errorf("save %s in %s: %w", o.To.Name, l.dir, err)

@@ -33,7 +33,7 @@ type Rights interface {
 
 // Options of a Link. All are needed.
 type Options struct {
-	Metadata *metadata.Store
+	Metadata *metadata.Cache
 	Leaders  *leaders.Table
 	Schemas  *replicas.Table[*registry.Registry]
 	Peers    peers.Peers
@@ -151,13 +151,13 @@ func (l *Link) askOnce(ctx context.Context, req *registry.Request) registry.Answ
 			return l.empty.Serve(ctx, req)
 		}
 	}
-	switch leader := l.opt.Leaders.Get(p.Group).Node; {
+	switch leader := l.opt.Leaders.Get(p.RaftGroup).Node; {
 	case leader == l.opt.Peers.Self:
 		return l.serveHere(ctx, req)
 	case leader == 0 || !l.opt.Peers.Transport.Connected(leader):
 		return notSent("node %d reaches no leader of the topic %s", l.opt.Peers.Self, registry.Topic)
 	default:
-		return l.forward(ctx, p.Group, leader, req)
+		return l.forward(ctx, p.RaftGroup, leader, req)
 	}
 }
 
@@ -167,7 +167,7 @@ func (l *Link) partition() *metadata.Partition {
 
 func (l *Link) serveHere(ctx context.Context, req *registry.Request) registry.Answer {
 	if p := l.partition(); p != nil && l.opt.Ready() {
-		if r := l.opt.Schemas.Get(p.Group); r != nil {
+		if r := l.opt.Schemas.Get(p.RaftGroup); r != nil {
 			return r.Serve(ctx, req)
 		}
 	}
@@ -178,7 +178,7 @@ func (l *Link) serveHere(ctx context.Context, req *registry.Request) registry.An
 const methodRequest transport.Method[*registry.Request, registry.Answer] = "schema.request"
 
 func (l *Link) forward(
-	ctx context.Context, group ident.GroupID, leader ident.NodeID, req *registry.Request,
+	ctx context.Context, group ident.RaftGroupID, leader ident.NodeID, req *registry.Request,
 ) registry.Answer {
 	ctx, cancel := l.opt.Leaders.While(ctx, group, leader)
 	defer cancel()

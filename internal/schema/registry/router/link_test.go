@@ -60,18 +60,18 @@ func (n *node) submit(_ context.Context, cmd metadata.Command) (any, error) {
 
 func runNode(t *testing.T, test func(n *node)) {
 	synctest.Test(t, func(t *testing.T) {
-		n, store, yes := &node{t: t}, metadata.NewStore(), func() bool { return true }
-		n.sm, _ = metadata.Open(store)(nil, "", nil, nil)
-		id := ident.StoreID{1}
+		n, cache, yes := &node{t: t}, metadata.NewCache(), func() bool { return true }
+		n.sm, _ = metadata.Open(cache)(nil, "", nil, nil)
+		id := ident.DirectoryID{1}
 		_, _ = n.submit(t.Context(), &metadata.Genesis{
 			ClusterID: "abcdefghijklmnopqrstuv", Coordinators: 1,
-			Members: []metadata.GenesisMember{{Node: 1, Store: id, Replica: 1}},
+			Members: []metadata.GenesisMember{{Node: 1, DirectoryID: id, Replica: 1}},
 		})
 		_, _ = n.submit(t.Context(), &metadata.RegisterBroker{
-			Node: 1, Store: id, Previous: id, KafkaHost: "h", KafkaPort: 1, RaftAddr: "r", AdminAddr: "a",
+			Node: 1, DirectoryID: id, Previous: id, KafkaHost: "h", KafkaPort: 1, RaftAddr: "r", AdminAddr: "a",
 		})
 		n.Link = New(Options{
-			Metadata: store, Leaders: leaders.New(1), Schemas: &replicas.Table[*registry.Registry]{}, Rights: n,
+			Metadata: cache, Leaders: leaders.New(1), Schemas: &replicas.Table[*registry.Registry]{}, Rights: n,
 			Submit: n.submit,
 			Peers:  peers.Peers{Self: 1, Transport: n}, Upgraded: yes, Ready: yes, Replication: 3, Wall: time.Now,
 			ReadMetadata: func(context.Context) error { return nil }, Alive: func(ident.NodeID) bool { return true },
@@ -89,7 +89,7 @@ func (n *node) elect(leader ident.NodeID) {
 	if n.partition() == nil {
 		testkit.WantErr(n.t, n.RegistryOptions().Cluster.Prepare(n.t.Context()), registry.ErrAgain)
 	}
-	n.opt.Leaders.Observe(n.partition().Group, ident.Term(leader), leader)
+	n.opt.Leaders.Observe(n.partition().RaftGroup, ident.Term(leader), leader)
 }
 
 // expect sends a request, and compares the status and the start of the body.

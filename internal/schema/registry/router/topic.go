@@ -56,9 +56,9 @@ func (c cluster) Prepare(ctx context.Context) error {
 		return refuse("the registry writes only when all nodes are upgraded")
 	case t == nil:
 		return c.create(ctx)
-	case t.Copy.Live():
+	case t.Mirroring.Live():
 		return refuse("the mirror %s still copies the topic %s: run 'chronik mirror promote' for it first",
-			t.Copy.Mirror, t.Name)
+			t.Mirroring.Mirror, t.Name)
 	case len(t.Partitions) > 1:
 		return refuse("the topic %s has %d partitions, and the registry needs exactly one", t.Name, len(t.Partitions))
 	case onlyCompacted(settings):

@@ -1,0 +1,402 @@
+package identity
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path"
+	"sync"
+
+	"chronik/internal/base/codec"
+	"chronik/internal/base/crc"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/invariant"
+	"chronik/internal/base/vfs"
+)
+
+// Errors of OpenDataDir, wrapped with the directory or file, and of the methods that change a data directory.
+var (
+	// ErrInUse: another process has the directory.
+	ErrInUse = errors.New("data directory is in use by another process")
+	// ErrWrongNode: the directory belongs to another node id.
+	ErrWrongNode = errors.New("data directory belongs to another node")
+	// ErrCorrupt: store.id does not decode.
+	ErrCorrupt = errors.New("store.id is corrupt")
+	// ErrRefused: the data directory is not in a state in which it may agree to the change.
+	ErrRefused = errors.New("store refuses")
+)
+
+// State is the progress of a data directory on its way into a cluster.
+type State string
+
+// States. A data directory only moves forward, except from prepared to blank (see Decide).
+const (
+	Blank    State = "blank"
+	Prepared State = "prepared"
+	Member   State = "member"
+)
+
+// content is line 2 of store.id.
+type content struct {
+	Node        ident.NodeID      `json:"node"`
+	DirectoryID ident.DirectoryID `json:"store"`
+	Boot        uint64            `json:"boot"`
+	State       State             `json:"state"`
+	// Cluster is set for members, and for data directories that were renewed as members.
+	Cluster string   `json:"cluster,omitempty"`
+	Genesis *Genesis `json:"genesis,omitempty"`
+	// JoinOnly: the node was in a cluster before, so it never founds another.
+	JoinOnly bool `json:"join_only,omitempty"`
+	// Founded: this founder has created its first replica. A replica that is missing later is lost.
+	Founded bool `json:"founded,omitempty"`
+}
+
+// check returns an error if c is impossible.
+func (c *content) check() error {
+	if c.Node <= 0 || c.DirectoryID.IsZero() {
+		return fmt.Errorf("node %d, store %s: out of range", c.Node, c.DirectoryID)
+	}
+	if c.Genesis != nil {
+		if err := c.Genesis.check(c.Node, c.DirectoryID); err != nil {
+			return err
+		}
+	}
+	switch {
+	case c.State == Blank && c.Genesis == nil && (c.JoinOnly || c.Cluster == ""):
+	case c.State == Prepared && c.Genesis != nil && c.Cluster == "" && !c.JoinOnly:
+	case c.State == Member && c.Cluster != "" && (c.Genesis == nil || c.Genesis.ClusterID == c.Cluster):
+	default:
+		return fmt.Errorf("state %q of cluster %q does not go with what else it says", c.State, c.Cluster)
+	}
+	return nil
+}
+
+// DataDir is an open data directory.
+type DataDir struct {
+	fs   vfs.FS
+	dir  string
+	lock io.Closer
+
+	// changing is held from reading the content until the new content is durable, because calls of peers and the
+	// node's own steps change it concurrently.
+	changing sync.Mutex
+
+	mu  sync.Mutex
+	c   content
+	run uint64 // this open's random id
+}
+
+const (
+	fileName = "store.id"
+	lockName = "LOCK"
+	maxFile  = 1 << 20
+)
+
+// lockDirectory returns ErrInUse only if another process has the lock, and not if its file cannot be written.
+func lockDirectory(fsys vfs.FS, dir string) (io.Closer, error) {
+	lock, err := fsys.Lock(path.Join(dir, lockName))
+	if file := (*fs.PathError)(nil); err != nil && !errors.As(err, &file) {
+		return nil, fmt.Errorf("%w: %s: %w", ErrInUse, dir, err)
+	}
+	return lock, err
+}
+
+// OpenDataDir opens dir for node, making the directory and its identity if they are absent,
+// and raises the boot counter durably.
+func OpenDataDir(fsys vfs.FS, dir string, node ident.NodeID) (*DataDir, error) {
+	if err := vfs.MkdirPrivateSync(fsys, dir); err != nil {
+		return nil, err
+	}
+	lock, err := lockDirectory(fsys, dir)
+	if err != nil {
+		return nil, err
+	}
+	s := &DataDir{fs: fsys, dir: dir, lock: lock, run: randomRun()}
+	if err := s.open(node); err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return s, nil
+}
+
+func randomRun() uint64 {
+	var b [8]byte
+	_, _ = rand.Read(b[:]) // crypto/rand.Read never fails since Go 1.24
+	n := uint64(0)
+	for _, x := range b {
+		n = n<<8 | uint64(x)
+	}
+	return n | 1 // 0 means none
+}
+
+func (s *DataDir) open(node ident.NodeID) error {
+	if err := recovering(s.fs, s.dir); err != nil {
+		return err
+	}
+	c, err := read(s.fs, path.Join(s.dir, fileName))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		c = &content{Node: node, DirectoryID: ident.NewDirectoryID(), State: Blank}
+	case err != nil:
+		return err
+	case c.Node != node:
+		return fmt.Errorf("%w: %s is node %d's, this is node %d", ErrWrongNode, s.dir, c.Node, node)
+	}
+	c.Boot++
+	if err := s.replace(*c); err != nil {
+		return err
+	}
+	s.c = *c
+	return nil
+}
+
+// read decodes store.id.
+func read(fsys vfs.FS, name string) (*content, error) {
+	b, err := vfs.ReadFile(fsys, name, maxFile)
+	if err != nil {
+		return nil, err
+	}
+	c, err := decode(b)
+	if errors.Is(err, codec.ErrNewer) {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s: %w", ErrCorrupt, name, err)
+	}
+	return c, nil
+}
+
+func encode(c content) ([]byte, error) {
+	body, err := json.Marshal(c)
+	if err != nil {
+		return nil, err
+	}
+	return fmt.Appendf(nil, "chronik-store 1 %08x\n%s\n", crc.Sum(body), body), nil
+}
+
+func decode(b []byte) (*content, error) {
+	head, body, ok := bytes.Cut(b, []byte("\n"))
+	if !ok {
+		return nil, fmt.Errorf("no line end in %d bytes", len(b))
+	}
+	var version int
+	var sum uint32
+	if _, err := fmt.Sscanf(string(head), "chronik-store %d %x", &version, &sum); err != nil {
+		return nil, fmt.Errorf("byte 0: not a store.id")
+	}
+	if err := codec.CheckVersion(version, 1); err != nil {
+		return nil, fmt.Errorf("format %w", err)
+	}
+	body = bytes.TrimSuffix(body, []byte("\n"))
+	if got := crc.Sum(body); got != sum {
+		return nil, fmt.Errorf("byte %d: checksum %08x, want %08x", len(head)+1, got, sum)
+	}
+	c := &content{}
+	if err := codec.UnmarshalJSON(body, c); err != nil {
+		return nil, err
+	}
+	if err := c.check(); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// replace writes c durably as the new content.
+func (s *DataDir) replace(c content) error {
+	b, err := encode(c)
+	if err != nil {
+		return err
+	}
+	name := path.Join(s.dir, fileName)
+	invariant.Point("identity.store.write")
+	if err := vfs.WriteFileSync(s.fs, name, b, vfs.CategoryNode); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	invariant.Point("identity.store.written")
+	return nil
+}
+
+// change has edit change a copy of the content, writes the copy durably, and only then makes it current. edit returns
+// false if there is nothing to change.
+func (s *DataDir) change(edit func(c *content) (bool, error)) error {
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	c := s.get()
+	changed, err := edit(&c)
+	if err != nil || !changed {
+		return err
+	}
+	invariant.Check(c.check() == nil, "store.id would become %+v", c)
+	if err := s.replace(c); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	s.c = c
+	s.mu.Unlock()
+	return nil
+}
+
+func (s *DataDir) get() content {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.c
+}
+
+// ID returns the data directory's id.
+func (s *DataDir) ID() ident.DirectoryID { return s.get().DirectoryID }
+
+// Boot returns how often the directory has been opened, including this time.
+func (s *DataDir) Boot() uint64 { return s.get().Boot }
+
+// Run returns this open's random id. It is never 0.
+func (s *DataDir) Run() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.run
+}
+
+// State returns the data directory's state.
+func (s *DataDir) State() State { return s.get().State }
+
+// Blank reports whether the data directory belongs to no cluster yet.
+func (s *DataDir) Blank() bool { return s.get().State == Blank }
+
+// JoinOnly reports whether the data directory must join and may not found a cluster.
+func (s *DataDir) JoinOnly() bool { return s.get().JoinOnly }
+
+// ClusterID returns the cluster's id, "" if none is known.
+func (s *DataDir) ClusterID() string { return s.get().Cluster }
+
+// Genesis returns the genesis that the data directory is prepared with or was a founder
+// of, nil if it joined or is blank. It must not be modified.
+func (s *DataDir) Genesis() *Genesis { return s.get().Genesis }
+
+// Founded reports whether SetFounded was called since the data directory became a founder.
+func (s *DataDir) Founded() bool { return s.get().Founded }
+
+// SetFounded records durably that the founder's metadata replica exists. If the replica is missing later, it was lost
+// or retired, and must not be created again with its old id.
+func (s *DataDir) SetFounded() error {
+	return s.change(func(c *content) (bool, error) {
+		if c.State != Member || c.Genesis == nil {
+			return false, fmt.Errorf("%w: store %s is %s and founded nothing", ErrRefused, c.DirectoryID, c.State)
+		}
+		changed := !c.Founded
+		c.Founded = true
+		return changed, nil
+	})
+}
+
+// Prepare makes g, durably, the genesis that this data directory agrees to. A data directory agrees to one genesis at a
+// time. It accepts another only from the same proposer and of a later round: a proposer commits only the last one that
+// it made, so the older one is void.
+func (s *DataDir) Prepare(g *Genesis) error {
+	return s.change(func(c *content) (bool, error) {
+		refuse := func(format string, args ...any) (bool, error) {
+			return false, fmt.Errorf("%w: store %s of node %d "+format,
+				append([]any{ErrRefused, c.DirectoryID, c.Node}, args...)...)
+		}
+		if err := g.check(c.Node, c.DirectoryID); err != nil {
+			return false, fmt.Errorf("%w: %w", ErrRefused, err)
+		}
+		switch {
+		case c.JoinOnly:
+			return refuse("was in a cluster before and may only join")
+		case c.State == Member:
+			return refuse("is a member of cluster %s", c.Cluster)
+		case c.State == Prepared && c.Genesis.Equal(g):
+			return false, nil
+		case c.State == Prepared && c.Genesis.Proposer != g.Proposer:
+			return refuse("has agreed to the genesis of store %s", c.Genesis.Proposer)
+		case c.State == Prepared && c.Genesis.Round >= g.Round:
+			return refuse("has agreed to a later genesis of the same proposer")
+		}
+		c.State, c.Genesis = Prepared, g
+		return true, nil
+	})
+}
+
+// Unprepare takes the agreement back. Decide knows when that is safe.
+func (s *DataDir) Unprepare() error {
+	return s.change(func(c *content) (bool, error) {
+		if c.State != Prepared {
+			return false, nil
+		}
+		c.State, c.Genesis = Blank, nil
+		return true, nil
+	})
+}
+
+// Commit makes a prepared data directory a member of its genesis' cluster.
+func (s *DataDir) Commit() error { return s.commit("") }
+
+// CommitTo is Commit if the genesis is that of cluster. A different genesis that was prepared in the meantime is not
+// committed.
+func (s *DataDir) CommitTo(cluster string) error {
+	if cluster == "" {
+		return fmt.Errorf("%w: no cluster named", ErrRefused)
+	}
+	return s.commit(cluster)
+}
+
+func (s *DataDir) commit(cluster string) error {
+	return s.change(func(c *content) (bool, error) {
+		switch {
+		case c.State == Member && (cluster == "" || c.Cluster == cluster):
+			return false, nil
+		case c.State != Prepared:
+			return false, fmt.Errorf("%w: store %s is %s: nothing to commit", ErrRefused, c.DirectoryID, c.State)
+		case cluster != "" && c.Genesis.ClusterID != cluster:
+			return false, fmt.Errorf("%w: store %s has agreed to cluster %s, not to %s", ErrRefused, c.DirectoryID,
+				c.Genesis.ClusterID, cluster)
+		}
+		c.State, c.Cluster = Member, c.Genesis.ClusterID
+		return true, nil
+	})
+}
+
+// Join makes a blank data directory a member of a running cluster.
+func (s *DataDir) Join(cluster string) error {
+	return s.change(func(c *content) (bool, error) {
+		switch {
+		case cluster == "":
+			return false, fmt.Errorf("%w: no cluster named", ErrRefused)
+		case c.Cluster != "" && c.Cluster != cluster:
+			return false, fmt.Errorf("%w: store %s belongs to cluster %s, not to %s", ErrRefused,
+				c.DirectoryID, c.Cluster,
+				cluster)
+		case c.State == Member:
+			return false, nil
+		case c.State == Prepared:
+			return false, fmt.Errorf("%w: store %s has agreed to found cluster %s and cannot join another", ErrRefused,
+				c.DirectoryID, c.Genesis.ClusterID)
+		}
+		c.State, c.Cluster = Member, cluster
+		return true, nil
+	})
+}
+
+// Renew gives the directory a new directory id, because its data is a copy or has lost its log. The old files may only
+// be reused as sources of bytes. The data directory must join its cluster again. Only a prepared data directory, which
+// never was in a cluster, may still found one, as if its directory were empty.
+func (s *DataDir) Renew() error {
+	err := s.change(func(c *content) (bool, error) {
+		*c = content{
+			Node: c.Node, DirectoryID: ident.NewDirectoryID(), Boot: 1, State: Blank, Cluster: c.Cluster,
+			JoinOnly: c.JoinOnly || c.State != Prepared,
+		}
+		return true, nil
+	})
+	if err == nil {
+		s.mu.Lock()
+		s.run = randomRun()
+		s.mu.Unlock()
+	}
+	return err
+}
+
+// Close unlocks the directory.
+func (s *DataDir) Close() error { return s.lock.Close() }

@@ -1,0 +1,109 @@
+package metadata
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"chronik/internal/base/ident"
+)
+
+// Cache has the node's current Image. Its index only rises: when a new metadata replica
+// starts with an older state, the newer Image stays until the replica has passed it.
+type Cache struct {
+	img atomic.Pointer[Image]
+
+	publishing sync.Mutex // held while the watchers are called, so that they see changes in order
+
+	mu       sync.Mutex // guards the fields below
+	watchers []*watcher
+	changed  chan struct{} // closed at the next publication; nil: no call waits
+}
+
+type watcher struct{ fn func(old, cur *Image) }
+
+// NewCache returns a Cache with an empty Image.
+func NewCache() *Cache {
+	s := &Cache{}
+	s.img.Store(emptyImage())
+	return s
+}
+
+func emptyImage() *Image {
+	return &Image{NextRaftGroup: ident.MetaRaftGroup + 1, NextReplica: 1}
+}
+
+// Image returns the current Image, never nil. It takes no lock.
+func (s *Cache) Image() *Image { return s.img.Load() }
+
+// Watch calls fn after each change with the Image before and after it, on the
+// goroutine that applies: fn must not block and must not call Watch or stop. One call may
+// report several changes. stop ends the calls; one that is running may still finish.
+func (s *Cache) Watch(fn func(old, cur *Image)) (stop func()) {
+	w := &watcher{fn: fn}
+	s.mu.Lock()
+	s.watchers = append(slices.Clip(s.watchers), w)
+	s.mu.Unlock()
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.watchers = slices.DeleteFunc(slices.Clone(s.watchers), func(o *watcher) bool { return o == w })
+	}
+}
+
+// Changed returns a channel that is closed at the next change. Call it before Image, so
+// that no change in between is missed.
+func (s *Cache) Changed() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.changed == nil {
+		s.changed = make(chan struct{})
+	}
+	return s.changed
+}
+
+// WaitFor waits until the Image's Index has reached index and returns it.
+func (s *Cache) WaitFor(ctx context.Context, index ident.Index) (*Image, error) {
+	return s.WaitUntil(ctx, func(i *Image) bool { return i.Index >= index })
+}
+
+// WaitUntil waits until cond holds for the current Image and returns that.
+func (s *Cache) WaitUntil(ctx context.Context, cond func(*Image) bool) (*Image, error) {
+	for {
+		if img := s.Image(); cond(img) {
+			return img, nil
+		}
+		changed := s.Changed()
+		if img := s.Image(); cond(img) {
+			return img, nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// publish makes img the current Image unless the current one is newer.
+func (s *Cache) publish(img *Image) {
+	s.publishing.Lock()
+	defer s.publishing.Unlock()
+	s.mu.Lock()
+	old := s.img.Load()
+	if img.Index <= old.Index {
+		s.mu.Unlock()
+		return
+	}
+	s.img.Store(img)
+	watchers := s.watchers
+	if s.changed != nil {
+		close(s.changed)
+		s.changed = nil
+	}
+	s.mu.Unlock()
+	for _, w := range watchers {
+		w.fn(old, img)
+	}
+}

@@ -1,0 +1,218 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/coordinator/share/sharestate"
+	"chronik/internal/raft/raftgroup"
+)
+
+// This file gives the copy of a topic the offsets that groups had in its source. Package clone has the rules.
+
+// ErrTopicExists is the error of ReplaceOffsets for a topic that exists. Its offsets belong to its consumers.
+var ErrTopicExists = errors.New("group: the topic exists")
+
+// ClonedGroup has the offsets of a consumer group, or the start offsets of a share group, in one topic.
+type ClonedGroup struct {
+	Group   string         `json:"group"`
+	Share   bool           `json:"share,omitempty"`
+	Offsets []ClonedOffset `json:"offsets"`
+}
+
+// ClonedOffset is the offset in one partition.
+type ClonedOffset struct {
+	Partition   int32  `json:"partition"`
+	Offset      int64  `json:"offset"`
+	LeaderEpoch int32  `json:"leader_epoch"`
+	Metadata    string `json:"metadata,omitempty"`
+}
+
+// ReadClonedGroups returns the offsets in a topic from the blob of a shard. partitions has the topic's Raft groups, in
+// order. Offsets of open transactions are left out.
+func ReadClonedGroups(blob []byte, topic string, partitions []ident.RaftGroupID) ([]ClonedGroup, error) {
+	st, err := readState(blob)
+	if err != nil {
+		return nil, err
+	}
+	var all []ClonedGroup
+	add := func(group string, share bool, o ClonedOffset) {
+		if n := len(all); n == 0 || all[n-1].Group != group || all[n-1].Share != share {
+			all = append(all, ClonedGroup{Group: group, Share: share})
+		}
+		all[len(all)-1].Offsets = append(all[len(all)-1].Offsets, o)
+	}
+	st.offsets.Scan(func(key string, o *Offset) bool {
+		if k := decodeKey(key); k.topic == topic && k.partition >= 0 && int(k.partition) < len(partitions) {
+			add(k.group, false, ClonedOffset{k.partition, o.Offset, o.LeaderEpoch, o.Metadata})
+		}
+		return true
+	})
+	numbers := make(map[ident.RaftGroupID]int32, len(partitions))
+	for i, g := range partitions {
+		numbers[g] = int32(i)
+	}
+	for group, p := range st.shareStateFrom("") {
+		if number, ok := numbers[p.Partition]; ok {
+			add(group, true, ClonedOffset{Partition: number, Offset: p.Start, LeaderEpoch: -1})
+		}
+	}
+	return all, nil
+}
+
+// ReplaceOffsets deletes all offsets in a topic that does not exist, and then commits those of these consumer groups,
+// also if they have members. It returns the groups that are share groups by now, and get no offsets. The Image must
+// have been current at the call. A call may be repeated.
+func (c *Coordinator) ReplaceOffsets(
+	ctx context.Context, topic string, groups []ClonedGroup,
+) (others []string, err error) {
+	if len(topic) > maxString {
+		return nil, raftgroup.ErrTooLarge
+	}
+	if err := c.shard.Confirm(ctx); err != nil {
+		return nil, err
+	}
+	stale := c.sm.view().offsetsIn(topic)
+	err = c.whileMissing(ctx, topic, func() (entries [][]byte) {
+		for some := range slices.Chunk(stale, raftgroup.MaxEntry/(2*maxString+maxDeleted)) {
+			entries = append(entries, encodeDeleteOffsets(kindDeleteOffsets, c.nowMs(), some))
+		}
+		return entries
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = c.whileMissing(ctx, topic, func() (entries [][]byte) {
+		for _, g := range groups {
+			if stored := c.sm.group(g.Group); stored.isShare() {
+				others = append(others, g.Group)
+			} else {
+				entries = append(entries, g.entries(c.nowMs(), topic, stored != nil && stored.followed)...)
+			}
+		}
+		return entries
+	})
+	return others, err
+}
+
+// offsetsIn returns the deletions of all committed and pending offsets in a topic.
+func (s *state) offsetsIn(topic string) (all []deleted) {
+	for _, key := range slices.Concat(s.offsets.Keys(), s.pending.Keys()) {
+		if k := decodeKey(key); k.topic == topic {
+			all = append(all, deleted{k, -1})
+		}
+	}
+	return all
+}
+
+// entries returns the entries that commit the offsets. A consumer group that follows a mirror's source goes on
+// following.
+func (g ClonedGroup) entries(nowMs int64, topic string, followed bool) (all [][]byte) {
+	var cs []committed
+	size := 0
+	for i, o := range g.Offsets {
+		offset := Offset{Offset: o.Offset, LeaderEpoch: o.LeaderEpoch, Metadata: o.Metadata}
+		cs = append(cs, committed{topic, o.Partition, offset})
+		size += len(topic) + len(o.Metadata) + maxDeleted
+		if size < sweepBytes/2 && i < len(g.Offsets)-1 {
+			continue
+		}
+		if followed {
+			all = append(all, encodeFollow(nowMs, g.Group, cs, false))
+		} else {
+			all = append(all, encodeCommit(nowMs, g.Group, cs))
+		}
+		cs, size = nil, 0
+	}
+	return all
+}
+
+// whileMissing proposes entries unless the topic exists, and waits until they are applied. A client can commit an
+// offset only when the Image has the topic, so its entry comes after these.
+func (c *Coordinator) whileMissing(ctx context.Context, topic string, encode func() [][]byte) (err error) {
+	var entries [][]byte
+	var done chan error
+	c.shard.Do(func() {
+		if err = c.shard.Err(); err == nil && c.cluster.Image().Topic(topic) != nil {
+			err = ErrTopicExists
+		}
+		if err != nil {
+			return
+		}
+		entries = encode()
+		done = make(chan error, len(entries))
+		for _, e := range entries {
+			c.propose(e, func(err error) { done <- err })
+		}
+	})
+	for i := 0; i < len(entries) && err == nil; i++ {
+		select {
+		case err = <-done:
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+	}
+	return err
+}
+
+// ExpectTopic gives share groups their subscription marks for a topic that is about to be created. If CloneShareState
+// does not follow, they repeat the records of the topic, and skip none (rule Q10).
+func (c *Coordinator) ExpectTopic(ctx context.Context, topic string, groups []ClonedGroup) error {
+	for _, g := range groups {
+		first, stored := c.sm.view().firstNew(c.cluster.Image(), g.Group, topic)
+		if stored {
+			continue
+		}
+		subscriptionMark := subscriptionMarkUpdate(sharestate.Reset, g.Group, "", topic, first)
+		if _, err := c.resetShareGroup(ctx, g.Group, []sharestate.Update{subscriptionMark}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// CloneShareState lets share groups begin at their start offsets in the partitions of a new topic, also if they have
+// members. It returns the groups that are consumer groups by now, and get no share-partition state.
+func (c *Coordinator) CloneShareState(
+	ctx context.Context, groups []ClonedGroup, partitions []ident.RaftGroupID,
+) (others []string, err error) {
+	for _, g := range groups {
+		var updates []sharestate.Update
+		for _, o := range g.Offsets {
+			if o.Partition >= 0 && int(o.Partition) < len(partitions) && o.Offset >= 0 {
+				updates = append(updates, sharestate.Update{
+					Kind: sharestate.Reset, Group: g.Group, Partition: partitions[o.Partition], Offset: o.Offset,
+				})
+			}
+		}
+		other, err := c.resetShareGroup(ctx, g.Group, updates)
+		if err != nil {
+			return nil, err
+		}
+		if other {
+			others = append(others, g.Group)
+		}
+	}
+	return others, nil
+}
+
+// resetShareGroup stores resets, also for a group with members. It creates the group if there is none. other is true if
+// a consumer group has the id.
+func (c *Coordinator) resetShareGroup(
+	ctx context.Context, id string, updates []sharestate.Update,
+) (other bool, err error) {
+	err = c.store(ctx, func() (shareStateEntry, error) {
+		switch stored := c.sm.group(id); {
+		case stored.isShare():
+			return shareStateEntry{updates: updates}, nil
+		case stored != nil || c.groups[id] != nil || c.nextGen[id] != nil:
+			other = true
+			return shareStateEntry{}, nil
+		}
+		c.version++
+		return shareStateEntry{c.version, updates}, nil
+	})
+	return other, err
+}

@@ -1,0 +1,183 @@
+package group
+
+import (
+	"context"
+	"hash/maphash"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/coordinator/group/nextgen"
+)
+
+// NextGenHeartbeat is a ConsumerGroupHeartbeat or a ShareGroupHeartbeat whose form is checked. No name in it is longer
+// than nextgen.MaxString.
+type NextGenHeartbeat struct {
+	nextgen.Request
+	Group string
+	Kind  nextgen.Kind
+	// Connection is the number of its connection. One that was accepted later has a higher number.
+	Connection uint64
+}
+
+// HeartbeatAnswer is the answer to a NextGenHeartbeat.
+type HeartbeatAnswer struct {
+	nextgen.Answer
+	// Reason adds a sentence to Err. It may be empty.
+	Reason string
+	// Interval is the time until the member's next heartbeat.
+	Interval time.Duration
+	// Late is true if the client has given up the connection (rule C6). The request gets no answer.
+	Late bool
+}
+
+func refusal(err *kerr.Error, reason string) HeartbeatAnswer {
+	return HeartbeatAnswer{Answer: nextgen.Answer{Err: err}, Reason: reason}
+}
+
+// NextGenHeartbeat answers the heartbeat of a member of a next-generation group. ctx ends with its connection.
+func (c *liveGroups) NextGenHeartbeat(ctx context.Context, b *NextGenHeartbeat, reply func(HeartbeatAnswer)) {
+	c.shard.Do(func() {
+		g, refused := c.groupFor(b)
+		if g == nil {
+			c.shard.Later(func() { reply(refused) })
+			return
+		}
+		w := &waiting{Request: &b.Request, connection: ctx.Done()}
+		w.reply = func(now *nextgen.Group, a nextgen.Answer) {
+			answer := HeartbeatAnswer{Answer: a}
+			if a.Member != nil {
+				answer.Interval = g.interval(now, a.Member)
+			}
+			c.shard.Later(func() { reply(answer) })
+		}
+		g.submit(w)
+	})
+}
+
+// groupFor returns the group that handles a heartbeat, or nil and the answer.
+func (c *liveGroups) groupFor(b *NextGenHeartbeat) (*nextGenGroup, HeartbeatAnswer) {
+	if c.connections.isOlder(b) {
+		return nil, HeartbeatAnswer{Late: true}
+	}
+	if code := c.refuse(); code != 0 {
+		return nil, refusal(kerr.TypedErrorForCode(code), "")
+	}
+	g, classic, stored := c.nextGen[b.Group], c.groups[b.Group], c.sm.group(b.Group)
+	otherKind := g != nil && g.kind != b.Kind || classic != nil && b.Kind == nextgen.Share
+	switch {
+	case otherKind || !stored.admits(b.Kind):
+		return nil, refusal(kerr.GroupIDNotFound, "a group of another kind has this id")
+	case g != nil:
+		return g, HeartbeatAnswer{}
+	case b.Op != nextgen.Join: // rule C11
+		return nil, refusal(kerr.UnknownMemberID, "")
+	case (stored == nil || stored.nextGen == nil) && !c.cluster.Upgraded():
+		return nil, refusal(kerr.UnsupportedVersion, "such groups are served when all nodes are upgraded")
+	case classic != nil:
+		return c.convert(classic)
+	}
+	return c.openNextGen(b.Group, b.Kind), HeartbeatAnswer{}
+}
+
+// connections has the newest connection of each member, by a hash of its group and id. When newest is full, it becomes
+// earlier.
+type connections struct{ newest, earlier map[uint64]uint64 }
+
+// maxConnections bounds the memory of connections to about 2 MB.
+const maxConnections = 25_000
+
+var connectionsSeed = maphash.MakeSeed()
+
+// isOlder reports whether the member has sent a heartbeat over a newer connection (rule C6).
+func (c *connections) isOlder(b *NextGenHeartbeat) bool {
+	key := maphash.Comparable(connectionsSeed, [2]string{b.Group, b.Member})
+	newest, ok := c.newest[key]
+	if !ok {
+		newest = c.earlier[key]
+	}
+	if b.Connection < newest {
+		return true
+	}
+	if !ok && len(c.newest) >= maxConnections || c.newest == nil {
+		c.newest, c.earlier = map[uint64]uint64{}, c.newest
+	}
+	c.newest[key] = b.Connection
+	return false
+}
+
+// NextGenGroup returns a next-generation group, or nil and Kafka's code.
+func (c *liveGroups) NextGenGroup(id string) (g *nextgen.Group, code int16) {
+	c.shard.Do(func() {
+		if code = c.refuse(); code != 0 {
+			return
+		}
+		if g = c.nextGenOf(id, c.sm.group(id)); g == nil {
+			code = errGroupNotFound
+		}
+	})
+	return g, code
+}
+
+// nextGenOf returns a group unless it is classic. The memory is ahead of the stored group, which may be nil, while the
+// protocol changes.
+func (c *liveGroups) nextGenOf(id string, stored *groupState) *nextgen.Group {
+	if g := c.nextGen[id]; g != nil && g.converted != nil {
+		return g.converted
+	}
+	if classic := c.groups[id]; stored == nil || classic != nil && len(classic.members) > 0 {
+		return nil
+	}
+	return stored.nextGen
+}
+
+// MayFetch returns the code of the reason why a member of a next-generation consumer group gets no offsets, or 0.
+func (c *liveGroups) MayFetch(group, member string, epoch int32) int16 {
+	g, _ := c.NextGenGroup(group) // Fetch has the errors of the coordinator
+	if g == nil || g.Kind != nextgen.Consumer {
+		return 0
+	}
+	switch m := g.Member(member); {
+	case m == nil:
+		return errUnknownMember
+	case m.Epoch != epoch && m.Classic == nil:
+		return kerr.StaleMemberEpoch.Code
+	}
+	return 0
+}
+
+// mayCommit returns the code of the reason why a member may not commit, or 0. Apply checks its epoch.
+func (g *nextGenGroup) mayCommit(member string, knowsEpochs bool) int16 {
+	base := g.base()
+	if base == nil || g.kind == nextgen.Share {
+		return errGroupNotFound
+	}
+	switch m := base.Member(member); {
+	case m == nil:
+		return errUnknownMember
+	case m.Classic == nil && !knowsEpochs:
+		return kerr.UnsupportedVersion.Code
+	}
+	return 0
+}
+
+// commitEntry returns the entry for offsets. They are those of a transaction if e has a TxnRef.
+func (c *liveGroups) commitEntry(member string, e *txnCommit) []byte {
+	switch {
+	case c.nextGen[e.group] != nil && member != "":
+		commit := &memberCommit{member: member, epoch: e.generation, txnCommit: *e}
+		img := c.cluster.Image()
+		for _, name := range topicRuns(e.offsets) {
+			t, _ := catalog{img}.Topic(name) // no member has the partitions of an unknown one
+			commit.topics = append(commit.topics, t.ID)
+		}
+		// Apply is the same in all releases. For unknown topics, it asks only for the member's current epoch (rule C7).
+		if g := c.nextGen[e.group].base(); g != nil && g.LacksAny(member, commit.partitions) {
+			clear(commit.topics)
+		}
+		return encodeMemberCommit(c.nowMs(), commit)
+	case e.txnRef.IsZero():
+		return encodeCommit(c.nowMs(), e.group, e.offsets)
+	}
+	return encodeTxnCommit(c.nowMs(), e)
+}

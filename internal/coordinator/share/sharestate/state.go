@@ -1,0 +1,110 @@
+package sharestate
+
+import (
+	"math"
+	"slices"
+
+	"chronik/internal/base/ident"
+)
+
+// Finished stands in place of the tries of a record that is not delivered again. It is higher than all tries, so two
+// states of a record are merged by their maximum (rule Q1).
+const Finished = math.MaxUint8
+
+// Run is the offsets from First to End, exclusive, which have the same state.
+type Run struct {
+	First, End int64
+	// FailedDeliveries is the number of deliveries that have failed, or Finished. It is not 0.
+	FailedDeliveries uint8
+}
+
+// State has the records of a partition that a share group has finished, and the tries of the others. It is
+// immutable.
+type State struct {
+	// Number changes when the share-partition state begins anew (rule Q3). It is not 0.
+	Number uint64
+	// Start is the first offset that is not finished.
+	Start int64
+	// Runs are in order, from Start on. Offsets outside of them have not been tried.
+	Runs []Run
+}
+
+// Begin returns share-partition state that begins at an offset, by the entry with this index. It takes the place of p,
+// which may be nil. The number also rises if a recovered cluster counts its entries anew.
+func (p *State) Begin(index ident.Index, offset int64) *State {
+	number := max(uint64(index), 1)
+	if p != nil {
+		number = max(number, p.Number+1)
+	}
+	return &State{Number: number, Start: offset}
+}
+
+// End returns the offset from which on no record was tried or finished.
+func (p *State) End() int64 {
+	if n := len(p.Runs); n > 0 {
+		return p.Runs[n-1].End
+	}
+	return p.Start
+}
+
+// Lag returns the number of offsets of a log from start to end that are not finished.
+func (p *State) Lag(start, end int64) int64 {
+	start = max(start, p.Start)
+	lag := max(0, end-start)
+	for _, r := range p.Runs {
+		if r.FailedDeliveries == Finished {
+			lag -= max(0, min(r.End, end)-max(r.First, start))
+		}
+	}
+	return lag
+}
+
+// merge returns the share-partition state with these runs, and with all offsets below floor finished.
+func (p *State) merge(floor int64, runs []Run) *State {
+	out := &State{Number: p.Number, Start: max(p.Start, floor)}
+	a, b := p.Runs, runs
+	for at := out.Start; ; {
+		a, b = after(a, at), after(b, at)
+		if len(a)+len(b) == 0 {
+			out.Runs = slices.Clip(out.Runs)
+			return out
+		}
+		triesA, endA := stateAt(a, at)
+		triesB, endB := stateAt(b, at)
+		r := Run{at, min(endA, endB), max(triesA, triesB)}
+		if r.FailedDeliveries == Finished && at == out.Start {
+			out.Start = r.End
+		} else if r.FailedDeliveries > 0 {
+			out.Runs = appendRun(out.Runs, r)
+		}
+		at = r.End
+	}
+}
+
+// after returns the runs that end after an offset.
+func after(runs []Run, offset int64) []Run {
+	for len(runs) > 0 && runs[0].End <= offset {
+		runs = runs[1:]
+	}
+	return runs
+}
+
+// stateAt returns the tries of an offset, and the end of the offsets that have the same ones. No run ends before it.
+func stateAt(runs []Run, offset int64) (tries uint8, end int64) {
+	switch {
+	case len(runs) == 0:
+		return 0, math.MaxInt64
+	case offset < runs[0].First:
+		return 0, runs[0].First
+	}
+	return runs[0].FailedDeliveries, runs[0].End
+}
+
+// appendRun appends a run, or extends the last one.
+func appendRun(runs []Run, r Run) []Run {
+	if n := len(runs); n > 0 && runs[n-1].End == r.First && runs[n-1].FailedDeliveries == r.FailedDeliveries {
+		runs[n-1].End = r.End
+		return runs
+	}
+	return append(runs, r)
+}

@@ -1,0 +1,94 @@
+package sharestate
+
+import "chronik/internal/base/ident"
+
+// Kind is the kind of an Update.
+type Kind uint8
+
+const (
+	// Open asks whether Member belongs to the group, and for the share-partition state unless it has Number. If there
+	// is none, and Offset is not negative, it begins there (rule Q4).
+	Open Kind = 1
+	// Restart makes the share-partition state with Number begin anew at Offset (rule Q8). It is answered like Open.
+	Restart Kind = 2
+	// Write merges Runs into the share-partition state with Number, and finishes all offsets below Offset.
+	Write Kind = 3
+	// Reset makes the share-partition state begin anew at Offset, for an operator.
+	Reset Kind = 4
+	// Delete deletes the share-partition state, for an operator or because the partition is gone.
+	Delete Kind = 5
+)
+
+// Update is a request to a shard about the share-partition state of one share group in one partition. Leaders of
+// partitions send the kinds up to Write.
+type Update struct {
+	Kind      Kind
+	Group     string
+	Partition ident.RaftGroupID
+	Member    string // of Open and Restart
+	Number    uint64
+	Offset    int64
+	Runs      []Run // of Write
+}
+
+// Apply returns the share-partition state after a state update in the entry with this index. nil stands for no
+// share-partition state. The result is p itself if the order is refused or has no effect. The caller checks the members
+// of the group.
+func (p *State) Apply(index ident.Index, o *Update) *State {
+	switch {
+	case o.Kind == Delete:
+		return nil
+	case !p.Allows(o):
+		return p
+	case o.Kind == Write:
+		return p.merge(o.Offset, o.Runs)
+	}
+	return p.Begin(index, o.Offset)
+}
+
+// Allows reports whether a state update can change p, which may be nil.
+func (p *State) Allows(o *Update) bool {
+	switch o.Kind {
+	case Open:
+		return p == nil && o.Offset >= 0
+	case Restart, Write:
+		return p != nil && p.Number == o.Number
+	case Delete:
+		return p != nil
+	case Reset:
+	}
+	return true
+}
+
+// Code is the result of an Update.
+type Code uint8
+
+const (
+	// Same means that the share-partition state has the state update's number. The runs of Write are stored.
+	Same Code = iota
+	// Other means that the share-partition state has another number, or there is none. The answer to Open and Restart
+	// has it.
+	Other
+	// NoMember means that the group does not exist, or the client is no member of it.
+	NoMember
+	// NoShareGroup means that the group is of another kind.
+	NoShareGroup
+)
+
+// Answer is the answer of a shard to an Update.
+type Answer struct {
+	Code  Code
+	State *State // nil unless Code is Other
+}
+
+// Answer answers a state update after it was applied. p may be nil. A number never returns, so share-partition state
+// that has the number of Write now had it in apply, too.
+func (p *State) Answer(o *Update) Answer {
+	switch {
+	case p != nil && p.Number == o.Number:
+		return Answer{Code: Same}
+	case o.Kind == Write:
+		return Answer{Code: Other}
+	}
+	return Answer{Other, p}
+}

@@ -1,0 +1,194 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/transport"
+)
+
+// methodCheckpoint asks a node to take checkpoints of its replicas. Nodes up to release 0.4.0 do not know it.
+const methodCheckpoint transport.Method[checkpointRequest, checkpointAnswer] = "admin.snapshot"
+
+// errOldCheckpoints is the error of a node that does not know methodCheckpoint.
+var errOldCheckpoints = errors.New("it runs an older version, which takes snapshots only when asked at its own admin " +
+	"address: finish the upgrade")
+
+// checkpointTimeout is the time that another node has. It is the default of 'chronik checkpoint create', too.
+const checkpointTimeout = 10 * time.Minute
+
+type checkpointRequest struct {
+	Topic     string `json:"topic"`     // empty: all groups
+	Partition int32  `json:"partition"` // -1: all partitions
+	Upload    bool   `json:"upload"`
+}
+
+type checkpointAnswer struct {
+	Checkpoints []api.Checkpoint `json:"snapshots"` // empty if the node has no such replica
+	err         error
+}
+
+// TakeCheckpoints implements admin.Source.
+func (b *Service) TakeCheckpoints(
+	ctx context.Context, topic string, part int32, upload bool,
+) (api.TakenCheckpoints, error) {
+	out := api.TakenCheckpoints{Checkpoints: []api.Checkpoint{}, Failed: []api.FailedNode{}}
+	nodes := peers.Nodes(b.opt.Metadata.Image(), b.opt.Node)
+	answers := peers.Each(nodes, func(node ident.NodeID) checkpointAnswer {
+		a, err := b.checkpointOn(ctx, node, checkpointRequest{topic, part, upload})
+		a.err = err
+		return a
+	})
+	for i, node := range nodes {
+		if err := answers[i].err; err != nil {
+			out.Failed = append(out.Failed, api.FailedNode{Node: int32(node), Error: err.Error()})
+		}
+		for _, row := range answers[i].Checkpoints {
+			row.Node = int32(node)
+			out.Checkpoints = append(out.Checkpoints, row)
+		}
+	}
+	if len(out.Checkpoints)+len(out.Failed) == 0 {
+		return out, fmt.Errorf("%s: %w", topic, api.ErrNotFound)
+	}
+	return out, ctx.Err()
+}
+
+// checkpointOn takes the checkpoints of one node.
+func (b *Service) checkpointOn(
+	ctx context.Context, node ident.NodeID, r checkpointRequest,
+) (a checkpointAnswer, err error) {
+	if node == b.opt.Node {
+		return b.takeOwn(ctx, transport.PeerInfo{}, r)
+	}
+	a, err = methodCheckpoint.Call(ctx, b.opt.Peers.Within(checkpointTimeout), node, r)
+	if errors.Is(err, peers.ErrOldRelease) {
+		err = errOldCheckpoints
+	}
+	return a, err
+}
+
+// AddMethods adds the methods that the Service answers.
+func (b *Service) AddMethods(m transport.Methods) {
+	methodCheckpoint.Handle(m, b.takeOwn)
+	methodUpload.Handle(m, b.uploadLed)
+	methodWatch.Handle(m, b.serveWatch)
+	methodEnds.Handle(m, b.serveEnds)
+}
+
+// takeOwn takes the checkpoints of this node. Having no such replica is no error, because other nodes may have one.
+func (b *Service) takeOwn(ctx context.Context, _ transport.PeerInfo, r checkpointRequest) (checkpointAnswer, error) {
+	rows, err := b.TakeCheckpoint(ctx, r.Topic, r.Partition, r.Upload)
+	if errors.Is(err, api.ErrNotFound) {
+		err = nil
+	}
+	return checkpointAnswer{Checkpoints: rows}, err
+}
+
+// TakeCheckpoint implements admin.Source: it returns when the checkpoints are
+// durable and, with upload, those of the groups this node leads are in the object store. The leader of a topic's first
+// partition also has the offsets of the groups and the metadata uploaded, because a restore of the topic needs them.
+func (b *Service) TakeCheckpoint(
+	ctx context.Context, topic string, part int32, upload bool,
+) ([]api.Checkpoint, error) {
+	if upload && b.manager.Load() == nil {
+		return nil, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
+	}
+	if upload {
+		b.manager.Load().CheckStore(ctx)
+	}
+	var rs []*raftgroup.Replica
+	for _, r := range b.opt.Host.Replicas() {
+		spec := r.Spec()
+		if topic == "" || spec.Topic == topic && (part < 0 || spec.Partition == part) {
+			rs = append(rs, r)
+		}
+	}
+	if len(rs) == 0 {
+		return nil, fmt.Errorf("%s: %w", topic, api.ErrNotFound)
+	}
+	out := make([]api.Checkpoint, len(rs))
+	var wg sync.WaitGroup
+	for i, r := range rs {
+		out[i] = checkpointRow(r)
+		first := topic != "" && r.Spec().Kind == ident.KindPartition && r.Spec().Partition == max(part, 0)
+		wg.Go(func() {
+			b.takeCheckpoint(ctx, r, upload, &out[i])
+			if first && out[i].Uploaded > 0 {
+				b.uploadShared(ctx, &out[i])
+			}
+		})
+	}
+	wg.Wait()
+	return out, ctx.Err()
+}
+
+func (b *Service) takeCheckpoint(ctx context.Context, r *raftgroup.Replica, upload bool, row *api.Checkpoint) {
+	type answer struct {
+		index ident.Index
+		err   error
+	}
+	got := make(chan answer, 1)
+	r.TakeCheckpoint(func(index ident.Index, err error) { got <- answer{index, err} })
+	var a answer
+	select {
+	case a = <-got:
+	case <-ctx.Done():
+		a.err = ctx.Err()
+	case <-b.opt.Life.Done():
+		a.err = raftgroup.ErrStopped
+	}
+	if a.err != nil {
+		row.Error = a.err.Error()
+		return
+	}
+	row.Index = uint64(a.index)
+	m := b.manager.Load()
+	if !upload || m == nil || !r.IsLeader() || a.index == 0 {
+		return
+	}
+	ref, err := m.Upload(ctx, ledOf(r))
+	row.Uploaded = uint64(ref.Index)
+	if err != nil {
+		row.Error = strings.TrimSpace(err.Error())
+	}
+}
+
+// uploadShared uploads the groups that belong to all topics. A failure goes into the row of a partition.
+func (b *Service) uploadShared(ctx context.Context, row *api.Checkpoint) {
+	_, err := b.onLeaders(ctx, uploadRequest{RaftGroups: b.sharedGroups(), Changed: true})
+	if err != nil && row.Error == "" {
+		row.Error = "the offsets of its groups are not uploaded: " + strings.TrimSpace(err.Error())
+	}
+}
+
+func checkpointRow(r *raftgroup.Replica) api.Checkpoint {
+	st := r.Status()
+	return api.Checkpoint{
+		RaftGroup:   st.Name,
+		RaftGroupID: uint64(st.Group),
+		Topic:       st.Topic,
+		Partition:   st.Partition,
+		Index:       uint64(st.CheckpointIndex),
+		Leader:      r.IsLeader(),
+	}
+}
+
+// Checkpoints implements admin.Source.
+func (b *Service) Checkpoints() []api.Checkpoint {
+	out := []api.Checkpoint{}
+	for _, r := range b.opt.Host.Replicas() {
+		if row := checkpointRow(r); row.Index > 0 {
+			out = append(out, row)
+		}
+	}
+	return out
+}

@@ -1,0 +1,146 @@
+package layout
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/objstore/bucket"
+)
+
+// IsRetained reports whether the restore point t is one of those that stay at the time now (rule P2): each one of the
+// last hour, then each quarter of an hour, and after a day each full hour, up to keep. A restore point after now is
+// offered.
+func IsRetained(t, now time.Time, keep time.Duration) bool {
+	age := now.Sub(t)
+	return age <= keep && t.UnixMilli()%gridStep(age).Milliseconds() == 0
+}
+
+// gridStep returns the least distance of the offered restore points of that age.
+func gridStep(age time.Duration) time.Duration {
+	switch {
+	case age <= time.Hour:
+		return time.Millisecond
+	case age <= 24*time.Hour:
+		return 15 * time.Minute
+	}
+	return time.Hour
+}
+
+// RestorePoint is a time at which the nodes captured their groups.
+type RestorePoint struct {
+	At time.Time
+	// Step is the distance to the next restore point, if none is missing.
+	Step time.Duration
+	// Missing is the number of groups that no note counts. ReadRestorePoint finds their ids.
+	Missing int
+
+	notes []listedNote
+	// age is the difference between the dates of its first note and of the newest note in the store.
+	age time.Duration
+}
+
+// RestorePoints is a list of restore points, the oldest first.
+type RestorePoints []RestorePoint
+
+// RestorePoints returns the offered restore points, also those in which groups are missing. It needs one listing. Ages
+// count from the newest note, by the dates of the store (rule W1), so a cluster that has ended still offers its past.
+func (c *Cluster) RestorePoints(ctx context.Context) (RestorePoints, error) {
+	all, keep, err := c.listRestorePoints(ctx)
+	return slices.DeleteFunc(all, func(m RestorePoint) bool { return !IsRetained(m.At, m.At.Add(m.age), keep) }), err
+}
+
+// listRestorePoints returns all restore points that have a note, and the value of object_store.keep in the newest note.
+func (c *Cluster) listRestorePoints(ctx context.Context) (all RestorePoints, keep time.Duration, err error) {
+	notes := map[int64][]listedNote{}
+	var newest listedNote
+	err = c.b.List(ctx, c.restorePointsDir(), func(o bucket.Object) error {
+		n, ok := parseNoteName(o)
+		if !ok {
+			return nil
+		}
+		notes[n.At.UnixMilli()] = append(notes[n.At.UnixMilli()], n)
+		if !n.Modified.Before(newest.Modified) {
+			newest = n
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, 0, err
+	}
+	for _, ns := range notes {
+		all = append(all, restorePointOf(ns, newest.Modified))
+	}
+	slices.SortFunc(all, func(a, b RestorePoint) int { return a.At.Compare(b.At) })
+	return all, newest.Keep, nil
+}
+
+// restorePointOf sums up the notes of one restore point. now is a date of the store.
+func restorePointOf(notes []listedNote, now time.Time) RestorePoint {
+	m := RestorePoint{At: notes[0].At, notes: notes}
+	byNode := map[ident.NodeID]int{}
+	for _, n := range notes {
+		byNode[n.Node] = max(byNode[n.Node], n.groups)
+		m.Missing, m.Step = max(m.Missing, n.Total), max(m.Step, n.Every)
+		m.age = max(m.age, now.Sub(n.Modified))
+	}
+	for _, groups := range byNode {
+		m.Missing = max(m.Missing-groups, 0)
+	}
+	m.Step = max(m.Step, gridStep(m.age))
+	return m
+}
+
+// Range is a series of restore points at equal distances.
+type Range struct {
+	From, To time.Time
+	// Every is the distance. It is 0 if the range has one restore point.
+	Every time.Duration
+	// Missing is the highest number of groups that one of the restore points lacks. If it is not 0, each of them lacks
+	// some.
+	Missing int
+}
+
+// Ranges joins the restore points into series. Restore points with missing groups have series of their own.
+func (ms RestorePoints) Ranges() []Range {
+	var out []Range
+	for i, m := range ms {
+		if i > 0 {
+			r := &out[len(out)-1]
+			gap := m.At.Sub(r.To)
+			regular := gap == ms[i-1].Step && (r.Every == 0 || r.Every == gap)
+			if regular && (r.Missing == 0) == (m.Missing == 0) {
+				r.To, r.Every = m.At, gap
+				r.Missing = max(r.Missing, m.Missing)
+				continue
+			}
+		}
+		out = append(out, Range{From: m.At, To: m.At, Missing: m.Missing})
+	}
+	return out
+}
+
+// noteSlack is the time for which a note stays after its restore point is no longer offered. A command may be reading
+// it.
+const noteSlack = 10 * time.Minute
+
+// RemoveOldRestorePoints removes the notes of restore points that are no longer offered. One node of the cluster calls
+// it, about once an hour.
+func (c *Cluster) RemoveOldRestorePoints(ctx context.Context, keep time.Duration) error {
+	all, _, err := c.listRestorePoints(ctx)
+	if err != nil {
+		return err
+	}
+	for _, m := range all {
+		if IsRetained(m.At, m.At.Add(m.age-noteSlack), keep) {
+			continue
+		}
+		for _, n := range m.notes {
+			if err := c.b.Delete(ctx, n.Name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

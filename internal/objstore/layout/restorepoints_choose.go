@@ -1,0 +1,122 @@
+package layout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// ErrNoRestorePoints reports that a cluster's folder has no note of a restore point.
+var ErrNoRestorePoints = errors.New("no moments")
+
+// RestorePointText returns a time in a form that --at reads.
+func RestorePointText(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
+
+// UncoveredError reports that the store does not have the wanted groups as they were at a time.
+type UncoveredError struct {
+	Asked time.Time
+	// Cover is the restore point that belongs to Asked, and Missing has the names of the groups that it lacks. Cover is
+	// nil if there is no such restore point.
+	Cover   *Cover
+	Missing []string
+	// Before and After are the nearest restore points that have all wanted groups; zero if none was found.
+	Before, After time.Time
+	// First and Last are the ends of the offered past.
+	First, Last time.Time
+}
+
+// maxNamed limits the groups that an UncoveredError names.
+const maxNamed = 10
+
+// Error implements error.
+func (e *UncoveredError) Error() string {
+	text := fmt.Sprintf("the object store has no moment for %s: its moments are from %s to %s",
+		RestorePointText(e.Asked),
+		RestorePointText(e.First), RestorePointText(e.Last))
+	if e.Cover != nil {
+		text = fmt.Sprintf("the object store lacks the state of %s for %s", RestorePointText(e.Cover.At),
+			strings.Join(e.Missing[:min(len(e.Missing), maxNamed)], ", "))
+	}
+	if more := len(e.Missing) - maxNamed; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	switch {
+	case e.Before.IsZero() && e.After.IsZero():
+		return text + "; no complete moment was found"
+	case e.After.IsZero():
+		return text + "; the nearest complete moment is " + RestorePointText(e.Before)
+	case e.Before.IsZero():
+		return text + "; the nearest complete moment is " + RestorePointText(e.After)
+	}
+	return text + "; the nearest complete moments are " + RestorePointText(e.Before) + " and " +
+		RestorePointText(e.After)
+}
+
+// Lacks returns the names of the wanted groups that a restore point does not cover.
+type Lacks func(context.Context, *Cover) ([]string, error)
+
+// ChooseRestorePoint returns the offered restore point at the time at, or the one before if at lies between two
+// neighbours. It returns an *UncoveredError if there is none, or if lacks finds missing groups. It never skips a gap,
+// because the caller would get a state that is much older than it has asked for.
+func (c *Cluster) ChooseRestorePoint(ctx context.Context, at time.Time, lacks Lacks) (*Cover, error) {
+	ms, err := c.RestorePoints(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(ms) == 0 {
+		return nil, fmt.Errorf("object store %s: cluster %s has %w: releases up to 0.5 keep only their newest "+
+			"snapshots", c.b, c.id, ErrNoRestorePoints)
+	}
+	n := 0 // the restore points that are not after at
+	for n < len(ms) && !ms[n].At.After(at) {
+		n++
+	}
+	e := &UncoveredError{Asked: at, First: ms[0].At, Last: ms[len(ms)-1].At}
+	before := ms[:n]
+	if n > 0 && at.Sub(ms[n-1].At) < ms[n-1].Step && !at.After(time.Now()) {
+		if e.Cover, err = c.ReadRestorePoint(ctx, ms[n-1]); err != nil {
+			return nil, err
+		}
+		if e.Missing, err = lacks(ctx, e.Cover); err != nil {
+			return nil, err
+		}
+		if len(e.Missing) == 0 {
+			return e.Cover, nil
+		}
+		before = ms[:n-1]
+	}
+	slices.Reverse(before)
+	if e.Before, err = c.firstCovered(ctx, before, lacks); err != nil {
+		return nil, err
+	}
+	if e.After, err = c.firstCovered(ctx, ms[n:], lacks); err != nil {
+		return nil, err
+	}
+	return nil, e
+}
+
+// maxTries limits the restore points that firstCovered reads: as many with missing groups, and as many without.
+const maxTries = 20
+
+// firstCovered returns the first of the restore points in which lacks finds all groups, or the zero time.
+func (c *Cluster) firstCovered(ctx context.Context, ms RestorePoints, lacks Lacks) (time.Time, error) {
+	tries := map[bool]int{}
+	for _, m := range ms {
+		whole := m.Missing == 0
+		if tries[whole] == maxTries {
+			continue
+		}
+		tries[whole]++
+		cv, err := c.ReadRestorePoint(ctx, m)
+		if err != nil {
+			return time.Time{}, err
+		}
+		if missing, err := lacks(ctx, cv); err != nil || len(missing) == 0 {
+			return m.At, err
+		}
+	}
+	return time.Time{}, nil
+}

@@ -1,0 +1,127 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chronik/internal/base/codec"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/layout"
+)
+
+// This file finds the backups of a restore, and older ones in the place of damaged ones.
+
+// list finds the newest backup of each group whose manifest can be read and whose objects are there.
+func (r *restorer) list(ctx context.Context) error {
+	r.newest, r.notes = map[ident.RaftGroupID]*layout.Manifest{}, map[ident.RaftGroupID][]string{}
+	r.terms = map[ident.RaftGroupID]ident.Term{}
+	groups, err := r.from.RaftGroups(ctx)
+	if err != nil {
+		return err
+	}
+	for _, g := range groups {
+		if r.terms[g], err = r.from.HighestTerm(ctx, g); err != nil {
+			return err
+		}
+		err := r.from.TryNewest(ctx, g, func(ref layout.Ref) error {
+			m, err := r.from.Manifest(ctx, ref)
+			if errors.Is(err, codec.ErrNewer) { // no damage, for which an older one would do
+				return fmt.Errorf("the snapshot of group %d at index %d: %w", ref.RaftGroup, ref.Index, codec.ErrNewer)
+			}
+			if err == nil {
+				err = r.from.Check(ctx, m)
+			}
+			if err == nil {
+				r.newest[g] = m
+			}
+			return err
+		}, r.skipped)
+		if err != nil && !errors.Is(err, layout.ErrNoBackup) {
+			return err
+		}
+	}
+	return r.archived
+}
+
+// skipped notes a backup that is passed over for an older one. It is found out twice: when
+// listed, and when downloaded.
+func (r *restorer) skipped(ref layout.Ref, err error) {
+	if errors.Is(err, bucket.ErrArchived) {
+		r.archived = cmp.Or(r.archived, err)
+	}
+	note := fmt.Sprintf("the snapshot at index %d cannot be used: ", ref.Index)
+	if !slices.ContainsFunc(r.notes[ref.RaftGroup], func(n string) bool { return strings.HasPrefix(n, note) }) {
+		r.notes[ref.RaftGroup] = append(r.notes[ref.RaftGroup], note+err.Error())
+	}
+}
+
+// raiseTerms puts the terms of each group above those of all groups with the same name. A topic may have been deleted
+// and created again, and clients without topic ids ignore a leader whose epoch is lower than one that they have seen.
+func (r *restorer) raiseTerms() {
+	byName := map[string]ident.Term{}
+	for _, m := range r.newest {
+		byName[m.Name] = max(byName[m.Name], r.term(m))
+	}
+	for p := range r.img.RaftGroups() {
+		r.terms[p.RaftGroup] = max(r.terms[p.RaftGroup], byName[p.Name()])
+	}
+}
+
+// download writes the group's chosen backup into dir, or an older one if that is damaged and allowed.
+func (r *restorer) download(ctx context.Context, g ident.RaftGroupID, fs vfs.FS, dir string) (*layout.Manifest, error) {
+	m := r.chosen[g]
+	switch {
+	case r.restorePoint == nil:
+		m, err := r.from.DownloadNewest(ctx, g, fs, dir, r.skipped)
+		return m, cmp.Or(r.archived, err)
+	case m == nil:
+		return nil, layout.ErrNoBackup
+	case r.exact():
+		err := r.from.Download(ctx, m, fs, dir)
+		if isDamage(err) {
+			err = damagedRestorePoint(err)
+		}
+		return m, err
+	}
+	return r.tryFrom(ctx, m, func(m *layout.Manifest) error { return r.from.Download(ctx, m, fs, dir) })
+}
+
+// tryFrom calls use for a backup and those before it, and returns the first that is not damaged.
+func (r *restorer) tryFrom(
+	ctx context.Context, first *layout.Manifest, use func(*layout.Manifest) error,
+) (*layout.Manifest, error) {
+	refs, err := r.from.Backups(ctx, first.RaftGroup)
+	if err != nil {
+		return nil, err
+	}
+	for _, ref := range refs {
+		if ref.Index > first.Index {
+			continue
+		}
+		m, err := r.from.Manifest(ctx, ref)
+		if err == nil {
+			err = use(m)
+		}
+		if !isDamage(err) {
+			return m, err
+		}
+		r.skipped(ref, err)
+	}
+	return nil, fmt.Errorf("%w up to index %d can be used", layout.ErrNoBackup, first.Index)
+}
+
+// isDamage reports whether err means a backup that is damaged or gone, and not a store that does not answer.
+// A backup in an archive class is neither. It is whole again after a thaw, so no older one may take its place.
+func isDamage(err error) bool {
+	if errors.Is(err, codec.ErrNewer) || errors.Is(err, bucket.ErrArchived) {
+		return false
+	}
+	return errors.Is(err, layout.ErrCorrupt) || errors.Is(err, layout.ErrIncomplete) ||
+		errors.Is(err, layout.ErrNoBackup)
+}

@@ -1,0 +1,224 @@
+package restore
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/objstore/layout"
+)
+
+// restorePoint is the past that a restore brings back.
+type restorePoint struct {
+	*layout.Cover
+	// newest is the newest metadata of the old cluster.
+	newest *metadata.Image
+}
+
+// wasEmpty reports whether a group had no state at the restore point. m may be nil.
+func (m *restorePoint) wasEmpty(g ident.RaftGroupID) bool {
+	return m != nil && m.Covers(g) && m.RaftGroups[g] == 0
+}
+
+// describe dates the row of a group that keeps this backup.
+func (m *restorePoint) describe(g *RaftGroup, kept *layout.Manifest) {
+	if index, ok := m.RaftGroups[g.id]; ok && kept.Index >= index {
+		g.At = m.At // the backup of an idle group is older, and has the same state
+		return
+	}
+	g.note("the moment lacks it; it has the older state of %s", layout.RestorePointText(kept.CreatedAt))
+}
+
+// exact reports whether each group must have the state of the restore point.
+func (r *restorer) exact() bool { return r.restorePoint != nil && !r.o.AllowOlder }
+
+const olderHint = "choose another moment; or --allow-older takes the older snapshots of these groups, " +
+	"which may split transactions"
+
+// damagedRestorePoint is the error for damage that only the download has found.
+func damagedRestorePoint(err error) error {
+	return &hint.Error{Msg: "the snapshot of this moment cannot be used", Err: err, Hint: olderHint}
+}
+
+// chooseRestorePoint finds the restore point of RestoreOptions.At, and chooses its backups.
+func (r *restorer) chooseRestorePoint(ctx context.Context, newest *metadata.Image) error {
+	s := &search{from: r.from}
+	cv, err := r.from.ChooseRestorePoint(ctx, r.o.At, s.lacks)
+	uncovered, _ := errors.AsType[*layout.UncoveredError](err)
+	switch {
+	case errors.Is(err, layout.ErrNoRestorePoints):
+		return hint.With(err, cmp.Or(layout.EarlierFolder(ctx, r.from, r.o.At),
+			"without --at, the command restores the newest snapshots"))
+	case uncovered != nil && uncovered.Cover == nil:
+		return hint.With(err, cmp.Or(layout.EarlierFolder(ctx, r.from, r.o.At),
+			"'chronik snapshot list' shows all moments"))
+	case uncovered != nil && !r.o.AllowOlder:
+		return hint.With(err, olderHint)
+	case uncovered != nil:
+		cv = uncovered.Cover
+	case err != nil:
+		return err
+	}
+	r.restorePoint, r.rep.At = &restorePoint{Cover: cv, newest: newest}, cv.At
+	for _, note := range r.notes[ident.MetaRaftGroup] {
+		r.rep.note("newer users and ACLs may be missing: %s: %s", metadata.MetaTopic, note)
+	}
+	clear(r.notes) // damage of later backups has no effect
+	if uncovered != nil {
+		return r.chooseOlder(ctx)
+	}
+	r.chosen = s.found
+	return nil
+}
+
+// chooseOlder chooses for each group its backup of the restore point, or else the newest one before it that seems
+// whole.
+func (r *restorer) chooseOlder(ctx context.Context) error {
+	r.chosen = map[ident.RaftGroupID]*layout.Manifest{}
+	for g := range r.terms {
+		m, err := r.restorePoint.Backup(ctx, g)
+		if isDamage(err) {
+			m, err = r.from.BackupAt(ctx, g, r.restorePoint.At)
+		}
+		if err == nil && m != nil {
+			m, err = r.tryFrom(ctx, m, func(m *layout.Manifest) error { return r.from.Check(ctx, m) })
+		}
+		if err == nil {
+			r.chosen[g] = m
+		} else if !isDamage(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// search looks for a restore point that has all groups of its metadata.
+type search struct {
+	from *layout.Cluster
+	// found has the backups of the last restore point that lacks has accepted; nil for an empty group.
+	found map[ident.RaftGroupID]*layout.Manifest
+	// damaged has the groups whose backups of an earlier call could not be used. Neighbouring restore points share
+	// objects, so these groups are checked first, and most calls need no more requests.
+	damaged []ident.RaftGroupID
+}
+
+// lacks implements layout.Lacks.
+func (s *search) lacks(ctx context.Context, cv *layout.Cover) ([]string, error) {
+	img, err := s.image(ctx, cv)
+	if isDamage(err) {
+		return []string{metadata.MetaTopic}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	var missing []string
+	var suspects []*metadata.Partition
+	all := img.RaftGroupsByImportance()
+	for _, p := range all {
+		if !cv.Covers(p.RaftGroup) {
+			missing = append(missing, p.Name())
+		} else if slices.Contains(s.damaged, p.RaftGroup) {
+			suspects = append(suspects, p)
+		}
+	}
+	if len(missing) > 0 {
+		return missing, nil
+	}
+	if missing, err := s.check(ctx, cv, suspects); err != nil || len(missing) > 0 {
+		return missing, err
+	}
+	return s.check(ctx, cv, all)
+}
+
+// check fills found, and returns the names of the groups whose manifests or objects are gone.
+func (s *search) check(ctx context.Context, cv *layout.Cover, groups []*metadata.Partition) ([]string, error) {
+	s.found = map[ident.RaftGroupID]*layout.Manifest{}
+	var missing []string
+	for _, p := range groups {
+		m, err := cv.Backup(ctx, p.RaftGroup)
+		if err == nil && m != nil {
+			err = s.from.Check(ctx, m)
+		}
+		switch {
+		case isDamage(err):
+			missing, s.damaged = append(missing, p.Name()), append(s.damaged, p.RaftGroup)
+		case err != nil:
+			return nil, err
+		}
+		s.found[p.RaftGroup] = m
+	}
+	return missing, nil
+}
+
+// image reads the metadata of a restore point.
+func (s *search) image(ctx context.Context, cv *layout.Cover) (*metadata.Image, error) {
+	m, err := cv.Backup(ctx, ident.MetaRaftGroup)
+	if err != nil {
+		return nil, err
+	}
+	if m == nil {
+		return nil, layout.ErrNoBackup
+	}
+	blob, err := s.from.State(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	return metadata.ReadImage(bytes.NewReader(blob))
+}
+
+// findBehind names the groups that may be older than the rest of a restore of the newest backups. The date of a
+// backup does not show that, because an idle group has an old one, too.
+func (r *restorer) findBehind(ctx context.Context) {
+	if r.restorePoint != nil {
+		return
+	}
+	var newest *layout.Cover
+	all, err := r.from.RestorePoints(ctx)
+	if len(all) > 0 {
+		newest, err = r.from.ReadRestorePoint(ctx, all[len(all)-1])
+	}
+	if err != nil { // the backups need no notes
+		r.rep.note("some groups may be older than the others, because the moments cannot be read: %v", err)
+	}
+	if newest == nil {
+		return
+	}
+	for i := range r.rep.RaftGroups {
+		if g := &r.rep.RaftGroups[i]; g.Outcome == Kept && !newest.Covers(g.id) && g.At.Before(newest.At) {
+			r.rep.Behind = append(r.rep.Behind, g.RaftGroup)
+		}
+	}
+}
+
+// noteRestorePoint reports the topics that are left out, and the parts of the new cluster that will leave the restore
+// point by themselves.
+func (r *restorer) noteRestorePoint() {
+	if r.restorePoint == nil {
+		return
+	}
+	later := map[string]bool{}
+	for t := range r.restorePoint.newest.Topics() {
+		if old := r.img.TopicByID(t.ID); old == nil || len(old.Partitions) < len(t.Partitions) {
+			later[t.Name] = true
+		}
+	}
+	if len(later) > 0 {
+		r.rep.note("left out, because they were created after the moment: topics or partitions of %s",
+			strings.Join(slices.Sorted(maps.Keys(later)), ", "))
+	}
+	for _, m := range r.img.Mirrors() {
+		if slices.ContainsFunc(r.img.MirroredTopics(m.Name), func(t *metadata.Topic) bool {
+			return t.Mirroring.Live()
+		}) {
+			r.rep.note("mirror %s goes on copying from %s, also if it was promoted later: 'chronik mirror failover' "+
+				"ends that", m.Name, strings.Join(m.From, ","))
+		}
+	}
+}

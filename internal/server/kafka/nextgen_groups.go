@@ -1,0 +1,153 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/coordinator/group"
+	"chronik/internal/coordinator/group/nextgen"
+	"chronik/internal/security/acl"
+	"chronik/internal/server/wire"
+)
+
+// This file has the common parts of the requests for consumer groups of KIP-848 and for share groups.
+
+// The epochs with which a member leaves: for good, or as a static one that will return.
+const (
+	leaveEpoch = -1
+	pauseEpoch = -2
+)
+
+// heartbeatHold is how long the answer to a join is held for a mirror. The client then asks again.
+const heartbeatHold = 10 * time.Second
+
+func orEmpty(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}
+
+func isBlank(s *string) bool { return s != nil && strings.TrimSpace(*s) == "" }
+
+// sendHeartbeat passes a heartbeat to its coordinator, unless malformed or another check refuses it. done is called
+// once. The connection of a late heartbeat is closed, and it gets no answer.
+func (h *groupRequests) sendHeartbeat(
+	ctx context.Context, r *wire.Request, b *group.NextGenHeartbeat, malformed error,
+	done func(group.HeartbeatAnswer, error),
+) {
+	var c Coordinator
+	err := cmp.Or(h.authorize(r, acl.Group, b.Group), malformed)
+	if err == nil {
+		err = h.complete(r, b)
+	}
+	if err == nil {
+		c, err = h.coordinator(r, b.Group)
+	}
+	if err == nil && b.Op == nextgen.Join && b.Kind == nextgen.Consumer {
+		err = h.awaitArrival(ctx, r, b)
+	}
+	if err != nil {
+		done(group.HeartbeatAnswer{}, err)
+		return
+	}
+	c.NextGenHeartbeat(ctx, b, func(a group.HeartbeatAnswer) {
+		if a.Late && r.Conn != nil {
+			r.Conn.Close()
+		}
+		switch {
+		case a.Err == nil:
+			done(a, nil)
+		case a.Reason != "":
+			done(a, failf(a.Err, "%s", a.Reason))
+		default:
+			done(a, a.Err)
+		}
+	})
+}
+
+// complete checks the names of a heartbeat and the right to describe its topics, and adds its sender.
+func (h *groupRequests) complete(r *wire.Request, b *group.NextGenHeartbeat) error {
+	if isBlank(&b.Group) || isBlank(&b.Member) {
+		return failf(kerr.InvalidRequest, "the group id or the member id is empty")
+	}
+	tooLong := func(name string) bool { return len(name) > nextgen.MaxString }
+	names := []string{b.Group, b.Member, b.Instance, b.Rack, orEmpty(b.Expression), r.ClientID, r.Client().Principal()}
+	if slices.ContainsFunc(names, tooLong) || slices.ContainsFunc(b.Topics, tooLong) {
+		return failf(kerr.InvalidRequest, "a name or an expression has more than %d bytes", nextgen.MaxString)
+	}
+	slices.Sort(b.Topics)
+	b.Topics = slices.Compact(b.Topics)
+	for _, name := range b.Topics {
+		if err := h.authorize(r, acl.Topic, name); err != nil {
+			return err
+		}
+	}
+	if b.Expression != nil {
+		if _, err := nextgen.Matcher(*b.Expression); err != nil {
+			return failf(kerr.InvalidRegularExpression, "%.500v", err)
+		}
+	}
+	switch b.Epoch {
+	case 0:
+		b.Op = nextgen.Join
+	case leaveEpoch:
+		b.Op = nextgen.Leave
+	case pauseEpoch:
+		b.Op = nextgen.Pause
+	}
+	b.Connection, b.Client = r.ConnNumber, nextgen.Client{ID: r.ClientID, Host: clientHost(r)}
+	if c := r.Client(); !c.Local {
+		b.Client.User = c.Principal()
+	}
+	return nil
+}
+
+// answeredEpoch returns the epoch in the answer to a heartbeat.
+func answeredEpoch(b *group.NextGenHeartbeat, a group.HeartbeatAnswer) int32 {
+	if b.Epoch < 0 {
+		return b.Epoch
+	}
+	return a.Member.Epoch
+}
+
+// nextGen returns a group of a kind for a client that describes it. The client must also be allowed to describe the
+// topics of its partitions.
+func (h *groupRequests) nextGen(r *wire.Request, id string, kind nextgen.Kind) (*nextgen.Group, error) {
+	c, err := h.coordinator(r, id)
+	if id == "" && h.authorize(r, acl.Group, id) == nil {
+		err = kerr.InvalidGroupID
+	}
+	if err != nil {
+		return nil, err
+	}
+	g, code := c.NextGenGroup(id)
+	switch {
+	case code == kerr.GroupIDNotFound.Code || g != nil && g.Kind != kind:
+		return nil, failf(kerr.GroupIDNotFound, "there is no group %.200s of the type %s", id, kind)
+	case code != 0:
+		return nil, kerr.ErrorForCode(code)
+	}
+	img, checked := h.cluster.Image(), map[nextgen.TopicID]bool{}
+	for _, m := range g.Members {
+		for _, p := range slices.Concat(m.TargetAssignment, m.Held()) {
+			if !checked[p.Topic] && img.TopicByID(p.Topic) != nil {
+				err = cmp.Or(err, h.authorize(r, acl.Topic, img.TopicByID(p.Topic).Name))
+			}
+			checked[p.Topic] = true
+		}
+	}
+	return g, err
+}
+
+func orNil(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
+}

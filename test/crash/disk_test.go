@@ -11,8 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	pebble "github.com/cockroachdb/pebble/v2/vfs"
-
 	"chronik/internal/base/vfs"
 )
 
@@ -173,32 +171,22 @@ func (d *disk) wait(name string) {
 	}
 }
 
-func (d *disk) Create(name string, c pebble.DiskWriteCategory) (f pebble.File, err error) {
+func (d *disk) Create(name string, c vfs.WriteCategory) (f vfs.File, err error) {
 	err = d.step(opCreate, name, func() error { f, err = d.mem.Create(name, c); return err })
 	return d.file(f, name, false), err
 }
 
-func (d *disk) OpenReadWrite(
-	name string, c pebble.DiskWriteCategory, o ...pebble.OpenOption,
-) (f pebble.File, err error) {
-	err = d.step(opCreate, name, func() error { f, err = d.mem.OpenReadWrite(name, c, o...); return err })
+func (d *disk) OpenReadWrite(name string, c vfs.WriteCategory) (f vfs.File, err error) {
+	err = d.step(opCreate, name, func() error { f, err = d.mem.OpenReadWrite(name, c); return err })
 	return d.file(f, name, false), err
 }
 
-func (d *disk) ReuseForWrite(old, name string, c pebble.DiskWriteCategory) (f pebble.File, err error) {
-	err = d.step(opRename, name, func() error {
-		f, err = d.mem.ReuseForWrite(old, name, c)
-		return d.unlinked.gone(old, name, err)
-	})
+func (d *disk) Open(name string) (vfs.File, error) {
+	f, err := d.mem.Open(name)
 	return d.file(f, name, false), err
 }
 
-func (d *disk) Open(name string, o ...pebble.OpenOption) (pebble.File, error) {
-	f, err := d.mem.Open(name, o...)
-	return d.file(f, name, false), err
-}
-
-func (d *disk) OpenDir(name string) (pebble.File, error) {
+func (d *disk) OpenDir(name string) (vfs.File, error) {
 	f, err := d.mem.OpenDir(name)
 	return d.file(f, name, true), err
 }
@@ -236,11 +224,11 @@ func (d *disk) Lock(name string) (c io.Closer, err error) {
 }
 
 // GetDiskUsage reports a disk with enough room.
-func (d *disk) GetDiskUsage(string) (pebble.DiskUsage, error) {
-	return pebble.DiskUsage{AvailBytes: 1 << 40, TotalBytes: 1 << 41, UsedBytes: 1 << 40}, nil
+func (d *disk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: 1 << 40, TotalBytes: 1 << 41, UsedBytes: 1 << 40}, nil
 }
 
-func (d *disk) file(f pebble.File, name string, dir bool) pebble.File {
+func (d *disk) file(f vfs.File, name string, dir bool) vfs.File {
 	if f == nil {
 		return nil
 	}
@@ -258,7 +246,7 @@ func (d *disk) namedCheckpoint(dir string) bool {
 
 // file is an open file of a disk. It keeps the name under which it was opened.
 type file struct {
-	pebble.File
+	vfs.File
 	d    *disk
 	name string
 	dir  bool

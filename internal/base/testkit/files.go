@@ -74,7 +74,7 @@ func (tr Tree) Write(t testing.TB, fs vfs.FS, dir string) {
 	NoErr(t, vfs.MkdirAllSync(fs, dir))
 	for name, b := range tr {
 		f := Must(fs.Create(path.Join(dir, name), vfs.CategorySegment))
-		Must(f.WriteAt(b, 0)) // under the race detector, Write of a memory disk changes b, byte by byte
+		Must(f.WriteAt(b, 0))
 		NoErr(t, errors.Join(f.Sync(), f.Close()))
 	}
 	NoErr(t, vfs.SyncDir(fs, dir))

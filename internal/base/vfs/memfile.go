@@ -7,8 +7,6 @@ import (
 	"os"
 	"sync"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // memFile is an open file or directory of a MemFS.
@@ -93,9 +91,6 @@ func (f *memFile) Sync() error {
 // SyncData implements File.
 func (f *memFile) SyncData() error { return f.Sync() }
 
-// SyncTo implements File. It makes nothing durable, which the interface allows.
-func (f *memFile) SyncTo(int64) (fullSync bool, err error) { return false, nil }
-
 // Preallocate implements File.
 func (f *memFile) Preallocate(_, _ int64) error { return nil }
 
@@ -103,10 +98,10 @@ func (f *memFile) Preallocate(_, _ int64) error { return nil }
 func (f *memFile) Prefetch(_, _ int64) error { return nil }
 
 // Fd implements File.
-func (f *memFile) Fd() uintptr { return vfs.InvalidFd }
+func (f *memFile) Fd() uintptr { return InvalidFd }
 
 // Stat implements File.
-func (f *memFile) Stat() (vfs.FileInfo, error) {
+func (f *memFile) Stat() (os.FileInfo, error) {
 	i := memInfo{name: f.name, dir: f.node.isDir()}
 	i.size, i.changed = f.node.stat()
 	return i, nil
@@ -119,12 +114,11 @@ type memInfo struct {
 	dir     bool
 }
 
-func (i memInfo) Name() string         { return i.name }
-func (i memInfo) Size() int64          { return i.size }
-func (i memInfo) ModTime() time.Time   { return i.changed }
-func (i memInfo) IsDir() bool          { return i.dir }
-func (i memInfo) Sys() any             { return nil }
-func (memInfo) DeviceID() vfs.DeviceID { return vfs.DeviceID{} }
+func (i memInfo) Name() string       { return i.name }
+func (i memInfo) Size() int64        { return i.size }
+func (i memInfo) ModTime() time.Time { return i.changed }
+func (i memInfo) IsDir() bool        { return i.dir }
+func (i memInfo) Sys() any           { return nil }
 
 func (i memInfo) Mode() os.FileMode {
 	if i.dir {

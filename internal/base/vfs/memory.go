@@ -6,21 +6,19 @@ import (
 	"hash"
 	"io"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"path"
 	"slices"
 	"strings"
 	"sync"
 	"syscall"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // MemFS is a file system in memory. Its CrashClone is the disk after a power loss.
 //
-// Clones and synced states share the blocks of a file that did not change (memBytes). With whole copies, as in
-// the file system in memory of pebble, each sync cost as much as the file is long. That was most of the processor time
-// of some tests.
+// Clones and synced states share the blocks of a file that did not change (memBytes). So a sync costs as much
+// as the changes, and not as much as the file is long.
 type MemFS struct {
 	// power is held for reading by every change, so that CrashClone sees no half of one.
 	power sync.RWMutex
@@ -44,6 +42,14 @@ func (n *memNode) isDir() bool { return n.children != nil }
 
 // NewCrashableMem returns an empty file system.
 func NewCrashableMem() *MemFS { return &MemFS{root: newDir(), locked: map[string]bool{}} }
+
+// CrashCloneCfg describes a power loss. With the zero value, only synced bytes and names survive.
+type CrashCloneCfg struct {
+	// UnsyncedDataPercent is the chance to survive for each block and each new name that was not synced.
+	UnsyncedDataPercent int
+	// RNG makes these decisions. It may be nil if the chance is 0.
+	RNG *rand.Rand
+}
 
 // CrashClone returns the disk after a power loss.
 func (m *MemFS) CrashClone(cfg CrashCloneCfg) *MemFS {
@@ -140,13 +146,13 @@ func (m *MemFS) Create(name string, _ WriteCategory) (File, error) {
 }
 
 // Open implements FS.
-func (m *MemFS) Open(name string, _ ...vfs.OpenOption) (File, error) { return m.open(name, false) }
+func (m *MemFS) Open(name string) (File, error) { return m.open(name, false) }
 
 // OpenDir implements FS.
 func (m *MemFS) OpenDir(name string) (File, error) { return m.open(name, false) }
 
 // OpenReadWrite implements FS. It creates a file that does not exist.
-func (m *MemFS) OpenReadWrite(name string, cat WriteCategory, _ ...vfs.OpenOption) (File, error) {
+func (m *MemFS) OpenReadWrite(name string, cat WriteCategory) (File, error) {
 	f, err := m.open(name, true)
 	if errors.Is(err, os.ErrNotExist) {
 		return m.Create(name, cat)
@@ -169,14 +175,6 @@ func (m *MemFS) open(name string, writes bool) (File, error) {
 		return nil, &os.PathError{Op: "open", Path: name, Err: os.ErrNotExist}
 	}
 	return &memFile{fs: m, node: n, name: last, reads: !n.isDir(), writes: writes && !n.isDir()}, nil
-}
-
-// ReuseForWrite implements FS.
-func (m *MemFS) ReuseForWrite(old, name string, _ WriteCategory) (File, error) {
-	if err := m.Rename(old, name); err != nil {
-		return nil, err
-	}
-	return m.open(name, true)
 }
 
 // lookUp returns the file or directory of a name.
@@ -292,29 +290,16 @@ func (m *MemFS) Lock(name string) (io.Closer, error) {
 		m.unlock(name)
 		return nil, err
 	}
-	return &memLock{fs: m, name: name, file: f}, nil
+	return closer(sync.OnceValue(func() error {
+		m.unlock(name)
+		return f.Close()
+	})), nil
 }
 
 func (m *MemFS) unlock(name string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.locked, name)
-}
-
-type memLock struct {
-	fs   *MemFS
-	name string
-	file File
-	once sync.Once
-}
-
-// Close releases the lock.
-func (l *memLock) Close() (err error) {
-	l.once.Do(func() {
-		l.fs.unlock(l.name)
-		err = l.file.Close()
-	})
-	return err
 }
 
 // List implements FS.
@@ -338,7 +323,7 @@ func (m *MemFS) List(name string) ([]string, error) {
 }
 
 // Stat implements FS.
-func (m *MemFS) Stat(name string) (vfs.FileInfo, error) {
+func (m *MemFS) Stat(name string) (os.FileInfo, error) {
 	f, err := m.open(name, false)
 	if err != nil {
 		return nil, err
@@ -355,9 +340,6 @@ func (*MemFS) PathJoin(parts ...string) string { return path.Join(parts...) }
 // PathDir implements FS.
 func (*MemFS) PathDir(name string) string { return path.Dir(name) }
 
-// Unwrap implements FS.
-func (*MemFS) Unwrap() FS { return nil }
-
 // TestingSetDiskUsage sets the result of GetDiskUsage.
 func (m *MemFS) TestingSetDiskUsage(u DiskUsage) {
 	m.mu.Lock()
@@ -370,7 +352,7 @@ func (m *MemFS) GetDiskUsage(string) (DiskUsage, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.usage == (DiskUsage{}) {
-		return m.usage, vfs.ErrUnsupported
+		return m.usage, errors.ErrUnsupported
 	}
 	return m.usage, nil
 }

@@ -7,8 +7,6 @@ import (
 	"os"
 	"path"
 	"sync"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // Scratch is a file system in memory. Its files may begin with the bytes of files of another file system,
@@ -58,19 +56,19 @@ func (s *Scratch) find(name string) *borrowing {
 }
 
 // Open implements FS.
-func (s *Scratch) Open(name string, opts ...vfs.OpenOption) (File, error) {
+func (s *Scratch) Open(name string) (File, error) {
 	if b := s.find(name); b != nil {
 		return s.open(b)
 	}
-	return s.MemFS.Open(name, opts...)
+	return s.MemFS.Open(name)
 }
 
 // OpenReadWrite implements FS.
-func (s *Scratch) OpenReadWrite(name string, cat WriteCategory, opts ...vfs.OpenOption) (File, error) {
+func (s *Scratch) OpenReadWrite(name string, cat WriteCategory) (File, error) {
 	if b := s.find(name); b != nil {
 		return s.open(b)
 	}
-	return s.MemFS.OpenReadWrite(name, cat, opts...)
+	return s.MemFS.OpenReadWrite(name, cat)
 }
 
 func (s *Scratch) open(b *borrowing) (File, error) {
@@ -82,7 +80,7 @@ func (s *Scratch) open(b *borrowing) (File, error) {
 }
 
 // Stat implements FS.
-func (s *Scratch) Stat(name string) (vfs.FileInfo, error) {
+func (s *Scratch) Stat(name string) (os.FileInfo, error) {
 	b := s.find(name)
 	if b == nil {
 		return s.MemFS.Stat(name)
@@ -136,7 +134,7 @@ func (b *borrowing) len() int64 {
 
 // sizedInfo is the info of a file with another size.
 type sizedInfo struct {
-	vfs.FileInfo
+	os.FileInfo
 	size int64
 }
 
@@ -204,7 +202,7 @@ func (f *scratchFile) WriteAt(p []byte, off int64) (int, error) {
 func (f *scratchFile) Write(p []byte) (int, error) { return f.WriteAt(p, f.b.len()) }
 
 // Stat implements File.
-func (f *scratchFile) Stat() (vfs.FileInfo, error) {
+func (f *scratchFile) Stat() (os.FileInfo, error) {
 	st, err := f.File.Stat()
 	if err != nil {
 		return nil, err
@@ -220,11 +218,8 @@ func (f *scratchFile) Sync() error { return nil }
 // SyncData implements File.
 func (f *scratchFile) SyncData() error { return nil }
 
-// SyncTo implements File.
-func (f *scratchFile) SyncTo(int64) (bool, error) { return true, nil }
-
 // Preallocate implements File.
 func (f *scratchFile) Preallocate(int64, int64) error { return nil }
 
 // Fd implements File. It returns no descriptor, because a system call would bypass this file.
-func (f *scratchFile) Fd() uintptr { return vfs.InvalidFd }
+func (f *scratchFile) Fd() uintptr { return InvalidFd }

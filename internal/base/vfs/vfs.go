@@ -1,5 +1,5 @@
 // Package vfs is the file system for all durable data: the one of the operating system, or one in memory that
-// can lose unsynced bytes like a power loss (the vfs of pebble, which CockroachDB uses).
+// can lose unsynced bytes like a power loss.
 //
 // Only removed files are truncated, see RemoveLarge. The owner of a file keeps its logical length in a checkpoint, or
 // finds it by checksum, and overwrites the bytes after it.
@@ -13,36 +13,6 @@ import (
 	"path"
 	"sort"
 	"syscall"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
-)
-
-type (
-	// FS is a file system.
-	FS = vfs.FS
-	// File is an open file.
-	File = vfs.File
-	// CrashCloneCfg sets the part of the unsynced bytes that survives a crash.
-	CrashCloneCfg = vfs.CrashCloneCfg
-	// DiskUsage has the size and free space of a file system.
-	DiskUsage = vfs.DiskUsage
-	// FileInfo describes a file.
-	FileInfo = vfs.FileInfo
-	// OpenOption is an option of FS.Open.
-	OpenOption = vfs.OpenOption
-	// WriteCategory is the purpose of a written file.
-	WriteCategory = vfs.DiskWriteCategory
-)
-
-// Default is the operating system's file system.
-var Default FS = vfs.Default
-
-// Write categories.
-const (
-	CategoryLog      WriteCategory = "raftlog"
-	CategorySegment  WriteCategory = "segment"
-	CategorySnapshot WriteCategory = "snapshot"
-	CategoryNode     WriteCategory = "node"
 )
 
 // SyncDir makes the entries of dir durable: creations, renames, unlinks.

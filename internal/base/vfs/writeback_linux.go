@@ -1,7 +1,6 @@
 package vfs
 
 import (
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -15,7 +14,7 @@ import (
 // idle I/O class, and a thread with a high nice value delays Go's garbage collection. To wait for the end of the
 // raftlog's sync does not help either: under load, another one always follows.
 func StartWriteBack(f File, from, n int64) {
-	if fd := f.Fd(); fd != vfs.InvalidFd {
+	if fd := f.Fd(); fd != InvalidFd {
 		_ = unix.SyncFileRange(int(fd), from, n, unix.SYNC_FILE_RANGE_WRITE)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -16,7 +15,7 @@ const maxVec = 1024
 // together first. It changes the slices in bufs, but not their bytes.
 func WriteVec(f File, bufs [][]byte, off int64) error {
 	fd := f.Fd()
-	if len(bufs) == 1 || fd == vfs.InvalidFd {
+	if len(bufs) == 1 || fd == InvalidFd {
 		return writeJoined(f, bufs, off)
 	}
 	for len(bufs) > 0 {

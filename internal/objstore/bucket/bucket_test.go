@@ -16,7 +16,6 @@ import (
 	"testing"
 	"time"
 
-	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/goleak"
 
 	"chronik/internal/base/invariant"
@@ -145,9 +144,9 @@ type hung struct {
 	release chan struct{}
 }
 
-func (h hung) Open(name string, opts ...pebblevfs.OpenOption) (vfs.File, error) {
+func (h hung) Open(name string) (vfs.File, error) {
 	<-h.release
-	return h.FS.Open(name, opts...)
+	return h.FS.Open(name)
 }
 
 // TestHungDirectory: calls end with their context or without progress, and the number of waiting goroutines is limited.
@@ -173,7 +172,7 @@ type slow struct {
 	release, synced chan struct{}
 }
 
-func (s slow) Create(name string, c pebblevfs.DiskWriteCategory) (vfs.File, error) {
+func (s slow) Create(name string, c vfs.WriteCategory) (vfs.File, error) {
 	f, err := s.FS.Create(name, c)
 	return slowFile{f, s}, err
 }

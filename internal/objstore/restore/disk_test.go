@@ -6,8 +6,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
-
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket/buckettest"
 )
@@ -16,13 +15,13 @@ import (
 func TestRecoverWithoutLinks(t *testing.T) {
 	disk, records := survivor(t, false)
 	refused := 0
-	linkless := errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpLink {
+	linkless := testkit.Watch(disk, func(op testkit.Op) error {
+		if op.Kind == testkit.OpLink {
 			refused++
 			return syscall.EPERM
 		}
 		return nil
-	}))
+	})
 	rep := must(Recover(t.Context(), Options{FS: linkless, Dir: testDir}))
 	if refused == 0 {
 		t.Fatal("nothing was to be linked")
@@ -35,8 +34,8 @@ func TestRecoverWithoutLinks(t *testing.T) {
 // failing fails the nth change of the disk and all after it.
 func failing(disk vfs.FS, n int) (vfs.FS, *int) {
 	count := 0
-	return errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind.ReadOrWrite() == errorfs.OpIsRead {
+	return testkit.Watch(disk, func(op testkit.Op) error {
+		if !op.Writes() {
 			return nil
 		}
 		count++
@@ -44,20 +43,20 @@ func failing(disk vfs.FS, n int) (vfs.FS, *int) {
 			return syscall.ENOSPC
 		}
 		return nil
-	})), &count
+	}), &count
 }
 
 // TestFailedAttemptTakesNoSpace: the files of a failed attempt are removed when the disk allows it.
 func TestFailedAttemptTakesNoSpace(t *testing.T) {
 	disk, _ := survivor(t, false)
 	failed := false
-	fsys := errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if strings.Contains(op.Path, "raftlog.recovered") && op.Kind == errorfs.OpCreate && !failed {
+	fsys := testkit.Watch(disk, func(op testkit.Op) error {
+		if strings.Contains(op.Path, "raftlog.recovered") && op.Kind == testkit.OpCreate && !failed {
 			failed = true
 			return syscall.ENOSPC
 		}
 		return nil
-	}))
+	})
 	if _, err := Recover(t.Context(), Options{FS: fsys, Dir: testDir}); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatal(err)
 	}
@@ -127,15 +126,15 @@ func TestRestoreAndAnErrorOfTheDisk(t *testing.T) {
 	for n := 0; ; n++ {
 		disk := vfs.NewCrashableMem()
 		count := 0
-		rep, err := restore(t, errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if strings.Contains(op.Path, "replicas.recovered/") {
+		rep, err := restore(t, testkit.Watch(disk, func(op testkit.Op) error {
+			if strings.Contains(op.Path, "replicas.recovered/") && op.Kind != testkit.OpClose {
 				count++
 				if count == n+1 {
 					return syscall.EIO
 				}
 			}
 			return nil
-		})), b, false)
+		}), b, false)
 		if count <= n {
 			break
 		}

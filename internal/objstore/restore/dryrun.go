@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path"
 
 	"chronik/internal/base/hint"
@@ -104,24 +105,24 @@ func (s *backupFS) failure() error {
 }
 
 // Open implements vfs.FS.
-func (s *backupFS) Open(name string, _ ...vfs.OpenOption) (_ vfs.File, err error) {
+func (s *backupFS) Open(name string) (_ vfs.File, err error) {
 	f := s.files[name]
 	f.File, err = s.FS.Open(name)
 	return f, err
 }
 
 // Stat implements vfs.FS.
-func (s *backupFS) Stat(name string) (vfs.FileInfo, error) {
+func (s *backupFS) Stat(name string) (os.FileInfo, error) {
 	info, err := s.FS.Stat(name)
 	return backupInfo{info, s.files[name].size}, err
 }
 
 type backupInfo struct {
-	vfs.FileInfo
+	os.FileInfo
 	size int64
 }
 
-// Size implements vfs.FileInfo.
+// Size implements os.FileInfo.
 func (i backupInfo) Size() int64 { return i.size }
 
 type backupFile struct {

@@ -7,8 +7,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
-
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket/buckettest"
@@ -29,7 +27,7 @@ func remains() []int {
 
 // cut is a disk after the power went just before a change of it: after the change before.
 type cut struct {
-	op   errorfs.Op
+	op   testkit.Op
 	n    int // changes made
 	disk *vfs.MemFS
 }
@@ -42,11 +40,11 @@ func cutting(disk *vfs.MemFS, from int, links bool) (vfs.FS, *[]cut) {
 	rng := rand.New(rand.NewPCG(7, uint64(from)))
 	percents := []int{0, 50, 100, 50}
 	n := 0
-	return errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpLink && !links {
+	return testkit.Watch(disk, func(op testkit.Op) error {
+		if op.Kind == testkit.OpLink && !links {
 			return syscall.EPERM
 		}
-		if op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
+		if op.Writes() {
 			cuts = append(cuts, cut{
 				op, n, disk.CrashClone(vfs.CrashCloneCfg{
 					UnsyncedDataPercent: percents[(from+n)%len(percents)], RNG: rng,
@@ -55,7 +53,7 @@ func cutting(disk *vfs.MemFS, from int, links bool) (vfs.FS, *[]cut) {
 			n++
 		}
 		return nil
-	})), &cuts
+	}), &cuts
 }
 
 // TestRecoverPowerCuts: cut before any change, a data directory is the old one, untouched, or one that the command, run

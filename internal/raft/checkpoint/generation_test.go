@@ -7,8 +7,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
-
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
@@ -134,12 +132,12 @@ func TestRemoveOthersUnreadable(t *testing.T) {
 	testkit.WantErr(t, err, ErrCorrupt)
 
 	boom := errors.New("boom")
-	fail := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpList {
+	fail := testkit.Watch(mem, func(op testkit.Op) error {
+		if op.Kind == testkit.OpList {
 			return boom
 		}
 		return nil
-	}))
+	})
 	testkit.WantErr(t, RemoveOthers(fail, "/b", 1), boom)
 	if got := testkit.Must(vfs.List(mem, "/b")); !slices.Equal(got, []string{"g1", "g2"}) {
 		t.Fatalf("left %v", got)

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
@@ -392,13 +391,13 @@ func (o *lyingFS) wrap(name string, f vfs.File, err error) (vfs.File, error) {
 	return &lyingFile{f, o}, nil
 }
 
-func (o *lyingFS) OpenReadWrite(name string, cat vfs.WriteCategory, opts ...pebblevfs.OpenOption) (vfs.File, error) {
-	f, err := o.FS.OpenReadWrite(name, cat, opts...)
+func (o *lyingFS) OpenReadWrite(name string, cat vfs.WriteCategory) (vfs.File, error) {
+	f, err := o.FS.OpenReadWrite(name, cat)
 	return o.wrap(name, f, err)
 }
 
-func (o *lyingFS) Open(name string, opts ...pebblevfs.OpenOption) (vfs.File, error) {
-	f, err := o.FS.Open(name, opts...)
+func (o *lyingFS) Open(name string) (vfs.File, error) {
+	f, err := o.FS.Open(name)
 	return o.wrap(name, f, err)
 }
 
@@ -481,8 +480,8 @@ func (f deafFile) ReadAt(p []byte, off int64) (int, error) {
 	return f.File.ReadAt(p, off)
 }
 
-func (o deafFS) Open(name string, opts ...pebblevfs.OpenOption) (vfs.File, error) {
-	f, err := o.FS.Open(name, opts...)
+func (o deafFS) Open(name string) (vfs.File, error) {
+	f, err := o.FS.Open(name)
 	if err == nil && path.Base(name) == o.name {
 		f = deafFile{f, o.on}
 	}

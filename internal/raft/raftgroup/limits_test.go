@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	pebble "github.com/cockroachdb/pebble/v2/vfs"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/transport"
@@ -337,13 +337,8 @@ func (b *brokenSync) Create(name string, cat vfs.WriteCategory) (vfs.File, error
 	return &brokenFile{f, b}, err
 }
 
-func (b *brokenSync) ReuseForWrite(from, to string, cat vfs.WriteCategory) (vfs.File, error) {
-	f, err := b.FS.ReuseForWrite(from, to, cat)
-	return &brokenFile{f, b}, err
-}
-
-func (b *brokenSync) OpenReadWrite(name string, cat vfs.WriteCategory, opts ...pebble.OpenOption) (vfs.File, error) {
-	f, err := b.FS.OpenReadWrite(name, cat, opts...)
+func (b *brokenSync) OpenReadWrite(name string, cat vfs.WriteCategory) (vfs.File, error) {
+	f, err := b.FS.OpenReadWrite(name, cat)
 	return &brokenFile{f, b}, err
 }
 
@@ -490,15 +485,27 @@ func TestCheckpointBeyondTheLogQuarantines(t *testing.T) {
 		newer := f.kill(0)
 		dir := "/data/replicas/" + dirName(specFor(Member{Replica: replica}, nil))
 		must(t, older.RemoveAll(dir))
-		if ok, err := pebble.Clone(newer, older, dir, dir, pebble.CloneSync); !ok || err != nil {
-			t.Fatalf("copied %v: %v", ok, err)
-		}
+		copyDir(t, newer, older, dir)
 		nd := c.boot(id, dirID, older)
 		isErr(t, nd.ev.quarantine(replica), ErrCorrupt)
 		if st := nd.replica().Status(); st.State != StateQuarantined || nd.ev.replace[replica] == "" {
 			t.Errorf("%+v", st)
 		}
 	})
+}
+
+// copyDir copies a directory and everything in it to another disk, durably.
+func copyDir(t *testing.T, from, to vfs.FS, dir string) {
+	t.Helper()
+	files := testkit.Tree{}
+	for _, name := range testkit.Must(vfs.List(from, dir)) {
+		if full := dir + "/" + name; testkit.Must(from.Stat(full)).IsDir() {
+			copyDir(t, from, to, full)
+		} else {
+			files[name] = testkit.Must(vfs.ReadFile(from, full, 1<<30))
+		}
+	}
+	files.Write(t, to, dir)
 }
 
 // Only the leader's watchdog notices a lost offer: the offer is repeated.

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	pebble "github.com/cockroachdb/pebble/v2/vfs"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
@@ -126,13 +125,8 @@ func (s *heldSync) Create(name string, cat vfs.WriteCategory) (vfs.File, error) 
 	return &heldFile{f, s}, err
 }
 
-func (s *heldSync) ReuseForWrite(from, to string, cat vfs.WriteCategory) (vfs.File, error) {
-	f, err := s.FS.ReuseForWrite(from, to, cat)
-	return &heldFile{f, s}, err
-}
-
-func (s *heldSync) OpenReadWrite(name string, cat vfs.WriteCategory, opts ...pebble.OpenOption) (vfs.File, error) {
-	f, err := s.FS.OpenReadWrite(name, cat, opts...)
+func (s *heldSync) OpenReadWrite(name string, cat vfs.WriteCategory) (vfs.File, error) {
+	f, err := s.FS.OpenReadWrite(name, cat)
 	return &heldFile{f, s}, err
 }
 

@@ -6,9 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
-
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftlog"
 )
@@ -24,12 +23,12 @@ func TestHangingDiskHoldsLittle(t *testing.T) {
 			if o.Node != 3 {
 				return
 			}
-			slow := errorfs.Wrap(vfs.NewCrashableMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-				if h := hang.Load(); h != nil && op.Kind == errorfs.OpFileWriteAt {
+			slow := testkit.Watch(vfs.NewCrashableMem(), func(op testkit.Op) error {
+				if h := hang.Load(); h != nil && op.Kind == testkit.OpWriteAt {
 					<-*h
 				}
 				return nil
-			}))
+			})
 			l, err := raftlog.Open(raftlog.Options{
 				FS:          slow,
 				Dir:         "/slow",

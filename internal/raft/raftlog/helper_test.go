@@ -180,8 +180,8 @@ type syncFS struct {
 
 func (fs *syncFS) set(f func()) { fs.mu.Lock(); defer fs.mu.Unlock(); f() }
 
-func (fs *syncFS) OpenReadWrite(name string, c vfs.WriteCategory, o ...vfsOpenOption) (vfs.File, error) {
-	f, err := fs.FS.OpenReadWrite(name, c, o...)
+func (fs *syncFS) OpenReadWrite(name string, c vfs.WriteCategory) (vfs.File, error) {
+	f, err := fs.FS.OpenReadWrite(name, c)
 	if err != nil {
 		return nil, err
 	}

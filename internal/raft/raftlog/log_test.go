@@ -10,13 +10,9 @@ import (
 	"testing"
 	"time"
 
-	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
-
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 )
-
-type vfsOpenOption = pebblevfs.OpenOption
 
 func TestAppendReadReopen(t *testing.T) {
 	fs := vfs.NewCrashableMem()

@@ -66,7 +66,7 @@ func withPlacer(t *testing.T, tune func(*Options), test func(p *placer)) {
 
 func (p *placer) see(op testkit.Op) error {
 	p.mu.Lock()
-	if strings.HasSuffix(op.Path, ".seg") {
+	if strings.HasSuffix(op.Path, ".seg") && op.Kind != testkit.OpStat {
 		p.ops = append(p.ops, op)
 	}
 	before := p.before

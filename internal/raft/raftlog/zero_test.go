@@ -5,8 +5,6 @@ import (
 	"sync"
 	"testing"
 
-	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
-
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 )
@@ -30,8 +28,8 @@ type writesFile struct {
 	path string
 }
 
-func (w *writesFS) OpenReadWrite(name string, c vfs.WriteCategory, opts ...pebblevfs.OpenOption) (vfs.File, error) {
-	f, err := w.FS.OpenReadWrite(name, c, opts...)
+func (w *writesFS) OpenReadWrite(name string, c vfs.WriteCategory) (vfs.File, error) {
+	f, err := w.FS.OpenReadWrite(name, c)
 	return &writesFile{f, w, name}, err
 }
 

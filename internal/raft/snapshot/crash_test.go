@@ -13,8 +13,6 @@ import (
 	"syscall"
 	"testing"
 
-	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
-
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/testkit"
@@ -299,16 +297,16 @@ type oneBadSync struct {
 	onFail func()
 }
 
-func (o *oneBadSync) OpenReadWrite(name string, cat vfs.WriteCategory, opts ...pebblevfs.OpenOption) (vfs.File, error) {
-	f, err := o.FS.OpenReadWrite(name, cat, opts...)
+func (o *oneBadSync) OpenReadWrite(name string, cat vfs.WriteCategory) (vfs.File, error) {
+	f, err := o.FS.OpenReadWrite(name, cat)
 	if err != nil || name != o.target {
 		return f, err
 	}
 	return &badSyncFile{f, o}, nil
 }
 
-func (o *oneBadSync) Open(name string, opts ...pebblevfs.OpenOption) (vfs.File, error) {
-	f, err := o.FS.Open(name, opts...)
+func (o *oneBadSync) Open(name string) (vfs.File, error) {
+	f, err := o.FS.Open(name)
 	if err != nil || name != o.target {
 		return f, err
 	}

@@ -9,8 +9,6 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/raft/checkpoint"
-
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
 // TestDamagedFilesAreReported: the Server reports a damaged file when a pin, a request for bytes or hashes, or an
@@ -18,26 +16,26 @@ import (
 func TestDamagedFilesAreReported(t *testing.T) {
 	for _, c := range []struct {
 		what string
-		op   errorfs.OpKind
+		op   string
 		file string
 		err  error
 		told bool
 	}{
-		{"no checkpoint can be opened", errorfs.OpOpen, checkpoint.FileName, syscall.EIO, true},
-		{"no checkpoint can be read", errorfs.OpFileReadAt, checkpoint.FileName, syscall.EIO, true},
-		{"gone", errorfs.OpOpen, "2.log", syscall.ENOENT, true},
-		{"unreadable", errorfs.OpFileReadAt, "2.log", syscall.EIO, true},
-		{"no descriptor is left", errorfs.OpOpen, "2.log", syscall.EMFILE, false},
-		{"no descriptor is left for the checkpoint", errorfs.OpOpen, checkpoint.FileName, syscall.EMFILE, false},
+		{"no checkpoint can be opened", testkit.OpOpen, checkpoint.FileName, syscall.EIO, true},
+		{"no checkpoint can be read", testkit.OpReadAt, checkpoint.FileName, syscall.EIO, true},
+		{"gone", testkit.OpOpen, "2.log", syscall.ENOENT, true},
+		{"unreadable", testkit.OpReadAt, "2.log", syscall.EIO, true},
+		{"no descriptor is left", testkit.OpOpen, "2.log", syscall.EMFILE, false},
+		{"no descriptor is left for the checkpoint", testkit.OpOpen, checkpoint.FileName, syscall.EMFILE, false},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			g := newRig(t, smallFiles(), threeNames...)
-			s := NewServer(ServerOptions{FS: errorfs.Wrap(g.srcFS, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			s := NewServer(ServerOptions{FS: testkit.Watch(g.srcFS, func(op testkit.Op) error {
 				if op.Kind == c.op && strings.HasSuffix(op.Path, c.file) {
 					return c.err
 				}
 				return nil
-			}))})
+			})})
 			defer func() { testkit.NoErr(t, s.Close()) }()
 			asks := map[string]func(){"pin": func() {}}
 			var told []DamagedFile
@@ -67,7 +65,7 @@ func TestDamagedFilesAreReported(t *testing.T) {
 					t.Errorf("%s: told %+v", what, told[0])
 				}
 				if !strings.Contains(told[0].Err.Error(), path.Join(srcDir, c.file)) &&
-					c.op == errorfs.OpFileReadAt {
+					c.op == testkit.OpReadAt {
 					t.Errorf("%s: %v does not name the file", what, told[0].Err)
 				}
 				told = nil

@@ -13,9 +13,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
-
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
@@ -408,12 +405,12 @@ func TestSourceGone(t *testing.T) {
 // The source cannot read its disk. The receiver gets a refusal with the reason.
 func TestSourceCannotRead(t *testing.T) {
 	g := newRig(t, smallFiles(), threeNames...)
-	fs := errorfs.Wrap(g.srcFS, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpFileReadAt && strings.HasSuffix(op.Path, "2.log") && op.Offset == 0 {
+	fs := testkit.Watch(g.srcFS, func(op testkit.Op) error {
+		if op.Kind == testkit.OpReadAt && strings.HasSuffix(op.Path, "2.log") && op.At == 0 {
 			return errors.New("read 2.log at byte 0: input/output error")
 		}
 		return nil
-	}))
+	})
 	s := NewServer(ServerOptions{FS: fs})
 	defer func() { testkit.NoErr(t, s.Close()) }()
 	g.wire.servers[sourceNode] = s
@@ -534,8 +531,8 @@ type slowReads struct {
 	d   time.Duration
 }
 
-func (s *slowReads) Open(name string, opts ...pebblevfs.OpenOption) (vfs.File, error) {
-	f, err := s.FS.Open(name, opts...)
+func (s *slowReads) Open(name string) (vfs.File, error) {
+	f, err := s.FS.Open(name)
 	if err != nil || !strings.HasPrefix(name, s.dir) {
 		return f, err
 	}

@@ -14,8 +14,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
-
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/raft/checkpoint"
@@ -251,12 +249,12 @@ func TestPrefixUnreadable(t *testing.T) {
 	g := newRig(t, tree{"0.log": testkit.Noise(1, 10000)}, "0.log")
 	tree{"0.log": g.files["0.log"][:5000]}.Write(t, g.fs, checkpoint.GenDir(sinkDir, 1))
 	state(t, g.fs, checkpoint.GenDir(sinkDir, 1), 10, nil, []checkpoint.DataFile{{Name: "0.log", Size: 4000}})
-	fs := errorfs.Wrap(g.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpFileReadAt && strings.HasPrefix(op.Path, checkpoint.GenDir(sinkDir, 1)) {
+	fs := testkit.Watch(g.fs, func(op testkit.Op) error {
+		if op.Kind == testkit.OpReadAt && strings.HasPrefix(op.Path, checkpoint.GenDir(sinkDir, 1)) {
 			return errors.New("input/output error")
 		}
 		return nil
-	}))
+	})
 	g.recv = NewReceiver(ReceiverOptions{FS: fs})
 	got := testkit.Must(g.fetch())
 	g.check(g.fs, got.Dir)

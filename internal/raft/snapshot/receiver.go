@@ -10,8 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
-
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
@@ -298,7 +296,7 @@ func (r *Receiver) Discard(group ident.RaftGroupID, base string, live uint64) er
 // left: a full disk could not get it otherwise.
 func (r *Receiver) reserve(t *fetch, n int64) error {
 	du, err := r.opt.FS.GetDiskUsage(t.opt.Base)
-	if errors.Is(err, pebblevfs.ErrUnsupported) {
+	if errors.Is(err, errors.ErrUnsupported) {
 		return nil
 	}
 	if err != nil {

@@ -13,9 +13,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
-
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
@@ -394,7 +391,7 @@ func TestFetchChecksDiskSpace(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			g := newRig(t, all, threeNames...)
-			g.fs.TestingSetDiskUsage(pebblevfs.DiskUsage{AvailBytes: c.avail, TotalBytes: 1 << 40})
+			g.fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: c.avail, TotalBytes: 1 << 40})
 			c.local.Write(t, g.fs, checkpoint.GenDir(sinkDir, 1))
 			g.opt.Reserve = c.reserve
 			calls := g.wire.calls.Load()
@@ -417,15 +414,15 @@ func TestFetchDiskFull(t *testing.T) {
 	g := newRig(t, threeFiles(), threeNames...)
 	writes := 0
 	full := true
-	fs := errorfs.Wrap(g.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpFileWriteAt {
+	fs := testkit.Watch(g.fs, func(op testkit.Op) error {
+		if op.Kind == testkit.OpWriteAt {
 			writes++
 			if full && writes > 3 {
 				return errNoSpaceForTest
 			}
 		}
 		return nil
-	}))
+	})
 	g.recv = NewReceiver(ReceiverOptions{FS: fs, Parallel: 1})
 	_, err := g.fetch()
 	testkit.WantErr(t, err, ErrNoSpace)
@@ -453,8 +450,8 @@ func TestFetchDiskFullAtEachStep(t *testing.T) {
 		var mu sync.Mutex // the planner and the worker both write
 		n, hit := 0, ""
 		full := true
-		fs := errorfs.Wrap(g.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if op.Kind.ReadOrWrite() != errorfs.OpIsWrite || !full {
+		fs := testkit.Watch(g.fs, func(op testkit.Op) error {
+			if !op.Writes() || !full {
 				return nil
 			}
 			mu.Lock()
@@ -465,7 +462,7 @@ func TestFetchDiskFullAtEachStep(t *testing.T) {
 				return errNoSpaceForTest
 			}
 			return nil
-		}))
+		})
 		g.recv = NewReceiver(ReceiverOptions{FS: fs, Parallel: 1})
 		_, err := g.fetch()
 		if hit == "" {
@@ -513,12 +510,12 @@ func TestFetchTwiceAtOnceIsRefused(t *testing.T) {
 func TestFetchCopiesWhereLinksFail(t *testing.T) {
 	g := newRig(t, smallFiles(), threeNames...)
 	g.files.Write(t, g.fs, checkpoint.GenDir(sinkDir, 1))
-	fs := errorfs.Wrap(g.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpLink {
+	fs := testkit.Watch(g.fs, func(op testkit.Op) error {
+		if op.Kind == testkit.OpLink {
 			return errors.New("cross-device link")
 		}
 		return nil
-	}))
+	})
 	g.recv = NewReceiver(ReceiverOptions{FS: fs})
 	got := testkit.Must(g.fetch())
 	g.check(g.fs, got.Dir)
@@ -528,15 +525,15 @@ func TestFetchCopiesWhereLinksFail(t *testing.T) {
 }
 
 func TestFetchUnreadableLocalBytesAreFetched(t *testing.T) {
-	for _, kind := range []errorfs.OpKind{errorfs.OpFileReadAt, errorfs.OpFileSyncData, errorfs.OpOpen} {
+	for _, kind := range []string{testkit.OpReadAt, testkit.OpSyncData, testkit.OpOpen} {
 		g := newRig(t, smallFiles(), threeNames...)
 		g.files.Write(t, g.fs, checkpoint.GenDir(sinkDir, 1))
-		fs := errorfs.Wrap(g.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		fs := testkit.Watch(g.fs, func(op testkit.Op) error {
 			if op.Kind == kind && strings.HasPrefix(op.Path, checkpoint.GenDir(sinkDir, 1)) {
 				return errors.New("input/output error")
 			}
 			return nil
-		}))
+		})
 		g.recv = NewReceiver(ReceiverOptions{FS: fs})
 		g.check(g.fs, testkit.Must(g.fetch()).Dir)
 	}
@@ -546,14 +543,14 @@ func TestFetchUnreadableLocalBytesAreFetched(t *testing.T) {
 func TestFetchReadsBack(t *testing.T) {
 	g := newRig(t, tree{"0.log": testkit.Noise(1, 1000)}, "0.log")
 	damage := false
-	var fs vfs.FS = errorfs.Wrap(g.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpFileSync && strings.HasSuffix(op.Path, "0.log.part") && damage {
+	fs := testkit.Watch(g.fs, func(op testkit.Op) error {
+		if op.Kind == testkit.OpSync && strings.HasSuffix(op.Path, "0.log.part") && damage {
 			f := testkit.Must(g.fs.OpenReadWrite(op.Path, vfs.CategorySnapshot))
 			testkit.Must(f.WriteAt([]byte{1, 2, 3, 4}, 500))
 			testkit.Must(0, f.Close())
 		}
 		return nil
-	}))
+	})
 	g.recv = NewReceiver(ReceiverOptions{FS: fs})
 	damage = true
 	_, err := g.fetch()
@@ -581,14 +578,14 @@ func TestFetchHashesWhatAnEarlierOneWrote(t *testing.T) {
 	testkit.WantErr(t, err, context.Canceled)
 	g.wire.hook = nil
 	damage := true
-	fs := errorfs.Wrap(g.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpFileSync && strings.HasSuffix(op.Path, "0.log.part") && damage {
+	fs := testkit.Watch(g.fs, func(op testkit.Op) error {
+		if op.Kind == testkit.OpSync && strings.HasSuffix(op.Path, "0.log.part") && damage {
 			f := testkit.Must(g.fs.OpenReadWrite(op.Path, vfs.CategorySnapshot))
 			testkit.Must(f.WriteAt([]byte{1, 2, 3, 4}, 500)) // in the chunk that was kept
 			testkit.Must(0, f.Close())
 		}
 		return nil
-	}))
+	})
 	g.recv = NewReceiver(ReceiverOptions{FS: fs})
 	_, err = g.fetch()
 	testkit.WantErr(t, err, checkpoint.ErrCorrupt)

@@ -12,8 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
-
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
@@ -291,12 +289,12 @@ func TestSlotsOut(t *testing.T) {
 func TestHashesAreRemembered(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	var read atomic.Int64
-	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpFileReadAt && strings.HasSuffix(op.Path, ".log") {
+	fs := testkit.Watch(mem, func(op testkit.Op) error {
+		if op.Kind == testkit.OpReadAt && strings.HasSuffix(op.Path, ".log") {
 			read.Add(1)
 		}
 		return nil
-	}))
+	})
 	files := tree{"a.log": testkit.Noise(1, 5*ChunkBytes/2)}
 	files.Write(t, mem, srcDir)
 	s, _, _ := source(t, ServerOptions{FS: fs})

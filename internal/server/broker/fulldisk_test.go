@@ -9,8 +9,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
-
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
@@ -81,12 +79,12 @@ func TestReplicasMadeOnAFullDisk(t *testing.T) {
 	mem.TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 1 << 39, UsedBytes: 1 << 39})
 	var full atomic.Bool
 	b := standalone(t, testConfig(t, map[string]string{"group.partitions": "1"}),
-		errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if full.Load() && op.Kind == errorfs.OpMkdirAll && strings.Contains(op.Path, "/replicas/") {
+		testkit.Watch(mem, func(op testkit.Op) error {
+			if full.Load() && op.Kind == testkit.OpMkdirAll && strings.Contains(op.Path, "/replicas/") {
 				return &fs.PathError{Op: "mkdir", Path: op.Path, Err: syscall.ENOSPC}
 			}
 			return nil
-		})))
+		}))
 	var s *session
 	eventually(t, "it serves", func() error {
 		if s = b.session(); s == nil || !s.serving.Load() {

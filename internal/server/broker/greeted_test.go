@@ -5,8 +5,6 @@ import (
 	"testing"
 	"time"
 
-	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
-
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/identity"
@@ -74,8 +72,8 @@ func TestHelloIsKeptBeforeItCounts(t *testing.T) {
 // slowSyncs delays each sync of log data.
 type slowSyncs struct{ vfs.FS }
 
-func (fs slowSyncs) OpenReadWrite(name string, cat vfs.WriteCategory, opts ...pebblevfs.OpenOption) (vfs.File, error) {
-	f, err := fs.FS.OpenReadWrite(name, cat, opts...)
+func (fs slowSyncs) OpenReadWrite(name string, cat vfs.WriteCategory) (vfs.File, error) {
+	f, err := fs.FS.OpenReadWrite(name, cat)
 	if err != nil {
 		return nil, err
 	}

@@ -8,8 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
-
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 )
 
@@ -96,12 +95,12 @@ func TestBallastWithoutRoomIsNone(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	mem.TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 1 << 39, UsedBytes: 1 << 39})
 	full := true
-	wrapped := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if full && op.Kind == errorfs.OpFilePreallocate {
+	wrapped := testkit.Watch(mem, func(op testkit.Op) error {
+		if full && op.Kind == testkit.OpPreallocate {
 			return syscall.ENOSPC
 		}
 		return nil
-	}))
+	})
 	if err := mem.MkdirAll("/data", 0o755); err != nil {
 		t.Fatal(err)
 	}

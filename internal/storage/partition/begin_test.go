@@ -9,8 +9,6 @@ import (
 	"syscall"
 	"testing"
 
-	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
-
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/record"
@@ -150,9 +148,7 @@ type fullDisk struct {
 	full bool
 }
 
-func (d *fullDisk) OpenReadWrite(
-	name string, c pebblevfs.DiskWriteCategory, _ ...pebblevfs.OpenOption,
-) (vfs.File, error) {
+func (d *fullDisk) OpenReadWrite(name string, c vfs.WriteCategory) (vfs.File, error) {
 	if d.full {
 		return nil, syscall.ENOSPC
 	}

@@ -7,8 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
-
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftgroup"
 )
@@ -87,12 +86,12 @@ func TestReadingDamageIsReported(t *testing.T) {
 // TestLostSectorIsReported: the engine gets a report if the device cannot read a record any more.
 func TestLostSectorIsReported(t *testing.T) {
 	lost := false
-	sm := open(t, errorfs.Wrap(vfs.NewCrashableMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if lost && op.Kind == errorfs.OpFileReadAt {
+	sm := open(t, testkit.Watch(vfs.NewCrashableMem(), func(op testkit.Op) error {
+		if lost && op.Kind == testkit.OpReadAt {
 			return syscall.EIO
 		}
 		return nil
-	})), "p", nil, nil)
+	}), "p", nil, nil)
 	r := &fakeReplica{sm: sm, alive: 3}
 	r.lead(1)
 	p := New(r, sm)

@@ -17,8 +17,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
-
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
@@ -477,12 +475,12 @@ func TestLookUpInUnreadableRecords(t *testing.T) {
 // the engine tries again.
 func TestFullDisk(t *testing.T) {
 	full := true
-	fs := errorfs.Wrap(vfs.NewCrashableMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpFileWriteAt && full {
+	fs := testkit.Watch(vfs.NewCrashableMem(), func(op testkit.Op) error {
+		if op.Kind == testkit.OpWriteAt && full {
 			return syscall.ENOSPC
 		}
 		return nil
-	}))
+	})
 	sm := open(t, fs, "p", nil, nil)
 	entries := []raftgroup.Entry{
 		{Index: 2, Term: 1, Data: encodeEntry(KindBatch, 1, build(t, 2, 1, 1, 7, 0, 0))},

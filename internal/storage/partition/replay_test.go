@@ -12,7 +12,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"pgregory.net/rapid"
 
 	"chronik/internal/base/ident"
@@ -106,8 +105,8 @@ type peer struct {
 func (p *peer) dir() string { return fmt.Sprintf("g%d", p.gen) }
 
 func (p *peer) fs() vfs.FS {
-	return errorfs.Wrap(p.mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind != errorfs.OpFileWriteAt || p.full < 0 {
+	return testkit.Watch(p.mem, func(op testkit.Op) error {
+		if op.Kind != testkit.OpWriteAt || p.full < 0 {
 			return nil
 		}
 		if p.full == 0 {
@@ -115,7 +114,7 @@ func (p *peer) fs() vfs.FS {
 		}
 		p.full--
 		return nil
-	}))
+	})
 }
 
 func newPeer(t fataler) *peer {

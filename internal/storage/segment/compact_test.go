@@ -14,9 +14,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
-
 	"chronik/internal/base/invariant"
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/storage/record"
 )
@@ -189,14 +188,14 @@ func TestReplacedWhileReading(t *testing.T) {
 		},
 	} {
 		var swap func()
-		fsys := errorfs.Wrap(vfs.NewCrashableMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if op.Kind == errorfs.OpOpen && strings.HasSuffix(op.Path, FileName(2)) && swap != nil {
+		fsys := testkit.Watch(vfs.NewCrashableMem(), func(op testkit.Op) error {
+			if op.Kind == testkit.OpOpen && strings.HasSuffix(op.Path, FileName(2)) && swap != nil {
 				now := swap
 				swap = nil
 				now()
 			}
 			return nil
-		}))
+		})
 		l, o := sealedLog(t, fsys, 4)
 		in, out := rewritten(t, l, 1, 3, even)
 		closeLog(t, l) // forgets the open files
@@ -296,13 +295,13 @@ func TestPinWithWrongIndex(t *testing.T) {
 // TestRewriteFails: a pass that ends early leaves no file.
 func TestRewriteFails(t *testing.T) {
 	var fail error
-	fsys := errorfs.Wrap(vfs.NewCrashableMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+	fsys := testkit.Watch(vfs.NewCrashableMem(), func(op testkit.Op) error {
 		if strings.HasPrefix(op.Path, preparedDir) &&
-			(op.Kind == errorfs.OpFileWrite || op.Kind == errorfs.OpFileSync) {
+			(op.Kind == testkit.OpWrite || op.Kind == testkit.OpSync) {
 			return fail
 		}
 		return nil
-	}))
+	})
 	l, o := sealedLog(t, fsys, 3)
 	defer closeLog(t, l)
 	patch(t, o, FileName(4), record.HeaderSize, []byte{0xff})

@@ -14,8 +14,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
-
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/storage/record"
 )
@@ -150,12 +149,12 @@ func TestOpenCorrupt(t *testing.T) {
 func TestReadAfterAFailedIndex(t *testing.T) {
 	fails := false
 	o := filled(t)
-	o.FS = errorfs.Wrap(o.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if fails && op.Kind == errorfs.OpFileReadAt {
+	o.FS = testkit.Watch(o.FS, func(op testkit.Op) error {
+		if fails && op.Kind == testkit.OpReadAt {
 			return syscall.EIO
 		}
 		return nil
-	}))
+	})
 	if err := o.FS.Remove(o.FS.PathJoin(o.Dir, idxName(o.Segments[0].Name()))); err != nil { // as after an install
 		t.Fatal(err)
 	}

@@ -12,9 +12,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
-	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 )
 
@@ -22,11 +21,9 @@ import (
 // log's life, so that a lost sync is a diff.
 func TestGoldenOperations(t *testing.T) {
 	var ops strings.Builder
-	logged := pebblevfs.WithLogging(vfs.NewCrashableMem(), func(format string, args ...any) {
-		if line := fmt.Sprintf(format, args...); !strings.HasPrefix(line, "open: ") &&
-			!strings.HasPrefix(line, "read-at") {
-			ops.WriteString(line + "\n")
-		}
+	logged := testkit.Watch(vfs.NewCrashableMem(), func(op testkit.Op) error {
+		ops.WriteString(goldenLine(op))
+		return nil
 	})
 	o := Options{FS: logged, Dir: "d", SegmentBytes: 1000}
 	var l *Log
@@ -69,13 +66,37 @@ func TestGoldenOperations(t *testing.T) {
 	})
 }
 
+// goldenLine describes a call. It leaves out reads, and the small writes of an index.
+func goldenLine(op testkit.Op) string {
+	switch op.Kind {
+	case testkit.OpOpen:
+		if op.Writable {
+			return "open-read-write: " + op.Path + "\n"
+		}
+		return ""
+	case testkit.OpRead, testkit.OpReadAt, testkit.OpStat, testkit.OpList, testkit.OpWrite:
+		return ""
+	case testkit.OpWriteAt:
+		return fmt.Sprintf("write-at(%d, %d): %s\n", op.At, op.Size, op.Path)
+	case testkit.OpSync:
+		return "sync: " + op.Path + "\n"
+	case testkit.OpSyncData:
+		return "sync-data: " + op.Path + "\n"
+	case testkit.OpRename, testkit.OpLink:
+		return op.Kind + ": " + op.Path + " -> " + op.To + "\n"
+	case testkit.OpMkdirAll:
+		return fmt.Sprintf("%s: %s %#o\n", op.Kind, op.Path, op.Mode)
+	}
+	return op.Kind + ": " + op.Path + "\n"
+}
+
 // TestFlushFailure: whichever operation fails, the log is as before, and the same
 // batches go in when it works again.
 func TestFlushFailure(t *testing.T) {
 	for n := 0; ; n++ {
 		left, injected := math.MaxInt, 0
-		fs := errorfs.Wrap(vfs.NewCrashableMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if k := op.Kind; k != errorfs.OpFileWriteAt && k != errorfs.OpCreate && k != errorfs.OpOpen {
+		fs := testkit.Watch(vfs.NewCrashableMem(), func(op testkit.Op) error {
+			if k := op.Kind; k != testkit.OpWriteAt && k != testkit.OpCreate && k != testkit.OpOpen {
 				return nil
 			}
 			left--
@@ -84,7 +105,7 @@ func TestFlushFailure(t *testing.T) {
 				return syscall.ENOSPC
 			}
 			return nil
-		}))
+		})
 		l := mustOpen(t, Options{FS: fs, Dir: "d", SegmentBytes: 1000})
 		first := build(t, 2, 300, 1)
 		mustAppend(t, l, first, 1)
@@ -136,12 +157,12 @@ func TestFlushFailure(t *testing.T) {
 func TestSyncFailureSticks(t *testing.T) {
 	for _, boom := range []error{errors.New("boom"), syscall.ENOSPC} {
 		fail := true
-		fs := errorfs.Wrap(vfs.NewCrashableMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if op.Kind == errorfs.OpFileSyncData && fail {
+		fs := testkit.Watch(vfs.NewCrashableMem(), func(op testkit.Op) error {
+			if op.Kind == testkit.OpSyncData && fail {
 				return boom
 			}
 			return nil
-		}))
+		})
 		l := mustOpen(t, Options{FS: fs, Dir: "d"})
 		mustAppend(t, l, build(t, 1, 1, 1), 1)
 		for range 2 {

@@ -6,8 +6,6 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
-
 	"chronik/internal/base/testkit"
 	"chronik/internal/storage/record"
 )
@@ -138,12 +136,12 @@ func TestMaxTimestamp(t *testing.T) {
 func TestMaxTimestampReadsLittle(t *testing.T) {
 	read := 0
 	o := memOptions()
-	o.FS = errorfs.Wrap(o.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpFileReadAt {
+	o.FS = testkit.Watch(o.FS, func(op testkit.Op) error {
+		if op.Kind == testkit.OpReadAt {
 			read++
 		}
 		return nil
-	}))
+	})
 	o.SegmentBytes = 1 << 20
 	l := mustOpen(t, o)
 	defer closeLog(t, l)

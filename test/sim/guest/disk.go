@@ -11,8 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	pebble "github.com/cockroachdb/pebble/v2/vfs"
-
 	"chronik/internal/base/vfs"
 )
 
@@ -236,32 +234,25 @@ func (m *mount) name(fn func() error) error {
 	return fn()
 }
 
-func (m *mount) Create(name string, c pebble.DiskWriteCategory) (f pebble.File, err error) {
+func (m *mount) Create(name string, c vfs.WriteCategory) (f vfs.File, err error) {
 	err = m.name(func() error { f, err = m.MemFS.Create(name, c); return err })
 	return m.file(f, name), err
 }
 
-func (m *mount) OpenReadWrite(
-	name string, c pebble.DiskWriteCategory, o ...pebble.OpenOption,
-) (f pebble.File, err error) {
-	err = m.name(func() error { f, err = m.MemFS.OpenReadWrite(name, c, o...); return err })
+func (m *mount) OpenReadWrite(name string, c vfs.WriteCategory) (f vfs.File, err error) {
+	err = m.name(func() error { f, err = m.MemFS.OpenReadWrite(name, c); return err })
 	return m.file(f, name), err
 }
 
-func (m *mount) ReuseForWrite(old, name string, c pebble.DiskWriteCategory) (f pebble.File, err error) {
-	err = m.name(func() error { f, err = m.MemFS.ReuseForWrite(old, name, c); return err })
-	return m.file(f, name), err
-}
-
-func (m *mount) Open(name string, o ...pebble.OpenOption) (pebble.File, error) {
+func (m *mount) Open(name string) (vfs.File, error) {
 	if err := m.enter(opRead, 0); err != nil {
 		return nil, err
 	}
-	f, err := m.MemFS.Open(name, o...)
+	f, err := m.MemFS.Open(name)
 	return m.file(f, name), err
 }
 
-func (m *mount) OpenDir(name string) (pebble.File, error) {
+func (m *mount) OpenDir(name string) (vfs.File, error) {
 	if err := m.enter(opRead, 0); err != nil {
 		return nil, err
 	}
@@ -295,18 +286,18 @@ func (m *mount) Rename(old, name string) error {
 // Lock belongs to the run: a killed process holds no lock.
 func (m *mount) Lock(string) (io.Closer, error) { return io.NopCloser(strings.NewReader("")), nil }
 
-func (m *mount) GetDiskUsage(string) (pebble.DiskUsage, error) {
+func (m *mount) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	m.d.mu.Lock()
 	defer m.d.mu.Unlock()
 	total := uint64(m.d.room)
 	if total == 0 {
-		return pebble.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 1 << 40}, nil
+		return vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 1 << 40}, nil
 	}
 	u := uint64(used(m.MemFS, "data"))
-	return pebble.DiskUsage{TotalBytes: total, UsedBytes: u, AvailBytes: total - min(u, total)}, nil
+	return vfs.DiskUsage{TotalBytes: total, UsedBytes: u, AvailBytes: total - min(u, total)}, nil
 }
 
-func (m *mount) file(f pebble.File, name string) pebble.File {
+func (m *mount) file(f vfs.File, name string) vfs.File {
 	if f == nil {
 		return nil
 	}
@@ -314,7 +305,7 @@ func (m *mount) file(f pebble.File, name string) pebble.File {
 }
 
 type file struct {
-	pebble.File
+	vfs.File
 	m    *mount
 	name string
 	// failed: a sync has failed. The state of its data stays unknown, and no later sync reports it.
@@ -401,9 +392,8 @@ func (d *disk) setFail(n int) {
 	d.fail = n
 }
 
-func (f *file) Sync() error                { return f.sync() }
-func (f *file) SyncData() error            { return f.sync() }
-func (f *file) SyncTo(int64) (bool, error) { return true, f.sync() }
+func (f *file) Sync() error     { return f.sync() }
+func (f *file) SyncData() error { return f.sync() }
 
 func newMem() *vfs.MemFS { return vfs.NewCrashableMem() }
 

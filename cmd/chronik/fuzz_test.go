@@ -11,6 +11,7 @@ import (
 // FuzzArguments parses the key=value pairs of --config, --reference and similar flags, and the positions of
 // 'group reset --to'.
 func FuzzArguments(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add("2026-12-24T18:00")
 	f.Add("7d")
 	f.Add("retention.ms=1")

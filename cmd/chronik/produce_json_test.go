@@ -151,6 +151,7 @@ func TestObjectErrors(t *testing.T) {
 
 // FuzzParseRecord reads objects with any content.
 func FuzzParseRecord(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add([]byte(`{"topic":"t","partition":0,"offset":1,"timestamp":"2026-12-24T18:00:00Z","key":null,"value":"a","headers":[{"key":"a","value":null}]}`))
 	f.Add([]byte(`{"value":null,"value_base64":"/w==","timestamp_ms":1}`))
 	f.Fuzz(func(t *testing.T, object []byte) {

@@ -154,12 +154,14 @@ func TestAvroLargeValues(t *testing.T) {
 }
 
 func FuzzAvroSchema(f *testing.F) {
+	testkit.AddCorpus(f)
 	eachCase(f, "avro_texts.txt", func(c map[string]string) { f.Add(c["schema"], c["import"]) })
 	eachCase(f, "avro_changes.txt", func(c map[string]string) { f.Add(c["new"], c["old"]) })
 	f.Fuzz(func(t *testing.T, text, other string) { checkFuzzedTexts(t, Avro, text, other) })
 }
 
 func FuzzAvroValue(f *testing.F) {
+	testkit.AddCorpus(f)
 	eachCase(f, "avro_values.txt", func(c map[string]string) { f.Add(c["schema"], avroPayload(f, c)) })
 	f.Fuzz(func(t *testing.T, text string, payload []byte) {
 		if s, err := Parse(sourceOf(Avro, text)); err == nil {

@@ -141,12 +141,14 @@ func TestJSONValues(t *testing.T) {
 }
 
 func FuzzJSONSchema(f *testing.F) {
+	testkit.AddCorpus(f)
 	eachCase(f, "json_changes.txt", func(c map[string]string) { f.Add(c["new"], c["old"]) })
 	f.Add(`{"$id":"a/b","items":{"$ref":"other.json#/$defs/a"}}`, `{"$defs":{"a":{"$id":"#a","not":{"$ref":"#"}}}}`)
 	f.Fuzz(func(t *testing.T, text, other string) { checkFuzzedTexts(t, JSON, text, other) })
 }
 
 func FuzzJSONValue(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add([]byte("{ \"a\": [1,\n\"b\"] }"))
 	s := parsedOf(f, JSON, `{}`)
 	f.Fuzz(func(t *testing.T, payload []byte) { checkFuzzedValue(t, s, payload) })

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"chronik/internal/base/testkit"
 )
 
 func TestInvalidJSON(t *testing.T) {
@@ -41,6 +43,7 @@ func TestDeepestSchemas(t *testing.T) {
 
 // FuzzJSONTree compares the parser and the printer with encoding/json.
 func FuzzJSONTree(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(`{"a":[1,-2.5e+3,true,null],"b":"\u00e9\ud83d\ude00\n\\\/\u0001","a":{}}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		if !utf8.ValidString(text) || strings.HasPrefix(text, "\ufeff") || len(text) > MaxDepth {

@@ -144,6 +144,7 @@ func TestProtoSurvivesAPanic(t *testing.T) {
 
 // FuzzDecodeProto compares with package protojson, where that has a result.
 func FuzzDecodeProto(f *testing.F) {
+	testkit.AddCorpus(f)
 	s := protoMust(f, protoValues)
 	for _, c := range protoValueCases {
 		f.Add(protoPayload(f, s, c.value))

@@ -326,6 +326,7 @@ func TestProtoErrorsNameTheCause(t *testing.T) {
 }
 
 func FuzzParseProto(f *testing.F) {
+	testkit.AddCorpus(f)
 	money := protoMoney(f)
 	for _, name := range protoExamples {
 		f.Add([]byte(protoTestFile(f, name+".proto")))

@@ -130,33 +130,45 @@ func (p pkgNames) add(name *ast.Ident, node ast.Node) {
 	})
 }
 
-// TestEveryTargetHasACorpus checks that inputs of each fuzz target are kept, so that 'go test' runs them.
+// TestEveryTargetHasACorpus checks that 'go test' runs kept inputs of each fuzz target, and that no corpus has lost
+// its target.
 func TestEveryTargetHasACorpus(t *testing.T) {
-	target := regexp.MustCompile(`(?m)^func (Fuzz\w+)\(`)
-	found := 0
+	target := regexp.MustCompile(`(?m)^func (Fuzz\w+)\(.*\n(.*)`)
+	wanted, kept := map[string]bool{}, map[string]bool{}
 	for _, root := range []string{"internal", "cmd"} {
 		err := filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
-			if err != nil || !strings.HasSuffix(path, "_test.go") {
+			isCorpus := strings.HasSuffix(filepath.Dir(path), filepath.Join("testdata", "corpus"))
+			if err != nil || (!isCorpus && !strings.HasSuffix(path, "_test.go")) {
 				return err
 			}
 			src, err := os.ReadFile(path)
-			if err != nil {
+			if isCorpus {
+				kept[path] = len(src) > 0
 				return err
 			}
 			for _, m := range target.FindAllStringSubmatch(string(src), -1) {
-				found++
-				kept, err := filepath.Glob(filepath.Join(filepath.Dir(path), "testdata", "fuzz", m[1], "*"))
-				if err != nil || len(kept) == 0 {
-					t.Errorf("%s: no inputs of %s are kept: run 'make fuzz-corpus'", path, m[1])
+				wanted[filepath.Join(filepath.Dir(path), "testdata", "corpus", m[1]+".txt")] = true
+				if m[2] != "\ttestkit.AddCorpus(f)" {
+					t.Errorf("%s: %s must begin with testkit.AddCorpus(f)", path, m[1])
 				}
 			}
-			return nil
+			return err
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	if found < 50 {
-		t.Errorf("found only %d fuzz targets", found)
+	for path := range wanted {
+		if !kept[path] {
+			t.Errorf("%s has no inputs: create the file, then run 'make fuzz fuzz-corpus'", path)
+		}
+	}
+	for path := range kept {
+		if !wanted[path] {
+			t.Errorf("%s belongs to no fuzz target: move or rename it with its target", path)
+		}
+	}
+	if len(wanted) < 50 {
+		t.Errorf("found only %d fuzz targets", len(wanted))
 	}
 }

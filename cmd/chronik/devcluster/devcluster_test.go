@@ -197,6 +197,7 @@ func TestGuard(t *testing.T) {
 
 // FuzzDevFile reads a dev.json with any content, because users may edit the file.
 func FuzzDevFile(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add([]byte(`{"nodes":[{"id":1,"argv":["chronik","start"],"pid":7}]}`))
 	dir := f.TempDir()
 	f.Fuzz(func(t *testing.T, b []byte) {

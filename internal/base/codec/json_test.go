@@ -36,6 +36,7 @@ func TestCheckJSON(t *testing.T) {
 
 // FuzzUnmarshalJSON counts the decoded values.
 func FuzzUnmarshalJSON(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add([]byte(`{"a":[{},null,"{\"[",[]]}`))
 	f.Add([]byte(strings.Repeat("[{", 600)))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -127,6 +127,7 @@ func TestNewerVersionIsNotOnlyDamage(t *testing.T) {
 // FuzzReader runs a list of reads, the first input, on the second, and compares each result with
 // encoding/binary.
 func FuzzReader(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add([]byte{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10},
 		[]byte("\x01\x02\x03 some input that is long enough for a few of the reads"))
 	f.Add([]byte{4, 4, 4, 0}, []byte("\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01\x80\x00\x80"))

@@ -338,6 +338,7 @@ func TestReference(t *testing.T) {
 
 // No file may cause a panic, and every error must name a line.
 func FuzzFile(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(full)
 	f.Add("a.b.c = {d = [1, {e = 2}]}\n[x]\n")
 	f.Add("node = {id = 1}\n[node]\nid = 2")
@@ -356,6 +357,7 @@ func FuzzFile(f *testing.F) {
 // Any text in the environment and in flags must give either an error with a message, or a configuration that loads as
 // the same one after printing.
 func FuzzSettings(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add("CHRONIK_NODE_ID=2", "cluster.peers", "1@a:1,2@b:2")
 	f.Add("CHRONIK_ADVERTISED_ADDR=host", "log.level", "debug")
 	f.Add("CHRONIK_PORT_9092_TCP=x", "snapshot.keep_entries", "auto")

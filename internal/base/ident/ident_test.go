@@ -7,6 +7,7 @@ import (
 )
 
 func FuzzParseDirectoryID(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(NewDirectoryID().String())
 	f.Add("01")
 	f.Fuzz(func(t *testing.T, s string) {

@@ -88,6 +88,7 @@ func TestDecode(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add([]byte("\xff\xfea\x00"))
 	f.Add([]byte("\xef\xbb\xbfa"))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -60,6 +60,7 @@ func TestKnownLoads(t *testing.T) {
 
 // FuzzLoads decodes a peer's answer to methodLoads.
 func FuzzLoads(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(encodeLoads([]load{{3, 100, 0}, {7, 1 << 40, 5000}, {1 << 33, 0, 1}}))
 	f.Add([]byte{1, 0})
 	f.Add([]byte{0, 0, 0})

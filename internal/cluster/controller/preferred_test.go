@@ -140,6 +140,7 @@ func TestConnectedFor(t *testing.T) {
 
 // FuzzElections decodes a peer's answer to methodElect.
 func FuzzElections(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add([]byte(`{"7":{"name":"election_not_needed","code":84}}`))
 	f.Add([]byte(`{"7":null}`))
 	f.Add([]byte(`{"-1":{}}`))

@@ -115,6 +115,7 @@ func TestHandOversBecomeRare(t *testing.T) {
 
 // FuzzReached decodes a peer's list of the nodes that it reaches.
 func FuzzReached(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add([]byte{0, 0, 0, 1, 0, 0, 0, 3})
 	f.Add([]byte{0, 0, 0, 0})
 	f.Add([]byte{1})

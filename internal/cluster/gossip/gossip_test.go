@@ -12,6 +12,7 @@ import (
 
 // FuzzFrame decodes frames of another node.
 func FuzzFrame(f *testing.F) {
+	testkit.AddCorpus(f)
 	l := leaders.New(2)
 	f.Add(append([]byte{frameLeaders}, l.Set(7, 3, true)...))
 	f.Add(append([]byte{frameLeaders}, l.All()...))

@@ -376,6 +376,7 @@ func TestGenesisCheck(t *testing.T) {
 }
 
 func FuzzDecodeDataDir(f *testing.F) {
+	testkit.AddCorpus(f)
 	for _, c := range []content{
 		{Node: 1, DirectoryID: ident.DirectoryID{1}, Boot: 3, State: Blank},
 		{Node: 1, DirectoryID: ident.DirectoryID{1}, Boot: 3, State: Prepared, Genesis: genesisOf(1,
@@ -410,6 +411,7 @@ func FuzzDecodeDataDir(f *testing.F) {
 }
 
 func FuzzDecodeGenesis(f *testing.F) {
+	testkit.AddCorpus(f)
 	for _, g := range []*Genesis{
 		genesisOf(1, ident.DirectoryID{1}), genesisOf(1, ident.DirectoryID{1}, ident.DirectoryID{2},
 			ident.DirectoryID{3}), {},

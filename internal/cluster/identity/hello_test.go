@@ -89,6 +89,7 @@ func TestPeersHash(t *testing.T) {
 }
 
 func FuzzDecodeHello(f *testing.F) {
+	testkit.AddCorpus(f)
 	b, err := Hello{Node: 1, DirectoryID: ident.DirectoryID{7}, State: Prepared, Genesis: genesisOf(4,
 		ident.DirectoryID{7})}.Encode()
 	if err != nil {

@@ -62,6 +62,7 @@ func TestWitnessConcurrent(t *testing.T) {
 }
 
 func FuzzDecodeWitness(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add([]byte(`[{"store":"01000000000000000000000000000000","boot":1,"run":2,"lsn":3}]`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()

@@ -52,6 +52,7 @@ func TestWorstVoters(t *testing.T) {
 }
 
 func FuzzVoters(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(EncodeVoters([]Voter{{7, 2}, {1 << 40, 1<<31 - 1}}))
 	f.Add([]byte{1, 1, 7, 0})
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -154,6 +154,7 @@ func TestGetDoesNotAllocate(t *testing.T) {
 }
 
 func FuzzMerge(f *testing.F) {
+	testkit.AddCorpus(f)
 	l := New(1)
 	f.Add(l.Set(7, 3, true))
 	f.Add(l.All())

@@ -11,6 +11,7 @@ import (
 // FuzzDecodeReply decodes a peer's answer to a forwarded command: an accepted
 // answer is encoded again unchanged.
 func FuzzDecodeReply(f *testing.F) {
+	testkit.AddCorpus(f)
 	for kind, r := range map[string]*Reply{
 		"genesis": {Index: 1, Result: &GenesisResult{}},
 		"register_broker": {

@@ -411,6 +411,7 @@ func TestUnreadableImageDoesNotOpen(t *testing.T) {
 }
 
 func FuzzReadImage(f *testing.F) {
+	testkit.AddCorpus(f)
 	m := cluster(f, 3)
 	m.topic("a", 2, 3)
 	m.must(&CreateCoordinators{ReplicationFactor: 3})
@@ -459,6 +460,7 @@ func FuzzReadImage(f *testing.F) {
 }
 
 func FuzzDecodeCommand(f *testing.F) {
+	testkit.AddCorpus(f)
 	v := "compact"
 	for _, c := range []Command{
 		&Genesis{

@@ -156,6 +156,7 @@ func TestShareStateGoesWithItsTopicOrGroupAndKeepsTheGroup(t *testing.T) {
 }
 
 func FuzzShareStateEntry(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add([]byte(keptShareStateEntry[10:]))
 	f.Add(shareStateEntryOf(openOf("a", 7, 3))[10:])
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -329,6 +329,7 @@ func TestReadStateRefuses(t *testing.T) {
 }
 
 func FuzzReadState(f *testing.F) {
+	testkit.AddCorpus(f)
 	st := newState()
 	_ = st.apply(encodePutGroup(1, &Group{ID: "g", Version: 1, Members: []Member{{ID: "m", InstanceID: str("i")}}}))
 	_ = st.apply(encodeCommit(1, "g", []committed{{topic: "t"}}))
@@ -354,6 +355,7 @@ func FuzzReadState(f *testing.F) {
 }
 
 func FuzzApply(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(encodePutGroup(1, &Group{ID: "g", Version: 1, Members: []Member{{ID: "m", InstanceID: str("i")}}}))
 	f.Add(encodeCommit(1, "g", []committed{{topic: "t"}, {topic: "t", partition: 1}}))
 	f.Add(encodeDeleteGroup(1, "g", true))
@@ -386,6 +388,7 @@ func FuzzApply(f *testing.F) {
 // FuzzSubscription reads the metadata that a member sends for the consumer group's
 // protocol: as kmsg reads it, where that does.
 func FuzzSubscription(f *testing.F) {
+	testkit.AddCorpus(f)
 	for v := int16(0); v <= 3; v++ {
 		m := kmsg.NewConsumerMemberMetadata()
 		m.Version, m.Topics, m.UserData = v, []string{"orders", "sums"}, []byte("user")

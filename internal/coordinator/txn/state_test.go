@@ -231,6 +231,7 @@ func TestTimeNeverGoesBack(t *testing.T) {
 }
 
 func FuzzReadState(f *testing.F) {
+	testkit.AddCorpus(f)
 	l := newShardLog(f)
 	f.Add(stateBytes(f, l.st))
 	p := l.init(noProducer).txn.Producer
@@ -257,6 +258,7 @@ func FuzzReadState(f *testing.F) {
 
 // FuzzApply applies an entry to an open, a decided and an unknown transactional id.
 func FuzzApply(f *testing.F) {
+	testkit.AddCorpus(f)
 	p := Producer{100, 0}
 	a := request{id: "a", settled: txnmarker.Number{Term: 1, Index: 2}}
 	f.Add(encodeInit(1, &initEntry{request: a, previous: p, timeoutMs: 1, spare: 7}))

@@ -410,6 +410,7 @@ func TestForget(t *testing.T) {
 }
 
 func FuzzGarbage(f *testing.F) {
+	testkit.AddCorpus(f)
 	example := encodeGarbage(7, time.UnixMilli(9), []string{"segments/0-1.1"})
 	const want = "6368726f6e7773740100000000000000070000000000000009000000010e7365676d656e74732f302d312e319e65062d"
 	if got := fmt.Sprintf("%x", example); got != want {

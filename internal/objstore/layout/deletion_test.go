@@ -10,6 +10,7 @@ import (
 const exampleDeletion = `{"at":"2026-12-22T14:29:07Z","ends":[68,-1],"offsets":{"2":[{"group":"billing"}]}}`
 
 func FuzzDecodeDeletion(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add([]byte(exampleDeletion))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()

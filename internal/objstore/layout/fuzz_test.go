@@ -16,6 +16,7 @@ import (
 // FuzzNames lists an object store with any names. Only names of this package count, the name of a manifest
 // gives its Ref, and only a claim of a higher term deposes a leader.
 func FuzzNames(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add("groups/7/manifests/"+refName(5, 3, make([]byte, refHashBytes)), "c")
 	f.Add("groups/7/terms/0000000000000009", "c")
 	f.Add("groups/7/terms/+9", "c")

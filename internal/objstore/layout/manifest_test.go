@@ -131,6 +131,7 @@ func TestManifestRefuses(t *testing.T) {
 }
 
 func FuzzDecodeManifest(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(sample().Append(nil))
 	f.Add((&Manifest{Files: []File{{}}}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {

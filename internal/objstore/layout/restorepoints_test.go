@@ -203,6 +203,7 @@ func TestNoteFormat(t *testing.T) {
 
 // FuzzNote reads any name and bytes of a note. Accepted bytes give the same groups again.
 func FuzzNote(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add("946684800000-3-1-2-60000-86400000", encodeNote(map[ident.RaftGroupID]ident.Index{7: 9, 1: 0}))
 	f.Fuzz(func(t *testing.T, name string, b []byte) {
 		defer testkit.Bound(t, len(name)+len(b))()

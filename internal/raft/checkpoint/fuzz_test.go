@@ -12,6 +12,7 @@ import (
 )
 
 func FuzzDecodeHeader(f *testing.F) {
+	testkit.AddCorpus(f)
 	c := sample()
 	f.Add(appendHeader(nil, &c, Zstd))
 	f.Add(appendHeader(nil, &Checkpoint{}, None))
@@ -38,6 +39,7 @@ func FuzzDecodeHeader(f *testing.F) {
 }
 
 func FuzzDecodeFooter(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(appendFooter(nil, footer{5, 9, 1}, 77), uint32(77), int64(5))
 	f.Fuzz(func(t *testing.T, b []byte, headCRC uint32, room int64) {
 		defer testkit.Bound(t, len(b))()
@@ -53,6 +55,7 @@ func FuzzDecodeFooter(f *testing.F) {
 
 // FuzzReadCheckpoint reads whole files: no panic, and no blob larger than declared.
 func FuzzReadCheckpoint(f *testing.F) {
+	testkit.AddCorpus(f)
 	for _, comp := range []Compression{None, Gzip, Zstd} {
 		f.Add(fileOf(comp, []byte("some blob, some blob, some blob")))
 	}

@@ -154,6 +154,7 @@ func TestNodeHeartbeatIsAStatusOfNobody(t *testing.T) {
 }
 
 func FuzzDecodeFrame(f *testing.F) {
+	testkit.AddCorpus(f)
 	frame, _ := sampleFrame(f)
 	f.Add(frame)
 	f.Add(frame[:frameHeader])
@@ -201,6 +202,7 @@ func FuzzDecodeFrame(f *testing.F) {
 }
 
 func FuzzDecodeMembers(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(encodeConfContext(confContext{generation: 3, added: members(3), demoted: []ident.ReplicaID{4}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()

@@ -16,6 +16,7 @@ import (
 // FuzzConfChange takes bytes for a committed membership change: it is corrupt, refused, or makes a membership that
 // names no replica twice.
 func FuzzConfChange(f *testing.F) {
+	testkit.AddCorpus(f)
 	before := initialMembership(members(3))
 	for _, cc := range []*pb.ConfChangeV2{
 		{},
@@ -59,6 +60,7 @@ func FuzzConfChange(f *testing.F) {
 
 // FuzzSpec takes bytes for a replica's creation record.
 func FuzzSpec(f *testing.F) {
+	testkit.AddCorpus(f)
 	for _, s := range []Spec{
 		{Group: 2, Replica: 5, Name: "orders-0", Key: "orders-0", Topic: "orders", Kind: 1},
 		{Group: 1, Replica: 11, Name: "meta", Key: "meta", Topic: "meta", Members: members(3), Priority: true},
@@ -93,6 +95,7 @@ func FuzzSpec(f *testing.F) {
 
 // FuzzMembership takes bytes for the ConfState of a checkpoint.
 func FuzzMembership(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(initialMembership(members(3)).confBytes())
 	f.Add((&membership{conf: &pb.ConfState{
 		Voters: []uint64{11}, VotersOutgoing: []uint64{12},

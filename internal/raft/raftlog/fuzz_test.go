@@ -107,6 +107,7 @@ func resum(b []byte) {
 }
 
 func FuzzDecodeFrame(f *testing.F) {
+	testkit.AddCorpus(f)
 	for _, fr := range allKinds() {
 		f.Add(appendFrame(nil, &fr, fuzzEpoch), true)
 		f.Add(appendFrame(nil, &fr, fuzzEpoch), false)
@@ -141,6 +142,7 @@ func FuzzDecodeFrame(f *testing.F) {
 }
 
 func FuzzDecodeFooter(f *testing.F) {
+	testkit.AddCorpus(f)
 	var w footer
 	w.reset()
 	end := int64(dataOffset)
@@ -218,6 +220,7 @@ func TestFooterRoundTrip(t *testing.T) {
 
 // A file with any change opens or is refused. Opening never panics, and an opened log can be used.
 func FuzzOpenFile(f *testing.F) {
+	testkit.AddCorpus(f)
 	for _, sealed := range []bool{false, true} {
 		mem := vfs.NewCrashableMem()
 		l := open(f, mem)

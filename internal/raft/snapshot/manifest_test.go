@@ -143,6 +143,7 @@ func TestRequestRoundTrip(t *testing.T) {
 }
 
 func FuzzDecodeManifest(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(manifestOf(mfile(checkpoint.FileName, 300), mfile("b", ChunkBytes+1)).Append(nil))
 	f.Add(manifestOf(mfile(checkpoint.FileName, 0)).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -160,6 +161,7 @@ func FuzzDecodeManifest(f *testing.F) {
 }
 
 func FuzzDecodeProtocol(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(request{pin: 1, offset: 2, length: 3, name: "a"}.encode())
 	f.Add(Offer{Group: 1, Sources: []OfferSource{{1, 2}}}.Append(nil))
 	f.Add(manifestPage{total: 5, data: []byte("hello")}.encode()[1:])

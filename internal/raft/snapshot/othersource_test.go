@@ -473,6 +473,7 @@ func TestOpenRoundTrip(t *testing.T) {
 }
 
 func FuzzDecodeOpen(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(openRequest{group: 1, index: 2, node: 3}.encode())
 	f.Add(openedPin{pin: 1, index: 2, files: []checkpoint.DataFile{{Name: "a", Size: 1}}}.encode()[1:])
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -402,6 +402,7 @@ func TestPrefixRequestRoundTrip(t *testing.T) {
 }
 
 func FuzzDecodePrefixRequest(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(prefixRequest{pin: 1, chunk: 2, name: "a.log", lengths: []int{3, 4}}.encode())
 	f.Add(prefixRequest{pin: 1, name: "a", lengths: []int{ChunkBytes}}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -52,6 +52,7 @@ func TestPack(t *testing.T) {
 }
 
 func FuzzPreamble(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(preamble{version: protocolVersion, class: Append, from: 1, to: 2, hello: []byte("hi")}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()
@@ -63,6 +64,7 @@ func FuzzPreamble(f *testing.F) {
 }
 
 func FuzzSplitCall(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(append([]byte{255}, make([]byte, 255)...))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()

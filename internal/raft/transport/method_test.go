@@ -68,6 +68,7 @@ func TestCrowdedAnswer(t *testing.T) {
 }
 
 func FuzzDecodePart(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add([]byte(`[{"Text":"a"},{}]`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()

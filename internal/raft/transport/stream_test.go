@@ -133,6 +133,7 @@ func TestFrameReaderPinsLittle(t *testing.T) {
 }
 
 func FuzzFrameReader(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add([]byte{0, 0, 0, 1, 'x', 0, 0, 0, 0}, 3)
 	f.Add([]byte{255, 255, 255, 255, 255, 255, 255, 254}, 1)
 	f.Add(append([]byte{0, 0, 200, 0}, make([]byte, 200<<8)...), 5000)

@@ -143,6 +143,7 @@ type readerFunc func([]byte) (int, error)
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
 
 func FuzzSplitRequest(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(append([]byte{0, 0, 0, 9, 255}, make([]byte, 255)...))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()

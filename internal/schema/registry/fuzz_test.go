@@ -10,6 +10,7 @@ import (
 
 // FuzzRecords lets the view read any records, one in each line. All that it lists can be read.
 func FuzzRecords(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(stored("a", 1, 1, `"int"`, refs("a")) + "\n" + stored("a", 1, 2, `"long"`))
 	f.Add(stored(":.c:a", 2, 1, `"int"`) + "\n" + `{"keytype":"DELETE_SUBJECT","subject":":.c:a"} = {"version":2}` +
 		"\n" + `{"keytype":"CLEAR_SUBJECT","subject":":.c:"} = {}`)
@@ -29,6 +30,7 @@ func FuzzRecords(f *testing.F) {
 
 // FuzzRequest sends any request. An error has a code of the client's side.
 func FuzzRequest(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(post("b", `["null","T"]`, refs("T"), `"metadata":{"properties":{"a":"b"}}`))
 	f.Add(`PUT /contexts/.c/config/a%2Fb {"compatibility":"FULL","alias":"T"}`)
 	f.Add("DELETE /subjects/T/versions/latest?permanent=true")

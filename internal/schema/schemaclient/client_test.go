@@ -158,6 +158,7 @@ func TestOlderRegistry(t *testing.T) {
 
 // FuzzAnswer reads a text as URLs, and as the answer of a server with which a value is decoded.
 func FuzzAnswer(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add("https://me:secret@host:8081/contexts/.eu,http://[::1]")
 	f.Add(`{"error_code":40403,"message":"no"}`)
 	f.Add(`{"schema":"\"string\"","subject":":.eu:a","references":[{"name":"b","subject":"b","version":1}]}`)

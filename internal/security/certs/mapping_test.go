@@ -3,6 +3,8 @@ package certs
 import (
 	"strings"
 	"testing"
+
+	"chronik/internal/base/testkit"
 )
 
 // The expected names are those of Kafka 4.4.
@@ -65,6 +67,7 @@ func TestWrongMapping(t *testing.T) {
 }
 
 func FuzzMapping(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(`RULE:^CN=(.*?),O=x\/y$/$1\$2$0/L,DEFAULT`, "CN=duke,O=x/y")
 	f.Fuzz(func(_ *testing.T, rules, name string) {
 		if m, err := ParseMapping(rules); err == nil {

@@ -3,10 +3,13 @@ package certs
 import (
 	"testing"
 	"time"
+
+	"chronik/internal/base/testkit"
 )
 
 // FuzzPEM reads files with any content. ReadAuthority reads both kinds of files.
 func FuzzPEM(f *testing.F) {
+	testkit.AddCorpus(f)
 	pair, err := NewAuthority("a", time.Unix(1e9, 0), CALifetime)
 	if err != nil {
 		f.Fatal(err)

@@ -238,6 +238,7 @@ func TestReadErrors(t *testing.T) {
 
 // FuzzRead reads a client file, and a shared credentials file of AWS, with any content.
 func FuzzRead(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add([]byte(java))
 	f.Add([]byte(librdkafka))
 	f.Add([]byte(msk))

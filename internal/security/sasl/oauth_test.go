@@ -161,6 +161,7 @@ func TestKeysFromURL(t *testing.T) {
 }
 
 func FuzzBearer(f *testing.F) {
+	testkit.AddCorpus(f)
 	i := newIssuer(f, "1")
 	tokens := tokensOf(f, i)
 	f.Add("n,,\x01auth=Bearer abc\x01\x01", `{"keys":[]}`)

@@ -357,6 +357,7 @@ func TestGuesses(t *testing.T) {
 }
 
 func FuzzScram(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add("n,,n=admin,r=x", "c=biws,r=NONCE,p=AAAA")
 	f.Add("y,a=admin,n=admin,r=x,e=1", "c=eSxhPWFkbWluLA==,r=NONCE,e=1,p=AAAA")
 	f.Add("n,,n==2C,r=", ",p=")

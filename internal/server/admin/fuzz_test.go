@@ -166,6 +166,7 @@ func (f *fake) Compact(_ context.Context, topic string, partition int32, _ bool)
 // FuzzRequest: every HTTP request gets a status, and JSON if the status is 200. Only parameters
 // within their limits reach the node.
 func FuzzRequest(f *testing.F) {
+	testkit.AddCorpus(f)
 	for _, target := range []string{
 		"GET /healthz", "GET /readyz", "GET /readyz?replicas=caught-up", "GET /v1/cluster", "GET /v1/replicas",
 		"GET /v1/transfers", "GET /v1/denied", "GET /v1/security", "GET /v1/health", "GET /v1/overview",

@@ -13,6 +13,7 @@ import (
 
 // FuzzQuery reads the parameters of requests that package operate answers.
 func FuzzQuery(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add("partition=3&from=1500&limit=500&max_bytes=0&key=a&next=0:7,1:9")
 	f.Add("from=2h&key_base64=AA==&limit=501")
 	f.Add("contains=a&regex=b%2B&field=c.d=1&header=e&live=true&limit=1&max_bytes=20000000")

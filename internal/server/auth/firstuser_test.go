@@ -28,6 +28,7 @@ func TestFirstUserFile(t *testing.T) {
 
 // FuzzFirstUser reads the text of the file of auth.first_user.
 func FuzzFirstUser(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add("admin:secret")
 	f.Fuzz(func(t *testing.T, text string) {
 		defer testkit.Bound(t, len(text))()

@@ -8,6 +8,7 @@ import (
 
 // FuzzAsked decodes the head of a Kafka request that a peer relays.
 func FuzzAsked(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add([]byte("\x00\x02{}\x00\x00\x00\x01x"))
 	f.Add([]byte("\x00\x09{}"))
 	f.Fuzz(func(t *testing.T, b []byte) {

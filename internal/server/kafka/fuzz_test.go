@@ -18,6 +18,7 @@ import (
 // followed by ApiVersions. That must be answered, or the connection closed because of
 // the body. Handlers must not panic, and their responses must decode.
 func FuzzServe(f *testing.F) {
+	testkit.AddCorpus(f)
 	for i := range apis {
 		a := &apis[i]
 		for _, v := range []int16{0, a.newest} {

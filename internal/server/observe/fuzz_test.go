@@ -10,6 +10,7 @@ import (
 
 // FuzzState decodes a peer's report of its replicas and transfers.
 func FuzzState(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add([]byte(`{"replicas":{"node":2,"version":"0.5.0","replicas":[{"group":"orders-0","followers":[{"replica_id":7}]}],"disk":{"state":"ok"}},"transfers":[{}]}`))
 	f.Add([]byte(`{}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -23,6 +24,7 @@ func FuzzState(f *testing.F) {
 
 // FuzzBrief decodes a peer's short report of its state.
 func FuzzBrief(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add([]byte(`{"state":{"replicas":{"replicas":[{"group":"orders-0"}]}},"ordinary":[7,2,30,1],"lag":[{"group":"g","lag":3}]}`))
 	f.Add([]byte(`{"ordinary":[7]}`))
 	cl := &api.Cluster{

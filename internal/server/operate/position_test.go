@@ -48,6 +48,7 @@ func TestPosition(t *testing.T) {
 
 // FuzzPosition reads positions and the offsets at which a search continues.
 func FuzzPosition(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add("2026-12-24T18:00:00Z")
 	f.Add("7d")
 	f.Add("0:1500,3:7")
@@ -68,6 +69,7 @@ func FuzzPosition(f *testing.F) {
 
 // FuzzConfigs reads the settings of a new topic.
 func FuzzConfigs(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add("cleanup.policy=compact")
 	f.Fuzz(func(t *testing.T, text string) {
 		defer testkit.Bound(t, len(text))()

@@ -187,6 +187,7 @@ func TestPace(t *testing.T) {
 
 // FuzzFilter compares the regular expression with that of the library, and reads each text as JSON and as a record.
 func FuzzFilter(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(`a.0.b=1.0`, []byte(`{"a":[{"b":1}]}`))
 	f.Add(`(ab)+c?\x{FFFD}`, []byte("ab\xff"))
 	f.Add(`(?i)-risk`, []byte("-RI\u017f\u212a"))

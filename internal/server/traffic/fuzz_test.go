@@ -9,6 +9,7 @@ import (
 
 // FuzzPast decodes a peer's history.
 func FuzzPast(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add([]byte(`{"first":7,"series":[[1],[1],[1],[1],[1],[1],[1],[1],[-1]]}`))
 	f.Add([]byte(`{"series":[[],[1,2]]}`))
 	f.Fuzz(func(t *testing.T, b []byte) {

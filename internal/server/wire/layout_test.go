@@ -196,6 +196,7 @@ func TestCost(t *testing.T) {
 
 // kmsg can decode each body that passes the walk.
 func FuzzBody(f *testing.F) {
+	testkit.AddCorpus(f)
 	r := rand.New(rand.NewPCG(3, 4))
 	everyRequest(func(_ string, req kmsg.Request) {
 		v := req.GetVersion()

@@ -433,6 +433,7 @@ func TestLoginInWrongOrder(t *testing.T) {
 
 // FuzzLogin sends anything after a handshake of both versions, or in place of it.
 func FuzzLogin(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add([]byte("\x00\x00\x00\x05alice"), int16(0))
 	f.Add([]byte("\x00\x00\x00\x04more\x00\x00\x00\x0balice "+
 		"right\x00\x00\x00\x0e\x00\x03\x00\x00\x00\x00\x00\x01\xff\xff\xff\xff\xff\xff"), int16(0))

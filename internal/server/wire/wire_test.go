@@ -270,6 +270,7 @@ func TestAnsweringTwiceStops(t *testing.T) {
 // FuzzConn sends arbitrary bytes to a served connection. The connection must end and
 // release its memory.
 func FuzzConn(f *testing.F) {
+	testkit.AddCorpus(f)
 	form := kmsg.NewRequestFormatter()
 	for _, v := range []int16{0, 1, 9, 12} {
 		f.Add(form.AppendRequest(nil, metadata(v, "t"), 1))

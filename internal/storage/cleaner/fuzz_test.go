@@ -8,6 +8,7 @@ import (
 
 // FuzzReplicaDir reads names of directories.
 func FuzzReplicaDir(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add("orders-0.17")
 	f.Add("a.b.1")
 	f.Fuzz(func(t *testing.T, name string) {

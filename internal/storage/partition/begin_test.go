@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/record"
@@ -179,6 +180,7 @@ func TestForgetProducers(t *testing.T) {
 
 // FuzzBegun: a replica refuses the entry, or has a state that it can open again.
 func FuzzBegun(f *testing.F) {
+	testkit.AddCorpus(f)
 	source := newTiered(f, nil).fill(5)
 	source.must(source.apply(openingEntry(7)))
 	blob, _ := takeCheckpoint(f, source.sm)

@@ -441,6 +441,7 @@ func TestMirrorInAGroup(t *testing.T) {
 
 // FuzzMirror gives the leader arbitrary answers. Apply takes each entry that the leader makes of them.
 func FuzzMirror(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(int64(0), answer(0, 0, foreign{next: 2, producer: 1, txn: true}, marker(4, 1, "abort")).Batches)
 	f.Add(int64(6), answer(0, 0, foreign{base: 3, next: 9, offsets: []int64{4}, producer: 1}).Batches)
 	f.Fuzz(func(t *testing.T, start int64, batches []byte) {

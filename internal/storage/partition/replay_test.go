@@ -404,6 +404,7 @@ func TestChecksum(t *testing.T) {
 
 // FuzzBlob decodes arbitrary bytes. It does not panic, and an accepted blob encodes to the same bytes.
 func FuzzBlob(f *testing.F) {
+	testkit.AddCorpus(f)
 	p := newPeer(f)
 	for k := range 8 {
 		data := encodeEntry(KindBatch, 5, build(f, 2, 10, 1, int64(k%3), 0, int32(k/3*2)))
@@ -461,6 +462,7 @@ func FuzzBlob(f *testing.F) {
 
 // FuzzApply applies arbitrary entries. The outcome is a result or ErrCorrupt, never a panic.
 func FuzzApply(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(encodeEntry(KindBatch, 7, plain(f, 2, 1)))
 	f.Add(encodeEntry(KindBatch, 7, build(f, 2, 5, 1, 4, 0, 0)))
 	f.Add(configEntry(3, Config{SegmentBytes: 100}))

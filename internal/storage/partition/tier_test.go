@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/record"
@@ -446,6 +447,7 @@ func TestLargeQuietSegmentBecomesRemote(t *testing.T) {
 }
 
 func FuzzOffloaded(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(encodeOffloaded(segment.Info{BaseOffset: 7, Size: 99, Written: 5, Folder: segment.Folder{Term: 2, Count: 1}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if i, err := decodeOffloaded(b); err == nil && (!i.IsRemote() || !bytes.Equal(encodeOffloaded(i), b)) {

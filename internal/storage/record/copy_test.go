@@ -116,6 +116,7 @@ func TestAppendGap(t *testing.T) {
 
 // FuzzAppendCopy copies arbitrary batches. The result covers the offsets without a gap.
 func FuzzAppendCopy(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(sparse(f, None, 0, 101, 104).Bytes(), uint8(2))
 	f.Add(sparse(f, Snappy, attrTransactional, 100, 109).Bytes(), uint8(0))
 	f.Fuzz(func(t *testing.T, data []byte, skip uint8) {

@@ -32,6 +32,7 @@ func documented(err error) bool {
 }
 
 func FuzzParseBatch(f *testing.F) {
+	testkit.AddCorpus(f)
 	seeds(f)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()
@@ -54,6 +55,7 @@ func FuzzParseBatch(f *testing.F) {
 
 // The walk of Validate and the decoder of ForEach must accept the same batches.
 func FuzzForEach(f *testing.F) {
+	testkit.AddCorpus(f)
 	seeds(f)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()
@@ -88,6 +90,7 @@ func FuzzForEach(f *testing.F) {
 // FuzzJoiner rewrites any stored batch behind another one. The new batches follow each other, and have the records that
 // stay.
 func FuzzJoiner(f *testing.F) {
+	testkit.AddCorpus(f)
 	seeds(f)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()
@@ -129,6 +132,7 @@ func FuzzJoiner(f *testing.F) {
 }
 
 func FuzzUpConvert(f *testing.F) {
+	testkit.AddCorpus(f)
 	for magic := range int8(2) {
 		set := oldSet(magic, 0, oldSample())
 		f.Add(set)
@@ -164,6 +168,7 @@ func FuzzUpConvert(f *testing.F) {
 // FuzzDecompress decompresses arbitrary bytes with each codec. The result is an error of the package,
 // or no more than the limit, and the same in one piece and in many.
 func FuzzDecompress(f *testing.F) {
+	testkit.AddCorpus(f)
 	text := bytes.Repeat([]byte("some text, some more text. "), 40)
 	for _, c := range codecs {
 		b, err := Compress(nil, text, c)

@@ -69,6 +69,7 @@ func TestOtherBatchesAreNoMarkers(t *testing.T) {
 
 // FuzzMarker reads any bytes as a marker. A marker is the same after an encoding.
 func FuzzMarker(f *testing.F) {
+	testkit.AddCorpus(f)
 	for _, m := range sampleMarkers {
 		f.Add(EndMarker(m))
 	}

@@ -17,6 +17,7 @@ func checksum(b []byte) uint32 { return crc.Sum(b) }
 // FuzzIndex decodes any bytes, with a correct CRC. Decoding never panics, and an accepted
 // index encodes to the same bytes.
 func FuzzIndex(f *testing.F) {
+	testkit.AddCorpus(f)
 	o := filled(f)
 	f.Add(content(f, o, idxName(FileName(0))))
 	f.Add([]byte(idxMagic))
@@ -45,6 +46,7 @@ func FuzzIndex(f *testing.F) {
 // FuzzSegment walks, opens and reads any bytes as a segment: an error of the
 // documented kind or batches in order, never a panic.
 func FuzzSegment(f *testing.F) {
+	testkit.AddCorpus(f)
 	o := filled(f)
 	f.Add(content(f, o, FileName(0))[:2000], int64(20))
 	f.Add([]byte{}, int64(1))

@@ -6,6 +6,7 @@ import (
 	"math"
 	"testing"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/storage/record"
 )
 
@@ -102,6 +103,7 @@ func TestOpenRefusesARemoteSegmentBehindAFile(t *testing.T) {
 
 // FuzzSplit: the parts of a segment are its bytes, and its index can be read.
 func FuzzSplit(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(append(stamped(build(f, 2, 5, 1), 0, 1), stamped(build(f, 1, 5, 9), 2, 1)...), int64(3))
 	f.Fuzz(func(t *testing.T, b []byte, next int64) {
 		i := Info{Size: int64(len(b)), NextOffset: next}

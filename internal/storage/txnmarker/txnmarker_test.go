@@ -49,6 +49,7 @@ func TestImpossibleTxnRefsAreRefused(t *testing.T) {
 }
 
 func FuzzReadMarkers(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(AppendMarkers(nil, []Marker{{
 		TxnRef: TxnRef{3, Number{7, 9}}, ProducerID: 4, Epoch: 1, Commit: true,
 		Coordinator: 7,

@@ -29,6 +29,7 @@ func TestSpan(t *testing.T) {
 
 // FuzzSpans decodes a peer's answer to methodSpans, and its question.
 func FuzzSpans(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(appendSpan(appendSpan(nil, 7, span{0, 10}), 300, span{5, math.MaxInt64}))
 	f.Add(encodeSpansRequest([]ident.RaftGroupID{7, 300}))
 	l := New(Options{

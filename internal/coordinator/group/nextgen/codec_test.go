@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/codec"
+	"chronik/internal/base/testkit"
 )
 
 var errCorrupt = errors.New("corrupt")
@@ -71,6 +72,7 @@ func TestListsOutOfOrderAreRefused(t *testing.T) {
 }
 
 func FuzzDecodeChange(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(exampleChange().Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c, err := decode(b)

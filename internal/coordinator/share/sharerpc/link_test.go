@@ -5,10 +5,12 @@ import (
 	"reflect"
 	"testing"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/coordinator/share/sharestate"
 )
 
 func FuzzUpdates(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(encodeUpdates(7, []sharestate.Update{
 		{Kind: sharestate.Open, Group: "g", Partition: 9, Member: "m", Offset: -1},
 		{Kind: sharestate.Write, Group: "g", Number: 3, Runs: []sharestate.Run{

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"chronik/internal/base/codec"
+	"chronik/internal/base/testkit"
 )
 
 const modelOffsets = 24
@@ -94,6 +95,7 @@ func TestStateBeginsOnceForEachNumber(t *testing.T) {
 var errTest = errors.New("malformed")
 
 func FuzzUpdates(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(AppendUpdates(nil, []Update{
 		{Kind: Open, Group: "g", Partition: 9, Member: "m", Offset: -1},
 		{Kind: Write, Group: "g", Number: 3, Offset: 2, Runs: []Run{{3, 5, Finished}, {9, math.MaxInt64, 2}}},
@@ -124,6 +126,7 @@ func FuzzUpdates(f *testing.F) {
 }
 
 func FuzzAnswers(f *testing.F) {
+	testkit.AddCorpus(f)
 	f.Add(AppendAnswers(nil, []Answer{
 		{Other, &State{4, 10, []Run{{10, 12, 1}, {12, 13, Finished}}}}, {NoMember, nil},
 	}))

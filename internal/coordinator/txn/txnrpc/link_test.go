@@ -207,6 +207,7 @@ func TestMarkAnswerIsNotLate(t *testing.T) {
 
 // FuzzTxnMessages decodes messages between nodes about transactions.
 func FuzzTxnMessages(f *testing.F) {
+	testkit.AddCorpus(f)
 	e := txn.Enlist{TransactionalID: "a", ProducerID: 7, Epoch: 1, RaftGroups: []ident.RaftGroupID{4, 9}, Add: true}
 	f.Add(encodeEnlist(5, e))
 	f.Add(encodeEnlisted(enlisted{txnRef: txnmarker.TxnRef{Shard: 1, Number: txnmarker.Number{Term: 2, Index: 3}}}))
@@ -238,6 +239,7 @@ func FuzzTxnMessages(f *testing.F) {
 
 // FuzzFrame handles frames of another node. This one coordinates nothing.
 func FuzzFrame(f *testing.F) {
+	testkit.AddCorpus(f)
 	for _, kind := range []byte{questionEnlist, questionMark, 0} {
 		f.Add(append([]byte{FrameQuestion, 0, 0, 0, 0, 0, 0, 0, 1, kind}, markBody()...))
 	}

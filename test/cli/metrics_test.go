@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -50,11 +51,7 @@ func value(t *testing.T, c *harness.Cluster, series string) (float64, bool) {
 	return 0, false
 }
 
-// name matches chronik_<package>_<quantity>.
-var name = regexp.MustCompile(`^chronik_(auth|compaction|raftlog|raftgroup|broker|partition|snapshot|wire|group|` +
-	`transport|kafka|archive|txn|build|mirror|share|registry|store|tier)_[a-z0-9_]+$`)
-
-// metrics checks the names of all metrics, the number of series, the values of the lags, and that docs/metrics.md is up
+// metrics checks the names of all metrics, the number of series, the values of the lags, and that their reference is up
 // to date.
 func metrics(t *testing.T, c *harness.Cluster) {
 	must(t, c, "", "topic", "create", "lag", "--partitions", "1")
@@ -101,7 +98,7 @@ func useMirror(t *testing.T, c *harness.Cluster) func() {
 	source := harness.Start(t, harness.Options{Nodes: 1})
 	source.CreateTopic("copied", 1)
 	must(t, c, "", "mirror", "create", "old", "--from", source.Bootstrap()[0], "--topics", "copied")
-	c.Eventually(30*time.Second, "the lag of the copy is reported", func() error {
+	c.Eventually(30*time.Second, "the lag of the mirror is reported", func() error {
 		if v, ok := value(t, c, `chronik_mirror_lag_records{mirror="old",partition="0",topic="copied"}`); !ok || v != 0 {
 			return fmt.Errorf("%v, %t; want 0", v, ok)
 		}
@@ -147,63 +144,91 @@ func lint(t *testing.T, text string) {
 	}
 }
 
-// document compares docs/metrics.md with the metrics of the nodes, or writes it if CHRONIK_TEST_UPDATE is set.
-func document(t *testing.T, text string) {
+const metricsStart = `# Metrics
+
+<!-- Generated from running nodes by test/cli. Change a metric where the code reports it, and run make docs. -->
+
+This page lists the metrics of a node. The admin address serves them in the format of Prometheus:
+
+´´´console
+$ curl -s http://127.0.0.1:9292/metrics | grep '^chronik_broker_disk'
+chronik_broker_disk_free_bytes 4.8315346944e+10
+chronik_broker_disk_full 0
+chronik_broker_disk_size_bytes 2.70553174016e+11
+´´´
+
+Each node reports only its own part, so let Prometheus ask all nodes. A counter starts at 0 with the process. The
+answer also has the usual metrics of the Go runtime (´go_*´) and of the process (´process_*´).
+[Operating](../operating.md) says which metrics to watch.
+`
+
+// metricSections has the headings of the reference, each with the words that may follow chronik_ in a name.
+var metricSections = []struct{ heading, words string }{
+	{"The node and its disk", "broker|build"},
+	{"Clients", "auth|kafka|wire"},
+	{"Partitions", "partition"},
+	{"Compaction", "compaction"},
+	{"Consumer groups and share groups", "group|share"},
+	{"Transactions", "txn"},
+	{"Replication", "raftgroup|transport"},
+	{"The Raft log", "raftlog"},
+	{"Checkpoints and snapshots", "snapshot"},
+	{"Backups", "archive"},
+	{"Tiered storage and clones", "tier"},
+	{"Requests to the object store", "store"},
+	{"Mirrors", "mirror"},
+	{"The schema registry", "registry"},
+}
+
+// metricRows returns a row of the reference for each metric in the text, by name.
+func metricRows(t *testing.T, text string) map[string]string {
 	t.Helper()
-	kinds, rows := map[string]string{}, []string{}
-	for line := range strings.Lines(text) {
-		f := strings.Fields(line)
-		if strings.HasPrefix(line, "# TYPE chronik_") {
-			kinds[f[2]] = f[3]
-		}
-	}
+	rows := map[string]string{}
 	label := regexp.MustCompile(`([a-z_]+)="`)
-	for line := range strings.Lines(text) {
-		rest, ok := strings.CutPrefix(line, "# HELP chronik_")
-		if !ok {
-			continue
-		}
-		n, help, _ := strings.Cut("chronik_"+strings.TrimSpace(rest), " ")
-		if !name.MatchString(n) {
-			t.Errorf("%s is not chronik_<package>_<what>_<unit>", n)
+	header := regexp.MustCompile(`(?m)^# HELP (chronik_\S+) (.*)\n# TYPE \S+ (\w+)$`)
+	for _, m := range header.FindAllStringSubmatch(text, -1) {
+		name, help, kind := m[1], m[2], m[3]
+		if strings.HasSuffix(name, "_total") != (kind == "counter") {
+			t.Errorf("%s is a %s, and only counters end in _total", name, kind)
 		}
 		var labels []string
-		if m := regexp.MustCompile(`(?m)^` + n + `(_sum)?\{(.*)\}`).FindStringSubmatch(text); m != nil {
-			for _, l := range label.FindAllStringSubmatch(m[2], -1) {
+		if series := regexp.MustCompile(`(?m)^` + name + `(_sum)?\{(.*)\}`).FindStringSubmatch(text); series != nil {
+			for _, l := range label.FindAllStringSubmatch(series[2], -1) {
 				labels = append(labels, l[1])
 			}
 		}
-		switch counts := strings.HasSuffix(n, "_total"); {
-		case counts != (kinds[n] == "counter"):
-			t.Errorf("%s is a %s, and only counters end in _total", n, kinds[n])
-		case kinds[n] == "histogram":
-			help = "Histogram. " + help
-		}
-		if len(labels) > 0 {
-			n += "{" + strings.Join(labels, ",") + "}"
-		}
-		rows = append(rows, fmt.Sprintf("| `%s` | %s |", n, help))
+		rows[name] = fmt.Sprintf("| `%s` | %s | %s | %s |\n", name, kind, strings.Join(labels, ", "), help)
 	}
-	slices.Sort(rows)
-	rows = slices.Compact(rows)
-	got := `# Metrics
+	return rows
+}
 
-<!-- Generated from a running node by test/cli. Change the metrics there and run make docs. -->
-
-` + "`GET /metrics`" + ` on the admin address returns these metrics in the format of Prometheus, and those of the Go runtime and the process
-(` + "`go_*`, `process_*`" + `). Counters end in ` + "`_total`" + ` and start at 0 with the process. The labels are in braces.
-
-| metric | meaning |
-|---|---|
-` + strings.Join(rows, "\n") + "\n"
-	file := filepath.Join("..", "..", "docs", "metrics.md")
+// document compares the reference with the metrics of the nodes, or writes it if CHRONIK_TEST_UPDATE is set.
+func document(t *testing.T, text string) {
+	t.Helper()
+	rows := metricRows(t, text)
+	var page strings.Builder
+	page.WriteString(strings.ReplaceAll(metricsStart, "´", "`"))
+	for _, section := range metricSections {
+		fmt.Fprintf(&page, "\n## %s\n\n| metric | type | labels | meaning |\n|---|---|---|---|\n", section.heading)
+		belongs := regexp.MustCompile(`^chronik_(` + section.words + `)_[a-z0-9_]+$`)
+		for _, name := range slices.Sorted(maps.Keys(rows)) {
+			if belongs.MatchString(name) {
+				page.WriteString(rows[name])
+				delete(rows, name)
+			}
+		}
+	}
+	for name := range rows {
+		t.Errorf("%s belongs to none of metricSections", name)
+	}
+	file := filepath.Join("..", "..", "docs", "reference", "metrics.md")
 	if os.Getenv("CHRONIK_TEST_UPDATE") != "" {
-		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
+		if err := os.WriteFile(file, []byte(page.String()), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
 	want, err := os.ReadFile(file)
-	if err != nil || string(want) != got {
-		t.Errorf("docs/metrics.md is out of date (make docs): %v\n%s", err, got)
+	if err != nil || string(want) != page.String() {
+		t.Errorf("docs/reference/metrics.md is out of date (make docs): %v\n%s", err, &page)
 	}
 }

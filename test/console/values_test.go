@@ -19,7 +19,7 @@ import (
 // TestValues compares the values that the console knows with those that the server sends.
 func TestValues(t *testing.T) {
 	t.Parallel()
-	securities := regexp.MustCompile("`admin.security`.*One of `(.*?)`\\.").FindStringSubmatch(config.Reference())
+	securities := regexp.MustCompile("`admin.security` . `open` . `(.*?)` \\|").FindStringSubmatch(config.Reference())
 	want := map[string][]string{
 		"levels":     {api.LevelError, api.LevelWarning, api.LevelNote},
 		"diskStates": {api.DiskOK, api.DiskNearlyFull, api.DiskFull},

@@ -322,8 +322,8 @@ func TestReference(t *testing.T) {
 		if strings.Count(ref, "| `"+s.name+"` | ") != 1 {
 			t.Errorf("%s is not in the reference once", s.name)
 		}
-		if !strings.HasSuffix(s.doc, ".") {
-			t.Errorf("%s: %q does not end", s.name, s.doc)
+		if !strings.HasSuffix(s.doc, ".") || s.values == "" {
+			t.Errorf("%s has the values %q and the meaning %q", s.name, s.values, s.doc)
 		}
 	}
 	_, example, _ := strings.Cut(ref, "```toml\n")
@@ -333,6 +333,15 @@ func TestReference(t *testing.T) {
 	}
 	if _, err := load(t, example, nil, nil); err != nil {
 		t.Errorf("the example does not load: %v", err)
+	}
+}
+
+func TestStyleOfTheObjectStore(t *testing.T) {
+	for style, accepted := range map[string]bool{"host": true, "path": true, "dns": false} {
+		_, err := load(t, "", nil, map[string]string{"object_store.url": "s3://bucket?style=" + style})
+		if (err == nil) != accepted {
+			t.Errorf("style=%s: %v", style, err)
+		}
 	}
 }
 

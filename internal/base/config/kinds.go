@@ -111,7 +111,7 @@ func millis(p *time.Duration) intPtr {
 
 func textSetting(name, def, doc string, at func(*Config) *string) setting {
 	return setting{
-		name: name, kind: kindText, def: def, doc: doc,
+		name: name, kind: kindText, def: def, values: "text", doc: doc,
 		parse: func(c *Config, text string) error { *at(c) = text; return nil },
 		text:  func(c *Config) string { return *at(c) },
 	}
@@ -120,7 +120,7 @@ func textSetting(name, def, doc string, at func(*Config) *string) setting {
 // listSetting is a list without empty entries.
 func listSetting(name, def, doc string, at func(*Config) *[]string) setting {
 	return setting{
-		name: name, kind: kindList, def: def, doc: doc,
+		name: name, kind: kindList, def: def, values: "list", doc: doc,
 		parse: func(c *Config, text string) error {
 			*at(c) = slices.DeleteFunc(List(text), func(s string) bool { return s == "" })
 			return nil
@@ -131,12 +131,14 @@ func listSetting(name, def, doc string, at func(*Config) *[]string) setting {
 
 func addrSetting(name, def, doc string, at func(*Config) *string) setting {
 	s := textSetting(name, def, doc, at)
-	s.kind = kindAddr
+	s.kind, s.values = kindAddr, "address"
 	return s.check(oneAddress)
 }
 
 func enumSetting(name, def, doc string, at func(*Config) *string, values ...string) setting {
-	return textSetting(name, def, doc+" One of `"+strings.Join(values, "`, `")+"`.", at).check(func(text string) error {
+	s := textSetting(name, def, doc, at)
+	s.values = "`" + strings.Join(values, "`, `") + "`"
+	return s.check(func(text string) error {
 		if !slices.Contains(values, text) {
 			return fmt.Errorf("%q is none of %s", text, strings.Join(values, ", "))
 		}
@@ -146,7 +148,7 @@ func enumSetting(name, def, doc string, at func(*Config) *string, values ...stri
 
 func boolSetting(name, def, doc string, at func(*Config) *bool) setting {
 	return setting{
-		name: name, kind: kindBool, def: def, doc: doc,
+		name: name, kind: kindBool, def: def, values: "`true`, `false`", doc: doc,
 		parse: func(c *Config, text string) error {
 			switch text {
 			case "true":
@@ -164,7 +166,7 @@ func boolSetting(name, def, doc string, at func(*Config) *bool) setting {
 
 func intSetting(name, def string, lo, hi int64, doc string, at func(*Config) intPtr) setting {
 	return setting{
-		name: name, kind: kindInt, def: def, doc: doc,
+		name: name, kind: kindInt, def: def, values: fmt.Sprintf("%d to %d", lo, hi), doc: doc,
 		parse: func(c *Config, text string) error {
 			n, err := strconv.ParseInt(strings.ReplaceAll(text, "_", ""), 10, 64)
 			if err != nil {
@@ -182,7 +184,7 @@ func intSetting(name, def string, lo, hi int64, doc string, at func(*Config) int
 
 func sizeSetting(name, def string, lo, hi Size, doc string, at func(*Config) *Size) setting {
 	return setting{
-		name: name, kind: kindSize, def: def, doc: doc,
+		name: name, kind: kindSize, def: def, values: fmt.Sprintf("%s to %s", lo, hi), doc: doc,
 		parse: func(c *Config, text string) error {
 			n, err := ParseSize(text)
 			if err != nil {
@@ -200,7 +202,7 @@ func sizeSetting(name, def string, lo, hi Size, doc string, at func(*Config) *Si
 
 func durationSetting(name, def string, lo, hi time.Duration, doc string, at func(*Config) *time.Duration) setting {
 	return setting{
-		name: name, kind: kindDuration, def: def, doc: doc,
+		name: name, kind: kindDuration, def: def, values: durationText(lo) + " to " + durationText(hi), doc: doc,
 		parse: func(c *Config, text string) error {
 			d, err := ParseDuration(text)
 			if err != nil {
@@ -230,7 +232,7 @@ func durationText(d time.Duration) string {
 
 func peersSetting(name, doc string, at func(*Config) *[]Peer) setting {
 	return setting{
-		name: name, kind: kindPeers, doc: doc,
+		name: name, kind: kindPeers, values: "list", doc: doc,
 		parse: func(c *Config, text string) (err error) { *at(c), err = parsePeers(text); return err },
 		text: func(c *Config) string {
 			var parts []string
@@ -339,7 +341,7 @@ func storeURL(text string) error {
 	case u.Scheme == "file" && u.Host == "" && strings.HasPrefix(u.Path, "/"):
 		return storeParameters(u)
 	case u.Scheme == "s3" && u.Host != "":
-		return storeParameters(u, "endpoint", "region")
+		return storeParameters(u, "endpoint", "region", "style")
 	case u.Scheme == "file":
 		return errors.New("want file:///absolute/directory")
 	case u.Scheme == "s3":
@@ -356,10 +358,13 @@ func storeParameters(u *url.URL, known ...string) error {
 	}
 	for name, values := range parameters {
 		if !slices.Contains(known, name) {
-			return errors.New("the URL has an unknown parameter: only s3:// has parameters, endpoint and region")
+			return errors.New("the URL has an unknown parameter: only s3:// has them: endpoint, region and style")
 		}
 		if e, err := url.Parse(values[0]); name == "endpoint" && (err != nil || e.User != nil || e.RawQuery != "") {
 			return errors.New("the endpoint must be http://host:port or https://host")
+		}
+		if name == "style" && values[0] != "host" && values[0] != "path" {
+			return errors.New("the style must be host or path")
 		}
 	}
 	return nil

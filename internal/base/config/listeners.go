@@ -62,7 +62,7 @@ func parseProtocols(text string) (Protocols, error) {
 
 func protocolsSetting(name, def, doc string, at func(*Config) *Protocols) setting {
 	return setting{
-		name: name, kind: kindText, def: def, doc: doc,
+		name: name, kind: kindText, def: def, values: "text", doc: doc,
 		parse: func(c *Config, text string) (err error) { *at(c), err = parseProtocols(text); return err },
 		text:  func(c *Config) string { return string(*at(c)) },
 	}
@@ -70,7 +70,7 @@ func protocolsSetting(name, def, doc string, at func(*Config) *Protocols) settin
 
 func listenersSetting(name, doc string, at func(*Config) *[]Listener) setting {
 	return setting{
-		name: name, kind: kindListeners, doc: doc,
+		name: name, kind: kindListeners, values: "list", doc: doc,
 		parse: func(c *Config, text string) error {
 			*at(c) = nil
 			for _, part := range List(text) {

@@ -79,49 +79,33 @@ func tomlString(text string) string {
 	return b.String()
 }
 
-// Reference returns the text of docs/configuration.md.
-func Reference() string {
-	var b strings.Builder
-	b.WriteString(`# Configuration
+// referenceStart is the text before the tables. A raw string cannot have backticks, so ´ stands for them.
+const referenceStart = `# Node settings
 
 <!-- Generated from internal/base/config. Change the table there and run make docs. -->
 
-Every setting is optional. Its value comes from the last of these sources that has one:
+This page lists the settings that a node reads when it starts. Each of them is optional.
+[Topics](topic-settings.md) and [groups](group-settings.md) have their own settings, which you can change at any time.
 
-1. the default
-2. the TOML file of ` + "`--config FILE`" + `
-3. the environment: ` + "`CHRONIK_`" + ` and the name in capitals, with underscores for dots. ` + "`CHRONIK_NODE_ID`" + ` sets ` + "`node.id`" + `.
-4. the flags of ` + "`chronik start`" + `; ` + "`--set name=value`" + ` sets any setting
+´´´console
+$ chronik config print --set topic.retention=3d | grep '^retention '
+retention = "72h"                                # flag --set
+´´´
 
-A size is a whole number with B, KiB, MiB, GiB, TiB, KB, MB, GB or TB; without a unit it means bytes. A duration looks like 100ms, 10s, 5m, 1h or 7d.
-Blanks and a pair of quotes around a value are ignored, because ` + "`docker run --env-file`" + ` passes them on. The file is UTF-8 or UTF-16.
-The node refuses unknown settings and wrong values. ` + "`chronik config check`" + ` finds them without starting a node;
-` + "`chronik config print`" + ` shows every value and its origin.
-`)
-	section := ""
-	for i := range settings {
-		s := &settings[i]
-		if sec, _, _ := strings.Cut(s.name, "."); sec != section {
-			section = sec
-			fmt.Fprintf(&b, "\n## %s\n\n| setting | default | meaning |\n|---|---|---|\n", sec)
-		}
-		def := "empty"
-		if s.def != "" {
-			def = "`" + s.def + "`"
-		}
-		doc := strings.ReplaceAll(s.doc, "|", "\\|")
-		if s.flag != "" {
-			doc += " Flag `--" + s.flag + "`."
-		}
-		if s.alias != "" {
-			doc += " Also `" + s.alias + "` in the environment."
-		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", s.name, def, doc)
-	}
-	b.WriteString(`
-## Example
+´chronik config print´ shows each value and where it comes from. ´chronik config check´ finds unknown settings and
+wrong values, with which a node would not start.
 
-` + "```toml" + `
+## Where a value comes from
+
+The last source in this list that has a value wins:
+
+1. The default.
+2. The TOML file that ´--config FILE´ names. It is UTF-8 or UTF-16.
+3. The environment. Write ´CHRONIK_´ and the name in capitals, with underscores for dots: ´CHRONIK_NODE_ID´ sets
+   ´node.id´.
+4. The flags of ´chronik start´. ´--set name=value´ sets any setting.
+
+´´´toml
 [node]
 id = 1
 data_dir = "/var/lib/chronik"
@@ -135,7 +119,39 @@ listen = "10.0.0.1:9292" # an address in a private network, unless admin.securit
 
 [cluster]
 peers = ["1@broker-1.example.com:9192", "2@broker-2.example.com:9192", "3@broker-3.example.com:9192"]
-` + "```" + `
-`)
+´´´
+
+## How to write a value
+
+- A size is a whole number with B, KiB, MiB, GiB, TiB, KB, MB, GB or TB. Without a unit it means bytes.
+- A duration looks like 100ms, 10s, 5m, 1h or 7d.
+- A list has commas between its members. In the file it can also be an array.
+- The node ignores blanks and a pair of quotes around a value, because ´docker run --env-file´ passes them on.
+`
+
+// Reference returns the text of docs/reference/node-settings.md.
+func Reference() string {
+	var b strings.Builder
+	b.WriteString(strings.ReplaceAll(referenceStart, "´", "`"))
+	section := ""
+	for i := range settings {
+		s := &settings[i]
+		if sec, _, _ := strings.Cut(s.name, "."); sec != section {
+			section = sec
+			fmt.Fprintf(&b, "\n## %s\n\n| setting | default | values | meaning |\n|---|---|---|---|\n", sec)
+		}
+		def := "empty"
+		if s.def != "" {
+			def = "`" + s.def + "`"
+		}
+		doc := strings.ReplaceAll(s.doc, "|", "\\|")
+		if s.flag != "" {
+			doc += " The flag `--" + s.flag + "` sets it."
+		}
+		if s.alias != "" {
+			doc += " So does `" + s.alias + "` in the environment."
+		}
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", s.name, def, s.values, doc)
+	}
 	return b.String()
 }

@@ -6,12 +6,14 @@ import (
 
 // setting is one row of the table.
 type setting struct {
-	name  string
-	kind  kind
-	def   string // in the form that parse accepts
-	doc   string
-	alias string // a second environment variable
-	flag  string // start's own flag; others are set with --set
+	name string
+	kind kind
+	def  string // in the form that parse accepts
+	// values names the values that parse accepts, for the reference.
+	values string
+	doc    string
+	alias  string // a second environment variable
+	flag   string // start's own flag; others are set with --set
 	// parse parses text, checks the range and stores the value.
 	parse func(c *Config, text string) error
 	// text returns the value in the form that parse accepts.
@@ -22,7 +24,7 @@ type setting struct {
 const maxDuration = 100 * 365 * 24 * time.Hour
 
 // sameOnEveryNode ends the documentation of settings that the current leader of a partition applies.
-const sameOnEveryNode = " Same on every node."
+const sameOnEveryNode = " Give all nodes the same value."
 
 // settings is the table of all settings, in the order of the reference. The settings of a section are adjacent.
 var settings = []setting{
@@ -72,7 +74,7 @@ var settings = []setting{
 		"`cluster.peers`, or 127.0.0.1:9192 without peers.",
 		func(c *Config) *string { return &c.Raft.Listen }).withFlag("raft-addr"),
 	durationSetting("raft.election_timeout", "1s", 10*time.Millisecond, time.Minute,
-		"The time without a message from the leader after which a follower starts an election. At least twice "+
+		"The time without a message from the leader after which a follower starts an election. It is at least twice "+
 			"`raft.heartbeat_interval`.",
 		func(c *Config) *time.Duration { return &c.Raft.ElectionTimeout }),
 	durationSetting("raft.heartbeat_interval", "100ms", time.Millisecond, time.Minute,
@@ -92,18 +94,20 @@ var settings = []setting{
 		func(c *Config) *[]string { return &c.Raft.Names }),
 
 	addrSetting("admin.listen", "127.0.0.1:9292",
-		"The address for health checks, metrics and status over HTTP. Logins depend on `admin.security`.",
+		"The address of the web console, the metrics and the admin API. `admin.security` decides "+
+			"whether it asks for a login.",
 		func(c *Config) *string { return &c.Admin.Listen }).withFlag("admin-addr").check(checkAddr),
 	addrSetting("admin.advertised", "", "The address at which commands like `chronik status` reach this node: "+
 		"`host:port`, or a host, which gets the port of `admin.listen`. Empty means `admin.listen`.",
 		func(c *Config) *string { return &c.Admin.Advertised }),
 
 	enumSetting("admin.security", "open",
-		"Who may use the admin address. `users`: only over TLS, and with a user's password, token or certificate.",
+		"Who may use the admin address. With `open`, it asks for no login. With `users`, a request needs TLS and "+
+			"the password, token or certificate of a user.",
 		func(c *Config) *string { return &c.Admin.Security }, "open", "users"),
 
 	addrSetting("registry.listen", "",
-		"The address of the [schema registry](schemas.md), usually `0.0.0.0:8081`. Empty means none.",
+		"The address of the [schema registry](../schemas.md), usually `0.0.0.0:8081`. Empty means none.",
 		func(c *Config) *string { return &c.Registry.Listen }),
 
 	fileSetting("tls.cert", "A PEM file with the certificate of this node and those between it and the CA. The node "+
@@ -141,77 +145,79 @@ var settings = []setting{
 		"Automatically created topics have at most one on each running node.",
 		func(c *Config) intPtr { return ref(&c.Cluster.ReplicationFactor) }),
 	intSetting("cluster.min_insync_replicas", "2", 1, 1000, "The number of replicas that must have a record on disk "+
-		"before a producer with acks=all gets the answer. At most the replication factor.",
+		"before a producer with acks=all gets the answer. It is at most the replication factor.",
 		func(c *Config) intPtr { return ref(&c.Cluster.MinInsyncReplicas) }),
 	boolSetting("cluster.balance_leaders", "true", "Whether the nodes keep the number and the load of the partitions "+
 		"that they lead equal. If not, a restarted node leads again only after `chronik cluster rebalance` or "+
 		"`kafka-leader-election`."+sameOnEveryNode,
 		func(c *Config) *bool { return &c.Cluster.BalanceLeaders }),
 	durationSetting("cluster.replace_after", "0s", 0, maxDuration, "The time after which the cluster gives the "+
-		"replicas of a node that is away to other nodes, for example `30m`. At least 10s, because a restart takes "+
-		"some seconds. `0s` means never. Nothing is replaced while half of the nodes or more are away."+sameOnEveryNode,
+		"replicas of a node that is away to other nodes, for example `30m`. It is at least 10s, because a restart "+
+		"takes some seconds. `0s` means never. Nothing is replaced while half of the nodes or more are away."+sameOnEveryNode,
 		func(c *Config) *time.Duration { return &c.Cluster.ReplaceAfter }).check(longerThanRestart),
 
 	intSetting("snapshot.threshold_entries", "10000", 1, 1<<40,
-		"A replica takes a snapshot after this many log entries.",
+		"A replica writes a checkpoint after this many log entries.",
 		func(c *Config) intPtr { return ref(&c.Snapshot.ThresholdEntries) }),
 	sizeSetting("snapshot.threshold_bytes", "64MiB", 1<<10, 1<<50,
-		"A replica takes a snapshot after log entries of this total size.",
+		"A replica writes a checkpoint after log entries of this total size.",
 		func(c *Config) *Size { return &c.Snapshot.ThresholdBytes }),
 	durationSetting("snapshot.interval", "1h", time.Second, 365*24*time.Hour,
-		"A replica with new entries takes a snapshot after this time.",
+		"A replica with new entries writes a checkpoint after this time.",
 		func(c *Config) *time.Duration { return &c.Snapshot.Interval }),
 	intSetting("snapshot.keep_entries", "auto", 0, 1<<40,
-		"The number of older log entries that are kept after a snapshot, for followers that lag a little. "+
+		"The number of older log entries that are kept after a checkpoint, for followers that lag a little. "+
 			"`auto` means a tenth of `snapshot.threshold_entries`, at most 5000.",
 		func(c *Config) intPtr { return ref(&c.Snapshot.KeepEntries) }).
 		orAuto(func(c *Config) { c.Snapshot.KeepEntries = -1 }),
 	sizeSetting("snapshot.hold_bytes", "64MiB", 0, 1<<50, "How much of the log is kept for a connected follower that "+
 		"lags. A follower that lags more receives a snapshot.",
 		func(c *Config) *Size { return &c.Snapshot.HoldBytes }),
-	enumSetting("snapshot.compression", "zstd", "The compression of the state in a snapshot.",
+	enumSetting("snapshot.compression", "zstd", "The compression of the state in checkpoints and snapshots.",
 		func(c *Config) *string { return &c.Snapshot.Compression }, "zstd", "gzip", "none"),
-	intSetting("snapshot.max_concurrent", "2", 1, 1000, "The number of snapshots that a node takes, sends or "+
-		"receives at the same time. One with at most 1 MiB of new data counts as an eighth.",
+	intSetting("snapshot.max_concurrent", "2", 1, 1000, "The number of checkpoints and snapshots that a node "+
+		"writes, sends or receives at the same time. One with at most 1 MiB of new data counts as an eighth.",
 		func(c *Config) intPtr { return ref(&c.Snapshot.MaxConcurrent) }),
 	sizeSetting("snapshot.max_bytes_per_second", "0", 0, 1<<50,
 		"The highest rate at which a node sends snapshots. 0 means no limit.",
 		func(c *Config) *Size { return &c.Snapshot.MaxBytesPerSecond }),
 	sizeSetting("snapshot.yield_bytes_per_second", "16MiB", 0, 1<<50, "While producers wait longer than usual, a "+
-		"node sends snapshots, compacts and reads cold segments more slowly, but not below this rate. For compaction "+
-		"and cold reads without a break, it doubles every ten minutes.",
+		"node sends snapshots, compacts and reads remote segments more slowly, but not below this rate. For "+
+		"compaction and remote reads without a break, it doubles every ten minutes.",
 		func(c *Config) *Size { return &c.Snapshot.YieldBytesPerSecond }),
 	intSetting("snapshot.retention_count", "3", 1, 1_000_000,
-		"The number of snapshots of each partition that are kept in the object store, however old they are. "+
+		"The number of backups of each partition that are kept in the object store, however old they are. "+
 			"`object_store.keep` keeps more.",
 		func(c *Config) intPtr { return ref(&c.Snapshot.RetentionCount) }),
 
-	textSetting("object_store.url", "", "The object store for copies of the snapshots: `file:///dir` or "+
-		"`s3://bucket/prefix?endpoint=…&region=…`, if needed with `&style=host` or `&style=path`. Empty means none.",
+	textSetting("object_store.url", "", "The object store for backups and tiered topics: `file:///dir` or "+
+		"`s3://bucket/prefix?endpoint=…&region=…`. `&style=host` puts the bucket's name in front of the host, and "+
+		"`&style=path` puts it into the path. Empty means none.",
 		func(c *Config) *string { return &c.ObjectStore.URL }).check(storeURL),
 	durationSetting("object_store.upload_interval", "auto", time.Second, 365*24*time.Hour,
-		"At each multiple of this time, all nodes upload the partitions that have changed. `auto` means 1m; with more "+
-			"than 300 partitions a node 5m, above 1500 15m, above 4500 1h. Changes of the cluster's metadata are "+
-			"also uploaded immediately."+sameOnEveryNode,
+		"At each multiple of this time, all nodes upload the partitions that have changed. `auto` means 1m for up to "+
+			"300 partitions on a node. It means 5m for up to 1500, 15m for up to 4500, and 1h for more. Changes of "+
+			"the cluster's metadata are also uploaded immediately."+sameOnEveryNode,
 		func(c *Config) *time.Duration { return &c.ObjectStore.UploadInterval }).
 		zeroIsAuto(func(c *Config) *time.Duration { return &c.ObjectStore.UploadInterval }),
 	durationSetting("object_store.keep", "1d", time.Hour, 10*365*24*time.Hour,
-		"How far back `chronik restore --at` reaches. Snapshots and removed records stay in the object store for "+
+		"How far back `chronik restore --at` reaches. Backups and removed records stay in the object store for "+
 			"this time and one more day."+sameOnEveryNode,
 		func(c *Config) *time.Duration { return &c.ObjectStore.Keep }),
 	durationSetting("object_store.grace", "1h", time.Minute, 365*24*time.Hour,
 		"The shortest time for which unused data stays in the object store. An upload may take at most half of "+
-			"this time; then the next one continues it."+sameOnEveryNode,
+			"this time. Then the next one continues it."+sameOnEveryNode,
 		func(c *Config) *time.Duration { return &c.ObjectStore.Grace }),
 	sizeSetting("object_store.cache_bytes", "128MiB", 16<<20, 1<<40,
 		"The memory for records that consumers read from the object store.",
 		func(c *Config) *Size { return &c.ObjectStore.CacheBytes }),
 
 	sizeSetting("raftlog.max_bytes", "512MiB", 1<<20, 1<<50, "The size of the node's Raft log above which replicas "+
-		"take snapshots to shorten it. At most a quarter of the disk is used.",
+		"write checkpoints to shorten it. At most a quarter of the disk is used.",
 		func(c *Config) *Size { return &c.Raftlog.MaxBytes }),
-	sizeSetting("raftlog.file_bytes", "64MiB", 64<<10, 2<<30, "The size of one file of the Raft log. At most half of "+
-		"`raftlog.max_bytes`; if it is more than a quarter, the node uses a quarter.",
+	sizeSetting("raftlog.file_bytes", "64MiB", 64<<10, 2<<30,
+		"The size of one file of the Raft log. It is at most half of "+
+			"`raftlog.max_bytes`. If it is more than a quarter, the node uses a quarter.",
 		func(c *Config) *Size { return &c.Raftlog.FileBytes }),
 	sizeSetting("raftlog.write_once_bytes", "96KiB", 0, 1<<30, "The size from which a batch is written only to its "+
 		"segment, and not also to the Raft log. A lower value writes fewer bytes, in more operations. With 0, all "+
@@ -273,8 +279,8 @@ var settings = []setting{
 		"The time between two searches for partitions to compact, in milliseconds.",
 		func(c *Config) intPtr { return millis(&c.Log.Cleaner.Backoff) }),
 	sizeSetting("log.cleaner.dedupe.buffer.size", "128MiB", 1<<20, 1<<40,
-		"The most memory for the keys of all running compactions, 16 bytes for each, but at least 128 KiB a pass. "+
-			"More keys need more passes.",
+		"The most memory for the keys of all running compactions. A key needs 16 bytes, and a pass gets at least "+
+			"128 KiB. More keys need more passes.",
 		func(c *Config) *Size { return &c.Log.Cleaner.DedupeBuffer }),
 	sizeSetting("log.cleaner.io.buffer.size", "512KiB", 64<<10, 1<<30,
 		"Accepted for configurations of Kafka. It has no effect.",

@@ -47,6 +47,19 @@ func TestEachSettingHasItsField(t *testing.T) {
 	}
 }
 
+// TestDocTellsTheEffect: the documentation of a setting contains "no effect" exactly if the setting changes no value.
+func TestDocTellsTheEffect(t *testing.T) {
+	for _, s := range Table {
+		changes := false
+		for _, value := range []string{"3", "100", "15000", "60000", "earliest", "read_committed", "true", "false"} {
+			changes = changes || Effective(map[string]string{s.Name: value}) != Default()
+		}
+		if strings.Contains(s.Doc, "no effect") == changes {
+			t.Errorf("%s changes a value: %v; its documentation: %s", s.Name, changes, s.Doc)
+		}
+	}
+}
+
 func TestValuesOfLaterReleasesAreIgnored(t *testing.T) {
 	got := Effective(map[string]string{"new": "1", "share.delivery.count.limit": "25", "share.auto.offset.reset": "x"})
 	if got != Default() {

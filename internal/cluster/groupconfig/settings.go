@@ -8,14 +8,14 @@ type Settings struct {
 	ConsumerSession, ShareSession time.Duration
 	// The time between the heartbeats of a settled member. 0: it is not set, and the coordinator chooses it.
 	ConsumerHeartbeat, ShareHeartbeat time.Duration
-	// The shortest time between two targets.
+	// The shortest time between two target assignments.
 	ConsumerAssignmentInterval, ShareAssignmentInterval time.Duration
 
 	// LockDuration is the time that a member of a share group has for a record.
 	LockDuration time.Duration
-	// DeliveryLimit is the number of tries for a record.
+	// DeliveryLimit is the number of deliveries of a record.
 	DeliveryLimit int
-	// MaxLocks limits the records of a partition that are in work.
+	// MaxLocks limits the records of a partition that are in flight.
 	MaxLocks int
 	// Reset is the place at which a share group begins to read a partition.
 	Reset Reset

@@ -16,7 +16,8 @@ type Setting struct {
 	Default string
 	// Broker is Kafka's name of the default, which its brokers have as a setting; "" if there is none.
 	Broker string
-	// Doc is the documentation for clients.
+	// Doc is the documentation for clients and for the reference. It has the words "no effect" exactly if Chronik
+	// ignores the setting (TestDocTellsTheEffect).
 	Doc string
 
 	read reader
@@ -69,7 +70,7 @@ var Table = []Setting{
 		Name: "share.delivery.count.limit", Type: kmsg.ConfigTypeInt, Default: "5",
 		Broker: "group.share.delivery.count.limit",
 		read:   count(2, 10, func(s *Settings) *int { return &s.DeliveryLimit }),
-		Doc:    "A record is not delivered again after so many tries. From 2 to 10.",
+		Doc:    "A record is not delivered again after so many deliveries. From 2 to 10.",
 	},
 	{
 		Name: "share.heartbeat.interval.ms", Type: kmsg.ConfigTypeInt, Default: "5000", Doc: heartbeatDoc,
@@ -85,7 +86,7 @@ var Table = []Setting{
 		Name: "share.partition.max.record.locks", Type: kmsg.ConfigTypeInt, Default: "2000",
 		Broker: "group.share.partition.max.record.locks",
 		read:   count(100, 4000, func(s *Settings) *int { return &s.MaxLocks }),
-		Doc:    "The most records of one partition that are in work at the same time. From 100 to 4000.",
+		Doc:    "The most records of one partition that are in flight at the same time. From 100 to 4000.",
 	},
 	{
 		Name: "share.record.lock.duration.ms", Type: kmsg.ConfigTypeInt, Default: "30000",

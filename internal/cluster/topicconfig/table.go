@@ -21,7 +21,8 @@ type Setting struct {
 	// Broker is Kafka's name of the setting for the whole cluster, which holds where a topic sets
 	// nothing; "" if there is none.
 	Broker string
-	// Doc is the documentation for clients. It includes the setting's effect in Chronik.
+	// Doc is the documentation for clients and for the reference. It has the words "no effect" exactly if Chronik
+	// ignores the setting (TestDocTellsTheEffect).
 	Doc string
 	// Unstored: Apply does not know the setting, so it never enters an entry.
 	Unstored bool
@@ -52,20 +53,12 @@ var Table = []Setting{
 			"With neither, a topic keeps all records and grows without limit.",
 	},
 	{
-		Name:    "compression.gzip.level",
-		Type:    kmsg.ConfigTypeInt,
-		Default: "-1",
-		Broker:  "compression.gzip.level",
-		allowed: between(-1, 9),
-		Doc:     noEffect,
+		Name: "compression.gzip.level", Type: kmsg.ConfigTypeInt, Default: "-1",
+		Broker: "compression.gzip.level", allowed: between(-1, 9), Doc: noEffect,
 	},
 	{
-		Name:    "compression.lz4.level",
-		Type:    kmsg.ConfigTypeInt,
-		Default: "9",
-		Broker:  "compression.lz4.level",
-		allowed: between(1, 17),
-		Doc:     noEffect,
+		Name: "compression.lz4.level", Type: kmsg.ConfigTypeInt, Default: "9",
+		Broker: "compression.lz4.level", allowed: between(1, 17), Doc: noEffect,
 	},
 	{
 		Name:    "compression.type",
@@ -77,12 +70,8 @@ var Table = []Setting{
 			"chose.",
 	},
 	{
-		Name:    "compression.zstd.level",
-		Type:    kmsg.ConfigTypeInt,
-		Default: "3",
-		Broker:  "compression.zstd.level",
-		allowed: between(-131072, 22),
-		Doc:     noEffect,
+		Name: "compression.zstd.level", Type: kmsg.ConfigTypeInt, Default: "3",
+		Broker: "compression.zstd.level", allowed: between(-131072, 22), Doc: noEffect,
 	},
 	{
 		Name:    "delete.retention.ms",
@@ -90,8 +79,8 @@ var Table = []Setting{
 		Default: "86400000",
 		Broker:  "log.cleaner.delete.retention.ms",
 		allowed: between(0, maxLong),
-		Doc: "How long a compacted topic keeps a record without a value, which deletes its key, after all older " +
-			"records of the key are removed.",
+		Doc: "How long a compacted topic keeps a tombstone: a record without a value, which deletes its key. The " +
+			"time begins when all older records of the key are removed.",
 	},
 	{
 		Name:     "errors.deadletterqueue.group.enable",
@@ -102,60 +91,46 @@ var Table = []Setting{
 		Doc:      "Accepted for clients that set it, but not stored: there are no dead letters, so it has no effect.",
 	},
 	{
-		Name:    "file.delete.delay.ms",
-		Type:    kmsg.ConfigTypeLong,
-		Default: "60000",
-		Broker:  "log.segment.delete.delay.ms",
-		allowed: between(0, maxLong),
-		Doc:     noEffect,
+		Name: "file.delete.delay.ms", Type: kmsg.ConfigTypeLong, Default: "60000",
+		Broker: "log.segment.delete.delay.ms", allowed: between(0, maxLong), Doc: noEffect,
 	},
 	{
-		Name:    "flush.messages",
-		Type:    kmsg.ConfigTypeLong,
-		Default: longest,
-		Broker:  "log.flush.interval.messages",
-		allowed: between(1, maxLong),
-		Doc:     noEffect,
+		Name: "flush.messages", Type: kmsg.ConfigTypeLong, Default: longest,
+		Broker: "log.flush.interval.messages", allowed: between(1, maxLong), Doc: noEffect,
 	},
 	{
-		Name:    "flush.ms",
-		Type:    kmsg.ConfigTypeLong,
-		Default: longest,
-		Broker:  "log.flush.interval.ms",
-		allowed: between(0, maxLong),
-		Doc:     noEffect,
+		Name: "flush.ms", Type: kmsg.ConfigTypeLong, Default: longest,
+		Broker: "log.flush.interval.ms", allowed: between(0, maxLong), Doc: noEffect,
 	},
 	{
 		Name: receiveReplicas, Type: kmsg.ConfigTypeList, allowed: listOf(throttledReplica),
-		Doc: "For which partitions the rate " + ReceiveRate + " of a node holds: partition:node, or * for all.",
+		Doc: "The replicas that receive snapshots at most at the " + ReceiveRate + " of their node, each as " +
+			"partition:node. * means all.",
 	},
 	{
-		Name:    "index.interval.bytes",
-		Type:    kmsg.ConfigTypeInt,
-		Default: "4096",
-		Broker:  "log.index.interval.bytes",
-		allowed: between(0, maxInt),
-		Doc:     noEffect,
+		Name: "index.interval.bytes", Type: kmsg.ConfigTypeInt, Default: "4096",
+		Broker: "log.index.interval.bytes", allowed: between(0, maxInt), Doc: noEffect,
 	},
 	{
 		Name: sendReplicas, Type: kmsg.ConfigTypeList, allowed: listOf(throttledReplica),
-		Doc: "For which partitions the rate " + SendRate + " of a node holds: partition:node, or * for all.",
+		Doc: "The replicas that send snapshots at most at the " + SendRate + " of their node, each as " +
+			"partition:node. * means all.",
 	},
 	{
 		Name:    LocalRetentionBytes,
 		Type:    kmsg.ConfigTypeLong,
 		Default: "-2",
 		allowed: between(-2, maxLong),
-		Doc: "How many bytes a partition of a tiered topic keeps on local disks; -2 is retention.bytes, -1 is all. " +
-			afterFirstTier,
+		Doc: "How many bytes a partition of a tiered topic keeps on local disks. -2 means the value of " +
+			"retention.bytes, and -1 means no limit. " + afterFirstTier,
 	},
 	{
 		Name:    LocalRetentionMs,
 		Type:    kmsg.ConfigTypeLong,
 		Default: "-2",
 		allowed: between(-2, maxLong),
-		Doc: "How long a partition of a tiered topic keeps records on local disks; -2 is retention.ms, -1 is " +
-			"without limit. " + afterFirstTier,
+		Doc: "How long a partition of a tiered topic keeps records on local disks. -2 means the value of " +
+			"retention.ms, and -1 means no limit. " + afterFirstTier,
 	},
 	{
 		Name:    "max.compaction.lag.ms",
@@ -206,7 +181,7 @@ var Table = []Setting{
 		Broker:  "log.message.timestamp.difference.max.ms",
 		allowed: between(0, maxLong),
 		Doc: "How far a record's time may lie from the broker's clock, in both directions. Later releases of " +
-			"Kafka have the two settings above in its place; the lowest limit counts.",
+			"Kafka have one setting for each direction. The lowest limit counts.",
 	},
 	{
 		Name:    "message.timestamp.type",
@@ -222,7 +197,7 @@ var Table = []Setting{
 		Default: "0.5",
 		Broker:  "log.cleaner.min.cleanable.ratio",
 		allowed: ratio,
-		Doc:     "The share of a partition that must be new before it is compacted.",
+		Doc:     "The fraction of a partition that must be new before it is compacted.",
 	},
 	{
 		Name:    "min.compaction.lag.ms",
@@ -238,48 +213,28 @@ var Table = []Setting{
 		Default: "1",
 		Broker:  "min.insync.replicas",
 		allowed: between(1, maxInt),
-		Doc: "How many replicas must have a batch before acks=all is answered. Never fewer than a majority. A " +
-			"value above the topic's number of replicas counts as that number.",
+		Doc: "How many replicas must have a batch before acks=all is answered. It is never fewer than a " +
+			"majority. A value above the topic's number of replicas counts as that number.",
 	},
 	{
-		Name:    "preallocate",
-		Type:    kmsg.ConfigTypeBoolean,
-		Default: "false",
-		Broker:  "log.preallocate",
-		allowed: oneOf("true", "false"),
-		Doc:     noEffect,
+		Name: "preallocate", Type: kmsg.ConfigTypeBoolean, Default: "false",
+		Broker: "log.preallocate", allowed: oneOf("true", "false"), Doc: noEffect,
 	},
 	{
-		Name:     "remote.copy.lag.bytes",
-		Type:     kmsg.ConfigTypeLong,
-		Default:  "-1",
-		Unstored: true,
-		allowed:  between(-1, maxLong),
-		Doc:      unusedByTiers,
+		Name: "remote.copy.lag.bytes", Type: kmsg.ConfigTypeLong, Default: "-1",
+		Unstored: true, allowed: between(-1, maxLong), Doc: unusedByTiers,
 	},
 	{
-		Name:     "remote.copy.lag.ms",
-		Type:     kmsg.ConfigTypeLong,
-		Default:  "0",
-		Unstored: true,
-		allowed:  between(-1, maxLong),
-		Doc:      unusedByTiers,
+		Name: "remote.copy.lag.ms", Type: kmsg.ConfigTypeLong, Default: "0",
+		Unstored: true, allowed: between(-1, maxLong), Doc: unusedByTiers,
 	},
 	{
-		Name:     "remote.log.copy.disable",
-		Type:     kmsg.ConfigTypeBoolean,
-		Default:  "false",
-		Unstored: true,
-		allowed:  oneOf("true", "false"),
-		Doc:      unusedByTiers,
+		Name: "remote.log.copy.disable", Type: kmsg.ConfigTypeBoolean, Default: "false",
+		Unstored: true, allowed: oneOf("true", "false"), Doc: unusedByTiers,
 	},
 	{
-		Name:     "remote.log.delete.on.disable",
-		Type:     kmsg.ConfigTypeBoolean,
-		Default:  "false",
-		Unstored: true,
-		allowed:  oneOf("true", "false"),
-		Doc:      unusedByTiers,
+		Name: "remote.log.delete.on.disable", Type: kmsg.ConfigTypeBoolean, Default: "false",
+		Unstored: true, allowed: oneOf("true", "false"), Doc: unusedByTiers,
 	},
 	{
 		Name:    RemoteStorage,
@@ -296,7 +251,7 @@ var Table = []Setting{
 		Default: "-1",
 		Broker:  "log.retention.bytes",
 		allowed: between(-1, maxLong),
-		Doc:     "How many bytes a partition keeps; -1 is all.",
+		Doc:     "How many bytes a partition keeps. -1 means no limit.",
 	},
 	{
 		Name:    "retention.ms",
@@ -304,7 +259,7 @@ var Table = []Setting{
 		Default: "604800000",
 		Broker:  "log.retention.ms",
 		allowed: between(-1, maxLong),
-		Doc:     "How long a partition keeps records; -1 is without limit.",
+		Doc:     "How long a partition keeps records. -1 means no limit.",
 	},
 	{
 		Name:    "segment.bytes",
@@ -315,20 +270,12 @@ var Table = []Setting{
 		Doc:     "The size at which a partition begins a new segment.",
 	},
 	{
-		Name:    "segment.index.bytes",
-		Type:    kmsg.ConfigTypeInt,
-		Default: "10485760",
-		Broker:  "log.index.size.max.bytes",
-		allowed: between(4, maxInt),
-		Doc:     noEffect,
+		Name: "segment.index.bytes", Type: kmsg.ConfigTypeInt, Default: "10485760",
+		Broker: "log.index.size.max.bytes", allowed: between(4, maxInt), Doc: noEffect,
 	},
 	{
-		Name:    "segment.jitter.ms",
-		Type:    kmsg.ConfigTypeLong,
-		Default: "0",
-		Broker:  "log.roll.jitter.ms",
-		allowed: between(0, maxLong),
-		Doc:     noEffect,
+		Name: "segment.jitter.ms", Type: kmsg.ConfigTypeLong, Default: "0",
+		Broker: "log.roll.jitter.ms", allowed: between(0, maxLong), Doc: noEffect,
 	},
 	{
 		Name:    "segment.ms",

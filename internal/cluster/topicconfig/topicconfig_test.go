@@ -299,7 +299,7 @@ func TestDocTellsTheEffect(t *testing.T) {
 				changes = changes || !reflect.DeepEqual(Effective(nil, nil, map[string]string{s.Name: value}), defaults)
 			}
 		}
-		if says := !strings.Contains(s.Doc, "no effect") && !strings.HasPrefix(s.Doc, "Always"); says != changes {
+		if says := !strings.Contains(s.Doc, "no effect"); says != changes {
 			t.Errorf("%s changes a value: %v; its documentation: %s", s.Name, changes, s.Doc)
 		}
 	}

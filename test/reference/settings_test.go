@@ -1,0 +1,226 @@
+package reference
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"chronik/internal/base/config"
+	"chronik/internal/cluster/groupconfig"
+	"chronik/internal/cluster/topicconfig"
+)
+
+func TestNodeSettings(t *testing.T) {
+	upToDate(t, "docs/reference/node-settings.md", config.Reference())
+}
+
+const topicPage = `# Topic settings
+
+<!-- Generated from internal/cluster/topicconfig. Change the table there and run make docs. -->
+
+This page lists the settings of a topic. They have Kafka's names, so Kafka's tools can read and change them, too.
+
+´´´console
+$ chronik topic alter orders --config retention.ms=3d
+altered orders
+´´´
+
+The change needs no restart. ´chronik topic describe orders´ shows the settings that the topic has of its own.
+´--delete-config retention.ms´ returns one to its default.
+
+A setting that ends in ´.ms´ is a number of milliseconds. The command ´chronik´ also accepts a duration such as ´3d´.
+In the tables, *max* is 9223372036854775807.
+
+## Settings
+
+| setting | default | values | meaning |
+|---|---|---|---|
+%s
+## Settings without an effect
+
+Chronik accepts these settings, so that tools and definitions of topics for Kafka keep working. It checks the value, and
+then ignores it. A setting that is not stored keeps showing its default.
+
+| setting | default | values | stored |
+|---|---|---|---|
+%s
+Chronik also accepts ´message.format.version´ and ´message.downconversion.enable´, which Kafka 4 has removed. It
+neither stores nor shows them.
+
+## Defaults for all topics
+
+The first source in this list that has a value wins:
+
+1. The setting of the topic.
+2. The default of the cluster. Set it with Kafka's ´kafka-configs --entity-type brokers --entity-default´.
+3. The [setting of the node](node-settings.md).
+4. The default in the first table.
+
+So ´min.insync.replicas´ is usually 2, which is the default of ´cluster.min_insync_replicas´.
+
+| setting of the topic | default of the cluster | setting of the node |
+|---|---|---|
+%s
+## Rates of single nodes
+
+Set these with Kafka's ´kafka-configs --entity-type brokers --entity-name NODE´. Without them there is no limit.
+
+| setting | values | meaning |
+|---|---|---|
+%s`
+
+// nodeDefaults has the settings of a node that are the defaults of topic settings.
+var nodeDefaults = map[string]string{
+	"max.message.bytes":   "topic.max_message_bytes",
+	"min.insync.replicas": "cluster.min_insync_replicas",
+	"retention.bytes":     "topic.retention_bytes",
+	"retention.ms":        "topic.retention",
+	"segment.bytes":       "topic.segment_bytes",
+}
+
+func TestTopicSettings(t *testing.T) {
+	var used, unused, defaults, rates table
+	for _, s := range topicconfig.Table {
+		values := valuesOf(t, s.Normalize)
+		def := code(s.Default)
+		switch s.Default {
+		case "":
+			def = "empty"
+		case longest:
+			def = "max"
+		}
+		if !hasEffect(s.Doc) {
+			unused.add(code(s.Name), def, values, map[bool]string{false: "yes", true: "no"}[s.Unstored])
+			continue
+		}
+		used.add(code(s.Name), def, values, meaningOf(s.Doc))
+		if s.Broker != "" {
+			defaults.add(code(s.Name), code(s.Broker), code(nodeDefaults[s.Name]))
+		}
+	}
+	for _, s := range topicconfig.NodeTable {
+		rates.add(code(s.Name), valuesOf(t, s.Normalize), meaningOf(s.Doc))
+	}
+	upToDate(t, "docs/reference/topic-settings.md", fmt.Sprintf(markdown(topicPage), used, unused, defaults, rates))
+}
+
+const groupPage = `# Group settings
+
+<!-- Generated from internal/cluster/groupconfig. Change the table there and run make docs. -->
+
+This page lists the settings of consumer groups and share groups. They have Kafka's names, ranges and defaults.
+
+´´´console
+$ chronik group alter jobs --config share.delivery.count.limit=3
+altered jobs
+´´´
+
+´chronik group settings jobs´ shows all values of the group. A group can get settings before it exists, and it keeps
+them when it is deleted.
+
+A setting that ends in ´.ms´ is a number of milliseconds. The command ´chronik´ also accepts a duration such as ´1m´.
+
+## Consumer groups
+
+These settings hold for groups that use the consumer protocol (KIP-848). A classic group has no settings, because each
+member brings its own timeouts.
+
+| setting | default | values | meaning |
+|---|---|---|---|
+%s
+## Share groups
+
+| setting | default | values | meaning |
+|---|---|---|---|
+%s
+## Settings without an effect
+
+Chronik accepts these settings, so that tools for Kafka keep working. Its assignors always run in the background.
+
+| setting | default | values |
+|---|---|---|
+%s
+## Settings that Chronik refuses
+
+| setting | reason |
+|---|---|
+%s`
+
+func TestGroupSettings(t *testing.T) {
+	var consumer, share, unused, refused table
+	for _, s := range groupconfig.Table {
+		cells := []string{code(s.Name), code(s.Default), valuesOf(t, s.Normalize)}
+		switch {
+		case !hasEffect(s.Doc):
+			unused.add(cells...)
+		case strings.HasPrefix(s.Name, "share."):
+			share.add(append(cells, meaningOf(s.Doc))...)
+		default:
+			consumer.add(append(cells, meaningOf(s.Doc))...)
+		}
+	}
+	for _, name := range []string{"errors.deadletterqueue.*", "share.renew.acknowledge.enable", "streams.*"} {
+		_, reason, known := strings.Cut(groupconfig.Unknown(name).Error(), "cannot be set: ")
+		if !known || groupconfig.Find(name) != nil {
+			t.Fatalf("%s is not refused with a reason", name)
+		}
+		refused.add(code(name), strings.ToUpper(reason[:1])+reason[1:]+".")
+	}
+	upToDate(t, "docs/reference/group-settings.md", fmt.Sprintf(markdown(groupPage), consumer, share, unused, refused))
+}
+
+// table has the rows of a table in Markdown.
+type table string
+
+func (t *table) add(cells ...string) { *t += table("| " + strings.Join(cells, " | ") + " |\n") }
+
+// code marks a text as code, unless it is empty.
+func code(text string) string {
+	if text == "" {
+		return ""
+	}
+	return "`" + text + "`"
+}
+
+// hasEffect reads the documentation of a setting. TestDocTellsTheEffect in both packages proves that it is right.
+func hasEffect(doc string) bool { return !strings.Contains(doc, "no effect") }
+
+const longest = "9223372036854775807"
+
+var (
+	numbers = regexp.MustCompile(`number from (-?\d+) to (\d+)$`)
+	choices = regexp.MustCompile(`is not one of (.*)$|is neither (\S+ nor \S+)$|is not (.*), or a duration such as`)
+)
+
+// valuesOf returns the values that a setting accepts. It takes them from the error for a wrong value, so the reference
+// has the ranges that are really checked.
+func valuesOf(t *testing.T, normalize func(string) (string, error)) string {
+	t.Helper()
+	_, err := normalize("?")
+	if err == nil {
+		t.Fatal("a setting accepts any value")
+	}
+	if m := numbers.FindStringSubmatch(err.Error()); m != nil {
+		return m[1] + " to " + strings.Replace(m[2], longest, "max", 1)
+	}
+	m := choices.FindStringSubmatch(err.Error())
+	if m == nil {
+		t.Fatalf("this error names no values: %v", err)
+	}
+	list := m[1] + m[2] + m[3]
+	if m[3] != "" {
+		list += ", by_duration:DURATION"
+	}
+	return code(strings.NewReplacer(", ", "`, `", " nor ", "`, `").Replace(list))
+}
+
+var (
+	rangeSentence = regexp.MustCompile(` From \d+ to \d+\.`)
+	codeWord      = regexp.MustCompile(`[a-z]+([._:][a-zA-Z0-9]+)+(=\w+)?|acks=all|\*`)
+)
+
+// meaningOf returns the documentation of a setting as Markdown. It leaves out the range, which has its own column.
+func meaningOf(doc string) string {
+	return codeWord.ReplaceAllString(rangeSentence.ReplaceAllString(doc, ""), "`$0`")
+}

@@ -52,11 +52,12 @@ func TestLongSchemas(t *testing.T) {
 	page := string(testkit.Must(os.ReadFile(filepath.Join("..", "..", "docs", "schemas.md"))))
 	page = strings.ReplaceAll(page, "http://127.0.0.1:8081", old)
 	blocks := regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(page, -1)
-	if len(blocks) != 2 {
-		t.Fatalf("the page has %d blocks of commands, and the test runs 2", len(blocks))
+	if len(blocks) != 3 {
+		t.Fatalf("the page has %d blocks of commands, and the test runs 3", len(blocks))
 	}
-	use, pipeline := blocks[0][1], blocks[1][1]
+	use, pipeline := blocks[0][1]+blocks[1][1], blocks[2][1]
 	term.run(use, 0, "registered orders-value version 1 with the id 1", "orders-value  AVRO    FULL", "\n{\"id\":42}\n")
+	term.run("chronik schema show orders-value", 0, `"name": "Order"`)
 	term.run(pipeline, 0, "is compatible with orders-value", "the schema exists as orders-value version 1")
 	term.run(`sed -i 's/}]/},{"name":"note","type":"string"}]/' order.avsc`+"\n"+pipeline, 1, "note", "does not accept")
 	term.run(`sed -i 's/"string"/&,"default":""/' order.avsc`+"\n"+pipeline, 0, "registered orders-value version 2")

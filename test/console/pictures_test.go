@@ -51,9 +51,8 @@ func TestPictures(t *testing.T) {
 	p.fill("Field", "customer.name=Ada Lovelace")
 	p.click("Show")
 	p.document("records", 800, "up to the end", "Read ", "--field")
-	c.Kill(3)
 	p.goTo("")
-	p.document("console", 860, "node 3 is down", "too few replicas", "Throughput")
+	p.document("console", 672, "The cluster is healthy", "Throughput")
 }
 
 // document waits for the texts, and writes the top of the page into docs/images.

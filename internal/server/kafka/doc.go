@@ -20,7 +20,7 @@
 //	rights.go         the rights of clients
 //	errors.go         Kafka's codes for the errors of other packages
 //
-// docs/guarantees.md lists the APIs that are not served, with the reasons, and a test keeps the list complete.
+// docs/differences.md lists the APIs that are not served, with the reasons, and a test keeps the list complete.
 //
 // Ownership: package wire reads requests and keeps their order; it calls Serve on the connection's reading goroutine. A
 // handler that waits there delays only its own connection, as in Kafka. From then on the bytes of a request belong to

@@ -41,7 +41,7 @@ func TestManual(t *testing.T) {
 	m.grantAsPrinted(old, k)
 	m.next("1. Let Chronik log in")
 	old.awaitPlan(k, "chronik quota set")
-	if plan := m.next("2. Look", "would copy 2 topics"); strings.Contains(plan, "warning") {
+	if plan := m.next("2. Read the plan", "would copy 2 topics"); strings.Contains(plan, "warning") {
 		t.Error("the rights of the manual are not enough")
 	}
 	m.next("3. Create users and rights")

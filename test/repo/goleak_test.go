@@ -14,8 +14,7 @@ import (
 // noLeakTest are packages with goroutines but without tests of their own, and the package whose tests run them.
 var noLeakTest = map[string]string{
 	"internal/objstore/bucket/buckettest": "internal/objstore/bucket",
-	"internal/mirror":                     "test/mirror",
-	"internal/mirror/source":              "test/mirror",
+	"internal/mirror/source":              "internal/mirror",
 	"cmd/chronik/bench/mirror":            "none: a command, which ends",
 	"test/sim/guest":                      "none: a program, which ends",
 	"test/sim/machine/testdata/guest":     "none: a program, which ends",

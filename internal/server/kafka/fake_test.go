@@ -303,7 +303,7 @@ func (f *fakeCluster) mark(g ident.RaftGroupID, ms []txnmarker.Marker, done func
 
 func (f *fakeCluster) DiskBytes() (total, free int64) { return 1 << 40, 1 << 39 }
 
-// Mirrors is never called: test/mirror has the topics of mirrors.
+// Mirrors is never called: internal/mirror has the tests of mirrored topics.
 func (f *fakeCluster) Mirrors() Mirrors { return nil }
 
 func (f *fakeCluster) RemoteTopics(context.Context) []string { return f.remoteTopics }

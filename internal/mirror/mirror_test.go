@@ -1,0 +1,309 @@
+package mirror_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/vfs"
+	"chronik/test/harness/inproc"
+	"chronik/test/harness/kafkamodel"
+)
+
+// Rule M2.
+func TestMirrorBeginsFarAboveTheEpochsOfTheSource(t *testing.T) {
+	pairOptions{before: func(x *pair) { x.p.RaiseEpoch(2_000_000) }}.run(t, func(x *pair) {
+		orders := x.old.Topic("orders")
+		orders.AddPartitions(1)
+		orders.Partition(1).RaiseEpoch(5_000_000)
+		orders.Partition(1).Append("a=1")
+		x.equalAt("orders", 1)
+		got := x.describe("orders", false)
+		if got.Partitions[0].LeaderEpoch < 3_000_000 || got.Partitions[1].LeaderEpoch < 6_000_000 {
+			x.t.Fatalf("the partitions are %+v", got.Partitions)
+		}
+		if got.TopicID != orders.ID {
+			x.t.Fatalf("the copy has the id %x, the source has %x", got.TopicID, orders.ID)
+		}
+	})
+}
+
+func TestMirrorFollowsTheLogStart(t *testing.T) {
+	pairOptions{before: func(x *pair) {
+		x.p.Append("a", "b")
+		x.p.Append("c", "d", "e")
+		x.p.MoveStart(3) // within a batch
+	}}.run(t, func(x *pair) {
+		x.p.MoveStart(4)
+		x.equal()
+		x.p.AppendAs(openWriter, "f")
+		x.equal()
+		x.paused(func() {
+			x.p.Commit(openWriter)
+			x.p.RaiseEpoch(1)
+			x.p.MoveStart(x.p.Append("g", "h") + 1)
+		})
+		x.equal()
+		x.paused(func() { x.p.MoveStart(x.p.Append("i") + 1) })
+		x.equal()
+		x.neverStopped()
+	})
+}
+
+func TestMirrorHasTheTransactionsOfTheSource(t *testing.T) {
+	eachFlavour(t, func(x *pair) {
+		other := kafkamodel.Producer{ID: 8, Transactional: true}
+		x.p.AppendAs(openWriter, "d=1")
+		x.p.AppendAs(other, "e=1")
+		x.p.Abort(other)
+		x.equal()
+		x.p.AppendAs(other, "f=1")
+		x.p.Commit(openWriter)
+		x.p.Commit(other)
+		x.equal()
+	})
+}
+
+// Rule M9.
+func TestMirrorEndsWithinAJoinedBatch(t *testing.T) {
+	pairOptions{}.run(t, func(x *pair) {
+		x.paused(func() {
+			x.p.Append("d=1", "e=1")
+			x.p.Join(0, 5)
+		})
+		x.equal()
+	})
+}
+
+func TestNewTopicsAndSettingsFollow(t *testing.T) {
+	pairOptions{
+		source: kafkamodel.Options{Settings: map[string]string{"retention.ms": "1234567", "min.insync.replicas": "2"}},
+		params: []string{"topics=o*", "exclude=old-*"}, settings: []string{"leader.replication.throttled.replicas=*"},
+	}.run(t, func(x *pair) {
+		for _, name := range []string{"offers", "old-offers", "carts"} {
+			x.old.CreateTopic(name, 1).Partition(0).Append("a=1")
+		}
+		x.equalAt("offers", 0)
+		if status, _ := x.status(); len(status.Topics) != 2 {
+			x.t.Fatalf("the topics are %+v", status.Topics)
+		}
+		x.old.Topic("orders").Set("max.message.bytes", "5000")
+		time.Sleep(6 * time.Minute)
+		asked := []kmsg.DescribeConfigsRequestResource{
+			{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "orders"},
+		}
+		resp, err := x.Request(1, &kmsg.DescribeConfigsRequest{Version: 2, Resources: asked})
+		must(x.t, err)
+		want := map[string]string{
+			"retention.ms": "1234567", "max.message.bytes": "5000", "leader.replication.throttled.replicas": "",
+		}
+		for _, c := range resp.(*kmsg.DescribeConfigsResponse).Resources[0].Configs {
+			if value, ok := want[c.Name]; ok && c.Value != nil && *c.Value == value {
+				delete(want, c.Name)
+			}
+		}
+		if len(want) > 0 {
+			x.t.Fatalf("the copy lacks %v", want)
+		}
+	})
+}
+
+// Rule M21.
+func TestMetadataCreatesNoTopicThatBelongsToTheSource(t *testing.T) {
+	pairOptions{source: kafkamodel.Options{AutoCreate: true}}.run(t, func(x *pair) {
+		time.Sleep(5 * time.Second) // the next survey is far away
+		x.old.CreateTopic("carts", 2).Partition(1).Append("a=1")
+		x.describe("carts", true)
+		x.equalAt("carts", 1)
+		must(x.t, kerr.ErrorForCode(x.describe("own", true).ErrorCode))
+		if asked := x.old.AutoCreationAsked(); len(asked) > 0 {
+			x.t.Fatalf("the source was asked to create %q", asked)
+		}
+		x.r.Net.Cut(inproc.Everyone, x.old.Addrs()...)
+		x.describe("unknown", true)
+		if code := x.describe("unknown", false).ErrorCode; code != kerr.UnknownTopicOrPartition.Code {
+			x.t.Fatalf("without the source, a new topic has the error %d", code)
+		}
+	})
+}
+
+// Rule M24.
+func TestAddressThatLeadsToAnotherClusterIsNotCopied(t *testing.T) {
+	pairOptions{source: kafkamodel.Options{Flavour: kafkamodel.Kafka22}}.run(t, func(x *pair) {
+		other := x.r.Kafka("other", kafkamodel.Options{Flavour: kafkamodel.Kafka22})
+		other.CreateTopic("orders", 1).Partition(0).Append("w", "x", "y", "z")
+		leadTo := func(target string) {
+			x.r.Net.Redirect(x.Host(1), x.old.Addr(1), target)
+			x.r.Net.Cut(x.Host(1), x.old.Addr(1))
+			x.r.Net.Heal(x.Host(1), x.old.Addr(1))
+		}
+		leadTo(other.Addr(1))
+		x.waitsFor("another cluster")
+		time.Sleep(time.Minute)
+		x.endsAt(3)
+		x.old.Down(1)
+		x.old.Up(1)
+		x.r.Net.Redirect(x.Host(1), "real:9092", x.old.Addr(1))
+		x.do("alter", "resolve=old-1=real")
+		x.p.Append("d=1")
+		x.equal()
+	})
+}
+
+func TestMirrorNeedsNoFetchSession(t *testing.T) {
+	eachFlavour(t, func(x *pair) {
+		for _, slots := range []int{10, 0, 10} {
+			x.old.LimitSessions(slots)
+			x.old.ForgetSessions()
+			x.p.Append("d=1")
+			x.equal()
+		}
+	})
+}
+
+// lastIndexes returns the last index of each Raft log of orders on node 1.
+func (x *pair) lastIndexes() (all []uint64) {
+	var got api.Replicas
+	must(x.t, x.Get(1, "/v1/replicas", &got))
+	for _, r := range got.Replicas {
+		if r.Topic == "orders" {
+			all = append(all, r.LastIndex)
+		}
+	}
+	slices.Sort(all)
+	return all
+}
+
+func TestQuietPartitionsCostLittle(t *testing.T) {
+	pairOptions{before: func(x *pair) { x.old.Topic("orders").AddPartitions(19) }}.run(t, func(x *pair) {
+		time.Sleep(15 * time.Second)
+		var fetches, named atomic.Int64
+		x.old.Hook(func(c kafkamodel.Call) kafkamodel.Action {
+			if req, ok := c.Request.(*kmsg.FetchRequest); ok {
+				fetches.Add(1)
+				named.Add(int64(len(req.Topics)))
+			}
+			return kafkamodel.Action{}
+		})
+		before := x.lastIndexes()
+		time.Sleep(time.Minute)
+		if after := x.lastIndexes(); len(before) < 20 || !slices.Equal(before, after) {
+			x.t.Fatalf("the logs of the groups ended at %v, and end at %v", before, after)
+		}
+		if fetches.Load() == 0 || fetches.Load() > 125 || named.Load() > 0 {
+			x.t.Fatalf("%d fetches in a minute have named %d topics", fetches.Load(), named.Load())
+		}
+	})
+}
+
+func TestMaxRateHoldsOnlyForFirstCopies(t *testing.T) {
+	fill := func(x *pair) {
+		for range 300 {
+			x.p.Append(strings.Repeat("x", 10_000))
+		}
+	}
+	pairOptions{params: []string{"max_rate=100000"}, before: fill}.start(t, func(x *pair) {
+		time.Sleep(20 * time.Second)
+		if end := x.log().End; end < 150 || end > 220 {
+			x.t.Fatalf("%d batches of 10 kB were copied in 20 s", end)
+		}
+		x.equal()
+		time.Sleep(10 * time.Second)
+		x.paused(func() {
+			fill(x)
+			time.Sleep(15 * time.Second)
+			x.endsAt(300)
+			slow := kafkamodel.Action{Delay: 100 * time.Millisecond}
+			x.old.Hook(func(kafkamodel.Call) kafkamodel.Action { return slow })
+		})
+		time.Sleep(5 * time.Second)
+		x.endsAt(600)
+	})
+}
+
+func TestNodeWithoutTheSourceHandsOver(t *testing.T) {
+	pairOptions{nodes: 3}.run(t, func(x *pair) {
+		time.Sleep(20 * time.Second)
+		first := x.leaderNode()
+		x.r.Net.Cut(x.Host(first), x.old.Addrs()...)
+		x.p.Append("d=1")
+		x.equal()
+		time.Sleep(10 * time.Second)
+		before := x.describe("orders", false).Partitions[0]
+		time.Sleep(6 * time.Minute)
+		if after := x.describe("orders", false).Partitions[0]; after.LeaderEpoch != before.LeaderEpoch {
+			x.t.Fatalf("the partition was %+v, and is %+v", before, after)
+		}
+	})
+}
+
+func TestFullDiskFollowsOnlyTheLogStart(t *testing.T) {
+	pairOptions{}.run(t, func(x *pair) {
+		free := func(n uint64) {
+			x.Disk(1).TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: n, UsedBytes: 1<<40 - n})
+			time.Sleep(time.Second)
+		}
+		free(3 << 19)
+		x.p.Append("d=1")
+		x.p.MoveStart(2)
+		x.waitsFor("full")
+		time.Sleep(30 * time.Second)
+		if got := x.log(); got.Start != 2 || got.End != 3 {
+			x.t.Fatalf("the copy has the offsets %d to %d", got.Start, got.End)
+		}
+		free(1 << 39)
+		x.equal()
+	})
+}
+
+func TestMirrorLogsInAgainInTime(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(dir, "old.properties"),
+		[]byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=ann\nsasl.password=pw\n"), 0o600))
+	inproc.Run(t, func(r *inproc.Env) {
+		old := r.Kafka("old", kafkamodel.Options{
+			Users:           map[string]string{"ann": "pw"},
+			SessionLifetime: 20 * time.Second,
+		})
+		x := &pair{t: r.T, old: old, p: old.CreateTopic("orders", 1).Partition(0)}
+		x.site = newSite(r, 1, map[string]string{"mirror.clients": dir})
+		x.create(old.Addrs(), "open=true")
+		time.Sleep(2 * time.Minute)
+		x.p.Append("a=1")
+		x.equal()
+		if strings.Contains(r.Logs(), "mirror waits") {
+			r.T.Fatal("a request has failed")
+		}
+	})
+}
+
+func TestChainOfMirrors(t *testing.T) {
+	pairOptions{}.run(t, func(x *pair) {
+		x.p.AppendAs(openWriter, "d=1")
+		far := &pair{t: x.t, old: x.old, site: &site{x.r.Cluster("far", 1, nil), x.r}}
+		far.create(x.Addrs())
+		far.equal()
+		x.p.RaiseEpoch(1)
+		x.p.Abort(openWriter)
+		x.p.MoveStart(1)
+		x.Crash(1)
+		x.Start(1)
+		far.equal()
+		x.neverStopped()
+
+		var circle api.MirrorPlan
+		must(x.t, x.Post(1, "/v1/mirrors/back?replace=true&from="+far.Addr(1), &circle))
+		if len(circle.Topics) > 0 || !strings.Contains(fmt.Sprint(circle.Skipped), "orders") {
+			x.t.Fatalf("the plan of a circle is %+v", circle)
+		}
+	})
+}

@@ -1,0 +1,122 @@
+package mirror_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/vfs"
+	"chronik/test/harness/inproc"
+	"chronik/test/harness/kafkamodel"
+)
+
+func TestSourceWithSlowTiersIsCopiedAndCompared(t *testing.T) {
+	pairOptions{before: func(x *pair) {
+		x.p.Append("a=1", "b=1", "c=1")
+		x.p.Tier(3, 3*time.Second)
+	}}.run(t, func(x *pair) { x.checkVerified("orders", 3, "") })
+}
+
+func TestMirrorWithoutProgressIsNamed(t *testing.T) {
+	pairOptions{}.run(t, func(x *pair) {
+		for _, stall := range []func(on bool){
+			x.p.Withhold,
+			func(on bool) { x.old.Throttle(map[bool]time.Duration{true: 5 * time.Second}[on]) },
+		} {
+			stall(true)
+			x.p.Append("d=1")
+			began := time.Now()
+			x.shows("the source sends no records", statusPath, healthPath)
+			if took := time.Since(began); took > time.Minute {
+				x.t.Errorf("it was named after %v", took)
+			}
+			stall(false)
+			x.equal()
+			x.awaitHealth()
+		}
+	})
+}
+
+// Rule M7.
+func TestVerifyTakesNoEmptyAnswerForTheEnd(t *testing.T) {
+	inproc.Run(t, func(r *inproc.Env) {
+		old := r.Kafka("old", kafkamodel.Options{})
+		p := old.CreateTopic("t", 1).Partition(0)
+		p.Append("a=1", "b=2", "c=3")
+		s := copied(r, old)
+		p.Withhold(true)
+		time.AfterFunc(3*time.Second, func() { p.Withhold(false) })
+		s.checkVerified("t", 3, "")
+		p.Withhold(true)
+		if got := s.verified("t"); got.Difference != "" || !strings.Contains(got.Error, "sends no records") {
+			r.T.Errorf("a source that never delivers: %+v", got)
+		}
+	})
+}
+
+func TestSourcesWithOtherVersions(t *testing.T) {
+	redpanda := kafkamodel.Options{MaxVersions: map[kmsg.Key]int16{
+		kmsg.Fetch: 11, kmsg.ListOffsets: 4, kmsg.Metadata: 7, kmsg.Produce: 7,
+	}}
+	pairOptions{source: redpanda}.run(t, func(x *pair) {
+		x.do("delete")
+		hubs := x.r.Kafka("hubs", kafkamodel.Options{MaxVersions: map[kmsg.Key]int16{kmsg.Fetch: 6, kmsg.Metadata: 5}})
+		plan := x.answer("", "from="+hubs.Addr(1))
+		for _, text := range []string{"Fetch only up to version 6", "Azure Event Hubs", `"unusable":true`} {
+			mentions(x.t, plan, text)
+		}
+	})
+}
+
+func TestPlanIsThatOfTheRealRun(t *testing.T) {
+	inproc.Run(t, func(r *inproc.Env) {
+		x := &takeover{t: r.T, site: newSite(r, 3, nil), old: r.Kafka("old", kafkamodel.Options{})}
+		x.createOwn("a_b.c")
+		for _, name := range []string{"a.b_c", "x.y", "x_y"} {
+			x.old.CreateTopic(name, 1)
+		}
+		p := x.old.CreateTopic("tiered", 1, "remote.storage.enable=true", "max.decompressed.message.bytes=1000",
+			"vendor.option=on").Partition(0)
+		for range 10 {
+			p.Append(strings.Repeat("x", 930)) // 1,000 bytes with its headers
+		}
+		p.Tier(9, 0)
+		for _, dry := range []string{"dry_run=true", "dry_run=false"} {
+			plan := x.answer("", "from="+x.old.Addr(1), dry)
+			for _, text := range []string{
+				`"topics":[{"topic":"tiered","partitions":1,"bytes":10000,"tiered":true},` +
+					`{"topic":"x.y","partitions":1}]`,
+				`{"topic":"a.b_c","reason":"the name a.b_c collides`, `{"topic":"x_y","reason":"the name x_y collides`,
+				"their copies are not tiered",
+				`{"name":"remote.storage.enable","source":"true","here":"false","topics":["tiered"]}`,
+				`{"name":"max.decompressed.message.bytes","source":"1000","here":"67108864","topics":["tiered"]}`,
+				`{"name":"vendor.option","source":"on","topics":["tiered"]}`,
+				`{"name":"min.insync.replicas","source":"1","here":"2","topics":["tiered","x.y"]}`,
+				`{"name":"replication factor","source":"1","here":"3","topics":["tiered","x.y"]}`,
+			} {
+				mentions(x.t, plan, text)
+			}
+		}
+	})
+}
+
+// The first other voter reaches the source, but its disk is full. So the second one must lead.
+func TestLeadershipGoesToAFitNode(t *testing.T) {
+	pairOptions{nodes: 3}.run(t, func(x *pair) {
+		time.Sleep(20 * time.Second)
+		first, epoch := x.leaderNode(), x.describe("orders", false).Partitions[0].LeaderEpoch
+		others := slices.DeleteFunc(x.describe("orders", false).Partitions[0].Replicas, func(id int32) bool {
+			return int(id) == first
+		})
+		x.Disk(int(others[0])).TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 3 << 19})
+		x.r.Net.Cut(x.Host(first), x.old.Addrs()...)
+		time.Sleep(40 * time.Second)
+		got := x.describe("orders", false).Partitions[0]
+		if got.Leader != others[1] || got.LeaderEpoch != epoch+1 {
+			x.t.Fatalf("the partition is %+v, want the leader %d after one hand-over", got, others[1])
+		}
+	})
+}

@@ -1,0 +1,177 @@
+// Package inproc runs Chronik clusters and models of Apache Kafka in one process and in virtual time, for the tests of
+// mirrors. Nothing in it opens a socket or a file.
+//
+//	inproc.Run(t, func(r *inproc.Env) {
+//		source := r.Kafka("old", kafkamodel.Options{Brokers: 3})
+//		source.CreateTopic("orders", 1).Partition(0).Append("a=1", "b=2")
+//		site := r.Cluster("site", 3, nil)
+//		...
+//		r.Eventually(time.Minute, "the copy", func() error { return site.Compare(source, "orders", 0) })
+//	})
+//
+// Time passes only while all goroutines wait, so time.Sleep(time.Hour) is the way to let an hour pass. The order of
+// goroutines is not repeatable: test/sim has that.
+package inproc
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net"
+	"runtime"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/storage/record"
+	"chronik/test/harness/kafkamodel"
+)
+
+// Tester is the name of the host from which the clients and requests of a test come.
+const Tester = "tester"
+
+// waitTimeout limits single requests and the start of nodes.
+const waitTimeout = 5 * time.Minute
+
+// Env is a network with everything on it.
+type Env struct {
+	T   *testing.T // the T of the bubble
+	Net *Network
+
+	tester *Host
+	log    logBuffer
+}
+
+// bubble lets parallel tests take turns, because they share the pools of package record.
+var bubble sync.Mutex
+
+// Run runs a test in a synctest bubble. Afterwards it stops everything, and prints the nodes' logs if the test failed.
+func Run(t *testing.T, test func(r *Env)) {
+	t.Helper()
+	bubble.Lock()
+	defer bubble.Unlock()
+	// The coders of zstd have channels, which must not pass from one bubble to the next. So the shared encoder is made
+	// outside, and two collections at the end empty the pools of decoders.
+	_, _ = record.Compress(nil, []byte{0}, record.Zstd)
+	defer runtime.GC()
+	defer runtime.GC()
+	synctest.Test(t, func(t *testing.T) {
+		r := &Env{T: t, Net: NewNetwork()}
+		r.tester = r.Net.Host(Tester)
+		t.Cleanup(func() {
+			r.tester.Kill()
+			time.Sleep(time.Hour) // goroutines that only wait for a timer end
+			if t.Failed() && r.Logs() != "" {
+				t.Logf("the logs of the nodes:\n%s", r.Logs())
+			}
+		})
+		test(r)
+	})
+}
+
+type logBuffer struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (l *logBuffer) Write(b []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(b)
+}
+
+// Logs returns the lines that all nodes have logged so far.
+func (r *Env) Logs() string {
+	r.log.mu.Lock()
+	defer r.log.mu.Unlock()
+	return r.log.text.String()
+}
+
+// Eventually repeats check until it returns nil. It fails the test if that takes longer than limit.
+func (r *Env) Eventually(limit time.Duration, goal string, check func() error) {
+	r.T.Helper()
+	end := time.Now().Add(limit)
+	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+		err := check()
+		if err == nil {
+			return
+		}
+		if !time.Now().Before(end) {
+			r.T.Fatalf("%s: not within %v: %v", goal, limit, err)
+		}
+		time.Sleep(min(pause, time.Until(end)))
+	}
+}
+
+// Kafka starts a model whose brokers listen on NAME-1:9092, NAME-2:9092 and so on.
+func (r *Env) Kafka(name string, opt kafkamodel.Options) *kafkamodel.Cluster {
+	k := kafkamodel.Start(r.T, name, r.Net.Host(name).Listen, opt)
+	r.T.Cleanup(k.Close)
+	return k
+}
+
+// Client returns a franz-go client for any cluster on the network. It is closed when the test ends.
+func (r *Env) Client(seeds []string, opts ...kgo.Opt) *kgo.Client {
+	r.T.Helper()
+	all := []kgo.Opt{
+		kgo.SeedBrokers(seeds...), kgo.Dialer(r.tester.DialContext), kgo.DisableClientMetrics(),
+		kgo.WithDecompressor(decompressor{}),
+	}
+	client, err := kgo.NewClient(append(all, opts...)...)
+	if err != nil {
+		r.T.Fatal(err)
+	}
+	r.T.Cleanup(client.Close)
+	return client
+}
+
+// decompressor replaces that of franz-go, whose finalizer closes a channel from outside the bubble, which is fatal.
+type decompressor struct{}
+
+func (decompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+	return record.Decompress(nil, src, record.Codec(codec), record.DefaultMaxDecompressed)
+}
+
+// Conn is a connection for raw requests. It has no login and repeats nothing.
+type Conn struct{ net.Conn }
+
+// Connect opens a connection to a Kafka address.
+func (r *Env) Connect(addr string) (*Conn, error) {
+	c, err := r.tester.Dial(context.Background(), addr)
+	if err != nil {
+		return nil, err
+	}
+	return &Conn{c}, nil
+}
+
+// Request sends one request on a connection of its own, in the version that the request has.
+func (r *Env) Request(addr string, req kmsg.Request) (kmsg.Response, error) {
+	c, err := r.Connect(addr)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = c.Close() }()
+	return c.Request(req)
+}
+
+// Request sends a request in the version that it has, and waits for the answer.
+func (c *Conn) Request(req kmsg.Request) (kmsg.Response, error) {
+	_ = c.SetDeadline(time.Now().Add(waitTimeout))
+	formatter := kmsg.NewRequestFormatter(kmsg.FormatterClientID(Tester))
+	if _, err := c.Write(formatter.AppendRequest(nil, req, 1)); err != nil {
+		return nil, err
+	}
+	frame, err := kafkamodel.ReadFrame(c)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", kmsg.NameForKey(req.Key()), err)
+	}
+	resp, header := req.ResponseKind(), 4 // the correlation id
+	if resp.IsFlexible() && req.Key() != kmsg.ApiVersions.Int16() {
+		header++ // the empty list of tags
+	}
+	return resp, resp.ReadFrom(frame[min(header, len(frame)):])
+}

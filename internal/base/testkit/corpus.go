@@ -88,12 +88,16 @@ func corpusValue(field string) (any, error) {
 
 // integer reads a decimal number or a quoted character. It must be in the range of T.
 func integer[T any](literal string) (n T, err error) {
-	if quoted, ok := strings.CutPrefix(literal, "'"); ok {
-		char, _, rest, err := strconv.UnquoteChar(quoted, '\'')
-		if err != nil || rest != "'" {
+	if strings.HasPrefix(literal, "'") {
+		char, err := strconv.Unquote(literal)
+		if err != nil || char == "" {
 			return n, strconv.ErrSyntax
 		}
-		literal = strconv.Itoa(int(char))
+		code := rune(char[0]) // an escape such as '\xff' gives one byte, which is not UTF-8
+		if len(char) > 1 {
+			code = []rune(char)[0]
+		}
+		literal = strconv.Itoa(int(code))
 	}
 	_, err = fmt.Sscanf(literal+"\n", "%d\n", &n)
 	return n, err

@@ -22,7 +22,7 @@ import (
 	"syscall"
 	"time"
 
-	"chronik/cmd/chronik/bench/pagecache"
+	"chronik/internal/cli/bench/pagecache"
 )
 
 type loop struct {

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"chronik/cmd/chronik/bench/pagecache"
+	"chronik/internal/cli/bench/pagecache"
 )
 
 // node is one server process and the command that starts it again on the same data.

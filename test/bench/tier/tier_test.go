@@ -18,7 +18,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	bench "chronik/cmd/chronik/bench/tier"
+	bench "chronik/internal/cli/bench/tier"
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"

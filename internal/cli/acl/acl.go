@@ -1,0 +1,134 @@
+// Package acl has the commands for access control lists.
+package acl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/security/acl"
+	"chronik/internal/server/operate"
+)
+
+const long = "An access control list (ACL) allows or denies one operation on topics, groups, transactional ids or " +
+	"the cluster. Without an ACL that allows it, a request is refused while the ACL mode is `on`. An ACL that denies " +
+	"is stronger than all that allow.\n\n" +
+	"The commands change the whole cluster. Kafka's tools see the same ACLs."
+
+// Command returns 'chronik acl' with the commands below it.
+func Command() *cobra.Command {
+	var b connect.Bootstrap
+	c := &cobra.Command{
+		Use: "acl", Short: "control which users may read, write and administer", Long: long, Args: cobra.NoArgs,
+	}
+	b.RegisterLocal(c)
+	c.AddCommand(newAdd(&b), newRemove(&b), newList(&b), newMode(&b), newExplain(&b), newDenied(&b))
+	return c
+}
+
+var aclHeader = []string{"PRINCIPAL", "PERMISSION", "OPERATION", "RESOURCE", "NAME", "PATTERN", "HOST"}
+
+// printACLs prints the ACLs that a command has changed.
+func printACLs(c *cobra.Command, r *ui.Result, what string, acls []acl.ACL) error {
+	var text strings.Builder
+	for i := range acls {
+		text.WriteString(what + ": " + acls[i].String() + "\n")
+	}
+	return r.Print(c.OutOrStdout(), operate.InWords(acls), "%s", text.String())
+}
+
+const aclAddLong = "Create ACLs that allow the named access, or deny it with `--deny`.\n\n" +
+	"`--produce` allows to write to a topic, `--consume` to read from it. `--group` and `--transactional-id` add the " +
+	"rights that consumers in a group and transactional producers need. Other rights have Kafka's names: " +
+	"`--operation` with `--topic`, `--group`, `--transactional-id` or `--cluster`.\n\n" +
+	"The name `*` matches every name. With `--prefix`, the names are beginnings of names."
+
+func newAdd(b *connect.Bootstrap) *cobra.Command {
+	var f accessFlags
+	var r ui.Result
+	c := &cobra.Command{
+		Use: "add", Short: "allow or deny access", Long: aclAddLong, Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			acls, err := f.acls()
+			if err != nil {
+				return err
+			}
+			err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error { return cl.CreateACLs(ctx, acls) })
+			if err != nil {
+				return err
+			}
+			return printACLs(c, &r, "added", acls)
+		},
+	}
+	f.register(c)
+	r.Register(c)
+	return c
+}
+
+const aclRemoveLong = "Remove the ACLs that match all flags. `chronik acl list` with the same flags shows them " +
+	"before.\n\n" +
+	"With `--user` alone, all ACLs of the user are removed."
+
+func newRemove(b *connect.Bootstrap) *cobra.Command {
+	var f accessFlags
+	var r ui.Result
+	c := &cobra.Command{
+		Use: "remove", Short: "remove ACLs", Long: aclRemoveLong, Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			filters, err := f.filters()
+			if err != nil {
+				return err
+			}
+			if f.isEmpty() {
+				return ui.Usagef("the ACLs are not named: give --user, or a resource such as --topic")
+			}
+			var gone []acl.ACL
+			err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
+				gone, err = cl.DeleteACLs(ctx, filters)
+				return err
+			})
+			if err == nil && len(gone) == 0 {
+				err = errors.New("no ACL matches; 'chronik acl list' shows all")
+			}
+			return cmp.Or(err, printACLs(c, &r, "removed", gone))
+		},
+	}
+	f.register(c)
+	r.Register(c)
+	return c
+}
+
+func newList(b *connect.Bootstrap) *cobra.Command {
+	var f accessFlags
+	var l ui.Listing
+	c := &cobra.Command{
+		Use: "list", Short: "list ACLs", Args: cobra.NoArgs,
+		Long: "List the ACLs that match all flags. Without flags, list all.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			filters, err := f.filters()
+			if err != nil {
+				return err
+			}
+			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				acls, err := cl.ACLs(ctx, filters...)
+				if err != nil {
+					return err
+				}
+				list, rows := operate.InWords(acls), [][]string{}
+				for _, r := range list {
+					rows = append(rows,
+						[]string{r.Principal, r.Permission, r.Operation, r.Resource, r.Name, r.Pattern, r.Host})
+				}
+				return l.Print(c.OutOrStdout(), list, aclHeader, rows)
+			})
+		},
+	}
+	f.register(c)
+	l.Register(c)
+	return c
+}

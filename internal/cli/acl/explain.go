@@ -1,0 +1,202 @@
+package acl
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/security/acl"
+	"chronik/internal/security/audit"
+	"chronik/internal/server/operate"
+)
+
+const aclExplainLong = "Show whether a user has access, and which ACL decides. The flags are those of `chronik acl " +
+	"add`. Nodes decide in the same way.\n\n" +
+	"The exit code is 1 if any of the named access is refused."
+
+// explained is the decision about one right.
+type explained struct {
+	Principal string  `json:"principal"`
+	Operation string  `json:"operation"`
+	Resource  string  `json:"resource"`
+	Name      string  `json:"name"`
+	Allowed   bool    `json:"allowed"`
+	Superuser bool    `json:"superuser"`
+	By        *string `json:"by"` // the ACL; null if none matches
+}
+
+func newExplain(b *connect.Bootstrap) *cobra.Command {
+	var f accessFlags
+	var r ui.Result
+	c := &cobra.Command{
+		Use: "explain", Short: "show whether a user has access, and why", Long: aclExplainLong, Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			asked, err := f.acls()
+			if err != nil {
+				return err
+			}
+			var all []acl.ACL
+			var settings map[string]string
+			err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				var aerr, serr error
+				all, aerr = cl.ACLs(ctx)
+				settings, serr = cl.Settings(ctx)
+				return cmp.Or(aerr, serr)
+			})
+			if err != nil {
+				return err
+			}
+			rules := acl.New(all, strings.Split(settings[operate.Superusers], ";"))
+			return explainAccess(c, &r, rules, cmp.Or(settings[operate.ACLMode], "off"), asked)
+		},
+	}
+	f.register(c)
+	for _, name := range []string{"deny", "prefix", "literal"} {
+		_ = c.Flags().MarkHidden(name) // the question is about one name
+	}
+	r.Register(c)
+	return c
+}
+
+func explainAccess(c *cobra.Command, r *ui.Result, rules *acl.Rules, mode string, asked []acl.ACL) error {
+	list, text, refused := []explained{}, "", 0
+	for _, a := range asked {
+		q := acl.Question{Principal: a.Principal, Operation: a.Operation, Resource: a.Resource, Name: a.Name}
+		q.Host, _ = netip.ParseAddr(a.Host)
+		d := rules.Decide(q)
+		row := explained{
+			Principal: q.Principal,
+			Operation: q.Operation.String(),
+			Resource:  q.Resource.String(),
+			Name:      q.Name,
+			Allowed:   d.Allowed,
+			Superuser: d.Superuser,
+		}
+		word, reason := "allowed", "superuser"
+		if d.By != nil {
+			by := d.By.String()
+			row.By, reason = &by, by
+		} else if !d.Superuser {
+			reason = "no ACL allows it"
+		}
+		if !d.Allowed {
+			word = "refused"
+			refused++
+		}
+		text += fmt.Sprintf("%s: %s %v %v %s (%s)\n", word, q.Principal, q.Operation, q.Resource, q.Name, reason)
+		list = append(list, row)
+	}
+	if err := r.Print(c.OutOrStdout(), list, "%s", text); err != nil {
+		return err
+	}
+	if mode != "on" {
+		fmt.Fprintf(c.ErrOrStderr(), "chronik: the ACL mode is %s: refusals have no effect\n", mode)
+	}
+	if refused > 0 {
+		return hint.With(fmt.Errorf("%d of %d kinds of access are refused", refused, len(asked)),
+			"'chronik acl add' with the same flags allows them")
+	}
+	return nil
+}
+
+// deniedRow is a refusal with the node that has recorded it.
+type deniedRow struct {
+	Node int32 `json:"node"`
+	audit.Refusal
+}
+
+const aclDeniedLong = "List the access that clients have asked for and that the ACLs do not allow, from all " +
+	"nodes.\n\n" +
+	"In the ACL mode `audit`, the clients got it nevertheless. An entry disappears when an ACL allows the access. " +
+	"Each node keeps the last 1,000 since its start."
+
+func newDenied(b *connect.Bootstrap) *cobra.Command {
+	var l ui.Listing
+	var since time.Duration
+	c := &cobra.Command{
+		Use:   "denied",
+		Short: "list the access that clients asked for and ACLs do not allow",
+		Long:  aclDeniedLong,
+		Args:  cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			cl, err := b.Cluster(c.Context())
+			if err != nil {
+				return err
+			}
+			list, err := deniedOn(c.Context(), cl)
+			list = slices.DeleteFunc(list, func(d deniedRow) bool { return since > 0 && time.Since(d.Last) > since })
+			var rows [][]string
+			shown := list
+			if !l.Wide() {
+				shown = sumNodes(list)
+			}
+			for _, d := range shown {
+				rows = append(rows, []string{
+					d.Principal, d.Address, d.Operation, d.Resource, ui.OrDash(d.Name), fmt.Sprint(d.Count),
+					d.Last.Local().Format(time.DateTime), fmt.Sprint(d.Node), d.Listener, fmt.Sprint(d.Enforced), d.By,
+				})
+			}
+			return cmp.Or(l.PrintWide(c.OutOrStdout(), list,
+				[]string{"PRINCIPAL", "ADDRESS", "OPERATION", "RESOURCE", "NAME", "COUNT", "LAST"},
+				[]string{"NODE", "LISTENER", "REFUSED", "BY"}, rows), err)
+		},
+	}
+	c.Flags().DurationVar(&since, "since", 0, "list only the access that was asked for in this time")
+	l.Register(c)
+	return c
+}
+
+// access returns the fields that two refusals of the same access have in common.
+func (d *deniedRow) access() [5]string {
+	return [5]string{d.Principal, d.Address, d.Operation, d.Resource, d.Name}
+}
+
+// sumNodes joins the neighbouring entries that differ only in the node.
+func sumNodes(list []deniedRow) []deniedRow {
+	var sums []deniedRow
+	for _, d := range list {
+		if n := len(sums); n > 0 {
+			last := &sums[n-1]
+			if last.access() == d.access() {
+				last.Count += d.Count
+				continue
+			}
+		}
+		sums = append(sums, d)
+	}
+	return sums
+}
+
+// deniedOn asks all nodes. The error names those that do not answer.
+func deniedOn(ctx context.Context, cl *api.Cluster) ([]deniedRow, error) {
+	lists, errs := connect.AskEach[[]audit.Refusal](ctx, cl, "/v1/denied")
+	all := []deniedRow{}
+	var failed []error
+	for i, list := range lists {
+		if errs[i] != nil {
+			failed = append(failed, fmt.Errorf("node %d: %w", cl.Nodes[i].ID, errs[i]))
+		}
+		for _, d := range list {
+			all = append(all, deniedRow{cl.Nodes[i].ID, d})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b deniedRow) int {
+		return cmp.Or(cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Resource, b.Resource),
+			cmp.Compare(a.Name, b.Name),
+			cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Address, b.Address), b.Last.Compare(a.Last))
+	})
+	if len(failed) > 0 {
+		return all, fmt.Errorf("the list is incomplete: %w", operate.JoinErrors(failed))
+	}
+	return all, nil
+}

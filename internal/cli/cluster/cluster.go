@@ -1,0 +1,12 @@
+// Package cluster has the commands that act on a cluster as a whole: those below 'chronik cluster', and status, health,
+// verify and restore.
+package cluster
+
+import "github.com/spf13/cobra"
+
+// Command returns 'chronik cluster' with the commands below it.
+func Command() *cobra.Command {
+	c := &cobra.Command{Use: "cluster", Short: "act on a cluster as a whole", Args: cobra.NoArgs}
+	c.AddCommand(newRebalance(), newDrain(), newRemoveNode(), newRecover(), newRelease())
+	return c
+}

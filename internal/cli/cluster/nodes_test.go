@@ -1,0 +1,202 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/goleak"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/admin"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// releasedNode answers like a node of release 0.6.0, which checks no cluster id. It counts the changes that it gets.
+func releasedNode(t *testing.T, cl *api.Cluster, changes *atomic.Int32) string {
+	t.Helper()
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(admin.NodeHeader, strconv.Itoa(int(cl.Node)))
+		var v any = api.Replicas{Node: cl.Node}
+		switch {
+		case r.Method != http.MethodGet:
+			changes.Add(1)
+		case r.URL.Path == "/v1/cluster":
+			v = cl
+		}
+		_ = json.NewEncoder(w).Encode(v)
+	}))
+	t.Cleanup(func() {
+		http.DefaultClient.CloseIdleConnections()
+		s.Close()
+	})
+	return s.Listener.Addr().String()
+}
+
+// TestNodeOfAnotherCluster: at the address of node 2, node 2 of another cluster answers. Commands neither believe it
+// nor change it, whether their own node 2 has had that address or has not joined yet.
+func TestNodeOfAnotherCluster(t *testing.T) {
+	for want, members := range map[string][]api.PartitionReplica{
+		"a node of another cluster answers": {{Node: 1}, {Node: 2}},
+		"not joined":                        {{Node: 1}},
+	} {
+		var own, foreign atomic.Int32
+		other := releasedNode(t, &api.Cluster{ClusterID: "original", Node: 2}, &foreign)
+		first := releasedNode(t, &api.Cluster{
+			ClusterID: "drill", Node: 1, Internal: []api.Partition{{RaftGroup: "__meta", Leader: 1, Replicas: members}},
+			Nodes: []api.Node{{ID: 1, DirectoryID: "a", Alive: true}, {ID: 2, DirectoryID: "b", Admin: other}},
+		}, &own)
+		cl, err := connect.ClusterAt(t.Context(), []string{first})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var status bytes.Buffer
+		v := connect.ViewOf(t.Context(), cl)
+		if err := printStatus(&status, &ui.Listing{}, v); err != nil || len(v.Missing) != 1 ||
+			!strings.Contains(status.String(), want) {
+			t.Errorf("status lacks %q: %v\n%s", want, err, &status)
+		}
+		if _, err := DigestOf(t.Context(), cl, "t", 0, 2, -1, -1); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: verify: %v", want, err)
+		}
+		for _, n := range cl.Nodes {
+			if err := connect.PostJSON(t.Context(), n, "/v1/snapshots",
+				&api.CheckpointList{}); (err == nil) != (n.ID == 1) {
+				t.Errorf("%s: a change on node %d: %v", want, n.ID, err)
+			}
+		}
+		if own.Load() != 1 || foreign.Load() != 0 {
+			t.Errorf("%s: %d changes of the own cluster, %d of the other", want, own.Load(), foreign.Load())
+		}
+		if _, err := connect.ClusterAt(t.Context(), []string{first, other}); err == nil ||
+			!strings.Contains(err.Error(), "different clusters") {
+			t.Errorf("--admin with nodes of two clusters: %v", err)
+		}
+	}
+}
+
+// fakeNode answers like a node with one replica of t-0. It counts the snapshots that it takes.
+type fakeNode struct {
+	admin.Source
+	id        int32
+	role      string
+	snapshots int
+}
+
+func (f *fakeNode) Node() int32 { return f.id }
+
+func (f *fakeNode) Transfers() []api.Transfer { return nil }
+
+func (f *fakeNode) Replicas() api.Replicas {
+	return api.Replicas{
+		Node: f.id,
+		Replicas: []api.Replica{
+			{Topic: "t", RaftGroup: "t-0", ReplicaID: uint64(f.id), Role: f.role, Term: 1, State: "running"},
+		},
+	}
+}
+
+func (f *fakeNode) Cluster() api.Cluster { return api.Cluster{Node: f.id} }
+
+func (f *fakeNode) Digest(string, int32, int64, int64) (api.Digest, error) {
+	return api.Digest{To: 5, Records: 5, SHA256: "same"}, nil
+}
+
+func (f *fakeNode) TakeCheckpoint(context.Context, string, int32, bool) ([]api.Checkpoint, error) {
+	f.snapshots++
+	return nil, nil
+}
+
+// serve returns the admin address of the node, which answers until the test ends.
+func (f *fakeNode) serve(t *testing.T) string { return serveNode(t, f) }
+
+func serveNode(t *testing.T, f admin.Source) string {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := admin.NewServer(admin.Options{
+		Source: f, Metrics: prometheus.NewRegistry(), Log: slog.New(slog.DiscardHandler),
+	})
+	served := make(chan error, 1)
+	go func() { served <- s.Serve(l) }()
+	t.Cleanup(func() {
+		http.DefaultClient.CloseIdleConnections()
+		if err := errors.Join(s.Close(context.Background()), <-served); err != nil {
+			t.Error(err)
+		}
+	})
+	return l.Addr().String()
+}
+
+// oldNode answers like a node of release 0.4.0: without its id in the headers.
+func oldNode(t *testing.T, f *fakeNode) string {
+	t.Helper()
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var v any
+		switch r.URL.Path {
+		case "/v1/cluster":
+			v = f.Cluster()
+		case "/v1/replicas":
+			v = f.Replicas()
+		case "/v1/transfers":
+			v = map[string]any{"transfers": f.Transfers()}
+		}
+		_ = json.NewEncoder(w).Encode(v)
+	}))
+	t.Cleanup(func() {
+		http.DefaultClient.CloseIdleConnections()
+		s.Close()
+	})
+	return s.Listener.Addr().String()
+}
+
+// TestSharedAdminAddress: when several nodes are registered with one admin address, only the node that answers there
+// counts. No command takes its answer for that of another node.
+func TestSharedAdminAddress(t *testing.T) {
+	for name, serve := range map[string]func(*fakeNode) string{
+		"today": func(f *fakeNode) string { return f.serve(t) },
+		"0.4.0": func(f *fakeNode) string { return oldNode(t, f) },
+	} {
+		f := &fakeNode{id: 1, role: "leader"}
+		addr := serve(f)
+		cl := &api.Cluster{Nodes: []api.Node{{ID: 1, Admin: addr}, {ID: 2, Admin: addr}}}
+		v := connect.ViewOf(t.Context(), cl)
+		if len(v.Missing) != 1 || v.Missing[0] != 2 || len(v.Replicas) != 1 {
+			t.Errorf("%s: missing %v, replicas %+v", name, v.Missing, v.Replicas)
+		}
+		_, err := DigestOf(t.Context(), cl, "t", 0, 2, -1, -1)
+		if err == nil || !strings.Contains(err.Error(), "at the admin address of node 2, "+addr+", node 1 answers") {
+			t.Errorf("%s: verify: %v", name, err)
+		}
+		if _, err := DigestOf(t.Context(), cl, "t", 0, 1, -1, -1); err != nil {
+			t.Errorf("%s: verify of the node that answers: %v", name, err)
+		}
+		if err := connect.PostJSON(t.Context(), cl.Nodes[1], "/v1/snapshots", &api.CheckpointList{}); err == nil ||
+			f.snapshots > 0 {
+			t.Errorf("%s: a snapshot was taken on the wrong node: %v, %d", name, err, f.snapshots)
+		}
+	}
+}
+
+// TestAdminCommand: the hint of status has the admin addresses to ask.
+func TestAdminCommand(t *testing.T) {
+	tg := target{b: connect.Bootstrap{Addrs: "10.0.0.1:9092,10.0.0.1:9093,10.0.0.2:9092"}}
+	if got, want := tg.adminCommand(), "'chronik status --admin 10.0.0.1:9292,10.0.0.2:9292'"; got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+}

@@ -1,0 +1,181 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/cli/ui"
+	"chronik/internal/objstore/restore"
+)
+
+const recoverLong = "Make a new cluster from the data directory of one node, when a majority of the disks is lost " +
+	"permanently.\n\n" +
+	"The node must be stopped. The directory becomes a new cluster of this one node. Topics, their settings, records " +
+	"and committed offsets remain. The other nodes then join with empty directories. The old files remain as " +
+	"`*.before-recovery-<store>`. If the command is interrupted, run it again.\n\n" +
+	"All topics keep their records and committed offsets, whatever their age, until `chronik cluster release`."
+
+func newRecover() *cobra.Command {
+	var l ui.Listing
+	var s ui.NodeSettings
+	var dry bool
+	c := &cobra.Command{
+		Use:   "recover",
+		Short: "make a new cluster from the data directory of one node",
+		Long:  recoverLong,
+		Args:  cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			cfg, err := s.Load(c)
+			if err != nil {
+				return err
+			}
+			log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelError}))
+			rep, err := restore.Recover(c.Context(), restore.Options{Dir: cfg.Node.DataDir, DryRun: dry, Log: log})
+			return printRecovery(c, &l, rep, err)
+		},
+	}
+	s.RegisterDir(c)
+	c.Flags().BoolVar(&dry, "dry-run", false, "only list the remaining and the lost data")
+	l.Register(c)
+	return c
+}
+
+func printRecovery(c *cobra.Command, l *ui.Listing, rep *restore.Report, err error) error {
+	if rep == nil {
+		return err
+	}
+	w := c.OutOrStdout()
+	if l.AsJSON() {
+		return cmp.Or(err, ui.PrintJSON(w, rep))
+	}
+	if rep.Resumed {
+		printResumed(w, rep)
+	} else {
+		printGroups(w, l, rep)
+	}
+	if err != nil {
+		return err
+	}
+	printNext(w, rep)
+	return nil
+}
+
+func printResumed(w io.Writer, rep *restore.Report) {
+	if rep.DryRun {
+		fmt.Fprintf(w, "%s: an earlier run was interrupted after it had made cluster %s: run the command without "+
+			"--dry-run to finish\n", rep.DataDir, rep.NewCluster)
+		return
+	}
+	fmt.Fprintf(w, "%s: finished the interrupted earlier run\n", rep.DataDir)
+}
+
+func printGroups(w io.Writer, l *ui.Listing, rep *restore.Report) {
+	header := []string{"GROUP", "OUTCOME", "FROM", "TO", "COMMIT", "BEYOND", "START", "NEXT"}
+	wide := []string{"TERM", "NEW-TERM", "REPLICA", "NEW", "OTHERS", "AT"}
+	at, atColumn := "", len(header)+len(wide)-1
+	if !rep.At.IsZero() {
+		at, atColumn = " as of "+ui.RestorePointText(rep.At), len(header)
+		header, wide = append(header, "AT"), wide[:len(wide)-1]
+	}
+	fmt.Fprintf(w, "from %s: cluster %s%s, for node %d\n\n", rep.Source, rep.OldCluster, at, rep.Node)
+	var rows [][]string
+	for i := range rep.RaftGroups {
+		g := &rep.RaftGroups[i]
+		var others []string
+		for _, o := range g.Others {
+			others = append(others, strconv.Itoa(int(o.Node)))
+		}
+		row := []string{
+			g.RaftGroup, string(g.Outcome), fmt.Sprint(g.FromIndex), fmt.Sprint(g.ToIndex), fmt.Sprint(g.KnownCommit),
+			fmt.Sprint(g.Beyond), ui.OffsetText(g.LogStart), ui.OffsetText(g.NextOffset), fmt.Sprint(g.Term),
+			fmt.Sprint(g.NewTerm), fmt.Sprint(g.Replica), fmt.Sprint(g.NewReplica),
+			ui.OrDash(strings.Join(others, ",")),
+		}
+		rows = append(rows, slices.Insert(row, atColumn, ui.RestorePointText(g.At)))
+	}
+	// output remembers a failed write
+	_ = l.Table(w, header, wide, rows)
+	fmt.Fprintln(w)
+	for i := range rep.RaftGroups {
+		for _, n := range rep.RaftGroups[i].Notes {
+			fmt.Fprintf(w, "%s: %s\n", rep.RaftGroups[i].RaftGroup, n)
+		}
+	}
+	for _, n := range rep.Notes {
+		fmt.Fprintln(w, n)
+	}
+	lost, damaged := rep.Count(restore.Lost), rep.Count(restore.Damaged)
+	fmt.Fprintf(w, "%d groups kept, %d lost, %d damaged", rep.Count(restore.Kept), lost, damaged)
+	if lost+damaged > 0 {
+		fmt.Fprint(w, "; the lost and damaged groups start again, empty")
+	}
+	fmt.Fprintln(w)
+	printKept(w, rep, time.Now())
+}
+
+// printKept prints the age of the backup, and the topics that are held.
+func printKept(w io.Writer, rep *restore.Report, now time.Time) {
+	if !rep.BackupAt.IsZero() {
+		fmt.Fprintf(w, "the backup is of %s: it is %s old\n", ui.RestorePointText(rep.BackupAt.Truncate(time.Second)),
+			ageText(now.Sub(rep.BackupAt)))
+	}
+	if len(rep.Behind) > 0 {
+		fmt.Fprintf(w, "but the newest moment lacks %s, whose state may be as old as the table shows: %s\n",
+			ui.Counted(len(rep.Behind), "group"), ui.SomeOf(rep.Behind))
+		fmt.Fprintln(w, "their leaders have failed, or wrote to another object store; 'chronik snapshot list' shows "+
+			"the complete moments")
+	}
+	if len(rep.Held) == 0 {
+		return
+	}
+	var records int64
+	for i := range rep.RaftGroups {
+		records += rep.RaftGroups[i].NextOffset - rep.RaftGroups[i].LogStart
+	}
+	fmt.Fprintf(w, "retention is paused for %s with %s, and for the committed offsets in them: %s\n",
+		ui.Counted(len(rep.Held), "topic"), ui.Counted(records, "record"), ui.SomeOf(rep.Held))
+}
+
+func ageText(age time.Duration) string {
+	if days := int(age.Hours()) / 24; days > 0 {
+		return ui.Counted(days, "day") + " and " + ui.Counted(int(age.Hours())%24, "hour")
+	}
+	return ui.ShortTime(max(0, age.Seconds()))
+}
+
+// printNext prints the result and the next steps of the operator.
+func printNext(w io.Writer, rep *restore.Report) {
+	if rep.DryRun {
+		fmt.Fprintln(w, "\nnothing was changed; without --dry-run this directory becomes a new cluster")
+		return
+	}
+	fmt.Fprintf(w, "\n%s is now node %d of the new cluster %s\n", rep.DataDir, rep.Node, rep.NewCluster)
+	for _, name := range rep.Aside {
+		fmt.Fprintf(w, "kept aside: %s\n", name)
+	}
+	fmt.Fprintf(w, "next: start node %d as before: it serves the remaining data\n", rep.Node)
+	others := "other nodes"
+	if len(rep.Nodes) > 0 {
+		ids := make([]string, len(rep.Nodes))
+		for i, n := range rep.Nodes {
+			ids[i] = strconv.Itoa(int(n))
+		}
+		others = "nodes " + strings.Join(ids, ", ")
+	}
+	fmt.Fprintf(w, "then: empty the data directories of %s and start them: they join and receive their replicas\n",
+		others)
+	fmt.Fprintln(w, "last: when the old records are read, 'chronik cluster release' lets retention go on; until then "+
+		"the disks fill")
+	if !rep.BackupAt.IsZero() {
+		fmt.Fprintf(w, "the folder %s of the object store has all earlier moments and deleted topics, and stays until "+
+			"you remove it: 'chronik topic restore --cluster %[1]s' lists its topics\n", rep.OldCluster)
+	}
+}

@@ -1,0 +1,124 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+)
+
+const releaseLong = "Let retention go on after `chronik restore` or `chronik cluster recover`.\n\n" +
+	"These commands hold all topics that they bring back. A held topic loses no records by age or size and is not " +
+	"compacted, and the committed offsets in it do not expire. This command ends the hold of the named topics, or of " +
+	"all. It shows how many records and offsets go because of it. To keep them, raise the retention of the topic " +
+	"first. At a terminal the command asks before it changes anything."
+
+func newRelease() *cobra.Command {
+	var b connect.Bootstrap
+	var l ui.Listing
+	var dry, yes bool
+	c := &cobra.Command{
+		Use: "release [TOPIC...]", Short: "let retention go on after a restore or recovery", Long: releaseLong,
+		RunE: func(c *cobra.Command, topics []string) error {
+			cl, err := b.Cluster(c.Context())
+			if err != nil {
+				return err
+			}
+			send := func(dry bool) (r api.Release, _ error) {
+				q := url.Values{"topic": topics, "all": {fmt.Sprint(len(topics) == 0)}, "dry_run": {fmt.Sprint(dry)}}
+				err := connect.AskAny(c.Context(), cl, http.MethodPost, "/v1/cluster/release?"+q.Encode(), &r)
+				return r, err
+			}
+			if !dry && !yes && ui.IsTerminalInput(c.InOrStdin()) {
+				plan, err := send(true)
+				if err != nil {
+					return err
+				}
+				if err := confirmRelease(c, plan); err != nil {
+					return err
+				}
+			}
+			done, err := send(dry)
+			if err != nil {
+				return err
+			}
+			return printRelease(c.OutOrStdout(), &l, done)
+		},
+	}
+	b.Register(c)
+	l.Register(c)
+	c.Flags().BoolVar(&dry, "dry-run", false, "only show the records and offsets that would go")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	return c
+}
+
+func confirmRelease(c *cobra.Command, plan api.Release) error {
+	if len(plan.Topics) == 0 {
+		return nil
+	}
+	if err := printSurplus(c.ErrOrStderr(), plan); err != nil {
+		return err
+	}
+	question := fmt.Sprintf("release %s, and remove %s", ui.Counted(len(plan.Topics), "topic"), surplusText(plan))
+	return ui.Ask(c.Context(), c.InOrStdin(), c.ErrOrStderr(), question, errors.New("nothing was released"))
+}
+
+func printRelease(w io.Writer, l *ui.Listing, r api.Release) error {
+	if l.AsJSON() {
+		return ui.PrintJSON(w, r)
+	}
+	if len(r.Topics) == 0 {
+		fmt.Fprintln(w, "nothing to release: retention is not paused")
+		return nil
+	}
+	err := printSurplus(w, r)
+	topics := ui.Counted(len(r.Topics), "topic")
+	if r.DryRun {
+		fmt.Fprintf(w, "nothing was changed; the release of %s would remove %s\n", topics, surplusText(r))
+	} else {
+		fmt.Fprintf(w, "released %s; retention now removes %s\n", topics, surplusText(r))
+	}
+	return err
+}
+
+// printSurplus prints a row for each topic, and names the data that the numbers lack.
+func printSurplus(w io.Writer, r api.Release) error {
+	var rows [][]string
+	var compacted []string
+	for _, t := range r.Topics {
+		rows = append(rows, []string{
+			t.Topic, fmt.Sprint(t.Records), fmt.Sprint(t.RemovedRecords), ui.Size(t.RemovedBytes),
+			fmt.Sprint(t.ExpiredOffsets),
+		})
+		if t.Compacted {
+			compacted = append(compacted, t.Topic)
+		}
+	}
+	err := ui.Table(w, []string{"TOPIC", "RECORDS", "TO REMOVE", "FREES", "EXPIRED OFFSETS"}, rows)
+	fmt.Fprintln(w)
+	if len(compacted) > 0 {
+		fmt.Fprintf(w, "not counted: the older values and the old tombstones that compaction removes in %s\n",
+			ui.SomeOf(compacted))
+	}
+	if len(r.Uncounted) > 0 {
+		fmt.Fprintf(w, "not counted, because no leader or no source has answered: %s\n", ui.SomeOf(r.Uncounted))
+	}
+	return err
+}
+
+// surplusText returns the sums of all topics.
+func surplusText(r api.Release) string {
+	var sum api.Surplus
+	for _, t := range r.Topics {
+		sum.Add(t.Surplus)
+	}
+	return fmt.Sprintf("%s%d of %s and %s", ui.Either(len(r.Uncounted) > 0, "at least ", ""), sum.RemovedRecords,
+		ui.Counted(sum.Records, "record"), ui.Counted(sum.ExpiredOffsets, "committed offset"))
+}

@@ -1,0 +1,126 @@
+package cluster
+
+import (
+	"bytes"
+	"cmp"
+	"strings"
+	"testing"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cli/ui"
+	"chronik/internal/objstore/restore"
+	"chronik/internal/server/health"
+)
+
+// The age of the newest snapshot does not hold for the groups that the newest restore point lacks.
+func TestRestoreNamesGroupsThatAreBehind(t *testing.T) {
+	var out strings.Builder
+	now := time.Now()
+	printKept(&out, &restore.Report{BackupAt: now, Behind: []string{"orders-0", "orders-3"}}, now)
+	if got := out.String(); !strings.Contains(got, "lacks 2 groups") || !strings.Contains(got, "orders-0, orders-3") {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestBackupLine(t *testing.T) {
+	now := time.Date(2026, 12, 22, 14, 29, 30, 0, time.FixedZone("", 3600))
+	for want, b := range map[string]api.BackupState{
+		"complete up to 14:29":                      {State: api.BackupComplete, CompleteUpTo: now.UTC()},
+		"none, because object_store.url is not set": {State: api.BackupNone},
+		"not complete":                              {State: api.BackupAtRisk},
+		"at risk, and complete only up to 2026-12-21 14:29": {
+			State: api.BackupAtRisk, CompleteUpTo: now.AddDate(0, 0, -1),
+		},
+	} {
+		if got := backupLine(b, now); got != "backup: "+want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+// TestVerifyWithoutANode: a node that does not answer is named, and the other replicas are compared.
+func TestVerifyWithoutANode(t *testing.T) {
+	one, three := &fakeNode{id: 1}, &fakeNode{id: 3}
+	addr := one.serve(t)
+	cl := &api.Cluster{
+		// at the address of node 2 answers node 1
+		Nodes: []api.Node{{ID: 1, Admin: addr}, {ID: 2, Admin: addr}, {ID: 3, Admin: three.serve(t)}},
+		Topics: []api.Topic{
+			{
+				Topic: "t",
+				Partitions: []api.Partition{
+					{RaftGroup: "t-0", Replicas: []api.PartitionReplica{{Node: 1}, {Node: 2}, {Node: 3}}},
+				},
+			},
+			{Topic: "u", Partitions: []api.Partition{{RaftGroup: "u-0", Replicas: []api.PartitionReplica{{Node: 1}}}}},
+		},
+	}
+	missed := leaveOutAway(t.Context(), cl, []*api.Topic{cl.Topic("t")})
+	if err := missedError(missed); err == nil ||
+		!strings.Contains(err.Error(), "not all replicas were compared: node 2: ") {
+		t.Errorf("%v", err)
+	}
+	rows, errs, err := digests(t.Context(), cl, "t", cl.Topic("t").Partitions[0])
+	if err != nil || len(errs) > 0 {
+		t.Fatal(errs, err)
+	}
+	if len(rows) != 2 || rows[0].Node != 1 || rows[1].Node != 3 {
+		t.Errorf("%+v, %v, %v", rows, errs, err)
+	}
+	if missed := leaveOutAway(t.Context(), cl, []*api.Topic{cl.Topic("u")}); len(missed) > 0 {
+		t.Errorf("node 2 has no replica of u: %v", missed)
+	}
+}
+
+// TestStatusText: the first line is the verdict. Only -o wide lists the replicas, and a former leader does not look
+// like a second one.
+func TestStatusText(t *testing.T) {
+	cl := &api.Cluster{ClusterID: "c", Nodes: []api.Node{{ID: 1, Admin: "h:1"}, {ID: 2, Admin: "h:2"}}}
+	cl.Topics = []api.Topic{
+		{
+			Topic: "t",
+			Partitions: []api.Partition{
+				{
+					RaftGroup: "t-0",
+					Leader:    2,
+					Replicas:  []api.PartitionReplica{{ReplicaID: 1, Node: 1}, {ReplicaID: 2, Node: 2}},
+				},
+			},
+		},
+	}
+	answers := make([]health.Answer, 2)
+	for i := range answers {
+		r := api.Replica{
+			RaftGroup: "t-0", Topic: "t", ReplicaID: uint64(i + 1), Role: "leader",
+			Term: uint64(i + 1), State: "running",
+		}
+		answers[i].State = &api.State{Replicas: api.Replicas{Node: int32(i + 1), Replicas: []api.Replica{r}}}
+	}
+	v := health.Look(cl, answers)
+	var short, wide bytes.Buffer
+	if err := cmp.Or(printStatus(&short, &ui.Listing{}, v),
+		printStatus(&wide, &ui.Listing{Output: "wide"}, v)); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.HasPrefix(short.String(), "healthy: 2 nodes, 1 partition") || strings.Contains(short.String(), "t-0") {
+		t.Errorf("%s", short.String())
+	}
+	if n := strings.Count(wide.String(), "old leader"); n != 1 || strings.Count(wide.String(), "  leader") != 1 {
+		t.Errorf("%s", wide.String())
+	}
+}
+
+// TestRecoverySummary: the summary speaks of empty groups only if there are any.
+func TestRecoverySummary(t *testing.T) {
+	rep := &restore.Report{RaftGroups: []restore.RaftGroup{{RaftGroup: "t-0", Outcome: restore.Kept}}}
+	var kept, lost bytes.Buffer
+	printGroups(&kept, &ui.Listing{}, rep)
+	rep.RaftGroups = append(rep.RaftGroups, restore.RaftGroup{RaftGroup: "t-1", Outcome: restore.Lost})
+	printGroups(&lost, &ui.Listing{}, rep)
+	if strings.Contains(kept.String(), "empty") ||
+		!strings.Contains(lost.String(),
+			"1 groups kept, 1 lost, 0 damaged; the lost and damaged groups start again, empty") {
+		t.Errorf("%s%s", kept.String(), lost.String())
+	}
+}

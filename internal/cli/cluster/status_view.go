@@ -1,0 +1,277 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/health"
+)
+
+// backupLine describes the backup in one line. Its time is in the zone of now, and has the date unless that is today.
+func backupLine(b api.BackupState, now time.Time) string {
+	at, layout := b.CompleteUpTo.In(now.Location()), "15:04"
+	if at.Format(time.DateOnly) != now.Format(time.DateOnly) {
+		layout = "2006-01-02 15:04"
+	}
+	switch {
+	case b.State == api.BackupNone:
+		return "backup: none, because object_store.url is not set"
+	case b.State == api.BackupComplete:
+		return "backup: complete up to " + at.Format(layout)
+	case b.State == api.BackupPending:
+		return "backup: the first uploads are under way"
+	case b.State != api.BackupAtRisk:
+		return "backup: not known, because the leaders of some partitions do not report it"
+	case at.IsZero():
+		return "backup: not complete"
+	}
+	return "backup: at risk, and complete only up to " + at.Format(layout)
+}
+
+func printStatus(w io.Writer, l *ui.Listing, v *health.View) error {
+	if l.AsJSON() {
+		return ui.PrintJSON(w, v)
+	}
+	printHealth(w, &v.Health)
+	fmt.Fprintf(w, "\ncluster %s\n%s\n\n", ui.OrDash(v.Cluster.ClusterID), backupLine(v.Backup, time.Now()))
+	if err := printNodes(w, l, v); err != nil {
+		return err
+	}
+	if l.Wide() {
+		fmt.Fprintln(w)
+		if err := cmp.Or(printWithoutQuorum(w, v), printMoves(w, v.Moves.Moves), printReplicas(w, v)); err != nil {
+			return err
+		}
+	}
+	if err := printCompaction(w, l, v); err != nil || len(v.Transfers) == 0 {
+		return err
+	}
+	fmt.Fprintln(w)
+	return printTransfers(w, v.Transfers)
+}
+
+// printCompaction lists the partitions that are being compacted or whose compaction failed; with -o wide all compacted
+// ones.
+func printCompaction(w io.Writer, l *ui.Listing, v *health.View) error {
+	var rows [][]string
+	for _, r := range v.Replicas {
+		c := r.Compaction
+		if c == nil || r.Role != "leader" {
+			continue
+		}
+		if l.Wide() || c.State == api.CompactionRunning || c.State == api.CompactionFailed {
+			rows = append(rows, append([]string{r.RaftGroup, fmt.Sprint(r.Node)}, CompactionRow(c)...))
+		}
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	fmt.Fprintln(w)
+	return ui.Table(w, append([]string{"PARTITION", "NODE"}, CompactionHeader...), rows)
+}
+
+// printHealth prints the verdict and the problems with advice.
+func printHealth(w io.Writer, h *api.Health) {
+	fmt.Fprintln(w, h.Summary)
+	for _, p := range h.Problems {
+		fmt.Fprintf(w, "- %s\n", p.Text)
+		if p.Advice != "" {
+			fmt.Fprintf(w, "  %s\n", p.Advice)
+		}
+	}
+}
+
+func printNodes(w io.Writer, l *ui.Listing, v *health.View) error {
+	var rows [][]string
+	for i, h := range v.Nodes {
+		n := v.Cluster.Nodes[i]
+		row := []string{
+			fmt.Sprint(n.ID), h.State, ui.OrDash(h.Version), diskText(h.Disk), fmt.Sprint(h.Leaders),
+			fmt.Sprint(h.Replicas), ui.OrDash(n.Kafka), ui.OrDash(n.Admin), ui.OrDash(n.Rack), n.DirectoryID,
+		}
+		if h.State == api.NodeUnreachable || h.State == api.NodeUnknown {
+			row[4], row[5] = "-", "-"
+		}
+		if h.Draining && h.State == api.NodeUp {
+			row[1] = "draining"
+		}
+		if health.Awaited(h) {
+			row[1] = "not-joined"
+		}
+		rows = append(rows, row)
+	}
+	return l.Table(w, []string{"NODE", "STATE", "VERSION", "DISK USED", "LEADERS", "REPLICAS", "KAFKA", "ADMIN"},
+		[]string{"RACK", "STORE"}, rows)
+}
+
+// diskText describes a disk as df does: bytes that are reserved for the system are neither used nor free. Nodes up to
+// release 0.5.0 do not report the used bytes.
+func diskText(d *api.Disk) string {
+	if d == nil || d.SizeBytes <= 0 {
+		return "-"
+	}
+	used, all := d.SizeBytes-d.FreeBytes, d.SizeBytes
+	if d.UsedBytes > 0 {
+		used, all = d.UsedBytes, d.UsedBytes+d.FreeBytes
+	}
+	return fmt.Sprintf("%d%% of %s", (100*used+all-1)/all, ui.Size(d.SizeBytes))
+}
+
+func printTransfers(w io.Writer, all []api.Transfer) error {
+	var rows [][]string
+	for _, t := range all {
+		rows = append(rows, []string{
+			t.RaftGroup, fmt.Sprint(t.Source), fmt.Sprint(t.Target), t.State, ui.Size(int64(t.BytesDone)),
+			ui.Size(int64(t.BytesTotal)), ui.Size(int64(t.BytesReused)),
+			ui.Size(int64(t.BytesPerSecond)) + "/s", TimeLeft(t), fmt.Sprint(t.Attempts),
+		})
+	}
+	return ui.Table(w, []string{
+		"TRANSFER", "FROM", "TO", "STATE", "DONE", "TOTAL", "REUSED", "RATE", "LEFT",
+		"ATTEMPTS",
+	},
+		rows)
+}
+
+// printWithoutQuorum lists the groups without a majority and their missing voters.
+func printWithoutQuorum(w io.Writer, v *health.View) error {
+	if len(v.WithoutQuorum) == 0 {
+		return nil
+	}
+	var rows [][]string
+	for _, f := range v.WithoutQuorum {
+		var why []string
+		for _, m := range f.Missing {
+			if m.State == "replaced" {
+				why = append(why,
+					fmt.Sprintf("node %d: another disk (store %.8s, it was %.8s)", m.Node,
+						m.CurrentDirectoryID, m.DirectoryID))
+			} else {
+				why = append(why, fmt.Sprintf("node %d: %s (store %.8s)", m.Node, m.State, m.DirectoryID))
+			}
+		}
+		rows = append(rows, []string{
+			f.RaftGroup, fmt.Sprintf("%d of %d", f.Present, f.Voters), strconv.FormatBool(f.Lost),
+			strings.Join(why, ", "),
+		})
+	}
+	err := ui.Table(w, []string{"WITHOUT A MAJORITY", "PRESENT", "LOST", "MISSING"}, rows)
+	fmt.Fprintln(w)
+	return err
+}
+
+// printMoves lists the partitions whose replicas move.
+func printMoves(w io.Writer, moves []api.MoveProgress) error {
+	if len(moves) == 0 {
+		return nil
+	}
+	var rows [][]string
+	for _, m := range moves {
+		rows = append(rows, []string{
+			m.RaftGroup, ui.NodeList(m.From), ui.NodeList(m.To), m.State, ui.Size(m.BytesDone),
+			ui.Size(m.BytesTotal), ui.OrDash(m.Reason),
+			m.WaitsFor,
+		})
+	}
+	err := ui.Table(w, []string{"MOVE", "FROM", "TO", "STATE", "DONE", "TOTAL", "REASON", "WAITS FOR"}, rows)
+	fmt.Fprintln(w)
+	return err
+}
+
+// knownByLeader are the columns that have a value if the replica's node does not answer.
+var knownByLeader = []string{"GROUP", "NODE", "ROLE", "STATE", "LAG", "REPLICA", "MATCH", "LAG BYTES"}
+
+func printReplicas(w io.Writer, v *health.View) error {
+	slices.SortStableFunc(v.Replicas, func(a, b api.Replica) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Node, b.Node))
+	})
+	commits, terms := map[string]uint64{}, map[string]uint64{}
+	for _, r := range v.Replicas {
+		commits[r.RaftGroup] = max(commits[r.RaftGroup], r.CommitIndex)
+		if r.Role == "leader" {
+			terms[r.RaftGroup] = max(terms[r.RaftGroup], r.Term)
+		}
+	}
+	header := []string{
+		"GROUP", "NODE", "ROLE", "STATE", "TERM", "APPLIED", "LAG", "SNAPSHOT", "START", "HIGH", "TRANSFER",
+		"REPLICA", "FIRST", "LAST", "COMMIT", "INSTALLED", "RECEIVED", "REUSED", "REPLAYED", "MATCH", "LAG BYTES",
+	}
+	var rows [][]string
+	for _, r := range v.Replicas {
+		// If the leader does not answer, the highest commit index of the other replicas is the best estimate.
+		lag, match, lagBytes := commits[r.RaftGroup]-min(commits[r.RaftGroup], r.AppliedIndex), "-", "-"
+		if p := r.Progress; p != nil {
+			lag, match, lagBytes = p.LagEntries, fmt.Sprint(p.MatchIndex), fmt.Sprint(p.LagBytes)
+		}
+		role := r.Role
+		if role == "leader" && r.Term < terms[r.RaftGroup] {
+			role = "old leader" // it does not know its successor yet, and commits nothing
+		}
+		row := []string{
+			r.RaftGroup, fmt.Sprint(r.Node), role, r.State, fmt.Sprint(r.Term),
+			fmt.Sprint(r.AppliedIndex), fmt.Sprint(lag),
+			fmt.Sprint(r.CheckpointIndex),
+			fmt.Sprint(r.LogStartOffset), fmt.Sprint(r.HighWatermark), transferText(r.Transfer),
+			fmt.Sprint(r.ReplicaID), fmt.Sprint(r.FirstIndex), fmt.Sprint(r.LastIndex), fmt.Sprint(r.CommitIndex),
+			fmt.Sprint(r.SnapshotsInstalled), fmt.Sprint(r.SnapshotBytesReceived), fmt.Sprint(r.SnapshotBytesReused),
+			fmt.Sprint(r.EntriesReplayed), match, lagBytes,
+		}
+		for i := range row {
+			if r.State == "unreachable" && !slices.Contains(knownByLeader, header[i]) {
+				row[i] = "-"
+			}
+		}
+		rows = append(rows, row)
+	}
+	return ui.Table(w, header, rows)
+}
+
+func transferText(t *api.Transfer) string {
+	if t == nil {
+		return "-"
+	}
+	return fmt.Sprintf("%d/%d bytes from node %d", t.BytesDone, t.BytesTotal, t.Source)
+}
+
+// TimeLeft returns the estimated rest of a transfer, or a dash without an estimate. The rate of the first second is too
+// low.
+func TimeLeft(t api.Transfer) string {
+	if t.SecondsLeft <= 0 || t.Seconds < 1 {
+		return "-"
+	}
+	return time.Duration(t.SecondsLeft * float64(time.Second)).Round(time.Second).String()
+}
+
+// CompactionHeader names the columns of CompactionRow.
+var CompactionHeader = []string{"COMPACTION", "DIRTY", "OF", "OLDEST", "LAST PASS", "REASON"}
+
+// CompactionRow has the columns of CompactionHeader.
+func CompactionRow(c *api.Compaction) []string {
+	oldest, last := "-", "-"
+	if c.OldestDirtySeconds > 0 {
+		oldest = ui.ShortTime(c.OldestDirtySeconds)
+	}
+	if p := c.Last; p != nil {
+		last = ui.ShortTime(p.SecondsAgo) + " ago, nothing to remove"
+		if p.BytesBefore > 0 {
+			last = fmt.Sprintf("%s ago, %s to %s", ui.ShortTime(p.SecondsAgo), ui.Size(p.BytesBefore),
+				ui.Size(p.BytesAfter))
+		}
+	}
+	state := c.State
+	if c.RunningSeconds > 0 {
+		state += " for " + ui.ShortTime(c.RunningSeconds)
+	}
+	reason := strings.ReplaceAll(c.Reason, "\n", " ")
+	if c.RetrySeconds > 0 {
+		reason += fmt.Sprintf(" (next attempt in %s)", ui.ShortTime(c.RetrySeconds))
+	}
+	return []string{state, ui.Size(c.DirtyBytes), ui.Size(c.TotalBytes), oldest, last, ui.OrDash(reason)}
+}

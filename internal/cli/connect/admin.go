@@ -1,0 +1,252 @@
+package connect
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/admin"
+	"chronik/internal/server/health"
+	"chronik/internal/server/operate"
+)
+
+// AskTimeout limits a request for the state of one node.
+const AskTimeout = 3 * time.Second
+
+// ConnectTimeout limits the search for a broker that answers. A node that waits for others accepts connections and
+// answers nothing.
+const ConnectTimeout = 5 * time.Second
+
+// Cluster returns the nodes of the cluster with their admin addresses. It asks a broker for its admin address over the
+// Kafka protocol, and that address for all others.
+func (b *Bootstrap) Cluster(ctx context.Context) (*api.Cluster, error) {
+	cctx, cancel := context.WithTimeout(ctx, ConnectTimeout)
+	kcl, err := b.Client(cctx)
+	cancel()
+	if err != nil {
+		return nil, err
+	}
+	defer kcl.Close()
+	kafka := operate.New(kcl, nil)
+	md, err := kafka.Nodes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	cl, errs := firstAnswer(ctx, len(md.Brokers), headStart, func(ctx context.Context, i int) (*api.Cluster, error) {
+		ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+		defer cancel()
+		cl, err := clusterOf(ctx, kafka, md.Brokers[i], md.Cluster)
+		if err != nil {
+			return nil, fmt.Errorf("node %d: %w", md.Brokers[i].NodeID, err)
+		}
+		return cl, nil
+	}, nil)
+	if cl == nil {
+		return nil, noAdmin(ctx, errs, "is admin.listen reachable from here?")
+	}
+	addressNodes(cl)
+	return cl, nil
+}
+
+// addressNodes prepares the nodes of cl for requests. Each gets an address that can be dialed, and the cluster that
+// must answer there. A node that has not joined gets no address: release 0.6.0 reports that of the old cluster.
+func addressNodes(cl *api.Cluster) {
+	awaited := cl.NotJoined()
+	for i := range cl.Nodes {
+		n := &cl.Nodes[i]
+		n.Cluster, n.Admin = cl.ClusterID, api.Reachable(n.Admin, n.Kafka)
+		if slices.Contains(awaited, n.ID) {
+			n.Kafka, n.Raft, n.Admin = "", "", ""
+		}
+	}
+}
+
+// clusterOf returns the metadata from the admin address of a broker. If nodes have the same admin address, another node
+// may answer there. That is sufficient if it is of the same cluster.
+func clusterOf(ctx context.Context, kafka *operate.Cluster, br kadm.BrokerDetail, id string) (*api.Cluster, error) {
+	addr, err := adminAddr(ctx, kafka, br.NodeID)
+	if err != nil {
+		return nil, err
+	}
+	cl := &api.Cluster{}
+	addr = api.Reachable(addr, net.JoinHostPort(br.Host, "0"))
+	if err := GetJSON(ctx, api.Node{Admin: addr}, "/v1/cluster", cl); err != nil {
+		return nil, err
+	}
+	if cl.ClusterID != id {
+		return nil, fmt.Errorf("at its admin address %s answers node %d of another cluster (%s)", addr, cl.Node,
+			ui.OrDash(cl.ClusterID))
+	}
+	return cl, nil
+}
+
+// ClusterAt asks the admin addresses at the same time, and uses the newest metadata. It adds nodes that have no
+// metadata yet.
+func ClusterAt(ctx context.Context, addrs []string) (*api.Cluster, error) {
+	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+	defer cancel()
+	answers, failed := make([]api.Cluster, len(addrs)), make([]error, len(addrs))
+	var wg sync.WaitGroup
+	for i, addr := range addrs {
+		wg.Go(func() {
+			failed[i] = GetJSON(ctx, api.Node{Admin: strings.TrimSpace(addr)}, "/v1/cluster", &answers[i])
+		})
+	}
+	wg.Wait()
+	var best *api.Cluster
+	asked := map[int32]string{}
+	var errs []error
+	for i := range answers {
+		cl := &answers[i]
+		if failed[i] != nil {
+			errs = append(errs, failed[i])
+			continue
+		}
+		asked[cl.Node] = strings.TrimSpace(addrs[i])
+		if best == nil || cl.MetaIndex > best.MetaIndex {
+			best = cl
+		}
+	}
+	if best == nil {
+		return nil, noAdmin(ctx, errs, "--admin needs the admin.listen of a running node")
+	}
+	if err := oneCluster(addrs, answers); err != nil {
+		return nil, err
+	}
+	addressNodes(best)
+	for i := range best.Nodes {
+		n := &best.Nodes[i]
+		if addr, ok := asked[n.ID]; ok {
+			n.Admin = addr
+			delete(asked, n.ID)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(asked)) {
+		best.Nodes = append(best.Nodes, api.Node{ID: id, Kafka: "-", Admin: asked[id], Cluster: best.ClusterID})
+	}
+	return best, nil
+}
+
+// oneCluster returns an error if the answers are of several clusters. answers[i] is that of addrs[i].
+func oneCluster(addrs []string, answers []api.Cluster) error {
+	first := slices.IndexFunc(answers, func(cl api.Cluster) bool { return cl.ClusterID != "" })
+	for i := range answers {
+		if first >= 0 && admin.OtherCluster(answers[first].ClusterID, answers[i].ClusterID) {
+			err := fmt.Errorf("the addresses are of different clusters: %s is of cluster %s, %s of cluster %s",
+				addrs[first], answers[first].ClusterID, addrs[i], answers[i].ClusterID)
+			return hint.With(err, "--admin needs the nodes of one cluster; a restore or a recovery makes a new cluster")
+		}
+	}
+	return nil
+}
+
+// adminAddr reads the admin address from the settings of a broker.
+func adminAddr(ctx context.Context, kafka *operate.Cluster, node int32) (string, error) {
+	found, err := kafka.Settings(ctx, node)
+	if err != nil {
+		return "", err
+	}
+	// nodes up to release 0.4.0 have only admin.listen
+	for _, name := range []string{"admin.advertised", "admin.listen"} {
+		if found[name] != "" {
+			return found[name], nil
+		}
+	}
+	return "", fmt.Errorf("broker %d has no setting admin.listen", node)
+}
+
+// StatusError is an HTTP answer other than 200.
+type StatusError struct {
+	Code   int
+	Name   string // admin.ErrorHeader
+	text   string
+	advice string
+}
+
+func (e *StatusError) Error() string { return e.text }
+
+// Advice returns the hint of the node.
+func (e *StatusError) Advice() string { return e.advice }
+
+// GetJSON sends a GET request to the admin address of n. If n has an id and a cluster, only that node may answer.
+func GetJSON(ctx context.Context, n api.Node, path string, into any) error {
+	err := AskJSON(ctx, http.MethodGet, n, path, into)
+	if se := (*StatusError)(nil); errors.As(err, &se) {
+		return fmt.Errorf("%d %s: %w", se.Code, http.StatusText(se.Code), se)
+	}
+	return err
+}
+
+// PostJSON is like GetJSON, with a POST request.
+func PostJSON(ctx context.Context, n api.Node, path string, into any) error {
+	return AskJSON(ctx, http.MethodPost, n, path, into)
+}
+
+// AskJSON sends a request to the admin address of n, and decodes the answer. A refusal is a StatusError.
+func AskJSON(ctx context.Context, method string, n api.Node, path string, into any) error {
+	if n.Admin == "" && n.ID != 0 {
+		return &notSentError{hint.With(health.ErrNotJoined, "'chronik status' says what the cluster waits for")}
+	}
+	if method != http.MethodGet && n.Cluster != "" { // an older node of another cluster would carry it out
+		if err := askIdentity(ctx, n); err != nil {
+			return &notSentError{err}
+		}
+	}
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+n.Admin+path, nil)
+	if err != nil {
+		return err
+	}
+	if n.ID != 0 {
+		req.Header.Set(admin.NodeHeader, strconv.Itoa(int(n.ID)))
+	}
+	if n.Cluster != "" {
+		req.Header.Set(admin.ClusterHeader, n.Cluster)
+	}
+	resp, err := adminHTTP(req)
+	if err != nil {
+		return noAnswer(n.Admin, err)
+	}
+	defer func() { _ = resp.Body.Close() }()
+	if err := checkAnswer(ctx, n, method, resp.Header); err != nil {
+		return err
+	}
+	body, err := io.ReadAll(io.LimitReader(resp.Body, 256<<20))
+	if err != nil {
+		return err
+	}
+	if resp.StatusCode != http.StatusOK {
+		text, advice, _ := strings.Cut(strings.TrimSpace(string(body)), "\n"+admin.HintPrefix)
+		return &StatusError{resp.StatusCode, resp.Header.Get(admin.ErrorHeader), text, advice}
+	}
+	return json.Unmarshal(body, into)
+}
+
+// noAnswer returns the cause of a failed request without the URL, but with the address.
+func noAnswer(addr string, err error) error {
+	if ue := (*url.Error)(nil); errors.As(err, &ue) {
+		err = ue.Err
+	}
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		return fmt.Errorf("%s does not answer in time: %w", addr, err)
+	case strings.Contains(err.Error(), addr):
+		return err
+	}
+	return fmt.Errorf("%s: %w", addr, err)
+}

@@ -1,0 +1,251 @@
+// Package connect finds a cluster from the flags of a command, and sends requests to its brokers and its admin
+// addresses. It also knows the advice on their errors.
+package connect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/config"
+	"chronik/internal/base/task"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+// AdminTimeout limits administrative requests, because a cluster without a majority never answers them.
+const AdminTimeout = 30 * time.Second
+
+// Bootstrap is the flags of all client commands that select the cluster.
+type Bootstrap struct {
+	Addrs string
+	file  string // ReadClientFile reads it
+	Local string // a data directory
+}
+
+// DefaultBootstrap is the address of a node with the default settings.
+const DefaultBootstrap = "127.0.0.1:9092"
+
+// Register adds --bootstrap and --client to c and to the commands below it.
+func (b *Bootstrap) Register(c *cobra.Command) {
+	c.PersistentFlags().StringVar(&b.Addrs, "bootstrap", "",
+		"addresses of one or more brokers, host:port,host:port; default: those of the client file, then "+
+			"CHRONIK_BOOTSTRAP, then "+DefaultBootstrap)
+	c.PersistentFlags().StringVar(&b.file, "client", "",
+		"a client file of Java or librdkafka with the settings for TLS and the login; default: CHRONIK_CLIENT")
+}
+
+// RegisterLocal also registers --local, for commands that need no leader of a partition: only one node answers.
+func (b *Bootstrap) RegisterLocal(c *cobra.Command) {
+	b.Register(c)
+	c.PersistentFlags().StringVar(&b.Local, "local", "",
+		"connect as a superuser to the node on this machine with this data directory")
+}
+
+// Seeds returns the addresses of the flag, else of the environment, else the default.
+func (b *Bootstrap) Seeds() ([]string, error) {
+	if b.Addrs == "" {
+		b.Addrs = os.Getenv("CHRONIK_BOOTSTRAP")
+	}
+	if b.Addrs == "" {
+		b.Addrs = DefaultBootstrap
+	}
+	var seeds []string
+	addrs, err := config.Plain(b.Addrs)
+	if err != nil {
+		return nil, ui.Usagef("--bootstrap or CHRONIK_BOOTSTRAP: %w", err)
+	}
+	for _, s := range config.List(addrs) {
+		if s != "" {
+			seeds = append(seeds, s)
+		}
+	}
+	if len(seeds) == 0 {
+		return nil, ui.Usagef("--bootstrap %q names no broker", b.Addrs)
+	}
+	return seeds, nil
+}
+
+// Client returns a connected client with the additional options opts. It fails after ten seconds without an answer.
+func (b *Bootstrap) Client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
+	f := ClientFileOf(ctx)
+	if b.Addrs == "" && f != nil {
+		b.Addrs = f.Bootstrap
+	}
+	seeds, err := b.Seeds()
+	if err != nil {
+		return nil, err
+	}
+	base := []kgo.Opt{kgo.ClientID("chronik-cli"), kgo.MetadataMinAge(100 * time.Millisecond)}
+	switch {
+	case b.Local != "":
+		base, seeds = append(base, localOptions(b.Local)...), []string{localSeed}
+	case f != nil:
+		// the dialer uses TLS itself
+		base = slices.Concat(base, f.Options(), []kgo.Opt{kgo.DialTLSConfig(nil), kgo.Dialer(dialWith(f.TLS))})
+	default:
+		base = append(base, kgo.Dialer(dialWith(nil)))
+	}
+	if err := kgo.ValidateOpts(slices.Concat(base, opts, []kgo.Opt{kgo.SeedBrokers(seeds...)})...); err != nil {
+		return nil, ui.Usagef("--bootstrap %s: %w", b.Addrs, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	found, errs := firstAnswer(ctx, len(seeds), headStart, func(ctx context.Context, i int) (*kgo.Client, error) {
+		return answering(ctx, append(slices.Clone(base), kgo.SeedBrokers(seeds[i])))
+	}, (*kgo.Client).Close)
+	if found == nil {
+		return nil, b.noBroker(f, seeds, errs)
+	}
+	if len(opts) == 0 {
+		return found, nil
+	}
+	defer found.Close()
+	cl, err := answering(ctx, slices.Concat(base, opts,
+		[]kgo.Opt{kgo.SeedBrokers(found.OptValue(kgo.SeedBrokers).([]string)...)}))
+	if err != nil {
+		return nil, b.noBroker(f, seeds, []error{err})
+	}
+	return cl, nil
+}
+
+// answering returns a client to which a broker has answered.
+func answering(ctx context.Context, opts []kgo.Opt) (*kgo.Client, error) {
+	cl, err := kgo.NewClient(opts...)
+	if err != nil {
+		return nil, err
+	}
+	if err := ping(ctx, cl); err != nil {
+		cl.Close()
+		return nil, err
+	}
+	return cl, nil
+}
+
+// ping returns nil once a broker has answered. It ends with ctx, which Client.Ping does not while it connects.
+func ping(ctx context.Context, cl *kgo.Client) error {
+	answer := make(chan error, 1)
+	go func() { answer <- cl.Ping(ctx) }()
+	select {
+	case err := <-answer:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Operate runs f with the cluster, for at most AdminTimeout.
+func (b *Bootstrap) Operate(c *cobra.Command, f func(context.Context, *operate.Cluster) error) error {
+	return b.WithClient(c, func(ctx context.Context, cl *kgo.Client) error { return f(ctx, operate.New(cl, nil)) })
+}
+
+// WithClient is operate for other requests.
+func (b *Bootstrap) WithClient(c *cobra.Command, f func(context.Context, *kgo.Client) error) error {
+	ctx, cancel := context.WithTimeout(c.Context(), AdminTimeout)
+	defer cancel()
+	cl, err := b.Client(ctx)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	if err = f(ctx, cl); err != nil && c.Context().Err() == nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return fmt.Errorf("no answer within %v: %w", AdminTimeout, errors.Join(err, context.DeadlineExceeded))
+	}
+	return err
+}
+
+// AwaitTopic waits until the topic has a leader, and returns the number of its partitions. With create, the
+// request creates an unknown topic if topic.auto_create is set.
+func AwaitTopic(ctx context.Context, cl *kgo.Client, topic string, create bool) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+	defer cancel()
+	began := time.Now()
+	for last := error(nil); ; {
+		req := MetadataRequest(topic)
+		req.AllowAutoTopicCreation = create
+		resp, err := req.RequestWith(ctx, cl)
+		switch {
+		case err != nil && last != nil && ctx.Err() != nil:
+			return 0, fmt.Errorf("topic %s: %w", topic, last)
+		case err != nil:
+			return 0, fmt.Errorf("topic %s: %w", topic, err)
+		}
+		if last = TopicError(resp); last == nil {
+			return len(resp.Topics[0].Partitions), nil
+		}
+		// the topic may be new, and this broker learns of it in a moment
+		fresh := errors.Is(last, kerr.UnknownTopicOrPartition) && time.Since(began) < time.Second
+		if !fresh && (errors.Is(last, kerr.UnknownTopicOrPartition) || !kerr.IsRetriable(last)) {
+			return 0, fmt.Errorf("topic %s: %w", topic, last)
+		}
+		if !task.Sleep(ctx, 50*time.Millisecond) {
+			return 0, fmt.Errorf("topic %s: %w", topic, last)
+		}
+	}
+}
+
+// MetadataRequest returns a request for the metadata of one topic.
+func MetadataRequest(topic string) *kmsg.MetadataRequest {
+	req, t := kmsg.NewPtrMetadataRequest(), kmsg.NewMetadataRequestTopic()
+	t.Topic = &topic
+	req.Topics = append(req.Topics, t)
+	return req
+}
+
+// TopicError returns the error in the answer to a MetadataRequest. A topic without any leader has one, too.
+func TopicError(resp *kmsg.MetadataResponse) error {
+	if len(resp.Topics) != 1 {
+		return kerr.UnknownTopicOrPartition
+	}
+	if err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); err != nil {
+		return err
+	}
+	for _, p := range resp.Topics[0].Partitions {
+		if p.Leader >= 0 {
+			return nil // one leader is enough: the client waits for the others
+		}
+	}
+	return kerr.LeaderNotAvailable
+}
+
+// ListCommand is a command that lists things of the cluster.
+type ListCommand[T any] struct {
+	Short string
+	// Ask returns the things. With an error, they are those of the nodes that answer.
+	Ask func(*operate.Cluster, context.Context) ([]T, error)
+	// Row has the columns of header, and those of extra that only -o wide shows.
+	Header, Extra []string
+	Row           func(*T) []string
+}
+
+// Command returns the command, whose name is list.
+func (lc *ListCommand[T]) Command(b *Bootstrap) *cobra.Command {
+	var l ui.Listing
+	c := &cobra.Command{
+		Use: "list", Short: lc.Short, Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				list, err := lc.Ask(cl, ctx)
+				if list == nil {
+					return err
+				}
+				var rows [][]string
+				for i := range list {
+					rows = append(rows, lc.Row(&list[i]))
+				}
+				return cmp.Or(l.PrintWide(c.OutOrStdout(), list, lc.Header, lc.Extra, rows), err)
+			})
+		},
+	}
+	l.Register(c)
+	return c
+}

@@ -1,0 +1,206 @@
+package connect
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/cli/ui"
+	"chronik/internal/security/clientconfig"
+)
+
+// clientFileKey is the key of the client file in the context of a command. All requests of the command need it, those
+// to brokers and those to admin addresses.
+type clientFileKey struct{}
+
+// WithClientFile returns a context whose requests use the client file. With nil they use none.
+func WithClientFile(ctx context.Context, f *clientconfig.File) context.Context {
+	return context.WithValue(ctx, clientFileKey{}, f)
+}
+
+// ClientFileOf returns the client file of the command with this context, nil if there is none.
+func ClientFileOf(ctx context.Context) *clientconfig.File {
+	f, _ := ctx.Value(clientFileKey{}).(*clientconfig.File)
+	return f
+}
+
+// ReadClientFile reads the file that --client or CHRONIK_CLIENT names, before a command that has the flag runs.
+func ReadClientFile(c *cobra.Command, _ []string) error {
+	flag, local := c.Flag("client"), c.Flag("local")
+	if flag == nil {
+		return nil
+	}
+	if local != nil && local.Value.String() != "" {
+		if flag.Changed || c.Flag("bootstrap").Changed {
+			return ui.Usagef("--local connects to the node on this machine: --client and --bootstrap are not possible")
+		}
+		return nil
+	}
+	path := flag.Value.String()
+	if path == "" {
+		path = os.Getenv("CHRONIK_CLIENT")
+	}
+	if path == "" {
+		return nil
+	}
+	f, err := clientconfig.Read(path)
+	if err != nil {
+		return err
+	}
+	c.SetContext(WithClientFile(c.Context(), f))
+	return nil
+}
+
+// localOptions makes a client send all requests to the socket in a data directory, also those for other nodes.
+func localOptions(dir string) []kgo.Opt {
+	versions := kversion.Stable()
+	versions.SetMaxKeyVersion(int16(kmsg.ApiVersions), 4) // with version 5, a client names the node that it wants
+	return []kgo.Opt{kgo.Dialer(dialLocal(dir)), kgo.MaxVersions(versions)}
+}
+
+// localSeed is the address that a client names to dialLocal, which ignores it.
+const localSeed = "localhost:9092"
+
+// dialLocal returns a dialer that connects to the socket of the node with this data directory. It ignores the address.
+func dialLocal(dir string) func(context.Context, string, string) (net.Conn, error) {
+	return func(ctx context.Context, _, _ string) (net.Conn, error) {
+		folder, err := os.Open(filepath.Join(dir, "local"))
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = folder.Close() }()
+		path := filepath.Join(dir, "local", "kafka.sock")
+		short := fmt.Sprintf("/proc/self/fd/%d/kafka.sock", folder.Fd())
+		if len(path) > 100 { // a socket's address has 108 bytes
+			path = short
+		}
+		return (&net.Dialer{}).DialContext(ctx, "unix", path)
+	}
+}
+
+// NoBrokerError means that no broker has answered.
+type NoBrokerError struct {
+	addrs string
+	err   error // that of one address
+}
+
+func (e *NoBrokerError) Error() string {
+	return fmt.Sprintf("no broker answers at %s: %v", e.addrs, e.err)
+}
+
+func (e *NoBrokerError) Unwrap() error { return e.err }
+
+// Advice returns the hint.
+func (e *NoBrokerError) Advice() string {
+	return "is a node running there? 'chronik dev' starts a local cluster; --bootstrap selects another cluster"
+}
+
+// noBroker describes why no broker has answered. errs[i] is the error of seeds[i]. A refusal counts more than silence.
+func (b *Bootstrap) noBroker(f *clientconfig.File, seeds []string, errs []error) error {
+	if b.Local != "" {
+		return hint.With(fmt.Errorf("no node answers at its socket in %s: %w", b.Local, errs[0]),
+			"--local needs the node.data_dir of a node that runs on this machine, and the rights to open it")
+	}
+	cause := errs[0]
+	for i, err := range errs {
+		if reason, advice := Refusal(f, err); reason != "" {
+			return hint.With(fmt.Errorf("%s: %s: %w", seeds[i], reason, err), advice)
+		}
+		if errors.Is(cause, context.DeadlineExceeded) {
+			cause = err
+		}
+	}
+	return &NoBrokerError{strings.Join(seeds, ","), cause}
+}
+
+// Refusal returns the cause of an error of TLS or of the login, and advice. The cause is empty for other errors.
+func Refusal(f *clientconfig.File, err error) (cause, advice string) {
+	const example = "security.protocol=SASL_SSL"
+	var (
+		authority x509.UnknownAuthorityError
+		host      x509.HostnameError
+		eof       *kgo.ErrFirstReadEOF
+	)
+	path := "the client file"
+	if f != nil {
+		path = f.Path
+	}
+	switch {
+	case errors.Is(err, kerr.SaslAuthenticationFailed):
+		return fmt.Sprintf("the node refuses the login of the user %q", userOf(f)), loginHint(f)
+	case errors.Is(err, kerr.IllegalSaslState):
+		return "the node accepts no login at this address", "with TLS, " + path + " needs " + example +
+			" and the CA; without TLS and a login, it needs security.protocol=PLAINTEXT"
+	case err != nil && strings.Contains(err.Error(), "beginning of an HTTP response"):
+		return "an HTTP server answers at this address", "is it the admin address? Commands need the address for " +
+			"Kafka clients, usually with port 9092"
+	case errors.Is(err, kerr.UnsupportedSaslMechanism):
+		return "the node does not accept this mechanism", "the node's setting kafka.mechanisms names those that it " +
+			"accepts; sasl.mechanism is in " + path
+	case errors.As(err, &authority) && f != nil && f.CA == "":
+		return "the client does not know the CA of the node's certificate", "add ssl.truststore.location=ca.crt to " +
+			path
+	case errors.As(err, &authority):
+		return "the client does not know the CA of the node's certificate", "does " + f.CA +
+			" have the CA of this cluster? If it does, the file of tls.cert on the node lacks an intermediate CA"
+	case errors.As(err, &host):
+		return "the node's certificate is for other names", "connect to one of the certificate's names, or make a " +
+			"certificate that has this one"
+	case clientconfig.NotTLS(err) || strings.Contains(err.Error(), "tls: handshake failure"):
+		// the answer of a port without TLS
+		return "the node does not use TLS at this address", "is the port right? Without TLS, " + path +
+			" needs security.protocol=PLAINTEXT"
+	case errors.As(err, &eof) && (f == nil || f.TLS == nil):
+		return "the node closes connections without TLS or without a login", "does it want TLS? --client FILE names " +
+			"a file with " + example
+	}
+	return "", ""
+}
+
+// loginHint is the advice after a refused login.
+func loginHint(f *clientconfig.File) string {
+	path := "the client file"
+	if f != nil {
+		path = f.Path
+	}
+	return "is the password in " + path + " right? 'chronik user password' sets a new one"
+}
+
+func userOf(f *clientconfig.File) string {
+	if f == nil {
+		return ""
+	}
+	return f.User
+}
+
+// adminHTTP sends a request to an admin address, with TLS and the login of the client file. To a node whose admin port
+// does not use TLS it sends the request again, without the login.
+func adminHTTP(r *http.Request) (*http.Response, error) {
+	f := ClientFileOf(r.Context())
+	if f == nil || f.TLS == nil {
+		return http.DefaultClient.Do(r)
+	}
+	secure := r.Clone(r.Context())
+	secure.URL.Scheme = "https"
+	if err := f.Authorize(secure); err != nil {
+		return nil, err
+	}
+	resp, err := f.HTTP().Do(secure)
+	if clientconfig.NotTLS(err) {
+		return http.DefaultClient.Do(r)
+	}
+	return resp, err
+}

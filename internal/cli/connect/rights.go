@@ -1,0 +1,85 @@
+package connect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/server/operate"
+)
+
+// GrantHint returns the command that gives the user of this command a right. access is the flags of 'chronik acl add'
+// for it.
+func GrantHint(ctx context.Context, access string) string {
+	user, f := "ANONYMOUS", ClientFileOf(ctx)
+	switch {
+	case f != nil && f.User != "":
+		user = f.User
+	case f != nil && (f.Mechanism != "" || f.TLS != nil && len(f.TLS.Certificates) > 0):
+		user = "USER" // the certificate or the token names it
+	}
+	return fmt.Sprintf("an administrator can allow it: 'chronik acl add --user %s %s'", user, access)
+}
+
+// WithGrant adds the command that gives the missing right, if err is because of one.
+func WithGrant(ctx context.Context, err error, access string) error {
+	for _, refusal := range []error{
+		kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.TransactionalIDAuthorizationFailed,
+		kerr.ClusterAuthorizationFailed,
+	} {
+		if errors.Is(err, refusal) {
+			return hint.With(err, GrantHint(ctx, access))
+		}
+	}
+	return err
+}
+
+// rights are the operations that a user may carry out on a topic, one bit for each.
+type rights int32
+
+// RightsOn returns the rights of the user. After an error all rights are set: the next request has the error, too.
+func RightsOn(ctx context.Context, cl *kgo.Client, topic string) rights {
+	req := MetadataRequest(topic)
+	req.IncludeTopicAuthorizedOperations = true
+	resp, err := req.RequestWith(ctx, cl)
+	// the node does not know them
+	if err != nil || len(resp.Topics) != 1 || resp.Topics[0].AuthorizedOperations == math.MinInt32 {
+		return -1
+	}
+	return rights(resp.Topics[0].AuthorizedOperations)
+}
+
+func (r rights) Has(op kmsg.ACLOperation) bool { return r&(1<<op) != 0 }
+
+// lookRights are the flags of 'chronik acl add' for the state of the cluster.
+const lookRights = "--cluster --operation Describe --operation DescribeConfigs"
+
+// noAdmin describes why no admin address has answered. A refusal counts more than silence.
+func noAdmin(ctx context.Context, errs []error, advice string) error {
+	f := ClientFileOf(ctx)
+	for _, err := range errs {
+		se := (*StatusError)(nil)
+		isStatus := errors.As(err, &se)
+		switch {
+		case errors.Is(err, kerr.ClusterAuthorizationFailed), isStatus && se.Code == http.StatusForbidden && f != nil:
+			return hint.With(fmt.Errorf("the user lacks the right to see the state of the cluster: %w", err),
+				GrantHint(ctx, lookRights))
+		case isStatus && se.Code == http.StatusUnauthorized && f != nil:
+			return hint.With(err, loginHint(f))
+		case isStatus && slices.Contains([]int{http.StatusUnauthorized, http.StatusForbidden}, se.Code):
+			return hint.With(err, "--client FILE names a file with TLS and a login")
+		}
+		if cause, advice := Refusal(f, err); cause != "" {
+			return hint.With(fmt.Errorf("%s: %w", cause, err), advice)
+		}
+	}
+	return hint.With(fmt.Errorf("no node's admin address answers: %w", operate.JoinErrors(errs)), advice)
+}

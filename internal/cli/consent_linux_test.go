@@ -1,0 +1,63 @@
+package cli
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sys/unix"
+
+	"chronik/internal/base/testkit"
+)
+
+// answering runs a command at a terminal on which an answer was typed. It compares the exit code and the output.
+func (o *operator) answering(answer, line string, wantCode int, text string) {
+	o.t.Helper()
+	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		o.t.Skip("there is no terminal:", err)
+	}
+	defer func() { _ = keyboard.Close() }()
+	testkit.NoErr(o.t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
+	number := testkit.Must(unix.IoctlGetUint32(int(keyboard.Fd()), unix.TIOCGPTN))
+	input := testkit.Must(os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDONLY|unix.O_NOCTTY, 0))
+	defer func() { _ = input.Close() }()
+	testkit.Must(keyboard.WriteString(answer + "\n"))
+	var out strings.Builder
+	code := Run(o.t.Context(), strings.Fields(line), input, &out, &out)
+	if code != wantCode || !strings.Contains(out.String(), text) {
+		o.t.Errorf("chronik %s, answer %s: exit code %d, want %d and %q:\n%s", line, answer, code, wantCode, text, &out)
+	}
+}
+
+func TestFinalStepsAskAtATerminal(t *testing.T) {
+	o := newOperator(t)
+	o.shows("group reset billing --topic orders --create --to 0")
+	cl := o.client(kgo.TransactionalID("pay"))
+	testkit.NoErr(t, cl.BeginTransaction())
+	testkit.NoErr(t, cl.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
+	for line, question := range map[string]string{
+		"group reset billing --topic orders --to latest": "would reset billing on orders",
+		"group delete billing":                           "delete billing with all offsets? yes/no",
+		"txn abort pay":                                  "abort the transaction of pay, open for",
+		"user delete anna":                               "delete the user anna with its password? yes/no",
+		"cert revoke 1f":                                 "revoke 1f for good? yes/no",
+	} {
+		o.answering("no", line, 1, question)
+	}
+	o.shows("group describe billing", "orders 0 0 ")
+	o.answering("no", "group reset billing --topic orders --dry-run", 0, "would reset")
+	o.answering("no", "group reset billing --topic orders --yes", 0, "reset billing")
+	o.answering("yes", "txn abort pay", 0, "aborted the transaction of pay")
+	o.answering("no", "txn abort pay", 0, "has no open transaction")
+	o.answering("yes", "group delete billing", 0, "deleted billing")
+}
+
+func TestPartitionsAndNodesAskAtATerminal(t *testing.T) {
+	o := newOperator(t)
+	o.answering("no", "cluster remove-node 1", 1, "remove node 1 for good? yes/no")
+	o.answering("no", "topic alter orders --partitions 3", 1, "give orders 3 partitions? yes/no")
+	o.answering("no", "topic alter orders --partitions 3 --yes", 0, "altered orders")
+}

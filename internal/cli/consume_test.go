@@ -1,0 +1,60 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/testkit"
+)
+
+// TestConsumeAroundTransactions: consume warns of hidden offsets, of missing records and of uncommitted ones. The
+// offsets have: 0 committed, 1 its marker, 2 aborted, 3 its marker, 4 open, 5 later.
+func TestConsumeAroundTransactions(t *testing.T) {
+	kafka, _ := startNode(t)
+	t.Setenv("CHRONIK_BOOTSTRAP", kafka)
+	t.Setenv("CHRONIK_REGISTRY", "")
+	do := func(in, line string) string {
+		var out, errs strings.Builder
+		code := Run(t.Context(), strings.Fields(line), strings.NewReader(in), &out, &errs)
+		return fmt.Sprint(code, " ", strings.Fields(out.String()), " ", errs.String())
+	}
+	do("", "health --wait 30s")
+	do("", "topic create t --partitions 1")
+	cl := testkit.Must(kgo.NewClient(kgo.SeedBrokers(kafka), kgo.TransactionalID("pay"), kgo.DefaultProduceTopic("t"),
+		kgo.TransactionTimeout(10*time.Minute)))
+	defer cl.Close()
+	for _, value := range []string{"committed", "aborted", "open"} {
+		err := errors.Join(cl.BeginTransaction(), cl.ProduceSync(t.Context(), kgo.StringRecord(value)).FirstErr())
+		if err == nil && value != "open" {
+			err = cl.EndTransaction(t.Context(), value == "committed")
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	do("later", "produce t")
+	const all, at = "--from-beginning --exit-at-end ", "--partition 0 --max 1 --isolation read_uncommitted --offset "
+	for flags, want := range map[string]string{
+		all + "--isolation read_committed": "0 [committed] chronik: warning: open transactions hide the last " +
+			"offsets of partitions (2 of t-0)",
+		all + "--contains open":    "0 [open] chronik: warning: records of an open transaction were printed",
+		all + "--contains later":   "0 [later] ",
+		"--from-beginning --max 1": "0 [committed] ",
+		"--from-beginning --max 2": "0 [committed aborted] chronik: warning: records of an aborted transaction",
+		at + "1":                   "0 [aborted] chronik: warning: t-0 has no record at offset 1",
+		at + "2 --exact-offset":    "0 [aborted] ",
+		at + "1 --exact-offset":    "1 [] chronik: error: t-0 has no record at offset 1",
+		at + "6 --exact-offset":    "1 [] chronik: error: t-0 has no record at offset 6",
+		"--exact-offset":           "2 [] chronik: error: --exact-offset needs --offset",
+	} {
+		got := do("", "consume t "+flags)
+		if !strings.HasPrefix(got, want) || strings.HasSuffix(want, "] ") && got != want {
+			t.Errorf("%s: %s, want %s", flags, got, want)
+		}
+	}
+}

@@ -1,0 +1,316 @@
+// Package dev has the commands dev and demo, which run a cluster on this machine.
+package dev
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/devcluster"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+type devFlags struct {
+	devcluster.Options
+	ephemeral bool
+	secure    bool
+}
+
+// Command returns 'chronik dev' with the commands below it.
+func Command() *cobra.Command {
+	f := devFlags{Options: devcluster.Options{Registry: true}}
+	c := &cobra.Command{
+		Use: "dev", Short: "run a local cluster; Ctrl-C stops it", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error { return f.run(c.Context(), c.OutOrStdout()) },
+	}
+	c.PersistentFlags().StringVar(&f.Dir, "data-dir", "data/dev", "directory for the data of the nodes")
+	c.Flags().IntVar(&f.Nodes, "nodes", 3, "number of nodes")
+	c.Flags().IntVar(&f.BasePort, "base-port", devcluster.DefaultBasePort,
+		"first port; node i uses this port +i-1 for Kafka, +99+i for Raft, +199+i for admin, and +299+i for the "+
+			"schema registry (8080+i with the default)")
+	c.Flags().IntVar(&f.SnapshotThreshold, "snapshot-threshold", 0,
+		"value of snapshot.threshold_entries (0: the default)")
+	c.Flags().BoolVar(&f.ephemeral, "ephemeral", false, "remove the data at the end")
+	c.Flags().BoolVar(&f.secure, "secure", false, "use TLS, logins and ACLs; a cluster that was secure once stays so")
+	c.Flags().StringArrayVar(&f.Set, "set", nil, "any setting of the nodes as key=value, repeatable")
+	c.AddCommand(newKill(&f), newRestart(&f), newWipe(&f), newPs(&f), newGuard(&f))
+	return c
+}
+
+func (f *devFlags) check() error {
+	if f.Nodes < 1 || f.Nodes > 99 {
+		return ui.Usagef("--nodes %d: want 1 to 99", f.Nodes)
+	}
+	if last := devcluster.MaxBasePort(f.Nodes); f.BasePort < 1 || f.BasePort > last {
+		return ui.Usagef("--base-port %d: want 1 to %d with %d nodes", f.BasePort, last, f.Nodes)
+	}
+	if f.SnapshotThreshold < 0 {
+		return ui.Usagef("--snapshot-threshold %d: want 0 or higher", f.SnapshotThreshold)
+	}
+	return nil
+}
+
+func (f *devFlags) run(ctx context.Context, out io.Writer) error {
+	if err := f.check(); err != nil {
+		return err
+	}
+	dc, err := devcluster.New(f.Options)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dc.Dir(), 0o755); err != nil {
+		return err
+	}
+	lock, err := devcluster.Lock(dc.Dir())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = lock.Close() }() // the lock ends with the process anyway
+	if f.ephemeral {
+		if err := dc.MarkEphemeral(); err != nil {
+			return err
+		}
+		defer dc.RemoveEphemeral()
+	} else if err := dc.UnmarkEphemeral(); err != nil {
+		return err
+	}
+	if err := dc.CheckPorts(); err != nil {
+		return err
+	}
+	for _, reason := range dc.DropBlockedRegistries() {
+		fmt.Fprintln(out, reason)
+	}
+	f.secure = f.secure || dc.Secure()
+	if f.secure {
+		if err := dc.MakeSecure(); err != nil {
+			return err
+		}
+	}
+	defer dc.KillAll()
+	if err := dc.StartAll(); err != nil {
+		return err
+	}
+	guard, err := dc.StartGuard(false)
+	if err != nil {
+		return err
+	}
+	defer guard.Close()
+	began := time.Now()
+	if err := dc.WaitReady(ctx, out, 60*time.Second); err != nil {
+		if ctx.Err() != nil {
+			return errors.Join(ui.ErrInterrupted, dc.StopAll())
+		}
+		return err
+	}
+	if f.secure {
+		if err := turnOnACLs(ctx, dc); err != nil { // the password may have changed since the first start
+			fmt.Fprintf(out, "The ACLs may be off: %s\n", operate.Text(err))
+		}
+	}
+	f.writeReady(out, dc, time.Since(began))
+	<-ctx.Done()
+	fmt.Fprintln(out, "\nstopping")
+	return dc.StopAll()
+}
+
+// writeReady prints the addresses of the cluster and the first commands.
+func (f *devFlags) writeReady(out io.Writer, dc *devcluster.Cluster, took time.Duration) {
+	fmt.Fprintf(out, "ready after %.1fs\n\nbootstrap servers: %s\nadmin:             %s://%s\n"+
+		"schema registry:   %s\ndata and logs:     %s\n\n", took.Seconds(), dc.Bootstrap(),
+		dc.AdminScheme(), dc.Nodes[0].Admin, cmp.Or(dc.RegistryURLs(), "none"), dc.Dir())
+	if f.secure {
+		writeSecureSteps(out, programName(os.Args[0]), dc.ClientFile())
+	} else {
+		writeFirstSteps(out, programName(os.Args[0]), dc.Nodes[0].Kafka)
+	}
+	fmt.Fprintf(out, "\nOpen the web console: %s://%s\n", dc.AdminScheme(), dc.Nodes[0].Admin)
+	if f.secure {
+		fmt.Fprintf(out, "The browser asks for a name and a password: %s, and the password in %s\n", devcluster.Admin,
+			shortPath(dc.ClientFile()))
+	}
+	fmt.Fprint(out, "\nCtrl-C stops the cluster.\n")
+}
+
+// writeFirstSteps prints commands that send and read a first message.
+func writeFirstSteps(out io.Writer, program, broker string) {
+	flag := ""
+	if broker != connect.DefaultBootstrap || os.Getenv("CHRONIK_BOOTSTRAP") != "" {
+		flag = " --bootstrap " + broker
+	}
+	fmt.Fprintln(out, "Send and read a first message in another terminal:")
+	fmt.Fprintf(out, "  echo hello | %s produce greetings%s\n", program, flag)
+	fmt.Fprintf(out, "  %s consume greetings --from-beginning --exit-at-end%s\n", program, flag)
+}
+
+// programName returns the command that starts this program again, where arg0 is os.Args[0]. 'go run' starts
+// an absolute path in the build cache. In a checkout the shorter command does the same.
+func programName(arg0 string) string {
+	if _, err := os.Stat("cmd/chronik/main.go"); err == nil && filepath.IsAbs(arg0) {
+		return "go run ./cmd/chronik"
+	}
+	return arg0
+}
+
+// node finds the node that args[0] names in the dev cluster.
+func (f *devFlags) node(args []string) (*devcluster.Cluster, *devcluster.Node, error) {
+	id, err := strconv.Atoi(args[0])
+	if err != nil {
+		return nil, nil, ui.Usagef("node %q: want a number", args[0])
+	}
+	dc, err := devcluster.Load(f.Dir)
+	if err != nil {
+		return nil, nil, err
+	}
+	n, err := dc.Node(id)
+	return dc, n, err
+}
+
+func newKill(f *devFlags) *cobra.Command {
+	var r ui.Result
+	c := &cobra.Command{
+		Use: "kill N", Short: "kill node N with SIGKILL", Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			_, n, err := f.node(args)
+			if err != nil {
+				return err
+			}
+			if !n.Alive() {
+				return hint.With(fmt.Errorf("node %d does not run", n.ID),
+					fmt.Sprintf("'chronik dev restart %d' starts it", n.ID))
+			}
+			if err := n.Kill(); err != nil {
+				return err
+			}
+			return r.Print(c.OutOrStdout(), map[string]any{"node": n.ID, "pid": n.PID}, "killed node %d (pid %d)", n.ID,
+				n.PID)
+		},
+	}
+	r.Register(c)
+	return c
+}
+
+func newRestart(f *devFlags) *cobra.Command {
+	var r ui.Result
+	var wait time.Duration
+	c := &cobra.Command{
+		Use:     "restart N",
+		Aliases: []string{"start"},
+		Short:   "start node N again; kill it first if it runs",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			dc, n, err := f.node(args)
+			if err != nil {
+				return err
+			}
+			started, err := devcluster.Restart(f.Dir, n.ID)
+			if err != nil {
+				return err
+			}
+			if started.Notice != nil {
+				fmt.Fprintln(c.ErrOrStderr(), "chronik:", started.Notice)
+			}
+			state := devcluster.ErrNotReady.Error()
+			if wait > 0 {
+				err = dc.WaitNode(c.Context(), &started, wait)
+			}
+			switch {
+			case wait > 0 && err == nil:
+				state = "ready"
+			case err != nil && !errors.Is(err, devcluster.ErrNotReady):
+				fmt.Fprint(c.ErrOrStderr(), dc.LogEnd(&started))
+				return err
+			}
+			return r.Print(c.OutOrStdout(),
+				map[string]any{"node": started.ID, "pid": started.PID, "ready": state == "ready"},
+				"started node %d (pid %d): %s", started.ID, started.PID, state)
+		},
+	}
+	c.Flags().DurationVar(&wait, "wait", 10*time.Second, "how long to wait until the node is ready (0s: do not wait)")
+	r.Register(c)
+	return c
+}
+
+func newWipe(f *devFlags) *cobra.Command {
+	var r ui.Result
+	c := &cobra.Command{
+		Use: "wipe N", Short: "remove the data of node N, which must not run", Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			_, n, err := f.node(args)
+			if err != nil {
+				return err
+			}
+			if n.Alive() {
+				return hint.With(fmt.Errorf("node %d runs", n.ID), fmt.Sprintf("'chronik dev kill %d' first", n.ID))
+			}
+			if err := n.Wipe(); err != nil {
+				return err
+			}
+			return r.Print(c.OutOrStdout(), map[string]any{"node": n.ID, "dir": n.Dir}, "wiped node %d (%s)", n.ID,
+				n.Dir)
+		},
+	}
+	r.Register(c)
+	return c
+}
+
+func newPs(f *devFlags) *cobra.Command {
+	var l ui.Listing
+	ps := &cobra.Command{
+		Use: "ps", Short: "show the processes of a dev cluster", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			dc, err := devcluster.Load(f.Dir)
+			if err != nil {
+				return err
+			}
+			type row struct {
+				devcluster.Node
+				Alive bool `json:"alive"`
+				Ready bool `json:"ready"`
+			}
+			list := []row{}
+			var rows [][]string
+			for _, n := range dc.Nodes {
+				r := row{Node: n, Alive: n.Alive()}
+				r.Ready = r.Alive && n.Ready(c.Context())
+				list = append(list, r)
+				state := "dead"
+				if r.Alive {
+					state = "starting"
+				}
+				if r.Ready {
+					state = "ready"
+				}
+				rows = append(rows, []string{
+					strconv.Itoa(n.ID), strconv.Itoa(n.PID), state, n.Kafka, n.Raft, n.Admin, n.Dir, dc.LogPath(n.ID),
+					ui.OrDash(n.Registry),
+				})
+			}
+			return l.PrintWide(c.OutOrStdout(), list, []string{"NODE", "PID", "STATE", "KAFKA", "RAFT", "ADMIN"},
+				[]string{"DIR", "LOG", "REGISTRY"}, rows)
+		},
+	}
+	l.Register(ps)
+	return ps
+}
+
+// newGuard is the process that devcluster.StartGuard starts.
+func newGuard(f *devFlags) *cobra.Command {
+	remove := false
+	c := &cobra.Command{
+		Use: "guard", Hidden: true, Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error { return devcluster.RunGuard(c.InOrStdin(), f.Dir, remove) },
+	}
+	c.Flags().BoolVar(&remove, "remove", false, "remove the directory afterwards")
+	return c
+}

@@ -1,0 +1,10 @@
+// Package cli is the command line. It has the root command, the examples, the completion and the reference. Each noun
+// has a package below it, and most commands have a file there: 'chronik group reset' is in group/reset.go.
+//
+//	topic, group, txn, schema, mirror, snapshot    the commands with these names
+//	user, acl, quota, cert, security, bench        the commands with these names
+//	records                                        produce and consume
+//	cluster                                        cluster, status, health, verify and restore
+//	node, dev                                      start, config and debug; dev and demo
+//	ui, connect, devcluster                        shared: flags, output and questions; requests; a local cluster
+package cli

@@ -1,0 +1,81 @@
+// Package group has the commands for consumer groups and share groups.
+package group
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+// Command returns 'chronik group' with the commands below it.
+func Command() *cobra.Command {
+	var b connect.Bootstrap
+	c := &cobra.Command{
+		Use: "group", Short: "show and change consumer groups and share groups", Args: cobra.NoArgs,
+		Long: `Show and change consumer groups and share groups. There are three kinds:
+
+- classic: a member assigns the partitions
+- consumer: the cluster assigns them (group.protocol=consumer)
+- share: the members share the partitions, and acknowledge each record`,
+	}
+	b.Register(c)
+	c.AddCommand(newList(&b), newDescribe(&b), newReset(&b), newDelete(&b),
+		newSettings(&b), newAlter(&b))
+	return c
+}
+
+func newList(b *connect.Bootstrap) *cobra.Command {
+	return (&connect.ListCommand[operate.Group]{
+		Short: "list the groups of all kinds",
+		Ask: func(cl *operate.Cluster, ctx context.Context) ([]operate.Group, error) {
+			return cl.Groups(ctx, false)
+		},
+		Header: []string{"GROUP", "STATE", "COORDINATOR"},
+		Extra:  []string{"TYPE", "KIND"},
+		Row: func(g *operate.Group) []string {
+			return []string{g.Group, g.State, fmt.Sprint(g.Coordinator), ui.OrDash(g.Protocol), g.Kind}
+		},
+	}).Command(b)
+}
+
+func newDelete(b *connect.Bootstrap) *cobra.Command {
+	var r ui.Result
+	var q ui.Consent
+	c := &cobra.Command{
+		Use: "delete GROUP...", Short: "delete empty groups and their offsets", Args: cobra.MinimumNArgs(1),
+		Long: "Delete empty groups and their offsets. " + ui.ConsentLong,
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := q.Get(c, "delete "+strings.Join(args, ", ")+" with all offsets"); err != nil {
+				return err
+			}
+			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				done, err := cl.DeleteGroups(ctx, args...)
+				if err != nil {
+					return err
+				}
+				return ui.PrintDeleted(c.OutOrStdout(), &r, "group", done)
+			})
+		},
+	}
+	r.Register(c)
+	q.Register(c)
+	return c
+}
+
+// kindTimeout limits the question for the kind of a group.
+const kindTimeout = 5 * time.Second
+
+// KindOf returns the kind of a group; "" if it does not exist, or if the cluster does not answer soon.
+func KindOf(ctx context.Context, cl *operate.Cluster, group string) string {
+	ctx, cancel := context.WithTimeout(ctx, kindTimeout)
+	defer cancel()
+	kind, _ := cl.GroupKind(ctx, group) // the callers work without the kind, too
+	return kind
+}

@@ -1,0 +1,85 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+const groupSettingsText = "Settings that begin with `consumer.` hold for groups of the kind consumer, those with " +
+	"`share.` for share groups. Classic groups use none. A group can get settings before it exists, and keeps them " +
+	"when it is deleted."
+
+func newSettings(b *connect.Bootstrap) *cobra.Command {
+	var l ui.Listing
+	c := &cobra.Command{
+		Use: "settings GROUP", Short: "show the settings of a group", Args: cobra.ExactArgs(1),
+		Long: "Show the settings of a group. `-o wide` explains them.\n\n" + groupSettingsText,
+		RunE: func(c *cobra.Command, args []string) error {
+			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				list, err := cl.GroupSettings(ctx, args[0])
+				if err != nil {
+					return err
+				}
+				var rows [][]string
+				for _, s := range list {
+					rows = append(rows, []string{s.Name, s.Value, s.Source, s.Doc})
+				}
+				header := []string{"SETTING", "VALUE", "SOURCE"}
+				return l.PrintWide(c.OutOrStdout(), list, header, []string{"MEANING"}, rows)
+			})
+		},
+	}
+	l.Register(c)
+	return c
+}
+
+func newAlter(b *connect.Bootstrap) *cobra.Command {
+	var set, del []string
+	var out ui.Result
+	c := &cobra.Command{
+		Use: "alter GROUP", Short: "change the settings of a group", Args: cobra.ExactArgs(1),
+		Long: "Change the settings of a group.\n\n" + groupSettingsText,
+		RunE: func(c *cobra.Command, args []string) error {
+			group := args[0]
+			changes, err := ui.ConfigChanges(set, del)
+			if err != nil {
+				return err
+			}
+			if len(changes) == 0 {
+				return ui.Usagef("nothing to alter: give --config or --delete-config")
+			}
+			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				done, err := cl.AlterGroup(ctx, group, changes, false)
+				if err != nil {
+					return err
+				}
+				noteUnused(c.ErrOrStderr(), group, KindOf(ctx, cl, group), changes)
+				value := map[string]any{"group": group, "altered": true, "configs": done}
+				return out.Print(c.OutOrStdout(), value, "altered %s", group)
+			})
+		},
+	}
+	out.Register(c)
+	c.Flags().StringArrayVar(&set, "config", nil,
+		"set this setting, key=value, repeatable; a time may be written as share.record.lock.duration.ms=1m")
+	c.Flags().StringArrayVar(&del, "delete-config", nil, "return this setting to its default, repeatable")
+	return c
+}
+
+// noteUnused names the new values that a group of this kind does not use.
+func noteUnused(w io.Writer, group, kind string, changes []kadm.AlterConfig) {
+	for _, change := range changes {
+		if kind != "" && change.Op == kadm.SetConfig && !strings.HasPrefix(change.Name, kind+".") {
+			fmt.Fprintf(w, "chronik: hint: %s has no effect while %s is of the kind %s\n", change.Name, group, kind)
+		}
+	}
+}

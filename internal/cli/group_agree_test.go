@@ -1,0 +1,72 @@
+package cli
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"chronik/internal/base/testkit"
+	"chronik/internal/cli/connect"
+	"chronik/internal/server/operate"
+)
+
+func (o *operator) metrics() string {
+	o.t.Helper()
+	req := testkit.Must(http.NewRequestWithContext(o.t.Context(), http.MethodGet, "http://"+o.admin+"/metrics", nil))
+	resp, err := http.DefaultClient.Do(req)
+	testkit.NoErr(o.t, err)
+	defer func() { _ = resp.Body.Close() }()
+	return string(testkit.Must(io.ReadAll(resp.Body)))
+}
+
+// TestGroupHasOneLag: a partition without a committed offset counts in the metric as in the description.
+func TestGroupHasOneLag(t *testing.T) {
+	o := newOperator(t)
+	o.shows("group reset billing --topic orders --partition 1 --create")
+	o.shows("group describe billing", "orders 0 - 5 5")
+	const want = `chronik_group_consumer_lag_records{group="billing",partition="0",topic="orders"} 5`
+	if lag := o.lags()["billing classic"]; lag != 5 || !strings.Contains(o.metrics(), want) {
+		t.Errorf("the list has the lag %d, and the metrics should have %s", lag, want)
+	}
+}
+
+// TestDryResetHasTheVerdictOfTheReset: it needs the same rights. Without one of them, no topic is reset.
+func TestDryResetHasTheVerdictOfTheReset(t *testing.T) {
+	o := newOperator(t)
+	o.shows("topic create stock")
+	groups := []string{"billing", "jobs --share"}
+	for _, group := range groups {
+		o.shows("group reset " + group + " --create --topic orders --to 0")
+		o.shows("group reset " + group + " --topic stock")
+	}
+	dir := testkit.Must(operate.New(o.client(), nil).Settings(t.Context(), 1))["log.dirs"]
+	allow := func(right string) { o.shows("acl add --user ANONYMOUS --local " + dir + " --operation " + right) }
+	allow("describe --topic * --group *")
+	o.shows("user create admin --superuser --local " + dir)
+	c := &cobra.Command{}
+	c.SetContext(t.Context())
+	testkit.NoErr(t, (&connect.Bootstrap{Local: dir}).Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+		return cl.AlterSetting(ctx, kadm.SetConfig, operate.ACLMode, "on")
+	}))
+	refused := func(text string) {
+		t.Helper()
+		for _, group := range groups {
+			o.refuses("group reset "+group+" --all-topics --to latest --dry-run", text)
+			o.refuses("group reset "+group+" --all-topics --to latest", text)
+		}
+	}
+	refused("needs the operation Read on the group")
+	allow("read --topic orders --group *")
+	refused(`needs the operation Read on the topic "stock"`)
+	for _, group := range groups {
+		o.shows("group reset "+group+" --topic orders --to latest --dry-run", "orders 0 0 5 5")
+		o.shows("group reset "+group+" --topic orders --to latest", "orders 0 0 5 5")
+	}
+	o.shows("group reset new --create --share --topic orders --dry-run")
+	o.refuses("group describe new")
+}

@@ -1,0 +1,127 @@
+package cli
+
+import (
+	"encoding/json"
+	"net/http"
+	"strings"
+	"testing"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cli/connect"
+)
+
+// operator runs commands on a node.
+type operator struct {
+	t            *testing.T
+	kafka, admin string
+}
+
+// newOperator starts a node with the topic orders, which has two partitions and five records in the first.
+func newOperator(t *testing.T) *operator {
+	t.Helper()
+	o := &operator{t: t}
+	o.kafka, o.admin = startNode(t)
+	t.Setenv("CHRONIK_BOOTSTRAP", o.kafka)
+	o.shows("health --wait 30s")
+	o.shows("topic create orders --partitions 2")
+	if text, code := o.run("produce orders --quiet --partition 0", "a\nb\nc\nd\ne\n"); code != 0 {
+		t.Fatal(text)
+	}
+	return o
+}
+
+// run returns both outputs of a command, with single blanks between the words of a line, and its exit code.
+func (o *operator) run(line, input string) (string, int) {
+	var out, errs, text strings.Builder
+	code := Run(o.t.Context(), strings.Fields(line), strings.NewReader(input), &out, &errs)
+	for line := range strings.Lines(out.String() + errs.String()) {
+		text.WriteString(strings.Join(strings.Fields(line), " ") + "\n")
+	}
+	return text.String(), code
+}
+
+func (o *operator) check(line string, wantCode int, texts []string) string {
+	o.t.Helper()
+	out, code := o.run(line, "")
+	if code != wantCode {
+		o.t.Fatalf("chronik %s: exit code %d, want %d:\n%s", line, code, wantCode, out)
+	}
+	for _, text := range texts {
+		if !strings.Contains(out, text) {
+			o.t.Errorf("chronik %s lacks %q:\n%s", line, text, out)
+		}
+	}
+	return out
+}
+
+// shows runs a command that must succeed and print these texts.
+func (o *operator) shows(line string, texts ...string) string {
+	o.t.Helper()
+	return o.check(line, 0, texts)
+}
+
+// refuses runs a command that must fail and print these texts.
+func (o *operator) refuses(line string, texts ...string) {
+	o.t.Helper()
+	o.check(line, 1, texts)
+}
+
+func (o *operator) get(path string, into any) {
+	o.t.Helper()
+	if err := connect.GetJSON(o.t.Context(), api.Node{Admin: o.admin}, path, into); err != nil {
+		o.t.Fatal(err)
+	}
+}
+
+// post returns the status of a request to the admin address.
+func (o *operator) post(path string, into any) int {
+	o.t.Helper()
+	req, err := http.NewRequestWithContext(o.t.Context(), http.MethodPost, "http://"+o.admin+path, nil)
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	defer func() { _ = resp.Body.Close() }()
+	if resp.StatusCode == http.StatusOK {
+		if err := json.NewDecoder(resp.Body).Decode(into); err != nil {
+			o.t.Fatal(err)
+		}
+	}
+	return resp.StatusCode
+}
+
+func TestGroupSettings(t *testing.T) {
+	o := newOperator(t)
+	const lock = "share.record.lock.duration.ms"
+	if out := o.shows("group alter jobs --config " + lock + "=1m"); out != "altered jobs\n" {
+		t.Errorf("for a group that does not exist: %s", out)
+	}
+	o.shows("group settings jobs -o wide", lock+" 60000 group A record", "share.auto.offset.reset latest default")
+	o.refuses("group alter jobs --config "+lock+"=2m", "from 15000 to 60000", "chronik group settings")
+	o.refuses("group alter jobs --config retention.ms=1", `groups have no setting "retention.ms"`)
+	o.refuses("group alter jobs --delete-config lock", `groups have no setting "lock"`)
+	o.check("group alter jobs", 2, []string{"nothing to alter"})
+
+	var plan struct{ Configs []api.ConfigChange }
+	o.post("/v1/groups/settings?group=jobs&dry_run=true&delete_config="+lock, &plan)
+	want := api.ConfigChange{Name: lock, Before: "60000", After: "30000"}
+	if len(plan.Configs) != 1 || plan.Configs[0] != want {
+		t.Errorf("the preview is %+v", plan)
+	}
+	o.shows("group settings jobs", lock+" 60000 group")
+	for _, query := range []string{"group=jobs", "group=jobs&config=a=1", "config=" + lock + "=20000"} {
+		if status := o.post("/v1/groups/settings?"+query, &plan); status != http.StatusBadRequest {
+			t.Errorf("%s: status %d", query, status)
+		}
+	}
+	o.post("/v1/groups/settings?group=jobs&delete_config="+lock, &plan)
+	o.shows("group settings jobs", lock+" 30000 default")
+
+	o.shows("group reset old --topic orders --create")
+	o.shows("group alter old --config "+lock+"=1m", "has no effect while old is of the kind classic")
+	o.shows("group list -o wide", "old Empty 1 - classic")
+	o.refuses("group reset old --topic orders --share", "is not a share group")
+}

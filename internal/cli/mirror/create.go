@@ -1,0 +1,259 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/quota"
+	"chronik/internal/cli/ui"
+	"chronik/internal/security/acl"
+)
+
+const mirrorCreateLong = "Create a mirror, and begin to copy the topics of its source. Topics that the source gets " +
+	"later follow. Those whose names begin with `__` are never copied.\n\n" +
+	"Every node tries the source first. If one fails, nothing changes. For TLS and a login, each node needs a client " +
+	"file MIRROR.properties in the directory of its setting mirror.clients.\n\n" +
+	"`--dry-run` also lists the topics and the consumer groups, and prints the source's ACLs and quotas as " +
+	"commands. Read them before you run them."
+
+func newCreate(b *connect.Bootstrap) *cobra.Command {
+	var f mirrorFlags
+	var dry, open, replace, yes bool
+	var out ui.Result
+	c := &cobra.Command{
+		Use: "create MIRROR --from HOST:PORT", Short: "begin to copy another cluster", Long: mirrorCreateLong,
+		Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			q, err := f.parameters(c)
+			if err != nil {
+				return err
+			}
+			if !q.Has("from") {
+				return ui.Usagef("--from is missing: want addresses of the source's brokers")
+			}
+			m, err := Open(c.Context(), b, args[0])
+			if err != nil {
+				return err
+			}
+			q.Set("open", strconv.FormatBool(open))
+			q.Set("replace", strconv.FormatBool(replace))
+			send := func(dry bool) (plan api.MirrorPlan, err error) {
+				q.Set("dry_run", strconv.FormatBool(dry))
+				err = m.post(c.Context(), "", q, &plan)
+				return plan, err
+			}
+			if asks := replace && !dry && !yes; asks && ui.IsTerminalInput(c.InOrStdin()) {
+				if err := confirmReplaced(c, m, send); err != nil {
+					return err
+				}
+			}
+			plan, err := send(dry)
+			if err != nil {
+				return err
+			}
+			m.warn(c.ErrOrStderr(), plan.Warnings)
+			return cmp.Or(out.Print(c.OutOrStdout(), plan, "%s", planText(&plan, dry)), planError(&plan))
+		},
+	}
+	f.register(c)
+	out.Register(c)
+	c.Flags().BoolVar(&dry, "dry-run", false, "change nothing, and show the topics, problems, ACLs and quotas")
+	c.Flags().BoolVar(&open, "open", false, "let all clients read the copies, although the source has a login")
+	c.Flags().BoolVar(&replace, "replace", false,
+		"delete topics of the same names here, with their records; stop their consumers first")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask before --replace deletes topics")
+	return c
+}
+
+func confirmReplaced(c *cobra.Command, m *Mirror, send func(dry bool) (api.MirrorPlan, error)) error {
+	plan, err := send(true)
+	var names []string
+	for _, t := range plan.Topics {
+		if t.Replaces {
+			names = append(names, t.Topic)
+		}
+	}
+	if err != nil || len(names) == 0 || len(plan.Errors) > 0 {
+		return err
+	}
+	m.warn(c.ErrOrStderr(), plan.Warnings)
+	fmt.Fprintf(c.ErrOrStderr(), "these topics exist here: %s\n", strings.Join(names, ", "))
+	return ui.Confirm(c.Context(), c.InOrStdin(), c.ErrOrStderr())
+}
+
+// planError returns the errors of a plan.
+func planError(plan *api.MirrorPlan) error {
+	if len(plan.Errors) == 0 {
+		return nil
+	}
+	err := errors.New("nothing was changed: " + strings.Join(plan.Errors, "; "))
+	switch {
+	case len(plan.Grants) > 0:
+		return hint.With(err, "the kafka-acls commands above give the rights"+
+			ui.Either(plan.Software != "", "; --exclude leaves topics out", ""))
+	case slices.ContainsFunc(plan.Nodes, func(a api.MirrorAttempt) bool { return a.Unusable }):
+		return hint.With(err, "a tool such as MirrorMaker 2 can copy the records, with new offsets")
+	case slices.ContainsFunc(plan.Nodes, func(a api.MirrorAttempt) bool { return a.Error != "" }):
+		return hint.With(err, "for TLS and a login, each node needs "+plan.Mirror+".properties in the directory of "+
+			"its setting mirror.clients; --resolve helps if a broker's name is unknown to the nodes")
+	}
+	return err
+}
+
+func attemptsText(plan *api.MirrorPlan) string {
+	var w strings.Builder
+	for _, a := range plan.Nodes {
+		if a.Error != "" {
+			fmt.Fprintf(&w, "node %d: %s\n", a.Node, a.Error)
+			continue
+		}
+		fmt.Fprintf(&w, "node %d: reaches %s of cluster %s, %s a client file\n", a.Node,
+			ui.Counted(a.Brokers, "broker"),
+			a.Cluster, ui.Either(a.Login, "with", "without"))
+	}
+	return w.String()
+}
+
+func planText(plan *api.MirrorPlan, dry bool) string {
+	var w strings.Builder
+	w.WriteString(attemptsText(plan))
+	var rows [][]string
+	partitions := 0
+	for _, t := range plan.Topics {
+		rows = append(rows, []string{
+			t.Topic, fmt.Sprint(t.Partitions), ui.Either(t.Bytes > 0,
+				ui.Either(t.Tiered, "about ", "")+ui.Size(t.Bytes), "-"),
+			ui.Either(t.Replaces, "replaces the topic here", ""),
+		})
+		partitions += t.Partitions
+	}
+	if dry && len(rows) > 0 {
+		w.WriteString("\n")
+		_ = ui.Table(&w, []string{"TOPIC", "PARTITIONS", "SIZE", ""}, rows) // a Builder never fails
+	}
+	printSkipped(&w, plan.Skipped)
+	for _, s := range plan.Settings {
+		name := ui.Either(s.Name == api.ReplicationFactor, "the "+s.Name, ui.ShellWord(s.Name))
+		fmt.Fprintf(&w, "differs: %s is %s in the source, and %s here: %s\n", name, ui.ShellWord(s.Source),
+			ui.Either(s.Here != "", s.Here, "dropped"), ui.SomeOf(s.Topics))
+	}
+	if dry {
+		printPlannedGroups(&w, plan.Groups)
+	}
+	w.WriteString(grantsText(plan.Grants))
+	printRights(&w, plan)
+	what := fmt.Sprintf("%s with %s from %s", ui.Counted(len(plan.Topics), "topic"),
+		ui.Counted(partitions, "partition"),
+		plan.Software)
+	switch {
+	case plan.Done:
+		fmt.Fprintf(&w, "created mirror %s: it copies %s\n", plan.Mirror, what)
+		fmt.Fprintf(&w, "'chronik mirror status %s' shows how far it is\n", plan.Mirror)
+	case len(plan.Errors) == 0:
+		fmt.Fprintf(&w, "\nmirror %s would copy %s\n", plan.Mirror, what)
+	}
+	return w.String()
+}
+
+func printPlannedGroups(w io.Writer, groups []api.PlannedGroup) {
+	for _, g := range groups {
+		text := fmt.Sprintf("%s, %s, lag %d: %s", ui.Counted(g.Members, "member"), ui.Counted(g.Offsets, "offset"),
+			g.Lag,
+			ui.SomeOf(g.Topics))
+		fmt.Fprintf(w, "group %s: %s\n", ui.ShellWord(g.Group), ui.Either(g.Problem != "", g.Problem, text))
+	}
+}
+
+func grantsText(grants []string) string {
+	if len(grants) == 0 {
+		return ""
+	}
+	return "\n# The mirror's user lacks these rights in the source. For a login, add --command-config.\n" +
+		strings.Join(grants, "\n") + "\n"
+}
+
+func printSkipped(w io.Writer, skipped []api.SkippedTopic) {
+	for _, t := range skipped {
+		fmt.Fprintf(w, "not copied: %s: %s\n", t.Topic, t.Reason)
+	}
+}
+
+// printRights prints the ACLs and quotas of a source as commands.
+func printRights(w io.Writer, plan *api.MirrorPlan) {
+	if len(plan.ACLs) > 0 {
+		users := map[string]bool{}
+		for _, a := range plan.ACLs {
+			if name, ok := strings.CutPrefix(a.Principal, acl.UserPrefix); ok && name != acl.Wildcard {
+				users[ui.ShellWord(name)] = true
+			}
+		}
+		names := strings.Join(slices.Sorted(maps.Keys(users)), " ")
+		fmt.Fprintln(w, "\n# The ACLs of the source. Those for '*' and for prefixes also hold for other topics here.")
+		fmt.Fprintf(w, "# Their users need 'chronik user create': %s\n", ui.OrDash(names))
+	}
+	var commands []string
+	for _, a := range plan.ACLs {
+		commands = append(commands, aclCommand(a)+"\n")
+	}
+	slices.Sort(commands) // those of one user stand together
+	fmt.Fprint(w, strings.Join(commands, ""))
+	if len(plan.Quotas) > 0 {
+		fmt.Fprintln(w, "\n# The quotas of the source")
+	}
+	for _, q := range plan.Quotas {
+		fmt.Fprintln(w, quota.SetCommand(q))
+	}
+}
+
+// aclCommand returns the command that adds an ACL, or a comment if Chronik has no such ACL.
+func aclCommand(a api.ACL) string {
+	resource := map[string]string{
+		acl.Topic.String():           " --topic ",
+		acl.Group.String():           " --group ",
+		acl.TransactionalID.String(): " --transactional-id ",
+	}[a.Resource]
+	user, isUser := strings.CutPrefix(a.Principal, acl.UserPrefix)
+	text := "chronik acl add --user " + ui.ShellWord(user) + " --operation " + ui.ShellWord(a.Operation)
+	switch {
+	case !isUser || resource == "" && a.Resource != acl.Cluster.String():
+		words := []string{a.Permission, a.Principal, a.Operation, a.Resource, a.Name}
+		return fmt.Sprintf("# not possible here: %+q", words)
+	case resource == "":
+		text += " --cluster"
+	default:
+		text += resource + ui.ShellWord(a.Name)
+	}
+	text += ui.Either(a.Pattern == acl.Prefixed.String(), " --prefix", "")
+	text += ui.Either(a.Name != acl.Wildcard && strings.Contains(a.Name, "*"), " --literal", "")
+	text += ui.Either(a.Host != acl.Wildcard, " --host "+ui.ShellWord(a.Host), "")
+	return text + ui.Either(a.Permission == acl.Deny.String(), " --deny", "")
+}
+
+// CreateSingle creates a mirror of the topic that has the mirror's name.
+func (m *Mirror) CreateSingle(ctx context.Context, from string) error {
+	var plan api.MirrorPlan
+	q := url.Values{"from": config.List(from), "topics": {m.name}, "groups": {""}, "max_rate": {"0"}}
+	if err := m.post(ctx, "", q, &plan); err != nil || plan.Done {
+		return err
+	}
+	return errors.Join(planError(&plan), errors.New(attemptsText(&plan)))
+}
+
+// Delete deletes the mirror without a question.
+func (m *Mirror) Delete(ctx context.Context) error {
+	return m.post(ctx, "delete", nil, &api.MirrorChanged{})
+}

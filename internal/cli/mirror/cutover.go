@@ -1,0 +1,216 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/task"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+const promoteLong = "Make this cluster the owner of topics, without a loss.\n\n" +
+	"From now on, writes to them wait here instead of being refused: restart their producers with the new address. " +
+	"The topics switch when the copy has all records, no transaction is open, and the source has had no write for " +
+	"10 s. Then the waiting writes are appended. If that does not happen within `--timeout`, the topics stay " +
+	"mirrors.\n\n" +
+	"There is no way back, so at a terminal the command shows its warnings and asks first. `--dry-run` only shows " +
+	"them.\n\n" +
+	"The cluster goes on if the command is interrupted. `chronik mirror resume` cancels a promotion that still waits."
+
+func newPromote(b *connect.Bootstrap) *cobra.Command {
+	a := &topicsAction{b: b}
+	var timeout time.Duration
+	var abort, closeSource, dry, yes bool
+	c := a.command("promote", "take topics over from the source", promoteLong,
+		func(c *cobra.Command, m *Mirror, q url.Values) error {
+			q.Set("timeout_seconds", wholeSeconds(timeout))
+			q.Set("abort_open", strconv.FormatBool(abort))
+			q.Set("close_source", strconv.FormatBool(closeSource))
+			if dry {
+				would, err := m.dryRun(c.Context(), "promote", q)
+				m.warn(c.ErrOrStderr(), would.Warnings)
+				if err != nil {
+					return err
+				}
+				return a.out.Print(c.OutOrStdout(), would, "%s", wouldPromoteText(would, closeSource))
+			}
+			question := cutoverQuestion("promote", ui.Either(closeSource, ", and close the source", ""))
+			if err := m.confirm(c, yes, "promote", q, question); err != nil {
+				return err
+			}
+			topics, err := m.cutOverTopics(c, "promote", q, timeout+cutoverGrace)
+			if topics == nil {
+				return err
+			}
+			return cmp.Or(a.out.Print(c.OutOrStdout(), map[string]any{"topics": topics}, "%s", promotedText(topics)),
+				promotionError(m.name, topics), err)
+		})
+	ui.DurationVar(c.Flags(), &timeout, "timeout", 5*time.Minute, "give up if the topics have not switched by then")
+	c.Flags().BoolVar(&abort, "abort-open", false, "abort transactions here that are still open in the source")
+	c.Flags().BoolVar(&closeSource, "close-source", false,
+		"after the switch, set max.message.bytes=78 and compression.type=gzip in the source, so that forgotten "+
+			"producers get an error")
+	c.Flags().BoolVar(&dry, "dry-run", false, "change nothing, and show the topics and the warnings")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	return c
+}
+
+func wouldPromoteText(would api.MirrorChanged, closeSource bool) string {
+	text := "would promote " + ui.Counted(len(would.Topics), "topic")
+	if len(would.Topics) > 0 {
+		text += ": " + ui.SomeOf(would.Topics)
+	}
+	if len(would.AlreadyPromoted) > 0 {
+		text += "\nalready promoted" + ui.Either(closeSource, ", and would be closed in the source", "") + ": " +
+			ui.SomeOf(would.AlreadyPromoted)
+	}
+	return text
+}
+
+const (
+	// cutoverGrace is how long a command waits for partitions that are about to cut over.
+	cutoverGrace = 30 * time.Second
+	cutoverPoll  = 250 * time.Millisecond
+)
+
+// cutOverTopics begins a promotion or a failover, and returns the topics when it has ended or the time is up.
+func (m *Mirror) cutOverTopics(
+	c *cobra.Command, action string, q url.Values, limit time.Duration,
+) (topics []api.MirrorTopic, err error) {
+	var changed api.MirrorChanged
+	if err := m.post(c.Context(), action, q, &changed); err != nil {
+		return nil, err
+	}
+	m.warn(c.ErrOrStderr(), changed.Warnings)
+	if len(changed.Topics) == 0 {
+		return nil, m.noTopic()
+	}
+	line := ui.NewProgressLine(c.ErrOrStderr())
+	defer line.End()
+	for until := time.Now().Add(limit); time.Now().Before(until); {
+		var status api.Mirror
+		status, err = m.status(c.Context(), changed.Topics, action == "failover")
+		text := "no node answers"
+		if err == nil {
+			topics, text = status.Topics, waitingFor(status.Topics)
+		}
+		if refusal, ok := errors.AsType[*connect.StatusError](err); text == "" || ok && refusal.Code < 500 {
+			return topics, err
+		}
+		line.Show("waiting: " + text)
+		if !task.Sleep(c.Context(), cutoverPoll) {
+			return nil, hint.With(ui.ErrInterrupted,
+				"the cluster goes on; 'chronik mirror status "+m.name+"' shows how far it is")
+		}
+	}
+	return topics, cmp.Or(err, context.DeadlineExceeded)
+}
+
+// waitingFor describes the topics whose cut over has not ended; "" if there are none.
+func waitingFor(topics []api.MirrorTopic) string {
+	open := slices.DeleteFunc(slices.Clone(topics), func(t api.MirrorTopic) bool {
+		closing := t.Closing && t.Problem == ""
+		return t.State != api.MirrorStatePromoting && (t.State != api.MirrorStateFailedOver || t.CutOver) && !closing
+	})
+	if len(open) == 0 {
+		return ""
+	}
+	why := strings.Join(open[0].Obstacles, "; ")
+	return ui.Either(len(open) > 1, ui.Counted(len(open), "topic")+", such as ", "") + open[0].Topic + ": " +
+		ui.Either(why == "", "its partitions switch", why)
+}
+
+func promotedText(topics []api.MirrorTopic) string {
+	var names []string
+	for i := range topics {
+		if topics[i].State == api.MirrorStatePromoted {
+			names = append(names, topics[i].Topic)
+		}
+	}
+	return ui.Either(len(names) > 0, "promoted "+ui.Counted(len(names), "topic")+": "+ui.SomeOf(names), "")
+}
+
+// promotionError names the topics that were not promoted, or whose source still takes writes.
+func promotionError(mirror string, topics []api.MirrorTopic) error {
+	var errs []error
+	for i := range topics {
+		switch t := &topics[i]; {
+		case t.Closing:
+			errs = append(errs, fmt.Errorf("%s is promoted, but %s", t.Topic,
+				ui.Either(t.Problem != "", t.Problem, "the source still takes writes")))
+		case t.State == api.MirrorStatePromoting:
+			errs = append(errs, fmt.Errorf("%s has not switched yet: %s", t.Topic, strings.Join(t.Obstacles, "; ")))
+		case t.State != api.MirrorStatePromoted:
+			why := t.Failure + ui.Either(t.Failure != "" && t.Problem != "", "; ", "") + t.Problem
+			errs = append(errs, fmt.Errorf("%s is not promoted: %s", t.Topic,
+				ui.Either(why != "", why, "it is "+t.State)))
+		}
+	}
+	if len(errs) == 0 {
+		return nil
+	}
+	return hint.With(operate.JoinErrors(errs), "'chronik mirror status "+mirror+"' shows more; "+
+		"the same command goes on; --abort-open ends a transaction that hangs in the source")
+}
+
+const failoverLong = "Make this cluster the owner of topics at once, without asking the source.\n\n" +
+	"Records that were not copied yet are missing here. Open transactions are aborted, so the last ones may be here " +
+	"in part. The command prints the source's last known end of each partition. Use `chronik mirror promote` while " +
+	"the source runs. At a terminal the command asks first."
+
+func newFailover(b *connect.Bootstrap) *cobra.Command {
+	a, yes := &topicsAction{b: b}, false
+	c := a.command("failover", "take topics over from a source that is lost", failoverLong,
+		func(c *cobra.Command, m *Mirror, q url.Values) error {
+			if err := m.confirm(c, yes, "failover", q, cutoverQuestion("fail over", "")); err != nil {
+				return err
+			}
+			topics, err := m.cutOverTopics(c, "failover", q, cutoverGrace)
+			if topics == nil {
+				return err
+			}
+			var w strings.Builder
+			printFailover(&w, topics)
+			return cmp.Or(a.out.Print(c.OutOrStdout(), map[string]any{"topics": topics}, "%s", w.String()), err)
+		})
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	return c
+}
+
+func printFailover(w io.Writer, topics []api.MirrorTopic) {
+	var rows [][]string
+	missing, cutOver := int64(0), 0
+	for _, t := range topics {
+		for i := range t.Details {
+			p := &t.Details[i]
+			end, age := sourceEndOf(p)
+			rows = append(rows, []string{
+				t.Topic, fmt.Sprint(p.Partition), ui.Either(p.CutOver, fmt.Sprint(p.End), "no leader"), end, age,
+				ui.Either(p.SourceEnd < 0, "unknown", fmt.Sprint(p.Lag())),
+			})
+			missing += p.Lag()
+		}
+		if t.CutOver {
+			cutOver++
+		}
+	}
+	_ = ui.Table(w, []string{"TOPIC", "PARTITION", "COPIED TO", "SOURCE END", "SEEN", "MISSING"},
+		rows) // w is in memory
+	fmt.Fprintf(w, "failed over %s; known to be missing: %s\n", ui.Counted(cutOver, "topic"),
+		ui.Counted(missing, "offset"))
+	fmt.Fprintln(w, "records that the source got after it was last seen are missing, too")
+}

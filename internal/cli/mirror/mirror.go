@@ -1,0 +1,317 @@
+// Package mirror has the commands that copy another cluster and take it over.
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+)
+
+const long = "Copy the topics of a running Kafka or Chronik cluster with the same offsets, and take them " +
+	"over.\n\n" +
+	"A mirror is a named connection to that cluster, the source. Consumers can move at any time. `promote` moves the " +
+	"producers of a topic without a loss, and `failover` does so if the source is lost. " +
+	"docs/migrating.md has the steps."
+
+// Command returns 'chronik mirror' with the commands below it.
+func Command() *cobra.Command {
+	var b connect.Bootstrap
+	c := &cobra.Command{
+		Use: "mirror", Short: "copy another cluster, and take it over", Long: long, Args: cobra.NoArgs,
+	}
+	b.Register(c)
+	c.AddCommand(
+		newCreate(&b), newStatus(&b), newVerify(&b), newPromote(&b), newFailover(&b),
+		newForward(&b), newPause(&b), newResume(&b), newRecopy(&b), newAlter(&b),
+		newDelete(&b),
+	)
+	return c
+}
+
+// Mirror sends the requests about one mirror.
+type Mirror struct {
+	cl   *api.Cluster
+	name string
+	// warned has the warnings that the command has printed.
+	warned []string
+}
+
+// Open finds the nodes of the cluster, for requests about the named mirror.
+func Open(ctx context.Context, b *connect.Bootstrap, name string) (*Mirror, error) {
+	cl, err := b.Cluster(ctx)
+	return &Mirror{cl: cl, name: name}, err
+}
+
+func (m *Mirror) path(action string, q url.Values) string {
+	return strings.TrimSuffix("/v1/mirrors/"+url.PathEscape(m.name)+"/"+action, "/") + "?" + q.Encode()
+}
+
+// mirrorTimeout limits a request. That of a new mirror reads from every topic of the source.
+const mirrorTimeout = 10 * time.Minute
+
+// ask sends a request to the node that has answered first, or to another one if that one is away.
+func (m *Mirror) ask(ctx context.Context, method, path string, into any) error {
+	timeout := mirrorTimeout
+	if method == http.MethodGet {
+		timeout = connect.ConnectTimeout
+	}
+	return connect.AskOneNode(ctx, m.cl, method, path, timeout, "mirrors", into)
+}
+
+func (m *Mirror) post(ctx context.Context, action string, q url.Values, into any) error {
+	return m.ask(ctx, http.MethodPost, m.path(action, q), into)
+}
+
+// status returns the mirror with the named topics, or with all.
+func (m *Mirror) status(ctx context.Context, topics []string, details bool) (status api.Mirror, err error) {
+	q := url.Values{"details": {strconv.FormatBool(details)}}
+	if len(topics) == 1 {
+		q["topic"] = topics
+	}
+	err = m.ask(ctx, http.MethodGet, m.path("", q), &status)
+	status.Topics = slices.DeleteFunc(status.Topics, func(t api.MirrorTopic) bool {
+		return len(topics) > 0 && !slices.Contains(topics, t.Topic)
+	})
+	return status, err
+}
+
+// topicsAction is a command that changes topics of a mirror.
+type topicsAction struct {
+	b   *connect.Bootstrap
+	all bool
+	out ui.Result
+}
+
+// command returns the command. run gets the topics as parameters of a request.
+func (a *topicsAction) command(
+	use, short, long string, run func(*cobra.Command, *Mirror, url.Values) error,
+) *cobra.Command {
+	c := &cobra.Command{
+		Use: use + " MIRROR [TOPIC...]", Short: short, Long: long, Args: cobra.MinimumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			if a.all == (len(args) > 1) {
+				return ui.Usagef("want either the names of topics or --all")
+			}
+			m, err := Open(c.Context(), a.b, args[0])
+			if err != nil {
+				return err
+			}
+			return run(c, m, url.Values{"topic": args[1:], "all": {strconv.FormatBool(a.all)}})
+		},
+	}
+	c.Flags().BoolVar(&a.all, "all", false, "all topics of the mirror for which this is possible")
+	a.out.Register(c)
+	return c
+}
+
+// simple returns the function of an action that has had its effect when the node answers.
+func (a *topicsAction) simple(action, done string) func(*cobra.Command, *Mirror, url.Values) error {
+	return func(c *cobra.Command, m *Mirror, q url.Values) error {
+		var changed api.MirrorChanged
+		if err := m.post(c.Context(), action, q, &changed); err != nil {
+			return err
+		}
+		m.warn(c.ErrOrStderr(), changed.Warnings)
+		return a.out.Print(c.OutOrStdout(), changed, "%s %s%s", done, ui.Counted(len(changed.Topics), "topic"),
+			ui.Either(len(changed.Topics) > 0, ": "+ui.SomeOf(changed.Topics), ""))
+	}
+}
+
+func newPause(b *connect.Bootstrap) *cobra.Command {
+	a := &topicsAction{b: b}
+	return a.command("pause", "stop copying topics for a while",
+		"Stop copying topics until `chronik mirror resume`. Consumers read the records that are here.\n\n"+
+			"The copy of a compacted topic may not go on after a pause that is longer than its delete.retention.ms.",
+		a.simple("pause", "paused"))
+}
+
+func newResume(b *connect.Bootstrap) *cobra.Command {
+	a := &topicsAction{b: b}
+	return a.command("resume", "go on with paused or stopped topics, or cancel a promotion",
+		"Go on copying paused and stopped topics. A topic stops again if the cause is still there. A topic that is "+
+			"too old goes on if it is named: then keys that the source has deleted may stay here.\n\n"+
+			"The command also cancels a promotion that still waits.",
+		a.simple("resume", "resumed"))
+}
+
+func newRecopy(b *connect.Bootstrap) *cobra.Command {
+	a, yes := &topicsAction{b: b}, false
+	c := a.command("recopy", "delete the copies of topics, and copy them again",
+		"Delete the records of topics here, and copy them from the source again. `--all` means all stopped topics.\n\n"+
+			"Records that only this cluster has are lost. Stop the consumers of the topics first: one that runs keeps "+
+			"its position, and may skip records. The command names their groups, and at a terminal it asks first.",
+		func(c *cobra.Command, m *Mirror, q url.Values) error {
+			question := func(topics []string) string {
+				return "delete the copies of " + ui.Either(len(topics) > 0, ui.SomeOf(topics), "all stopped topics") +
+					" with all records"
+			}
+			if err := m.confirm(c, yes, "recopy", q, question); err != nil {
+				return err
+			}
+			return a.simple("recopy", "copying again")(c, m, q)
+		})
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	return c
+}
+
+func newDelete(b *connect.Bootstrap) *cobra.Command {
+	var out ui.Result
+	var yes bool
+	c := &cobra.Command{
+		Use: "delete MIRROR", Short: "delete a mirror; its topics stay", Args: cobra.ExactArgs(1),
+		Long: "Delete a mirror. Its topics stay, with the records that they have. Those that were not promoted take " +
+			"writes from now on, as after `chronik mirror failover`. At a terminal the command asks first.",
+		RunE: func(c *cobra.Command, args []string) error {
+			m, err := Open(c.Context(), b, args[0])
+			if err != nil {
+				return err
+			}
+			question := func([]string) string { return "delete mirror " + m.name }
+			if err := m.confirm(c, yes, "delete", nil, question); err != nil {
+				return err
+			}
+			var changed api.MirrorChanged
+			if err := m.post(c.Context(), "delete", nil, &changed); err != nil {
+				return err
+			}
+			m.warn(c.ErrOrStderr(), changed.Warnings)
+			if len(changed.Topics) > 0 {
+				ui.Warn(c.ErrOrStderr(), []string{"these topics were not promoted, and are ordinary ones now: " +
+					ui.SomeOf(changed.Topics) + "; 'chronik topic delete' removes them"})
+			}
+			return out.Print(c.OutOrStdout(), changed, "deleted mirror %s", m.name)
+		},
+	}
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	out.Register(c)
+	return c
+}
+
+const forwardLong = "Let producers write to this cluster before their topic is promoted.\n\n" +
+	"The leader sends each batch to the source, and answers when the copy has it. So producers can move one by one. " +
+	"Transactions are not forwarded. The mirror's user needs the right to write in the source: " +
+	"if it may write to no topic there, forwarding stays off."
+
+func newForward(b *connect.Bootstrap) *cobra.Command {
+	var out ui.Result
+	c := &cobra.Command{
+		Use: "forward MIRROR on|off", Short: "send the writes of producers to the source", Long: forwardLong,
+		Args: cobra.ExactArgs(2),
+		RunE: func(c *cobra.Command, args []string) error {
+			if args[1] != "on" && args[1] != "off" {
+				return ui.Usagef("%q: want on or off", args[1])
+			}
+			q := url.Values{"forward": {strconv.FormatBool(args[1] == "on")}}
+			return alterMirror(c, b, &out, args[0], q, "forwarding of mirror "+args[0]+" is "+args[1])
+		},
+	}
+	out.Register(c)
+	return c
+}
+
+func newAlter(b *connect.Bootstrap) *cobra.Command {
+	var f mirrorFlags
+	var out ui.Result
+	c := &cobra.Command{
+		Use: "alter MIRROR", Short: "change the settings of a mirror", Args: cobra.ExactArgs(1),
+		Long: "Change the settings of a mirror. A list replaces the one before, and '' empties it.\n\n" +
+			"Every node tries new addresses first. The patterns select new topics only: a topic that is copied " +
+			"already goes on.",
+		RunE: func(c *cobra.Command, args []string) error {
+			q, err := f.parameters(c)
+			if err != nil {
+				return err
+			}
+			if len(q) == 0 {
+				return ui.Usagef("no setting is given")
+			}
+			return alterMirror(c, b, &out, args[0], q, "changed mirror "+args[0])
+		},
+	}
+	f.register(c)
+	out.Register(c)
+	return c
+}
+
+func alterMirror(c *cobra.Command, b *connect.Bootstrap, out *ui.Result, name string, q url.Values, done string) error {
+	m, err := Open(c.Context(), b, name)
+	if err != nil {
+		return err
+	}
+	var plan api.MirrorPlan
+	if err := m.post(c.Context(), "alter", q, &plan); err != nil {
+		return err
+	}
+	ui.Warn(c.ErrOrStderr(), plan.Warnings)
+	if plan.Done {
+		fmt.Fprint(c.ErrOrStderr(), grantsText(plan.Grants))
+	} else {
+		done = attemptsText(&plan) + grantsText(plan.Grants)
+	}
+	return cmp.Or(out.Print(c.OutOrStdout(), plan, "%s", done), planError(&plan))
+}
+
+// mirrorFlags are the settings of a mirror.
+type mirrorFlags struct {
+	rate string
+	wait time.Duration
+}
+
+// mirrorLists are the flags with lists. The parameters of a request have the same names.
+var mirrorLists = []struct{ name, usage string }{
+	{"from", "addresses of brokers of the source, host:port,host:port"},
+	{"topics", "patterns of the topics to copy, such as 'orders,logs-*'; a new mirror has '*'"},
+	{"exclude", "patterns of topics to leave out"},
+	{"groups", "patterns of the consumer groups whose offsets follow; a new mirror has '*'"},
+	{"resolve", "NAME=HOST: the nodes connect to HOST for a broker of the source with this host name"},
+}
+
+func (f *mirrorFlags) register(c *cobra.Command) {
+	for _, l := range mirrorLists {
+		c.Flags().StringArray(l.name, nil, l.usage)
+	}
+	c.Flags().StringVar(&f.rate, "max-rate", "100MB",
+		"bytes a second for topics that are copied for the first time, all nodes together; 0: no limit")
+	ui.DurationVar(c.Flags(), &f.wait, "group-wait", 5*time.Minute,
+		"how long consumers that join here wait while their consumer group has members in the source")
+}
+
+// parameters returns the settings that the command line has.
+func (f *mirrorFlags) parameters(c *cobra.Command) (url.Values, error) {
+	q := url.Values{}
+	for _, l := range mirrorLists {
+		values, _ := c.Flags().GetStringArray(l.name) // register has defined it
+		if c.Flags().Changed(l.name) {
+			q[l.name] = append(config.List(strings.Join(values, ",")), "")
+		}
+	}
+	if c.Flags().Changed("max-rate") {
+		rate, err := config.ParseSize(strings.TrimSuffix(strings.TrimSpace(f.rate), "/s"))
+		if err != nil {
+			return nil, ui.Usagef("--max-rate: %w", err)
+		}
+		q.Set("max_rate", fmt.Sprint(int64(rate)))
+	}
+	if c.Flags().Changed("group-wait") {
+		q.Set("group_wait_seconds", wholeSeconds(f.wait))
+	}
+	return q, nil
+}
+
+// wholeSeconds rounds a duration up.
+func wholeSeconds(d time.Duration) string {
+	return fmt.Sprint(int64((d + time.Second - 1) / time.Second))
+}

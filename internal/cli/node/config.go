@@ -1,0 +1,151 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/auth"
+	"chronik/internal/server/operate"
+)
+
+// Config returns the command 'chronik config'.
+func Config() *cobra.Command {
+	c := &cobra.Command{Use: "config", Short: "print or check the configuration", Args: cobra.NoArgs}
+	var printed ui.NodeSettings
+	var l ui.Listing
+	show := &cobra.Command{
+		Use:   "print",
+		Short: "print the effective configuration as TOML, with the origin of each value",
+		Args:  cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			cfg, err := printed.Load(c)
+			if err != nil {
+				return err
+			}
+			if !l.AsJSON() && !l.Wide() {
+				return cfg.Print(c.OutOrStdout())
+			}
+			var rows [][]string
+			for _, s := range cfg.List() {
+				rows = append(rows, []string{s.Name, ui.OrDash(s.Value), s.Origin, s.Env})
+			}
+			return l.Print(c.OutOrStdout(), cfg.List(), []string{"SETTING", "VALUE", "ORIGIN", "ENVIRONMENT"}, rows)
+		},
+	}
+	printed.Register(show)
+	l.Register(show)
+	reference := &cobra.Command{
+		Use: "reference", Short: "print the reference of all node settings", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			_, err := c.OutOrStdout().Write([]byte(config.Reference()))
+			return err
+		},
+	}
+	c.AddCommand(show, newConfigCheck(), reference)
+	return c
+}
+
+func newConfigCheck() *cobra.Command {
+	var s ui.NodeSettings
+	var r ui.Result
+	try := false
+	c := &cobra.Command{
+		Use: "check", Short: "check the configuration without starting a node", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			cfg, err := s.Load(c)
+			if err != nil {
+				return err
+			}
+			doubt, err := auth.CheckCertificates(cfg)
+			if err != nil {
+				return err
+			}
+			all := cfg.Warnings()
+			if doubt != "" {
+				all = append(all, &hint.Error{
+					Msg: "tls.cert: " + doubt, Hint: "'chronik cert show FILE' shows who signed a certificate",
+				})
+			}
+			warnings := []map[string]string{}
+			for _, w := range all {
+				fmt.Fprintf(c.ErrOrStderr(), "chronik: warning: %s\nchronik: hint: %s\n", w.Msg, w.Hint)
+				warnings = append(warnings, map[string]string{"message": w.Msg, "hint": w.Hint})
+			}
+			if try {
+				if err := tryConfig(c.Context(), cfg, net.DefaultResolver.LookupHost); err != nil {
+					return err
+				}
+			}
+			return r.Print(c.OutOrStdout(), map[string]any{"ok": true, "warnings": warnings}, "ok")
+		},
+	}
+	s.Register(c)
+	r.Register(c)
+	c.Flags().BoolVar(&try, "try", false, "also try them here, while the node does not run: write to the data "+
+		"directory, listen on the ports, look up the peers")
+	return c
+}
+
+// tryConfig uses the settings that depend on this machine. It leaves nothing behind.
+func tryConfig(ctx context.Context, cfg *config.Config, lookup func(context.Context, string) ([]string, error)) error {
+	var errs []error
+	if err := tryDirectory(cfg.Node.DataDir); err != nil {
+		errs = append(errs, fmt.Errorf("node.data_dir: %w", err))
+	}
+	addrs := [][2]string{
+		{"kafka.listen", cfg.Kafka.Listen}, {"raft.listen", cfg.Raft.Listen}, {"admin.listen", cfg.Admin.Listen},
+	}
+	for _, l := range cfg.Kafka.Listeners {
+		addrs = append(addrs, [2]string{"kafka.listeners", l.Listen})
+	}
+	for _, l := range addrs {
+		listener, err := net.Listen("tcp", l[1])
+		if err == nil {
+			err = listener.Close()
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", l[0], err))
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	for _, p := range cfg.Cluster.Peers {
+		host, _, _ := net.SplitHostPort(p.Addr) // valid after Load
+		if _, err := lookup(ctx, host); err != nil {
+			errs = append(errs, fmt.Errorf("cluster.peers: node %d: %w", p.ID, err))
+		}
+	}
+	if len(errs) == 0 {
+		return nil
+	}
+	return hint.With(operate.JoinErrors(errs), "run this on the node's host, as its user, while the node is stopped")
+}
+
+// tryDirectory writes a file to the directory, or to the nearest one above it that exists.
+func tryDirectory(dir string) error {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return err
+	}
+	for {
+		f, err := os.CreateTemp(dir, "chronik-check-")
+		switch {
+		case err == nil:
+			return errors.Join(f.Close(), os.Remove(f.Name()))
+		case !errors.Is(err, fs.ErrNotExist) || dir == filepath.Dir(dir):
+			return err
+		}
+		dir = filepath.Dir(dir)
+	}
+}

@@ -1,0 +1,102 @@
+package node
+
+import (
+	"io/fs"
+	"os"
+	"os/exec"
+	"runtime"
+	"runtime/debug"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// The ballast delays garbage collections and takes no memory. The test runs in a process of its own, because memory
+// that earlier tests have used would be cleared, and so taken.
+func TestBallast(t *testing.T) {
+	if os.Getenv("CHRONIK_TEST_BALLAST") == "" {
+		c := exec.Command(os.Args[0], "-test.run=^TestBallast$")
+		c.Env = append(os.Environ(), "CHRONIK_TEST_BALLAST=1")
+		if out, err := c.CombinedOutput(); err != nil {
+			t.Errorf("%v: %s", err, out)
+		}
+		return
+	}
+	resident := func() int {
+		b, err := os.ReadFile("/proc/self/statm")
+		if err != nil {
+			t.Skip(err)
+		}
+		pages, err := strconv.Atoi(strings.Fields(string(b))[1])
+		if err != nil {
+			t.Fatal(err)
+		}
+		return pages * os.Getpagesize()
+	}
+	t.Setenv("GOGC", "")
+	t.Setenv("GOMEMLIMIT", "")
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
+	defer func() { ballast = nil }()
+	ballast = [][]byte{make([]byte, 8<<20)} // the start of a program may leave such garbage
+	ballast = nil
+	runtime.GC()
+	before := resident()
+	tuneCollector()
+	runtime.GC()
+	size := 0
+	for _, piece := range ballast {
+		size += len(piece)
+	}
+	if more := resident() - before; size == 0 || more > size/4 {
+		t.Errorf("a ballast of %d bytes takes %d bytes of memory", size, more)
+	}
+	var s runtime.MemStats
+	runtime.ReadMemStats(&s)
+	if s.NextGC < uint64(size)*3/2 {
+		t.Errorf("the next collection begins at %d bytes", s.NextGC)
+	}
+}
+
+func TestMemoryLimit(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		files map[string]string
+		want  uint64
+	}{
+		{
+			"a machine",
+			map[string]string{"/proc/meminfo": "MemFree: 5 kB\nMemTotal:       24000000 kB\n"},
+			24000000 << 10,
+		},
+		{
+			"a container", map[string]string{
+				"/proc/meminfo":             "MemTotal: 1000 kB\n",
+				"/sys/fs/cgroup/memory.max": "512000\n",
+			}, 512000,
+		},
+		{
+			"a container without a limit",
+			map[string]string{"/proc/meminfo": "MemTotal: 1000 kB\n", "/sys/fs/cgroup/memory.max": "max\n"},
+			1000 << 10,
+		},
+		{
+			"an old container",
+			map[string]string{
+				"/proc/meminfo": "MemTotal: 1000 kB\n",
+				"/sys/fs/cgroup/memory/memory.limit_in_bytes": "9223372036854771712\n",
+			},
+			1000 << 10,
+		},
+		{"another system", nil, 0},
+	} {
+		got := memoryLimit(func(name string) ([]byte, error) {
+			if text, ok := c.files[name]; ok {
+				return []byte(text), nil
+			}
+			return nil, fs.ErrNotExist
+		})
+		if got != c.want {
+			t.Errorf("%s: %d, want %d", c.name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,131 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"net/http"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+	"chronik/internal/base/testkit"
+	"chronik/internal/cli/connect"
+	"chronik/internal/server/broker"
+)
+
+// startNode runs a node in this process until the test ends, and returns its Kafka and its admin address.
+func startNode(t *testing.T) (kafka, adminAddr string) {
+	t.Helper()
+	kafka, adminAddr = testkit.Addr(t), testkit.Addr(t)
+	cfg, err := config.Load(config.LoadOptions{Flags: map[string]string{
+		"node.data_dir": t.TempDir(), "kafka.listen": kafka, "admin.listen": adminAddr, "raft.listen": testkit.Addr(t),
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
+	b, err := broker.Start(ctx, broker.Options{Config: cfg, Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		http.DefaultClient.CloseIdleConnections()
+		cancel()
+		_ = b.Wait(ctx) // the node was stopped
+	})
+	return kafka, adminAddr
+}
+
+// TestSameAnswers: commands and the web console show the same about a cluster. The commands also change it.
+func TestSameAnswers(t *testing.T) {
+	kafka, addr := startNode(t)
+	do := func(in, line string) string {
+		t.Helper()
+		t.Setenv("CHRONIK_BOOTSTRAP", kafka)
+		var out, errs strings.Builder
+		if code := Run(t.Context(), strings.Fields(line), strings.NewReader(in), &out, &errs); code != 0 {
+			t.Fatalf("chronik %s: exit code %d: %s", line, code, errs.String())
+		}
+		return out.String()
+	}
+	do("", "health --wait 30s")
+	do("", "topic create orders --partitions 2 --config retention.ms=7d")
+	do("a\nb\nc\n", "produce orders --quiet --partition 0")
+	do("", "consume orders --group billing --from-beginning --max 2")
+	do("", "quota set --user * --produce 1MB")
+	cl, err := kgo.NewClient(kgo.SeedBrokers(kafka), kgo.TransactionalID("pay"))
+	if err == nil {
+		err = cl.BeginTransaction()
+	}
+	if err == nil {
+		err = cl.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	cl.Close() // leaves the transaction open
+	for _, c := range []struct{ line, path, list string }{
+		{"topic list", "topics", "topics"},
+		{"topic describe orders", "topics/orders", "partitions"},
+		{"group list", "groups", "groups"},
+		{"group describe billing", "groups/describe?group=billing", "partitions"},
+		{"txn list", "transactions", "transactions"},
+		{"quota list", "quotas", "quotas"},
+		{"user list", "users", "users"},
+	} {
+		var shown, sent any
+		if err := json.Unmarshal([]byte(do("", c.line+" --json")), &shown); err != nil {
+			t.Fatal(err)
+		}
+		if err := connect.GetJSON(t.Context(), api.Node{Admin: addr}, "/v1/"+c.path, &sent); err != nil {
+			t.Fatal(err)
+		}
+		if all, ok := shown.(map[string]any); ok {
+			shown = all[c.list]
+		}
+		if a, b := common(t, shown, sent.(map[string]any)[c.list]); !reflect.DeepEqual(a, b) {
+			t.Errorf("chronik %s shows\n%v\n/v1/%s has\n%v", c.line, a, c.path, b)
+		}
+	}
+	for _, c := range []struct{ line, want string }{
+		{"group reset billing --topic orders --partition 0", "reset billing on orders to earliest"},
+		{"group describe billing", "orders  0          0"},
+		{"txn abort pay", "aborted the transaction of pay in orders-"},
+		{"txn abort pay", "pay has no open transaction"},
+		{"topic alter orders --delete-config retention.ms", "altered orders"},
+		{"group delete billing", "deleted billing"},
+		{"topic delete orders --yes", "deleted orders"},
+		{"topic list", "TOPIC  PARTITIONS  REPLICAS\n"},
+	} {
+		if out := do("", c.line); !strings.Contains(out, c.want) {
+			t.Errorf("chronik %s: %s, want %q", c.line, out, c.want)
+		}
+	}
+}
+
+// common returns the elements of two lists with the fields that both have, except for those that change with time.
+func common(t *testing.T, a, b any) (x, y []map[string]any) {
+	t.Helper()
+	as, bs := a.([]any), b.([]any)
+	if len(as) != len(bs) {
+		t.Fatalf("%v has another length than %v", as, bs)
+	}
+	for i := range as {
+		one, other := map[string]any{}, map[string]any{}
+		for name, v := range as[i].(map[string]any) {
+			if w, ok := bs[i].(map[string]any)[name]; ok && name != "ends" && name != "since" {
+				one[name], other[name] = v, w
+			}
+		}
+		if len(one) < 2 {
+			t.Fatalf("%v has other fields than %v", as[i], bs[i])
+		}
+		x, y = append(x, one), append(y, other)
+	}
+	return x, y
+}

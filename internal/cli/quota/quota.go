@@ -1,0 +1,218 @@
+// Package quota has the commands that limit the throughput of users and clients.
+package quota
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/security/quota"
+	"chronik/internal/server/operate"
+)
+
+const long = "A quota limits the bytes that a user or a client id may send and receive a second, the time for " +
+	"which a node works on its requests, and the partitions that it creates and deletes. For IP addresses, it limits " +
+	"new connections. Each node applies it to its own clients. A client above its quota has to pause; its requests " +
+	"do not fail, except those that create and delete topics.\n\n" +
+	"The most specific quota counts: one for a user and a client id comes before one for a user, and that before one " +
+	"for a client id."
+
+// Command returns 'chronik quota' with the commands below it.
+func Command() *cobra.Command {
+	var b connect.Bootstrap
+	c := &cobra.Command{
+		Use: "quota", Short: "limit the throughput of users and clients", Long: long, Args: cobra.NoArgs,
+	}
+	b.RegisterLocal(c)
+	c.AddCommand(newSet(&b), newList(&b), newRemove(&b))
+	return c
+}
+
+// quotaLimits are the limits in the order of the list, with their flags.
+var quotaLimits = []struct{ name, flag, header, help string }{
+	{
+		quota.ProducerBytes, "produce", "PRODUCE B/S",
+		"bytes that producers may send a second to each node, such as 10MB",
+	},
+	{
+		quota.ConsumerBytes, "consume", "CONSUME B/S",
+		"bytes that consumers may receive a second from each node, such as 10MB",
+	},
+	{
+		quota.Requests, "processor", "PROCESSOR %",
+		"working time of each node for requests, in percent of one core, such as 50",
+	},
+	{quota.Mutations, "partitions", "PARTITIONS/S", "partitions that clients may create and delete a second"},
+	{
+		quota.Connections, "connections", "CONNECTIONS/S",
+		"connections that an IP address may open a second to each node; needs --ip",
+	},
+}
+
+// quotaFlags name the clients of a quota.
+type quotaFlags struct{ api.Quota }
+
+func (q *quotaFlags) register(c *cobra.Command) {
+	c.Flags().StringVar(&q.User, "user", "", "a user; '*' gives each user without a quota of its own this one")
+	c.Flags().StringVar(&q.ClientID, "client-id", "",
+		"a client id; '*' gives each client id without a quota of its own this one")
+	c.Flags().StringVar(&q.IP, "ip", "",
+		"an IP address, for --connections; '*' gives each address without a quota of its own this one")
+}
+
+func (q *quotaFlags) check() error {
+	switch {
+	case q.User+q.ClientID+q.IP == "":
+		return ui.Usagef("the quota is for no client: give --user, --client-id or both, or --ip")
+	case q.IP != "" && q.User+q.ClientID != "":
+		return ui.Usagef("a quota for an IP address has no user and no client id")
+	}
+	return nil
+}
+
+func newSet(b *connect.Bootstrap) *cobra.Command {
+	var q quotaFlags
+	var r ui.Result
+	values := make([]string, len(quotaLimits))
+	c := &cobra.Command{
+		Use: "set", Short: "set a quota", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			q.Limits = map[string]float64{}
+			for i, l := range quotaLimits {
+				if values[i] == "" {
+					continue
+				}
+				n, err := limitFrom(l.name, values[i])
+				if err != nil {
+					return ui.Usagef("--%s %q: %w", l.flag, values[i], err)
+				}
+				if (l.name == quota.Connections) != (q.IP != "") {
+					return ui.Usagef("--connections is for --ip, and the other limits are for --user and --client-id")
+				}
+				q.Limits[l.name] = n
+			}
+			if len(q.Limits) == 0 {
+				return ui.Usagef(
+					"no limit is given: use --produce, --consume, --processor, --partitions or --connections")
+			}
+			return q.alter(c, b, &r, "set")
+		},
+	}
+	q.register(c)
+	r.Register(c)
+	for i, l := range quotaLimits {
+		c.Flags().StringVar(&values[i], l.flag, "", l.help)
+	}
+	return c
+}
+
+// limitFrom reads the value of a limit: a size with an optional "/s", or a number with an optional "%".
+func limitFrom(name, text string) (n float64, err error) {
+	if name == quota.ProducerBytes || name == quota.ConsumerBytes {
+		var size config.Size
+		size, err = config.ParseSize(strings.TrimSuffix(text, "/s"))
+		n = float64(size)
+	} else if n, err = strconv.ParseFloat(strings.TrimSuffix(text, "%"), 64); err != nil {
+		err = errors.New("want a number")
+	}
+	if err == nil && !(n > 0) {
+		err = errors.New("want more than 0")
+	}
+	return n, err
+}
+
+func newRemove(b *connect.Bootstrap) *cobra.Command {
+	var q quotaFlags
+	var r ui.Result
+	c := &cobra.Command{
+		Use: "remove", Short: "remove a quota", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var limits []string
+			for _, l := range quotaLimits {
+				if (l.name == quota.Connections) == (q.IP != "") {
+					limits = append(limits, l.name)
+				}
+			}
+			return q.alter(c, b, &r, "removed", limits...)
+		},
+	}
+	q.register(c)
+	r.Register(c)
+	return c
+}
+
+// alter sets the limits of q, and removes others.
+func (q *quotaFlags) alter(c *cobra.Command, b *connect.Bootstrap, r *ui.Result, what string, remove ...string) error {
+	if err := q.check(); err != nil {
+		return err
+	}
+	err := b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+		return cl.SetQuota(ctx, &q.Quota, remove...)
+	})
+	if err != nil {
+		return err
+	}
+	return r.Print(c.OutOrStdout(), map[string]any{"user": q.User, "client_id": q.ClientID, "ip": q.IP, "quota": what},
+		"%s the quota of %s", what, q)
+}
+
+func (q *quotaFlags) String() string {
+	var parts []string
+	if q.User != "" {
+		parts = append(parts, "user "+q.User)
+	}
+	if q.ClientID != "" {
+		parts = append(parts, "client id "+q.ClientID)
+	}
+	if q.IP != "" {
+		parts = append(parts, "address "+q.IP)
+	}
+	return strings.Join(parts, ", ")
+}
+
+func newList(b *connect.Bootstrap) *cobra.Command {
+	header := []string{"USER", "CLIENT-ID", "IP"}
+	for _, l := range quotaLimits {
+		header = append(header, l.header)
+	}
+	return (&connect.ListCommand[api.Quota]{
+		Short:  "list the quotas",
+		Ask:    (*operate.Cluster).Quotas,
+		Header: header,
+		Row: func(q *api.Quota) []string {
+			row := []string{ui.OrDash(q.User), ui.OrDash(q.ClientID), ui.OrDash(q.IP)}
+			for _, l := range quotaLimits {
+				row = append(row, rateText(q.Limits, l.name))
+			}
+			return row
+		},
+	}).Command(b)
+}
+
+func rateText(limits map[string]float64, name string) string {
+	if v, ok := limits[name]; ok {
+		return strconv.FormatFloat(v, 'f', -1, 64)
+	}
+	return "-"
+}
+
+// SetCommand returns the command line that sets a quota.
+func SetCommand(q api.Quota) string {
+	text := "chronik quota set"
+	for _, who := range [][2]string{{"user", q.User}, {"client-id", q.ClientID}, {"ip", q.IP}} {
+		text += ui.Either(who[1] != "", " --"+who[0]+" "+ui.ShellWord(who[1]), "")
+	}
+	for _, l := range quotaLimits {
+		if n, ok := q.Limits[l.name]; ok {
+			text += " --" + l.flag + " " + strconv.FormatFloat(n, 'f', -1, 64)
+		}
+	}
+	return text
+}

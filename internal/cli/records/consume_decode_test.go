@@ -1,0 +1,117 @@
+package records
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/testkit"
+	"chronik/internal/cli/connect"
+	"chronik/internal/schema/schemaclient"
+	"chronik/internal/security/clientconfig"
+	"chronik/internal/server/operate"
+)
+
+// startRegistry starts a schema registry with subjects for the keys and the values of the topic o.
+func startRegistry(t *testing.T) *httptest.Server {
+	answers := map[string]string{
+		"/subjects/o-key/versions":   `[1]`,
+		"/subjects/o-value/versions": `[1,2,4]`,
+		"/schemas/ids/7":             `{"schema":"\"int\""}`,
+		"/schemas/ids/9": `{"schema":"{\"type\":\"record\",\"name\":\"R\",\"fields\":` +
+			`[{\"name\":\"n\",\"type\":\"long\"}]}"}`,
+	}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if answer, ok := answers[r.URL.Path]; ok {
+			fmt.Fprint(w, answer)
+		} else {
+			http.Error(w, `{"error_code":40403,"message":"no schema"}`, http.StatusNotFound)
+		}
+	}))
+	t.Cleanup(server.Close)
+	return server
+}
+
+func registryAt(urls string) *schemaclient.Client {
+	return schemaclient.New(testkit.Must(schemaclient.ParseURLs(urls)))
+}
+
+// printDecoded returns the output and the warnings of consume for records with these keys and values.
+func printDecoded(t *testing.T, f consumeFlags, urls string, pairs ...string) (out, errs string) {
+	t.Helper()
+	cl := registryAt(urls)
+	defer cl.Close()
+	var warnings strings.Builder
+	format := f.decoding(t.Context(), testkit.Must(f.formatter()), cl, &warnings)
+	var b []byte
+	for i := 0; i < len(pairs); i += 2 {
+		b = format.AppendRecord(b, &kgo.Record{Topic: "o", Key: []byte(pairs[i]), Value: []byte(pairs[i+1])})
+	}
+	return string(b), warnings.String()
+}
+
+func TestConsumeDecodes(t *testing.T) {
+	server := startRegistry(t)
+	const known, unknown = "\x00\x00\x00\x00\x07\x54", "\x00\x00\x00\x00\x08\x54"
+	out, errs := printDecoded(t, consumeFlags{format: "%k %v"}, server.URL,
+		known, known, "text", unknown, "text", unknown, "", "")
+	if out != "42 42\n"+strings.Repeat("text "+unknown+"\n", 2)+" \n" || strings.Count(errs, "\n") != 1 ||
+		!strings.Contains(errs, "schema 8: no schema") {
+		t.Errorf("%q, %s", out, errs)
+	}
+	if out, errs := printDecoded(t, consumeFlags{format: "%v"}, server.URL, unknown, known); out+errs != "42\n" {
+		t.Errorf("a key that is not printed: %q, %s", out, errs)
+	}
+	out, errs = printDecoded(t, consumeFlags{format: "%v"}, "http://"+testkit.Addr(t), "", known, "", unknown)
+	if out != known+"\n"+unknown+"\n" || strings.Count(errs, "\n") != 1 {
+		t.Errorf("without a registry: %q, %s", out, errs)
+	}
+
+	out, _ = printDecoded(t, consumeFlags{json: true}, server.URL, "text", known)
+	if !strings.HasSuffix(out, `,"value_schema_id":7,"value_decoded":42}`+"\n") {
+		t.Error(out)
+	}
+	if rec, err := operate.ParseRecord([]byte(out), nil); err != nil || !bytes.Equal(rec.Value, []byte(known)) {
+		t.Errorf("produce reads %+v, %v", rec, err)
+	}
+}
+
+// TestConsumeDecodesOnlyIfAsked: the registry of a client file or of the environment does not change the output.
+func TestConsumeDecodesOnlyIfAsked(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("CHRONIK_REGISTRY", "http://127.0.0.1:3")
+	testkit.NoErr(t, os.WriteFile("client.properties", []byte("schema.registry.url=http://127.0.0.1:1\n"), 0o600))
+	file := testkit.Must(clientconfig.Read("client.properties"))
+	registry := func(file *clientconfig.File, f consumeFlags) string {
+		c := Consume()
+		c.SetContext(connect.WithClientFile(t.Context(), file))
+		c.Flag("registry").Changed = f.registry != ""
+		cl, err := f.openRegistry(c)
+		if cl == nil {
+			return fmt.Sprint(err)
+		}
+		defer cl.Close()
+		return cl.String()
+	}
+	got := []string{
+		registry(file, consumeFlags{}), registry(file, consumeFlags{decode: true}),
+		registry(file, consumeFlags{registry: "http://127.0.0.1:2"}), registry(nil, consumeFlags{decode: true}),
+	}
+	if strings.Join(got, " ") != "<nil> http://127.0.0.1:1 http://127.0.0.1:2 http://127.0.0.1:3" {
+		t.Error(got)
+	}
+	t.Setenv("CHRONIK_REGISTRY", "")
+	if got := registry(nil, consumeFlags{
+		decode: true,
+		b:      connect.Bootstrap{Addrs: "127.0.0.1:4"},
+	}); !strings.Contains(got,
+		"is not known") {
+		t.Errorf("another cluster has the registry %s", got)
+	}
+}

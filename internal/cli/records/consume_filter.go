@@ -1,0 +1,168 @@
+package records
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/cli/ui"
+	"chronik/internal/schema/schemaclient"
+	"chronik/internal/server/operate"
+)
+
+// selection has the flags of consume that select records, as the search of the web console does.
+type selection struct {
+	conditions operate.Conditions
+	keyText    string
+	fromText   string
+
+	from    operate.Position
+	filter  *operate.Filter
+	decoder *operate.Decoder
+	// repeated has the flags of which only the last value counts.
+	repeated []string
+
+	warnings *warnings
+	// checked counts the records that the filter has seen, and found those that it has accepted.
+	checked, found int64
+	doubted        bool // the decoder's doubt is reported
+	// explained has the causes of the filter's doubts that are reported.
+	explained map[string]bool
+}
+
+// singleFlag is a flag with one value. It notes if it gets several.
+type singleFlag struct {
+	pflag.Value
+	again func()
+	set   bool
+}
+
+// Set implements pflag.Value.
+func (f *singleFlag) Set(text string) error {
+	if f.set && text != f.String() {
+		f.again()
+	}
+	f.set = true
+	return f.Value.Set(text)
+}
+
+func (s *selection) register(c *cobra.Command) {
+	c.Flags().StringVar(&s.fromText, "from", "", "start in each partition at earliest, latest, an offset, a time such "+
+		"as 2026-12-24T18:00:00Z, or an age such as 2h")
+	c.Flags().StringVar(&s.keyText, "key", "", "print only records with this key: its text, its integer, or with "+
+		"--decode its JSON")
+	c.Flags().StringVar(&s.conditions.Contains, "contains", "",
+		"print only records with this text in the key, the value or the value of a header")
+	c.Flags().StringVar(&s.conditions.Regex, "regex", "",
+		"the same for a regular expression (RE2); (?i) at its beginning ignores the case")
+	c.Flags().StringArrayVar(&s.conditions.Fields, "field", nil, "print only records whose JSON or decoded value has "+
+		"this field, such as customer.name=Ada or only customer.name; repeatable")
+	c.Flags().StringArrayVar(&s.conditions.Headers, "header", nil,
+		"print only records with this header, name=value or only the name; repeatable")
+	for _, name := range []string{"key", "contains", "regex"} {
+		flag := c.Flag(name)
+		flag.Value = &singleFlag{Value: flag.Value, again: func() { s.repeated = append(s.repeated, name) }}
+	}
+}
+
+func (s *selection) check(c *cobra.Command) (err error) {
+	given := c.Flags().Changed
+	if given("key") {
+		s.conditions.Key = append([]byte{}, s.keyText...)
+	}
+	s.warnings, s.explained = newWarnings(c.ErrOrStderr()), map[string]bool{}
+	for _, name := range s.repeated {
+		s.warnings.once("--" + name + " has several values, and only the last one counts")
+	}
+	if s.filter, err = operate.ParseConditions(s.conditions); err != nil {
+		return ui.Usagef("%w", err)
+	}
+	if !given("from") {
+		return nil
+	}
+	for _, other := range []string{"from-beginning", "offset", "group"} {
+		if given(other) {
+			return ui.Usagef("--from and --%s exclude each other", other)
+		}
+	}
+	if s.from, err = operate.ParsePosition(s.fromText, time.Now()); err != nil {
+		return ui.Usagef("--from %w", err)
+	}
+	return nil
+}
+
+// start moves the beginning of each range to the position of --from. The ranges begin at the first readable records.
+func (s *selection) start(ctx context.Context, adm *kadm.Client, topic string, all map[int32]span) (err error) {
+	var since kadm.ListedOffsets
+	if !s.from.Time.IsZero() {
+		since, err = adm.ListOffsetsAfterMilli(ctx, s.from.Time.UnixMilli(), topic)
+		if err := cmp.Or(err, since.Error()); err != nil {
+			return fmt.Errorf("topic %s: %w", topic, err)
+		}
+	}
+	reached := false
+	for p, one := range all {
+		reached = reached || s.from.Offset <= one.to
+		at, _ := since.Lookup(topic, p)
+		if s.from.Name == "latest" {
+			at.Offset = one.to
+		}
+		all[p] = span{min(max(one.from, at.Offset, s.from.Offset), one.to), one.to}
+	}
+	if !reached && s.from.Offset > 0 {
+		s.warnings.once(fmt.Sprintf("--from %d is an offset beyond the end of each partition: the command starts at "+
+			"the ends", s.from.Offset))
+	}
+	return nil
+}
+
+// useRegistry makes the conditions apply to the JSON of keys and values that have a schema.
+func (s *selection) useRegistry(finder schemaclient.Finder, topic string) {
+	s.decoder = operate.NewDecoder(finder, topic)
+}
+
+// wants reports whether a record is printed. The error is that of the context.
+func (s *selection) wants(ctx context.Context, rec *kgo.Record) (bool, error) {
+	if s.filter == nil {
+		return true, nil
+	}
+	plain := operate.Plain(rec)
+	plain.Offset = rec.Offset
+	wanted, err := s.filter.Matches(ctx, rec.Partition, &plain, s.decoder)
+	if doubt := s.decoder.Doubt(); doubt != nil && !s.doubted && err == nil {
+		s.doubted = true
+		s.warnings.once("keys or values that cannot be decoded are searched as bytes: " + doubt.Error())
+	}
+	s.checked++
+	if wanted {
+		s.found++
+	}
+	return wanted, err
+}
+
+// explain reports why the conditions have found nothing, and the records that they could not check. A command that
+// waits for new records reports each cause once. At its end, it reports the final numbers.
+func (s *selection) explain(atEnd bool) {
+	if s.checked == 0 {
+		return
+	}
+	for _, d := range s.filter.Doubts() {
+		text := d.String()
+		if d.Cause == operate.CauseNoDecoder {
+			text += " --decode searches their JSON."
+		}
+		if atEnd || !s.explained[d.Cause] {
+			s.warnings.once(text)
+		}
+		s.explained[d.Cause] = true
+	}
+	if absent := s.filter.Absent(); s.found == 0 && len(absent) > 0 {
+		s.warnings.once(absent[0])
+	}
+}

@@ -1,0 +1,180 @@
+package records
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/task"
+	"chronik/internal/server/operate"
+)
+
+// outcomeTimeout is how long consume asks for the outcome of a transaction. It is enough for a change of the leader.
+const outcomeTimeout = 15 * time.Second
+
+// ends returns the offsets up to which the command can read now. It warns if --exit-at-end stops before the last record
+// because of an open transaction.
+func (f *consumeFlags) ends(ctx context.Context, adm *kadm.Client, topic string) (kadm.ListedOffsets, error) {
+	// The ends come first. Otherwise records that arrive between the two answers would count as hidden.
+	ends, err := adm.ListEndOffsets(ctx, topic)
+	if err := cmp.Or(err, ends.Error()); err != nil || f.isolation != "read_committed" {
+		return ends, err
+	}
+	stable, err := adm.ListCommittedOffsets(ctx, topic)
+	if err := cmp.Or(err, stable.Error()); err != nil || !f.exitAtEnd {
+		return stable, err
+	}
+	var hidden []string
+	for p, end := range ends[topic] {
+		if n := end.Offset - stable[topic][p].Offset; n > 0 && (f.partition < 0 || f.partition == p) {
+			hidden = append(hidden, fmt.Sprintf("%d of %s-%d", n, topic, p))
+		}
+	}
+	if len(hidden) > 0 {
+		slices.Sort(hidden)
+		const most = 5
+		if len(hidden) > most {
+			hidden = append(hidden[:most], fmt.Sprintf("further partitions: %d", len(hidden)-most))
+		}
+		f.only.warnings.once("open transactions hide the last offsets of partitions (" + strings.Join(hidden, ", ") +
+			"), so committed records may be missing: 'chronik txn list' shows the transactions")
+	}
+	return stable, nil
+}
+
+// uncommitted finds the records of aborted and of open transactions among those that consume prints. A nil one finds
+// none.
+type uncommitted struct {
+	// outcomes is nil if the output has no place for the outcome. Then there are only warnings.
+	outcomes *operate.Outcomes
+	warnings *warnings
+	// txns has the transactions of the records of the last poll.
+	txns map[*kgo.Record]*operate.Txn
+	// printed has the transactions with printed records whose markers have not arrived, by partition and producer.
+	printed map[[2]int64]*operate.Txn
+}
+
+// openUncommitted returns nil if the command prints only committed records, or if the user has asked for the others
+// and the output has no place for a mark.
+func (f *consumeFlags) openUncommitted(ctx context.Context, topic string, chosen bool, w *warnings,
+) (u *uncommitted, closeClient func(), err error) {
+	if f.isolation == "read_committed" || chosen && !f.json {
+		return nil, func() {}, nil
+	}
+	u = &uncommitted{warnings: w, txns: map[*kgo.Record]*operate.Txn{}, printed: map[[2]int64]*operate.Txn{}}
+	if !f.json {
+		return u, func() {}, nil
+	}
+	cl, err := f.b.Client(ctx) // on the consumer's connection, a question would wait behind its fetch
+	if err != nil {
+		return nil, nil, err
+	}
+	u.outcomes = operate.New(cl, nil).Outcomes(topic)
+	return u, cl.Close, nil
+}
+
+// isCommit reports whether a marker ends its transaction with a commit. Its key has a version and the type.
+func isCommit(marker *kgo.Record) bool { return bytes.Equal(marker.Key, []byte{0, 0, 0, 1}) }
+
+// polled assigns records to their transactions. Most of these have their markers in the same response.
+func (u *uncommitted) polled(fetches kgo.Fetches) {
+	if u == nil || u.outcomes == nil {
+		return
+	}
+	clear(u.txns)
+	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
+		open := operate.Txns{}
+		for _, rec := range p.Records {
+			switch {
+			case !rec.Attrs.IsTransactional():
+			case rec.Attrs.IsControl():
+				open.End(rec.ProducerID, isCommit(rec))
+			default:
+				u.txns[rec] = open.Of(rec.Partition, rec.ProducerID, rec.Offset)
+			}
+		}
+	})
+}
+
+// ended warns if a marker aborts records that were printed without a mark.
+func (u *uncommitted) ended(marker *kgo.Record) {
+	if u == nil {
+		return
+	}
+	producer := [2]int64{int64(marker.Partition), marker.ProducerID}
+	if u.printed[producer] != nil && !isCommit(marker) {
+		u.warn(operate.OutcomeAborted)
+	}
+	delete(u.printed, producer)
+}
+
+func (u *uncommitted) warn(outcome operate.Outcome) {
+	u.warnings.once("records of " + outcome.Describe() + " were printed: --isolation read_committed prints only " +
+		"committed ones, and --json marks the others")
+}
+
+// warnOfUnended asks for the outcomes of the printed transactions whose markers the command has not read, and warns of
+// those that are not committed. After Ctrl-C it does nothing.
+func (r *reading) warnOfUnended(ctx context.Context) {
+	u := r.uncommitted
+	if u == nil || len(u.printed) == 0 || ctx.Err() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, outcomeTimeout)
+	defer cancel()
+	cl, err := r.b.Client(ctx)
+	if err != nil {
+		u.warn(operate.OutcomeUnknown)
+		return
+	}
+	defer cl.Close()
+	outcomes := operate.New(cl, nil).Outcomes(r.topic)
+	for _, t := range u.printed {
+		if outcome := outcomeOf(ctx, outcomes, t); outcome != operate.OutcomeCommitted {
+			u.warn(outcome)
+		}
+	}
+}
+
+// mark returns the printed form of a record. If that is JSON and the record is not committed, it gets one more field.
+func (u *uncommitted) mark(ctx context.Context, line []byte, rec *kgo.Record) ([]byte, error) {
+	if u == nil || !rec.Attrs.IsTransactional() {
+		return line, nil
+	}
+	if u.outcomes == nil {
+		if producer := [2]int64{int64(rec.Partition), rec.ProducerID}; u.printed[producer] == nil {
+			u.printed[producer] = operate.Txns{}.Of(rec.Partition, rec.ProducerID, rec.Offset)
+		}
+		return line, nil
+	}
+	outcome := outcomeOf(ctx, u.outcomes, u.txns[rec])
+	if outcome != operate.OutcomeCommitted {
+		line = fmt.Appendf(bytes.TrimSuffix(line, []byte("}\n")), ",\"transaction\":%q}\n", outcome)
+	}
+	return line, ctx.Err()
+}
+
+func outcomeOf(ctx context.Context, outcomes *operate.Outcomes, t *operate.Txn) operate.Outcome {
+	if t.Settled() {
+		return t.Outcome
+	}
+	ctx, cancel := context.WithTimeout(ctx, outcomeTimeout)
+	defer cancel()
+	for {
+		outcome, err := outcomes.Of(ctx, t)
+		if err == nil {
+			return outcome
+		}
+		if !task.Sleep(ctx, retryPause) {
+			t.GiveUp()
+			return outcome
+		}
+	}
+}

@@ -1,0 +1,388 @@
+// Package records has the commands produce and consume.
+package records
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/textfile"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/schema"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+type produceFlags struct {
+	b            connect.Bootstrap
+	file         string
+	acks         string
+	linger       time.Duration
+	batchRecords int
+	keySeparator string
+	compression  string
+	encoding     string
+	registry     string
+	idempotent   bool
+	quiet        bool
+	json         bool
+	requireKey   bool
+	fields       fieldFlags
+	txn          txnFlags
+}
+
+// Produce returns the command 'chronik produce'.
+func Produce() *cobra.Command {
+	var f produceFlags
+	c := &cobra.Command{
+		Use: "produce TOPIC", Short: "send each line of stdin or a file as a record", Args: cobra.ExactArgs(1),
+		Long: `Send each line of stdin or a file as a record.
+
+Text from Windows programs is recognized: a byte-order mark at the beginning is left out, and UTF-16 becomes UTF-8. If the first line is
+text and ends with CR LF, every CR LF is the end of a line. All other bytes are sent as they are, and with --encoding binary every byte.
+The last line needs no newline.
+
+With --input json, the input has the JSON objects that 'chronik consume --json' prints, with keys, values, headers and times. The fields
+topic and offset have no effect, and the partition only with --keep-partitions. So a topic can be copied:
+
+    chronik consume orders --from-beginning --exit-at-end --isolation read_committed --json | chronik produce copy --input json
+
+Without --uncommitted, an object of an aborted transaction is left out with a warning, and one of an open
+transaction stops the command.
+
+The command sends bytes, and does not encode JSON with a schema. It stops if key_decoded or value_decoded was
+changed or lacks its bytes. It warns if a key or value without the id of a schema goes to a topic with a subject for
+it. For these checks it asks the registry that the schema commands use, or that of --registry.
+
+A key chooses its partition as in Kafka's Java client (murmur2). Clients that are built on librdkafka use another
+hash by default. So a tombstone or a new value can miss the partition of their record. --partition and
+--keep-partitions send it to the right one, which 'chronik consume --key KEY --json' shows.
+
+An unknown topic is created if topic.auto_create is set. At the end, a summary goes to stderr. The exit code is 1 if
+a record was not acknowledged. After Ctrl-C the command waits up to five seconds for outstanding acknowledgements.
+Ctrl-C or an error aborts the transaction of --transactional-id.`,
+		RunE: func(c *cobra.Command, args []string) error {
+			opts, err := f.options(c)
+			if err != nil {
+				return err
+			}
+			access := "--produce " + args[0]
+			if f.txn.id != "" {
+				access += " --transactional-id " + f.txn.id
+			}
+			return connect.WithGrant(c.Context(), f.run(c, args[0], opts), access)
+		},
+	}
+	f.b.Register(c)
+	c.Flags().StringVar(&f.file, "file", "", "read lines from this file instead of stdin")
+	c.Flags().StringVar(&f.acks, "acks", "all", "all, 1 or 0")
+	ui.DurationVar(c.Flags(), &f.linger, "linger", 5*time.Millisecond, "how long a batch waits for more records")
+	c.Flags().IntVar(&f.batchRecords, "batch-records", 0,
+		"send this many records at a time and wait for their acknowledgement (0: depends on size and --linger)")
+	c.Flags().StringVar(&f.keySeparator, "key-separator", "",
+		`a line is a key and a value with this text between them; \t is a tab, as in consume --format`)
+	c.Flags().BoolVar(&f.requireKey, "require-key", false,
+		"stop at a line without the key separator; otherwise its record has no key, and a warning follows at the end")
+	f.fields.register(c)
+	c.Flags().StringVar(&f.compression, "compression", "none", "none, gzip, snappy, lz4 or zstd")
+	c.Flags().StringVar(&f.encoding, "encoding", "auto",
+		"encoding of the input: "+strings.Join(textfile.Encodings(), ", "))
+	c.Flags().BoolVar(&f.idempotent, "idempotent", true,
+		"have the broker drop duplicates from retries (needs --acks all)")
+	f.txn.register(c)
+	c.Flags().StringVar(&f.registry, "registry", "", "check the records with the schema registry at these URLs")
+	c.Flags().BoolVar(&f.quiet, "quiet", false, "print neither progress nor a summary")
+	c.Flags().BoolVar(&f.json, "json", false, "print the summary to stdout as JSON")
+	return c
+}
+
+func codecOf(name string) (kgo.CompressionCodec, error) {
+	switch name {
+	case "none", "":
+		return kgo.NoCompression(), nil
+	case "gzip":
+		return kgo.GzipCompression(), nil
+	case "snappy":
+		return kgo.SnappyCompression(), nil
+	case "lz4":
+		return kgo.Lz4Compression(), nil
+	case "zstd":
+		return kgo.ZstdCompression(), nil
+	}
+	return kgo.NoCompression(), ui.Usagef("unknown compression %q, want none, gzip, snappy, lz4 or zstd", name)
+}
+
+// deliveryTimeout is how long a record may wait for its acknowledgement.
+const deliveryTimeout = 2 * time.Minute
+
+// maxBuffered limits the bytes of unacknowledged records.
+const maxBuffered = 64 << 20
+
+func (f *produceFlags) options(c *cobra.Command) ([]kgo.Opt, error) {
+	codec, err := codecOf(f.compression)
+	if err != nil {
+		return nil, err
+	}
+	if f.linger < 0 || f.linger > time.Minute {
+		return nil, ui.Usagef("--linger %v: want 0s to 1m", f.linger)
+	}
+	if !slices.Contains(textfile.Encodings(), f.encoding) {
+		return nil, ui.Usagef("unknown encoding %q, want %s", f.encoding, strings.Join(textfile.Encodings(), ", "))
+	}
+	if f.batchRecords < 0 {
+		return nil, ui.Usagef("--batch-records %d: want 0 or higher", f.batchRecords)
+	}
+	if f.requireKey && f.keySeparator == "" {
+		return nil, ui.Usagef("--require-key needs --key-separator")
+	}
+	fieldOpts, err := f.fields.options(c)
+	if err != nil {
+		return nil, err
+	}
+	txnOpts, err := f.txn.options(c, f)
+	if err != nil {
+		return nil, err
+	}
+	opts := append(slices.Concat(fieldOpts, txnOpts),
+		kgo.ProducerLinger(f.linger), kgo.ProducerBatchCompression(codec),
+		kgo.MaxBufferedRecords(100_000),
+	)
+	if !f.fields.haveTimes() { // the client takes the time of a record for that of its sending
+		opts = append(opts, kgo.RecordDeliveryTimeout(deliveryTimeout))
+	}
+	acks := kgo.AllISRAcks()
+	switch f.acks {
+	case "all", "-1":
+		if f.idempotent {
+			return append(opts, kgo.RequiredAcks(acks)), nil
+		}
+	case "1":
+		acks = kgo.LeaderAck()
+	case "0":
+		acks = kgo.NoAck()
+	default:
+		return nil, ui.Usagef("unknown acks %q, want all, 1 or 0", f.acks)
+	}
+	if f.idempotent && c.Flags().Changed("idempotent") {
+		return nil, ui.Usagef("--idempotent needs --acks all")
+	}
+	return append(opts, kgo.RequiredAcks(acks), kgo.DisableIdempotentWrite()), nil
+}
+
+// grace is how long an interrupted command waits for outstanding acknowledgements.
+const grace = 5 * time.Second
+
+func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error {
+	in := c.InOrStdin()
+	if f.file != "" {
+		file, err := os.Open(f.file)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = file.Close() }() // read only
+		in = file
+	}
+	registry, missing := (&schema.RegistryFlags{Urls: f.registry, Bootstrap: f.b.Addrs}).Open(c)
+	if missing == nil {
+		defer registry.Close()
+	} else if c.Flags().Changed("registry") {
+		return missing
+	}
+	to, err := f.prepare(c.Context(), topic)
+	if err != nil {
+		return err
+	}
+	var retries connect.RetryReason
+	cl, err := f.b.Client(c.Context(), append(opts, kgo.DefaultProduceTopic(topic), kgo.WithLogger(&retries),
+		kgo.ProducerBatchMaxBytes(int32(to.limit)), kgo.MaxBufferedBytes(max(maxBuffered, 2*to.limit)))...)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	ctx, cancel := context.WithCancel(context.WithoutCancel(c.Context()))
+	defer cancel()
+	defer context.AfterFunc(c.Context(), func() { time.AfterFunc(grace, cancel) })()
+	p := &producing{
+		cl:         cl,
+		topic:      topic,
+		every:      f.batchRecords,
+		sep:        separator(f.keySeparator),
+		limit:      to.limit,
+		binary:     f.encoding == string(textfile.Binary),
+		requireKey: f.requireKey,
+		fields:     &f.fields,
+		partitions: to.partitions,
+		retention:  to.retention,
+		appendTime: to.appendTime,
+		schemas:    operate.NewSchemaCheck(topic, registry, missing),
+		warnings:   newWarnings(c.ErrOrStderr()),
+		retries:    &retries,
+		start:      time.Now(),
+		failed:     make(chan struct{}),
+	}
+	if err := f.txn.begin(cl); err != nil {
+		return err
+	}
+	stop := func() {}
+	if !f.quiet {
+		stop = p.progress(c.ErrOrStderr())
+	}
+	if f.fields.haveTimes() {
+		defer p.limitSilence(cancel)()
+	}
+	err = p.produceLines(ctx, c.Context().Done(), textfile.NewReader(in, textfile.Encoding(f.encoding)))
+	flushErr := cl.Flush(ctx)
+	if err == nil {
+		err = flushErr
+	}
+	stop()
+	if failed := p.failure.Load(); failed != nil {
+		err = *failed
+	}
+	p.outcome, err = f.txn.end(ctx, cl, err)
+	return f.report(c, p, err)
+}
+
+// report prints the warnings and the summary of a command that has ended with err.
+func (f *produceFlags) report(c *cobra.Command, p *producing, err error) error {
+	for _, text := range p.doubts() {
+		fmt.Fprintf(c.ErrOrStderr(), "chronik: warning: %s\n", text)
+	}
+	switch {
+	case f.json:
+		return cmp.Or(err, json.NewEncoder(c.OutOrStdout()).Encode(p.result()))
+	case !f.quiet:
+		p.summary(c.ErrOrStderr())
+	}
+	return err
+}
+
+// producing is the state of a running produce command.
+type producing struct {
+	cl    *kgo.Client
+	topic string
+	every int
+	sep   []byte
+	limit int // the largest batch in bytes, which also limits a line
+	start time.Time
+
+	binary     bool // whether every byte belongs to the records
+	crlf       bool // whether lines end with CR LF, as the first one does
+	requireKey bool
+	fields     *fieldFlags
+	partitions int           // of the topic
+	retention  time.Duration // of the topic, 0 if it is unlimited or unknown
+	appendTime bool          // whether the topic replaces the times of records
+	retries    *connect.RetryReason
+	schemas    *operate.SchemaCheck
+	warnings   *warnings
+
+	aborted    int64 // objects of aborted transactions, which are left out
+	old        int64 // records that are older than the retention
+	noKey      int64 // lines without the separator
+	firstNoKey int64
+	foreign    int64 // the first line that is text and not UTF-8, or 0
+	oneLine    bool  // whether the first line contains CR
+
+	sent    atomic.Int64
+	acked   atomic.Int64
+	bytes   atomic.Int64
+	outcome string // of the transaction
+	failure atomic.Pointer[error]
+	failed  chan struct{} // closed with the first failure
+
+	mu        sync.Mutex
+	latencies []time.Duration // of at most the first million records
+}
+
+func (p *producing) fail(err error) {
+	if p.failure.CompareAndSwap(nil, &err) {
+		close(p.failed)
+	}
+}
+
+// progress prints a line every two seconds until the returned function is called.
+func (p *producing) progress(w io.Writer) (stop func()) {
+	before := int64(0)
+	return ui.Repeat(2*time.Second, func() {
+		acked, sent := p.acked.Load(), p.sent.Load()
+		stalled := ""
+		if acked == before && sent > acked {
+			stalled = fmt.Sprintf(", %d wait and nothing is acknowledged", sent-acked)
+			if reason := p.retries.Reason(true); reason != "" {
+				stalled += ": " + reason
+			}
+		} else {
+			p.retries.Reason(false)
+		}
+		before = acked
+		fmt.Fprintf(w, "%d records, %.1f MB acknowledged%s\n", acked, float64(p.bytes.Load())/1e6, stalled)
+	})
+}
+
+// limitSilence makes the command fail if records wait and none is acknowledged within deliveryTimeout, until the
+// returned function is called.
+func (p *producing) limitSilence(cancel context.CancelFunc) (stop func()) {
+	last, since := int64(0), time.Now()
+	return ui.Repeat(time.Second, func() {
+		if acked := p.acked.Load(); acked != last || acked == p.sent.Load() {
+			last, since = acked, time.Now()
+		}
+		if time.Since(since) >= deliveryTimeout {
+			p.fail(fmt.Errorf("produce to %s: no record was acknowledged within %v: %w", p.topic, deliveryTimeout,
+				context.DeadlineExceeded))
+			cancel()
+		}
+	})
+}
+
+// produced is the result of a produce command.
+type produced struct {
+	Records int64   `json:"records"`
+	Bytes   int64   `json:"bytes"`
+	Seconds float64 `json:"seconds"`
+	P50     float64 `json:"p50_ms"`
+	P99     float64 `json:"p99_ms"`
+	// NoSeparator is the number of lines without the key separator. Their records have no keys.
+	NoSeparator int64 `json:"lines_without_separator,omitempty"`
+	// Aborted is the number of objects that were left out, because their transactions are aborted.
+	Aborted int64 `json:"aborted_left_out,omitempty"`
+	// Transaction is committed, aborted or unknown; empty without --transactional-id.
+	Transaction string `json:"transaction,omitempty"`
+}
+
+func (p *producing) result() produced {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	slices.Sort(p.latencies)
+	at := func(q float64) float64 {
+		if len(p.latencies) == 0 {
+			return 0
+		}
+		return float64(p.latencies[int(q*float64(len(p.latencies)-1))].Microseconds()) / 1000
+	}
+	return produced{
+		p.acked.Load(), p.bytes.Load(), time.Since(p.start).Seconds(), at(0.5), at(0.99), p.noKey, p.aborted, p.outcome,
+	}
+}
+
+func (p *producing) summary(w io.Writer) {
+	r := p.result()
+	fmt.Fprintf(w, "records=%d bytes=%d seconds=%.3f p50=%.2fms p99=%.2fms", r.Records, r.Bytes, r.Seconds, r.P50,
+		r.P99)
+	if r.Transaction != "" {
+		fmt.Fprintf(w, " transaction=%s", r.Transaction)
+	}
+	fmt.Fprintln(w)
+}

@@ -1,0 +1,133 @@
+package records
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+// fieldFlags are the flags of produce for the fields of records besides the key and the value.
+type fieldFlags struct {
+	input          string // inputLines or inputJSON
+	nullMarker     string
+	headers        []string
+	time           string
+	partition      int32
+	keepPartitions bool
+	uncommitted    bool
+
+	hasNull bool // whether nullMarker is given; it may be empty
+	fixed   kgo.Record
+}
+
+const (
+	inputLines = "lines"
+	inputJSON  = "json"
+)
+
+func (f *fieldFlags) register(c *cobra.Command) {
+	c.Flags().StringVar(&f.input, "input", inputLines,
+		"lines: each line is a record; json: objects as 'chronik consume --json' prints them")
+	c.Flags().StringVar(&f.nullMarker, "null-marker", "",
+		`a key or a value that equals this text is null; "" makes empty ones null. A null value deletes its key from a compacted topic`)
+	c.Flags().StringArrayVar(&f.headers, "header", nil,
+		"add this header to each record, name=value, repeatable; without = its value is null")
+	c.Flags().StringVar(&f.time, "timestamp", "", "the time of all records: 2026-12-24T18:00:00Z, in local time "+
+		"2026-12-24T18:00, the milliseconds since 1970, or now")
+	c.Flags().Int32Var(&f.partition, "partition", -1, "send all records to this partition")
+	c.Flags().BoolVar(&f.keepPartitions, "keep-partitions", false,
+		"send each record to the partition that its JSON object names")
+	c.Flags().BoolVar(&f.uncommitted, "uncommitted", false,
+		"also send the JSON objects of aborted and of open transactions; their copies count as committed")
+}
+
+// isJSON reports whether the input has JSON objects. The flags may be nil.
+func (f *fieldFlags) isJSON() bool { return f != nil && f.input == inputJSON }
+
+// haveTimes reports whether records can have another time than that of their sending.
+func (f *fieldFlags) haveTimes() bool { return f.isJSON() || !f.fixed.Timestamp.IsZero() }
+
+func (f *fieldFlags) options(c *cobra.Command) ([]kgo.Opt, error) {
+	given := c.Flags().Changed
+	f.hasNull = given("null-marker")
+	switch {
+	case f.input != inputLines && f.input != inputJSON:
+		return nil, ui.Usagef("unknown input %q, want lines or json", f.input)
+	case f.isJSON() && (given("key-separator") || f.hasNull):
+		return nil, ui.Usagef("--input json has keys and null of its own: --key-separator and --null-marker are not " +
+			"possible")
+	case f.keepPartitions && !f.isJSON():
+		return nil, ui.Usagef("--keep-partitions needs --input json")
+	case f.uncommitted && !f.isJSON():
+		return nil, ui.Usagef("--uncommitted needs --input json")
+	case f.keepPartitions && given("partition"):
+		return nil, ui.Usagef("--partition and --keep-partitions exclude each other")
+	case given("partition") && f.partition < 0:
+		return nil, ui.Usagef("--partition %d: want 0 or higher", f.partition)
+	}
+	for _, h := range f.headers {
+		name, value, hasValue := strings.Cut(h, "=")
+		header := kgo.RecordHeader{Key: name}
+		if hasValue {
+			header.Value = []byte(value)
+		}
+		f.fixed.Headers = append(f.fixed.Headers, header)
+	}
+	if given("timestamp") {
+		var err error
+		if f.fixed.Timestamp, err = parseTimestamp(f.time); err != nil {
+			return nil, err
+		}
+	}
+	if f.partition >= 0 || f.keepPartitions {
+		return []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner())}, nil
+	}
+	return nil, nil
+}
+
+func parseTimestamp(text string) (time.Time, error) {
+	if text == "now" {
+		return time.Now(), nil
+	}
+	if t, ok := operate.ParseTime(text, time.Local); ok {
+		return t, nil
+	}
+	return time.Time{},
+		ui.Usagef("--timestamp %q: want a time such as 2026-12-24T18:00:00Z, or milliseconds since 1970",
+			text)
+}
+
+// orNull returns nil for a text that means null.
+func (f *fieldFlags) orNull(b []byte) []byte {
+	if f != nil && f.hasNull && string(b) == f.nullMarker {
+		return nil
+	}
+	return b
+}
+
+// apply gives the record the fields of the flags. The topic has that many partitions.
+func (f *fieldFlags) apply(rec *kgo.Record, topic string, partitions int) error {
+	if f == nil {
+		return nil
+	}
+	rec.Headers = slices.Concat(rec.Headers, f.fixed.Headers)
+	if !f.fixed.Timestamp.IsZero() {
+		rec.Timestamp = f.fixed.Timestamp
+	}
+	if f.partition >= 0 {
+		rec.Partition = f.partition
+	}
+	if (f.partition >= 0 || f.keepPartitions) && int(rec.Partition) >= partitions {
+		return hint.With(fmt.Errorf("topic %s has no partition %d: it has %d", topic, rec.Partition, partitions),
+			fmt.Sprintf("'chronik topic alter %s --partitions N' adds partitions", topic))
+	}
+	return nil
+}

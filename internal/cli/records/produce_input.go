@@ -1,0 +1,241 @@
+package records
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"time"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/cli/ui"
+)
+
+// chunk is a group of lines that were read together. With --input json it has one object. The last chunk of an input
+// also has its end.
+type chunk struct {
+	first int64 // the number of the first line
+	lines [][]byte
+	err   error
+}
+
+// produceLines sends the lines of in until its end, an interrupt or a failure. A separate goroutine reads the lines,
+// because a read from a terminal cannot be interrupted.
+func (p *producing) produceLines(ctx context.Context, interrupt <-chan struct{}, in io.Reader) error {
+	chunks := make(chan chunk, 4)
+	done := make(chan struct{})
+	defer close(done)
+	read := p.readChunks
+	if p.fields.isJSON() {
+		read = p.readObjects
+	}
+	go read(in, chunks, done)
+	for {
+		var ch chunk
+		select {
+		case <-interrupt:
+			return ui.ErrInterrupted
+		case <-p.failed:
+			return nil // reported by the caller
+		case ch = <-chunks:
+		}
+		for i, line := range ch.lines {
+			if err := p.produceLine(ctx, ch.first+int64(i), line); err != nil {
+				return err
+			}
+		}
+		if errors.Is(ch.err, io.EOF) {
+			return nil
+		}
+		if ch.err != nil {
+			return ch.err
+		}
+	}
+}
+
+func (p *producing) readChunks(in io.Reader, chunks chan<- chunk, done <-chan struct{}) {
+	r := bufio.NewReaderSize(in, 1<<20)
+	for n := int64(1); ; {
+		ch := chunk{first: n}
+		for len(ch.lines) < 1024 && ch.err == nil {
+			line, err := p.readLine(r, n)
+			if line != nil {
+				n++
+				ch.lines = append(ch.lines, line)
+			}
+			ch.err = err
+			if r.Buffered() == 0 {
+				break // the next read may block
+			}
+		}
+		select {
+		case chunks <- ch:
+		case <-done:
+			return
+		}
+		if ch.err != nil {
+			return
+		}
+	}
+}
+
+// readLine reads the n-th line and removes its newline. It returns nil at the end of the input. It keeps at most
+// p.limit bytes in memory.
+func (p *producing) readLine(r *bufio.Reader, n int64) ([]byte, error) {
+	var line []byte
+	for {
+		part, err := r.ReadSlice('\n')
+		line = append(line, part...)
+		if len(line) > p.limit {
+			return nil, hint.With(fmt.Errorf("line %d is longer than the %d bytes that topic %s takes", n, p.limit,
+				p.topic),
+				fmt.Sprintf("'chronik topic alter %s --config max.message.bytes=N' allows more", p.topic))
+		}
+		switch {
+		case errors.Is(err, bufio.ErrBufferFull):
+			continue
+		case err == nil:
+			line = line[:len(line)-1]
+			if n == 1 {
+				p.crlf = !p.binary && bytes.HasSuffix(line, []byte("\r")) && utf8.Valid(line) &&
+					bytes.IndexByte(line, 0) < 0
+			}
+			if p.crlf {
+				line = bytes.TrimSuffix(line, []byte("\r"))
+			}
+			return line, nil
+		case !errors.Is(err, io.EOF):
+			return line, hint.With(fmt.Errorf("line %d: %w", n, err), "--encoding binary sends the bytes as they are")
+		}
+		return line, err // nil, or a last line without a newline
+	}
+}
+
+// record returns the record of the n-th line of text.
+func (p *producing) record(n int64, line []byte) (*kgo.Record, error) {
+	rec := &kgo.Record{Value: line}
+	if len(p.sep) > 0 {
+		k, v, ok := bytes.Cut(line, p.sep)
+		switch {
+		case ok:
+			rec.Key, rec.Value = p.fields.orNull(k), v
+		case p.requireKey:
+			return nil, fmt.Errorf("there is no key separator %q", p.sep)
+		default:
+			p.noKey++
+			if p.noKey == 1 {
+				p.firstNoKey = n
+			}
+		}
+	}
+	rec.Value = p.fields.orNull(rec.Value)
+	p.inspect(n, line)
+	return rec, nil
+}
+
+func (p *producing) produceLine(ctx context.Context, n int64, line []byte) error {
+	rec, err := p.checked(ctx, n, line)
+	if err != nil {
+		return fmt.Errorf("line %d: %w", n, err)
+	}
+	if rec == nil {
+		return nil
+	}
+	p.sent.Add(1)
+	if p.retention > 0 && !rec.Timestamp.IsZero() && time.Since(rec.Timestamp) > p.retention {
+		p.old++
+	}
+	began := time.Now()
+	p.cl.Produce(ctx, rec, func(rec *kgo.Record, err error) {
+		if err != nil {
+			p.fail(explainRefusal(fmt.Errorf("produce to %s: line %d: %w", p.topic, n, err)))
+			return
+		}
+		p.acked.Add(1)
+		p.bytes.Add(int64(len(rec.Key) + len(rec.Value)))
+		p.mu.Lock()
+		if len(p.latencies) < 1_000_000 {
+			p.latencies = append(p.latencies, time.Since(began))
+		}
+		p.mu.Unlock()
+	})
+	if p.every > 0 && p.sent.Load()%int64(p.every) == 0 {
+		return p.cl.Flush(ctx)
+	}
+	return nil
+}
+
+// explainRefusal adds the usual cause to an error of which the client has dropped the broker's message.
+func explainRefusal(err error) error {
+	if errors.Is(err, kerr.PolicyViolation) {
+		return hint.With(err, "a topic that a mirror copies takes no writes, unless the mirror forwards them and "+
+			"its user may write to the source: 'chronik mirror status' shows the topics and the forwarding")
+	}
+	return err
+}
+
+// inspect notes signs that the input was misunderstood. Binary data has control characters.
+func (p *producing) inspect(n int64, line []byte) {
+	if n == 1 {
+		p.oneLine = bytes.IndexByte(line, '\r') >= 0
+	}
+	isControl := func(r rune) bool { return r < ' ' && r != '\t' && r != '\r' }
+	if p.foreign == 0 && !p.binary && !utf8.Valid(line) && !bytes.ContainsFunc(line, isControl) {
+		p.foreign = n
+	}
+}
+
+// doubts returns warnings about the input. The records were sent nevertheless.
+func (p *producing) doubts() []string {
+	var out []string
+	sent := p.sent.Load()
+	if sent == 1 && p.oneLine && !p.binary {
+		out = append(out, "the lines end with CR, not LF: the whole input is one record")
+	}
+	switch p.noKey {
+	case 0:
+	case sent:
+		out = append(out, fmt.Sprintf("no line has the key separator %q: the records have no keys", p.sep))
+	case 1:
+		out = append(out, fmt.Sprintf("line %d does not have the key separator %q: its record has no key", p.firstNoKey,
+			p.sep))
+	default:
+		out = append(out, fmt.Sprintf("%d lines do not have the key separator %q, the first is line %d: their "+
+			"records have no keys", p.noKey, p.sep, p.firstNoKey))
+	}
+	if p.aborted > 0 {
+		out = append(out, fmt.Sprintf("records of aborted transactions, which were left out: %d; --uncommitted sends "+
+			"them", p.aborted))
+	}
+	if p.old > 0 {
+		out = append(out, fmt.Sprintf("records older than %v, which the topic deletes soon: %d; 'chronik topic alter "+
+			"%s --config retention.ms=-1' keeps them",
+			p.retention, p.old, p.topic))
+	}
+	if p.foreign > 0 {
+		out = append(out, fmt.Sprintf("line %d is not UTF-8 and was sent as it is: --encoding windows-1252 converts "+
+			"text of that kind, --encoding binary ends this warning", p.foreign))
+	}
+	return out
+}
+
+var escape = regexp.MustCompile(`\\(?:[tnr\\]|x[0-9A-Fa-f]{2})`)
+
+// separator returns the bytes that a separator on the command line means. It knows the escapes of consume --format.
+func separator(text string) []byte {
+	return escape.ReplaceAllFunc([]byte(text), func(e []byte) []byte {
+		if e[1] == 'x' {
+			c, _ := hex.DecodeString(string(e[2:])) // the expression matches valid escapes only
+			return c
+		}
+		return []byte{map[byte]byte{'t': '\t', 'n': '\n', 'r': '\r', '\\': '\\'}[e[1]]}
+	})
+}

@@ -1,0 +1,94 @@
+package records
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/server/operate"
+)
+
+// jsonBytes is the most that a byte of a record takes in JSON: a control character becomes \u0001.
+const jsonBytes = 6
+
+// objectReader counts lines, and ends an object that is too long.
+type objectReader struct {
+	in    io.Reader
+	limit int64
+	read  int64 // bytes
+	begin int64 // the offset at which the present object begins
+	line  int64 // of begin
+	feeds []int64
+}
+
+func (o *objectReader) Read(b []byte) (int, error) {
+	if o.read-o.begin > o.limit {
+		return 0, errTooLong
+	}
+	n, err := o.in.Read(b)
+	for i, c := range b[:n] {
+		if c == '\n' {
+			o.feeds = append(o.feeds, o.read+int64(i))
+		}
+	}
+	o.read += int64(n)
+	return n, err
+}
+
+var errTooLong = errors.New("the object is too long")
+
+// lineAt returns the number of the line with the byte at offset, which must not go back.
+func (o *objectReader) lineAt(offset int64) int64 {
+	for len(o.feeds) > 0 && o.feeds[0] < offset {
+		o.feeds = o.feeds[1:]
+		o.line++
+	}
+	return o.line
+}
+
+// readObjects reads JSON objects. Their form does not matter: they may be in one line or in several.
+func (p *producing) readObjects(in io.Reader, chunks chan<- chunk, done <-chan struct{}) {
+	r := &objectReader{in: in, limit: jsonBytes*int64(p.limit) + 1<<16, line: 1}
+	dec := json.NewDecoder(r)
+	for {
+		var object json.RawMessage
+		err := dec.Decode(&object)
+		ch := chunk{err: err}
+		if err == nil {
+			ch.first, ch.lines = r.lineAt(dec.InputOffset()-int64(len(object))), [][]byte{object}
+			r.begin = dec.InputOffset()
+		} else if !errors.Is(err, io.EOF) {
+			ch.err = p.objectError(r, r.begin+blanks(dec.Buffered()), err)
+		}
+		select {
+		case chunks <- ch:
+		case <-done:
+			return
+		}
+		if ch.err != nil {
+			return
+		}
+	}
+}
+
+// blanks returns the number of bytes before the next object.
+func blanks(in io.Reader) int64 {
+	text, _ := io.ReadAll(in) // it reads from memory
+	return int64(len(text) - len(bytes.TrimLeft(text, " \t\r\n")))
+}
+
+// objectError describes an error in the text of the object that begins at an offset.
+func (p *producing) objectError(r *objectReader, at int64, err error) error {
+	if syntax := (*json.SyntaxError)(nil); errors.As(err, &syntax) {
+		at = max(at, syntax.Offset-1)
+	}
+	advice := "'chronik consume --json' prints the right form; without --input json, each line is a value"
+	if errors.Is(err, errTooLong) {
+		err = fmt.Errorf("the object is longer than a record that topic %s takes", p.topic)
+		advice = fmt.Sprintf("'chronik topic alter %s --config max.message.bytes=N' allows more", p.topic)
+	}
+	return hint.With(fmt.Errorf("line %d: %w", r.lineAt(at), operate.PlainJSONError(err)), advice)
+}

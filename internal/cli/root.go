@@ -1,0 +1,154 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/cli/acl"
+	"chronik/internal/cli/bench"
+	"chronik/internal/cli/cert"
+	"chronik/internal/cli/cluster"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/dev"
+	"chronik/internal/cli/group"
+	"chronik/internal/cli/mirror"
+	"chronik/internal/cli/node"
+	"chronik/internal/cli/quota"
+	"chronik/internal/cli/records"
+	"chronik/internal/cli/schema"
+	"chronik/internal/cli/security"
+	"chronik/internal/cli/snapshot"
+	"chronik/internal/cli/topic"
+	"chronik/internal/cli/txn"
+	"chronik/internal/cli/ui"
+	"chronik/internal/cli/user"
+	"chronik/internal/server/operate"
+)
+
+// Run executes one command line and returns its exit code: 0, 1, or 2 for wrong usage.
+func Run(ctx context.Context, args []string, in io.Reader, w, errw io.Writer) int {
+	root, out := newRoot(), &ui.Output{W: w}
+	root.SetArgs(args)
+	root.SetIn(in)
+	root.SetOut(out)
+	root.SetErr(errw)
+	c, err := root.ExecuteContextC(ctx)
+	gone := errors.Is(out.Err, syscall.EPIPE) // the reader of a pipe has closed it, which is not an error
+	switch {
+	case gone && (err == nil || errors.Is(err, syscall.EPIPE)):
+		return 0
+	case out.Err != nil && !gone:
+		err = out.Err
+	case err != nil && ctx.Err() != nil && errors.Is(err, context.Canceled):
+		err = ui.ErrInterrupted
+	}
+	if err == nil {
+		return 0
+	}
+	_, wrong := errors.AsType[*ui.UsageError](err)
+	advice := connect.HintOf(err)
+	if advice == "" {
+		_, advice = connect.Refusal(connect.ClientFileOf(c.Context()), err)
+	}
+	if network := (*net.OpError)(nil); advice == "" && errors.As(err, &network) && c.Flag("bootstrap") != nil {
+		advice = "'chronik status' shows the nodes"
+	}
+	if advice == "" && wrong {
+		advice = fmt.Sprintf("see '%s --help'", c.CommandPath())
+	}
+	fmt.Fprintf(errw, "chronik: error: %s\n", operate.Text(err))
+	if advice != "" {
+		fmt.Fprintf(errw, "chronik: hint: %s\n", advice)
+	}
+	if wrong {
+		return 2
+	}
+	return 1
+}
+
+func newRoot() *cobra.Command {
+	root := &cobra.Command{
+		Use:           "chronik",
+		Short:         "A Kafka-compatible streaming broker, a local cluster, and tools to administer clusters",
+		SilenceUsage:  true,
+		SilenceErrors: true,
+		Args:          cobra.NoArgs,
+
+		PersistentPreRunE: connect.ReadClientFile,
+	}
+	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+		if args := c.Flags().Args(); c.HasSubCommands() && len(args) > 0 {
+			return unknownCommand(c, args[0]) // the flag belongs to the command that was meant
+		}
+		return ui.Usagef("%w", err)
+	})
+	root.Version = version
+	root.SetVersionTemplate(versionText() + "\n")
+	root.AddCommand(
+		node.Start(version), dev.Command(), dev.Demo(), cluster.Status(), cluster.Health(), cluster.Verify(),
+		topic.Command(), records.Produce(), records.Consume(),
+		group.Command(), txn.Command(), acl.Command(), quota.Command(),
+		snapshot.Command(), cluster.Command(), cluster.Restore(), node.Config(), node.Debug(), bench.Command(),
+		newVersion(), newReference(),
+		newCompletion(),
+		cert.Command(),
+	)
+	root.AddCommand(user.Command(), security.Command(), mirror.Command(), schema.Command())
+	addExamples(root)
+	completeAll(root)
+	wrapUsage(root)
+	return root
+}
+
+// wrapUsage prepares c and all commands below it. Errors of Args and PreRunE, which check the command
+// line, become usage errors. A command that only groups others prints its help, and refuses unknown names.
+func wrapUsage(c *cobra.Command) {
+	if !c.Runnable() {
+		c.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
+	}
+	if check := c.PreRunE; check != nil {
+		c.PreRunE = func(c *cobra.Command, args []string) error {
+			if err := check(c, args); err != nil {
+				return ui.Usagef("%w", err)
+			}
+			return nil
+		}
+	}
+	if check := c.Args; check != nil {
+		c.Args = func(c *cobra.Command, args []string) error {
+			err := check(c, args)
+			switch {
+			case err == nil:
+				return nil
+			case c.HasSubCommands():
+				return unknownCommand(c, args[0])
+			}
+			return ui.Usagef("want '%s', got %d arguments", strings.TrimSuffix(c.UseLine(), " [flags]"), len(args))
+		}
+	}
+	if alias := aliases[c.Name()]; alias != "" {
+		c.Aliases = append(c.Aliases, alias)
+	}
+	for _, sub := range c.Commands() {
+		wrapUsage(sub)
+	}
+}
+
+// aliases are the usual other names of commands.
+var aliases = map[string]string{"list": "ls", "delete": "rm"}
+
+func unknownCommand(c *cobra.Command, name string) error {
+	msg := fmt.Sprintf("%s has no command %q", c.CommandPath(), name)
+	c.SuggestionsMinimumDistance = 2
+	if near := c.SuggestionsFor(name); len(near) > 0 {
+		msg += "; did you mean " + strings.Join(near, " or ") + "?"
+	}
+	return ui.Usagef("%s", msg)
+}

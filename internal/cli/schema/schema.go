@@ -1,0 +1,229 @@
+// Package schema has the commands for the schema registry.
+package schema
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/schema/schemaclient"
+	"chronik/internal/security/clientconfig"
+)
+
+const long = "Work with the schema registry. Except for `takeover` and the findings of `verify`, the " +
+	"commands also work with other registries that have Confluent's API.\n\n" +
+	"The client file can have schema.registry.url, basic.auth.user.info, bearer.auth.token and " +
+	"schema.registry.ssl.*. Its login for Kafka is sent only over TLS to the host of one of its bootstrap servers, " +
+	"or with basic.auth.credentials.source=SASL_INHERIT."
+
+// defaultRegistry is the registry of the node at DefaultBootstrap.
+const defaultRegistry = "127.0.0.1:8081"
+
+// RegistryFlags select the registry of the schema commands.
+type RegistryFlags struct {
+	Urls string
+	file string // ReadClientFile reads it
+	// Bootstrap is the flag of a command that also talks to brokers.
+	Bootstrap string
+}
+
+// Command returns 'chronik schema' with the commands below it.
+func Command() *cobra.Command {
+	var f RegistryFlags
+	c := &cobra.Command{Use: "schema", Short: "work with the schema registry", Long: long, Args: cobra.NoArgs}
+	c.PersistentFlags().StringVar(&f.Urls, "registry", "", "URLs of the registry, separated by commas; default: "+
+		"those of the client file, then CHRONIK_REGISTRY, then "+defaultRegistry)
+	c.PersistentFlags().StringVar(&f.file, "client", "",
+		"a client file with the settings for TLS and the login; default: CHRONIK_CLIENT")
+	c.AddCommand(newList(&f), newShow(&f), newRegister(&f), newCheck(&f), newDelete(&f),
+		newLevel(&f), newMode(&f), newVerify(&f), newTakeover(&f), newImport(&f))
+	return c
+}
+
+// brokersOf returns the addresses of the cluster that the commands would connect to. flag is the value of --bootstrap.
+func brokersOf(file *clientconfig.File, flag string) []string {
+	if flag == "" && file != nil {
+		flag = file.Bootstrap
+	}
+	seeds, _ := (&connect.Bootstrap{Addrs: flag}).Seeds() // after an error, no host counts as a broker
+	return seeds
+}
+
+// Open returns a client of the selected registry.
+func (f *RegistryFlags) Open(c *cobra.Command) (*schemaclient.Client, error) {
+	file := connect.ClientFileOf(c.Context())
+	brokers := brokersOf(file, f.Bootstrap)
+	if c.Flag("registry").Changed {
+		return openRegistry("--registry", f.Urls, file, brokers)
+	}
+	switch urls, err := file.RegistryURL(); {
+	case err != nil:
+		return nil, err
+	case urls != "":
+		return openRegistry(file.Path+": schema.registry.url", urls, file, brokers)
+	}
+	if urls := os.Getenv("CHRONIK_REGISTRY"); urls != "" {
+		return openRegistry("CHRONIK_REGISTRY", urls, file, brokers)
+	}
+	// With another cluster, the default would change the schemas of the wrong one.
+	if !slices.Contains(brokers, connect.DefaultBootstrap) && !slices.Contains(brokers, "localhost:9092") {
+		return nil, hint.With(ui.Usagef("the registry of the cluster at %s is not known", strings.Join(brokers, ",")),
+			"name it with --registry URL, with schema.registry.url in the client file, or with CHRONIK_REGISTRY")
+	}
+	scheme := ui.Either(file != nil && file.TLS != nil, "https://", "http://")
+	return openRegistry("the default", scheme+defaultRegistry, file, brokers)
+}
+
+// openRegistry returns a client with the settings of the file, which may be nil. origin names the place of the URLs.
+func openRegistry(origin, urls string, file *clientconfig.File, brokers []string) (*schemaclient.Client, error) {
+	if plain, err := config.Plain(urls); err == nil {
+		urls = plain
+	}
+	servers, err := schemaclient.ParseURLs(urls)
+	if err != nil {
+		return nil, ui.Usagef("%s: %w", origin, err)
+	}
+	for i := range servers {
+		s := &servers[i]
+		settings, err := file.Registry(s.URL, brokers)
+		if err != nil {
+			return nil, err
+		}
+		s.TLS = settings.TLS
+		if s.Authorize == nil { // a login in the URL comes first
+			s.Authorize = settings.Authorize
+		}
+	}
+	return schemaclient.New(servers), nil
+}
+
+// with runs do with a client of the registry, and adds advice to its error. access is the flags of 'chronik acl
+// add' for the right that do needs.
+func (f *RegistryFlags) with(c *cobra.Command, access string, do func(context.Context, *schemaclient.Client) error,
+) error {
+	cl, err := f.Open(c)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	err = withRegistryGrant(c.Context(), cl, do(c.Context(), cl), access)
+	if err == nil || hint.Of(err) != "" {
+		return err
+	}
+	return hint.With(err, registryHint(err, cl.LogsIn()))
+}
+
+// loginRule is the advice for a request that has arrived without a login.
+const loginRule = "a login needs an https URL and --client FILE; if the registry's host is not among the file's " +
+	"bootstrap servers, add basic.auth.credentials.source=SASL_INHERIT or basic.auth.user.info=USER:PASSWORD"
+
+const listHint = "'chronik schema list --deleted' shows the subjects and versions that you may read"
+
+// withRegistryGrant adds the command that gives the missing right, if err is because of one and has no advice yet.
+func withRegistryGrant(ctx context.Context, cl *schemaclient.Client, err error, access string) error {
+	if schemaclient.StatusOf(err) != http.StatusForbidden || access == "" || hint.Of(err) != "" {
+		return err
+	}
+	if file := connect.ClientFileOf(ctx); file != nil && file.Mechanism != "" && !cl.LogsIn() {
+		return hint.With(err, "the request had no login: "+loginRule)
+	}
+	return hint.With(err, connect.GrantHint(ctx, access))
+}
+
+// topicRight returns the flags of 'chronik acl add' for an operation on the topic of a subject. For the registry or a
+// whole context, it is an operation on the cluster.
+func topicRight(subject, operation string) string {
+	subject = strings.TrimPrefix(subject, schemaclient.ContextOf(subject))
+	if subject == "" {
+		return "--cluster --operation " + operation
+	}
+	topic, ok := strings.CutSuffix(subject, "-value")
+	if !ok {
+		topic = strings.TrimSuffix(subject, "-key")
+	}
+	return "--topic " + topic + " --operation " + operation
+}
+
+// registryHint returns the advice on an error of a registry, or "". loggedIn is true if the request had a login.
+func registryHint(err error, loggedIn bool) string {
+	var (
+		certificate *tls.CertificateVerificationError
+		down        *schemaclient.UnavailableError
+	)
+	switch status := schemaclient.StatusOf(err); {
+	case errors.As(err, &certificate):
+		return "the URL needs a name that the registry's certificate has, and the client file needs its CA in " +
+			"ssl.truststore.location or schema.registry.ssl.truststore.location"
+	case clientconfig.NotTLS(err):
+		return "the registry does not use TLS at this address: its URL begins with http://"
+	case status == http.StatusUnauthorized:
+		return ui.Either(loggedIn, "is the password right? 'chronik user password' sets a new one", loginRule)
+	case status == http.StatusConflict:
+		return "'chronik schema level SUBJECT' shows and sets the compatibility level"
+	case status >= http.StatusInternalServerError && !schemaclient.HasCode(err, 0):
+		return "does a majority of the nodes run? 'chronik status' shows them"
+	case errors.As(err, &down):
+		return "does a registry run there? A node has one if registry.listen is set; 'chronik dev' prints its URLs"
+	case schemaclient.HasCode(err, schemaclient.CodeNoSubject, schemaclient.CodeNoVersion, schemaclient.CodeNoSchema):
+		return listHint
+	case schemaclient.HasCode(err, schemaclient.CodeSubjectDeleted, schemaclient.CodeVersionDeleted):
+		return "--permanent deletes it for good"
+	case schemaclient.HasCode(err, 0), errors.Is(err, schemaclient.ErrNotChronik):
+		return "is the URL right? The registry of a node is at the address of its setting registry.listen"
+	}
+	return ""
+}
+
+// checkSubject refuses an empty first argument, for example from a variable that is not set.
+func checkSubject(_ *cobra.Command, args []string) error {
+	if len(args) > 0 && args[0] == "" {
+		return errors.New("the subject is empty")
+	}
+	return nil
+}
+
+// CompleteSubjects completes the first argument with the subjects of the registry, and a second one with files.
+func CompleteSubjects(c *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	if len(args) == 1 && strings.Contains(c.Use, "FILE") {
+		return nil, cobra.ShellCompDirectiveDefault
+	}
+	if len(args) > 0 || connect.ReadClientFile(c, nil) != nil {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	cl, err := (&RegistryFlags{Urls: ui.FlagValue(c, "registry")}).Open(c)
+	if err != nil {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	defer cl.Close()
+	ctx, cancel := context.WithTimeout(c.Context(), 2*time.Second)
+	defer cancel()
+	names, _ := cl.Subjects(ctx, false) // an error gives no names
+	return names, cobra.ShellCompDirectiveNoFileComp
+}
+
+// completeFlag gives a flag its values. It is for flags whose name has other values in other commands.
+func completeFlag(c *cobra.Command, name string, values []string) {
+	// It fails only for an unknown flag.
+	_ = c.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
+}
+
+// bullets returns sentences of a registry as an indented list.
+func bullets(sentences []string) string {
+	var b strings.Builder
+	for _, s := range sentences {
+		fmt.Fprintf(&b, "  - %s\n", schemaclient.Printable(s))
+	}
+	return b.String()
+}

@@ -1,0 +1,206 @@
+// Package security has the command that checks how a cluster is protected.
+package security
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+)
+
+// Command returns 'chronik security' with the commands below it.
+func Command() *cobra.Command {
+	var b connect.Bootstrap
+	c := &cobra.Command{Use: "security", Short: "check how the cluster is protected"}
+	b.Register(c)
+	c.AddCommand(newCheck(&b))
+	return c
+}
+
+const securityCheckLong = "List the listeners and certificates of all nodes, and each way to the data that needs no " +
+	"TLS or no login.\n\n" +
+	"It also lists the clients that connected without TLS or without a user: they fail when a cluster requires both. " +
+	"A node remembers them since its start. The exit code is 1 if a way is open, if there are such clients, or if a " +
+	"node does not answer."
+
+// renewal is how long before its end a certificate is reported.
+const renewal = 30 * 24 * time.Hour
+
+func newCheck(b *connect.Bootstrap) *cobra.Command {
+	var l ui.Listing
+	since := 24 * time.Hour
+	c := &cobra.Command{
+		Use:   "check",
+		Short: "list unprotected ways to the data, and clients without TLS or a user; exit code 1 if there are any",
+		Long:  securityCheckLong,
+		Args:  cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			cl, err := b.Cluster(c.Context())
+			if err != nil {
+				return err
+			}
+			r := examine(c.Context(), cl, time.Now().Add(-since))
+			if l.AsJSON() {
+				err = ui.PrintJSON(c.OutOrStdout(), r)
+			} else {
+				err = r.print(c.OutOrStdout(), time.Now())
+			}
+			if err == nil && len(r.Unprotected)+r.clients() > 0 {
+				return errors.New("the cluster is not fully protected")
+			}
+			return err
+		},
+	}
+	ui.DurationVar(c.Flags(), &since, "since", since, "list the clients that connected in this time")
+	l.Register(c)
+	return c
+}
+
+// securityReport is the output of 'security check'.
+type securityReport struct {
+	// Unprotected has the ways to the data that need no TLS or no login, and other problems, with their nodes.
+	Unprotected []finding `json:"unprotected"`
+	// Ending has the certificates and CAs that end within 30 days.
+	Ending []finding      `json:"ending_certificates"`
+	Nodes  []api.Security `json:"nodes"`
+}
+
+type finding struct {
+	Nodes []int32 `json:"nodes"`
+	Text  string  `json:"text"`
+}
+
+// examine asks all nodes. It leaves out clients that were last connected before since.
+func examine(ctx context.Context, cl *api.Cluster, since time.Time) *securityReport {
+	answers, errs := connect.AskEach[api.Security](ctx, cl, "/v1/security")
+	r := &securityReport{Unprotected: []finding{}, Ending: []finding{}, Nodes: []api.Security{}}
+	for i, n := range cl.Nodes {
+		if errs[i] != nil {
+			r.Unprotected = add(r.Unprotected, n.ID, fmt.Sprintf("the node does not answer: %v", errs[i]))
+			continue
+		}
+		s := answers[i]
+		for _, text := range s.Unprotected() {
+			r.Unprotected = add(r.Unprotected, n.ID, text)
+		}
+		for _, cert := range s.Certificates {
+			if cert.Error != "" {
+				r.Unprotected = add(r.Unprotected, n.ID, "certificate: "+cert.Error)
+			} else if time.Until(cert.Expires) < 0 {
+				r.Unprotected = add(r.Unprotected, n.ID, "the certificate "+cert.File+" has expired")
+			}
+		}
+		for _, text := range endings(&s, time.Now()) {
+			r.Ending = add(r.Ending, n.ID, text)
+		}
+		s.InsecureClients = slices.DeleteFunc(s.InsecureClients, func(v api.InsecureClient) bool {
+			return v.Seen.Before(since)
+		})
+		r.Nodes = append(r.Nodes, s)
+	}
+	return r
+}
+
+// endings names the certificates of a node that end soon, and its CA. Nodes up to release 0.5.0 do not send the CA.
+func endings(s *api.Security, now time.Time) []string {
+	files := s.CertificateFiles
+	if len(files) == 0 {
+		for _, c := range s.Certificates {
+			files = append(files, api.CertificateFile{File: c.File, Expires: c.Expires})
+		}
+	}
+	var all []string
+	for _, f := range files {
+		if left := f.Expires.Sub(now); !f.Expires.IsZero() && left > 0 && left < renewal {
+			all = append(all, fmt.Sprintf("%s ends on %s, in %d days", f.File, f.Expires.Format(time.DateOnly),
+				int(left.Hours()/24)))
+		}
+	}
+	return all
+}
+
+// add adds a finding. Nodes with the same finding share one.
+func add(all []finding, node int32, text string) []finding {
+	for i := range all {
+		if f := &all[i]; f.Text == text {
+			f.Nodes = append(f.Nodes, node)
+			return all
+		}
+	}
+	return append(all, finding{[]int32{node}, text})
+}
+
+func (r *securityReport) clients() int {
+	n := 0
+	for _, s := range r.Nodes {
+		n += len(s.InsecureClients)
+	}
+	return n
+}
+
+func (r *securityReport) print(w io.Writer, now time.Time) error {
+	var listeners, certs, clients [][]string
+	for _, s := range r.Nodes {
+		node := fmt.Sprint(s.Node)
+		for _, l := range s.Listeners {
+			listeners = append(listeners, []string{node, l.Name, l.Address, l.Accepts})
+		}
+		for _, c := range s.Certificates {
+			certs = append(certs, []string{node, c.File, expiry(c, now), ui.OrDash(strings.Join(c.Names, ","))})
+		}
+		for _, v := range s.InsecureClients {
+			clients = append(clients, []string{
+				node, v.Listener, ui.OrDash(v.Address), ui.OrDash(v.ClientID), ui.OrDash(v.User),
+				ui.Either(v.TLS, "yes", "no"),
+				v.Seen.Local().Format(time.DateTime),
+			})
+		}
+	}
+	err := ui.Table(w, []string{"NODE", "LISTENER", "ADDRESS", "ACCEPTS"}, listeners)
+	if len(certs) > 0 {
+		fmt.Fprintln(w)
+		err = cmp.Or(err, ui.Table(w, []string{"NODE", "CERTIFICATE", "EXPIRES", "NAMES"}, certs))
+	}
+	if len(clients) > 0 {
+		fmt.Fprintln(w, "\nClients without TLS or without a user:")
+		err = cmp.Or(err, ui.Table(w,
+			[]string{"NODE", "LISTENER", "ADDRESS", "CLIENT ID", "USER", "TLS", "LAST CONNECTED"}, clients))
+	}
+	if len(r.Unprotected) > 0 {
+		fmt.Fprintln(w, "\nUnprotected:")
+	}
+	for _, f := range r.Unprotected {
+		fmt.Fprintf(w, "- node %s: %s\n", ui.NodeList(f.Nodes), f.Text)
+	}
+	if len(r.Unprotected)+len(clients) == 0 {
+		fmt.Fprintln(w, "\nEvery way to the data needs TLS and a login.")
+	}
+	if len(r.Ending) > 0 {
+		fmt.Fprintln(w, "\nReplace these certificates. New connections fail when they end:")
+	}
+	for _, f := range r.Ending {
+		fmt.Fprintf(w, "- node %s: %s\n", ui.NodeList(f.Nodes), f.Text)
+	}
+	return err
+}
+
+func expiry(c api.Certificate, now time.Time) string {
+	if c.Error != "" {
+		return "-"
+	}
+	date := c.Expires.Format(time.DateOnly)
+	if left := c.Expires.Sub(now); left < renewal {
+		return fmt.Sprintf("%s (in %d days)", date, int(left.Hours()/24))
+	}
+	return date
+}

@@ -1,0 +1,35 @@
+package security
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"time"
+
+	"chronik/internal/base/api"
+)
+
+// TestEndingCertificates checks that the output of 'security check' ends with the certificates and CAs that end within
+// 30 days.
+func TestEndingCertificates(t *testing.T) {
+	now := time.Now()
+	soon, late := now.Add(4*24*time.Hour+time.Hour), now.Add(90*24*time.Hour)
+	new1 := api.Security{
+		CertificateFiles: []api.CertificateFile{{File: "node.crt", Expires: late}, {File: "ca.crt", Expires: soon}},
+	}
+	old := api.Security{Certificates: []api.Certificate{{File: "ca.crt", Expires: soon}}} // of release 0.5.0
+	r := &securityReport{}
+	for i, s := range []api.Security{new1, old} {
+		for _, text := range endings(&s, now) {
+			r.Ending = add(r.Ending, int32(i+1), text)
+		}
+	}
+	var out bytes.Buffer
+	if err := r.print(&out, now); err != nil {
+		t.Fatal(err)
+	}
+	if want := "- node 1,2: ca.crt ends on " + soon.Format(time.DateOnly) +
+		", in 4 days\n"; !strings.HasSuffix(out.String(), want) || strings.Contains(out.String(), "node.crt") {
+		t.Errorf("%s\nwant %s", out.String(), want)
+	}
+}

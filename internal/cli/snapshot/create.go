@@ -1,0 +1,135 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+// createdCheckpoint is a row of 'chronik snapshot create'.
+type createdCheckpoint struct {
+	Node int32 `json:"node"`
+	api.Checkpoint
+}
+
+func newCreate() *cobra.Command {
+	var b connect.Bootstrap
+	var l ui.Listing
+	var partition int32
+	var upload bool
+	var limit time.Duration
+	c := &cobra.Command{
+		Use:   "create [TOPIC]",
+		Short: "take snapshots on every node and wait until they are on disk",
+		Args:  cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			q := url.Values{}
+			if len(args) > 0 {
+				q.Set("topic", args[0])
+			}
+			if partition >= 0 {
+				if len(args) == 0 {
+					return ui.Usagef("--partition wants a topic")
+				}
+				q.Set("partition", fmt.Sprint(partition))
+			}
+			if upload {
+				q.Set("upload", "true")
+			}
+			ctx, cancel := context.WithTimeout(c.Context(), limit)
+			defer cancel()
+			return createCheckpoints(ctx, c.OutOrStdout(), &b, &l, q)
+		},
+	}
+	b.Register(c)
+	l.Register(c)
+	c.Flags().Int32Var(&partition, "partition", -1, "only this partition of the topic")
+	c.Flags().BoolVar(&upload, "upload", false,
+		"also wait until they are in the object store, with the offsets of the topic's groups")
+	ui.DurationVar(c.Flags(), &limit, "timeout", 10*time.Minute, "how long to wait")
+	return c
+}
+
+func createCheckpoints(ctx context.Context, w io.Writer, b *connect.Bootstrap, l *ui.Listing, q url.Values) error {
+	cl, err := b.Cluster(ctx)
+	if err != nil {
+		return err
+	}
+	answers, errs := make([]api.CheckpointList, len(cl.Nodes)), make([]error, len(cl.Nodes))
+	connect.AtOnce(cl, func(i int) {
+		errs[i] = connect.PostJSON(ctx, cl.Nodes[i], "/v1/snapshots?"+q.Encode(),
+			&answers[i])
+	})
+	rows := []createdCheckpoint{}
+	var text [][]string
+	var failed []error
+	var stores []nodeStore
+	for i, n := range cl.Nodes {
+		stores = append(stores, nodeStore{n, answers[i].ObjectStore})
+		if refusal := (*connect.StatusError)(nil); errors.As(errs[i], &refusal) &&
+			refusal.Code == http.StatusNotFound &&
+			refusal.Name == "" && len(cl.Nodes) > 1 {
+			continue // this node has no replica of it
+		}
+		if errs[i] != nil {
+			failed = append(failed, fmt.Errorf("node %d: %w", n.ID, errs[i]))
+		}
+		for _, r := range answers[i].Checkpoints {
+			rows = append(rows, createdCheckpoint{Node: n.ID, Checkpoint: r})
+			uploaded := "-"
+			if r.Uploaded > 0 {
+				uploaded = fmt.Sprint(r.Uploaded)
+			}
+			text = append(text, []string{
+				r.RaftGroup, fmt.Sprint(n.ID), fmt.Sprint(r.Index), ui.Either(r.Leader, "leader", "-"),
+				uploaded, ui.OrDash(r.Error),
+			})
+			if r.Error != "" && (stores[i].store == nil || r.Error != stores[i].store.Problem) {
+				failed = append(failed, fmt.Errorf("%s on node %d: %s", r.RaftGroup, n.ID, r.Error))
+			}
+		}
+	}
+	if q.Get("upload") == "true" {
+		slices.SortStableFunc(stores, byRank)
+		failed = append(storeProblems(stores), failed...)
+		if left := notUploaded(rows); len(failed) == 0 && len(left) > 0 {
+			failed = append(failed, fmt.Errorf("not uploaded, because no node leads them: %s", ui.SomeOf(left)))
+		}
+	}
+	if len(rows) == 0 && len(failed) == 0 {
+		return hint.With(fmt.Errorf("no replica of %s", q.Get("topic")), "'chronik topic list' shows the topics")
+	}
+	if err := l.Print(w, map[string]any{"snapshots": rows},
+		[]string{"GROUP", "NODE", "INDEX", "LEADER", "UPLOADED", "ERROR"}, text); err != nil {
+		return err
+	}
+	if len(failed) > 0 {
+		return hint.With(operate.JoinErrors(failed), "see the node's log; 'chronik status' shows the nodes")
+	}
+	return nil
+}
+
+// notUploaded returns the groups that have a state, and of which no node has uploaded a snapshot.
+func notUploaded(rows []createdCheckpoint) []string {
+	uploaded := map[string]bool{}
+	for _, r := range rows {
+		if r.Index > 0 {
+			uploaded[r.RaftGroup] = uploaded[r.RaftGroup] || r.Uploaded > 0
+		}
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(uploaded)), func(g string) bool { return uploaded[g] })
+}

@@ -1,0 +1,82 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+)
+
+const forgetLong = "Remove the past of a topic from the object store at once.\n\n" +
+	"Of a deleted topic, everything goes. Of an existing one, the present records stay, and they are uploaded anew. " +
+	"Its earlier moments cannot be restored any more. An id in place of the name chooses one of several topics. At a " +
+	"terminal the command asks first. It names the folders of other clusters that still have the topic, such as " +
+	"those of a restore, and removes nothing there."
+
+func newForget() *cobra.Command {
+	var b connect.Bootstrap
+	var out ui.Result
+	var yes bool
+	var limit time.Duration
+	c := &cobra.Command{
+		Use: "forget TOPIC", Short: "remove the past of a topic from the object store", Long: forgetLong,
+		Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			t, err := askForget(c.Context(), &b, url.Values{"topic": args, "dry_run": {"true"}}, limit)
+			if err != nil {
+				return err
+			}
+			if !yes && ui.IsTerminalInput(c.InOrStdin()) {
+				question := "remove the past of " + t.Describe()
+				if err := ui.Ask(c.Context(), c.InOrStdin(), c.ErrOrStderr(), question, errNotForgotten); err != nil {
+					return err
+				}
+			}
+			if t, err = askForget(c.Context(), &b, url.Values{"topic": {t.TopicID}}, limit); err != nil {
+				return err
+			}
+			return out.Print(c.OutOrStdout(), t, "removed the past of %s: %d bytes%s", t.Describe(), t.FreedBytes,
+				elsewhereText(t))
+		},
+	}
+	b.Register(c)
+	out.Register(c)
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	ui.DurationVar(c.Flags(), &limit, "timeout", time.Hour, "how long to wait")
+	return c
+}
+
+// elsewhereText returns lines about the records of the topic in the folders of other clusters.
+func elsewhereText(t api.Forgotten) (text string) {
+	for _, id := range t.OtherClusters {
+		text += fmt.Sprintf("\nNOT removed: the folder %s of the object store has the topic, too. If that cluster "+
+			"runs, use this command there. Otherwise remove the folder, once 'chronik status' shows no copy.", id)
+	}
+	if t.SearchError != "" {
+		text += "\nthe folders of other clusters may have the topic, too: " + t.SearchError
+	}
+	return text
+}
+
+var errNotForgotten = errors.New("nothing was removed")
+
+// askForget sends the request to a node that uses the object store.
+func askForget(
+	ctx context.Context, b *connect.Bootstrap, q url.Values, limit time.Duration,
+) (t api.Forgotten, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	cl, err := b.Cluster(ctx)
+	if err != nil {
+		return t, err
+	}
+	err = connect.PostJSON(ctx, askStores(ctx, cl)[0].node, "/v1/snapshots/forget?"+q.Encode(), &t)
+	return t, err
+}

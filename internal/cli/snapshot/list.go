@@ -1,0 +1,227 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+// objectStoreOf returns the content of the object store, from the first node that answers.
+func objectStoreOf(ctx context.Context, nodes []nodeStore) (*api.BackupList, error) {
+	var errs []error
+	for _, n := range nodes {
+		var got api.CheckpointList
+		actx, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
+		err := connect.GetJSON(actx, n.node, "/v1/snapshots", &got)
+		cancel()
+		if err == nil && got.Backups != nil {
+			return got.Backups, nil
+		}
+		errs = append(errs, fmt.Errorf("node %d: %w", n.node.ID, err))
+	}
+	return nil, operate.JoinErrors(errs)
+}
+
+// listedSnapshot is a row of 'chronik snapshot list'.
+type listedSnapshot struct {
+	Where       string    `json:"where"` // "node 1" or "object store"
+	RaftGroup   string    `json:"group"`
+	RaftGroupID uint64    `json:"group_id"`
+	Index       uint64    `json:"index"`
+	Leader      bool      `json:"leader,omitempty"`
+	LeaderTerm  uint64    `json:"leader_term,omitempty"`
+	Modified    time.Time `json:"modified,omitzero"`
+	Object      string    `json:"object,omitempty"`
+}
+
+func newList() *cobra.Command {
+	var s StoreFlags
+	var l ui.Listing
+	var onlyRestorePoints bool
+	c := &cobra.Command{
+		Use:   "list [TOPIC]",
+		Short: "list the snapshots on every node and in the object store, and the moments that can be restored",
+		Args:  cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			if onlyRestorePoints {
+				ms, err := listRestorePoints(c.Context(), &s)
+				if err != nil {
+					return err
+				}
+				return l.Print(c.OutOrStdout(), ms, restorePointColumns, restorePointRows(ms))
+			}
+			rows, err := listSnapshots(c, &s, args)
+			if err != nil {
+				return err
+			}
+			if ui.IsTerminal(c.OutOrStdout()) && !l.AsJSON() {
+				rows = newestOf(rows, c.ErrOrStderr())
+			}
+			ms, _ := listRestorePoints(c.Context(), &s) // older nodes have none, and the list has named a failed store
+			if err := printSnapshots(c.OutOrStdout(), &l, rows, ms); err != nil || l.AsJSON() {
+				return err
+			}
+			return printRestorePointsAside(c.ErrOrStderr(), ms)
+		},
+	}
+	s.register(c)
+	l.Register(c)
+	c.Flags().BoolVar(&onlyRestorePoints, "moments", false, "list only the moments, which is much faster")
+	return c
+}
+
+// listSnapshots returns the sorted snapshots of all groups, or those of the topic or group in args.
+func listSnapshots(c *cobra.Command, s *StoreFlags, args []string) (rows []listedSnapshot, err error) {
+	if s.From != "" {
+		rows, err = listStore(c.Context(), s)
+	} else {
+		rows, err = listNodes(c.Context(), s, c.ErrOrStderr())
+	}
+	if len(args) > 0 {
+		rows = slices.DeleteFunc(rows, func(r listedSnapshot) bool {
+			return r.RaftGroup != args[0] && topicOf(r.RaftGroup) != args[0]
+		})
+	}
+	slices.SortStableFunc(rows, func(a, b listedSnapshot) int {
+		return cmp.Or(cmp.Compare(a.RaftGroupID, b.RaftGroupID), cmp.Compare(a.Where, b.Where),
+			cmp.Compare(b.Index, a.Index))
+	})
+	return rows, err
+}
+
+// shownOfGroup is how many snapshots of a group a terminal shows. A busy group has more than a thousand in the store.
+const shownOfGroup = 3
+
+// newestOf returns the newest of the sorted snapshots of each group and place, and writes a note about the others.
+func newestOf(rows []listedSnapshot, note io.Writer) (newest []listedSnapshot) {
+	for k, r := range rows {
+		before := k - shownOfGroup
+		if before < 0 || rows[before].RaftGroupID != r.RaftGroupID || rows[before].Where != r.Where {
+			newest = append(newest, r)
+		}
+	}
+	if older := len(rows) - len(newest); older > 0 {
+		fmt.Fprintf(note, "chronik: %d older snapshots are left out; a pipe or --json gets all\n", older)
+	}
+	return newest
+}
+
+// topicOf returns the name of a group without the number of its partition.
+func topicOf(group string) string {
+	if i := strings.LastIndexByte(group, '-'); i > 0 {
+		return group[:i]
+	}
+	return group
+}
+
+func printSnapshots(w io.Writer, l *ui.Listing, rows []listedSnapshot, ms api.RestorePoints) error {
+	text := make([][]string, 0, len(rows))
+	for _, r := range rows {
+		modified, term := "-", "-"
+		if !r.Modified.IsZero() {
+			modified, term = r.Modified.Format(time.RFC3339), fmt.Sprint(r.LeaderTerm)
+		}
+		text = append(text, []string{
+			ui.OrDash(r.RaftGroup), r.Where, fmt.Sprint(r.Index), ui.Either(r.Leader, "leader", "-"), modified,
+			fmt.Sprint(r.RaftGroupID), term, ui.OrDash(r.Object),
+		})
+	}
+	if rows == nil {
+		rows = []listedSnapshot{}
+	}
+	return l.PrintWide(w,
+		map[string]any{"snapshots": rows, "moments": append([]api.RestorePointRange{}, ms.RestorePoints...)},
+		[]string{"GROUP", "WHERE", "INDEX", "LEADER", "MODIFIED"}, []string{"ID", "TERM", "OBJECT"}, text)
+}
+
+// listNodes lists the snapshots of every node, and those in the cluster's object store.
+func listNodes(ctx context.Context, s *StoreFlags, warn io.Writer) ([]listedSnapshot, error) {
+	cl, err := s.B.Cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	answers, errs := connect.AskEach[api.CheckpointList](ctx, cl, "/v1/snapshots?archived=false")
+	var rows []listedSnapshot
+	for i, n := range cl.Nodes {
+		if errs[i] != nil {
+			fmt.Fprintf(warn, "chronik: node %d does not answer: %v\n", n.ID, errs[i])
+		}
+		for _, c := range answers[i].Checkpoints {
+			rows = append(rows, listedSnapshot{
+				Where:       fmt.Sprintf("node %d", n.ID),
+				RaftGroup:   c.RaftGroup,
+				RaftGroupID: c.RaftGroupID,
+				Index:       c.Index,
+				Leader:      c.Leader,
+			})
+		}
+	}
+	a, err := objectStoreOf(ctx, askStores(ctx, cl))
+	if err != nil {
+		return nil, err
+	}
+	if a.Error != "" {
+		fmt.Fprintf(warn, "chronik: the list of the object store is not complete: %s\n", a.Error)
+	}
+	if a.Omitted > 0 {
+		fmt.Fprintf(warn, "chronik: %d older snapshots are left out; --from URL lists all\n", a.Omitted)
+	}
+	for _, r := range a.Backups {
+		rows = append(rows, listedSnapshot{
+			Where:       "object store",
+			RaftGroup:   r.RaftGroup,
+			RaftGroupID: r.RaftGroupID,
+			Index:       r.Index,
+			LeaderTerm:  r.LeaderTerm,
+			Modified:    r.Modified,
+			Object:      r.Object,
+		})
+	}
+	return rows, nil
+}
+
+// listStore lists the snapshots in an object store. It needs no running cluster.
+func listStore(ctx context.Context, s *StoreFlags) ([]listedSnapshot, error) {
+	_, cl, err := s.Open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ids, err := cl.RaftGroups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var rows []listedSnapshot
+	for _, g := range ids {
+		refs, err := cl.Backups(ctx, g)
+		if err != nil {
+			return nil, err
+		}
+		name := ""
+		if m, err := cl.Newest(ctx, g, nil); err == nil { // only the manifest has the group's name
+			name = m.Name
+		}
+		for _, r := range refs {
+			rows = append(rows, listedSnapshot{
+				Where:       "object store",
+				RaftGroup:   name,
+				RaftGroupID: uint64(g),
+				Index:       uint64(r.Index),
+				LeaderTerm:  uint64(r.LeaderTerm),
+				Modified:    r.Modified.UTC(),
+				Object:      r.Object,
+			})
+		}
+	}
+	return rows, nil
+}

@@ -1,0 +1,139 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cli/connect"
+)
+
+// maxMissing limits the number of groups that an error names.
+const maxMissing = 20
+
+// nodeStore is the object store as a node sees it.
+type nodeStore struct {
+	node api.Node
+	// store is nil if the node does not answer, has no object store, or is of an older release.
+	store *api.ObjectStore
+}
+
+// askStores asks every node for its object store. The nodes that upload come first.
+func askStores(ctx context.Context, cl *api.Cluster) []nodeStore {
+	answers, _ := connect.AskEach[api.CheckpointList](ctx, cl,
+		"/v1/snapshots?archived=false") // a silent node has no store
+	nodes := make([]nodeStore, len(cl.Nodes))
+	for i, n := range cl.Nodes {
+		nodes[i] = nodeStore{n, answers[i].ObjectStore}
+	}
+	slices.SortStableFunc(nodes, byRank)
+	return nodes
+}
+
+func byRank(a, b nodeStore) int { return cmp.Compare(a.rank(), b.rank()) }
+
+func (n nodeStore) rank() int {
+	switch {
+	case n.store == nil:
+		return 2
+	case n.store.Problem != "":
+		return 1
+	}
+	return 0
+}
+
+// storeURL returns the URL of the object store, "" if the cluster has none.
+func storeURL(ctx context.Context, nodes []nodeStore) (string, error) {
+	if len(nodes) > 0 && nodes[0].store != nil {
+		return nodes[0].store.URL, nil
+	}
+	a, err := objectStoreOf(ctx, nodes) // older nodes
+	if err != nil {
+		return "", err
+	}
+	return a.URL, nil
+}
+
+// storeProblems returns an error for each node that does not upload to the object store of the others.
+func storeProblems(nodes []nodeStore) []error {
+	var errs []error
+	known := map[int32]bool{} // nodes that describe the store themselves, with newer knowledge than the others
+	for _, n := range nodes {
+		if n.store == nil {
+			continue
+		}
+		known[n.node.ID] = n.store.Problem != "" || n.store.URL == nodes[0].store.URL
+		if n.store.Problem != "" {
+			errs = append(errs, fmt.Errorf("node %d uploads nothing: %s", n.node.ID, n.store.Problem))
+		}
+	}
+	if len(nodes) > 0 && nodes[0].rank() == 0 {
+		for _, id := range nodes[0].store.Absent {
+			if !known[id] {
+				errs = append(errs, fmt.Errorf("node %d does not use the object store %s", id, nodes[0].store.URL))
+			}
+		}
+	}
+	return errs
+}
+
+// incomplete returns the reasons why the snapshots in rows are not a backup of the whole cluster: nodes that do not
+// use the object store, and groups without a snapshot.
+func incomplete(ctx context.Context, s *StoreFlags, rows []verifiedBackup) []error {
+	errs := storeProblems(s.stores)
+	missing := withoutSnapshot(ctx, s.Running, rows)
+	if n := len(missing); n > 0 {
+		more := ""
+		if n > maxMissing {
+			more = fmt.Sprintf(" and %d more", n-maxMissing)
+		}
+		errs = append(errs, fmt.Errorf("%d of the cluster's groups have no snapshot: %s%s", n,
+			strings.Join(missing[:min(n, maxMissing)], ", "), more))
+	}
+	return errs
+}
+
+// withoutSnapshot returns the names of the cluster's groups that rows lack. It leaves out empty partitions.
+func withoutSnapshot(ctx context.Context, cl *api.Cluster, rows []verifiedBackup) []string {
+	saved := map[uint64]bool{}
+	for _, r := range rows {
+		saved[r.RaftGroupID] = true
+	}
+	var missing []api.Partition
+	add := func(ps []api.Partition) {
+		for _, p := range ps {
+			if p.RaftGroupID != 0 && !saved[p.RaftGroupID] { // older nodes do not send the id
+				missing = append(missing, p)
+			}
+		}
+	}
+	add(cl.Internal)
+	internal := len(missing)
+	for _, t := range cl.Topics {
+		add(t.Partitions)
+	}
+	if internal < len(missing) {
+		empty := emptyPartitions(ctx, cl)
+		missing = append(missing[:internal:internal],
+			slices.DeleteFunc(missing[internal:], func(p api.Partition) bool { return empty[p.RaftGroup] })...)
+	}
+	names := make([]string, len(missing))
+	for i, p := range missing {
+		names[i] = p.RaftGroup
+	}
+	return names
+}
+
+// emptyPartitions returns the partitions to which nothing was written, as their leaders report them.
+func emptyPartitions(ctx context.Context, cl *api.Cluster) map[string]bool {
+	empty := map[string]bool{}
+	for _, r := range connect.ViewOf(ctx, cl).Replicas {
+		if r.LeaderNode == r.Node && r.HighWatermark == 0 {
+			empty[r.RaftGroup] = true
+		}
+	}
+	return empty
+}

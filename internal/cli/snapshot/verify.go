@@ -1,0 +1,205 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/cli/ui"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/server/operate"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/segment"
+)
+
+// verifiedBackup is a row of 'chronik snapshot verify'.
+type verifiedBackup struct {
+	RaftGroup   string `json:"group"`
+	RaftGroupID uint64 `json:"group_id"`
+	Index       uint64 `json:"index"`
+	Bytes       int64  `json:"bytes"`
+	// RemoteBytes is the size of the remote segments that the snapshot names.
+	RemoteBytes int64    `json:"cold_bytes,omitempty"`
+	Good        bool     `json:"good"`
+	Errors      []string `json:"errors,omitempty"`
+}
+
+func newVerify() *cobra.Command {
+	var s StoreFlags
+	var l ui.Listing
+	var index uint64
+	var all bool
+	c := &cobra.Command{
+		Use: "verify [GROUP]", Short: "check all bytes of snapshots in the object store", Args: cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			if all && index > 0 || index > 0 && len(args) == 0 {
+				return ui.Usagef("--index wants a group, and no --all")
+			}
+			rows, err := verifyBackups(c.Context(), &s, args, index, all)
+			if err != nil {
+				return err
+			}
+			var text [][]string
+			var bad []error
+			for _, r := range rows {
+				verdict := "good"
+				if !r.Good {
+					verdict = strings.Join(r.Errors, "; ")
+					bad = append(bad,
+						fmt.Errorf("%s at index %d: %s", cmp.Or(r.RaftGroup, fmt.Sprint(r.RaftGroupID)), r.Index,
+							verdict))
+				}
+				bytes := r.Bytes + r.RemoteBytes
+				text = append(text, []string{
+					ui.OrDash(r.RaftGroup), fmt.Sprint(r.RaftGroupID), fmt.Sprint(r.Index), fmt.Sprint(bytes), verdict,
+				})
+			}
+			if err := l.Print(c.OutOrStdout(), map[string]any{"snapshots": rows},
+				[]string{"GROUP", "ID", "INDEX", "BYTES", "VERDICT"}, text); err != nil {
+				return err
+			}
+			var errs []error
+			if len(bad) > 0 {
+				errs = append(errs, fmt.Errorf("damaged snapshots: %w", operate.JoinErrors(bad)))
+			}
+			if s.Running != nil && len(args) == 0 {
+				errs = append(errs, incomplete(c.Context(), &s, rows)...)
+			}
+			if len(errs) > 0 {
+				return hint.With(operate.JoinErrors(errs),
+					"'chronik snapshot create --upload' makes new snapshots; 'chronik snapshot verify --all' shows "+
+						"whether older ones are good")
+			}
+			return nil
+		},
+	}
+	s.register(c)
+	l.Register(c)
+	c.Flags().Uint64Var(&index, "index", 0, "the snapshot at this index; default: the newest")
+	c.Flags().BoolVar(&all, "all", false, "check all snapshots, not only the newest")
+	return c
+}
+
+func verifyBackups(
+	ctx context.Context, s *StoreFlags, args []string, index uint64, all bool,
+) ([]verifiedBackup, error) {
+	a, cl, err := s.Open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ids, err := cl.RaftGroups(ctx)
+	if len(args) > 0 && err == nil {
+		ids = make([]ident.RaftGroupID, 1)
+		ids[0], err = groupNamed(ctx, cl, args[0])
+	}
+	if err != nil {
+		return nil, err
+	}
+	rows := []verifiedBackup{}
+	for _, g := range ids {
+		refs, err := snapshotsOf(ctx, cl, g, index)
+		if errors.Is(err, layout.ErrNoBackup) && len(args) == 0 {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if !all {
+			refs = refs[:1]
+		}
+		remote := remoteVerdicts{}
+		for _, r := range refs {
+			row, err := verifyBackup(ctx, cl, r, remote)
+			if err != nil {
+				return nil, err
+			}
+			rows = append(rows, row)
+		}
+	}
+	if len(rows) == 0 { // an empty object store is an error
+		nothing := fmt.Errorf("nothing to verify: %s has no snapshot of cluster %s", a, cl.ID())
+		return nil, hint.With(operate.JoinErrors(append([]error{nothing}, storeProblems(s.stores)...)),
+			"are the URL, with its prefix, and --cluster right?")
+	}
+	return rows, nil
+}
+
+// maxDamages limits the list of damaged chunks of a snapshot.
+const maxDamages = 10
+
+func verifyBackup(
+	ctx context.Context, cl *layout.Cluster, r layout.Ref, remote remoteVerdicts,
+) (verifiedBackup, error) {
+	row := verifiedBackup{RaftGroupID: uint64(r.RaftGroup), Index: uint64(r.Index)}
+	m, err := cl.Manifest(ctx, r)
+	if errors.Is(err, layout.ErrCorrupt) || errors.Is(err, layout.ErrIncomplete) {
+		row.Errors = []string{err.Error()}
+		return row, nil
+	}
+	if err != nil {
+		return row, err
+	}
+	row.RaftGroup, row.Bytes = m.Name, m.Bytes()
+	v, err := cl.Verify(ctx, m, func(d layout.Damage) {
+		if len(row.Errors) < maxDamages {
+			row.Errors = append(row.Errors, d.Err.Error())
+		}
+	})
+	if more := v.Damaged - len(row.Errors); more > 0 {
+		row.Errors = append(row.Errors, fmt.Sprintf("and %d more chunks", more))
+	}
+	if err == nil && v.Damaged == 0 && m.Kind == ident.KindPartition {
+		err = remote.verify(ctx, cl, m, &row)
+	}
+	row.Good = len(row.Errors) == 0
+	return row, err
+}
+
+// remoteVerdicts has the damage of each remote segment of a group that was read, by its folder; nil if it is good. Many
+// snapshots name the same segments.
+type remoteVerdicts map[string]error
+
+// verify reads the remote segments of a partition's snapshot. It returns an error only if the store does not answer.
+func (known remoteVerdicts) verify(
+	ctx context.Context, cl *layout.Cluster, m *layout.Manifest, row *verifiedBackup,
+) error {
+	blob, err := cl.State(ctx, m)
+	if err != nil {
+		return err
+	}
+	st, err := partition.ReadState(blob)
+	if err != nil {
+		row.Errors = append(row.Errors, err.Error())
+	}
+	damaged := 0
+	for _, i := range slices.DeleteFunc(st.Segments, func(i segment.Info) bool { return !i.IsRemote() }) {
+		damage, ok := known[i.FolderName()]
+		if !ok {
+			damage = cl.VerifySegment(ctx, m.RaftGroup, i)
+			if damage != nil && !errors.Is(damage, layout.ErrCorrupt) && !errors.Is(damage, layout.ErrIncomplete) {
+				return damage
+			}
+			known[i.FolderName()] = damage
+		}
+		row.RemoteBytes += i.Size
+		if damage == nil {
+			continue
+		}
+		damaged++
+		if damaged <= maxDamages {
+			row.Errors = append(row.Errors,
+				fmt.Sprintf("the cold offsets %d to %d: %v", i.BaseOffset, i.NextOffset-1, damage))
+		}
+	}
+	if damaged > maxDamages {
+		row.Errors = append(row.Errors, fmt.Sprintf("and %d more cold segments", damaged-maxDamages))
+	}
+	return nil
+}

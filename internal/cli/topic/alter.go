@@ -1,0 +1,152 @@
+package topic
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cli/cluster"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+const alterLong = "Change the settings of a topic, add partitions, or change the number of replicas.\n\n" +
+	"With `--replication-factor`, the command waits until every partition has that many replicas. Before " +
+	"it adds partitions, it asks at a terminal."
+
+// topicChange has the flags of 'chronik topic alter'.
+type topicChange struct {
+	set, del   []string
+	partitions int
+	replicas   int
+	wait       cluster.WaitFlags
+	out        ui.Result
+	consent    ui.Consent
+}
+
+func newAlter(b *connect.Bootstrap) *cobra.Command {
+	var f topicChange
+	c := &cobra.Command{
+		Use:   "alter TOPIC",
+		Short: "change the settings of a topic, add partitions, or change the number of replicas",
+		Long:  alterLong,
+		Args:  cobra.ExactArgs(1),
+		RunE:  func(c *cobra.Command, args []string) error { return f.run(c, b, args[0]) },
+	}
+	f.out.Register(c)
+	c.Flags().StringArrayVar(&f.set, "config", nil,
+		"set this setting, key=value, repeatable; a time may be written as retention.ms=7d")
+	c.Flags().StringArrayVar(&f.del, "delete-config", nil, "return this setting to its default, repeatable")
+	c.Flags().IntVarP(&f.partitions, "partitions", "p", 0, "increase the number of partitions to this")
+	c.Flags().IntVarP(&f.replicas, "replication-factor", "r", 0,
+		"change the number of replicas of each partition to this")
+	f.wait.Register(c)
+	f.consent.Register(c)
+	return c
+}
+
+// check returns an error if the flags do not fit together.
+func (f *topicChange) check(c *cobra.Command) error {
+	others := len(f.set)+len(f.del) > 0 || c.Flags().Changed("partitions")
+	switch {
+	case c.Flags().Changed("partitions") && f.partitions < 1:
+		return ui.Usagef("--partitions %d: want 1 or higher", f.partitions)
+	case c.Flags().Changed("replication-factor") && f.replicas < 1:
+		return ui.Usagef("--replication-factor %d: want 1 or higher", f.replicas)
+	case !others && f.replicas == 0:
+		return ui.Usagef("nothing to alter: give --config, --delete-config, --partitions or --replication-factor")
+	case f.wait.Dry && (others || f.replicas == 0):
+		return ui.Usagef("--dry-run works with --replication-factor only")
+	}
+	return nil
+}
+
+func (f *topicChange) run(c *cobra.Command, b *connect.Bootstrap, topic string) error {
+	changes, err := ui.ConfigChanges(f.set, f.del)
+	if err == nil {
+		err = f.check(c)
+	}
+	if err == nil && f.partitions > 0 {
+		err = f.consent.Get(c, fmt.Sprintf("keys will go to other partitions, and the number cannot be lowered: give "+
+			"%s %d partitions", topic, f.partitions))
+	}
+	if err != nil {
+		return err
+	}
+	if len(changes) > 0 || f.partitions > 0 {
+		err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+			var err error
+			if len(changes) > 0 {
+				_, err = cl.AlterTopic(ctx, topic, changes, false)
+			}
+			if err == nil && f.partitions > 0 {
+				err = cl.SetPartitions(ctx, topic, f.partitions)
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	value := map[string]any{"topic": topic, "altered": true}
+	if f.replicas > 0 {
+		plan, err := f.replicate(c, b, topic)
+		if err != nil || f.wait.Dry {
+			return err
+		}
+		value["changes"] = plan.Changes
+	}
+	return f.out.Print(c.OutOrStdout(), value, "altered %s", topic)
+}
+
+// replicate changes the number of replicas and waits until the partitions have them. With --dry-run it prints the plan.
+func (f *topicChange) replicate(c *cobra.Command, b *connect.Bootstrap, topic string) (*api.Plan, error) {
+	ctx := c.Context()
+	cl, err := b.Cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ask := func(dry bool) (plan api.Plan, err error) {
+		path := connect.PathTo("/v1/topics/"+url.PathEscape(topic)+"/replication", "factor", strconv.Itoa(f.replicas),
+			"dry_run", strconv.FormatBool(dry))
+		return plan, connect.AskAny(ctx, cl, http.MethodPost, path, &plan)
+	}
+	plan, err := ask(true)
+	if err != nil {
+		return nil, err
+	}
+	if err := cluster.ShowPlan(c.OutOrStdout(), c.ErrOrStderr(), &plan, f.out.JSON, f.wait.Dry,
+		cluster.ReasonsAbove); err != nil ||
+		f.wait.Dry {
+		return &plan, err
+	}
+	if _, err := ask(false); err != nil {
+		return nil, err
+	}
+	follow := cluster.NewFollower(cl, c.ErrOrStderr(), f.wait.Limit,
+		fmt.Sprintf("the cluster goes on to change the replicas of %s; the same command shows the progress", topic))
+	follow.Left = leftOf(topic)
+	return &plan, follow.Wait(ctx)
+}
+
+// leftOf returns a follower.left for the partitions of a topic.
+func leftOf(topic string) func(*api.Moves) (string, []api.MoveProgress, error) {
+	return func(all *api.Moves) (string, []api.MoveProgress, error) {
+		var moves []api.MoveProgress
+		for _, m := range all.Moves {
+			if m.Topic == topic {
+				moves = append(moves, m)
+			}
+		}
+		if len(moves) == 0 {
+			return "", nil, nil
+		}
+		return fmt.Sprintf("%d partitions left", len(moves)), moves, nil
+	}
+}

@@ -1,0 +1,215 @@
+package topic
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/snapshot"
+	"chronik/internal/cli/ui"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/objstore/layout"
+)
+
+const topicCloneLong = "Make a writable copy of a topic, with the same offsets and with the committed offsets of its " +
+	"groups. The cluster needs an object store.\n\n" +
+	"The copy takes records after a moment. The nodes copy its older records within the object store, also after the " +
+	"command has ended. It is a tiered topic that keeps all records. Open transactions are aborted in it.\n\n" +
+	"The records of a compacted topic are written anew: from offset 0, and without the offsets of groups. " +
+	"The command does that itself, so this machine needs the object store."
+
+// cloneFlags are the flags that 'chronik topic clone' and 'chronik topic restore' share.
+type cloneFlags struct {
+	l         ui.Listing
+	as        string
+	dry, wait bool
+	// sourceID: the JSON has the id of the source as its id, as that of 'topic restore TOPIC --dry-run' always had.
+	sourceID bool
+}
+
+func (f *cloneFlags) register(c *cobra.Command) {
+	f.l.Register(c)
+	c.Flags().BoolVar(&f.dry, "dry-run", false, "make all checks and describe the copy, but create nothing")
+	c.Flags().BoolVar(&f.wait, "wait", false, "wait until the copy no longer needs the objects of its source")
+}
+
+func newClone(b *connect.Bootstrap) *cobra.Command {
+	var f cloneFlags
+	c := &cobra.Command{
+		Use:   "clone TOPIC NEW",
+		Short: "make a writable copy of a topic, with the offsets of its groups",
+		Long:  topicCloneLong,
+		Args:  cobra.ExactArgs(2),
+		RunE: func(c *cobra.Command, args []string) error {
+			f.as = args[1]
+			return f.run(c, b, args[0], "clone")
+		},
+	}
+	f.register(c)
+	return c
+}
+
+// cloneTimeout limits the request. A clone uploads the newest records of its source first, and --wait may take hours.
+const cloneTimeout = 7 * 24 * time.Hour
+
+// run asks a node for a copy of a topic. action is clone or restore, and params are further parameters of its route.
+func (f *cloneFlags) run(c *cobra.Command, b *connect.Bootstrap, topic, action string, params ...string) error {
+	if topic == "" || topic == "." || topic == ".." {
+		return ui.Usagef("%q is not the name of a topic", topic)
+	}
+	cl, err := b.Cluster(c.Context())
+	if err != nil {
+		return err
+	}
+	path := connect.PathTo("/v1/topics/"+url.PathEscape(topic)+"/"+action,
+		append(params, "as", f.as, "dry_run", fmt.Sprint(f.dry), "wait", fmt.Sprint(f.wait))...)
+	var got api.Cloned
+	if err := connect.AskOneNode(c.Context(), cl, http.MethodPost, path, cloneTimeout, "copies of topics",
+		&got); err != nil {
+		return err
+	}
+	w, text := c.OutOrStdout(), c.OutOrStdout()
+	if f.l.AsJSON() {
+		text = c.ErrOrStderr()
+	} else if f.dry {
+		if err := printClonedPartitions(w, &got); err != nil {
+			return err
+		}
+		printConfigs(w, got.Configs)
+	}
+	if got.Compacted {
+		if err := f.rewriteCompacted(c, b, &got, action, text); err != nil {
+			return err
+		}
+	}
+	switch {
+	case f.l.AsJSON() && f.sourceID:
+		got.ID = got.SourceID
+		return ui.PrintJSON(w, struct {
+			api.Cloned
+			Known bool `json:"configs_known"`
+		}{got, got.ReplicationFactor > 0 || len(got.Configs) > 0})
+	case f.l.AsJSON():
+		return ui.PrintJSON(w, got)
+	case !got.Compacted:
+		printCloned(w, &got, time.Now())
+	}
+	return nil
+}
+
+// rewriteCompacted writes the records of a compacted topic anew, from the snapshots that the node has chosen.
+func (f *cloneFlags) rewriteCompacted(
+	c *cobra.Command, b *connect.Bootstrap, got *api.Cloned, action string, w io.Writer,
+) error {
+	needsStore := func(err error) error {
+		return hint.With(err, got.Source+" is compacted, so this command reads its records from the object store: run "+
+			"it on a machine with the directory or the keys of that store, such as a node")
+	}
+	_, from, err := (&snapshot.StoreFlags{B: *b, ClusterID: got.Cluster}).Open(c.Context())
+	if err != nil {
+		return needsStore(err)
+	}
+	t := layout.StoredTopic{Topic: layout.Topic{
+		ID: got.SourceID, Name: got.Source, Partitions: int32(len(got.Partitions)), Configs: got.Configs,
+	}}
+	for _, p := range got.Partitions {
+		if p.Index != 0 {
+			t.Parts = append(t.Parts,
+				layout.Info{RaftGroup: ident.RaftGroupID(p.RaftGroupID), Index: ident.Index(p.Index)})
+		}
+	}
+	k := &copier{b: b, to: got.Topic, source: got, dry: f.dry}
+	k.again = "run the command again with --as " + got.Topic + ": it continues"
+	if action == "clone" {
+		k.again = "delete " + got.Topic + ", and run the command again"
+	}
+	err = k.copyTopic(c, from, t, func(ctx context.Context, p layout.Info) (*layout.Manifest, error) {
+		m, err := from.BackupOf(ctx, p.RaftGroup, p.Index)
+		if err != nil {
+			return nil, needsStore(err)
+		}
+		return m, nil
+	})
+	if err != nil {
+		return err
+	}
+	got.Records, got.SegmentsCopied = k.total, !f.dry
+	fmt.Fprintln(w, got.Source, "is compacted, so its records are written anew: from offset 0, without the offsets "+
+		"of groups")
+	k.summary(w, t, ui.Either(action == "clone", "cloned", "restored"))
+	return nil
+}
+
+func printClonedPartitions(w io.Writer, got *api.Cloned) error {
+	var rows [][]string
+	for _, p := range got.Partitions {
+		rows = append(rows, []string{
+			fmt.Sprint(p.Partition), fmt.Sprint(p.LogStartOffset), fmt.Sprint(p.NextOffset), fmt.Sprint(p.Records),
+			timeText(p.CreatedAt),
+		})
+	}
+	return ui.Table(w, storedHeader, rows)
+}
+
+// printCloned describes a copy, or the one that a dry run would make.
+func printCloned(w io.Writer, got *api.Cloned, now time.Time) {
+	at := got.At.In(now.Location()).Format(time.DateTime)
+	at = strings.TrimPrefix(at, now.Format(time.DateOnly)+" ")
+	fmt.Fprintf(w, "%s of %s, %s", ui.Counted(len(got.Partitions), "partition"), at, ui.Counted(got.Records, "record"))
+	fmt.Fprintf(w, "; groups: %s", ui.Either(len(got.Groups) == 0, "none", ui.SomeOf(got.Groups)))
+	if n := got.OpenTransactions; n > 0 {
+		fmt.Fprintf(w, "; %s %s", ui.Counted(n, "transaction"),
+			ui.Either(n == 1, "was open and is aborted", "were open and are aborted"))
+	}
+	fmt.Fprintln(w)
+	printDifferences(w, got, got.Topic)
+	if got.LostSegments > 0 {
+		fmt.Fprintf(w, "the object store has lost %s of %s: readers of %s stop there, and 'chronik status' names the "+
+			"offsets\n", ui.Counted(got.LostSegments, "segment"), got.Source, got.Topic)
+	}
+	switch {
+	case got.ID == "":
+		fmt.Fprintf(w, "dry run: topic %s is not created\n", got.Topic)
+	case got.SegmentsCopied:
+		fmt.Fprintf(w, "created topic %s and copied its %s\n", got.Topic, ui.Size(got.Bytes))
+	default:
+		fmt.Fprintf(w, "created topic %s, which can be used now; the nodes copy its %s, and "+
+			"'chronik topic describe %s' shows the rest\n", got.Topic, ui.Size(got.Bytes), got.Topic)
+	}
+	printRetention(w, got.Source, got.Topic, got.Configs)
+}
+
+// printDifferences prints the records, groups and properties that a copy lacks. printRetention prints the retention.
+func printDifferences(w io.Writer, got *api.Cloned, topic string) {
+	for _, text := range got.Gaps {
+		fmt.Fprintln(w, text)
+	}
+	for _, g := range got.LeftOut {
+		fmt.Fprintf(w, "the offsets of group %s are left out: %s\n", g.Group, g.Reason)
+	}
+	for _, change := range got.Changes {
+		switch {
+		case isRetention(change.Name):
+		case change.Name == topicconfig.RemoteStorage:
+			fmt.Fprintf(w, "%s is tiered, and its source was not: the copied records are only in the object store, "+
+				"and cannot be read while it is down\n", topic)
+		case change.Name == api.ReplicationChange:
+			fmt.Fprintf(w, "%s has the replication factor %s, and that of its source was %s\n", topic, change.After,
+				cmp.Or(change.Before, "not stored"))
+		default:
+			fmt.Fprintf(w, "%s of %s is %s, and that of its source was %s\n", change.Name, topic,
+				cmp.Or(change.After, "the default"), cmp.Or(change.Before, "the default"))
+		}
+	}
+}

@@ -1,0 +1,106 @@
+package topic
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/cli/cluster"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+const topicCompactLong = "Compact the partitions of a topic now, also if few of their records are new. The topic " +
+	"needs cleanup.policy=compact.\n\n" +
+	"With `--wait`, the command ends when the passes have ended."
+
+func newCompact(b *connect.Bootstrap) *cobra.Command {
+	var wait bool
+	var l ui.Listing
+	c := &cobra.Command{
+		Use:   "compact TOPIC",
+		Short: "compact the partitions of a topic now",
+		Long:  topicCompactLong,
+		Args:  cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			cl, err := b.Cluster(c.Context())
+			if err != nil {
+				return err
+			}
+			all, err := compactTopic(c.Context(), cl, args[0], wait)
+			if len(all) > 0 {
+				err = errors.Join(printCompactions(c.OutOrStdout(), &l, all), err)
+			}
+			return err
+		},
+	}
+	l.Register(c)
+	c.Flags().BoolVar(&wait, "wait", false, "wait until the passes have ended")
+	return c
+}
+
+// compactTopic asks every node to compact the partitions that it leads. It returns their state, in the order of their
+// numbers.
+func compactTopic(
+	ctx context.Context, cl *api.Cluster, topic string, wait bool,
+) ([]api.PartitionCompaction, error) {
+	t := cl.Topic(topic)
+	if t == nil {
+		return nil, fmt.Errorf("compact topic %s: %w", topic, kerr.UnknownTopicOrPartition)
+	}
+	path := connect.PathTo("/v1/topics/"+url.PathEscape(topic)+"/compact", "wait", fmt.Sprint(wait))
+	if !wait {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, connect.AdminTimeout)
+		defer cancel()
+	}
+	answers, errs := make([]api.Compactions, len(cl.Nodes)), make([]error, len(cl.Nodes))
+	connect.AtOnce(cl, func(i int) { errs[i] = connect.PostJSON(ctx, cl.Nodes[i], path, &answers[i]) })
+	var all []api.PartitionCompaction
+	var failed []error
+	for i, n := range cl.Nodes {
+		all = append(all, answers[i].Partitions...)
+		refusal := &connect.StatusError{}
+		if errs[i] == nil || errors.As(errs[i], &refusal) && refusal.Code == http.StatusNotFound {
+			continue // a node that does not know the topic yet leads none of its partitions
+		}
+		err := fmt.Errorf("node %d: %w", n.ID, errs[i])
+		if refusal.Code == http.StatusConflict { // because of the topic: the others refuse it, too
+			return nil, hint.With(err, "'chronik topic describe "+topic+"' shows the settings of the topic")
+		}
+		failed = append(failed, err)
+	}
+	slices.SortFunc(all, func(a, b api.PartitionCompaction) int { return int(a.Partition - b.Partition) })
+	for _, p := range all {
+		if p.Reason != "" {
+			failed = append(failed, fmt.Errorf("partition %d: %s", p.Partition, p.Reason))
+		}
+	}
+	if missing := len(t.Partitions) - len(all); missing > 0 {
+		failed = append(failed, fmt.Errorf("%d partitions have no leader that answers", missing))
+	}
+	if len(failed) > 0 {
+		return all, hint.With(operate.JoinErrors(failed),
+			"the nodes repeat failed passes; 'chronik topic describe "+topic+"' shows the progress")
+	}
+	return all, nil
+}
+
+func printCompactions(w io.Writer, l *ui.Listing, all []api.PartitionCompaction) error {
+	var rows [][]string
+	for _, p := range all {
+		rows = append(rows, append([]string{fmt.Sprint(p.Partition)}, cluster.CompactionRow(&p.Compaction)...))
+	}
+	return l.Print(w, map[string]any{"partitions": all}, append([]string{"PARTITION"}, cluster.CompactionHeader...),
+		rows)
+}

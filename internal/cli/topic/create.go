@@ -1,0 +1,59 @@
+package topic
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+func newCreate(b *connect.Bootstrap) *cobra.Command {
+	var partitions int32
+	var rf int16
+	var configs []string
+	var ifNotExists bool
+	var out ui.Result
+	c := &cobra.Command{
+		Use: "create TOPIC", Short: "create a topic", Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			kv, err := ui.ParseConfigs(configs)
+			if err != nil {
+				return err
+			}
+			if c.Flags().Changed("partitions") && partitions < 1 && partitions != -1 {
+				return ui.Usagef("--partitions %d: want 1 or higher", partitions)
+			}
+			if c.Flags().Changed("replication-factor") && rf < 1 && rf != -1 {
+				return ui.Usagef("--replication-factor %d: want 1 or higher", rf)
+			}
+			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				r, err := cl.CreateTopic(ctx, args[0], partitions, rf, kv)
+				switch {
+				case errors.Is(err, kerr.TopicAlreadyExists) && ifNotExists:
+					return out.Print(c.OutOrStdout(), map[string]any{"topic": args[0], "created": false}, "%s exists",
+						args[0])
+				case err != nil:
+					return err
+				}
+				value := map[string]any{
+					"topic": r.Topic, "created": true, "partitions": r.NumPartitions,
+					"replication_factor": r.ReplicationFactor,
+				}
+				return out.Print(c.OutOrStdout(), value, "created %s: %d partitions, replication factor %d", r.Topic,
+					r.NumPartitions, r.ReplicationFactor)
+			})
+		},
+	}
+	out.Register(c)
+	c.Flags().Int32VarP(&partitions, "partitions", "p", -1, "number of partitions (-1: the cluster's default)")
+	c.Flags().Int16VarP(&rf, "replication-factor", "r", -1, "replicas of each partition (-1: the cluster's default)")
+	c.Flags().StringArrayVar(&configs, "config", nil,
+		"setting of the topic as key=value, repeatable; a time may be written as retention.ms=7d")
+	c.Flags().BoolVar(&ifNotExists, "if-not-exists", false, "do not fail if the topic exists")
+	return c
+}

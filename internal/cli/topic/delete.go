@@ -1,0 +1,93 @@
+package topic
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+const deleteLong = "Delete topics and their records.\n\n" +
+	"All named topics are deleted, or none if a name is wrong. The command prints their sizes. At a terminal it asks " +
+	"first.\n\n" +
+	"With an object store, the cluster first uploads the last records and the offsets of the groups, for up to 10 " +
+	"seconds. `chronik topic restore` brings them back. The command warns if the backup is incomplete, for example " +
+	"because a producer was still writing."
+
+func newDelete(b *connect.Bootstrap) *cobra.Command {
+	var yes bool
+	var out ui.Result
+	c := &cobra.Command{
+		Use: "delete TOPIC...", Short: "delete topics and their records", Long: deleteLong, Args: cobra.MinimumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			names := slices.Compact(slices.Sorted(slices.Values(args)))
+			var topics []operate.Measured
+			err := b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
+				topics, err = cl.MeasureTopics(ctx, names...)
+				if err != nil {
+					return err
+				}
+				addRemoteBytes(ctx, b, topics)
+				return listDoomed(c.ErrOrStderr(), topics)
+			})
+			if err != nil {
+				return err
+			}
+			if !yes && ui.IsTerminalInput(c.InOrStdin()) {
+				if err := ui.Confirm(c.Context(), c.InOrStdin(), c.ErrOrStderr()); err != nil {
+					return err
+				}
+			}
+			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				done, err := cl.DeleteTopics(ctx, topics...)
+				if err != nil {
+					return err
+				}
+				for _, d := range done {
+					if d.Warning != "" {
+						ui.Warn(c.ErrOrStderr(), []string{"topic " + d.Name + ": " + d.Warning})
+					}
+				}
+				return ui.PrintDeleted(c.OutOrStdout(), &out, "topic", done)
+			})
+		},
+	}
+	out.Register(c)
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	return c
+}
+
+// addRemoteBytes asks for the unknown sizes of remote records. They stay unknown if no admin address answers.
+func addRemoteBytes(ctx context.Context, b *connect.Bootstrap, topics []operate.Measured) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	for _, measured := range topics {
+		t := measured.Row
+		if t.RemoteBytes >= 0 {
+			continue
+		}
+		if s, err := storageOf(ctx, b, t.Topic); err == nil && len(s.Partitions) == t.Partitions {
+			t.RemoteBytes = s.RemoteBytes
+		}
+	}
+}
+
+// listDoomed prints the sizes of topics that will be deleted, with their remote records.
+func listDoomed(w io.Writer, topics []operate.Measured) error {
+	var rows [][]string
+	for _, measured := range topics {
+		t := measured.Row
+		rows = append(rows, []string{
+			t.Topic, fmt.Sprint(t.Partitions), ui.Either(t.Records < 0, "unknown", fmt.Sprint(t.Records)),
+			ui.Either(min(t.SizeBytes, t.RemoteBytes) < 0, "unknown", fmt.Sprint(t.SizeBytes+t.RemoteBytes)),
+		})
+	}
+	return ui.Table(w, []string{"TOPIC", "PARTITIONS", "RECORDS", "BYTES"}, rows)
+}

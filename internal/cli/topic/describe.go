@@ -1,0 +1,142 @@
+package topic
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cli/cluster"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+type partitionRow struct {
+	operate.Partition
+	// Compaction is absent if the topic is not compacted, or if the leader does not answer at its admin address.
+	Compaction *api.Compaction `json:"compaction,omitempty"`
+}
+
+func newDescribe(b *connect.Bootstrap) *cobra.Command {
+	var l ui.Listing
+	c := &cobra.Command{
+		Use: "describe TOPIC", Short: "show the partitions and settings of a topic", Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				t, missing := cl.Topic(ctx, args[0])
+				if t == nil {
+					return missing
+				}
+				if err := cl.AddOpenTransactions(ctx, t); err != nil {
+					return err
+				}
+				storage, err := askStorage(ctx, b, cl, t)
+				if err != nil {
+					fmt.Fprintf(c.ErrOrStderr(), "chronik: warning: the size in the object store is unknown: %v\n", err)
+				}
+				return cmp.Or(describeTopic(ctx, c, b, &l, t, storage), missing)
+			})
+		},
+	}
+	l.Register(c)
+	return c
+}
+
+func describeTopic(
+	ctx context.Context, c *cobra.Command, b *connect.Bootstrap, l *ui.Listing, t *operate.TopicDetail,
+	storage *api.TopicStorage,
+) error {
+	w := c.OutOrStdout()
+	list := []partitionRow{}
+	var rows [][]string
+	for _, p := range t.Partitions {
+		list = append(list, partitionRow{Partition: p})
+		rows = append(rows, []string{
+			fmt.Sprint(p.Partition), fmt.Sprint(p.Leader), fmt.Sprint(p.LeaderEpoch), fmt.Sprint(p.Replicas),
+			fmt.Sprint(p.ISR), ui.OffsetText(p.Start), ui.OffsetText(p.End),
+		})
+	}
+	set, compacted := map[string]string{}, false
+	for _, one := range t.Configs {
+		compacted = compacted || one.Name == "cleanup.policy" && strings.Contains(one.Value, "compact")
+		if one.Source == "topic" || l.Wide() {
+			set[one.Name] = one.Value
+		}
+	}
+	if compacted {
+		if err := addCompactions(ctx, b, t.Topic, list); err != nil {
+			fmt.Fprintf(c.ErrOrStderr(), "chronik: warning: the progress of compaction is unknown: %v\n", err)
+		}
+	}
+	value := map[string]any{"topic": t.Topic, "id": t.ID, "partitions": list, "configs": set}
+	if storage != nil {
+		value["storage"] = storage
+	}
+	err := l.Print(w, value, []string{"PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END"}, rows)
+	if err != nil || l.AsJSON() {
+		return err
+	}
+	for _, p := range t.Partitions {
+		if p.OpenTransaction != nil {
+			fmt.Fprintf(w, "partition %d: consumers with read_committed wait at offset %d for %s\n", p.Partition,
+				p.Stable, holderText(p.OpenTransaction))
+		}
+	}
+	if err := printTopicCompaction(w, list); err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(set)) {
+		fmt.Fprintf(w, "config %s=%s\n", name, set[name])
+	}
+	return printStorage(w, storage)
+}
+
+// holderText describes a transaction that holds the last stable offset.
+func holderText(t *operate.OpenTransaction) string {
+	if t.ID == "" {
+		return fmt.Sprintf("the transaction of producer %d", t.ProducerID)
+	}
+	return fmt.Sprintf("the transaction of %s (producer %d): see 'chronik txn describe %s'", t.ID, t.ProducerID, t.ID)
+}
+
+// addCompactions adds the compaction of each partition, as its leader reports it.
+func addCompactions(ctx context.Context, b *connect.Bootstrap, topic string, list []partitionRow) error {
+	cl, err := b.Cluster(ctx)
+	if err != nil {
+		return err
+	}
+	answers, errs := connect.AskEach[api.Replicas](ctx, cl, "/v1/replicas")
+	for _, a := range answers {
+		for i := range a.Replicas {
+			r := &a.Replicas[i]
+			if r.Topic == topic && r.Compaction != nil && int(r.Partition) < len(list) {
+				list[r.Partition].Compaction = r.Compaction
+			}
+		}
+	}
+	return cmp.Or(errs...)
+}
+
+// printTopicCompaction prints the compaction of those partitions that have it.
+func printTopicCompaction(w io.Writer, list []partitionRow) error {
+	var rows [][]string
+	for _, p := range list {
+		if p.Compaction != nil {
+			rows = append(rows, append([]string{fmt.Sprint(p.Partition)}, cluster.CompactionRow(p.Compaction)...))
+		}
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	fmt.Fprintln(w)
+	err := ui.Table(w, append([]string{"PARTITION"}, cluster.CompactionHeader...), rows)
+	fmt.Fprintln(w)
+	return err
+}

@@ -1,0 +1,87 @@
+package txn
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+func newDescribe(b *connect.Bootstrap) *cobra.Command {
+	var l ui.Listing
+	c := &cobra.Command{
+		Use:   "describe ID",
+		Short: "show the last transaction of a transactional id, its partitions and consumer groups",
+		Args:  cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				t, err := cl.Transaction(ctx, args[0])
+				if err != nil {
+					return err
+				}
+				parts, commitsOffsets := cl.Participants(ctx, t)
+				if commitsOffsets {
+					for _, g := range pendingGroups(ctx, b, t.ProducerID) {
+						parts = append(parts, operate.Participant{Group: g, FirstOffset: -1})
+					}
+				}
+				return describeTxn(c.OutOrStdout(), &l, t, parts)
+			})
+		},
+	}
+	l.Register(c)
+	return c
+}
+
+// pendingGroups asks the nodes for the consumer groups whose offsets the transaction of a producer will commit.
+func pendingGroups(ctx context.Context, b *connect.Bootstrap, producer int64) []string {
+	cl, err := b.Cluster(ctx)
+	if err != nil {
+		return nil
+	}
+	path := fmt.Sprintf("/v1/pending-groups?producer_id=%d", producer)
+	answers, _ := connect.AskEach[api.PendingGroups](ctx, cl, path) // after an error it has none
+	var groups []string
+	for _, a := range answers {
+		groups = append(groups, a.Groups...)
+	}
+	slices.Sort(groups)
+	return groups
+}
+
+func describeTxn(w io.Writer, l *ui.Listing, r *operate.Transaction, parts []operate.Participant) error {
+	if l.AsJSON() {
+		return ui.PrintJSON(w, map[string]any{"transaction": r, "participants": parts})
+	}
+	fmt.Fprintf(w, "transactional id %s: %s", r.ID, r.State)
+	if r.Since != nil {
+		fmt.Fprintf(w, " for %v", r.Age())
+	}
+	fmt.Fprintf(w, "; producer %d, epoch %d, timeout %v, coordinator %d\n", r.ProducerID, r.Epoch, r.Timeout(),
+		r.Coordinator)
+	if r.Ends != "" {
+		fmt.Fprintf(w, "it ends with: %s\n", r.Ends)
+	}
+	if len(parts) == 0 {
+		return nil
+	}
+	var rows [][]string
+	for _, p := range parts {
+		row := []string{p.Partition, "-"}
+		if p.Group != "" {
+			row[0] = "consumer group " + p.Group
+		}
+		if p.FirstOffset >= 0 {
+			row[1] = fmt.Sprint(p.FirstOffset)
+		}
+		rows = append(rows, row)
+	}
+	return ui.Table(w, []string{"TAKES PART", "FIRST OFFSET"}, rows)
+}

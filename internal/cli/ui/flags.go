@@ -1,0 +1,118 @@
+package ui
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"chronik/internal/base/config"
+	"chronik/internal/server/operate"
+)
+
+// durationFlag is a duration that may also have days. Its text and its type are those of pflag.
+type durationFlag time.Duration
+
+// DurationVar defines a flag with a duration such as 30s or 7d.
+func DurationVar(flags *pflag.FlagSet, at *time.Duration, name string, def time.Duration, usage string) {
+	*at = def
+	flags.Var((*durationFlag)(at), name, usage)
+}
+
+func (d *durationFlag) String() string { return time.Duration(*d).String() }
+
+func (d *durationFlag) Type() string { return "duration" }
+
+func (d *durationFlag) Set(text string) error {
+	v, err := config.ParseDuration(text)
+	*d = durationFlag(v)
+	return err
+}
+
+// FlagValue returns the value of a flag, or "" if c has no such flag.
+func FlagValue(c *cobra.Command, name string) string {
+	if f := c.Flag(name); f != nil {
+		return f.Value.String()
+	}
+	return ""
+}
+
+// ParsePosition reads the value of --to. Times without a zone are local ones.
+func ParsePosition(text string, now time.Time) (operate.Position, error) {
+	if t, ok := parseLocal(text, now.Location()); ok {
+		return operate.Position{Time: t}, nil
+	}
+	p, err := operate.ParsePosition(text, now)
+	if err != nil {
+		return p, Usagef("--to %w", err)
+	}
+	return p, nil
+}
+
+// parseLocal reads a time without a zone.
+func parseLocal(text string, zone *time.Location) (time.Time, bool) {
+	for _, layout := range []string{
+		"2006-01-02T15:04:05", "2006-01-02 15:04:05", "2006-01-02T15:04", "2006-01-02 15:04", "2006-01-02",
+	} {
+		if t, err := time.ParseInLocation(layout, text, zone); err == nil {
+			return t, true
+		}
+	}
+	return time.Time{}, false
+}
+
+// ConfigChanges reads the values of --config and --delete-config.
+func ConfigChanges(set, del []string) ([]kadm.AlterConfig, error) {
+	kv, err := ParseConfigs(set)
+	var changes []kadm.AlterConfig
+	for _, name := range slices.Sorted(maps.Keys(kv)) {
+		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: kv[name]})
+	}
+	for _, name := range del {
+		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name})
+	}
+	return changes, err
+}
+
+// UsageError means a wrong command line. The exit code is 2.
+type UsageError struct{ err error }
+
+func (u *UsageError) Error() string { return u.err.Error() }
+
+func (u *UsageError) Unwrap() error { return u.err }
+
+// Usagef formats a UsageError.
+func Usagef(format string, args ...any) error { return &UsageError{fmt.Errorf(format, args...)} }
+
+// ErrInterrupted means that the user stopped a command before it was done.
+var ErrInterrupted = errors.New("interrupted")
+
+// RestorePointOfAt reads the value of --at: a time as 'group reset --to' reads it, or a time of day. That is
+// the last one before now.
+func RestorePointOfAt(text string, now time.Time) (time.Time, error) {
+	for _, day := range []time.Time{now, now.AddDate(0, 0, -1)} {
+		if t, ok := parseLocal(day.Format(time.DateOnly)+" "+text, now.Location()); ok && !t.After(now) {
+			return t, nil
+		}
+	}
+	p, err := ParsePosition(text, now)
+	if err != nil || p.Time.IsZero() {
+		return time.Time{}, Usagef("--at %q: want a time such as 14:29, '2026-12-22 14:29' or "+
+			"2026-12-22T13:29:00Z, or a duration before now such as 2h", text)
+	}
+	return p.Time, nil
+}
+
+// ParseConfigs parses key=value pairs. A time in milliseconds may also be a duration such as 7d.
+func ParseConfigs(pairs []string) (map[string]*string, error) {
+	configs, err := operate.ParseConfigs(pairs)
+	if err != nil {
+		return nil, Usagef("%w", err)
+	}
+	return configs, nil
+}

@@ -1,0 +1,256 @@
+// Package ui has the parts of the command line that all commands share: flags, usage errors, tables, JSON, progress
+// lines, and questions at a terminal.
+package ui
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"chronik/internal/server/operate"
+)
+
+// Listing holds the flags that select a table or JSON.
+type Listing struct {
+	json   bool
+	Output outputFormat
+}
+
+// outputFormat is the value of -o: wide or json.
+type outputFormat string
+
+func (o *outputFormat) String() string { return string(*o) }
+
+func (o *outputFormat) Type() string { return "format" }
+
+func (o *outputFormat) Set(s string) error {
+	if s != "wide" && s != "json" {
+		return fmt.Errorf("want wide or json")
+	}
+	*o = outputFormat(s)
+	return nil
+}
+
+// Register adds --json and --output to c.
+func (l *Listing) Register(c *cobra.Command) {
+	c.Flags().BoolVar(&l.json, "json", false, "print JSON")
+	c.Flags().VarP(&l.Output, "output", "o", "wide: more columns; json: the same as --json")
+}
+
+// Wide reports whether the user wants all columns.
+func (l *Listing) Wide() bool { return l.Output == "wide" }
+
+// AsJSON reports whether the user wants JSON.
+func (l *Listing) AsJSON() bool { return l.json || l.Output == "json" }
+
+// Print prints the value as JSON, or the rows as a table.
+func (l *Listing) Print(w io.Writer, value any, header []string, rows [][]string) error {
+	if l.AsJSON() {
+		return PrintJSON(w, value)
+	}
+	return Table(w, header, rows)
+}
+
+// PrintWide is print with columns that only -o wide shows. They are the last ones of each row.
+func (l *Listing) PrintWide(w io.Writer, value any, header, extra []string, rows [][]string) error {
+	if l.AsJSON() {
+		return PrintJSON(w, value)
+	}
+	return l.Table(w, header, extra, rows)
+}
+
+// Table prints the rows as a table. Only -o wide shows the extra columns.
+func (l *Listing) Table(w io.Writer, header, extra []string, rows [][]string) error {
+	if l.Wide() {
+		return Table(w, slices.Concat(header, extra), rows)
+	}
+	for i := range rows {
+		rows[i] = rows[i][:len(header)]
+	}
+	return Table(w, header, rows)
+}
+
+// Result is the --json flag of a command that changes something. Without it, the command prints a line of text.
+type Result struct{ JSON bool }
+
+// Register adds --json to c.
+func (r *Result) Register(c *cobra.Command) {
+	c.Flags().BoolVar(&r.JSON, "json", false, "print JSON")
+}
+
+// Print prints the value as JSON, or the formatted text with a newline at its end.
+func (r *Result) Print(w io.Writer, value any, format string, args ...any) error {
+	if r.JSON {
+		return PrintJSON(w, value)
+	}
+	text := fmt.Sprintf(format, args...)
+	if text != "" && !strings.HasSuffix(text, "\n") {
+		text += "\n"
+	}
+	_, err := io.WriteString(w, text)
+	return err
+}
+
+// PrintJSON prints a value as JSON with indentation.
+func PrintJSON(w io.Writer, value any) error {
+	enc := json.NewEncoder(w)
+	enc.SetIndent("", "  ")
+	return enc.Encode(value)
+}
+
+// Table prints rows in aligned columns.
+func Table(w io.Writer, header []string, rows [][]string) error {
+	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(tw, strings.Join(header, "\t"))
+	for _, r := range rows {
+		fmt.Fprintln(tw, strings.Join(r, "\t"))
+	}
+	return tw.Flush()
+}
+
+// Watch calls gone when the reader of the output pipe has closed it. Otherwise the command would notice that only
+// when it prints the next record.
+func (o *Output) Watch(gone func()) {
+	f, ok := o.W.(*os.File)
+	if !ok {
+		return
+	}
+	fds := []unix.PollFd{{Fd: int32(f.Fd())}}
+	for {
+		_, err := unix.Poll(fds, -1)
+		if errors.Is(err, unix.EINTR) {
+			continue
+		}
+		if err == nil && fds[0].Revents&unix.POLLERR != 0 {
+			gone()
+		}
+		return
+	}
+}
+
+// IsTerminal reports whether w is a terminal that understands control characters.
+func IsTerminal(w io.Writer) bool {
+	if o, ok := w.(*Output); ok {
+		w = o.W
+	}
+	f, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	st, err := f.Stat()
+	return err == nil && st.Mode()&os.ModeCharDevice != 0 && os.Getenv("TERM") != "dumb"
+}
+
+// Output remembers the first failed write, because most callers ignore it.
+type Output struct {
+	W   io.Writer
+	Err error
+}
+
+func (o *Output) Write(b []byte) (int, error) {
+	if o.Err != nil {
+		return 0, o.Err
+	}
+	n, err := o.W.Write(b)
+	if err != nil {
+		o.Err = fmt.Errorf("standard output: %w", err)
+	}
+	return n, o.Err
+}
+
+// Warn prints each warning on a line.
+func Warn(w io.Writer, warnings []string) {
+	for _, text := range warnings {
+		fmt.Fprintf(w, "chronik: warning: %s\n", text)
+	}
+}
+
+// ProgressLine shows a text that changes: on a terminal in one line, elsewhere in new lines.
+type ProgressLine struct {
+	w     io.Writer
+	live  bool
+	Every time.Duration // the least time between two new lines
+	open  bool          // the terminal's last line shows a text
+	last  string
+	shown time.Time
+}
+
+// NewProgressLine returns a line that prints to w.
+func NewProgressLine(w io.Writer) *ProgressLine {
+	return &ProgressLine{w: w, live: IsTerminal(w), Every: 2 * time.Second}
+}
+
+// Show shows a new text.
+func (p *ProgressLine) Show(text string) {
+	switch {
+	case text == p.last:
+		return
+	case p.live:
+		// without line wrap: the terminal cuts off a text that is too long
+		fmt.Fprintf(p.w, "\r\x1b[?7l%s\x1b[K\x1b[?7h", text)
+		p.open = true
+	case time.Since(p.shown) < p.Every:
+		return
+	default:
+		fmt.Fprintln(p.w, text)
+	}
+	p.last, p.shown = text, time.Now()
+}
+
+// End removes the text from a terminal.
+func (p *ProgressLine) End() {
+	if p.open {
+		fmt.Fprint(p.w, "\r\x1b[K")
+		p.open = false
+	}
+}
+
+// Repeat calls f again and again until the returned function is called, which waits for the last call.
+func Repeat(every time.Duration, f func()) (stop func()) {
+	done := make(chan struct{})
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		t := time.NewTicker(every)
+		defer t.Stop()
+		for {
+			select {
+			case <-done:
+				return
+			case <-t.C:
+				f()
+			}
+		}
+	})
+	return func() { close(done); wg.Wait() }
+}
+
+// PrintDeleted prints the names of the deleted topics or groups, and returns the errors of the others.
+func PrintDeleted(w io.Writer, out *Result, kind string, done []operate.Deleted) error {
+	list, text := []map[string]string{}, ""
+	var errs []error
+	for _, d := range done {
+		row := map[string]string{kind: d.Name}
+		if d.Err != nil {
+			row["error"] = operate.Text(d.Err)
+			errs = append(errs, d.Err)
+		} else {
+			text += "deleted " + d.Name + "\n"
+		}
+		if d.Warning != "" {
+			row["warning"] = d.Warning
+		}
+		list = append(list, row)
+	}
+	return cmp.Or(out.Print(w, list, "%s", text), operate.JoinErrors(errs))
+}

@@ -1,0 +1,110 @@
+package ui
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"chronik/internal/objstore/layout"
+)
+
+// OrDash returns s, or a dash if s is empty.
+func OrDash(s string) string {
+	if s == "" {
+		return "-"
+	}
+	return s
+}
+
+// Either returns one of two texts.
+func Either(first bool, a, b string) string {
+	if first {
+		return a
+	}
+	return b
+}
+
+// Size formats a number of bytes.
+func Size(n int64) string {
+	switch f := float64(n); {
+	case f >= 1e9:
+		return fmt.Sprintf("%.1f GB", f/1e9)
+	case f >= 1e6:
+		return fmt.Sprintf("%.1f MB", f/1e6)
+	case f >= 1e3:
+		return fmt.Sprintf("%.1f kB", f/1e3)
+	}
+	return fmt.Sprintf("%d B", n)
+}
+
+// Counted returns a number with its noun: "1 topic", "2 topics".
+func Counted[N int | int64](n N, noun string) string {
+	return fmt.Sprintf("%d %s%s", n, noun, Either(n == 1, "", "s"))
+}
+
+// SomeOf returns the first names, for a message.
+func SomeOf(names []string) string {
+	const shown = 8
+	if more := len(names) - shown; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), more)
+	}
+	return strings.Join(names, ", ")
+}
+
+var plainWord = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.:=,@/-]*$`)
+
+// ShellWord returns text as one word of a shell, on one line.
+func ShellWord(text string) string {
+	switch {
+	case plainWord.MatchString(text):
+		return text
+	case !strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }):
+		return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	}
+	var w strings.Builder
+	for _, b := range []byte(text) {
+		fmt.Fprintf(&w, `\x%02x`, b)
+	}
+	return "$'" + w.String() + "'"
+}
+
+// NodeList returns the ids of nodes in the form 1,2,3.
+func NodeList(nodes []int32) string {
+	return strings.ReplaceAll(strings.Trim(fmt.Sprint(nodes), "[]"), " ", ",")
+}
+
+// RestorePointText returns a time as --at reads it, and a dash for an unknown one.
+func RestorePointText(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return layout.RestorePointText(t)
+}
+
+// OffsetText returns an offset as text, and a dash for an unknown one.
+func OffsetText(o int64) string {
+	if o < 0 {
+		return "-"
+	}
+	return strconv.FormatInt(o, 10)
+}
+
+// Ranges returns sorted numbers in the form 1-3,5.
+func Ranges(numbers []int32) string {
+	var parts []string
+	for i := 0; i < len(numbers); i++ {
+		first := numbers[i]
+		for i+1 < len(numbers) && numbers[i+1] == numbers[i]+1 {
+			i++
+		}
+		parts = append(parts, Either(first == numbers[i], fmt.Sprint(first), fmt.Sprintf("%d-%d", first, numbers[i])))
+	}
+	return OrDash(strings.Join(parts, ","))
+}
+
+// ShortTime writes seconds as 4s, 3m5s or 2h0m0s.
+func ShortTime(seconds float64) string {
+	return time.Duration(seconds * float64(time.Second)).Round(time.Second).String()
+}

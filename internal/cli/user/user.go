@@ -1,0 +1,143 @@
+// Package user has the commands for users and their passwords.
+package user
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+// Command returns 'chronik user' with the commands below it.
+func Command() *cobra.Command {
+	var b connect.Bootstrap
+	c := &cobra.Command{Use: "user", Short: "create, list and delete users, and change their passwords"}
+	b.RegisterLocal(c)
+	c.AddCommand(newCreate(&b), newList(&b), newPassword(&b), newAlter(&b), newDelete(&b),
+		newDisconnect(&b))
+	return c
+}
+
+const userCreateLong = "Create a user with a password.\n\n" +
+	"The command generates the password and prints it once: the cluster stores only what checks it. " +
+	"`--print` writes the settings of a client instead, with the addresses of the cluster and its CA. " +
+	"The first user is created on a node: `chronik user create admin --superuser --local DIR`."
+
+func newCreate(b *connect.Bootstrap) *cobra.Command {
+	var p password
+	var out loginOutput
+	super := false
+	c := &cobra.Command{
+		Use: "create NAME", Short: "create a user", Long: userCreateLong, Args: cobra.ExactArgs(1),
+		PreRunE: func(*cobra.Command, []string) error { return out.check() },
+		RunE: func(c *cobra.Command, args []string) error {
+			name := args[0]
+			if err := checkUserName(name); err != nil {
+				return err
+			}
+			if err := p.read(c); err != nil {
+				return err
+			}
+			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				if err := cl.CheckNewUser(ctx, name); err != nil {
+					return err
+				}
+				login, err := out.login(ctx, b, cl, name, &p)
+				if err != nil {
+					return err
+				}
+				if err := cl.CreateUser(ctx, name, p.text, p.iterations, super); err != nil {
+					return err
+				}
+				return out.print(c, "created user "+name, login)
+			})
+		},
+	}
+	c.Flags().BoolVar(&super, "superuser", false, "allow the user everything: no ACL is checked")
+	p.register(c)
+	out.register(c)
+	return c
+}
+
+func newPassword(b *connect.Bootstrap) *cobra.Command {
+	var p password
+	var out loginOutput
+	c := &cobra.Command{
+		Use: "password NAME", Short: "set a new password; open connections stay open", Args: cobra.ExactArgs(1),
+		PreRunE: func(*cobra.Command, []string) error { return out.check() },
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := p.read(c); err != nil {
+				return err
+			}
+			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				if _, err := cl.User(ctx, args[0]); err != nil {
+					return err
+				}
+				login, err := out.login(ctx, b, cl, args[0], &p)
+				if err != nil {
+					return err
+				}
+				if err := cl.SetPassword(ctx, args[0], p.text, p.iterations); err != nil {
+					return err
+				}
+				return out.print(c, "changed the password of "+args[0], login)
+			})
+		},
+	}
+	p.register(c)
+	out.register(c)
+	return c
+}
+
+func newAlter(b *connect.Bootstrap) *cobra.Command {
+	var out ui.Result
+	super := false
+	c := &cobra.Command{
+		Use: "alter NAME", Short: "make a user a superuser, or an ordinary user again", Args: cobra.ExactArgs(1),
+		PreRunE: func(c *cobra.Command, _ []string) error {
+			if !c.Flags().Changed("superuser") {
+				return errors.New("nothing to alter: want --superuser or --superuser=false")
+			}
+			return nil
+		},
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := checkUserName(args[0]); err != nil {
+				return err
+			}
+			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				if err := cl.SetSuperuser(ctx, args[0], super); err != nil {
+					return err
+				}
+				return out.Print(c.OutOrStdout(), map[string]any{"user": args[0], "superuser": super}, "%s is %s",
+					args[0], ui.Either(super, "a superuser", "an ordinary user"))
+			})
+		},
+	}
+	c.Flags().BoolVar(&super, "superuser", false,
+		"allow the user everything; also for a user that has only a certificate")
+	out.Register(c)
+	return c
+}
+
+func newList(b *connect.Bootstrap) *cobra.Command {
+	return (&connect.ListCommand[operate.User]{
+		Short:  "list users",
+		Ask:    (*operate.Cluster).Users,
+		Header: []string{"USER", "SUPERUSER", "PASSWORD FOR"},
+		Row: func(u *operate.User) []string {
+			return []string{u.User, ui.Either(u.Superuser, "yes", "no"), ui.OrDash(strings.Join(u.Mechanisms, ","))}
+		},
+	}).Command(b)
+}
+
+func checkUserName(name string) error {
+	if err := operate.CheckUserName(name); err != nil {
+		return ui.Usagef("%w", err)
+	}
+	return nil
+}

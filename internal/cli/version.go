@@ -1,0 +1,32 @@
+package cli
+
+import (
+	"fmt"
+	"runtime"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/cli/ui"
+)
+
+// version is the latest release, or the next one, of this source tree.
+const version = "0.6.1"
+
+func versionText() string {
+	return fmt.Sprintf("chronik %s %s %s/%s", version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+}
+
+func newVersion() *cobra.Command {
+	var r ui.Result
+	c := &cobra.Command{
+		Use: "version", Short: "print the version", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			value := map[string]string{
+				"version": version, "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH,
+			}
+			return r.Print(c.OutOrStdout(), value, "%s", versionText())
+		},
+	}
+	r.Register(c)
+	return c
+}

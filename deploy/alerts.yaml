@@ -14,7 +14,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ if $labels.peer }}Node {{ $labels.peer }}{{ else }}{{ $labels.instance }}{{ end }} does not answer"
-          action: "Start the node again, see docs/operating.md#what-happens-when. 'chronik status' shows the others."
+          action: "Start the node again, see docs/emergencies.md#what-happens-when. 'chronik status' shows the others."
 
       - alert: ChronikNotMonitored
         expr: absent(chronik_build_info)
@@ -22,15 +22,15 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Prometheus gets no metrics of Chronik: all nodes are down, or it does not scrape their admin addresses"
-          action: "'chronik status' shows whether the nodes run, see docs/operating.md#install"
+          action: "'chronik status' shows whether the nodes run, see docs/operating.md#monitor"
 
       - alert: ChronikNoMajority
         expr: max(chronik_broker_groups_without_quorum) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} groups have no majority: their partitions serve nobody"
-          action: "'chronik status' names the missing nodes. Start them. If their disks are lost: docs/operating.md#a-majority-of-the-disks-is-lost"
+          summary: "{{ $value }} partitions have no majority, so they serve nobody"
+          action: "'chronik status' names the missing nodes. Start them. If their disks are lost: docs/emergencies.md#a-majority-of-the-disks-is-lost"
 
       - alert: ChronikDiskFull
         expr: chronik_broker_disk_full == 1
@@ -38,7 +38,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} is full: the node refuses records"
-          action: "Free space or lower the retention, see docs/operating.md#a-disk-is-full"
+          action: "Free space or lower the retention, see docs/emergencies.md#a-disk-is-full"
 
       - alert: ChronikDiskNearlyFull
         expr: chronik_broker_disk_free_bytes / chronik_broker_disk_size_bytes < 0.1
@@ -46,7 +46,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left"
-          action: "Enlarge the disk or lower the retention before it is full, see docs/operating.md#a-disk-is-full"
+          action: "Enlarge the disk or lower the retention before it is full, see docs/emergencies.md#a-disk-is-full"
 
       - alert: ChronikTransactionHangs
         expr: sum(chronik_txn_hanging) > 0
@@ -54,7 +54,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} transactions should have ended: consumers with read_committed wait for them"
-          action: "'chronik status' names them, see docs/operating.md#a-transaction-hangs"
+          action: "'chronik status' names them, see docs/emergencies.md#a-transaction-hangs"
 
       - alert: ChronikCompactionFails
         expr: chronik_compaction_failing_partitions > 0
@@ -69,7 +69,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} groups lack an up-to-date replica: another loss may stop them"
+          summary: "{{ $value }} partitions lack an up-to-date replica: another loss may stop them"
           action: "'chronik status' shows the replicas that are away, lag or receive a snapshot"
 
       - alert: ChronikReplicaBroken
@@ -151,7 +151,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses connections of clients"
-          action: "Raise kafka.max_connections and ulimit -n, see docs/operating.md#what-happens-when"
+          action: "Raise kafka.max_connections and ulimit -n, see docs/emergencies.md#what-happens-when"
 
       - alert: ChronikBackupAtRisk
         expr: chronik_archive_at_risk == 1
@@ -166,7 +166,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has uploaded no snapshot for an hour"
+          summary: "{{ $labels.instance }} has uploaded no backup for an hour"
           action: "The node's log has the reason. 'chronik snapshot verify' checks the object store."
 
       - alert: ChronikBackupNotShared
@@ -175,7 +175,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uploads nothing: the nodes do not use the same object store"
-          action: "Set the same object_store.url on all nodes, see docs/operating.md#snapshots-in-an-object-store"
+          action: "Set the same object_store.url on all nodes, see docs/backups.md#set-up-backups"
 
       - alert: ChronikTierBehind
         expr: min_over_time(chronik_tier_waiting_bytes[30m]) > 0 and delta(chronik_tier_waiting_bytes[30m]) >= 0
@@ -190,14 +190,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} misses old records in the object store"
-          action: "'chronik status' names them, see docs/operating.md#keep-old-records-only-in-the-object-store"
+          action: "'chronik status' names them, see docs/backups.md#if-the-store-fails"
 
       - alert: ChronikMirrorStopped
         expr: chronik_mirror_stopped_partitions > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The mirror {{ $labels.mirror }} has stopped copying partitions: {{ $labels.reason }}"
+          summary: "The mirror {{ $labels.mirror }} has stopped some partitions: {{ $labels.reason }}"
           action: "'chronik mirror status' shows the topics, and the commands that go on."
 
       - alert: ChronikMirrorBehind
@@ -205,12 +205,12 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has partitions of the mirror {{ $labels.mirror }} that are not in step"
+          summary: "{{ $labels.instance }} has partitions of the mirror {{ $labels.mirror }} that have not caught up"
           action: "'chronik mirror status' shows the reason. A first copy and a pause cause this, too."
 
       - alert: ChronikMirrorLateWrites
         expr: increase(chronik_mirror_late_records_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "The source of the mirror {{ $labels.mirror }} gets writes for topics that have switched"
+          summary: "The source of the mirror {{ $labels.mirror }} gets writes after the cutover of their topics"
           action: "Move that producer. 'chronik mirror status' shows how to read its records."

@@ -37,8 +37,8 @@ for arch in ${ARCHS:-amd64 arm64}; do
   mkdir -p "$files/deploy"
   GOOS=linux GOARCH=$arch go build -ldflags '-s -w -buildid=' -o "$files/chronik" ./cmd/chronik
   deploy/package/readme.sh >"$files/README.md"
-  cp -R CHANGELOG.md LICENSE docs "$files/"
-  cp deploy/chronik.toml deploy/chronik.service deploy/grafana.json deploy/alerts.yaml deploy/kubernetes.yaml "$files/deploy/"
+  cp -R CHANGELOG.md LICENSE SECURITY.md docs "$files/"
+  cp deploy/{chronik.toml,chronik.service,grafana.json,alerts.yaml,compose.yaml,kubernetes.yaml} "$files/deploy/"
   settle "$files"
   tar --create --directory "$dist" --sort=name --format=ustar --owner=0 --group=0 --numeric-owner "$name" |
     gzip --no-name --best >"$files.tar.gz"

@@ -41,5 +41,6 @@ contents:
   - {src: "${FILES}/LICENSE", dst: /usr/share/doc/chronik/copyright, expand: true}
   - {src: "${FILES}/README.md", dst: /usr/share/doc/chronik/README.md, expand: true}
   - {src: "${FILES}/CHANGELOG.md", dst: /usr/share/doc/chronik/CHANGELOG.md, expand: true}
+  - {src: "${FILES}/SECURITY.md", dst: /usr/share/doc/chronik/SECURITY.md, expand: true}
   - {src: "${FILES}/docs", dst: /usr/share/doc/chronik/docs, type: tree, expand: true}
   - {src: "${FILES}/deploy", dst: /usr/share/doc/chronik/deploy, type: tree, expand: true}

@@ -18,7 +18,7 @@ tests:
           - exp_labels: {severity: critical, job: kafka, instance: "a:9292"}
             exp_annotations:
               summary: "a:9292 does not answer"
-              action: "Start the node again, see docs/operating.md#what-happens-when. 'chronik status' shows the others."
+              action: "Start the node again, see docs/emergencies.md#what-happens-when. 'chronik status' shows the others."
 
   - name: a node of the job "chronik" that never answered
     interval: 1m
@@ -31,7 +31,7 @@ tests:
           - exp_labels: {severity: critical, job: chronik, instance: "a:9292"}
             exp_annotations:
               summary: "a:9292 does not answer"
-              action: "Start the node again, see docs/operating.md#what-happens-when. 'chronik status' shows the others."
+              action: "Start the node again, see docs/emergencies.md#what-happens-when. 'chronik status' shows the others."
 
   - name: a pod is lost, and is no target any more
     interval: 1m
@@ -53,7 +53,7 @@ tests:
           - exp_labels: {severity: critical, job: kubernetes-pods, namespace: east, peer: "3"}
             exp_annotations:
               summary: "Node 3 does not answer"
-              action: "Start the node again, see docs/operating.md#what-happens-when. 'chronik status' shows the others."
+              action: "Start the node again, see docs/emergencies.md#what-happens-when. 'chronik status' shows the others."
 
   - name: no node is scraped
     interval: 1m
@@ -68,7 +68,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: "Prometheus gets no metrics of Chronik: all nodes are down, or it does not scrape their admin addresses"
-              action: "'chronik status' shows whether the nodes run, see docs/operating.md#install"
+              action: "'chronik status' shows whether the nodes run, see docs/operating.md#monitor"
 
   - name: damage that was found at the start, before the first scrape, and damage that is found later
     interval: 1m
@@ -168,14 +168,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: x, instance: "a:1", mirror: old, reason: deleted}
             exp_annotations:
-              summary: "The mirror old has stopped copying partitions: deleted"
+              summary: "The mirror old has stopped some partitions: deleted"
               action: "'chronik mirror status' shows the topics, and the commands that go on."
       - eval_time: 25m
         alertname: ChronikMirrorLateWrites
         exp_alerts:
           - exp_labels: {severity: warning, job: x, instance: "a:1", mirror: old}
             exp_annotations:
-              summary: "The source of the mirror old gets writes for topics that have switched"
+              summary: "The source of the mirror old gets writes after the cutover of their topics"
               action: "Move that producer. 'chronik mirror status' shows how to read its records."
       - eval_time: 45m
         alertname: ChronikMirrorLateWrites

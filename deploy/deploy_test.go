@@ -29,25 +29,20 @@ type metric struct {
 	labels []string
 }
 
-// known returns the metrics of a node: those of docs/metrics.md, and those of the Go runtime and the process.
-// test/cli compares docs/metrics.md with three running nodes.
+// known returns the metrics of a node: those of the reference, and those of the Go runtime and the process.
 func known(t *testing.T) map[string]metric {
 	t.Helper()
-	text, err := os.ReadFile("../docs/metrics.md")
+	text, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	all := map[string]metric{}
-	row := regexp.MustCompile("(?m)^\\| `(chronik_[a-z0-9_]+)(?:{([a-z_,]+)})?` \\| (Histogram)?")
+	row := regexp.MustCompile("(?m)^\\| `(chronik_[a-z0-9_]+)` \\| (\\w+) \\| ([a-z_, ]*) \\|")
 	for _, m := range row.FindAllStringSubmatch(string(text), -1) {
-		kind := strings.ToLower(m[3])
-		if strings.HasSuffix(m[1], "_total") {
-			kind = "counter"
-		}
-		all[m[1]] = metric{kind, strings.Split(m[2], ",")}
+		all[m[1]] = metric{m[2], strings.Split(m[3], ", ")}
 	}
 	if len(all) < 50 {
-		t.Fatalf("only %d metrics in docs/metrics.md", len(all))
+		t.Fatalf("only %d metrics in the reference", len(all))
 	}
 	reg := prometheus.NewRegistry()
 	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

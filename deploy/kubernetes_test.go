@@ -107,6 +107,20 @@ func (c container) environment(t *testing.T, id int, ip string) []string {
 	return all
 }
 
+// imageSettings returns the variables that the container image sets.
+func imageSettings(t *testing.T) []string {
+	t.Helper()
+	image, err := os.ReadFile("image/main.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	env := regexp.MustCompile(`CHRONIK_\w+=[^"]+`).FindAllString(string(image), -1)
+	if len(env) < 4 {
+		t.Errorf("the image has only the settings %q", env)
+	}
+	return env
+}
+
 // TestNightlySchema checks the manifest against the types of Kubernetes' API.
 func TestNightlySchema(t *testing.T) {
 	harness.Nightly(t)
@@ -155,14 +169,7 @@ func TestKubernetes(t *testing.T) {
 		`const version = "`+version+`"`) {
 		t.Errorf("the image is %s, not that of this version", c.Image)
 	}
-	image, err := os.ReadFile("image/main.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	env := regexp.MustCompile(`CHRONIK_\w+=[^"]+`).FindAllString(string(image), -1)
-	if len(env) < 4 {
-		t.Errorf("the image has only the settings %q", env)
-	}
+	env := imageSettings(t)
 	if links := set.Spec.Template.Spec.EnableServiceLinks; links == nil || *links {
 		// a variable for each service, which Kubernetes sets by default
 		env = append(env, "CHRONIK_PORT=tcp://10.0.0.1:9092")

@@ -19,7 +19,7 @@ func TestPackageReadme(t *testing.T) {
 		t.Errorf("the first command is %q", first)
 	}
 	for _, part := range []string{
-		"# Chronik\n", "\n## Start\n", "\n## Status\n", "\n## Documentation\n", "(docs/operating.md#start)",
+		"# Chronik\n", "\n## Start\n", "\n## Status\n", "\n## Documentation\n", "(docs/deploy.md#start-a-cluster)",
 	} {
 		if strings.Count(text, part) != 1 {
 			t.Errorf("%d times %q", strings.Count(text, part), part)

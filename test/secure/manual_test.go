@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -14,6 +15,9 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 )
+
+// newCluster is the section of docs/security.md for nodes that have not started yet.
+const newCluster = "Secure a new cluster"
 
 // ownPorts gives a local cluster free ports.
 const ownPorts = `[ "$1" = dev ] && set -- "$@" --base-port %d`
@@ -43,14 +47,26 @@ func TestLongManual(t *testing.T) {
 	}
 	file := filepath.Join(m.dir, "node-1.toml")
 	m.write(file, config)
-	_, settings, _ := strings.Cut(m.run(m.next("A new cluster")), "\n\n") // the command prints the settings to add
+	printed := m.run(m.next(newCluster))
+	settings := strings.ReplaceAll(m.toml[newCluster], "/etc/chronik/tls", filepath.Join(m.dir, "node-1"))
+	if !slices.Equal(settingsIn(settings), settingsIn(printed)) {
+		t.Errorf("the page has the settings\n%sbut the command prints\n%s", settings, printed)
+	}
 	m.write(file, settings+config)
 	defer m.start("chronik start --config node-1.toml", "serving Kafka clients")()
-	m.run(strings.ReplaceAll(m.next("A new cluster"), "/var/lib/chronik", data))
-	if out := m.run(m.next("A new cluster")); !strings.Contains(out, "needs TLS and a login") {
+	m.run(strings.ReplaceAll(m.next(newCluster), "/var/lib/chronik", data))
+	if out := m.run(m.next(newCluster)); !strings.Contains(out, "needs TLS and a login") {
 		t.Errorf("the cluster is not secure:\n%s", out)
 	}
-	m.run("export CHRONIK_CLIENT=admin.properties\n" + m.next("Users and rights")) // test/console tries these rights
+	m.setUp = "export CHRONIK_CLIENT=admin.properties"
+	m.run(m.next("Connect a program"))
+	m.run("chronik topic create orders\necho paid | chronik produce orders --client billing.properties")
+	m.output("chronik consume orders --group reports --max 1 --client billing.properties")
+	if out := m.run(m.next("Connect a program")); !strings.Contains(out, "reports") {
+		t.Errorf("the refusal is not listed:\n%s", out)
+	}
+	m.run(m.next("Users and rights")) // test/console tries these rights
+	m.run(m.next("The admin address"))
 	for section, left := range m.blocks {
 		if len(left) > 0 && section != running {
 			t.Errorf("no test runs %d blocks of commands of %q", len(left), section)

@@ -19,21 +19,22 @@ import (
 	"chronik/test/harness"
 )
 
-// manualCommands returns the commands of docs/operating.md from the section about the object store on.
+// manualCommands returns the commands of the pages about backups and emergencies. Those for transactions run in the
+// test of docs/operating.md.
 func manualCommands(t *testing.T) (lines []string) {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "operating.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, text, _ := strings.Cut(string(page), "\n## Snapshots in an object store\n")
-	for _, block := range regexp.MustCompile("(?ms)^```sh\n(.*?)\n```$").FindAllStringSubmatch(text, -1) {
-		for line := range strings.SplitSeq(block[1], "\n") {
-			command, _, _ := strings.Cut(line, "#")
-			lines = append(lines, strings.TrimSpace(strings.TrimPrefix(command, "chronik ")))
+	for _, name := range []string{"backups.md", "emergencies.md"} {
+		page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, block := range regexp.MustCompile("(?ms)^ *```sh\n(.*?)\n *```$").FindAllSubmatch(page, -1) {
+			for line := range strings.SplitSeq(string(block[1]), "\n") {
+				lines = append(lines, strings.TrimPrefix(strings.TrimSpace(line), "chronik "))
+			}
 		}
 	}
-	return lines
+	return slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, "txn ") })
 }
 
 // awaitRestorePoint returns a complete restore point that is later than the call.
@@ -77,7 +78,7 @@ func startNode(t *testing.T, c *harness.Cluster, args []string, adminPort int) {
 	})
 }
 
-// TestLongManual runs the commands of the manual for a drill, tiers, clones and restore points.
+// TestLongManual runs the commands of the manual for backups, tiers, clones, restores and a recovery.
 func TestLongManual(t *testing.T) {
 	harness.Long(t)
 	t.Parallel()
@@ -87,30 +88,37 @@ func TestLongManual(t *testing.T) {
 	out, err := c.CLIInput(records(1, 100), "produce", "orders")
 	must(t, out, err)
 	base := harness.FreeBase(t, 1)
-	actual := strings.NewReplacer("'2026-12-22 14:29'", layout.RestorePointText(awaitRestorePoint(t, c)), "URL", url,
-		"DIR", filepath.Join(t.TempDir(), "restored"), "drill-1", filepath.Join(t.TempDir(), "drill"),
+	drillAdmin := fmt.Sprint("127.0.0.1:", base+200)
+	actual := strings.NewReplacer("'2026-12-26 19:45'", layout.RestorePointText(awaitRestorePoint(t, c)),
+		"file:///mnt/backups/chronik", url, "clicks", "orders", "kafka-1.example.com:9292", drillAdmin,
+		"/var/lib/chronik", filepath.Join(t.TempDir(), "restored"), "drill-1", filepath.Join(t.TempDir(), "drill"),
 		"19092", fmt.Sprint(base), "19192", fmt.Sprint(base+100), "19292", fmt.Sprint(base+200))
 	left := manualCommands(t)
-	take := func(start string) []string {
+	// take returns the shortest command that contains part.
+	slices.SortStableFunc(left, func(a, b string) int { return len(a) - len(b) })
+	take := func(part string) []string {
 		t.Helper()
-		k := slices.IndexFunc(left, func(line string) bool { return strings.HasPrefix(line, start) })
+		k := slices.IndexFunc(left, func(line string) bool { return strings.Contains(line, part) })
 		if k < 0 {
-			t.Fatalf("the manual has no command %q among %q", start, left)
+			t.Fatalf("the manual has no command %q among %q", part, left)
 		}
 		args := strings.Fields(actual.Replace(left[k]))
 		left = slices.Delete(left, k, k+1)
 		return args
 	}
-	run := func(start, want string, more ...string) {
+	run := func(part, want string, more ...string) {
 		t.Helper()
-		args := append(take(start), more...)
+		args := append(take(part), more...)
 		out, err := c.CLI(args...)
 		t.Logf("chronik %s\n%s", strings.Join(args, " "), out)
 		if !strings.Contains(must(t, out, err), want) {
 			t.Errorf("want %q", want)
 		}
 	}
-	run("restore --from URL --node-id 1 --data-dir drill", "retention is paused for 1 topic")
+	run("snapshot create", "orders-1")
+	run("snapshot verify", "good")
+	run("snapshot list", "MISSING GROUPS")
+	run("--data-dir drill-1", "retention is paused for 1 topic")
 	startNode(t, c, take("start"), base+200)
 	drill := fmt.Sprint("--bootstrap=127.0.0.1:", base)
 	run("status", "not-joined")
@@ -123,13 +131,17 @@ func TestLongManual(t *testing.T) {
 	run("topic clone", "100 records", "--wait")
 	run("topic restore", "orders")
 	run("topic restore orders --at", "100 records", "--wait")
-	run("restore", "orders-1")
+	run("/var/lib/chronik --at", "orders-1")
+	run("--node-id 1 --data-dir /var/lib/chronik --dry-run", "nothing was changed")
+	run("--node-id 1 --data-dir /var/lib/chronik", "is now node 1")
+	run("cluster recover --data-dir /var/lib/chronik --dry-run", "nothing was changed")
+	run("cluster recover", "is now node 1")
 	run("snapshot forget", "removed the past")
 	awaitRestorePoint(t, c)
 	out, err = c.CLI("topic", "delete", "orders")
 	must(t, out, err)
 	run("topic restore orders", "100 records")
 	if len(left) > 0 {
-		t.Errorf("no test runs these commands of docs/operating.md: %q", left)
+		t.Errorf("no test runs these commands of the manual: %q", left)
 	}
 }

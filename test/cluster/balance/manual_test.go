@@ -25,6 +25,9 @@ while kill -0 "$pid" 2>/dev/null; do sleep 0.05; done
 chronik dev restart "$id" --data-dir "$DIR" --wait=0s
 `
 
+// hangs is the section of docs/emergencies.md about transactions.
+const hangs = "A transaction hangs"
+
 // TestLongManual runs the commands of the task sections of docs/operating.md in the order in which a cluster may need
 // them, word for word, while clients write.
 func TestLongManual(t *testing.T) {
@@ -35,6 +38,7 @@ func TestLongManual(t *testing.T) {
 	run(t, m.c, "topic", "create", topic, "--partitions", "12", "--replication-factor", "1")
 	l := loadTopic(t, m.c, 12, 240, []int{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11})
 
+	m.do("Check the health")
 	m.do("Change the replication factor")
 	for _, p := range view(t, m.c).Topic(topic).Partitions {
 		if len(p.Replicas) != 3 {
@@ -66,12 +70,14 @@ func TestLongManual(t *testing.T) {
 	m.do("Replace a node")
 	even(t, m.c, time.Minute, 1, 2, 3)
 
+	m.do("Change the settings of a topic")
 	m.do("Compacted topics")
 
-	// The last one, because the coordinators of transactions count when leaderships are spread, and even does not see
-	// them.
+	// These come last, because coordinators count when leaderships are spread, and even does not see them.
+	run(t, m.c, "consume", topic, "--group", "billing", "--from-beginning", "--max", "1")
+	m.do("Manage groups")
 	dieInTransaction(t, m.c)
-	m.do("A transaction hangs")
+	m.do(hangs)
 	t.Logf("all the time: %v", l.look())
 	l.finish()
 }
@@ -104,7 +110,7 @@ func dieInTransaction(t *testing.T, c *harness.Cluster) {
 	_ = cmd.Wait() // killed
 }
 
-// manual has the commands of docs/operating.md.
+// manual has the commands of docs/operating.md, and those for a transaction that hangs.
 type manual struct {
 	t *testing.T
 	c *harness.Cluster
@@ -115,20 +121,17 @@ type manual struct {
 
 var (
 	heading = regexp.MustCompile(`(?m)^## (.*)$`)
-	block   = regexp.MustCompile("(?ms)^```sh\n(.*?)^```$")
+	block   = regexp.MustCompile("(?ms)^ *```sh\n(.*?)^ *```$")
 )
 
-func readManual(t *testing.T) *manual {
+// commandsOf returns the blocks of commands in each section of a page.
+func commandsOf(t *testing.T, page string) map[string][]string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "operating.md"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", page))
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &manual{t: t, sections: map[string][]string{}, done: map[string]bool{}}
-	// TestLongManual of package layout runs these.
-	for _, name := range []string{"Snapshots in an object store", "All disks are lost", "Let retention go on"} {
-		m.done[name] = true
-	}
+	sections := map[string][]string{}
 	places := heading.FindAllSubmatchIndex(text, -1)
 	for i, at := range places {
 		end := len(text)
@@ -137,9 +140,17 @@ func readManual(t *testing.T) *manual {
 		}
 		for _, b := range block.FindAllSubmatch(text[at[1]:end], -1) {
 			name := string(text[at[2]:at[3]])
-			m.sections[name] = append(m.sections[name], string(b[1]))
+			sections[name] = append(sections[name], string(b[1]))
 		}
 	}
+	return sections
+}
+
+func readManual(t *testing.T) *manual {
+	t.Helper()
+	m := &manual{t: t, sections: commandsOf(t, "operating.md"), done: map[string]bool{}}
+	// The test of docs/backups.md runs the other commands of this page.
+	m.sections[hangs] = commandsOf(t, "emergencies.md")[hangs]
 	t.Cleanup(func() {
 		for name := range m.sections {
 			if !m.done[name] && !t.Failed() {
@@ -155,7 +166,7 @@ func (m *manual) do(section string) {
 	m.t.Helper()
 	m.done[section] = true
 	if len(m.sections[section]) == 0 {
-		m.t.Fatalf("docs/operating.md has no commands in a section %q", section)
+		m.t.Fatalf("the manual has no commands in a section %q", section)
 	}
 	bin := m.t.TempDir()
 	if err := os.Symlink(m.c.Exe, filepath.Join(bin, "chronik")); err != nil {

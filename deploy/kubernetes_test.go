@@ -161,7 +161,7 @@ func TestKubernetes(t *testing.T) {
 			}
 		}
 	}
-	source, err := os.ReadFile("../cmd/chronik/version.go")
+	source, err := os.ReadFile("../internal/cli/version.go")
 	if err != nil {
 		t.Fatal(err)
 	}

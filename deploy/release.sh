@@ -7,8 +7,8 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 dist=${DIST:-dist}
-version=$(sed -n 's/^const version = "\(.*\)"$/\1/p' cmd/chronik/version.go)
-[ -n "$version" ] || { echo "release: no version in cmd/chronik/version.go" >&2; exit 1; }
+version=$(sed -n 's/^const version = "\(.*\)"$/\1/p' internal/cli/version.go)
+[ -n "$version" ] || { echo "release: no version in internal/cli/version.go" >&2; exit 1; }
 # The time stamp of all files is the time of the commit.
 export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || echo 0)}
 # The environment does not change the binaries. They run on every processor of their architecture.
@@ -25,7 +25,7 @@ settle() {
 }
 
 # The man pages, the shell completions and the unit are the same for every architecture.
-CHRONIK_PACKAGE_FILES=$extra go test -count=1 -vet=off -run '^TestPackageFiles$' ./cmd/chronik >&2
+CHRONIK_PACKAGE_FILES=$extra go test -count=1 -vet=off -run '^TestPackageFiles$' ./internal/cli >&2
 gzip --no-name --best "$extra"/man/*
 # The packages install the binary into /usr/bin.
 sed 's|/usr/local/bin/|/usr/bin/|' deploy/chronik.service >"$extra/chronik.service"

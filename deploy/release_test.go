@@ -101,7 +101,7 @@ func checkArchive(t *testing.T, archive string) {
 	if bytes.Contains(files["chronik"], []byte(filepath.Dir(here))) {
 		t.Error("the binary names the directory it was built in")
 	}
-	source, err := os.ReadFile("../cmd/chronik/version.go")
+	source, err := os.ReadFile("../internal/cli/version.go")
 	if err != nil {
 		t.Fatal(err)
 	}

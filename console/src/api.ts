@@ -10,14 +10,14 @@ export class ApiError extends Error {
   }
 }
 
-const patience = 10_000;
+const timeout = 10_000;
 
 /** The event of the window after an answer that asks for a login. */
 export const loginNeeded = "chronik-login-needed";
 
 /** Asks the node that serves this page. The error of a refused request has the node's own text. */
 export async function ask<T>(path: string, method: "GET" | "POST" = "GET", signal?: AbortSignal, body?: string, headers?: HeadersInit): Promise<T> {
-  const signals = method === "GET" ? [AbortSignal.timeout(patience)] : [];
+  const signals = method === "GET" ? [AbortSignal.timeout(timeout)] : [];
   if (signal) signals.push(signal);
   let response: Response;
   try {
@@ -36,6 +36,11 @@ export async function ask<T>(path: string, method: "GET" | "POST" = "GET", signa
   }
   return (await response.json()) as T;
 }
+
+const none: never[] = [];
+
+/** The items of a list in an answer. Go writes an empty list as null or as [], and leaves some out. */
+export const items = <T>(list: T[] | null | undefined): T[] => list ?? none;
 
 /** Builds a path with a query. Undefined and empty values are left out. A list repeats its name. */
 export function withQuery(path: string, values: Record<string, string | number | boolean | string[] | undefined>): string {

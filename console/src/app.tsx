@@ -1,9 +1,9 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Current, readAddress } from "./address";
-import { type ApiError, type Loaded, useLoaded } from "./api";
+import { type ApiError, type Loaded, items, useLoaded } from "./api";
 import { Cluster } from "./cluster";
 import { clock, visible, zone } from "./format";
-import { AccountPage, type Login, LoginPage, type LoginState, useLogin } from "./login";
+import { AccountPage, LoginPage, type LoginState, useLogin } from "./login";
 import { GroupPage, GroupsPage } from "./pages/groups";
 import { MirrorTopicPage } from "./pages/mirror-topic";
 import { MirrorsPage } from "./pages/mirrors";
@@ -15,7 +15,7 @@ import { TopicPage, TopicsPage } from "./pages/topics";
 import { TransactionsPage } from "./pages/transactions";
 import { TransfersPage } from "./pages/transfers";
 import { Badge } from "./parts";
-import type { Overview } from "./types";
+import type { Login, Overview } from "./types";
 
 interface Page {
   name: string;
@@ -130,7 +130,7 @@ function Silent(props: { error: ApiError }) {
 function Silence(props: { overview: Loaded<Overview> }) {
   const { data, error, at } = props.overview;
   if (error?.status !== 0) return null;
-  const others = data?.nodes.filter((n) => n.node !== data.node && n.state !== "unreachable" && n.admin) ?? [];
+  const others = items(data?.nodes).filter((n) => n.node !== data?.node && n.state !== "unreachable" && n.admin);
   return (
     <div class="failure" role="alert">
       <p>

@@ -19,13 +19,14 @@ export const bytes = (n: number): string => (n < 0 ? "unknown" : scaled(n, [" B"
 
 /** The records of a topic or partition, on the disk and in the object store. */
 interface Stored {
-  size_bytes: number;
+  /** It is absent or -1 if it is unknown. */
+  size_bytes?: number;
   cold_bytes?: number;
 }
 
-export const wholeBytes = (s: Stored): number => s.size_bytes + (s.cold_bytes ?? 0);
+export const wholeBytes = (s: Stored): number => (s.size_bytes ?? -1) + (s.cold_bytes ?? 0);
 
-export const wholeSize = (s: Stored): string => (s.cold_bytes ? `${bytes(wholeBytes(s))} (${bytes(s.size_bytes)} on disk)` : bytes(s.size_bytes));
+export const wholeSize = (s: Stored): string => (s.cold_bytes ? `${bytes(wholeBytes(s))} (${bytes(s.size_bytes ?? -1)} on disk)` : bytes(s.size_bytes ?? -1));
 
 /** A price in US dollars. Small ones get more digits. */
 export function dollars(price: number): string {

@@ -1,23 +1,18 @@
 import { useMemo } from "preact/hooks";
-import { type Loaded, useLoaded, withQuery } from "./api";
+import { type Loaded, items, useLoaded, withQuery } from "./api";
 import { Chart } from "./chart";
 import { brief, count } from "./format";
 import { Failure, Pending, Section } from "./parts";
+import type { LagHistory } from "./types";
 
 type Values = (number | null)[];
-
-interface LagHistory {
-  times: number[];
-  groups: Record<string, Values>;
-  silent_nodes?: number[];
-}
 
 /** The lag of one group in the last hour, or that of all groups in the last five minutes. */
 export const useLagHistory = (group?: string): Loaded<LagHistory> => useLoaded(withQuery("/v1/groups/history", { group }), 10);
 
 /** A group can have the name of a property that each object has, such as "constructor". */
 export const valuesOf = (history: LagHistory | undefined, group: string): Values =>
-  history && Object.hasOwn(history.groups, group) ? (history.groups[group] ?? []) : [];
+  history?.groups && Object.hasOwn(history.groups, group) ? (history.groups[group] ?? []) : [];
 
 const known = (values: Values) => values.filter((v) => v !== null);
 
@@ -53,7 +48,7 @@ export function LagChart({ group }: { group: string }) {
     <Section title="The last hour">
       {data ? <Failure error={error} /> : <Pending error={error} />}
       {data && lines[0]?.values.length === 0 && <p class="quiet">There are no values yet. The lag is measured every 10 seconds.</p>}
-      {data && lines[0]?.values.length !== 0 && <Chart title="Lag in records" times={data.times} lines={lines} format={brief} />}
+      {data && lines[0]?.values.length !== 0 && <Chart title="Lag in records" times={items(data.times)} lines={lines} format={brief} />}
       {data?.silent_nodes && <p class="quiet">The values of these nodes are missing: {data.silent_nodes.join(", ")}.</p>}
     </Section>
   );

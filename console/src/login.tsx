@@ -2,16 +2,7 @@ import { useEffect, useState } from "preact/hooks";
 import { type ApiError, ask, loginNeeded } from "./api";
 import { dateAndClock, visible } from "./format";
 import { Failure, Section } from "./parts";
-
-export interface Login {
-  /** Without it, the admin address has no logins. */
-  required: boolean;
-  user?: string;
-  superuser?: boolean;
-  /** The login is a session, which the user can end. Otherwise the browser sends a certificate or a password. */
-  session?: boolean;
-  until?: string;
-}
+import type { Login } from "./types";
 
 export interface LoginState {
   login?: Login;

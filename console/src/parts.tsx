@@ -1,7 +1,7 @@
 import type { ComponentChildren } from "preact";
 import { useId, useState } from "preact/hooks";
 import { filterBy, useQuery } from "./address";
-import type { ApiError } from "./api";
+import { type ApiError, items } from "./api";
 import { count, zone } from "./format";
 
 export function Section(props: { title: string; aside?: ComponentChildren; children: ComponentChildren }) {
@@ -75,7 +75,7 @@ const pageSize = 100;
 interface TableProps<Row> {
   label: string;
   columns: Column<Row>[];
-  rows: Row[];
+  rows: Row[] | null;
   rowKey: (row: Row) => string | number;
   /** The text in which the filter searches. Without it there is no filter. The filter is in the address of the page. */
   search?: (row: Row) => string;
@@ -92,7 +92,7 @@ export function Table<Row>(props: TableProps<Row>) {
   const filter = useQuery(filterName);
   const [limit, setLimit] = useState(pageSize);
   const rows = arrange(props, sorted, filter);
-  if (props.rows.length === 0) return <p class="quiet">{props.empty}</p>;
+  if (!props.rows?.length) return <p class="quiet">{props.empty}</p>;
   return (
     <>
       {props.search && (props.rows.length > 5 || filter) && (
@@ -144,7 +144,7 @@ export function Table<Row>(props: TableProps<Row>) {
 function arrange<Row>(props: TableProps<Row>, sorted: { column: number; down: boolean } | undefined, filter: string): Row[] {
   const { search } = props;
   const wanted = filter.toLowerCase();
-  const rows = search && wanted ? props.rows.filter((row) => search(row).toLowerCase().includes(wanted)) : [...props.rows];
+  const rows = search && wanted ? items(props.rows).filter((row) => search(row).toLowerCase().includes(wanted)) : [...items(props.rows)];
   const order = sorted && props.columns[sorted.column]?.order;
   if (!sorted || !order) return rows;
   rows.sort((a, b) => {

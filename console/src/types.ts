@@ -1,422 +1,1711 @@
-// The answers of the admin address, as far as the console uses them. internal/server/admin describes them.
+// The answers of the admin API. test/reference generates this file from the Go types: change those, and run make docs.
 
-// The fields with few values. The compiler refuses a comparison with any other value, and TestValues in test/console
-// compares these lists with the server.
-export const levels = ["error", "warning", "note"] as const;
-export const diskStates = ["ok", "nearly-full", "full"] as const;
-export const nodeStates = ["up", "starting", "unreachable", "unknown"] as const;
-export const groupStates = ["Empty", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling", "Stable", "Dead"] as const;
-export const groupKinds = ["classic", "consumer", "share"] as const;
-export const transactionStates = ["open", "committing", "aborting", "idle", "committed", "aborted"] as const;
-export const configSources = ["topic", "group", "cluster", "node", "default"] as const;
-export const permissions = ["Deny", "Allow"] as const;
-export const patterns = ["Literal", "Prefixed"] as const;
-export const aclModes = ["off", "audit", "on", "unknown"] as const;
-export const adminSecurities = ["open", "users"] as const;
-// The states that need a look come first.
-export const copyStates = ["stopped", "promoting", "copying", "paused", "mirroring", "failed over", "promoted"] as const;
+export type ACLMode = "off" | "audit" | "on" | "unknown";
+export type AdminSecurity = "open" | "users";
+export type ConfigSource = "cluster" | "default" | "group" | "node" | "topic";
+export type DiskState = "ok" | "nearly-full" | "full";
+export type GroupKind = "classic" | "consumer" | "share";
+export type GroupState = "Empty" | "PreparingRebalance" | "CompletingRebalance" | "Assigning" | "Reconciling" | "Stable" | "Dead";
+export type Level = "error" | "warning" | "note";
+export type MirrorState = "copying" | "mirroring" | "paused" | "stopped" | "promoting" | "promoted" | "failed over";
+export type NodeState = "up" | "starting" | "unreachable" | "unknown";
+export type Outcome = "aborted" | "open" | "unknown";
+export type Pattern = "Literal" | "Prefixed";
+export type Permission = "Allow" | "Deny";
+export type TransactionState = "aborted" | "aborting" | "committed" | "committing" | "idle" | "open";
 
-type One<List extends readonly string[]> = List[number];
-
-export interface Problem {
-  kind: string;
-  level: One<typeof levels>;
-  text: string;
-  advice: string;
-  nodes?: number[];
-  groups?: string[];
-  group_count?: number;
+/** ACL is an ACL in words. */
+export interface ACL {
+  permission: Permission;
+  principal: string;
+  operation: string;
+  resource: string;
+  name: string;
+  pattern: Pattern;
+  host: string;
 }
 
-export interface Disk {
-  size_bytes: number;
-  free_bytes: number;
-  state: One<typeof diskStates>;
+/** ACLList has the ACLs that the user may see. */
+export interface ACLList {
+  acls: ACL[];
+  /** `error` is the reason why parts of the list are missing. */
+  error?: string;
+}
+
+/** Aborted is the result of an abort. The partitions apply it soon after it. */
+export interface Aborted {
+  transactional_id: string;
+  /** false: no transaction was open */
+  aborted: boolean;
+  partitions: string[] | null;
+  /** `left` are partitions that had not applied the abort when 'chronik txn abort' stopped waiting. */
+  left?: string[];
+}
+
+/** AlteredGroup has the changed settings of a consumer group or share group. */
+export interface AlteredGroup {
+  group: string;
+  configs: ConfigChange[] | null;
+  dry_run: boolean;
+}
+
+/** AlteredTopic has the changed settings of a topic. */
+export interface AlteredTopic {
+  topic: string;
+  configs: ConfigChange[] | null;
+  dry_run: boolean;
+}
+
+/** BackupList has the cluster's backups in the object store. */
+export interface BackupList {
+  /** empty: none is set */
+  url: string;
+  /** why the list is not complete */
+  error?: string;
+  snapshots: StoredBackup[] | null;
+  /** `omitted` counts the older backups that a very long list leaves out. */
+  omitted?: number;
+}
+
+/** BackupProgress describes the backup of the Raft groups that a node leads. */
+export interface BackupProgress {
+  /** `complete_up_to` is the date up to which the store has all of them. It is absent if the node leads none, or if `pending_groups` is not 0. */
+  complete_up_to?: string;
+  /** `pending_groups` is the number of Raft groups without such a date. */
+  pending_groups?: number;
+  /** `late_groups` has the Raft groups whose due state is not in the store, or cannot be read there. */
+  late_groups?: string[];
+  /** `problem` is the reason why the backup is at risk, and `advice` is the remedy. */
   problem?: string;
+  advice?: string;
+  /** `loss` is the cause of the last loss of objects, for a day. The node uploads them again. */
+  loss?: string;
+  /** `cleaning_problem` is the reason why old backups are not removed. */
+  cleaning_problem?: string;
+  /** `marks` has the dates of the nodes' marks in the store. It is absent if the node has not listed them lately. */
+  marks?: Record<string, string>;
+  /** `own_mark` is a date of this node's mark. Each node with the same store has it in `marks`, or a later one. */
+  own_mark?: string;
 }
 
-export interface NodeState {
-  node: number;
-  state: One<typeof nodeStates>;
-  reason?: string;
-  version?: string;
-  draining?: boolean;
-  leaders: number;
-  replicas: number;
-  disk?: Disk;
-  kafka: string;
-  admin: string;
-  rack?: string;
-}
-
-export interface Transfer {
-  group: string;
-  source_node: number;
-  target_node: number;
+/** BackupState sums up the backup of a cluster. */
+export interface BackupState {
   state: string;
-  bytes_done: number;
-  bytes_total: number;
-  bytes_reused: number;
-  bytes_per_second: number;
-  seconds_left: number;
-  from?: { source: string; bytes: number }[];
+  /** `complete_up_to` is the date up to which the store has all partitions. It is absent if that is not known. */
+  complete_up_to?: string;
 }
 
-export interface Returning {
-  replicas: number;
-  bytes_done: number;
-  bytes_total: number;
-  bytes_per_second: number;
-  seconds_left: number;
-  transfers: Transfer[];
-}
-
-export interface Lag {
-  group: string;
-  lag: number;
-  before: number;
-  seconds: number;
-  growing: boolean;
-}
-
-export interface Backup {
+/** BackupSummary is the state of the cluster's backups in the object store. */
+export interface BackupSummary {
   url: string;
   problem?: string;
   absent_nodes?: number[];
+  /** `groups_behind` is the number of Raft groups whose latest checkpoint is not in the store. `silent_nodes` are the nodes that do not report theirs. */
   groups_behind: number;
   silent_nodes?: number[];
+  /** `complete`: the store has the latest checkpoint of each Raft group. */
   complete: boolean;
+  /** `last_upload` is the time of the last upload. It is absent if no node has uploaded anything since its start. */
   last_upload?: string;
 }
 
-export interface Overview {
-  cluster_id: string;
-  node: number;
-  time: string;
-  healthy: boolean;
-  summary: string;
-  problems: Problem[];
-  nodes: NodeState[];
-  topics: number;
-  partitions: number;
-  returning: Returning;
-  lag: Lag[];
-  backup?: Backup;
-}
-
-export interface History {
-  step_seconds: number;
-  times: number[];
-  nodes: { node: number; error?: string; series?: Record<string, (number | null)[]> }[];
-}
-
-export interface TopicSummary {
-  topic: string;
-  internal: boolean;
-  partitions: number;
-  replication_factor: number;
-  records: number;
-  size_bytes: number;
-  /** They are only in the object store, and not part of size_bytes. */
-  cold_bytes?: number;
-  /** They have no leader that answers, and are not counted. */
-  silent_partitions: number;
-  error?: string;
-}
-
-export interface Partition {
-  partition: number;
-  leader: number;
-  leader_epoch: number;
-  replicas: number[];
-  isr: number[];
-  log_start_offset: number;
-  high_watermark: number;
-  last_stable_offset: number;
-  size_bytes: number;
-  cold_bytes?: number;
-  error?: string;
-}
-
-export interface Config {
-  name: string;
-  value: string;
-  source: One<typeof configSources>;
-  doc?: string;
-}
-
-/** The change of settings of a topic or a group. */
-export interface Altered {
-  configs: { name: string; before: string; after: string }[];
-}
-
-export interface Topic {
-  topic: string;
-  id: string;
-  internal: boolean;
-  partitions: Partition[];
-  configs: Config[];
-  config_error?: string;
-}
-
-export interface TopicOrigin {
-  cluster_id: string;
-  topic_id: string;
-  /** It is absent unless the source exists in this cluster. */
-  topic?: string;
-  at: string;
-}
-
-export interface PartitionStorage {
-  partition: number;
-  disk_bytes: number;
-  local_start_offset: number;
-  cold_bytes: number;
-  waiting?: { bytes: number; problem?: string };
-  copying?: { left_bytes: number; problem?: string };
-  lost?: string;
-  stalled?: string;
-}
-
-export interface TopicStorage {
-  object_store: boolean;
-  tiered: boolean;
-  disk_bytes: number;
-  all_disk_bytes: number;
-  cold_bytes: number;
-  monthly_dollars: number;
-  requests: Record<"get" | "put" | "copy" | "list" | "delete", number>;
-  request_dollars: number;
-  origin?: TopicOrigin;
-  copy_left_bytes: number;
-  /** The reason why a tiered topic has bytes on the disks. */
-  stays_local?: string;
-  partitions: PartitionStorage[];
-  silent_nodes?: number[];
-}
-
-export interface GroupSummary {
-  group: string;
-  kind: One<typeof groupKinds>;
-  state: One<typeof groupStates>;
-  protocol_type: string;
-  coordinator: number;
-  /** It is absent if it is not known. */
-  lag?: number;
-}
-
-export interface GroupPartition {
-  topic: string;
-  partition: number;
-  /** In a share group, this is the start offset. */
-  committed: number;
-  high_watermark: number;
-  lag: number;
-  members: number;
-  client_id?: string;
-  host?: string;
-}
-
-/** The numbers of partitions by their topics. */
-export type Assignment = Record<string, number[]>;
-
-export interface GroupMember {
-  member: string;
-  client_id: string;
-  host: string;
-  instance_id?: string;
-  partitions: number;
-  assignment: Assignment;
-  target?: Assignment;
-  epoch?: number;
-  classic?: boolean;
-}
-
-export interface Group {
-  group: string;
-  kind: One<typeof groupKinds>;
-  epochs?: { group: number; target: number };
-  state: One<typeof groupStates>;
-  coordinator: number;
-  protocol?: string;
-  lag: number;
-  members: GroupMember[];
-  partitions: GroupPartition[];
-}
-
-export interface Reset {
-  partitions: { topic: string; partition: number; before: number; after: number; high_watermark: number }[];
-}
-
+/** Blocked is a partition that cannot be changed. The reason includes the remedy. */
 export interface Blocked {
   group: string;
   reason: string;
 }
 
-export interface Plan {
-  changes: { group: string; from_nodes: number[]; to_nodes: number[]; bytes: number }[];
-  blocked: Blocked[];
+/** CatchingUp describes the replicas that are not up to date. */
+export interface CatchingUp {
+  /** `replicas` receive a snapshot or lack many entries. `lag_bytes` is the estimated size of these entries. */
+  replicas: number;
+  lag_bytes: number;
+  /** `bytes_done`, `bytes_total`, `bytes_per_second` and `seconds_left` are about all transfers of snapshots. `seconds_left` is 0 if it is unknown. */
+  bytes_done: number;
+  bytes_total: number;
+  bytes_per_second: number;
+  seconds_left: number;
+  /** `transfers` has at most 20 of the transfers. */
+  transfers: Transfer[] | null;
 }
 
-export interface Move {
-  group: string;
-  replica_id: number;
-  from_node: number;
-  to_node: number;
-  bytes: number;
-}
-
-export interface Rebalance {
-  begun: Move[];
-  under_way: Move[];
-  planned: Move[];
-  unreachable_nodes: number[];
-  leaders?: { group: string; from_node: number; to_node: number }[];
-}
-
-export interface Moves {
-  moves: {
-    group: string;
-    from_nodes: number[];
-    to_nodes: number[];
-    state: string;
-    reason?: string;
-    bytes_done: number;
-    bytes_total: number;
-    bytes_per_second: number;
-    waits_for: string;
-    stalled?: boolean;
-  }[];
-  draining: { node: number; replicas: number; leaders: number; blocked: Blocked[] }[];
-}
-
-export interface Snapshots {
-  snapshots: { node?: number; group: string; topic: string; partition: number; index: number; leader: boolean; error?: string }[];
-  archived?: { url: string; error?: string; snapshots: { group: string; index: number; modified: string; object: string }[] };
-}
-
-/** The snapshots that the nodes have taken, and the nodes that have not. */
-export interface TakenSnapshots {
-  snapshots: Snapshots["snapshots"];
-  failed_nodes: { node: number; error: string }[];
-}
-
-export interface Transactions {
-  transactions: {
-    transactional_id: string;
-    state: One<typeof transactionStates>;
-    since: string | null;
-    timeout_ms: number;
-    producer_id: number;
-    producer_epoch: number;
-    coordinator: number;
-    partitions: string[];
-  }[];
-  /** Why transactions are missing. */
+/** Certificate is a certificate that the node presents. */
+export interface Certificate {
+  file: string;
+  names: string[] | null;
+  expires: string;
+  /** the file cannot be read */
   error?: string;
 }
 
-export interface Security {
-  node: number;
-  listeners: { name: string; address: string; accepts: string; client_cert: string }[];
-  raft_tls: string;
-  admin_security: One<typeof adminSecurities>;
-  acl_mode: One<typeof aclModes>;
-  certificates: { file: string; names: string[]; expires: string; error?: string }[];
+/** CertificateFile is a file with certificates that a node uses. */
+export interface CertificateFile {
+  /** that names the file */
+  setting: string;
+  file: string;
+  /** `expires` is the end of the certificate in use. For a file with CAs it is that of the CA that has signed the node's certificate. */
+  expires: string;
+  /** `days_left` is the number of whole days until then by the clock of the node. It is negative if the certificate has expired. */
+  days_left: number;
+  /** `ending`: the end is so near that the metric chronik_broker_certificate_problem is 1. */
+  ending?: boolean;
+  /** `problem` is the reason why the node does not use the present content of the file. It uses the last good one. */
+  problem?: string;
 }
 
-export interface Users {
-  users: { user: string; superuser: boolean; mechanisms: string[] }[];
+/** Change is the planned assignment of a partition. */
+export interface Change {
+  group: string;
+  group_id: number;
+  /** the preferred leader first */
+  from_nodes: number[] | null;
+  to_nodes: number[] | null;
+  /** to transfer; 0 if unknown */
+  bytes: number;
 }
 
-export interface Acls {
-  acls: {
-    permission: One<typeof permissions>;
-    principal: string;
-    operation: string;
-    resource: string;
-    name: string;
-    pattern: One<typeof patterns>;
-    host: string;
-  }[];
+/** ChangedACLs are the ACLs that a request has created or removed. */
+export interface ChangedACLs {
+  acls: ACL[] | null;
+  dry_run: boolean;
 }
 
-export interface Quotas {
-  quotas: { user?: string; client_id?: string; ip?: string; limits: Record<string, number> }[];
-}
-
-export type CopyState = One<typeof copyStates>;
-
-export interface Mirror {
+/** ChangedSetting is a setting that has another value in mirrored topics than in the source's topics. */
+export interface ChangedSetting {
   name: string;
-  from: string[];
-  cluster: string;
-  software?: string;
-  include: string[];
-  exclude: string[];
-  max_rate: number;
-  forward: boolean;
-  login?: boolean;
-  problems?: string[];
-  bytes_per_second: number;
-  topics: MirrorTopic[];
-  skipped?: SkippedTopic[];
-  groups: MirrorGroup[];
+  source: string;
+  /** `here` is empty if the mirrored topics lack the setting. */
+  here?: string;
+  topics: string[] | null;
 }
 
-export interface SkippedTopic {
+/** Checkpoint is the durable state of a replica on the disk of its node. */
+export interface Checkpoint {
+  /** `node` is absent if it is the answering one. */
+  node?: number;
+  group: string;
+  group_id: number;
   topic: string;
+  partition: number;
+  index: number;
+  leader: boolean;
+  /** `uploaded` is the index in the object store after a POST with upload; 0 without upload, or if this node does not lead the Raft group. */
+  uploaded?: number;
+  error?: string;
+}
+
+/** CheckpointList has the checkpoints of one node, and the cluster's backups in the object store. */
+export interface CheckpointList {
+  /** of this node */
+  snapshots: Checkpoint[] | null;
+  archived?: BackupList;
+  /** `object_store` is absent if the node has none. */
+  object_store?: ObjectStore;
+}
+
+/** CloneProgress is the progress of a partition whose remote segments are copied from another folder of the store. */
+export interface CloneProgress {
+  /** `begun`: the partition has the state of its origin and takes records. */
+  begun: boolean;
+  left_bytes: number;
+  /** `problem` is the error of the last attempt, if that failed. */
+  problem?: string;
+}
+
+/** Cloned describes a topic that is made from the backups of another one, its source. */
+export interface Cloned {
+  /** `topic` is the new topic. `id` is empty unless it was created. */
+  topic: string;
+  id?: string;
+  /** `source` and `source_id` name the source. The new topic begins with the state that it had at the time `at`. */
+  source: string;
+  source_id: string;
+  cluster: string;
+  at: string;
+  /** `configs` are the settings of the source. */
+  configs: Record<string, string> | null;
+  /** `replication_factor` is that of the source, 0 if it is unknown. */
+  replication_factor?: number;
+  /** `changes` are the settings in which the new topic differs from its source. The name replication_factor stands for the number of replicas. An empty value is the default. */
+  changes?: ConfigChange[];
+  /** `gaps` describe in sentences the records and offsets that the last state of the source lacks, or may lack. `missing_records` is the number of offsets that it is known to lack. */
+  gaps?: string[];
+  missing_records?: number;
+  /** `compacted` means that no topic was created: the client must write the records of these backups anew. */
+  compacted: boolean;
+  partitions: ClonedPartition[] | null;
+  /** `records` is the number of offsets. Markers of transactions have offsets, too. */
+  records: number;
+  bytes: number;
+  /** `open_transactions` are aborted in the new topic. A transaction counts in each of its partitions. */
+  open_transactions: number;
+  /** `lost_segments` are remote segments of the source that the object store lacks. */
+  lost_segments: number;
+  /** `groups` have their offsets in the new topic, and the groups in `left_out_groups` do not. */
+  groups: string[] | null;
+  left_out_groups?: LeftOutGroup[];
+  /** `copied` is set if the request has waited until all segments were copied. */
+  copied: boolean;
+}
+
+/** ClonedPartition is a partition of the source. */
+export interface ClonedPartition {
+  partition: number;
+  log_start_offset: number;
+  next_offset: number;
+  /** `records` is the number of offsets. Markers of transactions have offsets, too. */
+  records: number;
+  bytes: number;
+  /** `open_transactions` are aborted in the new topic. A transaction counts in each of its partitions. */
+  open_transactions: number;
+  /** `lost_segments` are remote segments of the source that the object store lacks. */
+  lost_segments: number;
+  /** `group_id`, `index` and `created_at` describe its backup. They are zero if it has none. */
+  group_id?: number;
+  index?: number;
+  created_at?: string;
+}
+
+/** Cluster is the metadata as the answering node has applied it. */
+export interface Cluster {
+  cluster_id: string;
+  /** the node that answers */
+  node: number;
+  /** of that node; release 0.4.0 does not send it */
+  version?: string;
+  meta_index: number;
+  nodes: Node[] | null;
+  topics: ClusterTopic[] | null;
+  /** `internal` holds __meta and the shards of __consumer_offsets and __transaction_state. */
+  internal: ClusterPartition[] | null;
+  /** `replication_factor` is the number of replicas that new topics get (cluster.replication_factor of the node). */
+  replication_factor?: number;
+  /** `object_store` is absent if the node has none. */
+  object_store?: ObjectStore;
+  /** `ancestors` are the clusters from whose folders in the object store this one still copies remote segments. */
+  ancestors?: string[];
+  /** `rescue` is absent unless topics are held after a restore or a recovery. */
+  rescue?: RestoreInfo;
+}
+
+/** ClusterPartition is a Raft group with its replicas, as the metadata has it. */
+export interface ClusterPartition {
+  group: string;
+  group_id: number;
+  partition: number;
+  /** 0 if none is known */
+  leader_node: number;
+  term: number;
+  generation: number;
+  replicas: PartitionReplica[] | null;
+  /** `move` is the assignment to which the replicas are on their way; absent if there is none. */
+  move?: ReplicaAssignment;
+}
+
+/** ClusterTopic is a topic with its partitions. */
+export interface ClusterTopic {
+  topic: string;
+  id: string;
+  partitions: ClusterPartition[] | null;
+  /** `copy` is set if a mirror has created the topic. */
+  copy?: TopicMirroring;
+}
+
+/** Committed is the progress of a group in a partition. */
+export interface Committed {
+  topic: string;
+  partition: number;
+  /** `committed` is -1 if no offset is committed. For a share group it is the start offset: that of the first record that is not finished. */
+  committed: number;
+  /** -1: the leader does not answer */
+  high_watermark: number;
+  /** -1: unknown */
+  lag: number;
+  /** `members` is the number of members that have the partition. The other fields are empty unless it is 1. */
+  members: number;
+  member: string;
+  client_id: string;
+  host: string;
+}
+
+/** Compaction describes the compaction of a partition. Only the leader has it, and only for topics with cleanup.policy=compact. */
+export interface Compaction {
+  state: string;
+  /** `reason` is why it failed or waits. */
+  reason?: string;
+  /** `dirty_bytes` are the records that no pass has covered, of `total_bytes`. Both are without the active segment. */
+  dirty_bytes: number;
+  total_bytes: number;
+  dirty_ratio: number;
+  /** `oldest_dirty_seconds` is the age of the oldest record that no pass has covered; 0 without one. */
+  oldest_dirty_seconds: number;
+  running_seconds?: number;
+  /** in a row */
+  failures: number;
+  retry_seconds?: number;
+  /** `last` is the last pass that ended well on this node. */
+  last?: CompactionPass;
+}
+
+/** CompactionPass is a pass that has ended. */
+export interface CompactionPass {
+  seconds_ago: number;
+  took_seconds: number;
+  /** of the segments that were written again */
+  bytes_before: number;
+  bytes_after: number;
+  segments_before: number;
+  segments_after: number;
+}
+
+/** Compactions has the partitions of a topic that the answering node leads. */
+export interface Compactions {
+  partitions: PartitionCompaction[] | null;
+}
+
+/** Config is a setting of a topic or a group with its value. */
+export interface Config {
+  name: string;
+  value: string;
+  /** `source` is the place of the value: topic, group, cluster, node or default. */
+  source: ConfigSource;
+  /** the meaning of the setting */
+  doc?: string;
+}
+
+/** ConfigChange is the change of one setting. */
+export interface ConfigChange {
+  name: string;
+  before: string;
+  after: string;
+}
+
+/** ConfigList has the configs that the user may see. */
+export interface ConfigList {
+  configs: Config[];
+  /** `error` is the reason why parts of the list are missing. */
+  error?: string;
+}
+
+/** Counts are the requests to the object store by kind, including failed ones, and the bytes that successful ones moved. */
+export interface Counts {
+  get: number;
+  put: number;
+  copy: number;
+  list: number;
+  delete: number;
+  read_bytes: number;
+  written_bytes: number;
+}
+
+/** CreatedTopic is a new topic. */
+export interface CreatedTopic {
+  topic: string;
+  partitions: number;
+  replication_factor: number;
+  dry_run: boolean;
+}
+
+/** CreatedUser is a new user. */
+export interface CreatedUser {
+  user: string;
+  /** `password` is generated, and no later answer has it. It is empty after a dry run. */
+  password?: string;
+  superuser: boolean;
+  dry_run: boolean;
+}
+
+/** Decoded is a key or value that begins with the id of a schema. */
+export interface Decoded {
+  schema_id: number;
+  /** `json` is cut like the bytes. `json_bytes` is its full length. */
+  json?: string;
+  json_bytes?: number;
+  /** `error` is the reason why there is no `json`. */
+  error?: string;
+}
+
+/** DeletedTopic is a topic with the size that it had. */
+export interface DeletedTopic {
+  topic: string;
+  id: string;
+  internal: boolean;
+  partitions: number;
+  replication_factor: number;
+  error?: string;
+  records?: number;
+  size_bytes?: number;
+  /** only in the object store, and not part of `size_bytes` */
+  cold_bytes?: number;
+  /** the number of the other partitions */
+  silent_partitions?: number;
+  dry_run: boolean;
+  /** `warning` names a gap in the backup of the topic. */
+  warning?: string;
+}
+
+/** Digest is a hash of the stored batches of a replica, as a consumer reads them. */
+export interface Digest {
+  from: number;
+  to: number;
+  records: number;
+  batches: number;
+  sha256: string;
+}
+
+/** Disconnected has the number of connections of a user that the nodes have closed. */
+export interface Disconnected {
+  closed: number;
+  /** `silent` are the nodes that did not answer. */
+  silent: number[] | null;
+}
+
+/** Disk is the file system that has a node's data directory. */
+export interface Disk {
+  size_bytes: number;
+  free_bytes: number;
+  /** `used_bytes` are those of files. The rest may be reserved for the system. 0: unknown. */
+  used_bytes?: number;
+  /** `state` is ok, nearly-full or full. A node whose disk is full refuses records. */
+  state: DiskState;
+  /** `problem` is a text with the cause and the remedy. It is empty if the state is ok. */
+  problem?: string;
+}
+
+/** Doubt counts the records that a filter could not check in full for one cause, and names the first one. */
+export interface Doubt {
+  cause: string;
+  records: number;
+  partition: number;
+  offset: number;
+}
+
+/** Draining is a node that is being emptied. It may be stopped when both numbers are 0. Its replica of the metadata does not count: it leaves with the node. */
+export interface Draining {
+  node: number;
+  replicas: number;
+  leaders: number;
+  /** `blocked` has the partitions whose replica cannot leave the node. */
+  blocked: Blocked[] | null;
+}
+
+/** Epochs count the changes of a group. */
+export interface Epochs {
+  /** `group` rises when members, subscriptions or topics change. */
+  group: number;
+  /** `target` is the epoch of the group for which the target assignment was computed. */
+  target: number;
+}
+
+/** ExtendedTopic is a topic with its new number of partitions. */
+export interface ExtendedTopic {
+  topic: string;
+  partitions: number;
+  dry_run: boolean;
+}
+
+/** FailedNode is a node that did not do its part, with the reason. */
+export interface FailedNode {
+  node: number;
+  error: string;
+}
+
+/** Follower is a replica in the view of its leader. */
+export interface Follower {
+  replica_id: number;
+  /** 0: unknown */
+  node: number;
+  learner?: boolean;
+  /** its node is connected */
+  alive: boolean;
+  /** `state` is raft's: StateProbe, StateReplicate or StateSnapshot. */
+  state: string;
+  /** `match_index` is the highest index that is known to be durable on the replica. `lag_entries` is the number of later entries in the leader's log, and `lag_bytes` their size, estimated by the mean size of the leader's entries. */
+  match_index: number;
+  lag_entries: number;
+  lag_bytes: number;
+  /** `late` is set for a voter that has not caught up with its leader for 10 s. */
+  late?: boolean;
+}
+
+/** Forgotten is a topic whose past is removed from the object store. */
+export interface Forgotten {
+  topic: string;
+  topic_id: string;
+  deleted: boolean;
+  /** `last_snapshot` is the date of the newest backup of a deleted topic. */
+  last_snapshot?: string;
+  freed_bytes: number;
+  /** `other_clusters` are those whose folders in the same object store still have the topic. `search_error` is the reason why there may be more. */
+  other_clusters?: string[];
+  search_error?: string;
+}
+
+/** Group is a row of the list of groups. */
+export interface Group {
+  group: string;
+  kind: GroupKind;
+  state: GroupState;
+  protocol_type: string;
+  coordinator: number;
+  /** `lag` is absent if it is unknown or not wanted. */
+  lag?: number;
+}
+
+/** GroupDetail describes a group. */
+export interface GroupDetail {
+  group: string;
+  kind: GroupKind;
+  state: GroupState;
+  /** `protocol` is the assignor. */
+  protocol: string;
+  coordinator: number;
+  /** `epochs` is absent for a classic group. */
+  epochs?: Epochs;
+  /** of all partitions whose lag is known */
+  lag: number;
+  members: Member[] | null;
+  partitions: Committed[] | null;
+}
+
+/** GroupLag is the number of records that a consumer group has not committed yet. Removed records do not count. */
+export interface GroupLag {
+  group: string;
+  lag: number;
+  /** `before` is the lag that the group had a while ago, and `seconds` is how long ago that was. */
+  before: number;
+  seconds: number;
+  growing: boolean;
+}
+
+/** GroupList has the groups that the user may see. */
+export interface GroupList {
+  groups: Group[];
+  /** `error` is the reason why parts of the list are missing. */
+  error?: string;
+}
+
+/** HangingTransaction is a transaction as its coordinator sees it. */
+export interface HangingTransaction {
+  transactional_id: string;
+  producer_id: number;
+  producer_epoch: number;
+  /** `state` is open, committing or aborting. `seconds` is how long the transaction has been in it. */
+  state: string;
+  seconds: number;
+  timeout_seconds: number;
+  /** the shard __transaction_state-N */
+  coordinator: string;
+  /** `groups` are the partitions and the shards of consumer groups in which it has not ended. */
+  groups: string[] | null;
+}
+
+/** Header is a header of a record. */
+export interface Header {
+  key: string;
+  value: string | null;
+  value_bytes: number;
+}
+
+/** Health is the verdict on the cluster. 'chronik status --json' prints it, too. */
+export interface Health {
+  /** `healthy`: every partition has a leader and all its replicas, and every node answers and has disk space. */
+  healthy: boolean;
+  /** `summary` is one line of text. */
+  summary: string;
+  /** `problems` has the worst first. It may have notes if the cluster is healthy. */
+  problems: Problem[] | null;
+  /** `nodes` are all nodes of the cluster. */
+  nodes: NodeHealth[] | null;
+  /** `backup` is absent up to release 0.6.0. */
+  backup?: BackupState;
+}
+
+/** History has the throughput, the latency and the disk use of each node in the last hour. */
+export interface History {
+  step_seconds: number;
+  /** `times` are Unix seconds, the oldest first. Each series has as many values. */
+  times: number[] | null;
+  nodes: NodeHistory[] | null;
+}
+
+/** InsecureClient is a client without TLS or without a user. */
+export interface InsecureClient {
+  listener: string;
+  address: string;
+  user: string;
+  tls: boolean;
+  client_id: string;
+  seen: string;
+}
+
+/** LagHistory has the recent lag of consumer groups and share groups. */
+export interface LagHistory {
+  step_seconds: number;
+  /** `times` are Unix seconds, the oldest first. Each series has as many values. */
+  times: number[] | null;
+  groups: Record<string, (number | null)[]> | null;
+  /** `silent_nodes` are the nodes that did not answer. The values of the groups that they coordinate are missing. */
+  silent_nodes?: number[];
+}
+
+/** LeaderImbalance is a node that leads far more partitions than the others. */
+export interface LeaderImbalance {
+  node: number;
+  leads: number;
+  /** of all nodes that can lead */
+  mean: number;
+  /** `lost_node` is the node after whose death this is so; 0: it is so already. */
+  lost_node?: number;
+}
+
+/** LeaderMove takes the leadership of a partition from one node to another. */
+export interface LeaderMove {
+  group: string;
+  from_node: number;
+  to_node: number;
+}
+
+/** LeftOutGroup is a group whose offsets are not copied. */
+export interface LeftOutGroup {
+  group: string;
   reason: string;
 }
 
-export interface MirrorTopic {
-  topic: string;
-  state: CopyState;
-  reason?: string;
-  problem?: string;
-  partitions: number;
-  lag_records: number;
-  lag_seconds: number;
-  percent: number;
-  seconds_left?: number;
-  obstacles?: string[];
-  failure?: string;
-  switched: boolean;
-  closing?: boolean;
-  late_records: number;
-  details?: MirrorPartition[];
+/** Listener is an address for Kafka clients. */
+export interface Listener {
+  name: string;
+  address: string;
+  /** as in kafka.security */
+  accepts: string;
+  client_cert: string;
 }
 
-/** Node is 0 if no leader has answered. The facts about the source are -1 if they are unknown. */
+/** Login describes the user of a request. */
+export interface Login {
+  /** `required` is false unless admin.security is users. Then the other fields are empty. */
+  required: boolean;
+  user?: string;
+  superuser?: boolean;
+  /** `session` is set if POST /v1/logout ends the login. Otherwise each request has a certificate, password or token. */
+  session?: boolean;
+  until?: string;
+}
+
+/** Member is a member of a group. */
+export interface Member {
+  member: string;
+  client_id: string;
+  host: string;
+  instance_id?: string;
+  rack?: string;
+  /** the number of those in `assignment` */
+  partitions: number;
+  /** `topics` and `pattern` are its subscription. */
+  topics?: string[];
+  pattern?: string;
+  assignment: Record<string, number[] | null> | null;
+  /** `epoch` is absent in a classic group. */
+  epoch?: number;
+  /** `target` has the partitions that it shall have. Only groups of the kind consumer have one. */
+  target?: Record<string, number[] | null>;
+  /** `classic`: it uses the classic protocol in a group of the kind consumer. */
+  classic?: boolean;
+}
+
+/** Mirror is a connection to another cluster, the source, with the topics and consumer groups that follow it. */
+export interface Mirror {
+  name: string;
+  from: string[] | null;
+  cluster: string;
+  software?: string;
+  include: string[] | null;
+  exclude: string[] | null;
+  include_groups: string[] | null;
+  resolve?: Record<string, string>;
+  max_rate: number;
+  group_wait_seconds: number;
+  forward: boolean;
+  /** `login` is true if the nodes connect to the source with a client file. */
+  login?: boolean;
+  /** `problems` are those of the whole mirror, such as a source that does not answer. */
+  problems?: string[];
+  bytes_per_second: number;
+  topics: MirrorTopic[] | null;
+  skipped?: SkippedTopic[];
+  groups: MirrorGroup[] | null;
+}
+
+/** MirrorAttempt is the result of a node's attempt to connect to all brokers of a source. */
+export interface MirrorAttempt {
+  node: number;
+  error?: string;
+  cluster?: string;
+  brokers: number;
+  /** `login` is true if the node has a client file for the mirror. */
+  login: boolean;
+  /** `unusable` is true if the source has answered, and lacks requests that a mirror needs. */
+  unusable?: boolean;
+}
+
+/** MirrorChanged has the topics that an action on a mirror has changed, or would change. */
+export interface MirrorChanged {
+  topics: string[] | null;
+  /** `already_promoted` has the chosen topics that a dry run of a promotion leaves out of `topics`. */
+  already_promoted?: string[];
+  warnings?: string[];
+  dry_run?: boolean;
+}
+
+/** MirrorGroup is a consumer group with offsets of a mirror's topics. */
+export interface MirrorGroup {
+  group: string;
+  /** `here` is true if it belongs to this cluster, and false if it follows the source. */
+  here: boolean;
+  members_here: number;
+  members_there: number;
+  /** `waiting` is the reason why consumers that want to join here are held. */
+  waiting?: string;
+  problem?: string;
+  topics: string[] | null;
+}
+
+/** MirrorList has all mirrors of the cluster. */
+export interface MirrorList {
+  mirrors: Mirror[] | null;
+}
+
+/** MirrorPartition is a partition of a mirror as its leader sees it. */
 export interface MirrorPartition {
   partition: number;
+  /** 0: no leader has answered */
   node: number;
+  /** `end` is the offset after the last record of the source that is here. */
   end: number;
+  /** `source_start` and `source_end` are those of the source's log, as of `heard_seconds` ago; -1 if they are unknown. */
   source_start: number;
   source_end: number;
   heard_seconds: number;
   in_step: boolean;
+  lag_seconds: number;
+  /** `rate` is the number of offsets that are copied in a second. */
+  rate?: number;
+  /** `quiet_seconds` is for how long the source is known to have had no writes, except forwarded ones. `writer` is the producer id of the last one; -1 if it had none. */
+  quiet_seconds: number;
+  writer: number;
   open_transaction?: boolean;
   switched?: boolean;
   problem?: string;
 }
 
-export interface MirrorGroup {
-  group: string;
-  here: boolean;
-  members_here: number;
-  members_there: number;
-  waiting?: string;
-  problem?: string;
-  topics: string[];
+/** MirrorPlan is the answer to a request that creates or alters a mirror. */
+export interface MirrorPlan {
+  mirror: string;
+  /** `done` is false after a dry run, and if there are `errors`. */
+  done: boolean;
+  errors?: string[];
+  /** `nodes` has the result of each node's attempt to connect. */
+  nodes: MirrorAttempt[] | null;
+  cluster?: string;
+  software?: string;
+  topics: PlannedTopic[] | null;
+  skipped?: SkippedTopic[];
+  groups?: PlannedGroup[];
+  settings?: ChangedSetting[];
+  warnings?: string[];
+  /** `grants` are commands for the source. They give the mirror's user the rights that it lacks. */
+  grants?: string[];
+  /** `acls` and `quotas` are those of the source. Only a dry run has them. */
+  acls?: ACL[];
+  quotas?: Quota[];
 }
 
-export interface MirrorChanged {
-  topics: string[];
+/** MirrorProblem is a problem that stops no mirrored topic, as one node knows it. */
+export interface MirrorProblem {
+  mirror: string;
+  kind: string;
+  text: string;
+  /** `group` is the consumer group that has the problem, if there is one. */
+  group?: string;
+  /** `urgency` orders the problems of one kind. The worst has the highest. */
+  urgency?: number;
+}
+
+/** MirrorTopic is a topic of a mirror. */
+export interface MirrorTopic {
+  topic: string;
+  state: MirrorState;
+  /** `reason` is one word for why the topic has stopped. `problem` is the text for that, or for why it waits. */
+  reason?: string;
+  problem?: string;
+  partitions: number;
+  /** `lag_records` counts the offsets that are known to be missing here. `lag_seconds` is the longest time since a partition had all records of the source; it counts from the last change of its leader at most. */
+  lag_records: number;
+  lag_seconds: number;
+  /** `percent` and `seconds_left` are estimates for the state "copying". `seconds_left` is 0 if it is unknown. */
+  percent: number;
+  seconds_left?: number;
+  /** `obstacles` are the events for which a promotion waits. `failure` is why the last one has given up. */
+  obstacles?: string[];
+  failure?: string;
+  /** `switched` is true when all partitions take the writes of clients. `closing`: the source still takes them, too. */
+  switched: boolean;
+  closing?: boolean;
+  /** `late_records` counts the source's offsets after the cutover. */
+  late_records: number;
+  /** `details` has each partition, if the request asks for them. */
+  details?: MirrorPartition[];
+}
+
+/** MissingQuorum is a Raft group whose majority the answering node cannot reach. */
+export interface MissingQuorum {
+  group: string;
+  voters: number;
+  present: number;
+  missing: MissingVoter[] | null;
+  /** `lost`: so many disks are lost that the others can never be a majority. */
+  lost: boolean;
+}
+
+/** MissingVoter is a voter that does not take part. */
+export interface MissingVoter {
+  replica_id: number;
+  node: number;
+  store: string;
+  /** `state` is unreachable or replaced. Replaced means that the node has another data directory now. */
+  state: string;
+  /** `current_store` is the id of the data directory that the node of a replaced voter has now. */
+  current_store?: string;
+}
+
+/** Move takes a replica from one node to another. */
+export interface Move {
+  group: string;
+  group_id: number;
+  /** the replica that moves; 0: an additional one */
+  replica_id: number;
+  /** 0: the replica is an additional one */
+  from_node: number;
+  /** 0: the replica is removed */
+  to_node: number;
+  /** to transfer; 0 if unknown */
+  bytes: number;
+}
+
+/** MoveProgress is the progress of the change of a partition's replicas. */
+export interface MoveProgress {
+  group: string;
+  group_id: number;
+  topic: string;
+  /** the present replicas, the preferred leader first */
+  from_nodes: number[] | null;
+  to_nodes: number[] | null;
+  state: string;
+  /** why the partition changes */
+  reason?: string;
+  /** `bytes_done` of `bytes_total` are on the new nodes. */
+  bytes_done: number;
+  bytes_total: number;
+  bytes_per_second: number;
+  /** `waits_for` is the next event of the move. */
+  waits_for: string;
+  /** `stalled`: that event does not happen by itself. */
+  stalled?: boolean;
+}
+
+/** Moves has the changes of replicas and nodes that are under way. */
+export interface Moves {
+  /** `moves` are the changes of partitions' replicas that have not ended. */
+  moves: MoveProgress[] | null;
+  /** `draining` are the nodes that are being emptied. */
+  draining: Draining[] | null;
+}
+
+/** Node is a registered node. `alive` is the view of the node that answers. A node that has not joined has no addresses. */
+export interface Node {
+  id: number;
+  store: string;
+  kafka: string;
+  raft: string;
+  admin: string;
+  rack?: string;
+  alive: boolean;
+  /** `draining`: its replicas move to other nodes, and it gets no new ones. */
+  draining?: boolean;
+}
+
+/** NodeHealth is the state of one node. */
+export interface NodeHealth {
+  node: number;
+  state: NodeState;
+  /** why it is not up */
+  reason?: string;
+  /** empty if unknown */
+  version?: string;
+  disk?: Disk;
+  /** `draining`: its replicas move to other nodes. */
+  draining?: boolean;
+  /** `leaders` is the number of partitions that the node leads, without internal ones. `replicas` is the number of all its replicas. */
+  leaders: number;
+  replicas: number;
+}
+
+/** NodeHistory has the series of one node. */
+export interface NodeHistory {
+  node: number;
+  /** `error` is the reason why the node has no series. */
+  error?: string;
+  series?: Record<string, (number | null)[]>;
+}
+
+/** NodeOverview is a node with its addresses. */
+export interface NodeOverview {
+  node: number;
+  state: NodeState;
+  /** why it is not up */
+  reason?: string;
+  /** empty if unknown */
+  version?: string;
+  disk?: Disk;
+  /** `draining`: its replicas move to other nodes. */
+  draining?: boolean;
+  /** `leaders` is the number of partitions that the node leads, without internal ones. `replicas` is the number of all its replicas. */
+  leaders: number;
+  replicas: number;
+  kafka: string;
+  admin: string;
+  rack?: string;
+}
+
+/** ObjectStore is the object store as the answering node sees it. */
+export interface ObjectStore {
+  url: string;
+  /** `problem` is the reason why the node uploads nothing. It is empty if the node uploads, and for 10 s after its start, while it waits for the other nodes. */
+  problem?: string;
+  /** `advice` is the remedy, if the store fails. */
+  advice?: string;
+  /** `backup` is absent while the node starts, and up to release 0.6.0. */
+  backup?: BackupProgress;
+  /** `absent_nodes` has the running nodes that do not use this store. The backups of the Raft groups that they lead are missing. */
+  absent_nodes?: number[];
+  /** `groups_behind` is the number of Raft groups that the node leads and whose latest checkpoint is not in the store. */
+  groups_behind: number;
+  /** `clock_ahead_seconds` is the node's clock minus the store's. It is 0 until the node has measured it. */
+  clock_ahead_seconds?: number;
+}
+
+/** OldestTransaction is a transaction as a partition sees it. */
+export interface OldestTransaction {
+  producer_id: number;
+  producer_epoch: number;
+  first_offset: number;
+  /** since its first record here */
+  seconds: number;
+  /** the shard __transaction_state-N */
+  coordinator: string;
+}
+
+/** OpenTransaction is the transaction that holds the last stable offset of a partition. */
+export interface OpenTransaction {
+  /** empty if no coordinator knows the producer */
+  transactional_id: string;
+  producer_id: number;
+  producer_epoch: number;
+}
+
+/** Overview is the state of the cluster in a form that stays small with thousands of partitions. */
+export interface Overview {
+  cluster_id: string;
+  /** the node that answers */
+  node: number;
+  time: string;
+  healthy: boolean;
+  summary: string;
+  /** `problems` are those of /v1/health. Each has at most ten Raft groups. */
+  problems: ShortProblem[] | null;
+  nodes: NodeOverview[] | null;
+  topics: number;
+  partitions: number;
+  returning: CatchingUp;
+  /** `lag` has the consumer groups that lag: those whose lag grows first, then the highest lag. */
+  lag: GroupLag[] | null;
+  /** `backup` is absent without an object store. */
+  backup?: BackupSummary;
+}
+
+/** Partition is a partition of a topic. The offsets and the size are -1 if its leader does not answer. */
+export interface Partition {
+  partition: number;
+  /** -1: none */
+  leader: number;
+  leader_epoch: number;
+  replicas: number[] | null;
+  isr: number[] | null;
+  log_start_offset: number;
+  high_watermark: number;
+  /** `last_stable_offset` is the last stable offset: consumers with read_committed wait there for an open transaction. */
+  last_stable_offset: number;
+  /** `size_bytes` is absent if the sizes are not known. */
+  size_bytes?: number;
+  /** `cold_bytes` are only in the object store, and not part of `size_bytes`. */
+  cold_bytes?: number;
+  /** `open_transaction` holds the last stable offset. Only 'chronik topic describe' looks for it. */
+  open_transaction?: OpenTransaction;
+}
+
+/** PartitionCompaction is the compaction of a partition. */
+export interface PartitionCompaction {
+  partition: number;
+  state: string;
+  /** `reason` is why it failed or waits. */
+  reason?: string;
+  /** `dirty_bytes` are the records that no pass has covered, of `total_bytes`. Both are without the active segment. */
+  dirty_bytes: number;
+  total_bytes: number;
+  dirty_ratio: number;
+  /** `oldest_dirty_seconds` is the age of the oldest record that no pass has covered; 0 without one. */
+  oldest_dirty_seconds: number;
+  running_seconds?: number;
+  /** in a row */
+  failures: number;
+  retry_seconds?: number;
+  /** `last` is the last pass that ended well on this node. */
+  last?: CompactionPass;
+}
+
+/** PartitionError is the reason why a partition cannot be read. */
+export interface PartitionError {
+  partition: number;
+  error: string;
+}
+
+/** PartitionReplica is a replica in the metadata. */
+export interface PartitionReplica {
+  replica_id: number;
+  node: number;
+  joining?: boolean;
+  lost?: boolean;
+  learner?: boolean;
+}
+
+/** PartitionStorage describes where the records of a partition are, in the view of its leader. */
+export interface PartitionStorage {
+  partition: number;
+  disk_bytes: number;
+  /** `local_start_offset` is the first offset on the disk. */
+  local_start_offset: number;
+  /** `cold_bytes` are only in the object store. */
+  cold_bytes: number;
+  /** `waiting` has the segments that should be remote already. Only the leader reports it. */
+  waiting?: Waiting;
+  /** `copying` is set while segments are copied from another topic or cluster. Only the leader reports it. */
+  copying?: CloneProgress;
+  /** `lost` describes a remote segment that is missing, damaged or in an archive class. */
+  lost?: string;
+  /** `stalled` is the reason why readers of remote records stand still, if the store fails. */
+  stalled?: string;
+  /** `advice` is the remedy for `lost`, or else for `stalled`. */
+  advice?: string;
+}
+
+/** PendingGroups names the consumer groups in the open transaction of a producer. */
+export interface PendingGroups {
+  /** `consumer_groups` are the consumer groups for which the producer's open transaction has offsets, of those that the node coordinates. */
+  consumer_groups: string[] | null;
+}
+
+/** Plan has the changes that drain a node or change a replication factor. */
+export interface Plan {
+  changes: Change[] | null;
+  /** `blocked` has the partitions that cannot be changed. */
+  blocked: Blocked[] | null;
+}
+
+/** PlannedGroup is a consumer group of the source that reads planned topics, or that the source does not describe. */
+export interface PlannedGroup {
+  group: string;
+  members: number;
+  topics: string[] | null;
+  /** `offsets` is the number of partitions with a committed offset, and `lag` the number of offsets behind these. */
+  offsets: number;
+  lag: number;
+  problem?: string;
+}
+
+/** PlannedTopic is a topic that a mirror begins to copy. */
+export interface PlannedTopic {
+  topic: string;
+  partitions: number;
+  /** `bytes` is 0 if the source does not name the size. For a topic that is `tiered` there, it is an estimate. */
+  bytes?: number;
+  tiered?: boolean;
+  /** `replaces` is true if a topic of this name is deleted here. */
+  replaces?: boolean;
+}
+
+/** Problem is something that an operator should know, with advice. */
+export interface Problem {
+  /** a fixed name for programs */
+  kind: string;
+  level: Level;
+  text: string;
+  advice?: string;
+  /** `nodes` and `groups` are those that have the problem. */
+  nodes?: number[];
+  groups?: string[];
+}
+
+/** Quota has the limits of clients. "*" stands for each name that has no quota of its own. */
+export interface Quota {
+  user?: string;
+  client_id?: string;
+  ip?: string;
+  limits: Record<string, number> | null;
+}
+
+/** QuotaList has the quotas that the user may see. */
+export interface QuotaList {
+  quotas: Quota[];
+  /** `error` is the reason why parts of the list are missing. */
+  error?: string;
+}
+
+/** Rebalance has the moves that spread replicas and leaderships evenly. The work is complete when no move is under way or planned. */
+export interface Rebalance {
+  /** `begun` has the moves that this request has begun. */
+  begun: Move[] | null;
+  /** `under_way` has all moves that have begun and not ended. */
+  under_way: Move[] | null;
+  /** `planned` has the moves that have not begun yet. They begin when others have ended. */
+  planned: Move[] | null;
+  /** `unreachable_nodes` has nodes that do not answer. Their replicas do not move, and they get none. */
+  unreachable_nodes: number[] | null;
+  /** `leaders` has the partitions that get another preferred leader. */
+  leaders?: LeaderMove[];
+  /** `reordered` is the number of partitions whose replicas get another order. They keep their leader, but other nodes will lead them when its node dies. */
+  reordered?: number;
+  /** `excess` is set if nothing can be moved and the leaderships are not even. */
+  excess?: LeaderImbalance;
+}
+
+/** Records is the answer of a search. */
+export interface Records {
+  /** `records` are in the order of their time; those of the latest position have the newest first. */
+  records: StoredRecord[] | null;
+  /** `scanned` is the number of records that were read. */
+  scanned: number;
+  /** `scanned_bytes` is the size of their keys and values. */
+  scanned_bytes: number;
+  /** `left` is the number of offsets from `next` to the ends, and `skipped` the number that a live search has left out. */
+  left: number;
+  skipped?: number;
+  next: string;
+  /** `end`: there was no further record. */
+  end: boolean;
+  /** `errors` are those of partitions whose records are missing. */
+  errors?: PartitionError[];
+  /** `warnings` name the reasons why the filter may have missed records. */
+  warnings?: string[];
+  /** `partial`: a limit has ended the search for the latest records, so newer ones may be missing. */
+  partial?: boolean;
+  /** `doubts` count the records that the filter could not check in full. */
+  doubts?: Doubt[];
+  /** `absent` has a sentence for each part of the conditions that none of the scanned records has. A sentence holds for several answers together if each of them has it. */
+  absent?: string[];
+  /** `schemas`: a key or value that was read has a schema. */
+  schemas?: boolean;
+}
+
+/** Refusal is a kind of access that the ACLs do not allow, with the number of times that a client has asked for it. */
+export interface Refusal {
+  principal: string;
+  address: string;
+  listener: string;
+  operation: string;
+  resource: string;
+  name: string;
+  /** false: the client got it anyway */
+  enforced: boolean;
+  by: string;
+  count: number;
+  first: string;
+  last: string;
+}
+
+/** RefusedCertificate is a certificate that another node refuses, so the two nodes are not connected. */
+export interface RefusedCertificate {
+  /** that has the certificate */
+  node: number;
+  /** the other one */
+  refused_by: number;
+  reason: string;
+}
+
+/** Release has the topics whose retention goes on after a restore or recovery. */
+export interface Release {
+  dry_run: boolean;
+  topics: ReleasedTopic[] | null;
+  /** `uncounted` are the partitions and the shards of consumer groups whose leaders have not answered. The numbers lack their part. */
+  uncounted?: string[];
+}
+
+/** ReleasedTopic is a held topic with the data that its release removes. */
+export interface ReleasedTopic {
+  topic: string;
+  /** `compacted`: compaction goes on, too. The numbers do not have the records that it will remove. */
+  compacted: boolean;
+  /** `records` is the number of records, and `removed_records` the number of those beyond the retention. Both are differences of offsets, so the markers of transactions and the gaps of compaction count, too. */
+  records: number;
+  removed_records: number;
+  removed_bytes: number;
+  /** `expired_offsets` is the number of committed offsets that are older than their retention. */
+  expired_offsets: number;
+}
+
+/** RemovedNode is a node that has left the cluster. */
+export interface RemovedNode {
+  node: number;
+  /** always true */
+  removed: boolean;
+}
+
+/** Replica is a replica on the answering node. Its counters begin with the process. */
+export interface Replica {
+  node?: number;
+  topic: string;
+  partition: number;
+  group: string;
+  replica_id: number;
+  role: string;
+  leader_node: number;
+  term: number;
+  first_index: number;
+  last_index: number;
+  commit_index: number;
+  applied_index: number;
+  snapshot_index: number;
+  log_start_offset: number;
+  high_watermark: number;
+  /** Consumers with read_committed get the records before `last_stable_offset`. */
+  last_stable_offset: number;
+  /** of the records on the disk */
+  size_bytes: number;
+  state: string;
+  /** the reason if it is halted, quarantined or damaged */
+  reason?: string;
+  /** the Raft group is idle and sends no heartbeats */
+  resting: boolean;
+  snapshots_created: number;
+  snapshots_installed: number;
+  snapshot_bytes_received: number;
+  snapshot_bytes_reused: number;
+  entries_replayed: number;
+  transfer: Transfer | null;
+  /** `oldest_transaction` is open and holds the last stable offset. Only the leader has it. */
+  oldest_transaction?: OldestTransaction;
+  compaction?: Compaction;
+  /** `mirror_waits` is the reason why a mirrored partition has not been caught up for a while. */
+  mirror_waits?: string;
+  /** `future_record_ms` is the time of a record, in Unix milliseconds, that keeps retention from removing old ones. */
+  future_record_ms?: number;
+  /** `tier` is absent unless the replica has segments in the object store, or on their way there. */
+  tier?: ReplicaTier;
+  /** `match_index` is the highest index that is known to be durable on the replica. `lag_entries` is the number of later entries in the leader's log, and `lag_bytes` their size, estimated by the mean size of the leader's entries. */
+  match_index?: number;
+  lag_entries?: number;
+  lag_bytes?: number;
+  /** `late` is set for a voter that has not caught up with its leader for 10 s. */
+  late?: boolean;
+  /** `followers`, on a leader, are the other replicas of the Raft group. */
+  followers?: Follower[];
+}
+
+/** ReplicaAssignment is the list of nodes that shall have the replicas of a partition. */
+export interface ReplicaAssignment {
+  /** the preferred leader first */
+  nodes: number[] | null;
+  /** `begun`: the new replicas exist or are made. `cancelled`: they are removed again. */
+  begun: boolean;
+  cancelled?: boolean;
+  reason?: string;
+}
+
+/** ReplicaTier describes the segments of a replica that are in the object store, or on their way there. */
+export interface ReplicaTier {
+  /** `cold_bytes` are only in the object store. */
+  cold_bytes: number;
+  /** `waiting` has the segments that should be remote already. Only the leader reports it. */
+  waiting?: Waiting;
+  /** `copying` is set while segments are copied from another topic or cluster. Only the leader reports it. */
+  copying?: CloneProgress;
+  /** `lost` describes a remote segment that is missing, damaged or in an archive class. */
+  lost?: string;
+  /** `stalled` is the reason why readers of remote records stand still, if the store fails. */
+  stalled?: string;
+  /** `advice` is the remedy for `lost`, or else for `stalled`. */
+  advice?: string;
+}
+
+/** Replicas has the replicas of one node, and the problems that this node knows. */
+export interface Replicas {
+  node: number;
+  /** of the node; release 0.4.0 does not send it */
+  version?: string;
+  /** `starting` is the step of the start that the node waits for. It is empty when clients are served. */
+  starting?: string;
+  replicas: Replica[] | null;
+  retired: Replica[] | null;
+  /** `without_quorum` has the Raft groups without a majority, in the view of this node. */
+  without_quorum: MissingQuorum[] | null;
+  /** `disk` is the disk of the answering node. It is absent while the node starts, and in the answers of old releases. */
+  disk?: Disk;
+  /** `damage` describes damaged data that the node found on its disk recently. It is empty if there was none. */
+  damage?: string;
+  /** `object_store` is absent if the node has none. */
+  object_store?: ObjectStore;
+  /** `tiers` is absent while no partition needs the object store for remote segments. */
+  tiers?: Tiers;
+  /** `mirror_problems` are those that this node knows. */
+  mirror_problems?: MirrorProblem[];
+  /** `hanging_transactions` are those that this node coordinates and that should have ended, at most 100 of them. */
+  hanging_transactions?: HangingTransaction[];
+  /** `certificate_files` are those of the node, and `refused_certificates` are the reasons why it is not connected with other nodes. */
+  certificate_files?: CertificateFile[];
+  refused_certificates?: RefusedCertificate[];
+}
+
+/** RequestedCheckpoints are the checkpoints that one node has written on request. */
+export interface RequestedCheckpoints {
+  /** always true */
+  requested: boolean;
+  snapshots: Checkpoint[] | null;
+  /** `object_store` is absent if the node has none. */
+  object_store?: ObjectStore;
+}
+
+/** ResetOffset is the change of one partition. `before` is -1 without a committed offset. */
+export interface ResetOffset {
+  topic: string;
+  partition: number;
+  before: number;
+  after: number;
+  high_watermark: number;
+}
+
+/** ResetResult has the offsets before and after a reset. */
+export interface ResetResult {
+  group: string;
+  kind: GroupKind;
+  dry_run: boolean;
+  partitions: ResetOffset[] | null;
+}
+
+/** RestoreInfo describes the restore or recovery that has made a cluster. */
+export interface RestoreInfo {
+  /** `from` is the id of the old cluster. */
+  from: string;
+  at: string;
+  /** `backup_at` is the date of the restored state. A recovery from a disk has none. */
+  backup_at?: string;
+  /** `held_topics` are the topics whose records and committed offsets stay until they are released. */
+  held_topics: string[] | null;
+}
+
+/** RestorePointRange is a series of restore points that can be restored, at equal distances. */
+export interface RestorePointRange {
+  from: string;
+  to: string;
+  /** 0 if it is one restore point */
+  every_seconds: number;
+  /** `missing_groups` is the highest number of Raft groups that one of the restore points lacks. */
+  missing_groups: number;
+}
+
+/** RestorePoints has the times whose state can be restored from the object store. */
+export interface RestorePoints {
+  /** the oldest first */
+  moments: RestorePointRange[] | null;
+}
+
+/** Security is how a node is protected, for 'chronik security check'. */
+export interface Security {
+  node: number;
+  listeners: Listener[] | null;
+  /** `raft_tls`, `admin_security` and `acl_mode` are the settings raft.tls, admin.security and acl.mode. */
+  raft_tls: string;
+  admin_security: AdminSecurity;
+  acl_mode: ACLMode;
+  certificates: Certificate[] | null;
+  /** `certificate_files` has the files with CAs, too. Nodes up to release 0.5.0 do not send it. */
+  certificate_files?: CertificateFile[];
+  /** `visitors` are clients that connected without TLS or without a user since the node started. */
+  visitors: InsecureClient[] | null;
+}
+
+/** Sent is the place of a new record. After a dry run, the offset is -1. */
+export interface Sent {
+  topic: string;
+  partition: number;
+  offset: number;
+  dry_run: boolean;
+  /** `warnings` name the parts of the input that have no effect, and reasons why consumers may fail to read the record. */
   warnings?: string[];
 }
 
-/** The part of /v1/cluster that names the mirror of a topic. */
-export interface Copies {
-  topics: { topic: string; copy?: { mirror: string } }[];
+/** ShortProblem is a Problem that names only its first Raft groups. `group_count` is the number of all of them. */
+export interface ShortProblem {
+  /** a fixed name for programs */
+  kind: string;
+  level: Level;
+  text: string;
+  advice?: string;
+  /** `nodes` and `groups` are those that have the problem. */
+  nodes?: number[];
+  groups?: string[];
+  group_count: number;
+}
+
+/** SkippedTopic is a topic of the source that a mirror cannot copy. */
+export interface SkippedTopic {
+  topic: string;
+  reason: string;
+}
+
+/** State has the replicas and transfers of one node. */
+export interface State {
+  replicas: Replicas;
+  transfers: Transfer[] | null;
+}
+
+/** StoredBackup is a backup in the object store. */
+export interface StoredBackup {
+  /** empty if it is not in the metadata */
+  group: string;
+  group_id: number;
+  index: number;
+  leader_term: number;
+  modified: string;
+  /** its manifest */
+  object: string;
+}
+
+/** StoredRecord is a record whose key, value and headers may be cut. `key_bytes` and `value_bytes` are their full lengths. The value null is Kafka's null. */
+export interface StoredRecord {
+  partition: number;
+  offset: number;
+  /** `time` is in the year 1 if the record's year has more than four digits, which JSON's times cannot have. */
+  time: string;
+  timestamp_ms: number;
+  key: string | null;
+  key_bytes: number;
+  value: string | null;
+  value_bytes: number;
+  headers: Header[] | null;
+  /** `header_count` is the number of headers. `headers` may have only the first ones. */
+  header_count: number;
+  /** `key_decoded` and `value_decoded` are absent unless decoding is wanted, and for bytes without the id of a schema. */
+  key_decoded?: Decoded;
+  value_decoded?: Decoded;
+  /** `transaction` is empty for a record that a consumer with read_committed gets, or will get. */
+  transaction?: Outcome;
+}
+
+/** TakenCheckpoints are the checkpoints that all nodes have written on request. */
+export interface TakenCheckpoints {
+  /** of all nodes */
+  snapshots: Checkpoint[] | null;
+  /** `failed_nodes` are the nodes that took none. */
+  failed_nodes: FailedNode[] | null;
+}
+
+/** Tiers describes whether a node can use the object store that has the remote segments. */
+export interface Tiers {
+  /** `store_id` is the id of that store in the metadata; empty until a node has written it. */
+  store_id?: string;
+  /** `problem` is the reason why the node neither offloads nor reads remote segments, and `advice` is the remedy. */
+  problem?: string;
+  advice?: string;
+}
+
+/** Topic is a row of the list of topics. */
+export interface Topic {
+  topic: string;
+  id: string;
+  internal: boolean;
+  partitions: number;
+  replication_factor: number;
+  error?: string;
+  records?: number;
+  size_bytes?: number;
+  /** only in the object store, and not part of `size_bytes` */
+  cold_bytes?: number;
+  /** the number of the other partitions */
+  silent_partitions?: number;
+}
+
+/** TopicDetail describes a topic. */
+export interface TopicDetail {
+  topic: string;
+  id: string;
+  internal: boolean;
+  partitions: Partition[] | null;
+  configs: Config[] | null;
+  /** `config_error` is the reason why the settings are missing. */
+  config_error?: string;
+}
+
+/** TopicList has the topics that the user may see. */
+export interface TopicList {
+  topics: Topic[];
+  /** `error` is the reason why parts of the list are missing. */
+  error?: string;
+}
+
+/** TopicMirroring names the mirror that has created a topic. */
+export interface TopicMirroring {
+  mirror: string;
+  /** `live` is true while the source owns the topic. */
+  live: boolean;
+  /** `stopped` is the reason why the topic needs an operator. */
+  stopped?: string;
+}
+
+/** TopicOrigin is the source of a restored or cloned topic whose segments are still being copied. */
+export interface TopicOrigin {
+  cluster_id: string;
+  topic_id: string;
+  /** `topic` is the name of the source, if it exists in this cluster. */
+  topic?: string;
+  at: string;
+}
+
+/** TopicStorage says where the records of a topic are, and what they cost. Prices are in US dollars, at common list prices of S3. */
+export interface TopicStorage {
+  /** `object_store`: a node of the cluster has one. `tiered`: the topic has remote.storage.enable=true. */
+  object_store: boolean;
+  tiered: boolean;
+  /** `disk_bytes` are on the disks of the leaders, and `all_disk_bytes` on those of all replicas. */
+  disk_bytes: number;
+  all_disk_bytes: number;
+  /** `cold_bytes` are only in the object store. `monthly_dollars` is their price, without the backups of the other records. */
+  cold_bytes: number;
+  monthly_dollars: number;
+  /** `waiting_bytes` should be remote already. */
+  waiting_bytes: number;
+  /** `stays_local` is the reason why a tiered topic has bytes on the disks, and none that wait. */
+  stays_local?: string;
+  /** `requests` are those that the nodes have sent since their start, for backups and for remote segments. */
+  requests: Counts;
+  request_dollars: number;
+  /** `origin` is set while the topic is an unfinished clone. `copy_left_bytes` also counts in a restored cluster. */
+  origin?: TopicOrigin;
+  copy_left_bytes: number;
+  /** `partitions` has those whose leader answers. `silent_nodes` are the nodes that do not answer; their part is missing. */
+  partitions: PartitionStorage[] | null;
+  silent_nodes?: number[];
+}
+
+/** Transaction is a transactional id with its last transaction. */
+export interface Transaction {
+  transactional_id: string;
+  /** open, committing, aborting, idle, committed or aborted */
+  state: TransactionState;
+  /** null unless it is open, committing or aborting */
+  since: string | null;
+  timeout_ms: number;
+  producer_id: number;
+  producer_epoch: number;
+  /** `coordinator` is a node. */
+  coordinator: number;
+  /** `partitions` are those in which the transaction has not ended. A partition of __consumer_offsets stands for consumer groups. */
+  partitions: string[] | null;
+  /** the events that end the transaction */
+  ends: string;
+}
+
+/** TransactionList has the transactions that the user may see. */
+export interface TransactionList {
+  transactions: Transaction[];
+  /** `error` is the reason why parts of the list are missing. */
+  error?: string;
+}
+
+/** Transfer is a transfer of a snapshot. */
+export interface Transfer {
+  group: string;
+  topic: string;
+  partition: number;
+  /** in or out */
+  direction: string;
+  /** queued, manifest, transferring or finishing */
+  state: string;
+  source_node: number;
+  target_node: number;
+  /** of the snapshot */
+  index: number;
+  term: number;
+  bytes_done: number;
+  bytes_total: number;
+  bytes_reused: number;
+  bytes_per_second: number;
+  /** 0: unknown */
+  seconds_left: number;
+  /** since its start */
+  seconds: number;
+  attempts: number;
+  /** `bytes_received` came over the network, and `from` has their sources. Both are set only for transfers to this node. */
+  bytes_received: number;
+  from?: TransferSource[];
+}
+
+/** TransferList has the running transfers of snapshots from and to one node. */
+export interface TransferList {
+  transfers: Transfer[] | null;
+}
+
+/** TransferSource is a source of a snapshot's bytes: "node 2", "object store". */
+export interface TransferSource {
+  source: string;
+  bytes: number;
+}
+
+/** User is a user with a password, or a superuser. */
+export interface User {
+  user: string;
+  superuser: boolean;
+  /** for which the user has a password */
+  mechanisms: string[] | null;
+}
+
+/** UserList has the users that the user may see. */
+export interface UserList {
+  users: User[];
+  /** `error` is the reason why parts of the list are missing. */
+  error?: string;
+}
+
+/** Verification has the comparisons of those partitions of a mirrored topic that one node leads. */
+export interface Verification {
+  partitions: Verified[] | null;
+}
+
+/** Verified is the comparison of a partition with that of the source. */
+export interface Verified {
+  partition: number;
+  /** `from` and `to` are the compared offsets, and `records` the number of records that both sides have there. */
+  from: number;
+  to: number;
+  records: number;
+  /** `difference` describes the first one. `error` is why the comparison has not ended. */
+  difference?: string;
+  error?: string;
+}
+
+/** Waiting describes the segments of a partition that are beyond the local retention and still on the disk. */
+export interface Waiting {
+  bytes: number;
+  /** `seconds` is how long the oldest of them has been waiting. */
+  seconds: number;
+  /** `problem` is the error of the last attempt, if that failed. */
+  problem?: string;
 }

@@ -1,14 +1,12 @@
 import { useState } from "preact/hooks";
 import { Action, type ActionProps } from "../action";
-import { withQuery } from "../api";
+import { items, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { counted, visible } from "../format";
 import { Badge, Check, Choice, type Column, Copyable, Field, Section, Table } from "../parts";
-import type { Acls } from "../types";
+import type { ACL, ChangedACLs, CreatedUser } from "../types";
 
-export type Acl = Acls["acls"][number];
-
-export const aclColumns: Column<Acl>[] = [
+export const aclColumns: Column<ACL>[] = [
   { title: "User", cell: (a) => visible(a.principal), order: (a) => a.principal, width: "name" },
   { title: "Access", cell: (a) => <Badge tone={a.permission === "Allow" ? "good" : "bad"}>{a.permission}</Badge>, order: (a) => a.permission },
   { title: "Operation", cell: (a) => a.operation, order: (a) => a.operation },
@@ -18,12 +16,12 @@ export const aclColumns: Column<Acl>[] = [
 ];
 
 /** The names for which an ACL holds. */
-function names(a: Acl): string {
+function names(a: ACL): string {
   if (a.pattern === "Prefixed") return "all with this beginning";
   return a.name === "*" ? "all" : "this one";
 }
 
-const preview = ({ acls }: Acls) => <Table label="Changed ACLs" columns={aclColumns} rows={acls} rowKey={(a) => JSON.stringify(a)} empty="Nothing changes." />;
+const preview = ({ acls }: ChangedACLs) => <Table label="Changed ACLs" columns={aclColumns} rows={acls} rowKey={(a) => JSON.stringify(a)} empty="Nothing changes." />;
 
 export function CreateUser(props: { onDone: () => void }) {
   const [typed, setName] = useState("");
@@ -35,7 +33,7 @@ export function CreateUser(props: { onDone: () => void }) {
       <form class="fields" onSubmit={(e) => e.preventDefault()}>
         <Field label="Name" value={typed} set={setName} />
         <Check label="Superuser" value={superuser} set={setSuperuser} />
-        <Action<{ password: string }>
+        <Action<CreatedUser>
           label="Create"
           disabled={!user}
           title={`Create the user ${visible(user)}?`}
@@ -46,7 +44,7 @@ export function CreateUser(props: { onDone: () => void }) {
           result={({ password }) => (
             <>
               <p>Copy the password now. The cluster stores only what checks it.</p>
-              <Copyable text={password} label="Copy the password" />
+              <Copyable text={password ?? ""} label="Copy the password" />
             </>
           )}
           done="The user is created."
@@ -140,7 +138,7 @@ export function CreateAcls(props: { users: string[]; onDone: () => void }) {
         <Field label="From the address" value={host} set={setHost} placeholder="anywhere" />
         {named && <Check label="Names are prefixes" value={prefix} set={setPrefix} />}
         {!role && <Check label="Deny" value={deny} set={setDeny} />}
-        <Action<Acls>
+        <Action<ChangedACLs>
           label="Add"
           disabled={!access.user || (named && !name.trim())}
           title={`${access.deny ? "Deny" : "Allow"} this access for ${visible(access.user)}?`}
@@ -160,7 +158,7 @@ export function CreateAcls(props: { users: string[]; onDone: () => void }) {
 }
 
 /** The question before an ACL is removed. */
-export function removal(a: Acl, command: ReturnType<typeof useCommand>): ActionProps<Acls> {
+export function removal(a: ACL, command: ReturnType<typeof useCommand>): ActionProps<ChangedACLs> {
   const grant: Grant = { operations: [a.operation], on: [[a.resource as Resource, a.name]] };
   // The node removes one prefix User:, so a name that has this prefix itself needs the principal.
   const user = a.principal.replace(/^User:(?!User:)/, "");
@@ -172,6 +170,6 @@ export function removal(a: Acl, command: ReturnType<typeof useCommand>): ActionP
     path: withQuery("/v1/acls/remove", queryOf(access)),
     command: command(["acl", "remove"], [], flagsOf(access, grant)),
     preview,
-    done: ({ acls }) => `Removed ${counted(acls.length, "ACL")}.`,
+    done: ({ acls }) => `Removed ${counted(items(acls).length, "ACL")}.`,
   };
 }

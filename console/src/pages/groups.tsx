@@ -1,17 +1,17 @@
 import { useState } from "preact/hooks";
 import { Action } from "../action";
-import { useLoaded, withQuery } from "../api";
+import { items, useLoaded, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { count, counted, position, visible } from "../format";
 import { LagChart, Trend, growth, useLagHistory, valuesOf } from "../lag";
 import { Badge, Check, type Column, Failure, Pending, PositionHelp, Section, Table, type Tone } from "../parts";
-import type { Assignment, Group, GroupMember, GroupPartition, GroupSummary, Reset } from "../types";
+import type { Committed, Group, GroupDetail, GroupKind, GroupList, GroupState, Member, ResetOffset, ResetResult } from "../types";
 import { GroupSettings } from "./settings";
 import { topicLink } from "./topics";
 
 export const groupLink = (group: string) => `#/groups/${encodeURIComponent(group)}`;
 
-const tones: Record<Group["state"], Tone> = {
+const tones: Record<GroupState, Tone> = {
   Stable: "good",
   Empty: "plain",
   PreparingRebalance: "warning",
@@ -21,9 +21,9 @@ const tones: Record<Group["state"], Tone> = {
   Dead: "bad",
 };
 
-const State = (props: { state: Group["state"] }) => <Badge tone={tones[props.state] ?? "warning"}>{props.state}</Badge>;
+const State = (props: { state: GroupState }) => <Badge tone={tones[props.state] ?? "warning"}>{props.state}</Badge>;
 
-const groupColumns = (past: (group: string) => (number | null)[]): Column<GroupSummary>[] => [
+const groupColumns = (past: (group: string) => (number | null)[]): Column<Group>[] => [
   { title: "Group", cell: (g) => <a href={groupLink(g.group)}>{visible(g.group) || "(empty name)"}</a>, order: (g) => g.group, width: "name" },
   { title: "State", cell: (g) => <State state={g.state} />, order: (g) => g.state },
   { title: "Lag", cell: (g) => (g.lag === undefined ? "unknown" : count(g.lag)), order: (g) => g.lag ?? -1, number: true },
@@ -34,7 +34,7 @@ const groupColumns = (past: (group: string) => (number | null)[]): Column<GroupS
 ];
 
 export function GroupsPage() {
-  const { data, error } = useLoaded<{ groups: GroupSummary[]; error?: string }>("/v1/groups?lag=true", 15);
+  const { data, error } = useLoaded<GroupList>("/v1/groups?lag=true", 15);
   const history = useLagHistory().data;
   if (!data) return <Pending error={error} />;
   return (
@@ -58,14 +58,14 @@ function ranges(numbers: number[]): string {
 
 const shownTopics = 5;
 
-function Partitions(props: { of?: Assignment }) {
+function Partitions(props: { of?: Member["assignment"] }) {
   const topics = Object.entries(props.of ?? {});
   if (topics.length === 0) return <>–</>;
   return (
     <div>
       {topics.slice(0, shownTopics).map(([topic, numbers]) => (
         <div key={topic}>
-          {visible(topic)}: {ranges(numbers)}
+          {visible(topic)}: {ranges(items(numbers))}
         </div>
       ))}
       {topics.length > shownTopics && <div class="quiet">and {counted(topics.length - shownTopics, "more topic")}</div>}
@@ -73,11 +73,11 @@ function Partitions(props: { of?: Assignment }) {
   );
 }
 
-const Target = ({ of }: { of: GroupMember }) =>
+const Target = ({ of }: { of: Member }) =>
   JSON.stringify(of.target) === JSON.stringify(of.assignment) ? <span class="quiet">reached</span> : <Partitions of={of.target} />;
 
-function memberColumns(kind: Group["kind"]): Column<GroupMember>[] {
-  const columns: Column<GroupMember>[] = [
+function memberColumns(kind: GroupKind): Column<Member>[] {
+  const columns: Column<Member>[] = [
     { title: "Client", cell: (m) => `${visible(m.client_id) || "–"}${m.classic ? " (classic protocol)" : ""}`, width: "name" },
     { title: "Address", cell: (m) => visible(m.host), width: "name" },
     { title: "Partitions", cell: (m) => count(m.partitions), number: true },
@@ -92,7 +92,7 @@ function memberColumns(kind: Group["kind"]): Column<GroupMember>[] {
 /** The epoch of a static member that has stopped and may return. */
 const awayEpoch = -2;
 
-const partitionColumns = (shared: boolean): Column<GroupPartition>[] => [
+const partitionColumns = (shared: boolean): Column<Committed>[] => [
   { title: "Topic", cell: (p) => <a href={topicLink(p.topic)}>{visible(p.topic)}</a>, order: (p) => p.topic, width: "name" },
   { title: "Partition", cell: (p) => p.partition, order: (p) => p.partition },
   { title: shared ? "Start" : "Committed", cell: (p) => offset(p.committed), order: (p) => p.committed, number: true },
@@ -103,7 +103,7 @@ const partitionColumns = (shared: boolean): Column<GroupPartition>[] => [
     : { title: "Client", cell: (p) => visible(p.client_id ?? "") || "–", width: "name" },
 ];
 
-const kindTexts: Record<Group["kind"], string> = {
+const kindTexts: Record<GroupKind, string> = {
   classic: "A classic group: a member assigns the partitions.",
   consumer: "A group of the kind consumer: the cluster assigns the partitions.",
   share: "A share group: all records before a start offset are finished. The lag counts those that are not finished.",
@@ -112,7 +112,7 @@ const kindTexts: Record<Group["kind"], string> = {
 const offset = (n: number) => (n < 0 ? "none" : count(n));
 
 export function GroupPage(props: { group: string }) {
-  const { data, error, reload } = useLoaded<Group>(withQuery("/v1/groups/describe", { group: props.group }), 5);
+  const { data, error, reload } = useLoaded<GroupDetail>(withQuery("/v1/groups/describe", { group: props.group }), 5);
   return (
     <>
       <p>
@@ -123,7 +123,7 @@ export function GroupPage(props: { group: string }) {
       {data && (
         <>
           <p class="facts">
-            <State state={data.state} /> {counted(data.members.length, "member")}, lag {offset(data.lag)}, coordinator: node {data.coordinator}
+            <State state={data.state} /> {counted(items(data.members).length, "member")}, lag {offset(data.lag)}, coordinator: node {data.coordinator}
           </p>
           <p class="facts quiet">
             {kindTexts[data.kind]} {data.protocol && `Assignor: ${visible(data.protocol)}.`}{" "}
@@ -144,9 +144,9 @@ export function GroupPage(props: { group: string }) {
   );
 }
 
-function ResetForm(props: { group: Group; onDone: () => void }) {
+function ResetForm(props: { group: GroupDetail; onDone: () => void }) {
   const { group, kind, partitions, members } = props.group;
-  const topics = [...new Set(partitions.map((p) => p.topic))];
+  const topics = [...new Set(items(partitions).map((p) => p.topic))];
   const [chosen, setTopic] = useState("");
   const [all, setAll] = useState(false);
   const [typed, setTo] = useState("earliest");
@@ -155,7 +155,7 @@ function ResetForm(props: { group: Group; onDone: () => void }) {
   const topic = chosen || topics[0] || "";
   return (
     <Section title="Reset the offsets">
-      {members.length > 0 && <p>The group has members. Stop its consumers first.</p>}
+      {items(members).length > 0 && <p>The group has members. Stop its consumers first.</p>}
       <form class="fields" onSubmit={(e) => e.preventDefault()}>
         <Check label="All topics" value={all} set={setAll} />
         <label>
@@ -176,9 +176,9 @@ function ResetForm(props: { group: Group; onDone: () => void }) {
             <option value="2h" />
           </datalist>
         </label>
-        <Action<Reset>
+        <Action<ResetResult>
           label="Reset"
-          disabled={members.length > 0 || (!all && !topic) || !to}
+          disabled={items(members).length > 0 || (!all && !topic) || !to}
           title={`Reset ${visible(group)} on ${all ? "all its topics" : visible(topic)}?`}
           text={kind === "share" ? "The group will deliver all records from the new offsets on, also those that it has finished." : "The consumers of the group will continue at the new offsets."}
           path={all ? withQuery("/v1/groups/reset-all", { group, to }) : withQuery("/v1/groups/reset", { group, topic, to })}
@@ -193,7 +193,7 @@ function ResetForm(props: { group: Group; onDone: () => void }) {
   );
 }
 
-const resetColumns: Column<Reset["partitions"][number]>[] = [
+const resetColumns: Column<ResetOffset>[] = [
   { title: "Topic", cell: (p) => visible(p.topic), width: "name" },
   { title: "Partition", cell: (p) => p.partition },
   { title: "Now", cell: (p) => offset(p.before), number: true },
@@ -201,6 +201,6 @@ const resetColumns: Column<Reset["partitions"][number]>[] = [
   { title: "Records to read", cell: (p) => count(Math.max(0, p.high_watermark - p.after)), number: true },
 ];
 
-const Preview = ({ plan }: { plan: Reset }) => (
+const Preview = ({ plan }: { plan: ResetResult }) => (
   <Table label="New offsets" columns={resetColumns} rows={plan.partitions} rowKey={(p) => `${p.topic}/${p.partition}`} empty="Nothing changes." />
 );

@@ -1,8 +1,8 @@
 import { Question } from "../action";
-import { withQuery } from "../api";
+import { items, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { counted, visible } from "../format";
-import type { CopyState, Mirror, MirrorChanged, MirrorTopic } from "../types";
+import type { Mirror, MirrorChanged, MirrorState, MirrorTopic } from "../types";
 
 export const mirrorPath = (mirror: string): string => `/v1/mirrors/${encodeURIComponent(mirror)}`;
 
@@ -14,7 +14,7 @@ interface Kind {
   question: string;
   text: string;
   /** The states of the topics that get a button. */
-  states: CopyState[];
+  states: MirrorState[];
   done: (topics: string) => string;
 }
 
@@ -92,7 +92,7 @@ export function TopicButtons(props: { mirror: string; topic: MirrorTopic; choose
 
 export function MirrorButtons(props: { mirror: Mirror; choose: Choose }) {
   const { name, topics } = props.mirror;
-  const live = topics.some((t) => !t.switched);
+  const live = items(topics).some((t) => !t.switched);
   return (
     <div class="row">
       {[pause, resume, promote].map((kind) => (
@@ -108,7 +108,7 @@ export function MirrorQuestion(props: { wish: Wish; close: () => void; onDone: (
   const { kind, mirror, topic } = props.wish;
   const command = useCommand();
   const outcome = (changed: MirrorChanged): string => {
-    const n = changed.topics.length;
+    const n = items(changed.topics).length;
     const warnings = (changed.warnings ?? []).map((text) => `Warning: ${visible(text)}.`);
     return [n > 0 ? kind.done(counted(n, "topic")) : "No topic has changed.", ...warnings].join(" ");
   };

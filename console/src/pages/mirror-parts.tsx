@@ -1,12 +1,12 @@
-import { useLoaded } from "../api";
+import { items, useLoaded } from "../api";
 import { useCommand } from "../cluster";
 import { count, counted, duration, visible } from "../format";
 import { Badge, type Column, Command, Meter, Table, type Tone } from "../parts";
-import type { Copies, CopyState, Mirror, MirrorGroup, MirrorTopic } from "../types";
+import type { Cluster, Mirror, MirrorGroup, MirrorState, MirrorTopic } from "../types";
 
 export const copyLink = (mirror: string, topic: string): string => `#/mirrors/${encodeURIComponent(mirror)}/${encodeURIComponent(topic)}`;
 
-export const tones: Record<CopyState, Tone> = {
+export const tones: Record<MirrorState, Tone> = {
   stopped: "bad",
   promoting: "warning",
   copying: "plain",
@@ -16,7 +16,7 @@ export const tones: Record<CopyState, Tone> = {
   promoted: "good",
 };
 
-export const State = (props: { state: CopyState }) => <Badge tone={tones[props.state] ?? "warning"}>{props.state}</Badge>;
+export const State = (props: { state: MirrorState }) => <Badge tone={tones[props.state] ?? "warning"}>{props.state}</Badge>;
 
 /** Makes a sentence of a text of the server. Its first word stays as it is, because it may be a name. */
 const sentence = (label: string, text: string): string => `${label}: ${visible(text).replace(/\.$/, "")}.`;
@@ -33,8 +33,8 @@ export const Problems = ({ mirror }: { mirror: Mirror }) => (
 
 /** The note on a topic's own page. The link is missing for users who may not describe the cluster. */
 export function MirrorNote(props: { topic: string }) {
-  const { data } = useLoaded<Copies>("/v1/cluster", 0);
-  const mirror = data?.topics.find((t) => t.topic === props.topic)?.copy?.mirror;
+  const { data } = useLoaded<Cluster>("/v1/cluster", 0);
+  const mirror = items(data?.topics).find((t) => t.topic === props.topic)?.copy?.mirror;
   return (
     <p>
       <Badge tone="plain">mirror</Badge> This topic is a copy from another cluster. {mirror && <a href={copyLink(mirror, props.topic)}>Show it in the mirror {visible(mirror)}</a>}

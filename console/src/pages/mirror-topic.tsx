@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { useLoaded, withQuery } from "../api";
+import { items, useLoaded, withQuery } from "../api";
 import { command, count, counted, duration, visible } from "../format";
 import { Badge, type Column, Command, Failure, Pending, Section, Table } from "../parts";
 import type { Mirror, MirrorPartition, MirrorTopic } from "../types";
@@ -10,7 +10,7 @@ import { topicLink } from "./topics";
 export function MirrorTopicPage(props: { mirror: string; topic: string }) {
   const { data, error, reload } = useLoaded<Mirror>(withQuery(mirrorPath(props.mirror), { topic: props.topic, details: true }), 5);
   const [wish, choose] = useState<Wish>();
-  const topic = data?.topics[0];
+  const topic = items(data?.topics)[0];
   return (
     <>
       <p>
@@ -71,14 +71,14 @@ function TopicView({ mirror, topic: t, choose }: { mirror: Mirror; topic: Mirror
         <Table label="Partitions" columns={partitionColumns} rows={t.details ?? []} rowKey={(p) => p.partition} empty="There are no partitions." />
       </Section>
       <Section title="Consumer groups">
-        <Groups label="Consumer groups" groups={mirror.groups.filter((g) => g.topics.includes(t.topic))} />
+        <Groups label="Consumer groups" groups={items(mirror.groups).filter((g) => items(g.topics).includes(t.topic))} />
       </Section>
     </div>
   );
 }
 
 function LateRecords({ mirror, topic: t }: { mirror: Mirror; topic: MirrorTopic }) {
-  const source = ["--bootstrap", mirror.from[0] ?? "", "--client", mirror.login ? `${mirror.name}.properties` : "/dev/null"];
+  const source = ["--bootstrap", items(mirror.from)[0] ?? "", "--client", mirror.login ? `${mirror.name}.properties` : "/dev/null"];
   const read = (p: MirrorPartition): string => command(["consume"], [t.topic], [...source, "--partition", String(p.partition), "--offset", String(p.end), "--exit-at-end"]);
   const columns: Column<MirrorPartition>[] = [
     { title: "Partition", cell: (p) => p.partition },

@@ -1,14 +1,17 @@
 import { useState } from "preact/hooks";
-import { useLoaded } from "../api";
+import { items, useLoaded } from "../api";
 import { useCommand } from "../cluster";
 import { count, counted, rate, visible } from "../format";
 import { Badge, type Column, Command, Failure, Pending, Section, Table } from "../parts";
-import { copyStates, type Mirror, type MirrorTopic, type SkippedTopic } from "../types";
+import type { Mirror, MirrorList, MirrorState, MirrorTopic, SkippedTopic } from "../types";
 import { type Choose, MirrorButtons, MirrorQuestion, TopicButtons, type Wish } from "./mirror-actions";
 import { behind, copyLink, Groups, Notes, notesOf, Problems, State, tones } from "./mirror-parts";
 
+/** The states that need a look come first. */
+const mirrorStates = Object.keys(tones) as MirrorState[];
+
 export function MirrorsPage() {
-  const { data, error, reload } = useLoaded<{ mirrors: Mirror[] }>("/v1/mirrors", 5);
+  const { data, error, reload } = useLoaded<MirrorList>("/v1/mirrors", 5);
   const [wish, choose] = useState<Wish>();
   const command = useCommand();
   if (!data) return <Pending error={error} />;
@@ -16,13 +19,13 @@ export function MirrorsPage() {
     <>
       <h1>Mirrors</h1>
       <Failure error={error} />
-      {data.mirrors.length === 0 && (
+      {items(data.mirrors).length === 0 && (
         <Section title="0 mirrors">
           <p class="quiet">There is no mirror; this command creates one, which copies the topics of another Kafka or Chronik cluster:</p>
           <Command line={command(["mirror", "create"], ["old"], ["--from", "kafka1:9092"])} />
         </Section>
       )}
-      {data.mirrors.map((mirror) => (
+      {items(data.mirrors).map((mirror) => (
         <MirrorView key={mirror.name} mirror={mirror} choose={choose} />
       ))}
       {wish && <MirrorQuestion wish={wish} close={() => choose(undefined)} onDone={reload} />}
@@ -38,7 +41,7 @@ const skippedColumns: Column<SkippedTopic>[] = [
 function MirrorView({ mirror, choose }: { mirror: Mirror; choose: Choose }) {
   const { groups, skipped = [] } = mirror;
   const name = visible(mirror.name);
-  const here = groups.filter((g) => g.here).length;
+  const here = items(groups).filter((g) => g.here).length;
   return (
     <div class="mirror">
       <Section title={name} aside={<MirrorButtons mirror={mirror} choose={choose} />}>
@@ -52,9 +55,9 @@ function MirrorView({ mirror, choose }: { mirror: Mirror; choose: Choose }) {
           </>
         )}
         <h3>
-          Consumer groups: {count(here)} here, {count(groups.length - here)} in the source
+          Consumer groups: {count(here)} here, {count(items(groups).length - here)} in the source
         </h3>
-        <Groups label={`Consumer groups of ${name}`} groups={groups} />
+        <Groups label={`Consumer groups of ${name}`} groups={items(groups)} />
         <OtherCommands mirror={mirror.name} />
       </Section>
     </div>
@@ -66,13 +69,13 @@ const listed = (names: string[]): string => visible(names.join(", "));
 const Facts = ({ mirror: m }: { mirror: Mirror }) => (
   <dl>
     <dt>Source</dt>
-    <dd>{listed(m.from)}</dd>
+    <dd>{listed(items(m.from))}</dd>
     <dt>Software</dt>
     <dd>{visible(m.software ?? "") || "unknown"}</dd>
     <dt>Selected topics</dt>
     <dd>
-      {listed(m.include) || "none"}
-      {m.exclude.length > 0 && ` without ${listed(m.exclude)}`}
+      {listed(items(m.include)) || "none"}
+      {items(m.exclude).length > 0 && ` without ${listed(items(m.exclude))}`}
     </dd>
     <dt>Rate</dt>
     <dd>
@@ -85,7 +88,7 @@ const Facts = ({ mirror: m }: { mirror: Mirror }) => (
 
 const topicColumns = (mirror: string, choose: Choose): Column<MirrorTopic>[] => [
   { title: "Topic", cell: (t) => <a href={copyLink(mirror, t.topic)}>{visible(t.topic)}</a>, order: (t) => t.topic, width: "name" },
-  { title: "State", cell: (t) => <State state={t.state} />, order: (t) => copyStates.indexOf(t.state) },
+  { title: "State", cell: (t) => <State state={t.state} />, order: (t) => mirrorStates.indexOf(t.state) },
   { title: "Partitions", cell: (t) => count(t.partitions), order: (t) => t.partitions, number: true },
   { title: "Lag", cell: (t) => (t.switched ? "–" : count(t.lag_records)), order: (t) => t.lag_records, number: true },
   { title: "Behind", cell: (t) => (t.switched ? "–" : behind(t)), order: (t) => t.lag_seconds, number: true },
@@ -95,7 +98,7 @@ const topicColumns = (mirror: string, choose: Choose): Column<MirrorTopic>[] => 
 
 /** Topics with a note come first, then the others by their state, because a long table shows only its beginning. */
 function byUrgency(topics: MirrorTopic[]): MirrorTopic[] {
-  const rank = (t: MirrorTopic): number => copyStates.indexOf(t.state) + (notesOf(t).length > 0 ? 0 : copyStates.length);
+  const rank = (t: MirrorTopic): number => mirrorStates.indexOf(t.state) + (notesOf(t).length > 0 ? 0 : mirrorStates.length);
   return topics
     .map((topic) => ({ topic, rank: rank(topic) }))
     .sort((a, b) => a.rank - b.rank)
@@ -104,12 +107,12 @@ function byUrgency(topics: MirrorTopic[]): MirrorTopic[] {
 
 function Topics({ mirror, choose }: { mirror: Mirror; choose: Choose }) {
   const { name, topics } = mirror;
-  const partitions = topics.reduce((sum, t) => sum + t.partitions, 0);
-  const states = copyStates.map((state) => ({ state, n: topics.filter((t) => t.state === state).length })).filter(({ n }) => n > 0);
+  const partitions = items(topics).reduce((sum, t) => sum + t.partitions, 0);
+  const states = mirrorStates.map((state) => ({ state, n: items(topics).filter((t) => t.state === state).length })).filter(({ n }) => n > 0);
   return (
     <>
       <h3>
-        {counted(topics.length, "topic")}, {counted(partitions, "partition")}
+        {counted(items(topics).length, "topic")}, {counted(partitions, "partition")}
       </h3>
       <p class="row states">
         {states.map(({ state, n }) => (
@@ -118,7 +121,7 @@ function Topics({ mirror, choose }: { mirror: Mirror; choose: Choose }) {
           </Badge>
         ))}
       </p>
-      <Table label={`Topics of ${visible(name)}`} columns={topicColumns(name, choose)} rows={byUrgency(topics)} rowKey={(t) => t.topic} search={(t) => `${t.topic} ${t.state}`} empty="The mirror copies no topic yet." />
+      <Table label={`Topics of ${visible(name)}`} columns={topicColumns(name, choose)} rows={byUrgency(items(topics))} rowKey={(t) => t.topic} search={(t) => `${t.topic} ${t.state}`} empty="The mirror copies no topic yet." />
     </>
   );
 }

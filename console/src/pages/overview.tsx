@@ -1,11 +1,11 @@
 import { useMemo } from "preact/hooks";
 import { filterBy, useQuery } from "../address";
-import type { Loaded } from "../api";
+import { type Loaded, items } from "../api";
 import { Chart, type Line } from "../chart";
 import { ago, brief, bytes, count, counted, duration, milliseconds, percent, rate, visible } from "../format";
 import { useHistory } from "../history";
 import { Badge, type Column, Failure, Meter, Pending, Section, Table, type Tone } from "../parts";
-import type { Backup, History, Lag, NodeState, Overview, Problem, Returning } from "../types";
+import type { BackupSummary, CatchingUp, GroupLag, History, Level, NodeOverview, NodeState, Overview, ShortProblem } from "../types";
 import { groupLink } from "./groups";
 import { TopicsPage } from "./topics";
 import { TransferTable } from "./transfers";
@@ -24,7 +24,7 @@ export function OverviewPage(props: { overview: Loaded<Overview> }) {
       <ReturningReplicas returning={data.returning} />
       <Charts />
       <div class="columns">
-        <Lags lag={data.lag} />
+        <Lags lag={items(data.lag)} />
         <BackupState backup={data.backup} now={new Date(data.time)} />
       </div>
     </>
@@ -50,11 +50,11 @@ function Verdict(props: { overview: Overview }) {
     <section class={`verdict ${healthy ? "good" : "bad"}`} aria-labelledby="verdict">
       <h1 id="verdict">{healthy ? "The cluster is healthy" : "The cluster needs attention"}</h1>
       <p>
-        {counted(nodes.length, "node")}, {counted(topics, "topic")}, {counted(partitions, "partition")}
+        {counted(items(nodes).length, "node")}, {counted(topics, "topic")}, {counted(partitions, "partition")}
       </p>
-      {problems.length > 0 && (
+      {items(problems).length > 0 && (
         <ul class="problems">
-          {problems.map((p) => (
+          {items(problems).map((p) => (
             <ProblemItem key={p.kind + p.text} problem={p} />
           ))}
         </ul>
@@ -63,13 +63,13 @@ function Verdict(props: { overview: Overview }) {
   );
 }
 
-const levels: Record<Problem["level"], [Tone, string]> = {
+const levels: Record<Level, [Tone, string]> = {
   error: ["bad", "Problem"],
   warning: ["warning", "Warning"],
   note: ["plain", "Note"],
 };
 
-function ProblemItem({ problem }: { problem: Problem }) {
+function ProblemItem({ problem }: { problem: ShortProblem }) {
   const [tone, name] = levels[problem.level] ?? levels.note;
   return (
     <li>
@@ -86,16 +86,16 @@ function ProblemItem({ problem }: { problem: Problem }) {
   );
 }
 
-const states: Record<NodeState["state"], [Tone, string]> = {
+const states: Record<NodeState, [Tone, string]> = {
   up: ["good", "up"],
   starting: ["warning", "starting"],
   unreachable: ["bad", "does not answer"],
   unknown: ["warning", "unknown"],
 };
 
-const known = (n: NodeState, value: number) => (n.state === "unreachable" ? "–" : count(value));
+const known = (n: NodeOverview, value: number) => (n.state === "unreachable" ? "–" : count(value));
 
-const nodeColumns: Column<NodeState>[] = [
+const nodeColumns: Column<NodeOverview>[] = [
   { title: "Node", cell: (n) => <strong>{n.node}</strong>, order: (n) => n.node },
   { title: "State", cell: (n) => <NodeBadge node={n} />, order: (n) => n.state, width: "name" },
   { title: "Version", cell: (n) => n.version || "–", order: (n) => n.version ?? "" },
@@ -105,7 +105,7 @@ const nodeColumns: Column<NodeState>[] = [
   { title: "Kafka address", cell: (n) => n.kafka, width: "name" },
 ];
 
-function NodeBadge({ node }: { node: NodeState }) {
+function NodeBadge({ node }: { node: NodeOverview }) {
   const [tone, name] = states[node.state] ?? states.unknown;
   return (
     <>
@@ -115,7 +115,7 @@ function NodeBadge({ node }: { node: NodeState }) {
   );
 }
 
-function DiskUse({ node: { disk } }: { node: NodeState }) {
+function DiskUse({ node: { disk } }: { node: NodeOverview }) {
   if (!disk) return <>–</>;
   const used = disk.size_bytes - disk.free_bytes;
   const text = `${percent(used, disk.size_bytes)} of ${bytes(disk.size_bytes)} used`;
@@ -127,27 +127,27 @@ function DiskUse({ node: { disk } }: { node: NodeState }) {
   );
 }
 
-function ReturningReplicas({ returning: r }: { returning: Returning }) {
-  if (r.replicas === 0 && r.transfers.length === 0) return null;
+function ReturningReplicas({ returning: r }: { returning: CatchingUp }) {
+  if (r.replicas === 0 && items(r.transfers).length === 0) return null;
   return (
     <Section title="Replicas that come back">
       <p>
         {counted(r.replicas, "replica")}: {bytes(r.bytes_done)} of {bytes(r.bytes_total)}, {rate(r.bytes_per_second)}
         {r.seconds_left > 0 && `, ${duration(r.seconds_left)} left`}
       </p>
-      <TransferTable transfers={r.transfers} />
+      <TransferTable transfers={items(r.transfers)} />
     </Section>
   );
 }
 
-const lagColumns: Column<Lag>[] = [
+const lagColumns: Column<GroupLag>[] = [
   { title: "Group", cell: (l) => <a href={groupLink(l.group)}>{visible(l.group)}</a>, width: "name" },
   { title: "Lag", cell: (l) => count(l.lag), number: true },
   { title: "Change", cell: (l) => <LagChange lag={l} /> },
 ];
 
 /** Only a lag that shrinks is good: one that stays the same may be that of a group without consumers. */
-function LagChange({ lag: l }: { lag: Lag }) {
+function LagChange({ lag: l }: { lag: GroupLag }) {
   const change = l.lag - l.before;
   const time = duration(l.seconds);
   if (l.growing) return <Badge tone="warning">{`grows: ${count(change)} more in ${time}`}</Badge>;
@@ -156,13 +156,13 @@ function LagChange({ lag: l }: { lag: Lag }) {
   return <Badge tone="plain">{l.seconds > 0 ? `the same for ${time}` : "not known yet"}</Badge>;
 }
 
-const Lags = (props: { lag: Lag[] }) => (
+const Lags = (props: { lag: GroupLag[] }) => (
   <Section title="Consumer groups that lag">
     <Table label="Consumer groups that lag" columns={lagColumns} rows={props.lag} rowKey={(l) => l.group} empty="No consumer group lags." />
   </Section>
 );
 
-export function BackupState({ backup: b, now }: { backup?: Backup; now: Date }) {
+export function BackupState({ backup: b, now }: { backup?: BackupSummary; now: Date }) {
   if (!b) {
     return (
       <Section title="Backup">
@@ -215,10 +215,10 @@ function Charts() {
     >
       {data && lines ? (
         <div class="charts">
-          <Chart title="Throughput" times={data.times} lines={lines.bytes} format={rate} />
-          <Chart title="Records per second" times={data.times} lines={lines.records} format={brief} />
-          <Chart title="Latency of producers" times={data.times} lines={lines.produce} format={milliseconds} />
-          <Chart title="Latency of consumers" times={data.times} lines={lines.fetch} format={milliseconds} />
+          <Chart title="Throughput" times={items(data.times)} lines={lines.bytes} format={rate} />
+          <Chart title="Records per second" times={items(data.times)} lines={lines.records} format={brief} />
+          <Chart title="Latency of producers" times={items(data.times)} lines={lines.produce} format={milliseconds} />
+          <Chart title="Latency of consumers" times={items(data.times)} lines={lines.fetch} format={milliseconds} />
         </div>
       ) : (
         <Pending error={error} />
@@ -232,10 +232,10 @@ const highest = (a: number, b: number) => Math.max(a, b);
 
 /** Combines the series of the wanted nodes (0: all): rates are added, of latencies the highest counts. */
 function chartLines(history: History, node: number) {
-  const wanted = history.nodes.filter((n) => n.series && (node === 0 || n.node === node));
+  const wanted = items(history.nodes).filter((n) => n.series && (node === 0 || n.node === node));
   const line = (title: string, name: string, combine: (a: number, b: number) => number): Line => ({
     title,
-    values: history.times.map((_, i) => {
+    values: items(history.times).map((_, i) => {
       const values = wanted.map((n) => n.series?.[name]?.[i] ?? null).filter((v) => v !== null);
       return values.length > 0 ? values.reduce(combine) : null;
     }),

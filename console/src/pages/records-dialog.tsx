@@ -1,18 +1,21 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { Action } from "../action";
-import { ApiError, ask, withQuery } from "../api";
+import { ApiError, ask, items, withQuery } from "../api";
 import { type View, decode, possibleInteger, show, views } from "../bytes";
 import { useCommand } from "../cluster";
 import { Dialog } from "../dialog";
 import { bytes, count, exactTime, visible, zone } from "../format";
 import { Command, Failure } from "../parts";
+import type { Decoded, Records, Sent, StoredRecord } from "../types";
 import { recordsPath } from "./records-load";
 import { type Draft, draftOf, sentText } from "./records-send";
 import { OutcomeNote, copyRisk } from "./records-txn";
-import { type Decoded, type Records, type Sent, type StoredRecord, hasDate } from "./records-types";
 
 /** The most that the node returns of a key or value. */
 const wholeBytes = 64 << 20;
+
+/** A timestamp after the year 9999 has no date. Usually a producer has sent microseconds then. */
+export const hasDate = (r: StoredRecord): boolean => Date.parse(r.time) === r.timestamp_ms;
 
 /** The admin address answers for the schema registry, also on a node without an address for it. */
 export const registryFlags = (needed: boolean): string[] => (needed ? ["--registry", `${location.origin}/v1/registry`] : []);
@@ -49,7 +52,8 @@ export function RecordDialog(props: RecordProps) {
   useEffect(() => {
     const end = new AbortController();
     const path = withQuery(recordsPath(topic), { partition, from: offset, limit: 1, max_bytes: wholeBytes, decode: true });
-    ask<Records>(path, "GET", end.signal).then(({ records: [found], errors }) => {
+    ask<Records>(path, "GET", end.signal).then(({ records, errors }) => {
+      const [found] = items(records);
       if (found?.offset === offset) setRecord(found);
       else setError(new ApiError(404, errors?.[0]?.error ?? "The record has been deleted in the meantime."));
     }, setError);
@@ -72,10 +76,10 @@ export function RecordDialog(props: RecordProps) {
           </div>
           <Content title="Key" missing="none" file={`${file}.key`} content={record.key} length={record.key_bytes} decoded={record.key_decoded} view={view} />
           <Content title="Value" missing="tombstone" file={`${file}.value`} content={record.value} length={record.value_bytes} decoded={record.value_decoded} view={view} />
-          {record.headers.map((h, i) => (
+          {items(record.headers).map((h, i) => (
             <Content key={i} title={`Header ${visible(h.key)}`} missing="null" file={`${file}.header`} content={h.value} length={h.value_bytes} view={view} />
           ))}
-          {record.header_count > record.headers.length && <p>The record has {count(record.header_count - record.headers.length)} further headers.</p>}
+          {record.header_count > items(record.headers).length && <p>The record has {count(record.header_count - items(record.headers).length)} further headers.</p>}
           <p class="quiet">This command prints the whole record:</p>
           <Command line={command(["consume"], [topic], [...print, ...registryFlags(!!(record.key_decoded?.json ?? record.value_decoded?.json))])} />
           <footer class="record">

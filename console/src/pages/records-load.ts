@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import { type ApiError, ask, withQuery } from "../api";
-import type { Doubt, Records, StoredRecord } from "./records-types";
+import { type ApiError, ask, items, withQuery } from "../api";
+import type { Doubt, Records, StoredRecord } from "../types";
 
 /** The values of a search in the address. They are also the parameters of its requests. */
 export const searchFields = ["partition", "from", "key", "contains", "regex", "field", "header", "live"] as const;
@@ -52,11 +52,11 @@ function addDoubts(old: Doubt[], added: Doubt[]): Doubt[] {
 
 function add(old: Found, page: Records, wanted: Wanted): Found {
   // The first answer for the latest records has the newest first. All others have the oldest first.
-  const newestFirst = old.last ? page.records.toReversed() : page.records;
-  const records = wanted.live || wantsLatest(wanted) ? [...newestFirst, ...old.records] : [...old.records, ...page.records];
+  const newestFirst = old.last ? items(page.records).toReversed() : items(page.records);
+  const records = wanted.live || wantsLatest(wanted) ? [...newestFirst, ...old.records] : [...old.records, ...items(page.records)];
   return {
     records: wanted.live ? records.slice(0, maxLive) : records,
-    total: old.total + page.records.length,
+    total: old.total + items(page.records).length,
     scanned: old.scanned + page.scanned,
     scannedBytes: old.scannedBytes + page.scanned_bytes,
     skipped: old.skipped + (page.skipped ?? 0),
@@ -112,7 +112,7 @@ export function useRecords(topic: string, wanted: Wanted) {
         setError(cause as ApiError);
         if (!wanted.live || !passes(cause as ApiError)) break;
       }
-      if (wanted.live && (!page || page.end || page.records.length >= pageSize)) await pause(end.signal);
+      if (wanted.live && (!page || page.end || items(page.records).length >= pageSize)) await pause(end.signal);
     }
     if (!end.signal.aborted) setBusy(false);
   };

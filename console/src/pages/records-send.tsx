@@ -1,14 +1,13 @@
 import { useRef, useState } from "preact/hooks";
-import { type ApiError, ask, withQuery } from "../api";
+import { type ApiError, ask, items, withQuery } from "../api";
 import { asText, decode, fromHex, hex } from "../bytes";
 import { useCommand } from "../cluster";
 import { Dialog } from "../dialog";
 import { count, quote, visible, visibleLines } from "../format";
 import { Command, Failure, RiskConsent } from "../parts";
-import type { Topic } from "../types";
+import type { Outcome, Sent, StoredRecord, TopicDetail } from "../types";
 import { recordsPath } from "./records-load";
 import { copyRisk } from "./records-txn";
-import type { Outcome, Sent, StoredRecord } from "./records-types";
 
 const forms = ["text", "hex", "none"] as const;
 
@@ -36,9 +35,9 @@ const maxDraftBytes = 100_000;
 
 /** Returns a stored record as a draft with exactly its bytes; undefined if it is too large, or if a part is cut. */
 export function draftOf(r: StoredRecord): Draft | undefined {
-  const size = r.headers.reduce((sum, h) => sum + h.key.length + h.value_bytes, r.key_bytes + r.value_bytes);
+  const size = items(r.headers).reduce((sum, h) => sum + h.key.length + h.value_bytes, r.key_bytes + r.value_bytes);
   if (size > maxDraftBytes) return undefined;
-  let whole = r.headers.length === r.header_count && r.headers.every((h) => visible(h.key) === h.key && !h.key.includes("\ufffd"));
+  let whole = items(r.headers).length === r.header_count && items(r.headers).every((h) => visible(h.key) === h.key && !h.key.includes("\ufffd"));
   const part = (base64: string | null, length: number, harmless: (text: string) => string): Part => {
     if (base64 === null) return { form: "none", text: "" };
     const content = decode(base64, length);
@@ -52,7 +51,7 @@ export function draftOf(r: StoredRecord): Draft | undefined {
     transaction: r.transaction,
     key: part(r.key, r.key_bytes, visible),
     value: part(r.value, r.value_bytes, visibleLines),
-    headers: r.headers.map((h) => ({ name: h.key, value: part(h.value, h.value_bytes, visible) })),
+    headers: items(r.headers).map((h) => ({ name: h.key, value: part(h.value, h.value_bytes, visible) })),
   };
   return whole ? draft : undefined;
 }
@@ -73,7 +72,7 @@ function objectOf(draft: Draft): string {
 
 export const sentText = (sent: Sent): string => `Sent to partition ${sent.partition}, offset ${count(sent.offset)}.`;
 
-export function SendDialog(props: { topic: Topic; draft: Draft; onSent: () => void; close: () => void }) {
+export function SendDialog(props: { topic: TopicDetail; draft: Draft; onSent: () => void; close: () => void }) {
   const [draft, setDraft] = useState(props.draft);
   const [error, setError] = useState<ApiError>();
   const [outcome, setOutcome] = useState("");
@@ -127,7 +126,7 @@ export function SendDialog(props: { topic: Topic; draft: Draft; onSent: () => vo
             <PartFields label="Key" part={draft.key} placeholder="none" onChange={(key) => change({ key })} />
             <label>
               Partition
-              <input type="number" min="0" max={partitions.length - 1} placeholder="by key" value={partition} onInput={(e) => change({ partition: e.currentTarget.value })} />
+              <input type="number" min="0" max={items(partitions).length - 1} placeholder="by key" value={partition} onInput={(e) => change({ partition: e.currentTarget.value })} />
             </label>
           </div>
           <div class="fields send">

@@ -1,8 +1,8 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import { ask, withQuery } from "../api";
+import { ask, items, withQuery } from "../api";
 import { Badge, type Risk } from "../parts";
+import type { Outcome, Records, StoredRecord } from "../types";
 import { recordsPath } from "./records-load";
-import type { Outcome, Records, StoredRecord } from "./records-types";
 
 const outcomes: Record<Outcome, { label: string; text: string }> = {
   aborted: { label: "aborted", text: "The transaction of this record was aborted. Consumers with read_committed never get it." },
@@ -49,8 +49,8 @@ export function useOutcomes(topic: string, records: StoredRecord[]): StoredRecor
         const last = open.findLast((r) => r.partition === first.partition && r.offset < first.offset + 500) ?? first;
         const query = { partition: first.partition, from: first.offset, limit: last.offset - first.offset + 1, max_bytes: 0 };
         const answer = await ask<Records>(withQuery(recordsPath(topic), query), "GET", end.signal);
-        for (const r of answer.records) asked.add(placeOf(r));
-        const news = answer.records.filter((r) => r.transaction !== "unknown").map((r) => [placeOf(r), r.transaction] as const);
+        for (const r of items(answer.records)) asked.add(placeOf(r));
+        const news = items(answer.records).filter((r) => r.transaction !== "unknown").map((r) => [placeOf(r), r.transaction] as const);
         const places = new Set(latest.current.map(placeOf));
         setEnded((old) => new Map([...old, ...news].filter(([place]) => places.has(place))));
       }

@@ -1,18 +1,18 @@
 import { useEffect, useState } from "preact/hooks";
 import { filterBy, search, useQuery } from "../address";
+import { items } from "../api";
 import { type View, decode, line, views } from "../bytes";
 import { useCommand } from "../cluster";
 import { bytes, count, counted, dateAndClock, percent, position, shownPosition, visible } from "../format";
 import { type Column, Command, Failure, PositionHelp, Section, Table } from "../parts";
-import type { Topic } from "../types";
-import { RecordDialog, ViewChoice, registryFlags } from "./records-dialog";
+import type { Decoded, StoredRecord, TopicDetail } from "../types";
+import { RecordDialog, ViewChoice, registryFlags, hasDate } from "./records-dialog";
 import { type Found, type Wanted, maxLive, searchFields, selects, useRecords, wantsLatest } from "./records-load";
 import { type Draft, SendDialog, emptyDraft } from "./records-send";
 import { OutcomeBadge, placeOf, useOutcomes } from "./records-txn";
-import { type Decoded, type StoredRecord, hasDate } from "./records-types";
 import "./records.css";
 
-export function RecordsView({ topic }: { topic: Topic }) {
+export function RecordsView({ topic }: { topic: TopicDetail }) {
   const wanted = Object.fromEntries(searchFields.map((name) => [name, useQuery(name)])) as Wanted;
   const chosen = useQuery("as");
   const view = views.find((v) => v === chosen) ?? "automatic";
@@ -106,7 +106,7 @@ function Progress({ found, wanted }: { found: Found; wanted: Wanted }) {
 }
 
 interface SearchProps {
-  topic: Topic;
+  topic: TopicDetail;
   wanted: Wanted;
   /** Is called instead of a new search if nothing has changed. */
   onSame: () => void;
@@ -135,7 +135,7 @@ function Search(props: SearchProps) {
     <form class="fields search" onSubmit={(e) => (e.preventDefault(), begin(false))}>
       <label>
         Partition
-        <input type="number" min="0" max={props.topic.partitions.length - 1} placeholder="all" value={form.partition} onInput={field("partition")} />
+        <input type="number" min="0" max={items(props.topic.partitions).length - 1} placeholder="all" value={form.partition} onInput={field("partition")} />
       </label>
       <label>
         From
@@ -188,7 +188,7 @@ const columns = (view: View, open: (record: StoredRecord) => void): Column<Store
 ];
 
 function ValueAndHeaders({ record: r, view }: { record: StoredRecord; view: View }) {
-  const headers = r.headers.map((h) => `${visible(h.key)}=${h.value === null ? "null" : line(decode(h.value, h.value_bytes), view)}`);
+  const headers = items(r.headers).map((h) => `${visible(h.key)}=${h.value === null ? "null" : line(decode(h.value, h.value_bytes), view)}`);
   return (
     <div class="record-value">
       <OutcomeBadge outcome={r.transaction} />

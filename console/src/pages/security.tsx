@@ -1,14 +1,12 @@
 import { Fragment } from "preact";
 import { useState } from "preact/hooks";
 import { Action, type ActionProps, Question } from "../action";
-import { type Loaded, useLoaded } from "../api";
+import { type Loaded, items, useLoaded } from "../api";
 import { useCommand } from "../cluster";
 import { count, dateAndClock, visible } from "../format";
 import { Badge, type Column, Pending, Section, Table } from "../parts";
-import type { Acls, Quotas, Security, Users } from "../types";
-import { type Acl, CreateAcls, CreateUser, aclColumns, removal } from "./access";
-
-type Quota = Quotas["quotas"][number];
+import type { ACL, ACLList, ChangedACLs, Listener, Quota, QuotaList, Security, User, UserList } from "../types";
+import { CreateAcls, CreateUser, aclColumns, removal } from "./access";
 
 const quotaColumns: Column<Quota>[] = [
   { title: "User", cell: (q) => named(q.user), order: (q) => q.user ?? "", width: "name" },
@@ -17,7 +15,7 @@ const quotaColumns: Column<Quota>[] = [
   {
     title: "Limits",
     cell: (q) =>
-      Object.entries(q.limits)
+      Object.entries(q.limits ?? {})
         .map(([name, value]) => `${name} ${count(value)}`)
         .join(", "),
   },
@@ -50,7 +48,7 @@ function List<Answer, Row>(props: ListProps<Answer, Row>) {
 
 export function SecurityPage() {
   const { data, error } = useLoaded<Security>("/v1/security", 0);
-  const quotas = useLoaded<Quotas>("/v1/quotas", 0);
+  const quotas = useLoaded<QuotaList>("/v1/quotas", 0);
   if (!data) return <Pending error={error} />;
   const noLogins = data.acl_mode === "off" && data.admin_security !== "users";
   return (
@@ -64,12 +62,12 @@ export function SecurityPage() {
       ) : (
         <UsersAndAcls />
       )}
-      <List title="Quotas" loaded={quotas} rows={(a: Quotas) => a.quotas} columns={quotaColumns} search={(q) => JSON.stringify(q)} empty="There are no quotas." />
+      <List title="Quotas" loaded={quotas} rows={(a: QuotaList) => a.quotas} columns={quotaColumns} search={(q) => JSON.stringify(q)} empty="There are no quotas." />
     </>
   );
 }
 
-const listenerColumns: Column<Security["listeners"][number]>[] = [
+const listenerColumns: Column<Listener>[] = [
   { title: "Listener", cell: (l) => visible(l.name) },
   { title: "Address", cell: (l) => visible(l.address) },
   { title: "Accepts", cell: (l) => <Badge tone={l.accepts.includes("plaintext") ? "warning" : "good"}>{l.accepts}</Badge> },
@@ -85,7 +83,7 @@ const Protection = ({ security: s }: { security: Security }) => (
       <dd>{s.admin_security}</dd>
       <dt>TLS between nodes</dt>
       <dd>{s.raft_tls}</dd>
-      {s.certificates.map((c) => (
+      {items(s.certificates).map((c) => (
         <Fragment key={c.file}>
           <dt>Certificate {visible(c.file)}</dt>
           <dd>{c.error ? visible(c.error) : `valid until ${dateAndClock(new Date(c.expires))}`}</dd>
@@ -98,10 +96,10 @@ const Protection = ({ security: s }: { security: Security }) => (
 
 function UsersAndAcls() {
   const command = useCommand();
-  const users = useLoaded<Users>("/v1/users", 15);
-  const acls = useLoaded<Acls>("/v1/acls", 15);
-  const [asked, setAsked] = useState<ActionProps<Acls>>();
-  const remove: Column<Acl> = {
+  const users = useLoaded<UserList>("/v1/users", 15);
+  const acls = useLoaded<ACLList>("/v1/acls", 15);
+  const [asked, setAsked] = useState<ActionProps<ChangedACLs>>();
+  const remove: Column<ACL> = {
     title: "Action",
     cell: (a) => (
       <button aria-label={visible(`Remove ${a.permission} ${a.principal} ${a.operation} ${a.resource} ${a.name}`)} onClick={() => setAsked(removal(a, command))}>
@@ -109,10 +107,10 @@ function UsersAndAcls() {
       </button>
     ),
   };
-  const userColumns: Column<Users["users"][number]>[] = [
+  const userColumns: Column<User>[] = [
     { title: "User", cell: (u) => visible(u.user), order: (u) => u.user, width: "name" },
     { title: "Role", cell: (u) => (u.superuser ? <Badge tone="warning">superuser</Badge> : "rights by ACLs"), order: (u) => (u.superuser ? 0 : 1) },
-    { title: "Login", cell: (u) => u.mechanisms.join(", ") || "–" },
+    { title: "Login", cell: (u) => items(u.mechanisms).join(", ") || "–" },
     {
       title: "Action",
       cell: (u) => (
@@ -129,9 +127,9 @@ function UsersAndAcls() {
   ];
   return (
     <>
-      <List title="Users" loaded={users} rows={(a: Users) => a.users} columns={userColumns} search={(u) => u.user} empty="There are no users." />
+      <List title="Users" loaded={users} rows={(a: UserList) => a.users} columns={userColumns} search={(u) => u.user} empty="There are no users." />
       <CreateUser onDone={users.reload} />
-      <List title="ACLs" loaded={acls} rows={(a: Acls) => a.acls} columns={[...aclColumns, remove]} search={(a) => `${a.principal} ${a.resource} ${a.name}`} empty="There are no ACLs." />
+      <List title="ACLs" loaded={acls} rows={(a: ACLList) => a.acls} columns={[...aclColumns, remove]} search={(a) => `${a.principal} ${a.resource} ${a.name}`} empty="There are no ACLs." />
       <CreateAcls users={users.data?.users.map((u) => u.user) ?? []} onDone={acls.reload} />
       {asked && <Question {...asked} onDone={acls.reload} close={() => setAsked(undefined)} />}
     </>

@@ -1,10 +1,10 @@
 import { useRef, useState } from "preact/hooks";
 import { Action } from "../action";
-import { useLoaded, withQuery } from "../api";
+import { items, useLoaded, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { bytes, duration, visible } from "../format";
 import { Badge, type Column, Pending, Section, Table } from "../parts";
-import type { Altered, Config, Topic } from "../types";
+import type { AlteredGroup, AlteredTopic, Config, ConfigChange, ConfigList, TopicDetail } from "../types";
 
 /** The value of a setting. Long numbers are also shown in larger units. */
 function Value(props: { name: string; value: string }) {
@@ -35,24 +35,26 @@ const columns = (choose: (name: string) => void): Column<Config>[] => [
 ];
 
 /** A topic or a group that has settings. */
+type Altered = AlteredTopic | AlteredGroup;
+
 interface Owner {
   kind: "topic" | "group";
   name: string;
 }
 
-export function SettingsView(props: { topic: Topic; onDone: () => void }) {
+export function SettingsView(props: { topic: TopicDetail; onDone: () => void }) {
   const { topic, configs, config_error } = props.topic;
   return (
     <>
       {config_error && <p class="failure">{visible(config_error)}</p>}
-      <Settings owner={{ kind: "topic", name: topic }} configs={configs} first="retention.ms" onDone={props.onDone} />
+      <Settings owner={{ kind: "topic", name: topic }} configs={items(configs)} first="retention.ms" onDone={props.onDone} />
     </>
   );
 }
 
 /** The settings that hold for a group of this kind. */
 export function GroupSettings(props: { group: string; kind: "consumer" | "share" }) {
-  const { data, error, reload } = useLoaded<{ configs: Config[] }>(withQuery("/v1/groups/settings", { group: props.group }), 15);
+  const { data, error, reload } = useLoaded<ConfigList>(withQuery("/v1/groups/settings", { group: props.group }), 15);
   if (!data) {
     return <Section title="Settings">{error?.status === 403 ? <p class="quiet">{error.message}</p> : <Pending error={error} />}</Section>;
   }
@@ -153,7 +155,7 @@ function ChangeForm(props: ChangeFormProps) {
   );
 }
 
-const changeColumns: Column<Altered["configs"][number]>[] = [
+const changeColumns: Column<ConfigChange>[] = [
   { title: "Setting", cell: (c) => c.name },
   { title: "Now", cell: (c) => <Value name={c.name} value={c.before} />, width: "name" },
   {

@@ -1,22 +1,20 @@
 import { useContext } from "preact/hooks";
 import { Action } from "../action";
-import { useLoaded, withQuery } from "../api";
+import { items, useLoaded, withQuery } from "../api";
 import { Cluster, useCommand } from "../cluster";
 import { ago, count, counted, visible } from "../format";
 import { type Column, Failure, Pending, Section, Table } from "../parts";
-import type { Snapshots, TakenSnapshots } from "../types";
+import type { Checkpoint, CheckpointList, StoredBackup, TakenCheckpoints } from "../types";
 import { BackupState } from "./overview";
 
-type Archived = NonNullable<Snapshots["archived"]>["snapshots"][number];
-
-const archivedColumns: Column<Archived>[] = [
+const archivedColumns: Column<StoredBackup>[] = [
   { title: "Partition", cell: (s) => visible(s.group) || "deleted", order: (s) => s.group, width: "name" },
   { title: "Uploaded", cell: (s) => <time dateTime={s.modified}>{ago(s.modified, new Date())}</time>, order: (s) => s.modified },
   { title: "Index", cell: (s) => count(s.index), order: (s) => s.index, number: true },
   { title: "Object", cell: (s) => <span class="quiet">{visible(s.object)}</span>, width: "name" },
 ];
 
-const localColumns = (onDone: () => void): Column<Snapshots["snapshots"][number]>[] => [
+const localColumns = (onDone: () => void): Column<Checkpoint>[] => [
   { title: "Partition", cell: (s) => visible(s.group), order: (s) => s.group, width: "name" },
   { title: "Index", cell: (s) => count(s.index), order: (s) => s.index, number: true },
   { title: "Role of the node", cell: (s) => (s.leader ? "leader" : "follower"), order: (s) => (s.leader ? 0 : 1) },
@@ -40,7 +38,7 @@ export function TakeSnapshots(props: TakeProps) {
   const command = useCommand();
   const what = topic === undefined ? "all partitions" : visible(props.group ?? topic);
   return (
-    <Action<TakenSnapshots>
+    <Action<TakenCheckpoints>
       label={props.label}
       title={`Take ${partition === undefined ? "snapshots" : "a snapshot"} of ${what} on all nodes?`}
       text="Each node writes the present state of its replicas to its own disk."
@@ -53,19 +51,19 @@ export function TakeSnapshots(props: TakeProps) {
 }
 
 /** The text after the action: how many snapshots exist now, and the first cause of each kind of failure. */
-function outcome({ snapshots, failed_nodes: silent }: TakenSnapshots): string {
-  const failed = snapshots.filter((s) => s.error);
-  const taken = snapshots.length - failed.length;
-  const nodes = new Set(snapshots.map((s) => s.node)).size;
+function outcome({ snapshots, failed_nodes: silent }: TakenCheckpoints): string {
+  const failed = items(snapshots).filter((s) => s.error);
+  const taken = items(snapshots).length - failed.length;
+  const nodes = new Set(items(snapshots).map((s) => s.node)).size;
   const text = [`${counted(taken, "snapshot")} ${taken === 1 ? "is" : "are"} on the disks of ${counted(nodes, "node")}.`];
   if (failed[0]) text.push(`${counted(failed.length, "snapshot")} failed. ${visible(failed[0].group)} on node ${failed[0].node}: ${visible(failed[0].error ?? "")}.`);
-  for (const { node, error } of silent) text.push(`Node ${node} took none: ${visible(error)}.`);
+  for (const { node, error } of items(silent)) text.push(`Node ${node} took none: ${visible(error)}.`);
   return text.join(" ");
 }
 
 export function SnapshotsPage() {
   const cluster = useContext(Cluster);
-  const { data, error, reload } = useLoaded<Snapshots>("/v1/snapshots", 0);
+  const { data, error, reload } = useLoaded<CheckpointList>("/v1/snapshots", 0);
   return (
     <>
       <h1>Snapshots</h1>

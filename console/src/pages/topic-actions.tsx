@@ -1,14 +1,12 @@
 import { useState } from "preact/hooks";
 import { Action } from "../action";
-import { withQuery } from "../api";
+import { items, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { count, counted, visible, wholeSize } from "../format";
 import { Field, Section } from "../parts";
-import type { Topic, TopicSummary } from "../types";
+import type { CreatedTopic, DeletedTopic, ExtendedTopic, TopicDetail } from "../types";
 
-type Created = Pick<TopicSummary, "topic" | "partitions" | "replication_factor">;
-
-const shape = (t: Created) => `${counted(t.partitions, "partition")} with ${counted(t.replication_factor, "replica")} each`;
+const shape = (t: CreatedTopic) => `${counted(t.partitions, "partition")} with ${counted(t.replication_factor, "replica")} each`;
 
 /** A flag with its value, or nothing without a value. */
 const flag = (name: string, value: string) => (value ? [name, value] : []);
@@ -28,7 +26,7 @@ export function CreateTopic(props: { onDone: () => void }) {
         <Field label="Partitions" value={partitions} set={setPartitions} number placeholder="default" />
         <Field label="Replicas" value={replicas} set={setReplicas} number placeholder="default" />
         <Field label="Settings" value={settings} set={setSettings} help="new-settings-help" />
-        <Action<Created>
+        <Action<CreatedTopic>
           label="Create"
           disabled={!topic}
           title={`Create the topic ${visible(topic)}?`}
@@ -47,25 +45,25 @@ export function CreateTopic(props: { onDone: () => void }) {
   );
 }
 
-export function AddPartitions(props: { topic: Topic; onDone: () => void }) {
+export function AddPartitions(props: { topic: TopicDetail; onDone: () => void }) {
   const { topic, partitions } = props.topic;
   const [typed, type] = useState<string>();
   const command = useCommand();
-  const wanted = typed ?? String(partitions.length + 1);
+  const wanted = typed ?? String(items(partitions).length + 1);
   return (
     <Section title="Add partitions">
       <form class="fields" onSubmit={(e) => e.preventDefault()}>
         <Field label="New number" value={wanted} set={type} number />
-        <Action<Created>
+        <Action<ExtendedTopic>
           label="Add"
-          disabled={!(Number(wanted) > partitions.length)}
+          disabled={!(Number(wanted) > items(partitions).length)}
           title={`Add partitions to ${visible(topic)}?`}
           text="This cannot be undone. Most keys then belong to another partition, so new records of a key may be read before its old ones."
           path={withQuery(`/v1/topics/${encodeURIComponent(topic)}/partitions`, { partitions: wanted })}
           command={command(["topic", "alter"], [topic], ["--partitions", wanted])}
           preview={(plan) => (
             <p>
-              The topic has {counted(partitions.length, "partition")}, and will have {count(plan.partitions)}.
+              The topic has {counted(items(partitions).length, "partition")}, and will have {count(plan.partitions)}.
             </p>
           )}
           done="The partitions are added."
@@ -80,7 +78,7 @@ export function DeleteTopic({ topic }: { topic: string }) {
   const command = useCommand();
   return (
     <Section title="Delete the topic">
-      <Action<TopicSummary & { warning?: string }>
+      <Action<DeletedTopic>
         label="Delete"
         title={`Delete ${visible(topic)} with all records?`}
         text="Only a backup in an object store can bring the records back."
@@ -88,7 +86,7 @@ export function DeleteTopic({ topic }: { topic: string }) {
         command={command(["topic", "delete"], [topic])}
         preview={(t) => (
           <p>
-            The topic has {counted(t.partitions, "partition")}. Records: {t.records < 0 ? "unknown" : count(t.records)}. Size: {wholeSize(t)}.
+            The topic has {counted(t.partitions, "partition")}. Records: {t.records === undefined || t.records < 0 ? "unknown" : count(t.records)}. Size: {wholeSize(t)}.
           </p>
         )}
         confirm={topic}

@@ -1,8 +1,8 @@
-import { useLoaded } from "../api";
+import { items, useLoaded } from "../api";
 import { useCommand } from "../cluster";
 import { count, counted, visible, wholeBytes, wholeSize } from "../format";
 import { Badge, type Column, Command, Failure, Pending, Section, Table } from "../parts";
-import type { Partition, Topic, TopicSummary } from "../types";
+import type { Partition, Topic, TopicDetail, TopicList } from "../types";
 import { MirrorNote } from "./mirror-parts";
 import { RecordsView } from "./records";
 import { SettingsView } from "./settings";
@@ -14,14 +14,14 @@ export const topicLink = (topic: string) => `#/topics/${encodeURIComponent(topic
 
 const number = (n: number) => (n < 0 ? "unknown" : count(n));
 
-const topicColumns: Column<TopicSummary>[] = [
+const topicColumns: Column<Topic>[] = [
   {
     title: "Topic",
     cell: (t) => (
       <>
         <a href={topicLink(t.topic)}>{visible(t.topic)}</a> {t.internal && <Badge tone="plain">internal</Badge>}
         {t.error && <div class="quiet">{visible(t.error)}</div>}
-        {t.silent_partitions > 0 && <Badge tone="warning">without {counted(t.silent_partitions, "partition")} that does not answer</Badge>}
+        {!!t.silent_partitions && <Badge tone="warning">without {counted(t.silent_partitions, "partition")} that does not answer</Badge>}
       </>
     ),
     order: (t) => t.topic,
@@ -29,12 +29,12 @@ const topicColumns: Column<TopicSummary>[] = [
   },
   { title: "Partitions", cell: (t) => count(t.partitions), order: (t) => t.partitions, number: true },
   { title: "Replicas", cell: (t) => count(t.replication_factor), order: (t) => t.replication_factor, number: true },
-  { title: "Records", cell: (t) => number(t.records), order: (t) => t.records, number: true },
+  { title: "Records", cell: (t) => number(t.records ?? -1), order: (t) => t.records ?? -1, number: true },
   { title: "Size", cell: wholeSize, order: wholeBytes, number: true },
 ];
 
 export function TopicsPage() {
-  const { data, error, reload } = useLoaded<{ topics: TopicSummary[] }>("/v1/topics", 15);
+  const { data, error, reload } = useLoaded<TopicList>("/v1/topics", 15);
   const command = useCommand();
   if (!data) return <Pending error={error} />;
   return (
@@ -60,10 +60,10 @@ const partitionColumns: Column<Partition>[] = [
 ];
 
 function ReplicaList({ partition: p }: { partition: Partition }) {
-  const away = p.replicas.filter((node) => !p.isr.includes(node));
+  const away = items(p.replicas).filter((node) => !items(p.isr).includes(node));
   return (
     <>
-      {p.replicas.join(", ")} {away.length > 0 && <Badge tone="warning">not in sync: {away.join(", ")}</Badge>}
+      {items(p.replicas).join(", ")} {away.length > 0 && <Badge tone="warning">not in sync: {away.join(", ")}</Badge>}
     </>
   );
 }
@@ -76,14 +76,14 @@ const views: [string, string][] = [
 ];
 
 export function TopicPage(props: { topic: string; view: string }) {
-  const { data, error, reload } = useLoaded<Topic>(`/v1/topics/${encodeURIComponent(props.topic)}`, 15);
+  const { data, error, reload } = useLoaded<TopicDetail>(`/v1/topics/${encodeURIComponent(props.topic)}`, 15);
   return (
     <>
       <p>
         <a href="#/topics">All topics</a>
       </p>
       <h1>{visible(props.topic)}</h1>
-      {data?.configs.some((c) => c.name === "mirror.source") && <MirrorNote topic={props.topic} />}
+      {items(data?.configs).some((c) => c.name === "mirror.source") && <MirrorNote topic={props.topic} />}
       <nav aria-label="Views of the topic" class="tabs">
         {views.map(([name, title]) => (
           <a key={name} href={topicLink(props.topic) + (name && `/${name}`)} aria-current={props.view === name ? "page" : undefined}>
@@ -102,7 +102,7 @@ export function TopicPage(props: { topic: string; view: string }) {
   );
 }
 
-function Partitions({ topic }: { topic: Topic }) {
+function Partitions({ topic }: { topic: TopicDetail }) {
   return (
     <Section title="Partitions" aside={<TakeSnapshots label="Take snapshots" topic={topic.topic} />}>
       <Table label="Partitions" columns={partitionColumns} rows={topic.partitions} rowKey={(p) => p.partition} empty="There are no partitions." />

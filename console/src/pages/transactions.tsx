@@ -1,19 +1,17 @@
 import { useState } from "preact/hooks";
 import { Question } from "../action";
-import { useLoaded, withQuery } from "../api";
+import { items, useLoaded, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { ago, duration, visible } from "../format";
 import { Badge, type Column, Failure, Pending, Section, Table } from "../parts";
-import type { Transactions } from "../types";
-
-type Transaction = Transactions["transactions"][number];
+import type { Transaction, TransactionList } from "../types";
 
 const columns = (abort: (t: Transaction) => void): Column<Transaction>[] => [
   { title: "Transactional id", cell: (t) => visible(t.transactional_id), order: (t) => t.transactional_id, width: "name" },
   { title: "State", cell: (t) => <Badge tone={t.state === "open" ? "good" : "plain"}>{t.state}</Badge>, order: (t) => t.state },
   { title: "Since", cell: (t) => <span class="measure">{t.since ? ago(t.since, new Date()) : "–"}</span>, order: (t) => t.since ?? "" },
   { title: "Time limit", cell: (t) => duration(t.timeout_ms / 1000), order: (t) => t.timeout_ms, number: true },
-  { title: "Partitions", cell: (t) => visible(t.partitions.slice(0, 10).join(", ")) + (t.partitions.length > 10 ? ` and ${t.partitions.length - 10} more` : "") || "–", width: "name" },
+  { title: "Partitions", cell: (t) => visible(items(t.partitions).slice(0, 10).join(", ")) + (items(t.partitions).length > 10 ? ` and ${items(t.partitions).length - 10} more` : "") || "–", width: "name" },
   { title: "Coordinator", cell: (t) => `node ${t.coordinator}` },
   {
     title: "Action",
@@ -26,7 +24,7 @@ const columns = (abort: (t: Transaction) => void): Column<Transaction>[] => [
 ];
 
 export function TransactionsPage() {
-  const { data, error, reload } = useLoaded<Transactions>("/v1/transactions", 5);
+  const { data, error, reload } = useLoaded<TransactionList>("/v1/transactions", 5);
   const [chosen, choose] = useState<Transaction>();
   if (!data) return <Pending error={error} />;
   return (

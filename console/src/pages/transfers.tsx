@@ -1,10 +1,10 @@
 import { useContext } from "preact/hooks";
 import { Action } from "../action";
-import { useLoaded } from "../api";
+import { items, useLoaded } from "../api";
 import { Cluster, useCommand } from "../cluster";
 import { bytes, counted, duration, rate, visible } from "../format";
 import { Badge, type Column, Failure, Meter, Pending, Section, Table } from "../parts";
-import type { Blocked, Move, Moves, NodeState, Plan, Rebalance, Transfer } from "../types";
+import type { Blocked, Change, Move, MoveProgress, Moves, NodeOverview, Plan, Rebalance, Transfer } from "../types";
 
 const transferColumns: Column<Transfer>[] = [
   { title: "Partition", cell: (t) => visible(t.group), width: "name" },
@@ -28,10 +28,10 @@ export const TransferTable = (props: { transfers: Transfer[] }) => (
   <Table label="Transfers" columns={transferColumns} rows={props.transfers} rowKey={(t) => `${t.group}>${t.target_node}`} empty="No data is on its way at the moment." />
 );
 
-const moveColumns: Column<Moves["moves"][number]>[] = [
+const moveColumns: Column<MoveProgress>[] = [
   { title: "Partition", cell: (m) => visible(m.group), order: (m) => m.group, width: "name" },
-  { title: "From nodes", cell: (m) => m.from_nodes.join(", ") },
-  { title: "To nodes", cell: (m) => m.to_nodes.join(", ") },
+  { title: "From nodes", cell: (m) => items(m.from_nodes).join(", ") },
+  { title: "To nodes", cell: (m) => items(m.to_nodes).join(", ") },
   { title: "Progress", cell: (m) => <Progress done={m.bytes_done} total={m.bytes_total} /> },
   {
     title: "Waits for",
@@ -64,22 +64,22 @@ export function TransfersPage() {
   );
 }
 
-const nodeColumns = (moves: Moves, onDone: () => void): Column<NodeState>[] => [
+const nodeColumns = (moves: Moves, onDone: () => void): Column<NodeOverview>[] => [
   { title: "Node", cell: (n) => n.node, order: (n) => n.node },
   { title: "Replicas", cell: (n) => n.replicas, order: (n) => n.replicas, number: true },
   { title: "Leaders", cell: (n) => n.leaders, order: (n) => n.leaders, number: true },
   { title: "State", cell: (n) => <DrainState node={n} moves={moves} /> },
-  { title: "Action", cell: (n) => <DrainAction node={n.node} cancel={moves.draining.some((d) => d.node === n.node)} onDone={onDone} /> },
+  { title: "Action", cell: (n) => <DrainAction node={n.node} cancel={items(moves.draining).some((d) => d.node === n.node)} onDone={onDone} /> },
 ];
 
-function DrainState(props: { node: NodeState; moves: Moves }) {
-  const draining = props.moves.draining.find((d) => d.node === props.node.node);
+function DrainState(props: { node: NodeOverview; moves: Moves }) {
+  const draining = items(props.moves.draining).find((d) => d.node === props.node.node);
   if (!draining) return <>takes replicas</>;
   if (draining.replicas + draining.leaders === 0) return <Badge tone="good">empty: it may be stopped</Badge>;
   return (
     <>
       <Badge tone="warning">{counted(draining.replicas, "replica")} to move</Badge>
-      <BlockedList blocked={draining.blocked} />
+      <BlockedList blocked={items(draining.blocked)} />
     </>
   );
 }
@@ -101,17 +101,17 @@ function DrainAction(props: { node: number; cancel: boolean; onDone: () => void 
   );
 }
 
-const changeColumns: Column<Plan["changes"][number]>[] = [
+const changeColumns: Column<Change>[] = [
   { title: "Partition", cell: (c) => visible(c.group), width: "name" },
-  { title: "From nodes", cell: (c) => c.from_nodes.join(", ") },
-  { title: "To nodes", cell: (c) => c.to_nodes.join(", ") },
+  { title: "From nodes", cell: (c) => items(c.from_nodes).join(", ") },
+  { title: "To nodes", cell: (c) => items(c.to_nodes).join(", ") },
   { title: "Data", cell: (c) => bytes(c.bytes), number: true },
 ];
 
 const PlanPreview = ({ plan }: { plan: Plan }) => (
   <>
     <Table label="Planned changes" columns={changeColumns} rows={plan.changes} rowKey={(c) => c.group} empty="No replica moves." />
-    <BlockedList blocked={plan.blocked} />
+    <BlockedList blocked={items(plan.blocked)} />
   </>
 );
 
@@ -161,6 +161,6 @@ const RebalancePreview = ({ plan }: { plan: Rebalance }) => (
   <>
     <Table label="Planned moves" columns={plannedColumns} rows={plan.planned} rowKey={(m) => `${m.group}/${m.replica_id}`} empty="All nodes have equally many replicas." />
     {(plan.leaders?.length ?? 0) > 0 && <p>{counted(plan.leaders?.length ?? 0, "partition")} will get another leader.</p>}
-    {plan.unreachable_nodes.length > 0 && <p>These nodes do not answer and are left out: {plan.unreachable_nodes.join(", ")}.</p>}
+    {items(plan.unreachable_nodes).length > 0 && <p>These nodes do not answer and are left out: {items(plan.unreachable_nodes).join(", ")}.</p>}
   </>
 );

@@ -5,15 +5,23 @@ import (
 	"time"
 )
 
-// CheckpointList is the answer of GET /v1/snapshots.
+// CheckpointList has the checkpoints of one node, and the cluster's backups in the object store.
 type CheckpointList struct {
 	Checkpoints []Checkpoint `json:"snapshots"` // of this node
 	Backups     *BackupList  `json:"archived,omitempty"`
-	// ObjectStore is nil if the node has none. The answer of POST has it, too.
+	// ObjectStore is nil if the node has none.
 	ObjectStore *ObjectStore `json:"object_store,omitempty"`
 }
 
-// TakenCheckpoints is the answer of POST /v1/snapshots?nodes=all.
+// RequestedCheckpoints are the checkpoints that one node has written on request.
+type RequestedCheckpoints struct {
+	Requested   bool         `json:"requested"` // always true
+	Checkpoints []Checkpoint `json:"snapshots"`
+	// ObjectStore is nil if the node has none.
+	ObjectStore *ObjectStore `json:"object_store,omitempty"`
+}
+
+// TakenCheckpoints are the checkpoints that all nodes have written on request.
 type TakenCheckpoints struct {
 	Checkpoints []Checkpoint `json:"snapshots"` // of all nodes
 	// Failed are the nodes that took none.
@@ -26,9 +34,9 @@ type FailedNode struct {
 	Error string `json:"error"`
 }
 
-// Checkpoint is a checkpoint on a node.
+// Checkpoint is the durable state of a replica on the disk of its node.
 type Checkpoint struct {
-	// Node is the node. It is absent if this is the answering one.
+	// Node is absent if it is the answering one.
 	Node        int32  `json:"node,omitempty"`
 	RaftGroup   string `json:"group"`
 	RaftGroupID uint64 `json:"group_id"`
@@ -37,7 +45,7 @@ type Checkpoint struct {
 	Index       uint64 `json:"index"`
 	Leader      bool   `json:"leader"`
 	// Uploaded is the index in the object store after a POST with upload; 0 without upload, or if
-	// this node does not lead the group.
+	// this node does not lead the Raft group.
 	Uploaded uint64 `json:"uploaded,omitempty"`
 	Error    string `json:"error,omitempty"`
 }
@@ -61,14 +69,14 @@ type StoredBackup struct {
 	Object      string    `json:"object"` // its manifest
 }
 
-// BackupProgress describes the backup of the groups that a node leads.
+// BackupProgress describes the backup of the Raft groups that a node leads.
 type BackupProgress struct {
 	// CompleteUpTo is the date up to which the store has all of them. It is absent if the node leads none, or if
 	// Pending is not 0.
 	CompleteUpTo time.Time `json:"complete_up_to,omitzero"`
-	// Pending is the number of groups without such a date.
+	// Pending is the number of Raft groups without such a date.
 	Pending int `json:"pending_groups,omitempty"`
-	// Late has the groups whose due state is not in the store, or cannot be read there.
+	// Late has the Raft groups whose due state is not in the store, or cannot be read there.
 	Late []string `json:"late_groups,omitempty"`
 	// Problem is the reason why the backup is at risk, and Advice is the remedy.
 	Problem string `json:"problem,omitempty"`
@@ -104,7 +112,7 @@ type BackupState struct {
 	CompleteUpTo time.Time `json:"complete_up_to,omitzero"`
 }
 
-// RestorePoints is the answer of GET /v1/snapshots/moments.
+// RestorePoints has the times whose state can be restored from the object store.
 type RestorePoints struct {
 	RestorePoints []RestorePointRange `json:"moments"` // the oldest first
 }
@@ -114,11 +122,11 @@ type RestorePointRange struct {
 	From         time.Time `json:"from"`
 	To           time.Time `json:"to"`
 	EverySeconds float64   `json:"every_seconds"` // 0 if it is one restore point
-	// MissingRaftGroups is the highest number of groups that one of the restore points lacks.
+	// MissingRaftGroups is the highest number of Raft groups that one of the restore points lacks.
 	MissingRaftGroups int `json:"missing_groups"`
 }
 
-// Forgotten is the answer of POST /v1/snapshots/forget.
+// Forgotten is a topic whose past is removed from the object store.
 type Forgotten struct {
 	Topic   string `json:"topic"`
 	TopicID string `json:"topic_id"`

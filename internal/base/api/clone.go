@@ -16,12 +16,12 @@ type CloneRequest struct {
 	DryRun, Wait bool
 }
 
-// Cloned is the answer of POST /v1/topics/T/clone and /restore.
+// Cloned describes a topic that is made from the backups of another one, its source.
 type Cloned struct {
 	// Topic is the new topic. ID is empty unless it was created.
 	Topic string `json:"topic"`
 	ID    string `json:"id,omitempty"`
-	// Source and SourceID name the topic whose state of the time At the new one begins with.
+	// Source and SourceID name the source. The new topic begins with the state that it had at the time At.
 	Source   string    `json:"source"`
 	SourceID string    `json:"source_id"`
 	Cluster  string    `json:"cluster"`
@@ -30,8 +30,8 @@ type Cloned struct {
 	Configs map[string]string `json:"configs"`
 	// ReplicationFactor is that of the source, 0 if it is unknown.
 	ReplicationFactor int `json:"replication_factor,omitempty"`
-	// Changes are the settings, and the ReplicationChange, in which the new topic differs from its source. An empty
-	// value is the default.
+	// Changes are the settings in which the new topic differs from its source. The name replication_factor stands
+	// for the number of replicas. An empty value is the default.
 	Changes []ConfigChange `json:"changes,omitempty"`
 	// Gaps describe in sentences the records and offsets that the last state of the source lacks, or may lack.
 	// MissingRecords is the number of offsets that it is known to lack.
@@ -82,3 +82,21 @@ type LeftOutGroup struct {
 
 // LastRestorePoint is the value of the parameter at that stands for the newest backups of a topic.
 const LastRestorePoint = "last"
+
+// CloneProgress is the progress of a partition whose remote segments are copied from another folder of the store.
+type CloneProgress struct {
+	// Begun: the partition has the state of its origin and takes records.
+	Begun     bool  `json:"begun"`
+	LeftBytes int64 `json:"left_bytes"`
+	// Problem is the error of the last attempt, if that failed.
+	Problem string `json:"problem,omitempty"`
+}
+
+// TopicOrigin is the source of a restored or cloned topic whose segments are still being copied.
+type TopicOrigin struct {
+	ClusterID string `json:"cluster_id"`
+	TopicID   string `json:"topic_id"`
+	// Topic is the name of the source, if it exists in this cluster.
+	Topic string    `json:"topic,omitempty"`
+	At    time.Time `json:"at"`
+}

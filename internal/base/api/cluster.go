@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// Cluster is the answer of /v1/cluster: the metadata as this node has applied it.
+// Cluster is the metadata as the answering node has applied it.
 type Cluster struct {
 	ClusterID string  `json:"cluster_id"`
 	Node      int32   `json:"node"`              // the node that answers
-	Version   string  `json:"version,omitempty"` // of that node; nodes up to release 0.4.0 do not send it
+	Version   string  `json:"version,omitempty"` // of that node; release 0.4.0 does not send it
 	MetaIndex uint64  `json:"meta_index"`
 	Nodes     []Node  `json:"nodes"`
 	Topics    []Topic `json:"topics"`
@@ -23,24 +23,6 @@ type Cluster struct {
 	Ancestors []string `json:"ancestors,omitempty"`
 	// RestoreInfo is nil unless topics are held after a restore or a recovery.
 	RestoreInfo *RestoreInfo `json:"rescue,omitempty"`
-}
-
-// ObjectStore is the object store as the answering node sees it.
-type ObjectStore struct {
-	URL string `json:"url"`
-	// Problem is the reason why the node uploads nothing. It is empty if the node uploads, and for 10 s after its
-	// start, while it waits for the other nodes.
-	Problem string `json:"problem,omitempty"`
-	// Advice is the remedy, if the store fails.
-	Advice string `json:"advice,omitempty"`
-	// Backup is nil while the node starts, and up to release 0.6.0.
-	Backup *BackupProgress `json:"backup,omitempty"`
-	// Absent has the running nodes that do not use this store. Snapshots of the groups that they lead are missing.
-	Absent []int32 `json:"absent_nodes,omitempty"`
-	// Behind is the number of groups that the node leads and whose latest checkpoint is not in the store.
-	Behind int `json:"groups_behind"`
-	// ClockAheadSeconds is the node's clock minus the store's. It is 0 until the node has measured it.
-	ClockAheadSeconds int64 `json:"clock_ahead_seconds,omitempty"`
 }
 
 // Node is a registered node. Alive is the view of the node that answers. A node that has not joined has no addresses.
@@ -78,7 +60,7 @@ type Topic struct {
 	Mirroring *TopicMirroring `json:"copy,omitempty"`
 }
 
-// Partition is a group and its replicas in the metadata.
+// Partition is a Raft group with its replicas, as the metadata has it.
 type Partition struct {
 	RaftGroup   string             `json:"group"`
 	RaftGroupID uint64             `json:"group_id"`
@@ -130,7 +112,7 @@ func (c *Cluster) NodeByID(id int32) *Node {
 }
 
 // NotJoined returns the nodes that a restored or recovered cluster knows only from the old one. They have no replica of
-// the metadata group.
+// the metadata.
 func (c *Cluster) NotJoined() []int32 {
 	meta := slices.IndexFunc(c.Internal, func(p Partition) bool { return p.RaftGroup == "__meta" })
 	if meta < 0 {
@@ -144,11 +126,4 @@ func (c *Cluster) NotJoined() []int32 {
 		}
 	}
 	return nodes
-}
-
-// ConfigChange is the change of one setting.
-type ConfigChange struct {
-	Name   string `json:"name"`
-	Before string `json:"before"`
-	After  string `json:"after"`
 }

@@ -38,7 +38,7 @@ type CompactionPass struct {
 	SegmentsAfter  int     `json:"segments_after"`
 }
 
-// Compactions is the answer of POST /v1/topics/{topic}/compact: the partitions of the topic that the node leads.
+// Compactions has the partitions of a topic that the answering node leads.
 type Compactions struct {
 	Partitions []PartitionCompaction `json:"partitions"`
 }

@@ -5,27 +5,23 @@ import (
 	"fmt"
 )
 
-// ErrNotFound is the error of a Source for a topic, partition or replica that it does not have: 404.
-var ErrNotFound = errors.New("not found")
-
-// ErrNoObjectStore is the error of a Source that has no object store: 404, with NoObjectStore in the header
-// ErrorHeader.
-var ErrNoObjectStore = errors.New("no object store")
-
-// ErrUnavailable is the error of a Source that cannot answer yet: 503.
-var ErrUnavailable = errors.New("unavailable")
-
-// ErrRefused is the error of a Source for a request that the cluster cannot carry out in its present state: 409.
-var ErrRefused = errors.New("refused")
-
-// ErrForbidden is the error of a Source for a client that lacks a right: 403.
-var ErrForbidden = errors.New("forbidden")
-
-// ErrInput is wrapped by errors about parameters that are wrong in themselves, or do not fit the cluster.
-var ErrInput = errors.New("wrong parameter")
-
-// ErrConflict is wrapped by errors about actions that the present state does not allow.
-var ErrConflict = errors.New("not possible now")
+// The kinds of errors. Package admin answers each with the HTTP status in its comment.
+var (
+	// ErrInput: a parameter is wrong in itself, or does not fit the cluster (400).
+	ErrInput = errors.New("wrong parameter")
+	// ErrForbidden: the client lacks a right (403).
+	ErrForbidden = errors.New("forbidden")
+	// ErrNotFound: the topic, partition, replica or mirror does not exist (404).
+	ErrNotFound = errors.New("not found")
+	// ErrNoObjectStore: the node has no object store (404, with the header Chronik-Error).
+	ErrNoObjectStore = errors.New("no object store")
+	// ErrRefused: the cluster cannot carry out the request in its present state (409).
+	ErrRefused = errors.New("refused")
+	// ErrConflict is ErrRefused for the requests that package operate answers (409).
+	ErrConflict = errors.New("not possible now")
+	// ErrUnavailable: the node cannot answer yet (503).
+	ErrUnavailable = errors.New("unavailable")
+)
 
 // textError replaces the text of the error that it wraps.
 type textError struct {
@@ -41,7 +37,7 @@ func Errorf(err error, format string, args ...any) error {
 	return &textError{fmt.Sprintf(format, args...), err}
 }
 
-// Mark returns err so that it matches mark, too, which is one of the errors of a Source. The text stays that of err.
+// Mark returns err so that it matches mark, too, which is one of the kinds of errors. The text stays that of err.
 func Mark(err, mark error) error { return &marked{err, mark} }
 
 type marked struct {

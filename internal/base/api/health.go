@@ -1,12 +1,12 @@
 package api
 
-// State is the answer of GET /v1/state: the replicas and transfers of one node.
+// State has the replicas and transfers of one node.
 type State struct {
 	Replicas  Replicas   `json:"replicas"`
 	Transfers []Transfer `json:"transfers"`
 }
 
-// Health is the answer of GET /v1/health, and a part of 'chronik status --json'. Package health makes it.
+// Health is the verdict on the cluster. 'chronik status --json' prints it, too.
 type Health struct {
 	// Healthy: every partition has a leader and all its replicas, and every node answers and has disk space.
 	Healthy bool `json:"healthy"`
@@ -32,7 +32,7 @@ const (
 
 // Problem is something that an operator should know, with advice.
 type Problem struct {
-	Kind   string `json:"kind"` // for programs: one of the constants of package health
+	Kind   string `json:"kind"` // a fixed name for programs
 	Level  string `json:"level"`
 	Text   string `json:"text"`
 	Advice string `json:"advice,omitempty"`
@@ -61,8 +61,27 @@ type NodeHealth struct {
 	Disk    *Disk  `json:"disk,omitempty"`
 	// Draining: its replicas move to other nodes.
 	Draining bool `json:"draining,omitempty"`
-	// Leaders is the number of partitions that the node leads, without internal ones; Replicas that of all its
-	// replicas.
+	// Leaders is the number of partitions that the node leads, without internal ones. Replicas is the number of
+	// all its replicas.
 	Leaders  int `json:"leaders"`
 	Replicas int `json:"replicas"`
 }
+
+// Disk is the file system that has a node's data directory.
+type Disk struct {
+	SizeBytes int64 `json:"size_bytes"`
+	FreeBytes int64 `json:"free_bytes"`
+	// UsedBytes are those of files. The rest may be reserved for the system. 0: unknown.
+	UsedBytes int64 `json:"used_bytes,omitempty"`
+	// State is ok, nearly-full or full. A node whose disk is full refuses records.
+	State string `json:"state"`
+	// Problem is a text with the cause and the remedy. It is empty if the state is ok.
+	Problem string `json:"problem,omitempty"`
+}
+
+// States of a Disk.
+const (
+	DiskOK         = "ok"
+	DiskNearlyFull = "nearly-full"
+	DiskFull       = "full"
+)

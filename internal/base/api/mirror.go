@@ -29,7 +29,7 @@ type MirrorSettings struct {
 // NewMirror is a request to create a mirror.
 type NewMirror struct {
 	MirrorSettings
-	// Open: the copies may be read by all clients, although the source has a login.
+	// Open: the mirrored topics may be read by all clients, although the source has a login.
 	Open bool
 	// Replace: topics of the same names here are deleted.
 	Replace bool
@@ -95,11 +95,11 @@ type PlannedGroup struct {
 // ReplicationFactor is the name of the ChangedSetting for the number of replicas.
 const ReplicationFactor = "replication factor"
 
-// ChangedSetting is a setting that has another value in copies than in the source's topics.
+// ChangedSetting is a setting that has another value in mirrored topics than in the source's topics.
 type ChangedSetting struct {
 	Name   string `json:"name"`
 	Source string `json:"source"`
-	// Here is empty if the copies lack the setting.
+	// Here is empty if the mirrored topics lack the setting.
 	Here   string   `json:"here,omitempty"`
 	Topics []string `json:"topics"`
 }
@@ -110,7 +110,12 @@ type SkippedTopic struct {
 	Reason string `json:"reason"`
 }
 
-// Mirror is the answer of /v1/mirrors/M.
+// MirrorList has all mirrors of the cluster.
+type MirrorList struct {
+	Mirrors []Mirror `json:"mirrors"`
+}
+
+// Mirror is a connection to another cluster, the source, with the topics and consumer groups that follow it.
 type Mirror struct {
 	Name             string            `json:"name"`
 	From             []string          `json:"from"`
@@ -137,7 +142,7 @@ type Mirror struct {
 type MirrorTopic struct {
 	Topic string `json:"topic"`
 	State string `json:"state"`
-	// Reason is one word for why the copy has stopped. Problem is the text for that, or for why the copy waits.
+	// Reason is one word for why the topic has stopped. Problem is the text for that, or for why it waits.
 	Reason     string `json:"reason,omitempty"`
 	Problem    string `json:"problem,omitempty"`
 	Partitions int    `json:"partitions"`
@@ -211,7 +216,7 @@ type MirrorAction struct {
 	AbortOpen, CloseSource bool
 }
 
-// MirrorChanged is the answer to a MirrorAction, and to the deletion of a mirror.
+// MirrorChanged has the topics that an action on a mirror has changed, or would change.
 type MirrorChanged struct {
 	Topics []string `json:"topics"`
 	// AlreadyPromoted has the chosen topics that a dry run of a promotion leaves out of Topics.
@@ -228,7 +233,7 @@ const (
 	MirrorLate     = "mirror_late"     // records that the source has got after the cutover
 )
 
-// MirrorProblem is a problem that stops no copy, as one node knows it.
+// MirrorProblem is a problem that stops no mirrored topic, as one node knows it.
 type MirrorProblem struct {
 	Mirror string `json:"mirror"`
 	Kind   string `json:"kind"`
@@ -237,6 +242,16 @@ type MirrorProblem struct {
 	Group string `json:"group,omitempty"`
 	// Urgency orders the problems of one kind. The worst has the highest.
 	Urgency int `json:"urgency,omitempty"`
+}
+
+// WorstFirst compares problems of one kind for sorting.
+func WorstFirst(a, b MirrorProblem) int {
+	return cmp.Or(cmp.Compare(b.Urgency, a.Urgency), cmp.Compare(a.Text, b.Text))
+}
+
+// Verification has the comparisons of those partitions of a mirrored topic that one node leads.
+type Verification struct {
+	Partitions []Verified `json:"partitions"`
 }
 
 // Verified is the comparison of a partition with that of the source.
@@ -251,16 +266,11 @@ type Verified struct {
 	Error      string `json:"error,omitempty"`
 }
 
-// TopicMirroring is the part of a Topic that a mirror has created.
+// TopicMirroring names the mirror that has created a topic.
 type TopicMirroring struct {
 	Mirror string `json:"mirror"`
 	// Live is true while the source owns the topic.
 	Live bool `json:"live"`
-	// Stopped is the reason why the copy needs an operator.
+	// Stopped is the reason why the topic needs an operator.
 	Stopped string `json:"stopped,omitempty"`
-}
-
-// WorstFirst compares problems of one kind for sorting.
-func WorstFirst(a, b MirrorProblem) int {
-	return cmp.Or(cmp.Compare(b.Urgency, a.Urgency), cmp.Compare(a.Text, b.Text))
 }

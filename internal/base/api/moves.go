@@ -1,6 +1,6 @@
 package api
 
-// Rebalance is the answer of POST /v1/cluster/rebalance. The work is complete when no move is under
+// Rebalance has the moves that spread replicas and leaderships evenly. The work is complete when no move is under
 // way or planned.
 type Rebalance struct {
 	// Begun has the moves that this request has begun.
@@ -46,7 +46,7 @@ type LeaderMove struct {
 	To        int32  `json:"to_node"`
 }
 
-// Plan is the answer of the POST requests that drain a node or change a replication factor.
+// Plan has the changes that drain a node or change a replication factor.
 type Plan struct {
 	Changes []Change `json:"changes"`
 	// Blocked has the partitions that cannot be changed.
@@ -68,7 +68,7 @@ type Blocked struct {
 	Reason    string `json:"reason"`
 }
 
-// Moves is the answer of GET /v1/cluster/moves. Package health makes it.
+// Moves has the changes of replicas and nodes that are under way.
 type Moves struct {
 	// Moves are the changes of partitions' replicas that have not ended.
 	Moves []MoveProgress `json:"moves"`
@@ -110,4 +110,10 @@ type Draining struct {
 	Leaders  int   `json:"leaders"`
 	// Blocked has the partitions whose replica cannot leave the node.
 	Blocked []Blocked `json:"blocked"`
+}
+
+// RemovedNode is a node that has left the cluster.
+type RemovedNode struct {
+	Node    int32 `json:"node"`
+	Removed bool  `json:"removed"` // always true
 }

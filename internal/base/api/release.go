@@ -13,7 +13,7 @@ type RestoreInfo struct {
 	Held []string `json:"held_topics"`
 }
 
-// Release is the answer of POST /v1/cluster/release.
+// Release has the topics whose retention goes on after a restore or recovery.
 type Release struct {
 	DryRun bool            `json:"dry_run"`
 	Topics []ReleasedTopic `json:"topics"`

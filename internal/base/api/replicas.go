@@ -1,14 +1,14 @@
 package api
 
-// Replicas is the answer of /v1/replicas.
+// Replicas has the replicas of one node, and the problems that this node knows.
 type Replicas struct {
 	Node    int32  `json:"node"`
-	Version string `json:"version,omitempty"` // of the node; nodes up to release 0.4.0 do not send it
+	Version string `json:"version,omitempty"` // of the node; release 0.4.0 does not send it
 	// Starting is the step of the start that the node waits for. It is empty when clients are served.
 	Starting string    `json:"starting,omitempty"`
 	Replicas []Replica `json:"replicas"`
 	Retired  []Replica `json:"retired"`
-	// WithoutQuorum has the groups without a majority, in the view of this node.
+	// WithoutQuorum has the Raft groups without a majority, in the view of this node.
 	WithoutQuorum []MissingQuorum `json:"without_quorum"`
 	// Disk is the disk of the answering node. It is nil while the node starts, and in the answers of old releases.
 	Disk *Disk `json:"disk,omitempty"`
@@ -23,77 +23,12 @@ type Replicas struct {
 	// HangingTransactions are those that this node coordinates and that should have ended, at most 100 of them.
 	HangingTransactions []Transaction `json:"hanging_transactions,omitempty"`
 	// CertificateFiles are those of the node, and RefusedCertificates are the reasons why it is not connected with
-	// others.
+	// other nodes.
 	CertificateFiles    []CertificateFile    `json:"certificate_files,omitempty"`
 	RefusedCertificates []RefusedCertificate `json:"refused_certificates,omitempty"`
 }
 
-// Disk is the file system that has a node's data directory.
-type Disk struct {
-	SizeBytes int64 `json:"size_bytes"`
-	FreeBytes int64 `json:"free_bytes"`
-	// UsedBytes are those of files. The rest may be reserved for the system. 0: unknown.
-	UsedBytes int64 `json:"used_bytes,omitempty"`
-	// State is ok, nearly-full or full. A node whose disk is full refuses records.
-	State string `json:"state"`
-	// Problem is a text with the cause and the remedy. It is empty if the state is ok.
-	Problem string `json:"problem,omitempty"`
-}
-
-// States of a Disk.
-const (
-	DiskOK         = "ok"
-	DiskNearlyFull = "nearly-full"
-	DiskFull       = "full"
-)
-
-// Advice about groups without a majority.
-const (
-	AwayHint = "start the nodes that are away; if a disk is lost for good, start its node with an empty data directory"
-	LostHint = "start those nodes with their old disks; if these are lost for good, stop this node, then 'chronik " +
-		"cluster recover --dry-run' says what it can save"
-	// PartlyLostHint is for a cluster whose metadata has a majority. A recovery would give up the data of all other
-	// nodes.
-	PartlyLostHint = "start those nodes with their old disks; if these are lost for good, see 'Only some partitions " +
-		"are lost' in docs/operating.md"
-)
-
-// MissingQuorumHint returns the advice about groups without a majority.
-func MissingQuorumHint(fs []MissingQuorum) string {
-	hint := AwayHint
-	for i := range fs {
-		switch {
-		case fs[i].Lost && fs[i].RaftGroup == "__meta":
-			return LostHint
-		case fs[i].Lost:
-			hint = PartlyLostHint
-		}
-	}
-	return hint
-}
-
-// MissingQuorum is a group whose majority the answering node cannot reach.
-type MissingQuorum struct {
-	RaftGroup string         `json:"group"`
-	Voters    int            `json:"voters"`
-	Present   int            `json:"present"`
-	Missing   []MissingVoter `json:"missing"`
-	// Lost: so many disks are lost that the others can never be a majority.
-	Lost bool `json:"lost"`
-}
-
-// MissingVoter is a voter that does not take part.
-type MissingVoter struct {
-	ReplicaID   uint64 `json:"replica_id"`
-	Node        int32  `json:"node"`
-	DirectoryID string `json:"store"`
-	// State is unreachable or replaced. Replaced means that the node has another disk now.
-	State string `json:"state"`
-	// CurrentDirectoryID is the store that a replaced voter's node has now.
-	CurrentDirectoryID string `json:"current_store,omitempty"`
-}
-
-// Replica is a replica on the answering node. Counters are since process start.
+// Replica is a replica on the answering node. Its counters begin with the process.
 type Replica struct {
 	Node            int32  `json:"node,omitempty"`
 	Topic           string `json:"topic"`
@@ -110,12 +45,12 @@ type Replica struct {
 	CheckpointIndex uint64 `json:"snapshot_index"`
 	LogStartOffset  int64  `json:"log_start_offset"`
 	HighWatermark   int64  `json:"high_watermark"`
-	// consumers with read_committed get the records before it
+	// Consumers with read_committed get the records before LastStableOffset.
 	LastStableOffset      int64     `json:"last_stable_offset"`
 	SizeBytes             int64     `json:"size_bytes"` // of the records on the disk
 	State                 string    `json:"state"`
 	Reason                string    `json:"reason,omitempty"` // the reason if it is halted, quarantined or damaged
-	Idle                  bool      `json:"resting"`          // the group is idle and sends no heartbeats
+	Idle                  bool      `json:"resting"`          // the Raft group is idle and sends no heartbeats
 	CheckpointsCreated    uint64    `json:"snapshots_created"`
 	SnapshotsInstalled    uint64    `json:"snapshots_installed"`
 	SnapshotBytesReceived uint64    `json:"snapshot_bytes_received"`
@@ -125,16 +60,16 @@ type Replica struct {
 	// OldestTransaction is open and holds the last stable offset. Only the leader has it.
 	OldestTransaction *OpenTransaction `json:"oldest_transaction,omitempty"`
 	Compaction        *Compaction      `json:"compaction,omitempty"`
-	// MirrorWaits is the reason why the copy of a mirror's partition has not been caught up for a while.
+	// MirrorWaits is the reason why a mirrored partition has not been caught up for a while.
 	MirrorWaits string `json:"mirror_waits,omitempty"`
 	// FutureRecordMs is the time of a record, in Unix milliseconds, that keeps retention from removing old ones.
 	FutureRecordMs int64 `json:"future_record_ms,omitempty"`
 	// Tier is nil unless the replica has segments in the object store, or on their way there.
 	Tier *ReplicaTier `json:"tier,omitempty"`
 	// Progress is the progress of the replica in the view of its leader. A node has it only for
-	// groups that it leads.
+	// Raft groups that it leads.
 	*Progress
-	// Followers, on a leader, are the group's other replicas.
+	// Followers, on a leader, are the other replicas of the Raft group.
 	Followers []Follower `json:"followers,omitempty"`
 }
 
@@ -159,6 +94,11 @@ type Follower struct {
 	// State is raft's: StateProbe, StateReplicate or StateSnapshot.
 	State string `json:"state"`
 	Progress
+}
+
+// TransferList has the running transfers of snapshots from and to one node.
+type TransferList struct {
+	Transfers []Transfer `json:"transfers"`
 }
 
 // Transfer is a transfer of a snapshot.
@@ -191,7 +131,7 @@ type TransferSource struct {
 	Bytes  uint64 `json:"bytes"`
 }
 
-// Digest is the answer of /v1/digest: over the stored batches as a consumer reads them.
+// Digest is a hash of the stored batches of a replica, as a consumer reads them.
 type Digest struct {
 	From    int64  `json:"from"`
 	To      int64  `json:"to"`

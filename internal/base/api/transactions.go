@@ -5,11 +5,11 @@ type Transaction struct {
 	TransactionalID string `json:"transactional_id"`
 	ProducerID      int64  `json:"producer_id"`
 	ProducerEpoch   int16  `json:"producer_epoch"`
-	// State is open, committing or aborting. The transaction is in it since that many seconds.
+	// State is open, committing or aborting. Seconds is how long the transaction has been in it.
 	State          string  `json:"state"`
 	Seconds        float64 `json:"seconds"`
 	TimeoutSeconds float64 `json:"timeout_seconds"`
-	Coordinator    string  `json:"coordinator"` // the group __transaction_state-N
+	Coordinator    string  `json:"coordinator"` // the shard __transaction_state-N
 	// RaftGroups are the partitions and the shards of consumer groups in which it has not ended.
 	RaftGroups []string `json:"groups"`
 }
@@ -20,10 +20,10 @@ type OpenTransaction struct {
 	ProducerEpoch int16   `json:"producer_epoch"`
 	FirstOffset   int64   `json:"first_offset"`
 	Seconds       float64 `json:"seconds"`     // since its first record here
-	Coordinator   string  `json:"coordinator"` // the group __transaction_state-N
+	Coordinator   string  `json:"coordinator"` // the shard __transaction_state-N
 }
 
-// PendingGroups is the answer of /v1/pending-groups?producer_id=N.
+// PendingGroups names the consumer groups in the open transaction of a producer.
 type PendingGroups struct {
 	// Groups are the consumer groups for which the producer's open transaction has offsets, of those that the node
 	// coordinates.

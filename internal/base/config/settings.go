@@ -94,7 +94,7 @@ var settings = []setting{
 		func(c *Config) *[]string { return &c.Raft.Names }),
 
 	addrSetting("admin.listen", "127.0.0.1:9292",
-		"The address of the web console, the metrics and the admin API. `admin.security` decides "+
+		"The address of the web console, the metrics and the [admin API](openapi.yaml). `admin.security` decides "+
 			"whether it asks for a login.",
 		func(c *Config) *string { return &c.Admin.Listen }).withFlag("admin-addr").check(checkAddr),
 	addrSetting("admin.advertised", "", "The address at which commands like `chronik status` reach this node: "+
@@ -153,7 +153,8 @@ var settings = []setting{
 		func(c *Config) *bool { return &c.Cluster.BalanceLeaders }),
 	durationSetting("cluster.replace_after", "0s", 0, maxDuration, "The time after which the cluster gives the "+
 		"replicas of a node that is away to other nodes, for example `30m`. It is at least 10s, because a restart "+
-		"takes some seconds. `0s` means never. Nothing is replaced while half of the nodes or more are away."+sameOnEveryNode,
+		"takes some seconds. `0s` means never. Nothing is replaced while half of the nodes or more are away."+
+		sameOnEveryNode,
 		func(c *Config) *time.Duration { return &c.Cluster.ReplaceAfter }).check(longerThanRestart),
 
 	intSetting("snapshot.threshold_entries", "10000", 1, 1<<40,

@@ -65,9 +65,9 @@ const (
 type guard struct {
 	access Access // nil: everything is allowed
 	user   func(*x509.Certificate) string
-	// stranger returns an error if Kafka clients from this address need a login.
-	stranger func(from netip.Addr, tls bool) error
-	names    []string // of the node
+	// unauthenticated returns an error if Kafka clients from this address need a login.
+	unauthenticated func(from netip.Addr, tls bool) error
+	names           []string // of the node
 }
 
 // allows reports whether the sender of a request has a right, and returns the sender. Otherwise it returns the status
@@ -102,8 +102,8 @@ func (g *guard) anonymous(r *http.Request) (c *acl.Client, code int, reason stri
 		return nil, http.StatusForbidden, notOurName(r.Host)
 	}
 	c = &acl.Client{Listener: acl.MainListener, Addr: addrOf(r), TLS: r.TLS != nil}
-	if g.stranger != nil {
-		if err := g.stranger(c.Addr, c.TLS); err != nil {
+	if g.unauthenticated != nil {
+		if err := g.unauthenticated(c.Addr, c.TLS); err != nil {
 			return nil, http.StatusForbidden, err.Error()
 		}
 	}
@@ -223,7 +223,7 @@ func ownHost(names []string, host string) bool {
 		slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, host) })
 }
 
-// Disconnected is the answer of POST /v1/users/U/disconnect.
+// Disconnected has the number of connections of a user that the nodes have closed.
 type Disconnected struct {
 	Closed int `json:"closed"`
 	// Silent are the nodes that did not answer.

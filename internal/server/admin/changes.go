@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
+
+	"chronik/internal/base/api"
 )
 
 // nodeInPath returns the node in the path of a request.
@@ -33,7 +35,7 @@ func removeNode(r *http.Request, src Source) (any, error) {
 	if err := src.RemoveNode(r.Context(), node); err != nil {
 		return nil, err
 	}
-	return map[string]any{"node": node, "removed": true}, nil
+	return api.RemovedNode{Node: node, Removed: true}, nil
 }
 
 func setReplication(r *http.Request, src Source) (any, error) {

@@ -8,7 +8,7 @@ import (
 	"chronik/internal/security/acl"
 )
 
-// Login is the answer of GET and POST /v1/login.
+// Login describes the user of a request.
 type Login struct {
 	// Required is false unless admin.security is users. Then the other fields are empty.
 	Required  bool   `json:"required"`

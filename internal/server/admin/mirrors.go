@@ -62,7 +62,7 @@ func (s *Server) mirrorRoutes() []route {
 	with := s.withMirrors
 	return []route{
 		{"GET /v1/mirrors", describe, with(func(r *http.Request, m Mirrors) (any, error) {
-			return map[string]any{"mirrors": m.List(r.Context())}, nil
+			return api.MirrorList{Mirrors: m.List(r.Context())}, nil
 		})},
 		{"GET /v1/mirrors/{mirror}", describe, with(mirrorStatus)},
 		{"POST /v1/mirrors/{mirror}", administrator, with(createMirror)},
@@ -79,7 +79,7 @@ func (s *Server) mirrorRoutes() []route {
 		{"POST /v1/mirrors/{mirror}/recopy" + DryRunPath, administrator, with(onTopics(Mirrors.Recopy))},
 		{"POST /v1/mirrors/{mirror}/verify", administrator, with(func(r *http.Request, m Mirrors) (any, error) {
 			all, err := m.Verify(r.Context(), r.PathValue("mirror"), r.URL.Query().Get("topic"))
-			return map[string]any{"partitions": all}, err
+			return api.Verification{Partitions: all}, err
 		})},
 	}
 }

@@ -162,7 +162,7 @@ func alterTopic(c *operate.Cluster, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return map[string]any{"topic": topic, "dry_run": dry, "configs": done}, nil
+	return api.AlteredTopic{Topic: topic, Altered: api.Altered{Configs: done, DryRun: dry}}, nil
 }
 
 func alterGroup(c *operate.Cluster, r *http.Request) (any, error) {
@@ -176,7 +176,7 @@ func alterGroup(c *operate.Cluster, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return map[string]any{"group": group, "dry_run": dry, "configs": done}, nil
+	return api.AlteredGroup{Group: group, Altered: api.Altered{Configs: done, DryRun: dry}}, nil
 }
 
 func groups(c *operate.Cluster, r *http.Request) (any, error) {

@@ -48,7 +48,7 @@ func (g *guard) optionalLogin(r *http.Request) (c *acl.Client, status int, reaso
 			return c, http.StatusOK, ""
 		}
 	}
-	if g.stranger != nil && g.stranger(addrOf(r), r.TLS != nil) != nil {
+	if g.unauthenticated != nil && g.unauthenticated(addrOf(r), r.TLS != nil) != nil {
 		return nil, http.StatusUnauthorized, err.Error()
 	}
 	return g.anonymous(r)

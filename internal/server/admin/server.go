@@ -36,7 +36,7 @@ const (
 type Source interface {
 	// Node returns the id of the node.
 	Node() int32
-	// Ready returns nil if the node serves and its groups make progress. Otherwise the error has
+	// Ready returns nil if the node serves and its Raft groups make progress. Otherwise the error has
 	// the reason.
 	Ready() error
 	// CaughtUp returns nil if the replicas of a ready node have caught up. Otherwise the error has the reason.
@@ -77,15 +77,15 @@ type Source interface {
 	Checkpoints() []api.Checkpoint
 	// ObjectStore describes the object store as the node sees it, without a request to it. It is nil if there is none.
 	ObjectStore() *api.ObjectStore
-	// Backups lists the cluster's snapshots in the object store.
+	// Backups lists the cluster's backups in the object store.
 	Backups(ctx context.Context) api.BackupList
 	// RestorePoints lists the restore points that can be restored from the object store.
 	RestorePoints(ctx context.Context) (api.RestorePoints, error)
 	// Forget removes the past of an existing or deleted topic from the object store. topic is its name or its id.
 	Forget(ctx context.Context, topic string, dryRun bool) (api.Forgotten, error)
 	// TakeCheckpoint takes checkpoints of a topic's partition, of a topic (-1), or
-	// of all groups (""), here, and waits until they are durable. With upload it
-	// also uploads those of the groups that this node leads to the object store. The row of a checkpoint
+	// of all Raft groups (""), here, and waits until they are durable. With upload it
+	// also uploads those of the Raft groups that this node leads to the object store. The row of a checkpoint
 	// has its error.
 	TakeCheckpoint(ctx context.Context, topic string, partition int32, upload bool) ([]api.Checkpoint, error)
 	// TakeCheckpoints is TakeCheckpoint on all nodes at the same time.
@@ -111,7 +111,7 @@ type Source interface {
 	Compact(ctx context.Context, topic string, partition int32, wait bool) (api.Compactions, error)
 	// Mirrors returns the cluster's mirrors, or an error while the node starts.
 	Mirrors() (Mirrors, error)
-	// Clone makes a new topic from the snapshots of another one, with the rights of c.
+	// Clone makes a new topic from the backups of another one, with the rights of c.
 	Clone(ctx context.Context, c *acl.Client, req api.CloneRequest) (api.Cloned, error)
 	// Audit records a request with which a client has changed something.
 	Audit(c *acl.Client, request string)
@@ -161,7 +161,7 @@ type route struct {
 	serve   http.HandlerFunc
 }
 
-// routes returns the table of all routes with the rights that they need.
+// routes are the routes about the node and the cluster.
 func (s *Server) routes() []route {
 	src := s.opt.Source
 	with := func(answer func(*http.Request, Source) (any, error)) http.HandlerFunc {
@@ -185,11 +185,7 @@ func (s *Server) routes() []route {
 		{"GET /metrics", describe, promhttp.HandlerFor(s.opt.Metrics, promhttp.HandlerOpts{}).ServeHTTP},
 		{"GET /v1/cluster", describe, value(func(context.Context) any { return src.Cluster() })},
 		{"GET /v1/replicas", describe, value(func(context.Context) any { return src.Replicas() })},
-		{
-			"GET /v1/transfers", describe, value(func(context.Context) any {
-				return map[string]any{"transfers": src.Transfers()}
-			}),
-		},
+		{"GET /v1/transfers", describe, with(transfers)},
 		{"GET /v1/state", describe, with(state)},
 		{"GET /v1/health", describe, value(func(ctx context.Context) any { return src.Health(ctx) })},
 		{"GET /v1/overview", describe, value(func(ctx context.Context) any { return src.Overview(ctx) })},
@@ -293,6 +289,10 @@ func (s *Server) Close(ctx context.Context) error {
 	return nil
 }
 
+func transfers(_ *http.Request, src Source) (any, error) {
+	return api.TransferList{Transfers: src.Transfers()}, nil
+}
+
 func state(r *http.Request, src Source) (any, error) {
 	node, err := intParam(r, "node", int64(src.Node()), 1, maxInt32)
 	if err != nil {
@@ -306,7 +306,7 @@ func pendingGroups(r *http.Request, src Source) (any, error) {
 	if err != nil || producer < 0 {
 		return nil, wrong("want the producer_id of a transaction")
 	}
-	return api.PendingGroups{append([]string{}, src.PendingGroups(producer)...)}, nil
+	return api.PendingGroups{Groups: append([]string{}, src.PendingGroups(producer)...)}, nil
 }
 
 func digest(r *http.Request, src Source) (any, error) {
@@ -319,7 +319,7 @@ func digest(r *http.Request, src Source) (any, error) {
 	return src.Digest(r.URL.Query().Get("topic"), int32(p), from, to)
 }
 
-// snapshots lists this node's checkpoints and, unless archived=false, the snapshots in the object store.
+// snapshots lists this node's checkpoints and, unless archived=false, the backups in the object store.
 func snapshots(r *http.Request, src Source) (any, error) {
 	out := api.CheckpointList{Checkpoints: src.Checkpoints(), ObjectStore: src.ObjectStore()}
 	if r.URL.Query().Get("archived") != "false" {
@@ -348,11 +348,7 @@ func takeCheckpoint(r *http.Request, src Source) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := map[string]any{"requested": true, "snapshots": done}
-	if st := src.ObjectStore(); st != nil {
-		out["object_store"] = st
-	}
-	return out, nil
+	return api.RequestedCheckpoints{Requested: true, Checkpoints: done, ObjectStore: src.ObjectStore()}, nil
 }
 
 func rebalance(r *http.Request, src Source) (any, error) {

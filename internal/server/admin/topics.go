@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/base/api"
 	"chronik/internal/server/operate"
 )
 
@@ -31,8 +32,8 @@ func createTopic(c *operate.Cluster, r *http.Request) (any, error) {
 	if errors.Is(err, kerr.InvalidTopicException) { // other routes answer 404 for such a name
 		return nil, wrong("%v", err)
 	}
-	return map[string]any{
-		"topic": topic, "dry_run": dry, "partitions": done.NumPartitions, "replication_factor": done.ReplicationFactor,
+	return api.CreatedTopic{
+		Topic: topic, Partitions: done.NumPartitions, ReplicationFactor: done.ReplicationFactor, DryRun: dry,
 	}, err
 }
 
@@ -51,10 +52,17 @@ func addPartitions(c *operate.Cluster, r *http.Request) (any, error) {
 	}
 	topic := r.PathValue("topic")
 	err := set(r.Context(), topic, int(partitions))
-	return map[string]any{"topic": topic, "dry_run": dry, "partitions": partitions}, err
+	return api.ExtendedTopic{Topic: topic, Partitions: int32(partitions), DryRun: dry}, err
 }
 
-// deleteTopic answers with the size that the topic had, and with a warning if its backup may be incomplete.
+// DeletedTopic is a topic with the size that it had.
+type DeletedTopic struct {
+	operate.Topic
+	DryRun bool `json:"dry_run"`
+	// Warning names a gap in the backup of the topic.
+	Warning string `json:"warning,omitempty"`
+}
+
 func deleteTopic(c *operate.Cluster, r *http.Request) (any, error) {
 	dry, err := boolParam(r, "dry_run")
 	if err != nil {
@@ -64,11 +72,7 @@ func deleteTopic(c *operate.Cluster, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer := struct {
-		operate.Topic
-		DryRun  bool   `json:"dry_run"`
-		Warning string `json:"warning,omitempty"`
-	}{Topic: topics[0].Row, DryRun: dry}
+	answer := DeletedTopic{Topic: topics[0].Row, DryRun: dry}
 	if dry {
 		return answer, c.CheckDelete(r.Context(), r.PathValue("topic"))
 	}

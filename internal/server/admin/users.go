@@ -28,13 +28,12 @@ func createUser(c *operate.Cluster, r *http.Request) (any, error) {
 	if err := c.CheckNewUser(r.Context(), name); err != nil {
 		return nil, err
 	}
-	answer := map[string]any{"user": name, "superuser": super, "dry_run": dry}
+	answer := api.CreatedUser{User: name, Superuser: super, DryRun: dry}
 	if dry {
 		return answer, nil
 	}
-	password := rand.Text()
-	answer["password"] = password
-	return answer, c.CreateUser(r.Context(), name, password, sasl.GeneratedIterations, super)
+	answer.Password = rand.Text()
+	return answer, c.CreateUser(r.Context(), name, answer.Password, sasl.GeneratedIterations, super)
 }
 
 func createACLs(c *operate.Cluster, r *http.Request) (any, error) {
@@ -42,7 +41,7 @@ func createACLs(c *operate.Cluster, r *http.Request) (any, error) {
 	if err == nil && !dry {
 		err = c.CreateACLs(r.Context(), acls)
 	}
-	return map[string]any{"acls": operate.InWords(acls), "dry_run": dry}, err
+	return api.ChangedACLs{ACLs: operate.InWords(acls), DryRun: dry}, err
 }
 
 // removeACLs selects the same ACLs as 'chronik acl remove': without deny=true, also those that deny.
@@ -70,7 +69,7 @@ func removeACLs(c *operate.Cluster, r *http.Request) (any, error) {
 	if err == nil && len(acls) == 0 {
 		err = api.Errorf(api.ErrNotFound, "no ACL matches")
 	}
-	return map[string]any{"acls": operate.InWords(acls), "dry_run": dry}, err
+	return api.ChangedACLs{ACLs: operate.InWords(acls), DryRun: dry}, err
 }
 
 // aclsOf reads the parameters of POST /v1/acls and /v1/acls/remove.

@@ -18,7 +18,7 @@ type Aborted struct {
 	ID         string   `json:"transactional_id"`
 	Aborted    bool     `json:"aborted"` // false: no transaction was open
 	Partitions []string `json:"partitions"`
-	// Left are partitions that had not applied the abort when AwaitAbort gave up.
+	// Left are partitions that had not applied the abort when 'chronik txn abort' stopped waiting.
 	Left []string `json:"left,omitempty"`
 }
 

@@ -132,7 +132,7 @@ type GroupDetail struct {
 type Epochs struct {
 	// Group rises when members, subscriptions or topics change.
 	Group int32 `json:"group"`
-	// Assignment is the epoch of the group for which the members' targets were computed.
+	// Assignment is the epoch of the group for which the target assignment was computed.
 	Assignment int32 `json:"target"`
 }
 
@@ -150,7 +150,7 @@ type Member struct {
 	Assignment Assignment `json:"assignment"`
 	// Epoch is nil in a classic group.
 	Epoch *int32 `json:"epoch,omitempty"`
-	// TargetAssignment has the partitions that it shall have. Only groups of the kind consumer have targets.
+	// TargetAssignment has the partitions that it shall have. Only groups of the kind consumer have one.
 	TargetAssignment Assignment `json:"target,omitzero"`
 	// Classic: it uses the classic protocol in a group of the kind consumer.
 	Classic bool `json:"classic,omitempty"`

@@ -91,12 +91,12 @@ type PartitionError struct {
 	Error     string `json:"error"`
 }
 
-// Record is a record whose key, value and headers may be cut. The fields that end in Bytes have their full lengths. The
+// Record is a record whose key, value and headers may be cut. KeyBytes and ValueBytes are their full lengths. The
 // value null is Kafka's null.
 type Record struct {
 	Partition int32 `json:"partition"`
 	Offset    int64 `json:"offset"`
-	// Time is the zero value if its year has more than four digits, which JSON's times cannot have.
+	// Time is in the year 1 if the record's year has more than four digits, which JSON's times cannot have.
 	Time        time.Time `json:"time"`
 	TimestampMS int64     `json:"timestamp_ms"`
 	Key         []byte    `json:"key"`
@@ -104,9 +104,9 @@ type Record struct {
 	Value       []byte    `json:"value"`
 	ValueBytes  int       `json:"value_bytes"`
 	Headers     []Header  `json:"headers"`
-	// HeaderCount is the number of headers. Headers has at most maxHeaders of them.
+	// HeaderCount is the number of headers. Headers may have only the first ones.
 	HeaderCount int `json:"header_count"`
-	// KeyDecoded and ValueDecoded are nil without a Decoder, and for bytes without the id of a schema.
+	// KeyDecoded and ValueDecoded are nil unless decoding is wanted, and for bytes without the id of a schema.
 	KeyDecoded   *Decoded `json:"key_decoded,omitempty"`
 	ValueDecoded *Decoded `json:"value_decoded,omitempty"`
 	// Transaction is empty for a record that a consumer with read_committed gets, or will get.

@@ -20,26 +20,36 @@ import (
 	"chronik/internal/base/hint"
 )
 
-// givenRecord is a record of the input. A raw field is nil if it is missing, and "null" if it is null.
+// givenRecord is a record as 'chronik consume --json' prints it. It needs Value or ValueBase64.
 type givenRecord struct {
-	Topic         json.RawMessage `json:"topic"`
-	Offset        json.RawMessage `json:"offset"`
-	Partition     *int32          `json:"partition"`
-	Timestamp     json.RawMessage `json:"timestamp"`
-	TimestampMS   *int64          `json:"timestamp_ms"`
-	Key           json.RawMessage `json:"key"`
-	KeyBase64     []byte          `json:"key_base64"`
-	Value         json.RawMessage `json:"value"`
-	ValueBase64   []byte          `json:"value_base64"`
-	Tombstone     *bool           `json:"tombstone"`
-	Headers       []givenHeader   `json:"headers"`
+	// A raw field is nil if it is missing, and "null" if it is null.
+
+	// Topic, Offset and Partition describe the original record. They do not choose the place of the new one.
+	Topic     json.RawMessage `json:"topic"`
+	Offset    json.RawMessage `json:"offset"`
+	Partition *int32          `json:"partition"`
+	// Timestamp is a time such as 2026-12-24T18:00:00Z, or milliseconds since 1970. TimestampMS takes precedence.
+	Timestamp   json.RawMessage `json:"timestamp"`
+	TimestampMS *int64          `json:"timestamp_ms"`
+	// Key is the key as text. KeyBase64 is for other bytes.
+	Key       json.RawMessage `json:"key"`
+	KeyBase64 []byte          `json:"key_base64"`
+	// Value is the value as text, or null for a tombstone. ValueBase64 is for other bytes.
+	Value       json.RawMessage `json:"value"`
+	ValueBase64 []byte          `json:"value_base64"`
+	Tombstone   *bool           `json:"tombstone"`
+	Headers     []givenHeader   `json:"headers"`
+	// KeySchemaID, KeyDecoded, ValueSchemaID and ValueDecoded are only compared with the bytes. Chronik does not encode
+	// JSON with a schema.
 	KeySchemaID   *int32          `json:"key_schema_id"`
 	KeyDecoded    json.RawMessage `json:"key_decoded"`
 	ValueSchemaID *int32          `json:"value_schema_id"`
 	ValueDecoded  json.RawMessage `json:"value_decoded"`
-	Transaction   Outcome         `json:"transaction"`
+	// Transaction is the outcome of the original's transaction, unless that is committed.
+	Transaction Outcome `json:"transaction"`
 }
 
+// givenHeader is a header of a record. Its key and its value are text, or other bytes in base64.
 type givenHeader struct {
 	Key         json.RawMessage `json:"key"`
 	KeyBase64   []byte          `json:"key_base64"`

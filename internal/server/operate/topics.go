@@ -27,7 +27,7 @@ type Topic struct {
 	Partitions        int    `json:"partitions"`
 	ReplicationFactor int    `json:"replication_factor"`
 	Error             string `json:"error,omitempty"`
-	// Totals is nil if the cluster has no function for the sizes.
+	// Totals is nil if the sizes are not known.
 	*Totals
 }
 
@@ -108,13 +108,13 @@ type Partition struct {
 	ISR         []int32 `json:"isr"`
 	Start       int64   `json:"log_start_offset"`
 	End         int64   `json:"high_watermark"`
-	// Stable is the last stable offset: consumers with read_committed wait there for OpenTransaction.
+	// Stable is the last stable offset: consumers with read_committed wait there for an open transaction.
 	Stable int64 `json:"last_stable_offset"`
-	// SizeBytes is nil if the cluster has no function for the sizes.
+	// SizeBytes is nil if the sizes are not known.
 	SizeBytes *int64 `json:"size_bytes,omitempty"`
 	// RemoteBytes are only in the object store, and not part of SizeBytes.
 	RemoteBytes int64 `json:"cold_bytes,omitempty"`
-	// OpenTransaction is there after AddOpenTransactions.
+	// OpenTransaction holds the last stable offset. Only 'chronik topic describe' looks for it.
 	OpenTransaction *OpenTransaction `json:"open_transaction,omitempty"`
 }
 

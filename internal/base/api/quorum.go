@@ -1,0 +1,47 @@
+package api
+
+// Advice about Raft groups without a majority.
+const (
+	AwayHint = "start the nodes that are away; if a disk is lost for good, start its node with an empty data directory"
+	LostHint = "start those nodes with their old disks; if these are lost for good, stop this node, then 'chronik " +
+		"cluster recover --dry-run' says what it can save"
+	// PartlyLostHint is for a cluster whose metadata has a majority. A recovery would give up the data of all other
+	// nodes.
+	PartlyLostHint = "start those nodes with their old disks; if these are lost for good, see 'Only some partitions " +
+		"are lost' in docs/emergencies.md"
+)
+
+// MissingQuorumHint returns the advice about Raft groups without a majority.
+func MissingQuorumHint(fs []MissingQuorum) string {
+	hint := AwayHint
+	for i := range fs {
+		switch {
+		case fs[i].Lost && fs[i].RaftGroup == "__meta":
+			return LostHint
+		case fs[i].Lost:
+			hint = PartlyLostHint
+		}
+	}
+	return hint
+}
+
+// MissingQuorum is a Raft group whose majority the answering node cannot reach.
+type MissingQuorum struct {
+	RaftGroup string         `json:"group"`
+	Voters    int            `json:"voters"`
+	Present   int            `json:"present"`
+	Missing   []MissingVoter `json:"missing"`
+	// Lost: so many disks are lost that the others can never be a majority.
+	Lost bool `json:"lost"`
+}
+
+// MissingVoter is a voter that does not take part.
+type MissingVoter struct {
+	ReplicaID   uint64 `json:"replica_id"`
+	Node        int32  `json:"node"`
+	DirectoryID string `json:"store"`
+	// State is unreachable or replaced. Replaced means that the node has another data directory now.
+	State string `json:"state"`
+	// CurrentDirectoryID is the id of the data directory that the node of a replaced voter has now.
+	CurrentDirectoryID string `json:"current_store,omitempty"`
+}

@@ -1,0 +1,41 @@
+package api
+
+// CreatedTopic is a new topic.
+type CreatedTopic struct {
+	Topic             string `json:"topic"`
+	Partitions        int32  `json:"partitions"`
+	ReplicationFactor int16  `json:"replication_factor"`
+	DryRun            bool   `json:"dry_run"`
+}
+
+// ExtendedTopic is a topic with its new number of partitions.
+type ExtendedTopic struct {
+	Topic      string `json:"topic"`
+	Partitions int32  `json:"partitions"`
+	DryRun     bool   `json:"dry_run"`
+}
+
+// AlteredTopic has the changed settings of a topic.
+type AlteredTopic struct {
+	Topic string `json:"topic"`
+	Altered
+}
+
+// AlteredGroup has the changed settings of a consumer group or share group.
+type AlteredGroup struct {
+	Group string `json:"group"`
+	Altered
+}
+
+// Altered has changed settings.
+type Altered struct {
+	Configs []ConfigChange `json:"configs"`
+	DryRun  bool           `json:"dry_run"`
+}
+
+// ConfigChange is the change of one setting.
+type ConfigChange struct {
+	Name   string `json:"name"`
+	Before string `json:"before"`
+	After  string `json:"after"`
+}

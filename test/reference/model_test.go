@@ -1,0 +1,260 @@
+package reference
+
+import (
+	"cmp"
+	"go/types"
+	"maps"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group"
+	"chronik/internal/security/acl"
+	"chronik/internal/server/operate"
+)
+
+// shape is the JSON that encoding/json writes for a Go type.
+type shape struct {
+	// name is that of an object or an enum of the model. Without it, kind is one of JSON Schema's types, or "" for any
+	// value. The kind "object" is a map.
+	name, kind string
+	format     string // of OpenAPI, such as int64 or date-time
+	element    *shape // of an array or a map
+	nullable   bool
+}
+
+// object is the JSON of a struct.
+type object struct {
+	goName, comment string
+	fields          []field
+}
+
+type field struct {
+	name, comment string
+	shape         *shape
+	optional      bool
+}
+
+// model has the objects that the admin API reads and writes, by their names. The OpenAPI file and the types of the
+// console are two ways to print it.
+type model struct {
+	t       *testing.T
+	src     *source
+	objects map[string]*object
+}
+
+func newModel(t *testing.T) *model {
+	t.Helper()
+	return &model{t, readSource(t), map[string]*object{}}
+}
+
+// renamed has the types whose Go name is that of another type, or says too little without its package.
+var renamed = map[string]string{
+	"api.Topic": "ClusterTopic", "api.Partition": "ClusterPartition", "api.Assignment": "ReplicaAssignment",
+	"api.Transaction": "HangingTransaction", "api.OpenTransaction": "OldestTransaction",
+	"operate.Record": "StoredRecord", "operate.givenRecord": "NewRecord", "operate.givenHeader": "NewHeader",
+}
+
+// enum is a set of values, and the fields that have one of them.
+type enum struct{ values, fields []string }
+
+// enums has the fields with few values. In the console, the compiler refuses a comparison with any other value.
+var enums = map[string]enum{
+	"Level":     {[]string{api.LevelError, api.LevelWarning, api.LevelNote}, []string{"api.Problem.Level"}},
+	"DiskState": {[]string{api.DiskOK, api.DiskNearlyFull, api.DiskFull}, []string{"api.Disk.State"}},
+	"NodeState": {
+		[]string{api.NodeUp, api.NodeStarting, api.NodeUnreachable, api.NodeUnknown}, []string{"api.NodeHealth.State"},
+	},
+	"GroupState": {
+		texts(group.Empty, group.PreparingRebalance, group.CompletingRebalance, "Assigning", "Reconciling",
+			group.Stable, group.Dead),
+		[]string{"operate.Group.State", "operate.GroupDetail.State"},
+	},
+	"GroupKind": {
+		[]string{operate.KindClassic, operate.KindConsumer, operate.KindShare},
+		[]string{"operate.Group.Kind", "operate.GroupDetail.Kind", "operate.ResetResult.Kind"},
+	},
+	"TransactionState": {valuesIn(operate.TransactionStates), []string{"operate.Transaction.State"}},
+	"Outcome": {
+		texts(operate.OutcomeAborted, operate.OutcomeOpen, operate.OutcomeUnknown),
+		[]string{"operate.Record.Transaction", "operate.givenRecord.Transaction"},
+	},
+	"ConfigSource": {valuesIn(operate.ConfigSources), []string{"operate.Config.Source"}},
+	"Permission":   {[]string{acl.Allow.String(), acl.Deny.String()}, []string{"api.ACL.Permission"}},
+	"Pattern":      {[]string{acl.Literal.String(), acl.Prefixed.String()}, []string{"api.ACL.Pattern"}},
+	"ACLMode":      {texts("off", metadata.ACLAudit, metadata.ACLOn, "unknown"), []string{"api.Security.ACLMode"}},
+	"AdminSecurity": {
+		strings.Split(adminSecurities.FindStringSubmatch(config.Reference())[1], "`, `"),
+		[]string{"api.Security.AdminSecurity"},
+	},
+	"MirrorState": {
+		[]string{
+			api.MirrorStateCopying, api.MirrorStateMirroring, api.MirrorStatePaused, api.MirrorStateStopped,
+			api.MirrorStatePromoting, api.MirrorStatePromoted, api.MirrorStateFailedOver,
+		},
+		[]string{"api.MirrorTopic.State"},
+	},
+}
+
+// adminSecurities finds the values of the setting admin.security in the reference.
+var adminSecurities = regexp.MustCompile("(?m)^\\| `admin.security` \\| \\S+ \\| `(.*?)` \\|")
+
+func texts[S ~string](values ...S) []string {
+	var out []string
+	for _, v := range values {
+		out = append(out, string(v))
+	}
+	return out
+}
+
+func valuesIn[K comparable](m map[K]string) []string {
+	return slices.Compact(slices.Sorted(maps.Values(m)))
+}
+
+// marshalers has the shapes of the types that write their own JSON.
+var marshalers = map[string]shape{
+	"time.Time":       {kind: "string", format: "date-time"},
+	"json.RawMessage": {},
+	"operate.Offsets": {kind: "string"},
+	"api.Series":      {kind: "array", element: &shape{kind: "number", nullable: true}},
+}
+
+// shapeOf returns the shape of a type, and adds the objects in it to the model.
+func (m *model) shapeOf(typ types.Type) *shape {
+	if pointer, isPointer := typ.(*types.Pointer); isPointer {
+		s := m.shapeOf(pointer.Elem())
+		s.nullable = true
+		return s
+	}
+	if s, known := marshalers[nameOf(typ)]; known {
+		return &s
+	}
+	for method := range types.NewMethodSet(types.NewPointer(typ)).Methods() {
+		if name := method.Obj().Name(); name == "MarshalJSON" || name == "MarshalText" {
+			m.t.Fatalf("%s writes its own JSON: add its shape to marshalers", typ)
+		}
+	}
+	switch u := typ.Underlying().(type) {
+	case *types.Struct:
+		return &shape{name: m.addStruct(nameOf(typ), u)}
+	case *types.Map:
+		return &shape{kind: "object", element: m.shapeOf(u.Elem()), nullable: true}
+	case *types.Slice:
+		if types.Identical(u.Elem(), types.Typ[types.Byte]) {
+			return &shape{kind: "string", format: "byte", nullable: true}
+		}
+		return &shape{kind: "array", element: m.shapeOf(u.Elem()), nullable: true}
+	case *types.Basic:
+		if s, known := basics[u.Kind()]; known {
+			return &s
+		}
+	}
+	m.t.Fatalf("the JSON of %s is not known: answer with a declared type", typ)
+	return nil
+}
+
+var basics = map[types.BasicKind]shape{
+	types.String: {kind: "string"}, types.Bool: {kind: "boolean"}, types.Float64: {kind: "number"},
+	types.Int16: {kind: "integer", format: "int32"}, types.Int32: {kind: "integer", format: "int32"},
+	types.Int: {kind: "integer", format: "int64"}, types.Int64: {kind: "integer", format: "int64"},
+	types.Uint64: {kind: "integer", format: "uint64"},
+}
+
+// addStruct adds a struct to the model, and returns its name there.
+func (m *model) addStruct(goName string, st *types.Struct) string {
+	if _, read := m.src.comments[goName]; !read {
+		m.t.Fatalf("%s %s is not declared in one of the folders %v", goName, st, folders)
+	}
+	_, short, _ := strings.Cut(goName, ".")
+	name := cmp.Or(renamed[goName], short)
+	if m.reserve(name, goName) {
+		comment, _ := strings.CutPrefix(m.src.comments[goName], short)
+		m.objects[name].fields = m.fieldsOf(goName, st)
+		m.objects[name].comment = name + inJSONTerms(comment, st)
+	}
+	return name
+}
+
+// reserve makes an empty object, and reports whether it is new.
+func (m *model) reserve(name, goName string) bool {
+	old := m.objects[name]
+	if _, isEnum := enums[name]; isEnum || old != nil && old.goName != goName {
+		m.t.Fatalf("%s has the name of another type: add it to renamed", goName)
+	}
+	if old == nil {
+		m.objects[name] = &object{goName: goName}
+	}
+	return old == nil
+}
+
+// fieldsOf returns the fields that encoding/json writes, with those of embedded structs.
+func (m *model) fieldsOf(goName string, st *types.Struct) []field {
+	var fields []field
+	for i := range st.NumFields() {
+		v := st.Field(i)
+		name, options, _ := strings.Cut(reflect.StructTag(st.Tag(i)).Get("json"), ",")
+		switch {
+		case v.Embedded() && name == "":
+			_, isPointer := v.Type().(*types.Pointer)
+			for _, f := range m.fieldsOf(nameOf(v.Type()), embedded(v)) {
+				f.optional = f.optional || isPointer
+				fields = append(fields, f)
+			}
+		case v.Exported() && name != "-":
+			f := field{name: cmp.Or(name, v.Name()), shape: m.shapeOf(v.Type())}
+			_, isStruct := v.Type().Underlying().(*types.Struct)
+			f.optional = options == "omitzero" || options == "omitempty" && !isStruct
+			f.shape.nullable = f.shape.nullable && !f.optional // nil is left out
+			f.comment = inJSONTerms(m.src.comments[goName+"."+v.Name()], st)
+			for enumName, e := range enums {
+				if slices.Contains(e.fields, goName+"."+v.Name()) {
+					f.shape = &shape{name: enumName}
+				}
+			}
+			fields = append(fields, f)
+		}
+	}
+	return fields
+}
+
+func embedded(v *types.Var) *types.Struct {
+	if pointer, isPointer := v.Type().(*types.Pointer); isPointer {
+		return pointer.Elem().Underlying().(*types.Struct)
+	}
+	return v.Type().Underlying().(*types.Struct)
+}
+
+// goWord matches a word that may be the name of a field. A word after "a", "an" or "the" is a type or plain English.
+var goWord = regexp.MustCompile(`(\b([aA]n?|[tT]he|without|with) )?\b[A-Z]\w+`)
+
+// inJSONTerms returns a comment of a struct as a sentence for readers who see only the JSON.
+func inJSONTerms(comment string, st *types.Struct) string {
+	names := map[string]string{}
+	for i := range st.NumFields() {
+		if name, _, _ := strings.Cut(reflect.StructTag(st.Tag(i)).Get("json"), ","); name != "" && name != "-" {
+			names[st.Field(i).Name()] = "`" + name + "`"
+		}
+	}
+	comment = goWord.ReplaceAllStringFunc(comment, func(word string) string { return cmp.Or(names[word], word) })
+	return strings.ReplaceAll(comment, " nil", " absent")
+}
+
+// list returns the answer of admin's function listed, and adds it to the model.
+func (m *model) list(fieldName string, elementType types.Type) *shape {
+	element := m.shapeOf(elementType)
+	name := element.name + "List"
+	if m.reserve(name, "listed "+fieldName) {
+		things := strings.Replace(fieldName, "acls", "ACLs", 1)
+		m.objects[name].comment = name + " has the " + things + " that the user may see."
+		m.objects[name].fields = []field{
+			{name: fieldName, shape: &shape{kind: "array", element: element}},
+			{"error", "`error` is the reason why parts of the list are missing.", &shape{kind: "string"}, true},
+		}
+	}
+	return &shape{name: name}
+}

@@ -18,9 +18,9 @@ var decoderName = regexp.MustCompile(`^(?i:decode|parse|unmarshal|unpack|split)`
 // notFuzzed names decoders without a fuzz target, with the reason.
 var notFuzzed = map[string]string{
 	"checkpoint.ParseCompression": "compares a setting with two words",
-	"compact.parsedSize":          "config.ParseSize does the work, and has a target",
-	"snapshot.parseSize":          "config.ParseSize does the work, and has a target",
-	"snapshot.splitPage":          "reads docs/benchmarks.md, which belongs to the caller",
+	"bench.parsedSize":            "config.ParseSize does the work, and has a target",
+	"bench.parseSize":             "config.ParseSize does the work, and has a target",
+	"bench.splitPage":             "reads docs/benchmarks.md, which belongs to the caller",
 	"ident.UnmarshalText":         "encoding/json calls it; FuzzParseDirectoryID covers the function that it calls",
 	"metadata.UnmarshalText":      "encoding/json calls it in FuzzDecodeCommand",
 }

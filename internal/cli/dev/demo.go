@@ -1,10 +1,10 @@
 package dev
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"time"
 
@@ -113,15 +113,10 @@ func (f *demoFlags) run(c *cobra.Command) (err error) {
 		view:   newDemoView(c.OutOrStdout(), f.json, began),
 		report: demoReport{Topic: demoTopic, Returns: []demoReturn{}, Digests: []cluster.VerifyRow{}},
 	}
-	dir, err := os.MkdirTemp("", "chronik-demo-")
-	if err != nil {
-		return err
-	}
+	dir := devcluster.TempDir(os.TempDir(), "chronik-demo")
 	err = d.inDirectory(ctx, dir, f.keep)
 	kept := f.keep || errors.Is(err, errNotVerified)
-	if !kept {
-		err = errors.Join(err, os.RemoveAll(dir))
-	} else {
+	if kept {
 		d.report.Dir = dir
 	}
 	switch {
@@ -150,35 +145,22 @@ func (f *demoFlags) run(c *cobra.Command) (err error) {
 // inDirectory runs the demo in dir, and ends every process that it started.
 func (d *demo) inDirectory(ctx context.Context, dir string, keep bool) (err error) {
 	d.step = "start of the cluster"
-	dc, err := devcluster.NewOnFreePorts(devcluster.Options{
+	d.view.say("three nodes on a throw-away cluster in %s", dir)
+	dc, err := devcluster.StartTemporary(ctx, devcluster.Options{
 		Dir:               dir,
 		SnapshotThreshold: demoThreshold,
 		Set:               []string{fmt.Sprintf("snapshot.max_bytes_per_second=%d", demoRate)},
-	})
-	if err != nil {
-		return err
-	}
-	d.dc = dc
-	for _, n := range dc.Nodes {
-		d.cluster.Nodes = append(d.cluster.Nodes, api.Node{ID: int32(n.ID), Admin: n.Admin, Kafka: n.Kafka})
-	}
-	d.view.say("three nodes on a throw-away cluster in %s", dir)
-	guard, err := dc.StartGuard(!keep)
+	}, keep)
 	if err != nil {
 		return err
 	}
 	defer func() {
-		if errors.Is(err, errNotVerified) {
-			guard.KeepFiles()
-		}
-		guard.Close()
+		dc.Keep = keep || errors.Is(err, errNotVerified)
+		err = cmp.Or(err, dc.Stop())
 	}()
-	defer dc.KillAll()
-	if err := dc.StartAll(); err != nil {
-		return err
-	}
-	if err := dc.WaitReady(ctx, io.Discard, time.Hour); err != nil {
-		return err
+	d.dc = dc.Cluster
+	for _, n := range dc.Nodes {
+		d.cluster.Nodes = append(d.cluster.Nodes, api.Node{ID: int32(n.ID), Admin: n.Admin, Kafka: n.Kafka})
 	}
 	if d.load, err = newDemoLoad(dc.Bootstrap()); err != nil {
 		return err
@@ -309,9 +291,7 @@ func (d *demo) awaitCaughtUp(ctx context.Context, target int64, ret *demoReturn)
 		if !n.Alive() {
 			return false, fmt.Errorf("node 3 ended%s", d.dc.LastError(n))
 		}
-		var all struct {
-			Transfers []api.Transfer `json:"transfers"`
-		}
+		var all api.State
 		if err := connect.GetJSON(ctx, *d.cluster.NodeByID(demoNode), "/v1/transfers", &all); err != nil {
 			return false, nil //nolint:nilerr // the node is starting
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/task"
+	"chronik/internal/cli/ui"
 )
 
 const (
@@ -185,11 +186,8 @@ func (l *demoLoad) p99(spans ...time.Time) float64 {
 			}
 		}
 	}
-	if len(in) == 0 {
-		return 0
-	}
 	slices.Sort(in)
-	return float64(in[(len(in)-1)*99/100].Microseconds()) / 1000
+	return ui.MillisAt(in, 0.99)
 }
 
 // acked returns the total size of the acknowledged values.

@@ -103,10 +103,10 @@ func New(o Options) (*Cluster, error) {
 	return c, nil
 }
 
-// NewOnFreePorts describes a cluster in dir on unused ports, with three nodes if o.Nodes is 0. It ignores o.BasePort.
+// newOnFreePorts describes a cluster in dir on unused ports, with three nodes if o.Nodes is 0. It ignores o.BasePort.
 // The ports are below the range that the system uses for outgoing connections, so that the ports of a stopped node stay
 // free.
-func NewOnFreePorts(o Options) (*Cluster, error) {
+func newOnFreePorts(o Options) (*Cluster, error) {
 	o.Nodes = cmp.Or(o.Nodes, 3)
 	var err error
 	for range 50 {

@@ -1,6 +1,7 @@
 package devcluster
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"chronik/internal/base/hint"
+	"chronik/internal/base/task"
 )
 
 // Start starts the process of c.Nodes[i] and saves its pid. The process has its own process group,
@@ -126,10 +128,8 @@ func (c *Cluster) WaitNode(ctx context.Context, n *Node, limit time.Duration) er
 		if time.Now().After(deadline) {
 			return ErrNotReady
 		}
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, 50*time.Millisecond) {
 			return ctx.Err()
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 	return nil
@@ -139,16 +139,26 @@ func (c *Cluster) WaitNode(ctx context.Context, n *Node, limit time.Duration) er
 func (n *Node) Ready(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.Admin+"/readyz", nil)
+	_, err := n.Get(ctx, "/readyz")
+	return err == nil
+}
+
+// Get returns a page of the node's admin address.
+func (n *Node) Get(ctx context.Context, path string) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.Admin+path, nil)
 	if err != nil {
-		return false
+		return nil, err
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return false
+		return nil, err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	return resp.StatusCode == http.StatusOK
+	body, err := io.ReadAll(resp.Body)
+	if resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("node %d: %s: %s: %s", n.ID, path, resp.Status, bytes.TrimSpace(body))
+	}
+	return body, err
 }
 
 // Wipe removes the data of a node that does not run. If its directory is a mount point, the empty directory stays.

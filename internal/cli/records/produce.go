@@ -107,20 +107,10 @@ Ctrl-C or an error aborts the transaction of --transactional-id.`,
 	return c
 }
 
-func codecOf(name string) (kgo.CompressionCodec, error) {
-	switch name {
-	case "none", "":
-		return kgo.NoCompression(), nil
-	case "gzip":
-		return kgo.GzipCompression(), nil
-	case "snappy":
-		return kgo.SnappyCompression(), nil
-	case "lz4":
-		return kgo.Lz4Compression(), nil
-	case "zstd":
-		return kgo.ZstdCompression(), nil
-	}
-	return kgo.NoCompression(), ui.Usagef("unknown compression %q, want none, gzip, snappy, lz4 or zstd", name)
+// Codecs are the values of --compression.
+var Codecs = map[string]kgo.CompressionCodec{
+	"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
+	"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
 }
 
 // deliveryTimeout is how long a record may wait for its acknowledgement.
@@ -130,9 +120,9 @@ const deliveryTimeout = 2 * time.Minute
 const maxBuffered = 64 << 20
 
 func (f *produceFlags) options(c *cobra.Command) ([]kgo.Opt, error) {
-	codec, err := codecOf(f.compression)
-	if err != nil {
-		return nil, err
+	codec, known := Codecs[cmp.Or(f.compression, "none")]
+	if !known {
+		return nil, ui.Usagef("unknown compression %q, want none, gzip, snappy, lz4 or zstd", f.compression)
 	}
 	if f.linger < 0 || f.linger > time.Minute {
 		return nil, ui.Usagef("--linger %v: want 0s to 1m", f.linger)
@@ -366,12 +356,7 @@ func (p *producing) result() produced {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	slices.Sort(p.latencies)
-	at := func(q float64) float64 {
-		if len(p.latencies) == 0 {
-			return 0
-		}
-		return float64(p.latencies[int(q*float64(len(p.latencies)-1))].Microseconds()) / 1000
-	}
+	at := func(q float64) float64 { return ui.MillisAt(p.latencies, q) }
 	return produced{
 		p.acked.Load(), p.bytes.Load(), time.Since(p.start).Seconds(), at(0.5), at(0.99), p.noKey, p.aborted, p.outcome,
 	}

@@ -108,3 +108,11 @@ func Ranges(numbers []int32) string {
 func ShortTime(seconds float64) string {
 	return time.Duration(seconds * float64(time.Second)).Round(time.Second).String()
 }
+
+// MillisAt returns a quantile of sorted durations in milliseconds, or 0 if there are none.
+func MillisAt(sorted []time.Duration, q float64) float64 {
+	if len(sorted) == 0 {
+		return 0
+	}
+	return float64(sorted[int(q*float64(len(sorted)-1))].Microseconds()) / 1e3
+}

@@ -18,10 +18,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	bench "chronik/internal/cli/bench/tier"
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
+	"chronik/internal/cli/bench"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/test/harness"
@@ -60,7 +60,7 @@ func start(t *testing.T) *harness.Cluster {
 }
 
 // fill creates a topic, writes so many bytes, and waits until they are remote. It returns the first local offsets.
-func fill(c *harness.Cluster, topic bench.Topic, bytes int64) map[int32]int64 {
+func fill(c *harness.Cluster, topic bench.TieredTopic, bytes int64) map[int32]int64 {
 	topic.Brokers, topic.Replicas, topic.RecordBytes = c.Bootstrap(), 3, recordBytes
 	testkit.NoErr(c.TB, topic.Fill(c.TB.Context(), bytes))
 	local, err := topic.AwaitRemote(c.TB.Context())
@@ -93,7 +93,7 @@ func TestRemoteRead(t *testing.T) {
 		cmd.Stderr = os.Stderr
 		out, err := cmd.Output()
 		testkit.NoErr(t, err)
-		var r bench.Result
+		var r bench.TierResult
 		testkit.NoErr(t, json.Unmarshal(out, &r))
 		report("cold read from "+store[0], "70 %", r.Ratio >= 0.7, "%.0f MB/s, plain requests %.0f MB/s: %.0f %%",
 			r.Cold/1e6, r.Plain/1e6, 100*r.Ratio)
@@ -103,7 +103,10 @@ func TestRemoteRead(t *testing.T) {
 func TestLocalDiskAndNewReplica(t *testing.T) {
 	bytes := size(t)
 	c := start(t)
-	topic := bench.Topic{Name: "long", Partitions: 1, LocalBytes: bytes / 100, SegmentBytes: max(bytes/400, 1<<20)}
+	topic := bench.TieredTopic{
+		Name: "long", Partitions: 1, LocalBytes: bytes / 100,
+		SegmentBytes: max(bytes/400, 1<<20),
+	}
 	fill(c, topic, bytes)
 	time.Sleep(5 * time.Second) // the files go after a checkpoint
 	var most, log int64
@@ -142,7 +145,7 @@ func TestLocalDiskAndNewReplica(t *testing.T) {
 func TestRemoteReadersAndClone(t *testing.T) {
 	bytes := size(t) * 100 / 64
 	c := start(t)
-	topic := bench.Topic{Name: "wide", Partitions: partitions, SegmentBytes: segmentBytes(bytes)}
+	topic := bench.TieredTopic{Name: "wide", Partitions: partitions, SegmentBytes: segmentBytes(bytes)}
 	topic.LocalBytes = topic.SegmentBytes
 	local := fill(c, topic, bytes)
 	t.Run("readers", func(t *testing.T) { besideRemoteReaders(t, c, topic.Name, local) })

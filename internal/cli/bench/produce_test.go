@@ -1,4 +1,4 @@
-package produce
+package bench
 
 import (
 	"context"
@@ -30,7 +30,7 @@ func TestEndsInTime(t *testing.T) {
 	}
 	defer func() { _ = l.Close() }()
 	var out strings.Builder
-	c := Command(func(_ context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
+	c := newProduce(func(_ context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
 		return kgo.NewClient(append(opts, kgo.SeedBrokers(l.Addr().String()))...)
 	}, silent{})
 	c.SetArgs([]string{"topic", "--seconds", "0"})

@@ -1,9 +1,8 @@
-package mirror
+package bench
 
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/task"
+	"chronik/internal/cli/ui"
 )
 
 // delays pairs the acknowledgement of each record with its arrival here. Either may come first.
@@ -50,18 +50,18 @@ func (d *delays) count() (int, error) {
 }
 
 // measureDelay writes to the source at a fixed rate, and reads here.
-func (b *Bench) measureDelay(ctx context.Context, r *Result) error {
-	producer, err := b.Source(ctx, kgo.DefaultProduceTopic(b.Name), kgo.ProducerLinger(5*time.Millisecond),
+func (b *mirrorBench) measureDelay(ctx context.Context, r *mirrorResult) error {
+	producer, err := b.source(ctx, kgo.DefaultProduceTopic(b.name), kgo.ProducerLinger(5*time.Millisecond),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))
 	if err != nil {
 		return err
 	}
 	defer producer.Close()
-	ends, err := kadm.NewClient(producer).ListEndOffsets(ctx, b.Name)
+	ends, err := kadm.NewClient(producer).ListEndOffsets(ctx, b.name)
 	if err = errors.Join(err, ends.Error()); err != nil {
 		return err
 	}
-	consumer, err := b.Here(ctx, kgo.ConsumePartitions(ends.KOffsets()))
+	consumer, err := b.here(ctx, kgo.ConsumePartitions(ends.KOffsets()))
 	if err != nil {
 		return err
 	}
@@ -78,25 +78,23 @@ func (b *Bench) measureDelay(ctx context.Context, r *Result) error {
 	})
 	task.Sleep(ctx, time.Second) // the consumer and the copy begin their fetch sessions
 	began := time.Now()
-	sent := b.load(ctx, producer, d, cmp.Or(float64(b.Load), min(r.Source, r.Copy)/2))
-	r.Load = float64(sent) * float64(b.Bytes) / time.Since(began).Seconds()
+	sent := b.load(ctx, producer, d, cmp.Or(float64(b.rate), min(r.Source, r.Copy)/2))
+	r.Load = float64(sent) * float64(b.bytes) / time.Since(began).Seconds()
 	if err := d.await(ctx, sent); err != nil {
 		return err
 	}
 	slices.Sort(d.all)
-	at := func(q float64) float64 { return float64(d.all[int(q*float64(len(d.all)-1))].Microseconds()) / 1e3 }
-	r.P50Millis, r.P99Millis = at(0.5), at(0.99)
+	r.P50Millis, r.P99Millis = ui.MillisAt(d.all, 0.5), ui.MillisAt(d.all, 0.99)
 	return nil
 }
 
 // load sends records at a rate of bytes a second, at least one. It returns their number.
-func (b *Bench) load(ctx context.Context, cl *kgo.Client, d *delays, rate float64) (sent int) {
-	value := make([]byte, b.Bytes)
-	_, _ = rand.Read(value) // never fails
+func (b *mirrorBench) load(ctx context.Context, cl *kgo.Client, d *delays, rate float64) (sent int) {
+	value := randomValues(b.bytes)(0)
 	done := func(r *kgo.Record, err error) { d.note(r, true, err) }
 	began := time.Now()
-	for time.Since(began) < time.Duration(b.Seconds)*time.Second && task.Sleep(ctx, time.Millisecond) {
-		for due := 1 + int(time.Since(began).Seconds()*rate/float64(b.Bytes)); sent < due; sent++ {
+	for time.Since(began) < time.Duration(b.seconds)*time.Second && task.Sleep(ctx, time.Millisecond) {
+		for due := 1 + int(time.Since(began).Seconds()*rate/float64(b.bytes)); sent < due; sent++ {
 			cl.Produce(ctx, &kgo.Record{Value: value}, done)
 		}
 	}
@@ -105,7 +103,7 @@ func (b *Bench) load(ctx context.Context, cl *kgo.Client, d *delays, rate float6
 
 // await returns when all records have arrived.
 func (d *delays) await(ctx context.Context, sent int) error {
-	for until := time.Now().Add(stall); task.Sleep(ctx, 10*time.Millisecond); {
+	for until := time.Now().Add(stuckAfter); task.Sleep(ctx, 10*time.Millisecond); {
 		switch n, err := d.count(); {
 		case err != nil || n >= sent:
 			return err

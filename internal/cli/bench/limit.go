@@ -1,6 +1,4 @@
-// Package limit is the command 'chronik bench limit': it measures how fast the machine itself writes,
-// syncs, sends, checksums and copies bytes. Other benchmarks compare Chronik with these figures.
-package limit
+package bench
 
 import (
 	"context"
@@ -15,9 +13,10 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+
+	"chronik/internal/cli/ui"
 )
 
 // loopResult is the result of the bare loop of one process.
@@ -30,9 +29,9 @@ type loopResult struct {
 	CPU float64 `json:"cpu_seconds_per_gb"`
 }
 
-// result has the figures of one process while the others did the same. In JSON the figures of the
+// limitResult has the figures of one process while the others did the same. In JSON the figures of the
 // bare loop are fields of the object itself.
-type result struct {
+type limitResult struct {
 	loopResult
 	// Single is the loop without the second file.
 	Single *loopResult `json:"single_write,omitempty"`
@@ -47,8 +46,8 @@ type result struct {
 	MemoryCopyCPU  float64 `json:"memory_copy_cpu_seconds_per_gb,omitempty"`
 }
 
-// parts are the measurements, in the order in which they run.
-var parts = []struct{ name, what string }{
+// limitParts are the measurements, in the order in which they run.
+var limitParts = []struct{ name, what string }{
 	{"loop", "write + fdatasync, and a second write"},
 	{"single", "write + fdatasync"},
 	{"tcp", "TCP over loopback"},
@@ -56,7 +55,7 @@ var parts = []struct{ name, what string }{
 	{"copy", "memory copy"},
 }
 
-type flags struct {
+type limitFlags struct {
 	dir            string
 	seconds        float64
 	procs, size    int
@@ -64,11 +63,12 @@ type flags struct {
 	parts          []string
 }
 
-// Command returns the command. Its main part is the bare loop: three processes at once write 256 KiB to one
+// newLimit returns the command that measures the machine itself, as a yardstick for other benchmarks.
+// Its main part is the bare loop: three processes at once write 256 KiB to one
 // file, fdatasync it, and write the same to a second file without fsync. A node does the same with its
 // raftlog and its segments.
-func Command() *cobra.Command {
-	var f flags
+func newLimit() *cobra.Command {
+	var f limitFlags
 	c := &cobra.Command{
 		Use: "limit", Short: "measure the disk, loopback TCP, checksums and memory of the machine", Args: cobra.NoArgs,
 		Long: `Measure the disk, loopback TCP, checksums and memory of the machine.
@@ -106,13 +106,13 @@ The bytes are random and do not compress. s/GB is processor time. --json prints 
 
 func partNames() []string {
 	var names []string
-	for _, p := range parts {
+	for _, p := range limitParts {
 		names = append(names, p.name)
 	}
 	return names
 }
 
-func (f *flags) check() error {
+func (f *limitFlags) check() error {
 	if f.procs < 1 || f.size < 1 {
 		return errors.New("--processes and --bytes must be 1 or higher")
 	}
@@ -131,19 +131,19 @@ func (f *flags) check() error {
 }
 
 // run measures one part after the other, each in all processes at once.
-func (f *flags) run(ctx context.Context) ([]result, error) {
+func (f *limitFlags) run(ctx context.Context) ([]limitResult, error) {
 	tmp, err := os.MkdirTemp(f.dir, "bench-limit-")
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = os.RemoveAll(tmp) }()
-	results := make([]result, f.procs)
+	results := make([]limitResult, f.procs)
 	for _, p := range partNames() {
 		switch {
 		case f.single && p == "loop": // reported in the place of the loop
-			err = f.part(ctx, tmp, "single", results, func(r *result) { r.loopResult, r.Single = *r.Single, nil })
+			err = f.part(ctx, tmp, "single", results, func(r *limitResult) { r.loopResult, r.Single = *r.Single, nil })
 		case !f.single && slices.Contains(f.parts, p):
-			err = f.part(ctx, tmp, p, results, func(*result) {})
+			err = f.part(ctx, tmp, p, results, func(*limitResult) {})
 		}
 		if err != nil {
 			return nil, err
@@ -153,7 +153,7 @@ func (f *flags) run(ctx context.Context) ([]result, error) {
 }
 
 // part runs one part in all processes at once, and adds the figures to results.
-func (f *flags) part(ctx context.Context, dir, part string, results []result, then func(*result)) error {
+func (f *limitFlags) part(ctx context.Context, dir, part string, results []limitResult, then func(*limitResult)) error {
 	exe, err := os.Executable()
 	if err != nil {
 		return err
@@ -181,13 +181,13 @@ func (f *flags) part(ctx context.Context, dir, part string, results []result, th
 }
 
 // print writes a table with a row for each part and a column for each process.
-func (f *flags) print(w io.Writer, rs []result) error {
+func (f *limitFlags) print(w io.Writer, rs []limitResult) error {
 	header := []string{"WHAT"}
 	for i := range rs {
 		header = append(header, fmt.Sprintf("PROCESS %d", i+1))
 	}
 	var rows [][]string
-	line := func(what string, cell func(*result) string) {
+	line := func(what string, cell func(*limitResult) string) {
 		row := []string{what}
 		for i := range rs {
 			row = append(row, cell(&rs[i]))
@@ -196,40 +196,36 @@ func (f *flags) print(w io.Writer, rs []result) error {
 			rows = append(rows, row)
 		}
 	}
-	loop := func(what string, of func(*result) *loopResult) {
-		line(what, func(r *result) string {
+	loop := func(what string, of func(*limitResult) *loopResult) {
+		line(what, func(r *limitResult) string {
 			if l := of(r); l != nil && l.Rounds > 0 {
 				return fmt.Sprintf("%.1f MB/s, %.2f s/GB", l.BytesPerSecond/1e6, l.CPU)
 			}
 			return ""
 		})
-		line("  fdatasync p50, p99", func(r *result) string {
+		line("  fdatasync p50, p99", func(r *limitResult) string {
 			if l := of(r); l != nil && l.Rounds > 0 {
 				return fmt.Sprintf("%.0f, %.0f us", l.FsyncP50Micros, l.FsyncP99Micros)
 			}
 			return ""
 		})
 	}
-	rate := func(what string, of func(*result) (perSecond, cpu float64)) {
-		line(what, func(r *result) string {
+	rate := func(what string, of func(*limitResult) (perSecond, cpu float64)) {
+		line(what, func(r *limitResult) string {
 			if v, cpu := of(r); v > 0 {
 				return fmt.Sprintf("%.0f MB/s, %.2f s/GB", v/1e6, cpu)
 			}
 			return ""
 		})
 	}
-	first := parts[0].what
+	first := limitParts[0].what
 	if f.single {
-		first = parts[1].what
+		first = limitParts[1].what
 	}
-	loop(first, func(r *result) *loopResult { return &r.loopResult })
-	loop(parts[1].what, func(r *result) *loopResult { return r.Single })
-	rate(parts[2].what, func(r *result) (float64, float64) { return r.LoopbackTCP, r.LoopbackTCPCPU })
-	rate(parts[3].what, func(r *result) (float64, float64) { return r.CRC32C, r.CRC32CCPU })
-	rate(parts[4].what, func(r *result) (float64, float64) { return r.MemoryCopy, r.MemoryCopyCPU })
-	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	for _, row := range append([][]string{header}, rows...) {
-		fmt.Fprintln(tw, strings.Join(row, "\t"))
-	}
-	return tw.Flush()
+	loop(first, func(r *limitResult) *loopResult { return &r.loopResult })
+	loop(limitParts[1].what, func(r *limitResult) *loopResult { return r.Single })
+	rate(limitParts[2].what, func(r *limitResult) (float64, float64) { return r.LoopbackTCP, r.LoopbackTCPCPU })
+	rate(limitParts[3].what, func(r *limitResult) (float64, float64) { return r.CRC32C, r.CRC32CCPU })
+	rate(limitParts[4].what, func(r *limitResult) (float64, float64) { return r.MemoryCopy, r.MemoryCopyCPU })
+	return ui.Table(w, header, rows)
 }

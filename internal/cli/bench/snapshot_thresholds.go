@@ -1,4 +1,4 @@
-package snapshot
+package bench
 
 import (
 	"context"
@@ -40,7 +40,7 @@ type thresholdRow struct {
 // sweepClients is high, because one client has only a few outstanding requests to a broker.
 const sweepClients = 16
 
-func (f *flags) sweep(ctx context.Context) (*thresholdSweep, error) {
+func (f *snapshotFlags) sweep(ctx context.Context) (*thresholdSweep, error) {
 	s := &thresholdSweep{Seconds: f.duration.Seconds(), Away: f.away.Seconds()}
 	for _, t := range f.thresholds {
 		row, err := f.sweepOne(ctx, t)
@@ -59,15 +59,15 @@ func (f *flags) sweep(ctx context.Context) (*thresholdSweep, error) {
 
 // sweepOne loads a cluster with many small entries of one group, stops a node for a while, and starts
 // it again.
-func (f *flags) sweepOne(ctx context.Context, threshold int) (row thresholdRow, err error) {
+func (f *snapshotFlags) sweepOne(ctx context.Context, threshold int) (row thresholdRow, err error) {
 	row.Threshold = threshold
 	// Only the number of entries triggers snapshots, not bytes, time or the size of the raftlog.
-	b, err := startCluster(ctx, f.dir, "snapshot.threshold_entries="+strconv.Itoa(threshold),
+	b, err := f.start(ctx, "snapshot.threshold_entries="+strconv.Itoa(threshold),
 		"snapshot.threshold_bytes=1TiB", "snapshot.hold_bytes=0", "raftlog.max_bytes=8GiB")
 	if err != nil {
 		return row, err
 	}
-	defer func() { err = errors.Join(err, b.stop()) }()
+	defer func() { err = errors.Join(err, b.Stop()) }()
 	if err := b.topic(ctx, benchTopic, 1); err != nil {
 		return row, err
 	}
@@ -101,26 +101,24 @@ func (f *flags) sweepOne(ctx context.Context, threshold int) (row thresholdRow, 
 }
 
 // sweepLoad measures the load with all nodes. Then it stops one node, and the load continues.
-func (f *flags) sweepLoad(ctx context.Context, b *cluster, l *load, leader int, row *thresholdRow) error {
+func (f *snapshotFlags) sweepLoad(ctx context.Context, b *cluster, l *load, leader int, row *thresholdRow) error {
 	const count, seconds = "chronik_snapshot_create_seconds_count", "chronik_snapshot_create_seconds_sum"
-	n0, err1 := b.total(ctx, count)
-	s0, err2 := b.total(ctx, seconds)
-	w, err3 := f.quietRound(ctx, l, f.duration)
-	n1, err4 := b.total(ctx, count)
-	s1, err5 := b.total(ctx, seconds)
-	m, err6 := b.metrics(ctx, leader)
-	disk, err7 := b.diskBytes(leader)
-	if err := errors.Join(err1, err2, err3, err4, err5, err6, err7); err != nil {
+	before, err1 := b.metrics(ctx, b.alive()...)
+	w, err2 := l.quiet(ctx, f.duration)
+	after, err3 := b.metrics(ctx, b.alive()...)
+	m, err4 := b.metrics(ctx, leader)
+	disk, err5 := b.diskBytes(leader)
+	if err := errors.Join(err1, err2, err3, err4, err5); err != nil {
 		return err
 	}
 	row.Load = l.between(w)
-	row.Snapshots, row.SnapshotSeconds = n1-n0, (s1-s0)*60/f.duration.Seconds()
+	row.Snapshots, row.SnapshotSeconds = after[count]-before[count], (after[seconds]-before[seconds])*60/f.duration.Seconds()
 	row.RaftlogLive, row.RaftlogBytes, row.DiskBytes = m["chronik_raftlog_live_bytes"], m["chronik_raftlog_size_bytes"],
 		float64(disk)
 	if err := b.node(1 + leader%3).Kill(); err != nil {
 		return err
 	}
-	_, err := f.quietRound(ctx, l, f.away)
+	_, err := l.quiet(ctx, f.away)
 	return err
 }
 

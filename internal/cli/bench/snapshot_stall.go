@@ -1,4 +1,4 @@
-package snapshot
+package bench
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/cli/ui"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/raft/checkpoint"
@@ -25,12 +26,9 @@ type quantiles struct {
 }
 
 func quantilesOf(sorted []time.Duration) quantiles {
-	if len(sorted) == 0 {
-		return quantiles{}
-	}
 	return quantiles{
-		Count: len(sorted), P50: millisAt(sorted, 0.5), P99: millisAt(sorted, 0.99),
-		P999: millisAt(sorted, 0.999), Max: millisAt(sorted, 1),
+		Count: len(sorted), P50: ui.MillisAt(sorted, 0.5), P99: ui.MillisAt(sorted, 0.99),
+		P999: ui.MillisAt(sorted, 0.999), Max: ui.MillisAt(sorted, 1),
 	}
 }
 
@@ -51,7 +49,7 @@ const (
 	stallTopic    = 10_000 // partitions
 )
 
-func (f *flags) stall(ctx context.Context) ([]stallRow, error) {
+func (f *snapshotFlags) stall(ctx context.Context) ([]stallRow, error) {
 	dir, err := os.MkdirTemp(f.dir, "bench-stall-")
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
-package snapshot
+package bench
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -11,6 +12,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/task"
+	"chronik/internal/cli/ui"
 )
 
 // sample is one acknowledged record. Both durations count from the time when the record was due, even if
@@ -22,11 +26,11 @@ type sample struct {
 
 // load produces to a topic in the background and keeps the latency of each record.
 type load struct {
-	cls   []*kgo.Client
-	began time.Time
-	bytes int
-	stop  context.CancelFunc
-	done  chan struct{}
+	cls     []*kgo.Client
+	began   time.Time
+	bytes   int
+	stop    context.CancelFunc
+	senders sync.WaitGroup
 
 	mu      sync.Mutex
 	samples []sample
@@ -44,20 +48,23 @@ type loadOptions struct {
 	batchBytes             int32
 }
 
-const poolBytes = 8 << 20
+// randomValues returns a function for the value of the n-th record. The values are different parts of the same random
+// bytes, which do not compress.
+func randomValues(size int) func(n int) []byte {
+	const starts = 8 << 20
+	pool := make([]byte, starts+size)
+	_, _ = rand.Read(pool) // never fails
+	return func(n int) []byte { return pool[n*7919%starts:][:size] }
+}
 
 // startLoad starts to produce incompressible records.
 func startLoad(ctx context.Context, b *cluster, o loadOptions) (*load, error) {
-	if o.batchBytes == 0 {
-		o.batchBytes = 1 << 20
-	}
-	l := &load{bytes: o.bytes, done: make(chan struct{})}
-	pool := make([]byte, o.bytes+poolBytes)
-	_, _ = rand.Read(pool)
-	value := func(n int) []byte { at := n * 7919 % poolBytes; return pool[at : at+o.bytes] }
+	l := &load{bytes: o.bytes}
+	value := randomValues(o.bytes)
 	for range max(1, o.clients) {
 		cl, err := b.client(
-			kgo.DefaultProduceTopic(o.topic), kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(o.batchBytes),
+			kgo.DefaultProduceTopic(o.topic), kgo.ProducerLinger(0),
+			kgo.ProducerBatchMaxBytes(cmp.Or(o.batchBytes, 1<<20)),
 			kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedRecords(1<<16),
 			kgo.MaxBufferedBytes(256<<20),
 			kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
@@ -72,18 +79,13 @@ func startLoad(ctx context.Context, b *cluster, o loadOptions) (*load, error) {
 	}
 	ctx, l.stop = context.WithCancel(ctx)
 	l.began = time.Now()
-	go func() {
-		defer close(l.done)
-		if o.perSecond > 0 {
-			l.paced(ctx, o.perSecond, value)
-			return
-		}
-		var wg sync.WaitGroup
-		for _, cl := range l.cls {
-			wg.Go(func() { l.closed(ctx, cl, o.outstanding, value) })
-		}
-		wg.Wait()
-	}()
+	if o.perSecond > 0 {
+		l.senders.Go(func() { l.paced(ctx, o.perSecond, value) })
+		return l, nil
+	}
+	for _, cl := range l.cls {
+		l.senders.Go(func() { l.closed(ctx, cl, o.outstanding, value) })
+	}
 	return l, nil
 }
 
@@ -149,10 +151,17 @@ func (l *load) closed(ctx context.Context, cl *kgo.Client, outstanding int, valu
 // now returns the time since the load began.
 func (l *load) now() time.Duration { return time.Since(l.began) }
 
+// quiet lets the load run undisturbed for d.
+func (l *load) quiet(ctx context.Context, d time.Duration) (window, error) {
+	w := window{from: l.now(), to: l.now() + d}
+	task.Sleep(ctx, d)
+	return w, ctx.Err()
+}
+
 // end stops the load and waits for outstanding answers.
 func (l *load) end(ctx context.Context) error {
 	l.stop()
-	<-l.done
+	l.senders.Wait()
 	var errs []error
 	for _, cl := range l.cls {
 		errs = append(errs, cl.Flush(ctx))
@@ -200,16 +209,11 @@ func (l *load) between(windows ...window) latency {
 	v.RecordsPerSec = float64(len(took)) / length.Seconds()
 	v.BytesPerSec = v.RecordsPerSec * float64(l.bytes)
 	slices.Sort(took)
-	v.P50 = millisAt(took, 0.5)
-	v.P99 = millisAt(took, 0.99)
-	v.P999 = millisAt(took, 0.999)
-	v.Max = millisAt(took, 1)
+	v.P50 = ui.MillisAt(took, 0.5)
+	v.P99 = ui.MillisAt(took, 0.99)
+	v.P999 = ui.MillisAt(took, 0.999)
+	v.Max = ui.MillisAt(took, 1)
 	return v
-}
-
-// millisAt returns a quantile of sorted durations, in milliseconds.
-func millisAt(sorted []time.Duration, q float64) float64 {
-	return float64(sorted[int(q*float64(len(sorted)-1))].Nanoseconds()) / 1e6
 }
 
 // fill produces n bytes as fast as the cluster accepts them.

@@ -1,4 +1,4 @@
-package tier
+package bench
 
 import (
 	"io"
@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestWrongFlags(t *testing.T) {
+func TestWrongTierFlags(t *testing.T) {
 	for args, want := range map[string]string{
 		"--partitions 0":       "--partitions 0: want 1 to 1000",
 		"--parallel 65":        "--parallel 65: want 1 to 64",
@@ -15,7 +15,7 @@ func TestWrongFlags(t *testing.T) {
 		"--bytes much":         `--bytes "much"`,
 		"--store gs://bucket":  "want file:///directory or s3://bucket/prefix",
 	} {
-		c := Command()
+		c := newTier()
 		c.SetArgs(strings.Fields(args))
 		c.SetOut(io.Discard)
 		c.SetErr(io.Discard)

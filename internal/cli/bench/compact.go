@@ -1,9 +1,7 @@
-// Package compact is the command 'chronik bench compact': it measures passes of log compaction on temporary clusters.
-package compact
+package bench
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -11,12 +9,13 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/config"
+	"chronik/internal/cli/records"
+	"chronik/internal/cli/ui"
 )
 
-type flags struct {
+type compactFlags struct {
 	bytes       []string
 	recordBytes int
 	distinct    float64
@@ -31,8 +30,8 @@ type flags struct {
 	json        bool
 }
 
-// result describes one pass. Times are in seconds.
-type result struct {
+// compactResult describes one pass. Times are in seconds.
+type compactResult struct {
 	Bytes   int64 `json:"bytes"` // of the segment files before the pass
 	Records int   `json:"records"`
 	// Left are the bytes of the segment files after it.
@@ -51,14 +50,9 @@ type result struct {
 	During float64 `json:"produce_p99_during_ms,omitempty"`
 }
 
-var codecs = map[string]kgo.CompressionCodec{
-	"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
-	"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
-}
-
-// Command returns the command.
-func Command() *cobra.Command {
-	var f flags
+// newCompact returns the command that measures passes of log compaction.
+func newCompact() *cobra.Command {
+	var f compactFlags
 	c := &cobra.Command{
 		Use: "compact", Short: "measure passes of log compaction on temporary clusters", Args: cobra.NoArgs,
 		Long: `Measure passes of log compaction on temporary clusters.
@@ -88,13 +82,13 @@ comparison. The files are not in the page cache, neither for the pass nor for th
 	return c
 }
 
-func (f *flags) check() error {
+func (f *compactFlags) check() error {
 	for _, size := range append([]string{f.segment}, f.bytes...) {
 		if _, err := parsedSize(size); err != nil {
 			return err
 		}
 	}
-	_, known := codecs[f.compression]
+	_, known := records.Codecs[f.compression]
 	switch {
 	case !known:
 		return fmt.Errorf("--compression %q: want none, gzip, snappy, lz4 or zstd", f.compression)
@@ -120,8 +114,8 @@ func parsedSize(text string) (int64, error) {
 	return int64(n), nil
 }
 
-func (f *flags) run(ctx context.Context, out, progress io.Writer) error {
-	var all []result
+func (f *compactFlags) run(ctx context.Context, out, progress io.Writer) error {
+	var all []compactResult
 	for _, text := range f.bytes {
 		size, err := parsedSize(text)
 		if err != nil {
@@ -134,15 +128,13 @@ func (f *flags) run(ctx context.Context, out, progress io.Writer) error {
 		all = append(all, r)
 	}
 	if f.json {
-		enc := json.NewEncoder(out)
-		enc.SetIndent("", "  ")
-		return enc.Encode(all)
+		return ui.PrintJSON(out, all)
 	}
-	_, err := io.WriteString(out, markdown(all))
+	_, err := io.WriteString(out, compactTable(all))
 	return err
 }
 
-func markdown(all []result) string {
+func compactTable(all []compactResult) string {
 	var b strings.Builder
 	b.WriteString("| MB | records | MB left | read and check, s | pass, s | pass / read | processor to read, s | for " +
 		"the pass, s | memory, MB | produce p99 before, ms | during, ms |\n")

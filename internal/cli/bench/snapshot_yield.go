@@ -1,13 +1,15 @@
-package snapshot
+package bench
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/task"
 )
 
 // yieldResult compares the latency of producers with and without snapshots.
@@ -35,12 +37,12 @@ const (
 	yieldRound = 8 * time.Second
 )
 
-func (f *flags) yield(ctx context.Context) (res *yieldResult, err error) {
-	b, err := startCluster(ctx, f.dir, manualSnapshots("snapshot.max_bytes_per_second="+f.limit)...)
+func (f *snapshotFlags) yield(ctx context.Context) (res *yieldResult, err error) {
+	b, err := f.start(ctx, manualSnapshots("snapshot.max_bytes_per_second="+f.limit)...)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, b.stop()) }()
+	defer func() { err = errors.Join(err, b.Stop()) }()
 	for topic, partitions := range map[string]int{benchTopic: 6, coldTopic: 1} {
 		if err := b.topic(ctx, topic, partitions); err != nil {
 			return nil, err
@@ -64,19 +66,19 @@ func (f *flags) yield(ctx context.Context) (res *yieldResult, err error) {
 	var fsyncs [2]metrics
 	for i := range f.rounds {
 		var at [4]metrics
-		at[0], err = b.summed(ctx, stay...)
-		w, err1 := f.quietRound(ctx, l, yieldRound)
-		m, err2 := b.summed(ctx, stay...)
+		at[0], err = b.metrics(ctx, stay...)
+		w, err1 := l.quiet(ctx, yieldRound)
+		m, err2 := b.metrics(ctx, stay...)
 		if err := errors.Join(err, err1, err2); err != nil {
 			return nil, errors.Join(err, l.end(ctx))
 		}
 		at[1] = m
 		quiet = append(quiet, w)
 		w, n, err := f.busyRound(ctx, b, l, leader, func() (err error) {
-			at[2], err = b.summed(ctx, stay...)
+			at[2], err = b.metrics(ctx, stay...)
 			return err
 		})
-		m, err1 = b.summed(ctx, stay...)
+		m, err1 = b.metrics(ctx, stay...)
 		if err := errors.Join(err, err1); err != nil {
 			return nil, errors.Join(err, l.end(ctx))
 		}
@@ -98,26 +100,14 @@ func (f *flags) yield(ctx context.Context) (res *yieldResult, err error) {
 		length += (w.to - w.from).Seconds()
 	}
 	res.SentPerSecond = sent / length
-	if res.Taken, err = b.total(ctx, "chronik_snapshot_create_seconds_count"); err != nil {
-		return nil, err
-	}
-	return res, nil
-}
-
-// quietRound lets the load run undisturbed for d.
-func (f *flags) quietRound(ctx context.Context, l *load, d time.Duration) (window, error) {
-	w := window{from: l.now(), to: l.now() + d}
-	select {
-	case <-ctx.Done():
-		return w, ctx.Err()
-	case <-time.After(d):
-	}
-	return w, nil
+	m, err := b.metrics(ctx, b.alive()...)
+	res.Taken = m["chronik_snapshot_create_seconds_count"]
+	return res, err
 }
 
 // busyRound wipes a follower of the cold topic, and measures the load while the follower receives its snapshot and
 // all groups take snapshots. It returns when the follower has caught up. begins runs when the transfer has started.
-func (f *flags) busyRound(
+func (f *snapshotFlags) busyRound(
 	ctx context.Context, b *cluster, l *load, leader int, begins func() error,
 ) (w window, received float64, err error) {
 	id := 1 + leader%3
@@ -127,15 +117,13 @@ func (f *flags) busyRound(
 	if err := b.snapshotDone(ctx, leader, coldTopic); err != nil {
 		return w, 0, err
 	}
-	if err := errors.Join(b.wipe(id), b.restart(id)); err != nil {
+	if err := errors.Join(b.node(id).Wipe(), b.restart(id)); err != nil {
 		return w, 0, err
 	}
 	// bytes returns how much of the cold partition has been received, and whether the transfer runs.
 	bytes := func() (done float64, running bool, err error) {
-		var ts struct {
-			Transfers []api.Transfer `json:"transfers"`
-		}
-		if err := b.json(ctx, id, "/v1/transfers", &ts); err != nil {
+		var ts api.State
+		if err := b.ask(ctx, id, http.MethodGet, "/v1/transfers", &ts); err != nil {
 			return 0, false, err
 		}
 		for _, t := range ts.Transfers {
@@ -196,12 +184,12 @@ type rejoinResult struct {
 	FsyncDuring quantiles `json:"raftlog_fsync_during"`
 }
 
-func (f *flags) rejoin(ctx context.Context) (res *rejoinResult, err error) {
-	b, err := startCluster(ctx, f.dir)
+func (f *snapshotFlags) rejoin(ctx context.Context) (res *rejoinResult, err error) {
+	b, err := f.start(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, b.stop()) }()
+	defer func() { err = errors.Join(err, b.Stop()) }()
 	if err := b.topic(ctx, benchTopic, f.partitions); err != nil {
 		return nil, err
 	}
@@ -227,18 +215,18 @@ func (f *flags) rejoin(ctx context.Context) (res *rejoinResult, err error) {
 	return res, nil
 }
 
-func (f *flags) rejoinUnderLoad(
+func (f *snapshotFlags) rejoinUnderLoad(
 	ctx context.Context, b *cluster, l *load, res *rejoinResult,
 ) (before, during window, err error) {
 	const id = 3
-	m0, err := b.summed(ctx, 1, 2)
+	m0, err := b.metrics(ctx, 1, 2)
 	if err != nil {
 		return before, during, err
 	}
-	if before, err = f.quietRound(ctx, l, yieldRound); err != nil {
+	if before, err = l.quiet(ctx, yieldRound); err != nil {
 		return before, during, err
 	}
-	m1, err := b.summed(ctx, 1, 2)
+	m1, err := b.metrics(ctx, 1, 2)
 	if err != nil {
 		return before, during, err
 	}
@@ -254,17 +242,17 @@ func (f *flags) rejoinUnderLoad(
 	}); err != nil {
 		return before, during, err
 	}
-	if _, err := f.quietRound(ctx, l, 3*time.Second); err != nil {
+	if _, err := l.quiet(ctx, 3*time.Second); err != nil {
 		return before, during, err
 	}
 	if leads, err = b.leaders(ctx); err != nil {
 		return before, during, err
 	}
-	if m0, err = b.summed(ctx, 1, 2); err != nil {
+	if m0, err = b.metrics(ctx, 1, 2); err != nil {
 		return before, during, err
 	}
 	during.from = l.now()
-	if err := errors.Join(b.wipe(id), b.restart(id)); err != nil {
+	if err := errors.Join(b.node(id).Wipe(), b.restart(id)); err != nil {
 		return before, during, err
 	}
 	watched, stop := context.WithCancel(ctx)
@@ -278,7 +266,7 @@ func (f *flags) rejoinUnderLoad(
 	if err != nil {
 		return before, during, err
 	}
-	if m1, err = b.summed(ctx, 1, 2); err != nil {
+	if m1, err = b.metrics(ctx, 1, 2); err != nil {
 		return before, during, err
 	}
 	res.FsyncDuring = histogram(m0, m1, fsyncSeries)
@@ -313,10 +301,8 @@ func (b *cluster) leaders(ctx context.Context) (map[string]string, error) {
 // mostTransfers returns the highest number of snapshots that a node received at the same time.
 func (b *cluster) mostTransfers(ctx context.Context, id int) (most int) {
 	for ctx.Err() == nil {
-		var ts struct {
-			Transfers []api.Transfer `json:"transfers"`
-		}
-		if b.json(ctx, id, "/v1/transfers", &ts) == nil {
+		var ts api.State
+		if b.ask(ctx, id, http.MethodGet, "/v1/transfers", &ts) == nil {
 			n := 0
 			for _, t := range ts.Transfers {
 				if t.State != "queued" && t.Direction == "in" {
@@ -325,10 +311,7 @@ func (b *cluster) mostTransfers(ctx context.Context, id int) (most int) {
 			}
 			most = max(most, n)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(200 * time.Millisecond):
-		}
+		task.Sleep(ctx, 200*time.Millisecond)
 	}
 	return most
 }

@@ -1,14 +1,11 @@
-package compact
+package bench
 
 import (
-	"bytes"
 	"context"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -16,42 +13,26 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/task"
 	"chronik/internal/cli/bench/pagecache"
+	"chronik/internal/cli/connect"
 	"chronik/internal/cli/devcluster"
 	"chronik/internal/storage/record"
 )
 
-// topic is the topic that is compacted.
-const topic = "compacted"
+// compactedTopic is the topic that is compacted.
+const compactedTopic = "compacted"
 
 // measure compacts one partition of this size on a new cluster.
-func (f *flags) measure(ctx context.Context, size int64, progress io.Writer) (r result, err error) {
-	dir, err := os.MkdirTemp(f.dir, "bench-compact-")
+func (f *compactFlags) measure(ctx context.Context, size int64, progress io.Writer) (r compactResult, err error) {
+	b, err := startCluster(ctx, devcluster.TempDir(f.dir, "bench-compact"), f.nodes, f.set...)
 	if err != nil {
 		return r, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	dc, err := devcluster.NewOnFreePorts(devcluster.Options{Dir: dir, Nodes: f.nodes, Set: f.set})
-	if err != nil {
-		return r, err
-	}
-	if err := dc.StartAll(); err != nil {
-		return r, err
-	}
-	defer dc.KillAll()
-	guard, err := dc.StartGuard(true)
-	if err != nil {
-		return r, err
-	}
-	defer guard.Close()
-	if err := dc.WaitReady(ctx, io.Discard, time.Minute); err != nil {
-		return r, err
-	}
-	brokers := strings.Split(dc.Bootstrap(), ",")
-	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...))
+	defer func() { err = errors.Join(err, b.Stop()) }()
+	cl, err := b.client()
 	if err != nil {
 		return r, err
 	}
@@ -61,22 +42,23 @@ func (f *flags) measure(ctx context.Context, size int64, progress io.Writer) (r 
 	created, err := adm.CreateTopic(ctx, 1, int16(f.nodes), map[string]*string{
 		"cleanup.policy": kadm.StringPtr("delete"), "retention.ms": kadm.StringPtr("-1"),
 		"segment.bytes": kadm.StringPtr(bytesOf(f.segment)),
-	}, topic)
+	}, compactedTopic)
 	if err != nil {
 		return r, err
 	}
 	fmt.Fprintf(progress, "writing %d MB\n", size/1e6)
-	if r.Records, err = f.write(ctx, brokers, size); err != nil {
+	if r.Records, err = f.write(ctx, b, size); err != nil {
 		return r, err
 	}
 	// New processes have no memory left over from the writing.
-	if err := errors.Join(dc.StopAll(), dc.StartAll()); err != nil {
+	if err := errors.Join(b.StopAll(), b.StartAll()); err != nil {
 		return r, err
 	}
-	if err := dc.WaitReady(ctx, io.Discard, 5*time.Minute); err != nil {
+	if err := b.WaitReady(ctx, io.Discard, 5*time.Minute); err != nil {
 		return r, err
 	}
-	return r, f.pass(ctx, dc, adm, created.ID, &r, progress)
+	err = f.pass(ctx, b, adm, created.ID, &r, progress)
+	return r, err
 }
 
 func bytesOf(size string) string {
@@ -85,15 +67,16 @@ func bytesOf(size string) string {
 }
 
 // pass compacts the partition and measures it.
-func (f *flags) pass(
-	ctx context.Context, dc *devcluster.Cluster, adm *kadm.Client, id kadm.TopicID, r *result, progress io.Writer,
-) error {
-	leader, err := leaderOf(ctx, dc, adm)
+func (f *compactFlags) pass(
+	ctx context.Context, b *cluster, adm *kadm.Client, id kadm.TopicID, r *compactResult, progress io.Writer,
+) (err error) {
+	leaderID, err := b.leader(ctx, compactedTopic)
 	if err != nil {
 		return err
 	}
+	leader := b.node(leaderID)
 	files := filepath.Join(leader.Dir, "replicas", hex.EncodeToString(id[:])+"-0.*", "g*", "*.seg")
-	if _, err := pagecache.Drop(dc.Dir()); err != nil {
+	if _, err := pagecache.Drop(b.Dir()); err != nil {
 		return err
 	}
 	began, used := time.Now(), cpuOf(os.Getpid())
@@ -101,32 +84,25 @@ func (f *flags) pass(
 		return err
 	}
 	r.Read, r.ReadCPU = time.Since(began).Seconds(), cpuOf(os.Getpid())-used
-	p, err := startProber(ctx, strings.Split(dc.Bootstrap(), ","), f.rate)
+	l, err := f.startBeside(ctx, b)
 	if err != nil {
 		return err
 	}
-	defer p.close()
-	if f.rate > 0 {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(f.quiet):
-		}
+	defer func() { err = errors.Join(err, l.end(ctx)) }()
+	if f.rate > 0 && !task.Sleep(ctx, f.quiet) {
+		return ctx.Err()
 	}
-	if _, err := pagecache.Drop(dc.Dir()); err != nil {
+	if _, err := pagecache.Drop(b.Dir()); err != nil {
 		return err
 	}
-	before, err := p.p99()
-	if err != nil {
-		return err
-	}
+	quietUntil := l.now()
 	fmt.Fprintf(progress, "compacting %d MB\n", r.Bytes/1e6)
 	// With this ratio, the cleaner starts no pass by itself. So the measured pass covers the whole partition.
 	compacted := []kadm.AlterConfig{
 		{Name: "cleanup.policy", Value: kadm.StringPtr("compact")},
 		{Name: "min.cleanable.dirty.ratio", Value: kadm.StringPtr("1")},
 	}
-	if _, err := adm.AlterTopicConfigs(ctx, compacted, topic); err != nil {
+	if _, err := adm.AlterTopicConfigs(ctx, compacted, compactedTopic); err != nil {
 		return err
 	}
 	profiled := startProfile(ctx, leader, max(1, int(2*r.Read)), f.profile)
@@ -136,24 +112,10 @@ func (f *flags) pass(
 		return err
 	}
 	r.CPU, r.Memory = cpuOf(leader.PID)-cpu, residentPeak(leader.PID)-idle
-	during, err := p.p99()
-	r.Before, r.During = before, during
+	r.Before, r.During = l.between(window{0, quietUntil}).P99, l.between(window{quietUntil, l.now()}).P99
 	r.Pass, r.Ratio = last.TookSeconds, last.TookSeconds/max(r.Read, 1e-9)
 	r.Left = r.Bytes - last.BytesBefore + last.BytesAfter
-	return errors.Join(err, profiled())
-}
-
-// leaderOf returns the node that leads the partition.
-func leaderOf(ctx context.Context, dc *devcluster.Cluster, adm *kadm.Client) (*devcluster.Node, error) {
-	for end := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		all, err := adm.ListTopics(ctx, topic)
-		if err == nil && len(all[topic].Partitions) == 1 && all[topic].Partitions[0].Err == nil {
-			return dc.Node(int(all[topic].Partitions[0].Leader))
-		}
-		if time.Now().After(end) || ctx.Err() != nil {
-			return nil, errors.Join(errors.New("the partition has no leader"), err, ctx.Err())
-		}
-	}
+	return profiled()
 }
 
 // readAndCheck reads segment files and checks their checksums. It returns their size.
@@ -207,14 +169,11 @@ func checkFile(name string, buf []byte) (size int64, err error) {
 
 // compactNow has the leader run a pass and returns its figures.
 func compactNow(ctx context.Context, leader *devcluster.Node) (*api.CompactionPass, error) {
-	url := fmt.Sprintf("http://%s/v1/topics/%s/compact?wait=true", leader.Admin, topic)
 	// the node may not know the new policy yet
 	for end := time.Now().Add(30 * time.Second); ; time.Sleep(50 * time.Millisecond) {
 		var all api.Compactions
-		body, err := ask(ctx, http.MethodPost, url)
-		if err == nil {
-			err = json.Unmarshal(body, &all)
-		}
+		err := connect.PostJSON(ctx, api.Node{Admin: leader.Admin}, "/v1/topics/"+compactedTopic+"/compact?wait=true",
+			&all)
 		switch {
 		case err == nil && len(all.Partitions) == 1 && all.Partitions[0].Last != nil:
 			return all.Partitions[0].Last, nil
@@ -226,24 +185,6 @@ func compactNow(ctx context.Context, leader *devcluster.Node) (*api.CompactionPa
 	}
 }
 
-// ask sends a request without a body and returns the body of the answer.
-func ask(ctx context.Context, method, url string) ([]byte, error) {
-	req, err := http.NewRequestWithContext(ctx, method, url, nil)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = resp.Body.Close() }()
-	body, err := io.ReadAll(resp.Body)
-	if resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s: %s", resp.Status, bytes.TrimSpace(body))
-	}
-	return body, err
-}
-
 // startProfile takes a CPU profile of a node for some seconds, if file is not empty. The returned function waits for
 // its end.
 func startProfile(ctx context.Context, n *devcluster.Node, seconds int, file string) (wait func() error) {
@@ -252,7 +193,7 @@ func startProfile(ctx context.Context, n *devcluster.Node, seconds int, file str
 	}
 	done := make(chan error, 1)
 	go func() {
-		data, err := ask(ctx, http.MethodGet, fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", n.Admin, seconds))
+		data, err := n.Get(ctx, fmt.Sprint("/debug/pprof/profile?seconds=", seconds))
 		if err == nil {
 			err = os.WriteFile(file, data, 0o644)
 		}

@@ -1,13 +1,9 @@
-package snapshot
+package bench
 
 import (
-	"bufio"
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"os"
@@ -23,97 +19,52 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/task"
+	"chronik/internal/cli/connect"
 	"chronik/internal/cli/devcluster"
 )
 
-// cluster is a temporary cluster of three processes.
-type cluster struct {
-	dc    *devcluster.Cluster
-	guard *devcluster.Guard
-}
+// cluster is the temporary cluster of a benchmark.
+type cluster struct{ *devcluster.Temporary }
 
-// startCluster starts a cluster in a new directory below parent. The settings have the form key=value.
-func startCluster(ctx context.Context, parent string, set ...string) (b *cluster, err error) {
-	dir, err := os.MkdirTemp(parent, "bench-snapshot-")
-	if err != nil {
-		return nil, err
-	}
-	b = &cluster{}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, b.stop(), os.RemoveAll(dir))
-		}
-	}()
-	if b.dc, err = devcluster.NewOnFreePorts(devcluster.Options{Dir: dir, Set: set}); err != nil {
-		return nil, err
-	}
-	if err := b.dc.StartAll(); err != nil {
-		return nil, err
-	}
-	if b.guard, err = b.dc.StartGuard(true); err != nil {
-		return nil, err
-	}
-	return b, b.dc.WaitReady(ctx, io.Discard, time.Minute)
-}
-
-// stop kills the nodes and removes their data.
-func (b *cluster) stop() error {
-	if b.dc == nil {
-		return nil
-	}
-	b.dc.KillAll()
-	if b.guard != nil {
-		b.guard.Close()
-	}
-	return os.RemoveAll(b.dc.Dir())
+// startCluster starts a cluster in the new directory dir. The settings have the form key=value.
+func startCluster(ctx context.Context, dir string, nodes int, set ...string) (*cluster, error) {
+	t, err := devcluster.StartTemporary(ctx, devcluster.Options{Dir: dir, Nodes: nodes, Set: set}, false)
+	return &cluster{t}, err
 }
 
 // node returns node id, from 1.
-func (b *cluster) node(id int) *devcluster.Node { return &b.dc.Nodes[id-1] }
+func (b *cluster) node(id int) *devcluster.Node { return &b.Nodes[id-1] }
 
-// wipe removes the data of a killed node.
-func (b *cluster) wipe(id int) error { return os.RemoveAll(b.node(id).Dir) }
-
-func (b *cluster) restart(id int) error { return b.dc.Start(id - 1) }
+func (b *cluster) restart(id int) error { return b.Start(id - 1) }
 
 // alive returns the ids of the nodes that run.
 func (b *cluster) alive() []int {
 	var ids []int
-	for i := range b.dc.Nodes {
-		if b.dc.Nodes[i].Alive() {
+	for i := range b.Nodes {
+		if b.Nodes[i].Alive() {
 			ids = append(ids, i+1)
 		}
 	}
 	return ids
 }
 
-// ask sends a request to a node's admin address.
-func (b *cluster) ask(ctx context.Context, id int, method, path string, use func(io.Reader) error) error {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+b.node(id).Admin+path, nil)
-	if err != nil {
-		return err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = resp.Body.Close() }()
-	if resp.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, 1000)) // may be empty: the status is reported anyway
-		return fmt.Errorf("node %d: %s %s: %s: %s", id, method, path, resp.Status, bytes.TrimSpace(text))
-	}
-	return use(resp.Body)
-}
+// askTimeout limits a request to the admin address of a node.
+const askTimeout = 10 * time.Second
 
-func (b *cluster) json(ctx context.Context, id int, path string, into any) error {
-	return b.ask(ctx, id, http.MethodGet, path, func(r io.Reader) error { return json.NewDecoder(r).Decode(into) })
+// ask sends a request to a node's admin address, and decodes the answer.
+func (b *cluster) ask(ctx context.Context, id int, method, path string, into any) error {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	if err := connect.AskJSON(ctx, method, api.Node{Admin: b.node(id).Admin}, path, into); err != nil {
+		return fmt.Errorf("node %d: %s %s: %w", id, method, path, err)
+	}
+	return nil
 }
 
 func (b *cluster) replicas(ctx context.Context, id int) (rs []api.Replica, err error) {
 	var all api.Replicas
-	err = b.json(ctx, id, "/v1/replicas", &all)
+	err = b.ask(ctx, id, http.MethodGet, "/v1/replicas", &all)
 	return all.Replicas, err
 }
 
@@ -124,7 +75,7 @@ func (b *cluster) snapshot(ctx context.Context, topic string) error {
 		if topic != "" {
 			path += "?topic=" + url.QueryEscape(topic)
 		}
-		if err := b.ask(ctx, id, http.MethodPost, path, func(io.Reader) error { return nil }); err != nil {
+		if err := b.ask(ctx, id, http.MethodPost, path, &api.CheckpointList{}); err != nil {
 			return err
 		}
 	}
@@ -134,69 +85,68 @@ func (b *cluster) snapshot(ctx context.Context, topic string) error {
 // metrics maps the series of a node's /metrics page to their values.
 type metrics map[string]float64
 
-func (b *cluster) metrics(ctx context.Context, id int) (metrics, error) {
-	m := metrics{}
-	err := b.ask(ctx, id, http.MethodGet, "/metrics", func(r io.Reader) error {
-		sc := bufio.NewScanner(r)
-		for sc.Scan() {
-			i := strings.LastIndexByte(sc.Text(), ' ') // the last space: values of labels may contain spaces
-			if i < 0 || !strings.HasPrefix(sc.Text(), "chronik_") {
-				continue
-			}
-			series := sc.Text()[:i]
-			v, err := strconv.ParseFloat(sc.Text()[i+1:], 64)
-			if err != nil {
-				return fmt.Errorf("metric %s: %w", series, err)
-			}
-			m[series] = v
-		}
-		return sc.Err()
-	})
-	return m, err
-}
-
-// total returns the sum of a series over the running nodes.
-func (b *cluster) total(ctx context.Context, series string) (sum float64, err error) {
-	for _, id := range b.alive() {
-		m, err := b.metrics(ctx, id)
-		if err != nil {
-			return 0, err
-		}
-		sum += m[series]
-	}
-	return sum, nil
-}
-
-// summed returns the sum of the metrics of some nodes.
-func (b *cluster) summed(ctx context.Context, ids ...int) (metrics, error) {
+// metrics returns the sum of the metrics of some nodes.
+func (b *cluster) metrics(ctx context.Context, ids ...int) (metrics, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
 	sum := metrics{}
 	for _, id := range ids {
-		m, err := b.metrics(ctx, id)
+		page, err := b.node(id).Get(ctx, "/metrics")
 		if err != nil {
 			return nil, err
 		}
-		sum = sum.add(m)
+		for line := range strings.Lines(string(page)) {
+			i := strings.LastIndexByte(line, ' ') // the last space: values of labels may contain spaces
+			if i < 0 || !strings.HasPrefix(line, "chronik_") {
+				continue
+			}
+			v, err := strconv.ParseFloat(strings.TrimSpace(line[i:]), 64)
+			if err != nil {
+				return nil, fmt.Errorf("metric %s: %w", line[:i], err)
+			}
+			sum[line[:i]] += v
+		}
 	}
 	return sum, nil
 }
 
-// topic creates a topic with three replicas and waits for its leaders.
+// topic creates a topic with a replica on each node, and waits for its leaders.
 func (b *cluster) topic(ctx context.Context, name string, partitions int) error {
 	cl, err := b.client()
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
-	if _, err := kadm.NewClient(cl).CreateTopic(ctx, int32(partitions), 3, nil, name); err != nil {
+	if _, err := kadm.NewClient(cl).CreateTopic(ctx, int32(partitions), int16(len(b.Nodes)), nil, name); err != nil {
 		return fmt.Errorf("create topic %s: %w", name, err)
 	}
 	_, err = awaitLeaders(ctx, cl, name)
 	return err
 }
 
+// leader returns the node that leads partition 0 of a topic.
+func (b *cluster) leader(ctx context.Context, topic string) (id int, err error) {
+	err = wait(ctx, time.Minute, topic+" has no leader", func() (bool, error) {
+		for _, n := range b.alive() {
+			rs, err := b.replicas(ctx, n)
+			if err != nil {
+				return false, err
+			}
+			for _, r := range rs {
+				if r.Topic == topic && r.Partition == 0 && r.Role == "leader" {
+					id = n
+					return true, nil
+				}
+			}
+		}
+		return false, nil
+	})
+	return id, err
+}
+
 func (b *cluster) client(opts ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append([]kgo.Opt{
-		kgo.SeedBrokers(strings.Split(b.dc.Bootstrap(), ",")...), kgo.MetadataMinAge(100 * time.Millisecond),
+		kgo.SeedBrokers(strings.Split(b.Bootstrap(), ",")...), kgo.MetadataMinAge(100 * time.Millisecond),
 	}, opts...)...)
 }
 
@@ -234,10 +184,8 @@ func waitCalmly(ctx context.Context, every, limit time.Duration, what string, do
 		if time.Now().After(deadline) {
 			return fmt.Errorf("%s: not within %v: %w", what, limit, err)
 		}
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, every) {
 			return ctx.Err()
-		case <-time.After(every):
 		}
 	}
 }
@@ -254,7 +202,7 @@ func (b *cluster) awaitCaughtUp(ctx context.Context, id int, limit time.Duration
 func (b *cluster) caughtUp(ctx context.Context, id int) (bool, error) {
 	asked := 1 + id%3
 	var c api.Cluster
-	if err := b.json(ctx, asked, "/v1/cluster", &c); err != nil {
+	if err := b.ask(ctx, asked, http.MethodGet, "/v1/cluster", &c); err != nil {
 		return false, err
 	}
 	leaders := map[string]api.Replica{}
@@ -305,7 +253,7 @@ func checkCaughtUp(p api.Partition, id int32, mine, leaders map[string]api.Repli
 
 // logged returns the value of "took" from each line of a node's log that contains message.
 func (b *cluster) logged(id int, message string) ([]time.Duration, error) {
-	text, err := os.ReadFile(b.dc.LogPath(id))
+	text, err := os.ReadFile(b.LogPath(id))
 	if err != nil {
 		return nil, err
 	}
@@ -318,7 +266,7 @@ func (b *cluster) logged(id int, message string) ([]time.Duration, error) {
 		if m := took.FindStringSubmatch(line); m != nil {
 			d, err := time.ParseDuration(m[1])
 			if err != nil {
-				return nil, fmt.Errorf("%s: %q: %w", b.dc.LogPath(id), line, err)
+				return nil, fmt.Errorf("%s: %q: %w", b.LogPath(id), line, err)
 			}
 			ds = append(ds, d)
 		}
@@ -334,19 +282,11 @@ func (b *cluster) diskBytes(id int) (sum int64, err error) {
 		}
 		info, err := d.Info()
 		if err == nil {
-			sum += blocks(info)
+			sum += info.Sys().(*syscall.Stat_t).Blocks * 512
 		}
 		return ignoreGone(err)
 	})
 	return sum, err
-}
-
-// blocks returns the disk space that a file occupies.
-func blocks(info os.FileInfo) int64 {
-	if st, ok := info.Sys().(*syscall.Stat_t); ok {
-		return st.Blocks * 512
-	}
-	return info.Size()
 }
 
 // ignoreGone ignores that a file does not exist: files are created and removed while a node runs.

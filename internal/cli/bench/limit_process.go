@@ -1,4 +1,4 @@
-package limit
+package bench
 
 import (
 	"context"
@@ -22,9 +22,9 @@ import (
 // shortPart limits the parts that do not use the disk, because their figures are stable after a second.
 const shortPart = time.Second
 
-// ProcessCommand returns the hidden command that Command starts: one process that measures one part. It prints
+// newLimitProcess returns the hidden command that newLimit starts: one process that measures one part. It prints
 // only the JSON fields of that part.
-func ProcessCommand() *cobra.Command {
+func newLimitProcess() *cobra.Command {
 	var dir, part string
 	var millis, size int
 	c := &cobra.Command{

@@ -1,4 +1,4 @@
-package snapshot
+package bench
 
 import (
 	"context"

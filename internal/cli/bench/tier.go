@@ -1,5 +1,4 @@
-// Package tier is the command 'chronik bench tier': it measures how fast a consumer reads from the object store.
-package tier
+package bench
 
 import (
 	"encoding/json"
@@ -12,7 +11,7 @@ import (
 	"chronik/internal/objstore/bucket"
 )
 
-type flags struct {
+type tierFlags struct {
 	bytes, segment          string
 	size, segmentSize       int64 // of bytes and segment
 	partitions, recordBytes int
@@ -22,8 +21,8 @@ type flags struct {
 	json                    bool
 }
 
-// Result has the speeds in bytes a second. They are those of the round with the median Ratio.
-type Result struct {
+// TierResult has the speeds in bytes a second. They are those of the round with the median Ratio.
+type TierResult struct {
 	Bytes   int64 `json:"bytes"` // of the remote segments
 	Objects int   `json:"objects"`
 	// Plain is the speed of parallel requests for whole objects, and Cold that of the consumer.
@@ -32,9 +31,9 @@ type Result struct {
 	Ratio float64 `json:"cold_by_plain"`
 }
 
-// Command returns the command.
-func Command() *cobra.Command {
-	var f flags
+// newTier returns the command that measures how fast a consumer reads from the object store.
+func newTier() *cobra.Command {
+	var f tierFlags
 	c := &cobra.Command{
 		Use: "tier", Short: "measure reads from the object store on a temporary cluster", Args: cobra.NoArgs,
 		Long: `Measure reads from the object store on a temporary cluster.
@@ -66,7 +65,7 @@ the end, the command removes its objects.`,
 	return c
 }
 
-func (f *flags) check() error {
+func (f *tierFlags) check() error {
 	for _, n := range []struct {
 		name        string
 		value, most int
@@ -99,7 +98,7 @@ func (f *flags) check() error {
 	return err
 }
 
-func (f *flags) print(out io.Writer, r Result) error {
+func (f *tierFlags) print(out io.Writer, r TierResult) error {
 	if f.json {
 		return json.NewEncoder(out).Encode(r)
 	}

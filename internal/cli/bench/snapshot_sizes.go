@@ -1,6 +1,7 @@
-package snapshot
+package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,7 +42,7 @@ func manualSnapshots(set ...string) []string {
 		"snapshot.keep_entries=0", "raftlog.max_bytes=4GiB")
 }
 
-func (f *flags) measureSizes(ctx context.Context) ([]sizeRow, error) {
+func (f *snapshotFlags) measureSizes(ctx context.Context) ([]sizeRow, error) {
 	var rows []sizeRow
 	for _, s := range f.sizes {
 		n, err := parseSize(s)
@@ -61,13 +62,13 @@ func (f *flags) measureSizes(ctx context.Context) ([]sizeRow, error) {
 	return rows, nil
 }
 
-func (f *flags) measureSize(ctx context.Context, size string, n int64) (row sizeRow, err error) {
+func (f *snapshotFlags) measureSize(ctx context.Context, size string, n int64) (row sizeRow, err error) {
 	row.Size = size
-	b, err := startCluster(ctx, f.dir, manualSnapshots()...)
+	b, err := f.start(ctx, manualSnapshots()...)
 	if err != nil {
 		return row, err
 	}
-	defer func() { err = errors.Join(err, b.stop()) }()
+	defer func() { err = errors.Join(err, b.Stop()) }()
 	if err := b.topic(ctx, benchTopic, 1); err != nil {
 		return row, err
 	}
@@ -99,7 +100,7 @@ func (f *flags) measureSize(ctx context.Context, size string, n int64) (row size
 
 // stallUnderLoad takes snapshots one after the other for a few seconds under load, and returns the stalls
 // that the leader measured.
-func (f *flags) stallUnderLoad(ctx context.Context, b *cluster, leader int) (quantiles, error) {
+func (f *snapshotFlags) stallUnderLoad(ctx context.Context, b *cluster, leader int) (quantiles, error) {
 	l, err := startLoad(ctx, b, loadOptions{topic: benchTopic, bytes: 1 << 10, perSecond: f.rate})
 	if err != nil {
 		return quantiles{}, err
@@ -117,7 +118,7 @@ func (f *flags) stallUnderLoad(ctx context.Context, b *cluster, leader int) (qua
 }
 
 // receiveWiped wipes a follower, starts it again and measures the transfer.
-func (f *flags) receiveWiped(ctx context.Context, b *cluster, leader int, row *sizeRow) error {
+func (f *snapshotFlags) receiveWiped(ctx context.Context, b *cluster, leader int, row *sizeRow) error {
 	id := 1 + leader%3
 	if err := b.node(id).Kill(); err != nil {
 		return err
@@ -125,7 +126,7 @@ func (f *flags) receiveWiped(ctx context.Context, b *cluster, leader int, row *s
 	if err := b.snapshotDone(ctx, leader, benchTopic); err != nil { // a new snapshot contains all data
 		return err
 	}
-	if err := errors.Join(b.wipe(id), b.restart(id), b.awaitCaughtUp(ctx, id, 10*time.Minute)); err != nil {
+	if err := errors.Join(b.node(id).Wipe(), b.restart(id), b.awaitCaughtUp(ctx, id, 10*time.Minute)); err != nil {
 		return err
 	}
 	received, err1 := b.logged(id, "Received snapshot for "+benchTopic+"-0")
@@ -147,26 +148,6 @@ func (f *flags) receiveWiped(ctx context.Context, b *cluster, leader int, row *s
 	m, err := b.metrics(ctx, id)
 	row.Bytes = int64(m[`chronik_partition_size_bytes{partition="0",topic="`+benchTopic+`"}`])
 	return err
-}
-
-// leader returns the node that leads partition 0 of a topic.
-func (b *cluster) leader(ctx context.Context, topic string) (id int, err error) {
-	err = wait(ctx, time.Minute, topic+" has no leader", func() (bool, error) {
-		for _, n := range b.alive() {
-			rs, err := b.replicas(ctx, n)
-			if err != nil {
-				return false, err
-			}
-			for _, r := range rs {
-				if r.Topic == topic && r.Partition == 0 && r.Role == "leader" {
-					id = n
-					return true, nil
-				}
-			}
-		}
-		return false, nil
-	})
-	return id, err
 }
 
 // snapshotDone takes snapshots of a topic and waits until the leader of partition 0 has completed its own.
@@ -245,15 +226,7 @@ func histogram(before, after metrics, series string) quantiles {
 		}
 		bs = append(bs, bucket{le: le, n: v - before[s]})
 	}
-	slices.SortFunc(bs, func(a, b bucket) int {
-		switch {
-		case a.le < b.le:
-			return -1
-		case a.le > b.le:
-			return 1
-		}
-		return 0
-	})
+	slices.SortFunc(bs, func(a, b bucket) int { return cmp.Compare(a.le, b.le) })
 	total := after[series+"_count"] - before[series+"_count"]
 	at := func(q float64) float64 {
 		for _, b := range bs {

@@ -1,4 +1,4 @@
-package tier
+package bench
 
 import (
 	"cmp"
@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
+	"net/http"
 	"path"
 	"path/filepath"
 	"slices"
@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chronik/internal/base/api"
 	"chronik/internal/cli/bench/pagecache"
 	"chronik/internal/cli/devcluster"
 	"chronik/internal/objstore/bucket"
@@ -22,77 +23,63 @@ import (
 )
 
 // measure runs the cluster, and removes its files and objects afterwards.
-func (f *flags) measure(ctx context.Context, progress io.Writer) (r Result, err error) {
-	dir, err := os.MkdirTemp(f.dir, "bench-tier-")
+func (f *tierFlags) measure(ctx context.Context, progress io.Writer) (r TierResult, err error) {
+	dir, err := filepath.Abs(devcluster.TempDir(f.dir, "bench-tier"))
 	if err != nil {
 		return r, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	if dir, err = filepath.Abs(dir); err != nil {
+	f.store = cmp.Or(f.store, "file://"+filepath.Join(dir, "store"))
+	// Backups would use the store beside the measurement.
+	set := append([]string{"object_store.url=" + f.store, "object_store.upload_interval=1h"}, f.set...)
+	b, err := startCluster(ctx, dir, f.nodes, set...)
+	if err != nil {
 		return r, err
 	}
-	f.store = cmp.Or(f.store, "file://"+filepath.Join(dir, "store"))
+	defer func() { err = errors.Join(err, b.Stop()) }()
 	store, err := bucket.Open(f.store, bucket.Options{})
 	if err != nil {
 		return r, err
 	}
-	// Snapshots would use the store beside the measurement.
-	set := append([]string{"object_store.url=" + f.store, "object_store.upload_interval=1h"}, f.set...)
-	dc, err := devcluster.NewOnFreePorts(devcluster.Options{Dir: dir, Nodes: f.nodes, Set: set})
-	if err != nil {
-		return r, err
-	}
-	if err := dc.StartAll(); err != nil {
-		return r, err
-	}
-	defer dc.KillAll()
-	guard, err := dc.StartGuard(true)
-	if err != nil {
-		return r, err
-	}
-	defer guard.Close()
-	if err := dc.WaitReady(ctx, io.Discard, time.Minute); err != nil {
-		return r, err
-	}
-	t := Topic{
-		Brokers: strings.Split(dc.Bootstrap(), ","), Name: "tiered", Partitions: f.partitions, Replicas: 1,
+	t := TieredTopic{
+		Brokers: strings.Split(b.Bootstrap(), ","), Name: "tiered", Partitions: f.partitions, Replicas: 1,
 		SegmentBytes: f.segmentSize, LocalBytes: f.segmentSize, RecordBytes: int64(f.recordBytes),
 	}
-	folder, err := t.clusterFolder(ctx)
-	if err != nil {
-		return r, err
+	var c api.Cluster
+	if err := b.ask(ctx, 1, http.MethodGet, "/v1/cluster", &c); err != nil || c.ClusterID == "" {
+		return r, cmp.Or(err, errors.New("the cluster has no id"))
 	}
+	folder := c.ClusterID + "/"
 	defer func() {
-		dc.KillAll() // so that no upload follows
+		b.KillAll() // so that no upload follows
 		err = errors.Join(err, removeAll(context.WithoutCancel(ctx), store, folder))
 	}()
 	return f.compare(ctx, t, store, folder, progress)
 }
 
 // compare fills the topic, and reads its remote segments in both ways.
-func (f *flags) compare(
-	ctx context.Context, t Topic, store bucket.Bucket, folder string, progress io.Writer,
-) (Result, error) {
+func (f *tierFlags) compare(
+	ctx context.Context, t TieredTopic, store bucket.Bucket, folder string, progress io.Writer,
+) (TierResult, error) {
 	fmt.Fprintf(progress, "writing %d MB\n", f.size/1e6)
 	if err := t.Fill(ctx, f.size); err != nil {
-		return Result{}, err
+		return TierResult{}, err
 	}
 	fmt.Fprintln(progress, "waiting until the segments are in the object store")
 	ends, err := t.AwaitRemote(ctx)
 	if err != nil {
-		return Result{}, err
+		return TierResult{}, err
 	}
 	parts, size, err := partsIn(ctx, store, folder)
 	if err != nil {
-		return Result{}, err
+		return TierResult{}, err
 	}
 	consumed := int64(0) // less than size, if a last segment has become remote meanwhile
 	for _, records := range ends {
 		consumed += records * t.RecordBytes
 	}
-	var rounds []Result
+	var rounds []TierResult
 	for n := range f.rounds {
-		r := Result{Bytes: size, Objects: len(parts)}
+		r := TierResult{Bytes: size, Objects: len(parts)}
 		if r.Plain, err = f.speed(size, func() error { return readAll(ctx, store, parts, f.parallel) }); err != nil {
 			return r, err
 		}
@@ -103,12 +90,12 @@ func (f *flags) compare(
 		fmt.Fprintf(progress, "round %d: plain %.0f MB/s, consumer %.0f MB/s\n", n+1, r.Plain/1e6, r.Cold/1e6)
 		rounds = append(rounds, r)
 	}
-	slices.SortFunc(rounds, func(a, b Result) int { return cmp.Compare(a.Ratio, b.Ratio) })
+	slices.SortFunc(rounds, func(a, b TierResult) int { return cmp.Compare(a.Ratio, b.Ratio) })
 	return rounds[len(rounds)/2], nil
 }
 
 // speed returns the bytes a second of a function that reads so many bytes of the store.
-func (f *flags) speed(bytes int64, read func() error) (float64, error) {
+func (f *tierFlags) speed(bytes int64, read func() error) (float64, error) {
 	if dir, ok := strings.CutPrefix(f.store, "file://"); ok {
 		if _, err := pagecache.Drop(dir); err != nil {
 			return 0, err
@@ -128,7 +115,7 @@ func partsIn(ctx context.Context, store bucket.Bucket, folder string) (names []s
 		return nil
 	})
 	if err == nil && size == 0 {
-		err = errors.New("the object store has no cold segment")
+		err = errors.New("the object store has no remote segment")
 	}
 	return names, size, err
 }

@@ -1,4 +1,4 @@
-package limit
+package bench
 
 import (
 	"bytes"
@@ -6,12 +6,12 @@ import (
 	"testing"
 )
 
-// TestParts runs each part for a short time and reads its JSON the way Command does.
+// TestParts runs each part for a short time and reads its JSON the way newLimit does.
 func TestParts(t *testing.T) {
-	var r result
+	var r limitResult
 	for _, p := range partNames() {
 		var out bytes.Buffer
-		c := ProcessCommand()
+		c := newLimitProcess()
 		c.SetOut(&out)
 		c.SetArgs([]string{"--part", p, "--dir", t.TempDir(), "--milliseconds", "10", "--bytes", "4096"})
 		if err := c.ExecuteContext(t.Context()); err != nil {

@@ -1,4 +1,4 @@
-package snapshot
+package bench
 
 import (
 	"fmt"
@@ -55,7 +55,7 @@ func (s *thresholdSweep) plot() string {
 		plotWidth, plotHeight)
 	fmt.Fprintf(&w, `<title>Throughput and rejoin time by snapshot.threshold_entries</title>`+"\n")
 	fmt.Fprintf(&w, `<rect width="%d" height="%d" fill="#ffffff"/>`+"\n", plotWidth, plotHeight)
-	text(&w, (plotLeft+plotRight)/2, 28, "middle", "#222222",
+	svgText(&w, (plotLeft+plotRight)/2, 28, "middle", "#222222",
 		"Throughput and rejoin time by snapshot.threshold_entries")
 	if len(s.Rows) == 0 {
 		fmt.Fprintln(&w, `</svg>`)
@@ -74,8 +74,8 @@ func (s *thresholdSweep) plot() string {
 		part := float64(i) / plotTicks
 		y := left.at(left.high * part)
 		fmt.Fprintf(&w, `<line x1="%d" y1="%.1f" x2="%d" y2="%.1f" stroke="#dddddd"/>`+"\n", plotLeft, y, plotRight, y)
-		text(&w, plotLeft-8, y+4, "end", throughputInk, thousands(int64(left.high*part)))
-		text(&w, plotRight+8, y+4, "start", rejoinInk, fmt.Sprintf("%.4g", right.high*part))
+		svgText(&w, plotLeft-8, y+4, "end", throughputInk, thousands(int64(left.high*part)))
+		svgText(&w, plotRight+8, y+4, "start", rejoinInk, fmt.Sprintf("%.4g", right.high*part))
 	}
 	fmt.Fprintf(&w, `<path d="M%d %d V%d H%d V%d" fill="none" stroke="#888888"/>`+"\n", plotLeft, plotTop, plotBottom,
 		plotRight, plotTop)
@@ -84,30 +84,30 @@ func (s *thresholdSweep) plot() string {
 		px := x.at(float64(r.Threshold))
 		fmt.Fprintf(&w, `<line x1="%.1f" y1="%d" x2="%.1f" y2="%d" stroke="#888888"/>`+"\n", px, plotBottom, px,
 			plotBottom+5)
-		text(&w, px, plotBottom+20, "middle", "#222222", thousands(int64(r.Threshold)))
+		svgText(&w, px, plotBottom+20, "middle", "#222222", thousands(int64(r.Threshold)))
 		rates = append(rates, [2]float64{px, left.at(r.Load.RecordsPerSec)})
 		backs = append(backs, [2]float64{px, right.at(r.Rejoin)})
 	}
-	line(&w, rates, throughputInk, "")
-	line(&w, backs, rejoinInk, "6 4")
-	text(&w, (plotLeft+plotRight)/2, plotBottom+44, "middle", "#222222", "snapshot.threshold_entries (logarithmic)")
-	turned(&w, 22, (plotTop+plotBottom)/2, throughputInk, "records/s (solid)")
-	turned(&w, plotWidth-18, (plotTop+plotBottom)/2, rejoinInk,
+	svgLine(&w, rates, throughputInk, "")
+	svgLine(&w, backs, rejoinInk, "6 4")
+	svgText(&w, (plotLeft+plotRight)/2, plotBottom+44, "middle", "#222222", "snapshot.threshold_entries (logarithmic)")
+	svgTurnedText(&w, 22, (plotTop+plotBottom)/2, throughputInk, "records/s (solid)")
+	svgTurnedText(&w, plotWidth-18, (plotTop+plotBottom)/2, rejoinInk,
 		fmt.Sprintf("rejoin after %.0f s away, s (dashed)", s.Away))
 	fmt.Fprintln(&w, `</svg>`)
 	return w.String()
 }
 
-func text(w *strings.Builder, x, y float64, anchor, ink, s string) {
+func svgText(w *strings.Builder, x, y float64, anchor, ink, s string) {
 	fmt.Fprintf(w, `<text x="%.1f" y="%.1f" text-anchor="%s" fill="%s">%s</text>`+"\n", x, y, anchor, ink, s)
 }
 
-func turned(w *strings.Builder, x, y float64, ink, s string) {
+func svgTurnedText(w *strings.Builder, x, y float64, ink, s string) {
 	fmt.Fprintf(w, `<text transform="translate(%.1f %.1f) rotate(-90)" text-anchor="middle" fill="%s">%s</text>`+"\n",
 		x, y, ink, s)
 }
 
-func line(w *strings.Builder, at [][2]float64, ink, dashes string) {
+func svgLine(w *strings.Builder, at [][2]float64, ink, dashes string) {
 	var points []string
 	for _, p := range at {
 		points = append(points, fmt.Sprintf("%.1f,%.1f", p[0], p[1]))

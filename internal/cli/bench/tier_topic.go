@@ -1,4 +1,4 @@
-package tier
+package bench
 
 import (
 	"context"
@@ -17,8 +17,8 @@ import (
 // stuckAfter is how long the command waits without any progress.
 const stuckAfter = time.Minute
 
-// Topic is a tiered topic for measurements.
-type Topic struct {
+// TieredTopic is a tiered topic for measurements.
+type TieredTopic struct {
 	Brokers                 []string
 	Name                    string
 	Partitions, Replicas    int
@@ -27,7 +27,7 @@ type Topic struct {
 }
 
 // Fill creates the topic, and writes so many bytes to its partitions in equal shares. No codec can compress them.
-func (t Topic) Fill(ctx context.Context, bytes int64) error {
+func (t TieredTopic) Fill(ctx context.Context, bytes int64) error {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(t.Brokers...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(5*time.Millisecond),
 		kgo.ProducerBatchMaxBytes(int32(max(256<<10, t.RecordBytes+1024))), kgo.MaxBufferedBytes(64<<20))
@@ -60,7 +60,7 @@ func (t Topic) Fill(ctx context.Context, bytes int64) error {
 
 // AwaitRemote waits until at most the local retention and a segment of each partition are not remote. It returns the
 // first local offset of each partition.
-func (t Topic) AwaitRemote(ctx context.Context) (map[int32]int64, error) {
+func (t TieredTopic) AwaitRemote(ctx context.Context) (map[int32]int64, error) {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(t.Brokers...))
 	if err != nil {
 		return nil, err
@@ -94,7 +94,7 @@ func (t Topic) AwaitRemote(ctx context.Context) (map[int32]int64, error) {
 }
 
 // consume reads each partition from its beginning up to an offset, with one client.
-func (t Topic) consume(ctx context.Context, ends map[int32]int64) error {
+func (t TieredTopic) consume(ctx context.Context, ends map[int32]int64) error {
 	from := map[int32]kgo.Offset{}
 	for p, end := range ends {
 		if end > 0 {
@@ -123,18 +123,4 @@ func (t Topic) consume(ctx context.Context, ends map[int32]int64) error {
 		})
 	}
 	return nil
-}
-
-// clusterFolder returns the folder of the topic's cluster in the object store.
-func (t Topic) clusterFolder(ctx context.Context) (string, error) {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(t.Brokers...))
-	if err != nil {
-		return "", err
-	}
-	defer cl.Close()
-	m, err := kadm.NewClient(cl).BrokerMetadata(ctx)
-	if err == nil && m.Cluster == "" {
-		err = errors.New("the cluster has no id")
-	}
-	return m.Cluster + "/", err
 }

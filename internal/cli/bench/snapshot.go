@@ -1,6 +1,4 @@
-// Package snapshot is the command 'chronik bench snapshot': it measures the cost of snapshots on temporary
-// clusters of three processes.
-package snapshot
+package bench
 
 import (
 	"context"
@@ -16,9 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/config"
+	"chronik/internal/cli/devcluster"
 )
 
-type flags struct {
+type snapshotFlags struct {
 	only       []string
 	sizes      []string
 	thresholds []int
@@ -33,8 +32,8 @@ type flags struct {
 	docs       string
 }
 
-// parts are the measurements, in the order in which they run.
-var parts = []string{"stall", "sizes", "yield", "rejoin", "thresholds"}
+// snapshotParts are the measurements, in the order in which they run.
+var snapshotParts = []string{"stall", "sizes", "yield", "rejoin", "thresholds"}
 
 // report holds the results. A part that did not run is absent.
 type report struct {
@@ -49,9 +48,9 @@ type report struct {
 	Load string `json:"load_average"`
 }
 
-// Command returns the command.
-func Command() *cobra.Command {
-	var f flags
+// newSnapshot returns the command that measures the cost of checkpoints and snapshots.
+func newSnapshot() *cobra.Command {
+	var f snapshotFlags
 	c := &cobra.Command{
 		Use: "snapshot", Short: "measure the cost of snapshots on temporary clusters", Args: cobra.NoArgs,
 		Long: `Measure the cost of snapshots on temporary clusters of three processes.
@@ -67,7 +66,7 @@ Tables go to stdout, progress to stderr. The parts are:
 		RunE:    func(c *cobra.Command, _ []string) error { return f.run(c) },
 	}
 	fl := c.Flags()
-	fl.StringSliceVar(&f.only, "only", parts, "parts to run")
+	fl.StringSliceVar(&f.only, "only", snapshotParts, "parts to run")
 	fl.StringSliceVar(&f.sizes, "sizes", []string{"10MB", "100MB", "1GB"}, "sizes of the snapshots (part sizes)")
 	fl.IntSliceVar(&f.thresholds, "thresholds", []int{100, 1000, 10000, 50000, 100000},
 		"values to compare (part thresholds)")
@@ -85,10 +84,10 @@ Tables go to stdout, progress to stderr. The parts are:
 	return c
 }
 
-func (f *flags) check() error {
+func (f *snapshotFlags) check() error {
 	for _, p := range f.only {
-		if !slices.Contains(parts, p) {
-			return fmt.Errorf("--only %q: want some of %s", p, strings.Join(parts, ", "))
+		if !slices.Contains(snapshotParts, p) {
+			return fmt.Errorf("--only %q: want some of %s", p, strings.Join(snapshotParts, ", "))
 		}
 	}
 	for _, s := range f.sizes {
@@ -119,7 +118,7 @@ func parseSize(text string) (int64, error) {
 	return int64(n), nil
 }
 
-func (f *flags) run(c *cobra.Command) error {
+func (f *snapshotFlags) run(c *cobra.Command) error {
 	if f.docs != "" { // fail now, not after the measurements
 		if _, _, err := splitPage(filepath.Join(f.docs, benchmarksFile)); err != nil {
 			return err
@@ -134,7 +133,7 @@ func (f *flags) run(c *cobra.Command) error {
 		"rejoin":     func(ctx context.Context) (err error) { r.Rejoin, err = f.rejoin(ctx); return err },
 		"thresholds": func(ctx context.Context) (err error) { r.Thresholds, err = f.sweep(ctx); return err },
 	}
-	for _, p := range parts {
+	for _, p := range snapshotParts {
 		if !slices.Contains(f.only, p) {
 			continue
 		}
@@ -159,7 +158,12 @@ func (f *flags) run(c *cobra.Command) error {
 	return nil
 }
 
+// start starts a cluster of three nodes for one measurement.
+func (f *snapshotFlags) start(ctx context.Context, set ...string) (*cluster, error) {
+	return startCluster(ctx, devcluster.TempDir(f.dir, "bench-snapshot"), 3, set...)
+}
+
 // progress prints a line on standard error.
-func (f *flags) progress(format string, args ...any) {
+func (f *snapshotFlags) progress(format string, args ...any) {
 	fmt.Fprintf(os.Stderr, format+"\n", args...)
 }

@@ -1,11 +1,8 @@
-// Package produce is the command 'chronik bench produce': it measures the throughput of a topic, or
-// the latency of single records.
-package produce
+package bench
 
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,20 +14,22 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/cli/ui"
 )
 
-// Connect returns a client of the cluster that the command line names.
-type Connect func(context.Context, ...kgo.Opt) (*kgo.Client, error)
+// connector returns a client of the cluster that the command line names.
+type connector func(context.Context, ...kgo.Opt) (*kgo.Client, error)
 
-// Retries is a client's logger. It keeps the last error after which the client tried again.
-type Retries interface {
+// retryLog is a client's logger. It keeps the last error after which the client tried again.
+type retryLog interface {
 	kgo.Logger
 	// Reason returns the error since the last call, "" if there was none. stalled is true while nothing is
 	// acknowledged.
 	Reason(stalled bool) string
 }
 
-type result struct {
+type produceResult struct {
 	Records          int64   `json:"records"`
 	Bytes            int64   `json:"bytes"`
 	Seconds          float64 `json:"seconds"`
@@ -41,7 +40,7 @@ type result struct {
 	P999Millis       float64 `json:"p999_ms"`
 }
 
-type flags struct {
+type produceFlags struct {
 	seconds int
 	size    int
 	single  bool
@@ -51,10 +50,10 @@ type flags struct {
 	asJSON  bool
 }
 
-// Command returns the command. It produces incompressible records to a topic: as many as the cluster
+// newProduce returns the command. It produces incompressible records to a topic: as many as the cluster
 // accepts, or one at a time.
-func Command(connect Connect, retries Retries) *cobra.Command {
-	var f flags
+func newProduce(open connector, retries retryLog) *cobra.Command {
+	var f produceFlags
 	c := &cobra.Command{
 		Use:   "produce TOPIC",
 		Short: "measure the throughput of a topic, or the latency of single records",
@@ -64,7 +63,7 @@ func Command(connect Connect, retries Retries) *cobra.Command {
 			limit := time.Duration(f.seconds)*time.Second + grace
 			ctx, cancel := context.WithTimeout(c.Context(), limit)
 			defer cancel()
-			r, err := f.run(ctx, connect, args[0], p)
+			r, err := f.run(ctx, open, args[0], p)
 			if err != nil && ctx.Err() != nil && c.Context().Err() == nil {
 				return fmt.Errorf("some records were not acknowledged within %v: %s", limit, p.lastReason())
 			}
@@ -95,21 +94,21 @@ const (
 	defaultBatch  = 256 << 10
 )
 
-// Throughput returns the bytes a second that the command reaches with its defaults, for records of this size.
-func Throughput(
-	ctx context.Context, connect Connect, retries Retries, topic string, seconds, size int,
+// throughput returns the bytes a second that the command reaches with its defaults, for records of this size.
+func throughput(
+	ctx context.Context, open connector, retries retryLog, topic string, seconds, size int,
 ) (float64, error) {
-	f := flags{seconds: seconds, size: size, linger: defaultLinger, batch: defaultBatch}
+	f := produceFlags{seconds: seconds, size: size, linger: defaultLinger, batch: defaultBatch}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(seconds)*time.Second+3*grace)
 	defer cancel()
-	r, err := f.run(ctx, connect, topic, &progress{out: io.Discard, retries: retries})
+	r, err := f.run(ctx, open, topic, &progress{out: io.Discard, retries: retries})
 	if err != nil {
 		return 0, err
 	}
 	return r.BytesPerSecond, nil
 }
 
-func (f *flags) run(ctx context.Context, connect Connect, topic string, p *progress) (*result, error) {
+func (f *produceFlags) run(ctx context.Context, open connector, topic string, p *progress) (*produceResult, error) {
 	linger := f.linger
 	if f.single {
 		linger = 0
@@ -124,14 +123,12 @@ func (f *flags) run(ctx context.Context, connect Connect, topic string, p *progr
 	if f.acks == "1" {
 		opts = append(opts, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
 	}
-	cl, err := connect(ctx, opts...)
+	cl, err := open(ctx, opts...)
 	if err != nil {
 		return nil, err
 	}
 	defer cl.Close()
-	pool := make([]byte, f.size+(8<<20)) // records are different parts of these random bytes, which do not compress
-	_, _ = rand.Read(pool)
-	value := func(n int) []byte { at := (n * 7919) % (8 << 20); return pool[at : at+f.size] }
+	value := randomValues(f.size)
 	defer p.watch(cl)()
 	for i := range 64 { // opens connections and gets a producer id before the measurement begins
 		if err := cl.ProduceSync(ctx, &kgo.Record{Value: value(i)}).FirstErr(); err != nil {
@@ -146,9 +143,9 @@ func (f *flags) run(ctx context.Context, connect Connect, topic string, p *progr
 	}
 	seconds := time.Since(began).Seconds()
 	slices.Sort(took)
-	at := func(q float64) float64 { return float64(took[int(q*float64(len(took)-1))].Microseconds()) / 1e3 }
+	at := func(q float64) float64 { return ui.MillisAt(took, q) }
 	n := int64(len(took))
-	return &result{
+	return &produceResult{
 		Records: n, Bytes: n * int64(f.size), Seconds: seconds, BytesPerSecond: float64(n) * float64(f.size) / seconds,
 		RecordsPerSecond: float64(n) / seconds, P50Millis: at(0.5), P99Millis: at(0.99), P999Millis: at(0.999),
 	}, nil
@@ -164,7 +161,7 @@ var (
 // progress prints why nothing is acknowledged.
 type progress struct {
 	out     io.Writer
-	retries Retries
+	retries retryLog
 	acked   atomic.Int64
 	mu      sync.Mutex
 	reason  string // the last one that was printed
@@ -172,29 +169,18 @@ type progress struct {
 
 // watch checks every lookEvery, until the returned function is called, whether anything was acknowledged.
 func (p *progress) watch(cl *kgo.Client) (stop func()) {
-	done := make(chan struct{})
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		t := time.NewTicker(lookEvery)
-		defer t.Stop()
-		for before := int64(0); ; {
-			select {
-			case <-done:
-				return
-			case <-t.C:
-			}
-			acked := p.acked.Load()
-			stalled := acked == before && cl.BufferedProduceRecords() > 0
-			before = acked
-			if reason := p.retries.Reason(stalled); stalled && reason != "" {
-				p.mu.Lock()
-				p.reason = reason
-				p.mu.Unlock()
-				fmt.Fprintf(p.out, "nothing is acknowledged: %s\n", reason)
-			}
+	before := int64(0)
+	return ui.Repeat(lookEvery, func() {
+		acked := p.acked.Load()
+		stalled := acked == before && cl.BufferedProduceRecords() > 0
+		before = acked
+		if reason := p.retries.Reason(stalled); stalled && reason != "" {
+			p.mu.Lock()
+			p.reason = reason
+			p.mu.Unlock()
+			fmt.Fprintf(p.out, "nothing is acknowledged: %s\n", reason)
 		}
 	})
-	return func() { close(done); wg.Wait() }
 }
 
 func (p *progress) lastReason() string {
@@ -204,7 +190,7 @@ func (p *progress) lastReason() string {
 }
 
 // load produces until end and returns the latency of every record.
-func (f *flags) load(
+func (f *produceFlags) load(
 	ctx context.Context, cl *kgo.Client, p *progress, value func(int) []byte, end time.Time,
 ) ([]time.Duration, error) {
 	var mu sync.Mutex

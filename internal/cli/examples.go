@@ -78,7 +78,6 @@ var examples = []struct{ command, text string }{
 	{"bench produce", "chronik bench produce orders --seconds 2"},
 	{"topic clone", "chronik topic clone orders orders-test"},
 	{"topic delete", "chronik topic delete orders"},
-	{"topic restore", "chronik topic restore orders --from file:///backup/chronik --as orders-old --dry-run"},
 	{"dev kill", "chronik dev kill 3"},
 	{"dev wipe", "chronik dev wipe 3"},
 	{"dev restart", "chronik dev restart 3"},

@@ -66,3 +66,13 @@ func TestCompletion(t *testing.T) {
 		}
 	}
 }
+
+// visit calls f with every visible command. It leaves out commands that only group others.
+func visit(c *cobra.Command, f func(*cobra.Command)) {
+	if !c.HasSubCommands() || c.Name() == "dev" {
+		f(c)
+	}
+	for _, sub := range visible(c) {
+		visit(sub, f)
+	}
+}

@@ -134,7 +134,7 @@ func TestShareGroup(t *testing.T) {
 	if err := cl.FlushAcks(ctx); err != nil {
 		t.Fatal(err)
 	}
-	o.shows("group describe jobs", "1 members", "kind share", "START END LAG MEMBERS\norders 0 2 5 2 1\n")
+	o.shows("group describe jobs", "1 member,", "kind share", "START END LAG MEMBERS\norders 0 2 5 2 1\n")
 	o.shows("group describe jobs --members -o wide", " orders:0-1 share ")
 	if got := o.lags(); got["jobs share"] != 2 {
 		t.Errorf("the list has the lags %v", got)

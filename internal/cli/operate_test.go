@@ -129,3 +129,27 @@ func common(t *testing.T, a, b any) (x, y []map[string]any) {
 	}
 	return x, y
 }
+
+// TestOneOfAKind checks that a noun after the number 1 is singular.
+func TestOneOfAKind(t *testing.T) {
+	o := newOperator(t)
+	o.shows("topic create one --partitions 1", "created one: 1 partition, replication factor 1")
+	o.shows("topic create two --partitions 2", "created two: 2 partitions, replication factor 1")
+	o.check("version now", 2, []string{"got 1 argument\n"})
+}
+
+// TestDescribeCompactedTopic checks that each row of the table about compaction begins with its partition.
+func TestDescribeCompactedTopic(t *testing.T) {
+	o := newOperator(t)
+	o.shows("topic create prices --partitions 2 --config cleanup.policy=compact")
+	var table string
+	o.await("both leaders report their compaction", func() bool {
+		out, _ := o.run("topic describe prices", "")
+		_, table, _ = strings.Cut(out, "PARTITION COMPACTION DIRTY OF OLDEST LAST PASS REASON\n")
+		table, _, _ = strings.Cut(table, "\n\n")
+		return strings.Contains(table, "\n")
+	})
+	if !strings.HasPrefix(table, "0 ") || !strings.Contains(table, "\n1 ") {
+		t.Errorf("the rows are:\n%s", table)
+	}
+}

@@ -130,7 +130,8 @@ func wrapUsage(c *cobra.Command) {
 			case c.HasSubCommands():
 				return unknownCommand(c, args[0])
 			}
-			return ui.Usagef("want '%s', got %d arguments", strings.TrimSuffix(c.UseLine(), " [flags]"), len(args))
+			return ui.Usagef("want '%s', got %s", strings.TrimSuffix(c.UseLine(), " [flags]"),
+				ui.Counted(len(args), "argument"))
 		}
 	}
 	if alias := aliases[c.Name()]; alias != "" {

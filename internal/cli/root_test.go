@@ -226,9 +226,9 @@ func TestConfigPrint(t *testing.T) {
 
 // TestReference checks that the reference of the commands is up to date.
 func TestReference(t *testing.T) {
-	want := testkit.Must(os.ReadFile("../../docs/cli.md"))
+	want := testkit.Must(os.ReadFile("../../docs/reference/commands.md"))
 	if _, out, _ := chronik(t, "reference"); out != string(want) {
-		t.Error("docs/cli.md is out of date: run 'make docs'")
+		t.Error("docs/reference/commands.md is out of date: run 'make docs'")
 	}
 }
 

@@ -103,7 +103,8 @@ func explainAccess(c *cobra.Command, r *ui.Result, rules *acl.Rules, mode string
 		fmt.Fprintf(c.ErrOrStderr(), "chronik: the ACL mode is %s: refusals have no effect\n", mode)
 	}
 	if refused > 0 {
-		return hint.With(fmt.Errorf("%d of %d kinds of access are refused", refused, len(asked)),
+		return hint.With(fmt.Errorf("%d of %s of access %s refused", refused, ui.Counted(len(asked), "kind"),
+			ui.Either(refused == 1, "is", "are")),
 			"'chronik acl add' with the same flags allows them")
 	}
 	return nil

@@ -175,10 +175,6 @@ func (f *accessFlags) permission() acl.Permission {
 func (f *accessFlags) acls() ([]acl.ACL, error) {
 	rights, err := f.rights()
 	principals, perr := f.principals()
-	host := f.host
-	if host == "" {
-		host = acl.Wildcard
-	}
 	switch err := cmp.Or(err, perr, f.checkHost()); {
 	case err != nil:
 		return nil, err
@@ -197,7 +193,7 @@ func (f *accessFlags) acls() ([]acl.ACL, error) {
 				Name:       r.name,
 				Pattern:    f.pattern(),
 				Principal:  p,
-				Host:       host,
+				Host:       cmp.Or(f.host, acl.Wildcard),
 				Operation:  r.op,
 				Permission: f.permission(),
 			}

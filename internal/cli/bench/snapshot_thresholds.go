@@ -112,7 +112,8 @@ func (f *snapshotFlags) sweepLoad(ctx context.Context, b *cluster, l *load, lead
 		return err
 	}
 	row.Load = l.between(w)
-	row.Snapshots, row.SnapshotSeconds = after[count]-before[count], (after[seconds]-before[seconds])*60/f.duration.Seconds()
+	row.Snapshots = after[count] - before[count]
+	row.SnapshotSeconds = (after[seconds] - before[seconds]) * 60 / f.duration.Seconds()
 	row.RaftlogLive, row.RaftlogBytes, row.DiskBytes = m["chronik_raftlog_live_bytes"], m["chronik_raftlog_size_bytes"],
 		float64(disk)
 	if err := b.node(1 + leader%3).Kill(); err != nil {

@@ -79,9 +79,7 @@ func newCA() *cobra.Command {
 				return err
 			}
 			now := time.Now()
-			if name == "" {
-				name = "Chronik CA " + now.Format(time.DateOnly)
-			}
+			name = cmp.Or(name, "Chronik CA "+now.Format(time.DateOnly))
 			pair, err := certs.NewAuthority(name, now, lifetime)
 			if err != nil {
 				return err
@@ -111,7 +109,7 @@ func newNode() *cobra.Command {
 		Use:   "node",
 		Short: "create the certificate of a node",
 		Args:  cobra.NoArgs,
-		Long: "create the certificate of a node\n\nIts names come from the node's configuration: all addresses at " +
+		Long: "Create the certificate of a node.\n\nIts names come from the node's configuration: all addresses at " +
 			"which clients and other nodes reach it. The command prints the settings that the configuration still " +
 			"needs.",
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -155,7 +153,7 @@ func newClient() *cobra.Command {
 		Use:   "client USER",
 		Short: "create the certificate of a client",
 		Args:  cobra.ExactArgs(1),
-		Long: "create the certificate of a client\n\nThe nodes accept it if `kafka.client_cert` is `optional` or " +
+		Long: "Create the certificate of a client.\n\nThe nodes accept it if `kafka.client_cert` is `optional` or " +
 			"`required`. The file client.pem has the key and the certificate.",
 		RunE: func(c *cobra.Command, args []string) error {
 			user := strings.TrimSpace(args[0])

@@ -1,6 +1,7 @@
 package cert
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,7 @@ import (
 	"chronik/internal/server/operate"
 )
 
-const certRevokeLong = "revoke certificates, for example after a key was stolen\n\n" +
+const certRevokeLong = "Revoke certificates, for example after a key was stolen.\n\n" +
 	"Every node then refuses them and closes their connections. This cannot be undone. " +
 	"Replace the files of a node with `chronik cert node` before you revoke its certificate. " +
 	"If the key of the CA was stolen, change to another CA instead. " + ui.ConsentLong
@@ -93,10 +94,7 @@ func serialOf(arg string) (string, error) {
 	data, err := os.ReadFile(arg)
 	if errors.Is(err, fs.ErrNotExist) && serialNumber.MatchString(arg) {
 		s := strings.TrimLeft(strings.ToLower(strings.ReplaceAll(arg, ":", "")), "0")
-		if s == "" {
-			s = "0"
-		}
-		return s, nil
+		return cmp.Or(s, "0"), nil
 	}
 	if err != nil {
 		return "", hint.With(err,

@@ -98,7 +98,8 @@ func (d *drain) run(outcome string) ([]api.Change, error) {
 	}
 	advice := ReasonsAbove
 	if n := d.cl.NodeByID(d.node); n != nil && !n.Alive {
-		advice += fmt.Sprintf("; if node %d is lost for good, see 'Only some partitions are lost' in docs/operating.md",
+		advice += fmt.Sprintf(
+			"; if node %d is lost for good, see 'Only some partitions are lost' in docs/emergencies.md",
 			d.node)
 	}
 	if err := ShowPlan(w, errw, &plan, d.l.AsJSON(), d.f.Dry, advice); err != nil {
@@ -165,11 +166,11 @@ func (d *drain) cancel() error {
 	case d.l.AsJSON():
 		return ui.PrintJSON(w, map[string]any{"node": d.node, "drained": false, "changes": plan.Changes})
 	case d.f.Dry:
-		fmt.Fprintf(w, "%d partitions would stay on node %d\n", len(plan.Changes), d.node)
+		fmt.Fprintf(w, "%s would stay on node %d\n", ui.Counted(len(plan.Changes), "partition"), d.node)
 		return nil
 	}
-	fmt.Fprintf(w, "node %d takes replicas again, and %d partitions that had not left it stay\n", d.node,
-		len(plan.Changes))
+	fmt.Fprintf(w, "node %d takes replicas again, and keeps %s that had not left it\n", d.node,
+		ui.Counted(len(plan.Changes), "partition"))
 	return nil
 }
 

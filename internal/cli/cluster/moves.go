@@ -155,7 +155,7 @@ func (w *workload) text(moves []api.MoveProgress, now time.Time) string {
 	if took := now.Sub(w.began).Seconds(); took >= 1 && (done-w.first)*minShare >= all && left > 0 {
 		rate := float64(done-w.first) / took
 		text += fmt.Sprintf(", %s/s, about %v left", ui.Size(int64(rate)),
-			time.Duration(float64(left)/rate*float64(time.Second)).Round(time.Second))
+			ui.ShortTime(float64(left)/rate))
 	}
 	return text
 }
@@ -202,5 +202,6 @@ func blockedError(errw io.Writer, blocked []api.Blocked, advice string) error {
 	for _, reason := range reasons {
 		fmt.Fprintf(errw, "chronik: %s: %s\n", health.Ranges(groups[reason]), reason)
 	}
-	return hint.With(fmt.Errorf("nothing was changed, because %d partitions cannot move", len(blocked)), advice)
+	return hint.With(fmt.Errorf("nothing was changed, because %s cannot move", ui.Counted(len(blocked), "partition")),
+		advice)
 }

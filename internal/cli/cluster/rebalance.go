@@ -64,9 +64,10 @@ func newRebalance() *cobra.Command {
 				return ui.PrintJSON(w,
 					map[string]any{"moved": moved, "leaders": append([]api.LeaderMove{}, plan.Leaders...)})
 			}
-			fmt.Fprintf(w, "moved %d replicas and %d leaderships\n", len(moved), len(plan.Leaders))
+			fmt.Fprintf(w, "moved %s and %s\n", ui.Counted(len(moved), "replica"),
+				ui.Counted(len(plan.Leaders), "leadership"))
 			if plan.Reordered > 0 {
-				fmt.Fprintf(w, "%d more partitions have another order of replicas\n", plan.Reordered)
+				fmt.Fprintf(w, "changed the order of replicas in %s\n", ui.Counted(plan.Reordered, "more partition"))
 			}
 			return nil
 		},
@@ -107,8 +108,8 @@ func printRebalance(w io.Writer, l *ui.Listing, plan *api.Rebalance) error {
 		}
 	}
 	if plan.Reordered > 0 {
-		fmt.Fprintf(w, "%d partitions keep their leader and get another order of replicas, so that all nodes share "+
-			"the leaderships of one that dies\n", plan.Reordered)
+		fmt.Fprintf(w, "in %s, the leader stays and the order of replicas changes, so that all nodes share "+
+			"the leaderships of one that dies\n", ui.Counted(plan.Reordered, "partition"))
 	}
 	if len(plan.Leaders) == 0 {
 		return nil
@@ -124,12 +125,7 @@ func printRebalance(w io.Writer, l *ui.Listing, plan *api.Rebalance) error {
 }
 
 // nodeText returns the node, or a dash for none.
-func nodeText(node int32) string {
-	if node == 0 {
-		return "-"
-	}
-	return strconv.Itoa(int(node))
-}
+func nodeText(node int32) string { return ui.Either(node == 0, "-", fmt.Sprint(node)) }
 
 // askRebalance has the first node that answers plan the moves. Without dry, the cluster also carries them out.
 func askRebalance(ctx context.Context, cl *api.Cluster, dry bool) (*api.Rebalance, error) {
@@ -178,8 +174,8 @@ func rebalance(
 		case leadersSince.IsZero():
 			leadersSince = time.Now()
 		case time.Since(leadersSince) > leadersTimeout:
-			return moved, hint.With(fmt.Errorf("node %d does not take the leadership of %s from node %d, and %d "+
-				"others wait, too",
+			return moved, hint.With(fmt.Errorf("node %d does not take the leadership of %s from node %d; "+
+				"further leaderships that wait: %d",
 				got.Leaders[0].To, got.Leaders[0].RaftGroup, got.Leaders[0].From, len(got.Leaders)-1),
 				"is that node healthy, and has it caught up? See 'chronik status'")
 		}

@@ -6,7 +6,6 @@ import (
 	"io"
 	"log/slog"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -89,15 +88,15 @@ func printGroups(w io.Writer, l *ui.Listing, rep *restore.Report) {
 	var rows [][]string
 	for i := range rep.RaftGroups {
 		g := &rep.RaftGroups[i]
-		var others []string
+		var others []int32
 		for _, o := range g.Others {
-			others = append(others, strconv.Itoa(int(o.Node)))
+			others = append(others, int32(o.Node))
 		}
 		row := []string{
 			g.RaftGroup, string(g.Outcome), fmt.Sprint(g.FromIndex), fmt.Sprint(g.ToIndex), fmt.Sprint(g.KnownCommit),
 			fmt.Sprint(g.Beyond), ui.OffsetText(g.LogStart), ui.OffsetText(g.NextOffset), fmt.Sprint(g.Term),
 			fmt.Sprint(g.NewTerm), fmt.Sprint(g.Replica), fmt.Sprint(g.NewReplica),
-			ui.OrDash(strings.Join(others, ",")),
+			ui.OrDash(ui.NodeList(others)),
 		}
 		rows = append(rows, slices.Insert(row, atColumn, ui.RestorePointText(g.At)))
 	}
@@ -113,7 +112,7 @@ func printGroups(w io.Writer, l *ui.Listing, rep *restore.Report) {
 		fmt.Fprintln(w, n)
 	}
 	lost, damaged := rep.Count(restore.Lost), rep.Count(restore.Damaged)
-	fmt.Fprintf(w, "%d groups kept, %d lost, %d damaged", rep.Count(restore.Kept), lost, damaged)
+	fmt.Fprintf(w, "%s kept, %d lost, %d damaged", ui.Counted(rep.Count(restore.Kept), "group"), lost, damaged)
 	if lost+damaged > 0 {
 		fmt.Fprint(w, "; the lost and damaged groups start again, empty")
 	}
@@ -164,11 +163,7 @@ func printNext(w io.Writer, rep *restore.Report) {
 	fmt.Fprintf(w, "next: start node %d as before: it serves the remaining data\n", rep.Node)
 	others := "other nodes"
 	if len(rep.Nodes) > 0 {
-		ids := make([]string, len(rep.Nodes))
-		for i, n := range rep.Nodes {
-			ids[i] = strconv.Itoa(int(n))
-		}
-		others = "nodes " + strings.Join(ids, ", ")
+		others = "nodes " + strings.ReplaceAll(ui.NodeList(rep.Nodes), ",", ", ")
 	}
 	fmt.Fprintf(w, "then: empty the data directories of %s and start them: they join and receive their replicas\n",
 		others)

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -23,7 +22,8 @@ const releaseLong = "Let retention go on after `chronik restore` or `chronik clu
 func newRelease() *cobra.Command {
 	var b connect.Bootstrap
 	var l ui.Listing
-	var dry, yes bool
+	var dry bool
+	consent := ui.Consent{Verb: "released"}
 	c := &cobra.Command{
 		Use: "release [TOPIC...]", Short: "let retention go on after a restore or recovery", Long: releaseLong,
 		RunE: func(c *cobra.Command, topics []string) error {
@@ -36,12 +36,12 @@ func newRelease() *cobra.Command {
 				err := connect.AskAny(c.Context(), cl, http.MethodPost, "/v1/cluster/release?"+q.Encode(), &r)
 				return r, err
 			}
-			if !dry && !yes && ui.IsTerminalInput(c.InOrStdin()) {
+			if !dry && consent.Needed(c) {
 				plan, err := send(true)
 				if err != nil {
 					return err
 				}
-				if err := confirmRelease(c, plan); err != nil {
+				if err := confirmRelease(c, &consent, plan); err != nil {
 					return err
 				}
 			}
@@ -55,11 +55,11 @@ func newRelease() *cobra.Command {
 	b.Register(c)
 	l.Register(c)
 	c.Flags().BoolVar(&dry, "dry-run", false, "only show the records and offsets that would go")
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	consent.Register(c)
 	return c
 }
 
-func confirmRelease(c *cobra.Command, plan api.Release) error {
+func confirmRelease(c *cobra.Command, consent *ui.Consent, plan api.Release) error {
 	if len(plan.Topics) == 0 {
 		return nil
 	}
@@ -67,7 +67,7 @@ func confirmRelease(c *cobra.Command, plan api.Release) error {
 		return err
 	}
 	question := fmt.Sprintf("release %s, and remove %s", ui.Counted(len(plan.Topics), "topic"), surplusText(plan))
-	return ui.Ask(c.Context(), c.InOrStdin(), c.ErrOrStderr(), question, errors.New("nothing was released"))
+	return consent.Get(c, question)
 }
 
 func printRelease(w io.Writer, l *ui.Listing, r api.Release) error {

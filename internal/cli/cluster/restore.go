@@ -12,13 +12,13 @@ import (
 	"chronik/internal/objstore/restore"
 )
 
-const restoreLong = "Make a new cluster from the snapshots in an object store, when all disks of the old cluster are " +
+const restoreLong = "Make a new cluster from the backups in an object store, when all disks of the old cluster are " +
 	"lost.\n\n" +
 	"The command fills an empty data directory. Start the node on it as usual; the other nodes then join with empty " +
-	"directories. Records after the newest complete snapshot of a partition are lost. All topics keep their " +
+	"directories. Records after the newest complete backup of a partition are lost. All topics keep their " +
 	"records and committed offsets, whatever their age, until `chronik cluster release`.\n\n" +
 	"With --at, the cluster comes back as it was at that time: topics, settings, records and committed offsets. " +
-	"Users, ACLs and quotas are the newest ones. The time goes back to the nearest moment that " +
+	"Users, ACLs and quotas are the newest ones. The time goes back to the nearest restore point that " +
 	"`chronik snapshot list` shows."
 
 // Restore returns the command 'chronik restore'.
@@ -29,7 +29,7 @@ func Restore() *cobra.Command {
 	var o restore.RestoreOptions
 	c := &cobra.Command{
 		Use:   "restore --from URL",
-		Short: "make a new cluster from the snapshots in an object store",
+		Short: "make a new cluster from the backups in an object store",
 		Long:  restoreLong,
 		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -71,8 +71,8 @@ func Restore() *cobra.Command {
 	c.Flags().StringVar(&at, "at", "", "the time whose state comes back: '2026-12-22 14:29' (local), "+
 		"2026-12-22T13:29:00Z, 14:29 (the last one), or a duration before now such as 2h")
 	c.Flags().BoolVar(&o.AllowOlder, "allow-older", false,
-		"with --at: take older snapshots of the groups that the moment lacks, instead of refusing it")
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "read and check the snapshots, and write nothing")
+		"with --at: take older backups of the Raft groups that the restore point lacks, instead of refusing it")
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "read and check the backups, and write nothing")
 	l.Register(c)
 	return c
 }

@@ -120,7 +120,7 @@ func TestRecoverySummary(t *testing.T) {
 	printGroups(&lost, &ui.Listing{}, rep)
 	if strings.Contains(kept.String(), "empty") ||
 		!strings.Contains(lost.String(),
-			"1 groups kept, 1 lost, 0 damaged; the lost and damaged groups start again, empty") {
+			"1 group kept, 1 lost, 0 damaged; the lost and damaged groups start again, empty") {
 		t.Errorf("%s%s", kept.String(), lost.String())
 	}
 }

@@ -243,10 +243,7 @@ func transferText(t *api.Transfer) string {
 // TimeLeft returns the estimated rest of a transfer, or a dash without an estimate. The rate of the first second is too
 // low.
 func TimeLeft(t api.Transfer) string {
-	if t.SecondsLeft <= 0 || t.Seconds < 1 {
-		return "-"
-	}
-	return time.Duration(t.SecondsLeft * float64(time.Second)).Round(time.Second).String()
+	return ui.Either(t.SecondsLeft <= 0 || t.Seconds < 1, "-", ui.ShortTime(t.SecondsLeft))
 }
 
 // CompactionHeader names the columns of CompactionRow.

@@ -53,12 +53,7 @@ func (b *Bootstrap) RegisterLocal(c *cobra.Command) {
 
 // Seeds returns the addresses of the flag, else of the environment, else the default.
 func (b *Bootstrap) Seeds() ([]string, error) {
-	if b.Addrs == "" {
-		b.Addrs = os.Getenv("CHRONIK_BOOTSTRAP")
-	}
-	if b.Addrs == "" {
-		b.Addrs = DefaultBootstrap
-	}
+	b.Addrs = cmp.Or(b.Addrs, os.Getenv("CHRONIK_BOOTSTRAP"), DefaultBootstrap)
 	var seeds []string
 	addrs, err := config.Plain(b.Addrs)
 	if err != nil {

@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -49,10 +50,7 @@ func ReadClientFile(c *cobra.Command, _ []string) error {
 		}
 		return nil
 	}
-	path := flag.Value.String()
-	if path == "" {
-		path = os.Getenv("CHRONIK_CLIENT")
-	}
+	path := cmp.Or(flag.Value.String(), os.Getenv("CHRONIK_CLIENT"))
 	if path == "" {
 		return nil
 	}
@@ -134,10 +132,7 @@ func Refusal(f *clientconfig.File, err error) (cause, advice string) {
 		host      x509.HostnameError
 		eof       *kgo.ErrFirstReadEOF
 	)
-	path := "the client file"
-	if f != nil {
-		path = f.Path
-	}
+	path := pathOf(f)
 	switch {
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		return fmt.Sprintf("the node refuses the login of the user %q", userOf(f)), loginHint(f)
@@ -172,11 +167,14 @@ func Refusal(f *clientconfig.File, err error) (cause, advice string) {
 
 // loginHint is the advice after a refused login.
 func loginHint(f *clientconfig.File) string {
-	path := "the client file"
-	if f != nil {
-		path = f.Path
+	return "is the password in " + pathOf(f) + " right? 'chronik user password' sets a new one"
+}
+
+func pathOf(f *clientconfig.File) string {
+	if f == nil {
+		return "the client file"
 	}
-	return "is the password in " + path + " right? 'chronik user password' sets a new one"
+	return f.Path
 }
 
 func userOf(f *clientconfig.File) string {

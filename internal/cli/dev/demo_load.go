@@ -106,7 +106,7 @@ func newChaCha() *rand.ChaCha8 {
 }
 
 // write produces n records of size bytes, one per request, with parallel requests at a time. On a slow machine, the
-// records that remain after patience are short.
+// records that remain after waitTimeout are short.
 func (l *demoLoad) write(ctx context.Context, parallel, n, size int, waitTimeout time.Duration) error {
 	errs := make([]error, parallel)
 	began := time.Now()

@@ -53,7 +53,7 @@ func (f *devFlags) check() error {
 		return ui.Usagef("--nodes %d: want 1 to 99", f.Nodes)
 	}
 	if last := devcluster.MaxBasePort(f.Nodes); f.BasePort < 1 || f.BasePort > last {
-		return ui.Usagef("--base-port %d: want 1 to %d with %d nodes", f.BasePort, last, f.Nodes)
+		return ui.Usagef("--base-port %d: want 1 to %d with %s", f.BasePort, last, ui.Counted(f.Nodes, "node"))
 	}
 	if f.SnapshotThreshold < 0 {
 		return ui.Usagef("--snapshot-threshold %d: want 0 or higher", f.SnapshotThreshold)

@@ -47,7 +47,8 @@ func newDescribe(b *connect.Bootstrap) *cobra.Command {
 }
 
 func introduceGroup(w io.Writer, g *operate.GroupDetail) {
-	fmt.Fprintf(w, "group %s: %s, %d members, coordinator %d\n", g.Group, g.State, len(g.Members), g.Coordinator)
+	fmt.Fprintf(w, "group %s: %s, %s, coordinator %d\n", g.Group, g.State, ui.Counted(len(g.Members), "member"),
+		g.Coordinator)
 	if g.Epochs != nil {
 		fmt.Fprintf(w, "kind %s, assignor %s, group epoch %d, target epoch %d\n", g.Kind, ui.OrDash(g.Protocol),
 			g.Epochs.Group, g.Epochs.Assignment)

@@ -34,15 +34,15 @@ func (m *Mirror) noTopic() error { return fmt.Errorf("the mirror %s has no topic
 // warn prints the warnings that the command has not printed yet.
 func (m *Mirror) warn(w io.Writer, warnings []string) {
 	printed := func(text string) bool { return slices.Contains(m.warned, text) }
-	ui.Warn(w, slices.DeleteFunc(slices.Clone(warnings), printed))
+	ui.Warn(w, slices.DeleteFunc(slices.Clone(warnings), printed)...)
 	m.warned = append(m.warned, warnings...)
 }
 
 // confirm returns an error unless an action may go on. At a terminal it asks the question for the action's topics.
 func (m *Mirror) confirm(
-	c *cobra.Command, yes bool, action string, q url.Values, question func([]string) string,
+	c *cobra.Command, consent *ui.Consent, action string, q url.Values, question func([]string) string,
 ) error {
-	if yes || !ui.IsTerminalInput(c.InOrStdin()) {
+	if !consent.Needed(c) {
 		return nil
 	}
 	would, err := m.dryRun(c.Context(), action, q)
@@ -55,7 +55,7 @@ func (m *Mirror) confirm(
 		return err
 	}
 	topics := slices.Concat(would.Topics, would.AlreadyPromoted) // --close-source closes those, too
-	return ui.Ask(c.Context(), c.InOrStdin(), c.ErrOrStderr(), question(topics), errors.New("nothing was changed"))
+	return consent.Get(c, question(topics))
 }
 
 // cutoverQuestion returns the question before topics cut over.

@@ -32,7 +32,8 @@ const mirrorCreateLong = "Create a mirror, and begin to copy the topics of its s
 
 func newCreate(b *connect.Bootstrap) *cobra.Command {
 	var f mirrorFlags
-	var dry, open, replace, yes bool
+	var dry, open, replace bool
+	consent := ui.Consent{Verb: "deleted"}
 	var out ui.Result
 	c := &cobra.Command{
 		Use: "create MIRROR --from HOST:PORT", Short: "begin to copy another cluster", Long: mirrorCreateLong,
@@ -56,8 +57,8 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 				err = m.post(c.Context(), "", q, &plan)
 				return plan, err
 			}
-			if asks := replace && !dry && !yes; asks && ui.IsTerminalInput(c.InOrStdin()) {
-				if err := confirmReplaced(c, m, send); err != nil {
+			if replace && !dry && consent.Needed(c) {
+				if err := confirmReplaced(c, &consent, m, send); err != nil {
 					return err
 				}
 			}
@@ -72,14 +73,17 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 	f.register(c)
 	out.Register(c)
 	c.Flags().BoolVar(&dry, "dry-run", false, "change nothing, and show the topics, problems, ACLs and quotas")
-	c.Flags().BoolVar(&open, "open", false, "let all clients read the copies, although the source has a login")
+	c.Flags().BoolVar(&open, "open", false, "let all clients read the mirrored topics, although the source has a login")
 	c.Flags().BoolVar(&replace, "replace", false,
 		"delete topics of the same names here, with their records; stop their consumers first")
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask before --replace deletes topics")
+	consent.Register(c)
+	c.Flag("yes").Usage = "do not ask before --replace deletes topics"
 	return c
 }
 
-func confirmReplaced(c *cobra.Command, m *Mirror, send func(dry bool) (api.MirrorPlan, error)) error {
+func confirmReplaced(
+	c *cobra.Command, consent *ui.Consent, m *Mirror, send func(dry bool) (api.MirrorPlan, error),
+) error {
 	plan, err := send(true)
 	var names []string
 	for _, t := range plan.Topics {
@@ -92,7 +96,7 @@ func confirmReplaced(c *cobra.Command, m *Mirror, send func(dry bool) (api.Mirro
 	}
 	m.warn(c.ErrOrStderr(), plan.Warnings)
 	fmt.Fprintf(c.ErrOrStderr(), "these topics exist here: %s\n", strings.Join(names, ", "))
-	return ui.Confirm(c.Context(), c.InOrStdin(), c.ErrOrStderr())
+	return consent.Get(c, "delete them with all records")
 }
 
 // planError returns the errors of a plan.

@@ -24,7 +24,7 @@ import (
 
 const promoteLong = "Make this cluster the owner of topics, without a loss.\n\n" +
 	"From now on, writes to them wait here instead of being refused: restart their producers with the new address. " +
-	"The topics switch when the copy has all records, no transaction is open, and the source has had no write for " +
+	"The topics cut over when they have all records, no transaction is open, and the source has had no write for " +
 	"10 s. Then the waiting writes are appended. If that does not happen within `--timeout`, the topics stay " +
 	"mirrors.\n\n" +
 	"There is no way back, so at a terminal the command shows its warnings and asks first. `--dry-run` only shows " +
@@ -34,7 +34,8 @@ const promoteLong = "Make this cluster the owner of topics, without a loss.\n\n"
 func newPromote(b *connect.Bootstrap) *cobra.Command {
 	a := &topicsAction{b: b}
 	var timeout time.Duration
-	var abort, closeSource, dry, yes bool
+	var abort, closeSource, dry bool
+	var consent ui.Consent
 	c := a.command("promote", "take topics over from the source", promoteLong,
 		func(c *cobra.Command, m *Mirror, q url.Values) error {
 			q.Set("timeout_seconds", wholeSeconds(timeout))
@@ -49,7 +50,7 @@ func newPromote(b *connect.Bootstrap) *cobra.Command {
 				return a.out.Print(c.OutOrStdout(), would, "%s", wouldPromoteText(would, closeSource))
 			}
 			question := cutoverQuestion("promote", ui.Either(closeSource, ", and close the source", ""))
-			if err := m.confirm(c, yes, "promote", q, question); err != nil {
+			if err := m.confirm(c, &consent, "promote", q, question); err != nil {
 				return err
 			}
 			topics, err := m.cutOverTopics(c, "promote", q, timeout+cutoverGrace)
@@ -59,13 +60,13 @@ func newPromote(b *connect.Bootstrap) *cobra.Command {
 			return cmp.Or(a.out.Print(c.OutOrStdout(), map[string]any{"topics": topics}, "%s", promotedText(topics)),
 				promotionError(m.name, topics), err)
 		})
-	ui.DurationVar(c.Flags(), &timeout, "timeout", 5*time.Minute, "give up if the topics have not switched by then")
+	ui.DurationVar(c.Flags(), &timeout, "timeout", 5*time.Minute, "give up if the topics have not cut over by then")
 	c.Flags().BoolVar(&abort, "abort-open", false, "abort transactions here that are still open in the source")
 	c.Flags().BoolVar(&closeSource, "close-source", false,
-		"after the switch, set max.message.bytes=78 and compression.type=gzip in the source, so that forgotten "+
+		"after the cutover, set max.message.bytes=78 and compression.type=gzip in the source, so that forgotten "+
 			"producers get an error")
 	c.Flags().BoolVar(&dry, "dry-run", false, "change nothing, and show the topics and the warnings")
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	consent.Register(c)
 	return c
 }
 
@@ -120,7 +121,7 @@ func (m *Mirror) cutOverTopics(
 	return topics, cmp.Or(err, context.DeadlineExceeded)
 }
 
-// waitingFor describes the topics whose cut over has not ended; "" if there are none.
+// waitingFor describes the topics whose cutover has not ended; "" if there are none.
 func waitingFor(topics []api.MirrorTopic) string {
 	open := slices.DeleteFunc(slices.Clone(topics), func(t api.MirrorTopic) bool {
 		closing := t.Closing && t.Problem == ""
@@ -173,10 +174,11 @@ const failoverLong = "Make this cluster the owner of topics at once, without ask
 	"the source runs. At a terminal the command asks first."
 
 func newFailover(b *connect.Bootstrap) *cobra.Command {
-	a, yes := &topicsAction{b: b}, false
+	a := &topicsAction{b: b}
+	var consent ui.Consent
 	c := a.command("failover", "take topics over from a source that is lost", failoverLong,
 		func(c *cobra.Command, m *Mirror, q url.Values) error {
-			if err := m.confirm(c, yes, "failover", q, cutoverQuestion("fail over", "")); err != nil {
+			if err := m.confirm(c, &consent, "failover", q, cutoverQuestion("fail over", "")); err != nil {
 				return err
 			}
 			topics, err := m.cutOverTopics(c, "failover", q, cutoverGrace)
@@ -187,7 +189,7 @@ func newFailover(b *connect.Bootstrap) *cobra.Command {
 			printFailover(&w, topics)
 			return cmp.Or(a.out.Print(c.OutOrStdout(), map[string]any{"topics": topics}, "%s", w.String()), err)
 		})
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	consent.Register(c)
 	return c
 }
 

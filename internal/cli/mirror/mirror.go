@@ -134,7 +134,7 @@ func newPause(b *connect.Bootstrap) *cobra.Command {
 	a := &topicsAction{b: b}
 	return a.command("pause", "stop copying topics for a while",
 		"Stop copying topics until `chronik mirror resume`. Consumers read the records that are here.\n\n"+
-			"The copy of a compacted topic may not go on after a pause that is longer than its delete.retention.ms.",
+			"A compacted topic may not go on after a pause that is longer than its delete.retention.ms.",
 		a.simple("pause", "paused"))
 }
 
@@ -148,8 +148,9 @@ func newResume(b *connect.Bootstrap) *cobra.Command {
 }
 
 func newRecopy(b *connect.Bootstrap) *cobra.Command {
-	a, yes := &topicsAction{b: b}, false
-	c := a.command("recopy", "delete the copies of topics, and copy them again",
+	a := &topicsAction{b: b}
+	var consent ui.Consent
+	c := a.command("recopy", "delete mirrored topics here, and copy them again",
 		"Delete the records of topics here, and copy them from the source again. `--all` means all stopped topics.\n\n"+
 			"Records that only this cluster has are lost. Stop the consumers of the topics first: one that runs keeps "+
 			"its position, and may skip records. The command names their groups, and at a terminal it asks first.",
@@ -158,18 +159,18 @@ func newRecopy(b *connect.Bootstrap) *cobra.Command {
 				return "delete the copies of " + ui.Either(len(topics) > 0, ui.SomeOf(topics), "all stopped topics") +
 					" with all records"
 			}
-			if err := m.confirm(c, yes, "recopy", q, question); err != nil {
+			if err := m.confirm(c, &consent, "recopy", q, question); err != nil {
 				return err
 			}
 			return a.simple("recopy", "copying again")(c, m, q)
 		})
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	consent.Register(c)
 	return c
 }
 
 func newDelete(b *connect.Bootstrap) *cobra.Command {
 	var out ui.Result
-	var yes bool
+	var consent ui.Consent
 	c := &cobra.Command{
 		Use: "delete MIRROR", Short: "delete a mirror; its topics stay", Args: cobra.ExactArgs(1),
 		Long: "Delete a mirror. Its topics stay, with the records that they have. Those that were not promoted take " +
@@ -180,7 +181,7 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 				return err
 			}
 			question := func([]string) string { return "delete mirror " + m.name }
-			if err := m.confirm(c, yes, "delete", nil, question); err != nil {
+			if err := m.confirm(c, &consent, "delete", nil, question); err != nil {
 				return err
 			}
 			var changed api.MirrorChanged
@@ -189,19 +190,19 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 			}
 			m.warn(c.ErrOrStderr(), changed.Warnings)
 			if len(changed.Topics) > 0 {
-				ui.Warn(c.ErrOrStderr(), []string{"these topics were not promoted, and are ordinary ones now: " +
-					ui.SomeOf(changed.Topics) + "; 'chronik topic delete' removes them"})
+				ui.Warn(c.ErrOrStderr(), "these topics were not promoted, and are ordinary ones now: "+
+					ui.SomeOf(changed.Topics)+"; 'chronik topic delete' removes them")
 			}
 			return out.Print(c.OutOrStdout(), changed, "deleted mirror %s", m.name)
 		},
 	}
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	consent.Register(c)
 	out.Register(c)
 	return c
 }
 
 const forwardLong = "Let producers write to this cluster before their topic is promoted.\n\n" +
-	"The leader sends each batch to the source, and answers when the copy has it. So producers can move one by one. " +
+	"The leader sends each batch to the source, and answers when it is mirrored. So producers can move one by one. " +
 	"Transactions are not forwarded. The mirror's user needs the right to write in the source: " +
 	"if it may write to no topic there, forwarding stays off."
 
@@ -255,7 +256,7 @@ func alterMirror(c *cobra.Command, b *connect.Bootstrap, out *ui.Result, name st
 	if err := m.post(c.Context(), "alter", q, &plan); err != nil {
 		return err
 	}
-	ui.Warn(c.ErrOrStderr(), plan.Warnings)
+	ui.Warn(c.ErrOrStderr(), plan.Warnings...)
 	if plan.Done {
 		fmt.Fprint(c.ErrOrStderr(), grantsText(plan.Grants))
 	} else {

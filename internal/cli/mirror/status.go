@@ -17,7 +17,7 @@ import (
 	"chronik/internal/cli/ui"
 )
 
-const mirrorStatusLong = "Show how far the copies are, where the consumer groups work, and which topics cannot be " +
+const mirrorStatusLong = "Show how far the topics are, where the consumer groups work, and which topics cannot be " +
 	"copied. With a topic, show its partitions. `-o wide` lists all topics and consumer groups."
 
 func newStatus(b *connect.Bootstrap) *cobra.Command {

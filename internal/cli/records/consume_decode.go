@@ -95,8 +95,8 @@ func (d *decodingFormatter) asJSON(rec *kgo.Record, part string, data []byte) ([
 	}
 	if !d.warned[cause] && len(d.warned) < maxDecodeWarnings && d.ctx.Err() == nil {
 		d.warned[cause] = true
-		ui.Warn(d.errs, []string{fmt.Sprintf("the %s of %s-%d at offset %d and all like it are printed as they are: %s",
-			part, rec.Topic, rec.Partition, rec.Offset, schemaclient.Printable(err.Error()))})
+		ui.Warn(d.errs, fmt.Sprintf("the %s of %s-%d at offset %d and all like it are printed as they are: %s",
+			part, rec.Topic, rec.Partition, rec.Offset, schemaclient.Printable(err.Error())))
 	}
 	return nil, nil
 }

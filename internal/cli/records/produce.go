@@ -246,9 +246,7 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 
 // report prints the warnings and the summary of a command that has ended with err.
 func (f *produceFlags) report(c *cobra.Command, p *producing, err error) error {
-	for _, text := range p.doubts() {
-		fmt.Fprintf(c.ErrOrStderr(), "chronik: warning: %s\n", text)
-	}
+	ui.Warn(c.ErrOrStderr(), p.doubts()...)
 	switch {
 	case f.json:
 		return cmp.Or(err, json.NewEncoder(c.OutOrStdout()).Encode(p.result()))
@@ -317,7 +315,8 @@ func (p *producing) progress(w io.Writer) (stop func()) {
 			p.retries.Reason(false)
 		}
 		before = acked
-		fmt.Fprintf(w, "%d records, %.1f MB acknowledged%s\n", acked, float64(p.bytes.Load())/1e6, stalled)
+		fmt.Fprintf(w, "%s, %.1f MB acknowledged%s\n", ui.Counted(acked, "record"), float64(p.bytes.Load())/1e6,
+			stalled)
 	})
 }
 

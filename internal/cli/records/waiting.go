@@ -102,6 +102,6 @@ func (w *warnings) once(text string) { w.onceAt("", text) }
 func (w *warnings) onceAt(place, text string) {
 	if !w.seen[text] && len(w.seen) < maxWarnings {
 		w.seen[text] = true
-		ui.Warn(w.w, []string{place + schemaclient.Printable(text)})
+		ui.Warn(w.w, place+schemaclient.Printable(text))
 	}
 }

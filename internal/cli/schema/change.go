@@ -22,7 +22,8 @@ const schemaDeleteLong = "Delete a subject, or one of its versions. At a termina
 func newDelete(f *RegistryFlags) *cobra.Command {
 	var out ui.Result
 	var version string
-	var permanent, yes bool
+	var permanent bool
+	consent := ui.Consent{Verb: "deleted"}
 	c := &cobra.Command{
 		Use: "delete SUBJECT", Short: "delete a subject or one of its versions", Long: schemaDeleteLong,
 		Args: cobra.ExactArgs(1), PreRunE: checkSubject,
@@ -40,11 +41,8 @@ func newDelete(f *RegistryFlags) *cobra.Command {
 				}
 				doomed := fmt.Sprintf("%s %s %s", p.Subject, ui.Either(len(versions) == 1, "version", "versions"),
 					ui.Ranges(versions)) + ui.Either(permanent, " for good", "")
-				if !yes && ui.IsTerminalInput(c.InOrStdin()) {
-					if err := ui.Ask(ctx, c.InOrStdin(), c.ErrOrStderr(), "delete "+doomed,
-						ui.ErrNotDeleted); err != nil {
-						return err
-					}
+				if err := consent.Get(c, "delete "+doomed); err != nil {
+					return err
 				}
 				if err := cl.Delete(ctx, p, permanent); err != nil {
 					return err
@@ -58,7 +56,7 @@ func newDelete(f *RegistryFlags) *cobra.Command {
 	out.Register(c)
 	c.Flags().StringVar(&version, "version", "", "delete only this version: a number or latest")
 	c.Flags().BoolVar(&permanent, "permanent", false, "delete for good, also after a soft deletion")
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	consent.Register(c)
 	return c
 }
 

@@ -138,7 +138,8 @@ const takeoverLong = "Make Chronik's registry the only writer of the topic _sche
 
 func newTakeover(f *RegistryFlags) *cobra.Command {
 	var out ui.Result
-	var undo, yes bool
+	var undo bool
+	var consent ui.Consent
 	c := &cobra.Command{
 		Use: "takeover", Short: "make Chronik's registry the only writer of _schemas", Long: takeoverLong,
 		Args: cobra.NoArgs,
@@ -150,7 +151,7 @@ func newTakeover(f *RegistryFlags) *cobra.Command {
 				}
 				writer := ui.Either(undo, schemaclient.WriterProducers, schemaclient.WriterChronik)
 				if state.Writer != writer {
-					if err := confirmWriter(c, state, undo, yes); err != nil {
+					if err := confirmWriter(c, state, undo, &consent); err != nil {
 						return err
 					}
 				}
@@ -163,20 +164,20 @@ func newTakeover(f *RegistryFlags) *cobra.Command {
 	}
 	out.Register(c)
 	c.Flags().BoolVar(&undo, "undo", false, "let producers, such as the old registry, write the topic again")
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask, and go on after findings")
+	consent.Register(c)
+	c.Flag("yes").Usage = "do not ask, and go on after findings"
 	return c
 }
 
 // confirmWriter prints the state, and returns an error if the writer must stay.
-func confirmWriter(c *cobra.Command, state *schemaclient.State, undo, yes bool) error {
+func confirmWriter(c *cobra.Command, state *schemaclient.State, undo bool, consent *ui.Consent) error {
 	fmt.Fprint(c.ErrOrStderr(), "until now, "+stateText(state))
 	switch {
-	case yes:
-	case ui.IsTerminalInput(c.InOrStdin()):
+	case consent.Yes:
+	case consent.Needed(c):
 		question := ui.Either(undo, "let Chronik's registry refuse all changes",
 			"refuse the writes of other registries")
-		return ui.Ask(c.Context(), c.InOrStdin(), c.ErrOrStderr(), question+" from now on",
-			errors.New("nothing was changed"))
+		return consent.Get(c, question+" from now on")
 	case !undo && len(state.Findings) > 0:
 		return hint.With(fmt.Errorf("nothing was changed because of %s", ui.Counted(len(state.Findings), "finding")),
 			"--yes takes the topic over anyway")
@@ -239,7 +240,7 @@ func runImport(c *cobra.Command, im *schemaclient.Import, out *ui.Result, dry bo
 		err = im.Run(c.Context())
 	}
 	if !asked {
-		ui.Warn(c.ErrOrStderr(), []string{"this registry has no dry runs, so it may still refuse steps of the import"})
+		ui.Warn(c.ErrOrStderr(), "this registry has no dry runs, so it may still refuse steps of the import")
 	}
 	if err == nil {
 		err = out.Print(c.OutOrStdout(), im, "%s %s, %s and %s; %s here already\n%snot copied:\n%s",
@@ -257,10 +258,9 @@ func runImport(c *cobra.Command, im *schemaclient.Import, out *ui.Result, dry bo
 		commands = append(commands, "'"+strings.TrimSpace("chronik schema mode --set READWRITE "+prefix)+"'")
 	}
 	if len(commands) > 0 { // a warning, because Ctrl-C replaces the error
-		ui.Warn(c.ErrOrStderr(), []string{
-			"the registry has the mode IMPORT and refuses new schemas: run the import again, or end it with " +
-				schemaclient.Printable(strings.Join(commands, " and ")),
-		})
+		ui.Warn(c.ErrOrStderr(),
+			"the registry has the mode IMPORT and refuses new schemas: run the import again, or end it with "+
+				schemaclient.Printable(strings.Join(commands, " and ")))
 	}
 	return err
 }

@@ -122,8 +122,8 @@ func endings(s *api.Security, now time.Time) []string {
 	var all []string
 	for _, f := range files {
 		if left := f.Expires.Sub(now); !f.Expires.IsZero() && left > 0 && left < renewal {
-			all = append(all, fmt.Sprintf("%s ends on %s, in %d days", f.File, f.Expires.Format(time.DateOnly),
-				int(left.Hours()/24)))
+			all = append(all, fmt.Sprintf("%s ends on %s, in %s", f.File, f.Expires.Format(time.DateOnly),
+				ui.Counted(int(left.Hours()/24), "day")))
 		}
 	}
 	return all
@@ -200,7 +200,7 @@ func expiry(c api.Certificate, now time.Time) string {
 	}
 	date := c.Expires.Format(time.DateOnly)
 	if left := c.Expires.Sub(now); left < renewal {
-		return fmt.Sprintf("%s (in %d days)", date, int(left.Hours()/24))
+		return fmt.Sprintf("%s (in %s)", date, ui.Counted(int(left.Hours()/24), "day"))
 	}
 	return date
 }

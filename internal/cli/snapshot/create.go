@@ -34,7 +34,7 @@ func newCreate() *cobra.Command {
 	var limit time.Duration
 	c := &cobra.Command{
 		Use:   "create [TOPIC]",
-		Short: "take snapshots on every node and wait until they are on disk",
+		Short: "write checkpoints on every node, and with --upload also backups",
 		Args:  cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			q := url.Values{}

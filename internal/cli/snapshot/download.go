@@ -21,7 +21,7 @@ func newDownload() *cobra.Command {
 	var out ui.Result
 	c := &cobra.Command{
 		Use:   "download GROUP",
-		Short: "download a snapshot from the object store into a new directory",
+		Short: "download a backup from the object store into a new directory",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if to == "" {
@@ -49,12 +49,12 @@ func newDownload() *cobra.Command {
 			value := map[string]any{
 				"group": m.Name, "index": m.Index, "bytes": m.Bytes(), "files": len(m.Files), "dir": dir,
 			}
-			return out.Print(c.OutOrStdout(), value, "%s at index %d: %d bytes in %d files in %s", m.Name, m.Index,
-				m.Bytes(), len(m.Files), dir)
+			return out.Print(c.OutOrStdout(), value, "%s at index %d: %d bytes in %s in %s", m.Name, m.Index,
+				m.Bytes(), ui.Counted(len(m.Files), "file"), dir)
 		},
 	}
 	s.register(c)
-	c.Flags().Uint64Var(&index, "index", 0, "the snapshot at this index; default: the newest complete one")
+	c.Flags().Uint64Var(&index, "index", 0, "the backup at this index; default: the newest complete one")
 	out.Register(c)
 	c.Flags().StringVar(&to, "to", "", "the directory to create")
 	return c

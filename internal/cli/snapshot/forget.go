@@ -2,7 +2,6 @@ package snapshot
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/url"
 	"time"
@@ -16,14 +15,14 @@ import (
 
 const forgetLong = "Remove the past of a topic from the object store at once.\n\n" +
 	"Of a deleted topic, everything goes. Of an existing one, the present records stay, and they are uploaded anew. " +
-	"Its earlier moments cannot be restored any more. An id in place of the name chooses one of several topics. At a " +
+	"Its earlier states cannot be restored any more. An id in place of the name chooses one of several topics. At a " +
 	"terminal the command asks first. It names the folders of other clusters that still have the topic, such as " +
 	"those of a restore, and removes nothing there."
 
 func newForget() *cobra.Command {
 	var b connect.Bootstrap
 	var out ui.Result
-	var yes bool
+	consent := ui.Consent{Verb: "removed"}
 	var limit time.Duration
 	c := &cobra.Command{
 		Use: "forget TOPIC", Short: "remove the past of a topic from the object store", Long: forgetLong,
@@ -33,11 +32,8 @@ func newForget() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if !yes && ui.IsTerminalInput(c.InOrStdin()) {
-				question := "remove the past of " + t.Describe()
-				if err := ui.Ask(c.Context(), c.InOrStdin(), c.ErrOrStderr(), question, errNotForgotten); err != nil {
-					return err
-				}
+			if err := consent.Get(c, "remove the past of "+t.Describe()); err != nil {
+				return err
 			}
 			if t, err = askForget(c.Context(), &b, url.Values{"topic": {t.TopicID}}, limit); err != nil {
 				return err
@@ -48,7 +44,7 @@ func newForget() *cobra.Command {
 	}
 	b.Register(c)
 	out.Register(c)
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	consent.Register(c)
 	ui.DurationVar(c.Flags(), &limit, "timeout", time.Hour, "how long to wait")
 	return c
 }
@@ -64,8 +60,6 @@ func elsewhereText(t api.Forgotten) (text string) {
 	}
 	return text
 }
-
-var errNotForgotten = errors.New("nothing was removed")
 
 // askForget sends the request to a node that uses the object store.
 func askForget(

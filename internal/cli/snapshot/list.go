@@ -51,7 +51,7 @@ func newList() *cobra.Command {
 	var onlyRestorePoints bool
 	c := &cobra.Command{
 		Use:   "list [TOPIC]",
-		Short: "list the snapshots on every node and in the object store, and the moments that can be restored",
+		Short: "list the checkpoints on the nodes, the backups in the object store, and the restore points",
 		Args:  cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if onlyRestorePoints {
@@ -77,7 +77,7 @@ func newList() *cobra.Command {
 	}
 	s.register(c)
 	l.Register(c)
-	c.Flags().BoolVar(&onlyRestorePoints, "moments", false, "list only the moments, which is much faster")
+	c.Flags().BoolVar(&onlyRestorePoints, "moments", false, "list only the restore points, which is much faster")
 	return c
 }
 
@@ -112,7 +112,8 @@ func newestOf(rows []listedSnapshot, note io.Writer) (newest []listedSnapshot) {
 		}
 	}
 	if older := len(rows) - len(newest); older > 0 {
-		fmt.Fprintf(note, "chronik: %d older snapshots are left out; a pipe or --json gets all\n", older)
+		fmt.Fprintf(note, "chronik: the list leaves out %s; a pipe or --json gets all\n",
+			ui.Counted(older, "older snapshot"))
 	}
 	return newest
 }
@@ -175,7 +176,8 @@ func listNodes(ctx context.Context, s *StoreFlags, warn io.Writer) ([]listedSnap
 		fmt.Fprintf(warn, "chronik: the list of the object store is not complete: %s\n", a.Error)
 	}
 	if a.Omitted > 0 {
-		fmt.Fprintf(warn, "chronik: %d older snapshots are left out; --from URL lists all\n", a.Omitted)
+		fmt.Fprintf(warn, "chronik: the list leaves out %s; --from URL lists all\n",
+			ui.Counted(a.Omitted, "older snapshot"))
 	}
 	for _, r := range a.Backups {
 		rows = append(rows, listedSnapshot{

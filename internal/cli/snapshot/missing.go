@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
 )
 
 // maxMissing limits the number of groups that an error names.
@@ -80,8 +81,8 @@ func storeProblems(nodes []nodeStore) []error {
 	return errs
 }
 
-// incomplete returns the reasons why the snapshots in rows are not a backup of the whole cluster: nodes that do not
-// use the object store, and groups without a snapshot.
+// incomplete returns the reasons why the backups in rows are not a backup of the whole cluster: nodes that do not
+// use the object store, and groups without a backup.
 func incomplete(ctx context.Context, s *StoreFlags, rows []verifiedBackup) []error {
 	errs := storeProblems(s.stores)
 	missing := withoutSnapshot(ctx, s.Running, rows)
@@ -90,7 +91,8 @@ func incomplete(ctx context.Context, s *StoreFlags, rows []verifiedBackup) []err
 		if n > maxMissing {
 			more = fmt.Sprintf(" and %d more", n-maxMissing)
 		}
-		errs = append(errs, fmt.Errorf("%d of the cluster's groups have no snapshot: %s%s", n,
+		errs = append(errs, fmt.Errorf("%d of the cluster's groups %s no snapshot: %s%s", n,
+			ui.Either(n == 1, "has", "have"),
 			strings.Join(missing[:min(n, maxMissing)], ", "), more))
 	}
 	return errs

@@ -49,8 +49,8 @@ func restorePointRows(ms api.RestorePoints) (rows [][]string) {
 	return rows
 }
 
-// printRestorePointsAside prints the restore points after the list of snapshots. They go to w, the standard error,
-// because scripts expect only snapshots in the standard output.
+// printRestorePointsAside prints the restore points after the list of backups. They go to w, the standard error,
+// because scripts expect only backups in the standard output.
 func printRestorePointsAside(w io.Writer, ms api.RestorePoints) error {
 	if len(ms.RestorePoints) == 0 {
 		return nil

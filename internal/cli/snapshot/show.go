@@ -44,7 +44,7 @@ func newShow() *cobra.Command {
 	var l ui.Listing
 	var index uint64
 	c := &cobra.Command{
-		Use: "show GROUP", Short: "show the content of a snapshot in the object store", Args: cobra.ExactArgs(1),
+		Use: "show GROUP", Short: "show the content of a backup in the object store", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			_, cl, err := s.Open(c.Context())
 			if err != nil {
@@ -67,7 +67,7 @@ func newShow() *cobra.Command {
 	}
 	s.register(c)
 	l.Register(c)
-	c.Flags().Uint64Var(&index, "index", 0, "the snapshot at this index; default: the newest")
+	c.Flags().Uint64Var(&index, "index", 0, "the backup at this index; default: the newest")
 	return c
 }
 
@@ -109,7 +109,7 @@ func printBackup(w io.Writer, l *ui.Listing, r layout.Ref, m *layout.Manifest) e
 	}
 	rows = append(rows, []string{
 		"bytes",
-		fmt.Sprintf("%d in %d files, from %d objects", v.Bytes, len(v.Files), v.Objects),
+		fmt.Sprintf("%d in %s, from %s", v.Bytes, ui.Counted(len(v.Files), "file"), ui.Counted(v.Objects, "object")),
 	})
 	for _, f := range v.Files {
 		rows = append(rows, []string{"", fmt.Sprintf("%12d  %s", f.Bytes, f.Name)})

@@ -25,7 +25,7 @@ import (
 // Command returns 'chronik snapshot' with the commands below it.
 func Command() *cobra.Command {
 	c := &cobra.Command{
-		Use: "snapshot", Short: "manage snapshots on the nodes and in the object store", Args: cobra.NoArgs,
+		Use: "snapshot", Short: "manage checkpoints on the nodes, and backups in the object store", Args: cobra.NoArgs,
 	}
 	c.AddCommand(newList(), newCreate(), newShow(), newVerify(), newDownload(),
 		newForget())
@@ -52,7 +52,7 @@ func (s *StoreFlags) RegisterStore(c *cobra.Command) {
 	c.Flags().StringVar(&s.From, "from", "",
 		"object store: file:///dir or s3://bucket/prefix?endpoint=…; default: object_store.url of the running cluster")
 	c.Flags().StringVar(&s.ClusterID, "cluster", "",
-		"cluster id, if the object store has snapshots of several clusters")
+		"cluster id, if the object store has backups of several clusters")
 }
 
 // Open returns the object store and the part of it that belongs to the cluster.
@@ -126,7 +126,7 @@ func groupNamed(ctx context.Context, cl *layout.Cluster, name string) (ident.Raf
 		"'chronik snapshot list' shows the groups; orders-0 is partition 0 of topic orders")
 }
 
-// snapshotsOf returns the snapshot of a group at one index, or all its snapshots, newest first.
+// snapshotsOf returns the backup of a group at one index, or all its backups, newest first.
 func snapshotsOf(ctx context.Context, cl *layout.Cluster, g ident.RaftGroupID, index uint64) ([]layout.Ref, error) {
 	refs, err := cl.Backups(ctx, g)
 	if err != nil {

@@ -73,7 +73,7 @@ func TestTerminalShowsTheNewestSnapshots(t *testing.T) {
 	}
 }
 
-// TestSnapshotsWithoutALeader: 'snapshot create --upload' names a group that no node has uploaded.
+// TestSnapshotsWithoutALeader: 'backup create --upload' names a group that no node has uploaded.
 func TestSnapshotsWithoutALeader(t *testing.T) {
 	var rows []createdCheckpoint
 	for _, c := range []api.Checkpoint{

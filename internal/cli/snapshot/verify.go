@@ -25,7 +25,7 @@ type verifiedBackup struct {
 	RaftGroupID uint64 `json:"group_id"`
 	Index       uint64 `json:"index"`
 	Bytes       int64  `json:"bytes"`
-	// RemoteBytes is the size of the remote segments that the snapshot names.
+	// RemoteBytes is the size of the remote segments that the backup names.
 	RemoteBytes int64    `json:"cold_bytes,omitempty"`
 	Good        bool     `json:"good"`
 	Errors      []string `json:"errors,omitempty"`
@@ -37,7 +37,7 @@ func newVerify() *cobra.Command {
 	var index uint64
 	var all bool
 	c := &cobra.Command{
-		Use: "verify [GROUP]", Short: "check all bytes of snapshots in the object store", Args: cobra.MaximumNArgs(1),
+		Use: "verify [GROUP]", Short: "check all bytes of backups in the object store", Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if all && index > 0 || index > 0 && len(args) == 0 {
 				return ui.Usagef("--index wants a group, and no --all")
@@ -82,8 +82,8 @@ func newVerify() *cobra.Command {
 	}
 	s.register(c)
 	l.Register(c)
-	c.Flags().Uint64Var(&index, "index", 0, "the snapshot at this index; default: the newest")
-	c.Flags().BoolVar(&all, "all", false, "check all snapshots, not only the newest")
+	c.Flags().Uint64Var(&index, "index", 0, "the backup at this index; default: the newest")
+	c.Flags().BoolVar(&all, "all", false, "check all backups, not only the newest")
 	return c
 }
 
@@ -131,7 +131,7 @@ func verifyBackups(
 	return rows, nil
 }
 
-// maxDamages limits the list of damaged chunks of a snapshot.
+// maxDamages limits the list of damaged chunks of a backup.
 const maxDamages = 10
 
 func verifyBackup(
@@ -153,7 +153,7 @@ func verifyBackup(
 		}
 	})
 	if more := v.Damaged - len(row.Errors); more > 0 {
-		row.Errors = append(row.Errors, fmt.Sprintf("and %d more chunks", more))
+		row.Errors = append(row.Errors, "and "+ui.Counted(more, "more chunk"))
 	}
 	if err == nil && v.Damaged == 0 && m.Kind == ident.KindPartition {
 		err = remote.verify(ctx, cl, m, &row)
@@ -163,10 +163,10 @@ func verifyBackup(
 }
 
 // remoteVerdicts has the damage of each remote segment of a group that was read, by its folder; nil if it is good. Many
-// snapshots name the same segments.
+// backups name the same segments.
 type remoteVerdicts map[string]error
 
-// verify reads the remote segments of a partition's snapshot. It returns an error only if the store does not answer.
+// verify reads the remote segments of a partition's backup. It returns an error only if the store does not answer.
 func (known remoteVerdicts) verify(
 	ctx context.Context, cl *layout.Cluster, m *layout.Manifest, row *verifiedBackup,
 ) error {
@@ -195,11 +195,11 @@ func (known remoteVerdicts) verify(
 		damaged++
 		if damaged <= maxDamages {
 			row.Errors = append(row.Errors,
-				fmt.Sprintf("the cold offsets %d to %d: %v", i.BaseOffset, i.NextOffset-1, damage))
+				fmt.Sprintf("the remote offsets %d to %d: %v", i.BaseOffset, i.NextOffset-1, damage))
 		}
 	}
 	if damaged > maxDamages {
-		row.Errors = append(row.Errors, fmt.Sprintf("and %d more cold segments", damaged-maxDamages))
+		row.Errors = append(row.Errors, "and "+ui.Counted(damaged-maxDamages, "more remote segment"))
 	}
 	return nil
 }

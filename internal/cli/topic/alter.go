@@ -74,7 +74,7 @@ func (f *topicChange) run(c *cobra.Command, b *connect.Bootstrap, topic string) 
 	}
 	if err == nil && f.partitions > 0 {
 		err = f.consent.Get(c, fmt.Sprintf("keys will go to other partitions, and the number cannot be lowered: give "+
-			"%s %d partitions", topic, f.partitions))
+			"%s %s", topic, ui.Counted(f.partitions, "partition")))
 	}
 	if err != nil {
 		return err
@@ -147,6 +147,6 @@ func leftOf(topic string) func(*api.Moves) (string, []api.MoveProgress, error) {
 		if len(moves) == 0 {
 			return "", nil, nil
 		}
-		return fmt.Sprintf("%d partitions left", len(moves)), moves, nil
+		return ui.Counted(len(moves), "partition") + " left", moves, nil
 	}
 }

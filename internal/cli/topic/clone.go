@@ -22,10 +22,10 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-const topicCloneLong = "Make a writable copy of a topic, with the same offsets and with the committed offsets of its " +
-	"groups. The cluster needs an object store.\n\n" +
-	"The copy takes records after a moment. The nodes copy its older records within the object store, also after the " +
-	"command has ended. It is a tiered topic that keeps all records. Open transactions are aborted in it.\n\n" +
+const topicCloneLong = "Make a clone: a writable copy of a topic, with the same offsets and with the committed " +
+	"offsets of its groups. The cluster needs an object store.\n\n" +
+	"The clone takes records almost at once. The nodes copy its older records within the object store, also after " +
+	"the command has ended. It is a tiered topic that keeps all records. Open transactions are aborted in it.\n\n" +
 	"The records of a compacted topic are written anew: from offset 0, and without the offsets of groups. " +
 	"The command does that itself, so this machine needs the object store."
 
@@ -40,8 +40,8 @@ type cloneFlags struct {
 
 func (f *cloneFlags) register(c *cobra.Command) {
 	f.l.Register(c)
-	c.Flags().BoolVar(&f.dry, "dry-run", false, "make all checks and describe the copy, but create nothing")
-	c.Flags().BoolVar(&f.wait, "wait", false, "wait until the copy no longer needs the objects of its source")
+	c.Flags().BoolVar(&f.dry, "dry-run", false, "make all checks and describe the new topic, but create nothing")
+	c.Flags().BoolVar(&f.wait, "wait", false, "wait until the new topic no longer needs the objects of its source")
 }
 
 func newClone(b *connect.Bootstrap) *cobra.Command {
@@ -108,7 +108,7 @@ func (f *cloneFlags) run(c *cobra.Command, b *connect.Bootstrap, topic, action s
 	return nil
 }
 
-// rewriteCompacted writes the records of a compacted topic anew, from the snapshots that the node has chosen.
+// rewriteCompacted writes the records of a compacted topic anew, from the backups that the node has chosen.
 func (f *cloneFlags) rewriteCompacted(
 	c *cobra.Command, b *connect.Bootstrap, got *api.Cloned, action string, w io.Writer,
 ) error {

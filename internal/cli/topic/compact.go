@@ -87,7 +87,7 @@ func compactTopic(
 		}
 	}
 	if missing := len(t.Partitions) - len(all); missing > 0 {
-		failed = append(failed, fmt.Errorf("%d partitions have no leader that answers", missing))
+		failed = append(failed, fmt.Errorf("no leader answers for %s", ui.Counted(missing, "partition")))
 	}
 	if len(failed) > 0 {
 		return all, hint.With(operate.JoinErrors(failed),

@@ -44,8 +44,8 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 					"topic": r.Topic, "created": true, "partitions": r.NumPartitions,
 					"replication_factor": r.ReplicationFactor,
 				}
-				return out.Print(c.OutOrStdout(), value, "created %s: %d partitions, replication factor %d", r.Topic,
-					r.NumPartitions, r.ReplicationFactor)
+				return out.Print(c.OutOrStdout(), value, "created %s: %s, replication factor %d", r.Topic,
+					ui.Counted(r.NumPartitions, "partition"), r.ReplicationFactor)
 			})
 		},
 	}

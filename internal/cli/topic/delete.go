@@ -22,7 +22,7 @@ const deleteLong = "Delete topics and their records.\n\n" +
 	"because a producer was still writing."
 
 func newDelete(b *connect.Bootstrap) *cobra.Command {
-	var yes bool
+	consent := ui.Consent{Verb: "deleted"}
 	var out ui.Result
 	c := &cobra.Command{
 		Use: "delete TOPIC...", Short: "delete topics and their records", Long: deleteLong, Args: cobra.MinimumNArgs(1),
@@ -40,10 +40,8 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if !yes && ui.IsTerminalInput(c.InOrStdin()) {
-				if err := ui.Confirm(c.Context(), c.InOrStdin(), c.ErrOrStderr()); err != nil {
-					return err
-				}
+			if err := consent.Get(c, "delete them with all records"); err != nil {
+				return err
 			}
 			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 				done, err := cl.DeleteTopics(ctx, topics...)
@@ -52,7 +50,7 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 				}
 				for _, d := range done {
 					if d.Warning != "" {
-						ui.Warn(c.ErrOrStderr(), []string{"topic " + d.Name + ": " + d.Warning})
+						ui.Warn(c.ErrOrStderr(), "topic "+d.Name+": "+d.Warning)
 					}
 				}
 				return ui.PrintDeleted(c.OutOrStdout(), &out, "topic", done)
@@ -60,7 +58,7 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 		},
 	}
 	out.Register(c)
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	consent.Register(c)
 	return c
 }
 

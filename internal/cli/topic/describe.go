@@ -5,8 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -92,9 +90,7 @@ func describeTopic(
 	if err := printTopicCompaction(w, list); err != nil {
 		return err
 	}
-	for _, name := range slices.Sorted(maps.Keys(set)) {
-		fmt.Fprintf(w, "config %s=%s\n", name, set[name])
-	}
+	printConfigs(w, set)
 	return printStorage(w, storage)
 }
 
@@ -129,7 +125,8 @@ func printTopicCompaction(w io.Writer, list []partitionRow) error {
 	var rows [][]string
 	for _, p := range list {
 		if p.Compaction != nil {
-			rows = append(rows, append([]string{fmt.Sprint(p.Partition)}, cluster.CompactionRow(p.Compaction)...))
+			rows = append(rows, append([]string{fmt.Sprint(p.Partition.Partition)},
+				cluster.CompactionRow(p.Compaction)...))
 		}
 	}
 	if len(rows) == 0 {

@@ -32,8 +32,8 @@ const topicRestoreLong = "Bring back a topic from the object store.\n\n" +
 	"With `--as` and without `--at`, and for compacted topics, the command writes the records anew. Then the offsets " +
 	"begin at 0, committed offsets of groups are not restored, and this machine needs the object store. If the " +
 	"command is interrupted, run it again.\n\n" +
-	"The command names the records that the backup lacks, and the properties that the copy does not keep. Without " +
-	"TOPIC, it lists the topics in the object store."
+	"The command names the records that the backup lacks, and the properties that the new topic does not keep. " +
+	"Without TOPIC, it lists the topics in the object store."
 
 // topicRestore has the flags of 'chronik topic restore'.
 type topicRestore struct {
@@ -113,7 +113,7 @@ func (f *topicRestore) rewrite(c *cobra.Command, b *connect.Bootstrap, args []st
 	return f.writeAnew(c, b, cl, t, live[t.ID] && t.Name == f.as)
 }
 
-// writeAnew writes the records of a topic's newest snapshots into a new topic. With itself, the new topic is the old
+// writeAnew writes the records of a topic's newest backups into a new topic. With itself, the new topic is the old
 // one, which still exists.
 func (f *topicRestore) writeAnew(
 	c *cobra.Command, b *connect.Bootstrap, from *layout.Cluster, t layout.StoredTopic, itself bool,
@@ -202,7 +202,7 @@ func timeText(t time.Time) string {
 	return t.UTC().Format(time.RFC3339)
 }
 
-// recordsOf returns the number of records in the snapshot of a partition.
+// recordsOf returns the number of records in the backup of a partition.
 func recordsOf(p layout.Info) int64 { return max(0, p.NextOffset-max(0, p.LogStartOffset)) }
 
 // storedPartition is a row of 'chronik topic restore --as NEW --dry-run'.

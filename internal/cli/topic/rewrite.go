@@ -43,7 +43,7 @@ var copySettings = map[string]string{
 	"message.timestamp.before.max.ms": strconv.Itoa(math.MaxInt64),
 }
 
-// copier copies the snapshots of a topic's partitions into another topic. That topic has nothing else, so the number of
+// copier copies the backups of a topic's partitions into another topic. That topic has nothing else, so the number of
 // its records is the position at which an interrupted copy continues.
 type copier struct {
 	b  *connect.Bootstrap
@@ -74,7 +74,7 @@ type part struct {
 	*restore.Records
 }
 
-// copyTopic copies t into the new topic. choose returns the snapshot for each of its Parts.
+// copyTopic copies t into the new topic. choose returns the backup for each of its Parts.
 func (k *copier) copyTopic(
 	c *cobra.Command, from *layout.Cluster, t layout.StoredTopic,
 	choose func(context.Context, layout.Info) (*layout.Manifest, error),
@@ -123,7 +123,8 @@ func (k *copier) prepare(ctx context.Context, cl *operate.Cluster, t layout.Stor
 	case err != nil:
 		return nil, err
 	case len(have.Partitions) != int(t.Partitions):
-		return nil, hint.With(fmt.Errorf("topic %s exists and has %d partitions, not %d", k.to, len(have.Partitions),
+		return nil, hint.With(fmt.Errorf("topic %s exists and has %s, not %d", k.to,
+			ui.Counted(len(have.Partitions), "partition"),
 			t.Partitions), "--as needs a new name")
 	}
 	k.noteReplication(len(have.Partitions[0].Replicas))
@@ -186,7 +187,7 @@ func endsOf(t *operate.TopicDetail) map[int32]int64 {
 // errEnough ends a walk over records.
 var errEnough = errors.New("enough")
 
-// checkBegin returns an error unless the end records of the new partition are the first ones of the snapshot. It
+// checkBegin returns an error unless the end records of the new partition are the first ones of the backup. It
 // compares the last of them.
 func (k *copier) checkBegin(ctx context.Context, p part, end int64) error {
 	if end == 0 {
@@ -262,7 +263,9 @@ func (k *copier) copyAll(ctx context.Context, w io.Writer, ends map[int32]int64)
 		return err
 	}
 	defer k.large.Close()
-	defer ui.Repeat(2*time.Second, func() { fmt.Fprintf(w, "%d of %d records\n", k.done.Load(), k.total) })()
+	defer ui.Repeat(2*time.Second, func() {
+		fmt.Fprintf(w, "%d of %s\n", k.done.Load(), ui.Counted(k.total, "record"))
+	})()
 	for _, p := range k.parts {
 		if err := k.copyPartition(ctx, p, ends[p.Partition]); err != nil {
 			return hint.With(err, k.again)
@@ -271,7 +274,7 @@ func (k *copier) copyAll(ctx context.Context, w io.Writer, ends map[int32]int64)
 	return nil
 }
 
-// copyPartition copies the records of a snapshot behind the first end ones.
+// copyPartition copies the records of a backup behind the first end ones.
 func (k *copier) copyPartition(ctx context.Context, p part, end int64) error {
 	if end == p.Count {
 		return nil
@@ -339,8 +342,8 @@ func (k *copier) finish(ctx context.Context, cl *operate.Cluster, t layout.Store
 	ends := endsOf(now)
 	for _, p := range k.parts {
 		if ends[p.Partition] != p.Count {
-			return fmt.Errorf("%s-%d has %d records, want %d: something else writes to the topic", k.to, p.Partition,
-				ends[p.Partition], p.Count)
+			return fmt.Errorf("%s-%d has %s, want %d: something else writes to the topic", k.to, p.Partition,
+				ui.Counted(ends[p.Partition], "record"), p.Count)
 		}
 	}
 	_, err = cl.AlterTopic(ctx, k.to, finalSettings(t), false)
@@ -370,11 +373,12 @@ func (k *copier) summary(w io.Writer, t layout.StoredTopic, done string) {
 	if k.dry {
 		done = "dry run: would have " + done
 	}
-	fmt.Fprintf(w, "%s %s as %s: %d partitions, %d records\n", done, t.Name, k.to, t.Partitions, k.total)
+	fmt.Fprintf(w, "%s %s as %s: %s, %s\n", done, t.Name, k.to, ui.Counted(t.Partitions, "partition"),
+		ui.Counted(k.total, "record"))
 	for _, p := range k.parts {
 		if p.LeftOut > 0 {
-			fmt.Fprintf(w, "%d records of %s are left out: their transactions were aborted or open\n", p.LeftOut,
-				p.Name)
+			fmt.Fprintf(w, "%s of %s %s aborted or open\n", ui.Counted(p.LeftOut, "record"), p.Name,
+				ui.Either(p.LeftOut == 1, "is left out: its transaction was", "are left out: their transactions were"))
 		}
 		if !p.Dense {
 			fmt.Fprintf(w, "%s was compacted or had transactions, so its records have other offsets in %s-%d\n", p.Name,

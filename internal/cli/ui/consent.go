@@ -2,6 +2,7 @@ package ui
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,26 +14,29 @@ import (
 )
 
 // Consent is the question before a step that cannot be undone. Only a person at a terminal is asked.
-type Consent struct{ yes bool }
+type Consent struct {
+	// Yes is the flag --yes.
+	Yes bool
+	// Verb names the step in the error after a refusal: "nothing was deleted". The default is changed.
+	Verb string
+}
 
 // ConsentLong is the sentence in the help of a command that asks.
 const ConsentLong = "At a terminal the command asks first."
 
-var errNotChanged = errors.New("nothing was changed")
-
 // Register adds --yes to c.
-func (q *Consent) Register(c *cobra.Command) { c.Flags().BoolVar(&q.yes, "yes", false, "do not ask") }
+func (q *Consent) Register(c *cobra.Command) { c.Flags().BoolVar(&q.Yes, "yes", false, "do not ask") }
 
-// Needed reports whether get will ask.
-func (q *Consent) Needed(c *cobra.Command) bool { return !q.yes && IsTerminalInput(c.InOrStdin()) }
+// Needed reports whether Get will ask.
+func (q *Consent) Needed(c *cobra.Command) bool { return !q.Yes && IsTerminalInput(c.InOrStdin()) }
 
-// Get returns an error if it asks, and the answer is not yes. Call it outside of bootstrap.operate, which has a
+// Get returns an error if it asks, and the answer is not yes. Call it outside of Bootstrap.Operate, which has a
 // timeout.
 func (q *Consent) Get(c *cobra.Command, question string) error {
 	if !q.Needed(c) {
 		return nil
 	}
-	return Ask(c.Context(), c.InOrStdin(), c.ErrOrStderr(), question, errNotChanged)
+	return q.ask(c.Context(), c.InOrStdin(), c.ErrOrStderr(), question)
 }
 
 // IsTerminalInput reports whether a person can answer a question. /dev/null is a device, too.
@@ -46,16 +50,8 @@ func IsTerminalInput(r io.Reader) bool {
 	return errors.Join(err, err2) == nil && st.Mode()&os.ModeCharDevice != 0 && !os.SameFile(st, null)
 }
 
-// Confirm asks whether to delete the listed topics. It returns an error unless the answer is yes.
-func Confirm(ctx context.Context, r io.Reader, w io.Writer) error {
-	return Ask(ctx, r, w, "delete them with all records", ErrNotDeleted)
-}
-
-// ErrNotDeleted is the error after a person has refused a deletion.
-var ErrNotDeleted = errors.New("nothing was deleted")
-
-// Ask asks a question. It returns refused unless the answer is yes.
-func Ask(ctx context.Context, r io.Reader, w io.Writer, question string, refused error) error {
+// ask asks a question. It returns an error unless the answer is yes.
+func (q *Consent) ask(ctx context.Context, r io.Reader, w io.Writer, question string) error {
 	fmt.Fprint(w, question+"? yes/no: ")
 	answers := make(chan string, 1)
 	go func() {
@@ -67,7 +63,7 @@ func Ask(ctx context.Context, r io.Reader, w io.Writer, question string, refused
 		if a == "yes" || a == "y" {
 			return nil
 		}
-		return refused
+		return errors.New("nothing was " + cmp.Or(q.Verb, "changed"))
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -170,7 +170,7 @@ func (o *Output) Write(b []byte) (int, error) {
 }
 
 // Warn prints each warning on a line.
-func Warn(w io.Writer, warnings []string) {
+func Warn(w io.Writer, warnings ...string) {
 	for _, text := range warnings {
 		fmt.Fprintf(w, "chronik: warning: %s\n", text)
 	}

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -11,12 +12,7 @@ import (
 )
 
 // OrDash returns s, or a dash if s is empty.
-func OrDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
-}
+func OrDash(s string) string { return cmp.Or(s, "-") }
 
 // Either returns one of two texts.
 func Either(first bool, a, b string) string {
@@ -40,7 +36,7 @@ func Size(n int64) string {
 }
 
 // Counted returns a number with its noun: "1 topic", "2 topics".
-func Counted[N int | int64](n N, noun string) string {
+func Counted[N int | int32 | int64](n N, noun string) string {
 	return fmt.Sprintf("%d %s%s", n, noun, Either(n == 1, "", "s"))
 }
 
@@ -71,7 +67,7 @@ func ShellWord(text string) string {
 }
 
 // NodeList returns the ids of nodes in the form 1,2,3.
-func NodeList(nodes []int32) string {
+func NodeList[ID ~int32](nodes []ID) string {
 	return strings.ReplaceAll(strings.Trim(fmt.Sprint(nodes), "[]"), " ", ",")
 }
 

@@ -90,7 +90,8 @@ func TestConfirm(t *testing.T) {
 	for answer, want := range map[string]bool{
 		"yes\n": true, "Y\n": true, "yes": true, "no\n": false, "\n": false, "": false, "orders\n": false,
 	} {
-		if err := Confirm(t.Context(), strings.NewReader(answer), &bytes.Buffer{}); (err == nil) != want {
+		if err := (&Consent{}).ask(t.Context(), strings.NewReader(answer), &bytes.Buffer{},
+			"delete"); (err == nil) != want {
 			t.Errorf("%q: %v", answer, err)
 		}
 	}
@@ -101,7 +102,7 @@ func TestConfirm(t *testing.T) {
 	defer func() { _, _ = r.Close(), w.Close() }()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := Confirm(ctx, r, &bytes.Buffer{}); !errors.Is(err, context.Canceled) {
+	if err := (&Consent{}).ask(ctx, r, &bytes.Buffer{}, "delete"); !errors.Is(err, context.Canceled) {
 		t.Errorf("interrupted: %v", err)
 	}
 	null, err := os.Open(os.DevNull)

@@ -85,7 +85,7 @@ func newDisconnect(b *connect.Bootstrap) *cobra.Command {
 				return err
 			}
 			got.User = args[0]
-			err = out.Print(c.OutOrStdout(), got, "closed %d connections of %s", got.Closed, got.User)
+			err = out.Print(c.OutOrStdout(), got, "closed %s of %s", ui.Counted(got.Closed, "connection"), got.User)
 			if len(got.Silent) > 0 {
 				err = errors.Join(err,
 					fmt.Errorf("node %s did not answer: the user may still be connected there",

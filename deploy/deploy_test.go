@@ -221,12 +221,12 @@ func helps(action string) error {
 	if len(commands)+len(sections) == 0 {
 		return errors.New("names no command and no section of the manual")
 	}
-	reference, err := os.ReadFile("../docs/cli.md")
+	reference, err := os.ReadFile("../docs/reference/commands.md")
 	if err != nil {
 		return err
 	}
 	for _, c := range commands {
-		if !strings.Contains(string(reference), "`"+c[1]) {
+		if !strings.Contains(string(reference), "# chronik "+c[1]+"\n") {
 			return fmt.Errorf("no command chronik %s", c[1])
 		}
 	}

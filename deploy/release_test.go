@@ -74,7 +74,7 @@ func checkArchive(t *testing.T, archive string) {
 	for _, want := range []string{
 		"chronik", "LICENSE", "README.md", "CHANGELOG.md", "deploy/chronik.toml", "deploy/chronik.service",
 		"deploy/grafana.json", "deploy/alerts.yaml", "deploy/compose.yaml", "deploy/kubernetes.yaml", "SECURITY.md",
-		"docs/operating.md", "docs/reference/node-settings.md", "docs/cli.md",
+		"docs/operating.md", "docs/reference/node-settings.md", "docs/reference/commands.md",
 	} {
 		if len(files[want]) == 0 {
 			t.Errorf("no %s in the archive", want)

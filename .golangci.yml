@@ -37,6 +37,7 @@ formatters:
       module-path: chronik
 run:
   timeout: 15m
+  build-tags: [long, bench]
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0

@@ -1,30 +1,28 @@
-# make prints its targets.
+# 'make' prints the targets. WHAT chooses among the variants of a target, and ARGS adds flags to its last command.
 .DEFAULT_GOAL := help
+MINUTES ?= 10
+STEPS ?= 200
+
 GOFUMPT := mvdan.cc/gofumpt@v0.12.0
 LINT := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
-VERSITYGW := v1.8.0
-# These packages start no goroutines of their own, or run offline: the race detector has nothing to find there.
-SEQUENTIAL := schema|nextgen|sharestate|assign|groupconfig|restore|rebalance|acl|record|config|topicconfig|checkpoint|codec|crc|ident|identity|hint|vfs|invariant|bytepool|testkit
-# These take longest under the race detector, so they begin first: at the end of the run no processor waits for one of them.
-SLOWEST = $(addprefix ./internal/,raft/snapshot raft/raftgroup server/broker)
-# The longest come first, so that no other test waits for them at the end.
-FIRST = chaos/ crash/ cluster/txn/ cluster/archive/
-LONG = $(addprefix test/,$(FIRST)) $(filter-out $(addprefix test/,$(FIRST)),$(sort $(dir $(shell grep -rl '^func TestLong' deploy internal test))))
-NIGHTLY = $(sort $(dir $(shell grep -rl '^func TestNightly' deploy internal test)))
-FUZZTIME ?= 30s
-FUZZREST ?= 10s
-STEPS ?= 200
-N ?= 1000
-LAYERS ?= packages,sim,crash,chaos
-SEEDS ?= 50
-MINUTES ?= 10
+VERSITYGW := github.com/versity/versitygw/cmd/versitygw@v1.8.0
+
+# The packages of tests with real processes have the build tag long.
+TEST := go test -tags long -count=1 -v
+# $(call packages,REGEXP) lists the packages whose tests have such a line.
+packages = $(sort $(dir $(shell grep -rl --include='*_test.go' '$1' ./deploy ./internal ./test)))
+# $(call first,SOME,ALL) lists SOME first. The slowest packages begin first, so that nothing waits for them at the end.
+first = $1 $(filter-out $1,$2)
+# $(call variant,DEFAULT) is the command in the variable TARGET.WHAT.
+variants = $(sort $(patsubst $@.%,%,$(filter $@.%,$(.VARIABLES))))
+variant = $(or $($@.$(or $(WHAT),$1)),$(error WHAT is one of: $(variants))) $(ARGS)
 
 ##@ every day
 
 build: ## build bin/chronik
 	go build -o bin/chronik ./cmd/chronik
 
-test: ## every test that needs only Go
+test: ## the quick tests of every package, and one real cluster
 	go test ./...
 
 lint: ## golangci-lint, and whether gofumpt would change a file
@@ -34,181 +32,160 @@ lint: ## golangci-lint, and whether gofumpt would change a file
 fmt: ## format all files with gofumpt
 	go run $(GOFUMPT) -w .
 
+# These packages start no goroutines of their own, or run offline: the race detector has nothing to find there.
+SEQUENTIAL := schema|nextgen|sharestate|assign|groupconfig|rebalance|acl|record|config|topicconfig|checkpoint|codec|crc|ident|identity|hint|vfs|invariant|bytepool|testkit
 # Under the race detector the tests wait for the processor, so more of them at the same time would only cause timeouts.
 race: ## the packages with goroutines under the race detector
-	go test -race -vet=off -timeout 20m -parallel $$(getconf _NPROCESSORS_ONLN) $(SLOWEST) ./test/mirror $$(go list ./internal/... | grep -vE '/($(SEQUENTIAL))$$')
+	go test -race -vet=off -timeout 20m -parallel $$(getconf _NPROCESSORS_ONLN) \
+		$(addprefix ./internal/,raft/snapshot raft/raftgroup server/broker mirror) \
+		$$(go list ./internal/... | grep -vE '/($(SEQUENTIAL))$$')
 
-long: ## the longer tests of real processes: all named TestLong...
-	CHRONIK_TEST_LONG=1 go test -count=1 -p 3 -timeout 30m -v -run '^TestLong' $(addprefix ./,$(LONG)) # they mostly wait
+long.packages = CHRONIK_TEST_LONG=1 go test -count=1 -v -vet=off -timeout 30m -run '^TestLong' \
+	$(call first,./test/crash/,$(call packages,^func TestLong[A-Z]))
+# Real processes mostly wait, for elections and timeouts. So three packages run at a time.
+long.processes = $(TEST) -vet=off -p 3 -timeout 30m \
+	$(call first,$(addprefix ./test/,chaos/ cluster/upgrade/ console/ secure/ cluster/nodes/ cluster/clients/),$(call packages,^//go:build long))
+long.all = $(long.packages) && $(long.processes)
+long: ## the tests named TestLong..., and all with real processes (WHAT=packages|processes)
+	$(call variant,all)
 
-docs: ## write the references of settings, commands and metrics anew
-	go run ./cmd/chronik config reference >docs/configuration.md
-	go run ./cmd/chronik reference >docs/cli.md
-	CHRONIK_TEST_UPDATE=1 CHRONIK_TEST_LONG=1 go test -count=1 -run TestLongCommands ./test/cli
+docs: ## write docs/reference and the console's types anew
+	go run ./cmd/chronik reference >docs/reference/commands.md
+	CHRONIK_TEST_UPDATE=1 go test -count=1 ./test/reference
+	CHRONIK_TEST_UPDATE=1 go test -tags long -count=1 -run '^TestCommands$$' ./test/cli
 
-# The quickest come first.
-full: lint test console race long compat compat-long compat-schemas txn-peers mirror kill crash sim chaos chaos-rounds txn shares limits balance transfer \
-	mutation demo-input start-time bench-guard nightly
-full: ## everything; takes hours
+##@ faults
 
-##@ real processes under stress
-
-kill: ## kill -9 of random nodes 50 times, and of all nodes 20 times, under load
-	CHRONIK_ROUNDS=50 go test -count=1 -timeout 30m -v -run TestKillRounds ./test/chaos
-	CHRONIK_ROUNDS=20 go test -count=1 -timeout 30m -v -run TestKillAll ./test/chaos
-
-chaos: ## a storm: all faults in random order for MINUTES (as root also cut networks and full disks)
-	CHRONIK_TEST_MINUTES=$(MINUTES) go test -count=1 -timeout 12h -v -run '^TestStorm$$' ./test/chaos
-
-chaos-short: ## a storm of 80 seconds
-	CHRONIK_TEST_MINUTES=1.3 go test -count=1 -timeout 20m -v -run '^TestStorm$$' ./test/chaos
-
-chaos-rounds: ## each named chaos test, 20 rounds
-	CHRONIK_ROUNDS=$${CHRONIK_ROUNDS:-20} CHRONIK_TEST_LONG=1 go test -count=1 -timeout 180m -v -skip '^TestStorm$$' ./test/chaos
-
-txn: compat ## also Kafka Connect and Flink; then transactions for MINUTES while nodes and clients die
-	test/compat/run.sh connect flink
-	CHRONIK_TEST_MINUTES=$(MINUTES) go test -count=1 -timeout 12h -v -run '^TestTransactions$$' ./test/chaos
-
-shares: ## a million records through a share group of ten members while nodes and members die
-	CHRONIK_TEST_NIGHTLY=1 go test -count=1 -timeout 30m -v -run '^TestNightly' ./test/cluster/shares
-
-balance: ## hundreds of partitions move while nodes come, go and restart; fails if clients wait too long
-	CHRONIK_FULL=1 CHRONIK_TEST_LONG=1 CHRONIK_TEST_NIGHTLY=1 go test -count=1 -parallel 1 -timeout 60m -v -run '^TestLong' ./test/cluster/balance
-
-limits: ## ten times the sustained load for a minute; 5,000 idle connections and 500 slow readers
-	CHRONIK_TEST_LIMITS=1 go test -count=1 -timeout 30m -v ./test/cluster/limits
-
-transfer: ## a 2 GiB snapshot transfer against a bare copy of the same bytes; kills, reuse, memory
-	CHRONIK_TEST_LONG=1 CHRONIK_TEST_TRANSFER_BYTES=$${CHRONIK_TEST_TRANSFER_BYTES:-2147483648} go test -count=1 -timeout 30m -v ./test/cluster/transfer
-
-demo-input: ## every line of GOROOT/src through a cluster while a node dies
-	CHRONIK_FULL=1 go test -count=1 -timeout 30m -v -run TestRealInput ./test/cluster/input
-
-start-time: ## exec to first acknowledged record with 5 GB after kill -9
-	CHRONIK_TEST_BYTES=5000000000 go test -count=1 -timeout 30m -v ./test/cluster/start
-
-##@ power cuts and simulation
+sim.seeds = go run ./test/sim -steps $(STEPS) $(if $(SEED),-seed $(SEED) -v,-n $(or $(N),1000))
+sim.ci = go run ./test/sim -steps 150 -n 100 -least 100
+sim.new = go run ./test/sim -steps $(STEPS) -from $$(date +%y%m%d00000) -n 100000 -for $(MINUTES)m
+sim: ## deterministic simulation (N=1000, or SEED=17 STEPS=340; WHAT=ci: fixed seeds; WHAT=new: today's, for MINUTES)
+	$(call variant,seeds)
 
 crash: ## cut the power at every step, leave out every sync in turn; all orders of events in a group
-	CHRONIK_FULL=1 CHRONIK_TEST_LONG=1 go test -count=1 -timeout 30m -v ./test/crash ./internal/objstore/restore ./internal/coordinator/group/nextgen
+	CHRONIK_FULL=1 CHRONIK_TEST_LONG=1 go test -count=1 -timeout 30m -v \
+		./test/crash ./internal/objstore/restore ./internal/coordinator/group/nextgen
 
-sim: ## deterministic simulation: make sim SEED=17 STEPS=340, or make sim N=1000
-	go run ./test/sim -steps $(STEPS) $(if $(SEED),-seed $(SEED) -v,-n $(N)) $(SIMFLAGS)
+CHAOS := $(TEST) -timeout 12h ./test/chaos
+# All faults in random order. As root, also cut networks and full disks.
+chaos.storm = CHRONIK_TEST_MINUTES=$(MINUTES) $(CHAOS) -run '^TestStorm$$'
+# kill -9 of random nodes 50 times, and of all nodes 20 times.
+chaos.kill = CHRONIK_ROUNDS=50 $(CHAOS) -run TestKillRounds && CHRONIK_ROUNDS=20 $(CHAOS) -run TestKillAll
+# Each named test, 20 times.
+chaos.rounds = CHRONIK_ROUNDS=$${CHRONIK_ROUNDS:-20} $(CHAOS)
+# Transactions of all clients while nodes and clients die. run.sh installs the clients.
+chaos.txn = test/compat/run.sh && CHRONIK_TEST_MINUTES=$(MINUTES) $(CHAOS) -run '^TestTransactions$$'
+chaos: ## real nodes under load and faults, for MINUTES (WHAT=storm|txn) or in rounds (WHAT=kill|rounds)
+	$(call variant,storm)
 
-sim-ci: ## 100 simulated seeds, always the same
-	go run ./test/sim -steps 150 -n 100 -least 100 $(SIMFLAGS)
+STRESS := $(TEST) -timeout 60m
+# Hundreds of partitions move while nodes come, go and restart. It fails if clients wait too long.
+stress.balance = CHRONIK_FULL=1 CHRONIK_TEST_NIGHTLY=1 $(STRESS) -parallel 1 ./test/cluster/nodes \
+	-run '^Test(GrowAndShrink|RollingRestart|Drain|KillsDuringADrain|CancelledMove|Manual)$$'
+# Every line of GOROOT/src goes through a cluster while a node dies.
+stress.input = CHRONIK_FULL=1 $(STRESS) ./test/cluster
+# Ten times the sustained load for a minute; 5,000 idle connections and 500 slow readers.
+stress.limits = CHRONIK_FULL=1 $(STRESS) ./test/cluster/clients -run '^TestNightly(Crowd|Overload)$$'
+# Random restore points of a cluster with transactions and faults; the records that are lost with all disks.
+stress.past = CHRONIK_TEST_NIGHTLY=1 $(STRESS) ./test/cluster/objstore -run '^TestNightly(Past|AllDisksLost)$$'
+# A million records go through a share group of ten members while nodes and members die.
+stress.shares = CHRONIK_TEST_NIGHTLY=1 $(STRESS) ./test/cluster/clients -run '^TestNightlyMillionRecords$$'
+# From the exec to the first acknowledged record, with 5 GB after kill -9.
+stress.start = CHRONIK_TEST_BYTES=$${CHRONIK_TEST_BYTES:-5000000000} $(STRESS) ./test/cluster/nodes -run '^TestFirstRecord'
+# A snapshot of 2 GiB against a bare copy of the same bytes; kills, reuse, memory.
+stress.transfer = CHRONIK_TEST_BYTES=$${CHRONIK_TEST_BYTES:-2147483648} $(STRESS) ./test/cluster/transfer
+stress: ## tests of real nodes at their full size (WHAT=balance|input|limits|past|shares|start|transfer)
+	$(call variant)
 
-sim-new: ## simulated seeds that depend on the date, for MINUTES
-	go run ./test/sim -steps $(STEPS) -from $$(date +%y%m%d00000) -n 100000 -for $(MINUTES)m $(SIMFLAGS)
+fuzz: ## fuzz the decoders of files and frames for 30 seconds, the others for 10 (ARGS=10m; ONLY=REGEXP)
+	@test/fuzz/run.sh $(or $(ARGS),30s 10s)
 
-##@ clients and other programs
+fuzz-corpus: ## keep the inputs that fuzzing has found in the repository
+	@test/fuzz/corpus.sh
 
-compat: ## clients in several languages (python3, java, mvn, npm; skips what is missing)
-	@test/compat/run.sh
+mutation: ## break the code on purpose and see which tests notice (ARGS='-only 07,12 -layers packages')
+	go run ./test/mutation $(ARGS)
 
-compat-long: ## racks and new groups: more kills, the same on Apache Kafka, a million shared records (java, mvn, python3)
-	test/compat/run.sh --install confluent-kafka aiokafka
-	CHRONIK_FULL=1 CHRONIK_TEST_CLIENTS='java confluent-kafka aiokafka franz-go sarama' go test -count=1 -timeout 60m -v ./test/compat/groups
+##@ other programs
 
-compat-schemas: ## the serializers of five libraries while the registry's leader is killed (python3, npm, java, mvn, cc)
-	test/compat/run.sh --install schemas-python schemas-kafkajs schemas-java schemas-go
-	CHRONIK_TEST_CLIENTS='python kafkajs java go franz-go' go test -count=1 -v -run '^TestClients$$' ./test/compat/schemas
+KAFKA := CHRONIK_TEST_KAFKA=1 $(TEST) -timeout 60m
+# Clients in several languages. It skips those whose tools are missing.
+compat.clients = test/compat/run.sh
+# Kafka Connect and Flink.
+compat.connect = test/compat/run.sh connect flink
+# Racks and the consumer protocol: more kills, the same on Apache Kafka, a million shared records.
+compat.groups = test/compat/run.sh --install confluent-kafka aiokafka && CHRONIK_FULL=1 \
+	CHRONIK_TEST_CLIENTS='java confluent-kafka aiokafka franz-go sarama' $(TEST) -timeout 60m ./test/compat/groups
+# The same requests to Apache Kafka get the same answers.
+compat.kafka = $(KAFKA) -p 1 ./test/compat/peers ./test/harness/apache
+# The commands of docs/migrating.md against Apache Kafka.
+compat.migrating = $(KAFKA) -vet=off ./test/cluster/mirror -run '^TestManual'
+# Takeovers of Apache Kafka 2.2, 3.9 and 4.4 and of Chronik under load, with many clients.
+compat.mirror = test/compat/run.sh --install java kafka-python confluent-kafka && \
+	CHRONIK_TEST_NIGHTLY=1 $(KAFKA) ./test/cluster/mirror
+# Where another schema registry, which must be empty, answers differently.
+compat.registry = CHRONIK_TEST_REGISTRY='$(or $(REGISTRY),$(error name an empty registry: REGISTRY=http://HOST:PORT))' \
+	$(TEST) ./test/compat/schemas -run '^TestOtherRegistry$$'
+# Backups and tiers in a real S3 server program.
+compat.s3 = bin=$$(mktemp -d) && trap 'rm -rf "$$bin"' EXIT && GOBIN=$$bin go install $(VERSITYGW) && \
+	CHRONIK_TEST_S3_SERVER=$$bin/versitygw $(TEST) ./test/cluster/objstore -run '^TestS3'
+# The serializers of five libraries while the registry's leader is killed. One of them needs cc.
+compat.schemas = test/compat/run.sh --install schemas-python schemas-kafkajs schemas-java schemas-go && \
+	CHRONIK_TEST_CLIENTS='python kafkajs java go franz-go' $(TEST) ./test/compat/schemas -run '^TestClients$$'
+compat: ## with python3, java, mvn, npm (WHAT=clients|connect|groups|kafka|migrating|mirror|registry|s3|schemas)
+	$(call variant,clients)
 
-compare-schemas: ## where another schema registry, which must be empty, answers differently (REGISTRY=http://HOST:PORT)
-	CHRONIK_TEST_REGISTRY='$(or $(REGISTRY),$(error name an empty registry: REGISTRY=http://HOST:PORT))' go test -count=1 -v -run '^TestOtherRegistry$$' ./test/compat/schemas
-
-txn-peers: ## the same requests to Apache Kafka get the same answers (java, mvn)
-	CHRONIK_TEST_KAFKA=1 go test -count=1 -p 1 -timeout 30m -v ./test/compat/peers ./test/harness/apache
-
-mirror: ## take over Apache Kafka 2.2, 3.9 and 4.4 and Chronik under load, with many clients (java, mvn, python3)
-	test/compat/run.sh --install java kafka-python confluent-kafka
-	CHRONIK_TEST_KAFKA=1 CHRONIK_TEST_LONG=1 CHRONIK_TEST_NIGHTLY=1 go test -count=1 -timeout 60m -v ./test/mirror/takeover
-
-past: ## restore random moments of a cluster with transactions and faults; the records lost with all disks
-	CHRONIK_TEST_NIGHTLY=1 go test -count=1 -timeout 60m -v -run '^TestNightly' ./test/cluster/past
-
-mirror-short: ## the commands of docs/migrating.md against Apache Kafka (java, mvn; skipped without them)
-	CHRONIK_TEST_KAFKA=1 go test -count=1 -timeout 20m -v -run '^TestManual' ./test/mirror/takeover
-
-s3: ## snapshots in a real S3 server program, versitygw
-	@bin=$$(mktemp -d); trap 'rm -rf "$$bin"' EXIT; GOBIN=$$bin go install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW) && \
-	CHRONIK_S3_SERVER=$$bin/versitygw go test -count=1 -v ./test/cluster/s3
+examples: ## run the programs of Getting started (python3, java, mvn, npm)
+	examples/run.sh
 
 console: ## the types of the web console, and whether the program has its newest build (npm)
 	cd console && npm ci --no-audit --no-fund && npm run check
 
 pictures: ## make the pictures of the web console in docs/images anew (chromium)
-	CHRONIK_TEST_UPDATE=1 go test -count=1 -timeout 20m -run '^TestPictures$$' ./test/console
+	CHRONIK_TEST_UPDATE=1 go test -tags long -count=1 -timeout 20m -run '^TestPictures$$' ./test/console
 
-##@ fuzzing and deliberate bugs
+##@ speed and releases
 
-fuzz: ## fuzz decoders of files and frames for FUZZTIME, the others for FUZZREST
-	@test/fuzz/run.sh $(FUZZTIME) $(FUZZREST)
-
-fuzz-logins: ## fuzz the parsers of logins for 10 seconds each
-	@ONLY='^internal/security/sasl |FuzzLogin' test/fuzz/run.sh 10s
-
-fuzz-long: ## fuzz each target for 10 minutes
-	@test/fuzz/run.sh 10m
-
-fuzz-corpus: ## commit-ready inputs from the fuzzing cache into testdata/fuzz
-	@test/fuzz/corpus.sh
-
-mutation: ## break the code on purpose and see which tests notice (ONLY=07,12 LAYERS=packages SEEDS=50)
-	go run ./test/mutation -only '$(ONLY)' -layers '$(LAYERS)' -seeds '$(SEEDS)'
-
-##@ speed
-
-bench: ## throughput and latency against the bare loop of the same run
-	go run ./test/bench
-
-bench-guard: ## fail if a byte or a record costs far more than the bare work in the same run
-	go run ./test/bench -rounds 3 -seconds 2 -most 3 -dearest 10
-
-bench-peers: ## beside Apache Kafka and NATS (java, mvn; PART=all ONLY=REGEXP ROUNDS=5 SECONDS=5 WARM=60 BYTES=1000000000)
-	go run ./test/bench/peers -part '$(or $(PART),all)' -only '$(ONLY)' -rounds $(or $(ROUNDS),5) -seconds $(or $(SECONDS),5) -warm $(or $(WARM),60) -bytes $(or $(BYTES),1000000000) $(PEERSFLAGS)
-
-bench-txn: ## the cost of transactions (BOOTSTRAP=ADDRESS measures any cluster, also of Apache Kafka)
-	go run ./test/bench/txn -bootstrap "$(BOOTSTRAP)"
-
-bench-secure: ## the cost of ACLs and of TLS for clients
-	go run ./test/bench/secure
-
-bench-schemas: ## the schema registry: reads, registrations, a change of its leader, memory
-	CHRONIK_TEST_BENCH=1 go test -count=1 -v ./test/bench/schemas
-
-bench-search: ## the console's search for records: its speed, and the latency of a producer beside it
-	CHRONIK_TEST_BENCH=1 go test -count=1 -v ./test/bench/search
-
-tier: ## tiered storage: cold reads, local disks, a new replica, producers beside cold readers, a clone (BYTES=6400MB)
-	CHRONIK_TEST_BENCH=1 CHRONIK_TEST_BYTES=$(or $(BYTES),6400MB) go test -count=1 -timeout 2h -v ./test/bench/tier
-
-bench-snapshot: ## what snapshots cost, and which threshold to choose
-	go build -o bin/chronik ./cmd/chronik
-	bin/chronik bench snapshot
-
-scale: ## what idle partitions cost three nodes (PARTITIONS=10,100,300,1000,3000)
-	go run ./test/bench/scale -partitions $${PARTITIONS:-10,100,300,1000,3000}
-
-size: ## the size of the stripped binary of a release
-	@CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o bin/chronik-stripped ./cmd/chronik
-	@wc -c <bin/chronik-stripped | awk '{printf "%.1f MiB\n", $$1 / 1048576}'
-
-##@ other
-
-help: ## print the targets
-	@awk -F ':.*## ' '/^##@/ {print (n++ ? "\n" : "") substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' Makefile
-
-nightly: ## fuzzing, new simulation seeds, release builds, limits, S3 and the tests of the test tools
-	CHRONIK_TEST_NIGHTLY=1 go test -count=1 -timeout 60m -v -run '^TestNightly' $(addprefix ./,$(NIGHTLY))
-	CHRONIK_TEST_NIGHTLY=1 CHRONIK_TEST_LONG=1 go test -count=1 -parallel 1 -timeout 60m ./test/chaos ./test/cluster/start ./internal/server/kafka
-	$(MAKE) race SEQUENTIAL=none
-	$(MAKE) fuzz sim-new s3
+# Unless GOTMPDIR names a place, the data goes to this disk, because the directory for temporary files may be in memory.
+BENCH := mkdir -p tmp && GOTMPDIR='$(or $(GOTMPDIR),$(CURDIR)/tmp)' go test -tags bench -count=1 -v -timeout 2h ./test/bench
+bench.disk = $(BENCH) -run '^TestDisk$$'
+bench.guard = $(bench.disk) -rounds 3 -seconds 2 -most 3 -dearest 10
+bench.peers = go run ./test/bench/peers
+bench.scale = $(BENCH) -run '^TestScale$$' -seconds 20
+bench.schemas = $(BENCH) -run '^TestSchemas$$'
+bench.search = $(BENCH) -run '^TestSearch$$'
+bench.secure = $(BENCH) -run '^TestSecure$$' -rounds 10
+bench.size = CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o bin/chronik-stripped ./cmd/chronik && \
+	wc -c <bin/chronik-stripped | awk '{printf "%.1f MiB\n", $$1 / 1048576}'
+bench.snapshot = go build -o bin/chronik ./cmd/chronik && bin/chronik bench snapshot
+bench.tier = $(BENCH) -run '^TestTier'
+bench.txn = $(bench.peers) -part transactions -peers chronik -warm 20 -results tmp/bench-txn
+bench: ## measure (WHAT=disk|guard|peers|scale|schemas|search|secure|size|snapshot|tier|txn; ARGS=FLAGS)
+	$(call variant,disk)
 
 release: ## static builds for linux on amd64 and arm64 with checksums, into dist
 	@deploy/release.sh
 
-.PHONY: build test lint fmt race long docs full kill chaos chaos-short chaos-rounds txn shares balance limits transfer \
-	demo-input start-time crash sim sim-ci sim-new compat compat-long compat-schemas compare-schemas txn-peers mirror mirror-short past s3 console pictures fuzz fuzz-logins fuzz-long fuzz-corpus \
-	mutation bench bench-guard bench-peers bench-txn bench-secure bench-schemas bench-search bench-snapshot tier scale size help nightly release
+nightly: ## the tests named TestNightly..., limits of time, the race detector, fuzzing, new simulation seeds, S3
+	CHRONIK_TEST_NIGHTLY=1 $(TEST) -timeout 60m -run '^TestNightly' $(call packages,^func TestNightly)
+	CHRONIK_TEST_NIGHTLY=1 CHRONIK_TEST_LONG=1 $(TEST) -parallel 1 -timeout 60m ./test/chaos ./internal/server/kafka
+	CHRONIK_TEST_NIGHTLY=1 $(TEST) ./test/cluster/nodes -run '^TestFirstRecord'
+	$(MAKE) race SEQUENTIAL=none
+	$(MAKE) fuzz
+	$(MAKE) sim WHAT=new
+	$(MAKE) compat WHAT=s3
+
+full: lint test console race long examples ## everything; takes hours
+	for what in clients connect groups schemas kafka mirror; do $(MAKE) compat WHAT=$$what || exit; done
+	$(MAKE) crash sim
+	for what in kill storm rounds txn; do $(MAKE) chaos WHAT=$$what || exit; done
+	for what in shares limits balance transfer input start; do $(MAKE) stress WHAT=$$what || exit; done
+	$(MAKE) mutation
+	$(MAKE) bench WHAT=guard
+	$(MAKE) nightly
+
+help: ## print the targets
+	@awk -F ':.*## ' '/^##@/ {print (n++ ? "\n" : "") substr($$0, 5)} /^[a-z-]+:.*## / {printf "  make %-12s %s\n", $$1, $$2}' Makefile
+
+.PHONY: build test lint fmt race long docs sim crash chaos stress fuzz fuzz-corpus mutation compat examples console \
+	pictures bench release nightly full help

@@ -1,3 +1,5 @@
+//go:build long
+
 package chaos
 
 import (
@@ -12,11 +14,10 @@ import (
 	"chronik/test/harness"
 )
 
-// TestLongFullDiskUnderLoad fills the disk of a follower and then of a leader completely. Records keep coming for
+// TestFullDiskUnderLoad fills the disk of a follower and then of a leader completely. Records keep coming for
 // longer than its raftlog has room, and another program takes all space that the node frees. The node keeps running,
 // the others serve, and it catches up soon after there is space.
-func TestLongFullDiskUnderLoad(t *testing.T) {
-	long(t)
+func TestFullDiskUnderLoad(t *testing.T) {
 	c := harness.Start(t, harness.Options{
 		Threshold: 300, DiskBytes: stormDisk, Set: []string{"raftlog.file_bytes=2MiB", "raftlog.max_bytes=32MiB"},
 	})
@@ -51,11 +52,10 @@ func TestLongFullDiskUnderLoad(t *testing.T) {
 	e.quiet("disk full: records are refused", "disk tight", "no space left on device")
 }
 
-// TestLongRetentionFreesAFullDisk: another program takes the whole disk of a node that leads partitions. Nodes with
+// TestRetentionFreesAFullDisk: another program takes the whole disk of a node that leads partitions. Nodes with
 // room take over, and the full node is named. A shorter retention frees its disk, and it catches up although the other
 // program keeps its space.
-func TestLongRetentionFreesAFullDisk(t *testing.T) {
-	long(t)
+func TestRetentionFreesAFullDisk(t *testing.T) {
 	c := harness.Start(t, harness.Options{
 		Threshold: 300, DiskBytes: stormDisk, Set: []string{"raftlog.file_bytes=8MiB", "raftlog.max_bytes=32MiB"},
 	})

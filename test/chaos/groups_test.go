@@ -1,3 +1,5 @@
+//go:build long
+
 package chaos
 
 import (
@@ -146,10 +148,9 @@ func (cs *consumers) reachEnd(stop context.CancelFunc) {
 	}
 }
 
-// TestLongGroupsUnderKills kills nodes while members of a consumer group commit. No committed
+// TestGroupsUnderKills kills nodes while members of a consumer group commit. No committed
 // offset goes back, and everything is read.
-func TestLongGroupsUnderKills(t *testing.T) {
-	long(t)
+func TestGroupsUnderKills(t *testing.T) {
 	t.Parallel()
 	rng := seed(t)
 	c := harness.Start(t, harness.Options{Threshold: 300})

@@ -1,3 +1,5 @@
+//go:build long
+
 package chaos
 
 import (
@@ -26,10 +28,9 @@ func fill(t *testing.T, cl *kgo.Client, from, to int) {
 	}
 }
 
-// TestLongTwoOfThreeWiped wipes two of three nodes. The groups stop, the survivor keeps its data, and the two
+// TestTwoOfThreeWiped wipes two of three nodes. The groups stop, the survivor keeps its data, and the two
 // empty nodes do not found a cluster of their own.
-func TestLongTwoOfThreeWiped(t *testing.T) {
-	long(t)
+func TestTwoOfThreeWiped(t *testing.T) {
 	c := harness.Start(t, harness.Options{Threshold: 100})
 	c.CreateTopic("orders", 1)
 	fill(t, c.Client(kgo.ProducerLinger(0)), 0, 150)
@@ -75,10 +76,9 @@ func TestLongTwoOfThreeWiped(t *testing.T) {
 	})
 }
 
-// TestLongWholeClusterRestored restores copies of all three disks that were taken while all nodes were
+// TestWholeClusterRestored restores copies of all three disks that were taken while all nodes were
 // stopped. No node remembers anything newer, so the cluster continues from there.
-func TestLongWholeClusterRestored(t *testing.T) {
-	long(t)
+func TestWholeClusterRestored(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Threshold: 100})
 	c.CreateTopic("orders", 1)
@@ -92,12 +92,12 @@ func TestLongWholeClusterRestored(t *testing.T) {
 	backup := t.TempDir()
 	copyOf := func(id int) string { return filepath.Join(backup, fmt.Sprint(id)) }
 	each(c.Stop)
-	each(func(id int) { copyDir(t, c.Node(id).Dir, copyOf(id)) })
+	each(func(id int) { harness.CopyDir(t, c.Node(id).Dir, copyOf(id)) })
 	each(c.Restart)
 	fill(t, cl, 150, 200)
 	each(c.Kill)
 	each(c.Wipe)
-	each(func(id int) { copyDir(t, copyOf(id), c.Node(id).Dir) })
+	each(func(id int) { harness.CopyDir(t, copyOf(id), c.Node(id).Dir) })
 	each(c.Restart)
 	c.Eventually(20*time.Second, "the cluster is as it was", func() error {
 		return errors.Join(whole(c), c.DigestsEqual("orders", 0, 150))

@@ -1,3 +1,5 @@
+//go:build long
+
 package chaos
 
 import (
@@ -6,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -13,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/api"
+	"chronik/internal/cluster/metadata"
 	"chronik/test/harness"
 )
 
@@ -31,9 +36,8 @@ func (e *env) storm(n int, ways ...nemesis) {
 	}
 }
 
-// TestLongAcks1 checks the promise for acks=1: as durable as acks=all.
-func TestLongAcks1(t *testing.T) {
-	long(t)
+// TestAcks1 checks the promise for acks=1: as durable as acks=all.
+func TestAcks1(t *testing.T) {
 	t.Parallel()
 	e := &env{t: t, rng: seed(t)}
 	e.c = harness.Start(t, harness.Options{Threshold: 300})
@@ -45,10 +49,9 @@ func TestLongAcks1(t *testing.T) {
 	e.quiet(errorsOfRestored...)
 }
 
-// TestLongSmallWindows has few outstanding records, each in its own batch, so that nearly
+// TestSmallWindows has few outstanding records, each in its own batch, so that nearly
 // every change of leader causes a retry of a record that was appended already.
-func TestLongSmallWindows(t *testing.T) {
-	long(t)
+func TestSmallWindows(t *testing.T) {
 	e := &env{t: t, rng: seed(t)}
 	e.c = harness.Start(t, harness.Options{Threshold: 300})
 	e.l = startLoad(t, e.c, loadOptions{window: 2, size: 20})
@@ -59,9 +62,8 @@ func TestLongSmallWindows(t *testing.T) {
 	e.quiet()
 }
 
-// TestLongRollingRestarts restarts one node after the other, as an upgrade does.
-func TestLongRollingRestarts(t *testing.T) {
-	long(t)
+// TestRollingRestarts restarts one node after the other, as an upgrade does.
+func TestRollingRestarts(t *testing.T) {
 	t.Parallel()
 	e := &env{t: t, rng: seed(t)}
 	e.c = harness.Start(t, harness.Options{Threshold: 300})
@@ -94,9 +96,8 @@ func TestLongRollingRestarts(t *testing.T) {
 	e.quiet()
 }
 
-// TestLongManyPartitions kills nodes of a cluster with a hundred partitions.
-func TestLongManyPartitions(t *testing.T) {
-	long(t)
+// TestManyPartitions kills nodes of a cluster with a hundred partitions.
+func TestManyPartitions(t *testing.T) {
 	e := &env{t: t, rng: seed(t)}
 	e.c = harness.Start(t, harness.Options{Threshold: 100})
 	e.l = startLoad(t, e.c, loadOptions{partitions: 100, window: 2, size: 20, rate: 20 * time.Millisecond})
@@ -110,9 +111,8 @@ func TestLongManyPartitions(t *testing.T) {
 	e.quiet()
 }
 
-// TestLongTopicsComeAndGo creates, fills and deletes topics of the same names while nodes are killed.
-func TestLongTopicsComeAndGo(t *testing.T) {
-	long(t)
+// TestTopicsComeAndGo creates, fills and deletes topics of the same names while nodes are killed.
+func TestTopicsComeAndGo(t *testing.T) {
 	t.Parallel()
 	e := &env{t: t, rng: seed(t)}
 	e.c = harness.Start(t, harness.Options{Threshold: 100})
@@ -239,4 +239,76 @@ func (e *env) quiet(allowed ...string) {
 	for _, line := range trouble(e.c, append(allowed, e.allowed...)...) {
 		e.t.Errorf("log: %s", line)
 	}
+}
+
+// TestIdleGroups kills or freezes a node while every group is idle. The others lead
+// each of its groups as soon as if the groups were active, every partition takes records, and all groups become idle
+// again.
+func TestIdleGroups(t *testing.T) {
+	const topic, partitions = "idle", 48
+	e := &env{t: t, rng: seed(t)}
+	e.c = harness.Start(t, harness.Options{})
+	e.c.CreateTopic(topic, partitions)
+	records := int64(0)
+	produce := func(without int) time.Duration {
+		records++
+		return e.freshClient(without, topic, partitions)
+	}
+	produce(0)
+	for range rounds(t, 1) {
+		for _, nemesis := range []struct {
+			name       string
+			begin, end syscall.Signal
+			// the election timeout with its random part, after the time to notice the failure
+			leadersAfter time.Duration
+		}{
+			{name: "killed", begin: syscall.SIGKILL, leadersAfter: 1500 * time.Millisecond},
+			{name: "frozen", begin: syscall.SIGSTOP, end: syscall.SIGCONT, leadersAfter: 3500 * time.Millisecond},
+		} {
+			rested := e.c.Eventually(30*time.Second, "all rest", func() error { return resting(e.c) })
+			// Choose a node that leads. Until the others notice its death, they name it to clients, and
+			// a new client that asks it for a producer id waits for its own timeout.
+			id, _, err := e.c.Leader(fmt.Sprintf("%s-%d", topic, e.rng.IntN(partitions)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			e.signal(id, nemesis.begin)
+			elected := e.c.Eventually(10*time.Second, "others lead every group",
+				func() error { return ledByOthers(e.c, id) })
+			fresh := produce(id)
+			t.Logf("at rest after %v; node %d %s: all groups led by others after %v, each served %v later", rested, id,
+				nemesis.name, elected, fresh)
+			harness.AtMost(t, "time until others led every group", elected, nemesis.leadersAfter)
+			harness.AtMost(t, "time until each partition accepted a record", fresh, 2*time.Second)
+			if nemesis.end != 0 {
+				e.signal(id, nemesis.end)
+			} else {
+				e.gone(id)
+				e.c.Restart(id)
+			}
+			e.c.Eventually(30*time.Second, "whole", func() error { return whole(e.c) })
+		}
+	}
+	e.c.Eventually(30*time.Second, "all rest at the end", func() error { return resting(e.c) })
+	for p := range partitions {
+		if err := e.c.DigestsEqual(topic, p, records); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// resting reports whether every group is idle, except the metadata group, which is never idle.
+func resting(c *harness.Cluster) error {
+	for _, n := range c.Nodes() {
+		var rs api.Replicas
+		if err := c.Get(n.ID, "/v1/replicas", &rs); err != nil {
+			return err
+		}
+		for _, r := range rs.Replicas {
+			if r.RaftGroup != metadata.MetaTopic && !r.Idle {
+				return fmt.Errorf("node %d: %s is awake", n.ID, r.RaftGroup)
+			}
+		}
+	}
+	return nil
 }

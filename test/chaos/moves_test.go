@@ -1,3 +1,5 @@
+//go:build long
+
 package chaos
 
 import (
@@ -11,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// moveNemeses change which nodes have the replicas, and which of them lead. test/cluster/balance has more nodes, and
+// moveNemeses change which nodes have the replicas, and which of them lead. test/cluster/nodes has more nodes, and
 // drains them.
 var moveNemeses = []nemesis{
 	{"take replicas away", takeReplicas},

@@ -1,3 +1,5 @@
+//go:build long
+
 package chaos
 
 import (
@@ -49,11 +51,10 @@ func resident(t *testing.T, pid int) (kib int) {
 	return kib << 10
 }
 
-// TestLongSlowLink limits the link between the leader and a follower to 8 bytes a second, for all classes and then for
+// TestSlowLink limits the link between the leader and a follower to 8 bytes a second, for all classes and then for
 // all but heartbeats. The others serve, terms do not rise steadily, no node collects data that it cannot
 // send, and the follower catches up soon after.
-func TestLongSlowLink(t *testing.T) {
-	long(t)
+func TestSlowLink(t *testing.T) {
 	c := harness.Start(t, harness.Options{Threshold: 300, Proxied: true})
 	e := &env{
 		t:   t,
@@ -114,10 +115,9 @@ var shapes = []struct {
 	}},
 }
 
-// TestLongAsymmetricPartition drops the packets of one direction only. Wherever two
+// TestAsymmetricPartition drops the packets of one direction only. Wherever two
 // nodes still hear each other, producers are served during the partition, and terms do not rise steadily.
-func TestLongAsymmetricPartition(t *testing.T) {
-	long(t)
+func TestAsymmetricPartition(t *testing.T) {
 	c := harness.Start(t, harness.Options{Threshold: 300, Namespaces: true})
 	e := &env{t: t, c: c, rng: seed(t), l: startLoad(t, c, loadOptions{size: 100, rate: 3 * time.Millisecond})}
 	e.healed("whole at the beginning")
@@ -144,10 +144,9 @@ func TestLongAsymmetricPartition(t *testing.T) {
 	e.l.finish()
 }
 
-// TestLongCutOffLeader checks that a leader which only clients reach steps down, and does not answer
+// TestCutOffLeader checks that a leader which only clients reach steps down, and does not answer
 // for decisions that the others make meanwhile.
-func TestLongCutOffLeader(t *testing.T) {
-	long(t)
+func TestCutOffLeader(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Threshold: 300, Namespaces: true})
 	e := &env{t: t, c: c, rng: seed(t), l: startLoad(t, c, loadOptions{size: 100, rate: 3 * time.Millisecond})}
@@ -177,9 +176,8 @@ func ledBeside(c *harness.Cluster, id int) error {
 	return nil
 }
 
-// TestLongAllKilledRepeatedly kills all three nodes at once, several times before they have recovered.
-func TestLongAllKilledRepeatedly(t *testing.T) {
-	long(t)
+// TestAllKilledRepeatedly kills all three nodes at once, several times before they have recovered.
+func TestAllKilledRepeatedly(t *testing.T) {
 	c := harness.Start(t, harness.Options{Threshold: 200})
 	e := &env{t: t, c: c, rng: seed(t), l: startLoad(t, c, loadOptions{size: 100, rate: 2 * time.Millisecond})}
 	e.healed("whole at the beginning")
@@ -196,10 +194,9 @@ func TestLongAllKilledRepeatedly(t *testing.T) {
 	e.quiet()
 }
 
-// TestLongHundredGroupsRejoin wipes a node that holds a hundred partitions and the coordinator shards. All of
+// TestHundredGroupsRejoin wipes a node that holds a hundred partitions and the coordinator shards. All of
 // them come back at the same time, under load.
-func TestLongHundredGroupsRejoin(t *testing.T) {
-	long(t)
+func TestHundredGroupsRejoin(t *testing.T) {
 	c := harness.Start(t, harness.Options{Threshold: 50})
 	e := &env{
 		t:   t,
@@ -266,9 +263,8 @@ func transferCluster(t *testing.T, disk int64) *env {
 	return e
 }
 
-// TestLongLeaderChangesInMidTransfer moves the leadership while a snapshot is being transferred.
-func TestLongLeaderChangesInMidTransfer(t *testing.T) {
-	long(t)
+// TestLeaderChangesInMidTransfer moves the leadership while a snapshot is being transferred.
+func TestLeaderChangesInMidTransfer(t *testing.T) {
 	e := transferCluster(t, 0)
 	leader, _ := e.leaderBut("load-0", 3)
 	e.c.Stop(leader)
@@ -278,10 +274,9 @@ func TestLongLeaderChangesInMidTransfer(t *testing.T) {
 	e.quiet(noMajority) // only one node has the data while the leader restarts
 }
 
-// TestLongDiskFullWhileStaging fills the receiver's disk while a snapshot is being staged. The node keeps running, the
+// TestDiskFullWhileStaging fills the receiver's disk while a snapshot is being staged. The node keeps running, the
 // transfer waits, and continues when there is space.
-func TestLongDiskFullWhileStaging(t *testing.T) {
-	long(t)
+func TestDiskFullWhileStaging(t *testing.T) {
 	e := transferCluster(t, 512<<20)
 	e.c.FillDisk(3, 0)
 	e.c.Eventually(15*time.Second, "node 3 notices", func() error {
@@ -301,9 +296,8 @@ func TestLongDiskFullWhileStaging(t *testing.T) {
 	e.quiet("disk full: records are refused", "disk tight", "no space left on device")
 }
 
-// TestLongRecordsGoDuringTransfer deletes the oldest records while a snapshot that contains them is being transferred.
-func TestLongRecordsGoDuringTransfer(t *testing.T) {
-	long(t)
+// TestRecordsGoDuringTransfer deletes the oldest records while a snapshot that contains them is being transferred.
+func TestRecordsGoDuringTransfer(t *testing.T) {
 	e := transferCluster(t, 0)
 	const gone = 5
 	e.c.Eventually(20*time.Second, "there are records to delete", func() error {

@@ -1,3 +1,5 @@
+//go:build long
+
 package chaos
 
 import (
@@ -47,14 +49,6 @@ func seedValue(t *testing.T) (*rand.Rand, uint64) {
 	}
 	t.Logf("CHRONIK_SEED=%d", s)
 	return rand.New(rand.NewPCG(s, 0)), s
-}
-
-// long skips a test that only 'make long' and 'make chaos-rounds' run.
-func long(t *testing.T) {
-	t.Helper()
-	if os.Getenv("CHRONIK_ROUNDS") == "" {
-		harness.Long(t)
-	}
 }
 
 // rounds returns CHRONIK_ROUNDS, or short if it is not set.
@@ -208,13 +202,13 @@ func restoreStopped(e *env) string {
 	id := e.anyNode()
 	old := filepath.Join(e.t.TempDir(), "older")
 	e.c.Stop(id)
-	copyDir(e.t, e.c.Node(id).Dir, old)
+	harness.CopyDir(e.t, e.c.Node(id).Dir, old)
 	e.c.Restart(id)
 	e.healed("whole before the restore")
 	d := e.between(0, time.Second)
 	e.kill(id)
 	e.c.Wipe(id)
-	copyDir(e.t, old, e.c.Node(id).Dir)
+	harness.CopyDir(e.t, old, e.c.Node(id).Dir)
 	e.c.Restart(id)
 	return fmt.Sprintf("node %d, %v old", id, d)
 }
@@ -230,7 +224,7 @@ func restoreRunning(e *env) string {
 	d := e.between(0, time.Second)
 	e.kill(id)
 	e.c.Wipe(id)
-	copyDir(e.t, old, e.c.Node(id).Dir)
+	harness.CopyDir(e.t, old, e.c.Node(id).Dir)
 	e.c.Restart(id)
 	return fmt.Sprintf("node %d, %v old%s", id, d, e.wipeIfRefused(id))
 }
@@ -299,14 +293,4 @@ func restartGracefully(e *env) string {
 	e.c.Stop(id)
 	e.c.Restart(id)
 	return fmt.Sprintf("node %d", id)
-}
-
-func copyDir(t *testing.T, from, to string) {
-	t.Helper()
-	if err := os.RemoveAll(to); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := exec.Command("cp", "-a", from, to).CombinedOutput(); err != nil {
-		t.Fatalf("cp: %v %s", err, out)
-	}
 }

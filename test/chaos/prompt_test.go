@@ -1,3 +1,5 @@
+//go:build long
+
 package chaos
 
 import (
@@ -47,11 +49,10 @@ func TestRestartedNodesServePromptly(t *testing.T) {
 	harness.AtMost(t, "median time from start to serving", took[len(took)/2], 400*time.Millisecond)
 }
 
-// TestLongLeadersMoveFromFrozenNode freezes a process, which keeps its connections. The others
+// TestLeadersMoveFromFrozenNode freezes a process, which keeps its connections. The others
 // elect leaders for every group within little more than two election timeouts, and a client
 // that has no connection to the frozen node is served at once.
-func TestLongLeadersMoveFromFrozenNode(t *testing.T) {
-	long(t)
+func TestLeadersMoveFromFrozenNode(t *testing.T) {
 	e := &env{t: t, rng: seed(t)}
 	e.c = harness.Start(t, harness.Options{})
 	e.l = startLoad(t, e.c, loadOptions{partitions: 12, size: 20, rate: 5 * time.Millisecond})

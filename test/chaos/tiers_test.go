@@ -1,12 +1,16 @@
+//go:build long
+
 package chaos
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/test/check"
 	"chronik/test/harness"
@@ -92,7 +96,7 @@ func (ti *tiered) judge() []check.Violation {
 	ti.clone()
 	adm := kadm.NewClient(ti.cl)
 	var ends kadm.ListedOffsets
-	ti.c.Eventually(30*time.Second, "segments are cold", func() error {
+	ti.c.Eventually(30*time.Second, "segments are remote", func() error {
 		local, err := adm.ListLocalLogStartOffsets(ti.t.Context(), tieredTopic)
 		if err = errors.Join(err, local.Error()); err != nil || local[tieredTopic][0].Offset == 0 {
 			return errors.Join(fmt.Errorf("the local records begin at %v", local), err)
@@ -112,4 +116,42 @@ func (ti *tiered) judge() []check.Violation {
 		clone.violate(h.Check()...)
 	}
 	return clone.found
+}
+
+// drill restores the cluster from the object store, runs its first node beside the original, and deletes a topic
+// there. The load would notice if that reached the original.
+func (ti *tiered) drill(e *env) string {
+	ti.store.Mend()
+	dir := filepath.Join(e.t.TempDir(), "drill")
+	var cluster kadm.Metadata
+	e.c.Eventually(time.Minute, "the backup is restored", func() (err error) {
+		if cluster, err = kadm.NewClient(e.l.cl).BrokerMetadata(e.t.Context()); err != nil {
+			return err
+		}
+		if _, err = e.c.CLI("snapshot", "create", "--upload"); err != nil {
+			return err
+		}
+		_, err = e.c.CLI("restore", "--from", ti.store.URL, "--cluster", cluster.Cluster, "--node-id", "1",
+			"--data-dir", dir)
+		return err
+	})
+	node := harness.Run(e.t, harness.NewNode(e.t, e.c.Exe, dir, "--node-id", "1", "--set", ti.store.Setting()))
+	defer node.Kill()
+	cl := e.c.Client(kgo.SeedBrokers(node.Kafka))
+	defer cl.Close()
+	e.c.Eventually(30*time.Second, "the restored node deletes a topic", func() error {
+		ctx, cancel := context.WithTimeout(e.t.Context(), 20*time.Second)
+		defer cancel()
+		adm := kadm.NewClient(cl)
+		named, err := adm.BrokerMetadata(ctx)
+		if err != nil {
+			return err
+		}
+		if len(named.Brokers) > 1 {
+			e.t.Fatalf("the restored node names the brokers %+v", named.Brokers)
+		}
+		done, err := adm.DeleteTopic(ctx, e.l.o.topic)
+		return errors.Join(err, done.Err)
+	})
+	return "its node deleted the topic " + e.l.o.topic
 }

@@ -1,3 +1,5 @@
+//go:build long
+
 package chaos
 
 import (
@@ -78,9 +80,8 @@ var cuts = []nemesis{
 	{"all killed", killAll},
 }
 
-// TestLongTransferIsCut disturbs the transfer of a snapshot of 1 MiB records at either end.
-func TestLongTransferIsCut(t *testing.T) {
-	long(t)
+// TestTransferIsCut disturbs the transfer of a snapshot of 1 MiB records at either end.
+func TestTransferIsCut(t *testing.T) {
 	rng := seed(t)
 	c := harness.Start(t, harness.Options{
 		Threshold: 10, Set: []string{"snapshot.max_bytes_per_second=10MiB", "snapshot.hold_bytes=1MiB"},

@@ -1,3 +1,5 @@
+//go:build long
+
 package chaos
 
 import (
@@ -318,7 +320,7 @@ func startCopiers(ctx context.Context, e *env, members *sync.WaitGroup) (all []*
 }
 
 // TestTransactions copies records with every kind of client while nodes are killed, frozen, restarted and cut off, and
-// while clients are killed. Each record is in each output exactly once: 'make txn MINUTES=30'.
+// while clients are killed. Each record is in each output exactly once: 'make chaos WHAT=txn MINUTES=30'.
 func TestTransactions(t *testing.T) {
 	limit := stormTime(t)
 	e := &env{t: t, rng: seed(t)}

@@ -1,3 +1,5 @@
+//go:build long
+
 package cli
 
 import (
@@ -8,9 +10,8 @@ import (
 	"chronik/test/harness"
 )
 
-// TestLongBenchLimit checks the JSON fields of 'chronik bench limit', which scripts read.
-func TestLongBenchLimit(t *testing.T) {
-	harness.Long(t)
+// TestBenchLimit checks the JSON fields of 'chronik bench limit', which scripts read.
+func TestBenchLimit(t *testing.T) {
 	t.Parallel()
 	exe := harness.Binary(t)
 	bench := func(t *testing.T, args ...string) result {

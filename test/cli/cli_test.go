@@ -1,3 +1,5 @@
+//go:build long
+
 package cli
 
 import (
@@ -75,9 +77,8 @@ func equal(t *testing.T, what, got, want string) {
 	}
 }
 
-// TestLongCommands runs all tests that need a cluster of three nodes, on the same cluster.
-func TestLongCommands(t *testing.T) {
-	harness.Long(t)
+// TestCommands runs all tests that need a cluster of three nodes, on the same cluster.
+func TestCommands(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{
 		Threshold: 100, Set: []string{"object_store.url=file://" + filepath.Join(t.TempDir(), "store")},
@@ -273,7 +274,7 @@ func groups(t *testing.T, c *harness.Cluster) {
 	}
 	defer func() { _ = member.Process.Kill() }()
 	c.Eventually(20*time.Second, "the member is there", func() error {
-		if s := must(t, c, "", "group", "describe", "g"); !strings.Contains(s, "group g: Stable, 1 members") {
+		if s := must(t, c, "", "group", "describe", "g"); !strings.Contains(s, "group g: Stable, 1 member,") {
 			return fmt.Errorf("%s", s)
 		}
 		return nil

@@ -1,3 +1,5 @@
+//go:build long
+
 package cli
 
 import (
@@ -20,10 +22,9 @@ var exampleOrder = []string{
 	"dev kill", "dev wipe", "dev restart", "config print", "config check", "config reference", "version",
 }
 
-// TestLongExamples runs the examples of --help as a user pastes them, in the directory in which 'chronik dev' was
+// TestExamples runs the examples of --help as a user pastes them, in the directory in which 'chronik dev' was
 // started.
-func TestLongExamples(t *testing.T) {
-	harness.Long(t)
+func TestExamples(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{})
 	dir := t.TempDir()

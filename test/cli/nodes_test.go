@@ -1,3 +1,5 @@
+//go:build long
+
 package cli
 
 import (
@@ -5,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -12,9 +15,8 @@ import (
 	"chronik/test/harness"
 )
 
-// TestLongNodesLeave empties, keeps and removes nodes: first one that runs, then one that is dead.
-func TestLongNodesLeave(t *testing.T) {
-	harness.Long(t)
+// TestNodesLeave empties, keeps and removes nodes: first one that runs, then one that is dead.
+func TestNodesLeave(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 4})
 	must(t, c, "", "topic", "create", "orders", "--partitions", "12", "--replication-factor", "3")
@@ -92,10 +94,9 @@ func held(t *testing.T, c *harness.Cluster, id, n int) {
 	})
 }
 
-// TestLongReplicationFactor: the topic and the consumer groups of a node that was alone survive its death after it has
+// TestReplicationFactor: the topic and the consumer groups of a node that was alone survive its death after it has
 // got company.
-func TestLongReplicationFactor(t *testing.T) {
-	harness.Long(t)
+func TestReplicationFactor(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	c.Set(1, "cluster.peers=1@"+c.Node(1).Raft) // the others join with the same list
@@ -135,4 +136,45 @@ func TestLongReplicationFactor(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// TestFrozenNode: the process of the node with the first address is frozen, so the address accepts connections and
+// never answers. Every command uses the others.
+func TestFrozenNode(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{})
+	must(t, c, "", "topic", "create", "orders", "--partitions", "3")
+	must(t, c, "a\nb\n", "produce", "orders")
+	must(t, c, "", "consume", "orders", "--group", "billing", "--max", "1")
+	must(t, c, "", "health", "--wait", "20s")
+	if err := syscall.Kill(c.Node(1).PID, syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = syscall.Kill(c.Node(1).PID, syscall.SIGCONT) })
+	c.Eventually(20*time.Second, "the others notice it", func() error {
+		var cl api.Cluster
+		if err := c.Get(2, "/v1/cluster", &cl); err != nil {
+			return err
+		}
+		if cl.NodeByID(1).Alive {
+			return errors.New("it counts as alive")
+		}
+		return nil
+	})
+	for _, command := range []string{
+		"status", "topic list", "topic describe orders", "group list", "group describe billing", "txn list",
+		"quota list", "cluster rebalance --dry-run",
+		"consume orders --from-beginning --exit-at-end", "produce orders", "consume orders --group billing --max 1",
+		"topic create more", "topic delete more",
+	} {
+		began := time.Now()
+		out := must(t, c, "c\n", strings.Fields(command)...)
+		harness.AtMost(t, command, time.Since(began), 10*time.Second)
+		if command == "status" && !strings.Contains(out, "node 1 is down or out of reach") {
+			t.Errorf("%s", out)
+		}
+	}
+	if r := runCLI(t, c, nil, "health"); r.code != 1 || !strings.Contains(r.errs, "the cluster is not healthy") {
+		t.Errorf("exit code %d: %s%s", r.code, r.out, r.errs)
+	}
 }

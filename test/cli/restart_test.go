@@ -1,3 +1,5 @@
+//go:build long
+
 package cli
 
 import (
@@ -51,10 +53,9 @@ func has(file, text string) error {
 	return err
 }
 
-// TestLongOnlyNodeRestarts kills the only node of a cluster while commands run. They must report it and go on by
+// TestOnlyNodeRestarts kills the only node of a cluster while commands run. They must report it and go on by
 // themselves.
-func TestLongOnlyNodeRestarts(t *testing.T) {
-	harness.Long(t)
+func TestOnlyNodeRestarts(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	must(t, c, "", "topic", "create", "news", "--partitions", "1")

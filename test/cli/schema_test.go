@@ -1,3 +1,5 @@
+//go:build long
+
 package cli
 
 import (
@@ -42,9 +44,8 @@ func (term *terminal) run(script string, code int, want ...string) {
 	}
 }
 
-// TestLongSchemas runs the commands of docs/schemas.md. Then it moves the schemas to a cluster with logins and ACLs.
-func TestLongSchemas(t *testing.T) {
-	harness.Long(t)
+// TestSchemas runs the commands of docs/schemas.md. Then it moves the schemas to a cluster with logins and ACLs.
+func TestSchemas(t *testing.T) {
 	t.Parallel()
 	first := harness.Start(t, harness.Options{Nodes: 1})
 	old := "http://" + first.Node(1).Registry

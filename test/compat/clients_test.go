@@ -1,3 +1,5 @@
+//go:build long
+
 // Package compat runs the Go clients against three nodes: each produces and consumes numbered records with acks=all,
 // alone and in a consumer group of two. Some read transactions. run.sh does the same with clients in other languages.
 package compat
@@ -14,9 +16,15 @@ import (
 	"github.com/IBM/sarama"
 	kafkago "github.com/segmentio/kafka-go"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"go.uber.org/goleak"
 
 	"chronik/test/harness"
 )
+
+func TestMain(m *testing.M) {
+	// sarama's metrics start one ticker per process and never stop it.
+	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("github.com/rcrowley/go-metrics.(*meterArbiter).tick"))
+}
 
 const (
 	records    = 10_000

@@ -1,5 +1,5 @@
 // kafkajs reads a compacted topic from every offset, also from those of removed records.
-// usage: node compacted.js BOOTSTRAP TOPIC FILE, with the output of test/cluster/compact in FILE
+// usage: node compacted.js BOOTSTRAP TOPIC FILE, with the output of test/compat/compacted in FILE
 
 const assert = require('node:assert')
 const fs = require('node:fs')
@@ -11,7 +11,7 @@ const [bootstrap, topic, file] = process.argv.slice(2)
 const kafka = new Kafka({ brokers: bootstrap.split(','), logLevel: logLevel.NOTHING })
 const want = fs.readFileSync(file, 'utf8').trimEnd().split('\n')
 
-// Returns a record as test/cluster/compact prints it. A tombstone has no value.
+// Returns a record as test/compat/compacted prints it. A tombstone has no value.
 const row = m => [m.offset, m.key, ...(m.value === null ? [] : [m.value])].join('\t')
 
 async function main() {

@@ -1,5 +1,5 @@
 """kafka-python and confluent-kafka read a compacted topic from every offset, also from those of removed records.
-usage: compacted.py CLIENT BOOTSTRAP TOPIC FILE, with the output of test/cluster/compact in FILE"""
+usage: compacted.py CLIENT BOOTSTRAP TOPIC FILE, with the output of test/compat/compacted in FILE"""
 
 import sys
 import time
@@ -46,7 +46,7 @@ def confluent(bootstrap, topic):
 
 
 def rows(path):
-    """Reads the lines of test/cluster/compact. A tombstone has no value."""
+    """Reads the lines of test/compat/compacted. A tombstone has no value."""
     with open(path, "rb") as f:
         fields = [line.rstrip(b"\n").split(b"\t") for line in f]
     return [(int(r[0]), r[1], r[2] if len(r) > 2 else None) for r in fields]

@@ -1,4 +1,4 @@
-"""A producer or a consumer with its library's defaults, which test/mirror/takeover moves between clusters.
+"""A producer or a consumer with its library's defaults, which test/cluster/mirror moves between clusters.
 usage: mover.py confluent-kafka|kafka-python BOOTSTRAP TOPIC [GROUP]
 
 Without a group, it produces each line of its input. With one, it consumes until its input ends.

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The client matrix: each client produces and consumes numbered records against three
 # nodes. Installs the clients it needs; says plainly what it skips. Args: client names.
-# With --install before the names, it only installs them, for test/mirror/takeover, groups and schemas.
+# With --install before the names, it only installs them, for test/cluster/mirror, groups and schemas.
 set -uo pipefail
 cd "$(dirname "$0")"
 here=$PWD
@@ -137,7 +137,7 @@ compacted() { # compacted NAME COMMAND...: a client reads topics that were compa
   local name=$1 topic
   shift
   if [ ! -e "$data/sparse" ]; then # the first client writes the topics: one whose segments were joined, and one with single batches
-    (cd "$root" && go run ./test/cluster/compact "$boot" joined >"$data/joined" && go run ./test/cluster/compact "$boot" sparse segment.bytes=300 >"$data/sparse") || {
+    (cd "$root" && go run -tags long ./test/compat/compacted "$boot" joined >"$data/joined" && go run -tags long ./test/compat/compacted "$boot" sparse segment.bytes=300 >"$data/sparse") || {
       echo "FAIL $name-compacted: the topic is not compacted"
       failed=$((failed + 1))
       return
@@ -224,7 +224,7 @@ if prepared java; then
   compacted java-2.8 "${old[@]}" Compacted
   security java "${quick[@]}" Security
   check java java -Xmx256m -cp "$classes" Compat "$boot" java "$n"
-  later acl-decisions env CHRONIK_TEST_KAFKA=1 go -C "$root" test -count=1 -run '^TestDecisions$' ./test/compat/peers
+  later acl-decisions env CHRONIK_TEST_KAFKA=1 go -C "$root" test -tags long -count=1 -run '^TestDecisions$' ./test/compat/peers
   check java-missing java -Xmx256m -cp "$classes" Missing "$boot"
   check java-statics java -Xmx256m -cp "$classes" Statics "$boot" statics
   check java-transactions "${quick[@]}" Transactions "$boot" java-txn
@@ -239,7 +239,7 @@ fi
   -cp "flink/target/classes:$(cat flink/target/classpath)" Sink "$boot" flink
 ended
 if [ ${#libraries[@]} -gt 0 ]; then # alone, because on a machine that is too busy the heartbeats of librdkafka time out
-  limit=600 check groups env CHRONIK_TEST_CLIENTS="${libraries[*]}" go -C "$root" test -count=1 -vet=off -run '^TestOneKill$' ./test/compat/groups
+  limit=600 check groups env CHRONIK_TEST_CLIENTS="${libraries[*]}" go -C "$root" test -tags long -count=1 -vet=off -run '^TestOneKill$' ./test/compat/groups
 fi
 serializers=()
 ! want go || serializers+=(franz-go)
@@ -247,7 +247,7 @@ for name in python kafkajs java go; do
   ! prepared "schemas-$name" || serializers+=("$name")
 done
 if [ ${#serializers[@]} -gt 0 ]; then
-  check schemas env CHRONIK_TEST_CLIENTS="${serializers[*]}" go -C "$root" test -count=1 -vet=off -run '^TestClients$' ./test/compat/schemas
+  check schemas env CHRONIK_TEST_CLIENTS="${serializers[*]}" go -C "$root" test -tags long -count=1 -vet=off -run '^TestClients$' ./test/compat/schemas
 fi
 for bad in 'panic:' 'fatal error:' 'invariant broken'; do
   if grep -q "$bad" "$data"/*/node-*.log; then echo "FAIL a node's log shows $bad"; failed=$((failed + 1)); fi

@@ -1,3 +1,5 @@
+//go:build long
+
 package compat
 
 import (
@@ -16,11 +18,10 @@ import (
 	"chronik/test/harness"
 )
 
-// TestLongTransactions: three producers write transactions over two partitions and abort every third one. Each client
+// TestTransactions: three producers write transactions over two partitions and abort every third one. Each client
 // with read_committed gets the committed records, one with read_uncommitted all. So it is after a node has lost its
 // data.
-func TestLongTransactions(t *testing.T) {
-	harness.Long(t)
+func TestTransactions(t *testing.T) {
 	c := harness.Start(t, harness.Options{})
 	c.CreateTopic("moves", 2)
 	all, committed := writeTransactions(t, c, 3, 30)

@@ -1,3 +1,5 @@
+//go:build long
+
 // Package console uses the web console of a running cluster in headless Chromium.
 package console
 

@@ -1,3 +1,5 @@
+//go:build long
+
 package console
 
 import (
@@ -12,9 +14,8 @@ import (
 	"chronik/test/harness"
 )
 
-// TestLongChanges makes the changes for which the console has a button. Each asks first and shows a command.
-func TestLongChanges(t *testing.T) {
-	harness.Long(t)
+// TestChanges makes the changes for which the console has a button. Each asks first and shows a command.
+func TestChanges(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	c := cluster(t)
@@ -188,10 +189,9 @@ func changeSettings(c *harness.Cluster, p *page) {
 	}
 }
 
-// TestLongRights uses the console with rights on one topic. The console begins with the topics. It names the right that
+// TestRights uses the console with rights on one topic. The console begins with the topics. It names the right that
 // a change lacks.
-func TestLongRights(t *testing.T) {
-	harness.Long(t)
+func TestRights(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	c := harness.Start(t, harness.Options{Secure: true})

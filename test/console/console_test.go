@@ -1,3 +1,5 @@
+//go:build long
+
 package console
 
 import (
@@ -11,10 +13,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"go.uber.org/goleak"
 
 	"chronik/internal/security/clientconfig"
 	"chronik/test/harness"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // markup is a text that would change a page that does not show it as text.
 const markup = "<img src=x onerror=alert(1)>\x1b[31m\u202e"
@@ -63,10 +68,9 @@ func noProblems(t *testing.T, b *browser, expected ...string) {
 	}
 }
 
-// TestLongOperator does the work of an operator: it finds a killed node, watches it return, and resets a consumer
+// TestOperator does the work of an operator: it finds a killed node, watches it return, and resets a consumer
 // group.
-func TestLongOperator(t *testing.T) {
-	harness.Long(t)
+func TestOperator(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	c := cluster(t)
@@ -127,9 +131,8 @@ func (p *page) checkPage(path, state string) {
 	}
 }
 
-// TestLongPages opens each page on a notebook and on a phone, while all nodes run and while one is away.
-func TestLongPages(t *testing.T) {
-	harness.Long(t)
+// TestPages opens each page on a notebook and on a phone, while all nodes run and while one is away.
+func TestPages(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	c := cluster(t)
@@ -155,9 +158,8 @@ func TestLongPages(t *testing.T) {
 	noProblems(t, b, "404.*/v1/topics/missing")
 }
 
-// TestLongRecords opens records that would break a careless page.
-func TestLongRecords(t *testing.T) {
-	harness.Long(t)
+// TestRecords opens records that would break a careless page.
+func TestRecords(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	c := cluster(t)
@@ -182,9 +184,8 @@ func TestLongRecords(t *testing.T) {
 	noProblems(t, b, "400.*from=yesterday")
 }
 
-// TestLongSilence uses the console of a node that is killed. The page stays usable and leads to the other nodes.
-func TestLongSilence(t *testing.T) {
-	harness.Long(t)
+// TestSilence uses the console of a node that is killed. The page stays usable and leads to the other nodes.
+func TestSilence(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	c := cluster(t)
@@ -197,9 +198,8 @@ func TestLongSilence(t *testing.T) {
 	p.picture("silence")
 }
 
-// TestLongKeyboard uses the console without a mouse.
-func TestLongKeyboard(t *testing.T) {
-	harness.Long(t)
+// TestKeyboard uses the console without a mouse.
+func TestKeyboard(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	c := cluster(t)
@@ -233,9 +233,8 @@ func TestLongKeyboard(t *testing.T) {
 	noProblems(t, b)
 }
 
-// TestLongLogin opens the console of a cluster that wants logins. After the login, the page shows the rights.
-func TestLongLogin(t *testing.T) {
-	harness.Long(t)
+// TestLogin opens the console of a cluster that wants logins. After the login, the page shows the rights.
+func TestLogin(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	c := harness.Start(t, harness.Options{Secure: true})

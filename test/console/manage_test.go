@@ -1,3 +1,5 @@
+//go:build long
+
 package console
 
 import (
@@ -23,10 +25,9 @@ type manager struct {
 	c *harness.Cluster
 }
 
-// TestLongManage logs in as the administrator, and changes topics, groups, users and ACLs. Then the read-only user
+// TestManage logs in as the administrator, and changes topics, groups, users and ACLs. Then the read-only user
 // logs in. The page takes some of the actions, and a shell takes others with the commands that the page shows.
-func TestLongManage(t *testing.T) {
-	harness.Long(t)
+func TestManage(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	m := manager{b.open("about:blank"), harness.Start(t, harness.Options{Secure: true, Nodes: 1})}

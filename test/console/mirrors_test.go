@@ -1,3 +1,5 @@
+//go:build long
+
 package console
 
 import (
@@ -19,9 +21,8 @@ import (
 	"chronik/test/harness"
 )
 
-// TestLongMirror watches the mirror of a running cluster, and pauses, resumes and promotes its topics.
-func TestLongMirror(t *testing.T) {
-	harness.Long(t)
+// TestMirror watches the mirror of a running cluster, and pauses, resumes and promotes its topics.
+func TestMirror(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	source, c := mirrorSource(t), harness.Start(t, harness.Options{Nodes: 1})
@@ -183,9 +184,8 @@ func serveMirror(t *testing.T, m api.Mirror) string {
 	return server.URL + console.Path
 }
 
-// TestLongMirrorTroubles finds the few topics and groups that need a look among thousands.
-func TestLongMirrorTroubles(t *testing.T) {
-	harness.Long(t)
+// TestMirrorTroubles finds the few topics and groups that need a look among thousands.
+func TestMirrorTroubles(t *testing.T) {
 	t.Parallel()
 	address := serveMirror(t, troubledMirror())
 	b := start(t)

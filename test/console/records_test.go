@@ -1,3 +1,5 @@
+//go:build long
+
 package console
 
 import (
@@ -23,9 +25,8 @@ func produce(c *harness.Cluster, records ...*kgo.Record) {
 	}
 }
 
-// TestLongBinary shows keys and values that are no text. Different ones must look different.
-func TestLongBinary(t *testing.T) {
-	harness.Long(t)
+// TestBinary shows keys and values that are no text. Different ones must look different.
+func TestBinary(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	c := harness.Start(t, harness.Options{})
@@ -51,10 +52,9 @@ func TestLongBinary(t *testing.T) {
 	noProblems(t, b)
 }
 
-// TestLongSearches searches by time, partition and key in New York. The search is in the address, survives a reload,
+// TestSearches searches by time, partition and key in New York. The search is in the address, survives a reload,
 // and the browser's buttons lead to the searches before and after it.
-func TestLongSearches(t *testing.T) {
-	harness.Long(t)
+func TestSearches(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	c := harness.Start(t, harness.Options{})
@@ -132,9 +132,8 @@ func TestLongSearches(t *testing.T) {
 	noProblems(t, b)
 }
 
-// TestLongNames looks at all tables while topics, consumer groups and transactions have the longest names.
-func TestLongNames(t *testing.T) {
-	harness.Long(t)
+// TestNames looks at all tables while topics, consumer groups and transactions have the longest names.
+func TestNames(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	c := harness.Start(t, harness.Options{})

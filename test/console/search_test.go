@@ -1,3 +1,5 @@
+//go:build long
+
 package console
 
 import (
@@ -103,9 +105,8 @@ func contentOf(r *kgo.Record) string {
 	return fmt.Sprintf("%#v %#v %#v", r.Key, r.Value, append([]kgo.RecordHeader{}, r.Headers...))
 }
 
-// TestLongDeveloper does the work of a developer with records. It also runs each command that the page shows.
-func TestLongDeveloper(t *testing.T) {
-	harness.Long(t)
+// TestDeveloper does the work of a developer with records. It also runs each command that the page shows.
+func TestDeveloper(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	c := harness.Start(t, harness.Options{})

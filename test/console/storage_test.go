@@ -1,3 +1,5 @@
+//go:build long
+
 package console
 
 import (
@@ -9,9 +11,8 @@ import (
 	"chronik/test/harness"
 )
 
-// TestLongTieredTopic looks at a topic of which 3 MB are only in the object store, in the console and with the command.
-func TestLongTieredTopic(t *testing.T) {
-	harness.Long(t)
+// TestTieredTopic looks at a topic of which 3 MB are only in the object store, in the console and with the command.
+func TestTieredTopic(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	c := harness.Start(t, harness.Options{Nodes: 1, Set: []string{"object_store.url=file://" + t.TempDir()}})

@@ -1,5 +1,7 @@
-// Package harness runs real clusters for tests: it builds the chronik binary
-// once, starts 'chronik dev', and kills, restarts, wipes and queries its nodes.
+// Package harness is the one way in which tests start real nodes. It builds the chronik binary once. Start runs a
+// Cluster with 'chronik dev', whose nodes a test can kill, restart, wipe and query. Run starts a single Process.
+//
+// Tests that use it have the build tag long, so that 'go test ./...' does not even compile them. 'make long' runs them.
 package harness
 
 import (
@@ -202,7 +204,7 @@ func Start(tb testing.TB, o Options) *Cluster {
 	tb.Cleanup(func() {
 		c.stop()
 		_ = out.Close()
-		c.checkLogs()
+		checkLogs(tb, c.Logs())
 	})
 	c.Eventually(60*time.Second, "dev says ready", func() error {
 		b, err := os.ReadFile(out.Name())
@@ -276,22 +278,24 @@ func (c *Cluster) stop() {
 }
 
 // checkLogs fails the test if a node panicked, and prints the logs of a failed test.
-func (c *Cluster) checkLogs() {
-	logs := c.Logs()
+func checkLogs(tb testing.TB, logs string) {
 	for _, bad := range []string{"panic:", "fatal error:", "DATA RACE", "invariant broken"} {
 		if strings.Contains(logs, bad) {
-			c.TB.Errorf("a node's log shows %q", bad)
+			tb.Errorf("a node's log shows %q", bad)
 		}
 	}
-	if c.TB.Failed() {
-		if keep := os.Getenv("CHRONIK_TEST_KEEP"); keep != "" {
-			_ = os.WriteFile(filepath.Join(keep, strings.ReplaceAll(c.TB.Name(), "/", "_")+".log"), []byte(logs), 0o644)
-		}
-		// Only the end of each log, so that a long one does not hide the others.
-		for log := range strings.SplitSeq(logs, "--- node-") {
-			if log != "" {
-				c.TB.Logf("log of node-%s", log[:min(len(log), 6)]+log[max(min(len(log), 6), len(log)-15_000):])
-			}
+	if !tb.Failed() {
+		return
+	}
+	if keep := os.Getenv("CHRONIK_TEST_KEEP"); keep != "" {
+		name := filepath.Join(keep, strings.ReplaceAll(tb.Name(), "/", "_")+".log")
+		before, _ := os.ReadFile(name) // a test may have several clusters
+		_ = os.WriteFile(name, append(before, logs...), 0o644)
+	}
+	// Only the end of each log, so that a long one does not hide the others.
+	for log := range strings.SplitSeq(logs, "--- node-") {
+		if log != "" {
+			tb.Logf("log of node-%s", log[:min(len(log), 6)]+log[max(min(len(log), 6), len(log)-15_000):])
 		}
 	}
 }
@@ -372,17 +376,20 @@ func (c *Cluster) CLIInput(stdin string, args ...string) (string, error) {
 	return out.String(), nil
 }
 
-func (c *Cluster) must(args ...string) {
+// Must is CLI for a command that must succeed.
+func (c *Cluster) Must(args ...string) string {
 	c.TB.Helper()
-	if out, err := c.CLI(args...); err != nil {
+	out, err := c.CLI(args...)
+	if err != nil {
 		c.TB.Fatalf("%v\n%s", err, out)
 	}
+	return out
 }
 
 // Kill sends node id SIGKILL and waits until it is gone.
 func (c *Cluster) Kill(id int) {
 	c.TB.Helper()
-	c.must("dev", "kill", fmt.Sprint(id), "--data-dir", c.Dir)
+	c.Must("dev", "kill", fmt.Sprint(id), "--data-dir", c.Dir)
 }
 
 // Restart starts node id and does not wait until it is ready. Earlier releases never wait, and have no flag for it.
@@ -391,7 +398,7 @@ func (c *Cluster) Restart(id int) {
 	args := []string{"dev", "restart", fmt.Sprint(id), "--data-dir", c.Dir}
 	if out, err := c.CLI(append(args, "--wait=0s")...); err != nil &&
 		strings.Contains(out+err.Error(), "unknown flag: --wait") {
-		c.must(args...)
+		c.Must(args...)
 	} else if err != nil {
 		c.TB.Fatalf("%v\n%s", err, out)
 	}
@@ -434,19 +441,13 @@ func (c *Cluster) change(id int, f func(*Node)) {
 			f(&nodes[i])
 		}
 	}
-	b, err := json.Marshal(map[string][]Node{"nodes": nodes})
-	if err != nil {
-		c.TB.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(c.Dir, "dev.json"), b, 0o644); err != nil {
-		c.TB.Fatal(err)
-	}
+	c.save(nodes)
 }
 
 // Wipe empties node id's directory.
 func (c *Cluster) Wipe(id int) {
 	c.TB.Helper()
-	c.must("dev", "wipe", fmt.Sprint(id), "--data-dir", c.Dir)
+	c.Must("dev", "wipe", fmt.Sprint(id), "--data-dir", c.Dir)
 }
 
 // Join starts one more node with the same peers and settings, and waits until it is ready.

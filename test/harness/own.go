@@ -2,6 +2,7 @@ package harness
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -49,7 +50,7 @@ func (c *Cluster) startOwn(tb testing.TB, o Options) {
 		c.stopOwn() // gracefully, before the guard kills them
 		_ = guard.Close()
 		_ = lock.Close()
-		c.checkLogs()
+		checkLogs(tb, c.Logs())
 	})
 	for _, n := range nodes {
 		c.Restart(n.ID)
@@ -140,21 +141,12 @@ func (c *Cluster) guard() io.Closer {
 	if err := cmd.Start(); err != nil {
 		c.TB.Fatal(err)
 	}
-	return closer(func() error { return firstError(w.Close(), cmd.Wait()) })
+	return closer(func() error { return errors.Join(w.Close(), cmd.Wait()) })
 }
 
 type closer func() error
 
 func (f closer) Close() error { return f() }
-
-func firstError(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
 
 // stopOwn stops the nodes gracefully, and kills those that do not stop.
 func (c *Cluster) stopOwn() {

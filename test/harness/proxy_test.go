@@ -8,7 +8,11 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"go.uber.org/goleak"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // ends is a connection from node 1 to node 2 through a proxy, after its hello.
 type ends struct {

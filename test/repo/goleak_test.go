@@ -19,9 +19,7 @@ var noLeakTest = map[string]string{
 	"cmd/chronik":                         "none: a program, which ends",
 	"test/sim/guest":                      "none: a program, which ends",
 	"test/sim/machine/testdata/guest":     "none: a program, which ends",
-	"test/bench":                          "none: a program, which ends",
 	"test/bench/nats":                     "none: a program, which ends",
-	"test/bench/transact":                 "none: only programs use it, which end",
 }
 
 // pkgFiles holds the facts about a package that this test needs.

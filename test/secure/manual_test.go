@@ -1,3 +1,5 @@
+//go:build long
+
 package secure
 
 import (
@@ -22,9 +24,8 @@ const newCluster = "Secure a new cluster"
 // ownPorts gives a local cluster free ports.
 const ownPorts = `[ "$1" = dev ] && set -- "$@" --base-port %d`
 
-// TestLongManual runs the commands of docs/security.md word for word: a local cluster, and the first node of a new one.
-func TestLongManual(t *testing.T) {
-	harness.Long(t)
+// TestManual runs the commands of docs/security.md word for word: a local cluster, and the first node of a new one.
+func TestManual(t *testing.T) {
 	harness.Slot(t)
 	m := newManual(t, fmt.Sprintf(ownPorts, harness.FreeBase(t, 3)))
 

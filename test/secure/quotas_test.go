@@ -1,3 +1,5 @@
+//go:build long
+
 package secure
 
 import (
@@ -16,10 +18,9 @@ import (
 	"chronik/test/harness"
 )
 
-// TestLongQuotas lets two users write and read a topic at full speed. One has a quota: it gets that much, and not more.
+// TestQuotas lets two users write and read a topic at full speed. One has a quota: it gets that much, and not more.
 // A change counts within seconds. No request of either user fails.
-func TestLongQuotas(t *testing.T) {
-	harness.Long(t)
+func TestQuotas(t *testing.T) {
 	c := harness.Start(t, harness.Options{Secure: true})
 	c.CreateTopic(topic, 1)
 	free, limited := newTraffic(t, c, "free"), newTraffic(t, c, "limited")

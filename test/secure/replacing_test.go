@@ -1,3 +1,5 @@
+//go:build long
+
 package secure
 
 import (
@@ -19,11 +21,10 @@ import (
 	"chronik/test/harness"
 )
 
-// TestLongReplacing replaces the CA and all certificates of a running cluster, revokes the old ones, and kills a node
+// TestReplacing replaces the CA and all certificates of a running cluster, revokes the old ones, and kills a node
 // in between. No request of a client fails. Another client gets its right and loses it again and again: it is refused
 // only without the right.
-func TestLongReplacing(t *testing.T) {
-	harness.Long(t)
+func TestReplacing(t *testing.T) {
 	c := harness.Start(t, harness.Options{Secure: true})
 	admin, dir := c.ClientFile(), filepath.Join(c.Dir, "secure")
 	c.CreateTopic(topic, 3)

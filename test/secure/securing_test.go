@@ -1,3 +1,5 @@
+//go:build long
+
 package secure
 
 import (
@@ -19,11 +21,10 @@ import (
 
 const topic = "orders"
 
-// TestLongSecuring takes a running plaintext cluster to TLS, logins and ACLs with the commands and settings of
+// TestSecuring takes a running plaintext cluster to TLS, logins and ACLs with the commands and settings of
 // docs/security.md, under load. No request fails and no record is lost. A node is killed while half of the cluster uses
 // TLS.
-func TestLongSecuring(t *testing.T) {
-	harness.Long(t)
+func TestSecuring(t *testing.T) {
 	c := harness.Start(t, harness.Options{})
 	c.CreateTopic(topic, 3)
 	before := startLoad(t, c, "before", nil)
@@ -82,7 +83,7 @@ func TestLongSecuring(t *testing.T) {
 	}
 }
 
-// running is the section of docs/security.md that TestLongSecuring follows.
+// running is the section of docs/security.md that TestSecuring follows.
 const running = "Secure a running cluster"
 
 var setting = regexp.MustCompile(`(?m)^ *([a-z_.]+) = "(.*)"$`)

@@ -11,6 +11,7 @@
 //	go run ./test/bench/peers [-part throughput,latency] [-only REGEXP] [-rounds 5] [-seconds 5]
 //	go run ./test/bench/peers -part overview -peers chronik -build old=PROGRAM    # beside another build
 //	go run ./test/bench/peers -render    # measure nothing, print the tables
+//	go run ./test/bench/peers -bootstrap ADDRESS    # the cost of transactions on a running cluster
 package main
 
 import (
@@ -92,6 +93,7 @@ func main() {
 	results := flag.String("results", "tmp/bench-peers", "where results are kept")
 	docs := flag.String("docs", "", "also write the tables to "+tablesFile+" in this directory")
 	render := flag.Bool("render", false, "measure nothing, only print the tables of the results that are kept")
+	running := flag.String("bootstrap", "", "measure only the transactions of the running cluster at this address")
 	flag.Parse()
 	b.length, b.warm = time.Duration(*seconds*float64(time.Second)), time.Duration(*warm*float64(time.Second))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -103,6 +105,9 @@ func main() {
 		}
 		if b.batch <= 0 {
 			return errors.New("-batch must be above 0")
+		}
+		if *running != "" {
+			return b.transactionsOf(ctx, *running)
 		}
 		if !*render {
 			err = b.run(ctx, *which, *who, *data, *results)

@@ -10,8 +10,11 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"go.uber.org/goleak"
 	"pgregory.net/rapid"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestHistogramIsWithinTwoPercent(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {

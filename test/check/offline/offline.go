@@ -255,7 +255,7 @@ func (r *replica) readRemote(capt raftgroup.Capture) error {
 			err = r.add(b)
 		}
 		if err != nil {
-			return fmt.Errorf("cold segment %s: %w", i.FolderName(), err)
+			return fmt.Errorf("remote segment %s: %w", i.FolderName(), err)
 		}
 	}
 	return nil

@@ -1,8 +1,19 @@
+//go:build long
+
+// Package transfer measures the transfer of a snapshot between two processes over
+// loopback, compares it with a bare copy of the same bytes in the same run, and limits its
+// costs: bytes sent twice after kills, bytes sent that the receiver already had, memory.
+//
+//	make stress WHAT=transfer
+//
+// moves 2 GiB and checks the ratios. 'make long' moves 96 MiB and checks only those that
+// do not depend on time.
 package transfer
 
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,9 +29,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/test/harness"
 )
 
 const (
@@ -32,7 +46,7 @@ const (
 // size returns the number of bytes to move, and whether the test checks times.
 func size(t *testing.T) (n int64, full bool) {
 	t.Helper()
-	text := os.Getenv("CHRONIK_TEST_TRANSFER_BYTES")
+	text := os.Getenv("CHRONIK_TEST_BYTES")
 	if text == "" {
 		return 96 * mib, false
 	}
@@ -43,20 +57,12 @@ func size(t *testing.T) (n int64, full bool) {
 	return n, true
 }
 
-// must ends the test if there is an error.
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // dataDir returns a directory on this disk, not on a memory file system.
 func dataDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp(".", "transfer-data-") //nolint:usetesting // TempDir may be on a memory file system
-	must(t, err)
-	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
+	testkit.NoErr(t, err)
+	t.Cleanup(func() { testkit.NoErr(t, os.RemoveAll(dir)) })
 	return dir
 }
 
@@ -65,27 +71,27 @@ func fileName(i int) string { return fmt.Sprintf("%02d.log", i) }
 // makeState writes files of total bytes and a checkpoint that names them into dir.
 func makeState(t *testing.T, dir string, total int64) {
 	t.Helper()
-	must(t, os.MkdirAll(dir, 0o755))
+	testkit.NoErr(t, os.MkdirAll(dir, 0o755))
 	ck := checkpoint.Checkpoint{Group: group, Point: checkpoint.Point{Index: 100, Term: 4}, CreatedAt: time.Now()}
 	rng := rand.NewChaCha8([32]byte{1})
 	b := make([]byte, mib)
 	for i := range files {
 		f, err := os.Create(filepath.Join(dir, fileName(i)))
-		must(t, err)
+		testkit.NoErr(t, err)
 		each := total / files
 		for left := each; left > 0; left -= int64(len(b)) {
 			_, _ = rng.Read(b)
 			_, err = f.Write(b[:min(left, int64(len(b)))])
-			must(t, err)
+			testkit.NoErr(t, err)
 		}
-		must(t, errors.Join(f.Sync(), f.Close()))
+		testkit.NoErr(t, errors.Join(f.Sync(), f.Close()))
 		ck.Files = append(ck.Files, checkpoint.DataFile{Name: fileName(i), Size: each})
 	}
 	_, err := checkpoint.Write(vfs.Default, dir, ck, checkpoint.None, func(w io.Writer) (int64, error) {
 		n, err := w.Write([]byte("state"))
 		return int64(n), err
 	})
-	must(t, err)
+	testkit.NoErr(t, err)
 }
 
 // process is a source or a sink.
@@ -104,11 +110,11 @@ func start(t *testing.T, role string, args ...string) *process {
 	p.cmd.Stderr = &p.err
 	var err error
 	p.in, err = p.cmd.StdinPipe()
-	must(t, err)
+	testkit.NoErr(t, err)
 	out, err := p.cmd.StdoutPipe()
-	must(t, err)
+	testkit.NoErr(t, err)
 	p.out = bufio.NewScanner(out)
-	must(t, p.cmd.Start())
+	testkit.NoErr(t, p.cmd.Start())
 	return p
 }
 
@@ -127,7 +133,7 @@ func (p *process) next() (r report, ok bool) {
 func (p *process) ask(line string) report {
 	p.t.Helper()
 	_, err := io.WriteString(p.in, line+"\n")
-	must(p.t, err)
+	testkit.NoErr(p.t, err)
 	r, ok := p.next()
 	if !ok {
 		p.t.Fatalf("source ended: %s", lastLine(&p.err))
@@ -136,8 +142,8 @@ func (p *process) ask(line string) report {
 }
 
 func (p *process) stop() {
-	must(p.t, p.in.Close())
-	must(p.t, p.cmd.Wait())
+	testkit.NoErr(p.t, p.in.Close())
+	testkit.NoErr(p.t, p.cmd.Wait())
 }
 
 // fetch runs a sink to its end, or kills it once done bytes have arrived.
@@ -152,11 +158,11 @@ func fetch(t *testing.T, src *process, base string, kill int64) (r report, kille
 			t.Fatalf("sink ended: %v %s", p.cmd.Wait(), lastLine(&p.err))
 		}
 		if got.Final {
-			must(t, p.cmd.Wait())
+			testkit.NoErr(t, p.cmd.Wait())
 			return got, false
 		}
 		if kill > 0 && got.Done >= kill {
-			must(t, p.cmd.Process.Signal(syscall.SIGKILL))
+			testkit.NoErr(t, p.cmd.Process.Signal(syscall.SIGKILL))
 			_ = p.cmd.Wait() // killed, as it says
 			return got, true
 		}
@@ -166,31 +172,31 @@ func fetch(t *testing.T, src *process, base string, kill int64) (r report, kille
 // bareCopy copies the same files: read, loopback TCP, write, fsync.
 func bareCopy(t *testing.T, from, to string) time.Duration {
 	t.Helper()
-	must(t, os.MkdirAll(to, 0o755))
+	testkit.NoErr(t, os.MkdirAll(to, 0o755))
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.NoErr(t, err)
 	defer func() { _ = l.Close() }()
 	begin := time.Now()
 	sent := make(chan error, 1)
 	go func() { sent <- sendAll(l.Addr().String(), from) }()
 	conn, err := l.Accept()
-	must(t, err)
+	testkit.NoErr(t, err)
 	b := make([]byte, mib)
 	for i := range files {
 		st, err := os.Stat(filepath.Join(from, fileName(i)))
-		must(t, err)
+		testkit.NoErr(t, err)
 		f, err := os.Create(filepath.Join(to, fileName(i)))
-		must(t, err)
+		testkit.NoErr(t, err)
 		for left := st.Size(); left > 0; {
 			n, err := io.ReadFull(conn, b[:min(left, int64(len(b)))])
-			must(t, err)
+			testkit.NoErr(t, err)
 			_, err = f.Write(b[:n])
-			must(t, err)
+			testkit.NoErr(t, err)
 			left -= int64(n)
 		}
-		must(t, errors.Join(f.Sync(), f.Close()))
+		testkit.NoErr(t, errors.Join(f.Sync(), f.Close()))
 	}
-	must(t, errors.Join(<-sent, conn.Close()))
+	testkit.NoErr(t, errors.Join(<-sent, conn.Close()))
 	return time.Since(begin)
 }
 
@@ -235,13 +241,13 @@ func warm(t *testing.T, dir string, total int64) {
 	t.Helper()
 	name := filepath.Join(dir, "warm")
 	f, err := os.Create(name)
-	must(t, err)
+	testkit.NoErr(t, err)
 	b := make([]byte, mib)
 	for left := total; left > 0; left -= mib {
 		_, err := f.Write(b)
-		must(t, err)
+		testkit.NoErr(t, err)
 	}
-	must(t, errors.Join(f.Close(), os.Remove(name)))
+	testkit.NoErr(t, errors.Join(f.Close(), os.Remove(name)))
 	syscall.Sync()
 }
 
@@ -254,8 +260,7 @@ func rounds(full bool) int {
 
 // A follower without any data: the transfer takes at most 1/0.7 of the time of a
 // bare copy, and little memory on either side.
-func TestLongTransferAgainstBareCopy(t *testing.T) {
-	testkit.Long(t)
+func TestTransferAgainstBareCopy(t *testing.T) {
 	total, full := size(t)
 	dir := dataDir(t)
 	from := filepath.Join(dir, "g1")
@@ -267,7 +272,7 @@ func TestLongTransferAgainstBareCopy(t *testing.T) {
 		before := cpu()
 		bare = append(bare, bareCopy(t, from, to))
 		bareCPU := cpu() - before
-		must(t, os.RemoveAll(to))
+		testkit.NoErr(t, os.RemoveAll(to))
 		warm(t, dir, total)
 		src := start(t, "source", from, "0") // a new source, which has hashed nothing yet
 		base := filepath.Join(dir, fmt.Sprint("sink", i))
@@ -275,7 +280,7 @@ func TestLongTransferAgainstBareCopy(t *testing.T) {
 		transfers = append(transfers, got.Took)
 		st := src.ask("report")
 		src.stop()
-		must(t, os.RemoveAll(base))
+		testkit.NoErr(t, os.RemoveAll(base))
 		sender, receiver := (st.TopKiB-st.IdleKiB)/1024, (got.TopKiB-got.IdleKiB)/1024
 		t.Logf("%d MiB: bare copy %v, transfer %v (%.0f %%); processor: bare copy %v, sender %v, receiver %v; memory "+
 			"above idle: sender %d MiB, receiver %d MiB",
@@ -303,9 +308,9 @@ func TestTransferOfTheMissingTenth(t *testing.T) {
 	dir := dataDir(t)
 	from, base := filepath.Join(dir, "g1"), filepath.Join(dir, "sink")
 	makeState(t, from, total)
-	must(t, os.MkdirAll(filepath.Join(base, "g1"), 0o755))
+	testkit.NoErr(t, os.MkdirAll(filepath.Join(base, "g1"), 0o755))
 	for i := range files * 9 / 10 {
-		must(t, os.Link(filepath.Join(from, fileName(i)), filepath.Join(base, "g1", fileName(i))))
+		testkit.NoErr(t, os.Link(filepath.Join(from, fileName(i)), filepath.Join(base, "g1", fileName(i))))
 	}
 	src := start(t, "source", from, "0")
 	got, _ := fetch(t, src, base, 0)
@@ -320,8 +325,7 @@ func TestTransferOfTheMissingTenth(t *testing.T) {
 
 // A receiver that is killed ten times continues where it stopped. Only the bytes that were on
 // their way are sent twice, at most a chunk for each call.
-func TestLongTransferKilledTenTimes(t *testing.T) {
-	testkit.Long(t)
+func TestTransferKilledTenTimes(t *testing.T) {
 	total, full := size(t)
 	dir := dataDir(t)
 	from, base := filepath.Join(dir, "g1"), filepath.Join(dir, "sink")
@@ -352,4 +356,90 @@ func TestLongTransferKilledTenTimes(t *testing.T) {
 	if sent > limit {
 		t.Errorf("sent %d bytes, at most %d are wanted", sent, limit)
 	}
+}
+
+// TestSnapshotAgainstReplay checks that a node which lacks 2 GB catches up sooner through a snapshot than by the
+// entries of a log that is never trimmed. Real processes, no other load.
+func TestSnapshotAgainstReplay(t *testing.T) {
+	n, full := size(t)
+	if !full {
+		t.Skip("takes long: make stress WHAT=transfer")
+	}
+	took := map[string]time.Duration{}
+	for _, way := range []struct {
+		name      string
+		threshold int
+		set       []string
+	}{
+		{
+			"entries", 1 << 40, []string{
+				"snapshot.threshold_bytes=1TiB", "snapshot.interval=24h", "raftlog.max_bytes=16GiB",
+			},
+		},
+		{"snapshot", 500, nil},
+	} {
+		t.Run(way.name, func(t *testing.T) {
+			c := harness.Start(t, harness.Options{Threshold: way.threshold, Set: way.set})
+			took[way.name] = comesBack(t, c, n, way.name == "snapshot")
+		})
+	}
+	if t.Failed() {
+		return
+	}
+	t.Logf("%d MiB behind: back after %v through a snapshot, after %v by entries", n/mib, took["snapshot"],
+		took["entries"])
+	if full && took["snapshot"] >= took["entries"] {
+		t.Errorf("a snapshot is not faster than the entries")
+	}
+}
+
+// comesBack writes n bytes while node 3 is away, starts it, and returns how long it takes
+// to catch up.
+func comesBack(t *testing.T, c *harness.Cluster, n int64, bySnapshot bool) time.Duration {
+	t.Helper()
+	const group = "orders-0"
+	c.CreateTopic("orders", 1)
+	fill(t, c, 8*mib)
+	c.Kill(3)
+	fill(t, c, n)
+	_, l, err := c.Leader(group)
+	testkit.NoErr(t, err)
+	c.Restart(3)
+	took := c.Eventually(10*time.Minute, "node 3 has everything", func() error {
+		r, err := c.Replica(3, group)
+		if err == nil && (r.HighWatermark < l.HighWatermark || r.Role != "follower") {
+			err = fmt.Errorf("%+v", r)
+		}
+		return err
+	})
+	r, err := c.Replica(3, group)
+	testkit.NoErr(t, err)
+	if bySnapshot != (r.SnapshotsInstalled > 0) {
+		t.Fatalf("%d snapshots installed: %+v", r.SnapshotsInstalled, r)
+	}
+	testkit.NoErr(t, c.DigestsEqual("orders", 0, l.HighWatermark))
+	return took
+}
+
+// fill writes n incompressible bytes in records of 64 KiB.
+func fill(t *testing.T, c *harness.Cluster, n int64) {
+	t.Helper()
+	cl := c.Client(kgo.DefaultProduceTopic("orders"), kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.MaxBufferedBytes(32*mib))
+	defer cl.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancel()
+	rng := rand.NewChaCha8([32]byte{byte(n)})
+	var failed error
+	for range n / (64 << 10) {
+		v := make([]byte, 64<<10)
+		_, _ = rng.Read(v) // never fails
+		cl.Produce(ctx, &kgo.Record{Value: v}, func(_ *kgo.Record, err error) {
+			if err != nil {
+				failed = err // flushed before it is read
+			}
+		})
+	}
+	testkit.NoErr(t, cl.Flush(ctx))
+	testkit.NoErr(t, failed)
 }

@@ -1,3 +1,5 @@
+//go:build long
+
 package upgrade
 
 import (
@@ -45,7 +47,7 @@ func TestFixtureOfCompactedTopic(t *testing.T) {
 
 func (p *process) compact(t *testing.T) {
 	t.Helper()
-	if out, err := run(t, "topic", "compact", compactedTopic, "--wait", "--bootstrap", p.kafka); err != nil {
+	if out, err := run(t, "topic", "compact", compactedTopic, "--wait", "--bootstrap", p.Kafka); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 }
@@ -71,7 +73,7 @@ func writeCompacted(t *testing.T, name string) {
 			t.Fatal(err)
 		}
 	}
-	p.kill()
+	p.Kill()
 	if err := pack(dir, name); err != nil {
 		t.Fatal(err)
 	}

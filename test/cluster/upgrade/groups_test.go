@@ -1,3 +1,5 @@
+//go:build long
+
 package upgrade
 
 import (
@@ -29,7 +31,7 @@ func TestFixtureOfGroups(t *testing.T) {
 		p.groups(t, "checkpointed").write()
 		p.do(t, "snapshot", "create")
 		p.groups(t, "logged").write()
-		p.kill()
+		p.Kill()
 		testkit.NoErr(t, pack(dir, filepath.Join("testdata", "groups", *write+".tar.gz")))
 	}
 	kept, err := filepath.Glob("testdata/groups/*.tar.gz")

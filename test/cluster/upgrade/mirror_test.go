@@ -1,3 +1,5 @@
+//go:build long
+
 package upgrade
 
 import (
@@ -48,7 +50,7 @@ var keepOffsets = []string{"--set", "group.offsets_retention=3650d"}
 // do runs a command for the node, and returns its output.
 func (p *process) do(t *testing.T, args ...string) string {
 	t.Helper()
-	out, err := run(t, append(args, "--bootstrap", p.kafka)...)
+	out, err := run(t, append(args, "--bootstrap", p.Kafka)...)
 	if err != nil {
 		t.Fatalf("%v: %v\n%s", args, err, out)
 	}
@@ -60,7 +62,7 @@ func (p *process) awaitOutput(t *testing.T, want string, args ...string) {
 	t.Helper()
 	out := ""
 	for until := time.Now().Add(2 * time.Minute); time.Now().Before(until); time.Sleep(200 * time.Millisecond) {
-		if out, _ = run(t, append(args, "--bootstrap", p.kafka)...); strings.Contains(out, want) {
+		if out, _ = run(t, append(args, "--bootstrap", p.Kafka)...); strings.Contains(out, want) {
 			return
 		}
 	}
@@ -79,7 +81,7 @@ func writeMirror(t *testing.T, dir string) {
 	_, err := kadm.NewClient(plain).CreateTopics(ctx, 1, 1, map[string]*string{"retention.ms": new("-1")}, "copied",
 		"taken")
 	testkit.NoErr(t, err)
-	p.do(t, "mirror", "create", "old", "--from", source.kafka)
+	p.do(t, "mirror", "create", "old", "--from", source.Kafka)
 	for i, group := range []string{"first", "second"} {
 		for _, topic := range []string{"copied", "taken"} {
 			testkit.NoErr(t, plain.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: []byte(value(i))}).FirstErr())
@@ -97,7 +99,7 @@ func writeMirror(t *testing.T, dir string) {
 	p.do(t, "mirror", "failover", "old", "taken")
 	testkit.NoErr(t, p.client(t).ProduceSync(ctx, &kgo.Record{Topic: "taken", Value: []byte("own")}).FirstErr())
 	p.do(t, "mirror", "pause", "old", "copied")
-	p.kill()
+	p.Kill()
 }
 
 func (p *process) checkMirror(t *testing.T) {
@@ -111,7 +113,7 @@ func (p *process) checkMirror(t *testing.T) {
 	check := func(topic, isolation string, want ...string) {
 		t.Helper()
 		out, err := exec.Command(harness.Binary(t), "consume", topic, "--from-beginning", "--exit-at-end",
-			"--isolation", isolation, "--bootstrap", p.kafka).Output() // stderr warns of the open transaction
+			"--isolation", isolation, "--bootstrap", p.Kafka).Output() // stderr warns of the open transaction
 		testkit.NoErr(t, err)
 		if got := strings.Fields(string(out)); !slices.Equal(got, want) {
 			t.Errorf("%s with %s has %q, want %q", topic, isolation, got, want)
@@ -120,7 +122,7 @@ func (p *process) checkMirror(t *testing.T) {
 	check("taken", "read_committed", value(0), value(1), "own")
 	check("copied", "read_uncommitted", value(0), "open", value(1))
 	check("copied", "read_committed", value(0))
-	produce := exec.Command(harness.Binary(t), "produce", "copied", "--bootstrap", p.kafka)
+	produce := exec.Command(harness.Binary(t), "produce", "copied", "--bootstrap", p.Kafka)
 	produce.Stdin = strings.NewReader("refused\n")
 	if out, err := produce.CombinedOutput(); err == nil || !strings.Contains(string(out), "a mirror copies") {
 		t.Errorf("a write to the mirror: %v\n%s", err, out)
@@ -133,10 +135,10 @@ func (p *process) checkMirror(t *testing.T) {
 func createMirror(t *testing.T, c *harness.Cluster, upgraded bool) {
 	t.Helper()
 	source := start(t, filepath.Join(t.TempDir(), "source"))
-	defer source.kill()
+	defer source.Kill()
 	source.awaitOutput(t, "created", "topic", "create", "mirrored")
 	var plan api.MirrorPlan
-	testkit.NoErr(t, postJSON(c.Node(1).Admin, "/v1/mirrors/old?topics=mirrored&from="+source.kafka, &plan))
+	testkit.NoErr(t, postJSON(c.Node(1).Admin, "/v1/mirrors/old?topics=mirrored&from="+source.Kafka, &plan))
 	older := func(a api.MirrorAttempt) bool { return strings.Contains(a.Error, "older release") }
 	if plan.Done != upgraded || slices.ContainsFunc(plan.Nodes, older) == upgraded {
 		t.Fatalf("a new mirror, all upgraded: %v: %+v", upgraded, plan)

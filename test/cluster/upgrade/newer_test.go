@@ -1,3 +1,5 @@
+//go:build long
+
 package upgrade
 
 import (
@@ -16,7 +18,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 )
 
@@ -56,10 +57,8 @@ func TestNewerIsRefused(t *testing.T) {
 			if err := os.WriteFile(file, b, 0o644); err != nil {
 				t.Fatal(err)
 			}
-			cmd := exec.Command(harness.Binary(t), append([]string{
-				"start", "--data-dir", dir, "--kafka-addr", testkit.Addr(t),
-				"--raft-addr", testkit.Addr(t), "--admin-addr", testkit.Addr(t),
-			}, settings...)...)
+			argv := nodeOf(t, harness.Binary(t), dir).Argv
+			cmd := exec.Command(argv[0], argv[1:]...)
 			out, err := cmd.CombinedOutput()
 			if cmd.ProcessState.ExitCode() != 1 {
 				t.Fatalf("exit: %v\n%s", err, out)
@@ -103,7 +102,7 @@ func TestNewerCheckpointIsKept(t *testing.T) {
 	reversion(t, files, +1)
 	p := start(t, dir)
 	for began := time.Now(); ; <-time.After(5 * time.Millisecond) {
-		log := p.log.String()
+		log := p.Log()
 		if n := strings.Count(log, "quarantined replica"); n == len(files) &&
 			strings.Count(log, "version 2, this release knows 1: a newer release wrote it; run that release") >= n {
 			break
@@ -113,15 +112,14 @@ func TestNewerCheckpointIsKept(t *testing.T) {
 		}
 	}
 	time.Sleep(time.Second) // a replacement would be requested now, and never get the data
-	p.kill()
+	p.Kill()
 	reversion(t, files, -1)
 	checkKept(t, dir)
 }
 
-// TestLongBackAndForward has nodes go back a release that cannot read their copies of a partition, and forward again:
+// TestBackAndForward has nodes go back a release that cannot read their copies of a partition, and forward again:
 // first one of three, then two. No copy is replaced, and each takes part again with all records.
-func TestLongBackAndForward(t *testing.T) {
-	harness.Long(t)
+func TestBackAndForward(t *testing.T) {
 	c := harness.Start(t, harness.Options{Threshold: 20})
 	c.CreateTopic(topic, 1)
 	cl := c.Client(kgo.DefaultProduceTopic(topic), kgo.ProducerLinger(0))

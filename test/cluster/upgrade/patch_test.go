@@ -1,3 +1,5 @@
+//go:build long
+
 package upgrade
 
 import (
@@ -56,8 +58,8 @@ func releaseRestored(t *testing.T) (dir string) {
 	says([]string{"restore", "--from", s.url(), "--node-id", "1", "--data-dir", dir},
 		"the backup is of 20", "retention is paused for 1 topic with 200 records", "chronik cluster release")
 	p := start(t, dir, roomyLog...)
-	defer p.kill()
-	on := func(args ...string) []string { return append(args, "--bootstrap", p.kafka) }
+	defer p.Kill()
+	on := func(args ...string) []string { return append(args, "--bootstrap", p.Kafka) }
 	says(on("health", "--wait", "1m"), "healthy")
 	says(on("cluster", "release", "--dry-run"), "would remove 0 of 200 records")
 	says(on("status"), "retention is paused for 1 topic", savedTopic, "chronik cluster release")
@@ -73,10 +75,9 @@ func TestReleaseOfARestoredDataDir(t *testing.T) {
 	releaseRestored(t)
 }
 
-// TestLongGoingBackAfterARestore: the previous release knows no holds. It opens a restored directory after the release
+// TestGoingBackAfterARestore: the previous release knows no holds. It opens a restored directory after the release
 // and a snapshot.
-func TestLongGoingBackAfterARestore(t *testing.T) {
-	harness.Long(t)
+func TestGoingBackAfterARestore(t *testing.T) {
 	p := startBuild(t, build(t, previous.commit), releaseRestored(t), roomyLog...)
 	p.checkRecords(t, savedTopic, savedRecords, savedValue)
 	p.awaitOutput(t, "created", "topic", "create", "later")

@@ -1,3 +1,5 @@
+//go:build long
+
 package upgrade
 
 import (
@@ -10,7 +12,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -64,21 +65,20 @@ func TestFixtureOfPlacedBatches(t *testing.T) {
 	}
 }
 
-// TestLongBackAfterPlacedBatches goes back to release 0.5 after a kill. That release refuses the directory and
+// TestBackAfterPlacedBatches goes back to release 0.5 after a kill. That release refuses the directory and
 // changes only its boot counter, until a start has converted the raftlog. Then it serves every record.
-func TestLongBackAfterPlacedBatches(t *testing.T) {
-	harness.Long(t)
+func TestBackAfterPlacedBatches(t *testing.T) {
 	older := build(t, lastWithoutPlaces)
 	dir := filepath.Join(t.TempDir(), "data")
 	p := startBuild(t, older, dir, roomyLog...) // so the log has files of both versions
 	_, _, err := p.client(t).ProducerID(t.Context())
 	testkit.NoErr(t, err)
-	p.kill()
+	p.Kill()
 	writePlaced(t, dir)
 	before := sums(t, dir)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, older, startArgs(t, dir, testkit.Addr(t), testkit.Addr(t), roomyLog)...)
+	cmd := exec.CommandContext(ctx, older, nodeOf(t, older, dir, roomyLog...).Argv[1:]...)
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), "a newer release wrote it") {
 		t.Fatalf("the older release on a log with references: %v\n%s", err, out)
@@ -96,8 +96,7 @@ func TestLongBackAfterPlacedBatches(t *testing.T) {
 	}
 	p = start(t, dir, append([]string{"--set", writeTwice}, roomyLog...)...)
 	p.awaitLine(t, "converted the raftlog")
-	testkit.NoErr(t, p.cmd.Process.Signal(syscall.SIGTERM))
-	testkit.NoErr(t, p.cmd.Wait())
+	testkit.NoErr(t, p.Stop())
 	startBuild(t, older, dir, roomyLog...).checkPlaced(t)
 }
 
@@ -121,16 +120,16 @@ func writePlaced(t *testing.T, dir string) {
 		case 0: // the partition has a leader now, which gives no places for so long
 			time.Sleep(config.Default().Raft.ElectionTimeout)
 		case 1:
-			out, err := run(t, "snapshot", "create", placedTopic, "--bootstrap", p.kafka)
+			out, err := run(t, "snapshot", "create", placedTopic, "--bootstrap", p.Kafka)
 			if err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
 		}
 	}
-	if testkit.Must(harness.Metric(p.admin, harness.PlacedBytes)) == 0 {
+	if testkit.Must(harness.Metric(p.Admin, harness.PlacedBytes)) == 0 {
 		t.Fatal("no bytes were placed")
 	}
-	p.kill()
+	p.Kill()
 	checkReferences(t, dir)
 }
 
@@ -178,7 +177,7 @@ func (p *process) checkPlaced(t *testing.T) {
 			next++
 		}
 	}
-	if log := p.log.String(); strings.Contains(log, "level=ERROR") || strings.Contains(log, "quarantined") {
+	if log := p.Log(); strings.Contains(log, "level=ERROR") || strings.Contains(log, "quarantined") {
 		t.Error("the node has logged an error")
 	}
 }
@@ -186,7 +185,7 @@ func (p *process) checkPlaced(t *testing.T) {
 // awaitLine waits until the node has logged a text.
 func (p *process) awaitLine(t *testing.T, text string) {
 	t.Helper()
-	for began := time.Now(); !strings.Contains(p.log.String(), text); <-time.After(5 * time.Millisecond) {
+	for began := time.Now(); !strings.Contains(p.Log(), text); <-time.After(5 * time.Millisecond) {
 		if time.Since(began) > time.Minute {
 			t.Fatalf("the node has not logged %q", text)
 		}

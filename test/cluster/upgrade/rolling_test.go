@@ -1,3 +1,5 @@
+//go:build long
+
 package upgrade
 
 import (
@@ -27,10 +29,9 @@ import (
 	"chronik/test/harness"
 )
 
-// TestLongRollingUpgrade restarts three nodes of a release, one after another, as this build, back, and again as this
+// TestRollingUpgrade restarts three nodes of a release, one after another, as this build, back, and again as this
 // build, under load. No record is lost, duplicated or reordered, and no committed offset of a consumer group goes back.
-func TestLongRollingUpgrade(t *testing.T) {
-	harness.Long(t)
+func TestRollingUpgrade(t *testing.T) {
 	for _, r := range releases {
 		t.Run(r.version, func(t *testing.T) {
 			t.Parallel()

@@ -1,3 +1,5 @@
+//go:build long
+
 package upgrade
 
 import (
@@ -95,7 +97,7 @@ func writeStore(t *testing.T, exe string, s site) {
 		p.save(t, savedTopic, from, from+savedRecords/2)
 		p.upload(t, exe)
 	}
-	p.kill()
+	p.Kill()
 }
 
 // save writes the records from..to-1, each in a batch of its own.
@@ -114,7 +116,7 @@ func (p *process) save(t *testing.T, topic string, from, to int) {
 func (p *process) upload(t *testing.T, exe string) {
 	t.Helper()
 	if out, err := exec.Command(exe, "snapshot", "create", "--upload", "--bootstrap",
-		p.kafka).CombinedOutput(); err != nil {
+		p.Kafka).CombinedOutput(); err != nil {
 		t.Fatalf("snapshot create: %v\n%s", err, out)
 	}
 }
@@ -151,7 +153,7 @@ func continueStore(t *testing.T, s site) {
 	if out, err := run(t, "snapshot", "verify", "--all", "--from", s.url()); err != nil {
 		t.Errorf("verify: %v\n%s", err, out)
 	}
-	p.kill()
+	p.Kill()
 	var added int64
 	for name, size := range s.sizes("objects") {
 		added += size - objects[name]
@@ -159,7 +161,7 @@ func continueStore(t *testing.T, s site) {
 	if added < more*savedBytes || added > savedRecords*savedBytes/8 {
 		t.Errorf("%d bytes were uploaded for %d new records of %d bytes", added, more, savedBytes)
 	}
-	if log := p.log.String(); strings.Contains(log, "level=ERROR") {
+	if log := p.Log(); strings.Contains(log, "level=ERROR") {
 		t.Error("the node has logged an error")
 	}
 	s.checkRestore(t, savedRecords+more)
@@ -182,7 +184,7 @@ func (w *work) restoreWith(exe string, s site) {
 		return err
 	})
 	p := startBuild(w.t, exe, restore(w.t, exe, s.url()), roomyLog...)
-	defer p.kill()
+	defer p.Kill()
 	p.checkRecords(w.t, rolled, read, func(n int) string { return content(0, n) })
 }
 
@@ -199,6 +201,66 @@ func useTiers(t *testing.T, c *harness.Cluster, upgraded bool) {
 		refused := strings.Contains(out, "older release") || strings.Contains(out, "INVALID_CONFIG")
 		if (err == nil) != upgraded || refused == upgraded {
 			t.Errorf("%v, all nodes upgraded: %v: %v\n%s", args, upgraded, err, out)
+		}
+	}
+}
+
+// TestFixtureOfTiers writes a data directory and an object store with a tiered topic and its clone, or checks all that
+// are kept. The checkpoints name some remote segments, and the raftlog the others and the beginning of the clone.
+func TestFixtureOfTiers(t *testing.T) {
+	if *write != "" {
+		s := site(t.TempDir())
+		writeTiers(t, s)
+		testkit.NoErr(t, pack(string(s), filepath.Join("testdata", "tiers", *write+".tar.gz")))
+	}
+	kept, err := filepath.Glob("testdata/tiers/*.tar.gz")
+	if err != nil || len(kept) == 0 {
+		t.Fatalf("no fixtures: %v", err)
+	}
+	for _, name := range kept {
+		t.Run(filepath.Base(name), func(t *testing.T) {
+			s := keptSite(t, name)
+			p := start(t, s.data(), s.settings()...)
+			p.checkRecords(t, savedTopic, savedRecords, savedValue)
+			p.checkRecords(t, "cloned", savedRecords, savedValue)
+			p.do(t, "snapshot", "verify", "--all")
+			p.Kill()
+			restored := restore(t, harness.Binary(t), s.url())
+			start(t, restored, s.settings()...).checkRecords(t, savedTopic, savedRecords, savedValue)
+		})
+	}
+}
+
+func writeTiers(t *testing.T, s site) {
+	t.Helper()
+	p := start(t, s.data(), slices.Concat(s.settings(), []string{
+		"--set", "object_store.upload_interval=2s", "--set", "snapshot.threshold_entries=1000",
+	})...)
+	// The records must outlive the years for which the directory is kept.
+	p.do(t, "topic", "create", savedTopic, "--partitions", "1", "--config", "retention.ms=-1", "--config",
+		"segment.bytes=50000", "--config", "remote.storage.enable=true", "--config", "local.retention.bytes=1")
+	p.save(t, savedTopic, 0, savedRecords/2)
+	p.awaitRemote(t, savedRecords/4)
+	p.upload(t, harness.Binary(t))
+	p.save(t, savedTopic, savedRecords/2, savedRecords)
+	p.awaitRemote(t, savedRecords*3/4)
+	p.do(t, "topic", "clone", savedTopic, "cloned")
+	p.checkRecords(t, "cloned", savedRecords, savedValue)
+	time.Sleep(5 * time.Second) // for the notes of two restore points
+	p.Kill()
+}
+
+// awaitRemote waits until the records below an offset are only in the store.
+func (p *process) awaitRemote(t *testing.T, offset int64) {
+	t.Helper()
+	adm := kadm.NewClient(p.client(t))
+	for began := time.Now(); ; <-time.After(50 * time.Millisecond) {
+		local, err := adm.ListLocalLogStartOffsets(t.Context(), savedTopic)
+		if local[savedTopic][0].Offset >= offset {
+			return
+		}
+		if time.Since(began) > time.Minute {
+			t.Fatalf("the local records begin at %v: %v", local, err)
 		}
 	}
 }

@@ -1,3 +1,5 @@
+//go:build long
+
 package upgrade
 
 import (
@@ -161,7 +163,7 @@ func writeTransactions(t *testing.T, name string) {
 	if _, _, err := p.client(t, kgo.TransactionalID("decided")).ProducerID(ctx); err != nil {
 		t.Fatal(err)
 	}
-	p.kill()
+	p.Kill()
 	forgetLast(t, dir, 1)
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 		t.Fatal(err)

@@ -1,3 +1,5 @@
+//go:build long
+
 // Package upgrade opens data directories that earlier versions wrote.
 package upgrade
 
@@ -9,25 +11,24 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"go.uber.org/goleak"
 
-	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 )
 
-// write creates the data directory of a version: go test ./test/cluster/upgrade -run TestFixture -write 0.2.0
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// write creates the data directory of a version: go test -tags long ./test/cluster/upgrade -run TestFixture -write
+// 0.2.0
 var write = flag.String("write", "", "write the fixture of this version")
 
 const (
@@ -41,76 +42,28 @@ var settings = []string{
 	"--set", "raftlog.file_bytes=64KiB", "--set", "raftlog.max_bytes=1MiB", "--set", "snapshot.threshold_entries=100",
 }
 
-type process struct {
-	cmd   *exec.Cmd
-	kafka string
-	admin string
-	log   lockedLog
-}
-
-// lockedLog is a process's log, which can be read while the process runs.
-type lockedLog struct {
-	mu  sync.Mutex
-	all strings.Builder
-}
-
-func (l *lockedLog) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.all.Write(b)
-}
-
-func (l *lockedLog) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.all.String()
-}
+// process is a single node on a data directory of the fixtures.
+type process struct{ *harness.Process }
 
 func start(t *testing.T, dir string, more ...string) *process {
 	t.Helper()
 	return startBuild(t, harness.Binary(t), dir, more...)
 }
 
-// startArgs returns the arguments that start a single node.
-func startArgs(t *testing.T, dir, kafka, admin string, more []string) []string {
-	return slices.Concat([]string{
-		"start", "--data-dir", dir, "--kafka-addr", kafka, "--raft-addr", testkit.Addr(t), "--admin-addr", admin,
-	}, settings, more)
+// nodeOf describes a single node of the build exe.
+func nodeOf(t *testing.T, exe, dir string, more ...string) harness.Node {
+	return harness.NewNode(t, exe, dir, slices.Concat(settings, more)...)
 }
 
-// startBuild starts a node with the program exe, and waits until it listens.
+// startBuild starts a node of the build exe, and waits until it listens.
 func startBuild(t *testing.T, exe, dir string, more ...string) *process {
 	t.Helper()
-	harness.Slot(t)
-	p := &process{kafka: testkit.Addr(t), admin: testkit.Addr(t)}
-	p.cmd = exec.Command(exe, startArgs(t, dir, p.kafka, p.admin, more)...)
-	p.cmd.Stderr = &p.log
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { p.kill(); t.Log(p.log.String()) })
-	for began := time.Now(); ; <-time.After(5 * time.Millisecond) {
-		c, err := net.Dial("tcp", p.kafka)
-		if err == nil {
-			_ = c.Close()
-			return p
-		}
-		if time.Since(began) > 20*time.Second {
-			t.Fatalf("the node does not listen: %v", err)
-		}
-	}
-}
-
-func (p *process) kill() {
-	if p.cmd.ProcessState == nil {
-		_ = p.cmd.Process.Signal(syscall.SIGKILL)
-		_ = p.cmd.Wait()
-	}
+	return &process{harness.Run(t, nodeOf(t, exe, dir, more...))}
 }
 
 func (p *process) client(t *testing.T, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	cl, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(p.kafka)}, opts...)...)
+	cl, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(p.Kafka)}, opts...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,7 +110,7 @@ func writeFixture(t *testing.T, version string) {
 	if err := adm.CommitAllOffsets(ctx, group, offsets); err != nil {
 		t.Fatal(err)
 	}
-	p.kill() // as after a crash, with a log to replay
+	p.Kill() // as after a crash, with a log to replay
 	if err := pack(dir, filepath.Join("testdata", version+".tar.gz")); err != nil {
 		t.Fatal(err)
 	}

@@ -1,3 +1,5 @@
+//go:build long
+
 package upgrade
 
 import (
@@ -95,7 +97,7 @@ func writeUsers(t *testing.T, name string) {
 	chronik("acl", "mode", "on", "--client", admin)
 	chronik("quota", "set", "--user", "reader", "--consume", "12345678", "--processor", "50", "--client", admin)
 	chronik("quota", "set", "--ip", "10.0.0.7", "--connections", "20", "--client", admin)
-	p.kill()
+	p.Kill()
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 		t.Fatal(err)
 	}

@@ -1,10 +1,12 @@
+//go:build long
+
 // Package groups runs the consumers of five libraries on one cluster, while a producer writes and a node is killed:
 // consumers with a rack, groups with the new protocol, groups that change their protocol, and share groups. Kafka's
 // tools show and change these groups. Each library has a small program that only follows commands and reports events,
 // so one judge checks all. TestKafka does the same with Apache Kafka, as a check of the judge.
 //
-// CHRONIK_TEST_CLIENTS names the libraries. 'make compat' installs them and kills one node. 'make compat-long' kills
-// six times, cuts a replica off, and sends a million records through a share group.
+// CHRONIK_TEST_CLIENTS names the libraries. 'make compat' installs them and kills one node. 'make compat WHAT=groups'
+// kills six times, cuts a replica off, and sends a million records through a share group.
 package groups
 
 import (
@@ -18,10 +20,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/goleak"
 
 	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 )
+
+func TestMain(m *testing.M) {
+	// sarama's metrics start one ticker per process and never stop it.
+	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("github.com/rcrowley/go-metrics.(*meterArbiter).tick"))
+}
 
 // The topics of consumers with a rack have one partition. Their names are also those of the readers.
 const (
@@ -53,7 +61,7 @@ func libraries(t *testing.T) []string {
 func long(t *testing.T) {
 	t.Helper()
 	if os.Getenv("CHRONIK_FULL") == "" {
-		t.Skip("takes long: make compat-long")
+		t.Skip("takes long: make compat WHAT=groups")
 	}
 }
 

@@ -1,12 +1,18 @@
+//go:build long
+
 package peers
 
 import (
 	"fmt"
 	"slices"
 	"strings"
+	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/goleak"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const groupResource kmsg.ConfigResourceType = 32
 

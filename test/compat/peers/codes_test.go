@@ -1,3 +1,5 @@
+//go:build long
+
 package peers
 
 import (
@@ -9,13 +11,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/harness"
+	"chronik/test/harness/apache"
 )
 
-// kept has the answers of Apache Kafka. 'make txn-peers' compares them with a running one.
+// kept has the answers of Apache Kafka. 'make compat WHAT=kafka' compares them with a running one.
 const kept = "testdata/kafka.txt"
 
 // question is a request in a state of a transaction. Its words are those of the kept file.
@@ -71,7 +77,7 @@ func put(t *testing.T, addr string, q question, name string) *producer {
 			}
 		}
 	}
-	must(t, p.write())
+	testkit.NoErr(t, p.write())
 	switch q.state {
 	case "committed", "aborted":
 		p.end(q.state == "committed")
@@ -158,7 +164,7 @@ func format(answers map[question]string) string {
 func readKept(t *testing.T) map[string]string {
 	t.Helper()
 	b, err := os.ReadFile(kept)
-	must(t, err)
+	testkit.NoErr(t, err)
 	answers := map[string]string{}
 	for line := range strings.Lines(string(b)) {
 		q, a, _ := strings.Cut(strings.TrimSpace(line), ": ")
@@ -167,9 +173,8 @@ func readKept(t *testing.T) map[string]string {
 	return answers
 }
 
-// TestLongAnswers compares Chronik's answers with those of Apache Kafka.
-func TestLongAnswers(t *testing.T) {
-	harness.Long(t)
+// TestAnswers compares Chronik's answers with those of Apache Kafka.
+func TestAnswers(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	c.CreateTopic(topic, 2)
 	answers := askAll(t, c.Bootstrap()[0])
@@ -190,5 +195,46 @@ func TestLongAnswers(t *testing.T) {
 		if !seen[i] {
 			t.Errorf("there is no such difference any more: %+v", d)
 		}
+	}
+}
+
+func needJava(t *testing.T) {
+	t.Helper()
+	if os.Getenv("CHRONIK_TEST_KAFKA") == "" {
+		t.Skip("needs java and mvn: make compat WHAT=kafka")
+	}
+}
+
+// startKafka starts one node of Apache Kafka with a topic.
+func startKafka(t *testing.T) (addr string) {
+	t.Helper()
+	addr = startKafkaWith(t, apache.Options{})
+	cl, err := kgo.NewClient(kgo.SeedBrokers(addr))
+	testkit.NoErr(t, err)
+	defer cl.Close()
+	_, err = kadm.NewClient(cl).CreateTopic(t.Context(), 2, 1, nil, topic)
+	testkit.NoErr(t, err)
+	return addr
+}
+
+// startKafkaWith starts one node of the newest Apache Kafka, and returns its address for clients.
+func startKafkaWith(t *testing.T, o apache.Options) (addr string) {
+	t.Helper()
+	needJava(t)
+	o.Nodes = 1
+	return apache.Start(t, o).Addr(1)
+}
+
+// TestKafkaAnswers compares the kept answers with those of a running Apache Kafka.
+func TestKafkaAnswers(t *testing.T) {
+	got := format(askAll(t, startKafka(t)))
+	if os.Getenv("CHRONIK_TEST_UPDATE") != "" {
+		testkit.NoErr(t, os.WriteFile(kept, []byte(got), 0o644))
+		return
+	}
+	want, err := os.ReadFile(kept)
+	testkit.NoErr(t, err)
+	if got != string(want) {
+		t.Errorf("Kafka's answers differ from %s; CHRONIK_TEST_UPDATE=1 writes them:\n%s", kept, got)
 	}
 }

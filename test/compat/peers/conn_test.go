@@ -1,3 +1,5 @@
+//go:build long
+
 package peers
 
 import (
@@ -13,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/storage/record"
 )
 
@@ -63,7 +66,7 @@ func (c *conn) ask(req kmsg.Request) kmsg.Response {
 func (c *conn) exchange(req kmsg.Request) (kmsg.Response, error) {
 	c.t.Helper()
 	c.send(req)
-	must(c.t, c.SetReadDeadline(time.Now().Add(patient)))
+	testkit.NoErr(c.t, c.SetReadDeadline(time.Now().Add(patient)))
 	b, err := readFrame(c)
 	if err != nil {
 		return nil, err
@@ -89,13 +92,6 @@ func readFrame(r io.Reader) ([]byte, error) {
 	b := append(head, make([]byte, n-4)...)
 	_, err := io.ReadFull(r, b[8:])
 	return b, err
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // versions are the request versions of a generation of clients.
@@ -160,7 +156,7 @@ func (p *producer) produceRequest(id int64, epoch int16, partition int32) kmsg.R
 	b.SetProducer(id, epoch, sequence)
 	b.Append(record.Record{Timestamp: time.Now().UnixMilli(), Value: []byte(p.name)})
 	batch, err := b.Build()
-	must(p.t, err)
+	testkit.NoErr(p.t, err)
 	req := kmsg.NewPtrProduceRequest()
 	req.Version = p.produce
 	req.TransactionID = &p.name
@@ -242,7 +238,7 @@ func (p *producer) do(req kmsg.Request) (id int64, epoch int16, err error) {
 func (p *producer) start() {
 	p.t.Helper()
 	id, epoch, err := p.do(p.initRequest(-1, -1))
-	must(p.t, err)
+	testkit.NoErr(p.t, err)
 	p.id, p.epoch, p.written = id, epoch, 0
 }
 
@@ -266,7 +262,7 @@ func (p *producer) write() error {
 func (p *producer) end(commit bool) {
 	p.t.Helper()
 	id, epoch, err := p.do(p.endRequest(p.id, p.epoch, commit))
-	must(p.t, err)
+	testkit.NoErr(p.t, err)
 	if epoch >= 0 {
 		p.id, p.epoch, p.written = id, epoch, 0
 	}

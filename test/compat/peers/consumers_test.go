@@ -1,3 +1,5 @@
+//go:build long
+
 package peers
 
 import (
@@ -7,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/testkit"
 )
 
 type heartbeat = kmsg.ConsumerGroupHeartbeatRequest
@@ -65,7 +69,7 @@ func withEpoch(epoch int32) func(*heartbeat) { return func(r *heartbeat) { r.Mem
 func (m *member) settle(n int) *member {
 	m.s.t.Helper()
 	m.s.await(fmt.Sprintf("%s has %d partitions", m.id, n), func() bool {
-		must(m.s.t, kerr.ErrorForCode(m.heartbeat().ErrorCode))
+		testkit.NoErr(m.s.t, kerr.ErrorForCode(m.heartbeat().ErrorCode))
 		return len(m.has) == n
 	})
 	return m
@@ -373,8 +377,8 @@ func (s *story) classicMember(userData []byte) *kmsg.JoinGroupResponse {
 	s.t.Helper()
 	id := s.ask(9, s.classicJoin("")).(*kmsg.JoinGroupResponse).MemberID
 	joined := s.ask(9, s.classicJoin(id)).(*kmsg.JoinGroupResponse)
-	must(s.t, kerr.ErrorForCode(joined.ErrorCode))
-	must(s.t, kerr.ErrorForCode(s.ask(5, s.classicSync(joined, userData)).(*kmsg.SyncGroupResponse).ErrorCode))
+	testkit.NoErr(s.t, kerr.ErrorForCode(joined.ErrorCode))
+	testkit.NoErr(s.t, kerr.ErrorForCode(s.ask(5, s.classicSync(joined, userData)).(*kmsg.SyncGroupResponse).ErrorCode))
 	return joined
 }
 
@@ -430,7 +434,7 @@ func changeOfProtocol(s *story) {
 	s.try("sync with a newer generation", 5, wrong)
 	synced := s.ask(5, s.classicSync(joined, nil)).(*kmsg.SyncGroupResponse)
 	var got kmsg.ConsumerMemberAssignment
-	must(s.t, got.ReadFrom(synced.MemberAssignment))
+	testkit.NoErr(s.t, got.ReadFrom(synced.MemberAssignment))
 	s.note("sync", "%s, has %d", codes(synced), len(got.Topics[0].Partitions))
 	a.settle(1).heartbeat()
 	s.note("classic heartbeat", "%s", heartbeat())

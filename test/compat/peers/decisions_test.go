@@ -1,3 +1,5 @@
+//go:build long
+
 package peers
 
 import (
@@ -12,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/security/acl"
 	"chronik/test/harness/apache"
 )
@@ -41,7 +44,7 @@ func TestDecisions(t *testing.T) {
 		apache.ClassPath(t, apache.Newest), filepath.Join("testdata", "Decisions.java"))
 	cmd.Stdin, cmd.Stderr = &q.input, os.Stderr
 	out, err := cmd.Output()
-	must(t, err)
+	testkit.NoErr(t, err)
 	answers := strings.Fields(string(out))
 	if len(answers) != len(q.asked) {
 		t.Fatalf("%d answers to %d questions", len(answers), len(q.asked))

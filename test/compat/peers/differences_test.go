@@ -1,3 +1,5 @@
+//go:build long
+
 package peers
 
 // difference is a group of questions that Chronik answers in another way than Kafka. Empty words match all.

@@ -1,3 +1,5 @@
+//go:build long
+
 package peers
 
 import (
@@ -17,11 +19,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/storage/record"
 	"chronik/test/harness"
 )
 
-// keptEdges has Apache Kafka's answers to unusual requests. 'make txn-peers' compares them with a running one.
+// keptEdges has Apache Kafka's answers to unusual requests. 'make compat WHAT=kafka' compares them with a running one.
 const keptEdges = "testdata/edges.txt"
 
 // stamped is a topic with the setting message.timestamp.type=LogAppendTime.
@@ -423,13 +426,13 @@ func askEdges(t *testing.T, addr string) string {
 	t.Helper()
 	findCoordinators(t, addr)
 	cl, err := kgo.NewClient(kgo.SeedBrokers(addr))
-	must(t, err)
+	testkit.NoErr(t, err)
 	defer cl.Close()
 	_, err = kadm.NewClient(cl).CreateTopic(t.Context(), 1, 1,
 		map[string]*string{"message.timestamp.type": kadm.StringPtr("LogAppendTime")}, stamped)
-	must(t, err)
+	testkit.NoErr(t, err)
 	for _, name := range []string{topic, stamped} { // until each has a leader
-		must(t, cl.ProduceSync(t.Context(), &kgo.Record{Topic: name}).FirstErr())
+		testkit.NoErr(t, cl.ProduceSync(t.Context(), &kgo.Record{Topic: name}).FirstErr())
 	}
 	var w strings.Builder
 	for _, e := range edges() {
@@ -447,11 +450,11 @@ func askEdges(t *testing.T, addr string) string {
 func TestKafkaEdges(t *testing.T) {
 	got := askEdges(t, startKafka(t))
 	if os.Getenv("CHRONIK_TEST_UPDATE") != "" {
-		must(t, os.WriteFile(keptEdges, []byte(got), 0o644))
+		testkit.NoErr(t, os.WriteFile(keptEdges, []byte(got), 0o644))
 		return
 	}
 	want, err := os.ReadFile(keptEdges)
-	must(t, err)
+	testkit.NoErr(t, err)
 	if got != string(want) {
 		t.Errorf("Kafka's answers differ from %s; CHRONIK_TEST_UPDATE=1 writes them:\n%s", keptEdges, got)
 	}
@@ -501,7 +504,7 @@ func TestEdges(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	c.CreateTopic(topic, 2)
 	want, err := os.ReadFile(keptEdges)
-	must(t, err)
+	testkit.NoErr(t, err)
 	kafka := strings.Split(string(want), "\n")
 	for i, got := range strings.Split(askEdges(t, c.Bootstrap()[0]), "\n") {
 		request, answer, _ := strings.Cut(got, ": ")

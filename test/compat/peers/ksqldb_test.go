@@ -1,3 +1,5 @@
+//go:build long
+
 package peers
 
 import (
@@ -9,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 	"chronik/test/harness/apache"
 )
@@ -31,7 +34,7 @@ func TestKsqlDB(t *testing.T) {
 	}
 	write(0, 200)
 	node, _, err := c.Leader(group)
-	must(t, err)
+	testkit.NoErr(t, err)
 	c.Kill(node)
 	admin := kadm.NewClient(c.Client())
 	c.Eventually(time.Minute, "the node has left the list of brokers", func() error { // the program asks any of them

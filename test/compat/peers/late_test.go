@@ -1,3 +1,5 @@
+//go:build long
+
 package peers
 
 import (
@@ -9,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 )
 
@@ -18,9 +21,9 @@ import (
 func hold(t *testing.T, server string) (addr string, release func()) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.NoErr(t, err)
 	far, err := net.Dial("tcp", server)
-	must(t, err)
+	testkit.NoErr(t, err)
 	late := make(chan struct{})
 	var wg sync.WaitGroup
 	failed := errors.New("the client did not connect")
@@ -46,7 +49,7 @@ func hold(t *testing.T, server string) (addr string, release func()) {
 		t.Helper()
 		open()
 		wg.Wait()
-		must(t, failed)
+		testkit.NoErr(t, failed)
 	}
 }
 
@@ -58,14 +61,14 @@ func delayedCommit(t *testing.T, server string) (records int, aborted error) {
 	findCoordinators(t, server)
 	p := &producer{conn: dial(t, server), versions: older, name: "late", timeout: patient}
 	p.start()
-	must(t, p.write())
+	testkit.NoErr(t, p.write())
 	addr, release := hold(t, server)
 	first := dial(t, addr)
 	first.send(p.endRequest(p.id, p.epoch, true))
-	must(t, first.Close())
+	testkit.NoErr(t, first.Close())
 	p.conn = dial(t, server)
 	p.end(true)
-	must(t, p.write())
+	testkit.NoErr(t, p.write())
 	release()
 	_, _, aborted = p.do(p.endRequest(p.id, p.epoch, false))
 	p.settle()
@@ -73,16 +76,16 @@ func delayedCommit(t *testing.T, server string) (records int, aborted error) {
 	// The end of the partition is marked by a transaction of another producer.
 	last := &producer{conn: dial(t, server), versions: older, name: "last", timeout: patient}
 	last.start()
-	must(t, last.write())
+	testkit.NoErr(t, last.write())
 	last.end(true)
 	cl, err := kgo.NewClient(kgo.SeedBrokers(server), kgo.ConsumeTopics(topic),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	must(t, err)
+	testkit.NoErr(t, err)
 	defer cl.Close()
 	for {
 		fetches := cl.PollFetches(t.Context())
-		must(t, fetches.Err())
+		testkit.NoErr(t, fetches.Err())
 		for _, r := range fetches.Records() {
 			if string(r.Value) == last.name {
 				return records, aborted

@@ -1,3 +1,5 @@
+//go:build long
+
 package peers
 
 import (
@@ -15,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/partition"
@@ -54,8 +57,8 @@ func fetchFrom(t *testing.T, cl *kgo.Client, offset int64, isolation int8) fetch
 	req.IsolationLevel = isolation
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
 	resp, err := req.RequestWith(t.Context(), cl.SeedBrokers()[0])
-	must(t, err)
-	must(t, kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
+	testkit.NoErr(t, err)
+	testkit.NoErr(t, kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
 	return resp.Topics[0].Partitions[0]
 }
 
@@ -89,10 +92,10 @@ func writeRounds(t *testing.T, addr string) {
 	} {
 		opts := []kgo.Opt{kgo.SeedBrokers(addr), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(codec)}
 		plain, err := kgo.NewClient(opts...)
-		must(t, err)
+		testkit.NoErr(t, err)
 		t.Cleanup(plain.Close)
 		txn, err := kgo.NewClient(append(opts, kgo.TransactionalID("copied"))...)
-		must(t, err)
+		testkit.NoErr(t, err)
 		t.Cleanup(txn.Close)
 		for round := range 9 {
 			var batch []*kgo.Record
@@ -104,12 +107,12 @@ func writeRounds(t *testing.T, addr string) {
 				batch = append(batch, r)
 			}
 			if round%3 == 0 {
-				must(t, plain.ProduceSync(ctx, batch...).FirstErr())
+				testkit.NoErr(t, plain.ProduceSync(ctx, batch...).FirstErr())
 				continue
 			}
-			must(t, txn.BeginTransaction())
-			must(t, txn.ProduceSync(ctx, batch...).FirstErr())
-			must(t, txn.EndTransaction(ctx, round%3 == 1))
+			testkit.NoErr(t, txn.BeginTransaction())
+			testkit.NoErr(t, txn.ProduceSync(ctx, batch...).FirstErr())
+			testkit.NoErr(t, txn.EndTransaction(ctx, round%3 == 1))
 		}
 	}
 }
@@ -118,20 +121,20 @@ func writeRounds(t *testing.T, addr string) {
 func copyAll(t *testing.T, cl *kgo.Client) (p *partition.Partition, cutShort int) {
 	t.Helper()
 	sm, err := partition.Opener{}.Open(vfs.NewCrashableMem(), "p", nil, nil)
-	must(t, err)
-	t.Cleanup(func() { must(t, sm.Close()) })
+	testkit.NoErr(t, err)
+	t.Cleanup(func() { testkit.NoErr(t, sm.Close()) })
 	sm.(raftgroup.RoleWatcher).RoleChanged(1, soleTerm, true)
 	p = partition.New(&sole{sm: sm}, sm.(*partition.StateMachine))
-	must(t, p.BeginMirror(t.Context()))
+	testkit.NoErr(t, p.BeginMirror(t.Context()))
 	for from, end := int64(0), int64(1); from < end; {
 		answer := fetchFrom(t, cl, from, 0)
 		end = answer.HighWatermark
 		f := partition.Fetched{From: from, Start: answer.LogStartOffset, Batches: answer.RecordBatches}
-		from, err = p.Mirror(f, func(err error) { must(t, err) })
-		must(t, err)
+		from, err = p.Mirror(f, func(err error) { testkit.NoErr(t, err) })
+		testkit.NoErr(t, err)
 		if b, _, err := record.ParseBatch(f.Batches); err == nil && b.NumRecords() > 0 {
 			var last int64
-			must(t, b.ForEach(func(r record.Record) error { last = r.Offset; return nil }))
+			testkit.NoErr(t, b.ForEach(func(r record.Record) error { last = r.Offset; return nil }))
 			if last < b.LastOffset() {
 				cutShort++
 			}
@@ -148,22 +151,22 @@ func copyAll(t *testing.T, cl *kgo.Client) (p *partition.Partition, cutShort int
 func TestMirrorOfKafka(t *testing.T) {
 	addr := startKafkaWith(t, apache.Options{})
 	cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.MaxVersions(kversion.V2_8_0()), kgo.DefaultProduceTopic(topic))
-	must(t, err)
+	testkit.NoErr(t, err)
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 6*patient)
 	defer cancel()
 	adm := kadm.NewClient(cl)
 	_, err = adm.CreateTopic(ctx, 1, 1, nil, topic)
-	must(t, err)
+	testkit.NoErr(t, err)
 	writeRounds(t, addr)
 	compare := func() (records, cutShort int) {
-		must(t, cl.ProduceSync(ctx, kgo.KeyStringRecord("last", "one")).FirstErr())
+		testkit.NoErr(t, cl.ProduceSync(ctx, kgo.KeyStringRecord("last", "one")).FirstErr())
 		p, cutShort := copyAll(t, cl)
 		end := min(p.LastStable(), fetchFrom(t, cl, 0, 1).LastStableOffset)
 		want := readCommitted(t, 0, end, func(offset int64) fetched { return fetchFrom(t, cl, offset, 1) })
 		got := readCommitted(t, 0, end, func(offset int64) (answer fetched) {
 			res, err := p.ReadCommitted(offset, 3000)
-			must(t, err)
+			testkit.NoErr(t, err)
 			answer.RecordBatches = res.Data
 			for _, a := range res.Aborted {
 				answer.AbortedTransactions = append(answer.AbortedTransactions,
@@ -194,9 +197,9 @@ func cleanAll(ctx context.Context, t *testing.T, adm *kadm.Client, cl *kgo.Clien
 		{Name: "segment.ms", Value: new("1000")},
 		{Name: "min.cleanable.dirty.ratio", Value: new("0.5")},
 	}, topic)
-	must(t, err)
+	testkit.NoErr(t, err)
 	for string(fetchFrom(t, cl, 0, 0).RecordBatches) == first {
 		time.Sleep(time.Second) // segment.ms: the next record begins a segment, and Kafka may clean those before
-		must(t, cl.ProduceSync(ctx, kgo.KeyStringRecord("roll", "now")).FirstErr())
+		testkit.NoErr(t, cl.ProduceSync(ctx, kgo.KeyStringRecord("roll", "now")).FirstErr())
 	}
 }

@@ -1,8 +1,11 @@
+//go:build long
+
 package peers
 
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
@@ -11,12 +14,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/storage/record"
+	"chronik/test/harness"
 	"chronik/test/harness/apache"
 )
 
-// keptRefusals has the errors that Apache Kafka returns to a client without rights. 'make txn-peers' compares them with
-// a running one.
+// keptRefusals has the errors that Apache Kafka returns to a client without rights. 'make compat WHAT=kafka' compares
+// them with a running one.
 const keptRefusals = "testdata/refusals.txt"
 
 // forbidden are requests of a client without rights, with the version to send. Their topics, groups and transactional
@@ -285,11 +290,11 @@ func refusals(t *testing.T, addr string) string {
 func TestKafkaRefuses(t *testing.T) {
 	got := refusals(t, startKafkaWith(t, apache.Options{Anonymous: true}))
 	if os.Getenv("CHRONIK_TEST_UPDATE") != "" {
-		must(t, os.WriteFile(keptRefusals, []byte(got), 0o644))
+		testkit.NoErr(t, os.WriteFile(keptRefusals, []byte(got), 0o644))
 		return
 	}
 	want, err := os.ReadFile(keptRefusals)
-	must(t, err)
+	testkit.NoErr(t, err)
 	if got != string(want) {
 		t.Errorf("Kafka's errors differ from %s; CHRONIK_TEST_UPDATE=1 writes them:\n%s", keptRefusals, got)
 	}
@@ -305,4 +310,49 @@ func batch(id int64, epoch int16, sequence int32, inTxn bool) []byte {
 		panic(err)
 	}
 	return raw
+}
+
+// refusalDifferences are the requests that Chronik refuses in another way than Kafka, by the beginning of the line.
+var refusalDifferences = map[string]struct{ chronik, reason string }{
+	"46 AlterPartitionAssignments 0": {
+		"CLUSTER_AUTHORIZATION_FAILED", "the error of the whole response is not repeated for each partition",
+	},
+	"49 DescribeUserSCRAMCredentials 0": {
+		"CLUSTER_AUTHORIZATION_FAILED",
+		"librdkafka crashes after an error of the whole response: only each user has it",
+	},
+}
+
+// TestRefusals compares Chronik's errors for a client without rights with those of Apache Kafka.
+func TestRefusals(t *testing.T) {
+	logins := testkit.Addr(t)
+	c := harness.Start(t, harness.Options{Nodes: 1, Set: []string{"kafka.listeners=logins=sasl_plaintext://" + logins}})
+	dir := t.TempDir()
+	password, client := filepath.Join(dir, "password"), filepath.Join(dir, "client")
+	testkit.NoErr(t, os.WriteFile(password, []byte("secret-of-admin"), 0o600))
+	testkit.NoErr(t, os.WriteFile(client,
+		fmt.Appendf(nil, "bootstrap.servers=%s\nsecurity.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\n"+
+			"sasl.username=admin\nsasl.password=secret-of-admin\n", logins), 0o600))
+	for _, args := range [][]string{
+		{"user", "create", "admin", "--superuser", "--password-file", password, "--local", c.Node(1).Dir},
+		{"acl", "mode", "on", "--client", client},
+	} {
+		if out, err := c.CLI(args...); err != nil {
+			t.Fatalf("%v: %v: %s", args, err, out)
+		}
+	}
+	want, err := os.ReadFile(keptRefusals)
+	testkit.NoErr(t, err)
+	kafka := strings.Split(string(want), "\n")
+	for i, got := range strings.Split(refusals(t, c.Bootstrap()[0]), "\n") {
+		request, refusal, _ := strings.Cut(got, ": ")
+		d, known := refusalDifferences[request]
+		switch same := got == kafka[i]; {
+		case known && (same || refusal != d.chronik):
+			t.Errorf("%s: Chronik answers %q and Kafka %q; the known difference is %q", request, refusal, kafka[i],
+				d.chronik)
+		case !known && !same:
+			t.Errorf("Chronik: %q, Kafka: %q", got, kafka[i])
+		}
+	}
 }

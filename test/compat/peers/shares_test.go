@@ -1,3 +1,5 @@
+//go:build long
+
 package peers
 
 import (
@@ -8,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/testkit"
 )
 
 // The types of acknowledgements.
@@ -68,7 +72,7 @@ func withShareEpoch(epoch int32) func(*shareHeartbeat) {
 func (m *sharer) settle() *sharer {
 	m.s.t.Helper()
 	m.s.await(m.id+" has partitions", func() bool {
-		must(m.s.t, kerr.ErrorForCode(m.heartbeat().ErrorCode))
+		testkit.NoErr(m.s.t, kerr.ErrorForCode(m.heartbeat().ErrorCode))
 		return m.has > 0
 	})
 	return m
@@ -313,7 +317,7 @@ func shareSessions(s *story) {
 		return strings.Count(got, "×") >= 3
 	})
 	s.note("after the close", "%v", slices.Sorted(strings.FieldsSeq(got)))
-	must(s.t, b.conn.Close())
+	testkit.NoErr(s.t, b.conn.Close())
 	c := s.sharer("c").settle()
 	s.note("after the end of a connection", "%s", strings.Fields(c.take())[1])
 	s.note("unknown topic", "%s", s.sharer("d").settle().fetch(func(r *shareFetch) { r.Topics[0].TopicID[3]++ }))

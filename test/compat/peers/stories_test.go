@@ -1,3 +1,5 @@
+//go:build long
+
 package peers
 
 import (
@@ -14,11 +16,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 	"chronik/test/harness/apache"
 )
 
-// keptStories has Apache Kafka's answers to the stories. 'make txn-peers' compares them with a running one.
+// keptStories has Apache Kafka's answers to the stories. 'make compat WHAT=kafka' compares them with a running one.
 const keptStories = "testdata/stories.txt"
 
 // A story is a series of requests that depend on each other. It has a group and a topic with two partitions for itself,
@@ -112,7 +115,7 @@ func (s *story) produce(n int) {
 	for i := range records {
 		records[i] = &kgo.Record{Topic: s.name, Value: []byte("v")}
 	}
-	must(s.t, s.client.ProduceSync(s.t.Context(), records...).FirstErr())
+	testkit.NoErr(s.t, s.client.ProduceSync(s.t.Context(), records...).FirstErr())
 }
 
 // tellAll returns the answers of a server with one node, one a line. The stories run at the same time.
@@ -125,10 +128,10 @@ func tellAll(t *testing.T, addr string) string {
 				t.Parallel()
 				cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 					kgo.MetadataMinAge(50*time.Millisecond), kgo.UnknownTopicRetries(-1))
-				must(t, err)
+				testkit.NoErr(t, err)
 				defer cl.Close()
 				created, err := kadm.NewClient(cl).CreateTopic(t.Context(), 2, 1, nil, each.name)
-				must(t, err)
+				testkit.NoErr(t, err)
 				s := &story{t: t, name: each.name, addr: addr, conn: dial(t, addr), client: cl, topicID: created.ID}
 				s.await("both partitions have a leader", func() bool {
 					ends, err := kadm.NewClient(cl).ListEndOffsets(t.Context(), s.name)
@@ -146,11 +149,11 @@ func tellAll(t *testing.T, addr string) string {
 func TestKafkaStories(t *testing.T) {
 	got := tellAll(t, startKafkaWith(t, apache.Options{}))
 	if os.Getenv("CHRONIK_TEST_UPDATE") != "" {
-		must(t, os.WriteFile(keptStories, []byte(got), 0o644))
+		testkit.NoErr(t, os.WriteFile(keptStories, []byte(got), 0o644))
 		return
 	}
 	want, err := os.ReadFile(keptStories)
-	must(t, err)
+	testkit.NoErr(t, err)
 	if got != string(want) {
 		t.Errorf("Kafka's answers differ from %s; CHRONIK_TEST_UPDATE=1 writes them:\n%s", keptStories, got)
 	}
@@ -160,7 +163,7 @@ func TestKafkaStories(t *testing.T) {
 func TestStories(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	kept, err := os.ReadFile(keptStories)
-	must(t, err)
+	testkit.NoErr(t, err)
 	kafka := map[string]string{}
 	for line := range strings.Lines(string(kept)) {
 		step, answer, _ := strings.Cut(strings.TrimSpace(line), ": ")

@@ -1,10 +1,12 @@
+//go:build long
+
 // Package schemas tests the schema registry from outside.
 //
 // TestClients runs the unchanged serializers of five libraries while the leader of _schemas is killed. Each library has
 // a small program that only follows commands, so one judge checks all. CHRONIK_TEST_CLIENTS names the libraries:
-// 'make compat' installs and runs three of them, and 'make compat-schemas' all.
+// 'make compat' installs and runs three of them, and 'make compat WHAT=schemas' all.
 //
-// TestRequests sends the requests of testdata/requests to Chronik, and 'make compare-schemas' to any registry.
+// TestRequests sends the requests of testdata/requests to Chronik, and 'make compat WHAT=registry' to any registry.
 package schemas
 
 import (
@@ -24,10 +26,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
+	"go.uber.org/goleak"
 
 	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 )
+
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m)
+}
 
 // waitTimeout is a little less than the time for which a node waits for a leader before it refuses a request.
 const waitTimeout = 3500 * time.Millisecond
@@ -45,7 +52,7 @@ type client struct {
 func TestClients(t *testing.T) {
 	libraries := strings.Fields(os.Getenv("CHRONIK_TEST_CLIENTS"))
 	if len(libraries) == 0 {
-		t.Skip("needs other programs: make compat-schemas")
+		t.Skip("needs other programs: make compat WHAT=schemas")
 	}
 	var clients []*client
 	for _, library := range libraries {

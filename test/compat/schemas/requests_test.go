@@ -1,3 +1,5 @@
+//go:build long
+
 package schemas
 
 import (
@@ -31,7 +33,7 @@ func TestRequests(t *testing.T) {
 func TestOtherRegistry(t *testing.T) {
 	other := os.Getenv("CHRONIK_TEST_REGISTRY")
 	if other == "" {
-		t.Skip("needs a registry: make compare-schemas REGISTRY=URL")
+		t.Skip("needs a registry: make compat WHAT=registry REGISTRY=URL")
 	}
 	r := &registry{t: t, web: newHTTPClient(t), urls: []string{strings.TrimSuffix(other, "/")}}
 	if subjects := r.subjects(); len(subjects) > 0 {

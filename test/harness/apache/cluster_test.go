@@ -12,16 +12,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"go.uber.org/goleak"
 
 	"chronik/internal/base/testkit"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const topic = "orders"
 
 // forEachVersion runs a test with a cluster of each version.
 func forEachVersion(t *testing.T, o Options, test func(ctx context.Context, t *testing.T, c *Cluster)) {
 	if os.Getenv("CHRONIK_TEST_KAFKA") == "" {
-		t.Skip("needs java and mvn: make txn-peers")
+		t.Skip("needs java and mvn: make compat WHAT=kafka")
 	}
 	for _, o.Version = range Versions() {
 		t.Run(string(o.Version), func(t *testing.T) {

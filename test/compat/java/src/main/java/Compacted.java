@@ -9,10 +9,10 @@ import org.apache.kafka.common.utils.AppInfoParser;
 
 /**
  * The Java client reads a compacted topic from every offset, also from those of removed records. Args: bootstrap, topic, and
- * a file with the output of test/cluster/compact.
+ * a file with the output of test/compat/compacted.
  */
 public class Compacted {
-    /** Returns a record as test/cluster/compact prints it. A tombstone has no value. */
+    /** Returns a record as test/compat/compacted prints it. A tombstone has no value. */
     static String row(ConsumerRecord<String, String> r) {
         return r.offset() + "\t" + r.key() + (r.value() == null ? "" : "\t" + r.value());
     }

@@ -1,0 +1,87 @@
+//go:build bench
+
+// Package bench measures Chronik, and prints Markdown tables. The measurements are tests, because package harness
+// starts their clusters. They need the build tag bench, and 'make bench WHAT=NAME' runs one of them:
+//
+//	disk     throughput and latency against the bare speed of the machine
+//	guard    the same, and fails if a byte or a record costs far more than the bare work
+//	secure   the cost of ACLs and of TLS for clients
+//	schemas  the schema registry: reads, registrations, a change of its leader, memory
+//	search   the search for records of the web console, and the latency of a producer beside it
+//	tier     tiered storage: remote reads, local disks, a new replica, a clone
+//	scale    the cost of idle partitions
+//
+// ARGS passes the flags of this package: make bench WHAT=scale ARGS='-partitions 10,100'. The folder peers compares
+// Chronik with other servers.
+package bench
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+
+	"chronik/internal/base/testkit"
+	"chronik/test/harness"
+)
+
+var (
+	rounds  = flag.Int("rounds", 5, "disk, secure: interleaved rounds")
+	seconds = flag.Int("seconds", 5, "disk, secure, scale: seconds of each measurement")
+	exe     = flag.String("exe", "", "disk, secure, scale: measure this binary (an absolute path), not the sources")
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// produced is the output of 'chronik bench produce --json'.
+type produced struct {
+	Seconds        float64 `json:"seconds"`
+	BytesPerSecond float64 `json:"bytes_per_second"`
+	P50Millis      float64 `json:"p50_ms"`
+	P99Millis      float64 `json:"p99_ms"`
+}
+
+// measureProduce runs 'chronik bench produce' with these arguments.
+func measureProduce(c *harness.Cluster, args ...string) (p produced) {
+	out := c.Must(append([]string{"bench", "produce", "--json", "--seconds", fmt.Sprint(*seconds)}, args...)...)
+	if err := json.Unmarshal([]byte(out), &p); err != nil || p.BytesPerSecond == 0 {
+		c.TB.Fatalf("the result of bench produce: %v: %s", err, out)
+	}
+	return p
+}
+
+// metricsOf returns the metrics of a node, each summed over its labels.
+func metricsOf(c *harness.Cluster, id int) map[string]float64 {
+	text, err := c.GetText(id, "/metrics")
+	testkit.NoErr(c.TB, err)
+	sums := map[string]float64{}
+	for line := range strings.Lines(string(text)) {
+		fields := strings.Fields(line)
+		if len(fields) < 2 || fields[0] == "#" {
+			continue
+		}
+		name, _, _ := strings.Cut(fields[0], "{")
+		sums[name] += testkit.Must(strconv.ParseFloat(fields[len(fields)-1], 64))
+	}
+	return sums
+}
+
+// procFile returns a file of a node's process in /proc.
+func procFile(n harness.Node, name string) string {
+	return string(testkit.Must(os.ReadFile(fmt.Sprintf("/proc/%d/%s", n.PID, name))))
+}
+
+func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
+
+// p99 is in milliseconds.
+func p99(all []time.Duration) float64 {
+	slices.Sort(all)
+	return all[len(all)*99/100].Seconds() * 1000
+}

@@ -1,2 +1,0 @@
-// Package cli tests the commands of chronik as real processes on a real cluster.
-package cli

@@ -63,8 +63,8 @@ func chooses(names []string, name string) bool {
 	return len(names) == 0 || slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, name) })
 }
 
-// Describe answers for one consumer group of a DescribeGroups request. One that does
-// not exist or is a next-generation group is Dead, without an error.
+// Describe answers for one consumer group of a DescribeGroups request. A missing group and a next-generation group are
+// Dead, without an error.
 func (c *adminRequests) Describe(group string) kmsg.DescribeGroupsResponseGroup {
 	d := kmsg.NewDescribeGroupsResponseGroup()
 	d.Group = group

@@ -10,7 +10,7 @@ import (
 	"chronik/internal/raft/raftgroup"
 )
 
-// This file gives the copy of a topic the offsets that groups had in its source. Package clone has the rules.
+// This file gives a clone the offsets that groups had in its source. Package clone has the rules.
 
 // ErrTopicExists is the error of ReplaceOffsets for a topic that exists. Its offsets belong to its consumers.
 var ErrTopicExists = errors.New("group: the topic exists")
@@ -107,8 +107,7 @@ func (s *state) offsetsIn(topic string) (all []deleted) {
 	return all
 }
 
-// entries returns the entries that commit the offsets. A consumer group that follows a mirror's source goes on
-// following.
+// entries returns the entries that commit the offsets. A consumer group that follows a mirror's source still does so.
 func (g ClonedGroup) entries(nowMs int64, topic string, followed bool) (all [][]byte) {
 	var cs []committed
 	size := 0

@@ -11,9 +11,9 @@ import (
 	"chronik/internal/coordinator/group/nextgen"
 )
 
-// This file changes the protocol of a consumer group while it works. Its first member with the new protocol makes it a
-// next-generation group. The classic members stay in it (classic_member.go). When only they are left, it is classic
-// again.
+// This file changes the protocol of a consumer group while it works. Its first member with the consumer protocol
+// (KIP-848) makes it a next-generation group. The classic members stay in it (classic_member.go). When only they are
+// left, it is classic again.
 
 // convert turns a classic group into a next-generation one. The entry of the member that joins stores it.
 func (c *liveGroups) convert(classic *liveGroup) (*nextGenGroup, HeartbeatAnswer) {
@@ -114,7 +114,7 @@ func (g *nextGenGroup) becomeClassic(last *nextgen.Group) {
 	classic.protocol = classic.chooseProtocol()
 	g.c.groups[g.id] = classic
 	// If this entry is lost, that of the rebalance takes its place.
-	g.c.propose(encodePutGroup(g.c.nowMs(), classic.snapshot(nil)), func(error) {})
+	g.c.propose(encodePutGroup(g.c.nowMs(), classic.replicated(nil)), func(error) {})
 	classic.prepareRebalance("only members with the classic protocol are left")
 }
 

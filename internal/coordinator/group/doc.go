@@ -1,7 +1,6 @@
-// Package group is the coordinator of consumer groups. The consumer groups are divided
-// among coordinator shards (metadata.ShardOf). Each shard, __consumer_offsets-N, is a Raft
-// group with a StateMachine, and the node that leads it serves clients with a Coordinator.
-// In this package "group" in a name always means a consumer group.
+// Package group is the coordinator of consumer groups. The consumer groups are divided among coordinator shards
+// (metadata.ShardOf). Each shard, __consumer_offsets-N, is a Raft group with a StateMachine, and the node that leads it
+// serves clients with a Coordinator. Here, a bare "group" is never a Raft group.
 //
 //	JoinGroup, Heartbeat … ──▶ Coordinator ──entry──▶ raftgroup ──▶ StateMachine
 //	                            sessions,               │            offsets, generations,
@@ -42,8 +41,8 @@
 // # Share groups
 //
 // The shard also stores the share-partition state of share groups (share.go). The leaders of the partitions have the
-// locks, and send their changes as state updates. Package sharestate has the rules. The shard decides where a group
-// begins in a new partition (subscription_marks.go).
+// locks, and send state updates to the shard. Package sharestate has the rules. The shard decides where a group begins
+// in a new partition (subscription_marks.go).
 //
 // # Transactions
 //

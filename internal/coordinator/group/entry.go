@@ -24,7 +24,7 @@ const (
 	kindForget      entryKind = 8 // producers without an open transaction
 	// kindFollow is written only if all nodes know it (metadata.MirrorEntries).
 	kindFollow entryKind = 9 // offsets of one consumer group in the source of a mirror
-	// The kinds of next-generation groups are written only if all nodes know them (metadata.GroupEntries).
+	// The entries for next-generation groups are written only if all nodes know them (metadata.GroupEntries).
 	kindChange       entryKind = 10 // a change of a next-generation group
 	kindMemberCommit entryKind = 11 // offsets of a member of a next-generation group
 	kindShareState   entryKind = 12 // share-partition state of share groups

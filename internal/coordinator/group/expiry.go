@@ -28,7 +28,7 @@ func (c *sweeper) held() func(topic string) bool {
 // Coordinator does not serve.
 func (c *sweeper) HeldOffsets() (byTopic map[string]int, serves bool) {
 	var st *state
-	var expired verdict
+	var expired offsetFilter
 	c.shard.Do(func() {
 		if c.shard.Err() == nil {
 			st, expired = c.sm.view(), c.expired()
@@ -47,7 +47,7 @@ func (c *sweeper) HeldOffsets() (byTopic map[string]int, serves bool) {
 	return byTopic, true
 }
 
-// expired returns a verdict by age, at the leader's time:
+// expired returns a filter by age, at the leader's time:
 //
 //   - The offsets of a consumer group without members expire when it had neither a commit nor
 //     a member for the retention time.
@@ -55,7 +55,7 @@ func (c *sweeper) HeldOffsets() (byTopic map[string]int, serves bool) {
 //     expire the retention time after their commit.
 //   - A commit with an expiry of its own expires then.
 //   - None expires while an open transaction has an offset of the same partition.
-func (c *sweeper) expired() verdict {
+func (c *sweeper) expired() offsetFilter {
 	nowMs, keepMs := c.nowMs(), c.retention.Milliseconds()
 	var last *groupState
 	var subscribed func(topic string) bool

@@ -74,7 +74,7 @@ func (c *following) Position(group string) (p Position, ok bool) {
 func (c *following) Stored() []string { return c.sm.view().groups.Keys() }
 
 // Follow stores offsets of the source, and returns when they are replicated. It returns ErrGroupIsLocal for a consumer
-// group of this cluster. With giveBack, such a one belongs to the source again, unless it has members or an open
+// group of this cluster. With giveBack, such a group belongs to the source again, unless it has members or an open
 // transaction.
 func (c *following) Follow(ctx context.Context, group string, offsets []PartitionOffset, giveBack bool) error {
 	cs := make([]committed, len(offsets))

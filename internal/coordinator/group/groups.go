@@ -16,7 +16,7 @@ type liveGroups struct {
 	rebalancing
 	sm                     *StateMachine
 	minSession, maxSession time.Duration
-	// groups are the classic ones, by id. No id is also in next-generation.
+	// groups are the classic ones, by id. No id is also in nextGen.
 	groups map[string]*liveGroup
 	nextGenGroups
 }

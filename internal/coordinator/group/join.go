@@ -227,7 +227,7 @@ func (g *liveGroup) keepsAssignment(old, n *member) bool {
 // the group's leader before the return. If a rebalance begins in the meantime, the member takes part in it.
 func (g *liveGroup) storeReturn(n *member, leader string, version int16) {
 	generation := g.generation
-	g.propose(encodePutGroup(g.nowMs(), g.snapshot(nil)), func(err error) {
+	g.propose(encodePutGroup(g.nowMs(), g.replicated(nil)), func(err error) {
 		g.shard.Do(func() {
 			switch {
 			case g.members[n.id] != n:

@@ -40,7 +40,7 @@ type liveGroup struct {
 	joinSeq  uint64    // number of the current join timer; earlier ones are ignored
 	initial  bool      // PreparingRebalance of a consumer group that was empty: wait for more members
 	grew     bool      // a member came since the last deadline was set
-	joinEnds time.Time // the latest moment the phase may end
+	joinEnds time.Time // the latest time at which the phase may end
 	storing  bool      // the assignment of this generation is proposed, not applied
 	order    uint64    // the highest member.order
 }
@@ -118,14 +118,14 @@ func restore(meta *Group, shared *rebalancing, now time.Time) *liveGroup {
 		g.state = Stable
 	}
 	if g.state == Stable && g.leader == "" {
-		g.prepareRebalance("the group was a modern one")
+		g.prepareRebalance("the group had the consumer protocol")
 	}
 	return g
 }
 
-// snapshot returns the part of the consumer group that is replicated. Assignments, if not
-// nil, replace those of the members.
-func (g *liveGroup) snapshot(assignments map[string][]byte) *Group {
+// replicated returns the part of the consumer group that is stored in the log. Assignments, if not nil, replace those
+// of the members.
+func (g *liveGroup) replicated(assignments map[string][]byte) *Group {
 	g.version++
 	meta := &Group{
 		ID:           g.id,

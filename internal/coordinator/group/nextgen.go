@@ -203,7 +203,7 @@ func (g *nextGenGroup) send(entry []byte) {
 }
 
 // applied takes the result of the entry on its way. If that is unknown, the entry stays on its way: it may still be
-// applied. It is then proposed again, and only one copy takes effect.
+// applied. It is then proposed again, and takes effect only once.
 func (g *nextGenGroup) applied(entry []byte, began time.Time, err error) {
 	c, now := g.onItsWay, g.c.sm.group(g.id)
 	switch conflict := errors.Is(err, nextgen.ErrConflict); {
@@ -305,7 +305,8 @@ func (g *nextGenGroup) install(base *nextgen.Group) {
 	}
 	if c := nextgen.Install(base, plan); c != nil {
 		g.firstJoin, g.lastTarget = time.Time{}, time.Now()
-		g.c.log.Info("group has a new target", "group", g.id, "epoch", c.AssignmentEpoch, "members", len(base.Members),
+		g.c.log.Info("group has a new target assignment", "group", g.id, "epoch", c.AssignmentEpoch, "members",
+			len(base.Members),
 			"changed", len(c.Put))
 		g.propose(c)
 	}

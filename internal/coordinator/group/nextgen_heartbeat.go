@@ -35,7 +35,7 @@ func refusal(err *kerr.Error, reason string) HeartbeatAnswer {
 	return HeartbeatAnswer{Answer: nextgen.Answer{Err: err}, Reason: reason}
 }
 
-// NextGenHeartbeat answers the heartbeat of a member of a next-generation group. ctx ends with its connection.
+// NextGenHeartbeat answers a member of a next-generation group. ctx ends with its connection.
 func (c *liveGroups) NextGenHeartbeat(ctx context.Context, b *NextGenHeartbeat, reply func(HeartbeatAnswer)) {
 	c.shard.Do(func() {
 		g, refused := c.groupFor(b)

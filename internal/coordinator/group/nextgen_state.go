@@ -153,7 +153,7 @@ func (s *state) mayCommit(e *memberCommit) error {
 
 // readNextGen reads the next-generation groups of a checkpoint.
 func (s *state) readNextGen(r *reader) {
-	for range r.CountUvarint(16, "number of modern groups") {
+	for range r.CountUvarint(16, "number of next-generation groups") {
 		at := r.Offset()
 		c := nextgen.DecodeChange(&r.Reader)
 		g := groupState{}

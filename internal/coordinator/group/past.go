@@ -81,8 +81,8 @@ func shareStateUntil(p *sharestate.State, end int64) *sharestate.State {
 	return &sharestate.State{Number: p.Number, Start: min(p.Start, end), Runs: runs}
 }
 
-// DropMembers ends all memberships. A consumer that has gone on since the snapshot must join again and read the
-// committed offsets; as a member it could commit its later position. The retention of the offsets begins at now.
+// DropMembers ends all memberships. A consumer that has gone on since the backup must join again and read the committed
+// offsets; as a member it could commit its later position. The retention of the offsets begins at now.
 func (m *StateMachine) DropMembers(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

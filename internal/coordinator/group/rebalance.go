@@ -110,7 +110,7 @@ const emptyRetry = 5 * time.Second
 // never goes back. It repeats this until it is stored or a member joins. Until then the
 // stored members prevent the deletion of the consumer group and of its expired offsets.
 func (g *liveGroup) storeEmpty() {
-	meta := g.snapshot(nil)
+	meta := g.replicated(nil)
 	meta.EmptySinceMs = g.nowMs()
 	g.propose(encodePutGroup(g.nowMs(), meta), func(err error) {
 		if err == nil {

@@ -11,8 +11,8 @@ import (
 	"chronik/internal/raft/raftgroup"
 )
 
-// shareStateRequests serves the share-partition state of share groups to the leaders of partitions and to operators.
-// Its methods block, for Options.ProposeTimeout at most.
+// shareStateRequests serves share-partition state to the leaders of partitions and to operators. Its methods block, for
+// Options.ProposeTimeout at most.
 type shareStateRequests struct {
 	*leadership
 	sm   *StateMachine
@@ -72,7 +72,7 @@ func inEntries(updates []sharestate.Update) iter.Seq[[]sharestate.Update] {
 }
 
 // UpdateShareState answers the state updates of a node that leads partitions. They share one entry. If none of them
-// changes anything, a read index takes its place. After an error the state updates may still be applied.
+// changes anything, a read index takes its place. After an error they may still be applied.
 func (c *shareStateRequests) UpdateShareState(
 	ctx context.Context, updates []sharestate.Update,
 ) ([]sharestate.Answer, error) {
@@ -113,7 +113,7 @@ func (c *shareStateRequests) UpdateShareState(
 	return answers, nil
 }
 
-// ShareState returns the share-partition state of a share group, with all changes before the call, or Kafka's code.
+// ShareState returns the state of a share group in its partitions, with all changes before the call, or Kafka's code.
 // Other groups have none. A new partition has the start offset 0 before its first fetch (rule Q10).
 func (c *shareStateRequests) ShareState(ctx context.Context, id string) ([]PartitionShareState, int16) {
 	if len(id) > maxString {
@@ -126,9 +126,8 @@ func (c *shareStateRequests) ShareState(ctx context.Context, id string) ([]Parti
 	return c.sm.view().shownShareState(img, newTopicFinder(img), id), 0
 }
 
-// AllShareState iterates over the stored share-partition state of all share groups at the moment of the call, with
-// their ids. It includes subscription marks, whose partitions do not exist. It yields none unless the Coordinator
-// serves.
+// AllShareState iterates over the share-partition state that is stored at the time of the call, with the groups' ids.
+// It includes subscription marks, whose partitions do not exist. It yields none unless the Coordinator serves.
 func (c *shareStateRequests) AllShareState() iter.Seq2[string, PartitionShareState] {
 	if !c.Ready() {
 		return func(func(string, PartitionShareState) bool) {}
@@ -152,7 +151,7 @@ func (c *shareStateRequests) ResetShareState(ctx context.Context, id string, sta
 	return c.operate(ctx, id, updates, true)
 }
 
-// DeleteShareState deletes share-partition state of a share group without members. It returns 0 or Kafka's code.
+// DeleteShareState deletes the share-partition state of a group without members. It returns 0 or Kafka's code.
 func (c *shareStateRequests) DeleteShareState(ctx context.Context, id string, partitions []ident.RaftGroupID) int16 {
 	updates := make([]sharestate.Update, len(partitions))
 	for i, p := range partitions {
@@ -182,8 +181,8 @@ func (c *shareStateRequests) operate(ctx context.Context, id string, updates []s
 	}))
 }
 
-// DropShareState deletes the share-partition state of all share groups in partitions that are gone. After an error the
-// rest stays for the next call.
+// DropShareState deletes the state of all share groups in partitions that are gone. After an error the rest stays for
+// the next call.
 func (c *shareStateRequests) DropShareState(ctx context.Context, gone func(ident.RaftGroupID) bool) {
 	var updates []sharestate.Update
 	for id, p := range c.AllShareState() {

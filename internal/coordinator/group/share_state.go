@@ -14,9 +14,9 @@ import (
 	"chronik/internal/coordinator/share/sharestate"
 )
 
-// This file has the share-partition state of share groups in the replicated state. Package sharestate has the rules.
-// Only share groups have share-partition state. A partition is named by its Raft group, so a new topic never gets the
-// share-partition state of an older one.
+// This file has the share-partition state in the replicated state of a shard. Only share groups have it, and package
+// sharestate has the rules. A partition is named by its Raft group, so a new topic never gets the state of an older
+// one.
 
 // shareStateKey orders share-partition state by share group and partition.
 func shareStateKey(group string, partition ident.RaftGroupID) string {
@@ -28,7 +28,7 @@ func ofShareStateKey(key string) (group string, partition ident.RaftGroupID) {
 	return key[2:at], ident.RaftGroupID(binary.BigEndian.Uint64([]byte(key[at:])))
 }
 
-// PartitionShareState is the share-partition state of a share group in a partition.
+// PartitionShareState is the state of a share group in a partition.
 type PartitionShareState struct {
 	Partition ident.RaftGroupID
 	*sharestate.State
@@ -143,13 +143,13 @@ func (s *state) writeShareState(put func([]byte) bool) {
 
 func (s *state) readShareState(r *reader) {
 	last := ""
-	for range r.CountUvarint(5, "number of partitions with progress") {
+	for range r.CountUvarint(5, "number of share-partition states") {
 		at := r.Offset()
 		group := r.str("share group")
 		key := shareStateKey(group, ident.RaftGroupID(r.Uvarint("partition")))
 		p := sharestate.ReadState(&r.Reader)
 		if key <= last || !s.group(group).isShare() {
-			r.Fail(at, "progress of %q is out of order, or that is no share group", group)
+			r.Fail(at, "the state of %q is out of order, or that is no share group", group)
 		}
 		if r.Failed() {
 			return

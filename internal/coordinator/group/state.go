@@ -26,7 +26,7 @@ type state struct {
 	// is empty. pendingOf has the same by producerKey.
 	pending   *btree.Map[string, []pendingOffset]
 	pendingOf *btree.Set[string]
-	// shareState is that of share groups, by shareStateKey.
+	// shareState has the share-partition states, by shareStateKey.
 	shareState *btree.Map[string, *sharestate.State]
 	// index is that of the entry that is being applied. It is not part of a checkpoint.
 	index ident.Index
@@ -37,8 +37,7 @@ type state struct {
 // groupState is a consumer group: its metadata, if it ever had members, and the numbers of
 // its partitions with a committed and with a pending offset.
 type groupState struct {
-	// It has meta if it is classic, and next-generation if it is a next-generation group. Both are nil if it never had
-	// members.
+	// A classic group has meta, and a next-generation group has nextGen. Both are nil if it never had members.
 	meta             *Group
 	nextGen          *nextgen.Group
 	offsets, pending int
@@ -259,9 +258,9 @@ func (s *state) deleteCommitted(k offsetKey, match func(*Offset) bool) {
 	}
 }
 
-// apply applies one entry. An entry that does not decode changes nothing. One that the state does not allow
-// changes only the time and returns errKept, errEnded, errOtherOpen, errOldGeneration, ErrGroupIsLocal,
-// nextgen.ErrConflict or the error of a refused commit.
+// apply applies one entry. An entry that does not decode changes nothing. One that the state does not allow changes
+// only the time and returns errKept, errEnded, errOtherOpen, errOldGeneration, ErrGroupIsLocal, nextgen.ErrConflict or
+// the error of a refused commit.
 func (s *state) apply(data []byte) error {
 	r := newReader(data)
 	kind, nowMs := shard.ReadHeader(&r.Reader, lastKind)

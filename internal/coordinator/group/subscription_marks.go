@@ -20,12 +20,12 @@ import (
 //
 // When a group first subscribes to a name, the shard stores a subscription mark: the id that the next Raft group of the
 // cluster will get. Ids only rise. So a partition with this id or a higher one is newer than the subscription, and the
-// group begins there at offset 0. The subscription mark outlasts the members and the topic.
+// group begins there at offset 0. The mark outlasts the members and the topic.
 //
-// A subscription mark is stored as the share-partition state in a partition that cannot exist, with the id as its start
-// offset. So nodes that do not know subscription marks apply and keep them, too. It is in the log before the first
-// share-partition state in its topic. Share-partition state without a subscription mark comes from an earlier release
-// or from the source of a clone. All other partitions of its topic then count as new.
+// A mark is stored as the share-partition state in a partition that cannot exist, with the id as its start offset. So
+// nodes that do not know marks apply and keep them, too. A mark is in the log before the first state in its topic.
+// State without a mark comes from an earlier release or from the source of a clone. All other partitions of its topic
+// then count as new.
 
 // subscriptionMarkBit is set in the keys of subscription marks, and in the id of no Raft group.
 const subscriptionMarkBit ident.RaftGroupID = 1 << 63
@@ -83,8 +83,8 @@ func (s *state) beginUpdates(img *metadata.Image, o sharestate.Update) []sharest
 	return []sharestate.Update{subscriptionMarkUpdate(sharestate.Open, o.Group, o.Member, p.Topic, first), o}
 }
 
-// withSubscriptionMarks adds to the state updates of an operator those for the subscription marks of their topics. A
-// reset stores the missing ones. A deletion removes them, so that the group is new to these topics again.
+// withSubscriptionMarks extends the state updates of an operator to the marks of their topics. A reset stores the
+// missing ones. A deletion removes them, so that the group is new to these topics again.
 func (s *state) withSubscriptionMarks(img *metadata.Image, updates []sharestate.Update) []sharestate.Update {
 	var subscriptionMarks []sharestate.Update
 	seen := map[string]bool{}

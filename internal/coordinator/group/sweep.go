@@ -11,8 +11,8 @@ const (
 	sweepBytes = 1 << 20
 )
 
-// verdict returns whether to delete an offset. It is called without a lock.
-type verdict func(st *state, k offsetKey, o *Offset) bool
+// offsetFilter reports whether to delete an offset. It is called without a lock.
+type offsetFilter func(st *state, k offsetKey, o *Offset) bool
 
 // sweep is a scan that waits for its turn. Its state is that of the moment when it was
 // requested. An offset that is committed again later has another time and stays. There is one
@@ -20,8 +20,8 @@ type verdict func(st *state, k offsetKey, o *Offset) bool
 // time, and a commit between the scan and the deletion is deleted too.
 type sweep struct {
 	st     *state
-	judged verdict
-	// byAge: the verdict depends on the members. It holds only while they are the same as in st.
+	judged offsetFilter
+	// byAge: the filter depends on the members. It holds only while they are the same as in st.
 	byAge bool
 }
 
@@ -40,20 +40,20 @@ type sweeper struct {
 // Coordinator that does not serve does nothing, so the next one must be called, too.
 // gone reports whether a topic is deleted; it must not block.
 func (c *sweeper) DropTopics(gone func(topic string) bool) {
-	last, verdict := "", false
+	last, isGone := "", false
 	c.shard.Do(func() {
 		c.startSweep(func(_ *state, k offsetKey, _ *Offset) bool {
 			if k.topic != last {
-				last, verdict = k.topic, gone(k.topic)
+				last, isGone = k.topic, gone(k.topic)
 			}
-			return verdict
+			return isGone
 		}, false)
 	})
 }
 
 // startSweep deletes in the background the offsets for which v returns true. It scans the
 // state of the moment of the call; apply keeps an offset that was committed again since.
-func (c *sweeper) startSweep(v verdict, byAge bool) {
+func (c *sweeper) startSweep(v offsetFilter, byAge bool) {
 	if c.shard.Err() != nil {
 		return
 	}

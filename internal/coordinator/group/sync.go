@@ -83,7 +83,7 @@ func (g *liveGroup) storeAssignment(given []kmsg.SyncGroupRequestGroupAssignment
 	}
 	g.storing = true
 	generation := g.generation
-	g.propose(encodePutGroup(g.nowMs(), g.snapshot(assignments)), func(err error) {
+	g.propose(encodePutGroup(g.nowMs(), g.replicated(assignments)), func(err error) {
 		g.shard.Do(func() {
 			if g.state != CompletingRebalance || g.generation != generation || !g.storing {
 				return // another rebalance has begun and has answered the members

@@ -19,8 +19,8 @@ type txnRequests struct {
 	openFrom map[txnmarker.TxnRef]time.Time // since when Open knows each open transaction
 }
 
-// TxnRef returns the TxnRef of a producer's open transaction in this shard. There is none before the first
-// TxnCommit and after the marker, nor while the Coordinator does not serve: its state may lack a marker then.
+// TxnRef identifies a producer's open transaction in this shard. There is none before the first TxnCommit and after the
+// marker, nor while the Coordinator does not serve: its state may lack a marker then.
 func (c *txnRequests) TxnRef(producerID int64, epoch int16) (txnmarker.TxnRef, bool) {
 	if !c.Ready() {
 		return txnmarker.TxnRef{}, false

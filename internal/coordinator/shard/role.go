@@ -7,8 +7,8 @@ import (
 	"chronik/internal/raft/raftgroup"
 )
 
-// Role is whether a replica leads its group. The state machine of a coordinator
-// embeds a Role, so that raftgroup reports changes to it. The zero value does not lead.
+// Role is whether a replica leads its Raft group. The state machine of a coordinator embeds a Role, so that raftgroup
+// reports changes to it. The zero value does not lead.
 type Role struct {
 	mu      sync.Mutex
 	leading bool

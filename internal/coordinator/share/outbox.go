@@ -105,7 +105,7 @@ func (o *outbox) send(message []item) {
 	}
 	answers, err := o.all.opt.Send(o.all.life, o.shard, updates)
 	if err != nil {
-		o.all.opt.Log.Debug("progress of share groups is sent again", "group", uint64(o.shard), "err", err)
+		o.all.opt.Log.Debug("share-partition state is sent again", "group", uint64(o.shard), "err", err)
 		task.Sleep(o.all.life, repeatAfter)
 	}
 	for i := range message {

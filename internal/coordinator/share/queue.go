@@ -203,7 +203,7 @@ func (q *queue) stored(it *item, a sharestate.Answer) {
 	switch {
 	case a.Code == sharestate.Same:
 		it.state.Stored(it.mark, func(r sharestate.Range) {
-			q.all.verdicts[r.AckType].Add(r.End - r.First)
+			q.all.acknowledged[r.AckType].Add(r.End - r.First)
 			if r.AckType >= sharestate.Reject {
 				q.givenUp.add(r)
 			}

@@ -55,7 +55,7 @@ type Queues struct {
 	searches sync.WaitGroup // of Reader.openLater
 
 	delivered, expired atomic.Int64
-	verdicts           [sharestate.Exhausted + 1]atomic.Int64
+	acknowledged       [sharestate.Exhausted + 1]atomic.Int64
 }
 
 type queueKey struct {
@@ -172,6 +172,6 @@ func (qs *Queues) Collect(ch chan<- prometheus.Metric) {
 	for i, name := range []string{"accepted", "released", "rejected", "exhausted"} {
 		metric.Counter(ch, "chronik_share_outcomes_total{outcome}",
 			"Ends of deliveries: accepted, released, rejected, or exhausted if the last try has failed.",
-			qs.verdicts[int(sharestate.Accept)+i].Load(), name)
+			qs.acknowledged[int(sharestate.Accept)+i].Load(), name)
 	}
 }

@@ -16,7 +16,7 @@ import (
 // Errors beside those of the packages partition and sharing.
 var (
 	ErrNoShareGroup = errors.New("the group is no share group")
-	ErrReset        = fmt.Errorf("the progress of the group was reset: %w", sharestate.ErrNotLocked)
+	ErrReset        = fmt.Errorf("the offsets of the share group were reset: %w", sharestate.ErrNotLocked)
 )
 
 const (
@@ -136,8 +136,8 @@ func (r *Reader) answered(a sharestate.Answer) {
 	r.wake()
 }
 
-// open asks the shard for the membership and the share-partition state. Without share-partition state here, it proposes
-// a beginning (rule Q4).
+// open asks the shard for the membership and the share-partition state. If the leader has no state, it proposes a
+// beginning (rule Q4).
 func (r *Reader) open() error {
 	q := r.q
 	q.mu.Lock()
@@ -207,7 +207,7 @@ func (q *queue) beginning(reset groupconfig.Reset) (int64, error) {
 	return end, nil
 }
 
-// restart makes share-partition state begin anew if it reaches beyond the end of the log (rule Q8).
+// restart makes the share-partition state begin anew if it reaches beyond the end of the log (rule Q8).
 func (r *Reader) restart(ctx context.Context, state *sharestate.Queue) error {
 	q := r.q
 	if err := q.replica.ReadIndex(ctx); err != nil {

@@ -149,8 +149,8 @@ type call struct {
 	id string
 	// entry encodes the request. settled is the id's last transaction if it is settled, but not yet in the log.
 	entry func(settled txnmarker.Number) []byte
-	// patient: nothing can come of the request while a transaction of the id is decided and not settled.
-	patient bool
+	// needsSettled: nothing can come of the request while a transaction of the id is decided and not settled.
+	needsSettled bool
 	// enlists is the entry of a request for a TxnRef, else nil.
 	enlists *enlistEntry
 	reply   func(result)
@@ -178,7 +178,7 @@ func (c *Coordinator) do(q *call) {
 		e.early = unsettled && c.opt.MayBeginEarly() &&
 			(!contains(t.next.participants, e.participants) || c.sm.Now()-t.next.askedMs >= holdTime.Milliseconds())
 	}
-	if unsettled && q.patient && (q.enlists == nil || !q.enlists.early) {
+	if unsettled && q.needsSettled && (q.enlists == nil || !q.enlists.early) {
 		c.hold(q)
 		return
 	}
@@ -278,7 +278,7 @@ func (c *Coordinator) Enlist(ctx context.Context, e Enlist, reply func(txnmarker
 	c.shard.Do(func() {
 		entry := &enlistEntry{producer: producer, participants: groups}
 		q := &call{
-			id: e.TransactionalID, reply: answer, patient: true, enlists: entry,
+			id: e.TransactionalID, reply: answer, needsSettled: true, enlists: entry,
 			entry: func(settled txnmarker.Number) []byte {
 				entry.request = request{e.TransactionalID, settled}
 				return encodeEnlist(c.sm.Now(), entry)
@@ -302,7 +302,7 @@ func (t *Txn) has(p Producer, groups []ident.RaftGroupID) bool {
 	return contains(t.Participants, groups)
 }
 
-// contains reports whether all groups are among the participants, which ascend.
+// contains reports whether all Raft groups are among the participants, which ascend.
 func contains(participants, groups []ident.RaftGroupID) bool {
 	return !slices.ContainsFunc(groups, func(g ident.RaftGroupID) bool {
 		_, found := slices.BinarySearch(participants, g)
@@ -373,7 +373,7 @@ func (c *Coordinator) Init(
 	if req.ProducerID >= 0 && req.ProducerEpoch >= 0 {
 		e.previous = Producer{req.ProducerID, req.ProducerEpoch}
 	}
-	q := &call{id: *req.TransactionalID, patient: true, entry: func(settled txnmarker.Number) []byte {
+	q := &call{id: *req.TransactionalID, needsSettled: true, entry: func(settled txnmarker.Number) []byte {
 		e.request = request{*req.TransactionalID, settled}
 		return encodeInit(c.sm.Now(), &e)
 	}, reply: func(res result) {

@@ -29,8 +29,7 @@
 //   - T6: A marker whose transaction has ended already is answered like one that is applied.
 //   - T7: After a marker, a producer's next sequence is known, but none of its batches counts as a duplicate.
 //   - T8: A marker stores its number also where the transaction wrote nothing. It then appends no record.
-//   - T9: A producer with an open transaction does not expire. One that is known only by a marker is in the
-//     checkpoint.
+//   - T9: A producer with an open transaction does not expire. One that is known only by a marker is in the checkpoint.
 //   - T10: The last stable offset and the high watermark are published together.
 //   - T11: Apply builds the marker's record from the entry and its own state.
 //   - T12: Fetch looks up the aborted transactions after the read, for the records that it has read.

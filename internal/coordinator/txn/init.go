@@ -56,9 +56,9 @@ func (s *state) forget(e *forgetEntry) {
 	}
 }
 
-// moveTo makes the state one of this cluster. If it comes from another cluster, the partitions may be from another
-// moment than the state. So open transactions are aborted, and every transactional id gets a new producer id. settle
-// aborts a next transaction, because an id has one decided transaction at a time.
+// moveTo makes the state one of this cluster. If it comes from another cluster, the partitions may be from another time
+// than the state. So open transactions are aborted, and every transactional id gets a new producer id. settle aborts a
+// next transaction, because an id has one decided transaction at a time.
 func (s *state) moveTo(cluster string, at position) {
 	if s.cluster == cluster {
 		return

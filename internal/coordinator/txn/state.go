@@ -64,8 +64,8 @@ type nextTxn struct {
 	participants []ident.RaftGroupID
 }
 
-// longestWait bounds the time between the last entry that asks for the TxnRef of a next transaction and the TxnRef. A
-// client waits for holdTime, and a later request makes a new entry if the last one is that old.
+// longestWait bounds the time from the last entry that asks for a next transaction until that gets its TxnRef. A client
+// waits for holdTime, and a later request makes a new entry if the last one is that old.
 const longestWait = 2 * holdTime
 
 // settled returns the state of a decided transaction's id after every participant has applied its marker. The log may

@@ -1,10 +1,9 @@
-// Package checkpoint reads and writes the checkpoint of a replica: its durable state at one index of its
-// group's log, in files on the node's own disk. Package snapshot carries checkpoints to other nodes.
+// Package checkpoint reads and writes the checkpoint of a replica: its durable state at one index of its Raft log, in
+// files on the node's own disk. Package snapshot carries checkpoints to other nodes.
 //
 // # Files
 //
-// A replica has a directory, base, with one directory for each generation of its state (correctness rules 12
-// and 13):
+// A replica has a directory, base, with one directory for each generation of its state (correctness rules 12 and 13):
 //
 //	base/g7/checkpoint     the state at index S: header, file list, blob
 //	base/g7/<data files>   the files of the state machine; they only grow
@@ -12,9 +11,9 @@
 //	base/g8/               complete, verified and durable; it becomes the live generation
 //	                       when the raftlog's Install record names generation 8
 //
-// format.go shows the bytes of the checkpoint file. The state machine writes the blob, and its meaning is
-// opaque here. The data files stay where they are: the checkpoint lists their names and lengths. Bytes after
-// a listed length are remains of a crash.
+// format.go shows the bytes of the checkpoint file. The state machine writes the blob, and its meaning is opaque here.
+// The data files stay where they are: the checkpoint lists their names and lengths. Bytes after a listed length are
+// remains of a crash.
 //
 // # Taking a checkpoint
 //
@@ -35,26 +34,26 @@
 //
 // Write goes through these steps: write checkpoint.tmp, sync it, rename it to checkpoint, sync the directory.
 //
-//   - A crash before the rename is durable leaves the old file. Its data files are still
-//     there, because rule 12 unlinks them only after Write has returned.
+//   - A crash before the rename is durable leaves the old file. Its data files are still there, because rule 12 unlinks
+//     them only after Write has returned.
 //   - A crash after that leaves the new file. Its data files were durable before Write began.
 //
-// A generation directory gets its final name only when it is complete and durable (package snapshot). Until
-// the raftlog names it, the old generation is the live one. RemoveOthers removes the other generations. It
-// can be repeated after a crash, and it removes nothing unless the generation to keep is readable.
+// A generation directory gets its final name only when it is complete and durable (package snapshot). Until the raftlog
+// names it, the old generation is the live one. RemoveOthers removes the other generations. It can be repeated after a
+// crash, and it removes nothing unless the generation to keep is readable.
 //
 // # Why a directory for each generation
 //
-// Installing a snapshot replaces many files. In place, every step would add a state in which a crash may leave
-// the disk. With a complete directory beside the old one, there are two states, and one record in the raftlog,
-// in the same frame as the HardState, decides between them. Equal files are hard links. Bytes that differ need
-// their space twice until the switch, so package snapshot reserves it first. On a file system without hard
-// links, that is the space of all files.
+// Installing a snapshot replaces many files. In place, every step would add a state in which a crash may leave the
+// disk. With a complete directory beside the old one, there are two states, and one record in the raftlog, in the same
+// frame as the HardState, decides between them. Equal files are hard links. Bytes that differ need their space twice
+// until the new generation is live, so package snapshot reserves it first. On a file system without hard links, that is
+// the space of all files.
 //
 // # Memory
 //
-// A blob is streamed when it is written. Reading one allocates in step with the bytes that were really
-// decoded, because a damaged file may declare any length.
+// A blob is streamed when it is written. Reading one allocates in proportion to the bytes that were really decoded,
+// because a damaged file may declare any length.
 //
 // # Non-goals
 //

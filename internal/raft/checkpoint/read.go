@@ -98,8 +98,8 @@ func (f *File) Handle() vfs.File { return f.f }
 // Close closes the file.
 func (f *File) Close() error { return f.f.Close() }
 
-// ReadBlob returns the whole blob, decompressed and checked. It allocates in step with the decoded bytes, not
-// by the declared length alone.
+// ReadBlob returns the whole blob, decompressed and checked. It allocates in proportion to the decoded bytes, not by
+// the declared length alone.
 func (f *File) ReadBlob() ([]byte, error) {
 	first := min(f.foot.raw, 64*f.foot.stored+writeBlock)
 	b := make([]byte, 0, first)

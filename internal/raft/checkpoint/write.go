@@ -175,16 +175,15 @@ type rawWriter struct {
 	pace pace
 }
 
-// After each paceEvery bytes of a blob, the writer rests for as long as they took, at most paceMost. Encoding
-// and compressing a million offsets keeps a core busy for half a second. On a loaded machine the apply
-// workers share that core, and without the pauses they would wait for the encoder's time slice. So encoding takes
-// twice as long.
+// After each paceEvery bytes of a blob, the writer pauses for as long as they took, at most paceMost. Encoding and
+// compressing a million offsets keeps a core busy for half a second. On a loaded machine the apply workers share that
+// core, and without the pauses they would wait for the encoder's time slice. So encoding takes twice as long.
 const (
 	paceEvery = 128 << 10
 	paceMost  = 5 * time.Millisecond
 )
 
-// pace has the time and position of the writer's last rest.
+// pace has the time and position of the writer's last pause.
 type pace struct {
 	began time.Time
 	at    int64

@@ -353,7 +353,7 @@ type Options struct {
 	// Succession, if set, returns the nodes of a group's voters in the order in which they shall lead it. Elections and
 	// hand-overs follow it where that costs no time. Without it, the order of the membership counts.
 	Succession func(group ident.RaftGroupID) []ident.NodeID
-	// Archive, if set, opens the object store's copy of a group, for a snapshot of the given size that is about to be
+	// Archive, if set, opens the backup of a group as a source for a snapshot of the given size that is about to be
 	// received. It returns nil if there is none, or if it is not worth its cost. It is called on the transfer's
 	// goroutine and gets little time. The source is closed after the transfer.
 	Archive func(ctx context.Context, group ident.RaftGroupID, size int64) (snapshot.ChunkSource, error)

@@ -77,8 +77,8 @@ func (q *applyQueue) post(it applyItem) {
 	q.mu.Unlock()
 }
 
-// postEntries is post for committed entries. If lazy, they may wait for more entries (see lazy.go), unless the
-// next checkpoint is due, which follows the one at the index checkpoint.
+// postEntries is post for committed entries. If lazy, they may wait for more entries (see lazy.go), unless the next
+// checkpoint is due, which follows the one at the index checkpoint.
 func (q *applyQueue) postEntries(it applyItem, lazy bool, checkpoint uint64) {
 	size := 0
 	due := checkpoint + q.h.opt.Policy.ThresholdEntries
@@ -144,8 +144,7 @@ func (q *applyQueue) resume() {
 	q.mu.Unlock()
 }
 
-// reportApplied gives the raft worker the response for raft to applied entries, with or without waking it
-// (lazy.go).
+// reportApplied gives the raft worker the response for raft to applied entries, with or without waking it (lazy.go).
 func (a *applySide) reportApplied(it *applyItem) {
 	change := false
 	for _, m := range it.responses {

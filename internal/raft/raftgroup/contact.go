@@ -11,10 +11,10 @@ import (
 // contacts records this node's contact with its connected peers: whether they hear it and it hears them, now. Idle
 // groups (idleState) rely on it, because they send nothing themselves.
 //
-// Every heartbeat interval each node sends each connected peer a node heartbeat: its own epoch, and
-// the epoch that it last heard from the peer, 0 if it heard none within silence. A peer is in contact while it is
-// connected, was heard within silence, and its node heartbeats show that it hears this node. Releases before 0.4 ignore
-// node heartbeats and send none, so groups become idle only after the last node is upgraded.
+// Every heartbeat interval each node sends each connected peer a node heartbeat: its own epoch, and the epoch that it
+// last heard from the peer, 0 if it heard none within silence. A peer is in contact while it is connected, was heard
+// within silence, and its node heartbeats show that it hears this node. Releases before 0.4 ignore node heartbeats and
+// send none, so groups become idle only after the last node is upgraded.
 //
 // Two events always wake every group with a member on the peer: contact that
 // ends, and an epoch that changes. Both are recorded here before the wakes are posted. So a replica that reads
@@ -133,7 +133,7 @@ func (c *contacts) onHeartbeat(node ident.NodeID, epoch, echo uint64) bool {
 	return changed
 }
 
-// nodeHeartbeat is a node heartbeat to send to a peer.
+// nodeHeartbeat is the heartbeat that this node sends to a peer.
 type nodeHeartbeat struct {
 	node        ident.NodeID
 	epoch, echo uint64

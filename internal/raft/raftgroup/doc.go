@@ -20,7 +20,7 @@
 //	engine                           the part that all replicas of a node share
 //	replica, directory, idle,        the state of a replica, by subject
 //	followers, readers
-//	patience                         a table of the work that may wait for other work
+//	lazy                             a table of the work that may wait for other work
 //	outbox, inbox, reads, ticking,   the queues to the two workers and to the peers
 //	applyqueue
 //	places                           entries whose blocks lie in the state machine's files
@@ -34,7 +34,7 @@
 //	confirm                          what follower and leader do while clients read from the follower
 //	install                          snapshots from a leader
 //	campaign, quiesce, life,         steps that need raft's answer at once: elections, idling, and the end
-//	pressure, archive                of a replica
+//	pressure, capture                of a replica
 //	clock, propose, apply, worker    the passes of the two workers, which call all of the above
 //	host, open, peers, room, start,  the host
 //	stop
@@ -42,8 +42,8 @@
 //
 // # Ownership
 //
-// Raft workers and apply workers are sharded by replica id; the first of each kind is
-// only for replicas with Priority. A Replica has three parts (replica.go):
+// Raft workers and apply workers are sharded by replica id; the first of each kind is only for replicas with Priority.
+// A Replica has three parts (replica.go):
 //
 //	raftSide   belongs to its raft worker
 //	applySide  belongs to its apply worker
@@ -54,19 +54,19 @@
 // has a goroutine, channel or timer of its own: one ticker and one timer heap serve the host. Only a snapshot that is
 // being received has a goroutine.
 //
-// A pass of a raft worker steps everything in the inbox, proposals first, then hands on raft's results. Messages of
-// all groups in a pass share frames by (node, class).
+// A pass of a raft worker steps everything in the inbox, proposals first, then hands on raft's results. Messages of all
+// groups in a pass share frames by (node, class).
 //
 // # Proposals
 //
-// The worker gives each proposal its index when raft accepts it. The waiter's key is
-// (index, term), and it gets its result at apply (correctness rule 4). A leader accepts no
-// proposal before it has applied its own term's empty entry (rule 25).
+// The worker gives each proposal its index when raft accepts it. The waiter's key is (index, term), and it gets its
+// result at apply (correctness rule 4). A leader accepts no proposal before it has applied its own term's empty entry
+// (rule 25).
 //
 // # Idle groups
 //
-// The replicas of an idle group are not ticked and send nothing. idle.go describes when a group becomes idle and
-// which events wake it, contact.go how nodes watch each other in the meantime.
+// The replicas of an idle group are not ticked and send nothing. idle.go describes when a group becomes idle and which
+// events wake it, contact.go how nodes watch each other in the meantime.
 //
 // # Snapshots
 //
@@ -76,30 +76,30 @@
 // chooses the sources of the bytes: the object store and caught-up followers before the leader. The leader's watchdog
 // ends a transfer that shows no progress.
 //
-// A snapshot for the object store is made from a capture, without a checkpoint or a sync (archive.go).
+// A backup is made from a capture, without a checkpoint or a sync (capture.go).
 //
 // # Why a crash is harmless
 //
-//   - One MsgStorageAppend is one frame of the raftlog with the whole HardState
-//     (rule 5). Messages that raft wants to send after it are sent from its Done.
-//   - A checkpoint's files are synced before it is written. It is durable before
-//     the log is trimmed (rule 10), and files that it does not name are deleted after
-//     that (rule 12). After a crash in between, the same entries are applied again.
+//   - One MsgStorageAppend is one frame of the raftlog with the whole HardState (rule 5). Messages that raft wants to
+//     send after it are sent from its Done.
+//   - A checkpoint's files are synced before it is written. It is durable before the log is trimmed (rule 10), and
+//     files that it does not name are deleted after that (rule 12). After a crash in between, the same entries are
+//     applied again.
 //   - The log may refer to blocks in the state machine's files (places.go). Such a file is deleted after the trim of
 //     these entries is durable.
-//   - An install is one record in the raftlog: before it the old generation's
-//     directory is valid, after it the new one. The other is removed at start.
-//   - A replica that remembers less than its leader knows of it stops permanently
-//     and asks to be replaced, instead of voting again (quarantineIfLogLost in worker.go).
+//   - An install is one record in the raftlog: before it the old generation's directory is valid, after it the new one.
+//     The other is removed at start.
+//   - A replica that remembers less than its leader knows of it stops permanently and asks to be replaced, instead of
+//     voting again (quarantineIfLogLost in worker.go).
 //
 // # Failures
 //
-//   - Quarantine: a panic in raft, a log that contradicts the group's or cannot be read, or an unreadable
-//     checkpoint at start. The replica takes no part any more.
+//   - Quarantine: a panic in raft, a log that contradicts the group's or cannot be read, or an unreadable checkpoint at
+//     start. The replica takes no part any more.
 //   - Halt: a panic in a state machine, an unreadable file, or a failed sync of the group's own files. The replica has
 //     no state machine any more, but its log goes on (halt in life.go).
-//   - Damage: a file that cannot be sent to others. A checkpoint is written again; for any other file the
-//     replica hands over its leadership and asks to be replaced (onDamagedFile in peers.go).
+//   - Damage: a file that cannot be sent to others. A checkpoint is written again; for any other file the replica hands
+//     over its leadership and asks to be replaced (onDamagedFile in peers.go).
 //   - Options.OnDamage receives each of these when it is found, unless the cause is no damage: a full disk, a lack of
 //     descriptors or memory, or a file that compaction has replaced everywhere (noticed.go).
 //   - Data of a newer release quarantines or halts a replica, too, but it is not replaced (askForReplacement in
@@ -110,6 +110,6 @@
 //
 // # Non-goals
 //
-// Other packages decide when a replica may start (rule 18), which replica is replaced and by which node (rules 21,
-// 23), and give entries their meaning.
+// Other packages decide when a replica may start (rule 18), which replica is replaced and by which node (rules 21, 23),
+// and give entries their meaning.
 package raftgroup

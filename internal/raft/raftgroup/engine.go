@@ -37,10 +37,10 @@ type engine struct {
 // slowInterval is the interval of slow ticks: see slowTick.
 const slowInterval = time.Second
 
-// silence is how long a peer may be silent and still count as in contact. Two lost node heartbeats do not end
-// contact. It is one tick shorter than an election timeout: the followers then get the ticks that they missed while
-// idle, so that they stand for election as early as without idling, and a node that is merely late does not wake
-// thousands of groups before an election would begin.
+// silence is how long a peer may be silent and still count as in contact. Two lost node heartbeats do not end contact.
+// It is one tick shorter than an election timeout: the followers then get the ticks that they missed while idle, so
+// that they stand for election as early as without idling, and a node that is merely late does not wake thousands of
+// groups before an election would begin.
 func (o *Options) silence() time.Duration {
 	return max(o.ElectionTimeout-o.HeartbeatInterval, 3*o.HeartbeatInterval)
 }

@@ -48,7 +48,7 @@ func (r *shared) stage(ctx context.Context, offer snapshot.Offer, gen uint64, vo
 		r.log.Warn("no donor directories", "err", err)
 	}
 	var more []snapshot.ChunkSource
-	if src := r.archive(ctx, offer.Bytes); src != nil {
+	if src := r.openBackup(ctx, offer.Bytes); src != nil {
 		defer src.Close()
 		more = append(more, src)
 	}

@@ -76,7 +76,7 @@ const (
 	transferDone
 	transferDamaged // failed, because the leader's own files are damaged
 	wakeAsked       // not of a transfer: the sender is awake and asks the receiver to wake
-	heartbeatPart   // not of a transfer: a node's heartbeat
+	heartbeatPart   // not of a transfer: a node heartbeat
 	haltedHere      // not of a transfer: the sender is halted
 	nodeFull        // not of a transfer: the node refuses records
 	fileMissing     // not of a transfer: the sender's Apply waits for a file, or may have to at an entry in its log

@@ -38,8 +38,7 @@ import (
 // leader that has woken steps down (CheckQuorum), and its followers elect another.
 //
 // Without idle groups, 3,000 partitions took 13 % of a core for heartbeats and ticks, now 3 to 4 %. The metadata group
-// is never idle. In clusters of hundreds of nodes, the node heartbeats between the nodes (contacts) will be the larger
-// part.
+// is never idle. In clusters of hundreds of nodes, the node heartbeats (contacts) will be the larger part.
 type idleState struct {
 	on bool
 	// ticks counts a leader's ticks since the last activity other than heartbeats.

@@ -31,8 +31,8 @@ type ConfChange struct {
 	Withdraw []Member
 }
 
-// toRaft encodes the change. Its Context carries two things that raft does not: the generation and the newcomers'
-// nodes and data directories. A change without steps only raises the generation.
+// toRaft encodes the change. Its Context carries two things that raft does not: the generation and the newcomers' nodes
+// and data directories. A change without steps only raises the generation.
 func (c ConfChange) toRaft() *pb.ConfChangeV2 {
 	cc := &pb.ConfChangeV2{Context: encodeConfContext(confContext{
 		generation: c.Generation, added: slices.Concat(c.AddLearner, c.AddVoter, c.Withdraw), demoted: c.Demote,

@@ -201,7 +201,7 @@ func (r *offers) watch() {
 	}
 	now := time.Now()
 	followers := r.followers()
-	for to, of := range r.all { // a member that was removed takes none, and a group with one under way never rests
+	for to, of := range r.all { // a member that was removed takes none, and a group with one under way is never idle
 		if !slices.ContainsFunc(followers, func(f Follower) bool { return f.Replica == to }) {
 			r.forget(to, of)
 		}

@@ -70,8 +70,8 @@ func (h *Host) peersChanged(node ident.NodeID, down bool) {
 
 // sendHeartbeats sends the peers their node heartbeats, at each tick of the host, and wakes the groups of those with
 // which contact has ended. While a raft worker is stuck it sends none: peers must not rely on groups whose worker
-// stands still. A node with NeverQuiesce sends none either, so no replica becomes idle relying on it. Beside the node
-// heartbeats it says whether this node refuses records.
+// stands still. A node with NeverQuiesce sends none either, so no replica becomes idle relying on it. With them it says
+// whether this node refuses records.
 func (h *Host) sendHeartbeats(now time.Time) {
 	silence := h.opt.silence()
 	heartbeats, lost := h.contacts.check(now, silence)
@@ -113,7 +113,7 @@ func (h *Host) onNodeStatus(from ident.NodeID, it *item) {
 	}
 }
 
-// onHeartbeat handles a peer's heartbeat.
+// onHeartbeat handles a peer's node heartbeat.
 func (h *Host) onHeartbeat(from ident.NodeID, it *item) {
 	if h.contacts.onHeartbeat(from, uint64(it.term), uint64(it.index)) {
 		h.wakeAll(wakeUp{node: from})
@@ -169,7 +169,7 @@ func (h *Host) onDamagedFile(s snapshot.DamagedFile) {
 func (h *Host) prepareFile(ctx context.Context, req snapshot.PrepareRequest) (ready bool, err error) {
 	r := h.Replica(req.Group)
 	if r == nil || !r.released.Load() || r.dying.Load() || r.damagedOrHalted.Load() {
-		return false, fmt.Errorf("group %d: %w", req.Group, errNotServing)
+		return false, fmt.Errorf("Raft group %d: %w", req.Group, errNotServing)
 	}
 	return r.prepareFor(ctx, req)
 }

@@ -97,7 +97,7 @@ func (r *idling) wake() {
 	q.ticksUnheard = 0
 	q.answered = q.answered[:0]
 	q.request = item{}
-	r.resting.Store(false)
+	r.isIdle.Store(false)
 	r.now = time.Now() // it was the time of the last tick
 	r.answers.expire()
 	r.h.ticking.add(&r.toRaft)

@@ -237,9 +237,9 @@ type published struct {
 	liveGen atomic.Uint64
 	// serving: this replica leads, and has applied its own term's empty entry.
 	serving atomic.Bool
-	// resting: the replica is idle (idleState). It is set after the indexes of the pass that made it idle, and cleared
+	// isIdle: the replica is idle (idleState). It is set after the indexes of the pass that made it idle, and cleared
 	// before later ones.
-	resting atomic.Bool
+	isIdle atomic.Bool
 	// waitsForFile: Apply waits for a prepared file. The apply worker writes it.
 	waitsForFile atomic.Bool
 }

@@ -45,10 +45,10 @@ func (h *Host) findCheckpoint(
 ) (string, ident.ReplicaID, error) {
 	r := h.Replica(group)
 	if r == nil {
-		return "", 0, fmt.Errorf("group %d: %w", group, errNoReplica)
+		return "", 0, fmt.Errorf("Raft group %d: %w", group, errNoReplica)
 	}
 	if !r.released.Load() || r.dying.Load() || r.damagedOrHalted.Load() {
-		return "", 0, fmt.Errorf("group %d: %w", group, errNotServing)
+		return "", 0, fmt.Errorf("Raft group %d: %w", group, errNotServing)
 	}
 	if ident.Index(r.snapIndex.Load()) < index && ident.Index(r.applied.Load()) >= index {
 		// with room for the result, so that the sender never blocks if the reader has gone
@@ -63,8 +63,9 @@ func (h *Host) findCheckpoint(
 	return checkpoint.GenDir(r.base, r.liveGen.Load()), r.ID(), nil
 }
 
-// archive opens the object store's copy of the group, nil if there is none or it does not answer in time.
-func (r *shared) archive(ctx context.Context, size int64) snapshot.ChunkSource {
+// openBackup opens the backup of the group. It returns nil if there is none, or if the object store does not answer in
+// time.
+func (r *shared) openBackup(ctx context.Context, size int64) snapshot.ChunkSource {
 	open := r.h.opt.Archive
 	if open == nil {
 		return nil

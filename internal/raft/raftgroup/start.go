@@ -51,7 +51,7 @@ func (o *Options) complete() error {
 	hasFiles := o.FS != nil && o.Dir != "" && o.Log != nil
 	switch {
 	case o.Node == 0 || o.DirectoryID.IsZero():
-		return errors.New("raftgroup: Node and Store are required")
+		return errors.New("raftgroup: Node and DirectoryID are required")
 	case !hasFiles || o.Sender == nil || o.Events == nil:
 		return errors.New("raftgroup: FS, Dir, Log, Sender and Events are required")
 	case o.Server == nil || o.Receiver == nil:

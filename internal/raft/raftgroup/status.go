@@ -131,14 +131,14 @@ func (r *Replica) IsLeader() bool { return r.serving.Load() }
 // Status returns the latest status. The figures of followers that keep up may be
 // a heartbeat interval old; those of an idle group are exact.
 func (r *Replica) Status() Status {
-	resting := r.resting.Load()
+	isIdle := r.isIdle.Load()
 	s := *r.status.Load()
 	s.CommitIndex = ident.Index(r.commitIndex.Load())
 	s.LastIndex = ident.Index(r.lastIndex.Load())
 	s.FirstIndex = ident.Index(r.firstIndex.Load())
 	s.AppliedIndex = ident.Index(r.applied.Load())
 	s.CheckpointIndex = ident.Index(r.snapIndex.Load())
-	s.Idle = resting && r.resting.Load() // otherwise the indexes may be newer
+	s.Idle = isIdle && r.isIdle.Load() // otherwise the indexes may be newer
 	s.CheckpointsCreated = r.count.created.Load()
 	s.SnapshotsInstalled = r.count.installed.Load()
 	s.SnapshotBytesReceived = r.count.received.Load()

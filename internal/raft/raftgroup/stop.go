@@ -41,7 +41,7 @@ func (h *Host) Stop(ctx context.Context) error {
 }
 
 // Silence stops all replicas at once: they send no vote and no acknowledgement any more, and hand nothing over. Call
-// Stop afterwards. It is for a data directory that turns out to be a restored copy (correctness rule 18).
+// Stop afterwards. It is for a data directory that turns out to be restored from an older copy (correctness rule 18).
 func (h *Host) Silence() {
 	for _, r := range h.Replicas() {
 		r.shutdown(ErrStopped)

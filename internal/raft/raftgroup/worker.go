@@ -103,7 +103,7 @@ func (r *raftSide) quarantineAfterPanic(p any) {
 	}
 	r.log.Error("raft worker panicked", "err", err, "stack", string(debug.Stack()))
 	// Raft panics if durable state contradicts the group's.
-	r.quarantinePermanently(fmt.Errorf("group %d replica %d: %w", r.spec.Group, r.spec.Replica, err))
+	r.quarantinePermanently(fmt.Errorf("Raft group %d, replica %d: %w", r.spec.Group, r.spec.Replica, err))
 }
 
 // stepLocal handles an event of this node's storage or apply worker.
@@ -266,6 +266,6 @@ func (r *raftSide) finishPass(o *outbox, in *inbox) {
 		r.publishStatus()
 	}
 	if r.idle.on {
-		r.resting.Store(true)
+		r.isIdle.Store(true)
 	}
 }

@@ -12,11 +12,10 @@ import (
 
 // Errors of this package. All may be wrapped with a place.
 var (
-	// ErrMissing: the directory holds no log although one is expected. The data directory
-	// is lost (correctness rule 9).
+	// ErrMissing: the directory holds no log although one is expected. The data directory is lost (correctness rule 9).
 	ErrMissing = errors.New("raftlog: no log here")
 	// ErrForeign: the log belongs to another data directory.
-	ErrForeign = errors.New("raftlog: log of another store")
+	ErrForeign = errors.New("raftlog: log of another data directory")
 	// ErrCorrupt: bytes that were durable once have changed. See CorruptError.
 	ErrCorrupt = errors.New("raftlog: corrupt")
 	// ErrFailed: a write or sync failed. The log accepts no more records and the node must stop.
@@ -74,7 +73,7 @@ const (
 type Options struct {
 	FS  vfs.FS
 	Dir string
-	// DirectoryID must be that of the data directory that the log was created for.
+	// DirectoryID must be the one with which the log was created.
 	DirectoryID ident.DirectoryID
 	// Create makes a new log if Dir holds none; without it that is ErrMissing.
 	Create bool

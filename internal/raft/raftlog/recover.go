@@ -13,11 +13,9 @@ import (
 	"chronik/internal/base/vfs"
 )
 
-// Open opens the log in opts.Dir, or makes it if opts.Create is set and there is
-// none. ErrMissing: there is none. ErrForeign: it belongs to another data directory.
-// ErrCorrupt: the damage is not limited to replicas that can be quarantined.
-// The files are not changed by a failed Open, except that leftovers of the
-// making of files are removed.
+// Open opens the log in opts.Dir, or makes it if opts.Create is set and there is none. ErrMissing: there is none.
+// ErrForeign: it belongs to another data directory. ErrCorrupt: the damage is not limited to replicas that can be
+// quarantined. The files are not changed by a failed Open, except that leftovers of the making of files are removed.
 func Open(opts Options) (*Log, error) {
 	start := time.Now()
 	opts = opts.withDefaults()
@@ -135,7 +133,7 @@ func (l *Log) recover(numbers []uint64) error {
 		}
 		w.files = append(w.files, f)
 		if f.dirID != l.opts.DirectoryID {
-			return fmt.Errorf("%w: %s is of store %s, this is store %s", ErrForeign, f.path,
+			return fmt.Errorf("%w: %s has the directory id %s, and this one has %s", ErrForeign, f.path,
 				f.dirID, l.opts.DirectoryID)
 		}
 		if i := len(w.files) - 1; i > 0 {

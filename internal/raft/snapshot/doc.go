@@ -1,7 +1,7 @@
-// Package snapshot carries snapshots: checkpoints on their way to another replica, or to the object store. A
-// [Server] hands out the bytes of pinned checkpoints. A [Receiver] fetches the bytes that its node lacks and
-// puts them together in a generation directory. The package knows neither Raft nor the network: indexes come
-// in as numbers, and a [Source] carries the requests.
+// Package snapshot carries snapshots: checkpoints on their way to another replica. Backups use its manifests and
+// chunks, too. A [Server] hands out the bytes of pinned checkpoints. A [Receiver] fetches the bytes that its node lacks
+// and puts them together in a generation directory. The package knows neither Raft nor the network: indexes come in as
+// numbers, and a [Source] carries the requests.
 //
 // # Steps of a transfer
 //
@@ -23,83 +23,79 @@
 //	offer, err := snapshot.DecodeOffer(msg)
 //	staged, err := receiver.Fetch(ctx, offer, snapshot.FetchOptions{
 //		Base: base, Live: 7, Next: 8, Donors: donors, Reserve: reserve, Priority: snapshot.PriorityVoter,
-//		More: []snapshot.ChunkSource{archive}}, source)
+//		More: []snapshot.ChunkSource{backup}}, source)
 //	stop := receiver.KeepPins(ctx, offer, source)      // while the follower looks at the result
 //	ck, blob, err := checkpoint.Read(fs, staged.Dir)   // staged.Dir is base/g8
 //	stop()
-//	// step MsgSnap; one raftlog Install record with generation 8; switch; then
+//	// step MsgSnap; one raftlog Install record with generation 8; open it; then
 //	receiver.Done(ctx, offer, source)                  // the source drops its pin
 //	checkpoint.RemoveOlder(fs, base, 8)                // generation 9 may be complete by now
 //
-// A Fetch that failed or was cancelled keeps its staging directory. The next Fetch into the same Base and
-// Next continues from it, even if the new offer is another one. Cancel the running Fetch and wait for it
-// before you start another (ErrBusy). If Raft did not want the snapshot, or the replica caught up through the
-// log, receiver.Discard(group, base, live) removes the staging directory.
+// A Fetch that failed or was cancelled keeps its staging directory. The next Fetch into the same Base and Next
+// continues from it, even if the new offer is another one. Cancel the running Fetch and wait for it before you start
+// another (ErrBusy). If Raft did not want the snapshot, or the replica caught up through the log,
+// receiver.Discard(group, base, live) removes the staging directory.
 //
 // # Ownership
 //
-// The Server owns pins and their open files. An unlink, or the rename of a newer checkpoint, does not disturb
-// a pin. The Receiver owns base/g<Next>.staging from the start of a Fetch to its return. A file in staging is
-// either *.part, and only this package writes it, or it is complete under its own name. A complete file is
-// never written again, because it may be a hard link into the live generation.
+// The Server owns pins and their open files. An unlink, or the rename of a newer checkpoint, does not disturb a pin.
+// The Receiver owns base/g<Next>.staging from the start of a Fetch to its return. A file in staging is either *.part,
+// and only this package writes it, or it is complete under its own name. A complete file is never written again,
+// because it may be a hard link into the live generation.
 //
 // # Why a crash leaves the old state or the new
 //
-// Order of the durable steps: each file is synced, read back and renamed to its own name; the staging
-// directory is synced; it is renamed to g<Next>; base is synced. Only then does the raftlog get a record that
-// refers to g<Next>, so before it the old generation is live.
+// Order of the durable steps: each file is synced, read back and renamed to its own name; the staging directory is
+// synced; it is renamed to g<Next>; base is synced. Only then does the raftlog get a record that refers to g<Next>, so
+// before it the old generation is live.
 //
-//   - Reading back compares the bytes that this Fetch hashed and then wrote with their
-//     CRC-32C of that moment. All other bytes are hashed. Local files that are reused are
-//     hashed after their sync (correctness rule 13).
-//   - A later Fetch hashes the bytes in staging again, and keeps those that match the
-//     manifest, which may be a new one. There is no journal that could disagree with the bytes.
-//   - The kernel begins to write each chunk at once, and part files are synced every 32 MiB. So a power loss
-//     costs at most that much of each unfinished file. A killed process costs the chunks under way.
-//   - A sync that failed is never repeated, because its pages may count as written afterwards.
-//     A local file whose sync failed gets a mark (NAME.unsynced) and is copied instead of linked
-//     from then on; so is the whole generation of an owner whose sync failed (MarkUnsynced). A part
-//     file is removed. A staging directory whose sync failed is not used again. The mark need
-//     not be durable (unsynced.go).
+//   - Reading back compares the bytes that this Fetch hashed and then wrote with their CRC-32C of that time. All other
+//     bytes are hashed. Local files that are reused are hashed after their sync (correctness rule 13).
+//   - A later Fetch hashes the bytes in staging again, and keeps those that match the manifest, which may be a new one.
+//     There is no journal that could disagree with the bytes.
+//   - The kernel begins to write each chunk at once, and part files are synced every 32 MiB. So a power loss costs at
+//     most that much of each unfinished file. A killed process costs the chunks under way.
+//   - A sync that failed is never repeated, because its pages may count as written afterwards. A local file whose sync
+//     failed gets a mark (NAME.unsynced) and is copied instead of linked from then on; so is the whole generation of an
+//     owner whose sync failed (MarkUnsynced). A part file is removed. A staging directory whose sync failed is not used
+//     again. The mark need not be durable (unsynced.go).
 //
 // # Sources of the bytes
 //
-// Only the source of the offer defines the snapshot. It lists names and sizes at once and sends hashes as it
-// computes them, so the receiver fetches the first file while the source hashes the next. The bytes
-// themselves come from these sources, in this order:
+// Only the source of the offer defines the snapshot. It lists names and sizes at once and sends hashes as it computes
+// them, so the receiver fetches the first file while the source hashes the next. The bytes themselves come from these
+// sources, in this order:
 //
 //  1. ChunkSources that the caller names, which is the object store.
-//  2. The peers of the offer. The receiver opens a pin of its own on the peer's checkpoint. All
-//     replicas cut their segments at the same records, so names and chunks match by hash; a peer that is
-//     behind lacks the last chunks.
+//  2. The peers of the offer. The receiver opens a pin of its own on the peer's checkpoint. All replicas cut their
+//     segments at the same records, so names and chunks match by hash; a peer that is behind lacks the last chunks.
 //  3. The source of the offer.
 //
-// Followers come before the leader, because it has other work. State inside of a checkpoint (of coordinators
-// and of the metadata) comes from the leader or the object store, because each follower writes its own
-// checkpoint.
+// Followers come before the leader, because it has other work. State inside of a checkpoint (of coordinators and of the
+// metadata) comes from the leader or the object store, because each follower writes its own checkpoint.
 //
-// The first two are optional. One that fails, hangs or has no slot is left alone for 5 s, and twice as long
-// each time after. One that sent wrong bytes is not asked again. Each is logged in one line.
+// The first two are optional. One that fails, hangs or has no slot is left alone for 5 s, and twice as long each time
+// after. One that sent wrong bytes is not asked again. Each is logged in one line.
 //
 // # Bytes that are fetched
 //
-// A file that is on this node is linked, and a chunk that is here is copied. If a local file, or the part of
-// it that its checkpoint lists, ends inside a chunk, then the beginning of that chunk may be here too. The
-// source hashes prefixes of the chunk, at most 8 a request. The longest prefix that matches is copied, and
-// the rest is fetched. The manifest's hash of the chunk checks the two together before anything is written.
-// The rest comes from a peer or the source, because an object store has whole chunks only. If the source does
-// not answer, the whole chunk is fetched. So a file that only grew costs its growth and a few hundred bytes.
+// A file that is on this node is linked, and a chunk that is here is copied. If a local file, or the part of it that
+// its checkpoint lists, ends inside a chunk, then the beginning of that chunk may be here too. The source hashes
+// prefixes of the chunk, at most 8 a request. The longest prefix that matches is copied, and the rest is fetched. The
+// manifest's hash of the chunk checks the two together before anything is written. The rest comes from a peer or the
+// source, because an object store has whole chunks only. If the source does not answer, the whole chunk is fetched. So
+// a file that only grew costs its growth and a few hundred bytes.
 //
 // # Why by hash
 //
-// Bytes could also be identified by offset and leader epoch. By hash, any directory can be a donor, and no byte
-// is trusted without a check. Both sides read the bytes that they compare. Segments roll at the same offsets on
-// every replica, so equal content has equal names. Compaction gives each new file a name of its own.
+// Bytes could also be identified by offset and leader epoch. By hash, any directory can be a donor, and no byte is
+// trusted without a check. Both sides read the bytes that they compare. Segments roll at the same offsets on every
+// replica, so equal content has equal names. Compaction gives each new file a name of its own.
 //
-// On two cores, SHA-256 and memory copies cost more than the disk. So files move while later ones are hashed,
-// and written bytes are read back by CRC-32C. If the source dies before it has sent all hashes, the receiver
-// needs a new offer, but keeps its chunks. Hashes that are always kept up to date would cost a read and a hash
-// of every byte on every replica.
+// On two cores, SHA-256 and memory copies cost more than the disk. So files move while later ones are hashed, and
+// written bytes are read back by CRC-32C. If the source dies before it has sent all hashes, the receiver needs a new
+// offer, but keeps its chunks. Hashes that are always kept up to date would cost a read and a hash of every byte on
+// every replica.
 //
 // # Prepared files
 //
@@ -109,21 +105,22 @@
 //
 // # Memory
 //
-// A transfer holds 1 MiB twice for each call in flight (Parallel, 4), one hashing buffer, and the manifest:
-// 32 bytes for each MiB of state. The source holds the replies in flight, 64 KiB for each prefix request, and
-// the manifest. The memory of a reply is used again when the transport reports that it is sent (Server.Sent).
+// A transfer holds 1 MiB twice for each call in flight (Parallel, 4), one hashing buffer, and the manifest: 32 bytes
+// for each MiB of state. The source holds the replies in flight, 64 KiB for each prefix request, and the manifest. The
+// memory of a reply is used again when the transport reports that it is sent (Server.Sent).
 //
 // # Cost of a pin
 //
-// A pin keeps files open, at most MaxPins and MaxPinnedFiles, and the log after its snapshot. It ends by
-// Unpin, by the receiver's Done, after PinExpiry without a request, if the receiver is slower than
-// MinBytesPerSecond, and after more than twice the snapshot was read. raftlog.max_bytes limits the log that
-// all pins keep: under its pressure the owner trims the log in spite of them. A pin that a receiver opened at
-// a peer keeps no log, and ends when the same node opens another, or if its first request does not come within 10 s.
+// A pin keeps files open, at most MaxPins and MaxPinnedFiles, and the log after its snapshot. It ends by Unpin, by the
+// receiver's Done, after PinExpiry without a request, if the receiver is slower than MinBytesPerSecond, and after more
+// than twice the snapshot was read. So a snapshot that its receiver no longer needs may keep the log for two minutes.
+// raftlog.max_bytes limits the log that all pins keep: under its pressure the owner trims the log in spite of them. A
+// pin that a receiver opened at a peer keeps no log, and ends when the same node opens another, or if its first request
+// does not come within 10 s.
 //
 // # Non-goals
 //
-// Package raftgroup decides when to offer a snapshot, and owns votes, membership and the install record. The
-// state machine gives a blob its meaning. Bytes that are damaged at the source are sent as they are. Readers
-// of the state check the records.
+// Package raftgroup decides when to offer a snapshot, and owns votes, membership and the install record. The state
+// machine gives a blob its meaning. Bytes that are damaged at the source are sent as they are. Readers of the state
+// check the records.
 package snapshot

@@ -45,8 +45,8 @@ func (m *pinManifest) get(i int) (hashes []byte, grown <-chan struct{}) {
 	return m.hashes[i], m.grown
 }
 
-// startManifest returns p's manifest, which may still be in work. The first call starts the work. The caller
-// holds p.
+// startManifest returns p's manifest, which may not be complete yet. The first call starts the work. The caller holds
+// p.
 func (s *Server) startManifest(p *servedPin) (*pinManifest, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -13,28 +13,28 @@ import (
 )
 
 const (
-	// otherTimeoutShare is the part of the progress timeout that a ChunkSource may take for a chunk. The rest is
-	// for the offer's sources, before the watchdog ends the Fetch.
+	// otherTimeoutShare is the part of the progress timeout that a ChunkSource may take for a chunk. The rest is for
+	// the offer's sources, before the watchdog ends the Fetch.
 	otherTimeoutShare = 4
-	// otherStrikes is the number of failures in a row after which a ChunkSource rests.
+	// otherStrikes is the number of failures in a row after which a ChunkSource is paused.
 	otherStrikes = 2
 	// firstRest is the first pause after failures. It doubles each time, up to maxRest.
 	firstRest = 5 * time.Second
 	maxRest   = 2 * time.Minute
 )
 
-// errBusySource reports that a ChunkSource has no free slot. It rests at once.
+// errBusySource reports that a ChunkSource has no free slot. It is paused at once.
 var errBusySource = errors.New("source is busy")
 
-// other is a ChunkSource in one transfer. It comes before the offer's sources and is optional: one that fails
-// or is slow rests for a while, and one that sent wrong bytes is not used again. The chunk then comes from
-// the next source.
+// other is a ChunkSource in one transfer. It comes before the offer's sources and is optional: one that fails or is
+// slow is paused for a while, and one that sent wrong bytes is not used again. The chunk then comes from the next
+// source.
 type other struct {
 	ChunkSource
 	mu      sync.Mutex
 	strikes int // failures in a row
 	rest    time.Duration
-	until   time.Time // rests until then
+	until   time.Time // it is paused until then
 	wrong   bool
 }
 
@@ -52,7 +52,7 @@ func (o *other) succeeded() {
 	o.strikes = 0
 }
 
-// failed counts a failure. first is true when o has to rest for the first time.
+// failed counts a failure. first is true when o is paused for the first time.
 func (o *other) failed(err error) (first bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -62,7 +62,7 @@ func (o *other) failed(err error) (first bool) {
 		o.wrong = true
 		return first
 	case errors.Is(err, errBusySource):
-	case !o.until.IsZero() && !time.Now().Before(o.until): // it failed again after its rest
+	case !o.until.IsZero() && !time.Now().Before(o.until): // it failed again after its pause
 	default:
 		o.strikes++
 		if o.strikes < otherStrikes {
@@ -70,7 +70,7 @@ func (o *other) failed(err error) (first bool) {
 		}
 	}
 	if time.Now().Before(o.until) {
-		return false // this call began before the rest
+		return false // this call began before the pause
 	}
 	o.strikes = 0
 	o.rest = min(max(2*o.rest, firstRest), maxRest)
@@ -138,7 +138,7 @@ func (t *fetch) recordFailure(o *other, f *ManifestFile, err error) {
 		o.succeeded()
 		return
 	}
-	t.progress() // it rests after a few failures, so they are no stall
+	t.progress() // it is paused after a few failures, so they are no stall
 	if o.failed(err) {
 		t.r.opt.Logger.Warn("Left a snapshot source alone", "group", t.offer.Group, "source", o.Name(),
 			"index", t.offer.Index, "file", f.Name, "err", err)

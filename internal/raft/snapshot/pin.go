@@ -107,7 +107,7 @@ func (s *Server) pin(
 		err = errors.Join(fmt.Errorf("%w: checkpoint is of group %d", checkpoint.ErrCorrupt, p.Group), p.closeFiles())
 	}
 	if err != nil {
-		err = fmt.Errorf("pin group %d in %s: %w", group, dir, err)
+		err = fmt.Errorf("pin Raft group %d in %s: %w", group, dir, err)
 		if isDamage(err) {
 			s.reportDamage(replica, dir, at, err)
 		}
@@ -115,7 +115,7 @@ func (s *Server) pin(
 	}
 	p.Replica, p.To, p.opened = replica, to, opened
 	if err := s.admit(p); err != nil {
-		return nil, errors.Join(fmt.Errorf("pin group %d in %s: %w", group, dir, err), p.closeFiles())
+		return nil, errors.Join(fmt.Errorf("pin Raft group %d in %s: %w", group, dir, err), p.closeFiles())
 	}
 	if opened {
 		s.endOpened(group, to, p.ID)

@@ -30,8 +30,8 @@ const (
 	leastGuess = 1 << 10
 	// prefixTries is the number of failures after which a Fetch sends no more such requests.
 	prefixTries = 2
-	// prefixTimeoutShare is the part of the progress timeout that an answer may take. The rest is for the chunk
-	// itself, before the watchdog ends the Fetch.
+	// prefixTimeoutShare is the part of the progress timeout that an answer may take. The rest is for the chunk itself,
+	// before the watchdog ends the Fetch.
 	prefixTimeoutShare = 4
 	// prefixBlock is how much a source reads at a time.
 	prefixBlock = 64 << 10

@@ -212,7 +212,7 @@ func (r *Receiver) FetchFile(ctx context.Context, ff FileFetch, src Source) erro
 		err = fmt.Errorf("%w: %w", ErrNoFile, err)
 	}
 	if err != nil {
-		return fmt.Errorf("fetch file %s of group %d: %w", ff.File.Name, ff.Group, err)
+		return fmt.Errorf("fetch file %s of Raft group %d: %w", ff.File.Name, ff.Group, err)
 	}
 	return nil
 }

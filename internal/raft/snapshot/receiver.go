@@ -179,7 +179,7 @@ func (r *Receiver) Transfers() []Status {
 func (r *Receiver) Fetch(ctx context.Context, offer Offer, opt FetchOptions, src Source) (*Staged, error) {
 	staged, err := r.fetch(ctx, offer, opt, src)
 	if err != nil {
-		return nil, fmt.Errorf("fetch snapshot of group %d at index %d: %w", offer.Group, offer.Index, err)
+		return nil, fmt.Errorf("fetch snapshot of Raft group %d at index %d: %w", offer.Group, offer.Index, err)
 	}
 	return staged, nil
 }

@@ -121,7 +121,7 @@ func (t *Transport) open(raw net.Conn) (c *conn, preface string, err error) {
 		}
 	}
 	if err != nil {
-		t.logStranger(raw.RemoteAddr(), err)
+		t.logForeign(raw.RemoteAddr(), err)
 		if c.tls != nil {
 			_ = c.tls.Close()
 		}
@@ -146,9 +146,9 @@ func (c *rewound) Read(b []byte) (int, error) {
 	return c.Conn.Read(b)
 }
 
-// logStranger logs a connection that does not come from a chronik node, at most one line a second.
-func (t *Transport) logStranger(from net.Addr, err error) {
-	t.strangers.Do(func() {
+// logForeign logs a connection that does not come from a chronik node, at most one line a second.
+func (t *Transport) logForeign(from net.Addr, err error) {
+	t.foreignLines.Do(func() {
 		t.log.Warn("turned away a connection that is not a chronik node's", "remote", from.String(), "err", err)
 	})
 }
@@ -181,7 +181,7 @@ func (a *admission) leave() { a.p.leave(a.class, a.in) }
 func (t *Transport) admit(c *conn, first []byte) (*admission, error) {
 	pre, err := decodePreamble(first)
 	if err != nil {
-		t.logStranger(c.RemoteAddr(), err)
+		t.logForeign(c.RemoteAddr(), err)
 		return nil, refusal(err)
 	}
 	if pre.to != t.opt.Node {

@@ -1,5 +1,5 @@
-// Package transport carries bytes between the nodes of a cluster: one-way frames, ordered for each peer and class,
-// and calls with an answer.
+// Package transport carries bytes between the nodes of a cluster: one-way frames, ordered for each peer and class, and
+// calls with an answer.
 //
 // A node opens four connections to each peer, so that no short message waits for a long one: a heartbeat never waits
 // behind entries, entries never behind a snapshot, and a short call never behind a long answer:
@@ -55,8 +55,8 @@
 //
 // # Ownership
 //
-// Transport owns the peers and the listener. A peer decides whether its node is connected, and owns an outbox for
-// each class of frames and four links. A link owns one outgoing connection after another. Received frames belong to
+// Transport owns the peers and the listener. A peer decides whether its node is connected, and owns an outbox for each
+// class of frames and four links. A link owns one outgoing connection after another. Received frames belong to
 // Handler.Frame. Sent frames and requests must not be modified any more.
 //
 // # Guarantees
@@ -75,6 +75,5 @@
 // Handler.AcceptHello decides. With TLS, it must only name the node to which the certificate belongs. Compression would
 // bring the copies back, as TLS does.
 //
-// Package transporttest has the same in memory, with loss, delay, reordering and cuts, for tests of the packages
-// above.
+// Package transporttest has the same in memory, with loss, delay, reordering and cuts, for tests of the packages above.
 package transport

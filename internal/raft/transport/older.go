@@ -162,7 +162,7 @@ func (s *olderServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case olderCall:
 		err = s.call(c, w, r)
 	default:
-		s.t.logStranger(c.RemoteAddr(), fmt.Errorf("it asks for %q", r.URL.Path))
+		s.t.logForeign(c.RemoteAddr(), fmt.Errorf("it asks for %q", r.URL.Path))
 		err = errors.New("this is a chronik node's port for other nodes")
 	}
 	_ = http.NewResponseController(w).Flush() // separates the headers from the trailers
@@ -284,11 +284,11 @@ func (l *link) olderSession(addr string) (accepted bool, err error) {
 	}
 	if l.class == Control {
 		box := l.p.boxes[Control]
-		ticket := box.attach()
-		defer box.detach(ticket)
+		token := box.attach()
+		defer box.detach(token)
 		l.p.t.links.Go(func() {
 			defer cancel()
-			l.drain(box, ticket, func(bufs net.Buffers) error {
+			l.drain(box, token, func(bufs net.Buffers) error {
 				_, err := out.Write(olderMessage(bufs...))
 				return err
 			})

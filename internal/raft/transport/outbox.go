@@ -57,7 +57,7 @@ func (o *outbox) push(bufs [][]byte) bool {
 	return true
 }
 
-// attach makes the caller the only one that may pop, and returns its ticket.
+// attach makes the caller the only one that may pop, and returns its token.
 func (o *outbox) attach() uint64 {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -66,29 +66,29 @@ func (o *outbox) attach() uint64 {
 	return o.serial
 }
 
-// detach ends the right to pop of the ticket. Frames that are not popped yet stay.
-func (o *outbox) detach(ticket uint64) {
+// detach ends the right to pop of the token. Frames that are not popped yet stay.
+func (o *outbox) detach(token uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.serial == ticket {
+	if o.serial == token {
 		o.serial++
 		o.wake.Broadcast()
 	}
 }
 
-// pop waits for frames and returns them as one message, which the caller frees, or nil when the ticket has ended. The
+// pop waits for frames and returns them as one message, which the caller frees, or nil when the token has ended. The
 // next call of pop confirms that the previous message was written to the stream.
-func (o *outbox) pop(ticket uint64) *message {
+func (o *outbox) pop(token uint64) *message {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.serial != ticket {
+	if o.serial != token {
 		return nil
 	}
 	o.bytes -= o.popped
 	o.popped = 0
 	for len(o.queue) == 0 {
 		o.wake.Wait()
-		if o.serial != ticket {
+		if o.serial != token {
 			return nil
 		}
 	}

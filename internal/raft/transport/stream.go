@@ -77,14 +77,14 @@ func readPart(r io.Reader, limit int) ([]byte, error) {
 // sendFrames sends the frames of the link's class until the connection ends.
 func (l *link) sendFrames(conn net.Conn, end func()) {
 	box := l.p.boxes[l.class]
-	ticket := box.attach()
+	token := box.attach()
 	var sender sync.WaitGroup
 	sender.Go(func() {
-		l.drain(box, ticket, writerTo(conn))
+		l.drain(box, token, writerTo(conn))
 		end()
 	})
 	defer func() {
-		box.detach(ticket)
+		box.detach(token)
 		sender.Wait()
 	}()
 	// The peer sends a byte each second. The answer is a sign of life, unless frames are being sent.
@@ -99,11 +99,11 @@ func (l *link) sendFrames(conn net.Conn, end func()) {
 	}
 }
 
-// drain writes the frames in the box until the ticket has ended or a write fails.
-func (l *link) drain(box *outbox, ticket uint64, write func(net.Buffers) error) {
+// drain writes the frames in the box until the token has ended or a write fails.
+func (l *link) drain(box *outbox, token uint64, write func(net.Buffers) error) {
 	st := &l.p.stats
 	for {
-		m := box.pop(ticket)
+		m := box.pop(token)
 		if m == nil {
 			return
 		}
@@ -143,7 +143,7 @@ func writerTo(conn net.Conn) func(net.Buffers) error {
 func (t *Transport) serveStream(c *conn) {
 	b, err := readPart(c, preambleBytes+MaxHello)
 	if err != nil {
-		t.logStranger(c.RemoteAddr(), err)
+		t.logForeign(c.RemoteAddr(), err)
 		return
 	}
 	a, err := t.admit(c, b)

@@ -233,8 +233,8 @@ func (t *Transport) CheckCertificates() {
 const maxWaiting = 1000
 
 // room has the accepted connections without an accepted Hello, the oldest first. A new one always finds a place: the
-// oldest loses its own. So strangers can use only little memory, and they keep no node out, because a node needs a
-// place only for a moment.
+// oldest loses its own. So connections that are not from nodes can use only little memory, and they keep no node out,
+// because a node needs a place only for a moment.
 type room struct {
 	mu    sync.Mutex
 	conns list.List

@@ -176,8 +176,8 @@ type Transport struct {
 	// ctx ends with Close.
 	ctx    context.Context
 	cancel context.CancelFunc
-	// strangers limits the log lines about connections that do not come from nodes.
-	strangers rate.Sometimes
+	// foreignLines limits the log lines about connections that do not come from nodes.
+	foreignLines rate.Sometimes
 
 	secured   registry       // the connections with TLS
 	waiting   room           // accepted connections without an accepted Hello
@@ -209,11 +209,11 @@ func New(opt Options) (*Transport, error) {
 		opt.Dial = dialTCP
 	}
 	t := &Transport{
-		opt:       opt,
-		log:       opt.Logger,
-		strangers: rate.Sometimes{Interval: time.Second},
-		peers:     make(map[ident.NodeID]*peer),
-		done:      make(chan struct{}),
+		opt:          opt,
+		log:          opt.Logger,
+		foreignLines: rate.Sometimes{Interval: time.Second},
+		peers:        make(map[ident.NodeID]*peer),
+		done:         make(chan struct{}),
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.older = newOlderServer(t)

@@ -30,8 +30,8 @@
 //
 // Code and tests of all packages name these rules "rule A3".
 //
-//   - A1: Before the login, a node reads only the API keys 17, 18 and 36, in frames of at most 64 KiB, for at most
-//     10 s. Connections without a login use at most a quarter of kafka.max_connections.
+//   - A1: Before the login, a node reads only the API keys 17, 18 and 36, in frames of at most 64 KiB, for at most 10
+//     s. Connections without a login use at most a quarter of kafka.max_connections.
 //   - A2: A request keeps the principal that its connection had when it arrived. A second login must have the same
 //     principal.
 //   - A3: A login whose remaining time is below zero has ended.

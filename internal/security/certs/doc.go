@@ -1,6 +1,6 @@
 // Package certs issues certificates, reads them from PEM files, and reads them again while the node runs.
 //
-//	Keeper        reads the files every 10 s: the operator replaces them, and the node needs no signal
+//	Reloader      reads the files every 10 s: the operator replaces them, and the node needs no signal
 //	Identity      the certificate and key of the last good files; each TLS handshake asks for it
 //	CAs           the certificates that sign others, in the same way
 //	Trust         compares both, as other nodes do: a pair that they would refuse is not used

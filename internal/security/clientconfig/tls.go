@@ -130,9 +130,9 @@ func (r *reader) conversion(name string, data []byte) string {
 		return ""
 	}
 	if strings.HasPrefix(name, "ssl.truststore") {
-		return "convert the store: keytool -exportcert -rfc -keystore STORE -alias NAME >ca.crt; then set " +
+		return "convert the file: keytool -exportcert -rfc -keystore STORE -alias NAME >ca.crt; then set " +
 			r.prefix + name + "=ca.crt and " + r.prefix + "ssl.truststore.type=PEM"
 	}
-	return "convert the store: openssl pkcs12 -in STORE -nodes -out client.pem; then set " + r.prefix + name +
+	return "convert the file: openssl pkcs12 -in STORE -nodes -out client.pem; then set " + r.prefix + name +
 		"=client.pem and " + r.prefix + "ssl.keystore.type=PEM"
 }

@@ -16,8 +16,8 @@ type caused struct {
 	reason string
 }
 
-// storeProblems reports the backup and the tiers. A store that fails has many effects, and only the worst one names the
-// reason.
+// storeProblems reports the backup and the tiers. An object store that fails has many effects, and only the worst one
+// names the reason.
 func (v *View) storeProblems(answers []Answer) (all []api.Problem) {
 	found := slices.Concat(v.wrongStores(answers), v.tierProblems(), v.differentStores(answers),
 		v.unusedStores(answers), v.lateBackups(answers), v.backupNotes(answers))
@@ -69,7 +69,7 @@ func (v *View) unusedStores(answers []Answer) []caused {
 	if c.Advice != "" { // the store is to blame
 		c.Text = fmt.Sprintf("the backup stands still on %s", nodesText(c.Nodes))
 	}
-	c.reason = cmp.Or(c.reason, "they do not use the store of the others")
+	c.reason = cmp.Or(c.reason, "they do not use the object store of the others")
 	c.Advice = cmp.Or(c.Advice, "set the same object_store.url on every node, and check that all of them reach it")
 	return []caused{c}
 }
@@ -107,8 +107,8 @@ func (v *View) differentStores(answers []Answer) (found []caused) {
 			Nodes: slices.Sorted(slices.Values(slices.Concat(same.nodes, other.nodes))),
 			Text: fmt.Sprintf("the nodes write to different object stores, so none has the whole backup: %s, and %s",
 				&same, &other),
-			Advice: "let object_store.url name the same store on every node; then copy the objects that it lacks " +
-				"from the other store, with a command that neither replaces nor deletes",
+			Advice: "let object_store.url name the same object store on every node; then copy the objects that it " +
+				"lacks from the other one, with a command that neither replaces nor deletes",
 		}}}
 	})
 	return found
@@ -167,15 +167,16 @@ func (v *View) backupNotes(answers []Answer) (all []caused) {
 	if loss != "" {
 		all = append(all, caused{reason: loss, Problem: api.Problem{
 			Kind: BackupRepaired, Level: api.LevelNote,
-			Text: "parts of the backup had to be uploaded again within the last day, and earlier moments may lack them",
+			Text: "parts of the backup had to be uploaded again within the last day, and earlier restore points " +
+				"may lack them",
 			Advice: "no lifecycle rule of the bucket may archive or expire objects; 'chronik snapshot verify --all' " +
-				"checks the earlier moments",
+				"checks the earlier restore points",
 		}})
 	}
 	if cleaning != "" {
 		all = append(all, caused{reason: cleaning, Problem: api.Problem{
-			Kind: BackupUncleaned, Level: api.LevelNote, Text: "old snapshots are not removed from the object store",
-			Advice: "the nodes need the right DeleteObject; their logs have the store's whole answer",
+			Kind: BackupUncleaned, Level: api.LevelNote, Text: "old backups are not removed from the object store",
+			Advice: "the nodes need the right DeleteObject; their logs have the whole answer of the object store",
 		}})
 	}
 	return all

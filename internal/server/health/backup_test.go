@@ -46,7 +46,7 @@ func TestBackup(t *testing.T) {
 				n[0].Replicas[0].Tier = &api.ReplicaTier{Stalled: "it is down", Advice: "start it"}
 			},
 			api.BackupAtRisk, true,
-			"error cold_stalled: readers of cold records of t-0 stand still: it is down; start it\n" +
+			"error cold_stalled: readers of remote records of t-0 stand still: it is down; start it\n" +
 				"warning object_store: the backup stands still on nodes 1, 2, 3, for the same reason; \n",
 		},
 	} {

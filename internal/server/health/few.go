@@ -124,9 +124,8 @@ func (s *shortage) advice(nodes, away int) string {
 	return text
 }
 
-// Ranges lists the groups, but no more than a reader takes in. Three or more consecutive partitions of a topic are one
-// item:
-// "orders-0 to 5".
+// Ranges lists Raft groups, but no more than a reader takes in. Three or more consecutive partitions of a topic are one
+// item: "orders-0 to 5".
 func Ranges(groups []string) string {
 	var out []string
 	for i := 0; i < len(groups); {
@@ -146,7 +145,7 @@ func Ranges(groups []string) string {
 	return strings.Join(out, ", ")
 }
 
-// run returns the number of groups at the beginning that are consecutive partitions of a topic.
+// run returns the number of Raft groups at the beginning that are consecutive partitions of a topic.
 func run(groups []string) int {
 	topic, first := cutPartition(groups[0])
 	n := 1
@@ -158,7 +157,7 @@ func run(groups []string) int {
 	return n
 }
 
-// cutPartition returns the topic and the partition of a group; -1 if it has none.
+// cutPartition returns the topic and the partition of a Raft group; -1 if it has none.
 func cutPartition(group string) (topic string, partition int) {
 	at := strings.LastIndexByte(group, '-')
 	if n, err := strconv.Atoi(group[at+1:]); at > 0 && err == nil {

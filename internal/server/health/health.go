@@ -14,8 +14,8 @@ import (
 
 // Kinds of problems.
 const (
-	NoMajority         = "no_majority"         // groups whose majority is away or lost
-	NoLeader           = "no_leader"           // groups that have a majority and no leader
+	NoMajority         = "no_majority"         // Raft groups whose majority is away or lost
+	NoLeader           = "no_leader"           // Raft groups that have a majority and no leader
 	HangingTransaction = "hanging_transaction" // transactions that should have ended
 	NodeDown           = "node_down"           // a node that is out of reach
 	NotJoined          = "not_joined"          // nodes that have not joined a restored or recovered cluster
@@ -29,9 +29,9 @@ const (
 	Behind             = "behind"              // replicas that lack many entries
 	TooFewReplicas     = "too_few_replicas"    // replicas on nodes that are away, or that are being replaced
 	ObjectStore        = "object_store"        // nodes that do not upload to the object store of the others
-	Backup             = "backup"              // uploads that fail or fall behind, snapshots that cannot be read
-	BackupRepaired     = "backup_repaired"     // objects of snapshots that had to be uploaded again
-	BackupUncleaned    = "backup_uncleaned"    // old snapshots that are not removed
+	Backup             = "backup"              // uploads that fail or fall behind, backups that cannot be read
+	BackupRepaired     = "backup_repaired"     // objects of backups that had to be uploaded again
+	BackupUncleaned    = "backup_uncleaned"    // old backups that are not removed
 	RemoteStalled      = "cold_stalled"        // partitions whose readers wait for an object store that fails
 	FutureRecord       = "future_record"       // partitions whose retention waits for a record with a future time
 	SingleReplica      = "single_replica"      // partitions with one replica, in a cluster of several nodes
@@ -40,10 +40,10 @@ const (
 	Moving             = "moving"              // partitions whose replicas move
 	Stalled            = "stalled"             // partitions whose replicas should move and cannot
 	CompactionFails    = "compaction_fails"    // partitions that are not compacted because of errors
-	MirrorStopped      = "mirror_stopped"      // topics whose copy needs an operator
+	MirrorStopped      = "mirror_stopped"      // mirrored topics that need an operator
 	MirrorWaits        = "mirror_waits"        // partitions that get nothing from their source
 	WrongStore         = "wrong_store"         // nodes that lack the object store with the remote segments
-	RemoteLost         = "cold_lost"           // partitions whose remote segments are missing or damaged in the store
+	RemoteLost         = "cold_lost"           // partitions whose remote segments are missing or damaged
 	Overdue            = "overdue"             // partitions whose old segments do not become remote
 	Cloning            = "copying"             // partitions whose remote segments are copied from their source
 	Clock              = "clock"               // nodes whose clock differs from that of the object store
@@ -62,7 +62,7 @@ const (
 // some hundred for a moment.
 const behindEntries = 1000
 
-// judge returns the verdict about v.
+// judge returns the health of the cluster.
 func judge(v *View, answers []Answer) api.Health {
 	h := api.Health{Healthy: true, Problems: []api.Problem{}, Nodes: v.nodes(answers)}
 	add := func(p ...api.Problem) { h.Problems = append(h.Problems, p...) }
@@ -116,7 +116,7 @@ func count(n int, noun string) string {
 // shownNames is the number of names in a text. The fields of the problem have all.
 const shownNames = 5
 
-// names lists groups or nodes.
+// names lists Raft groups or nodes.
 func names[T any](all []T) string {
 	var text []string
 	for _, x := range all[:min(len(all), shownNames)] {
@@ -128,7 +128,7 @@ func names[T any](all []T) string {
 	return strings.Join(text, ", ")
 }
 
-// topicPartitions returns the partitions of all topics, without the internal groups.
+// topicPartitions returns the partitions of all topics, without the internal Raft groups.
 func (v *View) topicPartitions() []api.Partition {
 	var all []api.Partition
 	for _, t := range v.Cluster.Topics {
@@ -137,7 +137,7 @@ func (v *View) topicPartitions() []api.Partition {
 	return all
 }
 
-// partitions returns all groups of the metadata.
+// partitions returns all Raft groups of the metadata.
 func (v *View) partitions() []api.Partition {
 	return append(slices.Clone(v.Cluster.Internal), v.topicPartitions()...)
 }
@@ -183,7 +183,7 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-// withoutMajority reports groups without a majority: first those whose disks are lost.
+// withoutMajority reports Raft groups without a majority: first those whose disks are lost.
 func (v *View) withoutMajority() []api.Problem {
 	groups, nodes := map[bool][]string{}, map[bool][]int32{}
 	for _, f := range v.WithoutQuorum {
@@ -217,7 +217,7 @@ func (v *View) withoutMajority() []api.Problem {
 	return out
 }
 
-// withoutLeader reports groups that have a majority and no leader.
+// withoutLeader reports Raft groups that have a majority and no leader.
 func (v *View) withoutLeader() []api.Problem {
 	var groups []string
 	for _, p := range v.partitions() {

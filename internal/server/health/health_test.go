@@ -254,7 +254,7 @@ func TestVerdict(t *testing.T) {
 		},
 		{name: "a node without object store", change: func(s state) {
 			s.answers[0].State.Replicas.ObjectStore = &api.ObjectStore{Absent: []int32{3}}
-		}, kinds: []string{ObjectStore}, text: "because of node 3: they do not use the store of the others"},
+		}, kinds: []string{ObjectStore}, text: "because of node 3: they do not use the object store of the others"},
 		{
 			name:    "two versions",
 			change:  func(s state) { s.answers[1].State.Replicas.Version = "" },

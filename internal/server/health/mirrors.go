@@ -10,7 +10,7 @@ import (
 	"chronik/internal/base/api"
 )
 
-// mirrorProblems reports copies that have stopped, and those that wait for their source.
+// mirrorProblems reports mirrored topics that have stopped, and those that wait for their source.
 func (v *View) mirrorProblems() (all []api.Problem) {
 	var stopped, waiting []string
 	var first *api.TopicMirroring
@@ -22,7 +22,7 @@ func (v *View) mirrorProblems() (all []api.Problem) {
 	if first != nil {
 		all = append(all, api.Problem{
 			Kind: MirrorStopped, Level: api.LevelWarning,
-			Text:   fmt.Sprintf("the copy of %s has stopped: %s", names(stopped), first.Stopped),
+			Text:   fmt.Sprintf("the mirroring of %s has stopped: %s", names(stopped), first.Stopped),
 			Advice: "'chronik mirror status " + first.Mirror + "' shows the reasons and the commands that go on",
 		})
 	}
@@ -36,7 +36,7 @@ func (v *View) mirrorProblems() (all []api.Problem) {
 	if len(waiting) > 0 {
 		all = append(all, api.Problem{
 			Kind: MirrorWaits, Level: api.LevelWarning, RaftGroups: waiting,
-			Text:   fmt.Sprintf("the copy of %s waits: %s", names(waiting), reasons[waiting[0]]),
+			Text:   fmt.Sprintf("the mirroring of %s waits: %s", names(waiting), reasons[waiting[0]]),
 			Advice: "it goes on by itself; if the source is lost, 'chronik mirror failover' lets clients write here",
 		})
 	}
@@ -55,7 +55,7 @@ var mirrorAdvice = map[string]string{
 		"and groups out",
 }
 
-// otherMirrorProblems reports the problems of mirrors that stop no copy: one for each mirror and kind.
+// otherMirrorProblems reports the problems of mirrors that stop no topic: one for each mirror and kind.
 func otherMirrorProblems(answers []Answer) (all []api.Problem) {
 	byKind := map[[2]string][]api.MirrorProblem{}
 	for _, a := range answers {

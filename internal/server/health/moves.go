@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// metaGroup is the name of the metadata group.
+	// metaGroup is the name of the metadata's Raft group.
 	metaGroup = "__meta"
-	// offsetsTopic and txnTopic begin the names of the coordinators' groups.
+	// offsetsTopic and txnTopic begin the names of the coordinators' Raft groups.
 	offsetsTopic = "__consumer_offsets-"
 	txnTopic     = "__transaction_state-"
 )
@@ -80,7 +80,7 @@ func (v *View) moveOf(p *api.Partition, size int64, rows map[uint64]*api.Replica
 	}
 	switch {
 	case short:
-		m.WaitsFor, m.Stalled = v.shortfallText(at), true
+		m.WaitsFor, m.Stalled = v.missingQuorumText(at), true
 	case len(away) > 0 && !p.Move.Cancelled:
 		m.WaitsFor, m.Stalled = fmt.Sprintf("%s moves to %s, which does not answer", p.RaftGroup, nodesText(away)), true
 	}
@@ -98,7 +98,7 @@ func voterNodes(p *api.Partition) []int32 {
 	return nodes
 }
 
-// sizes returns the bytes of each group on the replica that has the most.
+// sizes returns the bytes of each Raft group on the replica that has the most.
 func (v *View) sizes() map[string]int64 {
 	sizes := map[string]int64{}
 	for i := range v.Replicas {
@@ -134,8 +134,8 @@ func (v *View) received(
 	return 0, 0
 }
 
-// shortfallText describes an element of WithoutQuorum.
-func (v *View) shortfallText(at int) string {
+// missingQuorumText describes an element of WithoutQuorum.
+func (v *View) missingQuorumText(at int) string {
 	f := &v.WithoutQuorum[at]
 	var nodes []int32
 	for _, m := range f.Missing {
@@ -179,7 +179,7 @@ func (v *View) draining(node int32) api.Draining {
 // staysOn returns the reason why a partition cannot leave a draining node, "" if it can.
 func (v *View) staysOn(p *api.Partition) string {
 	if at, short := v.missingQuorums[p.RaftGroup]; short {
-		return v.shortfallText(at)
+		return v.missingQuorumText(at)
 	}
 	others := 0
 	for _, n := range v.Cluster.Nodes {
@@ -198,7 +198,7 @@ func (v *View) staysOn(p *api.Partition) string {
 	return ""
 }
 
-// moveProblems reports draining nodes and moves. Those that wait for the operator are warnings. A group without a
+// moveProblems reports draining nodes and moves. Those that wait for the operator are warnings. A Raft group without a
 // majority is left out there, because it is a problem of its own.
 func (v *View) moveProblems() []api.Problem {
 	var out []api.Problem

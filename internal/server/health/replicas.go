@@ -16,7 +16,7 @@ type affected struct {
 }
 
 func (a *affected) add(group string, node int32, reason string) {
-	if n := len(a.groups); n == 0 || a.groups[n-1] != group { // the replicas of a group come one after the other
+	if n := len(a.groups); n == 0 || a.groups[n-1] != group { // the replicas of a Raft group come one after the other
 		a.groups = append(a.groups, group)
 	}
 	if !slices.Contains(a.nodes, node) {

@@ -13,7 +13,7 @@ import (
 const ClockSeconds = 10
 
 // clockProblems reports nodes whose clock differs from that of the object store. Such a node captures its partitions at
-// another moment than the others.
+// another time than the others.
 func (v *View) clockProblems(answers []Answer) (all []api.Problem) {
 	for i, a := range answers {
 		if a.State == nil || a.State.Replicas.ObjectStore == nil {
@@ -28,8 +28,8 @@ func (v *View) clockProblems(answers []Answer) (all []api.Problem) {
 			all = append(all, api.Problem{
 				Kind: Clock, Level: api.LevelWarning, Nodes: []int32{node},
 				Text: fmt.Sprintf("the clock of node %d is %d s %s that of the object store", node, seconds, direction),
-				Advice: "synchronize the clocks of the nodes and of the store; else a restore with --at may have " +
-					"only parts of some transactions",
+				Advice: "synchronize the clocks of the nodes and of the object store; else a restore with --at may " +
+					"have only parts of some transactions",
 			})
 		}
 	}
@@ -56,7 +56,7 @@ func (v *View) wrongStores(answers []Answer) []caused {
 	}
 	return []caused{{reason: first.Problem, Problem: api.Problem{
 		Kind: WrongStore, Level: level, Nodes: nodes, Advice: first.Advice,
-		Text: nodesText(nodes) + " can neither write nor read cold segments",
+		Text: nodesText(nodes) + " can neither write nor read remote segments",
 	}}}
 }
 
@@ -75,7 +75,7 @@ func (t *troubled) add(group string, bytes int64, reason string) {
 	t.bytes, t.reason = t.bytes+bytes, cmp.Or(t.reason, reason)
 }
 
-// tierProblems reports remote segments that cannot be read, segments that do not become remote, and copies.
+// tierProblems reports remote segments that cannot be read, segments that do not become remote, and clones.
 func (v *View) tierProblems() (all []caused) {
 	var rows []*api.Replica
 	for i := range v.Replicas {
@@ -107,14 +107,14 @@ func (v *View) tierProblems() (all []caused) {
 	if len(lost.groups) > 0 {
 		all = append(all, caused{reason: lost.reason, Problem: api.Problem{
 			Kind: RemoteLost, Level: api.LevelError, RaftGroups: lost.groups,
-			Text:   fmt.Sprintf("cold records of %s cannot be read", names(lost.groups)),
+			Text:   fmt.Sprintf("remote records of %s cannot be read", names(lost.groups)),
 			Advice: cmp.Or(lost.advice, "put the objects back; 'chronik snapshot verify' finds all such segments"),
 		}})
 	}
 	if len(stalled.groups) > 0 {
 		all = append(all, caused{reason: stalled.reason, Problem: api.Problem{
 			Kind: RemoteStalled, Level: api.LevelError, RaftGroups: stalled.groups, Advice: stalled.advice,
-			Text: fmt.Sprintf("readers of cold records of %s stand still", names(stalled.groups)),
+			Text: fmt.Sprintf("readers of remote records of %s stand still", names(stalled.groups)),
 		}})
 	}
 	if len(overdue.groups) > 0 {
@@ -139,18 +139,18 @@ func (v *View) cloneProblems(t troubled) []caused {
 	p := api.Problem{
 		Kind: Cloning, Level: api.LevelNote, RaftGroups: t.groups,
 		Text:   fmt.Sprintf("%s of %s are left to copy in the object store", sizeText(t.bytes), names(t.groups)),
-		Advice: "the copy goes on by itself, and readers of old records may have to wait",
+		Advice: "the copying goes on by itself, and readers of old records may have to wait",
 	}
 	if len(t.groups) == 0 {
-		p.Text = "the copy of the cold segments from the old cluster has not ended yet"
+		p.Text = "the copying of the remote segments from the old cluster has not ended yet"
 	}
 	if len(ancestors) > 0 {
 		p.Advice = "keep the folder " + strings.Join(ancestors, " and the folder ") +
-			" in the object store at least as long as this is reported. Only there are the moments and the deleted " +
-			"topics from before the restore"
+			" in the object store at least as long as this is reported. Only there are the restore points and the " +
+			"deleted topics from before the restore"
 	}
 	if t.reason != "" {
-		p.Level, p.Text = api.LevelWarning, p.Text+", and the copy is stuck"
+		p.Level, p.Text = api.LevelWarning, p.Text+", and the copying is stuck"
 	}
 	return []caused{{Problem: p, reason: t.reason}}
 }

@@ -31,7 +31,7 @@ func TestTierProblems(t *testing.T) {
 		},
 		{
 			tier(3, api.ReplicaTier{Lost: "segment 7 is lost"}),
-			"error cold_lost: cold records of t-0 cannot be read: segment 7 is lost",
+			"error cold_lost: remote records of t-0 cannot be read: segment 7 is lost",
 		},
 		{tier(1, api.ReplicaTier{Cloning: &api.CloneProgress{Begun: true}}), ""},
 		{
@@ -40,15 +40,17 @@ func TestTierProblems(t *testing.T) {
 		},
 		{
 			tier(1, api.ReplicaTier{Cloning: &api.CloneProgress{LeftBytes: 1, Problem: "it is down"}}),
-			"warning copying: 1 MB of t-0 are left to copy in the object store, and the copy is stuck: it is down",
+			"warning copying: 1 MB of t-0 are left to copy in the object store, and the copying is stuck: it is down",
 		},
 		{
 			func(cl *api.Cluster, _ nodes) { cl.Ancestors = []string{"old"} },
-			"note copying: the copy of the cold segments from the old cluster has not ended yet; keep the folder old",
+			"note copying: the copying of the remote segments from the old cluster has not ended yet; " +
+				"keep the folder old",
 		},
 		{
 			func(_ *api.Cluster, n nodes) { n[0].Tiers, n[2].Tiers = &api.Tiers{}, wrong },
-			"warning wrong_store: node 3 can neither write nor read cold segments: it has another id; correct the URL",
+			"warning wrong_store: node 3 can neither write nor read remote segments: it has another id; " +
+				"correct the URL",
 		},
 		{
 			func(_ *api.Cluster, n nodes) { n[0].Tiers, n[1].Tiers, n[2].Tiers = wrong, wrong, wrong },

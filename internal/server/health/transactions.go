@@ -11,7 +11,7 @@ import (
 // txnOpen is the state of a transaction whose outcome is not decided.
 const txnOpen = "open"
 
-// waiting is a set of transactions or coordinators, and the groups that wait for them.
+// waiting is a set of transactions or coordinators, and the Raft groups that wait for them.
 type waiting struct{ on, groups map[string]bool }
 
 func (w *waiting) add(on string, groups ...string) {

@@ -21,7 +21,7 @@ type View struct {
 	// as seen by the receiving node; by the sending node if the receiver does not answer
 	Transfers []api.Transfer `json:"transfers"`
 	Missing   []int32        `json:"unreachable_nodes"`
-	// WithoutQuorum has the groups without a majority.
+	// WithoutQuorum has the Raft groups without a majority.
 	WithoutQuorum []api.MissingQuorum `json:"without_quorum"`
 	// Moves are the changes of replicas that have not ended.
 	Moves api.Moves `json:"moves"`
@@ -29,8 +29,8 @@ type View struct {
 	HangingTransactions []api.Transaction `json:"hanging_transactions"`
 	api.Health
 
-	leaders        map[string]*api.Replica // by group
-	missingQuorums map[string]int          // index in WithoutQuorum by group
+	leaders        map[string]*api.Replica // by Raft group
+	missingQuorums map[string]int          // index in WithoutQuorum by Raft group
 }
 
 // Look combines the answers. answers[i] is that of cl.Nodes[i].
@@ -60,7 +60,7 @@ func Look(cl *api.Cluster, answers []Answer) *View {
 		v.HangingTransactions = append(v.HangingTransactions, st.Replicas.HangingTransactions...)
 	}
 	v.leaders = leadersOf(v.Replicas)
-	v.addShortfalls(answers)
+	v.addMissingQuorums(answers)
 	for _, a := range answers {
 		if a.State == nil {
 			continue
@@ -77,10 +77,10 @@ func Look(cl *api.Cluster, answers []Answer) *View {
 	return v
 }
 
-// addShortfalls adds the groups without a majority. If several nodes report one, the report of a lost disk counts: a
-// node that has just started may not have seen that disk's successor yet. A node that is cut off reports groups that go
-// on without it. They have a leader that does not report them.
-func (v *View) addShortfalls(answers []Answer) {
+// addMissingQuorums adds the Raft groups without a majority. If several nodes report one, the report of a lost disk
+// counts: a node that has just started may not have seen that disk's successor yet. A node that is cut off reports Raft
+// groups that go on without it. They have a leader that does not report them.
+func (v *View) addMissingQuorums(answers []Answer) {
 	type key struct {
 		node  int32
 		group string
@@ -114,7 +114,7 @@ func (v *View) addShortfalls(answers []Answer) {
 	}
 }
 
-// leadersOf returns the leader of each group. A former leader that was cut off may still report its old role. The
+// leadersOf returns the leader of each Raft group. A former leader that was cut off may still report its old role. The
 // highest term counts.
 func leadersOf(replicas []api.Replica) map[string]*api.Replica {
 	leaders := map[string]*api.Replica{}

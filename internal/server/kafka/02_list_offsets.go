@@ -25,8 +25,8 @@ import (
 //	v10  the client's timeout
 //	v11  timestamp -6: the first offset that tiered storage lacks
 //
-// The latest offset is confirmed with a majority first (correctness rule 26). A search by time may wait for the
-// object store. So the searches in partitions with remote segments come last, and none begins after the timeout.
+// The latest offset is confirmed with a majority first (correctness rule 26). A search by time may wait for the object
+// store. So the searches in partitions with remote segments come last, and none begins after the timeout.
 
 // Special timestamps and their meaning.
 const (

@@ -56,7 +56,7 @@ func deleteRecords(
 	return resp
 }
 
-// deleteParallel is the number of partitions of a request that wait for their group at the same time.
+// deleteParallel is the number of partitions of a request that wait for their Raft group at the same time.
 const deleteParallel = 16
 
 // deleteBefore moves a partition's log start and returns the new one.

@@ -19,7 +19,7 @@ import (
 // observers. The offsets are Raft's indexes plus 1, because Kafka names the end of a log.
 //
 //	v1  times. A replica that is connected has fetched now. If it also has all entries, it has caught up now
-//	v2  the stores as directories, and the voters' addresses for Raft
+//	v2  the directory ids, and the voters' addresses for Raft
 
 // quorumTopic is Kafka's name of the metadata's log, which has one partition.
 const quorumTopic = "__cluster_metadata"

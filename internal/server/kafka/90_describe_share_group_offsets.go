@@ -23,8 +23,7 @@ import (
 // Without topics, the answer has all partitions with share-partition state that the client may describe. As in Kafka,
 // groups, topics and partitions that do not exist have the start offset -1 and no error.
 
-// ShareStates has the methods of *group.Coordinator for the share-partition state of share groups. They return Kafka's
-// codes.
+// ShareStates has the methods of *group.Coordinator for share-partition state. They return Kafka's codes.
 type ShareStates interface {
 	ShareState(ctx context.Context, id string) ([]group.PartitionShareState, int16)
 	ResetShareState(ctx context.Context, id string, starts []group.StartOffset) int16

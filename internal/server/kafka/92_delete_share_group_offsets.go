@@ -14,7 +14,7 @@ import (
 // DeleteShareGroupOffsets: version 0. The group must have no members. It begins these topics anew, where
 // share.auto.offset.reset decides.
 
-var errNoShareState = failf(kerr.UnknownTopicOrPartition, "the group has no progress in this topic")
+var errNoShareState = failf(kerr.UnknownTopicOrPartition, "the share group has no offsets in this topic")
 
 func deleteShareGroupOffsets(
 	h *shareRequests, ctx context.Context, r *wire.Request, req *kmsg.DeleteShareGroupOffsetsRequest,

@@ -45,20 +45,20 @@ type Metadata interface {
 	Submit(ctx context.Context, cmd metadata.Command) (result any, err error)
 }
 
-// Leaders has the nodes that can be reached, and the leader of each group.
+// Leaders has the nodes that can be reached, and the leader of each Raft group.
 type Leaders interface {
 	// Self is this node.
 	Self() ident.NodeID
-	// Leader returns the leader of a group and its epoch, as known to this node.
+	// Leader returns the leader of a Raft group and its epoch, as known to this node.
 	Leader(g ident.RaftGroupID) (node ident.NodeID, epoch int32, ok bool)
-	// Changing reports whether a group's leadership has ended a moment ago and the next leader is not known yet.
+	// Changing reports whether a Raft group's leadership has ended a moment ago and the next leader is not known yet.
 	Changing(g ident.RaftGroupID) bool
 	// Alive reports whether a node can be reached. Clients are only sent to such nodes.
 	Alive(node ident.NodeID) bool
 	// AliveLately reports whether a node could be reached a short time ago, and then closed its connections, as it does
 	// when it restarts. Clients still see such a node.
 	AliveLately(node ident.NodeID) bool
-	// Lags reports whether a group's voter on a node that can be reached is not in sync.
+	// Lags reports whether a Raft group's voter on a node that can be reached is not in sync.
 	Lags(g ident.RaftGroupID, node ident.NodeID) bool
 	// Applies reports whether the release of a connected node knows a generation of entries.
 	Applies(node ident.NodeID, entries int) bool
@@ -97,8 +97,8 @@ type Admin interface {
 	// Disconnect closes a user's connections on all nodes. It returns their number and the nodes that did not answer. A
 	// deleted user cannot log in again.
 	Disconnect(ctx context.Context, user string) (closed int, silent []ident.NodeID)
-	// ElectPreferred hands the leadership of each group to its preferred leader, and waits until these lead or ctx
-	// ends. The result has an error for each group whose leader did not change.
+	// ElectPreferred hands the leadership of each Raft group to its preferred leader, and waits until these lead or ctx
+	// ends. The result has an error for each one whose leader did not change.
 	ElectPreferred(ctx context.Context, groups []ident.RaftGroupID) map[ident.RaftGroupID]*metadata.Error
 	// MetaQuorum asks a node for the replication of the metadata group. The answer is empty unless this node leads it.
 	MetaQuorum(ctx context.Context, leader ident.NodeID) (leaders.Quorum, error)
@@ -167,7 +167,7 @@ type Config struct {
 
 // Partition is a local replica of a topic partition. It has the methods of *partition.Partition that the handlers use.
 type Partition interface {
-	// TxnRef returns the TxnRef of a producer's open transaction, if it is known here.
+	// TxnRef identifies a producer's open transaction, if it is known here.
 	TxnRef(producerID int64, epoch int16) (txnmarker.TxnRef, bool)
 	Append(batch []byte, opt partition.AppendOptions, done func(partition.AppendResult))
 	Refused(batch []byte)
@@ -215,7 +215,7 @@ type Coordinator interface {
 	Describe(group string) kmsg.DescribeGroupsResponseGroup
 	Delete(ctx context.Context, group string, reply func(code int16))
 	DeleteOffsets(ctx context.Context, req *kmsg.OffsetDeleteRequest, reply func(*kmsg.OffsetDeleteResponse))
-	// TxnRef returns the TxnRef of a producer's open transaction, if it is known here.
+	// TxnRef identifies a producer's open transaction, if it is known here.
 	TxnRef(producerID int64, epoch int16) (txnmarker.TxnRef, bool)
 	TxnCommit(ctx context.Context, req *kmsg.TxnOffsetCommitRequest, t txnmarker.TxnRef,
 		reply func(*kmsg.TxnOffsetCommitResponse))

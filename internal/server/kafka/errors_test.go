@@ -38,8 +38,8 @@ var unmapped = map[string]string{
 	"partition.ErrSourceEpoch":       "only a mirror proposes the entries that get it",
 	"group.ErrGroupIsLocal":          "only a mirror proposes the entries that get it",
 	"partition.ErrRemote":            "only passes of compaction return it",
-	"partition.ErrBegun":             "only the copy of a topic proposes the entry that gets it",
-	"group.ErrTopicExists":           "only the copy of a topic proposes the entries that get it",
+	"partition.ErrBegun":             "only a clone proposes the entry that gets it",
+	"group.ErrTopicExists":           "only a clone proposes the entries that get it",
 	"raftgroup.ErrReleased":          "only uploads to the object store read captures",
 	"raftgroup.ErrMisplaced":         "the engine applies the entry again when the raftlog has it whole",
 }

@@ -170,7 +170,7 @@ func (n *nodes) isLive(img *metadata.Image, node ident.NodeID) bool {
 	return n.alive(node) && img.JoinedBroker(node) != nil
 }
 
-// led reports whether every group has a leader that can be reached.
+// led reports whether every Raft group has a leader that can be reached.
 func (n *nodes) led(groups []*metadata.Partition) bool {
 	for _, mp := range groups {
 		if node, _, ok := n.cluster.Leader(mp.RaftGroup); !ok || !n.alive(node) {

@@ -3,7 +3,8 @@ package kafka
 import "time"
 
 // The handlers of requests are functions. Their first parameter is one of the types below, which names all that the
-// requests of its group may touch: parts with methods of their own, such as access, and sides of the node (backend.go).
+// requests of its subject may touch: parts with methods of their own, such as access, and sides of the node
+// (backend.go).
 
 // produceRequests answers Produce.
 type produceRequests struct {

@@ -61,7 +61,7 @@ type Conn struct {
 	secured *tls.Conn
 	below   *belowTLS
 
-	// noted is the client when note last looked, visitor is its result. See insecure.go.
+	// noted is the client when note last looked, insecureClient is its result. See insecure.go.
 	noted          atomic.Pointer[acl.Client]
 	insecureClient atomic.Pointer[InsecureClient]
 }
@@ -127,7 +127,7 @@ func (c *Conn) close() {
 	}
 	c.srv.opt.Memory.release(held)
 	c.srv.opt.Responses.release(room)
-	c.srv.strangers.remove(c)
+	c.srv.pendingLogins.remove(c)
 	c.srv.remove(c)
 }
 

@@ -30,21 +30,19 @@
 //
 // The numbers are in limits.go.
 //
-//   - A frame's buffer grows as its bytes arrive: a length alone gets 64 KiB,
-//     or the buffer of a released request.
-//   - A body is walked by its layout (layout.go) before kmsg decodes it. If decoding would
-//     allocate too much memory, the request is refused.
-//   - Options.Memory is the budget for all requests in flight on the node. Large and
-//     Produce frames wait for it before the rest of them is read. JoinGroup and
-//     SyncGroup, which may wait for a rebalance, release their memory first (GiveBack). While requests
-//     wait, connections that hold memory and send almost nothing for seconds are closed.
-//   - Options.Responses is the budget for the records of responses, from the read until they are
-//     written. A fetch gets a share of the free memory, and waits if there is none. Clients that take
-//     no byte for seconds are then disconnected (room.go).
-//   - Backlog admits as many Produce requests as the node answers in half a second.
-//     The others wait on their connections (backlog.go).
-//   - The reader stops at MaxInflight requests, and while responses of about
-//     MaxPendingBytes (size.go) wait for a slow client.
+//   - A frame's buffer grows as its bytes arrive: a length alone gets 64 KiB, or the buffer of a released request.
+//   - A body is walked by its layout (layout.go) before kmsg decodes it. If decoding would allocate too much memory,
+//     the request is refused.
+//   - Options.Memory is the budget for all requests in flight on the node. Large and Produce frames wait for it before
+//     the rest of them is read. JoinGroup and SyncGroup, which may wait for a rebalance, release their memory first
+//     (GiveBack). While requests wait, connections that hold memory and send almost nothing for seconds are closed.
+//   - Options.Responses is the budget for the records of responses, from the read until they are written. A fetch gets
+//     a share of the free memory, and waits if there is none. Clients that take no byte for seconds are then
+//     disconnected (room.go).
+//   - Backlog admits as many Produce requests as the node answers in half a second. The others wait on their
+//     connections (backlog.go).
+//   - The reader stops at MaxInflight requests, and while responses of about MaxPendingBytes (size.go) wait for a slow
+//     client.
 //
 // No request is refused for lack of memory, so clients need to know nothing of these limits. But a client on a link
 // below 13 KB/s may be disconnected while memory is short.
@@ -57,11 +55,11 @@
 //
 // # Hostile input
 //
-// Input that violates the protocol closes the connection. One log line
-// names the client and the reason. The process never stops.
+// Input that violates the protocol closes the connection. One log line names the client and the reason. The process
+// never stops.
 //
 // # Non-goals
 //
-// Package kafka is responsible for the meaning of requests, authorisation and throttling; the
-// listener that Serve gets, for TLS.
+// Package kafka gives requests their meaning, and authorizes and throttles them. Package certs provides the
+// certificates for TLS.
 package wire

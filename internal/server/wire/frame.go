@@ -87,8 +87,8 @@ func (c *Conn) readFrame() (f frame, err error) {
 	c.awaitPause()
 	size := int32(binary.BigEndian.Uint32(head[:]))
 	maxFrame, firstStep := c.srv.opt.MaxFrame, growthStep
-	if c.stranger() {
-		maxFrame, firstStep = maxLoginFrame, firstOfStranger
+	if c.needsLogin() {
+		maxFrame, firstStep = maxLoginFrame, firstBeforeLogin
 	}
 	if size < minFrame || int(size) > maxFrame {
 		if isTLS(head) {

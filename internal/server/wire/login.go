@@ -66,22 +66,22 @@ type login struct {
 
 // expectLogin begins the time for the TLS handshake and the login.
 func (c *Conn) expectLogin() {
-	c.srv.strangers.add(c, (c.srv.opt.MaxConns+strangersShare-1)/strangersShare)
+	c.srv.pendingLogins.add(c, (c.srv.opt.MaxConns+pendingLoginsShare-1)/pendingLoginsShare)
 }
 
 // arrived decides whether the client must log in. The reader calls it before the first request, when the client's
 // listener and protocol are known.
 func (c *Conn) arrived() {
 	if c.srv.opt.Logins == nil || !c.srv.opt.Logins.Required(c.client.Load()) {
-		c.srv.strangers.remove(c)
+		c.srv.pendingLogins.remove(c)
 		return
 	}
 	c.login.required, c.login.before = true, c.client.Load()
 	c.expectLogin()
 }
 
-// stranger reports whether the client must log in and has not done so yet.
-func (c *Conn) stranger() bool { return c.login.required && !c.login.done }
+// needsLogin reports whether the client must log in and has not done so yet.
+func (c *Conn) needsLogin() bool { return c.login.required && !c.login.done }
 
 // belongsToLogin reports whether clients send requests with this key before they have logged in.
 func belongsToLogin(key int16) bool {
@@ -93,7 +93,7 @@ func (c *Conn) admit(key int16) error {
 	if belongsToLogin(key) {
 		return nil
 	}
-	if c.stranger() {
+	if c.needsLogin() {
 		return breach("%s without a login: this address needs a user, so the client's security.protocol must be "+
 			"SASL_PLAINTEXT or SASL_SSL", kmsg.NameForKey(key))
 	}
@@ -168,7 +168,7 @@ func (c *Conn) loggedIn(by Login, as *acl.Client) (rest time.Duration, err error
 		return 0, &LoginError{Text: "the user was deleted"}
 	}
 	c.login.done = true
-	c.srv.strangers.remove(c)
+	c.srv.pendingLogins.remove(c)
 	return rest, nil
 }
 
@@ -176,7 +176,7 @@ func (c *Conn) loggedIn(by Login, as *acl.Client) (rest time.Duration, err error
 func (c *Conn) loginFailed(err error) {
 	var failed *LoginError
 	if errors.As(err, &failed) && failed.Delay > 0 {
-		c.srv.strangers.extend(c, failed.Delay) // the wait does not count
+		c.srv.pendingLogins.extend(c, failed.Delay) // the wait does not count
 		wait := time.NewTimer(failed.Delay)
 		defer wait.Stop()
 		select {
@@ -211,7 +211,7 @@ func (c *Conn) serveToken() error {
 	if size < 0 || size > maxLoginFrame {
 		return breach("a SASL token of %d bytes, the limit is %d", size, maxLoginFrame)
 	}
-	token, err := c.readRest(make([]byte, 0, min(int(size), firstOfStranger)), int(size))
+	token, err := c.readRest(make([]byte, 0, min(int(size), firstBeforeLogin)), int(size))
 	if err != nil {
 		return err
 	}
@@ -256,5 +256,5 @@ func (s *Server) Clients() []*acl.Client {
 func (s *Server) open() []*Conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.snapshot()
+	return s.listConns()
 }

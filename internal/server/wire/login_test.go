@@ -164,7 +164,7 @@ func TestLoginInBothForms(t *testing.T) {
 	if got := old.user(); got != "bob" {
 		t.Errorf("served as %q", got)
 	}
-	if n := r.srv.strangers.count(); n != 0 {
+	if n := r.srv.pendingLogins.count(); n != 0 {
 		t.Errorf("%d connections without a login", n)
 	}
 }
@@ -188,26 +188,26 @@ func TestBeforeLogin(t *testing.T) {
 
 	c = r.dial()
 	c.handshake(1)
-	for began := time.Now(); r.srv.strangers.count() > 1 && time.Since(began) < 30*time.Second; {
+	for began := time.Now(); r.srv.pendingLogins.count() > 1 && time.Since(began) < 30*time.Second; {
 		time.Sleep(time.Millisecond) // a client sees the end of its connection before the server has forgotten it
 	}
-	r.srv.strangers.mu.Lock()
-	if len(r.srv.strangers.of) != 1 {
-		t.Errorf("%d connections have a time limit", len(r.srv.strangers.of))
+	r.srv.pendingLogins.mu.Lock()
+	if len(r.srv.pendingLogins.of) != 1 {
+		t.Errorf("%d connections have a time limit", len(r.srv.pendingLogins.of))
 	}
-	for _, one := range r.srv.strangers.of {
+	for _, one := range r.srv.pendingLogins.of {
 		if left := time.Until(one.until); left <= 0 || left > loginTime {
 			t.Errorf("%s are left", left)
 		}
 		one.timer.Reset(0)
 	}
-	r.srv.strangers.mu.Unlock()
+	r.srv.pendingLogins.mu.Unlock()
 	c.expectClosed()
 }
 
-// TestFewStrangers checks rule A1: connections without a login use at most a quarter of all, and a client with a login
-// keeps its connection.
-func TestFewStrangers(t *testing.T) {
+// TestFewPendingLogins checks rule A1: connections without a login use at most a quarter of all, and a client with a
+// login keeps its connection.
+func TestFewPendingLogins(t *testing.T) {
 	r := start(t, Options{Logins: &testLogins{}, MaxConns: 40}, loginHandler)
 	c := r.dial()
 	c.handshake(1)
@@ -217,7 +217,7 @@ func TestFewStrangers(t *testing.T) {
 		one := r.dial()
 		one.handshake(1) // it has been accepted
 		all = append(all, one)
-		if n := r.srv.strangers.count(); n > 10 {
+		if n := r.srv.pendingLogins.count(); n > 10 {
 			t.Fatalf("%d connections without a login", n)
 		}
 	}
@@ -230,8 +230,8 @@ func TestFewStrangers(t *testing.T) {
 	}
 }
 
-// TestManyStrangers checks rule A1 for connections that come at the same time.
-func TestManyStrangers(t *testing.T) {
+// TestManyPendingLogins checks rule A1 for connections that come at the same time.
+func TestManyPendingLogins(t *testing.T) {
 	srv := NewServer(Options{Handler: &testHandler{loginHandler}, Logger: slog.New(slog.DiscardHandler)})
 	conns := make([]*Conn, 2000)
 	var wg sync.WaitGroup
@@ -242,7 +242,7 @@ func TestManyStrangers(t *testing.T) {
 	for part := range slices.Chunk(conns, 100) {
 		wg.Go(func() {
 			for _, c := range part {
-				srv.strangers.add(c, 50)
+				srv.pendingLogins.add(c, 50)
 			}
 		})
 	}
@@ -467,13 +467,13 @@ func FuzzLogin(f *testing.F) {
 		if err := s.Close(context.Background()); err != nil {
 			t.Fatal(err)
 		}
-		if n := q.Used() + int64(s.strangers.count()); n != 0 {
+		if n := q.Used() + int64(s.pendingLogins.count()); n != 0 {
 			t.Fatalf("%d bytes or connections are still held", n)
 		}
 	})
 }
 
-func (s *strangers) count() int {
+func (s *pendingLogins) count() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.of)

@@ -73,12 +73,12 @@ type Server struct {
 	opt Options
 	log *slog.Logger
 
-	mu        sync.Mutex
-	closed    bool
-	stop      chan struct{} // closed with closed
-	listeners map[net.Listener]struct{}
-	conns     map[*Conn]struct{}
-	strangers strangers
+	mu            sync.Mutex
+	closed        bool
+	stop          chan struct{} // closed with closed
+	listeners     map[net.Listener]struct{}
+	conns         map[*Conn]struct{}
+	pendingLogins pendingLogins
 	// receiversChecked and sendersChecked are when connections were last checked for progress.
 	receiversChecked, sendersChecked time.Time
 	// lastRefused is when a refusal was last logged.
@@ -295,7 +295,7 @@ func (s *Server) Close(ctx context.Context) error {
 	for l := range s.listeners {
 		_ = l.Close()
 	}
-	conns := s.snapshot()
+	conns := s.listConns()
 	s.mu.Unlock()
 	for _, c := range conns {
 		c.Drain()
@@ -311,7 +311,7 @@ func (s *Server) Close(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	s.mu.Lock()
-	conns = s.snapshot()
+	conns = s.listConns()
 	s.mu.Unlock()
 	for _, c := range conns {
 		c.close()
@@ -331,7 +331,7 @@ func (s *Server) CloseIf(match func(*acl.Client) bool) int {
 	return n
 }
 
-func (s *Server) snapshot() []*Conn {
+func (s *Server) listConns() []*Conn {
 	out := make([]*Conn, 0, len(s.conns))
 	for c := range s.conns {
 		out = append(out, c)

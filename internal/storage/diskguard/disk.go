@@ -1,5 +1,5 @@
 // Package diskguard keeps a node alive whose disk is full. disk.go decides which writes are refused, space.go frees
-// space, and remote.go that of segments which are in the object store.
+// space, and remote.go removes the files of segments that are in the object store.
 package diskguard
 
 import (
@@ -32,10 +32,10 @@ import (
 //	free < reserve + in flight  clients' records are refused; reads, commits and elections go on. If this lasts, the
 //	                            node's leaderships go to nodes that have room
 //	free < reserve / 2          tight: entries from leaders are not accepted either, and committed records are not
-//	                            applied. To the group this node is a slow follower; it catches up when there is space.
+//	                            applied. To the leader this node is a slow follower; it catches up when there is space.
 //	                            Small entries pass: new leaders begin with one, and a new log start frees room
 //	and the log's file nearly full, without ballast for the next
-//	                            no entries are accepted in any group; votes, which are small, go on
+//	                            no entries are accepted in any Raft group; votes, which are small, go on
 //
 // In flight is twice the size of the requests that were accepted and not answered: they will be written to the log
 // and to a segment. A timer reads the free space, and Full and Tight do, at most every fullEvery.

@@ -65,7 +65,7 @@ func (s *Space) DeleteRemoved() {
 }
 
 // methodLogStarts asks a peer for the log starts of its partitions. The answer has 16 bytes for each partition whose
-// first records were removed: the group and the log start, big-endian.
+// first records were removed: its Raft group and the log start, big-endian.
 const methodLogStarts transport.Method[struct{}, []byte] = "partition.log_starts"
 
 const logStartBytes = 16

@@ -200,7 +200,7 @@ func (s *StateMachine) applyBatch(b entryBatch, epoch int32, o *outcome, add *ta
 	}
 	idempotent := h.ProducerID() >= 0
 	if !b.of.IsZero() && !(idempotent && h.ProducerEpoch() >= 0 && h.IsTransactional() && !h.IsControl()) {
-		return fmt.Errorf("%w: a ticket for a batch that belongs to no transaction", ErrCorrupt)
+		return fmt.Errorf("%w: a transaction number for a batch that belongs to no transaction", ErrCorrupt)
 	}
 	dup, err := s.admitBatch(h, b)
 	if err != nil && b.placed.Size > 0 {

@@ -47,8 +47,8 @@ func (s *StateMachine) waitsForOrigin() bool {
 // other method.
 func (p *Partition) Awaiting() bool { return p.elected() != nil && p.sm.waitsForOrigin() }
 
-// Begin gives an empty partition the records of another one on all replicas. blob is the state in a backup of that
-// one; nil: it was empty. All its segments are remote here, and the caller copies them. Open transactions are aborted.
+// Begin gives an empty partition the records of another one on all replicas. blob is the state in a backup of that one;
+// nil: it was empty. All its segments are remote here, and the caller copies them. Open transactions are aborted.
 // Errors: ErrBegun, ErrSourceEpoch, ErrCorrupt, and those of Append.
 func (p *Partition) Begin(ctx context.Context, blob []byte) error {
 	lead := p.elected()
@@ -71,7 +71,7 @@ func (p *Partition) Begin(ctx context.Context, blob []byte) error {
 	return p.commandOf(ctx, lead, KindBegun, payload.Bytes())
 }
 
-// forClone returns the part of s with which a copy begins. A segment that is not remote in s gets a folder with the
+// forClone returns the part of s with which a clone begins. A segment that is not remote in s gets a folder with the
 // count 0, which Offload never uses.
 func (s *state) forClone(term int32, date int64) *state {
 	c := newState()
@@ -135,7 +135,7 @@ func (s *StateMachine) applyBegun(payload []byte, term int32, o *outcome, start 
 	return nil
 }
 
-// ForgetProducers removes all producers but those with an open transaction. A replica that is made of a backup lacks
+// ForgetProducers removes all producers but those with an open transaction. A replica that is made from a backup lacks
 // their newest batches, so it would refuse their next ones (rule P7). No replica may run with the state machine yet.
 func (s *StateMachine) ForgetProducers() {
 	for _, id := range s.table.Keys() {

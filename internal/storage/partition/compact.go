@@ -37,9 +37,9 @@ type CompactResult struct {
 	BytesBefore, BytesAfter       int64
 }
 
-// Compact runs one pass on the leader. It removes records that later ones supersede, and old tombstones. Groups of
-// segments that were replaced before an error stay replaced. Errors: ErrNotLeader, ErrSegmentsChanged, ErrRemote, that
-// of ctx, and those of files.
+// Compact runs one pass on the leader. It removes records that later ones supersede, and old tombstones. Segments that
+// were replaced before an error stay replaced. Errors: ErrNotLeader, ErrSegmentsChanged, ErrRemote, that of ctx, and
+// those of files.
 func (p *Partition) Compact(ctx context.Context, o CompactOptions) (CompactResult, error) {
 	if !p.compacting.CompareAndSwap(false, true) {
 		return CompactResult{}, ErrCompacting
@@ -83,8 +83,8 @@ func (c *pass) run(ctx context.Context, v *view) error {
 	if c.o.Deletes {
 		maxMs = v.cfg.SegmentMs
 	}
-	for _, group := range groups(todo, v.cfg.SegmentBytes, maxMs) {
-		if err := c.cleanGroup(ctx, v, group); err != nil {
+	for _, inputs := range splitInputs(todo, v.cfg.SegmentBytes, maxMs) {
+		if err := c.cleanInputs(ctx, v, inputs); err != nil {
 			return err
 		}
 	}
@@ -152,27 +152,27 @@ func (c *pass) findLast(ctx context.Context, pin *segment.Pin, todo plan, stable
 }
 
 // cleanGroup removes records from neighbouring segments on all replicas.
-func (c *pass) cleanGroup(ctx context.Context, v *view, group []segment.Info) error {
+func (c *pass) cleanInputs(ctx context.Context, v *view, inputs []segment.Info) error {
 	pin := v.log.Capture()
 	defer pin.Release()
-	if !pin.Has(group) {
-		return fmt.Errorf("%w: %s", ErrSegmentsChanged, group[0].Name())
+	if !pin.Has(inputs) {
+		return fmt.Errorf("%w: %s", ErrSegmentsChanged, inputs[0].Name())
 	}
 	removes, err := false, error(nil)
 	// else the pass before has found the same
-	if !allClean(group, c.clean) || c.keys.used > 0 || c.tombstones > v.marks.swept() {
-		if removes, err = c.removes(ctx, pin, group, c.o.Wait); err != nil {
+	if !allClean(inputs, c.clean) || c.keys.used > 0 || c.tombstones > v.marks.swept() {
+		if removes, err = c.removes(ctx, pin, inputs, c.o.Wait); err != nil {
 			return err
 		}
 	}
-	entry := cleaned{clean: c.clean, retention: c.o.DeleteRetention.Milliseconds(), inputs: group}
-	if !removes && !worthJoining(group) {
-		if allClean(group, c.clean) {
+	entry := cleaned{clean: c.clean, retention: c.o.DeleteRetention.Milliseconds(), inputs: inputs}
+	if !removes && !worthJoining(inputs) {
+		if allClean(inputs, c.clean) {
 			return nil
 		}
 		return c.propose(ctx, entry)
 	}
-	out, err := c.write(ctx, pin, group)
+	out, err := c.write(ctx, pin, inputs)
 	if err != nil {
 		return err
 	}
@@ -180,17 +180,17 @@ func (c *pass) cleanGroup(ctx context.Context, v *view, group []segment.Info) er
 	if err := c.name(ctx, entry); err != nil {
 		return err
 	}
-	c.res.SegmentsBefore += len(group)
+	c.res.SegmentsBefore += len(inputs)
 	c.res.SegmentsAfter++
-	for _, i := range group {
+	for _, i := range inputs {
 		c.res.BytesBefore += i.Size
 	}
 	c.res.BytesAfter += out.Info.Size
 	return nil
 }
 
-func allClean(group []segment.Info, to int64) bool {
-	for _, i := range group {
+func allClean(inputs []segment.Info, to int64) bool {
+	for _, i := range inputs {
 		if i.Clean < to {
 			return false
 		}
@@ -198,15 +198,15 @@ func allClean(group []segment.Info, to int64) bool {
 	return true
 }
 
-// write writes the output of a group into the directory of prepared files.
-func (c *pass) write(ctx context.Context, pin *segment.Pin, group []segment.Info) (segment.Output, error) {
+// write writes the output for some neighbouring segments into the directory of prepared files.
+func (c *pass) write(ctx context.Context, pin *segment.Pin, inputs []segment.Info) (segment.Output, error) {
 	sm := c.p.sm
 	dir := sm.preparedDir()
 	if err := vfs.MkdirAllSync(sm.fs, dir); err != nil {
 		return segment.Output{}, err
 	}
 	return pin.Rewrite(ctx, segment.Rewrite{
-		Inputs: group, Dir: dir, Term: int64(c.lead.epoch), Count: sm.outputs.Add(1), Clean: c.clean,
+		Inputs: inputs, Dir: dir, Term: int64(c.lead.epoch), Count: sm.outputs.Add(1), Clean: c.clean,
 		Keep: c.keep, Whole: c.whole, Limit: c.o.Wait,
 	})
 }

@@ -45,9 +45,9 @@ func (p *plan) dirtyBytes() (dirty, total int64) {
 	return dirty, total
 }
 
-// groups divides segments into neighbours that fit into one output of at most maxBytes, whose records span at most
+// splitInputs divides segments into neighbours that fit into one output of at most maxBytes, whose records span at most
 // maxMs.
-func groups(segments []segment.Info, maxBytes, maxMs int64) [][]segment.Info {
+func splitInputs(segments []segment.Info, maxBytes, maxMs int64) [][]segment.Info {
 	var all [][]segment.Info
 	first, size := 0, int64(0)
 	for k, i := range segments {
@@ -66,14 +66,14 @@ func groups(segments []segment.Info, maxBytes, maxMs int64) [][]segment.Info {
 	return all
 }
 
-// worthJoining reports whether a group from which nothing is removed is written again, so that the log has fewer
+// worthJoining reports whether inputs from which nothing is removed are written again, so that the log has fewer
 // segments. A large segment is not copied for a few small ones.
-func worthJoining(group []segment.Info) bool {
+func worthJoining(inputs []segment.Info) bool {
 	var sum, largest int64
-	for _, i := range group {
+	for _, i := range inputs {
 		sum, largest = sum+i.Size, max(largest, i.Size)
 	}
-	return len(group) > 1 && (sum-largest >= largest || len(group) >= 16)
+	return len(inputs) > 1 && (sum-largest >= largest || len(inputs) >= 16)
 }
 
 // decision decides about each record of a pass.
@@ -93,12 +93,12 @@ func (d *decision) keep(r record.Record) bool {
 
 var errFound = errors.New("found")
 
-// removes reports whether a pass over a group removes something. Transactions count: below the clean offset there are
-// none.
+// removes reports whether a pass over the inputs removes something. Transactions count: below the clean offset there
+// are none.
 func (d *decision) removes(
-	ctx context.Context, pin *segment.Pin, group []segment.Info, limit segment.Limit,
+	ctx context.Context, pin *segment.Pin, inputs []segment.Info, limit segment.Limit,
 ) (bool, error) {
-	err := pin.EachBatch(ctx, group[0].BaseOffset, group[len(group)-1].NextOffset, limit,
+	err := pin.EachBatch(ctx, inputs[0].BaseOffset, inputs[len(inputs)-1].NextOffset, limit,
 		func(b record.Batch, committed bool) error {
 			switch {
 			case b.BaseOffset() == d.whole:

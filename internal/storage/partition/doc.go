@@ -1,7 +1,7 @@
-// Package partition is the replica of a topic partition: the state machine that its Raft
-// group replicates (StateMachine), and the methods for clients' requests (Partition).
+// Package partition is the replica of a topic partition: the state machine that its Raft group replicates
+// (StateMachine), and the methods for clients' requests (Partition).
 //
-// Entries of the group, proposed by the leader (docs/formats/partition.md):
+// Entries of the Raft group, proposed by the leader (docs/formats/partition.md):
 //
 //	| kind 1 | leader's wall clock, ms 8 | payload |
 //	  1: one record batch v2, base offset 0 and leader epoch -1: apply stamps both
@@ -18,22 +18,20 @@
 //	 12: a sealed segment is remote
 //	 13: the state of another partition, with which this one begins
 //
-// Apply appends the batches of committed entries to the segments that consumers read. It uses only
-// the entry and its own state (correctness rules 1 to 3): the time is the largest leader time of
-// all entries, settings come in Config entries, and the leader epoch is the entry's term. So every
-// replica, and every replay after a crash, appends the same bytes to the same files, finds the same
-// duplicates, and forgets the same producers.
+// Apply appends the batches of committed entries to the segments that consumers read. It uses only the entry and its
+// own state (correctness rules 1 to 3): the time is the largest leader time of all entries, settings come in Config
+// entries, and the leader epoch is the entry's term. So every replica, and every replay after a crash, appends the same
+// bytes to the same files, finds the same duplicates, and forgets the same producers.
 //
 // The raftlog writes most of a large batch to the segment before the commit, at a place that planner.go forecasts. This
 // changes the writer of the bytes, never the bytes (rules O1 to O14 in package raftlog).
 //
 // # Transactions
 //
-// A transaction has a number, which its coordinator gives (package txnmarker). Each of its batches
-// comes with a TxnRef, and a marker ends it. Both are entries of this group, which orders them. A
-// batch that comes after the marker of its transaction is refused on every replica, so a late batch
-// cannot open the transaction again. Apply compares numbers and asks no clock and no coordinator.
-// Below the last stable offset, all transactions have ended.
+// A transaction has a number, which its coordinator gives (package txnmarker). Each of its batches comes with a TxnRef,
+// and a marker ends it. Both are entries of this Raft group, which orders them. A batch that comes after the marker of
+// its transaction is refused on every replica, so a late batch cannot open the transaction again. Apply compares
+// numbers and asks no clock and no coordinator. Below the last stable offset, all transactions have ended.
 //
 // # Compaction
 //
@@ -47,49 +45,46 @@
 //
 // # Mirrors
 //
-// A mirror is the copy of another cluster's partition, with the same offsets (ADR 37). Its leader turns each answer of
-// the source into an entry (source.go). Apply appends the batches with the source's epochs, and follows its log start
-// and its transactions (mirror.go). The log alone decides how far the copy reaches, and whether the partition still is
-// a mirror. Clients can neither add records to a mirror nor remove them.
+// A mirrored partition has the records of another cluster's partition, with the same offsets (ADR 37). Its leader turns
+// each answer of the source into an entry (source.go). Apply appends the batches with the source's epochs, and follows
+// its log start and its transactions (mirror.go). The log alone decides which records of the source the partition has,
+// and whether it still is mirrored. As long as it is, clients can neither add records nor remove them.
 //
-// # Tiers and copies
+// # Tiers and clones
 //
 // A remote segment is only in the object store. The state lists the remote segments, and only entries change this list.
 // They are always the oldest ones. The leader uploads a sealed segment to a new folder, and then an entry names the
 // folder (tier.go). Checkpoints and snapshots have only the local files, so a new replica receives only these.
 //
-// The copy of a topic begins with the state of its source, in which all segments are remote (begin.go). Until then it
-// has no leader for clients. Package clone copies the objects, and has the rules.
+// A clone begins with the state of its source, in which all segments are remote (begin.go). Until then it has no leader
+// for clients. Package clone copies the objects, and has the rules.
 //
 // # Ownership
 //
-// The apply goroutine owns the state. After each Apply it publishes an immutable
-// view (log, log start, high watermark, last stable offset, epochs), which all other goroutines read
-// through an atomic pointer, and notifies the watchers. Captures share the segment
-// list, the epoch table and the copy-on-write tree of producers. The engine keeps the
+// The apply goroutine owns the state. After each Apply it publishes an immutable view (log, log start, high watermark,
+// last stable offset, epochs), which all other goroutines read through an atomic pointer, and notifies the watchers.
+// Captures share the segment list, the epoch table and the copy-on-write tree of producers. The engine keeps the
 // waiters, by (index, term); this package allocates each one once.
 //
 // # Why a crash or a full disk loses nothing
 //
-// A checkpoint is the blob of this package and the segment files, which package segment has synced
-// before. After a crash both are at the same entry, and the later entries are applied again. An
-// Apply that fails because the disk is full makes nothing visible and undoes its changes, so it can
-// be repeated with the same entries. If an entry does not contain a valid batch, it is damaged:
-// Apply fails and the replica is quarantined. It must not leave out a batch that other replicas
-// have.
+// A checkpoint is the blob of this package and the segment files, which package segment has synced before. After a
+// crash both are at the same entry, and the later entries are applied again. An Apply that fails because the disk is
+// full makes nothing visible and undoes its changes, so it can be repeated with the same entries. If an entry does not
+// contain a valid batch, it is damaged: Apply fails and the replica halts. It must not leave out a batch that other
+// replicas have.
 //
 // # Guarantees for clients
 //
-// The high watermark is the offset after the last applied entry, which is
-// committed, so it is on the disks of a majority. A leader serves when it has applied
-// its own term's first entry (rule 25). Followers serve only reads (nearby.go). acks=0 and 1 are answered at
-// apply, acks=all when min.insync.replicas voters have the batch (rule 27). Retention and
-// DeleteRecords move the log start by entries, in the same way on all replicas.
+// The high watermark is the offset after the last applied entry, which is committed, so it is on the disks of a
+// majority. A leader serves when it has applied its own term's first entry (rule 25). Followers serve only reads
+// (nearby.go). acks=0 and 1 are answered at apply, acks=all when min.insync.replicas voters have the batch (rule 27).
+// Retention and DeleteRecords move the log start by entries, in the same way on all replicas.
 //
 // # Non-goals
 //
-// No validation of records (package record does that before), no protocol, no
-// choice of leaders, no decision on how a transaction ends, or when a partition is compacted.
+// No validation of records (package record does that before), no protocol, no choice of leaders, no decision on how a
+// transaction ends, or when a partition is compacted.
 //
 // # Rules of compaction
 //
@@ -97,39 +92,37 @@
 //
 //   - S1: The log of a partition alone determines which files a replica has. Replicas at the same index have equal
 //     files.
-//   - S2: The leader names an output in the log only when a majority of the voters has it on disk. A replica that
-//     waits for a file does not count as caught up.
-//   - S3: Apply never writes or fetches an output. If the file is missing, only this group pauses on this replica,
-//     until the replica has fetched it.
+//   - S2: The leader names an output in the log only when a majority of the voters has it on disk. A replica that waits
+//     for a file does not count as caught up.
+//   - S3: Apply never writes or fetches an output. If the file is missing, only this replica pauses, until it has
+//     fetched the file.
 //   - S4: The name of an output has the leader's term and a counter, so no name is used twice.
-//   - S5: The entry that replaces segments lists them by name. If they are not all there, or one is active, it
-//     changes nothing.
+//   - S5: The entry that replaces segments lists them by name. If they are not all there, or one is active, it changes
+//     nothing.
 //   - S6: Replaced segments stay until no checkpoint and no pin names them. A prepared file stays until an applied
 //     entry has made it useless, or the leader releases it.
-//   - S7: A tombstone stays until every segment before it is clean beyond it, and then for delete.retention.ms in
-//     the leaders' time.
-//   - S8: A snapshot replaces the list of files as a whole. A replica that was away never merges its old files
-//     with new ones, so no deleted key comes back.
+//   - S7: A tombstone stays until every segment before it is clean beyond it, and then for delete.retention.ms in the
+//     leaders' time.
+//   - S8: A snapshot replaces the list of files as a whole. A replica that was away never merges its old files with new
+//     ones, so no deleted key comes back.
 //   - S9: Aborted records supersede nothing. A pass removes them together with their markers, and makes committed
 //     records plain ones.
 //   - S10: A batch begins where the batch before it ended. Gaps lie only before the first record of a batch.
 //   - S11: Clients never get an empty batch, nor an empty answer where records follow.
 //   - S12: The last record of the log stays, so that a reader reaches the high watermark.
-//   - S13: A reader whose segment was replaced looks again at the same offset. Only a dropped segment is out of
-//     range.
+//   - S13: A reader whose segment was replaced looks again at the same offset. Only a dropped segment is out of range.
 //   - S14: The producer table, not the log, recognizes repeated batches.
 //   - S15: Preparing a file uses no slot of snapshot transfers while it waits.
-//   - S16: A failed pass is repeated after growing delays. The reason is in the log, in a metric and in
-//     /v1/replicas.
-//   - S17: 'chronik cluster recover' skips the entry of an output that is not on the disk. The sole replica
-//     compacts again.
+//   - S16: A failed pass is repeated after growing delays. The reason is in the log, in a metric and in /v1/replicas.
+//   - S17: 'chronik cluster recover' skips the entry of an output that is not on the disk. The sole replica compacts
+//     again.
 //
 // # Rules of tiers
 //
 //   - S20: The order is: parts, index, the entry, a checkpoint, the removal of the file. Otherwise only the memory of a
 //     leader could know where the records are.
 //   - S21: The name of a folder has the leader's term and a counter. Only that leader names it in an entry, within an
-//     hour. A store cannot tie a deletion to a leader, so a late one could hit a name that is used again.
+//     hour. An object store cannot tie a deletion to a leader, so a late one could hit a name that is used again.
 //   - S22: The entry has no effect unless its segment is a sealed one of the log. Otherwise a segment that retention
 //     has removed would come back.
 //   - S23: Retention counts each segment once, wherever it is.
@@ -138,27 +131,27 @@
 //   - S25: The fetch of a piece continues after its request. It may take longer than any request waits.
 //   - S26: Room in the cache is given piece by piece, in the order of the requests. A piece stays until its reader has
 //     passed it, or has not asked for 5 s. Otherwise two readers could remove each other's pieces for ever.
-//   - S27: A failed store never makes an offset out of range, and never counts as damage of a replica. Clients get
-//     empty answers, and after 30 s an error that they retry. "Out of range" would send them to the end of the log.
+//   - S27: A failed object store never makes an offset out of range, and never counts as damage of a replica. Clients
+//     get empty answers, and after 30 s an error that they retry. "Out of range" would send them to the end of the log.
 //   - S28: A reader whose file was offloaded looks again, as in rule S13.
 //   - S29: On a full disk, a committed entry frees its file ahead of its turn, as a log start does. The replica needs
 //     this room for the entries before it.
-//   - S30: The metadata has the id of the store. A node with another store does not use it. Otherwise a changed URL
-//     would split the remote segments between two stores.
+//   - S30: The metadata has the id of the object store. A node with another one does not use it. Otherwise a changed
+//     URL would split the remote segments between two stores.
 //
 // # Rules of mirrors
 //
 // Code and tests name these rules "rule M3". Package mirror has the others.
 //
-//   - M1: Apply accepts batches of the source only where the log ends. Otherwise a lost entry would look like a gap
-//     of compaction.
-//   - M2: The group's term is above all epochs of the source. Clients ignore a leader whose epoch goes back.
+//   - M1: Apply accepts batches of the source only where the log ends. Otherwise a lost entry would look like a gap of
+//     compaction.
+//   - M2: The partition's term is above all epochs of the source. Clients ignore a leader whose epoch goes back.
 //   - M3: The epochs in a log never go down, and those of the source count from 0. Otherwise a consumer that was ahead
-//     of the copy would skip records after a failover.
+//     of the mirror would skip records after a failover.
 //   - M9: An answer may begin before the offset that was asked for. The leader removes the records that the log has.
 //   - M13: Each cluster gives out producer ids of its own range. Otherwise the first batch of one producer could look
 //     like a repeated batch of another.
 //   - M14: An unknown producer of another range counts as forgotten, and has no effect on the ids of this cluster.
-//   - M20: Until the copy is caught up, it remembers only producers with young records or an open transaction. A year
-//     of records may have millions.
+//   - M20: Until a mirrored partition is caught up, it remembers only producers with young records or an open
+//     transaction. A year of records may have millions.
 package partition

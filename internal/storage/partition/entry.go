@@ -13,7 +13,7 @@ import (
 	"chronik/internal/storage/txnmarker"
 )
 
-// Kind is the kind of an entry of a partition's group.
+// Kind is the kind of an entry in a partition's log.
 type Kind uint8
 
 // The kinds of entries.

@@ -45,7 +45,7 @@ var (
 	ErrNoMirror = errors.New("the partition is not a mirror")
 	// ErrMirrorEnd: the log of a mirror does not end where an entry requires it.
 	ErrMirrorEnd = errors.New("the log ends at another offset")
-	// ErrSourceEpoch: a leader epoch of a mirror's source has reached the term of the partition's group.
+	// ErrSourceEpoch: a leader epoch of a mirror's source has reached the term of the partition.
 	ErrSourceEpoch = errors.New("the source's leader epoch is too high")
 	// ErrNotEnoughReplicas: too few voters are alive; nothing was appended (rule 27).
 	ErrNotEnoughReplicas = errors.New("fewer in-sync replicas than required")

@@ -2,8 +2,8 @@ package partition
 
 import "chronik/internal/raft/raftgroup"
 
-// FreeBefore removes segments before offset, which must be a log start that the group has committed. A replica may do
-// so before it applies the entry with the log start, to make room for the entries before it. The result is the same:
+// FreeBefore removes segments before offset, which must be a log start that the Raft group has committed. A replica may
+// do so before it applies the entry with the log start, to make room for the entries before it. The result is the same:
 //
 //   - A committed log start holds on every later leader, and never goes back.
 //   - The replica serves no client before it has applied all entries of earlier leaders (correctness rule 25).

@@ -76,7 +76,7 @@ func (m *mirrored) split() (batches []record.Batch, begin int64, err error) {
 	for b := m.batches; len(b) > 0; {
 		h, err := record.Header(b)
 		if err == nil {
-			err = checkCopy(h)
+			err = checkSourceBatch(h)
 		}
 		if err != nil {
 			return nil, 0, fmt.Errorf("%w: mirrored batch %d: %w", ErrCorrupt, len(batches), err)
@@ -96,8 +96,8 @@ func (m *mirrored) split() (batches []record.Batch, begin int64, err error) {
 	return batches, begin, nil
 }
 
-// checkCopy returns an error if apply could not store a batch of the source, or could not end its transaction.
-func checkCopy(h record.Batch) error {
+// checkSourceBatch returns an error if apply could not store a batch of the source, or could not end its transaction.
+func checkSourceBatch(h record.Batch) error {
 	_, isMarker := h.ForeignMarker()
 	switch {
 	case (h.IsTransactional() || h.IsControl()) && !hasProducer(h):

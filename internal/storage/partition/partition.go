@@ -75,7 +75,7 @@ type AppendOptions struct {
 	Timeout time.Duration
 	// MinISR is min.insync.replicas, for Acks -1.
 	MinISR int
-	// TxnRef is that of the batch's transaction; zero: it belongs to none.
+	// TxnRef identifies the batch's transaction. It is zero if there is none.
 	TxnRef txnmarker.TxnRef
 	// AnySequence lets a transaction's producer begin at any sequence if the partition may have forgotten it. Clients
 	// before KIP-890 part 2 need this, because they do not start again at 0 with each transaction.
@@ -150,7 +150,8 @@ func (p *Partition) append(batch []byte, opt AppendOptions, epoch int32, done fu
 		fail(fmt.Errorf("%w: %d bytes, at most %d are possible", record.ErrTooLarge, len(batch), MaxBatch))
 		return
 	case h.IsTransactional() == opt.TxnRef.IsZero():
-		fail(fmt.Errorf("%w: transactional is %v, the ticket %v", ErrInvalidTxnState, h.IsTransactional(), opt.TxnRef))
+		fail(fmt.Errorf("%w: transactional is %v, the transaction %v", ErrInvalidTxnState, h.IsTransactional(),
+			opt.TxnRef))
 		return
 	}
 	lead := p.leading()
@@ -261,8 +262,8 @@ type ReadResult struct {
 
 // Read returns whole batches, beginning with the one that contains offset: as many as fit into
 // maxBytes, at least one, all below the high watermark. At the high watermark it returns none.
-// Errors: ErrNotLeader; ErrOffsetOutOfRange, which the caller must confirm by ReadIndex if offset
-// is above the high watermark (correctness rule 26); ErrStorage; for remote records ErrFetching and ErrRemoteStore.
+// Errors: ErrNotLeader; ErrOffsetOutOfRange, which the caller must confirm by ReadIndex if offset is above the high
+// watermark (correctness rule 26); ErrStorage; for remote records ErrFetching and ErrRemoteStore.
 func (p *Partition) Read(offset int64, maxBytes int) (ReadResult, error) {
 	leads, epoch := p.Leader()
 	return p.readRecords(offset, maxBytes, false, leads, epoch)

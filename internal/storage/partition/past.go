@@ -9,7 +9,7 @@ import (
 	"chronik/internal/storage/txnmarker"
 )
 
-// A restore changes a state before the state has a group. The changes count as the entry at which the new group begins.
+// A restore changes a state before the state has a Raft group. The changes count as the new group's first entry.
 
 // OpenMarkers returns an abort marker for each open transaction, except those of a mirror's source.
 func (s *StateMachine) OpenMarkers() []txnmarker.Marker {
@@ -27,12 +27,12 @@ func (s *StateMachine) OpenMarkers() []txnmarker.Marker {
 // Segments returns the segments of the log, the remote ones first.
 func (s *StateMachine) Segments() []segment.Info { return s.view.Load().log.Segments() }
 
-// MarkOffline applies markers to a state that has no group yet.
+// MarkOffline applies markers to a state that has no Raft group yet.
 func (s *StateMachine) MarkOffline(index ident.Index, term ident.Term, ms []txnmarker.Marker) error {
 	return s.applyOffline(index, term, KindMarkers, encodeMarkers(time.Now().UnixMilli(), ms))
 }
 
-// AppendOffline appends a batch without a producer id to a state that has no group yet.
+// AppendOffline appends a batch without a producer id to a state that has no Raft group yet.
 func (s *StateMachine) AppendOffline(index ident.Index, term ident.Term, batch []byte) error {
 	return s.applyOffline(index, term, KindBatch, batch)
 }

@@ -20,7 +20,7 @@ type Log interface {
 var _ raftgroup.Placer = (*StateMachine)(nil)
 
 const (
-	// maxPlanned bounds the entries that a forecast passes, and the small ones after which the planner rests.
+	// maxPlanned bounds the entries that a forecast passes, and the small ones after which the planner pauses.
 	maxPlanned = 4096
 	// maxAhead bounds how far a place lies behind the applied end, in bytes. After a wrong forecast the raftlog writes
 	// that much again.

@@ -91,10 +91,9 @@ func (t *producers) expired(p *producer, now int64) bool {
 	return age >= t.maxAge && age > 0 && !p.transactions().isOpen()
 }
 
-// check accepts or refuses a batch of an idempotent producer as Kafka's broker does
-// (KIP-98), except that an unknown producer must begin at sequence 0 unless resumed is
-// set (correctness rule 3). With ErrDuplicateSequence it returns the original batch. The zero TxnRef is that of a
-// batch without a transaction.
+// check accepts or refuses a batch of an idempotent producer as Kafka's broker does (KIP-98), except that an unknown
+// producer must begin at sequence 0 unless resumed is set (correctness rule 3). With ErrDuplicateSequence it returns
+// the original batch. The zero TxnRef is that of a batch without a transaction.
 func (t *producers) check(h record.Batch, of txnmarker.TxnRef, resumed bool, now int64) (batchRef, error) {
 	p := t.get(h.ProducerID(), now)
 	txn := p.transactions()

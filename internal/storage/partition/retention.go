@@ -17,10 +17,9 @@ type Retention struct {
 	Bytes int64
 }
 
-// Retain removes the segments beyond the limits of r on all replicas, remote ones and local ones (rule S23).
-// Only a serving leader
-// proposes it, and apply does it (correctness rule 1 and invariant 9). Retain returns at once;
-// proposed reports whether there was a segment to remove. A mirror follows its source instead.
+// Retain removes the segments beyond the limits of r on all replicas, remote ones and local ones (rule S23). Only a
+// serving leader proposes it, and apply does it (correctness rule 1 and invariant 9). Retain returns at once; proposed
+// reports whether there was a segment to remove. A mirror follows its source instead.
 func (p *Partition) Retain(now time.Time, r Retention) (start int64, proposed bool) {
 	p.future.Store(&sighting{futureRecord(p, now.UnixMilli(), r), time.Now()})
 	if ok, _ := p.Leader(); !ok || p.IsMirror() {

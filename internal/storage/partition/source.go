@@ -38,7 +38,7 @@ type Fetched struct {
 	Batches []byte
 	// GapTo is an offset below which the source has no further records. It counts only without Batches.
 	GapTo int64
-	// CaughtUp is true if the copy has reached the source's end a moment ago.
+	// CaughtUp is true if the partition has reached the source's end a moment ago.
 	CaughtUp bool
 }
 
@@ -48,7 +48,7 @@ func (p *Partition) IsMirror() bool { return p.sm.view.Load().origin == mirrorin
 // MirrorEnded reports whether the partition was a mirror, and takes the records of clients now.
 func (p *Partition) MirrorEnded() bool { return p.sm.view.Load().origin == formerMirror }
 
-// MirroredEnd returns the offset after the records of the source. first is the term in which the group has begun.
+// MirroredEnd returns the offset after the records of the source. first is the term in which the Raft group has begun.
 func (p *Partition) MirroredEnd(first ident.Term) int64 {
 	v := p.sm.view.Load()
 	for _, e := range v.epochs {
@@ -126,7 +126,7 @@ func (p *Partition) Mirror(f Fetched, done func(error)) (next int64, err error) 
 	}
 	if next == f.From && f.Start <= p.LogStartOffset() {
 		releaseEntry(data)
-		done(nil) // a quiet partition stays an idle group
+		done(nil) // a quiet partition stays idle
 		return next, nil
 	}
 	p.traffic.Add(uint64(len(data)))
@@ -191,5 +191,5 @@ func (f *Fetched) add(data []byte, h record.Batch, next int64, first bool) ([]by
 	if err != nil {
 		return nil, err
 	}
-	return data, checkCopy(copied)
+	return data, checkSourceBatch(copied)
 }

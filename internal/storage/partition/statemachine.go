@@ -46,7 +46,7 @@ type Opener struct {
 	PlaceFrom int
 	// Store returns the reader of the remote segments, which calls wake when a read should be repeated; nil: none.
 	Store func(wake func()) segment.Store
-	// Awaits reports whether the topic is a copy whose partitions may not have begun; nil: no. Apply does not use it.
+	// Awaits reports whether the topic is a clone whose partitions may not have begun; nil: no. Apply does not use it.
 	Awaits func() bool
 }
 

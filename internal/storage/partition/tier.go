@@ -187,8 +187,8 @@ func (s *StateMachine) applyOffloaded(payload []byte, o *outcome) error {
 }
 
 // OffloadAhead makes segments remote before this replica has applied their entries, to make room for the entries before
-// them (rule S29). The group must have committed them: they come from a waiting entry, or from the state of another
-// replica. It runs on the apply worker, and returns false if no file is freed.
+// them (rule S29). The Raft group must have committed them: they come from a waiting entry, or from the state of
+// another replica. It runs on the apply worker, and returns false if no file is freed.
 //
 // The result is the same as in turn. If two entries name folders for one segment, the later one counts everywhere. The
 // exception for compacted topics is that of FreeBefore.

@@ -22,8 +22,8 @@ type held struct {
 // which producers are remembered: without its producer, the partition no longer knows that the transaction has ended.
 const keepTxnRef = time.Minute
 
-// TxnRef returns the TxnRef of the producer's current transaction, if this replica has one and the transaction has not
-// ended here.
+// TxnRef identifies the producer's current transaction, if this replica knows it and the transaction has not ended
+// here.
 func (p *Partition) TxnRef(producerID int64, epoch int16) (txnmarker.TxnRef, bool) {
 	t := &p.sm.txnRefs
 	t.mu.Lock()

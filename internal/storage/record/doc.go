@@ -37,18 +37,18 @@
 //
 // # Ownership
 //
-// Every function works on the caller's bytes and keeps none of them. A Batch
-// aliases them. Decompressors and buffers come from pools and go back before
-// the call returns. A record that a callback of ForEach gets is valid only inside the callback.
+// Every function works on the caller's bytes and keeps none of them. A Batch aliases them. Decompressors and buffers
+// come from pools and go back before the call returns. A record that a callback of ForEach gets is valid only inside
+// the callback.
 //
 // # Hostile input
 //
-// All input may come from a malicious client. Lengths are compared with
-// the available bytes before they are used. Memory grows with the output of a decompressor,
-// up to a limit. No number in a batch determines the size of an allocation.
+// All input may come from a malicious client. Lengths are compared with the available bytes before they are used.
+// Memory grows with the output of a decompressor, up to a limit. No number in a batch determines the size of an
+// allocation.
 //
 // # Non-goals
 //
-// Package partition assigns offsets and checks producer sequences, and package kafka compares
-// timestamps with the clock.
+// Package partition assigns offsets and checks producer sequences, and package kafka compares timestamps with the
+// clock.
 package record

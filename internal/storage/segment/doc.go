@@ -1,8 +1,7 @@
-// Package segment keeps one partition's applied record batches, byte for byte as
-// consumers read them.
+// Package segment keeps one partition's applied record batches, byte for byte as consumers read them.
 //
-// A log is a directory of segment files, each named by its first offset and
-// holding batches back to back, with no frame around them (docs/formats/segment.md):
+// A log is a directory of segment files, each named by its first offset and holding batches back to back, with no frame
+// around them (docs/formats/segment.md):
 //
 //	00000000000000000000.seg   | batch | batch | batch | batch |   sealed
 //	00000000000000000000.idx   offset -> position, timestamp -> position, aborted transactions
@@ -15,13 +14,10 @@
 //
 // # Ownership
 //
-// One goroutine, the applier, appends (Stage, Flush), sets limits, drops and
-// captures. Readers work on immutable views: the list of segments and each
-// segment's length, next offset and index are replaced as a whole, behind atomic
-// pointers. No lock that a reader or the applier needs is held across I/O.
-// A background goroutine of the engine syncs and publishes captures
-// (Pin). Files open for reading, and the indexes of sealed segments, live in the
-// node's Handles.
+// One goroutine, the applier, appends (Stage, Flush), sets limits, drops and captures. Readers work on immutable views:
+// the list of segments and each segment's length, next offset and index are replaced as a whole, behind atomic
+// pointers. No lock that a reader or the applier needs is held across I/O. A background goroutine of the engine syncs
+// and publishes captures (Pin). Files open for reading, and the indexes of sealed segments, live in the node's Handles.
 //
 // # Why a crash loses nothing
 //
@@ -34,18 +30,17 @@
 // (rule 12). A file that is shorter than its checkpoint requires, or bytes that fail their CRC, are ErrCorrupt: nothing
 // is repaired or removed here.
 //
-// An index file is only a shortcut. It is written without sync, is not part of a
-// snapshot, and is built again from the batches when it is missing, torn, or
-// contradicts them.
+// An index file is only a shortcut. It is written without sync, is not part of a snapshot, and is built again from the
+// batches when it is missing, torn, or contradicts them.
 //
 // Flush writes through the page cache, because the answer to a client waits for the write and not for a sync. Two other
 // ways were measured:
 //
-//   - Large writes past the page cache: apply then waits for the disk, beside the raftlog's fdatasync. At a
-//     fixed rate the p99 was 81 to 238 ms instead of 34 to 60 ms, and the throughput did not rise.
-//   - An answer first, and the segment later in larger pieces: not faster with 12 or 1,000 partitions, and
-//     latencies were longer. Readers, digests and checkpoints would have to look in two places, and the memory
-//     of a partition would grow with its load.
+//   - Large writes past the page cache: apply then waits for the disk, beside the raftlog's fdatasync. At a fixed rate
+//     the p99 was 81 to 238 ms instead of 34 to 60 ms, and the throughput did not rise.
+//   - An answer first, and the segment later in larger pieces: not faster with 12 or 1,000 partitions, and latencies
+//     were longer. Readers, digests and checkpoints would have to look in two places, and the memory of a partition
+//     would grow with its load.
 //
 // # Compaction
 //
@@ -69,8 +64,8 @@
 //
 // # Mirrors
 //
-// The copy of another cluster's partition begins at any offset, and StageJump empties it when it has fallen behind the
-// source's start. So a log has no holes here either.
+// A mirrored partition begins at any offset, and StageJump empties it when it has fallen behind the source's start. So
+// a log has no holes here either.
 //
 // # Non-goals
 //

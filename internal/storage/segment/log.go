@@ -171,7 +171,7 @@ func checkInfos(o *Options) error {
 			return fmt.Errorf("%w: checkpoint: last stable offset of segment %+v", ErrCorrupt, i)
 		}
 		if i.IsRemote() && (active || k > 0 && !o.Segments[k-1].IsRemote()) {
-			return fmt.Errorf("%w: checkpoint: segment %+v cannot be cold", ErrCorrupt, i)
+			return fmt.Errorf("%w: checkpoint: segment %+v cannot be remote", ErrCorrupt, i)
 		}
 	}
 	if o.Sealed && len(o.Segments) == 0 {

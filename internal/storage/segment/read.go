@@ -12,11 +12,10 @@ import (
 // errStop ends an iteration early.
 var errStop = errors.New("stop")
 
-// Read returns whole batches from the one that holds offset from: as many as fit
-// into maxBytes, at least one, none that reaches beyond limit (exclusive), all of
-// one segment, and no empty one. It returns nil if there is no batch before limit. The bytes are the caller's.
-// Every CRC is checked. Errors: ErrOutOfRange, ErrCorrupt, ErrClosed. Read never waits for a remote segment: it returns
-// ErrFetching or ErrStore.
+// Read returns whole batches from the one that holds offset from: as many as fit into maxBytes, at least one, none that
+// reaches beyond limit (exclusive), all of one segment, and no empty one. It returns nil if there is no batch before
+// limit. The bytes are the caller's. Every CRC is checked. Errors: ErrOutOfRange, ErrCorrupt, ErrClosed. Read never
+// waits for a remote segment: it returns ErrFetching or ErrStore.
 func (l *Log) Read(from int64, maxBytes int, limit int64) ([]byte, error) {
 	b, err := l.ReadBuffer(from, maxBytes, limit)
 	return b.Data, err
@@ -310,8 +309,8 @@ func readAt(f source, s *segment, pos, n int64) ([]byte, error) {
 	return b, nil
 }
 
-// EachBatch calls fn with each batch that holds an offset of [from, to), whole
-// and in order. The batch is valid during the call. It waits for remote segments.
+// EachBatch calls fn with each batch that holds an offset of [from, to), whole and in order. The batch is valid during
+// the call. It waits for remote segments.
 func (l *Log) EachBatch(from, to int64, fn func(record.Batch) error) error {
 	for from < to {
 		var read Batches

@@ -169,7 +169,7 @@ func (t Tiers) StageBegin(remote []Info, start, next int64) error {
 // CheckRemote returns the error that StageBegin has for these arguments.
 func CheckRemote(remote []Info, start, next int64) error {
 	if slices.ContainsFunc(remote, func(i Info) bool { return !i.IsRemote() }) {
-		return fmt.Errorf("%w: a log begins with a segment that is not cold", ErrCorrupt)
+		return fmt.Errorf("%w: a log begins with a segment that is not remote", ErrCorrupt)
 	}
 	return checkInfos(&Options{Segments: remote, StartOffset: start, NextOffset: next, Sealed: len(remote) > 0})
 }

@@ -6,8 +6,8 @@ import (
 	"chronik/internal/base/vfs"
 )
 
-// segment is one file, or a remote segment. Only the apply goroutine appends to it and only while it
-// is the last of the list; everybody reads through pub.
+// segment is one file, or a remote segment. Only the apply goroutine appends to it and only while it is the last of the
+// list; everybody reads through pub.
 type segment struct {
 	base        int64
 	term, count int64 // see Info

@@ -12,8 +12,8 @@ import (
 // RecordAt is the place of a record in the log and in time.
 type RecordAt struct{ Offset, Timestamp int64 }
 
-// OffsetForTimestamp finds the first record, in order of offset, whose timestamp
-// is ts or later, among those from the log's start to limit (exclusive). It waits for remote segments.
+// OffsetForTimestamp finds the first record, in order of offset, whose timestamp is ts or later, among those from the
+// log's start to limit (exclusive). It waits for remote segments.
 func (l *Log) OffsetForTimestamp(ts, limit int64) (r RecordAt, ok bool, err error) {
 	err = l.withList(func(list []listed) error {
 		r, ok, err = l.offsetForTimestamp(list, ts, limit)

@@ -71,7 +71,7 @@ func Read(r *codec.Reader) TxnRef {
 		Number: Number{Term: ident.Term(r.U64("term")), Index: ident.Index(r.U64("index"))},
 	}
 	if t.Shard < 0 || t.Term == 0 || t.Index == 0 {
-		r.Fail(at, "ticket %v of shard %d", t.Number, t.Shard)
+		r.Fail(at, "transaction %v of shard %d", t.Number, t.Shard)
 	}
 	return t
 }

@@ -15,5 +15,5 @@
 //
 // # Not here
 //
-// Names of topics and members, epochs, and the steps from one assignment to the next (members).
+// Names of topics and members, epochs, and the steps from one assignment to the next (package nextgen).
 package assign

@@ -125,7 +125,7 @@ func DecodeChange(from *codec.Reader) *Change {
 	at := r.Offset()
 	c.ID, c.Kind = r.str("group"), Kind(r.U8("kind of the group"))
 	c.Base, c.Version = r.Uvarint("base version"), r.Uvarint("version")
-	c.Epoch, c.AssignmentEpoch = r.number("epoch"), r.number("epoch of the target")
+	c.Epoch, c.AssignmentEpoch = r.number("epoch"), r.number("assignment epoch")
 	c.Assignor, c.Matches = r.str("assignor"), r.U32("checksum of the matches")
 	c.EmptySinceMs, c.HasTopics = r.Varint("time without members"), r.Flag("topics follow")
 	if c.Kind != Consumer && c.Kind != Share || c.AssignmentEpoch > c.Epoch {

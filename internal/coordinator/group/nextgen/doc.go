@@ -10,7 +10,7 @@
 // # Epochs
 //
 // The epoch of a group rises when its members, their subscriptions or the topics change. A target assignment names the
-// partitions that each member shall have, as of such an epoch. A member moves to the target assignment with its own
+// partitions that each member shall have, as of such an epoch. A member moves to its target assignment with its own
 // heartbeats:
 //
 //  1. It gives back the partitions that it shall not have, and lists the others in a heartbeat.
@@ -36,7 +36,8 @@
 //   - C5: A new coordinator gives each member a full session. A coordinator answers without a Change only if a majority
 //     has confirmed it a short time ago. So no session ends while an old coordinator still prolongs it.
 //   - C6: A heartbeat over an older connection than the member's newest one is dropped, also in a later leadership.
-//     Otherwise a delayed join would give back partitions that the member reads.
+//     Otherwise a delayed join would give back partitions that the member reads. This covers only the consumer
+//     protocol: a delayed JoinGroup of a classic member is not recognized as late.
 //   - C7: A commit is checked when it is applied. With its current epoch a member may commit for any partition, as in
 //     Kafka. With an older one, it must have had each partition since that epoch (KIP-1251).
 //   - C8: A heartbeat with the previous epoch is accepted if it lists only assigned partitions. Its member has missed

@@ -166,7 +166,7 @@ type Member struct {
 	Away bool
 	// Assigned are its partitions. It also still has those in Revoking, and must give them back.
 	Assigned, Revoking []Owned
-	// TargetAssignment are the partitions that it shall have.
+	// TargetAssignment has the partitions that it shall have.
 	TargetAssignment []Partition
 }
 
@@ -215,7 +215,7 @@ func (g *Group) reached(m *Member) bool {
 		m.TargetAssignment, same)
 }
 
-// Settled reports whether the target assignment is the newest one, and the member has reached it.
+// Settled reports whether the target assignment is up to date, and the member has reached it.
 func (g *Group) Settled(m *Member) bool { return g.Epoch == g.AssignmentEpoch && g.reached(m) }
 
 // State returns the state of the group by Kafka's name.
@@ -249,7 +249,7 @@ func (g *Group) Subscribed() func(topic string) bool {
 }
 
 // isFree reports whether a partition of a member's target assignment may be given to it. Target assignments do not
-// overlap, so another member can have the partition only outside its own target assignment.
+// overlap, so another member can have the partition only outside its own one.
 func (g *Group) isFree(p Partition) bool {
 	if g.Kind == Share {
 		return true

@@ -12,7 +12,7 @@ type Op byte
 
 // Ops.
 const (
-	Heartbeat Op = iota // a heartbeat of a member
+	Heartbeat Op = iota // a member shows that it is alive
 	Join                // the first heartbeat of a member, the first one after it was fenced, or JoinGroup
 	Leave               // the member leaves, or is removed
 	Pause               // a static member leaves, and its partitions wait for it
@@ -334,7 +334,8 @@ func (d *draft) fits(old, m *Member) bool {
 	return true
 }
 
-// stillWanted returns the partitions of a target assignment for one subscription that are surely in another one, too.
+// stillWanted returns the partitions of a target assignment that are surely still subscribed after the subscription has
+// changed.
 func stillWanted(target []Partition, topics []Topic, was, now *Subscription) []Partition {
 	wanted := map[TopicID]bool{}
 	for _, t := range topics {

@@ -13,7 +13,7 @@ import (
 // MaxName is the length of the longest name of a group or a member.
 const MaxName = math.MaxInt16
 
-// Append appends the encoding of the share-partition state.
+// Append appends the encoding of p.
 func (p *State) Append(b []byte) []byte {
 	b = binary.AppendUvarint(b, p.Number)
 	return appendRuns(binary.AppendUvarint(b, uint64(p.Start)), p.Start, p.Runs)
@@ -22,12 +22,12 @@ func (p *State) Append(b []byte) []byte {
 // ReadState reads the encoding of State.Append.
 func ReadState(r *codec.Reader) *State {
 	at := r.Offset()
-	p := &State{Number: r.Uvarint("number of the progress"), Start: readOffset(r, 0, "start offset")}
+	p := &State{Number: r.Uvarint("number of the state"), Start: readOffset(r, 0, "start offset")}
 	p.Runs = readRuns(r, p.Start)
 	if p.Number == 0 {
-		r.Fail(at, "progress with the number 0")
+		r.Fail(at, "a state with the number 0")
 	}
-	if tries, _ := stateAt(p.Runs, p.Start); tries == Finished {
+	if failures, _ := stateAt(p.Runs, p.Start); failures == Finished {
 		r.Fail(at, "the start offset %d is finished", p.Start)
 	}
 	return p
@@ -54,9 +54,9 @@ func readRuns(r *codec.Reader, from int64) []Run {
 		at, run := r.Offset(), &runs[i]
 		run.First = readOffset(r, from, "distance of a run")
 		run.End = readOffset(r, run.First, "length of a run")
-		run.FailedDeliveries = r.U8("tries")
+		run.FailedDeliveries = r.U8("failed deliveries")
 		if run.End == run.First || run.FailedDeliveries == 0 {
-			r.Fail(at, "a run of %d offsets with %d tries", run.End-run.First, run.FailedDeliveries)
+			r.Fail(at, "a run of %d offsets with %d failed deliveries", run.End-run.First, run.FailedDeliveries)
 			return nil
 		}
 		from = run.End
@@ -102,10 +102,10 @@ func ReadUpdates(r *codec.Reader, last Kind) []Update {
 		o := Update{
 			Kind: Kind(r.U8("kind")), Group: string(r.BytesUvarint(MaxName, "group")),
 			Partition: ident.RaftGroupID(r.Uvarint("partition")), Member: string(r.BytesUvarint(MaxName, "member")),
-			Number: r.Uvarint("number of the progress"), Offset: r.Varint("offset"), Runs: readRuns(r, 0),
+			Number: r.Uvarint("number of the state"), Offset: r.Varint("offset"), Runs: readRuns(r, 0),
 		}
 		if o.Kind < Open || o.Kind > last || o.Offset < 0 && o.Kind != Open {
-			r.Fail(at, "an order of kind %d with the offset %d", o.Kind, o.Offset)
+			r.Fail(at, "a state update of kind %d with the offset %d", o.Kind, o.Offset)
 		}
 		if r.Failed() {
 			return nil

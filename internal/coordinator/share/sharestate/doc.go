@@ -1,5 +1,5 @@
 // Package sharestate has the rules of share groups (KIP-932) for the records of one partition. It only computes: it has
-// no clock, no lock and no goroutine.
+// no clock, no lock and no goroutine. A State is Kafka's share-partition state, and an Update changes it.
 //
 //	member ──ShareFetch──▶ Queue ──Update──▶ State
 //	                       locks, in the    start offset and runs, in the
@@ -7,30 +7,30 @@
 //	                       leader  ◀─Answer─ shard
 //
 // A record is available, locked by a member, or finished. A finished record is not delivered again: it was accepted,
-// rejected or tried too often. A release and the end of a lock count one try. Locks end with their leader, and such a
-// try is not counted.
+// rejected or delivered too often. A release and the end of a lock each count as a failed delivery. Locks also end with
+// their leader, and such a delivery is not counted.
 //
 // # Rules
 //
-//   - Q1: Finished is final, and numbers of tries only rise. So the order of messages does not matter, and each may be
-//     repeated.
+//   - Q1: Finished is final, and the numbers of failed deliveries only rise. So the order of messages does not matter,
+//     and each may be repeated.
 //   - Q2: Acknowledgements are sent to the shard before their request waits for records. They are answered only after
 //     the shard has stored them. Until then no member gets their records.
-//   - Q3: State has a number: the index of the entry that began it. A change for another number is refused. The
-//     leader then drops its Queue and reads the share-partition state again.
+//   - Q3: A State has a number: the index of the entry that began it. A change for another number is refused. The
+//     leader then drops its Queue and reads the State again.
 //   - Q4: The first beginning that is stored counts. Before that, no record is handed out.
 //   - Q5: Before a leader locks records for a share session, the shard confirms that the client is a member.
 //   - Q6: Nothing is locked for a request whose connection has ended.
 //   - Q7: Offsets without a record (compaction, markers, aborted records with read_committed) are finished when a read
 //     meets them, and all offsets below the log start, too.
-//   - Q8: If the share-partition state reaches beyond the end of the log, it begins anew, at the latest at this end. A
-//     read index confirms the end first.
+//   - Q8: If the State reaches beyond the end of the log, it begins anew, at the latest at this end. A read index
+//     confirms the end first.
 //   - Q9: No new batch is handed out while Limits.MaxLocks records are in flight, and no new record while MaxInFlight
-//     are. This also bounds the runs of the share-partition state.
+//     are. This also bounds the runs of the State.
 //   - Q10: share.auto.offset.reset counts only for the partitions that exist when a group first subscribes to the name
 //     of their topic. In all later ones the group begins at offset 0, also in those of a new topic with this name. If
 //     it begins at the end, the shard asks the leaders for their ends before a member gets the partitions.
 //
-// Package share runs the Queues of a node, package group stores the State and has rule Q10, and package kafka has
-// rule Q6.
+// Package share runs the Queues of a node, package group stores the State and has rule Q10, and package kafka has rule
+// Q6.
 package sharestate

@@ -25,18 +25,18 @@ type Delivery struct {
 	Count      uint8
 }
 
-// portion returns how many of n available records with these tries a request gets. If they have used up half of their
-// tries, they are suspect: they come without other records, in ever smaller portions, and one by one at the last try.
-// So a record that makes its members fail does not use up the tries of its neighbours.
-func (w *AcquireRequest) portion(n int64, tries uint8) (records int64, suspect bool) {
+// portion returns how many of n available records with this number of failures a request gets. Records that have used
+// up half of their deliveries are suspect: they come without other records, in ever smaller portions, and one by one at
+// the last delivery. So a record that makes its members fail does not use up the deliveries of its neighbours.
+func (w *AcquireRequest) portion(n int64, failures uint8) (records int64, suspect bool) {
 	half := (w.DeliveryLimit + 1) / 2
 	switch {
-	case tries == 0:
+	case failures == 0:
 		return n, false
-	case int(tries)+1 >= w.DeliveryLimit:
+	case int(failures)+1 >= w.DeliveryLimit:
 		return 1, true
-	case int(tries) >= half:
-		return max(1, min(n, w.Records)>>(int(tries)-half+1)), true
+	case int(failures) >= half:
+		return max(1, min(n, w.Records)>>(int(failures)-half+1)), true
 	}
 	return n, false
 }
@@ -49,7 +49,7 @@ func (q *Queue) Next(w *AcquireRequest, end int64) (offset, records int64) {
 		if s.phase != available {
 			continue
 		}
-		n, suspect := w.portion(s.end-s.first, s.tries)
+		n, suspect := w.portion(s.end-s.first, s.failures)
 		switch {
 		case s.first >= end, suspect && w.HasOthers:
 			return s.first, 0
@@ -85,7 +85,7 @@ func (q *Queue) Acquire(w *AcquireRequest, from int64, batches []Batch) (got []D
 			return
 		}
 		s.phase, s.holder, s.until = locked, w.Holder, w.Until
-		got = append(got, Delivery{s.first, s.end, s.tries + 1})
+		got = append(got, Delivery{s.first, s.end, s.failures + 1})
 	})
 	if changed {
 		q.changed++
@@ -128,7 +128,7 @@ func (p *picker) pick(b Batch) bool {
 
 // again picks offsets of an available span.
 func (p *picker) again(b Batch, of *span) bool {
-	n, suspect := p.portion(of.end-of.first, of.tries)
+	n, suspect := p.portion(of.end-of.first, of.failures)
 	if suspect && !b.Void {
 		if p.taken > 0 || p.HasOthers {
 			return false

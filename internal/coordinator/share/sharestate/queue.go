@@ -12,16 +12,16 @@ type Holder uint64
 // AckType is the reason why a record changes its state. The first four are the types of Kafka's acknowledgements.
 type AckType uint8
 
-// The verdicts. Only Release makes a record available again.
+// The types. Only Release makes a record available again.
 const (
 	Gap       AckType = iota // there is no record at the offset
 	Accept                   // the member has processed the record
 	Release                  // the member gives the record back, or its lock has ended
 	Reject                   // the member cannot process the record
-	Exhausted                // the last try has failed
+	Exhausted                // the last allowed delivery has failed
 )
 
-// Range is the offsets from First to End, exclusive, with a verdict.
+// Range is the offsets from First to End, exclusive, with their AckType.
 type Range struct {
 	First, End int64
 	AckType    AckType
@@ -47,7 +47,7 @@ type phase uint8
 const (
 	available phase = iota
 	locked
-	storing // the verdict is on its way to the shard (rule Q2)
+	storing // the acknowledgement is on its way to the shard (rule Q2)
 )
 
 // span is neighbouring offsets that are not finished and have the same state.
@@ -57,12 +57,12 @@ type span struct {
 	until      int64  // locked: the time at which the lock ends
 	mark       uint64 // storing: the Queue's mark of the change
 	phase      phase
-	tries      uint8   // that have failed and are stored
-	verdict    AckType // storing
+	failures   uint8   // the failed deliveries that are stored
+	ackType    AckType // storing
 }
 
-// Queue is the state of a share group in a partition, as its leader has it: the share-partition state, the locks, and
-// the changes that are not stored yet. Times are numbers of any clock that does not go back.
+// Queue is a share group in a partition, as the partition's leader sees it: the State, the locks, and the changes that
+// are not stored yet. Times are numbers of any clock that does not go back.
 type Queue struct {
 	number uint64
 	// spans has all offsets below next that are not finished, in order. These records are in flight. spare is memory
@@ -80,7 +80,7 @@ func NewQueue(p *State) *Queue {
 	for _, r := range p.Runs {
 		q.spans = appendSpan(q.spans, span{first: q.next, end: r.First})
 		if r.FailedDeliveries != Finished {
-			q.spans = appendSpan(q.spans, span{first: r.First, end: r.End, tries: r.FailedDeliveries})
+			q.spans = appendSpan(q.spans, span{first: r.First, end: r.End, failures: r.FailedDeliveries})
 		}
 		q.next = r.End
 	}
@@ -103,7 +103,7 @@ func appendSpan(spans []span, s span) []span {
 	return append(spans, s)
 }
 
-// Number returns the number of the share-partition state.
+// Number returns the number of the State.
 func (q *Queue) Number() uint64 { return q.number }
 
 // Start returns the first offset that is not finished.
@@ -121,7 +121,7 @@ func (q *Queue) End() int64 { return q.next }
 func (q *Queue) InFlight() int64 {
 	n := int64(0)
 	for i := range q.spans {
-		if s := &q.spans[i]; s.phase != storing || s.holder != 0 || s.verdict != Gap {
+		if s := &q.spans[i]; s.phase != storing || s.holder != 0 || s.ackType != Gap {
 			n += s.end - s.first
 		}
 	}
@@ -158,12 +158,15 @@ func (q *Queue) update(ranges []Range, change func(*span, AckType)) {
 	q.spans, q.spare = out, q.spans
 }
 
-// judge gives a span a verdict, which is stored with the next change.
+// judge gives a span its AckType, which is stored with the next change.
 func (q *Queue) judge(s *span, by Holder, v AckType, l Limits) {
-	if v == Release && int(s.tries)+1 >= l.DeliveryLimit {
+	if v == Release && int(s.failures)+1 >= l.DeliveryLimit {
 		v = Exhausted
 	}
-	*s = span{first: s.first, end: s.end, holder: by, mark: q.changed + 1, phase: storing, tries: s.tries, verdict: v}
+	*s = span{
+		first: s.first, end: s.end, holder: by, mark: q.changed + 1, phase: storing, failures: s.failures,
+		ackType: v,
+	}
 }
 
 // Acknowledge ends locks of a holder: all that the ranges name, or none with an error. The ranges are in order and do
@@ -246,8 +249,8 @@ func (q *Queue) Change() Update {
 		s := &q.spans[i]
 		switch {
 		case s.phase != storing:
-		case s.verdict == Release:
-			o.Runs = appendRun(o.Runs, Run{s.first, s.end, s.tries + 1})
+		case s.ackType == Release:
+			o.Runs = appendRun(o.Runs, Run{s.first, s.end, s.failures + 1})
 		default:
 			o.Runs = appendRun(o.Runs, Run{s.first, s.end, Finished})
 		}
@@ -255,17 +258,17 @@ func (q *Queue) Change() Update {
 	return o
 }
 
-// Stored takes the shard's confirmation of the changes up to a mark. It calls each with their verdicts.
+// Stored takes the shard's confirmation of the changes up to a mark. It calls each with their offsets and types.
 func (q *Queue) Stored(mark uint64, each func(Range)) {
 	q.stored = max(q.stored, mark)
 	out := q.spare[:0]
 	for _, s := range q.spans {
 		if s.phase == storing && s.mark <= mark {
-			each(Range{s.first, s.end, s.verdict})
-			if s.verdict != Release {
+			each(Range{s.first, s.end, s.ackType})
+			if s.ackType != Release {
 				continue
 			}
-			s = span{first: s.first, end: s.end, tries: s.tries + 1}
+			s = span{first: s.first, end: s.end, failures: s.failures + 1}
 		}
 		out = appendSpan(out, s)
 	}

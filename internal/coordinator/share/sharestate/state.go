@@ -7,8 +7,8 @@ import (
 	"chronik/internal/base/ident"
 )
 
-// Finished stands in place of the tries of a record that is not delivered again. It is higher than all tries, so two
-// states of a record are merged by their maximum (rule Q1).
+// Finished stands in place of the number of failed deliveries for a record that is not delivered again. It is higher
+// than all such numbers, so two states of a record are merged by their maximum (rule Q1).
 const Finished = math.MaxUint8
 
 // Run is the offsets from First to End, exclusive, which have the same state.
@@ -18,19 +18,19 @@ type Run struct {
 	FailedDeliveries uint8
 }
 
-// State has the records of a partition that a share group has finished, and the tries of the others. It is
-// immutable.
+// State is the share-partition state: the records of a partition that a share group has finished, and the failed
+// deliveries of the others. It is immutable.
 type State struct {
-	// Number changes when the share-partition state begins anew (rule Q3). It is not 0.
+	// Number changes when the State begins anew (rule Q3). It is not 0.
 	Number uint64
 	// Start is the first offset that is not finished.
 	Start int64
-	// Runs are in order, from Start on. Offsets outside of them have not been tried.
+	// Runs are in order, from Start on. No delivery of the other offsets has failed.
 	Runs []Run
 }
 
-// Begin returns share-partition state that begins at an offset, by the entry with this index. It takes the place of p,
-// which may be nil. The number also rises if a recovered cluster counts its entries anew.
+// Begin returns a State that begins at an offset, by the entry with this index. It takes the place of p, which may be
+// nil. The number also rises if a recovered cluster counts its entries anew.
 func (p *State) Begin(index ident.Index, offset int64) *State {
 	number := max(uint64(index), 1)
 	if p != nil {
@@ -39,7 +39,7 @@ func (p *State) Begin(index ident.Index, offset int64) *State {
 	return &State{Number: number, Start: offset}
 }
 
-// End returns the offset from which on no record was tried or finished.
+// End returns the offset from which on no record has failed or is finished.
 func (p *State) End() int64 {
 	if n := len(p.Runs); n > 0 {
 		return p.Runs[n-1].End
@@ -59,7 +59,7 @@ func (p *State) Lag(start, end int64) int64 {
 	return lag
 }
 
-// merge returns the share-partition state with these runs, and with all offsets below floor finished.
+// merge returns the State with these runs, and with all offsets below floor finished.
 func (p *State) merge(floor int64, runs []Run) *State {
 	out := &State{Number: p.Number, Start: max(p.Start, floor)}
 	a, b := p.Runs, runs
@@ -89,8 +89,9 @@ func after(runs []Run, offset int64) []Run {
 	return runs
 }
 
-// stateAt returns the tries of an offset, and the end of the offsets that have the same ones. No run ends before it.
-func stateAt(runs []Run, offset int64) (tries uint8, end int64) {
+// stateAt returns the failed deliveries of an offset, and the end of the offsets with the same number. No run ends
+// before it.
+func stateAt(runs []Run, offset int64) (failures uint8, end int64) {
 	switch {
 	case len(runs) == 0:
 		return 0, math.MaxInt64

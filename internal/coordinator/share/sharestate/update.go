@@ -6,16 +6,16 @@ import "chronik/internal/base/ident"
 type Kind uint8
 
 const (
-	// Open asks whether Member belongs to the group, and for the share-partition state unless it has Number. If there
-	// is none, and Offset is not negative, it begins there (rule Q4).
+	// Open asks whether Member belongs to the group, and for the State unless it has Number. If there is none, and
+	// Offset is not negative, it begins there (rule Q4).
 	Open Kind = 1
-	// Restart makes the share-partition state with Number begin anew at Offset (rule Q8). It is answered like Open.
+	// Restart makes the State with Number begin anew at Offset (rule Q8). It is answered like Open.
 	Restart Kind = 2
-	// Write merges Runs into the share-partition state with Number, and finishes all offsets below Offset.
+	// Write merges Runs into the State with Number, and finishes all offsets below Offset.
 	Write Kind = 3
-	// Reset makes the share-partition state begin anew at Offset, for an operator.
+	// Reset makes the State begin anew at Offset, for an operator.
 	Reset Kind = 4
-	// Delete deletes the share-partition state, for an operator or because the partition is gone.
+	// Delete deletes the State, for an operator or because the partition is gone.
 	Delete Kind = 5
 )
 
@@ -31,9 +31,8 @@ type Update struct {
 	Runs      []Run // of Write
 }
 
-// Apply returns the share-partition state after a state update in the entry with this index. nil stands for no
-// share-partition state. The result is p itself if the order is refused or has no effect. The caller checks the members
-// of the group.
+// Apply returns the State after the update, which is in the entry with this index. nil stands for no State. The result
+// is p itself if the update is refused or has no effect. The caller checks the members of the group.
 func (p *State) Apply(index ident.Index, o *Update) *State {
 	switch {
 	case o.Kind == Delete:
@@ -46,7 +45,7 @@ func (p *State) Apply(index ident.Index, o *Update) *State {
 	return p.Begin(index, o.Offset)
 }
 
-// Allows reports whether a state update can change p, which may be nil.
+// Allows reports whether the update can change p, which may be nil.
 func (p *State) Allows(o *Update) bool {
 	switch o.Kind {
 	case Open:
@@ -64,10 +63,9 @@ func (p *State) Allows(o *Update) bool {
 type Code uint8
 
 const (
-	// Same means that the share-partition state has the state update's number. The runs of Write are stored.
+	// Same means that the State has the update's number. The runs of Write are stored.
 	Same Code = iota
-	// Other means that the share-partition state has another number, or there is none. The answer to Open and Restart
-	// has it.
+	// Other means that the State has another number, or there is none. The answer to Open and Restart has it.
 	Other
 	// NoMember means that the group does not exist, or the client is no member of it.
 	NoMember
@@ -81,8 +79,8 @@ type Answer struct {
 	State *State // nil unless Code is Other
 }
 
-// Answer answers a state update after it was applied. p may be nil. A number never returns, so share-partition state
-// that has the number of Write now had it in apply, too.
+// Answer answers the update after it was applied. p may be nil. A number never returns, so a State that has the number
+// of Write now had it in apply, too.
 func (p *State) Answer(o *Update) Answer {
 	switch {
 	case p != nil && p.Number == o.Number:

@@ -10,9 +10,9 @@ import (
 	"chronik/internal/raft/checkpoint"
 )
 
-// Captured is the applied state of a replica at one entry, for a snapshot in the object store. It is in memory and in
-// the page cache: committed entries need no sync to be right. Its data files stay until Release. Its methods may be
-// called from any goroutine.
+// Captured is the applied state of a replica at one entry, for a backup. It is in memory and in the page cache:
+// committed entries need no sync to be right. Its data files stay until Release. Its methods may be called from any
+// goroutine.
 type Captured struct {
 	r   *shared
 	at  checkpointInfo

@@ -12,21 +12,21 @@ const (
 	loginTime = 10 * time.Second
 	// maxLoginFrame is the size of the largest request before the login. A token with many groups takes some KiB.
 	maxLoginFrame = 64 << 10
-	// firstOfStranger is the memory that a frame gets for its length alone before the login.
-	firstOfStranger = 1 << 10
-	// strangersShare is the part of Options.MaxConns for these connections.
-	strangersShare = 4
+	// firstBeforeLogin is the memory that a frame gets for its length alone before the login.
+	firstBeforeLogin = 1 << 10
+	// pendingLoginsShare is the part of Options.MaxConns for these connections.
+	pendingLoginsShare = 4
 )
 
-// strangers are the connections that must log in and have not done so yet. If there are too many, the oldest one is
-// closed: a real client needs only moments for its login.
-type strangers struct {
+// pendingLogins are the connections that must log in and have not done so yet. If there are too many, the oldest one is
+// closed: a real client needs little time for its login.
+type pendingLogins struct {
 	mu     sync.Mutex
 	oldest list.List // of *Conn
-	of     map[*Conn]*stranger
+	of     map[*Conn]*pendingLogin
 }
 
-type stranger struct {
+type pendingLogin struct {
 	place *list.Element
 	timer *time.Timer // closes the connection
 	until time.Time
@@ -34,7 +34,7 @@ type stranger struct {
 
 // add begins the time that a connection has for its login, unless it has begun. limit is the most connections; 0:
 // unlimited.
-func (s *strangers) add(c *Conn, limit int) {
+func (s *pendingLogins) add(c *Conn, limit int) {
 	s.mu.Lock()
 	if s.of[c] != nil { // since the TLS handshake
 		s.mu.Unlock()
@@ -46,9 +46,9 @@ func (s *strangers) add(c *Conn, limit int) {
 		s.forget(last) // now, so that the next connection closes another one
 	}
 	if s.of == nil {
-		s.of = map[*Conn]*stranger{}
+		s.of = map[*Conn]*pendingLogin{}
 	}
-	s.of[c] = &stranger{
+	s.of[c] = &pendingLogin{
 		place: s.oldest.PushBack(c), until: time.Now().Add(loginTime),
 		timer: time.AfterFunc(loginTime, func() {
 			c.srv.log.Debug("closed connection", "peer", c.remote, "reason", "no login in time", "took", loginTime)
@@ -67,7 +67,7 @@ func (s *strangers) add(c *Conn, limit int) {
 }
 
 // extend gives a connection more time.
-func (s *strangers) extend(c *Conn, by time.Duration) {
+func (s *pendingLogins) extend(c *Conn, by time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if one := s.of[c]; one != nil {
@@ -77,14 +77,14 @@ func (s *strangers) extend(c *Conn, by time.Duration) {
 }
 
 // remove ends the limits for a connection that has logged in or ended.
-func (s *strangers) remove(c *Conn) {
+func (s *pendingLogins) remove(c *Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.forget(c)
 }
 
 // forget is remove with s.mu held.
-func (s *strangers) forget(c *Conn) {
+func (s *pendingLogins) forget(c *Conn) {
 	if one := s.of[c]; one != nil {
 		one.timer.Stop()
 		s.oldest.Remove(one.place)

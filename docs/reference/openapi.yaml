@@ -75,7 +75,7 @@ tags:
   - name: Mirrors
     description: Copy the topics of another cluster, the source, and take them over. docs/migrating.md has the steps.
   - name: Security
-    description: Logins, users, ACLs and quotas.
+    description: Logins, users, ACLs and quotas. Until the ACL mode is `on`, only superusers can change users and ACLs.
   - name: Console and profiles
     description: Pages for people.
 paths:
@@ -1929,7 +1929,7 @@ paths:
       tags: [Security]
       operationId: getUsers
       summary: List the users
-      description: 'Right: Describe on the cluster. The superusers need DescribeConfigs on it.'
+      description: 'Right: Describe and DescribeConfigs on the cluster. While the ACL mode is `off`, a superuser.'
       responses:
         "200":
           description: Success.
@@ -1943,7 +1943,10 @@ paths:
       tags: [Security]
       operationId: postUsers
       summary: Create a user with a generated password
-      description: 'Right: Alter on the cluster. Only a superuser can create a superuser.'
+      description: |-
+        The request needs TLS, because the answer has the password.
+
+        Right: Alter and DescribeConfigs on the cluster. Only a superuser can create a superuser.
       parameters:
         - name: user
           in: query
@@ -1994,7 +1997,7 @@ paths:
       tags: [Security]
       operationId: getAcls
       summary: List the ACLs
-      description: 'Right: Describe on the cluster.'
+      description: 'Right: Describe on the cluster. While the ACL mode is `off`, a superuser.'
       responses:
         "200":
           description: Success.

@@ -518,7 +518,7 @@ sections:
         ignored: [dry_run]
 
   - name: Security
-    description: Logins, users, ACLs and quotas.
+    description: Logins, users, ACLs and quotas. Until the ACL mode is `on`, only superusers can change users and ACLs.
     routes:
       - route: GET /v1/login
         summary: Find out as which user the request is logged in
@@ -537,10 +537,11 @@ sections:
         summary: List the last requests to this node that the ACLs refuse
       - route: GET /v1/users
         summary: List the users
-        right: Describe on the cluster. The superusers need DescribeConfigs on it.
+        right: Describe and DescribeConfigs on the cluster. While the ACL mode is `off`, a superuser.
       - route: POST /v1/users
         summary: Create a user with a generated password
-        right: Alter on the cluster. Only a superuser can create a superuser.
+        description: The request needs TLS, because the answer has the password.
+        right: Alter and DescribeConfigs on the cluster. Only a superuser can create a superuser.
         required: [user]
         parameters:
           user: The name of the user.
@@ -550,7 +551,7 @@ sections:
         summary: Close the connections of a user on all nodes
       - route: GET /v1/acls
         summary: List the ACLs
-        right: Describe on the cluster.
+        right: Describe on the cluster. While the ACL mode is `off`, a superuser.
       - route: POST /v1/acls
         summary: Create an ACL for each given right
         right: Alter on the cluster.

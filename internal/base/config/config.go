@@ -134,7 +134,7 @@ type Snapshot struct {
 // ObjectStore is the section object_store.
 type ObjectStore struct {
 	URL string
-	// UploadInterval is the time between two snapshots for the store. 0: the number of partitions decides.
+	// UploadInterval is the time between two restore points. 0: the number of partitions decides.
 	UploadInterval time.Duration
 	Keep           time.Duration
 	Grace          time.Duration

@@ -38,8 +38,8 @@ func (c *Cluster) Abort(ctx context.Context, id string, since time.Time) (*Abort
 	case open:
 	case committing, aborting:
 		return nil, hint.With(api.Errorf(api.ErrConflict,
-			"the transaction of %s is %s already; %d partitions have not "+
-				"applied it", id, t.State, len(t.Partitions)), "'chronik status' shows why")
+			"the transaction of %s is %s already; it has not ended in %d of its partitions",
+			id, t.State, len(t.Partitions)), "'chronik status' shows why")
 	default:
 		return did, nil
 	}

@@ -13,7 +13,7 @@
 //
 // # Not here
 //
-// Actions that need the admin address of a node: moves of replicas, snapshots, compaction.
+// Actions that need the admin address of a node: moves of replicas, checkpoints, compaction.
 package operate
 
 import (

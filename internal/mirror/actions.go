@@ -9,10 +9,8 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
-	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
-	"chronik/internal/raft/transport"
 	"chronik/internal/security/acl"
 )
 
@@ -76,9 +74,7 @@ func (o *operator) choose(ctx context.Context, name string, req api.MirrorAction
 	return names, nil
 }
 
-func (o *operator) act(
-	ctx context.Context, name string, req api.MirrorAction, a action,
-) (api.MirrorChanged, error) {
+func (o *operator) act(ctx context.Context, name string, req api.MirrorAction, a action) (api.MirrorChanged, error) {
 	names, err := o.choose(ctx, name, req, a)
 	if err != nil || req.DryRun {
 		return api.MirrorChanged{Topics: names, DryRun: req.DryRun}, err
@@ -235,12 +231,12 @@ func (o *operator) Delete(ctx context.Context, name string, dry bool) (api.Mirro
 }
 
 // methodOldProducers asks a node for the topics to which producers with the ids of a release before 0.6 write.
-const methodOldProducers transport.Method[struct{}, []string] = "mirror.old_producers"
+var methodOldProducers = peers.Method[struct{}, []string]{Name: "mirror.old_producers", Timeout: reportTimeout}
 
 // activeWithin is the time within which a producer that still runs has probably written.
 const activeWithin = time.Hour
 
-func (o *operator) serveOldProducers(context.Context, transport.PeerInfo, struct{}) (topics []string, _ error) {
+func (o *operator) serveOldProducers(context.Context, struct{}) (topics []string, _ error) {
 	img := o.opt.Metadata.Image()
 	for _, p := range o.opt.Partitions.Led() {
 		mp := img.Partition(p.RaftGroup)
@@ -259,16 +255,10 @@ func (o *operator) serveOldProducers(context.Context, transport.PeerInfo, struct
 
 // oldProducers returns a warning if producers may have the same ids as those of a source (rule M13).
 func (o *operator) oldProducers(ctx context.Context) []string {
-	nodes := peers.Nodes(o.opt.Metadata.Image(), o.opt.Node)
-	topics := slices.Concat(peers.Each(nodes, func(node ident.NodeID) []string {
-		var topics []string
-		if node == o.opt.Node {
-			topics, _ = o.serveOldProducers(ctx, transport.PeerInfo{}, struct{}{})
-		} else { // a node that does not answer leads nothing
-			topics, _ = methodOldProducers.Call(ctx, o.opt.Peers.Within(reportTimeout), node, struct{}{})
-		}
-		return topics
-	})...)
+	var topics []string
+	for _, r := range methodOldProducers.AskAll(ctx, o.opt.Self, struct{}{}) {
+		topics = append(topics, r.Answer...) // a node that does not answer leads nothing
+	}
 	if len(topics) == 0 {
 		return nil
 	}

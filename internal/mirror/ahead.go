@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/cluster/peers"
 	"chronik/internal/mirror/source"
 	"chronik/internal/storage/partition"
 )
@@ -158,7 +158,7 @@ func (m *Mirrors) EpochEnds(ctx context.Context, all []*partition.EpochEnd) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, epochTimeout)
 	defer cancel()
-	peers.Each(slices.Collect(maps.Keys(byLink)), func(l *link) struct{} {
+	task.Map(slices.Collect(maps.Keys(byLink)), func(l *link) struct{} {
 		l.askEpochs(ctx, byLink[l])
 		return struct{}{}
 	})

@@ -14,10 +14,10 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/mirror/source"
-	"chronik/internal/raft/transport"
 )
 
 // Defaults of a new mirror.
@@ -174,9 +174,9 @@ func resolved(pairs []string) (map[string]string, error) {
 }
 
 // methodTry asks a node to connect to all brokers of a source.
-const methodTry transport.Method[metadata.Mirror, api.MirrorAttempt] = "mirror.try"
+var methodTry = peers.Method[metadata.Mirror, api.MirrorAttempt]{Name: "mirror.try", Timeout: askTimeout}
 
-func (o *operator) serveTry(ctx context.Context, _ transport.PeerInfo, m metadata.Mirror) (api.MirrorAttempt, error) {
+func (o *operator) serveTry(ctx context.Context, m metadata.Mirror) (api.MirrorAttempt, error) {
 	a := api.MirrorAttempt{Node: int32(o.opt.Node)}
 	if err := o.try(ctx, &m, &a); err != nil {
 		a.Error, a.Unusable = err.Error(), errors.Is(err, source.ErrUnusable)
@@ -219,7 +219,7 @@ func dialAll(ctx context.Context, src *source.Client, addrs []string, each bool,
 		err, unusable error
 	}
 	answered := false
-	for i, r := range peers.Each(addrs, func(addr string) result {
+	for i, r := range task.Map(addrs, func(addr string) result {
 		conn, err := src.Dial(ctx, addr)
 		if err != nil && !strings.Contains(err.Error(), addr) {
 			err = fmt.Errorf("%s: %w", addr, err)
@@ -248,25 +248,17 @@ func dialAll(ctx context.Context, src *source.Client, addrs []string, each bool,
 // tryAll tries the source from every node that runs. It fills in the mirror's cluster id and whether it has a login.
 func (o *operator) tryAll(ctx context.Context, m *metadata.Mirror, plan *api.MirrorPlan) {
 	img := o.opt.Metadata.Image()
-	absent := o.opt.absent(img)
-	nodes := slices.DeleteFunc(peers.Nodes(img, o.opt.Node), func(n ident.NodeID) bool {
-		return slices.Contains(absent, n)
-	})
+	absent := o.opt.Absent(img)
+	nodes := slices.DeleteFunc(o.opt.Nodes(), func(n ident.NodeID) bool { return slices.Contains(absent, n) })
 	if len(absent) > 0 {
 		plan.Warnings = append(plan.Warnings, fmt.Sprintf("the nodes %v are away, and have not tried it", absent))
 	}
-	plan.Nodes = peers.Each(nodes, func(node ident.NodeID) (a api.MirrorAttempt) {
-		var err error
-		if node == o.opt.Node {
-			a, err = o.serveTry(ctx, transport.PeerInfo{}, *m)
-		} else {
-			a, err = methodTry.Call(ctx, o.opt.Peers.Within(askTimeout), node, *m)
+	for _, r := range methodTry.AskEach(ctx, o.opt.Self, nodes, *m) {
+		if r.Err != nil {
+			r.Answer = api.MirrorAttempt{Node: int32(r.Node), Error: r.Err.Error()}
 		}
-		if err != nil {
-			return api.MirrorAttempt{Node: int32(node), Error: err.Error()}
-		}
-		return a
-	})
+		plan.Nodes = append(plan.Nodes, r.Answer)
+	}
 	first := plan.Nodes[0]
 	some := func(cond func(api.MirrorAttempt) bool) bool { return slices.ContainsFunc(plan.Nodes, cond) }
 	switch {

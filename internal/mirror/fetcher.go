@@ -44,19 +44,9 @@ func (n *inFlight) room(ctx context.Context, limit int64) bool {
 	if n.bytes.Load() < limit {
 		return true
 	}
-	for over := time.After(time.Second); ; {
-		freed := n.freed.Wait()
-		if n.bytes.Load() < limit {
-			return true
-		}
-		select {
-		case <-freed:
-		case <-over:
-			return false
-		case <-ctx.Done():
-			return false
-		}
-	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	return task.Await(ctx, n.freed.Wait, func() bool { return n.bytes.Load() < limit }) == nil
 }
 
 // fetcherKey names a fetcher. Partitions that catch up have fetchers of their own, so they do not delay those caught
@@ -367,7 +357,7 @@ func (l *link) firstCopyRate() int64 {
 	return max(1, rate/int64(max(1, countAlive(l.opt, l.opt.Metadata.Image()))))
 }
 
-func countAlive(o *Options, img *metadata.Image) int { return len(img.Brokers()) - len(o.absent(img)) }
+func countAlive(o *Options, img *metadata.Image) int { return len(img.Brokers()) - len(o.Absent(img)) }
 
 func latest(a, b time.Time) time.Time {
 	if a.After(b) {

@@ -95,10 +95,7 @@ func (l *link) enqueue(f *fetchedPartition, w *write) error {
 	}
 	fw := &forwardedWrite{write: w, f: f, by: key, began: time.Now(), before: f.next}
 	f.forwarded, s.queue = append(f.forwarded, fw), append(s.queue, fw)
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	task.Nudge(s.wake)
 	return nil
 }
 

@@ -253,7 +253,7 @@ func (g *groups) list(ctx context.Context, mirror *metadata.Mirror) (map[string]
 		}
 	}
 	if img := opt.Metadata.Image(); len(ids) > 0 && len(img.Coordinators) == 0 {
-		create := &metadata.CreateCoordinators{ReplicationFactor: opt.Replication, Avoid: opt.absent(img)}
+		create := &metadata.CreateCoordinators{ReplicationFactor: opt.Replication, Avoid: opt.Absent(img)}
 		_, err = opt.Submit(ctx, create)
 	}
 	return ids, err

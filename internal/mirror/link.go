@@ -13,6 +13,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/mirror/source"
 	"chronik/internal/raft/snapshot"
@@ -45,6 +46,8 @@ type link struct {
 	stale chan struct{}
 	// progress is notified when the source has answered a fetch, and when a partition has applied an answer.
 	progress task.Signal
+	// cutOff has the nodes that do not reach the source, with the time of their last question.
+	cutOff leaders.Vetoes
 
 	mu         sync.Mutex
 	mirror     *metadata.Mirror
@@ -58,8 +61,6 @@ type link struct {
 	// resumeAt is the time from which first copies may fetch again, because of the mirror's MaxRate.
 	resumeAt time.Time
 	rate     meter
-	// cutOff has the nodes that do not reach the source, with the time of their last question.
-	cutOff map[ident.NodeID]time.Time
 }
 
 // ledPartition is a partition of a mirror that this node leads.
@@ -79,7 +80,6 @@ func newLink(ctx context.Context, m *Mirrors, mirror *metadata.Mirror) (*link, e
 		yield: m.opt.Yield(), stale: make(chan struct{}, 1), mirror: mirror,
 		partitions: map[ident.RaftGroupID]*fetchedPartition{},
 		fetchers:   map[fetcherKey]*fetcher{}, senders: map[senderKey]*sender{}, stopping: map[string]bool{},
-		cutOff: map[ident.NodeID]time.Time{},
 	}
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	l.groups = newGroups(l, m.operator)
@@ -139,12 +139,7 @@ func (l *link) lead(mirror *metadata.Mirror, led []ledPartition) {
 }
 
 // wantLayout makes the link ask for the source's leaders soon.
-func (l *link) wantLayout() {
-	select {
-	case l.stale <- struct{}{}:
-	default: // it is wanted already
-	}
-}
+func (l *link) wantLayout() { task.Nudge(l.stale) }
 
 // followLayout keeps the source's leader of each fetched partition up to date.
 func (l *link) followLayout(ctx context.Context) {

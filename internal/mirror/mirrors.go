@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"maps"
 	"net"
 	"os"
@@ -18,7 +17,6 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
-	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/cluster/topicconfig"
@@ -26,34 +24,20 @@ import (
 	"chronik/internal/mirror/source"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/snapshot"
-	"chronik/internal/raft/transport"
 	"chronik/internal/security/clientconfig"
 	"chronik/internal/storage/replicas"
 )
 
 // Options of Mirrors. All but Dial and Clients are needed.
 type Options struct {
-	Node ident.NodeID
-	Log  *slog.Logger
-	Wall func() time.Time
+	peers.Self
 	// Clients is the directory with the client file of each mirror.
 	Clients string
 	// Dial connects to a broker of a source; nil: TCP.
 	Dial         func(ctx context.Context, addr string) (net.Conn, error)
-	Metadata     *metadata.Cache
-	Leaders      *leaders.Table
 	Partitions   *replicas.Partitions
 	Coordinators *replicas.Table[*group.Coordinator]
 	Host         *raftgroup.Host
-	Peers        peers.Peers
-	// Submit applies a command, and returns when the Image has its effect. After ReadMetadata, the Image is current.
-	Submit       func(ctx context.Context, cmd metadata.Command) (any, error)
-	ReadMetadata func(ctx context.Context) error
-	Alive        func(ident.NodeID) bool
-	// Settings returns the values that hold for a topic with these settings of its own.
-	Settings func(own map[string]string) topicconfig.Values
-	// Replication is the number of replicas of a new topic.
-	Replication int16
 	// OffsetsRetention is the time after which unused offsets of consumer groups expire.
 	OffsetsRetention time.Duration
 	// HeldBytes bounds the writes that wait for a cutover or for a source.
@@ -62,10 +46,6 @@ type Options struct {
 	DiskFull func() bool
 	// Yield returns a new limit for copies that catch up, which gives way to producers.
 	Yield func() *snapshot.Yield
-	// Settle waits after an event, so that changes that come together are handled in one pass.
-	Settle func(context.Context)
-	// Life ends when the node stops.
-	Life context.Context
 	// ListACLs and ListQuotas ask a source for its ACLs and its quotas. Their errors have a text for users.
 	ListACLs   func(context.Context, *kgo.Client) ([]api.ACL, error)
 	ListQuotas func(context.Context, *kgo.Client) ([]api.Quota, error)
@@ -95,12 +75,12 @@ func New(opt Options) *Mirrors {
 }
 
 // AddMethods adds the methods that other nodes call.
-func (m *Mirrors) AddMethods(methods transport.Methods) {
+func (m *Mirrors) AddMethods(methods peers.Methods) {
 	methodReport.Handle(methods, m.serveReport)
 	methodTry.Handle(methods, m.serveTry)
 	methodOldProducers.Handle(methods, m.serveOldProducers)
 	methodReaders.Handle(methods, m.serveReaders)
-	methodReach.Handle(methods, m.serveReach)
+	methodReach.Name.Handle(methods.Methods, m.serveReach)
 }
 
 // link returns this node's part of a mirror; nil if it has none at present.
@@ -255,9 +235,9 @@ func (o *Options) login(mirror string) (*clientconfig.File, error) {
 	return clientconfig.Read(path)
 }
 
-// absent returns the nodes that cannot be reached. New replicas go to others.
-func (o *Options) absent(img *metadata.Image) []ident.NodeID {
-	return slices.DeleteFunc(peers.Nodes(img, o.Node), func(n ident.NodeID) bool { return n == o.Node || o.Alive(n) })
+// settings returns the values that hold for a topic with these settings of its own.
+func (o *Options) settings(own map[string]string) topicconfig.Values {
+	return o.Settings(o.Metadata.Image(), &metadata.Topic{Configs: own})
 }
 
 // changesAtOnce is the number of topics in one command.

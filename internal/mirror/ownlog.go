@@ -24,18 +24,12 @@ func readWaiting(
 	w := partition.NewWatcher(news.Notify)
 	p.Watch(w)
 	defer p.Unwatch(w)
-	for {
-		changed := news.Wait()
-		res, err := read()
-		if !errors.Is(err, partition.ErrFetching) {
+	for range task.Changes(ctx, news.Wait) {
+		if res, err := read(); !errors.Is(err, partition.ErrFetching) {
 			return res, err
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return res, ctx.Err()
-		}
 	}
+	return partition.ReadResult{}, ctx.Err()
 }
 
 // hasRecords reports whether the log has a record or a marker from an offset on. It does if its files cannot be read.

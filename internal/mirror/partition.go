@@ -90,7 +90,7 @@ func newFetchedPartition(l *link, p ledPartition, term int32) *fetchedPartition 
 
 func (f *fetchedPartition) setTopic(t *metadata.Topic) {
 	if f.topic != t {
-		f.topic, f.set = t, f.link.opt.Settings(t.Configs)
+		f.topic, f.set = t, f.link.opt.settings(t.Configs)
 	}
 }
 

@@ -141,7 +141,7 @@ func (s *survey) warnOfTombstones(plan *api.MirrorPlan) {
 	}
 	takes := time.Duration(min(bytes/rate, 1<<30)) * time.Second
 	for _, t := range s.create {
-		if set := s.opt.Settings(t.Configs); set.Compact && 2*takes > tombstoneTime(set.DeleteRetentionMs) {
+		if set := s.opt.settings(t.Configs); set.Compact && 2*takes > tombstoneTime(set.DeleteRetentionMs) {
 			raise := fmt.Sprintf("kafka-configs.sh --bootstrap-server %s --alter --topic %s --add-config "+
 				"delete.retention.ms=%d", s.mirror.From[0], t.Name, 4*max(takes, shortestRetention).Milliseconds())
 			plan.Warnings = append(plan.Warnings, fmt.Sprintf("the first copy takes about %v, and the source keeps "+

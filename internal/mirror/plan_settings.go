@@ -25,7 +25,7 @@ func (s *survey) changedSettings(layout source.Layout, after *metadata.Image) (a
 				topics[key] = append(topics[key], t.Name)
 			}
 		}
-		values := s.opt.Settings(t.Configs)
+		values := s.opt.settings(t.Configs)
 		for name, v := range s.settings[t.Name].Values {
 			note(name, v.Value, valueHere(name, v, t, &values))
 		}

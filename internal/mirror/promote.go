@@ -81,7 +81,7 @@ func (mg *manager) staleCaughtUp(t *metadata.Topic) bool {
 	if !isFetching(t.Mirroring) {
 		return false
 	}
-	set := mg.link.opt.Settings(t.Configs)
+	set := mg.link.opt.settings(t.Configs)
 	age := mg.link.opt.Wall().Sub(time.UnixMilli(t.Mirroring.CaughtUpAt))
 	return !t.Mirroring.Complete || set.Compact && age > tombstoneTime(set.DeleteRetentionMs)/4
 }

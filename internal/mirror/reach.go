@@ -3,14 +3,12 @@ package mirror
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
-	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/peers"
-	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
 )
 
@@ -24,7 +22,7 @@ const (
 )
 
 // methodReach asks a node whether it reaches the source. The asking node does not.
-const methodReach transport.Method[reachRequest, struct{}] = "mirror.reach"
+var methodReach = peers.Method[reachRequest, struct{}]{Name: "mirror.reach", Timeout: askTimeout}
 
 type reachRequest struct {
 	Mirror string `json:"mirror"`
@@ -40,9 +38,7 @@ func (m *Mirrors) serveReach(ctx context.Context, from transport.PeerInfo, req r
 	if err := l.reach(ctx, req.Addr); err != nil {
 		return struct{}{}, err
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.cutOff[from.Node] = time.Now()
+	l.cutOff.Add(from.Node)
 	return struct{}{}, nil
 }
 
@@ -62,8 +58,8 @@ func (l *link) reach(ctx context.Context, addr string) error {
 func (m *Mirrors) CutOff(group ident.RaftGroupID, node ident.NodeID) bool {
 	for _, l := range m.allLinks() {
 		l.mu.Lock()
-		f, asked := l.partitions[group], l.cutOff[node]
-		cutOff := f != nil && f.active() && time.Since(asked) < cutOffFor
+		f := l.partitions[group]
+		cutOff := f != nil && f.active() && l.cutOff.Has(node, cutOffFor)
 		l.mu.Unlock()
 		if cutOff {
 			return true
@@ -76,7 +72,7 @@ func (m *Mirrors) CutOff(group ident.RaftGroupID, node ident.NodeID) bool {
 // other nodes until it reaches the source again, so that the leaderships stay away.
 func (l *link) watchReach(ctx context.Context) {
 	onlyOthers := map[string]bool{} // the addresses that other nodes reach, and this one does not
-	tried := map[ident.RaftGroupID]ident.ReplicaID{}
+	tried := leaders.HandOvers{}
 	for range task.Every(ctx, cutOffAfter/3) {
 		all := l.unreached()
 		if len(all) == 0 {
@@ -115,54 +111,25 @@ func (l *link) unreached() map[string][]ident.RaftGroupID {
 
 // nodesThatReach asks the other nodes to connect to an address, and returns those that can.
 func (l *link) nodesThatReach(ctx context.Context, addr string) (reaching []ident.NodeID) {
-	others := slices.DeleteFunc(peers.Nodes(l.opt.Metadata.Image(), l.opt.Node), func(node ident.NodeID) bool {
-		return node == l.opt.Node
-	})
-	errs := peers.Each(others, func(node ident.NodeID) error {
-		_, err := methodReach.Call(ctx, l.opt.Peers.Within(askTimeout), node, reachRequest{l.name, addr})
-		return err
-	})
-	for i, err := range errs {
-		if err == nil {
-			reaching = append(reaching, others[i])
+	for _, r := range methodReach.AskEach(ctx, l.opt.Self, l.opt.Others(), reachRequest{l.name, addr}) {
+		if r.Err == nil {
+			reaching = append(reaching, r.Node)
 		}
 	}
 	return reaching
 }
 
-// handOver gives each group to a successor. tried has the last one of each group, so that the next try takes another.
-func (l *link) handOver(
-	addr string, groups []ident.RaftGroupID, reaching []ident.NodeID, tried map[ident.RaftGroupID]ident.ReplicaID,
-) {
+// handOver gives each partition to a voter on a node that reaches the source.
+func (l *link) handOver(addr string, groups []ident.RaftGroupID, reaching []ident.NodeID, tried leaders.HandOvers) {
 	img := l.opt.Metadata.Image()
 	moved := 0
 	for _, group := range groups {
 		r := l.opt.Host.Replica(group)
-		if r == nil {
-			continue
-		}
-		if fit := successors(img, r.Status().Followers, reaching); len(fit) > 0 {
-			tried[group] = fit[(slices.Index(fit, tried[group])+1)%len(fit)]
-			r.TransferLeadership(tried[group])
+		if r != nil && tried.Try(r, leaders.Successors(img, group, reaching)) != nil {
 			moved++
 		}
 	}
 	if moved > 0 {
 		l.log.Warn("handing over leaderships: other nodes reach the source", "groups", moved, "addr", addr)
 	}
-}
-
-// successors returns the voters on the nodes that can lead and copy at once.
-func successors(img *metadata.Image, partitions []raftgroup.Follower, nodes []ident.NodeID) (fit []ident.ReplicaID) {
-	for _, f := range partitions {
-		b := img.Broker(f.Node)
-		wanted := b != nil && !b.Draining && slices.Contains(nodes, f.Node)
-		hindered := f.Learner || f.Halted || f.Waits || f.Full
-		current := f.Alive && f.State == "StateReplicate" && f.Lag <= metadata.CatchUpEntries
-		if wanted && !hindered && current {
-			fit = append(fit, f.Replica)
-		}
-	}
-	slices.Sort(fit)
-	return fit
 }

@@ -9,15 +9,14 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/peers"
-	"chronik/internal/raft/transport"
 )
 
 // This file finds the consumers that read topics here, before new copies replace these topics.
 
 // methodReaders asks a node which of the topics the members of its consumer groups read, by consumer group.
-const methodReaders transport.Method[[]string, map[string][]string] = "mirror.readers"
+var methodReaders = peers.Method[[]string, map[string][]string]{Name: "mirror.readers", Timeout: reportTimeout}
 
-func (o *operator) serveReaders(_ context.Context, _ transport.PeerInfo, topics []string) (map[string][]string, error) {
+func (o *operator) serveReaders(_ context.Context, topics []string) (map[string][]string, error) {
 	all := map[string][]string{}
 	for _, c := range o.opt.Coordinators.All() {
 		maps.Copy(all, c.Readers(topics))
@@ -36,21 +35,13 @@ func (o *operator) warnOfReplacing(ctx context.Context, s *survey) (warnings []s
 	if len(names) == 0 {
 		return nil
 	}
-	nodes := peers.Nodes(s.img, o.opt.Node)
 	var groups, topics []string
 	var silent []ident.NodeID
-	for i, readers := range peers.Each(nodes, func(node ident.NodeID) (readers map[string][]string) {
-		if node == o.opt.Node {
-			readers, _ = o.serveReaders(ctx, transport.PeerInfo{}, names)
-		} else { // an error leaves the map nil
-			readers, _ = methodReaders.Call(ctx, o.opt.Peers.Within(reportTimeout), node, names)
+	for _, r := range methodReaders.AskAll(ctx, o.opt.Self, names) {
+		if r.Err != nil {
+			silent = append(silent, r.Node)
 		}
-		return readers
-	}) {
-		if readers == nil {
-			silent = append(silent, nodes[i])
-		}
-		for id, read := range readers {
+		for id, read := range r.Answer {
 			groups, topics = append(groups, id), append(topics, read...)
 		}
 	}

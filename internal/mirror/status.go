@@ -17,11 +17,10 @@ import (
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/mirror/source"
-	"chronik/internal/raft/transport"
 )
 
 // methodReport asks a node for its part of a mirror.
-const methodReport transport.Method[reportRequest, report] = "mirror.report"
+var methodReport = peers.Method[reportRequest, report]{Name: "mirror.report", Timeout: reportTimeout}
 
 type reportRequest struct {
 	Mirror string `json:"mirror"`
@@ -49,7 +48,7 @@ type partitionReport struct {
 	api.MirrorPartition
 }
 
-func (m *Mirrors) serveReport(_ context.Context, _ transport.PeerInfo, req reportRequest) (report, error) {
+func (m *Mirrors) serveReport(_ context.Context, req reportRequest) (report, error) {
 	return m.ownReport(req), nil
 }
 
@@ -113,17 +112,10 @@ type reports struct {
 
 // gather asks all nodes for their reports.
 func (o *operator) gather(ctx context.Context, mirror string, whole bool) reports {
-	req := reportRequest{mirror, whole}
 	got := reports{byGroup: map[ident.RaftGroupID]*partitionReport{}}
-	got.all = peers.Each(peers.Nodes(o.opt.Metadata.Image(), o.opt.Node), func(node ident.NodeID) report {
-		if node == o.opt.Node {
-			return o.ownReport(req)
-		}
-		// The partitions of a node that does not answer count as without a leader.
-		r, _ := methodReport.Call(ctx, o.opt.Peers.Within(reportTimeout), node, req)
-		return r
-	})
-	for _, r := range got.all {
+	for _, reply := range methodReport.AskAll(ctx, o.opt.Self, reportRequest{mirror, whole}) {
+		r := reply.Answer // the partitions of a node that does not answer count as without a leader
+		got.all = append(got.all, r)
 		for i := range r.Partitions {
 			if p, old := &r.Partitions[i], got.byGroup[r.Partitions[i].RaftGroup]; old == nil || old.Term < p.Term {
 				got.byGroup[p.RaftGroup] = p

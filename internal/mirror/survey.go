@@ -15,8 +15,8 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/cluster/peers"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/mirror/source"
 	"chronik/internal/storage/partition"
@@ -173,7 +173,7 @@ var onlyOwn = []string{"min.insync.replicas", "segment.bytes"}
 // configs returns the settings of a copy: those that the source's topic has set, and those of its brokers that would
 // differ here.
 func (o *Options) configs(from source.Settings) map[string]string {
-	all, usual := map[string]string{}, o.Settings(nil)
+	all, usual := map[string]string{}, o.settings(nil)
 	for name, v := range withoutClosing(from.Values) {
 		s := topicconfig.Find(name)
 		if s == nil || s.Unstored || slices.Contains(metadata.OwnSettings, name) {
@@ -183,7 +183,7 @@ func (o *Options) configs(from source.Settings) map[string]string {
 		if err != nil {
 			continue // Chronik does not know the value
 		}
-		if v.Own || !slices.Contains(onlyOwn, name) && o.Settings(map[string]string{name: value}) != usual {
+		if v.Own || !slices.Contains(onlyOwn, name) && o.settings(map[string]string{name: value}) != usual {
 			all[name] = value
 		}
 	}
@@ -198,7 +198,7 @@ func (s *survey) sample(ctx context.Context, topics []*source.Topic) map[string]
 		byAddr[l.Addr] = append(byAddr[l.Addr], source.Ask{Key: source.Key{Topic: t.Name}, ID: t.ID, Epoch: l.Epoch})
 	}
 	all := map[string]error{}
-	for _, errs := range peers.Each(slices.Collect(maps.Keys(byAddr)), func(addr string) map[string]error {
+	for _, errs := range task.Map(slices.Collect(maps.Keys(byAddr)), func(addr string) map[string]error {
 		return sampleAt(ctx, s.src, addr, byAddr[addr])
 	}) {
 		maps.Copy(all, errs)
@@ -266,7 +266,7 @@ const partitionsAtOnce = 2000
 
 // submit creates the planned topics and partitions. It returns the names of the new topics.
 func (s *survey) submit(ctx context.Context) (created []string, err error) {
-	avoid := s.opt.absent(s.img)
+	avoid := s.opt.Absent(s.img)
 	for rest := s.create; len(rest) > 0; {
 		n, partitions := 0, 0
 		for ; n < min(len(rest), changesAtOnce) && partitions < partitionsAtOnce; n++ {

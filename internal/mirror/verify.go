@@ -15,7 +15,6 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/bytepool"
-	"chronik/internal/base/metric"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/mirror/source"
@@ -48,7 +47,7 @@ func (o *operator) Verify(ctx context.Context, name, topic string) ([]api.Verifi
 			continue
 		}
 		there := &sourceLog{src: src, copy: t.Mirroring, key: source.Key{Topic: t.Name, Partition: mp.Partition}}
-		there.compacted = o.opt.Settings(t.Configs).Compact
+		there.compacted = o.opt.settings(t.Configs).Compact
 		c := comparison{
 			result: api.Verified{Partition: mp.Partition}, compacted: there.compacted,
 			sides: [2]*cursor{
@@ -198,7 +197,8 @@ func see(r record.Record) seen {
 	var h maphash.Hash
 	h.SetSeed(seed)
 	add := func(b []byte) {
-		maphash.WriteComparable(&h, [2]int{len(b), metric.Bool(b == nil)})
+		maphash.WriteComparable(&h, len(b))
+		maphash.WriteComparable(&h, b == nil)
 		_, _ = h.Write(b) // never fails
 	}
 	add(r.Key)

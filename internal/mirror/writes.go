@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/record"
@@ -183,12 +184,7 @@ func (g *gates) enqueue(w *write) {
 // drain sends the writes of a gate when they may go on. It ends after the last one.
 func (g *gates) drain(ctx context.Context, group ident.RaftGroupID, q *gate, p *partition.Partition) {
 	moved := make(chan struct{}, 1)
-	watcher := partition.NewWatcher(func() {
-		select {
-		case moved <- struct{}{}:
-		default:
-		}
-	})
+	watcher := partition.NewWatcher(func() { task.Nudge(moved) })
 	p.Watch(watcher)
 	defer p.Unwatch(watcher)
 	for w := g.head(group, q, false); w != nil; w = g.head(group, q, true) {

@@ -130,7 +130,8 @@ func (c *jsonComparison) pattern(text string) jsonPattern {
 	return pattern
 }
 
-// patternSize estimates the instructions of a compiled pattern, in which repetitions are written out.
+// patternSize estimates the instructions of a compiled pattern, in which repetitions are written out. Unlike
+// codec.RegexpSize it counts the ranges of character classes, too. Which schemas are compatible depends on this limit.
 func patternSize(tree *syntax.Regexp) int {
 	size := 1 + len(tree.Rune)
 	for _, sub := range tree.Sub {

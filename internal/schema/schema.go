@@ -3,6 +3,7 @@ package schema
 import (
 	"encoding/binary"
 	"fmt"
+	"strings"
 )
 
 // Format is the language of a schema, with the name that it has in a registry.
@@ -88,4 +89,38 @@ func Split(value []byte) (id int32, payload []byte, ok bool) {
 		return 0, nil, false
 	}
 	return int32(binary.BigEndian.Uint32(value[1:])), value[5:], true
+}
+
+// DefaultContext is the context of a subject that names none. A context is a registry of its own, with its own ids and
+// settings. Its subjects are written ":.CONTEXT:name". The subject with the empty name has the settings of the whole
+// context.
+const DefaultContext = "."
+
+// SplitSubject returns the context of a subject, and its name there.
+func SplitSubject(subject string) (context, name string) {
+	if !strings.HasPrefix(subject, ":.") {
+		return DefaultContext, subject
+	}
+	context, name, _ = strings.Cut(subject[1:], ":")
+	return context, name
+}
+
+// ContextOf returns the context of a subject.
+func ContextOf(subject string) string {
+	context, _ := SplitSubject(subject)
+	return context
+}
+
+// Qualify returns the full name of a subject. It lies in the context, unless it names another one.
+func Qualify(context, subject string) string {
+	for strings.HasPrefix(subject, ":.") {
+		context, subject = SplitSubject(subject)
+		if context != DefaultContext {
+			break
+		}
+	}
+	if context == DefaultContext {
+		return subject
+	}
+	return ":" + context + ":" + subject
 }

@@ -2,8 +2,10 @@
 package task
 
 import (
+	"cmp"
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -42,4 +44,34 @@ func Run(ctx context.Context, all ...func(context.Context)) {
 		running.Go(func() { f(ctx) })
 	}
 	running.Wait()
+}
+
+// Map calls f for all items at the same time, and returns the results in the order of the items.
+func Map[Item, Result any](items []Item, f func(Item) Result) []Result {
+	results := make([]Result, len(items))
+	var running sync.WaitGroup
+	for i, item := range items {
+		running.Go(func() { results[i] = f(item) })
+	}
+	running.Wait()
+	return results
+}
+
+// Each calls f for the numbers below n in their order, atOnce at a time. After an error it begins no further call. It
+// returns the error of the lowest number, so that the result does not depend on which call is faster.
+func Each(n, atOnce int, f func(i int) error) error {
+	errs := make([]error, n)
+	var next atomic.Int64
+	var running sync.WaitGroup
+	for range min(n, atOnce) {
+		running.Go(func() {
+			for i := int(next.Add(1) - 1); i < n; i = int(next.Add(1) - 1) {
+				if errs[i] = f(i); errs[i] != nil {
+					next.Store(int64(n))
+				}
+			}
+		})
+	}
+	running.Wait()
+	return cmp.Or(errs...)
 }

@@ -243,12 +243,7 @@ type work struct {
 }
 
 // ReconcileSoon asks for a pass.
-func (w *work) ReconcileSoon() {
-	select {
-	case w.wake <- struct{}{}:
-	default: // a pass is requested already
-	}
-}
+func (w *work) ReconcileSoon() { task.Nudge(w.wake) }
 
 // Wait returns when no work of the controller runs any more. The contexts of Run and RequestReplacement must have
 // ended.

@@ -120,7 +120,7 @@ func (l *leaderships) electReady(
 			for _, g := range groups {
 				next := want(img.Partition(g))
 				leads := func() bool { return l.leaders.Get(g).Node == next }
-				if out[g] = some[g]; out[g] == nil && !l.await(ctx, leads) {
+				if out[g] = some[g]; out[g] == nil && task.Await(ctx, l.leaders.Changed, leads) != nil {
 					out[g] = ErrElectionLate
 				}
 			}
@@ -129,21 +129,6 @@ func (l *leaderships) electReady(
 	wg.Wait()
 	maps.DeleteFunc(out, func(_ ident.RaftGroupID, err *metadata.Error) bool { return err == nil })
 	return out
-}
-
-// await waits until this node knows leaders for which done returns true. It returns false if ctx ends before.
-func (l *leaderships) await(ctx context.Context, done func() bool) bool {
-	for {
-		changed := l.leaders.Changed()
-		if done() {
-			return true
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return false
-		}
-	}
 }
 
 // electAt has a node hand over the leaderships of groups that it leads.

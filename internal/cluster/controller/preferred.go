@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
@@ -63,7 +64,7 @@ type peers interface {
 // reaches. Nor does it with a full disk: a node that refuses records gets no leadership. Nor with a
 // node that does not reach the source of a mirror, or lacks the object store of a tiered topic.
 func (l *leaderships) followPreferred(ctx context.Context) {
-	tried := map[ident.RaftGroupID]handOvers{}
+	tried := leaders.HandOvers{}
 	var returned time.Time // when leaderships returned last
 	for range task.Every(ctx, preferredEvery) {
 		img := l.metadata.Image()
@@ -76,7 +77,7 @@ func (l *leaderships) followPreferred(ctx context.Context) {
 			clear(tried)
 			continue
 		}
-		due = slices.DeleteFunc(due, func(h handOver) bool { return !tried[h.replica.Group()].due(h.term, time.Now()) })
+		due = slices.DeleteFunc(due, func(h handOver) bool { return !tried.Due(h.replica.Group(), h.term) })
 		if len(due) == 0 {
 			continue
 		}
@@ -85,8 +86,7 @@ func (l *leaderships) followPreferred(ctx context.Context) {
 			returned = time.Now()
 		}
 		for _, h := range due {
-			g := h.replica.Group()
-			tried[g] = tried[g].next(h.term, time.Now())
+			tried.Note(h.replica.Group(), h.term, h.to.Replica)
 		}
 		l.log.Info("handing over leaderships", "groups", len(due), "draining", leave)
 		l.handOverAll(ctx, due)
@@ -209,19 +209,9 @@ func (l *leaderships) newFitness(ctx context.Context, img *metadata.Image) fitne
 
 // unfit returns why a follower cannot take over the leadership now, "" if it can.
 func (k fitness) unfit(st raftgroup.Status, f raftgroup.Follower) string {
-	switch {
-	case f.Learner:
-		return fmt.Sprintf("the replica on node %d does not vote", f.Node)
-	case !f.Alive:
-		return fmt.Sprintf("node %d is not connected", f.Node)
-	case f.Waits:
-		return fmt.Sprintf("the replica on node %d waits for a file from another replica", f.Node)
-	case f.Halted:
-		return fmt.Sprintf("the replica on node %d is damaged and waits to be replaced", f.Node)
-	case f.Full:
-		return fmt.Sprintf("the disk of node %d is full", f.Node)
-	case f.State != "StateReplicate" || f.Lag > metadata.CatchUpEntries:
-		return fmt.Sprintf("node %d has not caught up: it lacks %d entries", f.Node, f.Lag)
+	switch why := leaders.Hindrance(f); {
+	case why != "":
+		return why
 	case drains(k.img, f.Node):
 		return fmt.Sprintf("node %d is being drained", f.Node)
 	case k.theirs[f.Node] == nil:
@@ -249,7 +239,7 @@ func (l *leaderships) handOverAll(ctx context.Context, due []handOver) {
 			h.replica.TransferLeadership(h.to.Replica)
 		}
 		most, cancel := context.WithTimeout(ctx, handOverMost)
-		l.await(most, func() bool {
+		_ = task.Await(most, l.leaders.Changed, func() bool {
 			return !slices.ContainsFunc(batch, func(h handOver) bool {
 				now := l.leaders.Get(h.replica.Group())
 				return now.Node == 0 || now.Term <= h.term

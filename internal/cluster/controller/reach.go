@@ -55,7 +55,7 @@ type nodeSet map[ident.NodeID]bool
 // the network is repaired, followPreferred returns it. A dead node changes nothing, because no node reaches it. If no
 // node reaches all members, the one that reaches most of them leads.
 func (l *leaderships) watchReach(ctx context.Context) {
-	tried := map[ident.RaftGroupID]handOvers{}
+	tried := leaders.HandOvers{}
 	for range task.Every(ctx, reachEvery) {
 		led := l.ledWithAway()
 		if len(led) == 0 {
@@ -65,43 +65,12 @@ func (l *leaderships) watchReach(ctx context.Context) {
 		mine, theirs := setOf(l.Reached()), l.askPeers(ctx, methodReached)
 		for _, r := range led {
 			st := r.Status()
-			to := betterPlaced(st, mine, theirs)
-			h := tried[st.Group]
-			if to == nil || !h.due(st.Term, time.Now()) {
-				continue
+			if to := tried.Try(r, betterPlaced(st, mine, theirs)); to != nil {
+				l.log.Info("handing over leadership: a follower reaches nodes that this one does not",
+					"group", st.Name, "term", uint64(st.Term), "replica", uint64(to.Replica), "peer", int32(to.Node))
 			}
-			tried[st.Group] = h.next(st.Term, time.Now())
-			l.log.Info("handing over leadership: a follower reaches nodes that this one does not",
-				"group", st.Name, "term", uint64(st.Term), "replica", uint64(to.Replica), "peer", int32(to.Node))
-			r.TransferLeadership(to.Replica)
 		}
 	}
-}
-
-// handOvers are the attempts to transfer one group's leadership in one term. During an attempt the group accepts no
-// records, for up to an election timeout. So the pause after a failed attempt doubles.
-type handOvers struct {
-	term  ident.Term
-	at    time.Time // of the last attempt
-	pause time.Duration
-}
-
-const (
-	handOverPause    = 4 * time.Second
-	handOverPauseMax = time.Minute
-)
-
-// due reports whether it is time for an attempt.
-func (h handOvers) due(term ident.Term, now time.Time) bool {
-	return h.term != term || now.Sub(h.at) >= h.pause
-}
-
-// next returns h after an attempt.
-func (h handOvers) next(term ident.Term, now time.Time) handOvers {
-	if h.term != term {
-		return handOvers{term, now, handOverPause}
-	}
-	return handOvers{term, now, min(2*h.pause, handOverPauseMax)}
 }
 
 // ledWithAway lists the replicas that lead a group with a member whose node has been out of reach for reachAfter.
@@ -222,9 +191,9 @@ func decodeReached(b []byte) ([]ident.NodeID, error) {
 	return nodes, nil
 }
 
-// betterPlaced returns the voter that should lead instead, nil if there is none. It follows closely, and its node
-// reaches more of the group's members than the leader's node does. Of several voters, it is the one that reaches most.
-func betterPlaced(st raftgroup.Status, mine nodeSet, theirs map[ident.NodeID]nodeSet) *raftgroup.Follower {
+// betterPlaced returns the nodes that reach more of a Raft group's members than the leader's node does. The one that
+// reaches most comes first.
+func betterPlaced(st raftgroup.Status, mine nodeSet, theirs map[ident.NodeID]nodeSet) (nodes []ident.NodeID) {
 	count := func(set nodeSet) (n int) {
 		for _, m := range st.Members {
 			if set[m.Node] {
@@ -233,19 +202,13 @@ func betterPlaced(st raftgroup.Status, mine nodeSet, theirs map[ident.NodeID]nod
 		}
 		return n
 	}
-	var best *raftgroup.Follower
-	most := count(mine)
-	for i := range st.Followers {
-		f := &st.Followers[i]
-		mayLead := f.Alive && !f.Learner && !f.Halted && !f.Full
-		if !mayLead || f.State != "StateReplicate" || f.Lag > metadata.CatchUpEntries {
-			continue
-		}
-		if n := count(theirs[f.Node]); n > most {
-			best, most = f, n
+	for _, f := range st.Followers {
+		if count(theirs[f.Node]) > count(mine) && !slices.Contains(nodes, f.Node) {
+			nodes = append(nodes, f.Node)
 		}
 	}
-	return best
+	slices.SortStableFunc(nodes, func(a, b ident.NodeID) int { return count(theirs[b]) - count(theirs[a]) })
+	return nodes
 }
 
 // PeerUp is called when node is connected.

@@ -3,12 +3,21 @@ package controller
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
+	"chronik/internal/cluster/leaders"
 	"chronik/internal/raft/raftgroup"
 )
+
+// leading is a leader that notes its successor.
+type leading struct {
+	st raftgroup.Status
+	to ident.ReplicaID
+}
+
+func (l *leading) Status() raftgroup.Status              { return l.st }
+func (l *leading) TransferLeadership(to ident.ReplicaID) { l.to = to }
 
 // TestBetterPlaced is a leader on node 1 of voters on nodes 1, 2 and 3 and a learner on node 4.
 func TestBetterPlaced(t *testing.T) {
@@ -84,32 +93,11 @@ func TestBetterPlaced(t *testing.T) {
 		if c.spoil != nil {
 			c.spoil(one.Followers)
 		}
-		got := ident.ReplicaID(0)
-		if f := betterPlaced(one, setOf(c.mine), c.theirs); f != nil {
-			got = f.Replica
-		}
-		if got != c.want {
+		r := &leading{st: one}
+		leaders.HandOvers{}.Try(r, betterPlaced(one, setOf(c.mine), c.theirs))
+		if got := r.to; got != c.want {
 			t.Errorf("%s: replica %d, want %d", c.name, got, c.want)
 		}
-	}
-}
-
-// TestHandOversBecomeRare: an attempt that fails is repeated later and later, in a new term at once.
-func TestHandOversBecomeRare(t *testing.T) {
-	now := time.Now()
-	h := handOvers{}
-	at := []time.Duration{}
-	for d := time.Duration(0); d < 3*time.Minute; d += time.Second {
-		if h.due(5, now.Add(d)) {
-			h = h.next(5, now.Add(d))
-			at = append(at, d/time.Second)
-		}
-	}
-	if !slices.Equal(at, []time.Duration{0, 4, 12, 28, 60, 120}) {
-		t.Errorf("attempts at %v", at)
-	}
-	if !h.due(6, now) {
-		t.Error("not in a new term")
 	}
 }
 

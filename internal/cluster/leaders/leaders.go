@@ -9,11 +9,13 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 )
 
 // Leader is the last known leader of a group.
@@ -32,7 +34,7 @@ type Table struct {
 	mine    map[ident.RaftGroupID]ident.Term                // the groups that this node leads
 	led     map[ident.NodeID]map[ident.RaftGroupID]struct{} // the groups of each leader
 	self    ident.NodeID
-	changed chan struct{} // closed at the next change; nil: no call waits
+	changed task.Signal
 }
 
 // known is the table's knowledge of a group.
@@ -83,7 +85,7 @@ func (l *Table) Set(group ident.RaftGroupID, term ident.Term, leading bool) []by
 	if !l.put(l.self, c) {
 		return nil
 	}
-	l.notify()
+	l.changed.Notify()
 	return encodeClaims(claimDelta, []claim{c})
 }
 
@@ -96,7 +98,7 @@ func (l *Table) Observe(group ident.RaftGroupID, term ident.Term, node ident.Nod
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.Get(group).Term < term && l.put(node, claim{group, term, true}) {
-		l.notify()
+		l.changed.Notify()
 	}
 }
 
@@ -155,43 +157,19 @@ func (l *Table) Merge(from ident.NodeID, frame []byte) error {
 		}
 	}
 	if changed {
-		l.notify()
+		l.changed.Notify()
 	}
 	return nil
 }
 
 // Changed returns a channel that is closed at the next change of any leader. Call it
 // before Get, so that no change in between is missed.
-func (l *Table) Changed() <-chan struct{} {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.changed == nil {
-		l.changed = make(chan struct{})
-	}
-	return l.changed
-}
+func (l *Table) Changed() <-chan struct{} { return l.changed.Wait() }
 
 // Wait waits until all groups have a known leader.
 func (l *Table) Wait(ctx context.Context, groups ...ident.RaftGroupID) error {
-	known := func() bool {
-		for _, g := range groups {
-			if l.Get(g).Node == 0 {
-				return false
-			}
-		}
-		return true
-	}
-	for {
-		changed := l.Changed()
-		if known() {
-			return nil
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
+	unknown := func(g ident.RaftGroupID) bool { return l.Get(g).Node == 0 }
+	return task.Await(ctx, l.Changed, func() bool { return !slices.ContainsFunc(groups, unknown) })
 }
 
 // put adds one claim of node from and reports whether it changed the table. l.mu is held.
@@ -219,13 +197,6 @@ func (l *Table) put(from ident.NodeID, c claim) bool {
 	}
 	l.groups.Store(c.group, &next)
 	return true
-}
-
-func (l *Table) notify() {
-	if l.changed != nil {
-		close(l.changed)
-		l.changed = nil
-	}
 }
 
 // A frame is [version 1][kind][uvarint count] and for each claim

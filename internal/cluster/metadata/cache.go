@@ -7,18 +7,19 @@ import (
 	"sync/atomic"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 )
 
 // Cache has the node's current Image. Its index only rises: when a new metadata replica
 // starts with an older state, the newer Image stays until the replica has passed it.
 type Cache struct {
-	img atomic.Pointer[Image]
+	img     atomic.Pointer[Image]
+	changed task.Signal
 
 	publishing sync.Mutex // held while the watchers are called, so that they see changes in order
 
-	mu       sync.Mutex // guards the fields below
+	mu       sync.Mutex // guards watchers
 	watchers []*watcher
-	changed  chan struct{} // closed at the next publication; nil: no call waits
 }
 
 type watcher struct{ fn func(old, cur *Image) }
@@ -54,14 +55,7 @@ func (s *Cache) Watch(fn func(old, cur *Image)) (stop func()) {
 
 // Changed returns a channel that is closed at the next change. Call it before Image, so
 // that no change in between is missed.
-func (s *Cache) Changed() <-chan struct{} {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.changed == nil {
-		s.changed = make(chan struct{})
-	}
-	return s.changed
-}
+func (s *Cache) Changed() <-chan struct{} { return s.changed.Wait() }
 
 // WaitFor waits until the Image's Index has reached index and returns it.
 func (s *Cache) WaitFor(ctx context.Context, index ident.Index) (*Image, error) {
@@ -70,20 +64,12 @@ func (s *Cache) WaitFor(ctx context.Context, index ident.Index) (*Image, error) 
 
 // WaitUntil waits until cond holds for the current Image and returns that.
 func (s *Cache) WaitUntil(ctx context.Context, cond func(*Image) bool) (*Image, error) {
-	for {
+	for range task.Changes(ctx, s.Changed) {
 		if img := s.Image(); cond(img) {
 			return img, nil
-		}
-		changed := s.Changed()
-		if img := s.Image(); cond(img) {
-			return img, nil
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return nil, ctx.Err()
 		}
 	}
+	return nil, ctx.Err()
 }
 
 // publish makes img the current Image unless the current one is newer.
@@ -98,10 +84,7 @@ func (s *Cache) publish(img *Image) {
 	}
 	s.img.Store(img)
 	watchers := s.watchers
-	if s.changed != nil {
-		close(s.changed)
-		s.changed = nil
-	}
+	s.changed.Notify()
 	s.mu.Unlock()
 	for _, w := range watchers {
 		w.fn(old, img)

@@ -91,13 +91,17 @@ func (w *work) createShards(
 	return nil
 }
 
+// RaftGroupsOf returns the ids of the Raft groups of partitions or coordinator shards.
+func RaftGroupsOf(partitions []*Partition) (ids []ident.RaftGroupID) {
+	for _, p := range partitions {
+		ids = append(ids, p.RaftGroup)
+	}
+	return ids
+}
+
 // groupsOf lists coordinator shards, whose ids rise.
 func groupsOf(shards []*Partition) *CreateCoordinatorsResult {
-	res := &CreateCoordinatorsResult{}
-	for _, p := range shards {
-		res.RaftGroups = append(res.RaftGroups, p.RaftGroup)
-	}
-	return res
+	return &CreateCoordinatorsResult{RaftGroups: RaftGroupsOf(shards)}
 }
 
 // withShard returns a copy of a list of coordinator shards in which p has its place.

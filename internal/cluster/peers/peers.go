@@ -1,69 +1,82 @@
-// Package peers asks the other nodes of the cluster.
+// Package peers connects the parts of a node with their cluster. Self has what they all need of it. A Method asks one
+// node, all nodes or the leaders of Raft groups, and its caller need not know which of them is this node.
 package peers
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"sync"
+	"log/slog"
+	"slices"
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/raft/transport"
 )
 
-// Peers are the nodes that are connected with this one.
-type Peers struct {
-	Self      ident.NodeID
-	Transport transport.Sender
+// Self is this node as a member of its cluster. The options of the node's parts embed it.
+type Self struct {
+	Cluster
+	Node ident.NodeID
+	Log  *slog.Logger
+	// Wall returns the date.
+	Wall func() time.Time
+	// Life ends when the node stops.
+	Life     context.Context
+	Metadata *metadata.Cache
+	Leaders  *leaders.Table
+	// Sender reaches the other nodes. Methods answers their calls and those of this node.
+	Sender  transport.Sender
+	Methods Methods
+	// Replication is the number of replicas of a new topic or coordinator shard.
+	Replication int16
+	// TopicSettings are this node's values of topic settings. They hold where neither the topic nor the cluster has
+	// one.
+	TopicSettings map[string]string
 }
 
-// Within returns a Caller of these nodes. Each call takes no longer than limit.
-func (p Peers) Within(limit time.Duration) transport.Caller { return caller{p, limit} }
-
-type caller struct {
-	Peers
-	limit time.Duration
-}
-
-// ErrOldRelease is the error of a node that does not know a method.
-var ErrOldRelease = errors.New("it has an older release: finish the upgrade")
-
-// Call implements transport.Caller.
-func (c caller) Call(ctx context.Context, node ident.NodeID, method string, req []byte) ([]byte, error) {
-	if !c.Transport.Connected(node) {
-		return nil, fmt.Errorf("node %d is not connected with it", c.Self)
-	}
-	ctx, cancel := context.WithTimeout(ctx, c.limit)
-	defer cancel()
-	b, err := c.Transport.Call(ctx, node, method, req)
-	if errors.Is(err, transport.ErrUnknownMethod) {
-		return nil, ErrOldRelease
-	}
-	return b, err
+// Cluster changes the metadata, and knows the state of the nodes.
+type Cluster interface {
+	// Submit has the metadata leader apply a command, and returns when this node's Image has its effect.
+	Submit(ctx context.Context, cmd metadata.Command) (any, error)
+	// ReadMetadata returns when this node's Image is as new as the cluster's was at the call.
+	ReadMetadata(ctx context.Context) error
+	// Alive reports whether a node answers. This node always does.
+	Alive(node ident.NodeID) bool
+	// Older returns the nodes that cannot apply this generation of entries yet, because they have an older release.
+	Older(entries int) []ident.NodeID
+	// Settle waits after an event, so that changes that come together are handled in one pass.
+	Settle(ctx context.Context)
 }
 
 // Nodes returns the nodes of the cluster, and this one even if it does not know its cluster yet.
-func Nodes(img *metadata.Image, self ident.NodeID) []ident.NodeID {
-	brokers := img.Brokers()
-	if len(brokers) == 0 {
-		return []ident.NodeID{self}
+func (s *Self) Nodes() (nodes []ident.NodeID) {
+	for _, b := range s.Metadata.Image().Brokers() {
+		nodes = append(nodes, b.Node)
 	}
-	nodes := make([]ident.NodeID, len(brokers))
-	for i, b := range brokers {
-		nodes[i] = b.Node
+	if len(nodes) == 0 {
+		return []ident.NodeID{s.Node}
 	}
 	return nodes
 }
 
-// Each calls ask for all nodes at the same time, and returns the answers in the order of the nodes.
-func Each[N, T any](nodes []N, ask func(N) T) []T {
-	answers := make([]T, len(nodes))
-	var asking sync.WaitGroup
-	for i, node := range nodes {
-		asking.Go(func() { answers[i] = ask(node) })
+// Others returns the nodes of the cluster without this one.
+func (s *Self) Others() []ident.NodeID {
+	return slices.DeleteFunc(s.Nodes(), func(node ident.NodeID) bool { return node == s.Node })
+}
+
+// Absent returns the nodes of an Image that do not answer. New replicas go to others.
+func (s *Self) Absent(img *metadata.Image) (nodes []ident.NodeID) {
+	for _, b := range img.Brokers() {
+		if !s.Alive(b.Node) {
+			nodes = append(nodes, b.Node)
+		}
 	}
-	asking.Wait()
-	return answers
+	return nodes
+}
+
+// Settings returns the settings that hold for a topic.
+func (s *Self) Settings(img *metadata.Image, t *metadata.Topic) topicconfig.Values {
+	return topicconfig.Effective(s.TopicSettings, img.TopicDefaults(), t.Configs)
 }

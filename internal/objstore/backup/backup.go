@@ -15,7 +15,6 @@ package backup
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -25,7 +24,6 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/identity"
-	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
@@ -37,28 +35,19 @@ import (
 
 // Options of a Service. All but Bucket are needed.
 type Options struct {
-	Node       ident.NodeID
+	peers.Self
 	Config     *config.Config
-	Log        *slog.Logger
 	FS         vfs.FS
 	Bucket     bucket.Bucket // nil: there is no object store
 	DataDir    *identity.DataDir
-	Metadata   *metadata.Cache
 	Host       *raftgroup.Host
 	Partitions *replicas.Partitions
 	Server     *snapshot.Server
 	Transport  *transport.Transport
-	Peers      peers.Peers
-	// Wall returns the date.
-	Wall func() time.Time
 	// DiskShort reports whether the node should free disk space.
 	DiskShort func() bool
-	// ReadMetadata returns when the Image is as new as the cluster's was at the call.
-	ReadMetadata func(context.Context) error
 	// Phase returns the present step of the node's start.
 	Phase func() string
-	// Life ends with the node.
-	Life context.Context
 }
 
 // Service takes and copies the backups of one node.

@@ -5,18 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"time"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/raft/raftgroup"
-	"chronik/internal/raft/transport"
 )
 
 // methodCheckpoint asks a node to take checkpoints of its replicas. Nodes up to release 0.4.0 do not know it.
-const methodCheckpoint transport.Method[checkpointRequest, checkpointAnswer] = "admin.snapshot"
+var methodCheckpoint = peers.Method[checkpointRequest, checkpointAnswer]{
+	Name: "admin.snapshot", Timeout: checkpointTimeout,
+}
 
 // errOldCheckpoints is the error of a node that does not know methodCheckpoint.
 var errOldCheckpoints = errors.New("it runs an older version, which takes snapshots only when asked at its own admin " +
@@ -33,7 +34,6 @@ type checkpointRequest struct {
 
 type checkpointAnswer struct {
 	Checkpoints []api.Checkpoint `json:"snapshots"` // empty if the node has no such replica
-	err         error
 }
 
 // TakeCheckpoints implements admin.Source.
@@ -41,18 +41,15 @@ func (b *Service) TakeCheckpoints(
 	ctx context.Context, topic string, part int32, upload bool,
 ) (api.TakenCheckpoints, error) {
 	out := api.TakenCheckpoints{Checkpoints: []api.Checkpoint{}, Failed: []api.FailedNode{}}
-	nodes := peers.Nodes(b.opt.Metadata.Image(), b.opt.Node)
-	answers := peers.Each(nodes, func(node ident.NodeID) checkpointAnswer {
-		a, err := b.checkpointOn(ctx, node, checkpointRequest{topic, part, upload})
-		a.err = err
-		return a
-	})
-	for i, node := range nodes {
-		if err := answers[i].err; err != nil {
-			out.Failed = append(out.Failed, api.FailedNode{Node: int32(node), Error: err.Error()})
+	for _, r := range methodCheckpoint.AskAll(ctx, b.opt.Self, checkpointRequest{topic, part, upload}) {
+		if errors.Is(r.Err, peers.ErrOldRelease) {
+			r.Err = errOldCheckpoints
 		}
-		for _, row := range answers[i].Checkpoints {
-			row.Node = int32(node)
+		if r.Err != nil {
+			out.Failed = append(out.Failed, api.FailedNode{Node: int32(r.Node), Error: r.Err.Error()})
+		}
+		for _, row := range r.Answer.Checkpoints {
+			row.Node = int32(r.Node)
 			out.Checkpoints = append(out.Checkpoints, row)
 		}
 	}
@@ -62,22 +59,8 @@ func (b *Service) TakeCheckpoints(
 	return out, ctx.Err()
 }
 
-// checkpointOn takes the checkpoints of one node.
-func (b *Service) checkpointOn(
-	ctx context.Context, node ident.NodeID, r checkpointRequest,
-) (a checkpointAnswer, err error) {
-	if node == b.opt.Node {
-		return b.takeOwn(ctx, transport.PeerInfo{}, r)
-	}
-	a, err = methodCheckpoint.Call(ctx, b.opt.Peers.Within(checkpointTimeout), node, r)
-	if errors.Is(err, peers.ErrOldRelease) {
-		err = errOldCheckpoints
-	}
-	return a, err
-}
-
 // AddMethods adds the methods that the Service answers.
-func (b *Service) AddMethods(m transport.Methods) {
+func (b *Service) AddMethods(m peers.Methods) {
 	methodCheckpoint.Handle(m, b.takeOwn)
 	methodUpload.Handle(m, b.uploadLed)
 	methodWatch.Handle(m, b.serveWatch)
@@ -85,7 +68,7 @@ func (b *Service) AddMethods(m transport.Methods) {
 }
 
 // takeOwn takes the checkpoints of this node. Having no such replica is no error, because other nodes may have one.
-func (b *Service) takeOwn(ctx context.Context, _ transport.PeerInfo, r checkpointRequest) (checkpointAnswer, error) {
+func (b *Service) takeOwn(ctx context.Context, r checkpointRequest) (checkpointAnswer, error) {
 	rows, err := b.TakeCheckpoint(ctx, r.Topic, r.Partition, r.Upload)
 	if errors.Is(err, api.ErrNotFound) {
 		err = nil
@@ -96,9 +79,7 @@ func (b *Service) takeOwn(ctx context.Context, _ transport.PeerInfo, r checkpoin
 // TakeCheckpoint implements admin.Source: it returns when the checkpoints are
 // durable and, with upload, those of the groups this node leads are in the object store. The leader of a topic's first
 // partition also has the offsets of the groups and the metadata uploaded, because a restore of the topic needs them.
-func (b *Service) TakeCheckpoint(
-	ctx context.Context, topic string, part int32, upload bool,
-) ([]api.Checkpoint, error) {
+func (b *Service) TakeCheckpoint(ctx context.Context, topic string, part int32, upload bool) ([]api.Checkpoint, error) {
 	if upload && b.manager.Load() == nil {
 		return nil, fmt.Errorf("%w: object_store.url is empty", api.ErrNoObjectStore)
 	}
@@ -115,19 +96,15 @@ func (b *Service) TakeCheckpoint(
 	if len(rs) == 0 {
 		return nil, fmt.Errorf("%s: %w", topic, api.ErrNotFound)
 	}
-	out := make([]api.Checkpoint, len(rs))
-	var wg sync.WaitGroup
-	for i, r := range rs {
-		out[i] = checkpointRow(r)
+	out := task.Map(rs, func(r *raftgroup.Replica) api.Checkpoint {
+		row := checkpointRow(r)
+		b.takeCheckpoint(ctx, r, upload, &row)
 		first := topic != "" && r.Spec().Kind == ident.KindPartition && r.Spec().Partition == max(part, 0)
-		wg.Go(func() {
-			b.takeCheckpoint(ctx, r, upload, &out[i])
-			if first && out[i].Uploaded > 0 {
-				b.uploadShared(ctx, &out[i])
-			}
-		})
-	}
-	wg.Wait()
+		if first && row.Uploaded > 0 {
+			b.uploadShared(ctx, &row)
+		}
+		return row
+	})
 	return out, ctx.Err()
 }
 

@@ -2,11 +2,13 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"testing"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
+	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
 )
 
@@ -21,8 +23,27 @@ func (oldPeers) Call(context.Context, ident.NodeID, string, []byte) ([]byte, err
 
 // TestCheckpointsOfOldRelease: a node that does not know the request is reported with the remedy.
 func TestCheckpointsOfOldRelease(t *testing.T) {
-	b := New(Options{Node: 1, Peers: peers.Peers{Self: 1, Transport: oldPeers{}}})
-	if _, err := b.checkpointOn(t.Context(), 9, checkpointRequest{Partition: -1}); !errors.Is(err, errOldCheckpoints) {
-		t.Errorf("%v, want %v", err, errOldCheckpoints)
+	b := New(Options{Self: peers.Self{Node: 1, Sender: oldPeers{}, Metadata: clusterOf(9)}})
+	got, _ := b.TakeCheckpoints(t.Context(), "", -1, false)
+	if len(got.Failed) != 1 || got.Failed[0].Error != errOldCheckpoints.Error() {
+		t.Errorf("%+v, want %v", got, errOldCheckpoints)
 	}
+}
+
+// clusterOf returns the metadata of a cluster with these nodes.
+func clusterOf(nodes ...ident.NodeID) *metadata.Cache {
+	cache := metadata.NewCache()
+	sm := testkit.Must(metadata.Open(cache)(nil, "", nil, nil))
+	apply := func(cmd metadata.Command) {
+		entry := raftgroup.Entry{Index: cache.Image().Index + 1, Term: 1, Data: testkit.Must(metadata.Encode(cmd))}
+		testkit.Must(sm.Apply([]raftgroup.Entry{entry}))
+	}
+	first := metadata.GenesisMember{Node: nodes[0], DirectoryID: ident.DirectoryID{byte(nodes[0])}, Replica: 1}
+	apply(&metadata.Genesis{ClusterID: "c", Members: []metadata.GenesisMember{first}, Coordinators: 1, Level: 1})
+	for _, node := range nodes {
+		apply(&metadata.RegisterBroker{
+			Node: node, DirectoryID: ident.DirectoryID{byte(node)}, KafkaHost: "h", KafkaPort: 1, RaftAddr: "r",
+		})
+	}
+	return cache
 }

@@ -13,7 +13,6 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/layout"
 )
 
@@ -78,7 +77,7 @@ func (b *Service) Deleting(ctx context.Context, topics []*metadata.Topic, remove
 	defer cancel()
 	warnings := map[metadata.TopicID]string{}
 	for some := range slices.Chunk(topics, deletedAtOnce) {
-		for i, text := range peers.Each(some, func(t *metadata.Topic) string { return b.conclude(ctx, t, &last) }) {
+		for i, text := range task.Map(some, func(t *metadata.Topic) string { return b.conclude(ctx, t, &last) }) {
 			if text != "" {
 				warnings[some[i].ID] = text
 				b.opt.Log.Warn("a deleted topic has no complete backup", "topic", some[i].Name, "reason", text)
@@ -128,9 +127,7 @@ func (b *Service) sharedGroups() []ident.RaftGroupID {
 
 func groupsOf(topics ...*metadata.Topic) (all []ident.RaftGroupID) {
 	for _, t := range topics {
-		for _, p := range t.Partitions {
-			all = append(all, p.RaftGroup)
-		}
+		all = append(all, metadata.RaftGroupsOf(t.Partitions)...)
 	}
 	return all
 }
@@ -177,7 +174,7 @@ func (b *Service) conclude(ctx context.Context, t *metadata.Topic, last *lastSta
 // missingRecords returns the number of offsets that a deleted topic had beyond its newest backups.
 func (b *Service) missingRecords(ctx context.Context, t *metadata.Topic, last *lastState) (missing int64, known bool) {
 	for some := range slices.Chunk(groupsOf(t), deletedAtOnce) {
-		counts := peers.Each(some, func(g ident.RaftGroupID) int64 { return b.missingIn(ctx, g, last) })
+		counts := task.Map(some, func(g ident.RaftGroupID) int64 { return b.missingIn(ctx, g, last) })
 		for _, n := range counts {
 			if n < 0 {
 				return 0, false

@@ -14,17 +14,18 @@ import (
 	"chronik/internal/cluster/peers"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/raft/raftgroup"
-	"chronik/internal/raft/transport"
 	"chronik/internal/storage/partition"
 )
 
 // This file has the steps 2 and 4 of a deletion (deleting.go). Nodes up to release 0.6.0 know neither of the methods.
 
-const (
+var (
 	// methodWatch asks a node to remember its replicas of some topics, and for the offsets in the shards that it leads.
-	methodWatch transport.Method[[]watchedTopic, watchAnswer] = "backup.watch"
+	methodWatch = peers.Method[[]watchedTopic, watchAnswer]{Name: "backup.watch", Timeout: lastStepWithin}
 	// methodEnds asks a node for the ends of the watched replicas of these deleted partitions.
-	methodEnds transport.Method[[]ident.RaftGroupID, map[ident.RaftGroupID]partitionEnd] = "backup.ends"
+	methodEnds = peers.Method[[]ident.RaftGroupID, map[ident.RaftGroupID]partitionEnd]{
+		Name: "backup.ends", Timeout: lastStepWithin,
+	}
 )
 
 type watchedTopic struct {
@@ -76,31 +77,16 @@ const (
 	endPause = 5 * time.Millisecond
 )
 
-// askAll calls a method on all nodes, and returns the answers. That of a node that fails is the zero value.
-func askAll[Request, Answer any](
-	ctx context.Context, b *Service, m transport.Method[Request, Answer],
-	serve func(context.Context, transport.PeerInfo, Request) (Answer, error), req Request,
-) []Answer {
-	ctx, cancel := partOf(ctx, 4, lastStepWithin)
-	defer cancel()
-	return peers.Each(peers.Nodes(b.opt.Metadata.Image(), b.opt.Node), func(node ident.NodeID) (a Answer) {
-		if node == b.opt.Node {
-			a, _ = serve(ctx, transport.PeerInfo{}, req)
-		} else {
-			a, _ = m.Call(ctx, b.opt.Peers.Within(lastStepWithin), node, req)
-		}
-		return a
-	})
-}
-
 // watchAll does step 2.
 func (b *Service) watchAll(ctx context.Context, topics []*metadata.Topic) (all watchAnswer) {
 	var req []watchedTopic
 	for _, t := range topics {
 		req = append(req, watchedTopic{t.Name, groupsOf(t)})
 	}
-	for _, a := range askAll(ctx, b, methodWatch, b.serveWatch, req) {
-		for topic, shards := range a.Offsets {
+	ctx, cancel := partOf(ctx, 4, lastStepWithin)
+	defer cancel()
+	for _, r := range methodWatch.AskAll(ctx, b.opt.Self, req) {
+		for topic, shards := range r.Answer.Offsets {
 			for shard, offsets := range shards {
 				all.add(topic, shard, offsets)
 			}
@@ -109,9 +95,7 @@ func (b *Service) watchAll(ctx context.Context, topics []*metadata.Topic) (all w
 	return all
 }
 
-func (b *Service) serveWatch(
-	ctx context.Context, _ transport.PeerInfo, topics []watchedTopic,
-) (a watchAnswer, _ error) {
+func (b *Service) serveWatch(ctx context.Context, topics []watchedTopic) (a watchAnswer, _ error) {
 	for _, t := range topics {
 		b.watch(t.RaftGroups)
 	}
@@ -195,8 +179,10 @@ func blobOf(ctx context.Context, r *raftgroup.Replica) ([]byte, error) {
 // allEnds does step 4. A follower may have taken over at the last restore point, so the highest end counts.
 func (b *Service) allEnds(ctx context.Context, topics []*metadata.Topic) map[ident.RaftGroupID]partitionEnd {
 	all := map[ident.RaftGroupID]partitionEnd{}
-	for _, a := range askAll(ctx, b, methodEnds, b.serveEnds, groupsOf(topics...)) {
-		for g, e := range a {
+	ctx, cancel := partOf(ctx, 4, lastStepWithin)
+	defer cancel()
+	for _, r := range methodEnds.AskAll(ctx, b.opt.Self, groupsOf(topics...)) {
+		for g, e := range r.Answer {
 			o := all[g]
 			all[g] = partitionEnd{max(o.Start, e.Start), max(o.Offset, e.Offset), max(o.Index, e.Index), o.Led || e.Led}
 		}
@@ -206,7 +192,7 @@ func (b *Service) allEnds(ctx context.Context, topics []*metadata.Topic) map[ide
 
 // serveEnds waits until the replicas take no more records.
 func (b *Service) serveEnds(
-	ctx context.Context, _ transport.PeerInfo, groups []ident.RaftGroupID,
+	ctx context.Context, groups []ident.RaftGroupID,
 ) (map[ident.RaftGroupID]partitionEnd, error) {
 	ends := map[ident.RaftGroupID]partitionEnd{}
 	for _, g := range groups {

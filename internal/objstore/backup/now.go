@@ -12,11 +12,10 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/layout"
-	"chronik/internal/raft/transport"
 )
 
 // methodUpload asks a node to upload those of some groups that it leads. Nodes up to release 0.5 do not know it.
-const methodUpload transport.Method[uploadRequest, uploadAnswer] = "backup.upload"
+var methodUpload = peers.Method[uploadRequest, uploadAnswer]{Name: "backup.upload", Timeout: checkpointTimeout}
 
 type uploadRequest struct {
 	RaftGroups []ident.RaftGroupID `json:"groups"`
@@ -32,11 +31,9 @@ type uploadAnswer struct {
 	Freed int64 `json:"freed,omitempty"`
 	// Error is the first failure of an upload.
 	Error string `json:"error,omitempty"`
-	// silent is the reason why the node has not answered.
-	silent error
 }
 
-// uploadedBackup is an layout.Ref in a message.
+// uploadedBackup is a layout.Ref in a message.
 type uploadedBackup struct {
 	RaftGroup     ident.RaftGroupID `json:"group"`
 	Index         ident.Index       `json:"index"`
@@ -80,14 +77,14 @@ func (b *Service) onLeaders(ctx context.Context, r uploadRequest) (all uploadAns
 	r.RaftGroups = slices.Clone(r.RaftGroups)
 	for began := time.Now(); ; {
 		var silent error // of the nodes that have not answered; they may lead none of the groups
-		nodes := peers.Nodes(b.opt.Metadata.Image(), b.opt.Node)
-		for i, a := range peers.Each(nodes, func(node ident.NodeID) uploadAnswer { return b.uploadOn(ctx, node, r) }) {
+		for _, reply := range methodUpload.AskAll(ctx, b.opt.Self, r) {
+			a := reply.Answer
 			all.Backups, all.Freed = append(all.Backups, a.Backups...), all.Freed+a.Freed
 			if a.Error != "" {
-				err = fmt.Errorf("node %d: %s", nodes[i], a.Error)
+				err = fmt.Errorf("node %d: %s", reply.Node, a.Error)
 			}
-			if a.silent != nil {
-				silent = errors.Join(silent, fmt.Errorf("node %d: %w", nodes[i], a.silent))
+			if reply.Err != nil {
+				silent = errors.Join(silent, fmt.Errorf("node %d: %w", reply.Node, reply.Err))
 			}
 		}
 		r.RaftGroups = slices.DeleteFunc(r.RaftGroups, func(g ident.RaftGroupID) bool {
@@ -104,19 +101,8 @@ func (b *Service) onLeaders(ctx context.Context, r uploadRequest) (all uploadAns
 	}
 }
 
-func (b *Service) uploadOn(ctx context.Context, node ident.NodeID, r uploadRequest) (a uploadAnswer) {
-	var err error
-	if node == b.opt.Node {
-		a, err = b.uploadLed(ctx, transport.PeerInfo{}, r)
-	} else {
-		a, err = methodUpload.Call(ctx, b.opt.Peers.Within(checkpointTimeout), node, r)
-	}
-	a.silent = err
-	return a
-}
-
 // uploadLed uploads those of the groups that this node leads. It captures all of them at once.
-func (b *Service) uploadLed(ctx context.Context, _ transport.PeerInfo, r uploadRequest) (a uploadAnswer, _ error) {
+func (b *Service) uploadLed(ctx context.Context, r uploadRequest) (a uploadAnswer, _ error) {
 	m := b.manager.Load()
 	led := slices.DeleteFunc(groups{b}.Led(), func(l layout.Led) bool {
 		return !slices.Contains(r.RaftGroups, l.RaftGroup)
@@ -129,7 +115,7 @@ func (b *Service) uploadLed(ctx context.Context, _ transport.PeerInfo, r uploadR
 		freed int64
 		err   error
 	}
-	for _, res := range peers.Each(led, func(l layout.Led) (res result) {
+	for _, res := range task.Map(led, func(l layout.Led) (res result) {
 		switch {
 		case r.Forget:
 			res.ref, res.freed, res.err = m.Forget(ctx, l)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+
+	"chronik/internal/base/task"
 )
 
 // A server asks for fewer requests while it scales, and some take only one write of a name in a second. Both are
@@ -43,9 +45,7 @@ func whileBusy(ctx context.Context, try func() error) error {
 		if !isBusy(err) || time.Since(since) >= busyFor {
 			return err
 		}
-		select {
-		case <-time.After(busyPause + rand.N(busyPause)):
-		case <-ctx.Done():
+		if !task.Sleep(ctx, busyPause+rand.N(busyPause)) {
 			return errors.Join(err, context.Cause(ctx))
 		}
 	}

@@ -3,19 +3,14 @@ package clone
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"time"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
-	"chronik/internal/cluster/leaders"
-	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
-	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
-	"chronik/internal/raft/transport"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
 	"chronik/internal/storage/replicas"
@@ -23,16 +18,10 @@ import (
 
 // Options of Clones. All but Bucket are needed.
 type Options struct {
-	Node         ident.NodeID
-	Log          *slog.Logger
-	Wall         func() time.Time
+	peers.Self
 	Bucket       bucket.Bucket // nil: there is no object store
-	Metadata     *metadata.Cache
-	Leaders      *leaders.Table
 	Partitions   *replicas.Partitions
 	Coordinators *replicas.Table[*group.Coordinator]
-	Peers        peers.Peers
-	Cluster      Cluster
 	Tiers        Tiers
 	Rights       Rights
 	Audit        *audit.Log
@@ -42,23 +31,6 @@ type Options struct {
 	WriteFailure func() error
 	// Swept returns when this node has begun to remove the offsets of all topics that were deleted up to an index.
 	Swept func(ctx context.Context, index ident.Index) error
-	// Settings returns the values that hold for a topic.
-	Settings func(*metadata.Image, *metadata.Topic) topicconfig.Values
-	// Older returns the nodes that do not know a generation of entries.
-	Older func(entries int) []ident.NodeID
-	// Replication is the number of replicas of new shards, and of a topic whose number is unknown.
-	Replication int16
-	// Life ends when the node stops.
-	Life context.Context
-}
-
-// Cluster reads and changes the metadata.
-type Cluster interface {
-	// Submit applies a command, and returns when the Image has its effect.
-	Submit(ctx context.Context, cmd metadata.Command) (any, error)
-	// ReadMetadata returns when the Image is current.
-	ReadMetadata(ctx context.Context) error
-	Alive(ident.NodeID) bool
 }
 
 // Tiers decides whether the cluster can have remote segments.
@@ -91,7 +63,7 @@ func New(opt Options) *Clones {
 }
 
 // AddMethods adds the methods that other nodes call.
-func (c *Clones) AddMethods(m transport.Methods) {
+func (c *Clones) AddMethods(m peers.Methods) {
 	methodCreate.Handle(m, c.creator.serveCreate)
 	methodOffsets.Handle(m, c.opt.serveOffsets)
 	methodReport.Handle(m, c.serveReport)
@@ -105,65 +77,20 @@ func (o *Options) folder(cluster string) (*layout.Cluster, error) {
 	return layout.New(o.Bucket).Cluster(cluster)
 }
 
-// absent returns the nodes that cannot be reached. New replicas go to others.
-func (o *Options) absent(img *metadata.Image) (nodes []ident.NodeID) {
-	for _, n := range peers.Nodes(img, o.Node) {
-		if n != o.Node && !o.Cluster.Alive(n) {
-			nodes = append(nodes, n)
-		}
-	}
-	return nodes
-}
-
 // askAgain is the pause before a question to a leader is repeated.
 const askAgain = 100 * time.Millisecond
 
-// askLeader calls a method on the leader of a group until it succeeds or ctx ends. serve answers on this node.
+// askLeader asks the leader of a Raft group until it has an answer or ctx ends.
 func askLeader[Request, Answer any](
-	ctx context.Context, o *Options, g ident.RaftGroupID, m transport.Method[Request, Answer],
-	serve func(context.Context, transport.PeerInfo, Request) (Answer, error), req Request,
-) (answer Answer, err error) {
-	ask := func() (Answer, error) {
-		leader := o.Leaders.Get(g).Node
-		ctx, cancel := o.Leaders.While(ctx, g, leader)
-		defer cancel()
-		switch leader {
-		case 0:
-			return answer, errNoLeader
-		case o.Node:
-			return serve(ctx, transport.PeerInfo{}, req)
-		}
-		return m.Call(ctx, o.Peers.Within(createTimeout), leader, req)
-	}
+	ctx context.Context, o *Options, g ident.RaftGroupID, m peers.Method[Request, Answer], req Request,
+) (Answer, error) {
 	for {
-		answer, err = ask()
-		if err == nil || errors.Is(err, peers.ErrOldRelease) || !task.Sleep(ctx, askAgain) {
-			return answer, err
+		r := m.AskLeader(ctx, o.Self, g, req)
+		if r.Err == nil || errors.Is(r.Err, peers.ErrOldRelease) || !task.Sleep(ctx, askAgain) {
+			return r.Answer, r.Err
 		}
 	}
 }
 
 // atOnce is the number of backups that a node opens at the same time.
 const atOnce = 16
-
-// each calls do for the numbers below n, atOnce at a time, and returns the error of the lowest one.
-func each(n int, do func(i int) error) error {
-	workers, errs := make([]int, min(n, atOnce)), make([]error, n)
-	for w := range workers {
-		workers[w] = w
-	}
-	peers.Each(workers, func(w int) bool {
-		for i := w; i < n; i += atOnce {
-			if errs[i] = do(i); errs[i] != nil {
-				return false
-			}
-		}
-		return true
-	})
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}

@@ -3,7 +3,6 @@ package clone
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -43,26 +42,4 @@ func TestOneRequestForAName(t *testing.T) {
 			t.Errorf("%d requests have the name before its release, and %d after it", before, holders.Load())
 		}
 	})
-}
-
-func TestEach(t *testing.T) {
-	for _, n := range []int{0, 1, atOnce, 3*atOnce + 1} {
-		var sum atomic.Int64
-		err := each(n, func(i int) error {
-			sum.Add(int64(i + 1))
-			return nil
-		})
-		if err != nil || sum.Load() != int64(n*(n+1)/2) {
-			t.Errorf("%d numbers: the sum is %d, %v", n, sum.Load(), err)
-		}
-	}
-	err := each(40, func(i int) error {
-		if i < 20 {
-			return nil
-		}
-		return fmt.Errorf("number %d", i)
-	})
-	if err == nil || err.Error() != "number 20" {
-		t.Error(err)
-	}
 }

@@ -12,8 +12,8 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
 	"chronik/internal/coordinator/group"
-	"chronik/internal/raft/transport"
 )
 
 // This file has steps 2 and 3.
@@ -26,13 +26,10 @@ const (
 	shardsTimeout  = 20 * time.Second
 )
 
-var (
-	errNoLeader  = errors.New("its leader is unknown")
-	errNotLeader = errors.New("the node does not lead the group")
-)
+var errNotLeader = errors.New("the node does not lead the group")
 
 // methodCreate asks the leader of the metadata to store offsets and to create a topic. A call may be repeated.
-const methodCreate transport.Method[createRequest, createAnswer] = "clone.create"
+var methodCreate = peers.Method[createRequest, createAnswer]{Name: "clone.create", Timeout: createTimeout}
 
 type createRequest struct {
 	Topic metadata.NewTopic `json:"topic"`
@@ -63,20 +60,15 @@ type creator struct {
 
 // hold waits until no other request has the name (rule K1).
 func (c *creator) hold(ctx context.Context, name string) (release func(), err error) {
-	for {
-		free := c.free.Wait()
+	err = task.Await(ctx, c.free.Wait, func() bool {
 		c.mu.Lock()
+		defer c.mu.Unlock()
 		taken := c.busy[name]
 		c.busy[name] = true
-		c.mu.Unlock()
-		if !taken {
-			break
-		}
-		select {
-		case <-free:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
+		return !taken
+	})
+	if err != nil {
+		return nil, err
 	}
 	return func() {
 		c.mu.Lock()
@@ -86,7 +78,7 @@ func (c *creator) hold(ctx context.Context, name string) (release func(), err er
 	}, nil
 }
 
-func (c *creator) serveCreate(ctx context.Context, _ transport.PeerInfo, req createRequest) (createAnswer, error) {
+func (c *creator) serveCreate(ctx context.Context, req createRequest) (createAnswer, error) {
 	o := c.opt
 	release, err := c.hold(ctx, req.Topic.Name)
 	if err != nil {
@@ -97,7 +89,7 @@ func (c *creator) serveCreate(ctx context.Context, _ transport.PeerInfo, req cre
 	if leader.Node != o.Node {
 		return createAnswer{}, errNotLeader
 	}
-	if err := o.Cluster.ReadMetadata(ctx); err != nil {
+	if err := o.ReadMetadata(ctx); err != nil {
 		return createAnswer{}, err
 	}
 	img := o.Metadata.Image()
@@ -107,8 +99,8 @@ func (c *creator) serveCreate(ctx context.Context, _ transport.PeerInfo, req cre
 	case t != nil:
 		return createAnswer{Refused: exists(t.Name).Error()}, nil
 	case req.NeedsShards && len(img.Coordinators) == 0:
-		shards := &metadata.CreateCoordinators{ReplicationFactor: o.Replication, Avoid: o.absent(img)}
-		if _, err := o.Cluster.Submit(ctx, shards); err != nil {
+		shards := &metadata.CreateCoordinators{ReplicationFactor: o.Replication, Avoid: o.Absent(img)}
+		if _, err := o.Submit(ctx, shards); err != nil {
 			return createAnswer{}, err
 		}
 	}
@@ -145,7 +137,7 @@ func (c *creator) create(ctx context.Context, term ident.Term, req createRequest
 // createCommand returns the command that creates the topic with the rights of the client.
 func (o *Options) createCommand(img *metadata.Image, req createRequest) (metadata.Command, error) {
 	return img.ForClient(req.Principal, req.Host,
-		&metadata.CreateTopics{Topics: []metadata.NewTopic{req.Topic}, Avoid: o.absent(img)})
+		&metadata.CreateTopics{Topics: []metadata.NewTopic{req.Topic}, Avoid: o.Absent(img)})
 }
 
 // submit creates the topic. After an error, the outcome is unknown.
@@ -154,7 +146,7 @@ func (c *creator) submit(ctx context.Context, req createRequest) (refused string
 	if err != nil {
 		return "", err
 	}
-	res, err := c.opt.Cluster.Submit(ctx, cmd)
+	res, err := c.opt.Submit(ctx, cmd)
 	if created, ok := res.(*metadata.CreateTopicsResult); ok && err == nil && created.Topics[0].Err != nil {
 		err = created.Topics[0].Err
 	}
@@ -177,7 +169,7 @@ func messageOf(err error) string {
 }
 
 // methodOffsets asks the leader of a shard for one step. A call may be repeated.
-const methodOffsets transport.Method[offsetsRequest, offsetsAnswer] = "clone.offsets"
+var methodOffsets = peers.Method[offsetsRequest, offsetsAnswer]{Name: "clone.offsets", Timeout: createTimeout}
 
 // step is the work that an offsetsRequest asks for.
 type step string
@@ -213,13 +205,13 @@ func (o *Options) askShards(ctx context.Context, req offsetsRequest) ([]string, 
 		n := metadata.ShardOf(g.Group, int32(len(shards)))
 		groups[n] = append(groups[n], g)
 	}
-	err := each(len(shards), func(i int) error {
+	err := task.Each(len(shards), atOnce, func(i int) error {
 		req := req
 		req.Shard, req.Groups = shards[i].RaftGroup, groups[int32(i)]
 		if len(req.Groups) == 0 && req.Step != replaceOffsets {
 			return nil
 		}
-		answer, err := askLeader(ctx, o, req.Shard, methodOffsets, o.serveOffsets, req)
+		answer, err := askLeader(ctx, o, req.Shard, methodOffsets, req)
 		if err != nil {
 			return fmt.Errorf("%s: %w", shards[i].Name(), err)
 		}
@@ -229,9 +221,7 @@ func (o *Options) askShards(ctx context.Context, req offsetsRequest) ([]string, 
 	return slices.Sorted(slices.Values(slices.Concat(answers...))), err
 }
 
-func (o *Options) serveOffsets(
-	ctx context.Context, _ transport.PeerInfo, req offsetsRequest,
-) (answer offsetsAnswer, err error) {
+func (o *Options) serveOffsets(ctx context.Context, req offsetsRequest) (answer offsetsAnswer, err error) {
 	shard := o.Coordinators.Get(req.Shard)
 	if shard == nil {
 		return answer, errNotLeader
@@ -262,7 +252,7 @@ func (o *Options) serveOffsets(
 
 // replace stores the offsets on the leader of a shard.
 func (o *Options) replace(ctx context.Context, shard *group.Coordinator, req offsetsRequest) ([]string, error) {
-	if err := o.Cluster.ReadMetadata(ctx); err != nil {
+	if err := o.ReadMetadata(ctx); err != nil {
 		return nil, err
 	}
 	// If a topic of this name has just been deleted, the removal of its offsets must not find the new ones.

@@ -9,14 +9,13 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
-	"chronik/internal/raft/transport"
 )
 
 // This file asks the leaders of the partitions how far they are. A partition that has all its segments never lacks one
 // again, so an old answer is still true.
 
 // methodReport asks a node for the state of its copies.
-const methodReport transport.Method[struct{}, report] = "clone.report"
+var methodReport = peers.Method[struct{}, report]{Name: "clone.report", Timeout: reportTimeout}
 
 type report struct {
 	// Begun are the partitions that take records, and Done those that have all their segments.
@@ -24,7 +23,7 @@ type report struct {
 	Done  []ident.RaftGroupID `json:"done,omitempty"`
 }
 
-func (c *copier) serveReport(context.Context, transport.PeerInfo, struct{}) (r report, _ error) {
+func (c *copier) serveReport(context.Context, struct{}) (r report, _ error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for g, j := range c.jobs {
@@ -55,20 +54,12 @@ func (s groupSet) hasAll(t *metadata.Topic) bool {
 
 // gather asks all nodes for their reports. A node that does not answer is left out.
 func (c *Clones) gather(ctx context.Context) (begun, done groupSet) {
-	reports := peers.Each(peers.Nodes(c.opt.Metadata.Image(), c.opt.Node), func(node ident.NodeID) (r report) {
-		if node == c.opt.Node {
-			r, _ = c.serveReport(ctx, transport.PeerInfo{}, struct{}{})
-		} else {
-			r, _ = methodReport.Call(ctx, c.opt.Peers.Within(reportTimeout), node, struct{}{})
-		}
-		return r
-	})
 	begun, done = groupSet{}, groupSet{}
-	for _, r := range reports {
-		for _, g := range r.Begun {
+	for _, r := range methodReport.AskAll(ctx, c.opt.Self, struct{}{}) {
+		for _, g := range r.Answer.Begun {
 			begun[g] = true
 		}
-		for _, g := range r.Done {
+		for _, g := range r.Answer.Done {
 			done[g] = true
 		}
 	}
@@ -110,7 +101,7 @@ func (c *Clones) clearDone(ctx context.Context, img *metadata.Image) {
 		if !whole || t.Origin == nil {
 			continue
 		}
-		if _, err := c.opt.Cluster.Submit(ctx, &metadata.ClearOrigin{Topic: t.ID}); err == nil {
+		if _, err := c.opt.Submit(ctx, &metadata.ClearOrigin{Topic: t.ID}); err == nil {
 			c.opt.Log.Info("copied all segments of a topic", "topic", t.Name)
 		}
 	}
@@ -118,7 +109,7 @@ func (c *Clones) clearDone(ctx context.Context, img *metadata.Image) {
 	if !all || len(img.Tiers.Ancestors) == 0 || c.opt.Tiers.Usable() != nil {
 		return
 	}
-	if _, err := c.opt.Cluster.Submit(ctx, &metadata.ClearAncestors{}); err == nil {
+	if _, err := c.opt.Submit(ctx, &metadata.ClearAncestors{}); err == nil {
 		c.opt.Log.Info("copied all cold segments: this cluster no longer needs the folders of its ancestors",
 			"ancestors", img.Tiers.Ancestors)
 	}

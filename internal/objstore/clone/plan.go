@@ -8,6 +8,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/objstore/layout"
@@ -40,7 +41,7 @@ func (c *Clones) Clone(ctx context.Context, client *acl.Client, req api.CloneReq
 	if req.DryRun {
 		return p.out, p.checkWrites()
 	}
-	t, err := p.create(ctx, c.creator)
+	t, err := p.create(ctx)
 	if err != nil {
 		return api.Cloned{}, err
 	}
@@ -57,7 +58,7 @@ func (c *Clones) Clone(ctx context.Context, client *acl.Client, req api.CloneReq
 
 // plan does step 1.
 func (o *Options) plan(ctx context.Context, client *acl.Client, req api.CloneRequest) (*plan, error) {
-	if err := o.Cluster.ReadMetadata(ctx); err != nil {
+	if err := o.ReadMetadata(ctx); err != nil {
 		return nil, api.Errorf(api.ErrUnavailable, "the metadata cannot be read: %v", err)
 	}
 	p := &plan{opt: o, client: client, here: o.Metadata.Image()}
@@ -248,7 +249,7 @@ func exists(name string) error {
 // inspect reads the state of each partition, and looks for its objects.
 func (p *plan) inspect(ctx context.Context) error {
 	p.out.Partitions = make([]api.ClonedPartition, len(p.backups))
-	err := each(len(p.backups), func(i int) error {
+	err := task.Each(len(p.backups), atOnce, func(i int) error {
 		row := &p.out.Partitions[i]
 		row.Partition = int32(i)
 		if p.backups[i] == nil {

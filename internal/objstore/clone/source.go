@@ -12,6 +12,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/objstore/layout"
@@ -56,7 +57,7 @@ type finder func(context.Context, ident.RaftGroupID) (*layout.Manifest, error)
 // readPartitions finds the backups of the partitions.
 func (s *source) readPartitions(ctx context.Context, find finder) error {
 	s.backups = make([]*layout.Manifest, len(s.topic.Partitions))
-	return each(len(s.backups), func(i int) (err error) {
+	return task.Each(len(s.backups), atOnce, func(i int) (err error) {
 		if s.backups[i], err = find(ctx, s.topic.Partitions[i].RaftGroup); err != nil {
 			return &groupError{fmt.Sprintf("%s-%d", s.topic.Name, i), err}
 		}
@@ -67,7 +68,7 @@ func (s *source) readPartitions(ctx context.Context, find finder) error {
 // readGroups reads the offsets of the topic in each shard.
 func (s *source) readGroups(read func(shard ident.RaftGroupID) ([]group.ClonedGroup, error)) error {
 	all := make([][]group.ClonedGroup, len(s.img.Coordinators))
-	err := each(len(all), func(i int) (err error) {
+	err := task.Each(len(all), atOnce, func(i int) (err error) {
 		if all[i], err = read(s.img.Coordinators[i].RaftGroup); err != nil {
 			return &groupError{s.img.Coordinators[i].Name(), err}
 		}

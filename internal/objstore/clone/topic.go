@@ -114,7 +114,7 @@ func (p *plan) request() createRequest {
 }
 
 // create has the leader of the metadata do steps 2 and 3, and gives the share groups their share-partition state.
-func (p *plan) create(ctx context.Context, here *creator) (*metadata.Topic, error) {
+func (p *plan) create(ctx context.Context) (*metadata.Topic, error) {
 	ctx, cancel := context.WithTimeout(ctx, createTimeout)
 	defer cancel()
 	if p.here.Tiers.StoreID == "" {
@@ -128,7 +128,7 @@ func (p *plan) create(ctx context.Context, here *creator) (*metadata.Topic, erro
 	if err != nil {
 		return nil, api.Errorf(api.ErrUnavailable, "prepare the share groups of topic %s: %v", wanted.Name, err)
 	}
-	answer, err := askLeader(ctx, p.opt, ident.MetaRaftGroup, methodCreate, here.serveCreate, p.request())
+	answer, err := askLeader(ctx, p.opt, ident.MetaRaftGroup, methodCreate, p.request())
 	if err == nil && answer.Refused != "" {
 		return nil, api.Errorf(api.ErrRefused, "%s", answer.Refused)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"chronik/internal/base/task"
 	"chronik/internal/objstore/bucket"
 )
 
@@ -32,7 +33,7 @@ func AuditPause(objects int) time.Duration {
 // auditGroups audits one group after the other until ctx ends. A loss seldom hits only one group, so all others follow
 // at once.
 func (m *Manager) auditGroups(ctx context.Context) {
-	for pause := auditEvery; sleep(ctx, pause) == nil; {
+	for pause := auditEvery; task.Sleep(ctx, pause); {
 		began := time.Now()
 		objects, err := m.auditNext(ctx, began.Add(-auditRest))
 		pause = AuditPause(objects)

@@ -38,8 +38,8 @@ func FuzzNames(f *testing.F) {
 			return // no bucket has such names
 		}
 		c := &Cluster{b: b, id: id}
-		if _, err := c.All(t.Context()); err != nil {
-			t.Fatal(err)
+		for _, g := range testkit.Must(c.RaftGroups(t.Context())) {
+			testkit.Must(c.Backups(t.Context(), g))
 		}
 		checkClaims(t, c, name)
 	})

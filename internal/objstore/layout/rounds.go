@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 )
 
 // A round is this node's work for one restore point: the captures, their uploads, and the note.
@@ -69,7 +70,7 @@ func (m *Manager) keepRestorePoints(ctx context.Context, notes *sync.WaitGroup) 
 		if !isNear {
 			wait = lookEvery
 		}
-		if sleep(ctx, wait) != nil {
+		if !task.Sleep(ctx, wait) {
 			return
 		}
 		if isNear && !next.Equal(last) && !m.marks.state().Refused() {
@@ -185,7 +186,7 @@ func (m *Manager) writeNote(life context.Context, note Note) {
 		if err == nil {
 			return
 		}
-		if sleep(ctx, p.extend()) == nil {
+		if task.Sleep(ctx, p.extend()) {
 			continue
 		}
 		if life.Err() == nil {

@@ -131,23 +131,6 @@ func (c *Cluster) Backups(ctx context.Context, g ident.RaftGroupID) ([]Ref, erro
 	return refs, err
 }
 
-// All lists the backups of every group. After an error it returns the ones that it has found.
-func (c *Cluster) All(ctx context.Context) ([]Ref, error) {
-	gs, err := c.RaftGroups(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var all []Ref
-	for _, g := range gs {
-		refs, err := c.Backups(ctx, g)
-		if err != nil {
-			return all, err
-		}
-		all = append(all, refs...)
-	}
-	return all, nil
-}
-
 func refName(index ident.Index, term ident.Term, sum []byte) string {
 	return fmt.Sprintf("%016x-%016x-%x", uint64(index), uint64(term), sum[:refHashBytes])
 }

@@ -3,6 +3,8 @@ package layout
 import (
 	"context"
 	"time"
+
+	"chronik/internal/base/task"
 )
 
 const (
@@ -44,7 +46,7 @@ func (m *Manager) watchMarks(ctx context.Context) {
 		case last != "" || st.Err != nil:
 			pause = marksSoon
 		}
-		if sleep(ctx, pause) != nil {
+		if !task.Sleep(ctx, pause) {
 			return
 		}
 	}
@@ -86,8 +88,8 @@ func (m *Manager) awaitMarks(ctx context.Context) error {
 		if st := m.marks.state(); err == nil || len(st.Absent) == 0 || !st.Settling {
 			return err
 		}
-		if err := sleep(ctx, lookEvery/5); err != nil {
-			return err
+		if !task.Sleep(ctx, lookEvery/5) {
+			return context.Cause(ctx)
 		}
 	}
 }

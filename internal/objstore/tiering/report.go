@@ -16,43 +16,36 @@ import (
 	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
-	"chronik/internal/raft/transport"
 )
 
 // methodRemoteTopics asks a node for the topics of which it leads a partition with remote segments.
-const methodRemoteTopics transport.Method[struct{}, []string] = "tier.cold_topics"
+var methodRemoteTopics = peers.Method[struct{}, []string]{Name: "tier.cold_topics", Timeout: askEvery}
 
 // AddMethods adds the methods that the Tiers answers.
-func (t *Tiers) AddMethods(m transport.Methods) {
-	methodUsable.Handle(m, t.serveUsable)
-	methodRemoteTopics.Handle(m, func(context.Context, transport.PeerInfo, struct{}) ([]string, error) {
-		return t.ledRemoteTopics(), nil
-	})
+func (t *Tiers) AddMethods(m peers.Methods) {
+	methodUsable.Name.Handle(m.Methods, t.serveUsable)
+	methodRemoteTopics.Handle(m, t.serveRemoteTopics)
 }
 
 // RemoteTopics returns the topics that have remote segments. Partitions whose leaders do not answer are left out.
-func (t *Tiers) RemoteTopics(ctx context.Context) []string {
-	img := t.opt.Metadata.Image()
-	if img.Tiers.IsZero() {
+func (t *Tiers) RemoteTopics(ctx context.Context) (topics []string) {
+	if t.opt.Metadata.Image().Tiers.IsZero() {
 		return nil
 	}
-	return distinct(slices.Concat(peers.Each(peers.Nodes(img, t.opt.Node), func(node ident.NodeID) []string {
-		if node == t.opt.Node {
-			return t.ledRemoteTopics()
-		}
-		topics, _ := methodRemoteTopics.Call(ctx, t.opt.Peers.Within(askEvery), node, struct{}{})
-		return topics
-	})...))
+	for _, r := range methodRemoteTopics.AskAll(ctx, t.opt.Self, struct{}{}) {
+		topics = append(topics, r.Answer...)
+	}
+	return distinct(topics)
 }
 
-func (t *Tiers) ledRemoteTopics() (topics []string) {
+func (t *Tiers) serveRemoteTopics(context.Context, struct{}) (topics []string, _ error) {
 	img := t.opt.Metadata.Image()
 	for _, p := range t.opt.Partitions.Led() {
 		if mp := img.Partition(p.RaftGroup); mp != nil && p.Stats().RemoteBytes > 0 {
 			topics = append(topics, mp.Topic)
 		}
 	}
-	return distinct(topics)
+	return distinct(topics), nil
 }
 
 func distinct(names []string) []string {

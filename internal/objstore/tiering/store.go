@@ -66,22 +66,14 @@ func (s *store) watch(ctx context.Context) {
 	if s.opt.Bucket == nil {
 		return
 	}
-	for {
-		changed := s.opt.Metadata.Changed()
-		if img := s.opt.Metadata.Image(); !img.Tiers.IsZero() || hasTieredTopic(img) {
-			pause := checkEvery
-			if s.prepare(ctx) != nil {
-				pause = checkAgain
-			}
-			if !task.Sleep(ctx, pause) {
-				return
-			}
-			continue
-		}
-		select {
-		case <-ctx.Done():
+	tiered := func(img *metadata.Image) bool { return !img.Tiers.IsZero() || hasTieredTopic(img) }
+	for pause := time.Duration(0); task.Sleep(ctx, pause); {
+		if _, err := s.opt.Metadata.WaitUntil(ctx, tiered); err != nil {
 			return
-		case <-changed:
+		}
+		pause = checkEvery
+		if s.prepare(ctx) != nil {
+			pause = checkAgain
 		}
 	}
 }

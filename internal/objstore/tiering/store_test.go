@@ -10,6 +10,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/raft/raftgroup"
@@ -18,6 +19,7 @@ import (
 
 // cluster is the metadata of the cluster "c" with the nodes 1 to 3, which all run.
 type cluster struct {
+	peers.Cluster
 	t     *testing.T
 	meta  *metadata.Cache
 	sm    raftgroup.StateMachine
@@ -30,11 +32,11 @@ func newCluster(t *testing.T) *cluster {
 	c.must(err)
 	c.sm = sm
 	first := metadata.GenesisMember{Node: 1, DirectoryID: ident.DirectoryID{1}, Replica: 1}
-	_, err = c.submit(t.Context(),
+	_, err = c.Submit(t.Context(),
 		&metadata.Genesis{ClusterID: "c", Members: []metadata.GenesisMember{first}, Coordinators: 1, Level: 1})
 	c.must(err)
 	for node := range byte(3) {
-		_, err = c.submit(t.Context(), &metadata.RegisterBroker{
+		_, err = c.Submit(t.Context(), &metadata.RegisterBroker{
 			Node: ident.NodeID(node + 1), DirectoryID: ident.DirectoryID{node + 1}, KafkaHost: "h",
 			KafkaPort: 1, RaftAddr: "r",
 		})
@@ -50,7 +52,10 @@ func (c *cluster) must(err error) {
 	}
 }
 
-func (c *cluster) submit(_ context.Context, cmd metadata.Command) (any, error) {
+func (c *cluster) Older(int) []ident.NodeID { return c.older }
+func (c *cluster) Alive(ident.NodeID) bool  { return true }
+
+func (c *cluster) Submit(_ context.Context, cmd metadata.Command) (any, error) {
 	data, err := metadata.Encode(cmd)
 	c.must(err)
 	results, err := c.sm.Apply([]raftgroup.Entry{{Index: c.meta.Image().Index + 1, Term: 1, Data: data}})
@@ -61,8 +66,7 @@ func (c *cluster) submit(_ context.Context, cmd metadata.Command) (any, error) {
 // node returns a node of the cluster that uses the store.
 func (c *cluster) node(store *buckettest.Mem) *Tiers {
 	return New(Options{
-		Log: slog.New(slog.DiscardHandler), Bucket: store, Metadata: c.meta, Submit: c.submit,
-		Older: func(int) []ident.NodeID { return c.older }, Alive: func(ident.NodeID) bool { return true },
+		Self: peers.Self{Cluster: c, Log: slog.New(slog.DiscardHandler), Metadata: c.meta}, Bucket: store,
 	})
 }
 
@@ -179,7 +183,7 @@ func TestARestoredClusterInheritsTheID(t *testing.T) {
 	}
 	c.must(c.node(store).Prepare(t.Context()))
 	store.Lose("c/store")
-	_, err := c.submit(t.Context(), &metadata.ClearAncestors{})
+	_, err := c.Submit(t.Context(), &metadata.ClearAncestors{})
 	c.must(errors.Join(err, c.node(store).Prepare(t.Context())))
 }
 

@@ -3,14 +3,13 @@ package tiering
 import (
 	"context"
 	"io"
-	"log/slog"
 	"time"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
-	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/partition"
@@ -23,22 +22,10 @@ const lookEvery = 500 * time.Millisecond
 
 // Options of a Tiers. All but Bucket are needed.
 type Options struct {
-	Node       ident.NodeID
-	Log        *slog.Logger
-	Wall       func() time.Time
+	peers.Self
 	Bucket     bucket.Bucket // nil: there is no object store
-	Metadata   *metadata.Cache
 	Host       *raftgroup.Host
 	Partitions *replicas.Partitions
-	Peers      peers.Peers
-	// Submit has the metadata leader apply a command, and waits until this node's Image has it.
-	Submit func(context.Context, metadata.Command) (any, error)
-	// Settings returns the settings that hold for a topic.
-	Settings func(*metadata.Image, *metadata.Topic) topicconfig.Values
-	// Older returns the nodes that cannot apply this generation of entries yet.
-	Older func(entries int) []ident.NodeID
-	// Alive reports whether a node can be reached.
-	Alive func(ident.NodeID) bool
 }
 
 // Tiers does the work of this package on one node.
@@ -47,7 +34,7 @@ type Tiers struct {
 	store   *store
 	uploads *uploads
 	audits  *audits
-	unfit   unfitNodes
+	unfit   leaders.Vetoes // of the nodes that lack the store
 }
 
 // New returns a Tiers that does nothing before Run, except to answer.

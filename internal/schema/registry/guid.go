@@ -12,6 +12,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"chronik/internal/schema"
 )
 
 // guid names a schema in the headers of records. It is a hash of the schema, so all registries have the same one.
@@ -126,7 +128,7 @@ func (w *view) withGUID(g guid) (all []*version) {
 		}
 	}
 	slices.SortFunc(all, func(a, b *version) int {
-		return cmp.Or(cmp.Compare(contextOf(a.subject), contextOf(b.subject)), cmp.Compare(a.offset, b.offset))
+		return cmp.Or(cmp.Compare(schema.ContextOf(a.subject), schema.ContextOf(b.subject)), cmp.Compare(a.offset, b.offset))
 	})
 	return all
 }
@@ -168,7 +170,7 @@ func listIDsOfGUID(c *call) (any, error) {
 	users, err := c.usersOfGUID()
 	var ids []contextID
 	for _, v := range users {
-		if id := (contextID{contextOf(v.subject), v.id}); !slices.Contains(ids, id) {
+		if id := (contextID{schema.ContextOf(v.subject), v.id}); !slices.Contains(ids, id) {
 			ids = append(ids, id)
 		}
 	}

@@ -3,6 +3,7 @@ package registry
 import (
 	"time"
 
+	"chronik/internal/schema"
 	"chronik/internal/storage/record"
 )
 
@@ -36,7 +37,7 @@ func (u UsedIDs) Reserve(later UsedIDs, now time.Time) ([]byte, error) {
 			continue
 		}
 		own.IDs[context], higher = id, true
-		if !known && context != defaultContext {
+		if !known && context != schema.DefaultContext {
 			changes = append(changes, put(key{Type: keyContext, Subject: context},
 				map[string]string{"tenant": "default", "context": context}))
 		}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"chronik/internal/schema"
 	"chronik/internal/security/acl"
 )
 
@@ -19,16 +20,16 @@ func (c *call) usersOfID() (users []*version, named *version) {
 	if err != nil {
 		return nil, nil
 	}
-	subject := qualify(c.context, c.query.Get("subject"))
-	context, name := splitSubject(subject)
+	subject := schema.Qualify(c.context, c.query.Get("subject"))
+	context, name := schema.SplitSubject(subject)
 	find := func(context string) bool {
 		users, named = c.view.usersOf(context, int32(id)), nil
-		if i := slices.IndexFunc(users, inSubject(qualify(context, name))); i >= 0 {
+		if i := slices.IndexFunc(users, inSubject(schema.Qualify(context, name))); i >= 0 {
 			named = users[i]
 		}
 		return named != nil
 	}
-	if find(context) || len(users) > 0 || context != defaultContext || name == "" {
+	if find(context) || len(users) > 0 || context != schema.DefaultContext || name == "" {
 		return users, named
 	}
 	if slices.ContainsFunc(c.view.contextNames(), find) { // serializers do not know the context of their subject
@@ -81,7 +82,7 @@ func getSchema(c *call) (any, error) {
 	}
 	answer := schemaAnswer{definition: r.definition, GUID: r.GUID}
 	if c.flag("fetchMaxId") {
-		answer.MaxID = c.view.highest()[contextOf(r.Subject)]
+		answer.MaxID = c.view.highest()[schema.ContextOf(r.Subject)]
 	}
 	return answer, nil
 }
@@ -141,8 +142,8 @@ func listSubjectsOfID(c *call) (any, error) {
 // visible returns the subjects that the client sees. prefix is the default of the parameter subjectPrefix.
 func (c *call) visible(prefix string) []subject {
 	prefix = cmp.Or(c.query.Get("subjectPrefix"), prefix)
-	if c.context != defaultContext {
-		prefix = qualify(c.context, strings.TrimPrefix(prefix, allContexts))
+	if c.context != schema.DefaultContext {
+		prefix = schema.Qualify(c.context, strings.TrimPrefix(prefix, allContexts))
 	}
 	return c.view.list(func(name string) bool { return hasPrefix(name, prefix) && c.sees(name) })
 }
@@ -163,10 +164,10 @@ func listSubjects(c *call) (any, error) {
 }
 
 func listContexts(c *call) (any, error) {
-	names := []string{defaultContext}
+	names := []string{schema.DefaultContext}
 	for _, s := range c.visible(allContexts) {
 		if len(s.versions) > 0 {
-			names = append(names, contextOf(s.name))
+			names = append(names, schema.ContextOf(s.name))
 		}
 	}
 	names = slices.DeleteFunc(names, func(name string) bool {
@@ -193,7 +194,7 @@ func (c *call) listedSubjects() (all []subject, aliases map[string][]string) {
 	for _, s := range all {
 		listed[s.name] = true
 		if alias := s.config.text("alias"); alias != "" {
-			name := qualify(contextOf(s.name), alias)
+			name := schema.Qualify(schema.ContextOf(s.name), alias)
 			aliases[name] = append(aliases[name], s.name)
 		}
 	}

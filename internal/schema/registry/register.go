@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"chronik/internal/schema"
 	"chronik/internal/security/acl"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/record"
@@ -253,12 +254,12 @@ func (c *call) decide(n *newVersion) (changes []change, err error) {
 			return nil, errOutOfDate
 		}
 	}
-	context := contextOf(c.subject)
+	context := schema.ContextOf(c.subject)
 	highest, known := c.view.highest()[context]
 	if n.ID, err = c.chooseID(context, highest, n); err != nil {
 		return nil, err
 	}
-	if !known && context != defaultContext {
+	if !known && context != schema.DefaultContext {
 		changes = append(changes, put(key{Type: keyContext, Subject: context},
 			map[string]string{"tenant": "default", "context": context}))
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/storage/partition"
@@ -119,12 +120,7 @@ func (r *Registry) follow() {
 	}
 }
 
-func (r *Registry) wakeUp() {
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
-}
+func (r *Registry) wakeUp() { task.Nudge(r.wake) }
 
 // leadership returns the present term, or nil if the replica does not lead. Each term has a new view (rule G4).
 func (r *Registry) leadership() *term {

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"chronik/internal/schema"
 	"chronik/internal/security/acl"
 	"chronik/internal/storage/partition"
 )
@@ -133,9 +134,9 @@ func parsePath(method, path string) (target, error) {
 		}
 		parts[i] = part
 	}
-	context := defaultContext
+	context := schema.DefaultContext
 	if len(parts) > 2 && parts[0] == "contexts" {
-		context, parts = contextOf(":."+strings.TrimLeft(parts[1], ":.")), parts[2:]
+		context, parts = schema.ContextOf(":."+strings.TrimLeft(parts[1], ":.")), parts[2:]
 	}
 	// Chronik's own requests have no dry run.
 	dry := len(parts) > 2 && "/"+parts[0]+"/"+parts[1] == dryRunPath && parts[2] != "chronik"
@@ -144,7 +145,7 @@ func parsePath(method, path string) (target, error) {
 	}
 	code := unknownPath
 	for i := range routes {
-		t := target{route: &routes[i], context: context, subject: qualify(context, ""), dry: dry}
+		t := target{route: &routes[i], context: context, subject: schema.Qualify(context, ""), dry: dry}
 		its, pattern, _ := strings.Cut(t.pattern, " /")
 		if !t.match(pattern, parts) {
 			continue
@@ -165,7 +166,7 @@ func (t *target) match(pattern string, parts []string) bool {
 		}
 		switch wanted {
 		case "{s}", "{s?}", "{a}":
-			t.subject = qualify(t.context, parts[0])
+			t.subject = schema.Qualify(t.context, parts[0])
 		case "{n}":
 			t.number = parts[0]
 		case parts[0]:
@@ -218,7 +219,7 @@ func (r *Registry) serve(ctx context.Context, req *Request) (_ any, err error) {
 		}
 	}
 	if strings.Contains(c.pattern, "{a}") {
-		c.subject = qualify(contextOf(c.subject), cmp.Or(c.view.snapshot(c.subject).config.text("alias"), c.subject))
+		c.subject = schema.Qualify(schema.ContextOf(c.subject), cmp.Or(c.view.snapshot(c.subject).config.text("alias"), c.subject))
 	}
 	return c.route.serve(c)
 }

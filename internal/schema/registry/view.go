@@ -41,7 +41,7 @@ func (s slot) key() key { return key{Type: keySchema, Subject: s.subject, Versio
 
 // target returns the place of a schema that this subject imports.
 func (r reference) target(importer string) slot {
-	return slot{qualify(contextOf(importer), r.Subject), r.Version}
+	return slot{schema.Qualify(schema.ContextOf(importer), r.Subject), r.Version}
 }
 
 // version is a version of a subject. It never changes: a new one takes its place.
@@ -178,7 +178,7 @@ func (w *view) clear(e *entry) {
 
 // covers reports whether scope is the subject, or its whole context.
 func covers(scope, subject string) bool {
-	return scope == subject || isContext(scope) && contextOf(scope) == contextOf(subject)
+	return scope == subject || isContext(scope) && schema.ContextOf(scope) == schema.ContextOf(subject)
 }
 
 // replace puts a version into its place. With nil, it empties the place.
@@ -201,7 +201,7 @@ func (w *view) replace(s *subject, number int32, v *version) {
 	default:
 		return
 	}
-	w.idsOf(contextOf(s.name)).replace(old, v)
+	w.idsOf(schema.ContextOf(s.name)).replace(old, v)
 	if old != nil {
 		for _, r := range old.references {
 			setList(w.importers, r.target(s.name), without(w.importers[r.target(s.name)], old))
@@ -284,7 +284,7 @@ func (s *subject) selected(deleted bool) []*version {
 func (w *view) snapshot(name string) *snapshot {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
-	return &snapshot{w.copyOf(name), w.copyOf(qualify(contextOf(name), ""))}
+	return &snapshot{w.copyOf(name), w.copyOf(schema.Qualify(schema.ContextOf(name), ""))}
 }
 
 func (w *view) copyOf(name string) subject {

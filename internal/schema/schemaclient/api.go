@@ -56,22 +56,12 @@ type Reference struct {
 }
 
 // ContextOf returns the prefix :.CONTEXT: of a subject. It is empty for the default context.
-func ContextOf(subject string) string {
-	if rest, ok := strings.CutPrefix(subject, ":."); ok {
-		if name, _, ok := strings.Cut(rest, ":"); ok && name != "" {
-			return ":." + name + ":"
-		}
-	}
-	return ""
-}
+func ContextOf(subject string) string { return schema.Qualify(schema.ContextOf(subject), "") }
 
 // Target returns the version that a reference of a schema in this subject means. A name without a context belongs to
 // the context of the subject.
 func (r Reference) Target(subject string) Place {
-	if strings.HasPrefix(r.Subject, ":.") {
-		return Place{strings.TrimPrefix(r.Subject, ":.:"), r.Version}
-	}
-	return Place{ContextOf(subject) + r.Subject, r.Version}
+	return Place{schema.Qualify(schema.ContextOf(subject), r.Subject), r.Version}
 }
 
 // segment returns a subject as a part of a path. Servers would take the names . and .. for directories.
@@ -116,7 +106,7 @@ func (c *Client) Subjects(ctx context.Context, deleted bool) ([]string, error) {
 		return nil, err
 	}
 	for _, name := range contexts {
-		if name == "." {
+		if name == schema.DefaultContext {
 			continue
 		}
 		query := url.Values{"subjectPrefix": {":" + name + ":"}, "deleted": {strconv.FormatBool(deleted)}}

@@ -9,25 +9,20 @@ import (
 	"net/url"
 	"slices"
 	"sync"
-	"sync/atomic"
+
+	"chronik/internal/base/task"
 )
 
 // each calls f for all items, several at a time. It stops at the first error.
 func each[T any](ctx context.Context, items []T, f func(context.Context, int, T) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	var next atomic.Int64
-	var wg sync.WaitGroup
-	for range min(parallel, len(items)) {
-		wg.Go(func() {
-			for i := int(next.Add(1) - 1); i < len(items) && ctx.Err() == nil; i = int(next.Add(1) - 1) {
-				if err := f(ctx, i, items[i]); err != nil {
-					cancel(err)
-				}
-			}
-		})
-	}
-	wg.Wait()
+	_ = task.Each(len(items), parallel, func(i int) error { // the context keeps the first error
+		if err := f(ctx, i, items[i]); err != nil {
+			cancel(err)
+		}
+		return ctx.Err()
+	})
 	return context.Cause(ctx)
 }
 

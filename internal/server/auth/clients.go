@@ -2,7 +2,6 @@ package auth
 
 import (
 	"context"
-	"log/slog"
 	"sync"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
-	"chronik/internal/raft/transport"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
 	"chronik/internal/server/wire"
@@ -22,21 +20,14 @@ import (
 
 // Options of the Clients. All are needed.
 type Options struct {
-	Node         ident.NodeID
+	peers.Self
 	Config       *config.Config
-	Log          *slog.Logger
-	Wall         func() time.Time
 	Certificates *Certificates
 	Logins       *Logins
 	Audit        *audit.Log
-	Metadata     *metadata.Cache
 	Wire         *wire.Server
-	Peers        peers.Peers
 	// May decides whether a client has access.
 	May func(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool
-	// Submit changes the metadata. ReadMetadata returns once the Image here is as new as the call.
-	Submit       func(context.Context, metadata.Command) (any, error)
-	ReadMetadata func(context.Context) error
 }
 
 // Clients has the connections of clients, and ends those of clients that have lost their access.
@@ -63,7 +54,9 @@ func (c *Clients) Run(ctx context.Context) {
 func (c *Clients) Wait() { c.closing.Wait() }
 
 // methodDisconnect closes a user's connections on a node.
-const methodDisconnect transport.Method[disconnectRequest, disconnectAnswer] = "security.disconnect"
+var methodDisconnect = peers.Method[disconnectRequest, disconnectAnswer]{
+	Name: "security.disconnect", Timeout: disconnectWait,
+}
 
 // disconnectWait is the time that a node has for its answer.
 const disconnectWait = 5 * time.Second
@@ -74,7 +67,6 @@ type disconnectRequest struct {
 
 type disconnectAnswer struct {
 	Closed int `json:"closed"`
-	err    error
 }
 
 // closeDeleted closes the connections of users that a change of the metadata has deleted (A4). It does not block.
@@ -91,13 +83,11 @@ func (c *Clients) closeDeleted(old, cur *metadata.Image) {
 }
 
 // AddMethods adds the methods that the Clients answer.
-func (c *Clients) AddMethods(m transport.Methods) { methodDisconnect.Handle(m, c.serveDisconnect) }
+func (c *Clients) AddMethods(m peers.Methods) { methodDisconnect.Handle(m, c.serveDisconnect) }
 
 // serveDisconnect ends a user's connections and sessions on this node. Its Image is then as new as the caller's, so a
 // deleted user cannot log in again.
-func (c *Clients) serveDisconnect(
-	ctx context.Context, _ transport.PeerInfo, r disconnectRequest,
-) (a disconnectAnswer, err error) {
+func (c *Clients) serveDisconnect(ctx context.Context, r disconnectRequest) (a disconnectAnswer, err error) {
 	err = c.opt.ReadMetadata(ctx)
 	if err == nil {
 		c.sessions.endAllOf(r.User)
@@ -108,32 +98,17 @@ func (c *Clients) serveDisconnect(
 
 // Disconnect closes a user's connections on all nodes. It returns their number and the nodes that did not answer.
 func (c *Clients) Disconnect(ctx context.Context, user string) (closed int, silent []ident.NodeID) {
-	nodes := peers.Nodes(c.opt.Metadata.Image(), c.opt.Node)
-	for i, a := range peers.Each(nodes, func(node ident.NodeID) disconnectAnswer {
-		return c.disconnectOn(ctx, node, user)
-	}) {
-		closed += a.Closed
-		if a.err != nil {
-			c.opt.Log.Warn("a node did not close a user's connections", "peer", int32(nodes[i]), "user", user, "err",
-				a.err)
-			silent = append(silent, nodes[i])
+	ctx, cancel := context.WithTimeout(ctx, disconnectWait) // for this node, too
+	defer cancel()
+	for _, r := range methodDisconnect.AskAll(ctx, c.opt.Self, disconnectRequest{user}) {
+		closed += r.Answer.Closed
+		if r.Err != nil {
+			c.opt.Log.Warn("a node did not close a user's connections",
+				"peer", int32(r.Node), "user", user, "err", r.Err)
+			silent = append(silent, r.Node)
 		}
 	}
 	return closed, silent
-}
-
-func (c *Clients) disconnectOn(ctx context.Context, node ident.NodeID, user string) (a disconnectAnswer) {
-	ctx, cancel := context.WithTimeout(ctx, disconnectWait)
-	defer cancel()
-	r := disconnectRequest{User: user}
-	var err error
-	if node == c.opt.Node {
-		a, err = c.serveDisconnect(ctx, transport.PeerInfo{}, r)
-	} else {
-		a, err = methodDisconnect.Call(ctx, c.opt.Peers.Within(disconnectWait), node, r)
-	}
-	a.err = err
-	return a
 }
 
 // Collect writes the number of clients by listener and protocol, and the counters of their connections.
@@ -175,18 +150,12 @@ func (l *Logins) protocol(c *acl.Client) string {
 // watchRevoked closes the connections of clients whose certificate was revoked.
 func (c *Clients) watchRevoked(ctx context.Context) {
 	closed := 0 // revoked certificates whose connections are closed; none is ever removed
-	for {
-		changed := c.opt.Metadata.Changed()
+	for range task.Changes(ctx, c.opt.Metadata.Changed) {
 		if revoked := c.opt.Metadata.Image().Security().Revoked; len(revoked) > closed {
 			closed = len(revoked)
 			if n := c.opt.Wire.CloseIf(func(client *acl.Client) bool { return revoked[client.Certificate] }); n > 0 {
 				c.opt.Log.Warn("closed connections of clients whose certificate was revoked", "connections", n)
 			}
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-changed:
 		}
 	}
 }

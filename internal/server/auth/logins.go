@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chronik/internal/base/config"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
@@ -198,10 +199,7 @@ func (l *Logins) Password(ctx context.Context, addr netip.Addr, user, password s
 		return err
 	}
 	l.audit.LoginFailed(&acl.Client{Listener: "admin", Addr: addr, TLS: true}, user, sasl.Plain, err.Error())
-	select {
-	case <-ctx.Done():
-	case <-time.After(l.guesses.Failed(from, user, time.Now())):
-	}
+	task.Sleep(ctx, l.guesses.Failed(from, user, time.Now()))
 	return errors.New(sasl.ForClient(err, "HTTP Basic"))
 }
 

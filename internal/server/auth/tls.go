@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/transport"
 	"chronik/internal/security/certs"
@@ -154,10 +155,7 @@ func (c *Certificates) WatchNodes(ctx context.Context, tr *transport.Transport, 
 		if maps.Equal(old.Security().Revoked, cur.Security().Revoked) {
 			return
 		}
-		select {
-		case revoked <- struct{}{}:
-		default:
-		}
+		task.Nudge(revoked)
 	})
 	defer stop()
 	tr.CheckCertificates() // the Image may have changed before Watch

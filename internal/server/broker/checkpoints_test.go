@@ -67,8 +67,8 @@ func TestOldReleaseIsRecognized(t *testing.T) {
 		return nil, fmt.Errorf("%w %q", transport.ErrUnknownMethod, method)
 	})
 	eventually(t, "the error", func() error { // the connection may be new
-		if _, err := s.peers.Within(time.Second).Call(t.Context(), 9, "new", nil); !errors.Is(err,
-			peers.ErrOldRelease) {
+		method := peers.Method[[]byte, []byte]{Name: "new", Timeout: time.Second}
+		if _, err := method.Ask(t.Context(), s.self, 9, nil); !errors.Is(err, peers.ErrOldRelease) {
 			return fmt.Errorf("%w, want %w", err, peers.ErrOldRelease)
 		}
 		return nil

@@ -22,7 +22,7 @@ import (
 	"chronik/internal/storage/txnmarker"
 )
 
-// cluster is the session as the Kafka handlers see it.
+// cluster is the session as the Kafka handlers and the other parts see it.
 type cluster struct{ s *session }
 
 var _ kafka.Cluster = cluster{}
@@ -40,7 +40,15 @@ func (c cluster) Current() bool {
 }
 
 // Upgraded implements group.Cluster.
-func (c cluster) Upgraded() bool { return len(c.s.member.Older(metadata.GroupEntries)) == 0 }
+func (c cluster) Upgraded() bool { return len(c.Older(metadata.GroupEntries)) == 0 }
+
+// Older implements peers.Cluster.
+func (c cluster) Older(entries int) []ident.NodeID { return c.s.member.Older(entries) }
+
+const settleTime = 20 * time.Millisecond
+
+// Settle implements peers.Cluster.
+func (c cluster) Settle(ctx context.Context) { c.s.controller.Pause(ctx, settleTime) }
 
 // ReadMetadata implements kafka.Cluster.
 func (c cluster) ReadMetadata(ctx context.Context) error {
@@ -157,9 +165,12 @@ func (c cluster) Deleting(ctx context.Context, topics []*metadata.Topic, remove 
 	return c.s.backup.Deleting(ctx, topics, remove)
 }
 
-// submitSaving is Submit for mirrors. It saves the last state of the topics that their copies replace.
-func (c cluster) submitSaving(ctx context.Context, cmd metadata.Command) (res any, err error) {
-	c.s.backup.Replacing(ctx, cmd, func() { res, err = c.Submit(ctx, cmd) })
+// savingCluster is the cluster for mirrors.
+type savingCluster struct{ cluster }
+
+// Submit saves the last state of the topics that mirrored topics replace.
+func (c savingCluster) Submit(ctx context.Context, cmd metadata.Command) (res any, err error) {
+	c.s.backup.Replacing(ctx, cmd, func() { res, err = c.cluster.Submit(ctx, cmd) })
 	return res, err
 }
 
@@ -187,7 +198,7 @@ func (c cluster) Config() kafka.Config {
 		DefaultPartitions: int32(cfg.Topic.DefaultPartitions),
 		ReplicationFactor: int16(cfg.Cluster.ReplicationFactor),
 		TxnPartitions:     int32(cfg.Txn.Partitions),
-		TopicSettings:     c.s.topicSettings,
+		TopicSettings:     topicSettings(cfg),
 		ObjectStore:       c.s.bucket != nil,
 		MaxFetchSessions:  cfg.Kafka.MaxFetchSessions,
 		DataDir:           cfg.Node.DataDir,

@@ -50,7 +50,7 @@ func (s *session) minReplicas(spec raftgroup.Spec) int {
 	if t == nil {
 		return 1
 	}
-	return s.settingsOf(img, t).MinInsyncReplicas
+	return s.self.Settings(img, t).MinInsyncReplicas
 }
 
 // succession returns the nodes that shall lead a group, in the order of its replicas. The metadata group has no such
@@ -164,16 +164,11 @@ func topicSettings(c *config.Config) map[string]string {
 	return set
 }
 
-// settingsOf returns the settings that hold for a topic.
-func (s *session) settingsOf(img *metadata.Image, t *metadata.Topic) topicconfig.Values {
-	return topicconfig.Effective(s.topicSettings, img.TopicDefaults(), t.Configs)
-}
-
 // compacts reports whether a topic has cleanup.policy=compact.
 func (s *session) compacts(topic string) bool {
 	img := s.meta.Image()
 	t := img.Topic(topic)
-	return t != nil && s.settingsOf(img, t).Compact
+	return t != nil && s.self.Settings(img, t).Compact
 }
 
 // olderProducers returns the partition.Opener.Older of a replica that is opened now. While a node starts, its Image may

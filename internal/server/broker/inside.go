@@ -19,6 +19,7 @@ import (
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/peers"
 	"chronik/internal/raft/transport"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/kafka"
@@ -31,7 +32,7 @@ import (
 
 // methodKafka sends a Kafka request to another node. The request is the length of the client's identity (2 bytes), the
 // identity as JSON, and the request as on a connection of a client. The answer is that of such a connection.
-const methodKafka transport.Method[[]byte, []byte] = "kafka.request"
+var methodKafka = peers.Method[[]byte, []byte]{Name: "kafka.request", Timeout: insideTimeout}
 
 // Limits of requests in memory.
 const (
@@ -197,7 +198,7 @@ func (s *session) relay(c *relayed, from net.Conn, node ident.NodeID, head []byt
 			return // the client has ended the connection
 		}
 		req := append(head[:len(head):len(head)], frame...)
-		answer, err := methodKafka.Call(s.life, s.peers.Within(insideTimeout), node, req)
+		answer, err := methodKafka.Ask(s.life, s.self, node, req)
 		if err != nil {
 			c.mu.Lock()
 			c.cause = fmt.Errorf("node %d: %w", node, err)
@@ -240,7 +241,7 @@ func decodeAsked(b []byte) (id asker, frame []byte, err error) {
 var errAsked = errors.New("malformed request of another node")
 
 // serveAsked answers a Kafka request that another node relays.
-func (s *session) serveAsked(ctx context.Context, _ transport.PeerInfo, req []byte) ([]byte, error) {
+func (s *session) serveAsked(ctx context.Context, req []byte) ([]byte, error) {
 	id, frame, err := decodeAsked(req)
 	if err != nil {
 		return nil, err

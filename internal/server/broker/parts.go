@@ -59,7 +59,11 @@ func (s *session) makeTransport() (err error) {
 		Node: s.node, Listen: s.ls.raft, Peers: addrs, Handler: s.b.opt.Net.receive(peerHandler{s}),
 		Dial: s.b.opt.Net.Dial, TLS: s.b.certs.ForNodes(s.meta), Logger: s.log,
 	})
-	s.peers = peers.Peers{Self: s.node, Transport: s.tr}
+	s.self = peers.Self{
+		Cluster: cluster{s}, Node: s.node, Log: s.log, Wall: s.b.opt.Wall, Life: s.life, Metadata: s.meta,
+		Leaders: s.leaders, Sender: s.tr, Methods: peers.NewMethods(), TopicSettings: topicSettings(s.cfg),
+		Replication: int16(s.cfg.Cluster.ReplicationFactor),
+	}
 	return err
 }
 
@@ -114,25 +118,18 @@ func (s *session) makeHost() error {
 // makeTiers makes the part that moves old segments to the object store.
 func (s *session) makeTiers() {
 	s.tiers = tiering.New(tiering.Options{
-		Node: s.node, Log: s.log, Wall: s.b.opt.Wall, Bucket: s.bucket, Metadata: s.meta, Host: s.host,
-		Partitions: &s.served.partitions, Peers: s.peers, Submit: cluster{s}.Submit, Settings: s.settingsOf,
-		Alive: cluster{s}.Alive,
-		Older: func(entries int) []ident.NodeID { return s.member.Older(entries) },
+		Self: s.self, Bucket: s.bucket, Host: s.host, Partitions: &s.served.partitions,
 	})
 }
 
 func (s *session) makeMirrors() {
+	self := s.self
+	self.Cluster = savingCluster{cluster{s}}
 	s.mirrors = mirror.New(mirror.Options{
-		Node: s.node, Log: s.log, Wall: s.b.opt.Wall, Clients: s.cfg.Mirror.Clients, Dial: s.b.opt.Net.Dial,
-		Metadata: s.meta, Leaders: s.leaders, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators,
-		Host: s.host, Peers: s.peers,
-		Submit: cluster{s}.submitSaving, ReadMetadata: cluster{s}.ReadMetadata, Alive: cluster{s}.Alive,
-		Replication: int16(s.cfg.Cluster.ReplicationFactor), OffsetsRetention: s.cfg.Group.OffsetsRetention,
-		HeldBytes: requestMemory / 8, DiskFull: s.disk.Full, Settle: s.settle, Life: s.life,
+		Self: self, Clients: s.cfg.Mirror.Clients, Dial: s.b.opt.Net.Dial, Host: s.host,
+		Partitions: &s.served.partitions, Coordinators: &s.served.coordinators,
+		OffsetsRetention: s.cfg.Group.OffsetsRetention, HeldBytes: requestMemory / 8, DiskFull: s.disk.Full,
 		ListACLs: operate.ListACLs, ListQuotas: operate.ListQuotas,
-		Settings: func(own map[string]string) topicconfig.Values {
-			return topicconfig.Effective(s.topicSettings, s.meta.Image().TopicDefaults(), own)
-		},
 		Yield: func() *snapshot.Yield {
 			return snapshot.NewYield(s.b.traffic.Waits(), int64(s.cfg.Snapshot.YieldBytesPerSecond))
 		},
@@ -142,8 +139,7 @@ func (s *session) makeMirrors() {
 // makeShares makes the parts that deliver the records of share groups.
 func (s *session) makeShares() {
 	s.shareLink = sharerpc.New(sharerpc.Options{
-		Metadata: s.meta, Leaders: s.leaders, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators,
-		Peers: s.peers,
+		Self: s.self, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators,
 	})
 	s.shares = share.New(share.Options{Send: s.shareLink.Send, Wall: s.b.opt.Wall, Log: s.log})
 }
@@ -151,11 +147,8 @@ func (s *session) makeShares() {
 // makeSchemas connects the schema registry with the node.
 func (s *session) makeSchemas() {
 	s.schemas = router.New(router.Options{
-		Metadata: s.meta, Leaders: s.leaders, Schemas: &s.served.schemas, Peers: s.peers, Rights: s.kafka,
-		Audit:  s.audit,
-		Submit: cluster{s}.Submit, ReadMetadata: cluster{s}.ReadMetadata, Alive: cluster{s}.Alive,
-		Upgraded: cluster{s}.Upgraded, Settings: s.settingsOf, Ready: s.serving.Load, Claims: s.mirrors.Claims,
-		Replication: int16(s.cfg.Cluster.ReplicationFactor), Version: s.b.opt.Version, Wall: s.b.opt.Wall, Log: s.log,
+		Self: s.self, Schemas: &s.served.schemas, Rights: s.kafka, Audit: s.audit, Ready: s.serving.Load,
+		Claims: s.mirrors.Claims, Version: s.b.opt.Version,
 	})
 	s.served.schemaOptions = s.schemas.RegistryOptions()
 }
@@ -178,56 +171,43 @@ func (s *session) makeRooms() {
 		Controller: s.controller, Applies: s.member.Applies, Saw: s.memory.Witness.Saw,
 	})
 	s.txns = txnrpc.New(txnrpc.Options{
-		Node: s.node, Log: s.log, Metadata: s.meta, Leaders: s.leaders, Partitions: &s.served.partitions,
-		Coordinators: &s.served.coordinators, TxnCoordinators: &s.served.txnCoordinators, Stats: s.b.txns,
+		Self: s.self, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators,
+		TxnCoordinators: &s.served.txnCoordinators, Stats: s.b.txns,
 		Send: func(node ident.NodeID, frame ...[]byte) bool {
 			return s.tr.Send(node, transport.Control, frame...)
 		},
-		ReadMetadata: s.controller.ReadMetadata, Settle: s.settle, Life: s.life,
 	})
 	s.backup = backup.New(backup.Options{
-		Node: s.node, Config: s.cfg, Log: s.log, FS: s.b.fs, Bucket: s.bucket, DataDir: s.dataDir, Metadata: s.meta,
-		Host: s.host, Partitions: &s.served.partitions, Server: s.server, Transport: s.tr, Peers: s.peers, Life: s.life,
-		Phase: func() string { return s.phase.Load().(string) }, Wall: s.b.opt.Wall, DiskShort: s.disk.Short,
-		ReadMetadata: s.controller.ReadMetadata,
+		Self: s.self, Config: s.cfg, FS: s.b.fs, Bucket: s.bucket, DataDir: s.dataDir, Host: s.host,
+		Partitions: &s.served.partitions, Server: s.server, Transport: s.tr, DiskShort: s.disk.Short,
+		Phase: func() string { return s.phase.Load().(string) },
 	})
 	s.clients = auth.NewClients(auth.Options{
-		Node: s.node, Config: s.cfg, Log: s.log, Wall: s.b.opt.Wall, Certificates: s.b.certs, Logins: s.logins,
-		Audit: s.audit, Metadata: s.meta, Wire: s.wire, Peers: s.peers, May: s.kafka.May, Submit: s.controller.Submit,
-		ReadMetadata: s.controller.ReadMetadata,
+		Self: s.self, Config: s.cfg, Certificates: s.b.certs, Logins: s.logins, Audit: s.audit, Wire: s.wire,
+		May: s.kafka.May,
 	})
 	s.lag = consumerlag.New(consumerlag.Options{
-		Node: s.node, Log: s.log, Metadata: s.meta, Leaders: s.leaders, Partitions: &s.served.partitions,
-		Coordinators: &s.served.coordinators, Peers: s.peers,
+		Self: s.self, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators,
 	})
-	s.history = &traffic.History{
-		Traffic: &s.b.traffic, Node: s.node, Metadata: s.meta, Wall: s.b.opt.Wall, Peers: s.peers,
-		DiskSize: s.disk.Size,
-	}
+	s.history = &traffic.History{Self: s.self, Traffic: &s.b.traffic, DiskSize: s.disk.Size}
 	s.space = &diskguard.Space{
 		Log: s.log, Disk: s.disk, Raftlog: s.rlog, Host: s.host, Partitions: &s.served.partitions, Transport: s.tr,
 	}
 	s.upkeep = cleaner.New(cleaner.Options{
-		Config: s.cfg, Log: s.log, Wall: s.b.opt.Wall, FS: s.b.fs, ReplicasDir: s.replicasDir(), Raftlog: s.rlog,
-		Metadata: s.meta, Leaders: s.leaders, Partitions: &s.served.partitions, Damage: s.b.damage,
-		Settings: s.settingsOf,
-		Older:    s.member.Older, DiskTight: s.disk.Tight, Settle: s.settle, Peers: s.peers, Submit: cluster{s}.Submit,
-		ReadMetadata: s.controller.ReadMetadata, SourceStart: s.mirrors.SourceStart,
-		DropOffsets: s.served.dropOffsets, HeldOffsets: s.served.heldOffsets,
+		Self: s.self, Config: s.cfg, FS: s.b.fs, ReplicasDir: s.replicasDir(), Raftlog: s.rlog,
+		Partitions: &s.served.partitions, Damage: s.b.damage, DiskTight: s.disk.Tight,
+		SourceStart: s.mirrors.SourceStart, DropOffsets: s.served.dropOffsets, HeldOffsets: s.served.heldOffsets,
 		Yield: func() *snapshot.Yield {
 			return snapshot.NewCalmYield(s.b.traffic.Waits(), int64(s.cfg.Snapshot.YieldBytesPerSecond))
 		},
 	})
 	s.makeClones()
 	s.observe = observe.New(observe.Options{
-		Node: s.node, Version: s.b.opt.Version, Replication: s.cfg.Cluster.ReplicationFactor, Log: s.log,
-		Wall: s.b.opt.Wall, DataDir: s.dataDir, Raftlog: s.rlog, Metadata: s.meta,
-		Leaders: s.leaders, Lagging: s.lagging,
+		Self: s.self, Version: s.b.opt.Version, DataDir: s.dataDir, Raftlog: s.rlog, Lagging: s.lagging,
 		Host: s.host, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators, Transport: s.tr,
-		Peers: s.peers, Server: s.server, Receiver: s.receiver,
+		Server: s.server, Receiver: s.receiver, Cloning: s.clones.Progress,
 		Controller: s.controller, Audit: s.audit, Certificates: s.b.certs, Member: s.member, Disk: s.disk,
 		Damage: s.b.damage, Cleaner: s.upkeep.Cleaner, Backup: s.backup, Txns: s.txns, Lag: s.lag, Starting: s.starting,
 		Mirrors: s.mirrors, Tiers: s.tiers, Requests: s.requests, Remote: s.remote,
-		Cloning: s.clones.Progress,
 	})
 }

@@ -63,12 +63,12 @@ func (h peerHandler) Call(ctx context.Context, from transport.PeerInfo, method s
 // makeMethods collects the methods that the session answers. Those of package snapshot are not among them, because it
 // uses the memory of its answers again.
 func (s *session) makeMethods() {
-	m := transport.Methods{}
-	s.controller.AddMethods(m)
-	s.member.AddMethods(m)
+	m := s.self.Methods
+	s.controller.AddMethods(m.Methods)
+	s.member.AddMethods(m.Methods)
 	s.clients.AddMethods(m)
 	s.backup.AddMethods(m)
-	s.space.AddMethods(m)
+	s.space.AddMethods(m.Methods)
 	s.observe.AddMethods(m)
 	s.history.AddMethods(m)
 	s.lag.AddMethods(m)
@@ -79,7 +79,7 @@ func (s *session) makeMethods() {
 	s.tiers.AddMethods(m)
 	s.upkeep.AddMethods(m)
 	methodKafka.Handle(m, s.serveAsked)
-	s.methods = m
+	s.methods = m.Methods
 }
 
 // Sent implements transport.Recycler.

@@ -45,7 +45,6 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 		},
 		txnOptions: s.txnOptions,
 	}
-	s.topicSettings = topicSettings(cfg)
 	s.life, s.cancel = context.WithCancel(context.Background())
 	s.setPhase("opening the store")
 	s.leaders, s.lagging = leaders.New(s.node), leaders.NewLagging()

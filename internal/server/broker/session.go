@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
@@ -83,14 +82,12 @@ type session struct {
 	log  *slog.Logger
 	node ident.NodeID
 	ls   *listeners
-	// topicSettings are this node's values of topic settings. They hold where neither the topic nor the cluster has
-	// one.
-	topicSettings map[string]string
+	// self is the node as its parts see it.
+	self peers.Self
 
 	storage
 	clientSide
 	tr       *transport.Transport
-	peers    peers.Peers
 	methods  transport.Methods
 	server   *snapshot.Server
 	receiver *snapshot.Receiver
@@ -159,11 +156,6 @@ func (s *session) endWith(err error) {
 	default: // it is ending already
 	}
 }
-
-const settleTime = 20 * time.Millisecond
-
-// settle waits after an event, so that changes that come together are handled in one pass.
-func (s *session) settle(ctx context.Context) { s.controller.Pause(ctx, settleTime) }
 
 // RaftGroups returns the node's groups and their shared log, nil after its end. A simulation compares sent frames with
 // the log, and moves leaderships.

@@ -43,10 +43,8 @@ func (s *session) segmentsOf(g ident.RaftGroupID) []segment.Info {
 // makeClones makes the part that copies topics within the object store.
 func (s *session) makeClones() {
 	s.clones = clone.New(clone.Options{
-		Node: s.node, Log: s.log, Wall: s.b.opt.Wall, Bucket: s.bucket, Metadata: s.meta, Leaders: s.leaders,
-		Partitions: &s.served.partitions, Coordinators: &s.served.coordinators, Peers: s.peers, Cluster: cluster{s},
-		Tiers: s.tiers, Rights: s.kafka, Audit: s.audit,
-		Upload: s.backup.UploadNow, Swept: s.upkeep.Swept, Settings: s.settingsOf, Older: s.member.Older,
-		Replication: int16(s.cfg.Cluster.ReplicationFactor), Life: s.life, WriteFailure: s.backup.WriteFailure,
+		Self: s.self, Bucket: s.bucket, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators,
+		Tiers: s.tiers, Rights: s.kafka, Audit: s.audit, Upload: s.backup.UploadNow, Swept: s.upkeep.Swept,
+		WriteFailure: s.backup.WriteFailure,
 	})
 }

@@ -11,14 +11,14 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/peers"
-	"chronik/internal/raft/transport"
 	"chronik/internal/server/health"
 )
 
 // methodBrief asks a node for its brief. The request may have the tag of the last answer (8 bytes). If the
 // state still has this tag, the answer leaves it out.
-const methodBrief transport.Method[[]byte, brief] = "admin.brief"
+var methodBrief = peers.Method[[]byte, brief]{Name: "admin.brief", Timeout: stateTimeout}
 
 // brief is the state of a node in few bytes, because most replicas of a large cluster have nothing to report.
 type brief struct {
@@ -142,7 +142,7 @@ func (v *View) briefSince(tag uint64) *brief {
 	}
 }
 
-func (v *View) serveBrief(_ context.Context, _ transport.PeerInfo, req []byte) (brief, error) {
+func (v *View) serveBrief(_ context.Context, req []byte) (brief, error) {
 	tag := uint64(0)
 	if len(req) == 8 {
 		tag = binary.BigEndian.Uint64(req)
@@ -160,14 +160,11 @@ func (b *brief) check() error {
 
 // askBrief asks a node for its brief. With a tag other than 0, the answer may be that the state is the same.
 func (v *View) askBrief(ctx context.Context, node int32, tag uint64) (*brief, error) {
-	if node == v.Node() {
-		return v.briefSince(tag), nil
-	}
 	var req []byte
 	if tag != 0 {
 		req = binary.BigEndian.AppendUint64(req, tag)
 	}
-	b, err := methodBrief.Call(ctx, v.opt.Peers.Within(stateTimeout), ident.NodeID(node), req)
+	b, err := methodBrief.Ask(ctx, v.opt.Self, ident.NodeID(node), req)
 	if errors.Is(err, peers.ErrOldRelease) {
 		var st api.State
 		st, err = v.askState(ctx, node)
@@ -190,14 +187,8 @@ type briefAnswer struct {
 
 // askBriefs asks all other nodes at the same time.
 func (v *View) askBriefs(ctx context.Context, tags map[int32]uint64) map[int32]briefAnswer {
-	var others []int32
-	for _, node := range v.nodeIDs() {
-		if node != v.Node() {
-			others = append(others, node)
-		}
-	}
 	out := map[int32]briefAnswer{}
-	v.askEach(ctx, others, tags, out)
+	v.askEach(ctx, NodeIDs(v.opt.Others()), tags, out)
 	return out
 }
 
@@ -213,7 +204,7 @@ func (v *View) askAgain(ctx context.Context, answers map[int32]briefAnswer) {
 }
 
 func (v *View) askEach(ctx context.Context, nodes []int32, tags map[int32]uint64, out map[int32]briefAnswer) {
-	answers := peers.Each(nodes, func(node int32) briefAnswer {
+	answers := task.Map(nodes, func(node int32) briefAnswer {
 		b, err := v.askBrief(ctx, node, tags[node])
 		return briefAnswer{b, err}
 	})

@@ -12,15 +12,14 @@ import (
 	"chronik/internal/base/codec"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/leaders"
-	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
-	"chronik/internal/raft/transport"
 	"chronik/internal/server/health"
 )
 
 // methodState asks a node for its state. Nodes up to release 0.4.0 do not know it.
-const methodState transport.Method[struct{}, state] = "admin.state"
+var methodState = peers.Method[struct{}, state]{Name: "admin.state", Timeout: stateTimeout}
 
 // stateTimeout is the time that another node has to report its state.
 const stateTimeout = 2 * time.Second
@@ -30,17 +29,13 @@ func (v *View) ownState() api.State {
 }
 
 // AddMethods adds the methods that the View answers.
-func (v *View) AddMethods(m transport.Methods) {
-	methodState.Handle(m, func(context.Context, transport.PeerInfo, struct{}) (state, error) {
+func (v *View) AddMethods(m peers.Methods) {
+	methodState.Handle(m, func(context.Context, struct{}) (state, error) {
 		return state(v.ownState()), nil
 	})
 	methodBrief.Handle(m, v.serveBrief)
-	methodStorage.Handle(m, func(_ context.Context, _ transport.PeerInfo, id metadata.TopicID) (nodeStorage, error) {
-		return v.ownStorage(id), nil
-	})
-	methodQuorum.Handle(m, func(context.Context, transport.PeerInfo, struct{}) (leaders.Quorum, error) {
-		return v.ownQuorum(), nil
-	})
+	methodStorage.Handle(m, v.serveStorage)
+	methodQuorum.Handle(m, v.serveQuorum)
 }
 
 // StateOf implements admin.Source.
@@ -53,10 +48,7 @@ func (v *View) StateOf(ctx context.Context, node int32) (api.State, error) {
 }
 
 func (v *View) askState(ctx context.Context, node int32) (api.State, error) {
-	if node == v.Node() {
-		return v.ownState(), nil
-	}
-	st, err := methodState.Call(ctx, v.opt.Peers.Within(stateTimeout), ident.NodeID(node), struct{}{})
+	st, err := methodState.Ask(ctx, v.opt.Self, ident.NodeID(node), struct{}{})
 	if errors.Is(err, peers.ErrOldRelease) {
 		err = hint.With(errors.New("it is of release 0.4.0 or older"),
 			"finish the upgrade; 'chronik status' can ask it")
@@ -77,13 +69,13 @@ func (s *state) UnmarshalJSON(b []byte) error {
 }
 
 // Health implements admin.Source.
-func (v *View) Health(ctx context.Context) api.Health { return v.look(ctx, v.askState).Health }
+func (v *View) Health(ctx context.Context) api.Health { return v.look(ctx).Health }
 
 // look asks all nodes for their state.
-func (v *View) look(ctx context.Context, ask func(context.Context, int32) (api.State, error)) *health.View {
+func (v *View) look(ctx context.Context) *health.View {
 	cl := v.knownCluster()
-	answers := peers.Each(cl.Nodes, func(n api.Node) health.Answer {
-		st, err := ask(ctx, n.ID)
+	answers := task.Map(cl.Nodes, func(n api.Node) health.Answer {
+		st, err := v.askState(ctx, n.ID)
 		if err != nil {
 			return health.Answer{Err: err}
 		}
@@ -118,7 +110,7 @@ func (v *View) CaughtUp(ctx context.Context) error {
 			return fmt.Errorf("the replica of %s has not caught up with its leader", p.Name())
 		}
 	}
-	return v.look(ctx, v.askState).CaughtUp(v.Node())
+	return v.look(ctx).CaughtUp(v.Node())
 }
 
 // Lags reports whether the replica of a group on a node is not in sync. A leader has all committed records, even if it

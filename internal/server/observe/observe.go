@@ -11,16 +11,12 @@
 package observe
 
 import (
-	"log/slog"
-	"time"
-
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/controller"
 	"chronik/internal/cluster/identity"
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/membership"
-	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/coordinator/group/consumerlag"
@@ -43,21 +39,15 @@ import (
 
 // Options of a View. All but Requests and Remote are needed.
 type Options struct {
-	Node         ident.NodeID
+	peers.Self
 	Version      string
-	Replication  int // cluster.replication_factor
-	Log          *slog.Logger
-	Wall         func() time.Time
 	DataDir      *identity.DataDir
 	Raftlog      *raftlog.Log
-	Metadata     *metadata.Cache
-	Leaders      *leaders.Table
 	Lagging      *leaders.Lagging
 	Host         *raftgroup.Host
 	Partitions   *replicas.Partitions
 	Coordinators *replicas.Table[*group.Coordinator]
 	Transport    *transport.Transport
-	Peers        peers.Peers
 	Server       *snapshot.Server
 	Receiver     *snapshot.Receiver
 	Controller   *controller.Controller

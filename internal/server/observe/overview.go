@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
-	"chronik/internal/cluster/peers"
+	"chronik/internal/base/task"
 	"chronik/internal/coordinator/group/consumerlag"
 	"chronik/internal/server/health"
 	"chronik/internal/server/operate"
@@ -85,7 +85,7 @@ func (b *brief) complete(names map[uint64]named) api.State {
 func (v *View) Sizes(ctx context.Context) operate.Sizes {
 	cl := v.Cluster()
 	names := namesOf(&cl)
-	states := peers.Each(cl.Nodes, func(n api.Node) api.State {
+	states := task.Map(cl.Nodes, func(n api.Node) api.State {
 		b, err := v.askBrief(ctx, n.ID, 0)
 		if err != nil {
 			return api.State{}
@@ -298,9 +298,4 @@ func backupOf(nodes []api.NodeOverview, briefs map[int32]briefAnswer) *api.Backu
 		out.Last = time.Unix(last, 0).UTC()
 	}
 	return out
-}
-
-// nodeIDs returns the nodes of the cluster, and this one even if it does not know its cluster yet.
-func (v *View) nodeIDs() []int32 {
-	return NodeIDs(peers.Nodes(v.opt.Metadata.Image(), v.opt.Node))
 }

@@ -69,7 +69,7 @@ func (v *View) Cluster() api.Cluster {
 	}
 	img := v.opt.Metadata.Image()
 	c.ClusterID, c.MetaIndex = img.ClusterID, uint64(img.Index)
-	c.ObjectStore, c.ReplicationFactor = v.opt.Backup.ObjectStore(), v.opt.Replication
+	c.ObjectStore, c.ReplicationFactor = v.opt.Backup.ObjectStore(), int(v.opt.Replication)
 	c.Ancestors, c.RestoreInfo = img.Tiers.Ancestors, cleaner.RestoreInfoOf(img)
 	for _, b := range img.ShownBrokers() {
 		c.Nodes = append(c.Nodes, api.Node{
@@ -360,4 +360,4 @@ func NodeIDs(nodes []ident.NodeID) []int32 {
 }
 
 // Moves implements admin.Source.
-func (v *View) Moves(ctx context.Context) api.Moves { return v.look(ctx, v.askState).Moves }
+func (v *View) Moves(ctx context.Context) api.Moves { return v.look(ctx).Moves }

@@ -14,12 +14,11 @@ import (
 	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/raft/raftgroup"
-	"chronik/internal/raft/transport"
 	"chronik/internal/storage/partition"
 )
 
 // methodStorage asks a node where it has the records of a topic.
-const methodStorage transport.Method[metadata.TopicID, nodeStorage] = "admin.storage"
+var methodStorage = peers.Method[metadata.TopicID, nodeStorage]{Name: "admin.storage", Timeout: stateTimeout}
 
 // nodeStorage is the part of one node in an api.TopicStorage.
 type nodeStorage struct {
@@ -50,11 +49,11 @@ func (v *View) tierOf(g ident.RaftGroupID, of partition.Stats) api.ReplicaTier {
 	return t
 }
 
-func (v *View) ownStorage(id metadata.TopicID) nodeStorage {
+func (v *View) serveStorage(_ context.Context, id metadata.TopicID) (nodeStorage, error) {
 	out := nodeStorage{ObjectStore: v.opt.Requests != nil}
 	t := v.opt.Metadata.Image().TopicByID(id)
 	if t == nil {
-		return out
+		return out, nil
 	}
 	for _, mp := range t.Partitions {
 		out.Requests = out.Requests.Plus(v.opt.Requests.RaftGroup(mp.RaftGroup)) // also for an earlier replica here
@@ -71,7 +70,7 @@ func (v *View) ownStorage(id metadata.TopicID) nodeStorage {
 			}})
 		}
 	}
-	return out
+	return out, nil
 }
 
 // TopicStorage implements admin.Source.
@@ -81,17 +80,7 @@ func (v *View) TopicStorage(ctx context.Context, topic string) (api.TopicStorage
 	if t == nil {
 		return api.TopicStorage{}, fmt.Errorf("topic %s: %w", topic, api.ErrNotFound)
 	}
-	nodes := peers.Nodes(img, v.opt.Node)
-	answers := peers.Each(nodes, func(node ident.NodeID) *nodeStorage {
-		if node == v.opt.Node {
-			return new(v.ownStorage(t.ID))
-		}
-		if a, err := methodStorage.Call(ctx, v.opt.Peers.Within(stateTimeout), node, t.ID); err == nil {
-			return &a
-		}
-		return nil
-	})
-	out := sumStorage(nodes, answers)
+	out := sumStorage(methodStorage.AskAll(ctx, v.opt.Self, t.ID))
 	out.Tiered, out.Origin = t.Tiered(), originView(img, t.Origin)
 	if out.Tiered && out.DiskBytes > 0 && out.WaitingBytes == 0 {
 		out.StaysLocal = v.opt.Tiers.StaysLocal(img, t)
@@ -99,15 +88,16 @@ func (v *View) TopicStorage(ctx context.Context, topic string) (api.TopicStorage
 	return out, nil
 }
 
-// sumStorage combines the answers of the nodes. That of a silent node is nil.
-func sumStorage(nodes []ident.NodeID, answers []*nodeStorage) api.TopicStorage {
+// sumStorage combines the answers of the nodes.
+func sumStorage(replies []peers.Reply[nodeStorage]) api.TopicStorage {
 	out := api.TopicStorage{Partitions: []api.PartitionStorage{}}
 	led := map[int32]ledStorage{}
-	for i, a := range answers {
-		if a == nil {
-			out.Silent = append(out.Silent, int32(nodes[i]))
+	for _, r := range replies {
+		if r.Err != nil {
+			out.Silent = append(out.Silent, int32(r.Node))
 			continue
 		}
+		a := r.Answer
 		out.ObjectStore = out.ObjectStore || a.ObjectStore
 		out.AllDiskBytes += a.DiskBytes
 		out.Requests = out.Requests.Plus(a.Requests)

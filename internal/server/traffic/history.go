@@ -1,6 +1,7 @@
 package traffic
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -9,11 +10,8 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
-	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
-	"chronik/internal/raft/transport"
 )
 
 const (
@@ -110,11 +108,8 @@ func rounded(v float64) float64 { return math.Round(v*100) / 100 }
 
 // History is the traffic of all nodes in the last hour. All fields are needed.
 type History struct {
-	Traffic  *Traffic // of this node
-	Node     ident.NodeID
-	Metadata *metadata.Cache
-	Wall     func() time.Time
-	Peers    peers.Peers
+	peers.Self
+	Traffic *Traffic // of this node
 	// DiskSize returns the size of the disk and its free bytes, -1 if unknown.
 	DiskSize func() (total, free int64)
 }
@@ -139,18 +134,18 @@ func (h *History) Run(ctx context.Context) {
 }
 
 // methodHistory asks a node for its history. The request has two steps, as in past.since.
-const methodHistory transport.Method[[]byte, nodePast] = "admin.history"
+var methodHistory = peers.Method[[]byte, nodePast]{Name: "admin.history", Timeout: askTimeout}
 
 // AddMethods adds the methods that the History answers.
-func (h *History) AddMethods(m transport.Methods) { methodHistory.Handle(m, h.serve) }
+func (h *History) AddMethods(m peers.Methods) { methodHistory.Handle(m, h.serve) }
 
-func (h *History) serve(_ context.Context, _ transport.PeerInfo, req []byte) (p nodePast, err error) {
+func (h *History) serve(_ context.Context, req []byte) (p nodePast, err error) {
 	if len(req) != 16 {
-		return p, fmt.Errorf("%s with %d bytes", methodHistory, len(req))
+		return p, fmt.Errorf("%s with %d bytes", methodHistory.Name, len(req))
 	}
 	since, now := int64(binary.BigEndian.Uint64(req)), int64(binary.BigEndian.Uint64(req[8:]))
 	if since < 0 || now < since || now-since > pastSteps {
-		return p, fmt.Errorf("%s from step %d to %d", methodHistory, since, now)
+		return p, fmt.Errorf("%s from step %d to %d", methodHistory.Name, since, now)
 	}
 	return h.Traffic.past.since(since, now), nil
 }
@@ -176,34 +171,21 @@ func (h *History) Since(ctx context.Context, since int64) api.History {
 	for step := from + 1; step <= now; step++ {
 		out.Times = append(out.Times, step*stepSeconds)
 	}
-	nodes := peers.Nodes(h.Metadata.Image(), h.Node)
-	out.Nodes = peers.Each(nodes, func(node ident.NodeID) api.NodeHistory {
-		n := api.NodeHistory{Node: int32(node)}
-		p, err := h.of(ctx, node, from, now)
-		if err != nil {
+	req := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, uint64(from)), uint64(now))
+	for _, r := range methodHistory.AskAll(ctx, h.Self, req) {
+		n := api.NodeHistory{Node: int32(r.Node)}
+		if err := cmp.Or(r.Err, r.Answer.check(now-from)); err != nil {
 			n.Error = err.Error()
-			return n
+		} else {
+			n.Series = make(map[string]api.Series, len(seriesNames))
+			for j, name := range seriesNames {
+				n.Series[name] = r.Answer.Series[j]
+			}
 		}
-		n.Series = make(map[string]api.Series, len(seriesNames))
-		for j, name := range seriesNames {
-			n.Series[name] = p.Series[j]
-		}
-		return n
-	})
+		out.Nodes = append(out.Nodes, n)
+	}
 	return out
 }
 
 // askTimeout is the time that another node has to answer.
 const askTimeout = 2 * time.Second
-
-func (h *History) of(ctx context.Context, node ident.NodeID, since, now int64) (nodePast, error) {
-	if node == h.Node {
-		return h.Traffic.past.since(since, now), nil
-	}
-	req := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, uint64(since)), uint64(now))
-	p, err := methodHistory.Call(ctx, h.Peers.Within(askTimeout), node, req)
-	if err == nil {
-		err = p.check(now - since)
-	}
-	return p, err
-}

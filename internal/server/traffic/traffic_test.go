@@ -9,7 +9,10 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
 )
 
@@ -34,31 +37,29 @@ func TestHistoryOfAllNodes(t *testing.T) {
 	own.recordsIn.Add(5)
 	own.past.add(own.totals(earlier), earlier, 1000)
 	away := errors.New("it is away")
-	h := History{
-		Traffic: &own, Node: 1, Metadata: metadata.NewCache(), Wall: func() time.Time { return now },
-	}
-	methods := transport.Methods{}
+	methods := peers.NewMethods()
+	h := History{Traffic: &own, Self: peers.Self{
+		Node: 1, Metadata: clusterOf(1, 2, 3), Methods: methods, Wall: func() time.Time { return now },
+	}}
 	h.AddMethods(methods)
-	h.Peers.Transport = connected{answer: func(node ident.NodeID, method string, req []byte) ([]byte, error) {
+	h.Sender = connected{answer: func(node ident.NodeID, method string, req []byte) ([]byte, error) {
 		if node == 3 {
 			return nil, away
 		}
 		return methods.Call(t.Context(), transport.PeerInfo{}, method, req)
 	}}
 	got := h.Since(t.Context(), earlier.Add(-time.Minute).Unix())
-	if n := got.Nodes[0]; len(got.Nodes) != 1 || len(n.Series) != len(seriesNames) ||
-		slices.Max(n.Series["records_in"]) != 0.5 || slices.Max(n.Series["disk_used_bytes"]) != 1000 {
-		t.Errorf("%+v", got)
+	if len(got.Nodes) != 3 || got.Nodes[2].Error != away.Error() {
+		t.Fatalf("%+v", got)
+	}
+	for _, n := range got.Nodes[:2] {
+		if len(n.Series) != len(seriesNames) ||
+			slices.Max(n.Series["records_in"]) != 0.5 || slices.Max(n.Series["disk_used_bytes"]) != 1000 {
+			t.Errorf("%+v", n)
+		}
 	}
 	if len(got.Times) < 5 || len(got.Times) > 7 {
 		t.Errorf("times %v", got.Times)
-	}
-	step := now.Unix() / stepSeconds
-	if p, err := h.of(t.Context(), 2, step-3, step); err != nil || slices.Max(p.Series[2]) != 0.5 {
-		t.Errorf("node 2: %+v, %v", p, err)
-	}
-	if _, err := h.of(t.Context(), 3, step-3, step); !errors.Is(err, away) {
-		t.Errorf("node 3: %v", err)
 	}
 }
 
@@ -116,4 +117,22 @@ func TestProducersWait(t *testing.T) {
 	if d := waits(); d != 0 {
 		t.Errorf("%v without new answers", d)
 	}
+}
+
+// clusterOf returns the metadata of a cluster with these nodes.
+func clusterOf(nodes ...ident.NodeID) *metadata.Cache {
+	cache := metadata.NewCache()
+	sm := testkit.Must(metadata.Open(cache)(nil, "", nil, nil))
+	apply := func(cmd metadata.Command) {
+		entry := raftgroup.Entry{Index: cache.Image().Index + 1, Term: 1, Data: testkit.Must(metadata.Encode(cmd))}
+		testkit.Must(sm.Apply([]raftgroup.Entry{entry}))
+	}
+	first := metadata.GenesisMember{Node: nodes[0], DirectoryID: ident.DirectoryID{byte(nodes[0])}, Replica: 1}
+	apply(&metadata.Genesis{ClusterID: "c", Members: []metadata.GenesisMember{first}, Coordinators: 1, Level: 1})
+	for _, node := range nodes {
+		apply(&metadata.RegisterBroker{
+			Node: node, DirectoryID: ident.DirectoryID{byte(node)}, KafkaHost: "h", KafkaPort: 1, RaftAddr: "r",
+		})
+	}
+	return cache
 }

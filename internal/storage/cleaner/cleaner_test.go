@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/storage/partition"
@@ -130,14 +131,19 @@ func (fakePartition) Compact(context.Context, partition.CompactOptions) (partiti
 	return partition.CompactResult{}, nil
 }
 
+// upgraded is a cluster without nodes of older releases.
+type upgraded struct{ peers.Cluster }
+
+func (upgraded) Older(int) []ident.NodeID { return nil }
+
 // TestRequestEnds: the wait for a pass ends when the pass will not come, because another node leads the partition now.
 // If the segments change during the pass, it is repeated.
 func TestRequestEnds(t *testing.T) {
 	cfg := config.Default()
 	c := newCleaner(Options{
-		Config: cfg, Log: slog.New(slog.DiscardHandler), Metadata: metadata.NewCache(),
+		Self:       peers.Self{Cluster: upgraded{}, Log: slog.New(slog.DiscardHandler), Metadata: metadata.NewCache()},
+		Config:     cfg,
 		Partitions: &replicas.Partitions{},
-		Older:      func(int) []ident.NodeID { return nil },
 		DiskTight:  func() bool { return false },
 		Yield:      func() *snapshot.Yield { return nil },
 	})

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 )
 
@@ -14,34 +15,18 @@ import (
 // same name.
 func (u *Upkeep) forgetDeleted(ctx context.Context) {
 	seen := u.opt.Metadata.Image() // at the last pass
-	for {
-		changed := u.opt.Metadata.Changed()
+	for range task.Changes(ctx, u.opt.Metadata.Changed) {
 		img := u.opt.Metadata.Image()
 		u.dropOffsets(seen, img)
 		seen = img
 		u.swept.Store(uint64(img.Index))
 		u.sweptMore.Notify()
-		select {
-		case <-ctx.Done():
-			return
-		case <-changed:
-		}
 	}
 }
 
 // Swept waits until forgetDeleted has handled the Image at an index. Offsets that are committed afterwards stay.
 func (u *Upkeep) Swept(ctx context.Context, index ident.Index) error {
-	for {
-		more := u.sweptMore.Wait()
-		if u.swept.Load() >= uint64(index) {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-more:
-		}
-	}
+	return task.Await(ctx, u.sweptMore.Wait, func() bool { return u.swept.Load() >= uint64(index) })
 }
 
 // dropOffsets removes the offsets committed for deleted topics. A topic counts as deleted only if an earlier Image

@@ -3,6 +3,7 @@ package cleaner
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -12,12 +13,11 @@ import (
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/cluster/topicconfig"
-	"chronik/internal/raft/transport"
 	"chronik/internal/storage/replicas"
 )
 
 // methodSurplus asks a node for the data that only holds keep in the groups that it leads.
-const methodSurplus transport.Method[struct{}, surplus] = "upkeep.surplus"
+var methodSurplus = peers.Method[struct{}, surplus]{Name: "upkeep.surplus", Timeout: surplusTimeout}
 
 // surplusTimeout is the time that another node has for its answer.
 const surplusTimeout = 3 * time.Second
@@ -27,11 +27,7 @@ const surplusTimeout = 3 * time.Second
 type surplus map[ident.RaftGroupID]map[string]api.Surplus
 
 // AddMethods adds the methods that other nodes call.
-func (u *Upkeep) AddMethods(m transport.Methods) {
-	methodSurplus.Handle(m, func(context.Context, transport.PeerInfo, struct{}) (surplus, error) {
-		return u.ownSurplus(), nil
-	})
-}
+func (u *Upkeep) AddMethods(m peers.Methods) { methodSurplus.Handle(m, u.serveSurplus) }
 
 // Release ends the holds of topics, or all holds if names is empty. It returns the data that goes because of it. A
 // leader that does not answer prevents nothing: its disk may be full because of the hold.
@@ -83,16 +79,8 @@ func chooseHeld(img *metadata.Image, names []string) ([]*metadata.Topic, error) 
 // count asks all nodes, and adds a row for each held topic to out.
 func (u *Upkeep) count(ctx context.Context, img *metadata.Image, held []*metadata.Topic, out *api.Release) {
 	all := surplus{}
-	for _, answer := range peers.Each(peers.Nodes(img, u.opt.Peers.Self), func(node ident.NodeID) surplus {
-		if node == u.opt.Peers.Self {
-			return u.ownSurplus()
-		}
-		s, _ := methodSurplus.Call(ctx, u.opt.Peers.Within(surplusTimeout), node, struct{}{}) // see Uncounted
-		return s
-	}) {
-		for g, part := range answer {
-			all[g] = part
-		}
+	for _, r := range methodSurplus.AskAll(ctx, u.opt.Self, struct{}{}) {
+		maps.Copy(all, r.Answer) // the Raft groups of a silent node become Uncounted
 	}
 	groups := slices.Clone(img.Coordinators)
 	for _, t := range held {
@@ -109,7 +97,7 @@ func (u *Upkeep) count(ctx context.Context, img *metadata.Image, held []*metadat
 	}
 }
 
-func (u *Upkeep) ownSurplus() surplus {
+func (u *Upkeep) serveSurplus(context.Context, struct{}) (surplus, error) {
 	own, img, now := surplus{}, u.opt.Metadata.Image(), u.opt.Wall()
 	u.opt.led(img, func(p replicas.LedPartition, topic string, set topicconfig.Values) {
 		if img.Topic(topic).Hold == nil {
@@ -137,5 +125,5 @@ func (u *Upkeep) ownSurplus() surplus {
 			own[g][topic] = api.Surplus{ExpiredOffsets: n}
 		}
 	}
-	return own
+	return own, nil
 }

@@ -12,15 +12,12 @@ package cleaner
 
 import (
 	"context"
-	"log/slog"
 	"sync/atomic"
-	"time"
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
-	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/cluster/topicconfig"
@@ -31,36 +28,23 @@ import (
 
 // Options of an Upkeep. All are needed.
 type Options struct {
+	peers.Self
 	Config      *config.Config
-	Log         *slog.Logger
-	Wall        func() time.Time
 	FS          vfs.FS
 	ReplicasDir string
 	Raftlog     *raftlog.Log
-	Metadata    *metadata.Cache
-	Leaders     *leaders.Table
 	Partitions  *replicas.Partitions
 	Damage      *Damage
-	Peers       peers.Peers
-	// Submit applies a metadata command. ReadMetadata waits until the Image is current.
-	Submit       func(context.Context, metadata.Command) (any, error)
-	ReadMetadata func(context.Context) error
 	// DropOffsets removes the offsets that consumer groups have committed for some topics.
 	DropOffsets func(gone func(topic string) bool)
 	// HeldOffsets counts the offsets that only a hold keeps, by topic, for each shard that this node coordinates.
 	HeldOffsets func() map[ident.RaftGroupID]map[string]int
 	// SourceStart returns the log start of the source of a mirror's partition; -1 if it is unknown.
 	SourceStart func(ident.RaftGroupID) int64
-	// Settings returns the settings that hold for a topic.
-	Settings func(*metadata.Image, *metadata.Topic) topicconfig.Values
-	// Older returns the nodes that cannot apply this generation of entries yet.
-	Older func(entries int) []ident.NodeID
 	// DiskTight reports whether the remaining space is reserved for the raftlog.
 	DiskTight func() bool
 	// Yield returns a new limit for reads and writes, which gives way to producers.
 	Yield func() *snapshot.Yield
-	// Settle waits after an event, so that changes that come together are handled in one pass.
-	Settle func(context.Context)
 }
 
 // Upkeep does the work of this package on one node.

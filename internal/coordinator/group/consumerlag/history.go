@@ -7,14 +7,12 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/ident"
 	"chronik/internal/cluster/peers"
-	"chronik/internal/raft/transport"
 )
 
 // methodHistory asks a node for the past lag of the groups that it coordinates or has coordinated. The answer has the
 // samples of each group, the oldest first.
-const methodHistory transport.Method[historyRequest, map[string][]int64] = "group.lag_history"
+var methodHistory = peers.Method[historyRequest, map[string][]int64]{Name: "group.lag_history", Timeout: askTimeout}
 
 type historyRequest struct {
 	// Group is nil for all groups.
@@ -29,7 +27,7 @@ func (r historyRequest) steps() int {
 	return hourSamples
 }
 
-func (l *Lag) serveHistory(_ context.Context, _ transport.PeerInfo, r historyRequest) (map[string][]int64, error) {
+func (l *Lag) serveHistory(_ context.Context, r historyRequest) (map[string][]int64, error) {
 	return l.past.history(r), nil
 }
 
@@ -58,21 +56,12 @@ func (l *Lag) History(ctx context.Context, group *string, now time.Time) api.Lag
 	for age := r.steps() - 1; age >= 0; age-- {
 		out.Times = append(out.Times, now.Unix()-int64(age*out.StepSeconds))
 	}
-	nodes := peers.Nodes(l.opt.Metadata.Image(), l.opt.Node)
-	for i, answer := range peers.Each(nodes, func(node ident.NodeID) map[string][]int64 {
-		if node == l.opt.Node {
-			return l.past.history(r)
+	for _, reply := range methodHistory.AskAll(ctx, l.opt.Self, r) {
+		if reply.Err != nil { // the node is away, or has an older release
+			out.Silent = append(out.Silent, int32(reply.Node))
+			continue
 		}
-		answer, err := methodHistory.Call(ctx, l.opt.Peers.Within(askTimeout), node, r)
-		if err != nil {
-			return nil // the node is away, or has an older release
-		}
-		return answer
-	}) {
-		if answer == nil {
-			out.Silent = append(out.Silent, int32(nodes[i]))
-		}
-		merge(out.Groups, answer, r.steps())
+		merge(out.Groups, reply.Answer, r.steps())
 	}
 	return out
 }

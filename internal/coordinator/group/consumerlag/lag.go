@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"iter"
-	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -18,8 +17,6 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/metric"
 	"chronik/internal/base/task"
-	"chronik/internal/cluster/leaders"
-	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/coordinator/share/sharestate"
@@ -28,13 +25,9 @@ import (
 
 // Options of a Lag. All are needed.
 type Options struct {
-	Node         ident.NodeID
-	Log          *slog.Logger
-	Metadata     *metadata.Cache
-	Leaders      *leaders.Table
+	peers.Self
 	Partitions   *replicas.Partitions
 	Coordinators *replicas.Table[*group.Coordinator]
-	Peers        peers.Peers
 }
 
 // Lag knows the lag of the consumer groups that this node coordinates.

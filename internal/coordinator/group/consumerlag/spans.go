@@ -4,13 +4,15 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"maps"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
-	"chronik/internal/raft/transport"
+	"chronik/internal/cluster/peers"
 )
 
 // The coordinator of a consumer group may be on a node without a replica of the group's partitions. This file gets
@@ -49,9 +51,7 @@ func (s *spans) put(told map[ident.RaftGroupID]span) {
 	if s.of == nil {
 		s.of = map[ident.RaftGroupID]span{}
 	}
-	for g, of := range told {
-		s.of[g] = of
-	}
+	maps.Copy(s.of, told)
 }
 
 // span returns the span of a partition, false if it is not known. A replica here may be far behind its leader, for
@@ -89,35 +89,26 @@ func (l *Lag) Spans(ctx context.Context, partitions []ident.RaftGroupID) map[ide
 }
 
 func (l *Lag) ask(ctx context.Context, partitions []ident.RaftGroupID) {
-	asked := map[ident.NodeID][]ident.RaftGroupID{}
-	for _, g := range partitions {
-		if leader := l.opt.Leaders.Get(g).Node; leader != 0 && leader != l.opt.Node {
-			asked[leader] = append(asked[leader], g)
+	ledHere := func(g ident.RaftGroupID) bool { return l.opt.Leaders.Get(g).Node == l.opt.Node }
+	partitions = slices.DeleteFunc(slices.Clone(partitions), ledHere)
+	for _, r := range methodSpans.AskLeaders(ctx, l.opt.Self, partitions, encodeSpansRequest) {
+		if r.Err != nil {
+			continue // the node is away, or has release 0.5.0
 		}
+		told, err := decodeSpans(r.Answer)
+		if err != nil {
+			l.opt.Log.Warn("malformed answer of a peer", "peer", int32(r.Node), "method", methodSpans.Name, "err", err)
+			continue
+		}
+		l.spans.put(told)
 	}
-	var wg sync.WaitGroup
-	for node, gs := range asked {
-		wg.Go(func() {
-			answer, err := methodSpans.Call(ctx, l.opt.Peers.Within(askTimeout), node, encodeSpansRequest(gs))
-			if err != nil {
-				return // the node is away, or has release 0.5.0
-			}
-			told, err := decodeSpans(answer)
-			if err != nil {
-				l.opt.Log.Warn("malformed answer of a peer", "peer", int32(node), "method", methodSpans, "err", err)
-				return
-			}
-			l.spans.put(told)
-		})
-	}
-	wg.Wait()
 }
 
 // methodSpans asks a node for the spans of partitions. All numbers are uvarints:
 //
 //	request   the id of each partition's group, at most maxSpans
 //	answer    group, start and end of each of them that has a replica there
-const methodSpans transport.Method[[]byte, []byte] = "partition.spans"
+var methodSpans = peers.Method[[]byte, []byte]{Name: "partition.spans", Timeout: askTimeout}
 
 // askTimeout is the time that a leader has to answer.
 const askTimeout = 2 * time.Second
@@ -136,12 +127,12 @@ func encodeSpansRequest(gs []ident.RaftGroupID) []byte {
 }
 
 // AddMethods adds the methods that the Lag answers.
-func (l *Lag) AddMethods(m transport.Methods) {
+func (l *Lag) AddMethods(m peers.Methods) {
 	methodSpans.Handle(m, l.serveSpans)
 	methodHistory.Handle(m, l.serveHistory)
 }
 
-func (l *Lag) serveSpans(_ context.Context, _ transport.PeerInfo, req []byte) ([]byte, error) {
+func (l *Lag) serveSpans(_ context.Context, req []byte) ([]byte, error) {
 	r := codec.NewReader(req, errSpans)
 	var b []byte
 	for n := 0; r.Len() > 0 && !r.Failed(); n++ {

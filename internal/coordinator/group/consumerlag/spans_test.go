@@ -7,7 +7,6 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/coordinator/group"
-	"chronik/internal/raft/transport"
 	"chronik/internal/storage/replicas"
 )
 
@@ -44,7 +43,7 @@ func FuzzSpans(f *testing.F) {
 				t.Fatalf("group %d: %+v", g, of)
 			}
 		}
-		if answer, err := l.serveSpans(t.Context(), transport.PeerInfo{}, b); err == nil && len(answer) > 0 {
+		if answer, err := l.serveSpans(t.Context(), b); err == nil && len(answer) > 0 {
 			t.Fatal("a partition without a replica has an answer")
 		}
 	})

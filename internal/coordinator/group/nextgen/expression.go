@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"regexp"
 	"regexp/syntax"
+
+	"chronik/internal/base/codec"
 )
 
 // maxSteps bounds a regular expression whose repetitions are written out. Its memory and its time grow with that size.
@@ -15,7 +17,7 @@ func Matcher(expression string) (func(name string) bool, error) {
 	if err != nil {
 		return nil, err
 	}
-	if steps(tree) > maxSteps {
+	if codec.RegexpSize(tree) > maxSteps {
 		return nil, fmt.Errorf("with its repetitions, the expression has more than %d parts", maxSteps)
 	}
 	re, err := regexp.Compile(expression)
@@ -27,18 +29,4 @@ func Matcher(expression string) (func(name string) bool, error) {
 		at := re.FindStringIndex(name)
 		return at != nil && at[0] == 0 && at[1] == len(name)
 	}, nil
-}
-
-func steps(re *syntax.Regexp) int {
-	n := 1
-	if re.Op == syntax.OpLiteral {
-		n = len(re.Rune)
-	}
-	for _, sub := range re.Sub {
-		n += steps(sub)
-	}
-	if re.Op == syntax.OpRepeat { // the parser allows 1,000 in all
-		n *= max(re.Min, re.Max, 1)
-	}
-	return n
 }

@@ -12,22 +12,18 @@ import (
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
-	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/coordinator/share/sharestate"
-	"chronik/internal/raft/transport"
 	"chronik/internal/storage/replicas"
 )
 
 // Options of a Link. All are needed.
 type Options struct {
-	Metadata     *metadata.Cache
-	Leaders      *leaders.Table
+	peers.Self
 	Partitions   *replicas.Partitions
 	Coordinators *replicas.Table[*group.Coordinator]
-	Peers        peers.Peers
 }
 
 // Link connects the partitions and coordinator shards of this node with those of others.
@@ -41,35 +37,25 @@ func New(opt Options) *Link { return &Link{opt} }
 //
 //	request   the shard's group (8 bytes), sharestate.AppendUpdates
 //	answer    sharestate.AppendAnswers
-const methodUpdates transport.Method[[]byte, []byte] = "share.orders"
-
-// answerWait bounds the wait for a shard whose leader stays the same.
-const answerWait = 5 * time.Second
+var methodUpdates = peers.Method[[]byte, []byte]{Name: "share.orders", Timeout: 5 * time.Second}
 
 var (
-	errMessage  = errors.New("malformed message about share groups")
-	errNoLeader = errors.New("the leader of the coordinator shard is unknown")
-	errNotHere  = errors.New("the coordinator shard is not on this node")
+	errMessage = errors.New("malformed message about share groups")
+	errNotHere = errors.New("the coordinator shard is not on this node")
 )
 
 // Send is the share.Options.Send of this node. It gives up as soon as the shard has another leader.
 func (l *Link) Send(
 	ctx context.Context, shard ident.RaftGroupID, updates []sharestate.Update,
 ) ([]sharestate.Answer, error) {
-	leader := l.opt.Leaders.Get(shard).Node
-	switch leader {
-	case 0:
-		return nil, errNoLeader
-	case l.opt.Peers.Self:
+	if l.opt.Leaders.Get(shard).Node == l.opt.Node { // this spares the encoding
 		return l.updateHere(ctx, shard, updates)
 	}
-	ctx, cancel := l.opt.Leaders.While(ctx, shard, leader)
-	defer cancel()
-	b, err := methodUpdates.Call(ctx, l.opt.Peers.Within(answerWait), leader, encodeUpdates(shard, updates))
-	if err != nil {
-		return nil, err
+	reply := methodUpdates.AskLeader(ctx, l.opt.Self, shard, encodeUpdates(shard, updates))
+	if reply.Err != nil {
+		return nil, reply.Err
 	}
-	r := codec.NewReader(b, errMessage)
+	r := codec.NewReader(reply.Answer, errMessage)
 	answers := sharestate.ReadAnswers(&r, len(updates))
 	return answers, r.End()
 }
@@ -85,12 +71,12 @@ func (l *Link) updateHere(
 }
 
 // AddMethods adds the methods that the Link answers.
-func (l *Link) AddMethods(m transport.Methods) {
+func (l *Link) AddMethods(m peers.Methods) {
 	methodUpdates.Handle(m, l.serveUpdates)
 	methodEnds.Handle(m, l.serveEnds)
 }
 
-func (l *Link) serveUpdates(ctx context.Context, _ transport.PeerInfo, req []byte) ([]byte, error) {
+func (l *Link) serveUpdates(ctx context.Context, req []byte) ([]byte, error) {
 	shard, updates, err := decodeUpdates(req)
 	if err != nil {
 		return nil, err

@@ -14,14 +14,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
-	"chronik/internal/cluster/leaders"
-	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/coordinator/txn"
 	"chronik/internal/storage/replicas"
@@ -30,22 +28,13 @@ import (
 
 // Options of a Link. All are needed.
 type Options struct {
-	Node            ident.NodeID
-	Log             *slog.Logger
-	Metadata        *metadata.Cache
-	Leaders         *leaders.Table
+	peers.Self
 	Partitions      *replicas.Partitions
 	Coordinators    *replicas.Table[*group.Coordinator]
 	TxnCoordinators *replicas.Table[*txn.Coordinator]
 	Stats           *txn.Stats
 	// Send sends a control frame to a node. It returns false if it knows that the frame is lost.
 	Send func(node ident.NodeID, frame ...[]byte) bool
-	// ReadMetadata returns once the Image here is as new as the call.
-	ReadMetadata func(context.Context) error
-	// Settle waits after an event, so that changes that come together are handled in one pass.
-	Settle func(context.Context)
-	// Life ends with the node.
-	Life context.Context
 }
 
 // Link connects the coordinators and participants of this node with those of others.

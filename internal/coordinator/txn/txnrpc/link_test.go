@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
+	"chronik/internal/cluster/peers"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/coordinator/txn"
 	"chronik/internal/storage/replicas"
@@ -251,7 +252,7 @@ func FuzzFrame(f *testing.F) {
 			Partitions:      &replicas.Partitions{},
 			Coordinators:    &replicas.Table[*group.Coordinator]{},
 			TxnCoordinators: &replicas.Table[*txn.Coordinator]{},
-			Send:            func(ident.NodeID, ...[]byte) bool { return true }, Life: t.Context(),
+			Send:            func(ident.NodeID, ...[]byte) bool { return true }, Self: peers.Self{Life: t.Context()},
 		})
 		if err := l.Frame(2, b); err == nil && len(b) < 9 {
 			t.Error("a frame without an id passes")

@@ -5,7 +5,6 @@ package router
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"net/http"
 	"time"
 
@@ -14,11 +13,8 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/metric"
 	"chronik/internal/base/task"
-	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
-	"chronik/internal/cluster/topicconfig"
-	"chronik/internal/raft/transport"
 	"chronik/internal/schema/registry"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
@@ -33,28 +29,17 @@ type Rights interface {
 
 // Options of a Link. All are needed.
 type Options struct {
-	Metadata *metadata.Cache
-	Leaders  *leaders.Table
-	Schemas  *replicas.Table[*registry.Registry]
-	Peers    peers.Peers
-	Rights   Rights
-	Audit    *audit.Log
+	peers.Self
+	Schemas *replicas.Table[*registry.Registry]
+	Rights  Rights
+	Audit   *audit.Log
 
-	Submit       func(context.Context, metadata.Command) (any, error)
-	ReadMetadata func(context.Context) error
-	Alive        func(ident.NodeID) bool
 	// Claims returns those of the topics that a mirror is about to create.
 	Claims func(ctx context.Context, topics []string) []string
-	// Upgraded reports whether all nodes have a release with the registry.
-	Upgraded func() bool
-	Settings func(*metadata.Image, *metadata.Topic) topicconfig.Values
 	// Ready reports whether the node serves clients. Before that, it may not know the present ACLs.
 	Ready func() bool
 
-	Replication int16 // of new topics
-	Version     string
-	Wall        func() time.Time
-	Log         *slog.Logger
+	Version string
 }
 
 // Link is the schema registry of a node.
@@ -140,7 +125,7 @@ func notSent(format string, args ...any) registry.Answer {
 
 func (l *Link) askOnce(ctx context.Context, req *registry.Request) registry.Answer {
 	if !l.opt.Ready() {
-		return notSent("node %d is starting or stopping", l.opt.Peers.Self)
+		return notSent("node %d is starting or stopping", l.opt.Node)
 	}
 	p := l.partition()
 	if p == nil {
@@ -151,14 +136,10 @@ func (l *Link) askOnce(ctx context.Context, req *registry.Request) registry.Answ
 			return l.empty.Serve(ctx, req)
 		}
 	}
-	switch leader := l.opt.Leaders.Get(p.RaftGroup).Node; {
-	case leader == l.opt.Peers.Self:
+	if l.opt.Leaders.Get(p.RaftGroup).Node == l.opt.Node { // the registry itself reports the end of its leadership
 		return l.serveHere(ctx, req)
-	case leader == 0 || !l.opt.Peers.Transport.Connected(leader):
-		return notSent("node %d reaches no leader of the topic %s", l.opt.Peers.Self, registry.Topic)
-	default:
-		return l.forward(ctx, p.RaftGroup, leader, req)
 	}
+	return l.forward(ctx, p.RaftGroup, req)
 }
 
 func (l *Link) partition() *metadata.Partition {
@@ -171,35 +152,32 @@ func (l *Link) serveHere(ctx context.Context, req *registry.Request) registry.An
 			return r.Serve(ctx, req)
 		}
 	}
-	return notSent("node %d does not serve the topic %s", l.opt.Peers.Self, registry.Topic)
+	return notSent("node %d does not serve the topic %s", l.opt.Node, registry.Topic)
 }
 
 // methodRequest gives a request to the leader of the topic.
-const methodRequest transport.Method[*registry.Request, registry.Answer] = "schema.request"
+var methodRequest = peers.Method[*registry.Request, registry.Answer]{Name: "schema.request", Timeout: answerWithin}
 
-func (l *Link) forward(
-	ctx context.Context, group ident.RaftGroupID, leader ident.NodeID, req *registry.Request,
-) registry.Answer {
-	ctx, cancel := l.opt.Leaders.While(ctx, group, leader)
-	defer cancel()
-	a, err := methodRequest.Call(ctx, l.opt.Peers.Within(answerWithin), leader, req)
+func (l *Link) forward(ctx context.Context, g ident.RaftGroupID, req *registry.Request) registry.Answer {
+	r := methodRequest.AskLeader(ctx, l.opt.Self, g, req)
 	switch {
-	case errors.Is(err, peers.ErrOldRelease):
-		return registry.Failure(registry.NoLeader.Errorf("node %d leads the topic %s, and %v", leader,
-			registry.Topic, err))
-	case err != nil:
-		a = registry.Failure(registry.LeaderIsSilent.Errorf("node %d leads the topic %s, and has not "+
-			"answered: %v", leader, registry.Topic, err))
-		a.Repeat = registry.IfHarmless
+	case r.Err == nil:
+		return r.Answer
+	case errors.Is(r.Err, peers.ErrNoLeader), errors.Is(r.Err, peers.ErrNotConnected):
+		return notSent("node %d reaches no leader of the topic %s", l.opt.Node, registry.Topic)
+	case errors.Is(r.Err, peers.ErrOldRelease):
+		return registry.Failure(registry.NoLeader.Errorf("node %d leads the topic %s, and %v", r.Node,
+			registry.Topic, r.Err))
 	}
+	a := registry.Failure(registry.LeaderIsSilent.Errorf("node %d leads the topic %s, and has not answered: %v",
+		r.Node, registry.Topic, r.Err))
+	a.Repeat = registry.IfHarmless
 	return a
 }
 
 // AddMethods adds the methods that the Link answers.
-func (l *Link) AddMethods(m transport.Methods) {
-	methodRequest.Handle(m, func(
-		ctx context.Context, _ transport.PeerInfo, req *registry.Request,
-	) (registry.Answer, error) {
+func (l *Link) AddMethods(m peers.Methods) {
+	methodRequest.Handle(m, func(ctx context.Context, req *registry.Request) (registry.Answer, error) {
 		if req == nil {
 			return registry.Answer{}, errors.New("the request is empty")
 		}

@@ -18,7 +18,6 @@ import (
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
-	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
 	"chronik/internal/schema/registry"
@@ -30,17 +29,25 @@ import (
 type node struct {
 	*Link
 	transport.Sender
+	peers.Cluster
 	t     *testing.T
 	sm    raftgroup.StateMachine
 	index ident.Index
 	// leader answers a forwarded request. calls has the nodes that got one.
 	leader func(ctx context.Context, node ident.NodeID) (registry.Answer, error)
 	calls  []ident.NodeID
+	// older has the nodes of older releases. unreadable is the result of ReadMetadata.
+	older      []ident.NodeID
+	unreadable error
 }
 
 func (*node) May(*acl.Client, acl.Operation, acl.Resource, string) bool  { return true }
 func (*node) Sees(*acl.Client, acl.Operation, acl.Resource, string) bool { return true }
 func (*node) Connected(ident.NodeID) bool                                { return true }
+
+func (*node) Alive(ident.NodeID) bool              { return true }
+func (n *node) Older(int) []ident.NodeID           { return n.older }
+func (n *node) ReadMetadata(context.Context) error { return n.unreadable }
 
 func (n *node) Call(ctx context.Context, to ident.NodeID, _ string, _ []byte) ([]byte, error) {
 	n.calls = append(n.calls, to)
@@ -48,7 +55,7 @@ func (n *node) Call(ctx context.Context, to ident.NodeID, _ string, _ []byte) ([
 	return testkit.Must(json.Marshal(a)), err
 }
 
-func (n *node) submit(_ context.Context, cmd metadata.Command) (any, error) {
+func (n *node) Submit(_ context.Context, cmd metadata.Command) (any, error) {
 	n.index++
 	entry := raftgroup.Entry{Index: n.index, Term: 1, Data: testkit.Must(metadata.Encode(cmd))}
 	reply := testkit.Must(n.sm.Apply([]raftgroup.Entry{entry}))[0].(*metadata.Reply)
@@ -63,22 +70,20 @@ func runNode(t *testing.T, test func(n *node)) {
 		n, cache, yes := &node{t: t}, metadata.NewCache(), func() bool { return true }
 		n.sm, _ = metadata.Open(cache)(nil, "", nil, nil)
 		id := ident.DirectoryID{1}
-		_, _ = n.submit(t.Context(), &metadata.Genesis{
+		_, _ = n.Submit(t.Context(), &metadata.Genesis{
 			ClusterID: "abcdefghijklmnopqrstuv", Coordinators: 1,
 			Members: []metadata.GenesisMember{{Node: 1, DirectoryID: id, Replica: 1}},
 		})
-		_, _ = n.submit(t.Context(), &metadata.RegisterBroker{
+		_, _ = n.Submit(t.Context(), &metadata.RegisterBroker{
 			Node: 1, DirectoryID: id, Previous: id, KafkaHost: "h", KafkaPort: 1, RaftAddr: "r", AdminAddr: "a",
 		})
 		n.Link = New(Options{
-			Metadata: cache, Leaders: leaders.New(1), Schemas: &replicas.Table[*registry.Registry]{}, Rights: n,
-			Submit: n.submit,
-			Peers:  peers.Peers{Self: 1, Transport: n}, Upgraded: yes, Ready: yes, Replication: 3, Wall: time.Now,
-			ReadMetadata: func(context.Context) error { return nil }, Alive: func(ident.NodeID) bool { return true },
-			Claims: func(context.Context, []string) []string { return nil }, Log: slog.New(slog.DiscardHandler),
-			Settings: func(_ *metadata.Image, t *metadata.Topic) topicconfig.Values {
-				return topicconfig.Effective(nil, nil, t.Configs)
+			Self: peers.Self{
+				Cluster: n, Node: 1, Sender: n, Metadata: cache, Leaders: leaders.New(1), Replication: 3,
+				Wall: time.Now, Log: slog.New(slog.DiscardHandler),
 			},
+			Schemas: &replicas.Table[*registry.Registry]{}, Rights: n, Ready: yes,
+			Claims: func(context.Context, []string) []string { return nil },
 		})
 		test(n)
 	})
@@ -112,13 +117,13 @@ func TestOnlyAValidWriteCreatesTheTopic(t *testing.T) {
 		n.opt.Claims = func(_ context.Context, topics []string) []string { return topics }
 		n.expect("POST", "/subjects/a/versions", intSchema, `422 {"error_code":42205,"message":"a mirror`)
 		n.opt.Claims = func(context.Context, []string) []string { return nil }
-		n.opt.Upgraded = func() bool { return false }
+		n.older = []ident.NodeID{2}
 		n.expect("POST", "/subjects/a/versions", intSchema,
 			`422 {"error_code":42205,"message":"the registry writes only`)
 		if n.partition() != nil {
 			t.Fatal("the topic exists")
 		}
-		n.opt.Upgraded = func() bool { return true }
+		n.older = nil
 		n.expect("POST", "/subjects/a/versions", intSchema, `500 {"error_code":50004`) // it never gets a leader
 		if findings := n.RegistryOptions().Cluster.Findings(); n.partition() == nil || len(findings) > 0 {
 			t.Fatal("rule G16:", n.partition(), findings)
@@ -128,7 +133,7 @@ func TestOnlyAValidWriteCreatesTheTopic(t *testing.T) {
 
 func TestOldMetadataDoesNotShowAnEmptyRegistry(t *testing.T) { // rule G11
 	runNode(t, func(n *node) {
-		n.opt.ReadMetadata = func(context.Context) error { return errors.New("no majority") }
+		n.unreadable = errors.New("no majority")
 		n.expect("GET", "/schemas/ids/1", "", `500 {"error_code":50004`)
 		n.expect("GET", "/associations/resources/-/a", "", `404 {"error_code":404,`)
 		n.expect("GET", "/schemas/types", "", `200 ["JSON","PROTOBUF","AVRO"]`)

@@ -52,7 +52,7 @@ func (c cluster) Prepare(ctx context.Context) error {
 	refuse := registry.NotPermitted.Errorf
 	t, settings := c.topic()
 	switch {
-	case !c.opt.Upgraded(): // an older leader would let producers write
+	case len(c.opt.Older(metadata.GroupEntries)) > 0: // an older leader would let producers write
 		return refuse("the registry writes only when all nodes are upgraded")
 	case t == nil:
 		return c.create(ctx)
@@ -80,11 +80,7 @@ func (c cluster) create(ctx context.Context) error {
 		return registry.NotPermitted.Errorf("a mirror is about to copy the topic %s", registry.Topic)
 	}
 	cmd := &metadata.CreateTopics{Topics: []metadata.NewTopic{registry.NewTopic(c.opt.Replication)}}
-	for _, b := range c.opt.Metadata.Image().Brokers() {
-		if !c.opt.Alive(b.Node) {
-			cmd.Avoid = append(cmd.Avoid, b.Node)
-		}
-	}
+	cmd.Avoid = c.opt.Absent(c.opt.Metadata.Image())
 	res, err := c.opt.Submit(ctx, cmd)
 	if err != nil {
 		return again(err)

@@ -2,16 +2,13 @@ package mirror
 
 import (
 	"context"
-	"maps"
 	"math"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/mirror/source"
 	"chronik/internal/storage/partition"
@@ -158,10 +155,11 @@ func (m *Mirrors) EpochEnds(ctx context.Context, all []*partition.EpochEnd) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, epochTimeout)
 	defer cancel()
-	task.Map(slices.Collect(maps.Keys(byLink)), func(l *link) struct{} {
-		l.askEpochs(ctx, byLink[l])
-		return struct{}{}
-	})
+	var asking sync.WaitGroup
+	for l, ends := range byLink {
+		asking.Go(func() { l.askEpochs(ctx, ends) })
+	}
+	asking.Wait()
 }
 
 // askEpochs asks the source about those partitions whose copy gets answers from it.

@@ -25,12 +25,7 @@ func (f *fetchedPartition) startToCopy() (start int64, ok bool) {
 
 // SourceStart returns the log start of the source of a partition that this node leads; -1 if it is unknown.
 func (m *Mirrors) SourceStart(group ident.RaftGroupID) int64 {
-	img := m.opt.Metadata.Image()
-	mp := img.Partition(group)
-	if mp == nil {
-		return -1
-	}
-	t := img.TopicByID(mp.TopicID)
+	t, _ := m.opt.Metadata.Image().TopicOf(group)
 	if t == nil || t.Mirroring == nil {
 		return -1
 	}

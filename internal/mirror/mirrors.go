@@ -128,11 +128,10 @@ func (m *Mirrors) pass(ctx context.Context, img *metadata.Image) (busy bool) {
 	m.keepLinks(ctx, img)
 	led := map[string][]ledPartition{}
 	for _, p := range m.opt.Partitions.Led() {
-		mp := img.Partition(p.RaftGroup)
-		if mp == nil || mp.FirstTerm == 0 {
+		t, mp := img.TopicOf(p.RaftGroup)
+		if t == nil || mp.FirstTerm == 0 {
 			continue
 		}
-		t := img.Topic(mp.Topic)
 		if p.IsMirror() && !t.Mirroring.Live() {
 			m.abandon(ctx, p)
 			busy = true

@@ -134,6 +134,14 @@ func (i *Image) RaftGroupCount() int { return i.tree.groups.m.Len() }
 // Partition returns a group of any kind, or nil.
 func (i *Image) Partition(group ident.RaftGroupID) *Partition { return i.tree.groups.get(group) }
 
+// TopicOf returns the topic to which a Raft group belongs, and the partition. Both are nil if there is no such topic.
+func (i *Image) TopicOf(g ident.RaftGroupID) (*Topic, *Partition) {
+	if p := i.Partition(g); p != nil && p.Kind == ident.KindPartition {
+		return i.TopicByID(p.TopicID), p
+	}
+	return nil, nil
+}
+
 // TopicPartition returns a partition of a topic, or nil.
 func (i *Image) TopicPartition(topic string, partition int32) *Partition {
 	t := i.Topic(topic)

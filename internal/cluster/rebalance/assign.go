@@ -232,5 +232,5 @@ func (s State) noMajority(p *metadata.Partition) Blocked {
 		}
 	}
 	return Blocked{p, fmt.Sprintf("no majority of its replicas runs: start node %s again; if its disk is lost, "+
-		"'Only some partitions are lost' in docs/operating.md helps", strings.Join(away, " or "))}
+		"'Only some partitions are lost' in docs/emergencies.md helps", strings.Join(away, " or "))}
 }

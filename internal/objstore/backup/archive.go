@@ -69,12 +69,7 @@ func (a groups) DiskShort() bool { return a.opt.DiskShort() }
 
 // Topic implements layout.RaftGroups.
 func (a groups) Topic(l layout.Led) *layout.Topic {
-	img := a.opt.Metadata.Image()
-	p := img.Partition(l.RaftGroup)
-	if p == nil || p.TopicID.IsZero() {
-		return nil
-	}
-	t := img.TopicByID(p.TopicID)
+	t, _ := a.opt.Metadata.Image().TopicOf(l.RaftGroup)
 	if t == nil {
 		return nil
 	}

@@ -118,11 +118,8 @@ func (b *Service) uploadLast(ctx context.Context, topics []*metadata.Topic) (map
 
 // sharedGroups returns the groups that the restore of any topic needs: the metadata and the shards of the offsets.
 func (b *Service) sharedGroups() []ident.RaftGroupID {
-	all := []ident.RaftGroupID{ident.MetaRaftGroup}
-	for _, p := range b.opt.Metadata.Image().Coordinators {
-		all = append(all, p.RaftGroup)
-	}
-	return all
+	shards := metadata.RaftGroupsOf(b.opt.Metadata.Image().Coordinators)
+	return slices.Insert(shards, 0, ident.MetaRaftGroup)
 }
 
 func groupsOf(topics ...*metadata.Topic) (all []ident.RaftGroupID) {

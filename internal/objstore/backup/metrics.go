@@ -48,10 +48,7 @@ func (b *Service) Collect(ch chan<- prometheus.Metric) {
 	metric.Gauge(ch, "chronik_archive_complete_timestamp_seconds",
 		"Unix time up to which the object store has all groups led here; 0 if there are none, or if it is not known.",
 		max(st.Progress.UpTo.Unix(), 0))
-	shared := 0.0
-	if st.StoreCheck.Err == nil && !st.StoreCheck.At.IsZero() {
-		shared = 1
-	}
+	shared := metric.Bool(st.StoreCheck.Err == nil && !st.StoreCheck.At.IsZero())
 	metric.Gauge(ch, "chronik_archive_shared",
 		"1 if the running nodes use the same object store as this one; otherwise it uploads nothing.", shared)
 	metric.Gauge(ch, "chronik_archive_absent_nodes", "Running nodes that do not use the object store of this node.",

@@ -66,7 +66,7 @@ func (j *job) open() ([]segment.Info, error) {
 	if leads, _ := j.p.Leader(); !leads {
 		return nil, partition.ErrNotLeader
 	}
-	remote := remoteOf(j.p.Segments())
+	remote := layout.RemoteOf(j.p.Segments())
 	if len(remote) == 0 {
 		return nil, nil
 	}
@@ -75,14 +75,6 @@ func (j *job) open() ([]segment.Info, error) {
 		return nil, err
 	}
 	return own.MissingSegments(j.ctx, j.mp.RaftGroup, remote)
-}
-
-// remoteOf returns the remote segments of a list, which are its first ones.
-func remoteOf(list []segment.Info) []segment.Info {
-	if at := slices.IndexFunc(list, func(i segment.Info) bool { return !i.IsRemote() }); at >= 0 {
-		return list[:at]
-	}
-	return list
 }
 
 func (j *job) begin() error {

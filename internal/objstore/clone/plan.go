@@ -194,7 +194,7 @@ func (p *plan) nameTaken(have *metadata.Topic, req api.CloneRequest) error {
 // recordsIn describes the records of a new topic, as far as the replicas on this node show them.
 func (p *plan) recordsIn(t *metadata.Topic) string {
 	var records int64
-	for _, g := range partitionGroups(t.Partitions) {
+	for _, g := range metadata.RaftGroupsOf(t.Partitions) {
 		if replica := p.opt.Partitions.Get(g); replica != nil {
 			records += max(0, replica.HighWatermark()-replica.LogStartOffset())
 		}
@@ -293,7 +293,7 @@ func (p *plan) inspectPartition(ctx context.Context, m *layout.Manifest, row *ap
 	for _, i := range st.Segments {
 		row.Bytes += i.Size
 	}
-	lost, err := p.folder.MissingSegments(ctx, m.RaftGroup, remoteOf(st.Segments))
+	lost, err := p.folder.MissingSegments(ctx, m.RaftGroup, layout.RemoteOf(st.Segments))
 	row.LostSegments = len(lost)
 	return err
 }

@@ -33,15 +33,6 @@ type source struct {
 	oldOffsets bool
 }
 
-// partitionGroups returns the Raft groups of a topic's partitions.
-func partitionGroups(partitions []*metadata.Partition) []ident.RaftGroupID {
-	groups := make([]ident.RaftGroupID, len(partitions))
-	for i, p := range partitions {
-		groups[i] = p.RaftGroup
-	}
-	return groups
-}
-
 // topicOf returns the topic with a name or an id, or nil.
 func topicOf(img *metadata.Image, name string) *metadata.Topic {
 	var id metadata.TopicID
@@ -87,7 +78,7 @@ func (s *source) offsetsIn(ctx context.Context, m *layout.Manifest) ([]group.Clo
 	if err != nil {
 		return nil, err
 	}
-	return group.ReadClonedGroups(blob, s.topic.Name, partitionGroups(s.topic.Partitions))
+	return group.ReadClonedGroups(blob, s.topic.Name, metadata.RaftGroupsOf(s.topic.Partitions))
 }
 
 // read finds the backups of the partitions and reads the offsets.
@@ -115,7 +106,7 @@ func (o *Options) present(ctx context.Context, folder *layout.Cluster, name stri
 	case s.topic.Origin != nil:
 		return nil, stillCopied(s.topic.Name)
 	}
-	refs, err := o.Upload(ctx, partitionGroups(slices.Concat(img.Coordinators, s.topic.Partitions)))
+	refs, err := o.Upload(ctx, metadata.RaftGroupsOf(slices.Concat(img.Coordinators, s.topic.Partitions)))
 	if err != nil {
 		return nil, fmt.Errorf("upload %s and the offsets of its groups: %w", s.topic.Name, err)
 	}

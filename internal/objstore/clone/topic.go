@@ -169,7 +169,7 @@ func (p *plan) prepareTiers(ctx context.Context) error {
 
 func (p *plan) cloneShareState(ctx context.Context, t *metadata.Topic, shares []group.ClonedGroup) {
 	others, err := p.opt.askShards(ctx,
-		offsetsRequest{Step: copyProgress, Groups: shares, Partitions: partitionGroups(t.Partitions)})
+		offsetsRequest{Step: copyProgress, Groups: shares, Partitions: metadata.RaftGroupsOf(t.Partitions)})
 	p.leaveOut(others, "it is a consumer group by now")
 	if err == nil {
 		return

@@ -87,3 +87,8 @@ func (c *Cluster) UnreadableSegments(
 	}
 	return missing, archived, nil
 }
+
+// RemoteOf returns a new list with the remote segments of a list.
+func RemoteOf(list []segment.Info) []segment.Info {
+	return slices.DeleteFunc(slices.Clone(list), func(i segment.Info) bool { return !i.IsRemote() })
+}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/coordinator/txn"
+	"chronik/internal/objstore/layout"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftgroup/salvage"
@@ -168,9 +168,8 @@ func (b *builder) listNodes() {
 // dateUsers adds the date of the users and ACLs to the report. Users that were removed later have access again.
 func (b *builder) dateUsers() {
 	if at := b.img.Security().ChangedAt; at != 0 {
-		b.rep.Notes = append(b.rep.Notes,
-			fmt.Sprintf("users and ACLs are those of %s: repeat later changes, such as removed users",
-				time.UnixMilli(at).UTC().Format("2006-01-02 15:04:05 UTC")))
+		b.rep.note("users and ACLs are those of %s: repeat later changes, such as removed users",
+			time.UnixMilli(at).UTC().Format("2006-01-02 15:04:05 UTC"))
 	}
 }
 
@@ -212,7 +211,7 @@ func (b *builder) save(spec raftgroup.Spec, g *RaftGroup, l *salvage.Loaded) (er
 	g.NewTerm = uint64(term)
 	if p, ok := l.SM.(*partition.StateMachine); ok {
 		g.LogStart, g.NextOffset = p.Offsets()
-		g.RemoteSegments = len(remoteOf(p.Segments()))
+		g.RemoteSegments = len(layout.RemoteOf(p.Segments()))
 		if err := b.verify(p); err != nil {
 			g.note("kept with damage, which nobody can read or copy: %v", err)
 		}

@@ -215,8 +215,7 @@ func (r *recoverer) run(ctx context.Context, logs []*raftlog.Log, loss error) (*
 		}
 	}
 	if loss != nil {
-		r.rep.Notes = append(r.rep.Notes,
-			fmt.Sprintf("without the raftlog every group ends at its checkpoint; what came after it is lost: %v", loss))
+		r.rep.note("without the raftlog every group ends at its checkpoint; what came after it is lost: %v", loss)
 	}
 	if err := r.survey(logs); err != nil {
 		return nil, err
@@ -312,20 +311,16 @@ func (r *recoverer) nameRemains() {
 func (r *recoverer) rank() {
 	for _, ms := range r.remains {
 		slices.SortStableFunc(ms, func(a, b *salvage.Remains) int {
-			if (a.Err == nil) != (b.Err == nil) {
-				return cmp.Compare(boolInt(b.Err == nil), boolInt(a.Err == nil))
+			if a.Err == nil && b.Err != nil {
+				return -1
+			}
+			if a.Err != nil && b.Err == nil {
+				return 1
 			}
 			return cmp.Or(cmp.Compare(b.LastTerm, a.LastTerm), cmp.Compare(b.Last, a.Last),
 				cmp.Compare(b.Spec.Replica, a.Spec.Replica))
 		})
 	}
-}
-
-func boolInt(b bool) int {
-	if b {
-		return 1
-	}
-	return 0
 }
 
 // openMeta loads the metadata. Without it, the list of groups is unknown.
@@ -429,8 +424,7 @@ func (r *recoverer) reportMeta(l *salvage.Loaded) {
 func (r *recoverer) noteDeleted() {
 	for id, ms := range r.remains {
 		if r.img.Partition(id) == nil {
-			r.rep.Notes = append(r.rep.Notes,
-				fmt.Sprintf("left out: %s (replica %d), whose topic was deleted", ms[0].Spec.Name, ms[0].Spec.Replica))
+			r.rep.note("left out: %s (replica %d), whose topic was deleted", ms[0].Spec.Name, ms[0].Spec.Replica)
 		}
 	}
 	slices.Sort(r.rep.Notes)

@@ -39,10 +39,6 @@ func (b *builder) ancestors() []string {
 	return append([]string{b.rep.OldCluster}, b.img.Tiers.Ancestors...)
 }
 
-func remoteOf(segments []segment.Info) []segment.Info {
-	return slices.DeleteFunc(slices.Clone(segments), func(i segment.Info) bool { return !i.IsRemote() })
-}
-
 // checkRemote counts the remote segments of a partition's backup, and notes those that the store lacks.
 func (r *restorer) checkRemote(ctx context.Context, p *metadata.Partition, g *RaftGroup, m *layout.Manifest) error {
 	if p.Kind != ident.KindPartition {
@@ -60,7 +56,7 @@ func (r *restorer) checkRemote(ctx context.Context, p *metadata.Partition, g *Ra
 	if err != nil {
 		return err
 	}
-	missing := remoteOf(st.Segments)
+	missing := layout.RemoteOf(st.Segments)
 	g.RemoteSegments = len(missing)
 	for _, id := range r.ancestors() {
 		var archived []segment.Info

@@ -277,14 +277,13 @@ func (r *restorer) withFound(ctx context.Context, img *metadata.Image) (*metadat
 	}
 	for _, g := range slices.Sorted(maps.Keys(left)) {
 		m := r.newest[g]
-		r.rep.Notes = append(r.rep.Notes,
-			fmt.Sprintf("left out: %s up to offset %d: %s", cmp.Or(m.Name, fmt.Sprintf("group %d", g)), m.NextOffset,
-				left[g]))
+		r.rep.note("left out: %s up to offset %d: %s", cmp.Or(m.Name, fmt.Sprintf("group %d", g)), m.NextOffset,
+			left[g])
 	}
 	if len(left) > 0 {
-		r.rep.Notes = append(r.rep.Notes, fmt.Sprintf("deleted topics can be written into the new cluster when it "+
+		r.rep.note("deleted topics can be written into the new cluster when it "+
 			"runs: 'chronik topic restore --from \"%s\" --cluster %s' lists them",
-			r.o.Archive, r.from.ID()))
+			r.o.Archive, r.from.ID())
 	}
 	return whole, nil
 }

@@ -155,9 +155,11 @@ func (s *site) replace(o restore.RestoreOptions) *restore.Report {
 
 // backups returns the manifests of the groups with this name, in the order of their ids, each group's newest first.
 func (s *site) backups(name string) (refs []layout.Ref, ms []*layout.Manifest) {
-	for _, ref := range testkit.Must(s.old.All(s.ctx)) {
-		if m := testkit.Must(s.old.Manifest(s.ctx, ref)); m.Name == name {
-			refs, ms = append(refs, ref), append(ms, m)
+	for _, g := range testkit.Must(s.old.RaftGroups(s.ctx)) {
+		for _, ref := range testkit.Must(s.old.Backups(s.ctx, g)) {
+			if m := testkit.Must(s.old.Manifest(s.ctx, ref)); m.Name == name {
+				refs, ms = append(refs, ref), append(ms, m)
+			}
 		}
 	}
 	return refs, ms

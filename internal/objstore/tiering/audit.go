@@ -138,13 +138,8 @@ func (t *Tiers) ledRemote() map[ident.RaftGroupID][]segment.Info {
 		return all
 	}
 	for _, p := range t.opt.Partitions.Led() {
-		mp := img.Partition(p.RaftGroup)
-		if mp == nil || p.Stats().RemoteBytes == 0 {
-			continue
-		}
-		if topic := img.TopicByID(mp.TopicID); topic != nil && topic.Origin == nil {
-			isLocal := func(i segment.Info) bool { return !i.IsRemote() }
-			all[p.RaftGroup] = slices.DeleteFunc(slices.Clone(p.Segments()), isLocal)
+		if topic, _ := img.TopicOf(p.RaftGroup); topic != nil && topic.Origin == nil && p.Stats().RemoteBytes > 0 {
+			all[p.RaftGroup] = layout.RemoteOf(p.Segments())
 		}
 	}
 	return all

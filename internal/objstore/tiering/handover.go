@@ -31,11 +31,11 @@ func (t *Tiers) CutOff(g ident.RaftGroupID, node ident.NodeID) bool {
 
 // needsStore reports whether a group is a partition that has remote segments here, or will get some.
 func (t *Tiers) needsStore(img *metadata.Image, g ident.RaftGroupID) bool {
-	mp := img.Partition(g)
-	if mp == nil || mp.Kind != ident.KindPartition {
+	topic, _ := img.TopicOf(g)
+	if topic == nil {
 		return false
 	}
-	topic, p := img.TopicByID(mp.TopicID), t.opt.Partitions.Get(g)
+	p := t.opt.Partitions.Get(g)
 	return topic.Tiered() || topic.Origin != nil || p != nil && p.LocalStartOffset() > p.LogStartOffset()
 }
 

@@ -42,11 +42,7 @@ func checksum(kind ident.RaftGroupKind, data []byte) (size, sum uint32) {
 // minReplicas returns the number of replicas that a write to a partition waits for.
 func (s *session) minReplicas(spec raftgroup.Spec) int {
 	img := s.meta.Image()
-	p := img.Partition(spec.Group)
-	if p == nil {
-		return 1
-	}
-	t := img.Topic(p.Topic)
+	t, _ := img.TopicOf(spec.Group)
 	if t == nil {
 		return 1
 	}
@@ -127,11 +123,7 @@ func (s *session) throttle(rate string) snapshot.Throttle {
 		if len(own) == 0 {
 			return 0
 		}
-		p := img.Partition(group)
-		if p == nil {
-			return 0
-		}
-		t := img.TopicByID(p.TopicID)
+		t, p := img.TopicOf(group)
 		if t == nil {
 			return 0
 		}
@@ -191,11 +183,6 @@ func (s *session) remoteStore(spec raftgroup.Spec) func(wake func()) segment.Sto
 
 // hasOrigin reports whether a partition begins with the snapshot of another one.
 func (s *session) hasOrigin(g ident.RaftGroupID) bool {
-	img := s.meta.Image()
-	p := img.Partition(g)
-	if p == nil {
-		return false
-	}
-	t := img.TopicByID(p.TopicID)
+	t, p := s.meta.Image().TopicOf(g)
 	return t != nil && t.Origin.Backup(p.Partition) != nil
 }

@@ -159,8 +159,6 @@ func (v *View) Overview(ctx context.Context) api.Overview {
 // situation returns a number that stays the same while the answers, the metadata, the leaders and the connections do.
 // It is 0 if that is not known.
 func (v *View) situation(briefs map[int32]briefAnswer) uint64 {
-	var h maphash.Hash
-	h.SetSeed(tagSeed)
 	img := v.opt.Metadata.Image()
 	var b []byte
 	b = binary.BigEndian.AppendUint64(b, uint64(img.Index))
@@ -185,8 +183,7 @@ func (v *View) situation(briefs map[int32]briefAnswer) uint64 {
 		b = binary.BigEndian.AppendUint64(b, uint64(l.Node))
 		b = binary.BigEndian.AppendUint64(b, uint64(l.Term))
 	}
-	_, _ = h.Write(b) // it never fails
-	return max(1, h.Sum64())
+	return max(1, maphash.Bytes(tagSeed, b))
 }
 
 // judge makes an overview from complete answers. refresh adds the missing parts.

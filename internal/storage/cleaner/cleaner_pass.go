@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -27,10 +28,7 @@ func (p *cleaning) due(now time.Time) bool {
 
 // startDue starts passes until all threads are busy. mu is held.
 func (c *Cleaner) startDue(ctx context.Context, now time.Time) {
-	all := make([]*cleaning, 0, len(c.parts))
-	for _, p := range c.parts {
-		all = append(all, p)
-	}
+	all := slices.Collect(maps.Values(c.parts))
 	for _, p := range next(all, c.opt.Config.Log.Cleaner.Threads, now) {
 		c.start(ctx, p, now)
 	}

@@ -68,11 +68,7 @@ func (u *Upkeep) Run(ctx context.Context) {
 func (o *Options) led(img *metadata.Image, fn func(replicas.LedPartition, string, topicconfig.Values)) {
 	known := map[*metadata.Topic]topicconfig.Values{} // the key nil is for all topics without settings
 	for _, p := range o.Partitions.Led() {
-		named := img.Partition(p.RaftGroup)
-		if named == nil {
-			continue
-		}
-		t := img.Topic(named.Topic)
+		t, _ := img.TopicOf(p.RaftGroup)
 		if t == nil {
 			continue
 		}

@@ -128,7 +128,8 @@ func (w *view) withGUID(g guid) (all []*version) {
 		}
 	}
 	slices.SortFunc(all, func(a, b *version) int {
-		return cmp.Or(cmp.Compare(schema.ContextOf(a.subject), schema.ContextOf(b.subject)), cmp.Compare(a.offset, b.offset))
+		byContext := cmp.Compare(schema.ContextOf(a.subject), schema.ContextOf(b.subject))
+		return cmp.Or(byContext, cmp.Compare(a.offset, b.offset))
 	})
 	return all
 }

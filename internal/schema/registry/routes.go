@@ -219,7 +219,8 @@ func (r *Registry) serve(ctx context.Context, req *Request) (_ any, err error) {
 		}
 	}
 	if strings.Contains(c.pattern, "{a}") {
-		c.subject = schema.Qualify(schema.ContextOf(c.subject), cmp.Or(c.view.snapshot(c.subject).config.text("alias"), c.subject))
+		alias := c.view.snapshot(c.subject).config.text("alias")
+		c.subject = schema.Qualify(schema.ContextOf(c.subject), cmp.Or(alias, c.subject))
 	}
 	return c.route.serve(c)
 }

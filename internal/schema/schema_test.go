@@ -1,0 +1,30 @@
+package schema
+
+import (
+	"testing"
+
+	"chronik/internal/base/testkit"
+)
+
+func TestQualify(t *testing.T) {
+	for _, c := range [][3]string{
+		{".", "a", "a"}, {".x", "a", ":.x:a"}, {".x", ":.y:a", ":.y:a"}, {".x", ":.:a", "a"}, {".x", "", ":.x:"},
+	} {
+		if got := Qualify(c[0], c[1]); got != c[2] {
+			t.Errorf("%q in the context %q: %q, want %q", c[1], c[0], got, c[2])
+		}
+	}
+}
+
+// FuzzSubject: a full name can be split and put together again.
+func FuzzSubject(f *testing.F) {
+	testkit.AddCorpus(f)
+	f.Fuzz(func(t *testing.T, subject string) {
+		defer testkit.Bound(t, len(subject))()
+		full := Qualify(DefaultContext, subject)
+		context, name := SplitSubject(full)
+		if again := Qualify(context, "") + name; again != full {
+			t.Errorf("%q becomes %q", full, again)
+		}
+	})
+}

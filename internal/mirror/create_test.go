@@ -12,12 +12,14 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/kafkamodel"
+	"chronik/test/harness/testnode"
 )
 
 // checkUnchanged fails the test if the cluster has a mirror or a topic.
@@ -46,7 +48,7 @@ func mentions(t *testing.T, value any, text string) {
 }
 
 func TestCreateNamesAnUnusableSource(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		t, s := r.T, newSite(r, 3, nil)
 		old, other := r.Kafka("old", kafkamodel.Options{Brokers: 2}), r.Kafka("other", kafkamodel.Options{})
 		other.SetID("another")
@@ -81,7 +83,7 @@ func TestCreateNamesAnUnusableSource(t *testing.T) {
 }
 
 func TestCreateRefusesBadParameters(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		s := newSite(r, 1, nil)
 		for path, text := range map[string]string{
 			"old":                               "addresses of the source are missing",
@@ -105,7 +107,7 @@ func TestCreateRefusesBadParameters(t *testing.T) {
 }
 
 func TestCreateListsTopicsThatItCannotCopy(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		t, s, old := r.T, newSite(r, 1, nil), r.Kafka("old", kafkamodel.Options{Flavour: kafkamodel.Kafka22})
 		for _, name := range []string{"orders", "taken", "tmp-1", "__internal"} {
 			old.CreateTopic(name, 1).Partition(0).Append("a=source")
@@ -135,7 +137,7 @@ func TestCreateListsTopicsThatItCannotCopy(t *testing.T) {
 }
 
 func TestCreatePrintsMissingRights(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		s, old := newSite(r, 1, nil), r.Kafka("old", kafkamodel.Options{})
 		old.CreateTopic("salaries", 1)
 		old.Hook(func(c kafkamodel.Call) kafkamodel.Action {
@@ -152,7 +154,7 @@ func TestCreatePrintsMissingRights(t *testing.T) {
 }
 
 func TestCreateWarnsOfALongFirstCopy(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		s, old := newSite(r, 1, nil), r.Kafka("old", kafkamodel.Options{})
 		p := old.CreateTopic("prices", 1, "cleanup.policy=compact", "delete.retention.ms=60000").Partition(0)
 		p.Append("a=" + strings.Repeat("x", 100_000))
@@ -171,7 +173,7 @@ func TestSecuredSourceNeedsACLsHere(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "old.properties"), []byte("\ufeffsecurity.protocol = SASL_PLAINTEXT\r\n"+
 		"sasl.mechanism=PLAIN\r\nsasl.username=mirror\r\nsasl.password=secret\r\n"), 0o600))
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		t, s := r.T, newSite(r, 1, map[string]string{"mirror.clients": dir})
 		old := r.Kafka("old", kafkamodel.Options{Users: map[string]string{"mirror": "secret"}})
 		old.CreateTopic("salaries", 1).Partition(0).Append("a=1")
@@ -188,7 +190,7 @@ func TestSecuredSourceNeedsACLsHere(t *testing.T) {
 
 // Rule M19.
 func TestRightsOfTheSourceAreOnlyShown(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		t, s := r.T, newSite(r, 1, nil)
 		old := r.Kafka("old", kafkamodel.Options{
 			ACLs: []kmsg.DescribeACLsResponseResource{{
@@ -218,7 +220,7 @@ func TestRightsOfTheSourceAreOnlyShown(t *testing.T) {
 }
 
 func TestAlterKeepsTheSourceAndTheTopics(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		t, old, other := r.T, r.Kafka("old", kafkamodel.Options{Brokers: 2}), r.Kafka("other", kafkamodel.Options{})
 		other.SetID("another")
 		p := old.CreateTopic("orders", 1).Partition(0)
@@ -235,5 +237,83 @@ func TestAlterKeepsTheSourceAndTheTopics(t *testing.T) {
 		if status, err := s.status(); err != nil || wrong.Done || !slices.Equal(status.From, old.Addrs()[1:]) {
 			t.Errorf("%+v, %v", status, err)
 		}
+	})
+}
+
+func TestPlanNamesGroupsAndLaterRights(t *testing.T) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
+		t, s, old := r.T, newSite(r, 1, nil), r.Kafka("old", kafkamodel.Options{})
+		old.CreateTopic("orders", 1).Partition(0).Append("a", "b", "c")
+		for _, group := range []string{"billing", "night"} {
+			old.SetOffset(group, "orders", 0, kafkamodel.Offset{At: 1})
+		}
+		old.Forbid(true, kafkamodel.OnGroup(kmsg.ACLOperationDescribe, "night"),
+			kafkamodel.OnGroup(kmsg.ACLOperationRead, "billing"), kafkamodel.OnTopic(kmsg.ACLOperationWrite, "*"),
+			kafkamodel.OnTopic(kmsg.ACLOperationAlterConfigs, "*"))
+		plan := s.answer("", "from="+old.Addr(1), "dry_run=true")
+		for _, text := range []string{
+			`{"group":"billing","members":0,"topics":["orders"],"offsets":1,"lag":2}`,
+			"may not describe these consumer groups", "--operation Read --group billing --group night",
+			"--operation Write --topic orders", "--operation AlterConfigs --topic orders",
+		} {
+			mentions(t, plan, text)
+		}
+		old.Forbid(true, kafkamodel.DescribeCluster, kafkamodel.OnGroup(kmsg.ACLOperationDescribe, "*"))
+		plan = s.answer("", "from="+old.Addr(1))
+		for _, text := range []string{"may hide consumer groups", "--group '*'", "does not show the sizes"} {
+			mentions(t, plan, text)
+		}
+		s.shows("may hide consumer groups", statusPath, healthPath)
+		s.answer("alter", "groups=")
+		s.awaitHealth()
+	})
+}
+
+func TestGroupThatBeganWithoutItsOffsetsIsNamed(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		describe := kafkamodel.OnGroup(kmsg.ACLOperationDescribe, "billing")
+		x.old.Forbid(true, describe)
+		x.commitThere(1)
+		x.shows("may not describe it", statusPath, healthPath)
+		x.expectAdmitted("billing", "orders", time.Second)
+		x.consume("a", "b")
+		x.shows("it began here without the source's offsets", statusPath, healthPath)
+		x.old.Forbid(false, describe)
+		x.awaitLook()
+		x.shows("which were orders-0: 1", statusPath, healthPath) // although the write-back has replaced them
+	})
+}
+
+func TestGroupThatAddsAMirrorLaterIsNamed(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		x.old.CreateTopic("carts", 1).Partition(0).Append("a", "b")
+		x.await("carts", api.MirrorStateMirroring)
+		x.commitHere(2)
+		x.old.SetOffset("billing", "carts", 0, kafkamodel.Offset{At: 1})
+		x.awaitLook()
+		x.awaitHealth()
+		x.expectAdmitted("billing", "carts", time.Second)
+		x.shows("which were carts-0: 1", statusPath, healthPath)
+	})
+}
+
+func TestForwardingNeedsTheRightToWrite(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		write := kafkamodel.OnTopic(kmsg.ACLOperationWrite, "orders")
+		x.old.Forbid(true, write)
+		var plan api.MirrorPlan
+		must(x.t, x.post("alter", &plan, "forward=true"))
+		if status, err := x.status(); plan.Done || status.Forward {
+			x.t.Errorf("forwarding is on: %+v, %v", plan, err)
+		}
+		mentions(x.t, plan.Grants, "--operation Write --topic orders")
+		x.old.Forbid(false, write)
+		x.answer("alter", "forward=true")
+		x.old.Forbid(true, write)
+		x.expectError(x.send(sent{value: "c"}), kerr.PolicyViolation)
+		x.shows("forwarded writes to orders fail", statusPath, healthPath)
+		x.old.Forbid(false, write)
+		x.expectStored(x.send(sent{value: "c"}), 2)
+		x.awaitHealth()
 	})
 }

@@ -1,8 +1,12 @@
 package mirror_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -10,13 +14,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/kafkamodel"
+	"chronik/test/harness/testnode"
 )
 
 // Rule M2.
@@ -269,7 +278,7 @@ func TestMirrorLogsInAgainInTime(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "old.properties"),
 		[]byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=ann\nsasl.password=pw\n"), 0o600))
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		old := r.Kafka("old", kafkamodel.Options{
 			Users:           map[string]string{"ann": "pw"},
 			SessionLifetime: 20 * time.Second,
@@ -307,3 +316,233 @@ func TestChainOfMirrors(t *testing.T) {
 		}
 	})
 }
+
+// TestRandomMirror disturbs both sides. The copy is always a beginning of the source, and never stops.
+func TestRandomMirror(t *testing.T) {
+	seeds := 3
+	if os.Getenv("CHRONIK_FULL") != "" {
+		seeds = 40
+	}
+	for seed := range seeds {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			o := pairOptions{nodes: 3, source: kafkamodel.Options{
+				Brokers: 3,
+				Flavour: kafkamodel.Flavour(seed / 2 % 2),
+			}}
+			var lenient []inproc.Leniency
+			if seed%2 == 1 {
+				o.settings, lenient = []string{"cleanup.policy=compact"}, []inproc.Leniency{inproc.Compacted}
+			}
+			o.run(t, func(x *pair) {
+				w := &walk{pair: x, random: rand.New(rand.NewPCG(uint64(seed), 0)), compacts: lenient != nil}
+				for range 60 {
+					w.write()
+					w.disturb()
+					time.Sleep(time.Duration(w.random.IntN(1500)) * time.Millisecond)
+					if here, err := x.Read("orders", 0); err == nil { // else it has no leader at present
+						must(x.t, inproc.Compare(inproc.LogOf(x.p), here, append(lenient, inproc.Prefix)...))
+					}
+				}
+				w.heal()
+				x.equal(lenient...)
+				x.neverStopped()
+			})
+		})
+	}
+}
+
+// walk makes the steps of TestRandomMirror.
+type walk struct {
+	*pair
+	random   *rand.Rand
+	compacts bool
+	open     [2]bool // the producers with an open transaction
+}
+
+func (w *walk) record() string { return fmt.Sprintf("k%d=%d", w.random.IntN(8), w.random.Int()) }
+
+func (w *walk) write() {
+	for range w.random.IntN(4) {
+		i := w.random.IntN(len(w.open))
+		producer := kafkamodel.Producer{ID: int64(i + 1), Transactional: true}
+		switch n := w.random.IntN(6); {
+		case n < 2:
+			w.p.Append(w.record(), w.record())
+		case n < 4 || !w.open[i]:
+			w.p.AppendAs(producer, w.record(), w.record())
+			w.open[i] = true
+		case n == 4:
+			w.p.Commit(producer)
+			w.open[i] = false
+		default:
+			w.p.Abort(producer)
+			w.open[i] = false
+		}
+	}
+}
+
+func (w *walk) disturb() {
+	node, state := 1+w.random.IntN(3), w.p.State()
+	switch w.random.IntN(16) {
+	case 0, 1:
+		w.p.MoveLeader(int32(node))
+	case 2, 3:
+		if w.compacts {
+			w.p.Compact(kafkamodel.Cleaning{})
+		}
+	case 4:
+		w.p.MoveStart(state.Start + w.random.Int64N(state.Stable-state.Start+1))
+	case 5:
+		w.old.Throttle(time.Second)
+	case 6:
+		w.r.Net.Hang(w.Host(node), w.old.Addr(state.Leader))
+	case 7:
+		w.r.Net.Cut(w.Host(node), w.old.Addrs()...)
+	case 8:
+		w.old.ForgetSessions()
+	case 9:
+		down := [][]int{{node}, {node}, {1, 2, 3}}[w.random.IntN(3)]
+		w.Crash(down...)
+		w.Start(down...)
+	default:
+		w.heal()
+	}
+}
+
+func (w *walk) heal() {
+	w.old.Throttle(0)
+	w.r.Net.Heal(inproc.Everyone, w.old.Addrs()...)
+}
+
+// TestRemoteRecordsOfAMirror: the console's search and verify read records that are only in the object store.
+func TestRemoteRecordsOfAMirror(t *testing.T) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
+		t, store, old := r.T, buckettest.NewMem(), r.Kafka("old", kafkamodel.Options{})
+		old.CreateTopic("t", 1).Partition(0).Append("a=1", "b=2", "c=3")
+		s := &site{r.ClusterWithStore("site", 1, store, nil), r}
+		s.create(old.Addrs())
+		r.Eventually(time.Minute, "the copy", func() error { return s.Compare(old, "t", 0) })
+		changed, err := kadm.NewClient(s.Client()).AlterTopicConfigs(t.Context(), []kadm.AlterConfig{
+			{Name: "remote.storage.enable", Value: new("true")}, {Name: "local.retention.ms", Value: new("1")},
+		}, "t")
+		must(t, err)
+		must(t, changed[0].Err)
+		r.Eventually(3*time.Minute, "all records are remote", func() error {
+			var got api.TopicStorage
+			if err := s.Get(1, "/v1/topics/t/storage", &got); err != nil || got.DiskBytes > 0 || got.RemoteBytes == 0 {
+				return fmt.Errorf("%+v, %w", got, err)
+			}
+			return nil
+		})
+		search := func(want string) {
+			t.Helper()
+			var got string
+			err := s.Get(1, "/v1/topics/t/records?from=earliest", &got)
+			if !strings.Contains(got, want) {
+				t.Errorf("the search answers %s, %v; want %s", got, err, want)
+			}
+		}
+
+		store.Fault(func(_ buckettest.Op, name string) error {
+			if strings.Contains(name, "/segments/") {
+				return errors.New("out of order")
+			}
+			return nil
+		})
+		search("may still be on their way from the object store")
+		time.Sleep(30 * time.Second)
+		s.checkVerified("t", 0, "out of order")
+		search("cannot read these records from the object store")
+
+		store.Fault(nil)
+		time.Sleep(3 * time.Minute) // the node forgets the failure
+		s.checkVerified("t", 3, "")
+		search(`"offset":2`)
+	})
+}
+
+// weekLater lists the notes of deleted groups as if they were eight days older.
+type weekLater struct{ *buckettest.Mem }
+
+func (w weekLater) List(ctx context.Context, dir string, fn func(bucket.Object) error) error {
+	return w.Mem.List(ctx, dir, func(o bucket.Object) error {
+		if strings.Contains(o.Name, "/deleted/") && path.Base(o.Name) != "latest" {
+			o.Modified = o.Modified.Add(-8 * 24 * time.Hour)
+		}
+		return fn(o)
+	})
+}
+
+// TestDeletedTopicLeavesTheStore: rule W4. Each start of the node brings a search.
+func TestDeletedTopicLeavesTheStore(t *testing.T) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
+		t, store := r.T, weekLater{buckettest.NewMem()}
+		site := r.ClusterWithStore("site", 1, store, nil)
+		client := site.Client(kgo.AllowAutoTopicCreation())
+		must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "gone"}, &kgo.Record{Topic: "kept"}).FirstErr())
+		count := func(part string) int { return strings.Count(fmt.Sprint(store.Names("")), part) }
+		await := func(goal string, reached func() bool) {
+			r.Eventually(3*time.Minute, goal, func() error {
+				if !reached() {
+					return errors.New(strings.Join(store.Names(""), "\n"))
+				}
+				return nil
+			})
+		}
+		await("both topics are stored", func() bool { return count("/topics/") == 2 && count("/deleted/first") == 1 })
+		_, err := kadm.NewClient(client).DeleteTopic(t.Context(), "gone")
+		must(t, err)
+		site.Stop(1)
+		site.Start(1)
+		await("the topic is noted", func() bool { return count("/deleted/") == 3 })
+		site.Stop(1)
+		site.Start(1)
+		await("the topic is gone", func() bool { return count("/deleted/") == 2 && count("/topics/") == 1 })
+		var topics map[string]any
+		must(t, site.Post(1, "/v1/snapshots/forget?dry_run=true&topic=kept", &topics))
+		if err := site.Post(1, "/v1/snapshots/forget?dry_run=true&topic=gone", nil); err == nil {
+			t.Error("the store still has a snapshot of the deleted topic")
+		}
+	})
+}
+
+// share accepts all records of a topic in the share group "jobs", and returns their values.
+func (x *takeover) share(topic string) (values []string) {
+	x.t.Helper()
+	earliest := []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+		{Name: "share.auto.offset.reset", Value: new("earliest")},
+	}
+	resp, err := x.Request(1, &kmsg.IncrementalAlterConfigsRequest{
+		Resources: []kmsg.IncrementalAlterConfigsRequestResource{
+			{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "jobs", Configs: earliest},
+		},
+	})
+	must(x.t, err)
+	must(x.t, kerr.ErrorForCode(resp.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode))
+	client := x.Client(kgo.ShareGroup("jobs"), kgo.ConsumeTopics(topic))
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	for ctx.Err() == nil {
+		client.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
+			values = append(values, string(r.Value))
+			r.Ack(kgo.AckAccept)
+		})
+	}
+	return values
+}
+
+func TestShareGroupReadsAMirrorAndGoesOnAfterTheCutover(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		if got := x.share("orders"); !slices.Equal(got, []string{"a", "b"}) {
+			x.t.Fatalf("the copy: %q", got)
+		}
+		x.orders.Partition(0).Append("c")
+		x.promote()
+		x.expectStored(x.send(sent{value: "own"}), 3)
+		if got := x.share("orders"); !slices.Equal(got, []string{"c", "own"}) {
+			x.t.Fatalf("after the cutover: %q", got)
+		}
+	})
+}
+

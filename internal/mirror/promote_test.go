@@ -2,6 +2,7 @@ package mirror_test
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/test/harness/kafkamodel"
+	"chronik/test/harness/testnode"
 )
 
 func TestWritesAreRefusedThenHeldThenAppended(t *testing.T) {
@@ -48,7 +50,7 @@ func TestPromoteWaitsForDirectWriters(t *testing.T) {
 		began := time.Now()
 		x.await("orders", api.MirrorStatePromoted)
 		if took := time.Since(began); took > 4*time.Second {
-			x.t.Fatalf("the switch came %v after the last write", 9*time.Second+took)
+			x.t.Fatalf("the cutover came %v after the last write", 9*time.Second+took)
 		}
 		x.awaitCopy(1)
 	})
@@ -330,10 +332,238 @@ func (x *takeover) awaitRequest(key kmsg.Key) {
 func (x *takeover) manager() int {
 	x.t.Helper()
 	for _, id := range x.Running() {
-		if host, _ := x.Broker(id).RaftGroups(); host.Replica(ident.MetaRaftGroup).IsLeader() {
+		if host, _ := testnode.Broker(x.Cluster, id).RaftGroups(); host.Replica(ident.MetaRaftGroup).IsLeader() {
 			return id
 		}
 	}
 	x.t.Fatal("the metadata has no leader")
 	return 0
+}
+
+func (x *takeover) awaitClosed() {
+	x.t.Helper()
+	x.awaitOrders("a closed source", func(got api.MirrorTopic) bool { return !got.Closing })
+}
+
+// expectClosed fails unless the source refuses the smallest record, and takes a marker.
+func (x *takeover) expectClosed() {
+	x.t.Helper()
+	x.expectError(x.sendTo(x.old.Addr(1), "orders", 0, sent{}), kerr.MessageTooLarge)
+	if x.orders.Partition(0).Abort(kafkamodel.Producer{ID: 7, Transactional: true}) < 0 {
+		x.t.Fatalf("a transaction hangs in the source, which has the settings %v", x.orders.Settings())
+	}
+}
+
+// Rule M25.
+func TestClosedSourceTakesItsOwnWrites(t *testing.T) {
+	for _, flavour := range []kafkamodel.Flavour{kafkamodel.Kafka4, kafkamodel.Kafka22} {
+		takeoverOptions{flavour: flavour, topic: []string{"retention.ms=777000"}}.run(t, func(x *takeover) {
+			x.orders.Partition(0).Append("a record that is larger than a marker")
+			x.orders.Partition(0).LoseFollowers()
+			x.promote("close_source=true")
+			time.Sleep(15 * time.Second)
+			if !x.orders.Partition(0).Replicate() {
+				x.t.Fatal("the source's followers cannot catch up")
+			}
+			x.awaitClosed()
+			x.expectClosed()
+			if got := x.orders.Settings(); got["retention.ms"] != "777000" {
+				x.t.Fatalf("the source has lost a setting: %v", got)
+			}
+			x.expectStored(x.send(sent{value: "c"}), 3)
+		})
+	}
+}
+
+func TestSourceThatAnOlderReleaseHasClosedIsRepaired(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		x.promote()
+		x.orders.Set("max.message.bytes", "1")
+		x.Stop(1)
+		x.Start(1)
+		x.AwaitReady()
+		time.Sleep(15 * time.Second)
+		x.expectClosed()
+
+		x.do("delete") // a new copy of the closed topic must take writes after its cutover
+		x.create(x.old.Addrs(), "replace=true")
+		x.await("orders", api.MirrorStateMirroring)
+		x.promote()
+		x.expectStored(x.send(sent{value: "a record that is larger than a marker"}), 3)
+	})
+}
+
+// Some services do not let their users set the compression.
+func TestSourceWithFixedCompressionIsClosedBySize(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		x.onRequest(kmsg.IncrementalAlterConfigs, func(c kafkamodel.Call) kafkamodel.Action {
+			changes := c.Request.(*kmsg.IncrementalAlterConfigsRequest).Resources[0].Configs
+			for i := range changes {
+				if changes[i].Name == "compression.type" {
+					changes[i].Name = "unknown"
+				}
+			}
+			return kafkamodel.Action{}
+		})
+		mentions(x.t, x.do("promote", "topic=orders", "close_source=true").Warnings, "up to 10 bytes")
+		x.await("orders", api.MirrorStatePromoted)
+		x.awaitClosed()
+		x.expectError(x.sendTo(x.old.Addr(1), "orders", 0, sent{value: "eleven byte"}), kerr.MessageTooLarge)
+	})
+}
+
+func TestPromoteChecksTheRightToCloseFirst(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		alter := kafkamodel.OnTopic(kmsg.ACLOperationAlterConfigs, "orders")
+		x.old.Forbid(true, alter)
+		for _, action := range []string{"promote", "promote/dry-run"} {
+			err := x.post(action, nil, "topic=orders", "close_source=true")
+			if httpStatus(err) != http.StatusConflict {
+				x.t.Fatalf("%s: %v", action, err)
+			}
+			mentions(x.t, err, "--operation AlterConfigs --topic orders")
+		}
+		x.await("orders", api.MirrorStateMirroring)
+		x.old.Forbid(false, alter)
+		x.do("promote", "topic=orders", "close_source=true")
+		x.old.Forbid(true, alter)
+		x.shows("the source still takes writes", statusPath, healthPath)
+		x.old.Forbid(false, alter)
+		x.awaitClosed()
+		x.awaitHealth()
+	})
+}
+
+func TestDryRunsWarnAndChangeNothing(t *testing.T) {
+	takeoverOptions{forward: true}.run(t, func(x *takeover) {
+		x.joinThere(kafkamodel.Classic)
+		x.old.SetMembers("moved", kafkamodel.Consumer,
+			kafkamodel.Member{ID: "m", Topics: map[string][]int32{"carts": nil}})
+		x.old.SetOffset("moved", "orders", 0, kafkamodel.Offset{At: 1})
+		x.blockPromotion()
+		for action, warning := range map[string]string{
+			"promote/dry-run":  "groups still read from the source, and get no new records there: billing]",
+			"failover/dry-run": "the source still answers",
+			"delete/dry-run":   "not promoted",
+		} {
+			got := x.do(action, "all=true", "close_source=true")
+			mentions(x.t, got.Topics, "orders")
+			mentions(x.t, fmt.Sprint(got.Warnings[:1]), warning)
+		}
+		mentions(x.t, x.do("promote", "all=true", "dry_run=true").Warnings, "have an open transaction")
+		time.Sleep(15 * time.Second)
+		if got, err := x.topic("orders"); got.State != api.MirrorStateMirroring || len(x.orders.Settings()) > 0 {
+			x.t.Fatalf("%+v, %v; the source has the settings %v", got, err, x.orders.Settings())
+		}
+	})
+}
+
+func TestGroupThatStaysInTheSourceIsNamed(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		x.joinThere(kafkamodel.Consumer) // it has not committed yet
+		x.promote()
+		x.shows("it still reads orders in the source", statusPath, healthPath)
+		x.switchOffSource() // as at the end of each takeover
+		time.Sleep(time.Minute)
+		x.awaitHealth()
+	})
+}
+
+// failOver fails "orders" over, and waits until all partitions have cut over.
+func (x *takeover) failOver() api.MirrorTopic {
+	x.t.Helper()
+	began := time.Now()
+	x.do("failover", "topic=orders")
+	got := x.awaitOrders("the failover", func(got api.MirrorTopic) bool {
+		return got.State == api.MirrorStateFailedOver && got.CutOver
+	})
+	if took := time.Since(began); took > 3*time.Second {
+		x.t.Fatalf("the failover has taken %v", took)
+	}
+	return got
+}
+
+func TestFailoverWithoutTheSource(t *testing.T) {
+	takeoverOptions{nodes: 3, partitions: 2}.run(t, func(x *takeover) {
+		x.blockPromotion()
+		x.orders.Partition(1).Withhold(true)
+		x.orders.Partition(1).Append("lost", "lost")
+		time.Sleep(2 * time.Second)
+		x.switchOffSource()
+		time.Sleep(20 * time.Second)
+		got := x.failOver()
+		if p := got.Details[1]; p.End != 2 || p.SourceEnd != 4 || p.HeardSeconds < 20 {
+			x.t.Fatalf("%+v", p)
+		}
+		x.expectStored(x.send(sent{value: "c"}), 4)
+		x.orders.Partition(1).Withhold(false)
+		x.switchOnSource()
+		x.awaitOrders("the missing records", func(got api.MirrorTopic) bool { return got.LateRecords == 2 })
+		x.expectValues(0, "a", "b", "c")
+		x.expectValues(1, "a", "b")
+	})
+}
+
+func TestFailoverOfTopicsThatAreNotCopied(t *testing.T) {
+	for state, cause := range map[string]func(x *takeover){
+		api.MirrorStatePaused:  func(x *takeover) { x.do("pause", "topic=orders") },
+		api.MirrorStateStopped: func(x *takeover) { x.old.DeleteTopic("orders") },
+	} {
+		takeoverOptions{}.run(t, func(x *takeover) {
+			cause(x)
+			x.await("orders", state)
+			x.expectError(x.send(sent{value: "c"}), kerr.PolicyViolation)
+			if got := x.failOver(); got.Reason != "" {
+				x.t.Fatalf("%+v", got)
+			}
+			x.expectStored(x.send(sent{value: "c"}), 2)
+		})
+	}
+}
+
+func TestFailoverOfAHalfCutOverTopic(t *testing.T) {
+	takeoverOptions{partitions: 2}.run(t, func(x *takeover) {
+		x.holdCutover(1)
+		x.expectStored(x.send(sent{value: "c"}), 2)
+		x.do("resume", "topic=orders") // there is no way back
+		x.switchOffSource()
+		held := x.sendTo(x.Addr(1), "orders", 1, sent{value: "d"})
+		time.Sleep(time.Second)
+		if got := x.failOver(); got.Details[0].End != 2 || got.Details[1].End != 2 {
+			x.t.Fatalf("%+v", got)
+		}
+		x.expectStored(held, 2)
+		x.expectValues(0, "a", "b", "c")
+		x.expectValues(1, "a", "b", "d")
+	})
+}
+
+// The source goes away during the manager's last look at it.
+func TestFailoverDoesNotWaitForAPromotion(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		time.Sleep(12 * time.Second)
+		x.switchOffSource()
+		x.do("promote", "topic=orders")
+		time.Sleep(time.Second)
+		x.failOver()
+		x.expectStored(x.send(sent{value: "c"}), 2)
+	})
+}
+
+func TestDeletedMirrorLeavesOrdinaryTopics(t *testing.T) {
+	takeoverOptions{nodes: 3}.run(t, func(x *takeover) {
+		commit := x.blockPromotion()
+		x.do("promote", "topic=orders")
+		held := x.send(sent{value: "c"})
+		time.Sleep(time.Second)
+		x.do("delete")
+		x.expectStored(held, 4)
+		commit()
+		x.orders.Partition(0).Append("late")
+		x.Crash(1, 2, 3)
+		x.Start(1, 2, 3)
+		x.AwaitReady()
+		x.expectValues(0, "a", "b", "c")
+		x.expectStored(x.send(sent{value: "d"}), 5)
+	})
 }

@@ -19,6 +19,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/kafkamodel"
+	"chronik/test/harness/testnode"
 )
 
 // The tests in this file move from another schema registry to Chronik's.
@@ -65,7 +66,7 @@ func expectText(t *testing.T, err error, want string) {
 }
 
 func TestSchemasMoveWithTheirTopic(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		old := r.Kafka("old", kafkamodel.Options{})
 		first := oldRecord(1)
 		old.CreateTopic("_schemas", 1, "cleanup.policy=delete").Partition(0).Append(
@@ -92,7 +93,7 @@ func TestSchemasMoveWithTheirTopic(t *testing.T) {
 }
 
 func TestTopicOfSchemasIsCreatedOnDemand(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		s := newSite(r, 1, map[string]string{"topic.auto_create": "true", "topic.default_partitions": "4"})
 		_, err := s.Request(1, &kmsg.MetadataRequest{
 			Version: 4, AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: new("_schemas")}},
@@ -199,7 +200,7 @@ func (w *witness) disturb(crash bool) {
 // TestNoIDHasTwoSchemas lets another registry and clients of Chronik's write at the same time, through the takeover
 // and changes of the leader.
 func TestNoIDHasTwoSchemas(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		w := &witness{site: newSite(r, 3, map[string]string{"topic.auto_create": "true"}), texts: map[int]string{}}
 		producer := w.Client(kgo.AllowAutoTopicCreation())
 		must(r.T, producer.ProduceSync(r.T.Context(), oldRecord(1)).FirstErr())

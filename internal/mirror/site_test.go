@@ -8,10 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
 
 	"chronik/internal/base/api"
 	"chronik/test/harness/inproc"
+	"chronik/test/harness/kafkamodel"
+	"chronik/test/harness/testnode"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -128,4 +131,146 @@ func (s *site) answer(action string, params ...string) (text string) {
 	s.r.T.Helper()
 	must(s.r.T, s.post(action, &text, params...))
 	return text
+}
+
+// pair is a source with the topic "orders", and a site that copies it.
+type pair struct {
+	*site
+	t   *testing.T
+	old *kafkamodel.Cluster
+	p   *kafkamodel.Partition // the first one of orders
+}
+
+// pairOptions describe a pair. The zero value is one broker of Kafka 4 and one node.
+type pairOptions struct {
+	source   kafkamodel.Options
+	nodes    int
+	settings []string // of orders
+	params   []string // of the mirror
+	// before fills the source before the mirror begins. nil appends the offsets 0 to 2.
+	before func(x *pair)
+}
+
+// compactedPair has a topic that keeps tombstones for the shortest time that a mirror assumes.
+var compactedPair = pairOptions{settings: []string{"cleanup.policy=compact", "delete.retention.ms=60000"}}
+
+// start runs a test as soon as the mirror exists.
+func (o pairOptions) start(t *testing.T, test func(x *pair)) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
+		x := &pair{t: r.T, old: r.Kafka("old", o.source), site: newSite(r, max(o.nodes, 1), nil)}
+		x.p = x.old.CreateTopic("orders", 1, o.settings...).Partition(0)
+		if o.before == nil {
+			x.p.Append("a=1")
+			x.p.Append("b=1", "c=1")
+		} else {
+			o.before(x)
+		}
+		x.create(x.old.Addrs(), o.params...)
+		test(x)
+	})
+}
+
+// run runs a test as soon as the copy is caught up.
+func (o pairOptions) run(t *testing.T, test func(x *pair)) {
+	o.start(t, func(x *pair) {
+		x.equal()
+		test(x)
+	})
+}
+
+// equal waits until the first partition of orders equals the source, and is caught up.
+func (x *pair) equal(lenient ...inproc.Leniency) {
+	x.t.Helper()
+	x.equalAt("orders", 0, lenient...)
+}
+
+func (x *pair) equalAt(topic string, partition int32, lenient ...inproc.Leniency) {
+	x.t.Helper()
+	x.r.Eventually(3*time.Minute, "the copy of "+topic, func() error {
+		return x.Compare(x.old, topic, partition, lenient...)
+	})
+	x.await(topic, api.MirrorStateMirroring)
+}
+
+// paused makes changes while orders is paused.
+func (x *pair) paused(change func()) {
+	x.t.Helper()
+	x.do("pause", "topic=orders")
+	time.Sleep(2 * time.Second)
+	change()
+	x.do("resume", "topic=orders")
+}
+
+// stops waits until orders has stopped, and checks the reason and the end of the copy.
+func (x *pair) stops(reason string, end int64) {
+	x.t.Helper()
+	if got := x.await("orders", api.MirrorStateStopped); got.Reason != reason {
+		x.t.Fatalf("the copy has stopped as %q, want %q: %s", got.Reason, reason, got.Problem)
+	}
+	x.endsAt(end)
+}
+
+func (x *pair) log() (l inproc.Log) {
+	x.t.Helper()
+	x.r.Eventually(time.Minute, "a read", func() (err error) {
+		l, err = x.Read("orders", 0)
+		return err
+	})
+	return l
+}
+
+func (x *pair) endsAt(end int64) {
+	x.t.Helper()
+	if got := x.log().End; got != end {
+		x.t.Fatalf("the copy ends at %d, want %d", got, end)
+	}
+}
+
+func (x *pair) neverStopped() {
+	x.t.Helper()
+	if strings.Contains(x.r.Logs(), "mirror stopped") {
+		x.t.Fatal("the copy has stopped")
+	}
+}
+
+func (x *pair) leaderNode() (id int) {
+	x.t.Helper()
+	x.r.Eventually(time.Minute, "a leader", func() (err error) {
+		id, err = x.Leader("orders", 0)
+		return err
+	})
+	return id
+}
+
+// describe asks the first node that runs for a topic.
+func (x *pair) describe(topic string, create bool) kmsg.MetadataResponseTopic {
+	x.t.Helper()
+	resp, err := x.Request(x.Running()[0], &kmsg.MetadataRequest{
+		Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}, AllowAutoTopicCreation: create,
+	})
+	must(x.t, err)
+	return resp.(*kmsg.MetadataResponse).Topics[0]
+}
+
+// waitsFor waits until the status of orders names a problem.
+func (x *pair) waitsFor(problem string) {
+	x.t.Helper()
+	x.r.Eventually(2*time.Minute, "the problem "+problem, func() error {
+		got, err := x.topic("orders")
+		if err == nil && !strings.Contains(got.Problem, problem) {
+			err = fmt.Errorf("the topic is %+v", got)
+		}
+		return err
+	})
+}
+
+// eachFlavour runs a test with and without topic ids.
+func eachFlavour(t *testing.T, test func(x *pair)) {
+	for name, flavour := range map[string]kafkamodel.Flavour{
+		"Kafka 4":   kafkamodel.Kafka4,
+		"Kafka 2.2": kafkamodel.Kafka22,
+	} {
+		o := pairOptions{source: kafkamodel.Options{Brokers: 3, Flavour: flavour}}
+		t.Run(name, func(t *testing.T) { o.run(t, test) })
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/kafkamodel"
+	"chronik/test/harness/testnode"
 )
 
 func TestSourceWithSlowTiersIsCopiedAndCompared(t *testing.T) {
@@ -42,7 +43,7 @@ func TestMirrorWithoutProgressIsNamed(t *testing.T) {
 
 // Rule M7.
 func TestVerifyTakesNoEmptyAnswerForTheEnd(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		old := r.Kafka("old", kafkamodel.Options{})
 		p := old.CreateTopic("t", 1).Partition(0)
 		p.Append("a=1", "b=2", "c=3")
@@ -72,7 +73,7 @@ func TestSourcesWithOtherVersions(t *testing.T) {
 }
 
 func TestPlanIsThatOfTheRealRun(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		x := &takeover{t: r.T, site: newSite(r, 3, nil), old: r.Kafka("old", kafkamodel.Options{})}
 		x.createOwn("a_b.c")
 		for _, name := range []string{"a.b_c", "x.y", "x_y"} {

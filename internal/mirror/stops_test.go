@@ -1,9 +1,17 @@
 package mirror_test
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
@@ -301,4 +309,196 @@ func poseAsChronik(resp kmsg.Response) {
 			}
 		}
 	}
+}
+
+// The tests of rule M8.
+
+// fetchAt fetches three times, as a consumer does that gets no records, and returns the first error.
+func (x *pair) fetchAt(offset int64) error {
+	x.t.Helper()
+	return cmp.Or(x.fetchOnce(offset, 1000), x.fetchOnce(offset, 1000), x.fetchOnce(offset, 1000))
+}
+
+func (x *pair) fetchOnce(offset int64, waitMs int32) error {
+	x.t.Helper()
+	asked := kmsg.NewFetchRequestTopicPartition()
+	asked.FetchOffset, asked.PartitionMaxBytes = offset, 1<<20
+	resp, err := x.Request(x.leaderNode(), &kmsg.FetchRequest{
+		Version: 12, ReplicaID: -1, MaxWaitMillis: waitMs, MinBytes: 1, MaxBytes: 1 << 20, SessionEpoch: -1,
+		Topics: []kmsg.FetchRequestTopic{{Topic: "orders", Partitions: []kmsg.FetchRequestTopicPartition{asked}}},
+	})
+	must(x.t, err)
+	return kerr.ErrorForCode(resp.(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode)
+}
+
+func (x *pair) epochEnd(epoch int32) int64 {
+	x.t.Helper()
+	asked := []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: -1, LeaderEpoch: epoch}}
+	resp, err := x.Request(x.leaderNode(), &kmsg.OffsetForLeaderEpochRequest{
+		Version: 3, ReplicaID: -1,
+		Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: "orders", Partitions: asked}},
+	})
+	must(x.t, err)
+	answer := resp.(*kmsg.OffsetForLeaderEpochResponse).Topics[0].Partitions[0]
+	must(x.t, kerr.ErrorForCode(answer.ErrorCode))
+	return answer.EndOffset
+}
+
+func TestSourceDecidesAboutOffsetsBeyondTheMirror(t *testing.T) {
+	pairOptions{}.run(t, func(x *pair) {
+		x.old.Throttle(100 * time.Millisecond) // the copy does not learn of the new records
+		x.p.Append("d=1", "e=1")
+		must(x.t, x.fetchAt(5))
+		if err := x.fetchAt(6); !errors.Is(err, kerr.OffsetOutOfRange) {
+			x.t.Fatalf("a fetch beyond the source: %v", err)
+		}
+		time.Sleep(time.Second)
+		must(x.t, x.fetchOnce(50, 0)) // this consumer does not come back for the answer
+		time.Sleep(2 * time.Second)
+		x.r.Net.Cut(x.Host(1), x.old.Addrs()...)
+		must(x.t, x.fetchAt(100))
+		time.Sleep(time.Minute)
+		must(x.t, x.fetchAt(50))
+		x.endsAt(3)
+	})
+}
+
+func TestSourceDecidesWhereTheLastEpochsEnd(t *testing.T) {
+	pairOptions{}.run(t, func(x *pair) {
+		x.p.RaiseEpoch(1)
+		x.p.Append("d=1")
+		x.equal()
+		x.p.Withhold(true)
+		x.p.Append("e=1", "f=1")
+		x.p.RaiseEpoch(1)
+		x.p.Append("g=1")
+		time.Sleep(3 * time.Second)
+		if got := []int64{x.epochEnd(0), x.epochEnd(1), x.epochEnd(2)}; !slices.Equal(got, []int64{3, 6, 7}) {
+			x.t.Fatalf("the epochs end at %v", got)
+		}
+		x.r.Net.Hang(inproc.Everyone, x.old.Addrs()...)
+		if first, last := x.epochEnd(0), x.epochEnd(1); first != 3 || last < 6 {
+			x.t.Fatalf("without the source, the epochs end at %d and %d", first, last)
+		}
+	})
+}
+
+func TestConsumerThatWasAheadSkipsNothingAfterAFailover(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
+			pairOptions{nodes: nodes}.run(t, failOverBehindAConsumer)
+		})
+	}
+}
+
+func failOverBehindAConsumer(x *pair) {
+	x.r.Net.Cut(inproc.Everyone, x.old.Addrs()...)
+	consumer := x.Client(
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"orders": {0: kgo.NewOffset().At(5).WithEpoch(0)}}),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()), kgo.FetchMaxWait(20*time.Second),
+	)
+	time.Sleep(5 * time.Second)
+	before := x.describe("orders", false).Partitions[0].LeaderEpoch
+	x.do("failover", "topic=orders")
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	defer cancel()
+	want := []string{"3", "4", "5", "6"}
+	var records []*kgo.Record
+	for _, value := range want {
+		records = append(records, &kgo.Record{Topic: "orders", Value: []byte(value)})
+	}
+	must(x.t, x.Client().ProduceSync(ctx, records...).FirstErr())
+	var got []string
+	for ctx.Err() == nil && !slices.Contains(got, "6") {
+		consumer.PollFetches(ctx).EachRecord(func(r *kgo.Record) { got = append(got, string(r.Value)) })
+	}
+	if !slices.Equal(got, want) || records[0].Offset != 3 {
+		x.t.Fatalf("the consumer has read %q, want %q from offset %d", got, want, records[0].Offset)
+	}
+	if after := x.describe("orders", false).Partitions[0].LeaderEpoch; after <= before {
+		x.t.Fatalf("the epoch was %d, and is %d", before, after)
+	}
+}
+
+// These tests are about rule M26: the source has another topic under the name "orders".
+
+func (x *takeover) renew() {
+	x.orders = x.old.CreateTopic("orders", 1)
+	x.orders.Partition(0).Append("new-0", "new-1", "new-2")
+}
+
+func TestOldOffsetsAreNotWrittenToANewTopic(t *testing.T) {
+	for name, c := range map[string]struct {
+		flavour kafkamodel.Flavour
+		renew   func(*takeover)
+	}{
+		"while it is copied": {kafkamodel.Kafka4, (*takeover).renew},
+		"while it is paused": {kafkamodel.Kafka4, func(x *takeover) {
+			x.do("pause", "topic=orders")
+			x.renew()
+		}},
+		"just before the commit": {kafkamodel.Kafka4, func(x *takeover) {
+			once := sync.OnceFunc(func() { x.old.CreateTopic("orders", 1) })
+			x.onRequest(kmsg.OffsetCommit, func(kafkamodel.Call) kafkamodel.Action {
+				once()
+				return kafkamodel.Action{}
+			})
+		}},
+		"without topic ids": {kafkamodel.Kafka22, func(x *takeover) { x.old.CreateTopic("orders", 1) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			takeoverOptions{flavour: c.flavour}.run(t, func(x *takeover) {
+				x.coordinator()
+				c.renew(x)
+				x.commitHere(2)
+				time.Sleep(20 * time.Second)
+				x.expectOffsetThere(-1)
+			})
+		})
+	}
+}
+
+func TestOffsetsOfANewTopicDoNotFollow(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		x.coordinator()
+		x.commitThere(1)
+		x.awaitLook()
+		x.do("pause", "topic=orders")
+		x.renew()
+		x.awaitLook()
+		x.expectOffset(1) // the source has dropped it with the topic
+		x.commitThere(3)
+		x.awaitLook()
+		x.consume("b")
+	})
+}
+
+func TestNewTopicOfTheSourceIsLeftAlone(t *testing.T) {
+	takeoverOptions{forward: true}.run(t, func(x *takeover) {
+		x.renew()
+		_, err := x.Request(1, &kmsg.DeleteRecordsRequest{
+			TimeoutMillis: 30_000, Topics: []kmsg.DeleteRecordsRequestTopic{{
+				Topic: "orders", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 2}},
+			}},
+		})
+		must(x.t, err)
+		time.Sleep(time.Second)
+		<-x.send(sent{value: "forwarded"})
+		if got := x.orders.Partition(0).State(); got.Start != 0 || got.End != 3 {
+			x.t.Fatalf("the new topic is %+v", got)
+		}
+		x.await("orders", api.MirrorStateStopped)
+		x.do("recopy", "topic=orders")
+		x.await("orders", api.MirrorStateMirroring)
+		x.promote()
+
+		x.renew()
+		x.orders.Partition(0).Append("new-3")
+		x.promote("close_source=true")
+		x.awaitClosed()
+		x.shows("the source has a new topic of this name", statusPath)
+		if got, err := x.topic("orders"); got.LateRecords != 0 || len(x.orders.Settings()) > 0 {
+			x.t.Fatalf("%+v, %v; the new topic has the settings %v", got, err, x.orders.Settings())
+		}
+	})
 }

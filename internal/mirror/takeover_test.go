@@ -16,6 +16,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/kafkamodel"
+	"chronik/test/harness/testnode"
 )
 
 // takeover is a cluster whose copy of the topic "orders" is caught up. Each partition begins with the records a and b.
@@ -39,7 +40,7 @@ type takeoverOptions struct {
 
 func (o takeoverOptions) run(t *testing.T, test func(x *takeover)) {
 	t.Helper()
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		x := &takeover{t: r.T, old: r.Kafka("old", kafkamodel.Options{Brokers: 2, Flavour: o.flavour})}
 		x.orders = x.old.CreateTopic("orders", max(o.partitions, 1), o.topic...)
 		for i := range int32(max(o.partitions, 1)) {

@@ -15,6 +15,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/kafkamodel"
+	"chronik/test/harness/testnode"
 )
 
 // verified returns the comparison of the only partition of a topic.
@@ -48,7 +49,7 @@ func copied(r *inproc.Env, old *kafkamodel.Cluster) *site {
 }
 
 func TestVerifyFindsEachDifference(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		old := r.Kafka("old", kafkamodel.Options{})
 		p := old.CreateTopic("t", 1).Partition(0)
 		p.Append("a=1", "b=2")
@@ -86,7 +87,7 @@ func flipped(batches []byte, at int) []byte {
 }
 
 func TestVerifyComparesTransactions(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		old := r.Kafka("old", kafkamodel.Options{})
 		p, producer := old.CreateTopic("t", 1).Partition(0), kafkamodel.Producer{ID: 7, Transactional: true}
 		p.AppendAs(producer, "a=aborted")
@@ -104,7 +105,7 @@ func TestVerifyComparesTransactions(t *testing.T) {
 func TestVerifyKnowsCompaction(t *testing.T) {
 	for policy, want := range map[string]string{"compact": "", "delete": "offset 0 is missing in the source"} {
 		t.Run(policy, func(t *testing.T) {
-			inproc.Run(t, func(r *inproc.Env) {
+			inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 				old := r.Kafka("old", kafkamodel.Options{})
 				p := old.CreateTopic("t", 1, "cleanup.policy="+policy).Partition(0)
 				p.Append("a=1", "b=1", "c=1", "b=", "d=1", "e=1")
@@ -124,7 +125,7 @@ func TestVerifyKnowsCompaction(t *testing.T) {
 }
 
 func TestHealthAndMetricsNameProblems(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		old := r.Kafka("old", kafkamodel.Options{})
 		old.CreateTopic("carts", 1)
 		old.CreateTopic("orders", 1).Partition(0).Append("a=1")

@@ -1,20 +1,13 @@
 package crash
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
-	"io"
-	"log/slog"
-	"net/http"
-	"os"
 	"path"
 	"runtime/debug"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -25,12 +18,10 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
-	"chronik/internal/base/ident"
-	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
-	"chronik/internal/objstore/bucket"
-	"chronik/internal/server/broker"
 	"chronik/internal/storage/segment"
+	"chronik/test/harness/inproc"
+	"chronik/test/harness/testnode"
 )
 
 func TestMain(m *testing.M) {
@@ -55,148 +46,74 @@ const (
 // settle is how long a cluster may take to finish its current work.
 const settle = 3 * time.Minute
 
-// cluster is three nodes of this process on memory disks, or a single one.
+// cluster is three nodes of this process on memory disks, or a single one. Its own methods count the nodes from 0.
 type cluster struct {
-	t     testing.TB
+	*inproc.Cluster
+	t     *testing.T
+	env   *inproc.Env
 	power *power
 	disks []*disk
-	cfgs  []*config.Config
-	nodes []*broker.Broker // nil: stopped
-	logs  *lines
-	http  *http.Client
-	// store replaces the nodes' object store; it may be nil.
-	store bucket.Bucket
-}
-
-// lines collects the nodes' logs.
-type lines struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lines) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lines) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
 }
 
 // newCluster creates three nodes with empty disks and does not start them. Tune may
 // change each disk before anything is written to it.
-func newCluster(t testing.TB, tune func(*disk)) *cluster { return newClusterOf(t, 3, tune) }
+func newCluster(t *testing.T, tune func(*disk)) *cluster { return newClusterOf(t, 3, tune) }
 
 // newClusterOf creates n nodes; a single one needs no peers.
-func newClusterOf(t testing.TB, n int, tune func(*disk)) *cluster {
+func newClusterOf(t *testing.T, n int, tune func(*disk)) *cluster {
 	t.Helper()
-	p := &power{}
-	c := &cluster{
-		t: t, power: p, logs: &lines{}, nodes: make([]*broker.Broker, n), http: &http.Client{Timeout: 5 * time.Second},
-	}
-	var peers []config.Peer
-	for i := range n {
-		d := newDisk(vfs.NewCrashableMem(), p)
+	c := &cluster{t: t, env: inproc.Real(t, testnode.Start), power: &power{}}
+	c.Cluster = c.env.NewCluster("node", n, nil)
+	c.Configure(func(cfg *config.Config) {
+		cfg.Node.DataDir = dataDir
+		cfg.Raft.ElectionTimeout, cfg.Raft.HeartbeatInterval = 400*time.Millisecond, 40*time.Millisecond
+		cfg.Snapshot.ThresholdEntries, cfg.Snapshot.KeepEntries, cfg.Snapshot.HoldBytes = threshold, 0, 4<<10
+		cfg.Raftlog.FileBytes, cfg.Raftlog.MaxBytes = fileBytes, logBytes
+		cfg.Topic.AutoCreate = false
+	})
+	for range n {
+		d := newDisk(vfs.NewCrashableMem(), c.power)
 		if tune != nil {
 			tune(d)
 		}
 		c.disks = append(c.disks, d)
-		peers = append(peers, config.Peer{ID: ident.NodeID(i + 1), Addr: testkit.Addr(t)})
 	}
-	for i := range n {
-		c.cfgs = append(c.cfgs, nodeConfig(t, i, peers))
-	}
-	t.Cleanup(c.close)
+	t.Cleanup(c.stopAll)
 	return c
 }
 
-func nodeConfig(t testing.TB, i int, peers []config.Peer) *config.Config {
-	cfg := config.Default()
-	cfg.Node.ID, cfg.Node.DataDir = peers[i].ID, dataDir
-	cfg.Cluster.Peers = peers
-	cfg.Raft.Listen = peers[i].Addr
-	cfg.Kafka.Listen, cfg.Admin.Listen = testkit.Addr(t), testkit.Addr(t)
-	cfg.Kafka.Advertised = cfg.Kafka.Listen
-	cfg.Raft.ElectionTimeout, cfg.Raft.HeartbeatInterval = 400*time.Millisecond, 40*time.Millisecond
-	cfg.Snapshot.ThresholdEntries, cfg.Snapshot.KeepEntries, cfg.Snapshot.HoldBytes = threshold, 0, 4<<10
-	cfg.Raftlog.FileBytes, cfg.Raftlog.MaxBytes = fileBytes, logBytes
-	cfg.Group.Partitions = 1
-	cfg.Topic.AutoCreate = false
-	return cfg
-}
+func (c *cluster) config(i int) *config.Config { return c.Node(i + 1).Config }
 
-// start starts node i (from 0) on its disk.
+// start starts node i on its disk.
 func (c *cluster) start(i int) {
 	c.t.Helper()
-	log := slog.New(slog.NewTextHandler(c.logs, nil)).With("at", i+1)
-	b, err := broker.Start(context.Background(),
-		broker.Options{Config: c.cfgs[i], Log: log, FS: c.disks[i], Bucket: c.store})
-	if err != nil {
-		c.t.Fatalf("node %d: %v", i+1, err)
-	}
-	c.nodes[i] = b
+	c.Node(i + 1).FS = c.disks[i]
+	c.Start(i + 1)
 }
 
 func (c *cluster) startAll() {
 	c.t.Helper()
-	for i := range c.nodes {
+	for i := range c.disks {
 		c.start(i)
 	}
-	c.ready()
+	c.AwaitReady()
 }
 
-// ready waits until every running node reports that it is ready.
-func (c *cluster) ready() {
+// stop stops node i, and waits for the late syncs of its disk too.
+func (c *cluster) stop(i int) {
 	c.t.Helper()
-	for i, b := range c.nodes {
-		if b != nil {
-			c.eventually(fmt.Sprintf("node %d is ready", i+1), func() error { return c.get(i, "/readyz", nil) })
-		}
-	}
+	c.Stop(i + 1)
+	c.disks[i].late.Wait()
 }
 
-// stop stops nodes i at the same time and waits.
-func (c *cluster) stop(nodes ...int) {
-	c.t.Helper()
-	for _, i := range nodes {
-		if b := c.nodes[i]; b != nil {
-			b.Stop()
-		}
-	}
-	for _, i := range nodes {
-		if b := c.nodes[i]; b != nil {
-			if err := b.Wait(context.Background()); err != nil {
-				c.t.Errorf("node %d stopped: %v", i+1, err)
-			}
-			c.disks[i].late.Wait()
-		}
-		c.nodes[i] = nil
-	}
-}
-
+// stopAll stops the nodes at the same time.
 func (c *cluster) stopAll() {
 	c.t.Helper()
-	for i := range c.nodes {
-		defer c.stop(i) // each waits for itself
-		if b := c.nodes[i]; b != nil {
-			b.Stop()
-		}
+	for _, id := range c.Running() {
+		c.Node(id).Process.Stop()
 	}
-}
-
-func (c *cluster) close() {
-	c.stopAll()
-	c.http.CloseIdleConnections()
-	if c.t.Failed() {
-		logs := c.logs.String()
-		if keep := os.Getenv("CHRONIK_TEST_KEEP"); keep != "" {
-			// for people
-			_ = os.WriteFile(keep+"/"+strings.ReplaceAll(c.t.Name(), "/", "_")+".log", []byte(logs), 0o644)
-		}
-		c.t.Logf("node logs end with:\n%s", logs[max(0, len(logs)-12_000):])
+	for i := range c.disks {
+		c.stop(i)
 	}
 }
 
@@ -207,35 +124,8 @@ func (c *cluster) replace(left []*vfs.MemFS) {
 	}
 }
 
-// get sends a GET request to node i's admin address.
-func (c *cluster) get(i int, path string, into any) error {
-	resp, err := c.http.Get("http://" + c.cfgs[i].Admin.Listen + path)
-	return answered(path, resp, err, into)
-}
-
-// post sends a POST request.
-func (c *cluster) post(i int, path string, into any) error {
-	resp, err := c.http.Post("http://"+c.cfgs[i].Admin.Listen+path, "", nil)
-	return answered(path, resp, err, into)
-}
-
-func answered(path string, resp *http.Response, err error, into any) error {
-	if err != nil {
-		return err
-	}
-	defer func() { _ = resp.Body.Close() }() // read to its end
-	body, err := io.ReadAll(resp.Body)
-	if err != nil {
-		return err
-	}
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s: %s", path, resp.Status, bytes.TrimSpace(body))
-	}
-	if into == nil {
-		return nil
-	}
-	return json.Unmarshal(body, into)
-}
+func (c *cluster) get(i int, path string, into any) error  { return c.Get(i+1, path, into) }
+func (c *cluster) post(i int, path string, into any) error { return c.Post(i+1, path, into) }
 
 // replica returns node i's replica of partition p.
 func (c *cluster) replica(i int, p int32) (api.Replica, error) {
@@ -251,21 +141,10 @@ func (c *cluster) replica(i int, p int32) (api.Replica, error) {
 	return api.Replica{}, fmt.Errorf("node %d has no replica of %s-%d", i+1, topic, p)
 }
 
-// eventually calls f every 10 ms until it returns nil.
+// eventually waits until f returns nil.
 func (c *cluster) eventually(what string, f func() error) {
 	c.t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(settle); ; {
-		err := f()
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			c.t.Fatalf("not in %v: %s: %v", settle, what, err)
-		}
-		<-tick.C
-	}
+	c.env.Eventually(settle, what, f)
 }
 
 // listed returns the offsets of the topic that list finds. Under load, a partition may have no leader for a moment.
@@ -296,18 +175,10 @@ func (c *cluster) delete(adm *kadm.Client, to kadm.Offsets) {
 // client connects to every node.
 func (c *cluster) client(opts ...kgo.Opt) *kgo.Client {
 	c.t.Helper()
-	var addrs []string
-	for _, cfg := range c.cfgs {
-		addrs = append(addrs, cfg.Kafka.Listen)
-	}
-	cl, err := kgo.NewClient(append([]kgo.Opt{
-		kgo.SeedBrokers(addrs...), kgo.MetadataMinAge(20 * time.Millisecond),
+	return c.Client(append([]kgo.Opt{
+		kgo.MetadataMinAge(20 * time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
 	}, opts...)...)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return cl
 }
 
 // createTopic creates the topic, with small segments if they should roll.
@@ -335,7 +206,7 @@ func (c *cluster) createTopicWith(segmentBytes int) {
 	ctx, cancel := context.WithTimeout(context.Background(), settle)
 	defer cancel()
 	c.eventually("topic is made", func() error {
-		res, err := kadm.NewClient(cl).CreateTopic(ctx, partitions, int16(len(c.nodes)), settings, topic)
+		res, err := kadm.NewClient(cl).CreateTopic(ctx, partitions, int16(len(c.disks)), settings, topic)
 		if err == nil {
 			err = res.Err
 		}
@@ -345,7 +216,7 @@ func (c *cluster) createTopicWith(segmentBytes int) {
 		return err
 	})
 	c.eventually("its partitions are led", func() error {
-		for i := range c.nodes {
+		for i := range c.disks {
 			for p := range int32(partitions) {
 				if r, err := c.replica(i, p); err != nil || r.AppliedIndex < least {
 					return errors.Join(fmt.Errorf("node %d: partition %d has applied %d of %d", i+1, p, r.AppliedIndex,
@@ -355,7 +226,7 @@ func (c *cluster) createTopicWith(segmentBytes int) {
 		}
 		return nil
 	})
-	c.ready()
+	c.AwaitReady()
 }
 
 // segments counts the topic's segment files on node i's disk.
@@ -396,7 +267,7 @@ func (c *cluster) digestsEqual(ends [partitions]int64) {
 	for p, to := range ends {
 		c.eventually("digests are equal", func() error {
 			var first api.Digest
-			for i := range c.nodes {
+			for i := range c.disks {
 				var d api.Digest
 				if err := c.get(i, fmt.Sprintf("/v1/digest?topic=%s&partition=%d", topic, p), &d); err != nil {
 					return err

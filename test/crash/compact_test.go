@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/test/harness"
+	"chronik/internal/base/testkit"
 )
 
 // keyWriter writes the numbers 1, 2, 3 and so on to a few keys in turn. Each seventh record is a tombstone.
@@ -143,7 +143,7 @@ func compactionStory(t *testing.T, tune func(*disk)) *walk {
 // TestLongEveryStepOfCompaction cuts the power at every change of a node's disk while passes run. Then it starts a node
 // from a moment of each kind: the last value of each key is there, no deleted one is, and the next pass works.
 func TestLongEveryStepOfCompaction(t *testing.T) {
-	harness.Long(t)
+	testkit.Long(t)
 	w := walked(t, "compaction")
 	if w.points["segment.replace"] == 0 {
 		t.Error("no pass has replaced a segment")

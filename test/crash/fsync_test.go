@@ -1,15 +1,20 @@
 package crash
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"path"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
-	"chronik/test/harness"
 )
 
 // inspection reads the disks of each cut in its own goroutines.
@@ -224,7 +229,7 @@ func isGeneration(name string) bool {
 // TestLongMissingFsyncIsNoticed leaves out one kind of sync at a time: the same check
 // as in TestFsyncIsReal must find that acknowledged records are lost.
 func TestLongMissingFsyncIsNoticed(t *testing.T) {
-	harness.Long(t)
+	testkit.Long(t)
 	t.Parallel()
 	for _, f := range faults {
 		t.Run(f.name, func(t *testing.T) {
@@ -265,4 +270,151 @@ func (c *cluster) dropped() (n int64) {
 		n += d.dropped.Load()
 	}
 	return n
+}
+
+// quietTime is how long a test waits for an event that must not happen.
+const quietTime = 150 * time.Millisecond
+
+// TestNoAckWhileTwoDisksSync lets the fsyncs of two disks hang. No record may be
+// acknowledged until they return. If only a follower's disk hangs, records are acknowledged.
+func TestNoAckWhileTwoDisksSync(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, nil)
+	c.startAll()
+	c.createTopic(false)
+	cl := c.client(kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerLinger(0))
+	defer cl.Close()
+	produce := func(what string) <-chan error {
+		done := make(chan error, 1)
+		cl.Produce(context.Background(), &kgo.Record{Partition: 0, Value: []byte(what)},
+			func(_ *kgo.Record, err error) { done <- err })
+		return done
+	}
+	acknowledged := func(what string, done <-chan error) {
+		t.Helper()
+		select {
+		case err := <-done:
+			if err != nil {
+				t.Fatalf("%s: %v", what, err)
+			}
+		case <-time.After(settle):
+			t.Fatalf("%s: not acknowledged in %v", what, settle)
+		}
+	}
+	acknowledged("no disk hangs", produce("first"))
+	leader := c.leaderOf(0)
+	for i := range c.disks {
+		if i == leader {
+			continue
+		}
+		release := c.disks[i].hold()
+		acknowledged(fmt.Sprintf("disk %d hangs", i+1), produce("one"))
+		release()
+	}
+	for free := range c.disks {
+		a, b := c.disks[(free+1)%3], c.disks[(free+2)%3]
+		releaseA, releaseB := a.hold(), b.hold()
+		done := produce("two")
+		select {
+		case err := <-done:
+			t.Errorf("all disks but %d hang, and a record was answered: %v", free+1, err)
+			done = produce("again")
+		case <-time.After(quietTime):
+		}
+		releaseA()
+		releaseB()
+		acknowledged("the disks go on", done)
+	}
+}
+
+// leaderOf returns the node that leads partition p.
+func (c *cluster) leaderOf(p int32) (node int) {
+	c.t.Helper()
+	c.eventually("a node leads", func() error {
+		for i := range c.disks {
+			if r, err := c.replica(i, p); err == nil && r.Role == "leader" {
+				node = i
+				return nil
+			}
+		}
+		return errors.New("none does")
+	})
+	return node
+}
+
+// inStaging reports whether a path is a file in a generation that is being staged.
+func inStaging(name string) bool { return strings.HasSuffix(path.Dir(name), ".staging") }
+
+// installFaults are the syncs of a snapshot's install, each left out on the disk
+// of the receiving node. The last one leaves out nothing: then nothing may be lost.
+var installFaults = []struct {
+	name  string
+	judge func(d *disk, name string, dir bool) verdict
+	lost  bool
+}{
+	{name: "staged files", lost: true, judge: only(func(_ *disk, name string, dir bool) bool {
+		return !dir && inStaging(name) && !strings.HasPrefix(path.Base(name), "checkpoint")
+	})},
+	{name: "staged checkpoint", lost: true, judge: only(func(_ *disk, name string, dir bool) bool {
+		return !dir && inStaging(name) && strings.HasPrefix(path.Base(name), "checkpoint")
+	})},
+	{name: "staging directory", lost: true, judge: only(func(_ *disk, name string, dir bool) bool {
+		return dir && strings.HasSuffix(name, ".staging")
+	})},
+	{name: "generation's parent", lost: true, judge: only(func(_ *disk, name string, dir bool) bool {
+		return dir && path.Base(path.Dir(name)) == "replicas"
+	})},
+	{name: "none", judge: nil},
+}
+
+// TestLongMissingFsyncOfInstallIsNoticed lets a node install snapshots and cuts the power after
+// each, before the node's next checkpoint repairs the missing sync.
+func TestLongMissingFsyncOfInstallIsNoticed(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	for _, f := range installFaults {
+		t.Run(f.name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, nil)
+			c.startAll()
+			c.createTopic(false)
+			l := newLoad(c, nil)
+			l.run()
+			l.await(100, nil)
+			c.outrun(2)
+			l.stop()
+			var mu sync.Mutex
+			var left []*vfs.MemFS
+			watch := func(s step) {
+				if stepOf(s) == "the old generation goes" {
+					mu.Lock()
+					defer mu.Unlock()
+					left = append(left, c.power.cut(c.disks[2:], 0)...)
+				}
+			}
+			c.disks[2].judge = f.judge
+			c.disks[2].watch.Store(&watch)
+			c.start(2)
+			c.eventually("node 3 has installed snapshots", func() error {
+				if err := c.installed(2); err != nil {
+					return err
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				if len(left) < partitions {
+					return errors.New("an old generation is still there")
+				}
+				return nil
+			})
+			c.disks[2].watch.Store(nil)
+			var errs []error
+			for _, mem := range left {
+				errs = append(errs, read(ident.NodeID(3), mem, nil).Lost...)
+			}
+			if err := errors.Join(errs...); (err != nil) != f.lost {
+				t.Errorf("%d syncs left out, power cut after %d installs: lost: %v", c.dropped(), len(left), err)
+			}
+		})
+	}
 }

@@ -53,7 +53,7 @@ const bucketURL = "file:///bucket"
 
 // tuneLife makes a node do in seconds the work of days.
 func tuneLife(c *cluster) {
-	cfg := c.cfgs[0]
+	cfg := c.config(0)
 	cfg.ObjectStore.URL, cfg.ObjectStore.UploadInterval, cfg.ObjectStore.Grace = bucketURL, time.Hour, 4*time.Second
 	cfg.Snapshot.RetentionCount = 1
 	cfg.Raftlog.MaxBytes = 3 * fileBytes
@@ -120,7 +120,7 @@ func (f *life) run(records int) {
 	for _, phase := range []func(){
 		func() { f.load(records, f.others) },
 		func() { f.upload(); f.load(records+records/2, f.others); f.outdate(); f.upload() },
-		func() { c.stop(0); c.start(0); c.ready() }, // once more, after a clean end
+		func() { c.stop(0); c.start(0); c.AwaitReady() }, // once more, after a clean end
 		func() { f.load(records/4, func() {}) },
 		f.powerLoss,
 		func() { f.load(records/4, f.others) },
@@ -242,7 +242,7 @@ func (f *life) powerLoss() {
 	c.disks[0].places.add(places)
 	f.w.watch(c.disks...)
 	c.start(0)
-	c.ready()
+	c.AwaitReady()
 }
 
 // again starts a node on the disk of a cut, and checks that it is ready, has everything that
@@ -270,7 +270,7 @@ func again(t *testing.T, s shot, tune func(*cluster)) {
 		}
 	}
 	c.stopAll()
-	for line := range strings.SplitSeq(c.logs.String(), "\n") {
+	for line := range strings.SplitSeq(c.env.Logs(), "\n") {
 		if strings.Contains(line, "quarantined") || strings.Contains(line, "level=ERROR") {
 			t.Errorf("%v: log: %s", s, line)
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 )
 
@@ -28,7 +29,7 @@ func placedStory(t *testing.T, tune func(*disk)) *walk {
 	t.Helper()
 	c := newClusterOf(t, 1, tune)
 	tunePlaces(c)
-	c.cfgs[0].Raft.ElectionTimeout, c.cfgs[0].Raft.HeartbeatInterval = 200*time.Millisecond, 20*time.Millisecond
+	c.config(0).Raft.ElectionTimeout, c.config(0).Raft.HeartbeatInterval = 200*time.Millisecond, 20*time.Millisecond
 	c.startAll()
 	c.createTopicWith(largeSegment)
 	f := &placing{life: &life{c: c, now: promise{member: true}}}
@@ -65,7 +66,7 @@ func placedStory(t *testing.T, tune func(*disk)) *walk {
 }
 
 // awaitPlaces waits for the election timeout in which a replica gives no places, after an election or a duplicate.
-func (f *placing) awaitPlaces() { time.Sleep(f.c.cfgs[0].Raft.ElectionTimeout) }
+func (f *placing) awaitPlaces() { time.Sleep(f.c.config(0).Raft.ElectionTimeout) }
 
 // place writes n batches to each partition, and checks that blocks of them were placed.
 func (f *placing) place(n int) {
@@ -130,7 +131,7 @@ func (f *placing) drop() {
 	f.deleteRecords(adm, func(end int64) int64 { return end - 1 })
 	f.checkpoint()
 	f.w.take(endOfPhase+"a deletion", endOfPhase+"a deletion")
-	f.place(int(c.cfgs[0].Snapshot.KeepEntries))
+	f.place(int(c.config(0).Snapshot.KeepEntries))
 	f.checkpoint()
 	c.eventually("the first segments are removed", func() error {
 		if n := c.firstSegments(0); n > 0 {
@@ -145,9 +146,9 @@ func (f *placing) convert() {
 	c := f.c
 	c.t.Helper()
 	c.stop(0)
-	c.cfgs[0].Raftlog.WriteOnceBytes = 0
+	c.config(0).Raftlog.WriteOnceBytes = 0
 	c.startAll()
-	if !strings.Contains(c.logs.String(), "converted the raftlog") {
+	if !strings.Contains(c.env.Logs(), "converted the raftlog") {
 		c.t.Error("the raftlog was not converted")
 	}
 }
@@ -155,7 +156,7 @@ func (f *placing) convert() {
 // TestLongEveryStepOfPlacedBatches cuts the power at every change of a node's disk while it places the blocks of large
 // batches. Then it starts a node from the moments that concern them, and in the long form from one of each kind.
 func TestLongEveryStepOfPlacedBatches(t *testing.T) {
-	harness.Long(t)
+	testkit.Long(t)
 	w := walked(t, "placed")
 	for _, point := range []string{"raftlog/blocks-written", "raftlog/blocks-synced"} {
 		if w.points[point] == 0 {
@@ -177,7 +178,7 @@ func TestLongEveryStepOfPlacedBatches(t *testing.T) {
 // TestLongFailedSyncOfBlocks fails one sync of a segment in the data loop of a leader or of a follower. Only this
 // replica halts. Each acknowledged record is on two disks at all times, and is there after a power loss.
 func TestLongFailedSyncOfBlocks(t *testing.T) {
-	harness.Long(t)
+	testkit.Long(t)
 	t.Parallel()
 	for name, distance := range map[string]int{"leader": 0, "follower": 1} {
 		t.Run(name, func(t *testing.T) {
@@ -188,7 +189,7 @@ func TestLongFailedSyncOfBlocks(t *testing.T) {
 			c.createTopicWith(largeSegment)
 			w := newLargeWriter(c, nil)
 			w.write(1)
-			node := (c.leaderOf(0) + distance) % len(c.nodes)
+			node := (c.leaderOf(0) + distance) % len(c.disks)
 			before := c.topicReplicas()
 			failed := c.disks[node].failBlocks(before[node][0])
 			write := func() {
@@ -241,7 +242,7 @@ func (d *disk) failBlocks(r api.Replica) *atomic.Bool {
 // topicReplicas returns the replicas of the topic, by node and partition.
 func (c *cluster) topicReplicas() [][partitions]api.Replica {
 	c.t.Helper()
-	all := make([][partitions]api.Replica, len(c.nodes))
+	all := make([][partitions]api.Replica, len(c.disks))
 	for i := range all {
 		for p := range int32(partitions) {
 			c.eventually("the replica is there", func() (err error) {
@@ -274,7 +275,7 @@ func (c *cluster) onlyHalted(node int, before [][partitions]api.Replica) {
 		}
 	}
 	halts := 0
-	for line := range strings.SplitSeq(c.logs.String(), "\n") {
+	for line := range strings.SplitSeq(c.env.Logs(), "\n") {
 		if strings.Contains(line, "halted replica") && strings.Contains(line, "blocks of entries") {
 			halts++
 		}

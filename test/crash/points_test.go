@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/test/harness"
+	"chronik/internal/base/testkit"
 )
 
 // elsewhere are the points that the walks of this package pass never or only by chance, with the test in their own
@@ -46,7 +46,7 @@ var (
 // TestLongEveryPointIsCutAt checks that a test cuts the power at every named point of the product: a walk
 // of this package, or the test named in elsewhere.
 func TestLongEveryPointIsCutAt(t *testing.T) {
-	harness.Long(t)
+	testkit.Long(t)
 	passed := map[string]bool{}
 	for name := range stories {
 		for p := range walked(t, name).points {

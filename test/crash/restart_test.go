@@ -14,8 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/config"
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
-	"chronik/test/harness"
 )
 
 // moment holds the contents of three disks after a cut, and the records acknowledged before.
@@ -94,7 +95,7 @@ func stepOf(s step) string {
 // and of snapshot installs, while a node is away, rejoins and comes back with an empty disk. Then it
 // starts all three nodes from each of these moments.
 func TestLongRestartFromPowerCuts(t *testing.T) {
-	harness.Long(t)
+	testkit.Long(t)
 	t.Parallel()
 	c := newCluster(t, func(d *disk) { d.lag = time.Millisecond })
 	c.startAll()
@@ -170,7 +171,7 @@ func (c *cluster) outrun(i int) {
 	c.stop(i)
 	for p := range int32(partitions) {
 		behind := uint64(0) // the node has at most this
-		for k := range c.nodes {
+		for k := range c.disks {
 			if k == i {
 				continue
 			}
@@ -181,7 +182,7 @@ func (c *cluster) outrun(i int) {
 			behind = max(behind, r.LastIndex)
 		}
 		c.eventually("the others trim their logs", func() error {
-			for k := range c.nodes {
+			for k := range c.disks {
 				if k == i {
 					continue
 				}
@@ -200,7 +201,7 @@ func (c *cluster) outrun(i int) {
 // all partitions accept records. Then it stops it.
 func (c *cluster) restartFrom(t *testing.T, m moment) {
 	t.Helper()
-	seen := len(c.logs.String())
+	seen := len(c.env.Logs())
 	c.replace(m.left)
 	c.startAll()
 	got, ends := c.readBack()
@@ -219,7 +220,7 @@ func (c *cluster) restartFrom(t *testing.T, m moment) {
 	}
 	c.digestsEqual(ends)
 	c.stopAll()
-	for line := range strings.SplitSeq(c.logs.String()[seen:], "\n") {
+	for line := range strings.SplitSeq(c.env.Logs()[seen:], "\n") {
 		if strings.Contains(line, "quarantined") || strings.Contains(line, "level=ERROR") {
 			t.Errorf("%s, %d %%: log: %s", m.what, m.percent, line)
 		}
@@ -285,4 +286,73 @@ func (c *cluster) readFrom(from0 [partitions]int64) (got [partitions][]string, b
 		}
 	}
 	return got, begins
+}
+
+// TestLongRetentionDuringATransfer deletes nearly all records, and lets new checkpoints be taken, while a
+// node receives snapshots that name the deleted segments. The node still gets all of them,
+// and then deletes them as the others did.
+func TestLongRetentionDuringATransfer(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	c := newCluster(t, nil)
+	c.Configure(func(cfg *config.Config) {
+		cfg.Snapshot.MaxBytesPerSecond = 128 << 10 // about half a second each
+	})
+	c.startAll()
+	c.createTopic(true)
+	l := newLoad(c, nil)
+	l.run()
+	l.await(300, nil)
+	c.outrun(2)
+	l.await(len(l.sofar())+600, nil)
+	l.stop()
+	must(t, c.post(0, "/v1/snapshots?topic="+topic, nil))
+	must(t, c.post(1, "/v1/snapshots?topic="+topic, nil))
+	before := c.segments(0) + c.segments(1)
+	c.start(2)
+	c.eventually("node 3 receives a snapshot", func() error {
+		for p := range int32(partitions) {
+			if r, err := c.replica(2, p); err == nil && r.Transfer != nil && r.Transfer.BytesDone > 0 {
+				return nil
+			}
+		}
+		return errors.New("none is under way")
+	})
+	cl := c.client()
+	defer cl.Close()
+	adm := kadm.NewClient(cl)
+	ends := c.listed(adm.ListEndOffsets)
+	var to kadm.Offsets
+	var left [partitions]int64
+	for p := range left {
+		o, _ := ends.Lookup(topic, int32(p))
+		left[p] = o.Offset - 1
+		to.AddOffset(topic, int32(p), left[p], -1)
+	}
+	c.delete(adm, to)
+	must(t, c.post(0, "/v1/snapshots?topic="+topic, nil))
+	must(t, c.post(1, "/v1/snapshots?topic="+topic, nil))
+	c.eventually("segments go", func() error {
+		if n := c.segments(0) + c.segments(1); n >= before {
+			return errors.New("none has gone")
+		}
+		return nil
+	})
+	c.eventually("node 3 has installed snapshots", func() error { return c.installed(2) })
+	// Pinned files were served to the end: no transfer started again because its files had been deleted.
+	logs := c.env.Logs()
+	for _, bad := range []string{"Failed snapshot request", "Failed to install snapshot", "shows no life"} {
+		if n := strings.Count(logs, bad); n > 0 {
+			t.Errorf("%d lines say %q", n, bad)
+		}
+	}
+	got, begins := c.readFrom([partitions]int64{})
+	if begins != left {
+		t.Errorf("the partitions begin at %d, deleted was up to %d", begins, left)
+	}
+	var end [partitions]int64
+	for p := range got {
+		end[p] = begins[p] + int64(len(got[p]))
+	}
+	c.digestsEqual(end)
 }

@@ -8,8 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/base/config"
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
-	"chronik/test/harness"
 )
 
 // long selects the form of the tests that leaves out no moment: 'make crash'.
@@ -63,7 +64,7 @@ func lifeStory(t *testing.T, tune func(*disk)) *walk {
 // checkpoints, trims, topics that are created and deleted, uploads into a directory, graceful stop, start, recovery.
 // Then it starts a node from a moment of each kind.
 func TestLongEveryStepOfALife(t *testing.T) {
-	harness.Long(t)
+	testkit.Long(t)
 	w := walked(t, "life")
 	t.Run("again", func(t *testing.T) {
 		for _, s := range w.kept {
@@ -80,9 +81,9 @@ func TestLongEveryStepOfALife(t *testing.T) {
 func rejoinStory(t *testing.T, tune func(*disk)) *walk {
 	t.Helper()
 	c := newCluster(t, tune)
-	for _, cfg := range c.cfgs {
+	c.Configure(func(cfg *config.Config) {
 		cfg.Raft.ElectionTimeout, cfg.Raft.HeartbeatInterval = 1500*time.Millisecond, 150*time.Millisecond
-	}
+	})
 	l := newLoad(c, nil)
 	var member, joining atomic.Bool
 	w := &walk{t: t, power: c.power, disks: func() []*disk { return slices.Clone(c.disks) }, check: readable}
@@ -143,6 +144,6 @@ func (w *walk) exchange(c *cluster, i int) {
 // TestLongEveryStepOfARejoin cuts the power of three nodes at every change of a disk while they found a cluster,
 // and at every change of the third one's disk while it returns through snapshots.
 func TestLongEveryStepOfARejoin(t *testing.T) {
-	harness.Long(t)
+	testkit.Long(t)
 	walked(t, "rejoin")
 }

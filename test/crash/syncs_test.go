@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"chronik/test/harness"
+	"chronik/internal/base/testkit"
 )
 
 // syncs are the calls that make bytes or names durable.
@@ -53,7 +53,7 @@ var redundant = map[string]string{
 // TestLongEverySyncIsWalked checks that a walk reaches every sync in the product's sources, or that notWalked
 // names it. So a new sync whose absence no test would notice fails here.
 func TestLongEverySyncIsWalked(t *testing.T) {
-	harness.Long(t)
+	testkit.Long(t)
 	passed := map[string]bool{}
 	for name := range stories {
 		for _, line := range walked(t, name).places.all() {

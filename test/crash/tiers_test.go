@@ -15,10 +15,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/storage/segment"
-	"chronik/test/harness"
+	"chronik/test/harness/testnode"
 )
 
 const (
@@ -28,10 +30,10 @@ const (
 )
 
 func tuneTiers(c *cluster) {
-	for _, cfg := range c.cfgs {
+	c.Configure(func(cfg *config.Config) {
 		cfg.ObjectStore.URL, cfg.ObjectStore.UploadInterval = bucketURL, time.Hour
 		cfg.Cluster.BalanceLeaders = false
-	}
+	})
 }
 
 // offload lets the leaders offload all sealed segments of the topic from now on.
@@ -53,7 +55,7 @@ func (c *cluster) offload() {
 // awaitFreed takes checkpoints until node i has no file of a partition's first segment.
 func (c *cluster) awaitFreed(i int) {
 	c.t.Helper()
-	c.eventually("the files of cold segments are removed", func() error {
+	c.eventually("the files of remote segments are removed", func() error {
 		err := c.post(i, "/v1/snapshots?topic="+topic, nil)
 		if n := c.firstSegments(i); n > 0 {
 			return errors.Join(fmt.Errorf("%d are left", n), err)
@@ -170,7 +172,7 @@ func cloneHolds(t *testing.T, s shot) {
 // TestLongEveryStepOfTiers cuts the power at every change of a node's disk while it offloads segments and clones their
 // topic. Then it starts a node from the moments that concern them, and in the long form from one of each kind.
 func TestLongEveryStepOfTiers(t *testing.T) {
-	harness.Long(t)
+	testkit.Long(t)
 	w := walked(t, "tiers")
 	for _, s := range w.kept {
 		names := func(part string) bool { return strings.Contains(s.what, part) }
@@ -190,16 +192,16 @@ func TestLongEveryStepOfTiers(t *testing.T) {
 // TestLongOffloadsOnAFullDisk gives a follower no room for segments as long as it has the first ones. So it must free
 // them ahead of their turn (rule S29). The power is cut at the changes of its disk meanwhile.
 func TestLongOffloadsOnAFullDisk(t *testing.T) {
-	harness.Long(t)
+	testkit.Long(t)
 	t.Parallel()
 	c := newCluster(t, nil)
-	c.store = buckettest.NewMem()
+	c.Store = buckettest.NewMem()
 	tuneTiers(c)
 	c.startAll()
 	c.createTopicWith(smallBytes / 2)
 	f := &life{c: c, now: promise{member: true}}
 	f.w = &walk{t: t, power: c.power, disks: func() []*disk { return c.disks }, promised: f.promised}
-	f.w.check = func(s shot) error { return readableWith(c.store, s) }
+	f.w.check = func(s shot) error { return readableWith(c.Store, s) }
 	f.w.thin, f.w.rare = 1, 16
 	f.w.begin(false)
 	defer f.w.finish()
@@ -230,7 +232,7 @@ func (f *life) ends() (ends [partitions]int64) {
 // follow moves the leaderships of the topic away from node i.
 func (c *cluster) follow(i int) {
 	c.t.Helper()
-	host, _ := c.nodes[i].RaftGroups()
+	host, _ := testnode.Broker(c.Cluster, i+1).RaftGroups()
 	c.eventually("the node leads no partition", func() error {
 		for _, r := range host.Replicas() {
 			if st := r.Status(); r.Spec().Topic == topic && r.IsLeader() && len(st.Followers) > 0 {

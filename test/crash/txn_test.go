@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/check"
-	"chronik/test/harness"
 )
 
 // transactor is a client that writes one transaction after another, each with a record in every partition.
@@ -117,9 +117,9 @@ func (c *cluster) committed() map[int32][]check.Copy {
 // TestLongEveryStepOfTransactions cuts the power at every change of a node's disk while a client writes transactions.
 // Then it starts a node from a moment of each kind. The client's next instance goes on, and each transaction is whole.
 func TestLongEveryStepOfTransactions(t *testing.T) {
-	harness.Long(t)
+	testkit.Long(t)
 	c := newClusterOf(t, 1, nil)
-	c.cfgs[0].Snapshot.ThresholdEntries = 7 // odd: every second checkpoint has an open transaction
+	c.config(0).Snapshot.ThresholdEntries = 7 // odd: every second checkpoint has an open transaction
 	c.startAll()
 	c.createTopic(true)
 	x := &transactor{c: c, name: "first", ended: map[string]bool{}}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"chronik/internal/base/config"
 	"chronik/internal/storage/record"
 	"chronik/test/harness"
 )
@@ -27,10 +28,10 @@ const (
 // tunePlaces makes the nodes place the blocks of batches of largeBytes. Their logs keep entries behind a checkpoint, so
 // they still refer to segments that were dropped.
 func tunePlaces(c *cluster) {
-	for _, cfg := range c.cfgs {
+	c.Configure(func(cfg *config.Config) {
 		cfg.Raftlog.WriteOnceBytes = 8 << 10
 		cfg.Snapshot.KeepEntries = 8
-	}
+	})
 }
 
 // largeWriter is an idempotent producer that makes its large batches itself, so that it can send one twice.
@@ -91,7 +92,7 @@ func (w *largeWriter) send(b largeBatch) error {
 		req.Topics = []kmsg.ProduceRequestTopic{{
 			Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: b.partition, Records: b.bytes}},
 		}}
-		resp, err := req.RequestWith(ctx, cl.SeedBrokers()[i%len(w.c.nodes)])
+		resp, err := req.RequestWith(ctx, cl.SeedBrokers()[i%len(w.c.disks)])
 		if err != nil {
 			return err
 		}
@@ -135,7 +136,7 @@ func (w *largeWriter) write(n int) {
 // metric returns a metric of node i.
 func (c *cluster) metric(i int, name string) float64 {
 	c.t.Helper()
-	n, err := harness.Metric(c.cfgs[i].Admin.Listen, name)
+	n, err := harness.Metric(c.config(i).Admin.Listen, name)
 	must(c.t, err)
 	return n
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"testing"
 
+	"go.uber.org/goleak"
+
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
@@ -46,4 +48,8 @@ func clusterOf(nodes ...ident.NodeID) *metadata.Cache {
 		})
 	}
 	return cache
+}
+
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m)
 }

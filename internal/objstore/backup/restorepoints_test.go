@@ -20,6 +20,7 @@ import (
 	"chronik/internal/objstore/layout"
 	"chronik/test/harness"
 	"chronik/test/harness/inproc"
+	"chronik/test/harness/testnode"
 )
 
 // site is a cluster in virtual time with the topic orders.
@@ -80,7 +81,7 @@ func (s *site) wantRestorePoint(records int64) {
 // add a few reads for any number of partitions. A node that is cut off vouches for nothing, although it still
 // reaches the store.
 func TestBusyMinute(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		t, s := r.T, newSite(r, 3, 6, nil, nil)
 		s.produce(100)
 		sleepUntil(59)
@@ -136,7 +137,7 @@ func TestBusyMinute(t *testing.T) {
 // The others stay.
 func TestNightlyDaysOfCleaning(t *testing.T) {
 	harness.Nightly(t)
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		t, s := r.T, newSite(r, 1, 1, map[string]string{
 			"object_store.keep": "1h", "object_store.upload_interval": "1h", "snapshot.retention_count": "1",
 			"raft.heartbeat_interval": "5s", "raft.election_timeout": "10s",
@@ -156,11 +157,11 @@ func TestNightlyDaysOfCleaning(t *testing.T) {
 		testkit.NoErr(t, testkit.Must(kadm.NewClient(s.client).DeleteRecords(t.Context(), offsets)).Error())
 		time.Sleep(26 * time.Hour)
 		if n := indexes(); n != 5 {
-			t.Fatalf("%d cold segments are in the store after a day", n)
+			t.Fatalf("%d remote segments are in the store after a day", n)
 		}
 		time.Sleep(9 * time.Hour)
 		if n := indexes(); n != 2 {
-			t.Fatalf("%d cold segments are in the store", n)
+			t.Fatalf("%d remote segments are in the store", n)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

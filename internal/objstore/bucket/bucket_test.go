@@ -1,6 +1,7 @@
 package bucket_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket"
@@ -341,5 +343,123 @@ func TestS3Answers(t *testing.T) {
 	if _, err := down.ReadAt(t.Context(), "x", make([]byte, 1), 0); err == nil ||
 		!strings.Contains(err.Error(), "refused") {
 		t.Fatal(err)
+	}
+}
+
+func TestCounted(t *testing.T) {
+	ctx, mem := t.Context(), buckettest.NewMem()
+	for i := range 1001 {
+		if err := mem.Put(ctx, fmt.Sprintf("c/groups/9/%d", i), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b := bucket.Counted(mem)
+	err := errors.Join(b.Put(ctx, "c/groups/7/a", []byte("12345")), b.PutIfAbsent(ctx, "c/nodes/7", []byte("1")),
+		b.Copy(ctx, "c/groups/7/a", "c/groups/9/a"), b.Delete(ctx, "c/groups/9/a"),
+		b.List(ctx, "c/groups/9/", func(bucket.Object) error { return nil }))
+	_, readErr := b.ReadAt(ctx, "c/groups/7/a", make([]byte, 10), 2)
+	_, dirsErr := b.Dirs(ctx, "c/groups/")
+	if err := errors.Join(err, readErr, dirsErr); err != nil {
+		t.Fatal(err)
+	}
+	if err := b.PutIfAbsent(ctx, "c/groups/7/a", []byte("x")); !errors.Is(err, bucket.ErrExists) {
+		t.Fatal(err)
+	}
+	for _, c := range [][2]api.Counts{
+		{b.RaftGroup(7), {Get: 1, Put: 2, ReadBytes: 3, WrittenBytes: 5}},
+		{b.RaftGroup(9), {Copy: 1, List: 2, Delete: 1}},
+		{b.Total(), {Get: 1, Put: 3, Copy: 1, List: 3, Delete: 1, ReadBytes: 3, WrittenBytes: 6}},
+		{(*bucket.Counter)(nil).RaftGroup(7), {}},
+	} {
+		if c[0] != c[1] {
+			t.Errorf("%+v, want %+v", c[0], c[1])
+		}
+	}
+}
+
+// TestPrices has the figures of the manual for 1 TiB.
+func TestPrices(t *testing.T) {
+	got := fmt.Sprintf("%.2f %.2f %.2f %.1f", api.Counts{Put: 1 << 16}.Dollars(),
+		api.Counts{Get: 1 << 18}.Dollars(),
+		api.Counts{Copy: 1 << 15, List: 1 << 15, Delete: 1 << 20}.Dollars(), api.MonthlyDollars(1<<40))
+	if got != "0.33 0.10 0.33 23.6" {
+		t.Fatal(got)
+	}
+}
+
+// serve returns a bucket on the server h. mem has the object "from".
+func serve(t *testing.T, mem *buckettest.Mem, from []byte, h http.Handler) bucket.Bucket {
+	t.Helper()
+	if err := mem.Put(t.Context(), "from", from); err != nil {
+		t.Fatal(err)
+	}
+	srv := httptest.NewServer(h)
+	t.Cleanup(srv.Close)
+	return open(t, "s3://bkt?endpoint="+srv.URL, bucket.Options{})
+}
+
+func TestTheServerCopies(t *testing.T) {
+	mem := buckettest.NewMem()
+	b := serve(t, mem, []byte("bytes"), buckettest.S3{Objects: mem})
+	if err := b.Copy(t.Context(), "from", "to"); err != nil || string(mem.Bytes("to")) != "bytes" {
+		t.Fatalf("%q, %v", mem.Bytes("to"), err)
+	}
+	if n := mem.Calls(buckettest.OpRead); n != 0 {
+		t.Fatalf("the copy needed %d reads", n)
+	}
+	mem.Fault(func(buckettest.Op, string) error { return errors.New("a disk broke") })
+	if err := b.Copy(t.Context(), "from", "other"); err == nil || !strings.Contains(err.Error(), "a disk broke") {
+		t.Fatalf("an error behind the status 200: %v", err)
+	}
+}
+
+func TestCopiesOnServersThatCannotCopy(t *testing.T) {
+	large := bytes.Repeat([]byte("0123456"), 17<<20/7) // two reads
+	for name, c := range map[string]struct {
+		data   []byte
+		ignore bool
+		asked  int32
+	}{"refuses": {large, false, 1}, "ignores the header": {[]byte("bytes"), true, 2}} {
+		t.Run(name, func(t *testing.T) {
+			mem := buckettest.NewMem()
+			var asked atomic.Int32
+			b := serve(t, mem, c.data, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.Header.Get("X-Amz-Copy-Source") != "" {
+					asked.Add(1)
+				}
+				if c.ignore {
+					r.Header.Del("X-Amz-Copy-Source")
+				}
+				buckettest.S3{Objects: mem, NoCopies: true}.ServeHTTP(w, r)
+			}))
+			for _, to := range []string{"one", "two"} {
+				if err := b.Copy(t.Context(), "from", to); err != nil || !bytes.Equal(mem.Bytes(to), c.data) {
+					t.Fatalf("%d bytes, %v", len(mem.Bytes(to)), err)
+				}
+			}
+			if asked.Load() != c.asked {
+				t.Fatalf("the server was asked %d times to copy, want %d", asked.Load(), c.asked)
+			}
+		})
+	}
+}
+
+// TestDirectoryCopiesByALink: the copy needs no space, and outlives a change of its source.
+func TestDirectoryCopiesByALink(t *testing.T) {
+	dir, ctx := t.TempDir(), t.Context()
+	b := open(t, "file://"+dir, bucket.Options{})
+	if err := errors.Join(b.Put(ctx, "from", []byte("old")), b.Copy(ctx, "from", "a/to")); err != nil {
+		t.Fatal(err)
+	}
+	from, err1 := os.Stat(dir + "/from")
+	to, err2 := os.Stat(dir + "/a/to")
+	if err := errors.Join(err1, err2); err != nil || !os.SameFile(from, to) {
+		t.Errorf("the copy is another file: %v", err)
+	}
+	err := b.Put(ctx, "from", []byte("new"))
+	before, _ := os.ReadFile(dir + "/a/to")
+	err = errors.Join(err, b.Copy(ctx, "from", "a/to"), b.Delete(ctx, "from"))
+	if after, _ := os.ReadFile(dir + "/a/to"); string(before) != "old" || string(after) != "new" || err != nil {
+		t.Errorf("the copy has %q, and after a second copy %q: %v", before, after, err)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"chronik/internal/server/admin"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/kafkamodel"
+	"chronik/test/harness/testnode"
 )
 
 // transaction writes a record to partition 0 in a transaction, and leaves it open.
@@ -136,7 +137,10 @@ func TestLeadersDie(t *testing.T) {
 		s.create("orders", 1, tiered...)
 		s.fill("orders", 0, 2)
 		want, source := s.log("orders", 0), s.folder("orders", 0)
-		nodes := []admin.Source{s.Broker(1).Source(), s.Broker(2).Source(), s.Broker(3).Source()}
+		nodes := []admin.Source{
+			testnode.Broker(s.Cluster, 1).Source(), testnode.Broker(s.Cluster, 2).Source(),
+			testnode.Broker(s.Cluster, 3).Source(),
+		}
 		s.store.Fault(func(_ buckettest.Op, name string) error {
 			for _, n := range nodes {
 				if cluster := n.Cluster(); strings.HasPrefix(name, source) && cluster.Topic("test") != nil {
@@ -198,7 +202,7 @@ func TestNodesDieBeforeTheTopicExists(t *testing.T) {
 		s.write("orders", 0, 5)
 		s.commit("billing", "orders", 3)
 		at := s.restorePoint()
-		leader := int(s.Broker(1).Source().Cluster().Internal[0].Leader)
+		leader := int(testnode.Broker(s.Cluster, 1).Source().Cluster().Internal[0].Leader)
 		asked, source := leader%3+1, s.folder("orders", 0)
 		// The request reads the source before step 2. From then on, it cannot reach the leader.
 		s.store.Fault(func(_ buckettest.Op, name string) error {
@@ -309,7 +313,7 @@ func TestCloneOfAMirror(t *testing.T) {
 
 // TestCloneNeedsAStore: the refusal comes before anything is created.
 func TestCloneNeedsAStore(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		err := r.Cluster("shop", 1, nil).Post(1, "/v1/topics/orders/clone?as=test", nil)
 		if e, ok := errors.AsType[*inproc.StatusError](err); !ok || !strings.Contains(e.Text, "has no object store") {
 			r.T.Fatal(err)

@@ -17,6 +17,7 @@ import (
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/server/operate"
 	"chronik/test/harness/kafkamodel"
+	"chronik/test/harness/testnode"
 )
 
 // answers sends a request below /v1/topics whose answer must have these texts, and returns the answer.
@@ -58,7 +59,7 @@ func TestDeletionSavesTheLastState(t *testing.T) {
 			s.t.Error(warning)
 		}
 		// The cleaning of the store thins the snapshots of the shards after a day.
-		cluster := s.Broker(1).Source().Cluster()
+		cluster := testnode.Broker(s.Cluster, 1).Source().Cluster()
 		for _, g := range cluster.Internal[1:] {
 			s.lose(fmt.Sprintf("%s/groups/%d/manifests/", cluster.ClusterID, g.RaftGroupID))
 		}
@@ -185,7 +186,7 @@ func TestDryRunOfAClone(t *testing.T) {
 				`{"name": "retention.ms", "before": "600000", "after": "-1"}`)
 			s.answers("prices/clone?as=y&dry_run="+dry, `"left_out_groups": [{"group": "billing"`)
 		}
-		s.lose(s.Broker(1).Source().Cluster().ClusterID + "/store")
+		s.lose(testnode.Broker(s.Cluster, 1).Source().Cluster().ClusterID + "/store")
 		s.refuses("orders/clone?as=z&dry_run=true", http.StatusConflict, "object store")
 	})
 }

@@ -17,11 +17,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/operate"
+	"chronik/test/harness/testnode"
 )
 
 // TestRestoreAtARestorePoint has rules P5 and K6, and the refusals of times and names.
@@ -140,7 +142,7 @@ func TestTopicOfAnotherCluster(t *testing.T) {
 		s.create("orders", 1, tiered...)
 		s.fill("orders", 0, 2)
 		s.commit("billing", "orders", 1)
-		want, at, id := s.log("orders", 0), s.restorePoint(), s.Broker(1).Source().Cluster().ClusterID
+		want, at, id := s.log("orders", 0), s.restorePoint(), testnode.Broker(s.Cluster, 1).Source().Cluster().ClusterID
 		s.client.Close()
 		s.Stop(1)
 		before := s.store.Names(id)
@@ -160,7 +162,7 @@ func TestTopicOfAnotherCluster(t *testing.T) {
 func (s *shop) restoreCluster() string {
 	s.t.Helper()
 	s.restorePoint()
-	old := s.Broker(1).Source().Cluster().ClusterID
+	old := testnode.Broker(s.Cluster, 1).Source().Cluster().ClusterID
 	s.client.Close()
 	s.Stop(1)
 	must(s.t, s.Disk(1).RemoveAll("/data"))
@@ -184,7 +186,7 @@ func TestRestoredClusterCopiesItsRemoteSegments(t *testing.T) {
 		s.copy("orders/clone?as=test")
 		first, second := s.restoreCluster(), s.restoreCluster()
 		time.Sleep(time.Minute)
-		ancestors := func() []string { return s.Broker(1).Source().Cluster().Ancestors }
+		ancestors := func() []string { return testnode.Broker(s.Cluster, 1).Source().Cluster().Ancestors }
 		if got := ancestors(); !slices.Equal(got, []string{second, first}) {
 			s.t.Fatalf("no segment is copied, and the ancestors are %q", got)
 		}
@@ -206,12 +208,13 @@ func TestRestoredClusterCopiesItsRemoteSegments(t *testing.T) {
 func TestRights(t *testing.T) {
 	run(t, 1, func(s *shop) {
 		t, ctx := s.t, context.Background()
-		s.Settings["auth.first_user"] = filepath.Join(t.TempDir(), "first")
-		must(t, os.WriteFile(s.Settings["auth.first_user"], []byte("root:a long password"), 0o600))
+		first := filepath.Join(t.TempDir(), "first")
+		must(t, os.WriteFile(first, []byte("root:a long password"), 0o600))
+		s.Configure(func(c *config.Config) { c.Auth.FirstUser = first })
 		s.Stop(1)
 		s.Start(1)
 		s.AwaitReady()
-		node := s.Broker(1).Source()
+		node := testnode.Broker(s.Cluster, 1).Source()
 		for _, topic := range []string{"orders", "salaries", "deleted"} {
 			s.create(topic, 1)
 			s.write(topic, 0, 2)

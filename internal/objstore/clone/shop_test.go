@@ -16,6 +16,7 @@ import (
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/server/operate"
 	"chronik/test/harness/inproc"
+	"chronik/test/harness/testnode"
 )
 
 func must(t *testing.T, err error) {
@@ -40,7 +41,7 @@ type shop struct {
 
 func run(t *testing.T, nodes int, test func(*shop)) {
 	t.Helper()
-	inproc.Run(t, func(r *inproc.Env) { test(newShop(r, "shop", nodes, buckettest.NewMem())) })
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) { test(newShop(r, "shop", nodes, buckettest.NewMem())) })
 }
 
 func newShop(r *inproc.Env, name string, nodes int, store *buckettest.Mem) *shop {
@@ -95,7 +96,7 @@ func (s *shop) fill(topic string, partition int32, n int) {
 		last = &kgo.Record{Topic: topic, Partition: partition, Value: []byte(strings.Repeat(fmt.Sprint(i%10), 530_000))}
 		must(s.t, client.ProduceSync(context.Background(), last).FirstErr())
 	}
-	s.r.Eventually(waitTimeout, "cold segments", func() error {
+	s.r.Eventually(waitTimeout, "remote segments", func() error {
 		return expectLocalStart(s.admin, topic, partition, last.Offset)
 	})
 }
@@ -220,7 +221,7 @@ func (s *shop) await(goal string, reached func() bool) {
 
 // folder returns the beginning of the names of a partition's objects.
 func (s *shop) folder(topic string, partition int) string {
-	cluster := s.Broker(s.Running()[0]).Source().Cluster()
+	cluster := testnode.Broker(s.Cluster, s.Running()[0]).Source().Cluster()
 	return fmt.Sprintf("%s/groups/%d/", cluster.ClusterID, cluster.Topic(topic).Partitions[partition].RaftGroupID)
 }
 

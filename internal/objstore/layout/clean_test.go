@@ -2,14 +2,17 @@ package layout
 
 import (
 	"bytes"
+	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"chronik/internal/base/codec"
+	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket/buckettest"
 )
@@ -428,4 +431,22 @@ func FuzzGarbage(f *testing.F) {
 			t.Fatalf("%+v became %+v, %v", l, again, err)
 		}
 	})
+}
+
+// TestKeptObjects: stores have these bytes, so they never change.
+func TestKeptObjects(t *testing.T) {
+	const note = "6368726f6e6d6f6d01000000020000000000000001000000000000000700000000000000090000000000000000d5b12d" +
+		"d9"
+	const garbage = "6368726f6e77737401000000000000000500000000000003e8000000020a6f626a656374732f61620e7365676d656e74" +
+		"732f302d322e313027ba0f"
+	groups, listed := map[ident.RaftGroupID]ident.Index{1: 7, 9: 0}, []string{"objects/ab", "segments/0-2.1"}
+	b := encodeNote(groups)
+	if got, err := decodeNote(b); hex.EncodeToString(b) != note || !maps.Equal(got, groups) {
+		t.Errorf("the note %x is read as %v: %v", b, got, err)
+	}
+	b = encodeGarbage(5, time.UnixMilli(1000), listed)
+	got, err := decodeGarbage(b)
+	if hex.EncodeToString(b) != garbage || got.index != 5 || !slices.Equal(got.names, listed) {
+		t.Errorf("the garbage list %x is read as %+v: %v", b, got, err)
+	}
 }

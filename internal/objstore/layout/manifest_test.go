@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"os"
 	"reflect"
@@ -11,8 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/base/codec"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/identity"
+	"chronik/internal/objstore/bucket"
 )
 
 // sample is a small manifest with every field set.
@@ -183,4 +187,39 @@ func TestDump(t *testing.T) {
 	}
 	err := Dump(fs, "/x", &out)
 	testkit.WantErr(t, err, ErrCorrupt)
+}
+
+// TestNewerVersionIsReported: a manifest of a newer version is not only damage.
+func TestNewerVersionIsReported(t *testing.T) {
+	_, err := DecodeManifest(append([]byte(manMagic), manVersion+1, 0, 0, 0, 0, 0, 0, 0))
+	if !errors.Is(err, codec.ErrNewer) || !errors.Is(err, ErrCorrupt) {
+		t.Error(err)
+	}
+}
+
+// TestNamesFit: the longest name fits into a key of S3 with the longest prefix.
+func TestNamesFit(t *testing.T) {
+	c := &Cluster{id: identity.NewClusterID()}
+	const most = 1<<64 - 1
+	for _, name := range []string{
+		c.objectName(most, Sum{}),
+		c.groupDir(most) + manifestsDir + refName(most, most, make([]byte, refHashBytes)),
+		(&Claim{c: c, group: most}).name(draftsDir, most),
+	} {
+		if key := strings.Repeat("p", bucket.MaxPrefixBytes) + "/" + name; len(key) > 1024 {
+			t.Errorf("a key of %d bytes: %s", len(key), name)
+		}
+	}
+}
+
+func FuzzDecodeParent(f *testing.F) {
+	testkit.AddCorpus(f)
+	f.Add([]byte(`{"cluster":"old","at":"2026-12-22T14:30:00Z","backup_at":"2026-12-22T14:29:00Z"}`))
+	f.Add([]byte(`{"cluster":"../other"}`))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		defer testkit.Bound(t, len(b))()
+		if p, err := decodeParent(b); err == nil && !validCluster(p.Cluster) {
+			t.Errorf("%+v", p)
+		}
+	})
 }

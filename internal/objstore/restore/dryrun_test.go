@@ -12,6 +12,7 @@ import (
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/objstore/restore"
+	"chronik/test/harness/inproc"
 )
 
 // verdict returns the parts of a result that a dry run must share with the real run.
@@ -82,7 +83,7 @@ func TestDryRunsNameADiskThatIsTooSmall(t *testing.T) {
 		_, err := s.try(restore.RestoreOptions{FS: small, DryRun: true})
 		s.mentions(err, "needs at least", "40000 free")
 		s.Disk(1).TestingSetDiskUsage(usage)
-		_, err = restore.Recover(s.ctx, restore.Options{FS: s.Disk(1), Dir: testDir, DryRun: true})
+		_, err = restore.Recover(s.ctx, restore.Options{FS: s.Disk(1), Dir: inproc.DataDir, DryRun: true})
 		s.mentions(err, "needs at least", "40000 free")
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"chronik/internal/objstore/restore"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/kafkamodel"
+	"chronik/test/harness/testnode"
 )
 
 const day = 24 * time.Hour
@@ -54,7 +55,7 @@ var rescues = map[string]func(s *site, at time.Time){
 	"restore":      func(s *site, _ time.Time) { s.replace(restore.RestoreOptions{}) },
 	"restore --at": func(s *site, at time.Time) { s.replace(restore.RestoreOptions{At: at}) },
 	"recover": func(s *site, _ time.Time) {
-		testkit.Must(restore.Recover(s.ctx, restore.Options{FS: s.Disk(1), Dir: testDir}))
+		testkit.Must(restore.Recover(s.ctx, restore.Options{FS: s.Disk(1), Dir: inproc.DataDir}))
 		s.restart()
 	},
 }
@@ -199,7 +200,7 @@ func TestHeldTopicIsCompactedOnlyOnRequest(t *testing.T) {
 
 // The nodes that join keep the records, too, and the release counts those of all leaders.
 func TestReleaseCountsOnAllNodes(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		s := newSite(r, 3)
 		testkit.Must(s.adm.CreateTopic(s.ctx, 3, 3, nil, "orders"))
 		cl := s.Client(kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
@@ -209,7 +210,7 @@ func TestReleaseCountsOnAllNodes(t *testing.T) {
 		s.Crash(2, 3)
 		s.down(8 * day)
 		for _, id := range []int{2, 3} {
-			testkit.NoErr(s.t, s.Disk(id).RemoveAll(testDir))
+			testkit.NoErr(s.t, s.Disk(id).RemoveAll(inproc.DataDir))
 		}
 		s.replace(restore.RestoreOptions{})
 		s.Start(2, 3)
@@ -227,7 +228,7 @@ func TestReleaseCountsOnAllNodes(t *testing.T) {
 
 // A held copy keeps the records that its source has removed. If it cannot go on with them, it waits.
 func TestHeldMirrorKeepsItsRecords(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		s := newSite(r, 1)
 		source := r.Kafka("old", kafkamodel.Options{Brokers: 1})
 		near, far := source.CreateTopic("near", 1).Partition(0), source.CreateTopic("far", 1).Partition(0)

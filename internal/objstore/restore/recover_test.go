@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"math/rand/v2"
 	"path"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,18 +15,21 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"go.uber.org/goleak"
 
-	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/identity"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
-	"chronik/internal/server/broker"
+	"chronik/test/harness/inproc"
+	"chronik/test/harness/testnode"
 )
 
-const testDir = "/data"
+const testDir = inproc.DataDir
 
 func must[T any](v T, err error) T {
 	if err != nil {
@@ -50,24 +53,16 @@ func node(t *testing.T, fsys vfs.FS) (*kgo.Client, func()) {
 // nodeWith is node with one setting.
 func nodeWith(t *testing.T, fsys vfs.FS, setting, value string) (*kgo.Client, func()) {
 	t.Helper()
-	flags := map[string]string{
-		"kafka.listen": testkit.Addr(t), "raft.listen": testkit.Addr(t), "admin.listen": testkit.Addr(t),
-		"node.data_dir":     testDir,
-		"raftlog.max_bytes": "8MiB", "raftlog.file_bytes": "1MiB", "group.partitions": "2",
-	}
-	flags[setting] = value
-	cfg := must(config.Load(config.LoadOptions{Flags: flags}))
-	b := must(broker.Start(context.Background(),
-		broker.Options{Config: cfg, Log: slog.New(slog.NewTextHandler(t.Output(), nil)), Version: "test", FS: fsys}))
-	cl := must(kgo.NewClient(kgo.SeedBrokers(cfg.Kafka.Listen), kgo.DefaultProduceTopic("orders"),
-		kgo.MaxBufferedRecords(1),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond })))
+	c := inproc.Real(t, testnode.Start).NewCluster("alone", 1, map[string]string{
+		"cluster.peers": "", "raftlog.max_bytes": "8MiB", "group.partitions": "2", setting: value,
+	})
+	c.Node(1).FS = fsys
+	c.Start(1)
+	cl := c.Client(kgo.DefaultProduceTopic("orders"), kgo.MaxBufferedRecords(1),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))
 	return cl, func() {
 		cl.Close()
-		b.Stop()
-		if err := b.Wait(context.Background()); err != nil {
-			t.Errorf("stop: %v", err)
-		}
+		c.Stop(1)
 	}
 }
 
@@ -462,5 +457,46 @@ func TestRecoverPrefersWhatCanBeRead(t *testing.T) {
 			!strings.Contains(strings.Join(g.Notes, "\n"), "what came after the checkpoint is lost") {
 			t.Errorf("nothing says that what came after the checkpoint is lost: %+v", g)
 		}
+	}
+}
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // the disks of the cuts soon become garbage
+	goleak.VerifyTestMain(m)
+}
+
+// The groups have read records that never reached the survivor. New records get their offsets.
+func TestRecoveredGroupsSkipNoNewRecords(t *testing.T) {
+	disk, ctx := vfs.NewCrashableMem(), t.Context()
+	cl, stop := node(t, disk)
+	adm, ahead := kadm.NewClient(cl), kadm.Offsets{}
+	must(adm.CreateTopic(ctx, 1, 1, nil, "orders"))
+	noErr(t, cl.ProduceSync(ctx, kgo.StringRecord("a")).FirstErr())
+	ahead.AddOffset("orders", 0, 5, -1)
+	noErr(t, adm.CommitAllOffsets(ctx, "billing", ahead))
+	noErr(t, must(adm.AlterShareGroupOffsets(ctx, "jobs", ahead)).Error())
+	stop()
+	must(Recover(ctx, Options{FS: disk, Dir: testDir}))
+	cl, stop = node(t, disk)
+	defer stop()
+	adm = kadm.NewClient(cl)
+	committed, _ := must(adm.FetchOffsets(ctx, "billing")).Lookup("orders", 0)
+	start := must(adm.DescribeShareGroupOffsets(ctx, "jobs"))["jobs"].Offsets["orders"][0]
+	if committed.At != 1 || start.StartOffset != 1 {
+		t.Errorf("the groups go on at %+v and %+v, and the log ends at 1", committed, start)
+	}
+}
+
+func TestDroppedMovesAreNamed(t *testing.T) {
+	cache := metadata.NewCache()
+	sm := must(metadata.Open(cache)(nil, "", nil, nil))
+	members := []metadata.GenesisMember{{Node: 1, DirectoryID: ident.NewDirectoryID(), Replica: 1}}
+	genesis := must(metadata.Encode(&metadata.Genesis{ClusterID: "c", Members: members, Coordinators: 1}))
+	must(sm.Apply([]raftgroup.Entry{{Index: 1, Data: genesis}}))
+	b := &builder{img: cache.Image(), rep: &Report{}}
+	b.img.Meta.Move = &metadata.Move{Nodes: []ident.NodeID{2}}
+	b.completeReport()
+	if len(b.rep.Notes) != 1 || !strings.HasSuffix(b.rep.Notes[0], "repeat those of __meta") {
+		t.Errorf("%q", b.rep.Notes)
 	}
 }

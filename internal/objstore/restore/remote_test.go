@@ -13,6 +13,7 @@ import (
 	"chronik/internal/objstore/restore"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/salvage"
+	"chronik/test/harness/inproc"
 )
 
 // fill makes a tiered topic with remote segments, and returns its records.
@@ -29,9 +30,9 @@ func (s *site) fill(topic string) (values []string) {
 
 // imageOn reads the metadata of a new cluster whose node has not started yet.
 func imageOn(disk vfs.FS) *metadata.Image {
-	for _, name := range testkit.Must(vfs.List(disk, testDir+"/replicas")) {
+	for _, name := range testkit.Must(vfs.List(disk, inproc.DataDir+"/replicas")) {
 		if strings.HasPrefix(name, "meta") {
-			_, blob, err := checkpoint.Read(disk, salvage.Dir(testDir+"/replicas/"+name))
+			_, blob, err := checkpoint.Read(disk, salvage.Dir(inproc.DataDir+"/replicas/"+name))
 			return testkit.Must(metadata.ReadImage(bytes.NewReader(testkit.Must(blob, err))))
 		}
 	}
@@ -72,7 +73,7 @@ func TestRecoverOfRemoteSegments(t *testing.T) {
 		s.minute()
 		s.lose()
 		restored := testkit.Must(s.try(restore.RestoreOptions{FS: s.Disk(1)}))
-		rep := testkit.Must(restore.Recover(s.ctx, restore.Options{FS: s.Disk(1), Dir: testDir}))
+		rep := testkit.Must(restore.Recover(s.ctx, restore.Options{FS: s.Disk(1), Dir: inproc.DataDir}))
 		got := imageOn(s.Disk(1)).Tiers
 		if got.StoreID == "" || !slices.Equal(got.Ancestors, []string{restored.NewCluster, s.old.ID()}) {
 			s.t.Errorf("%+v", got)

@@ -6,8 +6,10 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"math/rand/v2"
+	"net/http"
 	"path"
 	"slices"
 	"strings"
@@ -20,6 +22,7 @@ import (
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/objstore/bucket"
@@ -439,5 +442,66 @@ func TestRestoreOfAStoreWithoutRestorePoints(t *testing.T) {
 		RestoreOptions{FS: vfs.NewCrashableMem(), Archive: layout.New(b), Dir: testDir, Node: 1, At: time.Now()})
 	if !errors.Is(err, layout.ErrNoRestorePoints) {
 		t.Errorf("got %v", err)
+	}
+}
+
+// TestDateOfUsers holds rule A24 of the design of security: the report has the date of the users and ACLs that were
+// kept.
+func TestDateOfUsers(t *testing.T) {
+	cache := metadata.NewCache()
+	sm := must(metadata.Open(cache)(nil, "", nil, nil))
+	members := []metadata.GenesisMember{{Node: 1, DirectoryID: ident.NewDirectoryID(), Replica: 1}}
+	k := &builder{img: cache.Image(), rep: &Report{}}
+	k.dateUsers()
+	if len(k.rep.Notes) > 0 {
+		t.Errorf("without users: %q", k.rep.Notes)
+	}
+	at := time.Date(2026, 3, 1, 12, 30, 0, 0, time.UTC)
+	superuser := true
+	for i, cmd := range []metadata.Command{
+		&metadata.Genesis{ClusterID: "c", Members: members, Coordinators: 1},
+		&metadata.AlterUsers{
+			Users:  []metadata.UserChange{{Name: "admin", Superuser: &superuser}},
+			Secret: metadata.NewSecret(),
+			At:     at.UnixMilli(),
+		},
+	} {
+		res := must(sm.Apply([]raftgroup.Entry{{Index: ident.Index(i + 1), Data: must(metadata.Encode(cmd))}}))
+		noErr(t, res[0].(*metadata.Reply).Err)
+	}
+	k.img = cache.Image()
+	k.dateUsers()
+	if len(k.rep.Notes) != 1 || !strings.Contains(k.rep.Notes[0], "2026-03-01 12:30:00 UTC") {
+		t.Errorf("%q", k.rep.Notes)
+	}
+}
+
+// Rule M2 of mirrors: a copy that is lost begins again in a term above the epochs of its source.
+func TestLostCopyBeginsAboveItsSource(t *testing.T) {
+	source, stopSource := node(t, vfs.NewCrashableMem())
+	defer stopSource()
+	must(kadm.NewClient(source).CreateTopic(t.Context(), 1, 1, nil, "orders"))
+	noErr(t, source.ProduceSync(t.Context(), kgo.StringRecord("first")).FirstErr())
+
+	old, addr := vfs.NewCrashableMem(), testkit.Addr(t)
+	cl, stop := nodeWith(t, old, "admin.listen", addr)
+	must(kadm.NewClient(cl).ListBrokers(t.Context()))
+	req := must(http.NewRequestWithContext(t.Context(), http.MethodPost,
+		fmt.Sprintf("http://%s/v1/mirrors/old?from=%s", addr, kadmSeed(source)), nil))
+	req.Close = true
+	resp := must(http.DefaultClient.Do(req))
+	plan := string(must(io.ReadAll(resp.Body)))
+	noErr(t, resp.Body.Close())
+	stop()
+	if !strings.Contains(strings.ReplaceAll(plan, " ", ""), `"done":true`) {
+		t.Fatal(plan)
+	}
+
+	b := buckettest.NewMem()
+	upload(t, old, b, func(s raftgroup.Spec) bool { return s.Kind == ident.KindMetadata })
+	rep, err := restore(t, vfs.NewCrashableMem(), b, false)
+	noErr(t, err)
+	if g := rowOf(t, rep, "orders-0"); g.Outcome != Lost || g.NewTerm < 1_000_000 {
+		t.Fatalf("%+v", g)
 	}
 }

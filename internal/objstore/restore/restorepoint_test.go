@@ -18,6 +18,7 @@ import (
 	"chronik/internal/objstore/restore"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/kafkamodel"
+	"chronik/test/harness/testnode"
 )
 
 // Topics, records, settings and groups are those of the restore point (rule P3). Access is the newest (rule P4).
@@ -247,7 +248,10 @@ func TestFolderOfTheOldClusterIsNamed(t *testing.T) {
 		s.produce(s.cl, "later", "0")
 		second := s.minute()
 
-		o := restore.RestoreOptions{FS: vfs.NewCrashableMem(), Archive: layout.New(s.store), Dir: testDir, Node: 1}
+		o := restore.RestoreOptions{
+			FS: vfs.NewCrashableMem(), Archive: layout.New(s.store), Dir: inproc.DataDir,
+			Node: 1,
+		}
 		_, err := restore.Restore(s.ctx, o)
 		s.mentions(strings.Join(strings.Fields(err.Error()), " "), "holds 2 clusters",
 			restored+" "+layout.RestorePointText(second)+" 2: later, orders "+s.old.ID()+" as of "+
@@ -272,7 +276,7 @@ func TestFolderOfTheOldClusterIsNamed(t *testing.T) {
 
 // Rule M27 of mirrors.
 func TestDrillLeavesTheSourceOfAMirrorAlone(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		s, source := newSite(r, 1), r.Kafka("old", kafkamodel.Options{})
 		post := func(path string) { testkit.NoErr(s.t, s.Post(1, "/v1/mirrors/old"+path, nil)) }
 		orders, open := source.CreateTopic("orders", 1), kafkamodel.Producer{ID: 7, Transactional: true}

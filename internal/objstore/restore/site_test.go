@@ -17,10 +17,8 @@ import (
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
 	"chronik/test/harness/inproc"
+	"chronik/test/harness/testnode"
 )
-
-// testDir is the data directory of the nodes.
-const testDir = "/data"
 
 // site is a node with an object store, in virtual time.
 type site struct {
@@ -35,7 +33,7 @@ type site struct {
 }
 
 func withSite(t *testing.T, test func(*site)) {
-	inproc.Run(t, func(r *inproc.Env) { test(newSite(r, 1)) })
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) { test(newSite(r, 1)) })
 }
 
 func newSite(r *inproc.Env, nodes int) *site {
@@ -130,14 +128,14 @@ func (s *site) try(o restore.RestoreOptions) (*restore.Report, error) {
 		o.FS = vfs.NewCrashableMem()
 	}
 	o.Archive, o.From = layout.New(s.store), s.old.ID()
-	o.Dir, o.Node = testDir, 1
+	o.Dir, o.Node = inproc.DataDir, 1
 	return restore.Restore(s.ctx, o)
 }
 
 // lose ends the node and empties its disk.
 func (s *site) lose() {
 	s.Crash(s.Running()...)
-	testkit.NoErr(s.t, s.Disk(1).RemoveAll(testDir))
+	testkit.NoErr(s.t, s.Disk(1).RemoveAll(inproc.DataDir))
 }
 
 // replace starts the node anew from a restore.

@@ -11,12 +11,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/config"
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
 	"chronik/internal/server/health"
 	"chronik/test/harness/inproc"
+	"chronik/test/harness/testnode"
 )
 
 // TestBackupAtRisk: the cluster is not healthy while its store refuses writes, although no restore point comes and no
@@ -83,7 +85,7 @@ func (s *site) staysShared(d time.Duration) {
 // dead node are no such fault.
 func TestHalfFinishedMove(t *testing.T) {
 	withSite(t, "local.retention.bytes", "1000000", func(s *site) {
-		s.c.Settings["object_store.upload_interval"] = "1m"
+		s.c.Configure(func(c *config.Config) { c.ObjectStore.UploadInterval = time.Minute })
 		s.restart(1, 2, 3)
 		s.produce(1)
 		s.staysShared(7 * time.Minute)
@@ -124,7 +126,7 @@ func TestHalfFinishedMove(t *testing.T) {
 // TestRestartHidesNoFailure: nodes that have never stored anything do not wait before they report an old backup.
 func TestRestartHidesNoFailure(t *testing.T) {
 	withSite(t, "local.retention.bytes", "1000000", func(s *site) {
-		s.c.Settings["object_store.upload_interval"] = "1m"
+		s.c.Configure(func(c *config.Config) { c.ObjectStore.UploadInterval = time.Minute })
 		s.restart(1, 2, 3)
 		time.Sleep(2 * time.Minute)
 		s.store.ReadOnly(true)
@@ -153,7 +155,7 @@ func TestRestartHidesNoFailure(t *testing.T) {
 
 // TestRefusedRestoreHasAdvice: a store without an id takes no writes, and then a new topic has the old name.
 func TestRefusedRestoreHasAdvice(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		s := &site{Env: r, store: buckettest.NewMem()}
 		s.c = r.ClusterWithStore("a", 1, s.store, nil)
 		create := func(records int) {

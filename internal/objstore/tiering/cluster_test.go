@@ -17,6 +17,7 @@ import (
 	"chronik/internal/server/health"
 	"chronik/internal/server/operate"
 	"chronik/test/harness/inproc"
+	"chronik/test/harness/testnode"
 )
 
 // site is a cluster of three nodes with the tiered topic "t". Each record of its only partition fills a segment.
@@ -29,7 +30,7 @@ type site struct {
 
 // withSite runs a test. The topic has one further setting.
 func withSite(t *testing.T, name, value string, test func(*site)) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		s := &site{Env: r, store: buckettest.NewMem()}
 		// The capture of a backup would keep files for a while.
 		s.c = r.ClusterWithStore("a", 3, s.store, map[string]string{"object_store.upload_interval": "365d"})
@@ -130,7 +131,7 @@ func TestQuietPartition(t *testing.T) {
 		}
 		_, err := operate.New(s.client, nil).AlterTopic(s.T.Context(), "t", changes, false)
 		if err == nil || !strings.Contains(err.Error(), "only in the object store") {
-			s.T.Errorf("compaction of cold segments: %v", err)
+			s.T.Errorf("compaction of remote segments: %v", err)
 		}
 	})
 }

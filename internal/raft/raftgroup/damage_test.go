@@ -4,16 +4,20 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"path"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
@@ -595,4 +599,169 @@ func TestDamageOnTheWay(t *testing.T) {
 		hurt.ev.wantDamage(t, DamagedLog)
 		c.fill("l", 0, 5) // the others go on
 	})
+}
+
+// TestSourceWithoutCheckpoint: a follower is asked for the bytes of a snapshot before it has written its first
+// checkpoint. It gives none, and does not take the missing file for damage.
+func TestSourceWithoutCheckpoint(t *testing.T) {
+	inCluster(t, 1, nil, func(c *cluster) {
+		c.create(1)
+		c.fill("k", 0, 1)
+		nd := c.nodes[1]
+		dir, id, err := nd.host.findCheckpoint(c.t.Context(), testGroup, nd.replica().Status().AppliedIndex+1)
+		if err == nil { // as the snapshot server goes on
+			_, err = nd.srv.Pin(testGroup, id, dir, 2)
+		}
+		if err == nil {
+			t.Error("it has a checkpoint")
+		}
+		nd.ev.wantDamage(t)
+	})
+}
+
+// TestShortageIsNoDamage: a replica that stops for lack of room, descriptors or memory does not blame its disk.
+func TestShortageIsNoDamage(t *testing.T) {
+	var ev recorder
+	r := &shared{h: &engine{opt: Options{OnDamage: ev.damaged}}}
+	for _, err := range []error{syscall.ENOSPC, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM} {
+		r.noticed(DamagedFiles, fmt.Errorf("open 0.log: %w", err))
+	}
+	ev.wantDamage(t)
+	r.noticed(DamagedFiles, fmt.Errorf("sync 0.log: %w", syscall.EIO))
+	ev.wantDamage(t, DamagedFiles)
+}
+
+// The raftlog relocates a quiet group's entries and cannot read the last one: the replica, whose
+// raft has acknowledged it, is quarantined before raft sees a log that has become shorter.
+func TestDamageFoundByTheRaftlog(t *testing.T) {
+	for _, leader := range []bool{true, false} {
+		inCluster(t, 3, func(c *cluster) {
+			c.tune = func(o *Options) { o.Policy = Policy{ThresholdEntries: 600, KeepEntries: 60} }
+		}, func(c *cluster) {
+			c.create(3)
+			c.fill("k", 0, 10)
+			c.put("k", "damaged")
+			c.converge(11)
+			hurt := c.follower()
+			if leader {
+				hurt = c.leader()
+			}
+			r := hurt.replica()
+			last := r.Status().LastIndex
+			// Another group's entries fill the log.
+			must(t, hurt.host.Create([]Spec{
+				{
+					Group:   99,
+					Replica: 900,
+					Name:    "other",
+					Key:     "99",
+					Members: []Member{{Replica: 900, Node: hurt.id, DirectoryID: hurt.dirID}},
+				},
+			}))
+			hurt.host.Start(99)
+			other := hurt.host.Replica(99)
+			c.eventually("it leads", other.IsLeader)
+			write := func() {
+				w := make(waiter, 1)
+				other.Propose([]byte("b="+strings.Repeat("y", 5<<10)), ProposeOptions{}, w)
+				must(t, (<-w).err)
+				// Its log must be trimmed in time. Otherwise the raftlog asks all groups for room, and the damaged
+				// entry is trimmed and not relocated.
+				synctest.Wait()
+			}
+			write() // the block of the last entry is finished
+			const file = "/data/raftlog/00000001.log"
+			b, err := vfs.ReadFile(hurt.fs, file, 1<<30)
+			must(t, err)
+			f, err := hurt.fs.OpenReadWrite(file, vfs.CategoryLog)
+			must(t, err)
+			_, err = f.WriteAt([]byte("D"), int64(bytes.LastIndex(b, []byte("damaged"))))
+			must(t, err)
+			must(t, f.Close())
+			for n := 0; hurt.log.Damage(r.ID()) == nil; n++ {
+				write()
+				if n > 2000 {
+					t.Fatal("the entry was not relocated")
+				}
+			}
+			c.eventually("quarantined", func() bool { return errors.Is(hurt.ev.quarantine(r.ID()), ErrCorrupt) })
+			if st := r.Status(); st.State != StateQuarantined || hurt.log.Replica(r.ID()).LastIndex() < last {
+				t.Fatalf("the log ends at %d, before it was %d: %+v", hurt.log.Replica(r.ID()).LastIndex(), last, st)
+			}
+			c.fill("l", 0, 10) // the others go on
+		})
+	}
+}
+
+// A node goes back a release, which cannot open its replica, and forward again. The replica is not replaced meanwhile,
+// and takes part again with its data.
+func TestReplicaOfNewerReleaseIsKept(t *testing.T) {
+	for _, copies := range []int{1, 3} {
+		t.Run(fmt.Sprint(copies), func(t *testing.T) {
+			inCluster(t, copies, nil, func(c *cluster) {
+				c.create(copies)
+				c.fill("k", 0, 20)
+				nd := c.leader()
+				id, dirID, replica := nd.id, nd.dirID, nd.replica().ID()
+				open := c.open
+				c.open = func(vfs.FS, string, []byte, []CaptureFile) (StateMachine, error) {
+					return nil, fmt.Errorf("%w: %w", ErrCorrupt, codec.CheckVersion(2, 1))
+				}
+				old := c.boot(id, dirID, nd.kill(0))
+				isErr(t, old.ev.quarantine(replica), codec.ErrNewer)
+				if copies > 1 {
+					c.put("meanwhile", "1")
+				}
+				time.Sleep(2 * requestInterval)
+				if why := old.ev.replace[replica]; why != "" {
+					t.Errorf("asks for a replacement: %s", why)
+				}
+				c.open = open
+				back := c.boot(id, dirID, old.kill(0))
+				c.put("after", "1")
+				c.eventually("the replica has all entries", func() bool {
+					return back.sm().Get("k19") != "" && back.sm().Get("after") == "1"
+				})
+			})
+		})
+	}
+}
+
+// newerEntry is a state machine that does not know the entries which a newer release writes.
+type newerEntry struct{ StateMachine }
+
+func (n newerEntry) Apply(es []Entry) ([]Result, error) {
+	for _, e := range es {
+		if string(e.Data) == "new=1" {
+			return nil, fmt.Errorf("%w: %w", ErrCorrupt, codec.ErrNewer)
+		}
+	}
+	return n.StateMachine.Apply(es)
+}
+
+// A replica that stops at an entry of a newer release is kept, too.
+func TestReplicaWithNewerEntryIsKept(t *testing.T) {
+	for _, copies := range []int{1, 3} {
+		t.Run(fmt.Sprint(copies), func(t *testing.T) {
+			inCluster(t, copies, func(c *cluster) {
+				c.open = func(fs vfs.FS, dir string, blob []byte, files []CaptureFile) (StateMachine, error) {
+					sm, err := OpenMemory(fs, dir, blob, files)
+					return newerEntry{sm}, err
+				}
+			}, func(c *cluster) {
+				c.create(copies)
+				l := c.leader()
+				isErr(t, l.propose("new=1", ProposeOptions{}).err, ErrQuarantined)
+				time.Sleep(2 * requestInterval)
+				for id, nd := range c.nodes {
+					r := ident.ReplicaID(10 + id)
+					isErr(t, nd.ev.quarantine(r), codec.ErrNewer)
+					if why := nd.ev.replace[r]; why != "" {
+						t.Errorf("node %d asks for a replacement: %s", id, why)
+					}
+					nd.ev.wantDamage(t)
+				}
+			})
+		})
+	}
 }

@@ -1,7 +1,9 @@
 package raftgroup
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -192,6 +194,65 @@ func TestCampaignRetryKeepsElection(t *testing.T) {
 		l.kill(0)
 		if got := c.leader().replica().Status().Term; got != before+1 {
 			t.Errorf("the next leader has term %d, the one before had %d", got, before)
+		}
+	})
+}
+
+// After the death or the stop of a leader's node, the first node of the succession leads that is left.
+func TestSuccession(t *testing.T) {
+	for _, order := range [][]ident.NodeID{{1, 2, 3}, {1, 3, 2}, {2, 1, 3}, {3, 2, 1}} {
+		for how, end := range map[string]func(nd *node){
+			"dies":  func(nd *node) { nd.kill(0) },
+			"stops": func(nd *node) { nd.stop(context.Background()) },
+		} {
+			t.Run(fmt.Sprint(order, how), func(t *testing.T) {
+				prepare := func(c *cluster) {
+					c.tune = func(o *Options) { o.Succession = func(ident.RaftGroupID) []ident.NodeID { return order } }
+				}
+				inCluster(t, 3, prepare, func(c *cluster) {
+					c.create(3)
+					c.fill("k", 0, 10)
+					time.Sleep(time.Second) // all replicas have all entries
+					gone := c.leader()
+					want := slices.DeleteFunc(slices.Clone(order), func(n ident.NodeID) bool { return n == gone.id })[0]
+					end(gone)
+					if got := c.leader().id; got != want {
+						t.Errorf("node %d leads after node %d, want node %d", got, gone.id, want)
+					}
+				})
+			})
+		}
+	}
+}
+
+// Rule 18: a restored copy that was released before it was recognised takes no part any more, not even while its node
+// stops.
+func TestRule18SilencedHostTakesNoPart(t *testing.T) {
+	inCluster(t, 3, nil, func(c *cluster) {
+		c.create(3)
+		c.fill("k", 0, 10)
+		quiet := c.follower()
+		quiet.host.Silence()
+		<-time.After(time.Second) // running work is done
+		before := quiet.log.DurableLSN()
+		c.fill("k", 10, 20)
+		for _, nd := range c.nodes {
+			if nd != quiet && nd != c.leads() {
+				nd.kill(0)
+				break
+			}
+		}
+		<-time.After(5 * time.Second)
+		if l := c.leads(); l != nil {
+			t.Errorf("node %d leads by the vote of the silenced one", l.id)
+		}
+		if lsn := quiet.log.DurableLSN(); lsn != before {
+			t.Errorf("the silenced host wrote: LSN %d, before %d", lsn, before)
+		}
+		began := time.Now()
+		quiet.stop(context.Background())
+		if d := time.Since(began); d > time.Second {
+			t.Errorf("it stopped after %v", d)
 		}
 	})
 }

@@ -1,11 +1,13 @@
 package raftgroup
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -558,4 +560,114 @@ func TestLogEndsAtTheInstalledSnapshot(t *testing.T) {
 				st.LastIndex, want)
 		}
 	})
+}
+
+// TestLongEntryTooLargeIsRefused: an entry that no frame can carry is never appended, so that the group goes on. The
+// largest accepted entry reaches every replica.
+func TestLongEntryTooLargeIsRefused(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	inCluster(t, 3, nil, func(c *cluster) {
+		c.create(3)
+		c.fill("k", 0, 2)
+		big := append([]byte("big="), bytes.Repeat([]byte("x"), transport.MaxFrame)...)
+		propose := func(data []byte) answer {
+			w := make(waiter, 1)
+			c.leader().replica().Propose(data, ProposeOptions{Deadline: time.Now().Add(10 * time.Second)}, w)
+			return <-w
+		}
+		for _, size := range []int{len(big), MaxEntry + 1} {
+			if got := propose(big[:size]); got.index != 0 {
+				t.Errorf("%d bytes were appended at index %d", size, got.index)
+			} else {
+				isErr(t, got.err, ErrTooLarge)
+			}
+			if got := propose([]byte("small=1")); got.err != nil {
+				t.Fatalf("after %d bytes the group is stuck: %v", size, got.err)
+			}
+		}
+		if !testkit.Racing { // copied here and there: most of a minute under the race detector
+			must(t, propose(big[:MaxEntry]).err)
+			c.converge(4)
+		}
+	})
+}
+
+// Raft copies proposed data before Step returns, so that the proposer may reuse its bytes. Without the copy, changed
+// bytes would reach the log, the followers and the state machine.
+func TestProposedDataIsCopied(t *testing.T) {
+	inCluster(t, 3, nil, func(c *cluster) {
+		c.create(3)
+		c.put("first", "v") // there is a leader
+		l := c.leader()
+		const n = 20
+		var mu sync.Mutex
+		released := 0
+		var ws []waiter
+		for i := range n {
+			w := make(waiter, 1)
+			ws = append(ws, w)
+			data := fmt.Appendf(nil, "key%d=value%d", i, i)
+			l.replica().Propose(data, ProposeOptions{Release: func(b []byte) {
+				mu.Lock()
+				defer mu.Unlock()
+				released++
+				if &b[0] != &data[0] {
+					t.Error("released is something else")
+				}
+				for k := range b {
+					b[k] = '!'
+				}
+			}}, w)
+		}
+		for _, w := range ws {
+			must(t, (<-w).err)
+		}
+		c.converge(n + 1)
+		for id, nd := range c.nodes {
+			for i := range n {
+				if got := nd.sm().Get(fmt.Sprintf("key%d", i)); got != fmt.Sprintf("value%d", i) {
+					t.Errorf("node %d has %q for key%d", id, got, i)
+				}
+			}
+		}
+		if released != n {
+			t.Errorf("%d of %d released", released, n)
+		}
+	})
+}
+
+// TestWorstInputs: 1 MiB of a stranger or a disk takes no more than its share of memory.
+func TestWorstInputs(t *testing.T) {
+	var f frameBuilder
+	f.begin(frameSource{node: 2})
+	f.item(itemMessage, 2, 3, 4)
+	head := string(f.cur[:frameHeader])
+	start := string(f.cur[frameHeader:])
+	entries := head + start + string([]byte{byte(pb.MsgApp), hasEntries, 1})
+	count := string(binary.AppendUvarint(nil, uint64(testkit.MaxInput-len(entries)-4)/4))
+	testkit.Worst(t, map[string][]byte{
+		"messages":   testkit.Fill(head, start+string([]byte{byte(pb.MsgHeartbeat), 0, 1}), ""),
+		"entries":    testkit.Fill(entries+count, "\x00\x01\x01\x00", ""),
+		"statuses":   testkit.Fill(head, "\x03\x02\x03\x04\x01\x01\x00", ""),
+		"offers":     testkit.Fill(head, "\x02\x02\x03\x04\x01\x00", ""),
+		"changes":    testkit.Fill("", "\x12\x00", ""), // ConfChangeV2.changes
+		"voters":     testkit.Fill("", "\x08\x01", ""), // ConfState.voters
+		"members":    testkit.Fill(`{"Members":[`, "{},", "{}]}"),
+		"contexts":   testkit.Fill("\x01\x01\xff\xff\x03", "\x01\x01_______________\x00", ""),
+		"demoted":    testkit.Fill("\x01\x01\x00\xf0\xff\x3f", "\x01", ""),
+		"unknown":    testkit.Fill("", "\xfa\x3f\x00", ""),
+		"deep group": testkit.Fill("", "\x1b", ""),
+	},
+		func(b []byte) { _, _ = decodeFrame(b, func(item) {}) },
+		func(b []byte) {
+			if cc, err := decodeConfChange(&pb.Entry{Type: pb.EntryConfChangeV2.Enum(), Data: b}); err == nil {
+				_, _ = initialMembership(members(3)).next(cc, 7)
+			}
+		},
+		func(b []byte) { _, _ = membershipOf(b, members(3), 1) },
+		func(b []byte) { _, _ = decodeConfContext(b) },
+		func(b []byte) { _, _ = decodeOfferMsg(b) },
+		func(b []byte) { _, _ = specOf(raftlog.Creation{Info: b}) },
+	)
 }

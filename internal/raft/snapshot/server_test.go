@@ -5,9 +5,11 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"path"
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -368,4 +370,180 @@ func TestServerCloseEndsPins(t *testing.T) {
 	}
 	_, _, err := s.Manifest(context.Background(), pin.ID)
 	testkit.WantErr(t, err, ErrPinGone)
+}
+
+// Small snapshots share a slot, a large one takes a whole slot, and no waiter starves.
+func TestSlotsShares(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if sharesOf(0) != 1 || sharesOf(shareBytes) != 1 || sharesOf(shareBytes+1) != shares {
+			t.Fatal("a small snapshot takes one share, any other all of a slot")
+		}
+		s := slots{free: 2 * shares}
+		alive := func() error { return errors.New("nobody gave it a share for an hour") }
+		take := func(ctx context.Context, n int) error {
+			return s.acquire(ctx, PriorityVoter, n, time.Hour, alive)
+		}
+		testkit.NoErr(t, take(t.Context(), shares))
+		for range shares {
+			testkit.NoErr(t, take(t.Context(), 1))
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		large, small := make(chan error, 1), make(chan error, 1)
+		go func() { large <- take(ctx, shares) }()
+		synctest.Wait()
+		go func() { small <- take(t.Context(), 1) }()
+		synctest.Wait()
+		s.release(1)
+		synctest.Wait()
+		select {
+		case err := <-small:
+			t.Fatalf("a small one passed by a large one: %v", err)
+		case err := <-large:
+			t.Fatalf("a large one got a share: %v", err)
+		default:
+		}
+		cancel() // then the small one's turn has come
+		if err := <-large; !errors.Is(err, context.Canceled) {
+			t.Fatal(err)
+		}
+		testkit.NoErr(t, <-small)
+		go func() { large <- take(t.Context(), shares) }()
+		synctest.Wait()
+		for range shares {
+			s.release(1)
+		}
+		testkit.NoErr(t, <-large)
+		s.release(shares)
+		s.release(shares)
+		if s.free != 2*shares || len(s.waiting) != 0 {
+			t.Fatalf("%d shares free, %d waiting", s.free, len(s.waiting))
+		}
+	})
+}
+
+// A receiver has a pin opened and gives up before the answer comes. The pin ends soon. One with a request lasts.
+func TestOpenedPinWithoutRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _, _ := source(t, ServerOptions{})
+		s.SetFinder(func(context.Context, ident.RaftGroupID, ident.Index) (string, ident.ReplicaID, error) {
+			return srcDir, testReplica, nil
+		})
+		testkit.Must(s.Pin(testGroup, testReplica, srcDir, sinkNode)) // offered: its receiver may wait for a slot
+		var pins []uint64
+		for _, node := range []ident.NodeID{7, 8} {
+			b := testkit.Must(s.Handle(t.Context(), MethodOpen,
+				openRequest{group: testGroup, index: 1, node: node}.encode()))
+			pins = append(pins, testkit.Must(decodeOpenedPin(b[1:])).pin)
+		}
+		ask(t, s, MethodChunk, request{pin: pins[0], length: 1, name: "a.log"})
+		for _, c := range []struct {
+			after time.Duration
+			pins  int
+		}{{firstRequest - time.Second, 3}, {2 * time.Second, 2}, {time.Minute, 2}, {time.Minute, 0}} {
+			time.Sleep(c.after)
+			synctest.Wait()
+			if n := s.Stats().Pins; n != c.pins {
+				t.Fatalf("%d pins after %v more, want %d", n, c.after, c.pins)
+			}
+		}
+	})
+}
+
+func TestUnpinUnused(t *testing.T) {
+	s, _, _ := source(t, ServerOptions{})
+	used, unused := testkit.Must(s.Pin(testGroup, testReplica, srcDir, 7)), testkit.Must(s.Pin(testGroup, testReplica,
+		srcDir, 8))
+	ask(t, s, MethodChunk, request{pin: used.ID, length: 1, name: "a.log"})
+	for _, id := range []uint64{used.ID, unused.ID, 0} {
+		s.UnpinUnused(id)
+	}
+	if st, _ := ask(t, s, MethodRenew, request{pin: used.ID}); st != statusOK || s.Stats().Pins != 1 {
+		t.Errorf("status %d of the used pin, %d pins", st, s.Stats().Pins)
+	}
+}
+
+// TestDamagedFilesAreReported: the Server reports a damaged file when a pin, a request for bytes or hashes, or an
+// upload finds it. It does not report errors that have another reason.
+func TestDamagedFilesAreReported(t *testing.T) {
+	for _, c := range []struct {
+		what string
+		op   string
+		file string
+		err  error
+		told bool
+	}{
+		{"no checkpoint can be opened", testkit.OpOpen, checkpoint.FileName, syscall.EIO, true},
+		{"no checkpoint can be read", testkit.OpReadAt, checkpoint.FileName, syscall.EIO, true},
+		{"gone", testkit.OpOpen, "2.log", syscall.ENOENT, true},
+		{"unreadable", testkit.OpReadAt, "2.log", syscall.EIO, true},
+		{"no descriptor is left", testkit.OpOpen, "2.log", syscall.EMFILE, false},
+		{"no descriptor is left for the checkpoint", testkit.OpOpen, checkpoint.FileName, syscall.EMFILE, false},
+	} {
+		t.Run(c.what, func(t *testing.T) {
+			g := newRig(t, smallFiles(), threeNames...)
+			s := NewServer(ServerOptions{FS: testkit.Watch(g.srcFS, func(op testkit.Op) error {
+				if op.Kind == c.op && strings.HasSuffix(op.Path, c.file) {
+					return c.err
+				}
+				return nil
+			})})
+			defer func() { testkit.NoErr(t, s.Close()) }()
+			asks := map[string]func(){"pin": func() {}}
+			var told []DamagedFile
+			s.OnDamage(func(sp DamagedFile) { told = append(told, sp) })
+			pin, err := s.Pin(testGroup, testReplica, srcDir, sinkNode)
+			if err == nil {
+				asks = map[string]func(){
+					"manifest": func() { _, _, err = s.Manifest(t.Context(), pin.ID) },
+					"chunk":    func() { ask(t, s, MethodChunk, request{pin: pin.ID, length: 10, name: c.file}) },
+					"prefix": func() {
+						askPrefix(t, s, prefixRequest{pin: pin.ID, name: c.file, lengths: []int{10}})
+					},
+					"own": func() { err = s.ReadOwn(testReplica, srcDir, c.file, make([]byte, 10), 0) },
+				}
+				told = nil
+			}
+			for what, ask := range asks {
+				ask()
+				if c.told != (len(told) == 1) {
+					t.Fatalf("%s: told %v", what, told)
+				}
+				if !c.told {
+					continue
+				}
+				isFile := told[0].Replica == testReplica && told[0].Dir == srcDir && told[0].Name == c.file
+				if !isFile || !errors.Is(told[0].Err, c.err) {
+					t.Errorf("%s: told %+v", what, told[0])
+				}
+				if !strings.Contains(told[0].Err.Error(), path.Join(srcDir, c.file)) &&
+					c.op == testkit.OpReadAt {
+					t.Errorf("%s: %v does not name the file", what, told[0].Err)
+				}
+				told = nil
+			}
+			if err == nil {
+				t.Error("nothing failed")
+			}
+		})
+	}
+}
+
+// TestLeft checks that the rate of the first moments makes no estimate: it is far too low.
+func TestLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := Status{BytesDone: 1 << 20, BytesTotal: 100 << 20, Rate: 1 << 10, Started: time.Now()}
+		time.Sleep(2 * time.Second)
+		if left := s.Left(); left != 0 {
+			t.Errorf("after two seconds: %v", left)
+		}
+		s.BytesDone, s.Rate = 20<<20, 10<<20
+		if left := s.Left(); left != 8*time.Second {
+			t.Errorf("with a fifth of the bytes: %v", left)
+		}
+		s.BytesDone, s.Rate = 1<<20, 1<<20
+		time.Sleep(settled)
+		if left := s.Left(); left != 99*time.Second {
+			t.Errorf("later: %v", left)
+		}
+	})
 }

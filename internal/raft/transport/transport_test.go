@@ -304,16 +304,17 @@ func TestCallSizes(t *testing.T) {
 }
 
 func testCallSizes(t *testing.T, a, b *host) {
+	tooLarge := make([]byte, MaxFrame+1)
 	for _, h := range []*host{a, b} {
 		h.onCall = func(_ context.Context, _ PeerInfo, method string, req []byte) ([]byte, error) {
 			if method == "longer" {
-				req = append(req, 0)
+				return tooLarge, nil
 			}
 			return req, nil
 		}
 	}
 	pairOf(t, a, b)
-	largest := make([]byte, MaxFrame)
+	largest := tooLarge[:MaxFrame]
 	for caller, callee := range map[*host]*host{a: b, b: a} {
 		call := func(method string, req []byte) ([]byte, error) {
 			return caller.t.Call(t.Context(), callee.node, method, req)
@@ -321,10 +322,10 @@ func testCallSizes(t *testing.T, a, b *host) {
 		if got, err := call("echo", largest); err != nil || len(got) != MaxFrame {
 			t.Errorf("%d bytes, %v", len(got), err)
 		}
-		if _, err := call("longer", largest); !errors.Is(err, ErrRemote) {
+		if _, err := call("longer", nil); !errors.Is(err, ErrRemote) {
 			t.Errorf("answer too large: %v", err)
 		}
-		if _, err := call("echo", append(largest, 0)); !errors.Is(err, ErrTooLarge) {
+		if _, err := call("echo", tooLarge); !errors.Is(err, ErrTooLarge) {
 			t.Errorf("request too large: %v", err)
 		}
 	}

@@ -1,10 +1,10 @@
 package broker
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -12,11 +12,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/raft/raftlog"
+	"chronik/test/harness/inproc"
 )
 
 // logFile is the size of the raftlog's files. Small ones save time, because a memory disk grows byte by byte. The disk
@@ -42,18 +48,16 @@ func testConfig(t *testing.T, flags map[string]string) *config.Config {
 // standalone runs a node alone over fs until the test ends.
 func standalone(t *testing.T, cfg *config.Config, fs vfs.FS) *Broker {
 	t.Helper()
-	b, err := Start(context.Background(),
-		Options{Config: cfg, Log: slog.New(slog.NewTextHandler(t.Output(), nil)), Version: "test", FS: fs})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		b.Stop()
-		if err := b.Wait(context.Background()); err != nil {
-			t.Errorf("stop: %v", err)
-		}
-	})
-	return b
+	return alone(t, cfg, fs).broker(1)
+}
+
+// alone is standalone for a test that stops the node itself.
+func alone(t *testing.T, cfg *config.Config, fs vfs.FS) *trio {
+	t.Helper()
+	c := newNodes(t, 1)
+	c.Node(1).Config, c.Node(1).FS = cfg, fs
+	c.Start(1)
+	return c
 }
 
 // unopened returns a node whose data directory and ports are not open yet.
@@ -66,17 +70,16 @@ func unopened(t *testing.T, cfg *config.Config, fs vfs.FS) *Broker {
 	return b
 }
 
+// client returns a client of a standalone node.
 func client(t *testing.T, cfg *config.Config, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	cl, err := kgo.NewClient(append([]kgo.Opt{
-		kgo.SeedBrokers(cfg.Kafka.Listen), kgo.AllowAutoTopicCreation(),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
-	}, opts...)...)
-	if err != nil {
-		t.Fatal(err)
+	return inproc.Real(t, nil).Client([]string{cfg.Kafka.Listen}, append(usualOptions(), opts...)...)
+}
+
+func usualOptions() []kgo.Opt {
+	return []kgo.Opt{
+		kgo.AllowAutoTopicCreation(), kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
 	}
-	t.Cleanup(cl.Close)
-	return cl
 }
 
 // waitTimeout is how long a test waits for anything. A busy machine may need long, mostly with the race detector.
@@ -98,6 +101,7 @@ func eventually(t *testing.T, what string, f func() error) {
 
 // TestFullDiskRefusesRecordsAndRecovers holds correctness rule 31.
 func TestFullDiskRefusesRecordsAndRecovers(t *testing.T) {
+	t.Parallel()
 	fs := vfs.NewCrashableMem()
 	space := func(free uint64) {
 		fs.TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: free, UsedBytes: 1<<40 - free})
@@ -130,6 +134,7 @@ func TestFullDiskRefusesRecordsAndRecovers(t *testing.T) {
 
 // TestRestartKeepsEverything stops and starts a node, and crashes it. All acknowledged records are there.
 func TestRestartKeepsEverything(t *testing.T) {
+	t.Parallel()
 	fs := vfs.NewCrashableMem()
 	cfg := testConfig(t, map[string]string{"snapshot.threshold_entries": "10"})
 	n := 0
@@ -149,16 +154,9 @@ func TestRestartKeepsEverything(t *testing.T) {
 	}
 	run := func(fs vfs.FS, f func()) {
 		t.Helper()
-		b, err := Start(context.Background(),
-			Options{Config: cfg, Log: slog.New(slog.DiscardHandler), Version: "test", FS: fs})
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := alone(t, cfg, fs)
 		f()
-		b.Stop()
-		if err := b.Wait(context.Background()); err != nil {
-			t.Fatal(err)
-		}
+		c.Stop(1)
 	}
 	var crashed *vfs.MemFS
 	run(fs, func() { produce(35) })
@@ -184,6 +182,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 // TestTopicMadeAnewBeginsWithoutOffsets deletes a topic and creates it again. The offsets that groups had committed
 // for it are gone, also if no pass ran in between.
 func TestTopicMadeAnewBeginsWithoutOffsets(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, nil)
 	standalone(t, cfg, vfs.NewCrashableMem())
 	adm := kadm.NewClient(client(t, cfg))
@@ -223,6 +222,7 @@ func TestTopicMadeAnewBeginsWithoutOffsets(t *testing.T) {
 
 // TestStartRefusesWithAdvice compares the errors and hints of a node that cannot start.
 func TestStartRefusesWithAdvice(t *testing.T) {
+	t.Parallel()
 	log := slog.New(slog.DiscardHandler)
 	fs := vfs.NewCrashableMem()
 	running := testConfig(t, nil)
@@ -259,20 +259,252 @@ func TestStartRefusesWithAdvice(t *testing.T) {
 
 // TestDirectoryOfAnotherNode starts node 2 on node 1's directory.
 func TestDirectoryOfAnotherNode(t *testing.T) {
+	t.Parallel()
 	fs := vfs.NewCrashableMem()
-	b, err := Start(t.Context(), Options{Config: testConfig(t, nil), Log: slog.New(slog.DiscardHandler), FS: fs})
-	if err != nil {
-		t.Fatal(err)
-	}
-	b.Stop()
-	if err := b.Wait(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	_, err = Start(t.Context(),
+	alone(t, testConfig(t, nil), fs).Stop(1)
+	_, err := Start(t.Context(),
 		Options{Config: testConfig(t, map[string]string{"node.id": "2"}), Log: slog.New(slog.DiscardHandler), FS: fs})
 	var e *hint.Error
 	if !errors.As(err, &e) || !strings.Contains(err.Error(), "belongs to another node") ||
 		!strings.Contains(e.Advice(), "node.id") {
 		t.Errorf("got %v", err)
 	}
+}
+
+// TestDataDirWithoutItsLogIsLost: the data directory and its raftlog name each other. If the log is gone, or belongs to
+// another data directory, the data directory gets a new identity, and the old log is renamed (correctness rule 9).
+func TestDataDirWithoutItsLogIsLost(t *testing.T) {
+	t.Parallel()
+	fs := vfs.NewCrashableMem()
+	cfg := testConfig(t, nil)
+	const dir = "/data/raftlog"
+	run := func() ident.DirectoryID {
+		t.Helper()
+		alone(t, cfg, fs).Stop(1) // a lost directory may only join, so no cluster is awaited
+		s, err := openDataDir(fs, cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		id := s.ID()
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+		log, err := raftlog.Open(raftlog.Options{
+			FS: fs, Dir: dir, DirectoryID: id, FileBytes: 1 << 20, MaxBytes: 8 << 20,
+		})
+		if err != nil {
+			t.Fatalf("the raftlog is not that of data directory %s: %v", id, err)
+		}
+		if err := log.Close(); err != nil {
+			t.Fatal(err)
+		}
+		return id
+	}
+	aside := func() (n int) {
+		t.Helper()
+		names, err := vfs.List(fs, "/data")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range names {
+			if strings.HasPrefix(name, "raftlog.lost-") {
+				n++
+			}
+		}
+		return n
+	}
+	first := run()
+	if again := run(); again != first || aside() != 0 {
+		t.Fatalf("an intact data directory %s became %s", first, again)
+	}
+	if err := fs.RemoveAll(dir); err != nil {
+		t.Fatal(err)
+	}
+	second := run()
+	if second == first {
+		t.Fatal("a data directory without its log kept its identity")
+	}
+	if err := fs.RemoveAll(dir); err != nil {
+		t.Fatal(err)
+	}
+	foreign, err := raftlog.Open(raftlog.Options{
+		FS: fs, Dir: dir, DirectoryID: first, Create: true, FileBytes: 1 << 20, MaxBytes: 8 << 20,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := foreign.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if third := run(); third == second || third == first || aside() != 1 {
+		t.Fatalf("data directory %s with the log of %s became %s, %d logs put aside", second, first, third, aside())
+	}
+}
+
+// TestUnmountedObjectStore: a node that has used a directory as object store does not write into it when it is empty
+// after a restart.
+func TestUnmountedObjectStore(t *testing.T) {
+	t.Parallel()
+	fs := vfs.NewCrashableMem()
+	cfg := testConfig(t, map[string]string{"object_store.url": "file:///mnt/store"})
+	run := func(f func(s *session)) {
+		t.Helper()
+		c := alone(t, cfg, fs)
+		c.AwaitReady()
+		f(c.session(1))
+		c.Stop(1)
+	}
+	upload := func(s *session) (errs string) {
+		t.Helper()
+		rows, err := view{s.b}.TakeCheckpoint(t.Context(), "", -1, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, r := range rows {
+			errs += r.Error
+		}
+		return errs
+	}
+	run(func(s *session) {
+		cl := client(t, cfg, kgo.DefaultProduceTopic("full"))
+		if err := cl.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		if errs := upload(s); errs != "" {
+			t.Fatal(errs)
+		}
+	})
+	if err := fs.RemoveAll("/mnt/store"); err != nil {
+		t.Fatal(err)
+	}
+	if err := fs.MkdirAll("/mnt/store", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	run(func(s *session) {
+		if errs := upload(s); !strings.Contains(errs, "is its disk mounted?") {
+			t.Errorf("uploaded into the mount point: %q", errs)
+		}
+		if st := (view{s.b}).ObjectStore(); !strings.Contains(st.Problem, "is its disk mounted?") {
+			t.Errorf("%+v", st)
+		}
+	})
+	if names, err := vfs.List(fs, "/mnt/store"); err != nil || len(names) > 0 {
+		t.Errorf("written into the mount point: %v, %v", names, err)
+	}
+}
+
+// TestTopicSettings: the configuration sets the defaults of topics, and 0 means no limit.
+func TestTopicSettings(t *testing.T) {
+	if got := topicSettings(testConfig(t, nil)); !maps.Equal(got, map[string]string{"min.insync.replicas": "2"}) {
+		t.Errorf("without settings: %v", got)
+	}
+	set := topicSettings(testConfig(t, map[string]string{
+		"topic.retention": "36h", "topic.retention_bytes": "10GiB", "topic.segment_bytes": "16MiB",
+		"topic.max_message_bytes":     "48MiB",
+		"cluster.min_insync_replicas": "1",
+	}))
+	v := topicconfig.Effective(set, nil, nil)
+	want := v
+	want.RetentionMs = 129600000
+	want.RetentionBytes = 10 << 30
+	want.SegmentBytes = 16 << 20
+	want.MaxMessageBytes = topicconfig.MaxMessageBytes
+	want.MinInsyncReplicas = 1
+	if v != want {
+		t.Errorf("%+v, want %+v", v, want)
+	}
+	set = topicSettings(testConfig(t, map[string]string{"topic.retention": "0s", "topic.retention_bytes": "0"}))
+	if v := topicconfig.Effective(set, nil, nil); v.RetentionMs != -1 || v.RetentionBytes != -1 {
+		t.Errorf("without a limit: %+v", v)
+	}
+	for name, value := range set {
+		if _, err := topicconfig.Find(name).Normalize(value); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// TestDefaultsReachPartitions: a partition follows the node's configuration, and changes of the settings for the whole
+// cluster.
+func TestDefaultsReachPartitions(t *testing.T) {
+	t.Parallel()
+	cfg := testConfig(t, map[string]string{"topic.segment_bytes": "2MiB"})
+	b := standalone(t, cfg, vfs.NewCrashableMem())
+	cl := client(t, cfg)
+	if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte("v")}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	segmentsOf := func(want int64) {
+		t.Helper()
+		eventually(t, "the size of segments", func() error {
+			s := b.session()
+			p := s.served.partitions.Get(s.meta.Image().TopicPartition("t", 0).RaftGroup)
+			if got := p.Config().SegmentBytes; got != want {
+				return fmt.Errorf("%d bytes, want %d", got, want)
+			}
+			return nil
+		})
+	}
+	segmentsOf(2 << 20)
+	value := "3000000"
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeBroker,
+		Configs:      []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "log.segment.bytes", Value: &value}},
+	}}
+	resp, err := req.RequestWith(t.Context(), cl)
+	if err != nil || resp.Resources[0].ErrorCode != 0 {
+		t.Fatal(err, kerr.ErrorForCode(resp.Resources[0].ErrorCode))
+	}
+	segmentsOf(3000000)
+}
+
+// TestCompactByRequest: a pass that an administrator asks for also covers the active segment.
+func TestCompactByRequest(t *testing.T) {
+	t.Parallel()
+	cfg := testConfig(t, nil)
+	b := standalone(t, cfg, vfs.NewCrashableMem())
+	cl := client(t, cfg, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	policy := "compact"
+	if _, err := kadm.NewClient(cl).CreateTopic(t.Context(), 2, 1, map[string]*string{"cleanup.policy": &policy},
+		"t"); err != nil {
+		t.Fatal(err)
+	}
+	for n := range 10 {
+		if err := cl.ProduceSync(t.Context(),
+			&kgo.Record{
+				Topic: "t", Partition: int32(n % 2), Key: []byte("k"),
+				Value: fmt.Append(nil, n),
+			}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got, err := view{b}.Compact(t.Context(), "t", 0, true)
+	if err != nil || len(got.Partitions) != 1 || got.Partitions[0].State != api.CompactionClean ||
+		got.Partitions[0].Last == nil {
+		t.Fatalf("%+v, %v", got, err)
+	}
+	s := b.session()
+	for p, want := range []int64{1, 5} {
+		d, err := s.served.partitions.Get(s.meta.Image().TopicPartition("t", int32(p)).RaftGroup).Digest(-1, -1)
+		if err != nil || d.Records != want || d.To != 5 {
+			t.Errorf("partition %d: %+v, %v, want %d records", p, d, err, want)
+		}
+	}
+	if _, err := (view{b}).Compact(t.Context(), "other", -1, true); !errors.Is(err, api.ErrNotFound) {
+		t.Errorf("unknown topic: %v", err)
+	}
+}
+
+// FuzzAsked decodes the head of a Kafka request that a peer relays.
+func FuzzAsked(f *testing.F) {
+	testkit.AddCorpus(f)
+	f.Add([]byte("\x00\x02{}\x00\x00\x00\x01x"))
+	f.Add([]byte("\x00\x09{}"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		defer testkit.Bound(t, len(b))()
+		if _, frame, err := decodeAsked(b); err == nil && len(frame) > len(b)-2 {
+			t.Fatal("the frame is longer than the request")
+		}
+	})
 }

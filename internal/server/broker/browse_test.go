@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -13,35 +12,30 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/api"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/operate"
+	"chronik/test/harness/inproc"
 )
 
 // ask sends an HTTP request to a node and decodes the answer.
 func (c *trio) ask(node int, method, path string, into any) (code int, text string) {
 	c.t.Helper()
-	req, err := http.NewRequestWithContext(c.t.Context(), method, "http://"+c.cfg[node].Admin.Listen+path, nil)
+	err := c.Do(method, node, path, nil, &text)
+	if refusal, ok := errors.AsType[*inproc.StatusError](err); ok {
+		return refusal.Status, refusal.Text
+	}
+	if err == nil {
+		err = json.Unmarshal([]byte(text), into)
+	}
 	if err != nil {
-		c.t.Fatal(err)
+		c.t.Fatalf("%s: %v: %s", path, err, text)
 	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	defer func() { _ = resp.Body.Close() }()
-	b, err := io.ReadAll(resp.Body)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	if resp.StatusCode == http.StatusOK {
-		if err := json.Unmarshal(b, into); err != nil {
-			c.t.Fatalf("%s: %v: %s", path, err, b)
-		}
-	}
-	return resp.StatusCode, string(b)
+	return http.StatusOK, text
 }
 
 func (c *trio) must(node int, method, path string, into any) {
@@ -54,55 +48,50 @@ func (c *trio) must(node int, method, path string, into any) {
 // TestBrowse: each node shows the records of all leaders, finds them by key and offset, and cuts long ones. It shows
 // and resets consumer groups. A user has the rights that the ACLs give.
 func TestBrowse(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t)
-	c.start(1, 2, 3)
-	c.serving(1, 2, 3)
-	t.Cleanup(http.DefaultClient.CloseIdleConnections)
-	cl := client(t, c.cfg[1], kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic("t"))
-	adm := kadm.NewClient(cl)
-	if _, err := adm.CreateTopic(t.Context(), 6, 3, nil, "t"); err != nil {
-		t.Fatal(err)
-	}
-	const records = 60 // ten in each partition
-	began := time.Now()
-	for i := range records {
-		r := &kgo.Record{
-			Timestamp: began.Add(time.Duration(i) * time.Millisecond), // records of the same time have no order
-			Partition: int32(i % 6), Key: fmt.Appendf(nil, "k%d", i), Value: []byte("<b>" + strings.Repeat("x", 5000)),
-		}
-		if i == 7 {
-			r.Value, r.Headers = nil, []kgo.RecordHeader{{Key: "h", Value: []byte{0, 255}}}
-		}
-		if err := cl.ProduceSync(t.Context(), r).FirstErr(); err != nil {
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		cl := c.client(1, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic("t"))
+		adm := kadm.NewClient(cl)
+		if _, err := adm.CreateTopic(t.Context(), 6, 3, nil, "t"); err != nil {
 			t.Fatal(err)
 		}
-	}
-
-	run := func(name string, f func()) {
-		t.Run(name, func(sub *testing.T) {
-			c.t = sub
-			defer func() { c.t = t }()
-			f()
-		})
-	}
-	run("records", func() { c.browseRecords(records) })
-	run("topics", func() { c.browseTopics(records) })
-	run("groups", func() { c.browseGroups(adm) })
-	run("lists", func() {
-		for _, path := range []string{"/v1/transactions?all=true", "/v1/quotas", "/v1/users"} {
-			got := map[string][]any{}
-			c.must(1, "GET", path, &got)
-			if len(got) != 1 {
-				c.t.Errorf("%s: %v", path, got)
+		const records = 60 // ten in each partition
+		began := time.Now()
+		for i := range records {
+			r := &kgo.Record{
+				Timestamp: began.Add(time.Duration(i) * time.Millisecond), // records of the same time have no order
+				Partition: int32(i % 6), Key: fmt.Appendf(nil, "k%d", i),
+				Value: []byte("<b>" + strings.Repeat("x", 5000)),
+			}
+			if i == 7 {
+				r.Value, r.Headers = nil, []kgo.RecordHeader{{Key: "h", Value: []byte{0, 255}}}
+			}
+			if err := cl.ProduceSync(t.Context(), r).FirstErr(); err != nil {
+				t.Fatal(err)
 			}
 		}
-		if code, text := c.ask(1, "GET", "/v1/acls", nil); code != http.StatusForbidden ||
-			!strings.Contains(text, "ACL mode is off") {
-			c.t.Errorf("/v1/acls: %d %s", code, text)
-		}
+
+		c.browseRecords(records)
+		c.browseTopics(records)
+		c.browseGroups(adm)
+		c.browseLists()
+		c.browseWithoutRights()
 	})
-	run("rights", c.browseWithoutRights)
+}
+
+func (c *trio) browseLists() {
+	for _, path := range []string{"/v1/transactions?all=true", "/v1/quotas", "/v1/users"} {
+		got := map[string][]any{}
+		c.must(1, "GET", path, &got)
+		if len(got) != 1 {
+			c.t.Errorf("%s: %v", path, got)
+		}
+	}
+	if code, text := c.ask(1, "GET", "/v1/acls", nil); code != http.StatusForbidden ||
+		!strings.Contains(text, "ACL mode is off") {
+		c.t.Errorf("/v1/acls: %d %s", code, text)
+	}
 }
 
 func (c *trio) browseTopics(records int64) {
@@ -268,7 +257,7 @@ func (c *trio) browseGroups(adm *kadm.Client) {
 
 // browseWithoutRights turns on the ACLs. Requests without a login then see nothing, on any node.
 func (c *trio) browseWithoutRights() {
-	s := c.b[1].session()
+	s := c.session(1)
 	submit(c.t, s, metadata.UserChange{Name: "admin", Superuser: new(true)})
 	if _, err := s.controller.Submit(c.t.Context(), &metadata.SetACLMode{Mode: metadata.ACLOn, At: 1}); err != nil {
 		c.t.Fatal(err)
@@ -286,11 +275,11 @@ func (c *trio) browseWithoutRights() {
 		if len(list.Topics) > 0 {
 			c.t.Errorf("%+v", list)
 		}
-		cl, err := c.b[node].Source().Kafka(&acl.Client{User: "admin"})
+		cl, err := c.broker(node).Source().Kafka(&acl.Client{User: "admin"})
 		if err != nil {
 			c.t.Fatal(err)
 		}
-		as := operate.New(cl, c.b[node].Source().Sizes)
+		as := operate.New(cl, c.broker(node).Source().Sizes)
 		users, err1 := as.Users(c.t.Context())
 		acls, err2 := as.ACLs(c.t.Context())
 		found, err3 := as.Records(c.t.Context(), &operate.Search{Topic: "t", Partition: -1, Limit: 500})
@@ -301,5 +290,213 @@ func (c *trio) browseWithoutRights() {
 		if len(users) != 1 || !users[0].Superuser || len(acls) > 0 || len(found.Records) != 60 {
 			c.t.Errorf("the superuser sees %+v, %+v and %d records", users, acls, len(found.Records))
 		}
+	}
+}
+
+// TestBrowseChanges: the admin address of each node changes the settings of topics and aborts transactions. The user
+// needs the same rights as a Kafka client.
+func TestBrowseChanges(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		if _, err := kadm.NewClient(c.client(1)).CreateTopic(t.Context(), 3, 3, nil, "t"); err != nil {
+			t.Fatal(err)
+		}
+		c.changeSettings()
+		c.abortTransactions()
+		c.changeWithoutRights()
+	})
+}
+
+func (c *trio) changeSettings() {
+	c.t.Helper()
+	value := func() (value, source string) {
+		c.t.Helper()
+		var detail operate.TopicDetail
+		c.must(2, "GET", "/v1/topics/t", &detail)
+		for _, one := range detail.Configs {
+			if one.Name == "retention.ms" && one.Doc != "" {
+				return one.Value, one.Source
+			}
+		}
+		c.t.Fatalf("%+v", detail)
+		return "", ""
+	}
+	for i, step := range []struct{ query, before, after, then, source string }{
+		{"config=retention.ms=+60000&dry_run=true", "604800000", "60000", "604800000", "default"},
+		{"config=retention.ms=+60000", "604800000", "60000", "60000", "topic"},
+		{"delete_config=retention.ms&dry_run=true", "60000", "604800000", "60000", "topic"},
+		{"delete_config=retention.ms", "60000", "604800000", "604800000", "default"},
+	} {
+		var done struct{ Configs []api.ConfigChange }
+		c.must(i%3+1, "POST", "/v1/topics/t/settings?"+step.query, &done)
+		if len(done.Configs) != 1 || done.Configs[0] != (api.ConfigChange{
+			Name: "retention.ms", Before: step.before, After: step.after,
+		}) {
+			c.t.Errorf("%s: %+v", step.query, done)
+		}
+		eventually(c.t, "all nodes have the settings", func() error { // any of them may answer the next request
+			for _, b := range c.brokers() {
+				configs := b.session().meta.Image().Topic("t").Configs
+				want := map[string]string{"topic": step.then}[step.source]
+				if got := configs["retention.ms"]; got != want {
+					return fmt.Errorf("%s: a node has %q", step.query, got)
+				}
+			}
+			if now, source := value(); now != step.then || source != step.source {
+				return fmt.Errorf("%s: %s from %s", step.query, now, source)
+			}
+			return nil
+		})
+	}
+	for _, bad := range []struct {
+		path string
+		code int
+		text string
+	}{
+		{
+			"t/settings?config=retention.ms=7d&dry_run=true", http.StatusBadRequest,
+			`retention.ms: "7d" is not a number from -1`,
+		},
+		{"t/settings?config=retention.ms=7d", http.StatusBadRequest, `retention.ms: "7d" is not a number from -1`},
+		{"t/settings?config=retention=1", http.StatusBadRequest, `topics have no setting "retention"`},
+		{"t/settings?config=retention.ms", http.StatusBadRequest, "want a setting and its value"},
+		{"t/settings", http.StatusBadRequest, "config or delete_config is needed"},
+		{"none/settings?config=retention.ms=1", http.StatusNotFound, "topic none"},
+	} {
+		if code, text := c.ask(1, "POST", "/v1/topics/"+bad.path, nil); code != bad.code ||
+			!strings.Contains(text, bad.text) {
+			c.t.Errorf("%s: %d %s", bad.path, code, text)
+		}
+	}
+}
+
+// begin begins a transaction with a record, and returns it as node 1 shows it.
+func (c *trio) begin(id string) operate.Transaction {
+	c.t.Helper()
+	cl := c.client(1, kgo.TransactionalID(id))
+	if err := cl.BeginTransaction(); err != nil {
+		c.t.Fatal(err)
+	}
+	if err := cl.ProduceSync(c.t.Context(), &kgo.Record{Topic: "t", Value: []byte("open")}).FirstErr(); err != nil {
+		c.t.Fatal(err)
+	}
+	var list struct{ Transactions []operate.Transaction }
+	c.must(1, "GET", "/v1/transactions", &list)
+	for _, t := range list.Transactions {
+		if t.ID == id && t.State == "open" && t.Since != nil {
+			return t
+		}
+	}
+	c.t.Fatalf("%q is not open: %+v", id, list)
+	return operate.Transaction{}
+}
+
+func (c *trio) abortTransactions() {
+	c.t.Helper()
+	for node := 1; node <= 3; node++ { // the coordinator is one of them
+		id := fmt.Sprintf("a/%d ?", node)
+		begun := c.begin(id)
+		path := "/v1/transactions/abort?transactional_id=" + url.QueryEscape(id)
+		earlier := "&since=" + url.QueryEscape(begun.Since.Add(-time.Minute).Format(time.RFC3339Nano))
+		if code, text := c.ask(node, "POST", path+earlier, nil); code != http.StatusConflict ||
+			!strings.Contains(text, "another one has begun") {
+			c.t.Errorf("abort of an earlier transaction: %d %s", code, text)
+		}
+		var done operate.Aborted
+		c.must(node, "POST", path+"&since="+url.QueryEscape(begun.Since.Format(time.RFC3339Nano)), &done)
+		if done.ID != id || len(done.Partitions) != 1 || !strings.HasPrefix(done.Partitions[0], "t-") {
+			c.t.Errorf("%+v", done)
+		}
+		eventually(c.t, "the transaction is aborted", func() error {
+			var list struct{ Transactions []operate.Transaction }
+			c.must(node, "GET", "/v1/transactions?all=true", &list)
+			for _, t := range list.Transactions {
+				if t.ID == id && t.State == "aborted" {
+					return nil
+				}
+			}
+			return fmt.Errorf("%+v", list)
+		})
+		if code, text := c.ask(node, "POST", path, nil); code != http.StatusNotFound {
+			c.t.Errorf("without an open transaction: %d %s", code, text)
+		}
+	}
+	if code, text := c.ask(1, "POST", "/v1/transactions/abort", nil); code != http.StatusBadRequest ||
+		!strings.Contains(text, "transactional_id is needed") {
+		c.t.Errorf("%d %s", code, text)
+	}
+}
+
+// as returns the cluster as a user sees it at a node.
+func (c *trio) as(node int, user string) *operate.Cluster {
+	c.t.Helper()
+	cl, err := c.broker(node).Source().Kafka(&acl.Client{User: user})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(cl.Close)
+	return operate.New(cl, c.broker(node).Source().Sizes)
+}
+
+// changeWithoutRights turns on the ACLs and checks that a change needs the right to make it. A guest may only see
+// topics and transactions.
+func (c *trio) changeWithoutRights() {
+	c.begin("mine")
+	submit(c.t, c.session(1), metadata.UserChange{Name: "admin", Superuser: new(true)})
+	see := func(typ acl.Resource, op acl.Operation) acl.ACL {
+		return acl.ACL{
+			Resource:   typ,
+			Name:       acl.Wildcard,
+			Pattern:    acl.Literal,
+			Principal:  "User:guest",
+			Host:       acl.Wildcard,
+			Operation:  op,
+			Permission: acl.Allow,
+		}
+	}
+	c.submit(&metadata.AlterACLs{
+		Create: []acl.ACL{
+			see(acl.Topic, acl.Describe), see(acl.Topic, acl.DescribeConfigs), see(acl.TransactionalID, acl.Describe),
+		},
+		At: 1,
+	})
+	c.submit(&metadata.SetACLMode{Mode: metadata.ACLOn, At: 1})
+	seconds := "1000"
+	alter := func(node int, user string, dryRun bool) error {
+		changes := []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "retention.ms", Value: &seconds}}
+		_, err := c.as(node, user).AlterTopic(c.t.Context(), "t", changes, dryRun)
+		return err
+	}
+	for node := 1; node <= 3; node++ {
+		eventually(c.t, "the ACLs take effect", func() error {
+			// the node itself decides
+			if err := alter(node, "guest", true); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+				return fmt.Errorf("settings changed by a guest: %w", err)
+			}
+			_, err := c.as(node, "guest").Abort(c.t.Context(), "mine", time.Time{})
+			if !errors.Is(err, kerr.TransactionalIDAuthorizationFailed) ||
+				!strings.Contains(err.Error(), `needs the operation Write on the transactional id "mine"`) {
+				return fmt.Errorf("abort by a guest: %w", err)
+			}
+			return nil
+		})
+	}
+	for _, user := range []string{"guest", "stranger"} {
+		err := alter(2, user, false)
+		if !errors.Is(err, kerr.TopicAuthorizationFailed) ||
+			!strings.Contains(err.Error(), `needs the operation AlterConfigs on the topic "t"`) {
+			c.t.Errorf("settings changed by a %s: %v", user, err)
+		}
+	}
+	if err := alter(1, "admin", false); err != nil {
+		c.t.Error(err)
+	}
+	if _, err := c.as(2, "stranger").Abort(c.t.Context(), "mine", time.Time{}); !errors.Is(err,
+		kerr.TransactionalIDNotFound) {
+		c.t.Errorf("abort by a user who does not see the transaction: %v", err)
+	}
+	if _, err := c.as(3, "admin").Abort(c.t.Context(), "mine", time.Time{}); err != nil {
+		c.t.Error(err)
 	}
 }

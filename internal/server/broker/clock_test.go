@@ -36,13 +36,13 @@ type clocks struct {
 
 // partition is a topic's serving side on a node.
 func (c *clocks) partition(node int, topic string) *partition.Partition {
-	return c.b[node].session().served.partitions.Get(c.groups[topic])
+	return c.session(node).served.partitions.Get(c.groups[topic])
 }
 
 // create makes a topic of one partition on all nodes.
 func (c *clocks) create(name string, configs map[string]string) {
 	c.t.Helper()
-	s := c.b[1].session()
+	s := c.session(1)
 	nt := metadata.NewTopic{
 		Name:        name,
 		ID:          metadata.TopicID{byte(len(c.groups) + 1)},
@@ -64,7 +64,7 @@ func (c *clocks) lead(node int) {
 	c.t.Helper()
 	for topic, g := range c.groups {
 		eventually(c.t, fmt.Sprintf("node %d leads %s", node, topic), func() error {
-			heir := c.b[node].session().host.Replica(g)
+			heir := c.session(node).host.Replica(g)
 			switch {
 			case heir == nil:
 				return errors.New("no replica")
@@ -72,7 +72,7 @@ func (c *clocks) lead(node int) {
 				return nil
 			}
 			for i := 1; i <= 3; i++ {
-				if r := c.b[i].session().host.Replica(g); r != nil && r.IsLeader() {
+				if r := c.session(i).host.Replica(g); r != nil && r.IsLeader() {
 					r.TransferLeadership(heir.ID())
 				}
 			}
@@ -91,7 +91,7 @@ func (c *clocks) agree(but string) {
 		eventually(c.t, "equal replicas of "+topic, func() error {
 			var seen [4]string
 			for i := 1; i <= 3; i++ {
-				if co := c.b[i].session().served.coordinators.Get(g); co != nil {
+				if co := c.session(i).served.coordinators.Get(g); co != nil {
 					st := co.Stats()
 					seen[i] = fmt.Sprint(st.Groups, st.Offsets)
 					continue
@@ -163,10 +163,10 @@ func TestClocksDifferAndStep(t *testing.T) {
 	c := &clocks{trio: newTrio(t), groups: map[string]ident.RaftGroupID{}}
 	for i := 1; i <= 3; i++ {
 		c.date[i].step(time.Duration(i-2) * 2 * day)
-		c.wall[i] = c.date[i].now
-		c.cfg[i].Cluster.BalanceLeaders = false // the test chooses the leaders
+		c.Node(i).Wall = c.date[i].now
+		c.config(i).Cluster.BalanceLeaders = false // the test chooses the leaders
 	}
-	c.start(1, 2, 3)
+	c.Start(1, 2, 3)
 	c.serving(1, 2, 3)
 	anyTime := fmt.Sprint((1000 * day).Milliseconds())
 	c.create("t", map[string]string{"message.timestamp.after.max.ms": anyTime})
@@ -175,7 +175,7 @@ func TestClocksDifferAndStep(t *testing.T) {
 		"message.timestamp.type": "LogAppendTime", "retention.ms": fmt.Sprint((3 * day).Milliseconds()),
 	})
 	c.create("strict", nil)
-	cl := client(t, c.cfg[2], kgo.DefaultProduceTopic("strict"))
+	cl := c.client(2, kgo.DefaultProduceTopic("strict"))
 	adm := kadm.NewClient(cl)
 	commit := func(group string, at int64) {
 		t.Helper()
@@ -184,7 +184,7 @@ func TestClocksDifferAndStep(t *testing.T) {
 		eventually(t, "a commit", func() error { return adm.CommitAllOffsets(t.Context(), group, os) })
 	}
 	commit("once", 1)
-	for g := range c.b[2].session().meta.Image().RaftGroups() {
+	for g := range c.session(2).meta.Image().RaftGroups() {
 		if g.Topic == metadata.OffsetsTopic { // the one shard
 			c.groups[g.Topic] = g.RaftGroup
 		}
@@ -228,7 +228,7 @@ func TestClocksDifferAndStep(t *testing.T) {
 			}
 		}
 
-		s := c.b[leg.leader].session()
+		s := c.session(leg.leader)
 		s.upkeep.ApplyRetention()
 		start := int64(0)
 		if leg.drops {
@@ -273,7 +273,7 @@ func TestClocksDifferAndStep(t *testing.T) {
 // goOn has an idempotent client write to topic t until it is stopped. The returned function stops it and returns the
 // number of records.
 func (c *clocks) goOn() (stop func() int) {
-	cl := client(c.t, c.cfg[1], kgo.DefaultProduceTopic("t"), kgo.StopProducerOnDataLossDetected())
+	cl := c.client(1, kgo.DefaultProduceTopic("t"), kgo.StopProducerOnDataLossDetected())
 	var wg sync.WaitGroup
 	var n int
 	ctx, cancel := context.WithCancel(c.t.Context())
@@ -296,7 +296,7 @@ func (c *clocks) goOn() (stop func() int) {
 // whole reads topic t. Each record is there once, at its acknowledged offset.
 func (c *clocks) whole(n int) {
 	c.t.Helper()
-	cl := client(c.t, c.cfg[1], kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	cl := c.client(1, kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	ctx, cancel := context.WithTimeout(c.t.Context(), waitTimeout)
 	defer cancel()
 	if end := c.partition(1, "t").HighWatermark(); end != int64(n) || n == 0 {

@@ -3,168 +3,125 @@ package broker
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
-	"log/slog"
+	"iter"
+	"strconv"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"go.uber.org/goleak"
 
 	"chronik/internal/base/config"
-	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
+	"chronik/test/harness/inproc"
 )
 
-// trio is up to six nodes in this process, most often three, over memory disks, linked by real sockets.
-type trio struct {
-	t   *testing.T
-	cfg [7]*config.Config
-	fs  [7]*vfs.MemFS
-	b   [7]*Broker
-	net [7]Net // zero: real
-	// wall has the nodes' dates. nil means the real one.
-	wall [7]func() time.Time
-	// logged counts messages of all nodes.
-	logged messages
-}
-
-// messages is a log handler that counts messages.
-type messages struct {
-	mu sync.Mutex
-	n  map[string]int
-}
-
-func (c *messages) count(_ []string, a slog.Attr) slog.Attr {
-	if a.Key == slog.MessageKey {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if c.n == nil {
-			c.n = map[string]int{}
-		}
-		c.n[a.Value.String()]++
-	}
-	return a
-}
-
-func (c *messages) of(msg string) int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.n[msg]
-}
-
-func newTrio(t *testing.T) *trio {
-	t.Helper()
-	return newNodes(t, 3)
-}
-
-// newPair is a trio of nodes 1 and 2 alone.
-func newPair(t *testing.T) *trio {
-	t.Helper()
-	return newNodes(t, 2)
-}
-
-func newNodes(t *testing.T, n int) *trio {
-	t.Helper()
-	c := &trio{t: t}
-	addrs := make([]string, n+1)
-	var peers []string
-	for i := 1; i <= n; i++ {
-		addrs[i] = testkit.Addr(t)
-		peers = append(peers, fmt.Sprintf("%d@%s", i, addrs[i]))
-	}
-	for i := 1; i <= n; i++ {
-		c.cfg[i] = testConfig(t, map[string]string{
-			"node.id": fmt.Sprint(i), "raft.listen": addrs[i], "cluster.peers": strings.Join(peers, ","),
-			"group.partitions": "1",
-		})
-		c.fs[i] = vfs.NewCrashableMem()
-	}
-	t.Cleanup(func() {
-		for i := 1; i <= n; i++ {
-			c.stop(i)
-		}
+// startNode is testnode.Start, which this package cannot import.
+func startNode(n inproc.Node) (inproc.Process, error) {
+	return Start(context.Background(), Options{
+		Config: n.Config, Log: n.Log, Version: "test", FS: n.FS, Bucket: n.Store, Net: Net(n.Net), Wall: n.Wall,
 	})
-	return c
 }
 
-func (c *trio) start(nodes ...int) {
+// trio is a cluster, most often of three nodes, into which a test may look.
+type trio struct {
+	*inproc.Cluster
+	t   *testing.T
+	env *inproc.Env
+}
+
+func newTrio(t *testing.T) *trio { return newNodes(t, 3) }
+func newPair(t *testing.T) *trio { return newNodes(t, 2) }
+
+// newNodes returns nodes that are down, in real time. That is for tests with real sockets, and for those in which
+// clients race with the nodes.
+func newNodes(t *testing.T, n int) *trio { return nodesIn(inproc.Real(t, startNode), n) }
+
+// inVirtualTime runs a test with nodes that are down. Such a test is not parallel, because it never waits.
+func inVirtualTime(t *testing.T, n int, test func(*testing.T, *trio)) {
+	t.Helper()
+	inproc.Run(t, startNode, func(env *inproc.Env) { test(env.T, nodesIn(env, n)) })
+}
+
+func nodesIn(env *inproc.Env, n int) *trio {
+	usual := config.Default()
+	return &trio{env.NewCluster("node", n, map[string]string{
+		"raftlog.max_bytes": "8MiB", "raftlog.file_bytes": fmt.Sprint(logFile), "registry.listen": "",
+		"raft.heartbeat_interval": usual.Raft.HeartbeatInterval.String(),
+		"raft.election_timeout":   usual.Raft.ElectionTimeout.String(),
+	}), env.T, env}
+}
+
+// client returns a client that begins at one node.
+func (c *trio) client(id int, opts ...kgo.Opt) *kgo.Client {
 	c.t.Helper()
-	for _, i := range nodes {
-		log := slog.New(slog.NewTextHandler(c.t.Output(), &slog.HandlerOptions{ReplaceAttr: c.logged.count})).With("at",
-			i)
-		c.fs[i].TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 1 << 39, UsedBytes: 1 << 39})
-		b, err := Start(context.Background(),
-			Options{Config: c.cfg[i], Log: log, Version: "test", FS: c.fs[i], Net: c.net[i], Wall: c.wall[i]})
-		if err != nil {
-			c.t.Fatal(err)
+	return c.env.Client([]string{c.Addr(id)}, append(usualOptions(), opts...)...)
+}
+
+// broker returns a node, or nil while it is down.
+func (c *trio) broker(id int) *Broker {
+	b, _ := c.Node(id).Process.(*Broker)
+	return b
+}
+
+// brokers returns the nodes that run, with their ids.
+func (c *trio) brokers() iter.Seq2[int, *Broker] {
+	return func(yield func(int, *Broker) bool) {
+		for _, id := range c.Running() {
+			if !yield(id, c.broker(id)) {
+				return
+			}
 		}
-		c.b[i] = b
-		eventually(c.t, "a session", func() error {
-			select {
-			case <-b.done: // it has ended already
-				return nil
-			default:
-			}
-			if b.session() == nil {
-				return errors.New("none")
-			}
-			return nil
-		})
 	}
 }
 
-// stop ends nodes in order; a node that ended by itself must not have failed.
-func (c *trio) stop(nodes ...int) {
-	c.t.Helper()
-	for _, i := range nodes {
-		if c.b[i] == nil {
-			continue
-		}
-		c.b[i].Stop()
-		if err := c.b[i].Wait(context.Background()); err != nil {
-			c.t.Errorf("node %d: %v", i, err)
-		}
-		c.b[i] = nil
-	}
+func (c *trio) session(id int) *session { return c.broker(id).session() }
+
+func (c *trio) config(id int) *config.Config { return c.Node(id).Config }
+
+// logged returns how often the nodes have logged a message.
+func (c *trio) logged(message string) int {
+	return strings.Count(c.env.Logs(), "msg="+strconv.Quote(message))
 }
 
-// disk is a copy of a stopped node's disk.
-func (c *trio) disk(i int) *vfs.MemFS {
+// copyOfDisk returns a copy of a stopped node's disk.
+func (c *trio) copyOfDisk(i int) *vfs.MemFS {
 	c.t.Helper()
-	if c.b[i] != nil {
+	if c.broker(i) != nil {
 		c.t.Fatalf("node %d runs", i)
 	}
-	return c.fs[i].CrashClone(vfs.CrashCloneCfg{})
+	return c.Disk(i).CrashClone(vfs.CrashCloneCfg{})
 }
 
 func (c *trio) serving(nodes ...int) {
 	c.t.Helper()
 	for _, i := range nodes {
-		eventually(c.t, fmt.Sprintf("node %d serves", i), func() error {
-			if s := c.b[i].session(); s == nil || !s.serving.Load() {
-				return errors.New("not yet")
-			}
-			return nil
-		})
+		serves(c.t, c.broker(i))
 	}
+}
+
+// serves waits until a node serves clients, and returns its session.
+func serves(t *testing.T, b *Broker) (s *session) {
+	t.Helper()
+	eventually(t, fmt.Sprintf("node %d serves", b.opt.Config.Node.ID), func() error {
+		if s = b.session(); !s.serving.Load() {
+			return fmt.Errorf("it is at: %v", s.phase.Load())
+		}
+		return nil
+	})
+	return s
 }
 
 // produce writes n records to topic t through all nodes that run.
 func (c *trio) produce(from, n int) {
 	c.t.Helper()
 	var seeds []string
-	for i, b := range c.b {
-		if b != nil {
-			seeds = append(seeds, c.cfg[i].Kafka.Listen)
-		}
+	for _, id := range c.Running() {
+		seeds = append(seeds, c.Addr(id))
 	}
-	cl, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	cl := c.env.Client(seeds, append(usualOptions(), kgo.DefaultProduceTopic("t"))...)
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(c.t.Context(), waitTimeout)
 	defer cancel()
@@ -183,7 +140,7 @@ func (c *trio) produce(from, n int) {
 func (c *trio) records(i, n int) {
 	c.t.Helper()
 	eventually(c.t, fmt.Sprintf("node %d has %d records", i, n), func() error {
-		s := c.b[i].session()
+		s := c.session(i)
 		if s == nil {
 			return errors.New("no session")
 		}
@@ -200,4 +157,9 @@ func (c *trio) records(i, n int) {
 		}
 		return nil
 	})
+}
+
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "8") // these tests mostly wait, for elections and timeouts
+	goleak.VerifyTestMain(m)
 }

@@ -4,19 +4,26 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/storage/partition"
 )
 
 // TestDiskIsReported: operators see a disk that is full or nearly full, and the node stays ready.
 func TestDiskIsReported(t *testing.T) {
+	t.Parallel()
 	fs := vfs.NewCrashableMem()
 	space := func(free uint64) {
 		fs.TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: free, UsedBytes: 1<<40 - free})
@@ -48,27 +55,30 @@ func TestDiskIsReported(t *testing.T) {
 // room leads.
 func TestLongFullNodeLeadsNothing(t *testing.T) {
 	testkit.Long(t)
-	t.Parallel()
-	c := newTrio(t)
-	c.start(1, 2, 3)
-	c.serving(1, 2, 3)
-	c.produce(0, 5)
-	s := c.b[1].session()
-	g := s.meta.Image().TopicPartition("t", 0).RaftGroup
-	full := s.leaders.Get(g).Node
-	c.fs[full].TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: logFile, UsedBytes: 1<<40 - logFile})
-	c.produce(5, 5)
-	if l := s.leaders.Get(g).Node; l == full {
-		t.Errorf("node %d, whose disk is full, still leads", full)
-	}
-	for _, r := range c.b[full].session().host.Replicas() {
-		eventually(t, "the full node leads nothing", func() error {
-			if r.IsLeader() {
-				return fmt.Errorf("it leads %s", r.Spec().Name)
-			}
-			return nil
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		c.produce(0, 5)
+		s := c.session(1)
+		g := s.meta.Image().TopicPartition("t", 0).RaftGroup
+		full := int(s.leaders.Get(g).Node)
+		c.Disk(full).TestingSetDiskUsage(vfs.DiskUsage{
+			TotalBytes: 1 << 40, AvailBytes: logFile,
+			UsedBytes: 1<<40 - logFile,
 		})
-	}
+		c.produce(5, 5)
+		if l := int(s.leaders.Get(g).Node); l == full {
+			t.Errorf("node %d, whose disk is full, still leads", full)
+		}
+		for _, r := range c.session(full).host.Replicas() {
+			eventually(t, "the full node leads nothing", func() error {
+				if r.IsLeader() {
+					return fmt.Errorf("it leads %s", r.Spec().Name)
+				}
+				return nil
+			})
+		}
+	})
 }
 
 // TestReplicasMadeOnAFullDisk has no room for directories while topics are created. Their replicas open once there is
@@ -85,13 +95,7 @@ func TestReplicasMadeOnAFullDisk(t *testing.T) {
 			}
 			return nil
 		}))
-	var s *session
-	eventually(t, "it serves", func() error {
-		if s = b.session(); s == nil || !s.serving.Load() {
-			return errors.New("not yet")
-		}
-		return nil
-	})
+	s := serves(t, b)
 	full.Store(true)
 	create := &metadata.CreateTopics{Topics: []metadata.NewTopic{
 		{Name: "stays", ID: metadata.TopicID{1}, Partitions: 2, ReplicationFactor: 1},
@@ -129,4 +133,168 @@ func TestReplicasMadeOnAFullDisk(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// TestRemovedRecordsFreeAFullDisk: a follower without room for the leader's entries removes the records that the group
+// has removed, although it has not received the entry that removes it. With room again it has the same records as the
+// others.
+func TestRemovedRecordsFreeAFullDisk(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		adm := c.createSmallSegments(t)
+		c.produce(0, 30)
+		s := c.session(1)
+		full := 1
+		if s.leaders.Get(s.meta.Image().TopicPartition("t", 0).RaftGroup).Node == 1 {
+			full = 2
+		}
+		c.records(full, 30)
+		c.Disk(full).TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 0, UsedBytes: 1 << 40})
+		eventually(t, "the disk has no room", func() error {
+			if !c.session(full).disk.Tight() {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+		c.produce(30, 30)
+		if _, err := adm.DeleteRecords(t.Context(),
+			kadm.Offsets{"t": {0: {Topic: "t", Partition: 0, At: 50}}}); err != nil {
+			t.Fatal(err)
+		}
+		p := c.partition(full)
+		before := p.Size()
+		eventually(t, "the full node removes records", func() error {
+			if p.Size() >= before/4 || p.HighWatermark() != 30 {
+				return fmt.Errorf("it has %d of %d bytes, and %d records", p.Size(), before, p.HighWatermark())
+			}
+			return c.hasFewFiles(full)
+		})
+		c.Disk(full).TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 1 << 39, UsedBytes: 1 << 39})
+		c.records(full, 60)
+		eventually(t, "all have the same records", func() error {
+			want, err := c.partition(3-full).Digest(-1, -1)
+			if err != nil {
+				return err
+			}
+			if got, err := p.Digest(-1, -1); err != nil || got != want || got.From != 50 {
+				return fmt.Errorf("%+v, want %+v, %w", got, want, err)
+			}
+			return nil
+		})
+	})
+}
+
+// TestCheckpointFreesAFullDisk: all records of a full node are in the newest segment. The group removes them, and the
+// node has no room for the entries before that. It gets the snapshot, which is smaller, while its disk is still full.
+func TestCheckpointFreesAFullDisk(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		adm := kadm.NewClient(c.client(1,
+			kgo.SeedBrokers(c.Addr(1), c.Addr(2), c.Addr(3))))
+		if _, err := adm.CreateTopic(t.Context(), 1, 3, nil, "t"); err != nil {
+			t.Fatal(err)
+		}
+		c.produce(0, 30)
+		s := c.session(1)
+		full := 1
+		if s.leaders.Get(c.group()).Node == 1 {
+			full = 2
+		}
+		c.records(full, 30)
+		disk := c.session(full).disk
+		c.Disk(full).TestingSetDiskUsage(vfs.DiskUsage{
+			TotalBytes: 1 << 40, AvailBytes: logFile / 2,
+			UsedBytes: 1 << 40,
+		})
+		eventually(t, "the disk has no room", func() error {
+			if !disk.Tight() {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+		c.produce(30, 30)
+		if _, err := adm.DeleteRecords(t.Context(),
+			kadm.Offsets{"t": {0: {Topic: "t", Partition: 0, At: 60}}}); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the full node has no records any more", func() error {
+			if p := c.partition(full); p.Size() > 0 || p.LogStartOffset() != 60 {
+				return fmt.Errorf("it has %d bytes, and begins at %d", p.Size(), p.LogStartOffset())
+			}
+			return nil
+		})
+	})
+}
+
+// TestRemovedFilesAreDeleted: the files of removed records go although no new records come, and although there is room.
+func TestRemovedFilesAreDeleted(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		adm := c.createSmallSegments(t)
+		c.produce(0, 90)
+		if _, err := adm.DeleteRecords(t.Context(),
+			kadm.Offsets{"t": {0: {Topic: "t", Partition: 0, At: 88}}}); err != nil {
+			t.Fatal(err)
+		}
+		for i := 1; i <= 3; i++ {
+			eventually(t, "the records are removed", func() error {
+				if start := c.partition(i).LogStartOffset(); start != 88 {
+					return fmt.Errorf("node %d begins at %d", i, start)
+				}
+				return nil
+			})
+			if c.hasFewFiles(i) == nil {
+				t.Fatalf("node %d has few files: this proves nothing", i)
+			}
+			c.session(i).space.DeleteRemoved()
+			eventually(t, "the files are deleted", func() error { return c.hasFewFiles(i) })
+		}
+	})
+}
+
+// createSmallSegments creates topic t with one partition, whose segments have few records.
+func (c *trio) createSmallSegments(t *testing.T) *kadm.Client {
+	t.Helper()
+	adm := kadm.NewClient(c.client(1,
+		kgo.SeedBrokers(c.Addr(1), c.Addr(2), c.Addr(3))))
+	small := "300"
+	if _, err := adm.CreateTopic(t.Context(), 1, 3, map[string]*string{"segment.bytes": &small}, "t"); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "segments are small", func() error {
+		for i := 1; i <= 3; i++ {
+			if p := c.partition(i); p == nil || p.Config().SegmentBytes != 300 {
+				return fmt.Errorf("not on node %d", i)
+			}
+		}
+		return nil
+	})
+	return adm
+}
+
+// hasFewFiles returns an error if a node has files for more than a few segments of the partition.
+func (c *trio) hasFewFiles(i int) error {
+	s := c.session(i)
+	spec := s.host.Replica(c.group()).Spec()
+	files, err := vfs.List(c.Disk(i), path.Join(s.replicasDir(), fmt.Sprintf("%s.%d", spec.Key, spec.Replica), "g1"))
+	if err != nil || len(files) > 8 {
+		return fmt.Errorf("files %v, %w", files, err)
+	}
+	return nil
+}
+
+// group returns the group of partition 0 of topic t.
+func (c *trio) group() ident.RaftGroupID {
+	return c.session(1).meta.Image().TopicPartition("t", 0).RaftGroup
+}
+
+// partition returns a node's replica of partition 0 of topic t, nil if there is none.
+func (c *trio) partition(i int) *partition.Partition {
+	if p := c.session(i).meta.Image().TopicPartition("t", 0); p != nil {
+		return c.session(i).served.partitions.Get(p.RaftGroup)
+	}
+	return nil
 }

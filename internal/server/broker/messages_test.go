@@ -3,88 +3,93 @@ package broker
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
 	"chronik/internal/raft/transport"
 )
 
 // TestMessagesOfOlderReleases: nodes of older releases send these requests, and expect answers that begin like these,
 // or are empty.
 func TestMessagesOfOlderReleases(t *testing.T) {
-	t.Parallel()
-	c := newNodes(t, 1)
-	c.start(1)
-	c.serving(1)
-	s := c.b[1].session()
-	from := transport.PeerInfo{Node: s.node, DirectoryID: s.dataDir.ID()}
-	cluster := s.meta.Image().ClusterID
-	versions := "\x00\x00\x00\x0b\x00\x12\x00\x00\x00\x00\x00\x07\x00\x01a" // ApiVersions with correlation id 7
-	for _, m := range []struct{ method, request, answer string }{
-		{"meta.submit", string(testkit.Must(metadata.Encode(&metadata.CreateTopics{}))), "\x00"},
-		{"peers.reached", "", "\x00\x00\x00\x01"},
-		{"peers.serving", "", "\x00\x00\x00\x01"},
-		{"leaders.elect", `[7]`, `{"7":{"`},
-		{"groups.loads", "\x01", ""},
-		{"meta.store_of", "\x00\x00\x00\x01", string(from.DirectoryID[:])},
-		{"boot.prepare", `{"cluster_id":"c"}`, "error: store " + from.DirectoryID.String() +
-			" sends the genesis of store "},
-		{"boot.commit", cluster, ""},
-		{"boot.join", "", "error: "},
-		{"partition.log_starts", "", ""},
-		{"partition.spans", "\x07", ""},
-		{"share.ends", `{"partitions":[77]}`, `{"ends":{}}`},
-		{"group.lag_history", `{"group":"billing"}`, "{}"},
-		{"security.disconnect", `{"user":"anna"}`, `{"closed":0}`},
-		{"admin.state", "", `{"replicas":{"node":1,"version":"test",`},
-		{"admin.brief", "", `{"state":{"replicas":{"node":1,"version":"test",`},
-		{"admin.storage", `"AQAAAAAAAAAAAAAAAAAAAA"`, `{"object_store":false,"disk_bytes":0,"requests":{"get":0,`},
-		{"admin.quorum", "", `{"term":`},
-		{"backup.upload", `{"groups":[77],"forget":true}`, `{"snapshots":null}`},
-		{"backup.watch", `[{"name":"none","groups":[77]}]`, `{}`},
-		{"backup.ends", `[77]`, `{}`},
-		{"admin.snapshot", `{"topic":"none","partition":-1,"upload":false}`, `{"snapshots":null}`},
-		{
-			"admin.history", "\x00\x00\x00\x00\x00\x00\x00\x07\x00\x00\x00\x00\x00\x00\x00\x08",
-			`{"first":8,"series":[[-1],[`,
-		},
-		{"kafka.request", "\x00\x0f" + `{"user":"anna"}` + versions, "\x00\x00"},
-		{"snapshot.done", "", "error: "},
-		{"mirror.report", `{"mirror":"old","whole":true}`, `{"bytes_per_second":0}`},
-		{"mirror.try", `{"name":"..","from":["a:1"],"cluster":""}`, `{"node":1,"error":"`},
-		{"mirror.reach", `{"mirror":"old","addr":"a:1"}`, "error: the mirror has not started"},
-		{"clone.report", "", "{}"},
-		{
-			"clone.create", `{"topic":{"name":"..","id":"AQAAAAAAAAAAAAAAAAAAAA"},"principal":"User:a","host":""}`,
-			`{"refused":"`,
-		},
-		{
-			"clone.offsets", `{"step":"members","shard":7,"groups":[{"group":"g","offsets":[{"partition":1}]}]}`,
-			"error: the node does not lead",
-		},
-		{"mirror.old_producers", "", "null"},
-		{"upkeep.surplus", "", "{}"},
-		{"tier.usable", "", "false"},
-		{"tier.cold_topics", "", "null"},
-		{"partition.cold_segments", `{"7":100}`, "null"},
-		{
-			"schema.request", `{"method":"GET","path":"/subjects","query":"a=b","user":"anna","addr":"10.0.0.1"}`,
-			`{"status":500,"code":50004,"body":"`,
-		},
-		{"new", "", `error: unknown method "new"`},
-	} {
-		answer, err := peerHandler{s}.Call(t.Context(), from, m.method, []byte(m.request))
-		if err != nil {
-			answer = []byte("error: " + err.Error())
+	inVirtualTime(t, 1, func(t *testing.T, c *trio) {
+		c.Start(1)
+		c.serving(1)
+		s := c.session(1)
+		from := transport.PeerInfo{Node: s.node, DirectoryID: s.dataDir.ID()}
+		cluster := s.meta.Image().ClusterID
+		versions := "\x00\x00\x00\x0b\x00\x12\x00\x00\x00\x00\x00\x07\x00\x01a" // ApiVersions with correlation id 7
+		for _, m := range []struct{ method, request, answer string }{
+			{"meta.submit", string(testkit.Must(metadata.Encode(&metadata.CreateTopics{}))), "\x00"},
+			{"peers.reached", "", "\x00\x00\x00\x01"},
+			{"peers.serving", "", "\x00\x00\x00\x01"},
+			{"leaders.elect", `[7]`, `{"7":{"`},
+			{"groups.loads", "\x01", ""},
+			{"meta.store_of", "\x00\x00\x00\x01", string(from.DirectoryID[:])},
+			{"boot.prepare", `{"cluster_id":"c"}`, "error: store " + from.DirectoryID.String() +
+				" sends the genesis of store "},
+			{"boot.commit", cluster, ""},
+			{"boot.join", "", "error: "},
+			{"partition.log_starts", "", ""},
+			{"partition.spans", "\x07", ""},
+			{"share.ends", `{"partitions":[77]}`, `{"ends":{}}`},
+			{"group.lag_history", `{"group":"billing"}`, "{}"},
+			{"security.disconnect", `{"user":"anna"}`, `{"closed":0}`},
+			{"admin.state", "", `{"replicas":{"node":1,"version":"test",`},
+			{"admin.brief", "", `{"state":{"replicas":{"node":1,"version":"test",`},
+			{"admin.storage", `"AQAAAAAAAAAAAAAAAAAAAA"`, `{"object_store":false,"disk_bytes":0,"requests":{"get":0,`},
+			{"admin.quorum", "", `{"term":`},
+			{"backup.upload", `{"groups":[77],"forget":true}`, `{"snapshots":null}`},
+			{"backup.watch", `[{"name":"none","groups":[77]}]`, `{}`},
+			{"backup.ends", `[77]`, `{}`},
+			{"admin.snapshot", `{"topic":"none","partition":-1,"upload":false}`, `{"snapshots":null}`},
+			{
+				"admin.history", "\x00\x00\x00\x00\x00\x00\x00\x07\x00\x00\x00\x00\x00\x00\x00\x08",
+				`{"first":8,"series":[[-1],[`,
+			},
+			{"kafka.request", "\x00\x0f" + `{"user":"anna"}` + versions, "\x00\x00"},
+			{"snapshot.done", "", "error: "},
+			{"mirror.report", `{"mirror":"old","whole":true}`, `{"bytes_per_second":0}`},
+			{"mirror.try", `{"name":"..","from":["a:1"],"cluster":""}`, `{"node":1,"error":"`},
+			{"mirror.reach", `{"mirror":"old","addr":"a:1"}`, "error: the mirror has not started"},
+			{"clone.report", "", "{}"},
+			{
+				"clone.create", `{"topic":{"name":"..","id":"AQAAAAAAAAAAAAAAAAAAAA"},"principal":"User:a","host":""}`,
+				`{"refused":"`,
+			},
+			{
+				"clone.offsets", `{"step":"members","shard":7,"groups":[{"group":"g","offsets":[{"partition":1}]}]}`,
+				"error: the node does not lead",
+			},
+			{"mirror.old_producers", "", "null"},
+			{"upkeep.surplus", "", "{}"},
+			{"tier.usable", "", "false"},
+			{"tier.cold_topics", "", "null"},
+			{"partition.cold_segments", `{"7":100}`, "null"},
+			{
+				"schema.request", `{"method":"GET","path":"/subjects","query":"a=b","user":"anna","addr":"10.0.0.1"}`,
+				`{"status":500,"code":50004,"body":"`,
+			},
+			{"new", "", `error: unknown method "new"`},
+		} {
+			answer, err := peerHandler{s}.Call(t.Context(), from, m.method, []byte(m.request))
+			if err != nil {
+				answer = []byte("error: " + err.Error())
+			}
+			if !strings.HasPrefix(string(answer), m.answer) || m.answer == "" && len(answer) > 0 {
+				t.Errorf("%s: %q, want %q", m.method, answer, m.answer)
+			}
 		}
-		if !strings.HasPrefix(string(answer), m.answer) || m.answer == "" && len(answer) > 0 {
-			t.Errorf("%s: %q, want %q", m.method, answer, m.answer)
-		}
-	}
+	})
 }
 
 // recorded has the last request of each method that a node receives.
@@ -100,24 +105,87 @@ func (r recorded) Call(ctx context.Context, from transport.PeerInfo, method stri
 
 // TestRequestsToOlderReleases: nodes of older releases expect these requests.
 func TestRequestsToOlderReleases(t *testing.T) {
-	t.Parallel()
-	c := newPair(t)
-	var requests sync.Map
-	c.net[2].Receive = func(h transport.Handler) transport.Handler { return recorded{h, &requests} }
-	c.start(1, 2)
-	c.serving(1, 2)
-	s := c.b[1].session()
-	_, silent := s.clients.Disconnect(t.Context(), "anna")
-	taken, err := s.backup.TakeCheckpoints(t.Context(), "none", 3, false)
-	if len(silent)+len(taken.Failed) > 0 || !errors.Is(err, api.ErrNotFound) {
-		t.Errorf("nodes %v do not answer: %+v, %v", silent, taken, err)
-	}
-	for method, want := range map[string]string{
-		"security.disconnect": `{"user":"anna"}`,
-		"admin.snapshot":      `{"topic":"none","partition":3,"upload":false}`,
-	} {
-		if got, _ := requests.Load(method); got != want {
-			t.Errorf("%s: %v, want %s", method, got, want)
+	inVirtualTime(t, 2, func(t *testing.T, c *trio) {
+		var requests sync.Map
+		c.Node(2).Net.Receive = func(h transport.Handler) transport.Handler { return recorded{h, &requests} }
+		c.Start(1, 2)
+		c.serving(1, 2)
+		s := c.session(1)
+		_, silent := s.clients.Disconnect(t.Context(), "anna")
+		taken, err := s.backup.TakeCheckpoints(t.Context(), "none", 3, false)
+		if len(silent)+len(taken.Failed) > 0 || !errors.Is(err, api.ErrNotFound) {
+			t.Errorf("nodes %v do not answer: %+v, %v", silent, taken, err)
 		}
-	}
+		for method, want := range map[string]string{
+			"security.disconnect": `{"user":"anna"}`,
+			"admin.snapshot":      `{"topic":"none","partition":3,"upload":false}`,
+		} {
+			if got, _ := requests.Load(method); got != want {
+				t.Errorf("%s: %v, want %s", method, got, want)
+			}
+		}
+	})
+}
+
+// TestCheckpointsOnAllNodes: one request takes the checkpoints of all nodes. It names a node that is away.
+func TestCheckpointsOnAllNodes(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		c.produce(0, 5)
+		for i := 1; i <= 3; i++ {
+			c.records(i, 5)
+		}
+		take := func() (got api.TakenCheckpoints, nodes []int32) {
+			c.must(1, http.MethodPost, "/v1/snapshots?nodes=all&topic=t", &got)
+			for _, s := range got.Checkpoints {
+				if s.RaftGroup != "t-0" || s.Index == 0 || s.Error != "" {
+					t.Errorf("%+v", s)
+				}
+				nodes = append(nodes, s.Node)
+			}
+			return got, nodes
+		}
+		if got, nodes := take(); !slices.Equal(nodes, []int32{1, 2, 3}) || len(got.Failed) > 0 {
+			t.Errorf("%+v", got)
+		}
+		for i := 1; i <= 3; i++ {
+			if !slices.ContainsFunc(c.broker(i).Source().Checkpoints(), func(s api.Checkpoint) bool {
+				return s.RaftGroup == "t-0" && s.Index > 0
+			}) {
+				t.Errorf("node %d has no snapshot", i)
+			}
+		}
+		if code, text := c.ask(1, http.MethodPost, "/v1/snapshots?nodes=all&topic=none",
+			nil); code != http.StatusNotFound {
+			t.Errorf("a topic that does not exist: %d %s", code, text)
+		}
+		c.Stop(3)
+		eventually(t, "node 3 is away", func() error {
+			if c.session(1).tr.Connected(3) {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+		if got, nodes := take(); !slices.Equal(nodes, []int32{1, 2}) || len(got.Failed) != 1 ||
+			got.Failed[0].Node != 3 ||
+			got.Failed[0].Error == "" {
+			t.Errorf("without node 3: %+v", got)
+		}
+	})
+}
+
+// TestOldReleaseIsRecognized: a node of an older release does not know a method.
+func TestOldReleaseIsRecognized(t *testing.T) {
+	t.Parallel()
+	s, _ := underFakeLeader(t, func(_ *fakePeer, _ context.Context, method string) ([]byte, error) {
+		return nil, fmt.Errorf("%w %q", transport.ErrUnknownMethod, method)
+	})
+	eventually(t, "the error", func() error { // the connection may be new
+		method := peers.Method[[]byte, []byte]{Name: "new", Timeout: time.Second}
+		if _, err := method.Ask(t.Context(), s.self, 9, nil); !errors.Is(err, peers.ErrOldRelease) {
+			return fmt.Errorf("%w, want %w", err, peers.ErrOldRelease)
+		}
+		return nil
+	})
 }

@@ -1,8 +1,11 @@
 package broker
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"fmt"
+	"path"
 	"strings"
 	"testing"
 	"time"
@@ -12,63 +15,66 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/identity"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
+	"chronik/internal/storage/segment"
 )
 
 // TestReplacedDiskComesBack puts a disk back whose data directory was replaced while it was away. The disk is not older
 // than any state of it that a peer saw.
 func TestReplacedDiskComesBack(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t)
-	c.start(1, 2, 3)
-	c.serving(1, 2, 3)
-	c.produce(0, 3)
-	c.records(3, 3)
-	c.stop(3)
-	first := c.disk(3)
-	c.fs[3] = vfs.NewCrashableMem()
-	c.start(3)
-	c.serving(3)
-	c.records(3, 3)
-	c.stop(3)
-	c.fs[3] = first
-	c.start(3)
-	c.serving(3)
-	c.produce(3, 3)
-	c.records(3, 6)
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		c.produce(0, 3)
+		c.records(3, 3)
+		c.Stop(3)
+		first := c.copyOfDisk(3)
+		c.Node(3).Disk = vfs.NewCrashableMem()
+		c.Start(3)
+		c.serving(3)
+		c.records(3, 3)
+		c.Stop(3)
+		c.Node(3).Disk = first
+		c.Start(3)
+		c.serving(3)
+		c.produce(3, 3)
+		c.records(3, 6)
+	})
 }
 
 // TestReplacedDiskIsStillAVoter puts a disk back before its successor, which is registered and not caught up, has
 // taken its place in the metadata group. The disk's replica there still has a leader and is current. It is about to
 // be removed, so the node must not register over its successor.
 func TestReplacedDiskIsStillAVoter(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t)
-	c.start(1, 2, 3)
-	c.serving(1, 2, 3)
-	c.produce(0, 3)
-	first := c.b[3].session().dataDir.ID()
-	c.stop(3)
-	successor := ident.DirectoryID{1, 2, 3}
-	reg, err := c.b[1].session().member.Registration()
-	if err != nil {
-		t.Fatal(err)
-	}
-	reg.ClusterID, reg.Node, reg.RaftAddr = c.b[1].session().meta.Image().ClusterID, 3, c.cfg[3].Raft.Listen
-	reg.DirectoryID, reg.Previous = successor, first
-	if _, err := c.b[1].session().controller.Submit(t.Context(), reg); err != nil {
-		t.Fatal(err)
-	}
-	c.start(3)
-	c.serving(3)
-	c.produce(3, 3)
-	c.records(3, 6)
-	for n := 1; n <= 3; n++ {
-		if got, own := c.b[n].session().meta.Image().DirectoryIDOf(3), c.b[3].session().dataDir.ID(); got != own ||
-			own == first || own == successor {
-			t.Errorf("node %d has store %s for node 3, which is %s and was %s", n, got, own, first)
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		c.produce(0, 3)
+		first := c.session(3).dataDir.ID()
+		c.Stop(3)
+		successor := ident.DirectoryID{1, 2, 3}
+		reg, err := c.session(1).member.Registration()
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		reg.ClusterID, reg.Node, reg.RaftAddr = c.session(1).meta.Image().ClusterID, 3, c.RaftAddr(3)
+		reg.DirectoryID, reg.Previous = successor, first
+		if _, err := c.session(1).controller.Submit(t.Context(), reg); err != nil {
+			t.Fatal(err)
+		}
+		c.Start(3)
+		c.serving(3)
+		c.produce(3, 3)
+		c.records(3, 6)
+		for n := 1; n <= 3; n++ {
+			if got, own := c.session(n).meta.Image().DirectoryIDOf(3), c.session(3).dataDir.ID(); got != own ||
+				own == first || own == successor {
+				t.Errorf("node %d has directory id %s for node 3, which is %s and was %s", n, got, own, first)
+			}
+		}
+	})
 }
 
 // TestSuccessorOutlivesAClaim starts a node on an empty disk before its peers have noticed the end of the process
@@ -76,19 +82,19 @@ func TestReplacedDiskIsStillAVoter(t *testing.T) {
 func TestSuccessorOutlivesAClaim(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)
-	c.start(1, 2, 3)
+	c.Start(1, 2, 3)
 	c.serving(1, 2, 3)
-	before := c.b[3]
+	before := c.broker(3)
 	addr := testkit.Addr(t)
-	c.cfg[3] = testConfig(t, map[string]string{
+	c.Node(3).Config = testConfig(t, map[string]string{
 		"node.id": "3", "raft.listen": addr, "group.partitions": "1",
-		"cluster.peers": fmt.Sprintf("1@%s,2@%s,3@%s", c.cfg[1].Raft.Listen, c.cfg[2].Raft.Listen, addr),
+		"cluster.peers": fmt.Sprintf("1@%s,2@%s,3@%s", c.RaftAddr(1), c.RaftAddr(2), addr),
 	})
-	c.fs[3], c.b[3] = vfs.NewCrashableMem(), nil
-	c.start(3)
+	c.Node(3).Disk, c.Node(3).Process = vfs.NewCrashableMem(), nil
+	c.Start(3)
 	eventually(t, "both refuse the successor", func() error {
 		refused := 0
-		for _, p := range c.b[3].session().tr.Peers() {
+		for _, p := range c.session(3).tr.Peers() {
 			if p.Refusal.Code == refusedNodeTaken {
 				refused++
 			}
@@ -108,6 +114,7 @@ func TestSuccessorOutlivesAClaim(t *testing.T) {
 // TestTakenNodeID: a peer refuses a node for longer than claimGrace because another process runs with the node's id.
 // The node ends with advice, also if the peer is a node up to release 0.4.0 and sends only the text.
 func TestTakenNodeID(t *testing.T) {
+	t.Parallel()
 	for name, refusal := range map[string]error{
 		"by code": transport.Refusal{Code: refusedNodeTaken, Text: "reworded"},
 		"by text": errors.New("node id is taken: node 1 is running with store 1"),
@@ -138,5 +145,305 @@ func TestTakenNodeID(t *testing.T) {
 				t.Error("the node does not end")
 			}
 		})
+	}
+}
+
+// TestRemovedNode removes a node while it runs. It ends with advice, also when it is started again, and does not
+// disturb the others. With an empty disk it joins under the same id.
+func TestRemovedNode(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		c.produce(0, 3)
+		remove := &metadata.RetireBroker{Node: 3, Forever: true}
+		if _, err := c.session(1).controller.Submit(t.Context(), remove); !errors.Is(err, metadata.ErrBrokerInUse) {
+			t.Fatalf("a node with replicas: %v", err)
+		}
+		c.vacate(3, 1, 2)
+		if _, err := c.session(1).controller.Submit(t.Context(), remove); err != nil {
+			t.Fatal(err)
+		}
+		for i, when := range []string{"removed while it runs", "started again"} {
+			if i > 0 {
+				c.Start(3)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+			err := c.Wait(ctx, 3)
+			cancel()
+			if err == nil || !strings.Contains(err.Error(), "node 3 was removed from the cluster") ||
+				!strings.Contains(hint.Of(err), "empty data directory") {
+				t.Fatalf("%s: ended with %v, hint %q", when, err, hint.Of(err))
+			}
+			c.produce(3+i, 1)
+		}
+		c.Node(3).Disk = vfs.NewCrashableMem()
+		c.Start(3)
+		c.serving(1, 2, 3)
+		c.produce(5, 1)
+	})
+}
+
+// vacate moves all replicas of a node away: each group keeps those on the other nodes.
+func (c *trio) vacate(node ident.NodeID, others ...ident.NodeID) {
+	c.t.Helper()
+	ctl := c.session(int(others[0])).controller
+	assign, begin := &metadata.AssignReplicas{}, &metadata.BeginMoves{}
+	for p := range c.session(int(others[0])).meta.Image().PartitionsOn(node) {
+		if p.Kind != ident.KindMetadata {
+			assign.RaftGroups = append(assign.RaftGroups, metadata.NewAssignment{RaftGroup: p.RaftGroup, Nodes: others})
+			begin.RaftGroups = append(begin.RaftGroups, p.RaftGroup)
+		}
+	}
+	for _, cmd := range []metadata.Command{assign, begin} {
+		if _, err := ctl.Submit(c.t.Context(), cmd); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	eventually(c.t, "the node has no replicas", func() error {
+		for p := range c.session(int(others[0])).meta.Image().PartitionsOn(node) {
+			if p.Kind != ident.KindMetadata {
+				return fmt.Errorf("%s: %+v", p.Name(), p)
+			}
+		}
+		return nil
+	})
+}
+
+// TestDamagedMetadataReplicaIsReplaced flips a byte in node 3's metadata checkpoint. The replica is quarantined, and
+// a new one replaces it although the node receives no Image before that.
+func TestDamagedMetadataReplicaIsReplaced(t *testing.T) {
+	for what, damage := range map[string]func(t *testing.T, fs vfs.FS, id ident.ReplicaID){
+		"checkpoint": func(t *testing.T, fs vfs.FS, id ident.ReplicaID) {
+			flip(t, fs, fmt.Sprintf("/data/replicas/meta.%d/g1/checkpoint", id), nil)
+		},
+		"creation": func(t *testing.T, fs vfs.FS, _ ident.ReplicaID) {
+			flip(t, fs, "/data/raftlog/00000001.log", []byte(metadata.MetaTopic))
+		},
+	} {
+		t.Run(what, func(t *testing.T) {
+			inVirtualTime(t, 3, func(t *testing.T, c *trio) { damagedMetadataReplica(t, c, damage) })
+		})
+	}
+}
+
+func damagedMetadataReplica(t *testing.T, c *trio, damage func(t *testing.T, fs vfs.FS, id ident.ReplicaID)) {
+	c.Start(1, 2, 3)
+	c.serving(1, 2, 3)
+	c.produce(0, 3)
+	c.records(3, 3)
+	before := c.session(3)
+	old := before.host.Replica(ident.MetaRaftGroup).ID()
+	topic := before.host.Replica(before.meta.Image().TopicPartition("t", 0).RaftGroup).ID()
+	c.Stop(3)
+	damage(t, c.Disk(3), old)
+	c.produce(3, 3)
+	c.Start(3)
+	eventually(t, "node 3's metadata replica is another and votes", func() error {
+		s := c.session(3)
+		if s == nil {
+			return errors.New("no session")
+		}
+		r := s.host.Replica(ident.MetaRaftGroup)
+		if r == nil || r.ID() == old {
+			return errors.New("the old one")
+		}
+		if st := r.Status(); st.State != raftgroup.StateRunning || st.Role == raftgroup.RoleLearner ||
+			len(st.Members) != 3 {
+			return fmt.Errorf("%v %v of %d", st.State, st.Role, len(st.Members))
+		}
+		if s.host.ByID(old) != nil {
+			return errors.New("the old one is still here")
+		}
+		return nil
+	})
+	c.serving(3)
+	c.records(3, 6)
+	c.produce(6, 1)
+	// No other file was changed: unreadable metadata is no reason to delete data (docs/architecture.md).
+	s := c.session(3)
+	p := s.meta.Image().TopicPartition("t", 0)
+	if r := s.host.Replica(p.RaftGroup); r.ID() != topic || r.Status().SnapshotsInstalled != 0 {
+		t.Errorf("the topic's replica is %d, was %d, with %d installs", r.ID(), topic, r.Status().SnapshotsInstalled)
+	}
+}
+
+// TestLostAnswerAboutAMetadataLearner damages a metadata learner whose successor was named in a lost answer. The
+// metadata does not know the learner any more, and the node still creates the successor.
+func TestLostAnswerAboutAMetadataLearner(t *testing.T) {
+	inVirtualTime(t, 2, func(t *testing.T, c *trio) {
+		c.Start(1, 2)
+		c.serving(1, 2)
+		r := c.session(2).host.Replica(ident.MetaRaftGroup)
+		old, role := r.ID(), r.Status().Role
+		if role != raftgroup.RoleLearner {
+			t.Fatalf("node 2's metadata replica is a %v", role)
+		}
+		c.Stop(2)
+		flip(t, c.Disk(2), fmt.Sprintf("/data/replicas/meta.%d/g1/checkpoint", old), nil)
+		if _, err := c.session(1).controller.Submit(t.Context(),
+			&metadata.ReplaceReplica{RaftGroup: ident.MetaRaftGroup, Replica: old, Reason: "damaged"}); err != nil {
+			t.Fatal(err)
+		}
+		c.Start(2)
+		c.serving(2)
+		if id, want := c.session(2).host.Replica(ident.MetaRaftGroup).ID(),
+			c.session(1).meta.Image().Meta.OnNode(2).ID; id != want || id == old {
+			t.Errorf("node 2 has metadata replica %d, the metadata names %d", id, want)
+		}
+	})
+}
+
+// flip flips a bit of a file: in the first occurrence of text, or in the middle if text is nil.
+func flip(t *testing.T, fs vfs.FS, name string, text []byte) {
+	t.Helper()
+	b, err := vfs.ReadFile(fs, name, 1<<30)
+	if err != nil {
+		t.Fatal(err)
+	}
+	at := len(b) / 2
+	if text != nil {
+		if at = bytes.Index(b, text); at < 0 {
+			t.Fatalf("%s does not have %q", name, text)
+		}
+	}
+	b[at] ^= 1
+	if err := vfs.WriteFileSync(fs, name, b, vfs.CategorySnapshot); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestReplacementWaitsForACurrentImage: a replica that is found damaged at the start may be newer than the Image in
+// this node's checkpoint.
+func TestReplacementWaitsForACurrentImage(t *testing.T) {
+	t.Parallel()
+	fs := vfs.NewCrashableMem()
+	cfg := testConfig(t, nil)
+	c := alone(t, cfg, fs)
+	c.serving(1)
+	c.Stop(1)
+	b := unopened(t, cfg, fs)
+	ls, err := b.listen()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ls.close()
+	s, err := b.open(ls)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s.meta.Image().ClusterID == "" {
+		t.Fatal("the checkpoint holds no Image")
+	}
+	ended := make(chan struct{})
+	s.ReplacementNeeded(999, 77, "damaged")
+	go func() {
+		s.controller.Wait()
+		close(ended)
+	}()
+	select {
+	case <-ended:
+		t.Error("given up by an Image that is not known to be current")
+	case <-time.After(100 * time.Millisecond):
+	}
+	close(s.metaCurrent)
+	<-ended // now the Image shows that the replica is unknown
+	s.stop(t.Context())
+	if err := s.dataDir.Close(); err != nil {
+		t.Error(err)
+	}
+}
+
+// TestScrubFindsDamage: a flipped bit in a record that no client reads has the replica replaced.
+func TestScrubFindsDamage(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		for i := 1; i <= 3; i++ {
+			c.config(i).Node.ScrubInterval = time.Second
+		}
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		c.produce(0, 10)
+		c.records(2, 10)
+		s := c.session(2)
+		group := s.meta.Image().TopicPartition("t", 0).RaftGroup
+		damaged := s.host.Replica(group).ID()
+		flipLastByte(t, c.Disk(2), s.replicasDir())
+		eventually(t, "another replica", func() error {
+			if s.served.partitions.Get(group) == nil || s.served.partitions.OfReplica(group, damaged) != nil {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+		c.records(2, 10)
+		if _, err := s.served.partitions.Get(group).Digest(-1, -1); err != nil {
+			t.Error(err)
+		}
+		if found := damageOf(t, c.broker(2)); found["scrub"] != 1 || len(found) != 6 || found["read"] != 0 {
+			t.Errorf("counted damage: %v", found)
+		}
+		if text := (view{c.broker(2)}).Replicas().Damage; !strings.HasPrefix(text, "once since its start, last at ") ||
+			!strings.Contains(text, " in t-0: ") {
+			t.Errorf("the state of the node has %q", text)
+		}
+		if found := damageOf(t, c.broker(1)); len(found) != 6 || found["scrub"] != 0 ||
+			(view{c.broker(1)}).Replicas().Damage != "" {
+			t.Errorf("another node counted damage: %v", found)
+		}
+	})
+}
+
+// damageOf returns the metric chronik_broker_damage_total of a node by kind.
+func damageOf(t *testing.T, b *Broker) map[string]float64 {
+	t.Helper()
+	families, err := b.reg.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	found := map[string]float64{}
+	for _, f := range families {
+		if f.GetName() != "chronik_broker_damage_total" {
+			continue
+		}
+		for _, m := range f.GetMetric() {
+			for _, l := range m.GetLabel() {
+				if l.GetName() == "kind" {
+					found[l.GetValue()] = m.GetCounter().GetValue()
+				}
+			}
+		}
+	}
+	return found
+}
+
+// flipLastByte changes the last byte of the only segment below dir.
+func flipLastByte(t *testing.T, fs vfs.FS, dir string) {
+	t.Helper()
+	names, err := vfs.List(fs, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range names {
+		full := path.Join(dir, name)
+		if st, err := fs.Stat(full); err == nil && st.IsDir() {
+			flipLastByte(t, fs, full)
+		}
+		if name != segment.FileName(0) {
+			continue
+		}
+		f, err := fs.OpenReadWrite(full, vfs.CategorySegment)
+		if err != nil {
+			t.Fatal(err)
+		}
+		st, err := f.Stat()
+		b := make([]byte, 1)
+		if err == nil {
+			_, err = f.ReadAt(b, st.Size()-1)
+		}
+		b[0] ^= 1
+		if err == nil {
+			_, err = f.WriteAt(b, st.Size()-1)
+		}
+		if err = errors.Join(err, f.Close()); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

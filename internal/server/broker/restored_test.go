@@ -3,10 +3,14 @@ package broker
 import (
 	"errors"
 	"fmt"
+	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
@@ -29,74 +33,75 @@ func states(s *session) map[ident.RaftGroupID]raftgroup.State {
 // TestRestoredCopyGetsANewIdentity holds correctness rule 18: a disk that is older than the state that a peer saw of
 // it never takes part with its old ids, even if that peer was restarted and no other is there.
 func TestRestoredCopyGetsANewIdentity(t *testing.T) {
-	t.Parallel()
 	for _, witnesses := range [][]int{{1, 2}, {1}} {
 		t.Run(fmt.Sprint("witnesses ", witnesses), func(t *testing.T) {
-			c := newTrio(t)
-			c.start(1, 2, 3)
-			c.serving(1, 2, 3)
-			c.produce(0, 5)
-			c.records(3, 5)
-			c.stop(3)
-			older := c.disk(3)
-			c.start(3)
-			c.serving(3)
-			c.produce(5, 5)
-			c.records(3, 10)
-			dirID := c.b[3].session().dataDir.ID()
-			c.stop(1, 2, 3)
-			c.fs[3] = older
-			c.start(append(witnesses, 3)...)
-			eventually(t, "node 3 has a new identity", func() error {
-				s := c.b[3].session()
-				if s == nil || s.dataDir.ID() == dirID {
-					return errors.New("the old one")
+			inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+				c.Start(1, 2, 3)
+				c.serving(1, 2, 3)
+				c.produce(0, 5)
+				c.records(3, 5)
+				c.Stop(3)
+				older := c.copyOfDisk(3)
+				c.Start(3)
+				c.serving(3)
+				c.produce(5, 5)
+				c.records(3, 10)
+				dirID := c.session(3).dataDir.ID()
+				c.Stop(1, 2, 3)
+				c.Node(3).Disk = older
+				c.Start(append(witnesses, 3)...)
+				eventually(t, "node 3 has a new identity", func() error {
+					s := c.session(3)
+					if s == nil || s.dataDir.ID() == dirID {
+						return errors.New("the old one")
+					}
+					return nil
+				})
+				if len(witnesses) == 1 {
+					c.Start(2)
 				}
-				return nil
+				c.serving(1, 2, 3)
+				c.records(3, 10)
+				eventually(t, "no replica is on the old data directory", func() error {
+					p := c.session(1).meta.Image().TopicPartition("t", 0)
+					if slices.ContainsFunc(p.Replicas,
+						func(r metadata.Replica) bool { return r.DirectoryID == dirID }) {
+						return fmt.Errorf("%+v", p.Replicas)
+					}
+					return nil
+				})
+				c.produce(10, 2)
 			})
-			if len(witnesses) == 1 {
-				c.start(2)
-			}
-			c.serving(1, 2, 3)
-			c.records(3, 10)
-			eventually(t, "no replica is on the old store", func() error {
-				p := c.b[1].session().meta.Image().TopicPartition("t", 0)
-				if slices.ContainsFunc(p.Replicas, func(r metadata.Replica) bool { return r.DirectoryID == dirID }) {
-					return fmt.Errorf("%+v", p.Replicas)
-				}
-				return nil
-			})
-			c.produce(10, 2)
 		})
 	}
 }
 
 // TestReplicasWaitForAMajority holds correctness rule 18: alone, a restarted node's replicas take no part.
 func TestReplicasWaitForAMajority(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t)
-	c.start(1, 2, 3)
-	c.serving(1, 2, 3)
-	c.produce(0, 1)
-	c.records(1, 1)
-	c.stop(1, 2, 3)
-	c.start(1)
-	s := c.b[1].session()
-	eventually(t, "node 1 has released what it may", func() error {
-		if p := s.phase.Load(); p != "waiting for the metadata group" {
-			return fmt.Errorf("%v", p)
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		c.produce(0, 1)
+		c.records(1, 1)
+		c.Stop(1, 2, 3)
+		c.Start(1)
+		s := c.session(1)
+		eventually(t, "node 1 has released what it may", func() error {
+			if p := s.phase.Load(); p != "waiting for the metadata group" {
+				return fmt.Errorf("%v", p)
+			}
+			return nil
+		})
+		settle(t, s)
+		for g, st := range states(s) {
+			if st != raftgroup.StateHeld {
+				t.Errorf("group %d is %v although nobody has said Hello", g, st)
+			}
 		}
-		return nil
+		c.Start(2)
+		c.serving(1, 2)
+		c.produce(1, 1)
 	})
-	settle(t, s)
-	for g, st := range states(s) {
-		if st != raftgroup.StateHeld {
-			t.Errorf("group %d is %v although nobody has said Hello", g, st)
-		}
-	}
-	c.start(2)
-	c.serving(1, 2)
-	c.produce(1, 1)
 }
 
 // settle returns once every replica has handled all earlier requests.
@@ -116,13 +121,14 @@ func settle(t *testing.T, s *session) {
 // TestRestoredCopyIsNotReleased checks both orders of a verdict and a peer's arrival (correctness rule 18). Between
 // them the session has not ended yet. A late verdict silences the replicas that an earlier arrival released.
 func TestRestoredCopyIsNotReleased(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t)
-	c.start(1, 2, 3)
+	c.Start(1, 2, 3)
 	c.serving(1, 2, 3)
-	c.stop(1, 2, 3)
+	c.Stop(1, 2, 3)
 	for _, verdict := range []struct{ restored, late bool }{{false, false}, {true, false}, {true, true}} {
 		restored := verdict.restored
-		b := unopened(t, c.cfg[3], c.disk(3))
+		b := unopened(t, c.config(3), c.copyOfDisk(3))
 		ls, err := b.listenAgain()
 		if err != nil {
 			t.Fatal(err)
@@ -176,128 +182,129 @@ func TestRestoredCopyIsNotReleased(t *testing.T) {
 
 // TestAcceptHello sends a running node Hellos that contradict its knowledge.
 func TestAcceptHello(t *testing.T) {
-	c := newTrio(t)
-	c.start(1, 2, 3)
-	c.serving(1, 2, 3)
-	s := c.b[1].session()
-	eventually(t, "node 3 is connected", func() error {
-		if !s.tr.Connected(3) {
-			return errors.New("not yet")
-		}
-		return nil
-	})
-	three := c.b[3].session()
-	good := three.member.Hello()
-	for _, tc := range []struct {
-		name string
-		edit func(h *identity.Hello)
-		want string
-		code uint8
-	}{
-		{"as it is", func(*identity.Hello) {}, "", 0},
-		{"my own id", func(h *identity.Hello) { h.Node = 1 }, "node 1 is my own id", 0},
-		{
-			"another cluster", func(h *identity.Hello) { h.Cluster = identity.NewClusterID() },
-			"another cluster: node 3", 2,
-		},
-		{
-			"a second process on another store", func(h *identity.Hello) { h.DirectoryID = ident.NewDirectoryID() },
-			"node id is taken: node 3 is running with store", 1,
-		},
-		{"an older boot", func(h *identity.Hello) { h.Run, h.Boot = h.Run+2, h.Boot-1 }, "is a restored copy: boot", 0},
-		{"the same boot in another run", func(h *identity.Hello) { h.Run += 2 }, "is a restored copy: boot", 0},
-		{"a blank newcomer", func(h *identity.Hello) {
-			h.Node = 4
-			h.DirectoryID = ident.NewDirectoryID()
-			h.Cluster = ""
-			h.State = identity.Blank
-		}, "", 0},
-	} {
-		h := good
-		tc.edit(&h)
-		b, err := h.Encode()
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, err = peerHandler{s}.AcceptHello(b)
-		if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
-			t.Errorf("%s: %v, want %q", tc.name, err, tc.want)
-		}
-		var refusal transport.Refusal
-		errors.As(err, &refusal)
-		if refusal.Code != tc.code {
-			t.Errorf("%s: code %d, want %d", tc.name, refusal.Code, tc.code)
-		}
-	}
-	// Leaders wait with new kinds of entries until the last node is upgraded. Nodes publish further listeners after
-	// that.
-	further := []metadata.Listener{{Name: "outside", Host: "kafka-1.example.com", Port: 9094}}
-	for _, entries := range []int{0, resumedEntries, membership.KnownEntries} {
-		h := good
-		h.Entries = entries
-		b, err := h.Encode()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := (peerHandler{s}).AcceptHello(b); err != nil {
-			t.Fatal(err)
-		}
-		if got, want := s.upgraded(), entries >= resumedEntries; got != want {
-			t.Errorf("node 3 knows entries up to %d: upgraded %v", entries, got)
-		}
-		coordinators := &metadata.CreateTxnCoordinators{Partitions: 1, ReplicationFactor: 1} // rule T22
-		for _, c := range []metadata.Command{&metadata.BeginMoves{}, coordinators, &metadata.AlterACLs{}} {
-			_, err = s.controller.Submit(t.Context(), c)
-			if entries == membership.KnownEntries && err != nil ||
-				entries < membership.KnownEntries && !errors.Is(err, metadata.ErrNotUpgraded) {
-				t.Errorf("node 3 knows entries up to %d: a newer command, %s: %v", entries, c.Kind(), err)
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		s := c.session(1)
+		eventually(t, "node 3 is connected", func() error {
+			if !s.tr.Connected(3) {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+		three := c.session(3)
+		good := three.member.Hello()
+		for _, tc := range []struct {
+			name string
+			edit func(h *identity.Hello)
+			want string
+			code uint8
+		}{
+			{"as it is", func(*identity.Hello) {}, "", 0},
+			{"my own id", func(h *identity.Hello) { h.Node = 1 }, "node 1 is my own id", 0},
+			{
+				"another cluster", func(h *identity.Hello) { h.Cluster = identity.NewClusterID() },
+				"another cluster: node 3", 2,
+			},
+			{
+				"a second process on another data directory",
+				func(h *identity.Hello) { h.DirectoryID = ident.NewDirectoryID() },
+				"node id is taken: node 3 is running with store", 1,
+			},
+			{
+				"an older boot", func(h *identity.Hello) { h.Run, h.Boot = h.Run+2, h.Boot-1 },
+				"is a restored copy: boot",
+				0,
+			},
+			{"the same boot in another run", func(h *identity.Hello) { h.Run += 2 }, "is a restored copy: boot", 0},
+			{"a blank newcomer", func(h *identity.Hello) {
+				h.Node = 4
+				h.DirectoryID = ident.NewDirectoryID()
+				h.Cluster = ""
+				h.State = identity.Blank
+			}, "", 0},
+		} {
+			h := good
+			tc.edit(&h)
+			b, err := h.Encode()
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, err = peerHandler{s}.AcceptHello(b)
+			if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
+				t.Errorf("%s: %v, want %q", tc.name, err, tc.want)
+			}
+			var refusal transport.Refusal
+			errors.As(err, &refusal)
+			if refusal.Code != tc.code {
+				t.Errorf("%s: code %d, want %d", tc.name, refusal.Code, tc.code)
 			}
 		}
-		if entries == 0 {
-			s.member.PublishListeners(t.Context(), further)
+		// Leaders wait with new kinds of entries until the last node is upgraded. Nodes publish further listeners after
+		// that.
+		further := []metadata.Listener{{Name: "outside", Host: "kafka-1.example.com", Port: 9094}}
+		for _, entries := range []int{0, resumedEntries, membership.KnownEntries} {
+			h := good
+			h.Entries = entries
+			b, err := h.Encode()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := (peerHandler{s}).AcceptHello(b); err != nil {
+				t.Fatal(err)
+			}
+			if got, want := s.upgraded(), entries >= resumedEntries; got != want {
+				t.Errorf("node 3 knows entries up to %d: upgraded %v", entries, got)
+			}
+			coordinators := &metadata.CreateTxnCoordinators{Partitions: 1, ReplicationFactor: 1} // rule T22
+			for _, c := range []metadata.Command{&metadata.BeginMoves{}, coordinators, &metadata.AlterACLs{}} {
+				_, err = s.controller.Submit(t.Context(), c)
+				if entries == membership.KnownEntries && err != nil ||
+					entries < membership.KnownEntries && !errors.Is(err, metadata.ErrNotUpgraded) {
+					t.Errorf("node 3 knows entries up to %d: a newer command, %s: %v", entries, c.Kind(), err)
+				}
+			}
+			if entries == 0 {
+				s.member.PublishListeners(t.Context(), further)
+			}
+			if got := s.meta.Image().Broker(1).Listeners; entries < membership.KnownEntries && len(got) > 0 {
+				t.Errorf("node 3 knows entries up to %d: the metadata has %v", entries, got)
+			}
 		}
-		if got := s.meta.Image().Broker(1).Listeners; entries < membership.KnownEntries && len(got) > 0 {
-			t.Errorf("node 3 knows entries up to %d: the metadata has %v", entries, got)
+		eventually(t, "the listeners are in the metadata", func() error {
+			if got := s.meta.Image().Broker(1).Listeners; !slices.Equal(got, further) {
+				return fmt.Errorf("there are %v", got)
+			}
+			return nil
+		})
+		// A durable LSN that a peer reports later counts too, and is in the next Hello.
+		lsn := three.rlog.DurableLSN() + 1<<40
+		s.Saw(3, three.dataDir.ID(), lsn)
+		h := good
+		h.Boot, h.Run = h.Boot+1, h.Run+2
+		b, err := h.Encode()
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	eventually(t, "the listeners are in the metadata", func() error {
-		if got := s.meta.Image().Broker(1).Listeners; !slices.Equal(got, further) {
-			return fmt.Errorf("there are %v", got)
+		if _, err := (peerHandler{s}).AcceptHello(b); err == nil || !strings.Contains(err.Error(), "durable LSN") {
+			t.Errorf("an older LSN: %v", err)
 		}
-		return nil
+		if !slices.ContainsFunc(s.member.Hello().Seen, func(g identity.Sighting) bool {
+			return g.DirectoryID == three.dataDir.ID() && g.LSN == lsn
+		}) {
+			t.Errorf("the Hello does not tell what was seen: %+v", s.member.Hello().Seen)
+		}
 	})
-	// A durable LSN that a peer reports later counts too, and is in the next Hello.
-	lsn := three.rlog.DurableLSN() + 1<<40
-	s.Saw(3, three.dataDir.ID(), lsn)
-	h := good
-	h.Boot, h.Run = h.Boot+1, h.Run+2
-	b, err := h.Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := (peerHandler{s}).AcceptHello(b); err == nil || !strings.Contains(err.Error(), "durable LSN") {
-		t.Errorf("an older LSN: %v", err)
-	}
-	if !slices.ContainsFunc(s.member.Hello().Seen, func(g identity.Sighting) bool {
-		return g.DirectoryID == three.dataDir.ID() && g.LSN == lsn
-	}) {
-		t.Errorf("the Hello does not tell what was seen: %+v", s.member.Hello().Seen)
-	}
 }
 
 // TestWitnessIsDurable: a written sighting of a data directory survives this node's power loss, and an older record
 // never replaces a newer one.
 func TestWitnessIsDurable(t *testing.T) {
+	t.Parallel()
 	fs := vfs.NewCrashableMem()
 	cfg := testConfig(t, nil)
 	b := standalone(t, cfg, fs)
-	var s *session
-	eventually(t, "a session", func() error {
-		if s = b.session(); s == nil || !s.serving.Load() {
-			return errors.New("not yet")
-		}
-		return nil
-	})
+	s := serves(t, b)
 	h := identity.Hello{Node: 9, DirectoryID: ident.NewDirectoryID(), Boot: 4, Run: 8, LSN: 100}
 	s.memory.Witness.Greeted(h)
 	s.memory.Created(77)
@@ -327,5 +334,169 @@ func TestWitnessIsDurable(t *testing.T) {
 	}
 	if got := again.memory.CreatedUpTo(); got != 77 {
 		t.Errorf("created up to %d, want 77", got)
+	}
+}
+
+// TestHelloIsKeptBeforeItCounts: a peer's Hello is accepted only once its boot is durable here. Otherwise this node,
+// killed just after, would accept an older copy of the peer's disk and vote with it.
+func TestHelloIsKeptBeforeItCounts(t *testing.T) {
+	t.Parallel()
+	fs := vfs.NewCrashableMem()
+	b := standalone(t, testConfig(t, nil), slowSyncs{fs}) // so that nothing becomes durable by chance
+	s := serves(t, b)
+	h := identity.Hello{
+		Cluster:     s.dataDir.ClusterID(),
+		Node:        9,
+		DirectoryID: ident.NewDirectoryID(),
+		State:       identity.Member,
+		Boot:        4,
+		Run:         8,
+		LSN:         100,
+		RaftAddr:    "127.0.0.1:1",
+	}
+	enc, err := h.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := (peerHandler{s}).AcceptHello(enc); err != nil {
+		t.Fatal(err)
+	}
+	crashed := unopened(t, testConfig(t, nil), fs.CrashClone(vfs.CrashCloneCfg{}))
+	ls, err := crashed.listen()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ls.close()
+	again, err := crashed.open(ls)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		again.stop(t.Context())
+		if err := again.dataDir.Close(); err != nil {
+			t.Error(err)
+		}
+	}()
+	h.Boot, h.Run = 3, 9
+	if again.memory.Witness.Greeted(h) == "" {
+		t.Error("after a power loss an older boot is welcome")
+	}
+	// A known run is not written again when the peer reconnects.
+	before := s.rlog.DurableLSN()
+	if _, err := (peerHandler{s}).AcceptHello(enc); err != nil {
+		t.Fatal(err)
+	}
+	if after := s.rlog.DurableLSN(); after != before {
+		t.Errorf("a known Hello was written: LSN %d, before %d", after, before)
+	}
+}
+
+// slowSyncs delays each sync of log data.
+type slowSyncs struct{ vfs.FS }
+
+func (fs slowSyncs) OpenReadWrite(name string, cat vfs.WriteCategory) (vfs.File, error) {
+	f, err := fs.FS.OpenReadWrite(name, cat)
+	if err != nil {
+		return nil, err
+	}
+	return slowSync{f}, nil
+}
+
+type slowSync struct{ vfs.File }
+
+func (f slowSync) SyncData() error {
+	time.Sleep(20 * time.Millisecond)
+	return f.File.SyncData()
+}
+
+func idText(id ident.ReplicaID) string { return strconv.FormatUint(uint64(id), 10) }
+
+// TestSweepDonors removes only the directories that the Image has retired.
+func TestSweepDonors(t *testing.T) {
+	t.Parallel()
+	fs := vfs.NewCrashableMem()
+	cfg := testConfig(t, nil)
+	b := standalone(t, cfg, fs)
+	cl := client(t, cfg, kgo.DefaultProduceTopic("t"))
+	if err := cl.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "gone", Value: []byte("x")}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	s := b.session()
+	retired := s.meta.Image().TopicPartition("gone", 0).Replicas[0].ID
+	if _, err := s.controller.Submit(t.Context(),
+		&metadata.DeleteTopics{Topics: []metadata.TopicRef{{Name: "gone"}}}); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the deleted topic's replica is gone", func() error {
+		if s.host.ByID(retired) != nil {
+			return errors.New("it is there")
+		}
+		return nil
+	})
+	img := s.meta.Image()
+	p := img.TopicPartition("t", 0)
+	live := p.Replicas[0].ID
+	dirs := map[string]bool{ // name → must stay
+		p.Key() + "." + idText(live):                            true,
+		p.Key() + "." + idText(img.NextReplica):                 true, // younger than the Image
+		p.Key() + "." + idText(retired):                         false,
+		"00112233445566778899aabbccddeeff-0." + idText(retired): false, // a deleted topic's
+		"00112233445566778899aabbccddeeff-0.9999":               true,
+		"meta.1":         true,
+		"not understood": true,
+		"meta.x":         true,
+	}
+	for name := range dirs {
+		if err := fs.MkdirAll(path.Join(s.replicasDir(), name, "g1"), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := s.upkeep.RemoveRetired(img); err != nil {
+		t.Fatal(err)
+	}
+	left := map[string]bool{}
+	names, err := fs.List(s.replicasDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range names {
+		left[n] = true
+	}
+	for name, stay := range dirs {
+		if left[name] != stay {
+			t.Errorf("%s: stayed %v, want %v", name, left[name], stay)
+		}
+	}
+	eventually(t, "still serving", func() error {
+		return cl.ProduceSync(t.Context(), kgo.StringRecord("y")).FirstErr()
+	})
+}
+
+// TestForgetDataDirs forgets only replaced data directories, and only when there are many.
+func TestForgetDataDirs(t *testing.T) {
+	t.Parallel()
+	cfg := testConfig(t, nil)
+	b := standalone(t, cfg, vfs.NewCrashableMem())
+	s := serves(t, b)
+	const manySightings = 1024 // from there on, replaced data directories are forgotten
+	w := s.memory.Witness
+	greet := func(id ident.DirectoryID) {
+		w.Greeted(identity.Hello{Node: 7, DirectoryID: id, Boot: 1, Run: 1})
+	}
+	greet(s.dataDir.ID()) // a data directory that the metadata names
+	for range manySightings - 1 {
+		greet(ident.NewDirectoryID())
+	}
+	s.memory.Forget(s.meta.Image())
+	if n := len(w.Sightings()); n != manySightings {
+		t.Fatalf("%d of %d sightings left", n, manySightings)
+	}
+	greet(ident.NewDirectoryID())
+	s.memory.Forget(s.meta.Image())
+	if left := w.Sightings(); len(left) != 1 || left[0].DirectoryID != s.dataDir.ID() {
+		t.Fatalf("%d sightings left", len(left))
 	}
 }

@@ -7,8 +7,10 @@ import (
 	"io"
 	"log/slog"
 	"maps"
+	"net"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,36 +18,102 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket"
-	"chronik/internal/server/broker"
+	"chronik/internal/raft/transport"
 )
 
-// defaults keep the nodes small, and let idle time pass quickly.
+// DataDir is the data directory of all nodes.
+const DataDir = "/data"
+
+// defaults keep the nodes small.
 var defaults = map[string]string{
-	"node.data_dir": "/data", "raftlog.max_bytes": "64MiB", "raftlog.file_bytes": "1MiB",
-	"group.partitions": "1", "txn.partitions": "1",
-	"raft.heartbeat_interval": "500ms", "raft.election_timeout": "3s",
+	"node.data_dir": DataDir, "raftlog.max_bytes": "64MiB", "raftlog.file_bytes": "1MiB", "group.partitions": "1",
+}
+
+// virtualDefaults let idle time pass quickly.
+var virtualDefaults = map[string]string{
+	"txn.partitions": "1", "raft.heartbeat_interval": "500ms", "raft.election_timeout": "3s",
+}
+
+// Process is a running node.
+type Process interface {
+	Stop()
+	Wait(context.Context) error
+}
+
+// StartFunc starts a node. It is testnode.Start, except in the tests inside package broker.
+type StartFunc func(Node) (Process, error)
+
+// Hooks has the fields of broker.Net.
+type Hooks struct {
+	Listen  func(addr string) (net.Listener, error)
+	Dial    func(ctx context.Context, addr string) (net.Conn, error)
+	Receive func(transport.Handler) transport.Handler
+	Send    func(transport.Sender) transport.Sender
+}
+
+// Node has the parts from which a node starts. A test may change them while the node is down.
+type Node struct {
+	Config *config.Config
+	// Disk has half of a terabyte free at each start. After a Crash, the node has another one.
+	Disk *vfs.MemFS
+	// FS replaces Disk, if it is not nil.
+	FS vfs.FS
+	// Net may be empty. In virtual time, the network in memory replaces Listen and Dial.
+	Net Hooks
+	// Wall returns the node's date. It may be nil.
+	Wall func() time.Time
+	// Log and Store are set for the StartFunc.
+	Log   *slog.Logger
+	Store bucket.Bucket
+	// Process is nil while the node is down.
+	Process Process
+
+	host *Host // nil in real time
 }
 
 // Cluster is a Chronik cluster. Its nodes have the ids 1, 2 and so on. Only the test's goroutine may start and stop
-// them.
+// them. They are stopped when the test ends.
 type Cluster struct {
-	// Settings are read at each start of a node.
-	Settings map[string]string
-	// Store is the object store of the nodes, or nil. It is read at each start of a node, too.
+	// Store replaces the object store that the settings name, if it is not nil. It is read at each start of a node.
 	Store bucket.Bucket
 
-	env *Env
+	env   *Env
 	name  string
-	nodes []*node
+	nodes []*Node
 }
 
-type node struct {
-	disk   *vfs.MemFS
-	host   *Host
-	broker *broker.Broker // nil while the node is down
+// NewCluster returns a cluster whose nodes are down and have empty disks. The settings have the names of the
+// configuration file.
+func (r *Env) NewCluster(name string, nodes int, settings map[string]string) *Cluster {
+	r.T.Helper()
+	c := &Cluster{env: r, name: name}
+	var raftAddrs, peers []string
+	for id := 1; id <= nodes; id++ {
+		raftAddrs = append(raftAddrs, r.newAddr(c.Host(id), 9192))
+		peers = append(peers, fmt.Sprintf("%d@%s", id, raftAddrs[id-1]))
+	}
+	for id := 1; id <= nodes; id++ {
+		flags := map[string]string{
+			"node.id": fmt.Sprint(id), "cluster.peers": strings.Join(peers, ","), "raft.listen": raftAddrs[id-1],
+			"kafka.listen": r.newAddr(c.Host(id), 9092), "admin.listen": r.newAddr(c.Host(id), 9292),
+		}
+		maps.Copy(flags, defaults)
+		if r.virtual() {
+			flags["registry.listen"] = r.newAddr(c.Host(id), 8081)
+			maps.Copy(flags, virtualDefaults)
+		}
+		maps.Copy(flags, settings)
+		cfg, err := config.Load(config.LoadOptions{Flags: flags})
+		if err != nil {
+			r.T.Fatal(err)
+		}
+		c.nodes = append(c.nodes, &Node{Config: cfg, Disk: vfs.NewCrashableMem()})
+	}
+	r.T.Cleanup(func() { c.Stop(c.Running()...) })
+	return c
 }
 
-// Cluster starts a cluster and waits until all nodes are ready. The settings have the names of the configuration file.
+// Cluster is NewCluster, but starts all nodes and waits until they are ready.
 func (r *Env) Cluster(name string, nodes int, settings map[string]string) *Cluster {
 	r.T.Helper()
 	return r.ClusterWithStore(name, nodes, nil, settings)
@@ -54,15 +122,13 @@ func (r *Env) Cluster(name string, nodes int, settings map[string]string) *Clust
 // ClusterWithStore is Cluster with an object store that the nodes share, such as a buckettest.Mem.
 func (r *Env) ClusterWithStore(name string, nodes int, store bucket.Bucket, settings map[string]string) *Cluster {
 	r.T.Helper()
-	c := &Cluster{Settings: maps.Clone(defaults), Store: store, env: r, name: name}
+	all := map[string]string{}
 	if store != nil {
-		c.Settings["object_store.url"] = "file:///store" // the nodes use store in its place
+		all["object_store.url"] = "file:///store" // the nodes use store in its place
 	}
-	maps.Copy(c.Settings, settings)
-	for range nodes {
-		c.nodes = append(c.nodes, &node{disk: vfs.NewCrashableMem()})
-	}
-	r.T.Cleanup(func() { c.Stop(c.Running()...) })
+	maps.Copy(all, settings)
+	c := r.NewCluster(name, nodes, all)
+	c.Store = store
 	for i := range nodes {
 		c.Start(i + 1)
 	}
@@ -70,19 +136,29 @@ func (r *Env) ClusterWithStore(name string, nodes int, store bucket.Bucket, sett
 	return c
 }
 
-// Host returns the name of a node on the network.
+// Node returns a node, whether it runs or not.
+func (c *Cluster) Node(id int) *Node { return c.nodes[id-1] }
+
+// Configure changes the settings of all nodes for their next start.
+func (c *Cluster) Configure(change func(*config.Config)) {
+	for _, n := range c.nodes {
+		cfg := *n.Config // a running node reads the old one
+		change(&cfg)
+		n.Config = &cfg
+	}
+}
+
+// Host returns the name of a node in the logs and on the network in memory.
 func (c *Cluster) Host(id int) string { return fmt.Sprintf("%s-%d", c.name, id) }
 
 // Addr returns the address of a node for Kafka clients.
-func (c *Cluster) Addr(id int) string { return c.Host(id) + ":9092" }
+func (c *Cluster) Addr(id int) string { return c.Node(id).Config.Kafka.Listen }
 
 // RaftAddr returns the address of a node for the other nodes.
-func (c *Cluster) RaftAddr(id int) string { return c.Host(id) + ":9192" }
+func (c *Cluster) RaftAddr(id int) string { return c.Node(id).Config.Raft.Listen }
 
 // AdminAddr returns the HTTP address of a node.
-func (c *Cluster) AdminAddr(id int) string { return c.Host(id) + ":9292" }
-
-func (c *Cluster) registryAddr(id int) string { return c.Host(id) + ":8081" }
+func (c *Cluster) AdminAddr(id int) string { return c.Node(id).Config.Admin.Listen }
 
 // Addrs returns the addresses of all nodes for Kafka clients.
 func (c *Cluster) Addrs() (addrs []string) {
@@ -95,55 +171,40 @@ func (c *Cluster) Addrs() (addrs []string) {
 // Running returns the ids of the nodes that were started and not stopped.
 func (c *Cluster) Running() (ids []int) {
 	for i, n := range c.nodes {
-		if n.broker != nil {
+		if n.Process != nil {
 			ids = append(ids, i+1)
 		}
 	}
 	return ids
 }
 
-// Disk returns the disk of a node. After a Crash, the node has another one.
-func (c *Cluster) Disk(id int) *vfs.MemFS { return c.nodes[id-1].disk }
-
-// Broker returns a node, or nil while it is down.
-func (c *Cluster) Broker(id int) *broker.Broker { return c.nodes[id-1].broker }
-
-func (c *Cluster) config(id int) (*config.Config, error) {
-	var peers []string
-	for i := range c.nodes {
-		peers = append(peers, fmt.Sprintf("%d@%s", i+1, c.RaftAddr(i+1)))
-	}
-	flags := map[string]string{
-		"node.id": fmt.Sprint(id), "cluster.peers": strings.Join(peers, ","),
-		"kafka.listen": c.Addr(id), "raft.listen": c.RaftAddr(id), "admin.listen": c.AdminAddr(id),
-		"registry.listen": c.registryAddr(id),
-	}
-	maps.Copy(flags, c.Settings)
-	return config.Load(config.LoadOptions{Flags: flags})
-}
+// Disk returns the disk of a node.
+func (c *Cluster) Disk(id int) *vfs.MemFS { return c.Node(id).Disk }
 
 // Start starts nodes that are down. It does not wait for them: AwaitReady does.
 func (c *Cluster) Start(ids ...int) {
 	t := c.env.T
 	t.Helper()
 	for _, id := range ids {
-		n := c.nodes[id-1]
-		if n.broker != nil {
+		n := c.Node(id)
+		if n.Process != nil {
 			t.Fatalf("%s runs already", c.Host(id))
 		}
-		cfg, err := c.config(id)
-		if err != nil {
-			t.Fatal(err)
+		parts := *n
+		parts.Log, parts.Store = slog.New(slog.NewTextHandler(&c.env.log, nil)).With("at", c.Host(id)), c.Store
+		if n.FS == nil {
+			n.Disk.TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 1 << 39, UsedBytes: 1 << 39})
+			parts.FS = n.Disk
 		}
-		n.host = c.env.Net.Host(c.Host(id))
-		n.disk.TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 1 << 39, UsedBytes: 1 << 39})
-		n.broker, err = broker.Start(context.Background(), broker.Options{
-			Config: cfg, Version: "test", FS: n.disk, Net: broker.Net{Listen: n.host.Listen, Dial: n.host.Dial},
-			Log: slog.New(slog.NewTextHandler(&c.env.log, nil)).With("at", c.Host(id)), Bucket: c.Store,
-		})
+		if c.env.virtual() {
+			n.host = c.env.Net.Host(c.Host(id))
+			parts.Net.Listen, parts.Net.Dial = n.host.Listen, n.host.Dial
+		}
+		process, err := c.env.start(parts)
 		if err != nil {
 			t.Fatalf("%s: %v", c.Host(id), err)
 		}
+		n.Process = process
 	}
 }
 
@@ -155,30 +216,42 @@ func (c *Cluster) AwaitReady() {
 	}
 }
 
-// Stop stops running nodes cleanly, one after another. A node that has failed fails the test.
+// Stop stops nodes cleanly, one after another, unless they are down. A node that has failed fails the test.
 func (c *Cluster) Stop(ids ...int) {
 	c.env.T.Helper()
 	for _, id := range ids {
-		n := c.nodes[id-1]
-		n.broker.Stop()
-		if err := n.broker.Wait(context.Background()); err != nil {
+		if c.Node(id).Process == nil {
+			continue
+		}
+		c.Node(id).Process.Stop()
+		if err := c.Wait(context.Background(), id); err != nil {
 			c.env.T.Errorf("%s: %v", c.Host(id), err)
 		}
-		n.host.Kill()
-		n.broker = nil
 	}
 }
 
-// Crash cuts the power of running nodes: their disks lose all data that was not synced. No virtual time passes.
+// Wait waits until a running node has ended, and returns its error. When ctx ends, the node is stopped.
+func (c *Cluster) Wait(ctx context.Context, id int) error {
+	n := c.Node(id)
+	err := n.Process.Wait(ctx)
+	if n.host != nil {
+		n.host.Kill()
+	}
+	n.Process = nil
+	return err
+}
+
+// Crash cuts the power of running nodes: their disks lose all data that was not synced. It needs virtual time, and
+// none passes.
 func (c *Cluster) Crash(ids ...int) {
 	for _, id := range ids {
-		c.nodes[id-1].host.Kill() // first, so that no answer leaves for data that the clone lacks
+		c.Node(id).host.Kill() // first, so that no answer leaves for data that the clone lacks
 	}
 	for _, id := range ids {
-		n := c.nodes[id-1]
-		n.disk = n.disk.CrashClone(vfs.CrashCloneCfg{})
-		old := n.broker
-		n.broker = nil
+		n := c.Node(id)
+		n.Disk = n.Disk.CrashClone(vfs.CrashCloneCfg{})
+		old := n.Process
+		n.Process = nil
 		old.Stop() // it ends on the old disk and without a network
 		c.env.T.Cleanup(func() { _ = old.Wait(context.Background()) })
 	}
@@ -218,9 +291,9 @@ func (c *Cluster) Do(method string, id int, path string, body io.Reader, into an
 	return c.do(method, c.AdminAddr(id)+path, body, into)
 }
 
-// Registry is Do for the schema registry of a node.
+// Registry is Do for the schema registry of a node. In real time it needs the setting registry.listen.
 func (c *Cluster) Registry(method string, id int, path, body string, into any) error {
-	return c.do(method, c.registryAddr(id)+path, strings.NewReader(body), into)
+	return c.do(method, c.Node(id).Config.Registry.Listen+path, strings.NewReader(body), into)
 }
 
 func (c *Cluster) do(method, url string, body io.Reader, into any) error {
@@ -228,8 +301,7 @@ func (c *Cluster) do(method, url string, body io.Reader, into any) error {
 	if err != nil {
 		return err
 	}
-	transport := &http.Transport{DialContext: c.env.tester.DialContext, DisableKeepAlives: true}
-	resp, err := (&http.Client{Transport: transport, Timeout: 3 * waitTimeout}).Do(req)
+	resp, err := c.env.http.Do(req)
 	if err != nil {
 		return err
 	}

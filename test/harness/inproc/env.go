@@ -1,16 +1,21 @@
-// Package inproc runs Chronik clusters and models of Apache Kafka in one process and in virtual time, for the tests of
-// mirrors. Nothing in it opens a socket or a file.
+// Package inproc runs Chronik clusters in the process of a test. All tests use it for that, except the simulation.
 //
-//	inproc.Run(t, func(r *inproc.Env) {
+//	       time      network                      disks
+//	Run    virtual   in memory, with faults       in memory, or Node.FS
+//	Real   real      TCP on this machine          in memory, or Node.FS
+//
+// Prefer Run. It is quicker, and a busy machine does not change its result.
+//
+//	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 //		source := r.Kafka("old", kafkamodel.Options{Brokers: 3})
 //		source.CreateTopic("orders", 1).Partition(0).Append("a=1", "b=2")
 //		site := r.Cluster("site", 3, nil)
 //		...
-//		r.Eventually(time.Minute, "the copy", func() error { return site.Compare(source, "orders", 0) })
+//		r.Eventually(time.Minute, "the mirror", func() error { return site.Compare(source, "orders", 0) })
 //	})
 //
-// Time passes only while all goroutines wait, so time.Sleep(time.Hour) is the way to let an hour pass. The order of
-// goroutines is not repeatable: test/sim has that.
+// Virtual time passes only while all goroutines wait, so time.Sleep(time.Hour) is the way to let an hour pass. The
+// order of goroutines is not repeatable: test/sim has that.
 package inproc
 
 import (
@@ -18,7 +23,11 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
+	"os"
+	"path/filepath"
 	"runtime"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -27,6 +36,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/storage/record"
 	"chronik/test/harness/kafkamodel"
 )
@@ -37,20 +47,24 @@ const Tester = "tester"
 // waitTimeout limits single requests and the start of nodes.
 const waitTimeout = 5 * time.Minute
 
-// Env is a network with everything on it.
+// Env is a clock and a network with everything on it.
 type Env struct {
-	T   *testing.T // the T of the bubble
-	Net *Network
+	T   *testing.T // in virtual time, the T of the bubble
+	Net *Network   // nil in real time
 
-	tester *Host
-	log    logBuffer
+	start StartFunc
+	dial  func(ctx context.Context, network, addr string) (net.Conn, error)
+	http  *http.Client
+	log   logBuffer
 }
+
+func (r *Env) virtual() bool { return r.Net != nil }
 
 // bubble lets parallel tests take turns, because they share the pools of package record.
 var bubble sync.Mutex
 
-// Run runs a test in a synctest bubble. Afterwards it stops everything, and prints the nodes' logs if the test failed.
-func Run(t *testing.T, test func(r *Env)) {
+// Run runs a test in virtual time. Afterwards it stops everything, and prints the nodes' logs if the test failed.
+func Run(t *testing.T, start StartFunc, test func(r *Env)) {
 	t.Helper()
 	bubble.Lock()
 	defer bubble.Unlock()
@@ -60,17 +74,53 @@ func Run(t *testing.T, test func(r *Env)) {
 	defer runtime.GC()
 	defer runtime.GC()
 	synctest.Test(t, func(t *testing.T) {
-		r := &Env{T: t, Net: NewNetwork()}
-		r.tester = r.Net.Host(Tester)
+		r := &Env{T: t, Net: NewNetwork(), start: start}
+		tester := r.Net.Host(Tester)
+		r.dial = tester.DialContext
+		r.http = &http.Client{
+			Transport: &http.Transport{DialContext: r.dial, DisableKeepAlives: true}, Timeout: 3 * waitTimeout,
+		}
 		t.Cleanup(func() {
-			r.tester.Kill()
+			tester.Kill()
 			time.Sleep(time.Hour) // goroutines that only wait for a timer end
-			if t.Failed() && r.Logs() != "" {
-				t.Logf("the logs of the nodes:\n%s", r.Logs())
-			}
+			r.printLogs()
 		})
 		test(r)
 	})
+}
+
+// Real returns an Env with the real clock and real sockets. It ends with the test, in the same way as that of Run.
+func Real(t *testing.T, start StartFunc) *Env {
+	r := &Env{T: t, start: start, dial: new(net.Dialer).DialContext}
+	r.http = &http.Client{Transport: &http.Transport{}, Timeout: time.Minute}
+	t.Cleanup(func() {
+		r.http.CloseIdleConnections()
+		r.printLogs()
+	})
+	return r
+}
+
+// newAddr returns an address on which a node can listen.
+func (r *Env) newAddr(host string, port int) string {
+	if r.virtual() {
+		return fmt.Sprintf("%s:%d", host, port)
+	}
+	return testkit.Addr(r.T)
+}
+
+// printLogs prints the end of the logs if the test has failed. CHRONIK_TEST_KEEP names a directory for the whole logs.
+func (r *Env) printLogs() {
+	if !r.T.Failed() {
+		return
+	}
+	logs := r.Logs()
+	if dir := os.Getenv("CHRONIK_TEST_KEEP"); dir != "" {
+		name := filepath.Join(dir, strings.ReplaceAll(r.T.Name(), "/", "_")+".log")
+		_ = os.WriteFile(name, []byte(logs), 0o644) // the test has failed already
+	}
+	if logs != "" {
+		r.T.Logf("the nodes' logs end with:\n%s", logs[max(0, len(logs)-30_000):])
+	}
 }
 
 type logBuffer struct {
@@ -94,8 +144,11 @@ func (r *Env) Logs() string {
 // Eventually repeats check until it returns nil. It fails the test if that takes longer than limit.
 func (r *Env) Eventually(limit time.Duration, goal string, check func() error) {
 	r.T.Helper()
-	end := time.Now().Add(limit)
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	end, longest := time.Now().Add(limit), 10*time.Millisecond
+	if r.virtual() {
+		longest = time.Second // only the checks cost time
+	}
+	for pause := 10 * time.Millisecond; ; pause = min(2*pause, longest) {
 		err := check()
 		if err == nil {
 			return
@@ -107,7 +160,7 @@ func (r *Env) Eventually(limit time.Duration, goal string, check func() error) {
 	}
 }
 
-// Kafka starts a model whose brokers listen on NAME-1:9092, NAME-2:9092 and so on.
+// Kafka starts a model whose brokers listen on NAME-1:9092, NAME-2:9092 and so on. It needs virtual time.
 func (r *Env) Kafka(name string, opt kafkamodel.Options) *kafkamodel.Cluster {
 	k := kafkamodel.Start(r.T, name, r.Net.Host(name).Listen, opt)
 	r.T.Cleanup(k.Close)
@@ -117,9 +170,9 @@ func (r *Env) Kafka(name string, opt kafkamodel.Options) *kafkamodel.Cluster {
 // Client returns a franz-go client for any cluster on the network. It is closed when the test ends.
 func (r *Env) Client(seeds []string, opts ...kgo.Opt) *kgo.Client {
 	r.T.Helper()
-	all := []kgo.Opt{
-		kgo.SeedBrokers(seeds...), kgo.Dialer(r.tester.DialContext), kgo.DisableClientMetrics(),
-		kgo.WithDecompressor(decompressor{}),
+	all := []kgo.Opt{kgo.SeedBrokers(seeds...), kgo.DisableClientMetrics(), kgo.WithDecompressor(decompressor{})}
+	if r.virtual() {
+		all = append(all, kgo.Dialer(r.dial))
 	}
 	client, err := kgo.NewClient(append(all, opts...)...)
 	if err != nil {
@@ -141,7 +194,7 @@ type Conn struct{ net.Conn }
 
 // Connect opens a connection to a Kafka address.
 func (r *Env) Connect(addr string) (*Conn, error) {
-	c, err := r.tester.Dial(context.Background(), addr)
+	c, err := r.dial(context.Background(), "tcp", addr)
 	if err != nil {
 		return nil, err
 	}

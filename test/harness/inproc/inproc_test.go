@@ -1,4 +1,4 @@
-package inproc
+package inproc_test
 
 import (
 	"errors"
@@ -14,7 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
+	"chronik/test/harness/inproc"
 	"chronik/test/harness/kafkamodel"
+	"chronik/test/harness/testnode"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -27,11 +29,11 @@ func must(t *testing.T, err error) {
 }
 
 func TestNetworkFaults(t *testing.T) {
-	Run(t, func(r *Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		t, client := r.T, r.Net.Host("client")
 		l, err := r.Net.Host("server").Listen("new:1")
 		must(t, err)
-		r.Net.Redirect(Everyone, "old:1", "new:1")
+		r.Net.Redirect(inproc.Everyone, "old:1", "new:1")
 		near, err := client.Dial(t.Context(), "old:1")
 		must(t, err)
 		far, err := l.Accept()
@@ -47,7 +49,7 @@ func TestNetworkFaults(t *testing.T) {
 		_, err = near.Write([]byte{1})
 		must(t, err)
 		read(os.ErrDeadlineExceeded)
-		r.Net.Heal(Everyone, "old:1")
+		r.Net.Heal(inproc.Everyone, "old:1")
 		read(nil)
 		r.Net.Cut("client", "old:1")
 		read(syscall.ECONNRESET)
@@ -60,7 +62,7 @@ func TestNetworkFaults(t *testing.T) {
 }
 
 func TestClusterOutlivesANode(t *testing.T) {
-	Run(t, func(r *Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		t, site := r.T, r.Cluster("site", 3, nil)
 		client := site.Client(kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("orders"),
 			kgo.ProducerBatchCompression(kgo.ZstdCompression()))
@@ -89,18 +91,18 @@ func TestClusterOutlivesANode(t *testing.T) {
 		var topic map[string]any
 		must(t, site.Get(leader, "/v1/topics/orders", &topic))
 		err = site.Post(leader, "/v1/nothing", nil)
-		if status, ok := errors.AsType[*StatusError](err); !ok || status.Status < http.StatusBadRequest {
+		if status, ok := errors.AsType[*inproc.StatusError](err); !ok || status.Status < http.StatusBadRequest {
 			t.Fatalf("got %v for an unknown route", err)
 		}
 	})
 }
 
 func TestJudgeReadsChronik(t *testing.T) {
-	Run(t, func(r *Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		t, source := r.T, r.Kafka("old", kafkamodel.Options{})
 		site, other := r.Cluster("site", 1, nil), r.Cluster("other", 1, nil)
 		when := time.Now()
-		for cluster, value := range map[*Cluster]string{site: "1", other: "2"} {
+		for cluster, value := range map[*inproc.Cluster]string{site: "1", other: "2"} {
 			client := cluster.Client(kgo.AllowAutoTopicCreation(), kgo.DisableIdempotentWrite())
 			record := &kgo.Record{Topic: "orders", Key: []byte("a"), Value: []byte(value), Timestamp: when}
 			must(t, client.ProduceSync(t.Context(), record).FirstErr())
@@ -119,7 +121,7 @@ func TestJudgeReadsChronik(t *testing.T) {
 
 func TestCompare(t *testing.T) {
 	// Each text is a record at the next offset, and "-" is a gap.
-	log := func(texts string) (l Log) {
+	log := func(texts string) (l inproc.Log) {
 		for _, r := range kafkamodel.Parse(strings.Fields(texts)...) {
 			r.Offset = l.End
 			l.End++
@@ -130,29 +132,30 @@ func TestCompare(t *testing.T) {
 		l.Stable = l.End
 		return l
 	}
-	changed := func(change func(*kafkamodel.Record)) Log {
+	changed := func(change func(*kafkamodel.Record)) inproc.Log {
 		l := log("a=1 b=1 a=")
 		change(&l.Records[1])
 		return l
 	}
 	for i, c := range []struct {
-		copied  Log
-		lenient []Leniency
+		copied  inproc.Log
+		lenient []inproc.Leniency
 		want    string
 	}{
 		{log("a=1 b=1 a="), nil, "<nil>"},
 		{log("a=1 b=1"), nil, "the end is 3 in the source and 2"},
-		{log("a=1 b=1"), []Leniency{Prefix}, "<nil>"},
-		{log("a=1 b=1 a= c=1"), []Leniency{Prefix}, "the end is 3 in the source and 4"},
+		{log("a=1 b=1"), []inproc.Leniency{inproc.Prefix}, "<nil>"},
+		{log("a=1 b=1 a= c=1"), []inproc.Leniency{inproc.Prefix}, "the end is 3 in the source and 4"},
 		{log("- b=1 a="), nil, "offset 0 is missing"},
-		{log("- b=1 -"), []Leniency{Compacted}, "<nil>"},
-		{log("a=1 b=1 -"), []Leniency{Compacted}, "offset 2 is missing"},
-		{log("a=1 - a="), []Leniency{Compacted}, "offset 1 is missing"},
+		{log("- b=1 -"), []inproc.Leniency{inproc.Compacted}, "<nil>"},
+		{log("a=1 b=1 -"), []inproc.Leniency{inproc.Compacted}, "offset 2 is missing"},
+		{log("a=1 - a="), []inproc.Leniency{inproc.Compacted}, "offset 1 is missing"},
 		{changed(func(r *kafkamodel.Record) { r.Epoch++ }), nil, "offset 1 differs"},
 		{changed(func(r *kafkamodel.Record) { r.Time++ }), nil, "offset 1 differs"},
 		{changed(func(r *kafkamodel.Record) { r.Aborted = true }), nil, "offset 1 differs"},
 	} {
-		if got := fmt.Sprint(Compare(log("a=1 b=1 a="), c.copied, c.lenient...)); !strings.HasPrefix(got, c.want) {
+		if got := fmt.Sprint(inproc.Compare(log("a=1 b=1 a="), c.copied, c.lenient...)); !strings.HasPrefix(got,
+			c.want) {
 			t.Errorf("case %d: got %q, want %q", i, got, c.want)
 		}
 	}
@@ -162,7 +165,7 @@ func TestCompare(t *testing.T) {
 func TestTenIdleMinutes(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
-			Run(t, func(r *Env) {
+			inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 				site := r.Cluster("site", nodes, nil)
 				time.Sleep(10 * time.Minute)
 				must(r.T, site.Get(1, "/readyz", nil))

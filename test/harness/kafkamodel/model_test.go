@@ -16,6 +16,7 @@ import (
 
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/kafkamodel"
+	"chronik/test/harness/testnode"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -30,7 +31,7 @@ func expect(r *inproc.Env, want string, got ...any) {
 
 func inBothFlavours(t *testing.T, test func(*inproc.Env, kafkamodel.Flavour)) {
 	for name, flavour := range map[string]kafkamodel.Flavour{"4.x": kafkamodel.Kafka4, "2.2": kafkamodel.Kafka22} {
-		t.Run(name, func(t *testing.T) { inproc.Run(t, func(r *inproc.Env) { test(r, flavour) }) })
+		t.Run(name, func(t *testing.T) { inproc.Run(t, testnode.Start, func(r *inproc.Env) { test(r, flavour) }) })
 	}
 }
 
@@ -135,7 +136,7 @@ func TestLogChanges(t *testing.T) {
 }
 
 func TestDescriptionsAndFaults(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		k := r.Kafka("old", kafkamodel.Options{Brokers: 2, Settings: map[string]string{"retention.ms": "9"}})
 		p := k.CreateTopic("t", 1).Partition(0)
 		p.Append("1")
@@ -174,7 +175,7 @@ func TestDescriptionsAndFaults(t *testing.T) {
 }
 
 func TestFetchSession(t *testing.T) {
-	inproc.Run(t, func(r *inproc.Env) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		k := r.Kafka("old", kafkamodel.Options{})
 		p := k.CreateTopic("t", 1).Partition(0)
 		p.Append("1", "2")

@@ -24,7 +24,7 @@ import (
 // access is the load of users and ACLs. Users appear, get the right to read, lose it in one of several ways, and try to
 // read from every node all the time. Meanwhile the ACL mode changes. The other clients of the run do not log in: an ACL
 // allows them everything, so a wrong refusal also ends the run of their producers. One of accessEvery runs has this
-// load, and none of the fixed seeds of 'make sim-ci', which must stay fast.
+// load, and none of the fixed seeds of 'make sim WHAT=ci', which must stay fast.
 type access struct {
 	w            *world
 	wg           sync.WaitGroup

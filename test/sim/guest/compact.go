@@ -17,8 +17,8 @@ import (
 )
 
 // compaction is the load of a compacted topic: a client writes and deletes a few keys, passes run all the time, and a
-// reader reads from the start. One of compactionEvery runs has it, and none of the fixed seeds of 'make sim-ci', which
-// must stay fast.
+// reader reads from the start. One of compactionEvery runs has it, and none of the fixed seeds of 'make sim WHAT=ci',
+// which must stay fast.
 type compaction struct {
 	w  *world
 	wg sync.WaitGroup

@@ -23,8 +23,8 @@ const (
 )
 
 // transactions are the clients that use transactions: producers, and a consumer group that copies the load's records.
-// They run in one of transactionsEvery runs, because their groups make a run longer. The fixed seeds of 'make sim-ci'
-// have none: they must stay fast.
+// They run in one of transactionsEvery runs, because their groups make a run longer. The fixed seeds of 'make sim
+// WHAT=ci' have none: they must stay fast.
 type transactions struct {
 	w  *world
 	wg sync.WaitGroup

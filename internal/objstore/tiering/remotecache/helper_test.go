@@ -12,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"go.uber.org/goleak"
+
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/base/testkit"
@@ -221,4 +223,8 @@ func took(f func()) time.Duration {
 	began := time.Now()
 	f()
 	return time.Since(began)
+}
+
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m)
 }

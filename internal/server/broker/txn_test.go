@@ -51,15 +51,15 @@ type txnCluster struct {
 	topics        byte
 }
 
-func newTxnCluster(t *testing.T) *txnCluster {
-	t.Helper()
-	c := &txnCluster{trio: newTrio(t)}
+func newTxnCluster(nodes *trio) *txnCluster {
+	nodes.t.Helper()
+	c := &txnCluster{trio: nodes}
 	for i := 1; i <= 3; i++ {
-		c.cfg[i].Txn.Partitions = 1
-		c.cfg[i].Cluster.BalanceLeaders = false
-		c.net[i].Receive = func(h transport.Handler) transport.Handler { return lossy{h, c, int32(i)} }
+		c.config(i).Txn.Partitions = 1
+		c.config(i).Cluster.BalanceLeaders = false
+		c.Node(i).Net.Receive = func(h transport.Handler) transport.Handler { return lossy{h, c, int32(i)} }
 	}
-	c.start(1, 2, 3)
+	c.Start(1, 2, 3)
 	c.serving(1, 2, 3)
 	return c
 }
@@ -68,7 +68,7 @@ func newTxnCluster(t *testing.T) *txnCluster {
 func (c *txnCluster) create(name string, nodes ...ident.NodeID) ident.RaftGroupID {
 	c.t.Helper()
 	c.topics++
-	s := c.b[1].session()
+	s := c.session(1)
 	nt := metadata.NewTopic{Name: name, ID: metadata.TopicID{c.topics}, Assignments: [][]ident.NodeID{nodes}}
 	res, err := s.controller.Submit(c.t.Context(), &metadata.CreateTopics{Topics: []metadata.NewTopic{nt}})
 	if err != nil {
@@ -84,17 +84,14 @@ func (c *txnCluster) create(name string, nodes ...ident.NodeID) ident.RaftGroupI
 func (c *txnCluster) lead(g ident.RaftGroupID, node int) {
 	c.t.Helper()
 	eventually(c.t, "another leader", func() error {
-		heir := c.b[node].session().host.Replica(g)
+		heir := c.session(node).host.Replica(g)
 		switch {
 		case heir == nil:
 			return errors.New("no replica")
 		case heir.IsLeader():
 			return nil
 		}
-		for _, b := range c.b {
-			if b == nil {
-				continue
-			}
+		for _, b := range c.brokers() {
 			if r := b.session().host.Replica(g); r != nil && r.IsLeader() {
 				r.TransferLeadership(heir.ID())
 			}
@@ -105,17 +102,7 @@ func (c *txnCluster) lead(g ident.RaftGroupID, node int) {
 
 func (c *txnCluster) client(opts ...kgo.Opt) *kgo.Client {
 	c.t.Helper()
-	var seeds []string
-	for i := 1; i <= 3; i++ {
-		seeds = append(seeds, c.cfg[i].Kafka.Listen)
-	}
-	cl, err := kgo.NewClient(append(opts, kgo.SeedBrokers(seeds...),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))...)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.t.Cleanup(cl.Close)
-	return cl
+	return c.Client(append(opts, kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))...)
 }
 
 // settled waits until the given node, which leads the shard, has no transaction that is open or decided. A former
@@ -123,7 +110,7 @@ func (c *txnCluster) client(opts ...kgo.Opt) *kgo.Client {
 func (c *txnCluster) settled(leader int) {
 	c.t.Helper()
 	eventually(c.t, "all transactions are settled", func() error {
-		for _, co := range c.b[leader].session().served.txnCoordinators.All() {
+		for _, co := range c.session(leader).served.txnCoordinators.All() {
 			all, err := co.List()
 			if err == nil && !slices.ContainsFunc(all, func(s txn.Status) bool { return s.Phase != txn.PhaseIdle }) {
 				return nil
@@ -173,97 +160,99 @@ func (c *txnCluster) committed(topic string, want ...string) {
 }
 
 func TestTransactions(t *testing.T) {
-	t.Parallel()
-	c := newTxnCluster(t)
-	for i, topic := range []string{"a", "b", "c"} {
-		c.lead(c.create(topic, 1, 2, 3), i+1)
-	}
-	cl := c.client(kgo.TransactionalID("x"))
-	for _, tx := range []struct {
-		value string
-		end   kgo.TransactionEndTry
-	}{{"1", kgo.TryCommit}, {"2", kgo.TryAbort}, {"3", kgo.TryCommit}} {
-		if err := c.transact(cl, tx.value, tx.end, "a", "b", "c"); err != nil {
+	inVirtualTime(t, 3, func(t *testing.T, nodes *trio) {
+		c := newTxnCluster(nodes)
+		for i, topic := range []string{"a", "b", "c"} {
+			c.lead(c.create(topic, 1, 2, 3), i+1)
+		}
+		cl := c.client(kgo.TransactionalID("x"))
+		for _, tx := range []struct {
+			value string
+			end   kgo.TransactionEndTry
+		}{{"1", kgo.TryCommit}, {"2", kgo.TryAbort}, {"3", kgo.TryCommit}} {
+			if err := c.transact(cl, tx.value, tx.end, "a", "b", "c"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.committed("a", "1", "3")
+
+		t.Log("a new instance fences the old one and aborts its transaction")
+		if err := cl.BeginTransaction(); err != nil {
 			t.Fatal(err)
 		}
-	}
-	c.committed("a", "1", "3")
+		if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "b", Value: []byte("4")}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		successor := c.client(kgo.TransactionalID("x"))
+		if err := c.transact(successor, "5", kgo.TryCommit, "b"); err != nil {
+			t.Fatal(err)
+		}
+		if err := cl.EndTransaction(t.Context(), kgo.TryCommit); !errors.Is(err, kerr.ProducerFenced) &&
+			!errors.Is(err, kerr.InvalidProducerEpoch) {
+			t.Errorf("commit of the old instance: %v", err)
+		}
+		c.committed("b", "1", "3", "5")
 
-	t.Log("a new instance fences the old one and aborts its transaction")
-	if err := cl.BeginTransaction(); err != nil {
-		t.Fatal(err)
-	}
-	if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "b", Value: []byte("4")}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-	successor := c.client(kgo.TransactionalID("x"))
-	if err := c.transact(successor, "5", kgo.TryCommit, "b"); err != nil {
-		t.Fatal(err)
-	}
-	if err := cl.EndTransaction(t.Context(), kgo.TryCommit); !errors.Is(err, kerr.ProducerFenced) &&
-		!errors.Is(err, kerr.InvalidProducerEpoch) {
-		t.Errorf("commit of the old instance: %v", err)
-	}
-	c.committed("b", "1", "3", "5")
-
-	t.Log("a transaction that lasts too long is aborted")
-	slow := c.client(kgo.TransactionalID("slow"), kgo.TransactionTimeout(time.Second))
-	if err := slow.BeginTransaction(); err != nil {
-		t.Fatal(err)
-	}
-	if err := slow.ProduceSync(t.Context(), &kgo.Record{Topic: "c", Value: []byte("6")}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-	c.committed("c", "1", "3")
-	if err := slow.EndTransaction(t.Context(), kgo.TryCommit); err == nil {
-		t.Error("the commit after the timeout succeeds")
-	}
+		t.Log("a transaction that lasts too long is aborted")
+		slow := c.client(kgo.TransactionalID("slow"), kgo.TransactionTimeout(time.Second))
+		if err := slow.BeginTransaction(); err != nil {
+			t.Fatal(err)
+		}
+		if err := slow.ProduceSync(t.Context(), &kgo.Record{Topic: "c", Value: []byte("6")}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		c.committed("c", "1", "3")
+		if err := slow.EndTransaction(t.Context(), kgo.TryCommit); err == nil {
+			t.Error("the commit after the timeout succeeds")
+		}
+	})
 }
 
 // The coordinator's leader changes at each stage behind the decision.
 func TestLongNextCoordinatorCompletesTheTransaction(t *testing.T) {
 	testkit.Long(t)
-	t.Parallel()
-	c := newTxnCluster(t)
-	c.lead(c.create("a", 1, 2, 3), 1)
-	cl := c.client(kgo.TransactionalID("x"))
-	if err := c.transact(cl, "begin", kgo.TryCommit, "a"); err != nil {
-		t.Fatal(err)
-	}
-	shard := c.b[1].session().meta.Image().TxnCoordinators[0].RaftGroup
-	want := []string{"begin"}
-	for _, stage := range []struct {
-		name      string
-		lose, end func()
-	}{
-		{"no marker has arrived", func() { c.loseMarkers.Store(true) }, func() { c.loseMarkers.Store(false) }},
-		{
-			"the marker is applied, its answer is lost", func() { c.loseAnswersTo.Store(2) },
-			func() { c.loseAnswersTo.Store(0) },
-		},
-		{"the transaction may be settled, but not in the log", func() {}, func() {}},
-	} {
-		for _, outcome := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort} {
-			t.Logf("%s, commit %v", stage.name, outcome)
-			c.lead(shard, 2)
-			c.settled(2)
-			stage.lose()
-			value := fmt.Sprint(stage.name, outcome)
-			if err := c.transact(cl, value, outcome, "a"); err != nil {
-				t.Fatal(err)
-			}
-			if outcome {
-				want = append(want, value)
-			}
-			c.lead(shard, 3)
-			stage.end()
-			if err := c.transact(cl, "after "+value, kgo.TryCommit, "a"); err != nil {
-				t.Fatal(err)
-			}
-			want = append(want, "after "+value)
+	inVirtualTime(t, 3, func(t *testing.T, nodes *trio) {
+		c := newTxnCluster(nodes)
+		c.lead(c.create("a", 1, 2, 3), 1)
+		cl := c.client(kgo.TransactionalID("x"))
+		if err := c.transact(cl, "begin", kgo.TryCommit, "a"); err != nil {
+			t.Fatal(err)
 		}
-	}
-	c.committed("a", want...)
+		shard := c.session(1).meta.Image().TxnCoordinators[0].RaftGroup
+		want := []string{"begin"}
+		for _, stage := range []struct {
+			name      string
+			lose, end func()
+		}{
+			{"no marker has arrived", func() { c.loseMarkers.Store(true) }, func() { c.loseMarkers.Store(false) }},
+			{
+				"the marker is applied, its answer is lost", func() { c.loseAnswersTo.Store(2) },
+				func() { c.loseAnswersTo.Store(0) },
+			},
+			{"the transaction may be settled, but not in the log", func() {}, func() {}},
+		} {
+			for _, outcome := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort} {
+				t.Logf("%s, commit %v", stage.name, outcome)
+				c.lead(shard, 2)
+				c.settled(2)
+				stage.lose()
+				value := fmt.Sprint(stage.name, outcome)
+				if err := c.transact(cl, value, outcome, "a"); err != nil {
+					t.Fatal(err)
+				}
+				if outcome {
+					want = append(want, value)
+				}
+				c.lead(shard, 3)
+				stage.end()
+				if err := c.transact(cl, "after "+value, kgo.TryCommit, "a"); err != nil {
+					t.Fatal(err)
+				}
+				want = append(want, "after "+value)
+			}
+		}
+		c.committed("a", want...)
+	})
 }
 
 // A participant without a leader stops the next transaction of the id, until it returns or its topic is deleted.
@@ -271,21 +260,21 @@ func TestLongParticipantWithoutALeader(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	for _, deleted := range []bool{false, true} {
-		c := newTxnCluster(t)
+		c := newTxnCluster(newTrio(t))
 		c.create("a", 3)
 		c.create("b", 1, 2, 3)
 		cl := c.client(kgo.TransactionalID("x"))
 		if err := c.transact(cl, "1", kgo.TryCommit, "a", "b"); err != nil {
 			t.Fatal(err)
 		}
-		shard := c.b[1].session().meta.Image().TxnCoordinators[0].RaftGroup
+		shard := c.session(1).meta.Image().TxnCoordinators[0].RaftGroup
 		c.lead(shard, 1)
 		c.settled(1)
 		c.loseMarkers.Store(true)
 		if err := c.transact(cl, "2", kgo.TryCommit, "a", "b"); err != nil {
 			t.Fatal(err)
 		}
-		c.stop(3)
+		c.Stop(3)
 		c.loseMarkers.Store(false)
 		next := make(chan error, 1)
 		go func() { next <- c.transact(cl, "3", kgo.TryCommit, "b") }()
@@ -295,12 +284,12 @@ func TestLongParticipantWithoutALeader(t *testing.T) {
 		case <-time.After(2 * time.Second):
 		}
 		if deleted {
-			if _, err := c.b[1].session().controller.Submit(t.Context(),
+			if _, err := c.session(1).controller.Submit(t.Context(),
 				&metadata.DeleteTopics{Topics: []metadata.TopicRef{{Name: "a"}}}); err != nil {
 				t.Fatal(err)
 			}
 		} else {
-			c.start(3)
+			c.Start(3)
 		}
 		if err := <-next; err != nil {
 			t.Error(err)
@@ -315,63 +304,59 @@ func TestLongParticipantWithoutALeader(t *testing.T) {
 // Rule T16: participants ask about transactions that are open for long. Those that continue stay open. Unknown ones,
 // and those of a shard that does not exist any more, are aborted.
 func TestForgottenTransactionsEnd(t *testing.T) {
-	t.Parallel()
-	c := newTxnCluster(t)
-	g := c.create("a", 1, 2, 3)
-	cl := c.client(kgo.TransactionalID("x"))
-	if err := c.transact(cl, "1", kgo.TryCommit, "a"); err != nil {
-		t.Fatal(err)
-	}
-	c.lead(g, 1)
-	c.lead(c.b[1].session().meta.Image().TxnCoordinators[0].RaftGroup, 2)
-	s := c.b[1].session()
-	p := s.served.partitions.Get(g)
-	for i, shard := range []int32{0, 7} {
-		b := record.Builder{Transactional: true}
-		b.SetProducer(int64(900+i), 0, 0)
-		b.Append(record.Record{Timestamp: time.Now().UnixMilli(), Value: []byte("forgotten")})
-		batch, err := b.Build()
-		if err != nil {
+	inVirtualTime(t, 3, func(t *testing.T, nodes *trio) {
+		c := newTxnCluster(nodes)
+		g := c.create("a", 1, 2, 3)
+		cl := c.client(kgo.TransactionalID("x"))
+		if err := c.transact(cl, "1", kgo.TryCommit, "a"); err != nil {
 			t.Fatal(err)
 		}
-		done := make(chan error, 1)
-		opt := partition.AppendOptions{
-			Acks: -1, TxnRef: txnmarker.TxnRef{Shard: shard, Number: txnmarker.Number{Term: 1, Index: 1}},
+		c.lead(g, 1)
+		c.lead(c.session(1).meta.Image().TxnCoordinators[0].RaftGroup, 2)
+		s := c.session(1)
+		p := s.served.partitions.Get(g)
+		for i, shard := range []int32{0, 7} {
+			b := record.Builder{Transactional: true}
+			b.SetProducer(int64(900+i), 0, 0)
+			b.Append(record.Record{Timestamp: time.Now().UnixMilli(), Value: []byte("forgotten")})
+			batch, err := b.Build()
+			if err != nil {
+				t.Fatal(err)
+			}
+			done := make(chan error, 1)
+			opt := partition.AppendOptions{
+				Acks: -1, TxnRef: txnmarker.TxnRef{Shard: shard, Number: txnmarker.Number{Term: 1, Index: 1}},
+			}
+			p.Append(batch, opt, func(res partition.AppendResult) { done <- res.Err })
+			if err := <-done; err != nil {
+				t.Fatal(err)
+			}
 		}
-		p.Append(batch, opt, func(res partition.AppendResult) { done <- res.Err })
-		if err := <-done; err != nil {
+		if err := cl.BeginTransaction(); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := cl.BeginTransaction(); err != nil {
-		t.Fatal(err)
-	}
-	if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "a", Value: []byte("2")}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "one transaction is open", func() error {
-		s.txns.AskAbout(t.Context(), 0)
-		if open := p.Open(0); len(open) != 1 {
-			return fmt.Errorf("%+v", open)
+		if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "a", Value: []byte("2")}).FirstErr(); err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		eventually(t, "one transaction is open", func() error {
+			s.txns.AskAbout(t.Context(), 0)
+			if open := p.Open(0); len(open) != 1 {
+				return fmt.Errorf("%+v", open)
+			}
+			return nil
+		})
+		if err := cl.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
+			t.Fatal(err)
+		}
+		c.committed("a", "1", "2")
 	})
-	if err := cl.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
-		t.Fatal(err)
-	}
-	c.committed("a", "1", "2")
 }
 
 // Rule T15: only an Image that is newer than a participant shows that it was deleted.
 func TestMarkersForDeletedParticipants(t *testing.T) {
+	t.Parallel()
 	b := standalone(t, testConfig(t, nil), vfs.NewCrashableMem())
-	s := b.session()
-	eventually(t, "the node serves", func() error {
-		if s = b.session(); s == nil || !s.serving.Load() {
-			return errors.New("not yet")
-		}
-		return nil
-	})
+	s := serves(t, b)
 	adm := kadm.NewClient(client(t, b.opt.Config))
 	if _, err := adm.CreateTopic(t.Context(), 1, 1, nil, "a"); err != nil {
 		t.Fatal(err)

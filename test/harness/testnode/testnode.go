@@ -1,0 +1,20 @@
+// Package testnode starts whole nodes for package inproc. That package cannot import package broker itself, because
+// the tests inside package broker use it too.
+package testnode
+
+import (
+	"context"
+
+	"chronik/internal/server/broker"
+	"chronik/test/harness/inproc"
+)
+
+// Start is an inproc.StartFunc.
+func Start(n inproc.Node) (inproc.Process, error) {
+	return broker.Start(context.Background(), broker.Options{
+		Config: n.Config, Log: n.Log, Version: "test", FS: n.FS, Bucket: n.Store, Net: broker.Net(n.Net), Wall: n.Wall,
+	})
+}
+
+// Broker returns a running node of a cluster.
+func Broker(c *inproc.Cluster, id int) *broker.Broker { return c.Node(id).Process.(*broker.Broker) }

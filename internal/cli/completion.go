@@ -21,8 +21,7 @@ import (
 func newCompletion() *cobra.Command {
 	var plain bool
 	c := &cobra.Command{
-		Use:       "completion SHELL",
-		Short:     "print a script that completes command lines in a shell",
+		Use: "completion SHELL", Short: "print a script that completes command lines in a shell",
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
 		ValidArgs: []string{"bash", "zsh", "fish", "powershell"},
 		Long: `Print a script that completes commands, flags, their values, topics, consumer groups, transactional ids and subjects.

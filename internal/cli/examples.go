@@ -6,145 +6,131 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// examples has an example for each command, by its path. exampleOrder in test/cli names those that a test runs on the
-// cluster of 'chronik dev'.
-var examples = []struct{ command, text string }{
-	{"dev", "chronik dev --nodes 3"},
-	{"dev ps", "chronik dev ps"},
-	{
-		"user create", "chronik user create admin --superuser --local /var/lib/chronik\nchronik user create billing " +
-			"--print java",
-	},
-	{"user list", "chronik user list"},
-	{"user password", "chronik user password billing --password-file new-password"},
-	{"user alter", "chronik user alter alice --superuser=false"},
-	{"user disconnect", "chronik user disconnect billing"},
-	{"user delete", "chronik user delete billing"},
-	{"security check", "chronik security check --since 1h"},
-	{"topic create", "chronik topic create orders --partitions 3 --config retention.ms=1d"},
-	{"topic list", "chronik topic list -o wide"},
-	{
-		"produce", "echo '42;paid' | chronik produce orders --key-separator ';'\necho " +
-			"'{\"key\":\"42\",\"value\":null}' | chronik produce orders --input json\nprintf '43\\n44\\n' | chronik " +
-			"produce orders --transactional-id payments",
-	},
-	{
-		"consume", "chronik consume orders --from-beginning --exit-at-end --format '%k %v'\nchronik consume orders " +
-			"--group billing --max 1",
-	},
-	{"topic describe", "chronik topic describe orders"},
-	{"topic compact", "chronik topic compact prices --wait"},
-	{
-		"topic alter", "chronik topic alter orders --partitions 6 --config retention.ms=7d\nchronik topic alter " +
-			"orders --replication-factor 3",
-	},
-	{"verify", "chronik verify orders"},
-	{"status", "chronik status\nchronik status -o wide"},
-	{"health", "chronik health --wait 1m"},
-	{"group list", "chronik group list"},
-	{"group describe", "chronik group describe billing\nchronik group describe billing --members"},
-	{
-		"group reset", "chronik group reset billing --topic orders --to 2h --dry-run\nchronik group reset billing " +
-			"--topic orders --shift-by -1",
-	},
-	{"group delete", "chronik group delete billing"},
-	{"group alter", "chronik group alter jobs --config share.auto.offset.reset=earliest"},
-	{"group settings", "chronik group settings jobs"},
-	{"txn list", "chronik txn list"},
-	{"txn describe", "chronik txn describe payments"},
-	{"txn abort", "chronik txn abort payments"},
-	{"acl mode", "chronik acl mode audit"},
-	{
-		"acl add", "chronik acl add --user billing --consume orders --group billing\nchronik acl add --user shop " +
-			"--produce shop- --prefix",
-	},
-	{"acl list", "chronik acl list --user billing"},
-	{"acl explain", "chronik acl explain --user billing --produce orders"},
-	{"acl denied", "chronik acl denied"},
-	{"acl remove", "chronik acl remove --user billing --consume orders"},
-	{
-		"quota set", "chronik quota set --user billing --consume 10MB\nchronik quota set --client-id '*' --produce " +
-			"50MB\nchronik quota set --ip 10.0.0.7 --connections 20",
-	},
-	{"quota list", "chronik quota list"},
-	{"quota remove", "chronik quota remove --user billing"},
-	{"snapshot create", "chronik snapshot create orders"},
-	{"snapshot list", "chronik snapshot list orders"},
-	{"snapshot forget", "chronik snapshot forget orders"},
-	{"snapshot show", "chronik snapshot show orders-0 --from file:///backup/chronik"},
-	{"snapshot verify", "chronik snapshot verify --from file:///backup/chronik"},
-	{"snapshot download", "chronik snapshot download orders-0 --from file:///backup/chronik --to orders-0"},
-	{"cluster rebalance", "chronik cluster rebalance --dry-run"},
-	{"bench produce", "chronik bench produce orders --seconds 2"},
-	{"topic clone", "chronik topic clone orders orders-test"},
-	{"topic delete", "chronik topic delete orders"},
-	{"dev kill", "chronik dev kill 3"},
-	{"dev wipe", "chronik dev wipe 3"},
-	{"dev restart", "chronik dev restart 3"},
-	{"cluster drain", "chronik cluster drain 4 --dry-run\nchronik cluster drain 4"},
-	{"cluster remove-node", "chronik cluster remove-node 4"},
-	{"cluster recover", "chronik cluster recover --data-dir /var/lib/chronik --dry-run"},
-	{"cluster release", "chronik cluster release --dry-run"},
-	{"restore", "chronik restore --from file:///backup/chronik --data-dir /var/lib/chronik --node-id 1 --dry-run"},
-	{
-		"topic restore", "chronik topic restore orders --at last --as orders-restored --dry-run\n" +
-			"chronik topic restore orders --at last\n" +
-			"chronik topic restore orders --at '2026-12-22 14:29' --as orders-1429",
-	},
-	{"config print", "chronik config print --set log.level=debug"},
-	{"config check", "chronik config check --data-dir data/new"},
-	{"config reference", "chronik config reference"},
-	{
-		"mirror create", "chronik mirror create old --from kafka1:9092,kafka2:9092 --exclude 'tmp-*' --dry-run\n" +
-			"chronik mirror create old --from kafka1:9092,kafka2:9092 --exclude 'tmp-*'",
-	},
-	{"mirror status", "chronik mirror status old\nchronik mirror status old orders"},
-	{"mirror verify", "chronik mirror verify old orders"},
-	{"mirror promote", "chronik mirror promote old orders --close-source"},
-	{"mirror failover", "chronik mirror failover old --all"},
-	{"mirror forward", "chronik mirror forward old on"},
-	{"mirror pause", "chronik mirror pause old --all"},
-	{"mirror resume", "chronik mirror resume old --all"},
-	{"mirror recopy", "chronik mirror recopy old carts"},
-	{"mirror alter", "chronik mirror alter old --max-rate 20MB"},
-	{"mirror delete", "chronik mirror delete old"},
-	{
-		"schema register", "chronik schema register orders-value order.avsc\nchronik schema register invoices-value " +
-			"invoice.proto --reference shop/money.proto=money:1",
-	},
-	{"schema check", "chronik schema check orders-value order.avsc"},
-	{"schema list", "chronik schema list --registry http://127.0.0.1:8081"},
-	{"schema show", "chronik schema show orders-value --version 1 --text\nchronik schema show 7"},
-	{"schema level", "chronik schema level\nchronik schema level orders-value --set FULL_TRANSITIVE"},
-	{"schema mode", "chronik schema mode --set READONLY"},
-	{"schema delete", "chronik schema delete orders-value --version 2"},
-	{"schema verify", "chronik schema verify --against http://old:8081"},
-	{"schema takeover", "chronik schema takeover"},
-	{"schema import", "chronik schema import --from https://old:8081 --from-client old.properties"},
-	{"cert ca", "chronik cert ca --out ca"},
-	{"cert node", "chronik cert node --ca ca --node-id 1 --advertised-addr kafka-1.example.com --out node-1"},
-	{"cert client", "chronik cert client billing --ca ca --out billing"},
-	{"cert show", "chronik cert show node-1/node.crt"},
-	{"cert revoke", "chronik cert revoke billing/client.pem"},
-	{"start", "chronik start --data-dir data --kafka-addr 127.0.0.1:9092"},
-	{"demo", "chronik demo"},
-	{"bench limit", "chronik bench limit --seconds 1"},
-	{"bench compact", "chronik bench compact --bytes 100MB --distinct 0.01"},
-	{"bench mirror", "chronik bench mirror --from kafka1:9092 --seconds 5"},
-	{"bench tier", "chronik bench tier --bytes 400MB --segment-bytes 4MiB"},
-	{"bench snapshot", "chronik bench snapshot --only stall"},
-	{"debug raftlog", "chronik debug raftlog data/raftlog/00000001.log"},
-	{"debug segment", "chronik debug segment 00000000000000000000.seg"},
-	{"debug snapshot", "chronik debug snapshot checkpoint"},
-	{"completion", "source <(chronik completion bash)"},
-	{"version", "chronik version"},
-}
+// examples has at least one line for each command. exampleOrder in test/cli names the commands whose examples a test
+// runs on the cluster of 'chronik dev'.
+const examples = `chronik dev --nodes 3
+chronik dev ps
+chronik user create admin --superuser --local /var/lib/chronik
+chronik user create billing --print java
+chronik user list
+chronik user password billing --password-file new-password
+chronik user alter alice --superuser=false
+chronik user disconnect billing
+chronik user delete billing
+chronik security check --since 1h
+chronik topic create orders --partitions 3 --config retention.ms=1d
+chronik topic list -o wide
+echo '42;paid' | chronik produce orders --key-separator ';'
+echo '{"key":"42","value":null}' | chronik produce orders --input json
+printf '43\n44\n' | chronik produce orders --transactional-id payments
+chronik consume orders --from-beginning --exit-at-end --format '%k %v'
+chronik consume orders --group billing --max 1
+chronik topic describe orders
+chronik topic compact prices --wait
+chronik topic alter orders --partitions 6 --config retention.ms=7d
+chronik topic alter orders --replication-factor 3
+chronik verify orders
+chronik status
+chronik status -o wide
+chronik health --wait 1m
+chronik group list
+chronik group describe billing
+chronik group describe billing --members
+chronik group reset billing --topic orders --to 2h --dry-run
+chronik group reset billing --topic orders --shift-by -1
+chronik group delete billing
+chronik group alter jobs --config share.auto.offset.reset=earliest
+chronik group settings jobs
+chronik txn list
+chronik txn describe payments
+chronik txn abort payments
+chronik acl mode audit
+chronik acl add --user billing --consume orders --group billing
+chronik acl add --user shop --produce shop- --prefix
+chronik acl list --user billing
+chronik acl explain --user billing --produce orders
+chronik acl denied
+chronik acl remove --user billing --consume orders
+chronik quota set --user billing --consume 10MB
+chronik quota set --client-id '*' --produce 50MB
+chronik quota set --ip 10.0.0.7 --connections 20
+chronik quota list
+chronik quota remove --user billing
+chronik snapshot create orders
+chronik snapshot list orders
+chronik snapshot forget orders
+chronik snapshot show orders-0 --from file:///backup/chronik
+chronik snapshot verify --from file:///backup/chronik
+chronik snapshot download orders-0 --from file:///backup/chronik --to orders-0
+chronik cluster rebalance --dry-run
+chronik bench produce orders --seconds 2
+chronik topic clone orders orders-test
+chronik topic delete orders
+chronik dev kill 3
+chronik dev wipe 3
+chronik dev restart 3
+chronik cluster drain 4 --dry-run
+chronik cluster drain 4
+chronik cluster remove-node 4
+chronik cluster recover --data-dir /var/lib/chronik --dry-run
+chronik cluster release --dry-run
+chronik restore --from file:///backup/chronik --data-dir /var/lib/chronik --node-id 1 --dry-run
+chronik topic restore orders --at last --as orders-restored --dry-run
+chronik topic restore orders --at last
+chronik topic restore orders --at '2026-12-22 14:29' --as orders-1429
+chronik config print --set log.level=debug
+chronik config check --data-dir data/new
+chronik config reference
+chronik mirror create old --from kafka1:9092,kafka2:9092 --exclude 'tmp-*' --dry-run
+chronik mirror create old --from kafka1:9092,kafka2:9092 --exclude 'tmp-*'
+chronik mirror status old
+chronik mirror status old orders
+chronik mirror verify old orders
+chronik mirror promote old orders --close-source
+chronik mirror failover old --all
+chronik mirror forward old on
+chronik mirror pause old --all
+chronik mirror resume old --all
+chronik mirror recopy old carts
+chronik mirror alter old --max-rate 20MB
+chronik mirror delete old
+chronik schema register orders-value order.avsc
+chronik schema register invoices-value invoice.proto --reference shop/money.proto=money:1
+chronik schema check orders-value order.avsc
+chronik schema list --registry http://127.0.0.1:8081
+chronik schema show orders-value --version 1 --text
+chronik schema show 7
+chronik schema level
+chronik schema level orders-value --set FULL_TRANSITIVE
+chronik schema mode --set READONLY
+chronik schema delete orders-value --version 2
+chronik schema verify --against http://old:8081
+chronik schema takeover
+chronik schema import --from https://old:8081 --from-client old.properties
+chronik cert ca --out ca
+chronik cert node --ca ca --node-id 1 --advertised-addr kafka-1.example.com --out node-1
+chronik cert client billing --ca ca --out billing
+chronik cert show node-1/node.crt
+chronik cert revoke billing/client.pem
+chronik start --data-dir data --kafka-addr 127.0.0.1:9092
+chronik demo
+chronik bench limit --seconds 1
+chronik bench compact --bytes 100MB --distinct 0.01
+chronik bench mirror --from kafka1:9092 --seconds 5
+chronik bench tier --bytes 400MB --segment-bytes 4MiB
+chronik bench snapshot --only stall
+chronik debug raftlog data/raftlog/00000001.log
+chronik debug segment 00000000000000000000.seg
+chronik debug snapshot checkpoint
+source <(chronik completion bash)
+chronik version`
 
-// addExamples adds the examples to the help of the commands.
+// addExamples adds each example to the help of the command that it runs.
 func addExamples(root *cobra.Command) {
-	for _, e := range examples {
-		if c, _, err := root.Find(strings.Fields(e.command)); err == nil {
-			c.Example = "  " + strings.ReplaceAll(e.text, "\n", "\n  ")
+	for line := range strings.SplitSeq(examples, "\n") {
+		_, args, _ := strings.Cut(line, "chronik ")
+		if c, _, err := root.Find(strings.Fields(args)); err == nil {
+			c.Example = strings.TrimPrefix(c.Example+"\n  "+line, "\n")
 		}
 	}
 }

@@ -24,20 +24,18 @@ func TestExamples(t *testing.T) {
 			t.Errorf("%s has no example in examples.go", c.CommandPath())
 		}
 	})
-	for _, e := range examples {
-		for line := range strings.Lines(e.text) {
-			at := strings.Index(line, "chronik ")
-			root := newRoot()
-			c, rest, err := root.Find(words(strings.TrimRight(line[at+len("chronik "):], ")\n")))
-			if err == nil {
-				err = c.ParseFlags(rest)
-			}
-			if err == nil {
-				err = c.ValidateArgs(c.Flags().Args())
-			}
-			if err != nil || c.CommandPath() != "chronik "+e.command {
-				t.Errorf("%s: %s: %v", e.command, line, err)
-			}
+	for line := range strings.Lines(examples) {
+		at := strings.Index(line, "chronik ")
+		root := newRoot()
+		c, rest, err := root.Find(words(strings.TrimRight(line[at+len("chronik "):], ")\n")))
+		if err == nil {
+			err = c.ParseFlags(rest)
+		}
+		if err == nil {
+			err = c.ValidateArgs(c.Flags().Args())
+		}
+		if err != nil || c.HasSubCommands() && c.Name() != "dev" {
+			t.Errorf("%s: %v", line, err)
 		}
 	}
 }

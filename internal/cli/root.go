@@ -75,8 +75,7 @@ func Run(ctx context.Context, args []string, in io.Reader, w, errw io.Writer) in
 
 func newRoot() *cobra.Command {
 	root := &cobra.Command{
-		Use:           "chronik",
-		Short:         "A Kafka-compatible streaming broker, a local cluster, and tools to administer clusters",
+		Use: "chronik", Short: "A Kafka-compatible streaming broker, a local cluster, and tools to administer clusters",
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Args:          cobra.NoArgs,

@@ -125,10 +125,8 @@ func newDenied(b *connect.Bootstrap) *cobra.Command {
 	var l ui.Listing
 	var since time.Duration
 	c := &cobra.Command{
-		Use:   "denied",
-		Short: "list the access that clients asked for and ACLs do not allow",
-		Long:  aclDeniedLong,
-		Args:  cobra.NoArgs,
+		Use: "denied", Short: "list the access that clients asked for and ACLs do not allow", Long: aclDeniedLong,
+		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cl, err := b.Cluster(c.Context())
 			if err != nil {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -22,6 +21,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/devcluster"
+	"chronik/internal/cli/ui"
 )
 
 // cluster is the temporary cluster of a benchmark.
@@ -41,9 +41,9 @@ func (b *cluster) restart(id int) error { return b.Start(id - 1) }
 // alive returns the ids of the nodes that run.
 func (b *cluster) alive() []int {
 	var ids []int
-	for i := range b.Nodes {
-		if b.Nodes[i].Alive() {
-			ids = append(ids, i+1)
+	for _, n := range b.Nodes {
+		if n.Alive() {
+			ids = append(ids, n.ID)
 		}
 	}
 	return ids
@@ -62,19 +62,53 @@ func (b *cluster) ask(ctx context.Context, id int, method, path string, into any
 	return nil
 }
 
-func (b *cluster) replicas(ctx context.Context, id int) (rs []api.Replica, err error) {
-	var all api.Replicas
-	err = b.ask(ctx, id, http.MethodGet, "/v1/replicas", &all)
-	return all.Replicas, err
+// replicas returns the replicas of some nodes.
+func (b *cluster) replicas(ctx context.Context, ids ...int) (all []api.Replica, err error) {
+	for _, id := range ids {
+		var got api.Replicas
+		if err := b.ask(ctx, id, http.MethodGet, "/v1/replicas", &got); err != nil {
+			return nil, err
+		}
+		for _, r := range got.Replicas {
+			r.Node = got.Node
+			all = append(all, r)
+		}
+	}
+	return all, nil
+}
+
+// replica returns a node's replica of partition 0 of a topic. It is empty if the node has none.
+func (b *cluster) replica(ctx context.Context, id int, topic string) (api.Replica, error) {
+	rs, err := b.replicas(ctx, id)
+	if i := slices.IndexFunc(rs, func(r api.Replica) bool { return r.RaftGroup == topic+"-0" }); i >= 0 {
+		return rs[i], nil
+	}
+	return api.Replica{}, err
+}
+
+// leaders returns the leader of each Raft group, by the group's name.
+func (b *cluster) leaders(ctx context.Context) (map[string]api.Replica, error) {
+	rs, err := b.replicas(ctx, b.alive()...)
+	return byRaftGroup(rs, isLeader), err
+}
+
+func isLeader(r api.Replica) bool { return r.Role == "leader" }
+
+// byRaftGroup returns the wanted replicas by the names of their Raft groups.
+func byRaftGroup(rs []api.Replica, wanted func(api.Replica) bool) map[string]api.Replica {
+	found := map[string]api.Replica{}
+	for _, r := range rs {
+		if wanted(r) {
+			found[r.RaftGroup] = r
+		}
+	}
+	return found
 }
 
 // snapshot has every running node take snapshots of a topic, or of all groups if topic is "".
 func (b *cluster) snapshot(ctx context.Context, topic string) error {
 	for _, id := range b.alive() {
-		path := "/v1/snapshots"
-		if topic != "" {
-			path += "?topic=" + url.QueryEscape(topic)
-		}
+		path := "/v1/snapshots" + ui.Either(topic == "", "", "?topic="+topic)
 		if err := b.ask(ctx, id, http.MethodPost, path, &api.CheckpointList{}); err != nil {
 			return err
 		}
@@ -110,7 +144,7 @@ func (b *cluster) metrics(ctx context.Context, ids ...int) (metrics, error) {
 	return sum, nil
 }
 
-// topic creates a topic with a replica on each node, and waits for its leaders.
+// topic creates a topic with a replica on each node, and waits for a leader.
 func (b *cluster) topic(ctx context.Context, name string, partitions int) error {
 	cl, err := b.client()
 	if err != nil {
@@ -120,26 +154,16 @@ func (b *cluster) topic(ctx context.Context, name string, partitions int) error 
 	if _, err := kadm.NewClient(cl).CreateTopic(ctx, int32(partitions), int16(len(b.Nodes)), nil, name); err != nil {
 		return fmt.Errorf("create topic %s: %w", name, err)
 	}
-	_, err = awaitLeaders(ctx, cl, name)
+	_, err = connect.AwaitTopic(ctx, cl, name, false)
 	return err
 }
 
 // leader returns the node that leads partition 0 of a topic.
 func (b *cluster) leader(ctx context.Context, topic string) (id int, err error) {
 	err = wait(ctx, time.Minute, topic+" has no leader", func() (bool, error) {
-		for _, n := range b.alive() {
-			rs, err := b.replicas(ctx, n)
-			if err != nil {
-				return false, err
-			}
-			for _, r := range rs {
-				if r.Topic == topic && r.Partition == 0 && r.Role == "leader" {
-					id = n
-					return true, nil
-				}
-			}
-		}
-		return false, nil
+		leaders, err := b.leaders(ctx)
+		id = int(leaders[topic+"-0"].Node)
+		return id != 0, err
 	})
 	return id, err
 }
@@ -148,24 +172,6 @@ func (b *cluster) client(opts ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(strings.Split(b.Bootstrap(), ",")...), kgo.MetadataMinAge(100 * time.Millisecond),
 	}, opts...)...)
-}
-
-// awaitLeaders waits until every partition of a topic has a leader, and returns the number of partitions.
-func awaitLeaders(ctx context.Context, cl *kgo.Client, topic string) (partitions int, err error) {
-	err = wait(ctx, 15*time.Second, "leaders of topic "+topic, func() (bool, error) {
-		ts, err := kadm.NewClient(cl).ListTopics(ctx, topic)
-		if err != nil {
-			return false, err
-		}
-		partitions = len(ts[topic].Partitions)
-		for _, p := range ts[topic].Partitions {
-			if p.Err != nil {
-				return false, p.Err
-			}
-		}
-		return partitions > 0, ts[topic].Err
-	})
-	return partitions, err
 }
 
 // wait calls done every 20 ms until it returns true, and fails after limit.
@@ -205,22 +211,11 @@ func (b *cluster) caughtUp(ctx context.Context, id int) (bool, error) {
 	if err := b.ask(ctx, asked, http.MethodGet, "/v1/cluster", &c); err != nil {
 		return false, err
 	}
-	leaders := map[string]api.Replica{}
-	mine := map[string]api.Replica{}
-	for _, n := range b.alive() {
-		rs, err := b.replicas(ctx, n)
-		if err != nil {
-			return false, err
-		}
-		for _, r := range rs {
-			if r.Role == "leader" {
-				leaders[r.RaftGroup] = r
-			}
-			if n == id {
-				mine[r.RaftGroup] = r
-			}
-		}
+	rs, err := b.replicas(ctx, b.alive()...)
+	if err != nil {
+		return false, err
 	}
+	leaders, mine := byRaftGroup(rs, isLeader), byRaftGroup(rs, func(r api.Replica) bool { return int(r.Node) == id })
 	all := slices.Clone(c.Internal)
 	for _, t := range c.Topics {
 		all = append(all, t.Partitions...)

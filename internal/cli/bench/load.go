@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/task"
+	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 )
 
@@ -92,7 +93,7 @@ func startLoad(ctx context.Context, b *cluster, o loadOptions) (*load, error) {
 // warmUp opens the connections, gets a producer id and finds the leader of every partition before
 // the measurement begins.
 func warmUp(ctx context.Context, cl *kgo.Client, topic string, value func(int) []byte) error {
-	parts, err := awaitLeaders(ctx, cl, topic)
+	parts, err := connect.AwaitTopic(ctx, cl, topic, false)
 	if err != nil {
 		return err
 	}

@@ -43,12 +43,6 @@ func (d *delays) note(r *kgo.Record, acknowledged bool, err error) {
 	}
 }
 
-func (d *delays) count() (int, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return len(d.all), d.failed
-}
-
 // measureDelay writes to the source at a fixed rate, and reads here.
 func (b *mirrorBench) measureDelay(ctx context.Context, r *mirrorResult) error {
 	producer, err := b.source(ctx, kgo.DefaultProduceTopic(b.name), kgo.ProducerLinger(5*time.Millisecond),
@@ -103,13 +97,12 @@ func (b *mirrorBench) load(ctx context.Context, cl *kgo.Client, d *delays, rate 
 
 // await returns when all records have arrived.
 func (d *delays) await(ctx context.Context, sent int) error {
-	for until := time.Now().Add(stuckAfter); task.Sleep(ctx, 10*time.Millisecond); {
-		switch n, err := d.count(); {
-		case err != nil || n >= sent:
-			return err
-		case time.Now().After(until):
-			return fmt.Errorf("only %d of %d records have arrived here", n, sent)
-		}
-	}
-	return ctx.Err()
+	var failed error
+	err := wait(ctx, stuckAfter, "the arrival of all records", func() (bool, error) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		failed = d.failed
+		return failed != nil || len(d.all) >= sent, fmt.Errorf("only %d of %d are here", len(d.all), sent)
+	})
+	return cmp.Or(failed, err)
 }

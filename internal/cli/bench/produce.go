@@ -55,9 +55,8 @@ type produceFlags struct {
 func newProduce(open connector, retries retryLog) *cobra.Command {
 	var f produceFlags
 	c := &cobra.Command{
-		Use:   "produce TOPIC",
-		Short: "measure the throughput of a topic, or the latency of single records",
-		Args:  cobra.ExactArgs(1),
+		Use: "produce TOPIC", Short: "measure the throughput of a topic, or the latency of single records",
+		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			p := &progress{out: c.ErrOrStderr(), retries: retries}
 			limit := time.Duration(f.seconds)*time.Second + grace

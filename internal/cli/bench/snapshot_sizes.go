@@ -10,8 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"chronik/internal/base/api"
 )
 
 // sizeRow is the result for a partition with a state of one size.
@@ -119,19 +117,16 @@ func (f *snapshotFlags) stallUnderLoad(ctx context.Context, b *cluster, leader i
 
 // receiveWiped wipes a follower, starts it again and measures the transfer.
 func (f *snapshotFlags) receiveWiped(ctx context.Context, b *cluster, leader int, row *sizeRow) error {
-	id := 1 + leader%3
-	if err := b.node(id).Kill(); err != nil {
-		return err
+	id, err := b.wipeFollower(ctx, leader, benchTopic)
+	if err == nil {
+		err = b.awaitCaughtUp(ctx, id, 10*time.Minute)
 	}
-	if err := b.snapshotDone(ctx, leader, benchTopic); err != nil { // a new snapshot contains all data
-		return err
-	}
-	if err := errors.Join(b.node(id).Wipe(), b.restart(id), b.awaitCaughtUp(ctx, id, 10*time.Minute)); err != nil {
+	if err != nil {
 		return err
 	}
 	received, err1 := b.logged(id, "Received snapshot for "+benchTopic+"-0")
 	installed, err2 := b.logged(id, "Successfully installed snapshot for "+benchTopic+"-0")
-	rs, err3 := b.replicas(ctx, id)
+	r, err3 := b.replica(ctx, id, benchTopic)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}
@@ -140,28 +135,25 @@ func (f *snapshotFlags) receiveWiped(ctx context.Context, b *cluster, leader int
 	}
 	row.Receive = received[len(received)-1].Seconds()
 	row.Install = max(0, installed[len(installed)-1].Seconds()-row.Receive)
-	for _, r := range rs {
-		if r.Topic == benchTopic {
-			row.Sent = int64(r.SnapshotBytesReceived)
-		}
-	}
+	row.Sent = int64(r.SnapshotBytesReceived)
 	m, err := b.metrics(ctx, id)
 	row.Bytes = int64(m[`chronik_partition_size_bytes{partition="0",topic="`+benchTopic+`"}`])
 	return err
 }
 
+// wipeFollower starts the node after the leader again without its data, and returns its id. It then gets a snapshot
+// with all records of the topic.
+func (b *cluster) wipeFollower(ctx context.Context, leader int, topic string) (int, error) {
+	id := 1 + leader%3
+	if err := cmp.Or(b.node(id).Kill(), b.snapshotDone(ctx, leader, topic), b.node(id).Wipe()); err != nil {
+		return 0, err
+	}
+	return id, b.restart(id)
+}
+
 // snapshotDone takes snapshots of a topic and waits until the leader of partition 0 has completed its own.
 func (b *cluster) snapshotDone(ctx context.Context, leader int, topic string) error {
-	look := func() (api.Replica, error) {
-		rs, err := b.replicas(ctx, leader)
-		for _, r := range rs {
-			if r.Topic == topic && r.Partition == 0 {
-				return r, err
-			}
-		}
-		return api.Replica{}, err
-	}
-	before, err := look()
+	before, err := b.replica(ctx, leader, topic)
 	if err != nil || before.CheckpointIndex >= before.AppliedIndex && before.CheckpointIndex > 0 {
 		return err
 	}
@@ -170,40 +162,24 @@ func (b *cluster) snapshotDone(ctx context.Context, leader int, topic string) er
 	}
 	return wait(ctx, 5*time.Minute, "no snapshot of "+topic, func() (bool, error) {
 		// No snapshot is created if the last one contains everything applied. The first look may have missed that one.
-		now, err := look()
+		now, err := b.replica(ctx, leader, topic)
 		return now.CheckpointsCreated > before.CheckpointsCreated || now.CheckpointIndex >= before.AppliedIndex, err
 	})
 }
 
 func meanSeconds(ds []time.Duration) float64 {
-	if len(ds) == 0 {
-		return 0
-	}
 	sum := time.Duration(0)
 	for _, d := range ds {
 		sum += d
 	}
-	return (sum / time.Duration(len(ds))).Seconds()
+	return (sum / time.Duration(max(1, len(ds)))).Seconds()
 }
 
-// add returns the sum of two scrapes, series by series.
-func (m metrics) add(o metrics) metrics {
-	sum := metrics{}
-	for _, one := range []metrics{m, o} {
-		for s, v := range one {
-			sum[s] += v
-		}
+// addGrowth adds the growth of each series between two scrapes.
+func (m metrics) addGrowth(before, after metrics) {
+	for s, v := range after {
+		m[s] += v - before[s]
 	}
-	return sum
-}
-
-// less returns the difference of two scrapes.
-func (m metrics) less(o metrics) metrics {
-	rest := metrics{}
-	for s, v := range m {
-		rest[s] = v - o[s]
-	}
-	return rest
 }
 
 // histogram evaluates a histogram without labels between two scrapes. A quantile is the upper bound of its

@@ -91,12 +91,8 @@ func (f *snapshotFlags) sweepOne(ctx context.Context, threshold int) (row thresh
 		return row, err
 	}
 	row.Rejoin = time.Since(began).Seconds()
-	rs, err := b.replicas(ctx, id)
-	for _, r := range rs {
-		if r.Topic == benchTopic {
-			row.Received, row.Replayed = float64(r.SnapshotBytesReceived), r.EntriesReplayed
-		}
-	}
+	r, err := b.replica(ctx, id, benchTopic)
+	row.Received, row.Replayed = float64(r.SnapshotBytesReceived), r.EntriesReplayed
 	return row, err
 }
 

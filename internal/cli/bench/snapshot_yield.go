@@ -1,11 +1,11 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"maps"
 	"net/http"
-	"strings"
 	"time"
 
 	"chronik/internal/base/api"
@@ -32,8 +32,8 @@ type yieldResult struct {
 const fsyncSeries = "chronik_raftlog_fsync_seconds"
 
 const (
-	coldTopic  = "cold"
-	coldBytes  = 320e6
+	idleTopic  = "idle"
+	idleBytes  = 320e6
 	yieldRound = 8 * time.Second
 )
 
@@ -43,15 +43,15 @@ func (f *snapshotFlags) yield(ctx context.Context) (res *yieldResult, err error)
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, b.Stop()) }()
-	for topic, partitions := range map[string]int{benchTopic: 6, coldTopic: 1} {
+	for topic, partitions := range map[string]int{benchTopic: 6, idleTopic: 1} {
 		if err := b.topic(ctx, topic, partitions); err != nil {
 			return nil, err
 		}
 	}
-	if err := fill(ctx, b, coldTopic, coldBytes); err != nil {
+	if err := fill(ctx, b, idleTopic, idleBytes); err != nil {
 		return nil, err
 	}
-	leader, err := b.leader(ctx, coldTopic)
+	leader, err := b.leader(ctx, idleTopic)
 	if err != nil {
 		return nil, err
 	}
@@ -63,27 +63,27 @@ func (f *snapshotFlags) yield(ctx context.Context) (res *yieldResult, err error)
 	var quiet, busy []window
 	var sent float64
 	stay := []int{leader, 1 + (leader+1)%3} // busyRound wipes the node after the leader
-	var fsyncs [2]metrics
+	fsyncs := [2]metrics{{}, {}}
 	for i := range f.rounds {
 		var at [4]metrics
 		at[0], err = b.metrics(ctx, stay...)
 		w, err1 := l.quiet(ctx, yieldRound)
-		m, err2 := b.metrics(ctx, stay...)
+		var err2 error
+		at[1], err2 = b.metrics(ctx, stay...)
 		if err := errors.Join(err, err1, err2); err != nil {
 			return nil, errors.Join(err, l.end(ctx))
 		}
-		at[1] = m
 		quiet = append(quiet, w)
 		w, n, err := f.busyRound(ctx, b, l, leader, func() (err error) {
 			at[2], err = b.metrics(ctx, stay...)
 			return err
 		})
-		m, err1 = b.metrics(ctx, stay...)
+		at[3], err1 = b.metrics(ctx, stay...)
 		if err := errors.Join(err, err1); err != nil {
 			return nil, errors.Join(err, l.end(ctx))
 		}
-		at[3] = m
-		fsyncs[0], fsyncs[1] = fsyncs[0].add(at[1].less(at[0])), fsyncs[1].add(at[3].less(at[2]))
+		fsyncs[0].addGrowth(at[0], at[1])
+		fsyncs[1].addGrowth(at[2], at[3])
 		busy = append(busy, w)
 		sent += n
 		f.progress("yield, round %d: p99 %.2f ms without, %.2f ms with %.1f s of snapshots at %.1f MB/s", i+1,
@@ -105,36 +105,30 @@ func (f *snapshotFlags) yield(ctx context.Context) (res *yieldResult, err error)
 	return res, err
 }
 
-// busyRound wipes a follower of the cold topic, and measures the load while the follower receives its snapshot and
+// busyRound wipes a follower of the idle topic, and measures the load while the follower receives its snapshot and
 // all groups take snapshots. It returns when the follower has caught up. begins runs when the transfer has started.
 func (f *snapshotFlags) busyRound(
 	ctx context.Context, b *cluster, l *load, leader int, begins func() error,
 ) (w window, received float64, err error) {
-	id := 1 + leader%3
-	if err := b.node(id).Kill(); err != nil {
+	id, err := b.wipeFollower(ctx, leader, idleTopic)
+	if err != nil {
 		return w, 0, err
 	}
-	if err := b.snapshotDone(ctx, leader, coldTopic); err != nil {
-		return w, 0, err
-	}
-	if err := errors.Join(b.node(id).Wipe(), b.restart(id)); err != nil {
-		return w, 0, err
-	}
-	// bytes returns how much of the cold partition has been received, and whether the transfer runs.
+	// bytes returns how much of the idle partition has been received, and whether the transfer runs.
 	bytes := func() (done float64, running bool, err error) {
 		var ts api.State
 		if err := b.ask(ctx, id, http.MethodGet, "/v1/transfers", &ts); err != nil {
 			return 0, false, err
 		}
 		for _, t := range ts.Transfers {
-			if t.RaftGroup == coldTopic+"-0" && t.Direction == "in" {
+			if t.RaftGroup == idleTopic+"-0" && t.Direction == "in" {
 				return float64(t.BytesDone), true, nil
 			}
 		}
 		return 0, false, nil
 	}
 	began := 0.0
-	err = wait(ctx, time.Minute, "no transfer of "+coldTopic, func() (bool, error) {
+	err = wait(ctx, time.Minute, "no transfer of "+idleTopic, func() (bool, error) {
 		done, running, err := bytes()
 		began = done
 		return running && done > 0, err
@@ -147,7 +141,7 @@ func (f *snapshotFlags) busyRound(
 	}
 	w.from = l.now()
 	last, taken := began, 0
-	err = wait(ctx, 5*time.Minute, "transfer of "+coldTopic, func() (bool, error) {
+	err = wait(ctx, 5*time.Minute, "transfer of "+idleTopic, func() (bool, error) {
 		done, running, err := bytes()
 		if err != nil {
 			return false, err
@@ -219,36 +213,26 @@ func (f *snapshotFlags) rejoinUnderLoad(
 	ctx context.Context, b *cluster, l *load, res *rejoinResult,
 ) (before, during window, err error) {
 	const id = 3
-	m0, err := b.metrics(ctx, 1, 2)
-	if err != nil {
-		return before, during, err
-	}
-	if before, err = l.quiet(ctx, yieldRound); err != nil {
-		return before, during, err
-	}
-	m1, err := b.metrics(ctx, 1, 2)
-	if err != nil {
+	m0, err1 := b.metrics(ctx, 1, 2)
+	before, err2 := l.quiet(ctx, yieldRound)
+	m1, err3 := b.metrics(ctx, 1, 2)
+	if err := cmp.Or(err1, err2, err3, b.node(id).Kill()); err != nil {
 		return before, during, err
 	}
 	res.FsyncBefore = histogram(m0, m1, fsyncSeries)
-	if err := b.node(id).Kill(); err != nil {
-		return before, during, err
-	}
 	// Wait until the other nodes lead all groups, and the clients have found the new leaders.
-	var leads map[string]string
+	var leads map[string]api.Replica
 	if err := wait(ctx, time.Minute, "leaders without node 3", func() (ok bool, err error) {
 		leads, err = b.leaders(ctx)
+		maps.DeleteFunc(leads, func(_ string, r api.Replica) bool { return r.Topic != benchTopic })
 		return len(leads) >= f.partitions, err
 	}); err != nil {
 		return before, during, err
 	}
-	if _, err := l.quiet(ctx, 3*time.Second); err != nil {
-		return before, during, err
-	}
-	if leads, err = b.leaders(ctx); err != nil {
-		return before, during, err
-	}
-	if m0, err = b.metrics(ctx, 1, 2); err != nil {
+	_, err1 = l.quiet(ctx, 3*time.Second)
+	leads, err2 = b.leaders(ctx)
+	m0, err3 = b.metrics(ctx, 1, 2)
+	if err := cmp.Or(err1, err2, err3); err != nil {
 		return before, during, err
 	}
 	during.from = l.now()
@@ -266,36 +250,17 @@ func (f *snapshotFlags) rejoinUnderLoad(
 	if err != nil {
 		return before, during, err
 	}
-	if m1, err = b.metrics(ctx, 1, 2); err != nil {
-		return before, during, err
-	}
+	m1, err1 = b.metrics(ctx, 1, 2)
 	res.FsyncDuring = histogram(m0, m1, fsyncSeries)
 	after, err := b.leaders(ctx)
 	for g, l := range leads {
-		if after[g] != l {
+		if l.Topic == benchTopic && (after[g].Node != l.Node || after[g].Term != l.Term) {
 			res.LeadersLost++
 		}
 	}
 	m, merr := b.metrics(ctx, id)
 	res.Received = m["chronik_snapshot_received_bytes_total"]
-	return before, during, errors.Join(err, merr)
-}
-
-// leaders returns the leader and the term of each group of the load.
-func (b *cluster) leaders(ctx context.Context) (map[string]string, error) {
-	leads := map[string]string{}
-	for _, id := range b.alive() {
-		rs, err := b.replicas(ctx, id)
-		if err != nil {
-			return nil, err
-		}
-		for _, r := range rs {
-			if r.Role == "leader" && strings.HasPrefix(r.RaftGroup, benchTopic+"-") {
-				leads[r.RaftGroup] = fmt.Sprintf("node %d, term %d", id, r.Term)
-			}
-		}
-	}
-	return leads, nil
+	return before, during, errors.Join(err1, err, merr)
 }
 
 // mostTransfers returns the highest number of snapshots that a node received at the same time.

@@ -70,9 +70,8 @@ func newCA() *cobra.Command {
 	var f issueFlags
 	name := ""
 	c := &cobra.Command{
-		Use:   "ca",
-		Short: "create a certificate authority (CA), which signs the certificates of nodes and clients",
-		Args:  cobra.NoArgs,
+		Use: "ca", Short: "create a certificate authority (CA), which signs the certificates of nodes and clients",
+		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			lifetime, err := f.lifetime()
 			if err != nil {
@@ -106,9 +105,7 @@ func newNode() *cobra.Command {
 	var names []string
 	plaintext := false
 	c := &cobra.Command{
-		Use:   "node",
-		Short: "create the certificate of a node",
-		Args:  cobra.NoArgs,
+		Use: "node", Short: "create the certificate of a node", Args: cobra.NoArgs,
 		Long: "Create the certificate of a node.\n\nIts names come from the node's configuration: all addresses at " +
 			"which clients and other nodes reach it. The command prints the settings that the configuration still " +
 			"needs.",
@@ -150,9 +147,7 @@ func newNode() *cobra.Command {
 func newClient() *cobra.Command {
 	var f issueFlags
 	c := &cobra.Command{
-		Use:   "client USER",
-		Short: "create the certificate of a client",
-		Args:  cobra.ExactArgs(1),
+		Use: "client USER", Short: "create the certificate of a client", Args: cobra.ExactArgs(1),
 		Long: "Create the certificate of a client.\n\nThe nodes accept it if `kafka.client_cert` is `optional` or " +
 			"`required`. The file client.pem has the key and the certificate.",
 		RunE: func(c *cobra.Command, args []string) error {

@@ -31,10 +31,8 @@ func newRevoke() *cobra.Command {
 	var r ui.Result
 	var q ui.Consent
 	c := &cobra.Command{
-		Use:   "revoke FILE|SERIAL...",
-		Short: "revoke certificates, for example after a key was stolen",
-		Long:  certRevokeLong,
-		Args:  cobra.MinimumNArgs(1),
+		Use: "revoke FILE|SERIAL...", Short: "revoke certificates, for example after a key was stolen",
+		Long: certRevokeLong, Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			var serials []string
 			for _, arg := range args {

@@ -28,10 +28,8 @@ func newDrain() *cobra.Command {
 	var f WaitFlags
 	var cancel bool
 	c := &cobra.Command{
-		Use:   "drain NODE",
-		Short: "move all replicas and leaderships away from a node",
-		Long:  drainLong,
-		Args:  cobra.ExactArgs(1),
+		Use: "drain NODE", Short: "move all replicas and leaderships away from a node", Long: drainLong,
+		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			node, err := nodeArg(args[0])
 			if err != nil {
@@ -122,7 +120,7 @@ func (d *drain) run(outcome string) ([]api.Change, error) {
 // maxMissingAnswers is the number of answers without the node that may be old ones.
 const maxMissingAnswers = 10
 
-// left implements follower.left.
+// left implements Follower.Left.
 func (d *drain) left(all *api.Moves) (string, []api.MoveProgress, error) {
 	at := slices.IndexFunc(all.Draining, func(n api.Draining) bool { return n.Node == d.node })
 	if at < 0 {
@@ -185,10 +183,8 @@ func newRemoveNode() *cobra.Command {
 	var f WaitFlags
 	var q ui.Consent
 	c := &cobra.Command{
-		Use:   "remove-node NODE",
-		Short: "remove a node from the cluster for good",
-		Long:  removeNodeLong,
-		Args:  cobra.ExactArgs(1),
+		Use: "remove-node NODE", Short: "remove a node from the cluster for good", Long: removeNodeLong,
+		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			node, err := nodeArg(args[0])
 			if err != nil {

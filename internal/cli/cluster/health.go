@@ -19,10 +19,8 @@ func Health() *cobra.Command {
 	var l ui.Listing
 	var wait time.Duration
 	c := &cobra.Command{
-		Use:   "health",
-		Short: "print whether the cluster is healthy; exit code 1 if it is not",
-		Long:  healthLong,
-		Args:  cobra.NoArgs,
+		Use: "health", Short: "print whether the cluster is healthy; exit code 1 if it is not", Long: healthLong,
+		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			began := time.Now()
 			for {

@@ -28,10 +28,8 @@ func newRebalance() *cobra.Command {
 	var l ui.Listing
 	var f WaitFlags
 	c := &cobra.Command{
-		Use:   "rebalance",
-		Short: "move replicas and leaderships so that all nodes have equally many",
-		Long:  rebalanceLong,
-		Args:  cobra.NoArgs,
+		Use: "rebalance", Short: "move replicas and leaderships so that all nodes have equally many",
+		Long: rebalanceLong, Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cl, err := b.Cluster(c.Context())
 			if err != nil {
@@ -188,7 +186,7 @@ func rebalance(
 	}
 }
 
-// movesLeft implements follower.left for all moves of the cluster.
+// movesLeft implements Follower.Left for all moves of the cluster.
 func movesLeft(all *api.Moves) (string, []api.MoveProgress, error) {
 	if len(all.Moves) == 0 {
 		return "", nil, nil

@@ -27,10 +27,8 @@ func newRecover() *cobra.Command {
 	var s ui.NodeSettings
 	var dry bool
 	c := &cobra.Command{
-		Use:   "recover",
-		Short: "make a new cluster from the data directory of one node",
-		Long:  recoverLong,
-		Args:  cobra.NoArgs,
+		Use: "recover", Short: "make a new cluster from the data directory of one node", Long: recoverLong,
+		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := s.Load(c)
 			if err != nil {
@@ -100,7 +98,7 @@ func printGroups(w io.Writer, l *ui.Listing, rep *restore.Report) {
 		}
 		rows = append(rows, slices.Insert(row, atColumn, ui.RestorePointText(g.At)))
 	}
-	// output remembers a failed write
+	// ui.Output remembers a failed write
 	_ = l.Table(w, header, wide, rows)
 	fmt.Fprintln(w)
 	for i := range rep.RaftGroups {

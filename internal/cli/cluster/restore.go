@@ -28,10 +28,8 @@ func Restore() *cobra.Command {
 	var from, at string
 	var o restore.RestoreOptions
 	c := &cobra.Command{
-		Use:   "restore --from URL",
-		Short: "make a new cluster from the backups in an object store",
-		Long:  restoreLong,
-		Args:  cobra.NoArgs,
+		Use: "restore --from URL", Short: "make a new cluster from the backups in an object store", Long: restoreLong,
+		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if from == "" {
 				return ui.Usagef("--from is needed: the object_store.url of the lost cluster")

@@ -32,8 +32,7 @@ func Status() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "show whether the cluster is healthy, its nodes and transfers; with -o wide every replica",
-		Long:  statusLong,
-		Args:  cobra.NoArgs,
+		Long:  statusLong, Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			for {
 				v, err := t.look(c.Context())

@@ -143,7 +143,7 @@ func (b *Bootstrap) Operate(c *cobra.Command, f func(context.Context, *operate.C
 	return b.WithClient(c, func(ctx context.Context, cl *kgo.Client) error { return f(ctx, operate.New(cl, nil)) })
 }
 
-// WithClient is operate for other requests.
+// WithClient is Operate for other requests.
 func (b *Bootstrap) WithClient(c *cobra.Command, f func(context.Context, *kgo.Client) error) error {
 	ctx, cancel := context.WithTimeout(c.Context(), AdminTimeout)
 	defer cancel()
@@ -217,7 +217,7 @@ type ListCommand[T any] struct {
 	Short string
 	// Ask returns the things. With an error, they are those of the nodes that answer.
 	Ask func(*operate.Cluster, context.Context) ([]T, error)
-	// Row has the columns of header, and those of extra that only -o wide shows.
+	// Row has the columns of Header, and those of Extra that only -o wide shows.
 	Header, Extra []string
 	Row           func(*T) []string
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/cluster"
 	"chronik/internal/cli/connect"
@@ -427,13 +428,8 @@ func (l *demoLoad) createTopic(ctx context.Context) error {
 }
 
 func demoClient(seeds string, opts ...kgo.Opt) (*kgo.Client, error) {
-	b := connect.Bootstrap{Addrs: seeds}
-	addrs, err := b.Seeds()
-	if err != nil {
-		return nil, err
-	}
 	return kgo.NewClient(append([]kgo.Opt{
-		kgo.SeedBrokers(addrs...), kgo.ClientID("chronik-demo"), kgo.DialTimeout(time.Second),
+		kgo.SeedBrokers(config.List(seeds)...), kgo.ClientID("chronik-demo"), kgo.DialTimeout(time.Second),
 		kgo.MetadataMinAge(50 * time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }),
 		kgo.AlwaysRetryEOF(), // otherwise the client takes a node that is killed right after a connect for one with TLS

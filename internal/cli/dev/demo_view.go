@@ -79,7 +79,7 @@ func progressBar(t api.Transfer) string {
 // end prints the result. Without --json it prints nothing after a failure.
 func (v *demoView) end(r *demoReport) {
 	if v.json {
-		_ = ui.PrintJSON(v.w, r) // output remembers the error
+		_ = ui.PrintJSON(v.w, r) // ui.Output remembers the error
 		return
 	}
 	v.clear()
@@ -95,7 +95,7 @@ func (v *demoView) end(r *demoReport) {
 		})
 	}
 	fmt.Fprintln(v.w)
-	// output remembers the error
+	// ui.Output remembers the error
 	_ = ui.Table(v.w, []string{"DISK", "SENT", "REUSED", "REPLAYED", "SECONDS", "P99 BEFORE", "P99 DURING"}, rows)
 	fmt.Fprintf(v.w, "\nverified in %.1f s: three equal replicas, %d records acknowledged, none lost\n", r.Seconds,
 		r.Acknowledged)

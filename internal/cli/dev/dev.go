@@ -284,13 +284,7 @@ func newPs(f *devFlags) *cobra.Command {
 				r := row{Node: n, Alive: n.Alive()}
 				r.Ready = r.Alive && n.Ready(c.Context())
 				list = append(list, r)
-				state := "dead"
-				if r.Alive {
-					state = "starting"
-				}
-				if r.Ready {
-					state = "ready"
-				}
+				state := ui.Either(r.Ready, "ready", ui.Either(r.Alive, "starting", "dead"))
 				rows = append(rows, []string{
 					strconv.Itoa(n.ID), strconv.Itoa(n.PID), state, n.Kafka, n.Raft, n.Admin, n.Dir, dc.LogPath(n.ID),
 					ui.OrDash(n.Registry),

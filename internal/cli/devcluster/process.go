@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -271,13 +272,7 @@ func (c *Cluster) StopAll() error {
 	}
 	deadline := time.Now().Add(10 * time.Second)
 	for time.Now().Before(deadline) {
-		left := 0
-		for _, n := range c.Nodes {
-			if n.Alive() {
-				left++
-			}
-		}
-		if left == 0 {
+		if !slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.Alive() }) {
 			return nil
 		}
 		time.Sleep(20 * time.Millisecond)

@@ -29,9 +29,8 @@ type resetFlags struct {
 func newReset(b *connect.Bootstrap) *cobra.Command {
 	var f resetFlags
 	c := &cobra.Command{
-		Use:   "reset GROUP",
-		Short: "set a group's committed offsets (the group must be empty)",
-		Args:  cobra.ExactArgs(1),
+		Use: "reset GROUP", Short: "set a group's committed offsets (the group must be empty)",
+		Args: cobra.ExactArgs(1),
 		Long: `Set a group's committed offsets on a topic, or on all topics on which it has offsets.
 
 The group must exist and have no members. --to accepts:
@@ -128,10 +127,7 @@ func (f *resetFlags) report(w io.Writer, done *operate.ResetResult) error {
 			p.Topic, fmt.Sprint(p.Partition), ui.OffsetText(p.Before), fmt.Sprint(p.After), fmt.Sprint(p.End),
 		})
 	}
-	did := "reset"
-	if f.DryRun {
-		did = "would reset"
-	}
+	did := ui.Either(f.DryRun, "would reset", "reset")
 	if !f.AsJSON() {
 		fmt.Fprintf(w, "%s %s on %s to %s\n", did, f.Group, cmp.Or(f.Topic, "all its topics"), f.target())
 	}

@@ -25,9 +25,8 @@ func Config() *cobra.Command {
 	var printed ui.NodeSettings
 	var l ui.Listing
 	show := &cobra.Command{
-		Use:   "print",
-		Short: "print the effective configuration as TOML, with the origin of each value",
-		Args:  cobra.NoArgs,
+		Use: "print", Short: "print the effective configuration as TOML, with the origin of each value",
+		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := printed.Load(c)
 			if err != nil {

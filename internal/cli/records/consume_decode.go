@@ -24,7 +24,7 @@ func (f *consumeFlags) openRegistry(c *cobra.Command) (*schemaclient.Client, err
 	if !f.decode && !c.Flags().Changed("registry") {
 		return nil, nil
 	}
-	return (&schema.RegistryFlags{Urls: f.registry, Bootstrap: f.b.Addrs}).Open(c)
+	return (&schema.RegistryFlags{URLs: f.registry, Bootstrap: f.b.Addrs}).Open(c)
 }
 
 // decodingFormatter prints the keys and values that have a schema as JSON, and all others as format does.

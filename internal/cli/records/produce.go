@@ -183,7 +183,7 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 		defer func() { _ = file.Close() }() // read only
 		in = file
 	}
-	registry, missing := (&schema.RegistryFlags{Urls: f.registry, Bootstrap: f.b.Addrs}).Open(c)
+	registry, missing := (&schema.RegistryFlags{URLs: f.registry, Bootstrap: f.b.Addrs}).Open(c)
 	if missing == nil {
 		defer registry.Close()
 	} else if c.Flags().Changed("registry") {

@@ -33,7 +33,7 @@ const defaultRegistry = "127.0.0.1:8081"
 
 // RegistryFlags select the registry of the schema commands.
 type RegistryFlags struct {
-	Urls string
+	URLs string
 	file string // ReadClientFile reads it
 	// Bootstrap is the flag of a command that also talks to brokers.
 	Bootstrap string
@@ -43,7 +43,7 @@ type RegistryFlags struct {
 func Command() *cobra.Command {
 	var f RegistryFlags
 	c := &cobra.Command{Use: "schema", Short: "work with the schema registry", Long: long, Args: cobra.NoArgs}
-	c.PersistentFlags().StringVar(&f.Urls, "registry", "", "URLs of the registry, separated by commas; default: "+
+	c.PersistentFlags().StringVar(&f.URLs, "registry", "", "URLs of the registry, separated by commas; default: "+
 		"those of the client file, then CHRONIK_REGISTRY, then "+defaultRegistry)
 	c.PersistentFlags().StringVar(&f.file, "client", "",
 		"a client file with the settings for TLS and the login; default: CHRONIK_CLIENT")
@@ -66,7 +66,7 @@ func (f *RegistryFlags) Open(c *cobra.Command) (*schemaclient.Client, error) {
 	file := connect.ClientFileOf(c.Context())
 	brokers := brokersOf(file, f.Bootstrap)
 	if c.Flag("registry").Changed {
-		return openRegistry("--registry", f.Urls, file, brokers)
+		return openRegistry("--registry", f.URLs, file, brokers)
 	}
 	switch urls, err := file.RegistryURL(); {
 	case err != nil:
@@ -202,7 +202,7 @@ func CompleteSubjects(c *cobra.Command, args []string, _ string) ([]cobra.Comple
 	if len(args) > 0 || connect.ReadClientFile(c, nil) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	cl, err := (&RegistryFlags{Urls: ui.FlagValue(c, "registry")}).Open(c)
+	cl, err := (&RegistryFlags{URLs: ui.FlagValue(c, "registry")}).Open(c)
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}

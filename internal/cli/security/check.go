@@ -42,8 +42,7 @@ func newCheck(b *connect.Bootstrap) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "check",
 		Short: "list unprotected ways to the data, and clients without TLS or a user; exit code 1 if there are any",
-		Long:  securityCheckLong,
-		Args:  cobra.NoArgs,
+		Long:  securityCheckLong, Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cl, err := b.Cluster(c.Context())
 			if err != nil {

@@ -33,9 +33,8 @@ func newCreate() *cobra.Command {
 	var upload bool
 	var limit time.Duration
 	c := &cobra.Command{
-		Use:   "create [TOPIC]",
-		Short: "write checkpoints on every node, and with --upload also backups",
-		Args:  cobra.MaximumNArgs(1),
+		Use: "create [TOPIC]", Short: "write checkpoints on every node, and with --upload also backups",
+		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			q := url.Values{}
 			if len(args) > 0 {
@@ -90,10 +89,7 @@ func createCheckpoints(ctx context.Context, w io.Writer, b *connect.Bootstrap, l
 		}
 		for _, r := range answers[i].Checkpoints {
 			rows = append(rows, createdCheckpoint{Node: n.ID, Checkpoint: r})
-			uploaded := "-"
-			if r.Uploaded > 0 {
-				uploaded = fmt.Sprint(r.Uploaded)
-			}
+			uploaded := ui.Either(r.Uploaded > 0, fmt.Sprint(r.Uploaded), "-")
 			text = append(text, []string{
 				r.RaftGroup, fmt.Sprint(n.ID), fmt.Sprint(r.Index), ui.Either(r.Leader, "leader", "-"),
 				uploaded, ui.OrDash(r.Error),

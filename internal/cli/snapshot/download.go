@@ -20,9 +20,8 @@ func newDownload() *cobra.Command {
 	var to string
 	var out ui.Result
 	c := &cobra.Command{
-		Use:   "download GROUP",
-		Short: "download a backup from the object store into a new directory",
-		Args:  cobra.ExactArgs(1),
+		Use: "download GROUP", Short: "download a backup from the object store into a new directory",
+		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if to == "" {
 				return ui.Usagef("--to names the directory to make")

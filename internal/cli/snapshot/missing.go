@@ -87,10 +87,7 @@ func incomplete(ctx context.Context, s *StoreFlags, rows []verifiedBackup) []err
 	errs := storeProblems(s.stores)
 	missing := withoutSnapshot(ctx, s.Running, rows)
 	if n := len(missing); n > 0 {
-		more := ""
-		if n > maxMissing {
-			more = fmt.Sprintf(" and %d more", n-maxMissing)
-		}
+		more := ui.Either(n > maxMissing, fmt.Sprintf(" and %d more", n-maxMissing), "")
 		errs = append(errs, fmt.Errorf("%d of the cluster's groups %s no snapshot: %s%s", n,
 			ui.Either(n == 1, "has", "have"),
 			strings.Join(missing[:min(n, maxMissing)], ", "), more))

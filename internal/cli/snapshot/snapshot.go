@@ -34,7 +34,7 @@ func Command() *cobra.Command {
 
 // StoreFlags select the object store that a command reads: the one of --from, else the one of the running cluster.
 type StoreFlags struct {
-	B         connect.Bootstrap
+	Bootstrap connect.Bootstrap
 	From      string
 	ClusterID string
 	// Running is the cluster, nil with --from. stores has its nodes.
@@ -43,11 +43,11 @@ type StoreFlags struct {
 }
 
 func (s *StoreFlags) register(c *cobra.Command) {
-	s.B.Register(c)
+	s.Bootstrap.Register(c)
 	s.RegisterStore(c)
 }
 
-// RegisterStore is register for commands that have the flags of a connection already.
+// RegisterStore is Register for commands that have the flags of a connection already.
 func (s *StoreFlags) RegisterStore(c *cobra.Command) {
 	c.Flags().StringVar(&s.From, "from", "",
 		"object store: file:///dir or s3://bucket/prefix?endpoint=…; default: object_store.url of the running cluster")
@@ -59,7 +59,7 @@ func (s *StoreFlags) RegisterStore(c *cobra.Command) {
 func (s *StoreFlags) Open(ctx context.Context) (*layout.Store, *layout.Cluster, error) {
 	id := s.ClusterID
 	if s.From == "" {
-		cl, err := s.B.Cluster(ctx)
+		cl, err := s.Bootstrap.Cluster(ctx)
 		if err != nil {
 			return nil, nil, err
 		}

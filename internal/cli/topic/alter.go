@@ -33,11 +33,9 @@ type topicChange struct {
 func newAlter(b *connect.Bootstrap) *cobra.Command {
 	var f topicChange
 	c := &cobra.Command{
-		Use:   "alter TOPIC",
-		Short: "change the settings of a topic, add partitions, or change the number of replicas",
-		Long:  alterLong,
-		Args:  cobra.ExactArgs(1),
-		RunE:  func(c *cobra.Command, args []string) error { return f.run(c, b, args[0]) },
+		Use: "alter TOPIC", Short: "change the settings of a topic, add partitions, or change the number of replicas",
+		Long: alterLong, Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error { return f.run(c, b, args[0]) },
 	}
 	f.out.Register(c)
 	c.Flags().StringArrayVar(&f.set, "config", nil,
@@ -135,7 +133,7 @@ func (f *topicChange) replicate(c *cobra.Command, b *connect.Bootstrap, topic st
 	return &plan, follow.Wait(ctx)
 }
 
-// leftOf returns a follower.left for the partitions of a topic.
+// leftOf returns a Follower.Left for the partitions of a topic.
 func leftOf(topic string) func(*api.Moves) (string, []api.MoveProgress, error) {
 	return func(all *api.Moves) (string, []api.MoveProgress, error) {
 		var moves []api.MoveProgress

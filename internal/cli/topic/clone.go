@@ -47,10 +47,8 @@ func (f *cloneFlags) register(c *cobra.Command) {
 func newClone(b *connect.Bootstrap) *cobra.Command {
 	var f cloneFlags
 	c := &cobra.Command{
-		Use:   "clone TOPIC NEW",
-		Short: "make a writable copy of a topic, with the offsets of its groups",
-		Long:  topicCloneLong,
-		Args:  cobra.ExactArgs(2),
+		Use: "clone TOPIC NEW", Short: "make a writable copy of a topic, with the offsets of its groups",
+		Long: topicCloneLong, Args: cobra.ExactArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
 			f.as = args[1]
 			return f.run(c, b, args[0], "clone")
@@ -116,7 +114,7 @@ func (f *cloneFlags) rewriteCompacted(
 		return hint.With(err, got.Source+" is compacted, so this command reads its records from the object store: run "+
 			"it on a machine with the directory or the keys of that store, such as a node")
 	}
-	_, from, err := (&snapshot.StoreFlags{B: *b, ClusterID: got.Cluster}).Open(c.Context())
+	_, from, err := (&snapshot.StoreFlags{Bootstrap: *b, ClusterID: got.Cluster}).Open(c.Context())
 	if err != nil {
 		return needsStore(err)
 	}

@@ -28,10 +28,8 @@ func newCompact(b *connect.Bootstrap) *cobra.Command {
 	var wait bool
 	var l ui.Listing
 	c := &cobra.Command{
-		Use:   "compact TOPIC",
-		Short: "compact the partitions of a topic now",
-		Long:  topicCompactLong,
-		Args:  cobra.ExactArgs(1),
+		Use: "compact TOPIC", Short: "compact the partitions of a topic now", Long: topicCompactLong,
+		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			cl, err := b.Cluster(c.Context())
 			if err != nil {

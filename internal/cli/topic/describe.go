@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/api"
-	"chronik/internal/cli/cluster"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/server/operate"
@@ -122,18 +121,16 @@ func addCompactions(ctx context.Context, b *connect.Bootstrap, topic string, lis
 
 // printTopicCompaction prints the compaction of those partitions that have it.
 func printTopicCompaction(w io.Writer, list []partitionRow) error {
-	var rows [][]string
+	var all []api.PartitionCompaction
 	for _, p := range list {
 		if p.Compaction != nil {
-			rows = append(rows, append([]string{fmt.Sprint(p.Partition.Partition)},
-				cluster.CompactionRow(p.Compaction)...))
+			all = append(all, api.PartitionCompaction{Partition: p.Partition.Partition, Compaction: *p.Compaction})
 		}
 	}
-	if len(rows) == 0 {
+	if len(all) == 0 {
 		return nil
 	}
 	fmt.Fprintln(w)
-	err := ui.Table(w, append([]string{"PARTITION"}, cluster.CompactionHeader...), rows)
-	fmt.Fprintln(w)
-	return err
+	defer fmt.Fprintln(w)
+	return printCompactions(w, &ui.Listing{}, all)
 }

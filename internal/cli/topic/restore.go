@@ -47,10 +47,9 @@ func newRestore(b *connect.Bootstrap) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore [TOPIC]",
 		Short: "bring back a deleted topic, or a topic as it was at a time, from the object store",
-		Long:  topicRestoreLong,
-		Args:  cobra.MaximumNArgs(1),
+		Long:  topicRestoreLong, Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			f.store.B = *b
+			f.store.Bootstrap = *b
 			oldName := len(args) > 0 && f.as == ""
 			if !c.Flags().Changed("at") && !oldName {
 				return f.rewrite(c, b, args)
@@ -195,12 +194,7 @@ func listStored(w io.Writer, l *ui.Listing, topics []layout.StoredTopic, live ma
 	return l.Print(w, rows, []string{"TOPIC", "PARTITIONS", "RECORDS", "NEWEST SNAPSHOT", "STATE", "ID"}, text)
 }
 
-func timeText(t time.Time) string {
-	if t.IsZero() {
-		return "-"
-	}
-	return t.UTC().Format(time.RFC3339)
-}
+func timeText(t time.Time) string { return ui.Either(t.IsZero(), "-", t.UTC().Format(time.RFC3339)) }
 
 // recordsOf returns the number of records in the backup of a partition.
 func recordsOf(p layout.Info) int64 { return max(0, p.NextOffset-max(0, p.LogStartOffset)) }

@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -63,9 +62,8 @@ type copier struct {
 	small, large *kgo.Client
 	total        int64
 	done         atomic.Int64
-
-	mu  sync.Mutex
-	err error // the first error of a record
+	// failure is the first error of a record.
+	failure atomic.Pointer[error]
 }
 
 // part is a partition of the old topic.
@@ -282,10 +280,7 @@ func (k *copier) copyPartition(ctx context.Context, p part, end int64) error {
 	if err := p.Each(ctx, end, func(r record.Record) error { return k.send(ctx, p.Partition, r) }); err != nil {
 		return err
 	}
-	if err := k.small.Flush(ctx); err != nil {
-		return err
-	}
-	return k.failed()
+	return cmp.Or(k.small.Flush(ctx), k.failed())
 }
 
 // send produces a copy of r. Large records wait for the earlier ones, so that the order remains.
@@ -305,10 +300,7 @@ func (k *copier) send(ctx context.Context, partition int32, r record.Record) err
 		k.small.Produce(ctx, rec, k.acked)
 		return k.failed()
 	}
-	if err := k.small.Flush(ctx); err != nil {
-		return err
-	}
-	if err := k.failed(); err != nil {
+	if err := cmp.Or(k.small.Flush(ctx), k.failed()); err != nil {
 		return err
 	}
 	k.acked(rec, k.large.ProduceSync(ctx, rec).FirstErr())
@@ -320,17 +312,14 @@ func (k *copier) acked(r *kgo.Record, err error) {
 		k.done.Add(1)
 		return
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.err == nil {
-		k.err = fmt.Errorf("write to %s-%d: %w", k.to, r.Partition, err)
-	}
+	k.failure.CompareAndSwap(nil, new(fmt.Errorf("write to %s-%d: %w", k.to, r.Partition, err)))
 }
 
 func (k *copier) failed() error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.err
+	if err := k.failure.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 // finish checks the number of records and gives the new topic the settings of the old one, except for the retention.

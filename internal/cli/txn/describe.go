@@ -74,14 +74,8 @@ func describeTxn(w io.Writer, l *ui.Listing, r *operate.Transaction, parts []ope
 	}
 	var rows [][]string
 	for _, p := range parts {
-		row := []string{p.Partition, "-"}
-		if p.Group != "" {
-			row[0] = "consumer group " + p.Group
-		}
-		if p.FirstOffset >= 0 {
-			row[1] = fmt.Sprint(p.FirstOffset)
-		}
-		rows = append(rows, row)
+		name := ui.Either(p.Group == "", p.Partition, "consumer group "+p.Group)
+		rows = append(rows, []string{name, ui.OffsetText(p.FirstOffset)})
 	}
 	return ui.Table(w, []string{"TAKES PART", "FIRST OFFSET"}, rows)
 }

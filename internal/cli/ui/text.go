@@ -72,20 +72,10 @@ func NodeList[ID ~int32](nodes []ID) string {
 }
 
 // RestorePointText returns a time as --at reads it, and a dash for an unknown one.
-func RestorePointText(t time.Time) string {
-	if t.IsZero() {
-		return "-"
-	}
-	return layout.RestorePointText(t)
-}
+func RestorePointText(t time.Time) string { return Either(t.IsZero(), "-", layout.RestorePointText(t)) }
 
 // OffsetText returns an offset as text, and a dash for an unknown one.
-func OffsetText(o int64) string {
-	if o < 0 {
-		return "-"
-	}
-	return strconv.FormatInt(o, 10)
-}
+func OffsetText(o int64) string { return Either(o < 0, "-", strconv.FormatInt(o, 10)) }
 
 // Ranges returns sorted numbers in the form 1-3,5.
 func Ranges(numbers []int32) string {

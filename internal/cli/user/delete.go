@@ -21,10 +21,8 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 	var out ui.Result
 	var q ui.Consent
 	c := &cobra.Command{
-		Use:   "delete NAME",
-		Short: "delete a user and close its connections",
-		Long:  userDeleteLong,
-		Args:  cobra.ExactArgs(1),
+		Use: "delete NAME", Short: "delete a user and close its connections", Long: userDeleteLong,
+		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := q.Get(c, "delete the user "+args[0]+" with its password"); err != nil {
 				return err
@@ -67,9 +65,8 @@ type disconnected struct {
 func newDisconnect(b *connect.Bootstrap) *cobra.Command {
 	var out ui.Result
 	c := &cobra.Command{
-		Use:   "disconnect NAME",
-		Short: "close all connections of a user, for example after a new password",
-		Args:  cobra.ExactArgs(1),
+		Use: "disconnect NAME", Short: "close all connections of a user, for example after a new password",
+		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if b.Local != "" {
 				return ui.Usagef("'user disconnect' asks the admin port, which --local does not reach: use --client")

@@ -136,12 +136,16 @@ func takeSlot(tb testing.TB) bool {
 
 func judgesTimes() bool { return os.Getenv("CHRONIK_TEST_NIGHTLY") != "" }
 
-// Long skips a test that only 'make long' runs, so that 'go test ./...' takes less than three minutes.
-// 'make long' finds the test by its name, which must begin with TestLong.
-func Long(tb testing.TB) { skipWithout(tb, "CHRONIK_TEST_LONG", "TestLong", "make long") }
-
 // Nightly skips a test that only 'make nightly' runs. Its name must begin with TestNightly.
-func Nightly(tb testing.TB) { skipWithout(tb, "CHRONIK_TEST_NIGHTLY", "TestNightly", "make nightly") }
+func Nightly(tb testing.TB) {
+	tb.Helper()
+	if !strings.HasPrefix(tb.Name(), "TestNightly") {
+		tb.Fatal("'make nightly' finds only tests whose names begin with TestNightly")
+	}
+	if !judgesTimes() {
+		tb.Skip("takes long: make nightly")
+	}
+}
 
 // AtMost fails the test if something took longer than limit, but only in 'make nightly': other work on the machine
 // makes times vary, and must not fail the tests of a change. Otherwise it logs the time.
@@ -153,16 +157,6 @@ func AtMost(tb testing.TB, what string, took, limit time.Duration) {
 		tb.Logf("%s: %v, longer than %v; 'make nightly' fails for that", what, took, limit)
 	default:
 		tb.Errorf("%s: %v, the limit is %v", what, took, limit)
-	}
-}
-
-func skipWithout(tb testing.TB, variable, prefix, command string) {
-	tb.Helper()
-	if !strings.HasPrefix(tb.Name(), prefix) {
-		tb.Fatalf("%q finds only tests whose names begin with %s", command, prefix)
-	}
-	if os.Getenv(variable) == "" {
-		tb.Skip("takes long: " + command)
 	}
 }
 

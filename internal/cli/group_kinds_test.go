@@ -139,7 +139,7 @@ func TestShareGroup(t *testing.T) {
 	if got := o.lags(); got["jobs share"] != 2 {
 		t.Errorf("the list has the lags %v", got)
 	}
-	o.refuses("group reset jobs --topic orders", "it has 1 member")
+	o.refuses("group reset jobs --topic orders", "it has 1 member:")
 
 	cl.Close()
 	o.awaitText("group describe jobs", "0 members")

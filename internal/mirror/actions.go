@@ -47,7 +47,7 @@ func (o *operator) Allows(c *acl.Client) error {
 // action is a change of topics.
 type action struct {
 	verb string
-	// possible reports whether the action suits a Copy, also if it has had its effect already.
+	// possible reports whether the action suits a Mirroring, also if it has had its effect already.
 	possible func(*metadata.Mirroring) bool
 	edit     func(*metadata.Mirroring)
 }
@@ -92,7 +92,7 @@ func (o *operator) act(ctx context.Context, name string, req api.MirrorAction, a
 // beforeCutover reports whether no partition of the topic can have taken writes of clients.
 func beforeCutover(c *metadata.Mirroring) bool { return c.Live() && c.State != metadata.CuttingOver }
 
-// Pause stops the copy of topics until Resume.
+// Pause stops the mirroring of topics until Resume.
 func (o *operator) Pause(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
 	return o.act(ctx, name, req, action{"pause", beforeCutover, func(c *metadata.Mirroring) {
 		c.State, c.Promotion = metadata.Paused, metadata.Promotion{}

@@ -14,9 +14,9 @@ import (
 	"chronik/internal/storage/partition"
 )
 
-// This file answers consumers that come from the source, and may be ahead of the copy (rule M8).
+// This file answers consumers that come from the source, and may be ahead of the mirrored partition (rule M8).
 
-// promises has the leaderships in which a consumer was allowed to stay ahead of the copy.
+// promises has the leaderships in which a consumer was allowed to stay ahead of the mirrored partition.
 type promises struct {
 	mu sync.Mutex
 	of map[ident.RaftGroupID]promise
@@ -67,7 +67,8 @@ func (p *promises) keepOnly(img *metadata.Image) {
 	}
 }
 
-// promise reports whether a consumer of a partition may stay ahead of the copy, and returns the mirror's link.
+// promise reports whether a consumer of a partition may stay ahead of the mirrored partition, and returns the mirror's
+// link.
 func (m *Mirrors) promise(mp *metadata.Partition) (*link, bool) {
 	if mp == nil {
 		return nil, false
@@ -112,8 +113,8 @@ func (d *doubts) refuted(offset int64) bool {
 
 func (d *doubts) decide(end int64, at time.Time) { d.end, d.at, d.open = end, at, false }
 
-// Ahead reports whether a consumer may wait at an offset beyond the copy. It may, until the source has answered that
-// its own log ends before. Ahead does not wait for that answer: the consumer asks again.
+// Ahead reports whether a consumer may wait at an offset beyond the mirrored partition. It may, until the source has
+// answered that its own log ends before. Ahead does not wait for that answer: the consumer asks again.
 func (m *Mirrors) Ahead(mp *metadata.Partition, offset int64) (bool, error) {
 	l, ok := m.promise(mp)
 	if !ok {
@@ -139,7 +140,7 @@ const (
 	notEnded = math.MaxInt64 / 2
 )
 
-// EpochEnds replaces the ends of epochs that have not ended in the copy by those in the source.
+// EpochEnds replaces the ends of epochs that have not ended in the mirrored partition by those in the source.
 func (m *Mirrors) EpochEnds(ctx context.Context, all []*partition.EpochEnd) {
 	byLink := map[*link][]*partition.EpochEnd{}
 	for _, e := range all {
@@ -162,7 +163,7 @@ func (m *Mirrors) EpochEnds(ctx context.Context, all []*partition.EpochEnd) {
 	asking.Wait()
 }
 
-// askEpochs asks the source about those partitions whose copy gets answers from it.
+// askEpochs asks the source about those mirrored partitions that get answers from it.
 func (l *link) askEpochs(ctx context.Context, all []*partition.EpochEnd) {
 	var asks []source.Ask
 	var epochs []int32

@@ -15,7 +15,7 @@ import (
 
 // This file checks the source's answers for a partition, and proposes them.
 
-// marks has the ends of the source's log, and the times at which the copy has reached them.
+// marks has the ends of the source's log, and the times at which the mirrored partition has reached them.
 type marks struct {
 	start, end int64 // -1: unknown
 	heardAt    time.Time
@@ -24,7 +24,7 @@ type marks struct {
 	// reachedAt is the last time whose records are all proposed. goal is the source's end at the later time goalAt.
 	reachedAt, goalAt time.Time
 	goal              int64
-	// emptyAt is the last time at which the copy had no records from the source's log start on.
+	// emptyAt is the last time at which the mirrored partition had no records from the source's log start on.
 	emptyAt time.Time
 	rate    meter // of offsets
 }
@@ -113,7 +113,8 @@ func (f *fetchedPartition) answered(a *source.Answer, h heard) (proposal, bool) 
 // longerWait returns the wait of a fetch after one that has not brought the missing records.
 func longerWait(last time.Duration) time.Duration { return min(2*max(last, fetchWait), slowWait) }
 
-// empty reports whether the copy has no records, or will lose them all when it follows the source's log start.
+// empty reports whether the mirrored partition has no records, or will lose them all when it follows the source's log
+// start.
 func (f *fetchedPartition) empty() bool { return max(f.p.LogStartOffset(), f.start) >= f.next }
 
 // advance notes that the log will end at next.
@@ -169,7 +170,7 @@ func tombstoneTime(retentionMs int64) time.Duration {
 // missing at the time metAt.
 func (f *fetchedPartition) mayCrossGap(h heard, metAt time.Time) bool {
 	if f.empty() {
-		return true // no key and no open transaction of the copy stays
+		return true // no key and no open transaction of the mirrored partition stays
 	}
 	behind := f.link.opt.Wall().Sub(time.UnixMilli(f.topic.Mirroring.CaughtUpAt))
 	if safe := latest(f.reachedAt, f.emptyAt); !safe.IsZero() {
@@ -177,7 +178,7 @@ func (f *fetchedPartition) mayCrossGap(h heard, metAt time.Time) bool {
 	}
 	behind -= time.Since(metAt)
 	if kept := tombstoneTime(f.set.DeleteRetentionMs); behind > kept {
-		f.halt(tooOld, fmt.Sprintf("partition %d was not in step for %v, and the source keeps tombstones for %v: "+
+		f.halt(tooOld, fmt.Sprintf("partition %d was not caught up for %v, and the source keeps tombstones for %v: "+
 			"deleted keys could stay here", f.key.Partition, behind.Round(time.Second), kept))
 		return false
 	}

@@ -169,7 +169,7 @@ func (g *groups) arrive(ctx context.Context, id string, subscribed []string) str
 	return g.takeOffsets(ctx, p, there, subscribed)
 }
 
-// lacking returns a partition that has an offset in the source, and is so new that the copy does not have it.
+// lacking returns a partition that has an offset in the source, and is so new that the mirrored topic lacks it.
 func (g *groups) lacking(img *metadata.Image, there look, subscribed []string) (source.Key, bool) {
 	for key := range there.Offsets {
 		copied := slices.Contains(subscribed, key.Topic) && isFetching(g.mirroringOf(img, key.Topic))
@@ -180,7 +180,8 @@ func (g *groups) lacking(img *metadata.Image, there look, subscribed []string) (
 	return source.Key{}, false
 }
 
-// takeOffsets stores the source's offsets when the copy has reached them. It returns the reason to wait, or "".
+// takeOffsets stores the source's offsets when the mirrored partition has reached them. It returns the reason to wait,
+// or "".
 func (g *groups) takeOffsets(ctx context.Context, p local, there look, subscribed []string) string {
 	ends := g.operator.ends(ctx, g.link.name)
 	img := g.link.opt.Metadata.Image()
@@ -206,7 +207,7 @@ func (g *groups) takeOffsets(ctx context.Context, p local, there look, subscribe
 	return ""
 }
 
-// beyondSource reports whether the source's log ends before an offset. The copy would never reach such a one.
+// beyondSource reports whether the source's log ends before an offset. The mirror would never reach it.
 func (g *groups) beyondSource(ctx context.Context, key source.Key, offset int64) bool {
 	ctx, cancel := context.WithTimeout(ctx, arrivalTimeout)
 	defer cancel()

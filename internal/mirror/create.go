@@ -54,7 +54,7 @@ func (o *operator) Create(ctx context.Context, name string, req api.NewMirror) (
 	return o.carryOut(ctx, &m, req, plan)
 }
 
-// checkOpen refuses copies that all clients could read, although the source needs a login (rule M18).
+// checkOpen refuses mirrored topics that all clients could read, although the source needs a login (rule M18).
 func (o *operator) checkOpen(m *metadata.Mirror, open bool, plan *api.MirrorPlan) {
 	if m.Login && !open && o.opt.Metadata.Image().Security().Mode != metadata.ACLOn {
 		plan.Errors = append(plan.Errors, "the source has a login, and here every client could read the copies: run "+

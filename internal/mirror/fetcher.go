@@ -235,7 +235,7 @@ func (fr *fetcher) each(j *jobs, f func(i int, of *fetchedPartition)) {
 	}
 }
 
-// compare asks where the last epoch of each copy ends in the source (rule M4).
+// compare asks where the last epoch of each mirrored partition ends in the source (rule M4).
 func (fr *fetcher) compare(ctx context.Context) error {
 	j := &fr.round.compare
 	if len(j.of) == 0 {

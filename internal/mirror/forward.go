@@ -17,7 +17,7 @@ import (
 	"chronik/internal/storage/record"
 )
 
-// This file sends the writes of clients to the source, and answers them when the copy has them (rule M10).
+// This file sends the writes of clients to the source, and answers them when the mirror has them (rule M10).
 
 const (
 	// sendersPerBroker is the number of connections for writes to one broker. It handles the requests of each one after
@@ -27,13 +27,13 @@ const (
 	forwardBytes = 4 << 20
 )
 
-// forwardedWrite is a write between its client and the copy.
+// forwardedWrite is a write between its client and the mirrored partition.
 type forwardedWrite struct {
 	*write
 	f     *fetchedPartition
 	by    senderKey
 	began time.Time
-	// before is the end of the copy when the write came.
+	// before is the end of the mirrored partition when the write came.
 	before int64
 	// The source has stored it at base, and answered at storedAt. That is zero until then.
 	base, stamp int64
@@ -73,7 +73,7 @@ func (l *link) forward(w *write) bool {
 // enqueue hands a write to the sender of its producer (rule M12). f may be nil. The lock is held.
 func (l *link) enqueue(f *fetchedPartition, w *write) error {
 	if f == nil || f.fetcher == nil || !f.caughtUp(time.Now()) || f.doubtsSource() {
-		return repeat("the copy of %s is not in step with its source", w.mp.Name())
+		return repeat("the mirrored partition %s is not caught up with its source", w.mp.Name())
 	}
 	key := senderKey{f.leader.Addr, uint64(f.mp.RaftGroup) % sendersPerBroker}
 	if id := w.batch.ProducerID(); id >= 0 {
@@ -262,7 +262,7 @@ func (l *link) forClient(err error) error {
 	return err
 }
 
-// awaitCopies answers writes that the source has stored, each when the copy has it (rule M10).
+// awaitCopies answers writes that the source has stored, each when the mirrored partition has it (rule M10).
 func (l *link) awaitCopies(stored []*forwardedWrite) {
 	over := time.NewTimer(holdFor)
 	defer over.Stop()
@@ -299,7 +299,7 @@ func (l *link) awaitCopies(stored []*forwardedWrite) {
 // outcome returns the function that answers a stored write; nil if the write must wait. The lock is held.
 func (fw *forwardedWrite) outcome(late bool) func() {
 	f := fw.f
-	// The copy may have had these offsets before: the batch is a repeated one, or the logs have diverged.
+	// The mirrored partition may have had these offsets before: the batch is a repeated one, or the logs have diverged.
 	same := fw.base >= fw.before || !f.heardAt.Before(fw.storedAt)
 	switch end := fw.base + int64(fw.batch.NumRecords()); {
 	case fw.base >= 0 && same && f.p.MirroredEnd(f.mp.FirstTerm) >= end:
@@ -369,12 +369,13 @@ func (f *fetchedPartition) finish(fw *forwardedWrite) {
 	f.explain(-1)
 }
 
-// DeleteRecords removes records of a mirror in its source, if the mirror forwards writes. The copy follows by itself.
+// DeleteRecords removes records of a mirror in its source, if the mirror forwards writes. The mirrored partition
+// follows by itself.
 func (m *Mirrors) DeleteRecords(ctx context.Context, t *metadata.Topic, number int32, before int64) (int64, error) {
 	l := m.link(t.Mirroring.Mirror)
 	switch {
-	case t.Mirroring.State == metadata.CuttingOver: // the copy might not follow any more
-		return -1, repeat("the switch of %s is under way", t.Name)
+	case t.Mirroring.State == metadata.CuttingOver: // the mirrored partition might not follow any more
+		return -1, repeat("the cutover of %s is under way", t.Name)
 	case l == nil || !l.settings().Forward || !isFetching(t.Mirroring) || t.Hold != nil:
 		return -1, t.Mirrored()
 	}

@@ -132,7 +132,7 @@ func (g *groups) position(img *metadata.Image, id string) (p local, ok bool) {
 	return p, ok
 }
 
-// mirroringOf returns the Copy of a topic of this mirror; nil for other topics.
+// mirroringOf returns the Mirroring of a topic of this mirror; nil for other topics.
 func (g *groups) mirroringOf(img *metadata.Image, topic string) *metadata.Mirroring {
 	if t := img.Topic(topic); t != nil && t.Mirroring != nil && t.Mirroring.Mirror == g.link.name {
 		return t.Mirroring
@@ -307,8 +307,8 @@ func newestCommit(offsets []group.PartitionOffset) (ms int64) {
 	return ms
 }
 
-// changes returns the offsets that differ between both sides. None is beyond the copy (rule M16), whose ends are in
-// ends.
+// changes returns the offsets that differ between both sides. None is beyond the mirrored partition (rule M16), whose
+// ends are in ends.
 func (g *groups) changes(
 	img *metadata.Image, p local, there look, ends map[source.Key]int64,
 ) (all []group.PartitionOffset) {

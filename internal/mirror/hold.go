@@ -6,9 +6,10 @@ import (
 	"chronik/internal/base/ident"
 )
 
-// startToCopy returns the log start that the copy takes. It is that of the source, unless the topic is held after a
-// restore or recovery: the copy may then have the only records that are left. If the source has removed records after
-// the end of the copy, the copy can only go on without all of its own. Then it waits for the release, and ok is false.
+// startToCopy returns the log start that the mirrored partition takes. It is that of the source, unless the topic
+// is held after a restore or recovery: the mirrored partition may then have the only records that are left. If the
+// source has removed records after the end of the mirrored partition, it can only go on without all
+// of its own. Then it waits for the release, and ok is false.
 func (f *fetchedPartition) startToCopy() (start int64, ok bool) {
 	own := f.p.LogStartOffset()
 	switch {

@@ -221,7 +221,7 @@ func (l *link) note(f *failure, text string, err error) {
 	f.set(err)
 }
 
-// Reasons why a copy stops.
+// Reasons why a mirrored topic stops.
 const (
 	diverged = "diverged"
 	deleted  = "deleted"

@@ -125,7 +125,7 @@ func (mg *manager) watchHidden(ctx context.Context, mirror *metadata.Mirror) {
 	}
 }
 
-// topics returns the names of the mirror's topics whose Copy meets a condition.
+// topics returns the names of the mirror's topics whose Mirroring meets a condition.
 func (mg *manager) topics(cond func(*metadata.Mirroring) bool) (names []string) {
 	for _, t := range mg.link.opt.Metadata.Image().MirroredTopics(mg.link.name) {
 		if cond(t.Mirroring) {
@@ -150,8 +150,8 @@ func (mg *manager) followSettings(ctx context.Context) error {
 	return err
 }
 
-// readSettings returns the settings that the copies should have, and the source's layout. Topics that the source has
-// deleted or replaced have no settings.
+// readSettings returns the settings that the mirrored topics should have, and the source's layout. Topics that the
+// source has deleted or replaced have no settings.
 func (mg *manager) readSettings(
 	ctx context.Context, names []string,
 ) (configs map[string]map[string]string, layout source.Layout, err error) {

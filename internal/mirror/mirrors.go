@@ -44,7 +44,7 @@ type Options struct {
 	HeldBytes int64
 	// DiskFull reports whether the node refuses records.
 	DiskFull func() bool
-	// Yield returns a new limit for copies that catch up, which gives way to producers.
+	// Yield returns a new limit for mirrored topics that catch up, which gives way to producers.
 	Yield func() *snapshot.Yield
 	// ListACLs and ListQuotas ask a source for its ACLs and its quotas. Their errors have a text for users.
 	ListACLs   func(context.Context, *kgo.Client) ([]api.ACL, error)
@@ -180,8 +180,8 @@ func sameSource(a, b *metadata.Mirror) bool {
 // proposeTimeout limits the wait for an entry that begins or ends a mirror.
 const proposeTimeout = 10 * time.Second
 
-// abandon ends the mirror of a partition without asking the source. If a consumer may be ahead of the copy, a new term
-// comes first: then clients compare their positions again (rule M8).
+// abandon ends the mirror of a partition without asking the source. If a consumer may be ahead of the mirrored topic, a
+// new term comes first: then clients compare their positions again (rule M8).
 func (m *Mirrors) abandon(ctx context.Context, p replicas.LedPartition) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -242,8 +242,8 @@ func (o *Options) settings(own map[string]string) topicconfig.Values {
 // changesAtOnce is the number of topics in one command.
 const changesAtOnce = 500
 
-// change lets edit change the Copy of each named topic, and commits the changes. edit returns false to leave a topic as
-// it is. It is called again if another change came first. The result has the changed topics.
+// change lets edit change the Mirroring of each named topic, and commits the changes. edit returns false to leave a
+// topic as it is. It is called again if another change came first. The result has the changed topics.
 func (o *Options) change(
 	ctx context.Context, mirror string, topics []string, edit func(*metadata.Topic, *metadata.MirroringChange) bool,
 ) (changed []string, err error) {

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// caughtUpWithin is the time within which a copy that is caught up has had all records of the source.
+	// caughtUpWithin is the time within which a mirrored partition that is caught up has had all records of the source.
 	caughtUpWithin = 10 * time.Second
 	// stopDelay is how long the cause of a stop must last. A single broker may have old metadata.
 	stopDelay = 15 * time.Second
@@ -64,7 +64,7 @@ type fetchedPartition struct {
 	direct
 }
 
-// trouble is the reason why a fetched partition makes no progress. With a Reason, it stops the copy if it lasts.
+// trouble is the reason why a fetched partition makes no progress. With a Reason, it stops the mirroring if it lasts.
 type trouble struct {
 	metadata.Stop
 	since time.Time
@@ -198,7 +198,7 @@ func (f *fetchedPartition) wait(err error) {
 	f.trouble.Stop, f.notBefore = metadata.Stop{Text: err.Error()}, time.Now().Add(layoutSoon)
 }
 
-// suspect notes a cause that stops the copy if it lasts, and pauses.
+// suspect notes a cause that stops the mirroring if it lasts, and pauses.
 func (f *fetchedPartition) suspect(reason, text string) {
 	if f.trouble.Reason != reason {
 		f.trouble.since = time.Now()
@@ -209,7 +209,7 @@ func (f *fetchedPartition) suspect(reason, text string) {
 	}
 }
 
-// halt stops the copy for a cause that is certain.
+// halt stops the mirroring for a cause that is certain.
 func (f *fetchedPartition) halt(reason, text string) {
 	f.suspect(reason, text)
 	f.link.stop(f, f.trouble.Stop)
@@ -293,8 +293,8 @@ func (f *fetchedPartition) planCutover(now time.Time) (done bool) {
 
 func (f *fetchedPartition) openTransaction() bool { return f.p.Stats().OpenTxns > 0 }
 
-// divergence returns the first offset at which the copy and the source differ; -1 if there is none. end is the source's
-// answer for the last epoch of the copy. It gets the error if a further question fails.
+// divergence returns the first offset at which the mirrored partition and the source differ; -1 if there is none. end
+// is the source's answer for the last epoch of the mirrored partition. It gets the error if a further question fails.
 func divergence(ctx context.Context, c *source.Conn, p *partition.Partition, ask source.Ask, end *source.Offset) int64 {
 	if end.Err != nil || end.Offset < 0 {
 		return -1
@@ -312,7 +312,7 @@ func divergence(ctx context.Context, c *source.Conn, p *partition.Partition, ask
 		end.Err = err
 		return -1
 	}
-	// The copy ends with a gap, which has no epoch of its own. The source must not have records there.
+	// The mirrored partition ends with a gap, which has no epoch of its own. The source must not have records there.
 	ask.Offset = from
 	got, err := source.FetchOne(ctx, c, ask, source.Limits{Bytes: 1, PartitionBytes: 1})
 	if err != nil {
@@ -331,7 +331,8 @@ func divergence(ctx context.Context, c *source.Conn, p *partition.Partition, ask
 	return -1
 }
 
-// compared takes the result of a comparison of the logs (rule M4). last is the epoch of the copy's last batch.
+// compared takes the result of a comparison of the logs (rule M4). last is the epoch of the mirrored partition's last
+// batch.
 func (f *fetchedPartition) compared(last int32, end source.Offset, divergedAt int64) {
 	switch {
 	case end.Err != nil:

@@ -12,9 +12,9 @@ import (
 	"chronik/internal/mirror/source"
 )
 
-// This file names the settings in which the copies differ from the source's topics.
+// This file names the settings in which the mirrored topics differ from the source's topics.
 
-// changedSettings compares the planned topics with their copies in after.
+// changedSettings compares the planned topics with the mirrored topics in after.
 func (s *survey) changedSettings(layout source.Layout, after *metadata.Image) (all []api.ChangedSetting) {
 	topics := map[[3]string][]string{}
 	for i := range s.create {
@@ -41,8 +41,8 @@ func (s *survey) changedSettings(layout source.Layout, after *metadata.Image) (a
 	return all
 }
 
-// valueHere returns the value that a setting of the source has in the copy t, whose values are given. It is empty if
-// the setting is dropped. It is the source's value for a default of its brokers that means nothing here.
+// valueHere returns the value that a setting of the source has in the mirrored topic t, whose values are given. It is
+// empty if the setting is dropped. It is the source's value for a default of its brokers that means nothing here.
 func valueHere(name string, there source.Setting, t *metadata.Topic, values *topicconfig.Values) string {
 	switch name {
 	case "min.insync.replicas":

@@ -16,7 +16,7 @@ import (
 	"chronik/internal/mirror/source"
 )
 
-// This file has the problems that do not stop a copy, for the mirror's status and the cluster's health.
+// This file has the problems that do not stop a mirrored partition, for the mirror's status and the cluster's health.
 
 const (
 	// alarmAfter is how long an error that may pass by itself must last until the cluster is not healthy.
@@ -58,10 +58,11 @@ func problemsOf(texts []string) (all []api.MirrorProblem) {
 	return all
 }
 
-// stalledAfter is how long a copy may get no records while other partitions of its fetcher do. They take turns.
+// stalledAfter is how long a mirrored partition may get no records while other partitions of its fetcher do. They take
+// turns.
 const stalledAfter = 10 * time.Minute
 
-// stalled reports whether the copy lacks records and gets none, although there is no error.
+// stalled reports whether the mirrored partition lacks records and gets none, although there is no error.
 func (f *fetchedPartition) stalled(now time.Time) bool {
 	since := latest(f.movedAt, f.began)
 	if f.firstCopy() {

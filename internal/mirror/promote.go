@@ -212,7 +212,7 @@ func obstacles(c *metadata.Mirroring, parts []api.MirrorPartition) (all []string
 		}
 	}
 	if len(behind) > 0 {
-		all = append(all, "these partitions are not in step: "+list(behind))
+		all = append(all, "these partitions are not caught up: "+list(behind))
 	}
 	if len(open) > 0 {
 		all = append(all, "these partitions have an open transaction: "+list(open))

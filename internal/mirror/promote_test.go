@@ -75,7 +75,7 @@ func TestPromoteWaitsUntilAllPartitionsAreCaughtUp(t *testing.T) {
 		time.Sleep(time.Second)
 		x.do("promote", "topic=orders")
 		time.Sleep(30 * time.Second)
-		x.expectObstacle("not in step: 1")
+		x.expectObstacle("not caught up: 1")
 		x.expectError(x.send(sent{value: "d"}), kerr.NotEnoughReplicas)
 		x.orders.Partition(1).Withhold(false)
 		x.await("orders", api.MirrorStatePromoted)

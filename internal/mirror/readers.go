@@ -11,7 +11,7 @@ import (
 	"chronik/internal/cluster/peers"
 )
 
-// This file finds the consumers that read topics here, before new copies replace these topics.
+// This file finds the consumers that read topics here, before new mirrored topics replace these topics.
 
 // methodReaders asks a node which of the topics the members of its consumer groups read, by consumer group.
 var methodReaders = peers.Method[[]string, map[string][]string]{Name: "mirror.readers", Timeout: reportTimeout}

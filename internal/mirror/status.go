@@ -308,7 +308,7 @@ func stateOf(c *metadata.Mirroring, caughtUp bool) string {
 	return api.MirrorStateCopying
 }
 
-// Waiting returns why the copy of a partition that this node leads has not been caught up for a while; "" if it has.
+// Waiting returns why a mirrored partition that this node leads has not been caught up for a while; "" if it has.
 func (m *Mirrors) Waiting(group ident.RaftGroupID) string {
 	for _, l := range m.allLinks() {
 		l.mu.Lock()

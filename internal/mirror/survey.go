@@ -23,7 +23,7 @@ import (
 	"chronik/internal/storage/record"
 )
 
-// termsAhead is the distance between the source's leader epochs and the first term of a copy (rule M2).
+// termsAhead is the distance between the source's leader epochs and the first term of a mirrored topic (rule M2).
 const termsAhead = 1_000_000
 
 // survey compares the source's topics with those here, and finds the commands that create the missing ones.
@@ -32,10 +32,10 @@ type survey struct {
 	src    *source.Client
 	mirror *metadata.Mirror
 	img    *metadata.Image
-	// replaces reports whether a copy may take the place of a topic here; nil: never.
+	// replaces reports whether a mirrored topic may take the place of a topic here; nil: never.
 	replaces func(*metadata.Topic) bool
 
-	// settings has those of the source's topics that need a new copy.
+	// settings has those of the source's topics that need a new mirrored topic.
 	settings map[string]source.Settings
 
 	create  []metadata.NewTopic
@@ -87,7 +87,7 @@ func (s *survey) look(ctx context.Context, layout source.Layout) error {
 	return ctx.Err()
 }
 
-// wants reports whether a topic of the source needs a new copy. It notes new partitions of one that has a copy.
+// wants reports whether a topic of the source needs a new mirrored topic. If it has one, wants notes new partitions.
 func (s *survey) wants(t *source.Topic) bool {
 	here := s.img.Topic(t.Name)
 	replace := here != nil && s.replaces != nil && s.replaces(here)
@@ -121,8 +121,8 @@ func (s *survey) noteGrowth(here *metadata.Topic, t *source.Topic) {
 	}
 }
 
-// firstTerm returns the term in which the groups of a copy begin; 0 if there is none. It is also above the terms of the
-// topic that the copy replaces, which may be nil.
+// firstTerm returns the term in which the groups of a mirrored topic begin; 0 if there is none. It is also above the
+// terms of the topic that the mirrored topic replaces, which may be nil.
 func firstTerm(t *source.Topic, old *metadata.Topic) ident.Term {
 	highest := ident.Term(0)
 	for _, l := range t.Leaders {
@@ -142,7 +142,7 @@ func firstTerm(t *source.Topic, old *metadata.Topic) ident.Term {
 	return highest + termsAhead
 }
 
-// plan adds the command for a new copy.
+// plan adds the command for a new mirrored topic.
 func (s *survey) plan(t *source.Topic, settings source.Settings) {
 	via := append(topicconfig.Members(settings.Values[metadata.SourceSetting].Value), s.mirror.Cluster)
 	if slices.Contains(via, s.img.ClusterID) {
@@ -170,8 +170,8 @@ func (s *survey) plan(t *source.Topic, settings source.Settings) {
 // onlyOwn are settings that describe the source's machines. They are taken only if the topic has set them itself.
 var onlyOwn = []string{"min.insync.replicas", "segment.bytes"}
 
-// configs returns the settings of a copy: those that the source's topic has set, and those of its brokers that would
-// differ here.
+// configs returns the settings of a mirrored topic: those that the source's topic has set, and those of its brokers
+// that would differ here.
 func (o *Options) configs(from source.Settings) map[string]string {
 	all, usual := map[string]string{}, o.settings(nil)
 	for name, v := range withoutClosing(from.Values) {
@@ -190,7 +190,7 @@ func (o *Options) configs(from source.Settings) map[string]string {
 	return all
 }
 
-// sample reads the first batch of each topic as a copy would. It returns the errors by topic.
+// sample reads the first batch of each topic as a mirrored topic would. It returns the errors by topic.
 func (s *survey) sample(ctx context.Context, topics []*source.Topic) map[string]error {
 	byAddr := map[string][]source.Ask{}
 	for _, t := range topics {
@@ -214,7 +214,7 @@ func sampleAt(ctx context.Context, src *source.Client, addr string, asks []sourc
 	errs := map[string]error{}
 	conn, err := src.Dial(ctx, addr)
 	if err != nil {
-		return errs // the copy waits for the broker
+		return errs // the mirrored topic waits for the broker
 	}
 	defer func() { _ = conn.Close() }()
 	starts, _ := source.Offsets(ctx, conn, asks, source.Earliest) // each partition has its error

@@ -58,7 +58,7 @@ func (o *operator) checkPromotion(
 	return warnings, err
 }
 
-// checkIdentity returns an error if the source has deleted a topic whose copy has not stopped yet. It cannot cut over.
+// checkIdentity returns an error if the source has deleted a topic that is still being mirrored. It cannot cut over.
 func (l *link) checkIdentity(ctx context.Context, names []string) error {
 	img := l.opt.Metadata.Image()
 	names = only(names, func(name string) bool { return beforeCutover(l.groups.mirroringOf(img, name)) })

@@ -197,7 +197,7 @@ func (g *gates) drain(ctx context.Context, group ident.RaftGroupID, q *gate, p *
 			case <-moved:
 			case <-image:
 			case <-time.After(time.Until(w.until)):
-				w.fail(repeat("the switch of %s is under way", w.mp.Topic))
+				w.fail(repeat("the cutover of %s is under way", w.mp.Topic))
 				waits = false
 			case <-ctx.Done():
 				w.fail(partition.ErrNotLeader)

@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 }
 
 // errorsOfRestored are log lines that a node must write when it starts on another disk.
-var errorsOfRestored = []string{"restored copy", "raftlog does not belong to the store", "cannot open"}
+var errorsOfRestored = []string{"restored copy", "raftlog does not belong to the data directory", "cannot open"}
 
 // TestNemeses breaks a loaded cluster in every way, in random order. The cluster must
 // recover each time, and at the end every record must be where it was acknowledged.

@@ -207,7 +207,7 @@ func (rs *replicas) metaSuccessor(ctx context.Context, cmd *metadata.ReplaceRepl
 	}
 	res, ok := reply.Result.(*metadata.ReplaceReplicaResult)
 	if !ok || res.DirectoryID != rs.dataDir.ID() {
-		return 0, fmt.Errorf("the metadata replica's successor is not for this store: %+v", reply.Result)
+		return 0, fmt.Errorf("the metadata replica's successor is not for this data directory: %+v", reply.Result)
 	}
 	return res.Replica, nil
 }

@@ -67,7 +67,7 @@ func Decide(s Situation) Action {
 		return act
 	}
 	if s.Me.JoinOnly || len(s.Peers) > 0 && !slices.Contains(s.Peers, s.Node) {
-		return wait(others(s), "this store may only join: waiting for a member of the cluster")
+		return wait(others(s), "this data directory may only join: waiting for a member of the cluster")
 	}
 	if missing := absent(s, s.Peers); len(missing) > 0 {
 		return wait(missing, "founding needs every configured peer: waiting for nodes %v", missing)
@@ -118,7 +118,8 @@ func decidePrepared(s Situation) (Action, bool) {
 		return wait(missing, "agreed to found cluster %s: waiting for nodes %v", g.ClusterID, missing), true
 	}
 	if s.Live[proposer].DirectoryID != g.Proposer {
-		return Action{Kind: ActUnprepare, Why: fmt.Sprintf("node %d, which proposed, has lost its store", proposer)},
+		return Action{Kind: ActUnprepare, Why: fmt.Sprintf("node %d, which proposed, has lost its data directory",
+				proposer)},
 			true
 	}
 	return wait([]ident.NodeID{proposer}, "agreed to found cluster %s: waiting for node %d to commit", g.ClusterID,
@@ -196,7 +197,7 @@ func decideFounding(s Situation) Action {
 		}
 	}
 	if !slices.Equal(held, nodes) || len(s.Me.Genesis.Members) != len(nodes) {
-		return Action{Kind: ActPropose, Why: "a founder's store is gone: proposing anew"}
+		return Action{Kind: ActPropose, Why: "a founder's data directory is gone: proposing anew"}
 	}
 	return Action{Kind: ActResume, Why: "proposing the cluster again"}
 }

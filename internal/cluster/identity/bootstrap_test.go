@@ -201,7 +201,7 @@ func TestDecide(t *testing.T) {
 		{
 			"the proposer was wiped", all, hello(2, s2, Prepared),
 			[]Hello{blank(1, s9), hello(3, s3, Prepared)},
-			"unprepare", "lost its store",
+			"unprepare", "lost its data directory",
 		},
 		{
 			"the proposer restarted and holds on", all, hello(2, s2, Prepared),

@@ -31,7 +31,7 @@ import (
 )
 
 // ErrRestored ends a node whose data directory is a restored copy.
-var ErrRestored = errors.New("store is behind what its peers saw of it")
+var ErrRestored = errors.New("data directory is behind what its peers saw of it")
 
 // Options of a Member. All are needed.
 type Options struct {

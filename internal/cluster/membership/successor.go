@@ -114,7 +114,8 @@ func (m *Member) checkReplaced(ctx context.Context) error {
 // replacedError returns the error that ends a session because its node has another data directory. source is the source
 // of that information.
 func (m *Member) replacedError(source string, dirID ident.DirectoryID) error {
-	return fmt.Errorf("%w: %s says that node %d has had store %s since", ErrRestored, source, m.opt.Node, dirID)
+	return fmt.Errorf("%w: %s says that node %d has had data directory %s since", ErrRestored, source, m.opt.Node,
+		dirID)
 }
 
 // removedError returns the error that ends a node which was removed from the cluster.

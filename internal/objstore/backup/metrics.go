@@ -29,16 +29,18 @@ func (b *Service) Collect(ch chan<- prometheus.Metric) {
 	metric.Gauge(ch, "chronik_archive_groups_behind",
 		"Groups led here whose latest checkpoint is not in the object store, or whose last upload has failed.",
 		st.Behind)
-	metric.Counter(ch, "chronik_archive_removed_segments_total", "Cold segments removed from the object store.",
+	metric.Counter(ch, "chronik_archive_removed_segments_total", "Remote segments removed from the object store.",
 		st.SegmentsRemoved)
-	metric.Gauge(ch, "chronik_archive_interval_seconds", "Time between two moments at which all groups are captured.",
+	metric.Gauge(ch, "chronik_archive_interval_seconds",
+		"Time between two restore points at which all groups are captured.",
 		st.Interval.Seconds())
 	metric.Gauge(ch, "chronik_archive_last_moment_timestamp_seconds",
-		"The last moment whose uploads this node has finished, as Unix time; 0 if there was none.", st.LastRestorePoint)
+		"The last restore point whose uploads this node has finished, as Unix time; 0 if there was none.",
+		st.LastRestorePoint)
 	metric.Gauge(ch, "chronik_archive_capture_spread_seconds",
-		"Time from the last moment to the last capture of a group for it.", st.Spread.Seconds())
+		"Time from the last restore point to the last capture of a group for it.", st.Spread.Seconds())
 	metric.Counter(ch, "chronik_archive_missed_captures_total",
-		"Captures of a moment that did not reach the object store. The moment cannot be restored for their groups.",
+		"Captures of a restore point that did not reach the object store. Their Raft groups cannot be restored to it.",
 		st.Missed)
 	metric.Gauge(ch, "chronik_archive_clock_ahead_seconds", "The clock of this node minus that of the object store.",
 		st.ClockAhead.Seconds())

@@ -110,7 +110,7 @@ func (c *Clones) clearDone(ctx context.Context, img *metadata.Image) {
 		return
 	}
 	if _, err := c.opt.Submit(ctx, &metadata.ClearAncestors{}); err == nil {
-		c.opt.Log.Info("copied all cold segments: this cluster no longer needs the folders of its ancestors",
+		c.opt.Log.Info("copied all remote segments: this cluster no longer needs the folders of its ancestors",
 			"ancestors", img.Tiers.Ancestors)
 	}
 }

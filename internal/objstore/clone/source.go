@@ -136,7 +136,7 @@ func atRestorePoint(ctx context.Context, folder *layout.Cluster, name string, at
 	case uncovered || errors.Is(err, layout.ErrNoRestorePoints):
 		return nil, hint.With(api.Errorf(api.ErrRefused, "%v", err),
 			cmp.Or(layout.EarlierFolder(ctx, folder, at),
-				"'chronik snapshot list' shows the moments; --at last takes the newest snapshots of the topic"))
+				"'chronik snapshot list' shows the restore points; --at last takes the newest snapshots of the topic"))
 	}
 	return s, err
 }

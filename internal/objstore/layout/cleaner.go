@@ -113,7 +113,7 @@ func (m *Manager) removeOldRestorePoints(ctx context.Context) {
 		cancel()
 		if err != nil && ctx.Err() == nil {
 			m.stats.failures.Add(1)
-			m.opt.Logger.Warn("could not remove old moments from the object store", "err", err)
+			m.opt.Logger.Warn("could not remove old restore points from the object store", "err", err)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // ErrNoRestorePoints reports that a cluster's folder has no note of a restore point.
-var ErrNoRestorePoints = errors.New("no moments")
+var ErrNoRestorePoints = errors.New("no restore points")
 
 // RestorePointText returns a time in a form that --at reads.
 func RestorePointText(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
@@ -33,7 +33,7 @@ const maxNamed = 10
 
 // Error implements error.
 func (e *UncoveredError) Error() string {
-	text := fmt.Sprintf("the object store has no moment for %s: its moments are from %s to %s",
+	text := fmt.Sprintf("the object store has no restore point for %s: its restore points are from %s to %s",
 		RestorePointText(e.Asked),
 		RestorePointText(e.First), RestorePointText(e.Last))
 	if e.Cover != nil {
@@ -45,13 +45,13 @@ func (e *UncoveredError) Error() string {
 	}
 	switch {
 	case e.Before.IsZero() && e.After.IsZero():
-		return text + "; no complete moment was found"
+		return text + "; no complete restore point was found"
 	case e.After.IsZero():
-		return text + "; the nearest complete moment is " + RestorePointText(e.Before)
+		return text + "; the nearest complete restore point is " + RestorePointText(e.Before)
 	case e.Before.IsZero():
-		return text + "; the nearest complete moment is " + RestorePointText(e.After)
+		return text + "; the nearest complete restore point is " + RestorePointText(e.After)
 	}
-	return text + "; the nearest complete moments are " + RestorePointText(e.Before) + " and " +
+	return text + "; the nearest complete restore points are " + RestorePointText(e.Before) + " and " +
 		RestorePointText(e.After)
 }
 

@@ -191,7 +191,7 @@ func (m *Manager) writeNote(life context.Context, note Note) {
 		}
 		if life.Err() == nil {
 			m.stats.failures.Add(1)
-			m.opt.Logger.Warn("a moment is missing in the object store", "moment",
+			m.opt.Logger.Warn("a restore point is missing in the object store", "moment",
 				RestorePointText(note.At), "err", err)
 		}
 		return

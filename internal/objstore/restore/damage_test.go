@@ -174,7 +174,7 @@ func TestRecoverRefuses(t *testing.T) {
 		want string
 	}{
 		{"no directory", vfs.NewCrashableMem(), "no data directory"},
-		{"no store", blank, "holds no store"},
+		{"no store", blank, "is not a data directory"},
 		{"the names for the old files are taken", again, "was recovered before"},
 	} {
 		for _, dry := range []bool{true, false} {

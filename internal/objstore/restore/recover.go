@@ -53,7 +53,7 @@ func Recover(ctx context.Context, o Options) (rep *Report, err error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, &hint.Error{
-			Msg: o.Dir + " holds no store",
+			Msg: o.Dir + " is not a data directory",
 			Hint: "--data-dir names the data directory of a node that survived; 'chronik restore --from URL' needs " +
 				"none",
 		}
@@ -61,7 +61,7 @@ func Recover(ctx context.Context, o Options) (rep *Report, err error) {
 		return nil, err
 	case id.State != identity.Member && id.Cluster == "":
 		return nil, &hint.Error{
-			Msg:  fmt.Sprintf("%s is a store that is %s: it has no data of a cluster", o.Dir, id.State),
+			Msg:  fmt.Sprintf("%s is a data directory that is %s: it has no data of a cluster", o.Dir, id.State),
 			Hint: "choose a node that was a member and kept its disk",
 		}
 	}
@@ -94,7 +94,7 @@ func (r *recoverer) openLogs() (logs []*raftlog.Log, loss, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	loss = errors.New("a start found none and gave the store a new identity")
+	loss = errors.New("a start found none and gave the data directory a new identity")
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		log, err := raftlog.Open(raftlog.Options{
 			// so large that no file is freed

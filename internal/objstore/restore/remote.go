@@ -30,7 +30,7 @@ func (b *builder) inheritRemote() {
 	}
 	b.rep.Ancestors = b.ancestors()
 	b.rep.note("the cluster has tiered topics: all its nodes need the object store of the old cluster, with the same "+
-		"object_store.url; they copy the cold segments from the folder %s there, which must stay at least "+
+		"object_store.url; they copy the remote segments from the folder %s there, which must stay at least "+
 		"until 'chronik status' says that the copy is done", strings.Join(b.rep.Ancestors, " and the folder "))
 }
 
@@ -68,7 +68,7 @@ func (r *restorer) checkRemote(ctx context.Context, p *metadata.Partition, g *Ra
 			return err
 		}
 		if len(archived) > 0 {
-			g.note("%d of its %d cold segments are in an archive class, in the folder %s: %s", len(archived),
+			g.note("%d of its %d remote segments are in an archive class, in the folder %s: %s", len(archived),
 				g.RemoteSegments, id, bucket.ThawAdvice)
 		}
 	}
@@ -76,11 +76,11 @@ func (r *restorer) checkRemote(ctx context.Context, p *metadata.Partition, g *Ra
 	switch {
 	case len(missing) == 0:
 	case origin.Backup(p.Partition) != nil:
-		g.note("%d of its %d cold segments are still to be copied from its origin in the folder %s", len(missing),
+		g.note("%d of its %d remote segments are still to be copied from its origin in the folder %s", len(missing),
 			g.RemoteSegments, origin.Cluster)
 	default:
 		g.MissingSegments = len(missing)
-		g.note("%d of its %d cold segments are missing in the store, the first at offset %d, the last at offset %d: "+
+		g.note("%d of its %d remote segments are missing in the store, the first at offset %d, the last at offset %d: "+
 			"readers get errors there until the log start is behind them", len(missing), g.RemoteSegments,
 			missing[0].BaseOffset, missing[len(missing)-1].BaseOffset)
 	}

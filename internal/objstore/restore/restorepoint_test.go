@@ -111,19 +111,20 @@ func TestRestoreOfAnUncoveredRestorePoint(t *testing.T) {
 		refs, ms := s.backups("orders-0")
 		for _, outside := range []time.Time{at[0].Add(-time.Hour), at[2].Add(time.Hour)} {
 			_, err := s.try(restore.RestoreOptions{At: outside, AllowOlder: true})
-			s.mentions(err, "no moment", "from "+layout.RestorePointText(at[0])+" to "+layout.RestorePointText(at[2]))
+			s.mentions(err, "no restore point",
+				"from "+layout.RestorePointText(at[0])+" to "+layout.RestorePointText(at[2]))
 		}
 
 		checkpoint := ms[2].Objects[ms[2].Files[0].Extents[0].Object].Sum.String()
 		object := fmt.Sprintf("%s/groups/%d/objects/%s", s.old.ID(), ms[2].RaftGroup, checkpoint)
 		s.store.Flip(object, 3)
 		_, err := s.try(restore.RestoreOptions{At: at[0]})
-		s.mentions(err, "orders-0: the snapshot of this moment cannot be used")
+		s.mentions(err, "orders-0: the snapshot of this restore point cannot be used")
 		s.store.Flip(object, 3)
 
 		s.store.Lose(refs[1].Object)
 		_, err = s.try(restore.RestoreOptions{At: at[1]})
-		s.mentions(err, "for orders-0; the nearest complete moments are "+layout.RestorePointText(at[0])+" and "+
+		s.mentions(err, "for orders-0; the nearest complete restore points are "+layout.RestorePointText(at[0])+" and "+
 			layout.RestorePointText(at[2]))
 		s.mentions(hint.Of(err), "--allow-older")
 

@@ -165,7 +165,7 @@ func (d *dir) free(old ident.DirectoryID) error {
 			return err
 		} else if taken {
 			return &hint.Error{
-				Msg:  name + " exists: this store was recovered before and put back",
+				Msg:  name + " exists: this data directory was recovered before and put back",
 				Hint: "move it out of the data directory first",
 			}
 		}

@@ -90,7 +90,7 @@ func (a *audits) audit(ctx context.Context, g ident.RaftGroupID, remote []segmen
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if got.failed() && !a.found[g].failed() {
-		a.store.opt.Log.Error("cold segments cannot be read: 'chronik status' names them", "group", uint64(g),
+		a.store.opt.Log.Error("remote segments cannot be read: 'chronik status' names them", "group", uint64(g),
 			"missing", len(got.missing), "archived", len(got.archived))
 	}
 	a.found[g] = got

@@ -87,7 +87,7 @@ func (t *Tiers) handOver(img *metadata.Image, fit []ident.NodeID, tried leaders.
 		}
 	}
 	if moved > 0 {
-		t.opt.Log.Warn("handing over leaderships: other nodes have the object store with the cold segments",
+		t.opt.Log.Warn("handing over leaderships: other nodes have the object store with the remote segments",
 			"groups", moved)
 	}
 }

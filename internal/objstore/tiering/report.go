@@ -63,7 +63,7 @@ func (t *Tiers) StaysLocal(img *metadata.Image, topic *metadata.Topic) string {
 	if ms, bytes := set.LocalRetention(); ms < 0 && bytes < 0 {
 		return "neither local.retention.ms nor local.retention.bytes sets a limit"
 	}
-	return "only whole segments become cold, and each one on the disks has records within the local retention"
+	return "only whole segments become remote, and each one on the disks has records within the local retention"
 }
 
 // Report describes whether this node can use the store. It returns nil while no partition needs the store.
@@ -101,15 +101,15 @@ func (t *Tiers) Collect(ch chan<- prometheus.Metric) {
 	c, waiting := t.uploads.totals()
 	r := t.Report()
 	metric.Gauge(ch, "chronik_tier_waiting_bytes",
-		"Segments beyond the local retention that are not cold yet, in the partitions that this node leads.", waiting)
+		"Segments beyond the local retention that are not remote yet, in the partitions that this node leads.", waiting)
 	metric.Gauge(ch, "chronik_tier_cold_bytes",
 		"Segments that are only in the object store, in the partitions that this node leads.", t.remoteBytes(true))
-	metric.Counter(ch, "chronik_tier_uploads_total", "Segments that this node has made cold.", c.segments)
-	metric.Counter(ch, "chronik_tier_upload_bytes_total", "Bytes of the segments that this node has made cold.",
+	metric.Counter(ch, "chronik_tier_uploads_total", "Segments that this node has made remote.", c.segments)
+	metric.Counter(ch, "chronik_tier_upload_bytes_total", "Bytes of the segments that this node has made remote.",
 		c.bytes)
-	metric.Counter(ch, "chronik_tier_upload_failures_total", "Failed attempts to make a segment cold.", c.failures)
+	metric.Counter(ch, "chronik_tier_upload_failures_total", "Failed attempts to make a segment remote.", c.failures)
 	metric.Gauge(ch, "chronik_tier_unreadable_partitions",
-		"Partitions led here with cold segments that are missing in the object store, or in an archive class.",
+		"Partitions led here with remote segments that are missing in the object store, or in an archive class.",
 		t.audits.failures())
 	metric.Gauge(ch, "chronik_tier_store_unusable",
 		"1 while tiered topics need an object store that this node does not have.",

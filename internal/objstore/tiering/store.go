@@ -18,7 +18,7 @@ var (
 	// ErrNoStore means that object_store.url is not set.
 	ErrNoStore = errors.New("this node has no object store: object_store.url is not set")
 	// ErrOtherStore means that the store answers, and does not have the id that the metadata has.
-	ErrOtherStore = errors.New("this is not the object store with the cold segments")
+	ErrOtherStore = errors.New("this is not the object store with the remote segments")
 	// ErrUnchecked means that the node has not been able to compare the ids yet.
 	ErrUnchecked = errors.New("the id of the object store has not been checked yet")
 )
@@ -192,9 +192,9 @@ func (s *store) note(began time.Time, err error) {
 	}
 	switch {
 	case other && !wasOther:
-		s.opt.Log.Error("cold segments are neither written nor read", "err", err)
+		s.opt.Log.Error("remote segments are neither written nor read", "err", err)
 	case err == nil && !s.right:
-		s.opt.Log.Info("the object store has the cluster's id: cold segments are written and read")
+		s.opt.Log.Info("the object store has the cluster's id: remote segments are written and read")
 	}
 	s.right, s.problem = err == nil, err
 	if answered {

@@ -29,7 +29,7 @@ const (
 )
 
 // errEarlierFailed ends the upload of a segment that cannot become remote, because the one before it has not.
-var errEarlierFailed = errors.New("the segment before it has not become cold")
+var errEarlierFailed = errors.New("the segment before it has not become remote")
 
 // offloader is a partition that this node leads.
 type offloader interface {
@@ -229,7 +229,7 @@ func (u *uploads) ended(l *line, up *upload) (failed bool) {
 		l.take(l.segments)
 		u.counts.segments++
 		u.counts.bytes += up.segment.Size
-		u.log.Debug("segment is cold", "group", l.name, "offset", up.segment.BaseOffset, "bytes", up.segment.Size)
+		u.log.Debug("segment is remote", "group", l.name, "offset", up.segment.BaseOffset, "bytes", up.segment.Size)
 		return false
 	case l.ctx.Err() != nil || overtaken(up.err):
 		l.segments = nil // the next search finds those that are still overdue
@@ -240,7 +240,7 @@ func (u *uploads) ended(l *line, up *upload) (failed bool) {
 		l.pause, l.failedAt = min(max(2*l.pause, firstPause), longestPause), time.Now()
 	}
 	if l.problem == nil {
-		u.log.Warn("segment is not cold yet", "group", l.name, "offset", up.segment.BaseOffset, "err", up.err)
+		u.log.Warn("segment is not remote yet", "group", l.name, "offset", up.segment.BaseOffset, "err", up.err)
 	}
 	l.problem = up.err
 	return true

@@ -46,7 +46,7 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 		txnOptions: s.txnOptions,
 	}
 	s.life, s.cancel = context.WithCancel(context.Background())
-	s.setPhase("opening the store")
+	s.setPhase("opening the data directory")
 	s.leaders, s.lagging = leaders.New(s.node), leaders.NewLagging()
 	if s.bucket, err = backup.OpenBucket(cfg.ObjectStore.URL, b.fs); err != nil {
 		return nil, err

@@ -60,7 +60,7 @@ func (s *session) openLog(maxBytes int64) (*raftlog.Log, error) {
 	}
 	l, err := raftlog.Open(opts)
 	if errors.Is(err, raftlog.ErrMissing) || errors.Is(err, raftlog.ErrForeign) {
-		s.log.Error("raftlog does not belong to the store: the store is lost and gets a new identity", "err", err)
+		s.log.Error("raftlog does not belong to the data directory, which is lost and gets a new identity", "err", err)
 		if err := s.renewDataDir(); err != nil {
 			return nil, err
 		}

@@ -82,7 +82,7 @@ func (b *Broker) supervise(ctx context.Context, s *session) {
 		s.stop(stopCtx)
 		cancel()
 		if ctx.Err() == nil && errors.Is(err, membership.ErrRestored) {
-			b.log.Warn("store is a restored copy: it gets a new identity", "err", err)
+			b.log.Warn("data directory is a restored copy: it gets a new identity", "err", err)
 			if s, err = b.renew(s); err == nil {
 				b.cur.Store(s)
 				continue

@@ -191,7 +191,7 @@ func TestNightlyExchangedStore(t *testing.T) {
 	old, tail := s.read(0), s.read(s.end)
 	s.write(1000)
 	tail.await(s.end)
-	s.awaitStatus("not the object store with the cold segments")
+	s.awaitStatus("not the object store with the remote segments")
 	s.awaitStorageError(0)
 	if names := other.Matching("/segments/"); len(names) > 0 {
 		t.Errorf("the other store has %v", names)
@@ -217,7 +217,7 @@ func TestNightlyLeaderWithAnotherStore(t *testing.T) {
 	s.Stop(wrong)
 	s.Set(wrong, other.Setting())
 	s.Restart(wrong)
-	s.awaitStatus("not the object store with the cold segments")
+	s.awaitStatus("not the object store with the remote segments")
 	_, _ = s.CLI("rebalance", "--leaders") // the node may refuse the leadership
 	s.write(1000)
 	s.awaitOffloaded(topic)

@@ -199,13 +199,13 @@ func (c *Cache) Collect(ch chan<- prometheus.Metric) {
 	used, waiting, errors := c.used(), len(c.line), c.errors
 	c.mu.Unlock()
 	c.seconds.Collect(ch)
-	metric.Counter(ch, "chronik_tier_read_bytes_total", "Bytes of cold segments fetched from the object store.",
+	metric.Counter(ch, "chronik_tier_read_bytes_total", "Bytes of remote segments fetched from the object store.",
 		c.fetchedBytes.Load())
 	for cause, name := range causeNames {
 		metric.Counter(ch, "chronik_tier_errors_total{cause}",
-			"Failed reads of cold segments, by cause: store, lost (missing or in an archive class) or damaged.",
+			"Failed reads of remote segments, by cause: store, lost (missing or in an archive class) or damaged.",
 			errors[cause], name)
 	}
 	metric.Gauge(ch, "chronik_tier_cache_bytes", "Used memory of object_store.cache_bytes.", used)
-	metric.Gauge(ch, "chronik_tier_queued_readers", "Cold readers that wait for room in the cache.", waiting)
+	metric.Gauge(ch, "chronik_tier_queued_readers", "Remote readers that wait for room in the cache.", waiting)
 }

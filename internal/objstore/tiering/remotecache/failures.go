@@ -157,13 +157,13 @@ func (c *Cache) storeFailed(err error, now time.Time) {
 	o.err, o.at = err, now
 	if o.warned.IsZero() || now.Sub(o.warned) >= warnEvery {
 		o.warned, o.logged = now, true
-		c.opt.Log.Warn("cannot read cold records from the object store: their readers wait", "err", err)
+		c.opt.Log.Warn("cannot read remote records from the object store: their readers wait", "err", err)
 	}
 }
 
 func (c *Cache) storeWorks() {
 	if c.outage.logged {
-		c.opt.Log.Info("the object store delivers cold records again")
+		c.opt.Log.Info("the object store delivers remote records again")
 	}
 	c.outage.err, c.outage.logged = nil, false
 }
@@ -177,7 +177,7 @@ func (s *Stream) report(i segment.Info, cause cause, err error) {
 		s.named = map[segmentName]bool{}
 	}
 	s.named[nameOf(i)] = true
-	s.c.opt.Log.Error("a cold segment cannot be read: its readers stop until its objects are back",
+	s.c.opt.Log.Error("a remote segment cannot be read: its readers stop until its objects are back",
 		"group", s.name, "cause", stateOf(cause, err),
 		"segment", i.FolderName(), "first_offset", i.BaseOffset, "next_offset", i.NextOffset, "err", err)
 }

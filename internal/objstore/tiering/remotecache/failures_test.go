@@ -50,7 +50,7 @@ func TestRuleS27ErrorComesAfter30Seconds(t *testing.T) {
 					if d := took(func() { p.untilSuccess(call) }); d > maxPause+2*tickEvery {
 						r.t.Errorf("the reader went on after %v", d)
 					}
-					if r.log.count("cannot read cold records") != 1 || r.log.count("cold records again") != 1 {
+					if r.log.count("cannot read remote records") != 1 || r.log.count("remote records again") != 1 {
 						r.t.Error(r.log.text.String())
 					}
 					if got := r.errorsOf(unavailable); got != int64(requests) {

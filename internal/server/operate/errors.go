@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -38,15 +39,6 @@ func valueOf(s *string) string {
 	return *s
 }
 
-func firstError(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // JoinErrors returns one error with the texts of all errs on one line.
 func JoinErrors(errs []error) error {
 	var text []string
@@ -54,7 +46,7 @@ func JoinErrors(errs []error) error {
 		text = append(text, err.Error())
 	}
 	if len(errs) < 2 {
-		return firstError(errs...)
+		return cmp.Or(errs...)
 	}
 	return api.Errorf(errors.Join(errs...), "%s", strings.Join(text, "; "))
 }

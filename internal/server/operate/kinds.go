@@ -50,7 +50,7 @@ func (a answers[T]) set(group string, value T, err error) {
 func (a answers[T]) complete(groups []string, err error) answers[T] {
 	for _, group := range groups {
 		if _, ok := a[group]; !ok {
-			a[group] = answer[T]{err: firstError(err, kerr.GroupIDNotFound)}
+			a[group] = answer[T]{err: cmp.Or[error](err, kerr.GroupIDNotFound)}
 		}
 	}
 	return a
@@ -82,7 +82,7 @@ func askCoordinators[R kmsg.Response](
 		if resp, ok := shard.Resp.(R); ok && shard.Err == nil {
 			use(shard.Meta.NodeID, resp)
 		}
-		err = firstError(err, shard.Err)
+		err = cmp.Or(err, shard.Err)
 	}
 	return err
 }

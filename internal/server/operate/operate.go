@@ -17,6 +17,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -89,13 +90,13 @@ func (c *Cluster) sizesOf(ctx context.Context, topics ...string) (Sizes, error) 
 		if err != nil {
 			return nil, err
 		}
-		missing = firstError(missing, silent)
+		missing = cmp.Or(missing, silent)
 	}
 	sizes := Sizes{}
 	lists[0].Each(func(start kadm.ListedOffset) {
 		end, ok1 := lists[1].Lookup(start.Topic, start.Partition)
 		stable, ok2 := lists[2].Lookup(start.Topic, start.Partition)
-		if ok1 && ok2 && firstError(start.Err, end.Err, stable.Err) == nil {
+		if ok1 && ok2 && cmp.Or(start.Err, end.Err, stable.Err) == nil {
 			sizes[partitionName(start.Topic, start.Partition)] = Size{start.Offset, end.Offset, stable.Offset, -1, 0}
 		}
 	})

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -302,7 +303,7 @@ func (s *search) begin(ctx context.Context) error {
 		case s.From.Name == "latest": // newest finds the beginning
 		case !s.From.Time.IsZero():
 			found, _ := since.Lookup(s.Topic, p.id)
-			p.next, p.err = found.Offset, firstError(p.err, found.Err)
+			p.next, p.err = found.Offset, cmp.Or(p.err, found.Err)
 		default:
 			p.next = s.From.Offset
 		}

@@ -98,7 +98,7 @@ func ParseRecord(object []byte, local *time.Location) (*Given, error) {
 	var err1, err2 error
 	g.Key, err1 = givenBytes("key", given.Key, given.KeyBase64)
 	g.Value, err2 = givenBytes("value", given.Value, given.ValueBase64)
-	err = firstError(err1, err2, g.check(given), g.takeTime(given, local), g.takeHeaders(given.Headers))
+	err = cmp.Or(err1, err2, g.check(given), g.takeTime(given, local), g.takeHeaders(given.Headers))
 	if err != nil {
 		return nil, err
 	}
@@ -227,9 +227,9 @@ func (g *Given) takeHeaders(headers []givenHeader) error {
 		name, err1 := givenBytes("the key of a header", h.Key, h.KeyBase64)
 		value, err2 := givenBytes("the value of a header", h.Value, h.ValueBase64)
 		if name == nil {
-			err1 = firstError(err1, errors.New("a header has no key"))
+			err1 = cmp.Or(err1, errors.New("a header has no key"))
 		}
-		if err := firstError(err1, err2); err != nil {
+		if err := cmp.Or(err1, err2); err != nil {
 			return err
 		}
 		g.Headers = append(g.Headers, kgo.RecordHeader{Key: string(name), Value: value})

@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/codec"
 )
 
 // The time of a regular expression is proportional to its instructions times the length of the text.
@@ -65,7 +66,7 @@ func newExpression(text string) (*expression, error) {
 		return nil, api.Errorf(api.ErrInput, "the regular expression is not valid: %s",
 			strings.TrimPrefix(err.Error(), "error parsing regexp: "))
 	}
-	e := &expression{instructions: instructionsOf(tree), literal: literalOf(tree)}
+	e := &expression{instructions: codec.RegexpSize(tree), literal: literalOf(tree)}
 	e.words = wordsOf(e.literal)
 	for _, colon := range []string{":", ": "} {
 		if strings.Contains(text, `"`+colon) {
@@ -79,22 +80,6 @@ func newExpression(text string) (*expression, error) {
 		return nil, api.Errorf(api.ErrInput, "the regular expression is not valid: %v", err)
 	}
 	return e, nil
-}
-
-// instructionsOf estimates the size of an expression's program before it is made. The parser limits the depth of the
-// tree, and the product of nested repetitions.
-func instructionsOf(tree *syntax.Regexp) int {
-	n := 1
-	if tree.Op == syntax.OpLiteral {
-		n = len(tree.Rune)
-	}
-	for _, sub := range tree.Sub {
-		n += instructionsOf(sub)
-	}
-	if tree.Op == syntax.OpRepeat {
-		n *= max(1, tree.Min, tree.Max)
-	}
-	return n
 }
 
 // literalOf returns the longest literal that it finds in an expression. Its text is empty if there is none.

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -94,7 +95,7 @@ func (c *Cluster) SendAgain(ctx context.Context, to Sending, offset int64) (*Sen
 	p := s.parts[0]
 	for p.next <= offset && p.unfinished() {
 		s.read(ctx, s.parts, 1)
-		p.err = firstError(p.err, ctx.Err())
+		p.err = cmp.Or(p.err, ctx.Err())
 	}
 	if p.err != nil {
 		return nil, fmt.Errorf("%s: %w", partitionName(to.Topic, to.Partition), p.err)

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -152,11 +153,11 @@ type resetLimits struct{ starts, since, ends kadm.ListedOffsets }
 func (c *Cluster) limitsOf(ctx context.Context, to Position, topics []string) (*resetLimits, error) {
 	starts, err1 := c.adm.ListStartOffsets(ctx, topics...)
 	ends, err2 := c.adm.ListEndOffsets(ctx, topics...)
-	err := firstError(err1, err2, starts.Error(), ends.Error())
+	err := cmp.Or(err1, err2, starts.Error(), ends.Error())
 	since := kadm.ListedOffsets{}
 	if err == nil && !to.Time.IsZero() {
 		since, err = c.adm.ListOffsetsAfterMilli(ctx, to.Time.UnixMilli(), topics...)
-		err = firstError(err, since.Error())
+		err = cmp.Or(err, since.Error())
 	}
 	if err != nil {
 		return nil, fmt.Errorf("topic %s: %w", strings.Join(topics, ", "), err)

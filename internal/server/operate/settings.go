@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -43,7 +44,7 @@ func (c *Cluster) Settings(ctx context.Context, node ...int32) (map[string]strin
 // AlterSetting changes a setting of the whole cluster.
 func (c *Cluster) AlterSetting(ctx context.Context, op kadm.IncrementalOp, name, value string) error {
 	answers, err := c.adm.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Op: op, Name: name, Value: &value}})
-	return firstError(err, alterError(name, answers))
+	return cmp.Or(err, alterError(name, answers))
 }
 
 // alterError returns the error of an answer to a change of subject.
@@ -74,7 +75,7 @@ func (c *Cluster) AlterTopic(
 			alter = c.adm.ValidateAlterTopicConfigs
 		}
 		answers, failed := alter(ctx, changes, topic)
-		err = firstError(failed, alterError(subject, answers))
+		err = cmp.Or(failed, alterError(subject, answers))
 	}
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
 		return nil, api.Errorf(err, "changing settings needs the operation AlterConfigs on the topic %q", topic)
@@ -148,11 +149,11 @@ func changeOf(present []kadm.Config, change *kadm.AlterConfig) api.ConfigChange 
 // SetPartitions increases the number of partitions of a topic.
 func (c *Cluster) SetPartitions(ctx context.Context, topic string, partitions int) error {
 	answers, err := c.adm.UpdatePartitions(ctx, partitions, topic)
-	return topicError("alter", topic, acl.Alter, firstError(answers[topic].Err, err), answers[topic].ErrMessage)
+	return topicError("alter", topic, acl.Alter, cmp.Or(answers[topic].Err, err), answers[topic].ErrMessage)
 }
 
 // CheckPartitions returns the same as SetPartitions, and changes nothing.
 func (c *Cluster) CheckPartitions(ctx context.Context, topic string, partitions int) error {
 	answers, err := c.adm.ValidateUpdatePartitions(ctx, partitions, topic)
-	return topicError("alter", topic, acl.Alter, firstError(answers[topic].Err, err), answers[topic].ErrMessage)
+	return topicError("alter", topic, acl.Alter, cmp.Or(answers[topic].Err, err), answers[topic].ErrMessage)
 }

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -178,14 +179,14 @@ func (c *Cluster) Topic(ctx context.Context, topic string) (*TopicDetail, error)
 	if err != nil {
 		out.ConfigError = err.Error()
 	}
-	return out, firstError(missing, err)
+	return out, cmp.Or(missing, err)
 }
 
 func (c *Cluster) topicConfigs(ctx context.Context, topic string) ([]Config, error) {
 	list := []Config{}
 	described, err := c.adm.DescribeTopicConfigs(ctx, topic)
 	for _, r := range described {
-		err = firstError(err, r.Err)
+		err = cmp.Or(err, r.Err)
 		for _, one := range r.Configs {
 			row := Config{Name: one.Key, Value: one.MaybeValue(), Source: ConfigSources[one.Source]}
 			if s := topicconfig.Find(one.Key); s != nil {
@@ -261,7 +262,7 @@ func (c *Cluster) CheckNewTopic(
 ) (kadm.CreateTopicResponse, error) {
 	all, err := c.adm.ValidateCreateTopics(ctx, partitions, replicas, configs, topic)
 	r := all[topic]
-	return r, topicError("create", topic, acl.Create, firstError(err, r.Err), r.ErrMessage)
+	return r, topicError("create", topic, acl.Create, cmp.Or(err, r.Err), r.ErrMessage)
 }
 
 // topicError describes the error of an action on a topic, which needs a right. It returns nil if err is nil.

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -120,7 +121,7 @@ func (c *Cluster) Transactions(ctx context.Context, all bool) ([]Transaction, er
 			list = append(list, transactionOf(&t))
 		}
 	}
-	return list, firstError(missing, silent)
+	return list, cmp.Or(missing, silent)
 }
 
 func (c *Cluster) transactionalIDs(ctx context.Context, states []string) (ids []string, missing, err error) {
@@ -142,11 +143,11 @@ func (c *Cluster) Transaction(ctx context.Context, id string) (*Transaction, err
 		return nil, err
 	}
 	if !slices.Contains(ids, id) {
-		return nil, firstError(missing, fmt.Errorf("transactional id %s: %w", id, kerr.TransactionalIDNotFound))
+		return nil, cmp.Or(missing, fmt.Errorf("transactional id %s: %w", id, kerr.TransactionalIDNotFound))
 	}
 	described, err := c.adm.DescribeTransactions(ctx, id)
 	found := described[id]
-	if err := firstError(err, found.Err); err != nil {
+	if err := cmp.Or(err, found.Err); err != nil {
 		return nil, fmt.Errorf("transactional id %s: %w", id, err)
 	}
 	t := transactionOf(&found)

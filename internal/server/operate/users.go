@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,7 +27,7 @@ type User struct {
 // Users lists the users by name. The superusers are in a setting of the cluster.
 func (c *Cluster) Users(ctx context.Context) ([]User, error) {
 	described, err := c.adm.DescribeUserSCRAMs(ctx)
-	if err := firstError(err, described.Error()); err != nil {
+	if err := cmp.Or(err, described.Error()); err != nil {
 		if errors.Is(err, kerr.SecurityDisabled) { // Kafka's text is misleading
 			return nil, fmt.Errorf("list users: only superusers can do so while the ACL mode is off: %w", err)
 		}

@@ -1,9 +1,7 @@
 package cli
 
 import (
-	"context"
 	"encoding/json"
-	"log/slog"
 	"net/http"
 	"reflect"
 	"strings"
@@ -12,33 +10,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/config"
-	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
 	"chronik/internal/cli/connect"
-	"chronik/internal/server/broker"
+	"chronik/test/harness/inproc"
+	"chronik/test/harness/testnode"
 )
 
 // startNode runs a node in this process until the test ends, and returns its Kafka and its admin address.
 func startNode(t *testing.T) (kafka, adminAddr string) {
 	t.Helper()
-	kafka, adminAddr = testkit.Addr(t), testkit.Addr(t)
-	cfg, err := config.Load(config.LoadOptions{Flags: map[string]string{
-		"node.data_dir": t.TempDir(), "kafka.listen": kafka, "admin.listen": adminAddr, "raft.listen": testkit.Addr(t),
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
-	b, err := broker.Start(ctx, broker.Options{Config: cfg, Log: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		http.DefaultClient.CloseIdleConnections()
-		cancel()
-		_ = b.Wait(ctx) // the node was stopped
-	})
-	return kafka, adminAddr
+	dir := t.TempDir() // first, so that it is removed after the node has stopped
+	c := inproc.Real(t, testnode.Start).NewCluster("node", 1, map[string]string{"node.data_dir": dir})
+	c.Node(1).FS = vfs.Default // only a real disk has the socket for --local
+	c.Start(1)
+	t.Cleanup(http.DefaultClient.CloseIdleConnections)
+	return c.Addr(1), c.AdminAddr(1)
 }
 
 // TestSameAnswers: commands and the web console show the same about a cluster. The commands also change it.

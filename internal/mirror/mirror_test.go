@@ -545,4 +545,3 @@ func TestShareGroupReadsAMirrorAndGoesOnAfterTheCutover(t *testing.T) {
 		}
 	})
 }
-

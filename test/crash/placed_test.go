@@ -228,7 +228,9 @@ func TestLongFailedSyncOfBlocks(t *testing.T) {
 func (d *disk) failBlocks(r api.Replica) *atomic.Bool {
 	var failed atomic.Bool
 	fail := func(name string, places []string) error {
-		inLoop := slices.ContainsFunc(places, func(p string) bool { return strings.HasPrefix(p, "raftlog/filewrite") })
+		inLoop := slices.ContainsFunc(places, func(p string) bool {
+			return strings.HasPrefix(p, "raft/raftlog/filewrite")
+		})
 		own := strings.Contains(name, fmt.Sprintf(".%d/", r.ReplicaID)) && strings.HasSuffix(name, ".seg")
 		if inLoop && own && failed.CompareAndSwap(false, true) {
 			return syscall.EIO

@@ -19,6 +19,8 @@ var syncs = []string{"Sync", "SyncData", "SyncDir", "MkdirAllSync", "WriteFileSy
 // with the test that cuts the power around them, or the reason why none is needed.
 var notWalked = map[string]string{
 	"objstore/layout/copy.go State": "it writes to a file system in memory",
+	"cli/bench":                     "a benchmark writes files that it removes again",
+	"cli/cert":                      "a command writes certificates, and no node runs it",
 	"base/testkit":                  "for tests only",
 	"objstore/restore":              "objstore/restore: TestLongRecoverCrash",
 

@@ -183,8 +183,10 @@ func TestOnlyMembersGetRecords(t *testing.T) {
 		s.create(nil)
 		s.produce(s.client, 0, "a")
 		a := s.join("a")
-		s.connect("stranger").gets("")
 		a.gets("0-0x1")
+		s.produce(s.client, 0, "b")
+		s.connect("stranger").gets("")
+		a.gets("1-1x1")
 	})
 }
 

@@ -12,7 +12,6 @@ import (
 	"chronik/internal/base/testkit"
 )
 
-// The tests with whole nodes are in test/cluster/clone.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // TestOneRequestForAName has rule K1.

@@ -1,6 +1,6 @@
-// Command mutation breaks Chronik on purpose, one patch at a time, and asks each
-// layer of tests whether it notices: NN-name.patch is a realistic
-// bug, applied to a copy of the tree.
+// Command mutation breaks Chronik on purpose, one patch at a time, and asks each layer of tests whether it notices.
+// Each patch is a realistic bug, and is applied to a copy of the tree. AREA.patches has those of one area. A patch
+// begins with the line "Mutation: NN-name". Its description and the output of 'git diff' follow.
 //
 //	patch ──▶ copy of the tree ──▶ package tests ──▶ simulation ──▶ power cuts ──▶ real processes
 //	                               each layer reports: caught or not, by which test, after how long

@@ -20,10 +20,9 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// TestNightlyPatchesApply checks that each mutation still finds the lines that it changes, so that a change of the
+// TestPatchesApply checks that each mutation still finds the lines that it changes, so that a change of the
 // code does not silently disable it.
-func TestNightlyPatchesApply(t *testing.T) {
-	harness.Nightly(t)
+func TestPatchesApply(t *testing.T) {
 	ms, err := readMutations(".", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -134,7 +133,7 @@ func mustParse(t *testing.T, file, text string) mutation {
 }
 
 func TestApply(t *testing.T) {
-	m := mustParse(t, "07-name.patch", patchOf("two", "2"))
+	m := mustParse(t, "07-name", patchOf("two", "2"))
 	parsed := append([]string{m.nr, m.name, m.what, m.breaks}, m.packages()...)
 	if want := []string{"07", "name", "w", "b", "./.", "./internal/x"}; !slices.Equal(parsed, want) {
 		t.Errorf("parsed %q, want %q", parsed, want)
@@ -151,25 +150,47 @@ func TestApply(t *testing.T) {
 			t.Errorf("%s: %q, %v", tt.name, got, err)
 		}
 	}
-	two := mustParse(t, "08-n.patch", patchOf("a", "a\n+b\n+c")+"@@ -9,3 +11,2 @@\n x\n-y\n z\n")
+	two := mustParse(t, "08-n", patchOf("a", "a\n+b\n+c")+"@@ -9,3 +11,2 @@\n x\n-y\n z\n")
 	got, err := two.files[0].apply([]byte("0\n1\na\n3\n4\n5\n6\n7\nx\ny\nz\nx\ny\nz"))
 	if want := "0\n1\na\nb\nc\n3\n4\n5\n6\n7\nx\nz\nx\ny\nz"; err != nil || string(got) != want {
 		t.Errorf("two hunks: %q, %v", got, err)
 	}
 }
 
+func TestReadMutations(t *testing.T) {
+	patch := func(name string) string { return firstLine + name + "\n" + patchOf("a", "b") }
+	for text, want := range map[string]string{
+		patch("100-c") + patch("20-b") + patch("03-a"): "03 20 100",
+		patch("01-a") + patch("01-b"):                  "the same number",
+		patchOf("a", "b"):                              "does not begin with",
+	} {
+		dir := t.TempDir()
+		if err := os.WriteFile(filepath.Join(dir, "raft.patches"), []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		ms, err := readMutations(dir, nil)
+		got := fmt.Sprint(err)
+		for _, m := range ms {
+			got += " " + m.nr
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+}
+
 func TestBadPatches(t *testing.T) {
 	good := patchOf("a", "b")
 	for name, tt := range map[string]struct{ file, text string }{
-		"no number":    {"name.patch", good},
-		"no diff":      {"01-n.patch", "What: w\nBreaks: b\n"},
-		"no What":      {"01-n.patch", strings.Replace(good, "What", "Why", 1)},
-		"no change":    {"01-n.patch", patchOf("a", "a")},
-		"no hunk":      {"01-n.patch", good[:strings.Index(good, "@@")]},
-		"outside":      {"01-n.patch", strings.ReplaceAll(good, "b/a.go", "b/../../a.go")},
-		"half a head":  {"01-n.patch", strings.Replace(good, "+++ b/a.go\n", "", 1)},
-		"no line":      {"01-n.patch", strings.Replace(good, "@@ -3", "@@ -x", 1)},
-		"words inside": {"01-n.patch", strings.Replace(good, "+b", "garbage", 1)},
+		"no number":    {"name", good},
+		"no diff":      {"01-n", "What: w\nBreaks: b\n"},
+		"no What":      {"01-n", strings.Replace(good, "What", "Why", 1)},
+		"no change":    {"01-n", patchOf("a", "a")},
+		"no hunk":      {"01-n", good[:strings.Index(good, "@@")]},
+		"outside":      {"01-n", strings.ReplaceAll(good, "b/a.go", "b/../../a.go")},
+		"half a head":  {"01-n", strings.Replace(good, "+++ b/a.go\n", "", 1)},
+		"no line":      {"01-n", strings.Replace(good, "@@ -3", "@@ -x", 1)},
+		"words inside": {"01-n", strings.Replace(good, "+b", "garbage", 1)},
 	} {
 		if m, err := parseMutation(tt.file, []byte(tt.text)); !errors.Is(err, errPatch) {
 			t.Errorf("%s: %+v, %v", name, m, err)
@@ -226,7 +247,7 @@ func TestVerdicts(t *testing.T) {
 			if err := os.WriteFile(name, []byte("0\n1\ntwo\n"), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			m := mustParse(t, "01-n.patch", patchOf("two", "2"))
+			m := mustParse(t, "01-n", patchOf("two", "2"))
 			rs, err := tr.try(t.Context(), &m)
 			if err != nil || len(rs) != 1 || rs[0].verdict != tt.want || !slices.Equal(rs, kept) {
 				t.Fatalf("%+v, %v; want %s", rs, err, tt.want)
@@ -262,7 +283,7 @@ func TestPatchThatDoesNotApply(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(tr.dir, "a.go"), []byte("x\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	m := mustParse(t, "01-n.patch", patchOf("two", "2"))
+	m := mustParse(t, "01-n", patchOf("two", "2"))
 	if rs, err := tr.try(t.Context(), &m); !errors.Is(err, errPatch) || len(rs) > 0 {
 		t.Errorf("%v, %v", rs, err)
 	}
@@ -307,7 +328,7 @@ func TestNightlyGoTests(t *testing.T) {
 		{"\tfor one := 1; ; one++ {\n+\t}", caughtH},
 		{"\treturn one", invalid},
 	} {
-		m := mustParse(t, "01-n.patch", patchOf("\treturn 1", tt.after))
+		m := mustParse(t, "01-n", patchOf("\treturn 1", tt.after))
 		rs, err := tr.try(t.Context(), &m)
 		if err != nil || len(rs) != 1 {
 			t.Fatalf("%q: %v, %v", tt.after, rs, err)
@@ -361,8 +382,8 @@ func TestNarrow(t *testing.T) {
 
 func TestResultsAndTable(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "results.tsv")
-	m := mustParse(t, "01-n.patch", patchOf("a", "b"))
-	n := mustParse(t, "02-o.patch", patchOf("a", "c"))
+	m := mustParse(t, "01-n", patchOf("a", "b"))
+	n := mustParse(t, "02-o", patchOf("a", "c"))
 	rs, err := readResults(name)
 	if err != nil || rs != nil {
 		t.Fatal(rs, err)

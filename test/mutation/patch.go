@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -14,7 +15,7 @@ import (
 	"strings"
 )
 
-// mutation is one deliberate bug: NN-name.patch.
+// mutation is one deliberate bug.
 type mutation struct {
 	nr, name string
 	// its description, the rule or invariant that it breaks, and the packages whose own
@@ -22,7 +23,7 @@ type mutation struct {
 	what, breaks string
 	tests        []string
 	files        []fileDiff
-	// sum is the hash of the whole patch file: a result is valid only for this patch.
+	// sum is the hash of the whole patch: a result is valid only for this patch.
 	sum string
 }
 
@@ -41,32 +42,43 @@ type hunk struct {
 
 var errPatch = errors.New("bad patch")
 
-// readMutations reads every patch in dir, in order of number; only, if not empty, names the wanted numbers.
+// firstLine begins a mutation in a file, and has its number and name.
+const firstLine = "Mutation: "
+
+// readMutations reads the mutations of all files in dir, in the order of their numbers. only, if not empty, names the
+// wanted numbers.
 func readMutations(dir string, only []string) ([]mutation, error) {
-	names, err := filepath.Glob(filepath.Join(dir, "*.patch"))
+	files, err := filepath.Glob(filepath.Join(dir, "*.patches"))
 	if err != nil {
 		return nil, err
 	}
-	slices.Sort(names)
 	var ms []mutation
 	seen := map[string]string{}
-	for _, name := range names {
-		b, err := os.ReadFile(name)
+	for _, file := range files {
+		b, err := os.ReadFile(file)
 		if err != nil {
 			return nil, err
 		}
-		m, err := parseMutation(filepath.Base(name), b)
-		if err != nil {
-			return nil, err
+		parts := strings.Split("\n"+string(b), "\n"+firstLine)
+		if parts[0] != "" {
+			return nil, fmt.Errorf("%s: %w: it does not begin with %q", file, errPatch, firstLine)
 		}
-		if other := seen[m.nr]; other != "" {
-			return nil, fmt.Errorf("%w: %s and %s have the same number", errPatch, other, m.name)
-		}
-		seen[m.nr] = m.name
-		if len(only) == 0 || slices.Contains(only, m.nr) {
-			ms = append(ms, m)
+		for _, part := range parts[1:] {
+			name, text, _ := strings.Cut(part, "\n")
+			m, err := parseMutation(name, []byte(text))
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", file, err)
+			}
+			if other := seen[m.nr]; other != "" {
+				return nil, fmt.Errorf("%w: %s and %s have the same number", errPatch, other, m.name)
+			}
+			seen[m.nr] = m.name
+			if len(only) == 0 || slices.Contains(only, m.nr) {
+				ms = append(ms, m)
+			}
 		}
 	}
+	slices.SortFunc(ms, func(a, b mutation) int { return cmp.Or(len(a.nr)-len(b.nr), strings.Compare(a.nr, b.nr)) })
 	for _, nr := range only {
 		if seen[nr] == "" {
 			return nil, fmt.Errorf("%w: there is no mutation %s in %s", errPatch, nr, dir)
@@ -75,15 +87,15 @@ func readMutations(dir string, only []string) ([]mutation, error) {
 	return ms, nil
 }
 
-// parseMutation reads a patch file: lines "What:", "Breaks:", "Tests:", then a unified diff.
-func parseMutation(file string, b []byte) (mutation, error) {
+// parseMutation reads the patch with the name NN-name: lines "What:", "Breaks:", "Tests:", then a unified diff.
+func parseMutation(name string, b []byte) (mutation, error) {
 	var m mutation
 	fail := func(format string, args ...any) (mutation, error) {
-		return m, fmt.Errorf("%s: %w: %s", file, errPatch, fmt.Sprintf(format, args...))
+		return m, fmt.Errorf("%s: %w: %s", name, errPatch, fmt.Sprintf(format, args...))
 	}
 	var ok bool
-	if m.nr, m.name, ok = strings.Cut(strings.TrimSuffix(file, ".patch"), "-"); !ok || m.nr == "" || m.name == "" {
-		return fail("the name is not NN-name.patch")
+	if m.nr, m.name, ok = strings.Cut(name, "-"); !ok || m.nr == "" || m.name == "" {
+		return fail("the name is not NN-name")
 	}
 	sum := sha256.Sum256(b)
 	m.sum = hex.EncodeToString(sum[:6])

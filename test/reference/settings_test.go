@@ -42,7 +42,7 @@ In the tables, *max* is 9223372036854775807.
 Chronik accepts these settings, so that tools and definitions of topics for Kafka keep working. It checks the value, and
 then ignores it. A setting that is not stored keeps showing its default.
 
-| setting | default | values | stored |
+| setting | default | values | what Chronik does |
 |---|---|---|---|
 %s
 Chronik also accepts ´message.format.version´ and ´message.downconversion.enable´, which Kafka 4 has removed. It
@@ -91,7 +91,8 @@ func TestTopicSettings(t *testing.T) {
 			def = "max"
 		}
 		if !hasEffect(s.Doc) {
-			unused.add(code(s.Name), def, values, map[bool]string{false: "yes", true: "no"}[s.Unstored])
+			does := map[bool]string{false: "stores and ignores it", true: "ignores it"}
+			unused.add(code(s.Name), def, values, does[s.Unstored])
 			continue
 		}
 		used.add(code(s.Name), def, values, meaningOf(s.Doc))

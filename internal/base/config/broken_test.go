@@ -20,6 +20,11 @@ func TestBroken(t *testing.T) {
 			hint: "config print",
 		},
 		{
+			toml: "[cluster]\nnode.id = 1\n",
+			msg:  "chronik.toml:2: no such setting cluster.node.id: node.id stands in the section [cluster]",
+			hint: "move this line above",
+		},
+		{
 			toml: "[node]\ndata-dir = 'x'\n",
 			msg:  "chronik.toml:2: no such setting node.data-dir; did you mean node.data_dir?",
 		},

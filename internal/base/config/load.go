@@ -299,6 +299,10 @@ func (d *document) value(path []string, line int, v *unstable.Node) error {
 		return nil
 	}
 	s := find(name)
+	if section, rest, _ := strings.Cut(name, "."); s == nil && find(rest) != nil {
+		return d.errorf(line, "move this line above the first [section] of the file",
+			"no such setting %s: %s stands in the section [%s]", name, rest, section)
+	}
 	if s == nil {
 		return d.errorf(line, "'chronik config print' lists all settings", "no such setting %s%s", name,
 			didYouMean(name, settingNames()))

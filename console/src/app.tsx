@@ -34,7 +34,7 @@ const pages: Page[] = [
     show: ([mirror, topic]) => (mirror && topic ? <MirrorTopicPage key={`${mirror}/${topic}`} mirror={mirror} topic={topic} /> : <MirrorsPage />),
   },
   { name: "transfers", title: "Transfers", show: () => <TransfersPage /> },
-  { name: "snapshots", title: "Snapshots", show: () => <SnapshotsPage /> },
+  { name: "snapshots", title: "Backups", show: () => <SnapshotsPage /> },
   { name: "transactions", title: "Transactions", show: () => <TransactionsPage /> },
   { name: "security", title: "Security", show: () => <SecurityPage /> },
 ];

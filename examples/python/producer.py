@@ -17,7 +17,7 @@ config: dict[str, str] = {
 def report(error: KafkaError | None, record: Message) -> None:
     """Runs for each record, when the cluster has stored or refused it."""
     if error is not None:
-        sys.exit(f"not stored: {error}")
+        raise RuntimeError(f"not stored: {error}")
     print(f"stored in partition {record.partition()} at offset {record.offset()}")
 
 

@@ -167,7 +167,7 @@ func (mg *manager) lateWrites() []string {
 	if mg.lateAt.IsZero() || time.Since(mg.lateAt) >= lateShownFor {
 		return nil
 	}
-	return []string{"the source has got records for " + mg.lateTopic + " after the switch, which are not copied"}
+	return []string{"the source has got records for " + mg.lateTopic + " after the cutover, which are not copied"}
 }
 
 const (

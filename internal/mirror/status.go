@@ -349,7 +349,7 @@ func (m *Mirrors) Collect(ch chan<- prometheus.Metric) {
 				"Partitions that this node leads, and whose copy needs an operator.", n, l.name, reason)
 		}
 		metric.Counter(ch, "chronik_mirror_late_records_total{mirror}",
-			"Offsets that the source got after the switch. Only the node that leads the metadata counts them.",
+			"Offsets that the source got after the cutover. Only the node that leads the metadata counts them.",
 			lateRecords(img, l.manager.report(img)), l.name)
 	}
 }

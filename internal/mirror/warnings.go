@@ -128,7 +128,7 @@ func (o *operator) warnOfFailover(ctx context.Context, name string, names []stri
 	}
 	if len(answering) > 0 {
 		warnings = append(warnings, "the source still answers for "+list(answering)+", so both clusters would take "+
-			"writes: keep producers away from it. Only 'chronik mirror promote' switches without a loss")
+			"writes: keep producers away from it. Only 'chronik mirror promote' cuts over without a loss")
 	}
 	if missing > 0 {
 		warnings = append(warnings, fmt.Sprintf("offsets of the source that are known to be missing here: %d", missing))

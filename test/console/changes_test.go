@@ -106,12 +106,12 @@ func takeSnapshots(c *harness.Cluster, p *page) {
 		p.tb.Fatalf("orders-0 has a snapshot at %d before the test takes one", before)
 	}
 	p.goTo("topics/orders/partitions")
-	p.waitFor("Take snapshots")
-	p.click("Take snapshots")
-	p.waitFor("Take snapshots of orders on all nodes?", "The same as a command:", "chronik snapshot create orders")
+	p.waitFor("Write checkpoints")
+	p.click("Write checkpoints")
+	p.waitFor("Write checkpoints of orders on all nodes?", "The same as a command:", "chronik snapshot create orders")
 	p.pictures("snapshot-topic")
-	p.click("Take snapshots")
-	p.waitFor("9 snapshots are on the disks of 3 nodes.")
+	p.click("Write checkpoints")
+	p.waitFor("9 checkpoints are on the disks of 3 nodes.")
 	p.click("Close")
 	first := index("orders-0")
 	if first == 0 || index("empty-0") != 0 {
@@ -120,9 +120,9 @@ func takeSnapshots(c *harness.Cluster, p *page) {
 
 	p.goTo("snapshots")
 	p.waitFor("orders-0")
-	p.click("Take snapshots")
-	p.waitFor("Take snapshots of all partitions on all nodes?")
-	p.click("Take snapshots")
+	p.click("Write checkpoints")
+	p.waitFor("Write checkpoints of all partitions on all nodes?")
+	p.click("Write checkpoints")
 	p.waitFor("on the disks of 3 nodes.", "empty-0")
 	p.click("Close")
 
@@ -134,10 +134,10 @@ func takeSnapshots(c *harness.Cluster, p *page) {
 	}
 	p.run("[...document.querySelectorAll('tbody tr')].find(r => " +
 		"r.textContent.startsWith('orders-0')).querySelector('button').click()")
-	p.waitFor("Take a snapshot of orders-0 on all nodes?", "chronik snapshot create orders --partition 0")
+	p.waitFor("Write a checkpoint of orders-0 on all nodes?", "chronik snapshot create orders --partition 0")
 	p.pictures("snapshot")
 	p.run("document.querySelector('dialog button.primary').click()")
-	p.waitFor("3 snapshots are on the disks of 3 nodes.")
+	p.waitFor("3 checkpoints are on the disks of 3 nodes.")
 	p.click("Close")
 	if now := index("orders-0"); now <= first {
 		p.tb.Errorf("the new snapshot of orders-0 is at %d, the first one at %d", now, first)

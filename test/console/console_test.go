@@ -112,7 +112,7 @@ var pages = map[string][]string{
 	"schemas":                  {"There are no subjects"},
 	"mirrors":                  {"There is no mirror", "chronik mirror create"},
 	"transfers":                {"No replica moves", "Drain"},
-	"snapshots":                {"Take snapshots"},
+	"snapshots":                {"Write checkpoints"},
 	"transactions":             {"No transaction is open"},
 	"security":                 {"Protection of node 1", "There are no quotas"},
 	"nowhere":                  {"This page does not exist"},

@@ -56,14 +56,14 @@ func TestMirror(t *testing.T) {
 	}
 
 	p.click("orders")
-	p.waitFor("orders in the mirror old", "0\tnode 1\t3\t3\t", "in step")
+	p.waitFor("orders in the mirror old", "0\tnode 1\t3\t3\t", "caught up")
 	p.click("Show the records")
 	p.waitFor("This topic is a copy", "Show it in the mirror old")
 	p.click("Show it in the mirror old")
 	p.waitFor("End in the source")
 	p.inspect("mirror-topic")
 	p.press("Promote orders")
-	p.waitFor("Promote orders?", "The switch cannot be undone", "chronik mirror promote old orders")
+	p.waitFor("Promote orders?", "The cutover cannot be undone", "chronik mirror promote old orders")
 	p.pictures("mirror-promote")
 	p.confirm("The promotion of 1 topic has begun.")
 

@@ -38,7 +38,7 @@ func (m manager) onlyReads(password string) {
 		{"schemas", "1 subject"},
 		{"mirrors", "There is no mirror"},
 		{"transfers", "No replica moves"},
-		{"snapshots", "Take snapshots"},
+		{"snapshots", "Write checkpoints"},
 		{"transactions", "No transaction is open"},
 		{"security", "User:viewer"},
 		{"topics/orders/settings", "86400000"},

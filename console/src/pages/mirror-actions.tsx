@@ -24,7 +24,7 @@ const pause: Kind = {
   question: "Pause",
   text:
     "No more records are copied until you resume, and a promotion that still waits is called off. Consumers read the records that are here. " +
-    "The copy of a compacted topic may not go on after a pause that is longer than its delete.retention.ms.",
+    "The mirroring of a compacted topic may not go on after a pause that is longer than its delete.retention.ms.",
   states: ["copying", "mirroring"],
   done: (topics) => `Paused ${topics}.`,
 };
@@ -33,23 +33,23 @@ const resume: Kind = {
   verb: "resume",
   label: "Resume",
   question: "Resume",
-  text: "Paused and stopped copies go on, and a promotion that still waits is called off. A copy stops again if the cause is still there.",
+  text: "Paused and stopped topics go on, and a promotion that still waits is called off. A topic stops again if the cause is still there.",
   states: ["paused", "stopped"],
   done: (topics) => `Resumed ${topics}.`,
 };
 
 const resumeTooOld: Kind = {
   ...resume,
-  text: "The copy goes on, although it was behind for too long. Keys that the source has deleted meanwhile may stay here. 'chronik mirror verify' finds them.",
+  text: "Mirroring goes on, although it was behind for too long. Keys that the source has deleted meanwhile may stay here. 'chronik mirror verify' finds them.",
 };
 
 const callOff: Kind = {
   verb: "resume",
   label: "Call off",
   question: "Call off the promotion of",
-  text: "The topic stays a mirror of the source. If its partitions have begun to switch, it is too late, and the promotion goes on.",
+  text: "The topic stays a mirror of the source. If its cutover has begun, it is too late, and the promotion goes on.",
   states: ["promoting"],
-  done: () => "The promotion is called off, unless the switch had begun.",
+  done: () => "The promotion is called off, unless the cutover had begun.",
 };
 
 const promote: Kind = {
@@ -58,8 +58,8 @@ const promote: Kind = {
   question: "Promote",
   text:
     "This cluster becomes the owner, and no record is lost. Writes wait here instead of being refused, so restart the producers with this cluster's address now. " +
-    "A topic switches when the copy has all records, no transaction is open, and the source has had no write for 10 s. If that does not happen within 5 minutes, it stays a mirror. " +
-    "The switch cannot be undone: later writes to the source are not copied, and consumers that still read there get nothing new.",
+    "The cutover of a topic happens when this cluster has all records, no transaction is open, and the source has had no write for 10 s. If that does not happen within 5 minutes, it stays a mirror. " +
+    "The cutover cannot be undone: later writes to the source are not copied, and consumers that still read there get nothing new.",
   // A second promotion would replace the flags of the first one, such as --close-source.
   states: ["copying", "mirroring"],
   done: (topics) => `The promotion of ${topics} has begun.`,

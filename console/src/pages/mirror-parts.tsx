@@ -45,7 +45,7 @@ export function MirrorNote(props: { topic: string }) {
 const ways = {
   resume: "When the cause is removed in the source, this goes on:",
   recopy: "This deletes the records here, and copies the topic again:",
-  failover: "This ends the copy at once, and keeps it as a topic of this cluster. Records that were not copied are missing:",
+  failover: "This ends the mirroring at once, and keeps the topic in this cluster. Records that were not copied are missing:",
 };
 
 type Way = keyof typeof ways;

@@ -30,7 +30,7 @@ export function MirrorTopicPage(props: { mirror: string; topic: string }) {
 const lag = (p: MirrorPartition): number => Math.max(0, p.source_end - Math.max(p.end, p.source_start));
 
 function PartitionNote({ partition: p }: { partition: MirrorPartition }) {
-  const state = p.switched ? "switched" : p.in_step ? "in step" : "not in step";
+  const state = p.switched ? "switched" : p.in_step ? "caught up" : "not caught up";
   return (
     <div>
       <Badge tone={p.switched || p.in_step ? "good" : "warning"}>{state}</Badge> {p.open_transaction && <Badge tone="plain">open transaction</Badge>} {visible(p.problem ?? "")}
@@ -87,7 +87,7 @@ function LateRecords({ mirror, topic: t }: { mirror: Mirror; topic: MirrorTopic 
   ];
   return (
     <Section title="Late records">
-      <p>The source has these records beyond the switch. They are never copied. The commands read them there. Their --client names the client file for the source, or /dev/null if it needs none.</p>
+      <p>The source has these records beyond the cutover. They are never copied. The commands read them there. Their --client names the client file for the source, or /dev/null if it needs none.</p>
       <Table label="Late records" columns={columns} rows={(t.details ?? []).filter((p) => p.source_end > p.end)} rowKey={(p) => p.partition} empty="" />
     </Section>
   );

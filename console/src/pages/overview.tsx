@@ -181,7 +181,7 @@ export function BackupState({ backup: b, now }: { backup?: BackupSummary; now: D
             <dd>{ago(b.last_upload, now)}</dd>
           </>
         )}
-        <dt>Snapshots not uploaded yet</dt>
+        <dt>Backups not uploaded yet</dt>
         <dd>{count(b.groups_behind)}</dd>
       </dl>
       {b.problem && <p class="failure">{visible(b.problem)}</p>}

@@ -18,12 +18,12 @@ const localColumns = (onDone: () => void): Column<Checkpoint>[] => [
   { title: "Partition", cell: (s) => visible(s.group), order: (s) => s.group, width: "name" },
   { title: "Index", cell: (s) => count(s.index), order: (s) => s.index, number: true },
   { title: "Role of the node", cell: (s) => (s.leader ? "leader" : "follower"), order: (s) => (s.leader ? 0 : 1) },
-  { title: "Action", cell: (s) => <TakeSnapshots label="Take a snapshot" topic={s.topic} partition={s.partition} group={s.group} onDone={onDone} /> },
+  { title: "Action", cell: (s) => <TakeSnapshots label="Write a checkpoint" topic={s.topic} partition={s.partition} group={s.group} onDone={onDone} /> },
 ];
 
 interface TakeProps {
   label: string;
-  /** Without a topic, the nodes take snapshots of all replicas. */
+  /** Without a topic, the nodes write checkpoints of all replicas. */
   topic?: string;
   /** Without a partition, those of all replicas of the topic. */
   partition?: number;
@@ -32,7 +32,7 @@ interface TakeProps {
   onDone?: () => void;
 }
 
-/** Each node takes snapshots of its replicas, as the command does. */
+/** Each node writes checkpoints of its replicas, as the command does. */
 export function TakeSnapshots(props: TakeProps) {
   const { topic, partition } = props;
   const command = useCommand();
@@ -40,7 +40,7 @@ export function TakeSnapshots(props: TakeProps) {
   return (
     <Action<TakenCheckpoints>
       label={props.label}
-      title={`Take ${partition === undefined ? "snapshots" : "a snapshot"} of ${what} on all nodes?`}
+      title={`Write ${partition === undefined ? "checkpoints" : "a checkpoint"} of ${what} on all nodes?`}
       text="Each node writes the present state of its replicas to its own disk."
       path={withQuery("/v1/snapshots", { nodes: "all", topic, partition })}
       command={command(["snapshot", "create"], topic === undefined ? [] : [topic], partition === undefined ? [] : ["--partition", `${partition}`])}
@@ -50,14 +50,14 @@ export function TakeSnapshots(props: TakeProps) {
   );
 }
 
-/** The text after the action: how many snapshots exist now, and the first cause of each kind of failure. */
+/** The text after the action: how many checkpoints exist now, and the first cause of each kind of failure. */
 function outcome({ snapshots, failed_nodes: silent }: TakenCheckpoints): string {
   const failed = items(snapshots).filter((s) => s.error);
   const taken = items(snapshots).length - failed.length;
   const nodes = new Set(items(snapshots).map((s) => s.node)).size;
-  const text = [`${counted(taken, "snapshot")} ${taken === 1 ? "is" : "are"} on the disks of ${counted(nodes, "node")}.`];
-  if (failed[0]) text.push(`${counted(failed.length, "snapshot")} failed. ${visible(failed[0].group)} on node ${failed[0].node}: ${visible(failed[0].error ?? "")}.`);
-  for (const { node, error } of items(silent)) text.push(`Node ${node} took none: ${visible(error)}.`);
+  const text = [`${counted(taken, "checkpoint")} ${taken === 1 ? "is" : "are"} on the disks of ${counted(nodes, "node")}.`];
+  if (failed[0]) text.push(`${counted(failed.length, "checkpoint")} failed. ${visible(failed[0].group)} on node ${failed[0].node}: ${visible(failed[0].error ?? "")}.`);
+  for (const { node, error } of items(silent)) text.push(`Node ${node} wrote none: ${visible(error)}.`);
   return text.join(" ");
 }
 
@@ -66,18 +66,18 @@ export function SnapshotsPage() {
   const { data, error, reload } = useLoaded<CheckpointList>("/v1/snapshots", 0);
   return (
     <>
-      <h1>Snapshots</h1>
+      <h1>Backups</h1>
       {cluster && <BackupState backup={cluster.backup} now={new Date(cluster.time)} />}
       {data ? <Failure error={error} /> : <Pending error={error} />}
       {data?.archived?.error && <p class="failure">{visible(data.archived.error)}</p>}
       {data?.archived?.url && (
         <Section title="In the object store">
-          <Table label="Snapshots in the object store" columns={archivedColumns} rows={data.archived.snapshots} rowKey={(s) => s.object} search={(s) => s.group} empty="There are no snapshots yet." />
+          <Table label="Backups in the object store" columns={archivedColumns} rows={data.archived.snapshots} rowKey={(s) => s.object} search={(s) => s.group} empty="There are no backups yet." />
         </Section>
       )}
       {data && (
-        <Section title={`On node ${cluster?.node ?? ""}`} aside={<TakeSnapshots label="Take snapshots" onDone={reload} />}>
-          <Table label="Snapshots on this node" columns={localColumns(reload)} rows={data.snapshots} rowKey={(s) => s.group} search={(s) => s.group} empty="There are no snapshots yet." />
+        <Section title={`On node ${cluster?.node ?? ""}`} aside={<TakeSnapshots label="Write checkpoints" onDone={reload} />}>
+          <Table label="Checkpoints on this node" columns={localColumns(reload)} rows={data.snapshots} rowKey={(s) => s.group} search={(s) => s.group} empty="There are no checkpoints yet." />
         </Section>
       )}
     </>

@@ -104,7 +104,7 @@ export function TopicPage(props: { topic: string; view: string }) {
 
 function Partitions({ topic }: { topic: TopicDetail }) {
   return (
-    <Section title="Partitions" aside={<TakeSnapshots label="Take snapshots" topic={topic.topic} />}>
+    <Section title="Partitions" aside={<TakeSnapshots label="Write checkpoints" topic={topic.topic} />}>
       <Table label="Partitions" columns={partitionColumns} rows={topic.partitions} rowKey={(p) => p.partition} empty="There are no partitions." />
     </Section>
   );

@@ -110,9 +110,9 @@ func printGroups(w io.Writer, l *ui.Listing, rep *restore.Report) {
 		fmt.Fprintln(w, n)
 	}
 	lost, damaged := rep.Count(restore.Lost), rep.Count(restore.Damaged)
-	fmt.Fprintf(w, "%s kept, %d lost, %d damaged", ui.Counted(rep.Count(restore.Kept), "group"), lost, damaged)
+	fmt.Fprintf(w, "%s kept, %d lost, %d damaged", ui.Counted(rep.Count(restore.Kept), "Raft group"), lost, damaged)
 	if lost+damaged > 0 {
-		fmt.Fprint(w, "; the lost and damaged groups start again, empty")
+		fmt.Fprint(w, "; the lost and damaged ones start again, empty")
 	}
 	fmt.Fprintln(w)
 	printKept(w, rep, time.Now())
@@ -125,10 +125,10 @@ func printKept(w io.Writer, rep *restore.Report, now time.Time) {
 			ageText(now.Sub(rep.BackupAt)))
 	}
 	if len(rep.Behind) > 0 {
-		fmt.Fprintf(w, "but the newest moment lacks %s, whose state may be as old as the table shows: %s\n",
-			ui.Counted(len(rep.Behind), "group"), ui.SomeOf(rep.Behind))
+		fmt.Fprintf(w, "but the newest restore point lacks %s, whose state may be as old as the table shows: %s\n",
+			ui.Counted(len(rep.Behind), "Raft group"), ui.SomeOf(rep.Behind))
 		fmt.Fprintln(w, "their leaders have failed, or wrote to another object store; 'chronik snapshot list' shows "+
-			"the complete moments")
+			"the complete restore points")
 	}
 	if len(rep.Held) == 0 {
 		return
@@ -168,7 +168,8 @@ func printNext(w io.Writer, rep *restore.Report) {
 	fmt.Fprintln(w, "last: when the old records are read, 'chronik cluster release' lets retention go on; until then "+
 		"the disks fill")
 	if !rep.BackupAt.IsZero() {
-		fmt.Fprintf(w, "the folder %s of the object store has all earlier moments and deleted topics, and stays until "+
-			"you remove it: 'chronik topic restore --cluster %[1]s' lists its topics\n", rep.OldCluster)
+		fmt.Fprintf(w,
+			"the folder %s of the object store has all earlier restore points and deleted topics, and stays until "+
+				"you remove it: 'chronik topic restore --cluster %[1]s' lists its topics\n", rep.OldCluster)
 	}
 }

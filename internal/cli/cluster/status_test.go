@@ -18,7 +18,8 @@ func TestRestoreNamesGroupsThatAreBehind(t *testing.T) {
 	var out strings.Builder
 	now := time.Now()
 	printKept(&out, &restore.Report{BackupAt: now, Behind: []string{"orders-0", "orders-3"}}, now)
-	if got := out.String(); !strings.Contains(got, "lacks 2 groups") || !strings.Contains(got, "orders-0, orders-3") {
+	if got := out.String(); !strings.Contains(got, "lacks 2 Raft groups") ||
+		!strings.Contains(got, "orders-0, orders-3") {
 		t.Errorf("got %q", got)
 	}
 }
@@ -120,7 +121,7 @@ func TestRecoverySummary(t *testing.T) {
 	printGroups(&lost, &ui.Listing{}, rep)
 	if strings.Contains(kept.String(), "empty") ||
 		!strings.Contains(lost.String(),
-			"1 group kept, 1 lost, 0 damaged; the lost and damaged groups start again, empty") {
+			"1 Raft group kept, 1 lost, 0 damaged; the lost and damaged ones start again, empty") {
 		t.Errorf("%s%s", kept.String(), lost.String())
 	}
 }

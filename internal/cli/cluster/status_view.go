@@ -151,10 +151,10 @@ func printWithoutQuorum(w io.Writer, v *health.View) error {
 		for _, m := range f.Missing {
 			if m.State == "replaced" {
 				why = append(why,
-					fmt.Sprintf("node %d: another disk (store %.8s, it was %.8s)", m.Node,
+					fmt.Sprintf("node %d: another disk (directory id %.8s, it was %.8s)", m.Node,
 						m.CurrentDirectoryID, m.DirectoryID))
 			} else {
-				why = append(why, fmt.Sprintf("node %d: %s (store %.8s)", m.Node, m.State, m.DirectoryID))
+				why = append(why, fmt.Sprintf("node %d: %s (directory id %.8s)", m.Node, m.State, m.DirectoryID))
 			}
 		}
 		rows = append(rows, []string{

@@ -146,8 +146,8 @@ func Refusal(f *clientconfig.File, err error) (cause, advice string) {
 		return "the node does not accept this mechanism", "the node's setting kafka.mechanisms names those that it " +
 			"accepts; sasl.mechanism is in " + path
 	case errors.As(err, &authority) && f != nil && f.CA == "":
-		return "the client does not know the CA of the node's certificate", "add ssl.truststore.location=ca.crt to " +
-			path
+		return "the client does not know the CA of the node's certificate", "add ssl.truststore.location=ca.crt " +
+			"(Java) or ssl.ca.location=ca.crt (librdkafka) to " + path
 	case errors.As(err, &authority):
 		return "the client does not know the CA of the node's certificate", "does " + f.CA +
 			" have the CA of this cluster? If it does, the file of tls.cert on the node lacks an intermediate CA"
@@ -159,8 +159,10 @@ func Refusal(f *clientconfig.File, err error) (cause, advice string) {
 		return "the node does not use TLS at this address", "is the port right? Without TLS, " + path +
 			" needs security.protocol=PLAINTEXT"
 	case errors.As(err, &eof) && (f == nil || f.TLS == nil):
-		return "the node closes connections without TLS or without a login", "does it want TLS? --client FILE names " +
-			"a file with " + example
+		return "the node closes connections without TLS or without a login", "does it want TLS? --client FILE or " +
+			"CHRONIK_CLIENT names a file with " + example
+	case errors.As(err, &eof) && f.SASL() == nil:
+		return "the node closes connections without a login", path + " needs " + example + ", a user and a password"
 	}
 	return "", ""
 }

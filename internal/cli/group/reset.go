@@ -138,7 +138,7 @@ func (f *resetFlags) report(w io.Writer, done *operate.ResetResult) error {
 func (f *resetFlags) target() string {
 	switch {
 	case f.Shift != nil:
-		return fmt.Sprintf("the committed offsets %+d", f.shiftBy)
+		return fmt.Sprintf("its committed offsets, shifted by %+d", f.shiftBy)
 	case !f.To.Time.IsZero():
 		return f.To.Time.Format(time.RFC3339)
 	}

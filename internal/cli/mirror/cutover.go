@@ -132,7 +132,7 @@ func waitingFor(topics []api.MirrorTopic) string {
 	}
 	why := strings.Join(open[0].Obstacles, "; ")
 	return ui.Either(len(open) > 1, ui.Counted(len(open), "topic")+", such as ", "") + open[0].Topic + ": " +
-		ui.Either(why == "", "its partitions switch", why)
+		ui.Either(why == "", "its cutover is running", why)
 }
 
 func promotedText(topics []api.MirrorTopic) string {
@@ -154,7 +154,8 @@ func promotionError(mirror string, topics []api.MirrorTopic) error {
 			errs = append(errs, fmt.Errorf("%s is promoted, but %s", t.Topic,
 				ui.Either(t.Problem != "", t.Problem, "the source still takes writes")))
 		case t.State == api.MirrorStatePromoting:
-			errs = append(errs, fmt.Errorf("%s has not switched yet: %s", t.Topic, strings.Join(t.Obstacles, "; ")))
+			errs = append(errs, fmt.Errorf("the cutover of %s has not ended yet: %s", t.Topic,
+				strings.Join(t.Obstacles, "; ")))
 		case t.State != api.MirrorStatePromoted:
 			why := t.Failure + ui.Either(t.Failure != "" && t.Problem != "", "; ", "") + t.Problem
 			errs = append(errs, fmt.Errorf("%s is not promoted: %s", t.Topic,

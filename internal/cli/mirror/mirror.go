@@ -156,7 +156,8 @@ func newRecopy(b *connect.Bootstrap) *cobra.Command {
 			"its position, and may skip records. The command names their groups, and at a terminal it asks first.",
 		func(c *cobra.Command, m *Mirror, q url.Values) error {
 			question := func(topics []string) string {
-				return "delete the copies of " + ui.Either(len(topics) > 0, ui.SomeOf(topics), "all stopped topics") +
+				return "delete the mirrored records of " +
+					ui.Either(len(topics) > 0, ui.SomeOf(topics), "all stopped topics") +
 					" with all records"
 			}
 			if err := m.confirm(c, &consent, "recopy", q, question); err != nil {

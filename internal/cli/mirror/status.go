@@ -138,7 +138,7 @@ func stateLines(m *api.Mirror, topics []api.MirrorTopic) (lines []string) {
 
 // stopAdvice has the commands that go on after a stop, by its reason.
 var stopAdvice = map[string]string{
-	"deleted": "'mirror failover' keeps the copy as a topic of this cluster",
+	"deleted": "'mirror failover' keeps it as a topic of this cluster",
 	"refused": "give the rights in the source; then 'mirror resume' goes on",
 	"damaged": "'mirror resume' goes on when the source has repaired or removed the batch",
 }

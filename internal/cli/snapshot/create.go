@@ -17,6 +17,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/server/admin"
 	"chronik/internal/server/operate"
 )
 
@@ -114,7 +115,10 @@ func createCheckpoints(ctx context.Context, w io.Writer, b *connect.Bootstrap, l
 		return err
 	}
 	if len(failed) > 0 {
-		return hint.With(operate.JoinErrors(failed), "see the node's log; 'chronik status' shows the nodes")
+		refusal, ok := errors.AsType[*connect.StatusError](failed[0])
+		return hint.With(operate.JoinErrors(failed), ui.Either(ok && refusal.Name == admin.NoObjectStore,
+			"set object_store.url on all nodes, and restart them",
+			"see the node's log; 'chronik status' shows the nodes"))
 	}
 	return nil
 }

@@ -116,7 +116,7 @@ func newestOf(rows []listedSnapshot, note io.Writer) (newest []listedSnapshot) {
 	}
 	if older := len(rows) - len(newest); older > 0 {
 		fmt.Fprintf(note, "chronik: the list leaves out %s; a pipe or --json gets all\n",
-			ui.Counted(older, "older snapshot"))
+			ui.Counted(older, "older row"))
 	}
 	return newest
 }
@@ -180,7 +180,7 @@ func listNodes(ctx context.Context, s *StoreFlags, warn io.Writer) ([]listedSnap
 	}
 	if a.Omitted > 0 {
 		fmt.Fprintf(warn, "chronik: the list leaves out %s; --from URL lists all\n",
-			ui.Counted(a.Omitted, "older snapshot"))
+			ui.Counted(a.Omitted, "older backup"))
 	}
 	for _, r := range a.Backups {
 		rows = append(rows, listedSnapshot{
@@ -272,6 +272,6 @@ func printRestorePointsAside(w io.Writer, ms api.RestorePoints) error {
 	if len(ms.RestorePoints) == 0 {
 		return nil
 	}
-	fmt.Fprintln(w, "\nMoments that --at can restore:")
+	fmt.Fprintln(w, "\nRestore points for --at:")
 	return ui.Table(w, restorePointColumns, restorePointRows(ms))
 }

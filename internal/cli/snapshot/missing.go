@@ -88,7 +88,7 @@ func incomplete(ctx context.Context, s *StoreFlags, rows []verifiedBackup) []err
 	missing := withoutSnapshot(ctx, s.Running, rows)
 	if n := len(missing); n > 0 {
 		more := ui.Either(n > maxMissing, fmt.Sprintf(" and %d more", n-maxMissing), "")
-		errs = append(errs, fmt.Errorf("%d of the cluster's groups %s no snapshot: %s%s", n,
+		errs = append(errs, fmt.Errorf("%d of the cluster's Raft groups %s no backup: %s%s", n,
 			ui.Either(n == 1, "has", "have"),
 			strings.Join(missing[:min(n, maxMissing)], ", "), more))
 	}

@@ -60,7 +60,7 @@ func newShow() *cobra.Command {
 			}
 			m, err := cl.Manifest(c.Context(), refs[0])
 			if err != nil {
-				return hint.With(err, "--index selects an older snapshot; 'chronik snapshot list' shows them")
+				return hint.With(err, "--index selects an older backup; 'chronik snapshot list' shows them")
 			}
 			return printBackup(c.OutOrStdout(), &l, refs[0], m)
 		},

@@ -86,10 +86,10 @@ func (s *StoreFlags) Open(ctx context.Context) (*layout.Store, *layout.Cluster, 
 		case err != nil:
 			return nil, nil, err
 		case len(ids) == 0:
-			return nil, nil, hint.With(fmt.Errorf("there are no snapshots in %s", a),
+			return nil, nil, hint.With(fmt.Errorf("there are no backups in %s", a),
 				"is the URL, with its prefix, that of object_store.url?")
 		case len(ids) > 1:
-			return nil, nil, ui.Usagef("%s has snapshots of several clusters: --cluster %s\n%s", a,
+			return nil, nil, ui.Usagef("%s has backups of several clusters: --cluster %s\n%s", a,
 				strings.Join(ids, " or --cluster "), restore.DescribeClusters(ctx, a, ids))
 		}
 		id = ids[0]
@@ -122,8 +122,8 @@ func groupNamed(ctx context.Context, cl *layout.Cluster, name string) (ident.Raf
 			return ids[i], nil
 		}
 	}
-	return 0, hint.With(fmt.Errorf("no snapshot of a group %s", name),
-		"'chronik snapshot list' shows the groups; orders-0 is partition 0 of topic orders")
+	return 0, hint.With(fmt.Errorf("no backup of %s", name),
+		"'chronik snapshot list' shows the names; orders-0 is partition 0 of topic orders")
 }
 
 // snapshotsOf returns the backup of a group at one index, or all its backups, newest first.
@@ -136,8 +136,8 @@ func snapshotsOf(ctx context.Context, cl *layout.Cluster, g ident.RaftGroupID, i
 		refs = slices.DeleteFunc(refs, func(r layout.Ref) bool { return uint64(r.Index) != index })
 	}
 	if len(refs) == 0 {
-		return nil, hint.With(fmt.Errorf("group %d: %w", g, layout.ErrNoBackup),
-			"'chronik snapshot list' shows the snapshots")
+		return nil, hint.With(fmt.Errorf("Raft group %d: %w", g, layout.ErrNoBackup),
+			"'chronik snapshot list' shows the backups")
 	}
 	return refs, nil
 }

@@ -51,7 +51,7 @@ func TestWithoutSnapshot(t *testing.T) {
 	}
 	errs := incomplete(t.Context(), &StoreFlags{Running: cl}, rows)
 	if len(errs) != 1 || !strings.Contains(errs[0].Error(),
-		"2 of the cluster's groups have no snapshot: __consumer_offsets-0, a-1") {
+		"2 of the cluster's Raft groups have no backup: __consumer_offsets-0, a-1") {
 		t.Error(errs)
 	}
 }

@@ -40,7 +40,7 @@ func newVerify() *cobra.Command {
 		Use: "verify [GROUP]", Short: "check all bytes of backups in the object store", Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if all && index > 0 || index > 0 && len(args) == 0 {
-				return ui.Usagef("--index wants a group, and no --all")
+				return ui.Usagef("--index wants a GROUP, and no --all")
 			}
 			rows, err := verifyBackups(c.Context(), &s, args, index, all)
 			if err != nil {
@@ -67,14 +67,14 @@ func newVerify() *cobra.Command {
 			}
 			var errs []error
 			if len(bad) > 0 {
-				errs = append(errs, fmt.Errorf("damaged snapshots: %w", operate.JoinErrors(bad)))
+				errs = append(errs, fmt.Errorf("damaged backups: %w", operate.JoinErrors(bad)))
 			}
 			if s.Running != nil && len(args) == 0 {
 				errs = append(errs, incomplete(c.Context(), &s, rows)...)
 			}
 			if len(errs) > 0 {
 				return hint.With(operate.JoinErrors(errs),
-					"'chronik snapshot create --upload' makes new snapshots; 'chronik snapshot verify --all' shows "+
+					"'chronik snapshot create --upload' makes new backups; 'chronik snapshot verify --all' shows "+
 						"whether older ones are good")
 			}
 			return nil
@@ -124,7 +124,7 @@ func verifyBackups(
 		}
 	}
 	if len(rows) == 0 { // an empty object store is an error
-		nothing := fmt.Errorf("nothing to verify: %s has no snapshot of cluster %s", a, cl.ID())
+		nothing := fmt.Errorf("nothing to verify: %s has no backup of cluster %s", a, cl.ID())
 		return nil, hint.With(operate.JoinErrors(append([]error{nothing}, storeProblems(s.stores)...)),
 			"are the URL, with its prefix, and --cluster right?")
 	}

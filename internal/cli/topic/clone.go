@@ -73,7 +73,7 @@ func (f *cloneFlags) run(c *cobra.Command, b *connect.Bootstrap, topic, action s
 	path := connect.PathTo("/v1/topics/"+url.PathEscape(topic)+"/"+action,
 		append(params, "as", f.as, "dry_run", fmt.Sprint(f.dry), "wait", fmt.Sprint(f.wait))...)
 	var got api.Cloned
-	if err := connect.AskOneNode(c.Context(), cl, http.MethodPost, path, cloneTimeout, "copies of topics",
+	if err := connect.AskOneNode(c.Context(), cl, http.MethodPost, path, cloneTimeout, "clones and restores of topics",
 		&got); err != nil {
 		return err
 	}
@@ -164,7 +164,8 @@ func printClonedPartitions(w io.Writer, got *api.Cloned) error {
 func printCloned(w io.Writer, got *api.Cloned, now time.Time) {
 	at := got.At.In(now.Location()).Format(time.DateTime)
 	at = strings.TrimPrefix(at, now.Format(time.DateOnly)+" ")
-	fmt.Fprintf(w, "%s of %s, %s", ui.Counted(len(got.Partitions), "partition"), at, ui.Counted(got.Records, "record"))
+	fmt.Fprintf(w, "%s as of %s, %s", ui.Counted(len(got.Partitions), "partition"), at,
+		ui.Counted(got.Records, "record"))
 	fmt.Fprintf(w, "; groups: %s", ui.Either(len(got.Groups) == 0, "none", ui.SomeOf(got.Groups)))
 	if n := got.OpenTransactions; n > 0 {
 		fmt.Fprintf(w, "; %s %s", ui.Counted(n, "transaction"),
@@ -182,7 +183,7 @@ func printCloned(w io.Writer, got *api.Cloned, now time.Time) {
 	case got.SegmentsCopied:
 		fmt.Fprintf(w, "created topic %s and copied its %s\n", got.Topic, ui.Size(got.Bytes))
 	default:
-		fmt.Fprintf(w, "created topic %s, which can be used now; the nodes copy its %s, and "+
+		fmt.Fprintf(w, "created topic %s, which can be used now; the nodes copy its %s within the object store, and "+
 			"'chronik topic describe %s' shows the rest\n", got.Topic, ui.Size(got.Bytes), got.Topic)
 	}
 	printRetention(w, got.Source, got.Topic, got.Configs)
@@ -200,7 +201,7 @@ func printDifferences(w io.Writer, got *api.Cloned, topic string) {
 		switch {
 		case isRetention(change.Name):
 		case change.Name == topicconfig.RemoteStorage:
-			fmt.Fprintf(w, "%s is tiered, and its source was not: the copied records are only in the object store, "+
+			fmt.Fprintf(w, "%s is tiered, unlike the original: its old records are only in the object store, "+
 				"and cannot be read while it is down\n", topic)
 		case change.Name == api.ReplicationChange:
 			fmt.Fprintf(w, "%s has the replication factor %s, and that of its source was %s\n", topic, change.After,

@@ -191,7 +191,7 @@ func (k *copier) checkBegin(ctx context.Context, p part, end int64) error {
 	if end == 0 {
 		return nil
 	}
-	other := hint.With(fmt.Errorf("topic %s exists and has other records than the snapshot of %s", k.to, p.Name),
+	other := hint.With(fmt.Errorf("topic %s exists and has other records than the backup of %s", k.to, p.Name),
 		"--as needs a new name")
 	if end > p.Count {
 		return other

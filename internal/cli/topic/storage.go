@@ -76,8 +76,8 @@ func printStorage(w io.Writer, s *api.TopicStorage) error {
 		n.Requests(), n.Get, n.Put, n.Copy, n.List, n.Delete, dollars(s.RequestDollars))
 	if o := s.Origin; o != nil {
 		source := cmp.Or(o.Topic, fmt.Sprintf("topic %s of cluster %s", o.TopicID, o.ClusterID))
-		fmt.Fprintf(w, "unfinished copy of %s as of %s: %s left\n", source, ui.RestorePointText(o.At),
-			ui.Size(s.CloneLeftBytes))
+		fmt.Fprintf(w, "unfinished copy of %s as of %s: %s\n", source, ui.RestorePointText(o.At),
+			ui.Either(s.CloneLeftBytes > 0, ui.Size(s.CloneLeftBytes)+" left", "its end is not confirmed yet"))
 	}
 	if len(s.Silent) > 0 {
 		fmt.Fprintf(w, "these figures lack the nodes that do not answer: %s\n", ui.NodeList(s.Silent))

@@ -39,17 +39,17 @@ func (i *Image) WithFound(found []Found) (img *Image, left map[ident.RaftGroupID
 		case i.Partition(f.RaftGroup) != nil:
 			continue
 		case f.RaftGroup < i.NextRaftGroup:
-			a.left[f.RaftGroup] = "its topic was deleted before the metadata's snapshot"
+			a.left[f.RaftGroup] = "its topic was deleted before the metadata's backup"
 			continue
 		case f.Kind == ident.KindOffsets:
 			f.Topic, f.TopicID = OffsetsTopic, TopicID{}
 		case f.Kind == ident.KindTxn:
 			f.Topic, f.TopicID = TxnTopic, TopicID{}
 		case f.Kind != ident.KindPartition:
-			a.left[f.RaftGroup] = fmt.Sprintf("its snapshot is of a group of the unknown kind %d", f.Kind)
+			a.left[f.RaftGroup] = fmt.Sprintf("its backup is of a Raft group of the unknown kind %d", f.Kind)
 			continue
 		case f.TopicID.IsZero() || f.Topic == "":
-			a.left[f.RaftGroup] = "its snapshot does not say of which topic it is"
+			a.left[f.RaftGroup] = "its backup does not say of which topic it is"
 			continue
 		}
 		t := foundTopic{f.Kind, f.TopicID}
@@ -167,7 +167,7 @@ func (a *adding) groups(fs []Found, have, count int) ([]ident.RaftGroupID, strin
 		}
 		taken := a.work.img.Partition(out[k]) != nil || !said[k] && a.known[out[k]]
 		if taken || out[k] < a.first || k > 0 && out[k] <= out[k-1] {
-			return nil, fmt.Sprintf("partition %d has no snapshot, and which group it was is unknown", have+k)
+			return nil, fmt.Sprintf("partition %d has no backup, and which Raft group it was is unknown", have+k)
 		}
 	}
 	return out, ""

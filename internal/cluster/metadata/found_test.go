@@ -66,7 +66,7 @@ func TestWithFound(t *testing.T) {
 			"no id for the partition before",
 			[]Found{{RaftGroup: next, Kind: ident.KindPartition, Topic: "young", TopicID: topicID(70), Partition: 1}},
 			nil,
-			map[ident.RaftGroupID]string{next: "partition 0 has no snapshot"},
+			map[ident.RaftGroupID]string{next: "partition 0 has no backup"},
 		},
 		{
 			"the id before is another's",
@@ -75,7 +75,7 @@ func TestWithFound(t *testing.T) {
 				{RaftGroup: next, Kind: ident.KindPartition, Topic: "other", TopicID: topicID(73)},
 			},
 			[]string{"other-0"},
-			map[ident.RaftGroupID]string{next + 1: "partition 0 has no snapshot"},
+			map[ident.RaftGroupID]string{next + 1: "partition 0 has no backup"},
 		},
 		{
 			"falling ids",

@@ -350,7 +350,7 @@ func (w *work) deleteTopics(c *DeleteTopics) *DeleteTopicsResult {
 		switch {
 		case t != nil && t.Mirroring.Live():
 			out.Name, out.ID = t.Name, t.ID
-			out.Err = ErrMirrored.with("%s is a mirror of %s; 'chronik mirror failover' ends the copy", t.Name,
+			out.Err = ErrMirrored.with("%s is a mirror of %s; 'chronik mirror failover' ends the mirroring", t.Name,
 				t.Mirroring.Mirror)
 		case t != nil:
 			out.Name, out.ID = t.Name, t.ID

@@ -17,7 +17,7 @@ func (b *Service) Collect(ch chan<- prometheus.Metric) {
 	metric.Counter(ch, "chronik_archive_failures_total", "Failed uploads and garbage collections.", st.Failures)
 	metric.Counter(ch, "chronik_archive_sent_bytes_total", "Bytes sent to the object store.", st.BytesSent)
 	metric.Counter(ch, "chronik_archive_reused_bytes_total",
-		"Bytes of uploaded snapshots that the object store already had.", st.BytesReused)
+		"Bytes of uploaded backups that the object store already had.", st.BytesReused)
 	metric.Counter(ch, "chronik_archive_objects_total", "Objects sent to the object store.", st.ObjectsSent)
 	metric.Counter(ch, "chronik_archive_removed_snapshots_total", "Snapshots removed from the object store.",
 		st.BackupsRemoved)
@@ -27,7 +27,7 @@ func (b *Service) Collect(ch chan<- prometheus.Metric) {
 	metric.Gauge(ch, "chronik_archive_last_success_timestamp_seconds",
 		"Unix time of the last successful upload or garbage collection; 0 if there was none.", st.LastSuccess)
 	metric.Gauge(ch, "chronik_archive_groups_behind",
-		"Groups led here whose latest checkpoint is not in the object store, or whose last upload has failed.",
+		"Raft groups led here whose latest checkpoint is not in the object store, or whose last upload has failed.",
 		st.Behind)
 	metric.Counter(ch, "chronik_archive_removed_segments_total", "Remote segments removed from the object store.",
 		st.SegmentsRemoved)
@@ -45,7 +45,7 @@ func (b *Service) Collect(ch chan<- prometheus.Metric) {
 	metric.Gauge(ch, "chronik_archive_clock_ahead_seconds", "The clock of this node minus that of the object store.",
 		st.ClockAhead.Seconds())
 	metric.Gauge(ch, "chronik_archive_at_risk",
-		"1 while uploads of this node keep failing or fall behind, or its newest snapshots cannot be read.",
+		"1 while uploads of this node keep failing or fall behind, or its newest backups cannot be read.",
 		metric.Bool(st.Progress.AtRisk()))
 	metric.Gauge(ch, "chronik_archive_complete_timestamp_seconds",
 		"Unix time up to which the object store has all groups led here; 0 if there are none, or if it is not known.",

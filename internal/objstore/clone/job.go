@@ -85,7 +85,7 @@ func (j *job) begin() error {
 			blob, err = from.State(j.ctx, m)
 		}
 		if err != nil {
-			return fmt.Errorf("the snapshot of the source cannot be read: %w", err)
+			return fmt.Errorf("the backup of the source cannot be read: %w", err)
 		}
 	}
 	ctx, cancel := context.WithTimeout(j.ctx, beginTimeout)

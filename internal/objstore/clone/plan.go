@@ -258,7 +258,7 @@ func (p *plan) inspect(ctx context.Context) error {
 		err := p.inspectPartition(ctx, p.backups[i], row)
 		if layout.IsLoss(err) {
 			return hint.With(api.Errorf(api.ErrRefused, "%s-%d: %v", p.topic.Name, i, err),
-				"'chronik snapshot verify' finds the snapshots that are whole")
+				"'chronik snapshot verify' finds the backups that are whole")
 		}
 		return err
 	})

@@ -132,11 +132,11 @@ func atRestorePoint(ctx context.Context, folder *layout.Cluster, name string, at
 	switch {
 	case uncovered && slices.Equal(e.Missing, []string{noTopic}):
 		return nil, hint.With(api.Errorf(api.ErrNotFound, "topic %s did not exist at %s", name,
-			layout.RestorePointText(e.Cover.At)), "--at last takes the newest snapshots of a deleted topic")
+			layout.RestorePointText(e.Cover.At)), "--at last takes the newest backups of a deleted topic")
 	case uncovered || errors.Is(err, layout.ErrNoRestorePoints):
 		return nil, hint.With(api.Errorf(api.ErrRefused, "%v", err),
 			cmp.Or(layout.EarlierFolder(ctx, folder, at),
-				"'chronik snapshot list' shows the restore points; --at last takes the newest snapshots of the topic"))
+				"'chronik snapshot list' shows the restore points; --at last takes the newest backups of the topic"))
 	}
 	return s, err
 }

@@ -23,7 +23,7 @@ const (
 )
 
 // ErrLost is the cause of a repair whose objects are missing, and not in an archive class.
-var ErrLost = errors.New("objects of the newest snapshots are missing in the object store")
+var ErrLost = errors.New("objects of the newest backups are missing in the object store")
 
 // AuditPause returns the time from a listing of so many objects to the next audit. So audits send few requests.
 func AuditPause(objects int) time.Duration {

@@ -13,7 +13,7 @@ import (
 func OpenAt(ctx context.Context, c *Cluster, m *Manifest, name string) (io.ReaderAt, error) {
 	f := m.file(name)
 	if f == nil {
-		return nil, fmt.Errorf("the snapshot of %s at index %d has no file %s", m.Name, m.Index, name)
+		return nil, fmt.Errorf("the backup of %s at index %d has no file %s", m.Name, m.Index, name)
 	}
 	return &fileAt{size: f.Size, read: func(i int) ([]byte, error) { return c.readChunk(ctx, m, f, i, nil) }}, nil
 }

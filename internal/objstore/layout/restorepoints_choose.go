@@ -68,7 +68,7 @@ func (c *Cluster) ChooseRestorePoint(ctx context.Context, at time.Time, lacks La
 	}
 	if len(ms) == 0 {
 		return nil, fmt.Errorf("object store %s: cluster %s has %w: releases up to 0.5 keep only their newest "+
-			"snapshots", c.b, c.id, ErrNoRestorePoints)
+			"backups", c.b, c.id, ErrNoRestorePoints)
 	}
 	n := 0 // the restore points that are not after at
 	for n < len(ms) && !ms[n].At.After(at) {

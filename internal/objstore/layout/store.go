@@ -17,10 +17,10 @@ import (
 
 var (
 	// ErrNoBackup reports that a group has no readable backup in the object store.
-	ErrNoBackup = errors.New("no snapshot")
+	ErrNoBackup = errors.New("no backup")
 	// ErrIncomplete reports that an object of a backup is missing, or in an archive class. In the second case, the
 	// error also wraps bucket.ErrArchived.
-	ErrIncomplete = errors.New("snapshot is incomplete")
+	ErrIncomplete = errors.New("backup is incomplete")
 	// ErrDeposed reports that a leader of a higher term has claimed the group.
 	ErrDeposed = errors.New("a leader of a higher term has claimed the group")
 	// ErrExists reports that the directory of a download exists already.

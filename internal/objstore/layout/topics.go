@@ -168,7 +168,7 @@ func (r *fileReader) Read(p []byte) (int, error) {
 func (c *Cluster) Open(ctx context.Context, m *Manifest, name string) (io.Reader, error) {
 	f := m.file(name)
 	if f == nil {
-		return nil, fmt.Errorf("the snapshot of %s at index %d has no file %s", m.Name, m.Index, name)
+		return nil, fmt.Errorf("the backup of %s at index %d has no file %s", m.Name, m.Index, name)
 	}
 	return &fileReader{ctx: ctx, c: c, m: m, f: f}, nil
 }

@@ -32,7 +32,8 @@ func (r *restorer) list(ctx context.Context) error {
 		err := r.from.TryNewest(ctx, g, func(ref layout.Ref) error {
 			m, err := r.from.Manifest(ctx, ref)
 			if errors.Is(err, codec.ErrNewer) { // no damage, for which an older one would do
-				return fmt.Errorf("the snapshot of group %d at index %d: %w", ref.RaftGroup, ref.Index, codec.ErrNewer)
+				return fmt.Errorf("the backup of Raft group %d at index %d: %w", ref.RaftGroup, ref.Index,
+					codec.ErrNewer)
 			}
 			if err == nil {
 				err = r.from.Check(ctx, m)
@@ -55,7 +56,7 @@ func (r *restorer) skipped(ref layout.Ref, err error) {
 	if errors.Is(err, bucket.ErrArchived) {
 		r.archived = cmp.Or(r.archived, err)
 	}
-	note := fmt.Sprintf("the snapshot at index %d cannot be used: ", ref.Index)
+	note := fmt.Sprintf("the backup at index %d cannot be used: ", ref.Index)
 	if !slices.ContainsFunc(r.notes[ref.RaftGroup], func(n string) bool { return strings.HasPrefix(n, note) }) {
 		r.notes[ref.RaftGroup] = append(r.notes[ref.RaftGroup], note+err.Error())
 	}

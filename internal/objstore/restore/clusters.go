@@ -28,7 +28,7 @@ func (r *restorer) choose(ctx context.Context) (err error) {
 		from = ids[0]
 	case len(ids) == 0:
 		return &hint.Error{
-			Msg:  fmt.Sprintf("%s holds no snapshots", a),
+			Msg:  fmt.Sprintf("%s holds no backups", a),
 			Hint: "is it the object_store.url that the cluster had?",
 		}
 	case from == "":

@@ -50,7 +50,7 @@ func (r *restorer) checkRemote(ctx context.Context, p *metadata.Partition, g *Ra
 		st, err = partition.ReadState(blob)
 	}
 	if isDamage(err) || errors.Is(err, partition.ErrCorrupt) && !errors.Is(err, codec.ErrNewer) {
-		g.note("the snapshot at index %d cannot be used: %v", m.Index, err)
+		g.note("the backup at index %d cannot be used: %v", m.Index, err)
 		return nil
 	}
 	if err != nil {

@@ -345,9 +345,9 @@ func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *R
 		g.Outcome, g.At = Kept, r.restorePoint.At
 	case m == nil && len(r.notes[p.RaftGroup]) > 0:
 		g.Outcome = Damaged
-		g.note("no snapshot of it can be used")
+		g.note("no backup of it can be used")
 	case m == nil:
-		g.note("no snapshot of it: what it held is lost")
+		g.note("no backup of it: what it held is lost")
 	}
 	if m == nil {
 		return r.startEmpty(p, g, r.terms[p.RaftGroup])
@@ -376,7 +376,7 @@ func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *R
 	}
 	if err != nil {
 		g.Outcome = Damaged
-		g.note("the snapshot at index %d: %v", m.Index, err)
+		g.note("the backup at index %d: %v", m.Index, err)
 		return errors.Join(r.target.clean(spec), r.startEmpty(p, g, r.term(m)))
 	}
 	r.describeBackup(g, m)

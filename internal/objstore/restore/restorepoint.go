@@ -39,12 +39,12 @@ func (m *restorePoint) describe(g *RaftGroup, kept *layout.Manifest) {
 // exact reports whether each group must have the state of the restore point.
 func (r *restorer) exact() bool { return r.restorePoint != nil && !r.o.AllowOlder }
 
-const olderHint = "choose another restore point; or --allow-older takes the older snapshots of these groups, " +
+const olderHint = "choose another restore point; or --allow-older takes the older backups of these Raft groups, " +
 	"which may split transactions"
 
 // damagedRestorePoint is the error for damage that only the download has found.
 func damagedRestorePoint(err error) error {
-	return &hint.Error{Msg: "the snapshot of this restore point cannot be used", Err: err, Hint: olderHint}
+	return &hint.Error{Msg: "the backup of this restore point cannot be used", Err: err, Hint: olderHint}
 }
 
 // chooseRestorePoint finds the restore point of RestoreOptions.At, and chooses its backups.
@@ -55,7 +55,7 @@ func (r *restorer) chooseRestorePoint(ctx context.Context, newest *metadata.Imag
 	switch {
 	case errors.Is(err, layout.ErrNoRestorePoints):
 		return hint.With(err, cmp.Or(layout.EarlierFolder(ctx, r.from, r.o.At),
-			"without --at, the command restores the newest snapshots"))
+			"without --at, the command restores the newest backups"))
 	case uncovered != nil && uncovered.Cover == nil:
 		return hint.With(err, cmp.Or(layout.EarlierFolder(ctx, r.from, r.o.At),
 			"'chronik snapshot list' shows all restore points"))

@@ -119,7 +119,7 @@ func TestRestoreOfAnUncoveredRestorePoint(t *testing.T) {
 		object := fmt.Sprintf("%s/groups/%d/objects/%s", s.old.ID(), ms[2].RaftGroup, checkpoint)
 		s.store.Flip(object, 3)
 		_, err := s.try(restore.RestoreOptions{At: at[0]})
-		s.mentions(err, "orders-0: the snapshot of this restore point cannot be used")
+		s.mentions(err, "orders-0: the backup of this restore point cannot be used")
 		s.store.Flip(object, 3)
 
 		s.store.Lose(refs[1].Object)

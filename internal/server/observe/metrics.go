@@ -97,9 +97,9 @@ func (v *View) collectReplicas(ch chan<- prometheus.Metric) {
 		}
 		v.collectReplica(ch, r, st, row)
 	}
-	metric.Gauge(ch, "chronik_raftgroup_resting_replicas", "Replicas of idle groups on this node.", resting)
+	metric.Gauge(ch, "chronik_raftgroup_resting_replicas", "Replicas of idle Raft groups on this node.", resting)
 	metric.Gauge(ch, "chronik_raftgroup_under_replicated",
-		"Groups led here in which a replica is away, halted, receives a snapshot or lags.", under)
+		"Raft groups led here in which a replica is away, halted, receives a snapshot or lags.", under)
 	for k, n := range count {
 		metric.Gauge(ch, "chronik_raftgroup_replicas{role,state}", "Replicas on this node by role and state.", n,
 			k.role, k.state)
@@ -122,7 +122,7 @@ func (v *View) collectReplica(
 	metric.Gauge(ch, "chronik_raftgroup_last_index{topic,partition}", "Last index of a replica's Raft log.",
 		st.LastIndex, st.Topic, part)
 	metric.Gauge(ch, "chronik_raftgroup_snapshot_index{topic,partition}",
-		"Index of a replica's latest snapshot, 0 if it has none.", st.CheckpointIndex, st.Topic, part)
+		"Index of a replica's latest checkpoint, 0 if it has none.", st.CheckpointIndex, st.Topic, part)
 	for node, f := range newestByNode(st.Followers) {
 		metric.Gauge(ch, "chronik_raftgroup_replication_lag_entries{topic,partition,node}",
 			"Entries that a follower lacks, as its leader sees it.", f.Lag, st.Topic, part, node.String())
@@ -150,18 +150,18 @@ func (v *View) collectReplica(
 func (v *View) collectTimings(ch chan<- prometheus.Metric) {
 	t := v.opt.Host.Timings()
 	metric.Histogram(ch, "chronik_raftgroup_apply_stall_seconds",
-		"Time for which the capture of a snapshot stops the apply worker.", times(t.Stall))
+		"Time for which the capture of a checkpoint stops the apply worker.", times(t.Stall))
 	metric.Gauge(ch, "chronik_raftgroup_apply_stall_max_seconds",
 		"The longest chronik_raftgroup_apply_stall_seconds.", t.Stall.Max.Seconds())
 	for writing, apply := range map[string]raftgroup.Timing{"false": t.ApplyQuiet, "true": t.ApplyWriting} {
 		metric.Histogram(ch, "chronik_raftgroup_apply_seconds{writing}",
 			"Duration of calls that apply entries to a state machine. writing is true while this node writes a "+
-				"snapshot.", times(apply), writing)
+				"checkpoint.", times(apply), writing)
 	}
 	metric.Histogram(ch, "chronik_snapshot_create_seconds",
-		"Time to write a snapshot, including the sync of its segments.",
+		"Time to write a checkpoint, including the sync of its segments.",
 		times(t.Created))
-	metric.Counter(ch, "chronik_snapshot_created_bytes_total", "Size of the snapshot files written.", t.CreatedBytes)
+	metric.Counter(ch, "chronik_snapshot_created_bytes_total", "Size of the checkpoint files written.", t.CreatedBytes)
 	metric.Histogram(ch, "chronik_snapshot_receive_seconds",
 		"Time from the offer of a snapshot until this node has all of it on disk.", times(t.Received))
 	metric.Histogram(ch, "chronik_snapshot_install_seconds",

@@ -135,7 +135,7 @@ func shortfallText(fs []api.MissingQuorum, names int) string {
 				nodes = append(nodes, m.Node)
 			}
 			if m.State == voterReplaced {
-				why[m.Node] = fmt.Sprintf("node %d is back with another disk (store %.8s, it was %.8s)", m.Node,
+				why[m.Node] = fmt.Sprintf("node %d is back with another disk (directory id %.8s, it was %.8s)", m.Node,
 					m.CurrentDirectoryID, m.DirectoryID)
 			} else if why[m.Node] == "" {
 				why[m.Node] = fmt.Sprintf("node %d is out of reach", m.Node)

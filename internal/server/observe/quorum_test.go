@@ -35,7 +35,7 @@ func TestShortfall(t *testing.T) {
 			"one away, one replaced", three,
 			stores{1: dirID(1), 2: dirID(9)},
 			true, false, 1,
-			"node 2 is back with another disk (store 09000000, it was 02000000), node 3 is out of reach",
+			"node 2 is back with another disk (directory id 09000000, it was 02000000), node 3 is out of reach",
 		},
 		{
 			"two replaced", three,

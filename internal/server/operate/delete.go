@@ -99,7 +99,7 @@ func (c *Cluster) CheckDelete(ctx context.Context, topic string) error {
 	}
 	configs, err := c.topicConfigs(ctx, topic)
 	if slices.ContainsFunc(configs, func(one Config) bool { return one.Name == mirrorSetting }) {
-		return api.Errorf(api.ErrConflict, "%s is a mirror; 'chronik mirror failover' ends the copy", topic)
+		return api.Errorf(api.ErrConflict, "%s is a mirror; 'chronik mirror failover' ends the mirroring", topic)
 	}
 	return err
 }

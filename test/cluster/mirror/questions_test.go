@@ -55,7 +55,7 @@ func TestQuestions(t *testing.T) {
 	west.await(api.MirrorStateMirroring)
 	for line, warning := range map[string]string{
 		"promote --all --close-source": "no way back", "failover a": "the source still answers",
-		"delete": "not promoted", "recopy a": "delete the copies of a",
+		"delete": "not promoted", "recopy a": "delete the mirrored records of a",
 	} {
 		words := strings.Fields(line)
 		out, err := west.atTerminal("no", words[0], words[1:]...)

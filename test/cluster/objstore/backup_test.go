@@ -173,7 +173,7 @@ func TestWrongUse(t *testing.T) {
 		code int
 		want []string
 	}{
-		{[]string{"list", "--from", "file://" + store}, 1, []string{"there are no snapshots in file://", "hint"}},
+		{[]string{"list", "--from", "file://" + store}, 1, []string{"there are no backups in file://", "hint"}},
 		{[]string{"verify", "--from", "gs://x"}, 2, []string{"want file:///directory or s3://bucket/prefix"}},
 		{
 			[]string{"verify", "--from", "file://" + store, "--cluster", "c1"},
@@ -184,16 +184,16 @@ func TestWrongUse(t *testing.T) {
 		{
 			[]string{"show", "orders-0", "--from", "file://" + store, "--cluster", "c1"},
 			1,
-			[]string{"no snapshot of a group orders-0", "hint"},
+			[]string{"no backup of orders-0", "hint"},
 		},
 		{[]string{"show", "7", "--from", "file://" + store, "--cluster", "../x"}, 2, []string{"cluster id"}},
 		{[]string{"download", "7", "--from", "file://" + store}, 2, []string{"--to"}},
 		{
 			[]string{"download", "7", "--from", "file://" + store, "--cluster", "c1", "--to", store + "/x"},
 			1,
-			[]string{"group 7", "no snapshot"},
+			[]string{"group 7", "no backup"},
 		},
-		{[]string{"verify", "--index", "5", "--from", "file://" + store}, 2, []string{"--index wants a group"}},
+		{[]string{"verify", "--index", "5", "--from", "file://" + store}, 2, []string{"--index wants a GROUP"}},
 		{[]string{"create", "--partition", "1"}, 2, []string{"--partition wants a topic"}},
 		{[]string{"lits"}, 2, []string{"did you mean list"}},
 	} {

@@ -103,7 +103,8 @@ func TestCloneCommands(t *testing.T) {
 	o.produce("prices --key-separator =", "c=3\n")
 
 	o.prints("topic clone orders test --dry-run", "PARTITION", "dry run: topic test is not created")
-	o.prints("topic clone orders test --wait", "1 partition of ", ", 4 records; groups: billing\n", "copied its 2.1 MB",
+	o.prints("topic clone orders test --wait", "1 partition as of ", ", 4 records; groups: billing\n",
+		"copied its 2.1 MB",
 		"chronik topic alter test --delete-config retention.bytes")
 	testkit.NoErr(t, o.CheckRecords("test", 0, 4, value))
 	o.prints("consume test --group billing --max 1 --format %o", "3")

@@ -161,7 +161,7 @@ func Refusal(f *clientconfig.File, err error) (cause, advice string) {
 	case errors.As(err, &eof) && (f == nil || f.TLS == nil):
 		return "the node closes connections without TLS or without a login", "does it want TLS? --client FILE or " +
 			"CHRONIK_CLIENT names a file with " + example
-	case errors.As(err, &eof) && f.SASL() == nil:
+	case errors.As(err, &eof) && f.SASL() == nil && len(f.TLS.Certificates) == 0:
 		return "the node closes connections without a login", path + " needs " + example + ", a user and a password"
 	}
 	return "", ""

@@ -53,7 +53,8 @@ func newForget() *cobra.Command {
 func elsewhereText(t api.Forgotten) (text string) {
 	for _, id := range t.OtherClusters {
 		text += fmt.Sprintf("\nNOT removed: the folder %s of the object store has the topic, too. If that cluster "+
-			"runs, use this command there. Otherwise remove the folder, once 'chronik status' shows no unfinished copy.", id)
+			"runs, use this command there. Otherwise remove the folder, once 'chronik status' shows no unfinished "+
+			"copy.", id)
 	}
 	if t.SearchError != "" {
 		text += "\nthe folders of other clusters may have the topic, too: " + t.SearchError

@@ -20,8 +20,8 @@ var methodCheckpoint = peers.Method[checkpointRequest, checkpointAnswer]{
 }
 
 // errOldCheckpoints is the error of a node that does not know methodCheckpoint.
-var errOldCheckpoints = errors.New("it runs an older version, which writes checkpoints only when asked at its own admin " +
-	"address: finish the upgrade")
+var errOldCheckpoints = errors.New("it runs an older version, which writes checkpoints only when asked at its own " +
+	"admin address: finish the upgrade")
 
 // checkpointTimeout is the time that another node has. It is the default of 'chronik checkpoint create', too.
 const checkpointTimeout = 10 * time.Minute

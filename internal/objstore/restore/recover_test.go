@@ -58,7 +58,8 @@ func nodeWith(t *testing.T, fsys vfs.FS, setting, value string) (*kgo.Client, fu
 	})
 	c.Node(1).FS = fsys
 	c.Start(1)
-	cl := c.Client(kgo.DefaultProduceTopic("orders"), kgo.MaxBufferedRecords(1),
+	// Right after the start, the coordinator shards have no leader yet. The default of 20 tries would wait only 0.4 s.
+	cl := c.Client(kgo.DefaultProduceTopic("orders"), kgo.MaxBufferedRecords(1), kgo.RequestRetries(1500),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))
 	return cl, func() {
 		cl.Close()

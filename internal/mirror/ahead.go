@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"maps"
 	"math"
 	"sync"
 	"time"
@@ -60,11 +61,9 @@ func (p *promises) close(group ident.RaftGroupID, term int32) bool {
 func (p *promises) keepOnly(img *metadata.Image) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for group := range p.of {
-		if img.Partition(group) == nil && group < img.NextRaftGroup {
-			delete(p.of, group)
-		}
-	}
+	maps.DeleteFunc(p.of, func(group ident.RaftGroupID, _ promise) bool {
+		return img.Partition(group) == nil && group < img.NextRaftGroup
+	})
 }
 
 // promise reports whether a consumer of a partition may stay ahead of the mirrored partition, and returns the mirror's

@@ -1,9 +1,11 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -107,14 +109,10 @@ func (g *groups) look(ctx context.Context, ids []string) map[string]look {
 	others, _, err := g.link.identify(ctx, names)
 	all := make(map[string]look, len(there))
 	for id, group := range there {
-		if group.Err == nil {
-			group.Err = err
-		}
-		for key := range group.Offsets {
-			if others[key.Topic] != nil {
-				delete(group.Offsets, key)
-			}
-		}
+		group.Err = cmp.Or(group.Err, err)
+		maps.DeleteFunc(group.Offsets, func(key source.Key, _ source.Committed) bool {
+			return others[key.Topic] != nil
+		})
 		all[id] = look{group, others}
 	}
 	return all

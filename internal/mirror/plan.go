@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -136,9 +137,7 @@ func (s *survey) warnOfTombstones(plan *api.MirrorPlan) {
 		bytes += t.Bytes
 	}
 	rate := s.mirror.MaxRate
-	if rate == 0 {
-		rate = defaultRate
-	}
+	rate = cmp.Or(rate, defaultRate)
 	takes := time.Duration(min(bytes/rate, 1<<30)) * time.Second
 	for _, t := range s.create {
 		if set := s.opt.settings(t.Configs); set.Compact && 2*takes > tombstoneTime(set.DeleteRetentionMs) {

@@ -175,13 +175,13 @@ func (d *disk) wait(name string) {
 	}
 }
 
-func (d *disk) Create(name string, c vfs.WriteCategory) (f vfs.File, err error) {
-	err = d.step(opCreate, name, func() error { f, err = d.mem.Create(name, c); return err })
+func (d *disk) Create(name string) (f vfs.File, err error) {
+	err = d.step(opCreate, name, func() error { f, err = d.mem.Create(name); return err })
 	return d.file(f, name, false), err
 }
 
-func (d *disk) OpenReadWrite(name string, c vfs.WriteCategory) (f vfs.File, err error) {
-	err = d.step(opCreate, name, func() error { f, err = d.mem.OpenReadWrite(name, c); return err })
+func (d *disk) OpenReadWrite(name string) (f vfs.File, err error) {
+	err = d.step(opCreate, name, func() error { f, err = d.mem.OpenReadWrite(name); return err })
 	return d.file(f, name, false), err
 }
 

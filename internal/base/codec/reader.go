@@ -227,3 +227,11 @@ func (r *Reader) count(at int, n uint64, size int, field string) int {
 func AppendBytes[T string | []byte](b []byte, v T) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(v))), v...)
 }
+
+// AppendFlag appends the byte that Reader.Flag reads.
+func AppendFlag(b []byte, on bool) []byte {
+	if on {
+		return append(b, 1)
+	}
+	return append(b, 0)
+}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"net"
 	"time"
 
@@ -200,10 +201,7 @@ func (c *Config) AdvertisedAddr() string { return c.Kafka.Advertised }
 
 // AdminAddr returns the address at which the other nodes and the commands reach this node's admin.listen.
 func (c *Config) AdminAddr() string {
-	if c.Admin.Advertised != "" {
-		return c.Admin.Advertised
-	}
-	return c.Admin.Listen
+	return cmp.Or(c.Admin.Advertised, c.Admin.Listen)
 }
 
 // FlagError means that a flag is wrong, not the file or the environment.

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -154,11 +155,7 @@ func findEnv(name string) *setting {
 }
 
 func (l *loader) flags(flags map[string]string) error {
-	names := make([]string, 0, len(flags))
-	for name := range flags {
-		names = append(names, name)
-	}
-	slices.Sort(names)
+	names := slices.Sorted(maps.Keys(flags))
 	for _, name := range names {
 		s := find(name)
 		if s == nil {
@@ -233,8 +230,7 @@ func (d *document) errorf(line int, advice, format string, args ...any) error {
 
 func (d *document) syntax(data []byte, err error) error {
 	line := 1 + strings.Count(string(data), "\n")
-	var pe *unstable.ParserError
-	if errors.As(err, &pe) && len(pe.Highlight) > 0 {
+	if pe, ok := errors.AsType[*unstable.ParserError](err); ok && len(pe.Highlight) > 0 {
 		line = d.p.Shape(d.p.Range(pe.Highlight)).Start.Line
 	}
 	return d.errorf(line, syntaxAdvice(strings.Split(string(data), "\n")[line-1]), "not TOML: %v", err)

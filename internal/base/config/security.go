@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
@@ -98,10 +99,7 @@ func (c *Config) listenerAt(l Listener) string {
 
 // ClientCA returns the file with the CAs that sign the clients' certificates.
 func (c *Config) ClientCA() string {
-	if c.TLS.ClientCA != "" {
-		return c.TLS.ClientCA
-	}
-	return c.TLS.CA
+	return cmp.Or(c.TLS.ClientCA, c.TLS.CA)
 }
 
 // fileSetting is the name of a PEM file.

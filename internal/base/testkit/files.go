@@ -73,7 +73,7 @@ func (tr Tree) Write(t testing.TB, fs vfs.FS, dir string) {
 	t.Helper()
 	NoErr(t, vfs.MkdirAllSync(fs, dir))
 	for name, b := range tr {
-		f := Must(fs.Create(path.Join(dir, name), vfs.CategorySegment))
+		f := Must(fs.Create(path.Join(dir, name)))
 		Must(f.WriteAt(b, 0))
 		NoErr(t, errors.Join(f.Sync(), f.Close()))
 	}

@@ -86,8 +86,8 @@ func (w Watched) open(op Op, call func() (vfs.File, error)) (vfs.File, error) {
 }
 
 // Create implements vfs.FS.
-func (w Watched) Create(name string, c vfs.WriteCategory) (vfs.File, error) {
-	return w.open(Op{Kind: OpCreate, Path: name}, func() (vfs.File, error) { return w.FS.Create(name, c) })
+func (w Watched) Create(name string) (vfs.File, error) {
+	return w.open(Op{Kind: OpCreate, Path: name}, func() (vfs.File, error) { return w.FS.Create(name) })
 }
 
 // Open implements vfs.FS.
@@ -96,9 +96,9 @@ func (w Watched) Open(name string) (vfs.File, error) {
 }
 
 // OpenReadWrite implements vfs.FS.
-func (w Watched) OpenReadWrite(name string, c vfs.WriteCategory) (vfs.File, error) {
+func (w Watched) OpenReadWrite(name string) (vfs.File, error) {
 	op := Op{Kind: OpOpen, Path: name, Writable: true}
-	return w.open(op, func() (vfs.File, error) { return w.FS.OpenReadWrite(name, c) })
+	return w.open(op, func() (vfs.File, error) { return w.FS.OpenReadWrite(name) })
 }
 
 // OpenDir implements vfs.FS.

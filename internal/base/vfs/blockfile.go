@@ -28,7 +28,7 @@ func OpenBlockFile(fs FS, name string, cached bool) (*BlockFile, error) {
 	if _, err := fs.Stat(name); err != nil {
 		return nil, err
 	}
-	f, err := fs.OpenReadWrite(name, CategorySegment)
+	f, err := fs.OpenReadWrite(name)
 	if err != nil {
 		return nil, err
 	}

@@ -23,7 +23,7 @@ func TestBlocks(t *testing.T) {
 // Other handles read the bytes of direct writes, also where they have read before and where they write in between.
 func TestDirectBesideBuffered(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "f")
-	f, err := Default.Create(name, CategoryLog)
+	f, err := Default.Create(name)
 	if err == nil {
 		err = f.Preallocate(0, 64*BlockBytes)
 	}
@@ -31,7 +31,7 @@ func TestDirectBesideBuffered(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = f.Close() }()
-	r, err := Default.OpenReadWrite(name, CategoryLog)
+	r, err := Default.OpenReadWrite(name)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,11 +9,11 @@ import (
 type FS interface {
 	// Create makes an empty file for reading and writing. A file that had the name is removed and not truncated, so
 	// its hard links and its open handles keep their bytes.
-	Create(name string, category WriteCategory) (File, error)
+	Create(name string) (File, error)
 	// Open opens a file for reading.
 	Open(name string) (File, error)
 	// OpenReadWrite opens a file for reading and writing. It creates a file that does not exist.
-	OpenReadWrite(name string, category WriteCategory) (File, error)
+	OpenReadWrite(name string) (File, error)
 	// OpenDir opens a directory for Sync.
 	OpenDir(name string) (File, error)
 	// Link gives the file old a second name, which must be free.
@@ -68,14 +68,3 @@ const InvalidFd = ^uintptr(0)
 type DiskUsage struct {
 	AvailBytes, TotalBytes, UsedBytes uint64
 }
-
-// WriteCategory is the purpose of a written file.
-type WriteCategory string
-
-// Write categories.
-const (
-	CategoryLog      WriteCategory = "raftlog"
-	CategorySegment  WriteCategory = "segment"
-	CategorySnapshot WriteCategory = "snapshot"
-	CategoryNode     WriteCategory = "node"
-)

@@ -133,7 +133,7 @@ func (m *MemFS) change(op, name string, fn func(dir *memNode, last string) error
 }
 
 // Create implements FS.
-func (m *MemFS) Create(name string, _ WriteCategory) (File, error) {
+func (m *MemFS) Create(name string) (File, error) {
 	f := &memFile{fs: m, node: &memNode{}, reads: true, writes: true}
 	err := m.change("create", name, func(dir *memNode, last string) error {
 		dir.children[last], f.name = f.node, last
@@ -152,10 +152,10 @@ func (m *MemFS) Open(name string) (File, error) { return m.open(name, false) }
 func (m *MemFS) OpenDir(name string) (File, error) { return m.open(name, false) }
 
 // OpenReadWrite implements FS. It creates a file that does not exist.
-func (m *MemFS) OpenReadWrite(name string, cat WriteCategory) (File, error) {
+func (m *MemFS) OpenReadWrite(name string) (File, error) {
 	f, err := m.open(name, true)
 	if errors.Is(err, os.ErrNotExist) {
-		return m.Create(name, cat)
+		return m.Create(name)
 	}
 	return f, err
 }
@@ -285,7 +285,7 @@ func (m *MemFS) Lock(name string) (io.Closer, error) {
 	if was {
 		return nil, syscall.EAGAIN
 	}
-	f, err := m.Create(name, CategoryNode)
+	f, err := m.Create(name)
 	if err != nil {
 		m.unlock(name)
 		return nil, err

@@ -18,7 +18,7 @@ import (
 // WriteAt behind the end leaves zeros between, and does not move the place of Read and Write.
 func TestMemoryFileGrows(t *testing.T) {
 	fs := NewCrashableMem()
-	f, err := fs.Create("f", CategoryNode)
+	f, err := fs.Create("f")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +32,7 @@ func TestMemoryFileGrows(t *testing.T) {
 	write(f.WriteAt([]byte("xy"), 6))
 	write(f.Write([]byte("cd")))
 	write(f.WriteAt([]byte("B"), 1)) // within the file
-	g, err := fs.OpenReadWrite("f", CategoryNode)
+	g, err := fs.OpenReadWrite("f")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func TestMemoryFileGrows(t *testing.T) {
 
 // The file grows in one step, not byte by byte.
 func TestMemoryFileGrowsAtOnce(t *testing.T) {
-	f, err := NewCrashableMem().Create("f", CategoryNode)
+	f, err := NewCrashableMem().Create("f")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -216,7 +216,7 @@ func TestSomeNamesSurvive(t *testing.T) {
 }
 
 func write(fs FS, name string, data []byte, at int64, sync bool) error {
-	f, err := fs.OpenReadWrite(name, CategoryNode)
+	f, err := fs.OpenReadWrite(name)
 	if err != nil {
 		return err
 	}

@@ -28,7 +28,7 @@ func openFile(name string, flag int) (File, error) {
 	return &osFile{File: f, fd: int(f.Fd())}, nil
 }
 
-func (fs osFS) Create(name string, _ WriteCategory) (File, error) {
+func (fs osFS) Create(name string) (File, error) {
 	for { // somebody else may take the name again after it was removed
 		f, err := openFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL)
 		if !errors.Is(err, os.ErrExist) {
@@ -40,7 +40,7 @@ func (fs osFS) Create(name string, _ WriteCategory) (File, error) {
 	}
 }
 
-func (osFS) OpenReadWrite(name string, _ WriteCategory) (File, error) {
+func (osFS) OpenReadWrite(name string) (File, error) {
 	return openFile(name, os.O_RDWR|os.O_CREATE)
 }
 

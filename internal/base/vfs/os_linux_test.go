@@ -30,7 +30,7 @@ func TestCreateLeavesHardLinksAlone(t *testing.T) {
 		a, b := path.Join(dir, "a"), path.Join(dir, "b")
 		noErr(t, write(fs, a, []byte("old"), 0, false))
 		noErr(t, fs.Link(a, b))
-		f, err := fs.Create(a, CategoryNode)
+		f, err := fs.Create(a)
 		noErr(t, err)
 		noErr(t, f.Close())
 		noErr(t, write(fs, b, []byte("er"), 3, false)) // OpenReadWrite keeps the bytes
@@ -53,7 +53,7 @@ func TestErrorsOfNames(t *testing.T) {
 			{second(fs.OpenDir(gone)), os.ErrNotExist},
 			{second(fs.Stat(gone)), os.ErrNotExist},
 			{second(fs.List(gone)), os.ErrNotExist},
-			{second(fs.Create(gone+"/f", CategoryNode)), os.ErrNotExist},
+			{second(fs.Create(gone + "/f")), os.ErrNotExist},
 			{second(fs.Lock(gone + "/f")), os.ErrNotExist},
 			{second(fs.Lock(gone + "/f")), os.ErrNotExist}, // the first attempt holds nothing
 			{fs.Rename(gone, file), os.ErrNotExist},
@@ -117,7 +117,7 @@ func TestLockBetweenProcesses(t *testing.T) {
 
 func TestPreallocateTakesRoomAndKeepsTheSize(t *testing.T) {
 	dir := t.TempDir()
-	f, err := Default.Create(path.Join(dir, "f"), CategoryNode)
+	f, err := Default.Create(path.Join(dir, "f"))
 	noErr(t, err)
 	defer func() { noErr(t, f.Close()) }()
 	err = f.Preallocate(0, 1<<20)

@@ -64,11 +64,11 @@ func (s *Scratch) Open(name string) (File, error) {
 }
 
 // OpenReadWrite implements FS.
-func (s *Scratch) OpenReadWrite(name string, cat WriteCategory) (File, error) {
+func (s *Scratch) OpenReadWrite(name string) (File, error) {
 	if b := s.find(name); b != nil {
 		return s.open(b)
 	}
-	return s.MemFS.OpenReadWrite(name, cat)
+	return s.MemFS.OpenReadWrite(name)
 }
 
 func (s *Scratch) open(b *borrowing) (File, error) {

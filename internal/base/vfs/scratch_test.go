@@ -12,7 +12,7 @@ func TestScratchLeavesWhatIsBelowAlone(t *testing.T) {
 	under := NewCrashableMem()
 	write := func(fsys FS, name, text string) {
 		t.Helper()
-		f, err := fsys.Create(name, CategoryNode)
+		f, err := fsys.Create(name)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -34,7 +34,7 @@ func TestScratchLeavesWhatIsBelowAlone(t *testing.T) {
 	if err := s.Borrow("/old", "/new/a", 6); err != nil {
 		t.Fatal(err)
 	}
-	f, err := s.OpenReadWrite("/new/a", CategoryNode)
+	f, err := s.OpenReadWrite("/new/a")
 	if err != nil {
 		t.Fatal(err)
 	}

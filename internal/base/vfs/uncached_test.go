@@ -16,10 +16,10 @@ func TestUncached(t *testing.T) {
 	for i := range want {
 		want[i] = byte(rand.Uint32())
 	}
-	if err := WriteFileSync(Default, name, want, CategoryNode); err != nil {
+	if err := WriteFileSync(Default, name, want); err != nil {
 		t.Fatal(err)
 	}
-	w, err := Default.OpenReadWrite(name, CategoryNode)
+	w, err := Default.OpenReadWrite(name)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -60,9 +60,9 @@ func MkdirPrivateSync(fs FS, dir string) error {
 
 // WriteFileSync replaces name by data, all or nothing across a crash: a temporary file is written and synced,
 // renamed, and the directory synced.
-func WriteFileSync(fs FS, name string, data []byte, cat WriteCategory) error {
+func WriteFileSync(fs FS, name string, data []byte) error {
 	tmp := name + ".tmp"
-	f, err := fs.Create(tmp, cat)
+	f, err := fs.Create(tmp)
 	if err != nil {
 		return err
 	}
@@ -131,4 +131,16 @@ func List(fs FS, dir string) ([]string, error) {
 // IsNoSpace reports whether err means that the disk or the quota is full.
 func IsNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
+
+// Skip returns bufs without its first n bytes.
+func Skip(bufs [][]byte, n int) [][]byte {
+	for len(bufs) > 0 && n >= len(bufs[0]) {
+		n -= len(bufs[0])
+		bufs = bufs[1:]
+	}
+	if n > 0 {
+		bufs[0] = bufs[0][n:]
+	}
+	return bufs
 }

@@ -25,7 +25,7 @@ func syncBesideWriter(b *testing.B, every int64, start bool) {
 	dir := b.TempDir()
 	stop, done := make(chan struct{}), make(chan error, 1)
 	go func() { done <- writeAside(filepath.Join(dir, "aside"), every, start, stop) }()
-	f, err := Default.Create(filepath.Join(dir, "log"), CategoryLog)
+	f, err := Default.Create(filepath.Join(dir, "log"))
 	if err == nil {
 		err = f.Preallocate(0, 64<<20)
 	}
@@ -62,7 +62,7 @@ func writeAside(name string, every int64, start bool, stop <-chan struct{}) erro
 	if every == 0 {
 		return nil
 	}
-	f, err := Default.Create(name, CategorySnapshot)
+	f, err := Default.Create(name)
 	if err != nil {
 		return err
 	}

@@ -26,23 +26,11 @@ func WriteVec(f File, bufs [][]byte, off int64) error {
 		if err != nil {
 			return fmt.Errorf("pwritev: %w", err)
 		}
-		left := skip(bufs, n)
+		left := Skip(bufs, n)
 		if n == 0 && len(left) > 0 {
 			return io.ErrShortWrite
 		}
 		bufs, off = left, off+int64(n)
 	}
 	return nil
-}
-
-// skip returns bufs without its first n bytes.
-func skip(bufs [][]byte, n int) [][]byte {
-	for len(bufs) > 0 && n >= len(bufs[0]) {
-		n -= len(bufs[0])
-		bufs = bufs[1:]
-	}
-	if n > 0 {
-		bufs[0] = bufs[0][n:]
-	}
-	return bufs
 }

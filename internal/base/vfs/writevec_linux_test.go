@@ -9,7 +9,7 @@ import (
 func TestSkip(t *testing.T) {
 	for n := range 7 {
 		var left []byte
-		for _, b := range skip([][]byte{{1, 2}, {}, {3}, {4, 5, 6}}, n) {
+		for _, b := range Skip([][]byte{{1, 2}, {}, {3}, {4, 5, 6}}, n) {
 			left = append(left, b...)
 		}
 		if want := []byte{1, 2, 3, 4, 5, 6}[n:]; !bytes.Equal(left, want) {

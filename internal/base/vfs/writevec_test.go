@@ -14,7 +14,7 @@ func TestWriteVec(t *testing.T) {
 			if name == "memory" {
 				path = "/f"
 			}
-			f, err := fs.Create(path, CategorySegment)
+			f, err := fs.Create(path)
 			if err == nil {
 				_, err = f.Write([]byte("head"))
 			}
@@ -45,7 +45,7 @@ func TestWriteVec(t *testing.T) {
 
 func TestWriteVecFails(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "f")
-	if err := WriteFileSync(Default, name, nil, CategorySegment); err != nil {
+	if err := WriteFileSync(Default, name, nil); err != nil {
 		t.Fatal(err)
 	}
 	f, err := Default.Open(name)

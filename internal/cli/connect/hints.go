@@ -95,13 +95,11 @@ var retriedPartition = regexp.MustCompile(`retrying@[^(]*\(([A-Z_]+): `)
 func (r *RetryReason) Log(_ kgo.LogLevel, _ string, pairs ...any) {
 	for i := 0; i+1 < len(pairs); i += 2 {
 		if err, ok := pairs[i+1].(error); ok && pairs[i] == "err" {
-			text := operate.Text(err)
-			r.reason.Store(&text)
+			r.reason.Store(new(operate.Text(err)))
 		}
 		if to, ok := pairs[i+1].(string); ok && pairs[i] == "to" {
 			if m := retriedPartition.FindStringSubmatch(to); m != nil {
-				text := explain(m[1])
-				r.reason.Store(&text)
+				r.reason.Store(new(explain(m[1])))
 			}
 		}
 	}

@@ -76,8 +76,7 @@ func appendJSON(b []byte, rec *kgo.Record, parts decodedParts) []byte {
 	if t := rec.Timestamp.UTC(); t.Year() >= 0 && t.Year() <= 9999 {
 		row.Timestamp = &t
 	} else {
-		ms := t.UnixMilli()
-		row.TimestampMS = &ms
+		row.TimestampMS = new(t.UnixMilli())
 	}
 	row.Key, row.KeyBase64 = textOrBytes(rec.Key)
 	row.Value, row.ValueBase64 = textOrBytes(rec.Value)
@@ -103,6 +102,5 @@ func textOrBytes(b []byte) (*string, []byte) {
 	if b == nil || !utf8.Valid(b) {
 		return nil, b
 	}
-	text := string(b)
-	return &text, nil
+	return new(string(b)), nil
 }

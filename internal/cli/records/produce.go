@@ -233,9 +233,7 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 	}
 	err = p.produceLines(ctx, c.Context().Done(), textfile.NewReader(in, textfile.Encoding(f.encoding)))
 	flushErr := cl.Flush(ctx)
-	if err == nil {
-		err = flushErr
-	}
+	err = cmp.Or(err, flushErr)
 	stop()
 	if failed := p.failure.Load(); failed != nil {
 		err = *failed

@@ -3,6 +3,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,9 +72,7 @@ func (s *StoreFlags) Open(ctx context.Context) (*layout.Store, *layout.Cluster, 
 			return nil, nil, hint.With(errors.New("the cluster has no object store"),
 				"use --from, or set object_store.url on the nodes")
 		}
-		if id == "" {
-			id = cl.ClusterID
-		}
+		id = cmp.Or(id, cl.ClusterID)
 	}
 	b, err := bucket.Open(s.From, bucket.Options{})
 	if err != nil {

@@ -212,7 +212,7 @@ func (s *DataDir) replace(c content) error {
 	}
 	name := path.Join(s.dir, fileName)
 	invariant.Point("identity.store.write")
-	if err := vfs.WriteFileSync(s.fs, name, b, vfs.CategoryNode); err != nil {
+	if err := vfs.WriteFileSync(s.fs, name, b); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	invariant.Point("identity.store.written")

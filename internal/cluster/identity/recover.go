@@ -88,7 +88,7 @@ func (h *LockedDataDir) Announce(node ident.NodeID, dirID ident.DirectoryID, clu
 	if err != nil {
 		return err
 	}
-	return vfs.WriteFileSync(h.fs, path.Join(h.dir, fileName+RecoveredSuffix), b, vfs.CategoryNode)
+	return vfs.WriteFileSync(h.fs, path.Join(h.dir, fileName+RecoveredSuffix), b)
 }
 
 // Adopt makes the announced identity that of the directory. The marker file is removed last, so the step can be
@@ -112,7 +112,7 @@ func (h *LockedDataDir) Adopt() error {
 	if err != nil {
 		return err
 	}
-	if err := vfs.WriteFileSync(h.fs, name, b, vfs.CategoryNode); err != nil {
+	if err := vfs.WriteFileSync(h.fs, name, b); err != nil {
 		return err
 	}
 	invariant.Point("identity.adopted")
@@ -131,7 +131,7 @@ func (h *LockedDataDir) keep(name, second string) error {
 	if err != nil {
 		return err
 	}
-	return vfs.WriteFileSync(h.fs, second, b, vfs.CategoryNode)
+	return vfs.WriteFileSync(h.fs, second, b)
 }
 
 // recovering reports whether dir has an announced data directory that is not adopted yet.

@@ -3,6 +3,7 @@ package identity
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
@@ -75,21 +76,14 @@ func (w *Witness) Saw(dirID ident.DirectoryID, lsn uint64) {
 func (w *Witness) Forget(keep func(ident.DirectoryID) bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for id := range w.seen {
-		if !keep(id) {
-			delete(w.seen, id)
-		}
-	}
+	maps.DeleteFunc(w.seen, func(id ident.DirectoryID, _ Sighting) bool { return !keep(id) })
 }
 
 // Sightings returns all sightings, by directory id.
 func (w *Witness) Sightings() []Sighting {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	out := make([]Sighting, 0, len(w.seen))
-	for _, s := range w.seen {
-		out = append(out, s)
-	}
+	out := slices.AppendSeq(make([]Sighting, 0, len(w.seen)), maps.Values(w.seen))
 	slices.SortFunc(out, func(a, b Sighting) int { return slices.Compare(a.DirectoryID[:], b.DirectoryID[:]) })
 	return out
 }

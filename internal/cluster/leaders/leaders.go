@@ -6,10 +6,8 @@
 package leaders
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -166,12 +164,6 @@ func (l *Table) Merge(from ident.NodeID, frame []byte) error {
 // before Get, so that no change in between is missed.
 func (l *Table) Changed() <-chan struct{} { return l.changed.Wait() }
 
-// Wait waits until all groups have a known leader.
-func (l *Table) Wait(ctx context.Context, groups ...ident.RaftGroupID) error {
-	unknown := func(g ident.RaftGroupID) bool { return l.Get(g).Node == 0 }
-	return task.Await(ctx, l.Changed, func() bool { return !slices.ContainsFunc(groups, unknown) })
-}
-
 // put adds one claim of node from and reports whether it changed the table. l.mu is held.
 func (l *Table) put(from ident.NodeID, c claim) bool {
 	cur := l.Get(c.group)
@@ -222,11 +214,7 @@ func encodeClaims(kind byte, claims []claim) []byte {
 	for _, c := range claims {
 		b = binary.AppendUvarint(b, uint64(c.group))
 		b = binary.AppendUvarint(b, uint64(c.term))
-		if c.leading {
-			b = append(b, 1)
-		} else {
-			b = append(b, 0)
-		}
+		b = codec.AppendFlag(b, c.leading)
 	}
 	return b
 }

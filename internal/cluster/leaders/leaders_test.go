@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 
@@ -11,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/base/testkit"
 )
 
@@ -175,4 +177,10 @@ func FuzzMerge(f *testing.F) {
 			t.Fatalf("%v %v %v", k, again, err)
 		}
 	})
+}
+
+// Wait waits until all groups have a known leader.
+func (l *Table) Wait(ctx context.Context, groups ...ident.RaftGroupID) error {
+	unknown := func(g ident.RaftGroupID) bool { return l.Get(g).Node == 0 }
+	return task.Await(ctx, l.Changed, func() bool { return !slices.ContainsFunc(groups, unknown) })
 }

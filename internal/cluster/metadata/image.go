@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"fmt"
+	"slices"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
@@ -241,12 +242,7 @@ func (p *Partition) OnNode(node ident.NodeID) *Replica {
 
 // Founder reports whether id is one of the group's first voters.
 func (p *Partition) Founder(id ident.ReplicaID) bool {
-	for _, f := range p.Founders {
-		if f.Replica == id {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(p.Founders, func(f Founder) bool { return f.Replica == id })
 }
 
 // ReplicaNodes returns the nodes of the partition's voters, the preferred leader first.

@@ -135,12 +135,7 @@ func (pl *planner) mustReport() bool {
 			return true
 		}
 	}
-	for _, id := range pl.p.Removing {
-		if !pl.voter(id) && !pl.learner(id) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(pl.p.Removing, func(id ident.ReplicaID) bool { return !pl.voter(id) && !pl.learner(id) })
 }
 
 // majorityLost reports whether fewer voters than a quorum are left. Then nothing is

@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"slices"
 
 	"chronik/internal/base/ident"
@@ -38,10 +39,7 @@ func (w *work) replaceReplica(c *ReplaceReplica) (*ReplaceReplicaResult, *Error)
 	if r == nil {
 		return nil, ErrUnknownReplica.with("%s has no replica %d", p.Name(), c.Replica)
 	}
-	node := c.Node
-	if node == 0 {
-		node = r.Node
-	}
+	node := cmp.Or(c.Node, r.Node)
 	b := w.img.Broker(node)
 	if b == nil {
 		return nil, ErrUnknownBroker.with("node %d", node)

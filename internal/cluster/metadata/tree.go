@@ -198,12 +198,7 @@ func (i *Image) Retired(group ident.RaftGroupID, replica ident.ReplicaID) bool {
 	if p.Replica(replica) != nil {
 		return false
 	}
-	for _, r := range p.Removing {
-		if r == replica {
-			return false
-		}
-	}
-	return true
+	return !slices.Contains(p.Removing, replica)
 }
 
 // DeletedTopics returns the names of the topics that an earlier Image, old, contains and

@@ -86,12 +86,7 @@ func (o *orders) passOne(b bounds) bool {
 		}
 		return -n.leads
 	})
-	for _, f := range from {
-		if o.passFrom(f, b) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(from, func(f int) bool { return o.passFrom(f, b) })
 }
 
 // helps reports whether the numbers become more even if node f leads one group less and node t one more.

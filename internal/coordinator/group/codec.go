@@ -44,8 +44,7 @@ func (r *reader) optional(field string) *string {
 	if !r.Flag(field) {
 		return nil
 	}
-	s := r.str(field)
-	return &s
+	return new(r.str(field))
 }
 
 func appendOptional(b []byte, s *string) []byte {

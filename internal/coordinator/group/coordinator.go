@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -17,8 +18,6 @@ type Options struct {
 	// InitialDelay is how long a rebalance of an empty consumer group waits for more
 	// members after the last one joined. Negative: no wait. [500 ms]
 	InitialDelay time.Duration
-	// MinSession and MaxSession bound the session timeouts that members may ask for [6 s, 30 min].
-	MinSession, MaxSession time.Duration
 	// MaxMetadata bounds the metadata of a committed offset, in characters [4096].
 	MaxMetadata int
 	// MaxMembers bounds the members of a consumer group; 0: no bound.
@@ -48,21 +47,15 @@ func (o Options) withDefaults() Options {
 		}
 	}
 	def(&o.InitialDelay, 500*time.Millisecond)
-	def(&o.MinSession, 6*time.Second)
-	def(&o.MaxSession, 30*time.Minute)
 	def(&o.OffsetsRetention, 7*24*time.Hour)
 	def(&o.RetentionInterval, 10*time.Minute)
 	def(&o.ProposeTimeout, 5*time.Second)
-	if o.MaxMetadata == 0 {
-		o.MaxMetadata = 4096
-	}
+	o.MaxMetadata = cmp.Or(o.MaxMetadata, 4096)
 	o.MaxMetadata = min(o.MaxMetadata, maxString/utf8.UTFMax)
 	if o.Wall == nil {
 		o.Wall = time.Now
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.NodeMembers == nil {
 		o.NodeMembers = new(atomic.Int64)
 	}
@@ -99,7 +92,7 @@ func New(r shard.Replica, sm *StateMachine, opt Options) *Coordinator {
 	lead := &leadership{wall: opt.Wall, log: opt.Logger}
 	live := &liveGroups{
 		rebalancing: rebalancing{leadership: lead, initialDelay: opt.InitialDelay, maxMembers: opt.MaxMembers},
-		sm:          sm, minSession: opt.MinSession, maxSession: opt.MaxSession, groups: map[string]*liveGroup{},
+		sm:          sm, groups: map[string]*liveGroup{},
 		nextGenGroups: nextGenGroups{
 			cluster: opt.Cluster, nextGen: map[string]*nextGenGroup{}, nodeMembers: opt.NodeMembers,
 			planTurn: make(chan struct{}, 1), ends: opt.Ends,

@@ -192,10 +192,7 @@ func readGroup(r *reader) *Group {
 // ifBare it is deleted only if it has no offsets.
 func encodeDeleteGroup(nowMs int64, group string, ifBare bool) []byte {
 	b := codec.AppendBytes(shard.NewEntry(kindDeleteGroup, nowMs), group)
-	if ifBare {
-		return append(b, 1)
-	}
-	return append(b, 0)
+	return codec.AppendFlag(b, ifBare)
 }
 
 // maxDeleted bounds the bytes of a deleted in an entry beside its names: their lengths and two numbers.

@@ -14,8 +14,7 @@ import (
 // the other parts ask it what members allow.
 type liveGroups struct {
 	rebalancing
-	sm                     *StateMachine
-	minSession, maxSession time.Duration
+	sm *StateMachine
 	// groups are the classic ones, by id. No id is also in nextGen.
 	groups map[string]*liveGroup
 	nextGenGroups

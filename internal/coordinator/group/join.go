@@ -57,6 +57,9 @@ func (c *liveGroups) Join(
 	})
 }
 
+// The bounds of the session timeouts that members may ask for.
+const minSession, maxSession = 6 * time.Second, 30 * time.Minute
+
 // join handles a request. It returns the code of a refusal, or 0 if answer is or will be called.
 func (c *liveGroups) join(req *kmsg.JoinGroupRequest, clientID, clientHost string, answer func(joinResult)) int16 {
 	session := time.Duration(req.SessionTimeoutMillis) * time.Millisecond
@@ -65,7 +68,7 @@ func (c *liveGroups) join(req *kmsg.JoinGroupRequest, clientID, clientHost strin
 		return errInvalidGroup
 	case code != 0:
 		return code
-	case session < c.minSession || session > c.maxSession:
+	case session < minSession || session > maxSession:
 		return errInvalidSession
 	}
 	n := &member{
@@ -98,7 +101,7 @@ func (c *liveGroups) join(req *kmsg.JoinGroupRequest, clientID, clientHost strin
 	if req.MemberID == "" {
 		return c.joinNew(g, n, req)
 	}
-	return g.rejoin(n, req)
+	return g.rejoin(n)
 }
 
 // copyProtocols copies the protocols of a request, because its bytes belong to the connection.
@@ -135,7 +138,7 @@ func (c *liveGroups) joinNew(g *liveGroup, n *member, req *kmsg.JoinGroupRequest
 }
 
 // rejoin handles a client with a member id.
-func (g *liveGroup) rejoin(n *member, req *kmsg.JoinGroupRequest) int16 {
+func (g *liveGroup) rejoin(n *member) int16 {
 	if _, ok := g.pending[n.id]; ok {
 		delete(g.pending, n.id)
 		if g.maxMembers > 0 && len(g.members) >= g.maxMembers {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 )
@@ -190,10 +191,7 @@ func (g *liveGroup) member(id string, instance *string) (*member, int16) {
 
 // inOrder returns the members in the order in which they joined.
 func (g *liveGroup) inOrder() []*member {
-	ms := make([]*member, 0, len(g.members))
-	for _, m := range g.members {
-		ms = append(ms, m)
-	}
+	ms := slices.AppendSeq(make([]*member, 0, len(g.members)), maps.Values(g.members))
 	slices.SortFunc(ms, func(a, b *member) int { return cmp.Compare(a.order, b.order) })
 	return ms
 }

@@ -184,8 +184,7 @@ func (c *offsetRequests) Fetch(
 func fetched(partition int32, o *Offset) kmsg.OffsetFetchResponseGroupTopicPartition {
 	p := kmsg.NewOffsetFetchResponseGroupTopicPartition()
 	p.Partition, p.Offset, p.LeaderEpoch = partition, -1, -1
-	empty := ""
-	p.Metadata = &empty
+	p.Metadata = new("")
 	if o != nil {
 		p.Offset, p.LeaderEpoch, p.Metadata = o.Offset, o.LeaderEpoch, &o.Metadata
 	}

@@ -70,7 +70,7 @@ func appendTxn(b []byte, t *Txn, version int) []byte {
 	if t.answered.request != answeredNone {
 		b = appendProducer(b, t.answered.producer)
 	}
-	b = appendFlag(appendNumber(b, t.Number), t.Committed)
+	b = codec.AppendFlag(appendNumber(b, t.Number), t.Committed)
 	if t.Phase != PhaseIdle {
 		b = appendParticipants(b, t.Participants)
 	}

@@ -88,13 +88,6 @@ func appendProducer(b []byte, p Producer) []byte {
 	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint64(b, uint64(p.ID)), uint16(p.Epoch))
 }
 
-func appendFlag(b []byte, set bool) []byte {
-	if set {
-		return append(b, 1)
-	}
-	return append(b, 0)
-}
-
 func appendNumber(b []byte, n txnmarker.Number) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(n.Term)), uint64(n.Index))
 }

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -70,9 +71,7 @@ type Coordinator struct {
 
 // New returns the Coordinator of a shard whose replica is r and state machine sm.
 func New(r shard.Replica, sm *StateMachine, opt Options) *Coordinator {
-	if opt.Logger == nil {
-		opt.Logger = slog.New(slog.DiscardHandler)
-	}
+	opt.Logger = cmp.Or(opt.Logger, slog.New(slog.DiscardHandler))
 	if opt.Stats == nil {
 		opt.Stats = &Stats{}
 	}

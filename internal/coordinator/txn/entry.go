@@ -133,7 +133,7 @@ func decodeEnlist(r *reader, early bool) *enlistEntry {
 
 func encodeEnd(nowMs int64, e *endEntry) []byte {
 	b := appendProducer(appendRequest(shard.NewEntry(kindEnd, nowMs), e.request), e.producer)
-	return binary.BigEndian.AppendUint64(appendFlag(appendFlag(b, e.commit), e.bump), uint64(e.spare))
+	return binary.BigEndian.AppendUint64(codec.AppendFlag(codec.AppendFlag(b, e.commit), e.bump), uint64(e.spare))
 }
 
 func decodeEnd(r *reader) *endEntry {

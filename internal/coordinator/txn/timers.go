@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"maps"
 	"time"
 
 	"chronik/internal/raft/raftgroup"
@@ -32,11 +33,7 @@ func (c *Coordinator) scheduleChores() {
 func (c *Coordinator) doChores(time.Time) {
 	c.chores = false
 	st, now := c.sm.view(), c.sm.Now()
-	for n := range c.marking {
-		if st.numbered(n) == nil {
-			delete(c.marking, n)
-		}
-	}
+	maps.DeleteFunc(c.marking, func(n txnmarker.Number, _ *marking) bool { return st.numbered(n) == nil })
 	var settled []txnmarker.Number
 	for t := range st.unsettled() {
 		c.follow(t)

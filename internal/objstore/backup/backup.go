@@ -117,19 +117,19 @@ func (b *Service) Run(ctx context.Context) {
 }
 
 const (
-	// archiveLeast is the size from which a backup is looked up in the object store. For smaller ones, the request
+	// backupLeast is the size from which a backup is looked up in the object store. For smaller ones, the request
 	// takes longer than a transfer.
-	archiveLeast = snapshot.ChunkBytes
-	// archiveRest is the time for which a failed object store is not used: a node comes back with hundreds of groups,
+	backupLeast = snapshot.ChunkBytes
+	// backupRest is the time for which a failed object store is not used: a node comes back with hundreds of groups,
 	// and each would wait for it.
-	archiveRest = 30 * time.Second
+	backupRest = 30 * time.Second
 )
 
 // Chunks opens the object store's copy of a group whose backup is about to be received. It is raftgroup's
-// Options.Archive.
+// Options.OpenBackup.
 func (b *Service) Chunks(ctx context.Context, g ident.RaftGroupID, size int64) (snapshot.ChunkSource, error) {
 	id := b.opt.DataDir.ClusterID()
-	if b.opt.Bucket == nil || id == "" || size < archiveLeast ||
+	if b.opt.Bucket == nil || id == "" || size < backupLeast ||
 		time.Now().UnixNano() < b.restsUntil.Load() {
 		return nil, nil
 	}
@@ -139,7 +139,7 @@ func (b *Service) Chunks(ctx context.Context, g ident.RaftGroupID, size int64) (
 	}
 	src, err := cl.Source(ctx, g)
 	if err != nil && !errors.Is(err, context.Canceled) {
-		b.restsUntil.Store(time.Now().Add(archiveRest).UnixNano())
+		b.restsUntil.Store(time.Now().Add(backupRest).UnixNano())
 	}
 	return src, err
 }

@@ -69,7 +69,7 @@ func (m storeMemory) Use(url string) error {
 	if err != nil {
 		return err
 	}
-	return vfs.WriteFileSync(m.fs, m.name, append(b, '\n'), vfs.CategoryNode)
+	return vfs.WriteFileSync(m.fs, m.name, append(b, '\n'))
 }
 
 // ObjectStore implements admin.Source.

@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,9 +88,7 @@ const defaultStall = 30 * time.Second
 
 // Open returns the bucket of a URL. It does not connect to it.
 func Open(rawURL string, opt Options) (Bucket, error) {
-	if opt.FS == nil {
-		opt.FS = vfs.Default
-	}
+	opt.FS = cmp.Or(opt.FS, vfs.Default)
 	if opt.Stall <= 0 {
 		opt.Stall = defaultStall
 	}

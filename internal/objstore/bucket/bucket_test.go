@@ -174,8 +174,8 @@ type slow struct {
 	release, synced chan struct{}
 }
 
-func (s slow) Create(name string, c vfs.WriteCategory) (vfs.File, error) {
-	f, err := s.FS.Create(name, c)
+func (s slow) Create(name string) (vfs.File, error) {
+	f, err := s.FS.Create(name)
 	return slowFile{f, s}, err
 }
 

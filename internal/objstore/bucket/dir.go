@@ -270,7 +270,7 @@ func (d *directory) put(
 }
 
 func (d *directory) writeTmp(ctx context.Context, tmp string, data io.Reader, moved func()) error {
-	f, err := d.fs.Create(tmp, vfs.CategorySnapshot)
+	f, err := d.fs.Create(tmp)
 	if err != nil {
 		return err
 	}

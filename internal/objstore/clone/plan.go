@@ -1,6 +1,7 @@
 package clone
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -62,9 +63,7 @@ func (o *Options) plan(ctx context.Context, client *acl.Client, req api.CloneReq
 		return nil, api.Errorf(api.ErrUnavailable, "the metadata cannot be read: %v", err)
 	}
 	p := &plan{opt: o, client: client, here: o.Metadata.Image()}
-	if req.Cluster == "" {
-		req.Cluster = p.here.ClusterID
-	}
+	req.Cluster = cmp.Or(req.Cluster, p.here.ClusterID)
 	if err := p.checkRequest(req); err != nil {
 		return nil, err
 	}

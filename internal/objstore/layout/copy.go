@@ -38,7 +38,7 @@ func (c *Cluster) State(ctx context.Context, m *Manifest) ([]byte, error) {
 		return nil, err
 	}
 	fs := vfs.NewScratch(vfs.Default)
-	if err := vfs.WriteFileSync(fs, "/"+checkpoint.FileName, b, vfs.CategorySnapshot); err != nil {
+	if err := vfs.WriteFileSync(fs, "/"+checkpoint.FileName, b); err != nil {
 		return nil, err
 	}
 	_, blob, err := checkpoint.Read(fs, "/")

@@ -79,7 +79,7 @@ func (c *Cluster) fetchFiles(ctx context.Context, m *Manifest, fs vfs.FS, dir st
 	}()
 	// One file after the other: few files are open at a time, and several workers read each.
 	for i := range m.Files {
-		if files[i], err = fs.Create(path.Join(dir, m.Files[i].Name), vfs.CategorySnapshot); err != nil {
+		if files[i], err = fs.Create(path.Join(dir, m.Files[i].Name)); err != nil {
 			return err
 		}
 		one := &Manifest{Info: m.Info, Objects: m.Objects, Files: m.Files[i : i+1]}

@@ -50,7 +50,7 @@ func (n *node) append(name string, b []byte) {
 		n.names = append(n.names, name)
 	}
 	n.files[name] = append(n.files[name], b...)
-	f := testkit.Must(n.fs.Create(path.Join(n.dir, name), vfs.CategorySegment))
+	f := testkit.Must(n.fs.Create(path.Join(n.dir, name)))
 	testkit.Must(f.Write(bytes.Clone(n.files[name])))
 	testkit.NoErr(n.t, errors.Join(f.Sync(), f.Close()))
 }

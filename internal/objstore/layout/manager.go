@@ -1,9 +1,11 @@
 package layout
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
@@ -167,9 +169,7 @@ func NewManager(opt ManagerOptions) *Manager {
 	if opt.Wall == nil {
 		opt.Wall = time.Now
 	}
-	if opt.Logger == nil {
-		opt.Logger = slog.New(slog.DiscardHandler)
-	}
+	opt.Logger = cmp.Or(opt.Logger, slog.New(slog.DiscardHandler))
 	opt.Write.complete()
 	return &Manager{
 		opt: opt, marks: newMarks(opt, time.Now()), requests: make(chan struct{}, opt.MaxConcurrent),
@@ -231,11 +231,7 @@ func (m *Manager) queueUrgent(led []Led) {
 		}
 	}
 	m.emptied = emptied
-	for id := range m.groups {
-		if !seen[id] {
-			delete(m.groups, id)
-		}
-	}
+	maps.DeleteFunc(m.groups, func(id ident.RaftGroupID, _ *managed) bool { return !seen[id] })
 }
 
 // isUrgent reports whether the group needs an upload before the next restore point. Manager.mu is held.

@@ -168,8 +168,8 @@ func FuzzDecodeManifest(f *testing.F) {
 
 func TestDump(t *testing.T) {
 	fs := vfs.NewCrashableMem()
-	testkit.NoErr(t, vfs.WriteFileSync(fs, "/m", sample().Append(nil), vfs.CategorySnapshot))
-	testkit.NoErr(t, vfs.WriteFileSync(fs, "/x", []byte("chron"), vfs.CategorySnapshot))
+	testkit.NoErr(t, vfs.WriteFileSync(fs, "/m", sample().Append(nil)))
+	testkit.NoErr(t, vfs.WriteFileSync(fs, "/x", []byte("chron")))
 	for name, want := range map[string]bool{"/m": true, "/x": false} {
 		if got := testkit.Must(IsManifest(fs, name)); got != want {
 			t.Errorf("%s: %v", name, got)

@@ -118,36 +118,32 @@ func (c *Cluster) eachChunk(ctx context.Context, m *Manifest, do func(r chunkRef
 
 // Damage is a damaged part of a backup.
 type Damage struct {
-	File  string
-	Chunk int
 	// Err names the object and the bytes.
 	Err error
 }
 
 // Verified counts the parts that Verify has read.
 type Verified struct {
-	Files, Chunks, Objects int
-	Bytes                  int64
-	Damaged                int
+	Bytes   int64
+	Damaged int
 }
 
 // Verify reads every byte of a backup and compares the hashes. It calls found for each damaged chunk, one
 // call at a time, and continues. It returns an error only if the store does not answer.
 func (c *Cluster) Verify(ctx context.Context, m *Manifest, found func(Damage)) (Verified, error) {
-	v := Verified{Files: len(m.Files), Objects: len(m.Objects)}
+	var v Verified
 	var mu sync.Mutex
-	err := c.eachChunk(ctx, m, func(r chunkRef, b []byte, err error) error {
+	err := c.eachChunk(ctx, m, func(_ chunkRef, b []byte, err error) error {
 		mu.Lock()
 		defer mu.Unlock()
 		switch {
 		case err == nil:
-			v.Chunks++
 			v.Bytes += int64(len(b))
 		case !isDamage(err):
 			return err
 		default:
 			v.Damaged++
-			found(Damage{File: m.Files[r.file].Name, Chunk: r.i, Err: err})
+			found(Damage{Err: err})
 		}
 		return nil
 	})

@@ -21,12 +21,12 @@ type Stats struct {
 	ClockAhead time.Duration
 	// LastSuccess is Unix seconds; 0: never.
 	LastSuccess int64
-	// Led is the number of groups that this node leads. Behind of them have a checkpoint that is not uploaded yet,
-	// or their last upload has not succeeded.
-	Led, Behind int
-	StoreCheck  StoreCheck
-	Marks       MarkDates
-	Progress    Progress
+	// Behind counts the Raft groups that this node leads and that have a checkpoint that is not uploaded yet,
+	// or whose last upload has not succeeded.
+	Behind     int
+	StoreCheck StoreCheck
+	Marks      MarkDates
+	Progress   Progress
 }
 
 type stats struct {
@@ -80,6 +80,6 @@ func (m *Manager) Stats() Stats {
 			out.Behind++
 		}
 	}
-	out.Led, out.Progress = len(led), m.progressLocked(groups, out.Interval)
+	out.Progress = m.progressLocked(groups, out.Interval)
 	return out
 }

@@ -35,7 +35,7 @@ func flip(t *testing.T, disk vfs.FS, at func([]byte) int, parts ...string) strin
 			}
 			b := must(vfs.ReadFile(disk, full, 1<<30))
 			if k := at(b); k >= 0 {
-				f := must(disk.OpenReadWrite(full, vfs.CategoryNode))
+				f := must(disk.OpenReadWrite(full))
 				must(f.WriteAt([]byte{b[k] ^ 0x40}, int64(k)))
 				noErr(t, errors.Join(f.Sync(), f.Close()))
 				return full

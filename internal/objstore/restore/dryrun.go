@@ -50,8 +50,8 @@ func (b *builder) checkRoom() error {
 type discarding struct{ vfs.FS }
 
 // Create implements vfs.FS.
-func (d discarding) Create(name string, category vfs.WriteCategory) (vfs.File, error) {
-	f, err := d.FS.Create(name, category)
+func (d discarding) Create(name string) (vfs.File, error) {
+	f, err := d.FS.Create(name)
 	if err != nil || path.Base(name) == checkpoint.FileName {
 		return f, err
 	}
@@ -72,8 +72,6 @@ type backupFS struct {
 	err error
 }
 
-func newBackupFS() *backupFS { return &backupFS{FS: vfs.NewCrashableMem()} }
-
 // lend makes the data files of a backup appear in a directory of scratch.
 func (s *backupFS) lend(
 	ctx context.Context, from *layout.Cluster, m *layout.Manifest, scratch *vfs.Scratch, dir string,
@@ -86,7 +84,7 @@ func (s *backupFS) lend(
 			return err
 		}
 		s.files[f.Name] = backupFile{fs: s, bytes: bytes, size: f.Size}
-		if err := vfs.WriteFileSync(s.FS, f.Name, nil, vfs.CategorySnapshot); err != nil {
+		if err := vfs.WriteFileSync(s.FS, f.Name, nil); err != nil {
 			return err
 		}
 		if err := scratch.Borrow(f.Name, path.Join(dir, f.Name), f.Size); err != nil {

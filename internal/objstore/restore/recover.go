@@ -34,12 +34,8 @@ type Options struct {
 
 // Recover makes a new cluster of a survivor's data directory.
 func Recover(ctx context.Context, o Options) (rep *Report, err error) {
-	if o.FS == nil {
-		o.FS = vfs.Default
-	}
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.FS = cmp.Or(o.FS, vfs.Default)
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	hold, err := identity.Hold(o.FS, o.Dir)
 	if err != nil {
 		return nil, holdError(o.Dir, err)

@@ -44,9 +44,7 @@ type RestoreOptions struct {
 
 // Restore makes a new cluster of the backups in an object store.
 func Restore(ctx context.Context, o RestoreOptions) (rep *Report, err error) {
-	if o.FS == nil {
-		o.FS = vfs.Default
-	}
+	o.FS = cmp.Or(o.FS, vfs.Default)
 	r := &restorer{o: o, builder: builder{d: &dir{fs: o.FS, path: o.Dir}, node: o.Node}, joint: newJoint()}
 	if o.Node <= 0 {
 		return nil, &hint.Error{Msg: "whose data directory is it to be?", Hint: "--node-id says it"}
@@ -74,7 +72,7 @@ func Restore(ctx context.Context, o RestoreOptions) (rep *Report, err error) {
 	}
 	r.target = newTarget(r.d)
 	if o.DryRun {
-		r.target.backup = newBackupFS()
+		r.target.backup = &backupFS{FS: vfs.NewCrashableMem()}
 		r.target.rehearse(r.target.backup)
 	}
 	rep, err = r.run(ctx)

@@ -191,7 +191,7 @@ func copyFile(fsys vfs.FS, from, to string, size int64) (err error) {
 		return err
 	}
 	defer func() { _ = src.Close() }() // read only
-	dst, err := fsys.Create(to, vfs.CategorySegment)
+	dst, err := fsys.Create(to)
 	if err != nil {
 		return err
 	}

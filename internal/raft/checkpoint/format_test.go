@@ -87,7 +87,7 @@ func TestCheckpointDamage(t *testing.T) {
 		good := testkit.Must(vfs.ReadFile(fs, "/d/checkpoint", 1<<20))
 		try := func(b []byte, what string, at int) {
 			t.Helper()
-			testkit.NoErr(t, vfs.WriteFileSync(fs, "/d/checkpoint", b, vfs.CategorySnapshot))
+			testkit.NoErr(t, vfs.WriteFileSync(fs, "/d/checkpoint", b))
 			ck, blob, err := Read(fs, "/d")
 			if err == nil && same(ck, sample()) && string(blob) == "the state machine's blob" && comp != None {
 				return // compressed formats have bits without meaning
@@ -118,7 +118,7 @@ func TestCheckpointOfOthersHeaderAndFooter(t *testing.T) {
 	testkit.Must(Write(fs, "/d", b, None, testkit.Blob([]byte("2"))))
 	fb := testkit.Must(vfs.ReadFile(fs, "/d/checkpoint", 1<<20))
 	mixed := append(bytes.Clone(fa[:len(fa)-footBytes]), fb[len(fb)-footBytes:]...)
-	testkit.NoErr(t, vfs.WriteFileSync(fs, "/d/checkpoint", mixed, vfs.CategorySnapshot))
+	testkit.NoErr(t, vfs.WriteFileSync(fs, "/d/checkpoint", mixed))
 	_, _, err := Read(fs, "/d")
 	testkit.WantErr(t, err, ErrCorrupt)
 }
@@ -228,7 +228,7 @@ func TestBlobAllocationIsBounded(t *testing.T) {
 	file = appendFooter(file, footer{stored: 4, raw: MaxBlobBytes, crc: 1}, headCRC)
 	fs := vfs.NewCrashableMem()
 	testkit.NoErr(t, vfs.MkdirAllSync(fs, "/d"))
-	testkit.NoErr(t, vfs.WriteFileSync(fs, "/d/checkpoint", file, vfs.CategorySnapshot))
+	testkit.NoErr(t, vfs.WriteFileSync(fs, "/d/checkpoint", file))
 	allocated := testing.Benchmark(func(b *testing.B) {
 		b.ReportAllocs()
 		for range b.N {
@@ -270,7 +270,7 @@ check           ok, blob crc32c ec350e56
 		t.Fatalf("got\n%s", out.String())
 	}
 	good := testkit.Must(vfs.ReadFile(fs, "/d/checkpoint", 1<<20))
-	testkit.NoErr(t, vfs.WriteFileSync(fs, "/d/bad", testkit.Flip(good, 113), vfs.CategorySnapshot))
+	testkit.NoErr(t, vfs.WriteFileSync(fs, "/d/bad", testkit.Flip(good, 113)))
 	out.Reset()
 	testkit.WantErr(t, Dump(fs, "/d/bad", &out), ErrCorrupt)
 	if !strings.Contains(out.String(), "index           100") || !strings.Contains(out.String(), "corrupt") {

@@ -63,7 +63,7 @@ func FuzzReadCheckpoint(f *testing.F) {
 		defer testkit.Bound(t, len(b))()
 		fs := vfs.NewCrashableMem()
 		testkit.NoErr(t, vfs.MkdirAllSync(fs, "/d"))
-		testkit.NoErr(t, vfs.WriteFileSync(fs, "/d/checkpoint", b, vfs.CategorySnapshot))
+		testkit.NoErr(t, vfs.WriteFileSync(fs, "/d/checkpoint", b))
 		file, err := Open(fs, "/d")
 		if err != nil {
 			return

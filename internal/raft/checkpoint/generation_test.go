@@ -126,7 +126,7 @@ func TestRemoveOthersUnreadable(t *testing.T) {
 	testkit.Must(Write(mem, "/b/g1", sample(), None, testkit.Blob(nil)))
 	testkit.Must(Write(mem, "/b/g2", sample(), None, testkit.Blob(nil)))
 	good := testkit.Must(vfs.ReadFile(mem, "/b/g2/checkpoint", 1<<20))
-	testkit.NoErr(t, vfs.WriteFileSync(mem, "/b/g2/checkpoint", testkit.Flip(good, 30), vfs.CategorySnapshot))
+	testkit.NoErr(t, vfs.WriteFileSync(mem, "/b/g2/checkpoint", testkit.Flip(good, 30)))
 	err := RemoveOthers(mem, "/b", 2)
 	testkit.WantErr(t, err, ErrNoGeneration)
 	testkit.WantErr(t, err, ErrCorrupt)

@@ -65,7 +65,7 @@ func writeTmp(
 	fs vfs.FS, tmp string, ck *Checkpoint, comp Compression, writeBlob func(io.Writer) (int64, error),
 ) (info WriteInfo, err error) {
 	invariant.Point("snapshot.checkpoint.create")
-	f, err := fs.Create(tmp, vfs.CategorySnapshot)
+	f, err := fs.Create(tmp)
 	if err != nil {
 		return info, err
 	}

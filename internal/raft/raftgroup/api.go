@@ -25,16 +25,6 @@ type Entry struct {
 // Result is the result of applying one entry. The proposer's Waiter gets it.
 type Result any
 
-// Point is a position in a group's log together with the membership there.
-type Point struct {
-	Index     ident.Index
-	Term      ident.Term
-	ConfState []byte   // raft's encoding of the configuration exactly at Index
-	Members   []Member // the replicas of ConfState and where they live
-	// ConfGeneration is the highest generation any applied membership change carried (rule 22).
-	ConfGeneration uint64
-}
-
 // Member binds a replica to the node and data directory it lives on.
 type Member struct {
 	Replica     ident.ReplicaID
@@ -353,10 +343,10 @@ type Options struct {
 	// Succession, if set, returns the nodes of a group's voters in the order in which they shall lead it. Elections and
 	// hand-overs follow it where that costs no time. Without it, the order of the membership counts.
 	Succession func(group ident.RaftGroupID) []ident.NodeID
-	// Archive, if set, opens the backup of a group as a source for a snapshot of the given size that is about to be
+	// OpenBackup, if set, opens the backup of a group as a source for a snapshot of the given size that is about to be
 	// received. It returns nil if there is none, or if it is not worth its cost. It is called on the transfer's
 	// goroutine and gets little time. The source is closed after the transfer.
-	Archive func(ctx context.Context, group ident.RaftGroupID, size int64) (snapshot.ChunkSource, error)
+	OpenBackup func(ctx context.Context, group ident.RaftGroupID, size int64) (snapshot.ChunkSource, error)
 	// MinReplicas, if set, returns the number of replicas for which a write to a partition waits. Snapshots for
 	// partitions that have fewer come first.
 	MinReplicas func(Spec) int

@@ -98,7 +98,7 @@ func (r *shared) verifyStaged(ctx context.Context, dir string, blob []byte, ck c
 	if r.h.opt.Verify == nil {
 		return nil
 	}
-	err := r.h.opt.Verify(ctx, r.h.opt.FS, r.spec, dir, blob, captureFiles(ck))
+	err := r.h.opt.Verify(ctx, r.h.opt.FS, r.spec, dir, blob, CheckpointFiles(ck))
 	if errors.Is(err, ErrCorrupt) {
 		return sentDamage(err)
 	}
@@ -107,8 +107,8 @@ func (r *shared) verifyStaged(ctx context.Context, dir string, blob []byte, ck c
 
 func sentDamage(err error) error { return fmt.Errorf("%w: %w", errSentDamage, err) }
 
-// captureFiles lists a checkpoint's files in OpenFunc's form.
-func captureFiles(ck checkpoint.Checkpoint) []CaptureFile {
+// CheckpointFiles lists a checkpoint's files in OpenFunc's form.
+func CheckpointFiles(ck checkpoint.Checkpoint) []CaptureFile {
 	files := make([]CaptureFile, 0, len(ck.Files))
 	for _, f := range ck.Files {
 		files = append(files, CaptureFile{Name: f.Name, Size: f.Size})

@@ -395,8 +395,8 @@ func (o *lyingFS) wrap(name string, f vfs.File, err error) (vfs.File, error) {
 	return &lyingFile{f, o}, nil
 }
 
-func (o *lyingFS) OpenReadWrite(name string, cat vfs.WriteCategory) (vfs.File, error) {
-	f, err := o.FS.OpenReadWrite(name, cat)
+func (o *lyingFS) OpenReadWrite(name string) (vfs.File, error) {
+	f, err := o.FS.OpenReadWrite(name)
 	return o.wrap(name, f, err)
 }
 
@@ -499,7 +499,7 @@ func TestLeaderThatCannotSendIsReplaced(t *testing.T) {
 		"unreadable": func(_ vfs.FS, _ string, deaf *atomic.Bool) error { deaf.Store(true); return nil },
 		"gone":       func(fs vfs.FS, name string, _ *atomic.Bool) error { return fs.Remove(name) },
 		"cut": func(fs vfs.FS, name string, _ *atomic.Bool) error {
-			return vfs.WriteFileSync(fs, name, nil, vfs.CategorySegment)
+			return vfs.WriteFileSync(fs, name, nil)
 		},
 	} {
 		t.Run(what, func(t *testing.T) {
@@ -555,7 +555,7 @@ func TestDamagedCheckpointIsWrittenAgain(t *testing.T) {
 				name := path.Join(l.replica().base, "g1", checkpoint.FileName)
 				b, err := vfs.ReadFile(l.fs, name, 1<<20)
 				must(t, err)
-				must(t, vfs.WriteFileSync(l.fs, name, spoil(b), vfs.CategorySnapshot))
+				must(t, vfs.WriteFileSync(l.fs, name, spoil(b)))
 				c.boot(id, dirID, disk)
 				c.converge(90)
 				if l != c.leader() {
@@ -673,7 +673,7 @@ func TestDamageFoundByTheRaftlog(t *testing.T) {
 			const file = "/data/raftlog/00000001.log"
 			b, err := vfs.ReadFile(hurt.fs, file, 1<<30)
 			must(t, err)
-			f, err := hurt.fs.OpenReadWrite(file, vfs.CategoryLog)
+			f, err := hurt.fs.OpenReadWrite(file)
 			must(t, err)
 			_, err = f.WriteAt([]byte("D"), int64(bytes.LastIndex(b, []byte("damaged"))))
 			must(t, err)

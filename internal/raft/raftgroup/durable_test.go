@@ -345,8 +345,8 @@ func TestRule15QueuedReceiverLives(t *testing.T) {
 		c.tune = func(o *Options) {
 			tune(o)
 			// asked before the slot is
-			o.Archive = func(ctx context.Context, _ ident.RaftGroupID, _ int64) (snapshot.ChunkSource, error) {
-				<-ctx.Done() // archiveTimeout is twice the transfer's
+			o.OpenBackup = func(ctx context.Context, _ ident.RaftGroupID, _ int64) (snapshot.ChunkSource, error) {
+				<-ctx.Done() // backupTimeout is twice the transfer's
 				return nil, ctx.Err()
 			}
 		}

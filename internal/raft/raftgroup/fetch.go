@@ -95,7 +95,7 @@ func (r *shared) verifySnapshot(ctx context.Context, staged *snapshot.Staged) (*
 		mem:      mem,
 		dir:      staged.Dir,
 		blob:     blob,
-		size:     sizeOf(captureFiles(ck)),
+		size:     sizeOf(CheckpointFiles(ck)),
 		received: staged.BytesReceived,
 		from:     staged.From,
 		reused:   staged.BytesReused,

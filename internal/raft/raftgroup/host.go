@@ -1,9 +1,10 @@
 package raftgroup
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
-	"sort"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -59,16 +60,10 @@ func (h *Host) Replicas() []*Replica {
 	}
 	h.mu.RLock()
 	changes := h.changes.Load()
-	out := make([]*Replica, 0, len(h.byReplica))
-	for _, r := range h.byReplica {
-		out = append(out, r)
-	}
+	out := slices.AppendSeq(make([]*Replica, 0, len(h.byReplica)), maps.Values(h.byReplica))
 	h.mu.RUnlock()
-	sort.Slice(out, func(i, j int) bool {
-		if out[i].Group() != out[j].Group() {
-			return out[i].Group() < out[j].Group()
-		}
-		return out[i].ID() < out[j].ID()
+	slices.SortFunc(out, func(a, b *Replica) int {
+		return cmp.Or(cmp.Compare(a.Group(), b.Group()), cmp.Compare(a.ID(), b.ID()))
 	})
 	h.listed.Store(&listing{changes, out})
 	return out

@@ -53,7 +53,7 @@ func (r *raftSide) quarantinePermanently(err error) {
 		name := path.Join(r.base, quarantineMark)
 		werr := r.anchor()
 		if werr == nil {
-			werr = vfs.WriteFileSync(r.h.opt.FS, name, []byte(err.Error()), vfs.CategoryNode)
+			werr = vfs.WriteFileSync(r.h.opt.FS, name, []byte(err.Error()))
 		}
 		if werr != nil {
 			r.log.Error("quarantine not written", "err", werr)

@@ -334,13 +334,13 @@ type brokenSync struct {
 	failed atomic.Int64
 }
 
-func (b *brokenSync) Create(name string, cat vfs.WriteCategory) (vfs.File, error) {
-	f, err := b.FS.Create(name, cat)
+func (b *brokenSync) Create(name string) (vfs.File, error) {
+	f, err := b.FS.Create(name)
 	return &brokenFile{f, b}, err
 }
 
-func (b *brokenSync) OpenReadWrite(name string, cat vfs.WriteCategory) (vfs.File, error) {
-	f, err := b.FS.OpenReadWrite(name, cat)
+func (b *brokenSync) OpenReadWrite(name string) (vfs.File, error) {
+	f, err := b.FS.OpenReadWrite(name)
 	return &brokenFile{f, b}, err
 }
 

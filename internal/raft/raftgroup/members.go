@@ -90,16 +90,9 @@ func appendMembers(b []byte, members []Member) []byte {
 		b = binary.AppendUvarint(b, uint64(m.Replica))
 		b = binary.AppendUvarint(b, uint64(uint32(m.Node)))
 		b = append(b, m.DirectoryID[:]...)
-		b = append(b, boolByte(m.Learner))
+		b = codec.AppendFlag(b, m.Learner)
 	}
 	return b
-}
-
-func boolByte(v bool) byte {
-	if v {
-		return 1
-	}
-	return 0
 }
 
 func decodeMembers(r *codec.Reader) []Member {

@@ -29,9 +29,6 @@ func SpecOf(c raftlog.Creation) (Spec, error) {
 	return s, err
 }
 
-// CheckpointFiles lists a checkpoint's files as OpenFunc takes them.
-func CheckpointFiles(ck checkpoint.Checkpoint) []CaptureFile { return captureFiles(ck) }
-
 // Membership is the configuration of a group at one applied index. It is immutable.
 type Membership struct{ m *membership }
 

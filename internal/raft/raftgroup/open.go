@@ -220,7 +220,8 @@ func (r *Replica) openState(c raftlog.Creation) error {
 		a.ckpt.index, a.ckpt.has = a.index, true
 		r.anchored.Store(true)
 		rs.mem = a.mem
-		rs.ckpt = &checkpointInfo{index: a.index, term: a.term, mem: a.mem, gen: a.gen, size: sizeOf(captureFiles(ck))}
+		size := sizeOf(CheckpointFiles(ck))
+		rs.ckpt = &checkpointInfo{index: a.index, term: a.term, mem: a.mem, gen: a.gen, size: size}
 		r.snapIndex.Store(uint64(a.index))
 	}
 	if !a.ckpt.has {
@@ -231,7 +232,7 @@ func (r *Replica) openState(c raftlog.Creation) error {
 	if err := r.checkLog(c); err != nil {
 		return err
 	}
-	sm, err := r.h.choose(r.spec)(fs, a.dir, blob, captureFiles(ck))
+	sm, err := r.h.choose(r.spec)(fs, a.dir, blob, CheckpointFiles(ck))
 	if err != nil {
 		return fmt.Errorf("open state machine in %s: %w", a.dir, err)
 	}

@@ -99,11 +99,9 @@ func (r *preparedFiles) fetch(f snapshot.ManifestFile, nodes []ident.NodeID, all
 	if r.ended() || r.dying.Load() {
 		return nil
 	}
-	for name, old := range r.byName {
-		if !old.running() && time.Since(old.ended) > fetchedLasts {
-			delete(r.byName, name)
-		}
-	}
+	maps.DeleteFunc(r.byName, func(_ string, old *fileFetch) bool {
+		return !old.running() && time.Since(old.ended) > fetchedLasts
+	})
 	if ff := r.byName[f.Name]; ff != nil &&
 		(ff.running() || ff.err == nil || time.Since(ff.ended) < prepareRetry) {
 		return ff

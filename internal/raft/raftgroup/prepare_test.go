@@ -81,7 +81,7 @@ func inFileCluster(
 		c.fill("k", 0, 5)
 		l := c.leader()
 		must(t, vfs.MkdirAllSync(l.fs, checkpoint.PreparedDir(l.replica().base)))
-		must(t, vfs.WriteFileSync(l.fs, l.prepared(fileName), b, vfs.CategorySegment))
+		must(t, vfs.WriteFileSync(l.fs, l.prepared(fileName), b))
 		test(c, l, f, b, fmt.Sprintf("%x", sha256.Sum256(b)))
 	})
 }
@@ -359,7 +359,7 @@ func TestPreparedFilesAreHashedAfterARestart(t *testing.T) {
 		c.allHave(b)
 		name := late.prepared(fileName)
 		disk := late.kill(0)
-		must(t, vfs.WriteFileSync(disk, name, testkit.Flip(b, 1<<20+5), vfs.CategorySegment))
+		must(t, vfs.WriteFileSync(disk, name, testkit.Flip(b, 1<<20+5)))
 		c.put("use:"+fileName, "")
 		late = c.boot(late.id, late.dirID, disk)
 		c.eventually("the file is used everywhere", func() bool { return c.used(sum) })

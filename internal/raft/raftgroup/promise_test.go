@@ -120,13 +120,13 @@ func (s *heldSync) hold() chan struct{} {
 	return gate
 }
 
-func (s *heldSync) Create(name string, cat vfs.WriteCategory) (vfs.File, error) {
-	f, err := s.FS.Create(name, cat)
+func (s *heldSync) Create(name string) (vfs.File, error) {
+	f, err := s.FS.Create(name)
 	return &heldFile{f, s}, err
 }
 
-func (s *heldSync) OpenReadWrite(name string, cat vfs.WriteCategory) (vfs.File, error) {
-	f, err := s.FS.OpenReadWrite(name, cat)
+func (s *heldSync) OpenReadWrite(name string) (vfs.File, error) {
+	f, err := s.FS.OpenReadWrite(name)
 	return &heldFile{f, s}, err
 }
 

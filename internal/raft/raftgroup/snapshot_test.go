@@ -456,7 +456,7 @@ func TestUnreadableCheckpointQuarantines(t *testing.T) {
 		b, err := vfs.ReadFile(disk, name, math.MaxInt32)
 		must(t, err)
 		b[len(b)/2] ^= 0xFF
-		must(t, vfs.WriteFileSync(disk, name, b, vfs.CategorySnapshot))
+		must(t, vfs.WriteFileSync(disk, name, b))
 		nd = c.boot(1, dirIDOf(1, 0), disk)
 		if st := nd.replica().Status(); st.State != StateQuarantined || nd.ev.replace[11] == "" {
 			t.Fatalf("status %+v", st)
@@ -504,7 +504,7 @@ func damage(t *testing.T, fs vfs.FS, dir, text string) {
 		must(t, err)
 		if i := bytes.Index(b, []byte(text)); i >= 0 {
 			b[i] ^= 1
-			must(t, vfs.WriteFileSync(fs, path.Join(dir, name), b, vfs.CategoryNode))
+			must(t, vfs.WriteFileSync(fs, path.Join(dir, name), b))
 			return
 		}
 	}

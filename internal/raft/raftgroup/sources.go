@@ -13,8 +13,8 @@ import (
 	"chronik/internal/raft/snapshot"
 )
 
-// archiveTimeout bounds the wait for the object store before a transfer begins.
-const archiveTimeout = 10 * time.Second
+// backupTimeout bounds the wait for the object store before a transfer begins.
+const backupTimeout = 10 * time.Second
 
 var (
 	// errNotServing means that this node cannot give the bytes of a group now.
@@ -66,7 +66,7 @@ func (h *Host) findCheckpoint(
 // openBackup opens the backup of the group. It returns nil if there is none, or if the object store does not answer in
 // time.
 func (r *shared) openBackup(ctx context.Context, size int64) snapshot.ChunkSource {
-	open := r.h.opt.Archive
+	open := r.h.opt.OpenBackup
 	if open == nil {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (r *shared) openBackup(ctx context.Context, size int64) snapshot.ChunkSourc
 		src snapshot.ChunkSource
 		err error
 	}
-	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
+	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
 	ch := make(chan opened)
 	go func() {

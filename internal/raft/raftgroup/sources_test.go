@@ -43,7 +43,7 @@ func (m *fileMachine) open(dir string, blob []byte) (err error) {
 	if len(blob) == 8 {
 		m.size.Store(int64(binary.BigEndian.Uint64(blob)))
 	}
-	m.f, err = m.fs.OpenReadWrite(m.name, vfs.CategorySegment)
+	m.f, err = m.fs.OpenReadWrite(m.name)
 	return err
 }
 
@@ -162,22 +162,22 @@ func TestFollowersGiveTheBytes(t *testing.T) {
 	})
 }
 
-// archiveOf is an object store that has the bytes of a node's live generation.
-type archiveOf struct {
+// backupOf is an object store that has the bytes of a node's live generation.
+type backupOf struct {
 	nd     *node
 	opened *atomic.Int32
 	closed *atomic.Int32
 }
 
-func (a archiveOf) open(context.Context, ident.RaftGroupID) (snapshot.ChunkSource, error) {
+func (a backupOf) open(context.Context, ident.RaftGroupID) (snapshot.ChunkSource, error) {
 	a.opened.Add(1)
 	return a, nil
 }
 
-func (a archiveOf) Name() string { return "object store" }
-func (a archiveOf) Close()       { a.closed.Add(1) }
+func (a backupOf) Name() string { return "object store" }
+func (a backupOf) Close()       { a.closed.Add(1) }
 
-func (a archiveOf) ReadChunk(_ context.Context, f *snapshot.ManifestFile, i int, _ []byte) ([]byte, error) {
+func (a backupOf) ReadChunk(_ context.Context, f *snapshot.ManifestFile, i int, _ []byte) ([]byte, error) {
 	r := a.nd.replica()
 	b, err := vfs.ReadFile(a.nd.fs, path.Join(checkpoint.GenDir(r.base, r.liveGen.Load()), f.Name), 1<<30)
 	off, n := f.Range(i)
@@ -189,15 +189,15 @@ func (a archiveOf) ReadChunk(_ context.Context, f *snapshot.ManifestFile, i int,
 
 // The object store is the only source of the bytes that it has.
 func TestArchiveGivesTheBytes(t *testing.T) {
-	var a archiveOf
+	var a backupOf
 	inCluster(t, 3, func(c *cluster) {
 		smallSteps(c)
 		c.open = openFileMachine
-		a = archiveOf{opened: &atomic.Int32{}, closed: &atomic.Int32{}}
+		a = backupOf{opened: &atomic.Int32{}, closed: &atomic.Int32{}}
 		tune := c.tune
 		c.tune = func(o *Options) {
 			tune(o)
-			o.Archive = func(ctx context.Context, g ident.RaftGroupID, _ int64) (snapshot.ChunkSource, error) {
+			o.OpenBackup = func(ctx context.Context, g ident.RaftGroupID, _ int64) (snapshot.ChunkSource, error) {
 				return a.open(ctx, g)
 			}
 		}
@@ -329,7 +329,7 @@ func TestPriority(t *testing.T) {
 func lateTransfers(c *cluster) {
 	c.tune = func(o *Options) {
 		o.Policy = Policy{ThresholdEntries: 20, KeepEntries: 2, HoldBytes: 1}
-		o.Archive = func(context.Context, ident.RaftGroupID, int64) (snapshot.ChunkSource, error) {
+		o.OpenBackup = func(context.Context, ident.RaftGroupID, int64) (snapshot.ChunkSource, error) {
 			c.accepted.Store(true)
 			time.Sleep(5 * time.Second)
 			return nil, nil

@@ -1,6 +1,7 @@
 package raftgroup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,9 +58,7 @@ func (o *Options) complete() error {
 	case o.Server == nil || o.Receiver == nil:
 		return errors.New("raftgroup: Server and Receiver are required")
 	}
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	if o.HeartbeatInterval <= 0 {
 		o.HeartbeatInterval = 100 * time.Millisecond
 	}
@@ -85,9 +84,7 @@ func (o *Options) complete() error {
 }
 
 func (p *Policy) complete() {
-	if p.ThresholdEntries == 0 {
-		p.ThresholdEntries = 10_000
-	}
+	p.ThresholdEntries = cmp.Or(p.ThresholdEntries, 10_000)
 	if p.ThresholdBytes == 0 {
 		p.ThresholdBytes = 64 << 20
 	}

@@ -129,8 +129,8 @@ type writesFile struct {
 	path string
 }
 
-func (w *writesFS) OpenReadWrite(name string, c vfs.WriteCategory) (vfs.File, error) {
-	f, err := w.FS.OpenReadWrite(name, c)
+func (w *writesFS) OpenReadWrite(name string) (vfs.File, error) {
+	f, err := w.FS.OpenReadWrite(name)
 	return &writesFile{f, w, name}, err
 }
 

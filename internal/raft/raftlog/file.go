@@ -164,15 +164,15 @@ func makeFile(fs vfs.FS, dir string, h fileHeader, spare string) (*logFile, erro
 	var f vfs.File
 	var err error
 	if spare != "" {
-		f, err = fs.OpenReadWrite(spare, vfs.CategoryLog)
+		f, err = fs.OpenReadWrite(spare)
 	} else {
 		tmp = fs.PathJoin(dir, fileName(h.number, newSuffix))
-		if f, err = fs.Create(tmp, vfs.CategoryLog); err == nil {
+		if f, err = fs.Create(tmp); err == nil {
 			// Create's handle may be write-only on some file systems.
 			err = f.Close()
 		}
 		if err == nil {
-			f, err = fs.OpenReadWrite(tmp, vfs.CategoryLog)
+			f, err = fs.OpenReadWrite(tmp)
 		}
 	}
 	if err != nil {
@@ -234,7 +234,7 @@ func nameFile(fs vfs.FS, dir string, f vfs.File, tmp, path string) error {
 // openFile opens a named file and reads its header.
 func openFile(fs vfs.FS, dir string, number uint64) (*logFile, error) {
 	path := fs.PathJoin(dir, fileName(number, logSuffix))
-	f, err := fs.OpenReadWrite(path, vfs.CategoryLog)
+	f, err := fs.OpenReadWrite(path)
 	if err != nil {
 		return nil, fmt.Errorf("raftlog: open %s: %w", path, err)
 	}

@@ -180,8 +180,8 @@ type syncFS struct {
 
 func (fs *syncFS) set(f func()) { fs.mu.Lock(); defer fs.mu.Unlock(); f() }
 
-func (fs *syncFS) OpenReadWrite(name string, c vfs.WriteCategory) (vfs.File, error) {
-	f, err := fs.FS.OpenReadWrite(name, c)
+func (fs *syncFS) OpenReadWrite(name string) (vfs.File, error) {
+	f, err := fs.FS.OpenReadWrite(name)
 	if err != nil {
 		return nil, err
 	}
@@ -272,4 +272,11 @@ func readWritten(t testing.TB, fs vfs.FS, path string) []byte {
 	b := readFile(t, fs, path)
 	n := len(bytes.TrimRight(b, "\x00"))
 	return b[:min(len(b), (n+4095)&^4095)]
+}
+
+// Creation returns the replica's creation record. Info must not be changed.
+func (v *View) Creation() Creation {
+	v.r.mu.Lock()
+	defer v.r.mu.Unlock()
+	return *v.r.creation
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -203,11 +204,7 @@ func (l *Log) lookup(id ident.ReplicaID) *replica {
 func (l *Log) all() []*replica {
 	l.repMu.RLock()
 	defer l.repMu.RUnlock()
-	rs := make([]*replica, 0, len(l.replicas))
-	for _, r := range l.replicas {
-		rs = append(rs, r)
-	}
-	return rs
+	return slices.AppendSeq(make([]*replica, 0, len(l.replicas)), maps.Values(l.replicas))
 }
 
 // Creations returns the live replicas, by id. Quarantined ones are among them; one whose creation
@@ -320,9 +317,7 @@ func (l *Log) Recovery() Recovery { return l.recovery }
 func (l *Log) Stats() Stats {
 	l.statsMu.Lock()
 	defer l.statsMu.Unlock()
-	s := l.stats
-	s.DurableLSN = l.durable.Load()
-	return s
+	return l.stats
 }
 
 // Failed is closed when the log has failed permanently.

@@ -388,7 +388,7 @@ func TestReserveIsUsed(t *testing.T) {
 			if !has {
 				return false
 			}
-			f, err := mem.Create(path, vfs.CategoryNode)
+			f, err := mem.Create(path)
 			check(t, err)
 			check(t, f.Close())
 			fs.set(func() { fs.allocated = path })

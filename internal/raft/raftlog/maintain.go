@@ -47,7 +47,7 @@ func (l *Log) measure() {
 	s := &l.stats
 	s.LiveBytes, s.TotalBytes = w.live(), w.total()+int64(len(w.spare))*l.opts.FileBytes
 	s.ActiveLeft = max(0, w.room()-2*maxFooterRecord)
-	s.Files, s.Spare, s.Replicas = len(w.files), len(w.spare), len(l.replicas)
+	s.Files, s.Spare = len(w.files), len(w.spare)
 	s.CacheBytes = w.cache.bytes
 }
 

@@ -201,7 +201,7 @@ func TestDamageFoundKeepsTheLastIndex(t *testing.T) {
 func flip(t testing.TB, fs vfs.FS, name string, at int64) {
 	t.Helper()
 	b := readFile(t, fs, name)
-	f, err := fs.OpenReadWrite(name, vfs.CategoryLog)
+	f, err := fs.OpenReadWrite(name)
 	check(t, err)
 	_, err = f.WriteAt([]byte{b[at] ^ 1}, at)
 	check(t, err)

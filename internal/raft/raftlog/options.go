@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -111,9 +112,7 @@ func (o *Options) version() uint32 {
 func (o *Options) frameBytes() int64 { return min(maxRead, o.FileBytes/4) }
 
 func (o Options) withDefaults() Options {
-	if o.FS == nil {
-		o.FS = vfs.Default
-	}
+	o.FS = cmp.Or(o.FS, vfs.Default)
 	if o.MaxBytes <= 0 {
 		o.MaxBytes = defaultMaxBytes
 	}
@@ -127,9 +126,7 @@ func (o Options) withDefaults() Options {
 	if o.Crowded == nil {
 		o.Crowded = func() bool { return false }
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	return o
 }
 
@@ -178,7 +175,6 @@ type Stats struct {
 	LiveBytes, TotalBytes int64
 	// Files counts those of the log, Spare those waiting for reuse.
 	Files, Spare int
-	Replicas     int
 	// Batches = successful fdatasyncs of appended frames.
 	Batches, Frames, Entries, Bytes uint64
 	// MaxBatchFrames is the largest batch so far.
@@ -194,7 +190,6 @@ type Stats struct {
 	// MisplacedBytes counts those of them that MakeWhole has written again.
 	PlacedBytes, PlacedSyncs, MisplacedBytes uint64
 	CacheBytes                               int64
-	DurableLSN                               uint64
 }
 
 // FsyncBucketBound returns the upper bound of bucket i of Stats.FsyncBuckets; 0 for the last: none.

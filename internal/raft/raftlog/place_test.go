@@ -57,7 +57,7 @@ func withPlacer(t *testing.T, tune func(*Options), test func(p *placer)) {
 		for id := ident.ReplicaID(1); id <= 20; id++ {
 			cs = append(cs, voter(id))
 			check(t, p.mem.MkdirAll(p.mem.PathDir(fileOf(id)), 0o755))
-			check(t, testkit.Must(p.mem.Create(fileOf(id), vfs.CategorySegment)).Close())
+			check(t, testkit.Must(p.mem.Create(fileOf(id))).Close())
 		}
 		check(t, p.Create(cs))
 		test(p)
@@ -146,7 +146,7 @@ func (p *placer) wantDurable(id ident.ReplicaID, want ...Entry) {
 }
 
 func (p *placer) overwrite(id ident.ReplicaID, at int64) {
-	f := testkit.Must(p.mem.OpenReadWrite(fileOf(id), vfs.CategorySegment))
+	f := testkit.Must(p.mem.OpenReadWrite(fileOf(id)))
 	testkit.Must(f.WriteAt([]byte("other bytes"), at*block))
 	check(p.t, errors.Join(f.Sync(), f.Close()))
 }
@@ -335,7 +335,7 @@ func TestDamagedBlocks(t *testing.T) {
 	for want, damage := range map[string]func(p *placer){
 		"wrong checksum":      func(p *placer) { p.overwrite(1, 2) },
 		"the file is missing": func(p *placer) { check(p.t, p.mem.Remove(fileOf(1))) },
-		"the file ends":       func(p *placer) { testkit.Must(p.mem.Create(fileOf(1), vfs.CategorySegment)) },
+		"the file ends":       func(p *placer) { testkit.Must(p.mem.Create(fileOf(1))) },
 	} {
 		withPlacer(t, nil, func(p *placer) {
 			p.place(1)

@@ -33,7 +33,7 @@ func disk(t testing.TB, files map[string][]byte) *vfs.MemFS {
 	check(t, vfs.MkdirAllSync(fs, testDir))
 	for path, b := range files {
 		// In race builds the memory disk may overwrite the buffer it is given.
-		check(t, vfs.WriteFileSync(fs, path, slices.Clone(b), vfs.CategoryLog))
+		check(t, vfs.WriteFileSync(fs, path, slices.Clone(b)))
 	}
 	return fs
 }
@@ -683,7 +683,7 @@ func TestNewerFileIsNoDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	path := fs.PathJoin(testDir, fileName(numbers[0], logSuffix))
-	f, err := fs.OpenReadWrite(path, vfs.CategoryLog)
+	f, err := fs.OpenReadWrite(path)
 	if err != nil {
 		t.Fatal(err)
 	}

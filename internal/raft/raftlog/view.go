@@ -65,13 +65,6 @@ func (v *View) Install() *Install {
 	return v.r.install
 }
 
-// Creation returns the replica's creation record. Info must not be changed.
-func (v *View) Creation() Creation {
-	v.r.mu.Lock()
-	defer v.r.mu.Unlock()
-	return *v.r.creation
-}
-
 // Bytes returns the size of the replica's entries in the log.
 func (v *View) Bytes() int64 {
 	v.r.mu.Lock()

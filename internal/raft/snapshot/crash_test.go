@@ -241,7 +241,7 @@ func TestFetchCrashInLargeFile(t *testing.T) {
 func TestFetchSyncsWhatItLinks(t *testing.T) {
 	g := newRig(t, tree{"0.log": testkit.Noise(1, 1000)}, "0.log")
 	testkit.Mkdirs(t, g.fs, checkpoint.GenDir(sinkDir, 1))
-	f := testkit.Must(g.fs.Create(checkpoint.GenDir(sinkDir, 1)+"/0.log", vfs.CategorySegment))
+	f := testkit.Must(g.fs.Create(checkpoint.GenDir(sinkDir, 1) + "/0.log"))
 	testkit.Must(f.Write(testkit.Noise(1, 1000)))
 	testkit.NoErr(t, f.Close())
 	if got := testkit.Must(g.fetch()); got.BytesReused != 1000 {
@@ -254,8 +254,7 @@ func TestFetchSyncsWhatItLinks(t *testing.T) {
 func TestFetchSyncsWhatAKilledOneWrote(t *testing.T) {
 	g := newRig(t, tree{"0.log": testkit.Noise(1, 1000)}, "0.log")
 	testkit.Mkdirs(t, g.fs, checkpoint.StagingDir(sinkDir, 2))
-	f := testkit.Must(g.fs.Create(checkpoint.StagingDir(sinkDir, 2)+"/0.log"+checkpoint.PartSuffix,
-		vfs.CategorySnapshot))
+	f := testkit.Must(g.fs.Create(checkpoint.StagingDir(sinkDir, 2) + "/0.log" + checkpoint.PartSuffix))
 	testkit.Must(f.Write(testkit.Noise(1, 1000)))
 	testkit.NoErr(t, f.Close())
 	if got := testkit.Must(g.fetch()); got.BytesReused != 1000 {
@@ -297,8 +296,8 @@ type oneBadSync struct {
 	onFail func()
 }
 
-func (o *oneBadSync) OpenReadWrite(name string, cat vfs.WriteCategory) (vfs.File, error) {
-	f, err := o.FS.OpenReadWrite(name, cat)
+func (o *oneBadSync) OpenReadWrite(name string) (vfs.File, error) {
+	f, err := o.FS.OpenReadWrite(name)
 	if err != nil || name != o.target {
 		return f, err
 	}
@@ -366,7 +365,7 @@ func TestDonorAfterAFailedSync(t *testing.T) {
 			g.opt.Donors = []string{"/donor/g1"}
 			testkit.Mkdirs(t, g.fs, tt.dir)
 			testkit.NoErr(t, vfs.SyncDir(g.fs, path.Dir(tt.dir)))
-			f := testkit.Must(g.fs.Create(tt.dir+"/0.log", vfs.CategorySegment))
+			f := testkit.Must(g.fs.Create(tt.dir + "/0.log"))
 			testkit.Must(f.Write(bytes.Clone(files["0.log"])))
 			testkit.NoErr(t, f.Close())
 			testkit.NoErr(t, vfs.SyncDir(g.fs, tt.dir))
@@ -400,7 +399,7 @@ func TestDonorWhoseOwnerCouldNotSync(t *testing.T) {
 				g := newRig(t, files, "0.log")
 				g.opt.Donors = []string{"/donor/g1"}
 				testkit.Mkdirs(t, g.fs, dir)
-				f := testkit.Must(g.fs.Create(dir+"/0.log", vfs.CategorySegment))
+				f := testkit.Must(g.fs.Create(dir + "/0.log"))
 				testkit.Must(f.Write(bytes.Clone(files["0.log"])))
 				testkit.NoErr(t, f.Close())
 				fs := &oneBadSync{FS: g.fs, target: dir + "/0.log", failed: true, lost: true}

@@ -238,9 +238,6 @@ func (s *Server) awaitHashes(ctx context.Context, p *servedPin, i, from int) ([]
 	}
 }
 
-// Forget removes the cached hashes of a directory's files. Call it after data files were repaired in place.
-func (s *Server) Forget(dir string) { s.hashes.forget(dir) }
-
 // hashCacheBytes limits the cached hashes: 8 MiB are the hashes of 256 GiB.
 const hashCacheBytes = 8 << 20
 
@@ -291,14 +288,4 @@ func (c *hashCache) removeLocked(e *list.Element) {
 	h := c.order.Remove(e).(*cachedHashes)
 	delete(c.files, h.key)
 	c.bytes -= len(h.hashes)
-}
-
-func (c *hashCache) forget(dir string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for key, e := range c.files {
-		if path.Dir(key) == path.Clean(dir) {
-			c.removeLocked(e)
-		}
-	}
 }

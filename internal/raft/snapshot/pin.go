@@ -83,8 +83,7 @@ func (s *Server) Pin(group ident.RaftGroupID, replica ident.ReplicaID, dir strin
 	if err != nil {
 		return nil, err
 	}
-	out := p.Pin
-	return &out, nil
+	return new(p.Pin), nil
 }
 
 // pin is Pin. opened is true if the receiver requested the pin.
@@ -313,7 +312,7 @@ func (s *Server) credit(p *servedPin, n int) {
 	if p.served > p.budget {
 		return
 	}
-	more := time.Duration(float64(n) / float64(s.opt.MinBytesPerSecond) * float64(time.Second))
+	more := time.Duration(float64(n) / minBytesPerSecond * float64(time.Second))
 	p.deadline = p.deadline.Add(min(more, s.opt.PinExpiry))
 	if full := now.Add(s.opt.PinExpiry); p.deadline.After(full) {
 		p.deadline = full

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,9 +118,7 @@ func NewReceiver(opt ReceiverOptions) *Receiver {
 	if opt.ProgressTimeout <= 0 {
 		opt.ProgressTimeout = 10 * time.Second
 	}
-	if opt.Logger == nil {
-		opt.Logger = slog.New(slog.DiscardHandler)
-	}
+	opt.Logger = cmp.Or(opt.Logger, slog.New(slog.DiscardHandler))
 	if opt.syncEvery <= 0 {
 		opt.syncEvery = partSyncEvery
 	}

@@ -246,7 +246,7 @@ func (g *rig) linked(local, donor tree) []string {
 				continue
 			}
 			before := testkit.Must(vfs.ReadFile(g.fs, path.Join(checkpoint.GenDir(sinkDir, 2), name), 1<<30))
-			f := testkit.Must(g.fs.OpenReadWrite(path.Join(dir, name), vfs.CategorySegment))
+			f := testkit.Must(g.fs.OpenReadWrite(path.Join(dir, name)))
 			testkit.Must(f.WriteAt([]byte("changed"), 0))
 			testkit.NoErr(g.t, f.Close())
 			after := testkit.Must(vfs.ReadFile(g.fs, path.Join(checkpoint.GenDir(sinkDir, 2), name), 1<<30))
@@ -545,7 +545,7 @@ func TestFetchReadsBack(t *testing.T) {
 	damage := false
 	fs := testkit.Watch(g.fs, func(op testkit.Op) error {
 		if op.Kind == testkit.OpSync && strings.HasSuffix(op.Path, "0.log.part") && damage {
-			f := testkit.Must(g.fs.OpenReadWrite(op.Path, vfs.CategorySnapshot))
+			f := testkit.Must(g.fs.OpenReadWrite(op.Path))
 			testkit.Must(f.WriteAt([]byte{1, 2, 3, 4}, 500))
 			testkit.Must(0, f.Close())
 		}
@@ -580,7 +580,7 @@ func TestFetchHashesWhatAnEarlierOneWrote(t *testing.T) {
 	damage := true
 	fs := testkit.Watch(g.fs, func(op testkit.Op) error {
 		if op.Kind == testkit.OpSync && strings.HasSuffix(op.Path, "0.log.part") && damage {
-			f := testkit.Must(g.fs.OpenReadWrite(op.Path, vfs.CategorySnapshot))
+			f := testkit.Must(g.fs.OpenReadWrite(op.Path))
 			testkit.Must(f.WriteAt([]byte{1, 2, 3, 4}, 500)) // in the chunk that was kept
 			testkit.Must(0, f.Close())
 		}

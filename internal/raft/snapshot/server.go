@@ -1,10 +1,12 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,6 +17,9 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 )
+
+// minBytesPerSecond is the rate below which a reader loses its pin.
+const minBytesPerSecond = 1 << 10
 
 // ServerOptions configures a Server. Zero fields take the defaults named here.
 type ServerOptions struct {
@@ -32,8 +37,6 @@ type ServerOptions struct {
 	Throttle Throttle
 	// PinExpiry ends a pin without progress (2 min).
 	PinExpiry time.Duration
-	// MinBytesPerSecond is the rate below which a reader loses its pin (1 KiB/s).
-	MinBytesPerSecond int64
 	// MaxPins (1024) and MaxPinnedFiles (16384) are limits. Each pinned file is open.
 	MaxPins        int
 	MaxPinnedFiles int
@@ -97,12 +100,7 @@ func NewServer(opt ServerOptions) *Server {
 	if opt.PinExpiry <= 0 {
 		opt.PinExpiry = 2 * time.Minute
 	}
-	if opt.MinBytesPerSecond <= 0 {
-		opt.MinBytesPerSecond = 1 << 10
-	}
-	if opt.Logger == nil {
-		opt.Logger = slog.New(slog.DiscardHandler)
-	}
+	opt.Logger = cmp.Or(opt.Logger, slog.New(slog.DiscardHandler))
 	s := &Server{
 		opt:     opt,
 		hashing: make(chan struct{}, 1),
@@ -347,10 +345,7 @@ func (s *Server) throttleGroup(ctx context.Context, group ident.RaftGroupID, n i
 func (s *Server) Close() error {
 	s.mu.Lock()
 	s.closed = true
-	ids := make([]uint64, 0, len(s.pins))
-	for id := range s.pins {
-		ids = append(ids, id)
-	}
+	ids := slices.Collect(maps.Keys(s.pins))
 	s.mu.Unlock()
 	for _, id := range ids {
 		s.Unpin(id)

@@ -322,10 +322,6 @@ func TestHashesAreRemembered(t *testing.T) {
 	if n := count(); n != 1 {
 		t.Fatalf("%d reads for the chunk that grew", n)
 	}
-	s.Forget(srcDir)
-	if n := count(); n != 3 {
-		t.Fatalf("%d reads after Forget", n)
-	}
 }
 
 // Under a rate limit replies are shorter, so that none is too late.

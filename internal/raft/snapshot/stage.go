@@ -247,7 +247,7 @@ func (t *fetch) stageFile(mf *ManifestFile, buf []byte) (*stagedFile, error) {
 		if err != nil {
 			return nil, err
 		}
-		if c.whole && t.link(name, final, mf) {
+		if c.whole && t.link(name, final) {
 			return nil, t.keepComplete(final, mf)
 		}
 		plan.add(name, c.match)
@@ -402,7 +402,7 @@ func (t *fetch) hashChunks(f vfs.File, size int64, mf *ManifestFile, skip, match
 
 // link makes the staged file a hard link to name, which is identical and synced. It returns false if the file
 // system refuses links. Then the file is copied.
-func (t *fetch) link(name, final string, mf *ManifestFile) bool {
+func (t *fetch) link(name, final string) bool {
 	fs := t.r.opt.FS
 	invariant.Point("snapshot.stage.link")
 	err := vfs.RemoveIfExists(fs, final)
@@ -433,7 +433,7 @@ func (t *fetch) buildPart(p *filePlan, buf []byte) (*stagedFile, error) {
 		}
 	}
 	invariant.Point("snapshot.stage.create")
-	f, err := fs.OpenReadWrite(p.final+checkpoint.PartSuffix, vfs.CategorySnapshot)
+	f, err := fs.OpenReadWrite(p.final + checkpoint.PartSuffix)
 	if err != nil {
 		return nil, err
 	}

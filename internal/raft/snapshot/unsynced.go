@@ -26,7 +26,7 @@ func (r *Receiver) MarkUnsynced(name string) {
 	r.mu.Lock()
 	r.unsynced[name] = true
 	r.mu.Unlock()
-	f, err := r.opt.FS.Create(name+checkpoint.UnsyncedSuffix, vfs.CategorySnapshot)
+	f, err := r.opt.FS.Create(name + checkpoint.UnsyncedSuffix)
 	if err == nil {
 		err = f.Close()
 	}

@@ -172,3 +172,10 @@ func TestPreambleVersion(t *testing.T) {
 		t.Fatalf("error %v", err)
 	}
 }
+
+// queued returns the bytes in the box.
+func (o *outbox) queued() int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.bytes
+}

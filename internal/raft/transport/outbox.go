@@ -132,10 +132,3 @@ func (o *outbox) setOpen(open bool) {
 		o.queue, o.bytes, o.popped = nil, 0, 0
 	}
 }
-
-// queued returns the bytes in the box.
-func (o *outbox) queued() int {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.bytes
-}

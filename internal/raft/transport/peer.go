@@ -59,9 +59,8 @@ type peer struct {
 }
 
 type peerStats struct {
-	framesSent, framesReceived, dropped    atomic.Uint64
+	framesSent, dropped                    atomic.Uint64
 	messagesSent, bytesSent, bytesReceived atomic.Uint64
-	connects                               atomic.Uint64
 }
 
 // outStream is an accepted stream to the peer.
@@ -230,7 +229,6 @@ func (p *peer) setOut(c Class, s *outStream) bool {
 		p.refusedLast = false
 		p.tried = true
 		p.certificate = nil
-		p.stats.connects.Add(1)
 	}
 	p.signal()
 	p.updateUp()
@@ -370,9 +368,7 @@ func (p *peer) notify(event func(Handler)) {
 		return
 	}
 	p.notifying = true
-	p.t.callbacks.Add(1)
-	go func() {
-		defer p.t.callbacks.Done()
+	p.t.callbacks.Go(func() {
 		for {
 			p.mu.Lock()
 			if len(p.events) == 0 {
@@ -385,7 +381,7 @@ func (p *peer) notify(event func(Handler)) {
 			p.mu.Unlock()
 			next(p.t.opt.Handler)
 		}
-	}()
+	})
 }
 
 func (p *peer) isUp() bool {
@@ -424,25 +420,20 @@ func (p *peer) status() PeerStatus {
 		oneWay = time.Since(out.opened)
 	}
 	return PeerStatus{
-		OneWay:         oneWay,
-		Node:           p.node,
-		Addrs:          slices.Clone(p.addrs),
-		Up:             p.up,
-		TLS:            p.tls,
-		Out:            p.out[Control] != nil,
-		In:             p.in[Control] != nil && p.in[Control].live,
-		Info:           p.info,
-		Refusal:        p.refusal,
-		LastError:      p.lastError,
-		RefusedLast:    p.refusedLast,
-		Certificate:    p.certificate,
-		QueuedBytes:    p.boxes[Control].queued() + p.boxes[Append].queued(),
-		FramesSent:     p.stats.framesSent.Load(),
-		FramesReceived: p.stats.framesReceived.Load(),
-		FramesDropped:  p.stats.dropped.Load(),
-		MessagesSent:   p.stats.messagesSent.Load(),
-		BytesSent:      p.stats.bytesSent.Load(),
-		BytesReceived:  p.stats.bytesReceived.Load(),
-		Connects:       p.stats.connects.Load(),
+		OneWay:        oneWay,
+		Node:          p.node,
+		Addrs:         slices.Clone(p.addrs),
+		Up:            p.up,
+		TLS:           p.tls,
+		Info:          p.info,
+		Refusal:       p.refusal,
+		LastError:     p.lastError,
+		RefusedLast:   p.refusedLast,
+		Certificate:   p.certificate,
+		FramesSent:    p.stats.framesSent.Load(),
+		FramesDropped: p.stats.dropped.Load(),
+		MessagesSent:  p.stats.messagesSent.Load(),
+		BytesSent:     p.stats.bytesSent.Load(),
+		BytesReceived: p.stats.bytesReceived.Load(),
 	}
 }

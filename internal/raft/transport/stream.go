@@ -203,7 +203,6 @@ func (t *Transport) deliver(src io.Reader, a *admission) {
 			t.logMalformed(a, err)
 			return
 		}
-		st.framesReceived.Add(1)
 		st.bytesReceived.Add(uint64(frameHeader + len(frame)))
 		t.opt.Handler.Frame(a.in.info, a.class, frame)
 	}

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"crypto/tls"
@@ -174,9 +175,7 @@ func (t *Transport) acceptTLS(raw net.Conn) (*secured, error) {
 		err = fmt.Errorf("TLS: %s", text)
 	}
 	_, failed := c.Write(verdict)
-	if err == nil {
-		err = failed
-	}
+	err = cmp.Or(err, failed)
 	if err != nil {
 		_ = c.CloseWrite() // so that the other end receives the reason
 		t.secured.remove(c)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -199,12 +200,8 @@ func New(opt Options) (*Transport, error) {
 	if opt.Node <= 0 || opt.Listen == nil || opt.Handler == nil {
 		return nil, errors.New("transport: node id, listener and handler are needed")
 	}
-	if opt.MaxQueueBytes == 0 {
-		opt.MaxQueueBytes = 64 << 20
-	}
-	if opt.Logger == nil {
-		opt.Logger = slog.Default()
-	}
+	opt.MaxQueueBytes = cmp.Or(opt.MaxQueueBytes, 64<<20)
+	opt.Logger = cmp.Or(opt.Logger, slog.Default())
 	if opt.Dial == nil {
 		opt.Dial = dialTCP
 	}
@@ -313,11 +310,11 @@ type PeerStatus struct {
 	Node ident.NodeID
 	// Addrs are the addresses dialed in turn, the configured one first.
 	Addrs []string
-	// Up is set between PeerUp and PeerDown. Out and In are the states of the Control streams to and from the peer.
-	Up, Out, In bool
-	// TLS reports whether Out is encrypted, or was when it was open last.
+	// Up is set between PeerUp and PeerDown.
+	Up bool
+	// TLS reports whether the Control stream to the peer is encrypted, or was when it was open last.
 	TLS bool
-	// OneWay is how long Out has been open while In is not. 0 means that this is not the case.
+	// OneWay is how long that stream has been open while the one from the peer is not, or 0.
 	OneWay time.Duration
 	// Info is from the peer's last accepted Hello.
 	Info PeerInfo
@@ -329,10 +326,9 @@ type PeerStatus struct {
 	RefusedLast bool
 	// Certificate is the cause if the last attempt to connect failed because of a certificate; otherwise nil.
 	Certificate *CertificateError
-	// QueuedBytes wait to be sent. The other counters count since the start.
-	QueuedBytes                                      int
-	FramesSent, FramesReceived, FramesDropped        uint64
-	MessagesSent, BytesSent, BytesReceived, Connects uint64
+	// The counters count since the start.
+	FramesSent, FramesDropped              uint64
+	MessagesSent, BytesSent, BytesReceived uint64
 }
 
 // Peers returns the state of every peer, by node id.
@@ -349,11 +345,7 @@ func (t *Transport) Peers() []PeerStatus {
 func (t *Transport) all() []*peer {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	ps := make([]*peer, 0, len(t.peers))
-	for _, p := range t.peers {
-		ps = append(ps, p)
-	}
-	return ps
+	return slices.AppendSeq(make([]*peer, 0, len(t.peers)), maps.Values(t.peers))
 }
 
 // Close ends every connection, calls PeerDown for each connected peer, and returns when no method of the Handler runs

@@ -2,6 +2,7 @@ package certs
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -235,8 +236,6 @@ func (c *CAs) valid() (from, until time.Time) {
 			signer = ca
 		}
 	}
-	if signer == nil {
-		signer = last
-	}
+	signer = cmp.Or(signer, last)
 	return signer.NotBefore, signer.NotAfter
 }

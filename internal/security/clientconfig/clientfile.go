@@ -167,9 +167,7 @@ func (r *reader) readLogin() error {
 	if mechanism == "" {
 		mechanism = mechanismOfModule[l.module]
 	}
-	if mechanism == "" {
-		mechanism = ScramSHA512
-	}
+	mechanism = cmp.Or(mechanism, ScramSHA512)
 	if !slices.Contains(mechanisms, mechanism) {
 		return r.errorf(name, "", "%s: want one of %s", mechanism, strings.Join(mechanisms, ", "))
 	}

@@ -323,8 +323,7 @@ func digest(r *http.Request, src Source) (any, error) {
 func snapshots(r *http.Request, src Source) (any, error) {
 	out := api.CheckpointList{Checkpoints: src.Checkpoints(), ObjectStore: src.ObjectStore()}
 	if r.URL.Query().Get("archived") != "false" {
-		a := src.Backups(r.Context())
-		out.Backups = &a
+		out.Backups = new(src.Backups(r.Context()))
 	}
 	return out, nil
 }

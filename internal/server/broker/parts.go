@@ -98,7 +98,7 @@ func (s *session) makeHost() error {
 		DiskReserve: s.disk.Reserve(), DiskFull: s.disk.Refuse(s.rlog), RefusesRecords: s.disk.StaysFull,
 		ShortOfSpace: s.disk.Short,
 		MinReplicas:  s.minReplicas,
-		Archive: func(ctx context.Context, g ident.RaftGroupID, size int64) (snapshot.ChunkSource, error) {
+		OpenBackup: func(ctx context.Context, g ident.RaftGroupID, size int64) (snapshot.ChunkSource, error) {
 			return s.backup.Chunks(ctx, g, size)
 		},
 		Succession: s.succession,

@@ -307,7 +307,7 @@ func flip(t *testing.T, fs vfs.FS, name string, text []byte) {
 		}
 	}
 	b[at] ^= 1
-	if err := vfs.WriteFileSync(fs, name, b, vfs.CategorySnapshot); err != nil {
+	if err := vfs.WriteFileSync(fs, name, b); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -429,7 +429,7 @@ func flipLastByte(t *testing.T, fs vfs.FS, dir string) {
 		if name != segment.FileName(0) {
 			continue
 		}
-		f, err := fs.OpenReadWrite(full, vfs.CategorySegment)
+		f, err := fs.OpenReadWrite(full)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -394,8 +394,8 @@ func TestHelloIsKeptBeforeItCounts(t *testing.T) {
 // slowSyncs delays each sync of log data.
 type slowSyncs struct{ vfs.FS }
 
-func (fs slowSyncs) OpenReadWrite(name string, cat vfs.WriteCategory) (vfs.File, error) {
-	f, err := fs.FS.OpenReadWrite(name, cat)
+func (fs slowSyncs) OpenReadWrite(name string) (vfs.File, error) {
+	f, err := fs.FS.OpenReadWrite(name)
 	if err != nil {
 		return nil, err
 	}

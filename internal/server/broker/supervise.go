@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -60,9 +61,7 @@ const stopTimeout = 8 * time.Second
 // newBroker makes the parts that outlive sessions.
 func newBroker(opt Options) (*Broker, error) {
 	b := &Broker{opt: opt, log: opt.Log, fs: opt.FS, done: make(chan struct{}), reg: prometheus.NewRegistry()}
-	if b.fs == nil {
-		b.fs = vfs.Default
-	}
+	b.fs = cmp.Or(b.fs, vfs.Default)
 	if b.opt.Wall == nil {
 		b.opt.Wall = time.Now
 	}
@@ -89,9 +88,7 @@ func (b *Broker) supervise(ctx context.Context, s *session) {
 			}
 		} else {
 			cerr := s.dataDir.Close()
-			if err == nil {
-				err = cerr
-			}
+			err = cmp.Or(err, cerr)
 		}
 		if ctx.Err() == nil {
 			b.err = err

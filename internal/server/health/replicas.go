@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -23,9 +24,7 @@ func (a *affected) add(group string, node int32, reason string) {
 		a.nodes = append(a.nodes, node)
 		slices.Sort(a.nodes)
 	}
-	if a.reason == "" {
-		a.reason = reason
-	}
+	a.reason = cmp.Or(a.reason, reason)
 }
 
 // replicaProblems reports partitions that serve, but not with all their replicas.

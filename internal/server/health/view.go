@@ -137,8 +137,7 @@ func (v *View) addProgress() {
 	for _, l := range v.leaders {
 		for _, f := range l.Followers {
 			if i, ok := at[f.ReplicaID]; ok {
-				p := progressNow(l, &v.Replicas[i], f.Progress)
-				v.Replicas[i].Progress = &p
+				v.Replicas[i].Progress = new(progressNow(l, &v.Replicas[i], f.Progress))
 				continue
 			}
 			if !slices.Contains(v.Missing, f.Node) {

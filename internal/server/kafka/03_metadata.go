@@ -142,8 +142,7 @@ func (m *metadataAnswer) asked(req *kmsg.MetadataRequestTopic) kmsg.MetadataResp
 	wt.ErrorCode = m.h.code(m.req.Key(), err)
 	wt.Topic, wt.TopicID = req.Topic, req.TopicID
 	if wt.Topic == nil && m.req.Version < 12 {
-		none := "" // not nullable yet
-		wt.Topic = &none
+		wt.Topic = new("") // not nullable yet
 	}
 	wt.Partitions = []kmsg.MetadataResponseTopicPartition{}
 	return wt

@@ -41,7 +41,7 @@ func describeClientQuotas(
 		var e kmsg.DescribeClientQuotasResponseEntry
 		for _, kind := range slices.Sorted(maps.Keys(q.Entity)) {
 			e.Entity = append(e.Entity,
-				kmsg.DescribeClientQuotasResponseEntryEntity{Type: kind, Name: entityName(q.Entity[kind])})
+				kmsg.DescribeClientQuotasResponseEntryEntity{Type: kind, Name: orNil(q.Entity[kind])})
 		}
 		for _, name := range slices.Sorted(maps.Keys(q.Limits)) {
 			e.Values = append(e.Values, kmsg.DescribeClientQuotasResponseEntryValue{Key: name, Value: q.Limits[name]})
@@ -49,14 +49,6 @@ func describeClientQuotas(
 		resp.Entries = append(resp.Entries, e)
 	}
 	return resp
-}
-
-// entityName returns a name as Kafka sends it: null for the default.
-func entityName(name string) *string {
-	if name == "" {
-		return nil
-	}
-	return &name
 }
 
 func checkQuotaFilter(req *kmsg.DescribeClientQuotasRequest) error {

@@ -79,8 +79,7 @@ func (h *securityRequests) userChanged(ctx context.Context, by *acl.Client, name
 	if len(silent) == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("nodes %v did not answer; the user's connections there may still be open", silent)
-	return &text
+	return new(fmt.Sprintf("nodes %v did not answer; the user's connections there may still be open", silent))
 }
 
 // alterUsers submits a change of users, if the request's sender may change them.

@@ -14,7 +14,7 @@
 // Where to look:
 //
 //	api.go            the served APIs with their versions and rights
-//	requests.go       the parts that each group of requests may use
+//	requests.go       the parts that each kind of request may use
 //	NN_name.go        the handler of API key NN
 //	backend.go        the node, as this package sees it
 //	rights.go         the rights of clients
@@ -41,7 +41,7 @@
 //   - R3: A node that cannot serve the client names the leader in place of an error, unless the client's leader epoch
 //     is old. After an error, some clients stay with the follower, and others reset their position.
 //   - R4: A follower serves only while it has a leader, and unless its last ReadIndex took more than 5 s. It sends one
-//     every 3 s while clients read and its group is not idle.
+//     every 3 s while clients read and its Raft group is not idle.
 //   - R5: A replica confirms an offset above its high watermark by ReadIndex, before it compares epochs. The leader
 //     confirms the end of its own epoch, too: a follower may have applied an entry before it.
 //   - R6: While clients read from a follower, it applies at once, and the leader sends it each commit index at once if

@@ -51,12 +51,10 @@ var errorTable = []struct {
 
 // lookupError returns Kafka's error for err; nil if there is none.
 func lookupError(err error) *kerr.Error {
-	var k *kerr.Error
-	if errors.As(err, &k) {
+	if k, ok := errors.AsType[*kerr.Error](err); ok {
 		return k
 	}
-	var m *metadata.Error
-	if errors.As(err, &m) {
+	if m, ok := errors.AsType[*metadata.Error](err); ok {
 		if known := kerrOf(m.Code); known != nil {
 			return known
 		}
@@ -142,12 +140,10 @@ func message(err error) *string {
 	if k := lookupError(err); k != nil && k.Error() == err.Error() {
 		return nil
 	}
-	var m *metadata.Error
-	if errors.As(err, &m) && m.Message != "" {
+	if m, ok := errors.AsType[*metadata.Error](err); ok && m.Message != "" {
 		return &m.Message
 	}
-	text := err.Error()
-	return &text
+	return new(err.Error())
 }
 
 // textOf returns the text of an error for a client that needs one, even if it adds nothing to the code.
@@ -173,8 +169,7 @@ func (e *recordError) Unwrap() error { return kerr.InvalidRecord }
 
 // invalidRecords returns the offsets in a recordError; nil for other errors.
 func invalidRecords(err error) []int32 {
-	var e *recordError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*recordError](err); ok {
 		return e.offsets
 	}
 	return nil

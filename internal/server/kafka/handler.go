@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/netip"
@@ -57,9 +58,7 @@ func NewHandler(opt Options) *Handler {
 	if wall == nil {
 		wall = time.Now
 	}
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
+	log = cmp.Or(log, slog.New(slog.DiscardHandler))
 	cluster, config := waitingCluster{opt.Cluster}, opt.Cluster.Config()
 
 	rights := &access{cluster, opt.Audit}

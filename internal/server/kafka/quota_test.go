@@ -38,7 +38,7 @@ func quotaOf(limit string, value float64, entity ...string) *kmsg.AlterClientQuo
 	e := kmsg.AlterClientQuotasRequestEntry{Ops: []kmsg.AlterClientQuotasRequestEntryOp{{Key: limit, Value: value}}}
 	for i := 0; i < len(entity); i += 2 {
 		e.Entity = append(e.Entity,
-			kmsg.AlterClientQuotasRequestEntryEntity{Type: entity[i], Name: entityName(entity[i+1])})
+			kmsg.AlterClientQuotasRequestEntryEntity{Type: entity[i], Name: orNil(entity[i+1])})
 	}
 	req := kmsg.NewPtrAlterClientQuotasRequest()
 	req.Entries = append(req.Entries, e)

@@ -196,8 +196,7 @@ func (v *View) judge(briefs map[int32]briefAnswer) api.Overview {
 		case a.err != nil:
 			answers[i].Err = a.err
 		case a.brief != nil: // else the node was added a moment ago
-			st := a.brief.complete(names)
-			answers[i].State = &st
+			answers[i].State = new(a.brief.complete(names))
 		}
 	}
 	h := health.Look(&cl, answers)

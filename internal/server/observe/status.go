@@ -310,7 +310,7 @@ func (v *View) Digest(topic string, partition int32, from, to int64) (api.Digest
 	if err != nil {
 		return api.Digest{}, err
 	}
-	return api.Digest{From: d.From, To: d.To, Records: d.Records, Batches: d.Batches, SHA256: d.SHA256}, nil
+	return d, nil
 }
 
 // oldestTxn returns the transaction that holds the last stable offset of a partition that this node leads.
@@ -327,11 +327,9 @@ func oldestTxn(p *partition.Partition) *api.OpenTransaction {
 		ProducerEpoch: t.Epoch,
 		FirstOffset:   t.FirstOffset,
 		Seconds:       t.Age.Seconds(),
-		Coordinator:   txnCoordinatorName(t.Shard),
+		Coordinator:   fmt.Sprintf("%s-%d", metadata.TxnTopic, t.Shard),
 	}
 }
-
-func txnCoordinatorName(shard int32) string { return fmt.Sprintf("%s-%d", metadata.TxnTopic, shard) }
 
 // PendingGroups implements admin.Source.
 func (v *View) PendingGroups(producer int64) []string {

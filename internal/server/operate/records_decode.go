@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"unicode/utf8"
@@ -93,9 +94,7 @@ func (d *Decoder) textOf(ctx context.Context, part int, b []byte) ([]byte, *sche
 	if len(b) == longBytes && schemaclient.HasCode(err, schemaclient.CodeNoSchema) || ctx.Err() != nil {
 		return b, nil, noObstacle
 	}
-	if d.doubt == nil {
-		d.doubt = err
-	}
+	d.doubt = cmp.Or(d.doubt, err)
 	return b, nil, undecodable
 }
 

@@ -66,8 +66,7 @@ func transactionOf(t *kadm.DescribedTransaction) Transaction {
 		out.State = state
 	}
 	if t.StartTimestamp >= 0 {
-		since := time.UnixMilli(t.StartTimestamp).UTC()
-		out.Since = &since
+		out.Since = new(time.UnixMilli(t.StartTimestamp).UTC())
 	}
 	for _, topic := range t.Topics.IntoList() {
 		for _, p := range topic.Partitions {
@@ -150,8 +149,7 @@ func (c *Cluster) Transaction(ctx context.Context, id string) (*Transaction, err
 	if err := cmp.Or(err, found.Err); err != nil {
 		return nil, fmt.Errorf("transactional id %s: %w", id, err)
 	}
-	t := transactionOf(&found)
-	return &t, nil
+	return new(transactionOf(&found)), nil
 }
 
 // Participant is a partition or a consumer group in which a transaction has not ended.

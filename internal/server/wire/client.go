@@ -21,9 +21,6 @@ func (r *Request) Client() *acl.Client {
 // SetClient sets the sender of a request that did not arrive on a connection.
 func (r *Request) SetClient(c *acl.Client) { r.client = c }
 
-// Client returns the current identity of the client. Use Request.Client to decide about a request.
-func (c *Conn) Client() *acl.Client { return c.client.Load() }
-
 // isLocal reports whether a connection comes through a socket in the file system.
 func isLocal(nc net.Conn) bool {
 	_, ok := nc.LocalAddr().(*net.UnixAddr)

@@ -16,6 +16,7 @@ import (
 
 	"chronik/internal/base/bytepool"
 	"chronik/internal/base/invariant"
+	"chronik/internal/base/vfs"
 	"chronik/internal/security/acl"
 )
 
@@ -310,7 +311,7 @@ func (c *Conn) write(g *gather) error {
 		if err != nil {
 			return err
 		}
-		parts = skip(parts, n)
+		parts = vfs.Skip(parts, n)
 		left -= n
 	}
 	return nil

@@ -260,15 +260,3 @@ func (g *gather) send(to net.Conn, parts [][]byte, n int) (int, error) {
 	written, err := g.piece.WriteTo(to)
 	return int(written), err
 }
-
-// skip removes n bytes from the front of parts.
-func skip(parts [][]byte, n int) [][]byte {
-	for len(parts) > 0 && n >= len(parts[0]) {
-		n -= len(parts[0])
-		parts = parts[1:]
-	}
-	if n > 0 {
-		parts[0] = parts[0][n:]
-	}
-	return parts
-}

@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"chronik/internal/base/bytepool"
+	"chronik/internal/base/vfs"
 )
 
 // drawFetch draws a response with everything that a Fetch response can carry.
@@ -122,7 +123,7 @@ func TestGatherSends(t *testing.T) {
 			if n == 0 {
 				rt.Fatalf("nothing is taken: %v", err)
 			}
-			parts = skip(parts, n)
+			parts = vfs.Skip(parts, n)
 			left -= n
 		}
 		if !bytes.Equal(d.got.Bytes(), want) || d.most > 30_000 {

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"maps"
 	"net/netip"
 	"sync"
 	"time"
@@ -79,9 +80,5 @@ func (s *Server) InsecureClients(now time.Time) map[InsecureClient]time.Time {
 	}
 	s.insecureClients.mu.Lock()
 	defer s.insecureClients.mu.Unlock()
-	all := make(map[InsecureClient]time.Time, len(s.insecureClients.last))
-	for v, at := range s.insecureClients.last {
-		all[v] = at
-	}
-	return all
+	return maps.Clone(s.insecureClients.last)
 }

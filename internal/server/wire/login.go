@@ -174,8 +174,7 @@ func (c *Conn) loggedIn(by Login, as *acl.Client) (rest time.Duration, err error
 
 // loginFailed lets the client wait, and ends the connection after the answer. It blocks only this connection.
 func (c *Conn) loginFailed(err error) {
-	var failed *LoginError
-	if errors.As(err, &failed) && failed.Delay > 0 {
+	if failed, ok := errors.AsType[*LoginError](err); ok && failed.Delay > 0 {
 		c.srv.pendingLogins.extend(c, failed.Delay) // the wait does not count
 		wait := time.NewTimer(failed.Delay)
 		defer wait.Stop()

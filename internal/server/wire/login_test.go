@@ -478,3 +478,6 @@ func (s *pendingLogins) count() int {
 	defer s.mu.Unlock()
 	return len(s.of)
 }
+
+// Client returns the current identity of the client. Use Request.Client to decide about a request.
+func (c *Conn) Client() *acl.Client { return c.client.Load() }

@@ -63,11 +63,11 @@ type cleaning struct {
 	number    int32
 	options   partition.CompactOptions
 	dirty     partition.Dirty
-	// looked is the time of the last look, and quiet the time of the first one that found the present end of the log.
-	looked, quiet time.Time
-	overdue       bool
-	minRatio      float64
-	held          bool // after a restore or recovery: only an administrator starts a pass
+	// quiet is the time of the first look that found the present end of the log.
+	quiet    time.Time
+	overdue  bool
+	minRatio float64
+	held     bool // after a restore or recovery: only an administrator starts a pass
 
 	asked    bool      // by an administrator, for the next pass
 	granted  bool      // the running pass is the one that was asked for
@@ -212,7 +212,6 @@ func (c *Cleaner) update(
 	part.number = mp.Partition
 	part.options = o
 	part.dirty = dirty
-	part.looked = now
 	part.minRatio = set.MinDirtyRatio
 	part.overdue = !dirty.Oldest.IsZero() && now.Sub(dirty.Oldest) > milliseconds(set.MaxCompactionLagMs)
 	seal := part.shouldSeal(set, now, c.opt.Config.Log.Cleaner.Backoff)

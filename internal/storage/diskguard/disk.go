@@ -219,7 +219,7 @@ func (d *Disk) Look() {
 // incomplete file is removed. The caller holds d.mu.
 func (d *Disk) make(b *ballast) {
 	name := path.Join(d.dir, b.name)
-	f, err := d.fs.OpenReadWrite(name, vfs.CategoryNode)
+	f, err := d.fs.OpenReadWrite(name)
 	if err == nil {
 		err = errors.Join(f.Preallocate(0, int64(b.bytes)), f.Close())
 		if err != nil {

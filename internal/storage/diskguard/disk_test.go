@@ -114,7 +114,7 @@ func TestBallastWithoutRoomIsNone(t *testing.T) {
 		t.Errorf("has it: %v, its file: %v", d.hasBallast(), err)
 	}
 	// A crash between the creation of the file and the allocation of its blocks leaves the file.
-	f, err := mem.Create("/data/"+ballastName, vfs.CategoryNode)
+	f, err := mem.Create("/data/" + ballastName)
 	if err == nil {
 		err = f.Close()
 	}

@@ -45,7 +45,6 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 		"partition in %s: an entry that replaces segments came with others", s.dir)
 	outcomes := make([]outcome, len(entries))
 	results := make([]raftgroup.Result, len(entries))
-	var add tally
 	start := s.log.StartOffset()
 	places := s.placesOf(entries)
 	var err error
@@ -56,7 +55,7 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 		if len(places) > 0 && places[0].Index == entries[k].Index {
 			place, places = &places[0], places[1:]
 		}
-		if err = s.applyEntry(&entries[k], place, o, &start, &add); err != nil {
+		if err = s.applyEntry(&entries[k], place, o, &start); err != nil {
 			err = fmt.Errorf("entry %d: %w", entries[k].Index, err)
 			break
 		}
@@ -81,7 +80,6 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 		return nil, err
 	}
 	s.producers.commit(s.maxTime)
-	s.count(&add)
 	if n := len(entries); n > 0 {
 		s.index = entries[n-1].Index
 	}
@@ -89,22 +87,8 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 	return results, nil
 }
 
-// tally counts the entries of one Apply.
-type tally struct{ batches, records, bytes, duplicates, outOfOrder, staleEpoch uint64 }
-
-func (s *StateMachine) count(t *tally) {
-	s.stats.batches.Add(t.batches)
-	s.stats.records.Add(t.records)
-	s.stats.bytes.Add(t.bytes)
-	s.stats.duplicates.Add(t.duplicates)
-	s.stats.outOfOrder.Add(t.outOfOrder)
-	s.stats.staleEpoch.Add(t.staleEpoch)
-}
-
 // applyEntry applies one entry to the staged state. start is the log start as of the entry.
-func (s *StateMachine) applyEntry(
-	e *raftgroup.Entry, place *raftlog.Place, o *outcome, start *int64, add *tally,
-) error {
+func (s *StateMachine) applyEntry(e *raftgroup.Entry, place *raftlog.Place, o *outcome, start *int64) error {
 	d, err := decodeEntry(e.Data)
 	if err != nil {
 		return err
@@ -120,10 +104,10 @@ func (s *StateMachine) applyEntry(
 			return err
 		}
 		b.placed = blocksOf(place, e.Data, b.bytes)
-		return s.applyBatch(b, epochOf(e.Term), o, add)
+		return s.applyBatch(b, epochOf(e.Term), o)
 	case KindMarkers:
 		// also if the disk is crowded: without markers, no partition's last stable offset moves (rule T17)
-		return s.applyMarkers(d.payload, epochOf(e.Term), add)
+		return s.applyMarkers(d.payload, epochOf(e.Term))
 	case KindConfig:
 		cfg, err := decodeConfig(d.payload)
 		if err != nil {
@@ -164,13 +148,13 @@ func (s *StateMachine) applyEntry(
 		s.applyLogStart(offset, o, start)
 		return nil
 	case KindMirrored:
-		return s.applyMirrored(e, place, o, start, add)
+		return s.applyMirrored(e, place, o, start)
 	case KindMirror:
-		return s.applyMirrorChange(d.payload, epochOf(e.Term), o, add)
+		return s.applyMirrorChange(d.payload, epochOf(e.Term), o)
 	case KindOffloaded:
 		return s.applyOffloaded(d.payload, o)
 	case KindBegun:
-		return s.applyBegun(d.payload, epochOf(e.Term), o, start, add)
+		return s.applyBegun(d.payload, epochOf(e.Term), o, start)
 	default:
 		return fmt.Errorf("%w: entry of kind %d: %w", ErrCorrupt, d.kind, codec.ErrNewer)
 	}
@@ -190,7 +174,7 @@ func (s *StateMachine) applyLogStart(offset int64, o *outcome, start *int64) {
 // applyBatch appends a batch, unless its producer's transaction or sequence forbids it. The
 // leader checked the batch before the proposal, and the raftlog its checksum (Checksum). If the bytes are not a valid
 // batch now, they are damaged, and a replica must not skip a damaged entry by itself.
-func (s *StateMachine) applyBatch(b entryBatch, epoch int32, o *outcome, add *tally) error {
+func (s *StateMachine) applyBatch(b entryBatch, epoch int32, o *outcome) error {
 	h, err := record.Header(b.bytes)
 	if err == nil && h.Size() != len(b.bytes) {
 		err = fmt.Errorf("%w: a batch of %d bytes", record.ErrCorrupt, h.Size())
@@ -208,14 +192,8 @@ func (s *StateMachine) applyBatch(b entryBatch, epoch int32, o *outcome, add *ta
 	}
 	if err != nil {
 		o.err = err
-		switch {
-		case errors.Is(err, ErrDuplicateSequence):
+		if errors.Is(err, ErrDuplicateSequence) {
 			o.baseOffset = dup.baseOffset
-			add.duplicates++
-		case errors.Is(err, ErrOutOfOrderSequence):
-			add.outOfOrder++
-		case errors.Is(err, ErrInvalidProducerEpoch):
-			add.staleEpoch++
 		}
 		return nil
 	}
@@ -223,7 +201,7 @@ func (s *StateMachine) applyBatch(b entryBatch, epoch int32, o *outcome, add *ta
 	if o.baseOffset, err = s.log.StagePlaced(b.bytes, epoch, s.lastStable(), b.placed); err != nil {
 		return raftgroup.ErrMisplaced
 	}
-	s.staged(h, o.baseOffset, epoch, add)
+	s.epochs = s.epochs.assign(epoch, o.baseOffset)
 	if idempotent {
 		s.producers.add(h, b.of, o.baseOffset, s.maxTime)
 		s.arrivals.remove(h.ProducerID())
@@ -246,20 +224,20 @@ func (s *StateMachine) admitBatch(h record.Batch, b entryBatch) (batchRef, error
 	return s.producers.check(h, b.of, b.resumed, s.maxTime)
 }
 
-func (s *StateMachine) applyMarkers(payload []byte, epoch int32, add *tally) error {
+func (s *StateMachine) applyMarkers(payload []byte, epoch int32) error {
 	date, ms, err := decodeMarkers(payload)
 	if err != nil {
 		return err
 	}
 	for _, m := range ms {
-		s.applyMarker(m, date, epoch, add)
+		s.applyMarker(m, date, epoch)
 	}
 	return nil
 }
 
 // applyMarker ends a transaction. It has no effect if the transaction has ended before (rule T6), or is one of a
 // mirror's source.
-func (s *StateMachine) applyMarker(m txnmarker.Marker, date int64, epoch int32, add *tally) {
+func (s *StateMachine) applyMarker(m txnmarker.Marker, date int64, epoch int32) {
 	p := s.producers.get(m.ProducerID, s.maxTime)
 	txn := p.transactions()
 	if !m.After(txn.ended) || txn.open.After(m.Number) || txn.open == ofSource {
@@ -273,7 +251,7 @@ func (s *StateMachine) applyMarker(m txnmarker.Marker, date int64, epoch int32, 
 		s.stageMarker(record.Marker{
 			ProducerID: m.ProducerID, Epoch: m.Epoch, Commit: commit, Coordinator: m.Coordinator, Timestamp: date,
 			First: txn.first, // of this state, not of the leader's when it proposed (rule T11)
-		}, epoch, add)
+		}, epoch)
 	}
 	s.producers.change(m.ProducerID, p.end(m, s.maxTime))
 	s.arrivals.remove(m.ProducerID)
@@ -282,17 +260,10 @@ func (s *StateMachine) applyMarker(m txnmarker.Marker, date int64, epoch int32, 
 }
 
 // stageMarker appends the control batch of m.
-func (s *StateMachine) stageMarker(m record.Marker, epoch int32, add *tally) {
+func (s *StateMachine) stageMarker(m record.Marker, epoch int32) {
 	b := record.EndMarker(m)
-	h, err := record.Header(b)
+	_, err := record.Header(b)
 	invariant.Check(err == nil, "marker %+v: %v", m, err)
-	s.staged(h, s.log.Stage(b, epoch, s.lastStable()), epoch, add)
-}
-
-// staged notes a batch that was appended at the offset base.
-func (s *StateMachine) staged(h record.Batch, base int64, epoch int32, add *tally) {
+	base := s.log.Stage(b, epoch, s.lastStable())
 	s.epochs = s.epochs.assign(epoch, base)
-	add.batches++
-	add.records += uint64(h.NumRecords())
-	add.bytes += uint64(h.Size())
 }

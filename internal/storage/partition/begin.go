@@ -110,7 +110,7 @@ func decodeBegun(payload []byte) (date int64, st *state, err error) {
 }
 
 // applyBegun takes over the state of another partition, and aborts its open transactions. Nothing is staged.
-func (s *StateMachine) applyBegun(payload []byte, term int32, o *outcome, start *int64, add *tally) error {
+func (s *StateMachine) applyBegun(payload []byte, term int32, o *outcome, start *int64) error {
 	date, st, err := decodeBegun(payload)
 	switch {
 	case err != nil:
@@ -131,7 +131,7 @@ func (s *StateMachine) applyBegun(payload []byte, term int32, o *outcome, start 
 		p, _ := st.producers.Get(id)
 		s.producers.change(id, p)
 	}
-	s.abortSourceTransactions(date, term, add)
+	s.abortSourceTransactions(date, term)
 	return nil
 }
 

@@ -149,11 +149,11 @@ type fullDisk struct {
 	full bool
 }
 
-func (d *fullDisk) OpenReadWrite(name string, c vfs.WriteCategory) (vfs.File, error) {
+func (d *fullDisk) OpenReadWrite(name string) (vfs.File, error) {
 	if d.full {
 		return nil, syscall.ENOSPC
 	}
-	return d.FS.OpenReadWrite(name, c)
+	return d.FS.OpenReadWrite(name)
 }
 
 // openingEntry returns the first entry of a transaction.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"chronik/internal/base/vfs"
@@ -190,12 +191,7 @@ func (c *pass) cleanInputs(ctx context.Context, v *view, inputs []segment.Info) 
 }
 
 func allClean(inputs []segment.Info, to int64) bool {
-	for _, i := range inputs {
-		if i.Clean < to {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(inputs, func(i segment.Info) bool { return i.Clean < to })
 }
 
 // write writes the output for some neighbouring segments into the directory of prepared files.

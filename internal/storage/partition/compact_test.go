@@ -344,7 +344,7 @@ func TestUselessPreparedFiles(t *testing.T) {
 	useful := []string{name(0, 1, 2), name(0, 2, 1) + ".part", name(9, 2, 1), name(50, 2, 1)}
 	useless := []string{name(0, 0, 7), name(3, 2, 1), name(3, 2, 1) + ".part"}
 	for _, n := range append(useful, useless...) {
-		must(t, vfs.WriteFileSync(r.sm.fs, r.sm.fs.PathJoin(dir, n), []byte("x"), vfs.CategorySegment))
+		must(t, vfs.WriteFileSync(r.sm.fs, r.sm.fs.PathJoin(dir, n), []byte("x")))
 	}
 	takeCheckpoint(t, r.sm)
 	left, err := vfs.List(r.sm.fs, dir)

@@ -23,7 +23,7 @@ func damage(t *testing.T, src vfs.FS, from string, fs vfs.FS, dir string, files 
 		if k == 0 && at >= 0 {
 			b[at] ^= 1
 		}
-		if err := vfs.WriteFileSync(fs, dir+"/"+f.Name, b, vfs.CategoryNode); err != nil {
+		if err := vfs.WriteFileSync(fs, dir+"/"+f.Name, b); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -114,9 +114,7 @@ func hasProducer(h record.Batch) bool { return h.ProducerID() >= 0 && h.Producer
 
 // applyMirrored appends batches of the source with their offsets, and moves the log start to that of the source. Only
 // the last batch may have a place.
-func (s *StateMachine) applyMirrored(
-	e *raftgroup.Entry, place *raftlog.Place, o *outcome, start *int64, add *tally,
-) error {
+func (s *StateMachine) applyMirrored(e *raftgroup.Entry, place *raftlog.Place, o *outcome, start *int64) error {
 	m, err := decodeMirrored(e.Data[entryHeader:])
 	if err != nil {
 		return err
@@ -142,7 +140,7 @@ func (s *StateMachine) applyMirrored(
 	for i, h := range batches {
 		epoch := max(h.PartitionLeaderEpoch(), s.epochs.last(), 0) // rule M3
 		if marker, ok := h.ForeignMarker(); ok {
-			s.endSourceTransaction(marker, epoch, add)
+			s.endSourceTransaction(marker, epoch)
 			continue
 		}
 		var placed segment.Blocks
@@ -153,7 +151,7 @@ func (s *StateMachine) applyMirrored(
 		if err != nil {
 			return raftgroup.ErrMisplaced
 		}
-		s.staged(h, base, epoch, add)
+		s.epochs = s.epochs.assign(epoch, base)
 		s.noteSourceProducer(h, m.caughtUp)
 	}
 	s.applyLogStart(m.start, o, start)
@@ -207,14 +205,14 @@ func (s *StateMachine) noteSourceProducer(h record.Batch, caughtUp bool) {
 
 // endSourceTransaction appends a marker for a producer of the source, and forgets the producer: it can write here only
 // with an id of this cluster.
-func (s *StateMachine) endSourceTransaction(m record.Marker, epoch int32, add *tally) {
+func (s *StateMachine) endSourceTransaction(m record.Marker, epoch int32) {
 	m.First = s.log.StagedOffset()
 	if txn := s.producers.get(m.ProducerID, s.maxTime).transactions(); txn.isOpen() {
 		m.First = txn.first
 	} else {
 		m.Commit = true // a client would take an abort without records for that of a later transaction (rule T8)
 	}
-	s.stageMarker(m, epoch, add)
+	s.stageMarker(m, epoch)
 	s.producers.change(m.ProducerID, nil)
 	s.transactional = true
 }
@@ -242,7 +240,7 @@ func decodeMirrorChange(payload []byte) (mirrorChange, error) {
 }
 
 // applyMirrorChange begins or ends the mirror. A repeated change has no effect, and no error.
-func (s *StateMachine) applyMirrorChange(payload []byte, term int32, o *outcome, add *tally) error {
+func (s *StateMachine) applyMirrorChange(payload []byte, term int32, o *outcome) error {
 	c, err := decodeMirrorChange(payload)
 	if err != nil {
 		return err
@@ -255,16 +253,16 @@ func (s *StateMachine) applyMirrorChange(payload []byte, term int32, o *outcome,
 		o.err = fmt.Errorf("%w: at %d, not at %d", ErrMirrorEnd, end, c.end)
 	default:
 		s.origin = c.to
-		s.abortSourceTransactions(c.date, term, add)
+		s.abortSourceTransactions(c.date, term)
 	}
 	return nil
 }
 
 // abortSourceTransactions ends all open transactions, because their markers will not come any more.
-func (s *StateMachine) abortSourceTransactions(date int64, term int32, add *tally) {
+func (s *StateMachine) abortSourceTransactions(date int64, term int32) {
 	for _, id := range s.open.Values() {
 		p, ok := s.table.Get(id)
 		invariant.Check(ok, "partition in %s: producer %d has a transaction and no state", s.dir, id)
-		s.endSourceTransaction(record.Marker{ProducerID: id, Epoch: p.epoch, Timestamp: date}, term, add)
+		s.endSourceTransaction(record.Marker{ProducerID: id, Epoch: p.epoch, Timestamp: date}, term)
 	}
 }

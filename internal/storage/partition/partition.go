@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/bytepool"
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/raftgroup"
@@ -449,22 +450,13 @@ func (p *Partition) propose(ctx context.Context, kind Kind, payload []byte, w wa
 		w)
 }
 
-// Digest is a hash of stored batches, to compare replicas.
-type Digest struct {
-	From    int64  `json:"from"`
-	To      int64  `json:"to"`
-	Records int64  `json:"records"`
-	Batches int64  `json:"batches"`
-	SHA256  string `json:"sha256"`
-}
-
 // Digest hashes the batches that contain an offset in [from, to). It hashes whole batches, as
 // consumers read them, on leaders and followers. from < 0 means the log start
 // and to < 0 the high watermark; both are limited to these.
-func (p *Partition) Digest(from, to int64) (Digest, error) {
-	var d Digest
+func (p *Partition) Digest(from, to int64) (api.Digest, error) {
+	var d api.Digest
 	err := p.read(func(v *view) error {
-		d = Digest{From: max(from, v.start), To: to}
+		d = api.Digest{From: max(from, v.start), To: to}
 		if to < 0 || to > v.next {
 			d.To = v.next
 		}

@@ -296,8 +296,8 @@ func (p *peer) install(t *rapid.T, entries []raftgroup.Entry, at int) {
 		t.Fatalf("%v", err)
 	}
 	for _, f := range files {
-		if err := vfs.WriteFileSync(p.mem, p.mem.PathJoin(p.dir(), f.Name), content(t, donor.mem, donor.dir(), f),
-			vfs.CategorySegment); err != nil {
+		name := p.mem.PathJoin(p.dir(), f.Name)
+		if err := vfs.WriteFileSync(p.mem, name, content(t, donor.mem, donor.dir(), f)); err != nil {
 			t.Fatalf("%v", err)
 		}
 	}

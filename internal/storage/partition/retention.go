@@ -109,7 +109,7 @@ func beyond(
 	return start
 }
 
-// Stats has the sizes and counters of a partition. Counters begin with the process.
+// Stats has the offsets and sizes of a partition.
 type Stats struct {
 	LogStartOffset int64
 	HighWatermark  int64
@@ -119,15 +119,11 @@ type Stats struct {
 	Segments       int
 	Producers      int
 	OpenTxns       int
-
-	// Applied on this replica, including the replay after a start.
-	Batches, Records, AppendedBytes    uint64
-	Duplicates, OutOfOrder, StaleEpoch uint64
 }
 
-// Stats returns the current sizes and counters.
+// Stats returns the current offsets and sizes.
 func (p *Partition) Stats() Stats {
-	v, c := p.sm.view.Load(), &p.sm.stats
+	v := p.sm.view.Load()
 	return Stats{
 		LogStartOffset: v.start,
 		HighWatermark:  v.next,
@@ -137,11 +133,5 @@ func (p *Partition) Stats() Stats {
 		Segments:       len(v.log.Segments()),
 		Producers:      v.producers,
 		OpenTxns:       v.open,
-		Batches:        c.batches.Load(),
-		Records:        c.records.Load(),
-		AppendedBytes:  c.bytes.Load(),
-		Duplicates:     c.duplicates.Load(),
-		OutOfOrder:     c.outOfOrder.Load(),
-		StaleEpoch:     c.staleEpoch.Load(),
 	}
 }

@@ -165,7 +165,6 @@ type StateMachine struct {
 	view     atomic.Pointer[view]
 	role     atomic.Pointer[role]
 	watchers watchers
-	stats    counters
 	outputs  atomic.Int64 // of passes of compaction, and folders. Their names have this number and the term
 }
 
@@ -211,12 +210,6 @@ type role struct {
 // leaderships, a clock that is ahead looks like a cluster that was stopped for as long. The time stands
 // still between leaderships, so producers are remembered for longer, never for less.
 func (r *role) stamp(now time.Time) int64 { return r.base + now.Sub(r.since).Milliseconds() }
-
-// counters begin with the process. Only the apply goroutine increments them.
-type counters struct {
-	batches, records, bytes            atomic.Uint64
-	duplicates, outOfOrder, staleEpoch atomic.Uint64
-}
 
 // load opens the segments of st and replaces the state by them. On error the state is unchanged.
 func (s *StateMachine) load(dir string, st *state) error {

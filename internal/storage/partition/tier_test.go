@@ -341,7 +341,7 @@ func TestDamagedFileIsNotOffloaded(t *testing.T) {
 	for _, at := range []int64{7, 15, 70} { // offset, epoch, records
 		p := newTiered(t, newMemStore()).fill(9)
 		first := p.sealed()[0]
-		f, err := p.fs.OpenReadWrite("p/"+first.Name(), vfs.CategorySegment)
+		f, err := p.fs.OpenReadWrite("p/" + first.Name())
 		p.must(err)
 		_, err = f.WriteAt([]byte{0x55}, at)
 		p.must(errors.Join(err, f.Close()))

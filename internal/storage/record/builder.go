@@ -13,7 +13,6 @@ type Builder struct {
 	BaseOffset    int64
 	Transactional bool
 	Control       bool
-	LogAppendTime bool // every record has the largest of the timestamps
 
 	producer      bool
 	producerID    int64
@@ -90,9 +89,6 @@ func (b *Builder) Build() ([]byte, error) {
 		id, epoch, seq = b.producerID, b.producerEpoch, b.baseSequence
 	}
 	attr := uint16(b.Codec)
-	if b.LogAppendTime {
-		attr |= attrLogAppendTime
-	}
 	if b.Transactional {
 		attr |= attrTransactional
 	}

@@ -111,7 +111,7 @@ func TestAbortedTransactions(t *testing.T) {
 		"after a start": func(string) error { return nil },
 		"received":      o.FS.Remove, // a snapshot has no index files
 		"damaged": func(path string) error {
-			return vfs.WriteFileSync(o.FS, path, []byte(idxMagic2+" but no index"), vfs.CategorySegment)
+			return vfs.WriteFileSync(o.FS, path, []byte(idxMagic2+" but no index"))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -252,4 +252,15 @@ func TestAbortedTransactionsOfOneSegment(t *testing.T) {
 	if _, err := l.Aborted(3, 4); err != nil || o.Handles.Len() != 1 {
 		t.Errorf("%d files open, %v", o.Handles.Len(), err)
 	}
+}
+
+// Aborted returns the aborted transactions with records or markers in [from, to), in order of their first records. All
+// transactions that begin before to must have ended. Then the lookup stops at the first segment whose last stable
+// offset reaches to. This is mostly the segment of from. Errors: those of Read.
+func (l *Log) Aborted(from, to int64) (found []Aborted, err error) {
+	err = l.withList(func(list []listed) error {
+		found, err = l.aborted(list, from, to)
+		return err
+	})
+	return found, err
 }

@@ -326,12 +326,6 @@ func (l *Log) Discard() {
 	st.roll, st.jump, st.before = false, false, nil
 }
 
-// Append is Stage and Flush of one batch without a transaction.
-func (l *Log) Append(b []byte, leaderEpoch int32) (baseOffset int64, err error) {
-	baseOffset = l.Stage(b, leaderEpoch, l.NextOffset())
-	return baseOffset, l.Flush()
-}
-
 func (l *Log) write(k int) error {
 	st := &l.stage
 	p := &st.writes[k]
@@ -357,7 +351,7 @@ func (l *Log) writer(s *segment) (*refFile, error) {
 	if w := s.w.Load(); w != nil {
 		return w, nil
 	}
-	f, err := l.fs.OpenReadWrite(s.path, vfs.CategorySegment)
+	f, err := l.fs.OpenReadWrite(s.path)
 	if err != nil {
 		return nil, err
 	}

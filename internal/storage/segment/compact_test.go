@@ -132,7 +132,7 @@ func TestReplaceWithoutFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		if step.data != nil {
-			if err := vfs.WriteFileSync(fsys, path, step.data, vfs.CategorySegment); err != nil {
+			if err := vfs.WriteFileSync(fsys, path, step.data); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -141,7 +141,7 @@ func TestReplaceWithoutFile(t *testing.T) {
 			t.Errorf("%v, %v, want %v", ok, err, step.want)
 		}
 		if step.data == nil {
-			if err := vfs.WriteFileSync(fsys, path, data, vfs.CategorySegment); err != nil {
+			if err := vfs.WriteFileSync(fsys, path, data); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -48,7 +48,7 @@ func filled(t testing.TB) Options {
 
 func patch(t testing.TB, o Options, name string, at int64, data []byte) {
 	t.Helper()
-	f, err := o.FS.OpenReadWrite(o.FS.PathJoin(o.Dir, name), vfs.CategorySegment)
+	f, err := o.FS.OpenReadWrite(o.FS.PathJoin(o.Dir, name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func patch(t testing.TB, o Options, name string, at int64, data []byte) {
 func replace(t testing.TB, o Options, name string, data []byte) {
 	t.Helper()
 	path := o.FS.PathJoin(o.Dir, name)
-	if err := vfs.WriteFileSync(o.FS, path, data, vfs.CategorySegment); err != nil {
+	if err := vfs.WriteFileSync(o.FS, path, data); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -54,7 +54,7 @@ func FuzzSegment(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte, next int64) {
 		defer testkit.Bound(t, len(b))()
 		fs := vfs.NewCrashableMem()
-		if err := vfs.WriteFileSync(fs, FileName(0), b, vfs.CategorySegment); err != nil {
+		if err := vfs.WriteFileSync(fs, FileName(0), b); err != nil {
 			t.Fatal(err)
 		}
 		if err := Dump(fs, FileName(0), io.Discard); err != nil && !errors.Is(err, ErrCorrupt) {

@@ -49,8 +49,7 @@ func NewHandles(limit int) *Handles {
 	if limit <= 0 {
 		limit = defaultHandles
 	}
-	c := &Handles{max: limit, open: make(map[*segment]*handle), writeBack: make(chan struct{}, writeBackSlots)}
-	return c
+	return &Handles{max: limit, open: make(map[*segment]*handle), writeBack: make(chan struct{}, writeBackSlots)}
 }
 
 // Len is how many files are cached.

@@ -99,3 +99,9 @@ func closeLog(t *testing.T, l *Log) {
 func memOptions() Options {
 	return Options{FS: vfs.NewCrashableMem(), Dir: "d"}
 }
+
+// Append is Stage and Flush of one batch without a transaction.
+func (l *Log) Append(b []byte, leaderEpoch int32) (baseOffset int64, err error) {
+	baseOffset = l.Stage(b, leaderEpoch, l.NextOffset())
+	return baseOffset, l.Flush()
+}

@@ -161,7 +161,7 @@ func readIndexFile(fs vfs.FS, path string, base int64) (savedIndex, error) {
 // writeIndexFile replaces a segment's index file. It is not synced: after a crash,
 // its CRC shows whether it can be used.
 func writeIndexFile(fs vfs.FS, path string, base int64, p *published) error {
-	f, err := fs.Create(path+tmpSuffix, vfs.CategorySegment)
+	f, err := fs.Create(path + tmpSuffix)
 	if err != nil {
 		return err
 	}

@@ -52,7 +52,7 @@ func newOutput(
 		free: make(chan []byte, outputChunks), full: make(chan []byte, 1), done: make(chan struct{}),
 	}
 	var err error
-	if w.f, err = fs.Create(w.path()+tmpSuffix, vfs.CategorySegment); err != nil {
+	if w.f, err = fs.Create(w.path() + tmpSuffix); err != nil {
 		return nil, err
 	}
 	w.direct = vfs.OpenDirect(fs, w.path()+tmpSuffix)

@@ -37,7 +37,7 @@ func TestRuleO4OneWriterForEachBlock(t *testing.T) {
 			b := noiseBatch(uint64(i), size)
 			file, at, _ := forecast.Add(GrowthOf(testkit.Must(record.Header(b))))
 			blocks := BlocksOf(file, at, int64(len(b)))
-			f := testkit.Must(mem.OpenReadWrite(file, vfs.CategorySegment))
+			f := testkit.Must(mem.OpenReadWrite(file))
 			for k := blocks.At; k < blocks.At+blocks.Size; k += vfs.BlockBytes {
 				testkit.Must(f.WriteAt(b[k-at:][:vfs.BlockBytes], k))
 				placed[k/vfs.BlockBytes] = true

@@ -81,11 +81,7 @@ func (m Marker) Append(b []byte) []byte {
 	b = m.TxnRef.Append(b)
 	b = binary.BigEndian.AppendUint64(b, uint64(m.ProducerID))
 	b = binary.BigEndian.AppendUint16(b, uint16(m.Epoch))
-	if m.Commit {
-		b = append(b, 1)
-	} else {
-		b = append(b, 0)
-	}
+	b = codec.AppendFlag(b, m.Commit)
 	return binary.BigEndian.AppendUint32(b, uint32(m.Coordinator))
 }
 

@@ -234,13 +234,13 @@ func (m *mount) name(fn func() error) error {
 	return fn()
 }
 
-func (m *mount) Create(name string, c vfs.WriteCategory) (f vfs.File, err error) {
-	err = m.name(func() error { f, err = m.MemFS.Create(name, c); return err })
+func (m *mount) Create(name string) (f vfs.File, err error) {
+	err = m.name(func() error { f, err = m.MemFS.Create(name); return err })
 	return m.file(f, name), err
 }
 
-func (m *mount) OpenReadWrite(name string, c vfs.WriteCategory) (f vfs.File, err error) {
-	err = m.name(func() error { f, err = m.MemFS.OpenReadWrite(name, c); return err })
+func (m *mount) OpenReadWrite(name string) (f vfs.File, err error) {
+	err = m.name(func() error { f, err = m.MemFS.OpenReadWrite(name); return err })
 	return m.file(f, name), err
 }
 

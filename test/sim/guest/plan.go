@@ -397,7 +397,7 @@ func flip(f *fault, mem *vfs.MemFS) string {
 	if err != nil || st.Size() == 0 {
 		return ""
 	}
-	h, err := mem.OpenReadWrite(name, vfs.CategoryNode)
+	h, err := mem.OpenReadWrite(name)
 	if err != nil {
 		return ""
 	}

@@ -18,7 +18,7 @@ func (c *Change) Append(b []byte) []byte {
 	b = binary.AppendUvarint(binary.AppendUvarint(b, c.Base), c.Version)
 	b = appendNumbers(b, c.Epoch, c.AssignmentEpoch)
 	b = binary.BigEndian.AppendUint32(codec.AppendBytes(b, c.Assignor), c.Matches)
-	b = appendFlag(binary.AppendVarint(b, c.EmptySinceMs), c.HasTopics)
+	b = codec.AppendFlag(binary.AppendVarint(b, c.EmptySinceMs), c.HasTopics)
 	if c.HasTopics {
 		b = binary.AppendUvarint(b, uint64(len(c.Topics)))
 		for _, t := range c.Topics {
@@ -37,7 +37,7 @@ func (m *Member) append(b []byte) []byte {
 		b = codec.AppendBytes(b, *s)
 	}
 	b = appendNumbers(appendList(b, m.Topics), m.RebalanceMs, m.Epoch, m.Previous)
-	b = appendFlag(appendFlag(b, m.Away), m.Classic != nil)
+	b = codec.AppendFlag(codec.AppendFlag(b, m.Away), m.Classic != nil)
 	if m.Classic != nil {
 		b = binary.AppendUvarint(appendNumbers(b, m.Classic.SessionMs), uint64(len(m.Classic.Protocols)))
 		for _, p := range m.Classic.Protocols {
@@ -87,7 +87,7 @@ func appendOwned(b []byte, list []Owned) []byte {
 
 // appendPartition leaves the topic out if it is that of the partition before.
 func appendPartition(b []byte, p Partition, newTopic bool) []byte {
-	b = appendFlag(b, newTopic)
+	b = codec.AppendFlag(b, newTopic)
 	if newTopic {
 		b = append(b, p.Topic[:]...)
 	}
@@ -99,13 +99,6 @@ func appendNumbers(b []byte, numbers ...int32) []byte {
 		b = binary.AppendVarint(b, int64(n))
 	}
 	return b
-}
-
-func appendFlag(b []byte, on bool) []byte {
-	if on {
-		return append(b, 1)
-	}
-	return append(b, 0)
 }
 
 func appendList(b []byte, list []string) []byte {

@@ -111,11 +111,7 @@ func encodeEnlist(group ident.RaftGroupID, e txn.Enlist) []byte {
 	b = append(b, e.TransactionalID...)
 	b = binary.BigEndian.AppendUint64(b, uint64(e.ProducerID))
 	b = binary.BigEndian.AppendUint16(b, uint16(e.Epoch))
-	if e.Add {
-		b = append(b, 1)
-	} else {
-		b = append(b, 0)
-	}
+	b = codec.AppendFlag(b, e.Add)
 	for _, g := range e.RaftGroups {
 		b = binary.BigEndian.AppendUint64(b, uint64(g))
 	}
@@ -142,8 +138,7 @@ func encodeEnlisted(a enlisted) []byte {
 		return a.txnRef.Append([]byte{0, 0})
 	}
 	code := kerr.UnknownServerError.Code
-	var k *kerr.Error
-	if errors.As(a.err, &k) {
+	if k, ok := errors.AsType[*kerr.Error](a.err); ok {
 		code = k.Code
 	}
 	return binary.BigEndian.AppendUint16(nil, uint16(code))

@@ -70,7 +70,7 @@ func TestSalvageSkipsAMissingFile(t *testing.T) {
 			}
 			prepared := checkpoint.PreparedDir(raftgroup.ReplicaDir("/data/replicas", spec))
 			must(t, vfs.MkdirAllSync(fs, prepared))
-			must(t, vfs.WriteFileSync(fs, path.Join(prepared, c.file), c.bytes, vfs.CategorySegment))
+			must(t, vfs.WriteFileSync(fs, path.Join(prepared, c.file), c.bytes))
 			log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "/data/raftlog", DirectoryID: dirID, Create: true})
 			must(t, err)
 			creation, err := spec.Creation()

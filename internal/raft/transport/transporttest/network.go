@@ -5,6 +5,7 @@ import (
 	"container/heap"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -235,13 +236,6 @@ func (n *Network) Drop(from, to ident.NodeID, on bool) {
 	n.dropped[laneKey{from: from, to: to}] = on
 }
 
-// Heal undoes Partition and Drop between a and b.
-func (n *Network) Heal(a, b ident.NodeID) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.heal(a, b)
-}
-
 // HealAll undoes every Partition, Isolate and Drop.
 func (n *Network) HealAll() {
 	n.mu.Lock()
@@ -261,12 +255,7 @@ func (n *Network) heal(a, b ident.NodeID) {
 }
 
 func (n *Network) ids() []ident.NodeID {
-	ids := make([]ident.NodeID, 0, len(n.nodes))
-	for id := range n.nodes {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
-	return ids
+	return slices.Sorted(maps.Keys(n.nodes))
 }
 
 func (n *Network) newLane(k laneKey) *lane {

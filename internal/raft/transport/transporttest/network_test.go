@@ -122,15 +122,13 @@ func TestNetworkUpAndDown(t *testing.T) {
 		ns[2].Close() // no longer there
 		expect(t, hs[2], "map[1:[up down up] 2:[up down up]]")
 		expect(t, hs[1], "map[1:[up down up] 3:[up down up down]]")
-		ns[1].Rehello()
-		ns[2].Rehello()
-		expect(t, hs[0], "map[2:[up down up down up] 3:[up down up down]]")
+		expect(t, hs[0], "map[2:[up down up] 3:[up down up down]]")
 		if ns[2].Send(1, transport.Control, nil) {
 			t.Error("a dead node sends")
 		}
 		ns[1].Close()
 		net.Close()
-		expect(t, hs[1], "map[1:[up down up down up down] 3:[up down up down]]")
+		expect(t, hs[1], "map[1:[up down up down] 3:[up down up down]]")
 	})
 }
 
@@ -290,4 +288,11 @@ func TestNetworkCalls(t *testing.T) {
 			t.Errorf("cut in mid-call: %v", err)
 		}
 	})
+}
+
+// Heal undoes Partition and Drop between a and b.
+func (n *Network) Heal(a, b ident.NodeID) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.heal(a, b)
 }

@@ -44,22 +44,6 @@ func (nd *Node) lane(k laneKey) *lane {
 	return l
 }
 
-// Rehello ends the node's connections and makes new ones, so that its peers receive its current Hello.
-func (nd *Node) Rehello() {
-	n := nd.n
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if nd.left {
-		return
-	}
-	for _, other := range n.ids() {
-		if other != nd.id {
-			n.disconnect(nd.id, other)
-			n.connect(nd.id, other)
-		}
-	}
-}
-
 // Connected implements transport.Sender.
 func (nd *Node) Connected(node ident.NodeID) bool {
 	nd.n.mu.Lock()

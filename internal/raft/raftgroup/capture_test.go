@@ -39,7 +39,7 @@ func TestCapture(t *testing.T) {
 		_, file, err := captured.Encode(time.Now(), &blob)
 		must(c.t, err)
 		fs := vfs.NewCrashableMem()
-		must(c.t, vfs.WriteFileSync(fs, "/"+checkpoint.FileName, file, vfs.CategorySnapshot))
+		must(c.t, vfs.WriteFileSync(fs, "/"+checkpoint.FileName, file))
 		ck, read, err := checkpoint.Read(fs, "/")
 		must(c.t, err)
 		sm, err := OpenMemory(nil, "", read, nil)

@@ -170,7 +170,7 @@ func (m *Member) Refused(node ident.NodeID, reason transport.Refusal) {
 	}
 }
 
-// Codes of refusals, as they travel (docs/formats/transport.md). They are for the peer to decide by.
+// Codes of refusals, as they travel (docs/internals/formats/transport.md). They are for the peer to decide by.
 const (
 	// refusedNodeTaken: another process with this node id is connected.
 	refusedNodeTaken uint8 = 1

@@ -13,7 +13,7 @@ import (
 	"chronik/internal/security/acl"
 )
 
-// The encoded Image is lines of JSON, in a fixed order (docs/formats/metadata.md):
+// The encoded Image is lines of JSON, in a fixed order (docs/internals/formats/metadata.md):
 //
 //	{"format":"chronik-metadata","version":…,…}   counters, cluster id
 //	{"broker":{…}}                                 by node id

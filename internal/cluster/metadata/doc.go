@@ -10,7 +10,7 @@
 //
 //   - Image, an immutable value of copy-on-write trees; Cache, the node's current Image
 //   - Command and Reply with their encodings, the StateMachine that applies them, and the
-//     encoding of the Image (docs/formats/metadata.md). commands.go lists all commands
+//     encoding of the Image (docs/internals/formats/metadata.md). commands.go lists all commands
 //   - pure functions of an Image that return the next steps: Plan for the leader of a group
 //     (membership), CreateLocal for a node (its replicas), PlanMetaSwap for the leader of
 //     the metadata group (dead voters)

@@ -10,7 +10,7 @@ import (
 	"chronik/internal/storage/txnmarker"
 )
 
-// A shard's encoded state (docs/formats/group.md); checksum and compression are
+// A shard's encoded state (docs/internals/formats/group.md); checksum and compression are
 // the checkpoint's.
 //
 //	"CHRKGRP1"

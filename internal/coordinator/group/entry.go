@@ -8,8 +8,8 @@ import (
 	"chronik/internal/coordinator/shard"
 )
 
-// entryKind is the kind of an entry of a coordinator's log (docs/formats/group.md), which begins as all shard entries
-// do.
+// entryKind is the kind of an entry of a coordinator's log (docs/internals/formats/group.md), which begins as all shard
+// entries do.
 type entryKind byte
 
 const (

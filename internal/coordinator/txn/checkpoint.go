@@ -9,7 +9,7 @@ import (
 	"chronik/internal/base/codec"
 )
 
-// A shard's encoded state (docs/formats/txn.md); checksum and compression are the checkpoint's.
+// A shard's encoded state (docs/internals/formats/txn.md); checksum and compression are the checkpoint's.
 //
 //	"CHRKTXN1", or "CHRKTXN2" if a next transaction waits
 //	uvarint nowMs, string cluster, uvarint transactional ids

@@ -10,8 +10,8 @@ import (
 	"chronik/internal/storage/txnmarker"
 )
 
-// entryKind is the kind of an entry of a shard's log (docs/formats/txn.md), which begins as all shard entries do. The
-// time in it is that of StateMachine.Now.
+// entryKind is the kind of an entry of a shard's log (docs/internals/formats/txn.md), which begins as all shard entries
+// do. The time in it is that of StateMachine.Now.
 type entryKind byte
 
 const (

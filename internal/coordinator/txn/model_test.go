@@ -12,8 +12,8 @@ import (
 
 // The model is an exhaustive search of the protocol of transactions. Its world has a client with its successors, two
 // partitions and the coordinator, whose decisions the real apply code makes (modelCoordinator.call). Clients and
-// partitions are models of the rules in docs/formats/txn.md. A message that was sent may arrive at any later time,
-// again and again. The search visits every world that can result and checks each of them (modelWorld.fault).
+// partitions are models of the rules in docs/internals/formats/txn.md. A message that was sent may arrive at any later
+// time, again and again. The search visits every world that can result and checks each of them (modelWorld.fault).
 
 const (
 	modelParts   = 2

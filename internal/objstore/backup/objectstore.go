@@ -17,7 +17,7 @@ import (
 )
 
 // storeFile is in the data directory. It has the directory that the node uses as object store
-// (docs/formats/archive.md).
+// (docs/internals/formats/objstore.md).
 const storeFile = "object-store.json"
 
 // usedStore is the content of storeFile.

@@ -3,7 +3,7 @@
 //
 // # Names in the object store
 //
-// Below <cluster id>/ (docs/formats/archive.md has the bytes):
+// Below <cluster id>/ (docs/internals/formats/objstore.md has the bytes):
 //
 //	topics/<topic id>                                        the name and settings of a topic
 //	nodes/<node id>                                          the mark of a node

@@ -60,7 +60,7 @@ func TestCheckpointRoundTrip(t *testing.T) {
 	}
 }
 
-// The layout is fixed: docs/formats/checkpoint.md has its table.
+// The layout is fixed: docs/internals/formats/checkpoint.md has its table.
 func TestCheckpointGolden(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	testkit.NoErr(t, vfs.MkdirAllSync(fs, "/d"))

@@ -8,7 +8,7 @@
 //	                     makes fdatasync cheaper than growing a file; a new file
 //	                     is zeroed a little ahead of small batches
 //
-// A file (offsets in docs/formats/raftlog.md):
+// A file (offsets in docs/internals/formats/raftlog.md):
 //
 //	0        header: directory id, number, epoch, first LSN, last LSN before the file
 //	4096     seal: where the footer is; only in sealed files

@@ -11,7 +11,7 @@ import (
 	"chronik/internal/base/ident"
 )
 
-// File layout. docs/formats/raftlog.md has the tables.
+// File layout. docs/internals/formats/raftlog.md has the tables.
 const (
 	fileMagic       = "CHRAFTLG"
 	sealMagic       = "CHSEALED"

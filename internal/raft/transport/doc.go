@@ -38,7 +38,7 @@
 //	…     the answer, the text of the error, or the call: 4 bytes with the milliseconds that the caller waits (0: no
 //	      limit), a byte of length, the name of the method, the request
 //
-// Method gives calls their types. docs/formats/transport.md describes the refusals.
+// Method gives calls their types. docs/internals/formats/transport.md describes the refusals.
 //
 // # Releases 0.4 and 0.5
 //

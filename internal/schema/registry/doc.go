@@ -1,8 +1,8 @@
 // Package registry is the schema registry: it answers Confluent's HTTP API from the topic _schemas.
 //
-// The topic is the state, in the format of other registries (docs/formats/schemas.md). So a copy of the topic is a
-// complete migration. The leader of its partition keeps an index of it, the view, and answers all requests. Package
-// router brings them there.
+// The topic is the state, in the format of other registries (docs/internals/formats/schemas.md). So a copy of the topic
+// is a complete migration. The leader of its partition keeps an index of it, the view, and answers all requests.
+// Package router brings them there.
 //
 // # Why ids are unique
 //

@@ -15,7 +15,7 @@ import (
 	"chronik/internal/schema"
 )
 
-// This file has the keys and values of the topic (docs/formats/schemas.md).
+// This file has the keys and values of the topic (docs/internals/formats/schemas.md).
 
 // The types of keys.
 const (

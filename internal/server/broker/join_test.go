@@ -327,7 +327,7 @@ func (c *trio) prepare() *identity.Genesis {
 	return g
 }
 
-// Codes of refusals between nodes (docs/formats/transport.md).
+// Codes of refusals between nodes (docs/internals/formats/transport.md).
 const (
 	refusedNodeTaken      = 1
 	refusedForeignCluster = 2

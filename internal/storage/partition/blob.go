@@ -15,8 +15,8 @@ import (
 	"chronik/internal/storage/txnmarker"
 )
 
-// The first byte of a captured state is its version. docs/formats/partition.md has the offset tables. A state has the
-// lowest version that can hold it, because older releases open that, too.
+// The first byte of a captured state is its version. docs/internals/formats/partition.md has the offset tables. A state
+// has the lowest version that can hold it, because older releases open that, too.
 const (
 	blobPlain         = 1
 	blobTransactional = 2

@@ -1,7 +1,7 @@
 // Package partition is the replica of a topic partition: the state machine that its Raft group replicates
 // (StateMachine), and the methods for clients' requests (Partition).
 //
-// Entries of the Raft group, proposed by the leader (docs/formats/partition.md):
+// Entries of the Raft group, proposed by the leader (docs/internals/formats/partition.md):
 //
 //	| kind 1 | leader's wall clock, ms 8 | payload |
 //	  1: one record batch v2, base offset 0 and leader epoch -1: apply stamps both

@@ -1,7 +1,7 @@
 // Package segment keeps one partition's applied record batches, byte for byte as consumers read them.
 //
 // A log is a directory of segment files, each named by its first offset and holding batches back to back, with no frame
-// around them (docs/formats/segment.md):
+// around them (docs/internals/formats/segment.md):
 //
 //	00000000000000000000.seg   | batch | batch | batch | batch |   sealed
 //	00000000000000000000.idx   offset -> position, timestamp -> position, aborted transactions

@@ -2,8 +2,8 @@
 //
 // The coordinator of a transactional id gives each transaction a Number. An entry with a TxnRef may open the
 // transaction in a participant: a topic partition or a shard of the consumer groups. A Marker ends it there for good.
-// Apply compares the numbers, so a late, repeated or misdirected entry has no effect. docs/formats/txn.md has the
-// encodings.
+// Apply compares the numbers, so a late, repeated or misdirected entry has no effect. docs/internals/formats/txn.md has
+// the encodings.
 package txnmarker
 
 import (

@@ -149,7 +149,7 @@ type spoiled struct {
 	log   string // "": the same message
 }
 
-// The layout is in docs/formats/checkpoint.md.
+// The layout is in docs/internals/formats/checkpoint.md.
 var spoils = []spoiled{
 	{"empty", func(_, _ []byte) []byte { return nil }, "corrupt: 0 bytes are too short for a checkpoint", ""},
 	{"truncated", func(good, _ []byte) []byte { return good[:len(good)-1] }, "footer at byte ", ""},

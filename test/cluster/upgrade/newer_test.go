@@ -34,7 +34,7 @@ func TestNewerIsRefused(t *testing.T) {
 		bump  func(b []byte)
 	}{
 		"store": {"store.id", 1, func(b []byte) { b[len("chronik-store ")]++ }},
-		"log": {"raftlog/*.log", 2, func(b []byte) { // docs/formats/raftlog.md: file header
+		"log": {"raftlog/*.log", 2, func(b []byte) { // docs/internals/formats/raftlog.md: file header
 			b[11] = 3
 			binary.BigEndian.PutUint32(b[72:], crc32.Checksum(b[:72], crc32.MakeTable(crc32.Castagnoli)))
 		}},
@@ -180,7 +180,7 @@ func TestBackAndForward(t *testing.T) {
 	}
 }
 
-// reversion raises the version of checkpoints, and corrects their checksums (docs/formats/checkpoint.md).
+// reversion raises the version of checkpoints, and corrects their checksums (docs/internals/formats/checkpoint.md).
 func reversion(t *testing.T, files []string, by int) {
 	t.Helper()
 	castagnoli := crc32.MakeTable(crc32.Castagnoli)

@@ -193,7 +193,7 @@ func (p *process) awaitLine(t *testing.T, text string) {
 }
 
 // bootCounter matches the counter in store.id and the checksum that covers it. Each start raises it before it opens
-// the raftlog (docs/formats/store.md).
+// the raftlog (docs/internals/formats/identity.md).
 var bootCounter = regexp.MustCompile(`"boot":\d+| [0-9a-f]{8}\n`)
 
 // sums returns a hash of each file below dir, without the boot counter. Of the large ballast only the size counts.

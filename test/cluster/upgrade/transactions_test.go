@@ -174,7 +174,7 @@ func writeTransactions(t *testing.T, name string) {
 }
 
 // forgetLast removes the last entry of a partition, the marker, and all that is behind it in the node's log, as if the
-// node had crashed before (docs/formats/raftlog.md).
+// node had crashed before (docs/internals/formats/raftlog.md).
 func forgetLast(t *testing.T, dir string, partition int) {
 	t.Helper()
 	// the topic's id

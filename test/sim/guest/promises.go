@@ -85,7 +85,7 @@ func (p *promises) see(r *raftgroup.Replica) time.Duration {
 // before the pass found the damage leave at the end of the pass.
 const sameMoment = time.Millisecond
 
-// given checks an outgoing vote or acknowledgement. A halted replica may send both (docs/adr/0028).
+// given checks an outgoing vote or acknowledgement. A halted replica may send both (docs/internals/decisions/0028).
 func (p *promises) given(host *raftgroup.Host, m raftmsg.Message) {
 	r := host.ByID(m.From)
 	if r == nil {

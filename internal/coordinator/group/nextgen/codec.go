@@ -7,7 +7,7 @@ import (
 	"chronik/internal/base/codec"
 )
 
-// The encoding of a Change is in docs/formats/group.md.
+// The encoding of a Change is in docs/internals/formats/group.md.
 
 // MaxString bounds each name and expression. The caller checks those of requests.
 const MaxString = math.MaxInt16

@@ -8,7 +8,7 @@ import (
 	"chronik/internal/base/ident"
 )
 
-// The encodings are described in docs/formats/group.md.
+// The encodings are described in docs/internals/formats/group.md.
 
 // MaxName is the length of the longest name of a group or a member.
 const MaxName = math.MaxInt16

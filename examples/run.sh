@@ -89,7 +89,8 @@ exchange() {
   (cd "$2" && timeout --foreground 240 bash -ec "$(block "$1" sh 2)") >"$out" || fail "$1: the producer has failed"
   block 'Connect a program' text 2 | awk -v sent=$sent '{ $NF += sent; print }' | diff - "$out" ||
     fail "$1: the producer prints something else than the page"
-  (cd "$2" && exec bash -ec "$(block "$1" sh 3)") >"$out" &
+  # A script that was started in the background ignores SIGINT, and the consumer would inherit that.
+  (cd "$2" && exec env --default-signal=INT bash -ec "$(block "$1" sh 3)") >"$out" &
   consumer=$!
   await $consumer "$out" 'order 3' || fail "$1: the consumer has not printed the last record"
   stop $consumer

@@ -35,7 +35,8 @@ func newRecover() *cobra.Command {
 				return err
 			}
 			log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelError}))
-			rep, err := restore.Recover(c.Context(), restore.Options{Dir: cfg.Node.DataDir, DryRun: dry, Log: log})
+			rep, err := restore.Recover(c.Context(),
+				restore.RecoverOptions{Dir: cfg.Node.DataDir, DryRun: dry, Log: log})
 			return printRecovery(c, &l, rep, err)
 		},
 	}
@@ -88,7 +89,7 @@ func printGroups(w io.Writer, l *ui.Listing, rep *restore.Report) {
 		g := &rep.RaftGroups[i]
 		var others []int32
 		for _, o := range g.Others {
-			others = append(others, int32(o.Node))
+			others = append(others, o.Node)
 		}
 		row := []string{
 			g.RaftGroup, string(g.Outcome), fmt.Sprint(g.FromIndex), fmt.Sprint(g.ToIndex), fmt.Sprint(g.KnownCommit),

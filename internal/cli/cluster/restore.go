@@ -26,7 +26,7 @@ func Restore() *cobra.Command {
 	var l ui.Listing
 	var s ui.NodeSettings
 	var from, at string
-	var o restore.RestoreOptions
+	var o restore.Options
 	c := &cobra.Command{
 		Use: "restore --from URL", Short: "make a new cluster from the backups in an object store", Long: restoreLong,
 		Args: cobra.NoArgs,

@@ -166,7 +166,7 @@ func (s *shop) restoreCluster() string {
 	s.client.Close()
 	s.Stop(1)
 	must(s.t, s.Disk(1).RemoveAll("/data"))
-	testkit.Must(restore.Restore(context.Background(), restore.RestoreOptions{
+	testkit.Must(restore.Restore(context.Background(), restore.Options{
 		FS: s.Disk(1), Archive: layout.New(s.store), From: old, Dir: "/data", Node: 1,
 	}))
 	s.Start(1)

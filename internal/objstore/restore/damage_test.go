@@ -95,8 +95,8 @@ func TestRecoverDamage(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			disk := first.CrashClone(vfs.CrashCloneCfg{})
 			want := tc.damage(disk)
-			dry := must(Recover(t.Context(), Options{FS: disk, Dir: testDir, DryRun: true}))
-			rep := must(Recover(t.Context(), Options{FS: disk, Dir: testDir}))
+			dry := must(Recover(t.Context(), RecoverOptions{FS: disk, Dir: testDir, DryRun: true}))
+			rep := must(Recover(t.Context(), RecoverOptions{FS: disk, Dir: testDir}))
 			for _, r := range []*Report{dry, rep} {
 				g := rowOf(t, r, "orders-0")
 				if g.Outcome != tc.outcome || !tc.next(g.NextOffset) ||
@@ -115,7 +115,7 @@ func TestRecoverDamage(t *testing.T) {
 		disk := first.CrashClone(vfs.CrashCloneCfg{})
 		name := flip(t, disk, middle, "/meta.", "/checkpoint")
 		before := contents(t, disk, testDir)
-		if _, err := Recover(t.Context(), Options{FS: disk, Dir: testDir}); err == nil ||
+		if _, err := Recover(t.Context(), RecoverOptions{FS: disk, Dir: testDir}); err == nil ||
 			!strings.Contains(err.Error(), name) {
 			t.Fatalf("want %s: %v", name, err)
 		}
@@ -143,12 +143,12 @@ func testWithoutLog(t *testing.T, disk *vfs.MemFS, records int64, damage func(*v
 	noErr(t, damage(disk))
 	bad := disk.CrashClone(vfs.CrashCloneCfg{})
 	name := flip(t, bad, func(b []byte) int { return len(b) / 2 }, ordersKey(t, bad), "/checkpoint")
-	rep := must(Recover(t.Context(), Options{FS: bad, Dir: testDir, DryRun: true}))
+	rep := must(Recover(t.Context(), RecoverOptions{FS: bad, Dir: testDir, DryRun: true}))
 	if g := rowOf(t, rep, "orders-0"); g.Outcome != Damaged || !strings.Contains(strings.Join(g.Notes, "\n"), name) {
 		t.Fatalf("%+v", g)
 	}
 	for _, dry := range []bool{true, false} {
-		rep = must(Recover(t.Context(), Options{FS: disk, Dir: testDir, DryRun: dry}))
+		rep = must(Recover(t.Context(), RecoverOptions{FS: disk, Dir: testDir, DryRun: dry}))
 		g := rowOf(t, rep, "orders-0")
 		noted := len(rep.Notes) == 1 && strings.Contains(rep.Notes[0], "without the raftlog")
 		if !noted || g.Outcome != Kept || g.NextOffset != records || rep.Count(Kept) != 4 {
@@ -163,7 +163,7 @@ func TestRecoverRefuses(t *testing.T) {
 	blank := vfs.NewCrashableMem()
 	noErr(t, vfs.MkdirAllSync(blank, testDir))
 	done, _ := survivor(t, false)
-	must(Recover(t.Context(), Options{FS: done, Dir: testDir}))
+	must(Recover(t.Context(), RecoverOptions{FS: done, Dir: testDir}))
 	again := done.CrashClone(vfs.CrashCloneCfg{})
 	oldAgain(t, again)
 	noErr(t, vfs.MkdirAllSync(again,
@@ -178,7 +178,7 @@ func TestRecoverRefuses(t *testing.T) {
 		{"the names for the old files are taken", again, "was recovered before"},
 	} {
 		for _, dry := range []bool{true, false} {
-			if _, err := Recover(t.Context(), Options{FS: tc.disk, Dir: testDir, DryRun: dry}); err == nil ||
+			if _, err := Recover(t.Context(), RecoverOptions{FS: tc.disk, Dir: testDir, DryRun: dry}); err == nil ||
 				!strings.Contains(err.Error(), tc.want) {
 				t.Errorf("%s: %v", tc.name, err)
 			}

@@ -22,7 +22,7 @@ func TestRecoverWithoutLinks(t *testing.T) {
 		}
 		return nil
 	})
-	rep := must(Recover(t.Context(), Options{FS: linkless, Dir: testDir}))
+	rep := must(Recover(t.Context(), RecoverOptions{FS: linkless, Dir: testDir}))
 	if refused == 0 {
 		t.Fatal("nothing was to be linked")
 	}
@@ -57,7 +57,7 @@ func TestFailedAttemptTakesNoSpace(t *testing.T) {
 		}
 		return nil
 	})
-	if _, err := Recover(t.Context(), Options{FS: fsys, Dir: testDir}); !errors.Is(err, syscall.ENOSPC) {
+	if _, err := Recover(t.Context(), RecoverOptions{FS: fsys, Dir: testDir}); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatal(err)
 	}
 	for _, name := range must(vfs.List(disk, testDir)) {
@@ -77,7 +77,7 @@ func TestRecoverOnAFailingDisk(t *testing.T) {
 	for n := 0; ; n++ {
 		disk := first.CrashClone(vfs.CrashCloneCfg{})
 		fsys, count := failing(disk, n)
-		_, err := Recover(t.Context(), Options{FS: fsys, Dir: testDir})
+		_, err := Recover(t.Context(), RecoverOptions{FS: fsys, Dir: testDir})
 		if err == nil && *count <= n {
 			break
 		}

@@ -38,7 +38,7 @@ func TestDryRunOfARestoreHasTheSameVerdict(t *testing.T) {
 		at := s.minute()
 		s.lose()
 		compare := func(trouble, want string) {
-			for _, o := range []restore.RestoreOptions{{At: at}, {}} {
+			for _, o := range []restore.Options{{At: at}, {}} {
 				real := verdict(s.try(o))
 				o.DryRun = true
 				if dry := verdict(s.try(o)); dry != real || o.At.IsZero() && !strings.Contains(real, want) {
@@ -67,7 +67,7 @@ func TestDryRunOfARestoreHasTheSameVerdict(t *testing.T) {
 		s.store.Fault(nil)
 		s.store.Archive(object, true) // no older backup may take its place
 		compare("an object in an archive class", "an error")
-		_, err := s.try(restore.RestoreOptions{At: at, AllowOlder: true})
+		_, err := s.try(restore.Options{At: at, AllowOlder: true})
 		s.mentions(hint.Of(err), bucket.ThawAdvice)
 	})
 }
@@ -80,10 +80,10 @@ func TestDryRunsNameADiskThatIsTooSmall(t *testing.T) {
 		s.Stop(1)
 		small, usage := vfs.NewCrashableMem(), vfs.DiskUsage{TotalBytes: 1 << 30, AvailBytes: 40_000}
 		small.TestingSetDiskUsage(usage)
-		_, err := s.try(restore.RestoreOptions{FS: small, DryRun: true})
+		_, err := s.try(restore.Options{FS: small, DryRun: true})
 		s.mentions(err, "needs at least", "40000 free")
 		s.Disk(1).TestingSetDiskUsage(usage)
-		_, err = restore.Recover(s.ctx, restore.Options{FS: s.Disk(1), Dir: inproc.DataDir, DryRun: true})
+		_, err = restore.Recover(s.ctx, restore.RecoverOptions{FS: s.Disk(1), Dir: inproc.DataDir, DryRun: true})
 		s.mentions(err, "needs at least", "40000 free")
 	})
 }
@@ -98,7 +98,7 @@ func TestRestoreKeepsTheSettingsOfAYoungTopic(t *testing.T) {
 		s.lose()
 		s.loseAfter("__meta", before.Add(-1))
 		disk := vfs.NewCrashableMem()
-		rep := testkit.Must(s.try(restore.RestoreOptions{FS: disk}))
+		rep := testkit.Must(s.try(restore.Options{FS: disk}))
 		s.mentions(rowOf(s.t, rep, "young-0").Notes, "put back", "number of replicas")
 		s.mentions(imageOn(disk).Topic("young").Configs, "retention.ms:-1")
 	})

@@ -52,10 +52,10 @@ func (s *site) problem(kind string) (healthy bool, _ api.Problem) {
 
 // restores or recoveries are the ways in which a site that has been down comes back. at is its last restore point.
 var rescues = map[string]func(s *site, at time.Time){
-	"restore":      func(s *site, _ time.Time) { s.replace(restore.RestoreOptions{}) },
-	"restore --at": func(s *site, at time.Time) { s.replace(restore.RestoreOptions{At: at}) },
+	"restore":      func(s *site, _ time.Time) { s.replace(restore.Options{}) },
+	"restore --at": func(s *site, at time.Time) { s.replace(restore.Options{At: at}) },
 	"recover": func(s *site, _ time.Time) {
-		testkit.Must(restore.Recover(s.ctx, restore.Options{FS: s.Disk(1), Dir: inproc.DataDir}))
+		testkit.Must(restore.Recover(s.ctx, restore.RecoverOptions{FS: s.Disk(1), Dir: inproc.DataDir}))
 		s.restart()
 	},
 }
@@ -150,7 +150,7 @@ func TestOperatorChangesAHeldTopic(t *testing.T) {
 		}
 		s.minute()
 		s.down(3 * day)
-		s.replace(restore.RestoreOptions{})
+		s.replace(restore.Options{})
 		s.create("new", "retention.ms", "1000")
 		s.produce(s.cl, "new", "0")
 		s.set("raised", "retention.ms", fmt.Sprint(2*day.Milliseconds()))
@@ -182,7 +182,7 @@ func TestHeldTopicIsCompactedOnlyOnRequest(t *testing.T) {
 		}
 		s.minute()
 		s.down(day)
-		s.replace(restore.RestoreOptions{})
+		s.replace(restore.Options{})
 		time.Sleep(3 * time.Minute)
 		s.reads("held", "0", "", "2")
 		var done api.Compactions
@@ -212,7 +212,7 @@ func TestReleaseCountsOnAllNodes(t *testing.T) {
 		for _, id := range []int{2, 3} {
 			testkit.NoErr(s.t, s.Disk(id).RemoveAll(inproc.DataDir))
 		}
-		s.replace(restore.RestoreOptions{})
+		s.replace(restore.Options{})
 		s.Start(2, 3)
 		s.AwaitReady()
 		time.Sleep(time.Minute)
@@ -243,7 +243,7 @@ func TestHeldMirrorKeepsItsRecords(t *testing.T) {
 		far.Append("c=2")
 		far.Append("d=3")
 		far.MoveStart(3)
-		s.replace(restore.RestoreOptions{})
+		s.replace(restore.Options{})
 		time.Sleep(2 * time.Minute)
 		s.reads("near", "0", "1", "2")
 		s.reads("far", "0", "1")

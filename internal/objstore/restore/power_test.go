@@ -71,7 +71,7 @@ func TestRecoverPowerCuts(t *testing.T) {
 		for _, from := range orders {
 			disk := first.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 2))})
 			fsys, cuts := cutting(disk, from, links)
-			must(Recover(t.Context(), Options{FS: fsys, Dir: testDir}))
+			must(Recover(t.Context(), RecoverOptions{FS: fsys, Dir: testDir}))
 			for _, c := range *cuts {
 				t.Logf("cut before change %d, %v of %s", c.n, c.op.Kind, c.op.Path) // of the last one, if it fails
 				kinds[crashed(t, c.disk, old, records)]++

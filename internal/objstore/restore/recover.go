@@ -20,8 +20,8 @@ import (
 	"chronik/internal/raft/raftlog"
 )
 
-// Options of Recover.
-type Options struct {
+// RecoverOptions of Recover.
+type RecoverOptions struct {
 	FS vfs.FS // nil: the operating system's
 	// Dir is the data directory of a node that does not run.
 	Dir string
@@ -33,7 +33,7 @@ type Options struct {
 }
 
 // Recover makes a new cluster of a survivor's data directory.
-func Recover(ctx context.Context, o Options) (rep *Report, err error) {
+func Recover(ctx context.Context, o RecoverOptions) (rep *Report, err error) {
 	o.FS = cmp.Or(o.FS, vfs.Default)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	hold, err := identity.Hold(o.FS, o.Dir)
@@ -192,7 +192,7 @@ func (d *dir) resume(dry bool) (*Report, error) {
 
 // recoverer is one run of Recover.
 type recoverer struct {
-	o  Options
+	o  RecoverOptions
 	id identity.Identity
 	builder
 

@@ -98,7 +98,7 @@ func survivor(t *testing.T, stopped bool) (*vfs.MemFS, int64) {
 // holds checks the content of a data directory, without changing it.
 func holds(t *testing.T, disk vfs.FS, cluster string, records int64) *Report {
 	t.Helper()
-	rep, err := Recover(t.Context(), Options{FS: disk, Dir: testDir, DryRun: true})
+	rep, err := Recover(t.Context(), RecoverOptions{FS: disk, Dir: testDir, DryRun: true})
 	noErr(t, err)
 	if rep.Resumed || rep.OldCluster != cluster {
 		t.Fatalf("%+v", rep)
@@ -140,7 +140,7 @@ func TestRecover(t *testing.T) {
 		t.Fatalf("%d segments: the test needs full ones beside the last", n)
 	}
 	old := contents(t, disk, testDir)
-	rep, err := Recover(t.Context(), Options{FS: disk, Dir: testDir})
+	rep, err := Recover(t.Context(), RecoverOptions{FS: disk, Dir: testDir})
 	noErr(t, err)
 	if rep.NewCluster == rep.OldCluster || rep.NewDirectoryID == rep.OldDirectoryID || rep.Count(Kept) != 4 ||
 		len(rep.Aside) != 2 {
@@ -240,7 +240,7 @@ func TestRecoverAfterARenewal(t *testing.T) {
 			if id := identityOf(t, disk); id.DirectoryID == old.DirectoryID || id.State != identity.Blank {
 				t.Fatalf("not renewed: %+v", id)
 			}
-			rep, err := Recover(t.Context(), Options{FS: disk, Dir: testDir})
+			rep, err := Recover(t.Context(), RecoverOptions{FS: disk, Dir: testDir})
 			noErr(t, err)
 			if rep.OldCluster != old.Cluster || rep.Count(Kept) != 4 || (len(rep.Notes) > 0) != c.lost {
 				t.Fatalf("%+v", rep)
@@ -316,7 +316,7 @@ func testRecoverCrash(t *testing.T, stopped bool) {
 					crash{point, disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: rng})})
 			}
 		})
-		_, err := Recover(t.Context(), Options{FS: disk, Dir: testDir})
+		_, err := Recover(t.Context(), RecoverOptions{FS: disk, Dir: testDir})
 		invariant.SetPointHook(nil)
 		noErr(t, err)
 		crashes = append(crashes, crash{"done", disk.CrashClone(vfs.CrashCloneCfg{})})
@@ -365,7 +365,7 @@ func crashed(t *testing.T, disk *vfs.MemFS, old identity.Identity, records int64
 		if _, err := identity.OpenDataDir(disk, testDir, old.Node); !errors.Is(err, identity.ErrRecovering) {
 			t.Fatalf("a store in mid-recovery was opened: %v", err)
 		}
-		rep, err := Recover(t.Context(), Options{FS: disk, Dir: testDir})
+		rep, err := Recover(t.Context(), RecoverOptions{FS: disk, Dir: testDir})
 		noErr(t, err)
 		if !rep.Resumed || rep.NewCluster != announced.Cluster {
 			t.Fatalf("%+v", rep)
@@ -375,7 +375,7 @@ func crashed(t *testing.T, disk *vfs.MemFS, old identity.Identity, records int64
 	case identityOf(t, disk).DirectoryID == old.DirectoryID:
 		kind = "old"
 		holds(t, disk, old.Cluster, records)
-		rep, err := Recover(t.Context(), Options{FS: disk, Dir: testDir})
+		rep, err := Recover(t.Context(), RecoverOptions{FS: disk, Dir: testDir})
 		noErr(t, err)
 		if rep.Resumed || rep.Count(Kept) != 4 {
 			t.Fatalf("%+v", rep)
@@ -384,7 +384,7 @@ func crashed(t *testing.T, disk *vfs.MemFS, old identity.Identity, records int64
 	// In every case a power cut now leaves the new data directory whole, and the old one aside.
 	disk = disk.CrashClone(vfs.CrashCloneCfg{})
 	if finishing(t, disk) { // that it was finished was not durable
-		must(Recover(t.Context(), Options{FS: disk, Dir: testDir}))
+		must(Recover(t.Context(), RecoverOptions{FS: disk, Dir: testDir}))
 	}
 	now := identityOf(t, disk)
 	if now.DirectoryID == old.DirectoryID || now.State != identity.Member {
@@ -409,10 +409,10 @@ func finishing(t *testing.T, disk vfs.FS) bool {
 func TestDryRunChangesNothing(t *testing.T) {
 	disk, _ := survivor(t, false)
 	// the first one makes the LOCK, as a start does
-	_, err := Recover(t.Context(), Options{FS: disk, Dir: testDir, DryRun: true})
+	_, err := Recover(t.Context(), RecoverOptions{FS: disk, Dir: testDir, DryRun: true})
 	noErr(t, err)
 	before := contents(t, disk, "/")
-	_, err = Recover(t.Context(), Options{FS: disk, Dir: testDir, DryRun: true})
+	_, err = Recover(t.Context(), RecoverOptions{FS: disk, Dir: testDir, DryRun: true})
 	noErr(t, err)
 	if after := contents(t, disk, "/"); after != before {
 		t.Fatalf("before:\n%s\nafter:\n%s", before, after)
@@ -448,7 +448,7 @@ func TestRecoverPrefersWhatCanBeRead(t *testing.T) {
 	}
 	noErr(t, disk.Rename(testDir+"/raftlog", testDir+"/raftlog.lost-"+old.DirectoryID.String()))
 	renew(t, disk)
-	rep, err := Recover(t.Context(), Options{FS: disk, Dir: testDir, DryRun: true})
+	rep, err := Recover(t.Context(), RecoverOptions{FS: disk, Dir: testDir, DryRun: true})
 	noErr(t, err)
 	for _, g := range rep.RaftGroups {
 		if strings.HasPrefix(g.RaftGroup, "orders-") && (g.Outcome != Kept || g.NextOffset < records/2) {
@@ -477,7 +477,7 @@ func TestRecoveredGroupsSkipNoNewRecords(t *testing.T) {
 	noErr(t, adm.CommitAllOffsets(ctx, "billing", ahead))
 	noErr(t, must(adm.AlterShareGroupOffsets(ctx, "jobs", ahead)).Error())
 	stop()
-	must(Recover(ctx, Options{FS: disk, Dir: testDir}))
+	must(Recover(ctx, RecoverOptions{FS: disk, Dir: testDir}))
 	cl, stop = node(t, disk)
 	defer stop()
 	adm = kadm.NewClient(cl)

@@ -47,20 +47,20 @@ func TestRestoreOfRemoteSegments(t *testing.T) {
 		values := s.fill("orders")
 		at := s.minute()
 		s.lose()
-		tiers := func(o restore.RestoreOptions) metadata.Tiers {
+		tiers := func(o restore.Options) metadata.Tiers {
 			o.FS = vfs.NewCrashableMem()
 			testkit.Must(s.try(o))
 			return imageOn(o.FS).Tiers
 		}
-		if got := tiers(restore.RestoreOptions{At: plain}); len(got.Ancestors) > 0 {
+		if got := tiers(restore.Options{At: plain}); len(got.Ancestors) > 0 {
 			s.t.Errorf("before the tiered topic: %+v", got)
 		}
-		got := tiers(restore.RestoreOptions{At: at})
+		got := tiers(restore.Options{At: at})
 		if got.StoreID == "" || !slices.Equal(got.Ancestors, []string{s.old.ID()}) {
 			s.t.Errorf("with the tiered topic: %+v", got)
 		}
 		s.loseAfter("__meta", plain) // only the partition shows that there are remote segments
-		rep := s.replace(restore.RestoreOptions{})
+		rep := s.replace(restore.Options{})
 		s.mentions(rep.Notes, "the same object_store.url", "folder "+s.old.ID(), "chronik status")
 		s.reads("orders", values...)
 	})
@@ -72,8 +72,8 @@ func TestRecoverOfRemoteSegments(t *testing.T) {
 		values := s.fill("orders")
 		s.minute()
 		s.lose()
-		restored := testkit.Must(s.try(restore.RestoreOptions{FS: s.Disk(1)}))
-		rep := testkit.Must(restore.Recover(s.ctx, restore.Options{FS: s.Disk(1), Dir: inproc.DataDir}))
+		restored := testkit.Must(s.try(restore.Options{FS: s.Disk(1)}))
+		rep := testkit.Must(restore.Recover(s.ctx, restore.RecoverOptions{FS: s.Disk(1), Dir: inproc.DataDir}))
 		got := imageOn(s.Disk(1)).Tiers
 		if got.StoreID == "" || !slices.Equal(got.Ancestors, []string{restored.NewCluster, s.old.ID()}) {
 			s.t.Errorf("%+v", got)
@@ -99,7 +99,7 @@ func TestRestoreReportsMissingRemoteSegments(t *testing.T) {
 		s.store.Lose(objects[5]) // the index of the third
 		s.store.Cut(objects[6], 9)
 		for _, dry := range []bool{true, false} {
-			g := rowOf(s.t, testkit.Must(s.try(restore.RestoreOptions{DryRun: dry})), "orders-0")
+			g := rowOf(s.t, testkit.Must(s.try(restore.Options{DryRun: dry})), "orders-0")
 			if g.RemoteSegments != 5 || g.MissingSegments != 3 {
 				s.t.Errorf("dry %v: %+v", dry, g)
 			}

@@ -22,8 +22,8 @@ import (
 	"chronik/internal/raft/raftgroup/salvage"
 )
 
-// RestoreOptions of Restore.
-type RestoreOptions struct {
+// Options of Restore.
+type Options struct {
 	FS      vfs.FS // nil: the operating system's
 	Archive *layout.Store
 	// From is the cluster in the archive; "": the only one there.
@@ -43,7 +43,7 @@ type RestoreOptions struct {
 }
 
 // Restore makes a new cluster of the backups in an object store.
-func Restore(ctx context.Context, o RestoreOptions) (rep *Report, err error) {
+func Restore(ctx context.Context, o Options) (rep *Report, err error) {
 	o.FS = cmp.Or(o.FS, vfs.Default)
 	r := &restorer{o: o, builder: builder{d: &dir{fs: o.FS, path: o.Dir}, node: o.Node}, joint: newJoint()}
 	if o.Node <= 0 {
@@ -109,12 +109,12 @@ func (r *restorer) empty() error {
 
 // restorer is one run of Restore.
 type restorer struct {
-	o RestoreOptions
+	o Options
 	builder
 	from *layout.Cluster
 	// newest is each group's newest backup that seems whole. chosen has those that are restored.
 	newest, chosen map[ident.RaftGroupID]*layout.Manifest
-	// restorePoint is nil without RestoreOptions.At.
+	// restorePoint is nil without Options.At.
 	restorePoint *restorePoint
 	notes        map[ident.RaftGroupID][]string
 	// archived is the first error of a backup that was passed over because it is in an archive class.

@@ -97,7 +97,7 @@ func everything(raftgroup.Spec) bool { return true }
 
 func restore(t *testing.T, disk vfs.FS, b bucket.Bucket, dry bool) (*Report, error) {
 	t.Helper()
-	return Restore(t.Context(), RestoreOptions{FS: disk, Archive: layout.New(b), Dir: testDir, Node: 1, DryRun: dry})
+	return Restore(t.Context(), Options{FS: disk, Archive: layout.New(b), Dir: testDir, Node: 1, DryRun: dry})
 }
 
 func rowOf(t *testing.T, rep *Report, group string) RaftGroup {
@@ -183,7 +183,7 @@ func TestRestoreAsAnotherNode(t *testing.T) {
 	b := buckettest.NewMem()
 	upload(t, old, b, everything)
 	disk := vfs.NewCrashableMem()
-	rep := must(Restore(t.Context(), RestoreOptions{FS: disk, Archive: layout.New(b), Dir: testDir, Node: 9}))
+	rep := must(Restore(t.Context(), Options{FS: disk, Archive: layout.New(b), Dir: testDir, Node: 9}))
 	if rep.Node != 9 || !slices.Equal(rep.Nodes, []int32{1}) || rep.Count(Kept) != 4 {
 		t.Fatalf("%+v", rep)
 	}
@@ -421,7 +421,7 @@ func TestRestoreRefuses(t *testing.T) {
 			if disk == nil {
 				disk = vfs.NewCrashableMem()
 			}
-			_, err := Restore(t.Context(), RestoreOptions{
+			_, err := Restore(t.Context(), Options{
 				FS: disk, Archive: layout.New(tc.b), From: tc.from, Dir: testDir, Node: tc.node, DryRun: dry,
 			})
 			if err == nil || !strings.Contains(err.Error(), tc.want) {
@@ -439,7 +439,7 @@ func TestRestoreOfAStoreWithoutRestorePoints(t *testing.T) {
 	b := buckettest.NewMem()
 	upload(t, old, b, everything)
 	_, err := Restore(t.Context(),
-		RestoreOptions{FS: vfs.NewCrashableMem(), Archive: layout.New(b), Dir: testDir, Node: 1, At: time.Now()})
+		Options{FS: vfs.NewCrashableMem(), Archive: layout.New(b), Dir: testDir, Node: 1, At: time.Now()})
 	if !errors.Is(err, layout.ErrNoRestorePoints) {
 		t.Errorf("got %v", err)
 	}

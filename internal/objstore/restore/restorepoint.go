@@ -47,7 +47,7 @@ func damagedRestorePoint(err error) error {
 	return &hint.Error{Msg: "the backup of this restore point cannot be used", Err: err, Hint: olderHint}
 }
 
-// chooseRestorePoint finds the restore point of RestoreOptions.At, and chooses its backups.
+// chooseRestorePoint finds the restore point of Options.At, and chooses its backups.
 func (r *restorer) chooseRestorePoint(ctx context.Context, newest *metadata.Image) error {
 	s := &search{from: r.from}
 	cv, err := r.from.ChooseRestorePoint(ctx, r.o.At, s.lacks)

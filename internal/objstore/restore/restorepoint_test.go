@@ -62,13 +62,13 @@ func TestRestoreOfARestorePoint(t *testing.T) {
 		quota(2000)
 		s.minute()
 
-		o := restore.RestoreOptions{At: at.Add(59 * time.Second), DryRun: true}
+		o := restore.Options{At: at.Add(59 * time.Second), DryRun: true}
 		for _, g := range testkit.Must(s.try(o)).RaftGroups {
 			if g.Outcome != restore.Kept || !g.At.Equal(at) || len(g.Notes) > 0 {
 				s.t.Errorf("the dry run lists %+v", g)
 			}
 		}
-		rep := s.replace(restore.RestoreOptions{At: o.At})
+		rep := s.replace(restore.Options{At: o.At})
 		s.mentions(rep.Notes, "are aborted: 1", "topics or partitions of later, orders")
 		topics := testkit.Must(s.adm.ListTopics(s.ctx))
 		if !slices.Equal(topics.Names(), []string{"deleted", "empty", "orders"}) ||
@@ -110,7 +110,7 @@ func TestRestoreOfAnUncoveredRestorePoint(t *testing.T) {
 		s.lose()
 		refs, ms := s.backups("orders-0")
 		for _, outside := range []time.Time{at[0].Add(-time.Hour), at[2].Add(time.Hour)} {
-			_, err := s.try(restore.RestoreOptions{At: outside, AllowOlder: true})
+			_, err := s.try(restore.Options{At: outside, AllowOlder: true})
 			s.mentions(err, "no restore point",
 				"from "+layout.RestorePointText(at[0])+" to "+layout.RestorePointText(at[2]))
 		}
@@ -118,17 +118,17 @@ func TestRestoreOfAnUncoveredRestorePoint(t *testing.T) {
 		checkpoint := ms[2].Objects[ms[2].Files[0].Extents[0].Object].Sum.String()
 		object := fmt.Sprintf("%s/groups/%d/objects/%s", s.old.ID(), ms[2].RaftGroup, checkpoint)
 		s.store.Flip(object, 3)
-		_, err := s.try(restore.RestoreOptions{At: at[0]})
+		_, err := s.try(restore.Options{At: at[0]})
 		s.mentions(err, "orders-0: the backup of this restore point cannot be used")
 		s.store.Flip(object, 3)
 
 		s.store.Lose(refs[1].Object)
-		_, err = s.try(restore.RestoreOptions{At: at[1]})
+		_, err = s.try(restore.Options{At: at[1]})
 		s.mentions(err, "for orders-0; the nearest complete restore points are "+layout.RestorePointText(at[0])+" and "+
 			layout.RestorePointText(at[2]))
 		s.mentions(hint.Of(err), "--allow-older")
 
-		rep := s.replace(restore.RestoreOptions{At: at[1], AllowOlder: true})
+		rep := s.replace(restore.Options{At: at[1], AllowOlder: true})
 		if g := rowOf(s.t, rep, "orders-0"); !g.At.Equal(at[0]) || len(g.Notes) != 1 || !rep.At.Equal(at[1]) {
 			s.t.Errorf("%+v", g)
 		}
@@ -153,7 +153,7 @@ func TestRestoreEndsTransactions(t *testing.T) {
 		s.lose()
 		s.loseAfter("older-0", first)
 		s.loseAfter("__transaction_state-0", second)
-		s.mentions(s.replace(restore.RestoreOptions{}).Notes, "are aborted: 1")
+		s.mentions(s.replace(restore.Options{}).Notes, "are aborted: 1")
 		s.reads("older", "committed")
 		s.reads("newer")
 	})
@@ -167,7 +167,7 @@ func TestProducerGoesOnAfterARestore(t *testing.T) {
 		s.produce(p, "orders", "kept")
 		s.minute()
 		s.produce(p, "orders", "lost")
-		s.replace(restore.RestoreOptions{})
+		s.replace(restore.Options{})
 		s.produce(p, "orders", "new")
 		s.reads("orders", "kept", "new")
 	})
@@ -184,7 +184,7 @@ func TestRestoreDeletesOffsetsWithoutAPartition(t *testing.T) {
 		second := s.minute()
 		s.lose()
 		s.loseAfter("__meta", first)
-		s.mentions(s.replace(restore.RestoreOptions{At: second, AllowOlder: true}).Notes,
+		s.mentions(s.replace(restore.Options{At: second, AllowOlder: true}).Notes,
 			"partition is not restored: 1")
 		s.create("later")
 		if got := s.committed("billing", "later"); got != -1 {
@@ -207,7 +207,7 @@ func TestRestoreOfATopicThatWasCreatedAgain(t *testing.T) {
 		s.lose()
 		refs, _ := s.backups("orders-0")
 		testkit.Must(s.old.Claim(s.ctx, refs[len(refs)-1].RaftGroup, 5000, 1, layout.WriteOptions{}))
-		if g := rowOf(s.t, s.replace(restore.RestoreOptions{At: at}), "orders-0"); g.NewTerm <= 5000 {
+		if g := rowOf(s.t, s.replace(restore.Options{At: at}), "orders-0"); g.NewTerm <= 5000 {
 			s.t.Errorf("%+v", g)
 		}
 		s.reads("orders", "first")
@@ -227,8 +227,8 @@ func TestRestoreGivesNoSchemaIDTwice(t *testing.T) {
 		at := s.minute()
 		later := register("long")
 		s.minute()
-		s.mentions(testkit.Must(s.try(restore.RestoreOptions{At: without})).Notes, "gives all ids again")
-		s.mentions(s.replace(restore.RestoreOptions{At: at}).Notes, "their ids are not given again")
+		s.mentions(testkit.Must(s.try(restore.Options{At: without})).Notes, "gives all ids again")
+		s.mentions(s.replace(restore.Options{At: at}).Notes, "their ids are not given again")
 		var subjects []string
 		testkit.NoErr(s.t, s.Registry(http.MethodGet, 1, "/subjects", "", &subjects))
 		if id := register("string"); id <= later || !slices.Equal(subjects, []string{"int"}) {
@@ -243,13 +243,13 @@ func TestFolderOfTheOldClusterIsNamed(t *testing.T) {
 		s.create("orders")
 		s.produce(s.cl, "orders", "0")
 		first := s.minute()
-		restored := s.replace(restore.RestoreOptions{At: first}).NewCluster
+		restored := s.replace(restore.Options{At: first}).NewCluster
 		s.release("all=true") // then only the object store knows of the restore
 		s.create("later")
 		s.produce(s.cl, "later", "0")
 		second := s.minute()
 
-		o := restore.RestoreOptions{
+		o := restore.Options{
 			FS: vfs.NewCrashableMem(), Archive: layout.New(s.store), Dir: inproc.DataDir,
 			Node: 1,
 		}
@@ -291,7 +291,7 @@ func TestDrillLeavesTheSourceOfAMirrorAlone(t *testing.T) {
 		s.minute()
 		s.down(time.Minute)
 		orders.Partition(0).Commit(open)
-		s.replace(restore.RestoreOptions{})
+		s.replace(restore.Options{})
 		later := source.CreateTopic("later", 1)
 		later.Partition(0).Append("a=0", "b=1")
 		time.Sleep(time.Minute)

@@ -123,7 +123,7 @@ func (s *site) reads(topic string, want ...string) {
 }
 
 // try restores the first cluster onto a disk that no node uses.
-func (s *site) try(o restore.RestoreOptions) (*restore.Report, error) {
+func (s *site) try(o restore.Options) (*restore.Report, error) {
 	if o.FS == nil {
 		o.FS = vfs.NewCrashableMem()
 	}
@@ -139,7 +139,7 @@ func (s *site) lose() {
 }
 
 // replace starts the node anew from a restore.
-func (s *site) replace(o restore.RestoreOptions) *restore.Report {
+func (s *site) replace(o restore.Options) *restore.Report {
 	s.t.Helper()
 	s.lose()
 	o.FS = s.Disk(1)

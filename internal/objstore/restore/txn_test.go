@@ -20,7 +20,7 @@ import (
 func TestRecoverTransactions(t *testing.T) {
 	t.Run("survivor", func(t *testing.T) {
 		recoverTransactions(t, func(t *testing.T, crashed *vfs.MemFS) (*vfs.MemFS, *Report) {
-			return crashed, must(Recover(t.Context(), Options{FS: crashed, Dir: testDir}))
+			return crashed, must(Recover(t.Context(), RecoverOptions{FS: crashed, Dir: testDir}))
 		})
 	})
 	t.Run("object store", func(t *testing.T) {

@@ -108,7 +108,7 @@ func TestHalfFinishedMove(t *testing.T) {
 			}
 			time.Sleep(30 * time.Second)
 		}
-		rep, err := restore.Restore(s.T.Context(), restore.RestoreOptions{
+		rep, err := restore.Restore(s.T.Context(), restore.Options{
 			FS: vfs.NewCrashableMem(), Archive: layout.New(s.store), Dir: "/new", Node: 1, DryRun: true,
 		})
 		s.must(err)

@@ -540,7 +540,7 @@ func TestDrillBesideItsOriginal(t *testing.T) {
 	})
 	original.Stop(1)
 	drill.Node(1).Disk = original.copyOfDisk(1)
-	if _, err := restore.Recover(t.Context(), restore.Options{FS: drill.Disk(1), Dir: "/data"}); err != nil {
+	if _, err := restore.Recover(t.Context(), restore.RecoverOptions{FS: drill.Disk(1), Dir: "/data"}); err != nil {
 		t.Fatal(err)
 	}
 	drill.Start(1)

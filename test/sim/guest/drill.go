@@ -76,7 +76,7 @@ func (w *world) dialRestored(ctx context.Context, _, addr string) (net.Conn, err
 func (t *tiers) startRestored() *broker.Broker {
 	w, mem := t.w, newMem()
 	restored := w.await("the backup is restored", convergence, func() error {
-		_, err := restore.Restore(context.Background(), restore.RestoreOptions{
+		_, err := restore.Restore(context.Background(), restore.Options{
 			FS: mem, Archive: layout.New(t.store.mem), Dir: "data", Node: 1,
 		})
 		return err

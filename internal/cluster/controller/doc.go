@@ -10,6 +10,7 @@
 //	              group begins them
 //	moves.go      requests to move replicas, and moves of leaderships away from a replica that moves
 //	loads.go      sizes and loads of the groups, for plans
+//	relieve.go    moves of leaderships away from a node that has led too much load for minutes
 //	reach.go      the nodes that this node reaches; moves of leaderships to a node that reaches more of a group
 //	preferred.go  moves of leaderships to the preferred leader of each group, and away from a node that drains
 //	elect.go      the same at once, on request

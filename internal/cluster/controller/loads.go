@@ -19,6 +19,9 @@ import (
 const (
 	// measureEvery is the time between two measurements of the traffic.
 	measureEvery = 10 * time.Second
+	// rateWindow is the time of which a rate is the mean. The nodes measure at different moments, so it must be far
+	// longer than measureEvery. A burst leaves the window completely, whereas it would only fade in a weighted mean.
+	rateWindow = 2 * time.Minute
 	// loadsTimeout is the time that a node has to answer methodLoads.
 	loadsTimeout = 2 * time.Second
 )
@@ -37,39 +40,41 @@ type load struct {
 	rate  int64 // bytes a second that clients write and read
 }
 
-// traffic has the rates of the groups that this node leads and whose clients are active. Idle groups take no memory.
+// traffic has the measurements of the last rateWindow, for the groups that this node leads.
 type traffic struct {
-	mu    sync.Mutex
-	at    time.Time                    // of the last measurement
-	total map[ident.RaftGroupID]uint64 // Led.Traffic at that time
-	rate  map[ident.RaftGroupID]int64
+	mu     sync.Mutex
+	times  []time.Time                    // of the measurements, the oldest first
+	totals map[ident.RaftGroupID][]uint64 // Led.Traffic at the last of these times, since this node leads the group
 }
 
-// measure computes the rates from the traffic since the last measurement. Half of each rate is the one before, so that
-// a short burst counts little. A group that this node did not lead then has no rate yet.
+// measure adds a measurement, and forgets those that the window does not need any more.
 func (t *traffic) measure(now time.Time, led []Led) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	seconds := now.Sub(t.at).Seconds()
-	total, rate := map[ident.RaftGroupID]uint64{}, map[ident.RaftGroupID]int64{}
-	for _, l := range led {
-		if l.Traffic == 0 {
-			continue
-		}
-		total[l.RaftGroup] = l.Traffic
-		before, known := t.total[l.RaftGroup]
-		if !known || l.Traffic < before || seconds <= 0 {
-			continue
-		}
-		r := int64(float64(l.Traffic-before) / seconds)
-		if old, ok := t.rate[l.RaftGroup]; ok {
-			r = (r + old) / 2
-		}
-		if r > 0 {
-			rate[l.RaftGroup] = r
-		}
+	t.times = append(t.times, now)
+	for len(t.times) > 1 && now.Sub(t.times[1]) >= rateWindow {
+		t.times = t.times[1:]
 	}
-	t.at, t.total, t.rate = now, total, rate
+	totals := make(map[ident.RaftGroupID][]uint64, len(led))
+	for _, l := range led {
+		past := t.totals[l.RaftGroup]
+		if len(past) > 0 && l.Traffic < past[len(past)-1] {
+			past = nil // a new replica counts from zero
+		}
+		past = append(past, l.Traffic)
+		totals[l.RaftGroup] = past[max(0, len(past)-len(t.times)):]
+	}
+	t.totals = totals
+}
+
+// rate returns the bytes a second of a group, 0 before its second measurement. The lock is held.
+func (t *traffic) rate(g ident.RaftGroupID) int64 {
+	past := t.totals[g]
+	if len(past) < 2 {
+		return 0
+	}
+	took := t.times[len(t.times)-1].Sub(t.times[len(t.times)-len(past)])
+	return int64(float64(past[len(past)-1]-past[0]) / took.Seconds())
 }
 
 // loads lists the groups of led that have traffic or, with sizes, all that have data.
@@ -78,7 +83,7 @@ func (t *traffic) loads(led []Led, sizes bool) []load {
 	defer t.mu.Unlock()
 	var out []load
 	for _, g := range led {
-		l := load{group: g.RaftGroup, rate: t.rate[g.RaftGroup]}
+		l := load{group: g.RaftGroup, rate: t.rate(g.RaftGroup)}
 		if sizes {
 			l.size = g.Size()
 		}

@@ -13,7 +13,7 @@ func led(g ident.RaftGroupID, size int64, traffic uint64) Led {
 	return Led{RaftGroup: g, Size: func() int64 { return size }, Traffic: traffic}
 }
 
-// TestTrafficRates: a rate needs two measurements of the same leader, follows changes, and ends with the traffic.
+// TestTrafficRates: a rate needs two measurements of the same leader, is the mean of the window, and ends with it.
 func TestTrafficRates(t *testing.T) {
 	var m traffic
 	now := time.Now()
@@ -30,14 +30,20 @@ func TestTrafficRates(t *testing.T) {
 	m.measure(now.Add(10*time.Second), []Led{led(7, 500, 0), led(3, 100, 5000)})
 	check("400 bytes a second", false, first, load{3, 0, 400})
 	m.measure(now.Add(20*time.Second), []Led{led(7, 500, 0), led(3, 100, 13_000)})
-	check("800, half of which is new", false, first, load{3, 0, 600})
+	check("400 and 800", false, first, load{3, 0, 600})
 	m.measure(now.Add(30*time.Second), []Led{led(7, 500, 0)})
 	m.measure(now.Add(40*time.Second), []Led{led(7, 500, 0), led(3, 100, 90_000)})
 	check("it led no more in between", false, first)
 	for i := range 12 {
-		m.measure(now.Add(time.Duration(50+10*i)*time.Second), []Led{led(3, 100, 91_000)})
+		m.measure(now.Add(time.Duration(50+10*i)*time.Second), []Led{led(3, 100, 102_000)})
 	}
+	check("a burst at the start of the window", false, first, load{3, 0, 100})
+	m.measure(now.Add(170*time.Second), []Led{led(3, 100, 102_000)})
 	check("idle", false, first)
+	m.measure(now.Add(180*time.Second), []Led{led(3, 100, 500)})
+	check("a new replica", false, first)
+	m.measure(now.Add(190*time.Second), []Led{led(3, 100, 700)})
+	check("its first rate", false, first, load{3, 0, 20})
 }
 
 // TestKnownLoads: a new leader has no rate, so the old leader's rate stays for a while.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -69,6 +70,9 @@ type mover struct {
 	even     *metadata.Image // the last one for which the leaders were planned
 	calm     bool            // situation.calm at that time
 	rest     time.Duration   // the time before the next pass: see restAfter
+
+	overloaded map[ident.NodeID]time.Time // since when each look has found a relief for a node: see relieve
+	relieved   atomic.Uint64              // leaderships that were moved for their load
 }
 
 // run carries out the moves that the metadata stores, and plans those that need no request: see situation.next. It
@@ -91,6 +95,11 @@ func (m *mover) run(ctx context.Context) {
 			next := s.next()
 			next.begin = beginNow(next.begin, s.atOnce())
 			m.carryOut(ctx, next)
+			if s.balance && len(next.assign) == 0 {
+				m.relieve(ctx, s)
+			}
+		} else {
+			clear(m.overloaded)
 		}
 		select {
 		case <-ctx.Done():
@@ -111,6 +120,7 @@ func (m *mover) leadersDue(ctx context.Context, img *metadata.Image, calm bool) 
 	m.asked = time.Now()
 	m.askLoads(ctx, false)
 	if img == m.even && calm && m.calm && !m.known.busy() {
+		clear(m.overloaded)
 		return false
 	}
 	m.even, m.calm = img, calm

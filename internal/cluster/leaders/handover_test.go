@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 )
@@ -71,6 +72,57 @@ func TestHandOversBecomeRare(t *testing.T) {
 			t.Errorf("attempts with %v", l.to)
 		}
 	})
+}
+
+// TestSuccessors: the replicas decide the order, not the caller. Node 4 drains, and node 5 has no replica.
+func TestSuccessors(t *testing.T) {
+	cache := metadata.NewCache()
+	sm := testkit.Must(metadata.Open(cache)(nil, "g1", nil, nil))
+	index := ident.Index(0)
+	apply := func(c metadata.Command) {
+		index++
+		res := testkit.Must(sm.Apply([]raftgroup.Entry{{
+			Index: index, Term: 1,
+			Data: testkit.Must(metadata.Encode(c)),
+		}}))
+		if err := res[0].(*metadata.Reply).Err; err != nil {
+			t.Fatalf("%s: %v", c.Kind(), err)
+		}
+	}
+	register := func(node ident.NodeID, dir byte) {
+		apply(&metadata.RegisterBroker{
+			Node: node, DirectoryID: ident.DirectoryID{dir}, Previous: cache.Image().DirectoryIDOf(node),
+			KafkaHost: "h", KafkaPort: 9092, RaftAddr: "r",
+		})
+	}
+	apply(&metadata.Genesis{
+		ClusterID: "c", Coordinators: 1, Level: 1,
+		Members: []metadata.GenesisMember{{Node: 1, DirectoryID: ident.DirectoryID{1}, Replica: 1}},
+	})
+	for node := byte(1); node <= 5; node++ {
+		register(ident.NodeID(node), node)
+	}
+	apply(&metadata.CreateTopics{Topics: []metadata.NewTopic{
+		{Name: "t", ID: metadata.TopicID{1}, Assignments: [][]ident.NodeID{{3, 4, 1, 2}}},
+	}})
+	apply(&metadata.DrainBroker{Node: 4, Draining: true})
+	g := cache.Image().Topic("t").Partitions[0].RaftGroup
+	check := func(when string, g ident.RaftGroupID, nodes []ident.NodeID, want ...ident.NodeID) {
+		t.Helper()
+		if got := Successors(cache.Image(), g, nodes); !slices.Equal(got, want) {
+			t.Errorf("%s: %v, want %v", when, got, want)
+		}
+	}
+	all := []ident.NodeID{1, 2, 3, 4, 5}
+	check("all nodes", g, all, 3, 1, 2)
+	check("some nodes", g, []ident.NodeID{2, 1}, 1, 2)
+	check("no nodes", g, nil)
+	check("an unknown group", g+100, all)
+	register(3, 33)
+	if p := cache.Image().Partition(g); len(p.Replicas) != 5 {
+		t.Fatalf("replicas after node 3 has lost its disk: %+v", p.Replicas)
+	}
+	check("an old and a new replica on one node", g, all, 3, 1, 2)
 }
 
 func TestVetoEnds(t *testing.T) {

@@ -171,6 +171,9 @@ func (o *orders) prefer(g, t int) {
 // changed any.
 func (o *orders) evenLoads(b bounds) bool {
 	return o.level(func(n *node) int64 { return n.load }, loadLimits, func(f, t int, mean int64) bool {
+		if o.nodes[f].keepsLoad {
+			return false
+		}
 		out, back := o.loads(f, t), o.loads(t, f)
 		have, get := o.nodes[f].leads, o.nodes[t].leads
 		if have > get || have > b.low && get < b.high {

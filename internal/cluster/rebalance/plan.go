@@ -27,6 +27,8 @@ type node struct {
 	on    [][]int // indexes in plan.groups of the groups that have a seat on this node, by topic
 	leads int     // groups whose preferred leader it is
 	load  int64   // of the groups that it leads
+	// keepsLoad is set if the node passes on no leadership because of its load.
+	keepsLoad bool
 }
 
 // gets reports whether the node may receive replicas and leaderships.

@@ -61,7 +61,7 @@ func (c Change) New() []ident.NodeID { return newNodes(c.Partition, c.Nodes) }
 //   - The nodes have the same number of replicas, or differ by one.
 //   - No node has far more bytes than the others. Replicas change places for this only if it helps much.
 //   - Of equally good moves, it chooses those that spread the topics best.
-//   - The preferred leaders are as even as Leaders makes them.
+//   - The preferred leaders are as even as Relieve makes them for all nodes.
 //   - After the death of any single node, no other leads a quarter more than the mean. Replicas change places for this
 //     only if the order of voters does not suffice.
 //
@@ -85,13 +85,47 @@ func (pl *plan) evenReplicas() bool {
 	return moved
 }
 
-// Leaders returns new orders of voters that make the preferred leaders even, by number and by load, and those that
-// follow them after the death of a node. It returns nil if they are even enough, so small changes of the load change
-// nothing. A node that is not alive keeps its preferred leaderships and gets none; a draining one loses them.
+// Leaders returns new orders of voters that make the numbers of the preferred leaders even, and of those that follow
+// them after the death of a node. It returns nil if they are even enough. A node that is not alive keeps its preferred
+// leaderships and gets none; a draining one loses them.
 func (s State) Leaders() []Change {
+	changes, _ := s.Relieve(func(ident.NodeID) bool { return false })
+	return changes
+}
+
+// clearGain is the gain that makes a Relief, in percent of the mean load. Each move makes clients repeat requests.
+const clearGain = 10
+
+// Relief is the gain of a plan for a node that leads too much load. All loads are bytes a second.
+type Relief struct {
+	Node       ident.NodeID
+	Load, Mean int64 // of this node before the plan, and of all nodes
+	After      int64 // the highest load after the plan, of this node and of those that get more
+}
+
+// Relieve is Leaders, but the chosen nodes also pass on leaderships if they lead far more load than the mean. It lists
+// those of them for which the gain is clear.
+func (s State) Relieve(chosen func(ident.NodeID) bool) (changes []Change, reliefs []Relief) {
 	p := newPlan(s)
+	for i := range p.nodes {
+		p.nodes[i].keepsLoad = !chosen(p.nodes[i].id)
+	}
+	before := slices.Clone(p.nodes)
 	p.evenLeaders()
-	return p.changes()
+	mean, _ := p.mean(func(n *node) int64 { return n.load })
+	raised := int64(0)
+	for i, n := range p.nodes {
+		if n.load > before[i].load {
+			raised = max(raised, n.load)
+		}
+	}
+	for i, n := range p.nodes {
+		r := Relief{Node: n.id, Load: before[i].load, Mean: mean, After: max(n.load, raised)}
+		if !n.keepsLoad && r.Load-r.After > mean/100*clearGain {
+			reliefs = append(reliefs, r)
+		}
+	}
+	return p.changes(), reliefs
 }
 
 // changes returns the groups whose nodes or order differ from before.

@@ -295,7 +295,7 @@ func TestLeadersByLoad(t *testing.T) {
 		for g := range ident.RaftGroupID(12) { // all on node 1
 			l.load[g+2] = int64(rapid.IntRange(5, 30).Draw(rt, "load")) * mib
 		}
-		plan := l.state(t).Leaders()
+		plan, _ := l.state(t).Relieve(everyone)
 		l = l.after(plan)
 		loads := make([]int64, 3)
 		for i, p := range l.topics[0] {
@@ -316,7 +316,7 @@ func TestLeadersByLoad(t *testing.T) {
 			for g := range ident.RaftGroupID(62) {
 				l.load[g] = steady[g] * int64(rapid.IntRange(92, 108).Draw(rt, "percent")) / 100
 			}
-			if again := l.state(t).Leaders(); len(again) > 0 {
+			if again, _ := l.state(t).Relieve(everyone); len(again) > 0 {
 				rt.Fatalf("%d changes because the loads vary", len(again))
 			}
 		}

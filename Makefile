@@ -148,9 +148,12 @@ pictures: ## make the pictures of the web console in docs/images anew (chromium)
 
 # Unless GOTMPDIR names a place, the data goes to this disk, because the directory for temporary files may be in memory.
 BENCH := mkdir -p tmp && GOTMPDIR='$(or $(GOTMPDIR),$(CURDIR)/tmp)' go test -tags bench -count=1 -v -timeout 2h ./test/bench
+# The least speed of repeated reads, as a share of that of a bare sendfile. Half of their usual speed is below it.
+LEAST_READS := 0.3
 bench.disk = $(BENCH) -run '^TestDisk$$'
-bench.guard = $(bench.disk) -rounds 3 -seconds 2 -most 3 -dearest 10
+bench.guard = $(BENCH) -run '^Test(Disk|Reads)$$' -rounds 3 -seconds 2 -most 3 -dearest 10 -least-reads $(LEAST_READS)
 bench.peers = go run ./test/bench/peers
+bench.reads = $(BENCH) -run '^TestReads$$' -least-reads $(LEAST_READS)
 bench.scale = $(BENCH) -run '^TestScale$$' -seconds 20
 bench.schemas = $(BENCH) -run '^TestSchemas$$'
 bench.search = $(BENCH) -run '^TestSearch$$'
@@ -160,7 +163,7 @@ bench.size = CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o bin/chronik-st
 bench.snapshot = go build -o bin/chronik ./cmd/chronik && bin/chronik bench snapshot
 bench.tier = $(BENCH) -run '^TestTier'
 bench.txn = $(bench.peers) -part transactions -peers chronik -warm 20 -results tmp/bench-txn
-bench: ## measure (WHAT=disk|guard|peers|scale|schemas|search|secure|size|snapshot|tier|txn; ARGS=FLAGS)
+bench: ## measure (WHAT=disk|guard|peers|reads|scale|schemas|search|secure|size|snapshot|tier|txn; ARGS=FLAGS)
 	$(call variant,disk)
 
 release: ## static builds for linux on amd64 and arm64 with checksums, into dist

@@ -4,7 +4,8 @@
 // starts their clusters. They need the build tag bench, and 'make bench WHAT=NAME' runs one of them:
 //
 //	disk     throughput and latency against the bare speed of the machine
-//	guard    the same, and fails if a byte or a record costs far more than the bare work
+//	reads    repeated reads against a bare sendfile; fails if they are far slower than usual
+//	guard    both, and fails if a byte or a record costs far more than the bare work
 //	secure   the cost of ACLs and of TLS for clients
 //	schemas  the schema registry: reads, registrations, a change of its leader, memory
 //	search   the search for records of the web console, and the latency of a producer beside it
@@ -12,7 +13,7 @@
 //	scale    the cost of idle partitions
 //
 // ARGS passes the flags of this package: make bench WHAT=scale ARGS='-partitions 10,100'. The folder peers compares
-// Chronik with other servers.
+// Chronik with other servers, and loadgen is a client that needs little processor time.
 package bench
 
 import (
@@ -35,7 +36,7 @@ import (
 var (
 	rounds  = flag.Int("rounds", 5, "disk, secure: interleaved rounds")
 	seconds = flag.Int("seconds", 5, "disk, secure, scale: seconds of each measurement")
-	exe     = flag.String("exe", "", "disk, secure, scale: measure this binary (an absolute path), not the sources")
+	exe     = flag.String("exe", "", "disk, reads, secure, scale: measure this binary (an absolute path)")
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

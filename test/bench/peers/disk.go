@@ -37,13 +37,18 @@ func deviceFile(dir string) (string, error) {
 	return file, err
 }
 
+// syncDisk has all dirty pages of the file system of a directory written.
+func syncDisk(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(unix.Syncfs(int(dir.Fd())), dir.Close())
+}
+
 // writtenNow has all dirty pages of the file system written, and then reads the counters.
 func (b *bench) writtenNow(ctx context.Context, c *cluster, l load) (w written, err error) {
-	dir, err := os.Open(c.dir)
-	if err != nil {
-		return w, err
-	}
-	if err := errors.Join(unix.Syncfs(int(dir.Fd())), dir.Close()); err != nil {
+	if err := syncDisk(c.dir); err != nil {
 		return w, err
 	}
 	if w.device, err = readCounter(b.device, deviceBytes); err != nil {
@@ -74,13 +79,20 @@ func readCounter(file string, parse func(string) (int64, error)) (int64, error) 
 
 // deviceBytes reads the written sectors of a block device's stat file.
 func deviceBytes(text string) (int64, error) {
-	const field, sector = 6, 512 // Linux counts in this unit for every disk
+	const sector = 512 // Linux counts in this unit for every disk
+	n, err := statField(text, 6)
+	return n * sector, err
+}
+
+// deviceWrites reads the number of writes of a block device's stat file.
+func deviceWrites(text string) (int64, error) { return statField(text, 4) }
+
+func statField(text string, field int) (int64, error) {
 	f := strings.Fields(text)
 	if len(f) <= field {
 		return 0, fmt.Errorf("not understood: %q", text)
 	}
-	n, err := strconv.ParseInt(f[field], 10, 64)
-	return n * sector, err
+	return strconv.ParseInt(f[field], 10, 64)
 }
 
 // chargedBytes reads write_bytes of a process's io file.

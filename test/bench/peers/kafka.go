@@ -159,6 +159,16 @@ func (p *apacheKafka) format(ctx context.Context, n *node, props string, nodes i
 	return nil
 }
 
+// set adds settings to a node before its start. They replace earlier ones of the same names.
+func (*apacheKafka) set(n *node, settings ...string) error {
+	file := n.argv[len(n.argv)-1]
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(file, fmt.Appendln(text, strings.Join(settings, "\n")), 0o644)
+}
+
 func (p *apacheKafka) properties(n *node, nodes, controller int, voters string) []byte {
 	var w strings.Builder
 	fmt.Fprintf(&w, "process.roles=broker,controller\nnode.id=%d\ncontroller.quorum.voters=%s\n", n.id, voters)

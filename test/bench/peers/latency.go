@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"time"
 )
 
 // calibrate measures the maximum rate of each other server, once a run. The rates of the parts are shares of
@@ -172,45 +171,4 @@ func (b *bench) followers(ctx context.Context, c *cluster, workload string, l lo
 	b.note(c.peer, workload, "end to end p99", "ms", r.quantile(0.99))
 	b.note(c.peer, workload, "end to end p99.9", "ms", r.quantile(0.999))
 	return nil
-}
-
-// mixed is full load with a consumer that follows and one that reads everything
-// again and again.
-func mixed(ctx context.Context, b *bench, p peer) error {
-	const workload = "full load, one consumer follows, one reads from the beginning"
-	if !b.wants(workload) {
-		return nil
-	}
-	if p.name() == "nats" {
-		b.skip(p, workload, "its consumers are of another protocol")
-		return nil
-	}
-	return b.with(ctx, p, 3, func(c *cluster) error {
-		if err := p.create(ctx, c, "bench", 12); err != nil {
-			return err
-		}
-		l := b.full(c, 1<<10, "bench")
-		following, err := follow(ctx, l, 1)
-		if err != nil {
-			return err
-		}
-		again, err := reread(ctx, l)
-		if err != nil {
-			return errors.Join(err, following.stop())
-		}
-		var from time.Time
-		var seen, second int64
-		var took float64
-		l.measuring = func() { from, seen, second = time.Now(), following.bytes.Load(), again.bytes.Load() }
-		l.measured = func() {
-			took, seen, second = time.Since(from).Seconds(), following.bytes.Load()-seen, again.bytes.Load()-second
-		}
-		_, err = b.load(ctx, c, workload, l)
-		if err := errors.Join(err, following.stop(), again.stop()); err != nil {
-			return err
-		}
-		b.note(p, workload, "read by the one that follows", "MB/s", float64(seen)/took/1e6)
-		b.note(p, workload, "read from the beginning", "MB/s", float64(second)/took/1e6)
-		return nil
-	})
 }

@@ -1,15 +1,17 @@
-// Command peers measures Chronik beside Apache Kafka and NATS JetStream: clusters of
-// the same size on loopback, started one after the other, in interleaved rounds, with
-// the same client and data. It keeps every round's values as JSON and prints Markdown tables of all
-// results that are kept; progress goes to stderr. docs/benchmarks.md quotes some of these figures by hand.
+// Command peers measures Chronik beside Apache Kafka and NATS JetStream: clusters of the same size on loopback, in
+// interleaved rounds, with the same client and data. It keeps every round's values as JSON and prints Markdown tables
+// of all results that are kept; progress goes to stderr. The tables show the median of the rounds' ratios.
 //
 // The other servers are fetched only for a measurement, because 'go test ./...' must work with Go alone. Maven
-// puts one fixed version of Kafka into the user's cache; NATS is a separate Go module. Each measurement has a
-// fresh cluster, alone on the machine: six JVMs beside it would take the memory of the measured servers. The
-// tables show the median of the rounds' ratios.
+// puts one fixed version of Kafka into the user's cache; NATS is a separate Go module.
 //
-//	go run ./test/bench/peers [-part throughput,latency] [-only REGEXP] [-rounds 5] [-seconds 5]
-//	go run ./test/bench/peers -part overview -peers chronik -build old=PROGRAM    # beside another build
+// The default part, workloads, starts each cluster once and lets the clusters take turns, so that Kafka needs only one
+// warm-up. In the other parts, each measurement has a fresh cluster that is alone on the machine.
+//
+//	go run ./test/bench/peers -docs docs    # the table and the chart of docs/benchmarks.md
+//	go run ./test/bench/peers -peers chronik -build old=PROGRAM -only REGEXP    # beside another build
+//	go run ./test/bench/peers -part retention [-length 30m]    # p99 and memory over time
+//	go run ./test/bench/peers -part throughput,latency -peers chronik,kafka,kafka-flush,nats
 //	go run ./test/bench/peers -render    # measure nothing, print the tables
 //	go run ./test/bench/peers -bootstrap ADDRESS    # the cost of transactions on a running cluster
 package main
@@ -31,14 +33,14 @@ import (
 	"time"
 )
 
-// steady is the number of seconds of full load after which figures no longer change. On two cores a JVM has compiled
-// its hot paths by then (Kafka's throughput is up to twice what it is after 5 s), and the page cache has taken all
-// memory, so that no server waits for the host to give more.
+// steady is the number of seconds of full load with which a fresh cluster warms up. On two cores, Kafka's throughput
+// is then up to twice what it is after 5 s, but it still grows. The part workloads waits until it grows no more.
 const steady = 60
 
 // bench is one run of the command.
 type bench struct {
 	dir     string // for everything that does not stay
+	cache   string // for what stays between runs
 	port    int
 	rounds  int
 	length  time.Duration
@@ -56,6 +58,10 @@ type bench struct {
 	most    map[string]float64 // records a second at full load, by peer
 	disk    float64            // session.Disk
 	round   int
+
+	window, longest time.Duration // of Kafka's warm-up in the part workloads
+	backlog         int64         // the bytes that the readers of that part read
+	longRun         time.Duration // of the part retention
 }
 
 // part is a group of workloads that is measured together.
@@ -66,6 +72,8 @@ type part struct {
 	once func(ctx context.Context, b *bench) error
 	// round measures one peer once.
 	round func(ctx context.Context, b *bench, p peer) error
+	// whole is set instead of the other two if the part arranges its measurements itself.
+	whole func(ctx context.Context, b *bench) error
 }
 
 func main() {
@@ -74,16 +82,21 @@ func main() {
 		names = append(names, p.name)
 	}
 	b := &bench{builds: builds{{}}}
-	which := flag.String("part", "all", "which workloads, separated by commas: all, "+strings.Join(names, ", "))
+	which := flag.String("part", workloadsPart, "which workloads, separated by commas: all, "+strings.Join(names, ", "))
 	only := flag.String("only", "", "of those, only workloads that match this regular expression")
-	who := flag.String("peers", "chronik,kafka,kafka-flush,nats", "which servers, in the order of a round")
+	who := flag.String("peers", "chronik,kafka", "which of chronik, kafka, kafka-flush and nats take part")
 	flag.Func("build", "one more Chronik as a peer: NAME=PROGRAM, or NAME for the tree's program; repeatable",
 		b.builds.add)
 	flag.Func("set", "a setting of chronik or of an earlier -build: NAME:KEY=VALUE; repeatable", b.builds.set)
 	flag.IntVar(&b.batch, "batch", batchBytes, "the producer's largest batch in bytes; Kafka's own client has 16384")
 	flag.IntVar(&b.rounds, "rounds", 5, "interleaved rounds")
-	seconds := flag.Float64("seconds", 5, "seconds of each measurement")
-	warm := flag.Float64("warm", steady, "seconds of the same load before the first measurement of a cluster")
+	seconds := flag.Float64("seconds", 0, "seconds of each measurement (default 5, or 2 for workloads without Kafka)")
+	warm := flag.Float64("warm", steady, "seconds of the same load before the first measurement of a fresh cluster")
+	flag.DurationVar(&b.window, "window", 5*time.Minute,
+		"workloads: Kafka is warm when so much more load brings it no gain; 0: no warm-up")
+	flag.DurationVar(&b.longest, "longest", 20*time.Minute, "workloads: the warm-up ends then, also if Kafka gains")
+	flag.Int64Var(&b.backlog, "backlog", 600_000_000, "workloads: bytes of the old records that readers read")
+	flag.DurationVar(&b.longRun, "length", 30*time.Minute, "retention: the length of each peer's run")
 	flag.DurationVar(&b.slice, "slice", 0,
 		"the warm-up begins a new topic after so much time and deletes the old one; so the data has room in memory")
 	data := flag.String("data", ".", "a directory on the disk to measure")
@@ -91,7 +104,7 @@ func main() {
 	flag.IntVar(&b.port, "base-port", 28092, "ports from here to 310 above are used")
 	flag.StringVar(&b.profile, "profile", "", "write CPU profiles of Chronik's nodes here, and traces at fixed rates")
 	results := flag.String("results", "tmp/bench-peers", "where results are kept")
-	docs := flag.String("docs", "", "also write the tables to "+tablesFile+" in this directory")
+	docs := flag.String("docs", "", "also renew the chart, and the tables of "+pageFile+", in this directory")
 	render := flag.Bool("render", false, "measure nothing, only print the tables of the results that are kept")
 	running := flag.String("bootstrap", "", "measure only the transactions of the running cluster at this address")
 	flag.Parse()
@@ -103,8 +116,14 @@ func main() {
 		if b.only, err = regexp.Compile(*only); err != nil {
 			return err
 		}
-		if b.batch <= 0 {
-			return errors.New("-batch must be above 0")
+		if min(int64(b.batch), int64(b.rounds), b.backlog, int64(b.longRun)) <= 0 || b.length < 0 {
+			return errors.New("-backlog, -batch, -length, -rounds and -seconds must be above 0")
+		}
+		if b.length == 0 {
+			b.length = 5 * time.Second
+			if onlyBuilds(*which, *who) {
+				b.length = 2 * time.Second
+			}
 		}
 		if *running != "" {
 			return b.transactionsOf(ctx, *running)
@@ -112,20 +131,17 @@ func main() {
 		if !*render {
 			err = b.run(ctx, *which, *who, *data, *results)
 		}
-		text, failed := tables(*results)
-		if failed != nil {
-			return errors.Join(err, failed)
-		}
-		fmt.Print(text)
-		if *docs != "" {
-			err = errors.Join(err, os.WriteFile(filepath.Join(*docs, tablesFile), []byte(text), 0o644))
-		}
-		return err
+		return errors.Join(err, publish(*results, *docs))
 	}()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench peers:", err)
 		os.Exit(1)
 	}
+}
+
+// onlyBuilds reports whether builds of Chronik take turns without Kafka. That is done often, so it must be quick.
+func onlyBuilds(which, who string) bool {
+	return which == workloadsPart && !strings.Contains(who, "kafka")
 }
 
 func (b *bench) run(ctx context.Context, which, who, data, kept string) (err error) {
@@ -152,8 +168,10 @@ func (b *bench) run(ctx context.Context, which, who, data, kept string) (err err
 	if err != nil {
 		return err
 	}
-	if b.disk, err = b.bareLoop(ctx); err != nil {
-		return err
+	if !onlyBuilds(which, who) {
+		if b.disk, err = b.bareLoop(ctx); err != nil {
+			return err
+		}
 	}
 	b.most = map[string]float64{}
 	for _, p := range chosen {
@@ -162,8 +180,7 @@ func (b *bench) run(ctx context.Context, which, who, data, kept string) (err err
 			return err
 		}
 		b.results.begin(machine, b, skipped)
-		fmt.Fprintf(os.Stderr, "\n%s: %s; rounds: %d, %v each after %v of warm-up\n", p.name, p.title, b.rounds,
-			b.length, b.warm)
+		fmt.Fprintf(os.Stderr, "\n%s: %s\n", p.name, p.title)
 		if failed := b.measure(ctx); failed != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", p.name, failed))
 		}
@@ -209,6 +226,9 @@ func (b *bench) bareLoop(ctx context.Context) (bytesPerSecond float64, err error
 }
 
 func (b *bench) measure(ctx context.Context) error {
+	if b.part.whole != nil {
+		return b.part.whole(ctx, b)
+	}
 	if b.part.once != nil {
 		if err := b.part.once(ctx, b); err != nil {
 			return err
@@ -223,9 +243,7 @@ func (b *bench) measure(ctx context.Context) error {
 			}
 			if err != nil { // the others go on: hours may be behind them
 				failed++
-				fmt.Fprintln(os.Stderr, "FAILED:", err)
-				why, _, _ := strings.Cut(err.Error(), "\n")
-				b.results.skip(fmt.Sprintf("%s in round %d: %s", failedMark, b.round+1, why))
+				b.noteFailure(err)
 			}
 		}
 	}
@@ -233,6 +251,12 @@ func (b *bench) measure(ctx context.Context) error {
 		return fmt.Errorf("%d of %d measurements failed", failed, b.rounds*len(b.peers))
 	}
 	return nil
+}
+
+func (b *bench) noteFailure(err error) {
+	fmt.Fprintln(os.Stderr, "FAILED:", err)
+	why, _, _ := strings.Cut(err.Error(), "\n")
+	b.results.skip(fmt.Sprintf("%s in round %d: %s", failedMark, b.round+1, why))
 }
 
 func choose(which string) ([]*part, error) {
@@ -257,10 +281,10 @@ func (b *bench) assemble(ctx context.Context, who string) (skipped []string, err
 	if err != nil {
 		return nil, err
 	}
-	cache = filepath.Join(cache, "chronik-bench")
+	b.cache = filepath.Join(cache, "chronik-bench")
 	all := []peer{
-		&apacheKafka{cache: cache, dir: b.dir},
-		&apacheKafka{cache: cache, dir: b.dir, flush: true},
+		&apacheKafka{cache: b.cache, dir: b.dir},
+		&apacheKafka{cache: b.cache, dir: b.dir, flush: true},
 		&natsPeer{dir: b.dir},
 	}
 	for _, p := range b.builds {

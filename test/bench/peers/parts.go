@@ -13,6 +13,16 @@ import (
 // parts in the order of a whole run and of the document.
 var parts = []*part{
 	{
+		name:  workloadsPart,
+		title: "readers, default clients, many producers and rented disks, on clusters that take turns",
+		whole: allWorkloads,
+	},
+	{
+		name:  retentionPart,
+		title: "a long run at a fixed rate, in which retention removes segments",
+		whole: longRuns,
+	},
+	{
 		name: "overview",
 		title: "the main workloads one after the other on one cluster; acks=all; 1 KiB records and 12 partitions " +
 			"unless a row says otherwise",
@@ -26,11 +36,6 @@ var parts = []*part{
 	},
 	{name: "partitions", title: "producing 100 B records at full load, by partitions; acks=all", round: partitions},
 	{name: "acks", title: "producing 1 KiB records at full load with acks=1 and acks=all; 12 partitions", round: acks},
-	{
-		name:  "producers",
-		title: "producing 1 KiB records at full load from 1, 10 and 100 producers; 12 partitions, acks=all",
-		round: producers,
-	},
 	{name: "topics", title: "producing 1 KiB records at full load to many small topics; acks=all", round: topics},
 	{
 		name:  "standalone",
@@ -55,11 +60,6 @@ var parts = []*part{
 		name:  "cold",
 		title: "reading 1 KiB records, 12 partitions, from the disk: the page cache of every file is dropped before",
 		round: cold,
-	},
-	{
-		name:  "mixed",
-		title: "producing and reading 1 KiB records at the same time; 12 partitions, acks=all",
-		round: mixed,
 	},
 	{
 		name: "failover",

@@ -21,6 +21,7 @@ type node struct {
 	id    int
 	addr  string // where clients connect
 	admin string // where Chronik answers over HTTP, else empty
+	tls   string // where clients connect with TLS, if they can
 	dir   string // its data, all of it
 	log   string
 	argv  []string
@@ -59,6 +60,34 @@ func (n *node) kill() {
 	_ = n.cmd.Process.Kill() // it may have ended by itself
 	<-n.ended
 	n.cmd = nil
+}
+
+// shutDown lets the process end in order, and waits until it is gone.
+func (n *node) shutDown(ctx context.Context) error {
+	if err := n.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+		return err
+	}
+	select {
+	case <-n.ended:
+		n.cmd = nil
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(startTimeout):
+		return fmt.Errorf("node %d does not shut down", n.id)
+	}
+}
+
+// alive fails if a node's process has ended.
+func (c *cluster) alive() error {
+	for _, n := range c.nodes {
+		select {
+		case <-n.ended:
+			return c.explain(fmt.Errorf("%s: node %d has ended", c.peer.name(), n.id))
+		default:
+		}
+	}
+	return nil
 }
 
 // tail is the end of the node's output, for an error that it explains.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -33,15 +32,9 @@ func (*chronikPeer) putInRack(n *node) error {
 	return nil
 }
 
-func (*apacheKafka) putInRack(n *node) error {
-	file := n.argv[len(n.argv)-1]
-	settings, err := os.ReadFile(file)
-	if err != nil {
-		return err
-	}
-	const selector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
-	return os.WriteFile(file,
-		fmt.Appendf(settings, "broker.rack=%s\nreplica.selector.class=%s\n", rackOf(n.id), selector), 0o644)
+func (p *apacheKafka) putInRack(n *node) error {
+	return p.set(n, "broker.rack="+rackOf(n.id),
+		"replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector")
 }
 
 func racks(ctx context.Context, b *bench, p peer) error {

@@ -55,30 +55,6 @@ func follow(ctx context.Context, l load, n int) (*readers, error) {
 	return r, nil
 }
 
-// reread reads from the beginning and, when it is at the end, from the beginning again.
-func reread(ctx context.Context, l load) (*readers, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	r := &readers{cancel: cancel}
-	r.wg.Go(func() {
-		for ctx.Err() == nil {
-			cl, err := consumer(l, kgo.NewOffset().AtStart())
-			if err != nil {
-				r.failure.CompareAndSwap(nil, &err)
-				return
-			}
-			turn, done := context.WithCancel(ctx)
-			r.read(turn, cl, func(rec *kgo.Record) {
-				if time.Since(rec.Timestamp) < time.Second { // caught up with the producer
-					done()
-				}
-			})
-			done()
-			cl.Close()
-		}
-	})
-	return r, nil
-}
-
 func (r *readers) read(ctx context.Context, cl *kgo.Client, each func(*kgo.Record)) {
 	for ctx.Err() == nil {
 		fs := cl.PollFetches(ctx)

@@ -9,9 +9,6 @@ import (
 	"strings"
 )
 
-// tablesFile is the name of the file that -docs asks for.
-const tablesFile = "bench-peers.md"
-
 // others are the servers that Chronik is compared with.
 var others = []string{"kafka", "kafka-flush", "nats"}
 
@@ -33,7 +30,9 @@ func tables(kept string) (string, error) {
 	var w strings.Builder
 	writeTargets(&w, all)
 	for _, r := range all {
-		r.write(&w)
+		if r.Part != retentionPart || len(r.Rows) == 0 { // its own table has all its values
+			r.write(&w)
+		}
 	}
 	writeSettings(&w, all)
 	return w.String(), nil
@@ -49,6 +48,16 @@ type target struct {
 }
 
 var targets = []target{
+	{readAgain, workloadsPart, readAgain, readRate, "kafka", true, 1, 0},
+	{readOnce, workloadsPart, readOnce, readRate, "kafka", true, 0.7, 0},
+	{readRestarted, workloadsPart, readRestarted, readRate, "kafka", true, 0.7, 0},
+	{readTLS, workloadsPart, readTLS, readRate, "kafka", true, 1.5, 0},
+	{besideBacklog, workloadsPart, besideBacklog, producersP50, "kafka", false, 0.5, 0},
+	{javaDefaults, workloadsPart, javaDefaults, writeRate, "kafka", true, 2.5, 0},
+	{keyedProducers, workloadsPart, keyedProducers, recordRate, "kafka", true, 3, 0},
+	{waitingProducers, workloadsPart, waitingProducers, recordRate, "kafka", true, 2, 0},
+	{largeBatches, workloadsPart, largeBatches, writeRate, "kafka", true, 1.8, 0},
+	{rentedDisks, workloadsPart, rentedDisks, writeRate, "kafka", true, 0.9, 0},
 	{
 		"1 KiB, 12 partitions, acks=all, throughput", "throughput", headlineThroughput, "throughput", "kafka", true,
 		1.5, 0,
@@ -139,6 +148,12 @@ func (s *session) provisional(rounds int) string {
 }
 
 func writeTargets(w *strings.Builder, all []*results) {
+	measured := slices.DeleteFunc(slices.Clone(targets), func(t target) bool {
+		return !slices.ContainsFunc(all, t.concerns)
+	})
+	if len(measured) == 0 {
+		return
+	}
 	fmt.Fprintf(w, "### What was wanted, and what came of it\n\n")
 	fmt.Fprintf(w, "A ratio is the median of the rounds' ratios, Chronik's value over the other's of the same round; "+
 		"against nobody, Chronik's own value counts. It is provisional with fewer than %d rounds, or\n"+
@@ -146,10 +161,16 @@ func writeTargets(w *strings.Builder, all []*results) {
 		"late, so that Kafka suffers most.\n\n", enoughRounds, quietPercent)
 	fmt.Fprintf(w, "| workload | against | Chronik | the other | ratio | rounds: lowest, highest | wanted | "+
 		"|\n|---|---|---:|---:|---:|---:|---:|---|\n")
-	for _, t := range targets {
+	for _, t := range measured {
 		t.write(w, find(all, t.part, t.workload, t.metric))
 	}
 	fmt.Fprintln(w)
+}
+
+// concerns reports whether these are the results of the target's part, and not only of builds of Chronik.
+func (t *target) concerns(r *results) bool {
+	server := func(name string) bool { return slices.Contains(others, name) }
+	return r.Part == t.part && (t.against == "" || slices.ContainsFunc(r.columns(), server))
 }
 
 // write is the target's line; found is nil if it was never measured.
@@ -251,7 +272,7 @@ func writeHead(w *strings.Builder, columns []string) {
 	w.WriteString("| workload | metric | Chronik |")
 	for _, sign := range []string{"", "÷ "} {
 		for _, name := range columns {
-			fmt.Fprintf(w, " %s%s |", sign, cmp.Or(headings[name], name))
+			fmt.Fprintf(w, " %s%s |", sign, heading(name))
 		}
 	}
 	fmt.Fprintf(w, "\n|---|---|---:|%s\n", strings.Repeat("---:|", 2*len(columns)))
@@ -281,8 +302,8 @@ func (s *session) String() string {
 		program, _, _ := strings.Cut(s.Peers["chronik"], ",") // the settings come after it
 		line += ", " + program
 	}
-	line += fmt.Sprintf(": %s, %g s each after %g s of warm-up, load average at the start %s", inRounds(s.Rounds),
-		s.Seconds, s.Warm, s.Load)
+	method := fmt.Sprintf("%s, %g s each after %g s of warm-up", inRounds(s.Rounds), s.Seconds, s.Warm)
+	line += fmt.Sprintf(": %s, load average at the start %s", cmp.Or(s.Method, method), s.Load)
 	if s.Batch != 0 && s.Batch != batchBytes {
 		line += ", batches of at most " + thousands(int64(s.Batch)) + " bytes"
 	}
@@ -339,9 +360,12 @@ func writeSettings(w *strings.Builder, all []*results) {
 			fmt.Fprintf(w, "- %s: %s.\n", name, about[name])
 		}
 	}
-	fmt.Fprintf(w, "- Client: franz-go, idempotent with acks=all, linger %v (0 at fixed rates), batches of at most "+
-		"%d KiB unless a table says otherwise, %d requests in flight to a broker, %d MiB outstanding in all, "+
-		"records to partitions in turn.\n",
+	if !slices.ContainsFunc(all, func(r *results) bool { return r.Part != workloadsPart && r.Part != retentionPart }) {
+		return
+	}
+	fmt.Fprintf(w, "- Client, except for workloads and retention: franz-go, idempotent with acks=all, "+
+		"linger %v (0 at fixed rates), batches of at most %d KiB unless a table says otherwise, "+
+		"%d requests in flight to a broker, %d MiB outstanding in all, records to partitions in turn.\n",
 		lingerTime, batchBytes>>10, inFlight, bufferBytes>>20)
 	fmt.Fprintf(w, "- Records are windows into random bytes; with a codec half of each is text. Each cluster starts "+
 		"on an empty directory, one at a time;\n"+

@@ -47,6 +47,8 @@ type session struct {
 	Warm    float64           `json:"warm_seconds"`
 	Bytes   int64             `json:"fill_bytes"`
 	Peers   map[string]string `json:"peers"`
+	// Method replaces the words about rounds and warm-up, for a part that arranges its measurements itself.
+	Method string `json:"method,omitempty"`
 	// Batch is the producer's largest batch in bytes; 0: batchBytes, as in results from before it was recorded.
 	Batch int `json:"batch_bytes,omitempty"`
 	// Disk is the rate of each of three processes that did nothing but write and fdatasync before the run, in bytes

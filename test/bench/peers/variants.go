@@ -17,17 +17,6 @@ func acks(ctx context.Context, b *bench, p peer) error {
 	return b.series(ctx, p, 3, all...)
 }
 
-func producers(ctx context.Context, b *bench, p peer) error {
-	var all []variant
-	for _, n := range []int{1, 10, 100} {
-		all = append(all, variant{
-			name: fmt.Sprintf("%d producers", n), partitions: 12,
-			change: func(l *load) { l.Producers = n },
-		})
-	}
-	return b.series(ctx, p, 3, all...)
-}
-
 // standalone is one node: replication has no part in it.
 func standalone(ctx context.Context, b *bench, p peer) error {
 	if p.name() == "nats" {

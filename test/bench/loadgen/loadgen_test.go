@@ -1,0 +1,78 @@
+package loadgen
+
+import (
+	"encoding/binary"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"go.uber.org/goleak"
+
+	"chronik/internal/base/testkit"
+	"chronik/test/harness/inproc"
+	"chronik/test/harness/testnode"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+func TestLoadFollowsLeadersAndCountsEachByteOnce(t *testing.T) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
+		t, ctx := r.T, r.T.Context()
+		site := r.Cluster("site", 3, map[string]string{"cluster.balance_leaders": "false"})
+		adm := kadm.NewClient(site.Client())
+		testkit.Must(adm.CreateTopic(ctx, 3, 3, nil, "t"))
+		kind := Producers{Connections: 3, InFlight: 5, Batches: 1, Records: 2, Size: 10, Rate: 30}
+		l := testkit.Must(New(ctx, site.Addrs(), r.Net.Host(inproc.Tester)))
+		defer func() { _ = l.Stop() }()
+		testkit.NoErr(t, l.Follow("t"))
+		testkit.NoErr(t, l.Produce("t", kind, nil))
+		time.Sleep(time.Second)
+
+		var moves kadm.AlterPartitionAssignmentsReq
+		for _, p := range testkit.Must(adm.Metadata(ctx, "t")).Topics["t"].Partitions {
+			at := slices.Index(p.Replicas, p.Leader) + 1
+			moves.Assign("t", p.Partition, slices.Concat(p.Replicas[at:], p.Replicas[:at]))
+		}
+		testkit.NoErr(t, testkit.Must(adm.AlterPartitionAssignments(ctx, moves)).Error())
+		time.Sleep(time.Second)
+		testkit.Must(adm.ElectLeaders(ctx, kadm.ElectPreferredReplica, nil))
+		time.Sleep(2 * time.Second)
+		moved := testkit.Must(l.Count())
+		time.Sleep(time.Second)
+		if later := testkit.Must(l.Count()).Since(moved); moved.Errors == 0 || later.Errors > 0 || later.Records < 54 {
+			t.Errorf("until the leaders had moved: %+v; in the next second: %+v", moved, later)
+		}
+
+		l.stopping.Store(true)
+		time.Sleep(time.Second)
+		all := testkit.Must(l.Count())
+		stored := all.Records / 2 * int64(len(newBatch(2, 10)))
+		testkit.Must(l.ReadOnce("t"))
+		if twice := testkit.Must(l.Count()).Read; all.Read != stored || twice != 2*stored {
+			t.Errorf("of %d bytes, one reader got %d and the other %d", stored, all.Read, twice-all.Read)
+		}
+
+		l.produced[0].acked.Add(1)
+		if err := l.Stop(); err == nil || !strings.Contains(err.Error(), "were acknowledged") {
+			t.Errorf("an acknowledged record is missing, and Stop returns %v", err)
+		}
+	})
+}
+
+func TestOnlyWholeBatchesWithoutGapsCount(t *testing.T) {
+	at := func(offset uint64) []byte {
+		b := newBatch(2, 10)
+		binary.BigEndian.PutUint64(b, offset)
+		return b
+	}
+	size := len(at(0))
+	next, bytes, err := wholeBatches(slices.Concat(at(4), at(6), at(8)[:size-1]), 4)
+	if next != 8 || bytes != 2*size || err != nil {
+		t.Errorf("the next offset is %d after %d bytes, %v", next, bytes, err)
+	}
+	if _, _, err := wholeBatches(slices.Concat(at(4), at(7)), 4); err == nil {
+		t.Error("a gap was accepted")
+	}
+}

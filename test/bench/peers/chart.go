@@ -1,0 +1,83 @@
+package main
+
+import (
+	"fmt"
+	"html"
+	"math"
+	"slices"
+	"strings"
+)
+
+// The chart has a background of its own, so it is readable on any page. It is dark for a reader who prefers that.
+const chartStyle = `<style>
+text { font: 13px system-ui, sans-serif; fill: #1f2328 }
+.page { fill: #ffffff } .grid { stroke: #d8dee4 } .mark { stroke: #1f2328 }
+.ahead { fill: #54aeff } .behind { fill: #fb8f44 }
+@media (prefers-color-scheme: dark) {
+  text { fill: #e6edf3 }
+  .page { fill: #0d1117 } .grid { stroke: #30363d } .mark { stroke: #e6edf3 }
+  .ahead { fill: #1f6feb } .behind { fill: #bc4c00 }
+}
+</style>
+`
+
+// Positions in the chart, in pixels.
+const (
+	chartWidth          = 860
+	titlesEnd, valueEnd = 375, 425
+	plotLeft, plotRight = 445, 835
+	plotTop, lineHeight = 34, 26
+)
+
+// chart has a bar for each line, on a logarithmic axis. It points to the right where Chronik is better, so it shows
+// the inverse of a latency's ratio. A thin line is the range of the rounds.
+func (s summary) chart() string {
+	least, most := -1.0, 1.0 // powers of two
+	for _, l := range s.lines {
+		for _, ratio := range l.ratios {
+			power := math.Log2(advantage(l.Unit, ratio))
+			least, most = max(-5, min(least, math.Floor(power))), min(5, max(most, math.Ceil(power)))
+		}
+	}
+	x := func(v float64) float64 {
+		return plotLeft + (plotRight-plotLeft)*(min(most, max(least, math.Log2(v)))-least)/(most-least)
+	}
+	bottom := float64(plotTop + lineHeight*len(s.lines))
+	var w strings.Builder
+	text := func(x, y float64, anchor, words string) {
+		fmt.Fprintf(&w, "<text x=\"%.0f\" y=\"%.0f\" text-anchor=\"%s\">%s</text>\n", x, y, anchor,
+			html.EscapeString(words))
+	}
+	stroke := func(class string, x1, y1, x2, y2 float64) {
+		fmt.Fprintf(&w, "<path class=\"%s\" d=\"M%.1f %.1fL%.1f %.1f\"/>\n", class, x1, y1, x2, y2)
+	}
+	other := heading(s.other)
+	fmt.Fprintf(&w, "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"%[1]d\" height=\"%.0[2]f\" "+
+		"viewBox=\"0 0 %[1]d %.0[2]f\" role=\"img\">\n", chartWidth, bottom+56)
+	fmt.Fprintf(&w, "<title>The speed of Chronik, divided by that of %s</title>\n%s", other, chartStyle)
+	w.WriteString("<rect class=\"page\" width=\"100%\" height=\"100%\" rx=\"6\"/>\n")
+	text(x(1)-8, plotTop-12, "end", "← "+other+" is ahead")
+	text(x(1)+8, plotTop-12, "start", "Chronik is ahead →")
+	for power := least; power <= most; power++ {
+		at := x(math.Exp2(power))
+		stroke("grid", at, plotTop, at, bottom)
+		text(at, bottom+17, "middle", fmt.Sprintf("%.2g", math.Exp2(power)))
+	}
+	for i, l := range s.lines {
+		y, better := plotTop+lineHeight*(float64(i)+0.5), advantage(l.Unit, median(l.ratios))
+		class := "ahead"
+		if better < 1 {
+			class = "behind"
+		}
+		text(titlesEnd, y+4, "end", l.title)
+		text(valueEnd, y+4, "end", fmt.Sprintf("%.2f", better))
+		fmt.Fprintf(&w, "<rect class=\"%s\" x=\"%.1f\" y=\"%.0f\" width=\"%.1f\" height=\"16\"/>\n", class,
+			min(x(1), x(better)), y-8, math.Abs(x(better)-x(1)))
+		stroke("mark", x(advantage(l.Unit, slices.Min(l.ratios))), y, x(advantage(l.Unit, slices.Max(l.ratios))), y)
+	}
+	stroke("mark", x(1), plotTop-24, x(1), bottom)
+	text(chartWidth/2, bottom+42, "middle",
+		"Chronik ÷ "+other+"; for p50, "+other+" ÷ Chronik. A bar is the median of the rounds, a line their range.")
+	w.WriteString("</svg>\n")
+	return w.String()
+}

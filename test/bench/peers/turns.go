@@ -1,0 +1,291 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"chronik/test/bench/loadgen"
+)
+
+const (
+	// keptBytes is the size up to which a topic stays for the next turn. So Chronik also writes its checkpoints.
+	keptBytes = 300e6
+	// mostBytes is the size of a topic at which a turn ends early, so that the disk has room.
+	mostBytes = 2e9
+	// mostErrors is the share of the answers that may be errors, as when a leader moves.
+	mostErrors = 0.05
+)
+
+// turn is one measurement of a workload on a cluster, while the other clusters are idle.
+type turn struct {
+	*standing
+	name           string
+	backlog        int64
+	settle, length time.Duration // before the measured time, and that time
+	warming        bool
+	java           *javaClients
+	late           atomic.Pointer[histogram] // nil outside the measured time
+	measuring      func()
+	figures        []figure
+}
+
+func (t *turn) add(metric, unit string, v float64) {
+	t.figures = append(t.figures, figure{metric, unit, v})
+}
+
+func (t *turn) observe(d time.Duration) {
+	if h := t.late.Load(); h != nil {
+		h.add(d)
+	}
+}
+
+// span is the result of a measured time.
+type span struct {
+	loadgen.Counts
+	seconds float64
+	late    *histogram
+}
+
+func (s span) rate(n int64) float64 { return float64(n) / s.seconds }
+
+func (s span) milliseconds(q float64) float64 { return s.late.quantile(q).Seconds() * 1000 }
+
+// keptPace fails if the brokers took fewer requests than were due. Those that were never sent have no latency.
+func (s span) keptPace(kind loadgen.Producers) error {
+	const onTheirWay = 0.5 // seconds of requests, at the end of the measured time
+	served := s.rate(s.Records) / float64(kind.Batches*kind.Records)
+	if served < 0.9*kind.Rate*(1-onTheirWay/s.seconds) {
+		return fmt.Errorf("the brokers took only %.0f of %.0f requests a second", served, kind.Rate)
+	}
+	return nil
+}
+
+// counter is a running load.
+type counter interface {
+	Count() (loadgen.Counts, error)
+}
+
+// measure lets a load settle, and then measures it. The load produces to the topic, unless that is nil.
+func (t *turn) measure(ctx context.Context, l counter, to *topic) (got span, err error) {
+	if to == nil {
+		to = &topic{}
+	}
+	had := to.bytes
+	// watch returns the counts after some time, or when the topic is too large.
+	watch := func(d time.Duration) (n loadgen.Counts, err error) {
+		for end := time.Now().Add(d); err == nil; {
+			if err = pause(ctx, min(100*time.Millisecond, time.Until(end))); err == nil {
+				n, err = l.Count()
+				to.bytes = had + n.Written
+			}
+			if to.bytes > mostBytes || time.Now().After(end) {
+				break
+			}
+		}
+		return n, err
+	}
+	before, err := watch(t.settle)
+	if err != nil {
+		return got, err
+	}
+	var cost meter
+	got.late = &histogram{}
+	from := time.Now()
+	t.late.Store(got.late)
+	cost.start(t.cluster)
+	t.measuring()
+	after, err := watch(t.length)
+	got.Counts, got.seconds = after.Since(before), time.Since(from).Seconds()
+	t.late.Store(nil)
+	cost.stop(t.cluster)
+	if err := first(err, cost.failure); err != nil {
+		return got, err
+	}
+	if got.seconds < t.length.Seconds()*0.95 {
+		fmt.Fprintf(os.Stderr, "%s: the turn ends after %.1f s, because its topic is full\n", t.name, got.seconds)
+	}
+	if got.Written == 0 && got.Read == 0 {
+		return got, errors.New("the brokers have answered nothing in the measured time")
+	}
+	t.add("processor time of the nodes", "cores", cost.used.Seconds()/got.seconds)
+	return got, t.addErrors(got.Counts)
+}
+
+// addErrors notes the errors that a client would retry, and fails if they spoil the figures.
+func (t *turn) addErrors(n loadgen.Counts) error {
+	if n.Errors > 0 {
+		t.add("answers with an error, in rounds that had any", "answers", float64(n.Errors))
+	}
+	if float64(n.Errors) > mostErrors*float64(n.Answers) {
+		return fmt.Errorf("%d of %d answers were errors", n.Errors, n.Answers)
+	}
+	return nil
+}
+
+// contest is the part workloads on its way.
+type contest struct {
+	*bench
+	clusters []*standing
+	chosen   []*workload
+	java     *javaClients
+	disks    []*rentedDisk
+	failures int // of measured turns
+}
+
+// allWorkloads starts each cluster once, warms Kafka up, and lets the clusters take turns at one workload after the
+// other.
+func allWorkloads(ctx context.Context, b *bench) (err error) {
+	c := &contest{bench: b}
+	defer func() { err = errors.Join(err, c.close()) }()
+	if err := c.open(ctx); err != nil {
+		return err
+	}
+	b.results.now.Method = fmt.Sprintf("%s of %g s", inRounds(b.rounds), b.length.Seconds())
+	for _, s := range c.clusters {
+		if isChronik(s.peer) {
+			continue
+		}
+		said, err := c.warmUp(ctx, s)
+		if err != nil {
+			return err
+		}
+		fmt.Fprintln(os.Stderr, said)
+		b.results.now.Method += "; " + said
+	}
+	for _, w := range c.chosen {
+		if err := c.compare(ctx, w); err != nil {
+			return fmt.Errorf("%s: %w", w.name, err)
+		}
+	}
+	if c.failures > 0 {
+		return fmt.Errorf("%d turns failed", c.failures)
+	}
+	return nil
+}
+
+// fatal returns an error if no further turn can succeed.
+func (c *contest) fatal(ctx context.Context) error {
+	err := ctx.Err()
+	for _, s := range c.clusters {
+		err = first(err, s.alive())
+	}
+	return err
+}
+
+// open prepares everything that can fail before the long warm-up.
+func (c *contest) open(ctx context.Context) (err error) {
+	if c.clusters, err = c.standings(); err != nil {
+		return err
+	}
+	for _, w := range workloads {
+		if !c.wants(w.name) {
+			continue
+		}
+		switch w.name {
+		case javaDefaults:
+			c.java, err = startJava(ctx, c.cache, c.dir)
+		case rentedDisks:
+			c.disks, err = rentDisks(ctx, c.dir, c.diskBytes())
+		}
+		switch {
+		case errors.Is(err, errMissing):
+			c.results.skip(w.name + leftOut + err.Error())
+			err = nil
+		case err != nil:
+			return fmt.Errorf("%s: %w", w.name, err)
+		default:
+			c.chosen = append(c.chosen, w)
+		}
+	}
+	if len(c.chosen) == 0 {
+		return fmt.Errorf("no workload that can run here matches %q", c.only)
+	}
+	for _, s := range c.clusters {
+		if err := s.open(ctx, c.dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// diskBytes is the size of a rented disk. It has room for one turn, and for the raftlog of each build.
+func (c *contest) diskBytes() int64 {
+	const raftlog = 600e6
+	return int64(1.1*mostBytes + raftlog*float64(len(c.builds)))
+}
+
+func (c *contest) close() (err error) {
+	if c.java != nil {
+		c.java.close()
+	}
+	for _, s := range c.clusters {
+		err = errors.Join(err, s.close())
+	}
+	return errors.Join(err, returnDisks(c.disks))
+}
+
+// compare measures all rounds of a workload. Each second round has the other order.
+func (c *contest) compare(ctx context.Context, w *workload) error {
+	for _, s := range c.clusters {
+		err := s.drop(ctx, func(purpose string, _ *topic) bool { return purpose != backlogTopic || !w.backlog })
+		if err == nil && w.name == rentedDisks {
+			err = s.moveTo(ctx, c.disks)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", s.broker.name(), err)
+		}
+	}
+	if w.name == javaDefaults {
+		if err := c.warmJava(ctx, w); err != nil {
+			return err
+		}
+	}
+	order := slices.Clone(c.clusters)
+	for c.round = range c.rounds {
+		for _, s := range order {
+			if err := syncDisk(c.dir); err != nil { // the dirty pages of one turn must not slow the next one
+				return err
+			}
+			figures, err := c.take(ctx, s, w, false)
+			if err != nil {
+				if fatal := c.fatal(ctx); fatal != nil {
+					return fatal
+				}
+				c.failures++ // the other turns go on: a long warm-up is behind them
+				c.noteFailure(fmt.Errorf("%s, %s: %w", s.peer.name(), w.name, err))
+			}
+			for _, f := range figures {
+				c.note(s.peer, w.name, f.metric, f.unit, f.value)
+			}
+		}
+		slices.Reverse(order)
+	}
+	return nil
+}
+
+// take gives a cluster one turn, and then makes room for the next one.
+func (c *contest) take(ctx context.Context, s *standing, w *workload, warming bool) ([]figure, error) {
+	t := &turn{
+		standing: s, name: w.name, backlog: c.backlog, settle: min(c.length/4, time.Second), length: c.length,
+		warming: warming, java: c.java, measuring: func() {},
+	}
+	if s.disks != nil || w.name == javaDefaults { // the page cache or the client's buffer must fill first
+		t.settle *= 2
+	}
+	if !warming {
+		t.measuring = func() { go c.profiles(ctx, s.cluster, w.name, "profile") }
+	}
+	failed := w.run(ctx, t)
+	err := first(failed, s.drop(ctx, func(purpose string, t *topic) bool {
+		return failed != nil || purpose != backlogTopic && t.bytes > keptBytes
+	}))
+	if err != nil {
+		return nil, err
+	}
+	return t.figures, nil
+}

@@ -48,6 +48,16 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left"
           action: "Enlarge the disk or lower the retention before it is full, see docs/emergencies.md#a-disk-is-full"
 
+      - alert: ChronikRaftlogDiskNearlyFull
+        expr: >-
+          chronik_raftlog_disk_free_bytes / chronik_raftlog_disk_size_bytes < 0.1
+          and chronik_raftlog_disk_free_bytes != chronik_broker_disk_free_bytes
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of the disk of its Raft log left"
+          action: "Remove other files from that disk or enlarge it, see docs/emergencies.md#a-disk-is-full"
+
       - alert: ChronikTransactionHangs
         expr: sum(chronik_txn_hanging) > 0
         for: 1m

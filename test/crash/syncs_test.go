@@ -30,6 +30,7 @@ var notWalked = map[string]string{
 	"raft/checkpoint/write.go flush": "it only shortens the sync at the end of the file, which other syncs " +
 		"wait for",
 	"cluster/identity/recover.go":                  "objstore/restore: TestLongRecoverCrash",
+	"cluster/identity/logdir.go":                   "cluster/identity: TestLogDirPowerCut",
 	"raft/raftgroup/life.go quarantinePermanently": "unmarked damage is found again",
 	"raft/raftgroup/places.go awaitLog":            "it syncs no file, and only waits for the raftlog's loops",
 	"raft/raftgroup/salvage":                       "objstore/restore: TestLongRecoverCrash",

@@ -306,6 +306,22 @@ func TestBroken(t *testing.T) {
 			msg:  "raftlog.max_bytes (chronik.toml:2) is 100MiB, less than twice raftlog.file_bytes (64MiB)",
 			hint: "a quarter",
 		},
+		{toml: "[raftlog]\ndir = 'log'\n", msg: `raftlog.dir (chronik.toml:2) is "log", which is no absolute path`},
+		{
+			toml: "[raftlog]\ndir = '/d/'\n[node]\ndata_dir = '/d'\n",
+			msg: "raftlog.dir (chronik.toml:2) is /d/ and node.data_dir (chronik.toml:4) is /d: " +
+				"one contains the other",
+		},
+		{
+			toml: "[raftlog]\ndir = '/d/log'\n[node]\ndata_dir = '/d'\n",
+			msg: "raftlog.dir (chronik.toml:2) is /d/log and node.data_dir (chronik.toml:4) is /d: " +
+				"one contains the other",
+		},
+		{
+			toml: "[raftlog]\ndir = '/d'\n[node]\ndata_dir = '/d/data'\n",
+			msg: "raftlog.dir (chronik.toml:2) is /d and node.data_dir (chronik.toml:4) is /d/data: " +
+				"one contains the other",
+		},
 		{toml: "[object_store]\nurl = 'gs://bucket'\n", msg: "chronik.toml:2: object_store.url: want file:// or s3://"},
 		{
 			toml: "[object_store]\nurl = 'file://relative/dir'\n",

@@ -144,6 +144,8 @@ type ObjectStore struct {
 
 // Raftlog is the section raftlog.
 type Raftlog struct {
+	// Dir is "" if the log is in the data directory.
+	Dir            string
 	MaxBytes       Size
 	FileBytes      Size
 	WriteOnceBytes Size

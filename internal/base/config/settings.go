@@ -213,6 +213,10 @@ var settings = []setting{
 		"The memory for records that consumers read from the object store.",
 		func(c *Config) *Size { return &c.ObjectStore.CacheBytes }),
 
+	textSetting("raftlog.dir", "", "An existing directory for the node's Raft log, on a disk of its own. It is an "+
+		"absolute path outside of `node.data_dir`. If it is empty, the log is in the data directory. After a change, "+
+		"the node prints the commands that move the log, and does not start before that.",
+		func(c *Config) *string { return &c.Raftlog.Dir }),
 	sizeSetting("raftlog.max_bytes", "512MiB", 1<<20, 1<<50, "The size of the node's Raft log above which replicas "+
 		"write checkpoints to shorten it. At most a quarter of the disk is used.",
 		func(c *Config) *Size { return &c.Raftlog.MaxBytes }),

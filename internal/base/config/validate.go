@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"net"
+	"path/filepath"
 	"slices"
 
 	"chronik/internal/base/hint"
@@ -12,7 +13,7 @@ import (
 func (c *Config) Validate() error {
 	for _, check := range []func() error{
 		c.checkAddresses, c.checkAdvertised, c.checkListeners, c.checkSecurity, c.checkRaft, c.checkCluster,
-		c.checkSizes,
+		c.checkSizes, c.checkRaftlogDir,
 	} {
 		if err := check(); err != nil {
 			return err
@@ -148,6 +149,28 @@ func (c *Config) checkJoiner(host string) error {
 func portOf(addr string) string {
 	_, port, _ := net.SplitHostPort(addr)
 	return port
+}
+
+func (c *Config) checkRaftlogDir() error {
+	dir := c.Raftlog.Dir
+	if dir == "" {
+		return nil
+	}
+	if !filepath.IsAbs(dir) {
+		return c.errorf("begin it with /", "%s is %q, which is no absolute path", c.at("raftlog.dir"), dir)
+	}
+	data, err := filepath.Abs(c.Node.DataDir)
+	if err == nil && (isBelow(dir, data) || isBelow(data, dir)) {
+		return c.errorf("choose a directory on another disk, or remove raftlog.dir",
+			"%s is %s and %s is %s: one contains the other", c.at("raftlog.dir"), dir, c.at("node.data_dir"), data)
+	}
+	return err
+}
+
+// isBelow reports whether dir is parent or lies in it.
+func isBelow(dir, parent string) bool {
+	rel, err := filepath.Rel(parent, dir)
+	return err == nil && filepath.IsLocal(rel)
 }
 
 func (c *Config) checkSizes() error {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -101,6 +102,12 @@ func tryConfig(ctx context.Context, cfg *config.Config, lookup func(context.Cont
 	var errs []error
 	if err := tryDirectory(cfg.Node.DataDir); err != nil {
 		errs = append(errs, fmt.Errorf("node.data_dir: %w", err))
+	}
+	if dir := cfg.Raftlog.Dir; dir != "" {
+		_, err := os.Stat(dir) // a node does not make it
+		if err = cmp.Or(err, tryDirectory(dir)); err != nil {
+			errs = append(errs, fmt.Errorf("raftlog.dir: %w", err))
+		}
 	}
 	addrs := [][2]string{
 		{"kafka.listen", cfg.Kafka.Listen}, {"raft.listen", cfg.Raft.Listen}, {"admin.listen", cfg.Admin.Listen},

@@ -52,9 +52,11 @@ func TestTryConfig(t *testing.T) {
 	bad := good
 	bad.Node.DataDir, bad.Kafka.Listen, bad.Cluster.Peers = filepath.Join(file,
 		"data"), taken.Addr().String(), []config.Peer{{ID: 3, Addr: "unknown:1"}}
+	bad.Raftlog.Dir = filepath.Join(dir, "missing")
 	err = tryConfig(t.Context(), &bad, lookup)
 	for _, want := range []string{
 		"node.data_dir: ", "kafka.listen: ", "address already in use", "cluster.peers: node 3: no such host",
+		"raftlog.dir: ",
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q in it", err, want)

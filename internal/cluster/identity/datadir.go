@@ -53,7 +53,12 @@ type content struct {
 	JoinOnly bool `json:"join_only,omitempty"`
 	// Founded: this founder has created its first replica. A replica that is missing later is lost.
 	Founded bool `json:"founded,omitempty"`
+	// Raftlog is set while the log is in raftlog.dir.
+	Raftlog logPlace `json:"raftlog,omitzero"`
 }
+
+// isNew reports whether c was made for a directory without store.id. A recovered one has no boot yet either.
+func (c *content) isNew() bool { return c.Boot == 0 && c.State == Blank }
 
 // check returns an error if c is impossible.
 func (c *content) check() error {
@@ -77,9 +82,10 @@ func (c *content) check() error {
 
 // DataDir is an open data directory.
 type DataDir struct {
-	fs   vfs.FS
-	dir  string
-	lock io.Closer
+	fs  vfs.FS
+	dir string
+	locks
+	mismatch string
 
 	// changing is held from reading the content until the new content is durable, because calls of peers and the
 	// node's own steps change it concurrently.
@@ -94,7 +100,19 @@ const (
 	fileName = "store.id"
 	lockName = "LOCK"
 	maxFile  = 1 << 20
+	// outsideVersion is the format of a store.id whose raftlog is in raftlog.dir. All others have version 1.
+	outsideVersion = 2
 )
+
+// locks are those of a data directory and of its raftlog.dir. The second may be nil.
+type locks struct{ lock, logLock io.Closer }
+
+func (l *locks) unlock() error {
+	if l.logLock == nil {
+		return l.lock.Close()
+	}
+	return errors.Join(l.logLock.Close(), l.lock.Close())
+}
 
 // lockDirectory returns ErrInUse only if another process has the lock, and not if its file cannot be written.
 func lockDirectory(fsys vfs.FS, dir string) (io.Closer, error) {
@@ -106,8 +124,8 @@ func lockDirectory(fsys vfs.FS, dir string) (io.Closer, error) {
 }
 
 // OpenDataDir opens dir for node, making the directory and its identity if they are absent,
-// and raises the boot counter durably.
-func OpenDataDir(fsys vfs.FS, dir string, node ident.NodeID) (*DataDir, error) {
+// and raises the boot counter durably. logDir is the setting raftlog.dir. The errors that concern it have advice.
+func OpenDataDir(fsys vfs.FS, dir, logDir string, node ident.NodeID) (*DataDir, error) {
 	if err := vfs.MkdirPrivateSync(fsys, dir); err != nil {
 		return nil, err
 	}
@@ -115,9 +133,9 @@ func OpenDataDir(fsys vfs.FS, dir string, node ident.NodeID) (*DataDir, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &DataDir{fs: fsys, dir: dir, lock: lock, run: randomRun()}
-	if err := s.open(node); err != nil {
-		return nil, errors.Join(err, lock.Close())
+	s := &DataDir{fs: fsys, dir: dir, locks: locks{lock: lock}, run: randomRun()}
+	if err := s.open(node, logDir); err != nil {
+		return nil, errors.Join(err, s.unlock())
 	}
 	return s, nil
 }
@@ -132,7 +150,7 @@ func randomRun() uint64 {
 	return n | 1 // 0 means none
 }
 
-func (s *DataDir) open(node ident.NodeID) error {
+func (s *DataDir) open(node ident.NodeID, logDir string) error {
 	if err := recovering(s.fs, s.dir); err != nil {
 		return err
 	}
@@ -145,12 +163,19 @@ func (s *DataDir) open(node ident.NodeID) error {
 	case c.Node != node:
 		return fmt.Errorf("%w: %s is node %d's, this is node %d", ErrWrongNode, s.dir, c.Node, node)
 	}
+	place, err := s.lockLogDir(logDir)
+	if err == nil {
+		err = s.findLog(c, place)
+	}
+	if err != nil {
+		return err
+	}
 	c.Boot++
 	if err := s.replace(*c); err != nil {
 		return err
 	}
 	s.c = *c
-	return nil
+	return s.confirmLog()
 }
 
 // read decodes store.id.
@@ -174,7 +199,11 @@ func encode(c content) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return fmt.Appendf(nil, "chronik-store 1 %08x\n%s\n", crc.Sum(body), body), nil
+	version := 1
+	if c.Raftlog.Dir != "" {
+		version = outsideVersion
+	}
+	return fmt.Appendf(nil, "chronik-store %d %08x\n%s\n", version, crc.Sum(body), body), nil
 }
 
 func decode(b []byte) (*content, error) {
@@ -187,7 +216,7 @@ func decode(b []byte) (*content, error) {
 	if _, err := fmt.Sscanf(string(head), "chronik-store %d %x", &version, &sum); err != nil {
 		return nil, fmt.Errorf("byte 0: not a store.id")
 	}
-	if err := codec.CheckVersion(version, 1); err != nil {
+	if err := codec.CheckVersion(version, outsideVersion); err != nil && version != 1 {
 		return nil, fmt.Errorf("format %w", err)
 	}
 	body = bytes.TrimSuffix(body, []byte("\n"))
@@ -216,7 +245,10 @@ func (s *DataDir) replace(c content) error {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	invariant.Point("identity.store.written")
-	return nil
+	if c.Raftlog.Dir == "" {
+		return nil
+	}
+	return s.writeOwner(c, b, c.DirectoryID != s.ID())
 }
 
 // change has edit change a copy of the content, writes the copy durably, and only then makes it current. edit returns
@@ -248,7 +280,7 @@ func (s *DataDir) get() content {
 // ID returns the data directory's id.
 func (s *DataDir) ID() ident.DirectoryID { return s.get().DirectoryID }
 
-// Boot returns how often the directory has been opened, including this time.
+// Boot returns the boot counter, which each open raises.
 func (s *DataDir) Boot() uint64 { return s.get().Boot }
 
 // Run returns this open's random id. It is never 0.
@@ -384,10 +416,8 @@ func (s *DataDir) Join(cluster string) error {
 // never was in a cluster, may still found one, as if its directory were empty.
 func (s *DataDir) Renew() error {
 	err := s.change(func(c *content) (bool, error) {
-		*c = content{
-			Node: c.Node, DirectoryID: ident.NewDirectoryID(), Boot: 1, State: Blank, Cluster: c.Cluster,
-			JoinOnly: c.JoinOnly || c.State != Prepared,
-		}
+		c.renew()
+		c.Boot++
 		return true, nil
 	})
 	if err == nil {
@@ -398,5 +428,23 @@ func (s *DataDir) Renew() error {
 	return err
 }
 
-// Close unlocks the directory.
-func (s *DataDir) Close() error { return s.lock.Close() }
+// renew makes c the content of a new identity that was never opened.
+func (c *content) renew() {
+	*c = content{
+		Node: c.Node, DirectoryID: ident.NewDirectoryID(), State: Blank, Cluster: c.Cluster,
+		JoinOnly: c.JoinOnly || c.State != Prepared, Raftlog: logPlace{Dir: c.Raftlog.Dir, Mount: c.Raftlog.Mount},
+	}
+}
+
+// Close unlocks the directory. With raftlog.dir it first raises the boot counter, so that the next start notices a copy
+// of one disk from this run (rule L2).
+func (s *DataDir) Close() error {
+	err := s.change(func(c *content) (bool, error) {
+		c.Boot++
+		return c.Raftlog.Dir != "", nil
+	})
+	if err == nil {
+		err = s.confirmLog()
+	}
+	return errors.Join(err, s.unlock())
+}

@@ -25,7 +25,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func mustOpen(t testing.TB, fs vfs.FS, node ident.NodeID) *DataDir {
 	t.Helper()
-	s, err := OpenDataDir(fs, "/data", node)
+	s, err := OpenDataDir(fs, "/data", "", node)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,13 +55,14 @@ func TestOpenDataDir(t *testing.T) {
 		t.Errorf("new store: %+v", s.get())
 	}
 	id, run := s.ID(), s.Run()
-	if _, err := OpenDataDir(fs, "/data", 3); !errors.Is(err, ErrInUse) {
+	if _, err := OpenDataDir(fs, "/data", "", 3); !errors.Is(err, ErrInUse) {
 		t.Errorf("a second process: %v", err)
 	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := OpenDataDir(fs, "/data", 4); !errors.Is(err, ErrWrongNode) || !strings.Contains(err.Error(), "/data") {
+	if _, err := OpenDataDir(fs, "/data", "", 4); !errors.Is(err, ErrWrongNode) ||
+		!strings.Contains(err.Error(), "/data") {
 		t.Errorf("another node: %v", err)
 	}
 	s = mustOpen(t, fs, 3)
@@ -76,7 +77,7 @@ func TestUnwritableDirectory(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, lockName), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	_, err := OpenDataDir(vfs.Default, dir, 1)
+	_, err := OpenDataDir(vfs.Default, dir, "", 1)
 	if _, holdErr := Hold(vfs.Default, dir); err == nil || holdErr == nil || errors.Is(err, ErrInUse) ||
 		errors.Is(holdErr, ErrInUse) {
 		t.Errorf("%v, %v", err, holdErr)
@@ -90,7 +91,7 @@ func TestDataDirectoryIsPrivate(t *testing.T) {
 		t.Fatal(err)
 	}
 	for dir, want := range map[string]os.FileMode{old: 0o755, made: 0o700} {
-		s, err := OpenDataDir(vfs.Default, dir, 1)
+		s, err := OpenDataDir(vfs.Default, dir, "", 1)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -106,17 +107,17 @@ func TestDataDirectoryIsPrivate(t *testing.T) {
 // Two processes on one real directory.
 func TestOpenDataDirLocksRealDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new", "data")
-	s, err := OpenDataDir(vfs.Default, dir, 1)
+	s, err := OpenDataDir(vfs.Default, dir, "", 1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := OpenDataDir(vfs.Default, dir, 1); !errors.Is(err, ErrInUse) {
+	if _, err := OpenDataDir(vfs.Default, dir, "", 1); !errors.Is(err, ErrInUse) {
 		t.Errorf("a second open: %v", err)
 	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if s, err = OpenDataDir(vfs.Default, dir, 1); err != nil || s.Boot() != 2 {
+	if s, err = OpenDataDir(vfs.Default, dir, "", 1); err != nil || s.Boot() != 2 {
 		t.Fatalf("after Close: %v", err)
 	}
 	if err := s.Close(); err != nil {
@@ -125,7 +126,7 @@ func TestOpenDataDirLocksRealDirectory(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, fileName), []byte("garbage\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := OpenDataDir(vfs.Default, dir, 1); !errors.Is(err, ErrCorrupt) ||
+	if _, err := OpenDataDir(vfs.Default, dir, "", 1); !errors.Is(err, ErrCorrupt) ||
 		!strings.Contains(err.Error(), fileName) {
 		t.Errorf("a corrupt store.id: %v", err)
 	}
@@ -344,8 +345,8 @@ func TestDecodeDataDirRefuses(t *testing.T) {
 			t.Errorf("%s: decodes", name)
 		}
 	}
-	if _, err := decode([]byte(strings.Replace(string(good), "chronik-store 1", "chronik-store 2", 1))); err == nil ||
-		!strings.Contains(err.Error(), "format version 2") {
+	if _, err := decode([]byte(strings.Replace(string(good), "chronik-store 1", "chronik-store 3", 1))); err == nil ||
+		!strings.Contains(err.Error(), "format version 3") {
 		t.Errorf("a newer format: %v", err)
 	}
 }

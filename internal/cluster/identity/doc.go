@@ -5,9 +5,10 @@
 // # store.id
 //
 //	line 1   "chronik-store 1 CHECKSUM": format version, CRC32-C of line 2 in hexadecimal
-//	line 2   JSON: node, store, boot, state, cluster, genesis, join_only, founded
+//	line 2   JSON: node, store, boot, state, cluster, genesis, join_only, founded, raftlog
 //
-// The file is replaced as a whole (temporary file, sync, rename, directory sync).
+// The file is replaced as a whole (temporary file, sync, rename, directory sync). If the raftlog has a
+// directory of its own, the version is 2, and the log has a copy of the file (logdir.go).
 //
 // # Why an old copy cannot pass for the data directory
 //

@@ -88,7 +88,7 @@ func (w *world) reconnected(f *founder) {
 }
 
 func (w *world) start(f *founder) {
-	st, err := OpenDataDir(f.fs, "/data", f.id)
+	st, err := OpenDataDir(f.fs, "/data", "", f.id)
 	if err != nil {
 		w.t.Fatal(err)
 	}

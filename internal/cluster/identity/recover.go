@@ -3,7 +3,6 @@ package identity
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"path"
 
@@ -43,9 +42,9 @@ type Identity struct {
 
 // LockedDataDir is a data directory that is locked, so that no node runs in it.
 type LockedDataDir struct {
-	fs   vfs.FS
-	dir  string
-	lock io.Closer
+	fs  vfs.FS
+	dir string
+	locks
 }
 
 // Hold locks dir, which must exist, and changes nothing else.
@@ -57,11 +56,11 @@ func Hold(fsys vfs.FS, dir string) (*LockedDataDir, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &LockedDataDir{fs: fsys, dir: dir, lock: lock}, nil
+	return &LockedDataDir{fs: fsys, dir: dir, locks: locks{lock: lock}}, nil
 }
 
 // Close unlocks the directory.
-func (h *LockedDataDir) Close() error { return h.lock.Close() }
+func (h *LockedDataDir) Close() error { return h.unlock() }
 
 // Identity reads store.id. It returns fs.ErrNotExist if there is none.
 func (h *LockedDataDir) Identity() (Identity, error) { return h.identity(fileName) }

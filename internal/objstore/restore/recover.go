@@ -94,7 +94,7 @@ func (r *recoverer) openLogs() (logs []*raftlog.Log, loss, err error) {
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		log, err := raftlog.Open(raftlog.Options{
 			// so large that no file is freed
-			FS: r.o.FS, Dir: r.d.join(name), DirectoryID: names[name], MaxBytes: 1 << 50, Logger: r.o.Log,
+			FS: r.o.FS, Dir: name, Root: r.o.Dir, DirectoryID: names[name], MaxBytes: 1 << 50, Logger: r.o.Log,
 		})
 		switch {
 		case err == nil:
@@ -120,18 +120,28 @@ const lostLog = "raftlog.lost-"
 
 // logNames returns the directories of raftlogs, and whose they should be.
 func (r *recoverer) logNames() (map[string]ident.DirectoryID, error) {
+	outside, err := r.d.hold.OutsideLogs()
+	if err != nil {
+		return nil, err
+	}
+	own := r.id.DirectoryID
 	if !r.renewed() {
-		return map[string]ident.DirectoryID{"raftlog": r.id.DirectoryID}, nil
+		return map[string]ident.DirectoryID{cmp.Or(outside[own], r.d.join("raftlog")): own}, nil
 	}
 	all, err := vfs.List(r.o.FS, r.o.Dir)
 	if err != nil {
 		return nil, err
 	}
 	names := map[string]ident.DirectoryID{}
+	for id, name := range outside {
+		if id != own {
+			names[name] = id
+		}
+	}
 	for _, name := range all {
 		store, ok := strings.CutPrefix(name, lostLog)
 		if id, err := ident.ParseDirectoryID(store); ok && err == nil {
-			names[name] = id
+			names[r.d.join(name)] = id
 		}
 	}
 	return names, nil

@@ -362,7 +362,7 @@ func crashed(t *testing.T, disk *vfs.MemFS, old identity.Identity, records int64
 	switch {
 	case err == nil:
 		kind = "under way"
-		if _, err := identity.OpenDataDir(disk, testDir, old.Node); !errors.Is(err, identity.ErrRecovering) {
+		if _, err := identity.OpenDataDir(disk, testDir, "", old.Node); !errors.Is(err, identity.ErrRecovering) {
 			t.Fatalf("a store in mid-recovery was opened: %v", err)
 		}
 		rep, err := Recover(t.Context(), RecoverOptions{FS: disk, Dir: testDir})

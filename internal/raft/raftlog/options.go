@@ -74,6 +74,8 @@ const (
 type Options struct {
 	FS  vfs.FS
 	Dir string
+	// Root is the data directory, below which the files of places are. "" means the parent of Dir.
+	Root string
 	// DirectoryID must be the one with which the log was created.
 	DirectoryID ident.DirectoryID
 	// Create makes a new log if Dir holds none; without it that is ErrMissing.

@@ -20,7 +20,7 @@ import (
 // At and Size are multiples of vfs.BlockBytes. The blocks lie in the part of the entry that Entry.Sum covers.
 type Place struct {
 	Index ident.Index
-	// File is the path of an existing file, below the directory that has Options.Dir.
+	// File is the path of an existing file, below Options.Root.
 	File       string
 	At         int64
 	From, Size uint32
@@ -28,8 +28,8 @@ type Place struct {
 
 func (p *Place) end() int64 { return p.At + int64(p.Size) }
 
-// reference is a place as a frame stores it, instead of the blocks. Its File is relative to the log's parent directory,
-// so that a data directory can be moved. summed and sum are those of the entry.
+// reference is a place as a frame stores it, instead of the blocks. Its File is relative to Options.Root, so that
+// the data directory and the log can be moved. summed and sum are those of the entry.
 type reference struct {
 	Place
 	summed, sum uint32
@@ -101,7 +101,12 @@ func between(refs []reference, lo, hi ident.Index) []reference {
 }
 
 // root is the directory to which the names in references are relative.
-func (o *Options) root() string { return filepath.Dir(filepath.Clean(o.Dir)) }
+func (o *Options) root() string {
+	if o.Root != "" {
+		return o.Root
+	}
+	return filepath.Dir(filepath.Clean(o.Dir))
+}
 
 // fill makes a stored entry whole: it reads the blocks to which r refers, and checks them (rule O11). A file that is
 // missing, too short or has other bytes is an ErrCorrupt.

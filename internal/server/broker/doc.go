@@ -51,4 +51,10 @@
 //	*.recovered                   an unfinished recovery
 //	*.before-recovery-<id>        the files before a recovery
 //	raftlog.lost-<id>             a raftlog that a start put aside when it gave the data directory a new identity
+//
+// With raftlog.dir, the log and its ballast are in that directory instead (ADR 43):
+//
+//	LOCK, ballast                 as above
+//	raftlog-<id>/NNNNNNNN.log     the log of the data directory with this id
+//	raftlog-<id>/owner            a copy of store.id
 package broker

@@ -298,7 +298,7 @@ func (c *trio) prepare() *identity.Genesis {
 	c.t.Helper()
 	var dataDirs []*identity.DataDir
 	for i := 1; i <= 3; i++ {
-		s, err := identity.OpenDataDir(c.Disk(i), "/data", ident.NodeID(i))
+		s, err := identity.OpenDataDir(c.Disk(i), "/data", "", ident.NodeID(i))
 		if err != nil {
 			c.t.Fatal(err)
 		}

@@ -67,8 +67,8 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 		}
 	}()
 	maxLog := s.maxLogBytes()
-	s.disk = diskguard.New(b.fs, cfg.Node.DataDir, s.quota, raftlog.FileBytes(maxLog, int64(cfg.Raftlog.FileBytes)),
-		s.log)
+	s.disk = diskguard.New(b.fs, cfg.Node.DataDir, s.logParent(), s.quota,
+		raftlog.FileBytes(maxLog, int64(cfg.Raftlog.FileBytes)), s.log)
 	if s.rlog, err = s.openLog(maxLog); err != nil {
 		return nil, err
 	}

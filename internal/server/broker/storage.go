@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,11 +17,13 @@ import (
 
 // openDataDir opens the data directory. Its errors have advice.
 func openDataDir(fs vfs.FS, cfg *config.Config) (*identity.DataDir, error) {
-	s, err := identity.OpenDataDir(fs, cfg.Node.DataDir, cfg.Node.ID)
+	s, err := identity.OpenDataDir(fs, cfg.Node.DataDir, cfg.Raftlog.Dir, cfg.Node.ID)
 	msg, advice := "cannot open the data directory", ""
 	switch {
 	case err == nil:
 		return s, nil
+	case hint.Of(err) != "":
+		return nil, err
 	case errors.Is(err, identity.ErrInUse):
 		advice = "is the node running already? each node needs its own node.data_dir"
 	case errors.Is(err, identity.ErrWrongNode):
@@ -38,14 +41,17 @@ func openDataDir(fs vfs.FS, cfg *config.Config) (*identity.DataDir, error) {
 	return nil, &hint.Error{Msg: msg, Err: err, Hint: advice}
 }
 
-// maxLogBytes returns the limit of the raftlog: raftlog.max_bytes, and at most a quarter of the disk. On a small disk,
+// maxLogBytes returns the limit of the raftlog: raftlog.max_bytes, and at most a quarter of each disk. On a small disk,
 // the log and the reserve for it would otherwise leave no room for records.
 func (s *session) maxLogBytes() int64 {
 	limit := int64(s.cfg.Raftlog.MaxBytes)
-	u, err := s.b.fs.GetDiskUsage(s.cfg.Node.DataDir)
-	if quarter := int64(u.TotalBytes / 4); err == nil && quarter > 0 && quarter < limit {
-		s.log.Info("the raftlog may take a quarter of this small disk", "bytes", quarter, "raftlog.max_bytes", limit)
-		return quarter
+	for _, dir := range []string{s.cfg.Node.DataDir, s.logParent()} {
+		u, err := s.b.fs.GetDiskUsage(dir)
+		if quarter := int64(u.TotalBytes / 4); err == nil && quarter > 0 && quarter < limit {
+			s.log.Info("the raftlog may take a quarter of this small disk", "bytes", quarter, "raftlog.max_bytes",
+				int64(s.cfg.Raftlog.MaxBytes), "dir", dir)
+			limit = quarter
+		}
 	}
 	return limit
 }
@@ -53,8 +59,12 @@ func (s *session) maxLogBytes() int64 {
 // openLog opens the raftlog. A data directory without its log, or a log of another data directory, is lost (correctness
 // rule 9).
 func (s *session) openLog(maxBytes int64) (*raftlog.Log, error) {
+	if why := s.dataDir.Mismatch(); why != "" {
+		s.log.Error("the node has a new identity, and waits for its cluster", "err", why)
+	}
 	opts := raftlog.Options{
-		FS: s.b.fs, Dir: s.logDir(), DirectoryID: s.dataDir.ID(), Create: s.dataDir.Blank(),
+		FS: s.b.fs, Dir: s.dataDir.LogDir(), Root: s.cfg.Node.DataDir,
+		DirectoryID: s.dataDir.ID(), Create: s.dataDir.Blank(),
 		MaxBytes: maxBytes, FileBytes: int64(s.cfg.Raftlog.FileBytes), UseReserve: s.disk.MoveBallast, Logger: s.log,
 		WriteOnce: s.cfg.Raftlog.WriteOnceBytes > 0, Convert: true, Crowded: s.disk.Tight,
 	}
@@ -64,7 +74,7 @@ func (s *session) openLog(maxBytes int64) (*raftlog.Log, error) {
 		if err := s.renewDataDir(); err != nil {
 			return nil, err
 		}
-		opts.DirectoryID, opts.Create = s.dataDir.ID(), true
+		opts.Dir, opts.DirectoryID, opts.Create = s.dataDir.LogDir(), s.dataDir.ID(), true
 		l, err = raftlog.Open(opts)
 	}
 	if err != nil {
@@ -82,16 +92,17 @@ func (s *session) openLog(maxBytes int64) (*raftlog.Log, error) {
 	return l, nil
 }
 
-func (s *session) logDir() string { return path.Join(s.cfg.Node.DataDir, "raftlog") }
+// logParent returns the directory that has the directory of the raftlog.
+func (s *session) logParent() string { return cmp.Or(s.cfg.Raftlog.Dir, s.cfg.Node.DataDir) }
 
 // renewDataDir gives the data directory a new identity. Its log is renamed, not removed: if this is the last disk of
-// its cluster, 'chronik cluster recover' can still use it.
+// its cluster, 'chronik cluster recover' can still use it. In raftlog.dir, each identity has its own name for the log.
 func (s *session) renewDataDir() error {
-	aside := fmt.Sprintf("%s.lost-%s", s.logDir(), s.dataDir.ID())
-	if err := s.dataDir.Renew(); err != nil {
+	aside := fmt.Sprintf("%s.lost-%s", s.dataDir.LogDir(), s.dataDir.ID())
+	if err := s.dataDir.Renew(); err != nil || s.cfg.Raftlog.Dir != "" {
 		return err
 	}
-	if err := s.b.fs.Rename(s.logDir(), aside); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := s.b.fs.Rename(s.dataDir.LogDir(), aside); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return vfs.SyncDir(s.b.fs, s.cfg.Node.DataDir)

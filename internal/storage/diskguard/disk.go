@@ -39,9 +39,13 @@ import (
 //
 // In flight is twice the size of the requests that were accepted and not answered: they will be written to the log
 // and to a segment. A timer reads the free space, and Full and Tight do, at most every fullEvery.
+//
+// If the raftlog has a disk of its own, its ballast lies there, and the disk with less free space counts.
 type Disk struct {
-	fs      vfs.FS
-	dir     string
+	fs vfs.FS
+	// data and raftlog are the same if the log is in the data directory.
+	data, raftlog *volume
+
 	reserve uint64
 	log     *slog.Logger
 	full    atomic.Bool
@@ -50,9 +54,6 @@ type Disk struct {
 	looked  atomic.Int64 // time of the last read by Full or Tight, nanoseconds
 	// memory counts the bytes of requests that were accepted and not answered.
 	memory interface{ Used() int64 }
-	free   atomic.Uint64
-	total  atomic.Uint64
-	used   atomic.Uint64
 	// OnSpace is called when there is space again. It is set before others use the Disk.
 	OnSpace func()
 	mu      sync.Mutex
@@ -61,8 +62,25 @@ type Disk struct {
 	ballast, forCheckpoints ballast
 }
 
+// volume has the last known sizes of the file system of a directory.
+type volume struct {
+	dir               string
+	free, total, used atomic.Uint64
+}
+
+func (v *volume) read(fs vfs.FS) error {
+	u, err := fs.GetDiskUsage(v.dir)
+	if err == nil {
+		v.free.Store(u.AvailBytes)
+		v.total.Store(u.TotalBytes)
+		v.used.Store(u.UsedBytes)
+	}
+	return err
+}
+
 // ballast is a file that keeps disk space free until it is needed. disk.mu guards has.
 type ballast struct {
+	on    *volume
 	name  string
 	bytes uint64
 	has   bool
@@ -80,14 +98,19 @@ const (
 
 // New derives the reserve from the most that the raftlog may need before old files are freed: two of its files.
 // The ballast is one file and a little for the blocks of directories.
-func New(fs vfs.FS, dir string, memory interface{ Used() int64 }, logFileBytes int64, log *slog.Logger) *Disk {
-	d := &Disk{
-		fs: fs, dir: dir, memory: memory, OnSpace: func() {}, reserve: 2 * uint64(logFileBytes), log: log,
-		ballast:        ballast{name: ballastName, bytes: uint64(logFileBytes + logFileBytes/16)},
-		forCheckpoints: ballast{name: checkpointsBallastName, bytes: uint64(logFileBytes / 8)},
+// logDir is raftlog.dir, or dir again.
+func New(fs vfs.FS, dir, logDir string, memory interface{ Used() int64 }, logFileBytes int64, log *slog.Logger) *Disk {
+	d := &Disk{fs: fs, memory: memory, OnSpace: func() {}, reserve: 2 * uint64(logFileBytes), log: log}
+	d.data = &volume{dir: dir}
+	d.raftlog = d.data
+	if logDir != dir {
+		d.raftlog = &volume{dir: logDir}
+		_ = fs.Remove(path.Join(dir, ballastName)) // one from before the log was moved only takes space
 	}
+	d.ballast = ballast{on: d.raftlog, name: ballastName, bytes: uint64(logFileBytes + logFileBytes/16)}
+	d.forCheckpoints = ballast{on: d.data, name: checkpointsBallastName, bytes: uint64(logFileBytes / 8)}
 	for _, b := range d.ballasts() {
-		if _, err := fs.Stat(path.Join(dir, b.name)); err == nil {
+		if _, err := fs.Stat(path.Join(b.on.dir, b.name)); err == nil {
 			d.make(b) // an existing ballast needs no new room, so this works on a full disk
 		}
 	}
@@ -95,6 +118,14 @@ func New(fs vfs.FS, dir string, memory interface{ Used() int64 }, logFileBytes i
 }
 
 func (d *Disk) ballasts() []*ballast { return []*ballast{&d.ballast, &d.forCheckpoints} }
+
+// fullest returns the volume with the least free space.
+func (d *Disk) fullest() *volume {
+	if d.raftlog.free.Load() < d.data.free.Load() {
+		return d.raftlog
+	}
+	return d.data
+}
 
 // Reserve returns the bytes that are kept free for the raftlog.
 func (d *Disk) Reserve() int64 { return int64(d.reserve) }
@@ -106,12 +137,12 @@ func (d *Disk) Full() bool {
 }
 
 // Short reports whether the node should free space that it does not need.
-func (d *Disk) Short() bool { return d.free.Load() < 2*d.reserve }
+func (d *Disk) Short() bool { return d.fullest().free.Load() < 2*d.reserve }
 
 // StaysFull reports whether clients' records will be refused until someone frees space. Requests in flight may fill the
 // disk for a moment only.
 func (d *Disk) StaysFull() bool {
-	return d.full.Load() && (d.free.Load() < d.reserve ||
+	return d.full.Load() && (d.fullest().free.Load() < d.reserve ||
 		time.Now().UnixNano()-d.fullAt.Load() >= int64(staysFullAfter))
 }
 
@@ -124,23 +155,25 @@ func (d *Disk) Tight() bool {
 func (d *Disk) refresh() {
 	if at, now := d.looked.Load(), time.Now().UnixNano(); now-at >= int64(fullEvery) &&
 		d.looked.CompareAndSwap(at, now) {
-		if u, err := d.fs.GetDiskUsage(d.dir); err == nil {
-			d.update(u)
-		}
+		_ = d.update() // Look reports the error
 	}
 }
 
-// update sets full and tight by the free space. Each is cleared only at a somewhat higher value than it is set.
-func (d *Disk) update(u vfs.DiskUsage) {
-	free := u.AvailBytes
-	d.free.Store(free)
-	d.total.Store(u.TotalBytes)
-	d.used.Store(u.UsedBytes)
-	slack := d.reserve / 8
+// update reads the free space, and sets full and tight. Each is cleared only at a somewhat higher value than it is set.
+func (d *Disk) update() error {
+	err := d.data.read(d.fs)
+	if err == nil && d.raftlog != d.data {
+		err = d.raftlog.read(d.fs)
+	}
+	if err != nil {
+		return err
+	}
+	v := d.fullest()
+	free, slack := v.free.Load(), d.reserve/8
 	switch {
 	case free < d.reserve/2 && d.tight.CompareAndSwap(false, true):
 		d.log.Error("disk tight: nothing is taken from leaders and nothing applied", "bytes", free, "reserve",
-			d.reserve)
+			d.reserve, "dir", v.dir)
 	case free >= d.reserve+slack && d.tight.CompareAndSwap(true, false):
 		d.log.Info("disk has space again: leaders are followed", "bytes", free)
 		d.OnSpace()
@@ -150,17 +183,18 @@ func (d *Disk) update(u vfs.DiskUsage) {
 	case free < need && !d.full.Load():
 		d.fullAt.Store(time.Now().UnixNano()) // before StaysFull reads it
 		if d.full.CompareAndSwap(false, true) {
-			d.log.Error("disk full: records are refused", "bytes", free, "reserve", need)
+			d.log.Error("disk full: records are refused", "bytes", free, "reserve", need, "dir", v.dir)
 		}
 	case free >= need+slack && d.full.CompareAndSwap(true, false):
 		d.log.Info("disk has space again: records are accepted", "bytes", free)
 		d.OnSpace()
 	}
+	return nil
 }
 
 // Size returns the size of the file system and its free bytes, -1 if unknown.
 func (d *Disk) Size() (total, free int64) {
-	u, err := d.fs.GetDiskUsage(d.dir)
+	u, err := d.fs.GetDiskUsage(d.data.dir)
 	if err != nil {
 		return -1, -1
 	}
@@ -170,24 +204,37 @@ func (d *Disk) Size() (total, free int64) {
 // nearlyFull is the part of the disk below which the free space is reported: a twentieth.
 const nearlyFull = 20
 
-// Report describes the disk for operators.
+// Report describes the disk for operators. The sizes are those of the data directory.
 func (d *Disk) Report() *api.Disk {
 	full := d.Full()
-	free, total := d.free.Load(), d.total.Load()
 	r := &api.Disk{
-		SizeBytes: int64(total), FreeBytes: int64(free), UsedBytes: int64(d.used.Load()), State: api.DiskOK,
+		SizeBytes: int64(d.data.total.Load()), FreeBytes: int64(d.data.free.Load()),
+		UsedBytes: int64(d.data.used.Load()), State: api.DiskOK,
 	}
-	room := fmt.Sprintf("%d of %d MiB are free below %s", free>>20, total>>20, d.dir)
+	v := d.fullest()
+	if !full && d.isNearlyFull(d.data) {
+		v = d.data
+	} else if !full {
+		v = d.raftlog
+	}
+	disk, remedy := "the disk", "free space, lower the topics' retention.ms, or delete a topic"
+	if v != d.data {
+		disk, remedy = "the disk of the raftlog", "remove other files from it, or enlarge it"
+	}
+	room := fmt.Sprintf("%d of %d MiB are free below %s", v.free.Load()>>20, v.total.Load()>>20, v.dir)
 	switch {
 	case full:
 		r.State = api.DiskFull
-		r.Problem = "the disk is full, and records are refused: " + room +
-			"; free space, lower the topics' retention.ms, or delete a topic"
-	case free < max(2*d.reserve, total/nearlyFull):
+		r.Problem = disk + " is full, and records are refused: " + room + "; " + remedy
+	case d.isNearlyFull(v):
 		r.State = api.DiskNearlyFull
-		r.Problem = fmt.Sprintf("the disk is nearly full: %s; records are refused below %d MiB", room, d.reserve>>20)
+		r.Problem = fmt.Sprintf("%s is nearly full: %s; records are refused below %d MiB", disk, room, d.reserve>>20)
 	}
 	return r
+}
+
+func (d *Disk) isNearlyFull(v *volume) bool {
+	return v.free.Load() < max(2*d.reserve, v.total.Load()/nearlyFull)
 }
 
 // Watch looks at the disk until ctx ends.
@@ -200,16 +247,14 @@ func (d *Disk) Watch(ctx context.Context) {
 
 // Look reads the free space and makes missing ballasts, if there is room.
 func (d *Disk) Look() {
-	u, err := d.fs.GetDiskUsage(d.dir)
-	if err != nil {
+	if err := d.update(); err != nil {
 		d.log.Warn("disk usage unknown", "err", err)
 		return
 	}
-	d.update(u)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, b := range d.ballasts() {
-		if !b.has && u.AvailBytes >= d.reserve+2*b.bytes {
+		if !b.has && b.on.free.Load() >= d.reserve+2*b.bytes {
 			d.make(b)
 		}
 	}
@@ -218,7 +263,7 @@ func (d *Disk) Look() {
 // make allocates a ballast's blocks; existing ones stay. The file's size would not show missing blocks, so an
 // incomplete file is removed. The caller holds d.mu.
 func (d *Disk) make(b *ballast) {
-	name := path.Join(d.dir, b.name)
+	name := path.Join(b.on.dir, b.name)
 	f, err := d.fs.OpenReadWrite(name)
 	if err == nil {
 		err = errors.Join(f.Preallocate(0, int64(b.bytes)), f.Close())
@@ -240,7 +285,7 @@ func (d *Disk) MoveBallast(to string) bool {
 
 // makeRoomForCheckpoint removes the other ballast if a checkpoint finds no room without it.
 func (d *Disk) makeRoomForCheckpoint() {
-	if u, err := d.fs.GetDiskUsage(d.dir); err == nil && u.AvailBytes < d.forCheckpoints.bytes {
+	if u, err := d.fs.GetDiskUsage(d.data.dir); err == nil && u.AvailBytes < d.forCheckpoints.bytes {
 		d.giveUp(&d.forCheckpoints, d.fs.Remove)
 	}
 }
@@ -252,7 +297,7 @@ func (d *Disk) giveUp(b *ballast, release func(file string) error) bool {
 	if !b.has {
 		return false
 	}
-	if err := release(path.Join(d.dir, b.name)); err != nil {
+	if err := release(path.Join(b.on.dir, b.name)); err != nil {
 		d.log.Warn("ballast not given up", "file", b.name, "err", err)
 		return false
 	}
@@ -285,9 +330,13 @@ func (d *Disk) Refuse(log *raftlog.Log) func(spec raftgroup.Spec, own bool) bool
 
 // Collect writes the metrics of the disk.
 func (d *Disk) Collect(ch chan<- prometheus.Metric) {
-	metric.Gauge(ch, "chronik_broker_disk_free_bytes", "Free space below the data directory.", d.free.Load())
+	metric.Gauge(ch, "chronik_broker_disk_free_bytes", "Free space below the data directory.", d.data.free.Load())
 	metric.Gauge(ch, "chronik_broker_disk_size_bytes", "Size of the file system that has the data directory.",
-		d.total.Load())
+		d.data.total.Load())
+	metric.Gauge(ch, "chronik_raftlog_disk_free_bytes", "Free space on the file system that has the Raft log.",
+		d.raftlog.free.Load())
+	metric.Gauge(ch, "chronik_raftlog_disk_size_bytes", "Size of the file system that has the Raft log.",
+		d.raftlog.total.Load())
 	metric.Gauge(ch, "chronik_broker_disk_full", "1 while records are refused because the disk is full.",
 		metric.Bool(d.Full()))
 }

@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -21,7 +23,7 @@ func TestDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	var inFlight used
-	d := New(fs, "/data", &inFlight, file, slog.New(slog.DiscardHandler))
+	d := New(fs, "/data", "/data", &inFlight, file, slog.New(slog.DiscardHandler))
 	space := 0
 	d.OnSpace = func() { space++ }
 	for _, c := range []struct {
@@ -76,16 +78,16 @@ func TestDisk(t *testing.T) {
 func TestBallastOutlivesARestart(t *testing.T) {
 	dir := t.TempDir()
 	var inFlight used
-	d := New(vfs.Default, dir, &inFlight, 1<<20, slog.New(slog.DiscardHandler))
+	d := New(vfs.Default, dir, dir, &inFlight, 1<<20, slog.New(slog.DiscardHandler))
 	if d.hasBallast() {
 		t.Error("a ballast before it was made")
 	}
 	d.Look()
-	again := New(vfs.Default, dir, &inFlight, 1<<20, slog.New(slog.DiscardHandler))
+	again := New(vfs.Default, dir, dir, &inFlight, 1<<20, slog.New(slog.DiscardHandler))
 	if !d.hasBallast() || !again.hasBallast() || !again.MoveBallast(filepath.Join(dir, "log")) {
 		t.Errorf("made: %v, known after a restart: %v", d.hasBallast(), again.hasBallast())
 	}
-	if third := New(vfs.Default, dir, &inFlight, 1<<20, slog.New(slog.DiscardHandler)); third.hasBallast() {
+	if third := New(vfs.Default, dir, dir, &inFlight, 1<<20, slog.New(slog.DiscardHandler)); third.hasBallast() {
 		t.Error("known after it was given up")
 	}
 }
@@ -106,7 +108,7 @@ func TestBallastWithoutRoomIsNone(t *testing.T) {
 	}
 	var inFlight used
 	open := func() *Disk {
-		return New(wrapped, "/data", &inFlight, 1<<20, slog.New(slog.DiscardHandler))
+		return New(wrapped, "/data", "/data", &inFlight, 1<<20, slog.New(slog.DiscardHandler))
 	}
 	d := open()
 	d.Look()
@@ -129,6 +131,55 @@ func TestBallastWithoutRoomIsNone(t *testing.T) {
 	if !d.hasBallast() {
 		t.Error("not made once there was room")
 	}
+}
+
+// TestDiskOfTheRaftlog: either disk can be the full one, and the report names it. The log's ballast is on its disk.
+func TestDiskOfTheRaftlog(t *testing.T) {
+	const file = 1 << 20
+	disks := twoDisks{vfs.NewCrashableMem(), map[string]uint64{"/data": 900 * file, "/log": 900 * file}}
+	testkit.Mkdirs(t, disks, "/log")
+	testkit.Tree{ballastName: nil}.Write(t, disks, "/data")
+	d := New(disks, "/data", "/log", new(used), file, slog.New(slog.DiscardHandler))
+	for _, c := range []struct {
+		data, log uint64
+		full      bool
+		problem   string
+	}{
+		{900, 900, false, ""},
+		{900, 40, false, "the disk of the raftlog is nearly full: 40 of 1000 MiB are free below /log"},
+		{40, 900, false, "the disk is nearly full: 40 of 1000 MiB are free below /data"},
+		{40, 0, true, "the disk of the raftlog is full, and records are refused: 0 of 1000 MiB are free below /log"},
+		{0, 40, true, "the disk is full, and records are refused: 0 of 1000 MiB are free below /data"},
+		{900, 900, false, ""},
+	} {
+		disks.free["/data"], disks.free["/log"] = c.data*file, c.log*file
+		d.Look()
+		r := d.Report()
+		problem, _, _ := strings.Cut(r.Problem, ";")
+		if problem != c.problem || r.FreeBytes != int64(c.data*file) {
+			t.Errorf("%+v: %+v", c, r)
+		}
+		if d.StaysFull() != c.full || d.Tight() != c.full || d.Short() != c.full {
+			t.Errorf("%+v: full %v, tight %v, short %v", c, d.StaysFull(), d.Tight(), d.Short())
+		}
+	}
+	data, log := testkit.Must(vfs.List(disks, "/data")), testkit.Must(vfs.List(disks, "/log"))
+	if !slices.Equal(data, []string{checkpointsBallastName}) || !slices.Equal(log, []string{ballastName}) {
+		t.Errorf("ballasts: %v and %v", data, log)
+	}
+	if !d.MoveBallast("/log/next") {
+		t.Error("the log gets no ballast")
+	}
+}
+
+// twoDisks has the free bytes of each directory.
+type twoDisks struct {
+	vfs.FS
+	free map[string]uint64
+}
+
+func (d twoDisks) GetDiskUsage(dir string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{TotalBytes: 1000 << 20, AvailBytes: d.free[dir]}, nil
 }
 
 // used is the number of bytes in flight.

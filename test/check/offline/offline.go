@@ -58,7 +58,7 @@ type Options struct {
 func Read(mem *vfs.MemFS, opt Options) (h Holding) {
 	h.Records = map[Place]string{}
 	fail := func(err error) Holding { h.Lost = append(h.Lost, fmt.Errorf("node %d: %w", opt.Node, err)); return h }
-	st, err := identity.OpenDataDir(mem, opt.Dir, opt.Node)
+	st, err := identity.OpenDataDir(mem, opt.Dir, "", opt.Node)
 	if err != nil {
 		return fail(err)
 	}

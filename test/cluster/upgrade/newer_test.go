@@ -33,7 +33,7 @@ func TestNewerIsRefused(t *testing.T) {
 		known int // the newest version of the file
 		bump  func(b []byte)
 	}{
-		"store": {"store.id", 1, func(b []byte) { b[len("chronik-store ")]++ }},
+		"store": {"store.id", 2, func(b []byte) { b[len("chronik-store ")] = '3' }},
 		"log": {"raftlog/*.log", 2, func(b []byte) { // docs/internals/formats/raftlog.md: file header
 			b[11] = 3
 			binary.BigEndian.PutUint32(b[72:], crc32.Checksum(b[:72], crc32.MakeTable(crc32.Castagnoli)))

@@ -1,0 +1,288 @@
+package identity
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path"
+	"strings"
+	"syscall"
+	"testing"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
+)
+
+// machine has the data directory /data, and a second disk that may be mounted at /mnt.
+type machine struct {
+	*vfs.MemFS
+	t       *testing.T
+	mounted bool
+	// id and log are those of the first run.
+	id  ident.DirectoryID
+	log string
+}
+
+type onDevice struct {
+	os.FileInfo
+	stat syscall.Stat_t
+}
+
+func (i *onDevice) Sys() any { return &i.stat }
+
+func (m *machine) Stat(name string) (os.FileInfo, error) {
+	info, err := m.MemFS.Stat(name)
+	on := &onDevice{FileInfo: info}
+	if m.mounted && strings.HasPrefix(name, "/mnt") {
+		on.stat.Dev = 1
+	}
+	return on, err
+}
+
+// newMachine returns a machine whose node 1 has joined a cluster and has stopped.
+func newMachine(t *testing.T, logDir string) *machine {
+	m := &machine{MemFS: vfs.NewCrashableMem(), t: t, mounted: true}
+	testkit.Mkdirs(t, m, "/mnt/a", "/mnt/b")
+	m.id, m.log = m.join("/data", logDir, 1, "cluster")
+	return m
+}
+
+func (m *machine) join(dir, logDir string, node ident.NodeID, cluster string) (ident.DirectoryID, string) {
+	s := testkit.Must(OpenDataDir(m, dir, logDir, node))
+	testkit.Tree{"00000001.log": nil}.Write(m.t, m, s.LogDir())
+	testkit.NoErr(m.t, s.Join(cluster))
+	testkit.NoErr(m.t, s.Close())
+	return s.ID(), s.LogDir()
+}
+
+// run starts and stops the node, which must keep its identity.
+func (m *machine) run(logDir string) {
+	m.t.Helper()
+	s, err := OpenDataDir(m, "/data", logDir, 1)
+	testkit.NoErr(m.t, err)
+	if s.ID() != m.id || s.State() != Member || s.Mismatch() != "" {
+		m.t.Fatalf("the node is %s as %s, and was %s: %s", s.State(), s.ID(), m.id, s.Mismatch())
+	}
+	testkit.NoErr(m.t, s.Close())
+}
+
+// refused checks the error and the advice of a start, and that it changes nothing.
+func (m *machine) refused(logDir, want string) {
+	m.t.Helper()
+	before := m.digest()
+	_, err := OpenDataDir(m, "/data", logDir, 1)
+	if err == nil || !strings.Contains(err.Error()+"\n"+hint.Of(err), want) {
+		m.t.Fatalf("want %q: %v\n%s", want, err, hint.Of(err))
+	}
+	if m.digest() != before {
+		m.t.Fatal("a refused start has changed files")
+	}
+}
+
+// renewed checks that the node gets a new identity, which founds no cluster.
+func (m *machine) renewed(logDir, why string) {
+	m.t.Helper()
+	s, err := OpenDataDir(m, "/data", logDir, 1)
+	testkit.NoErr(m.t, err)
+	if s.ID() == m.id || !s.Blank() || !s.JoinOnly() || !strings.Contains(s.Mismatch(), why) {
+		m.t.Fatalf("want %q: %+v, %q", why, s.get(), s.Mismatch())
+	}
+	testkit.NoErr(m.t, s.Close())
+}
+
+// digest leaves out the files of locks.
+func (m *machine) digest() string {
+	for _, dir := range []string{"/data", "/mnt/a", "/mnt/b"} {
+		_ = m.Remove(path.Join(dir, lockName))
+	}
+	h := sha256.New()
+	m.HashTo(h)
+	return string(h.Sum(nil))
+}
+
+// files returns the files of a directory, without those of its subdirectories.
+func (m *machine) files(dir string) testkit.Tree {
+	tree := testkit.Tree{}
+	for _, name := range testkit.Must(m.List(dir)) {
+		if name := path.Join(dir, name); !testkit.Must(m.MemFS.Stat(name)).IsDir() {
+			tree[path.Base(name)] = testkit.Must(vfs.ReadFile(m, name, maxFile))
+		}
+	}
+	return tree
+}
+
+// move does what the advice of the node says, and tries to start between the steps.
+func (m *machine) move(from, to string) {
+	m.t.Helper()
+	old, next := logPlace{Dir: from}.path("/data", m.id), logPlace{Dir: to}.path("/data", m.id)
+	command := fmt.Sprintf(`cp -a "%s/." "%s" && sync && mv "%[1]s" "%[1]s.moved"`, old, next)
+	m.refused(to, command)
+	testkit.Mkdirs(m.t, m, next)
+	m.refused(to, command)
+	m.files(old).Write(m.t, m, next)
+	m.refused(to, command)
+	testkit.NoErr(m.t, m.Rename(old, old+movedSuffix))
+	testkit.NoErr(m.t, vfs.SyncDir(m, path.Dir(old)))
+	m.refused(from, "the raftlog was moved away from "+old)
+}
+
+// TestMoveTheLog holds rule L4. Only while the log is outside, store.id has a version that release 0.6 refuses.
+func TestMoveTheLog(t *testing.T) {
+	m, from := newMachine(t, ""), ""
+	for _, to := range []string{"/mnt/a", "/mnt/b", ""} {
+		m.move(from, to)
+		m.run(to)
+		m.run(to)
+		text := string(m.files("/data")[fileName])
+		outside := to != ""
+		if strings.HasPrefix(text, "chronik-store 2 ") != outside || strings.Contains(text, "raftlog") != outside {
+			t.Errorf("with %q: %s", to, text)
+		}
+		from = to
+	}
+}
+
+// TestMistakesLoseNothing holds rules L1 and L3: after each mistake, the node starts as before.
+func TestMistakesLoseNothing(t *testing.T) {
+	for name, mistake := range map[string]func(m *machine){
+		"a typing error":         func(m *machine) { m.refused("/mnt/aa", "is its disk mounted?") },
+		"the setting is missing": func(m *machine) { m.refused("", `set raftlog.dir to "/mnt/a"`) },
+		"the data directory":     func(m *machine) { m.refused("/data", "is a data directory") },
+		"the disk of the log is not mounted": func(m *machine) {
+			testkit.NoErr(m.t, m.Rename("/mnt/a", "/disk"))
+			m.mounted = false
+			m.refused("/mnt/a", "is its disk mounted?")
+			m.refused("", "at the last start, the log was in /mnt/a")
+			testkit.Mkdirs(m.t, m, "/mnt/a")
+			m.refused("/mnt/a", "on the disk that was mounted at /mnt")
+			testkit.NoErr(m.t, m.Rename("/disk", "/mnt/a"))
+			m.mounted = true
+		},
+		"the disk of the data is not mounted": func(m *machine) {
+			testkit.NoErr(m.t, m.Rename("/data", "/disk"))
+			m.renewed("/mnt/a", "the data directory is empty") // rule L5
+			testkit.NoErr(m.t, m.Rename("/disk", "/data"))
+		},
+		"an old copy in another place": func(m *machine) {
+			m.files(m.log).Write(m.t, m, "/data/raftlog")
+			m.run("/mnt/a")
+			testkit.NoErr(m.t, m.Rename(m.log, "/disk"))
+			m.refused("", "is older than the data directory; at the last start")
+			testkit.NoErr(m.t, m.Rename("/disk", m.log))
+		},
+		"another process": func(m *machine) {
+			lock := testkit.Must(m.Lock("/mnt/a/LOCK"))
+			m.refused("/mnt/a", "each node needs its own raftlog.dir")
+			testkit.NoErr(m.t, lock.Close())
+		},
+		"the log of another node": func(m *machine) {
+			_, other := m.join("/other", "/mnt/b", 2, "cluster")
+			m.refused("/mnt/b", "another data directory: node 2")
+			m.files(other).Write(m.t, m, "/data/raftlog")
+			m.refused("", "another data directory: node 2")
+			_, err := OpenDataDir(m, "/new", "/mnt/a", 3)
+			if err == nil || !strings.Contains(err.Error(), "another data directory: node 1") {
+				m.t.Errorf("a new node: %v", err)
+			}
+		},
+		"the log of another cluster": func(m *machine) {
+			m.join("/other", "/mnt/b", 1, "other")
+			m.refused("/mnt/b", `node 1, cluster "other"`)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newMachine(t, "/mnt/a")
+			mistake(m)
+			m.run("/mnt/a")
+		})
+	}
+}
+
+// TestOneDiskIsLostOrOld holds rule L2.
+func TestOneDiskIsLostOrOld(t *testing.T) {
+	t.Run("the log is lost", func(t *testing.T) {
+		m := newMachine(t, "/mnt/a")
+		testkit.NoErr(t, m.RemoveAll(m.log))
+		m.renewed("/mnt/a", "is missing")
+	})
+	t.Run("the log is lost, and gets another place", func(t *testing.T) {
+		m := newMachine(t, "/mnt/a")
+		testkit.NoErr(t, m.RemoveAll("/mnt"))
+		m.refused("", "make /data/raftlog an empty directory")
+		testkit.Mkdirs(t, m, "/data/raftlog")
+		m.renewed("", "is missing")
+	})
+	for _, oldLog := range []bool{true, false} {
+		for _, running := range []bool{true, false} {
+			t.Run(fmt.Sprintf("old log %v, copied in the last run %v", oldLog, running), func(t *testing.T) {
+				m := newMachine(t, "/mnt/a")
+				dir, why := "/data", "the data directory is older"
+				if oldLog {
+					dir, why = m.log, "is older than the data directory"
+				}
+				old := m.files(dir)
+				s := testkit.Must(OpenDataDir(m, "/data", "/mnt/a", 1))
+				if running {
+					old = m.files(dir)
+					testkit.NoErr(t, s.Close())
+				} else {
+					m.MemFS = m.CrashClone(vfs.CrashCloneCfg{})
+				}
+				old.Write(t, m, dir)
+				m.renewed("/mnt/a", why)
+				if !hasLog(m, m.log) {
+					t.Error("the old log is gone")
+				}
+			})
+		}
+	}
+}
+
+// TestLogDirPowerCut cuts the power before each operation of a run. No cut looks like a lost or an old disk.
+func TestLogDirPowerCut(t *testing.T) {
+	cuts := func(m *machine, logDir string, work func(s *DataDir)) (left []*machine) {
+		rng := rand.New(rand.NewPCG(1, 2))
+		cut := func(testkit.Op) error {
+			for _, percent := range []int{0, 50, 100} {
+				next := *m
+				next.MemFS = m.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: rng})
+				left = append(left, &next)
+			}
+			return nil
+		}
+		s := testkit.Must(OpenDataDir(testkit.Watch(m, cut), "/data", logDir, 1))
+		work(s)
+		testkit.NoErr(t, s.Close())
+		_ = cut(testkit.Op{})
+		return left
+	}
+	for _, c := range [][2]string{{"/mnt/a", "/mnt/a"}, {"", "/mnt/a"}, {"/mnt/a", "/mnt/b"}, {"/mnt/a", ""}} {
+		m := newMachine(t, c[0])
+		if c[0] != c[1] {
+			m.move(c[0], c[1])
+		}
+		for _, left := range cuts(m, c[1], func(*DataDir) {}) {
+			left.run(c[1])
+		}
+	}
+	// The first start, and a new identity after it.
+	m := &machine{MemFS: vfs.NewCrashableMem(), t: t, mounted: true}
+	testkit.Mkdirs(t, m, "/mnt/a")
+	join := func(s *DataDir) {
+		testkit.Tree{"00000001.log": nil}.Write(t, m, s.LogDir())
+		testkit.NoErr(t, s.Join("cluster"))
+	}
+	for _, left := range cuts(m, "/mnt/a", func(s *DataDir) {
+		join(s)
+		testkit.NoErr(t, s.Renew())
+		join(s)
+	}) {
+		s, err := OpenDataDir(left, "/data", "/mnt/a", 1)
+		if err != nil || s.Mismatch() != "" {
+			t.Fatalf("%v, %+v", err, s)
+		}
+	}
+}

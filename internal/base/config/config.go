@@ -49,6 +49,8 @@ type Kafka struct {
 	MaxConnections int
 	// MaxFetchSessions limits the incremental fetch sessions. 0 means none.
 	MaxFetchSessions int
+	// YieldBytesPerSecond is the rate down to which readers of a backlog yield to producers.
+	YieldBytesPerSecond Size
 	// Security has the protocols that Listen accepts.
 	Security   Protocols
 	Listeners  []Listener // further listeners; AllListeners has all of them

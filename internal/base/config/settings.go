@@ -52,6 +52,9 @@ var settings = []setting{
 	intSetting("kafka.max_fetch_sessions", "1000", 0, 1<<20, "The highest number of incremental fetch sessions, "+
 		"which use at most 64 MiB. Further consumers name all their partitions in each request. 0 means no sessions.",
 		func(c *Config) intPtr { return ref(&c.Kafka.MaxFetchSessions) }),
+	sizeSetting("kafka.yield_bytes_per_second", "64MiB", 0, 1<<50, "While producers wait longer than usual, a node "+
+		"sends old records to consumers more slowly, but not below this rate. From 8GiB on, it never slows them.",
+		func(c *Config) *Size { return &c.Kafka.YieldBytesPerSecond }),
 
 	protocolsSetting("kafka.security", "plaintext", "What `kafka.listen` accepts: `plaintext`, `ssl`, "+
 		"`sasl_plaintext` or `sasl_ssl`. One without TLS and one with TLS can share the port: `plaintext+sasl_ssl`.",

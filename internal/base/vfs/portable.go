@@ -2,7 +2,11 @@
 
 package vfs
 
-import "os"
+import (
+	"errors"
+	"net"
+	"os"
+)
 
 // This file has the simple ways for systems without the calls of Linux.
 
@@ -27,6 +31,21 @@ func removeSlowly(name string) error { return os.Remove(name) }
 
 // StartWriteBack does nothing: only Linux can start a write without waiting for its end.
 func StartWriteBack(File, int64, int64) {}
+
+// IsCached returns false, so that all bytes count as read from the disk.
+func IsCached(File, int64, int64) bool { return false }
+
+// CheckIsCached says that IsCached never returns true.
+func CheckIsCached() error { return errors.ErrUnsupported }
+
+// Uncache does nothing.
+func Uncache(File, int64, int64) {}
+
+// SendFile sends nothing: the caller copies the bytes.
+func SendFile(*net.TCPConn, File, int64, int) (int, error) { return 0, errors.ErrUnsupported }
+
+// Cork does nothing.
+func Cork(*net.TCPConn) (uncork func()) { return func() {} }
 
 // WriteVec writes the pieces in order, from off on.
 func WriteVec(f File, bufs [][]byte, off int64) error { return writeJoined(f, bufs, off) }

@@ -10,12 +10,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// freeStep is how much space is freed at once: 2 MiB with pages of 4 KiB. It is the size of a huge page, and no unit of
+// the page cache is larger. A file is cut only at multiples of it. The kernel fills the rest of a unit with zeros if a
+// cut lies inside it, and a socket may still refer to these bytes long after SendFile has returned.
+var freeStep = int64(os.Getpagesize()) * int64(os.Getpagesize()/8)
+
 const (
-	// freeStep is how much space is freed at once, and freePause the time until the next step. With these, the p99 of a
-	// small write and its sync was 1 to 2 ms on ext4, and 1 GiB was free after 2 to 3 s.
-	freeStep, freePause = 1 << 20, 2 * time.Millisecond
+	// freePause is the time between two steps. With it, 1 GiB is free after 2 to 3 s.
+	freePause = 4 * time.Millisecond
 	// largeFile is the size from which a file is freed in steps.
-	largeFile = 4 * freeStep
+	largeFile = 4 << 20
 	// mostRemoved is the number of removed files that wait for their turn. Others are freed at once.
 	mostRemoved = 256
 	// busyPause is the time until the next look at a file that a reader still has open.
@@ -93,7 +97,7 @@ func free(f *os.File) bool {
 		if errors.Is(err, unix.EAGAIN) {
 			return false
 		}
-		for size := st.Size() - freeStep; size > 0 && err == nil; size -= freeStep {
+		for size := (st.Size() - 1) / freeStep * freeStep; size > 0 && err == nil; size -= freeStep {
 			err = f.Truncate(size)
 			time.Sleep(freePause)
 		}

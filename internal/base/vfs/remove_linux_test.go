@@ -1,8 +1,11 @@
 package vfs
 
 import (
+	"bytes"
 	"errors"
+	"io"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -14,7 +17,7 @@ func largeFiles(t *testing.T, names ...string) {
 	t.Helper()
 	for _, name := range names {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o755),
-			os.WriteFile(name, make([]byte, largeFile+3), 0o644)); err != nil {
+			os.WriteFile(name, bytes.Repeat([]byte{1}, largeFile+3), 0o644)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -28,7 +31,7 @@ func TestFree(t *testing.T) {
 		done         bool
 		left         int64
 	}{
-		{name: "alone", done: true, left: 3},
+		{name: "alone", done: true, left: freeStep},
 		{name: "read", read: true, left: largeFile + 3},
 		{name: "linked", linked: true, done: true, left: largeFile + 3},
 	} {
@@ -84,5 +87,47 @@ func TestRemoveLarge(t *testing.T) {
 		if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("the directory is still there: %v", err)
 		}
+	}
+}
+
+// A socket refers to the pages of a file until the peer has read them. They keep their bytes when the file is freed.
+func TestFreeLeavesSentBytes(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	must(err)
+	defer func() { _ = l.Close() }()
+	client, err := net.Dial("tcp", l.Addr().String())
+	must(err)
+	defer func() { _ = client.Close() }()
+	server, err := l.AcceptTCP()
+	must(err)
+	defer func() { _ = server.Close() }()
+
+	name := filepath.Join(t.TempDir(), "f")
+	largeFiles(t, name)
+	f, err := Default.Open(name)
+	must(err)
+	const part = 100
+	parts := 0
+	for at := int64(0); at < largeFile; at += 256 << 10 {
+		_, err := SendFile(server, f, at, part)
+		must(err)
+		parts++
+	}
+	removed, err := os.OpenFile(name, os.O_RDWR, 0)
+	must(errors.Join(err, f.Close(), os.Remove(name)))
+	if !free(removed) {
+		t.Fatal("the file was not freed")
+	}
+	got := make([]byte, parts*part)
+	_, err = io.ReadFull(client, got)
+	must(err)
+	if at := bytes.IndexByte(got, 0); at >= 0 {
+		t.Errorf("byte %d is zero", at)
 	}
 }

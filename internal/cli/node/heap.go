@@ -2,6 +2,7 @@ package node
 
 import (
 	"os"
+	"path"
 	"runtime/debug"
 	"strconv"
 	"strings"
@@ -42,7 +43,7 @@ func tuneCollector() {
 	}
 }
 
-// memoryLimit returns the memory of the machine, or of the container if that is less; 0 if it is unknown.
+// memoryLimit returns the memory of the machine, or of the container or service if that is less; 0 if it is unknown.
 func memoryLimit(read func(string) ([]byte, error)) uint64 {
 	least := uint64(0)
 	if b, err := read("/proc/meminfo"); err == nil {
@@ -53,7 +54,7 @@ func memoryLimit(read func(string) ([]byte, error)) uint64 {
 			}
 		}
 	}
-	for _, name := range []string{"/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"} {
+	for _, name := range limitFiles(read) {
 		b, err := read(name)
 		if err != nil {
 			continue
@@ -64,4 +65,18 @@ func memoryLimit(read func(string) ([]byte, error)) uint64 {
 		}
 	}
 	return least
+}
+
+// limitFiles returns the files that may have a memory limit, in both versions of cgroups. A container sees its own
+// group as the root. A service of systemd has its limit in a group below it.
+func limitFiles(read func(string) ([]byte, error)) (names []string) {
+	own, _ := read("/proc/self/cgroup") // without it, only the root counts
+	for line := range strings.Lines("0::/\n" + string(own)) {
+		f := strings.SplitN(strings.TrimSpace(line), ":", 3)
+		if len(f) == 3 && (f[1] == "" || f[1] == "memory") {
+			names = append(names, path.Join("/sys/fs/cgroup", f[2], "memory.max"),
+				path.Join("/sys/fs/cgroup/memory", f[2], "memory.limit_in_bytes"))
+		}
+	}
+	return names
 }

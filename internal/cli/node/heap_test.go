@@ -87,6 +87,13 @@ func TestMemoryLimit(t *testing.T) {
 			},
 			1000 << 10,
 		},
+		{
+			"a service", map[string]string{
+				"/proc/meminfo":     "MemTotal: 1000 kB\n",
+				"/proc/self/cgroup": "0::/system.slice/chronik.service\n",
+				"/sys/fs/cgroup/system.slice/chronik.service/memory.max": "256000\n",
+			}, 256000,
+		},
 		{"another system", nil, 0},
 	} {
 		got := memoryLimit(func(name string) ([]byte, error) {

@@ -44,7 +44,9 @@ func runNode(ctx context.Context, cfg *config.Config, log *slog.Logger, version 
 	for _, w := range cfg.Warnings() {
 		log.Warn(w.Msg, "hint", w.Hint)
 	}
-	b, err := broker.Start(ctx, broker.Options{Config: cfg, Log: log, Version: version})
+	b, err := broker.Start(ctx, broker.Options{
+		Config: cfg, Log: log, Version: version, Memory: int64(memoryLimit(os.ReadFile)),
+	})
 	if err != nil {
 		return err
 	}

@@ -125,6 +125,32 @@ func TestUploadsAreUnderTheRateLimit(t *testing.T) {
 	})
 }
 
+// A reader is not slowed because producers were there before it, but only when they wait much longer than usual.
+func TestEagerYield(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		wait := 10 * time.Millisecond
+		y := NewEagerYield(func() time.Duration { return wait }, mib)
+		for _, step := range []struct {
+			wait, lasts time.Duration
+			limit       int64
+		}{
+			{10 * time.Millisecond, yieldEvery, 0},
+			{19 * time.Millisecond, time.Second, 0},
+			{50 * time.Millisecond, 3 * time.Second, mib},
+			{0, 7 * time.Second, 0},
+		} {
+			wait = step.wait
+			for range step.lasts / yieldEvery {
+				time.Sleep(yieldEvery)
+				y.limit()
+			}
+			if got := y.limit(); got != step.limit {
+				t.Errorf("the limit is %d after waits of %v", got, wait)
+			}
+		}
+	})
+}
+
 // Under a load whose waits vary much, work that has time slows down to its least rate. This doubles every ten minutes,
 // so that the work does not fall behind. Urgent work slows down only in the first ten seconds.
 func TestCalmYield(t *testing.T) {

@@ -54,6 +54,7 @@ var (
 type Yield struct {
 	waits Waits
 	least float64 // the rate never falls below
+	first float64 // the rate at the beginning
 	// calmFor is how long the work is calm. After that, it is quick.
 	calmFor time.Duration
 	// doubles is the time after which the least rate doubles, again and again, so that endless work does not fall
@@ -72,7 +73,15 @@ type Yield struct {
 // NewYield returns a Yield for urgent work, whose rate never falls below least bytes a second. Only in the first
 // seconds does it yield to small delays of producers.
 func NewYield(waits Waits, least int64) *Yield {
-	return &Yield{waits: waits, least: float64(max(least, leastThrottle)), calmFor: calmStart}
+	return &Yield{waits: waits, least: float64(max(least, leastThrottle)), first: yieldStart, calmFor: calmStart}
+}
+
+// NewEagerYield returns a Yield for work that a client waits for. It begins without a limit, and yields only to large
+// delays of producers.
+func NewEagerYield(waits Waits, least int64) *Yield {
+	y := NewYield(waits, least)
+	y.first, y.calmFor = yieldMost, 0
+	return y
 }
 
 // NewCalmYield returns a Yield for work that has time. It always yields to small delays of producers. While the work
@@ -106,7 +115,7 @@ func (y *Yield) limit() int64 {
 		y.began = now
 		y.at = now
 		y.usual = y.waits()
-		y.rate = max(yieldStart, y.least)
+		y.rate = max(y.first, y.least)
 		y.silent = 0
 		if y.usual == 0 {
 			y.rate = yieldMost // there were no producers

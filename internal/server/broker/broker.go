@@ -28,6 +28,8 @@ type Options struct {
 	Config  *config.Config
 	Log     *slog.Logger
 	Version string
+	// Memory is the memory of the machine or the container in bytes, or 0 if it is unknown.
+	Memory int64
 	// FS has the data directory. nil means the operating system's file system.
 	FS vfs.FS
 	// Bucket replaces the object store that object_store.url names, for simulations. It may be nil.

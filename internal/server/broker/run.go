@@ -12,6 +12,7 @@ import (
 	"chronik/internal/objstore/backup"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/raft/raftlog"
+	"chronik/internal/raft/snapshot"
 	"chronik/internal/security/audit"
 	"chronik/internal/server/auth"
 	"chronik/internal/server/kafka"
@@ -45,6 +46,7 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 		},
 		txnOptions: s.txnOptions,
 	}
+	s.limitOldPages()
 	s.life, s.cancel = context.WithCancel(context.Background())
 	s.setPhase("opening the data directory")
 	s.leaders, s.lagging = leaders.New(s.node), leaders.NewLagging()
@@ -85,6 +87,7 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 	s.logins = auth.NewLogins(cfg, s.meta.Image, s.audit, b.loginCounts, s.log)
 	s.kafka = kafka.NewHandler(kafka.Options{
 		Cluster: cluster{s}, Metrics: b.kafka, Wall: b.opt.Wall, Logger: s.log, Audit: s.audit,
+		Yield: snapshot.NewEagerYield(b.traffic.Waits(), int64(cfg.Kafka.YieldBytesPerSecond)).Wait,
 	})
 	s.wire = wire.NewServer(wire.Options{
 		Handler: b.traffic.Measure(s.kafka),

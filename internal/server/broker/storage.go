@@ -41,6 +41,19 @@ func openDataDir(fs vfs.FS, cfg *config.Config) (*identity.DataDir, error) {
 	return nil, &hint.Error{Msg: msg, Err: err, Hint: advice}
 }
 
+// limitOldPages lets old records take a quarter of the memory in the page cache.
+func (s *session) limitOldPages() {
+	if s.b.opt.Memory == 0 {
+		return
+	}
+	if err := vfs.CheckIsCached(); err != nil {
+		s.log.Warn("reads are slower, because the node cannot see which records are in the page cache", "err", err,
+			"hint", "allow the system call mincore, for example in SystemCallFilter of systemd")
+		return
+	}
+	s.handles.LimitOldPages(s.b.opt.Memory / 4)
+}
+
 // maxLogBytes returns the limit of the raftlog: raftlog.max_bytes, and at most a quarter of each disk. On a small disk,
 // the log and the reserve for it would otherwise leave no room for records.
 func (s *session) maxLogBytes() int64 {

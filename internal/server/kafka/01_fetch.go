@@ -40,7 +40,8 @@ import (
 //
 // Consumers with read_committed get the records up to the last stable offset, and a list of the aborted transactions
 // among them. They leave these records out themselves. From v4 on, all consumers get the markers that end transactions.
-// The limits are in fetch_limits.go. fetch_remote.go has the records that are only in the object store.
+// The limits are in fetch_limits.go. fetch_remote.go has the records that are only in the object store, and
+// fetch_backlog.go the readers that are far behind.
 
 // fetch is one request in progress. Only the goroutine of Serve uses it.
 type fetch struct {
@@ -102,9 +103,7 @@ type fetchPart struct {
 
 	code              int16
 	high, stable, low int64 // watermarks; -1 with an error
-	data              []byte
-	buf               []byte            // the pooled buffer of data; nil if it has none
-	aborted           []segment.Aborted // transactions with records in data
+	batches           segment.Batches
 	// diverged: the client's last epoch ended before its offset. divergeEnd and divergeEpoch are its end.
 	diverged                bool
 	divergeEpoch            int32
@@ -138,6 +137,7 @@ func fetchRecords(h *fetchRequests, ctx context.Context, r *wire.Request, req *k
 			f.wait(ctx)
 		}
 		f.failRemote()
+		f.giveWay(ctx)
 	}
 	f.nameLeaders(ctx)
 	f.referToLeaders()
@@ -259,8 +259,8 @@ func (f *fetch) decodable(t *metadata.Topic) error {
 // fail answers a partition with an error and drops its records.
 func (f *fetch) fail(fp *fetchPart, err error) {
 	f.settled = true
-	f.total -= len(fp.data)
-	f.replace(fp, partition.ReadResult{})
+	f.total -= fp.batches.Len()
+	fp.batches.Release()
 	fp.p, fp.diverged = nil, false
 	fp.high, fp.stable, fp.low = -1, -1, -1
 	if f.racks && lookupError(err) == kerr.NotLeaderForPartition {
@@ -390,7 +390,7 @@ func (f *fetch) isMirrored(fp *fetchPart) bool {
 // take reads as many batches as fit into the response, in the format of the request's version. The first batch of the
 // response is whole, however large it is. Otherwise a consumer could never get past it.
 func (f *fetch) take(fp *fetchPart) error {
-	before, held := len(fp.data), max(cap(fp.buf), cap(fp.data))
+	before, held := fp.batches.Len(), roomOf(&fp.batches)
 	room := f.maxBytes - (f.total - before)
 	first := f.total == before
 	if room <= 0 && !first {
@@ -418,21 +418,28 @@ func (f *fetch) take(fp *fetchPart) error {
 	if f.committed {
 		fp.seen = fp.stable
 	}
-	if len(res.Data) > limit && !first {
-		bytepool.Put(res.Buffer)
-		res.Data, res.Buffer, res.Aborted = nil, nil, nil
+	if res.Len() > limit && !first {
+		res.Release()
 		f.settled = true // the next records do not fit
 	}
-	f.room.Settle(given+held, max(cap(res.Buffer), cap(res.Data)))
-	f.total += len(res.Data) - before
-	f.replace(fp, res)
+	f.room.Settle(given+held, roomOf(&res.Batches))
+	f.total += res.Len() - before
+	fp.batches.Release() // they were not sent
+	fp.batches = res.Batches
 	return nil
 }
 
+// roomOf is the memory that batches count for. Those in a file count too, because they keep the file open.
+func roomOf(b *segment.Batches) int { return max(cap(b.Buffer), cap(b.Data), b.Len()) }
+
 // readFor reads batches and converts them to the format of the request's version.
 func (f *fetch) readFor(fp *fetchPart, limit int) (partition.ReadResult, error) {
-	for offset := fp.ask.offset; ; {
-		res, err := f.readAt(fp, offset, limit)
+	q := partition.Query{
+		Offset: fp.ask.offset, MaxBytes: limit, Committed: f.committed, AnyReplica: fp.follows,
+		InFile: f.req.Version >= 4 && f.room.TakesFiles(),
+	}
+	for {
+		res, err := fp.p.Fetch(q)
 		if err != nil || len(res.Data) == 0 {
 			return res, err
 		}
@@ -445,24 +452,8 @@ func (f *fetch) readFor(fp *fetchPart, limit int) (partition.ReadResult, error) 
 		if err != nil || len(data) > 0 {
 			return res, err
 		}
-		offset = next // only markers, which the client does not know: it would stop in front of them
+		q.Offset = next // only markers, which the client does not know: it would stop in front of them
 	}
-}
-
-func (f *fetch) readAt(fp *fetchPart, offset int64, limit int) (partition.ReadResult, error) {
-	switch {
-	case fp.follows:
-		return fp.p.ReadApplied(offset, limit, f.committed)
-	case f.committed:
-		return fp.p.ReadCommitted(offset, limit)
-	}
-	return fp.p.Read(offset, limit)
-}
-
-// replace replaces a partition's records. The old ones were not sent, so their buffer is free.
-func (f *fetch) replace(fp *fetchPart, by partition.ReadResult) {
-	bytepool.Put(fp.buf)
-	fp.data, fp.buf, fp.aborted = by.Data, by.Buffer, by.Aborted
 }
 
 // marks reads the watermarks. The last stable offset moves only with one of the others, and it is not newer than the

@@ -171,9 +171,9 @@ type Partition interface {
 	TxnRef(producerID int64, epoch int16) (txnmarker.TxnRef, bool)
 	Append(batch []byte, opt partition.AppendOptions, done func(partition.AppendResult))
 	Refused(batch []byte)
+	Fetch(q partition.Query) (partition.ReadResult, error)
 	Read(offset int64, maxBytes int) (partition.ReadResult, error)
 	ReadCommitted(offset int64, maxBytes int) (partition.ReadResult, error)
-	ReadApplied(offset int64, maxBytes int, committed bool) (partition.ReadResult, error)
 	ServeReaders() bool
 	SentReaders(to ident.NodeID)
 	Watch(w *partition.Watcher)

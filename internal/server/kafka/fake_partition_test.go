@@ -52,6 +52,8 @@ type fakePartition struct {
 	sentTo []ident.NodeID
 	// replicates: as a follower it takes appends, as if they came from the leader.
 	replicates bool
+	// backlog: all reads are far behind the end.
+	backlog bool
 	// The records before local are remote. Reads of them fail with remoteErr, and searches after searchTime.
 	local      int64
 	remoteErr  error
@@ -177,11 +179,11 @@ func (p *fakePartition) ReadCommitted(offset int64, maxBytes int) (partition.Rea
 	return res, err
 }
 
-func (p *fakePartition) ReadApplied(offset int64, maxBytes int, committed bool) (partition.ReadResult, error) {
-	if committed {
-		return p.ReadCommitted(offset, maxBytes)
+func (p *fakePartition) Fetch(q partition.Query) (partition.ReadResult, error) {
+	if q.Committed {
+		return p.ReadCommitted(q.Offset, q.MaxBytes)
 	}
-	return p.Read(offset, maxBytes)
+	return p.Read(q.Offset, q.MaxBytes)
 }
 
 func (p *fakePartition) ServeReaders() bool {
@@ -216,7 +218,8 @@ func (p *fakePartition) read(offset int64, maxBytes int, end int64) (partition.R
 		if b.NextOffset() > end || len(res.Data) > 0 && len(res.Data)+len(raw) > maxBytes {
 			break
 		}
-		res.Data = append(res.Data, raw...)
+		res.Data, res.Next = append(res.Data, raw...), b.NextOffset()
+		res.Backlog = p.backlog
 	}
 	if res.Data != nil { // in a buffer that is used again, as in a real partition
 		res.Buffer = bytepool.Get(len(res.Data) + 10)

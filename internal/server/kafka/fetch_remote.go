@@ -40,7 +40,7 @@ func (fp *fetchPart) waitForStore(err error) error {
 func (f *fetch) failRemote() {
 	for i := range f.parts {
 		fp := &f.parts[i]
-		if fp.remote == nil || fp.p == nil || len(fp.data) > 0 || fp.diverged {
+		if fp.remote == nil || fp.p == nil || fp.batches.Len() > 0 || fp.diverged {
 			continue
 		}
 		if f.req.Version < fetchKnowsStorageError {

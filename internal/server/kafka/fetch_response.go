@@ -12,11 +12,11 @@ func (f *fetch) finish(ctx context.Context) {
 	var topic *fetchTopic
 	for i := range f.parts {
 		fp := &f.parts[i]
-		if len(fp.data) > 0 {
+		if n := fp.batches.Len(); n > 0 {
 			last = i
-			f.room.Hold(fp.buf)
+			f.room.Hold(fp.batches.Buffer)
 			if fp.follows {
-				f.h.metrics.servedByFollower(len(fp.data))
+				f.h.metrics.servedByFollower(n)
 			}
 		}
 		if !f.session.changed(i, fp) {
@@ -61,6 +61,9 @@ func (f *fetch) fillTopics(topics, answers int) {
 			f.resp.Topics = append(f.resp.Topics, kmsg.FetchResponseTopic{Topic: topic.name, TopicID: topic.id})
 		}
 		fp.answer(&parts[end])
+		if e := fp.batches.Extent; e != nil {
+			f.room.Attach(&parts[end], e)
+		}
 		end++
 		f.resp.Topics[len(f.resp.Topics)-1].Partitions = parts[begin:end:end]
 	}
@@ -71,7 +74,7 @@ func (fp *fetchPart) answer(rp *kmsg.FetchResponseTopicPartition) {
 	rp.Default()
 	rp.Partition, rp.ErrorCode = fp.ask.partition, fp.code
 	rp.HighWatermark, rp.LastStableOffset, rp.LogStartOffset = fp.high, fp.stable, fp.low
-	for _, a := range fp.aborted {
+	for _, a := range fp.batches.Aborted {
 		rp.AbortedTransactions = append(rp.AbortedTransactions,
 			kmsg.FetchResponseTopicPartitionAbortedTransaction{ProducerID: a.ProducerID, FirstOffset: a.First})
 	}
@@ -83,7 +86,7 @@ func (fp *fetchPart) answer(rp *kmsg.FetchResponseTopicPartition) {
 	if fp.nearest != 0 {
 		rp.PreferredReadReplica = int32(fp.nearest)
 	}
-	rp.RecordBatches = fp.data
+	rp.RecordBatches = fp.batches.Data
 	if rp.RecordBatches == nil {
 		rp.RecordBatches = []byte{} // empty, not null
 	}

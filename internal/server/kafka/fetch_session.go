@@ -376,7 +376,7 @@ func (s *fetchSession) changed(i int, fp *fetchPart) bool {
 	moved := fp.high != sp.high || fp.low != sp.low
 	s.markSent(sp, fp)
 	final := fp.code != 0 || fp.diverged || fp.nearest != 0 // rule R7
-	return moved || len(fp.data) > 0 || final
+	return moved || fp.batches.Len() > 0 || final
 }
 
 // markSent stores the watermarks that a response contains.

@@ -27,6 +27,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Audit records refusals and changes; nil records nothing.
 	Audit *audit.Log
+	// Yield returns when n more bytes of a backlog may be sent without harm to producers; nil: they never wait.
+	Yield func(ctx context.Context, n int) error
 }
 
 // Handler answers Kafka requests. It implements wire.Handler.
@@ -79,8 +81,11 @@ func NewHandler(opt Options) *Handler {
 		access:  rights,
 		quotas:  limits,
 
-		produce:    produceRequests{rights, codes, view, settings, cluster, wall, recompressions},
-		fetch:      fetchRequests{rights, codes, view, settings, limits, cluster, sessions, opt.Metrics, reads},
+		produce: produceRequests{rights, codes, view, settings, cluster, wall, recompressions},
+		fetch: fetchRequests{
+			rights, codes, view, settings, limits, cluster, sessions, opt.Metrics, opt.Yield,
+			reads,
+		},
 		offsets:    offsetRequests{rights, codes, view, settings, cluster},
 		topics:     topicRequests{rights, codes, view, settings, limits, sender, cluster, &config},
 		groups:     groupRequests{rights, codes, view, sender, shards, cluster},

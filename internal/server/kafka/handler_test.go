@@ -150,8 +150,8 @@ func TestMetricsCountRequestsAndErrors(t *testing.T) {
 	req.Topics = append(req.Topics, topic)
 	roundTrip[*kmsg.MetadataResponse](t, h, req)
 	families, err := reg.Gather()
-	if err != nil || len(families) != 6 {
-		t.Fatalf("gathered %v, %v", families, err)
+	if err != nil || len(families) != 7 {
+		t.Fatalf("gathered %d families: %v", len(families), err)
 	}
 	for _, f := range families {
 		switch m := f.GetMetric(); f.GetName() {

@@ -17,6 +17,8 @@ type Metrics struct {
 	// followerBytes and referrals are about reads from the nearest replica.
 	followerBytes prometheus.Counter
 	referrals     *prometheus.CounterVec
+	// backlogDelay is the time for which readers of a backlog gave way to producers.
+	backlogDelay prometheus.Counter
 	// bySlot has the histograms in the order of apis, so that a request needs no lookup by label.
 	bySlot []prometheus.Observer
 }
@@ -44,6 +46,10 @@ func NewMetrics(reg prometheus.Registerer) (*Metrics, error) {
 			Name: "chronik_kafka_follower_fetch_bytes_total",
 			Help: "Bytes of records that followers on this node have sent to consumers in their rack.",
 		}),
+		backlogDelay: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "chronik_kafka_backlog_delay_seconds_total",
+			Help: "Time for which responses with old records have waited, because producers waited longer than usual.",
+		}),
 		referrals: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "chronik_kafka_fetch_referrals_total",
 			Help: "Answers that sent a consumer to another replica: to a follower in its rack, or back to the leader.",
@@ -51,7 +57,9 @@ func NewMetrics(reg prometheus.Registerer) (*Metrics, error) {
 	}
 	m.referrals.WithLabelValues("follower")
 	m.referrals.WithLabelValues("leader")
-	for _, c := range []prometheus.Collector{m.seconds, m.errors, m.sessions, m.evicted, m.followerBytes, m.referrals} {
+	for _, c := range []prometheus.Collector{
+		m.seconds, m.errors, m.sessions, m.evicted, m.followerBytes, m.referrals, m.backlogDelay,
+	} {
 		if err := reg.Register(c); err != nil {
 			return nil, err
 		}
@@ -82,6 +90,12 @@ func (m *Metrics) sessionsAre(n int) {
 func (m *Metrics) servedByFollower(bytes int) {
 	if m != nil {
 		m.followerBytes.Add(float64(bytes))
+	}
+}
+
+func (m *Metrics) gaveWay(d time.Duration) {
+	if m != nil {
+		m.backlogDelay.Add(d.Seconds())
 	}
 }
 

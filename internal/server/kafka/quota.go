@@ -98,7 +98,7 @@ func (m *meter) limited(reply replyFunc) func(kmsg.Response) {
 		m.served()
 		switch resp := resp.(type) {
 		case *kmsg.FetchResponse:
-			m.take(quota.ConsumerBytes, float64(recordBytes(resp)))
+			m.take(quota.ConsumerBytes, float64(recordBytes(resp)+m.r.Attached().Bytes))
 		case *kmsg.ShareFetchResponse:
 			m.take(quota.ConsumerBytes, float64(sharedBytes(resp)))
 		case *kmsg.CreateTopicsResponse, *kmsg.CreatePartitionsResponse, *kmsg.DeleteTopicsResponse:

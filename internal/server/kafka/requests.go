@@ -1,6 +1,9 @@
 package kafka
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // The handlers of requests are functions. Their first parameter is one of the types below, which names all that the
 // requests of its subject may touch: parts with methods of their own, such as access, and sides of the node
@@ -39,6 +42,7 @@ type fetchRequests struct {
 	}
 	sessions *fetchSessions
 	metrics  *Metrics
+	yield    func(ctx context.Context, n int) error // see Options
 	// reads limits the reads of records that run at the same time. Otherwise some hundred simultaneous fetches would be
 	// as many running goroutines, and a raft worker could wait for the processor for longer than an election timeout.
 	reads chan struct{}

@@ -50,7 +50,10 @@ func (m measured) Serve(ctx context.Context, req *wire.Request, reply func(kmsg.
 		})
 	case *kmsg.FetchRequest, *kmsg.ShareFetchRequest:
 		m.Handler.Serve(ctx, req, func(resp kmsg.Response) {
-			if bytes, records := returned(resp); bytes > 0 {
+			bytes, records := returned(resp)
+			inFiles := req.Attached()
+			bytes, records = bytes+int64(inFiles.Bytes), records+inFiles.Records
+			if bytes > 0 {
 				m.t.bytesOut.Add(bytes)
 				m.t.recordsOut.Add(records)
 				m.t.fetch.add(time.Since(req.Received) - req.Waited)

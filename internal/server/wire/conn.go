@@ -54,6 +54,8 @@ type Conn struct {
 	queue []*pending
 	// waiting is the approximate size in bytes of the answers in queue.
 	waiting int64
+	// unsent has the answers that were in queue when the connection died.
+	unsent []*pending
 	// draining: no further request is read, and the connection closes when queue is empty.
 	draining bool
 	dead     bool
@@ -80,6 +82,8 @@ type pending struct {
 	resp    kmsg.Response
 	// buffers hold records of resp. They go back to the pool after the write.
 	buffers [][]byte
+	// files have the other records of resp. Once the request is answered, only the writer releases them.
+	files []attachment
 	// answered: reply was called. Under c.mu.
 	answered bool
 }
@@ -112,6 +116,7 @@ func (c *Conn) close() {
 		if p.answered { // the others release theirs in answer
 			held += p.takeHeld()
 			room += p.room
+			c.unsent = append(c.unsent, p)
 		}
 	}
 	c.queue, c.waiting = nil, 0
@@ -177,9 +182,9 @@ func (p *pending) reply(resp kmsg.Response) {
 
 // answer fills the slot.
 func (p *pending) answer(resp kmsg.Response) {
-	var bytes int64
+	bytes := p.bytes // of the attachments
 	if resp != nil {
-		bytes = int64(sizeHint(resp))
+		bytes += int64(sizeHint(resp))
 	}
 	c := p.c
 	c.srv.opt.Backlog.release(p.work)
@@ -194,6 +199,7 @@ func (p *pending) answer(resp kmsg.Response) {
 		c.mu.Unlock()
 		c.srv.opt.Memory.release(held)
 		c.srv.opt.Responses.release(p.room)
+		p.releaseFiles()
 		return
 	}
 	p.resp, p.bytes = resp, bytes
@@ -245,6 +251,7 @@ func (c *Conn) done(batch []*pending) {
 			bytepool.Put(b)
 		}
 		p.buffers = nil
+		p.releaseFiles()
 	}
 	c.mu.Lock()
 	if !c.dead { // otherwise close has released the memory
@@ -266,7 +273,12 @@ func (c *Conn) done(batch []*pending) {
 // writeLoop writes answers in order until the connection ends, and closes it.
 func (c *Conn) writeLoop() {
 	defer c.srv.wg.Done()
-	defer c.close()
+	defer func() {
+		c.close()
+		for _, p := range c.unsent { // not in close, which may run while a file is sent
+			p.releaseFiles()
+		}
+	}()
 	var batch []*pending
 	var g gather
 	for {
@@ -287,7 +299,9 @@ func (c *Conn) writeLoop() {
 		if err != nil {
 			// The garbage collector gets the buffers of the records: the connection may have been
 			// closed while the write still read them.
-			if !errors.Is(err, net.ErrClosed) {
+			if errors.Is(err, errExtent) {
+				c.srv.log.Warn("closed a connection", "peer", c.remote, "err", err)
+			} else if !errors.Is(err, net.ErrClosed) {
 				c.srv.log.Debug("connection lost", "peer", c.remote, "err", err)
 			}
 			return
@@ -299,22 +313,28 @@ func (c *Conn) writeLoop() {
 
 // write sends all of g. It fails if the client takes no byte for the idle timeout.
 func (c *Conn) write(g *gather) error {
-	parts := g.slices()
 	p := c.newProgress()
 	c.writing.Store(p.now.UnixNano())
 	defer c.writing.Store(0)
 	if c.secured != nil {
-		return writeSecured(c.secured, parts)
+		return c.writeSecured(g)
 	}
-	for left := g.size(); left > 0; {
-		n, err := p.turn(func() (int, error) { return g.send(c.nc, parts, writeMost) })
-		if err != nil {
-			return err
+	if tcp, ok := c.nc.(*net.TCPConn); ok && g.hasFiles {
+		defer vfs.Cork(tcp)() // the few bytes between two extents get no packet of their own
+	}
+	return g.each(func(parts [][]byte, then Extent) error {
+		for parts = vfs.Skip(parts, 0); len(parts) > 0; {
+			n, err := p.turn(func() (int, error) { return g.send(c.nc, parts, writeMost) })
+			if err != nil {
+				return err
+			}
+			parts = vfs.Skip(parts, n)
 		}
-		parts = vfs.Skip(parts, n)
-		left -= n
-	}
-	return nil
+		if then == nil {
+			return nil
+		}
+		return c.sendExtent(&p, then)
+	})
 }
 
 // readLoop serves requests until the connection ends. When the server drains, the writer closes the connection.

@@ -26,6 +26,9 @@
 // (Request.Release) after it has copied every batch into its entry, and the frame is used for a later request. The
 // garbage collector gets the other frames.
 //
+// Records of a Fetch response may stay in their file (files.go). The writer sends them from there, and releases them
+// when the response is written or the connection has ended (correctness rule 33).
+//
 // # Limits of memory
 //
 // The numbers are in limits.go.

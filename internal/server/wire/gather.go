@@ -8,12 +8,15 @@ import (
 )
 
 // gather collects the bytes of one write: encoded responses, and references to their records. Records are most of the
-// output of a node. They go from the buffer of the read to the socket without a copy.
+// output of a node. They go from the buffer of the read, or from their file, to the socket without a copy.
 type gather struct {
 	out  []byte // all bytes except those of cuts
 	cuts []cut  // in order
 	// cutBytes is the total size of the records in cuts.
 	cutBytes int
+	// files are the attachments of the current response that have no cut yet. hasFiles: a cut has an extent.
+	files    []attachment
+	hasFiles bool
 	// parts has all bytes of the write; vector and piece have those of one call. They are here to be used again.
 	parts, vector [][]byte
 	piece         net.Buffers
@@ -23,6 +26,7 @@ type gather struct {
 type cut struct {
 	at      int
 	records []byte
+	extent  Extent // in place of records
 }
 
 func (g *gather) size() int { return len(g.out) + g.cutBytes }
@@ -35,6 +39,7 @@ func (g *gather) reset(dst []byte) {
 	g.out = dst[:0]
 	g.cuts = g.cuts[:0]
 	g.cutBytes = 0
+	g.files, g.hasFiles = nil, false
 	g.parts = g.parts[:0]
 }
 
@@ -72,8 +77,16 @@ func (g *gather) records(b []byte, flexible bool) {
 		g.out = append(g.out, b...)
 		return
 	}
-	g.cuts = append(g.cuts, cut{len(g.out), b})
+	g.cuts = append(g.cuts, cut{at: len(g.out), records: b})
 	g.cutBytes += n
+}
+
+// extent writes the length of records that are in a file.
+func (g *gather) extent(e Extent, flexible bool) {
+	g.count(e.Len(), flexible)
+	g.cuts = append(g.cuts, cut{at: len(g.out), extent: e})
+	g.cutBytes += e.Len()
+	g.hasFiles = true
 }
 
 // fetch writes the body of a Fetch response as kmsg does, but does not copy the records.
@@ -136,7 +149,12 @@ func (g *gather) fetchPartition(p *kmsg.FetchResponseTopicPartition, version int
 	if version >= 11 {
 		g.int32(p.PreferredReadReplica)
 	}
-	g.records(p.RecordBatches, flexible)
+	if len(g.files) > 0 && g.files[0].to == p {
+		g.extent(g.files[0].Extent, flexible)
+		g.files = g.files[1:]
+	} else {
+		g.records(p.RecordBatches, flexible)
+	}
 	if flexible {
 		g.fetchTags(p)
 	}
@@ -219,6 +237,7 @@ func (g *gather) response(p *pending) {
 	}
 	switch resp := resp.(type) {
 	case *kmsg.FetchResponse:
+		g.files = p.files
 		g.fetch(resp)
 	case *kmsg.ShareFetchResponse:
 		g.shareFetch(resp)
@@ -228,15 +247,23 @@ func (g *gather) response(p *pending) {
 	binary.BigEndian.PutUint32(g.out[at:], uint32(g.size()-before-4))
 }
 
-// slices returns all bytes in order.
-func (g *gather) slices() [][]byte {
+// each calls write with all bytes in order. A call has the bytes in memory up to an extent, and then that extent. The
+// last call has none.
+func (g *gather) each(write func(parts [][]byte, then Extent) error) error {
 	at := 0
+	g.parts = g.parts[:0]
 	for _, c := range g.cuts {
 		g.parts = append(g.parts, g.out[at:c.at], c.records)
 		at = c.at
+		if c.extent != nil {
+			if err := write(g.parts, c.extent); err != nil {
+				return err
+			}
+			g.parts = g.parts[:0]
+		}
 	}
 	g.parts = append(g.parts, g.out[at:])
-	return g.parts
+	return write(g.parts, nil)
 }
 
 // send writes up to n bytes from the front of parts, in one system call if the connection supports it.

@@ -75,7 +75,7 @@ func TestGatherWritesWhatKmsgWrites(t *testing.T) {
 		var g gather
 		g.fetch(resp)
 		n := g.size()
-		got, want := bytes.Join(g.slices(), nil), resp.AppendTo(nil)
+		got, want := bytes.Join(slicesOf(&g), nil), resp.AppendTo(nil)
 		if !bytes.Equal(got, want) || n != len(want) {
 			t.Fatalf("version %d: %d bytes that are not the %d of kmsg\n%x\n%x", resp.Version, len(got), len(want), got,
 				want)
@@ -115,7 +115,7 @@ func TestGatherSends(t *testing.T) {
 		g.reset(nil)
 		g.response(p)
 		g.response(p)
-		want := bytes.Join(g.slices(), nil)
+		want := bytes.Join(slicesOf(&g), nil)
 		d := &dribble{takes: rapid.SliceOf(rapid.IntRange(1, 5000)).Draw(rt, "takes")}
 		parts := g.parts
 		for left := g.size(); left > 0; {
@@ -227,4 +227,13 @@ func TestRecordsOfADeadConnectionAreNotGivenBack(t *testing.T) {
 	if b[0] != 1 || b[len(b)-1] != 1 {
 		t.Error("given back")
 	}
+}
+
+// slicesOf returns the bytes of a write without extents.
+func slicesOf(g *gather) (all [][]byte) {
+	_ = g.each(func(parts [][]byte, _ Extent) error {
+		all = parts
+		return nil
+	})
+	return all
 }

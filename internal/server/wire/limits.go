@@ -73,6 +73,8 @@ const (
 	lastAlertTimeout = 100 * time.Millisecond
 	// recordSize is the most bytes in a TLS record.
 	recordSize = 16 << 10
+	// securedPiece is how many bytes are encrypted for one system call.
+	securedPiece = 8 * recordSize
 )
 
 // Produce requests in progress (backlog.go).

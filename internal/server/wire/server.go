@@ -32,6 +32,8 @@ type Request struct {
 	// Waited is how long a Fetch request has waited for new records. The handler sets it before it replies.
 	Waited time.Duration
 
+	attached Amount
+
 	client *acl.Client // nil without a socket
 	p      *pending    // nil without a socket
 	buf    *[]byte     // the frame, if Release may give it back

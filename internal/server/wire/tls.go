@@ -6,10 +6,10 @@ import (
 	"errors"
 	"io"
 	"net"
-	"sync"
 	"sync/atomic"
 	"time"
 
+	"chronik/internal/base/bytepool"
 	"chronik/internal/security/acl"
 )
 
@@ -124,6 +124,9 @@ type belowTLS struct {
 	progress progress
 	early    *bufio.Reader // bytes that were read before the handshake; nil after it
 	closing  atomic.Bool
+	// more: another Write follows at once. Until then, the bytes wait in held.
+	more atomic.Bool
+	held []byte
 }
 
 // Read implements net.Conn.
@@ -135,7 +138,28 @@ func (b *belowTLS) Read(p []byte) (int, error) {
 }
 
 // Write implements net.Conn.
-func (b *belowTLS) Write(p []byte) (done int, err error) {
+func (b *belowTLS) Write(p []byte) (int, error) {
+	more := b.more.Load()
+	if b.held == nil {
+		if !more {
+			return b.write(p)
+		}
+		b.held = bytepool.Get(securedPiece + recordSize)[:0] // with room for the headers of the records
+	}
+	b.held = append(b.held, p...)
+	if more {
+		return len(p), nil
+	}
+	all := b.held
+	b.held = nil
+	if _, err := b.write(all); err != nil {
+		return 0, err
+	}
+	bytepool.Put(all)
+	return len(p), nil
+}
+
+func (b *belowTLS) write(p []byte) (done int, err error) {
 	if b.closing.Load() { // the last alert of a connection; its loss is harmless
 		if err := b.Conn.SetWriteDeadline(time.Now().Add(lastAlertTimeout)); err != nil {
 			return 0, err
@@ -155,21 +179,54 @@ func (b *belowTLS) Write(p []byte) (done int, err error) {
 // SetWriteDeadline implements net.Conn. TLS calls it for the last alert, which has its own deadline.
 func (b *belowTLS) SetWriteDeadline(time.Time) error { return nil }
 
-// plainWriters collect the pieces of a response to whole TLS records.
-var plainWriters = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, recordSize) }}
+// writeSecured writes g to the TLS connection, in pieces of securedPiece bytes. A piece has several TLS records, which
+// leave in one system call.
+func (c *Conn) writeSecured(g *gather) error {
+	left := g.size()
+	piece := bytepool.Get(min(left, securedPiece))
+	have := 0
+	// add appends size bytes to the pieces. fill copies those from at on.
+	add := func(size int, fill func(b []byte, at int) error) error {
+		for at := 0; at < size; {
+			n := min(size-at, len(piece)-have)
+			if err := fill(piece[have:have+n], at); err != nil {
+				return err
+			}
+			at, have, left = at+n, have+n, left-n
+			if have == len(piece) || left == 0 {
+				if err := c.writePiece(piece[:have]); err != nil {
+					return err
+				}
+				have = 0
+			}
+		}
+		return nil
+	}
+	defer bytepool.Put(piece) // TLS has encrypted its bytes into another buffer
+	return g.each(func(parts [][]byte, then Extent) error {
+		for _, part := range parts {
+			if err := add(len(part), func(b []byte, at int) error { copy(b, part[at:]); return nil }); err != nil {
+				return err
+			}
+		}
+		if then == nil {
+			return nil
+		}
+		return add(then.Len(), func(b []byte, at int) error { return readExtent(then, b, at) })
+	})
+}
 
-// writeSecured writes parts to a TLS connection.
-func writeSecured(to *tls.Conn, parts [][]byte) error {
-	w := plainWriters.Get().(*bufio.Writer)
-	w.Reset(to)
-	defer func() {
-		w.Reset(nil)
-		plainWriters.Put(w)
-	}()
-	for _, b := range parts {
-		if _, err := w.Write(b); err != nil {
+// writePiece writes b. The write of its last TLS record takes the others along.
+func (c *Conn) writePiece(b []byte) error {
+	last := (len(b) - 1) / recordSize * recordSize
+	if last > 0 {
+		c.below.more.Store(true)
+		_, err := c.secured.Write(b[:last])
+		c.below.more.Store(false)
+		if err != nil {
 			return err
 		}
 	}
-	return w.Flush()
+	_, err := c.secured.Write(b[last:])
+	return err
 }

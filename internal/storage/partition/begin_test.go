@@ -86,7 +86,7 @@ func TestCloneHasNoLeaderUntilItBegins(t *testing.T) {
 	p, _ := newClone(newTiered(t, nil))
 	leads, _ := p.Leader()
 	_, err := p.Read(5, 100)
-	_, errOfFollower := p.ReadApplied(5, 100, false)
+	_, errOfFollower := p.Fetch(Query{Offset: 5, MaxBytes: 100, AnyReplica: true})
 	for _, err := range []error{err, errOfFollower, appendTo(t, p.Partition, plain(t, 1, 1), AppendOptions{}).Err} {
 		if !errors.Is(err, ErrNotLeader) {
 			t.Errorf("a request gets %v", err)

@@ -75,21 +75,6 @@ func (t epochTable) checkBatch(b record.Batch) error {
 	return nil
 }
 
-// checkBatches calls checkBatch for each of the consecutive batches.
-func (t epochTable) checkBatches(b []byte) error {
-	for len(b) > 0 {
-		h, err := record.Header(b)
-		if err != nil {
-			return err
-		}
-		if err := t.checkBatch(h); err != nil {
-			return err
-		}
-		b = b[h.Size():]
-	}
-	return nil
-}
-
 // end returns the largest epoch at or below asked, and the offset at which it ended,
 // as Kafka's leaders do (KIP-101, KIP-279). current is the epoch of the
 // leader, whose next batch is at next. It returns (-1, -1) if asked is in the future. An epoch without a meaning ends

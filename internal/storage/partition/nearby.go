@@ -10,13 +10,3 @@ func (p *Partition) ServeReaders() bool {
 
 // SentReaders records that this leader has sent consumers to the replica on another node.
 func (p *Partition) SentReaders(to ident.NodeID) { p.replica.SentReaders(to) }
-
-// ReadApplied is Read or ReadCommitted on any replica. The watermarks are those of this replica: its segments contain
-// only committed records, but it may lack the newest.
-func (p *Partition) ReadApplied(offset int64, maxBytes int, committed bool) (ReadResult, error) {
-	r := p.sm.role.Load()
-	if r == nil {
-		return p.readRecords(offset, maxBytes, committed, false, -1)
-	}
-	return p.readRecords(offset, maxBytes, committed, true, r.epoch)
-}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/bytepool"
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/record"
@@ -251,66 +250,6 @@ func (p *Partition) Watch(w *Watcher) { p.sm.watchers.add(w) }
 
 // Unwatch ends Watch. w may be notified once more while Unwatch runs.
 func (p *Partition) Unwatch(w *Watcher) { p.sm.watchers.remove(w) }
-
-// ReadResult is the result of Read and ReadCommitted. The watermarks are also valid with an error.
-type ReadResult struct {
-	segment.Batches  // none at the end of the log
-	HighWatermark    int64
-	LastStableOffset int64
-	LogStartOffset   int64
-	LeaderEpoch      int32
-}
-
-// Read returns whole batches, beginning with the one that contains offset: as many as fit into
-// maxBytes, at least one, all below the high watermark. At the high watermark it returns none.
-// Errors: ErrNotLeader; ErrOffsetOutOfRange, which the caller must confirm by ReadIndex if offset is above the high
-// watermark (correctness rule 26); ErrStorage; for remote records ErrFetching and ErrRemoteStore.
-func (p *Partition) Read(offset int64, maxBytes int) (ReadResult, error) {
-	leads, epoch := p.Leader()
-	return p.readRecords(offset, maxBytes, false, leads, epoch)
-}
-
-// ReadCommitted is Read up to the last stable offset. The data also has the records of aborted transactions, which are
-// in Aborted.
-func (p *Partition) ReadCommitted(offset int64, maxBytes int) (ReadResult, error) {
-	leads, epoch := p.Leader()
-	return p.readRecords(offset, maxBytes, true, leads, epoch)
-}
-
-func (p *Partition) readRecords(offset int64, maxBytes int, committed, serves bool, epoch int32) (ReadResult, error) {
-	var res ReadResult
-	serves = serves && !p.sm.waitsForOrigin() // before the view is taken, so that it is not that of the empty partition
-	err := p.read(func(v *view) error {
-		res = ReadResult{HighWatermark: v.next, LastStableOffset: v.stable, LogStartOffset: v.start, LeaderEpoch: epoch}
-		if !serves {
-			return ErrNotLeader
-		}
-		if offset < v.start || offset > v.next {
-			return fmt.Errorf("%w: %d, the log has [%d,%d)", ErrOffsetOutOfRange, offset, v.start, v.next)
-		}
-		var err error
-		switch {
-		case committed && v.transactional:
-			res.Batches, err = v.log.ReadCommitted(offset, maxBytes, v.stable)
-		case committed:
-			res.Batches, err = v.log.ReadBuffer(offset, maxBytes, v.stable)
-		default:
-			res.Batches, err = v.log.ReadBuffer(offset, maxBytes, v.next)
-		}
-		if err != nil {
-			return err
-		}
-		err = v.epochs.checkBatches(res.Data)
-		if err != nil {
-			bytepool.Put(res.Buffer)
-			res.Batches = segment.Batches{}
-			return v.log.Tiers().Blame(offset, err)
-		}
-		p.traffic.Add(uint64(len(res.Data)))
-		return nil
-	})
-	return res, err
-}
 
 // read calls fn with the current view. If fn finds damaged data, the engine replaces the replica.
 func (p *Partition) read(fn func(*view) error) error { return p.report(p.sm.read(fn)) }

@@ -23,23 +23,23 @@ func TestReadsUseBuffersAgain(t *testing.T) {
 	for range 3000 {
 		mustAppend(t, l, batch, 1)
 	}
-	first, err := l.ReadBuffer(0, 1<<20, math.MaxInt64)
+	first, err := l.readBuffer(0, 1<<20, math.MaxInt64)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for from := int64(1); from < 50; from++ {
-		other, err := l.ReadBuffer(from, 1<<20, math.MaxInt64)
+		other, err := l.readBuffer(from, 1<<20, math.MaxInt64)
 		if err != nil {
 			t.Fatal(err)
 		}
 		bytepool.Put(other.Buffer)
 	}
-	if _, err := checked((*l.list.Load())[0].segment, 0, first.Data); err != nil {
+	if _, err := checked((*l.list.Load())[0].segment, 0, first.Data, anyBatch); err != nil {
 		t.Errorf("changed before it was given back: %v", err)
 	}
 	bytepool.Put(first.Buffer)
 	allocs := testing.AllocsPerRun(100, func() {
-		b, err := l.ReadBuffer(1000, 1<<20, math.MaxInt64)
+		b, err := l.readBuffer(1000, 1<<20, math.MaxInt64)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,14 +58,14 @@ func TestReadOfALargeBatch(t *testing.T) {
 	l := mustOpen(t, Options{FS: vfs.Default, Dir: t.TempDir() + "/p"})
 	mustAppend(t, l, build(t, 1, 500_000, 1), 1)
 	for range 3 {
-		b, err := l.ReadBuffer(0, 10, math.MaxInt64)
+		b, err := l.readBuffer(0, 10, math.MaxInt64)
 		if err != nil || len(b.Data) < 500_000 {
 			t.Fatalf("%d bytes, %v", len(b.Data), err)
 		}
 		if other := bytepool.Get(len(b.Data)); &other[0] == &b.Buffer[0] {
 			t.Fatal("given back while it is in use")
 		}
-		if _, err := checked((*l.list.Load())[0].segment, 0, b.Data); err != nil {
+		if _, err := checked((*l.list.Load())[0].segment, 0, b.Data, anyBatch); err != nil {
 			t.Fatal(err)
 		}
 		bytepool.Put(b.Buffer)

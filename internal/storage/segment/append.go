@@ -5,6 +5,7 @@ import (
 	"math"
 	"sort"
 	"sync"
+	"time"
 
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/vfs"
@@ -48,7 +49,9 @@ type piece struct {
 	isNew bool
 	// placed: it has a batch whose blocks are in the file already.
 	placed bool
-	view   indexer
+	// gaps: it has a batch with fewer records than offsets.
+	gaps bool
+	view indexer
 }
 
 // write is a run of neighbouring bytes of a file. It ends where a piece does, and before blocks that are in place.
@@ -96,6 +99,7 @@ func (l *Log) StagePlaced(b []byte, leaderEpoch int32, stable int64, placed Bloc
 	default:
 		return 0, ErrMisplaced
 	}
+	p.gaps = p.gaps || h.NumRecords() <= h.LastOffsetDelta()
 	p.view.add(h, base)
 	return base, nil
 }
@@ -279,8 +283,10 @@ func (l *Log) Flush() error {
 			return err
 		}
 	}
+	now := time.Now()
 	for k := range st.pieces {
 		p := &st.pieces[k]
+		p.noteWrite(now)
 		view := p.view.published
 		p.seg.pub.Store(&view)
 		switch old := *l.list.Load(); {
@@ -303,6 +309,17 @@ func (l *Log) Flush() error {
 	}
 	l.DropBefore(st.start)
 	return nil
+}
+
+// noteWrite spares readers the check of the piece's batches, which were checked on their way into the Raft log. Blocks
+// that were in place may have bypassed the page cache, so their first reader checks them.
+func (p *piece) noteWrite(now time.Time) {
+	old := p.seg.pub.Load()
+	from, to := boundary{old.size, old.next}, boundary{p.view.size, p.view.next}
+	if p.placed || p.gaps {
+		from = to
+	}
+	p.seg.checked.wrote(from, to, now)
 }
 
 // Discard drops the staged batches.

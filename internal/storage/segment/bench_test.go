@@ -33,7 +33,7 @@ func BenchmarkReadTail(b *testing.B) {
 	}
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := l.Read(4999, 1<<20, 5000); err != nil {
+		if _, err := l.readBytes(4999, 1<<20, 5000); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -48,7 +48,7 @@ func BenchmarkReadBulk(b *testing.B) {
 	b.ReportAllocs()
 	b.SetBytes(1 << 20)
 	for b.Loop() {
-		if _, err := l.Read(1000, 1<<20, 5000); err != nil {
+		if _, err := l.readBytes(1000, 1<<20, 5000); err != nil {
 			b.Fatal(err)
 		}
 	}

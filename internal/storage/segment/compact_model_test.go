@@ -290,7 +290,7 @@ func (m *compacted) consume(t *rapid.T, from int64) {
 	maxBytes := rapid.SampledFrom([]int{1, 500, 1 << 20}).Draw(t, "max bytes")
 	var got []stored
 	for at := from; at < limit; {
-		c, err := m.log.ReadCommitted(at, maxBytes, limit)
+		c, err := m.log.readCommitted(at, maxBytes, limit)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -159,11 +159,11 @@ func TestReplacedWhileReading(t *testing.T) {
 	}
 	for name, read := range map[string]func(*Log) error{
 		"read": func(l *Log) error {
-			b, err := l.Read(3, 1, math.MaxInt64)
+			b, err := l.readBytes(3, 1, math.MaxInt64)
 			return check(newScanned(b).LastOffset(), err, 4)
 		},
 		"read committed": func(l *Log) error {
-			c, err := l.ReadCommitted(3, 1, math.MaxInt64)
+			c, err := l.readCommitted(3, 1, math.MaxInt64)
 			return check(newScanned(c.Data).LastOffset(), err, 4)
 		},
 		"aborted": func(l *Log) error {
@@ -228,12 +228,12 @@ func TestReadOverGaps(t *testing.T) {
 		mustReplace(t, l, in, out)
 	}
 	for from := int64(2); from <= 11; from++ {
-		b, err := l.Read(from, 1<<20, math.MaxInt64)
+		b, err := l.readBytes(from, 1<<20, math.MaxInt64)
 		if err != nil || len(b) == 0 || newScanned(b).BaseOffset() != 10 {
 			t.Errorf("offset %d: %d bytes, %v", from, len(b), err)
 		}
 	}
-	if b, err := l.Read(3, 1<<20, 10); err != nil || b != nil {
+	if b, err := l.readBytes(3, 1<<20, 10); err != nil || b != nil {
 		t.Errorf("no record before the limit: %d bytes, %v", len(b), err)
 	}
 	if r, ok, err := l.OffsetForTimestamp(1000, math.MaxInt64); r.Offset != 10 || !ok || err != nil {

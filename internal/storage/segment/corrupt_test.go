@@ -161,12 +161,12 @@ func TestReadAfterAFailedIndex(t *testing.T) {
 	l := mustOpen(t, o)
 	defer closeLog(t, l)
 	fails = true
-	if _, err := l.Read(0, 1000, math.MaxInt64); !errors.Is(err, syscall.EIO) || !errors.Is(err, ErrUnreadable) ||
+	if _, err := l.readBytes(0, 1000, math.MaxInt64); !errors.Is(err, syscall.EIO) || !errors.Is(err, ErrUnreadable) ||
 		errors.Is(err, ErrCorrupt) {
 		t.Fatal(err)
 	}
 	fails = false
-	if _, err := l.Read(0, 1000, math.MaxInt64); err != nil {
+	if _, err := l.readBytes(0, 1000, math.MaxInt64); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -182,7 +182,7 @@ func TestReadCorrupt(t *testing.T) {
 	defer closeLog(t, l)
 	bad := 0
 	for from := s.BaseOffset; from < s.NextOffset; from++ {
-		b, err := l.Read(from, 1, math.MaxInt64)
+		b, err := l.readBytes(from, 1, math.MaxInt64)
 		switch {
 		case errors.Is(err, ErrCorrupt) && strings.Contains(err.Error(), s.Name()):
 			bad++
@@ -235,7 +235,7 @@ func TestEachFlippedBit(t *testing.T) {
 		var err error
 		for next := int64(0); next < s.NextOffset && err == nil; {
 			var b []byte
-			if b, err = l.Read(next, 100, end); err == nil && len(b) == 0 {
+			if b, err = l.readBytes(next, 100, end); err == nil && len(b) == 0 {
 				break // as at the end of the log
 			} else if err == nil {
 				got = append(got, b...)
@@ -355,7 +355,7 @@ func TestIndexRebuilt(t *testing.T) {
 			l := mustOpen(t, o)
 			defer closeLog(t, l)
 			for from := int64(0); from < l.NextOffset(); from++ {
-				b, err := l.Read(from, 1, math.MaxInt64)
+				b, err := l.readBytes(from, 1, math.MaxInt64)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -406,7 +406,7 @@ func TestActiveIndexReused(t *testing.T) {
 		t.Fatal("content differs after an index that ran ahead")
 	}
 	for from := int64(0); from < 80; from++ {
-		if b, err := l.Read(from, 1, 80); err != nil || newScanned(b).BaseOffset() != from {
+		if b, err := l.readBytes(from, 1, 80); err != nil || newScanned(b).BaseOffset() != from {
 			t.Fatalf("read %d: %v", from, err)
 		}
 	}
@@ -469,7 +469,7 @@ func TestConcurrentReads(t *testing.T) {
 // until done is closed there.
 func readUntil(t *testing.T, l *Log, done <-chan struct{}) {
 	for from := int64(0); ; {
-		b, err := l.Read(from, 2000, math.MaxInt64)
+		b, err := l.readBytes(from, 2000, math.MaxInt64)
 		switch {
 		case errors.Is(err, ErrOutOfRange):
 			from = l.StartOffset()

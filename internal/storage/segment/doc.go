@@ -42,6 +42,12 @@
 //     were longer. Readers, digests and checkpoints would have to look in two places, and the memory of a partition
 //     would grow with its load.
 //
+// # Reads
+//
+// A small read copies its batches and checks each. A large one may return an Extent, which stays in the file
+// (extent.go). Its bytes are checked unless checkedRuns has them and the page cache has kept them (correctness rule
+// 32). oldPages drops old records from that cache before they push the newest ones out.
+//
 // # Compaction
 //
 // The leader's partition decides which records go. Pin.Rewrite writes the others of some neighbouring sealed segments

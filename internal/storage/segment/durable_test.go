@@ -233,7 +233,7 @@ func TestUnlinkWaits(t *testing.T) {
 	p2.Published()
 	p2.Release()
 	expect("published", 0)
-	if _, err := l.Read(2, 10, math.MaxInt64); !errors.Is(err, ErrOutOfRange) {
+	if _, err := l.readBytes(2, 10, math.MaxInt64); !errors.Is(err, ErrOutOfRange) {
 		t.Fatalf("read before the start: %v", err)
 	}
 	if base := mustAppend(t, l, build(t, 1, 50, 1), 1); base != 3 {

@@ -18,6 +18,7 @@ const writeBackSlots = 2
 type Handles struct {
 	// writeBack holds the free slots. No slot free: the step is left to the next append.
 	writeBack chan struct{}
+	old       oldPages
 
 	mu   sync.Mutex
 	max  int

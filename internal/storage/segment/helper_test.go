@@ -105,3 +105,30 @@ func (l *Log) Append(b []byte, leaderEpoch int32) (baseOffset int64, err error) 
 	baseOffset = l.Stage(b, leaderEpoch, l.NextOffset())
 	return baseOffset, l.Flush()
 }
+
+func (l *Log) readBuffer(from int64, maxBytes int, limit int64) (Batches, error) {
+	return l.Read(Query{From: from, MaxBytes: maxBytes, Limit: limit})
+}
+
+func (l *Log) readCommitted(from int64, maxBytes int, limit int64) (Batches, error) {
+	return l.Read(Query{From: from, MaxBytes: maxBytes, Limit: limit, Aborted: true})
+}
+
+func (l *Log) readBytes(from int64, maxBytes int, limit int64) ([]byte, error) {
+	b, err := l.readBuffer(from, maxBytes, limit)
+	return b.Data, err
+}
+
+func anyBatch(record.Batch) error { return nil }
+
+// endOf returns the offset after the last of the batches in b.
+func endOf(b []byte) (end int64, err error) {
+	for len(b) > 0 {
+		h, err := record.Header(b)
+		if err != nil {
+			return 0, err
+		}
+		b, end = b[h.Size():], h.NextOffset()
+	}
+	return end, nil
+}

@@ -45,7 +45,7 @@ func TestJump(t *testing.T) {
 			if err := l.Flush(); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := l.Read(499, 100, math.MaxInt64); !errors.Is(err, ErrOutOfRange) {
+			if _, err := l.readBytes(499, 100, math.MaxInt64); !errors.Is(err, ErrOutOfRange) {
 				t.Errorf("before the jump: %v", err)
 			}
 			o = checkpoint(t, l, o)
@@ -89,10 +89,10 @@ func TestReadAcrossGaps(t *testing.T) {
 		ends = append(ends, l.NextOffset())
 	}
 	mustAppend(t, l, record.AppendGap(nil, 0, 5, 1), 1)
-	if got, err := l.Read(0, 1<<20, math.MaxInt64); err != nil || !bytes.Equal(got, want) {
+	if got, err := l.readBytes(0, 1<<20, math.MaxInt64); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("%d bytes, want %d: %v", len(got), len(want), err)
 	}
-	got, err := l.Read(ends[0], 1<<20, ends[2]-1)
+	got, err := l.readBytes(ends[0], 1<<20, ends[2]-1)
 	if end, _ := endOf(got); err != nil || end != ends[1] {
 		t.Errorf("a read up to %d ends at %d: %v", ends[2]-1, end, err)
 	}

@@ -185,7 +185,7 @@ func (m *model) read(t *rapid.T, l *Log) {
 	from := rapid.Int64Range(m.start, m.next()).Draw(t, "from")
 	maxBytes := rapid.IntRange(0, 9000).Draw(t, "max")
 	limit := rapid.Int64Range(from, m.next()).Draw(t, "limit")
-	got, err := l.Read(from, maxBytes, limit)
+	got, err := l.readBytes(from, maxBytes, limit)
 	if err != nil {
 		t.Fatalf("read %d: %v", from, err)
 	}

@@ -12,62 +12,65 @@ import (
 // errStop ends an iteration early.
 var errStop = errors.New("stop")
 
-// Read returns whole batches from the one that holds offset from: as many as fit into maxBytes, at least one, none that
-// reaches beyond limit (exclusive), all of one segment, and no empty one. It returns nil if there is no batch before
-// limit. The bytes are the caller's. Every CRC is checked. Errors: ErrOutOfRange, ErrCorrupt, ErrClosed. Read never
-// waits for a remote segment: it returns ErrFetching or ErrStore.
-func (l *Log) Read(from int64, maxBytes int, limit int64) ([]byte, error) {
-	b, err := l.ReadBuffer(from, maxBytes, limit)
-	return b.Data, err
+// Query names the batches of a read: whole ones from the one that holds the offset From, as many as fit into MaxBytes,
+// at least one, none that reaches beyond Limit (exclusive), all of one segment, and no empty one.
+type Query struct {
+	From, Limit int64
+	MaxBytes    int
+	// Aborted asks for the aborted transactions. They come from the same files as the batches: compaction removes
+	// aborted records together with the index of their transactions. Limit is at most the last stable offset then.
+	Aborted bool
+	// InFile allows an Extent in place of a copy.
+	InFile bool
+	// Check checks the fields of a batch that its CRC does not cover. Its error must be an ErrCorrupt.
+	Check func(record.Batch) error
 }
 
-// Batches are whole batches in a reused buffer.
+// Batches are the result of a read. They are in Data or in Extent, or there are none.
 type Batches struct {
-	Data    []byte    // the batches; nil if there are none
-	Buffer  []byte    // the buffer of Data, for bytepool.Put after its last use
-	Aborted []Aborted // of ReadCommitted: the transactions in Data whose records do not count
+	Data    []byte
+	Buffer  []byte // the buffer of Data, for bytepool.Put after its last use
+	Extent  *Extent
+	Aborted []Aborted // the transactions in the batches whose records do not count
+	// Next is the offset after the last batch.
+	Next int64
+	// Backlog: the log has at least backlogBytes after the batches. It is false for a remote segment.
+	Backlog bool
 }
 
-// ReadBuffer is Read with a reused buffer.
-func (l *Log) ReadBuffer(from int64, maxBytes int, limit int64) (b Batches, err error) {
-	err = l.withList(func(list []listed) error {
-		b, err = l.read(list, from, maxBytes, limit, false)
-		return err
-	})
-	return b, err
-}
+// backlogBytes is how far a reader is behind the end of a log when it reads a backlog.
+const backlogBytes = 16 << 20
 
-// ReadCommitted is ReadBuffer with the aborted transactions. Both come from the same files: compaction removes aborted
-// records together with the index of their transactions. limit is at most the last stable offset.
-func (l *Log) ReadCommitted(from int64, maxBytes int, limit int64) (b Batches, err error) {
-	err = l.withList(func(list []listed) error {
-		b, err = l.read(list, from, maxBytes, limit, false)
-		if err != nil || len(b.Data) == 0 {
-			return err
-		}
-		end, err := endOf(b.Data)
-		if err == nil {
-			b.Aborted, err = l.aborted(list, from, end)
-		}
-		if err != nil {
-			bytepool.Put(b.Buffer)
-			b = Batches{}
-		}
-		return err
-	})
-	return b, err
-}
-
-// endOf returns the offset after the last of the batches in b.
-func endOf(b []byte) (end int64, err error) {
-	for len(b) > 0 {
-		h, err := record.Header(b)
-		if err != nil {
-			return 0, err
-		}
-		b, end = b[h.Size():], h.NextOffset()
+// Len is the number of bytes of the batches.
+func (b *Batches) Len() int {
+	if b.Extent != nil {
+		return b.Extent.Len()
 	}
-	return end, nil
+	return len(b.Data)
+}
+
+// Release gives up the batches. Only an Extent needs it, but it makes a buffer reusable.
+func (b *Batches) Release() {
+	bytepool.Put(b.Buffer)
+	if b.Extent != nil {
+		b.Extent.Release()
+	}
+	*b = Batches{}
+}
+
+// Read returns checked batches, or none if there is none before q.Limit. Errors: ErrOutOfRange, ErrCorrupt, ErrClosed.
+// Read never waits for a remote segment: it returns ErrFetching or ErrStore.
+func (l *Log) Read(q Query) (b Batches, err error) {
+	err = l.withList(func(list []listed) error {
+		b, err = l.read(list, q, false)
+		if err == nil && q.Aborted && b.Len() > 0 {
+			if b.Aborted, err = l.aborted(list, q.From, b.Next); err != nil {
+				b.Release()
+			}
+		}
+		return err
+	})
+	return b, err
 }
 
 // errReplaced: the file of a segment is gone, because compaction has replaced it, or because it is remote now.
@@ -83,20 +86,28 @@ func (l *Log) withList(fn func([]listed) error) error {
 	}
 }
 
-// read is ReadBuffer for the segments in list. Where compaction has removed the last records of a segment, it goes on
-// in the next one: an empty answer would make clients believe that they have reached the end of the log.
-func (l *Log) read(list []listed, from int64, maxBytes int, limit int64, wait bool) (b Batches, err error) {
+// read is Read for the segments in list. Where compaction has removed the last records of a segment, it goes on in the
+// next one: an empty answer would make clients believe that they have reached the end of the log.
+func (l *Log) read(list []listed, q Query, wait bool) (b Batches, err error) {
 	next := list[len(list)-1].pub.Load().next
-	if start := l.start.Load(); from < start || from > next {
-		return b, fmt.Errorf("%w: %d, the log has [%d,%d)", ErrOutOfRange, from, start, next)
+	if start := l.start.Load(); q.From < start || q.From > next {
+		return b, fmt.Errorf("%w: %d, the log has [%d,%d)", ErrOutOfRange, q.From, start, next)
 	}
-	for end := min(next, limit); from < end && len(b.Data) == 0; from = next {
-		s := list[find(list, from)].segment
+	if q.Check == nil {
+		q.Check = func(record.Batch) error { return nil }
+	}
+	for end := min(next, q.Limit); q.From < end && b.Len() == 0; q.From = b.Next {
+		k := find(list, q.From)
+		s := list[k].segment
 		if s.isRemote() {
-			maxBytes = min(maxBytes, remoteReadBytes)
+			q.MaxBytes = min(q.MaxBytes, remoteReadBytes)
 		}
 		err = l.withIndex(s, wait, func(f source, p *published, x index) error {
-			b, next, err = readBatches(f, s, p, x.entries, from, maxBytes, limit)
+			b, err = l.readSegment(f, s, p, x.entries, q)
+			if b.Len() > 0 && !s.isRemote() {
+				e, _ := findOffset(x.entries, b.Next, p.size)
+				b.Backlog = hasBytes(list[k:], e.pos+backlogBytes)
+			}
 			return err
 		})
 		if err != nil {
@@ -104,6 +115,30 @@ func (l *Log) read(list []listed, from int64, maxBytes int, limit int64, wait bo
 		}
 	}
 	return b, nil
+}
+
+func (l *Log) readSegment(f source, s *segment, p *published, index []entry, q Query) (Batches, error) {
+	if q.InFile {
+		e, err := l.extent(f, s, p, index, q)
+		if err != nil {
+			return Batches{}, err
+		}
+		if e != nil {
+			return Batches{Extent: e, Next: e.to.offset}, nil
+		}
+	}
+	return readBatches(f, s, p, index, q)
+}
+
+// hasBytes reports whether the segments have at least n bytes.
+func hasBytes(list []listed, n int64) bool {
+	for _, s := range list {
+		n -= s.pub.Load().size
+		if n <= 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // withIndex calls fn with a segment's open file, a view and its index. When fn
@@ -197,44 +232,42 @@ func (l *Log) saveIndex(s *segment, p *published) {
 // asked to read ahead for it. A reader near the end finds the next bytes in the page cache.
 const readAhead = 4 << 20
 
-// readBatches returns batches of one segment. Without any, next is the offset to go on from: the one after an empty
-// batch, or limit.
-func readBatches(
-	f source, s *segment, p *published, index []entry, from int64, maxBytes int, limit int64,
-) (b Batches, next int64, err error) {
-	e, nextPos := findOffset(index, from, p.size)
-	// The batch of from starts before nextPos, so maxBytes of batches fit behind it.
-	n := min(nextPos-e.pos+int64(max(maxBytes, record.HeaderSize)), p.size-e.pos)
+// readBatches returns a copy of batches of one segment. Without any, Next is the offset to go on from: the one after an
+// empty batch, or the limit.
+func readBatches(f source, s *segment, p *published, index []entry, q Query) (b Batches, err error) {
+	e, nextPos := findOffset(index, q.From, p.size)
+	// The first batch starts before nextPos, so MaxBytes of batches fit behind it.
+	n := min(nextPos-e.pos+int64(max(q.MaxBytes, record.HeaderSize)), p.size-e.pos)
 	buf, err := readAt(f, s, e.pos, n)
 	if err != nil {
-		return b, 0, err
+		return b, err
 	}
 	if p.size-e.pos-n >= readAhead {
 		// While these bytes are on their way to a client the disk gets the next.
 		_ = f.Prefetch(e.pos+n, n) // a hint
 	}
-	r, err := findSpan(s, p, e, buf, from, maxBytes, limit)
+	r, err := findSpan(s, p, e, buf, q.From, q.MaxBytes, q.Limit)
 	if err == nil && r.end > len(buf) { // one batch larger than maxBytes
 		bytepool.Put(buf)
 		e.pos += int64(r.start)
 		r.start, r.end = 0, r.end-r.start
 		buf, err = readAt(f, s, e.pos, int64(r.end))
 		if err != nil {
-			return b, 0, err
+			return b, err
 		}
 	}
 	var batches []byte
 	if err == nil && r.end > r.start {
-		batches, err = checked(s, e.pos+int64(r.start), buf[r.start:r.end:r.end])
+		batches, err = checked(s, e.pos+int64(r.start), buf[r.start:r.end:r.end], q.Check)
 	}
 	if err != nil || len(batches) == 0 || r.hidden {
 		bytepool.Put(buf)
-		return b, r.next, err
+		return Batches{Next: r.next}, err
 	}
-	return Batches{Data: batches, Buffer: buf}, r.next, nil
+	return Batches{Data: batches, Buffer: buf, Next: r.next}, nil
 }
 
-// span is a part of a buffer with whole batches. next is that of readBatches.
+// span is a part of a buffer with whole batches. next is Next of readBatches.
 type span struct {
 	start, end int
 	next       int64
@@ -279,9 +312,9 @@ func findSpan(
 	return r, nil
 }
 
-// checked verifies the CRC of each batch in b, which lies at pos. It returns the batches that have records, moved
-// together in b.
-func checked(s *segment, pos int64, b []byte) ([]byte, error) {
+// checked verifies each batch in b, which lies at pos, by its CRC and by check. It returns the batches that have
+// records, moved together in b.
+func checked(s *segment, pos int64, b []byte, check func(record.Batch) error) ([]byte, error) {
 	kept := 0
 	for at := 0; at < len(b); {
 		h, n, err := record.ParseBatch(b[at:])
@@ -289,6 +322,9 @@ func checked(s *segment, pos int64, b []byte) ([]byte, error) {
 			return nil, corrupt(s.path, pos+int64(at), err)
 		}
 		if h.NumRecords() > 0 {
+			if err := check(h); err != nil {
+				return nil, err
+			}
 			if kept < at {
 				copy(b[kept:], h.Bytes())
 			}
@@ -315,7 +351,7 @@ func (l *Log) EachBatch(from, to int64, fn func(record.Batch) error) error {
 	for from < to {
 		var read Batches
 		err := l.withList(func(list []listed) (err error) {
-			read, err = l.read(list, from, 1<<20, math.MaxInt64, true)
+			read, err = l.read(list, Query{From: from, Limit: math.MaxInt64, MaxBytes: 1 << 20}, true)
 			return err
 		})
 		if err != nil || len(read.Data) == 0 {

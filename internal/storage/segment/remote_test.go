@@ -59,7 +59,7 @@ func TestParts(t *testing.T) {
 	if !bytes.Equal(all(t, l), want) {
 		t.Error("the cold segment has other batches")
 	}
-	if b, err := l.Read(0, 50<<20, math.MaxInt64); err != nil || len(b) > remoteReadBytes ||
+	if b, err := l.readBytes(0, 50<<20, math.MaxInt64); err != nil || len(b) > remoteReadBytes ||
 		len(b) < remoteReadBytes/2 {
 		t.Errorf("a read has %d bytes: %v", len(b), err)
 	}
@@ -81,7 +81,7 @@ func TestReaderOfAnOffloadedFile(t *testing.T) {
 			offloadAll(t, l, store)
 			checkpoint(t, l, o)
 		}
-		got, err = l.read(list, 0, 1000, 3, false)
+		got, err = l.read(list, Query{MaxBytes: 1000, Limit: 3}, false)
 		return err
 	})
 	if err != nil || !bytes.Equal(got.Data, store.bytes) {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"syscall"
 
+	"chronik/internal/base/bytepool"
 	"chronik/internal/storage/record"
 )
 
@@ -36,9 +37,12 @@ func newScanner(r io.ReaderAt, path string, pos, end, want int64, chunk int) *sc
 		pos:  pos,
 		end:  end,
 		want: want,
-		buf:  make([]byte, min(int64(chunk), max(end-pos, record.HeaderSize))),
+		buf:  bytepool.Get(int(min(int64(chunk), max(end-pos, record.HeaderSize)))),
 	}
 }
+
+// close gives the buffer back for reuse. Without it, the garbage collector gets the buffer.
+func (s *scanner) close() { bytepool.Put(s.buf) }
 
 // next steps to the next batch. It returns io.EOF at the end, or an ErrCorrupt with file and byte.
 func (s *scanner) next() error {
@@ -87,18 +91,22 @@ func (s *scanner) bytes(pos int64, n int) ([]byte, error) {
 	if pos+int64(n) > s.end {
 		return nil, corrupt(s.path, pos, errShort(n, s.end-pos))
 	}
-	if off := pos - s.at; off >= 0 && off+int64(n) <= int64(s.n) {
-		return s.buf[off : off+int64(n)], nil
+	var have []byte
+	if off := pos - s.at; off >= 0 && off < int64(s.n) {
+		have = s.buf[off:s.n]
+	}
+	if n <= len(have) {
+		return have[:n], nil
 	}
 	if n > len(s.buf) {
-		s.buf = make([]byte, n)
+		defer bytepool.Put(s.buf) // after have is copied
+		s.buf = bytepool.Get(n)
 	}
-	s.at, s.n = pos, 0
-	m := int(min(int64(len(s.buf)), s.end-pos))
-	got, err := s.r.ReadAt(s.buf[:m], pos)
-	s.n = got
-	if got < n {
-		return nil, readError(s.path, pos, n, got, err)
+	s.at, s.n = pos, copy(s.buf, have)
+	got, err := s.r.ReadAt(s.buf[s.n:min(int64(len(s.buf)), s.end-pos)], pos+int64(s.n))
+	s.n += got
+	if s.n < n {
+		return nil, readError(s.path, pos, n, s.n, err)
 	}
 	return s.buf[:n], nil
 }

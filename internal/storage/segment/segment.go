@@ -36,6 +36,8 @@ type segment struct {
 	// is enough: if they still differ, the file is damaged.
 	rebuilt atomic.Bool
 
+	checked checkedRuns
+
 	dropped atomic.Bool
 	// replaced: the segment is dropped, and its offsets are in an output of compaction or in a remote segment.
 	replaced atomic.Bool

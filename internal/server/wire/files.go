@@ -1,0 +1,105 @@
+package wire
+
+import (
+	"errors"
+	"fmt"
+	"net"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/bytepool"
+	"chronik/internal/base/vfs"
+)
+
+// Extent has records of a Fetch response that are sent from their file. A *segment.Extent is one.
+type Extent interface {
+	Len() int
+	Records() int64
+	// File returns the file and the position of the first byte. It is called again before each part is sent.
+	File() (f vfs.File, pos int64, err error)
+	Release()
+}
+
+// attachment is an Extent and its place in the response.
+type attachment struct {
+	to *kmsg.FetchResponseTopicPartition
+	Extent
+}
+
+// errExtent means that a response cannot be completed. The client connects again, and its next read meets the cause.
+var errExtent = errors.New("the records of a response cannot be read")
+
+// TakesFiles reports whether Attach may be called. A request without a socket needs its records in the response.
+func (r *Request) TakesFiles() bool { return r.p != nil }
+
+// Attach makes e the records of a partition of the response. Call it before the reply, in the order of the partitions.
+// The connection releases e.
+func (r *Request) Attach(to *kmsg.FetchResponseTopicPartition, e Extent) {
+	r.p.files = append(r.p.files, attachment{to, e})
+	r.attached.Bytes += e.Len()
+	r.attached.Records += e.Records()
+	r.p.bytes += int64(e.Len())
+}
+
+// Amount is a number of records, and their size.
+type Amount struct {
+	Bytes   int
+	Records int64
+}
+
+// Attached returns the sum of all calls of Attach.
+func (r *Request) Attached() Amount { return r.attached }
+
+// releaseFiles releases the extents of a response that is written, or will never be.
+func (p *pending) releaseFiles() {
+	for _, a := range p.files {
+		a.Release()
+	}
+	p.files = nil
+}
+
+// readExtent fills b with the bytes of e from at on.
+func readExtent(e Extent, b []byte, at int) error {
+	f, pos, err := e.File()
+	if err == nil {
+		err = vfs.ReadFullAt(f, b, pos+int64(at))
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", errExtent, err)
+	}
+	return nil
+}
+
+// sendExtent writes e to a connection without TLS.
+func (c *Conn) sendExtent(p *progress, e Extent) error {
+	for at := 0; at < e.Len(); {
+		n, err := p.turn(func() (int, error) { return sendPart(c.nc, e, at) })
+		if err != nil {
+			return err
+		}
+		at += n
+	}
+	return nil
+}
+
+// sendPart writes bytes of e from at on. It copies them only if the connection or the file system needs that.
+func sendPart(to net.Conn, e Extent, at int) (int, error) {
+	if tcp, ok := to.(*net.TCPConn); ok {
+		f, pos, err := e.File()
+		if err != nil {
+			return 0, fmt.Errorf("%w: %w", errExtent, err)
+		}
+		if n, err := vfs.SendFile(tcp, f, pos+int64(at), e.Len()-at); !errors.Is(err, errors.ErrUnsupported) {
+			return n, err
+		}
+	}
+	b := bytepool.Get(min(e.Len()-at, writeMost))
+	if err := readExtent(e, b, at); err != nil {
+		return 0, err
+	}
+	n, err := to.Write(b)
+	if err == nil {
+		bytepool.Put(b)
+	}
+	return n, err
+}

@@ -1,0 +1,71 @@
+package partition
+
+import (
+	"fmt"
+
+	"chronik/internal/storage/segment"
+)
+
+// Query names the batches of a read: whole ones, beginning with the one that contains Offset. They are as many as fit
+// into MaxBytes, at least one, and all below the high watermark.
+type Query struct {
+	Offset   int64
+	MaxBytes int
+	// Committed ends the batches at the last stable offset. They include the records of aborted transactions, which the
+	// result lists.
+	Committed bool
+	// AnyReplica lets a follower answer, with its own watermarks. Its segments contain only committed records, but it
+	// may lack the newest.
+	AnyReplica bool
+	// InFile allows batches that stay in their file. The caller must release them.
+	InFile bool
+}
+
+// ReadResult is the result of a read. The watermarks are also valid with an error.
+type ReadResult struct {
+	segment.Batches  // none at the end of the log
+	HighWatermark    int64
+	LastStableOffset int64
+	LogStartOffset   int64
+	LeaderEpoch      int32
+}
+
+// Read is Fetch of a copy from the leader.
+func (p *Partition) Read(offset int64, maxBytes int) (ReadResult, error) {
+	return p.Fetch(Query{Offset: offset, MaxBytes: maxBytes})
+}
+
+// ReadCommitted is Read up to the last stable offset.
+func (p *Partition) ReadCommitted(offset int64, maxBytes int) (ReadResult, error) {
+	return p.Fetch(Query{Offset: offset, MaxBytes: maxBytes, Committed: true})
+}
+
+// Fetch returns the batches of a query. Errors: ErrNotLeader; ErrOffsetOutOfRange, which the caller must confirm by
+// ReadIndex if the offset is above the high watermark (correctness rule 26); ErrStorage; for remote records ErrFetching
+// and ErrRemoteStore.
+func (p *Partition) Fetch(q Query) (res ReadResult, err error) {
+	serves, epoch := p.Leader()
+	if r := p.sm.role.Load(); q.AnyReplica && r != nil {
+		serves, epoch = true, r.epoch
+	}
+	serves = serves && !p.sm.waitsForOrigin() // before the view is taken, so that it is not that of the empty partition
+	err = p.read(func(v *view) (err error) {
+		res = ReadResult{HighWatermark: v.next, LastStableOffset: v.stable, LogStartOffset: v.start, LeaderEpoch: epoch}
+		if !serves {
+			return ErrNotLeader
+		}
+		if q.Offset < v.start || q.Offset > v.next {
+			return fmt.Errorf("%w: %d, the log has [%d,%d)", ErrOffsetOutOfRange, q.Offset, v.start, v.next)
+		}
+		of := segment.Query{
+			From: q.Offset, Limit: v.next, MaxBytes: q.MaxBytes, InFile: q.InFile, Check: v.epochs.checkBatch,
+		}
+		if q.Committed {
+			of.Limit, of.Aborted = v.stable, v.transactional
+		}
+		res.Batches, err = v.log.Read(of)
+		p.traffic.Add(uint64(res.Len()))
+		return err
+	})
+	return res, err
+}

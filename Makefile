@@ -149,7 +149,7 @@ pictures: ## make the pictures of the web console in docs/images anew (chromium)
 # Unless GOTMPDIR names a place, the data goes to this disk, because the directory for temporary files may be in memory.
 BENCH := mkdir -p tmp && GOTMPDIR='$(or $(GOTMPDIR),$(CURDIR)/tmp)' go test -tags bench -count=1 -v -timeout 2h ./test/bench
 # The least speed of repeated reads, as a share of that of a bare sendfile. Half of their usual speed is below it.
-LEAST_READS := 0.3
+LEAST_READS := 0.4
 bench.disk = $(BENCH) -run '^TestDisk$$'
 bench.guard = $(BENCH) -run '^Test(Disk|Reads)$$' -rounds 3 -seconds 2 -most 3 -dearest 10 -least-reads $(LEAST_READS)
 bench.peers = go run ./test/bench/peers

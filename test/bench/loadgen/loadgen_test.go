@@ -30,15 +30,17 @@ func TestLoadFollowsLeadersAndCountsEachByteOnce(t *testing.T) {
 		testkit.NoErr(t, l.Produce("t", kind, nil))
 		time.Sleep(time.Second)
 
-		var moves kadm.AlterPartitionAssignmentsReq
-		for _, p := range testkit.Must(adm.Metadata(ctx, "t")).Topics["t"].Partitions {
-			at := slices.Index(p.Replicas, p.Leader) + 1
-			moves.Assign("t", p.Partition, slices.Concat(p.Replicas[at:], p.Replicas[:at]))
+		for range 3 { // at last, each partition is back where a producer has used its sequence numbers
+			var moves kadm.AlterPartitionAssignmentsReq
+			for _, p := range testkit.Must(adm.Metadata(ctx, "t")).Topics["t"].Partitions {
+				at := slices.Index(p.Replicas, p.Leader) + 1
+				moves.Assign("t", p.Partition, slices.Concat(p.Replicas[at:], p.Replicas[:at]))
+			}
+			testkit.NoErr(t, testkit.Must(adm.AlterPartitionAssignments(ctx, moves)).Error())
+			time.Sleep(time.Second)
+			testkit.Must(adm.ElectLeaders(ctx, kadm.ElectPreferredReplica, nil))
+			time.Sleep(2 * time.Second)
 		}
-		testkit.NoErr(t, testkit.Must(adm.AlterPartitionAssignments(ctx, moves)).Error())
-		time.Sleep(time.Second)
-		testkit.Must(adm.ElectLeaders(ctx, kadm.ElectPreferredReplica, nil))
-		time.Sleep(2 * time.Second)
 		moved := testkit.Must(l.Count())
 		time.Sleep(time.Second)
 		if later := testkit.Must(l.Count()).Since(moved); moved.Errors == 0 || later.Errors > 0 || later.Records < 54 {

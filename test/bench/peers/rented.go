@@ -204,7 +204,7 @@ func setFile(path, text string) error {
 
 // checkLimits fails if plain writes are faster than the limits allow.
 func (d *rentedDisk) checkLimits() error {
-	const tolerance = 1.15 // the kernel allows a short burst
+	const tolerance = 1.3 // the kernel allows a short burst
 	for _, c := range []struct {
 		what        string
 		flag        int

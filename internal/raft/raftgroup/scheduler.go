@@ -1,6 +1,7 @@
 package raftgroup
 
 import (
+	"runtime"
 	"sync"
 	"time"
 )
@@ -21,14 +22,18 @@ type shard[T any] struct {
 	closed bool
 	// began is when the worker took its current batch, zero while it waits.
 	began time.Time
+	// yields: the worker lets other goroutines run before it takes a batch. Go runs a woken goroutine before all
+	// others. So without this, a raft worker begins after the first of many connections that have input, and it sends
+	// a message and writes a frame for each of them. If nothing else can run, the worker does not wait.
+	yields bool
 }
 
 // newPool starts n workers. newWork is called once for each worker and returns its work: a function that takes all
-// waiting items, in order.
-func newPool[T any](n int, newWork func() func([]T)) *pool[T] {
+// waiting items, in order. For yields, see shard.
+func newPool[T any](n int, yields bool, newWork func() func([]T)) *pool[T] {
 	p := &pool[T]{}
 	for range n {
-		s := &shard[T]{}
+		s := &shard[T]{yields: yields}
 		s.cond.L = &s.mu
 		p.shards = append(p.shards, s)
 		work := newWork()
@@ -48,6 +53,11 @@ func (s *shard[T]) loop(work func([]T)) {
 		if len(s.queue) == 0 {
 			s.mu.Unlock()
 			return
+		}
+		if s.yields {
+			s.mu.Unlock()
+			runtime.Gosched()
+			s.mu.Lock()
 		}
 		s.queue, batch = batch[:0], s.queue
 		s.began = time.Now()

@@ -27,11 +27,11 @@ func NewHost(opt Options) (*Host, error) {
 		byGroup:   make(map[ident.RaftGroupID]*Replica),
 	}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
-	h.raft = newPool(opt.Workers+1, func() func([]raftTurn) {
+	h.raft = newPool(opt.Workers+1, true, func() func([]raftTurn) {
 		o := newOutbox(&h.engine, func(d dropNote) { d.r.onDrop(d) })
 		return func(rs []raftTurn) { o.run(rs) }
 	})
-	h.apply = newPool(opt.Workers+1, func() func([]applyTurn) {
+	h.apply = newPool(opt.Workers+1, false, func() func([]applyTurn) {
 		return func(as []applyTurn) {
 			for _, a := range as {
 				a.pass()

@@ -151,8 +151,9 @@ func (a *applySide) applyEntries(it *applyItem) bool {
 			es = es[1:]
 			continue
 		}
-		invariant.Check(ident.Index(e.GetIndex()) == a.index+1, "group %d: entry %d applied after %d", a.spec.Group,
-			e.GetIndex(), a.index)
+		if ident.Index(e.GetIndex()) != a.index+1 {
+			invariant.Check(false, "group %d: entry %d applied after %d", a.spec.Group, e.GetIndex(), a.index)
+		}
 		n := 1
 		if e.GetType() == pb.EntryNormal {
 			alone := a.alone(e)

@@ -331,7 +331,7 @@ func decodeEntries(r *codec.Reader) ([]*pb.Entry, int) {
 		return nil, 0
 	}
 	bufs := make([]entryBuf, n)
-	sizes := make([]uint64, n)
+	sizes := make([]uint64, 0, 32) // on the stack
 	out := make([]*pb.Entry, n)
 	for i := range out {
 		typ := pb.EntryType(r.U8("entry type"))
@@ -340,7 +340,7 @@ func decodeEntries(r *codec.Reader) ([]*pb.Entry, int) {
 		}
 		term, index := r.Uvarint("entry term"), r.Uvarint("entry index")
 		out[i] = bufs[i].set(typ, term, index, nil)
-		sizes[i] = r.Uvarint("entry size")
+		sizes = append(sizes, r.Uvarint("entry size"))
 	}
 	from := r.Offset()
 	for i, e := range out {

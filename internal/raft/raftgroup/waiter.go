@@ -56,8 +56,8 @@ type waiters struct {
 func (w *waiters) add(p pending) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if n := len(w.q); n > 0 {
-		invariant.Check(w.q[n-1].index < p.index, "waiter for index %d behind one for %d", p.index, w.q[n-1].index)
+	if n := len(w.q); n > 0 && w.q[n-1].index >= p.index {
+		invariant.Check(false, "waiter for index %d behind one for %d", p.index, w.q[n-1].index)
 	}
 	w.q = append(w.q, p)
 	w.bound(p.deadline)
@@ -75,7 +75,7 @@ func (w *waiters) applied(
 	upTo ident.Index, resultOf func(index ident.Index, term ident.Term, conf bool) (Result, error),
 ) {
 	w.mu.Lock()
-	var outs []outcome
+	outs := make([]outcome, 0, 16) // on the stack
 	n := 0
 	for ; n < len(w.q) && w.q[n].index <= upTo; n++ {
 		p := w.q[n]
@@ -224,9 +224,10 @@ func (w *waiters) check(es []*pb.Entry) {
 		if at == len(w.q) {
 			return
 		}
-		if p := &w.q[at]; uint64(p.index) == e.GetIndex() && uint64(p.term) == e.GetTerm() && !p.conf {
-			invariant.Check(p.size == len(e.GetData()), "entry %d of term %d has %d bytes, proposed were %d", p.index,
-				p.term, len(e.GetData()), p.size)
+		p := &w.q[at]
+		if uint64(p.index) == e.GetIndex() && uint64(p.term) == e.GetTerm() && !p.conf && p.size != len(e.GetData()) {
+			invariant.Check(false, "entry %d of term %d has %d bytes, proposed were %d", p.index, p.term,
+				len(e.GetData()), p.size)
 		}
 	}
 }

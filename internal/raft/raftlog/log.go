@@ -134,9 +134,10 @@ func (l *Log) Nudge() {
 // and, on the caller's goroutine, ErrClosed after Close.
 func (l *Log) Append(a *Append) {
 	for i := 1; i < len(a.Entries); i++ {
-		invariant.Check(a.Entries[i].Index == a.Entries[0].Index+ident.Index(i),
-			"raftlog: replica %d: entries %d and %d in one append are not adjacent",
-			a.Replica, a.Entries[i-1].Index, a.Entries[i].Index)
+		if a.Entries[i].Index != a.Entries[0].Index+ident.Index(i) {
+			invariant.Check(false, "raftlog: replica %d: entries %d and %d in one append are not adjacent",
+				a.Replica, a.Entries[i-1].Index, a.Entries[i].Index)
+		}
 	}
 	if a.Install != nil && len(a.Entries) > 0 {
 		invariant.Check(a.Entries[0].Index == a.Install.Index+1,

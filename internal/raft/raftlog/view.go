@@ -84,7 +84,7 @@ func (v *View) Entries(lo, hi ident.Index, maxBytes int64) ([]Entry, error) {
 	if lo >= hi {
 		return nil, nil
 	}
-	out := selection{next: lo, hi: hi, left: maxBytes}
+	out := selection{entries: make([]Entry, 0, min(hi-lo, 64)), next: lo, hi: hi, left: maxBytes}
 	for !out.full() {
 		refs, err := v.locate(&out)
 		if err != nil {

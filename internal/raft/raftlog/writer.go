@@ -141,13 +141,15 @@ func (l *Log) encodeAppend(o *op) error {
 		base, last = a.Install.Index, a.Install.Index
 	}
 	if n := len(a.Entries); n > 0 {
-		first := a.Entries[0].Index
-		invariant.Check(first > base && first <= last+1,
-			"raftlog: replica %d: append from %d to a log of %d to %d", r.id, first, base+1, last)
+		if first := a.Entries[0].Index; first <= base || first > last+1 {
+			invariant.Check(false, "raftlog: replica %d: append from %d to a log of %d to %d", r.id, first, base+1,
+				last)
+		}
 		last = a.Entries[n-1].Index
 	}
-	invariant.Check(a.HardState.Commit <= last, "raftlog: replica %d: commit %d with last index %d", r.id,
-		a.HardState.Commit, last)
+	if a.HardState.Commit > last {
+		invariant.Check(false, "raftlog: replica %d: commit %d with last index %d", r.id, a.HardState.Commit, last)
+	}
 	for from := 0; ; {
 		to := from + entriesPerFrame(a.Entries[from:], l.opts.frameBytes())
 		f.hs, f.entries, f.n = a.HardState, a.Entries[from:to], uint32(to-from)

@@ -177,10 +177,7 @@ func (c *Conn) readRest(buf []byte, size int) ([]byte, error) {
 // readIdle reads a frame's length. A connection may be silent while one of its requests is in flight.
 func (c *Conn) readIdle(b []byte) error {
 	for got := 0; got < len(b); {
-		if err := c.setReadDeadline(); err != nil {
-			return err
-		}
-		n, err := c.br.Read(b[got:])
+		n, err := c.readSome(b[got:])
 		got += n
 		if err != nil && got < len(b) {
 			if errors.Is(err, os.ErrDeadlineExceeded) && c.busy() && !c.isDraining() {
@@ -206,6 +203,9 @@ func (c *Conn) readFull(b []byte) error {
 
 // readSome reads the available bytes, at least one.
 func (c *Conn) readSome(b []byte) (int, error) {
+	if c.br.Buffered() > 0 {
+		return c.br.Read(b) // it does not wait, so it needs no timer
+	}
 	if err := c.setReadDeadline(); err != nil {
 		return 0, err
 	}

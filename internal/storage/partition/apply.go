@@ -40,9 +40,9 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 		origin        origin
 		begun         bool
 	}{s.cfg, s.maxTime, s.epochs, s.transactional, s.marks, s.origin, s.begun}
-	invariant.Check(len(entries) == 1 ||
-		!slices.ContainsFunc(entries, func(e raftgroup.Entry) bool { return s.Alone(e.Data) }),
-		"partition in %s: an entry that replaces segments came with others", s.dir)
+	if len(entries) > 1 && slices.ContainsFunc(entries, func(e raftgroup.Entry) bool { return s.Alone(e.Data) }) {
+		invariant.Check(false, "partition in %s: an entry that replaces segments came with others", s.dir)
+	}
 	outcomes := make([]outcome, len(entries))
 	results := make([]raftgroup.Result, len(entries))
 	start := s.log.StartOffset()

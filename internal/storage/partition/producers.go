@@ -139,11 +139,10 @@ func nextSequence(seq int32) int32 {
 	return seq + 1
 }
 
-// set replaces the state of a producer; nil removes it.
-func (t *producers) set(id int64, p *producer) {
+// set replaces the state of a producer; nil removes it. It returns the old state.
+func (t *producers) set(id int64, p *producer) (old *producer) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var old *producer
 	if p == nil {
 		old, _ = t.table.Delete(id)
 	} else {
@@ -155,6 +154,7 @@ func (t *producers) set(id int64, p *producer) {
 	if is := p.transactions(); is.isOpen() {
 		t.open.Set(is.first, id)
 	}
+	return old
 }
 
 // copy returns a copy of the table, for another goroutine.
@@ -176,9 +176,7 @@ func (t *producers) add(h record.Batch, of txnmarker.TxnRef, baseOffset, now int
 
 // change replaces the state of a producer until the next rollback or commit.
 func (t *producers) change(id int64, p *producer) {
-	old, _ := t.table.Get(id)
-	t.undo = append(t.undo, undo{id, old})
-	t.set(id, p)
+	t.undo = append(t.undo, undo{id, t.set(id, p)})
 }
 
 // rollback undoes every change since the last commit, newest first.

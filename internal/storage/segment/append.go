@@ -81,8 +81,9 @@ func (l *Log) Stage(b []byte, leaderEpoch int32, stable int64) (baseOffset int64
 // of the batch's file and position, the error is ErrMisplaced, and the caller must Discard (rule O8).
 func (l *Log) StagePlaced(b []byte, leaderEpoch int32, stable int64, placed Blocks) (baseOffset int64, err error) {
 	h, err := record.Header(b)
-	invariant.Check(err == nil && h.Size() == len(b), "segment %s: stage %d bytes that are no batch: %v", l.dir, len(b),
-		err)
+	if err != nil || h.Size() != len(b) {
+		invariant.Check(false, "segment %s: stage %d bytes that are no batch: %v", l.dir, len(b), err)
+	}
 	p := l.pieceFor(h, stable)
 	base := p.view.next
 	if l.stage.buf == nil {

@@ -18,11 +18,11 @@ const indexStep = 1 << 20
 // too. Their files stay until a durable checkpoint no longer names them and no pin
 // holds them (correctness rule 12). offset is at most NextOffset.
 func (l *Log) DropBefore(offset int64) {
-	next := l.NextOffset()
-	invariant.Check(offset <= next, "segment %s: start %d beyond the end %d", l.dir, offset, next)
 	if offset <= l.start.Load() {
 		return
 	}
+	next := l.NextOffset()
+	invariant.Check(offset <= next, "segment %s: start %d beyond the end %d", l.dir, offset, next)
 	l.start.Store(offset)
 	old := *l.list.Load()
 	n := 0

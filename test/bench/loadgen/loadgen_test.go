@@ -18,37 +18,39 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestLoadFollowsLeadersAndCountsEachByteOnce(t *testing.T) {
+	const step = 200 * time.Millisecond
 	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		t, ctx := r.T, r.T.Context()
 		site := r.Cluster("site", 3, map[string]string{"cluster.balance_leaders": "false"})
 		adm := kadm.NewClient(site.Client())
 		testkit.Must(adm.CreateTopic(ctx, 3, 3, nil, "t"))
-		kind := Producers{Connections: 3, InFlight: 5, Batches: 1, Records: 2, Size: 10, Rate: 30}
+		kind := Producers{Connections: 3, InFlight: 5, Batches: 1, Records: 2, Size: 10, Rate: 300} // faster than a lookup
 		l := testkit.Must(New(ctx, site.Addrs(), r.Net.Host(inproc.Tester)))
 		defer func() { _ = l.Stop() }()
 		testkit.NoErr(t, l.Follow("t"))
 		testkit.NoErr(t, l.Produce("t", kind, nil))
-		time.Sleep(time.Second)
+		time.Sleep(step)
 
-		for range 3 { // at last, each partition is back where a producer has used its sequence numbers
+		partitions := testkit.Must(adm.Metadata(ctx, "t")).Topics["t"].Partitions
+		for move := range 3 { // at last, each partition is back where a producer has used its sequence numbers
 			var moves kadm.AlterPartitionAssignmentsReq
-			for _, p := range testkit.Must(adm.Metadata(ctx, "t")).Topics["t"].Partitions {
-				at := slices.Index(p.Replicas, p.Leader) + 1
+			for _, p := range partitions {
+				at := (slices.Index(p.Replicas, p.Leader) + move + 1) % 3
 				moves.Assign("t", p.Partition, slices.Concat(p.Replicas[at:], p.Replicas[:at]))
 			}
 			testkit.NoErr(t, testkit.Must(adm.AlterPartitionAssignments(ctx, moves)).Error())
-			time.Sleep(time.Second)
+			time.Sleep(step)
 			testkit.Must(adm.ElectLeaders(ctx, kadm.ElectPreferredReplica, nil))
-			time.Sleep(2 * time.Second)
+			time.Sleep(3 * step)
 		}
 		moved := testkit.Must(l.Count())
-		time.Sleep(time.Second)
-		if later := testkit.Must(l.Count()).Since(moved); moved.Errors == 0 || later.Errors > 0 || later.Records < 54 {
-			t.Errorf("until the leaders had moved: %+v; in the next second: %+v", moved, later)
+		time.Sleep(step)
+		if later := testkit.Must(l.Count()).Since(moved); moved.Errors == 0 || later.Errors > 0 || later.Records < 108 {
+			t.Errorf("until the leaders had moved: %+v; afterwards: %+v", moved, later)
 		}
 
 		l.stopping.Store(true)
-		time.Sleep(time.Second)
+		time.Sleep(step)
 		all := testkit.Must(l.Count())
 		stored := all.Records / 2 * int64(len(newBatch(2, 10)))
 		testkit.Must(l.ReadOnce("t"))

@@ -16,12 +16,17 @@ func IsCached(f File, off, n int64) bool {
 	page := int64(os.Getpagesize())
 	from := off &^ (page - 1)
 	size := uintptr(off + n - from)
+	count := (int64(size) + page - 1) / page
+	var st unix.Cachestat_t // since Linux 6.5, and far quicker
+	if unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{Off: uint64(off), Len: uint64(n)}, &st, 0) == nil {
+		return int64(st.Cache) == count
+	}
 	at, err := unix.MmapPtr(int(f.Fd()), from, nil, size, unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {
 		return false
 	}
 	defer func() { _ = unix.MunmapPtr(at, size) }() // it cannot fail for a whole mapping
-	pages := make([]byte, (int64(size)+page-1)/page)
+	pages := make([]byte, count)
 	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(at), size, uintptr(unsafe.Pointer(&pages[0])))
 	return errno == 0 && !slices.ContainsFunc(pages, func(state byte) bool { return state&1 == 0 })
 }

@@ -72,14 +72,3 @@ func SendFile(to *net.TCPConn, f File, off int64, n int) (sent int, err error) {
 	})
 	return sent, errors.Join(err, failed)
 }
-
-// Cork makes a connection send only full packets until the returned function is called.
-func Cork(c *net.TCPConn) (uncork func()) {
-	set := func(on int) {
-		if raw, err := c.SyscallConn(); err == nil { // else the connection is closed, and the next write says so
-			_ = raw.Control(func(s uintptr) { _ = unix.SetsockoptInt(int(s), unix.IPPROTO_TCP, unix.TCP_CORK, on) })
-		}
-	}
-	set(1)
-	return func() { set(0) }
-}

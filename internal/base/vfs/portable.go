@@ -44,8 +44,5 @@ func Uncache(File, int64, int64) {}
 // SendFile sends nothing: the caller copies the bytes.
 func SendFile(*net.TCPConn, File, int64, int) (int, error) { return 0, errors.ErrUnsupported }
 
-// Cork does nothing.
-func Cork(*net.TCPConn) (uncork func()) { return func() {} }
-
 // WriteVec writes the pieces in order, from off on.
 func WriteVec(f File, bufs [][]byte, off int64) error { return writeJoined(f, bufs, off) }

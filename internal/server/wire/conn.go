@@ -319,9 +319,6 @@ func (c *Conn) write(g *gather) error {
 	if c.secured != nil {
 		return c.writeSecured(g)
 	}
-	if tcp, ok := c.nc.(*net.TCPConn); ok && g.hasFiles {
-		defer vfs.Cork(tcp)() // the few bytes between two extents get no packet of their own
-	}
 	return g.each(func(parts [][]byte, then Extent) error {
 		for parts = vfs.Skip(parts, 0); len(parts) > 0; {
 			n, err := p.turn(func() (int, error) { return g.send(c.nc, parts, writeMost) })

@@ -14,9 +14,8 @@ type gather struct {
 	cuts []cut  // in order
 	// cutBytes is the total size of the records in cuts.
 	cutBytes int
-	// files are the attachments of the current response that have no cut yet. hasFiles: a cut has an extent.
-	files    []attachment
-	hasFiles bool
+	// files are the attachments of the current response that have no cut yet.
+	files []attachment
 	// parts has all bytes of the write; vector and piece have those of one call. They are here to be used again.
 	parts, vector [][]byte
 	piece         net.Buffers
@@ -39,7 +38,7 @@ func (g *gather) reset(dst []byte) {
 	g.out = dst[:0]
 	g.cuts = g.cuts[:0]
 	g.cutBytes = 0
-	g.files, g.hasFiles = nil, false
+	g.files = nil
 	g.parts = g.parts[:0]
 }
 
@@ -86,7 +85,6 @@ func (g *gather) extent(e Extent, flexible bool) {
 	g.count(e.Len(), flexible)
 	g.cuts = append(g.cuts, cut{at: len(g.out), extent: e})
 	g.cutBytes += e.Len()
-	g.hasFiles = true
 }
 
 // fetch writes the body of a Fetch response as kmsg does, but does not copy the records.

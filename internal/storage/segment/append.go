@@ -5,7 +5,6 @@ import (
 	"math"
 	"sort"
 	"sync"
-	"time"
 
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/vfs"
@@ -279,15 +278,11 @@ func (l *Log) Flush() error {
 	st := &l.stage
 	defer l.Discard()
 	st.cut()
-	for k := range st.writes {
-		if err := l.write(k); err != nil {
-			return err
-		}
+	if err := l.writePieces(); err != nil {
+		return err
 	}
-	now := time.Now()
 	for k := range st.pieces {
 		p := &st.pieces[k]
-		p.noteWrite(now)
 		view := p.view.published
 		p.seg.pub.Store(&view)
 		switch old := *l.list.Load(); {
@@ -312,15 +307,34 @@ func (l *Log) Flush() error {
 	return nil
 }
 
+// writePieces writes the staged batches to their files.
+func (l *Log) writePieces() (err error) {
+	st := &l.stage
+	if len(st.pieces) > 0 {
+		// Only the first piece continues a file, so only that one can have readers.
+		p := &st.pieces[0]
+		if w := p.seg.w.Load(); w != nil && w.acquire() {
+			defer w.release()
+			if p.seg.checked.beforeWrite(w) {
+				defer func() { p.noteWrite(w, err == nil) }()
+			}
+		}
+	}
+	for k := 0; k < len(st.writes) && err == nil; k++ {
+		err = l.write(k)
+	}
+	return err
+}
+
 // noteWrite spares readers the check of the piece's batches, which were checked on their way into the Raft log. Blocks
 // that were in place may have bypassed the page cache, so their first reader checks them.
-func (p *piece) noteWrite(now time.Time) {
+func (p *piece) noteWrite(f vfs.File, done bool) {
 	old := p.seg.pub.Load()
 	from, to := boundary{old.size, old.next}, boundary{p.view.size, p.view.next}
-	if p.placed || p.gaps {
+	if !done || p.placed || p.gaps {
 		from = to
 	}
-	p.seg.checked.wrote(from, to, now)
+	p.seg.checked.afterWrite(f, from, to)
 }
 
 // Discard drops the staged batches.

@@ -129,7 +129,7 @@ func (e *Extent) confirm() error {
 	if err != nil {
 		return readError(s.path, e.from.pos, e.Len(), 0, err)
 	}
-	at := s.checked.end(e.from, st.ModTime(), began)
+	at, changes := s.checked.end(e.from, st.ModTime(), began)
 	records := min(at.offset, e.to.offset) - e.from.offset
 	if at.pos < e.to.pos {
 		e.readAhead()
@@ -139,7 +139,7 @@ func (e *Extent) confirm() error {
 			return err
 		}
 		if n == e.to.offset-at.offset {
-			s.checked.add(at, e.to, began)
+			s.checked.add(checkedRun{at, e.to, began}, changes)
 		}
 		records += n
 	}

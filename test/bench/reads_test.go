@@ -143,6 +143,7 @@ func sendfileSpeed(c *harness.Cluster, segments []string) speed {
 		for own := range slices.Chunk(segments, len(segments)/len(c.Nodes())) {
 			client := testkit.Must(net.Dial("tcp", listener.Addr().String()))
 			server := testkit.Must(listener.Accept())
+			testkit.NoErr(t, server.(*net.TCPConn).SetWriteBuffer(160<<10)) // as a node does
 			running.Go(func() {
 				if err := errors.Join(sendFiles(server, own), server.Close()); err != nil {
 					t.Error(err)

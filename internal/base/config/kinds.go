@@ -347,7 +347,7 @@ func storeURL(text string) error {
 	case u.Scheme == "s3":
 		return errors.New("want s3://bucket/prefix")
 	}
-	return errors.New("want file:// or s3://")
+	return errors.New("want file:///absolute/directory or s3://bucket/prefix")
 }
 
 // storeParameters refuses parameters that the object store does not know. They may be credentials.

@@ -53,7 +53,8 @@ var settings = []setting{
 		"which use at most 64 MiB. Further consumers name all their partitions in each request. 0 means no sessions.",
 		func(c *Config) intPtr { return ref(&c.Kafka.MaxFetchSessions) }),
 	sizeSetting("kafka.yield_bytes_per_second", "64MiB", 0, 1<<50, "While producers wait longer than usual, a node "+
-		"sends old records to consumers more slowly, but not below this rate. From 8GiB on, it never slows them.",
+		"sends old records to consumers more slowly, but not below this rate. With 0, it slows them most. From 8GiB "+
+		"on, it never slows them.",
 		func(c *Config) *Size { return &c.Kafka.YieldBytesPerSecond }),
 
 	protocolsSetting("kafka.security", "plaintext", "What `kafka.listen` accepts: `plaintext`, `ssl`, "+

@@ -31,7 +31,7 @@ func IsCached(f File, off, n int64) bool {
 	return errno == 0 && !slices.ContainsFunc(pages, func(state byte) bool { return state&1 == 0 })
 }
 
-// CheckIsCached returns an error if IsCached never returns true, because a filter of system calls forbids its call.
+// CheckIsCached returns an error if a filter of system calls forbids the one that IsCached needs on all kernels.
 func CheckIsCached() error {
 	if _, _, errno := unix.Syscall(unix.SYS_MINCORE, 0, 0, 0); errno != 0 && errno != unix.EFAULT {
 		return os.NewSyscallError("mincore", errno)

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -104,8 +103,9 @@ func tryConfig(ctx context.Context, cfg *config.Config, lookup func(context.Cont
 		errs = append(errs, fmt.Errorf("node.data_dir: %w", err))
 	}
 	if dir := cfg.Raftlog.Dir; dir != "" {
-		_, err := os.Stat(dir) // a node does not make it
-		if err = cmp.Or(err, tryDirectory(dir)); err != nil {
+		if _, err := os.Stat(dir); err != nil {
+			errs = append(errs, fmt.Errorf("raftlog.dir: %w; mount its disk, and make the directory", err))
+		} else if err := tryDirectory(dir); err != nil {
 			errs = append(errs, fmt.Errorf("raftlog.dir: %w", err))
 		}
 	}

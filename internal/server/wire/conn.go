@@ -91,6 +91,9 @@ type pending struct {
 func newConn(s *Server, nc net.Conn, l *Listener) *Conn {
 	c := &Conn{srv: s, listener: l, nc: nc, remote: nc.RemoteAddr().String(), br: bufio.NewReaderSize(nc, 4<<10)}
 	c.client.Store(&acl.Client{Listener: l.Name, Addr: addrOf(nc.RemoteAddr()), Local: isLocal(nc)})
+	if tcp, ok := nc.(*net.TCPConn); ok && addrOf(nc.RemoteAddr()).IsLoopback() {
+		_ = tcp.SetWriteBuffer(loopbackBuffer) // without it, the connection is only slower
+	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.readable, c.writable = sync.NewCond(&c.mu), sync.NewCond(&c.mu)
 	return c

@@ -37,6 +37,9 @@ const (
 	// writeMost is how many bytes one call sends. writeTurn is how often the progress of a slow client is checked.
 	writeMost = 256 << 10
 	writeTurn = time.Second
+	// loopbackBuffer is the send buffer for a client on the same machine. The kernel's own choice grows to megabytes,
+	// to fill a network. Without a network, so many bytes on their way only cost processor time and delay producers.
+	loopbackBuffer = 160 << 10
 	// minCut is the least size of records that are sent without a copy.
 	minCut = 4 << 10
 	// minBuffer is the first size of a buffer for encoded responses.

@@ -155,7 +155,11 @@ func TestBytesAreCheckedOnce(t *testing.T) {
 			t.Errorf("%s: %d batches are checked, want %d", what, got, checks)
 		}
 	}
-	want("just written", 0, 100, 0)
+	want("written without a reader", 0, 100, 100)
+	for range 10 {
+		mustAppend(t, l.Log, build(t, 10, 1000, 1), 1)
+	}
+	want("just written, and checked before", 90, 20, 0)
 	l.reopen()
 	want("the first read", 10, 20, 20)
 	want("the second read", 10, 20, 0)
@@ -171,8 +175,13 @@ func TestBytesAreCheckedOnce(t *testing.T) {
 func TestExtentFindsDamage(t *testing.T) {
 	long := time.Now().Add(-time.Hour) // a disk does not change the time of a file
 	for name, damage := range map[string]func(l *fileLog, at int64){
-		"before a start":      func(l *fileLog, at int64) { l.reopen(); l.flip(at, long) },
-		"by another program":  func(l *fileLog, at int64) { l.flip(at, time.Now()) },
+		"before a start":     func(l *fileLog, at int64) { l.reopen(); l.flip(at, long) },
+		"by another program": func(l *fileLog, at int64) { l.flip(at, time.Now()) },
+		"between two appends": func(l *fileLog, at int64) {
+			mustAppend(l.t, l.Log, build(l.t, 1, 1, 1), 1)
+			l.flip(at, time.Now())
+			mustAppend(l.t, l.Log, build(l.t, 1, 1, 1), 1)
+		},
 		"on the disk":         func(l *fileLog, at int64) { l.flip(at, long); l.evict() },
 		"in memory, long ago": func(l *fileLog, at int64) { l.flip(at, long); l.checkedAt(long) },
 		"and read ahead": func(l *fileLog, at int64) {
@@ -203,13 +212,28 @@ func TestExtentFindsDamage(t *testing.T) {
 		testkit.WantErr(t, err, ErrCorrupt)
 	})
 	t.Run("in blocks that the Raft log has written", func(t *testing.T) {
-		l := newFileLog(t, 1)
+		l := newFileLog(t, 10)
+		l.checks(0, 10)
 		b := build(t, 10, 10_000, 1)
 		placed := BlocksOf(l.active().path, l.Size(), int64(len(b))) // and they are missing
 		testkit.Must(l.StagePlaced(b, 1, 0, placed))
 		testkit.NoErr(t, l.Flush())
 		testkit.Must(os.ReadFile(l.active().path))
 		_, err := l.inFile(0, 1<<20)
+		testkit.WantErr(t, err, ErrCorrupt)
+	})
+	t.Run("during the check", func(t *testing.T) {
+		l := newFileLog(t, 50)
+		q := Query{MaxBytes: 200_000, Limit: 500, InFile: true, Check: func(b record.Batch) error {
+			if b.BaseOffset() == 10 {
+				l.flip(500, time.Now())
+				l.checks(30, 10) // another reader notices the change
+			}
+			return nil
+		}}
+		b := testkit.Must(l.Read(q))
+		b.Release()
+		_, err := l.inFile(0, 200_000)
 		testkit.WantErr(t, err, ErrCorrupt)
 	})
 	t.Run("in a field without a CRC", func(t *testing.T) {
@@ -226,6 +250,7 @@ func TestExtentFindsDamage(t *testing.T) {
 // Compaction and mirrors leave batches with fewer records than offsets, or with none.
 func TestExtentWithGaps(t *testing.T) {
 	l := newFileLog(t, 10)
+	l.checks(0, 10)
 	mustAppend(t, l.Log, spread(t, 5, 20), 1)
 	for range 2 {
 		b := testkit.Must(l.inFile(0, 1<<20))

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -29,6 +30,15 @@ func (e testExtent) Len() int                       { return e.n }
 func (e testExtent) Records() int64                 { return 1 }
 func (e testExtent) File() (vfs.File, int64, error) { return e.f, int64(e.pos), e.err }
 func (e testExtent) Release()                       { e.released <- struct{}{} }
+
+func (e testExtent) awaitRelease(t *testing.T) {
+	t.Helper()
+	select {
+	case <-e.released:
+	case <-time.After(20 * time.Second):
+		t.Fatal("an extent is not released")
+	}
+}
 
 // wholeFile returns an extent with n random bytes.
 func wholeFile(t *testing.T, n int) (testExtent, []byte) {
@@ -112,7 +122,7 @@ func TestResponsesWithFiles(t *testing.T) {
 				t.Errorf("version %d: response %d with %d bytes differs", v, id, len(got))
 			}
 			for range 4 {
-				<-file.released
+				file.awaitRelease(t)
 			}
 		}
 	})
@@ -130,7 +140,7 @@ func TestFailedFileEndsTheConnection(t *testing.T) {
 			t.Errorf("the client got %d bytes", len(got))
 		}
 		r.awaitLog("cannot be read: a wrong checksum")
-		<-file.released
+		file.awaitRelease(t)
 	})
 }
 
@@ -147,7 +157,7 @@ func TestFilesOfAClosedConnectionAreReleased(t *testing.T) {
 		}
 		testkit.NoErr(t, c.Close())
 		for range 3 {
-			<-file.released
+			file.awaitRelease(t)
 		}
 	})
 	t.Run("answered afterwards", func(t *testing.T) {
@@ -156,6 +166,6 @@ func TestFilesOfAClosedConnectionAreReleased(t *testing.T) {
 			attaching(file, func(context.Context) { req.Conn.Close() })(ctx, req, reply)
 		})
 		r.dial().send(1, &kmsg.FetchRequest{Version: 11})
-		<-file.released
+		file.awaitRelease(t)
 	})
 }

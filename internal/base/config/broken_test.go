@@ -322,7 +322,10 @@ func TestBroken(t *testing.T) {
 			msg: "raftlog.dir (chronik.toml:2) is /d and node.data_dir (chronik.toml:4) is /d/data: " +
 				"one contains the other",
 		},
-		{toml: "[object_store]\nurl = 'gs://bucket'\n", msg: "chronik.toml:2: object_store.url: want file:///"},
+		{
+			toml: "[object_store]\nurl = 'gs://bucket'\n",
+			msg:  "chronik.toml:2: object_store.url: want file:///absolute/directory or s3://bucket/prefix",
+		},
 		{
 			toml: "[object_store]\nurl = 'file://relative/dir'\n",
 			msg:  "chronik.toml:2: object_store.url: want file:///absolute/directory",

@@ -46,7 +46,8 @@ func TestDefaults(t *testing.T) {
 		Node: Node{ID: 1, DataDir: "data", ScrubInterval: 7 * 24 * time.Hour},
 		Kafka: Kafka{
 			Listen: "127.0.0.1:9092", Advertised: "127.0.0.1:9092", MaxFetchSessions: 1000,
-			Security: "plaintext", ClientCert: "none", Mechanisms: []string{"SCRAM-SHA-256", "SCRAM-SHA-512"},
+			YieldBytesPerSecond: 64 << 20,
+			Security:            "plaintext", ClientCert: "none", Mechanisms: []string{"SCRAM-SHA-256", "SCRAM-SHA-512"},
 		},
 		Raft: Raft{
 			Listen:            "127.0.0.1:9192",

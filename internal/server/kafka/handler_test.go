@@ -169,6 +169,7 @@ func TestMetricsCountRequestsAndErrors(t *testing.T) {
 				t.Errorf("%d histograms with %d requests", len(m), count)
 			}
 		case "chronik_kafka_fetch_referrals_total", "chronik_kafka_follower_fetch_bytes_total":
+		case "chronik_kafka_backlog_delay_seconds_total":
 		default:
 			t.Errorf("metric %s", f.GetName())
 		}

@@ -24,10 +24,8 @@ func TestLoadFollowsLeadersAndCountsEachByteOnce(t *testing.T) {
 		site := r.Cluster("site", 3, map[string]string{"cluster.balance_leaders": "false"})
 		adm := kadm.NewClient(site.Client())
 		testkit.Must(adm.CreateTopic(ctx, 3, 3, nil, "t"))
-		kind := Producers{
-			Connections: 3, InFlight: 5, Batches: 1, Records: 2, Size: 10,
-			Rate: 300,
-		} // faster than a lookup
+		// The rate is faster than a lookup.
+		kind := Producers{Connections: 3, InFlight: 5, Batches: 1, Records: 2, Size: 10, Rate: 300}
 		l := testkit.Must(New(ctx, site.Addrs(), r.Net.Host(inproc.Tester)))
 		defer func() { _ = l.Stop() }()
 		testkit.NoErr(t, l.Follow("t"))

@@ -45,6 +45,7 @@ func placedStory(t *testing.T, tune func(*disk)) *walk {
 		{"the first batches", func() { f.awaitPlaces(); f.place(2) }},
 		{"a duplicate", f.duplicate},
 		{"a roll before the first checkpoint", func() { f.awaitPlaces(); f.roll() }},
+		{"a run", f.run},
 		{"a checkpoint", func() { f.checkpoint(); f.place(2) }},
 		{"dropped segments", f.drop},
 		{"a roll after a checkpoint", f.roll},
@@ -109,6 +110,27 @@ func (f *placing) duplicate() {
 	if c.metric(0, "chronik_raftlog_misplaced_bytes_total") == 0 {
 		c.t.Error("the raftlog has not written the entries behind a duplicate whole")
 	}
+}
+
+// run sends three batches while the data loop syncs the blocks of the first. So the other two share a write, with the
+// block between them (rule O15).
+func (f *placing) run() {
+	c, w := f.c, f.writer
+	c.t.Helper()
+	sent := make(chan struct{})
+	wait := func(_ string, places []string) error {
+		if isDataLoop(places) {
+			<-sent
+		}
+		return nil
+	}
+	c.disks[0].fail.Store(&wait)
+	defer c.disks[0].fail.Store(nil)
+	w.pipeline(sync.OnceFunc(func() { close(sent) }), w.next(0), w.next(0), w.next(0))
+}
+
+func isDataLoop(places []string) bool {
+	return slices.ContainsFunc(places, func(p string) bool { return strings.HasPrefix(p, "raft/raftlog/filewrite") })
 }
 
 // roll fills the segments, and places blocks in the next ones.
@@ -228,11 +250,8 @@ func TestLongFailedSyncOfBlocks(t *testing.T) {
 func (d *disk) failBlocks(r api.Replica) *atomic.Bool {
 	var failed atomic.Bool
 	fail := func(name string, places []string) error {
-		inLoop := slices.ContainsFunc(places, func(p string) bool {
-			return strings.HasPrefix(p, "raft/raftlog/filewrite")
-		})
 		own := strings.Contains(name, fmt.Sprintf(".%d/", r.ReplicaID)) && strings.HasSuffix(name, ".seg")
-		if inLoop && own && failed.CompareAndSwap(false, true) {
+		if isDataLoop(places) && own && failed.CompareAndSwap(false, true) {
 			return syscall.EIO
 		}
 		return nil

@@ -2,8 +2,11 @@ package crash
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"strings"
 	"sync"
 	"time"
@@ -14,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"chronik/internal/base/config"
+	"chronik/internal/base/testkit"
 	"chronik/internal/storage/record"
 	"chronik/test/harness"
 )
@@ -79,6 +83,46 @@ func (w *largeWriter) next(p int32) largeBatch {
 	return w.last[p]
 }
 
+func (b largeBatch) request() *kmsg.ProduceRequest {
+	req := kmsg.NewPtrProduceRequest()
+	req.Topics = []kmsg.ProduceRequestTopic{{
+		Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: b.partition, Records: b.bytes}},
+	}}
+	return req
+}
+
+// pipeline sends batches over one connection to the first node. It calls sent when the node has had time to read them,
+// and then waits for their acknowledgements.
+func (w *largeWriter) pipeline(sent func(), batches ...largeBatch) {
+	t := w.c.t
+	t.Helper()
+	defer sent()
+	conn, err := net.Dial("tcp", w.c.config(0).Kafka.Listen)
+	must(t, err)
+	defer conn.Close()
+	must(t, conn.SetDeadline(time.Now().Add(settle)))
+	const version = 8
+	for _, b := range batches {
+		req := b.request()
+		req.Version, req.Acks, req.TimeoutMillis = version, -1, int32(settle.Milliseconds())
+		_, err := conn.Write(new(kmsg.RequestFormatter).AppendRequest(nil, req, 0))
+		must(t, err)
+	}
+	time.Sleep(100 * time.Millisecond)
+	sent()
+	for _, b := range batches {
+		var head [8]byte // the size and the correlation id
+		testkit.Must(io.ReadFull(conn, head[:]))
+		body, resp := make([]byte, binary.BigEndian.Uint32(head[:])-4), kmsg.ProduceResponse{Version: version}
+		testkit.Must(io.ReadFull(conn, body))
+		must(t, resp.ReadFrom(body))
+		if got := resp.Topics[0].Partitions[0]; got.ErrorCode != 0 || got.BaseOffset != b.offset {
+			t.Fatalf("%.20s got offset %d and error %d", b.value, got.BaseOffset, got.ErrorCode)
+		}
+		w.ledger.ack(b.acked)
+	}
+}
+
 // send sends a batch to the nodes in turn until its leader answers, and checks its offset.
 func (w *largeWriter) send(b largeBatch) error {
 	cl := w.c.client(kgo.MaxVersions(kversion.V2_8_0())) // its topics have names
@@ -88,11 +132,7 @@ func (w *largeWriter) send(b largeBatch) error {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for i := 0; ; i++ {
-		req := kmsg.NewPtrProduceRequest()
-		req.Topics = []kmsg.ProduceRequestTopic{{
-			Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: b.partition, Records: b.bytes}},
-		}}
-		resp, err := req.RequestWith(ctx, cl.SeedBrokers()[i%len(w.c.disks)])
+		resp, err := b.request().RequestWith(ctx, cl.SeedBrokers()[i%len(w.c.disks)])
 		if err != nil {
 			return err
 		}

@@ -39,28 +39,39 @@ func OpenBlockFile(fs FS, name string, cached bool) (*BlockFile, error) {
 	return b, nil
 }
 
-// WriteBlocks writes b at off. Both are multiples of BlockBytes. The bytes are durable after SyncData.
-func (f *BlockFile) WriteBlocks(b []byte, off int64) error {
-	if f.direct != nil && len(b) >= leastDirect {
-		if err := f.writeDirect(b, off); !errors.Is(err, ErrNotDirect) {
+// WriteBlocks writes parts one after the other, from off on. Their total size and off are multiples of BlockBytes. It
+// may change the list. The bytes are durable after SyncData.
+func (f *BlockFile) WriteBlocks(parts [][]byte, off int64) error {
+	size := 0
+	for _, p := range parts {
+		size += len(p)
+	}
+	if f.direct != nil && size >= leastDirect {
+		if err := f.writeDirect(parts, off); !errors.Is(err, ErrNotDirect) {
 			return err
 		}
 	}
-	_, err := f.WriteAt(b, off)
-	return err
+	return WriteVec(f.File, parts, off)
 }
 
-func (f *BlockFile) writeDirect(b []byte, off int64) error {
+func (f *BlockFile) writeDirect(parts [][]byte, off int64) error {
 	buf := directBuffers.Get().(*[directStep]byte)
 	defer directBuffers.Put(buf)
-	for len(b) > 0 {
-		n := copy(buf[:], b)
-		if _, err := f.direct.WriteAt(buf[:n], off); err != nil {
-			return err
+	n := 0
+	for _, p := range parts {
+		for len(p) > 0 {
+			if n == len(buf) {
+				if _, err := f.direct.WriteAt(buf[:], off); err != nil {
+					return err
+				}
+				n, off = 0, off+directStep
+			}
+			copied := copy(buf[n:], p)
+			n, p = n+copied, p[copied:]
 		}
-		b, off = b[n:], off+int64(n)
 	}
-	return nil
+	_, err := f.direct.WriteAt(buf[:n], off)
+	return err
 }
 
 // Close closes the file.

@@ -29,7 +29,8 @@ func TestBlockFile(t *testing.T) {
 		at := 0
 		for _, size := range []int{BlockBytes, leastDirect, 2*directStep + BlockBytes} {
 			blocks := at + BlockBytes
-			if err := f.WriteBlocks(want[blocks:blocks+size], int64(blocks)); err != nil {
+			parts := [][]byte{want[blocks : blocks+16], nil, want[blocks+16 : blocks+size-1], want[blocks+size-1:][:1]}
+			if err := f.WriteBlocks(parts, int64(blocks)); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := other.WriteAt(want[at:blocks], int64(at)); err != nil {

@@ -21,19 +21,49 @@ type dataLoop struct {
 	// held counts the ops of each replica that wait here or are in the current round. While there are any, the
 	// replica's later ops come here, too (rule O9).
 	held map[ident.ReplicaID]int
+	// queued has, for each replica, the bytes with places that wait for the sync loop and have not passed this one.
+	queued map[ident.ReplicaID]int64
 	// ended: the log is closing, and the sync loop has got all ops.
 	ended bool
 }
 
 // takes queues o if it must pass this loop. Log.mu is held.
 func (d *dataLoop) takes(o *op) bool {
-	placed := o.kind == opAppend && len(o.app.Places) > 0 && d.l.opts.WriteOnce
-	if !placed && d.held[o.replica] == 0 {
+	if d.held[o.replica] == 0 && !d.begins(o) {
 		return false
 	}
+	d.hold(o)
+	d.cond.Signal()
+	return true
+}
+
+func (d *dataLoop) hold(o *op) {
 	d.held[o.replica]++
 	d.waiting = append(d.waiting, *o)
-	d.cond.Signal()
+}
+
+// begins reports whether a replica has enough bytes for a run with o. Those count, too, that still wait for the sync
+// loop, and it takes them back from there. So small batches are written once only if the disk makes them wait.
+func (d *dataLoop) begins(o *op) bool {
+	l, id, bytes := d.l, o.replica, o.placedBytes()
+	if bytes == 0 || !l.opts.WriteOnce {
+		return false
+	}
+	queued := d.queued[id]
+	if queued+bytes < l.opts.LeastRun {
+		d.queued[id] += bytes
+		return false
+	}
+	if queued > 0 {
+		delete(d.queued, id)
+		l.waiting = slices.DeleteFunc(l.waiting, func(earlier op) bool {
+			back := earlier.replica == id && !earlier.passed
+			if back {
+				d.hold(&earlier)
+			}
+			return back
+		})
+	}
 	return true
 }
 
@@ -87,7 +117,10 @@ func (d *dataLoop) choose(ops []op) (writes []*fileWrite, others []op) {
 			of[o.replica] = w
 			writes = append(writes, w)
 		}
-		w.add(o)
+		w.ops = append(w.ops, o)
+	}
+	for _, w := range writes {
+		w.findRuns()
 	}
 	slices.SortStableFunc(writes, func(a, b *fileWrite) int { return cmp.Compare(b.bytes, a.bytes) })
 	n := 0
@@ -109,6 +142,7 @@ func (d *dataLoop) handOn(ops []op) {
 	defer l.mu.Unlock()
 	for i := range ops {
 		id := ops[i].replica
+		ops[i].passed = true
 		d.held[id]--
 		if d.held[id] == 0 {
 			delete(d.held, id)

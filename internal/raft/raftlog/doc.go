@@ -80,6 +80,13 @@
 //  4. A checkpoint syncs these, and the log is trimmed.
 //  5. Files are deleted to which neither the checkpoint nor the log refers.
 //
+// Entries that wait together and follow each other in their file are a run. It gets one write, which includes the blocks
+// that two of them share. For these, the caller also forecasts the offset and the epoch in the header (Ends). Apply then
+// writes only the two ends of the whole run. A run that is smaller than Options.LeastRun goes into the log whole.
+//
+//	segment   | apply | blocks | shared | blocks | shared | blocks | apply |
+//	                  |           one write of the data loop       |
+//
 // Until step 2 an entry can still go into the log whole: if the round is full, its place is taken, the disk is full, or
 // the file fails. After a crash before step 2, the blocks are remains behind the end of the segment.
 //
@@ -95,8 +102,8 @@
 //     or no longer has it. Otherwise a follower or a restart reads other bytes, and a healthy replica is quarantined.
 //   - O3: A place lies behind all blocks to which the log or an append in flight refers. The forecast may be too high,
 //     never too low. Otherwise blocks overwrite those of a truncated entry, or a marker that apply has written.
-//   - O4: A block has one writer: the data loop for the whole blocks of one batch, apply for all others. Otherwise an
-//     old copy of a block overwrites the end of the batch before.
+//   - O4: A block has one writer at a time. The data loop writes only blocks that lie within one run, and apply writes
+//     there only after it. Otherwise an old copy of a block overwrites the end of the batch before.
 //   - O5: The data loop opens each file itself, keeps it open until the sync has returned, and creates none. Linux
 //     reports a failed write-back once to each open file, so a shared handle could lose the error to a checkpoint.
 //   - O6: The name of a file and all directories above it are durable before a frame refers to it. A new replica has no
@@ -115,6 +122,9 @@
 //     it receives a snapshot, or while its node has another replica of the group: the two may share a linked file.
 //   - O14: While the disk is short of space, no follower and no pin holds entries that keep a dropped file. Otherwise
 //     the disk stays full.
+//   - O15: The log never refers to a shared block. Apply leaves out an end only if the index says that it is durable,
+//     and a header only if its forecast was right. After a restart it writes all ends. Otherwise a segment keeps a
+//     wrong offset, or a batch loses its end when the next one is truncated.
 //
 // # Not here
 //

@@ -27,8 +27,9 @@ type fileWrite struct {
 	opts *Options
 	r    *replica // nil: the log does not know it
 	ops  []op
-	// bytes is the size of the entries that have places.
-	bytes int64
+	// wanted are the places in runs that are large enough, in the order of the ops. bytes is the size of their entries.
+	wanted []wanted
+	bytes  int64
 	// cached: the blocks go through the page cache.
 	cached bool
 
@@ -41,15 +42,43 @@ type fileWrite struct {
 	syncErr error
 }
 
-func (w *fileWrite) add(o op) {
-	w.ops = append(w.ops, o)
-	if o.kind != opAppend || w.r == nil || w.r.placing.failed {
+// wanted is a place with its entry and its op.
+type wanted struct {
+	Place
+	entry *Entry
+	op    *op
+}
+
+func (p *wanted) isFollowedBy(next *Place) bool { return p.Place.isFollowedBy(next, len(p.entry.Data)) }
+
+// findRuns chooses the places that are worth a write.
+func (w *fileWrite) findRuns() {
+	if w.r == nil || w.r.placing.failed {
 		return
 	}
-	for i := range o.app.Places {
-		w.bytes += int64(len(o.app.entry(o.app.Places[i].Index).Data))
+	var run []wanted
+	var bytes int64
+	end := func() {
+		if bytes >= w.opts.LeastRun {
+			w.wanted, w.bytes = append(w.wanted, run...), w.bytes+bytes
+		}
+		run, bytes = run[:0], 0
 	}
-	w.cached = w.cached || o.app.Own
+	for i := range w.ops {
+		o := &w.ops[i]
+		if o.kind != opAppend {
+			continue
+		}
+		w.cached = w.cached || o.app.Own
+		for _, p := range o.app.Places {
+			if len(run) > 0 && !run[len(run)-1].isFollowedBy(&p) {
+				end()
+			}
+			e := o.app.entry(p.Index)
+			run, bytes = append(run, wanted{p, e, o}), bytes+int64(len(e.Data))
+		}
+	}
+	end()
 }
 
 // write writes the blocks of all places that may be used. After an error the log gets all entries whole, and the bytes
@@ -60,8 +89,8 @@ func (w *fileWrite) write() {
 	}
 	var err error
 	w.file, err = vfs.OpenBlockFile(w.opts.FS, w.last.File, w.cached) // rule O5
-	for i := 0; i < len(w.ops) && err == nil; i++ {
-		err = w.writeBlocks(&w.ops[i])
+	if err == nil {
+		err = w.writeBlocks()
 	}
 	if err != nil {
 		w.opts.Logger.Debug("the raftlog gets large entries whole", "file", w.last.File, "err", err)
@@ -69,30 +98,33 @@ func (w *fileWrite) write() {
 	}
 }
 
-// accept gives the ops a reference for each place that lies behind all bytes to which the log refers or will refer
-// (rule O3). It reports whether there are any.
-func (w *fileWrite) accept() (some bool) {
-	for i := range w.ops {
-		o := &w.ops[i]
-		if o.kind != opAppend {
+// accept keeps the places that lie behind all bytes to which the log refers or will refer (rule O3), and gives their ops
+// the references. It reports whether there are any.
+func (w *fileWrite) accept() bool {
+	if !w.begin(w.wanted[0].File) {
+		return false
+	}
+	kept := w.wanted[:0]
+	for _, p := range w.wanted {
+		if p.File != w.last.File || p.At < w.last.end() {
 			continue
 		}
-		for _, p := range o.app.Places {
-			if w.name == "" && !w.begin(p.File) {
-				return false
-			}
-			if p.File != w.last.File || p.At < w.last.end() {
-				continue
-			}
-			e := o.app.entry(p.Index)
-			ref := reference{Place: p, summed: e.Summed, sum: e.Sum}
-			ref.File = w.name
-			invariant.Check(ref.isValid(int64(len(e.Data))), "raftlog: replica %d: place %+v of an entry of %d bytes",
-				w.r.id, p, len(e.Data))
-			o.refs, w.last, some = append(o.refs, ref), p, true
+		if n := len(kept); n > 0 && kept[n-1].isFollowedBy(&p.Place) {
+			kept[n-1].Ends.Tail, p.Ends.Head = true, true
 		}
+		kept, w.last = append(kept, p), p.Place
 	}
-	return some
+	w.wanted = kept
+	for _, p := range kept {
+		ref := reference{Place: p.Place, summed: p.entry.Summed, sum: p.entry.Sum}
+		ref.File = w.name
+		if !ref.isValid(int64(len(p.entry.Data))) {
+			invariant.Check(false, "raftlog: replica %d: place %+v of an entry of %d bytes", w.r.id, p.Place,
+				len(p.entry.Data))
+		}
+		p.op.refs = append(p.op.refs, ref)
+	}
+	return len(kept) > 0
 }
 
 // begin chooses the file of this round, and finds the last place in it. It returns false if the file gets no blocks.
@@ -114,22 +146,39 @@ func (w *fileWrite) begin(file string) bool {
 	return r.damage == nil && w.last.File == file
 }
 
-// writeBlocks checks each entry of an op right before it writes its blocks, so the bytes are in the processor's cache.
-// If a checksum is wrong, the sync loop finds that, too, and quarantines the replica.
-func (w *fileWrite) writeBlocks(o *op) error {
-	if len(o.refs) == 0 {
-		return nil
-	}
-	for e, ref := range (&frame{entries: o.app.Entries, refs: o.refs}).each {
-		err := e.checkSum()
-		if err == nil && ref != nil {
-			err = w.file.WriteBlocks(e.Data[ref.From:ref.From+ref.Size], ref.At)
-		}
-		if err != nil {
+// writeStep is the size from which a part of a run is written. So many bytes stay in the processor's cache.
+const writeStep = 512 << 10
+
+// writeBlocks checks each entry shortly before it writes its blocks. If a checksum is wrong, the sync loop finds that,
+// too, and quarantines the replica.
+func (w *fileWrite) writeBlocks() error {
+	var parts [][]byte
+	var at int64 // of parts
+	for i := range w.wanted {
+		p := &w.wanted[i]
+		if err := p.entry.checkSum(); err != nil {
 			return err
 		}
+		data, from, to := p.entry.Data, p.From, p.From+p.Size
+		if !p.Ends.Head {
+			at = p.At
+		} else {
+			before := &w.wanted[i-1]
+			parts = append(parts, before.entry.Data[before.From+before.Size:], p.Ends.Stamp[:])
+			from = p.Ends.Begin + uint32(len(p.Ends.Stamp))
+		}
+		parts = append(parts, data[from:to])
+		if !p.Ends.Tail || p.end()-at >= writeStep {
+			if err := w.file.WriteBlocks(parts, at); err != nil {
+				return err
+			}
+			parts, at = parts[:0], p.end()
+		}
 	}
-	o.checked = true
+	for i := range w.ops {
+		o := &w.ops[i]
+		o.checked = o.kind == opAppend && len(o.refs) == len(o.app.Entries)
+	}
 	return nil
 }
 

@@ -76,11 +76,23 @@ type op struct {
 	from    ident.Index // of opWhole
 	done    func(error)
 
+	// passed: it has passed the data loop.
+	passed bool
 	// The data loop sets these for an append. checked: its entries have their checksums. refs refer to durable blocks,
 	// and count in the flight of placer.
 	checked bool
 	refs    []reference
 	placer  *replica
+}
+
+// placedBytes returns the size of the entries that have places.
+func (o *op) placedBytes() (n int64) {
+	if o.kind == opAppend {
+		for i := range o.app.Places {
+			n += int64(len(o.app.entry(o.app.Places[i].Index).Data))
+		}
+	}
+	return n
 }
 
 func (o *op) finish(err error) {

@@ -93,6 +93,9 @@ type Options struct {
 	UseReserve func(path string) bool
 	// WriteOnce lets the log use Append.Places. Without it, all new entries are stored whole, in files of version 1.
 	WriteOnce bool
+	// LeastRun is the size of the smallest run whose places the log uses. A run is an entry, or several that wait
+	// together and follow each other in their file.
+	LeastRun int64
 	// Convert makes Open rewrite the log until it has only files of version 1, unless WriteOnce is set.
 	Convert bool
 	// Crowded, if set, reports whether only the log's reserve is left on the disk. Then no entry gets its place.

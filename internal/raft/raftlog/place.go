@@ -24,9 +24,30 @@ type Place struct {
 	File       string
 	At         int64
 	From, Size uint32
+	Ends       Ends
 }
 
+// Ends describes the bytes of an entry around its blocks. If two entries follow each other in the file, the log also
+// writes the blocks that they share. Frames have these bytes, too, and do not store the Ends (rule O15).
+type Ends struct {
+	// Begin: all of Data[Begin:] belongs into the file, with Stamp in place of its first bytes. Without a Stamp, the
+	// entry shares no write with its neighbours.
+	Begin uint32
+	Stamp Stamp
+	// The log sets these. Head: the bytes before the blocks are durable in the file. Tail: so are those after them.
+	Head, Tail bool
+}
+
+// Stamp is the start of a record batch, with its offset and its leader epoch.
+type Stamp = [16]byte
+
 func (p *Place) end() int64 { return p.At + int64(p.Size) }
+
+// isFollowedBy reports whether the bytes of next begin in the file where those of p end. size is that of p's entry.
+func (p *Place) isFollowedBy(next *Place, size int) bool {
+	return p.Ends.Stamp != Stamp{} && next.Ends.Stamp != Stamp{} && p.File == next.File &&
+		p.At+int64(size)-int64(p.From) == next.At-int64(next.From-next.Ends.Begin)
+}
 
 // reference is a place as a frame stores it, instead of the blocks. Its File is relative to Options.Root, so that
 // the data directory and the log can be moved. summed and sum are those of the entry.
@@ -151,9 +172,13 @@ func (ps places) from(i ident.Index) int {
 // replace makes refs the places of the entries lo <= index <= hi.
 func (ps places) replace(lo, hi ident.Index, refs []reference, root string) places {
 	fresh := make([]Place, len(refs))
+	var name, path string
 	for i := range refs {
+		if refs[i].File != name {
+			name, path = refs[i].File, filepath.Join(root, refs[i].File)
+		}
 		fresh[i] = refs[i].Place
-		fresh[i].File = filepath.Join(root, refs[i].File)
+		fresh[i].File = path
 	}
 	return slices.Replace(ps, ps.from(lo), ps.from(hi+1), fresh...)
 }

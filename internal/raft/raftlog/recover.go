@@ -25,7 +25,7 @@ func Open(opts Options) (*Log, error) {
 		replicas: make(map[ident.ReplicaID]*replica),
 	}
 	l.cond.L, l.data.cond.L = &l.mu, &l.mu
-	l.data.l, l.data.held = l, make(map[ident.ReplicaID]int)
+	l.data.l, l.data.held, l.data.queued = l, map[ident.ReplicaID]int{}, map[ident.ReplicaID]int64{}
 	l.w.cache.limit = opts.CacheBytes
 	l.w.foot.reset()
 	numbers, err := l.list()

@@ -73,6 +73,7 @@ func (l *Log) collect(ops []op, trims []*replica) ([]op, []*replica, bool) {
 		l.cond.Wait()
 	}
 	l.wake = false
+	clear(l.data.queued)
 	ops, l.waiting = l.waiting, ops[:0]
 	trims, l.trims = l.trims, trims[:0]
 	return ops, trims, !l.data.ended

@@ -79,7 +79,8 @@ func (s *session) openLog(maxBytes int64) (*raftlog.Log, error) {
 		FS: s.b.fs, Dir: s.dataDir.LogDir(), Root: s.cfg.Node.DataDir,
 		DirectoryID: s.dataDir.ID(), Create: s.dataDir.Blank(),
 		MaxBytes: maxBytes, FileBytes: int64(s.cfg.Raftlog.FileBytes), UseReserve: s.disk.MoveBallast, Logger: s.log,
-		WriteOnce: s.cfg.Raftlog.WriteOnceBytes > 0, Convert: true, Crowded: s.disk.Tight,
+		WriteOnce: s.cfg.Raftlog.WriteOnceBytes > 0, LeastRun: int64(s.cfg.Raftlog.WriteOnceBytes), Convert: true,
+		Crowded: s.disk.Tight,
 	}
 	l, err := raftlog.Open(opts)
 	if errors.Is(err, raftlog.ErrMissing) || errors.Is(err, raftlog.ErrForeign) {

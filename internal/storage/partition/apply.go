@@ -103,7 +103,7 @@ func (s *StateMachine) applyEntry(e *raftgroup.Entry, place *raftlog.Place, o *o
 		if err != nil {
 			return err
 		}
-		b.placed = blocksOf(place, e.Data, b.bytes)
+		b.placed = placedOf(place, e.Data, b.bytes)
 		return s.applyBatch(b, epochOf(e.Term), o)
 	case KindMarkers:
 		// also if the disk is crowded: without markers, no partition's last stable offset moves (rule T17)

@@ -24,7 +24,7 @@
 // bytes to the same files, finds the same duplicates, and forgets the same producers.
 //
 // The raftlog writes most of a large batch to the segment before the commit, at a place that planner.go forecasts. This
-// changes the writer of the bytes, never the bytes (rules O1 to O14 in package raftlog).
+// changes the writer of the bytes, never the bytes (rules O1 to O15 in package raftlog).
 //
 // # Transactions
 //

@@ -90,8 +90,8 @@ type entryBatch struct {
 	bytes   []byte
 	resumed bool             // an unknown producer may begin at any sequence
 	of      txnmarker.TxnRef // zero: the batch belongs to no transaction
-	// placed are its blocks that the raftlog has written to a segment. They are not part of the entry's format.
-	placed segment.Blocks
+	// placed is what the raftlog has written of it to a segment. It is not part of the entry's format.
+	placed segment.Placed
 }
 
 func encodeBatch(ms int64, b entryBatch) []byte {

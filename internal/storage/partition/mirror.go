@@ -143,9 +143,9 @@ func (s *StateMachine) applyMirrored(e *raftgroup.Entry, place *raftlog.Place, o
 			s.endSourceTransaction(marker, epoch)
 			continue
 		}
-		var placed segment.Blocks
+		var placed segment.Placed
 		if i == len(batches)-1 {
-			placed = blocksOf(place, e.Data, h.Bytes())
+			placed = placedOf(place, e.Data, h.Bytes())
 		}
 		base, err := s.log.StagePlaced(h.Bytes(), epoch, s.lastStable(), placed)
 		if err != nil {

@@ -19,6 +19,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
+	"chronik/internal/storage/segment"
 	"chronik/internal/storage/txnmarker"
 )
 
@@ -33,6 +34,8 @@ type life struct {
 	// steps are those so far; left counts how often each kind of step may still come.
 	steps []string
 	left  map[string]int
+	// leastRun is the option of the raftlog.
+	leastRun int64
 
 	// entries is the log with everything in flight, from index 2 on. sent has each entry that ever was in it.
 	entries         []raftlog.Entry
@@ -57,6 +60,9 @@ type savedState struct {
 
 const historyDir = "/replicas/aa-0.1/g1"
 
+// leastRun is a key among the numbers of steps. With twoBatches, one large batch alone is stored whole.
+const leastRun, twoBatches = "least run", 16 << 10
+
 func (h *life) fatalf(format string, args ...any) {
 	h.t.Helper()
 	h.t.Fatalf("%s\nafter: %s", fmt.Sprintf(format, args...), strings.Join(h.steps, ", "))
@@ -73,7 +79,7 @@ func (h *life) must(err error) {
 func newLife(t *testing.T, left map[string]int) *life {
 	h := &life{
 		t: t, mem: vfs.NewCrashableMem(), left: left, sent: map[[2]uint64]raftlog.Entry{}, term: 2, date: 1000,
-		applied: 1, commit: 1, ckpt: savedState{index: 1},
+		applied: 1, commit: 1, ckpt: savedState{index: 1}, leastRun: int64(left[leastRun]),
 	}
 	h.log, h.sm = h.open(testkit.Watched{FS: h.mem, Before: h.gate}, h.mem)
 	h.appendData(encodeBatch(1, entryBatch{bytes: largeBatch(0, h.date, 9, 0, true), of: txnOf(1)}))
@@ -87,7 +93,7 @@ func newLife(t *testing.T, left map[string]int) *life {
 func (h *life) open(logFS, fs vfs.FS) (*raftlog.Log, *StateMachine) {
 	log, err := raftlog.Open(raftlog.Options{
 		FS: logFS, Dir: "/raftlog", DirectoryID: dirIDOf(1), Create: true, FileBytes: 64 << 10, MaxBytes: 1 << 20,
-		CacheBytes: 1, WriteOnce: true,
+		CacheBytes: 1, WriteOnce: true, LeastRun: h.leastRun,
 	})
 	h.must(err)
 	if log.Replica(1) == nil {
@@ -378,6 +384,7 @@ func TestAllShortHistories(t *testing.T) {
 		map[string]int{"large": 1, "marker": 1},
 		map[string]int{"large": 1, "new leader": 1},
 		map[string]int{"large": 1, "checkpoint": 1, "power loss": 1},
+		map[string]int{"large": 3, leastRun: twoBatches},
 	)
 }
 
@@ -391,13 +398,17 @@ func TestNightlyAllHistories(t *testing.T) {
 		map[string]int{"large": 1, "marker": 2},
 		map[string]int{"large": 2, "refused": 1},
 		map[string]int{"large": 1, "refused": 1, "new leader": 1},
+		map[string]int{"large": 2, "refused": 1, leastRun: twoBatches},
+		map[string]int{"large": 3, "new leader": 1, leastRun: twoBatches},
+		map[string]int{"large": 3, "checkpoint": 1, leastRun: twoBatches},
 	)
 }
 
 // TestRandomHistories has longer ones, with all kinds of steps.
 func TestRandomHistories(t *testing.T) {
 	var placed, misplaced uint64
-	seeds := uint64(60)
+	runs := false
+	seeds := uint64(100)
 	if testkit.Racing {
 		seeds = 5
 	}
@@ -407,6 +418,7 @@ func TestRandomHistories(t *testing.T) {
 			h := newLife(t, map[string]int{
 				"large": 20, "small": 3, "refused": 2, "marker": 2, "new leader": 2, "checkpoint": 4, "kill": 1,
 				"power loss": 1, "clock jumps": 2, "small segments": int(seed % 2), "retention": 2, "trim": 6,
+				leastRun: int(seed / 2 % 2 * twoBatches),
 			})
 			defer h.close()
 			for steps := h.possible(); len(steps) > 0; steps = h.possible() {
@@ -417,12 +429,14 @@ func TestRandomHistories(t *testing.T) {
 				}
 				s := h.log.Stats()
 				placed, misplaced = max(placed, s.PlacedBytes), max(misplaced, s.MisplacedBytes)
+				runs = runs || slices.ContainsFunc(h.log.Replica(1).Places(0, math.MaxUint64),
+					func(p raftlog.Place) bool { return p.Ends.Head && p.Ends.Tail })
 			}
 			h.check(0)
 		})
 	}
-	if placed == 0 || misplaced == 0 {
-		t.Errorf("at most %d bytes were placed, and %d misplaced", placed, misplaced)
+	if placed == 0 || misplaced == 0 || !runs {
+		t.Errorf("at most %d bytes were placed, and %d misplaced; runs: %v", placed, misplaced, runs)
 	}
 }
 
@@ -469,6 +483,32 @@ func TestRuleO3ForecastIsExact(t *testing.T) {
 	} {
 		play(t, script, func(h *life) { h.wantPlaced(want...) })
 	}
+}
+
+// TestRuleO15StampsAreExact: apply finds the batches inside a run complete, also in a later segment and a later term.
+func TestRuleO15StampsAreExact(t *testing.T) {
+	play(t, "clock jumps, large!, large, new leader!, large!", func(h *life) {
+		for range 4 { // the first has a round of its own
+			h.do("large")
+		}
+		for next := h.possible(); h.acked < h.last(); next = h.possible() {
+			h.do(next[0])
+		}
+		for h.applied < h.last()-2 {
+			h.do("apply")
+		}
+		inner := h.log.Replica(1).Places(h.applied+1, h.applied+2)[0]
+		batch := h.entries[inner.Index-2].Data[entryHeader:]
+		want := raftlog.Ends{
+			Begin: entryHeader, Stamp: segment.StampOf(batch, h.sm.log.NextOffset(), 3), Head: true, Tail: true,
+		}
+		if got := placedOf(&inner, h.entries[inner.Index-2].Data, batch); inner.Ends != want || !got.Tail ||
+			got.Head != want.Stamp {
+			h.fatalf("the ends are %+v, want %+v; apply gets %+v", inner.Ends, want, got)
+		}
+		h.do("apply")
+		h.check(0, 50)
+	})
 }
 
 // TestRuleO7OpenKeepsReferredFiles: one file began after the checkpoint, and one was dropped before it. The second goes

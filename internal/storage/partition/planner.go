@@ -33,7 +33,8 @@ var markerBytes = int64(len(record.EndMarker(record.Marker{})))
 // planner forecasts where apply will put the batches of new entries. It assumes that apply accepts all of them, so a
 // forecast may be too high, but never too low (rule O3). Only the raft worker uses it.
 type planner struct {
-	// least is the size of the smallest entry that gets a place; 0: none does.
+	// least is the size of the smallest entry that gets a place; 0: none does. The raftlog uses the place of a small one
+	// only as part of a run.
 	least int
 	// known has the growth by the entries from first on, without a gap, up to the last one of the log. Nothing is known
 	// about earlier entries, so there is no forecast until they are applied.
@@ -69,16 +70,21 @@ func (s *StateMachine) Plan(entries []raftlog.Entry, applied ident.Index) []raft
 			continue
 		}
 		p.known = append(p.known, g)
+		offset := forecast.Offset()
 		file, at, ok := forecast.Add(g)
 		ahead += g.Bytes
 		if !ok || batch == 0 || !p.isLarge(e) || ahead > maxAhead {
 			continue
 		}
-		if b := segment.BlocksOf(file, at+g.Bytes-int64(batch), int64(batch)); b.Size > 0 {
-			from := len(e.Data) - batch + int(b.From)
-			places = append(places,
-				raftlog.Place{Index: e.Index, File: b.File, At: b.At, From: uint32(from), Size: uint32(b.Size)})
+		b, begin := segment.BlocksOf(file, at+g.Bytes-int64(batch), int64(batch)), uint32(len(e.Data)-batch)
+		if b.Size == 0 {
+			continue
 		}
+		place := raftlog.Place{Index: e.Index, File: b.File, At: b.At, From: begin + uint32(b.From), Size: uint32(b.Size)}
+		if Kind(e.Data[0]).hasBatch() {
+			place.Ends = raftlog.Ends{Begin: begin, Stamp: segment.StampOf(e.Data[begin:], offset, epochOf(e.Term))}
+		}
+		places = append(places, place)
 	}
 	return places
 }
@@ -167,13 +173,19 @@ func (s *StateMachine) placesOf(entries []raftgroup.Entry) []raftlog.Place {
 	return s.raftLog.Places(entries[0].Index, entries[len(entries)-1].Index+1)
 }
 
-// blocksOf returns the blocks of the batch b at the end of an entry. place is nil if the entry has none.
-func blocksOf(place *raftlog.Place, entry, b []byte) segment.Blocks {
+// placedOf returns what the raftlog has written of the batch b at the end of an entry. place is nil if it has written
+// nothing.
+func placedOf(place *raftlog.Place, entry, b []byte) (p segment.Placed) {
 	if place == nil {
-		return segment.Blocks{}
+		return p
 	}
 	from := int64(place.From) - int64(len(entry)-len(b))
-	return segment.Blocks{File: place.File, At: place.At, From: from, Size: int64(place.Size)}
+	p.Blocks = segment.Blocks{File: place.File, At: place.At, From: from, Size: int64(place.Size)}
+	if place.Ends.Head {
+		p.Head = place.Ends.Stamp
+	}
+	p.Tail = place.Ends.Tail
+	return p
 }
 
 // isReferred reports whether the raftlog has entries with blocks in a file.

@@ -42,7 +42,7 @@ type Opener struct {
 	Compacts func() bool
 	// Log is the replica's raftlog. It is required to open the files to which that log may refer; nil: there is none.
 	Log Log
-	// PlaceFrom is the size of the smallest entry that gets a place, if there is a Log; 0: none does.
+	// PlaceFrom is the LeastRun of the Log; 0: no entry gets a place.
 	PlaceFrom int
 	// Store returns the reader of the remote segments, which calls wake when a read should be repeated; nil: none.
 	Store func(wake func()) segment.Store
@@ -70,7 +70,7 @@ func (o Opener) Open(
 	}
 	s.own = cmp.Or(o.Own, IDRange{To: math.MaxInt64})
 	if o.Log != nil {
-		s.planner.least = o.PlaceFrom
+		s.planner.least = min(o.PlaceFrom, entryHeader+segment.SureBlock)
 	}
 	if s.handles == nil {
 		s.handles = segment.NewHandles(0)

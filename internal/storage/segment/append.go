@@ -72,13 +72,13 @@ const copyBelow = 4 << 10
 // stable is the last stable offset as of the entries before b. If b begins a segment, the one before keeps it. Replicas
 // stage different numbers of batches at once, so any later value would differ between them.
 func (l *Log) Stage(b []byte, leaderEpoch int32, stable int64) (baseOffset int64) {
-	baseOffset, _ = l.StagePlaced(b, leaderEpoch, stable, Blocks{}) // without blocks there is no error
+	baseOffset, _ = l.StagePlaced(b, leaderEpoch, stable, Placed{}) // without blocks there is no error
 	return baseOffset
 }
 
 // StagePlaced is Stage for a batch whose blocks were written before. Flush writes only the rest. If they are not those
 // of the batch's file and position, the error is ErrMisplaced, and the caller must Discard (rule O8).
-func (l *Log) StagePlaced(b []byte, leaderEpoch int32, stable int64, placed Blocks) (baseOffset int64, err error) {
+func (l *Log) StagePlaced(b []byte, leaderEpoch int32, stable int64, placed Placed) (baseOffset int64, err error) {
 	h, err := record.Header(b)
 	if err != nil || h.Size() != len(b) {
 		invariant.Check(false, "segment %s: stage %d bytes that are no batch: %v", l.dir, len(b), err)
@@ -88,13 +88,19 @@ func (l *Log) StagePlaced(b []byte, leaderEpoch int32, stable int64, placed Bloc
 	if l.stage.buf == nil {
 		l.stage.buf = buffers.Get().(*[]byte)
 	}
-	switch placed {
+	switch placed.Blocks {
 	case Blocks{}:
 		l.stage.add(b, base, leaderEpoch)
 	case BlocksOf(p.seg.path, p.view.size, int64(len(b))):
-		l.stage.add(b[:placed.From], base, leaderEpoch)
-		l.stage.beginWrite(p.seg, placed.At+placed.Size)
-		*l.stage.buf = append(*l.stage.buf, b[placed.From+placed.Size:]...)
+		if placed.Head != StampOf(b, base, leaderEpoch) { // rule O15
+			l.stage.add(b[:placed.From], base, leaderEpoch)
+		}
+		rest := placed.From + placed.Size
+		if placed.Tail {
+			rest = int64(len(b))
+		}
+		l.stage.beginWrite(p.seg, p.view.size+rest)
+		*l.stage.buf = append(*l.stage.buf, b[rest:]...)
 		p.placed = true
 	default:
 		return 0, ErrMisplaced
@@ -270,10 +276,9 @@ func (l *Log) hasMaxSegments() bool {
 	return n >= l.maxSegments
 }
 
-// Flush writes the staged batches, one write for each segment and one more for each batch whose
-// blocks are in place, and makes them readable. It syncs nothing. On error nothing is appended: the log is
-// as it was before the first Stage, and any bytes that reached the files lie behind their
-// lengths.
+// Flush writes the bytes of the staged batches that are not in place, and makes the batches readable. It syncs nothing.
+// On error nothing is appended: the log is as it was before the first Stage, and any bytes that reached the files lie
+// behind their lengths.
 func (l *Log) Flush() error {
 	st := &l.stage
 	defer l.Discard()
@@ -318,6 +323,11 @@ func (l *Log) writePieces() (err error) {
 			if p.seg.checked.beforeWrite(w) {
 				defer func() { p.noteWrite(w, err == nil) }()
 			}
+		}
+	}
+	for k := 0; k < len(st.pieces) && err == nil; k++ {
+		if p := &st.pieces[k]; p.placed { // a checkpoint needs the handle, also if all bytes are in place
+			_, err = l.writer(p.seg)
 		}
 	}
 	for k := 0; k < len(st.writes) && err == nil; k++ {
@@ -366,7 +376,7 @@ func (l *Log) write(k int) error {
 		data = st.vec[p.from:st.writes[k+1].from]
 	}
 	if len(data) == 0 {
-		return nil // the first batch began a new segment, or the last one ends with its blocks
+		return nil // the first batch began a new segment, or the bytes are in place
 	}
 	w, err := l.writer(p.seg)
 	if err != nil {

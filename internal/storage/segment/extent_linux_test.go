@@ -216,7 +216,7 @@ func TestExtentFindsDamage(t *testing.T) {
 		l.checks(0, 10)
 		b := build(t, 10, 10_000, 1)
 		placed := BlocksOf(l.active().path, l.Size(), int64(len(b))) // and they are missing
-		testkit.Must(l.StagePlaced(b, 1, 0, placed))
+		testkit.Must(l.StagePlaced(b, 1, 0, Placed{Blocks: placed}))
 		testkit.NoErr(t, l.Flush())
 		testkit.Must(os.ReadFile(l.active().path))
 		_, err := l.inFile(0, 1<<20)

@@ -15,9 +15,30 @@ type Blocks struct {
 	At, From, Size int64
 }
 
+// Placed is the part of a batch that is durable in a file before Stage.
+type Placed struct {
+	Blocks
+	// Head, if it is not zero, is the stamp with which the bytes before the blocks are there, too. Tail: so are the bytes
+	// after the blocks.
+	Head Stamp
+	Tail bool
+}
+
+// Stamp is the start of a batch, up to the last byte that Stage changes.
+type Stamp = [16]byte
+
+// StampOf returns the stamp that Stage gives a batch.
+func StampOf(b []byte, baseOffset int64, leaderEpoch int32) Stamp {
+	head := [record.HeaderSize]byte(b)
+	record.Stamp(head[:], baseOffset, leaderEpoch)
+	return Stamp(head[:])
+}
+
+// SureBlock is the size from which a batch has a whole block after its header, wherever it begins.
+const SureBlock = record.HeaderSize + 2*vfs.BlockBytes
+
 // BlocksOf returns the blocks of a batch of size bytes that begins at byte at of a file. They do not have the header,
-// because Stage stamps it. The batch shares its first and its last block with its neighbours, so Flush writes these
-// (rule O4).
+// because Stage stamps it, and not the blocks that the batch shares with its neighbours (rule O4).
 func BlocksOf(file string, at, size int64) Blocks {
 	const mask = vfs.BlockBytes - 1
 	from, to := (at+record.HeaderSize+mask)&^mask, (at+size)&^mask
@@ -59,14 +80,18 @@ func (l *Log) End() End {
 // Forecast follows the end of a segment over batches that are not appended yet.
 type Forecast struct {
 	file   string
+	base   int64
 	limits limits
 	fill   fill
 }
 
 // Forecast begins a forecast at the end.
 func (e End) Forecast() Forecast {
-	return Forecast{file: e.seg.path, limits: e.limits, fill: e.view.fill(e.seg.base)}
+	return Forecast{file: e.seg.path, base: e.seg.base, limits: e.limits, fill: e.view.fill(e.seg.base)}
 }
+
+// Offset is the offset of the next batch.
+func (f *Forecast) Offset() int64 { return f.base + f.fill.offsets }
 
 // Add assumes that batches are appended, and returns the file and the position of the first. ok is false if they may
 // begin a file, and then the forecast is over.

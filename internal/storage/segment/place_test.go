@@ -2,6 +2,7 @@ package segment
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 
 	"chronik/internal/base/testkit"
@@ -42,7 +43,7 @@ func TestRuleO4OneWriterForEachBlock(t *testing.T) {
 				testkit.Must(f.WriteAt(b[k-at:][:vfs.BlockBytes], k))
 				placed[k/vfs.BlockBytes] = true
 			}
-			testkit.Must(l.StagePlaced(b, 1, 0, blocks))
+			testkit.Must(l.StagePlaced(b, 1, 0, Placed{Blocks: blocks}))
 			twice.Stage(b, 1, 0)
 		}
 		testkit.NoErr(t, l.Flush())
@@ -66,11 +67,11 @@ func TestRuleO8OnlyTheRightPlace(t *testing.T) {
 		BlocksOf("/p/"+FileName(1), 93, size), // the same blocks of the file, with other bytes of the batch
 		BlocksOf("/p/"+FileName(1), vfs.BlockBytes, size),
 	} {
-		_, err := l.StagePlaced(b, 1, 0, blocks)
+		_, err := l.StagePlaced(b, 1, 0, Placed{Blocks: blocks})
 		testkit.WantErr(t, err, ErrMisplaced)
 		l.Discard()
 	}
-	testkit.Must(l.StagePlaced(b, 1, 0, BlocksOf("/p/"+FileName(1), 0, size)))
+	testkit.Must(l.StagePlaced(b, 1, 0, Placed{Blocks: BlocksOf("/p/"+FileName(1), 0, size)}))
 }
 
 // TestForecastEndsAtMarkers: the segment may end after as many aborted transactions as it may have.
@@ -84,5 +85,51 @@ func TestForecastEndsAtMarkers(t *testing.T) {
 		if _, _, ok := f.Add(Growth{Bytes: 1}); ok != want {
 			t.Errorf("after %d markers: %v", markers, ok)
 		}
+	}
+}
+
+// TestRuleO15EndsInPlace: Flush leaves out the ends that are in the file, unless the head has another stamp. A
+// checkpoint also works if Flush had nothing to write.
+func TestRuleO15EndsInPlace(t *testing.T) {
+	first, b := noiseBatch(0, 100), noiseBatch(1, 20000)
+	at, size := int64(len(first)), int64(len(b))
+	blocks := BlocksOf("/p/"+FileName(0), at, size)
+	head, tail := blocks.From, size-blocks.From-blocks.Size
+	for name, c := range map[string]struct {
+		placed Placed
+		writes int64
+	}{
+		"both":           {Placed{blocks, StampOf(b, 1, 7), true}, 0},
+		"only the head":  {Placed{blocks, StampOf(b, 1, 7), false}, tail},
+		"only the tail":  {Placed{blocks, Stamp{}, true}, head},
+		"another offset": {Placed{blocks, StampOf(b, 2, 7), true}, head},
+		"another epoch":  {Placed{blocks, StampOf(b, 1, 6), true}, head},
+	} {
+		mem, written := vfs.NewCrashableMem(), int64(0)
+		old := testkit.Must(Open(Options{FS: mem, Dir: "/p"}))
+		testkit.Must(old.Append(first, 7))
+		infos := old.Segments()
+		testkit.NoErr(t, old.Close())
+		l := testkit.Must(Open(Options{
+			Dir: "/p", Segments: infos, NextOffset: 1, FS: testkit.Watched{FS: mem, Before: func(op testkit.Op) error {
+				if op.Kind == "write" {
+					written += op.Size
+				}
+				return nil
+			}},
+		}))
+		there := slices.Concat(c.placed.Head[:], b[len(Stamp{}):])
+		if !c.placed.Tail {
+			there = there[:size-tail]
+		}
+		testkit.Must(testkit.Must(mem.OpenReadWrite(blocks.File)).WriteAt(there, at))
+		testkit.Must(l.StagePlaced(b, 7, 0, c.placed))
+		testkit.NoErr(t, l.Flush())
+		want := slices.Clone(b)
+		record.Stamp(want, 1, 7)
+		if got := testkit.Must(vfs.ReadFile(mem, blocks.File, 1<<20)); written != c.writes || !bytes.Equal(got[at:], want) {
+			t.Errorf("%s: Flush wrote %d bytes, want %d; or the batch is wrong", name, written, c.writes)
+		}
+		testkit.NoErr(t, l.Capture().Sync())
 	}
 }

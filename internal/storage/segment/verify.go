@@ -97,7 +97,7 @@ func (r limited) ReadAt(b []byte, off int64) (int, error) {
 
 // Dump prints a segment or index file in readable form, one batch or entry per line. It stops
 // at the first wrong byte and returns ErrCorrupt. Behind the length in the checkpoint, wrong
-// bytes are ordinary remains of a crash, or blocks of batches that are not applied yet.
+// bytes are ordinary remains of a crash, and batches may not be committed.
 func Dump(fs vfs.FS, path string, w io.Writer) error {
 	name := fs.PathBase(path)
 	i, ok := ParseName(name)

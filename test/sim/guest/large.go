@@ -17,7 +17,8 @@ type large struct {
 	w *world
 	// segmentBytes has room for several large batches.
 	segmentBytes int
-	// from is raftlog.write_once_bytes. With switches, every second start of a node has 0 instead.
+	// from is raftlog.write_once_bytes. Most batches reach the largest value only in a run. With switches, every second
+	// start of a node has 0 instead.
 	from     config.Size
 	switches bool
 	// deletes: records of the first partition are deleted all the time.
@@ -41,7 +42,7 @@ func newLarge(w *world) *large {
 	return &large{
 		w:            w,
 		segmentBytes: 64 << 10 << rng.IntN(3),
-		from:         []config.Size{4 << 10, 8 << 10, 12 << 10}[rng.IntN(3)],
+		from:         []config.Size{4 << 10, 8 << 10, 24 << 10}[rng.IntN(3)],
 		switches:     rng.IntN(3) == 0,
 		deletes:      rng.IntN(2) == 0,
 		letters:      string(letters),

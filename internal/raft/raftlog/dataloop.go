@@ -56,15 +56,27 @@ func (d *dataLoop) begins(o *op) bool {
 	}
 	if queued > 0 {
 		delete(d.queued, id)
-		l.waiting = slices.DeleteFunc(l.waiting, func(earlier op) bool {
-			back := earlier.replica == id && !earlier.passed
-			if back {
-				d.hold(&earlier)
-			}
-			return back
-		})
+		d.takeBack(id)
 	}
 	return true
+}
+
+// takeBack takes the ops of a replica from the queue of the sync loop, after the last one that has passed (rule O9).
+func (d *dataLoop) takeBack(id ident.ReplicaID) {
+	all, from := d.l.waiting, 0
+	for i := range all {
+		if all[i].replica == id && all[i].passed {
+			from = i + 1
+		}
+	}
+	rest := slices.DeleteFunc(all[from:], func(o op) bool {
+		back := o.replica == id
+		if back {
+			d.hold(&o)
+		}
+		return back
+	})
+	d.l.waiting = all[:from+len(rest)]
 }
 
 // run does round after round until Close.

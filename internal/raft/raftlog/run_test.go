@@ -57,6 +57,12 @@ func (r *runner) send(n int) {
 	}
 }
 
+// hugeEntry returns an entry that is a run by itself.
+func hugeEntry(index ident.Index) Entry {
+	data := testkit.Noise(1, 4*runBytes)
+	return Entry{Index: index, Term: 2, Data: data, Summed: 4 * runBytes, Sum: crc.Sum(data)}
+}
+
 // blockSyncLoop keeps the sync loop busy with another replica.
 func (r *runner) blockSyncLoop() (release func()) {
 	release = r.hold("sync", "")
@@ -117,10 +123,7 @@ func TestSmallEntriesAloneAreWhole(t *testing.T) {
 	withRunner(t, func(r *runner) {
 		releaseBlocks := r.hold("sync", ".seg")
 		defer releaseBlocks()
-		other := large(2, 2)
-		other.Data = testkit.Noise(1, 4*runBytes)
-		other.Summed, other.Sum = 4*runBytes, crc.Sum(other.Data)
-		r.start(2, other, 1) // they do not wait for this one either
+		r.start(2, hugeEntry(2), 1) // they do not wait for this one either
 		for range 5 {
 			r.send(1)
 			r.wait()
@@ -195,6 +198,23 @@ func TestRuleO9RunsKeepTheirOrder(t *testing.T) {
 		releaseBlocks()
 		r.wait()
 		r.wantEnds(">", "<>", "<", ">", "<>", "<")
+	})
+}
+
+// TestRuleO9EarlierAppendStays: an append that waits in front of one that has passed the data loop is not taken back.
+func TestRuleO9EarlierAppendStays(t *testing.T) {
+	withRunner(t, func(r *runner) {
+		release := r.blockSyncLoop()
+		r.entries = append(r.entries, large(2, 2), hugeEntry(3))
+		r.Append(&Append{Replica: 1, HardState: HardState{Term: 2}, Entries: r.entries[:1]})
+		r.start(1, r.entries[1], 1)
+		synctest.Wait()
+		r.file = make([]byte, 5*block)
+		r.send(3)
+		synctest.Wait()
+		release()
+		r.wait()
+		r.wantPlaced(1, 3, 4, 5, 6)
 	})
 }
 

@@ -80,9 +80,9 @@
 //  4. A checkpoint syncs these, and the log is trimmed.
 //  5. Files are deleted to which neither the checkpoint nor the log refers.
 //
-// Entries that wait together and follow each other in their file are a run. It gets one write, which includes the blocks
-// that two of them share. For these, the caller also forecasts the offset and the epoch in the header (Ends). Apply then
-// writes only the two ends of the whole run. A run that is smaller than Options.LeastRun goes into the log whole.
+// Entries that wait together and follow each other in their file are a run. It gets one write, which includes the
+// blocks that two of them share. For these, the caller also forecasts the offset and the epoch in the header (Ends).
+// Apply then writes only the two ends of the whole run. A run below Options.LeastRun goes into the log whole.
 //
 //	segment   | apply | blocks | shared | blocks | shared | blocks | apply |
 //	                  |           one write of the data loop       |

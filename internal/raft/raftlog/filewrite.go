@@ -98,8 +98,8 @@ func (w *fileWrite) write() {
 	}
 }
 
-// accept keeps the places that lie behind all bytes to which the log refers or will refer (rule O3), and gives their ops
-// the references. It reports whether there are any.
+// accept keeps the places that lie behind all bytes to which the log refers or will refer (rule O3), and gives their
+// ops the references. It reports whether there are any.
 func (w *fileWrite) accept() bool {
 	if !w.begin(w.wanted[0].File) {
 		return false

@@ -132,8 +132,8 @@ func TestSmallEntriesAloneAreWhole(t *testing.T) {
 	})
 }
 
-// TestRuleO15RunIsOneWrite: entries that wait for the sync loop go to the data loop, which also writes the blocks between
-// them. The log does not remember that after a restart.
+// TestRuleO15RunIsOneWrite: entries that wait for the sync loop go to the data loop, which also writes the blocks
+// between them. The log does not remember that after a restart.
 func TestRuleO15RunIsOneWrite(t *testing.T) {
 	withRunner(t, func(r *runner) {
 		release := r.blockSyncLoop()
@@ -175,8 +175,8 @@ func TestRunsOfOneRound(t *testing.T) {
 	})
 }
 
-// TestRuleO9RunsKeepTheirOrder: the data loop takes back all waiting appends of the replica, but none that it has handed
-// on.
+// TestRuleO9RunsKeepTheirOrder: the data loop takes back all waiting appends of the replica, but none that it has
+// handed on.
 func TestRuleO9RunsKeepTheirOrder(t *testing.T) {
 	withRunner(t, func(r *runner) {
 		release := r.blockSyncLoop()

@@ -32,6 +32,8 @@ type fakePartition struct {
 	appendErr    error
 	appendResult *partition.AppendResult
 	readIndexErr error
+	// loans, if set, makes Fetch lend its bytes. It gets a value when a loan with records ends.
+	loans chan struct{}
 	// onReadIndex runs in ReadIndex.
 	onReadIndex func()
 	// readIndexStuck: no majority answers ReadIndex.
@@ -183,7 +185,12 @@ func (p *fakePartition) Fetch(q partition.Query) (partition.ReadResult, error) {
 	if q.Committed {
 		return p.ReadCommitted(q.Offset, q.MaxBytes)
 	}
-	return p.Read(q.Offset, q.MaxBytes)
+	res, err := p.Read(q.Offset, q.MaxBytes)
+	if p.loans != nil && q.InFile && len(res.Data) > 0 {
+		data := res.Data
+		res.Buffer, res.Loan = nil, &segment.Loan{Release: func() { clear(data); p.loans <- struct{}{} }}
+	}
+	return res, err
 }
 
 func (p *fakePartition) ServeReaders() bool {

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/storage/partition"
@@ -25,6 +27,24 @@ func remoteTopic(t *testing.T, f *fakeCluster, partitions int32, err error) []*f
 	}
 	parts[0].setRemote(err)
 	return parts
+}
+
+// A loan ends after its bytes are sent, not before.
+func TestLoanEndsAfterTheResponse(t *testing.T) {
+	h, f := newHandler(t)
+	p := remoteTopic(t, f, 1, nil)[0]
+	p.loans = make(chan struct{}, 1)
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	got := newClient(t, listen(t, h, f), kgo.ConsumeTopics("orders")).PollFetches(ctx)
+	if got.NumRecords() != 3 {
+		t.Fatalf("%d records: %v", got.NumRecords(), got.Err())
+	}
+	select {
+	case <-p.loans:
+	case <-ctx.Done():
+		t.Error("the loan has not ended")
+	}
 }
 
 // Rules S24 and S27: the request waits without a slot for reads, and never hears that its offset is out of range.

@@ -64,6 +64,9 @@ func (f *fetch) fillTopics(topics, answers int) {
 		if e := fp.batches.Extent; e != nil {
 			f.room.Attach(&parts[end], e)
 		}
+		if loan := fp.batches.Loan; loan != nil {
+			f.room.Borrow(loan.Release)
+		}
 		end++
 		f.resp.Topics[len(f.resp.Topics)-1].Partitions = parts[begin:end:end]
 	}

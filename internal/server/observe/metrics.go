@@ -59,7 +59,7 @@ func (v *View) collectLog(ch chan<- prometheus.Metric) {
 	metric.Counter(ch, "chronik_raftlog_frames_total", "Frames appended to the raftlog.", st.Frames)
 	metric.Counter(ch, "chronik_raftlog_entries_total", "Entries appended to the raftlog.", st.Entries)
 	metric.Counter(ch, "chronik_raftlog_placed_bytes_total",
-		"Bytes of large batches that were written to their segments instead of the raftlog.", st.PlacedBytes)
+		"Bytes of batches that were written to their segments instead of the raftlog.", st.PlacedBytes)
 	metric.Counter(ch, "chronik_raftlog_placed_fsyncs_total", "Successful fdatasyncs of segments for these bytes.",
 		st.PlacedSyncs)
 	metric.Counter(ch, "chronik_raftlog_misplaced_bytes_total",

@@ -82,8 +82,9 @@ type pending struct {
 	resp    kmsg.Response
 	// buffers hold records of resp. They go back to the pool after the write.
 	buffers [][]byte
-	// files have the other records of resp. Once the request is answered, only the writer releases them.
+	// files and loans have the other records of resp. Once the request is answered, only the writer releases them.
 	files []attachment
+	loans []func()
 	// answered: reply was called. Under c.mu.
 	answered bool
 }

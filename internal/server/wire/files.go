@@ -41,6 +41,10 @@ func (r *Request) Attach(to *kmsg.FetchResponseTopicPartition, e Extent) {
 	r.p.bytes += int64(e.Len())
 }
 
+// Borrow notes that records of the response lie in memory that the handler has borrowed. The connection calls release
+// as it releases an Extent. Like Attach, it needs TakesFiles.
+func (r *Request) Borrow(release func()) { r.p.loans = append(r.p.loans, release) }
+
 // Amount is a number of records, and their size.
 type Amount struct {
 	Bytes   int
@@ -50,12 +54,15 @@ type Amount struct {
 // Attached returns the sum of all calls of Attach.
 func (r *Request) Attached() Amount { return r.attached }
 
-// releaseFiles releases the extents of a response that is written, or will never be.
+// releaseFiles releases the extents and the loans of a response that is written, or will never be.
 func (p *pending) releaseFiles() {
 	for _, a := range p.files {
 		a.Release()
 	}
-	p.files = nil
+	for _, release := range p.loans {
+		release()
+	}
+	p.files, p.loans = nil, nil
 }
 
 // readExtent fills b with the bytes of e from at on.

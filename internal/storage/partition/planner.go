@@ -33,8 +33,8 @@ var markerBytes = int64(len(record.EndMarker(record.Marker{})))
 // planner forecasts where apply will put the batches of new entries. It assumes that apply accepts all of them, so a
 // forecast may be too high, but never too low (rule O3). Only the raft worker uses it.
 type planner struct {
-	// least is the size of the smallest entry that gets a place; 0: none does. The raftlog uses the place of a small one
-	// only as part of a run.
+	// least is the size of the smallest entry that gets a place; 0: none does. The raftlog uses the place of a small
+	// one only as part of a run.
 	least int
 	// known has the growth by the entries from first on, without a gap, up to the last one of the log. Nothing is known
 	// about earlier entries, so there is no forecast until they are applied.
@@ -80,7 +80,8 @@ func (s *StateMachine) Plan(entries []raftlog.Entry, applied ident.Index) []raft
 		if b.Size == 0 {
 			continue
 		}
-		place := raftlog.Place{Index: e.Index, File: b.File, At: b.At, From: begin + uint32(b.From), Size: uint32(b.Size)}
+		from := begin + uint32(b.From)
+		place := raftlog.Place{Index: e.Index, File: b.File, At: b.At, From: from, Size: uint32(b.Size)}
 		if Kind(e.Data[0]).hasBatch() {
 			place.Ends = raftlog.Ends{Begin: begin, Stamp: segment.StampOf(e.Data[begin:], offset, epochOf(e.Term))}
 		}

@@ -55,6 +55,8 @@ func (m *memStore) ReadAt(i segment.Info, p []byte, off int64, _ bool) error {
 	return m.err
 }
 
+func (*memStore) Lend(segment.Info, int64, int64) (*segment.Loan, error) { return nil, nil }
+
 func (m *memStore) Damaged(segment.Info, error) { m.damaged++ }
 
 // tiered is a partition with a store. Each of its segments has about three batches.

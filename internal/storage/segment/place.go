@@ -18,8 +18,8 @@ type Blocks struct {
 // Placed is the part of a batch that is durable in a file before Stage.
 type Placed struct {
 	Blocks
-	// Head, if it is not zero, is the stamp with which the bytes before the blocks are there, too. Tail: so are the bytes
-	// after the blocks.
+	// Head, if it is not zero, is the stamp with which the bytes before the blocks are there, too. Tail: so are the
+	// bytes after the blocks.
 	Head Stamp
 	Tail bool
 }

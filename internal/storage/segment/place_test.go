@@ -127,7 +127,8 @@ func TestRuleO15EndsInPlace(t *testing.T) {
 		testkit.NoErr(t, l.Flush())
 		want := slices.Clone(b)
 		record.Stamp(want, 1, 7)
-		if got := testkit.Must(vfs.ReadFile(mem, blocks.File, 1<<20)); written != c.writes || !bytes.Equal(got[at:], want) {
+		got := testkit.Must(vfs.ReadFile(mem, blocks.File, 1<<20))
+		if written != c.writes || !bytes.Equal(got[at:], want) {
 			t.Errorf("%s: Flush wrote %d bytes, want %d; or the batch is wrong", name, written, c.writes)
 		}
 		testkit.NoErr(t, l.Capture().Sync())

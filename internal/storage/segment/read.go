@@ -20,7 +20,7 @@ type Query struct {
 	// Aborted asks for the aborted transactions. They come from the same files as the batches: compaction removes
 	// aborted records together with the index of their transactions. Limit is at most the last stable offset then.
 	Aborted bool
-	// InFile allows an Extent in place of a copy.
+	// InFile allows an Extent or a Loan in place of a copy.
 	InFile bool
 	// Check checks the fields of a batch that its CRC does not cover. Its error must be an ErrCorrupt.
 	Check func(record.Batch) error
@@ -30,6 +30,7 @@ type Query struct {
 type Batches struct {
 	Data    []byte
 	Buffer  []byte // the buffer of Data, for bytepool.Put after its last use
+	Loan    *Loan  // in place of Buffer
 	Extent  *Extent
 	Aborted []Aborted // the transactions in the batches whose records do not count
 	// Next is the offset after the last batch.
@@ -49,11 +50,14 @@ func (b *Batches) Len() int {
 	return len(b.Data)
 }
 
-// Release gives up the batches. Only an Extent needs it, but it makes a buffer reusable.
+// Release gives up the batches. Only an Extent and a Loan need it, but it makes a buffer reusable.
 func (b *Batches) Release() {
 	bytepool.Put(b.Buffer)
 	if b.Extent != nil {
 		b.Extent.Release()
+	}
+	if b.Loan != nil {
+		b.Loan.Release()
 	}
 	*b = Batches{}
 }
@@ -118,7 +122,11 @@ func (l *Log) read(list []listed, q Query, wait bool) (b Batches, err error) {
 }
 
 func (l *Log) readSegment(f source, s *segment, p *published, index []entry, q Query) (Batches, error) {
-	if q.InFile {
+	if remote, ok := f.(remoteFile); ok && q.InFile {
+		if b, err := remote.borrow(s, p, index, q); err != nil || b.Loan != nil {
+			return b, err
+		}
+	} else if q.InFile {
 		e, err := l.extent(f, s, p, index, q)
 		if err != nil {
 			return Batches{}, err
@@ -235,9 +243,7 @@ const readAhead = 4 << 20
 // readBatches returns a copy of batches of one segment. Without any, Next is the offset to go on from: the one after an
 // empty batch, or the limit.
 func readBatches(f source, s *segment, p *published, index []entry, q Query) (b Batches, err error) {
-	e, nextPos := findOffset(index, q.From, p.size)
-	// The first batch starts before nextPos, so MaxBytes of batches fit behind it.
-	n := min(nextPos-e.pos+int64(max(q.MaxBytes, record.HeaderSize)), p.size-e.pos)
+	e, n := rangeOf(p, index, q)
 	buf, err := readAt(f, s, e.pos, n)
 	if err != nil {
 		return b, err
@@ -265,6 +271,13 @@ func readBatches(f source, s *segment, p *published, index []entry, q Query) (b 
 		return Batches{Next: r.next}, err
 	}
 	return Batches{Data: batches, Buffer: buf, Next: r.next}, nil
+}
+
+// rangeOf returns the entry of the index from which a query reads, and how many bytes it reads.
+func rangeOf(p *published, index []entry, q Query) (e entry, n int64) {
+	e, nextPos := findOffset(index, q.From, p.size)
+	// The first batch starts before nextPos, so MaxBytes of batches fit behind it.
+	return e, min(nextPos-e.pos+int64(max(q.MaxBytes, record.HeaderSize)), p.size-e.pos)
 }
 
 // span is a part of a buffer with whole batches. next is Next of readBatches.

@@ -29,6 +29,8 @@ type Store interface {
 	Index(i Info, wait bool) (*Index, error)
 	// ReadAt fills p with the bytes of a segment from off on. They lie within its size.
 	ReadAt(i Info, p []byte, off int64, wait bool) error
+	// Lend is ReadAt of n bytes without a copy, and without wait. It returns nil if the bytes must be copied.
+	Lend(i Info, off, n int64) (*Loan, error)
 	// Damaged reports that bytes of a segment were wrong. The Store must not deliver them from its memory again.
 	Damaged(i Info, err error)
 }

@@ -5,13 +5,24 @@ import (
 	"errors"
 	"math"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/storage/record"
 )
 
 // oneSegment is a Store with one segment.
-type oneSegment struct{ bytes, index []byte }
+type oneSegment struct {
+	bytes, index []byte
+	checks       Checks
+	loans        int
+}
+
+func (s *oneSegment) Lend(_ Info, off, n int64) (*Loan, error) {
+	s.loans++
+	return &Loan{Data: s.bytes[off:][:n], Checks: &s.checks, Release: func() { s.loans-- }}, nil
+}
 
 func (s *oneSegment) Index(i Info, _ bool) (*Index, error) { return DecodeIndex(s.index, i) }
 func (s *oneSegment) Damaged(Info, error)                  {}
@@ -66,6 +77,49 @@ func TestParts(t *testing.T) {
 	if x, err := store.Index(l.Segments()[0], true); err != nil || len(x.index.entries) != 86 {
 		t.Errorf("want an entry for each 64 KiB: %+v, %v", x, err)
 	}
+}
+
+// TestLoans: a large read of a remote segment is no copy. Its batches are checked once in 10 s, and damage is found.
+func TestLoans(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, store := memOptions(), &oneSegment{}
+		o.Store = store
+		l := mustOpen(t, o)
+		defer closeLog(t, l)
+		for range 100 {
+			mustAppend(t, l, build(t, 1, 10_000, 1), 1)
+		}
+		want := all(t, l)
+		size := len(want) / 100
+		offloadAll(t, l, store)
+		read := func(from, n, wantChecks int) error {
+			checks := 0
+			b, err := l.Read(Query{
+				From: int64(from), Limit: 100, MaxBytes: n * size, InFile: true,
+				Check: func(record.Batch) error { checks++; return nil },
+			})
+			defer b.Release()
+			if err != nil {
+				return err
+			}
+			if !bytes.Equal(b.Data, want[from*size:][:n*size]) || &b.Data[0] != &store.bytes[from*size] {
+				t.Errorf("%d batches from %d are a copy, or have other bytes", n, from)
+			}
+			if b.Next != int64(from+n) || checks != wantChecks {
+				t.Errorf("%d batches from %d: next offset %d; %d checks, want %d", n, from, b.Next, checks, wantChecks)
+			}
+			return nil
+		}
+		testkit.NoErr(t, errors.Join(read(10, 20, 20), read(15, 10, 0), read(20, 20, 10), read(0, 15, 15)))
+		store.bytes[51*size-1] ^= 1
+		testkit.WantErr(t, read(35, 20, 0), ErrStore)
+		store.bytes[21*size-1] ^= 1
+		time.Sleep(checkedFor + time.Second)
+		testkit.WantErr(t, read(15, 10, 0), ErrStore)
+		if store.loans != 0 {
+			t.Errorf("%d loans were not released", store.loans)
+		}
+	})
 }
 
 // TestReaderOfAnOffloadedFile: rule S28. The reader has taken the list before the file went.

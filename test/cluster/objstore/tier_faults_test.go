@@ -3,6 +3,7 @@
 package objstore
 
 import (
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -10,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/test/harness"
@@ -53,6 +56,25 @@ func TestFailingStore(t *testing.T) {
 	s.wipe(3)
 	s.checkAll()
 	s.Must("snapshot", "verify", group)
+}
+
+// TestFlippedBitInARemoteSegment: a large fetch, which needs no copy, gets an error and no bytes.
+func TestFlippedBitInARemoteSegment(t *testing.T) {
+	t.Parallel()
+	s := newScene(t, harness.Options{})
+	s.write(500)
+	s.awaitOffloaded(topic)
+	s.store.Flip(s.store.Matching("/segments/")[0], segmentBytes/2)
+	s.Eventually(time.Minute, "the fetch is refused", func() error {
+		n, err := s.fetch(0)
+		if n > 0 {
+			t.Fatalf("the answer has %d bytes", n)
+		}
+		if !errors.Is(err, kerr.KafkaStorageError) {
+			return fmt.Errorf("the error is %w", err)
+		}
+		return nil
+	})
 }
 
 // restartAll kills all nodes and starts them again.

@@ -58,6 +58,7 @@ type Cache struct {
 
 	mu         sync.Mutex
 	pieceBytes int64
+	lentBytes  int64 // of the pieces with loans
 	indexBytes int64
 	holders    []*reader // the readers with pieces, in the order in which they got them
 	line       []*reader // the readers that wait for room

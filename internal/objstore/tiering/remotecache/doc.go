@@ -3,6 +3,7 @@
 // partition.
 //
 //	stream.go    the calls of a partition
+//	lend.go      lends the bytes of a piece to a response
 //	readers.go   finds the reader of a call, and reads ahead for it
 //	room.go      decides which readers have pieces in the cache
 //	fetch.go     fetches pieces and indexes
@@ -24,12 +25,15 @@
 //
 //  1. A reader gets all pieces of a call at once, or it waits in line, first come, first served.
 //  2. A reader in line holds no piece. So no reader waits for room that a waiting reader has.
-//  3. The first in line may exceed the size of the cache if there is no other piece. So any batch can be read.
+//  3. The first in line may exceed the size of the cache if all other pieces are on loan. So any batch can be read.
 //  4. A reader loses its pieces to the line only if it has not asked for 5 s, has stayed in one piece for 5 s, or has
 //     read all that it has. So each fetch answers at least one call of a reader that goes on asking.
 //
 // While the room is not needed, a reader keeps its pieces for two minutes, because a consumer may work that long on the
 // records of one fetch.
+//
+// A response may borrow bytes of a piece, which then stays until the response is written. Pieces on loan take at most a
+// quarter of the cache. Beyond that, calls get copies.
 //
 // Indexes use the same room. An index stays for at least 5 s after its last use, because one read with read_committed
 // may need many. Only these indexes and the case 3 can exceed the size of the cache.

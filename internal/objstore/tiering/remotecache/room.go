@@ -21,9 +21,11 @@ type piece struct {
 	from, to int64
 	// data is nil until the fetch has succeeded. It never changes afterwards.
 	data []byte
-	// readers hold the piece. users are its fetch and the calls that copy from it. It takes room while it has either.
-	readers, users int
-	cancel         context.CancelFunc // of the fetch
+	// readers hold the piece. users are its fetch, its loans, and the calls that copy from it. It takes room
+	// while it has either.
+	readers, users, loans int
+	checks                segment.Checks
+	cancel                context.CancelFunc // of the fetch
 }
 
 // pieceEnd returns the end of the piece that begins at from. The first piece of a reader is shorter than the others.
@@ -82,7 +84,7 @@ func (c *Cache) grant(r *reader, now time.Time) bool {
 	if fits { // a reader that has yielded may have taken pieces along that r would have shared
 		fits = c.makeRoom(need(), now, yields)
 	}
-	if !fits && c.pieceBytes > r.bytes() {
+	if !fits && c.pieceBytes-c.lentBytes > r.bytes() {
 		return false
 	}
 	for from := r.lacksFrom(); from < r.end; from = r.lacksFrom() {

@@ -290,6 +290,11 @@ func TestRemovalsTogether(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Eventually(time.Minute, "equal replicas", func() error {
-		return c.DigestsEqual(s.topic, 0, want[len(want)-1].offset+1)
+		// The marker of the last transaction may follow the last record, because its client does not wait for it.
+		ends, err := s.adm.ListEndOffsets(t.Context(), s.topic)
+		if err := errors.Join(err, ends.Error()); err != nil {
+			return err
+		}
+		return c.DigestsEqual(s.topic, 0, ends[s.topic][0].Offset)
 	})
 }

@@ -99,7 +99,7 @@ func (w *largeWriter) pipeline(sent func(), batches ...largeBatch) {
 	defer sent()
 	conn, err := net.Dial("tcp", w.c.config(0).Kafka.Listen)
 	must(t, err)
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	must(t, conn.SetDeadline(time.Now().Add(settle)))
 	const version = 8
 	for _, b := range batches {

@@ -29,6 +29,18 @@ type verifiedBackup struct {
 	RemoteBytes int64    `json:"cold_bytes,omitempty"`
 	Good        bool     `json:"good"`
 	Errors      []string `json:"errors,omitempty"`
+	// lacksRemote: a remote segment is missing or damaged.
+	lacksRemote bool
+}
+
+// remedyFor returns the advice for backups that are not good.
+func remedyFor(rows []verifiedBackup) string {
+	if slices.ContainsFunc(rows, func(r verifiedBackup) bool { return r.lacksRemote }) {
+		return "the nodes have no copy of remote records, so a new backup does not repair them; put these objects " +
+			"back from a copy or an earlier version"
+	}
+	return "'chronik snapshot create --upload' makes new backups; 'chronik snapshot verify --all' shows whether " +
+		"older ones are good"
 }
 
 func newVerify() *cobra.Command {
@@ -73,9 +85,7 @@ func newVerify() *cobra.Command {
 				errs = append(errs, incomplete(c.Context(), &s, rows)...)
 			}
 			if len(errs) > 0 {
-				return hint.With(operate.JoinErrors(errs),
-					"'chronik snapshot create --upload' makes new backups; 'chronik snapshot verify --all' shows "+
-						"whether older ones are good")
+				return hint.With(operate.JoinErrors(errs), remedyFor(rows))
 			}
 			return nil
 		},
@@ -193,6 +203,7 @@ func (known remoteVerdicts) verify(
 			continue
 		}
 		damaged++
+		row.lacksRemote = true
 		if damaged <= maxDamages {
 			row.Errors = append(row.Errors,
 				fmt.Sprintf("the remote offsets %d to %d: %v", i.BaseOffset, i.NextOffset-1, damage))

@@ -38,8 +38,12 @@ func (u Unreadable) String() string {
 // Advice returns the remedy. It never offers to delete records, because no node knows that the objects are gone for
 // good.
 func (u Unreadable) Advice() string {
-	if u.State == Archived {
+	switch u.State {
+	case Archived:
 		return bucket.ThawAdvice
+	case Damaged:
+		return "put its objects back from a copy or an earlier version. 'chronik snapshot verify' finds all such " +
+			"segments"
 	}
 	return "if the object store has been moved, copy the objects that the old one got meanwhile. Otherwise put them " +
 		"back from a copy or an earlier version. 'chronik snapshot verify' finds all such segments"

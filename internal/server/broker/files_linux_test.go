@@ -17,6 +17,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/quota"
+	"chronik/internal/storage/partition"
 )
 
 // withFiles returns a node on the real file system. Its topic t has one segment of about 400 KB, whose path is
@@ -76,6 +77,23 @@ func TestRecordsAreSentFromTheirFile(t *testing.T) {
 				t.Errorf("error %d, and %d bytes", got.ErrorCode, len(got.RecordBatches))
 			}
 		})
+	}
+}
+
+// Damage that shows while a slow client takes a response is reported, although nobody asks again.
+func TestLongDamageDuringAResponse(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	c, segment := withFiles(t)
+	p := c.broker(1).Partition(c.session(1).meta.Image().Topic("t").Partitions[0].RaftGroup)
+	res := testkit.Must(p.Fetch(partition.Query{MaxBytes: 1 << 20, InFile: true}))
+	defer res.Release()
+	f := testkit.Must(os.OpenFile(segment, os.O_WRONLY, 0))
+	time.Sleep(1100 * time.Millisecond) // the bytes are looked at once a second
+	_, err := f.WriteAt([]byte("other bytes"), 300_000)
+	testkit.NoErr(t, errors.Join(err, f.Close()))
+	if _, _, err := res.Extent.File(); err == nil || c.logged("found damage") != 1 {
+		t.Errorf("the error is %v, or the node does not report it", err)
 	}
 }
 

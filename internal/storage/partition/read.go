@@ -65,6 +65,9 @@ func (p *Partition) Fetch(q Query) (res ReadResult, err error) {
 		}
 		res.Batches, err = v.log.Read(of)
 		p.traffic.Add(uint64(res.Len()))
+		if res.Extent != nil { // its client may never ask again
+			res.Extent.OnError = func(err error) { _ = p.report(fromSegment(err)) }
+		}
 		return err
 	})
 	return res, err

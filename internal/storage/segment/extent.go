@@ -21,6 +21,9 @@ const (
 // Extent is a run of whole batches in a segment's file. It keeps the file open until Release, so its bytes stay also if
 // the segment is dropped or replaced. One goroutine at a time may use it.
 type Extent struct {
+	// OnError, if set, gets an error of File while the segment still belongs to the log.
+	OnError func(error)
+
 	l     *Log
 	h     *handle
 	check func(record.Batch) error
@@ -51,6 +54,9 @@ func (e *Extent) File() (f vfs.File, pos int64, err error) {
 	if time.Since(e.confirmed) > confirmAfter {
 		e.noticeEviction(e.from, e.to.pos)
 		err = e.confirm()
+	}
+	if gone := e.h.seg.dropped.Load() || e.l.closing.Load(); err != nil && !gone && e.OnError != nil {
+		e.OnError(err)
 	}
 	return e.h.file, e.from.pos, err
 }

@@ -54,7 +54,7 @@ func (c *Checks) confirm(s *segment, pos int64, b []byte, check func(record.Batc
 	for at := from.pos; at < end; {
 		h, n, err := record.ParseBatch(b[at-pos:])
 		if err != nil {
-			return corrupt(s.path, at, err)
+			return corrupt(s.where(), at, err)
 		}
 		if h.NumRecords() == 0 {
 			return errEmptyBatch

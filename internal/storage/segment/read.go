@@ -294,8 +294,9 @@ type span struct {
 func findSpan(
 	s *segment, p *published, e entry, buf []byte, from int64, maxBytes int, limit int64,
 ) (span, error) {
+	where := s.where()
 	header := func(at int, want int64) (record.Batch, error) {
-		return checkHeader(s.path, e.pos+int64(at), buf[at:], p.size, want)
+		return checkHeader(where, e.pos+int64(at), buf[at:], p.size, want)
 	}
 	start := 0
 	b, err := header(0, e.offset)
@@ -332,7 +333,7 @@ func checked(s *segment, pos int64, b []byte, check func(record.Batch) error) ([
 	for at := 0; at < len(b); {
 		h, n, err := record.ParseBatch(b[at:])
 		if err != nil {
-			return nil, corrupt(s.path, pos+int64(at), err)
+			return nil, corrupt(s.where(), pos+int64(at), err)
 		}
 		if h.NumRecords() > 0 {
 			if err := check(h); err != nil {
@@ -353,7 +354,7 @@ func readAt(f source, s *segment, pos, n int64) ([]byte, error) {
 	b := bytepool.Get(int(n))
 	if got, err := f.ReadAt(b, pos); got < len(b) {
 		bytepool.Put(b)
-		return nil, readError(s.path, pos, len(b), got, err)
+		return nil, readError(s.where(), pos, len(b), got, err)
 	}
 	return b, nil
 }

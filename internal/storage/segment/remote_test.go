@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"math"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -112,7 +113,9 @@ func TestLoans(t *testing.T) {
 		}
 		testkit.NoErr(t, errors.Join(read(10, 20, 20), read(15, 10, 0), read(20, 20, 10), read(0, 15, 15)))
 		store.bytes[51*size-1] ^= 1
-		testkit.WantErr(t, read(35, 20, 0), ErrStore)
+		if err := read(35, 20, 0); !errors.Is(err, ErrStore) || !strings.Contains(err.Error(), "0-1.1 in the object") {
+			t.Errorf("a flipped bit gives the error %v", err)
+		}
 		store.bytes[21*size-1] ^= 1
 		time.Sleep(checkedFor + time.Second)
 		testkit.WantErr(t, read(15, 10, 0), ErrStore)

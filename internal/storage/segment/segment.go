@@ -66,6 +66,14 @@ func newSegment(fs vfs.FS, dir string, i Info) *segment {
 	return s
 }
 
+// where names the bytes of the segment in an error. A remote one has no file.
+func (s *segment) where() string {
+	if s.isRemote() {
+		return Info{BaseOffset: s.base, Folder: s.folder}.FolderName() + " in the object store"
+	}
+	return s.path
+}
+
 // info describes the segment as p shows it.
 func (s listed) info(p *published) Info {
 	return Info{

@@ -69,7 +69,7 @@ func (l *Log) scanTimestamps(
 	fn func(RecordAt) (enough bool),
 ) error {
 	start := l.start.Load()
-	sc := newScanner(f, s.path, e.pos, p.size, e.offset, 64<<10)
+	sc := newScanner(f, s.where(), e.pos, p.size, e.offset, 64<<10)
 	for enough := false; !enough; {
 		switch err := sc.next(); {
 		case errors.Is(err, io.EOF):

@@ -412,7 +412,8 @@ func TestForget(t *testing.T) {
 	if err := os.Remove(parts[0]); err != nil {
 		t.Fatal(err)
 	}
-	refuses(t, c, []string{"snapshot", "verify", "orders-0"}, filepath.Base(filepath.Dir(parts[0])))
+	refuses(t, c, []string{"snapshot", "verify", "orders-0"}, filepath.Base(filepath.Dir(parts[0])),
+		"put these objects back")
 
 	var shown struct {
 		TopicID string `json:"topic_id"`

@@ -1,7 +1,8 @@
 // Package cli is the command line. It has the root command, the examples, the completion and the reference. Each noun
 // has a package below it, and most commands have a file there: 'chronik group reset' is in group/reset.go.
 //
-//	topic, group, txn, schema, mirror, snapshot    the commands with these names
+//	topic, group, txn, schema, mirror              the commands with these names
+//	backup, snapshot                               the commands with these names
 //	user, acl, quota, cert, security, bench        the commands with these names
 //	records                                        produce and consume
 //	cluster                                        cluster, status, health, verify and restore

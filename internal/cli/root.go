@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/cli/acl"
+	"chronik/internal/cli/backup"
 	"chronik/internal/cli/bench"
 	"chronik/internal/cli/cert"
 	"chronik/internal/cli/cluster"
@@ -99,7 +100,7 @@ func newRoot() *cobra.Command {
 		newCompletion(),
 		cert.Command(),
 	)
-	root.AddCommand(user.Command(), security.Command(), mirror.Command(), schema.Command())
+	root.AddCommand(user.Command(), security.Command(), mirror.Command(), schema.Command(), backup.Command())
 	addExamples(root)
 	completeAll(root)
 	wrapUsage(root)

@@ -171,6 +171,25 @@ groups:
           summary: "The uploads of {{ $labels.instance }} fail or fall behind, or its backup cannot be read"
           action: "'chronik status' has the answer of the object store, and how far the backup reaches."
 
+      # A node that was down has missed the result of a drill, so the newest result of all nodes counts.
+      - alert: ChronikDrillFailed
+        expr: >-
+          max by (job, namespace) (chronik_archive_last_failed_drill_timestamp_seconds)
+          > max by (job, namespace) (chronik_archive_last_good_drill_timestamp_seconds)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last drill of the backup has failed"
+          action: "'chronik status --json' has the cause, see docs/backups.md#rehearse-a-restore"
+
+      - alert: ChronikDrillOld
+        expr: time() - (max by (job, namespace) (chronik_archive_last_good_drill_timestamp_seconds) > 0) > 8 * 86400
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last good drill of the backup is older than 8 days"
+          action: "Check the job that runs the drills, see docs/backups.md#rehearse-a-restore"
+
       - alert: ChronikBackupOld
         expr: chronik_archive_groups_behind > 0 and time() - chronik_archive_last_success_timestamp_seconds > 3600
         for: 15m

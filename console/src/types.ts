@@ -93,6 +93,8 @@ export interface BackupState {
   state: string;
   /** `complete_up_to` is the date up to which the store has all partitions. It is absent if that is not known. */
   complete_up_to?: string;
+  /** `drills` is absent if no drill has reported its result. */
+  drills?: Drills;
 }
 
 /** BackupSummary is the state of the cluster's backups in the object store. */
@@ -487,6 +489,16 @@ export interface Draining {
   leaders: number;
   /** `blocked` has the partitions whose replica cannot leave the node. */
   blocked: Blocked[] | null;
+}
+
+/** Drills has the last results of 'chronik backup drill'. */
+export interface Drills {
+  /** `last_good` is the end of the last drill that has passed, and `restore_seconds` the time that its restore took. */
+  last_good?: string;
+  restore_seconds?: number;
+  /** `last_failed` is the end of the last drill that has failed, and `problem` its cause. A good drill may have followed. */
+  last_failed?: string;
+  problem?: string;
 }
 
 /** Epochs count the changes of a group. */
@@ -992,6 +1004,8 @@ export interface ObjectStore {
   groups_behind: number;
   /** `clock_ahead_seconds` is the node's clock minus the store's. It is 0 until the node has measured it. */
   clock_ahead_seconds?: number;
+  /** `drills` has the results that drills have reported to this node. */
+  drills?: Drills;
 }
 
 /** OldestTransaction is a transaction as a partition sees it. */

@@ -1205,6 +1205,34 @@ paths:
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoRight'}
         default: {$ref: '#/components/responses/Failure'}
+  /v1/backup/drills:
+    post:
+      tags: [Backups]
+      operationId: postBackupDrills
+      summary: Keep the result of a drill on this node
+      description: |-
+        The command `chronik backup drill` sends it to each node. It needs one of the two parameters.
+
+        Right: Alter on the cluster.
+      parameters:
+        - name: problem
+          in: query
+          description: The cause for which a drill has failed.
+          schema: {type: string}
+        - name: restore_ms
+          in: query
+          description: The time that the restore of a good drill took, in milliseconds.
+          schema: {type: integer, minimum: 0, maximum: 2147483647}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Drills'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/clone:
     post:
       tags: [Backups]
@@ -2341,6 +2369,9 @@ components:
           description: '`complete_up_to` is the date up to which the store has all partitions. It is absent if that is not known.'
           type: string
           format: date-time
+        drills:
+          description: '`drills` is absent if no drill has reported its result.'
+          $ref: '#/components/schemas/Drills'
     BackupSummary:
       description: BackupSummary is the state of the cluster's backups in the object store.
       type: object
@@ -2886,6 +2917,20 @@ components:
           description: '`blocked` has the partitions whose replica cannot leave the node.'
           type: [array, "null"]
           items: {$ref: '#/components/schemas/Blocked'}
+    Drills:
+      description: Drills has the last results of 'chronik backup drill'.
+      type: object
+      properties:
+        last_good:
+          description: '`last_good` is the end of the last drill that has passed, and `restore_seconds` the time that its restore took.'
+          type: string
+          format: date-time
+        restore_seconds: {type: number}
+        last_failed:
+          description: '`last_failed` is the end of the last drill that has failed, and `problem` its cause. A good drill may have followed.'
+          type: string
+          format: date-time
+        problem: {type: string}
     Epochs:
       description: Epochs count the changes of a group.
       type: object
@@ -3621,6 +3666,9 @@ components:
           description: '`clock_ahead_seconds` is the node''s clock minus the store''s. It is 0 until the node has measured it.'
           type: integer
           format: int64
+        drills:
+          description: '`drills` has the results that drills have reported to this node.'
+          $ref: '#/components/schemas/Drills'
     OldestTransaction:
       description: OldestTransaction is a transaction as a partition sees it.
       type: object

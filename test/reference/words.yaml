@@ -398,6 +398,12 @@ sections:
         parameters:
           topic: The name or the id of an existing or deleted topic.
           dry_run:
+      - route: POST /v1/backup/drills
+        summary: Keep the result of a drill on this node
+        description: The command `chronik backup drill` sends it to each node. It needs one of the two parameters.
+        parameters:
+          restore_ms: The time that the restore of a good drill took, in milliseconds.
+          problem: The cause for which a drill has failed.
       - route: POST /v1/topics/{topic}/clone
         summary: Make a new topic with the records and the offsets of this one
         description: It needs an object store. For a compacted topic, use the command `chronik topic clone`.

@@ -110,6 +110,28 @@ type BackupState struct {
 	State string `json:"state"`
 	// CompleteUpTo is the date up to which the store has all partitions. It is absent if that is not known.
 	CompleteUpTo time.Time `json:"complete_up_to,omitzero"`
+	// Drills is absent if no drill has reported its result.
+	Drills Drills `json:"drills,omitzero"`
+}
+
+// Drills has the last results of 'chronik backup drill'.
+type Drills struct {
+	// LastGood is the end of the last drill that has passed, and RestoreSeconds the time that its restore took.
+	LastGood       time.Time `json:"last_good,omitzero"`
+	RestoreSeconds float64   `json:"restore_seconds,omitempty"`
+	// LastFailed is the end of the last drill that has failed, and Problem its cause. A good drill may have followed.
+	LastFailed time.Time `json:"last_failed,omitzero"`
+	Problem    string    `json:"problem,omitempty"`
+}
+
+// Merge adds the results of other that are newer.
+func (d *Drills) Merge(other Drills) {
+	if other.LastGood.After(d.LastGood) {
+		d.LastGood, d.RestoreSeconds = other.LastGood, other.RestoreSeconds
+	}
+	if other.LastFailed.After(d.LastFailed) {
+		d.LastFailed, d.Problem = other.LastFailed, other.Problem
+	}
 }
 
 // RestorePoints has the times whose state can be restored from the object store.

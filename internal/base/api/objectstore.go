@@ -17,6 +17,8 @@ type ObjectStore struct {
 	Behind int `json:"groups_behind"`
 	// ClockAheadSeconds is the node's clock minus the store's. It is 0 until the node has measured it.
 	ClockAheadSeconds int64 `json:"clock_ahead_seconds,omitempty"`
+	// Drills has the results that drills have reported to this node.
+	Drills Drills `json:"drills,omitzero"`
 }
 
 // Counts are the requests to the object store by kind, including failed ones, and the bytes that successful ones moved.

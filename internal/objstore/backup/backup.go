@@ -9,15 +9,18 @@
 //	deleting.go     saves the last state of topics that are being deleted
 //	ends.go         asks the nodes for the last offsets of these topics
 //	deleted.go      removes deleted topics from the object store, and the past of a topic on request
+//	drills.go       keeps the last results of drills
 //	past.go         lists the restore points
 package backup
 
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
@@ -60,6 +63,9 @@ type Service struct {
 	// watched and lateNotes belong to deletions of topics.
 	watched   watched
 	lateNotes lateNotes
+	// drills is nil before Open. noting is held while it changes.
+	drills atomic.Pointer[api.Drills]
+	noting sync.Mutex
 }
 
 // New returns a Service that copies nothing before Open and Run.
@@ -90,6 +96,7 @@ func (b *Service) Open() error {
 	if err != nil {
 		return err
 	}
+	b.loadDrills()
 	b.manager.Store(layout.NewManager(layout.ManagerOptions{
 		Cluster:       cl,
 		Node:          b.opt.Node,

@@ -55,4 +55,11 @@ func (b *Service) Collect(ch chan<- prometheus.Metric) {
 		"1 if the running nodes use the same object store as this one; otherwise it uploads nothing.", shared)
 	metric.Gauge(ch, "chronik_archive_absent_nodes", "Running nodes that do not use the object store of this node.",
 		len(st.StoreCheck.Absent))
+	drills := b.drills.Load()
+	metric.Gauge(ch, "chronik_archive_last_good_drill_timestamp_seconds",
+		"Unix time of the last drill that has passed; 0 if there was none.", max(drills.LastGood.Unix(), 0))
+	metric.Gauge(ch, "chronik_archive_last_failed_drill_timestamp_seconds",
+		"Unix time of the last drill that has failed; 0 if there was none.", max(drills.LastFailed.Unix(), 0))
+	metric.Gauge(ch, "chronik_archive_drill_restore_seconds", "Time that the restore of the last good drill took.",
+		drills.RestoreSeconds)
 }

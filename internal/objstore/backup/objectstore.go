@@ -83,6 +83,7 @@ func (b *Service) ObjectStore() *api.ObjectStore {
 		return out
 	}
 	st := m.Stats()
+	out.Drills = *b.drills.Load()
 	out.Behind, out.ClockAheadSeconds = st.Behind, int64(st.ClockAhead/time.Second)
 	out.Backup = progressView(st.Progress)
 	out.Backup.OwnMark, out.Backup.Marks = st.Marks.Own.UTC(), map[int32]time.Time{}

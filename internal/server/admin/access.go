@@ -47,7 +47,7 @@ var ErrNoLogin = errors.New("this port needs a login: a client certificate, a us
 
 const needsTLS = "admin.security is users: use https://, because a login needs TLS"
 
-// need is the right that a route needs.
+// need is the right that a route needs. A read-only node refuses those from alter on.
 type need int
 
 const (
@@ -68,11 +68,15 @@ type guard struct {
 	// unauthenticated returns an error if Kafka clients from this address need a login.
 	unauthenticated func(from netip.Addr, tls bool) error
 	names           []string // of the node
+	readOnly        bool
 }
 
 // allows reports whether the sender of a request has a right, and returns the sender. Otherwise it returns the status
 // and the text of the answer.
 func (g *guard) allows(r *http.Request, n need) (c *acl.Client, code int, reason string) {
+	if g.readOnly && n >= alter {
+		return nil, http.StatusForbidden, "this cluster was restored for a drill, and is read-only"
+	}
 	if g.access == nil && (n == anyUser || n == administrator) {
 		return g.anonymous(r)
 	}

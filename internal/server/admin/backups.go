@@ -22,6 +22,18 @@ func forget(r *http.Request, src Source) (any, error) {
 	return src.Forget(r.Context(), topic, dry)
 }
 
+func noteDrill(r *http.Request, src Source) (any, error) {
+	ms, err := intParam(r, "restore_ms", -1, 0, maxInt32)
+	if err != nil {
+		return nil, err
+	}
+	problem := r.URL.Query().Get("problem")
+	if (ms < 0) == (problem == "") {
+		return nil, wrong("want either restore_ms of a good drill, or the problem of a failed one")
+	}
+	return src.NoteDrill(time.Duration(ms)*time.Millisecond, problem)
+}
+
 // cloneRequest reads the parameters that both routes have.
 func cloneRequest(r *http.Request) (api.CloneRequest, error) {
 	dry, err1 := boolParam(r, "dry_run")

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -109,6 +110,13 @@ func (f *fake) RestorePoints(context.Context) (api.RestorePoints, error) {
 
 func (f *fake) Forget(_ context.Context, topic string, _ bool) (api.Forgotten, error) {
 	return api.Forgotten{Topic: topic}, nil
+}
+
+func (f *fake) NoteDrill(restore time.Duration, problem string) (api.Drills, error) {
+	if (restore < 0) == (problem == "") {
+		f.t.Errorf("a drill of %v with the problem %q", restore, problem)
+	}
+	return api.Drills{}, nil
 }
 
 func (f *fake) TakeCheckpoints(_ context.Context, _ string, partition int32, _ bool) (api.TakenCheckpoints, error) {

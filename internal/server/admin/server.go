@@ -83,6 +83,8 @@ type Source interface {
 	RestorePoints(ctx context.Context) (api.RestorePoints, error)
 	// Forget removes the past of an existing or deleted topic from the object store. topic is its name or its id.
 	Forget(ctx context.Context, topic string, dryRun bool) (api.Forgotten, error)
+	// NoteDrill keeps the result of a drill on this node. The drill has failed if there is a problem.
+	NoteDrill(restore time.Duration, problem string) (api.Drills, error)
 	// TakeCheckpoint takes checkpoints of a topic's partition, of a topic (-1), or
 	// of all Raft groups (""), here, and waits until they are durable. With upload it
 	// also uploads those of the Raft groups that this node leads to the object store. The row of a checkpoint
@@ -152,6 +154,8 @@ type Options struct {
 	Cluster func() string
 	// Names are the host names of the node.
 	Names []string
+	// ReadOnly refuses the routes that need Alter on the cluster, or a superuser.
+	ReadOnly bool
 }
 
 // route is one row of the table of routes.
@@ -198,6 +202,7 @@ func (s *Server) routes() []route {
 		{"POST /v1/snapshots", alter, with(takeCheckpoint)},
 		{"GET /v1/snapshots/moments", describe, with(restorePoints)},
 		{"POST /v1/snapshots/forget", alter, with(forget)},
+		{"POST /v1/backup/drills", alter, with(noteDrill)},
 		{"POST /v1/cluster/rebalance", alter, with(rebalance)},
 		{"POST /v1/cluster/release", alter, with(release)},
 		{"GET /v1/cluster/moves", describe, value(func(ctx context.Context) any { return src.Moves(ctx) })},
@@ -229,7 +234,8 @@ func NewServer(opt Options) *Server {
 
 func newGuarded(opt Options, connections int) *Server {
 	return &Server{
-		opt: opt, guard: guard{opt.Access, opt.User, opt.Unauthenticated, opt.Names}, connections: connections,
+		opt: opt, guard: guard{opt.Access, opt.User, opt.Unauthenticated, opt.Names, opt.ReadOnly},
+		connections: connections,
 		http: &http.Server{
 			ReadHeaderTimeout: 5 * time.Second,
 			MaxHeaderBytes:    64 << 10,

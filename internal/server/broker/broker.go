@@ -34,6 +34,9 @@ type Options struct {
 	FS vfs.FS
 	// Bucket replaces the object store that object_store.url names, for simulations. It may be nil.
 	Bucket bucket.Bucket
+	// Drill makes the node of a drill. It makes no backups, its mirrors do not run, and its admin address changes
+	// nothing.
+	Drill bool
 	// Net connects the node with clients and peers. The zero value means the operating system's TCP.
 	Net Net
 	// Wall returns the date. It is for times that are stored or compared on other nodes too. nil means time.Now. It

@@ -177,8 +177,12 @@ func (s *session) makeRooms() {
 			return s.tr.Send(node, transport.Control, frame...)
 		},
 	})
+	backups := s.bucket
+	if s.b.opt.Drill {
+		backups = nil
+	}
 	s.backup = backup.New(backup.Options{
-		Self: s.self, Config: s.cfg, FS: s.b.fs, Bucket: s.bucket, DataDir: s.dataDir, Host: s.host,
+		Self: s.self, Config: s.cfg, FS: s.b.fs, Bucket: backups, DataDir: s.dataDir, Host: s.host,
 		Partitions: &s.served.partitions, Server: s.server, Transport: s.tr, DiskShort: s.disk.Short,
 		Phase: func() string { return s.phase.Load().(string) },
 	})

@@ -160,7 +160,9 @@ func (s *session) start(ctx context.Context) error {
 	s.tasks.Go(func() { s.upkeep.Run(ctx) })
 	s.tasks.Go(func() { s.txns.Run(ctx) })
 	s.tasks.Go(func() { s.shareLink.Run(ctx) })
-	s.tasks.Go(func() { s.mirrors.Run(ctx) })
+	if !s.b.opt.Drill {
+		s.tasks.Go(func() { s.mirrors.Run(ctx) })
+	}
 	s.tasks.Go(func() { s.member.WatchSuccessor(ctx) })
 	if err := s.backup.Open(); err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"time"
 
 	"chronik/internal/base/api"
 	"chronik/internal/schema/registry"
@@ -65,6 +66,10 @@ func (v view) RestorePoints(ctx context.Context) (api.RestorePoints, error) {
 
 func (v view) Forget(ctx context.Context, topic string, dryRun bool) (api.Forgotten, error) {
 	return v.b.session().backup.Forget(ctx, topic, dryRun)
+}
+
+func (v view) NoteDrill(restore time.Duration, problem string) (api.Drills, error) {
+	return v.b.session().backup.NoteDrill(restore, problem)
 }
 
 func (v view) Checkpoints() []api.Checkpoint { return v.b.session().backup.Checkpoints() }

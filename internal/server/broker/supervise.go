@@ -120,6 +120,7 @@ func (b *Broker) adminOptions() admin.Options {
 		Source: b.Source(), Metrics: b.reg, Log: b.log, TLS: b.certs.ForAdmin(), User: b.certs.User,
 		Unauthenticated: func(from netip.Addr, tls bool) error { return auth.AdmitUnauthenticated(cfg, from, tls) },
 		Cluster:         func() string { return b.session().dataDir.ClusterID() },
+		ReadOnly:        b.opt.Drill,
 	}
 	for _, l := range cfg.AllListeners() {
 		opt.Names = append(opt.Names, hostOf(l.Advertised))

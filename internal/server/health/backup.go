@@ -207,6 +207,7 @@ func (v *View) backup(answers []Answer, problems []api.Problem) (out api.BackupS
 	if unknown || pending || has(RemoteLost) || v.differentStores(answers) != nil {
 		out = api.BackupState{}
 	}
+	v.eachStore(answers, func(_ int32, store *api.ObjectStore) { out.Drills.Merge(store.Drills) })
 	switch {
 	case len(reports) == 0 && len(v.Missing) < len(answers):
 		out.State = api.BackupNone

@@ -23,6 +23,8 @@ type Cluster struct {
 	Ancestors []string `json:"ancestors,omitempty"`
 	// RestoreInfo is nil unless topics are held after a restore or a recovery.
 	RestoreInfo *RestoreInfo `json:"rescue,omitempty"`
+	// RestoredTopics are the topics that are held after their own restore, until they are released.
+	RestoredTopics []string `json:"restored_topics,omitempty"`
 }
 
 // Node is a registered node. Alive is the view of the node that answers. A node that has not joined has no addresses.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -92,17 +93,22 @@ func Usagef(format string, args ...any) error { return &UsageError{fmt.Errorf(fo
 // ErrInterrupted means that the user stopped a command before it was done.
 var ErrInterrupted = errors.New("interrupted")
 
-// RestorePointOfAt reads the value of --at: a time as 'group reset --to' reads it, or a time of day. That is
-// the last one before now.
+// RestorePointOfAt reads the value of --at: a time as 'group reset --to' reads it, or a time of day. That is the last
+// one before now, unless "yesterday" comes before it.
 func RestorePointOfAt(text string, now time.Time) (time.Time, error) {
-	for _, day := range []time.Time{now, now.AddDate(0, 0, -1)} {
-		if t, ok := parseLocal(day.Format(time.DateOnly)+" "+text, now.Location()); ok && !t.After(now) {
+	days := []time.Time{now, now.AddDate(0, 0, -1)}
+	clock, yesterday := strings.CutPrefix(text, "yesterday ")
+	if yesterday {
+		days = days[1:]
+	}
+	for _, day := range days {
+		if t, ok := parseLocal(day.Format(time.DateOnly)+" "+clock, now.Location()); ok && !t.After(now) {
 			return t, nil
 		}
 	}
 	p, err := ParsePosition(text, now)
 	if err != nil || p.Time.IsZero() {
-		return time.Time{}, Usagef("--at %q: want a time such as 14:29, '2026-12-22 14:29' or "+
+		return time.Time{}, Usagef("--at %q: want a time such as 14:29, 'yesterday 14:29', '2026-12-22 14:29' or "+
 			"2026-12-22T13:29:00Z, or a duration before now such as 2h", text)
 	}
 	return p.Time, nil

@@ -78,7 +78,10 @@ func TestRestorePointOfAt(t *testing.T) {
 	if got, err := RestorePointOfAt("15:01:30", now); err != nil || now.Sub(got) != 24*time.Hour-90*time.Second {
 		t.Errorf("a later time of day is that of yesterday: %v, %v", got, err)
 	}
-	for _, text := range []string{"", "latest", "1429", "24:29", "-5m"} {
+	if got, err := RestorePointOfAt("yesterday 14:29", now); err != nil || want.Sub(got) != 24*time.Hour {
+		t.Errorf("yesterday: %v, %v", got, err)
+	}
+	for _, text := range []string{"", "latest", "1429", "24:29", "-5m", "yesterday", "yesterday 10m"} {
 		if got, err := RestorePointOfAt(text, now); err == nil {
 			t.Errorf("%q: %v", text, got)
 		}

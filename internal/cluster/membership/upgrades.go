@@ -26,7 +26,8 @@ import (
 //	   and the leader of _schemas refuses producers after a takeover
 //	9  tiered storage and topics from the object store, in all groups: metadata.TierEntries
 //	10 the release of topics that are held after a restore or recovery: metadata.HoldEntries
-const KnownEntries = 10
+//	11 restores that keep the settings of a topic, in all groups: metadata.RestoreEntries
+const KnownEntries = 11
 
 // upgrades remembers the nodes of older releases.
 //

@@ -31,7 +31,9 @@ import (
 //	{"end":N}                                      N = the lines between
 const (
 	imageFormat  = "chronik-metadata"
-	imageVersion = 8
+	imageVersion = 9
+	// holdVersion is the version of an Image with holds, but without the restore of a single topic.
+	holdVersion = 8
 	// tiersVersion is the version of an Image with tiers, but without holds.
 	tiersVersion = 7
 	// groupsVersion is the version of an Image with settings of groups, but without tiers.
@@ -92,6 +94,7 @@ type topicLine struct {
 	Mirroring *Mirroring        `json:"copy,omitempty"`
 	Origin    *Origin           `json:"origin,omitempty"`
 	Hold      *Hold             `json:"hold,omitempty"`
+	Closed    ident.Index       `json:"closed,omitempty"`
 	CreatedAt ident.Index       `json:"created_at"`
 }
 
@@ -140,8 +143,11 @@ func (i *Image) WriteTo(w io.Writer) (int64, error) {
 }
 
 func (i *Image) version() int {
-	if len(i.Held()) > 0 {
+	if i.usesRestores() {
 		return imageVersion
+	}
+	if len(i.Held()) > 0 {
+		return holdVersion
 	}
 	if i.UsesTiers() {
 		return tiersVersion
@@ -227,7 +233,8 @@ func (i *Image) encode(enc *json.Encoder) error {
 	if err == nil {
 		i.tree.topics.m.Scan(func(_ string, t *Topic) bool {
 			return line(imageLine{Topic: &topicLine{
-				t.ID, t.Name, t.Internal, len(t.Partitions), t.Configs, t.Mirroring, t.Origin, t.Hold, t.CreatedAt,
+				t.ID, t.Name, t.Internal, len(t.Partitions), t.Configs, t.Mirroring, t.Origin, t.Hold, t.Closed,
+				t.CreatedAt,
 			}})
 		})
 	}
@@ -388,7 +395,7 @@ func (d *imageReader) topic(l *topicLine) error {
 	d.counts[l.ID] = l.Count
 	d.work.putTopic(&Topic{
 		ID: l.ID, Name: l.Name, Internal: l.Internal, Configs: l.Configs, Mirroring: l.Mirroring, Origin: l.Origin,
-		Hold: l.Hold, CreatedAt: l.CreatedAt,
+		Hold: l.Hold, Closed: l.Closed, CreatedAt: l.CreatedAt,
 	})
 	d.work.img.tree.normalized.m.Set(normalize(l.Name), strings.Clone(l.Name))
 	return nil

@@ -47,6 +47,9 @@ var commands = table(
 	silent((*work).clearOrigin, TierEntries, onlyNodes),
 
 	silent((*work).releaseTopics, HoldEntries, onlyNodes),
+
+	silent((*work).closeTopic, RestoreEntries, onlyNodes),
+	silent((*work).reopenTopic, RestoreEntries, onlyNodes),
 )
 
 // row describes one command.
@@ -111,6 +114,7 @@ const (
 	GroupEntries    = 8  // consumer groups of KIP-848, share groups and the settings of groups
 	TierEntries     = 9  // the entries of tiered storage and of topics from the object store, in all groups
 	HoldEntries     = 10 // the release of topics that are held after a restore or recovery
+	RestoreEntries  = 11 // the entries of restores that keep the settings of a topic, in all groups
 )
 
 // Entries returns the generation of entries to which c belongs: all nodes must know it before c is written (ADR 32).
@@ -127,6 +131,9 @@ func Entries(c Command) int {
 			return TierEntries
 		}
 	case *CreateTopics:
+		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.RestoredAt != 0 || t.Origin.Loads() }) {
+			return RestoreEntries
+		}
 		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.usesTiers() }) {
 			return TierEntries
 		}

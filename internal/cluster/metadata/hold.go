@@ -1,6 +1,9 @@
 package metadata
 
-import "errors"
+import (
+	"errors"
+	"slices"
+)
 
 // RestoreInfo describes the restore or recovery that has made a cluster.
 type RestoreInfo struct {
@@ -23,7 +26,12 @@ type Hold struct {
 	// Configs are the settings of the topic at the restore or recovery. A limit that an operator sets below them
 	// applies in spite of the hold.
 	Configs map[string]string `json:"configs,omitempty"`
+	// Single is set if only this topic was restored, into a running cluster.
+	Single bool `json:"single,omitempty"`
 }
+
+// IsSingle reports whether the hold is that of a topic that was restored alone. h may be nil.
+func (h *Hold) IsSingle() bool { return h != nil && h.Single }
 
 // check returns why a hold is invalid. h may be nil.
 func (h *Hold) check() error {
@@ -64,7 +72,7 @@ func (t *Topic) inheritHold(mirrors map[string]RestoreInfo) {
 	}
 }
 
-// Held returns the topics that have a hold, in the order of their names. All holds are of the same restore or recovery.
+// Held returns the topics that have a hold, in the order of their names.
 func (i *Image) Held() (held []*Topic) {
 	for t := range i.Topics() {
 		if t.Hold != nil {
@@ -72,6 +80,12 @@ func (i *Image) Held() (held []*Topic) {
 		}
 	}
 	return held
+}
+
+// HeldWithCluster returns those held topics that have come back with the cluster. Their holds are of the same restore
+// or recovery.
+func (i *Image) HeldWithCluster() []*Topic {
+	return slices.DeleteFunc(i.Held(), func(t *Topic) bool { return t.Hold.Single })
 }
 
 // ReleaseTopics ends the holds of topics. It passes over topics that have none, or that are deleted. No result.

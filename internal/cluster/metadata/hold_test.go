@@ -12,7 +12,7 @@ func TestReleaseLeavesNoTraceOfTheRescue(t *testing.T) {
 	before := m.img()
 	img := before.WithHolds(RestoreInfo{From: "old", At: 1})
 	for k, p := range []*Partition{first, second} {
-		if len(img.Held()) != 2-k || img.version() != imageVersion {
+		if len(img.Held()) != 2-k || img.version() != holdVersion {
 			t.Fatalf("version %d with the holds %v", img.version(), img.Held())
 		}
 		w := newWork(img)

@@ -131,6 +131,8 @@ type Topic struct {
 	// Hold is nil unless a restore or recovery has brought the topic back, and no operator has released it. It never
 	// changes.
 	Hold *Hold
+	// Closed is the metadata index at which a restore has closed the topic for records, to replace it; 0: it is open.
+	Closed ident.Index
 	// CreatedAt is the metadata index that created the topic.
 	CreatedAt ident.Index
 }

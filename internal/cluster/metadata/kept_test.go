@@ -96,7 +96,7 @@ func TestKeptCommands(t *testing.T) {
 
 // fullImage returns an Image with a move under way, one that waits, a cancelled one, a removed node, a node's settings,
 // users, ACLs, a quota, a further listener, a mirror, settings of a consumer group, tiers, a topic with an origin,
-// and holds.
+// holds, a restored topic and a closed one.
 func fullImage(t *testing.T) *Image {
 	m := cluster(t, 5)
 	m.must(&CreateCoordinators{ReplicationFactor: 1})
@@ -151,5 +151,13 @@ func fullImage(t *testing.T) *Image {
 	}
 	img := *m.img()
 	img.Tiers.Ancestors = []string{"second", "first"}
-	return img.WithHolds(RestoreInfo{From: "second", At: 20, BackupAt: 19})
+	w := newWork(img.WithHolds(RestoreInfo{From: "second", At: 20, BackupAt: 19}))
+	restored := &CreateTopics{Topics: []NewTopic{restoreOf(img.Topic("waits"))}}
+	restored.Topics[0].Name = "restored"
+	for _, c := range []Command{restored, &CloseTopic{Topic: waits.TopicID}} {
+		if _, err := w.apply(c); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return w.done()
 }

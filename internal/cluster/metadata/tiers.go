@@ -49,7 +49,12 @@ type Origin struct {
 	At int64 `json:"at"`
 	// Backups has one element for each partition that the topic had at its creation.
 	Backups []OriginBackup `json:"snapshots"`
+	// Load is set if the segments get files on the disks, because the source was not tiered.
+	Load bool `json:"load,omitempty"`
 }
+
+// Loads returns Load. o may be nil.
+func (o *Origin) Loads() bool { return o != nil && o.Load }
 
 // OriginBackup names one backup of a group of the source. Index is 0 if the partition begins empty.
 type OriginBackup struct {
@@ -108,7 +113,7 @@ func (i *Image) UsesTiers() bool {
 // checkTiered returns why a topic cannot have its settings for tiers. defaults are the settings for the whole cluster.
 func (t *Topic) checkTiered(defaults map[string]string) *Error {
 	switch {
-	case !t.Tiered() && t.Origin == nil:
+	case !t.Tiered() && (t.Origin == nil || t.Origin.Load):
 		return nil
 	case t.Internal:
 		return ErrInvalidConfig.with("topic %s is internal, so it cannot be tiered", t.Name)

@@ -74,6 +74,9 @@ type NewTopic struct {
 	Replaces  ident.Index `json:"replaces,omitempty"`
 	// Origin and FirstTerm are set if the topic is restored or cloned. No Kafka request can set them (rule K4).
 	Origin *Origin `json:"origin,omitempty"`
+	// RestoredAt is the date of a restore that gives the topic a Hold, in Unix milliseconds. Such a topic has an
+	// Origin. It may take the place of the topic of the same name, if Replaces is the Closed of that one.
+	RestoredAt int64 `json:"restored_at,omitempty"`
 }
 
 // CreateTopicsResult answers CreateTopics, in the command's order.
@@ -96,6 +99,9 @@ func (c *CreateTopics) needs(i *Image) [][]access {
 		all = append(all, []access{{acl.Create, acl.Topic, t.Name}, clusterAccess(acl.Create)})
 		if t.Origin != nil {
 			all = append(all, t.Origin.needs(i))
+		}
+		if t.RestoredAt != 0 && t.Replaces != 0 {
+			all = append(all, []access{{acl.Delete, acl.Topic, t.Name}, clusterAccess(acl.Delete)})
 		}
 	}
 	return all
@@ -139,7 +145,7 @@ func (l *lazyPlacer) get() *placer {
 }
 
 func (w *work) createTopic(n *NewTopic, pl *lazyPlacer) (*Topic, *Error) {
-	old, err := w.checkMirroring(n)
+	old, err := w.checkReplaced(n)
 	if err == nil {
 		err = w.checkNewTopic(n, old)
 	}
@@ -149,6 +155,9 @@ func (w *work) createTopic(n *NewTopic, pl *lazyPlacer) (*Topic, *Error) {
 	t := &Topic{
 		ID: n.ID, Name: n.Name, Internal: n.Internal, Configs: maps.Clone(n.Configs), Origin: n.Origin,
 		CreatedAt: w.img.Index,
+	}
+	if o := n.Origin; o != nil && n.RestoredAt != 0 {
+		t.Hold = &Hold{RestoreInfo{From: o.Cluster, At: n.RestoredAt, BackupAt: o.At}, t.Configs, true}
 	}
 	if err := t.checkTiered(w.img.TopicDefaults()); err != nil {
 		return nil, err
@@ -276,6 +285,8 @@ func (w *work) morePartitions(m *MorePartitions, pl *lazyPlacer) *Error {
 	}
 	have := int32(len(t.Partitions)) // at most MaxPartitions
 	switch {
+	case t.Closed != 0: // a new partition would be open (rule K9)
+		return t.beingReplaced()
 	case m.FirstTerm == 0 && t.Mirroring.Live():
 		return t.mirrored()
 	case m.FirstTerm != 0 && m.Revision != t.Revision():

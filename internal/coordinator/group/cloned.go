@@ -62,9 +62,9 @@ func ReadClonedGroups(blob []byte, topic string, partitions []ident.RaftGroupID)
 	return all, nil
 }
 
-// ReplaceOffsets deletes all offsets in a topic that does not exist, and then commits those of these consumer groups,
-// also if they have members. It returns the groups that are share groups by now, and get no offsets. The Image must
-// have been current at the call. A call may be repeated.
+// ReplaceOffsets deletes all offsets in a topic that does not exist or is closed, and then commits those of these
+// consumer groups, also if they have members. It returns the groups that are share groups by now, and get no offsets.
+// The Image must have been current at the call. A call may be repeated.
 func (c *Coordinator) ReplaceOffsets(
 	ctx context.Context, topic string, groups []ClonedGroup,
 ) (others []string, err error) {
@@ -128,13 +128,14 @@ func (g ClonedGroup) entries(nowMs int64, topic string, followed bool) (all [][]
 	return all
 }
 
-// whileMissing proposes entries unless the topic exists, and waits until they are applied. A client can commit an
-// offset only when the Image has the topic, so its entry comes after these.
+// whileMissing proposes entries if the topic is missing or closed, and waits until they are applied. A client can
+// commit an offset in the next topic only when the Image has that, so its entry comes after these.
 func (c *Coordinator) whileMissing(ctx context.Context, topic string, encode func() [][]byte) (err error) {
 	var entries [][]byte
 	var done chan error
 	c.shard.Do(func() {
-		if err = c.shard.Err(); err == nil && c.cluster.Image().Topic(topic) != nil {
+		t := c.cluster.Image().Topic(topic)
+		if err = c.shard.Err(); err == nil && t != nil && t.Closed == 0 {
 			err = ErrTopicExists
 		}
 		if err != nil {

@@ -14,7 +14,7 @@ const parentPause = 2 * time.Second
 // noteParent writes to the object store from which cluster this one was restored or recovered. The metadata knows that
 // only until the last hold ends, so it is read at the start of the node.
 func (b *Service) noteParent(ctx context.Context) {
-	held := b.opt.Metadata.Image().Held()
+	held := b.opt.Metadata.Image().HeldWithCluster()
 	if len(held) == 0 {
 		return
 	}

@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"chronik/internal/base/api"
@@ -13,8 +14,17 @@ const Held = "held"
 // withHold adds the note about held topics. It is no warning, because nothing is at risk. But the hold lets the disks
 // fill, so the problems about disks name it.
 func (v *View) withHold(problems []api.Problem) []api.Problem {
-	r := v.Cluster.RestoreInfo
-	if r == nil {
+	held, origin := v.Cluster.RestoredTopics, "restored from the backup"
+	if r := v.Cluster.RestoreInfo; r != nil {
+		held, origin = slices.Concat(r.Held, held), "recovered from cluster "+r.From
+		if !r.BackupAt.IsZero() {
+			origin = fmt.Sprintf("restored from cluster %s as of %s", r.From, r.BackupAt.Format(time.RFC3339))
+		}
+		if len(held) > len(r.Held) {
+			origin += ", or restored later"
+		}
+	}
+	if len(held) == 0 {
 		return problems
 	}
 	for i := range problems {
@@ -24,16 +34,12 @@ func (v *View) withHold(problems []api.Problem) []api.Problem {
 			}
 			p.Advice += fmt.Sprintf("Retention is paused for %s: 'chronik cluster release --dry-run' shows the "+
 				"space that a release frees. A retention.bytes or retention.ms that you lower on a topic applies "+
-				"at once", count(len(r.Held), "topic"))
+				"at once", count(len(held), "topic"))
 		}
-	}
-	origin := "recovered from cluster " + r.From
-	if !r.BackupAt.IsZero() {
-		origin = fmt.Sprintf("restored from cluster %s as of %s", r.From, r.BackupAt.Format(time.RFC3339))
 	}
 	return append(problems, api.Problem{
 		Kind: Held, Level: api.LevelNote,
-		Text: fmt.Sprintf("retention is paused for %s, %s: %s", count(len(r.Held), "topic"), origin, names(r.Held)),
+		Text: fmt.Sprintf("retention is paused for %s, %s: %s", count(len(held), "topic"), origin, names(held)),
 		Advice: "their records and committed offsets stay, and the disks fill, until 'chronik cluster release'; " +
 			"with --dry-run it shows how many records go then",
 	})

@@ -270,7 +270,7 @@ func topicOnDemand(name string, c *Config) metadata.NewTopic {
 		return registry.NewTopic(c.ReplicationFactor)
 	}
 	return metadata.NewTopic{
-		Name: name, ID: metadata.NewTopicID(),
+		Name: name, ID: metadata.NewOnDemandID(),
 		Partitions: c.DefaultPartitions, ReplicationFactor: c.ReplicationFactor, ClampReplication: true,
 	}
 }

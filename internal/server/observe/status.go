@@ -71,6 +71,7 @@ func (v *View) Cluster() api.Cluster {
 	c.ClusterID, c.MetaIndex = img.ClusterID, uint64(img.Index)
 	c.ObjectStore, c.ReplicationFactor = v.opt.Backup.ObjectStore(), int(v.opt.Replication)
 	c.Ancestors, c.RestoreInfo = img.Tiers.Ancestors, cleaner.RestoreInfoOf(img)
+	c.RestoredTopics = cleaner.RestoredTopics(img)
 	for _, b := range img.ShownBrokers() {
 		c.Nodes = append(c.Nodes, api.Node{
 			ID:          int32(b.Node),

@@ -16,7 +16,7 @@ import (
 // fills must still be able to free space. So a limit applies if it is lower than at the restore or recovery. A higher
 // one does not: it was raised to keep records, and may still be too low for an old backup.
 //
-// A node whose Image is behind is on the safe side, because the first Image of a cluster has all its holds.
+// A node whose Image is behind is on the safe side, because a topic has its hold from its first Image on.
 
 // retention returns the limits that apply to a topic with the settings set.
 func (o *Options) retention(img *metadata.Image, t *metadata.Topic, set topicconfig.Values) partition.Retention {
@@ -48,6 +48,9 @@ func isLower(limit, was int64) bool { return limit >= 0 && (was < 0 || limit < w
 
 // holdsCompaction reports whether a compacted topic with the settings set is compacted only on request.
 func (o *Options) holdsCompaction(img *metadata.Image, t *metadata.Topic, set topicconfig.Values) bool {
+	if t.Origin != nil { // a pass needs the files of all segments
+		return true
+	}
 	if t.Hold == nil {
 		return false
 	}
@@ -66,9 +69,9 @@ func (o *Options) settingsAtRestore(img *metadata.Image, t *metadata.Topic) topi
 	return o.Settings(img, &was)
 }
 
-// RestoreInfoOf describes the restore or recovery of a cluster; nil if no topic is held.
+// RestoreInfoOf describes the restore or recovery of a cluster; nil if it holds no topic any more.
 func RestoreInfoOf(img *metadata.Image) *api.RestoreInfo {
-	held := img.Held()
+	held := img.HeldWithCluster()
 	if len(held) == 0 {
 		return nil
 	}
@@ -81,6 +84,16 @@ func RestoreInfoOf(img *metadata.Image) *api.RestoreInfo {
 		out.Held = append(out.Held, t.Name)
 	}
 	return out
+}
+
+// RestoredTopics returns the topics that were restored alone, and are held.
+func RestoredTopics(img *metadata.Image) (names []string) {
+	for _, t := range img.Held() {
+		if t.Hold.Single {
+			names = append(names, t.Name)
+		}
+	}
+	return names
 }
 
 // Collect writes the metrics of holds and of compaction.

@@ -32,7 +32,10 @@ func (u *Upkeep) Swept(ctx context.Context, index ident.Index) error {
 // dropOffsets removes the offsets committed for deleted topics. A topic counts as deleted only if an earlier Image
 // had it: a topic that is missing in this Image may be too new for it.
 func (u *Upkeep) dropOffsets(old, cur *metadata.Image) {
-	gone := metadata.DeletedTopics(old, cur)
+	gone := slices.DeleteFunc(metadata.DeletedTopics(old, cur), func(name string) bool {
+		next := cur.Topic(name)
+		return next != nil && next.Hold.IsSingle() // the restore has put its own offsets in their place (rule K1)
+	})
 	if len(gone) == 0 {
 		return
 	}

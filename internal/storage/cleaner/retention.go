@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/storage/partition"
@@ -61,6 +62,9 @@ func (u *Upkeep) ApplyRetention() {
 // an entry, never from the configuration (correctness rule 1).
 func (u *Upkeep) proposeSettings(ctx context.Context, img *metadata.Image) {
 	u.opt.led(img, func(p replicas.LedPartition, topic string, set topicconfig.Values) {
+		if closed := img.Topic(topic).Closed; closed != partition.Closed(p.Partition) {
+			u.followClosed(ctx, p, closed)
+		}
 		want := p.Config()
 		want.SegmentBytes, want.SegmentMs = segmentLimits(set)
 		if set.RemoteStorage {
@@ -75,6 +79,25 @@ func (u *Upkeep) proposeSettings(ctx context.Context, img *metadata.Image) {
 			u.opt.Log.Warn("settings not applied yet", "topic", topic, "group", uint64(p.RaftGroup), "err", err)
 		}
 	})
+}
+
+// followClosed closes a partition whose topic is closed, and opens it when the present metadata says that the topic is
+// open (rule K10).
+func (u *Upkeep) followClosed(ctx context.Context, p replicas.LedPartition, closed ident.Index) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	var err error
+	was := partition.Closed(p.Partition) // before the metadata is read
+	if closed != 0 {
+		err = partition.SetClosed(ctx, p.Partition, closed, true)
+	} else if err = u.opt.ReadMetadata(ctx); err == nil {
+		if t, _ := u.opt.Metadata.Image().TopicOf(p.RaftGroup); t != nil && t.Closed == 0 {
+			err = partition.SetClosed(ctx, p.Partition, was, false)
+		}
+	}
+	if err != nil && u.opt.Life.Err() == nil {
+		u.opt.Log.Warn("a partition is not closed or opened yet", "group", uint64(p.RaftGroup), "err", err)
+	}
 }
 
 // smallestSegment and shortestSegment bound the limits that follow from the retention, so that there are not too many

@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"chronik/internal/base/codec"
+	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
@@ -39,7 +40,8 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 		marks         cleanMarks
 		origin        origin
 		begun         bool
-	}{s.cfg, s.maxTime, s.epochs, s.transactional, s.marks, s.origin, s.begun}
+		closed        ident.Index
+	}{s.cfg, s.maxTime, s.epochs, s.transactional, s.marks, s.origin, s.begun, s.closed}
 	if len(entries) > 1 && slices.ContainsFunc(entries, func(e raftgroup.Entry) bool { return s.Alone(e.Data) }) {
 		invariant.Check(false, "partition in %s: an entry that replaces segments came with others", s.dir)
 	}
@@ -75,6 +77,7 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 		s.marks = before.marks
 		s.origin = before.origin
 		s.begun = before.begun
+		s.closed = before.closed
 		s.log.SetLimits(s.cfg.SegmentBytes, s.cfg.SegmentMs)
 		s.producers.restoreMaxAge(s.cfg.ProducerMaxAgeMs)
 		return nil, err
@@ -155,6 +158,10 @@ func (s *StateMachine) applyEntry(e *raftgroup.Entry, place *raftlog.Place, o *o
 		return s.applyOffloaded(d.payload, o)
 	case KindBegun:
 		return s.applyBegun(d.payload, epochOf(e.Term), o, start)
+	case KindLoaded:
+		return s.applyLoaded(d.payload, o)
+	case KindClosed:
+		return s.applyClosed(d.payload)
 	default:
 		return fmt.Errorf("%w: entry of kind %d: %w", ErrCorrupt, d.kind, codec.ErrNewer)
 	}
@@ -218,6 +225,8 @@ func (s *StateMachine) admitBatch(h record.Batch, b entryBatch) (batchRef, error
 	switch {
 	case s.origin == mirroring:
 		return batchRef{}, ErrMirror
+	case s.isClosedFor(h):
+		return batchRef{}, errClosed
 	case h.ProducerID() < 0:
 		return batchRef{}, nil
 	}

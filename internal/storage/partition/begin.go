@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"chronik/internal/base/codec"
+	"chronik/internal/base/ident"
 	"chronik/internal/storage/segment"
 )
 
@@ -23,6 +24,8 @@ type State struct {
 	NextOffset     int64
 	// OpenTransactions counts the transactions that have not ended.
 	OpenTransactions int
+	// Closed is the result of the function Closed.
+	Closed ident.Index
 }
 
 // ReadState decodes the blob of a partition's backup.
@@ -31,7 +34,7 @@ func ReadState(blob []byte) (State, error) {
 	if err != nil {
 		return State{}, err
 	}
-	return State{s.segments, s.start, s.next, s.open.Len()}, nil
+	return State{s.segments, s.start, s.next, s.open.Len(), s.closed}, nil
 }
 
 // waitsForOrigin reports whether the partition must begin with the state of another one, and has not done so yet.

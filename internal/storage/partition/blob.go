@@ -23,6 +23,7 @@ const (
 	blobCompacted     = 3
 	blobMirror        = 4
 	blobTiered        = 5
+	blobClosed        = 6
 )
 
 // The flags of version 3 and later.
@@ -32,6 +33,7 @@ const (
 	flagMirroring    // from version 4 on. There, the mirror has ended without it
 	flagFormerMirror // from version 5 on
 	flagBegun        // from version 5 on
+	flagClosed       // from version 6 on
 )
 
 const (
@@ -68,12 +70,15 @@ type state struct {
 	marks  cleanMarks
 	origin origin
 	begun  bool
+	closed ident.Index
 }
 
 // version returns the lowest version of a blob that can hold the state.
 func (s *state) version() byte {
 	passed := func(i segment.Info) bool { return i.Term != 0 || i.Count != 0 || i.Clean != 0 }
 	switch {
+	case s.closed != 0:
+		return blobClosed
 	case s.begun || slices.ContainsFunc(s.segments, segment.Info.IsRemote):
 		return blobTiered
 	case s.origin != ownRecords:
@@ -197,7 +202,12 @@ func (s *state) appendMarks(b []byte, version byte) []byte {
 	if s.begun {
 		flags |= flagBegun
 	}
-	b = binary.BigEndian.AppendUint32(append(b, flags), uint32(len(s.marks)))
+	if s.closed != 0 {
+		b = binary.BigEndian.AppendUint64(append(b, flags|flagClosed), uint64(s.closed))
+	} else {
+		b = append(b, flags)
+	}
+	b = binary.BigEndian.AppendUint32(b, uint32(len(s.marks)))
 	for _, m := range s.marks {
 		b = binary.BigEndian.AppendUint64(b, uint64(m.offset))
 		b = binary.BigEndian.AppendUint64(b, uint64(m.time))
@@ -215,6 +225,9 @@ func (s *state) decodeMarks(r *blobReader, version int) error {
 	if version >= blobTiered {
 		known |= flagFormerMirror | flagBegun
 	}
+	if version >= blobClosed {
+		known |= flagClosed
+	}
 	if version == blobMirror || flags&flagFormerMirror != 0 {
 		s.origin = formerMirror
 	}
@@ -226,6 +239,9 @@ func (s *state) decodeMarks(r *blobReader, version int) error {
 	}
 	s.transactional, s.sealed = flags&flagTransactional != 0, flags&flagSealed != 0
 	s.begun = flags&flagBegun != 0
+	if flags&flagClosed != 0 {
+		s.closed = ident.Index(r.i64())
+	}
 	last := cleanMark{0, math.MinInt64}
 	for range r.count(blobMarkSize) {
 		m := cleanMark{r.i64(), r.i64()}
@@ -277,8 +293,8 @@ func (r *blobReader) count(size int) int {
 func decodeState(b []byte) (*state, error) {
 	r := &blobReader{b: b}
 	version := r.u8()
-	if version < blobPlain || version > blobTiered {
-		if err := codec.CheckVersion(version, blobTiered); err != nil {
+	if version < blobPlain || version > blobClosed {
+		if err := codec.CheckVersion(version, blobClosed); err != nil {
 			return nil, fmt.Errorf("%w: blob, byte 0: %w", ErrCorrupt, err)
 		}
 	}

@@ -108,7 +108,7 @@ var ErrSegmentsChanged = errors.New("the segments have changed in the meantime")
 
 // Alone implements raftgroup.Separator. A change of the list of segments needs all earlier batches in their files.
 func (s *StateMachine) Alone(data []byte) bool {
-	return len(data) > 0 && slices.Contains([]Kind{KindCleaned, KindOffloaded, KindBegun}, Kind(data[0]))
+	return len(data) > 0 && slices.Contains([]Kind{KindCleaned, KindOffloaded, KindBegun, KindLoaded}, Kind(data[0]))
 }
 
 // applyCleaned replaces the inputs of a pass by its output. Nothing is staged.

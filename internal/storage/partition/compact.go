@@ -53,7 +53,7 @@ func (p *Partition) Compact(ctx context.Context, o CompactOptions) (CompactResul
 	if p.sm.view.Load().log.Tiers().RemoteSize() > 0 {
 		return CompactResult{}, ErrRemote
 	}
-	c := &pass{p: p, o: o, lead: lead}
+	c := &pass{p: p, o: o, lead: lead, kind: KindCleaned}
 	err := p.read(func(v *view) error { return c.run(ctx, v) })
 	return c.res, err
 }
@@ -66,6 +66,7 @@ type pass struct {
 	p    *Partition
 	o    CompactOptions
 	lead *role
+	kind Kind // of its entries
 	res  CompactResult
 	decision
 	// clean is the clean offset of the segments after the pass. If the last batch of the log stays whole, it lies
@@ -231,7 +232,7 @@ func (c *pass) propose(ctx context.Context, entry cleaned) error {
 	if now := c.p.leading(); now == nil || now.epoch != c.lead.epoch {
 		return ErrNotLeader // the numbers of outputs count in one term
 	}
-	return c.p.command(ctx, KindCleaned, entry.encode())
+	return c.p.command(ctx, c.kind, entry.encode())
 }
 
 // Seal makes the next record begin a new segment on all replicas, so that a pass can cover all records.

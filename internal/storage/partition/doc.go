@@ -17,6 +17,8 @@
 //	 11: a mirror begins or ends
 //	 12: a sealed segment is remote
 //	 13: the state of another partition, with which this one begins
+//	 14: a remote segment has a file again
+//	 16: the partition is closed for records, or open again
 //
 // Apply appends the batches of committed entries to the segments that consumers read. It uses only the entry and its
 // own state (correctness rules 1 to 3): the time is the largest leader time of all entries, settings come in Config
@@ -58,6 +60,9 @@
 //
 // A clone begins with the state of its source, in which all segments are remote (begin.go). Until then it has no leader
 // for clients. Package clone copies the objects, and has the rules.
+//
+// After a restore, the leader may give these segments files again, the newest first (load.go). It reads a segment from
+// the store, and goes on as with the output of a pass (rules S2 to S4).
 //
 // # Ownership
 //
@@ -138,6 +143,10 @@
 //     this room for the entries before it.
 //   - S30: The metadata has the id of the object store. A node with another one does not use it. Otherwise a changed
 //     URL would split the remote segments between two stores.
+//   - S31: A loaded segment gets a new name. Otherwise a replica with a full disk could take an old state of another
+//     replica for a later offload, and remove the file (rule S29).
+//   - S32: If a later segment is remote, the entry of a load changes only the name. A replica that has offloaded that
+//     segment ahead of its turn then ends like the others.
 //
 // # Rules of mirrors
 //

@@ -31,6 +31,8 @@ const (
 	KindMirror    Kind = 11 // the partition becomes a mirror, or an ordinary one
 	KindOffloaded Kind = 12 // a sealed segment is in the object store, and needs no file any more
 	KindBegun     Kind = 13 // a date, and the state of another partition, with which this one begins
+	KindLoaded    Kind = 14 // a remote segment has a file again
+	KindClosed    Kind = 16 // the partition is closed for records, or open again
 )
 
 // entryHeader is the size of the kind and the leader's time before each payload.

@@ -157,7 +157,8 @@ type StateMachine struct {
 	transactional bool
 	marks         cleanMarks
 	origin        origin
-	begun         bool // with the state of another partition
+	begun         bool        // with the state of another partition
+	closed        ident.Index // see Closed
 
 	arrivals arrivals
 	txnRefs  txnRefs
@@ -188,6 +189,7 @@ type view struct {
 	transactional   bool
 	origin          origin
 	begun           bool
+	closed          ident.Index
 	// end is that of the log after the entries up to index, and after later ones that Apply does not get.
 	end   segment.End
 	index ident.Index
@@ -230,6 +232,7 @@ func (s *StateMachine) load(dir string, st *state) error {
 	s.marks = st.marks
 	s.origin = st.origin
 	s.begun = st.begun
+	s.closed = st.closed
 	s.loadProducers(st)
 	s.publish()
 	return nil
@@ -274,6 +277,7 @@ func (s *StateMachine) publish() {
 		transactional: s.transactional,
 		origin:        s.origin,
 		begun:         s.begun,
+		closed:        s.closed,
 		end:           s.log.End(),
 		index:         s.index,
 	})
@@ -335,6 +339,7 @@ func (s *StateMachine) Capture() (raftgroup.Capture, error) {
 		marks:         s.marks,
 		origin:        s.origin,
 		begun:         s.begun,
+		closed:        s.closed,
 	}}, nil
 }
 

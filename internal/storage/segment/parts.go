@@ -59,10 +59,18 @@ func Split(r io.Reader, i Info, put func(part int, b []byte) error) ([]byte, err
 			buf, part = buf[:copy(buf, buf[n:])], part+1
 		}
 	}
-	if x.next != i.NextOffset {
-		return nil, corrupt(i.Name(), x.size, fmt.Errorf("ends at offset %d, want %d", x.next, i.NextOffset))
+	if err := checkEnd(x, i); err != nil {
+		return nil, err
 	}
 	return encodeIndex(i.BaseOffset, &x.published), nil
+}
+
+// checkEnd returns an error unless the batches in x end where the segment i does.
+func checkEnd(x *indexer, i Info) error {
+	if x.next != i.NextOffset {
+		return corrupt(i.Name(), x.size, fmt.Errorf("ends at offset %d, want %d", x.next, i.NextOffset))
+	}
+	return nil
 }
 
 // appendBatch reads the next batch of the segment i, checks it, and adds it to buf and to x.

@@ -149,16 +149,24 @@ func (c *Cluster) SetPassword(ctx context.Context, name, password string, iterat
 // DeletePasswords removes the passwords of a user. It is no error if there are none. The note names nodes on which
 // connections of the user may be open.
 func (c *Cluster) DeletePasswords(ctx context.Context, name string) (note string, err error) {
+	described, err := c.adm.DescribeUserSCRAMs(ctx, name)
+	err = cmp.Or(err, described.Error())
+	switch {
+	case errors.Is(err, kerr.ResourceNotFound):
+		return "", nil
+	case err != nil:
+		return "", fmt.Errorf("user %s: %w", name, err)
+	}
 	var change []kadm.DeleteSCRAM
-	for m := range scramMechanisms {
-		change = append(change, kadm.DeleteSCRAM{User: name, Mechanism: m})
+	for _, info := range described[name].CredInfos { // a mechanism that the user lacks would fail the whole change
+		change = append(change, kadm.DeleteSCRAM{User: name, Mechanism: info.Mechanism})
 	}
 	answers, err := c.adm.AlterUserSCRAMs(ctx, change, nil)
 	if err != nil {
 		return "", err
 	}
 	r := answers[name]
-	if r.Err != nil && !errors.Is(r.Err, kerr.ResourceNotFound) {
+	if r.Err != nil {
 		return "", brokerError("user "+name, r.Err, r.ErrMessage)
 	}
 	return r.ErrMessage, nil

@@ -1,6 +1,6 @@
 // Package objstore has all that uses an object store: backups, tiered storage, clones and restores.
 //
-//	bucket    S3, or a directory, as an object store
+//	bucket    S3, Azure Blob Storage or a directory, as an object store
 //	layout    the objects in the store: their names and formats, and their removal
 //	backup    uploads the state of each partition every minute
 //	tiering   moves old segments to the store. Below it is the cache through which they are read (remotecache)

@@ -324,13 +324,18 @@ func TestBroken(t *testing.T) {
 		},
 		{
 			toml: "[object_store]\nurl = 'gs://bucket'\n",
-			msg:  "chronik.toml:2: object_store.url: want file:///absolute/directory or s3://bucket/prefix",
+			msg: "chronik.toml:2: object_store.url: want file:///absolute/directory, s3://bucket/prefix or " +
+				"azure://account/container/prefix",
 		},
 		{
 			toml: "[object_store]\nurl = 'file://relative/dir'\n",
 			msg:  "chronik.toml:2: object_store.url: want file:///absolute/directory",
 		},
 		{toml: "[object_store]\nurl = 's3:bucket'\n", msg: "chronik.toml:2: object_store.url: want s3://bucket/prefix"},
+		{
+			toml: "[object_store]\nurl = 'azure://account'\n",
+			msg:  "chronik.toml:2: object_store.url: want azure://account/container/prefix",
+		},
 		{toml: "[object_store]\nurl = 's3://%zz'\n", msg: "chronik.toml:2: object_store.url: it is no URL"},
 		{env: "CHRONIK_NODE_RACK=Z\xfcrich", msg: "environment CHRONIK_NODE_RACK: node.rack: it is not UTF-8"},
 		{

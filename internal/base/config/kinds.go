@@ -336,18 +336,22 @@ func storeURL(text string) error {
 	case err != nil:
 		return errors.New("it is no URL")
 	case u.User != nil:
-		return errors.New("credentials belong into the environment (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY), not " +
-			"into the URL")
+		return errors.New("credentials belong into the environment (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, " +
+			"AZURE_STORAGE_KEY), not into the URL")
 	case u.Scheme == "file" && u.Host == "" && strings.HasPrefix(u.Path, "/"):
 		return storeParameters(u)
 	case u.Scheme == "s3" && u.Host != "":
 		return storeParameters(u, "endpoint", "region", "style")
+	case u.Scheme == "azure" && u.Host != "" && strings.Trim(u.Path, "/") != "":
+		return storeParameters(u, "endpoint")
+	case u.Scheme == "azure":
+		return errors.New("want azure://account/container/prefix")
 	case u.Scheme == "file":
 		return errors.New("want file:///absolute/directory")
 	case u.Scheme == "s3":
 		return errors.New("want s3://bucket/prefix")
 	}
-	return errors.New("want file:///absolute/directory or s3://bucket/prefix")
+	return errors.New("want file:///absolute/directory, s3://bucket/prefix or azure://account/container/prefix")
 }
 
 // storeParameters refuses parameters that the object store does not know. They may be credentials.
@@ -358,7 +362,8 @@ func storeParameters(u *url.URL, known ...string) error {
 	}
 	for name, values := range parameters {
 		if !slices.Contains(known, name) {
-			return errors.New("the URL has an unknown parameter: only s3:// has them: endpoint, region and style")
+			return errors.New("the URL has an unknown parameter: s3:// has endpoint, region and style, and " +
+				"azure:// has endpoint. Credentials belong into the environment")
 		}
 		if e, err := url.Parse(values[0]); name == "endpoint" && (err != nil || e.User != nil || e.RawQuery != "") {
 			return errors.New("the endpoint must be http://host:port or https://host")

@@ -195,9 +195,9 @@ var settings = []setting{
 			"`object_store.keep` keeps more.",
 		func(c *Config) intPtr { return ref(&c.Snapshot.RetentionCount) }),
 
-	textSetting("object_store.url", "", "The object store for backups and tiered topics: `file:///dir` or "+
-		"`s3://bucket/prefix?endpoint=…&region=…`. `&style=host` puts the bucket's name in front of the host, and "+
-		"`&style=path` puts it into the path. Empty means none.",
+	textSetting("object_store.url", "", "The object store for backups and tiered topics: `file:///dir`, "+
+		"`s3://bucket/prefix?endpoint=…&region=…` or `azure://account/container/prefix`. For S3, `&style=host` puts "+
+		"the bucket's name in front of the host, and `&style=path` puts it into the path. Empty means none.",
 		func(c *Config) *string { return &c.ObjectStore.URL }).check(storeURL),
 	durationSetting("object_store.upload_interval", "auto", time.Second, 365*24*time.Hour,
 		"At each multiple of this time, all nodes upload the partitions that have changed. `auto` means 1m for up to "+

@@ -15,6 +15,7 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
+	"chronik/internal/objstore/backup"
 	"chronik/internal/server/auth"
 	"chronik/internal/server/operate"
 )
@@ -64,6 +65,9 @@ func newConfigCheck() *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := s.Load(c)
 			if err != nil {
+				return err
+			}
+			if _, err := backup.OpenBucket(cfg.ObjectStore.URL, nil); err != nil {
 				return err
 			}
 			doubt, err := auth.CheckCertificates(cfg)

@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -60,6 +62,20 @@ func TestTryConfig(t *testing.T) {
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q in it", err, want)
+		}
+	}
+}
+
+func TestCheckOpensTheStore(t *testing.T) {
+	t.Setenv("AZURE_STORAGE_CONNECTION_STRING", "")
+	for key, want := range map[string]string{"a2V5": "<nil>", "no key": "the account key in the environment is not"} {
+		t.Setenv("AZURE_STORAGE_KEY", key)
+		c := newConfigCheck()
+		c.SetArgs([]string{"--set", "object_store.url=azure://account/box?endpoint=http://127.0.0.1:1"})
+		c.SetOut(io.Discard)
+		c.SetErr(io.Discard)
+		if got := fmt.Sprint(c.Execute()); !strings.Contains(got, want) {
+			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 }

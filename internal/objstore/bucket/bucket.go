@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"path"
 	"strings"
 	"time"
 
@@ -16,7 +17,7 @@ import (
 const (
 	// MaxObjectBytes is the maximal size of an object.
 	MaxObjectBytes = 64 << 20
-	// MaxPrefixBytes is the maximal length of an S3 prefix. S3 accepts keys of 1,024 bytes, and the names of package
+	// MaxPrefixBytes is the maximal length of a prefix. S3 and Azure accept names of 1,024 bytes, and those of package
 	// layout have at most 123 and a slash before them.
 	MaxPrefixBytes = 900
 	maxNameBytes   = 900
@@ -48,7 +49,7 @@ type Object struct {
 
 // Bucket is an object store. Safe for concurrent use. Errors name the store and the object.
 type Bucket interface {
-	// Create makes the top directory of a directory store. The other calls never do. It has no effect on S3.
+	// Create makes the top directory of a directory store. The other calls never do. It has no effect on others.
 	Create(ctx context.Context) error
 	// ReadAt fills p with the bytes of an object from off and returns their number. It is less than len(p)
 	// only at the end of the object. The error is ErrNotFound if there is no such object.
@@ -59,7 +60,7 @@ type Bucket interface {
 	// PutIfAbsent is Put for a new object. It returns ErrExists if the name is taken.
 	PutIfAbsent(ctx context.Context, name string, data []byte) error
 	// Copy writes the object from once more under the name to, as a whole, and replaces an existing one. The error
-	// is ErrNotFound if there is no object from. An S3 server copies the bytes itself if it can. In a directory,
+	// is ErrNotFound if there is no object from. A server copies the bytes itself if it can. In a directory,
 	// the copy may have the date of its source.
 	Copy(ctx context.Context, from, to string) error
 	// List calls fn for every object below dir, at any depth and in any order, page by page. dir is "" or
@@ -99,7 +100,7 @@ func Open(rawURL string, opt Options) (Bucket, error) {
 	switch {
 	case u.User != nil:
 		return nil, fmt.Errorf("object store %s: credentials belong into the environment (AWS_ACCESS_KEY_ID, "+
-			"AWS_SECRET_ACCESS_KEY)", shown(u))
+			"AWS_SECRET_ACCESS_KEY, AZURE_STORAGE_KEY)", shown(u))
 	case u.Scheme == "file" && u.Host == "" && strings.HasPrefix(u.Path, "/"):
 		if u.RawQuery != "" {
 			return nil, fmt.Errorf("object store %s: a directory takes no parameters", shown(u))
@@ -107,8 +108,32 @@ func Open(rawURL string, opt Options) (Bucket, error) {
 		return newDir(opt, u.Path), nil
 	case u.Scheme == "s3" && u.Host != "":
 		return openS3(u, opt)
+	case u.Scheme == "azure":
+		b, err := openAzure(u, opt)
+		if err != nil {
+			return nil, fmt.Errorf("object store %s: %w", shown(u), err)
+		}
+		return b, nil
 	}
-	return nil, fmt.Errorf("object store %q: want file:///directory or s3://bucket/prefix", shown(u))
+	return nil, fmt.Errorf("object store %q: want %s", shown(u), URLForms)
+}
+
+// URLForms names the kinds of stores, for errors and help texts.
+const URLForms = "file:///directory, s3://bucket/prefix or azure://account/container/prefix"
+
+// prefixOf returns the beginning of all names of a store. It is empty, or ends in a slash.
+func prefixOf(urlPath string) (string, error) {
+	prefix := strings.Trim(path.Clean("/"+urlPath), "/")
+	if prefix == "" {
+		return "", nil
+	}
+	if len(prefix) > MaxPrefixBytes {
+		return "", fmt.Errorf("a prefix of %d bytes: there is room for %d", len(prefix), MaxPrefixBytes)
+	}
+	if err := CheckName(prefix); err != nil {
+		return "", fmt.Errorf("prefix: %w", err)
+	}
+	return prefix + "/", nil
 }
 
 // shown returns the URL for error messages. It leaves out the parts that may have credentials: user, password

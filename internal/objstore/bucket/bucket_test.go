@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -30,7 +31,7 @@ import (
 // another machine.
 func TestMain(m *testing.M) {
 	for _, v := range os.Environ() {
-		if name, _, _ := strings.Cut(v, "="); strings.HasPrefix(name, "AWS_") || name == "HOME" {
+		if name, _, _ := strings.Cut(v, "="); ofClouds.MatchString(name) {
 			_ = os.Unsetenv(name) // the name is valid
 		}
 	}
@@ -45,6 +46,8 @@ func TestMain(m *testing.M) {
 	}
 	goleak.VerifyTestMain(m)
 }
+
+var ofClouds = regexp.MustCompile(`^(AWS_|AZURE_|IDENTITY_|HOME$)`)
 
 // dialed has the addresses to which the tests of this package have connected.
 var dialed sync.Map
@@ -226,7 +229,7 @@ func TestURLs(t *testing.T) {
 		"s3://bkt?regoin=x":               `unknown parameter "regoin"`,
 		"s3://bkt?style=dns":              "want path or host",
 		"s3://b":                          "shorter than 3",
-		"s3://bkt/" + strings.Repeat("long/", 181): "a prefix of 904 bytes: S3 has room for 900",
+		"s3://bkt/" + strings.Repeat("long/", 181): "a prefix of 904 bytes: there is room for 900",
 		"s3://bkt?region=":                         "wants one value",
 		"s3://bkt/a//../.x":                        "prefix",
 		"s3://key:secret@bkt":                      "environment",

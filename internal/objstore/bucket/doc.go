@@ -1,10 +1,11 @@
-// Package bucket stores objects in a directory or in an S3 bucket. Package buckettest has one in memory for
-// tests, and an S3 server.
+// Package bucket stores objects in a directory, in an S3 bucket, or in a container of Azure Blob Storage. Package
+// buckettest has one in memory for tests, and an S3 server.
 //
 //	file:///dir                                     a directory; only Create makes it
 //	s3://bucket/prefix?endpoint=http://h:p&region=r an S3 bucket; without endpoint, Amazon's
+//	azure://account/container/prefix?endpoint=URL   a container; without endpoint, in Azure's public cloud
 //
-// With &style=host, requests have the bucket in front of the endpoint's name, and with &style=path in their path.
+// With &style=host, S3 requests have the bucket in front of the endpoint's name, and with &style=path in their path.
 //
 // The name of an object has elements separated by slashes. An object has at most MaxObjectBytes and is
 // written as a whole or not at all.
@@ -13,25 +14,25 @@
 //
 // Directory: an object is written to root/.tmp, synced, then renamed (Put) or
 // hard-linked (PutIfAbsent: a link never replaces) to its name, and its directory is synced. A crash before
-// that leaves a file in .tmp, which is removed after a day. S3: one PUT, with If-None-Match: * for
+// that leaves a file in .tmp, which is removed after a day. S3 and Azure: one PUT, with If-None-Match: * for
 // PutIfAbsent.
 //
 // # Copies and costs
 //
-// An S3 server copies an object itself. A directory makes a hard link. If these fail, Copy reads and writes the bytes.
-// Counted counts the requests to a bucket, and prices.go has their prices.
+// A server copies an object itself. A directory makes a hard link. If these fail, Copy reads and writes the bytes.
+// Counted counts the requests to a bucket.
 //
 // # Every call ends
 //
 // A call ends when ctx ends, or with ErrStalled after Options.Stall without a single byte. The duration of a
-// call has no other limit. An S3 connection is closed then. A system call cannot be interrupted. If a
+// call has no other limit. Its connection is closed then. A system call cannot be interrupted. If a
 // directory hangs, the call returns and leaves a goroutine that waits for it. There are at most maxLeft such
 // goroutines. After that, calls fail without a try.
 //
 // # Failures
 //
 // A refused call is not repeated. A temporary error of a server gets three tries, and a server that asks for fewer
-// requests gets 20 s (s3busy.go). An object in an archive class is listed, but cannot be read: see Object.Archived.
+// requests gets 20 s (busy.go). An object in an archive class is listed, but cannot be read: see Object.Archived.
 // Explain puts an error into short words for operators.
 //
 // # Memory
@@ -42,13 +43,25 @@
 //
 // The library thanos-io/objstore cannot write an object only if it is absent, and syncs no directory. For S3
 // it uses minio-go, as this package does. No other package may import minio-go. S3 servers without
-// If-None-Match on PUT and directories without hard links are not supported. If one day Azure's or Google's own
-// protocols are needed, compare such libraries again.
+// If-None-Match on PUT and directories without hard links are not supported.
+//
+// # Why not Microsoft's SDK
+//
+// This package needs five of Azure's requests, and sends them with net/http. The table has what the SDK adds to a
+// stripped program that uses minio-go already (Go 1.26, linux/amd64):
+//
+//	module                         binary   cold build               packages   modules
+//	azblob 1.8.4 (2026-12-01)      4.1 MB   40 s of processor time   90         9
+//	azidentity 1.15.0 (2026-10-14) 0.9 MB   3 s more                 36         6
+//
+// Both are well maintained. But azblob always links Apache Arrow, for a format of listings that Chronik does not need,
+// and each build and each user would pay for that. Tries, stalls and errors would still need code here. Azurite,
+// Microsoft's emulator, checks the requests and their signatures: 'make compat WHAT=azure'.
 //
 // # Credentials
 //
-// credentials.go finds them for S3. No request goes to a cloud's metadata address unless the environment names
-// that address, or the path of an ECS task there.
+// credentials.go finds them for S3, and azurelogin.go for Azure. No request goes to a cloud's metadata address unless
+// the environment names that address, or the path of an ECS task there. No error contains a secret.
 //
 // # Non-goals
 //

@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,26 @@ func (e *Error) Error() string {
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
+// refusal is an answer of a server that reports an error.
+type refusal struct {
+	status int
+	// code is empty if the answer is not one of an object store.
+	code, message string
+}
+
+func (r refusal) Error() string {
+	return cmp.Or(r.code, fmt.Sprint("status ", r.status)) + ": " + r.message
+}
+
+// refusalOf returns the server's answer in an error. Its status is 0 if there is none.
+func refusalOf(err error) refusal {
+	if r, ok := errors.AsType[minio.ErrorResponse](err); ok {
+		return refusal{r.StatusCode, r.Code, r.Message}
+	}
+	r, _ := errors.AsType[refusal](err)
+	return r
+}
+
 // maxAnswer is the number of bytes of an error that Explain quotes.
 const maxAnswer = 200
 
@@ -48,16 +69,18 @@ func Explain(err error) (reason, advice string) {
 	case !ofStore:
 		return shorten(err.Error()), ""
 	}
-	r, answered := errors.AsType[minio.ErrorResponse](err)
+	r := refusalOf(err)
 	answer := shorten(e.Err.Error())
-	if !answered {
+	if r == (refusal{}) {
 		answer = shorten(innermost(e.Err).Error())
 	}
 	_, unreached := errors.AsType[*url.Error](err)
 	switch {
 	case isFull(err, r):
 		return "the object store is full: " + answer, "give the object store more space, or raise its quota"
-	case r.StatusCode == http.StatusForbidden:
+	case strings.HasPrefix(e.Store, "azure:") && isDenied(r):
+		return "the object store refuses access: " + answer, azureRights
+	case r.status == http.StatusForbidden:
 		return "the object store refuses access: " + answer,
 			"the nodes need a valid key with the rights GetObject, PutObject, DeleteObject and ListBucket"
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
@@ -73,13 +96,20 @@ func Explain(err error) (reason, advice string) {
 	return "the object store fails: " + answer, "check the object store; the logs of the nodes have its whole answer"
 }
 
+const azureRights = "the nodes need a valid account key, a SAS that may read, write, delete and list, or the role " +
+	"Storage Blob Data Contributor; the account's firewall must let them in"
+
 // ThawAdvice is the remedy for objects in an archive class.
 const ThawAdvice = "remove the bucket's lifecycle rule that archives objects, and bring them back to a class that " +
 	"can be read at once"
 
-func isFull(err error, r minio.ErrorResponse) bool {
+func isFull(err error, r refusal) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) ||
-		r.StatusCode == http.StatusInsufficientStorage || slices.Contains(fullCodes, r.Code)
+		r.status == http.StatusInsufficientStorage || slices.Contains(fullCodes, r.code)
+}
+
+func isDenied(r refusal) bool {
+	return r.status == http.StatusUnauthorized || r.status == http.StatusForbidden
 }
 
 // networkFailure describes a request that got no answer. The text of minio-go for a closed connection has the URL.

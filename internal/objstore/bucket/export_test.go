@@ -28,3 +28,13 @@ func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
 	answer.Request = r
 	return answer, nil
 }
+
+// Silent returns options with which no request gets an answer.
+func Silent() Options { return Options{transport: silent{}} }
+
+type silent struct{}
+
+func (silent) RoundTrip(r *http.Request) (*http.Response, error) {
+	<-r.Context().Done()
+	return nil, r.Context().Err()
+}

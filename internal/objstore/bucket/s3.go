@@ -10,11 +10,9 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"path"
 	"slices"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -22,8 +20,6 @@ import (
 )
 
 const (
-	s3Tries         = 3
-	idleConnections = 64 // remote reads run side by side, and each new connection costs a handshake
 	defaultRegion   = "us-east-1"
 	defaultEndpoint = "https://s3.amazonaws.com"
 
@@ -76,33 +72,21 @@ func openS3(u *url.URL, opt Options) (Bucket, error) {
 	region = cmp.Or(region, s3utils.GetRegionFromURL(*e), defaultRegion)
 	s := &s3Bucket{
 		bucket: u.Host,
-		prefix: strings.Trim(path.Clean("/"+u.Path), "/"),
 		url:    u.String(),
 		region: region,
 		keys:   newKeys(e, region, opt.Stall),
 	}
-	if s.prefix != "" {
-		if len(s.prefix) > MaxPrefixBytes {
-			return nil, fmt.Errorf("object store s3://%s: a prefix of %d bytes: S3 has room for %d", u.Host,
-				len(s.prefix), MaxPrefixBytes)
-		}
-		if err := CheckName(s.prefix); err != nil {
-			return nil, fmt.Errorf("object store %s: prefix: %w", shown(u), err)
-		}
-		s.prefix += "/"
+	s.prefix, err = prefixOf(u.Path)
+	if err != nil {
+		return nil, fmt.Errorf("object store s3://%s: %w", u.Host, err)
 	}
-	tr := http.DefaultTransport.(*http.Transport).Clone()
-	tr.ResponseHeaderTimeout = 0 // the stall timer does it, and knows the progress of uploads
-	tr.DisableCompression = true // a range must stay a range
-	tr.MaxIdleConnsPerHost = idleConnections
 	lookup, err := lookupOf(style, e)
 	if err != nil {
 		return nil, fmt.Errorf("object store %s: %w", shown(u), err)
 	}
 	client, err := minio.New(e.Host, &minio.Options{
 		Creds: credentials.New(s.keys), Secure: e.Scheme == "https", Region: region, BucketLookup: lookup,
-		Transport:  &stallTransport{next: cmp.Or[http.RoundTripper](opt.transport, tr), stall: opt.Stall},
-		MaxRetries: s3Tries,
+		Transport: newTransport(opt), MaxRetries: tries,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("object store %s: %w", shown(u), err)
@@ -136,16 +120,6 @@ func isEndpoint(u *url.URL) bool {
 
 // String implements Bucket.
 func (s *s3Bucket) String() string { return s.url }
-
-// callKey is the key of a call's cancel function in the context of its requests.
-type callKey struct{}
-
-// call returns the context of a call. It ends as soon as a request stalls, because minio-go would send the request
-// again.
-func call(ctx context.Context) (context.Context, context.CancelCauseFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	return context.WithValue(ctx, callKey{}, cancel), cancel
-}
 
 // wrap wraps ErrNotFound or ErrExists if the error of the server means that. ctx is that of the call.
 func (s *s3Bucket) wrap(ctx context.Context, op, name string, err error) error {
@@ -250,7 +224,7 @@ func (s *s3Bucket) PutIfAbsent(ctx context.Context, name string, data []byte) er
 	for try := 1; ; try++ {
 		// Amazon's server answers so if two writes of an object meet, and asks for another try.
 		err := s.put(ctx, name, data, opt)
-		if r, ok := errors.AsType[minio.ErrorResponse](err); !ok || r.Code != conflict || try == s3Tries {
+		if r, ok := errors.AsType[minio.ErrorResponse](err); !ok || r.Code != conflict || try == tries {
 			return err
 		}
 	}
@@ -285,89 +259,4 @@ func (s *s3Bucket) Delete(ctx context.Context, name string) error {
 		return nil
 	}
 	return s.wrap(ctx, "delete", name, err)
-}
-
-// stallTransport ends a request after some time without a byte of a body or a header.
-type stallTransport struct {
-	next  http.RoundTripper
-	stall time.Duration
-}
-
-// watched is the timer of one request.
-type watched struct {
-	cancel context.CancelCauseFunc
-	ctx    context.Context
-	timer  *time.Timer
-	stall  time.Duration
-}
-
-func (w *watched) moved() {
-	if w.ctx.Err() == nil {
-		w.timer.Reset(w.stall)
-	}
-}
-
-func (w *watched) end() {
-	w.timer.Stop()
-	w.cancel(nil)
-}
-
-// explain returns ErrStalled if the timer ended the request. net/http only reports the end of the context.
-func (w *watched) explain(err error) error {
-	if cause := context.Cause(w.ctx); err != nil && errors.Is(cause, ErrStalled) {
-		return cause
-	}
-	return err
-}
-
-// RoundTrip implements http.RoundTripper.
-func (t *stallTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	w := &watched{stall: t.stall}
-	w.ctx, w.cancel = context.WithCancelCause(req.Context())
-	w.timer = time.AfterFunc(t.stall, func() {
-		err := fmt.Errorf("%w for %v", ErrStalled, t.stall)
-		if end, ok := req.Context().Value(callKey{}).(context.CancelCauseFunc); ok {
-			end(err)
-		}
-		w.cancel(err)
-	})
-	out := req.Clone(w.ctx)
-	if req.Body != nil && req.Body != http.NoBody {
-		out.Body = &watchedBody{w: w, rc: req.Body}
-	}
-	resp, err := t.next.RoundTrip(out)
-	if err != nil {
-		err = w.explain(err)
-		w.end()
-		return nil, err
-	}
-	w.moved()
-	resp.Body = &watchedBody{w: w, rc: resp.Body, last: true}
-	return resp, nil
-}
-
-// watchedBody restarts the timer after every read. The request ends when its last body is closed.
-type watchedBody struct {
-	w    *watched
-	rc   io.ReadCloser
-	last bool
-}
-
-func (b *watchedBody) Read(p []byte) (int, error) {
-	n, err := b.rc.Read(p)
-	if n > 0 {
-		b.w.moved()
-	}
-	if err != nil && !errors.Is(err, io.EOF) {
-		err = b.w.explain(err)
-	}
-	return n, err
-}
-
-func (b *watchedBody) Close() error {
-	err := b.rc.Close()
-	if b.last {
-		b.w.end()
-	}
-	return err
 }

@@ -19,7 +19,7 @@ func (s *s3Bucket) Copy(ctx context.Context, from, to string) error {
 		return opError("copy", s, from, err)
 	}
 	if s.cannotCopy.Load() {
-		return s.copyBytes(ctx, from, to)
+		return copyBytes(ctx, s, from, to)
 	}
 	request, cancel := call(ctx)
 	defer cancel(nil)
@@ -33,21 +33,21 @@ func (s *s3Bucket) Copy(ctx context.Context, from, to string) error {
 	switch {
 	case answer.StatusCode == http.StatusNotImplemented || answer.StatusCode == http.StatusMethodNotAllowed:
 		s.cannotCopy.Store(true)
-		return s.copyBytes(ctx, from, to)
+		return copyBytes(ctx, s, from, to)
 	case err == nil && made.ETag == "", answer.StatusCode == http.StatusOK && answer.XMLName.Local == "":
 		// Neither a result nor an error: the server may have taken the request for the PUT of an empty object.
-		return s.copyBytes(ctx, from, to)
+		return copyBytes(ctx, s, from, to)
 	}
 	return s.wrap(request, "copy", from, err)
 }
 
 // copyBytes reads an object and writes it under another name.
-func (s *s3Bucket) copyBytes(ctx context.Context, from, to string) error {
+func copyBytes(ctx context.Context, b Bucket, from, to string) error {
 	var data []byte
 	for len(data) <= MaxObjectBytes { // Put refuses more
 		at := len(data)
 		data = slices.Grow(data, copyStep)
-		n, err := s.ReadAt(ctx, from, data[at:at+copyStep], int64(at))
+		n, err := b.ReadAt(ctx, from, data[at:at+copyStep], int64(at))
 		if err != nil {
 			return err
 		}
@@ -56,5 +56,5 @@ func (s *s3Bucket) copyBytes(ctx context.Context, from, to string) error {
 			break
 		}
 	}
-	return s.Put(ctx, to, data)
+	return b.Put(ctx, to, data)
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -50,12 +51,21 @@ func s3Server(t *testing.T) (url, dir string) {
 		}
 	}
 	addr := testkit.Addr(t)
-	log, err := os.Create(filepath.Join(root, "log"))
+	runServer(t, addr, exec.Command(serverProgram, "--quiet", "--port", addr, "--access", accessKey, "--secret",
+		secretKey, "posix", "--sidecar", filepath.Join(root, "meta"), filepath.Join(root, "data")))
+	t.Setenv("AWS_ACCESS_KEY_ID", accessKey)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", secretKey)
+	t.Setenv("AWS_SESSION_TOKEN", "")
+	return fmt.Sprintf("s3://%s/%%s?endpoint=http://%s", bucketName, addr), dir
+}
+
+// runServer runs a program until the test ends, and waits until it answers at addr.
+func runServer(t *testing.T, addr string, cmd *exec.Cmd) {
+	t.Helper()
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(serverProgram, "--quiet", "--port", addr, "--access", accessKey, "--secret", secretKey,
-		"posix", "--sidecar", filepath.Join(root, "meta"), filepath.Join(root, "data"))
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
@@ -76,20 +86,20 @@ func s3Server(t *testing.T) (url, dir string) {
 			_ = resp.Body.Close()
 			break
 		}
-		if time.Since(began) > 20*time.Second {
+		if time.Since(began) > time.Minute {
 			t.Fatalf("the server does not answer: %v", err)
 		}
 	}
-	t.Setenv("AWS_ACCESS_KEY_ID", accessKey)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", secretKey)
-	t.Setenv("AWS_SESSION_TOKEN", "")
-	return fmt.Sprintf("s3://%s/%%s?endpoint=http://%s", bucketName, addr), dir
 }
 
 // TestS3Contract checks that the S3 bucket behaves like every bucket.
 func TestS3Contract(t *testing.T) {
 	url, _ := s3Server(t)
-	b, err := bucket.Open(fmt.Sprintf(url, "contract/prefix"), bucket.Options{})
+	checkContract(t, fmt.Sprintf(url, "contract/prefix"))
+}
+
+func checkContract(t *testing.T, url string) {
+	b, err := bucket.Open(url, bucket.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -201,16 +211,16 @@ const (
 
 func s3Value(n int) string { return fmt.Sprintf("%-*d", s3RecordBytes, n) }
 
-// onS3 is a cluster whose store is on the S3 server.
-type onS3 struct {
+// onServer is a cluster whose store is on a server.
+type onServer struct {
 	*harness.Cluster
-	t *testing.T
-	// dir is the directory in which the server keeps the store.
-	url, dir string
+	t     *testing.T
+	url   string
+	store bucket.Bucket
 }
 
 // produce writes the records from..to-1, and lets a consumer group commit half of them.
-func (s *onS3) produce(topic string, from, to int) {
+func (s *onServer) produce(topic string, from, to int) {
 	s.t.Helper()
 	var lines strings.Builder
 	for n := from; n < to; n++ {
@@ -221,7 +231,7 @@ func (s *onS3) produce(topic string, from, to int) {
 }
 
 // check checks that a topic has exactly n records, and the offset that produce has committed.
-func (s *onS3) check(topic string, n int) {
+func (s *onServer) check(topic string, n int) {
 	s.t.Helper()
 	testkit.NoErr(s.t, s.CheckRecords(topic, 0, n, s3Value))
 	adm := kadm.NewClient(s.Client())
@@ -236,7 +246,7 @@ func (s *onS3) check(topic string, n int) {
 }
 
 // restorePoint waits until the store has a restore point that is later than now, and returns it.
-func (s *onS3) restorePoint() string {
+func (s *onServer) restorePoint() string {
 	s.t.Helper()
 	at := time.Now().Truncate(minute).Add(minute).UTC().Format(time.RFC3339)
 	s.Eventually(30*time.Second, "the store has the restore point "+at, func() error {
@@ -250,12 +260,23 @@ func (s *onS3) restorePoint() string {
 	return at
 }
 
-// indexes returns the files with the indexes of all remote segments.
-func (s *onS3) indexes() []string {
-	return testkit.Must(filepath.Glob(filepath.Join(s.dir, "*", "groups", "*", "segments", "*", "index")))
+// objects returns the names of the objects below dir that match a pattern.
+func (s *onServer) objects(dir, pattern string) (names []string) {
+	s.t.Helper()
+	matches := regexp.MustCompile(pattern).MatchString
+	testkit.NoErr(s.t, s.store.List(s.t.Context(), dir, func(o bucket.Object) error {
+		if matches(o.Name) {
+			names = append(names, o.Name)
+		}
+		return nil
+	}))
+	return names
 }
 
-func (s *onS3) awaitIndexes(n int) {
+// indexes returns the indexes of all remote segments.
+func (s *onServer) indexes() []string { return s.objects("", `/segments/[^/]+/index$`) }
+
+func (s *onServer) awaitIndexes(n int) {
 	s.t.Helper()
 	s.Eventually(time.Minute, "the store has the remote segments", func() error {
 		if got := s.indexes(); len(got) < n {
@@ -265,12 +286,16 @@ func (s *onS3) awaitIndexes(n int) {
 	})
 }
 
-// TestS3TiersAndThePast offloads segments and reads them, makes a clone, restores a topic and the whole cluster as of
-// an earlier restore point, and forgets a deleted topic.
 func TestS3TiersAndThePast(t *testing.T) {
+	format, _ := s3Server(t)
+	tiersAndThePast(t, fmt.Sprintf(format, "west"))
+}
+
+// tiersAndThePast offloads segments and reads them, makes a clone, restores a topic and the whole cluster as of
+// an earlier restore point, and forgets a deleted topic.
+func tiersAndThePast(t *testing.T, url string) {
 	t.Setenv("TZ", "UTC")
-	format, dir := s3Server(t)
-	s := &onS3{t: t, url: fmt.Sprintf(format, "west"), dir: filepath.Join(dir, "west")}
+	s := &onServer{t: t, url: url, store: testkit.Must(bucket.Open(url, bucket.Options{}))}
 	s.Cluster = harness.Start(t, harness.Options{
 		Set: []string{"object_store.url=" + s.url, fmt.Sprint("object_store.upload_interval=", minute)},
 	})
@@ -302,7 +327,7 @@ func TestS3TiersAndThePast(t *testing.T) {
 }
 
 // awaitCopied waits until a topic needs no other topic's objects, and those of no other cluster.
-func (s *onS3) awaitCopied(topic string) {
+func (s *onServer) awaitCopied(topic string) {
 	s.t.Helper()
 	s.Eventually(time.Minute, "the segments of "+topic+" are copied", func() error {
 		var cluster api.Cluster
@@ -317,15 +342,13 @@ func (s *onS3) awaitCopied(topic string) {
 
 // restore replaces the cluster by that of a restore point. When that has copied the remote segments, the old folder can
 // go.
-func (s *onS3) restore(at string) {
+func (s *onServer) restore(at string) {
 	s.t.Helper()
 	for id := 1; id <= 3; id++ {
 		s.Kill(id)
 		s.Wipe(id)
 	}
-	old := slices.DeleteFunc(testkit.Must(filepath.Glob(filepath.Join(s.dir, "*"))), func(name string) bool {
-		return !testkit.Must(os.Stat(name)).IsDir()
-	})
+	old := testkit.Must(s.store.Dirs(s.t.Context(), ""))
 	before := len(s.indexes())
 	s.Must("restore", "--from", s.url, "--at", at, "--node-id", "1", "--data-dir", s.Node(1).Dir)
 	for id := 1; id <= 3; id++ {
@@ -335,7 +358,9 @@ func (s *onS3) restore(at string) {
 	s.awaitIndexes(before + 2)
 	s.awaitCopied("orders")
 	for _, folder := range old {
-		testkit.NoErr(s.t, os.RemoveAll(folder))
+		for _, name := range s.objects(folder+"/", "") {
+			testkit.NoErr(s.t, s.store.Delete(s.t.Context(), name))
+		}
 	}
 	s.Must("snapshot", "create", "--upload")
 	s.Must("snapshot", "verify", "orders-0")

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/minio/minio-go/v7"
-
 	"chronik/internal/base/task"
 )
 
@@ -25,13 +23,13 @@ const (
 
 var busyCodes = []string{
 	"SlowDown", "SlowDownRead", "SlowDownWrite", "Throttling", "ThrottlingException", "RequestLimitExceeded",
-	"RequestThrottled", "OperationAborted",
+	"RequestThrottled", "OperationAborted", "ServerBusy",
 }
 
 // isBusy reports whether the server has asked for fewer requests.
 func isBusy(err error) bool {
-	r, ok := errors.AsType[minio.ErrorResponse](err)
-	return ok && (r.StatusCode == http.StatusTooManyRequests || slices.Contains(busyCodes, r.Code))
+	r := refusalOf(err)
+	return r.status == http.StatusTooManyRequests || slices.Contains(busyCodes, r.code)
 }
 
 // whileBusy calls try again while the server is busy. It returns the last error.

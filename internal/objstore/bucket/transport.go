@@ -1,0 +1,121 @@
+package bucket
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+)
+
+// This file has the connections to the servers of S3 and Azure.
+
+const (
+	tries           = 3  // of a request that fails for a temporary reason
+	idleConnections = 64 // remote reads run side by side, and each new connection costs a handshake
+)
+
+func newTransport(opt Options) *stallTransport {
+	tr := http.DefaultTransport.(*http.Transport).Clone()
+	tr.ResponseHeaderTimeout = 0 // the stall timer does it, and knows the progress of uploads
+	tr.DisableCompression = true // a range must stay a range
+	tr.MaxIdleConnsPerHost = idleConnections
+	return &stallTransport{next: cmp.Or[http.RoundTripper](opt.transport, tr), stall: opt.Stall}
+}
+
+// callKey is the key of a call's cancel function in the context of its requests.
+type callKey struct{}
+
+// call returns the context of a call. It ends as soon as a request stalls, because minio-go would send the request
+// again.
+func call(ctx context.Context) (context.Context, context.CancelCauseFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	return context.WithValue(ctx, callKey{}, cancel), cancel
+}
+
+// stallTransport ends a request after some time without a byte of a body or a header.
+type stallTransport struct {
+	next  http.RoundTripper
+	stall time.Duration
+}
+
+// watched is the timer of one request.
+type watched struct {
+	cancel context.CancelCauseFunc
+	ctx    context.Context
+	timer  *time.Timer
+	stall  time.Duration
+}
+
+func (w *watched) moved() {
+	if w.ctx.Err() == nil {
+		w.timer.Reset(w.stall)
+	}
+}
+
+func (w *watched) end() {
+	w.timer.Stop()
+	w.cancel(nil)
+}
+
+// explain returns ErrStalled if the timer ended the request. net/http only reports the end of the context.
+func (w *watched) explain(err error) error {
+	if cause := context.Cause(w.ctx); err != nil && errors.Is(cause, ErrStalled) {
+		return cause
+	}
+	return err
+}
+
+// RoundTrip implements http.RoundTripper.
+func (t *stallTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	w := &watched{stall: t.stall}
+	w.ctx, w.cancel = context.WithCancelCause(req.Context())
+	w.timer = time.AfterFunc(t.stall, func() {
+		err := fmt.Errorf("%w for %v", ErrStalled, t.stall)
+		if end, ok := req.Context().Value(callKey{}).(context.CancelCauseFunc); ok {
+			end(err)
+		}
+		w.cancel(err)
+	})
+	out := req.Clone(w.ctx)
+	if req.Body != nil && req.Body != http.NoBody {
+		out.Body = &watchedBody{w: w, rc: req.Body}
+	}
+	resp, err := t.next.RoundTrip(out)
+	if err != nil {
+		err = w.explain(err)
+		w.end()
+		return nil, err
+	}
+	w.moved()
+	resp.Body = &watchedBody{w: w, rc: resp.Body, last: true}
+	return resp, nil
+}
+
+// watchedBody restarts the timer after every read. The request ends when its last body is closed.
+type watchedBody struct {
+	w    *watched
+	rc   io.ReadCloser
+	last bool
+}
+
+func (b *watchedBody) Read(p []byte) (int, error) {
+	n, err := b.rc.Read(p)
+	if n > 0 {
+		b.w.moved()
+	}
+	if err != nil && !errors.Is(err, io.EOF) {
+		err = b.w.explain(err)
+	}
+	return n, err
+}
+
+func (b *watchedBody) Close() error {
+	err := b.rc.Close()
+	if b.last {
+		b.w.end()
+	}
+	return err
+}

@@ -12,6 +12,7 @@ const examples = `chronik dev --nodes 3
 chronik dev ps
 chronik user create admin --superuser --local /var/lib/chronik
 chronik user create billing --print java
+chronik user import /var/lib/kafka/__cluster_metadata-0 --exclude admin --dry-run
 chronik user list
 chronik user password billing --password-file new-password
 chronik user alter alice --superuser=false

@@ -76,6 +76,15 @@ func FromSalted(mechanism string, salted, salt []byte, iterations int) (Verifier
 	}, nil
 }
 
+// Chronik extends AlterUserScramCredentials for imports, which have no salted passwords. These bits are added to the
+// number of a mechanism. Kafka and older nodes know no such number, so they refuse the change.
+const (
+	// KeysBit: the field of the salted password has the stored key and then the server key.
+	KeysBit = 0x40
+	// NewUserBit: the change is refused if the user exists.
+	NewUserBit = 0x20
+)
+
 func saltPassword(mechanism, password string, salt []byte, iterations int) ([]byte, error) {
 	h, ok := hashes[mechanism]
 	if !ok {

@@ -18,7 +18,7 @@ import (
 // accepted only over TLS or from a local client, and the metadata gets only verifiers.
 //
 // Unlike in Kafka, a request may change several mechanisms of one user. 'kafka-configs.sh --add-config
-// SCRAM-SHA-256=[…],SCRAM-SHA-512=[…]' sends that.
+// SCRAM-SHA-256=[…],SCRAM-SHA-512=[…]' sends that. And 'chronik user import' sends verifiers (sasl.KeysBit).
 
 var errPasswordInPlaintext = failf(kerr.InvalidRequest,
 	"passwords are changed only over TLS or on the node itself, because anyone on the network could read them")
@@ -54,7 +54,7 @@ func alterUserSCRAMCredentials(
 			User: c.Name, ErrorCode: h.code(r.Key, each), ErrorMessage: textOf(each),
 		}
 		if each == nil {
-			result.ErrorMessage = h.userChanged(ctx, r.Client(), c.Name, security.Users[c.Name] == nil)
+			result.ErrorMessage = h.userChanged(ctx, r.Client(), &c, security.Users[c.Name] == nil)
 		}
 		resp.Results = append(resp.Results, result)
 	}
@@ -63,8 +63,12 @@ func alterUserSCRAMCredentials(
 
 // userChanged records the change of a user. If the user is deleted, it closes the user's connections on all nodes. It
 // returns a text for the client if some nodes did not answer.
-func (h *securityRequests) userChanged(ctx context.Context, by *acl.Client, name string, created bool) *string {
+func (h *securityRequests) userChanged(ctx context.Context, by *acl.Client, c *userChange, created bool) *string {
+	name := c.Name
 	switch exists := h.cluster.Image().Security().Users[name] != nil; {
+	case exists && c.imported:
+		h.audit.Changed(by, "imported the password of user "+name)
+		return nil
 	case exists && created:
 		h.audit.Changed(by, "created user "+name)
 		return nil
@@ -104,7 +108,8 @@ func (h *securityRequests) alterUsers(
 // userChange is the change of one user, or the error in its request.
 type userChange struct {
 	metadata.UserChange
-	err error
+	imported bool
+	err      error
 }
 
 // userChangesOf returns one change for each user, in the order of the request.
@@ -138,11 +143,16 @@ func (c *userChange) remove(number int8) {
 }
 
 func (c *userChange) set(u *kmsg.AlterUserSCRAMCredentialsRequestUpsertion) {
-	mechanism := scramMechanisms[u.Mechanism]
+	mechanism := scramMechanisms[u.Mechanism&^(sasl.KeysBit|sasl.NewUserBit)]
 	if !c.begin(mechanism) {
 		return
 	}
+	c.New = c.New || u.Mechanism&sasl.NewUserBit != 0
 	v, err := sasl.FromSalted(mechanism, u.SaltedPassword, u.Salt, int(u.Iterations))
+	if u.Mechanism&sasl.KeysBit != 0 {
+		half := len(u.SaltedPassword) / 2
+		v.StoredKey, v.ServerKey, c.imported = u.SaltedPassword[:half], u.SaltedPassword[half:], true
+	}
 	if err == nil {
 		err = metadata.CheckVerifier(mechanism, metadata.Verifier(v))
 	}

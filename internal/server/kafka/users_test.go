@@ -125,6 +125,34 @@ func TestAlterUsers(t *testing.T) {
 	}
 }
 
+// An import stores the keys as they are, and takes no name that exists unless it may.
+func TestImportedVerifiers(t *testing.T) {
+	h, f := newHandler(t)
+	f.secure(metadata.ACLOn)
+	stored, server := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
+	for i, c := range []struct {
+		bits int8
+		keys []byte
+		ok   bool
+	}{
+		{sasl.NewUserBit, stored, false},
+		{sasl.NewUserBit, append(server, stored...), true},
+		{0, append(stored, server...), true},
+		{sasl.NewUserBit, append(server, stored...), false},
+	} {
+		up := upsertion(t, "a", 1, 4096)
+		up.Mechanism, up.SaltedPassword = 1|sasl.KeysBit|c.bits, c.keys
+		resp := as[*kmsg.AlterUserSCRAMCredentialsResponse](t, h, localClient, alterUsersOf(nil, up))
+		if r := resp.Results[0]; (r.ErrorCode == 0) != c.ok {
+			t.Errorf("request %d: %+v", i, r)
+		}
+	}
+	v := f.Image().Security().Users["a"].Verifiers[sasl.ScramSHA256]
+	if !bytes.Equal(v.StoredKey, stored) || !bytes.Equal(v.ServerKey, server) {
+		t.Errorf("stored: %+v", v)
+	}
+}
+
 func TestDescribeUsers(t *testing.T) {
 	h, f := newHandler(t)
 	f.secure(metadata.ACLOn)

@@ -56,6 +56,8 @@ type Options struct {
 	Advertised string
 	// Racks puts broker N into "rack-N", and lets consumers with a rack read from its replica.
 	Racks bool
+	// FormatFlags are more flags for 'kafka-storage format'.
+	FormatFlags []string
 }
 
 func (o Options) secure() bool { return o.Users != nil || o.Anonymous }
@@ -136,7 +138,8 @@ func (c *Cluster) format() {
 	var wg sync.WaitGroup
 	for i, n := range c.nodes {
 		wg.Go(func() {
-			_, errs[i] = c.Tool("kafka.tools.StorageTool", "format", "-t", id, "-c", n.path("node.properties"))
+			args := append([]string{"format", "-t", id, "-c", n.path("node.properties")}, c.opts.FormatFlags...)
+			_, errs[i] = c.Tool("kafka.tools.StorageTool", args...)
 		})
 	}
 	wg.Wait()
@@ -154,6 +157,9 @@ func (c *Cluster) node(id int) *node {
 
 // Addr returns the address of a broker for clients.
 func (c *Cluster) Addr(id int) string { c.tb.Helper(); return c.node(id).client }
+
+// Dir returns the data directory of a node.
+func (c *Cluster) Dir(id int) string { c.tb.Helper(); return c.node(id).path("data") }
 
 // ZooKeeper returns the address of ZooKeeper, for the tools of an old release. It is empty for the other releases.
 func (c *Cluster) ZooKeeper() string {

@@ -81,7 +81,8 @@ func OpenBucket(url string, fs vfs.FS) (bucket.Bucket, error) {
 		return nil, &hint.Error{
 			Msg:  "cannot use object_store.url",
 			Err:  err,
-			Hint: "file:///directory, or s3://bucket/prefix?endpoint=http://host:port&region=r",
+			Hint: "file:///directory, s3://bucket/prefix?endpoint=http://host:port&region=r, or " +
+				"azure://account/container/prefix",
 		}
 	}
 	return st, nil

@@ -154,7 +154,8 @@ func TestAzureTries(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			store, fail := blobs{buckettest.NewMem()}, c.passes
 			b := onAzure(t, func(w http.ResponseWriter, r *http.Request) {
-				if fail--; fail >= 0 {
+				fail--
+				if fail >= 0 {
 					refuseBlob(w, c.status, c.code)
 					return
 				}
@@ -243,7 +244,8 @@ func TestAzureCopies(t *testing.T) {
 			b := onAzure(t, func(w http.ResponseWriter, r *http.Request) {
 				answer := blobs{mem}.ServeHTTP
 				if r.Header.Get("X-Ms-Copy-Source") != "" {
-					if asked++; c.answer != nil {
+					asked++
+					if c.answer != nil {
 						answer = c.answer
 					}
 				}
@@ -361,7 +363,8 @@ func TestAzureSharedKey(t *testing.T) {
 	t.Setenv("AZURE_STORAGE_KEY", "a2V5")
 	synctest.Test(t, func(t *testing.T) {
 		_ = onAzure(t, func(_ http.ResponseWriter, r *http.Request) {
-			if got := r.Header.Get("Authorization"); got != "SharedKey account:8lkScBoT41A5Eg15LBbO97DaBS51VrpOmpPLMGNN0Nc=" {
+			const want = "SharedKey account:8lkScBoT41A5Eg15LBbO97DaBS51VrpOmpPLMGNN0Nc="
+			if got := r.Header.Get("Authorization"); got != want {
 				t.Error(got)
 			}
 		}).PutIfAbsent(t.Context(), "a", []byte("x"))

@@ -74,7 +74,8 @@ func (a azurite) put(rest string, header http.Header) {
 	req.Header = header
 	resp := testkit.Must(http.DefaultClient.Do(req))
 	defer func() { _ = resp.Body.Close() }()
-	if body, _ := io.ReadAll(resp.Body); resp.StatusCode >= http.StatusMultipleChoices {
+	body, _ := io.ReadAll(resp.Body)
+	if resp.StatusCode >= http.StatusMultipleChoices {
 		a.t.Fatalf("%s: %s", resp.Status, body)
 	}
 }

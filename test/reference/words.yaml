@@ -425,6 +425,19 @@ sections:
           cluster: The id of the cluster whose backups have the topic. The default is this cluster.
           wait:
           dry_run:
+      - route: POST /v1/backup/topics/{topic}/restore
+        summary: Restore a topic as it was
+        description: >-
+          The topic keeps its offsets, groups, settings and replication factor, and is held until it is released. The
+          path may also have its id. A topic of this name that a client has created on demand is replaced, and another
+          topic gets its records.
+        right: The same as for the route above. To replace a topic, the user also needs Read and Delete on it.
+        parameters:
+          at: A time such as `2026-12-24T18:00:00Z`. The default is the newest backup.
+          as: The name of the new topic. The default is the old name.
+          cluster: The id of the cluster whose backups have the topic. The default is this cluster.
+          wait:
+          dry_run:
 
   - name: Mirrors
     description: Copy the topics of another cluster, the source, and take them over. docs/migrating.md has the steps.

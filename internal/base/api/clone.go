@@ -14,6 +14,9 @@ type CloneRequest struct {
 	Last bool
 	// DryRun makes all checks, and creates nothing. Wait delays the answer until all segments are copied.
 	DryRun, Wait bool
+	// Exact keeps the settings of the source, and brings its records back to the disks. The new topic gets a hold. It
+	// replaces a topic that a client has created on demand since the source was deleted.
+	Exact bool
 }
 
 // Cloned describes a topic that is made from the backups of another one, its source.
@@ -46,6 +49,20 @@ type Cloned struct {
 	LeftOut []LeftOutGroup `json:"left_out_groups,omitempty"`
 	// SegmentsCopied is set if the request has waited until all segments were copied.
 	SegmentsCopied bool `json:"copied"`
+	// Held is set if the new topic has the retention of its source, which is paused until the topic is released.
+	Held bool `json:"held,omitempty"`
+	// DiskBytes go back to the disks. Each byte counts once, not for each replica.
+	DiskBytes int64 `json:"disk_bytes,omitempty"`
+	// Replaced is set if the new topic takes the place of one that a client has created on demand.
+	Replaced *ReplacedTopic `json:"replaced,omitempty"`
+}
+
+// ReplacedTopic is a topic that a client has created after its predecessor was deleted.
+type ReplacedTopic struct {
+	ID      string `json:"id"`
+	Records int64  `json:"records"`
+	// KeptAs is the topic that has these records now. It is empty if there are none.
+	KeptAs string `json:"kept_as,omitempty"`
 }
 
 // ReplicationChange is the name of the replication factor in Cloned.Changes.

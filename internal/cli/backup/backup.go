@@ -7,6 +7,7 @@ import "github.com/spf13/cobra"
 // Command returns 'chronik backup' with the commands below it.
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "backup", Short: "check, list, rehearse and restore backups", Args: cobra.NoArgs}
+	c.AddCommand(newRestore())
 	c.Hidden = !c.HasSubCommands()
 	return c
 }

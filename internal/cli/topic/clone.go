@@ -160,8 +160,8 @@ func printClonedPartitions(w io.Writer, got *api.Cloned) error {
 	return ui.Table(w, storedHeader, rows)
 }
 
-// printCloned describes a copy, or the one that a dry run would make.
-func printCloned(w io.Writer, got *api.Cloned, now time.Time) {
+// PrintContent describes the records and groups of a copy, and its differences from its source.
+func PrintContent(w io.Writer, got *api.Cloned, now time.Time) {
 	at := got.At.In(now.Location()).Format(time.DateTime)
 	at = strings.TrimPrefix(at, now.Format(time.DateOnly)+" ")
 	fmt.Fprintf(w, "%s as of %s, %s", ui.Counted(len(got.Partitions), "partition"), at,
@@ -177,6 +177,11 @@ func printCloned(w io.Writer, got *api.Cloned, now time.Time) {
 		fmt.Fprintf(w, "the object store has lost %s of %s: readers of %s stop there, and 'chronik status' names the "+
 			"offsets\n", ui.Counted(got.LostSegments, "segment"), got.Source, got.Topic)
 	}
+}
+
+// printCloned describes a copy, or the one that a dry run would make.
+func printCloned(w io.Writer, got *api.Cloned, now time.Time) {
+	PrintContent(w, got, now)
 	switch {
 	case got.ID == "":
 		fmt.Fprintf(w, "dry run: topic %s is not created\n", got.Topic)
@@ -199,7 +204,7 @@ func printDifferences(w io.Writer, got *api.Cloned, topic string) {
 	}
 	for _, change := range got.Changes {
 		switch {
-		case isRetention(change.Name):
+		case isRetention(change.Name) && !got.Held:
 		case change.Name == topicconfig.RemoteStorage:
 			fmt.Fprintf(w, "%s is tiered, unlike the original: its old records are only in the object store, "+
 				"and cannot be read while it is down\n", topic)

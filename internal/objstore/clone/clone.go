@@ -14,6 +14,7 @@ import (
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
 	"chronik/internal/storage/replicas"
+	"chronik/internal/storage/segment"
 )
 
 // Options of Clones. All but Bucket are needed.
@@ -31,6 +32,10 @@ type Options struct {
 	WriteFailure func() error
 	// Swept returns when this node has begun to remove the offsets of all topics that were deleted up to an index.
 	Swept func(ctx context.Context, index ident.Index) error
+	// Room returns how many more bytes of records the disk of this node can take.
+	Room func() int64
+	// Yield limits the rate at which segments are written to the disk.
+	Yield segment.Limit
 }
 
 // Tiers decides whether the cluster can have remote segments.
@@ -67,10 +72,11 @@ func (c *Clones) AddMethods(m peers.Methods) {
 	methodCreate.Handle(m, c.creator.serveCreate)
 	methodOffsets.Handle(m, c.opt.serveOffsets)
 	methodReport.Handle(m, c.serveReport)
+	methodRoom.Handle(m, func(context.Context, struct{}) (int64, error) { return c.opt.Room(), nil })
 }
 
 // Run works until ctx ends.
-func (c *Clones) Run(ctx context.Context) { task.Run(ctx, c.copier.run, c.finish) }
+func (c *Clones) Run(ctx context.Context) { task.Run(ctx, c.copier.run, c.finish, c.reopenAbandoned) }
 
 // folder returns the part of the object store that belongs to a cluster.
 func (o *Options) folder(cluster string) (*layout.Cluster, error) {

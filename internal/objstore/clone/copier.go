@@ -37,9 +37,9 @@ const (
 // copier does steps 4 and 5 for the partitions that this node leads.
 type copier struct {
 	opt *Options
-	// opening and parts have a token for each partition that is being opened, and for each part under way.
-	opening, parts chan struct{}
-	work           task.Signal
+	// These have a token for each partition that is being opened, and for each part and each load under way.
+	opening, parts, loading chan struct{}
+	work                    task.Signal
 
 	mu     sync.Mutex // also guards the jobs
 	jobs   map[ident.RaftGroupID]*job
@@ -50,6 +50,7 @@ func newCopier(opt *Options) *copier {
 	return &copier{
 		opt: opt, jobs: map[ident.RaftGroupID]*job{},
 		opening: make(chan struct{}, atOnce), parts: make(chan struct{}, partsAtOnce),
+		loading: make(chan struct{}, loadsAtOnce),
 	}
 }
 
@@ -79,7 +80,10 @@ func (c *copier) run(ctx context.Context) {
 			leaders, later = c.opt.Leaders.Changed(), time.After(pause)
 		}
 		for _, j := range c.pass(ctx, img, topics) {
-			tasks.Go(func() { c.open(j) })
+			tasks.Go(func() {
+				c.open(j)
+				c.load(j)
+			})
 		}
 		select {
 		case <-ctx.Done():
@@ -208,6 +212,7 @@ func (c *copier) settle(j *job, it *item, err error) {
 		c.copied += it.Size
 		j.left = slices.DeleteFunc(j.left, func(other *item) bool { return other == it })
 		j.note(nil)
+		c.work.Notify() // the segment may be loaded now
 	case layout.IsLoss(err):
 		if it.lost == nil {
 			c.opt.Log.Error("a segment cannot be copied: the object store has lost its source", "partition",

@@ -96,7 +96,7 @@ func (c *creator) serveCreate(ctx context.Context, req createRequest) (createAns
 	switch t := img.Topic(req.Topic.Name); {
 	case t != nil && t.ID == req.Topic.ID:
 		return createAnswer{Index: img.Index}, nil
-	case t != nil:
+	case t != nil && (t.Closed == 0 || t.Closed != req.Topic.Replaces):
 		return createAnswer{Refused: exists(t.Name).Error()}, nil
 	case req.NeedsShards && len(img.Coordinators) == 0:
 		shards := &metadata.CreateCoordinators{ReplicationFactor: o.Replication, Avoid: o.Absent(img)}
@@ -126,7 +126,7 @@ func (c *creator) create(ctx context.Context, term ident.Term, req createRequest
 			return answer, err
 		}
 	}
-	if len(req.Groups) > 0 && o.Metadata.Image().Topic(req.Topic.Name) == nil {
+	if t := o.Metadata.Image().Topic(req.Topic.Name); len(req.Groups) > 0 && (t == nil || t.Closed != 0) {
 		if _, err := replace(o.Life, nil); err != nil {
 			o.Log.Warn("offsets stay in a topic that was not created", "topic", req.Topic.Name, "err", err)
 		}

@@ -1,6 +1,6 @@
 // Package clone makes a new topic from the backups of another one in the object store, with the same offsets, epochs
-// and times. It serves 'chronik topic clone' and 'chronik topic restore --at'. It also copies the remote segments of a
-// restored cluster from the folders of its ancestors.
+// and times. It serves 'chronik backup restore', 'chronik topic clone' and 'chronik topic restore --at'. It also copies
+// the remote segments of a restored cluster from the folders of its ancestors.
 //
 // # Steps
 //
@@ -17,6 +17,23 @@
 //
 // A restored cluster does steps 5 and 6 for all partitions, and clears metadata.Tiers.Ancestors. It only reads in the
 // folders of other clusters (rule W6).
+//
+// # Exact restores
+//
+// 'chronik backup restore' keeps the settings, and gives the topic a hold in place of an endless retention. Unless the
+// source was tiered, each leader also loads the segments that step 5 has copied, the newest first (load.go). So the
+// topic takes records at once, whatever its size, and a new leader repeats one segment at most. A leader that appended
+// the old batches by entries would keep producers waiting until the last one.
+//
+// A running producer creates a deleted topic again, also after each further deletion. So the restore replaces that
+// topic, and the name is never free (replace.go). These steps come after step 1:
+//
+//	close it in the metadata → its leaders close the partitions → upload it → restore it under another name →
+//	step 2 → step 3, which also deletes it
+//
+// Producers get NOT_LEADER meanwhile, and repeat their batches in the restored topic. After a failure the topic is
+// opened again. If the node dies, the others do that after 30 s. If the leader of the metadata dies too, between steps
+// 2 and 3, the topic may keep the offsets of the source.
 //
 // # Interruptions
 //
@@ -49,10 +66,16 @@
 //   - K7: Step 1 names each property that the copy does not keep, and the records that the last state of a deleted
 //     topic lacks (differences.go). It also tries step 3 on the present Image. So a dry run has the verdict and the
 //     answer of the real run.
+//   - K8: Only a topic that was created on demand, and has no settings, is replaced. Any other may be there on purpose.
+//   - K9: A topic is replaced only if the backup of each partition is closed, and has no open transaction. Otherwise
+//     it could acknowledge a record or a commit that the backup lacks.
+//   - K10: The index of the closing is in the metadata, in each partition, and in the command of step 3. A partition
+//     opens only after the present metadata has said so, and then that command is refused. So no time limit matters.
 //
 // No copied offset is beyond the end of its partition (rule P5 in package layout).
 //
 // # Not here
 //
-// A compacted topic cannot have remote segments. The answer names its backups, and the command writes the records anew.
+// A compacted topic cannot keep remote segments. So the answer to 'chronik topic clone' or 'chronik topic restore'
+// names its backups, and the command writes the records anew.
 package clone

@@ -225,7 +225,7 @@ func (j *job) next(now time.Time) *item {
 	return nil
 }
 
-func (j *job) done() bool { return j.listed && len(j.left) == 0 }
+func (j *job) done() bool { return j.listed && len(j.left) == 0 && len(j.unloaded()) == 0 }
 
 func (j *job) progress() (p api.CloneProgress) {
 	p.Begun, _ = j.p.Leader()
@@ -242,5 +242,6 @@ func (j *job) progress() (p api.CloneProgress) {
 				"when the objects are back or these records are deleted: %v", it.NextOffset, it.lost)
 		}
 	}
+	p.LeftBytes = max(p.LeftBytes, sizeOf(j.unloaded()))
 	return p
 }

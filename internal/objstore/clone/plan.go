@@ -28,6 +28,11 @@ type plan struct {
 	// wanted is the new topic.
 	wanted metadata.NewTopic
 	out    api.Cloned
+	// states has the state of each partition of the source.
+	states []partition.State
+	// replaced is the topic whose place the new one takes, and aside the plan for its records. Both may be nil.
+	replaced *metadata.Topic
+	aside    *plan
 }
 
 // Clone makes a copy of a topic for a client. It returns when the new topic takes records, or after a few seconds.
@@ -42,7 +47,12 @@ func (c *Clones) Clone(ctx context.Context, client *acl.Client, req api.CloneReq
 	if req.DryRun {
 		return p.out, p.checkWrites()
 	}
-	t, err := p.create(ctx)
+	t, err := p.carryOut(ctx)
+	if err != nil && req.Exact && p.isOvertaken() {
+		if p, err = c.opt.plan(ctx, client, req); err == nil {
+			t, err = p.carryOut(ctx)
+		}
+	}
 	if err != nil {
 		return api.Cloned{}, err
 	}
@@ -55,6 +65,20 @@ func (c *Clones) Clone(ctx context.Context, client *acl.Client, req api.CloneReq
 		})
 	}
 	return p.out, err
+}
+
+// carryOut does steps 2 and 3.
+func (p *plan) carryOut(ctx context.Context) (*metadata.Topic, error) {
+	if p.replaced != nil {
+		return p.replace(ctx)
+	}
+	return p.create(ctx)
+}
+
+// isOvertaken reports whether a client has created the topic on demand since the plan was made.
+func (p *plan) isOvertaken() bool {
+	t := p.opt.Metadata.Image().Topic(p.out.Topic)
+	return t != nil && t.OnDemand() && p.here.TopicByID(t.ID) == nil
 }
 
 // plan does step 1.
@@ -76,8 +100,8 @@ func (o *Options) plan(ctx context.Context, client *acl.Client, req api.CloneReq
 	}
 	p.out = api.Cloned{
 		Topic: req.As, Source: p.topic.Name, SourceID: p.topic.ID.String(), Cluster: req.Cluster, At: p.at.UTC(),
-		Configs: p.topic.Configs, Compacted: o.Settings(p.img, p.topic).Compact, Groups: []string{},
-		ReplicationFactor: p.replication(),
+		Configs: p.topic.Configs, Compacted: o.Settings(p.img, p.topic).Compact && !req.Exact, Groups: []string{},
+		ReplicationFactor: p.replication(), Held: req.Exact,
 	}
 	if req.As == "" {
 		p.out.Topic = p.topic.Name
@@ -95,6 +119,11 @@ func (o *Options) plan(ctx context.Context, client *acl.Client, req api.CloneReq
 	if p.out.Compacted {
 		p.dropGroups(&p.out)
 		return p, nil
+	}
+	if p.replaced != nil {
+		if err := p.planAside(ctx); err != nil {
+			return nil, err
+		}
 	}
 	if err := p.checkMembers(ctx); err != nil {
 		return nil, err
@@ -156,11 +185,16 @@ func (p *plan) checkSource(req api.CloneRequest) error {
 		return err
 	}
 	switch have := p.here.Topic(p.out.Topic); {
+	case have != nil && req.Exact:
+		if err := p.checkTaken(have); err != nil {
+			return err
+		}
 	case have != nil && req.As == "":
 		return p.nameTaken(have, req)
 	case have != nil && (have == live || !p.out.Compacted):
 		return exists(have.Name)
-	case p.topic.Origin != nil && !req.Last: // the last backups are newer than their metadata, so inspect decides
+	}
+	if p.topic.Origin != nil && !req.Last { // the last backups are newer than their metadata, so inspect decides
 		return stillCopied(p.topic.Name)
 	}
 	return nil
@@ -248,6 +282,7 @@ func exists(name string) error {
 // inspect reads the state of each partition, and looks for its objects.
 func (p *plan) inspect(ctx context.Context) error {
 	p.out.Partitions = make([]api.ClonedPartition, len(p.backups))
+	p.states = make([]partition.State, len(p.backups))
 	err := task.Each(len(p.backups), atOnce, func(i int) error {
 		row := &p.out.Partitions[i]
 		row.Partition = int32(i)
@@ -257,7 +292,7 @@ func (p *plan) inspect(ctx context.Context) error {
 		err := p.inspectPartition(ctx, p.backups[i], row)
 		if layout.IsLoss(err) {
 			return hint.With(api.Errorf(api.ErrRefused, "%s-%d: %v", p.topic.Name, i, err),
-				"'chronik snapshot verify' finds the backups that are whole")
+				"'chronik backup verify' finds the backups that are whole")
 		}
 		return err
 	})
@@ -286,6 +321,7 @@ func (p *plan) inspectPartition(ctx context.Context, m *layout.Manifest, row *ap
 	if err != nil {
 		return err
 	}
+	p.states[row.Partition] = st
 	row.RaftGroupID, row.Index, row.CreatedAt = uint64(m.RaftGroup), uint64(m.Index), m.CreatedAt.UTC()
 	row.LogStartOffset, row.NextOffset, row.Records = st.LogStartOffset, st.NextOffset, st.NextOffset-st.LogStartOffset
 	row.OpenTransactions = st.OpenTransactions
@@ -305,6 +341,10 @@ func (p *plan) checkMembers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, shardsTimeout)
 	defer cancel()
 	consumers, _ := byKind(p.groups)
+	if p.aside != nil {
+		more, _ := byKind(p.aside.groups)
+		consumers = append(consumers, more...)
+	}
 	busy, err := p.opt.askShards(ctx, offsetsRequest{Step: findMembers, Groups: consumers})
 	if err != nil {
 		return api.Errorf(api.ErrUnavailable, "%v", err)
@@ -313,7 +353,8 @@ func (p *plan) checkMembers(ctx context.Context) error {
 		return nil
 	}
 	return hint.With(api.Errorf(api.ErrRefused, "groups with offsets in %s have members: %s", p.topic.Name,
-		strings.Join(busy, ", ")), "stop these consumers, because they may still have their positions in the old "+
+		strings.Join(slices.Compact(busy),
+			", ")), "stop these consumers, because they may still have their positions in the old "+
 		"topic; with --as and another name they can go on")
 }
 

@@ -48,7 +48,7 @@ func TestRestoreAtARestorePoint(t *testing.T) {
 		s.refuses("orders/restore?as=x&at=soon", http.StatusBadRequest, "want a time")
 		s.refuses("orders/restore?as=x&at=last&cluster=..", http.StatusBadRequest, "cluster id")
 		for _, outside := range []string{"1999-01-01T00:00:00Z", "2100-01-01T00:00:00Z"} {
-			s.refuses("orders/restore?as=x&at="+outside, http.StatusConflict, "its restore points are from ")
+			s.refuses("orders/restore?as=x&at="+outside, http.StatusConflict, " are from ")
 		}
 
 		member := s.Client(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders", "newer"), kgo.DisableAutoCommit())

@@ -102,7 +102,7 @@ func (o *Options) present(ctx context.Context, folder *layout.Cluster, name stri
 	switch {
 	case s.topic == nil:
 		return nil, hint.With(api.Errorf(api.ErrNotFound, "topic %s does not exist", name),
-			"'chronik topic restore' brings back a deleted topic")
+			"'chronik backup restore' brings back a deleted topic")
 	case s.topic.Origin != nil:
 		return nil, stillCopied(s.topic.Name)
 	}
@@ -136,7 +136,7 @@ func atRestorePoint(ctx context.Context, folder *layout.Cluster, name string, at
 	case uncovered || errors.Is(err, layout.ErrNoRestorePoints):
 		return nil, hint.With(api.Errorf(api.ErrRefused, "%v", err),
 			cmp.Or(layout.EarlierFolder(ctx, folder, at),
-				"'chronik snapshot list' shows the restore points; --at last takes the newest backups of the topic"))
+				"'chronik backup list' shows the points in time; --at last takes the newest backups of the topic"))
 	}
 	return s, err
 }

@@ -25,7 +25,8 @@ import (
 // may have had many more leaders since, and clients remember their epochs under the topic's name.
 const termsAhead = 10_000
 
-// newTopic returns the topic of step 3. It keeps all records: the retention of the source may be over for the old ones.
+// newTopic returns the topic of step 3. It keeps all records, by its settings or by a hold: the retention of the
+// source may be over for the old ones.
 func (p *plan) newTopic() (metadata.NewTopic, error) {
 	t := metadata.NewTopic{
 		Name: p.out.Topic, ID: metadata.NewTopicID(), Partitions: int32(len(p.backups)),
@@ -37,8 +38,14 @@ func (p *plan) newTopic() (metadata.NewTopic, error) {
 		t.ReplicationFactor = int16(n)
 	}
 	maps.Copy(t.Configs, p.topic.Configs)
-	t.Configs[topicconfig.RemoteStorage], t.Configs["retention.ms"], t.Configs["retention.bytes"] = "true", "-1", "-1"
-	if p.opt.Settings(p.here, p.topic).Compact { // the default of this cluster is another one by now
+	if p.out.Held {
+		t.RestoredAt, t.Origin.Load = p.opt.Wall().UnixMilli(), !p.topic.Tiered()
+	} else {
+		t.Configs[topicconfig.RemoteStorage] = "true"
+		t.Configs["retention.ms"], t.Configs["retention.bytes"] = "-1", "-1"
+	}
+	// The default of this cluster may be another one by now.
+	if p.opt.Settings(p.here, p.topic).Compact && !p.opt.Settings(p.img, p.topic).Compact {
 		t.Configs["cleanup.policy"] = "delete"
 	}
 	var highest ident.Term
@@ -60,7 +67,11 @@ func (p *plan) newTopic() (metadata.NewTopic, error) {
 
 // tryCreate returns the error that create would have now, and changes nothing. It fills in the new topic.
 func (p *plan) tryCreate(ctx context.Context) (err error) {
-	if older := p.opt.Older(metadata.TierEntries); len(older) > 0 {
+	entries := metadata.TierEntries
+	if p.out.Held {
+		entries = metadata.RestoreEntries
+	}
+	if older := p.opt.Older(entries); len(older) > 0 {
 		return refusal(metadata.NotUpgraded(older))
 	}
 	if p.here.Tiers.StoreID != "" { // otherwise the check would give the store its id, which cannot be undone
@@ -71,7 +82,11 @@ func (p *plan) tryCreate(ctx context.Context) (err error) {
 	if p.wanted, err = p.newTopic(); err != nil {
 		return err
 	}
-	cmd, err := p.opt.createCommand(p.here, p.request())
+	trial := p.request()
+	if p.aside != nil { // the topic that has the name is not closed yet
+		trial.Topic.Name = p.aside.out.Topic
+	}
+	cmd, err := p.opt.createCommand(p.here, trial)
 	if err != nil {
 		return err
 	}
@@ -84,7 +99,7 @@ func (p *plan) tryCreate(ctx context.Context) (err error) {
 		return refusal(created.Err)
 	}
 	p.out.Changes = p.changes(p.wanted, int(created.ReplicationFactor))
-	return nil
+	return p.checkRoom(ctx, cmd)
 }
 
 func refusal(err error) error {

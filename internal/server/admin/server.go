@@ -202,6 +202,7 @@ func (s *Server) routes() []route {
 		{"POST /v1/snapshots", alter, with(takeCheckpoint)},
 		{"GET /v1/snapshots/moments", describe, with(restorePoints)},
 		{"POST /v1/snapshots/forget", alter, with(forget)},
+		{"POST /v1/backup/topics/{topic}/restore", anyUser, with(restoreExactly)},
 		{"POST /v1/backup/drills", alter, with(noteDrill)},
 		{"POST /v1/cluster/rebalance", alter, with(rebalance)},
 		{"POST /v1/cluster/release", alter, with(release)},

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"math"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/objstore/clone"
@@ -45,6 +46,16 @@ func (s *session) makeClones() {
 	s.clones = clone.New(clone.Options{
 		Self: s.self, Bucket: s.bucket, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators,
 		Tiers: s.tiers, Rights: s.kafka, Audit: s.audit, Upload: s.backup.UploadNow, Swept: s.upkeep.Swept,
-		WriteFailure: s.backup.WriteFailure,
+		WriteFailure: s.backup.WriteFailure, Room: s.diskRoom,
+		Yield: snapshot.NewYield(s.b.traffic.Waits(), int64(s.cfg.Snapshot.YieldBytesPerSecond)).Wait,
 	})
+}
+
+// diskRoom returns how many more bytes the data directory can take before the node is short of space.
+func (s *session) diskRoom() int64 {
+	_, free := s.disk.Size()
+	if free < 0 {
+		return math.MaxInt64
+	}
+	return max(0, free-2*s.disk.Reserve())
 }

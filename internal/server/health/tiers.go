@@ -108,7 +108,7 @@ func (v *View) tierProblems() (all []caused) {
 		all = append(all, caused{reason: lost.reason, Problem: api.Problem{
 			Kind: RemoteLost, Level: api.LevelError, RaftGroups: lost.groups,
 			Text:   fmt.Sprintf("remote records of %s cannot be read", names(lost.groups)),
-			Advice: cmp.Or(lost.advice, "put the objects back; 'chronik snapshot verify' finds all such segments"),
+			Advice: cmp.Or(lost.advice, "put the objects back; 'chronik backup verify' finds all such segments"),
 		}})
 	}
 	if len(stalled.groups) > 0 {
@@ -138,7 +138,7 @@ func (v *View) cloneProblems(t troubled) []caused {
 	}
 	p := api.Problem{
 		Kind: Cloning, Level: api.LevelNote, RaftGroups: t.groups,
-		Text:   fmt.Sprintf("%s of %s are left to copy in the object store", sizeText(t.bytes), names(t.groups)),
+		Text:   fmt.Sprintf("%s of %s are left to copy from their backup", sizeText(t.bytes), names(t.groups)),
 		Advice: "the copying goes on by itself, and readers of old records may have to wait",
 	}
 	if len(t.groups) == 0 {
@@ -146,7 +146,7 @@ func (v *View) cloneProblems(t troubled) []caused {
 	}
 	if len(ancestors) > 0 {
 		p.Advice = "keep the folder " + strings.Join(ancestors, " and the folder ") +
-			" in the object store at least as long as this is reported. Only there are the restore points and the " +
+			" in the object store at least as long as this is reported. Only there are the points in time and the " +
 			"deleted topics from before the restore"
 	}
 	if t.reason != "" {

@@ -40,7 +40,7 @@ func TestTierProblems(t *testing.T) {
 		},
 		{
 			tier(1, api.ReplicaTier{Cloning: &api.CloneProgress{LeftBytes: 1, Problem: "it is down"}}),
-			"warning copying: 1 MB of t-0 are left to copy in the object store, and the copying is stuck: it is down",
+			"warning copying: 1 MB of t-0 are left to copy from their backup, and the copying is stuck: it is down",
 		},
 		{
 			func(cl *api.Cluster, _ nodes) { cl.Ancestors = []string{"old"} },

@@ -1,0 +1,178 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/task"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/snapshot"
+	"chronik/internal/cli/topic"
+	"chronik/internal/cli/ui"
+)
+
+const restoreLong = "Bring back a topic from its backup, with its offsets, the committed offsets of its groups, its " +
+	"settings and its replication factor. Without `--at`, the topic comes back as it was last. `--as` only gives it " +
+	"another name.\n\n" +
+	"The topic can be used at once. The nodes then bring its records back to the disks, unless it was tiered, and " +
+	"the command waits for that. Its retention and its compaction are paused until `chronik cluster release`.\n\n" +
+	"Producers may keep running. If one has created the deleted topic again, that topic is replaced, and its " +
+	"records go to the topic TOPIC-recreated. Stop the consumers first."
+
+const (
+	// restoreTimeout limits the request that creates the topic.
+	restoreTimeout = time.Hour
+	// progressEvery is the pause between two questions for the progress.
+	progressEvery = 250 * time.Millisecond
+)
+
+// restoreFlags has the flags of 'chronik backup restore TOPIC'.
+type restoreFlags struct {
+	store       snapshot.StoreFlags
+	l           ui.Listing
+	at, as      string
+	dry, noWait bool
+}
+
+func newRestore() *cobra.Command {
+	var f restoreFlags
+	c := &cobra.Command{
+		Use: "restore [TOPIC]", Short: "bring back a deleted topic, or a topic as it was at a point in time",
+		Long: restoreLong, Args: cobra.MaximumNArgs(1), RunE: f.run,
+	}
+	f.store.Bootstrap.Register(c)
+	f.store.RegisterStore(c)
+	f.l.Register(c)
+	c.Flags().StringVar(&f.at, "at", "",
+		"a point in time: 14:45, 'yesterday 14:45', '2026-12-24 18:00', or a duration before now such as 10m")
+	c.Flags().StringVar(&f.as, "as", "", "another name for the topic")
+	c.Flags().BoolVar(&f.dry, "dry-run", false, "make all checks and describe the restore, but change nothing")
+	c.Flags().BoolVar(&f.noWait, "no-wait", false, "end as soon as the topic can be used")
+	return c
+}
+
+// path checks the command line, and returns the request for it.
+func (f *restoreFlags) path(c *cobra.Command, args []string) (string, error) {
+	switch {
+	case len(args) == 0:
+		return "", ui.Usagef("name a topic; 'chronik backup list' shows those in the backup")
+	case args[0] == "" || args[0] == "." || args[0] == "..":
+		return "", ui.Usagef("%q is not the name of a topic", args[0])
+	case f.store.From != "":
+		return "", ui.Usagef("a topic excludes --from: the nodes restore it from their own object store, in which " +
+			"--cluster chooses another cluster")
+	}
+	at := api.LastRestorePoint
+	if c.Flags().Changed("at") && f.at != at {
+		t, err := ui.RestorePointOfAt(f.at, time.Now())
+		if err != nil {
+			return "", err
+		}
+		at = t.UTC().Format(time.RFC3339)
+	}
+	return connect.PathTo("/v1/backup/topics/"+url.PathEscape(args[0])+"/restore",
+		"at", at, "as", f.as, "cluster", f.store.ClusterID, "dry_run", fmt.Sprint(f.dry)), nil
+}
+
+func (f *restoreFlags) run(c *cobra.Command, args []string) error {
+	path, err := f.path(c, args)
+	if err != nil {
+		return err
+	}
+	ctx := c.Context()
+	cl, err := f.store.Bootstrap.Cluster(ctx)
+	if err != nil {
+		return err
+	}
+	var got api.Cloned
+	if err := connect.AskOneNode(ctx, cl, http.MethodPost, path, restoreTimeout, "'backup restore'", &got); err != nil {
+		return err
+	}
+	w := c.OutOrStdout()
+	if f.l.AsJSON() {
+		w = c.ErrOrStderr()
+	}
+	printRestored(w, &got)
+	if !f.dry && !f.noWait && got.LostSegments == 0 {
+		if err := awaitRecords(ctx, cl, &got, c.ErrOrStderr()); err != nil {
+			return err
+		}
+		got.SegmentsCopied = true
+		fmt.Fprintf(w, "the restore of %s is complete\n", got.Topic)
+	}
+	if f.l.AsJSON() {
+		return ui.PrintJSON(c.OutOrStdout(), got)
+	}
+	return nil
+}
+
+// printRestored describes a restored topic, or the one that a dry run would make.
+func printRestored(w io.Writer, got *api.Cloned) {
+	dry := got.ID == ""
+	topic.PrintContent(w, got, time.Now())
+	if r := got.Replaced; r != nil {
+		fmt.Fprintf(w, "a client has created %s again; that topic %s replaced, and ", got.Topic,
+			ui.Either(dry, "would be", "is"))
+		if r.KeptAs == "" {
+			fmt.Fprintln(w, "has no records")
+		} else {
+			fmt.Fprintf(w, "topic %s %s its %s\n", r.KeptAs, ui.Either(dry, "would get", "has"),
+				ui.Counted(r.Records, "record"))
+		}
+	}
+	place := "its records stay in the object store"
+	if got.DiskBytes > 0 || got.Bytes == 0 {
+		place = ui.Size(got.DiskBytes) + " go back to the disks"
+	}
+	if dry {
+		fmt.Fprintf(w, "dry run: topic %s is not restored; %s\n", got.Topic, place)
+		return
+	}
+	fmt.Fprintf(w, "restored topic %s, which can be used now; %s\n", got.Topic, place)
+	fmt.Fprintf(w, "its retention is paused; when the consumers have caught up: chronik cluster release %s\n",
+		got.Topic)
+}
+
+// awaitRecords shows the progress until the nodes have copied all records. It outlasts nodes that fail.
+func awaitRecords(ctx context.Context, cl *api.Cluster, got *api.Cloned, w io.Writer) error {
+	line := ui.NewProgressLine(w)
+	defer line.End()
+	for task.Sleep(ctx, progressEvery) {
+		var s api.TopicStorage
+		err := connect.AskAny(ctx, cl, http.MethodGet, "/v1/topics/"+url.PathEscape(got.Topic)+"/storage", &s)
+		refusal, answered := errors.AsType[*connect.StatusError](err)
+		switch {
+		case answered && refusal.Code < http.StatusInternalServerError:
+			return fmt.Errorf("the progress of the restore is unknown: %w", err)
+		case err != nil:
+			line.Show("no node answers: " + err.Error())
+		case s.Origin == nil:
+			return nil
+		default:
+			line.Show(restoreProgress(&s, got))
+		}
+	}
+	return hint.With(ui.ErrInterrupted, "the nodes go on with the restore, and 'chronik status' shows the rest")
+}
+
+func restoreProgress(s *api.TopicStorage, got *api.Cloned) string {
+	text := fmt.Sprintf("%s of %s are left", ui.Size(s.CloneLeftBytes), ui.Size(got.Bytes))
+	for _, p := range s.Partitions {
+		if p.Cloning != nil && p.Cloning.Problem != "" {
+			return fmt.Sprintf("%s; partition %d is stuck: %s", text, p.Partition, p.Cloning.Problem)
+		}
+	}
+	if n := len(got.Partitions) - len(s.Partitions); n > 0 {
+		text += ", and " + ui.Counted(n, "partition") + " without a leader"
+	}
+	return text
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/test/harness/inproc"
 )
@@ -217,5 +218,34 @@ func TestExactRestoreOfATieredTopic(t *testing.T) {
 		}
 		s.expectBeginning("earlier", 0, want, 0)
 		must(s.t, expectLocalStart(s.admin, "earlier", 0, 2))
+	})
+}
+
+// TestRestoreNeedsRoom: a disk without room is named before anything changes, or by the status if it fills later.
+func TestRestoreNeedsRoom(t *testing.T) {
+	run(t, 1, func(s *shop) {
+		s.create("orders", 1)
+		s.write("orders", 0, 5)
+		want := s.log("orders", 0)
+		s.delete("orders")
+		setFree := func(bytes uint64) {
+			s.Disk(1).TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: bytes, TotalBytes: 1 << 40})
+		}
+		short := uint64(1 << 40)
+		for err := error(nil); err == nil; _, err = s.tryRestore("orders", "dry_run=true") {
+			short = short / 4 * 3 // until the node is short of space, but not yet full
+			setFree(short)
+		}
+		s.refusesRestore("orders", "", "node 1 needs 1 MiB for orders")
+		setFree(1 << 40)
+		s.hold()
+		s.restore("orders", "")
+		setFree(short)
+		s.store.Fault(nil)
+		s.awaitStatus("the disk of node 1 has no room for the records from offset 0 on")
+		setFree(1 << 40)
+		s.awaitCopied("orders")
+		s.lose(s.folder("orders", 0) + "segments/")
+		s.expectBeginning("orders", 0, want, 0)
 	})
 }

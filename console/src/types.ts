@@ -248,6 +248,12 @@ export interface Cloned {
   left_out_groups?: LeftOutGroup[];
   /** `copied` is set if the request has waited until all segments were copied. */
   copied: boolean;
+  /** `held` is set if the new topic has the retention of its source, which is paused until the topic is released. */
+  held?: boolean;
+  /** `disk_bytes` go back to the disks. Each byte counts once, not for each replica. */
+  disk_bytes?: number;
+  /** `replaced` is set if the new topic takes the place of one that a client has created on demand. */
+  replaced?: ReplacedTopic;
 }
 
 /** ClonedPartition is a partition of the source. */
@@ -288,6 +294,8 @@ export interface Cluster {
   ancestors?: string[];
   /** `rescue` is absent unless topics are held after a restore or a recovery. */
   rescue?: RestoreInfo;
+  /** `restored_topics` are the topics that are held after their own restore, until they are released. */
+  restored_topics?: string[];
 }
 
 /** ClusterPartition is a Raft group with its replicas, as the metadata has it. */
@@ -1043,6 +1051,8 @@ export interface Overview {
   returning: CatchingUp;
   /** `lag` has the consumer groups that lag: those whose lag grows first, then the highest lag. */
   lag: GroupLag[] | null;
+  /** `backup_state` is the verdict of /v1/health about the backup. */
+  backup_state?: BackupState;
   /** `backup` is absent without an object store. */
   backup?: BackupSummary;
 }
@@ -1281,6 +1291,14 @@ export interface RemovedNode {
   node: number;
   /** always true */
   removed: boolean;
+}
+
+/** ReplacedTopic is a topic that a client has created after its predecessor was deleted. */
+export interface ReplacedTopic {
+  id: string;
+  records: number;
+  /** `kept_as` is the topic that has these records now. It is empty if there are none. */
+  kept_as?: string;
 }
 
 /** Replica is a replica on the answering node. Its counters begin with the process. */

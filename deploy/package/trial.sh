@@ -55,8 +55,8 @@ store=file:///srv/backups/chronik
 echo "CHRONIK_OBJECT_STORE_URL=$store" >/etc/chronik/environment
 systemctl start chronik
 [ "$(records)" = 300 ]
-chronik snapshot create kept --upload
-chronik snapshot verify --from "$store"
+chronik backup now kept
+chronik backup verify --from "$store"
 systemctl stop chronik
 umount /var/lib/chronik
 mv /disk/* /var/lib/chronik

@@ -1317,6 +1317,51 @@ paths:
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoRight'}
         default: {$ref: '#/components/responses/Failure'}
+  /v1/backup/topics/{topic}/restore:
+    post:
+      tags: [Backups]
+      operationId: postBackupTopicsTopicRestore
+      summary: Restore a topic as it was
+      description: |-
+        The topic keeps its offsets, groups, settings and replication factor, and is held until it is released. The path may also have its id. A topic of this name that a client has created on demand is replaced, and another topic gets its records.
+
+        Right: The same as for the route above. To replace a topic, the user also needs Read and Delete on it.
+      parameters:
+        - name: topic
+          in: path
+          description: The name of the topic.
+          required: true
+          schema: {type: string}
+        - name: as
+          in: query
+          description: The name of the new topic. The default is the old name.
+          schema: {type: string}
+        - name: at
+          in: query
+          description: A time such as `2026-12-24T18:00:00Z`. The default is the newest backup.
+          schema: {type: string}
+        - name: cluster
+          in: query
+          description: The id of the cluster whose backups have the topic. The default is this cluster.
+          schema: {type: string}
+        - name: dry_run
+          in: query
+          description: Check the request and show its result, but change nothing.
+          schema: {type: boolean}
+        - name: wait
+          in: query
+          description: Answer only when all segments are copied. The topic can be used before that.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Cloned'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors:
     get:
       tags: [Mirrors]
@@ -2590,6 +2635,16 @@ components:
         copied:
           description: '`copied` is set if the request has waited until all segments were copied.'
           type: boolean
+        held:
+          description: '`held` is set if the new topic has the retention of its source, which is paused until the topic is released.'
+          type: boolean
+        disk_bytes:
+          description: '`disk_bytes` go back to the disks. Each byte counts once, not for each replica.'
+          type: integer
+          format: int64
+        replaced:
+          description: '`replaced` is set if the new topic takes the place of one that a client has created on demand.'
+          $ref: '#/components/schemas/ReplacedTopic'
     ClonedPartition:
       description: ClonedPartition is a partition of the source.
       type: object
@@ -2651,6 +2706,10 @@ components:
         rescue:
           description: '`rescue` is absent unless topics are held after a restore or a recovery.'
           $ref: '#/components/schemas/RestoreInfo'
+        restored_topics:
+          description: '`restored_topics` are the topics that are held after their own restore, until they are released.'
+          type: array
+          items: {type: string}
     ClusterPartition:
       description: ClusterPartition is a Raft group with its replicas, as the metadata has it.
       type: object
@@ -3721,6 +3780,9 @@ components:
           description: '`lag` has the consumer groups that lag: those whose lag grows first, then the highest lag.'
           type: [array, "null"]
           items: {$ref: '#/components/schemas/GroupLag'}
+        backup_state:
+          description: '`backup_state` is the verdict of /v1/health about the backup.'
+          $ref: '#/components/schemas/BackupState'
         backup:
           description: '`backup` is absent without an object store.'
           $ref: '#/components/schemas/BackupSummary'
@@ -4068,6 +4130,16 @@ components:
         removed:
           description: always true
           type: boolean
+    ReplacedTopic:
+      description: ReplacedTopic is a topic that a client has created after its predecessor was deleted.
+      type: object
+      required: [id, records]
+      properties:
+        id: {type: string}
+        records: {type: integer, format: int64}
+        kept_as:
+          description: '`kept_as` is the topic that has these records now. It is empty if there are none.'
+          type: string
     Replica:
       description: Replica is a replica on the answering node. Its counters begin with the process.
       type: object

@@ -57,6 +57,17 @@ chronik quota set --client-id '*' --produce 50MB
 chronik quota set --ip 10.0.0.7 --connections 20
 chronik quota list
 chronik quota remove --user billing
+chronik backup status
+chronik backup list
+chronik backup list orders --from file:///backup/chronik
+chronik backup now orders
+chronik backup restore orders --as orders-restored --dry-run
+chronik backup restore orders --at 'yesterday 14:45' --as orders-1445
+chronik backup restore --from file:///backup/chronik --data-dir /var/lib/chronik --node-id 1 --dry-run
+chronik backup verify
+chronik backup verify orders --all
+chronik backup forget orders --dry-run
+chronik backup forget --cluster 3fJk2mQ0TZ6x1bV9cLr8Aw
 chronik snapshot create orders
 chronik snapshot list orders
 chronik snapshot forget orders

@@ -5,5 +5,6 @@
 //	backup    uploads the state of each partition every minute
 //	tiering   moves old segments to the store. Below it is the cache through which they are read (remotecache)
 //	clone     makes a topic from the backup of another one; this also restores a topic
+//	catalog   lists the clusters in the store, and removes the backups of those that have ended
 //	restore   makes a new cluster from the store, or from one surviving data directory
 package objstore

@@ -99,7 +99,7 @@ func TestOperator(t *testing.T) {
 // pages has the address of each page after "#/", and texts that it shows.
 var pages = map[string][]string{
 	"": {
-		"Nodes", "Throughput", "Latency of producers", "Consumer groups that lag", "There is no backup",
+		"Nodes", "Throughput", "Latency of producers", "Consumer groups that lag", "No backup, because",
 	},
 	"topics":                   {"orders", "empty"},
 	"topics/orders":            {"4 shown, up to the end", shown, "10 MB"},

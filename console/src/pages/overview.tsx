@@ -2,10 +2,10 @@ import { useMemo } from "preact/hooks";
 import { filterBy, useQuery } from "../address";
 import { type Loaded, items } from "../api";
 import { Chart, type Line } from "../chart";
-import { ago, brief, bytes, count, counted, duration, milliseconds, percent, rate, visible } from "../format";
+import { ago, brief, bytes, count, counted, dateAndClock, duration, milliseconds, percent, rate, visible } from "../format";
 import { useHistory } from "../history";
 import { Badge, type Column, Failure, Meter, Pending, Section, Table, type Tone } from "../parts";
-import type { BackupSummary, CatchingUp, GroupLag, History, Level, NodeOverview, NodeState, Overview, ShortProblem } from "../types";
+import type { CatchingUp, GroupLag, History, Level, NodeOverview, NodeState, Overview, ShortProblem } from "../types";
 import { groupLink } from "./groups";
 import { TopicsPage } from "./topics";
 import { TransferTable } from "./transfers";
@@ -25,7 +25,7 @@ export function OverviewPage(props: { overview: Loaded<Overview> }) {
       <Charts />
       <div class="columns">
         <Lags lag={items(data.lag)} />
-        <BackupState backup={data.backup} now={new Date(data.time)} />
+        <BackupState overview={data} />
       </div>
     </>
   );
@@ -162,28 +162,39 @@ const Lags = (props: { lag: GroupLag[] }) => (
   </Section>
 );
 
-export function BackupState({ backup: b, now }: { backup?: BackupSummary; now: Date }) {
-  if (!b) {
-    return (
-      <Section title="Backup">
-        <p>There is no backup, because the nodes have no object store. The setting object_store.url names one.</p>
-      </Section>
-    );
+/** The same line as in 'chronik status'. Its time has the date unless that is today. */
+function backupLine({ backup_state: b, time }: Overview): string {
+  const today = dateAndClock(new Date(time)).slice(0, 11);
+  const upTo = b?.complete_up_to && dateAndClock(new Date(b.complete_up_to)).slice(0, -3).replace(today, "");
+  switch (b?.state) {
+    case "none":
+      return "No backup, because object_store.url is not set.";
+    case "complete":
+      return `Backup complete up to ${upTo}.`;
+    case "pending":
+      return "No backup yet: the first uploads are under way.";
+    case "at_risk":
+      return upTo ? `Backup at risk, and complete only up to ${upTo}.` : "Backup at risk, and not complete.";
   }
+  return "Backup not known, because the leaders of some partitions do not report it.";
+}
+
+export function BackupState({ overview }: { overview: Overview }) {
+  const { backup: b, backup_state: state } = overview;
+  const line = <p>{backupLine(overview)}</p>;
+  if (!b) return <Section title="Backup">{line}</Section>;
+  const complete = state?.state === "complete";
+  const { last_good: good, last_failed: failed, problem } = state?.drills ?? {};
   return (
-    <Section title="Backup" aside={<Badge tone={b.complete ? "good" : "warning"}>{b.complete ? "complete" : "not complete"}</Badge>}>
+    <Section title="Backup" aside={<Badge tone={complete ? "good" : "warning"}>{complete ? "complete" : "not complete"}</Badge>}>
+      {line}
       <dl>
         <dt>Object store</dt>
         <dd>{visible(b.url)}</dd>
-        {b.last_upload && (
-          <>
-            <dt>Last upload</dt>
-            <dd>{ago(b.last_upload, now)}</dd>
-          </>
-        )}
-        <dt>Backups not uploaded yet</dt>
-        <dd>{count(b.groups_behind)}</dd>
+        <dt>Last good drill</dt>
+        <dd>{good ? ago(good, new Date(overview.time)) : "none"}</dd>
       </dl>
+      {failed && (!good || Date.parse(failed) > Date.parse(good)) && <p class="failure">The last drill has failed: {visible(problem ?? "")}</p>}
       {b.problem && <p class="failure">{visible(b.problem)}</p>}
       {b.silent_nodes && b.silent_nodes.length > 0 && <p>These nodes do not answer, so their part is not known: {b.silent_nodes.join(", ")}.</p>}
       {b.absent_nodes && b.absent_nodes.length > 0 && <p>These nodes do not use the object store: {b.absent_nodes.join(", ")}.</p>}

@@ -2,17 +2,43 @@ import { useContext } from "preact/hooks";
 import { Action } from "../action";
 import { items, useLoaded, withQuery } from "../api";
 import { Cluster, useCommand } from "../cluster";
-import { ago, count, counted, visible } from "../format";
+import { ago, count, counted, dateAndClock, duration, visible } from "../format";
 import { type Column, Failure, Pending, Section, Table } from "../parts";
-import type { Checkpoint, CheckpointList, StoredBackup, TakenCheckpoints } from "../types";
+import type { Checkpoint, CheckpointList, RestorePointRange, RestorePoints, StoredBackup, TakenCheckpoints } from "../types";
 import { BackupState } from "./overview";
 
-const archivedColumns: Column<StoredBackup>[] = [
-  { title: "Partition", cell: (s) => visible(s.group) || "deleted", order: (s) => s.group, width: "name" },
-  { title: "Uploaded", cell: (s) => <time dateTime={s.modified}>{ago(s.modified, new Date())}</time>, order: (s) => s.modified },
-  { title: "Index", cell: (s) => count(s.index), order: (s) => s.index, number: true },
-  { title: "Object", cell: (s) => <span class="quiet">{visible(s.object)}</span>, width: "name" },
+/** The newest backup of each existing topic, with the name of the topic as its group. */
+function newestOfTopics(backups: StoredBackup[]): StoredBackup[] {
+  const newest = new Map<string, StoredBackup>();
+  for (const b of backups) {
+    const topic = b.group.replace(/-\d+$/, "");
+    if (["", "__meta", "__consumer_offsets", "__transaction_state"].includes(topic)) continue;
+    const known = newest.get(topic);
+    if (!known || Date.parse(b.modified) > Date.parse(known.modified)) newest.set(topic, { ...b, group: topic });
+  }
+  return [...newest.values()];
+}
+
+const topicColumns: Column<StoredBackup>[] = [
+  { title: "Topic", cell: (s) => visible(s.group), order: (s) => s.group, width: "name" },
+  { title: "Newest backup", cell: (s) => <time dateTime={s.modified}>{ago(s.modified, new Date())}</time>, order: (s) => s.modified },
 ];
+
+const pointColumns: Column<RestorePointRange>[] = [
+  { title: "From", cell: (r) => dateAndClock(new Date(r.from)), order: (r) => r.from },
+  { title: "To", cell: (r) => dateAndClock(new Date(r.to)) },
+  { title: "Every", cell: (r) => (r.every_seconds > 0 ? duration(r.every_seconds) : "–") },
+  { title: "State", cell: (r) => (r.missing_groups > 0 ? "incomplete" : "complete") },
+];
+
+function PointsInTime() {
+  const { data, error } = useLoaded<RestorePoints>("/v1/snapshots/moments", 0);
+  return (
+    <Section title="Points in time">
+      {data ? <Table label="Points in time" columns={pointColumns} rows={data.moments} rowKey={(r) => r.from} empty="There is no point in time yet." /> : <Pending error={error} />}
+    </Section>
+  );
+}
 
 const localColumns = (onDone: () => void): Column<Checkpoint>[] => [
   { title: "Partition", cell: (s) => visible(s.group), order: (s) => s.group, width: "name" },
@@ -67,16 +93,17 @@ export function SnapshotsPage() {
   return (
     <>
       <h1>Backups</h1>
-      {cluster && <BackupState backup={cluster.backup} now={new Date(cluster.time)} />}
+      {cluster && <BackupState overview={cluster} />}
       {data ? <Failure error={error} /> : <Pending error={error} />}
       {data?.archived?.error && <p class="failure">{visible(data.archived.error)}</p>}
       {data?.archived?.url && (
-        <Section title="In the object store">
-          <Table label="Backups in the object store" columns={archivedColumns} rows={data.archived.snapshots} rowKey={(s) => s.object} search={(s) => s.group} empty="There are no backups yet." />
+        <Section title="Topics">
+          <Table label="Topics with a backup" columns={topicColumns} rows={newestOfTopics(items(data.archived.snapshots))} rowKey={(s) => s.group} search={(s) => s.group} empty="There are no backups yet." />
         </Section>
       )}
+      {data?.archived?.url && <PointsInTime />}
       {data && (
-        <Section title={`On node ${cluster?.node ?? ""}`} aside={<TakeSnapshots label="Write checkpoints" onDone={reload} />}>
+        <Section title={`Checkpoints on node ${cluster?.node ?? ""}`} aside={<TakeSnapshots label="Write checkpoints" onDone={reload} />}>
           <Table label="Checkpoints on this node" columns={localColumns(reload)} rows={data.snapshots} rowKey={(s) => s.group} search={(s) => s.group} empty="There are no checkpoints yet." />
         </Section>
       )}

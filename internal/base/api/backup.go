@@ -165,7 +165,7 @@ type Forgotten struct {
 // Describe returns a text that distinguishes the topic from others of its name.
 func (f Forgotten) Describe() string {
 	if f.Deleted {
-		return fmt.Sprintf("the deleted topic %s (id %s, last snapshot %s)", f.Topic, f.TopicID,
+		return fmt.Sprintf("the deleted topic %s (id %s, newest backup %s)", f.Topic, f.TopicID,
 			f.LastBackup.Format(time.RFC3339))
 	}
 	return fmt.Sprintf("the existing topic %s (id %s)", f.Topic, f.TopicID)

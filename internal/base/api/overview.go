@@ -17,6 +17,8 @@ type Overview struct {
 	CatchingUp CatchingUp     `json:"returning"`
 	// Lag has the consumer groups that lag: those whose lag grows first, then the highest lag.
 	Lag []GroupLag `json:"lag"`
+	// BackupState is the verdict of /v1/health about the backup.
+	BackupState BackupState `json:"backup_state,omitzero"`
 	// Backup is nil without an object store.
 	Backup *BackupSummary `json:"backup,omitempty"`
 }

@@ -40,7 +40,7 @@ func Health() *cobra.Command {
 				case l.AsJSON():
 					err = ui.PrintJSON(c.OutOrStdout(), v.Health)
 				default:
-					printHealth(c.OutOrStdout(), &v.Health)
+					PrintHealth(c.OutOrStdout(), &v.Health)
 				}
 				if err == nil && !v.Healthy {
 					return errors.New("the cluster is not healthy")

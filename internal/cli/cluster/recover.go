@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/cli/ui"
+	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
 )
 
@@ -37,7 +38,7 @@ func newRecover() *cobra.Command {
 			log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelError}))
 			rep, err := restore.Recover(c.Context(),
 				restore.RecoverOptions{Dir: cfg.Node.DataDir, DryRun: dry, Log: log})
-			return printRecovery(c, &l, rep, err)
+			return printRecovery(c, &l, rep, err, printGroups)
 		},
 	}
 	s.RegisterDir(c)
@@ -46,7 +47,10 @@ func newRecover() *cobra.Command {
 	return c
 }
 
-func printRecovery(c *cobra.Command, l *ui.Listing, rep *restore.Report, err error) error {
+// ReportTable prints the parts of a cluster that a restore or recovery has brought back, and the notes of its report.
+type ReportTable func(io.Writer, *ui.Listing, *restore.Report)
+
+func printRecovery(c *cobra.Command, l *ui.Listing, rep *restore.Report, err error, table ReportTable) error {
 	if rep == nil {
 		return err
 	}
@@ -57,7 +61,8 @@ func printRecovery(c *cobra.Command, l *ui.Listing, rep *restore.Report, err err
 	if rep.Resumed {
 		printResumed(w, rep)
 	} else {
-		printGroups(w, l, rep)
+		table(w, l, rep)
+		printKept(w, rep, time.Now())
 	}
 	if err != nil {
 		return err
@@ -116,20 +121,19 @@ func printGroups(w io.Writer, l *ui.Listing, rep *restore.Report) {
 		fmt.Fprint(w, "; the lost and damaged ones start again, empty")
 	}
 	fmt.Fprintln(w)
-	printKept(w, rep, time.Now())
 }
 
 // printKept prints the age of the backup, and the topics that are held.
 func printKept(w io.Writer, rep *restore.Report, now time.Time) {
 	if !rep.BackupAt.IsZero() {
-		fmt.Fprintf(w, "the backup is of %s: it is %s old\n", ui.RestorePointText(rep.BackupAt.Truncate(time.Second)),
+		fmt.Fprintf(w, "the backup is of %s: it is %s old\n", layout.LocalText(rep.BackupAt),
 			ageText(now.Sub(rep.BackupAt)))
 	}
 	if len(rep.Behind) > 0 {
-		fmt.Fprintf(w, "but the newest restore point lacks %s, whose state may be as old as the table shows: %s\n",
-			ui.Counted(len(rep.Behind), "Raft group"), ui.SomeOf(rep.Behind))
-		fmt.Fprintln(w, "their leaders have failed, or wrote to another object store; 'chronik snapshot list' shows "+
-			"the complete restore points")
+		fmt.Fprintf(w, "but the newest point in time lacks %s, whose state may be as old as the table shows: %s\n",
+			ui.Counted(len(rep.Behind), "partition"), ui.SomeOf(rep.Behind))
+		fmt.Fprintf(w, "their leaders have failed, or wrote to another object store; 'chronik backup list --cluster "+
+			"%s' shows the complete points in time\n", rep.OldCluster)
 	}
 	if len(rep.Held) == 0 {
 		return
@@ -170,7 +174,7 @@ func printNext(w io.Writer, rep *restore.Report) {
 		"the disks fill")
 	if !rep.BackupAt.IsZero() {
 		fmt.Fprintf(w,
-			"the folder %s of the object store has all earlier restore points and deleted topics, and stays until "+
-				"you remove it: 'chronik topic restore --cluster %[1]s' lists its topics\n", rep.OldCluster)
+			"the backups of the old cluster have all earlier points in time and deleted topics, and stay until you "+
+				"forget them: 'chronik backup list --cluster %s' shows them\n", rep.OldCluster)
 	}
 }

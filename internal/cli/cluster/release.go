@@ -13,7 +13,7 @@ import (
 	"chronik/internal/cli/ui"
 )
 
-const releaseLong = "Let retention go on after `chronik restore` or `chronik cluster recover`.\n\n" +
+const releaseLong = "Let retention go on after the restore of a cluster, or after `chronik cluster recover`.\n\n" +
 	"These commands hold all topics that they bring back. A held topic loses no records by age or size and is not " +
 	"compacted, and the committed offsets in it do not expire. This command ends the hold of the named topics, or of " +
 	"all. It shows how many records and offsets go because of it. To keep them, raise the retention of the topic " +

@@ -18,7 +18,7 @@ func TestRestoreNamesGroupsThatAreBehind(t *testing.T) {
 	var out strings.Builder
 	now := time.Now()
 	printKept(&out, &restore.Report{BackupAt: now, Behind: []string{"orders-0", "orders-3"}}, now)
-	if got := out.String(); !strings.Contains(got, "lacks 2 Raft groups") ||
+	if got := out.String(); !strings.Contains(got, "lacks 2 partitions") ||
 		!strings.Contains(got, "orders-0, orders-3") {
 		t.Errorf("got %q", got)
 	}
@@ -27,14 +27,14 @@ func TestRestoreNamesGroupsThatAreBehind(t *testing.T) {
 func TestBackupLine(t *testing.T) {
 	now := time.Date(2026, 12, 22, 14, 29, 30, 0, time.FixedZone("", 3600))
 	for want, b := range map[string]api.BackupState{
-		"complete up to 14:29":                      {State: api.BackupComplete, CompleteUpTo: now.UTC()},
-		"none, because object_store.url is not set": {State: api.BackupNone},
-		"not complete":                              {State: api.BackupAtRisk},
-		"at risk, and complete only up to 2026-12-21 14:29": {
+		"backup complete up to 14:29":                    {State: api.BackupComplete, CompleteUpTo: now.UTC()},
+		"no backup, because object_store.url is not set": {State: api.BackupNone},
+		"backup at risk, and not complete":               {State: api.BackupAtRisk},
+		"backup at risk, and complete only up to 2026-12-21 14:29": {
 			State: api.BackupAtRisk, CompleteUpTo: now.AddDate(0, 0, -1),
 		},
 	} {
-		if got := backupLine(b, now); got != "backup: "+want {
+		if got := BackupLine(b, now); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

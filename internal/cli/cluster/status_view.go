@@ -14,33 +14,33 @@ import (
 	"chronik/internal/server/health"
 )
 
-// backupLine describes the backup in one line. Its time is in the zone of now, and has the date unless that is today.
-func backupLine(b api.BackupState, now time.Time) string {
+// BackupLine describes the backup in one line. Its time is in the zone of now, and has the date unless that is today.
+func BackupLine(b api.BackupState, now time.Time) string {
 	at, layout := b.CompleteUpTo.In(now.Location()), "15:04"
 	if at.Format(time.DateOnly) != now.Format(time.DateOnly) {
 		layout = "2006-01-02 15:04"
 	}
 	switch {
 	case b.State == api.BackupNone:
-		return "backup: none, because object_store.url is not set"
+		return "no backup, because object_store.url is not set"
 	case b.State == api.BackupComplete:
-		return "backup: complete up to " + at.Format(layout)
+		return "backup complete up to " + at.Format(layout)
 	case b.State == api.BackupPending:
-		return "backup: the first uploads are under way"
+		return "no backup yet: the first uploads are under way"
 	case b.State != api.BackupAtRisk:
-		return "backup: not known, because the leaders of some partitions do not report it"
+		return "backup not known, because the leaders of some partitions do not report it"
 	case at.IsZero():
-		return "backup: not complete"
+		return "backup at risk, and not complete"
 	}
-	return "backup: at risk, and complete only up to " + at.Format(layout)
+	return "backup at risk, and complete only up to " + at.Format(layout)
 }
 
 func printStatus(w io.Writer, l *ui.Listing, v *health.View) error {
 	if l.AsJSON() {
 		return ui.PrintJSON(w, v)
 	}
-	printHealth(w, &v.Health)
-	fmt.Fprintf(w, "\ncluster %s\n%s\n\n", ui.OrDash(v.Cluster.ClusterID), backupLine(v.Backup, time.Now()))
+	PrintHealth(w, &v.Health)
+	fmt.Fprintf(w, "\ncluster %s\n%s\n\n", ui.OrDash(v.Cluster.ClusterID), BackupLine(v.Backup, time.Now()))
 	if err := printNodes(w, l, v); err != nil {
 		return err
 	}
@@ -77,8 +77,8 @@ func printCompaction(w io.Writer, l *ui.Listing, v *health.View) error {
 	return ui.Table(w, append([]string{"PARTITION", "NODE"}, CompactionHeader...), rows)
 }
 
-// printHealth prints the verdict and the problems with advice.
-func printHealth(w io.Writer, h *api.Health) {
+// PrintHealth prints the verdict and the problems with advice.
+func PrintHealth(w io.Writer, h *api.Health) {
 	fmt.Fprintln(w, h.Summary)
 	for _, p := range h.Problems {
 		fmt.Fprintf(w, "- %s\n", p.Text)

@@ -1,10 +1,10 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"net/url"
@@ -21,8 +21,8 @@ import (
 	"chronik/internal/server/operate"
 )
 
-// createdCheckpoint is a row of 'chronik snapshot create'.
-type createdCheckpoint struct {
+// Created is a row of 'chronik snapshot create'.
+type Created struct {
 	Node int32 `json:"node"`
 	api.Checkpoint
 }
@@ -35,6 +35,8 @@ func newCreate() *cobra.Command {
 	var limit time.Duration
 	c := &cobra.Command{
 		Use: "create [TOPIC]", Short: "write checkpoints on every node, and with --upload also backups",
+		Long: "Write checkpoints on every node, and with --upload also backups.\n\n" +
+			"`chronik backup now` makes a backup.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			q := url.Values{}
@@ -52,7 +54,19 @@ func newCreate() *cobra.Command {
 			}
 			ctx, cancel := context.WithTimeout(c.Context(), limit)
 			defer cancel()
-			return createCheckpoints(ctx, c.OutOrStdout(), &b, &l, q)
+			rows, failure := Create(ctx, &b, q)
+			if rows == nil {
+				return failure
+			}
+			var text [][]string
+			for _, r := range rows {
+				text = append(text, []string{
+					r.RaftGroup, fmt.Sprint(r.Node), fmt.Sprint(r.Index), ui.Either(r.Leader, "leader", "-"),
+					ui.Either(r.Uploaded > 0, fmt.Sprint(r.Uploaded), "-"), ui.OrDash(r.Error),
+				})
+			}
+			return cmp.Or(l.Print(c.OutOrStdout(), map[string]any{"snapshots": rows},
+				[]string{"GROUP", "NODE", "INDEX", "LEADER", "UPLOADED", "ERROR"}, text), failure)
 		},
 	}
 	b.Register(c)
@@ -64,18 +78,18 @@ func newCreate() *cobra.Command {
 	return c
 }
 
-func createCheckpoints(ctx context.Context, w io.Writer, b *connect.Bootstrap, l *ui.Listing, q url.Values) error {
+// Create sends POST /v1/snapshots with a query to all nodes. If some of them fail, it returns rows and an error.
+func Create(ctx context.Context, b *connect.Bootstrap, q url.Values) ([]Created, error) {
 	cl, err := b.Cluster(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	answers, errs := make([]api.CheckpointList, len(cl.Nodes)), make([]error, len(cl.Nodes))
 	connect.AtOnce(cl, func(i int) {
 		errs[i] = connect.PostJSON(ctx, cl.Nodes[i], "/v1/snapshots?"+q.Encode(),
 			&answers[i])
 	})
-	rows := []createdCheckpoint{}
-	var text [][]string
+	rows := []Created{}
 	var failed []error
 	var stores []nodeStore
 	for i, n := range cl.Nodes {
@@ -89,12 +103,7 @@ func createCheckpoints(ctx context.Context, w io.Writer, b *connect.Bootstrap, l
 			failed = append(failed, fmt.Errorf("node %d: %w", n.ID, errs[i]))
 		}
 		for _, r := range answers[i].Checkpoints {
-			rows = append(rows, createdCheckpoint{Node: n.ID, Checkpoint: r})
-			uploaded := ui.Either(r.Uploaded > 0, fmt.Sprint(r.Uploaded), "-")
-			text = append(text, []string{
-				r.RaftGroup, fmt.Sprint(n.ID), fmt.Sprint(r.Index), ui.Either(r.Leader, "leader", "-"),
-				uploaded, ui.OrDash(r.Error),
-			})
+			rows = append(rows, Created{Node: n.ID, Checkpoint: r})
 			if r.Error != "" && (stores[i].store == nil || r.Error != stores[i].store.Problem) {
 				failed = append(failed, fmt.Errorf("%s on node %d: %s", r.RaftGroup, n.ID, r.Error))
 			}
@@ -108,23 +117,19 @@ func createCheckpoints(ctx context.Context, w io.Writer, b *connect.Bootstrap, l
 		}
 	}
 	if len(rows) == 0 && len(failed) == 0 {
-		return hint.With(fmt.Errorf("no replica of %s", q.Get("topic")), "'chronik topic list' shows the topics")
-	}
-	if err := l.Print(w, map[string]any{"snapshots": rows},
-		[]string{"GROUP", "NODE", "INDEX", "LEADER", "UPLOADED", "ERROR"}, text); err != nil {
-		return err
+		return nil, hint.With(fmt.Errorf("no replica of %s", q.Get("topic")), "'chronik topic list' shows the topics")
 	}
 	if len(failed) > 0 {
 		refusal, ok := errors.AsType[*connect.StatusError](failed[0])
-		return hint.With(operate.JoinErrors(failed), ui.Either(ok && refusal.Name == admin.NoObjectStore,
+		return rows, hint.With(operate.JoinErrors(failed), ui.Either(ok && refusal.Name == admin.NoObjectStore,
 			"set object_store.url on all nodes, and restart them",
 			"see the node's log; 'chronik status' shows the nodes"))
 	}
-	return nil
+	return rows, nil
 }
 
 // notUploaded returns the groups that have a state, and of which no node has uploaded a snapshot.
-func notUploaded(rows []createdCheckpoint) []string {
+func notUploaded(rows []Created) []string {
 	uploaded := map[string]bool{}
 	for _, r := range rows {
 		if r.Index > 0 {

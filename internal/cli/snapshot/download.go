@@ -52,7 +52,7 @@ func newDownload() *cobra.Command {
 				m.Bytes(), ui.Counted(len(m.Files), "file"), dir)
 		},
 	}
-	s.register(c)
+	s.Register(c)
 	c.Flags().Uint64Var(&index, "index", 0, "the backup at this index; default: the newest complete one")
 	out.Register(c)
 	c.Flags().StringVar(&to, "to", "", "the directory to create")

@@ -17,7 +17,7 @@ const forgetLong = "Remove the past of a topic from the object store at once.\n\
 	"Of a deleted topic, everything goes. Of an existing one, the present records stay, and they are uploaded anew. " +
 	"Its earlier states cannot be restored any more. An id in place of the name chooses one of several topics. At a " +
 	"terminal the command asks first. It names the folders of other clusters that still have the topic, such as " +
-	"those of a restore, and removes nothing there."
+	"those of a restore, and removes nothing there. `chronik backup forget` reaches those, too."
 
 func newForget() *cobra.Command {
 	var b connect.Bootstrap
@@ -28,14 +28,14 @@ func newForget() *cobra.Command {
 		Use: "forget TOPIC", Short: "remove the past of a topic from the object store", Long: forgetLong,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			t, err := askForget(c.Context(), &b, url.Values{"topic": args, "dry_run": {"true"}}, limit)
+			t, err := Forget(c.Context(), &b, url.Values{"topic": args, "dry_run": {"true"}}, limit)
 			if err != nil {
 				return err
 			}
 			if err := consent.Get(c, "remove the past of "+t.Describe()); err != nil {
 				return err
 			}
-			if t, err = askForget(c.Context(), &b, url.Values{"topic": {t.TopicID}}, limit); err != nil {
+			if t, err = Forget(c.Context(), &b, url.Values{"topic": {t.TopicID}}, limit); err != nil {
 				return err
 			}
 			return out.Print(c.OutOrStdout(), t, "removed the past of %s: %d bytes%s", t.Describe(), t.FreedBytes,
@@ -53,8 +53,7 @@ func newForget() *cobra.Command {
 func elsewhereText(t api.Forgotten) (text string) {
 	for _, id := range t.OtherClusters {
 		text += fmt.Sprintf("\nNOT removed: the folder %s of the object store has the topic, too. If that cluster "+
-			"runs, use this command there. Otherwise remove the folder, once 'chronik status' shows no unfinished "+
-			"copy.", id)
+			"runs, use this command there. Otherwise use 'chronik backup forget'.", id)
 	}
 	if t.SearchError != "" {
 		text += "\nthe folders of other clusters may have the topic, too: " + t.SearchError
@@ -62,8 +61,8 @@ func elsewhereText(t api.Forgotten) (text string) {
 	return text
 }
 
-// askForget sends the request to a node that uses the object store.
-func askForget(
+// Forget sends the request to a node that uses the object store.
+func Forget(
 	ctx context.Context, b *connect.Bootstrap, q url.Values, limit time.Duration,
 ) (t api.Forgotten, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)

@@ -55,7 +55,9 @@ func newList() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [TOPIC]",
 		Short: "list the checkpoints on the nodes, the backups in the object store, and the restore points",
-		Args:  cobra.MaximumNArgs(1),
+		Long: "List the checkpoints on the nodes, the backups in the object store, and the restore points.\n\n" +
+			"`chronik backup list` shows clusters, topics and points in time.",
+		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if onlyRestorePoints {
 				ms, err := listRestorePoints(c.Context(), &s)
@@ -78,7 +80,7 @@ func newList() *cobra.Command {
 			return printRestorePointsAside(c.ErrOrStderr(), ms)
 		},
 	}
-	s.register(c)
+	s.Register(c)
 	l.Register(c)
 	c.Flags().BoolVar(&onlyRestorePoints, "moments", false, "list only the restore points, which is much faster")
 	return c

@@ -81,14 +81,14 @@ func storeProblems(nodes []nodeStore) []error {
 	return errs
 }
 
-// incomplete returns the reasons why the backups in rows are not a backup of the whole cluster: nodes that do not
+// Incomplete returns the reasons why the backups in rows are not a backup of the whole cluster: nodes that do not
 // use the object store, and groups without a backup.
-func incomplete(ctx context.Context, s *StoreFlags, rows []verifiedBackup) []error {
+func Incomplete(ctx context.Context, s *StoreFlags, rows []Verified) []error {
 	errs := storeProblems(s.stores)
 	missing := withoutSnapshot(ctx, s.Running, rows)
 	if n := len(missing); n > 0 {
 		more := ui.Either(n > maxMissing, fmt.Sprintf(" and %d more", n-maxMissing), "")
-		errs = append(errs, fmt.Errorf("%d of the cluster's Raft groups %s no backup: %s%s", n,
+		errs = append(errs, fmt.Errorf("%d of the cluster's partitions %s no backup: %s%s", n,
 			ui.Either(n == 1, "has", "have"),
 			strings.Join(missing[:min(n, maxMissing)], ", "), more))
 	}
@@ -96,7 +96,7 @@ func incomplete(ctx context.Context, s *StoreFlags, rows []verifiedBackup) []err
 }
 
 // withoutSnapshot returns the names of the cluster's groups that rows lack. It leaves out empty partitions.
-func withoutSnapshot(ctx context.Context, cl *api.Cluster, rows []verifiedBackup) []string {
+func withoutSnapshot(ctx context.Context, cl *api.Cluster, rows []Verified) []string {
 	saved := map[uint64]bool{}
 	for _, r := range rows {
 		saved[r.RaftGroupID] = true

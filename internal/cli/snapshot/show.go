@@ -65,7 +65,7 @@ func newShow() *cobra.Command {
 			return printBackup(c.OutOrStdout(), &l, refs[0], m)
 		},
 	}
-	s.register(c)
+	s.Register(c)
 	l.Register(c)
 	c.Flags().Uint64Var(&index, "index", 0, "the backup at this index; default: the newest")
 	return c

@@ -1,5 +1,5 @@
 // Package snapshot has the commands for the checkpoints on the nodes and the backups in the object store. The command
-// line calls both snapshots.
+// line calls both snapshots. They show Raft groups. Package backup shows the results of the same functions by topic.
 package snapshot
 
 import (
@@ -19,14 +19,16 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/catalog"
 	"chronik/internal/objstore/layout"
-	"chronik/internal/objstore/restore"
+	"chronik/internal/server/operate"
 )
 
 // Command returns 'chronik snapshot' with the commands below it.
 func Command() *cobra.Command {
 	c := &cobra.Command{
-		Use: "snapshot", Short: "manage checkpoints on the nodes, and backups in the object store", Args: cobra.NoArgs,
+		Use: "snapshot", Short: "manage checkpoints and the backups of single Raft groups; see also 'chronik backup'",
+		Args: cobra.NoArgs,
 	}
 	c.AddCommand(newList(), newCreate(), newShow(), newVerify(), newDownload(),
 		newForget())
@@ -43,7 +45,8 @@ type StoreFlags struct {
 	stores  []nodeStore
 }
 
-func (s *StoreFlags) register(c *cobra.Command) {
+// Register adds the flags of the store and of the connection to c.
+func (s *StoreFlags) Register(c *cobra.Command) {
 	s.Bootstrap.Register(c)
 	s.RegisterStore(c)
 }
@@ -51,34 +54,62 @@ func (s *StoreFlags) register(c *cobra.Command) {
 // RegisterStore is Register for commands that have the flags of a connection already.
 func (s *StoreFlags) RegisterStore(c *cobra.Command) {
 	c.Flags().StringVar(&s.From, "from", "",
-		"object store: file:///dir or s3://bucket/prefix?endpoint=…; default: object_store.url of the running cluster")
+		"object store: "+bucket.URLForms+"; default: that of the running cluster")
 	c.Flags().StringVar(&s.ClusterID, "cluster", "",
 		"cluster id, if the object store has backups of several clusters")
 }
 
-// Open returns the object store and the part of it that belongs to the cluster.
-func (s *StoreFlags) Open(ctx context.Context) (*layout.Store, *layout.Cluster, error) {
-	id := s.ClusterID
+// OpenStore returns the object store. Without --from it asks the running cluster.
+func (s *StoreFlags) OpenStore(ctx context.Context) (*layout.Store, error) {
 	if s.From == "" {
 		cl, err := s.Bootstrap.Cluster(ctx)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		s.Running, s.stores = cl, askStores(ctx, cl)
 		if s.From, err = storeURL(ctx, s.stores); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		if s.From == "" {
-			return nil, nil, hint.With(errors.New("the cluster has no object store"),
+			return nil, hint.With(errors.New("the cluster has no object store"),
 				"use --from, or set object_store.url on the nodes")
 		}
-		id = cmp.Or(id, cl.ClusterID)
 	}
 	b, err := bucket.Open(s.From, bucket.Options{})
 	if err != nil {
-		return nil, nil, ui.Usagef("--from: %w", err)
+		return nil, ui.Usagef("--from: %w", err)
 	}
-	a := layout.New(b)
+	return layout.New(b), nil
+}
+
+// chosen returns the id of --cluster, or else that of the running cluster. It is empty if there is neither.
+func (s *StoreFlags) chosen() string {
+	if s.ClusterID == "" && s.Running != nil {
+		return s.Running.ClusterID
+	}
+	return s.ClusterID
+}
+
+// OpenFolder returns the backups of the cluster. Unlike Open, it refuses a cluster that the store does not have.
+func (s *StoreFlags) OpenFolder(ctx context.Context) (*layout.Cluster, error) {
+	a, err := s.OpenStore(ctx)
+	if err != nil {
+		return nil, err
+	}
+	cl, err := catalog.Choose(ctx, a, s.chosen())
+	if err != nil {
+		return nil, cmp.Or(operate.JoinErrors(storeProblems(s.stores)), err)
+	}
+	return cl, layout.CheckWhole(ctx, cl)
+}
+
+// Open returns the object store and the part of it that belongs to the cluster.
+func (s *StoreFlags) Open(ctx context.Context) (*layout.Store, *layout.Cluster, error) {
+	a, err := s.OpenStore(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	id := s.chosen()
 	if id == "" {
 		ids, err := a.Clusters(ctx)
 		switch {
@@ -89,7 +120,7 @@ func (s *StoreFlags) Open(ctx context.Context) (*layout.Store, *layout.Cluster, 
 				"is the URL, with its prefix, that of object_store.url?")
 		case len(ids) > 1:
 			return nil, nil, ui.Usagef("%s has backups of several clusters: --cluster %s\n%s", a,
-				strings.Join(ids, " or --cluster "), restore.DescribeClusters(ctx, a, ids))
+				strings.Join(ids, " or --cluster "), catalog.Table(ctx, a, ids))
 		}
 		id = ids[0]
 	}
@@ -97,7 +128,7 @@ func (s *StoreFlags) Open(ctx context.Context) (*layout.Store, *layout.Cluster, 
 	if err != nil {
 		return nil, nil, ui.Usagef("--cluster: %w", err)
 	}
-	return a, cl, nil
+	return a, cl, layout.CheckWhole(ctx, cl)
 }
 
 // groupNamed returns the id of a group, given its id or its name.

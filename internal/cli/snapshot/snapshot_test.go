@@ -45,13 +45,13 @@ func TestWithoutSnapshot(t *testing.T) {
 			}},
 		},
 	}
-	rows := []verifiedBackup{{RaftGroupID: 1}, {RaftGroupID: 3}}
+	rows := []Verified{{RaftGroupID: 1}, {RaftGroupID: 3}}
 	if got := strings.Join(withoutSnapshot(t.Context(), cl, rows), " "); got != "__consumer_offsets-0 a-1" {
 		t.Error(got)
 	}
-	errs := incomplete(t.Context(), &StoreFlags{Running: cl}, rows)
+	errs := Incomplete(t.Context(), &StoreFlags{Running: cl}, rows)
 	if len(errs) != 1 || !strings.Contains(errs[0].Error(),
-		"2 of the cluster's Raft groups have no backup: __consumer_offsets-0, a-1") {
+		"2 of the cluster's partitions have no backup: __consumer_offsets-0, a-1") {
 		t.Error(errs)
 	}
 }
@@ -73,15 +73,15 @@ func TestTerminalShowsTheNewestSnapshots(t *testing.T) {
 	}
 }
 
-// TestSnapshotsWithoutALeader: 'backup create --upload' names a group that no node has uploaded.
+// TestSnapshotsWithoutALeader: 'snapshot create --upload' names a group that no node has uploaded.
 func TestSnapshotsWithoutALeader(t *testing.T) {
-	var rows []createdCheckpoint
+	var rows []Created
 	for _, c := range []api.Checkpoint{
 		{RaftGroup: "t-0", Index: 5, Uploaded: 5}, {RaftGroup: "t-0", Index: 5}, {
 			RaftGroup: "t-1", Index: 5,
 		}, {RaftGroup: "t-2"},
 	} {
-		rows = append(rows, createdCheckpoint{Checkpoint: c})
+		rows = append(rows, Created{Checkpoint: c})
 	}
 	if got := fmt.Sprint(notUploaded(rows)); got != "[t-1]" {
 		t.Error(got)

@@ -19,8 +19,8 @@ import (
 	"chronik/internal/storage/segment"
 )
 
-// verifiedBackup is a row of 'chronik snapshot verify'.
-type verifiedBackup struct {
+// Verified is a row of 'chronik snapshot verify'.
+type Verified struct {
 	RaftGroup   string `json:"group"`
 	RaftGroupID uint64 `json:"group_id"`
 	Index       uint64 `json:"index"`
@@ -33,14 +33,13 @@ type verifiedBackup struct {
 	lacksRemote bool
 }
 
-// remedyFor returns the advice for backups that are not good.
-func remedyFor(rows []verifiedBackup) string {
-	if slices.ContainsFunc(rows, func(r verifiedBackup) bool { return r.lacksRemote }) {
+// Remedy returns the advice for backups that are not good.
+func Remedy(rows []Verified) string {
+	if slices.ContainsFunc(rows, func(r Verified) bool { return r.lacksRemote }) {
 		return "the nodes have no copy of remote records, so a new backup does not repair them; put these objects " +
 			"back from a copy or an earlier version"
 	}
-	return "'chronik snapshot create --upload' makes new backups; 'chronik snapshot verify --all' shows whether " +
-		"older ones are good"
+	return "'chronik backup now' makes new backups; 'chronik backup verify --all' shows whether older ones are good"
 }
 
 func newVerify() *cobra.Command {
@@ -50,6 +49,7 @@ func newVerify() *cobra.Command {
 	var all bool
 	c := &cobra.Command{
 		Use: "verify [GROUP]", Short: "check all bytes of backups in the object store", Args: cobra.MaximumNArgs(1),
+		Long: "Check all bytes of backups in the object store.\n\n`chronik backup verify` does this by topic.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if all && index > 0 || index > 0 && len(args) == 0 {
 				return ui.Usagef("--index wants a GROUP, and no --all")
@@ -82,15 +82,15 @@ func newVerify() *cobra.Command {
 				errs = append(errs, fmt.Errorf("damaged backups: %w", operate.JoinErrors(bad)))
 			}
 			if s.Running != nil && len(args) == 0 {
-				errs = append(errs, incomplete(c.Context(), &s, rows)...)
+				errs = append(errs, Incomplete(c.Context(), &s, rows)...)
 			}
 			if len(errs) > 0 {
-				return hint.With(operate.JoinErrors(errs), remedyFor(rows))
+				return hint.With(operate.JoinErrors(errs), Remedy(rows))
 			}
 			return nil
 		},
 	}
-	s.register(c)
+	s.Register(c)
 	l.Register(c)
 	c.Flags().Uint64Var(&index, "index", 0, "the backup at this index; default: the newest")
 	c.Flags().BoolVar(&all, "all", false, "check all backups, not only the newest")
@@ -99,7 +99,7 @@ func newVerify() *cobra.Command {
 
 func verifyBackups(
 	ctx context.Context, s *StoreFlags, args []string, index uint64, all bool,
-) ([]verifiedBackup, error) {
+) ([]Verified, error) {
 	a, cl, err := s.Open(ctx)
 	if err != nil {
 		return nil, err
@@ -112,10 +112,27 @@ func verifyBackups(
 	if err != nil {
 		return nil, err
 	}
-	rows := []verifiedBackup{}
+	if len(args) > 0 {
+		if _, err := snapshotsOf(ctx, cl, ids[0], index); err != nil {
+			return nil, err
+		}
+	}
+	rows, err := Verify(ctx, cl, ids, index, all)
+	if err == nil && len(rows) == 0 { // an empty object store is an error
+		nothing := fmt.Errorf("nothing to verify: %s has no backup of cluster %s", a, cl.ID())
+		return nil, hint.With(operate.JoinErrors(append([]error{nothing}, storeProblems(s.stores)...)),
+			"are the URL, with its prefix, and --cluster right?")
+	}
+	return rows, err
+}
+
+// Verify reads the newest backup of each group, or the one at an index, or all. Groups without one get no row.
+func Verify(
+	ctx context.Context, cl *layout.Cluster, ids []ident.RaftGroupID, index uint64, all bool,
+) (rows []Verified, _ error) {
 	for _, g := range ids {
 		refs, err := snapshotsOf(ctx, cl, g, index)
-		if errors.Is(err, layout.ErrNoBackup) && len(args) == 0 {
+		if errors.Is(err, layout.ErrNoBackup) {
 			continue
 		}
 		if err != nil {
@@ -133,11 +150,6 @@ func verifyBackups(
 			rows = append(rows, row)
 		}
 	}
-	if len(rows) == 0 { // an empty object store is an error
-		nothing := fmt.Errorf("nothing to verify: %s has no backup of cluster %s", a, cl.ID())
-		return nil, hint.With(operate.JoinErrors(append([]error{nothing}, storeProblems(s.stores)...)),
-			"are the URL, with its prefix, and --cluster right?")
-	}
 	return rows, nil
 }
 
@@ -146,8 +158,8 @@ const maxDamages = 10
 
 func verifyBackup(
 	ctx context.Context, cl *layout.Cluster, r layout.Ref, remote remoteVerdicts,
-) (verifiedBackup, error) {
-	row := verifiedBackup{RaftGroupID: uint64(r.RaftGroup), Index: uint64(r.Index)}
+) (Verified, error) {
+	row := Verified{RaftGroupID: uint64(r.RaftGroup), Index: uint64(r.Index)}
 	m, err := cl.Manifest(ctx, r)
 	if errors.Is(err, layout.ErrCorrupt) || errors.Is(err, layout.ErrIncomplete) {
 		row.Errors = []string{err.Error()}
@@ -178,7 +190,7 @@ type remoteVerdicts map[string]error
 
 // verify reads the remote segments of a partition's backup. It returns an error only if the store does not answer.
 func (known remoteVerdicts) verify(
-	ctx context.Context, cl *layout.Cluster, m *layout.Manifest, row *verifiedBackup,
+	ctx context.Context, cl *layout.Cluster, m *layout.Manifest, row *Verified,
 ) error {
 	blob, err := cl.State(ctx, m)
 	if err != nil {

@@ -18,7 +18,7 @@ const deleteLong = "Delete topics and their records.\n\n" +
 	"All named topics are deleted, or none if a name is wrong. The command prints their sizes. At a terminal it asks " +
 	"first.\n\n" +
 	"With an object store, the cluster first uploads the last records and the offsets of the groups, for up to 10 " +
-	"seconds. `chronik topic restore` brings them back. The command warns if the backup is incomplete, for example " +
+	"seconds. `chronik backup restore` brings them back. The command warns if the backup is incomplete, for example " +
 	"because a producer was still writing."
 
 func newDelete(b *connect.Bootstrap) *cobra.Command {

@@ -79,8 +79,8 @@ func OpenBucket(url string, fs vfs.FS) (bucket.Bucket, error) {
 	st, err := bucket.Open(url, bucket.Options{FS: fs})
 	if err != nil {
 		return nil, &hint.Error{
-			Msg:  "cannot use object_store.url",
-			Err:  err,
+			Msg: "cannot use object_store.url",
+			Err: err,
 			Hint: "file:///directory, s3://bucket/prefix?endpoint=http://host:port&region=r, or " +
 				"azure://account/container/prefix",
 		}

@@ -14,6 +14,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/objstore/catalog"
 	"chronik/internal/objstore/layout"
 )
 
@@ -78,7 +79,7 @@ func (b *Service) Forget(ctx context.Context, topic string, dryRun bool) (api.Fo
 	}
 	t, err := findForgettable(ctx, m.Cluster(), b.opt.Metadata.Image(), topic)
 	if err == nil {
-		b.findElsewhere(ctx, &t.Forgotten)
+		b.findElsewhere(ctx, m.Cluster(), &t.Forgotten)
 	}
 	switch {
 	case err != nil || dryRun:
@@ -97,6 +98,18 @@ func (b *Service) Forget(ctx context.Context, topic string, dryRun bool) (api.Fo
 	return t.Forgotten, nil
 }
 
+// findElsewhere adds to t the other clusters in the object store that have backups of the topic. A cluster removes
+// nothing in the folder of another one (rule W6), so the operator's command must learn of them.
+func (b *Service) findElsewhere(ctx context.Context, own *layout.Cluster, t *api.Forgotten) {
+	found, err := catalog.FindElsewhere(ctx, layout.New(b.opt.Bucket), own, t.Topic, t.TopicID)
+	for _, f := range found {
+		t.OtherClusters = append(t.OtherClusters, f.Cluster)
+	}
+	if err != nil {
+		t.SearchError = err.Error()
+	}
+}
+
 // findForgettable returns the one existing or deleted topic with this name or id.
 func findForgettable(ctx context.Context, c *layout.Cluster, img *metadata.Image, topic string) (forgettable, error) {
 	byID, err := topicsNamed(ctx, c, img, topic)
@@ -112,7 +125,7 @@ func findForgettable(ctx context.Context, c *layout.Cluster, img *metadata.Image
 			ids[k] = byID[id].Describe()
 		}
 		return forgettable{}, hint.With(fmt.Errorf("%w: several topics have or had this name: %s", api.ErrRefused,
-			strings.Join(ids, "; ")), "name one by its id: chronik snapshot forget -- ID")
+			strings.Join(ids, "; ")), "name one by its id: chronik backup forget -- ID")
 	}
 	t := *byID[ids[0]]
 	for p := range img.RaftGroups() {

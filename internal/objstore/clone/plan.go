@@ -134,9 +134,15 @@ func (o *Options) plan(ctx context.Context, client *acl.Client, req api.CloneReq
 
 func (p *plan) find(ctx context.Context, req api.CloneRequest) (err error) {
 	folder, err := p.opt.folder(req.Cluster)
-	switch {
-	case err != nil:
+	if err != nil {
 		return api.Errorf(api.ErrInput, "%v", err)
+	}
+	if folder.ID() != p.opt.Metadata.Image().ClusterID {
+		if err := layout.CheckWhole(ctx, folder); err != nil {
+			return err
+		}
+	}
+	switch {
 	case req.Last:
 		p.source, err = atLast(ctx, folder, req.Source, p.here)
 	case req.At.IsZero():
@@ -272,7 +278,7 @@ func isInternal(name string) bool {
 
 func internal(name string) error {
 	return hint.With(api.Errorf(api.ErrRefused, "%s is an internal topic", name),
-		"its content comes back with the cluster: 'chronik restore'")
+		"its content comes back with the cluster: 'chronik backup restore --data-dir DIR'")
 }
 
 func exists(name string) error {

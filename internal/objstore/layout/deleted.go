@@ -7,9 +7,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/objstore/bucket"
 )
 
@@ -117,7 +119,7 @@ func (c *Cluster) RemoveRaftGroup(ctx context.Context, g ident.RaftGroupID) (fre
 		return 0, err
 	}
 	for _, dir := range []string{c.groupDir(g) + manifestsDir, c.groupDir(g)} {
-		n, err := c.removeAll(ctx, dir)
+		n, err := c.removeAll(ctx, dir, "")
 		freed += n
 		if err != nil {
 			return freed, fmt.Errorf("group %d: %w", g, err)
@@ -127,18 +129,29 @@ func (c *Cluster) RemoveRaftGroup(ctx context.Context, g ident.RaftGroupID) (fre
 	return freed, errors.Join(c.b.Delete(ctx, name), c.b.Delete(ctx, name+staysSuffix))
 }
 
-// removeAll removes the objects below dir, and returns the number of their bytes.
-func (c *Cluster) removeAll(ctx context.Context, dir string) (freed int64, _ error) {
+// deletesAtOnce is the number of requests that removeAll sends at the same time.
+const deletesAtOnce = 8
+
+// removeAll removes the objects below dir, and returns the number of their bytes. If except is not empty, the names
+// that begin with it stay.
+func (c *Cluster) removeAll(ctx context.Context, dir, except string) (int64, error) {
 	var all []bucket.Object
 	err := c.b.List(ctx, dir, func(o bucket.Object) error {
-		all = append(all, o)
+		if except == "" || !strings.HasPrefix(o.Name, except) {
+			all = append(all, o)
+		}
 		return nil
 	})
-	for _, o := range all {
-		if err := c.b.Delete(ctx, o.Name); err != nil {
-			return freed, err
-		}
-		freed += o.Size
+	if err != nil {
+		return 0, err
 	}
-	return freed, err
+	var freed atomic.Int64
+	err = task.Each(len(all), deletesAtOnce, func(i int) error {
+		err := c.b.Delete(ctx, all[i].Name)
+		if err == nil {
+			freed.Add(all[i].Size)
+		}
+		return err
+	})
+	return freed.Load(), err
 }

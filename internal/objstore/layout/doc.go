@@ -9,6 +9,7 @@
 //	nodes/<node id>                                          the mark of a node
 //	store                                                    the id of the store (storeid.go)
 //	moments/<moment>-<node>-…                                a node's note of a restore point (restorepoints_note.go)
+//	removing/…                                               unfinished removals by an operator (removal.go)
 //	deleted/…                                                the dates of deleted groups (deleted.go)
 //	groups/<group id>/manifests/<index>-<leader term>-<hash> the contents of a backup
 //	groups/<group id>/objects/<SHA-256>                      bytes of backups, about 16 MiB at most
@@ -121,6 +122,7 @@
 //     passes over ids that its metadata has not given yet.
 //   - W5. The groups that were deleted before the first such search stay, because older releases promised that.
 //   - W6. A cluster never writes or deletes in the folder of another one. A pass deletes only names of its own listing.
+//     Only an operator's command removes the folder of a cluster that has ended (package catalog).
 //   - W7. The name of an object is never used again: each new object ends with random bytes. S3 cannot tie a deletion
 //     to a leader, and the request may arrive an hour late.
 //   - W8. A due list removes only names that no remaining backup and no draft needs. An object gets on a list if its

@@ -42,11 +42,11 @@ func (u Unreadable) Advice() string {
 	case Archived:
 		return bucket.ThawAdvice
 	case Damaged:
-		return "put its objects back from a copy or an earlier version. 'chronik snapshot verify' finds all such " +
+		return "put its objects back from a copy or an earlier version. 'chronik backup verify' finds all such " +
 			"segments"
 	}
 	return "if the object store has been moved, copy the objects that the old one got meanwhile. Otherwise put them " +
-		"back from a copy or an earlier version. 'chronik snapshot verify' finds all such segments"
+		"back from a copy or an earlier version. 'chronik backup verify' finds all such segments"
 }
 
 // MissingSegments returns those remote segments of a group that cannot be read: both results of UnreadableSegments.

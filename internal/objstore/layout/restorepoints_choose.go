@@ -10,10 +10,19 @@ import (
 )
 
 // ErrNoRestorePoints reports that a cluster's folder has no note of a restore point.
-var ErrNoRestorePoints = errors.New("no restore points")
+var ErrNoRestorePoints = errors.New("no points in time")
 
 // RestorePointText returns a time in a form that --at reads.
 func RestorePointText(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
+
+// LocalText returns a time in the zone of this machine, in a form that --at reads. It has seconds only if they are not
+// zero. An unknown time is a dash.
+func LocalText(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return strings.TrimSuffix(t.Local().Format(time.DateTime), ":00")
+}
 
 // UncoveredError reports that the store does not have the wanted groups as they were at a time.
 type UncoveredError struct {
@@ -33,7 +42,7 @@ const maxNamed = 10
 
 // Error implements error.
 func (e *UncoveredError) Error() string {
-	text := fmt.Sprintf("the object store has no restore point for %s: its restore points are from %s to %s",
+	text := fmt.Sprintf("the object store has no backup of %s: its points in time are from %s to %s",
 		RestorePointText(e.Asked),
 		RestorePointText(e.First), RestorePointText(e.Last))
 	if e.Cover != nil {
@@ -45,13 +54,13 @@ func (e *UncoveredError) Error() string {
 	}
 	switch {
 	case e.Before.IsZero() && e.After.IsZero():
-		return text + "; no complete restore point was found"
+		return text + "; no complete point in time was found"
 	case e.After.IsZero():
-		return text + "; the nearest complete restore point is " + RestorePointText(e.Before)
+		return text + "; the nearest complete point in time is " + RestorePointText(e.Before)
 	case e.Before.IsZero():
-		return text + "; the nearest complete restore point is " + RestorePointText(e.After)
+		return text + "; the nearest complete point in time is " + RestorePointText(e.After)
 	}
-	return text + "; the nearest complete restore points are " + RestorePointText(e.Before) + " and " +
+	return text + "; the nearest complete points in time are " + RestorePointText(e.Before) + " and " +
 		RestorePointText(e.After)
 }
 
@@ -67,8 +76,8 @@ func (c *Cluster) ChooseRestorePoint(ctx context.Context, at time.Time, lacks La
 		return nil, err
 	}
 	if len(ms) == 0 {
-		return nil, fmt.Errorf("object store %s: cluster %s has %w: releases up to 0.5 keep only their newest "+
-			"backups", c.b, c.id, ErrNoRestorePoints)
+		return nil, fmt.Errorf("object store %s: cluster %s has %w: it is too new, or runs a release before 0.6",
+			c.b, c.id, ErrNoRestorePoints)
 	}
 	n := 0 // the restore points that are not after at
 	for n < len(ms) && !ms[n].At.After(at) {

@@ -12,10 +12,19 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/catalog"
 	"chronik/internal/objstore/layout"
 )
 
 // This file finds the backups of a restore, and older ones in the place of damaged ones.
+
+// choose finds the cluster in the store.
+func (r *restorer) choose(ctx context.Context) (err error) {
+	if r.from, err = catalog.Choose(ctx, r.o.Archive, r.o.From); err != nil {
+		return err
+	}
+	return layout.CheckWhole(ctx, r.from)
+}
 
 // list finds the newest backup of each group whose manifest can be read and whose objects are there.
 func (r *restorer) list(ctx context.Context) error {

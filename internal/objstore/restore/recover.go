@@ -50,7 +50,7 @@ func Recover(ctx context.Context, o RecoverOptions) (rep *Report, err error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, &hint.Error{
 			Msg: o.Dir + " is not a data directory",
-			Hint: "--data-dir names the data directory of a node that survived; 'chronik restore --from URL' needs " +
+			Hint: "--data-dir names the data directory of a node that survived; 'chronik backup restore' needs " +
 				"none",
 		}
 	case err != nil:
@@ -105,7 +105,7 @@ func (r *recoverer) openLogs() (logs []*raftlog.Log, loss, err error) {
 		default:
 			return logs, nil, &hint.Error{
 				Msg: "the raftlog of " + r.o.Dir + " cannot be opened", Err: err,
-				Hint: "try another survivor's data directory, or 'chronik restore --from URL'",
+				Hint: "try another survivor's data directory, or 'chronik backup restore'",
 			}
 		}
 	}
@@ -352,7 +352,7 @@ func (r *recoverer) openMeta() (*salvage.Loaded, error) {
 	}
 	return nil, &hint.Error{
 		Msg: "the metadata in " + r.o.Dir + " cannot be read", Err: errors.Join(errs...),
-		Hint: "try another survivor's data directory, or 'chronik restore --from URL'",
+		Hint: "try another survivor's data directory, or 'chronik backup restore'",
 	}
 }
 

@@ -33,18 +33,18 @@ func (m *restorePoint) describe(g *RaftGroup, kept *layout.Manifest) {
 		g.At = m.At // the backup of an idle group is older, and has the same state
 		return
 	}
-	g.note("the restore point lacks it; it has the older state of %s", layout.RestorePointText(kept.CreatedAt))
+	g.note("the point in time lacks it; it has the older state of %s", layout.RestorePointText(kept.CreatedAt))
 }
 
 // exact reports whether each group must have the state of the restore point.
 func (r *restorer) exact() bool { return r.restorePoint != nil && !r.o.AllowOlder }
 
-const olderHint = "choose another restore point; or --allow-older takes the older backups of these Raft groups, " +
+const olderHint = "choose another point in time; or --allow-older takes the older backups of these partitions, " +
 	"which may split transactions"
 
 // damagedRestorePoint is the error for damage that only the download has found.
 func damagedRestorePoint(err error) error {
-	return &hint.Error{Msg: "the backup of this restore point cannot be used", Err: err, Hint: olderHint}
+	return &hint.Error{Msg: "the backup of this point in time cannot be used", Err: err, Hint: olderHint}
 }
 
 // chooseRestorePoint finds the restore point of Options.At, and chooses its backups.
@@ -58,7 +58,7 @@ func (r *restorer) chooseRestorePoint(ctx context.Context, newest *metadata.Imag
 			"without --at, the command restores the newest backups"))
 	case uncovered != nil && uncovered.Cover == nil:
 		return hint.With(err, cmp.Or(layout.EarlierFolder(ctx, r.from, r.o.At),
-			"'chronik snapshot list' shows all restore points"))
+			"'chronik backup list --cluster "+r.from.ID()+"' shows all points in time"))
 	case uncovered != nil && !r.o.AllowOlder:
 		return hint.With(err, olderHint)
 	case uncovered != nil:
@@ -185,7 +185,7 @@ func (r *restorer) findBehind(ctx context.Context) {
 		newest, err = r.from.ReadRestorePoint(ctx, all[len(all)-1])
 	}
 	if err != nil { // the backups need no notes
-		r.rep.note("some groups may be older than the others, because the restore points cannot be read: %v", err)
+		r.rep.note("some partitions may be older than the rest, because the points in time cannot be read: %v", err)
 	}
 	if newest == nil {
 		return
@@ -210,7 +210,7 @@ func (r *restorer) noteRestorePoint() {
 		}
 	}
 	if len(later) > 0 {
-		r.rep.note("left out, because they were created after the restore point: topics or partitions of %s",
+		r.rep.note("left out, because they were created after the point in time: topics or partitions of %s",
 			strings.Join(slices.Sorted(maps.Keys(later)), ", "))
 	}
 	for _, m := range r.img.Mirrors() {

@@ -111,7 +111,7 @@ func TestRestoreOfAnUncoveredRestorePoint(t *testing.T) {
 		refs, ms := s.backups("orders-0")
 		for _, outside := range []time.Time{at[0].Add(-time.Hour), at[2].Add(time.Hour)} {
 			_, err := s.try(restore.Options{At: outside, AllowOlder: true})
-			s.mentions(err, "no restore point",
+			s.mentions(err, "no backup of",
 				"from "+layout.RestorePointText(at[0])+" to "+layout.RestorePointText(at[2]))
 		}
 
@@ -119,12 +119,12 @@ func TestRestoreOfAnUncoveredRestorePoint(t *testing.T) {
 		object := fmt.Sprintf("%s/groups/%d/objects/%s", s.old.ID(), ms[2].RaftGroup, checkpoint)
 		s.store.Flip(object, 3)
 		_, err := s.try(restore.Options{At: at[0]})
-		s.mentions(err, "orders-0: the backup of this restore point cannot be used")
+		s.mentions(err, "orders-0: the backup of this point in time cannot be used")
 		s.store.Flip(object, 3)
 
 		s.store.Lose(refs[1].Object)
 		_, err = s.try(restore.Options{At: at[1]})
-		s.mentions(err, "for orders-0; the nearest complete restore points are "+layout.RestorePointText(at[0])+" and "+
+		s.mentions(err, "for orders-0; the nearest complete points in time are "+layout.RestorePointText(at[0])+" and "+
 			layout.RestorePointText(at[2]))
 		s.mentions(hint.Of(err), "--allow-older")
 
@@ -255,9 +255,9 @@ func TestFolderOfTheOldClusterIsNamed(t *testing.T) {
 		}
 		_, err := restore.Restore(s.ctx, o)
 		s.mentions(strings.Join(strings.Fields(err.Error()), " "), "holds 2 clusters",
-			restored+" "+layout.RestorePointText(second)+" 2: later, orders "+s.old.ID()+" as of "+
-				layout.RestorePointText(first)+
-				" "+s.old.ID()+" "+layout.RestorePointText(first)+" 1: orders -")
+			restored+" "+layout.LocalText(second)+" 2: later, orders "+s.old.ID()+" as of "+
+				layout.LocalText(first)+
+				" "+s.old.ID()+" "+layout.LocalText(first)+" 1: orders -")
 
 		o.From, o.At = restored, first
 		_, err = restore.Restore(s.ctx, o)

@@ -29,7 +29,7 @@ func openDataDir(fs vfs.FS, cfg *config.Config) (*identity.DataDir, error) {
 	case errors.Is(err, identity.ErrWrongNode):
 		advice = "node.id or node.data_dir is wrong"
 	case errors.Is(err, identity.ErrRecovering):
-		advice = "run the same 'chronik cluster recover' or 'chronik restore' again: it finishes what it began"
+		advice = "run the same 'chronik cluster recover' or 'chronik backup restore' again: it finishes what it began"
 	case errors.Is(err, codec.ErrNewer):
 		advice = "the data directory stays as it is"
 	case errors.Is(err, identity.ErrCorrupt):

@@ -167,10 +167,10 @@ func (v *View) backupNotes(answers []Answer) (all []caused) {
 	if loss != "" {
 		all = append(all, caused{reason: loss, Problem: api.Problem{
 			Kind: BackupRepaired, Level: api.LevelNote,
-			Text: "parts of the backup had to be uploaded again within the last day, and earlier restore points " +
+			Text: "parts of the backup had to be uploaded again within the last day, and earlier points in time " +
 				"may lack them",
-			Advice: "no lifecycle rule of the bucket may archive or expire objects; 'chronik snapshot verify --all' " +
-				"checks the earlier restore points",
+			Advice: "no lifecycle rule of the bucket may archive or expire objects; 'chronik backup verify --all' " +
+				"checks the earlier points in time",
 		}})
 	}
 	if cleaning != "" {

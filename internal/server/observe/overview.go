@@ -202,7 +202,7 @@ func (v *View) judge(briefs map[int32]briefAnswer) api.Overview {
 	h := health.Look(&cl, answers)
 	out := api.Overview{
 		ClusterID: cl.ClusterID, Node: v.Node(), Healthy: h.Healthy, Summary: h.Summary,
-		Problems: []api.ShortProblem{}, Topics: len(cl.Topics), CatchingUp: returning(h),
+		Problems: []api.ShortProblem{}, Topics: len(cl.Topics), CatchingUp: returning(h), BackupState: h.Backup,
 	}
 	for _, t := range cl.Topics {
 		out.Partitions += len(t.Partitions)

@@ -176,7 +176,7 @@ func TestNightlyBackupAtRisk(t *testing.T) {
 	s := newScene(t, harness.Options{Set: []string{"object_store.upload_interval=4s"}})
 	s.write(1000)
 	s.awaitOffloaded(topic)
-	s.awaitStatus("backup: complete up to ")
+	s.awaitStatus("backup complete up to ")
 	s.store.ReadOnly(true)
 	s.write(1)
 	s.awaitStatus(" is not up to date: the object store refuses access: AccessDenied")
@@ -193,7 +193,7 @@ func TestNightlyBackupAtRisk(t *testing.T) {
 	for _, name := range s.store.Matching("/segments/") {
 		s.store.Archive(name, false)
 	}
-	s.awaitStatus("backup: complete up to ")
+	s.awaitStatus("backup complete up to ")
 	s.Must("snapshot", "verify", group)
 }
 

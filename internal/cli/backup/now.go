@@ -1,0 +1,70 @@
+package backup
+
+import (
+	"context"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/snapshot"
+	"chronik/internal/cli/ui"
+	"chronik/internal/objstore/layout"
+)
+
+const nowLong = "Back up the cluster or one topic now, with the offsets of the groups, and wait until the object " +
+	"store has it.\n\n" +
+	"The nodes also do this by themselves at each point in time. The command makes no further point in time: a " +
+	"restore without --at takes this backup while it is the newest."
+
+func newNow() *cobra.Command {
+	var b connect.Bootstrap
+	var out ui.Result
+	var limit time.Duration
+	c := &cobra.Command{
+		Use: "now [TOPIC]", Short: "back up the cluster or a topic now", Long: nowLong, Args: cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			ctx, cancel := context.WithTimeout(c.Context(), limit)
+			defer cancel()
+			rows, err := upload(ctx, &b, args)
+			if err != nil {
+				return err
+			}
+			topics := []string{}
+			for _, r := range rows {
+				if r.Topic != "" && !isInternal(r.Topic) {
+					topics = append(topics, r.Topic)
+				}
+			}
+			slices.Sort(topics)
+			topics = slices.Compact(topics)
+			what := "the cluster with " + ui.Counted(len(topics), "topic")
+			if len(args) > 0 {
+				what = args[0] + " with the offsets of its groups"
+			}
+			return out.Print(c.OutOrStdout(), map[string]any{"topics": topics}, "backed up %s", what)
+		},
+	}
+	b.Register(c)
+	out.Register(c)
+	ui.DurationVar(c.Flags(), &limit, "timeout", 10*time.Minute, "how long to wait")
+	return c
+}
+
+// uploadTries is the number of requests while leaderships move, as they do after a restart or a restore.
+const uploadTries = 3
+
+// upload has the leaders upload the topic in args, or all topics.
+func upload(ctx context.Context, b *connect.Bootstrap, args []string) (rows []snapshot.Created, err error) {
+	moved := func(r snapshot.Created) bool { return strings.Contains(r.Error, layout.ErrNotLed.Error()) }
+	for range uploadTries {
+		rows, err = snapshot.Create(ctx, b, url.Values{"upload": {"true"}, "topic": args})
+		if !slices.ContainsFunc(rows, moved) {
+			break
+		}
+	}
+	return rows, err
+}

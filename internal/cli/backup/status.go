@@ -1,0 +1,102 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cli/cluster"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/server/health"
+)
+
+const statusLong = "Show up to which time the backup is complete, its problems, and the last good drill.\n\n" +
+	"The exit code is 1 if the backup is not complete, or if the last drill has failed."
+
+// status is the output of 'chronik backup status'.
+type status struct {
+	api.BackupState
+	Cluster  string        `json:"cluster"`
+	Store    string        `json:"object_store,omitempty"`
+	Problems []api.Problem `json:"problems"`
+}
+
+// storeProblems are the kinds of problems that concern the backup.
+var storeProblems = []string{
+	health.ObjectStore, health.Backup, health.BackupRepaired, health.BackupUncleaned, health.RemoteLost,
+}
+
+func newStatus() *cobra.Command {
+	var b connect.Bootstrap
+	var out ui.Result
+	c := &cobra.Command{
+		Use: "status", Short: "show whether the backup is complete; exit code 1 if it is not", Long: statusLong,
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			cl, err := b.Cluster(c.Context())
+			if err != nil {
+				return err
+			}
+			s := statusOf(connect.ViewOf(c.Context(), cl))
+			if err := out.Print(c.OutOrStdout(), s, "%s", s.text(time.Now())); err != nil {
+				return err
+			}
+			return s.verdict()
+		},
+	}
+	b.Register(c)
+	out.Register(c)
+	return c
+}
+
+func statusOf(v *health.View) status {
+	s := status{BackupState: v.Backup, Cluster: v.Cluster.ClusterID, Problems: []api.Problem{}}
+	if store := v.Cluster.ObjectStore; store != nil {
+		s.Store = store.URL
+	}
+	for _, p := range v.Problems {
+		// Any problem may be the reason why a partition has no leader.
+		if slices.Contains(storeProblems, p.Kind) || s.State == api.BackupUnknown {
+			s.Problems = append(s.Problems, p)
+		}
+	}
+	return s
+}
+
+func (s *status) text(now time.Time) string {
+	var w strings.Builder
+	cluster.PrintHealth(&w, &api.Health{Summary: cluster.BackupLine(s.BackupState, now), Problems: s.Problems})
+	if s.State == api.BackupNone {
+		return w.String()
+	}
+	fmt.Fprintf(&w, "cluster %s in %s\n", s.Cluster, ui.OrDash(s.Store))
+	if d := s.Drills; d.LastGood.IsZero() {
+		fmt.Fprintln(&w, "no good drill yet: 'chronik backup drill' proves the backup")
+	} else {
+		fmt.Fprintf(&w, "last good drill: %s; its restore took %s\n", layout.LocalText(d.LastGood),
+			ui.ShortTime(d.RestoreSeconds))
+	}
+	if d := s.Drills; d.LastFailed.After(d.LastGood) {
+		fmt.Fprintf(&w, "the drill of %s has failed: %s\n", layout.LocalText(d.LastFailed), d.Problem)
+	}
+	return w.String()
+}
+
+func (s *status) verdict() error {
+	switch {
+	case s.State == api.BackupNone:
+		return errors.New("the cluster has no backup")
+	case s.State != api.BackupComplete:
+		return errors.New("the backup is not complete")
+	case s.Drills.LastFailed.After(s.Drills.LastGood):
+		return errors.New("the last drill has failed")
+	}
+	return nil
+}

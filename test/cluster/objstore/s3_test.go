@@ -362,7 +362,7 @@ func (s *onServer) restore(at string) {
 			testkit.NoErr(s.t, s.store.Delete(s.t.Context(), name))
 		}
 	}
-	s.Must("snapshot", "create", "--upload")
+	s.Must("snapshot", "create", "orders", "--upload")
 	s.Must("snapshot", "verify", "orders-0")
 	s.check("orders", firstRecords)
 }

@@ -196,7 +196,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has uploaded no backup for an hour"
-          action: "The node's log has the reason. 'chronik snapshot verify' checks the object store."
+          action: "The node's log has the reason. 'chronik backup verify' checks the object store."
 
       - alert: ChronikBackupNotShared
         expr: chronik_archive_shared == 0

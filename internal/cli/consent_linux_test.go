@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sys/unix"
@@ -60,4 +61,19 @@ func TestPartitionsAndNodesAskAtATerminal(t *testing.T) {
 	o.answering("no", "cluster remove-node 1", 1, "remove node 1 for good? yes/no")
 	o.answering("no", "topic alter orders --partitions 3", 1, "give orders 3 partitions? yes/no")
 	o.answering("no", "topic alter orders --partitions 3 --yes", 0, "altered orders")
+}
+
+func TestForgetAsksAtATerminal(t *testing.T) {
+	o, store := &operator{t: t}, t.TempDir()
+	mark := store + "/old/nodes/1"
+	testkit.NoErr(t, os.MkdirAll(store+"/old/nodes", 0o700))
+	testkit.NoErr(t, os.WriteFile(mark, nil, 0o600))
+	testkit.NoErr(t, os.Chtimes(mark, time.Time{}, time.Now().Add(-time.Hour)))
+	line := "backup forget --cluster old --from file://" + store
+	o.answering("yes", line, 1, "add --last-backup")
+	o.answering("no", line+" --last-backup", 1, "remove for good all backups of cluster old")
+	o.answering("yes", line+" --last-backup --dry-run", 0, "would remove")
+	testkit.Must(os.Stat(mark))
+	o.answering("yes", line+" --last-backup", 0, "removed all backups")
+	o.answering("yes", line, 1, "holds no backups")
 }

@@ -174,7 +174,7 @@ func TestWrongUse(t *testing.T) {
 		want []string
 	}{
 		{[]string{"list", "--from", "file://" + store}, 1, []string{"there are no backups in file://", "hint"}},
-		{[]string{"verify", "--from", "gs://x"}, 2, []string{"want file:///directory or s3://bucket/prefix"}},
+		{[]string{"verify", "--from", "gs://x"}, 2, []string{"want file:///directory, s3://bucket/prefix"}},
 		{
 			[]string{"verify", "--from", "file://" + store, "--cluster", "c1"},
 			1,

@@ -71,6 +71,8 @@ chronik backup forget --cluster 3fJk2mQ0TZ6x1bV9cLr8Aw
 chronik snapshot create orders
 chronik snapshot list orders
 chronik snapshot forget orders
+chronik backup drill
+chronik backup drill --at 14:45 --keep
 chronik snapshot show orders-0 --from file:///backup/chronik
 chronik snapshot verify --from file:///backup/chronik
 chronik snapshot download orders-0 --from file:///backup/chronik --to orders-0

@@ -333,7 +333,7 @@ func (c *comparison) step(here, there *seen) {
 		c.onlyOn(c.sides[1], c.sides[0])
 	case *here != *there:
 		c.result.Difference = fmt.Sprintf("the record at offset %d differs in its %s", here.offset,
-			differs(here, there))
+			differs(here, there, "in the source"))
 	default:
 		c.result.Records++
 		for _, side := range c.sides {
@@ -392,16 +392,17 @@ func (c *comparison) findSuccessors(ctx context.Context) error {
 	return nil
 }
 
-func differs(a, b *seen) string {
+// differs names the difference between a record here and one at another place.
+func differs(a, b *seen, place string) string {
 	switch {
 	case a.key != b.key:
 		return "key"
 	case a.rest != b.rest:
 		return "value or headers"
 	case a.time != b.time:
-		return fmt.Sprintf("timestamp: %d here, %d in the source", a.time, b.time)
+		return fmt.Sprintf("timestamp: %d here, %d %s", a.time, b.time, place)
 	case a.epoch != b.epoch:
-		return fmt.Sprintf("leader epoch: %d here, %d in the source", a.epoch, b.epoch)
+		return fmt.Sprintf("leader epoch: %d here, %d %s", a.epoch, b.epoch, place)
 	}
 	return "transaction: only one side has aborted it"
 }

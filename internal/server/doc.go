@@ -5,5 +5,6 @@
 //	admin, console     the admin API over HTTP; the files of the web console
 //	operate            the actions of an operator, for the commands and the web console
 //	observe, health    the state and the metrics of a node; the verdict on the cluster
+//	drill              restores a backup into a node of its own, and compares that with the running cluster
 //	broker             assembles a node, starts it and stops it
 package server

@@ -17,7 +17,7 @@ import (
 // Command returns 'chronik backup' with the commands below it.
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "backup", Short: "check, list, rehearse and restore backups", Args: cobra.NoArgs}
-	c.AddCommand(newStatus(), newList(), newNow(), newVerify(), withClusterForm(newRestore()), newForget())
+	c.AddCommand(newStatus(), newList(), newNow(), newVerify(), withClusterForm(newRestore()), newDrill(), newForget())
 	for _, sub := range c.Commands() {
 		withLocalTimes(sub)
 	}

@@ -45,6 +45,28 @@ func (i *Image) Security() *Security {
 	return i.security
 }
 
+// ReadOnly returns the Image without its users and quotas, and with ACLs that let each client read everything and
+// change nothing.
+func (i *Image) ReadOnly() *Image {
+	s := &Security{Mode: ACLOn}
+	allow := func(typ acl.Resource, name string, ops ...acl.Operation) {
+		for _, op := range ops {
+			s.acls = append(s.acls, acl.ACL{
+				Resource: typ, Name: name, Pattern: acl.Literal, Principal: acl.Everybody, Host: acl.Wildcard,
+				Operation: op, Permission: acl.Allow,
+			})
+		}
+	}
+	// ACLs are stored in this order.
+	allow(acl.Topic, acl.Wildcard, acl.Read, acl.DescribeConfigs)
+	allow(acl.Group, acl.Wildcard, acl.Read, acl.DescribeConfigs)
+	allow(acl.Cluster, acl.ClusterName, acl.Describe, acl.DescribeConfigs)
+	allow(acl.TransactionalID, acl.Wildcard, acl.Describe)
+	img := *i
+	s.Rules, img.security = acl.New(s.acls, nil), s
+	return &img
+}
+
 // Superuser reports whether a principal is a superuser.
 func (s *Security) Superuser(principal string) bool {
 	name, ok := strings.CutPrefix(principal, acl.UserPrefix)

@@ -76,8 +76,8 @@ func (r *restorer) checkRemote(ctx context.Context, p *metadata.Partition, g *Ra
 	switch {
 	case len(missing) == 0:
 	case origin.Backup(p.Partition) != nil:
-		g.note("%d of its %d remote segments are still to be copied from its origin in the folder %s", len(missing),
-			g.RemoteSegments, origin.Cluster)
+		g.remark("%d of its %d remote segments are still to be copied from its origin in the folder %s",
+			len(missing), g.RemoteSegments, origin.Cluster)
 	default:
 		g.MissingSegments = len(missing)
 		g.note("%d of its %d remote segments are missing in the store, the first at offset %d, the last at offset %d: "+

@@ -2,6 +2,7 @@ package restore
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -42,6 +43,8 @@ type RaftGroup struct {
 	// LogStart and NextOffset are Kafka's offsets; -1 if the group is not a topic's.
 	LogStart   int64 `json:"log_start_offset"`
 	NextOffset int64 `json:"next_offset"`
+	// BackupEnd is the next offset of the backup. A restore may add markers of transactions behind it.
+	BackupEnd int64 `json:"-"`
 	// RemoteSegments are only in the object store. MissingSegments counts those that a restore does not find there.
 	RemoteSegments  int `json:"cold_segments,omitempty"`
 	MissingSegments int `json:"missing_segments,omitempty"`
@@ -55,6 +58,16 @@ type RaftGroup struct {
 	id   ident.RaftGroupID
 	conf uint64 // the highest generation of an applied membership change
 	kept salvage.Kept
+	// remarks are those of Notes that report no damage.
+	remarks []string
+}
+
+// ID returns the id of the Raft group. It is the same in the old and the new cluster.
+func (g *RaftGroup) ID() ident.RaftGroupID { return g.id }
+
+// Damage returns the notes of a restore about backups and objects that are damaged or missing.
+func (g *RaftGroup) Damage() []string {
+	return slices.DeleteFunc(slices.Clone(g.Notes), func(n string) bool { return slices.Contains(g.remarks, n) })
 }
 
 // Other is a replica on another node.
@@ -67,6 +80,12 @@ type Other struct {
 
 func (g *RaftGroup) note(format string, args ...any) {
 	g.Notes = append(g.Notes, fmt.Sprintf(format, args...))
+}
+
+// remark adds a note that reports no damage.
+func (g *RaftGroup) remark(format string, args ...any) {
+	g.note(format, args...)
+	g.remarks = append(g.remarks, g.Notes[len(g.Notes)-1])
 }
 
 // Report lists the groups that were found and their outcome.

@@ -40,6 +40,11 @@ type Options struct {
 	// AllowOlder takes an older backup of a group that the restore point of At lacks. Without it, such a restore point
 	// is refused.
 	AllowOlder bool
+	// Planned gets the size of the chosen backups before they are downloaded.
+	// Its error ends the restore. It may be nil.
+	Planned func(bytes int64) error
+	// ReadOnly replaces the users and ACLs: each client of the new cluster may read everything, and change nothing.
+	ReadOnly bool
 }
 
 // Restore makes a new cluster of the backups in an object store.
@@ -144,6 +149,9 @@ func (r *restorer) run(ctx context.Context) (*Report, error) {
 		return nil, err
 	}
 	defer func() { _ = meta.Close() }() // it holds no files
+	if err := r.announceSize(); err != nil {
+		return nil, err
+	}
 	r.raiseTerms()
 	if err := r.restoreGroups(ctx, meta); err != nil {
 		return nil, err
@@ -160,7 +168,24 @@ func (r *restorer) run(ctx context.Context) (*Report, error) {
 	for i := range r.rep.RaftGroups {
 		conf[r.rep.RaftGroups[i].id] = r.rep.RaftGroups[i].conf
 	}
+	if r.o.ReadOnly {
+		r.img = r.img.ReadOnly()
+	}
 	return r.rep, r.install(cluster, meta, conf)
+}
+
+// announceSize calls Options.Planned.
+func (r *restorer) announceSize() error {
+	if r.o.Planned == nil {
+		return nil
+	}
+	var bytes int64
+	for p := range r.img.RaftGroups() {
+		if m := r.chosen[p.RaftGroup]; m != nil {
+			bytes += m.Bytes()
+		}
+	}
+	return r.o.Planned(bytes)
 }
 
 // restoreGroups makes the replicas and their rows. The coordinators of transactions have the outcomes for the
@@ -180,7 +205,7 @@ func (r *restorer) restoreGroups(ctx context.Context, meta *salvage.Loaded) erro
 			g := &r.rep.RaftGroups[i]
 			g.Notes = append(g.Notes, r.notes[p.RaftGroup]...)
 			if r.added[p.RaftGroup] {
-				g.note("put back: the archived metadata is older%s", r.lackedSettings(p))
+				g.remark("put back: the archived metadata is older%s", r.lackedSettings(p))
 			}
 			if kind == ident.KindMetadata {
 				r.describeBackup(g, r.chosen[p.RaftGroup])
@@ -331,7 +356,7 @@ func (r *restorer) describeBackup(g *RaftGroup, m *layout.Manifest) {
 	g.ToIndex = uint64(m.Index)
 	g.KnownCommit = uint64(m.Index)
 	g.Term = uint64(r.term(m))
-	g.LogStart, g.NextOffset = m.LogStartOffset, m.NextOffset
+	g.LogStart, g.NextOffset, g.BackupEnd = m.LogStartOffset, m.NextOffset, m.NextOffset
 }
 
 // restoreGroup makes the group's replica of its chosen backup, or of an older one if that is damaged.
@@ -345,7 +370,7 @@ func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *R
 		g.Outcome = Damaged
 		g.note("no backup of it can be used")
 	case m == nil:
-		g.note("no backup of it: what it held is lost")
+		g.remark("no backup of it: what it held is lost")
 	}
 	if m == nil {
 		return r.startEmpty(p, g, r.terms[p.RaftGroup])

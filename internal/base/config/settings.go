@@ -206,7 +206,7 @@ var settings = []setting{
 		func(c *Config) *time.Duration { return &c.ObjectStore.UploadInterval }).
 		zeroIsAuto(func(c *Config) *time.Duration { return &c.ObjectStore.UploadInterval }),
 	durationSetting("object_store.keep", "1d", time.Hour, 10*365*24*time.Hour,
-		"How far back `chronik restore --at` reaches. Backups and removed records stay in the object store for "+
+		"How far back `chronik backup restore --at` reaches. Backups and removed records stay in the object store for "+
 			"this time and one more day."+sameOnEveryNode,
 		func(c *Config) *time.Duration { return &c.ObjectStore.Keep }),
 	durationSetting("object_store.grace", "1h", time.Minute, 365*24*time.Hour,

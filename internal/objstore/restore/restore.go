@@ -304,8 +304,8 @@ func (r *restorer) withFound(ctx context.Context, img *metadata.Image) (*metadat
 			left[g])
 	}
 	if len(left) > 0 {
-		r.rep.note("deleted topics can be written into the new cluster when it "+
-			"runs: 'chronik topic restore --from \"%s\" --cluster %s' lists them",
+		r.rep.note("deleted topics can be restored when the new cluster "+
+			"runs: 'chronik backup list --from \"%s\" --cluster %s' lists them",
 			r.o.Archive, r.from.ID())
 	}
 	return whole, nil

@@ -46,7 +46,7 @@ export function Action<Answer>(props: ActionProps<Answer>) {
 }
 
 /** The question of an action whose button may leave the page before the answer, such as the button of a table's row. */
-export function Question<Answer>(props: ActionProps<Answer> & { close: () => void }) {
+export function Question<Answer>(props: ActionProps<Answer> & { close: () => void; children?: ComponentChildren }) {
   const [plan, setPlan] = useState<Answer>();
   const [error, setError] = useState<ApiError>();
   const [state, setState] = useState<"asks" | "runs" | "done">("asks");
@@ -80,6 +80,7 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
       {(close) => (
         <>
           <p>{props.text}</p>
+          {state !== "done" && props.children}
           {risk && state !== "done" && <RiskConsent risk={risk} accepted={accepted} set={setAccepted} />}
           <Failure error={error} />
           {result ?? (preview && plan !== undefined && preview(plan))}

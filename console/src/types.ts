@@ -2,6 +2,7 @@
 
 export type ACLMode = "off" | "audit" | "on" | "unknown";
 export type AdminSecurity = "open" | "users";
+export type CheckResult = "not ready" | "unknown" | "ready" | "done";
 export type ConfigSource = "cluster" | "default" | "group" | "node" | "topic";
 export type DiskState = "ok" | "nearly-full" | "full";
 export type GroupKind = "classic" | "consumer" | "share";
@@ -179,6 +180,29 @@ export interface ChangedSetting {
   /** `here` is empty if the mirrored topics lack the setting. */
   here?: string;
   topics: string[] | null;
+}
+
+/** CheckedStep is a step of a takeover, for all checked topics together. */
+export interface CheckedStep {
+  step: string;
+  /** `needed` is true if the step counts for the result of the check. */
+  needed: boolean;
+  result: CheckResult;
+  /** `findings` has the worst first. */
+  findings?: Finding[];
+}
+
+/** CheckedTopic is a topic in a check. */
+export interface CheckedTopic {
+  topic: string;
+  /** `result` is the worst result of the needed steps. `steps` has the result of each step, by its name. */
+  result: CheckResult;
+  steps: Record<string, string> | null;
+  /** `bytes` is the size of one replica in the source, or -1 if it is unknown. If the topic is `tiered` there, it is an estimate that includes the tiers. */
+  bytes: number;
+  tiered?: boolean;
+  /** `producers` are those that the source remembers, the newest first. It remembers only idempotent ones. */
+  producers?: SourceProducer[];
 }
 
 /** Checkpoint is the durable state of a replica on the disk of its node. */
@@ -530,6 +554,17 @@ export interface FailedNode {
   error: string;
 }
 
+/** Finding is the reason for a result. With the result "ready", it is only a fact that an operator should know. */
+export interface Finding {
+  result: CheckResult;
+  text: string;
+  /** `topics` are those that it concerns. Without any, it concerns all. */
+  topics?: string[];
+  /** `advice` says what to do, and `commands` do it. */
+  advice?: string;
+  commands?: string[];
+}
+
 /** Follower is a replica in the view of its leader. */
 export interface Follower {
   replica_id: number;
@@ -775,6 +810,15 @@ export interface MirrorChanged {
   already_promoted?: string[];
   warnings?: string[];
   dry_run?: boolean;
+}
+
+/** MirrorCheck says whether topics of a mirror are ready for the steps of a takeover. */
+export interface MirrorCheck {
+  mirror: string;
+  /** `result` is the worst result of the needed steps. It is never "done". */
+  result: CheckResult;
+  steps: CheckedStep[] | null;
+  topics: CheckedTopic[] | null;
 }
 
 /** MirrorGroup is a consumer group with offsets of a mirror's topics. */
@@ -1501,6 +1545,20 @@ export interface ShortProblem {
 export interface SkippedTopic {
   topic: string;
   reason: string;
+}
+
+/** SourceProducer is a producer of a topic in the source. The source knows neither its host nor its user. */
+export interface SourceProducer {
+  producer_id: number;
+  /** `last_write` is the timestamp of its last batch. Usually the producer has set it. */
+  last_write?: string;
+  /** `open_transaction` is true if it has one in this topic. */
+  open_transaction?: boolean;
+  /** `transactional_id` is empty if it has none, or the source does not show it. `state` is the id's state in Kafka's words. */
+  transactional_id?: string;
+  state?: string;
+  /** `forwarded` is true if it has got its id from this cluster, which forwards its writes. */
+  forwarded?: boolean;
 }
 
 /** State has the replicas and transfers of one node. */

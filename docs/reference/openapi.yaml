@@ -1476,6 +1476,43 @@ paths:
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoRight'}
         default: {$ref: '#/components/responses/Failure'}
+  /v1/mirrors/{mirror}/check:
+    post:
+      tags: [Mirrors]
+      operationId: postMirrorsMirrorCheck
+      summary: Check whether topics are ready for the steps of a takeover
+      description: |-
+        It changes nothing. It asks the source as the mirror's user, so only superusers may send it.
+
+        Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+      parameters:
+        - name: mirror
+          in: path
+          description: The name of the mirror.
+          required: true
+          schema: {type: string}
+        - name: abort_open
+          in: query
+          description: Check for a promotion that aborts open transactions.
+          schema: {type: boolean}
+        - name: step
+          in: query
+          description: 'A step that counts for `result`: copy, consumers, forward, promote, close-source or way-back. Without one, these are copy, consumers and promote.'
+          schema: {type: array, items: {type: string}}
+        - name: topic
+          in: query
+          description: The name of a mirrored topic. Without one, all topics are checked.
+          schema: {type: array, items: {type: string}}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/MirrorCheck'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/alter:
     post:
       tags: [Mirrors]
@@ -2533,6 +2570,42 @@ components:
           description: '`here` is empty if the mirrored topics lack the setting.'
           type: string
         topics: {type: [array, "null"], items: {type: string}}
+    CheckResult:
+      type: string
+      enum: [not ready, unknown, ready, done]
+    CheckedStep:
+      description: CheckedStep is a step of a takeover, for all checked topics together.
+      type: object
+      required: [step, needed, result]
+      properties:
+        step: {type: string}
+        needed:
+          description: '`needed` is true if the step counts for the result of the check.'
+          type: boolean
+        result: {$ref: '#/components/schemas/CheckResult'}
+        findings:
+          description: '`findings` has the worst first.'
+          type: array
+          items: {$ref: '#/components/schemas/Finding'}
+    CheckedTopic:
+      description: CheckedTopic is a topic in a check.
+      type: object
+      required: [topic, result, steps, bytes]
+      properties:
+        topic: {type: string}
+        result:
+          description: '`result` is the worst result of the needed steps. `steps` has the result of each step, by its name.'
+          $ref: '#/components/schemas/CheckResult'
+        steps: {type: [object, "null"], additionalProperties: {type: string}}
+        bytes:
+          description: '`bytes` is the size of one replica in the source, or -1 if it is unknown. If the topic is `tiered` there, it is an estimate that includes the tiers.'
+          type: integer
+          format: int64
+        tiered: {type: boolean}
+        producers:
+          description: '`producers` are those that the source remembers, the newest first. It remembers only idempotent ones.'
+          type: array
+          items: {$ref: '#/components/schemas/SourceProducer'}
     Checkpoint:
       description: Checkpoint is the durable state of a replica on the disk of its node.
       type: object
@@ -3018,6 +3091,21 @@ components:
       properties:
         node: {type: integer, format: int32}
         error: {type: string}
+    Finding:
+      description: Finding is the reason for a result. With the result "ready", it is only a fact that an operator should know.
+      type: object
+      required: [result, text]
+      properties:
+        result: {$ref: '#/components/schemas/CheckResult'}
+        text: {type: string}
+        topics:
+          description: '`topics` are those that it concerns. Without any, it concerns all.'
+          type: array
+          items: {type: string}
+        advice:
+          description: '`advice` says what to do, and `commands` do it.'
+          type: string
+        commands: {type: array, items: {type: string}}
     Follower:
       description: Follower is a replica in the view of its leader.
       type: object
@@ -3355,6 +3443,17 @@ components:
           items: {type: string}
         warnings: {type: array, items: {type: string}}
         dry_run: {type: boolean}
+    MirrorCheck:
+      description: MirrorCheck says whether topics of a mirror are ready for the steps of a takeover.
+      type: object
+      required: [mirror, result, steps, topics]
+      properties:
+        mirror: {type: string}
+        result:
+          description: '`result` is the worst result of the needed steps. It is never "done".'
+          $ref: '#/components/schemas/CheckResult'
+        steps: {type: [array, "null"], items: {$ref: '#/components/schemas/CheckedStep'}}
+        topics: {type: [array, "null"], items: {$ref: '#/components/schemas/CheckedTopic'}}
     MirrorGroup:
       description: MirrorGroup is a consumer group with offsets of a mirror's topics.
       type: object
@@ -4418,6 +4517,26 @@ components:
       properties:
         topic: {type: string}
         reason: {type: string}
+    SourceProducer:
+      description: SourceProducer is a producer of a topic in the source. The source knows neither its host nor its user.
+      type: object
+      required: [producer_id]
+      properties:
+        producer_id: {type: integer, format: int64}
+        last_write:
+          description: '`last_write` is the timestamp of its last batch. Usually the producer has set it.'
+          type: string
+          format: date-time
+        open_transaction:
+          description: '`open_transaction` is true if it has one in this topic.'
+          type: boolean
+        transactional_id:
+          description: '`transactional_id` is empty if it has none, or the source does not show it. `state` is the id''s state in Kafka''s words.'
+          type: string
+        state: {type: string}
+        forwarded:
+          description: '`forwarded` is true if it has got its id from this cluster, which forwards its writes.'
+          type: boolean
     State:
       description: State has the replicas and transfers of one node.
       type: object

@@ -100,7 +100,10 @@ chronik mirror create old --from kafka1:9092,kafka2:9092 --exclude 'tmp-*'
 chronik mirror status old
 chronik mirror status old orders
 chronik mirror verify old orders
+chronik mirror check old
+chronik mirror check old orders --step consumers
 chronik mirror promote old orders --close-source
+chronik mirror promote old --all --if-ready
 chronik mirror failover old --all
 chronik mirror forward old on
 chronik mirror pause old --all

@@ -19,6 +19,7 @@
 //	identity   whether a name in the source still stands for the topic that was copied
 //	problems   the faults that stop no copy, for status and health
 //	create, actions, status, verify   the requests of operators; plan, warnings and readers name their effects first
+//	check      whether topics are ready for each step of a takeover
 //
 // Package source has the connections.
 //

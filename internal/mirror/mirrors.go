@@ -49,6 +49,8 @@ type Options struct {
 	// ListACLs and ListQuotas ask a source for its ACLs and its quotas. Their errors have a text for users.
 	ListACLs   func(context.Context, *kgo.Client) ([]api.ACL, error)
 	ListQuotas func(context.Context, *kgo.Client) ([]api.Quota, error)
+	// Health asks all nodes for their state.
+	Health func(context.Context) api.Health
 }
 
 // Mirrors does the work of all mirrors on one node.

@@ -45,26 +45,41 @@ func (s *survey) describe(ctx context.Context, layout source.Layout, after *meta
 // tierSettings are the settings that turn on tiered storage in Apache Kafka, Confluent's servers and Redpanda.
 var tierSettings = []string{topicconfig.RemoteStorage, "confluent.tier.enable", "redpanda.remote.write"}
 
-// describeTopics lists the planned topics with their sizes.
-func (s *survey) describeTopics(ctx context.Context, plan *api.MirrorPlan) {
+func (s *survey) isTiered(topic string) bool {
+	on := func(name string) bool { return s.settings[topic].Values[name].Value == "true" }
+	return slices.ContainsFunc(tierSettings, on)
+}
+
+// sizes returns the sizes of the source's partitions, and the planned topics whose sizes lack their tiers.
+func (s *survey) sizes(ctx context.Context) (sizes map[source.Key]int64, partly []string) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	isTiered := func(topic string) bool {
-		on := func(name string) bool { return s.settings[topic].Values[name].Value == "true" }
-		return slices.ContainsFunc(tierSettings, on)
+	sizes, _ = s.src.Sizes(ctx) // older releases of Kafka refuse with an empty answer
+	remote := slices.DeleteFunc(slices.Clone(s.create), func(t metadata.NewTopic) bool { return !s.isTiered(t.Name) })
+	return sizes, s.addRemoteBytes(ctx, remote, sizes)
+}
+
+// sizeOf sums up the partitions of a topic. known is false if one is missing.
+func sizeOf(t metadata.NewTopic, sizes map[source.Key]int64) (bytes int64, known bool) {
+	known = true
+	for i := range t.Partitions {
+		size, ok := sizes[source.Key{Topic: t.Name, Partition: i}]
+		bytes, known = bytes+size, known && ok
 	}
-	sizes, _ := s.src.Sizes(ctx) // older releases of Kafka refuse with an empty answer
-	remote := slices.DeleteFunc(slices.Clone(s.create), func(t metadata.NewTopic) bool { return !isTiered(t.Name) })
-	partly := s.addRemoteBytes(ctx, remote, sizes)
+	return bytes, known
+}
+
+// describeTopics lists the planned topics with their sizes.
+func (s *survey) describeTopics(ctx context.Context, plan *api.MirrorPlan) {
+	sizes, partly := s.sizes(ctx)
 	var tiered, unknown []string
 	for _, t := range s.create {
+		bytes, known := sizeOf(t, sizes)
 		row := api.PlannedTopic{
-			Topic: t.Name, Partitions: int(t.Partitions), Replaces: t.Replaces != 0, Tiered: isTiered(t.Name),
+			Topic: t.Name, Partitions: int(t.Partitions), Bytes: bytes, Replaces: t.Replaces != 0,
+			Tiered: s.isTiered(t.Name),
 		}
-		for i := range t.Partitions {
-			row.Bytes += sizes[source.Key{Topic: t.Name, Partition: i}]
-		}
-		if _, known := sizes[source.Key{Topic: t.Name}]; !known {
+		if !known {
 			unknown = append(unknown, t.Name)
 		}
 		if row.Tiered {
@@ -221,6 +236,11 @@ func (o *Options) grants(m *metadata.Mirror, operations, flag string, names []st
 }
 
 func (o *Options) grantCommand(m *metadata.Mirror) string {
+	return "kafka-acls.sh --bootstrap-server " + m.From[0] + " --add --allow-principal " + shellWord(o.principal(m))
+}
+
+// principal returns the mirror's user in the source, or a placeholder if its client file does not name it.
+func (o *Options) principal(m *metadata.Mirror) string {
 	user := "NAME"
 	switch login, _ := o.login(m.Name); { // the connection has read it before
 	case login == nil:
@@ -228,7 +248,7 @@ func (o *Options) grantCommand(m *metadata.Mirror) string {
 	case login.User != "":
 		user = login.User
 	}
-	return "kafka-acls.sh --bootstrap-server " + m.From[0] + " --add --allow-principal " + shellWord("User:"+user)
+	return "User:" + user
 }
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)

@@ -63,6 +63,18 @@ func (s *groupSurvey) denied() []string {
 	return s.ids(func(g *source.Group) bool { return forbidden(g.Err) })
 }
 
+// unseen returns the names for ACLs that would let the source show all groups.
+func (s *groupSurvey) unseen() []string {
+	ids := s.denied()
+	for _, pattern := range s.hidden {
+		if strings.Contains(pattern, "*") {
+			pattern = "*" // Kafka's ACLs have no other wildcard
+		}
+		ids = append(ids, pattern)
+	}
+	return sortedSet(ids)
+}
+
 // warnings names the consumer groups about which nothing is known.
 func (s *groupSurvey) warnings() (all []string) {
 	if s.err != nil {
@@ -111,15 +123,8 @@ func (s *survey) describeGroups(ctx context.Context, plan *api.MirrorPlan) {
 		plan.Warnings = append(plan.Warnings, "the mirror's user may not write back the offsets of these consumer "+
 			"groups: "+list(readOnly))
 	}
-	ids := slices.Concat(readOnly, found.denied())
-	for _, pattern := range found.hidden {
-		if strings.Contains(pattern, "*") {
-			pattern = "*" // Kafka's ACLs have no other wildcard
-		}
-		ids = append(ids, pattern)
-	}
-	slices.Sort(ids)
-	plan.Grants = append(plan.Grants, s.opt.grants(s.mirror, "--operation Read", "--group", slices.Compact(ids))...)
+	ids := sortedSet(slices.Concat(readOnly, found.unseen()))
+	plan.Grants = append(plan.Grants, s.opt.grants(s.mirror, "--operation Read", "--group", ids)...)
 }
 
 func plannedGroup(id string, g *source.Group, planned map[string]bool, ends map[source.Key]int64) api.PlannedGroup {

@@ -21,14 +21,21 @@ import (
 // checkTimeout limits the questions to the source for one check. The request goes on without an answer.
 const checkTimeout = 5 * time.Second
 
+// awaitLink returns this node's part of a mirror, which may just have been created or altered. It is nil if that does
+// not start.
+func (o *operator) awaitLink(ctx context.Context, name string) *link {
+	l := o.link(name)
+	for until := time.Now().Add(askTimeout); l == nil && time.Now().Before(until) && task.Sleep(ctx, layoutSoon); {
+		l = o.link(name)
+	}
+	return l
+}
+
 // checkPromotion returns the warnings for a promotion of topics, or the reason to refuse it.
 func (o *operator) checkPromotion(
 	ctx context.Context, name string, names []string, req api.MirrorAction,
 ) (warnings []string, err error) {
-	l := o.link(name)
-	for until := time.Now().Add(askTimeout); l == nil && time.Now().Before(until) && task.Sleep(ctx, layoutSoon); {
-		l = o.link(name) // the mirror has just been created or altered
-	}
+	l := o.awaitLink(ctx, name)
 	if l == nil {
 		return nil, forOperator(errStarting)
 	}

@@ -36,6 +36,7 @@ func TestMirror(t *testing.T) {
 	// From now on it does so more often, as it does whenever its tab becomes visible.
 	p.run("setInterval(() => document.dispatchEvent(new Event('visibilitychange')), 500)")
 	p.waitFor("2 mirroring", "1 topic that cannot be copied", "taken")
+	p.waitFor("Copy the records", "the topic is not copied", "chronik mirror alter old --exclude", "Keep a way back")
 	p.inspect("mirror")
 	state := func(topic string, want string) {
 		t.Helper()
@@ -60,10 +61,11 @@ func TestMirror(t *testing.T) {
 	p.click("Show the records")
 	p.waitFor("This topic is a copy", "Show it in the mirror old")
 	p.click("Show it in the mirror old")
-	p.waitFor("End in the source")
+	p.waitFor("End in the source", "Move the consumers", "Check again")
 	p.inspect("mirror-topic")
 	p.press("Promote orders")
 	p.waitFor("Promote orders?", "The cutover cannot be undone", "chronik mirror promote old orders")
+	p.waitFor("Before the promotion:")
 	p.pictures("mirror-promote")
 	p.confirm("The promotion of 1 topic has begun.")
 
@@ -174,6 +176,12 @@ func serveMirror(t *testing.T, m api.Mirror) string {
 			_ = json.NewEncoder(w).Encode(value) // the browser may have left the page
 		})
 	}
+	mux.HandleFunc("POST /v1/mirrors/old/check", func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(api.MirrorCheck{Result: api.CheckUnknown, Steps: []api.CheckedStep{{
+			Step: api.StepPromote, Needed: true, Result: api.CheckUnknown,
+			Findings: []api.Finding{{Result: api.CheckUnknown, Text: "hidden is " + markup, Advice: "give the right"}},
+		}}})
+	})
 	answer("/v1/login", admin.Login{})
 	answer("/v1/overview", map[string]any{"healthy": true, "nodes": []int{}})
 	answer("/v1/mirrors", map[string]any{"mirrors": []api.Mirror{m}})
@@ -195,6 +203,7 @@ func TestMirrorTroubles(t *testing.T) {
 		"Stopped (deleted): it is gone "+shown, "chronik mirror failover old carts", "chronik mirror recopy old stock",
 		"chronik mirror resume old wages", "The promotion waits: a transaction is open", "gave up: the time was up",
 		"2 late records", "1 here, 5,001 in the source", "because it has members in the source", "Both sides work")
+	p.waitFor("hidden is "+shown, "To do: give the right")
 	if text := p.text(); strings.Contains(text, "recopy old carts") || strings.ContainsAny(text, "\x1b\u202e") {
 		t.Errorf("the page offers to copy a deleted topic again, or has hidden characters:\n%s", text)
 	}
@@ -202,7 +211,7 @@ func TestMirrorTroubles(t *testing.T) {
 	p.waitFor("healthy-4999")
 	p.goTo("mirrors?topics-of-old=s&consumer-groups-of-old=i")
 	p.waitFor("clicks")
-	p.run("document.querySelector('summary').click()")
+	p.run("[...document.querySelectorAll('summary')].at(-1).click()")
 	p.waitFor("chronik mirror failover old --all", "chronik mirror recopy old --all", "chronik mirror delete old")
 	p.inspect("troubles")
 	p.press("Call off the promotion of bills")

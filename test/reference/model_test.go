@@ -65,7 +65,10 @@ type enum struct{ values, fields []string }
 
 // enums has the fields with few values. In the console, the compiler refuses a comparison with any other value.
 var enums = map[string]enum{
-	"Level":     {[]string{api.LevelError, api.LevelWarning, api.LevelNote}, []string{"api.Problem.Level"}},
+	"Level": {[]string{api.LevelError, api.LevelWarning, api.LevelNote}, []string{"api.Problem.Level"}},
+	"CheckResult": {api.CheckResults, []string{
+		"api.MirrorCheck.Result", "api.CheckedStep.Result", "api.CheckedTopic.Result", "api.Finding.Result",
+	}},
 	"DiskState": {[]string{api.DiskOK, api.DiskNearlyFull, api.DiskFull}, []string{"api.Disk.State"}},
 	"NodeState": {
 		[]string{api.NodeUp, api.NodeStarting, api.NodeUnreachable, api.NodeUnknown}, []string{"api.NodeHealth.State"},

@@ -466,6 +466,15 @@ sections:
           open: Let all clients read the mirrored topics, although the source has a login.
           replace: Delete the topics of the same names here, with their records.
           dry_run:
+      - route: POST /v1/mirrors/{mirror}/check
+        summary: Check whether topics are ready for the steps of a takeover
+        description: It changes nothing. It asks the source as the mirror's user, so only superusers may send it.
+        parameters:
+          topic: The name of a mirrored topic. Without one, all topics are checked.
+          step: >-
+            A step that counts for `result`: copy, consumers, forward, promote, close-source or way-back. Without one,
+            these are copy, consumers and promote.
+          abort_open: Check for a promotion that aborts open transactions.
       - route: POST /v1/mirrors/{mirror}/alter
         summary: Change the settings of a mirror
         description: >-

@@ -3,8 +3,8 @@ import { items, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { counted, visible } from "../format";
 import type { Mirror, MirrorChanged, MirrorState, MirrorTopic } from "../types";
-
-export const mirrorPath = (mirror: string): string => `/v1/mirrors/${encodeURIComponent(mirror)}`;
+import { Checklist } from "./mirror-check";
+import { mirrorPath } from "./mirror-parts";
 
 interface Kind {
   /** The last word of the route and of the command. */
@@ -122,6 +122,8 @@ export function MirrorQuestion(props: { wish: Wish; close: () => void; onDone: (
       done={outcome}
       close={props.close}
       onDone={props.onDone}
-    />
+    >
+      {kind === promote && <Checklist mirror={mirror} topic={topic} neededOnly />}
+    </Question>
   );
 }

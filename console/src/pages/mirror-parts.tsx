@@ -4,6 +4,8 @@ import { count, counted, duration, visible } from "../format";
 import { Badge, type Column, Command, Meter, Table, type Tone } from "../parts";
 import type { Cluster, Mirror, MirrorGroup, MirrorState, MirrorTopic } from "../types";
 
+export const mirrorPath = (mirror: string): string => `/v1/mirrors/${encodeURIComponent(mirror)}`;
+
 export const copyLink = (mirror: string, topic: string): string => `#/mirrors/${encodeURIComponent(mirror)}/${encodeURIComponent(topic)}`;
 
 export const tones: Record<MirrorState, Tone> = {

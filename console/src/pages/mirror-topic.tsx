@@ -3,8 +3,9 @@ import { items, useLoaded, withQuery } from "../api";
 import { command, count, counted, duration, visible } from "../format";
 import { Badge, type Column, Command, Failure, Pending, Section, Table } from "../parts";
 import type { Mirror, MirrorPartition, MirrorTopic } from "../types";
-import { type Choose, mirrorPath, MirrorQuestion, TopicButtons, type Wish } from "./mirror-actions";
-import { behind, Groups, Notes, Problems, State, Ways } from "./mirror-parts";
+import { type Choose, MirrorQuestion, TopicButtons, type Wish } from "./mirror-actions";
+import { Checklist } from "./mirror-check";
+import { behind, Groups, mirrorPath, Notes, Problems, State, Ways } from "./mirror-parts";
 import { topicLink } from "./topics";
 
 export function MirrorTopicPage(props: { mirror: string; topic: string }) {
@@ -67,6 +68,11 @@ function TopicView({ mirror, topic: t, choose }: { mirror: Mirror; topic: Mirror
         )}
       </Section>
       {t.late_records > 0 && <LateRecords mirror={mirror} topic={t} />}
+      {t.state !== "failed over" && (
+        <Section title="Takeover">
+          <Checklist mirror={mirror.name} topic={t.topic} states={t.state} />
+        </Section>
+      )}
       <Section title="Partitions">
         <Table label="Partitions" columns={partitionColumns} rows={t.details ?? []} rowKey={(p) => p.partition} empty="There are no partitions." />
       </Section>

@@ -5,6 +5,7 @@ import { count, counted, rate, visible } from "../format";
 import { Badge, type Column, Command, Failure, Pending, Section, Table } from "../parts";
 import type { Mirror, MirrorList, MirrorState, MirrorTopic, SkippedTopic } from "../types";
 import { type Choose, MirrorButtons, MirrorQuestion, TopicButtons, type Wish } from "./mirror-actions";
+import { Checklist } from "./mirror-check";
 import { behind, copyLink, Groups, Notes, notesOf, Problems, State, tones } from "./mirror-parts";
 
 /** The states that need a look come first. */
@@ -52,6 +53,12 @@ function MirrorView({ mirror, choose }: { mirror: Mirror; choose: Choose }) {
           <>
             <h3>{counted(skipped.length, "topic")} that cannot be copied</h3>
             <Table label={`Skipped topics of ${name}`} columns={skippedColumns} rows={skipped} rowKey={(s) => s.topic} search={(s) => `${s.topic} ${s.reason}`} empty="" />
+          </>
+        )}
+        {items(mirror.topics).some((t) => !t.switched) && (
+          <>
+            <h3>Takeover</h3>
+            <Checklist mirror={mirror.name} states={mirrorStates.filter((state) => items(mirror.topics).some((t) => t.state === state)).join()} />
           </>
         )}
         <h3>

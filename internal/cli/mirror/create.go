@@ -224,27 +224,13 @@ func printRights(w io.Writer, plan *api.MirrorPlan) {
 }
 
 // aclCommand returns the command that adds an ACL, or a comment if Chronik has no such ACL.
-func aclCommand(a api.ACL) string {
-	resource := map[string]string{
-		acl.Topic.String():           " --topic ",
-		acl.Group.String():           " --group ",
-		acl.TransactionalID.String(): " --transactional-id ",
-	}[a.Resource]
-	user, isUser := strings.CutPrefix(a.Principal, acl.UserPrefix)
-	text := "chronik acl add --user " + ui.ShellWord(user) + " --operation " + ui.ShellWord(a.Operation)
-	switch {
-	case !isUser || resource == "" && a.Resource != acl.Cluster.String():
-		words := []string{a.Permission, a.Principal, a.Operation, a.Resource, a.Name}
+func aclCommand(row api.ACL) string {
+	a := acl.FromWords(row)
+	if !strings.HasPrefix(a.Principal, acl.UserPrefix) || a.Resource < acl.Topic || a.Resource > acl.TransactionalID {
+		words := []string{row.Permission, row.Principal, row.Operation, row.Resource, row.Name}
 		return fmt.Sprintf("# not possible here: %+q", words)
-	case resource == "":
-		text += " --cluster"
-	default:
-		text += resource + ui.ShellWord(a.Name)
 	}
-	text += ui.Either(a.Pattern == acl.Prefixed.String(), " --prefix", "")
-	text += ui.Either(a.Name != acl.Wildcard && strings.Contains(a.Name, "*"), " --literal", "")
-	text += ui.Either(a.Host != acl.Wildcard, " --host "+ui.ShellWord(a.Host), "")
-	return text + ui.Either(a.Permission == acl.Deny.String(), " --deny", "")
+	return a.AddCommand(ui.ShellWord)
 }
 
 // CreateSingle creates a mirror of the topic that has the mirror's name.

@@ -27,20 +27,30 @@ const promoteLong = "Make this cluster the owner of topics, without a loss.\n\n"
 	"The topics cut over when they have all records, no transaction is open, and the source has had no write for " +
 	"10 s. Then the waiting writes are appended. If that does not happen within `--timeout`, the topics stay " +
 	"mirrors.\n\n" +
-	"There is no way back, so at a terminal the command shows its warnings and asks first. `--dry-run` only shows " +
-	"them.\n\n" +
+	"There is no way back, so at a terminal the command shows `chronik mirror check` and its warnings, and asks " +
+	"first. `--dry-run` only shows them. With `--if-ready`, nothing changes unless the check says that all the " +
+	"topics are ready.\n\n" +
 	"The cluster goes on if the command is interrupted. `chronik mirror resume` cancels a promotion that still waits."
 
 func newPromote(b *connect.Bootstrap) *cobra.Command {
 	a := &topicsAction{b: b}
 	var timeout time.Duration
-	var abort, closeSource, dry bool
+	var abort, closeSource, dry, ifReady bool
 	var consent ui.Consent
 	c := a.command("promote", "take topics over from the source", promoteLong,
 		func(c *cobra.Command, m *Mirror, q url.Values) error {
 			q.Set("timeout_seconds", wholeSeconds(timeout))
 			q.Set("abort_open", strconv.FormatBool(abort))
 			q.Set("close_source", strconv.FormatBool(closeSource))
+			check := promotionCheck{steps: slices.Clone(api.UsualSteps), abort: abort, ifReady: ifReady}
+			if closeSource {
+				check.steps = append(check.steps, api.StepCloseSource)
+			}
+			if dry || consent.Needed(c) {
+				if _, err := check.show(c, m, q); err != nil {
+					return err
+				}
+			}
 			if dry {
 				would, err := m.dryRun(c.Context(), "promote", q)
 				m.warn(c.ErrOrStderr(), would.Warnings)
@@ -53,7 +63,11 @@ func newPromote(b *connect.Bootstrap) *cobra.Command {
 			if err := m.confirm(c, &consent, "promote", q, question); err != nil {
 				return err
 			}
-			topics, err := m.cutOverTopics(c, "promote", q, timeout+cutoverGrace)
+			requests, err := check.allow(c, m, q)
+			if err != nil {
+				return err
+			}
+			topics, err := m.cutOverTopics(c, "promote", timeout+cutoverGrace, requests...)
 			if topics == nil {
 				return err
 			}
@@ -65,7 +79,8 @@ func newPromote(b *connect.Bootstrap) *cobra.Command {
 	c.Flags().BoolVar(&closeSource, "close-source", false,
 		"after the cutover, set max.message.bytes=78 and compression.type=gzip in the source, so that forgotten "+
 			"producers get an error")
-	c.Flags().BoolVar(&dry, "dry-run", false, "change nothing, and show the topics and the warnings")
+	c.Flags().BoolVar(&dry, "dry-run", false, "change nothing, and show the topics, the check and the warnings")
+	c.Flags().BoolVar(&ifReady, "if-ready", false, "fail and change nothing unless 'mirror check' says ready")
 	consent.Register(c)
 	return c
 }
@@ -90,21 +105,29 @@ const (
 
 // cutOverTopics begins a promotion or a failover, and returns the topics when it has ended or the time is up.
 func (m *Mirror) cutOverTopics(
-	c *cobra.Command, action string, q url.Values, limit time.Duration,
+	c *cobra.Command, action string, limit time.Duration, requests ...url.Values,
 ) (topics []api.MirrorTopic, err error) {
-	var changed api.MirrorChanged
-	if err := m.post(c.Context(), action, q, &changed); err != nil {
-		return nil, err
+	var names []string
+	for _, q := range requests {
+		var changed api.MirrorChanged
+		err := m.post(c.Context(), action, q, &changed)
+		if err != nil && len(names) > 0 {
+			m.warn(c.ErrOrStderr(), []string{"the cutover of these topics has begun before: " + ui.SomeOf(names)})
+		}
+		if err != nil {
+			return nil, err
+		}
+		m.warn(c.ErrOrStderr(), changed.Warnings)
+		names = append(names, changed.Topics...)
 	}
-	m.warn(c.ErrOrStderr(), changed.Warnings)
-	if len(changed.Topics) == 0 {
+	if len(names) == 0 {
 		return nil, m.noTopic()
 	}
 	line := ui.NewProgressLine(c.ErrOrStderr())
 	defer line.End()
 	for until := time.Now().Add(limit); time.Now().Before(until); {
 		var status api.Mirror
-		status, err = m.status(c.Context(), changed.Topics, action == "failover")
+		status, err = m.status(c.Context(), names, action == "failover")
 		text := "no node answers"
 		if err == nil {
 			topics, text = status.Topics, waitingFor(status.Topics)
@@ -182,7 +205,7 @@ func newFailover(b *connect.Bootstrap) *cobra.Command {
 			if err := m.confirm(c, &consent, "failover", q, cutoverQuestion("fail over", "")); err != nil {
 				return err
 			}
-			topics, err := m.cutOverTopics(c, "failover", q, cutoverGrace)
+			topics, err := m.cutOverTopics(c, "failover", cutoverGrace, q)
 			if topics == nil {
 				return err
 			}

@@ -36,7 +36,7 @@ func Command() *cobra.Command {
 	c.AddCommand(
 		newCreate(&b), newStatus(&b), newVerify(&b), newPromote(&b), newFailover(&b),
 		newForward(&b), newPause(&b), newResume(&b), newRecopy(&b), newAlter(&b),
-		newDelete(&b),
+		newDelete(&b), newCheck(&b),
 	)
 	return c
 }

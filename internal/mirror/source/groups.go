@@ -24,6 +24,19 @@ func (c *Client) Groups(ctx context.Context) (map[string]string, error) {
 	return all, cmp.Or(err, kerr.ErrorForCode(resp.ErrorCode))
 }
 
+// RunningGroups returns the groups of all types that have members. It is empty for Kafka before 2.6.
+func (c *Client) RunningGroups(ctx context.Context) (map[string]bool, error) {
+	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, c)
+	if resp == nil {
+		return nil, err
+	}
+	all := map[string]bool{}
+	for _, g := range resp.Groups {
+		all[g.Group] = !slices.Contains([]string{"", "Empty", "Dead"}, g.GroupState)
+	}
+	return all, cmp.Or(err, kerr.ErrorForCode(resp.ErrorCode))
+}
+
 // Group is a consumer group of the source.
 type Group struct {
 	Err     error

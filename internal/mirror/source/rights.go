@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -54,7 +55,7 @@ func (c *Client) HiddenGroups(ctx context.Context, patterns []string) (hidden []
 		req.Groups = append(req.Groups, probe(pattern))
 	}
 	// Any broker checks the right. A search for the coordinator could make Kafka create its topic for offsets.
-	resp, err := req.RequestWith(ctx, c.Kafka.Broker(int(slices.Min(slices.Collect(maps.Keys(layout.Brokers))))))
+	resp, err := req.RequestWith(ctx, c.anyBroker(layout))
 	if err != nil {
 		return nil, cause(err)
 	}
@@ -67,6 +68,25 @@ func (c *Client) HiddenGroups(ctx context.Context, patterns []string) (hidden []
 		return nil, nil
 	}
 	return hidden, nil
+}
+
+func (c *Client) anyBroker(layout Layout) *kgo.Broker {
+	return c.Kafka.Broker(int(slices.Min(slices.Collect(maps.Keys(layout.Brokers)))))
+}
+
+// MayCommit returns nil if the user has the right Read on a consumer group, which need not exist. Any broker checks the
+// right for a heartbeat. Then it refuses the request, because the group has no such member.
+func (c *Client) MayCommit(ctx context.Context, layout Layout, group string) error {
+	req := &kmsg.HeartbeatRequest{Group: group, Generation: -1, MemberID: probe("*")}
+	resp, err := req.RequestWith(ctx, c.anyBroker(layout))
+	if err != nil {
+		return cause(err)
+	}
+	switch resp.ErrorCode {
+	case kerr.UnknownMemberID.Code, kerr.NotCoordinator.Code, kerr.CoordinatorNotAvailable.Code:
+		return nil
+	}
+	return kerr.ErrorForCode(resp.ErrorCode)
 }
 
 // describesCluster reports whether the user may describe the cluster. Then the source lists all consumer groups.

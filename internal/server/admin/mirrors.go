@@ -19,6 +19,7 @@ type Mirrors interface {
 	Allows(c *acl.Client) error
 	List(ctx context.Context) []api.Mirror
 	Status(ctx context.Context, name string, topics []string, details bool) (api.Mirror, error)
+	Check(ctx context.Context, name string, req api.MirrorCheckRequest) (api.MirrorCheck, error)
 	Create(ctx context.Context, name string, req api.NewMirror) (api.MirrorPlan, error)
 	Alter(ctx context.Context, name string, set api.MirrorSettings) (api.MirrorPlan, error)
 	Delete(ctx context.Context, name string, dry bool) (api.MirrorChanged, error)
@@ -66,6 +67,7 @@ func (s *Server) mirrorRoutes() []route {
 		})},
 		{"GET /v1/mirrors/{mirror}", describe, with(mirrorStatus)},
 		{"POST /v1/mirrors/{mirror}", administrator, with(createMirror)},
+		{"POST /v1/mirrors/{mirror}/check", administrator, with(checkMirror)},
 		{"POST /v1/mirrors/{mirror}/alter", administrator, with(alterMirror)},
 		{"POST /v1/mirrors/{mirror}/delete", administrator, with(deleteMirror)},
 		{"POST /v1/mirrors/{mirror}/pause", administrator, with(onTopics(Mirrors.Pause))},
@@ -107,6 +109,15 @@ func mirrorStatus(r *http.Request, m Mirrors) (any, error) {
 		return nil, err
 	}
 	return m.Status(r.Context(), r.PathValue("mirror"), r.URL.Query()["topic"], details)
+}
+
+func checkMirror(r *http.Request, m Mirrors) (any, error) {
+	abort, err := boolParam(r, "abort_open")
+	if err != nil {
+		return nil, err
+	}
+	req := api.MirrorCheckRequest{Topics: r.URL.Query()["topic"], Steps: r.URL.Query()["step"], AbortOpen: abort}
+	return m.Check(r.Context(), r.PathValue("mirror"), req)
 }
 
 func createMirror(r *http.Request, m Mirrors) (any, error) {

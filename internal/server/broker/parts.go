@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/controller"
 	"chronik/internal/cluster/gossip"
@@ -130,6 +131,7 @@ func (s *session) makeMirrors() {
 		Partitions: &s.served.partitions, Coordinators: &s.served.coordinators,
 		OffsetsRetention: s.cfg.Group.OffsetsRetention, HeldBytes: requestMemory / 8, DiskFull: s.disk.Full,
 		ListACLs: operate.ListACLs, ListQuotas: operate.ListQuotas,
+		Health: func(ctx context.Context) api.Health { return s.observe.Health(ctx) },
 		Yield: func() *snapshot.Yield {
 			return snapshot.NewYield(s.b.traffic.Waits(), int64(s.cfg.Snapshot.YieldBytesPerSecond))
 		},

@@ -67,6 +67,22 @@ func TestQuestions(t *testing.T) {
 	if out := west.run("promote", "--all", "--dry-run"); !strings.Contains(out, "would promote 4 topics") {
 		t.Fatal(out)
 	}
+	west.run("pause", "d")
+	for _, line := range []string{
+		"check", "check d --json", "promote --all --if-ready",
+		"promote d --if-ready --dry-run",
+	} {
+		words := strings.Fields(line)
+		out, err := west.try(words[0], words[1:]...)
+		if err == nil || !strings.Contains(out+err.Error(), "the topic is paused") {
+			t.Fatalf("%s: %v\n%s", line, err, out)
+		}
+	}
+	if out, _ := west.atTerminal("no", "promote", "--all"); !strings.Contains(out, "copy: not ready") {
+		t.Fatal(out)
+	}
+	west.run("check", "a", "--step", "consumers,way-back")
+	west.run("resume", "d")
 	west.await(api.MirrorStateMirroring, "a", "b", "c", "d")
 	_, err := west.atTerminal("yes", "failover", "a")
 	testkit.NoErr(t, err)
@@ -74,6 +90,13 @@ func TestQuestions(t *testing.T) {
 	testkit.NoErr(t, err)
 	west.run("failover", "c")
 	west.await(api.MirrorStateFailedOver, "a", "b", "c")
+	eventually(t, "d is promoted", func() error {
+		out, err := west.try("promote", "--all", "--if-ready")
+		if err == nil && !strings.Contains(out, "promoted 1 topic: d") {
+			t.Fatal(out)
+		}
+		return err
+	})
 	west.run("delete")
 }
 

@@ -126,6 +126,17 @@ func (c *conn) coordinated(name string) (*group, int16) {
 	return c.groups[name], 0
 }
 
+// heartbeat checks the right, and knows no member.
+func (c *conn) heartbeat(req *kmsg.HeartbeatRequest, resp *kmsg.HeartbeatResponse) {
+	resp.ErrorCode = kerr.UnknownMemberID.Code
+	if !c.allows(OnGroup(kmsg.ACLOperationRead, req.Group)) {
+		resp.ErrorCode = kerr.GroupAuthorizationFailed.Code
+	}
+}
+
+// listTransactions lists none. A hook can add some.
+func (*conn) listTransactions(*kmsg.ListTransactionsRequest, *kmsg.ListTransactionsResponse) {}
+
 func (c *conn) findCoordinator(req *kmsg.FindCoordinatorRequest, resp *kmsg.FindCoordinatorResponse) {
 	find := func(key string) kmsg.FindCoordinatorResponseCoordinator {
 		b := c.brokers[max(c.coordinator(key), 1)-1]

@@ -90,6 +90,8 @@ func init() { // apiVersions refers to the table
 		kmsg.IncrementalAlterConfigs: row(0, 1, -1, (*conn).incrementalAlterConfigs),
 		kmsg.DescribeClientQuotas:    row(0, 1, -1, (*conn).describeClientQuotas),
 		kmsg.DescribeProducers:       row(0, 0, -1, (*conn).describeProducers),
+		kmsg.Heartbeat:               row(0, 4, 2, (*conn).heartbeat),
+		kmsg.ListTransactions:        row(0, 1, -1, (*conn).listTransactions),
 		kmsg.ConsumerGroupDescribe:   row(0, 1, -1, (*conn).consumerGroupDescribe),
 	}
 }

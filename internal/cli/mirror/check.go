@@ -1,0 +1,167 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+)
+
+const checkLong = "Say for each topic and each step of a takeover whether it is ready, and if not, why and what " +
+	"to do. Without topics, it checks all. It changes nothing.\n\n" +
+	"It looks at rights on both sides, at consumer groups and where they read, at the producers that still write to " +
+	"the source, at settings that change, and at sizes and disk space. What it cannot check is `unknown`.\n\n" +
+	"The exit code is 1 unless the steps of `--step` are ready."
+
+func newCheck(b *connect.Bootstrap) *cobra.Command {
+	var out ui.Result
+	var steps []string
+	var abort bool
+	c := &cobra.Command{
+		Use: "check MIRROR [TOPIC...]", Short: "say whether topics are ready for a takeover", Long: checkLong,
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			for _, step := range steps {
+				if !slices.Contains(api.MirrorSteps, step) {
+					return ui.Usagef("--step %q: want one of %s", step, strings.Join(api.MirrorSteps, ", "))
+				}
+			}
+			m, err := Open(c.Context(), b, args[0])
+			if err != nil {
+				return err
+			}
+			check, err := m.check(c.Context(), args[1:], steps, abort)
+			if err != nil {
+				return err
+			}
+			var w strings.Builder
+			printCheckedTopics(&w, &check)
+			printSteps(&w, &check, true)
+			return cmp.Or(out.Print(c.OutOrStdout(), check, "%s", w.String()), checkError(&check))
+		},
+	}
+	c.Flags().StringSliceVar(&steps, "step", api.UsualSteps,
+		"the steps that must be ready, of "+strings.Join(api.MirrorSteps, ", "))
+	c.Flags().BoolVar(&abort, "abort-open", false, "check for a promotion that aborts open transactions")
+	out.Register(c)
+	return c
+}
+
+func (m *Mirror) check(ctx context.Context, topics, steps []string, abort bool) (check api.MirrorCheck, err error) {
+	path := m.path("check", url.Values{"topic": topics, "step": steps, "abort_open": {strconv.FormatBool(abort)}})
+	err = connect.AskOneNode(ctx, m.cl, http.MethodPost, path, mirrorTimeout, "'mirror check'", &check)
+	return check, err
+}
+
+// checkError returns an error unless the needed steps are ready.
+func checkError(check *api.MirrorCheck) error {
+	if check.Result == api.CheckReady {
+		return nil
+	}
+	var steps []string
+	for _, s := range check.Steps {
+		if s.Needed && (s.Result == api.CheckNotReady || s.Result == api.CheckUnknown) {
+			steps = append(steps, s.Step+" is "+s.Result)
+		}
+	}
+	return errors.New("the mirror " + check.Mirror + " is not ready: " + strings.Join(steps, ", "))
+}
+
+func printCheckedTopics(w io.Writer, check *api.MirrorCheck) {
+	var rows [][]string
+	for _, t := range check.Topics {
+		row := []string{t.Topic, ui.Either(t.Bytes >= 0, ui.Either(t.Tiered, "about ", "")+ui.Size(t.Bytes), "unknown")}
+		for _, step := range api.MirrorSteps {
+			row = append(row, t.Steps[step])
+		}
+		rows = append(rows, row)
+	}
+	header := strings.Fields("TOPIC SIZE " + strings.ToUpper(strings.Join(api.MirrorSteps, " ")))
+	_ = ui.Table(w, header, rows) // w is in memory
+	fmt.Fprintln(w)
+}
+
+// shownFacts is the number of findings of a step from which on those that block nothing are only counted.
+const shownFacts = 20
+
+// printSteps prints the needed steps with their findings, or all.
+func printSteps(w io.Writer, check *api.MirrorCheck, all bool) {
+	for _, s := range check.Steps {
+		if !all && !s.Needed {
+			continue
+		}
+		fmt.Fprintf(w, "%s: %s%s\n", s.Step, s.Result, ui.Either(s.Needed, "", " (optional)"))
+		for i, f := range s.Findings {
+			if i >= shownFacts && f.Result == api.CheckReady {
+				fmt.Fprintf(w, "  and %d more notes, which 'chronik mirror check --json' shows\n", len(s.Findings)-i)
+				break
+			}
+			fmt.Fprintf(w, "  %s %s%s\n", ui.Either(f.Result == api.CheckReady, "note:", f.Result+", because"), f.Text,
+				ui.Either(len(f.Topics) > 0, " ["+ui.SomeOf(f.Topics)+"]", ""))
+			if f.Advice != "" {
+				fmt.Fprintf(w, "    to do: %s\n", f.Advice)
+			}
+			for _, command := range f.Commands {
+				fmt.Fprintf(w, "      %s\n", command)
+			}
+		}
+	}
+}
+
+// promotionCheck is the check before a promotion.
+type promotionCheck struct {
+	steps          []string
+	abort, ifReady bool
+}
+
+// show prints the check on stderr, and returns its topics. With ifReady, it returns an error unless all are ready.
+func (p promotionCheck) show(c *cobra.Command, m *Mirror, q url.Values) ([]api.CheckedTopic, error) {
+	check, err := m.check(c.Context(), q["topic"], p.steps, p.abort)
+	if err == nil {
+		printSteps(c.ErrOrStderr(), &check, false)
+	}
+	if p.ifReady {
+		if err := cmp.Or(err, checkError(&check)); err != nil {
+			return nil, fmt.Errorf("nothing was changed: %w", err)
+		}
+	}
+	if err != nil {
+		m.warn(c.ErrOrStderr(), []string{"the topics are not checked: " + err.Error()})
+	}
+	return check.Topics, nil
+}
+
+// topicsInRequest is the number of names that always fit into the header of a request.
+const topicsInRequest = 200
+
+// allow returns the requests of the promotion q. With ifReady, it checks the topics first, also if it has done so
+// before the question: the answer may have taken long. Then the requests name the topics, so that none is promoted that
+// the mirror gets after the check.
+func (p promotionCheck) allow(c *cobra.Command, m *Mirror, q url.Values) (requests []url.Values, _ error) {
+	if !p.ifReady {
+		return []url.Values{q}, nil
+	}
+	topics, err := p.show(c, m, q)
+	for some := range slices.Chunk(topics, topicsInRequest) {
+		named := maps.Clone(q)
+		named["all"], named["topic"] = nil, nil
+		for _, t := range some {
+			named.Add("topic", t.Topic)
+		}
+		requests = append(requests, named)
+	}
+	return requests, err
+}

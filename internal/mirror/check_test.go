@@ -1,0 +1,128 @@
+package mirror_test
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/vfs"
+	"chronik/test/harness/kafkamodel"
+)
+
+func (s *site) check(params ...string) (check api.MirrorCheck) {
+	s.r.T.Helper()
+	must(s.r.T, s.post("check", &check, params...))
+	return check
+}
+
+// expectStep fails unless a step has the result, and its findings have the texts.
+func expectStep(t *testing.T, check api.MirrorCheck, step, result string, texts ...string) {
+	t.Helper()
+	got := check.Steps[slices.Index(api.MirrorSteps, step)]
+	if got.Result != result {
+		t.Errorf("want %q: %+v", result, got)
+	}
+	for _, text := range texts {
+		mentions(t, got, text)
+	}
+	for _, f := range got.Findings {
+		if f.Result != api.CheckReady && f.Advice == "" {
+			t.Errorf("no advice: %+v", f)
+		}
+	}
+}
+
+func TestCheckNamesThoseWhoStillUseTheSource(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		x.addCarts()
+		time.Sleep(15 * time.Second)
+		x.joinThere(kafkamodel.Consumer)
+		commit := x.blockPromotion()
+		x.onRequest(kmsg.ListTransactions, func(kafkamodel.Call) kafkamodel.Action {
+			return kafkamodel.Action{Edit: func(r kmsg.Response) {
+				r.(*kmsg.ListTransactionsResponse).TransactionStates = []kmsg.ListTransactionsResponseTransactionState{
+					{TransactionalID: "pay", ProducerID: 900, TransactionState: "Ongoing"},
+				}
+			}}
+		})
+		got := x.check()
+		expectStep(x.t, got, api.StepPromote, api.CheckNotReady, `"billing" still reads`, "have an open transaction",
+			`producer 900 (transactional id "pay", Ongoing)`, "replication factor is 2 in the source, and 1 here")
+		if got.Result != api.CheckNotReady || got.Topics[0].Result != api.CheckReady {
+			x.t.Errorf("want only carts ready: %+v", got)
+		}
+		commit()
+		x.leaveThere()
+		time.Sleep(20 * time.Second)
+		expectStep(x.t, x.check(), api.StepPromote, api.CheckNotReady, "producer 900")
+		time.Sleep(time.Minute)
+		for _, step := range api.MirrorSteps {
+			expectStep(x.t, x.check(), step, api.CheckReady)
+		}
+		x.joinThere(kafkamodel.Classic)
+		must(x.t, x.post("alter", nil, "groups=other"))
+		expectStep(x.t, x.check(), api.StepPromote, api.CheckNotReady, `"billing" still reads`)
+		x.promote() // so no check has closed the source, or begun a promotion of carts
+		x.await("carts", api.MirrorStateMirroring)
+		expectStep(x.t, x.check("topic=orders"), api.StepPromote, api.CheckDone)
+		for param, want := range map[string]int{"step=fly": http.StatusBadRequest, "topic=none": http.StatusNotFound} {
+			if err := x.post("check", nil, param); httpStatus(err) != want {
+				x.t.Errorf("%s: %v", param, err)
+			}
+		}
+	})
+}
+
+func TestCheckNamesMissingRightsAndAnswers(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		x.consume("a", "b")
+		x.commitHere(1)
+		time.Sleep(15 * time.Second)
+		x.old.Forbid(true, kafkamodel.OnTopic(kmsg.ACLOperationWrite, "*"),
+			kafkamodel.OnTopic(kmsg.ACLOperationAlterConfigs, "*"), kafkamodel.OnGroup(kmsg.ACLOperationRead, "*"))
+		x.old.DeleteGroup("billing")
+		got := x.check()
+		expectStep(x.t, got, api.StepConsumers, api.CheckReady, `"billing" works here`)
+		expectStep(x.t, got, api.StepForward, api.CheckNotReady, "--operation Write --topic orders")
+		expectStep(x.t, got, api.StepCloseSource, api.CheckNotReady, "--operation AlterConfigs --topic orders")
+		expectStep(x.t, got, api.StepWayBack, api.CheckNotReady, "--operation Write", "Read --group billing")
+		if got.Result != api.CheckReady || x.check("step=way-back").Result != api.CheckNotReady {
+			x.t.Errorf("the wrong steps count: %+v", got)
+		}
+		x.old.Forbid(true, kafkamodel.DescribeCluster, kafkamodel.OnGroup(kmsg.ACLOperationDescribe, "*"))
+		expectStep(x.t, x.check(), api.StepPromote, api.CheckUnknown, "may hide", "--group '*'")
+		x.switchOffSource()
+		for _, s := range x.check().Steps {
+			if s.Result == api.CheckReady {
+				x.t.Errorf("without the source: %+v", s)
+			}
+		}
+	})
+}
+
+func TestCheckComparesTieredSizesWithTheDisks(t *testing.T) {
+	pairOptions{settings: []string{"remote.storage.enable=true"}}.run(t, func(x *pair) {
+		x.do("pause", "topic=orders")
+		time.Sleep(2 * time.Second)
+		x.old.Hook(func(c kafkamodel.Call) kafkamodel.Action {
+			return kafkamodel.Action{Edit: func(r kmsg.Response) {
+				if dirs, ok := r.(*kmsg.DescribeLogDirsResponse); ok {
+					dirs.Dirs[0].Topics[0].Partitions[0].Size = 20e9
+				}
+			}}
+		})
+		x.p.Append(strings.Split(strings.Repeat("x", 27), "")...)
+		x.p.Tier(27, 0)
+		x.Disk(1).TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 200e9, AvailBytes: 100e9})
+		time.Sleep(20 * time.Second)
+		got := x.check()
+		expectStep(x.t, got, api.StepCopy, api.CheckNotReady, "chronik mirror resume old orders",
+			"100.0 GB free, and has yet to copy about 180.0 GB, which would")
+		mentions(x.t, got.Topics, "Bytes:200000000000 Tiered:true")
+	})
+}

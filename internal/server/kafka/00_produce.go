@@ -72,7 +72,6 @@ func produceRecords(
 	// may run at once and writes through a pointer into them.
 	c.resp.Topics = make([]kmsg.ProduceResponseTopic, len(req.Topics))
 	for i := range req.Topics {
-		c.resp.Topics[i].Default()
 		c.resp.Topics[i].Topic = req.Topics[i].Topic
 		c.resp.Topics[i].TopicID = req.Topics[i].TopicID
 		c.resp.Topics[i].Partitions = make([]kmsg.ProduceResponseTopicPartition, len(req.Topics[i].Partitions))
@@ -224,7 +223,6 @@ func (c *produce) fail(resp *kmsg.ProduceResponseTopicPartition, err error) {
 	if bad := invalidRecords(err); bad != nil {
 		resp.ErrorRecords = make([]kmsg.ProduceResponseTopicPartitionErrorRecord, len(bad))
 		for i, offset := range bad {
-			resp.ErrorRecords[i].Default()
 			resp.ErrorRecords[i].RelativeOffset = offset
 			resp.ErrorRecords[i].ErrorMessage = resp.ErrorMessage
 		}

@@ -59,7 +59,6 @@ func listOffsets(h *offsetRequests, ctx context.Context, r *wire.Request, req *k
 	var work, slow []func()
 	for i := range req.Topics {
 		rt, wt := &req.Topics[i], &resp.Topics[i]
-		wt.Default()
 		wt.Topic = rt.Topic
 		wt.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, len(rt.Partitions))
 		t, err := h.topic(r, img, rt.Topic, metadata.TopicID{}, false)

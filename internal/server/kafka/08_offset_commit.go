@@ -132,11 +132,9 @@ func commitAnswer(req *kmsg.OffsetCommitRequest, code func(topic, partition int)
 	resp.Topics = make([]kmsg.OffsetCommitResponseTopic, len(req.Topics))
 	for i := range req.Topics {
 		rt, wt := &req.Topics[i], &resp.Topics[i]
-		wt.Default()
 		wt.Topic, wt.TopicID = rt.Topic, rt.TopicID
 		wt.Partitions = make([]kmsg.OffsetCommitResponseTopicPartition, len(rt.Partitions))
 		for j := range rt.Partitions {
-			wt.Partitions[j].Default()
 			wt.Partitions[j].Partition = rt.Partitions[j].Partition
 			wt.Partitions[j].ErrorCode = code(i, j)
 		}

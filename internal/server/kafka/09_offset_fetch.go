@@ -45,17 +45,10 @@ func offsetFetch(h *groupRequests, ctx context.Context, r *wire.Request, req *km
 	}
 	resp.Topics = make([]kmsg.OffsetFetchResponseTopic, 0, len(got.Topics))
 	for i := range got.Topics {
-		t := kmsg.NewOffsetFetchResponseTopic()
-		t.Topic = got.Topics[i].Topic
+		t := kmsg.OffsetFetchResponseTopic{Topic: got.Topics[i].Topic}
 		t.Partitions = make([]kmsg.OffsetFetchResponseTopicPartition, 0, len(got.Topics[i].Partitions))
 		for _, p := range got.Topics[i].Partitions {
-			wp := kmsg.NewOffsetFetchResponseTopicPartition()
-			wp.Partition = p.Partition
-			wp.Offset = p.Offset
-			wp.LeaderEpoch = p.LeaderEpoch
-			wp.Metadata = p.Metadata
-			wp.ErrorCode = p.ErrorCode
-			t.Partitions = append(t.Partitions, wp)
+			t.Partitions = append(t.Partitions, kmsg.OffsetFetchResponseTopicPartition(p))
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
@@ -72,17 +65,12 @@ func failedOffsets(req *kmsg.OffsetFetchRequestGroup, code int16) []kmsg.OffsetF
 }
 
 func failedTopic(req *kmsg.OffsetFetchRequestGroupTopic, code int16) kmsg.OffsetFetchResponseGroupTopic {
-	t := kmsg.NewOffsetFetchResponseGroupTopic()
-	t.Topic, t.TopicID = req.Topic, req.TopicID
+	t := kmsg.OffsetFetchResponseGroupTopic{Topic: req.Topic, TopicID: req.TopicID}
 	t.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, 0, len(req.Partitions))
 	for _, n := range req.Partitions {
-		p := kmsg.NewOffsetFetchResponseGroupTopicPartition()
-		p.Partition = n
-		p.Offset = -1
-		p.LeaderEpoch = -1
-		p.Metadata = new(string)
-		p.ErrorCode = code
-		t.Partitions = append(t.Partitions, p)
+		t.Partitions = append(t.Partitions, kmsg.OffsetFetchResponseGroupTopicPartition{
+			Partition: n, Offset: -1, LeaderEpoch: -1, Metadata: new(string), ErrorCode: code,
+		})
 	}
 	return t
 }
@@ -99,9 +87,7 @@ func (h *groupRequests) fetchOffsets(
 		if errors.Is(err, kerr.CoordinatorNotAvailable) {
 			err = kerr.CoordinatorLoadInProgress // old Java consumers fail on the other code
 		}
-		resp := kmsg.NewOffsetFetchResponseGroup()
-		resp.Group, resp.ErrorCode = req.Group, h.code(r.Key, err)
-		return resp
+		return kmsg.OffsetFetchResponseGroup{Group: req.Group, ErrorCode: h.code(r.Key, err)}
 	}
 	img := h.cluster.Image()
 	topics, refused := h.describedTopics(r, img, req.Topics)

@@ -51,8 +51,7 @@ func findCoordinator(
 		h.awaitHandOver(ctx, asked)
 	}
 	for i, key := range keys {
-		c := kmsg.NewFindCoordinatorResponseCoordinator()
-		c.Key, c.NodeID, c.Port = key, -1, -1
+		c := kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: -1, Port: -1}
 		var b *metadata.Broker
 		kerror := cmp.Or(refused[i], err)
 		if kerror == nil {

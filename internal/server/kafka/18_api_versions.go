@@ -50,8 +50,7 @@ func apiVersions(
 	}
 	resp.ApiKeys = make([]kmsg.ApiVersionsResponseApiKey, 0, len(apis))
 	for i := range apis {
-		a := kmsg.NewApiVersionsResponseApiKey()
-		a.ApiKey, a.MaxVersion = apis[i].key.Int16(), apis[i].newest
+		a := kmsg.ApiVersionsResponseApiKey{ApiKey: apis[i].key.Int16(), MaxVersion: apis[i].newest}
 		resp.ApiKeys = append(resp.ApiKeys, a)
 	}
 	resp.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{

@@ -35,7 +35,6 @@ func createTopics(h *topicRequests, ctx context.Context, r *wire.Request, req *k
 	times, left := countNames(req.Topics), maxNewPartitions
 	for i := range req.Topics {
 		rt, wt := &req.Topics[i], &resp.Topics[i]
-		wt.Default()
 		wt.Topic, wt.NumPartitions, wt.ReplicationFactor = rt.Topic, -1, -1
 		var nt metadata.NewTopic
 		var err error
@@ -224,8 +223,7 @@ func (h *topicRequests) described(
 		s := &topicconfig.Table[i]
 		v := h.valuesOf(s, defaults, nt.Configs)[0]
 		value := effective(s, v.value, int(replicas))
-		c := kmsg.NewCreateTopicsResponseTopicConfig()
-		c.Name, c.Value, c.Source = s.Name, &value, int8(v.source)
+		c := kmsg.CreateTopicsResponseTopicConfig{Name: s.Name, Value: &value, Source: int8(v.source)}
 		wt.Configs = append(wt.Configs, c)
 	}
 }

@@ -47,7 +47,6 @@ func deleteTopics(h *topicRequests, ctx context.Context, r *wire.Request, req *k
 	seen := map[metadata.TopicID]bool{}
 	for i := range asked {
 		wt := &resp.Topics[i]
-		wt.Default()
 		wt.Topic, wt.TopicID = asked[i].Topic, asked[i].TopicID
 		t, err := h.toDelete(r, img, &asked[i])
 		if err == nil && seen[t.ID] {

@@ -29,7 +29,6 @@ func deleteRecords(
 	resp.Topics = make([]kmsg.DeleteRecordsResponseTopic, len(req.Topics))
 	for i := range req.Topics {
 		rt, wt := &req.Topics[i], &resp.Topics[i]
-		wt.Default()
 		wt.Topic = rt.Topic
 		wt.Partitions = make([]kmsg.DeleteRecordsResponseTopicPartition, len(rt.Partitions))
 		t, err := h.topic(r, img, rt.Topic, metadata.TopicID{}, false)
@@ -40,7 +39,6 @@ func deleteRecords(
 		}
 		for j := range rt.Partitions {
 			rp, wp := &rt.Partitions[j], &wt.Partitions[j]
-			wp.Default()
 			wp.Partition = rp.Partition
 			if err != nil {
 				wp.ErrorCode, wp.LowWatermark = h.code(r.Key, err), -1

@@ -44,8 +44,7 @@ func offsetForLeaderEpoch(
 	}
 	resp := req.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)
 	for i := range req.Topics {
-		wt := kmsg.NewOffsetForLeaderEpochResponseTopic()
-		wt.Topic = req.Topics[i].Topic
+		wt := kmsg.OffsetForLeaderEpochResponseTopic{Topic: req.Topics[i].Topic}
 		for _, rp := range req.Topics[i].Partitions {
 			wp := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			wp.Partition, wp.LeaderEpoch, wp.EndOffset = rp.Partition, all[0].Epoch, all[0].End

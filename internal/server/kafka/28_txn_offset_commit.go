@@ -51,7 +51,6 @@ func txnOffsetCommit(
 		resp.Topics = make([]kmsg.TxnOffsetCommitResponseTopic, len(req.Topics))
 		for i := range known.Topics {
 			t := &resp.Topics[i]
-			t.Default()
 			t.Topic, t.Partitions = req.Topics[i].Topic, refused[i]
 			for j, p := range known.Topics[i].Partitions {
 				t.Partitions = append(t.Partitions, kmsg.TxnOffsetCommitResponseTopicPartition{

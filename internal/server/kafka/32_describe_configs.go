@@ -28,8 +28,7 @@ func describeConfigs(
 	img := h.cluster.Image()
 	for i := range req.Resources {
 		rr := &req.Resources[i]
-		wr := kmsg.NewDescribeConfigsResponseResource()
-		wr.ResourceType, wr.ResourceName = rr.ResourceType, rr.ResourceName
+		wr := kmsg.DescribeConfigsResponseResource{ResourceType: rr.ResourceType, ResourceName: rr.ResourceName}
 		var all []shownConfig
 		err := h.authorizeConfigs(r, rr.ResourceType, rr.ResourceName)
 		if err == nil {
@@ -50,12 +49,11 @@ func describeConfigs(
 }
 
 func (c *shownConfig) answer(req *kmsg.DescribeConfigsRequest) kmsg.DescribeConfigsResponseResourceConfig {
-	wc := kmsg.NewDescribeConfigsResponseResourceConfig()
-	v := c.values[0]
-	wc.Name, wc.Value, wc.Source = c.name, &c.value, v.source
-	wc.ReadOnly = c.readOnly
-	wc.IsDefault = v.source == kmsg.ConfigSourceDefaultConfig
-	wc.ConfigType = c.typ
+	source := c.values[0].source
+	wc := kmsg.DescribeConfigsResponseResourceConfig{
+		Name: c.name, Value: &c.value, Source: source, ReadOnly: c.readOnly, ConfigType: c.typ,
+		IsDefault: source == kmsg.ConfigSourceDefaultConfig,
+	}
 	if req.IncludeDocumentation && c.doc != "" {
 		wc.Documentation = &c.doc
 	}

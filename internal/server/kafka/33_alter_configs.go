@@ -31,8 +31,7 @@ func alterConfigs(
 	h.alter(ctx, r, all, req.ValidateOnly)
 	resp := req.ResponseKind().(*kmsg.AlterConfigsResponse)
 	for i := range all {
-		wr := kmsg.NewAlterConfigsResponseResource()
-		wr.ResourceType, wr.ResourceName = all[i].typ, all[i].name
+		wr := kmsg.AlterConfigsResponseResource{ResourceType: all[i].typ, ResourceName: all[i].name}
 		wr.ErrorCode, wr.ErrorMessage = h.code(r.Key, all[i].err), message(all[i].err)
 		resp.Resources = append(resp.Resources, wr)
 	}

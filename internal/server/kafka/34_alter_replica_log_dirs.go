@@ -23,15 +23,13 @@ func alterReplicaLogDirs(
 	for i := range req.Dirs {
 		dir := &req.Dirs[i]
 		for j := range dir.Topics {
-			wt := kmsg.NewAlterReplicaLogDirsResponseTopic()
-			wt.Topic = dir.Topics[j].Topic
+			wt := kmsg.AlterReplicaLogDirsResponseTopic{Topic: dir.Topics[j].Topic}
 			for _, n := range dir.Topics[j].Partitions {
-				wp := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
 				err := refused
 				if err == nil {
 					err = h.checkLogDir(img, dir.Dir, wt.Topic, n)
 				}
-				wp.Partition, wp.ErrorCode = n, h.code(r.Key, err)
+				wp := kmsg.AlterReplicaLogDirsResponseTopicPartition{Partition: n, ErrorCode: h.code(r.Key, err)}
 				wt.Partitions = append(wt.Partitions, wp)
 			}
 			resp.Topics = append(resp.Topics, wt)

@@ -25,12 +25,10 @@ func describeLogDirs(
 		return resp
 	}
 	img := h.cluster.Image()
-	dir := kmsg.NewDescribeLogDirsResponseDir()
-	dir.Dir = h.config.DataDir
+	dir := kmsg.DescribeLogDirsResponseDir{Dir: h.config.DataDir}
 	dir.TotalBytes, dir.UsableBytes = h.cluster.DiskBytes()
 	add := func(t *metadata.Topic, wanted []int32) {
-		wt := kmsg.NewDescribeLogDirsResponseDirTopic()
-		wt.Topic = t.Name
+		wt := kmsg.DescribeLogDirsResponseDirTopic{Topic: t.Name}
 		asked := map[int32]bool{}
 		for _, n := range wanted {
 			asked[n] = true
@@ -40,8 +38,7 @@ func describeLogDirs(
 			if p == nil || (wanted != nil && !asked[mp.Partition]) {
 				continue
 			}
-			wp := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
-			wp.Partition, wp.Size = mp.Partition, p.Size()
+			wp := kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: mp.Partition, Size: p.Size()}
 			wt.Partitions = append(wt.Partitions, wp)
 		}
 		if len(wt.Partitions) > 0 {

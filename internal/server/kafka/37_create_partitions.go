@@ -32,7 +32,6 @@ func createPartitions(
 	}
 	for i := range req.Topics {
 		rt, wt := &req.Topics[i], &resp.Topics[i]
-		wt.Default()
 		wt.Topic = rt.Topic
 		more, added, err := h.morePartitions(r, img, rt)
 		if times[rt.Topic] > 1 {

@@ -28,7 +28,6 @@ func deleteGroups(
 	}
 	for i, id := range req.Groups {
 		wg := &resp.Groups[i]
-		wg.Default()
 		wg.Group = id
 		c, err := h.coordinator(r, id)
 		if err != nil {

@@ -92,8 +92,7 @@ func failedElections(asked []kmsg.ElectLeadersRequestTopic, code int16) []kmsg.E
 func allPartitions(img *metadata.Image) []kmsg.ElectLeadersRequestTopic {
 	var all []kmsg.ElectLeadersRequestTopic
 	for t := range img.Topics() {
-		rt := kmsg.NewElectLeadersRequestTopic()
-		rt.Topic = t.Name
+		rt := kmsg.ElectLeadersRequestTopic{Topic: t.Name}
 		for _, mp := range t.Partitions {
 			rt.Partitions = append(rt.Partitions, mp.Partition)
 		}

@@ -36,12 +36,10 @@ func alterPartitionReassignments(
 	resp.Topics = make([]kmsg.AlterPartitionAssignmentsResponseTopic, len(req.Topics))
 	for i := range req.Topics {
 		rt, wt := &req.Topics[i], &resp.Topics[i]
-		wt.Default()
 		wt.Topic = rt.Topic
 		wt.Partitions = make([]kmsg.AlterPartitionAssignmentsResponseTopicPartition, len(rt.Partitions))
 		for j := range rt.Partitions {
 			wp := &wt.Partitions[j]
-			wp.Default()
 			wp.Partition = rt.Partitions[j].Partition
 			mp, err := wantedAssignment(img, rt.Topic, &rt.Partitions[j], req.AllowReplicationFactorChange)
 			if err == nil && named[mp] {

@@ -22,16 +22,13 @@ func listPartitionReassignments(
 	}
 	img := h.newestImage(ctx)
 	add := func(t *metadata.Topic, partitions []*metadata.Partition) {
-		wt := kmsg.NewListPartitionReassignmentsResponseTopic()
-		wt.Topic = t.Name
+		wt := kmsg.ListPartitionReassignmentsResponseTopic{Topic: t.Name}
 		for _, mp := range partitions {
 			if r := reassignmentOf(mp); r != nil {
-				wp := kmsg.NewListPartitionReassignmentsResponseTopicPartition()
-				wp.Partition = mp.Partition
-				wp.Replicas = r.replicas
-				wp.AddingReplicas = r.adding
-				wp.RemovingReplicas = r.removing
-				wt.Partitions = append(wt.Partitions, wp)
+				wt.Partitions = append(wt.Partitions, kmsg.ListPartitionReassignmentsResponseTopicPartition{
+					Partition: mp.Partition, Replicas: r.replicas, AddingReplicas: r.adding,
+					RemovingReplicas: r.removing,
+				})
 			}
 		}
 		if len(wt.Partitions) > 0 {

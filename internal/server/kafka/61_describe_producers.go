@@ -23,8 +23,7 @@ func describeProducers(
 	seen := map[ident.RaftGroupID]bool{}
 	for i := range req.Topics {
 		rt := &req.Topics[i]
-		wt := kmsg.NewDescribeProducersResponseTopic()
-		wt.Topic = rt.Topic
+		wt := kmsg.DescribeProducersResponseTopic{Topic: rt.Topic}
 		wt.Partitions = make([]kmsg.DescribeProducersResponseTopicPartition, 0, len(rt.Partitions))
 		t, err := h.topic(r, img, rt.Topic, metadata.TopicID{}, false)
 		for _, n := range rt.Partitions {
@@ -36,8 +35,7 @@ func describeProducers(
 			if perr == nil && seen[mp.RaftGroup] {
 				continue
 			}
-			wp := kmsg.NewDescribeProducersResponseTopicPartition()
-			wp.Partition = n
+			wp := kmsg.DescribeProducersResponseTopicPartition{Partition: n}
 			if perr != nil {
 				wp.ErrorCode = h.code(r.Key, perr)
 			} else if p := h.cluster.Partition(mp.RaftGroup); p == nil {

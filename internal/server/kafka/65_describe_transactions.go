@@ -26,8 +26,7 @@ func describeTransactions(
 			continue
 		}
 		seen[id] = true
-		t := kmsg.NewDescribeTransactionsResponseTransactionState()
-		t.TransactionalID = id
+		t := kmsg.DescribeTransactionsResponseTransactionState{TransactionalID: id}
 		if s, err := h.transaction(r, id); err != nil {
 			t.ErrorCode = h.code(r.Key, err)
 		} else {

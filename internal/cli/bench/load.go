@@ -130,9 +130,7 @@ func (l *load) paced(ctx context.Context, perSecond int, value func(int) []byte)
 	every := time.Second / time.Duration(perSecond)
 	for n := 0; ctx.Err() == nil && l.failed.Load() == nil; n++ {
 		due := l.began.Add(time.Duration(n) * every)
-		if d := time.Until(due); d > 0 {
-			time.Sleep(d)
-		}
+		time.Sleep(time.Until(due))
 		l.produce(l.cls[n%len(l.cls)], value(n), due, nil)
 	}
 }

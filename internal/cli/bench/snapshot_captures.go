@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -14,28 +15,28 @@ import (
 
 // captureRun measures how long taking a capture of a state machine delays the goroutine that applies entries to it.
 type captureRun struct {
-	// SM holds the state. Next returns the data of the n-th entry applied to it.
-	SM   raftgroup.StateMachine
-	Next func(n int) []byte
-	// Captures is how many captures are taken. After each, Applies entries are applied one
-	// at a time, Pause apart, because a node's clients pause between requests too.
-	Captures, Applies int
-	Pause             time.Duration
-	// First is the index of the first entry.
-	First ident.Index
-	// Checkpoints are written to Dir on FS continuously, one after the other.
-	FS          vfs.FS
-	Dir         string
-	Compression checkpoint.Compression
+	// sm holds the state. next returns the data of the n-th entry applied to it.
+	sm   raftgroup.StateMachine
+	next func(n int) []byte
+	// Checkpoints are written to dir continuously, one after the other.
+	dir string
 }
+
+const (
+	// After each capture, stallApplies entries are applied one at a time, stallPause apart, because a node's clients
+	// pause between requests too.
+	stallApplies             = 4
+	stallPause               = 200 * time.Microsecond
+	stallFirst   ident.Index = 1 << 32 // the index of the first entry
+)
 
 // captureTimes is the result of a captureRun. All durations are sorted.
 type captureTimes struct {
 	// Stalls has one value per capture: the time of the capture plus the longest of the
-	// Applies after it, while the checkpoint writer runs.
+	// applies after it, while the checkpoint writer runs.
 	Stalls []time.Duration
 	// Captured has the times of the captures alone. Quiet has the longest of as many
-	// Applies without any capture or writer.
+	// applies without any capture or writer.
 	Captured, Quiet []time.Duration
 	// Written is how many checkpoints were completed meanwhile, FileBytes the size of the last one.
 	Written   int
@@ -48,20 +49,20 @@ func (o *captureRun) measure(ctx context.Context) (captureTimes, error) {
 	n := 0
 	longest := func() (time.Duration, error) {
 		var most time.Duration
-		for range o.Applies {
-			es := []raftgroup.Entry{{Index: o.First + ident.Index(n), Term: 1, Data: o.Next(n)}}
+		for range stallApplies {
+			es := []raftgroup.Entry{{Index: stallFirst + ident.Index(n), Term: 1, Data: o.next(n)}}
 			n++
 			start := time.Now()
-			_, err := o.SM.Apply(es)
+			_, err := o.sm.Apply(es)
 			most = max(most, time.Since(start))
 			if err != nil {
 				return 0, fmt.Errorf("apply entry %d: %w", n, err)
 			}
-			time.Sleep(o.Pause)
+			time.Sleep(stallPause)
 		}
 		return most, ctx.Err()
 	}
-	for range o.Captures {
+	for range stallCaptures {
 		d, err := longest()
 		if err != nil {
 			return res, err
@@ -69,30 +70,21 @@ func (o *captureRun) measure(ctx context.Context) (captureTimes, error) {
 		res.Quiet = append(res.Quiet, d)
 	}
 
-	type written struct {
-		n     int
-		bytes int64
-		err   error
-	}
-	captures, done := make(chan raftgroup.Capture), make(chan written, 1)
+	captures, done := make(chan raftgroup.Capture), make(chan error, 1)
 	go func() {
-		var w written
+		var err error
 		for c := range captures {
-			if w.err == nil {
-				w.bytes, w.err = o.write(c)
-				w.n++
+			if err == nil {
+				res.FileBytes, err = o.write(c)
+				res.Written++
 			}
 			c.Release()
 		}
-		done <- w
+		done <- err
 	}()
 	err := o.captures(&res, longest, captures)
 	close(captures)
-	w := <-done
-	if err == nil {
-		err = w.err
-	}
-	res.Written, res.FileBytes = w.n, w.bytes
+	err = cmp.Or(err, <-done)
 	for _, ds := range [][]time.Duration{res.Stalls, res.Captured, res.Quiet} {
 		slices.Sort(ds)
 	}
@@ -102,9 +94,9 @@ func (o *captureRun) measure(ctx context.Context) (captureTimes, error) {
 func (o *captureRun) captures(
 	res *captureTimes, longest func() (time.Duration, error), to chan<- raftgroup.Capture,
 ) error {
-	for range o.Captures {
+	for range stallCaptures {
 		start := time.Now()
-		c, err := o.SM.Capture()
+		c, err := o.sm.Capture()
 		took := time.Since(start)
 		if err != nil {
 			return fmt.Errorf("capture: %w", err)
@@ -128,11 +120,11 @@ func (o *captureRun) write(c raftgroup.Capture) (int64, error) {
 	if err := c.Sync(); err != nil {
 		return 0, err
 	}
-	ck := checkpoint.Checkpoint{Group: 1, Point: checkpoint.Point{Index: o.First, Term: 1}, CreatedAt: time.Now()}
+	ck := checkpoint.Checkpoint{Group: 1, Point: checkpoint.Point{Index: stallFirst, Term: 1}, CreatedAt: time.Now()}
 	for _, f := range c.Files() {
 		ck.Files = append(ck.Files, checkpoint.DataFile{Name: f.Name, Size: f.Size})
 	}
-	info, err := checkpoint.Write(o.FS, o.Dir, ck, o.Compression, c.WriteTo)
+	info, err := checkpoint.Write(vfs.Default, o.dir, ck, checkpoint.Zstd, c.WriteTo)
 	if err == nil {
 		c.Published()
 	}

@@ -2,7 +2,6 @@ package bench
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"os"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"chronik/internal/cli/ui"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
-	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup"
 )
 
@@ -67,10 +65,7 @@ func (f *snapshotFlags) stall(ctx context.Context) ([]stallRow, error) {
 		if err != nil {
 			return nil, err
 		}
-		captures := captureRun{
-			SM: sm, Next: next, Captures: stallCaptures, Applies: 4, Pause: 200 * time.Microsecond, First: 1 << 32,
-			FS: vfs.Default, Dir: dir, Compression: checkpoint.Zstd,
-		}
+		captures := captureRun{sm: sm, next: next, dir: dir}
 		r, err := captures.measure(ctx)
 		if err != nil {
 			return nil, err
@@ -118,14 +113,14 @@ func partitionsMachine() (raftgroup.StateMachine, func(int) []byte, error) {
 	genesis := &metadata.Genesis{ClusterID: "bench", Coordinators: 1, Level: 1}
 	cmds := []metadata.Command{genesis}
 	for n := ident.NodeID(1); n <= 3; n++ {
-		s := random[ident.DirectoryID]()
+		s := ident.NewDirectoryID()
 		member := metadata.GenesisMember{Node: n, DirectoryID: s, Replica: ident.ReplicaID(n)}
 		genesis.Members = append(genesis.Members, member)
 		cmds = append(cmds,
 			&metadata.RegisterBroker{Node: n, DirectoryID: s, KafkaHost: "h", KafkaPort: 1, RaftAddr: "h:1"})
 	}
 	for n := range stallTopic / each {
-		t := metadata.NewTopic{Name: name(n), ID: random[metadata.TopicID](), Partitions: each, ReplicationFactor: 3}
+		t := metadata.NewTopic{Name: name(n), ID: metadata.NewTopicID(), Partitions: each, ReplicationFactor: 3}
 		cmds = append(cmds, &metadata.CreateTopics{Topics: []metadata.NewTopic{t}})
 	}
 	for i, cmd := range cmds {
@@ -150,13 +145,6 @@ func partitionsMachine() (raftgroup.StateMachine, func(int) []byte, error) {
 			}},
 		}}})
 	}, nil
-}
-
-// random returns a random id.
-func random[T ~[16]byte]() T {
-	var id T
-	_, _ = rand.Read(id[:])
-	return id
 }
 
 // encoded encodes a command. An error would be a bug in this file.

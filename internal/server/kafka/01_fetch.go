@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/bytepool"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/quota"
@@ -515,12 +516,7 @@ func (f *fetch) enough() bool { return f.settled || f.total >= f.minBytes || len
 // ends when there is enough, after the client's time limit, or with the connection.
 func (f *fetch) wait(ctx context.Context) {
 	moved := make(chan struct{}, 1)
-	w := partition.NewWatcher(func() {
-		select {
-		case moved <- struct{}{}:
-		default:
-		}
-	})
+	w := partition.NewWatcher(func() { task.Nudge(moved) })
 	for i := range f.parts {
 		if fp := &f.parts[i]; fp.p != nil {
 			fp.watched = fp.p

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/wire"
@@ -105,11 +106,8 @@ func (h *txnRequests) markedPartitions(req *kmsg.WriteTxnMarkersRequest) map[ide
 					continue
 				}
 				if led[mp.RaftGroup] == nil {
-					p := h.cluster.Partition(mp.RaftGroup)
-					if p == nil {
-						continue
-					}
-					if leads, _ := p.Leader(); !leads {
+					_, p, err := h.leader(img.Topic(topic.Topic), n)
+					if err != nil {
 						continue
 					}
 					led[mp.RaftGroup] = &markedPartition{p, map[int64]bool{}}
@@ -136,10 +134,8 @@ func (h *txnRequests) awaitMarkers(ctx context.Context, led map[ident.RaftGroupI
 		if !asked {
 			h.cluster.AskCoordinators(ctx)
 		}
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, 20*time.Millisecond) {
 			return
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -33,9 +34,7 @@ func deleteACLs(h *securityRequests, ctx context.Context, r *wire.Request, req *
 	next := 0 // position in done.Deleted
 	for i := range resp.Results {
 		res := &resp.Results[i]
-		if err != nil {
-			errs[i] = err
-		}
+		errs[i] = cmp.Or(err, errs[i])
 		res.ErrorCode, res.ErrorMessage = h.code(r.Key, errs[i]), message(errs[i])
 		if errs[i] != nil {
 			continue

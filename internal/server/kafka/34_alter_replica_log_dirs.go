@@ -40,14 +40,9 @@ func alterReplicaLogDirs(
 
 // checkLogDir returns nil if this node has a replica of the partition in dir, or gets one there.
 func (h *clusterRequests) checkLogDir(img *metadata.Image, dir, topic string, partition int32) error {
-	t, err := findTopic(img, topic, metadata.TopicID{}, false)
-	if err != nil {
-		return err
-	}
-	mp, err := findPartition(t, partition)
-	switch {
-	case err != nil:
-		return err
+	switch mp := img.TopicPartition(topic, partition); {
+	case mp == nil:
+		return kerr.UnknownTopicOrPartition
 	case dir != h.config.DataDir:
 		return kerr.LogDirNotFound
 	case mp.OnNode(h.cluster.Self()) == nil:

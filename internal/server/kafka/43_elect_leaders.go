@@ -110,15 +110,13 @@ func (h *clusterRequests) electionsOf(
 	for i := range asked {
 		rt, wt := &asked[i], &resp.Topics[i]
 		wt.Topic, wt.Partitions = rt.Topic, make([]kmsg.ElectLeadersResponseTopicPartition, len(rt.Partitions))
-		t, err := findTopic(img, rt.Topic, metadata.TopicID{}, false)
 		for j, n := range rt.Partitions {
-			wp, mp, perr := &wt.Partitions[j], (*metadata.Partition)(nil), err
-			if err == nil {
-				mp, perr = findPartition(t, n)
-			}
-			wp.Partition, wp.ErrorCode = n, h.code(resp.Key(), perr)
-			if perr == nil {
+			wp := &wt.Partitions[j]
+			wp.Partition = n
+			if mp := img.TopicPartition(rt.Topic, n); mp != nil {
 				all = append(all, election{mp, wp})
+			} else {
+				wp.ErrorCode = h.code(resp.Key(), kerr.UnknownTopicOrPartition)
 			}
 		}
 	}

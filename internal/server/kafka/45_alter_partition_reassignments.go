@@ -70,15 +70,10 @@ const assignAtOnce = 1000
 func wantedAssignment(
 	img *metadata.Image, topic string, rp *kmsg.AlterPartitionAssignmentsRequestTopicPartition, anyFactor bool,
 ) (*metadata.Partition, error) {
-	t, err := findTopic(img, topic, metadata.TopicID{}, false)
-	if err != nil {
-		return nil, err
-	}
-	mp, err := findPartition(t, rp.Partition)
-	if err != nil {
-		return nil, err
-	}
+	mp := img.TopicPartition(topic, rp.Partition)
 	switch {
+	case mp == nil:
+		return nil, kerr.UnknownTopicOrPartition
 	case rp.Replicas == nil && reassignmentOf(mp) == nil:
 		return nil, kerr.NoReassignmentInProgress
 	case rp.Replicas == nil:

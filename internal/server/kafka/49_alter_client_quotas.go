@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -25,11 +26,8 @@ func alterClientQuotas(
 	denied := h.authorizeCluster(r)
 	for i := range req.Entries {
 		change, err := quotaChangeOf(&req.Entries[i])
-		if denied != nil {
-			err = denied
-		}
-		errs[i] = err
-		if err == nil {
+		errs[i] = cmp.Or(denied, err)
+		if errs[i] == nil {
 			at[i] = len(cmd.Quotas)
 			cmd.Quotas = append(cmd.Quotas, change)
 		}
@@ -69,10 +67,7 @@ func quotaChangeOf(e *kmsg.AlterClientQuotasRequestEntry) (metadata.QuotaChange,
 		if part.Name != nil && *part.Name == "" {
 			return c, failf(kerr.InvalidRequest, "the name of the %s is empty", part.Type)
 		}
-		c.Entity[part.Type] = ""
-		if part.Name != nil {
-			c.Entity[part.Type] = *part.Name
-		}
+		c.Entity[part.Type] = orEmpty(part.Name)
 	}
 	for i := range e.Ops {
 		op := &e.Ops[i]

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/cluster/metadata"
@@ -28,7 +29,7 @@ func pageText(resp *kmsg.DescribeTopicPartitionsResponse) string {
 	for _, t := range resp.Topics {
 		word := *t.Topic + ":"
 		if t.ErrorCode != 0 {
-			word += kerrOf(t.ErrorCode).Message
+			word += kerr.TypedErrorForCode(t.ErrorCode).Message
 		}
 		for _, p := range t.Partitions {
 			word += fmt.Sprint(p.Partition)

@@ -35,6 +35,12 @@ type namedValue struct {
 	configValue
 }
 
+// with returns the setting with v as its only value.
+func (c shownConfig) with(v configValue) shownConfig {
+	c.value, c.values = v.value, []namedValue{{c.name, v}}
+	return c
+}
+
 // shownConfigs returns the settings of a resource that the client may see.
 func (h *configRequests) shownConfigs(
 	c *acl.Client, img *metadata.Image, typ kmsg.ConfigResourceType, name string,
@@ -100,10 +106,9 @@ func (h *configRequests) shownTopic(img *metadata.Image, t *metadata.Topic) []sh
 	if t.Mirroring.Live() {
 		via := configValue{strings.Join(t.Mirroring.Via, ","), kmsg.ConfigSourceDefaultConfig} // so no tool copies it
 		all = append(all, shownConfig{
-			name: metadata.SourceSetting, typ: kmsg.ConfigTypeList, readOnly: true, value: via.value,
-			doc:    "The topic is a mirror. These are the ids of the clusters through which its records come.",
-			values: []namedValue{{metadata.SourceSetting, via}},
-		})
+			name: metadata.SourceSetting, typ: kmsg.ConfigTypeList, readOnly: true,
+			doc: "The topic is a mirror. These are the ids of the clusters through which its records come.",
+		}.with(via))
 	}
 	return all
 }
@@ -114,15 +119,9 @@ func shownDynamic(
 ) []shownConfig {
 	shown := make([]shownConfig, 0, len(set))
 	for _, name := range slices.Sorted(maps.Keys(set)) {
-		s := find(name)
-		if s == nil {
-			continue
+		if s := find(name); s != nil {
+			shown = append(shown, shownConfig{name: name, typ: s.Type, doc: s.Doc}.with(configValue{set[name], source}))
 		}
-		v := configValue{set[name], source}
-		shown = append(shown, shownConfig{
-			name: name, typ: s.Type, doc: s.Doc, value: v.value,
-			values: []namedValue{{name, v}},
-		})
 	}
 	return shown
 }
@@ -147,10 +146,7 @@ func (h *configRequests) shownNode(img *metadata.Image, node ident.NodeID) []sho
 	shown := make([]shownConfig, 0, len(static)+len(topicconfig.Table))
 	for name, value := range static {
 		v := configValue{value, kmsg.ConfigSourceStaticBrokerConfig}
-		shown = append(shown, shownConfig{
-			name: name, typ: typeOf(value), readOnly: true, value: value,
-			values: []namedValue{{name, v}},
-		})
+		shown = append(shown, shownConfig{name: name, typ: typeOf(value), readOnly: true}.with(v))
 	}
 	defaults := img.TopicDefaults()
 	for i := range topicconfig.Table {
@@ -177,10 +173,8 @@ func (h *configRequests) shownNode(img *metadata.Image, node ident.NodeID) []sho
 func shownGroupDefaults() (shown []shownConfig) {
 	for i := range groupconfig.Table {
 		if s := &groupconfig.Table[i]; s.Broker != "" {
-			shown = append(shown, shownConfig{
-				name: s.Broker, typ: s.Type, doc: s.Doc, readOnly: true, value: s.Default,
-				values: []namedValue{{s.Broker, configValue{s.Default, kmsg.ConfigSourceDefaultConfig}}},
-			})
+			v := configValue{s.Default, kmsg.ConfigSourceDefaultConfig}
+			shown = append(shown, shownConfig{name: s.Broker, typ: s.Type, doc: s.Doc, readOnly: true}.with(v))
 		}
 	}
 	return shown
@@ -190,9 +184,7 @@ func shownGroupDefaults() (shown []shownConfig) {
 func (h *configRequests) shownLogger() shownConfig {
 	level := strings.ToUpper(h.config.LogLevel)
 	v := configValue{level, kmsg.ConfigSourceDynamicBrokerLoggerConfig}
-	return shownConfig{
-		name: "root", typ: kmsg.ConfigTypeString, readOnly: true, value: level, values: []namedValue{{"root", v}},
-	}
+	return shownConfig{name: "root", typ: kmsg.ConfigTypeString, readOnly: true}.with(v)
 }
 
 // typeOf guesses the type of a node's setting from its value.

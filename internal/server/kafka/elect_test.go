@@ -18,7 +18,7 @@ func outcomesOf(resp *kmsg.ElectLeadersResponse) []string {
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			code, text := "ok", ""
-			if k := kerrOf(p.ErrorCode); k != nil {
+			if k := kerr.TypedErrorForCode(p.ErrorCode); k != nil {
 				code = k.Message
 			}
 			if p.ErrorMessage != nil {

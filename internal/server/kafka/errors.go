@@ -55,7 +55,7 @@ func lookupError(err error) *kerr.Error {
 		return k
 	}
 	if m, ok := errors.AsType[*metadata.Error](err); ok {
-		if known := kerrOf(m.Code); known != nil {
+		if known := kerr.TypedErrorForCode(m.Code); known != nil {
 			return known
 		}
 	}
@@ -63,15 +63,6 @@ func lookupError(err error) *kerr.Error {
 		if errors.Is(err, errorTable[i].is) {
 			return errorTable[i].code
 		}
-	}
-	return nil
-}
-
-// kerrOf returns Kafka's error for a code; nil for 0.
-func kerrOf(code int16) *kerr.Error {
-	var k *kerr.Error
-	if errors.As(kerr.ErrorForCode(code), &k) {
-		return k
 	}
 	return nil
 }
@@ -99,7 +90,7 @@ func (e *errorCodes) code(key int16, err error) int16 {
 
 // counted counts an error code that does not come from code, and returns it.
 func (e *errorCodes) counted(key, code int16) int16 {
-	if k := kerrOf(code); k != nil {
+	if k := kerr.TypedErrorForCode(code); k != nil {
 		e.metrics.failed(key, k)
 	}
 	return code

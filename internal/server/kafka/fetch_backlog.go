@@ -49,6 +49,6 @@ func (f *fetch) giveWay(ctx context.Context) {
 	defer waits(ctx)()
 	began := time.Now()
 	_ = f.h.yield(ctx, backlog) // an error only ends the delay
-	f.h.metrics.gaveWay(time.Since(began))
+	f.h.metrics.backlogDelay.Add(time.Since(began).Seconds())
 	f.room.Waited += time.Since(began)
 }

@@ -119,7 +119,7 @@ func (f *fetch) referToFollower(fp *fetchPart) bool {
 	}
 	fp.p.SentReaders(node) // rule R8
 	fp.p, fp.nearest, f.settled = nil, node, true
-	f.h.metrics.referred("follower")
+	f.h.metrics.referrals.WithLabelValues("follower").Inc()
 	return true
 }
 
@@ -169,7 +169,7 @@ func (f *fetch) referToLeaders() {
 		}
 		fp.code, fp.nearest = 0, node
 		fp.leaderNode, fp.leaderEpoch = -1, -1
-		f.h.metrics.referred("leader")
+		f.h.metrics.referrals.WithLabelValues("leader").Inc()
 	}
 }
 

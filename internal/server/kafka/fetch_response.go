@@ -16,7 +16,7 @@ func (f *fetch) finish(ctx context.Context) {
 			last = i
 			f.room.Hold(fp.batches.Buffer)
 			if fp.follows {
-				f.h.metrics.servedByFollower(n)
+				f.h.metrics.followerBytes.Add(float64(n))
 			}
 		}
 		if !f.session.changed(i, fp) {
@@ -85,7 +85,6 @@ func (fp *fetchPart) answer(rp *kmsg.FetchResponseTopicPartition) {
 	if fp.diverged {
 		rp.DivergingEpoch.Epoch, rp.DivergingEpoch.EndOffset = fp.divergeEpoch, fp.divergeEnd
 	}
-	rp.PreferredReadReplica = -1
 	if fp.nearest != 0 {
 		rp.PreferredReadReplica = int32(fp.nearest)
 	}

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"container/list"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -43,9 +44,9 @@ type fetchSessions struct {
 	mu     sync.Mutex // protects the fields below and the first group of fields of each session
 	byID   map[int32]*fetchSession
 	byConn map[*wire.Conn]*fetchSession
-	// oldest and newest are the ends of a list that is ordered by last use.
-	oldest, newest *fetchSession
-	bytes          int64
+	// byUse has the sessions in the order of their last use, the oldest first.
+	byUse list.List
+	bytes int64
 }
 
 // fetchSession is one session.
@@ -53,15 +54,15 @@ type fetchSession struct {
 	id int32
 
 	// Under the lock of fetchSessions.
-	epoch        int32 // of the next request
-	busy         bool  // a request uses it
-	gone         bool  // removed from fetchSessions
-	used         time.Time
-	bytes        int64
-	conn         *wire.Conn
-	user         string      // of the client that began it
-	unlink       func() bool // stops the callback at the connection's end
-	older, newer *fetchSession
+	epoch  int32 // of the next request
+	busy   bool  // a request uses it
+	gone   bool  // removed from fetchSessions
+	used   time.Time
+	bytes  int64
+	conn   *wire.Conn
+	user   string        // of the client that began it
+	unlink func() bool   // stops the callback at the connection's end
+	place  *list.Element // in byUse
 
 	// Used only by the request that holds the session.
 	named  bool // topics are identified by name, not by id
@@ -118,10 +119,10 @@ func (t *fetchSessions) begin(ctx context.Context, f *fetch) int32 {
 	if s.conn != nil {
 		t.byConn[s.conn] = s
 	}
-	t.push(s)
+	s.place = t.byUse.PushBack(s)
 	t.bytes += s.bytes
 	s.unlink = context.AfterFunc(ctx, func() { t.leave(s) })
-	t.metrics.sessionsAre(len(t.byID))
+	t.metrics.sessions.Set(float64(len(t.byID)))
 	return s.id
 }
 
@@ -177,8 +178,7 @@ func (t *fetchSessions) hold(r *wire.Request, req *kmsg.FetchRequest) (*fetchSes
 	}
 	s.busy = true // makeRoom does not remove it
 	s.used = time.Now()
-	t.unlist(s)
-	t.push(s)
+	t.byUse.MoveToBack(s.place)
 	if s.bytes+more > maxSessionBytes || !t.makeRoom(s.used, 0, more) {
 		t.remove(s)
 		return nil, kerr.FetchSessionIDNotFound
@@ -227,12 +227,15 @@ func (t *fetchSessions) leave(s *fetchSession) {
 // false if there is not enough room. t.mu is held.
 func (t *fetchSessions) makeRoom(now time.Time, sessions int, bytes int64) bool {
 	for len(t.byID)+sessions > t.limit || t.bytes+bytes > maxSessionsBytes {
-		s := t.oldest
-		if s == nil || s.busy || now.Sub(s.used) < sessionIdle {
+		if t.byUse.Len() == 0 {
+			return false
+		}
+		s := t.byUse.Front().Value.(*fetchSession)
+		if s.busy || now.Sub(s.used) < sessionIdle {
 			return false
 		}
 		t.remove(s)
-		t.metrics.sessionEvicted()
+		t.metrics.evicted.Inc()
 	}
 	return true
 }
@@ -243,36 +246,11 @@ func (t *fetchSessions) remove(s *fetchSession) {
 	if s.conn != nil {
 		delete(t.byConn, s.conn)
 	}
-	t.unlist(s)
+	t.byUse.Remove(s.place)
 	t.bytes -= s.bytes
 	s.gone = true
 	s.unlink()
-	t.metrics.sessionsAre(len(t.byID))
-}
-
-// push makes s the newest. t.mu is held.
-func (t *fetchSessions) push(s *fetchSession) {
-	s.older, s.newer = t.newest, nil
-	if t.newest != nil {
-		t.newest.newer = s
-	} else {
-		t.oldest = s
-	}
-	t.newest = s
-}
-
-func (t *fetchSessions) unlist(s *fetchSession) {
-	if s.older != nil {
-		s.older.newer = s.newer
-	} else {
-		t.oldest = s.newer
-	}
-	if s.newer != nil {
-		s.newer.older = s.older
-	} else {
-		t.newest = s.older
-	}
-	s.older, s.newer = nil, nil
+	t.metrics.sessions.Set(float64(len(t.byID)))
 }
 
 // costOf returns the most memory that a request can add to its session.

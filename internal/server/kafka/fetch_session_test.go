@@ -329,7 +329,7 @@ func TestFetchSessionsAreBounded(t *testing.T) {
 		cancel()
 		synctest.Wait()
 		if n := len(h.fetch.sessions.byID) + len(h.fetch.sessions.byConn); n != 0 || h.fetch.sessions.bytes != 0 ||
-			h.fetch.sessions.oldest != nil || h.fetch.sessions.newest != nil {
+			h.fetch.sessions.byUse.Len() != 0 {
 			t.Errorf("%d sessions, %d bytes after their connections", n, h.fetch.sessions.bytes)
 		}
 	})

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/security/acl"
@@ -19,7 +20,7 @@ import (
 type Options struct {
 	// Cluster is the node and, through it, the cluster. Required.
 	Cluster Cluster
-	// Metrics counts requests and errors; nil counts nothing.
+	// Metrics counts requests and errors; nil: in a registry that nobody reads.
 	Metrics *Metrics
 	// Wall returns the date, for timestamps of records and their limits; nil: time.Now.
 	Wall func() time.Time
@@ -61,6 +62,9 @@ func NewHandler(opt Options) *Handler {
 		wall = time.Now
 	}
 	log = cmp.Or(log, slog.New(slog.DiscardHandler))
+	if opt.Metrics == nil {
+		opt.Metrics, _ = NewMetrics(prometheus.NewRegistry()) // no name is taken in a new registry
+	}
 	cluster, config := waitingCluster{opt.Cluster}, opt.Cluster.Config()
 
 	rights := &access{cluster, opt.Audit}
@@ -138,16 +142,12 @@ func (h *Handler) Serve(ctx context.Context, req *wire.Request, reply func(kmsg.
 		defer m.served()
 		ctx, reply = context.WithValue(ctx, workingKey{}, &m.work), m.limited(reply)
 	}
-	if h.metrics == nil {
-		a.serve(h, ctx, req, reply)
-		return
-	}
 	received := req.Received
 	if received.IsZero() {
 		received = time.Now()
 	}
 	a.serve(h, ctx, req, func(resp kmsg.Response) {
-		h.metrics.observe(a.slot, time.Since(received))
+		h.metrics.bySlot[a.slot].Observe(time.Since(received).Seconds())
 		reply(resp)
 	})
 }

@@ -1,8 +1,6 @@
 package kafka
 
 import (
-	"time"
-
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -71,42 +69,6 @@ func NewMetrics(reg prometheus.Registerer) (*Metrics, error) {
 	return m, nil
 }
 
-func (m *Metrics) observe(slot int, took time.Duration) {
-	m.bySlot[slot].Observe(took.Seconds())
-}
-
 func (m *Metrics) failed(key int16, k *kerr.Error) {
-	if m != nil {
-		m.errors.WithLabelValues(apiName(key), k.Message).Inc()
-	}
-}
-
-func (m *Metrics) sessionsAre(n int) {
-	if m != nil {
-		m.sessions.Set(float64(n))
-	}
-}
-
-func (m *Metrics) servedByFollower(bytes int) {
-	if m != nil {
-		m.followerBytes.Add(float64(bytes))
-	}
-}
-
-func (m *Metrics) gaveWay(d time.Duration) {
-	if m != nil {
-		m.backlogDelay.Add(d.Seconds())
-	}
-}
-
-func (m *Metrics) referred(to string) {
-	if m != nil {
-		m.referrals.WithLabelValues(to).Inc()
-	}
-}
-
-func (m *Metrics) sessionEvicted() {
-	if m != nil {
-		m.evicted.Inc()
-	}
+	m.errors.WithLabelValues(apiName(key), k.Message).Inc()
 }

@@ -100,10 +100,7 @@ func endpointOf(c *acl.Client, b *metadata.Broker) (e endpoint, ok bool) {
 	if b == nil {
 		return e, false
 	}
-	e.node = int32(b.Node)
-	if b.Rack != "" {
-		e.rack = &b.Rack
-	}
+	e.node, e.rack = int32(b.Node), orNil(b.Rack)
 	if c.Listener == acl.MainListener || c.Local {
 		e.host, e.port = b.KafkaHost, b.KafkaPort
 		return e, true

@@ -262,7 +262,7 @@ func refusalsOf(resp kmsg.Response) []*kerr.Error {
 			for i := range v.NumField() {
 				if name := v.Type().Field(i).Name; name != "ErrorCode" && name != "ConfigErrorCode" {
 					walk(v.Field(i))
-				} else if k := kerrOf(int16(v.Field(i).Int())); slices.Contains([]*kerr.Error{
+				} else if k := kerr.TypedErrorForCode(int16(v.Field(i).Int())); slices.Contains([]*kerr.Error{
 					noTopic, noGroup,
 					noCluster, noTxn,
 				}, k) {

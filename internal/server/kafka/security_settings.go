@@ -62,10 +62,7 @@ func (h *configRequests) alterSecuritySetting(
 	if op.Name == settingSuperusers && !isSuperuser(h.cluster.Image().Security(), c) {
 		return failf(kerr.ClusterAuthorizationFailed, "only superusers can change superusers")
 	}
-	value := ""
-	if op.Value != nil {
-		value = strings.TrimSpace(*op.Value)
-	}
+	value := strings.TrimSpace(orEmpty(op.Value))
 	switch op.Name {
 	case settingSuperusers:
 		return h.alterSuperusers(ctx, c, op.Op, value, validateOnly)
@@ -174,13 +171,7 @@ func (h *configRequests) shownSecurity(c *acl.Client) []shownConfig {
 	var shown []shownConfig
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		v := configValue{values[name], kmsg.ConfigSourceDynamicDefaultBrokerConfig}
-		shown = append(shown, shownConfig{
-			name:   name,
-			typ:    kmsg.ConfigTypeString,
-			doc:    securityDocs[name],
-			value:  v.value,
-			values: []namedValue{{name, v}},
-		})
+		shown = append(shown, shownConfig{name: name, typ: kmsg.ConfigTypeString, doc: securityDocs[name]}.with(v))
 	}
 	return shown
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/share"
 )
@@ -194,12 +195,7 @@ func (ss *shareSessions) prune(s *shareSession) {
 	}
 }
 
-func (s *shareSession) wake() {
-	select {
-	case s.woken <- struct{}{}:
-	default:
-	}
-}
+func (s *shareSession) wake() { task.Nudge(s.woken) }
 
 func (p *sharePart) closeReader() {
 	if p.reader != nil {

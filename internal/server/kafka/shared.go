@@ -3,9 +3,9 @@ package kafka
 import (
 	"context"
 	"net"
-	"sync"
 	"time"
 
+	"chronik/internal/base/task"
 	"chronik/internal/server/wire"
 )
 
@@ -29,20 +29,10 @@ func parallel(work []func(), n int) {
 		work[0]()
 		return
 	}
-	next := make(chan func())
-	var wg sync.WaitGroup
-	for range min(n, len(work)) {
-		wg.Go(func() {
-			for f := range next {
-				f()
-			}
-		})
-	}
-	for _, f := range work {
-		next <- f
-	}
-	close(next)
-	wg.Wait()
+	_ = task.Each(len(work), n, func(i int) error { // no function fails
+		work[i]()
+		return nil
+	})
 }
 
 // clientHost returns a member's address in the format of Kafka's tools.

@@ -29,8 +29,7 @@ func (c *adminRequests) list(states, types []string) ([]kmsg.ListGroupsResponseG
 	}
 	out := []kmsg.ListGroupsResponseGroup{}
 	put := func(id string, stored *groupState) {
-		g := kmsg.NewListGroupsResponseGroup()
-		g.Group, g.GroupType = id, "classic"
+		g := kmsg.ListGroupsResponseGroup{Group: id, GroupType: "classic"}
 		switch nextGen, live := c.live.nextGenOf(id, stored), c.live.groups[id]; {
 		case nextGen != nil:
 			g.GroupType, g.ProtocolType, g.GroupState = nextGen.Kind.String(), nextGen.Kind.String(), nextGen.State()
@@ -92,12 +91,10 @@ func (g *liveGroup) describe(d *kmsg.DescribeGroupsResponseGroup) {
 		d.Protocol = g.protocol
 	}
 	for _, m := range g.inOrder() {
-		r := kmsg.NewDescribeGroupsResponseGroupMember()
-		r.MemberID = m.id
-		r.InstanceID = m.instance
-		r.ClientID = m.clientID
-		r.ClientHost = m.clientHost
-		r.ProtocolMetadata, r.MemberAssignment = []byte{}, []byte{}
+		r := kmsg.DescribeGroupsResponseGroupMember{
+			MemberID: m.id, InstanceID: m.instance, ClientID: m.clientID, ClientHost: m.clientHost,
+			ProtocolMetadata: []byte{}, MemberAssignment: []byte{},
+		}
 		if g.state == Stable {
 			r.ProtocolMetadata, r.MemberAssignment = m.metadata(g.protocol), m.assignment
 		}

@@ -20,14 +20,10 @@ type Options struct {
 	InitialDelay time.Duration
 	// MaxMetadata bounds the metadata of a committed offset, in characters [4096].
 	MaxMetadata int
-	// MaxMembers bounds the members of a consumer group; 0: no bound.
-	MaxMembers int
 	// OffsetsRetention is how long the offsets are kept that no member uses [7 days].
 	OffsetsRetention time.Duration
 	// RetentionInterval is the time between two scans for expired offsets [10 min].
 	RetentionInterval time.Duration
-	// ProposeTimeout bounds how long a client waits for a commit [5 s].
-	ProposeTimeout time.Duration
 	// Wall returns the date for commits and their expiry; nil: time.Now. Sessions do not use it.
 	Wall   func() time.Time
 	Logger *slog.Logger
@@ -41,17 +37,10 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	def := func(d *time.Duration, v time.Duration) {
-		if *d == 0 {
-			*d = v
-		}
-	}
-	def(&o.InitialDelay, 500*time.Millisecond)
-	def(&o.OffsetsRetention, 7*24*time.Hour)
-	def(&o.RetentionInterval, 10*time.Minute)
-	def(&o.ProposeTimeout, 5*time.Second)
-	o.MaxMetadata = cmp.Or(o.MaxMetadata, 4096)
-	o.MaxMetadata = min(o.MaxMetadata, maxString/utf8.UTFMax)
+	o.InitialDelay = cmp.Or(o.InitialDelay, 500*time.Millisecond)
+	o.OffsetsRetention = cmp.Or(o.OffsetsRetention, 7*24*time.Hour)
+	o.RetentionInterval = cmp.Or(o.RetentionInterval, 10*time.Minute)
+	o.MaxMetadata = min(cmp.Or(o.MaxMetadata, 4096), maxString/utf8.UTFMax)
 	if o.Wall == nil {
 		o.Wall = time.Now
 	}
@@ -91,7 +80,7 @@ func New(r shard.Replica, sm *StateMachine, opt Options) *Coordinator {
 	opt = opt.withDefaults()
 	lead := &leadership{wall: opt.Wall, log: opt.Logger}
 	live := &liveGroups{
-		rebalancing: rebalancing{leadership: lead, initialDelay: opt.InitialDelay, maxMembers: opt.MaxMembers},
+		rebalancing: rebalancing{leadership: lead, initialDelay: opt.InitialDelay},
 		sm:          sm, groups: map[string]*liveGroup{},
 		nextGenGroups: nextGenGroups{
 			cluster: opt.Cluster, nextGen: map[string]*nextGenGroup{}, nodeMembers: opt.NodeMembers,
@@ -112,7 +101,7 @@ func New(r shard.Replica, sm *StateMachine, opt Options) *Coordinator {
 		},
 	}
 	lead.shard = shard.New(r, &sm.Role, shard.Options{
-		Load: c.load, Unload: c.unload, Timeout: opt.ProposeTimeout, Logger: opt.Logger,
+		Load: c.load, Unload: c.unload, Timeout: proposeTimeout, Logger: opt.Logger,
 	})
 	lead.shard.Start()
 	return c
@@ -198,3 +187,6 @@ func (c *leadership) propose(data []byte, done func(error)) {
 
 // nowMs returns the leader's time in the form that entries contain.
 func (c *leadership) nowMs() int64 { return c.wall().UnixMilli() }
+
+// proposeTimeout bounds how long a client waits for a commit.
+const proposeTimeout = 5 * time.Second

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/codec"
 	"chronik/internal/coordinator/shard"
 	"chronik/internal/raft/raftgroup"
 )
@@ -106,11 +107,7 @@ func (c *following) Follow(ctx context.Context, group string, offsets []Partitio
 }
 
 func encodeFollow(nowMs int64, group string, cs []committed, giveBack bool) []byte {
-	flag := byte(0)
-	if giveBack {
-		flag = 1
-	}
-	return appendCommits(append(shard.NewEntry(kindFollow, nowMs), flag), group, cs)
+	return appendCommits(codec.AppendFlag(shard.NewEntry(kindFollow, nowMs), giveBack), group, cs)
 }
 
 // follow applies an entry of kindFollow.

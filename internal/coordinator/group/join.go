@@ -35,13 +35,10 @@ func (c *liveGroups) Join(
 ) {
 	version := req.Version
 	answer := func(res joinResult) {
-		resp := kmsg.NewPtrJoinGroupResponse()
-		resp.Version = version
-		resp.ErrorCode = res.code
-		resp.Generation = res.generation
-		resp.LeaderID = res.leader
-		resp.MemberID = res.member
-		resp.SkipAssignment, resp.Members = res.skip, res.members
+		resp := &kmsg.JoinGroupResponse{
+			Version: version, ErrorCode: res.code, Generation: res.generation, LeaderID: res.leader,
+			MemberID: res.member, SkipAssignment: res.skip, Members: res.members,
+		}
 		if res.code == 0 || version < 7 {
 			resp.Protocol = &res.protocol
 		}
@@ -124,9 +121,6 @@ func (c *liveGroups) joinNew(g *liveGroup, n *member, req *kmsg.JoinGroupRequest
 	} else {
 		n.id = newMemberID(n.clientID)
 	}
-	if c.maxMembers > 0 && len(g.members) >= c.maxMembers {
-		return errMaxSize
-	}
 	if req.Version >= 4 && n.instance == nil {
 		until := time.Now().Add(n.session)
 		c.expectPending(g, n.id, until)
@@ -141,9 +135,6 @@ func (c *liveGroups) joinNew(g *liveGroup, n *member, req *kmsg.JoinGroupRequest
 func (g *liveGroup) rejoin(n *member) int16 {
 	if _, ok := g.pending[n.id]; ok {
 		delete(g.pending, n.id)
-		if g.maxMembers > 0 && len(g.members) >= g.maxMembers {
-			return errMaxSize
-		}
 		g.addMember(n)
 		return 0
 	}

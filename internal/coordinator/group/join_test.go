@@ -61,7 +61,7 @@ func TestProtocolChoice(t *testing.T) {
 
 func TestRefusedJoins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShard(t, 1, Options{MaxMembers: 1})
+		s := newShard(t, 1, Options{})
 		defer s.close()
 		if r := join(t, s.nodes[0].c, joinReq(9, "", nil)).get(); r.ErrorCode != errNotCoordinator {
 			t.Fatalf("not the leader: %d", r.ErrorCode)
@@ -91,10 +91,6 @@ func TestRefusedJoins(t *testing.T) {
 		}
 		if len(c.groups) != 0 {
 			t.Fatalf("refused joins left %d groups", len(c.groups))
-		}
-		stable(t, c, 1, 9)
-		if got := change(func(*kmsg.JoinGroupRequest) {}); got != errMaxSize {
-			t.Fatalf("full: %d", got)
 		}
 	})
 }

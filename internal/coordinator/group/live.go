@@ -50,7 +50,6 @@ type liveGroup struct {
 type rebalancing struct {
 	*leadership
 	initialDelay time.Duration
-	maxMembers   int // 0: no bound
 	// version is the highest Group.Version given. Two proposals may overtake each
 	// other; apply keeps the one with the higher version.
 	version uint64

@@ -110,13 +110,10 @@ func (c *offsetRequests) commitResponse(req *kmsg.OffsetCommitRequest, code int1
 	resp.Topics = make([]kmsg.OffsetCommitResponseTopic, 0, len(req.Topics))
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		rt := kmsg.NewOffsetCommitResponseTopic()
-		rt.Topic, rt.TopicID = t.Topic, t.TopicID
+		rt := kmsg.OffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
 		rt.Partitions = make([]kmsg.OffsetCommitResponseTopicPartition, 0, len(t.Partitions))
 		for j := range t.Partitions {
-			rp := kmsg.NewOffsetCommitResponseTopicPartition()
-			rp.Partition = t.Partitions[j].Partition
-			rp.ErrorCode = code
+			rp := kmsg.OffsetCommitResponseTopicPartition{Partition: t.Partitions[j].Partition, ErrorCode: code}
 			if code == 0 {
 				rp.ErrorCode = c.metadataError(t.Partitions[j].Metadata)
 			}
@@ -130,13 +127,12 @@ func (c *offsetRequests) commitResponse(req *kmsg.OffsetCommitRequest, code int1
 // Fetch answers for one consumer group of an OffsetFetch request: the offsets of the
 // topics, or all offsets if topics is nil. It blocks until a majority has confirmed that
 // the state here contains every commit before the call (correctness rule 26), for
-// ProposeTimeout at most. With requireStable, a partition for which a transaction has a pending offset gets
+// proposeTimeout at most. With requireStable, a partition for which a transaction has a pending offset gets
 // UNSTABLE_OFFSET_COMMIT in place of its offset.
 func (c *offsetRequests) Fetch(
 	ctx context.Context, group string, topics []kmsg.OffsetFetchRequestGroupTopic, requireStable bool,
 ) kmsg.OffsetFetchResponseGroup {
-	resp := kmsg.NewOffsetFetchResponseGroup()
-	resp.Group = group
+	resp := kmsg.OffsetFetchResponseGroup{Group: group}
 	if err := c.shard.Confirm(ctx); err != nil {
 		// Old Java consumers repeat OffsetFetch after these two codes only.
 		if resp.ErrorCode = codeOf(err); resp.ErrorCode != errNotCoordinator {
@@ -157,9 +153,7 @@ func (c *offsetRequests) Fetch(
 	if topics == nil {
 		for k, o := range ofGroup(c.sm.st.offsets, group) {
 			if n := len(resp.Topics); n == 0 || resp.Topics[n-1].Topic != k.topic {
-				t := kmsg.NewOffsetFetchResponseGroupTopic()
-				t.Topic = k.topic
-				resp.Topics = append(resp.Topics, t)
+				resp.Topics = append(resp.Topics, kmsg.OffsetFetchResponseGroupTopic{Topic: k.topic})
 			}
 			t := &resp.Topics[len(resp.Topics)-1]
 			t.Partitions = append(t.Partitions, answer(k, o))
@@ -168,8 +162,7 @@ func (c *offsetRequests) Fetch(
 	}
 	resp.Topics = make([]kmsg.OffsetFetchResponseGroupTopic, 0, len(topics))
 	for i := range topics {
-		t := kmsg.NewOffsetFetchResponseGroupTopic()
-		t.Topic, t.TopicID = topics[i].Topic, topics[i].TopicID
+		t := kmsg.OffsetFetchResponseGroupTopic{Topic: topics[i].Topic, TopicID: topics[i].TopicID}
 		t.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, 0, len(topics[i].Partitions))
 		for _, p := range topics[i].Partitions {
 			k := offsetKey{group, t.Topic, p}
@@ -182,8 +175,7 @@ func (c *offsetRequests) Fetch(
 
 // fetched returns the answer for a partition; o is nil if no offset is committed.
 func fetched(partition int32, o *Offset) kmsg.OffsetFetchResponseGroupTopicPartition {
-	p := kmsg.NewOffsetFetchResponseGroupTopicPartition()
-	p.Partition, p.Offset, p.LeaderEpoch = partition, -1, -1
+	p := kmsg.OffsetFetchResponseGroupTopicPartition{Partition: partition, Offset: -1, LeaderEpoch: -1}
 	p.Metadata = new("")
 	if o != nil {
 		p.Offset, p.LeaderEpoch, p.Metadata = o.Offset, o.LeaderEpoch, &o.Metadata
@@ -215,12 +207,10 @@ func (c *offsetRequests) DeleteOffsets(
 		listed := map[offsetKey]bool{} // a request may name a partition many times
 		resp.Topics = make([]kmsg.OffsetDeleteResponseTopic, 0, len(req.Topics))
 		for _, t := range req.Topics {
-			rt := kmsg.NewOffsetDeleteResponseTopic()
-			rt.Topic = t.Topic
+			rt := kmsg.OffsetDeleteResponseTopic{Topic: t.Topic}
 			rt.Partitions = make([]kmsg.OffsetDeleteResponseTopicPartition, 0, len(t.Partitions))
 			for _, p := range t.Partitions {
-				rp := kmsg.NewOffsetDeleteResponseTopicPartition()
-				rp.Partition = p.Partition
+				rp := kmsg.OffsetDeleteResponseTopicPartition{Partition: p.Partition}
 				key := offsetKey{req.Group, t.Topic, p.Partition}
 				if subscribed(t.Topic) {
 					rp.ErrorCode = errSubscribed

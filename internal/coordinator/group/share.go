@@ -12,7 +12,7 @@ import (
 )
 
 // shareStateRequests serves share-partition state to the leaders of partitions and to operators. Its methods block, for
-// Options.ProposeTimeout at most.
+// proposeTimeout at most.
 type shareStateRequests struct {
 	*leadership
 	sm   *StateMachine

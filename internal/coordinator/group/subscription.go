@@ -100,9 +100,7 @@ func sameTopics(a, b []byte) bool {
 	if errA != nil || errB != nil {
 		return true
 	}
-	slices.Sort(as)
-	slices.Sort(bs)
-	return slices.Equal(slices.Compact(as), slices.Compact(bs))
+	return slices.Equal(sortedSet(as), sortedSet(bs))
 }
 
 // topicsOf returns the topics of all subscriptions.

@@ -20,9 +20,7 @@ type syncResult struct {
 func (c *liveGroups) Sync(_ context.Context, req *kmsg.SyncGroupRequest, reply func(*kmsg.SyncGroupResponse)) {
 	version := req.Version
 	answer := func(res syncResult) {
-		resp := kmsg.NewPtrSyncGroupResponse()
-		resp.Version = version
-		resp.ErrorCode, resp.MemberAssignment = res.code, res.assignment
+		resp := &kmsg.SyncGroupResponse{Version: version, ErrorCode: res.code, MemberAssignment: res.assignment}
 		if resp.MemberAssignment == nil {
 			resp.MemberAssignment = []byte{}
 		}

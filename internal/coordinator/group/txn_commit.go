@@ -2,7 +2,6 @@ package group
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"time"
 
@@ -80,13 +79,10 @@ func (c *txnRequests) txnCommitResponse(req *kmsg.TxnOffsetCommitRequest, code i
 	resp.Topics = make([]kmsg.TxnOffsetCommitResponseTopic, 0, len(req.Topics))
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		rt := kmsg.NewTxnOffsetCommitResponseTopic()
-		rt.Topic = t.Topic
+		rt := kmsg.TxnOffsetCommitResponseTopic{Topic: t.Topic}
 		rt.Partitions = make([]kmsg.TxnOffsetCommitResponseTopicPartition, 0, len(t.Partitions))
 		for j := range t.Partitions {
-			rp := kmsg.NewTxnOffsetCommitResponseTopicPartition()
-			rp.Partition = t.Partitions[j].Partition
-			rp.ErrorCode = code
+			rp := kmsg.TxnOffsetCommitResponseTopicPartition{Partition: t.Partitions[j].Partition, ErrorCode: code}
 			if code == 0 {
 				rp.ErrorCode = c.metadataError(t.Partitions[j].Metadata)
 			}
@@ -135,20 +131,16 @@ func (c *txnRequests) Open(olderThan time.Duration) []txnmarker.Marker {
 			return
 		}
 		now, seen := time.Now(), map[txnmarker.TxnRef]time.Time{}
-		c.sm.view().producers.Scan(func(id int64, p *producer) bool {
-			if p.open.IsZero() {
-				return true
-			}
-			since, known := c.openFrom[p.open]
+		for _, m := range c.sm.OpenMarkers() {
+			since, known := c.openFrom[m.TxnRef]
 			if !known {
 				since = now
 			}
-			seen[p.open] = since
+			seen[m.TxnRef] = since
 			if now.Sub(since) >= olderThan {
-				old = append(old, txnmarker.Marker{TxnRef: p.open, ProducerID: id, Epoch: p.epoch})
+				old = append(old, m)
 			}
-			return true
-		})
+		}
 		c.openFrom = seen
 	})
 	return old
@@ -169,6 +161,5 @@ func (c *txnRequests) PendingGroups(producer int64) []string {
 		}
 		return ok
 	})
-	slices.Sort(groups)
-	return slices.Compact(groups)
+	return sortedSet(groups)
 }

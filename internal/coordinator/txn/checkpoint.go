@@ -31,25 +31,14 @@ func (s *state) WriteTo(w io.Writer) (int64, error) {
 	b := append([]byte(stateMagic), '0'+byte(version))
 	b = codec.AppendBytes(binary.AppendUvarint(b, uint64(s.nowMs)), s.cluster)
 	b = binary.AppendUvarint(b, uint64(s.txns.Len()))
-	n, err := bw.Write(b)
-	total := int64(n)
+	total, _ := bw.Write(b) // after an error bw accepts nothing more, and Flush returns the error
 	for t := range s.all() {
-		if err != nil {
-			return total, err
-		}
 		b = appendTxn(b[:0], t, version)
-		n, err = bw.Write(b)
-		total += int64(n)
+		n, _ := bw.Write(b)
+		total += n
 	}
-	if err != nil {
-		return total, err
-	}
-	n, err = bw.WriteString(stateEnd)
-	total += int64(n)
-	if err != nil {
-		return total, err
-	}
-	return total, bw.Flush()
+	n, _ := bw.WriteString(stateEnd)
+	return int64(total + n), bw.Flush()
 }
 
 // version returns the lowest version that can encode the state.

@@ -107,8 +107,7 @@ func (l *Link) serveEnlist(body []byte, answer func([]byte)) error {
 // the producer id (8) and epoch (2), 1 if the participants are added (1), and the participants' groups (8 each).
 func encodeEnlist(group ident.RaftGroupID, e txn.Enlist) []byte {
 	b := binary.BigEndian.AppendUint64(nil, uint64(group))
-	b = binary.AppendUvarint(b, uint64(len(e.TransactionalID)))
-	b = append(b, e.TransactionalID...)
+	b = codec.AppendBytes(b, e.TransactionalID)
 	b = binary.BigEndian.AppendUint64(b, uint64(e.ProducerID))
 	b = binary.BigEndian.AppendUint16(b, uint16(e.Epoch))
 	b = codec.AppendFlag(b, e.Add)

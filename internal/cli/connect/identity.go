@@ -8,42 +8,12 @@ import (
 	"strconv"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
 	"chronik/internal/server/admin"
 )
 
 // This file checks that the expected node of the expected cluster answers at an admin address. Over Kafka's protocol,
 // the client names both in ApiVersions, and any other node refuses the connection.
-
-// wrongNodeError means that another node answers at a node's admin address.
-type wrongNodeError struct {
-	addr      string
-	want, got int32
-}
-
-func (e *wrongNodeError) Error() string {
-	return fmt.Sprintf("at the admin address of node %d, %s, node %d answers", e.want, e.addr, e.got)
-}
-
-// Advice returns the hint.
-func (e *wrongNodeError) Advice() string {
-	return "give each node an admin.listen or admin.advertised of its own, an address that is reachable from here"
-}
-
-// wrongClusterError means that a node of another cluster answers at a node's admin address.
-type wrongClusterError struct {
-	node api.Node
-	got  string
-}
-
-func (e *wrongClusterError) Error() string {
-	return fmt.Sprintf("at the admin address of node %d, %s, a node of another cluster answers (%s, not %s)", e.node.ID,
-		e.node.Admin, e.got, e.node.Cluster)
-}
-
-// Advice returns the hint.
-func (e *wrongClusterError) Advice() string {
-	return "start the node of this cluster at an address that no other cluster uses"
-}
 
 // notSentError is the error of a request that was not sent. So another node may get the request.
 type notSentError struct{ error }
@@ -89,9 +59,12 @@ func askIdentity(ctx context.Context, n api.Node) error {
 func checkIdentity(n api.Node, node int32, cluster string) error {
 	switch {
 	case admin.OtherCluster(n.Cluster, cluster):
-		return &wrongClusterError{n, cluster}
+		err := fmt.Errorf("at the admin address of node %d, %s, a node of another cluster answers (%s, not %s)",
+			n.ID, n.Admin, cluster, n.Cluster)
+		return hint.With(err, "start the node of this cluster at an address that no other cluster uses")
 	case node != n.ID:
-		return &wrongNodeError{n.Admin, n.ID, node}
+		return hint.With(fmt.Errorf("at the admin address of node %d, %s, node %d answers", n.ID, n.Admin, node),
+			"give each node an admin.listen or admin.advertised of its own, an address that is reachable from here")
 	}
 	return nil
 }

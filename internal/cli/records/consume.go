@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -303,12 +304,8 @@ func (f *consumeFlags) plan(c *cobra.Command, topic string) (*plan, error) {
 		}
 	}
 	if f.exitAtEnd {
-		p.left = map[int32]span{}
-		for id, s := range all {
-			if s.from < s.to {
-				p.left[id] = s
-			}
-		}
+		p.left = maps.Clone(all)
+		maps.DeleteFunc(p.left, func(_ int32, s span) bool { return s.from >= s.to })
 	}
 	if f.exitAtEnd && (!f.readsOld() || f.only.from.Name == "latest") {
 		fmt.Fprintln(c.ErrOrStderr(),

@@ -4,6 +4,7 @@ package ui
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"chronik/internal/base/task"
 	"chronik/internal/server/operate"
 )
 
@@ -218,21 +220,14 @@ func (p *ProgressLine) End() {
 
 // Repeat calls f again and again until the returned function is called, which waits for the last call.
 func Repeat(every time.Duration, f func()) (stop func()) {
-	done := make(chan struct{})
+	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		t := time.NewTicker(every)
-		defer t.Stop()
-		for {
-			select {
-			case <-done:
-				return
-			case <-t.C:
-				f()
-			}
+		for range task.Every(ctx, every) {
+			f()
 		}
 	})
-	return func() { close(done); wg.Wait() }
+	return func() { cancel(); wg.Wait() }
 }
 
 // PrintDeleted prints the names of the deleted topics or groups, and returns the errors of the others.

@@ -3,6 +3,7 @@ package identity
 import (
 	"bytes"
 	"crypto/rand"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -142,12 +143,8 @@ func OpenDataDir(fsys vfs.FS, dir, logDir string, node ident.NodeID) (*DataDir, 
 
 func randomRun() uint64 {
 	var b [8]byte
-	_, _ = rand.Read(b[:]) // crypto/rand.Read never fails since Go 1.24
-	n := uint64(0)
-	for _, x := range b {
-		n = n<<8 | uint64(x)
-	}
-	return n | 1 // 0 means none
+	_, _ = rand.Read(b[:])                   // crypto/rand.Read never fails since Go 1.24
+	return binary.BigEndian.Uint64(b[:]) | 1 // 0 means none
 }
 
 func (s *DataDir) open(node ident.NodeID, logDir string) error {

@@ -125,10 +125,7 @@ func targets(p *metadata.Partition) []ident.NodeID {
 
 // moves reports whether the group's replicas are on their way to other nodes, or wait for it.
 func moves(p *metadata.Partition) bool {
-	return p.Move != nil || slices.ContainsFunc(p.Replicas, func(r metadata.Replica) bool {
-		old := p.Replica(r.Replaces)
-		return r.Joining && (old == nil || old.Node != r.Node)
-	})
+	return p.Move != nil || len(arriving(p)) > 0
 }
 
 // hasMajority reports whether a majority of the group's voters is alive. Without it the group can change nothing.

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"chronik/internal/base/task"
 )
 
 // Times of the Reloader.
@@ -68,11 +70,6 @@ func (p *Identity) Certificate() *tls.Certificate { return p.current.Load() }
 
 // ForServer implements tls.Config.GetCertificate.
 func (p *Identity) ForServer(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-	return p.Certificate(), nil
-}
-
-// ForClient implements tls.Config.GetClientCertificate.
-func (p *Identity) ForClient(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	return p.Certificate(), nil
 }
 
@@ -188,15 +185,8 @@ func (k *Reloader) Run(ctx context.Context) {
 		return
 	}
 	k.Read()
-	tick := time.NewTicker(readEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			k.Read()
-		}
+	for range task.Every(ctx, readEvery) {
+		k.Read()
 	}
 }
 

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"chronik/internal/base/task"
 )
 
 // Times of reading the keys again.
@@ -77,16 +79,12 @@ func (k *Keys) Run(ctx context.Context) {
 
 // sleep waits for a time, or until refresh is called, but at least for leastInterval.
 func (k *Keys) sleep(ctx context.Context, pause time.Duration) bool {
-	least, all := time.NewTimer(leastInterval), time.NewTimer(pause)
-	defer least.Stop()
-	defer all.Stop()
-	select {
-	case <-least.C:
-	case <-ctx.Done():
+	all := time.After(pause)
+	if !task.Sleep(ctx, leastInterval) {
 		return false
 	}
 	select {
-	case <-all.C:
+	case <-all:
 	case <-k.asked:
 	case <-ctx.Done():
 		return false
@@ -95,12 +93,7 @@ func (k *Keys) sleep(ctx context.Context, pause time.Duration) bool {
 }
 
 // refresh makes Run read the keys soon. The issuer may have a new one.
-func (k *Keys) refresh() {
-	select {
-	case k.asked <- struct{}{}:
-	default:
-	}
-}
+func (k *Keys) refresh() { task.Nudge(k.asked) }
 
 // find returns the keys with this id, or all if the token names none.
 func (k *Keys) find(id string) []jose.JSONWebKey {

@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/task"
 )
 
 // Aborted is the result of an abort. The partitions apply it soon after it.
@@ -112,10 +113,8 @@ func (c *Cluster) AwaitAbort(ctx context.Context, did *Aborted) error {
 			did.Left = t.Partitions
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, 100*time.Millisecond) {
 			return ctx.Err()
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -27,10 +28,7 @@ func (c *Cluster) Quotas(ctx context.Context) ([]api.Quota, error) {
 		names := quotaNames(&q)
 		for _, part := range e.Entity {
 			if name := names[part.Type]; name != nil {
-				*name = "*"
-				if part.Name != nil {
-					*name = *part.Name
-				}
+				*name = *cmp.Or(part.Name, new("*"))
 			}
 		}
 		for _, v := range e.Values {

@@ -26,12 +26,10 @@ func (s *search) read(ctx context.Context, parts []*part, most int) {
 			req.MaxBytes = stepBytes
 		}
 		resp, err := s.c.fetch(ctx, leader, req)
-		for _, p := range of {
-			if err != nil {
+		if err != nil {
+			for _, p := range of {
 				p.err = err
 			}
-		}
-		if err != nil {
 			continue
 		}
 		size, pace := 0, s.Pace

@@ -54,16 +54,13 @@ type Transaction struct {
 func transactionOf(t *kadm.DescribedTransaction) Transaction {
 	out := Transaction{
 		ID:          t.TxnID,
-		State:       t.State,
+		State:       cmp.Or(TransactionStates[t.State], t.State),
 		TimeoutMS:   t.TimeoutMillis,
 		ProducerID:  t.ProducerID,
 		Epoch:       t.ProducerEpoch,
 		Coordinator: t.Coordinator,
 		Partitions:  []string{},
 		topics:      t.Topics,
-	}
-	if state := TransactionStates[t.State]; state != "" {
-		out.State = state
 	}
 	if t.StartTimestamp >= 0 {
 		out.Since = new(time.UnixMilli(t.StartTimestamp).UTC())

@@ -206,9 +206,6 @@ func (b *Backlog) measure(now time.Time) {
 	b.rates[b.step] = float64(b.done) / took.Seconds()
 	b.step = (b.step + 1) % backlogSteps
 	b.since, b.done = now, 0
-	best := 0.0
-	for _, r := range b.rates {
-		best = max(best, r)
-	}
+	best := slices.Max(b.rates[:])
 	b.limit = min(b.ceiling, max(backlogFloor, int64(best*backlogTarget.Seconds())))
 }

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
@@ -52,15 +53,12 @@ func (q *Budget) acquireNudging(n int64, stop <-chan struct{}, nudge func()) boo
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for i, x := range q.waiters {
-		if x == w {
-			q.waiters = append(q.waiters[:i], q.waiters[i+1:]...)
-			q.grant() // the next waiters may fit
-			return false
-		}
+	if i := slices.Index(q.waiters, w); i >= 0 {
+		q.waiters = slices.Delete(q.waiters, i, i+1)
+	} else {
+		q.used -= n // granted meanwhile
 	}
-	q.used -= n // granted meanwhile
-	q.grant()
+	q.grant() // the next waiters may fit
 	return false
 }
 

@@ -105,10 +105,7 @@ func (c *Conn) RemoteAddr() net.Addr { return c.nc.RemoteAddr() }
 
 // Close ends the connection now and drops the answers that were not written. A handler calls it where the protocol has
 // no other way to report an error: after a failed produce request with acks=0.
-func (c *Conn) Close() { c.close() }
-
-// close implements Close.
-func (c *Conn) close() {
+func (c *Conn) Close() {
 	c.mu.Lock()
 	if c.dead {
 		c.mu.Unlock()
@@ -258,7 +255,7 @@ func (c *Conn) done(batch []*pending) {
 		p.releaseFiles()
 	}
 	c.mu.Lock()
-	if !c.dead { // otherwise close has released the memory
+	if !c.dead { // otherwise Close has released the memory
 		for _, p := range batch {
 			held += p.takeHeld()
 			room += p.room
@@ -278,8 +275,8 @@ func (c *Conn) done(batch []*pending) {
 func (c *Conn) writeLoop() {
 	defer c.srv.wg.Done()
 	defer func() {
-		c.close()
-		for _, p := range c.unsent { // not in close, which may run while a file is sent
+		c.Close()
+		for _, p := range c.unsent { // not in Close, which may run while a file is sent
 			p.releaseFiles()
 		}
 	}()
@@ -362,7 +359,7 @@ func (c *Conn) readLoop() {
 	case !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed):
 		c.srv.log.Debug("connection lost", "peer", c.remote, "err", err)
 	}
-	c.close()
+	c.Close()
 }
 
 func (c *Conn) isDraining() bool {

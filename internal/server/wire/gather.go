@@ -162,9 +162,9 @@ func (g *gather) fetchPartition(p *kmsg.FetchResponseTopicPartition, version int
 func (g *gather) fetchTags(p *kmsg.FetchResponseTopicPartition) {
 	diverging := p.DivergingEpoch.Epoch != -1 || p.DivergingEpoch.EndOffset != -1
 	leader := p.CurrentLeader.LeaderID != -1 || p.CurrentLeader.LeaderEpoch != -1
-	listConns := p.SnapshotID.EndOffset != -1 || p.SnapshotID.Epoch != -1
+	snapshot := p.SnapshotID.EndOffset != -1 || p.SnapshotID.Epoch != -1
 	n := 0
-	for _, is := range []bool{diverging, leader, listConns} {
+	for _, is := range []bool{diverging, leader, snapshot} {
 		if is {
 			n++
 		}
@@ -182,7 +182,7 @@ func (g *gather) fetchTags(p *kmsg.FetchResponseTopicPartition) {
 		g.int32(p.CurrentLeader.LeaderEpoch)
 		g.uvarint(0)
 	}
-	if listConns {
+	if snapshot {
 		g.tag(2, 8+4+1)
 		g.int64(p.SnapshotID.EndOffset)
 		g.int32(p.SnapshotID.Epoch)

@@ -70,10 +70,7 @@ func (vs *insecureClients) add(v InsecureClient, now time.Time) {
 
 // InsecureClients returns the clients without TLS or without a user, with the time at which each was last connected.
 func (s *Server) InsecureClients(now time.Time) map[InsecureClient]time.Time {
-	s.mu.Lock()
-	open := s.listConns()
-	s.mu.Unlock()
-	for _, c := range open {
+	for _, c := range s.open() {
 		if v := c.insecureClient.Load(); v != nil {
 			s.insecureClients.add(*v, now)
 		}

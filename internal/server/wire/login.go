@@ -176,10 +176,8 @@ func (c *Conn) loggedIn(by Login, as *acl.Client) (rest time.Duration, err error
 func (c *Conn) loginFailed(err error) {
 	if failed, ok := errors.AsType[*LoginError](err); ok && failed.Delay > 0 {
 		c.srv.pendingLogins.extend(c, failed.Delay) // the wait does not count
-		wait := time.NewTimer(failed.Delay)
-		defer wait.Stop()
 		select {
-		case <-wait.C:
+		case <-time.After(failed.Delay):
 		case <-c.ctx.Done():
 		case <-c.srv.stop:
 		}

@@ -52,16 +52,16 @@ func (s *pendingLogins) add(c *Conn, limit int) {
 		place: s.oldest.PushBack(c), until: time.Now().Add(loginTime),
 		timer: time.AfterFunc(loginTime, func() {
 			c.srv.log.Debug("closed connection", "peer", c.remote, "reason", "no login in time", "took", loginTime)
-			c.close()
+			c.Close()
 		}),
 	}
 	s.mu.Unlock()
 	if last != nil {
 		last.srv.log.Debug("closed connection", "peer", last.remote, "reason", "too many connections without a login",
 			"limit", limit)
-		last.close()
+		last.Close()
 	}
-	if c.ctx.Err() != nil { // close has not found it
+	if c.ctx.Err() != nil { // Close has not found it
 		s.remove(c)
 	}
 }

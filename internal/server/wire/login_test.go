@@ -252,7 +252,7 @@ func TestManyPendingLogins(t *testing.T) {
 		if c.ctx.Err() == nil {
 			open++
 		}
-		c.close()
+		c.Close()
 	}
 	if open > 50 {
 		t.Errorf("%d connections without a login are open, at most 50 are allowed", open)

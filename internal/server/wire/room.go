@@ -116,6 +116,6 @@ func (s *Server) closeStalled(
 	s.stalledConnsGone.Add(uint64(len(stalled)))
 	s.log.Warn(event, "reason", reason, "connections", len(stalled), "peer", stalled[0].remote, "limit", q.limit)
 	for _, c := range stalled {
-		c.close()
+		c.Close()
 	}
 }

@@ -186,11 +186,9 @@ func (s *Server) ServeAs(l net.Listener, as *Listener) error {
 		// Out of file descriptors, most likely: others will be closed.
 		pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 		s.log.Warn("accept failed, will retry", "took", pause, "err", err)
-		timer := time.NewTimer(pause)
 		select {
-		case <-timer.C:
+		case <-time.After(pause):
 		case <-s.stop:
-			timer.Stop()
 			return ErrServerClosed
 		}
 	}
@@ -313,11 +311,8 @@ func (s *Server) Close(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 	}
-	s.mu.Lock()
-	conns = s.listConns()
-	s.mu.Unlock()
-	for _, c := range conns {
-		c.close()
+	for _, c := range s.open() {
+		c.Close()
 	}
 	return ctx.Err()
 }
@@ -327,7 +322,7 @@ func (s *Server) CloseIf(match func(*acl.Client) bool) int {
 	n := 0
 	for _, c := range s.open() {
 		if match(c.client.Load()) {
-			c.close()
+			c.Close()
 			n++
 		}
 	}

@@ -1,6 +1,10 @@
 package wire
 
-import "time"
+import (
+	"time"
+
+	"chronik/internal/base/task"
+)
 
 // MaxPause limits a pause, so that no session of a client times out.
 const MaxPause = 10 * time.Second
@@ -26,11 +30,7 @@ func (c *Conn) awaitPause() {
 			c.pausedUntil.CompareAndSwap(until, 0)
 			continue
 		}
-		timer := time.NewTimer(d)
-		select {
-		case <-timer.C:
-		case <-c.ctx.Done():
-			timer.Stop()
+		if !task.Sleep(c.ctx, d) {
 			return
 		}
 	}

@@ -41,14 +41,12 @@ func (l *Link) Enlist(ctx context.Context, e txn.Enlist) (txnmarker.TxnRef, erro
 		if !txn.IsElsewhere(got.err) {
 			return got.txnRef, got.err
 		}
-		pause := time.NewTimer(enlistPause)
 		select {
 		case <-changed:
-		case <-pause.C:
+		case <-time.After(enlistPause):
 		case <-ctx.Done():
 			return txnmarker.TxnRef{}, got.err
 		}
-		pause.Stop()
 	}
 }
 
